@@ -43,8 +43,11 @@ func (o linkOwner) MayClaim(name string) bool {
 		return false
 	}
 	defer m.mu.Unlock()
+
 	for _, p := range m.procs {
-		if stop, _ := o.keeper.lease.dueFor(p); stop || p.status.Held || (p.status.Fenced && !p.status.Gone()) {
+		stopDue, _ := o.keeper.lease.dueFor(p)
+		beingFenced := stopDue || (p.status.Fenced && !p.status.Gone())
+		if beingFenced || p.status.Held {
 			return false
 		}
 	}
@@ -64,6 +67,7 @@ func (m *member) connect(k *Keeper, a keeper.Address) (*os.File, *keeper.ErrExec
 	if a.IsZero() {
 		return nil, nil
 	}
+
 	link := k.linkOf(m.name, a)
 	var err error
 	if m.net.netNS == nil || m.net.link.Name != link.Name {
@@ -73,6 +77,7 @@ func (m *member) connect(k *Keeper, a keeper.Address) (*os.File, *keeper.ErrExec
 			m.net.netNS, err = k.network.NewNamespace()
 		}
 	}
+
 	if err == nil {
 		err = k.network.Connect(link, m.net.netNS)
 	}
@@ -119,10 +124,12 @@ func (p *process) adoptNetwork(main *mainProc) {
 	if p.start.Address.IsZero() || p.member.net.netNS != nil {
 		return
 	}
+
 	p.member.net.link = p.keeper.linkOf(p.member.name, p.start.Address)
 	if main == nil {
 		return
 	}
+
 	ns, err := network.NamespaceOf(main.stat.PID)
 	switch {
 	case p.keeper.hasExited(main): // the PID may have been reused
@@ -155,13 +162,15 @@ func (k *Keeper) connectRun(run *keeper.Run, fence *runFence) (ns *os.File, done
 	if run.Address.IsZero() {
 		return nil, func() {}, nil
 	}
+
 	m := k.member(run.Member)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	epoch := run.Epoch
 	if epoch == 0 { // a late probe must not bring back an address that has moved or changed
 		p := m.procs[run.Process]
-		if p == nil || p.status.Held || p.status.Fenced || p.start.Address.IP != run.Address.IP {
+		hasAddress := p != nil && !p.status.Held && !p.status.Fenced && p.start.Address.IP == run.Address.IP
+		if !hasAddress {
 			return nil, nil, fmt.Errorf("%w: %s does not currently have the address %s", keeper.ErrBusy, m.name, run.Address.IP)
 		}
 		epoch = p.start.Epoch
@@ -169,6 +178,7 @@ func (k *Keeper) connectRun(run *keeper.Run, fence *runFence) (ns *os.File, done
 	if err := m.mayStart(epoch); err != nil {
 		return nil, nil, err
 	}
+
 	shared, ex := m.connect(k, run.Address)
 	if ex == nil {
 		ns, err = os.Open(fmt.Sprintf("/proc/self/fd/%d", shared.Fd()))
@@ -179,6 +189,8 @@ func (k *Keeper) connectRun(run *keeper.Run, fence *runFence) (ns *os.File, done
 		m.releaseAddress(k)
 		return nil, nil, err
 	}
+
+	// The address lingers after the Run, for the next step of the start.
 	m.net.runs = append(m.net.runs, fence)
 	return ns, func() {
 		ns.Close()
@@ -190,7 +202,8 @@ func (m *member) runEnded(k *Keeper, fence *runFence) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	i := slices.Index(m.net.runs, fence)
-	if m.net.runs = slices.Delete(m.net.runs, i, i+1); len(m.net.runs) == 0 {
+	m.net.runs = slices.Delete(m.net.runs, i, i+1)
+	if len(m.net.runs) == 0 {
 		m.releaseAddress(k)
 	}
 }

@@ -37,14 +37,17 @@ func (b backoff) next(lived, first, limit time.Duration, spread float64) backoff
 		first = DefaultBackoffFirst
 	}
 	limit = longestPause(limit)
+
+	longEnough := min(max(inProportion*b.pause, uptimeFactor*first), stableUptime)
 	switch {
-	case lived >= min(max(inProportion*b.pause, uptimeFactor*first), stableUptime):
+	case lived >= longEnough:
 		return backoff{}
 	case b.streak == 0:
 		return backoff{streak: 1}
 	case b.pause > 0 && lived >= inProportion*b.pause:
 		return b
 	}
+
 	pause := first
 	for i := 1; i < b.streak && pause < limit; i++ {
 		pause *= 2

@@ -33,6 +33,7 @@ func execName() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	for _, kv := range pairs {
 		if kv[0] != execFN {
 			continue

@@ -72,6 +72,7 @@ func (k *Keeper) limitRun(key key, run *keeper.Run) error {
 	if run.Cgroup != "" && k.cgroups != nil {
 		_ = os.Remove(k.cgroups.process(key)) // a keeper that died may have left it behind, with other limits
 	}
+
 	switch err := run.Limits.Check(); {
 	case err != nil || run.Limits == nil:
 		return err
@@ -80,6 +81,7 @@ func (k *Keeper) limitRun(key key, run *keeper.Run) error {
 	case k.cgroups == nil:
 		return k.refuseLimits(run.Limits)
 	}
+
 	dir := k.cgroups.process(key)
 	if err := cgroup.Make(dir); err != nil {
 		return err

@@ -106,7 +106,8 @@ func haltMain(args []string, stderr io.Writer) int {
 	var o Options
 	h := halt{}
 	fs := flag.NewFlagSet("supd-keeper halt", flag.ContinueOnError)
-	fs.DurationVar(&h.inOrder, "in-order", haltInOrder, "time limit for stopping members in order, after which the remaining members are stopped in parallel")
+	fs.DurationVar(&h.inOrder, "in-order", haltInOrder,
+		"time limit for stopping members in order, after which the remaining members are stopped in parallel")
 	if code := o.parse(fs, args, stderr); code != 0 {
 		return code
 	}
@@ -118,7 +119,8 @@ func (o *Options) parse(fs *flag.FlagSet, args []string, stderr io.Writer) int {
 	fs.SetOutput(stderr)
 	fs.StringVar(&o.Dir, "dir", "", "directory for the socket, process records, locks and epochs")
 	fs.StringVar(&o.Cgroup, "cgroup", "", "name of the cgroup for members, under CGROUP2/supd (default: use process groups only)")
-	fs.StringVar(&o.CgroupRoot, "cgroup-root", "", "create member cgroups under this delegated cgroup, which must contain no processes (alternative to --cgroup)")
+	fs.StringVar(&o.CgroupRoot, "cgroup-root", "",
+		"create member cgroups under this delegated cgroup, which must contain no processes (alternative to --cgroup)")
 	if err := fs.Parse(args); err != nil {
 		return 2
 	}
@@ -147,8 +149,10 @@ func runKeeper(o Options, logFile string, stderr io.Writer) (err error) {
 		defer f.Close()
 		out = f
 	}
+
 	if o.inherited, err = takeHandover(); err != nil {
-		return fmt.Errorf("cannot restore the keeper's state after the upgrade: %w. The next keeper to start will adopt the members from their records", err)
+		return fmt.Errorf("cannot restore the keeper's state after the upgrade: %w. "+
+			"The next keeper to start will adopt the members from their records", err)
 	}
 	if o.inherited != nil {
 		o.Binary = o.inherited.Binary
@@ -156,7 +160,8 @@ func runKeeper(o Options, logFile string, stderr io.Writer) (err error) {
 		return err
 	}
 	o.Args = os.Args
-	if o.LogFile = logFile; logFile != "" {
+	o.LogFile = logFile
+	if logFile != "" {
 		if o.LogFile, err = filepath.Abs(logFile); err != nil {
 			return err
 		}
@@ -165,6 +170,7 @@ func runKeeper(o Options, logFile string, stderr io.Writer) (err error) {
 		return err
 	}
 	o.systemd = sdnotify.FromEnv()
+
 	k, err := New(o)
 	if err != nil {
 		return err
@@ -182,7 +188,9 @@ func runHalt(h halt, o Options, stderr io.Writer) error {
 	if err := o.prepare(stderr); err != nil {
 		return err
 	}
-	h.opts, h.log, h.notify = o, o.Logger, sdnotify.FromEnv().Send
+	h.opts = o
+	h.log = o.Logger
+	h.notify = sdnotify.FromEnv().Send
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer stop()
 	return h.run(ctx)
@@ -207,11 +215,13 @@ func cleanProcess() error {
 	if err := unblockSignals(); err != nil { // first: it may exec, and handed-over descriptors must survive that
 		return err
 	}
+
 	if err := launch.InheritNothing(); err != nil {
 		return err
 	}
 	unix.Close(keeper.LockFD) // open only if a member started this keeper
 	unix.Close(keeper.TetherFD)
+
 	// exec resets a handled signal to its default, but leaves an ignored one ignored, so handle those. Handle SIGPIPE
 	// so that a vanished log reader does not kill the keeper, and SIGHUP in case it arrives before listen runs.
 	discard := make(chan os.Signal, 1)

@@ -64,6 +64,7 @@ func (h *dirLock) take(given int) (err error) {
 func (h *dirLock) ensureOwned(remake func() error) (changed bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	path := filepath.Join(h.path, "keeper.lock")
 	at, err := proc.FileIDAt(path)
 	if err == nil && at == h.lockID {
@@ -72,6 +73,8 @@ func (h *dirLock) ensureOwned(remake func() error) (changed bool, err error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return false, err
 	}
+
+	// The lock file was removed or replaced. The first keeper that locks the new file owns the directory.
 	if err := remake(); err != nil {
 		return true, fmt.Errorf("cannot recreate the keeper's missing directory: %w", err)
 	}
@@ -86,6 +89,7 @@ func (h *dirLock) ensureOwned(remake func() error) (changed bool, err error) {
 	if err != nil {
 		return true, errors.Join(err, unix.Close(fd))
 	}
+
 	unix.Close(h.lock)
 	h.lock, h.lockID = fd, id
 	return true, nil
@@ -135,12 +139,14 @@ func (h *dirLock) relisten() (bool, error) {
 	defer h.mu.Unlock()
 	path := files{h.path}.socket()
 	at, err := proc.FileIDAt(path)
-	if h.ended || h.socket == nil || (err == nil && at == h.sockID) {
+	intact := err == nil && at == h.sockID
+	if h.ended || h.socket == nil || intact {
 		return false, nil
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return false, err
 	}
+
 	l, err := listenSocket(path)
 	if err != nil {
 		return false, err
@@ -211,8 +217,8 @@ func (k *Keeper) awaitDirChange() {
 	}
 }
 
-// needsRepair reports whether the removal of a file requires a repair, which checks all members. No repair is needed for
-// the record or exec record of a process that was since forgotten or restarted, or for the journal, which recreates
+// needsRepair reports whether the removal of a file requires a repair, which checks all members. No repair is needed
+// for the record or exec record of a process that was since forgotten or restarted, or for the journal, which recreates
 // itself.
 func (k *Keeper) needsRepair(file string) bool {
 	if file == filepath.Base(k.files.journal()) {
@@ -267,6 +273,7 @@ func (k *Keeper) repairDir() {
 		k.repairDirLater(dirRetry)
 		return
 	}
+
 	err := k.files.make()
 	recreated, lerr := k.dirLock.relisten()
 	if recreated {
@@ -286,6 +293,7 @@ func (k *Keeper) addDirWatches() error {
 		k.repairDirLater(dirPoll)
 		return nil
 	}
+
 	const gone = unix.IN_DELETE | unix.IN_DELETE_SELF | unix.IN_MOVE_SELF | unix.IN_ONLYDIR
 	for dir, events := range map[string]uint32{
 		k.opts.Dir:        gone | unix.IN_MOVED_FROM | unix.IN_MOVED_TO,

@@ -62,7 +62,8 @@ func (k *Keeper) scheduleEscapes(pause time.Duration) {
 	if !w.due.IsZero() && w.due.Before(due) {
 		return
 	}
-	if w.due = due; w.timer != nil {
+	w.due = due
+	if w.timer != nil {
 		w.timer.Stop()
 	}
 	w.timer = time.AfterFunc(pause, func() {
@@ -85,16 +86,20 @@ func (k *Keeper) updateEscapes() error {
 	if len(entries) == 0 {
 		return nil
 	}
+
+	// A young process is the most likely to detach a helper, so it determines how soon the next search follows.
 	total, youngest := len(entries), guard.MaxSearchPause
 	for _, e := range entries {
 		if e.long && e.copy.Stat.PID != 0 {
 			youngest = min(youngest, e.copy.Stat.Age())
 		}
 	}
+
 	copyOf := func(e targetEntry) guard.Target { return e.copy }
 	due := k.escapes.turns.due(xslices.Map(entries, copyOf), time.Now(), proc.Stat.Age)
 	entries = xslices.Map(due, func(i int) targetEntry { return entries[i] })
 	found, err := k.escapes.finder.Find(xslices.Map(entries, copyOf))
+
 	errs := []error{err}
 	file := escapedFile{Boot: k.boot, Processes: map[string][]guard.Witness{}}
 	changed := false
@@ -104,7 +109,9 @@ func (k *Keeper) updateEscapes() error {
 		if len(escaped) > 0 && t.Cgroup == "" {
 			file.Processes[e.name] = escaped
 		}
-		if slices.Equal(escaped, t.Escaped) || (err != nil && len(escaped) == 0) {
+		unchanged := slices.Equal(escaped, t.Escaped)
+		inconclusive := err != nil && len(escaped) == 0 // a failed search must not make the keeper forget a process
+		if unchanged || inconclusive {
 			continue
 		}
 		k.lease.mu.Lock()
@@ -115,6 +122,7 @@ func (k *Keeper) updateEscapes() error {
 			errs = append(errs, k.lease.updateGuard(guard.Update{Name: e.name, Escaped: escaped}))
 		}
 	}
+
 	k.scheduleEscapes(guard.SearchPause(total, youngest))
 	if changed {
 		errs = append(errs, writeInPlace(k.files.escaped(), &file))
@@ -170,6 +178,7 @@ func (l *lease) endingWith(p *process) []guard.Witness {
 		}
 	}
 	l.mu.Unlock()
+
 	return slices.DeleteFunc(slices.Clone(own.Escaped), func(w guard.Witness) bool {
 		return slices.ContainsFunc(siblings, func(t guard.Target) bool {
 			if !t.SharesOrphan(own, w.Orphan) {

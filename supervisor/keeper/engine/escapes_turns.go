@@ -37,7 +37,8 @@ func (s *searchTurns) due(all []guard.Target, now time.Time, age func(proc.Stat)
 	var settled []int
 	for i, t := range all {
 		if at, ok := s.searched[id(i)]; ok && t.Cgroup != "" {
-			searched[id(i)], settled = at, append(settled, i)
+			searched[id(i)] = at
+			settled = append(settled, i)
 			continue
 		}
 		due = append(due, i)
@@ -45,10 +46,16 @@ func (s *searchTurns) due(all []guard.Target, now time.Time, age func(proc.Stat)
 			searched[id(i)] = now
 		}
 	}
+
+	// The settled targets that have waited longest go first.
 	slices.SortFunc(settled, func(a, b int) int { return searched[id(a)].Compare(searched[id(b)]) })
-	for _, i := range settled[:min(len(settled), max(leastSettled, int(now.Sub(s.last)/settledTurn)))] {
-		searched[id(i)], due = now, append(due, i)
+	turns := max(leastSettled, int(now.Sub(s.last)/settledTurn))
+	for _, i := range settled[:min(len(settled), turns)] {
+		searched[id(i)] = now
+		due = append(due, i)
 	}
-	s.last, s.searched = now, searched
+
+	s.last = now
+	s.searched = searched
 	return due
 }

@@ -45,9 +45,12 @@ type halt struct {
 func (h *halt) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	h.client, h.began = keeper.Dial(h.opts.socket()), time.Now()
-	h.until, h.stops = h.began.Add(h.inOrder+haltMargin), map[string]time.Time{}
+	h.client = keeper.Dial(h.opts.socket())
+	h.began = time.Now()
+	h.until = h.began.Add(h.inOrder + haltMargin)
+	h.stops = map[string]time.Time{}
 	defer h.client.Close()
+
 	for {
 		ended, err := h.reach(ctx)
 		if err != nil {
@@ -78,6 +81,7 @@ func (h *halt) reach(ctx context.Context) (ended func() error, err error) {
 				return ended, nil
 			}
 		}
+
 		if ctx.Err() != nil || time.Now().After(h.until) {
 			return nil, fmt.Errorf("the keeper is not responding and cannot be replaced: %w", err)
 		}
@@ -117,6 +121,7 @@ func (h *halt) stopAll(ctx context.Context) error {
 		default:
 			table = t
 		}
+
 		left := slices.DeleteFunc(slices.Clone(table.Processes), keeper.Status.Gone)
 		if len(left) == 0 {
 			h.log.Info("all members have stopped", "after", time.Since(h.began).Round(time.Millisecond))
@@ -125,6 +130,7 @@ func (h *halt) stopAll(ctx context.Context) error {
 		if err := h.notify(extend(haltReport+haltMargin) + fmt.Sprintf("\nSTATUS=Stopping members, processes remaining: %d", len(left))); err != nil {
 			h.log.Warn("failed to notify systemd", "err", err)
 		}
+
 		next := left
 		if time.Since(h.began) < h.inOrder {
 			next = stopNext(left)
@@ -132,6 +138,8 @@ func (h *halt) stopAll(ctx context.Context) error {
 		if wait, err = h.stopMembers(ctx, table, next); err != nil {
 			return err
 		}
+
+		// A process with a long stop timeout extends halt's own time limit.
 		for _, s := range left {
 			if by := s.KillAt.Add(haltMargin); by.After(h.until) {
 				h.until = by
@@ -160,6 +168,7 @@ func (h *halt) stopMembers(ctx context.Context, t keeper.Table, next []keeper.St
 			continue
 		}
 		seen[s.Member] = true
+
 		if h.stops[s.Member].IsZero() {
 			h.stops[s.Member] = time.Now()
 		}

@@ -142,6 +142,7 @@ func (k *Keeper) handOver(conns []*handedConn) (*handover, error) {
 		Version: handoverVersion, From: k.opts.Version, Protocol: keeper.Protocol, Dir: k.opts.Dir, Boot: k.boot,
 		Cgroup: k.info().Cgroup, Binary: k.opts.Binary, NoCloneInto: k.launch.NoCloneInto.Load(), Lease: k.lease.handOver(),
 	}
+
 	k.mu.Lock()
 	h.Aux, h.Upgrades = k.aux, k.upgrades
 	names := slices.Sorted(maps.Keys(k.members))
@@ -154,12 +155,14 @@ func (k *Keeper) handOver(conns []*handedConn) (*handover, error) {
 	k.table.mu.Lock()
 	h.Table = k.table.version
 	k.table.mu.Unlock()
+
 	h.DirLock = h.keep(k.dirLock.lockFD())
 	fd, err := rawFD(k.dirLock.listener())
 	if err != nil {
 		return nil, err
 	}
 	h.Socket = h.keep(fd)
+
 	for _, c := range conns {
 		if err := c.handOver(h); err != nil {
 			return nil, err
@@ -203,9 +206,14 @@ func (p *process) handOver(h *handover) handedProcess {
 		PID: p.last.PID, Ticks: p.last.Ticks, LastOwn: p.lastOwn, Grace: int(p.grace.get()), AdoptedCgroup: p.adoptedCgroup,
 		Secrets: p.secrets,
 	}
-	out.KillMaxIn, out.Fence = untilTime(p.killMax), p.keeper.lease.handProcess(p)
+	out.KillMaxIn = untilTime(p.killMax)
+	out.Fence = p.keeper.lease.handProcess(p)
+
 	if e := p.notify; e != nil {
-		out.Notify = &handedNotify{FD: h.keep(e.fd), Name: e.name, Warned: e.warned, Watching: e.watchdog != nil, PingedAgo: time.Since(e.pinged), Extend: e.extend}
+		out.Notify = &handedNotify{
+			FD: h.keep(e.fd), Name: e.name, Warned: e.warned, Watching: e.watchdog != nil,
+			PingedAgo: time.Since(e.pinged), Extend: e.extend,
+		}
 	}
 	if o := p.output; o != nil {
 		out.Output = &handedOutput{outputNote: *o.note()}
@@ -217,6 +225,7 @@ func (p *process) handOver(h *handover) handedProcess {
 	if p.recordErr != nil {
 		out.RecordErr = p.recordErr.Error()
 	}
+
 	switch {
 	case p.main == nil:
 	case p.main.own != nil:
@@ -273,6 +282,7 @@ func (c *handedConn) handOver(h *handover) error {
 	for _, fd := range c.Files {
 		h.keep(fd)
 	}
+
 	b := c.run
 	if b == nil {
 		return nil
@@ -287,6 +297,7 @@ func (c *handedConn) handOver(h *handover) error {
 		Got: b.have.data, Truncated: b.have.truncated, Most: b.maxOutput, Fence: b.keeper.lease.handRun(b.fence),
 		Log: b.log, Grace: b.grace, Renewal: b.limit.renewal,
 	}
+
 	select {
 	case ws := <-b.exited:
 		b.exited <- ws
@@ -305,6 +316,7 @@ func takeHandover() (*handover, error) {
 	if err := os.Unsetenv(handoverEnv); err != nil {
 		return nil, err
 	}
+
 	fd, err := strconv.Atoi(s)
 	if err != nil || fd < 3 {
 		return nil, fmt.Errorf("%s=%q is not a valid file descriptor", handoverEnv, s)
@@ -315,6 +327,7 @@ func takeHandover() (*handover, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	h.left = map[int]struct{}{}
 	for _, fd := range h.Keep {
 		h.left[fd] = struct{}{}
@@ -332,7 +345,8 @@ func readHandover(r io.ReaderAt) (*handover, error) {
 		return nil, fmt.Errorf("the keeper state is corrupt: %w", err)
 	}
 	if v.Version < 1 || v.Version > handoverVersion {
-		return nil, fmt.Errorf("the keeper state has version %d, but this supd-keeper (%s) supports only up to version %d", v.Version, build.Version(), handoverVersion)
+		return nil, fmt.Errorf("the keeper state has version %d, but this supd-keeper (%s) supports only up to version %d",
+			v.Version, build.Version(), handoverVersion)
 	}
 	h := new(handover)
 	if err := json.Unmarshal(b, h); err != nil {

@@ -91,6 +91,7 @@ func (k *Keeper) isolateLocked(m *member, n *launch.Program) (done func(), ex *k
 	if id.sharing == "" {
 		return func() {}, nil
 	}
+
 	s, err := k.pid1Of(id)
 	if err != nil {
 		return nil, &keeper.ErrExec{Step: "namespace", Err: err}
@@ -98,7 +99,9 @@ func (k *Keeper) isolateLocked(m *member, n *launch.Program) (done func(), ex *k
 	if s.PID != 0 {
 		done, err = n.JoinPID1(s, id.sharing)
 	}
-	if s.PID == 0 || errors.Is(err, unix.ESRCH) || errors.Is(err, os.ErrNotExist) {
+
+	noPID1 := s.PID == 0 || errors.Is(err, unix.ESRCH) || errors.Is(err, os.ErrNotExist)
+	if noPID1 {
 		if s, ex = k.startPID1(id); ex != nil {
 			return nil, ex
 		}
@@ -259,6 +262,7 @@ func (r *activeRun) releasePID1() {
 	if !r.isolated {
 		return
 	}
+
 	m := r.keeper.member(r.key.member)
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -54,7 +54,15 @@ type journalBatch struct {
 
 // openJournal replays the changes that a reboot may have lost. The caller must hold the directory's lock.
 func openJournal(f files, boot string, superseded func() bool, log *slog.Logger) (*journal, error) {
-	j := &journal{files: f, boot: boot, log: log, superseded: superseded, wrote: make(chan struct{}, 1), unsynced: map[string]bool{}, broken: errors.New("the keeper's journal has not been checkpointed yet")}
+	j := &journal{
+		files:      f,
+		boot:       boot,
+		log:        log,
+		superseded: superseded,
+		wrote:      make(chan struct{}, 1),
+		unsynced:   map[string]bool{},
+		broken:     errors.New("the keeper's journal has not been checkpointed yet"),
+	}
 	changes, err := readJournal(f.journal())
 	if err != nil {
 		return nil, err
@@ -149,7 +157,8 @@ func (j *journal) write(b *journalBatch) {
 	if b.err == nil {
 		b.err = writeAndSync(j.files.journal(), os.O_APPEND, b.lines) // opened each time, so that its removal is noticed
 		if b.err != nil {
-			j.log.Warn("failed to write the keeper's journal, syncing process records and epochs individually until the journal is writable again", "err", b.err)
+			j.log.Warn("failed to write the keeper's journal, "+
+				"syncing process records and epochs individually until the journal is writable again", "err", b.err)
 		}
 	}
 	j.mu.Lock()
@@ -176,6 +185,8 @@ func (j *journal) checkpoint() error {
 			return err
 		}
 	}
+
+	// The last pass blocks changes, so that the journal holds nothing that is not synced when it is emptied.
 	j.changing.Lock()
 	defer j.changing.Unlock()
 	if err := j.syncFiles(); err != nil {

@@ -62,7 +62,7 @@ type Keeper struct {
 	foundLocks map[string][]string // see locksByMember; as at this keeper's start
 	boot       string
 	cgroups    *cgroups
-	noCgroups  error // why cg is nil
+	noCgroups  error // why cgroups is nil
 	launch     *launch.Launcher
 	watch      *watcher
 	logs       *logWatch
@@ -185,6 +185,7 @@ func (k *Keeper) open() (closeAll func(), err error) {
 	if err := k.lockDir(); err != nil {
 		return nil, err
 	}
+
 	null, err := unix.Open("/dev/null", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		k.dirLock.close()
@@ -206,6 +207,7 @@ func (k *Keeper) open() (closeAll func(), err error) {
 			k.mountWatch.close()
 		}
 	}
+
 	if err := k.prepare(null); err != nil {
 		closeAll()
 		return nil, err
@@ -226,18 +228,21 @@ func (k *Keeper) prepare(null int) (err error) {
 	if k.lease, err = openLease(k.files.lease(), k.boot, k.opts.clock, k.log); err != nil {
 		return err
 	}
+
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return os.NewSyscallError("prctl", err)
 	}
 	if k.opts.Cgroup != "" || k.opts.CgroupRoot != "" {
 		if k.cgroups, err = openCgroups(k.opts.Cgroup, k.opts.CgroupRoot); err != nil {
-			k.cgroups, k.noCgroups = nil, err
+			k.cgroups = nil
+			k.noCgroups = err
 			if k.opts.CgroupRoot != "" { // a delegated cgroup must work
 				return err
 			}
 			k.log.Warn("cgroups are unavailable, tracking members by process group instead", "err", err)
 		}
 	}
+
 	if k.watch, err = newWatcher(k.task); err != nil {
 		return err
 	}
@@ -253,6 +258,7 @@ func (k *Keeper) prepare(null int) (err error) {
 	if err := k.awaitMountChange(); err != nil {
 		return err
 	}
+
 	if k.launch, err = launch.NewLauncher(null, k.quiescer.taskNow, k.onOrphanExit, k.log); err != nil {
 		return err
 	}
@@ -262,11 +268,13 @@ func (k *Keeper) prepare(null int) (err error) {
 	if err := k.launch.ReserveFDs(); err != nil {
 		return err
 	}
+
 	link, err := guard.NewLink(k.opts.Dir, newGuardSetup(k.opts, k.launch), k.log, k.lease.allUpdates, k.task)
 	if err != nil {
 		return err
 	}
 	k.lease.attach(link)
+
 	k.table = newTable(time.Now())
 	k.table.noMounts = k.launch.NoNamespaces
 	k.logGuard = newLogGuardLink(k.opts, k.launch, k.task, k.table.setOwnFault)
@@ -276,6 +284,7 @@ func (k *Keeper) prepare(null int) (err error) {
 		return err
 	}
 	k.table.gaveUp(highest)
+
 	switch {
 	case k.inherited != nil:
 		k.table.version = k.inherited.Table + 1
@@ -298,12 +307,14 @@ func (k *Keeper) tryCloneInto() error {
 		return &os.PathError{Op: "open", Path: dir, Err: err}
 	}
 	defer unix.Close(fd)
+
 	if err := cgroup.MustNotBeFrozen(dir); err != nil { // a child would never get to its exec
 		k.launch.NoCloneInto.Store(true)
 		k.log.Warn("cannot fork members directly into their cgroups, moving them after the fork instead", "err", err)
 		return cgroup.Remove(dir)
 	}
 	null := uintptr(k.launch.Null)
+
 	// A stage with nothing to do exits immediately.
 	pid, err := syscall.ForkExec(launch.SelfExe, []string{"supd-keeper", "stage"}, &syscall.ProcAttr{
 		Files: []uintptr{null, null, null}, Sys: &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: fd},

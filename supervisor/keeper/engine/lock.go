@@ -38,6 +38,7 @@ func lockOpened(fd int, path string) error {
 	if mine.Mode&unix.S_IFMT != unix.S_IFREG {
 		return fmt.Errorf("lock file %s is not a regular file", path)
 	}
+
 	err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		// A child of the keeper's that has not exec'ed yet may hold a copy of a descriptor just closed.
@@ -51,6 +52,8 @@ func lockOpened(fd int, path string) error {
 	if err != nil {
 		return &os.PathError{Op: "flock", Path: path, Err: err}
 	}
+
+	// A lock on a file that is no longer at path would not keep out the next process that opens path.
 	if err := unix.Stat(path, &there); err != nil {
 		return &os.PathError{Op: "stat", Path: path, Err: err}
 	}

@@ -38,20 +38,24 @@ func (o *output) checkLocked(now time.Time) (grown int64) {
 		o.problem = "cannot check the log file: " + err.Error()
 		return 0
 	}
+
 	if st.Size < o.size {
 		o.onTruncatedLocked(st.Size)
 	}
 	o.size = st.Size
-	grown, o.seen = o.size-o.seen, o.size
+	grown = o.size - o.seen
+	o.seen = o.size
 	if o.movedLocked() && o.pipe >= 0 {
 		o.reopenLocked()
 		return grown
 	}
+
 	if !o.gone && o.index.Due(now, o.size, grown > 0) {
 		if err := o.index.Note(now, o.size, o.head); err != nil && !memberlog.IsFull(err) {
 			o.warn("cannot write the timestamp index of the member's log", err)
 		}
 	}
+
 	o.problem = o.boundLocked(&st)
 	if !o.trimmed {
 		o.trimmed = true
@@ -78,6 +82,7 @@ func (o *output) boundLocked(st *unix.Stat_t) string {
 			o.head = d / o.block * o.block
 		}
 	}
+
 	to := memberlog.PunchTo(o.head, o.size, o.limit, o.block)
 	if to == o.head || o.noHoles {
 		return o.emptyLocked()
@@ -88,6 +93,7 @@ func (o *output) boundLocked(st *unix.Stat_t) string {
 			err = errors.Join(memberlog.ErrNoHoles, derr)
 		}
 	}
+
 	switch {
 	case errors.Is(err, memberlog.ErrNoHoles):
 		o.noHoles = true
@@ -109,7 +115,9 @@ func (o *output) foldLocked() string {
 		o.warn("truncating the log before it exceeds the file system's maximum file size", err)
 		return o.truncateLocked()
 	}
-	o.size, o.seen, o.head = o.size-memberlog.FoldSize, o.seen-memberlog.FoldSize, o.head-memberlog.FoldSize
+	o.size = o.size - memberlog.FoldSize
+	o.seen = o.seen - memberlog.FoldSize
+	o.head = o.head - memberlog.FoldSize
 	o.forgetTimesLocked()
 	return ""
 }
@@ -125,7 +133,9 @@ func (o *output) truncateLocked() string {
 	if err := unix.Ftruncate(o.file, 0); err != nil {
 		return "cannot truncate the log file: " + err.Error()
 	}
-	o.size, o.seen, o.head = 0, 0, 0
+	o.size = 0
+	o.seen = 0
+	o.head = 0
 	o.forgetTimesLocked()
 	return ""
 }
@@ -144,13 +154,17 @@ func (o *output) emptyLocked() string {
 
 // onTruncatedLocked starts over after another process has truncated the log.
 func (o *output) onTruncatedLocked(size int64) {
-	o.warn("the member's log was truncated, possibly by a program that opened /dev/stdout with >. To prevent this, set the output field to pipe", fmt.Errorf("size dropped from %d to %d bytes", o.size, size))
-	o.size, o.seen, o.head = size, size, 0
+	o.warn("the member's log was truncated, possibly by a program that opened /dev/stdout with >. "+
+		"To prevent this, set the output field to pipe", fmt.Errorf("size dropped from %d to %d bytes", o.size, size))
+	o.size = size
+	o.seen = size
+	o.head = 0
 	o.forgetTimesLocked()
 }
 
 func (o *output) warn(what string, err error) {
-	o.process.keeper.log.Warn("problem with a member's log", "member", o.process.key.member, "process", o.process.key.process, "log", o.path, "what", what, "err", err)
+	o.process.keeper.log.Warn("problem with a member's log", "member", o.process.key.member, "process", o.process.key.process,
+		"log", o.path, "what", what, "err", err)
 }
 
 // scheduleCheckLocked plans the next check: by timer while the log grows, by inotify once it is quiet.
@@ -207,6 +221,7 @@ func (o *output) reopenIdle() {
 	if !idle {
 		return
 	}
+
 	const flags = unix.O_WRONLY | unix.O_APPEND
 	fd, err := openSame(o.path, id, flags)
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) {
@@ -214,13 +229,15 @@ func (o *output) reopenIdle() {
 		fd, err = o.process.findOpen(id, flags)
 		o.process.member.mu.Unlock()
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
 	case fd >= 0 && o.closed:
 		unix.Close(fd)
 	case fd >= 0:
-		o.file, o.idle = fd, false
+		o.file = fd
+		o.idle = false
 	case err == nil: // nothing writes to it any more
 		o.movedLocked()
 	default:
@@ -244,7 +261,9 @@ func (o *output) woken(wd int32) {
 		o.mu.Unlock()
 		return
 	}
-	o.watched, o.pause, o.checked = 0, memberlog.FirstCheck, time.Now().Add(-memberlog.FirstCheck)
+	o.watched = 0
+	o.pause = memberlog.FirstCheck
+	o.checked = time.Now().Add(-memberlog.FirstCheck)
 	o.mu.Unlock()
 	o.check()
 }

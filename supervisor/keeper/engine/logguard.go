@@ -60,7 +60,8 @@ func (k *Keeper) copyPipes(ctx context.Context) (err error) {
 		return err
 	}
 	defer null.Close()
-	k.launch, k.table = &launch.Launcher{Null: int(null.Fd())}, newTable(time.Now())
+	k.launch = &launch.Launcher{Null: int(null.Fd())}
+	k.table = newTable(time.Now())
 	if k.boot, err = proc.BootID(); err != nil {
 		return err
 	}
@@ -71,6 +72,7 @@ func (k *Keeper) copyPipes(ctx context.Context) (err error) {
 	if k.watch, err = newWatcher(k.task); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	watched := make(chan error, 1)
 	go func() {
@@ -89,17 +91,21 @@ func (k *Keeper) adoptPipes() error {
 	keys, _, err := k.files.listRecords()
 	for _, key := range keys {
 		l, lerr := k.files.readExecRecord(key)
-		if lerr != nil || l.Boot != k.boot || l.PID == 0 || l.Output == nil || l.Output.PipeIno == 0 {
+		ranInThisBoot := lerr == nil && l.Boot == k.boot && l.PID != 0
+		hasPipe := l.Output != nil && l.Output.PipeIno != 0
+		if !ranInThisBoot || !hasPipe {
 			continue // the next keeper reports damaged files
 		}
 		r, rerr := k.files.readRecord(key)
 		if rerr != nil {
 			continue
 		}
+
 		m := k.member(key.member)
 		m.mu.Lock()
 		p := k.newProcess(m, key.process)
-		p.start, p.adoptedCgroup = packStart(r.Start), l.Cgroup
+		p.start = packStart(r.Start)
+		p.adoptedCgroup = l.Cgroup
 		p.main = &mainProc{stat: proc.Stat{PID: l.PID, Ticks: l.Ticks}}
 		p.adoptOutput(l.Output) // finds the pipe by its inode, so a reused pid does no harm
 		m.mu.Unlock()

@@ -49,6 +49,7 @@ func (p *process) openNotify() (env []string, note string) {
 	if !p.start.Notify {
 		return nil, ""
 	}
+
 	e, err := p.newNotifySocket(p.keeper.files.notify(p.key))
 	if err != nil {
 		name := "@supd-notify-" + rand.Text()
@@ -57,6 +58,7 @@ func (p *process) openNotify() (env []string, note string) {
 			return nil, "cannot receive sd_notify messages: " + errors.Join(err, aerr).Error()
 		}
 	}
+
 	p.notify = e
 	env = []string{"NOTIFY_SOCKET=" + e.name}
 	if p.start.Watchdog > 0 {
@@ -86,6 +88,7 @@ func (p *process) reopenNotify(l execRecord) {
 	if !p.start.Notify {
 		return
 	}
+
 	name := l.Socket
 	if name == "" {
 		name = p.keeper.files.notify(p.key)
@@ -96,8 +99,10 @@ func (p *process) reopenNotify(l execRecord) {
 		return
 	}
 	p.notify = e
+
 	s := &p.status.Notify
-	if s.Missed = 0; s.Watched {
+	s.Missed = 0
+	if s.Watched {
 		p.watchPings(e)
 	}
 	if s.Extending {
@@ -115,6 +120,7 @@ func (p *process) newNotifySocket(name string) (*notifySocket, error) {
 			return nil, err
 		}
 	}
+
 	var fd int
 	err := network.Inside(p.member.net.netNS, func() (err error) { // an abstract name belongs to a network namespace
 		fd, err = unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
@@ -123,6 +129,7 @@ func (p *process) newNotifySocket(name string) (*notifySocket, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	e := &notifySocket{fd: fd, name: name}
 	err = os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PASSCRED, 1))
 	if err == nil {

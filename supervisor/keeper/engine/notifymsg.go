@@ -36,6 +36,7 @@ func parseNotice(b []byte) notice {
 	if b = bytes.TrimRight(b, "\x00"); bytes.IndexByte(b, 0) >= 0 {
 		return n
 	}
+
 	for line := range strings.SplitSeq(string(b), "\n") {
 		name, value, _ := strings.Cut(line, "=")
 		switch name {
@@ -91,10 +92,13 @@ func applyNotice(s keeper.NotifyStatus, n notice) keeper.NotifyStatus {
 	if n.errno != 0 {
 		s.Errno = n.errno
 	}
+
 	s.Stopping = s.Stopping || n.stopping
 	s.Reloading = s.Reloading || n.reloading
 	if n.ready {
-		s.Ready, s.Reloading, s.Extending = true, false, false
+		s.Ready = true
+		s.Reloading = false
+		s.Extending = false
 	}
 	if n.ready || n.ping {
 		s.Watched = true

@@ -29,6 +29,7 @@ func (k *Keeper) outdated() ([]keeper.OutdatedProcess, error) {
 	case <-time.After(codeWatchWait):
 		return nil, fmt.Errorf("%w: an earlier check for outdated programs has not finished", keeper.ErrBusy)
 	}
+
 	table, _ := k.table.after(0, false)
 	trees := make([]proc.Tree, 0, len(table.Processes))
 	keys := make(map[int]key, len(table.Processes))
@@ -38,6 +39,7 @@ func (k *Keeper) outdated() ([]keeper.OutdatedProcess, error) {
 			keys[s.PID] = key{s.Member, s.Process}
 		}
 	}
+
 	found := watch.Check(trees, func(t proc.Tree) []int { return k.processesOf(keys[t.PID], t.PID) }, time.Now())
 	var out []keeper.OutdatedProcess
 	for _, t := range trees {

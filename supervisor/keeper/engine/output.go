@@ -78,6 +78,7 @@ func (p *process) openOutput() (fd int, done func()) {
 	if p.start.LogDir == "" {
 		return p.keeper.launch.Null, func() {}
 	}
+
 	o := p.newOutput()
 	piped := p.start.Output == keeper.OutputPipe
 	flags := unix.O_APPEND
@@ -88,24 +89,32 @@ func (p *process) openOutput() (fd int, done func()) {
 	if err == nil {
 		err = o.take(log)
 	}
+
 	if piped {
-		if o.dropping = err; err != nil {
+		o.dropping = err
+		if err != nil {
 			o.tried = time.Now()
 		}
 		if fd, err = o.makePipe(&p.start.Exec); err != nil {
 			err = fmt.Errorf("cannot create a pipe: %w", err)
 		}
-	} else if fd = o.file; err == nil {
-		if err := giveTo(fd, &p.start.Exec); err != nil {
-			o.warn("cannot change the log's owner to the member's user, so the process cannot reopen /dev/stdout", err)
+	} else {
+		fd = o.file
+		if err == nil {
+			if err := giveTo(fd, &p.start.Exec); err != nil {
+				o.warn("cannot change the log's owner to the member's user, so the process cannot reopen /dev/stdout", err)
+			}
 		}
 	}
+
 	if err != nil {
 		p.logNote = "output is not being logged: " + err.Error()
 		o.close()
 		return p.keeper.launch.Null, func() {}
 	}
-	p.output, o.published = o, o.troubleLocked()
+
+	p.output = o
+	o.published = o.troubleLocked()
 	p.logNote = o.published
 	if piped {
 		return fd, func() { unix.Close(fd) }
@@ -137,7 +146,11 @@ func (o *output) take(fd int) error {
 		unix.Close(fd)
 		return os.NewSyscallError("fstat", err)
 	}
-	o.file, o.fileID, o.size, o.seen, o.head = fd, proc.FileIDOf(&st), st.Size, st.Size, 0
+	o.file = fd
+	o.fileID = proc.FileIDOf(&st)
+	o.size = st.Size
+	o.seen = st.Size
+	o.head = 0
 	o.regular = st.Mode&unix.S_IFMT == unix.S_IFREG
 	o.block = memberlog.BlockSize(&st)
 	o.index = memberlog.NewIndex(o.path, st.Ino)
@@ -174,10 +187,12 @@ func (o *output) close() {
 	if o.closed {
 		return
 	}
+
 	if o.pipe >= 0 {
 		o.drainLocked(finalRounds)
 		o.closePipeLocked()
 	}
+
 	o.closed = true
 	o.unwatchLocked()
 	if o.timer != nil {
@@ -248,17 +263,22 @@ func (p *process) adoptOutput(n *outputNote) {
 	if p.start.LogDir == "" {
 		return
 	}
+
 	o := p.newOutput()
+	piped := n != nil && n.PipeIno != 0
 	flags := unix.O_APPEND
-	if n != nil && n.PipeIno != 0 {
+	if piped {
 		flags = 0
 	}
 	fd, err := memberlog.Reopen(o.path, flags)
 	if err == nil {
 		err = o.take(fd)
 	}
+
+	removed := errors.Is(err, os.ErrNotExist)
+	replaced := err == nil && n != nil && o.fileID != proc.FileID{Dev: n.LogDev, Ino: n.LogIno}
 	switch {
-	case flags != 0 && (errors.Is(err, os.ErrNotExist) || (err == nil && n != nil && o.fileID != (proc.FileID{Dev: n.LogDev, Ino: n.LogIno}))):
+	case !piped && (removed || replaced): // the process still writes to the file that it has open
 		o.gone = true
 		if o.file >= 0 {
 			unix.Close(o.file)
@@ -267,9 +287,12 @@ func (p *process) adoptOutput(n *outputNote) {
 	case err != nil:
 		o.problem = "cannot open the log file: " + err.Error()
 	}
-	if flags == 0 {
+
+	if piped {
 		o.pipeID = proc.FileID{Dev: n.PipeDev, Ino: n.PipeIno}
-		if o.pipe, p.handedPipe = p.handedPipe, 0; o.pipe == 0 {
+		o.pipe = p.handedPipe
+		p.handedPipe = 0
+		if o.pipe == 0 {
 			o.pipe, err = p.findOpen(o.pipeID, unix.O_RDONLY)
 		} else {
 			err = nil
@@ -278,7 +301,9 @@ func (p *process) adoptOutput(n *outputNote) {
 			o.problem = fmt.Sprintf("can no longer read the output of the process, which may block when it writes: %v", err)
 		}
 	}
-	p.output, o.published = o, o.troubleLocked()
+
+	p.output = o
+	o.published = o.troubleLocked()
 	p.logNote = o.published
 	o.begin()
 }

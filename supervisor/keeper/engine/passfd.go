@@ -25,6 +25,7 @@ func (r *fileReader) Read(b []byte) (int, error) {
 	if oobn <= 0 {
 		return n, err
 	}
+
 	msgs, perr := unix.ParseSocketControlMessage(r.oob[:oobn])
 	if perr != nil {
 		return n, perr

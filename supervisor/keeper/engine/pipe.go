@@ -38,6 +38,7 @@ func (o *output) makePipe(e *keeper.Exec) (child int, err error) {
 		unix.Close(fds[0])
 		return -1, os.NewSyscallError(what, err)
 	}
+
 	if err := giveTo(fds[0], e); err != nil {
 		unix.Close(fds[0])
 		return -1, err
@@ -49,6 +50,7 @@ func (o *output) makePipe(e *keeper.Exec) (child int, err error) {
 	if child, err = unix.Open("/proc/self/fd/"+strconv.Itoa(fds[1]), unix.O_RDWR|unix.O_CLOEXEC, 0); err != nil {
 		return fail("open", err)
 	}
+
 	// An ordinary user has a quota of large pipes. Beyond it the pipe keeps its default size.
 	_, _ = unix.FcntlInt(uintptr(fds[0]), unix.F_SETPIPE_SZ, pipeSize)
 	o.pipe, o.pipeID = fds[0], proc.FileIDOf(&st)
@@ -61,6 +63,7 @@ func (p *process) findOpen(id proc.FileID, flags int) (int, error) {
 	if p.main == nil {
 		return -1, nil
 	}
+
 	pids := []int{p.main.stat.PID}
 	var others []proc.Stat
 	var err error
@@ -72,6 +75,7 @@ func (p *process) findOpen(id proc.FileID, flags int) (int, error) {
 	for _, s := range others {
 		pids = append(pids, s.PID)
 	}
+
 	for _, pid := range pids {
 		dir := "/proc/" + strconv.Itoa(pid) + "/fd"
 		names, rerr := os.ReadDir(dir)
@@ -134,6 +138,7 @@ func (o *output) drain() {
 		o.mu.Unlock()
 		return
 	}
+
 	o.unwatchPipe, o.drainTimer = nil, nil
 	moved, empty, end := o.drainLocked(pipeRounds)
 	switch {
@@ -146,6 +151,7 @@ func (o *output) drain() {
 	default:
 		o.waitLocked(0)
 	}
+
 	if moved > 0 && o.file >= 0 && o.regular {
 		o.scheduleLocked(memberlog.FirstCheck)
 	}
@@ -161,6 +167,7 @@ func (o *output) drainLocked(rounds int) (moved int64, empty, end bool) {
 	if o.file >= 0 && o.regular {
 		o.endOfLogLocked()
 	}
+
 	for range rounds {
 		n, err := o.spliceLocked()
 		switch {
@@ -201,6 +208,7 @@ func (o *output) spliceLocked() (int64, error) {
 	if o.dropped > 0 && !o.markDroppedLocked() {
 		return o.dropLocked(o.dropping)
 	}
+
 	var at *int64
 	if o.regular {
 		at = &o.size

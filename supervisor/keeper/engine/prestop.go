@@ -35,37 +35,47 @@ func checkPreStop(h *keeper.PreStop) error {
 func (p *process) beginStopWithHook(timeout time.Duration) {
 	h := p.start.PreStop
 	grace := min(keeper.LeastGrace, timeout)
+
 	p.cancelTimers()
 	p.poll = 0
 	p.become(keeper.Stopping)
 	p.status.NextStart = time.Time{}
-	p.why, p.trouble = "running the preStop hook", ""
+	p.why = "running the preStop hook"
+	p.trouble = ""
 	now := time.Now()
 	signalBy := now.Add(timeout)
-	p.killAt, p.killMax = signalBy.Add(grace), now.Add(extendTimes*min(timeout, maxStopCounted))
+	p.killAt = signalBy.Add(grace)
+	p.killMax = now.Add(extendTimes * min(timeout, maxStopCounted))
 	p.grace.set(p.stopSignal())
+
 	x := p.start.unpack().Exec
-	x.Argv, x.Env = h.Argv, keeper.MergeEnv(x.Env, h.Env)
+	x.Argv = h.Argv
+	x.Env = keeper.MergeEnv(x.Env, h.Env)
 	run := keeper.Run{Member: p.key.member, Process: p.key.process, Exec: x, Timeout: timeout, MaxOutput: 1, Fence: p.start.Fence}
 	if h.Timeout != 0 {
 		run.Timeout = min(timeout, h.Timeout)
 	}
+
 	ctx, cancel := context.WithCancel(p.keeper.quiescer.untilExit())
 	p.endHook = cancel
 	m := p.main
 	p.keeper.task(func() { // lasts as long as the hook, and blocks upgrades meanwhile
 		defer cancel()
 		p.keeper.runPreStop(ctx, run, h.Get)
+
 		p.member.mu.Lock()
 		defer p.member.mu.Unlock()
 		p.endHook = nil
 		if p.main != m || p.status.State != keeper.Stopping || !time.Now().Before(p.killAt) {
 			return
 		}
+
+		// However long the hook took, the process gets a short grace period after its signal.
 		if after := time.Now().Add(grace); after.After(signalBy) {
 			signalBy = after
 		}
-		p.killAt, p.why = signalBy, ""
+		p.killAt = signalBy
+		p.why = ""
 		if err := p.keeper.signal(m, p.stopSignal()); err != nil {
 			p.trouble = fmt.Sprintf("cannot signal process %d: %v", m.stat.PID, err)
 		}
@@ -73,6 +83,7 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 		p.publish()
 		p.saveExecRecord()
 	})
+
 	p.later(time.Until(p.killAt), p.killDue)
 	p.publish()
 	p.saveExecRecord()
@@ -90,6 +101,7 @@ func (k *Keeper) runPreStop(ctx context.Context, run keeper.Run, get *keeper.Get
 	} else {
 		res = *r
 	}
+
 	switch {
 	case err != nil:
 	case res.TimedOut:
@@ -99,6 +111,7 @@ func (k *Keeper) runPreStop(ctx context.Context, run keeper.Run, get *keeper.Get
 	case res.Code != 0:
 		err = fmt.Errorf("exited with status %d", res.Code)
 	}
+
 	log := k.log.With("member", run.Member, "process", run.Process, "after", time.Since(began).Round(time.Millisecond))
 	if err != nil {
 		log.Warn("preStop hook failed", "err", err)
@@ -118,6 +131,7 @@ func sendGet(ctx context.Context, g *keeper.Get, timeout time.Duration) error {
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.SetDeadline(time.Unix(1, 0)) })()
+
 	if _, err := c.Write(g.Request); err != nil {
 		return err
 	}
@@ -125,6 +139,7 @@ func sendGet(ctx context.Context, g *keeper.Get, timeout time.Duration) error {
 	if err != nil {
 		return fmt.Errorf("no response from %s: %w", g.To, err)
 	}
+
 	words := strings.Fields(line)
 	if len(words) < 2 || !strings.HasPrefix(words[0], "HTTP/") {
 		return fmt.Errorf("the response from %s is not valid HTTP", g.To)

@@ -192,6 +192,8 @@ func (g *quiescer) quiesce(asking *worker) error {
 	defer g.mu.Unlock()
 	g.resumed = make(chan struct{})
 	g.end()
+
+	// If the first round times out, abort the responses that clients do not read, and wait once more.
 	for round := range 2 {
 		late := time.NewTimer(quiesceTimeout)
 		defer late.Stop()
@@ -211,6 +213,7 @@ func (g *quiescer) quiesce(asking *worker) error {
 			}
 		}
 	}
+
 	err := g.busyLocked(asking)
 	g.resumeLocked()
 	return err

@@ -15,6 +15,7 @@ func serveQuota(q *keeper.Quota) (*quota.Usage, error) {
 	case q.Limit != nil && *q.Limit < 0:
 		return nil, keeper.Invalid("a limit must not be negative")
 	}
+
 	state, err := quota.StateOf(q.Dev)
 	if err != nil {
 		return nil, err
@@ -22,6 +23,7 @@ func serveQuota(q *keeper.Quota) (*quota.Usage, error) {
 	if state != quota.Enforced {
 		return nil, keeper.ErrNoQuota
 	}
+
 	if q.Limit != nil {
 		if err := quota.SetLimit(q.Dev, q.Project, *q.Limit); err != nil {
 			return nil, err

@@ -169,6 +169,7 @@ func writeInPlace(path string, v any) error {
 		return err
 	}
 	b = sealed(b)
+
 	fd, err := unix.Open(path, unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC|unix.O_NOFOLLOW, uint32(modePrivate))
 	if err != nil {
 		return &os.PathError{Op: "open", Path: path, Err: err}
@@ -274,6 +275,7 @@ func (f files) listRecords() (keys []key, temporary []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	seen := map[key]bool{}
 	var errs []error
 	for _, e := range entries {

@@ -67,7 +67,14 @@ type mountNSWatch struct {
 }
 
 func newMountNSWatch() (*mountNSWatch, error) {
-	w := &mountNSWatch{fd: -1, slots: make(keeper.Slots, repairsAtOnce), by: map[nameIn]map[*mainProc]*process{}, use: map[int32]int{}, mounts: map[string]map[*mainProc]*process{}, points: map[string]*awaitedPoint{}}
+	w := &mountNSWatch{
+		fd:     -1,
+		slots:  make(keeper.Slots, repairsAtOnce),
+		by:     map[nameIn]map[*mainProc]*process{},
+		use:    map[int32]int{},
+		mounts: map[string]map[*mainProc]*process{},
+		points: map[string]*awaitedPoint{},
+	}
 	if os.Geteuid() != 0 { // without root no member has mounts
 		return w, nil
 	}
@@ -144,6 +151,7 @@ func (w *mountNSWatch) forget(m *mainProc) {
 			delete(w.mounts, path)
 		}
 	}
+
 	for at, all := range w.by {
 		if _, ok := all[m]; !ok {
 			continue
@@ -152,7 +160,8 @@ func (w *mountNSWatch) forget(m *mainProc) {
 			continue
 		}
 		delete(w.by, at)
-		if w.use[at.dir]--; w.use[at.dir] == 0 {
+		w.use[at.dir]--
+		if w.use[at.dir] == 0 {
 			delete(w.use, at.dir)
 			_, _ = unix.InotifyRmWatch(w.fd, uint32(at.dir)) // fails if the directory has gone
 		}
@@ -194,13 +203,14 @@ func readInotify(fd int) (events []nameIn, overflow bool) {
 	}
 }
 
-// watchHostMounts repairs all mount namespaces whenever the host's mounts change, until ctx ends: a host mount propagates to
-// members and may cover theirs. It cannot use the watcher, whose nested epoll polls twice, while mountinfo reports each
-// change only once.
+// watchHostMounts repairs all mount namespaces whenever the host's mounts change, until ctx ends: a host mount
+// propagates to members and may cover theirs. It cannot use the watcher, whose nested epoll polls twice, while
+// mountinfo reports each change only once.
 func (k *Keeper) watchHostMounts(ctx context.Context) {
 	if k.mountWatch.table == nil {
 		return
 	}
+
 	raw, err := k.mountWatch.table.SyscallConn()
 	if err == nil {
 		defer context.AfterFunc(ctx, func() { k.mountWatch.table.Close() })()
@@ -324,6 +334,7 @@ func (p *process) reportMounts(remount *launch.Remount, err error) {
 	for _, path := range remount.Restored {
 		p.keeper.log.Warn("restored a member's mount after its mount point was removed or replaced on the host", append(about, "path", path)...)
 	}
+
 	var trouble string
 	if dirs := remount.RestoredDirs; len(dirs) > 0 {
 		trouble = fmt.Sprintf("the keeper remounted %s after the mount point was removed or replaced on the host. "+
@@ -333,9 +344,13 @@ func (p *process) reportMounts(remount *launch.Remount, err error) {
 		trouble = "cannot restore a mount that was lost after a change on the host: " + err.Error()
 		p.keeper.log.Error("failed to restore a member's mounts", append(about, "err", err)...)
 	}
-	if trouble == "" && (v.trouble == "" || v.trouble != p.trouble || !v.failed) {
+
+	showsEarlierFailure := v.failed && v.trouble != "" && v.trouble == p.trouble
+	if trouble == "" && !showsEarlierFailure {
 		return
 	}
-	v.failed, v.trouble, p.trouble = err != nil, trouble, trouble
+	v.failed = err != nil
+	v.trouble = trouble
+	p.trouble = trouble
 	p.publish()
 }

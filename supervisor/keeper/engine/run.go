@@ -40,10 +40,13 @@ func (k *Keeper) serveRun(ctx context.Context, run keeper.Run, c *conn) (*keeper
 	if run.Log != "" && !filepath.IsAbs(run.Log) {
 		return nil, keeper.Invalid("log path %q must be absolute", run.Log)
 	}
+
 	k.followProcess(&run)
 	run.Timeout = cmp.Or(run.Timeout, keeper.DefaultRunTimeout)
 	run.MaxOutput = cmp.Or(run.MaxOutput, keeper.DefaultMaxOutput)
 	limit := newRunLimit(&run)
+
+	// Join the lease first, because no address is announced without it.
 	var fence *runFence
 	if run.Fence {
 		var err error
@@ -58,6 +61,7 @@ func (k *Keeper) serveRun(ctx context.Context, run keeper.Run, c *conn) (*keeper
 			return nil, err
 		}
 	}
+
 	ns, done, err := k.connectRun(&run, fence)
 	if err != nil {
 		k.lease.leaveRun(fence)
@@ -93,6 +97,7 @@ func (k *Keeper) finishRun(ctx context.Context, r *activeRun, c *conn) (*keeper.
 	defer cancel()
 	ctx, lapse := context.WithCancelCause(ctx)
 	defer lapse(nil)
+
 	k.lease.bindRun(r.fence, func(why error) {
 		// Kill here, because the goroutine that waits may be parked. It repeats the kill later and reports errors.
 		_ = r.kill()
@@ -102,6 +107,7 @@ func (k *Keeper) finishRun(ctx context.Context, r *activeRun, c *conn) (*keeper.
 		lapse(why)
 	})
 	defer k.lease.leaveRun(r.fence)
+
 	for {
 		quiesced := k.quiescer.untilQuiesce().Done()
 		if keeperCtx.Err() != nil || c == nil { // not handed over: the keeper is exiting, or started the Run itself
@@ -119,6 +125,8 @@ func (k *Keeper) finishRun(ctx context.Context, r *activeRun, c *conn) (*keeper.
 		case !errors.Is(err, errQuiesced):
 			return nil, err
 		}
+
+		// An upgrade is in progress. If it succeeds, the next keeper continues this Run and park does not return.
 		r.stopReading()
 		k.park(c, handedConn{Unread: c.unread(nil), run: r})
 		r.read()
@@ -155,7 +163,9 @@ type capture struct {
 
 func (k *Keeper) startRun(key key, run *keeper.Run, limit *runLimit, fence *runFence, ns *os.File) (*activeRun, error) {
 	r := k.newRun(key, run.MaxOutput)
-	r.fence, r.log, r.grace = fence, run.Log, run.Grace
+	r.fence = fence
+	r.log = run.Log
+	r.grace = run.Grace
 	r.limit = limit
 	lock := -1
 	if run.Epoch != 0 {
@@ -166,6 +176,7 @@ func (k *Keeper) startRun(key key, run *keeper.Run, limit *runLimit, fence *runF
 		defer unix.Close(lock)
 		r.lock = k.runLock(run)
 	}
+
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
 		return nil, &keeper.ErrExec{Step: "fork", Err: os.NewSyscallError("pipe2", err)}
@@ -175,6 +186,7 @@ func (k *Keeper) startRun(key key, run *keeper.Run, limit *runLimit, fence *runF
 	if err := errors.Join(unix.SetNonblock(p[1], false), giveTo(p[1], &run.Exec)); err != nil {
 		return nil, errors.Join(&keeper.ErrExec{Step: "fork", Err: err}, unix.Close(p[1]), r.output.Close())
 	}
+
 	ex := r.launch(run, p[1], lock, ns)
 	unix.Close(p[1])
 	if ex != nil {
@@ -185,6 +197,7 @@ func (k *Keeper) startRun(key key, run *keeper.Run, limit *runLimit, fence *runF
 		}
 		return nil, ex
 	}
+
 	if k.cgroups == nil || run.Epoch != 0 {
 		k.lease.setRunPID(fence, r.child.PID)
 	}
@@ -242,6 +255,7 @@ func (k *Keeper) launchAux(n *launch.Program, key key, c *launch.Child) *keeper.
 		closeFailed(ex, c)
 		return ex
 	}
+
 	n.Cgroup = k.cgroups.aux(key, k.nextRun())
 	for try := 0; ; try++ {
 		if err := cgroup.Make(n.Cgroup); err != nil {
@@ -252,7 +266,8 @@ func (k *Keeper) launchAux(n *launch.Program, key key, c *launch.Child) *keeper.
 		}
 		ex := k.launch.Start(*n, c)
 		closeFailed(ex, c)
-		if ex == nil || try == launchTries-1 || ex.Step != "cgroup" || !errors.Is(ex, os.ErrNotExist) {
+		cgroupVanished := ex != nil && ex.Step == "cgroup" && errors.Is(ex, os.ErrNotExist)
+		if !cgroupVanished || try == launchTries-1 {
 			return ex
 		}
 	}
@@ -290,9 +305,13 @@ func readBounded(r io.Reader, limit int, c capture, log *stepLog) capture {
 			keep := min(n, limit-len(c.data))
 			c.data = append(c.data, buf[:keep]...)
 			c.truncated = c.truncated || keep < n
-		} else if c.data = append(c.data, buf[:n]...); len(c.data) > 2*limit {
-			c.cut(limit)
+		} else {
+			c.data = append(c.data, buf[:n]...)
+			if len(c.data) > 2*limit {
+				c.cut(limit)
+			}
 		}
+
 		if err != nil { // the end, or the deadline that wait has set
 			if log.path != "" {
 				c.cut(limit)
@@ -344,6 +363,7 @@ func (r *activeRun) wait(ctx context.Context, quiesced, keeperEnds <-chan struct
 			return res, errors.Join(errors.New("the command did not exit after SIGKILL"), r.output.SetReadDeadline(time.Now()))
 		}
 	}
+
 	if r.dir != "" { // kill its leftovers
 		if full, err := cgroup.Populated(r.dir); err != nil || full {
 			if err := errors.Join(err, cgroup.Kill(r.dir), cgroup.WaitEmpty(r.dir)); err != nil {
@@ -356,6 +376,7 @@ func (r *activeRun) wait(ctx context.Context, quiesced, keeperEnds <-chan struct
 			return res, err
 		}
 	}
+
 	// All writers are dead, unless one has left the group on a host without cgroups.
 	if err := r.output.SetReadDeadline(time.Now().Add(drainOutput)); err != nil {
 		return res, err
@@ -363,7 +384,12 @@ func (r *activeRun) wait(ctx context.Context, quiesced, keeperEnds <-chan struct
 	out := <-r.got
 	r.got <- out
 	e := keeper.ExitOf(ws)
-	res.Code, res.Signal, res.Output, res.Truncated, res.Logged = e.Code, e.Signal, out.data, out.truncated, out.logged
+	res.Code = e.Code
+	res.Signal = e.Signal
+	res.Output = out.data
+	res.Truncated = out.truncated
+	res.Logged = out.logged
+
 	if !res.TimedOut && ctx.Err() != nil {
 		return res, context.Cause(ctx)
 	}

@@ -24,6 +24,7 @@ func (k *Keeper) startLock(run *keeper.Run) (lock int, number uint64, err error)
 	m := k.member(run.Member)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if err := m.mayStart(run.Epoch); err != nil {
 		return -1, 0, err
 	}
@@ -39,6 +40,7 @@ func (k *Keeper) startLock(run *keeper.Run) (lock int, number uint64, err error)
 			return -1, 0, fmt.Errorf("%w: the cgroup of %s still contains %s", keeper.ErrBusy, key.label(), proc.List(procs))
 		}
 	}
+
 	if err := k.mustOwnDir(); err != nil {
 		return -1, 0, err
 	}

@@ -104,11 +104,13 @@ func (p *process) adoptSecrets() {
 	if len(p.start.Secrets) == 0 || len(p.secrets.Values) > 0 {
 		return
 	}
+
 	values, err := loadSecrets(p.secrets.File)
 	if err == nil {
 		p.secrets.Values = values
 		return
 	}
+
 	p.keeper.log.Info("reading a running process's secrets from its environment", "member", p.key.member, "process", p.key.process, "reason", err)
 	environ, err := os.ReadFile("/proc/" + strconv.Itoa(p.main.stat.PID) + "/environ")
 	if err != nil || p.keeper.hasExited(p.main) { // the pid may belong to another process by now
@@ -182,6 +184,7 @@ func loadSecrets(name string) ([]keeper.Secret, error) {
 	if !isSecretsFile(name) {
 		return nil, errors.New("the previous keeper did not save a copy of the secrets")
 	}
+
 	f, err := os.OpenFile(filepath.Join(sharedMemory, name), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
@@ -191,9 +194,14 @@ func loadSecrets(name string) ([]keeper.Secret, error) {
 	if err != nil {
 		return nil, err
 	}
-	if sys, ok := st.Sys().(*syscall.Stat_t); !ok || int(sys.Uid) != os.Geteuid() || st.Mode() != modePrivate || sys.Nlink != 1 {
+
+	// Any user can create a file in this directory.
+	sys, ok := st.Sys().(*syscall.Stat_t)
+	writtenByKeeper := ok && int(sys.Uid) == os.Geteuid() && st.Mode() == modePrivate && sys.Nlink == 1
+	if !writtenByKeeper {
 		return nil, fmt.Errorf("%s was not written by the keeper", f.Name())
 	}
+
 	b, err := io.ReadAll(f)
 	if err != nil {
 		return nil, err
@@ -224,6 +232,7 @@ func (k *Keeper) compareSecrets(member, process string) ([]keeper.SecretStatus, 
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]keeper.SecretStatus, 0, len(s.Values))
 	for _, v := range s.Values {
 		now, err := readRegularSecret(keeper.SecretEnv{File: v.File, Text: true}) // as the member's next start reads it

@@ -29,6 +29,7 @@ func (k *Keeper) listen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	k.quiescer.start(ctx)
@@ -38,10 +39,12 @@ func (k *Keeper) listen(ctx context.Context) error {
 	defer cancel()
 	signal.Notify(k.hup, unix.SIGHUP) // before the first answer, after which a client may send one
 	loops.Go(func() { k.upgradeOnSIGHUP(ctx) })
+
 	accepted := make(chan error, 1)
 	go func() { accepted <- k.accept(ctx) }() // ends with dirLock.end, and is waited for
 	close(k.ready)
 	k.log.Info("keeper started", "dir", k.opts.Dir, "boot", k.boot, "cgroup", k.info().Cgroup)
+
 	select {
 	case <-ctx.Done():
 	case err = <-k.failed:
@@ -59,12 +62,14 @@ func (k *Keeper) accept(ctx context.Context) error {
 	defer conns.Wait()
 	w := k.quiescer.enter(nil)
 	defer k.quiescer.leave(w)
+
 	for _, h := range k.inherited.conns() {
 		if c := k.takeConn(h); c != nil {
 			conns.Go(func() { k.serve(ctx, c, &h) })
 		}
 	}
 	k.inherited.done()
+
 	for {
 		l := k.dirLock.listener()
 		c, err := k.acceptOne(l)
@@ -122,6 +127,7 @@ func (k *Keeper) serveCalls(ctx context.Context, c *conn) error {
 		return err
 	}
 	defer c.in.drop()
+
 	for {
 		line, err := c.readLine(k.quiescer.untilQuiesce())
 		if err == nil && line == nil {
@@ -130,6 +136,7 @@ func (k *Keeper) serveCalls(ctx context.Context, c *conn) error {
 		if err != nil && !errors.Is(err, errQuiesced) {
 			return err
 		}
+
 		var resp *keeper.Response
 		if err == nil {
 			resp = k.serveCall(ctx, c, line)
@@ -140,6 +147,7 @@ func (k *Keeper) serveCalls(ctx context.Context, c *conn) error {
 			}
 			continue
 		}
+
 		c.in.drop()
 		if err := k.respond(c, resp); err != nil {
 			return err
@@ -181,7 +189,8 @@ func (k *Keeper) dispatch(ctx context.Context, q *keeper.Request, c *conn) (resp
 	switch q.Op {
 	case "hello":
 		if q.Protocol < keeper.MinProtocol {
-			err = fmt.Errorf("%w: the client uses version %d, but this keeper supports versions %d to %d", keeper.ErrProtocol, q.Protocol, keeper.MinProtocol, keeper.Protocol)
+			err = fmt.Errorf("%w: the client uses version %d, but this keeper supports versions %d to %d",
+				keeper.ErrProtocol, q.Protocol, keeper.MinProtocol, keeper.Protocol)
 			break
 		}
 		i := k.info()
@@ -260,6 +269,7 @@ func (k *Keeper) list(after uint64, changes bool, c *conn) (*keeper.Table, error
 	if t != nil {
 		return t, nil
 	}
+
 	period := k.quiescer.untilQuiesce()
 	here, leave := c.watchHangup(period)
 	defer leave()

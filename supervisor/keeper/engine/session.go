@@ -137,6 +137,7 @@ func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) 
 	case p.status.State != keeper.Running:
 		return nil, fmt.Errorf("%w: %s is %s", keeper.ErrBusy, p.key.label(), p.status.State)
 	}
+
 	whole := p.start.unpack()
 	p.secrets.giveTo(&whole.Exec)
 	e := sessionExec(&whole.Exec, q)
@@ -151,6 +152,7 @@ func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) 
 		return nil, &keeper.ErrExec{Step: "namespace", Err: err}
 	}
 	defer launch.CloseNamespaces(n.Join)
+
 	s := k.newSession(p.key)
 	if ex := k.launchAux(&n, p.key, s.child); ex != nil {
 		if n.Cgroup != "" {
@@ -218,7 +220,10 @@ func sessionFiles(files []int) (stdio [3]int, tty bool, err error) {
 // because the session enters the process's namespaces.
 func sessionExec(process *keeper.Exec, q *keeper.Session) keeper.Exec {
 	e := *process
-	e.Mounts, e.ReadOnlyPaths, e.Volumes, e.Hostname = q.Mounts, nil, nil, ""
+	e.Mounts = q.Mounts
+	e.ReadOnlyPaths = nil
+	e.Volumes = nil
+	e.Hostname = ""
 	e.Argv = commandLine(q.Argv, q.Self)
 	e.Env = keeper.MergeEnv(process.Env, q.Env)
 	return e
@@ -247,6 +252,7 @@ func (s *session) wait(ctx context.Context) (res keeper.SessionResult, err error
 	if err != nil {
 		return res, err
 	}
+
 	e := keeper.ExitOf(ws)
 	res.Code, res.Signal = e.Code, e.Signal
 	if err := s.kill(); err != nil { // kill its leftovers

@@ -21,12 +21,14 @@ func (p *process) strays() (found []proc.Stat, err error) {
 	if p.start.Epoch <= p.member.givenUp { // giveUp has found none
 		return nil, nil
 	}
+
 	// A dying process loses its environment before its children become orphans, so a stray counts until it is dead.
 	for _, s := range p.knownStrays {
 		if now, err := proc.Read(s.PID); err == nil && now.Ticks == s.Ticks && !now.Dead() {
 			found = append(found, s)
 		}
 	}
+
 	orphans, err := p.keeper.launch.Reaper.Orphans()
 	isolated, ierr := p.isolatedOrphans()
 	err = errors.Join(err, ierr)
@@ -45,6 +47,7 @@ func (p *process) strays() (found []proc.Stat, err error) {
 			found = append(found, s)
 		}
 	}
+
 	p.knownStrays = found
 	return found, err
 }

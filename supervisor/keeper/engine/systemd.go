@@ -20,6 +20,7 @@ func (k *Keeper) reportToSystemd(ctx context.Context, s sdnotify.Manager) {
 	case <-ctx.Done():
 		return
 	}
+
 	lastErr := ""
 	send := func(what string) {
 		switch err := s.Send(what); {
@@ -30,10 +31,12 @@ func (k *Keeper) reportToSystemd(ctx context.Context, s sdnotify.Manager) {
 			k.log.Warn("failed to notify systemd", "err", err)
 		}
 	}
+
 	send("READY=1")
 	if s.Watchdog == 0 {
 		return
 	}
+
 	tick := time.NewTicker(s.Watchdog / 4)
 	defer tick.Stop()
 	for {

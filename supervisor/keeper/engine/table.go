@@ -124,8 +124,10 @@ func (t *table) after(v uint64, changes bool) (*keeper.Table, <-chan struct{}) {
 	if v == t.version {
 		return nil, t.changed
 	}
+
 	out := &keeper.Table{Version: t.version, Hooks: true, Guarded: true, NoMounts: t.noMounts, GivenUp: t.givenUp, Fault: t.ownFault}
-	out.NetworkFaults, out.FaultDetails = xslices.Map(t.faults, network.Fault.String), t.faults
+	out.NetworkFaults = xslices.Map(t.faults, network.Fault.String)
+	out.FaultDetails = t.faults
 	if changes {
 		out.Only = t.changedLocked(v)
 	}

@@ -88,6 +88,7 @@ func (k *Keeper) startTool(t *keeper.Tool, files []int) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if k.sessions.upgrading.Load() {
 		return nil, fmt.Errorf("%w: %v. Retry in a few seconds", keeper.ErrBusy, errQuiesced)
 	}
@@ -100,6 +101,7 @@ func (k *Keeper) startTool(t *keeper.Tool, files []int) (*session, error) {
 			return nil, &keeper.ErrExec{Step: "namespace", Err: err}
 		}
 	}
+
 	s := k.newSession(key{t.Member, t.Name})
 	id := rand.Text()[:8]
 	s.tool = &tool{background: t.Background, mark: k.files.toolMarks() + id}
@@ -129,6 +131,7 @@ func (s *session) acquire(locks []string) error {
 	if len(locks) == 0 {
 		return nil
 	}
+
 	m := s.keeper.member(s.key.member)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -164,6 +167,7 @@ func (s *session) launchTool(n launch.Program, limits *keeper.Limits, name strin
 		}
 		defer done()
 	}
+
 	if s.dir == "" {
 		s.child.BeforeReap = killGroup
 	}
@@ -217,11 +221,13 @@ func killMarked(prefix string) error {
 		if time.Now().After(until) {
 			return fmt.Errorf("%s did not exit after SIGKILL", proc.List(procs))
 		}
+
 		for _, p := range procs {
 			doomed := []proc.Stat{p}
 			if p.Session == p.PID {
 				rest, gerr := proc.Group(p.PID)
-				doomed, err = append(doomed, rest...), errors.Join(err, gerr)
+				doomed = append(doomed, rest...)
+				err = errors.Join(err, gerr)
 			}
 			for _, d := range doomed {
 				err = errors.Join(err, proc.Signal(d, unix.SIGKILL))

@@ -59,11 +59,14 @@ func (k *Keeper) replace(ctx context.Context, path string, asking *conn) error {
 	if path[0] != '/' {
 		return keeper.Invalid("path %q must be absolute", path)
 	}
+
 	k.sessions.upgrading.Store(true)
 	defer k.sessions.upgrading.Store(false)
 	if err := k.sessions.busy(); err != nil {
 		return err
 	}
+
+	// The new binary checks a copy of the state while the keeper still serves, so a refusal disturbs nothing.
 	id, err := binaryID(path)
 	if err != nil {
 		return err
@@ -82,6 +85,8 @@ func (k *Keeper) replace(ctx context.Context, path string, asking *conn) error {
 	if err := k.journal.checkpoint(); err != nil { // now, to shorten the time that the keeper is quiesced
 		return err
 	}
+
+	// From here on the state must not change. A child that exits stays a zombie until the next keeper reaps it.
 	k.launch.Reaper.Hold(true)
 	defer k.launch.Reaper.Hold(false)
 	if err := k.quiescer.quiesce(w); err != nil {
@@ -122,6 +127,7 @@ func (k *Keeper) execSuccessor(path string, asking *conn) error {
 	if asking != nil {
 		conns = append(conns, &handedConn{conn: asking, Upgrade: true, Unread: asking.unread(nil)})
 	}
+
 	h, err := k.handOver(conns)
 	if err != nil {
 		return err
@@ -131,9 +137,12 @@ func (k *Keeper) execSuccessor(path string, asking *conn) error {
 	if err != nil {
 		return err
 	}
+
 	was := h.Upgrades
 	h.Binary, h.Upgrades = path, keeper.Upgrades{Done: was.Done + 1, From: k.opts.Version, At: time.Now()}
 	failed := k.exec(path, h)
+
+	// The exec failed.
 	was.Refused = fmt.Sprintf("%v, version %s is still running: exec %s: %v", keeper.ErrNotUpgraded, k.opts.Version, path, failed)
 	h.Binary, h.Upgrades = k.opts.Binary, was
 	return errors.Join(fmt.Errorf("exec %s: %w", path, failed), k.exec(launch.SelfExe, h))
@@ -146,12 +155,14 @@ func (k *Keeper) exec(path string, h *handover) error {
 		return err
 	}
 	defer unix.Close(fd)
+
 	env := []string{fmt.Sprintf("%s=%d", handoverEnv, fd)}
 	for _, kv := range os.Environ() {
 		if !strings.HasPrefix(kv, handoverEnv+"=") {
 			env = append(env, kv)
 		}
 	}
+
 	keep := append([]int{fd}, h.Keep...)
 	defer func() {
 		for _, fd := range keep {
@@ -163,6 +174,7 @@ func (k *Keeper) exec(path string, h *handover) error {
 			return os.NewSyscallError("fcntl", err)
 		}
 	}
+
 	// A SIGHUP must not kill the new program before it has a handler. An ignored signal stays ignored over exec.
 	signal.Ignore(unix.SIGHUP)
 	defer signal.Notify(k.hup, unix.SIGHUP)
@@ -188,6 +200,7 @@ func (k *Keeper) checkState(ctx context.Context, path string, h *handover) error
 		return err
 	}
 	defer unix.Close(state)
+
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
 		return os.NewSyscallError("pipe2", err)
@@ -203,6 +216,7 @@ func (k *Keeper) checkState(ctx context.Context, path string, h *handover) error
 		return fmt.Errorf("cannot execute: %w", err)
 	}
 	defer unix.Close(c.PIDFD)
+
 	words := make(chan capture, 1)
 	go func() { words <- readBounded(out, 4<<10, capture{}, &stepLog{}) }() // ends with the deadline below
 	var ws unix.WaitStatus
@@ -215,6 +229,7 @@ func (k *Keeper) checkState(ctx context.Context, path string, h *handover) error
 		}
 		ws = <-ended
 	}
+
 	_ = out.SetReadDeadline(time.Now().Add(drainOutput)) // cannot fail on a pipe
 	text := strings.Join(strings.Fields(string((<-words).data)), " ")
 	switch {

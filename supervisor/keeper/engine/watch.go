@@ -86,6 +86,7 @@ func (w *watcher) loop(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	events := make([]unix.EpollEvent, 64)
 	var werr error
 	err = raw.Read(func(ep uintptr) bool {
