@@ -217,7 +217,8 @@ func (c *Client) connFor(ctx context.Context, req *Request) (*clientConn, error)
 		return cc, err
 	}
 	defer c.release(cc)
-	return nil, fmt.Errorf("%w: the keeper on this host is too old for the request \"%s\". To upgrade the keeper without restarting members, run: supd upgrade", ErrProtocol, req)
+	return nil, fmt.Errorf("%w: the keeper on this host is too old for the request \"%s\". "+
+		"To upgrade the keeper without restarting members, run: supd upgrade", ErrProtocol, req)
 }
 
 // conn returns a live idle connection, or a new one.
@@ -236,6 +237,7 @@ func (c *Client) conn(ctx context.Context) (*clientConn, error) {
 		cc := c.idle[n-1]
 		c.idle = c.idle[:n-1]
 		c.mu.Unlock()
+
 		if cc.alive() {
 			return cc, nil
 		}
@@ -262,6 +264,7 @@ func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 		}
 		return nil, fmt.Errorf("%w: %v", ErrDown, err)
 	}
+
 	cc := &clientConn{Conn: conn, reader: bufio.NewReader(conn)}
 	r, err := cc.exchange(ctx, fmt.Appendf(nil, `{"op":"hello","protocol":%d}`+"\n", Protocol))
 	if err == nil {

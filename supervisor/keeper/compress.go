@@ -37,12 +37,14 @@ func PackEnv(env []string) PackedEnv {
 			return PackedEnv{plain: env}
 		}
 	}
+
 	if size == 0 {
 		return PackedEnv{plain: env}
 	}
 	if size < packFrom {
 		return PackedEnv{joined: strings.Join(env, "\x00")}
 	}
+
 	var b bytes.Buffer
 	w := deflaters.Get().(*flate.Writer)
 	defer deflaters.Put(w)

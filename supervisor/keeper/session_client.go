@@ -33,6 +33,7 @@ func (c *Client) openSession(ctx context.Context, req *Request, files []*os.File
 	if len(line) >= MaxLine {
 		return nil, Invalid("the request is %d bytes, which exceeds the limit of %d", len(line), MaxLine)
 	}
+
 	cc, err := c.connFor(ctx, req)
 	if err != nil {
 		return nil, err
@@ -41,6 +42,7 @@ func (c *Client) openSession(ctx context.Context, req *Request, files []*os.File
 		cc.Close()
 		return nil, fmt.Errorf("%w: %v", ErrDown, err)
 	}
+
 	r, err := cc.exchange(ctx, nil)
 	if err != nil {
 		cc.Close()
@@ -93,6 +95,7 @@ func (cc *clientConn) sendWith(line []byte, files []*os.File) error {
 		}
 		defer unix.Close(fds[i])
 	}
+
 	n, _, err := cc.Conn.(*net.UnixConn).WriteMsgUnix(line, unix.UnixRights(fds...), nil)
 	if err == nil && n < len(line) {
 		_, err = cc.Write(line[n:])

@@ -57,6 +57,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		// end and to remove the half-written file.
 		signal.Ignore(syscall.SIGHUP)
 	}
+
 	r, err := command(args, stdin, stdout)
 	for _, note := range r.Notes() {
 		fmt.Fprintln(stderr, note)
@@ -64,6 +65,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	for _, e := range r.Failed {
 		fmt.Fprintln(stderr, e)
 	}
+
 	switch {
 	case errors.Is(err, errUsage):
 		fmt.Fprintln(stderr, err)

@@ -19,6 +19,7 @@ func Pack(w io.Writer, path string) (Report, error) {
 	if err != nil {
 		return p.Report, fmt.Errorf("cannot read %s: %w", path, err)
 	}
+
 	err = filepath.WalkDir(root, func(at string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return p.fail(at, at == root, err)
@@ -29,6 +30,7 @@ func Pack(w io.Writer, path string) (Report, error) {
 		}
 		return p.add(at, filepath.ToSlash(name))
 	})
+
 	if err == nil {
 		err = p.writer.WriteHeader(&tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: endRecord(p.Files)})
 	}
@@ -53,7 +55,10 @@ type packer struct {
 // describe puts a file's attributes into its header.
 func (p *packer) describe(h *tar.Header, info fs.FileInfo) {
 	st := info.Sys().(*syscall.Stat_t)
-	h.Mode, h.Uid, h.Gid, h.ModTime = int64(st.Mode&0o7777), int(st.Uid), int(st.Gid), info.ModTime()
+	h.Mode = int64(st.Mode & 0o7777)
+	h.Uid = int(st.Uid)
+	h.Gid = int(st.Gid)
+	h.ModTime = info.ModTime()
 	if h.Typeflag != tar.TypeReg {
 		return
 	}
@@ -84,6 +89,7 @@ func (p *packer) add(at, name string) error {
 	if err != nil {
 		return p.fail(at, name == ".", err)
 	}
+
 	h := &tar.Header{Name: name, Format: tar.FormatPAX}
 	switch {
 	case st.IsDir():
@@ -102,6 +108,7 @@ func (p *packer) add(at, name string) error {
 		p.Skipped = append(p.Skipped, at)
 		return nil
 	}
+
 	p.Files++
 	p.describe(h, st)
 	return p.writer.WriteHeader(h)
@@ -120,6 +127,7 @@ func (p *packer) file(at string, h *tar.Header) error {
 	if err != nil {
 		return p.fail(at, h.Name == ".", err)
 	}
+
 	h.Typeflag = tar.TypeReg
 	p.describe(h, st)
 	if err := p.writer.WriteHeader(h); err != nil {

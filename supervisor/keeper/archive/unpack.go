@@ -24,7 +24,11 @@ import (
 func Unpack(r io.Reader, dest, name string) (Report, error) { return unpacker{}.unpack(r, dest, name) }
 
 func (u unpacker) unpack(r io.Reader, dest, name string) (Report, error) {
-	u.reader, u.dirs, u.files, u.ended = tar.NewReader(r), map[string]*tar.Header{}, map[string]fs.FileInfo{}, -1
+	u.reader = tar.NewReader(r)
+	u.dirs = map[string]*tar.Header{}
+	u.files = map[string]fs.FileInfo{}
+	u.ended = -1
+
 	dir, base, err := place(dest, name)
 	if err != nil {
 		return u.Report, err
@@ -34,6 +38,7 @@ func (u unpacker) unpack(r io.Reader, dest, name string) (Report, error) {
 	}
 	defer u.root.Close()
 	u.dir, u.base = dir, base
+
 	for {
 		h, err := u.reader.Next()
 		if errors.Is(err, io.EOF) {
@@ -46,6 +51,7 @@ func (u unpacker) unpack(r io.Reader, dest, name string) (Report, error) {
 			return u.Report, err
 		}
 	}
+
 	if u.ended != u.Files {
 		return u.Report, fmt.Errorf("%w after %d files", ErrTruncated, u.Files)
 	}
@@ -55,10 +61,12 @@ func (u unpacker) unpack(r io.Reader, dest, name string) (Report, error) {
 // place returns the directory and the name of the stream's root, by the rules of cp -r.
 func place(dest, name string) (dir, base string, err error) {
 	st, err := os.Stat(dest)
+	isDir := err == nil && st.IsDir()
+	unnamed := name == "" || name == "." || name == ".."
 	switch {
-	case err == nil && st.IsDir() && (name == "" || name == "." || name == ".."):
+	case isDir && unnamed:
 		return dest, ".", nil
-	case err == nil && st.IsDir():
+	case isDir:
 		if name != filepath.Base(name) || name == "/" {
 			return "", "", fmt.Errorf("%q is not a valid file name", name)
 		}
@@ -105,6 +113,7 @@ func (u *unpacker) entry(h *tar.Header) error {
 	if u.ended >= 0 {
 		return errors.New("unexpected data after the archive's end marker")
 	}
+
 	name, err := u.at(h.Name)
 	if err != nil {
 		return err
@@ -155,6 +164,7 @@ func (u *unpacker) file(name string, h *tar.Header) error {
 	if u.hardLink(h, name, tmp) {
 		return u.rename(tmp, name)
 	}
+
 	f, err := u.root.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return cause(err)
@@ -172,6 +182,7 @@ func (u *unpacker) file(name string, h *tar.Header) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		err = fmt.Errorf("%w after %d of %d bytes", ErrTruncated, n, size)
 	}
+
 	if err == nil {
 		u.files[name], err = f.Stat()
 	}

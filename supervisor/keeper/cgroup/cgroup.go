@@ -224,6 +224,7 @@ func eachCgroup(dir string, f func(string) error) error {
 	if st := new(unix.Stat_t); unix.Stat(dir, st) == nil && st.Nlink == 2 {
 		return f(dir)
 	}
+
 	entries, err := os.ReadDir(dir)
 	if gone(err) {
 		return nil
@@ -286,6 +287,7 @@ func waitEvent(dir, want string, most time.Duration) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	until := time.Now().Add(most)
 	for {
 		var b [256]byte
@@ -296,6 +298,7 @@ func waitEvent(dir, want string, most time.Duration) (bool, error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return false, err
 		}
+
 		left := time.Until(until)
 		if left <= 0 {
 			return false, nil

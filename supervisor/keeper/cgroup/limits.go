@@ -133,6 +133,7 @@ func (c *Tree) Limit(dir string, l *Limits) error {
 	if err := c.enable(filepath.Dir(dir), l.Controllers()); err != nil {
 		return err
 	}
+
 	lacks := map[string]error{} // by controller; nil: something was written
 	for _, k := range l.settings() {
 		err := writeControl(filepath.Join(dir, k.file), k.value)
@@ -147,6 +148,7 @@ func (c *Tree) Limit(dir string, l *Limits) error {
 		}
 		lacks[k.controller] = nil
 	}
+
 	for _, c := range l.Controllers() {
 		if lacks[c] != nil {
 			return fmt.Errorf("cannot limit %s: the kernel does not support this limit: %w", c, lacks[c])
@@ -197,6 +199,7 @@ func enableIn(dir string, want []string) error {
 	if len(missing) == 0 {
 		return nil
 	}
+
 	offered, err := readControl(filepath.Join(dir, "cgroup.controllers"))
 	if err != nil {
 		return err
@@ -206,6 +209,7 @@ func enableIn(dir string, want []string) error {
 			return fmt.Errorf("cannot limit %s: cgroup %s does not have the %s controller%s", s, dir, s, elsewhere(s))
 		}
 	}
+
 	text := "+" + strings.Join(missing, " +")
 	err = writeControl(filepath.Join(dir, "cgroup.subtree_control"), text)
 	if errors.Is(err, unix.EBUSY) {

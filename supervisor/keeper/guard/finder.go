@@ -75,6 +75,7 @@ func (f *Finder) searchProc(all []Target, found [][]proc.Stat) error {
 	if err != nil {
 		return err
 	}
+
 	unrelated, live := map[int]bool{}, map[int]proc.Stat{}
 	for _, pid := range pids {
 		if _, isKnown := known[pid]; f.unrelated[pid] && !isKnown {
@@ -83,6 +84,9 @@ func (f *Finder) searchProc(all []Target, found [][]proc.Stat) error {
 			live[pid] = s
 		}
 	}
+
+	// Start from the processes that are certainly a target's, then add lock holders and orphans. Each of them brings
+	// along its descendants and its session.
 	owners := map[int]owner{}
 	for pid, k := range known {
 		if s, ok := live[pid]; ok && s.Ticks == k.ticks {
@@ -94,6 +98,7 @@ func (f *Finder) searchProc(all []Target, found [][]proc.Stat) error {
 	inheritOwners(live, owners)
 	err = errors.Join(err, f.addOrphans(all, live, owners))
 	inheritOwners(live, owners)
+
 	for pid, s := range live {
 		if o, ok := owners[pid]; ok {
 			for i, t := range all {
@@ -105,7 +110,9 @@ func (f *Finder) searchProc(all []Target, found [][]proc.Stat) error {
 			unrelated[pid] = true
 		}
 	}
-	f.unrelated, f.owners = unrelated, owners
+
+	f.unrelated = unrelated
+	f.owners = owners
 	return err
 }
 
@@ -140,6 +147,7 @@ func inheritOwners(live map[int]proc.Stat, owners map[int]owner) {
 	for pid, o := range owners {
 		sessions[live[pid].Session] = o
 	}
+
 	for grew := len(owners) > 0; grew; {
 		grew = false
 		for pid, s := range live {
@@ -152,7 +160,9 @@ func inheritOwners(live map[int]proc.Stat, owners map[int]owner) {
 				ok = ok && live[s.Parent].Ticks <= s.Ticks // otherwise the parent's pid was reused during the pass
 			}
 			if ok {
-				owners[pid], sessions[s.Session], grew = o, o, true
+				owners[pid] = o
+				sessions[s.Session] = o
+				grew = true
 			}
 		}
 	}
@@ -172,6 +182,7 @@ func addLockHolders(all []Target, live map[int]proc.Stat, owners map[int]owner) 
 			errs = append(errs, err)
 		}
 	}
+
 	for pid, s := range live {
 		if _, done := owners[pid]; done {
 			continue
@@ -179,7 +190,8 @@ func addLockHolders(all []Target, live map[int]proc.Stat, owners map[int]owner) 
 		id, holds := proc.LockOf(pid)
 		if i, ok := locks[id]; holds && ok {
 			if now, ok := unlessKeeper(s); ok {
-				live[pid], owners[pid] = now, owner{target: i}
+				live[pid] = now
+				owners[pid] = owner{target: i}
 			}
 		}
 	}

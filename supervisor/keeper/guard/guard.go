@@ -85,10 +85,12 @@ func Main(args []string, stderr io.Writer, savedLease func(dir string) (keeper.L
 		fmt.Fprintln(stderr, "supd-keeper: the guard command is internal and can only be started by a keeper:", err)
 		return 2
 	}
+
 	g := &guard{
 		saved: func() (keeper.Lease, error) { return savedLease(args[0]) }, log: Logger(args, stderr),
 		page: page, timer: os.NewFile(uintptr(fd), "timerfd"), targets: map[string]Fenced{},
 	}
+
 	ended := make(chan os.Signal, 1)
 	signal.Notify(ended, unix.SIGTERM, unix.SIGINT, unix.SIGHUP)
 	go func() { // ends with the process
@@ -135,11 +137,13 @@ func (g *guard) applyLocked(n Update) {
 		delete(g.targets, n.Name)
 		return
 	}
+
 	if len(n.Escaped) > 0 {
 		t.Escaped = n.Escaped
 	}
 	g.targets[n.Name] = t
-	g.check("failed to link a fenced process to the fencing guard, so the kernel may not kill the process if the guard and the keeper both exit", g.held.hold(tetherFD, n.groups()))
+	g.check("failed to link a fenced process to the fencing guard, so the kernel may not kill the process if the guard and the keeper both exit",
+		g.held.hold(tetherFD, n.groups()))
 }
 
 // end handles a termination signal, as at the host's shutdown. Without a keeper it first kills all targets, since
@@ -195,6 +199,7 @@ func (g *guard) enforce(now time.Duration) (next time.Duration, done bool) {
 	if g.alone {
 		g.dropDead()
 	}
+
 	deadline, length := g.page.get()
 	step := guardStep(now, deadline, length, g.alone, g.stoppedFor == deadline)
 	switch {
@@ -205,7 +210,8 @@ func (g *guard) enforce(now time.Duration) (next time.Duration, done bool) {
 		g.kill()
 	case step.stop:
 		g.stoppedFor = deadline
-		g.log.Warn("stopping the processes that need a lease, because the keeper is not running and the lease was not renewed", "processes", len(g.targets))
+		g.log.Warn("stopping the processes that need a lease, because the keeper is not running and the lease was not renewed",
+			"processes", len(g.targets))
 		for _, t := range g.targets {
 			if t.Stop != 0 && t.PID != 0 {
 				g.check("failed to stop a fenced process", proc.Signal(t.target().Stat, t.Stop))
@@ -236,19 +242,22 @@ type guardDue struct {
 	next       time.Duration
 }
 
-// guardStep decides what the guard does now. The graceful stop is left to the keeper unless the guard is alone.
-// stopSent means that the guard has already begun it.
+// guardStep decides what the guard does now. alone means that the keeper has gone, and stopSent that the guard has
+// already begun the graceful stop for this deadline. While a keeper exists, the guard leaves the graceful stop to it,
+// and kills only after the keeper should have. Without a keeper, the guard follows the keeper's schedule.
 func guardStep(now, deadline, length time.Duration, alone, stopSent bool) guardDue {
 	kill := deadline - guardBefore
 	if alone {
 		kill = deadline - keeper.KillBefore
 	}
+
 	switch {
 	case now >= kill:
 		return guardDue{kill: true, next: killRetry}
 	case !alone:
 		return guardDue{next: kill - now}
 	}
+
 	next := min(kill-now, guardPoll)
 	if stop := keeper.StopAt(deadline, length); now < stop {
 		return guardDue{next: min(next, stop-now)}

@@ -109,6 +109,7 @@ func (g *Link) startLocked() error {
 	if g.ended {
 		return fmt.Errorf("%w: the keeper is shutting down", keeper.ErrNoLease)
 	}
+
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC); err != nil {
 		return os.NewSyscallError("pipe2", err)
@@ -117,15 +118,19 @@ func (g *Link) startLocked() error {
 	if err := g.openTetherLocked(); err != nil {
 		return err
 	}
+
 	c := &launch.Child{}
 	c.Exited = func(ws unix.WaitStatus) { g.onExit(c, ws) }
 	if err := g.setup.Fork(g.args, append([]int{p[0], g.pageFD}, g.tether.ends...), c); err != nil {
-		return errors.Join(fmt.Errorf("%w: cannot start the guard process, which enforces fencing if the keeper fails: %w", keeper.ErrNoLease, err), unix.Close(p[1]))
+		err = fmt.Errorf("%w: cannot start the guard process, which enforces fencing if the keeper fails: %w", keeper.ErrNoLease, err)
+		return errors.Join(err, unix.Close(p[1]))
 	}
+
 	if err := unix.SetNonblock(p[1], true); err != nil { // so that writes can have deadlines
 		return errors.Join(err, unix.Close(p[1]))
 	}
-	g.child, g.updates = c, os.NewFile(uintptr(p[1]), "updates")
+	g.child = c
+	g.updates = os.NewFile(uintptr(p[1]), "updates")
 	return g.writeLocked(g.all()...)
 }
 

@@ -38,6 +38,7 @@ func (s Setup) Fork(args []string, files []int, c *launch.Child) error {
 	for _, fd := range files {
 		attr.Files = append(attr.Files, uintptr(fd))
 	}
+
 	if s.Cgroup != "" && !s.Launch.NoCloneInto.Load() {
 		if err := cgroup.Make(s.Cgroup); err != nil {
 			return err
@@ -47,7 +48,8 @@ func (s Setup) Fork(args []string, files []int, c *launch.Child) error {
 			return &os.PathError{Op: "open", Path: s.Cgroup, Err: err}
 		}
 		defer unix.Close(dir)
-		attr.Sys.UseCgroupFD, attr.Sys.CgroupFD = true, dir
+		attr.Sys.UseCgroupFD = true
+		attr.Sys.CgroupFD = dir
 	}
 	return s.Launch.ForkSelf(args, attr, c)
 }
@@ -69,6 +71,7 @@ func Others(name []string, but int) ([]proc.Stat, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var found []proc.Stat
 	for _, pid := range pids {
 		if pid == but {

@@ -82,11 +82,14 @@ func Kill(all []Target) error {
 			}
 		}
 	}
+
+	// The processes of targets without a cgroup must be found in /proc.
 	found, err := new(Finder).Find(slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return t.Cgroup != "" }))
 	errs = append(errs, err)
 	for _, s := range slices.Concat(found...) {
 		errs = append(errs, proc.Signal(s, unix.SIGKILL))
 	}
+
 	var links []network.Link
 	for _, t := range all {
 		if t.Stat.PID != 0 { // even if it was moved out of its cgroup

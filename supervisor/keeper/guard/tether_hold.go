@@ -65,6 +65,7 @@ func (h *heldEnds) add(pipe int, w Witness) error {
 	if _, held := h.groups[w]; held || w.Group <= 0 {
 		return nil
 	}
+
 	end, err := openReadingEnd(pipe)
 	if err != nil {
 		return err
@@ -76,6 +77,7 @@ func (h *heldEnds) add(pipe int, w Witness) error {
 	if s, alive := w.Current(); !alive || s.Group != w.Group { // the number may be another group's by now
 		return nil
 	}
+
 	if err := h.enqueue(end); err != nil {
 		return fmt.Errorf("cannot tether process group %d: %w", w.Group, err)
 	}

@@ -53,7 +53,9 @@ func (w identity) mayWriteByACL(file unix.Stat_t, acl []byte) bool {
 	inGroup, groupAllows := false, false
 	le := binary.LittleEndian
 	for at := aclHeaderSize; at+aclEntrySize <= len(acl); at += aclEntrySize {
-		tag, allows, id := le.Uint16(acl[at:]), le.Uint16(acl[at+2:])&aclWrite != 0, le.Uint32(acl[at+4:])
+		tag := le.Uint16(acl[at:])
+		allows := le.Uint16(acl[at+2:])&aclWrite != 0
+		id := le.Uint32(acl[at+4:])
 		switch {
 		case tag == aclUser && id == w.uid:
 			return allows && maskAllows

@@ -45,6 +45,7 @@ func stageBounding(e *Exec) error {
 	if err != nil {
 		return err
 	}
+
 	for c := range uintptr(64) { // the kernel may know more than this list
 		has, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, c, 0, 0, 0)
 		if err != nil {
@@ -56,12 +57,14 @@ func stageBounding(e *Exec) error {
 			}
 		}
 	}
+
 	permitted, err := getCapabilities()
 	if err != nil {
 		return err
 	}
 	if lack := want &^ permitted; lack != 0 {
-		return fmt.Errorf("the keeper cannot grant capabilities that it lacks (%s): %w", strings.Join(xslices.Map(numbersOf(lack), capabilityName), ", "), unix.EPERM)
+		names := strings.Join(xslices.Map(numbersOf(lack), capabilityName), ", ")
+		return fmt.Errorf("the keeper cannot grant capabilities that it lacks (%s): %w", names, unix.EPERM)
 	}
 	inheritable := uint64(0)
 	if otherUser(e) {

@@ -31,6 +31,7 @@ func diagnose(e *Exec, path string, err error) *ErrExec {
 	case e.SetUser && errors.Is(err, unix.EPERM) && os.Geteuid() != 0:
 		return &ErrExec{"user", fmt.Errorf("running as another user (%d:%d) requires root: %w", e.UID, e.GID, err)}
 	}
+
 	dir := workDir(e)
 	if st, serr := os.Stat(dir); serr != nil {
 		return &ErrExec{"chdir", fmt.Errorf("cannot access the working directory: %w", serr)}
@@ -42,6 +43,7 @@ func diagnose(e *Exec, path string, err error) *ErrExec {
 			return &ErrExec{"chdir", fmt.Errorf("%s: %s: %w", dir, why, err)}
 		}
 	}
+
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.ENOMEM) {
 		return &ErrExec{"fork", err}
 	}
@@ -66,7 +68,8 @@ func execWhy(w identity, path string, err error) string {
 			return "" // the program itself is missing
 		}
 		if i := interpreter(path); strings.HasSuffix(i, "\r") {
-			return "the script has Windows (CRLF) line endings and must be saved with Unix (LF) line endings, because the kernel reads the carriage return as part of the interpreter's name"
+			return "the script has Windows (CRLF) line endings and must be saved with Unix (LF) line endings, " +
+				"because the kernel reads the carriage return as part of the interpreter's name"
 		} else if i != "" {
 			return "the interpreter " + i + " named in the script's first line is missing"
 		}
@@ -142,6 +145,7 @@ func (w identity) blockedDir(path string, depth int) string {
 		if !w.may(&st) {
 			return fmt.Sprintf("%s cannot enter %s (mode %04o, owner %d:%d)", w, at, st.Mode&0o7777, st.Uid, st.Gid)
 		}
+
 		at = filepath.Join(at, part)
 		link, err := os.Readlink(at)
 		if err != nil || depth > 8 {
@@ -165,6 +169,7 @@ func (w identity) mayNotRun(path string) string {
 	if why := w.blockedDir(path, 0); why != "" {
 		return why
 	}
+
 	var st unix.Stat_t
 	if unix.Stat(path, &st) != nil {
 		return ""
@@ -176,6 +181,7 @@ func (w identity) mayNotRun(path string) string {
 	default:
 		return "not a regular file"
 	}
+
 	if !w.may(&st) {
 		return fmt.Sprintf("%s cannot execute the file (mode %04o, owner %d:%d)", w, st.Mode&0o7777, st.Uid, st.Gid)
 	}

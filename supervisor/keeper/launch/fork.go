@@ -17,7 +17,9 @@ const setupTimeout = 30 * time.Second
 
 // needsThread reports whether e sets a property that a child inherits from the forking thread.
 func needsThread(e *Exec) bool {
-	return NeedsMountNS(e) || e.Hostname != "" || e.NoNewPrivs || e.Umask >= 0 || e.Nice != nil || e.SetCapabilities
+	needsNamespace := NeedsMountNS(e) || e.Hostname != ""
+	setsPrivileges := e.NoNewPrivs || e.SetCapabilities
+	return needsNamespace || setsPrivileges || e.Umask >= 0 || e.Nice != nil
 }
 
 // threadSteps set up, in this order, what a program inherits from the thread that forks it. Namespaces, umask,
@@ -52,6 +54,7 @@ func (l *Launcher) onThread(e *Exec, join []namespace, fork func() *ErrExec) *Er
 		l.threads.Add(-1)
 		done <- ex
 	})
+
 	t := time.NewTimer(setupTimeout)
 	defer t.Stop()
 	select {
@@ -93,11 +96,14 @@ func namespaceFlags(e *Exec) (flags int) {
 // fork forks and execs, and registers the child.
 func (l *Launcher) fork(n Program, path string, argv []string, attr *syscall.ProcAttr, c *Child) error {
 	c.PIDFD = -1
-	attr.Sys.Setsid, attr.Sys.PidFD = true, &c.PIDFD
+	attr.Sys.Setsid = true
+	attr.Sys.PidFD = &c.PIDFD
 	attr.Sys.Setctty = n.TTY // of descriptor 0
 	if n.Cgroup != "" && !l.NoCloneInto.Load() {
-		attr.Sys.UseCgroupFD, attr.Sys.CgroupFD = true, n.cgroupFD
+		attr.Sys.UseCgroupFD = true
+		attr.Sys.CgroupFD = n.cgroupFD
 	}
+
 	l.Reaper.begin()
 	pid, err := l.forkLocked(n, path, argv, attr)
 	if err == nil && c.PIDFD < 0 { // clone returns no pidfd before Linux 5.2
@@ -126,10 +132,12 @@ func (l *Launcher) forkLocked(n Program, path string, argv []string, attr *sysca
 			return 0, &ErrExec{"lease", err}
 		}
 	}
+
 	if err := l.priorities.lend(n.Exec); err != nil {
 		return 0, &ErrExec{"oom score", err}
 	}
 	defer l.priorities.giveBack()
+
 	if n.Lock < 0 {
 		return syscall.ForkExec(path, argv, attr)
 	}
@@ -146,10 +154,12 @@ func (l *Launcher) forkLocked(n Program, path string, argv []string, attr *sysca
 			return 0, os.NewSyscallError("dup3", err)
 		}
 	}
+
 	pid, err = syscall.ForkExec(path, argv, attr)
 	if err == nil && n.Tether > 0 {
 		if err := ArmTether(n.Tether, pid); err != nil { // the guard still covers the process
-			l.priorities.log.Error("failed to link a process to the keeper and its fencing guard. If both exit, the kernel will not kill the process", "pid", pid, "err", err)
+			l.priorities.log.Error("failed to link a process to the keeper and its fencing guard. "+
+				"If both exit, the kernel will not kill the process", "pid", pid, "err", err)
 		}
 	}
 	return pid, err

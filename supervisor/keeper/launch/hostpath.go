@@ -45,7 +45,8 @@ func prepareHostPath(path, hostType string, e *Exec) error {
 	wrongType := err == nil && hostType != HostAny && st.Mode().Type() != hostTypes[kind]
 	switch {
 	case wrongType && isMountPoint(path):
-		return fmt.Errorf("the path is not of type %s, because supd created it as a mount point for another member. Change the path in one of the two sets", kind)
+		return fmt.Errorf("the path is not of type %s, because supd created it as a mount point for another member. "+
+			"Change the path in one of the two sets", kind)
 	case wrongType:
 		return fmt.Errorf("the path is not of type %s", kind)
 	case err == nil && create && isMountPoint(path):
@@ -75,6 +76,7 @@ func claimMountPoint(path string, e *Exec) error {
 		return err
 	}
 	defer f.Close()
+
 	fd := int(f.Fd())
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil || st.Uid != 0 {
@@ -87,8 +89,10 @@ func claimMountPoint(path string, e *Exec) error {
 	} else if st.Size > 0 {
 		return nil
 	}
+
 	// Removing the mark by descriptor proves that this is still the marked file, and lets only one member claim it.
-	if (unix.Fremovexattr(fd, directoryMark) != nil && unix.Fremovexattr(fd, placeholderMark) != nil) || !e.SetUser {
+	claimed := unix.Fremovexattr(fd, directoryMark) == nil || unix.Fremovexattr(fd, placeholderMark) == nil
+	if !claimed || !e.SetUser {
 		return nil
 	}
 	return f.Chown(int(e.UID), int(e.GID))
@@ -105,6 +109,7 @@ func makeDirFor(e *Exec, base, path string) error {
 		return err
 	}
 	defer root.Close()
+
 	if err := root.MkdirAll(filepath.Dir(rel), 0o755); err != nil {
 		return err
 	}

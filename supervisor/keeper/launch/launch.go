@@ -115,6 +115,7 @@ func (l *Launcher) Start(n Program, c *Child) *ErrExec {
 	if err := checkVolumes(n.Exec.Volumes); err != nil {
 		return &ErrExec{"volume", err}
 	}
+
 	env, err := withSecrets(n.Exec)
 	if err == nil {
 		n.Exec, err = withSecretArgs(n.Exec, env)
@@ -122,12 +123,14 @@ func (l *Launcher) Start(n Program, c *Child) *ErrExec {
 	if err != nil {
 		return &ErrExec{"secret", err}
 	}
+
 	if n.Cgroup != "" {
 		if n.cgroupFD, err = unix.Open(n.Cgroup, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0); err != nil {
 			return &ErrExec{"cgroup", &os.PathError{Op: "open", Path: n.Cgroup, Err: err}}
 		}
 		defer unix.Close(n.cgroupFD)
 	}
+
 	switch {
 	case l.needsStage(n) && len(n.Join) > 0:
 		return l.onThread(&Exec{Umask: -1}, n.Join, func() *ErrExec { return l.staged(n, env, c) })
@@ -181,22 +184,26 @@ func (l *Launcher) files(n Program, more ...int) []uintptr {
 // staged starts the keeper's own binary, which does the setup and then execs the program.
 func (l *Launcher) staged(n Program, env []string, c *Child) *ErrExec {
 	cfg := stageConfig{Exec: *n.Exec, Args: n.Exec.Argv, Lock: n.Lock >= 0, Tether: n.Tether > 0, Self: n.Self, Held: len(n.Held)}
-	cfg.Env, cfg.Secrets = env, nil
+	cfg.Env = env
+	cfg.Secrets = nil
 	var more []int
 	if n.cgroupFD > 0 && l.NoCloneInto.Load() {
-		cfg.Cgroup, more = "/proc/self/fd/"+strconv.Itoa(stageCgroupFD), []int{n.cgroupFD}
+		cfg.Cgroup = "/proc/self/fd/" + strconv.Itoa(stageCgroupFD)
+		more = []int{n.cgroupFD}
 	}
 	config, err := MemoryFile(cfg)
 	if err != nil {
 		return &ErrExec{"stage", err}
 	}
 	defer unix.Close(config)
+
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
 		return &ErrExec{"stage", os.NewSyscallError("pipe2", err)}
 	}
 	r := os.NewFile(uintptr(p[0]), "stage")
 	defer r.Close()
+
 	clone := uintptr(namespaceFlags(n.Exec))
 	attr := &syscall.ProcAttr{Dir: "/", Files: l.files(n, append([]int{config, p[1]}, more...)...), Sys: &syscall.SysProcAttr{Cloneflags: clone}}
 	err = l.fork(n, SelfExe, []string{"supd-keeper", "stage"}, attr, c)
@@ -274,12 +281,14 @@ func lookPath(e *Exec, env []string) (string, error) {
 	if strings.Contains(name, "/") {
 		return name, nil
 	}
+
 	path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 	for _, kv := range env {
 		if v, ok := strings.CutPrefix(kv, "PATH="); ok {
 			path = v
 		}
 	}
+
 	for _, dir := range filepath.SplitList(path) {
 		if !filepath.IsAbs(dir) {
 			dir = filepath.Join(workDir(e), dir)

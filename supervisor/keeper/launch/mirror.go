@@ -30,10 +30,12 @@ func mountMirror(dir string, omit []string) (int, error) {
 	if err != nil {
 		return -1, err
 	}
+
 	mirror, err := newTmpfsLike(at)
 	if err != nil {
 		return -1, err
 	}
+
 	err = os.NewSyscallError("move_mount", unix.MoveMount(mirror, "", at, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH))
 	for _, e := range entries { // at still leads to the directory beneath
 		if err == nil && !slices.Contains(omit, e.Name()) {
@@ -63,7 +65,8 @@ func readEntries(dir int) ([]fs.DirEntry, error) {
 		return nil, err
 	}
 	if len(entries) > maxMirrored {
-		return nil, fmt.Errorf("a parent directory of the mount point has more than %d entries. Create the mount point on this node, or choose another path", maxMirrored)
+		return nil, fmt.Errorf("a parent directory of the mount point has more than %d entries. "+
+			"Create the mount point on this node, or choose another path", maxMirrored)
 	}
 	return entries, nil
 }
@@ -74,6 +77,7 @@ func newTmpfsLike(dir int) (int, error) {
 	if err := unix.Fstat(dir, &st); err != nil {
 		return -1, os.NewSyscallError("fstat", err)
 	}
+
 	config, err := unix.Fsopen("tmpfs", unix.FSOPEN_CLOEXEC)
 	if err != nil {
 		return -1, os.NewSyscallError("fsopen", err)
@@ -88,6 +92,7 @@ func newTmpfsLike(dir int) (int, error) {
 	if err != nil {
 		return -1, os.NewSyscallError("fsconfig", err)
 	}
+
 	fd, err := unix.Fsmount(config, unix.FSMOUNT_CLOEXEC, 0)
 	if err != nil {
 		return -1, os.NewSyscallError("fsmount", err)

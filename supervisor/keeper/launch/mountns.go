@@ -61,6 +61,7 @@ func stageMounts(e *Exec) error {
 	if err := prepareHostPaths(e); err != nil {
 		return err
 	}
+
 	steps := mountNSSteps(e)
 	defer func() {
 		for i := range steps {
@@ -80,6 +81,7 @@ func stageMounts(e *Exec) error {
 			}
 		}
 	}
+
 	mounts := outermost(steps)
 	mirrors, err := planMirrors(e, mounts)
 	if err == nil && (len(mirrors) > 0 || len(e.ReadOnlyPaths) > 0) { // before anything becomes read-only
@@ -88,6 +90,7 @@ func stageMounts(e *Exec) error {
 	if err != nil {
 		return err
 	}
+
 	for _, s := range steps {
 		if err := s.do(); err != nil {
 			return err
@@ -149,6 +152,7 @@ func openSource(m *Mount) (int, error) {
 		}
 		return fd, nil
 	}
+
 	rel, err := filepath.Rel(m.Beneath, m.Source)
 	if err != nil || !filepath.IsLocal(rel) {
 		return -1, fmt.Errorf("mount source %s is not beneath %s: %w", m.Source, m.Beneath, unix.EXDEV)
@@ -158,6 +162,7 @@ func openSource(m *Mount) (int, error) {
 		return -1, &os.PathError{Op: "open source", Path: m.Beneath, Err: err}
 	}
 	defer unix.Close(dir)
+
 	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS}
 	for try := 0; ; try++ {
 		fd, err := unix.Openat2(dir, rel, &how)
@@ -236,6 +241,7 @@ func readOnlyPath(path string) error {
 			unix.Close(fd)
 		}
 	}
+
 	var named *os.PathError
 	if err == nil || (errors.As(err, &named) && named.Path == path) {
 		return err
@@ -257,6 +263,7 @@ func readOnlyRoot() error {
 		}
 		trees = append(trees, fd)
 	}
+
 	err := unix.MountSetattr(unix.AT_FDCWD, "/", unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
 	if errors.Is(err, unix.ENOSYS) { // a remount would leave what is mounted below writable
 		return fmt.Errorf("a read-only root file system requires Linux 5.12 or later: %w", err)
@@ -264,6 +271,7 @@ func readOnlyRoot() error {
 	if err != nil {
 		return err
 	}
+
 	for i, p := range keepWritable {
 		if err := unix.MoveMount(trees[i], "", unix.AT_FDCWD, p, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
 			return &os.PathError{Op: "keep writable", Path: p, Err: err}

@@ -78,6 +78,7 @@ func openNamespaces(p Live, kinds []namespace) (found []namespace, err error) {
 			found = nil
 		}
 	}()
+
 	for _, n := range kinds {
 		path := "/proc/" + strconv.Itoa(p.PID) + "/ns/" + n.name
 		n.fd, err = unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
@@ -88,6 +89,7 @@ func openNamespaces(p Live, kinds []namespace) (found []namespace, err error) {
 		if err != nil {
 			return found, &os.PathError{Op: "open", Path: path, Err: err}
 		}
+
 		var st unix.Stat_t
 		if err = unix.Fstat(n.fd, &st); err != nil {
 			unix.Close(n.fd)
@@ -103,6 +105,7 @@ func openNamespaces(p Live, kinds []namespace) (found []namespace, err error) {
 		}
 		found = append(found, n)
 	}
+
 	if p.HasExited() {
 		return found, unix.ESRCH
 	}

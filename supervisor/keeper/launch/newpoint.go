@@ -55,6 +55,7 @@ func (n *NewPoint) Reveal(log *slog.Logger, then func()) {
 		return
 	}
 	n.revealed = true
+
 	own := filepath.Base(n.Path)
 	if err := unix.Renameat2(n.dir, n.name, n.dir, own, unix.RENAME_NOREPLACE); err != nil {
 		if err := unix.Unlinkat(n.dir, n.name, unix.AT_REMOVEDIR); err != nil { // what is mounted on it goes with it
@@ -67,6 +68,7 @@ func (n *NewPoint) Reveal(log *slog.Logger, then func()) {
 			log.Error("failed to recreate a mount point", "path", n.Path, "err", err)
 		}
 	}
+
 	unix.Close(n.dir)
 	then()
 }

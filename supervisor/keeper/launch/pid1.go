@@ -61,6 +61,7 @@ func (l *Launcher) StartPID1(label, cgroup string) (proc.Stat, *ErrExec) {
 	}
 	verdict := os.NewFile(uintptr(p[0]), "pid 1")
 	defer verdict.Close()
+
 	c := &Child{Exited: func(unix.WaitStatus) {}} // its member's processes die with it, and their exits are reported
 	err := l.forkPID1(label, cgroup, p[1], c)
 	unix.Close(p[1])
@@ -71,6 +72,7 @@ func (l *Launcher) StartPID1(label, cgroup string) (proc.Stat, *ErrExec) {
 	if ex := stageVerdict(verdict, c); ex != nil {
 		return proc.Stat{}, ex
 	}
+
 	s, err := proc.Read(c.PID)
 	if err == nil && cgroup != "" && l.NoCloneInto.Load() {
 		err = os.WriteFile(filepath.Join(cgroup, "cgroup.procs"), []byte(strconv.Itoa(c.PID)), 0)
@@ -108,6 +110,7 @@ func PID1(settings []string) int {
 		fmt.Fprintln(os.Stderr, "supd-keeper: the pid1 command is internal and can only be started by a keeper")
 		return 2
 	}
+
 	unix.CloseOnExec(stageErrorFD)
 	signal.Ignore() // with SIGCHLD ignored the kernel reaps the children, also after exec
 	err := mountOwn(label)
@@ -120,6 +123,7 @@ func PID1(settings []string) int {
 	if err != nil {
 		return reportFailure(&ErrExec{"namespace", fmt.Errorf("cannot isolate the member: %w", err)})
 	}
+
 	// sleep needs a tenth of this program's memory. The label in its name identifies the member in ps.
 	_ = syscall.Exec("/bin/sleep", []string{filepath.Join(label, "sleep"), "2147483647"}, os.Environ()) // on failure this program stays
 	unix.Close(stageErrorFD)
@@ -138,10 +142,12 @@ func mountOwn(label string) error {
 			return &os.PathError{Op: "mount", Path: "/proc", Err: err}
 		}
 	}
+
 	err := unix.Mount("mqueue", MessageQueues, "mqueue", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "")
 	if err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENODEV) { // the host has no queues to hide then
 		return &os.PathError{Op: "mount", Path: MessageQueues, Err: err}
 	}
+
 	if covers(SharedMemory, label) { // the node keeps its data there
 		return nil
 	}
@@ -175,6 +181,7 @@ func FindPID1s() (map[string]proc.Stat, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	found := map[string]proc.Stat{}
 	for _, pid := range pids { // a process that cannot be read has exited
 		dir := "/proc/" + strconv.Itoa(pid)

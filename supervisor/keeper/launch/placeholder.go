@@ -60,6 +60,7 @@ func removePlaceholder(path string) (removed bool, err error) {
 		return false, err
 	}
 	defer unix.Close(dir)
+
 	at := filepath.Join(proc.FDPath(dir), filepath.Base(path)) // a rename above it cannot redirect this
 	info, err := os.Lstat(at)
 	if err != nil {
@@ -68,6 +69,7 @@ func removePlaceholder(path string) (removed bool, err error) {
 	if _, unmarked := unix.Lgetxattr(at, placeholderMark, nil); unmarked != nil || (!info.IsDir() && info.Size() > 0) {
 		return false, nil
 	}
+
 	resolved, err := filepath.EvalSymlinks(at)
 	if err != nil {
 		return false, err
@@ -84,6 +86,7 @@ func mountedAnywhere(path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	field := " " + strings.NewReplacer(" ", `\040`, "\t", `\011`, "\n", `\012`, `\`, `\134`).Replace(path) + " "
 	seen := map[string]bool{}
 	for _, pid := range pids { // a process that cannot be read has exited

@@ -48,17 +48,23 @@ func locate(path string, self func(fd int) string) (place, error) {
 			p.acl, err = readACL(self(dir))
 			failed = errors.Join(failed, err)
 			p.dir, err = os.Readlink(self(dir))
-			p.name, p.below, p.dirs, failed = name, slices.Clone(w.rest), append(p.dirs, st), errors.Join(failed, err)
+			p.name = name
+			p.below = slices.Clone(w.rest)
+			p.dirs = append(p.dirs, st)
+			failed = errors.Join(failed, err)
 		}
 	}
+
 	fd, err := w.run(nil)
 	switch {
 	case err == nil:
-		p.exists, p.below = true, nil
+		p.exists = true
+		p.below = nil
 		p.isDir, err = isDirectory(fd)
 		unix.Close(fd)
 	case errors.Is(err, unix.ENOTDIR):
-		p.exists, err = true, nil
+		p.exists = true
+		err = nil
 	case errors.Is(err, unix.ENOENT):
 		err = nil
 	}
@@ -123,9 +129,13 @@ func (w identity) mayCreateIn(dir unix.Stat_t, acl []byte) bool {
 
 // pointConflict explains why a directory, or else a file, cannot be mounted at a place.
 func pointConflict(p place, dir, ours bool) error {
-	is, needs, errno := "a file", "a directory", unix.ENOTDIR
+	is := "a file"
+	needs := "a directory"
+	errno := unix.ENOTDIR
 	if p.isDir && !dir {
-		is, needs, errno = "a directory", "a file", unix.EISDIR
+		is = "a directory"
+		needs = "a file"
+		errno = unix.EISDIR
 	}
 	if ours {
 		is += " that supd created as a mount point for another member"
@@ -173,6 +183,7 @@ func planMirrors(e *Exec, mounts []mountNSStep) (map[string][]string, error) {
 	if mirrors == nil {
 		return mirrors, nil
 	}
+
 	// The other mount points in a mirror become private too. If the host removed one, it could not be restored there.
 	for _, s := range mounts {
 		p, err := locate(s.path, MountNSFDPath)

@@ -46,7 +46,15 @@ type Reaper struct {
 }
 
 func NewReaper(run func(func()), orphan func(), log *slog.Logger) *Reaper {
-	return &Reaper{log: log, run: run, orphan: orphan, pings: make(chan chan struct{}), kick: make(chan struct{}, 1), children: map[int]*Child{}, early: map[int]unix.WaitStatus{}}
+	return &Reaper{
+		log:      log,
+		run:      run,
+		orphan:   orphan,
+		pings:    make(chan chan struct{}),
+		kick:     make(chan struct{}, 1),
+		children: map[int]*Child{},
+		early:    map[int]unix.WaitStatus{},
+	}
 }
 
 // begin announces a fork; end must follow with its child, nil if it failed.
@@ -170,6 +178,7 @@ func (r *Reaper) reapOn(ctx context.Context, sigchld <-chan os.Signal) {
 		for r.reapSome() {
 		}
 	}
+
 	walk()
 	for {
 		select {
@@ -230,6 +239,7 @@ func (r *Reaper) reapOneLocked(kind, id int) bool {
 	if pid <= 0 {
 		return false
 	}
+
 	c := r.children[pid]
 	if c != nil && c.BeforeReap != nil {
 		c.BeforeReap(pid)
@@ -244,6 +254,7 @@ func (r *Reaper) reapOneLocked(kind, id int) bool {
 			return true
 		}
 	}
+
 	switch {
 	case c != nil:
 		delete(r.children, pid)

@@ -96,14 +96,18 @@ func (r *Remount) try() error {
 		if err != nil || len(lost) == 0 {
 			return err
 		}
+
 		if lost, err = r.prepare(lost); err != nil {
 			return err
 		}
 		if len(lost) == 0 {
 			return nil
 		}
+
 		err = r.inside(func() error { return r.mountAgain(lost) })
-		if (err != nil && !errors.Is(err, errMoved)) || (len(r.Made) > 0 && err == nil) {
+		failed := err != nil && !errors.Is(err, errMoved)
+		awaitsReveal := err == nil && len(r.Made) > 0
+		if failed || awaitsReveal {
 			return err // another pass follows when the new directories are revealed
 		}
 	}
@@ -157,6 +161,7 @@ func (r *Remount) lost() (lost []int, err error) {
 				r.Unwatched = err
 			}
 		}}
+
 		fd, err := w.run(nil)
 		switch {
 		case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENOTDIR):
@@ -196,8 +201,8 @@ func (s mountNSStep) present(fd int) (bool, error) {
 	return st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 && (s.id == proc.FileID{} || id.Dev == s.id.Dev), nil
 }
 
-// prepare opens the sources of lost mounts and creates missing mount points. It works in the host's mount namespace, since the
-// member's may be read-only. It skips files that the host may be about to replace.
+// prepare opens the sources of lost mounts and creates missing mount points. It works in the host's mount namespace,
+// since the member's may be read-only. It skips files that the host may be about to replace.
 func (r *Remount) prepare(lost []int) (ready []int, err error) {
 	for _, i := range lost {
 		s := &r.steps[i]
@@ -205,6 +210,7 @@ func (r *Remount) prepare(lost []int) (ready []int, err error) {
 			ready = append(ready, i)
 			continue
 		}
+
 		fd, err := openSource(s.mount)
 		if err != nil {
 			return nil, err
@@ -218,6 +224,7 @@ func (r *Remount) prepare(lost []int) (ready []int, err error) {
 		if err != nil {
 			return nil, &os.PathError{Op: "open source", Path: s.mount.Source, Err: err}
 		}
+
 		present, err := r.point(i, isDir)
 		if err != nil {
 			return nil, err
@@ -237,6 +244,7 @@ func (r *Remount) point(i int, isDir bool) (bool, error) {
 			return createPoint(o.mount.Source+strings.TrimPrefix(path, o.path), isDir)
 		}
 	}
+
 	p, err := locate(path, proc.FDPath)
 	if err != nil {
 		return false, err
@@ -286,6 +294,7 @@ func (r *Remount) mountAgain(lost []int) error {
 			return errMoved
 		}
 	}
+
 	if err := r.restorePrivatePoints(); err != nil {
 		return err
 	}
@@ -301,6 +310,7 @@ func (r *Remount) mountAgain(lost []int) error {
 		if s.mount == nil {
 			continue
 		}
+
 		fd, err := openTarget(s.path, nil)
 		if err != nil {
 			return err

@@ -93,11 +93,13 @@ func runStage() (string, error) {
 		return "stage", err
 	}
 	c.Argv = c.Args
+
 	for _, s := range stageSteps {
 		if err := s.do(&c); err != nil {
 			return s.name, err
 		}
 	}
+
 	path, err := lookPath(&c.Exec, c.Env)
 	if c.Self {
 		path, err = SelfExe, nil
@@ -163,6 +165,7 @@ func stageUser(c *Exec) error {
 	if cred == nil {
 		return nil
 	}
+
 	var groups unsafe.Pointer
 	if len(cred.Groups) > 0 {
 		groups = unsafe.Pointer(&cred.Groups[0])
@@ -170,6 +173,7 @@ func stageUser(c *Exec) error {
 	if _, _, e := syscall.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(cred.Groups)), uintptr(groups), 0); e != 0 {
 		return fmt.Errorf("cannot set the supplementary groups %v: %w", cred.Groups, e)
 	}
+
 	gid, uid := uintptr(cred.Gid), uintptr(cred.Uid)
 	if _, _, e := syscall.RawSyscall(unix.SYS_SETRESGID, gid, gid, gid); e != 0 {
 		return fmt.Errorf("cannot switch to group %d: %w", cred.Gid, e)
@@ -209,6 +213,7 @@ func stageDescriptors(c *stageConfig) error {
 	if err := InheritNothing(); err != nil {
 		return err
 	}
+
 	var keep []int
 	if c.Lock {
 		keep = append(keep, LockFD)
@@ -219,6 +224,7 @@ func stageDescriptors(c *stageConfig) error {
 	for i := range c.Held {
 		keep = append(keep, proc.ToolFD+i)
 	}
+
 	for _, fd := range keep {
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0); err != nil {
 			return os.NewSyscallError("fcntl", err)
@@ -239,6 +245,7 @@ func Check(e *Exec) error {
 	if slices.ContainsFunc(slices.Concat(e.Env, []string{args, e.Dir, e.Hostname}), func(s string) bool { return strings.IndexByte(s, 0) >= 0 }) {
 		return errors.New("an argument or environment variable contains a NUL byte")
 	}
+
 	for n := range e.Rlimits {
 		if _, ok := rlimits[n]; !ok {
 			return fmt.Errorf("unknown rlimit %q", n)

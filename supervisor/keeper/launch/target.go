@@ -92,6 +92,7 @@ func (w *walk) step(name string, missing *point) error {
 	if err != nil {
 		return err
 	}
+
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		unix.Close(fd)
@@ -133,9 +134,11 @@ func (w *walk) follow(fd int, name string, st *unix.Stat_t) error {
 	if st.Uid != 0 && int(st.Uid) != os.Geteuid() {
 		return fmt.Errorf("refusing to follow symbolic link %s, which is owned by user %d: %w", name, st.Uid, unix.ELOOP)
 	}
-	if w.links++; w.links > maxLinks {
+	w.links++
+	if w.links > maxLinks {
 		return unix.ELOOP
 	}
+
 	b := make([]byte, unix.PathMax)
 	n, err := unix.Readlinkat(fd, "", b)
 	if err != nil {
@@ -146,6 +149,7 @@ func (w *walk) follow(fd int, name string, st *unix.Stat_t) error {
 	if !strings.HasPrefix(to, "/") {
 		return nil
 	}
+
 	root, err := unix.Open("/", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err

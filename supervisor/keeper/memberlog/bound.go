@@ -95,6 +95,7 @@ func TrimKept(path string, limit int64) error {
 		if err != nil {
 			return &os.PathError{Op: "stat", Path: keptPath(path, n), Err: err}
 		}
+
 		sum += min(st.Size, st.Blocks*512)
 		switch {
 		case sum <= limit:

@@ -26,6 +26,7 @@ func New(path string, flags int) (int, error) {
 	case st.Size() > 0:
 		rotated = rotate(path)
 	}
+
 	recent := readRecentInodes(path)
 	release := recent.occupy(filepath.Dir(path))
 	fd, err := Reopen(path, flags|unix.O_CREAT)

@@ -47,6 +47,7 @@ func decodeIndex(b []byte, ino uint64, size int64) []mark {
 	if len(b) < indexEntry || string(b[:8]) != indexMagic || binary.LittleEndian.Uint64(b[8:]) != ino {
 		return nil
 	}
+
 	var marks []mark
 	for b = b[indexEntry:]; len(b) >= indexEntry && len(marks) <= 2*indexEntries; b = b[indexEntry:] {
 		m := mark{int64(binary.LittleEndian.Uint64(b)), int64(binary.LittleEndian.Uint64(b[8:]))}
@@ -59,6 +60,7 @@ func decodeIndex(b []byte, ino uint64, size int64) []mark {
 		}
 		marks = append(marks, m)
 	}
+
 	for len(marks) > 0 && marks[len(marks)-1].offset > size {
 		marks = marks[:len(marks)-1]
 	}
@@ -153,6 +155,7 @@ func (x *Index) renew(m mark, head int64) error {
 			break
 		}
 	}
+
 	tmp := indexPath(x.log) + ".new"
 	err = os.WriteFile(tmp, encodeIndex(x.ino, marks), Mode)
 	if err == nil {

@@ -119,6 +119,7 @@ func (l *reader) read(p []byte) (int, error) {
 		if n > 0 || !l.chain || !errors.Is(err, io.EOF) {
 			return n, err
 		}
+
 		next, err := l.nextLocked()
 		if err != nil {
 			return 0, err
@@ -142,7 +143,10 @@ func (l *reader) read(p []byte) (int, error) {
 // switchLocked continues with the log of the next start.
 func (l *reader) switchLocked(next *os.File) error {
 	old := l.file
-	l.file, l.at, l.skip, l.lost = next, 0, false, 0
+	l.file = next
+	l.at = 0
+	l.skip = false
+	l.lost = 0
 	if l.mid { // its last line has no newline
 		l.text, l.mid = []byte("\n"), false
 	}
@@ -167,6 +171,7 @@ func (l *reader) nextLocked() (*os.File, error) {
 	if l.last != nil && os.SameFile(st, l.last) {
 		return nil, nil
 	}
+
 	oldest := -1
 	for i := 0; i <= Kept; i++ {
 		at, err := os.Stat(keptPath(l.path, i))
@@ -185,6 +190,7 @@ func (l *reader) nextLocked() (*os.File, error) {
 		}
 		oldest = i
 	}
+
 	if oldest < 0 {
 		return nil, nil
 	}
@@ -219,7 +225,9 @@ func (l *reader) truncatedLocked(st os.FileInfo) {
 		l.at = moved
 	}
 	if st.Size() < l.at {
-		l.at, l.skip, l.lost = 0, false, 0
+		l.at = 0
+		l.skip = false
+		l.lost = 0
 		l.insertLineLocked("[supd: the log was truncated here, possibly by a program that opened /dev/stdout with >. To prevent this, set output = \"pipe\"]\n")
 	}
 }

@@ -19,10 +19,12 @@ func (l *reader) fileLocked(p []byte) (int, error) {
 			l.text = l.text[n:]
 			return n, nil
 		}
+
 		n, err := l.blockLocked(p)
 		if n == 0 {
 			return 0, err
 		}
+
 		full, from := n == len(p), 0
 		if l.skip {
 			from = bytes.IndexByte(p[:n], '\n') + 1
@@ -38,7 +40,8 @@ func (l *reader) fileLocked(p []byte) (int, error) {
 			}
 			l.skip = false
 			if l.lost > 0 { // the data is read again after the notice
-				l.insertLineLocked(fmt.Sprintf("[supd: %d bytes were discarded here before they could be read, because the log reached its size limit]\n", l.lost))
+				l.insertLineLocked(fmt.Sprintf("[supd: %d bytes were discarded here before they could be read, "+
+					"because the log reached its size limit]\n", l.lost))
 				l.lost = 0
 				continue
 			}
@@ -46,6 +49,7 @@ func (l *reader) fileLocked(p []byte) (int, error) {
 				continue
 			}
 		}
+
 		// End at a line break, because the rest of a line may be punched before the next read. Only a line longer than
 		// p is split.
 		if i := bytes.LastIndexByte(p[:n], '\n'); i >= 0 && full {
@@ -79,6 +83,7 @@ func (l *reader) blockLocked(p []byte) (int, error) {
 				p = p[:min(int64(len(p)), l.end-l.at)]
 			}
 		}
+
 		n, err := l.file.ReadAt(p, l.at)
 		if n == 0 {
 			return 0, err
@@ -88,7 +93,8 @@ func (l *reader) blockLocked(p []byte) (int, error) {
 			return n, err
 		}
 		l.lost += d - l.at
-		l.at, l.skip = d, true
+		l.at = d
+		l.skip = true
 	}
 }
 
@@ -112,6 +118,7 @@ func (l *reader) begin(newest int, o *Options) error {
 			first = n
 		}
 	}
+
 	want := o.Tail
 	for n := newest; ; n++ {
 		f, err := os.Open(keptPath(l.path, n))
@@ -121,16 +128,20 @@ func (l *reader) begin(newest int, o *Options) error {
 		if err != nil {
 			return err
 		}
+
 		if l.file != nil {
 			if err := l.file.Close(); err != nil {
 				return err
 			}
 		}
-		l.file, l.at, l.skip = f, 0, false
+		l.file = f
+		l.at = 0
+		l.skip = false
 		if err := l.placeLocked(keptPath(l.path, n), o, &want); err != nil {
 			return err
 		}
-		if n >= first || o.Tail < 0 || (o.Tail > 0 && want <= 0) {
+		tailFound := o.Tail < 0 || (o.Tail > 0 && want <= 0)
+		if n >= first || tailFound {
 			return nil
 		}
 	}
@@ -142,6 +153,7 @@ func (l *reader) placeLocked(path string, o *Options, tail *int) error {
 	if err != nil {
 		return err
 	}
+
 	if !o.Since.IsZero() {
 		var ino uint64
 		if s, ok := st.Sys().(*syscall.Stat_t); ok {
@@ -155,18 +167,21 @@ func (l *reader) placeLocked(path string, o *Options, tail *int) error {
 		if n := len(marks); n == 0 || marks[n-1].offset < st.Size() {
 			marks = append(marks, mark{st.ModTime().UnixNano(), st.Size()})
 		}
-		if l.at = since(marks, o.Since.UnixNano()); l.at < st.Size() {
+		l.at = since(marks, o.Since.UnixNano())
+		if l.at < st.Size() {
 			if l.at, err = lineStart(l.file, l.at); err != nil {
 				return err
 			}
 		}
 	}
+
 	if err := l.startLocked(); err != nil {
 		return err
 	}
 	switch {
 	case o.Tail < 0:
-		l.at, l.skip = st.Size(), false
+		l.at = st.Size()
+		l.skip = false
 	case o.Tail > 0:
 		at, left, err := tailStart(l.file, l.at, st.Size(), *tail)
 		if err != nil {
@@ -174,7 +189,8 @@ func (l *reader) placeLocked(path string, o *Options, tail *int) error {
 		}
 		*tail = left
 		if at > l.at {
-			l.at, l.skip = at, false
+			l.at = at
+			l.skip = false
 		}
 	}
 	return nil
@@ -224,6 +240,7 @@ func tailStart(f io.ReaderAt, from, end int64, n int) (at int64, missing int, er
 			b = b[:i]
 		}
 	}
+
 	if end > from {
 		n--
 	}

@@ -13,6 +13,7 @@ func (l *reader) stampLocked(data []byte) error {
 	if err := syscall.Fstat(int(l.file.Fd()), &st); err != nil {
 		return err
 	}
+
 	var marks []mark
 	for n := 0; n <= Kept && len(marks) == 0; n++ { // the file may have been renamed since it was opened
 		var err error
@@ -20,6 +21,7 @@ func (l *reader) stampLocked(data []byte) error {
 			return err
 		}
 	}
+
 	for line := range bytes.Lines(data) {
 		for len(marks) > 0 && marks[0].offset <= l.at {
 			marks = marks[1:]
@@ -32,7 +34,8 @@ func (l *reader) stampLocked(data []byte) error {
 			l.text = append(time.Unix(0, at).UTC().AppendFormat(l.text, time.RFC3339), ' ')
 		}
 		l.text = append(l.text, line...)
-		l.at, l.mid = l.at+int64(len(line)), line[len(line)-1] != '\n'
+		l.at += int64(len(line))
+		l.mid = line[len(line)-1] != '\n'
 	}
 	return nil
 }

@@ -56,6 +56,7 @@ func (w *CodeWatch) Check(trees []Tree, descendants func(Tree) []int, now time.T
 	w.trees = make(map[Tree]*treeCode, len(trees))
 	found := make(map[Tree][]OutdatedFile, len(trees))
 	seen, due := verdicts{}, longestDue(known, now)
+
 	for _, t := range trees {
 		code := known[t]
 		files, current := seen.outdated(t, code)
@@ -117,6 +118,7 @@ func (v verdicts) outdated(t Tree, code *treeCode) (files []OutdatedFile, curren
 			}
 		}
 	}
+
 	slices.SortFunc(files, func(a, b OutdatedFile) int {
 		switch {
 		case a.Main == b.Main:

@@ -41,6 +41,7 @@ func readMappings(main int, others []int, before *treeCode) (all []mapping) {
 			origins[m.file.Value().inode] = m.file.Value().origin
 		}
 	}
+
 	program, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", main)) // if this fails, so does reading the maps
 	listed := map[string]bool{}
 	for i, pid := range append([]int{main}, others...) {
@@ -117,11 +118,14 @@ func (m mapping) examine() verdict {
 	case name == f.origin:
 		return intact
 	}
+
 	var st unix.Stat_t
 	err = unix.Stat(fmt.Sprintf("/proc/%d/root%s", m.pid, f.origin), &st)
 	gone := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR)
-	switch deleted := strings.HasSuffix(name, deletedSuffix); {
-	case !deleted && (err != nil || strings.HasSuffix(f.inode, " "+strconv.FormatUint(st.Ino, 10))):
+	deleted := strings.HasSuffix(name, deletedSuffix)
+	notReplaced := err != nil || strings.HasSuffix(f.inode, " "+strconv.FormatUint(st.Ino, 10))
+	switch {
+	case !deleted && notReplaced:
 		return intact // it was only moved
 	case !gone:
 		return replaced

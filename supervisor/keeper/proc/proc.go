@@ -144,7 +144,11 @@ func Group(pgid int) ([]Stat, error) {
 	}
 	var found []Stat
 	for _, pid := range pids {
-		if s, err := Read(pid); err == nil && pid != pgid && (s.Group == pgid || s.Session == pgid) && !s.Dead() {
+		s, err := Read(pid)
+		if err != nil || s.Dead() {
+			continue
+		}
+		if pid != pgid && (s.Group == pgid || s.Session == pgid) {
 			found = append(found, s)
 		}
 	}
