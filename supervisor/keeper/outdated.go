@@ -19,8 +19,8 @@ type OutdatedProcess struct {
 }
 
 // Outdated returns the running processes that are not known to be up to date. It is cheap enough to call every few
-// seconds. Inspecting a process's files requires CAP_SYS_PTRACE, which supd's unit lacks. An older keeper returns
-// ErrInvalid.
+// seconds. Inspecting a process's files requires CAP_SYS_PTRACE, which supd's unit lacks. Keepers up to release 9afc05b
+// return ErrInvalid.
 func (c *Client) Outdated(ctx context.Context) ([]OutdatedProcess, error) {
 	r, err := c.call(ctx, &Request{Op: "outdated-files"})
 	if err != nil {

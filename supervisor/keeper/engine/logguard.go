@@ -113,8 +113,8 @@ func (k *Keeper) adoptPipes() error {
 	return err
 }
 
-// awaitLogGuardEnd returns when no pipe has a writer left, or when a keeper answers. Only a keeper of an earlier version
-// does that without having killed the log guard.
+// awaitLogGuardEnd returns when no pipe has a writer left, or when a keeper answers. Only a keeper of release 9afc05b
+// or earlier does that without having killed the log guard.
 func (k *Keeper) awaitLogGuardEnd(ctx context.Context) {
 	client := keeper.Dial(k.opts.socket())
 	defer client.Close()

@@ -499,7 +499,7 @@ func (p *process) signalLeft(adopted bool) {
 
 func (p *process) stopSignal() unix.Signal {
 	sig, err := proc.ParseSignal(p.start.StopSignal)
-	if err != nil { // the signal was validated with the request, but a record may come from an older keeper
+	if err != nil { // the signal was validated with the request, but a record may predate that check
 		return unix.SIGTERM
 	}
 	return sig

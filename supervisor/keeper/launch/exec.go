@@ -26,7 +26,8 @@ type Mount struct {
 	// IfPossible skips the mount if the keeper may not mount at all (see Exec.Hostname).
 	IfPossible bool `json:"ifPossible,omitempty"`
 	// HostType marks Beneath, or else Source, as a host path, which the keeper must check because supd runs in a
-	// sandbox. It is HostAny or a definition's hostPathType. An older keeper neither checks nor creates the path.
+	// sandbox. It is HostAny or a definition's hostPathType. The keeper of release 58a1537 neither checks nor creates
+	// the path.
 	HostType string `json:"hostType,omitempty"`
 }
 
@@ -35,8 +36,8 @@ type Mount struct {
 type SecretEnv struct {
 	Name string `json:"name"`
 	File string `json:"file"`
-	// Text also removes a byte-order mark and the carriage return of a last CRLF. Starts by an older supd lack it, so their
-	// restarts in place keep their values. An older keeper ignores it.
+	// Text also removes a byte-order mark and the carriage return of a last CRLF. Starts by supd 9afc05b and earlier
+	// lack it, so their restarts in place keep their values. The keepers of those releases ignore it.
 	Text bool `json:"text,omitempty"`
 }
 
@@ -62,19 +63,20 @@ type Exec struct {
 	OOMScore   *int              `json:"oomScore,omitempty"`
 	Secrets    []SecretEnv       `json:"secrets,omitempty"`
 
-	// Volumes must still be on the file systems that the caller has checked, or the program is not started (ErrExec, step
-	// "volume"). An older keeper ignores this.
+	// Volumes must still be on the file systems that the caller has checked, or the program is not started (ErrExec,
+	// step "volume"). Keepers up to release 9afc05b ignore this.
 	Volumes []Volume `json:"volumes,omitempty"`
 
 	// Address puts the process into its member's network namespace; zero = the host's network.
 	Address network.Address `json:"address,omitzero"`
 
-	// ReadOnlyPaths are read-only in the private mount namespace, with everything below them except Mounts. "/" also spares /dev
-	// and /proc.
+	// ReadOnlyPaths are read-only in the private mount namespace, with everything below them except Mounts. "/" also
+	// spares /dev and /proc.
 	ReadOnlyPaths []string `json:"readOnlyPaths,omitempty"`
 
 	// Confined keeps missing mount points off the host where they would intrude on others: in another user's directory,
-	// and in or above one of ForeignPaths. They are created in the private mount namespace instead. An older keeper ignores this.
+	// and in or above one of ForeignPaths. They are created in the private mount namespace instead. Keepers up to
+	// release 9afc05b ignore this.
 	Confined     bool     `json:"confined,omitempty"`
 	ForeignPaths []string `json:"foreignPaths,omitempty"`
 
