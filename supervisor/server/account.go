@@ -64,7 +64,8 @@ func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credent
 	var out api.Credentials
 	ca := s.ownCA()
 	if ca == nil {
-		return out, refused("NoCA", "cannot create account %s: the cluster has no CA yet. To check whether the cluster has been formed, run: supctl cluster status", cmd.Name)
+		return out, refused("NoCA", "cannot create account %s: the cluster has no CA yet. "+
+			"To check whether the cluster has been formed, run: supctl cluster status", cmd.Name)
 	}
 	out.CA = string(ca)
 	if request == "" {
@@ -76,7 +77,9 @@ func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credent
 		if err != nil {
 			return out, err
 		}
-		out.Token, cmd.Token, cmd.Hash = text, t.ID, t.Hash
+		out.Token = text
+		cmd.Token = t.ID
+		cmd.Hash = t.Hash
 		return out, nil
 	}
 	now := s.opts.HostNow()

@@ -63,7 +63,9 @@ func (s *Server) admitStream(r *http.Request, c Caller) (*http.Request, func(), 
 		var ok bool
 		if leave, ok = s.open.enter(limitKey(r, c)); !ok {
 			s.counts.refusedStreams.Add(1)
-			return r, nil, tooMany(time.Second, "too many open log streams, watches and exec sessions. The limit is %d for %s and %d in total. Close some and try again", s.open.each, c.Who, s.open.all)
+			return r, nil, tooMany(time.Second,
+				"too many open log streams, watches and exec sessions. The limit is %d for %s and %d in total. Close some and try again",
+				s.open.each, c.Who, s.open.all)
 		}
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
@@ -150,8 +152,9 @@ func checkPath(p string) *spec.Error {
 		return spec.Errorf(spec.CodeInvalid, "invalid request path: too long, malformed, or contains characters that are not allowed in names")
 	}
 	if holdsToken(p) { // it would be stored in the log permanently
-		return spec.Errorf(spec.CodeInvalid, "invalid request path: found a secret token where a name or token ID was expected. If others may have seen the token, revoke it. "+
-			"To list names and IDs, run supctl auth list or supctl cluster join-token list")
+		return spec.Errorf(spec.CodeInvalid,
+			"invalid request path: found a secret token where a name or token ID was expected. If others may have seen the token, revoke it. "+
+				"To list names and IDs, run supctl auth list or supctl cluster join-token list")
 	}
 	return nil
 }

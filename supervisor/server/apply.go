@@ -178,7 +178,9 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 			one.Error, out.Error = p.res.Err, cmp.Or(out.Error, p.res.Err)
 		case passed || (dry && out.Error == nil):
 			s.warnEffects(p, before, after)
-			one.Result, one.Index, one.Plan = explain.ResultWord(p.res), p.res.Index, p.plan
+			one.Result = explain.ResultWord(p.res)
+			one.Index = p.res.Index
+			one.Plan = p.plan
 			if o, ok := p.kind.one(rd, p.meta.Namespace, p.meta.Name); ok {
 				if dry {
 					o.value = withVersion(o.value, p.stored(before).ResourceVersion)
@@ -254,7 +256,9 @@ func (s *Server) proposeAll(r *http.Request, puts []*put) error {
 	}
 	results, err := s.opts.Store.ProposeAll(r.Context(), entries)
 	if err != nil && len(results) > 0 {
-		e := spec.Errorf(spec.CodeNoLeader, "leadership was lost after %d of %d objects were processed. Some of the remaining objects may also have been applied. Apply the definitions again", len(results), len(entries))
+		e := spec.Errorf(spec.CodeNoLeader, "leadership was lost after %d of %d objects were processed. "+
+			"Some of the remaining objects may also have been applied. Apply the definitions again",
+			len(results), len(entries))
 		e.Reason, err = api.ReasonUnknown, e
 	}
 	for i, p := range written {

@@ -104,7 +104,8 @@ func (p *put) implied(v *state.View) (bool, error) {
 		return false, nil
 	}
 	if v.Namespace(m.Name) != nil {
-		return false, conflict("rules were added to namespace %s after this definition was exported. Export it again, or remove the rules: supctl delete namespace %[1]s", m.Name)
+		return false, conflict("rules were added to namespace %s after this definition was exported. "+
+			"Export it again, or remove the rules: supctl delete namespace %[1]s", m.Name)
 	}
 	return true, nil
 }
@@ -123,10 +124,12 @@ func (p *put) guard(before, v *state.View) error {
 	if p.meta.ResourceVersion < stored.ResourceVersion {
 		switch _, res := v.Apply(v.Index+1, p.entry); {
 		case res.Changed && p.mayOverwrite:
-			warn(p, fmt.Sprintf("%s %s was changed after this definition was exported, and applying the definition overwrites that change", p.kind.word, p.meta.Name))
+			warn(p, fmt.Sprintf("%s %s was changed after this definition was exported, and applying the definition overwrites that change",
+				p.kind.word, p.meta.Name))
 		case (res.Changed || res.Err != nil) && !p.mayOverwrite:
 			return conflict("%s %s was changed after this definition was exported (resourceVersion is %d, but the definition has %d). Export it again. "+
-				"To overwrite the change instead, remove resourceVersion or run: supctl apply --force-conflicts", p.kind.word, p.meta.Name, stored.ResourceVersion, p.meta.ResourceVersion)
+				"To overwrite the change instead, remove resourceVersion or run: "+
+				"supctl apply --force-conflicts", p.kind.word, p.meta.Name, stored.ResourceVersion, p.meta.ResourceVersion)
 		}
 	}
 	if !p.mayOverwrite {

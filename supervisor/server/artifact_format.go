@@ -51,12 +51,17 @@ func chooseArtifactFormats(v *state.View, in *spec.StatefulSet, tpl *spec.Templa
 			}
 			if use == unknownUse {
 				problems = append(problems, spec.Problem{Path: at, Warning: true, Message: fmt.Sprintf(
-					"the definition names no path in this archive, so supd assumes the format %s. Set format to %s to unpack the archive, or to file to keep it packed", a.StoredAs(), format)})
+					"the definition names no path in this archive, so supd assumes the format %s. "+
+						"Set format to %s to unpack the archive, or to file to keep it packed", a.StoredAs(), format)})
 			}
 		}
 
 		if laterFormats[a.Format] != nil && !v.ChecksArtifacts() {
-			problems = append(problems, spec.Problem{Path: at, Message: "cannot unpack a " + a.Format + " archive, because a node's supd is too old. Upgrade all nodes first, or use tar.gz or zip"})
+			problems = append(problems, spec.Problem{
+				Path: at,
+				Message: "cannot unpack a " + a.Format + " archive, because a node's supd is too old. " +
+					"Upgrade all nodes first, or use tar.gz or zip",
+			})
 		}
 	}
 

@@ -115,7 +115,9 @@ func mayUse(c Caller, rt Route, ns string) *spec.Error {
 	case c.worker != "" && c.local && rt.Access == Enter: // for its own members and keeper only, because other nodes reject it
 		return nil
 	case c.worker != "" && !workerMay(c, rt):
-		return forbidden("%s %s is not allowed from node %s, because that node is a worker and only runs members. Use a node that is not a worker (supctl get nodes)", rt.Method, rt.Pattern, c.worker)
+		return forbidden("%s %s is not allowed from node %s, because that node is a worker and only runs members. "+
+			"Use a node that is not a worker (supctl get nodes)",
+			rt.Method, rt.Pattern, c.worker)
 	case rt.Access == NodeOnly:
 		switch {
 		case c.unregistered && !openToUnregistered(rt.Pattern):
@@ -131,7 +133,9 @@ func mayUse(c Caller, rt Route, ns string) *spec.Error {
 	case c.Role == "" && c.unknown != "":
 		return unauthenticated("%s", c.unknown)
 	case c.Role == "":
-		return unauthenticated("no credentials provided. Over TCP, specify an account token (SUPCTL_TOKEN or --token-file) or certificate (--cert and --key). On a node, you can use the Unix socket instead. To create an account, run: supctl auth create")
+		return unauthenticated("no credentials provided. " +
+			"Over TCP, specify an account token (SUPCTL_TOKEN or --token-file) or certificate (--cert and --key). " +
+			"On a node, you can use the Unix socket instead. To create an account, run: supctl auth create")
 	case !c.Role.Includes(rt.Role()):
 		return forbidden("%s has the %s role, but %s %s requires the %s role. Ask an admin for an account with that role (supctl auth create NAME --role %s)",
 			c.Who, c.Role, rt.Method, rt.Pattern, rt.Role(), rt.Role())
@@ -144,7 +148,8 @@ func mayUse(c Caller, rt Route, ns string) *spec.Error {
 			return forbidden("%s is limited to %s and cannot access namespace %s", c.Who, namespaceList(c.Namespaces), ns)
 		}
 	case clusterWide:
-		return forbidden("%s is limited to %s, but %s %s is cluster-wide and requires an account with access to all namespaces", c.Who, namespaceList(c.Namespaces), rt.Method, rt.Pattern)
+		return forbidden("%s is limited to %s, but %s %s is cluster-wide and requires an account with access to all namespaces",
+			c.Who, namespaceList(c.Namespaces), rt.Method, rt.Pattern)
 	case filtered, unscoped:
 	}
 	return nil

@@ -23,12 +23,14 @@ func acceptedPaths(in *api.CopyAcceptance) (paths state.OutsidePaths, err error)
 		return nil, nil
 	}
 	if len(in.Outside) > maxAcceptedPaths {
-		return nil, spec.Errorf(spec.CodeInvalid, "--accept-outside takes at most %d paths. Specify a directory that contains several of them", maxAcceptedPaths)
+		return nil, spec.Errorf(spec.CodeInvalid,
+			"--accept-outside takes at most %d paths. Specify a directory that contains several of them", maxAcceptedPaths)
 	}
 
 	for _, p := range in.Outside {
 		if !path.IsAbs(p) || len(p) > maxAcceptedLength {
-			return nil, spec.Errorf(spec.CodeInvalid, "invalid value %.60q for --accept-outside: expected an absolute path of at most %d bytes", p, maxAcceptedLength)
+			return nil, spec.Errorf(spec.CodeInvalid,
+				"invalid value %.60q for --accept-outside: expected an absolute path of at most %d bytes", p, maxAcceptedLength)
 		}
 		paths = xslices.AppendNew(paths, path.Clean(p))
 	}

@@ -23,7 +23,9 @@ func decodeDefinitions(r *http.Request, out any) (*template.Checker, error) {
 		return nil, err
 	}
 	if n, most := listItems(b), template.Allowance(itemsPerMiB, len(b)); n > most {
-		return nil, spec.Errorf(spec.CodeInvalid, "invalid request body: it contains %d list items, and the limit for a request of this size is %d. Apply fewer definitions at a time", n, most)
+		return nil, spec.Errorf(spec.CodeInvalid,
+			"invalid request body: it contains %d list items, and the limit for a request of this size is %d. Apply fewer definitions at a time",
+			n, most)
 	}
 	if err := decodeText(b, out, (*json.Decoder).DisallowUnknownFields); err != nil {
 		return nil, cmp.Or(otherFormat(b, out), err)

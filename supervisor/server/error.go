@@ -93,5 +93,6 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 func noLeader(what string) *spec.Error {
-	return withReason(spec.CodeNoLeader, api.ReasonNoLeader, "%s: the cluster has no leader. Electing one requires a majority of the voters. Members keep running meanwhile (for details, run supctl cluster status)", what)
+	return withReason(spec.CodeNoLeader, api.ReasonNoLeader, "%s: the cluster has no leader. "+
+		"Electing one requires a majority of the voters. Members keep running meanwhile (for details, run supctl cluster status)", what)
 }

@@ -22,7 +22,8 @@ func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 		return spec.Errorf(spec.CodeNotFound, "node %s not found", name)
 	}
 	if in.Confirm != name {
-		return refused("NotConfirmed", "cannot evict node %s without confirmation. Eviction stops its members regardless of their sets' availability budgets. To confirm, add --confirm %s", name, name)
+		return refused("NotConfirmed", "cannot evict node %s without confirmation. "+
+			"Eviction stops its members regardless of their sets' availability budgets. To confirm, add --confirm %s", name, name)
 	}
 	if err := s.opts.Membership.MayEvict(n.ID); err != nil {
 		return err
@@ -31,7 +32,11 @@ func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 		if err := s.opts.Membership.Yield(r.Context()); err != nil {
 			return err
 		}
-		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "node " + name + " has transferred leadership, but has not been removed from the cluster yet. Try again"}
+		return &spec.Error{
+			Code:    spec.CodeNoLeader,
+			Reason:  api.ReasonNoLeader,
+			Message: "node " + name + " has transferred leadership, but has not been removed from the cluster yet. Try again",
+		}
 	}
 	v, res, err := s.propose(r, &state.EvictNode{Name: name, ID: n.ID})
 	if err != nil {
@@ -46,7 +51,8 @@ func evictionWarnings(v *state.View, n *state.Node) []string {
 	if n.Worker {
 		return []string{"node " + n.Name + " still has the gossip key. To replace the key, run: supctl cluster rotate-ca"}
 	}
-	out := []string{"node " + n.Name + " may still have the cluster secret, which lets it impersonate any node. Replace the secret now: supctl cluster rotate-ca"}
+	out := []string{"node " + n.Name + " may still have the cluster secret, which lets it impersonate any node. " +
+		"Replace the secret now: supctl cluster rotate-ca"}
 	var created []string
 	for a := range v.Accounts() {
 		if strings.HasSuffix(a.CreatedBy, "@"+n.Name) {
@@ -54,7 +60,8 @@ func evictionWarnings(v *state.View, n *state.Node) []string {
 		}
 	}
 	if len(created) > 0 {
-		out = append(out, "accounts created on node "+n.Name+" are still valid: "+strings.Join(created, ", ")+". To revoke an account, run: supctl auth revoke NAME")
+		out = append(out, "accounts created on node "+n.Name+" are still valid: "+strings.Join(created, ", ")+
+			". To revoke an account, run: supctl auth revoke NAME")
 	}
 	return out
 }

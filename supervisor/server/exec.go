@@ -56,7 +56,8 @@ func (s *Server) exec(w http.ResponseWriter, r *http.Request) error {
 		return s.serveExec(w, r, ns, name, o)
 	}
 	if m.Node == "" {
-		return refused("NotRunning", "cannot run %s in member %s: the member is not assigned to a node yet. For details, run: supctl explain %s", o.Command[0], name, name)
+		return refused("NotRunning", "cannot run %s in member %s: the member is not assigned to a node yet. For details, run: supctl explain %s",
+			o.Command[0], name, name)
 	}
 	c, err := s.nodeClient(m.Node)
 	if err != nil {

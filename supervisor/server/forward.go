@@ -32,7 +32,9 @@ func (s *Server) notLeaderError(r *http.Request, rs explain.NodeReport) error {
 	if rs.Leader == "" {
 		return s.noLeaderBecause(what)
 	}
-	return withReason(spec.CodeNoLeader, api.ReasonNoLeader, "%s: node %s is not the leader and does not forward internal requests. Send the request to node %s", what, s.opts.Node, rs.Leader)
+	return withReason(spec.CodeNoLeader, api.ReasonNoLeader,
+		"%s: node %s is not the leader and does not forward internal requests. Send the request to node %s",
+		what, s.opts.Node, rs.Leader)
 }
 
 // forward sends a request to the leader. A request is forwarded at most once, so two nodes that each consider the other
@@ -103,7 +105,9 @@ func isShort(length int64) bool { return length >= 0 && length <= 2048 }
 
 func forwardError(r *http.Request, node string, err error) error {
 	if r.Method != http.MethodGet && !client.NotDone(err) {
-		return withReason(spec.CodeNoLeader, api.ReasonUnknown, "the outcome of %s %s is unknown: the leader, node %s, did not respond (%v). Check the current state with supctl get before you try again", r.Method, r.URL.Path, node, err)
+		return withReason(spec.CodeNoLeader, api.ReasonUnknown, "the outcome of %s %s is unknown: the leader, node %s, did not respond (%v). "+
+			"Check the current state with supctl get before you try again",
+			r.Method, r.URL.Path, node, err)
 	}
 	return withReason(spec.CodeNoLeader, api.ReasonNoLeader, "%s %s failed because the leader, node %s, is unreachable: %v", r.Method, r.URL.Path, node, err)
 }

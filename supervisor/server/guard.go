@@ -35,7 +35,8 @@ const (
 func (s *Server) checkOrigin(r *http.Request, a Access) *spec.Error {
 	noHost := r.Host == "" && a == Open // an HTTP/1.0 health check, since browsers always send Host
 	if !onSocket(r) && !noHost && !s.knownHost(r.Host) {
-		return refusedHost("the Host header %q does not match this daemon. Use the address that the daemon listens on, or add the name to api_hosts in its configuration", r.Host)
+		return refusedHost("the Host header %q does not match this daemon. "+
+			"Use the address that the daemon listens on, or add the name to api_hosts in its configuration", r.Host)
 	}
 	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 		return refusedHost("cross-site requests are not allowed")

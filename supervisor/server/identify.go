@@ -93,7 +93,8 @@ func bearerOf(h http.Header) (text string, has bool, err *spec.Error) {
 	}
 	scheme, text, ok := strings.Cut(all[0], " ")
 	if len(all) > 1 || !ok || !strings.EqualFold(scheme, "Bearer") || text == "" {
-		return "", false, unauthenticated("invalid Authorization header: expected a single header of the form \"Bearer TOKEN\", with a token from supctl auth create")
+		return "", false, unauthenticated("invalid Authorization header: " +
+			"expected a single header of the form \"Bearer TOKEN\", with a token from supctl auth create")
 	}
 	return text, true, nil
 }
@@ -104,11 +105,13 @@ func (s *Server) byToken(text, from string, anonymous Caller) (Caller, *spec.Err
 		return anonymous, unauthenticated("%v", err)
 	}
 	if t.Kind != pki.AuthToken {
-		return anonymous, unauthenticated("invalid token: this is a join token for nodes, not an account token. To create an account token, run: supctl auth create")
+		return anonymous, unauthenticated("invalid token: this is a join token for nodes, not an account token. " +
+			"To create an account token, run: supctl auth create")
 	}
 	a := s.opts.Store.View().AccountByToken(t.ID)
 	if a == nil || a.Kind != spec.AccountToken || !t.Matches(a.Hash) {
-		return anonymous, unauthenticated("invalid token: it does not match any account in this cluster and may have been revoked. Ask an admin for a new token (supctl auth create)")
+		return anonymous, unauthenticated("invalid token: it does not match any account in this cluster and may have been revoked. " +
+			"Ask an admin for a new token (supctl auth create)")
 	}
 	return s.account(a, from, anonymous)
 }
@@ -116,7 +119,9 @@ func (s *Server) byToken(text, from string, anonymous Caller) (Caller, *spec.Err
 // account returns the Caller of an existing account, unless the account has expired.
 func (s *Server) account(a *state.Account, from string, anonymous Caller) (Caller, *spec.Error) {
 	if a.Expired(s.opts.Now()) {
-		return anonymous, unauthenticated("account %s expired at %s. An admin can recreate it with supctl auth revoke %s followed by supctl auth create %s", a.Name, a.Expires.Format(time.RFC3339), a.Name, a.Name)
+		return anonymous, unauthenticated("account %s expired at %s. "+
+			"An admin can recreate it with supctl auth revoke %s followed by supctl auth create %s",
+			a.Name, a.Expires.Format(time.RFC3339), a.Name, a.Name)
 	}
 	return Caller{Who: "account:" + a.Name + "@" + from, Role: a.Role, Namespaces: a.Namespaces, Account: a.Name}, nil
 }
@@ -130,14 +135,19 @@ func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (
 		return anonymous, why // this makes the node's agent stop its members
 	}
 	if errors.Is(err, pki.ErrRetiredCA) {
-		return anonymous, &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "the cluster CA was rotated after this connection between nodes was opened. Try again"}
+		return anonymous, &spec.Error{
+			Code:    spec.CodeNoLeader,
+			Reason:  api.ReasonNoLeader,
+			Message: "the cluster CA was rotated after this connection between nodes was opened. Try again",
+		}
 	}
 	if err != nil {
 		return anonymous, unauthenticated("invalid client certificate: %v", err)
 	}
 	expired := ""
 	if p.Expired(s.opts.HostNow()) {
-		expired = fmt.Sprintf("the certificate for %s%s is valid only from %s to %s. Issue a new certificate, or correct the system clock if it is wrong", p.Node, p.Account,
+		expired = fmt.Sprintf("the certificate for %s%s is valid only from %s to %s. "+
+			"Issue a new certificate, or correct the system clock if it is wrong", p.Node, p.Account,
 			p.From.UTC().Format(time.RFC3339), p.Until.UTC().Format(time.RFC3339))
 	}
 	if p.Node != "" {
@@ -154,7 +164,8 @@ func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (
 	a := s.opts.Store.View().Account(p.Account)
 	hash, err := pki.KeyHash(p.Cert.PublicKey)
 	if err != nil || a == nil || a.Kind != spec.AccountCertificate || a.Hash != hash {
-		return anonymous, unauthenticated("the certificate belongs to account %s, which has since been revoked or recreated. Ask an admin for a new certificate (supctl auth create)", p.Account)
+		return anonymous, unauthenticated("the certificate belongs to account %s, which has since been revoked or recreated. "+
+			"Ask an admin for a new certificate (supctl auth create)", p.Account)
 	}
 	return s.account(a, from, anonymous)
 }
@@ -164,14 +175,16 @@ func (s *Server) node(id, from string, anonymous Caller) (Caller, *spec.Error) {
 	name, _, _ := strings.Cut(id, ".")
 	v := s.opts.Store.View()
 	if f := v.Cluster.Forgot(id); f != nil {
-		return anonymous, refused(state.NodeForgotten, "the certificate belongs to node %s, which was forgotten or left the cluster at %s: %s", id, f.At.UTC().Format(time.RFC3339), f.Next())
+		return anonymous, refused(state.NodeForgotten, "the certificate belongs to node %s, which was forgotten or left the cluster at %s: %s",
+			id, f.At.UTC().Format(time.RFC3339), f.Next())
 	}
 	if err := v.CheckEvicted(id); err != nil {
 		return anonymous, err
 	}
 	n := v.Node(name)
 	if n != nil && n.ID != id {
-		return anonymous, unauthenticated("the certificate belongs to node ID %s, but the name %s is already used by node ID %s. Give this host another name, or restore its original data directory. "+
+		return anonymous, unauthenticated("the certificate belongs to node ID %s, but the name %s is already used by node ID %s. "+
+			"Give this host another name, or restore its original data directory. "+
 			"If the old host is permanently gone, run: supctl node forget %s", id, name, n.ID, name)
 	}
 	return Caller{Who: "node:" + name + "@" + from, Node: name, NodeID: id, unregistered: n == nil}, nil
@@ -193,7 +206,10 @@ const allNamespaces = "*"
 // account is looked up again here, since the leader may already know that it was revoked.
 func (s *Server) forwardedCaller(r *http.Request, by Caller) (Caller, *spec.Error) {
 	h := r.Header
-	who, role, name, list := h.Get(api.HeaderWho), h.Get(api.HeaderRole), h.Get(api.HeaderName), h.Get(api.HeaderNamespaces)
+	who := h.Get(api.HeaderWho)
+	role := h.Get(api.HeaderRole)
+	name := h.Get(api.HeaderName)
+	list := h.Get(api.HeaderNamespaces)
 	anonymous := Caller{Who: who}
 	switch {
 	case who == "" || len(who) > maxWho:
@@ -256,9 +272,11 @@ func (s *Server) checkOwnNode(r *http.Request, name, id string) *spec.Error {
 // refuseImpostor rejects a node that acts on behalf of another, and logs that at most once a minute.
 func (s *Server) refuseImpostor(r *http.Request, c Caller, name string) *spec.Error {
 	s.counts.refusedForbidden.Add(1)
-	e := forbidden("%s (ID %s) sent a request that claims to come from node %s. A node may act only as the node named in its own certificate", c.Who, c.NodeID, strconv.Quote(shorten(name)))
+	e := forbidden("%s (ID %s) sent a request that claims to come from node %s. A node may act only as the node named in its own certificate",
+		c.Who, c.NodeID, strconv.Quote(shorten(name)))
 	if ok, _ := s.logLimit.take("impostor:"+c.NodeID, time.Now()); ok {
-		s.log.Warn("rejected a request from a node that claimed to be a different node (logged at most once a minute)", "path", pathForLog(r.URL.Path), "err", e.Message)
+		s.log.Warn("rejected a request from a node that claimed to be a different node (logged at most once a minute)",
+			"path", pathForLog(r.URL.Path), "err", e.Message)
 	}
 	return e
 }

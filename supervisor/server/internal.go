@@ -84,7 +84,8 @@ func (s *Server) renew(w http.ResponseWriter, r *http.Request) error {
 	}
 	shown := peerCert(r)
 	if shown == nil || s.opts.Issue == nil {
-		return refused("NoCertificate", "cannot renew the certificate: the request did not include the node's current certificate. Send the request directly to a node that holds the cluster secret")
+		return refused("NoCertificate", "cannot renew the certificate: the request did not include the node's current certificate. "+
+			"Send the request directly to a node that holds the cluster secret")
 	}
 	peer, err := s.opts.Certificates.PeerOf(*r.TLS)
 	if err != nil || peer.Node == "" {

@@ -307,7 +307,9 @@ func (s *Server) nextLog(ctx context.Context, was *openedLog, o api.LogOptions) 
 				return nil, err
 			}
 			// Skip what an earlier start on that node has logged.
-			o.Tail, o.SinceTime, o.Since = -1, time.Time{}, time.Since(left)+moveTick
+			o.Tail = -1
+			o.SinceTime = time.Time{}
+			o.Since = time.Since(left) + moveTick
 			next, err := s.openLog(ctx, m, o)
 			if err == nil || spec.CodeOf(err) != spec.CodeNotFound || asError(err).Reason == api.ReasonLogRemoved {
 				return next, err

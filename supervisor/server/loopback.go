@@ -39,6 +39,9 @@ func preferLoopback(v *state.View, in *spec.StatefulSet, by policy.Author, progr
 		return nil
 	}
 	in.Spec.Network.Mode = spec.NetworkMember
-	return []spec.Problem{{Path: "spec.network.mode", Warning: true, Message: "the set listens only on its members' addresses and accepts clients from 127.0.0.0/8, " +
-		"so its members get loopback addresses (mode: Member). To use the address pool instead, set mode: Pool"}}
+	return []spec.Problem{{
+		Path: "spec.network.mode", Warning: true,
+		Message: "the set listens only on its members' addresses and accepts clients from 127.0.0.0/8, " +
+			"so its members get loopback addresses (mode: Member). To use the address pool instead, set mode: Pool",
+	}}
 }

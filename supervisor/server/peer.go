@@ -104,7 +104,8 @@ func localCaller(p Peer, self, group uint32, read bool) Caller {
 	case read:
 		c.Role = spec.RoleViewer
 	default:
-		c.unknown = "user " + p.Name + " is not allowed to use this socket. Run as root, add the user to the socket's group, or set socket_read: true to give all local users read access"
+		c.unknown = "user " + p.Name +
+			" is not allowed to use this socket. Run as root, add the user to the socket's group, or set socket_read: true to give all local users read access"
 	}
 	return c
 }

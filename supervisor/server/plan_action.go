@@ -32,7 +32,9 @@ func (s *Server) planSetAction(w http.ResponseWriter, r *http.Request) error {
 
 // setAction returns the command for the action in the query, after the checks that its own route makes.
 func setAction(r *http.Request, v *state.View, set *state.Set) (state.Command, error) {
-	ns, name, q := set.Meta.Namespace, set.Meta.Name, r.URL.Query()
+	ns := set.Meta.Namespace
+	name := set.Meta.Name
+	q := r.URL.Query()
 	switch action := q.Get("action"); action {
 	case client.ActionRestart:
 		return &state.Restart{Namespace: ns, Set: name, Reform: v.Supports(state.Reforming)}, nil

@@ -75,7 +75,8 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 		warn(p, needs.Warnings(after, found)...)
 	}
 	if plan && len(unchecked) > 0 {
-		warn(first, "could not check that secrets and programs exist on these nodes, because they did not respond or their supd is too old: "+strings.Join(unchecked, ", "))
+		warn(first, "could not check that secrets and programs exist on these nodes, because they did not respond or their supd is too old: "+
+			strings.Join(unchecked, ", "))
 	}
 }
 
@@ -135,8 +136,10 @@ func (s *Server) ownMissingFiles(ctx context.Context, ask client.Paths) client.P
 		return xslices.Filter(all, func(x string) bool { return test != nil && test(x) })
 	}
 	found := client.Paths{
-		Paths: matching(ask.Paths, s.opts.FileIsMissing), Users: matching(ask.Users, s.opts.UserIsMissing), Overrides: matching(ask.Overrides, s.opts.HasSecretFile),
-		Versions: s.ownVersions(ctx, ask.Servers), Installer: s.opts.Installer,
+		Paths:     matching(ask.Paths, s.opts.FileIsMissing),
+		Users:     matching(ask.Users, s.opts.UserIsMissing),
+		Overrides: matching(ask.Overrides, s.opts.HasSecretFile),
+		Versions:  s.ownVersions(ctx, ask.Servers), Installer: s.opts.Installer,
 	}
 	if len(ask.Controllers) == 0 {
 		return found

@@ -119,7 +119,9 @@ func (s *Server) checkUp(ctx context.Context, last explain.Checkup) explain.Chec
 		wg.Go(func() {
 			result := last[n.Name]
 			if fault, err := s.trouble(ctx, n.Name); err == nil {
-				result.Trouble, result.Rejoin, result.Unreachable = fault.Trouble, fault.NeedsRejoin(), ""
+				result.Trouble = fault.Trouble
+				result.Rejoin = fault.NeedsRejoin()
+				result.Unreachable = ""
 			} else if rd.Known.View() == nil {
 				result.Unreachable = err.Error()
 			} else { // its last result may be arbitrarily old

@@ -108,9 +108,13 @@ func revisionToUndo(v *state.View, s *state.Set, number uint64) (*state.Revision
 			return r, nil
 		}
 		if len(v.History(s)) > 1 {
-			return nil, refused("NoRevision", "cannot undo the rollout of statefulset %s: all other revisions failed to download an artifact. To try one again, pass --to-revision. To list revisions, run: supctl rollout history %s", s.Meta.Name, s.Meta.Name)
+			return nil, refused("NoRevision", "cannot undo the rollout of statefulset %s: all other revisions failed to download an artifact. "+
+				"To try one again, pass --to-revision. To list revisions, run: supctl rollout history %s",
+				s.Meta.Name, s.Meta.Name)
 		}
-		return nil, refused("NoRevision", "cannot undo the rollout of statefulset %s: its history has no other revision (see spec.revisionHistoryLimit). To list revisions, run: supctl rollout history %s", s.Meta.Name, s.Meta.Name)
+		return nil, refused("NoRevision",
+			"cannot undo the rollout of statefulset %s: its history has no other revision (see spec.revisionHistoryLimit). "+
+				"To list revisions, run: supctl rollout history %s", s.Meta.Name, s.Meta.Name)
 	}
 	var have []string
 	for _, r := range v.History(s) {
@@ -119,7 +123,9 @@ func revisionToUndo(v *state.View, s *state.Set, number uint64) (*state.Revision
 		}
 		have = append(have, fmt.Sprint(r.Number))
 	}
-	return nil, withReason(spec.CodeNotFound, spec.ReasonNotFound, "statefulset %s has no revision %d (available: %s). For details, run: supctl rollout history %s", s.Meta.Name, number, strings.Join(have, ", "), s.Meta.Name)
+	return nil, withReason(spec.CodeNotFound, spec.ReasonNotFound,
+		"statefulset %s has no revision %d (available: %s). For details, run: supctl rollout history %s",
+		s.Meta.Name, number, strings.Join(have, ", "), s.Meta.Name)
 }
 
 // checkUndone validates the definition that results from going back to r. An old template may not fit the fields that
@@ -133,7 +139,9 @@ func checkUndone(v *state.View, s *state.Set, r *state.Revision) error {
 	if len(details) == 0 {
 		return nil
 	}
-	e := refused(spec.ReasonInvalidDefinition, "cannot roll back to revision %d of statefulset %s, because it is incompatible with later changes to the set: %s", r.Number, s.Meta.Name, strings.Join(details, "; "))
+	e := refused(spec.ReasonInvalidDefinition,
+		"cannot roll back to revision %d of statefulset %s, because it is incompatible with later changes to the set: %s",
+		r.Number, s.Meta.Name, strings.Join(details, "; "))
 	e.Details = details
 	return e
 }

@@ -39,10 +39,13 @@ func (s *Server) checkUndoSecrets(w warningSink, r *http.Request, v *state.View,
 		return !slices.Contains(nodes, node) || slices.Contains(failed, node)
 	})
 	if missing := needs.Warnings(v, found); len(missing) > 0 {
-		return refused(spec.ReasonSecretMissing, "cannot roll back to revision %d of statefulset %s: %s", rev.Number, set.Meta.Name, strings.Join(missing, ", and "))
+		return refused(spec.ReasonSecretMissing, "cannot roll back to revision %d of statefulset %s: %s",
+			rev.Number, set.Meta.Name, strings.Join(missing, ", and "))
 	}
 	if unchecked := xslices.Filter(nodes, func(node string) bool { _, ok := found[node]; return !ok }); len(unchecked) > 0 {
-		warn(w, fmt.Sprintf("revision %d requires secrets that the cluster does not store, and supd could not check for their files on %s. A member cannot start without its secrets", rev.Number, human.ShortList(unchecked)))
+		warn(w, fmt.Sprintf("revision %d requires secrets that the cluster does not store, and supd could not check for their files on %s. "+
+			"A member cannot start without its secrets",
+			rev.Number, human.ShortList(unchecked)))
 	}
 	return nil
 }

@@ -33,7 +33,10 @@ func Routes() []Route {
 		{"GET", "/readyz", Open, false, (*Server).readyz, "returns 200 if the node has a leader, has caught up and reports no fault"},
 		{"GET", "/metrics", Open, false, (*Server).metrics, "returns the [metrics](metrics.md) that contain no object names"},
 		{"GET", "/v1/metrics", Read, false, (*Server).namedMetrics, "returns all of this node's [metrics](metrics.md) in Prometheus format"},
-		{"GET", "/v1/prometheus/targets", Read, false, (*Server).prometheusTargets, "lists the members to scrape, for `http_sd_configs`. Query parameter: `port` (default `metrics`)"},
+		{
+			"GET", "/v1/prometheus/targets", Read, false, (*Server).prometheusTargets,
+			"lists the members to scrape, for `http_sd_configs`. Query parameter: `port` (default `metrics`)",
+		},
 		{"GET", "/v1/stats", Read, false, (*Server).stats, "returns the current CPU, memory and disk usage of nodes, members and volumes"},
 		{"GET", ns + "/stats", Read, false, (*Server).stats, "returns the same usage data, limited to the members and volumes of one namespace"},
 		{"GET", "/v1/version", Read, false, (*Server).version, "returns the daemon's version and node name"},
@@ -50,90 +53,187 @@ func Routes() []Route {
 		{"POST", "/v1/cluster/unfreeze", Admin, true, (*Server).unfreeze, "unfreezes the cluster"},
 		{"POST", "/v1/cluster/transfer-leader", Admin, true, (*Server).transferLeader, `transfers leadership, with body {"node": "n2"}`},
 		{"POST", "/v1/cluster/rotate-gossip-key", Admin, true, (*Server).rotateGossipKey, "rotates the gossip key"},
-		{"GET", "/v1/cluster/ca", Admin, true, needRotator((*Server).caStatus), "returns the CA certificate, its fingerprint (pin) and the progress of any rotation"},
-		{"POST", "/v1/cluster/rotate-ca", Admin, true, needRotator((*Server).rotateCA), `starts or resumes a CA rotation, with body {"from": "PIN"}. PIN is the current CA's pin. To set a new bootstrap secret, add the field "secret"`},
+		{
+			"GET", "/v1/cluster/ca", Admin, true, needRotator((*Server).caStatus),
+			"returns the CA certificate, its fingerprint (pin) and the progress of any rotation",
+		},
+		{
+			"POST", "/v1/cluster/rotate-ca", Admin, true, needRotator((*Server).rotateCA),
+			`starts or resumes a CA rotation, with body {"from": "PIN"}. PIN is the current CA's pin. To set a new bootstrap secret, add the field "secret"`,
+		},
 		{"POST", "/v1/cluster/init", Admin, false, needMembership((*Server).initCluster), "forms a single-node cluster (Unix socket only)"},
 		{"GET", "/v1/cluster/join-tokens", Admin, false, (*Server).listJoinTokens, "lists the join tokens, without their secrets"},
-		{"POST", "/v1/cluster/join-tokens", Admin, true, needMembership((*Server).newJoinToken), `creates a join token, with body {"uses": 1, "expires": "1h", "worker": false}`},
+		{
+			"POST", "/v1/cluster/join-tokens", Admin, true, needMembership((*Server).newJoinToken),
+			`creates a join token, with body {"uses": 1, "expires": "1h", "worker": false}`,
+		},
 		{"DELETE", "/v1/cluster/join-tokens/{id}", Admin, true, (*Server).revokeJoinToken, "revokes a join token"},
 		{"POST", "/v1/join", Open, true, needMembership((*Server).joinNode), "admits a new node that presents a join token"},
 
 		{"GET", "/v1/problems", Read, false, (*Server).problems, "lists [failures and pending work](../guides/status.md#problems), one entry per cause"},
 		{"GET", ns + "/problems", Read, false, (*Server).problems, "lists the problems that affect a namespace"},
-		{"GET", ns + "/statefulsets/{name}/plan", Read, false, (*Server).planSetAction, "[previews an action](../guides/status.md#plans) on a set. Query parameter: `action` (restart, undo, scale, pause or resume)"},
-		{"GET", ns + "/members/{name}/plan", Read, false, (*Server).planMemberAction, "previews an action on a member. Query parameter: `action` (restart or delete)"},
-		{"GET", "/v1/nodes/{name}/plan", Read, false, (*Server).planNodeAction, "previews an action on a node. Query parameter: `action` (drain, cordon or uncordon)"},
-		{"GET", ns + "/members/{name}/starts", Read, false, (*Server).listStarts, "lists a member's runs, with the start time, node, revision and exit reason of each"},
+		{
+			"GET", ns + "/statefulsets/{name}/plan", Read, false, (*Server).planSetAction,
+			"[previews an action](../guides/status.md#plans) on a set. Query parameter: `action` (restart, undo, scale, pause or resume)",
+		},
+		{
+			"GET", ns + "/members/{name}/plan", Read, false, (*Server).planMemberAction,
+			"previews an action on a member. Query parameter: `action` (restart or delete)",
+		},
+		{
+			"GET", "/v1/nodes/{name}/plan", Read, false, (*Server).planNodeAction,
+			"previews an action on a node. Query parameter: `action` (drain, cordon or uncordon)",
+		},
+		{
+			"GET", ns + "/members/{name}/starts", Read, false, (*Server).listStarts,
+			"lists a member's runs, with the start time, node, revision and exit reason of each",
+		},
 
 		{"GET", "/v1/accounts", Admin, false, (*Server).listAccounts, "lists the accounts"},
 		{"GET", "/v1/accounts/{name}", Admin, false, (*Server).getAccount, "returns one account"},
-		{"PUT", "/v1/accounts/{name}", Admin, true, (*Server).createAccount, `creates an account, with body {"role": "viewer", "namespaces": ["web"], "expiresIn": "24h"}`},
+		{
+			"PUT", "/v1/accounts/{name}", Admin, true, (*Server).createAccount,
+			`creates an account, with body {"role": "viewer", "namespaces": ["web"], "expiresIn": "24h"}`,
+		},
 		{"DELETE", "/v1/accounts/{name}", Admin, true, (*Server).revokeAccount, "revokes an account"},
 
 		{"PUT", "/v1/namespaces/{name}", Admin, true, (*Server).putNamespace, "creates or updates the rules of a namespace from the definition in the body"},
 		{"DELETE", "/v1/namespaces/{name}", Admin, true, (*Server).deleteNamespace, "deletes the rules of a namespace that has no sets"},
-		{"POST", "/v1/cluster/restrict", Admin, true, (*Server).restrict, "enforces the default rules for accounts that are limited to specific namespaces. A namespace's own rules take precedence"},
-		{"POST", "/v1/cluster/unrestrict", Admin, true, (*Server).unrestrict, "stops enforcing the default rules, so any operator can run anything in a namespace that has no rules of its own"},
+		{
+			"POST", "/v1/cluster/restrict", Admin, true, (*Server).restrict,
+			"enforces the default rules for accounts that are limited to specific namespaces. A namespace's own rules take precedence",
+		},
+		{
+			"POST", "/v1/cluster/unrestrict", Admin, true, (*Server).unrestrict,
+			"stops enforcing the default rules, so any operator can run anything in a namespace that has no rules of its own",
+		},
 
-		{"POST", client.ApplyPath, Write, true, (*Server).apply, "creates or updates [multiple objects](../guides/scripts.md#many-objects-in-one-request). Each object requires the same permissions as its own route"},
+		{
+			"POST", client.ApplyPath, Write, true, (*Server).apply,
+			"creates or updates [multiple objects](../guides/scripts.md#many-objects-in-one-request). " +
+				"Each object requires the same permissions as its own route",
+		},
 		{"PUT", ns + "/statefulsets/{name}", Write, true, (*Server).putSet, "creates or updates a set from the definition in the body"},
 		{"DELETE", ns + "/statefulsets/{name}", Write, true, (*Server).deleteSet, "deletes a set"},
 		{"GET", ns + "/deleted", Read, false, (*Server).listDeleted, "lists the deleted objects that can be restored"},
 		{"POST", ns + "/undelete", Write, true, (*Server).undelete, `restores a deleted object, with body {"kind": "StatefulSet", "name": "web"}`},
 		{"GET", ns + "/statefulsets/{name}/scale", Read, false, (*Server).getScale, "returns the current, ready and desired replica counts"},
 		{"PUT", ns + "/statefulsets/{name}/scale", Write, true, (*Server).scaleSet, `scales a set, with body {"replicas": 3}`},
-		{"POST", ns + "/statefulsets/{name}/restart", Write, true, (*Server).restartSet, `restarts members in order, with body {"ordinals": [2]}, or {} for all members`},
-		{"POST", ns + "/statefulsets/{name}/stop", Write, true, (*Server).stopSet, "stops all members and keeps them stopped. Query parameter: `acceptUnhealthy`"},
+		{
+			"POST", ns + "/statefulsets/{name}/restart", Write, true, (*Server).restartSet,
+			`restarts members in order, with body {"ordinals": [2]}, or {} for all members`,
+		},
+		{
+			"POST", ns + "/statefulsets/{name}/stop", Write, true, (*Server).stopSet,
+			"stops all members and keeps them stopped. Query parameter: `acceptUnhealthy`",
+		},
 		{"POST", ns + "/statefulsets/{name}/start", Write, true, (*Server).startSet, "starts a stopped set"},
-		{"POST", ns + "/statefulsets/{name}/snapshot", Write, true, (*Server).snapshotVolumes, `takes a [snapshot](../guides/snapshots.md) of a stopped set's volumes, with body {"snapshot": "NAME", "copy": false}`},
-		{"POST", ns + "/statefulsets/{name}/restore", Write, true, (*Server).restoreVolumes, `restores a stopped set's volumes, with body {"snapshot": "NAME", "copy": false, "confirm": "SET"}`},
+		{
+			"POST", ns + "/statefulsets/{name}/snapshot", Write, true, (*Server).snapshotVolumes,
+			`takes a [snapshot](../guides/snapshots.md) of a stopped set's volumes, with body {"snapshot": "NAME", "copy": false}`,
+		},
+		{
+			"POST", ns + "/statefulsets/{name}/restore", Write, true, (*Server).restoreVolumes,
+			`restores a stopped set's volumes, with body {"snapshot": "NAME", "copy": false, "confirm": "SET"}`,
+		},
 		{"POST", ns + "/statefulsets/{name}/cancel-snapshot", Write, true, cancelSetCopy(spec.OperationSnapshot), "cancels the snapshot that is in progress"},
 		{"POST", ns + "/statefulsets/{name}/cancel-restore", Write, true, cancelSetCopy(spec.OperationRestore), "cancels the restore that is in progress"},
 		{"POST", ns + "/statefulsets/{name}/backup", Write, true, (*Server).requestBackup, `runs one of the set's backups now, with body {"name": "nightly"}`},
-		{"POST", ns + "/statefulsets/{name}/switchover", Write, true, (*Server).switchOver, `stops the primary cleanly and promotes a replica, optionally with body {"to": "db-1"}`},
-		{"POST", ns + "/statefulsets/{name}/failover", Write, true, (*Server).failOver, `replaces a failed primary. To force this, use body {"to": "db-1", "acceptDataLoss": true, "confirm": "db"}`},
-		{"POST", ns + "/statefulsets/{name}/labels", Write, true, (*Server).labelSet, `sets and removes labels, with body {"set": {"tier": "db"}, "remove": ["team"]}`},
-		{"POST", ns + "/statefulsets/{name}/plan", Write, true, (*Server).previewSet, `previews applying a definition, with body {"statefulSet": ..., "programs": [...]}`},
+		{
+			"POST", ns + "/statefulsets/{name}/switchover", Write, true, (*Server).switchOver,
+			`stops the primary cleanly and promotes a replica, optionally with body {"to": "db-1"}`,
+		},
+		{
+			"POST", ns + "/statefulsets/{name}/failover", Write, true, (*Server).failOver,
+			`replaces a failed primary. To force this, use body {"to": "db-1", "acceptDataLoss": true, "confirm": "db"}`,
+		},
+		{
+			"POST", ns + "/statefulsets/{name}/labels", Write, true, (*Server).labelSet,
+			`sets and removes labels, with body {"set": {"tier": "db"}, "remove": ["team"]}`,
+		},
+		{
+			"POST", ns + "/statefulsets/{name}/plan", Write, true, (*Server).previewSet,
+			`previews applying a definition, with body {"statefulSet": ..., "programs": [...]}`,
+		},
 		{"GET", ns + "/statefulsets/{name}/rollout", Read, false, (*Server).getRollout, "returns the rollout status and the set's revisions"},
 		{"POST", ns + "/statefulsets/{name}/rollout/pause", Write, true, (*Server).pauseRollout, "pauses the rollout"},
 		{"POST", ns + "/statefulsets/{name}/rollout/resume", Write, true, (*Server).resumeRollout, "resumes the rollout"},
-		{"POST", ns + "/statefulsets/{name}/rollout/undo", Write, true, (*Server).undoRollout, `rolls back, with body {"toRevision": 3}, or {} for the previous revision`},
+		{
+			"POST", ns + "/statefulsets/{name}/rollout/undo", Write, true, (*Server).undoRollout,
+			`rolls back, with body {"toRevision": 3}, or {} for the previous revision`,
+		},
 
 		{"DELETE", ns + "/members/{name}", Write, true, (*Server).deleteMember, "stops a member, which is then recreated from the desired state"},
 		{"POST", ns + "/members/{name}/stop", Write, true, (*Server).stopMember, "stops a member and keeps it stopped. Query parameter: `acceptUnhealthy`"},
 		{"POST", ns + "/members/{name}/start", Write, true, (*Server).startMember, "starts a stopped member"},
 		{"POST", ns + "/members/{name}/restart", Write, true, (*Server).restartMember, "restarts one member, respecting `maxUnavailable` and `mayStop`"},
-		{"POST", movePath, Write, true, (*Server).moveMember, `moves a member and its volumes, with body {"to": "n5", "bwLimit": 1048576, "maxDowntime": "10m"}. All fields are optional. Requires access to all namespaces`},
-		{"POST", ns + "/members/{name}/rebuild", Write, true, (*Server).rebuildMember, `restarts a member with empty volumes, with body {"confirm": "NAME"}. The optional field "to" selects the node, and requires access to all namespaces`},
+		{
+			"POST", movePath, Write, true, (*Server).moveMember,
+			`moves a member and its volumes, with body {"to": "n5", "bwLimit": 1048576, "maxDowntime": "10m"}. All fields are optional. Requires access to all namespaces`,
+		},
+		{
+			"POST", ns + "/members/{name}/rebuild", Write, true, (*Server).rebuildMember,
+			`restarts a member with empty volumes, with body {"confirm": "NAME"}. The optional field "to" selects the node, and requires access to all namespaces`,
+		},
 		{"POST", ns + "/members/{name}/cancel-move", Write, true, (*Server).cancelMove, "cancels a member's move or rebuild"},
-		{"POST", moveVolumePath, Write, true, (*Server).moveVolume, "moves a member's retained volumes, with the same body as the move of a member. Requires access to all namespaces"},
+		{
+			"POST", moveVolumePath, Write, true, (*Server).moveVolume,
+			"moves a member's retained volumes, with the same body as the move of a member. Requires access to all namespaces",
+		},
 		{"POST", cancelVolumeMovePath, Write, true, (*Server).cancelVolumeMove, "cancels a move of retained volumes. Requires access to all namespaces"},
-		{"GET", ns + "/members/{name}/logs", Read, false, (*Server).logs, "returns a member's log. Query parameters: `process`, `previous`, `follow`, `tail`, `since`, `sinceTime`, `timestamps`"},
+		{
+			"GET", ns + "/members/{name}/logs", Read, false, (*Server).logs,
+			"returns a member's log. Query parameters: `process`, `previous`, `follow`, `tail`, `since`, `sinceTime`, `timestamps`",
+		},
 		{"POST", ns + "/members/{name}/exec", Enter, false, (*Server).exec, "runs a command in a member (used by `supctl exec`)"},
 
 		{"POST", ns + "/volumes/{name}/release", Write, true, (*Server).releaseVolume, "moves a volume directory that no member uses to the trash"},
 		{"POST", ns + "/volumes/{name}/undo-release", Write, true, (*Server).undoRelease, "restores a released volume directory from the trash"},
-		{"POST", ns + "/volumes/{name}/release-snapshot", Write, true, (*Server).releaseSnapshot, "releases all volumes of the snapshot that this volume belongs to, or none"},
-		{"POST", ns + "/volumes/{name}/undo-release-snapshot", Write, true, (*Server).undoSnapshotRelease, "restores all volumes of that snapshot from the trash, or none"},
-		{"POST", ns + "/volumes/{name}/adopt", Write, true, (*Server).adoptVolume, "reattaches a Found, Abandoned or older Retained volume directory to its member"},
+		{
+			"POST", ns + "/volumes/{name}/release-snapshot", Write, true, (*Server).releaseSnapshot,
+			"releases all volumes of the snapshot that this volume belongs to, or none",
+		},
+		{
+			"POST", ns + "/volumes/{name}/undo-release-snapshot", Write, true, (*Server).undoSnapshotRelease,
+			"restores all volumes of that snapshot from the trash, or none",
+		},
+		{
+			"POST", ns + "/volumes/{name}/adopt", Write, true, (*Server).adoptVolume,
+			"reattaches a Found, Abandoned or older Retained volume directory to its member",
+		},
 		{"POST", ns + "/volumes/{name}/abandon", Write, true, (*Server).abandonVolume, `abandons a volume, with body {"confirm": "NAME"}`},
 
 		{"PUT", ns + "/services/{name}", Write, true, (*Server).putService, "creates or updates a service from the definition in the body"},
 		{"DELETE", ns + "/services/{name}", Write, true, (*Server).deleteService, "deletes a service"},
 		{"PUT", ns + "/programs/{name}", Write, true, (*Server).putProgram, "creates or updates a Program from the definition in the body"},
 		{"DELETE", ns + "/programs/{name}", Write, true, (*Server).deleteProgram, "deletes a Program"},
-		{"PUT", ns + "/secrets/{name}", Write, true, (*Server).putSecret, `creates a [secret](../guides/secrets.md) or replaces all its values, with body {"data": {"KEY": "BASE64"}}`},
-		{"POST", ns + "/secrets/{name}/keys", Write, true, (*Server).updateSecret, `sets and removes keys of a secret, with body {"set": {"KEY": "BASE64"}, "remove": ["OLD"]}`},
+		{
+			"PUT", ns + "/secrets/{name}", Write, true, (*Server).putSecret,
+			`creates a [secret](../guides/secrets.md) or replaces all its values, with body {"data": {"KEY": "BASE64"}}`,
+		},
+		{
+			"POST", ns + "/secrets/{name}/keys", Write, true, (*Server).updateSecret,
+			`sets and removes keys of a secret, with body {"set": {"KEY": "BASE64"}, "remove": ["OLD"]}`,
+		},
 		{"DELETE", ns + "/secrets/{name}", Write, true, (*Server).deleteSecret, "deletes a secret that no set uses"},
 
 		{"POST", "/v1/nodes/{name}/cordon", Write, true, (*Server).cordon, "prevents new members from being placed on the node"},
 		{"POST", "/v1/nodes/{name}/uncordon", Write, true, (*Server).uncordon, "allows new members on the node again and ends any drain"},
 		{"POST", "/v1/nodes/{name}/forget", Admin, true, (*Server).forgetNode, `removes a node whose host is permanently gone, with body {"confirm": "NAME"}`},
 		{"POST", "/v1/nodes/{name}/unforget", Admin, true, (*Server).unforgetNode, "restores a forgotten node"},
-		{"POST", "/v1/nodes/{name}/confirm-move", Admin, true, (*Server).confirmMove, `lets a node run its members at a new address, with body {"to": "ADDRESS"}`},
-		{"POST", "/v1/nodes/{name}/evict", Admin, true, needMembership((*Server).evictNode), `bans a node from the cluster immediately, with body {"confirm": "NAME"}`},
+		{
+			"POST", "/v1/nodes/{name}/confirm-move", Admin, true, (*Server).confirmMove,
+			`lets a node run its members at a new address, with body {"to": "ADDRESS"}`,
+		},
+		{
+			"POST", "/v1/nodes/{name}/evict", Admin, true, needMembership((*Server).evictNode),
+			`bans a node from the cluster immediately, with body {"confirm": "NAME"}`,
+		},
 		{"POST", "/v1/nodes/{name}/drain", Write, true, (*Server).drain, "stops the node's members, respecting each set's availability budget"},
-		{"POST", "/v1/nodes/{name}/drain-move", Write, true, (*Server).drainMove, "drains the node and moves its members with their volumes. Optional body fields: `bwLimit`, `maxDowntime`"},
+		{
+			"POST", "/v1/nodes/{name}/drain-move", Write, true, (*Server).drainMove,
+			"drains the node and moves its members with their volumes. Optional body fields: `bwLimit`, `maxDowntime`",
+		},
 		{"POST", "/v1/nodes/{name}/labels", Write, true, (*Server).labelNode, `sets and removes labels, with body {"set": {"rack": "r1"}, "remove": ["disk"]}`},
 		{"POST", "/v1/nodes/{name}/leave", Admin, true, needMembership((*Server).leave), "permanently removes the node from the cluster"},
 		{"POST", "/v1/nodes/{name}/upgrade-keeper", Enter, false, (*Server).upgradeKeeper, "upgrades the node's keeper to the binary on disk"},
@@ -172,7 +272,10 @@ func Routes() []Route {
 		}
 		routes = append(routes, Route{"GET", path + "/{name}", Read, false, k.get, "returns one " + k.word})
 		if k.explain != nil {
-			routes = append(routes, Route{"GET", path + "/{name}/explain", Read, false, k.explainObject, "explains why the " + k.word + " is in its current state"})
+			routes = append(routes, Route{
+				"GET", path + "/{name}/explain", Read, false,
+				k.explainObject, "explains why the " + k.word + " is in its current state",
+			})
 		}
 	}
 	return routes

@@ -75,7 +75,12 @@ func routeShapes() map[string]shape {
 		"GET /v1/accounts/{name}": {out: returns[spec.Account]()},
 		"PUT /v1/accounts/{name}": {in: typeOf[api.AccountRequest](), out: returns[api.Credentials]()},
 
-		"POST " + client.ApplyPath:          {in: typeOf[client.ApplyRequest](), out: returns[client.ApplyAnswer](), failures: returns[client.ApplyAnswer](), parameters: "acceptUnhealthy"},
+		"POST " + client.ApplyPath: {
+			in:         typeOf[client.ApplyRequest](),
+			out:        returns[client.ApplyAnswer](),
+			failures:   returns[client.ApplyAnswer](),
+			parameters: "acceptUnhealthy",
+		},
 		"PUT /v1/namespaces/{name}":         putShape[spec.Namespace](""),
 		"DELETE /v1/namespaces/{name}":      {parameters: "If-Match"},
 		"PUT " + ns + "/services/{name}":    putShape[spec.Service](""),
@@ -89,10 +94,14 @@ func routeShapes() map[string]shape {
 		"POST " + secret + "/keys": {in: typeOf[api.SecretChange](), out: returnsStored[spec.Secret](), parameters: "If-Match"},
 		"DELETE " + secret:         {parameters: "If-Match"},
 
-		"PUT " + set:                      putShape[spec.StatefulSet]("acceptUnhealthy"),
-		"DELETE " + set:                   {parameters: "If-Match"},
-		"GET " + set + "/plan":            {out: returns[api.Preview](), parameters: "action replicas toRevision acceptUnhealthy"},
-		"POST " + set + "/plan":           {in: typeOf[api.PreviewRequest](), out: returns[api.Preview](), parameters: "If-Match If-None-Match acceptUnhealthy"},
+		"PUT " + set:           putShape[spec.StatefulSet]("acceptUnhealthy"),
+		"DELETE " + set:        {parameters: "If-Match"},
+		"GET " + set + "/plan": {out: returns[api.Preview](), parameters: "action replicas toRevision acceptUnhealthy"},
+		"POST " + set + "/plan": {
+			in:         typeOf[api.PreviewRequest](),
+			out:        returns[api.Preview](),
+			parameters: "If-Match If-None-Match acceptUnhealthy",
+		},
 		"GET " + set + "/scale":           {out: returns[api.Scale]()},
 		"PUT " + set + "/scale":           {in: typeOf[api.ScaleRequest](), out: returnsStored[spec.StatefulSet](), parameters: "If-Match acceptUnhealthy"},
 		"POST " + set + "/restart":        {optionalIn: typeOf[api.RestartRequest]()},

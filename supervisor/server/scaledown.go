@@ -108,9 +108,11 @@ func (s *Server) refuseUnconfirmed(ns, name string, start, replicas int, accept 
 	if len(names) == 0 {
 		return nil
 	}
-	e := refused(reason, "cannot scale down statefulset %s: not all members are confirmed to be running (%s). All members must be healthy to scale down. Wait until the status of the listed members is confirmed (%s), or accept them as lost: %s",
+	e := refused(reason, "cannot scale down statefulset %s: not all members are confirmed to be running (%s). "+
+		"All members must be healthy to scale down. Wait until the status of the listed members is confirmed (%s), or accept them as lost: %s",
 		name, strings.Join(details, "; "), spec.WithNamespace("supctl explain "+names[0], ns),
-		spec.WithNamespace("supctl scale "+name+" --replicas "+strconv.Itoa(replicas)+" --accept-unhealthy "+strings.Join(append(slices.Clone(accept), names...), ","), ns))
+		spec.WithNamespace("supctl scale "+name+" --replicas "+strconv.Itoa(replicas)+
+			" --accept-unhealthy "+strings.Join(append(slices.Clone(accept), names...), ","), ns))
 	e.Details = details
 	return e
 }

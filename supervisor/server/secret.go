@@ -151,7 +151,8 @@ func (s *Server) keepRequiredKeys(v *state.View, p *put, stored map[string]state
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		p.Secret.Data[key] = values[key].Value
-		warn(p, "key "+key+" of secret "+name+" is kept because statefulset "+required[key]+" still uses it. To remove the key, apply the secret again when no member uses the key")
+		warn(p, "key "+key+" of secret "+name+" is kept because statefulset "+required[key]+" still uses it. "+
+			"To remove the key, apply the secret again when no member uses the key")
 	}
 	return refuseProblems(p, "secret "+name, spec.ValidateSecret(p.Secret)) // the kept keys count toward the limits
 }
@@ -189,7 +190,9 @@ func (s *Server) unsealAll(ns, name string, values map[string]state.SecretValue)
 	for key, stored := range values {
 		value, err := s.opts.Sealer.Unseal(state.SecretLabel(ns, name, key), stored.Sealed)
 		if err != nil {
-			return nil, refused("NoSecretKey", "node %s cannot decrypt secret %s. Restore the files seed and lineage.pem in DATA/pki on that node from a backup, or set all of the secret's keys again in a single supctl secret update command", s.opts.Node, name)
+			return nil, refused("NoSecretKey",
+				"node %s cannot decrypt secret %s. Restore the files seed and lineage.pem in DATA/pki on that node from a backup, "+
+					"or set all of the secret's keys again in a single supctl secret update command", s.opts.Node, name)
 		}
 		out[key] = api.SecretValue{Value: value, Stamp: stored.Stamp()}
 	}

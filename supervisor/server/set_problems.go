@@ -19,5 +19,9 @@ func memberUIDProblems(v *state.View, t spec.Template) []spec.Problem {
 	if v.Supports(state.MemberUIDInTemplates) || !t.Mentions("${member.uid}") {
 		return nil
 	}
-	return []spec.Problem{{Path: "spec", Message: "member.uid (metadata.uid in a Kubernetes manifest) requires this version of supd on every node. To check their versions, run: supctl get nodes"}}
+	return []spec.Problem{{
+		Path: "spec",
+		Message: "member.uid (metadata.uid in a Kubernetes manifest) requires this version of supd on every node. " +
+			"To check their versions, run: supctl get nodes",
+	}}
 }

@@ -47,7 +47,8 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 	}
 	v := s.opts.Store.View()
 	if in.Confirm != v.Cluster.ID && !flag(r, "dryRun") {
-		return refused("NotConfirmed", "cannot restore the snapshot: the cluster ID is %s, but the confirmation was %q. Nothing was changed. To check which cluster this is, run: supctl cluster status", v.Cluster.ID, in.Confirm)
+		return refused("NotConfirmed", "cannot restore the snapshot: the cluster ID is %s, but the confirmation was %q. "+
+			"Nothing was changed. To check which cluster this is, run: supctl cluster status", v.Cluster.ID, in.Confirm)
 	}
 	old, meta, err := state.ReadFile(bytes.NewReader(in.File))
 	if err != nil {
@@ -57,16 +58,20 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 		if commands == nil {
 			commands = fields
 		}
-		return refused(spec.ReasonNodeTooOld, "cannot restore a snapshot while nodes run different versions. Upgrade node %s (supd %s) first", commands.Name, commands.Version)
+		return refused(spec.ReasonNodeTooOld, "cannot restore a snapshot while nodes run different versions. Upgrade node %s (supd %s) first",
+			commands.Name, commands.Version)
 	}
 	cmd, err := state.NewRestore(old, newUID(), v.Cluster.Incarnation)
 	if err != nil {
 		return err
 	}
-	changes, missed, before := v.RestoreChanges(old), v.MissingAfterRestore(old), ""
+	changes := v.RestoreChanges(old)
+	missed := v.MissingAfterRestore(old)
+	before := ""
 	if !flag(r, "dryRun") && s.opts.KeepBefore != nil {
 		if before, err = s.opts.KeepBefore(v); err != nil {
-			return refused("NotKept", "cannot restore the snapshot: the leader, node %s, could not back up the current state (%v), so there would be no way to undo the restore. Nothing was changed. "+
+			return refused("NotKept", "cannot restore the snapshot: the leader, node %s, "+
+				"could not back up the current state (%v), so there would be no way to undo the restore. Nothing was changed. "+
 				"Free disk space on that node, or transfer leadership: supctl cluster transfer-leader", s.opts.Node, err)
 		}
 	}

@@ -25,7 +25,9 @@ func (c Caller) sees(ns string) bool {
 }
 
 func (s *Server) stats(w http.ResponseWriter, r *http.Request) error {
-	rd, c, only := s.reading(), callerOf(r), r.PathValue("ns")
+	rd := s.reading()
+	c := callerOf(r)
+	only := r.PathValue("ns")
 	out := explain.Stats(rd.View, s.measureNodes(r.Context(), rd), func(ns string) bool { return c.sees(ns) && (only == "" || only == ns) })
 	if len(c.Namespaces) > 0 {
 		out.Nodes = []api.NodeStats{}

@@ -64,7 +64,9 @@ func askTroubles(s *Server, r *http.Request, objects []object) {
 			if err != nil {
 				n.Status.TroubleReason = err.Error()
 			} else {
-				n.Status.Trouble, n.Status.CanVote, n.Status.TroubleReason = &fault.Trouble, fault.Votes, ""
+				n.Status.Trouble = &fault.Trouble
+				n.Status.CanVote = fault.Votes
+				n.Status.TroubleReason = ""
 			}
 			objects[i].value = n
 		})
@@ -88,7 +90,9 @@ func askVotes(s *Server, r *http.Request, objects []object) {
 		}
 		wg.Go(func() {
 			if fault, err := s.trouble(ctx, n.Metadata.Name); err == nil && fault.Votes != nil && !*fault.Votes {
-				n.Status.Trouble, n.Status.CanVote, n.Status.TroubleReason = &fault.Trouble, fault.Votes, ""
+				n.Status.Trouble = &fault.Trouble
+				n.Status.CanVote = fault.Votes
+				n.Status.TroubleReason = ""
 				objects[i].value = n
 			}
 		})

@@ -107,7 +107,8 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, k kind, f filter)
 func (s *Server) waitIndex(r *http.Request, after uint64) error {
 	s.catchUp(r.Context(), strconv.FormatUint(after, 10))
 	if now := s.opts.Store.View().Index; now < after {
-		return spec.Errorf(spec.CodeConflict, "cannot watch from index %d: this node has only reached Raft log index %d. List the objects again and watch from the returned index", after, now)
+		return spec.Errorf(spec.CodeConflict, "cannot watch from index %d: this node has only reached Raft log index %d. "+
+			"List the objects again and watch from the returned index", after, now)
 	}
 	return nil
 }

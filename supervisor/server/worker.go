@@ -9,7 +9,10 @@ import (
 
 // workerRoutes are the routes between nodes that a worker may use: those about itself, its members or a volume that moves to
 // it, and those that show what any viewer sees. A new route is closed to workers until it is listed.
-var workerRoutes = []string{"certificate", "heartbeat", "report", "register", "gossip-keys", "admission", "leases", "trouble", "keeper", "usage", "probes", "stats", "copy", "copy-progress", "secret"}
+var workerRoutes = []string{
+	"certificate", "heartbeat", "report", "register", "gossip-keys", "admission",
+	"leases", "trouble", "keeper", "usage", "probes", "stats", "copy", "copy-progress", "secret",
+}
 
 // onWorker limits a caller whose request is made on a worker or forwarded by one.
 func (c Caller) onWorker(node string) Caller {

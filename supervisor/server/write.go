@@ -160,7 +160,9 @@ func checkName(r *http.Request, m *spec.Meta) error {
 
 func checkKind(apiVersion, kind, want string) error {
 	if (apiVersion != "" && apiVersion != spec.APIVersion) || (kind != "" && kind != want) {
-		return spec.Errorf(spec.CodeInvalid, "expected kind %s and apiVersion %s, got kind %q and apiVersion %q. Use supctl to convert other formats", want, spec.APIVersion, kind, apiVersion)
+		return spec.Errorf(spec.CodeInvalid,
+			"expected kind %s and apiVersion %s, got kind %q and apiVersion %q. Use supctl to convert other formats",
+			want, spec.APIVersion, kind, apiVersion)
 	}
 	return nil
 }
@@ -226,7 +228,8 @@ func (s *Server) deleteProgram(w http.ResponseWriter, r *http.Request) error {
 // warnFrozen warns that a write is accepted but not carried out, because the cluster is frozen.
 func warnFrozen(w warningSink, v *state.View, cmd state.Command) {
 	if _, isFreeze := cmd.(*state.SetFrozen); v.Cluster.Frozen != nil && !isFreeze {
-		warn(w, "the change was accepted, but the cluster is frozen "+v.Cluster.Frozen.Sentence()+". No members are started, stopped or moved until you run: supctl cluster unfreeze")
+		warn(w, "the change was accepted, but the cluster is frozen "+v.Cluster.Frozen.Sentence()+
+			". No members are started, stopped or moved until you run: supctl cluster unfreeze")
 	}
 }
 

@@ -21,7 +21,9 @@ func (s *Server) uncordon(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) drain(w http.ResponseWriter, r *http.Request) error {
 	rd, name := s.readingFor(r), r.PathValue("name")
 	if n := rd.View.Node(name); n != nil && n.DrainMoves() && !rd.View.Drained(n) {
-		return refused(spec.ReasonDraining, "cannot stop the members of node %s: a drain with --move is in progress, and keeps members running until they have moved. To stop them instead, end that drain first: supctl node uncordon %[1]s", name)
+		return refused(spec.ReasonDraining,
+			"cannot stop the members of node %s: a drain with --move is in progress, and keeps members running until they have moved. "+
+				"To stop them instead, end that drain first: supctl node uncordon %[1]s", name)
 	}
 	for _, obstacle := range rd.DrainObstacles(name) {
 		warn(w, "the drain cannot finish: "+obstacle)

@@ -36,7 +36,8 @@ func (s *Server) confirmMove(w http.ResponseWriter, r *http.Request) error {
 	case other != nil:
 		return refused("NotConfirmed", "cannot confirm the move, because the node's new address is missing or wrong: %s", other.Advice())
 	}
-	return refused("NoMove", "there is no move to confirm: node %s is at %s, and no host at another address is waiting to replace it. Start supd on the moved host, then run: supctl status", name, n.API)
+	return refused("NoMove", "there is no move to confirm: node %s is at %s, and no host at another address is waiting to replace it. "+
+		"Start supd on the moved host, then run: supctl status", name, n.API)
 }
 
 // isAt reports whether addr names the address of an API, with or without its port.

@@ -38,7 +38,8 @@ func (s *Server) requestPrimary(w http.ResponseWriter, r *http.Request, to strin
 	if to != "" {
 		set, ordinal, ok := spec.SplitMember(to)
 		if !ok || set != name {
-			return spec.Errorf(spec.CodeInvalid, "%q is not a valid member name for statefulset %s (expected a name such as %s)", shorten(to), name, spec.MemberName(name, 1))
+			return spec.Errorf(spec.CodeInvalid, "%q is not a valid member name for statefulset %s (expected a name such as %s)",
+				shorten(to), name, spec.MemberName(name, 1))
 		}
 		asked.To = &ordinal
 	}
@@ -63,7 +64,8 @@ func (s *Server) generatePasswords(r *http.Request, puts []*put, v *state.View) 
 		}
 		next, err := s.generateSecret(r, v, set.Namespace, ref)
 		if err != nil {
-			warn(p, "failed to generate the replication password ("+err.Error()+"). To create it, run: "+spec.WithNamespace("supctl secret create "+ref.Name+" --generate "+ref.Key, set.Namespace))
+			warn(p, "failed to generate the replication password ("+err.Error()+"). To create it, run: "+
+				spec.WithNamespace("supctl secret create "+ref.Name+" --generate "+ref.Key, set.Namespace))
 			continue
 		}
 		v = next

@@ -22,7 +22,8 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) error {
 		return spec.Errorf(spec.CodeNotFound, "node %s not found", name)
 	}
 	if in.Confirm != name {
-		return refused("NotConfirmed", "cannot forget node %s without confirmation. Make sure that its host is dead or will never reconnect, then add --confirm %s", name, name)
+		return refused("NotConfirmed", "cannot forget node %s without confirmation. "+
+			"Make sure that its host is dead or will never reconnect, then add --confirm %s", name, name)
 	}
 	cmd := &state.ForgetNode{Name: name, ID: n.ID, IfGeneration: n.Generation, Keep: spec.Duration(state.ForgetKeep)}
 	v, res, err := s.propose(r, cmd)
@@ -57,7 +58,8 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 		return spec.Errorf(spec.CodeNotFound, "volume %s not found in namespace %s", name, ns)
 	}
 	if in.Confirm != name {
-		return refused("NotConfirmed", "cannot abandon volume %s without confirmation. Make sure that its member is no longer running and that its data can be left behind, then add --confirm %s", name, name)
+		return refused("NotConfirmed", "cannot abandon volume %s without confirmation. "+
+			"Make sure that its member is no longer running and that its data can be left behind, then add --confirm %s", name, name)
 	}
 	n := view.Node(old.Node)
 	missing := n != nil && n.State != spec.NodeLost && old.Reason == spec.ReasonVolumeMissing

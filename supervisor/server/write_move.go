@@ -32,10 +32,12 @@ func (s *Server) rebuildMember(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if c := callerOf(r); in.To != "" && len(c.Namespaces) > 0 {
-		return forbidden("%s is limited to %s and cannot choose a node. To rebuild the member on its current node, omit --to", c.Who, namespaceList(c.Namespaces))
+		return forbidden("%s is limited to %s and cannot choose a node. To rebuild the member on its current node, omit --to",
+			c.Who, namespaceList(c.Namespaces))
 	}
 	if name := r.PathValue("name"); in.Confirm != name && !flag(r, "dryRun") {
-		return refused("NotConfirmed", "cannot rebuild member %s without confirmation. Make sure that it can fetch all of its data from the other members, then add --confirm %[1]s", name)
+		return refused("NotConfirmed", "cannot rebuild member %s without confirmation. "+
+			"Make sure that it can fetch all of its data from the other members, then add --confirm %[1]s", name)
 	}
 	return s.beginMove(w, r, api.MoveRequest{To: in.To, MoveLimits: api.MoveLimits{MaxDowntime: in.MaxDowntime}}, true)
 }
@@ -231,7 +233,9 @@ func (s *Server) drainMove(w http.ResponseWriter, r *http.Request) error {
 }
 
 // checkDrainMoves asks the nodes about all moves of a drain concurrently. A move that fails its check becomes an obstacle.
-func (s *Server) checkDrainMoves(ctx context.Context, rd explain.Reading, moves []api.MovePlan, limits state.MoveLimits) (out api.DrainPlan, warnings []string) {
+func (s *Server) checkDrainMoves(ctx context.Context, rd explain.Reading,
+	moves []api.MovePlan, limits state.MoveLimits,
+) (out api.DrainPlan, warnings []string) {
 	checks := make([]api.CopyCheck, len(moves))
 	var wg sync.WaitGroup
 	for i := range moves {
@@ -290,7 +294,9 @@ func (s *Server) transfer(ctx context.Context, v *state.View, copies []*state.Vo
 	}
 	var sum spec.Transfer
 	for _, p := range passes {
-		sum.DoneBytes, sum.TotalBytes, sum.BytesPerSecond = sum.DoneBytes+p.Done, sum.TotalBytes+p.Total, sum.BytesPerSecond+p.Rate
+		sum.DoneBytes = sum.DoneBytes + p.Done
+		sum.TotalBytes = sum.TotalBytes + p.Total
+		sum.BytesPerSecond = sum.BytesPerSecond + p.Rate
 	}
 	return &sum
 }

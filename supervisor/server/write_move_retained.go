@@ -52,7 +52,13 @@ func (s *Server) moveVolume(w http.ResponseWriter, r *http.Request) error {
 	if why != "" {
 		return cannotMoveVolume(vol, why)
 	}
-	return s.beginRetainedMove(w, r, rd.View, &state.BeginRetainedMove{Namespace: vol.Namespace, Volume: vol.Name(), Operation: newUID(), To: to, Limits: limits})
+	return s.beginRetainedMove(w, r, rd.View, &state.BeginRetainedMove{
+		Namespace: vol.Namespace,
+		Volume:    vol.Name(),
+		Operation: newUID(),
+		To:        to,
+		Limits:    limits,
+	})
 }
 
 // beginRetainedMove proposes cmd once the log and both nodes have accepted it in a trial.

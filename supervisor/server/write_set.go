@@ -33,10 +33,13 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 		return nil, err
 	}
 	if old := v.Set(in.Metadata.Namespace, in.Metadata.Name); old != nil && len(v.Backups(old)) > 0 && len(tpl.Backups()) == 0 && fromEarlierClient(r) {
-		return nil, refused("ClientTooOld", "cannot update statefulset %s: the set has scheduled backups, which this client does not support and would remove. Upgrade supctl or the Go client", in.Metadata.Name)
+		return nil, refused("ClientTooOld", "cannot update statefulset %s: the set has scheduled backups, "+
+			"which this client does not support and would remove. Upgrade supctl or the Go client", in.Metadata.Name)
 	}
 	if old := v.Set(in.Metadata.Namespace, in.Metadata.Name); state.ReplicationOf(old) != nil && in.Spec.Failover == nil && fromEarlierClient(r) {
-		return nil, refused("ClientTooOld", "cannot update statefulset %s: the set has failover, which this client does not support and would remove. Upgrade supctl or the Go client", in.Metadata.Name)
+		return nil, refused("ClientTooOld",
+			"cannot update statefulset %s: the set has failover, which this client does not support and would remove. "+
+				"Upgrade supctl or the Go client", in.Metadata.Name)
 	}
 	tpl, changed := resolve.ImagesOf(v, &in, programs, authorOf(r)).Settle(tpl)
 	warn(w, changed...)
@@ -60,7 +63,9 @@ func PrepareSet(v *state.View, in *spec.StatefulSet, programs func(string) *spec
 }
 
 // prepareSetOf is PrepareSet for any author, on whom the default user depends.
-func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in *spec.StatefulSet, programs func(string) *spec.ProgramSpec) (spec.Template, []spec.Problem) {
+func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in *spec.StatefulSet,
+	programs func(string) *spec.ProgramSpec,
+) (spec.Template, []spec.Problem) {
 	spec.Default(in)
 	keepSecretPaths(v, in)
 	policy.UsersOf(v, in, by).ResolveOwnName(&in.Spec)
@@ -68,10 +73,17 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 	in.Spec.Network.Mode = policy.NetworkMode(v, in, by)
 	problems := spec.Validate(in)
 	if in.Spec.Network.Mode == spec.NetworkMember && (v.Cluster.Plan == "" || v.Cluster.Plan == "none") {
-		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address range for members, so the network mode must be Node. To give members their own addresses, run: supctl cluster address-pool RANGE"})
+		problems = append(problems, spec.Problem{
+			Path: "spec.network.mode",
+			Message: "this cluster has no address range for members, so the network mode must be Node. " +
+				"To give members their own addresses, run: supctl cluster address-pool RANGE",
+		})
 	}
 	if in.Spec.Network.Mode == spec.NetworkPool && v.Cluster.Pool.IPv4 == "" {
-		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address pool. To create one, run: supctl cluster address-pool RANGE"})
+		problems = append(problems, spec.Problem{
+			Path:    "spec.network.mode",
+			Message: "this cluster has no address pool. To create one, run: supctl cluster address-pool RANGE",
+		})
 	}
 	if hasErrors(problems) {
 		return spec.Template{}, problems
@@ -105,7 +117,8 @@ func missingLabels(v *state.View, selector map[string]string, t spec.Template) (
 		for n := range v.Nodes() {
 			if _, ok := n.Labels[label]; !ok && v.UnmatchedLabel(selector, n) == "" {
 				out = append(out, spec.Problem{Path: "spec.processes", Warning: true, Message: fmt.Sprintf(
-					"a template uses node.labels.%s, but node %s does not have that label, so members cannot start there. To make the label optional, use lookup(node.labels, %q, \"\")", label, n.Name, label)})
+					"a template uses node.labels.%s, but node %s does not have that label, so members cannot start there. "+
+						"To make the label optional, use lookup(node.labels, %q, \"\")", label, n.Name, label)})
 				break
 			}
 		}
@@ -219,7 +232,9 @@ func (s *Server) deleteSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	ns, name, before := r.PathValue("ns"), r.PathValue("name"), s.opts.Store.View()
+	ns := r.PathValue("ns")
+	name := r.PathValue("name")
+	before := s.opts.Store.View()
 	cmd := &state.DeleteSet{Namespace: ns, Name: name, IfVersion: v, Retention: keepDefinition(before, spec.KindStatefulSet, ns, name)}
 	after, res, err := s.propose(r, cmd)
 	if err != nil {
@@ -243,7 +258,10 @@ func (s *Server) restartSet(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return s.restart(w, r, &state.Restart{
-		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Ordinals: in.Ordinals, Reform: len(in.Ordinals) == 0 && s.opts.Store.View().Supports(state.Reforming),
+		Namespace: r.PathValue("ns"),
+		Set:       r.PathValue("name"),
+		Ordinals:  in.Ordinals,
+		Reform:    len(in.Ordinals) == 0 && s.opts.Store.View().Supports(state.Reforming),
 	})
 }
 

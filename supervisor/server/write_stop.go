@@ -69,7 +69,8 @@ func warnStopped(w warningSink, v *state.View, ns, name string) {
 		return
 	}
 	if v.RepairsDespiteStop(set) {
-		warn(w, "statefulset "+name+" has a pending stop, which begins when the mayStop probes of all members allow it. To cancel the stop, run: supctl start "+spec.WithNamespace(name, ns))
+		warn(w, "statefulset "+name+" has a pending stop, which begins when the mayStop probes of all members allow it. "+
+			"To cancel the stop, run: supctl start "+spec.WithNamespace(name, ns))
 	} else if set.Stopped != nil {
 		text := "statefulset " + name + " is "
 		if set.Revision != set.Current && set.Paused == nil {

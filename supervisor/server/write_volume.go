@@ -35,7 +35,8 @@ func (s *Server) proposeRelease(w http.ResponseWriter, r *http.Request, cmd *sta
 	at := s.opts.Now().UTC().Add(s.opts.TrashKeep)
 	if in.Now {
 		if in.Confirm != name {
-			return refused("NotConfirmed", "cannot release volume %s immediately without confirmation, because its data would be permanently deleted. To confirm, add --confirm %s", name, name)
+			return refused("NotConfirmed", "cannot release volume %s immediately without confirmation, "+
+				"because its data would be permanently deleted. To confirm, add --confirm %s", name, name)
 		}
 		at = s.opts.Now().UTC()
 	}
@@ -46,7 +47,10 @@ func (s *Server) proposeRelease(w http.ResponseWriter, r *http.Request, cmd *sta
 		warn(w, vol.Message)
 	}
 
-	cmd.Namespace, cmd.Name, cmd.At, cmd.IfVersion = ns, name, at, version
+	cmd.Namespace = ns
+	cmd.Name = name
+	cmd.At = at
+	cmd.IfVersion = version
 	return s.changeVolume(w, r, name, cmd)
 }
 

@@ -41,7 +41,8 @@ func (s *Server) restoreVolumes(w http.ResponseWriter, r *http.Request) error {
 	}
 	name := r.PathValue("name")
 	if in.Confirm != name && !flag(r, "dryRun") {
-		return refused("NotConfirmed", "cannot restore statefulset %s without confirmation, because its members would lose all writes since the snapshot. To confirm, add --confirm %[1]s", name)
+		return refused("NotConfirmed", "cannot restore statefulset %s without confirmation, "+
+			"because its members would lose all writes since the snapshot. To confirm, add --confirm %[1]s", name)
 	}
 	accepted, err := acceptedPaths(in.Accept)
 	if err != nil {
@@ -79,7 +80,9 @@ func (s *Server) beginSetCopy(w http.ResponseWriter, r *http.Request, asked stat
 	if err := s.refuseIfMatch(r); err != nil {
 		return err
 	}
-	ns, name, v := r.PathValue("ns"), r.PathValue("name"), s.opts.Store.View()
+	ns := r.PathValue("ns")
+	name := r.PathValue("name")
+	v := s.opts.Store.View()
 	if op := v.SetCopyOf(ns, name); op != nil && op.Purpose == asked.Purpose && v.SetCopyObstacle(op) == "" {
 		if running := begunSetCopy(v, op); running.Snapshot == snapshot {
 			return answer(w, state.Result{Index: v.Index}, running)

@@ -55,7 +55,9 @@ func (s memberState) troubleSince(v *state.View) time.Time {
 		}
 		switch e.Reason {
 		case eventStarted:
-			began, readyAt, restarts = time.Time{}, time.Time{}, 0
+			began = time.Time{}
+			readyAt = time.Time{}
+			restarts = 0
 		case eventReady:
 			readyAt = e.At
 		case spec.ReasonNotReady:

@@ -45,14 +45,19 @@ func (d *diagnosis) backupState(b state.Backup) backupState {
 	switch f := out.LastFailure; {
 	case b.Failures > 0:
 		out.Reason, out.since = spec.ReasonBackupFailed, f.EndedAt
-		out.Message = fmt.Sprintf("backup %s %s. Attempt %d failed on %s: %s", b.Name, history, b.Failures, f.Member, spec.HintsIn(d.set.Meta.Namespace, f.Message))
+		out.Message = fmt.Sprintf("backup %s %s. Attempt %d failed on %s: %s",
+			b.Name, history, b.Failures, f.Member, spec.HintsIn(d.set.Meta.Namespace, f.Message))
 	case d.facts.Now.After(b.OverdueAt()):
 		out.Reason, out.since = spec.ReasonBackupOverdue, b.Scheduled()
 		out.Message = fmt.Sprintf("backup %s was due at %s and %s", b.Name, FormatTime(b.Scheduled()), history)
 	case b.LastSuccess == nil:
-		out.Reason, out.since, out.Message = spec.ReasonBackupPending, b.DefinedAt, "backup "+b.Name+" has not completed its first run yet"
+		out.Reason = spec.ReasonBackupPending
+		out.since = b.DefinedAt
+		out.Message = "backup " + b.Name + " has not completed its first run yet"
 	default:
-		out.Reason, out.since, out.Message = spec.ReasonBackupSucceeded, b.LastSuccess.EndedAt, "backup "+b.Name+" "+history
+		out.Reason = spec.ReasonBackupSucceeded
+		out.since = b.LastSuccess.EndedAt
+		out.Message = "backup " + b.Name + " " + history
 	}
 	return out
 }
@@ -158,7 +163,10 @@ func (t *setTracer) addBackupEntry(all []backupState, v verb) {
 		if len(all) > 1 {
 			p.Title = "backups " + human.List(xslices.Map(all, func(b backupState) string { return b.Name })) + " of " + t.ref.Name + " " + v.many
 		}
-		p.Severity, p.Message, p.Next, p.Since = api.SeverityError, backupMessages(all), all[0].outlook(), timePtr(all[0].since)
+		p.Severity = api.SeverityError
+		p.Message = backupMessages(all)
+		p.Next = all[0].outlook()
+		p.Since = timePtr(all[0].since)
 		if t.set.Stopped != nil && all[0].Reason == spec.ReasonBackupOverdue {
 			p.Severity = api.SeverityHeld
 		}

@@ -37,7 +37,8 @@ func (c *Claims) Add(v *state.View, s *state.Set, created bool) (warnings []stri
 			name := spec.VolumeName(vs.Name, s.Meta.Name, ordinal)
 			key := s.Meta.Namespace + "/" + name
 			if other, ok := c.volumes[key]; ok && (created || other.created) {
-				e := spec.Errorf(spec.CodeRefused, "statefulsets %s and %s would both have a volume named %s. Rename one of the sets or volumes", other.set, s.Meta.Name, name)
+				e := spec.Errorf(spec.CodeRefused, "statefulsets %s and %s would both have a volume named %s. Rename one of the sets or volumes",
+					other.set, s.Meta.Name, name)
 				e.Reason = spec.ReasonNameTaken
 				return nil, e
 			}
@@ -50,7 +51,8 @@ func (c *Claims) Add(v *state.View, s *state.Set, created bool) (warnings []stri
 		if claim.first == nil {
 			claim.first = s
 		} else if nodes := len(slices.Collect(v.Nodes())); claim.members > nodes {
-			warnings = append(warnings, fmt.Sprintf("port %d is also used by statefulset %s. The %d members that use this port each need a separate node, but the cluster has only %s. The remaining members will wait (PortTaken)",
+			warnings = append(warnings, fmt.Sprintf("port %d is also used by statefulset %s. "+
+				"The %d members that use this port each need a separate node, but the cluster has only %s. The remaining members will wait (PortTaken)",
 				port, claim.first.Meta.Key(), claim.members, human.Count(nodes, "node")))
 		}
 		c.ports[port] = claim

@@ -34,7 +34,13 @@ func (d *diagnosis) conditions() []spec.Condition {
 	out = append(out, d.failoverConditions()...)
 	if unconfirmed := d.facts.View(); unconfirmed != nil {
 		for i, c := range out { // all of them may be out of date
-			out[i] = spec.Condition{Type: c.Type, Status: conditionUnknown, Reason: unconfirmed.Reason, Message: unconfirmed.Message, Since: timePtr(unconfirmed.Since)}
+			out[i] = spec.Condition{
+				Type:    c.Type,
+				Status:  conditionUnknown,
+				Reason:  unconfirmed.Reason,
+				Message: unconfirmed.Message,
+				Since:   timePtr(unconfirmed.Since),
+			}
 		}
 	}
 	return out
@@ -62,7 +68,9 @@ func (d *diagnosis) availableCondition() spec.Condition {
 		out.Reason = spec.ReasonMembersUnavailable
 	}
 	if !ok && len(d.missing) == 0 && d.available+len(d.unknown) >= d.wanted {
-		out.Status, out.Reason, out.Since = conditionUnknown, spec.ReasonMembersUnknown, timePtr(d.unconfirmed.Since)
+		out.Status = conditionUnknown
+		out.Reason = spec.ReasonMembersUnknown
+		out.Since = timePtr(d.unconfirmed.Since)
 		out.Message += ". The status of " + strings.Join(d.unknown, ", ") + " is unknown: " + d.unconfirmed.Message
 	}
 	return out
@@ -96,8 +104,16 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 		{len(d.crashing) > 0, spec.ReasonMembersCrashing, "crashing repeatedly: " + strings.Join(d.crashing, ", ")},
 		{len(d.unready) == 0 && len(d.unknown) > 0, spec.ReasonMembersUnknown, "the status of " + strings.Join(d.unknown, ", ") + " is unknown"},
 		{len(d.unready) > 0, spec.ReasonMembersNotReady, "not ready: " + strings.Join(d.unready, ", ")},
-		{s.Current != s.Revision && len(d.unsteady) > 0 && d.updated >= d.wanted, spec.ReasonMembersNotSteady, "not steady yet: " + strings.Join(d.unsteady, ", ")},
-		{d.available < d.wanted, spec.ReasonMembersNotAvailable, fmt.Sprintf("%d of %s ready for at least %s", d.available, human.Count(d.wanted, "member"), d.settles)},
+		{
+			s.Current != s.Revision && len(d.unsteady) > 0 && d.updated >= d.wanted,
+			spec.ReasonMembersNotSteady,
+			"not steady yet: " + strings.Join(d.unsteady, ", "),
+		},
+		{
+			d.available < d.wanted,
+			spec.ReasonMembersNotAvailable,
+			fmt.Sprintf("%d of %s ready for at least %s", d.available, human.Count(d.wanted, "member"), d.settles),
+		},
 	}
 	for _, k := range cases {
 		if k.is {
@@ -135,10 +151,12 @@ func (d *diagnosis) scaleDownCondition() spec.Condition {
 		out.Reason, out.Message = spec.ReasonDeleting, "the set is being deleted, so its members do not need to be healthy"
 	case len(d.unhealthy) > 0:
 		out = condition(spec.ConditionScaleDownBlocked, true, d.unhealthySince)
-		out.Reason, out.Message = spec.ReasonUnhealthyMembers, "the set cannot be scaled down while members are unhealthy. "+strings.Join(d.describeUnhealthy(), ". ")
+		out.Reason = spec.ReasonUnhealthyMembers
+		out.Message = "the set cannot be scaled down while members are unhealthy. " + strings.Join(d.describeUnhealthy(), ". ")
 	case d.leaver != nil:
 		out = condition(spec.ConditionScaleDownBlocked, true, d.leaver.Asked.Since)
-		out.Reason, out.Message = spec.ReasonOnLeaveFailed, fmt.Sprintf("the onLeave hook of %s %s", d.leaver.Name(), state.HookFailure(spec.HookOnLeave, d.leaver.Asked.Message))
+		out.Reason = spec.ReasonOnLeaveFailed
+		out.Message = fmt.Sprintf("the onLeave hook of %s %s", d.leaver.Name(), state.HookFailure(spec.HookOnLeave, d.leaver.Asked.Message))
 	default:
 		out.Reason, out.Message = spec.ReasonAllHealthy, "all members are healthy"
 	}
@@ -173,7 +191,10 @@ func (d *diagnosis) stalledCondition(progressing spec.Condition) spec.Condition 
 	case progressing.Reason == spec.ReasonPaused:
 		out.Reason, out.Message = spec.ReasonPaused, "the progress deadline does not apply to a paused rollout"
 	case progressing.Status == conditionUnknown:
-		out.Status, out.Reason, out.Message, out.Since = progressing.Status, progressing.Reason, progressing.Message, progressing.Since
+		out.Status = progressing.Status
+		out.Reason = progressing.Reason
+		out.Message = progressing.Message
+		out.Since = progressing.Since
 	case !d.canStall:
 		out.Reason, out.Message = spec.ReasonFrozen, "the progress deadline does not apply while the cluster is frozen or the set is on hold"
 	}

@@ -136,7 +136,10 @@ func (d *diagnosis) countWork(ms memberState) {
 
 // countHealth records whether a member is started, ready and available.
 func (d *diagnosis) countHealth(ms memberState) {
-	v, s, k, m := d.view, d.set, d.facts, ms.member
+	v := d.view
+	s := d.set
+	k := d.facts
+	m := ms.member
 	if m.Epoch != 0 {
 		d.started++
 		if m.Revision == s.Revision {

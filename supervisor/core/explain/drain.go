@@ -30,7 +30,8 @@ func (rd Reading) DrainObstacles(node string) (out []string) {
 		if movable, why := plan.Relocate(rd.View, s, members, rd.PlanFacts()); len(members)-movable > budget {
 			out = append(out, fmt.Sprintf("%d members of %s would stay stopped on node %s (%s), but only %d may be unavailable at a time. "+
 				"Raise spec.updateStrategy.rollingUpdate.maxUnavailable to %[1]d, or stop the set first: %[6]s",
-				len(members)-movable, Qualified(s.Meta.Namespace, s.Meta.Name), node, why, budget, spec.WithNamespace("supctl stop "+s.Meta.Name, s.Meta.Namespace)))
+				len(members)-movable, Qualified(s.Meta.Namespace, s.Meta.Name), node, why,
+				budget, spec.WithNamespace("supctl stop "+s.Meta.Name, s.Meta.Namespace)))
 		}
 	}
 	slices.Sort(out)
@@ -54,5 +55,6 @@ func (rd Reading) RebootWarnings(node string) []string {
 	if len(st.Nodes) < 2 || st.CanLose > 0 || !slices.Contains(st.Voters, node) || slices.Contains(st.VotersGone, node) {
 		return nil
 	}
-	return []string{"node " + node + " is a voter, and the cluster needs it for quorum. The cluster will have no leader while this node is shut down or rebooting. For details, run: supctl cluster status"}
+	return []string{"node " + node + " is a voter, and the cluster needs it for quorum. " +
+		"The cluster will have no leader while this node is shut down or rebooting. For details, run: supctl cluster status"}
 }

@@ -61,7 +61,8 @@ func (s memberState) processes() []spec.ProcessStatus {
 // noLeaderHint returns the advice for a node that cannot reach a leader. A node that the cluster rejects must not run a
 // recovery, because that would create a second cluster.
 func noLeaderHint(k known.Facts) string {
-	return cmp.Or(k.Refused, "either a majority of the voters is down or this node cannot reach them. Bring the voters back online. If they are permanently lost, see: supd recover --help")
+	return cmp.Or(k.Refused, "either a majority of the voters is down or this node cannot reach them. "+
+		"Bring the voters back online. If they are permanently lost, see: supd recover --help")
 }
 
 // StaleWarning is the warning on every read while the whole View may be out of date, that is, k.View() is not nil.

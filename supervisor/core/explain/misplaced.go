@@ -44,7 +44,8 @@ func PlacementWarnings(v *state.View, ns, name string) []string {
 		then = append(then, human.ShortList(free)+" will move to an allowed node when restarted ("+spec.WithNamespace("supctl restart "+name, ns)+")")
 	}
 	if tied := found[spec.ReasonMisplacedData]; len(tied) > 0 {
-		then = append(then, human.ListWithVerb(tied, "stays on the node that holds its data until you move it", "stay on the nodes that hold their data until you move them")+
+		then = append(then, human.ListWithVerb(tied, "stays on the node that holds its data until you move it",
+			"stay on the nodes that hold their data until you move them")+
 			" ("+spec.WithNamespace("supctl move "+tied[0], ns)+")")
 	}
 	if len(then) > 0 {
@@ -62,5 +63,6 @@ func noNodeWarning(v *state.View, p spec.Placement) []string {
 			return nil
 		}
 	}
-	return []string{"spec.placement: no node has the required labels, so no member can be assigned to a node. To label a node, run: supctl node label NODE KEY=VALUE"}
+	return []string{"spec.placement: no node has the required labels, so no member can be assigned to a node. " +
+		"To label a node, run: supctl node label NODE KEY=VALUE"}
 }

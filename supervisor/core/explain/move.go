@@ -134,7 +134,8 @@ func MoveWarnings(v *state.View, m *state.Member, p api.MovePlan) (out []string)
 			name, to.Name, human.ShortList(neighbours), len(neighbours)+1))
 	}
 	if p.Downtime > move.MaxDowntime {
-		out = append(out, fmt.Sprintf("the final copy of %s may take about %s, but the move is cancelled if the member is down for %s. To allow more time, raise --max-downtime",
+		out = append(out, fmt.Sprintf("the final copy of %s may take about %s, but the move is cancelled if the member is down for %s. "+
+			"To allow more time, raise --max-downtime",
 			name, human.Duration(p.Downtime.D()), human.Duration(move.MaxDowntime.D())))
 	}
 	return out
@@ -200,9 +201,11 @@ func (rd Reading) explainMoves(x *api.Explanation, ms memberState) {
 	for _, vol := range oldVolumes(rd.View, m) {
 		kept := "the old volume " + vol.Name() + " has not been used for " + human.Duration(rd.Now.Sub(vol.AbandonedAt))
 		if ms.healthy {
-			x.Details = append(x.Details, kept+". Volume "+rd.View.CopyNote(vol)+". If you no longer need its data, run: "+spec.WithNamespace("supctl volume release "+vol.Name(), m.Namespace))
+			x.Details = append(x.Details, kept+". Volume "+rd.View.CopyNote(vol)+". If you no longer need its data, run: "+
+				spec.WithNamespace("supctl volume release "+vol.Name(), m.Namespace))
 		} else {
-			x.Details = append(x.Details, kept+". To go back to it without the member's later writes, run: "+spec.WithNamespace("supctl volume adopt "+vol.Name(), m.Namespace))
+			x.Details = append(x.Details, kept+". To go back to it without the member's later writes, run: "+
+				spec.WithNamespace("supctl volume adopt "+vol.Name(), m.Namespace))
 		}
 	}
 }

@@ -67,7 +67,8 @@ func (rd Reading) retainedWaits(n *state.Node) (out []spec.Wait) {
 			w.Reason, w.Message = spec.ReasonMovingData, "is being copied to node "+move.To
 		case cancelled != nil:
 			w.Reason = spec.ReasonMoveFailed
-			w.Message = fmt.Sprintf("is still on node %s, because its move was cancelled (%s). To retry, run: supctl node drain %[1]s --move", n.Name, cancelled.Cause())
+			w.Message = fmt.Sprintf("is still on node %s, because its move was cancelled (%s). To retry, run: supctl node drain %[1]s --move",
+				n.Name, cancelled.Cause())
 		case why != "":
 			w.Reason, w.Message = spec.ReasonCannotMove, "cannot be moved: "+why
 		case plan.FollowsMember(rd.View, g):
@@ -101,8 +102,9 @@ func StayingWarnings(v *state.View, node string) (out []string) {
 		switch only, _ := v.OnlyCopy(vol); {
 		case !only:
 		case vol.Snapshot != nil:
-			out = xslices.AppendNew(out, fmt.Sprintf("snapshot %s of %s stays on node %s, and cannot be restored without that node. Take a new snapshot after the drain",
-				vol.Snapshot.Name, Qualified(vol.Namespace, vol.Set), node))
+			out = xslices.AppendNew(out,
+				fmt.Sprintf("snapshot %s of %s stays on node %s, and cannot be restored without that node. Take a new snapshot after the drain",
+					vol.Snapshot.Name, Qualified(vol.Namespace, vol.Set), node))
 		case vol.Phase == spec.VolumeFound:
 			out = append(out, stays+". To have it moved, adopt it: "+spec.WithNamespace("supctl volume adopt "+vol.Name(), vol.Namespace))
 		case vol.Phase == spec.VolumeAbandoned:

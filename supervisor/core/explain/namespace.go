@@ -58,9 +58,13 @@ func Namespace(v *state.View, name string, shared Shared) spec.Namespace {
 	out := spec.Namespace{APIVersion: spec.APIVersion, Kind: spec.KindNamespace, Metadata: spec.Meta{Name: name}, Status: st}
 	switch n := v.Namespace(name); {
 	case n != nil && n.Spec.Privileged:
-		out.Metadata, out.Spec, st.Rules = n.Meta, n.Spec, spec.RulesPrivileged
+		out.Metadata = n.Meta
+		out.Spec = n.Spec
+		st.Rules = spec.RulesPrivileged
 	case n != nil:
-		out.Metadata, out.Spec, st.Rules = n.Meta, n.Spec, spec.RulesOwn
+		out.Metadata = n.Meta
+		out.Spec = n.Spec
+		st.Rules = spec.RulesOwn
 	case v.Cluster.Restricted:
 		st.Rules = spec.RulesDefault
 	}
@@ -123,7 +127,10 @@ func Openings(v *state.View) (out []spec.Opening) {
 				out = append(out, spec.Opening{What: beyondRules(v, s, why), Next: "supctl describe namespace " + ns})
 			}
 			if policy.OnHostNetwork(v, s) {
-				out = append(out, spec.Opening{What: "statefulset " + s.Meta.Key() + " uses the host network even though the cluster has an address pool", Next: "supctl explain statefulset.spec.network.mode"})
+				out = append(out, spec.Opening{
+					What: "statefulset " + s.Meta.Key() + " uses the host network even though the cluster has an address pool",
+					Next: "supctl explain statefulset.spec.network.mode",
+				})
 			}
 		}
 	}

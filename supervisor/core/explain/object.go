@@ -78,7 +78,9 @@ func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 		out.Status.StartedAt = timePtr(m.Seen.StartedAt)
 		out.Status.Role, out.Status.MayStop = roleOf(v, m), m.Seen.MayStop
 		out.Status.Processes = seen.processes()
-		out.Status.Hooks, out.Status.StaleSecrets, out.Status.OutdatedFiles = m.Seen.Hooks, m.Seen.StaleSecrets, m.Seen.OutdatedFiles
+		out.Status.Hooks = m.Seen.Hooks
+		out.Status.StaleSecrets = m.Seen.StaleSecrets
+		out.Status.OutdatedFiles = m.Seen.OutdatedFiles
 		out.Status.SecretOverrides = m.Seen.SecretOverrides
 	}
 	return out
@@ -116,7 +118,10 @@ func Volume(v *state.View, vol *state.Volume) spec.Volume {
 	out.Status.OnlyCopy, out.Status.CopyNote = v.OnlyCopy(vol)
 	out.Status.Move, out.Status.LastMove = volumeMove(v, vol), endedMove(vol.Namespace, vol.LastMove)
 	limit := Limit(v, vol)
-	out.Status.SizeEnforced, out.Status.LimitBytes, out.Status.SizeReason, out.Status.SizeMessage = limit.Enforced(), limit.Bytes, limit.Reason, limit.Message
+	out.Status.SizeEnforced = limit.Enforced()
+	out.Status.LimitBytes = limit.Bytes
+	out.Status.SizeReason = limit.Reason
+	out.Status.SizeMessage = limit.Message
 	if vol.Snapshot != nil {
 		out.Status.Snapshot = new(SnapshotInfo(v, vol.Namespace, vol.Set, vol.Snapshot))
 	}
@@ -156,7 +161,9 @@ func Node(v *state.View, n *state.Node, rs NodeReport, k known.Facts) spec.Node 
 		out.Status.Members++
 	}
 	if n.Draining {
-		out.Status.Drained, out.Status.DrainMoves, out.Status.Progress = v.Drained(n), n.DrainMoves(), drainProgress(v, n)
+		out.Status.Drained = v.Drained(n)
+		out.Status.DrainMoves = n.DrainMoves()
+		out.Status.Progress = drainProgress(v, n)
 		out.Status.Drain = &spec.Asked{Who: n.DrainWho, Why: n.DrainWhy, Since: timePtr(n.DrainSince)}
 	}
 	out.Status.Voter = slices.Contains(rs.Voters, n.Name)

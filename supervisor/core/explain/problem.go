@@ -130,7 +130,8 @@ func (p *problem) finish(scope Scope, now time.Time) api.Problem {
 		}
 	}
 	if len(p.unlisted) > 0 {
-		out.Next += fmt.Sprintf(". The suggested commands do not cover %s on that node. For a full list, run: supctl get volumes -A -o wide", human.Count(len(p.unlisted), "more volume"))
+		out.Next += fmt.Sprintf(". The suggested commands do not cover %s on that node. For a full list, run: supctl get volumes -A -o wide",
+			human.Count(len(p.unlisted), "more volume"))
 	}
 	if forAdmins := func(r api.Remedy) bool { return needsAllNamespaces(r.Command) }; scope.Limited && slices.ContainsFunc(out.Remedies, forAdmins) {
 		out.Remedies, out.Next = slices.DeleteFunc(out.Remedies, forAdmins), out.Next+". "+askAdmin(out.Reason == spec.ReasonNoNode)
@@ -186,9 +187,15 @@ func (l *problemList) addVolumes() {
 		}
 		l.entry(api.Ref{Kind: api.RefVolume, Namespace: vol.Namespace, Name: vol.Name()}, reason, func(p *problem) {
 			x := explainVolume(l.View, vol)
-			p.Severity, p.Title, p.Message, p.Next = api.SeverityError, vol.Name()+" has an error on node "+vol.Node, vol.Message, x.Next
+			p.Severity = api.SeverityError
+			p.Title = vol.Name() + " has an error on node " + vol.Node
+			p.Message = vol.Message
+			p.Next = x.Next
 			if vol.Reason == "" {
-				p.Severity, p.Title, p.Message, p.Since = api.SeverityWarning, vol.Name()+" was found on node "+vol.Node, x.Rule, x.Since
+				p.Severity = api.SeverityWarning
+				p.Title = vol.Name() + " was found on node " + vol.Node
+				p.Message = x.Rule
+				p.Since = x.Since
 			}
 			if vol.Reason == "" && vol.From == spec.FromImport {
 				p.Title = vol.Name() + " was imported on node " + vol.Node

@@ -59,7 +59,9 @@ func (l *problemList) addCheckup() {
 			full.Message += ". The node reports: " + response.Trouble
 		default:
 			l.entry(nodeRef(n.Name), reasonNodeTrouble, func(p *problem) {
-				p.Severity, p.Title, p.Message = api.SeverityError, n.Name+" is reporting an error", response.Trouble
+				p.Severity = api.SeverityError
+				p.Title = n.Name + " is reporting an error"
+				p.Message = response.Trouble
 				p.Next = "fix the problem on the node. For details, check the node's log (journalctl -u supd)"
 				p.offer("supctl describe node " + n.Name)
 			})

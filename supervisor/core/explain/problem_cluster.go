@@ -42,7 +42,9 @@ func (l *problemList) noCluster() {
 		p.Severity, p.Title = api.SeverityCritical, "node "+l.Known.Self+" is not part of a cluster"
 		p.Message, p.Next = "waiting "+cmp.Or(l.Report.Waits, "for a cluster to be formed"), "the node cannot run members until it forms or joins a cluster"
 		if l.Report.Rejoin { // the node has a log but cannot apply any of it
-			p.Title, p.Message, p.Next = "node "+l.Known.Self+" cannot sync with its cluster", l.Report.Trouble, untilNodeIsFixed
+			p.Title = "node " + l.Known.Self + " cannot sync with its cluster"
+			p.Message = l.Report.Trouble
+			p.Next = untilNodeIsFixed
 			p.offer(rejoin)
 		}
 		p.offer("supctl cluster status")
@@ -122,7 +124,9 @@ func (l *problemList) addOwnDownMembers() {
 func (l *problemList) frozen() *problem {
 	return l.entry(clusterRef, spec.ReasonFrozen, func(p *problem) {
 		f := l.View.Cluster.Frozen
-		p.Severity, p.Title, p.Since = api.SeverityHeld, "the cluster is frozen", timePtr(f.Since)
+		p.Severity = api.SeverityHeld
+		p.Title = "the cluster is frozen"
+		p.Since = timePtr(f.Since)
 		p.Message = "supd does not start, stop or move members during a freeze" + l.askedOfCluster(f.Who, f.Why)
 		p.advise(spec.ReasonFrozen, nil)
 	})
@@ -130,7 +134,9 @@ func (l *problemList) frozen() *problem {
 
 func (l *problemList) shutdown() *problem {
 	return l.entry(clusterRef, spec.ReasonShutdown, func(p *problem) {
-		p.Severity, p.Title, p.Message = api.SeverityHeld, "the cluster is shutting down", "supd is stopping all members in order"
+		p.Severity = api.SeverityHeld
+		p.Title = "the cluster is shutting down"
+		p.Message = "supd is stopping all members in order"
 		p.advise(spec.ReasonShutdown, nil)
 	})
 }
@@ -148,7 +154,10 @@ func (l *problemList) silentNode(n *state.Node) *problem {
 		unconfirmed = &spec.Unconfirmed{Since: n.Since, Reason: spec.ReasonNodeSuspect, Message: "node " + n.Name + " has missed its heartbeats"}
 	}
 	return l.entry(nodeRef(n.Name), unconfirmed.Reason, func(p *problem) {
-		p.Severity, p.Title, p.Message, p.Since = api.SeverityError, n.Name+" is not responding", unconfirmed.Message, timePtr(unconfirmed.Since)
+		p.Severity = api.SeverityError
+		p.Title = n.Name + " is not responding"
+		p.Message = unconfirmed.Message
+		p.Since = timePtr(unconfirmed.Since)
 		p.advise(unconfirmed.Reason, map[string]string{"node": n.Name})
 		switch {
 		case n.Evicted():
@@ -181,11 +190,15 @@ func (l *problemList) votersLeft(n *state.Node) string {
 func (l *problemList) drain(n *state.Node) *problem {
 	if l.View.Drained(n) {
 		return l.entry(nodeRef(n.Name), spec.ReasonDrained, func(p *problem) {
-			p.Severity, p.Title, p.Since = api.SeverityHeld, n.Name+" is drained", timePtr(n.DrainSince)
-			p.Message, p.Next = "no members are running on the node"+l.askedOfCluster(n.DrainWho, n.DrainWhy), "members with volumes on the node stay stopped until you uncordon it"
+			p.Severity = api.SeverityHeld
+			p.Title = n.Name + " is drained"
+			p.Since = timePtr(n.DrainSince)
+			p.Message = "no members are running on the node" + l.askedOfCluster(n.DrainWho, n.DrainWhy)
+			p.Next = "members with volumes on the node stay stopped until you uncordon it"
 			p.offer("supctl node uncordon " + n.Name)
 			if n.DrainMoves() {
-				p.Next = "the node gets no members until you uncordon it. To remove it from the cluster, release its old volumes, then run: supctl cluster leave " + n.Name
+				p.Next = "the node gets no members until you uncordon it. " +
+					"To remove it from the cluster, release its old volumes, then run: supctl cluster leave " + n.Name
 				if staying := StayingWarnings(l.View, n.Name); len(staying) > 0 && !l.scope.Limited {
 					p.Message += ". " + human.Capitalize(staying[0])
 				}
@@ -195,11 +208,15 @@ func (l *problemList) drain(n *state.Node) *problem {
 		})
 	}
 	return l.entry(nodeRef(n.Name), spec.ReasonDraining, func(p *problem) {
-		p.Severity, p.Title, p.Since = api.SeverityWaiting, n.Name+" is being drained", timePtr(n.DrainSince)
+		p.Severity = api.SeverityWaiting
+		p.Title = n.Name + " is being drained"
+		p.Since = timePtr(n.DrainSince)
 		p.Message, p.Next = "supd is stopping the members on the node", "supd stops the remaining members as each set's maxUnavailable allows"
 		pending := " not stopped yet"
 		if n.DrainMoves() {
-			p.Message, p.Next, pending = "supd is moving the members off the node", "supd moves the remaining members to other nodes, one at a time", " not moved yet"
+			p.Message = "supd is moving the members off the node"
+			p.Next = "supd moves the remaining members to other nodes, one at a time"
+			pending = " not moved yet"
 		}
 		p.offer("supctl node uncordon " + n.Name)
 		if l.scope.Limited {
@@ -211,7 +228,9 @@ func (l *problemList) drain(n *state.Node) *problem {
 		}
 		p.Message, p.Progress = human.ListWithVerb(left, "has", "have")+pending+askedBy(n.DrainWho, n.DrainWhy), drainProgress(l.View, n)
 		if obstacles := l.DrainObstacles(n.Name); len(obstacles) > 0 {
-			p.Severity, p.Title, p.Next = api.SeverityError, "the drain of "+n.Name+" cannot finish", obstacles[0]
+			p.Severity = api.SeverityError
+			p.Title = "the drain of " + n.Name + " cannot finish"
+			p.Next = obstacles[0]
 		}
 	})
 }

@@ -40,9 +40,12 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 		return p
 	}
 	p := t.shared(m.Name(), ms.reason, func(p *problem) {
-		p.verb, p.Message, p.Since = verbOf(ms), ms.message+t.recovery(ms)+t.portHolders(ms), timePtr(ms.troubleSince(t.View))
+		p.verb = verbOf(ms)
+		p.Message = ms.message + t.recovery(ms) + t.portHolders(ms)
+		p.Since = timePtr(ms.troubleSince(t.View))
 		if t.nodeOf(m) == nil {
-			p.Message, p.Next = "node "+m.Node+" was removed from the cluster (forgotten)", "abandon the member's volumes. supd then starts the member on another node with empty volumes"
+			p.Message = "node " + m.Node + " was removed from the cluster (forgotten)"
+			p.Next = "abandon the member's volumes. supd then starts the member on another node with empty volumes"
 			return
 		}
 		x := explainMember(t.View, m, t.Known, nil)
@@ -133,7 +136,9 @@ func verbOf(ms memberState) verb {
 // waiting returns the entry of a wait that has no other cause.
 func (t *setTracer) waiting(w spec.Wait, args map[string]string) *problem {
 	return t.shared(w.Subject, w.Reason, func(p *problem) {
-		p.verb, p.Message, p.Since = verb{"is waiting", "are waiting"}, w.Sentence(), timePtr(t.moved)
+		p.verb = verb{"is waiting", "are waiting"}
+		p.Message = w.Sentence()
+		p.Since = timePtr(t.moved)
 		if n := t.View.Node(args["node"]); n != nil && n.Draining {
 			p.Since = timePtr(spec.Later(t.moved, n.DrainSince))
 		} else if n == nil {
@@ -179,7 +184,10 @@ func (t *setTracer) underWay() *problem {
 		return t.stopped(t.set.Stopped)
 	}
 	return t.entry(t.ref, reasonUnderWay, func(p *problem) {
-		p.Severity, p.Title, p.Since, p.Progress = api.SeverityWaiting, t.ref.Name+" is being updated", t.progressing.Since, t.progress
+		p.Severity = api.SeverityWaiting
+		p.Title = t.ref.Name + " is being updated"
+		p.Since = t.progressing.Since
+		p.Progress = t.progress
 		p.Message, p.Next = "the next step is in progress", "supd continues automatically"
 		if t.progress != nil {
 			p.Title = t.ref.Name + " " + t.workTitle()
@@ -222,7 +230,9 @@ func (t *setTracer) lastRequest() time.Time {
 func (t *setTracer) paused() *problem {
 	return t.entry(t.ref, spec.ReasonPaused, func(p *problem) {
 		f := t.set.Paused
-		p.Severity, p.Title, p.Since = api.SeverityHeld, "the rollout of "+t.ref.Name+" is paused", timePtr(f.Since)
+		p.Severity = api.SeverityHeld
+		p.Title = "the rollout of " + t.ref.Name + " is paused"
+		p.Since = timePtr(f.Since)
 		p.Message, p.Progress = "no members are updated while the rollout is paused"+askedBy(f.Who, f.Why), t.progress
 		p.advise(spec.ReasonPaused, map[string]string{"ns": t.ref.Namespace, "set": t.ref.Name})
 	})
@@ -235,7 +245,9 @@ func (t *setTracer) stopped(stop *state.Stop) *problem {
 		owner = memberRef(t.ref.Namespace, stop.Name)
 	}
 	return t.entry(owner, spec.ReasonStoppedByUser, func(p *problem) {
-		p.Severity, p.Title, p.Since = api.SeverityHeld, stop.Name+" is stopped", timePtr(stop.Asked.Since)
+		p.Severity = api.SeverityHeld
+		p.Title = stop.Name + " is stopped"
+		p.Since = timePtr(stop.Asked.Since)
 		if len(t.running) > 0 {
 			p.Title, p.Progress = stop.Name+" is being stopped", t.progress
 		}
@@ -246,8 +258,11 @@ func (t *setTracer) stopped(stop *state.Stop) *problem {
 			return
 		}
 		p.advise(spec.ReasonStoppedByUser, map[string]string{"ns": t.ref.Namespace, "member": stop.Name})
-		if patience := t.set.ProgressDeadline(); len(t.running) > 0 && t.View.Cluster.Frozen == nil && t.Known.Now.Sub(spec.Later(t.moved, stop.Asked.Since)) > patience {
-			p.Severity, p.Title, p.Next = api.SeverityError, stop.Name+" is taking too long to stop", noProgress(patience)
+		if patience := t.set.ProgressDeadline(); len(t.running) > 0 && t.View.Cluster.Frozen == nil &&
+			t.Known.Now.Sub(spec.Later(t.moved, stop.Asked.Since)) > patience {
+			p.Severity = api.SeverityError
+			p.Title = stop.Name + " is taking too long to stop"
+			p.Next = noProgress(patience)
 			p.Message = human.ListWithVerb(t.running, "has", "have") + " not stopped"
 			if len(t.waits) > 0 {
 				p.Message += ". " + t.waits[0].Sentence()
@@ -261,7 +276,9 @@ func (t *setTracer) stopped(stop *state.Stop) *problem {
 func (t *setTracer) rolledBack() {
 	t.entry(t.ref, spec.ReasonRolledBack, func(p *problem) {
 		r := t.set.Rollback
-		p.Severity, p.Title, p.Since = api.SeverityHeld, t.ref.Name+" was rolled back", timePtr(r.At)
+		p.Severity = api.SeverityHeld
+		p.Title = t.ref.Name + " was rolled back"
+		p.Since = timePtr(r.At)
 		p.Message = "the rollout of revision " + spec.RevisionName(t.ref.Name, r.From) + " stalled" + because(r.Why)
 		p.Next = "the set stays on the previous revision until you apply a corrected definition"
 		p.offer(t.command("rollout history " + t.ref.Name))

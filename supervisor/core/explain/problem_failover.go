@@ -39,7 +39,9 @@ func (t *setTracer) noPrimary() *problem {
 		return nil
 	}
 	return t.entry(t.ref, spec.ReasonNoPrimary, func(p *problem) {
-		p.Severity, p.Title, p.Message = api.SeverityError, t.ref.Name+" has no working primary", t.waits[i].Sentence()
+		p.Severity = api.SeverityError
+		p.Title = t.ref.Name + " has no working primary"
+		p.Message = t.waits[i].Sentence()
 		p.advise(spec.ReasonNoPrimary, t.waitArgs(t.waits[i]))
 	})
 }
@@ -78,7 +80,9 @@ func (t *setTracer) addOutage(a state.Assessment) {
 		p = t.blockedWrites(a)
 	}
 
-	p.Object, p.subjects, p.down = t.ref, nil, nil
+	p.Object = t.ref
+	p.subjects = nil
+	p.down = nil
 	p.Since = timePtr(a.Writes.Since)
 	if !a.FailoverAt.IsZero() {
 		p.Next = comingFailover(a)
@@ -124,7 +128,9 @@ func (t *setTracer) blockedWrites(a state.Assessment) *problem {
 	}
 	p := t.entry(t.ref, reason, func(p *problem) { p.Severity = api.SeverityWaiting })
 
-	p.Title, p.Message, p.Next = t.ref.Name+" cannot commit", a.Writes.Message, "writes continue when you have removed the cause"
+	p.Title = t.ref.Name + " cannot commit"
+	p.Message = a.Writes.Message
+	p.Next = "writes continue when you have removed the cause"
 	if advice, known := blockedAdvice[a.Writes.Cause]; known {
 		p.Next = advice
 	}
@@ -137,7 +143,10 @@ func (t *setTracer) addFindings(m *state.Member, isPrimary bool) {
 	found := m.Report().Status.Findings
 	add := func(reason, severity, predicate, message, next string) {
 		t.entry(memberRef(m.Namespace, m.Name()), reason, func(p *problem) {
-			p.Severity, p.Title, p.Message, p.Next = severity, m.Name()+" "+predicate, message, next
+			p.Severity = severity
+			p.Title = m.Name() + " " + predicate
+			p.Message = message
+			p.Next = next
 			p.offer(t.command("logs " + m.Name()))
 		})
 	}

@@ -24,7 +24,9 @@ func (t *setTracer) addDataAtRisk() {
 	}
 	if risk := programs.DataAtRisk(&t.set.Spec, r.Template); risk != "" {
 		t.entry(t.ref, reasonDataAtRisk, func(p *problem) {
-			p.Severity, p.Title, p.Message = api.SeverityError, t.ref.Name+" will lose its data at the next restart", risk
+			p.Severity = api.SeverityError
+			p.Title = t.ref.Name + " will lose its data at the next restart"
+			p.Message = risk
 			p.Next = "export the data, apply a corrected definition, then import the data again"
 			p.offer(t.command("describe statefulset " + t.ref.Name))
 		})
@@ -42,7 +44,8 @@ func (t *setTracer) addOutsidePool() {
 		}
 		p := t.entry(t.ref, reasonOutsidePool, func(p *problem) {
 			p.Severity, p.verb = api.SeverityError, verb{"has an address outside the pool", "have addresses outside the pool"}
-			p.Message = fmt.Sprintf("%s has the address %s, which is outside the address pool. The change that set or enlarged the address pool was lost when the cluster was recovered", m.Name(), m.IP)
+			p.Message = fmt.Sprintf("%s has the address %s, which is outside the address pool. "+
+				"The change that set or enlarged the address pool was lost when the cluster was recovered", m.Name(), m.IP)
 			p.Next = "configure the address pool again and apply your latest definitions before you unfreeze the cluster. Otherwise, the members will get different addresses"
 			p.offer("supctl cluster address-pool RANGE")
 		})

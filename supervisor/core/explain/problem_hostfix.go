@@ -54,7 +54,10 @@ func (t *setTracer) offerSecrets(p *problem, ms memberState) {
 	for _, use := range r.Template.SecretUses(ns) {
 		if !offered[use.Name] && slices.Contains(named, use.String()) && len(t.View.SecretValues(ns, use.SecretRef)) == 0 {
 			offered[use.Name] = true
-			p.Remedies = append(p.Remedies, api.Remedy{Command: SecretCommand(t.View, ns, use.SecretRef), Effect: "stores the secret in the cluster. Repeat --from-file for each missing key"})
+			p.Remedies = append(p.Remedies, api.Remedy{
+				Command: SecretCommand(t.View, ns, use.SecretRef),
+				Effect:  "stores the secret in the cluster. Repeat --from-file for each missing key",
+			})
 		}
 	}
 }

@@ -33,10 +33,13 @@ func (t *setTracer) addMoves() {
 func (t *setTracer) moving(m *state.Member) *problem {
 	return t.entry(memberRef(m.Namespace, m.Name()), spec.ReasonMovingData, func(p *problem) {
 		move := t.visibleMove(currentMove(t.View, m))
-		p.Severity, p.Title, p.Since = api.SeverityWaiting, m.Name()+" is being moved", move.Since
+		p.Severity = api.SeverityWaiting
+		p.Title = m.Name() + " is being moved"
+		p.Since = move.Since
 		p.Next = reasonNamed(spec.ReasonMovingData).Next
 		if move.Rebuild {
-			p.Title, p.Next = m.Name()+" is being rebuilt", "the member starts with empty volumes once it has stopped. The previous volumes are kept until you release them"
+			p.Title = m.Name() + " is being rebuilt"
+			p.Next = "the member starts with empty volumes once it has stopped. The previous volumes are kept until you release them"
 		}
 		p.Message = "a " + movePhrase(move) + " is in progress"
 		w, waiting := waitOf(t.waits, m.Name())
@@ -94,7 +97,10 @@ func (t *setTracer) addFailedMove(m *state.Member) {
 		return
 	}
 	t.entry(memberRef(m.Namespace, m.Name()), spec.ReasonMoveFailed, func(p *problem) {
-		p.Severity, p.Title, p.Since, p.Message = api.SeverityWarning, "the "+last.Noun()+" of "+m.Name()+" failed", last.EndedAt, last.Failure
+		p.Severity = api.SeverityWarning
+		p.Title = "the " + last.Noun() + " of " + m.Name() + " failed"
+		p.Since = last.EndedAt
+		p.Message = last.Failure
 		p.Next = "the member stays on its node with its volumes. Fix the cause, then request the " + last.Noun() + " again. This warning is shown for an hour"
 		p.offer(t.command("describe member " + m.Name()))
 	})

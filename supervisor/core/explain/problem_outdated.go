@@ -58,7 +58,8 @@ func (t *setTracer) addOutdated() {
 		case spec.ProgramMissing(files):
 			t.addOutdatedMember(m, reasonProgramRemoved, func(p *problem) {
 				p.Message = describeFirstFiles(files)
-				p.Severity, p.verb = api.SeverityError, verb{"is running a program that was removed from disk", "are running programs that were removed from disk"}
+				p.Severity = api.SeverityError
+				p.verb = verb{"is running a program that was removed from disk", "are running programs that were removed from disk"}
 				p.Next = "the members keep running but may fail to start again. " +
 					"Reinstall the program, or restart the set if its command now resolves to a different file"
 			})

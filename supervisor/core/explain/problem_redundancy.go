@@ -49,7 +49,8 @@ func (l *problemList) addRedundancy() {
 
 // addSharedNode warns if members of the set share a node while another eligible node has none.
 func (t *setTracer) addSharedNode() {
-	if t.set.Deleting || t.set.Stopped != nil || len(t.leaving) > 0 || slices.ContainsFunc(t.members, func(ms memberState) bool { return ms.member.Move != nil }) {
+	if t.set.Deleting || t.set.Stopped != nil || len(t.leaving) > 0 ||
+		slices.ContainsFunc(t.members, func(ms memberState) bool { return ms.member.Move != nil }) {
 		return
 	}
 	m, free := plan.Crowded(t.View, t.set, t.PlanFacts())
@@ -59,7 +60,8 @@ func (t *setTracer) addSharedNode() {
 	t.entry(t.ref, reasonSharedNode, func(p *problem) {
 		sharing := setMembersOn(t.View, m.Namespace, m.Set, m.Node)
 		p.Severity, p.Title = api.SeverityWarning, human.ListWithVerb(sharing, "shares", "share")+" node "+m.Node
-		p.Message = fmt.Sprintf("if %s fails, %s will lose %d of its %d members at the same time. Node %s could run one of them and currently has no members of this set",
+		p.Message = fmt.Sprintf("if %s fails, %s will lose %d of its %d members at the same time. "+
+			"Node %s could run one of them and currently has no members of this set",
 			m.Node, m.Set, len(sharing), t.set.Replicas(), free.Name)
 		p.Next = "supd does not rebalance members automatically. To restore the spread, move " + m.Name()
 		p.offer(t.command("get members -o wide -l " + LabelSet + "=" + m.Set))

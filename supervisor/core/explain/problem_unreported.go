@@ -32,7 +32,8 @@ func (l *problemList) describeUnreported(p *problem, n *state.Node, since time.T
 	case response.Unreachable != "":
 		cause = "the node's API is unreachable (" + response.Unreachable + "). Check its firewall and the addresses that supd config prints on that node"
 	default:
-		cause = "the node is probably not receiving the Raft log. Check that the leader can reach its Raft address " + n.Raft + ", and check the node's own log (journalctl -u supd)"
+		cause = "the node is probably not receiving the Raft log. " +
+			"Check that the leader can reach its Raft address " + n.Raft + ", and check the node's own log (journalctl -u supd)"
 		if l.View.Cluster.Recovered != "" {
 			cause += ". If the node was not included when this cluster was recovered, it must rejoin (" + rejoin + ")"
 		}
@@ -53,7 +54,8 @@ func (l *problemList) whyCutOff(n *state.Node) (cause, command string) {
 	}
 	for other := range l.View.Nodes() {
 		if other.Raft != "" && !isLoopback(other.Raft) {
-			return "the node is listening on the loopback address " + n.Raft + ", which other hosts cannot reach. Its configuration may have been overwritten", "supd init"
+			return "the node is listening on the loopback address " + n.Raft + ", which other hosts cannot reach. " +
+				"Its configuration may have been overwritten", "supd init"
 		}
 	}
 	return "", ""

@@ -125,7 +125,11 @@ func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 		case !rd.View.DrainStops(m):
 			w = spec.Wait{Subject: m.Name(), Reason: spec.ReasonMoveQueued, Message: "will be moved next"}
 		default:
-			w = spec.Wait{Subject: m.Name(), Reason: spec.ReasonDraining, Message: "will be stopped next (currently " + strings.ToLower(stateOf(rd.View, m, rd.Known).phase) + ")"}
+			w = spec.Wait{
+				Subject: m.Name(),
+				Reason:  spec.ReasonDraining,
+				Message: "will be stopped next (currently " + strings.ToLower(stateOf(rd.View, m, rd.Known).phase) + ")",
+			}
 		}
 		w.Namespace = m.Namespace
 		out = append(out, w)

@@ -28,7 +28,8 @@ var remedies = []struct{ prefix, effect, risk string }{
 	{"supctl top", "shows resource usage", ""},
 	{"supctl cluster status", "shows the voters and which of them are reachable", ""},
 	{"supd recover --help", "explains how to recover if a majority of the voters is permanently lost", ""},
-	{"supd recover --rejoin", "discards the node's Raft log and fetches a new copy from the cluster. Stop supd on the affected node first, and run the command there", "any changes that were recorded only on that node are lost"},
+	{"supd recover --rejoin", "discards the node's Raft log and fetches a new copy from the cluster. " +
+		"Stop supd on the affected node first, and run the command there", "any changes that were recorded only on that node are lost"},
 	{"supd check", "checks the host and shows how to fix its problems. Run the command on the affected node", ""},
 	{"supd init", "reconfigures the node's addresses. Run the command on the affected node", ""},
 	{"supctl cluster join-token", "creates a token that lets another host join the cluster", ""},
@@ -44,19 +45,38 @@ var remedies = []struct{ prefix, effect, risk string }{
 	{"supctl move --cancel", "cancels the move. The member stays on its current node with its volumes", ""},
 	{"supctl rebuild --cancel", "cancels the rebuild. The member stays on its current node with its volumes", ""},
 	{"supctl rebuild", "restarts the member with empty volumes, and keeps the old volumes", "the member must copy all data from the primary again"},
-	{"supctl move", "moves the member and its volumes to another node, and keeps the old volumes", "the member is unavailable while it is stopped for the move"},
+	{
+		"supctl move", "moves the member and its volumes to another node, and keeps the old volumes",
+		"the member is unavailable while it is stopped for the move",
+	},
 	{"supctl backup", "runs the backup now and waits for the result", ""},
 	{"supctl cluster unfreeze", "resumes normal operation", "all changes that were requested during the freeze take effect"},
-	{"supctl rollout undo", "rolls back to the previous revision", "updated members are restarted, and any changes that the new revision made to their data are not undone"},
+	{
+		"supctl rollout undo", "rolls back to the previous revision",
+		"updated members are restarted, and any changes that the new revision made to their data are not undone",
+	},
 	{"supctl restart", "restarts the set or member and keeps its data", "a member is unavailable while it restarts, and any recovery in progress starts over"},
-	{"supctl delete member", "stops the member immediately. It then starts again with its existing data, unless its node is drained", "this bypasses the mayStop probe and maxUnavailable"},
+	{
+		"supctl delete member", "stops the member immediately. It then starts again with its existing data, unless its node is drained",
+		"this bypasses the mayStop probe and maxUnavailable",
+	},
 	{"supctl scale", "removes the member regardless of its state", "this skips the mayStop probe and the onLeave hook"},
 	{"supctl stop", "resumes the shutdown of the set without waiting for the unhealthy member", "the member may not have time to hand over its work"},
 	{"supctl volume adopt", "assigns this volume to the member", "the volume's data may be older than the other members' data"},
 	{"supctl volume release", "moves the volume to the trash", "the data is permanently deleted when the trash retention period ends"},
-	{"supctl volume abandon", "abandons the volume, so that the member starts with an empty one", "the member loses any data that exists only on this volume. If the node is only partitioned, two copies of the member will run (split brain)"},
-	{"supctl node confirm-move", "lets the node run its members at the new address", "if the original host is still running, members with onNodeLoss: Keep will run on both hosts (split brain)"},
-	{"supctl node forget", "removes the node from the cluster, so that members without volumes can start on other nodes", "if the host is only partitioned, members with onNodeLoss: Keep will run twice (split brain). Power it off first"},
+	{
+		"supctl volume abandon", "abandons the volume, so that the member starts with an empty one",
+		"the member loses any data that exists only on this volume. " +
+			"If the node is only partitioned, two copies of the member will run (split brain)",
+	},
+	{
+		"supctl node confirm-move", "lets the node run its members at the new address",
+		"if the original host is still running, members with onNodeLoss: Keep will run on both hosts (split brain)",
+	},
+	{
+		"supctl node forget", "removes the node from the cluster, so that members without volumes can start on other nodes",
+		"if the host is only partitioned, members with onNodeLoss: Keep will run twice (split brain). Power it off first",
+	},
 }
 
 // Remedy returns a suggested command with its effect and risk.

@@ -60,7 +60,9 @@ func (d *diagnosis) replicaStatuses(a state.Assessment) []spec.ReplicaStatus {
 		own = a.Primary.Report().Status
 	}
 
-	s, r, out := d.set, state.ReplicationOf(d.set), []spec.ReplicaStatus{}
+	s := d.set
+	r := state.ReplicationOf(d.set)
+	out := []spec.ReplicaStatus{}
 	for _, x := range r.Replicas {
 		one := spec.ReplicaStatus{Name: spec.MemberName(s.Meta.Name, x.Ordinal)}
 		if m := d.view.Member(s.Meta.Namespace, s.Meta.Name, x.Ordinal); m != nil {

@@ -23,7 +23,9 @@ func Limit(v *state.View, vol *state.Volume) state.SizeLimit {
 	case reported && vol.Limit.Size == vol.Size:
 		return vol.Limit
 	case reported:
-		out.Bytes, out.Reason, out.Message = vol.Limit.Bytes, spec.SizeNotReported, "node "+vol.Node+" has not applied the new size yet"
+		out.Bytes = vol.Limit.Bytes
+		out.Reason = spec.SizeNotReported
+		out.Message = "node " + vol.Node + " has not applied the new size yet"
 	case !v.Supports(state.SizeLimitReports):
 		out.Reason, out.Message = spec.SizeNotReported, "limits are not reported until all nodes are upgraded"
 	default:
@@ -52,7 +54,8 @@ func (l *problemList) addAdvisorySizes() {
 		if !l.scope.has(vol.Namespace) || vol.Phase != spec.VolumeBound || vol.Reason != "" || reason == "" || reason == spec.SizeOwnDisk {
 			continue
 		}
-		if m := l.View.Member(vol.Namespace, vol.Set, vol.Ordinal); reason == spec.SizeNextStart && (m == nil || m.Down() || m.Seen.Phase != spec.MemberRunning) {
+		if m := l.View.Member(vol.Namespace, vol.Set, vol.Ordinal); reason == spec.SizeNextStart &&
+			(m == nil || m.Down() || m.Seen.Phase != spec.MemberRunning) {
 			continue // it cannot run without getting its limit
 		}
 		p := l.entry(setRef(vol.Namespace, vol.Set), "Size"+reason, func(p *problem) {
@@ -115,7 +118,9 @@ func (l *problemList) volumeQuota(vol *state.Volume, low func(api.DiskStats) boo
 			p.Title = "volume " + vol.Name() + " has reached its size limit"
 		}
 		p.Message = fmt.Sprintf("%s of %s free on node %s", human.Bytes(q.FreeBytes), human.Bytes(q.SizeBytes), vol.Node)
-		p.Next = fmt.Sprintf("writes fail at the limit. Increase %s (currently %s) and apply the definition, or delete files. A larger size takes effect immediately", sizeField(vol), vol.Size)
+		p.Next = fmt.Sprintf("writes fail at the limit. "+
+			"Increase %s (currently %s) and apply the definition, or delete files. A larger size takes effect immediately",
+			sizeField(vol), vol.Size)
 		p.offer(spec.WithNamespace("supctl describe volume "+vol.Name(), vol.Namespace))
 	})
 }

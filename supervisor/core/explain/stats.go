@@ -36,7 +36,10 @@ func MemberStats(v *state.View, m *state.Member, node api.Measured) api.MemberSt
 	if !ok {
 		row.Reason = cmp.Or(node.MembersReason, "the member is not running")
 	}
-	row.Namespace, row.Name, row.Set, row.Node = m.Namespace, m.Name(), m.Set, m.Node
+	row.Namespace = m.Namespace
+	row.Name = m.Name()
+	row.Set = m.Set
+	row.Node = m.Node
 	row.DiskBytes = diskBytes(v.MemberVolumes(m.Namespace, m.Set, m.Ordinal), node)
 	return row
 }
@@ -63,7 +66,10 @@ func VolumeStats(vol *state.Volume, node api.Measured) api.VolumeStats {
 	if !ok {
 		row.Reason = cmp.Or(node.Node.Reason, "the volume has not been measured yet")
 	}
-	row.Namespace, row.Name, row.Set, row.Node = vol.Namespace, vol.Name(), vol.Set, vol.Node
+	row.Namespace = vol.Namespace
+	row.Name = vol.Name()
+	row.Set = vol.Set
+	row.Node = vol.Node
 	row.Member = spec.MemberName(vol.Set, vol.Ordinal)
 	row.SizeBytes, _ = vol.Size.Bytes() // validated on apply, and 0 if no size is set
 	return row

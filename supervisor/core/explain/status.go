@@ -27,8 +27,13 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 		}
 	}
 	d := diagnose(v, s, k, waits)
-	st.Replicas, st.ReadyReplicas, st.AvailableReplicas, st.UpdatedReplicas = d.started, d.ready, d.available, d.updated
-	st.Progress, st.Conditions, st.Replication = d.progress, d.conditions(), d.replication()
+	st.Replicas = d.started
+	st.ReadyReplicas = d.ready
+	st.AvailableReplicas = d.available
+	st.UpdatedReplicas = d.updated
+	st.Progress = d.progress
+	st.Conditions = d.conditions()
+	st.Replication = d.replication()
 	for _, b := range d.backups() {
 		st.Backups = append(st.Backups, b.BackupStatus)
 	}

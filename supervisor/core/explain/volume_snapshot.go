@@ -38,7 +38,9 @@ func SetCopy(v *state.View, s *state.Set) *spec.SetCopy {
 	}
 	switch op := v.SetCopyOf(s.Meta.Namespace, s.Meta.Name); {
 	case op != nil:
-		out.State, out.Volumes, out.Copied = spec.SetCopyRunning, len(op.Copies), v.CompleteCopies(op)
+		out.State = spec.SetCopyRunning
+		out.Volumes = len(op.Copies)
+		out.Copied = v.CompleteCopies(op)
 		if vol, ok := xslices.Find(op.Copies, func(vol *state.Volume) bool { return vol.Reason != "" }); ok {
 			out.Message = vol.Message
 		}
@@ -130,7 +132,8 @@ func explainCopy(x *api.Explanation, v *state.View, vol *state.Volume) {
 	x.Rule, x.Command = "a copy is used only when it is complete. supd deletes it if its operation is cancelled", "supctl explain "+vol.Set
 	switch vol.Copy.Purpose {
 	case state.ForMove:
-		x.Wanted, x.Next = "bound to member "+vol.Member()+" at the end of its move", "the member switches to this volume when it has stopped and the copy is complete"
+		x.Wanted = "bound to member " + vol.Member() + " at the end of its move"
+		x.Next = "the member switches to this volume when it has stopped and the copy is complete"
 		x.Command = "supctl explain " + vol.Member()
 		if vol.Copy.Retained != nil {
 			x.Wanted, x.Next = "retained for member "+vol.Member(), "this volume replaces its source when the copy is complete"
@@ -139,7 +142,8 @@ func explainCopy(x *api.Explanation, v *state.View, vol *state.Volume) {
 	case state.ForSnapshot:
 		x.Wanted, x.Next = "part of snapshot "+vol.Snapshot.Name, "the snapshot is complete when all of the set's volumes are copied"
 	case state.ForRestore:
-		x.Wanted, x.Next = "bound to member "+vol.Member()+" at the end of the restore", "all members switch to their restored volumes together when every copy is complete"
+		x.Wanted = "bound to member " + vol.Member() + " at the end of the restore"
+		x.Next = "all members switch to their restored volumes together when every copy is complete"
 	}
 	if source := v.SourceOf(vol); source != nil {
 		x.Details = append(x.Details, "copied from volume "+source.Name()+" on node "+source.Node)
@@ -180,10 +184,14 @@ func (d *diagnosis) explainSetCopy(x *api.Explanation) {
 func (t *setTracer) copying() *problem {
 	return t.entry(t.ref, spec.ReasonCopying, func(p *problem) {
 		c := SetCopy(t.View, t.set)
-		p.Severity, p.Title, p.Since = api.SeverityWaiting, "a "+c.Operation+" of "+t.ref.Name+" is in progress", c.Since
+		p.Severity = api.SeverityWaiting
+		p.Title = "a " + c.Operation + " of " + t.ref.Name + " is in progress"
+		p.Since = c.Since
 		p.Message, p.Next = c.Summary(), reasonNamed(spec.ReasonCopying).Next
 		if c.Message != "" {
-			p.Severity, p.Title, p.Next = api.SeverityWarning, "the "+c.Operation+" of "+t.ref.Name+" was interrupted", reasonNamed(spec.ReasonCopyInterrupted).Next
+			p.Severity = api.SeverityWarning
+			p.Title = "the " + c.Operation + " of " + t.ref.Name + " was interrupted"
+			p.Next = reasonNamed(spec.ReasonCopyInterrupted).Next
 		}
 		p.offer(t.command("explain "+t.ref.Name), cancelCopyCommand(t.View.SetCopyOf(t.ref.Namespace, t.ref.Name)))
 	})
@@ -196,7 +204,9 @@ func (t *setTracer) addFailedCopy() {
 		return
 	}
 	t.entry(t.ref, spec.ReasonCopyFailed, func(p *problem) {
-		p.Severity, p.Title, p.Since = api.SeverityError, "the "+c.Operation+" of "+t.ref.Name+" failed", c.EndedAt
+		p.Severity = api.SeverityError
+		p.Title = "the " + c.Operation + " of " + t.ref.Name + " failed"
+		p.Since = c.EndedAt
 		p.Message = c.Summary()
 		p.advise(spec.ReasonCopyFailed, map[string]string{"ns": t.ref.Namespace, "set": t.ref.Name})
 	})

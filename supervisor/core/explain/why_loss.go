@@ -49,7 +49,8 @@ func explainStrandedVolumes(x *api.Explanation, v *state.View, s *state.Set, ord
 		if n == nil && !forgotten {
 			forgotten = true // the command for the first volume abandons the others too
 			x.Rule = "a member with volumes never moves to another node automatically, and the node that holds its volumes was removed from the cluster (forgotten)"
-			x.Next, x.Command = "a forgotten node does not rejoin automatically. The member starts on another node after you abandon its volumes", abandonCommand(vol)
+			x.Next = "a forgotten node does not rejoin automatically. The member starts on another node after you abandon its volumes"
+			x.Command = abandonCommand(vol)
 		}
 	}
 }
@@ -102,5 +103,6 @@ func lossOptions(v *state.View, s *state.Set, m *state.Member) (out []string) {
 		}
 	}
 	scale := spec.WithNamespace("supctl scale "+m.Set+" --replicas N --accept-unhealthy "+m.Name(), m.Namespace)
-	return append(out, "to continue without this member, scale down ("+scale+"). Scaling down removes the highest ordinals. The member's identity stays reserved until its node is back or forgotten")
+	return append(out, "to continue without this member, scale down ("+scale+"). Scaling down removes the highest ordinals. "+
+		"The member's identity stays reserved until its node is back or forgotten")
 }

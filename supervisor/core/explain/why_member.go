@@ -46,7 +46,9 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	default:
 		x.Wanted = "running on node " + m.Node + " with epoch " + fmt.Sprint(m.Epoch) + ", revision " + spec.RevisionName(m.Set, m.Revision)
 	}
-	ok, reason, message := ms.healthy, ms.reason, ms.message
+	ok := ms.healthy
+	reason := ms.reason
+	message := ms.message
 	if ok {
 		x.Actual, x.Since = ms.phase+", healthy", timePtr(m.ReadySince)
 	} else {
@@ -57,7 +59,8 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	}
 	x.Details = append(append(x.Details, bootstrapOptions(v, s, m)...), lossOptions(v, s, m)...)
 	for _, w := range waits {
-		if w.Subject == m.Name() || (m.Held && (w.Reason == spec.ReasonPositionWaits || spec.MomentOfReason(w.Reason) == spec.WhileHeld)) { // a held member waits for the others' positions
+		// A held member waits for the others' positions.
+		if w.Subject == m.Name() || (m.Held && (w.Reason == spec.ReasonPositionWaits || spec.MomentOfReason(w.Reason) == spec.WhileHeld)) {
 			x.Details = append(x.Details, w.Sentence())
 		}
 	}
@@ -113,7 +116,8 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 			x.Actual = ms.phase
 		}
 	}
-	if lingers := m.Stopping() && m.Seen.Epoch == m.Epoch && (m.Seen.Reason == spec.ReasonStillLocked || m.Seen.Reason == spec.ReasonStillRunning); lingers && ms.unconfirmed == nil {
+	if lingers := m.Stopping() && m.Seen.Epoch == m.Epoch &&
+		(m.Seen.Reason == spec.ReasonStillLocked || m.Seen.Reason == spec.ReasonStillRunning); lingers && ms.unconfirmed == nil {
 		x.Actual += ": " + m.Seen.Message
 		advise(&x, m.Seen.Reason, args)
 	}

@@ -28,10 +28,13 @@ func explainNode(v *state.View, n *state.Node, k known.Facts) api.Explanation {
 		x.Details = append(x.Details, "member "+m.Name()+" in namespace "+m.Namespace+" is "+stateOf(v, m, k).phase)
 	}
 	if n.Evicted() {
-		x.Wanted, x.Actual, x.Since = "removed from the cluster", x.Actual+", evicted", timePtr(n.EvictedAt)
+		x.Wanted = "removed from the cluster"
+		x.Actual = x.Actual + ", evicted"
+		x.Since = timePtr(n.EvictedAt)
 		x.Rule = "the other nodes reject an evicted node. When the evicted node's lease expires, its members are handled as if the node were lost"
 		x.Next, x.Command = "power off the host, then forget the node", "supctl node forget "+n.Name
-		x.Details = append(x.Details, "if the eviction was a mistake, forget the node (supctl node forget "+n.Name+") and then restore it (supctl node unforget "+n.Name+")")
+		x.Details = append(x.Details, "if the eviction was a mistake, forget the node (supctl node forget "+n.Name+
+			") and then restore it (supctl node unforget "+n.Name+")")
 		return x
 	}
 	switch n.State {
@@ -96,13 +99,15 @@ func explainDrain(x *api.Explanation, v *state.View, n *state.Node) {
 		x.Actual += ", draining: " + human.Count(len(left), "member") + " left to move"
 		if n.State == spec.NodeReady {
 			x.Rule = "a drain with --move moves the members and their volumes to other nodes, one at a time"
-			x.Next, x.Command = "the drain finishes when the remaining members have moved", spec.WithNamespace("supctl explain "+left[0].Name(), left[0].Namespace)
+			x.Next = "the drain finishes when the remaining members have moved"
+			x.Command = spec.WithNamespace("supctl explain "+left[0].Name(), left[0].Namespace)
 		}
 		return
 	}
 	x.Actual += ", draining: " + human.Count(len(left), "member") + " may still be running"
 	if n.State == spec.NodeReady {
 		x.Rule = "a drain stops members gracefully, respecting each set's maxUnavailable. It is complete when the node's keeper reports that every member has stopped"
-		x.Next, x.Command = "the drain finishes when the remaining members have stopped", spec.WithNamespace("supctl explain "+left[0].Name(), left[0].Namespace)
+		x.Next = "the drain finishes when the remaining members have stopped"
+		x.Command = spec.WithNamespace("supctl explain "+left[0].Name(), left[0].Namespace)
 	}
 }

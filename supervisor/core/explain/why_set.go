@@ -19,7 +19,10 @@ func WhySet(rd Reading, ns, name string) (api.Explanation, bool) {
 }
 
 func (d *diagnosis) explanation() api.Explanation {
-	v, s, waits, progressing := d.view, d.set, d.waits, d.progressing
+	v := d.view
+	s := d.set
+	waits := d.waits
+	progressing := d.progressing
 	x := api.Explanation{Object: "statefulset/" + s.Meta.Name, Details: []string{}}
 	x.Wanted = fmt.Sprintf("%s on revision %s, %s", human.Count(d.wanted, "member"), spec.RevisionName(s.Meta.Name, s.Revision), s.Spec.PodManagementPolicy)
 	if s.Deleting {
@@ -94,7 +97,8 @@ func (d *diagnosis) explainRollout(x *api.Explanation) {
 		if r.Auto {
 			by = "autoRollback"
 		}
-		x.Details = append(x.Details, fmt.Sprintf("rolled back from revision %s at %s by %s%s", spec.RevisionName(s.Meta.Name, r.From), r.At.UTC().Format(time.RFC3339), by, because(r.Why)))
+		x.Details = append(x.Details, fmt.Sprintf("rolled back from revision %s at %s by %s%s",
+			spec.RevisionName(s.Meta.Name, r.From), r.At.UTC().Format(time.RFC3339), by, because(r.Why)))
 	}
 	stalled := d.stalledCondition(d.progressing)
 	if stalled.Status != "True" {
@@ -104,7 +108,8 @@ func (d *diagnosis) explainRollout(x *api.Explanation) {
 	switch back := d.view.Previous(s); {
 	case s.Current == s.Revision || back == nil:
 	case s.Spec.AutoRollback && s.Formed:
-		x.Next = "if an updated member stays unhealthy or a download keeps failing, the set rolls back to revision " + spec.RevisionName(s.Meta.Name, s.Current) + " (autoRollback). You can also apply a corrected definition"
+		x.Next = "if an updated member stays unhealthy or a download keeps failing, the set rolls back to revision " +
+			spec.RevisionName(s.Meta.Name, s.Current) + " (autoRollback). You can also apply a corrected definition"
 	default:
 		x.Next += ". To undo the rollout, run: " + spec.WithNamespace("supctl rollout undo "+s.Meta.Name, s.Meta.Namespace)
 	}

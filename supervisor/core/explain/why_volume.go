@@ -36,7 +36,8 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 		x.Wanted, x.Next = "bound to member "+vol.Member(), "the volume is retained when its member is removed"
 		x.Details = append(x.Details, describeLimit(v, vol)...)
 	case spec.VolumeRetained:
-		x.Wanted, x.Next = "retained until member "+vol.Member()+" is added back", "if you scale the set up again, the member reuses this volume on the same node"
+		x.Wanted = "retained until member " + vol.Member() + " is added back"
+		x.Next = "if you scale the set up again, the member reuses this volume on the same node"
 		x.Command = "supctl volume release " + name
 		explainOrphan(&x, v, vol)
 	case spec.VolumeReleasing:
@@ -49,18 +50,24 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 			x.Rule, x.Command = "supd deletes the unfinished copies of a cancelled move, snapshot or restore", "supctl describe sts "+vol.Set
 		}
 		if vol.BeingDeleted() {
-			x.Rule, x.Next, x.Command = "a volume cannot be restored once its deletion has started", "the volume is removed when its node has finished deleting the data", "supctl volume describe "+name
+			x.Rule = "a volume cannot be restored once its deletion has started"
+			x.Next = "the volume is removed when its node has finished deleting the data"
+			x.Command = "supctl volume describe " + name
 		}
 		if vol.Returning() {
-			x.Wanted, x.Next, x.Command = "restored and retained", "node "+vol.Node+" restores the volume from the trash", "supctl volume describe "+name
+			x.Wanted = "restored and retained"
+			x.Next = "node " + vol.Node + " restores the volume from the trash"
+			x.Command = "supctl volume describe " + name
 		}
 	case spec.VolumeCopying:
 		explainCopy(&x, v, vol)
 	case spec.VolumeSnapshot:
 		explainSnapshot(&x, vol)
 	case spec.VolumeFound:
-		x.Wanted, x.Next = "either adopted by "+vol.Member()+" or abandoned", "the volume is kept until you adopt or abandon it. Until then, supd does not start "+vol.Member()+" with an empty volume"
-		x.Rule, x.Command = "a directory that is found on a node but is not recorded in the cluster is used only after you adopt it", "supctl volume adopt "+name
+		x.Wanted = "either adopted by " + vol.Member() + " or abandoned"
+		x.Next = "the volume is kept until you adopt or abandon it. Until then, supd does not start " + vol.Member() + " with an empty volume"
+		x.Rule = "a directory that is found on a node but is not recorded in the cluster is used only after you adopt it"
+		x.Command = "supctl volume adopt " + name
 		origin := vol.LastUse()
 		if vol.From == spec.FromImport {
 			x.Rule = "an imported directory is used only after you adopt it"
@@ -76,10 +83,12 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 		if own := v.Volume(vol.Namespace, vol.ClaimName()); own != nil {
 			x.Details = append(x.Details, fmt.Sprintf("%s now uses volume %s on node %s", vol.Member(), own.Name(), own.Node))
 		}
-		x.Details = append(x.Details, "to switch "+vol.Member()+" to this volume, adopt it ("+spec.WithNamespace("supctl volume adopt "+name, vol.Namespace)+"). The replaced volume is kept and can be adopted again")
+		x.Details = append(x.Details, "to switch "+vol.Member()+" to this volume, adopt it ("+
+			spec.WithNamespace("supctl volume adopt "+name, vol.Namespace)+"). The replaced volume is kept and can be adopted again")
 	}
 	if !vol.Current() && vol.Phase == spec.VolumeRetained {
-		x.Wanted, x.Next = "retained alongside the member's newer volume "+vol.ClaimName(), "if you adopt this volume, the member switches to it, and the newer volume is kept"
+		x.Wanted = "retained alongside the member's newer volume " + vol.ClaimName()
+		x.Next = "if you adopt this volume, the member switches to it, and the newer volume is kept"
 		x.Command = "supctl volume adopt " + name
 	}
 	if v.Adoptable(vol) {
@@ -120,7 +129,9 @@ func explainVolumeError(x *api.Explanation, vol *state.Volume) {
 		x.Rule, x.Next = reasonNamed(vol.Reason).Rule, reasonNamed(vol.Reason).Next
 		return
 	}
-	x.Rule, x.Next, x.Command = vol.Reason+": an operation on the volume's directory failed, and the node left the directory unchanged", "node "+vol.Node+" retries automatically", "supctl describe volume "+vol.Name()
+	x.Rule = vol.Reason + ": an operation on the volume's directory failed, and the node left the directory unchanged"
+	x.Next = "node " + vol.Node + " retries automatically"
+	x.Command = "supctl describe volume " + vol.Name()
 	if vol.BeingDeleted() {
 		x.Rule = vol.Reason + ": the node could delete only part of the directory. Files that were already deleted cannot be restored"
 	}
@@ -136,16 +147,20 @@ func explainOrphan(x *api.Explanation, v *state.View, vol *state.Volume) {
 	if s := v.Set(vol.Namespace, vol.Set); s != nil && !s.Deleting {
 		return
 	}
-	if vol.From == spec.FromImport && v.Set(vol.Namespace, vol.Set) == nil && v.LastDeleted(spec.KindStatefulSet, vol.Namespace, vol.Set, "", v.Cluster.Now) == nil {
+	if vol.From == spec.FromImport && v.Set(vol.Namespace, vol.Set) == nil &&
+		v.LastDeleted(spec.KindStatefulSet, vol.Namespace, vol.Set, "", v.Cluster.Now) == nil {
 		x.Wanted, x.Command = "retained until set "+vol.Set+" is created", "supctl apply -f FILE"
-		x.Next = "when you apply a set named " + vol.Set + " with a volume named " + vol.Template + ", member " + vol.Member() + " starts on node " + vol.Node + " with the imported data"
+		x.Next = "when you apply a set named " + vol.Set + " with a volume named " + vol.Template +
+			", member " + vol.Member() + " starts on node " + vol.Node + " with the imported data"
 		return
 	}
 	x.Wanted = "retained until the deleted set " + vol.Set + " is recreated"
-	x.Next = "if you apply the set again, it reuses this volume on the same node. If you no longer need the data, run: " + spec.WithNamespace("supctl volume release "+vol.Name(), vol.Namespace)
+	x.Next = "if you apply the set again, it reuses this volume on the same node. If you no longer need the data, run: " +
+		spec.WithNamespace("supctl volume release "+vol.Name(), vol.Namespace)
 	x.Command = "supctl undelete sts/" + vol.Set
 	if d := v.LastDeleted(spec.KindStatefulSet, vol.Namespace, vol.Set, "", v.Cluster.Now); d != nil {
-		x.Details = append(x.Details, "statefulset "+vol.Set+" was deleted at "+FormatTime(d.At)+" by "+cmp.Or(d.Who, "an unknown user")+". Its definition can be restored until "+FormatTime(d.Until))
+		x.Details = append(x.Details, "statefulset "+vol.Set+" was deleted at "+FormatTime(d.At)+
+			" by "+cmp.Or(d.Who, "an unknown user")+". Its definition can be restored until "+FormatTime(d.Until))
 	} else if v.Set(vol.Namespace, vol.Set) == nil {
 		x.Command = "supctl apply -f FILE"
 	}

@@ -139,7 +139,8 @@ func (p *preview) outageWarnings() []string {
 	if end := p.ready(p.view); end < explain.MinReady(is) {
 		when, ready = "after this change", end
 	}
-	return []string{fmt.Sprintf("statefulset %s will be unavailable %s, with %d of %s ready", explain.Qualified(p.namespace, p.set), when, ready, human.Count(is.Replicas(), "member"))}
+	return []string{fmt.Sprintf("statefulset %s will be unavailable %s, with %d of %s ready",
+		explain.Qualified(p.namespace, p.set), when, ready, human.Count(is.Replicas(), "member"))}
 }
 
 // ready counts the set's members that serve in v.

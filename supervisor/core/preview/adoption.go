@@ -15,7 +15,8 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 	warnings = explain.PathWarnings(before, ns, vol.Set, vol.Ordinal, vol.Node)
 	companions, refusal := before.Companions(vol)
 	if refusal != nil { // only a cluster with an older node accepts such an adoption
-		return append(warnings, vol.Member()+" has other volumes on node "+vol.Node+" that may need to be adopted together with this one. To list them, run: "+spec.WithNamespace("supctl volume list", ns))
+		return append(warnings, vol.Member()+" has other volumes on node "+vol.Node+
+			" that may need to be adopted together with this one. To list them, run: "+spec.WithNamespace("supctl volume list", ns))
 	}
 	for _, other := range companions {
 		text := "the volumes of " + vol.Member() + " must be used together"

@@ -40,7 +40,8 @@ func Landing(rd explain.Reading, vol *state.Volume, abandon []*state.AbandonVolu
 		}
 	}
 	if len(neighbours) > 0 {
-		text += ", where " + human.ListWithVerb(neighbours, "is", "are") + " already running. " + vol.Member() + " will stay on that node until you move it, even if another node joins later"
+		text += ", where " + human.ListWithVerb(neighbours, "is", "are") + " already running. " +
+			vol.Member() + " will stay on that node until you move it, even if another node joins later"
 	}
 	return []string{text}
 }

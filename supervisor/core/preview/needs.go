@@ -135,7 +135,8 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 		addNode(overriding, files, node)
 	}
 	for _, things := range slices.Sorted(maps.Keys(overriding)) {
-		out = append(out, "members on "+human.ShortList(overriding[things])+" will read "+things+" instead of the cluster's secret, because files on a node take precedence. "+
+		out = append(out, "members on "+human.ShortList(overriding[things])+" will read "+things+
+			" instead of the cluster's secret, because files on a node take precedence. "+
 			"The files may hold the only copy of their values. Before you remove them, check whether supctl status reports that the values differ")
 	}
 	for _, things := range slices.Sorted(maps.Keys(lacking)) {

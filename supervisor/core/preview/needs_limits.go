@@ -40,10 +40,12 @@ func (n Needs) limitWarnings(nodes []string, found map[string]Findings) (out []s
 		}
 	}
 	for _, what := range slices.Sorted(maps.Keys(unlimited)) {
-		out = append(out, "members on "+human.ShortList(unlimited[what])+" will run without limits on "+what+", because the required cgroup controllers are unavailable there")
+		out = append(out, "members on "+human.ShortList(unlimited[what])+" will run without limits on "+what+
+			", because the required cgroup controllers are unavailable there")
 	}
 	for _, what := range slices.Sorted(maps.Keys(refusing)) {
-		out = append(out, "members cannot start on "+human.ShortList(refusing[what])+", because the cgroup controllers for limits on "+what+" are unavailable there. "+
+		out = append(out, "members cannot start on "+human.ShortList(refusing[what])+
+			", because the cgroup controllers for limits on "+what+" are unavailable there. "+
 			"To start members without these limits, set optional_limits: true in each node's supd.yaml and restart supd")
 	}
 	return out

@@ -23,9 +23,11 @@ func NodeLossWarnings(before, after *state.View, ns, name string) []string {
 	case len(lagging) == 0:
 		return nil
 	case is.Spec.OnNodeLoss == spec.Fence:
-		return []string{"spec.onNodeLoss: Fence takes effect for a member only when its node is reachable again. Until then, these members cannot fail over: " + names}
+		return []string{"spec.onNodeLoss: Fence takes effect for a member only when its node is reachable again. " +
+			"Until then, these members cannot fail over: " + names}
 	default:
-		return []string{"spec.onNodeLoss: Keep takes effect the next time each member starts. Until then, these members are still stopped if their node's lease expires: " + names +
+		return []string{"spec.onNodeLoss: Keep takes effect the next time each member starts. " +
+			"Until then, these members are still stopped if their node's lease expires: " + names +
 			". To apply the change now, run: " + spec.WithNamespace("supctl restart "+name, ns)}
 	}
 }

@@ -24,7 +24,9 @@ func ownerNotes(before *state.View, s *state.Set) (out []string) {
 			}
 		}
 		if slices.Sort(kept); len(kept) > 0 {
-			out = append(out, fmt.Sprintf("the owner and mode of volume %s apply only to new directories. To change them for %s, run chown and chmod on the node", vs.Name, strings.Join(kept, ", ")))
+			out = append(out, fmt.Sprintf("the owner and mode of volume %s apply only to new directories. "+
+				"To change them for %s, run chown and chmod on the node",
+				vs.Name, strings.Join(kept, ", ")))
 		}
 	}
 	return out
@@ -62,7 +64,8 @@ func onceNotes(before, after *state.View, s *state.Set) (out []string) {
 			}
 		}
 		if len(old) > 0 {
-			out = append(out, fmt.Sprintf("init step %s runs once, and only on new volumes. It will be skipped on the members that already have data: %s", step.Name, strings.Join(old, ", ")))
+			out = append(out, fmt.Sprintf("init step %s runs once, and only on new volumes. It will be skipped on the members that already have data: %s",
+				step.Name, strings.Join(old, ", ")))
 		}
 	}
 	return out
@@ -73,7 +76,8 @@ func replicaNotes(was, is *state.Set) []string {
 	if was == nil || was.Replicas() == is.Replicas() {
 		return nil
 	}
-	return []string{fmt.Sprintf("replicas will change from %d to %d. To keep the current count, omit replicas from the definition", was.Replicas(), is.Replicas())}
+	return []string{fmt.Sprintf("replicas will change from %d to %d. To keep the current count, omit replicas from the definition",
+		was.Replicas(), is.Replicas())}
 }
 
 // restartNotes describes how many members restart at a time and which ones are restarted or get new probes only later,
@@ -116,7 +120,8 @@ func unreadyNotes(before *state.View, s *state.Set, out *api.Preview) []string {
 	if len(unready) <= plan.MaxUnavailable(s) || s.Spec.UpdateStrategy.Type == spec.Recreate {
 		return nil
 	}
-	return []string{"maxUnavailable does not apply to members that are already failing, so these can be stopped together: " + strings.Join(xslices.Map(unready, (*state.Member).Name), ", ")}
+	return []string{"maxUnavailable does not apply to members that are already failing, so these can be stopped together: " +
+		strings.Join(xslices.Map(unready, (*state.Member).Name), ", ")}
 }
 
 // followNotes lists the changes that apply to running members without a restart, and their possible side effects.

@@ -47,8 +47,9 @@ func Set(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.E
 	}
 	p.run(out, maxRounds)
 	if set != nil {
-		notes := slices.Concat(replicaNotes(v.Set(cmd.Namespace, cmd.Name), set), restartNotes(set, out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows),
-			NodeLossWarnings(v, next, cmd.Namespace, cmd.Name)),
+		notes := slices.Concat(replicaNotes(v.Set(cmd.Namespace, cmd.Name), set),
+			restartNotes(set, out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows),
+				NodeLossWarnings(v, next, cmd.Namespace, cmd.Name)),
 			unreadyNotes(v, set, out), followNotes(v, next, set), onceNotes(v, next, set), ownerNotes(v, set), p.slotWarnings())
 		out.Notes = append(out.Notes, notes...) // an empty list, never null
 	}
@@ -56,7 +57,15 @@ func Set(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.E
 }
 
 func newPreview(res state.Result) *api.Preview {
-	return &api.Preview{Result: explain.ResultWord(res), Steps: []api.Step{}, Restarts: []string{}, Removes: []string{}, Notes: []string{}, Waits: []spec.Wait{}, Warnings: []string{}}
+	return &api.Preview{
+		Result:   explain.ResultWord(res),
+		Steps:    []api.Step{},
+		Restarts: []string{},
+		Removes:  []string{},
+		Notes:    []string{},
+		Waits:    []spec.Wait{},
+		Warnings: []string{},
+	}
 }
 
 // members lists the desired members that match at the end of the preview.

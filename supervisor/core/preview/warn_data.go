@@ -71,7 +71,8 @@ func (c dataChange) renamed(was, is *state.Set) (out []string) {
 		}
 		old := renamedFrom(v, lost, len(fresh))
 		if old == "" {
-			out = append(out, fmt.Sprintf("spec.volumes: volume %s is new. Each member gets an empty directory for it the next time it starts (%s)", v.Name, human.ShortList(empty)))
+			out = append(out, fmt.Sprintf("spec.volumes: volume %s is new. Each member gets an empty directory for it the next time it starts (%s)",
+				v.Name, human.ShortList(empty)))
 			continue
 		}
 		has := c.names(was, old, func(vol *state.Volume) bool { return vol != nil && vol.Made })
@@ -79,13 +80,16 @@ func (c dataChange) renamed(was, is *state.Set) (out []string) {
 			continue
 		}
 		lost = slices.DeleteFunc(lost, func(l spec.VolumeSpec) bool { return l.Name == old })
-		out = append(out, fmt.Sprintf("spec.volumes: volume %s appears to have been renamed to %s. A renamed volume is treated as a new volume, so members will start with EMPTY directories. "+
+		out = append(out, fmt.Sprintf("spec.volumes: volume %s appears to have been renamed to %s. "+
+			"A renamed volume is treated as a new volume, so members will start with EMPTY directories. "+
 			"The existing data is retained in %s. To keep using it, rename the volume back to %s and apply again, or run: %s",
 			old, v.Name, human.ShortList(has), old, spec.WithNamespace("supctl rollout undo "+is.Meta.Name, c.namespace)))
 	}
 	for _, v := range lost {
 		if has := c.names(was, v.Name, func(vol *state.Volume) bool { return vol != nil && vol.Made }); len(has) > 0 {
-			out = append(out, fmt.Sprintf("spec.volumes: volume %s was removed from the definition, so members will start without it. The data is retained in %s and is used again if you add the volume back", v.Name, human.ShortList(has)))
+			out = append(out, fmt.Sprintf("spec.volumes: volume %s was removed from the definition, so members will start without it. "+
+				"The data is retained in %s and is used again if you add the volume back",
+				v.Name, human.ShortList(has)))
 		}
 	}
 	return out
@@ -130,7 +134,8 @@ func (c dataChange) ownerChanged(old *state.Revision, is *state.Set) (out []stri
 		}
 		if len(names) > 0 {
 			out = append(out, fmt.Sprintf("spec.processes[%d].user: process %s will run as %s, but existing directories keep their current owner. "+
-				"Change the owner of %s by running chown -R on the node, or add an init step that runs this as root: chown -R %s ${volume.%s}", i, p.Name, p.User, human.ShortList(names), p.User, used[0]))
+				"Change the owner of %s by running chown -R on the node, or add an init step that runs this as root: "+
+				"chown -R %s ${volume.%s}", i, p.Name, p.User, human.ShortList(names), p.User, used[0]))
 		}
 	}
 	return out

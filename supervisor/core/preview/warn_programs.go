@@ -17,7 +17,8 @@ func ProgramInUseWarnings(v *state.View, ns, program string) []string {
 	if len(sets) == 0 {
 		return nil
 	}
-	return []string{"spec: this Program is used by " + human.ShortList(sets) + ". A set picks up the change only when you apply the set again. To preview which members would restart, run: supctl plan"}
+	return []string{"spec: this Program is used by " + human.ShortList(sets) +
+		". A set picks up the change only when you apply the set again. To preview which members would restart, run: supctl plan"}
 }
 
 // ChangedProgramWarnings names the Programs that have changed since the set was last applied. They change its members
@@ -28,7 +29,8 @@ func ChangedProgramWarnings(v *state.View, ns, set string, programs func(string)
 		return nil
 	}
 	if changed := changedPrograms(v, s, programs); len(changed) > 0 {
-		return []string{"spec.processes: the members will also pick up the changes made to Program " + human.ShortList(changed) + " since the set was last applied"}
+		return []string{"spec.processes: the members will also pick up the changes made to Program " +
+			human.ShortList(changed) + " since the set was last applied"}
 	}
 	return nil
 }

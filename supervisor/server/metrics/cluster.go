@@ -15,7 +15,8 @@ func (s sink) nodes(rd explain.Reading) {
 	s.addresses(st.Addresses)
 	for _, n := range st.Nodes {
 		for _, state := range nodeStates {
-			s.with("node", n.Metadata.Name).with("state", state).gauge("supd_node_state", "1 for the node's current state, 0 for the other states.", oneIf(n.Status.State == state))
+			s.with("node", n.Metadata.Name).with("state", state).gauge("supd_node_state",
+				"1 for the node's current state, 0 for the other states.", oneIf(n.Status.State == state))
 		}
 	}
 }
@@ -25,7 +26,8 @@ func (s sink) addresses(use spec.AddressUse) {
 	if use.Size == 0 {
 		return
 	}
-	s.gauge("supd_addresses", "Total number of member addresses in the address pool, or in the cluster's loopback range if there is no pool.", float64(use.Size))
+	s.gauge("supd_addresses",
+		"Total number of member addresses in the address pool, or in the cluster's loopback range if there is no pool.", float64(use.Size))
 	held := map[string]int{}
 	for _, h := range use.Holders {
 		held[h.Namespace] += h.Held
@@ -38,7 +40,8 @@ func (s sink) counts(rd explain.Reading) {
 	v, k := rd.View, rd.Known
 	s.gauge("supd_cluster_frozen", "1 if an operator has frozen the cluster.", oneIf(rd.View.Cluster.Frozen != nil))
 	s.gauge("supd_raft_voters", "Number of voters in the cluster.", float64(len(rd.Report.Voters)))
-	members := zeros(spec.MemberPending, spec.MemberStarting, spec.MemberRunning, spec.MemberStopping, spec.MemberStopped, spec.MemberFailed, spec.MemberLost, spec.MemberUnknown)
+	members := zeros(spec.MemberPending, spec.MemberStarting, spec.MemberRunning, spec.MemberStopping,
+		spec.MemberStopped, spec.MemberFailed, spec.MemberLost, spec.MemberUnknown)
 	unhealthy, restarts := 0, 0
 	for m := range v.Members("") {
 		phase, healthy := explain.MemberPhase(v, m, k)
@@ -52,7 +55,8 @@ func (s sink) counts(rd explain.Reading) {
 	for n := range v.Nodes() {
 		nodes[explain.NodeState(n, k)]++
 	}
-	volumes := zeros(spec.VolumePending, spec.VolumeBound, spec.VolumeRetained, spec.VolumeReleasing, spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeCopying, spec.VolumeSnapshot)
+	volumes := zeros(spec.VolumePending, spec.VolumeBound, spec.VolumeRetained, spec.VolumeReleasing,
+		spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeCopying, spec.VolumeSnapshot)
 	for vol := range v.Volumes("") {
 		volumes[vol.Phase]++
 	}

@@ -66,7 +66,8 @@ func (n Node) daemon(s sink) {
 	s.api(n.API)
 	s.disks(n.Measured.Node.Disks)
 	s.deadlines(n)
-	s.with("version", n.Version).with("commit", n.Commit).with("goversion", runtime.Version()).gauge("supd_build_info", "Build information in the labels. The value is always 1.", 1)
+	s.with("version", n.Version).with("commit", n.Commit).with("goversion", runtime.Version()).gauge("supd_build_info",
+		"Build information in the labels. The value is always 1.", 1)
 }
 
 // cluster sends the series about the cluster as a whole.

@@ -28,14 +28,17 @@ func (s sink) sets(rd explain.Reading, namespaces []string) {
 		s.gauge("supd_statefulset_replicas_available", "Number of members that have been ready for at least minReady.", float64(st.AvailableReplicas))
 		s.gauge("supd_statefulset_replicas_updated", "Number of members on the latest revision.", float64(st.UpdatedReplicas))
 		for _, c := range st.Conditions {
-			s.with("type", c.Type).with("reason", c.Reason).gauge("supd_statefulset_condition", "1 if the condition is True, 0 if it is False or Unknown.", oneIf(c.Status == "True"))
+			s.with("type", c.Type).with("reason", c.Reason).gauge("supd_statefulset_condition",
+				"1 if the condition is True, 0 if it is False or Unknown.", oneIf(c.Status == "True"))
 		}
 		if r := st.Replication; r != nil && r.Writable != nil {
 			s.gauge("supd_statefulset_writable", "1 if a set with failover accepts writes, 0 if it does not. Absent while that is unknown.", oneIf(*r.Writable))
 		}
 		for _, r := range cmp.Or(st.Replication, &spec.ReplicationStatus{}).Replicas {
 			if r.Lag != nil {
-				s.with("member", r.Name).gauge("supd_replica_lag", "How far a replica is behind the primary, in the unit of the database's positions. Updated about every 10 seconds.", float64(*r.Lag))
+				s.with("member", r.Name).gauge("supd_replica_lag",
+					"How far a replica is behind the primary, in the unit of the database's positions. "+
+						"Updated about every 10 seconds.", float64(*r.Lag))
 			}
 		}
 		for _, b := range rd.View.Backups(set) {
@@ -54,9 +57,11 @@ func (s sink) members(n Node, namespaces []string) {
 		s := s.ofSet(m.Namespace, m.Set).with("member", m.Name())
 		s.gauge("supd_member_ready", "1 if the member is ready.", oneIf(st.Ready))
 		s.counter("supd_member_restarts_total", "Number of in-place restarts in the member's current epoch.", float64(st.Restarts))
-		s.gauge("supd_member_secrets_outdated", "1 if a secret or secret file has been changed or removed since the member started.", oneIf(len(st.StaleSecrets) > 0))
+		s.gauge("supd_member_secrets_outdated",
+			"1 if a secret or secret file has been changed or removed since the member started.", oneIf(len(st.StaleSecrets) > 0))
 		s.gauge("supd_member_moving", "1 while the member is being moved or rebuilt.", oneIf(st.Move != nil))
-		s.gauge("supd_member_move_failed", "1 if the member's latest move or rebuild failed.", oneIf(st.Move == nil && st.LastMove != nil && st.LastMove.Stage == spec.MoveFailed))
+		s.gauge("supd_member_move_failed", "1 if the member's latest move or rebuild failed.",
+			oneIf(st.Move == nil && st.LastMove != nil && st.LastMove.Stage == spec.MoveFailed))
 		if st.Role != "" {
 			s.with("role", st.Role).gauge("supd_member_role", "1 for the member's current role, which comes from its role probe or from failover.", 1)
 		}
@@ -67,7 +72,8 @@ func (s sink) members(n Node, namespaces []string) {
 		s.counter("supd_member_cpu_seconds_total", "CPU time used by the member's processes.", used.CPUSeconds)
 		s.gauge("supd_member_memory_bytes", "Resident memory of the member's processes.", float64(used.MemoryBytes))
 		if !used.ProgramUnknown {
-			s.gauge("supd_member_program_outdated", "1 if a program or library that the member runs has been replaced or removed on disk.", oneIf(used.ProgramOutdated))
+			s.gauge("supd_member_program_outdated",
+				"1 if a program or library that the member runs has been replaced or removed on disk.", oneIf(used.ProgramOutdated))
 		}
 	}
 }

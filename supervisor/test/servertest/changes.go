@@ -76,12 +76,16 @@ func Changes(word, artifactURL string) []Change {
 		of("progressDeadline", `"1m"`, `"2m"`),
 		noted("autoRollback", `false`, `true`, "Applies to a rollout in progress and to future rollouts."),
 		of("revisionHistoryLimit", `5`, `6`),
-		noted("volumeRetention.whenScaled", `"Retain"`, `"Delete"`, "Applies to members that are removed after the change, including by a scale-down in progress."),
+		noted("volumeRetention.whenScaled", `"Retain"`, `"Delete"`,
+			"Applies to members that are removed after the change, including by a scale-down in progress."),
 		noted("volumeRetention.whenDeleted", `"Retain"`, `"Delete"`, "Applies when the set is deleted."),
-		noted("onNodeLoss", `"Keep"`, `"Fence"`, "Switching to `Fence` takes effect as soon as a member's node receives the change. Switching to `Keep` takes effect at the member's next start (`supctl restart`). "+
+		noted("onNodeLoss", `"Keep"`, `"Fence"`, "Switching to `Fence` takes effect as soon as a member's node receives the change. "+
+			"Switching to `Keep` takes effect at the member's next start (`supctl restart`). "+
 			"Until then, `Fence` still applies: if the node's lease expires, the member is stopped. A member without volumes then starts on another node."),
-		noted("failover", ``, `{}`, "The block can be added or removed only while the set has one member, which is then restarted. Changing `passwordSecret` causes a rolling restart, and the block's other fields need no restart."),
-		noted("network.mode", `"Member"`, `"Node"`, "This applies to switching to or from the `Member` mode. Switching between the `Node` and `Pool` modes is allowed, and causes a rolling restart."),
+		noted("failover", ``, `{}`, "The block can be added or removed only while the set has one member, which is then restarted. "+
+			"Changing `passwordSecret` causes a rolling restart, and the block's other fields need no restart."),
+		noted("network.mode", `"Member"`, `"Node"`, "This applies to switching to or from the `Member` mode. "+
+			"Switching between the `Node` and `Pool` modes is allowed, and causes a rolling restart."),
 		of("network.resolve", `"Private"`, `"Host"`),
 		of("isolation", `"Host"`, `"Private"`),
 		noted("placement.nodeSelector", ``, `{"zone": "elsewhere"}`, placed),
@@ -89,7 +93,12 @@ func Changes(word, artifactURL string) []Change {
 		noted("placement.spread", `"node"`, `"none"`, placed),
 		noted("placement.maxPerNode", `5`, `1`, placed),
 		noted("placement.onePer", ``, `"zone"`, placed),
-		{Field: "volumes", At: "volumes.1", Is: `{"name": "more"}`, Note: "When a member restarts, added volumes are created and removed volumes are retained."},
+		{
+			Field: "volumes",
+			At:    "volumes.1",
+			Is:    `{"name": "more"}`,
+			Note:  "When a member restarts, added volumes are created and removed volumes are retained.",
+		},
 		{Field: "volumes.name", Was: `"data"`, Is: `"rows"`, Note: "Each member gets a new, empty directory. The old one is retained."},
 		noted("volumes.size", `"1Gi"`, `"2Gi"`, "An [enforced](../guides/enforce-sizes.md) limit grows immediately. Reducing the size is refused."),
 		of("volumes.mountPath", `"/mnt"`, `"/srv"`),
@@ -144,7 +153,8 @@ func Changes(word, artifactURL string) []Change {
 		of("processes.role", asked, role),
 		of("processes.mayStop", ``, `{"exec": ["true"]}`),
 		of("processes.hooks", ``, `{"preStop": {"command": ["true"]}}`),
-		noted("processes.backups", ``, `[{"name": "nightly", "command": ["true"], "every": "24h"}]`, "Applies to the next run. Removing a backup cancels its current run."),
+		noted("processes.backups", ``, `[{"name": "nightly", "command": ["true"], "every": "24h"}]`,
+			"Applies to the next run. Removing a backup cancels its current run."),
 		noted("processes.replication", ``, `{"rejoin": ["true"], "follow": ["true"], "detach": ["true"], "promote": ["true"], "status": ["true"]}`,
 			"Refused only in a set without `failover`. Otherwise, the change causes a rolling restart."),
 		noted("processes.stop.signal", `"SIGTERM"`, `"SIGINT"`, "Applies to the next stop."),
@@ -215,7 +225,12 @@ func (c Change) Definitions(name, word string) (was, is *spec.StatefulSet) {
 		if value != "" {
 			put(at, value)
 		}
-		b, err := json.Marshal(map[string]any{"apiVersion": spec.APIVersion, "kind": spec.KindStatefulSet, "metadata": spec.Meta{Namespace: spec.DefaultNS, Name: name}, "spec": tree})
+		b, err := json.Marshal(map[string]any{
+			"apiVersion": spec.APIVersion,
+			"kind":       spec.KindStatefulSet,
+			"metadata":   spec.Meta{Namespace: spec.DefaultNS, Name: name},
+			"spec":       tree,
+		})
 		s := new(spec.StatefulSet)
 		if err == nil {
 			err = json.Unmarshal(b, s)

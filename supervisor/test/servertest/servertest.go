@@ -69,7 +69,20 @@ func New(name string) *Node {
 
 // Options are the options of a server on this node.
 func (n *Node) Options() server.Options {
-	return server.Options{Node: n.Name, Store: n, Cluster: n, Control: n, Agent: n, Keeper: keeperOf{n}, Meter: n, Sealer: n.keys, Scheme: "http", Version: "test", Now: n.Now, Settle: max(n.Patience, 1)}
+	return server.Options{
+		Node:    n.Name,
+		Store:   n,
+		Cluster: n,
+		Control: n,
+		Agent:   n,
+		Keeper:  keeperOf{n},
+		Meter:   n,
+		Sealer:  n.keys,
+		Scheme:  "http",
+		Version: "test",
+		Now:     n.Now,
+		Settle:  max(n.Patience, 1),
+	}
 }
 
 // Now is the pretended time.
@@ -171,7 +184,9 @@ func (n *Node) Status() explain.NodeReport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	st := n.status
-	st.Applied, st.Last, st.Commit = n.view.Index, n.view.Index, n.view.Index
+	st.Applied = n.view.Index
+	st.Last = n.view.Index
+	st.Commit = n.view.Index
 	return st
 }
 
@@ -260,7 +275,9 @@ func (n *Node) Known(_ *state.View, now time.Time) known.Facts {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f := n.known
-	f.Self, f.Now, f.Voters = n.Name, now, voters
+	f.Self = n.Name
+	f.Now = now
+	f.Voters = voters
 	return f
 }
 
@@ -433,7 +450,10 @@ func (n *Node) See(m *state.Member, seen state.Observation) {
 func (n *Node) Sicken(ns, member, message string) {
 	m := n.View().MemberNamed(ns, member)
 	seen := m.Seen
-	seen.Ready, seen.Steady, seen.Reason, seen.Message = false, false, spec.ReasonNotReady, message
+	seen.Ready = false
+	seen.Steady = false
+	seen.Reason = spec.ReasonNotReady
+	seen.Message = message
 	seen.Processes = slices.Clone(seen.Processes)
 	for i := range seen.Processes {
 		seen.Processes[i].Ready, seen.Processes[i].Message = false, message
