@@ -29,6 +29,7 @@ func (s *Server) createAccount(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
+
 	name := r.PathValue("name")
 	kind := spec.AccountToken
 	if in.Request != "" {
@@ -40,6 +41,7 @@ func (s *Server) createAccount(w http.ResponseWriter, r *http.Request) error {
 	if in.ExpiresIn < 0 {
 		return spec.Errorf(spec.CodeInvalid, "cannot create account %s: the expiry time is in the past", name)
 	}
+
 	cmd := &state.PutAccount{Name: name, UID: newUID(), Role: in.Role, Namespaces: in.Namespaces, Kind: kind}
 	if in.ExpiresIn > 0 {
 		cmd.Expires = s.opts.Now().UTC().Add(in.ExpiresIn.D()).Truncate(time.Second)
@@ -48,6 +50,7 @@ func (s *Server) createAccount(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	view, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
@@ -68,6 +71,7 @@ func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credent
 			"To check whether the cluster has been formed, run: supctl cluster status", cmd.Name)
 	}
 	out.CA = string(ca)
+
 	if request == "" {
 		pin, err := pki.PinOf(ca)
 		if err != nil {
@@ -82,6 +86,7 @@ func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credent
 		cmd.Hash = t.Hash
 		return out, nil
 	}
+
 	now := s.opts.HostNow()
 	until := cmd.Expires
 	if until.IsZero() {

@@ -23,6 +23,7 @@ func (s *Server) admit(r *http.Request, rt Route) (_ *http.Request, end func(), 
 		s.counts.refusedHosts.Add(1)
 		return r, nil, err
 	}
+
 	c, err := s.identify(r)
 	if err != nil {
 		switch {
@@ -34,11 +35,13 @@ func (s *Server) admit(r *http.Request, rt Route) (_ *http.Request, end func(), 
 			return r, nil, s.refuseCredentials(r, c, err)
 		}
 	}
+
 	raisePriority(r.Context(), c)
 	r = r.WithContext(WithCaller(r.Context(), c))
 	if err := s.checkRate(r, c); err != nil && (rt.Access != Open || rt.Pattern == "/metrics") { // health checks are cheap
 		return r, nil, err
 	}
+
 	if err := checkNames(r); err != nil {
 		return r, nil, err
 	}
@@ -49,6 +52,7 @@ func (s *Server) admit(r *http.Request, rt Route) (_ *http.Request, end func(), 
 		s.counts.refusedForbidden.Add(1)
 		return r, nil, err
 	}
+
 	if !isStream(rt, r) {
 		return r, func() {}, nil
 	}
@@ -68,6 +72,7 @@ func (s *Server) admitStream(r *http.Request, c Caller) (*http.Request, func(), 
 				s.open.each, c.Who, s.open.all)
 		}
 	}
+
 	ctx, cancel := context.WithCancelCause(r.Context())
 	var watchers sync.WaitGroup
 	if c.Account != "" {
@@ -85,16 +90,19 @@ func (s *Server) untilRevoked(ctx context.Context, name string) error {
 	ended := func(how string) error {
 		return refused(api.ReasonAccessEnded, "access denied: account %s %s. Ask an admin for a new account (supctl auth create)", name, how)
 	}
+
 	first := s.opts.Store.View().Account(name)
 	if first == nil {
 		return ended("was revoked")
 	}
+
 	var expired <-chan time.Time
 	if !first.Expires.IsZero() {
 		t := time.NewTimer(first.Expires.Sub(s.opts.Now()))
 		defer t.Stop()
 		expired = t.C
 	}
+
 	for {
 		ch := s.opts.Store.Changed()
 		if a := s.opts.Store.View().Account(name); a == nil || a.UID != first.UID {
@@ -143,14 +151,16 @@ const (
 
 // checkPath rejects a path that cannot consist of valid names, before it is used in any lookup.
 func checkPath(p string) *spec.Error {
-	bad := len(p) > maxPath || !utf8.ValidString(p) || !strings.HasPrefix(p, "/") || strings.Contains(p, "//") || strings.Contains(p, `\`) ||
-		strings.ContainsFunc(p, func(c rune) bool { return c < ' ' || c == 0x7f })
+	malformed := len(p) > maxPath || !strings.HasPrefix(p, "/") || strings.Contains(p, "//")
+	isForbidden := func(c rune) bool { return c < ' ' || c == 0x7f || c == '\\' }
+	bad := malformed || !utf8.ValidString(p) || strings.ContainsFunc(p, isForbidden)
 	for seg := range strings.SplitSeq(p, "/") {
 		bad = bad || seg == "." || seg == ".."
 	}
 	if bad {
 		return spec.Errorf(spec.CodeInvalid, "invalid request path: too long, malformed, or contains characters that are not allowed in names")
 	}
+
 	if holdsToken(p) { // it would be stored in the log permanently
 		return spec.Errorf(spec.CodeInvalid,
 			"invalid request path: found a secret token where a name or token ID was expected. If others may have seen the token, revoke it. "+

@@ -23,6 +23,7 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case r.Header.Get("If-Match") != "" || r.Header.Get("If-None-Match") != "":
 		return spec.Errorf(spec.CodeInvalid, "this route does not support If-Match or If-None-Match. Set ifVersion on each item instead")
@@ -31,6 +32,7 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) error {
 	case len(in.Items) > client.MaxApplyObjects:
 		return spec.Errorf(spec.CodeInvalid, "cannot apply %d objects: the limit is %d per request", len(in.Items), client.MaxApplyObjects)
 	}
+
 	puts, err := admitItems(r, in.Items, checker)
 	if err != nil {
 		return err
@@ -39,6 +41,7 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	setIndex(w, s.opts.Store.View())
 	if out.Error != nil {
 		s.counts.errors.Add(1)
@@ -56,6 +59,7 @@ func admitItems(r *http.Request, items []client.ApplyItem, checker *template.Che
 		if m == nil {
 			return nil, spec.Errorf(spec.CodeInvalid, "cannot apply item %d: exactly one of namespace, program, secret, service or statefulSet is required", i)
 		}
+
 		rt := Route{Method: http.MethodPut, Pattern: "/v1/namespaces/{name}", Access: Admin}
 		if resource.Namespaced() {
 			rt.Pattern, rt.Access = "/v1/namespaces/{ns}/"+string(resource)+"/{name}", Write
@@ -67,11 +71,13 @@ func admitItems(r *http.Request, items []client.ApplyItem, checker *template.Che
 		if err := cmp.Or(checkPath("/"+m.Name), mayUse(callerOf(r), rt, m.Namespace)); err != nil {
 			return nil, err
 		}
+
 		p, path := newPut(it, checker), resource.ObjectPath(m.Namespace, m.Name)
 		if seen[path] {
 			return nil, spec.Errorf(spec.CodeInvalid, "cannot apply: %s %s is defined twice", p.kind.word, m.Key())
 		}
-		seen[path], puts = true, append(puts, p)
+		seen[path] = true
+		puts = append(puts, p)
 	}
 	return puts, nil
 }
@@ -154,6 +160,7 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 			return out, err
 		}
 	}
+
 	s.settleAll(r, puts)
 	before := s.opts.Store.View()
 	after, passed := s.checkAll(r, before, puts, plan)
@@ -163,12 +170,14 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 		}
 		after = s.opts.Store.View()
 	}
+
 	if passed {
 		after = s.generatePasswords(r, puts, after)
 	}
 	if passed || plan {
 		s.warnMissingFiles(r, puts, after, plan)
 	}
+
 	rd := s.readingOf(after)
 	for i, p := range puts {
 		one := &out.Items[i]
@@ -191,6 +200,7 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 				}
 			}
 		}
+
 		one.Warnings = p.head.Values(api.HeaderWarning)
 		if one.Plan != nil {
 			one.Plan.Warnings = append(one.Plan.Warnings, one.Warnings...)
@@ -254,6 +264,7 @@ func (s *Server) proposeAll(r *http.Request, puts []*put) error {
 	if len(entries) == 0 {
 		return nil
 	}
+
 	results, err := s.opts.Store.ProposeAll(r.Context(), entries)
 	if err != nil && len(results) > 0 {
 		e := spec.Errorf(spec.CodeNoLeader, "leadership was lost after %d of %d objects were processed. "+
@@ -261,6 +272,7 @@ func (s *Server) proposeAll(r *http.Request, puts []*put) error {
 			len(results), len(entries))
 		e.Reason, err = api.ReasonUnknown, e
 	}
+
 	for i, p := range written {
 		if i < len(results) {
 			p.res = results[i]

@@ -51,6 +51,7 @@ func (s *Server) commandOf(r *http.Request, v *state.View, p *put) (state.Comman
 		}
 		return refuseProblems(p, p.kind.word+" "+m.Name, problems())
 	}
+
 	if in := p.Namespace; in != nil {
 		err := check(in.APIVersion, in.Kind, func() []spec.Problem { return spec.ValidateNamespace(in) })
 		return &state.PutNamespace{Name: m.Name, UID: newUID(), Labels: m.Labels, Annotations: m.Annotations, Spec: in.Spec}, err
@@ -99,8 +100,10 @@ func (p *put) implied(v *state.View) (bool, error) {
 		old := v.Service(m.Namespace, m.Name)
 		return old != nil && old.Auto && old.Meta.UID == m.UID && reflect.DeepEqual(old.Spec, in.Spec), nil
 	}
+
 	in := p.Namespace
-	if in == nil || in.Status == nil || (in.Status.Rules != spec.RulesNone && in.Status.Rules != spec.RulesDefault) || !reflect.ValueOf(in.Spec).IsZero() {
+	exportedWithoutRules := in != nil && in.Status != nil && (in.Status.Rules == spec.RulesNone || in.Status.Rules == spec.RulesDefault)
+	if !exportedWithoutRules || !reflect.ValueOf(in.Spec).IsZero() {
 		return false, nil
 	}
 	if v.Namespace(m.Name) != nil {
@@ -117,6 +120,7 @@ func (p *put) guard(before, v *state.View) error {
 		setCondition(p.entry.Cmd, *p.IfVersion)
 		return nil
 	}
+
 	stored := p.stored(before)
 	if !p.meta.ReadFrom(stored) {
 		return nil
@@ -128,10 +132,11 @@ func (p *put) guard(before, v *state.View) error {
 				p.kind.word, p.meta.Name))
 		case (res.Changed || res.Err != nil) && !p.mayOverwrite:
 			return conflict("%s %s was changed after this definition was exported (resourceVersion is %d, but the definition has %d). Export it again. "+
-				"To overwrite the change instead, remove resourceVersion or run: "+
-				"supctl apply --force-conflicts", p.kind.word, p.meta.Name, stored.ResourceVersion, p.meta.ResourceVersion)
+				"To overwrite the change instead, remove resourceVersion or run: supctl apply --force-conflicts",
+				p.kind.word, p.meta.Name, stored.ResourceVersion, p.meta.ResourceVersion)
 		}
 	}
+
 	if !p.mayOverwrite {
 		setCondition(p.entry.Cmd, max(stored.ResourceVersion, p.meta.ResourceVersion))
 	}
@@ -162,13 +167,17 @@ func setCondition(cmd state.Command, version uint64) {
 func (p *put) try(v *state.View, claims *explain.Claims, plan bool) (*state.View, error) {
 	e := p.entry
 	var refusal *spec.Error
-	if e.Cmd, refusal = v.Fit(e.Cmd); refusal != nil {
+	e.Cmd, refusal = v.Fit(e.Cmd)
+	if refusal != nil {
 		return v, refusal
 	}
+
 	after, res := v.Apply(v.Index+1, e)
-	if p.res = res; res.Err != nil {
+	p.res = res
+	if res.Err != nil {
 		return v, res.Err
 	}
+
 	cmd, ok := e.Cmd.(*state.PutSet)
 	if !ok {
 		return after, nil

@@ -142,6 +142,8 @@ func mayUse(c Caller, rt Route, ns string) *spec.Error {
 	case len(c.Namespaces) == 0:
 		return nil
 	}
+
+	// The role is sufficient, but the account is limited to namespaces.
 	switch scopeOf(rt) {
 	case inNamespace:
 		if !slices.Contains(c.Namespaces, ns) {

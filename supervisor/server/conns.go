@@ -53,6 +53,7 @@ type trackedConnKey struct{}
 // Watch keeps the connections of hs within the limits. Call it once for each http.Server, before it serves.
 func (s *Server) Watch(hs *http.Server) {
 	cs := &conns{all: s.opts.Limits.Connections, each: max(1, s.opts.Limits.Connections/4)}
+
 	inner := hs.ConnContext
 	hs.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		if inner != nil {
@@ -66,6 +67,7 @@ func (s *Server) Watch(hs *http.Server) {
 		time.AfterFunc(newConnGrace, func() { s.trim(cs, h.key) })
 		return context.WithValue(ctx, trackedConnKey{}, h)
 	}
+
 	hs.ConnState = func(c net.Conn, st http.ConnState) {
 		if st == http.StateClosed || st == http.StateHijacked { // a hijacked connection counts as a stream
 			cs.remove(c)
@@ -131,15 +133,18 @@ func (cs *conns) excessLocked(key string, now time.Time) *trackedConn {
 			switch {
 			case !l.among(h):
 			case h.isNew(now):
-				if news++; firstNew == nil {
+				news++
+				if firstNew == nil {
 					firstNew = h
 				}
 			default:
-				if others++; h.priority < priorityNode && (lowest == nil || h.priority < lowest.priority) {
+				others++
+				if h.priority < priorityNode && (lowest == nil || h.priority < lowest.priority) {
 					lowest = h
 				}
 			}
 		}
+
 		var out *trackedConn
 		switch {
 		case news > max(minNewConns, l.most/4):

@@ -63,6 +63,7 @@ func (s *Server) checkCopy(ctx context.Context, v *state.View, q api.CopyQuestio
 func (s *Server) checkCopyOn(ctx context.Context, v *state.View, node string, q api.CopyQuestion) (api.CopyCheck, error) {
 	ctx, cancel := context.WithTimeout(ctx, copyCheckTimeout)
 	defer cancel()
+
 	switch {
 	case v.Node(node) == nil:
 		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "node %s not found", node)
@@ -71,6 +72,7 @@ func (s *Server) checkCopyOn(ctx context.Context, v *state.View, node string, q 
 	case node == s.opts.Node:
 		return s.opts.Copier.Check(ctx, q)
 	}
+
 	c, err := s.nodeClient(node)
 	if err != nil {
 		return api.CopyCheck{}, err
@@ -87,18 +89,21 @@ func (s *Server) checkCopyOn(ctx context.Context, v *state.View, node string, q 
 func (s *Server) copyProgress(ctx context.Context, v *state.View, copies []*state.Volume) ([]api.CopyProgress, error) {
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
+
 	var nodes []string
 	for _, vol := range copies {
 		if _, running := v.CopyTaskOf(vol); running {
 			nodes = xslices.AppendNew(nodes, vol.Node)
 		}
 	}
+
 	passes, errs := make([][]api.CopyProgress, len(nodes)), make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() { passes[i], errs[i] = s.copyProgressOn(ctx, node) })
 	}
 	wg.Wait()
+
 	all := slices.Concat(passes...)
 	var out []api.CopyProgress
 	for _, vol := range copies { // the name includes a part of the UID, so it does not recur in another namespace
@@ -169,6 +174,7 @@ func (s *Server) nodeCopy(w http.ResponseWriter, r *http.Request) error {
 	if err := s.opts.Copier.Admit(r.Context(), peer, in); err != nil {
 		return err
 	}
+
 	leave, err := s.sessions.enter()
 	if err != nil {
 		return err
@@ -178,6 +184,7 @@ func (s *Server) nodeCopy(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(r.Context())
 	var ending sync.WaitGroup
 	defer ending.Wait()
@@ -189,6 +196,7 @@ func (s *Server) nodeCopy(w http.ResponseWriter, r *http.Request) error {
 		case <-ctx.Done():
 		}
 	})
+
 	s.opts.Copier.Send(ctx, peer, in, struct {
 		io.Reader
 		io.WriteCloser

@@ -23,6 +23,7 @@ func httpStatus(e *spec.Error) int {
 			return http.StatusTooManyRequests
 		}
 	}
+
 	switch e.Code {
 	case spec.CodeInvalid:
 		return http.StatusBadRequest
@@ -75,12 +76,14 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.Is(err, context.Canceled) && r.Context().Err() != nil {
 		return // the client is gone
 	}
+
 	e := new(*asError(err))
 	e.Message = spec.HintsIn(r.PathValue("ns"), e.Message)
 	s.counts.errors.Add(1)
 	if e.Code == spec.CodeInternal {
 		s.log.Error("request failed", "method", r.Method, "path", pathForLog(r.URL.Path), "err", err)
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	switch e.Reason {
 	case api.ReasonUnauthenticated:

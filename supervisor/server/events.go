@@ -48,7 +48,10 @@ func (t timeline) has(v *state.View, o object) bool {
 			e.Set = vol.Set
 		}
 	}
-	return (t.set == "" || e.Set == t.set) && !e.At.Before(t.since) && (t.until.IsZero() || !e.At.After(t.until))
+
+	inSet := t.set == "" || e.Set == t.set
+	inPeriod := !e.At.Before(t.since) && (t.until.IsZero() || !e.At.After(t.until))
+	return inSet && inPeriod
 }
 
 func (s *Server) listStarts(w http.ResponseWriter, r *http.Request) error {

@@ -16,6 +16,7 @@ func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeOptional(r, &in); err != nil {
 		return err
 	}
+
 	name := r.PathValue("name")
 	n := s.opts.Store.View().Node(name)
 	if n == nil {
@@ -28,6 +29,7 @@ func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 	if err := s.opts.Membership.MayEvict(n.ID); err != nil {
 		return err
 	}
+
 	if name == s.opts.Node && !flag(r, "dryRun") {
 		if err := s.opts.Membership.Yield(r.Context()); err != nil {
 			return err
@@ -38,6 +40,7 @@ func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 			Message: "node " + name + " has transferred leadership, but has not been removed from the cluster yet. Try again",
 		}
 	}
+
 	v, res, err := s.propose(r, &state.EvictNode{Name: name, ID: n.ID})
 	if err != nil {
 		return err

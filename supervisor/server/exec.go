@@ -52,6 +52,7 @@ func (s *Server) exec(w http.ResponseWriter, r *http.Request) error {
 	if err := policy.MayEnter(v, v.Set(ns, m.Set), authorOf(r)); err != nil {
 		return err
 	}
+
 	if m.Node == s.opts.Node {
 		return s.serveExec(w, r, ns, name, o)
 	}
@@ -59,6 +60,7 @@ func (s *Server) exec(w http.ResponseWriter, r *http.Request) error {
 		return refused("NotRunning", "cannot run %s in member %s: the member is not assigned to a node yet. For details, run: supctl explain %s",
 			o.Command[0], name, name)
 	}
+
 	c, err := s.nodeClient(m.Node)
 	if err != nil {
 		return err
@@ -75,6 +77,7 @@ func (s *Server) exec(w http.ResponseWriter, r *http.Request) error {
 		}
 		return err
 	}
+
 	conn, in, err := s.hijack(w)
 	if err != nil {
 		return errors.Join(err, owner.Close())
@@ -117,13 +120,16 @@ func (s *Server) serveExec(w http.ResponseWriter, r *http.Request, ns, member st
 		return err
 	}
 	defer leave()
+
 	x, err := s.opts.Agent.Exec(r.Context(), ns, member, o)
 	if err != nil {
 		return err
 	}
 	defer x.Close()
+
 	// Arguments may hold secrets.
 	s.log.Info("started a command in a member", "who", who(r), "member", ns+"/"+member, "process", o.Process, "command", o.Command[0], "tty", o.TTY)
+
 	conn, in, err := s.hijack(w)
 	if err != nil {
 		return err
@@ -152,6 +158,7 @@ func (s *Server) relay(ctx context.Context, conn net.Conn, in io.Reader, owner i
 	end := sync.OnceFunc(func() {
 		_, _ = conn.Close(), owner.Close() // both are discarded, so errors do not matter
 	})
+
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
 	wg.Go(func() {
@@ -163,6 +170,7 @@ func (s *Server) relay(ctx context.Context, conn net.Conn, in io.Reader, owner i
 		setLingerDeadline(conn)
 		_ = owner.Close() // the client gets the reason below
 	})
+
 	inputDone := make(chan struct{})
 	wg.Go(func() {
 		defer close(inputDone)
@@ -172,11 +180,13 @@ func (s *Server) relay(ctx context.Context, conn net.Conn, in io.Reader, owner i
 		}
 		end()
 	})
+
 	if !copyFrames(conn, owner) { // returns when the session ends
 		if why := accessEnded(ctx); why != nil && client.WriteFrame(conn, errorFrame(why)) == nil {
 			<-inputDone
 		}
 	}
+
 	close(stop)
 	end()
 	wg.Wait()
@@ -241,6 +251,7 @@ func hungUp(conn net.Conn) bool {
 	if err != nil {
 		return true
 	}
+
 	p := []unix.PollFd{{Events: unix.POLLRDHUP}}
 	err = raw.Control(func(fd uintptr) {
 		p[0].Fd = int32(fd)
@@ -274,6 +285,7 @@ func (e *execution) run(ctx context.Context, ending <-chan struct{}, in io.Reade
 		e.session.Hangup()
 		_ = e.conn.Close() // the connection is discarded
 	})
+
 	stop := make(chan struct{})
 	var wg, outs sync.WaitGroup
 	wg.Go(func() {
@@ -285,14 +297,17 @@ func (e *execution) run(ctx context.Context, ending <-chan struct{}, in io.Reade
 		setLingerDeadline(e.conn)
 		e.session.Hangup() // the client gets the reason below
 	})
+
 	inputDone := make(chan struct{})
 	wg.Go(func() { defer close(inputDone); e.input(in, stdin) })
 	wg.Go(func() { <-inputDone; end() })
+
 	exited := make(chan struct{})
 	outs.Go(func() { e.output(client.FrameStdout, stdout, exited, end) })
 	if stderr != nil {
 		outs.Go(func() { e.output(client.FrameStderr, stderr, exited, end) })
 	}
+
 	res, err := e.session.Wait()
 	close(exited)
 	for _, f := range []*os.File{stdout, stderr} {
@@ -301,9 +316,11 @@ func (e *execution) run(ctx context.Context, ending <-chan struct{}, in io.Reade
 		}
 	}
 	outs.Wait()
+
 	if stdin != nil {
 		_ = stdin.SetWriteDeadline(time.Unix(1, 0)) // unblock a write that the command will never read
 	}
+
 	if ended := accessEnded(ctx); ended != nil && err != nil {
 		err = ended
 	}

@@ -50,6 +50,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, rs explain.Node
 	if r.Method == http.MethodPut && r.Header.Get("If-None-Match") != "" && !s.opts.Store.View().Supports(state.CreateOnly) {
 		return refused(spec.ReasonNodeTooOld, "%s: a leader running an older version of supd would ignore If-None-Match. Upgrade supd on all nodes first", what)
 	}
+
 	s.counts.forwarded.Add(1)
 	timeout := forwardTimeout
 	if r.URL.Path == client.ApplyPath {
@@ -61,12 +62,16 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, rs explain.Node
 		ctx, cancel = context.WithCancel(r.Context())
 	}
 	defer cancel()
+
 	resp, err := s.send(ctx, r, rs.Leader, rs.LeaderAPI)
 	if err != nil {
 		return forwardError(r, rs.Leader, err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode < 300 && r.Method != http.MethodGet && !flag(r, "dryRun") && !strings.HasPrefix(r.URL.Path, internalPath) {
+
+	// The client must be able to read its own write from this node.
+	wrote := resp.StatusCode < 300 && r.Method != http.MethodGet && !flag(r, "dryRun")
+	if wrote && !strings.HasPrefix(r.URL.Path, internalPath) {
 		s.catchUp(r.Context(), resp.Header.Get(api.HeaderIndex))
 	}
 	copyAnswer(ctx, w, resp)
@@ -84,6 +89,7 @@ func (s *Server) send(ctx context.Context, r *http.Request, node, addr string) (
 		}
 		body = bytes.NewReader(b)
 	}
+
 	req, err := http.NewRequestWithContext(ctx, r.Method, u.String(), body)
 	if err != nil {
 		return nil, err
@@ -119,6 +125,7 @@ func (s *Server) catchUp(ctx context.Context, index string) {
 	if err != nil {
 		return
 	}
+
 	t := time.NewTimer(catchUpTimeout)
 	defer t.Stop()
 	for {
@@ -146,6 +153,7 @@ func copyAnswer(ctx context.Context, w http.ResponseWriter, resp *http.Response)
 	for _, v := range resp.Header.Values(api.HeaderWarning) {
 		w.Header().Add(api.HeaderWarning, v)
 	}
+
 	if isShort(resp.ContentLength) {
 		b, _ := io.ReadAll(resp.Body) // Content-Length lets the caller detect truncation
 		w.Header().Set("Content-Length", strconv.FormatInt(resp.ContentLength, 10))
@@ -153,6 +161,7 @@ func copyAnswer(ctx context.Context, w http.ResponseWriter, resp *http.Response)
 		_, _ = w.Write(b) // fails only if the client has disconnected
 		return
 	}
+
 	w.WriteHeader(resp.StatusCode)
 	_ = copyStream(ctx, w, resp.Body) // a watcher resumes from its last index, and any other response is visibly truncated
 	if why := resp.Trailer.Get(api.HeaderError); why != "" {
@@ -177,6 +186,7 @@ func copyStream(ctx context.Context, w http.ResponseWriter, r io.Reader) error {
 			<-bounded
 		}
 	}()
+
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := r.Read(buf)

@@ -38,12 +38,16 @@ func (s *Server) checkOrigin(r *http.Request, a Access) *spec.Error {
 		return refusedHost("the Host header %q does not match this daemon. "+
 			"Use the address that the daemon listens on, or add the name to api_hosts in its configuration", r.Host)
 	}
+
 	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 		return refusedHost("cross-site requests are not allowed")
 	}
+
 	if o := r.Header.Get("Origin"); o != "" {
 		u, err := url.Parse(o)
-		if a == NodeOnly || a == Enter || a == Admin || r.URL.Path == client.ApplyPath || err != nil || u.Host != r.Host {
+		closedToBrowsers := a == NodeOnly || a == Enter || a == Admin || r.URL.Path == client.ApplyPath
+		sameOrigin := err == nil && u.Host == r.Host
+		if closedToBrowsers || !sameOrigin {
 			return refusedHost("requests from web origin %q are not allowed", o)
 		}
 	}

@@ -32,6 +32,7 @@ func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) error {
 	if rd.Report.Trouble != "" {
 		why = strings.TrimPrefix(why+", and "+rd.Report.Trouble, ", and ")
 	}
+
 	setIndex(w, rd.View)
 	if why != "" {
 		return withReason(spec.CodeNoLeader, spec.ReasonNotReady, "not ready: %s", why)

@@ -32,16 +32,20 @@ func (s *Server) identify(r *http.Request) (Caller, *spec.Error) {
 	if err != nil {
 		return c, err
 	}
+
 	if c.Node != "" && c.expired == "" && r.Header.Get(api.HeaderForwarded) != "" {
 		user, err := s.forwardedCaller(r, c)
-		if user.peer = c.peer; c.worker != "" {
+		user.peer = c.peer
+		if c.worker != "" {
 			user = user.onWorker(c.worker)
 		}
 		return user, err
 	}
+
 	if self := s.opts.Store.View().Node(s.opts.Node); self != nil && self.Worker && c.Role != "" {
 		c = c.onWorker(self.Name)
 	}
+
 	// Only a node may forward requests for others.
 	for _, h := range []string{api.HeaderForwarded, api.HeaderWho, api.HeaderRole, api.HeaderName, api.HeaderNamespaces} {
 		r.Header.Del(h)
@@ -59,6 +63,7 @@ func (s *Server) directCaller(r *http.Request) (Caller, *spec.Error) {
 		c.Who = onHost(c.Who, s.opts.Node)
 		return c, nil
 	}
+
 	from := remoteHost(r)
 	anonymous := Caller{Who: "tcp:" + from}
 	shown := r.TLS != nil && len(r.TLS.PeerCertificates) > 0
@@ -130,6 +135,7 @@ func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (
 	if s.opts.Certificates == nil {
 		return anonymous, unauthenticated("cannot verify the client certificate: this node has no CA")
 	}
+
 	p, err := s.opts.Certificates.PeerOf(*r.TLS)
 	if why, ok := errors.AsType[*spec.Error](err); ok && why.Reason == state.NodeForgotten {
 		return anonymous, why // this makes the node's agent stop its members
@@ -144,12 +150,14 @@ func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (
 	if err != nil {
 		return anonymous, unauthenticated("invalid client certificate: %v", err)
 	}
+
 	expired := ""
 	if p.Expired(s.opts.HostNow()) {
 		expired = fmt.Sprintf("the certificate for %s%s is valid only from %s to %s. "+
-			"Issue a new certificate, or correct the system clock if it is wrong", p.Node, p.Account,
-			p.From.UTC().Format(time.RFC3339), p.Until.UTC().Format(time.RFC3339))
+			"Issue a new certificate, or correct the system clock if it is wrong",
+			p.Node, p.Account, p.From.UTC().Format(time.RFC3339), p.Until.UTC().Format(time.RFC3339))
 	}
+
 	if p.Node != "" {
 		c, err := s.node(p.Node, from, anonymous)
 		c.expired, c.peer = expired, c.Node
@@ -158,6 +166,7 @@ func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (
 		}
 		return c, err
 	}
+
 	if expired != "" {
 		return anonymous, unauthenticated("%s", expired)
 	}
@@ -223,6 +232,7 @@ func (s *Server) forwardedCaller(r *http.Request, by Caller) (Caller, *spec.Erro
 	case !slices.Contains(spec.Roles(), spec.Role(role)) || list == "":
 		return anonymous, unauthenticated("node %s forwarded a request from %s without a valid role and namespace list", by.Node, who)
 	}
+
 	c := Caller{Who: who, Role: spec.Role(role), Account: name}
 	if list != allNamespaces {
 		c.Namespaces = strings.Split(list, ",")
@@ -231,6 +241,7 @@ func (s *Server) forwardedCaller(r *http.Request, by Caller) (Caller, *spec.Erro
 		c.Who = onHost(who, by.Node) // trust the certificate, not the header
 		return c, nil
 	}
+
 	a := s.opts.Store.View().Account(name)
 	if a == nil {
 		return anonymous, unauthenticated("account %s was revoked", name)

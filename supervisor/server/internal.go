@@ -82,6 +82,7 @@ func (s *Server) renew(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
+
 	shown := peerCert(r)
 	if shown == nil || s.opts.Issue == nil {
 		return refused("NoCertificate", "cannot renew the certificate: the request did not include the node's current certificate. "+
@@ -91,6 +92,7 @@ func (s *Server) renew(w http.ResponseWriter, r *http.Request) error {
 	if err != nil || peer.Node == "" {
 		return notANode("renew its certificate", err)
 	}
+
 	pub, err := pki.ParseRequest([]byte(in.Request))
 	if err != nil {
 		return spec.Errorf(spec.CodeInvalid, "%v", err)
@@ -102,6 +104,7 @@ func (s *Server) renew(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return spec.Errorf(spec.CodeInvalid, "%v", err)
 	}
+
 	cert, err := s.opts.Issue(peer.Node, pub, hosts)
 	if err != nil {
 		return err

@@ -60,6 +60,7 @@ func (s *Server) newJoinToken(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
+
 	switch life := in.Expires.D(); {
 	case in.Uses < 1 || in.Uses > state.MaxTokenUses:
 		return spec.Errorf(spec.CodeInvalid, "the number of uses of a join token must be between 1 and %d, got %d", state.MaxTokenUses, in.Uses)
@@ -71,6 +72,7 @@ func (s *Server) newJoinToken(w http.ResponseWriter, r *http.Request) error {
 			return refused("LoopbackAddress", "other hosts cannot join yet: %s", n.HostIPAdvice())
 		}
 	}
+
 	now := s.opts.Now().UTC()
 	text, cmd, err := s.opts.Membership.NewToken(in.Uses, now.Add(in.Expires.D()).Truncate(time.Second))
 	if err != nil {
@@ -81,18 +83,21 @@ func (s *Server) newJoinToken(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	t := v.Cluster.JoinToken(cmd.ID)
 	if t == nil {
 		return spec.Errorf(spec.CodeInternal, "join token %s was removed immediately after it was created", cmd.ID)
 	}
 	out := showToken(t)
 	out.Token = text
+
 	// Always include the leader. It is responding, although in a newly formed cluster it is not Ready yet.
 	if api := s.opts.Cluster.Lead().LeaderAPI; api != "" {
 		out.Join = append(out.Join, api)
 	}
 	for n := range v.Nodes() {
-		if n.State == spec.NodeReady && !n.Worker && n.API != "" && len(out.Join) < 5 && !slices.Contains(out.Join, n.API) {
+		takesJoins := n.State == spec.NodeReady && !n.Worker && n.API != ""
+		if takesJoins && len(out.Join) < 5 && !slices.Contains(out.Join, n.API) {
 			out.Join = append(out.Join, n.API)
 		}
 	}
@@ -133,6 +138,7 @@ func (s *Server) joinNode(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
+
 	cmd, err := s.opts.Membership.Admission(in)
 	if err == nil {
 		err = s.admitNode(r, cmd)
@@ -143,6 +149,7 @@ func (s *Server) joinNode(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	out, err := s.opts.Membership.Welcome(in)
 	if err != nil {
 		return err
@@ -198,6 +205,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
 	if err := s.opts.Membership.MayLeave(name); err != nil {
 		return err
 	}
+
 	if name == s.opts.Node && !flag(r, "dryRun") {
 		if err := s.opts.Membership.Yield(r.Context()); err != nil {
 			return err

@@ -18,6 +18,7 @@ func (s *Server) upgradeKeeper(w http.ResponseWriter, r *http.Request) error {
 	if node == s.opts.Node {
 		return s.nodeUpgradeKeeper(w, r)
 	}
+
 	c, err := s.nodeClientWithTimeout(node, client.UpgradeTimeout)
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 func logOptions(r *http.Request) (api.LogOptions, error) {
 	q := r.URL.Query()
 	o := api.LogOptions{Process: q.Get("process"), Previous: flag(r, "previous"), Follow: flag(r, "follow"), Timestamps: flag(r, "timestamps"), Tail: -1}
+
 	if t := q.Get("tail"); t != "" {
 		n, err := strconv.Atoi(t)
 		if err != nil || n < 0 {
@@ -40,6 +41,7 @@ func logOptions(r *http.Request) (api.LogOptions, error) {
 		}
 		o.SinceTime = t
 	}
+
 	if o.Since > 0 && !o.SinceTime.IsZero() {
 		return o, spec.Errorf(spec.CodeInvalid, "the since and sinceTime parameters cannot be used together")
 	}
@@ -60,10 +62,12 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	l, err := s.openLog(r.Context(), m, o)
 	if err != nil {
 		return err
 	}
+
 	startStream(w, o)
 	for l != nil {
 		if err := s.copyLog(w, r, l, o.Follow); err != nil || !o.Follow {
@@ -115,6 +119,7 @@ func (s *Server) openLog(ctx context.Context, m *state.Member, o api.LogOptions)
 		l.Reader, l.close = body, func() { _ = body.Close() }
 		return l, nil
 	}
+
 	c, err := s.nodeClient(m.Node)
 	if err != nil {
 		return nil, err
@@ -128,6 +133,7 @@ func (s *Server) openLog(ctx context.Context, m *state.Member, o api.LogOptions)
 		}
 		return nil, err
 	}
+
 	l.Reader, l.elsewhere = body, true
 	l.close = func() { cancel(); _ = body.Close() }
 	return l, nil
@@ -195,9 +201,11 @@ func (s *Server) copyLog(w http.ResponseWriter, r *http.Request, l *openedLog, f
 		}
 		l.close()
 	}()
+
 	err := copyStream(r.Context(), w, l)
 	close(stop)
 	<-done
+
 	if !l.gone.IsZero() || (err == nil && !follow) {
 		return nil
 	}
@@ -241,12 +249,14 @@ func (s *Server) untilGone(ctx context.Context, l *openedLog, stop <-chan struct
 		ch := s.opts.Store.Changed()
 		now := s.memberNow(l.of)
 		is := now != nil && now.Node == l.node
-		if there = there || is; there && !is && last == nil {
+		there = there || is
+		if there && !is && last == nil {
 			l.gone = time.Now()
 			t := time.NewTicker(lastLinesTick)
 			defer t.Stop()
 			last = t.C
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -291,6 +301,7 @@ func (s *Server) nextLog(ctx context.Context, was *openedLog, o api.LogOptions) 
 	if left.IsZero() { // the member's node saw the move first
 		left = time.Now()
 	}
+
 	tick := time.NewTicker(moveTick)
 	defer tick.Stop()
 	for {
@@ -299,6 +310,7 @@ func (s *Server) nextLog(ctx context.Context, was *openedLog, o api.LogOptions) 
 		if err := s.shutdownError(ctx); err != nil || m == nil {
 			return nil, err
 		}
+
 		switch {
 		case m.Node == was.node && time.Since(left) > moveTimeout:
 			return nil, spec.Errorf(spec.CodeNoLeader, "node %s closed the stream", was.node)
@@ -316,6 +328,7 @@ func (s *Server) nextLog(ctx context.Context, was *openedLog, o api.LogOptions) 
 			}
 			ch = nil // it has not been started yet
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-s.ending:

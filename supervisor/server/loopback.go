@@ -28,8 +28,9 @@ func needsLoopbackAddresses(t spec.Template) bool {
 func preferLoopback(v *state.View, in *spec.StatefulSet, by policy.Author, programs func(image string) *spec.ProgramSpec) []spec.Problem {
 	ns, name := in.Metadata.Namespace, in.Metadata.Name
 	first := v.Identity(ns, name, (&state.Set{Spec: in.Spec}).Start())
-	if in.Spec.Network.Mode != spec.NetworkPool || !v.Cluster.Pool.Local() || v.Set(ns, name) != nil ||
-		(first != nil && v.Cluster.Pool.Contains(first.IP)) {
+	newInLocalPool := in.Spec.Network.Mode == spec.NetworkPool && v.Cluster.Pool.Local() && v.Set(ns, name) == nil
+	hasPoolAddress := first != nil && v.Cluster.Pool.Contains(first.IP)
+	if !newInLocalPool || hasPoolAddress {
 		return nil
 	}
 	if policy.UsersOf(v, in, by).Default != "" { // the namespace's rules apply to the set, and they expect the pool
@@ -38,6 +39,7 @@ func preferLoopback(v *state.View, in *spec.StatefulSet, by policy.Author, progr
 	if tpl, _ := spec.Resolve(in.Spec, programs); !needsLoopbackAddresses(tpl) { // the caller reports the problems
 		return nil
 	}
+
 	in.Spec.Network.Mode = spec.NetworkMember
 	return []spec.Problem{{
 		Path: "spec.network.mode", Warning: true,

@@ -66,6 +66,7 @@ func (rt Route) operation(sh shape) openapi.Operation {
 	if rt.Method != http.MethodGet && sh.out == nil {
 		op.Responses = returns[writeResult]()
 	}
+
 	names := strings.Fields(sh.parameters)
 	switch {
 	case rt.Access == Open:

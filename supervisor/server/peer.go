@@ -51,6 +51,7 @@ func peerOf(c *net.UnixConn) (Peer, error) {
 	if err != nil {
 		return Peer{}, err
 	}
+
 	var cred *unix.Ucred
 	var groups []uint32
 	var optErr error
@@ -64,6 +65,7 @@ func peerOf(c *net.UnixConn) (Peer, error) {
 	if optErr != nil {
 		return Peer{}, optErr
 	}
+
 	name := strconv.FormatUint(uint64(cred.Uid), 10)
 	if u, err := user.LookupId(name); err == nil {
 		name = u.Username

@@ -35,6 +35,7 @@ func setAction(r *http.Request, v *state.View, set *state.Set) (state.Command, e
 	ns := set.Meta.Namespace
 	name := set.Meta.Name
 	q := r.URL.Query()
+
 	switch action := q.Get("action"); action {
 	case client.ActionRestart:
 		return &state.Restart{Namespace: ns, Set: name, Reform: v.Supports(state.Reforming)}, nil
@@ -109,6 +110,7 @@ func (s *Server) planNodeAction(w http.ResponseWriter, r *http.Request) error {
 	default:
 		return unknownAction("drain, cordon or uncordon")
 	}
+
 	e, err := s.entry(r, cmd)
 	if err != nil {
 		return err

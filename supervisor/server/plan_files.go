@@ -37,6 +37,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 	if s.opts.FileIsMissing == nil {
 		return
 	}
+
 	needed := map[*put]preview.Needs{}
 	var ask client.Paths
 	var first *put
@@ -45,7 +46,9 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 		if len(needs.Files)+len(needs.Users)+len(needs.Overrides)+len(needs.Controllers)+len(needs.Tools)+len(needs.Versions) == 0 {
 			continue
 		}
-		if needed[p] = needs; first == nil {
+
+		needed[p] = needs
+		if first == nil {
 			first = p
 		}
 		ask.Paths, ask.Users = append(ask.Paths, pathsOf(needs.Files)...), append(ask.Users, needs.Users...)
@@ -59,6 +62,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 	if first == nil {
 		return
 	}
+
 	distinct := func(all []string) []string { return slices.Compact(slices.Sorted(slices.Values(all))) }
 	ask = client.Paths{
 		Paths: distinct(ask.Paths), Users: distinct(ask.Users), Overrides: distinct(ask.Overrides),
@@ -70,6 +74,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 		}
 		return
 	}
+
 	found, unchecked := s.askMissingFiles(r.Context(), after, ask)
 	for p, needs := range needed {
 		warn(p, needs.Warnings(after, found)...)
@@ -95,6 +100,7 @@ func countOf(ask client.Paths) int {
 func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.Paths) (found map[string]preview.Findings, unchecked []string) {
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
+
 	found = map[string]preview.Findings{}
 	var mu sync.Mutex // guards the results
 	var wg sync.WaitGroup
@@ -107,14 +113,20 @@ func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.
 			mu.Lock()
 			defer mu.Unlock()
 			found[n.Name] = preview.Findings{
-				Missing: got.Paths, MissingUsers: got.Users, Overriding: got.Overrides, MissingControllers: got.Controllers, OptionalLimits: got.OptionalLimits,
-				Versions: got.Versions, Installer: got.Installer,
+				Missing:            got.Paths,
+				MissingUsers:       got.Users,
+				Overriding:         got.Overrides,
+				MissingControllers: got.Controllers,
+				OptionalLimits:     got.OptionalLimits,
+				Versions:           got.Versions,
+				Installer:          got.Installer,
 			}
 			if err != nil {
 				unchecked = append(unchecked, n.Name)
 			}
 		})
 	}
+
 	wg.Wait()
 	slices.Sort(unchecked)
 	return found, unchecked

@@ -60,6 +60,7 @@ func hasProbes(v *state.View, m *state.Member) bool {
 			return true
 		}
 	}
+
 	s := v.Set(m.Namespace, m.Set)
 	if s == nil {
 		return false

@@ -108,6 +108,7 @@ func (s *Server) recentCheckup(ctx context.Context) explain.Checkup {
 func (s *Server) checkUp(ctx context.Context, last explain.Checkup) explain.Checkup {
 	ctx, cancel := context.WithTimeout(ctx, checkupTimeout)
 	defer cancel()
+
 	rd := s.reading()
 	out := explain.Checkup{}
 	var mu sync.Mutex // guards out
@@ -130,11 +131,13 @@ func (s *Server) checkUp(ctx context.Context, last explain.Checkup) explain.Chec
 			if measured, err := s.measureNode(ctx, rd, n); err == nil {
 				result.Measured = measured
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			out[n.Name] = result
 		})
 	}
+
 	wg.Wait()
 	return out
 }

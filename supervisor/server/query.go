@@ -29,6 +29,7 @@ func checkQuery(w http.ResponseWriter, r *http.Request) error {
 	if err != nil && !onlyReasonUnreadable(r.URL.RawQuery) {
 		return spec.Errorf(spec.CodeInvalid, "invalid query string: %v", err)
 	}
+
 	var unknown, unreadable []string
 	if err != nil {
 		unreadable = append(unreadable, "reason")
@@ -57,6 +58,7 @@ func checkQuery(w http.ResponseWriter, r *http.Request) error {
 			unknown = append(unknown, name)
 		}
 	}
+
 	if len(unreadable) > 0 {
 		warn(w, "query parameters with invalid values were ignored: "+strings.Join(unreadable, ", "))
 	}

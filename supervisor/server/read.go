@@ -62,8 +62,10 @@ func (k kind) matching(rd explain.Reading, f filter) []object {
 		}
 		return nil
 	}
+
 	return slices.DeleteFunc(k.all(rd, f.namespace), func(o object) bool {
-		return !f.visible(o) || !f.selector.matches(o.labels) || (f.event != "" && o.event != f.event) || !f.timeline.has(rd.View, o)
+		otherEvent := f.event != "" && o.event != f.event
+		return !f.visible(o) || !f.selector.matches(o.labels) || otherEvent || !f.timeline.has(rd.View, o)
 	})
 }
 
@@ -75,6 +77,7 @@ func (k kind) list(s *Server, w http.ResponseWriter, r *http.Request) error {
 	if flag(r, "watch") {
 		return s.watch(w, r, k, f)
 	}
+
 	rd := s.readingFor(r)
 	objects := k.find(rd, f)
 	if k.ask != nil && (k.resource == api.Nodes || (k.resource == api.Volumes && flag(r, "usage"))) {
@@ -85,6 +88,7 @@ func (k kind) list(s *Server, w http.ResponseWriter, r *http.Request) error {
 			o.value.(spec.StatefulSet).Status.Failover = rd.Failovers(rd.View.Set(o.namespace, o.name))
 		}
 	}
+
 	items := make([]any, 0, len(objects))
 	for _, o := range objects {
 		items = append(items, o.value)

@@ -34,6 +34,7 @@ func (s *Server) nodeClientWithTimeout(node string, timeout time.Duration) (*cli
 func askUsage(s *Server, r *http.Request, objects []object) {
 	ctx, cancel := context.WithTimeout(r.Context(), ownerTimeout)
 	defer cancel()
+
 	var wg sync.WaitGroup
 	for i := range objects {
 		vol, ok := objects[i].value.(spec.Volume)
@@ -75,6 +76,7 @@ func askNodes(s *Server, r *http.Request, objects []object) {
 		askLeases(s, r, objects)
 		return
 	}
+
 	var k *spec.KeeperStatus
 	var err error
 	var wg sync.WaitGroup
@@ -82,6 +84,7 @@ func askNodes(s *Server, r *http.Request, objects []object) {
 	askTroubles(s, r, objects)
 	askLeases(s, r, objects)
 	wg.Wait()
+
 	for i := range objects {
 		n, ok := objects[i].value.(spec.Node)
 		if !ok {
@@ -100,6 +103,7 @@ func askLeases(s *Server, r *http.Request, objects []object) {
 	ctx, cancel := context.WithTimeout(r.Context(), ownerTimeout)
 	defer cancel()
 	until, err := s.leaseTable(ctx)
+
 	for i := range objects {
 		n, ok := objects[i].value.(spec.Node)
 		if !ok {

@@ -51,6 +51,7 @@ func (s *Server) undoRollout(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := s.opts.Store.View()
 	set := v.Set(r.PathValue("ns"), r.PathValue("name"))
 	if set == nil {
@@ -66,6 +67,7 @@ func (s *Server) undoRollout(w http.ResponseWriter, r *http.Request) error {
 	if err := s.checkUndoSecrets(w, r, v, set, rev); err != nil {
 		return err
 	}
+
 	if version == 0 && in.ToRevision == 0 {
 		version = set.Meta.ResourceVersion // every change may alter which revision is the previous one
 	}
@@ -116,6 +118,7 @@ func revisionToUndo(v *state.View, s *state.Set, number uint64) (*state.Revision
 			"cannot undo the rollout of statefulset %s: its history has no other revision (see spec.revisionHistoryLimit). "+
 				"To list revisions, run: supctl rollout history %s", s.Meta.Name, s.Meta.Name)
 	}
+
 	var have []string
 	for _, r := range v.History(s) {
 		if r.Number == number {

@@ -308,6 +308,7 @@ func (s *Server) serve(rt Route) http.Handler {
 		if shown := peerCert(r); shown != nil && pki.Due(shown, shown.Subject.CommonName, s.opts.HostNow()) {
 			w.Header().Set("Connection", "close") // the next connection will present the renewed certificate
 		}
+
 		if err := checkBody(r); err != nil {
 			s.fail(w, r, err)
 			return
@@ -322,6 +323,7 @@ func (s *Server) serve(rt Route) http.Handler {
 			s.fail(w, r, spec.Errorf(spec.CodeInvalid, "%s %s does not support a dry run. Nothing was changed", rt.Method, rt.Pattern))
 			return
 		}
+
 		consistent := flag(r, "consistent") && rt.Method == http.MethodGet && (rt.Access == Read || rt.Access == Admin)
 		// After a restart this node's View may be as old as its last shutdown, so the leader responds instead.
 		behind := rt.readsView() && r.Header.Get(api.HeaderForwarded) == "" && s.behind()
@@ -337,6 +339,7 @@ func (s *Server) serve(rt Route) http.Handler {
 				return
 			}
 		}
+
 		if consistent {
 			if err := s.readBarrier(r); err != nil {
 				s.fail(w, r, err)

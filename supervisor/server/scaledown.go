@@ -27,6 +27,7 @@ func (s *Server) settle(r *http.Request, ns, name string, start, replicas int) {
 	defer end.Stop()
 	again := time.NewTicker(settlePoll)
 	defer again.Stop()
+
 	for {
 		v := s.opts.Store.View()
 		set := v.Set(ns, name)
@@ -87,6 +88,7 @@ func (s *Server) refuseUnconfirmed(ns, name string, start, replicas int, accept 
 	if set == nil || !losesOrdinals(set, start, replicas) {
 		return nil
 	}
+
 	var names, details []string
 	reason := spec.ReasonNodeSilent
 	for _, m := range v.SetMembers(ns, name) {
@@ -108,11 +110,13 @@ func (s *Server) refuseUnconfirmed(ns, name string, start, replicas int, accept 
 	if len(names) == 0 {
 		return nil
 	}
+
+	accepted := strings.Join(append(slices.Clone(accept), names...), ",")
+	scale := "supctl scale " + name + " --replicas " + strconv.Itoa(replicas) + " --accept-unhealthy " + accepted
 	e := refused(reason, "cannot scale down statefulset %s: not all members are confirmed to be running (%s). "+
 		"All members must be healthy to scale down. Wait until the status of the listed members is confirmed (%s), or accept them as lost: %s",
 		name, strings.Join(details, "; "), spec.WithNamespace("supctl explain "+names[0], ns),
-		spec.WithNamespace("supctl scale "+name+" --replicas "+strconv.Itoa(replicas)+
-			" --accept-unhealthy "+strings.Join(append(slices.Clone(accept), names...), ","), ns))
+		spec.WithNamespace(scale, ns))
 	e.Details = details
 	return e
 }

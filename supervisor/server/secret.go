@@ -54,6 +54,7 @@ func (s *Server) updateSecret(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	for attempt := 1; ; attempt++ {
 		p, err := s.changedSecret(r, in, version)
 		if err != nil {
@@ -63,7 +64,9 @@ func (s *Server) updateSecret(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		if version != 0 || out.Error == nil || out.Error.Code != spec.CodeConflict || attempt == maxUpdateAttempts {
+
+		changedMeanwhile := version == 0 && out.Error != nil && out.Error.Code == spec.CodeConflict
+		if !changedMeanwhile || attempt == maxUpdateAttempts {
 			return answerPut(w, p, out)
 		}
 	}
@@ -82,6 +85,7 @@ func (s *Server) changedSecret(r *http.Request, in api.SecretChange, version uin
 	if version == 0 {
 		version = old.Meta.ResourceVersion
 	}
+
 	next := &spec.Secret{Metadata: spec.Meta{Namespace: ns, Name: name}, Data: map[string][]byte{}}
 	p := newPut(client.ApplyItem{Secret: next, IfVersion: &version}, nil)
 	kept := maps.Clone(old.Values)
@@ -92,6 +96,7 @@ func (s *Server) changedSecret(r *http.Request, in api.SecretChange, version uin
 		delete(kept, key)
 	}
 	maps.DeleteFunc(kept, func(key string, _ state.SecretValue) bool { _, set := in.Set[key]; return set })
+
 	data, err := s.unsealAll(ns, name, kept)
 	if err != nil {
 		return nil, err
@@ -117,6 +122,7 @@ func (s *Server) secretCommand(r *http.Request, v *state.View, p *put) (state.Co
 	if err := refuseProblems(p, "secret "+m.Name, spec.ValidateSecret(in)); err != nil {
 		return nil, err
 	}
+
 	stored := v.SecretValues(m.Namespace, spec.SecretRef{Name: m.Name})
 	if r.URL.Path == client.ApplyPath {
 		if err := s.keepRequiredKeys(v, p, stored); err != nil {
@@ -124,6 +130,7 @@ func (s *Server) secretCommand(r *http.Request, v *state.View, p *put) (state.Co
 		}
 		s.omitPlaceholders(r.Context(), v, p)
 	}
+
 	for key, value := range in.Data {
 		label, sealed := state.SecretLabel(m.Namespace, m.Name, key), stored[key].Sealed
 		if was, err := s.opts.Sealer.Unseal(label, sealed); err != nil || !bytes.Equal(was, value) {

@@ -65,6 +65,7 @@ func parseRequirement(p string) (requirement, bool) {
 			return r, ok1 && ok2 && validKey(r.key)
 		}
 	}
+
 	for _, op := range []string{"!=", "==", "="} {
 		if k, v, ok := strings.Cut(p, op); ok {
 			r := requirement{key: strings.TrimSpace(k), op: op, values: []string{strings.TrimSpace(v)}}
@@ -74,6 +75,7 @@ func parseRequirement(p string) (requirement, bool) {
 			return r, validKey(r.key) && !strings.ContainsAny(r.values[0], "=!() ")
 		}
 	}
+
 	if k, ok := strings.CutPrefix(p, "!"); ok {
 		return requirement{key: k, op: "absent"}, validKey(k)
 	}

@@ -231,6 +231,7 @@ func New(o Options) *Server {
 		o.Recorder = metrics.NewRecorder()
 	}
 	o.Limits.setDefaults()
+
 	s := &Server{
 		opts: o, log: o.Logger, ending: make(chan struct{}),
 		rates:    newBuckets(float64(o.Limits.Rate), 5*float64(o.Limits.Rate)),

@@ -45,6 +45,7 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
+
 	v := s.opts.Store.View()
 	if in.Confirm != v.Cluster.ID && !flag(r, "dryRun") {
 		return refused("NotConfirmed", "cannot restore the snapshot: the cluster ID is %s, but the confirmation was %q. "+
@@ -61,12 +62,14 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 		return refused(spec.ReasonNodeTooOld, "cannot restore a snapshot while nodes run different versions. Upgrade node %s (supd %s) first",
 			commands.Name, commands.Version)
 	}
+
 	cmd, err := state.NewRestore(old, newUID(), v.Cluster.Incarnation)
 	if err != nil {
 		return err
 	}
 	changes := v.RestoreChanges(old)
 	missed := v.MissingAfterRestore(old)
+
 	before := ""
 	if !flag(r, "dryRun") && s.opts.KeepBefore != nil {
 		if before, err = s.opts.KeepBefore(v); err != nil {
@@ -75,11 +78,13 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 				"Free disk space on that node, or transfer leadership: supctl cluster transfer-leader", s.opts.Node, err)
 		}
 	}
+
 	after, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}
 	s.log.Warn("snapshot restored", "snapshot", meta.Index, "of", meta.Time, "dryRun", flag(r, "dryRun"))
+
 	done := client.Restored{
 		Index: meta.Index, Time: meta.Time, Incarnation: after.Cluster.Incarnation, Epoch: after.Cluster.Epoch, Changes: changes, Missed: missed,
 		Message: fmt.Sprintf("restored the desired state as of index %d", meta.Index),

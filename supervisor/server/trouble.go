@@ -42,6 +42,7 @@ func (s *Server) trouble(ctx context.Context, node string) (api.Trouble, error) 
 func askTroubles(s *Server, r *http.Request, objects []object) {
 	ctx, cancel := context.WithTimeout(r.Context(), ownerTimeout)
 	defer cancel()
+
 	report := s.opts.Cluster.Status()
 	var wg sync.WaitGroup
 	for i := range objects {
@@ -54,12 +55,14 @@ func askTroubles(s *Server, r *http.Request, objects []object) {
 			objects[i].value = n
 			continue
 		}
+
 		wg.Go(func() {
 			if !n.Status.Alive && n.Status.State != spec.NodeUnknown {
 				n.Status.TroubleReason = "Node" + n.Status.State + ": the node is not responding to the leader"
 				objects[i].value = n
 				return
 			}
+
 			fault, err := s.trouble(ctx, n.Metadata.Name)
 			if err != nil {
 				n.Status.TroubleReason = err.Error()

@@ -58,17 +58,20 @@ func (s *Server) undelete(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
+
 	ns := r.PathValue("ns")
 	kind := cmp.Or(in.Kind, spec.KindStatefulSet)
 	if !slices.Contains([]string{spec.KindStatefulSet, spec.KindService, spec.KindProgram}, kind) {
 		return spec.Errorf(spec.CodeInvalid, "cannot undelete an object of kind %s: expected %s, %s or %s",
 			kind, spec.KindStatefulSet, spec.KindService, spec.KindProgram)
 	}
+
 	cmd := &state.Undelete{Kind: kind, Namespace: ns, Name: in.Name, UID: in.UID}
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}
+
 	warnFrozen(w, v, cmd)
 	if kind == spec.KindStatefulSet {
 		return s.answerSet(w, r, v, res, ns, in.Name)

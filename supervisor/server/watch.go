@@ -81,14 +81,17 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, k kind, f filter)
 	if err := s.waitIndex(r, max(after, least)); err != nil {
 		return err
 	}
+
 	st := &stream{kind: k, filter: f, response: w, controller: http.NewResponseController(w), known: map[string][]byte{}}
 	ch := s.opts.Store.Changed()
 	rd := s.readingFor(r)
 	s.counts.streams.Add(1)
 	defer s.counts.streams.Add(-1)
+
 	setReadHeaders(w, rd)
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.WriteHeader(http.StatusOK)
+
 	if err := s.begin(st, rd, after); err != nil {
 		return nil // the reader is gone or too slow
 	}
@@ -134,6 +137,7 @@ func (s *Server) begin(st *stream, rd explain.Reading, after uint64) error {
 	if st.kind.resource == api.Events && st.markEventsKnown(rd, after) {
 		return st.sendChanges(rd)
 	}
+
 	old := s.history.at(after)
 	if old == nil {
 		if err := st.send(api.WatchEvent{Type: api.WatchReset, Index: rd.View.Index}); err != nil {
@@ -141,6 +145,7 @@ func (s *Server) begin(st *stream, rd explain.Reading, after uint64) error {
 		}
 		return st.sendChanges(rd)
 	}
+
 	before := rd
 	before.View = old
 	if err := st.markKnown(before); err != nil {
@@ -158,6 +163,7 @@ func updateDelay(took time.Duration, members int) time.Duration {
 func (s *Server) follow(r *http.Request, st *stream, ch <-chan struct{}) {
 	tick := time.NewTicker(watchTick)
 	defer tick.Stop()
+
 	quiet, next := time.Duration(0), time.Time{}
 	for {
 		select {
@@ -170,15 +176,18 @@ func (s *Server) follow(r *http.Request, st *stream, ch <-chan struct{}) {
 		case <-tick.C:
 			quiet += watchTick
 		}
+
 		if rest := time.Until(next); rest > time.Millisecond {
 			<-time.After(rest)
 		}
+
 		ch = s.opts.Store.Changed()
 		rd, began := s.readingFor(r), time.Now()
 		if err := st.sendChanges(rd); err != nil {
 			return
 		}
 		next = time.Now().Add(updateDelay(time.Since(began), rd.View.MemberCount()))
+
 		if quiet >= watchBookmark || (rd.Known.View() != nil) != st.old {
 			quiet = 0
 			if err := st.bookmark(rd); err != nil {
@@ -235,6 +244,7 @@ func (st *stream) sendChanges(rd explain.Reading) error {
 		if has && bytes.Equal(old, b) {
 			continue
 		}
+
 		ev := api.WatchEvent{Type: api.WatchModified, Index: rd.View.Index, Object: b}
 		if !has {
 			ev.Type = api.WatchAdded
@@ -244,6 +254,7 @@ func (st *stream) sendChanges(rd explain.Reading) error {
 		}
 		st.known[key] = b
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(st.known)) {
 		if seen[key] {
 			continue

@@ -107,6 +107,7 @@ func (s *Server) propose(r *http.Request, cmd state.Command) (*state.View, state
 		s.counts.refusals.Add(1)
 		return nil, state.Result{}, err
 	}
+
 	var v *state.View
 	var res state.Result
 	if flag(r, "dryRun") {
@@ -115,11 +116,13 @@ func (s *Server) propose(r *http.Request, cmd state.Command) (*state.View, state
 	} else {
 		s.counts.proposals.Add(1)
 		res, err = s.opts.Store.Propose(r.Context(), e)
-		if s.journal(e, res, err); err != nil {
+		s.journal(e, res, err)
+		if err != nil {
 			return nil, res, err
 		}
 		v = s.opts.Store.View()
 	}
+
 	if res.Err != nil {
 		s.counts.refusals.Add(1)
 		return nil, res, res.Err

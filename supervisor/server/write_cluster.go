@@ -46,6 +46,7 @@ func (s *Server) transferLeader(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeOptional(r, &in); err != nil {
 		return err
 	}
+
 	rs := s.opts.Cluster.Status()
 	if in.Node != "" && s.opts.Store.View().Node(in.Node) == nil {
 		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "node " + in.Node + " not found"}
@@ -53,6 +54,7 @@ func (s *Server) transferLeader(w http.ResponseWriter, r *http.Request) error {
 	if in.Node != "" && !slices.Contains(rs.Voters, in.Node) {
 		return refused("NoVoter", "cannot transfer leadership to node %s: it is not a voter (voters: %s)", in.Node, strings.Join(rs.Voters, ", "))
 	}
+
 	out := api.Transferred{From: s.opts.Node, Leader: s.opts.Node}
 	if in.Node != s.opts.Node && !flag(r, "dryRun") {
 		if _, _, err := s.propose(r, &state.NoteTransfer{From: s.opts.Node, To: in.Node}); err != nil && asError(err).Reason != spec.ReasonNodeTooOld {

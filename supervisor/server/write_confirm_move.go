@@ -15,11 +15,13 @@ func (s *Server) confirmMove(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeOptional(r, &in); err != nil {
 		return err
 	}
+
 	name, v := r.PathValue("name"), s.opts.Store.View()
 	n := v.Node(name)
 	if n == nil {
 		return spec.Errorf(spec.CodeNotFound, "node %s not found", name)
 	}
+
 	var other *api.Move
 	for _, claim := range s.opts.Control.Claims() {
 		switch {
@@ -30,6 +32,7 @@ func (s *Server) confirmMove(w http.ResponseWriter, r *http.Request) error {
 			other = &api.Move{Node: name, From: n.API, To: claim.API}
 		}
 	}
+
 	switch {
 	case isAt(n.API, in.To):
 		return answer(w, state.Result{Index: v.Index}, nil)

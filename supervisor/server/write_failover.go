@@ -62,6 +62,7 @@ func (s *Server) generatePasswords(r *http.Request, puts []*put, v *state.View) 
 		if !used || v.Secret(set.Namespace, ref.Name) != nil {
 			continue
 		}
+
 		next, err := s.generateSecret(r, v, set.Namespace, ref)
 		if err != nil {
 			warn(p, "failed to generate the replication password ("+err.Error()+"). To create it, run: "+

@@ -15,6 +15,7 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeOptional(r, &in); err != nil {
 		return err
 	}
+
 	name := r.PathValue("name")
 	v := s.opts.Store.View()
 	n := v.Node(name)
@@ -25,6 +26,7 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) error {
 		return refused("NotConfirmed", "cannot forget node %s without confirmation. "+
 			"Make sure that its host is dead or will never reconnect, then add --confirm %s", name, name)
 	}
+
 	cmd := &state.ForgetNode{Name: name, ID: n.ID, IfGeneration: n.Generation, Keep: spec.Duration(state.ForgetKeep)}
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
@@ -52,6 +54,7 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	view := s.opts.Store.View()
 	old := view.Volume(ns, name)
 	if old == nil {
@@ -61,6 +64,7 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 		return refused("NotConfirmed", "cannot abandon volume %s without confirmation. "+
 			"Make sure that its member is no longer running and that its data can be left behind, then add --confirm %s", name, name)
 	}
+
 	n := view.Node(old.Node)
 	missing := n != nil && n.State != spec.NodeLost && old.Reason == spec.ReasonVolumeMissing
 	abandon := []*state.AbandonVolume{{Namespace: ns, Name: name, Missing: missing}}
@@ -70,6 +74,7 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	landing := preview.Landing(s.readingFor(r), old, abandon)
+
 	if !missing && (version == 0 || version == old.Index) { // otherwise the command will be rejected
 		if err := s.abandonSiblings(w, r, view, old); err != nil {
 			return err
@@ -79,6 +84,7 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	if res.Changed {
 		name = old.AsideName()
 		warn(w, landing...)
@@ -111,9 +117,11 @@ func siblingVolumes(v *state.View, named *state.Volume) (out []*state.Volume) {
 	if s == nil {
 		return nil
 	}
+
 	for _, vs := range v.SlotVolumes(s, named.Ordinal) {
 		vol := v.Volume(named.Namespace, spec.VolumeName(vs.Name, named.Set, named.Ordinal))
-		if vol != nil && vol.Set == named.Set && vol.Node == named.Node && vol.UID != named.UID && vol.Phase != spec.VolumeReleasing {
+		isSibling := vol != nil && vol.Set == named.Set && vol.Node == named.Node && vol.UID != named.UID
+		if isSibling && vol.Phase != spec.VolumeReleasing {
 			out = append(out, vol)
 		}
 	}

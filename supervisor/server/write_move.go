@@ -73,6 +73,7 @@ func (s *Server) beginMove(w http.ResponseWriter, r *http.Request, in api.MoveRe
 	if err != nil {
 		return err
 	}
+
 	move := state.Move{To: in.To, Rebuild: rebuild}
 	if move.Limits, err = moveLimits(in.MoveLimits); err != nil {
 		return err
@@ -83,14 +84,17 @@ func (s *Server) beginMove(w http.ResponseWriter, r *http.Request, in api.MoveRe
 	if repeats(m.Move, move, in.MoveLimits) {
 		return answer(w, state.Result{Index: rd.View.Index}, rd.MovePlan(m))
 	}
+
 	cmd := &state.BeginMove{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Operation: newUID(), Rebuild: rebuild, Limits: move.Limits}
 	if _, tooOld := rd.View.Fit(cmd); tooOld != nil {
 		return tooOld
 	}
 	var why string
-	if cmd.To, why = rd.MoveTarget(m, move); why != "" {
+	cmd.To, why = rd.MoveTarget(m, move)
+	if why != "" {
 		return cannotMove(m, &move, why)
 	}
+
 	out, warnings, err := s.previewMove(r, rd, m, cmd)
 	if err != nil {
 		return err
@@ -103,6 +107,7 @@ func (s *Server) beginMove(w http.ResponseWriter, r *http.Request, in api.MoveRe
 		return cannotMove(m, &move, check.Problem)
 	}
 	warnings = append(warnings, checkWarnings(m.Name(), check)...)
+
 	_, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
@@ -113,8 +118,13 @@ func (s *Server) beginMove(w http.ResponseWriter, r *http.Request, in api.MoveRe
 
 // repeats reports whether a request describes the move that is already in progress. given holds its explicit limits.
 func repeats(current *state.Move, asked state.Move, given api.MoveLimits) bool {
-	return current != nil && current.Rebuild == asked.Rebuild && current.To == cmp.Or(asked.To, current.To) &&
-		(given == api.MoveLimits{} || reflect.DeepEqual(current.Limits, asked.Limits))
+	if current == nil {
+		return false
+	}
+
+	sameTarget := current.To == cmp.Or(asked.To, current.To)
+	sameLimits := given == api.MoveLimits{} || reflect.DeepEqual(current.Limits, asked.Limits)
+	return current.Rebuild == asked.Rebuild && sameTarget && sameLimits
 }
 
 func cannotMove(m *state.Member, move *state.Move, why string) error {
@@ -170,16 +180,19 @@ func (s *Server) cancelMove(w http.ResponseWriter, r *http.Request) error {
 		return refused("NoMove", "cannot cancel: member %s has no move or rebuild in progress. To see how the last one ended, run: supctl describe member %s",
 			m.Name(), spec.WithNamespace(m.Name(), m.Namespace))
 	}
+
 	v, res, err := s.propose(r, &state.CancelCopy{Namespace: m.Namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation})
 	if err != nil {
 		return err
 	}
+
 	if m.Move.ByDrain {
 		warnDrainBlocked(w, m.Node)
 	}
 	if m.StoppedForMove() {
 		warnFrozen(w, v, nil)
 	}
+
 	out := rd.MovePlan(m)
 	out.Move.Stage = spec.MoveCancelled
 	return answer(w, res, out)

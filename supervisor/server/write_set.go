@@ -24,6 +24,7 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 	if err := checkKind(in.APIVersion, in.Kind, spec.KindStatefulSet); err != nil {
 		return nil, err
 	}
+
 	keep := in.Spec.Replicas == nil
 	if old := v.Set(in.Metadata.Namespace, in.Metadata.Name); keep && old != nil && !old.Deleting {
 		in.Spec.Replicas = new(old.Replicas())
@@ -32,6 +33,8 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 	if err := refuseProblems(w, "statefulset "+in.Metadata.Name, problems); err != nil {
 		return nil, err
 	}
+
+	// An earlier client drops the fields that it does not know, and must not turn features off that way.
 	if old := v.Set(in.Metadata.Namespace, in.Metadata.Name); old != nil && len(v.Backups(old)) > 0 && len(tpl.Backups()) == 0 && fromEarlierClient(r) {
 		return nil, refused("ClientTooOld", "cannot update statefulset %s: the set has scheduled backups, "+
 			"which this client does not support and would remove. Upgrade supctl or the Go client", in.Metadata.Name)
@@ -41,6 +44,7 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 			"cannot update statefulset %s: the set has failover, which this client does not support and would remove. "+
 				"Upgrade supctl or the Go client", in.Metadata.Name)
 	}
+
 	tpl, changed := resolve.ImagesOf(v, &in, programs, authorOf(r)).Settle(tpl)
 	warn(w, changed...)
 	cmd := &state.PutSet{
@@ -49,6 +53,7 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 		Spec: in.Spec, Template: tpl, AcceptUnhealthy: acceptUnhealthy(r), Rules: state.RulesNow, KeepReplicas: keep,
 		ProbeRevisions: v.Supports(state.ProbeRevisions),
 	}
+
 	if err := s.refuseUnconfirmed(cmd.Namespace, cmd.Name, (&state.Set{Spec: cmd.Spec}).Start(), *cmd.Spec.Replicas, cmd.AcceptUnhealthy); err != nil {
 		return nil, err
 	}
@@ -71,6 +76,7 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 	policy.UsersOf(v, in, by).ResolveOwnName(&in.Spec)
 	namesMode := in.Spec.Network.Mode != ""
 	in.Spec.Network.Mode = policy.NetworkMode(v, in, by)
+
 	problems := spec.Validate(in)
 	if in.Spec.Network.Mode == spec.NetworkMember && (v.Cluster.Plan == "" || v.Cluster.Plan == "none") {
 		problems = append(problems, spec.Problem{
@@ -88,6 +94,7 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 	if hasErrors(problems) {
 		return spec.Template{}, problems
 	}
+
 	ns := in.Metadata.Namespace
 	images := resolve.ImagesOf(v, in, programs, by)
 	if !namesMode {
@@ -98,6 +105,7 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 	if hasErrors(more) {
 		return tpl, problems
 	}
+
 	problems = append(problems, chooseArtifactFormats(v, in, &tpl)...)
 	problems = append(problems, spec.Blame(checker.CheckSet(ns, in.Metadata.Name, in.Spec, tpl, v.Cluster.Zone), in.Spec, tpl, images.Program)...)
 	problems = slices.Concat(problems, images.Warnings(tpl), memberUIDProblems(v, tpl))
@@ -164,6 +172,7 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	view := s.opts.Store.View()
 	if set := view.Set(ns, name); set != nil {
 		if err := checkScaled(view, set, *in.Replicas); err != nil {
@@ -174,6 +183,7 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
+
 	cmd := &state.ScaleSet{
 		Namespace: ns, Name: name, Replicas: *in.Replicas, IfReplicas: in.CurrentReplicas, IfVersion: version,
 		AcceptUnhealthy: append(in.AcceptUnhealthy, acceptUnhealthy(r)...), Silent: s.silentMembers(s.opts.Store.View(), ns, name),
@@ -182,6 +192,7 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	warnFrozen(w, v, cmd)
 	s.warnData(w, view, v, ns, name)
 	warnStopped(w, v, ns, name)
@@ -232,6 +243,7 @@ func (s *Server) deleteSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	ns := r.PathValue("ns")
 	name := r.PathValue("name")
 	before := s.opts.Store.View()
@@ -240,6 +252,7 @@ func (s *Server) deleteSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	warnFrozen(w, after, cmd)
 	s.warnData(w, before, after, ns, name)
 	warn(w, explain.KeptSnapshotsWarnings(after, ns, name)...)
@@ -342,6 +355,7 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	p := newPut(client.ApplyItem{StatefulSet: in.StatefulSet, IfVersion: version}, checker)
 	p.mayOverwrite = fromEarlierClient(r)
 	s.settleAll(r, []*put{p})
@@ -353,6 +367,7 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	e, err := s.entry(r, cmd)
 	if err != nil {
 		return err
@@ -365,10 +380,12 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	warn(w, p.head.Values(api.HeaderWarning)...)
+
 	out, perr := preview.Set(v, e, cmd)
 	if perr != nil {
 		return perr
 	}
+
 	after, _ := v.Apply(v.Index+1, e)
 	s.warnData(w, v, after, cmd.Namespace, cmd.Name)
 	warn(w, explain.PlacementWarnings(after, cmd.Namespace, cmd.Name)...)

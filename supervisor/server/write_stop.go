@@ -37,6 +37,7 @@ func (s *Server) setStopped(w http.ResponseWriter, r *http.Request, cmd *state.S
 	if err := s.refuseIfMatch(r); err != nil {
 		return err
 	}
+
 	cmd.Namespace = r.PathValue("ns")
 	if cmd.Stopped {
 		s.settle(r, cmd.Namespace, cmd.Set, 0, 0)
@@ -47,11 +48,13 @@ func (s *Server) setStopped(w http.ResponseWriter, r *http.Request, cmd *state.S
 			}
 		}
 	}
+
 	before := s.opts.Store.View()
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}
+
 	warnFrozen(w, v, cmd)
 	if !cmd.Stopped {
 		warnStopped(w, v, cmd.Namespace, cmd.Set)
@@ -68,6 +71,7 @@ func warnStopped(w warningSink, v *state.View, ns, name string) {
 	if set == nil {
 		return
 	}
+
 	if v.RepairsDespiteStop(set) {
 		warn(w, "statefulset "+name+" has a pending stop, which begins when the mayStop probes of all members allow it. "+
 			"To cancel the stop, run: supctl start "+spec.WithNamespace(name, ns))
@@ -78,6 +82,7 @@ func warnStopped(w warningSink, v *state.View, ns, name string) {
 		}
 		warn(w, text+set.Stopped.Sentence(ns))
 	}
+
 	for _, m := range v.SetMembers(ns, name) {
 		if m.Stopped != nil && set.Wants(m.Ordinal) {
 			warn(w, "member "+m.Name()+" counts as unavailable because it is "+m.Stopped.Sentence(ns))

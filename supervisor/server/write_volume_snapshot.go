@@ -80,6 +80,7 @@ func (s *Server) beginSetCopy(w http.ResponseWriter, r *http.Request, asked stat
 	if err := s.refuseIfMatch(r); err != nil {
 		return err
 	}
+
 	ns := r.PathValue("ns")
 	name := r.PathValue("name")
 	v := s.opts.Store.View()
@@ -88,6 +89,7 @@ func (s *Server) beginSetCopy(w http.ResponseWriter, r *http.Request, asked stat
 			return answer(w, state.Result{Index: v.Index}, running)
 		}
 	}
+
 	_, tried, err := s.tryCommand(r, v, cmd)
 	if err != nil {
 		s.counts.refusals.Add(1)
@@ -96,9 +98,11 @@ func (s *Server) beginSetCopy(w http.ResponseWriter, r *http.Request, asked stat
 	op := tried.SetCopyOf(ns, name)
 	out := begunSetCopy(tried, op)
 	var warnings []string
-	if out.Bytes, warnings, err = s.checkSetCopy(r.Context(), tried, xslices.Map(op.Copies, tried.SourceOf), asked); err != nil {
+	out.Bytes, warnings, err = s.checkSetCopy(r.Context(), tried, xslices.Map(op.Copies, tried.SourceOf), asked)
+	if err != nil {
 		return err
 	}
+
 	_, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
@@ -210,6 +214,7 @@ func cancelSetCopy(operation string) handlerFunc {
 		if set == nil {
 			return noSet(r)
 		}
+
 		switch c := explain.SetCopy(v, set); {
 		case c == nil:
 			return refused("NotCopying", "statefulset %s has no %s in progress", set.Meta.Name, operation)

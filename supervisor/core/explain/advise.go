@@ -98,7 +98,10 @@ func (d *diagnosis) waitArgs(w spec.Wait) map[string]string {
 func addMemberArgs(v *state.View, s *state.Set, w spec.Wait, args map[string]string) {
 	args["on"] = w.On
 	if m := v.MemberNamed(s.Meta.Namespace, w.Subject); m != nil {
-		args["member"], args["node"], args["log"], args["override"] = m.Name(), m.Node, logOf(m), overrideCommand(v, s, m, w)
+		args["member"] = m.Name()
+		args["node"] = m.Node
+		args["log"] = logOf(m)
+		args["override"] = overrideCommand(v, s, m, w)
 		return
 	}
 	args["member"] = w.Subject

@@ -35,12 +35,16 @@ const recoveredAfter = time.Minute
 // It reads the namespace's events, so it is too slow for lists of members.
 func (s memberState) troubleSince(v *state.View) time.Time {
 	last, m := s.becameUnhealthy(v), s.member
-	if last.IsZero() || s.unconfirmed != nil || m.Desired != state.DesiredRun || m.Seen.Epoch != m.Epoch || m.ReadySince.IsZero() {
+	runsCurrentStart := m.Desired == state.DesiredRun && m.Seen.Epoch == m.Epoch
+	neverReady := m.ReadySince.IsZero()
+	if last.IsZero() || s.unconfirmed != nil || !runsCurrentStart || neverReady {
 		return last
 	}
 	if m.Seen.ExitedEarly {
 		return spec.Earlier(last, m.Seen.StartedAt)
 	}
+
+	// Replay the member's events to find the first failure that no lasting recovery has followed.
 	var began, readyAt time.Time
 	object, restarts := "member/"+m.Name(), 0
 	for e := range v.EventsOf(m.Namespace) {
@@ -53,6 +57,7 @@ func (s memberState) troubleSince(v *state.View) time.Time {
 			}
 			restarts = n
 		}
+
 		switch e.Reason {
 		case eventStarted:
 			began = time.Time{}

@@ -31,17 +31,24 @@ func (d *diagnosis) backups() []backupState {
 
 func (d *diagnosis) backupState(b state.Backup) backupState {
 	out := backupState{BackupStatus: spec.BackupStatus{
-		Name: b.Name, Failures: b.Failures, Running: d.backupRun(b.Running), LastSuccess: d.backupRun(b.LastSuccess), LastFailure: d.backupRun(b.LastFailure),
+		Name:        b.Name,
+		Failures:    b.Failures,
+		Running:     d.backupRun(b.Running),
+		LastSuccess: d.backupRun(b.LastSuccess),
+		LastFailure: d.backupRun(b.LastFailure),
 	}}
 	if b.Running == nil {
-		if out.Next = timePtr(b.Due()); !d.facts.Now.Before(b.Due()) {
+		out.Next = timePtr(b.Due())
+		if !d.facts.Now.Before(b.Due()) {
 			out.Blocked = d.view.BackupBlocked(d.set, b.Definition)
 		}
 	}
+
 	history := "has not succeeded yet"
 	if s := out.LastSuccess; s != nil {
 		history = "last succeeded at " + FormatTime(s.EndedAt) + " on " + s.Member
 	}
+
 	switch f := out.LastFailure; {
 	case b.Failures > 0:
 		out.Reason, out.since = spec.ReasonBackupFailed, f.EndedAt
@@ -158,6 +165,7 @@ func (t *setTracer) addBackupEntry(all []backupState, v verb) {
 	if len(all) == 0 {
 		return
 	}
+
 	t.entry(t.ref, all[0].Reason, func(p *problem) {
 		p.Title = "backup " + all[0].Name + " of " + t.ref.Name + " " + v.one
 		if len(all) > 1 {
@@ -170,6 +178,7 @@ func (t *setTracer) addBackupEntry(all []backupState, v verb) {
 		if t.set.Stopped != nil && all[0].Reason == spec.ReasonBackupOverdue {
 			p.Severity = api.SeverityHeld
 		}
+
 		for _, b := range all {
 			p.offer(b.commands(t.set)...)
 		}

@@ -32,6 +32,7 @@ func (c *Claims) Add(v *state.View, s *state.Set, created bool) (warnings []stri
 	if c.volumes == nil {
 		c.volumes, c.ports = map[string]volumeClaim{}, map[int]portClaim{}
 	}
+
 	for ordinal := s.Start(); s.Wants(ordinal); ordinal++ {
 		for _, vs := range v.SlotVolumes(s, ordinal) {
 			name := spec.VolumeName(vs.Name, s.Meta.Name, ordinal)
@@ -45,6 +46,7 @@ func (c *Claims) Add(v *state.View, s *state.Set, created bool) (warnings []stri
 			c.volumes[key] = volumeClaim{s.Meta.Name, created}
 		}
 	}
+
 	for _, port := range fixedNodePorts(v, s) {
 		claim := c.ports[port]
 		claim.members += s.Replicas()

@@ -32,6 +32,7 @@ func (d *diagnosis) conditions() []spec.Condition {
 	out := []spec.Condition{d.availableCondition(), progressing, d.scaleDownCondition(), d.stalledCondition(progressing)}
 	out = append(out, d.backupConditions()...)
 	out = append(out, d.failoverConditions()...)
+
 	if unconfirmed := d.facts.View(); unconfirmed != nil {
 		for i, c := range out { // all of them may be out of date
 			out[i] = spec.Condition{
@@ -53,6 +54,7 @@ func (d *diagnosis) availableCondition() spec.Condition {
 		out.Reason, out.Message = spec.ReasonDeleting, "the set is being deleted"
 		return out
 	}
+
 	ok := d.available >= d.wanted && len(d.missing) == 0
 	since := d.unavailableSince
 	if ok {
@@ -63,11 +65,13 @@ func (d *diagnosis) availableCondition() spec.Condition {
 	if len(d.crashing) > 0 {
 		out.Message += ". Crashing repeatedly: " + strings.Join(d.crashing, ", ")
 	}
+
 	out.Reason = spec.ReasonAllAvailable
 	if !ok {
 		out.Reason = spec.ReasonMembersUnavailable
 	}
-	if !ok && len(d.missing) == 0 && d.available+len(d.unknown) >= d.wanted {
+	onlyUnknownAreUnavailable := len(d.missing) == 0 && d.available+len(d.unknown) >= d.wanted
+	if !ok && onlyUnknownAreUnavailable {
 		out.Status = conditionUnknown
 		out.Reason = spec.ReasonMembersUnknown
 		out.Since = timePtr(d.unconfirmed.Since)
@@ -82,6 +86,7 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 	if out, ok := d.stoppedCondition(); ok {
 		return out, false
 	}
+
 	s := d.set
 	rolling := spec.ReasonRollingUpdate
 	if s.Rollback != nil {
@@ -91,6 +96,7 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 	if s.Paused != nil {
 		onHold = "the rollout is paused" + requested(*s.Paused)
 	}
+
 	cases := []struct {
 		is              bool
 		reason, message string
@@ -115,6 +121,7 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 			fmt.Sprintf("%d of %s ready for at least %s", d.available, human.Count(d.wanted, "member"), d.settles),
 		},
 	}
+
 	for _, k := range cases {
 		if k.is {
 			since := spec.Later(spec.Later(s.ScaledAt, s.UpdatedAt), s.ResumedAt)
@@ -124,6 +131,7 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 			case spec.ReasonPaused:
 				since = spec.Later(since, s.Paused.Since)
 			}
+
 			out := condition(spec.ConditionProgressing, true, since)
 			out.Reason, out.Message = k.reason, k.message
 			if k.reason == spec.ReasonMembersUnknown {
@@ -133,6 +141,7 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 			return out, len(d.waits) > 0 && k.reason != spec.ReasonPaused
 		}
 	}
+
 	out := condition(spec.ConditionProgressing, false, d.lastMoved)
 	out.Reason, out.Message = spec.ReasonComplete, "the set matches its definition"
 	if r := s.Rollback; r != nil {
@@ -181,6 +190,7 @@ func (d *diagnosis) stalledCondition(progressing spec.Condition) spec.Condition 
 		}
 		return out
 	}
+
 	out := condition(spec.ConditionStalled, false, d.lastMoved)
 	out.Reason, out.Message = spec.ReasonMoving, "the set made progress within the last "+d.set.ProgressDeadline().String()
 	switch {

@@ -55,6 +55,7 @@ func diagnose(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) *di
 	members := v.SetMembers(s.Meta.Namespace, s.Meta.Name)
 	d := &diagnosis{view: v, facts: k, set: s, waits: waits, members: make([]memberState, len(members)), lastMoved: v.Moved(s, k.Now)}
 	d.wanted = s.Replicas()
+
 	for i, m := range members {
 		ms := &d.members[i]
 		*ms = stateOf(v, m, k)
@@ -65,10 +66,14 @@ func diagnose(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) *di
 		}
 	}
 	d.findUnhealthy(members)
+
 	d.progress = d.measureProgress()
 	d.progressing, d.blocked = d.pendingWork()
+
 	var at time.Time
-	if at, d.canStall = v.Stalls(s, k.Now); d.canStall && d.progressing.Status == "True" && !d.heldByStop() && k.Now.After(at) {
+	at, d.canStall = v.Stalls(s, k.Now)
+	inProgress := d.progressing.Status == "True"
+	if d.canStall && inProgress && !d.heldByStop() && k.Now.After(at) {
 		d.stalledAt = at
 	}
 	return d
@@ -124,6 +129,7 @@ func (d *diagnosis) countWork(ms memberState) {
 	case s.RestartDue(m):
 		d.due = append(d.due, m.Name())
 	}
+
 	if !s.Wants(m.Ordinal) || m.Desired == state.DesiredGone {
 		d.leaving = append(d.leaving, m.Name())
 		if a := m.Asked; a != nil && a.Hook == spec.HookOnLeave && !m.Left() && a.Message != "" {
@@ -136,16 +142,15 @@ func (d *diagnosis) countWork(ms memberState) {
 
 // countHealth records whether a member is started, ready and available.
 func (d *diagnosis) countHealth(ms memberState) {
-	v := d.view
-	s := d.set
-	k := d.facts
-	m := ms.member
+	v, s := d.view, d.set
+	k, m := d.facts, ms.member
 	if m.Epoch != 0 {
 		d.started++
 		if m.Revision == s.Revision {
 			d.updated++
 		}
 	}
+
 	wasAvailable := ms.unconfirmed != nil && v.Settled(s, m, k.Now) && s.Wants(m.Ordinal)
 	if wasAvailable {
 		d.unknown = append(d.unknown, m.Name())
@@ -153,6 +158,7 @@ func (d *diagnosis) countHealth(ms memberState) {
 			d.unconfirmed = ms.unconfirmed
 		}
 	}
+
 	if ms.ready {
 		d.ready++
 		if s.Wants(m.Ordinal) && !m.Seen.Steady {
@@ -161,6 +167,7 @@ func (d *diagnosis) countHealth(ms memberState) {
 	} else if s.Wants(m.Ordinal) && !wasAvailable {
 		d.unready = append(d.unready, m.Name())
 	}
+
 	switch {
 	case ms.available(v, s, k):
 		d.available++

@@ -19,6 +19,7 @@ func (rd Reading) DrainObstacles(node string) (out []string) {
 	if moves {
 		out = append(rd.moveObstacles(n), rd.retainedObstacles(n)...)
 	}
+
 	for s, members := range rd.setsOn(node) {
 		if moves {
 			members = xslices.Filter(members, func(m *state.Member) bool { return !rd.View.HasVolumes(s, m.Ordinal) })
@@ -27,13 +28,15 @@ func (rd Reading) DrainObstacles(node string) (out []string) {
 		if len(members) <= budget || !slices.ContainsFunc(members, (*state.Member).Ready) {
 			continue
 		}
+
 		if movable, why := plan.Relocate(rd.View, s, members, rd.PlanFacts()); len(members)-movable > budget {
 			out = append(out, fmt.Sprintf("%d members of %s would stay stopped on node %s (%s), but only %d may be unavailable at a time. "+
 				"Raise spec.updateStrategy.rollingUpdate.maxUnavailable to %[1]d, or stop the set first: %[6]s",
-				len(members)-movable, Qualified(s.Meta.Namespace, s.Meta.Name), node, why,
-				budget, spec.WithNamespace("supctl stop "+s.Meta.Name, s.Meta.Namespace)))
+				len(members)-movable, Qualified(s.Meta.Namespace, s.Meta.Name), node, why, budget,
+				spec.WithNamespace("supctl stop "+s.Meta.Name, s.Meta.Namespace)))
 		}
 	}
+
 	slices.Sort(out)
 	return out
 }

@@ -31,11 +31,18 @@ func Event(e *state.Event) spec.Event {
 			Namespace: e.Namespace, Name: fmt.Sprintf("event-%d", e.Seq), ResourceVersion: e.Index,
 			CreatedAt: timePtr(e.At),
 		},
-		At: e.At.UTC(), Object: e.Object, Type: "Normal", Reason: e.Reason, Message: spec.HintsIn(e.Namespace, e.Message), Who: e.Who, Set: setOfEvent(e),
+		At:      e.At.UTC(),
+		Object:  e.Object,
+		Type:    "Normal",
+		Reason:  e.Reason,
+		Message: spec.HintsIn(e.Namespace, e.Message),
+		Who:     e.Who,
+		Set:     setOfEvent(e),
 	}
 	if e.Warning {
 		out.Type = "Warning"
 	}
+
 	switch kind, name, _ := strings.Cut(e.Object, "/"); kind {
 	case api.RefMember:
 		out.State, out.Cause = memberStateAfter(e)
@@ -92,6 +99,7 @@ func Starts(v *state.View, m *state.Member) []api.Start {
 	if m.Epoch != 0 && (len(out) == 0 || out[len(out)-1].Epoch != m.Epoch) {
 		out = append(out, presentStart(m))
 	}
+
 	slices.Reverse(out)
 	for i := 1; i < len(out); i++ { // a start with no reported end had ended by the next start
 		out[i].EndedAt = cmp.Or(out[i].EndedAt, out[i-1].At)

@@ -31,6 +31,7 @@ func PlacementWarnings(v *state.View, ns, name string) []string {
 	if s == nil || s.Deleting {
 		return nil
 	}
+
 	found := map[string][]string{}
 	because := ""
 	for _, m := range v.SetMembers(ns, name) {
@@ -39,15 +40,18 @@ func PlacementWarnings(v *state.View, ns, name string) []string {
 			because = cmp.Or(because, why)
 		}
 	}
+
 	var then []string
 	if free := found[spec.ReasonMisplaced]; len(free) > 0 {
 		then = append(then, human.ShortList(free)+" will move to an allowed node when restarted ("+spec.WithNamespace("supctl restart "+name, ns)+")")
 	}
 	if tied := found[spec.ReasonMisplacedData]; len(tied) > 0 {
-		then = append(then, human.ListWithVerb(tied, "stays on the node that holds its data until you move it",
-			"stay on the nodes that hold their data until you move them")+
-			" ("+spec.WithNamespace("supctl move "+tied[0], ns)+")")
+		stay := human.ListWithVerb(tied,
+			"stays on the node that holds its data until you move it",
+			"stay on the nodes that hold their data until you move them")
+		then = append(then, stay+" ("+spec.WithNamespace("supctl move "+tied[0], ns)+")")
 	}
+
 	if len(then) > 0 {
 		return []string{fmt.Sprintf("spec.placement: some members are running on nodes that are no longer allowed (%s). %s", because, strings.Join(then, ". "))}
 	}

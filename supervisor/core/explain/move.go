@@ -63,7 +63,8 @@ func HideMoveNodes(move *spec.MoveStatus) *spec.MoveStatus {
 		return nil
 	}
 	out := *move
-	if out.From, out.To = "", ""; move.Failure != "" && move.From != move.To {
+	out.From, out.To = "", ""
+	if move.Failure != "" && move.From != move.To {
 		out.Failure = "supd cancelled the " + move.Noun() + ". " + askAdminForCause
 	}
 	return &out
@@ -125,6 +126,7 @@ func MoveWarnings(v *state.View, m *state.Member, p api.MovePlan) (out []string)
 	if from == nil || to == nil || from == to {
 		return out
 	}
+
 	if m.IP == from.HostIP && m.IP != to.HostIP {
 		out = append(out, fmt.Sprintf("the address of %s will change from %s to %s, because the member uses its node's address (network mode Node). "+
 			"Its DNS name stays the same. If its peers store IP addresses, as etcd can, update them after the %s", name, m.IP, to.HostIP, move.Noun()))
@@ -195,9 +197,11 @@ func (rd Reading) explainMoves(x *api.Explanation, ms memberState) {
 		}
 		return
 	}
+
 	if last := rd.visibleMove(lastMove(m)); last != nil && last.Stage == spec.MoveFailed {
 		x.Details = append(x.Details, "the "+movePhrase(last)+" failed at "+FormatTime(*last.EndedAt)+", and the member kept its volumes. Cause: "+last.Failure)
 	}
+
 	for _, vol := range oldVolumes(rd.View, m) {
 		kept := "the old volume " + vol.Name() + " has not been used for " + human.Duration(rd.Now.Sub(vol.AbandonedAt))
 		if ms.healthy {

@@ -56,6 +56,7 @@ func Namespace(v *state.View, name string, shared Shared) spec.Namespace {
 		Used: v.Used(name), Limits: v.QuotaOf(name, policy.DefaultQuota(v, name, by)), Pool: shared.pool,
 	}
 	out := spec.Namespace{APIVersion: spec.APIVersion, Kind: spec.KindNamespace, Metadata: spec.Meta{Name: name}, Status: st}
+
 	switch n := v.Namespace(name); {
 	case n != nil && n.Spec.Privileged:
 		out.Metadata = n.Meta
@@ -68,6 +69,7 @@ func Namespace(v *state.View, name string, shared Shared) spec.Namespace {
 	case v.Cluster.Restricted:
 		st.Rules = spec.RulesDefault
 	}
+
 	for s := range v.Sets(name) {
 		if why := policy.Beyond(v, s); why != "" {
 			st.Beyond = append(st.Beyond, s.Meta.Name+": "+why)
@@ -114,6 +116,7 @@ func Openings(v *state.View) (out []spec.Opening) {
 			}
 		}
 	}
+
 	if v.Cluster.ID != "" && !v.Cluster.Restricted {
 		what := "accounts that are limited to namespaces can run any program as root in a namespace that has no rules"
 		if len(unruled) > 0 {
@@ -121,6 +124,7 @@ func Openings(v *state.View) (out []spec.Opening) {
 		}
 		out = append(out, spec.Opening{What: what, Next: "supctl cluster restrict"})
 	}
+
 	for s := range v.Sets("") {
 		if ns := s.Meta.Namespace; shared[ns] || v.Rules(ns, s.Limited) != nil {
 			if why := policy.Beyond(v, s); why != "" {

@@ -61,6 +61,7 @@ func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 			Reason: seen.reason, Message: seen.message, Processes: []spec.ProcessStatus{}, ProbesReason: probesNotAsked,
 		},
 	}
+
 	out.Status.Move, out.Status.LastMove = currentMove(v, m), lastMove(m)
 	if m.Revision != "" {
 		out.Spec.Revision = spec.RevisionName(m.Set, m.Revision)
@@ -70,6 +71,7 @@ func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		out.Spec.Volumes = append(out.Spec.Volumes, vol.Name())
 	}
+
 	if s := v.Set(m.Namespace, m.Set); s != nil {
 		out.Status.Available = seen.available(v, s, k)
 	}
@@ -115,6 +117,7 @@ func Volume(v *state.View, vol *state.Volume) spec.Volume {
 			LastUsed: timePtr(vol.UsedAt),
 		},
 	}
+
 	out.Status.OnlyCopy, out.Status.CopyNote = v.OnlyCopy(vol)
 	out.Status.Move, out.Status.LastMove = volumeMove(v, vol), endedMove(vol.Namespace, vol.LastMove)
 	limit := Limit(v, vol)
@@ -122,6 +125,7 @@ func Volume(v *state.View, vol *state.Volume) spec.Volume {
 	out.Status.LimitBytes = limit.Bytes
 	out.Status.SizeReason = limit.Reason
 	out.Status.SizeMessage = limit.Message
+
 	if vol.Snapshot != nil {
 		out.Status.Snapshot = new(SnapshotInfo(v, vol.Namespace, vol.Set, vol.Snapshot))
 	}
@@ -147,16 +151,20 @@ func Node(v *state.View, n *state.Node, rs NodeReport, k known.Facts) spec.Node 
 			LeaseUntilReason: leaseNotAsked, KeeperReason: keeperNotAsked, TroubleReason: troubleNotAsked, Version: n.Version, Since: timePtr(n.Since),
 		},
 	}
+
 	out.Status.Worker, out.Status.EvictedAt = n.Worker, timePtr(n.EvictedAt)
 	if !n.Fences {
 		out.Status.NoFence = "the keeper on this node is older than supd (supctl node upgrade-keeper " + n.Name + ")"
 	}
+
 	if unconfirmed := k.Node(n); unconfirmed != nil {
 		out.Status.Unconfirmed = unconfirmed
-		if out.Status.State = NodeState(n, k); out.Status.State == spec.NodeUnknown {
+		out.Status.State = NodeState(n, k)
+		if out.Status.State == spec.NodeUnknown {
 			out.Status.Alive, out.Status.Since = false, timePtr(unconfirmed.Since)
 		}
 	}
+
 	for range v.NodeMembers(n.Name) {
 		out.Status.Members++
 	}
@@ -203,6 +211,7 @@ func ClusterStatus(v *state.View, rs NodeReport, k known.Facts) spec.ClusterStat
 		VotersGone: []string{}, Frozen: rs.Leader == "" || v.Cluster.Frozen != nil, DNS: rs.DNS, AddressPlan: v.Cluster.Plan,
 		Unconfirmed: k.View(), LastEntryAt: timePtr(v.Cluster.Now), Position: rs.Position,
 	}
+
 	if v.Cluster.ID == "" {
 		out.Waits = rs.Waits
 	}
@@ -213,9 +222,11 @@ func ClusterStatus(v *state.View, rs NodeReport, k known.Facts) spec.ClusterStat
 		out.AddressPlan, out.AddressPool = spec.PlanPool+" "+pool.String(), pool
 	}
 	out.Addresses = v.AddressUse(v.SharedRange())
+
 	for n := range v.Nodes() {
 		out.Nodes = append(out.Nodes, Node(v, n, rs, k))
 	}
+
 	if f := v.Cluster.Frozen; f != nil {
 		out.Freeze = new(askedOf(*f))
 	}
@@ -225,6 +236,7 @@ func ClusterStatus(v *state.View, rs NodeReport, k known.Facts) spec.ClusterStat
 	if holders, nodes := secretHolders(v); len(holders) == 1 && nodes > 1 {
 		out.SecretOnlyOn = holders[0]
 	}
+
 	CountVoters(&out)
 	return out
 }
@@ -247,15 +259,18 @@ func CountVoters(st *spec.ClusterStatus) {
 	for _, n := range st.Nodes {
 		nodes[n.Metadata.Name] = n.Status
 	}
+
 	st.VotersGone, st.CanLose = []string{}, 0
 	for _, name := range st.Voters {
 		n, there := nodes[name]
 		asked := n.TroubleReason != troubleNotAsked
 		away := !n.Alive && (n.State != spec.NodeUnknown || !asked) // an Unknown node is judged by its answer
-		if !there || away || (asked && (n.CanVote == nil || !*n.CanVote)) {
+		cannotVote := asked && (n.CanVote == nil || !*n.CanVote)
+		if !there || away || cannotVote {
 			st.VotersGone = append(st.VotersGone, name)
 		}
 	}
+
 	if st.Leader != "" {
 		st.CanLose = max(0, len(st.Voters)-len(st.VotersGone)-(len(st.Voters)/2+1))
 	}
@@ -286,12 +301,14 @@ func Rollout(v *state.View, s *state.Set, o spec.StatefulSet) api.Rollout {
 		Paused: st.Paused, Pause: st.Pause, Rollback: st.Rollback, Conditions: st.Conditions, WaitsFor: st.WaitsFor,
 		Revisions: []api.RolloutRevision{},
 	}
+
 	runs := map[string][]string{}
 	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
 		if m.Epoch != 0 {
 			runs[m.Revision] = append(runs[m.Revision], m.Name())
 		}
 	}
+
 	for _, r := range v.History(s) {
 		at := r.At
 		if at.IsZero() {
@@ -324,6 +341,7 @@ func Deleted(v *state.View, d *state.Deleted) api.Deleted {
 	if d.Set == nil {
 		return out
 	}
+
 	for vol := range v.SetVolumes(m.Namespace, m.Name) {
 		switch {
 		case !vol.Current():
@@ -336,6 +354,7 @@ func Deleted(v *state.View, d *state.Deleted) api.Deleted {
 			out.Retained = append(out.Retained, vol.Name())
 		}
 	}
+
 	slices.Sort(out.Retained)
 	slices.Sort(out.InTrash)
 	return out

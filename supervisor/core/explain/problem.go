@@ -38,6 +38,7 @@ func Problems(rd Reading, scope Scope, checkup Checkup) api.Problems {
 		l.addCluster()
 	}
 	l.addCheckup()
+
 	for s := range rd.View.Sets("") {
 		if scope.has(s.Meta.Namespace) {
 			l.addSet(s)
@@ -49,6 +50,7 @@ func Problems(rd Reading, scope Scope, checkup Checkup) api.Problems {
 		l.addOldVolumes()
 		l.addAdvisorySizes()
 	}
+
 	l.addOwnDownMembers()
 	return api.Problems{Items: l.sorted(), Unconfirmed: stale}
 }
@@ -120,6 +122,7 @@ func (p *problem) finish(scope Scope, now time.Time) api.Problem {
 	if out.Severity == api.SeverityWaiting && p.overdue(now) {
 		out.Severity, out.Next = api.SeverityError, noProgress(p.patience)
 	}
+
 	if len(p.subjects) > 0 {
 		out.Subjects, out.Title = p.subjects, human.ListWithVerb(p.subjects, p.verb.one, p.verb.many)
 	}
@@ -129,12 +132,15 @@ func (p *problem) finish(scope Scope, now time.Time) api.Problem {
 			out.Severity = api.SeverityCritical
 		}
 	}
+
 	if len(p.unlisted) > 0 {
 		out.Next += fmt.Sprintf(". The suggested commands do not cover %s on that node. For a full list, run: supctl get volumes -A -o wide",
 			human.Count(len(p.unlisted), "more volume"))
 	}
-	if forAdmins := func(r api.Remedy) bool { return needsAllNamespaces(r.Command) }; scope.Limited && slices.ContainsFunc(out.Remedies, forAdmins) {
-		out.Remedies, out.Next = slices.DeleteFunc(out.Remedies, forAdmins), out.Next+". "+askAdmin(out.Reason == spec.ReasonNoNode)
+	forAdmins := func(r api.Remedy) bool { return needsAllNamespaces(r.Command) }
+	if scope.Limited && slices.ContainsFunc(out.Remedies, forAdmins) {
+		out.Remedies = slices.DeleteFunc(out.Remedies, forAdmins)
+		out.Next += ". " + askAdmin(out.Reason == spec.ReasonNoNode)
 	}
 	slices.SortStableFunc(out.Remedies, func(a, b api.Remedy) int { return falseFirst(a.Risk != "", b.Risk != "") })
 	return out
@@ -181,10 +187,12 @@ func (l *problemList) addVolumes() {
 		if !l.scope.has(vol.Namespace) || vol.Phase == spec.VolumeCopying || unneeded || healthy {
 			continue
 		}
+
 		reason := cmp.Or(vol.Reason, spec.ReasonFound)
 		if p := l.byKey[problemKey{setRef(vol.Namespace, vol.Set), reason}]; p != nil && slices.Contains(p.subjects, vol.Member()) {
 			continue
 		}
+
 		l.entry(api.Ref{Kind: api.RefVolume, Namespace: vol.Namespace, Name: vol.Name()}, reason, func(p *problem) {
 			x := explainVolume(l.View, vol)
 			p.Severity = api.SeverityError

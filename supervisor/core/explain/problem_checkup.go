@@ -42,6 +42,7 @@ func (l *problemList) addCheckup() {
 			l.volumeQuota(vol, isNearlyFull)
 		}
 	}
+
 	if len(l.scope.Namespaces) > 0 {
 		return
 	}
@@ -53,6 +54,7 @@ func (l *problemList) addCheckup() {
 				full = p
 			}
 		}
+
 		switch {
 		case response.Trouble == "", l.moved(n.Name) != nil, l.quotes(response.Trouble, n.Name):
 		case full != nil:

@@ -58,6 +58,7 @@ func (l *problemList) staleView(stale *spec.Unconfirmed) {
 	if l.moved(l.Known.Self) != nil {
 		return // the move is why the leader ignores its heartbeats
 	}
+
 	l.entry(clusterRef, stale.Reason, func(p *problem) {
 		p.Severity, p.Since = api.SeverityCritical, timePtr(stale.Since)
 		p.Title, p.Message = "node "+l.Known.Self+" is behind the leader", StaleWarning(l.Known)
@@ -66,12 +67,14 @@ func (l *problemList) staleView(stale *spec.Unconfirmed) {
 			p.offer("supctl cluster status")
 			return
 		}
+
 		p.advise(stale.Reason, nil)
 		if stale.Reason == spec.ReasonNoLeader {
 			p.Title = "the cluster has no leader"
 			p.Message = stale.Message + " because " + l.whyNoLeader() + ". Without a leader, supd cannot start, stop or move members"
 			p.offer("supd recover --help")
 		}
+
 		if own := l.View.Node(l.Known.Self); own != nil && !l.scope.Limited {
 			if cause, command := l.whyCutOff(own); cause != "" {
 				p.Message, p.Next = stale.Message+": "+cause, untilNodeIsFixed
@@ -104,12 +107,14 @@ func (l *problemList) addOwnDownMembers() {
 	if p == nil {
 		return
 	}
+
 	if len(l.ownDown) == 0 {
 		if p.Reason == spec.ReasonNoLeader {
 			p.Message += ". Members that are already running keep running, unless their set has onNodeLoss: Fence"
 		}
 		return
 	}
+
 	since := ""
 	for _, ms := range l.ownDown {
 		p.Members = append(p.Members, memberRef(ms.member.Namespace, ms.member.Name()))
@@ -146,6 +151,7 @@ func (l *problemList) silentNode(n *state.Node) *problem {
 	if p := l.moved(n.Name); p != nil {
 		return p
 	}
+
 	unconfirmed := l.Known.Node(n)
 	if unconfirmed == nil && n.State == spec.NodeReady {
 		return nil
@@ -153,12 +159,14 @@ func (l *problemList) silentNode(n *state.Node) *problem {
 	if unconfirmed == nil {
 		unconfirmed = &spec.Unconfirmed{Since: n.Since, Reason: spec.ReasonNodeSuspect, Message: "node " + n.Name + " has missed its heartbeats"}
 	}
+
 	return l.entry(nodeRef(n.Name), unconfirmed.Reason, func(p *problem) {
 		p.Severity = api.SeverityError
 		p.Title = n.Name + " is not responding"
 		p.Message = unconfirmed.Message
 		p.Since = timePtr(unconfirmed.Since)
 		p.advise(unconfirmed.Reason, map[string]string{"node": n.Name})
+
 		switch {
 		case n.Evicted():
 			p.Title, p.Next = n.Name+" was evicted", "an evicted node does not rejoin automatically. Power off the host, then forget the node"
@@ -207,6 +215,7 @@ func (l *problemList) drain(n *state.Node) *problem {
 			}
 		})
 	}
+
 	return l.entry(nodeRef(n.Name), spec.ReasonDraining, func(p *problem) {
 		p.Severity = api.SeverityWaiting
 		p.Title = n.Name + " is being drained"
@@ -222,11 +231,13 @@ func (l *problemList) drain(n *state.Node) *problem {
 		if l.scope.Limited {
 			return
 		}
+
 		left := xslices.Map(l.View.DrainLeft(n.Name), func(m *state.Member) string { return Qualified(m.Namespace, m.Name()) })
 		for _, g := range l.View.RetainedLeft(n) {
 			left = append(left, Qualified(g.Namespace, g.Name()))
 		}
 		p.Message, p.Progress = human.ListWithVerb(left, "has", "have")+pending+askedBy(n.DrainWho, n.DrainWhy), drainProgress(l.View, n)
+
 		if obstacles := l.DrainObstacles(n.Name); len(obstacles) > 0 {
 			p.Severity = api.SeverityError
 			p.Title = "the drain of " + n.Name + " cannot finish"

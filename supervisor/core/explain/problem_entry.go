@@ -39,6 +39,7 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 		}
 		return p
 	}
+
 	p := t.shared(m.Name(), ms.reason, func(p *problem) {
 		p.verb = verbOf(ms)
 		p.Message = ms.message + t.recovery(ms) + t.portHolders(ms)
@@ -53,12 +54,14 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 		t.offerHostFix(p, ms)
 		p.offer(x.Command, t.command("describe member "+m.Name()))
 	})
+
 	if since := ms.becameUnhealthy(t.View); p.Since != nil {
 		p.Since = timePtr(spec.Earlier(*p.Since, since))
 	}
 	if ms.reason == spec.ReasonCrashLoop && !ms.ready {
 		p.verb = verbOf(ms) // the worst state determines the title of a shared entry
 	}
+
 	if t.needsTime(ms) || (t.Known.View() != nil && ms.reason == spec.ReasonLeaseEnded) {
 		return p
 	}
@@ -139,6 +142,7 @@ func (t *setTracer) waiting(w spec.Wait, args map[string]string) *problem {
 		p.verb = verb{"is waiting", "are waiting"}
 		p.Message = w.Sentence()
 		p.Since = timePtr(t.moved)
+
 		if n := t.View.Node(args["node"]); n != nil && n.Draining {
 			p.Since = timePtr(spec.Later(t.moved, n.DrainSince))
 		} else if n == nil {
@@ -150,6 +154,7 @@ func (t *setTracer) waiting(w spec.Wait, args map[string]string) *problem {
 		if at := t.moveProgressed(t.View.MemberNamed(t.ref.Namespace, w.Subject)); !at.IsZero() {
 			p.Since = timePtr(spec.Later(t.moved, at))
 		}
+
 		if t.stalled || reasonNamed(w.Reason).outlook != patient {
 			p.Severity = api.SeverityError
 		}
@@ -192,17 +197,20 @@ func (t *setTracer) underWay() *problem {
 		if t.progress != nil {
 			p.Title = t.ref.Name + " " + t.workTitle()
 		}
+
 		if t.set.Deleting {
 			p.Since = timePtr(shrunkAt(t.View, t.set))
 		} else if asked := t.restartAsked(); !asked.IsZero() {
 			p.Since = timePtr(asked)
 		}
+
 		p.waitAtMost(t.set.ProgressDeadline(), spec.Later(t.moved, t.lastRequest()))
 		if len(t.waits) > 0 {
 			p.Message = t.waits[0].Sentence()
 		} else if ms := t.failing; ms != nil {
 			p.Message = ms.member.Name() + ": " + ms.message
 		}
+
 		p.offer(t.command("explain " + t.ref.Name))
 		if t.stalled {
 			p.Severity, p.Next = api.SeverityError, noProgress(t.set.ProgressDeadline())
@@ -244,6 +252,7 @@ func (t *setTracer) stopped(stop *state.Stop) *problem {
 	if stop != t.set.Stopped {
 		owner = memberRef(t.ref.Namespace, stop.Name)
 	}
+
 	return t.entry(owner, spec.ReasonStoppedByUser, func(p *problem) {
 		p.Severity = api.SeverityHeld
 		p.Title = stop.Name + " is stopped"
@@ -252,14 +261,17 @@ func (t *setTracer) stopped(stop *state.Stop) *problem {
 			p.Title, p.Progress = stop.Name+" is being stopped", t.progress
 		}
 		p.Message = "stopped members keep their nodes and volumes" + askedBy(stop.Asked.Who, stop.Asked.Why)
+
 		if op := t.View.SetCopyOf(t.ref.Namespace, t.ref.Name); op != nil {
 			p.Next = "wait for the " + op.Noun() + " to finish. Starting the set now would cancel it"
 			p.offer(t.command("explain " + t.ref.Name))
 			return
 		}
+
 		p.advise(spec.ReasonStoppedByUser, map[string]string{"ns": t.ref.Namespace, "member": stop.Name})
-		if patience := t.set.ProgressDeadline(); len(t.running) > 0 && t.View.Cluster.Frozen == nil &&
-			t.Known.Now.Sub(spec.Later(t.moved, stop.Asked.Since)) > patience {
+		patience := t.set.ProgressDeadline()
+		overdue := t.Known.Now.Sub(spec.Later(t.moved, stop.Asked.Since)) > patience
+		if overdue && len(t.running) > 0 && t.View.Cluster.Frozen == nil {
 			p.Severity = api.SeverityError
 			p.Title = stop.Name + " is taking too long to stop"
 			p.Next = noProgress(patience)
@@ -300,6 +312,7 @@ func (t *setTracer) offerForStranded(p *problem, member string) {
 	if !ok || set != t.ref.Name {
 		return
 	}
+
 	for _, vol := range claimedVolumes(t.View, t.set, ordinal) {
 		n := t.View.Node(vol.Node)
 		stranded := n == nil || n.State == spec.NodeLost
@@ -309,6 +322,7 @@ func (t *setTracer) offerForStranded(p *problem, member string) {
 			}
 			continue
 		}
+
 		if returnOption(t.View, vol.Node) != "" {
 			p.offer("supctl node unforget " + spec.NodeName(vol.Node))
 		}

@@ -46,7 +46,8 @@ func (t *setTracer) addOutsidePool() {
 			p.Severity, p.verb = api.SeverityError, verb{"has an address outside the pool", "have addresses outside the pool"}
 			p.Message = fmt.Sprintf("%s has the address %s, which is outside the address pool. "+
 				"The change that set or enlarged the address pool was lost when the cluster was recovered", m.Name(), m.IP)
-			p.Next = "configure the address pool again and apply your latest definitions before you unfreeze the cluster. Otherwise, the members will get different addresses"
+			p.Next = "configure the address pool again and apply your latest definitions before you unfreeze the cluster. " +
+				"Otherwise, the members will get different addresses"
 			p.offer("supctl cluster address-pool RANGE")
 		})
 		p.subjects = xslices.AppendNew(p.subjects, m.Name())

@@ -23,6 +23,7 @@ func (t *setTracer) offerHostFix(p *problem, ms memberState) {
 	if ms.phase != spec.MemberFailed || ms.reason == spec.ReasonExitedForGood {
 		return
 	}
+
 	p.Message = "on node " + ms.member.Node + ": " + p.Message
 	where := ". Run it as root on " + ms.member.Node + " and on the set's other nodes"
 	switch ms.reason {
@@ -68,6 +69,7 @@ func missingSecret(v *state.View, ms memberState) string {
 	if r == nil {
 		return ""
 	}
+
 	var env spec.Env
 	var paths []string
 	for _, step := range r.Template.Init {
@@ -82,6 +84,7 @@ func missingSecret(v *state.View, ms memberState) string {
 	for _, e := range env {
 		paths = append(paths, e.FromFile)
 	}
+
 	for _, word := range strings.Fields(ms.message) {
 		if path := strings.Trim(word, `:;,"()`); path != "" && slices.Contains(paths, path) {
 			return path

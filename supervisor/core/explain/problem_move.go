@@ -41,15 +41,19 @@ func (t *setTracer) moving(m *state.Member) *problem {
 			p.Title = m.Name() + " is being rebuilt"
 			p.Next = "the member starts with empty volumes once it has stopped. The previous volumes are kept until you release them"
 		}
+
 		p.Message = "a " + movePhrase(move) + " is in progress"
 		w, waiting := waitOf(t.waits, m.Name())
 		if waiting {
 			p.Message = w.Sentence()
 		}
 		p.Message += moveAskedBy(move)
-		if waiting && (w.Reason == spec.ReasonMoveWaits || w.Reason == spec.ReasonBudget) && t.View.Cluster.Frozen == nil {
+
+		blocked := waiting && (w.Reason == spec.ReasonMoveWaits || w.Reason == spec.ReasonBudget)
+		if blocked && t.View.Cluster.Frozen == nil {
 			p.waitAtMost(t.set.ProgressDeadline(), spec.Later(t.moved, t.moveProgressed(m)))
 		}
+
 		p.offer(t.command("describe member " + m.Name()))
 		if !t.scope.Limited || m.Move.To == m.Node {
 			p.offer(cancelCommand(m))
@@ -93,9 +97,13 @@ func (t *setTracer) moveCause(m *state.Member, w spec.Wait) *problem {
 // addFailedMove lists a move that supd cancelled recently, unless the entry of a drain reports it.
 func (t *setTracer) addFailedMove(m *state.Member) {
 	last := t.visibleMove(lastMove(m))
-	if n := t.nodeOf(m); last == nil || last.Stage != spec.MoveFailed || t.Known.Now.Sub(*last.EndedAt) > failedMoveShown || (n != nil && n.DrainMoves()) {
+	failedRecently := last != nil && last.Stage == spec.MoveFailed && t.Known.Now.Sub(*last.EndedAt) <= failedMoveShown
+	n := t.nodeOf(m)
+	reportedByDrain := n != nil && n.DrainMoves()
+	if !failedRecently || reportedByDrain {
 		return
 	}
+
 	t.entry(memberRef(m.Namespace, m.Name()), spec.ReasonMoveFailed, func(p *problem) {
 		p.Severity = api.SeverityWarning
 		p.Title = "the " + last.Noun() + " of " + m.Name() + " failed"
@@ -172,7 +180,8 @@ func (t *setTracer) addMisplacedData(m *state.Member) {
 		p.Severity, p.verb = api.SeverityWarning, verb{"is on a node that its placement does not allow", "are on nodes that their placement does not allow"}
 		p.Message, p.Next = why, "a member with volumes stays on its node. Either move the member, or make the node's labels and spec.placement match"
 	})
-	if p.subjects = append(p.subjects, m.Name()); len(p.subjects) <= maxRemedies {
+	p.subjects = append(p.subjects, m.Name())
+	if len(p.subjects) <= maxRemedies {
 		t.offerMove(p, m, "")
 	}
 }

@@ -21,7 +21,8 @@ func (l *problemList) moved(node string) *problem {
 		p.Severity = api.SeverityError
 		p.Title = node + " has an unconfirmed new address"
 		p.Message = m.Risk()
-		p.Next = "if the host has moved or the original host is powered off, confirm the move. If the new host is a clone, power it off and start supd on the original"
+		p.Next = "if the host has moved or the original host is powered off, confirm the move. " +
+			"If the new host is a clone, power it off and start supd on the original"
 		p.offer(m.Command())
 	})
 }

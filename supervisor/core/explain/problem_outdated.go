@@ -24,6 +24,7 @@ func (t *setTracer) addOutdated() {
 		if m.Desired != state.DesiredRun || m.Seen.Epoch != m.Epoch {
 			continue
 		}
+
 		switch secrets := m.Seen.StaleSecrets; {
 		case spec.AnySecretMissing(secrets):
 			t.addOutdatedMember(m, reasonSecretRemoved, func(p *problem) {
@@ -54,6 +55,7 @@ func (t *setTracer) addOutdated() {
 				t.adviseRestart(p, m, spec.ChangedSecrets, byHand)
 			})
 		}
+
 		switch files := m.Seen.OutdatedFiles; {
 		case spec.ProgramMissing(files):
 			t.addOutdatedMember(m, reasonProgramRemoved, func(p *problem) {
@@ -92,7 +94,8 @@ func (t *setTracer) adviseRestart(p *problem, m *state.Member, c spec.Change, by
 		return
 	}
 	// Once the restart is due, the rollout's deadline applies. Files can keep changing for any length of time.
-	if p.Severity = api.SeverityWaiting; !m.Seen.ChangesSettled {
+	p.Severity = api.SeverityWaiting
+	if !m.Seen.ChangesSettled {
 		p.Severity = api.SeverityWarning
 	}
 	p.Next += "supd restarts the members in order once all of the files exist and have stopped changing (" + spec.AnnotationRestartOnChange + ")"

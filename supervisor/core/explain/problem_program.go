@@ -26,6 +26,7 @@ func (t *setTracer) addProgramReports() {
 		if m.Seen.Program.AtRisk != "" {
 			t.addProgramMember(m, reasonDataAtRisk, func(p *problem) { t.describeDataAtRisk(p, m) })
 		}
+
 		if kept := m.Seen.Program.Kept; kept != "" {
 			t.addProgramMember(m, reasonDataKept, func(p *problem) {
 				p.verb = verb{"has left data outside its volumes", "have left data outside their volumes"}
@@ -35,6 +36,7 @@ func (t *setTracer) addProgramReports() {
 				p.offer(t.command("explain " + m.Name()))
 			})
 		}
+
 		if m.Desired == state.DesiredRun {
 			t.addProgramWarnings(m)
 		}
@@ -72,6 +74,7 @@ func (t *setTracer) addProgramWarnings(m *state.Member) {
 			p.offer(t.command("logs " + m.Name()))
 		})
 	}
+
 	if report.Unchecked {
 		t.addProgramMember(m, reasonDataUnchecked, func(p *problem) {
 			p.verb = verb{"may store data outside its volumes", "may store data outside their volumes"}
@@ -80,6 +83,7 @@ func (t *setTracer) addProgramWarnings(m *state.Member) {
 			p.offer(t.command("exec "+m.Name()) + " -- " + programs.DataCommand + " check")
 		})
 	}
+
 	if report.OldScripts {
 		t.addProgramMember(m, reasonScriptsOutdated, func(p *problem) {
 			p.verb = verb{"runs the scripts of an earlier version of supd", "run the scripts of an earlier version of supd"}

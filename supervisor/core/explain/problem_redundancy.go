@@ -37,6 +37,7 @@ func (l *problemList) addRedundancy() {
 			p.offer("supctl cluster join-token")
 		})
 	}
+
 	if len(holders) == 1 && nodes > 1 {
 		l.entry(clusterRef, reasonSecretOnOneDisk, func(p *problem) {
 			p.Severity, p.Title = api.SeverityWarning, "the cluster secret is stored on only one node"

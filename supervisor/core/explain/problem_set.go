@@ -26,9 +26,11 @@ func (l *problemList) addSet(s *state.Set) {
 		t.addOwnMembers()
 		return
 	}
+
 	t.diagnosis = diagnose(l.View, s, l.Known, l.Waits(s))
 	t.moved = spec.Later(t.lastMoved, t.restartAsked())
 	t.stalled = !t.stalledAt.IsZero() && l.Known.Now.Sub(t.moved) > s.ProgressDeadline()
+
 	if s.Stopped != nil && !s.Deleting {
 		t.stopped(s.Stopped)
 	}
@@ -38,15 +40,19 @@ func (l *problemList) addSet(s *state.Set) {
 	if s.Rollback != nil && s.Rollback.Auto {
 		t.rolledBack()
 	}
+
 	t.addFailedCopy()
 	t.addDataAtRisk()
 	t.addOutsidePool()
 	t.addSharedNode()
 	t.addMoves()
+
 	for _, u := range t.unhealthy {
 		p := t.memberCause(u.Name)
 		p.Members = append(p.Members, memberRef(t.ref.Namespace, u.Name))
-		if t.ready < MinReady(s) && ((p.Severity != api.SeverityHeld && p.Reason != spec.ReasonStoppedByUser) || p.Object != t.ref) {
+		heldOrStopped := p.Severity == api.SeverityHeld || p.Reason == spec.ReasonStoppedByUser
+		downOnPurpose := heldOrStopped && p.Object == t.ref
+		if t.ready < MinReady(s) && !downOnPurpose {
 			p.down = xslices.AppendNew(p.down, Qualified(t.ref.Namespace, t.ref.Name))
 		}
 		t.holdUpSet(p)
@@ -57,6 +63,7 @@ func (l *problemList) addSet(s *state.Set) {
 	if t.progress != nil && len(t.waits)+len(t.unhealthy) == 0 {
 		t.underWay()
 	}
+
 	t.addOutdated()
 	t.addProgramReports()
 	t.addBackups()
@@ -165,6 +172,7 @@ func (t *setTracer) traceMember(name string) *problem {
 	if t.View.Cluster.Stopping {
 		return t.shutdown()
 	}
+
 	m := t.View.MemberNamed(t.ref.Namespace, name)
 	w, waiting := waitOf(t.waits, name)
 	if p := t.stopCause(m); p != nil {
@@ -176,6 +184,7 @@ func (t *setTracer) traceMember(name string) *problem {
 	if m != nil && m.StoppedForMove() {
 		return t.moving(m)
 	}
+
 	if m != nil && !m.Down() {
 		switch ms := stateOf(t.View, m, t.Known); {
 		case ms.healthy, m.Held && ms.reason == spec.ReasonHeld, w.Reason == spec.ReasonBootstrapWaits, w.Reason == spec.ReasonNoNode:
@@ -185,6 +194,7 @@ func (t *setTracer) traceMember(name string) *problem {
 			return t.unhealthyEntry(ms)
 		}
 	}
+
 	if waiting {
 		return t.waitCause(w)
 	}
@@ -243,6 +253,7 @@ func (t *setTracer) waitCause(w spec.Wait) *problem {
 	case w.On != "":
 		return t.memberCause(w.On)
 	}
+
 	m := t.View.MemberNamed(t.ref.Namespace, w.Subject)
 	if p := t.nodeCause(m, w); p != nil {
 		return p
@@ -253,6 +264,7 @@ func (t *setTracer) waitCause(w spec.Wait) *problem {
 	if reasonNamed(w.Reason).outlook == passing {
 		return t.underWay()
 	}
+
 	args := t.waitArgs(w)
 	if n := t.View.Node(args["node"]); n != nil && w.Reason == spec.ReasonVolumeNodeLost {
 		switch p := t.silentNode(n); {

@@ -20,10 +20,12 @@ func (l *problemList) describeUnreported(p *problem, n *state.Node, since time.T
 		p.Severity, p.Title = api.SeverityWaiting, n.Name+" has not reported its members yet"
 		return
 	}
+
 	p.Title, p.Next = n.Name+" is not reporting its members", untilNodeIsFixed
 	if l.scope.Limited {
 		return
 	}
+
 	cause, command := l.whyCutOff(n)
 	switch response := l.checkup[n.Name]; {
 	case cause != "":

@@ -21,11 +21,13 @@ func (d *diagnosis) measureProgress() *spec.Progress {
 	if s.Deleting || len(d.leaving) > 0 {
 		return removalProgress(v, s, len(d.leaving))
 	}
+
 	p := &spec.Progress{Total: d.wanted}
 	pending := map[string]bool{}
 	for _, name := range slices.Concat(d.outdated, d.due) {
 		pending[name] = true
 	}
+
 	var starting, restarting, updating bool
 	for _, ms := range d.members {
 		m := ms.member
@@ -39,11 +41,14 @@ func (d *diagnosis) measureProgress() *spec.Progress {
 			}
 			continue
 		}
+
 		settling := ms.healthy // only minReady has yet to elapse
+		offCurrentRevision := s.Current != "" && m.Revision != s.Current
 		starting = starting || m.ReadySince.IsZero() || (settling && !s.Formed)
-		updating = updating || ((!m.WasAvailable || settling) && m.Revision != s.Current && s.Current != "")
+		updating = updating || (offCurrentRevision && (!m.WasAvailable || settling))
 		restarting = restarting || (m.Stopping() && m.Why == state.WhyRestart)
 	}
+
 	switch {
 	case len(d.outdated) > 0 || updating:
 		p.What = spec.WorkRollout

@@ -85,6 +85,7 @@ func (rd Reading) PlanFacts() plan.Facts {
 		})
 		return x.Why
 	}
+
 	return plan.Facts{
 		Impaired:    rd.Known.Impaired,
 		Silent:      func(string) bool { return false },
@@ -107,6 +108,7 @@ func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 	if !n.Draining {
 		return nil
 	}
+
 	waits := map[string][]spec.Wait{}
 	for _, m := range rd.View.DrainLeft(n.Name) {
 		s := rd.View.Set(m.Namespace, m.Set)
@@ -117,6 +119,7 @@ func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 		if _, asked := waits[k]; !asked {
 			waits[k] = rd.Waits(s)
 		}
+
 		w, ok := waitOf(waits[k], m.Name())
 		switch {
 		case ok:
@@ -134,6 +137,7 @@ func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 		w.Namespace = m.Namespace
 		out = append(out, w)
 	}
+
 	out = append(out, rd.retainedWaits(n)...)
 	slices.SortFunc(out, func(a, b spec.Wait) int { return strings.Compare(a.Subject, b.Subject) })
 	return out

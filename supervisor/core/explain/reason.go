@@ -35,8 +35,11 @@ func reasonNamed(word string) Reason {
 		return reasons[i]
 	}
 	return Reason{
-		word, lasting, word + ": a member does not count as healthy while its node reports a problem with it",
-		"supd retries with backoff", "supctl describe member {member}",
+		word,
+		lasting,
+		word + ": a member does not count as healthy while its node reports a problem with it",
+		"supd retries with backoff",
+		"supctl describe member {member}",
 	}
 }
 

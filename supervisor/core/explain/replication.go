@@ -100,6 +100,7 @@ func (d *diagnosis) failoverConditions() []spec.Condition {
 	if !d.shouldServe() {
 		return nil
 	}
+
 	r, since := d.replication(), spec.Later(state.ReplicationOf(d.set).Since, d.set.ScaledAt)
 	has := condition(spec.ConditionHasPrimary, r.PrimaryReady && !d.primaryIsCutOff(r), since)
 	switch {
@@ -113,6 +114,7 @@ func (d *diagnosis) failoverConditions() []spec.Condition {
 	if d.wanted == 1 {
 		return []spec.Condition{has}
 	}
+
 	possible := condition(spec.ConditionFailoverPossible, r.Possible, spec.Later(since, d.unhealthySince))
 	possible.Reason, possible.Message = spec.ReasonNoFailover, r.Message
 	if r.Possible {

@@ -51,13 +51,18 @@ func describeLimit(v *state.View, vol *state.Volume) []string {
 func (l *problemList) addAdvisorySizes() {
 	for vol := range l.View.Volumes("") {
 		reason := vol.Limit.Reason
-		if !l.scope.has(vol.Namespace) || vol.Phase != spec.VolumeBound || vol.Reason != "" || reason == "" || reason == spec.SizeOwnDisk {
+		lacksLimit := reason != "" && reason != spec.SizeOwnDisk
+		inUse := vol.Phase == spec.VolumeBound && vol.Reason == ""
+		if !l.scope.has(vol.Namespace) || !inUse || !lacksLimit {
 			continue
 		}
-		if m := l.View.Member(vol.Namespace, vol.Set, vol.Ordinal); reason == spec.SizeNextStart &&
-			(m == nil || m.Down() || m.Seen.Phase != spec.MemberRunning) {
-			continue // it cannot run without getting its limit
+
+		m := l.View.Member(vol.Namespace, vol.Set, vol.Ordinal)
+		running := m != nil && !m.Down() && m.Seen.Phase == spec.MemberRunning
+		if reason == spec.SizeNextStart && !running {
+			continue // the member gets its limit before it runs again
 		}
+
 		p := l.entry(setRef(vol.Namespace, vol.Set), "Size"+reason, func(p *problem) {
 			p.Severity, p.verb = api.SeverityWarning, verb{"has a volume whose size is not enforced", "have volumes whose sizes are not enforced"}
 			p.Message = vol.Name() + " on node " + vol.Node + ": " + vol.Limit.Message
@@ -112,6 +117,7 @@ func (l *problemList) volumeQuota(vol *state.Volume, low func(api.DiskStats) boo
 			return nil // the disk runs out first, so a larger size would not help
 		}
 	}
+
 	return l.entry(api.Ref{Kind: api.RefVolume, Namespace: vol.Namespace, Name: vol.Name()}, reasonVolumeFull, func(p *problem) {
 		p.Severity, p.Title = api.SeverityError, "volume "+vol.Name()+" is close to its size limit"
 		if isFull(*q) {

@@ -26,6 +26,7 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 			From: spec.RevisionName(s.Meta.Name, r.From), Auto: r.Auto, Asked: spec.Asked{Who: r.Who, Why: r.Why, Since: timePtr(r.At)},
 		}
 	}
+
 	d := diagnose(v, s, k, waits)
 	st.Replicas = d.started
 	st.ReadyReplicas = d.ready
@@ -40,6 +41,7 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 	if needs, ok := spec.Needs(s.Meta.Annotations, s.Replicas()); ok {
 		st.Needs = &needs
 	}
+
 	return spec.StatefulSet{
 		APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet, Metadata: s.Meta, Spec: s.Spec, Status: st,
 	}

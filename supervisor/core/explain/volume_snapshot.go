@@ -36,6 +36,7 @@ func SetCopy(v *state.View, s *state.Set) *spec.SetCopy {
 	if r.Purpose == state.ForRestore {
 		out.Operation = spec.OperationRestore
 	}
+
 	switch op := v.SetCopyOf(s.Meta.Namespace, s.Meta.Name); {
 	case op != nil:
 		out.State = spec.SetCopyRunning
@@ -145,6 +146,7 @@ func explainCopy(x *api.Explanation, v *state.View, vol *state.Volume) {
 		x.Wanted = "bound to member " + vol.Member() + " at the end of the restore"
 		x.Next = "all members switch to their restored volumes together when every copy is complete"
 	}
+
 	if source := v.SourceOf(vol); source != nil {
 		x.Details = append(x.Details, "copied from volume "+source.Name()+" on node "+source.Node)
 	}
@@ -164,7 +166,9 @@ func explainSnapshot(x *api.Explanation, vol *state.Volume) {
 // for the command might otherwise rely on it.
 func (d *diagnosis) failedCopy() *spec.SetCopy {
 	c, stop := SetCopy(d.view, d.set), d.set.Stopped
-	if c == nil || c.State != spec.SetCopyFailed || stop == nil || d.set.Deleting || c.EndedAt.Before(stop.Asked.Since) {
+	failed := c != nil && c.State == spec.SetCopyFailed
+	stopped := stop != nil && !d.set.Deleting
+	if !failed || !stopped || c.EndedAt.Before(stop.Asked.Since) {
 		return nil
 	}
 	return c

@@ -46,9 +46,11 @@ func explainStrandedVolumes(x *api.Explanation, v *state.View, s *state.Set, ord
 				x.Details = xslices.AppendNew(x.Details, option)
 			}
 		}
+
 		if n == nil && !forgotten {
 			forgotten = true // the command for the first volume abandons the others too
-			x.Rule = "a member with volumes never moves to another node automatically, and the node that holds its volumes was removed from the cluster (forgotten)"
+			x.Rule = "a member with volumes never moves to another node automatically, " +
+				"and the node that holds its volumes was removed from the cluster (forgotten)"
 			x.Next = "a forgotten node does not rejoin automatically. The member starts on another node after you abandon its volumes"
 			x.Command = abandonCommand(vol)
 		}
@@ -81,6 +83,7 @@ func lossOptions(v *state.View, s *state.Set, m *state.Member) (out []string) {
 	if s == nil || (n != nil && n.State != spec.NodeLost) {
 		return nil
 	}
+
 	if n.Evicted() {
 		out = append(out, "node "+n.Name+" was evicted and does not rejoin automatically. For details, run: supctl explain node/"+n.Name)
 	} else if n != nil {
@@ -88,12 +91,14 @@ func lossOptions(v *state.View, s *state.Set, m *state.Member) (out []string) {
 	} else if option := returnOption(v, m.Node); option != "" {
 		out = append(out, option)
 	}
+
 	if n != nil && v.Over(s, m) && m.Epoch != 0 {
 		return append(out, "you can also wait. The member is no longer running, and supd will start it on another suitable node")
 	}
 	if n != nil && s.Spec.OnNodeLoss == spec.Fence && len(s.Spec.Volumes) > 0 {
 		out = append(out, "a member with volumes cannot fail over even with onNodeLoss: Fence, because its data is on the lost node")
 	}
+
 	if n != nil {
 		out = append(out, forgetOption(n.Name))
 	}
@@ -102,6 +107,7 @@ func lossOptions(v *state.View, s *state.Set, m *state.Member) (out []string) {
 			out = append(out, abandonOption(vol))
 		}
 	}
+
 	scale := spec.WithNamespace("supctl scale "+m.Set+" --replicas N --accept-unhealthy "+m.Name(), m.Namespace)
 	return append(out, "to continue without this member, scale down ("+scale+"). Scaling down removes the highest ordinals. "+
 		"The member's identity stays reserved until its node is back or forgotten")

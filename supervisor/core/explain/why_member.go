@@ -33,6 +33,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	ms := stateOf(v, m, k)
 	m = ms.member
 	s := v.Set(m.Namespace, m.Set)
+
 	switch {
 	case m.Desired == state.DesiredGone || s == nil || !s.Wants(m.Ordinal):
 		x.Wanted = "removed"
@@ -46,6 +47,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	default:
 		x.Wanted = "running on node " + m.Node + " with epoch " + fmt.Sprint(m.Epoch) + ", revision " + spec.RevisionName(m.Set, m.Revision)
 	}
+
 	ok := ms.healthy
 	reason := ms.reason
 	message := ms.message
@@ -57,13 +59,15 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 		}
 		x.Actual, x.Since = ms.phase+", unhealthy: "+message, timePtr(ms.becameUnhealthy(v))
 	}
+
 	x.Details = append(append(x.Details, bootstrapOptions(v, s, m)...), lossOptions(v, s, m)...)
 	for _, w := range waits {
-		// A held member waits for the others' positions.
-		if w.Subject == m.Name() || (m.Held && (w.Reason == spec.ReasonPositionWaits || spec.MomentOfReason(w.Reason) == spec.WhileHeld)) {
+		waitsWhileHeld := m.Held && (w.Reason == spec.ReasonPositionWaits || spec.MomentOfReason(w.Reason) == spec.WhileHeld)
+		if w.Subject == m.Name() || waitsWhileHeld { // a held member waits for the other members' positions
 			x.Details = append(x.Details, w.Sentence())
 		}
 	}
+
 	args := memberArgs(m)
 	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		if vol.Reason == spec.ReasonVolumeMissing {
@@ -76,6 +80,8 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 			args["volume"] = found[0].Name()
 		}
 	}
+
+	// Choose the general advice first. Each later stage replaces it in a more specific situation.
 	w, waiting := waitOf(waits, m.Name())
 	switch {
 	case v.Cluster.Stopping && m.Stopping():
@@ -93,6 +99,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	default:
 		advise(&x, reason, args)
 	}
+
 	if s != nil && v.Node(m.Node) == nil {
 		explainStrandedVolumes(&x, v, s, m.Ordinal)
 	}
@@ -106,6 +113,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 		x.Rule = "with updateStrategy OnDelete, a member is updated only when you delete it"
 		x.Next, x.Command = "the member stays on its current revision until you delete it", spec.WithNamespace("supctl delete member "+m.Name(), m.Namespace)
 	}
+
 	stop := v.HoldingStop(m)
 	if m.Ready() { // a pending stop explains only a member that needs no repair
 		stop = v.StopOf(m)
@@ -116,15 +124,18 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 			x.Actual = ms.phase
 		}
 	}
-	if lingers := m.Stopping() && m.Seen.Epoch == m.Epoch &&
-		(m.Seen.Reason == spec.ReasonStillLocked || m.Seen.Reason == spec.ReasonStillRunning); lingers && ms.unconfirmed == nil {
+
+	stillPresent := m.Seen.Reason == spec.ReasonStillLocked || m.Seen.Reason == spec.ReasonStillRunning
+	lingers := m.Stopping() && m.Seen.Epoch == m.Epoch && stillPresent
+	if lingers && ms.unconfirmed == nil {
 		x.Actual += ": " + m.Seen.Message
 		advise(&x, m.Seen.Reason, args)
 	}
 	if ms.phase == spec.MemberUnknown {
 		advise(&x, reason, args)
 	}
-	if stale := k.View(); stale != nil && ms.phase == spec.MemberStopped && m.Desired == state.DesiredRun && reason != spec.ReasonLeaseEnded {
+	awaitsRestart := ms.phase == spec.MemberStopped && m.Desired == state.DesiredRun && reason != spec.ReasonLeaseEnded
+	if stale := k.View(); stale != nil && awaitsRestart {
 		advise(&x, stale.Reason, args) // only a leader can start it again
 	}
 	explainStaleView(&x, k, ms.unconfirmed == nil && !ok)
@@ -138,10 +149,12 @@ func explainMissing(rd Reading, ns, name string) (api.Explanation, bool) {
 	if !ok || s == nil || !s.Wants(ordinal) {
 		return api.Explanation{}, false
 	}
+
 	x := api.Explanation{
 		Object: "member/" + name, Wanted: "running", Actual: "not assigned to a node yet",
 		Since: timePtr(s.ScaledAt), Details: []string{}, Rule: "nothing is blocking this member", Next: "supd assigns the member to a node",
 	}
+
 	waits := rd.Waits(s)
 	w, waiting := waitOf(waits, name)
 	if !waiting { // a wait of the whole set applies to this ordinal too
@@ -150,6 +163,7 @@ func explainMissing(rd Reading, ns, name string) (api.Explanation, bool) {
 	if !waiting {
 		return x, true
 	}
+
 	args := map[string]string{"ns": ns, "set": set}
 	addMemberArgs(rd.View, s, w, args)
 	advise(&x, w.Reason, args)

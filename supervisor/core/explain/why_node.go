@@ -27,9 +27,10 @@ func explainNode(v *state.View, n *state.Node, k known.Facts) api.Explanation {
 	for m := range v.NodeMembers(n.Name) {
 		x.Details = append(x.Details, "member "+m.Name()+" in namespace "+m.Namespace+" is "+stateOf(v, m, k).phase)
 	}
+
 	if n.Evicted() {
 		x.Wanted = "removed from the cluster"
-		x.Actual = x.Actual + ", evicted"
+		x.Actual += ", evicted"
 		x.Since = timePtr(n.EvictedAt)
 		x.Rule = "the other nodes reject an evicted node. When the evicted node's lease expires, its members are handled as if the node were lost"
 		x.Next, x.Command = "power off the host, then forget the node", "supctl node forget "+n.Name
@@ -37,6 +38,7 @@ func explainNode(v *state.View, n *state.Node, k known.Facts) api.Explanation {
 			") and then restore it (supctl node unforget "+n.Name+")")
 		return x
 	}
+
 	switch n.State {
 	case spec.NodeReady:
 		explainHealthy(&x)
@@ -44,10 +46,12 @@ func explainNode(v *state.View, n *state.Node, k known.Facts) api.Explanation {
 		x.Rule = "a node that stops responding to the leader is marked Suspect, and its members do not count as healthy"
 		x.Next, x.Command = "the node becomes Ready when it responds again, or Lost when its lease expires", "supctl cluster status"
 	case spec.NodeLost:
-		x.Rule = "when a node is lost, only its fenced members (onNodeLoss: Fence, no volumes) start on other nodes. All other members stay assigned to the lost node"
+		x.Rule = "when a node is lost, only its fenced members (onNodeLoss: Fence, no volumes) start on other nodes. " +
+			"All other members stay assigned to the lost node"
 		x.Next, x.Command = "normal operation resumes when supd is running on the node again and can reach the other nodes", "supctl get members -A -o wide"
 		x.Details = append(x.Details, forgetOption(n.Name))
 	}
+
 	if old := k.Node(n); old != nil && n.State == spec.NodeReady {
 		if x.Actual == spec.NodeReady {
 			x.Actual += ", but the status of its members is unknown"
@@ -55,6 +59,7 @@ func explainNode(v *state.View, n *state.Node, k known.Facts) api.Explanation {
 		x.Actual, x.Since = x.Actual+": "+old.Message, timePtr(old.Since)
 		advise(&x, old.Reason, map[string]string{"node": n.Name})
 	}
+
 	if n.Draining {
 		explainDrain(&x, v, n)
 		return x
@@ -80,12 +85,14 @@ func explainDrain(x *api.Explanation, v *state.View, n *state.Node) {
 		x.Wanted += " (" + n.DrainWhy + ")"
 	}
 	x.Since = timePtr(n.DrainSince)
+
 	if retained := v.RetainedLeft(n); len(left) == 0 && len(retained) > 0 {
 		x.Actual += ", draining: the retained volumes of " + human.Count(len(retained), "member") + " are left to move"
 		x.Rule = "a drain with --move also moves retained volumes, because they are the only copies of their data"
 		x.Next, x.Command = "the drain finishes when those volumes have moved", "supctl status "+n.Name
 		return
 	}
+
 	if len(left) == 0 {
 		x.Actual += ", drained"
 		x.Rule = "a drained node runs no members until it is uncordoned. Members with volumes stay assigned to the node, unless you drain it with --move"
@@ -95,6 +102,7 @@ func explainDrain(x *api.Explanation, v *state.View, n *state.Node) {
 		x.Next, x.Command = "the node stays drained until you uncordon it", "supctl node uncordon "+n.Name
 		return
 	}
+
 	if n.DrainMoves() {
 		x.Actual += ", draining: " + human.Count(len(left), "member") + " left to move"
 		if n.State == spec.NodeReady {
@@ -104,9 +112,11 @@ func explainDrain(x *api.Explanation, v *state.View, n *state.Node) {
 		}
 		return
 	}
+
 	x.Actual += ", draining: " + human.Count(len(left), "member") + " may still be running"
 	if n.State == spec.NodeReady {
-		x.Rule = "a drain stops members gracefully, respecting each set's maxUnavailable. It is complete when the node's keeper reports that every member has stopped"
+		x.Rule = "a drain stops members gracefully, respecting each set's maxUnavailable. " +
+			"It is complete when the node's keeper reports that every member has stopped"
 		x.Next = "the drain finishes when the remaining members have stopped"
 		x.Command = spec.WithNamespace("supctl explain "+left[0].Name(), left[0].Namespace)
 	}

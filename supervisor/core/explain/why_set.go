@@ -19,10 +19,9 @@ func WhySet(rd Reading, ns, name string) (api.Explanation, bool) {
 }
 
 func (d *diagnosis) explanation() api.Explanation {
-	v := d.view
-	s := d.set
-	waits := d.waits
-	progressing := d.progressing
+	v, s := d.view, d.set
+	waits, progressing := d.waits, d.progressing
+
 	x := api.Explanation{Object: "statefulset/" + s.Meta.Name, Details: []string{}}
 	x.Wanted = fmt.Sprintf("%s on revision %s, %s", human.Count(d.wanted, "member"), spec.RevisionName(s.Meta.Name, s.Revision), s.Spec.PodManagementPolicy)
 	if s.Deleting {
@@ -31,17 +30,20 @@ func (d *diagnosis) explanation() api.Explanation {
 			x.Wanted = "deleted, together with its volumes"
 		}
 	}
+
 	x.Actual = fmt.Sprintf("%d started, %d ready, %d available, %d updated", d.started, d.ready, d.available, d.updated)
 	if progressing.Status != "False" && progressing.Reason != spec.ReasonStoppedByUser {
 		x.Actual += " (" + progressing.Message + ")"
 	}
 	x.Since = progressing.Since
+
 	for _, w := range waits {
 		x.Details = append(x.Details, w.Sentence())
 	}
 	if s.Stopped == nil || v.RepairsDespiteStop(s) {
 		x.Details = append(x.Details, d.describeUnhealthy()...)
 	}
+
 	if len(d.unhealthy) > 0 && d.unhealthy[0].Member != nil {
 		first := d.unhealthy[0]
 		advise(&x, first.Reason, memberArgs(first.Member))
@@ -67,21 +69,28 @@ func (d *diagnosis) explanation() api.Explanation {
 	default:
 		explainHealthy(&x)
 	}
+
 	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
 		if _, why := misplacedReason(v, s, m); why != "" {
 			x.Details = append(x.Details, m.Name()+" is on a node that the definition does not allow: "+why)
 		}
 	}
-	if self := spec.WithNamespace("supctl explain "+s.Meta.Name, s.Meta.Namespace); x.Command == self || (x.Command == "" && len(waits) > 0) {
+
+	// Do not suggest the command that printed this explanation.
+	self := spec.WithNamespace("supctl explain "+s.Meta.Name, s.Meta.Namespace)
+	if x.Command == self || (x.Command == "" && len(waits) > 0) {
 		x.Command = spec.WithNamespace("supctl describe sts "+s.Meta.Name, s.Meta.Namespace)
 		if log := pendingHookLog(v, s); log != "" {
 			x.Command = spec.WithNamespace("supctl logs "+log, s.Meta.Namespace)
 		}
 	}
+
 	if s.Stopped != nil && !s.Deleting {
 		explainStop(&x, s.Stopped, s.Meta.Namespace, len(waits) > 0)
 	}
-	d.explainBackups(&x, progressing.Status == "False" && len(waits)+len(d.unhealthy) == 0 && s.Stopped == nil && !v.Cluster.Stopping)
+	settled := progressing.Status == "False" && len(waits)+len(d.unhealthy) == 0
+	stopping := s.Stopped != nil || v.Cluster.Stopping
+	d.explainBackups(&x, settled && !stopping)
 	d.explainReplication(&x)
 	d.explainSetCopy(&x)
 	d.explainRollout(&x)
@@ -100,6 +109,7 @@ func (d *diagnosis) explainRollout(x *api.Explanation) {
 		x.Details = append(x.Details, fmt.Sprintf("rolled back from revision %s at %s by %s%s",
 			spec.RevisionName(s.Meta.Name, r.From), r.At.UTC().Format(time.RFC3339), by, because(r.Why)))
 	}
+
 	stalled := d.stalledCondition(d.progressing)
 	if stalled.Status != "True" {
 		return

@@ -27,6 +27,7 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	if vol.Path != "" {
 		x.Details = append(x.Details, "directory "+vol.Path)
 	}
+
 	x.Rule = "supd never deletes a volume that has not been released"
 	switch vol.Phase {
 	case spec.VolumePending:
@@ -86,11 +87,13 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 		x.Details = append(x.Details, "to switch "+vol.Member()+" to this volume, adopt it ("+
 			spec.WithNamespace("supctl volume adopt "+name, vol.Namespace)+"). The replaced volume is kept and can be adopted again")
 	}
+
 	if !vol.Current() && vol.Phase == spec.VolumeRetained {
 		x.Wanted = "retained alongside the member's newer volume " + vol.ClaimName()
 		x.Next = "if you adopt this volume, the member switches to it, and the newer volume is kept"
 		x.Command = "supctl volume adopt " + name
 	}
+
 	if v.Adoptable(vol) {
 		for _, warning := range PathWarnings(v, vol.Namespace, vol.Set, vol.Ordinal, vol.Node) {
 			x.Details = append(x.Details, "after an adoption, "+warning)
@@ -99,6 +102,7 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	if note := v.CopyNote(vol); note != "" {
 		x.Details = append(x.Details, note)
 	}
+
 	if v.MoveOf(vol) != nil {
 		x.Next, x.Command = "the volume is being moved to another node", "supctl status"
 	}
@@ -112,6 +116,7 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	if vol.Reason != "" {
 		explainVolumeError(&x, vol)
 	}
+
 	if x.Command != "" {
 		x.Command = spec.WithNamespace(x.Command, vol.Namespace)
 	}
@@ -129,13 +134,15 @@ func explainVolumeError(x *api.Explanation, vol *state.Volume) {
 		x.Rule, x.Next = reasonNamed(vol.Reason).Rule, reasonNamed(vol.Reason).Next
 		return
 	}
+
 	x.Rule = vol.Reason + ": an operation on the volume's directory failed, and the node left the directory unchanged"
 	x.Next = "node " + vol.Node + " retries automatically"
 	x.Command = "supctl describe volume " + vol.Name()
 	if vol.BeingDeleted() {
 		x.Rule = vol.Reason + ": the node could delete only part of the directory. Files that were already deleted cannot be restored"
 	}
-	if vol.Reason == spec.ReasonVolumeMissing && vol.Phase != spec.VolumeAbandoned && vol.Copy == nil && vol.Snapshot == nil {
+	memberDirectory := vol.Phase != spec.VolumeAbandoned && vol.Copy == nil && vol.Snapshot == nil
+	if vol.Reason == spec.ReasonVolumeMissing && memberDirectory {
 		x.Rule, x.Command = reasonNamed(spec.ReasonVolumeMissing).Rule, "supctl volume abandon "+vol.Name()
 		x.Next = "node " + vol.Node + " retries automatically. If the directory is permanently lost, abandon the volume to free its name"
 	}
@@ -147,6 +154,7 @@ func explainOrphan(x *api.Explanation, v *state.View, vol *state.Volume) {
 	if s := v.Set(vol.Namespace, vol.Set); s != nil && !s.Deleting {
 		return
 	}
+
 	if vol.From == spec.FromImport && v.Set(vol.Namespace, vol.Set) == nil &&
 		v.LastDeleted(spec.KindStatefulSet, vol.Namespace, vol.Set, "", v.Cluster.Now) == nil {
 		x.Wanted, x.Command = "retained until set "+vol.Set+" is created", "supctl apply -f FILE"
@@ -154,6 +162,7 @@ func explainOrphan(x *api.Explanation, v *state.View, vol *state.Volume) {
 			", member " + vol.Member() + " starts on node " + vol.Node + " with the imported data"
 		return
 	}
+
 	x.Wanted = "retained until the deleted set " + vol.Set + " is recreated"
 	x.Next = "if you apply the set again, it reuses this volume on the same node. If you no longer need the data, run: " +
 		spec.WithNamespace("supctl volume release "+vol.Name(), vol.Namespace)

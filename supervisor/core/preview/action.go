@@ -37,6 +37,8 @@ func NodeAction(rd explain.Reading, e state.Entry, node string) (*api.Preview, *
 	if res.Err != nil {
 		return nil, res.Err
 	}
+
+	// Each set starts from the View that the previous set's preview has left.
 	out, after := newPreview(res), rd
 	after.View = v
 	_, drain := e.Cmd.(*state.DrainNode)
@@ -44,6 +46,7 @@ func NodeAction(rd explain.Reading, e state.Entry, node string) (*api.Preview, *
 		if !concerns(rd, after, s, node) {
 			continue
 		}
+
 		p := &preview{before: rd.View, view: v, now: spec.Later(e.At, v.Cluster.Now), namespace: s.Meta.Namespace, set: s.Meta.Name, nameNodes: true}
 		part := newPreview(res)
 		p.run(part, p.actionRounds())
@@ -52,6 +55,7 @@ func NodeAction(rd explain.Reading, e state.Entry, node string) (*api.Preview, *
 		merge(out, part, p.namespace)
 		v = p.view
 	}
+
 	out.Notes = nodeNotes(v, v.Node(node))
 	if drain {
 		out.Obstacles = rd.DrainObstacles(node)
@@ -107,6 +111,7 @@ func nodeNotes(v *state.View, n *state.Node) []string {
 	if !n.Draining {
 		return []string{"new members can be placed on " + n.Name + ". Members that moved to other nodes are not moved back"}
 	}
+
 	var stopped, left []string
 	for m := range v.NodeMembers(n.Name) {
 		if name := explain.Qualified(m.Namespace, m.Name()); m.Down() && v.DrainStops(m) {
@@ -115,6 +120,7 @@ func nodeNotes(v *state.View, n *state.Node) []string {
 			left = append(left, name)
 		}
 	}
+
 	notes := []string{"no members will be running on " + n.Name + " after the drain"}
 	if len(left) > 0 {
 		step := "stopped"

@@ -12,12 +12,14 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 	if vol == nil {
 		return nil
 	}
+
 	warnings = explain.PathWarnings(before, ns, vol.Set, vol.Ordinal, vol.Node)
 	companions, refusal := before.Companions(vol)
 	if refusal != nil { // only a cluster with an older node accepts such an adoption
 		return append(warnings, vol.Member()+" has other volumes on node "+vol.Node+
 			" that may need to be adopted together with this one. To list them, run: "+spec.WithNamespace("supctl volume list", ns))
 	}
+
 	for _, other := range companions {
 		text := "the volumes of " + vol.Member() + " must be used together"
 		if before.Supports(state.GroupAdoption) {
@@ -26,6 +28,7 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 			warnings = append(warnings, text+". Also run: "+spec.WithNamespace("supctl volume adopt "+other.Name(), ns))
 		}
 	}
+
 	if s := before.Set(ns, vol.Set); state.ReplicationOf(s) != nil && s.Replicas() > 1 {
 		warnings = append(warnings, "the set has failover, so "+vol.Member()+" stays down with the adopted data until you rebuild it or force a failover to it")
 	}

@@ -18,10 +18,12 @@ func Landing(rd explain.Reading, vol *state.Volume, abandon []*state.AbandonVolu
 			return nil
 		}
 	}
+
 	s := v.Set(vol.Namespace, vol.Set)
 	if s == nil || !s.Wants(vol.Ordinal) {
 		return nil
 	}
+
 	p := plan.MakeSet(v, s, rd.Now, rd.PlanFacts())
 	node := plannedNode(p, vol.Ordinal)
 	if node == "" {
@@ -32,6 +34,7 @@ func Landing(rd explain.Reading, vol *state.Volume, abandon []*state.AbandonVolu
 		}
 		return nil
 	}
+
 	text := vol.Member() + " will start with an empty volume on node " + node
 	var neighbours []string
 	for _, m := range v.SetMembers(vol.Namespace, vol.Set) {

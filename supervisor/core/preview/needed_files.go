@@ -44,12 +44,14 @@ func NeededFiles(v *state.View, s *state.Set) (out []NeededFile) {
 	if r == nil {
 		return nil
 	}
+
 	add := func(f NeededFile) {
 		named := f.Paths[0]
 		if path.IsAbs(named) && !strings.Contains(named, "${") && !slices.ContainsFunc(out, func(o NeededFile) bool { return o.Paths[0] == named }) {
 			out = append(out, f)
 		}
 	}
+
 	ns := s.Meta.Namespace
 	for _, src := range r.Template.SecretSources() {
 		f := NeededFile{Paths: []string{src.NodePath(ns)}}
@@ -63,6 +65,7 @@ func NeededFiles(v *state.View, s *state.Set) (out []NeededFile) {
 			add(f)
 		}
 	}
+
 	for _, p := range r.Template.Processes {
 		if len(p.Command) > 0 && len(r.Template.Init) == 0 && !policy.Below(p.Command[0], ownPaths(r.Template, p)...) { // an init step may install it
 			add(NeededFile{Program: true, Paths: p.Command[:1]})

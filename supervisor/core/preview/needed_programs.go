@@ -25,6 +25,7 @@ func otherPrograms(t spec.Template) (out []NeededFile) {
 		}
 		processes = []spec.Process{step}
 	}
+
 	for _, p := range processes {
 		name, paths := programPaths(p)
 		own := ownPaths(t, p)
@@ -62,6 +63,7 @@ func programPaths(p spec.Process) (name string, paths []string) {
 		}
 		return server.Name, append(paths, server.OtherPaths...)
 	}
+
 	if len(p.Command) == 0 {
 		return "", nil
 	}

@@ -118,6 +118,7 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 				advice = ". To store a secret in the cluster, run: " + explain.SecretCommand(v, n.sets[0].Meta.Namespace, f.Secret)
 			}
 		}
+
 		for _, user := range n.Users {
 			if slices.Contains(found[node].MissingUsers, user) {
 				missing = append(missing, "user "+user)
@@ -128,12 +129,14 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 				files = xslices.AppendNew(files, path)
 			}
 		}
+
 		if len(packages) > 0 {
 			install[human.List(missing)] = ". To install the software, run on each node: " + found[node].installCommand(packages)
 		}
 		addNode(lacking, missing, node)
 		addNode(overriding, files, node)
 	}
+
 	for _, things := range slices.Sorted(maps.Keys(overriding)) {
 		out = append(out, "members on "+human.ShortList(overriding[things])+" will read "+things+
 			" instead of the cluster's secret, because files on a node take precedence. "+
@@ -145,6 +148,7 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 	if advice != "" {
 		out[len(out)-1] += advice
 	}
+
 	return slices.Concat(out, n.limitWarnings(nodes, found), n.toolWarnings(nodes, found), n.versionWarnings(nodes, found))
 }
 

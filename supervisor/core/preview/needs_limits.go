@@ -39,6 +39,7 @@ func (n Needs) limitWarnings(nodes []string, found map[string]Findings) (out []s
 			addNode(refusing, missing, node)
 		}
 	}
+
 	for _, what := range slices.Sorted(maps.Keys(unlimited)) {
 		out = append(out, "members on "+human.ShortList(unlimited[what])+" will run without limits on "+what+
 			", because the required cgroup controllers are unavailable there")

@@ -90,9 +90,11 @@ func scriptsOf(s *spec.StatefulSetSpec) (scripts []string) {
 			}
 		}
 	}
+
 	for _, use := range s.Images() {
 		add(slices.Concat(use.Command, use.Args))
 	}
+
 	for _, p := range s.Processes {
 		if p.Runtime() != spec.EmulatedImage {
 			continue

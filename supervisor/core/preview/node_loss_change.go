@@ -13,12 +13,14 @@ func NodeLossWarnings(before, after *state.View, ns, name string) []string {
 	if was == nil || is == nil {
 		return nil
 	}
+
 	var lagging []string
 	for _, m := range after.SetMembers(ns, name) {
 		if m.Desired == state.DesiredRun && m.MayRun() && is.Wants(m.Ordinal) && lagsNodeLoss(after, was, is, m) {
 			lagging = append(lagging, m.Name())
 		}
 	}
+
 	switch names := human.ShortList(lagging); {
 	case len(lagging) == 0:
 		return nil

@@ -19,11 +19,15 @@ func ownerNotes(before *state.View, s *state.Set) (out []string) {
 	for _, vs := range s.Spec.Volumes {
 		var kept []string
 		for vol := range before.SetVolumes(s.Meta.Namespace, s.Meta.Name) {
-			if vol.Template == vs.Name && vol.Made && !vol.GivenUp() && (vol.Owner != vs.Owner || vol.Mode != vs.Mode) {
+			inUse := vol.Template == vs.Name && vol.Made && !vol.GivenUp()
+			differs := vol.Owner != vs.Owner || vol.Mode != vs.Mode
+			if inUse && differs {
 				kept = append(kept, vol.Name())
 			}
 		}
-		if slices.Sort(kept); len(kept) > 0 {
+
+		slices.Sort(kept)
+		if len(kept) > 0 {
 			out = append(out, fmt.Sprintf("the owner and mode of volume %s apply only to new directories. "+
 				"To change them for %s, run chown and chmod on the node",
 				vs.Name, strings.Join(kept, ", ")))
@@ -45,24 +49,28 @@ func onceNotes(before, after *state.View, s *state.Set) (out []string) {
 	if r == nil {
 		return nil
 	}
+
 	volumes := xslices.Map(s.Spec.Volumes, func(v spec.VolumeSpec) string { return v.Name })
 	for _, step := range r.Template.Init {
 		if !step.Once || slices.ContainsFunc(oldSteps, func(i spec.InitStep) bool { return i.Once && i.Name == step.Name }) {
 			continue
 		}
+
 		on := r.Template.VolumesNamed(step.Exec, volumes)
 		if len(on) == 0 {
 			on = volumes
 		}
 		var old []string
 		for ordinal := s.Start(); ordinal < s.Start()+s.Replicas(); ordinal++ {
-			if slices.ContainsFunc(on, func(v string) bool {
-				vol := before.Volume(ns, spec.VolumeName(v, name, ordinal))
+			holdsData := func(volume string) bool {
+				vol := before.Volume(ns, spec.VolumeName(volume, name, ordinal))
 				return vol != nil && vol.Made && vol.Set == name && vol.Ordinal == ordinal
-			}) {
+			}
+			if slices.ContainsFunc(on, holdsData) {
 				old = append(old, spec.MemberName(name, ordinal))
 			}
 		}
+
 		if len(old) > 0 {
 			out = append(out, fmt.Sprintf("init step %s runs once, and only on new volumes. It will be skipped on the members that already have data: %s",
 				step.Name, strings.Join(old, ", ")))
@@ -85,10 +93,11 @@ func replicaNotes(was, is *state.Set) []string {
 // yet.
 func restartNotes(s *state.Set, out *api.Preview, behind, probed, nodeLoss []string) []string {
 	notes := []string{}
+	noRestartNeeded := len(out.Restarts) == 0 && len(behind) == 0 && out.Result == api.Configured
 	switch {
-	case len(out.Restarts) == 0 && len(behind) == 0 && out.Result == api.Configured && len(nodeLoss) > 0:
+	case noRestartNeeded && len(nodeLoss) > 0:
 		notes = append(notes, "no members will be restarted")
-	case len(out.Restarts) == 0 && len(behind) == 0 && out.Result == api.Configured:
+	case noRestartNeeded:
 		notes = append(notes, "no members will be restarted, because the change takes effect without a restart")
 	case len(out.Restarts) == 0:
 	case s.Spec.UpdateStrategy.Type == spec.Recreate:
@@ -96,6 +105,7 @@ func restartNotes(s *state.Set, out *api.Preview, behind, probed, nodeLoss []str
 	default:
 		notes = append(notes, budgetNote(s))
 	}
+
 	if s.Spec.UpdateStrategy.Type == spec.OnDelete {
 		behind, probed = append(behind, probed...), nil
 	}
@@ -134,12 +144,14 @@ func followNotes(before, after *state.View, now *state.Set) (notes []string) {
 	if was == nil || is == nil {
 		return nil
 	}
+
 	changed := was.Template.Followed(is.Template)
 	for _, proc := range is.Template.Processes {
 		fields := changed[proc.Name]
 		if len(fields) == 0 {
 			continue
 		}
+
 		note := fmt.Sprintf("these changes to process %s take effect without a restart: %s", proc.Name, strings.Join(fields, ", "))
 		has := func(field string) bool { return slices.Contains(fields, field) }
 		if (has(spec.ProbeLiveness) && proc.Liveness != nil) || (has(spec.ProbeStartup) && proc.Startup != nil) {

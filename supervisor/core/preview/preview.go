@@ -24,7 +24,8 @@ import (
 // maxRounds bounds a preview. Each round is one plan plus the agents' reactions to it.
 const maxRounds = 5000
 
-// Set previews a new definition of a set. It runs Apply and the planner on a copy of the View until nothing changes. It assumes that:
+// Set previews a new definition of a set. It runs Apply and the planner on a copy of the View until nothing changes.
+// It assumes that:
 //   - agents act immediately and never fail
 //   - unhealthy members stay unhealthy, unless they are restarted or only need time
 //   - unreachable nodes stay unreachable
@@ -35,6 +36,7 @@ func Set(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.E
 		return nil, res.Err
 	}
 	p.view = next
+
 	out := newPreview(res)
 	set := next.Set(cmd.Namespace, cmd.Name)
 	if set != nil {
@@ -45,12 +47,19 @@ func Set(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.E
 		o.Metadata.ResourceVersion = out.IfVersion
 		out.Object = &o
 	}
+
 	p.run(out, maxRounds)
 	if set != nil {
-		notes := slices.Concat(replicaNotes(v.Set(cmd.Namespace, cmd.Name), set),
-			restartNotes(set, out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows),
-				NodeLossWarnings(v, next, cmd.Namespace, cmd.Name)),
-			unreadyNotes(v, set, out), followNotes(v, next, set), onceNotes(v, next, set), ownerNotes(v, set), p.slotWarnings())
+		nodeLoss := NodeLossWarnings(v, next, cmd.Namespace, cmd.Name)
+		notes := slices.Concat(
+			replicaNotes(v.Set(cmd.Namespace, cmd.Name), set),
+			restartNotes(set, out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows), nodeLoss),
+			unreadyNotes(v, set, out),
+			followNotes(v, next, set),
+			onceNotes(v, next, set),
+			ownerNotes(v, set),
+			p.slotWarnings(),
+		)
 		out.Notes = append(out.Notes, notes...) // an empty list, never null
 	}
 	return out, nil
@@ -100,6 +109,7 @@ func (p *preview) run(out *api.Preview, rounds int) {
 		p.uids++
 		return fmt.Sprintf("preview-%d", p.uids)
 	}}
+
 	var last plan.Plan
 	p.fewestReady = p.ready(p.view)
 	for range rounds {
@@ -107,6 +117,7 @@ func (p *preview) run(out *api.Preview, rounds int) {
 		if set == nil {
 			return
 		}
+
 		last = plan.MakeSet(p.view, set, p.now, facts)
 		moved := false
 		for _, c := range last.Commands {
@@ -115,17 +126,21 @@ func (p *preview) run(out *api.Preview, rounds int) {
 				moved = true
 			}
 		}
+
 		p.fewestReady = min(p.fewestReady, p.ready(p.view))
 		p.notePrimary()
 		if p.runAgents() || moved {
 			continue
 		}
+
+		// Nothing happens at this time any more, so skip to the planner's next deadline, if it has one.
 		if !last.Next.After(p.now) {
 			p.finish(out, last)
 			return
 		}
 		p.now = last.Next
 	}
+
 	out.Truncated = true
 	p.finish(out, last)
 }
@@ -172,6 +187,7 @@ func directoryChanges(before, after *state.View, c *state.StartMember) (out []st
 		return slices.ContainsFunc(list, func(v *state.Volume) bool { return v.Name() == name })
 	}
 	was := before.MemberVolumes(c.Namespace, c.Set, c.Ordinal)
+
 	for _, v := range now {
 		switch {
 		case v.Added && !v.Made:
@@ -196,6 +212,7 @@ func (p *preview) describe(c state.Command) []api.Step {
 		}
 		return ""
 	}
+
 	switch c := c.(type) {
 	case *state.Reserve:
 		return xslices.Map(c.Slots, func(slot state.Slot) api.Step {
@@ -335,6 +352,7 @@ func (p *preview) runAgents() bool {
 			moved = p.report(r) || moved
 		}
 	}
+
 	for _, m := range p.view.SetMembers(p.namespace, p.set) {
 		seen, acts := ideal.Agent{Now: p.now}.Next(m)
 		if !acts {
@@ -343,12 +361,14 @@ func (p *preview) runAgents() bool {
 		if n := p.view.Node(m.Node); !acts || n == nil || n.State != spec.NodeReady {
 			continue
 		}
+
 		r := ideal.MemberReport(p.view, m, seen)
 		if m.Desired == state.DesiredRun && m.Seen.Epoch != m.Epoch { // only a start creates directories
 			r.Volumes = p.volumeReports(m)
 		}
 		moved = p.report(r) || moved
 	}
+
 	for target := range p.view.Copies() {
 		if n := p.view.Node(target.Node); target.Namespace == p.namespace && target.Set == p.set && n != nil && n.State == spec.NodeReady {
 			if done, acts := ideal.CopyEvent(p.view, target, "preview"); acts {

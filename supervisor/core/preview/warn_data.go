@@ -40,6 +40,7 @@ func (c dataChange) leaving(was, is *state.Set) []string {
 	if !is.DeletesVolumes() {
 		return nil
 	}
+
 	var names []string
 	for _, m := range c.before.SetMembers(c.namespace, c.set) {
 		if was.Wants(m.Ordinal) && !is.Wants(m.Ordinal) {
@@ -49,6 +50,7 @@ func (c dataChange) leaving(was, is *state.Set) []string {
 	if len(names) == 0 {
 		return nil
 	}
+
 	path := "spec.volumeRetention.whenScaled"
 	way := "supctl volume undo-release " + strings.Join(names, " ")
 	if is.Deleting {
@@ -63,18 +65,21 @@ func (c dataChange) renamed(was, is *state.Set) (out []string) {
 	if is.Deleting {
 		return nil
 	}
+
 	lost, fresh := without(was.Spec.Volumes, is.Spec.Volumes), without(is.Spec.Volumes, was.Spec.Volumes)
 	for _, v := range fresh {
 		empty := c.names(is, v.Name, func(vol *state.Volume) bool { return vol != nil && !vol.Made && !vol.Returned })
 		if len(empty) == 0 {
 			continue
 		}
+
 		old := renamedFrom(v, lost, len(fresh))
 		if old == "" {
 			out = append(out, fmt.Sprintf("spec.volumes: volume %s is new. Each member gets an empty directory for it the next time it starts (%s)",
 				v.Name, human.ShortList(empty)))
 			continue
 		}
+
 		has := c.names(was, old, func(vol *state.Volume) bool { return vol != nil && vol.Made })
 		if len(has) == 0 {
 			continue
@@ -85,6 +90,7 @@ func (c dataChange) renamed(was, is *state.Set) (out []string) {
 			"The existing data is retained in %s. To keep using it, rename the volume back to %s and apply again, or run: %s",
 			old, v.Name, human.ShortList(has), old, spec.WithNamespace("supctl rollout undo "+is.Meta.Name, c.namespace)))
 	}
+
 	for _, v := range lost {
 		if has := c.names(was, v.Name, func(vol *state.Volume) bool { return vol != nil && vol.Made }); len(has) > 0 {
 			out = append(out, fmt.Sprintf("spec.volumes: volume %s was removed from the definition, so members will start without it. "+
@@ -115,6 +121,7 @@ func (c dataChange) ownerChanged(old *state.Revision, is *state.Set) (out []stri
 	if is.Deleting || old == nil || now == nil {
 		return nil
 	}
+
 	volumes := xslices.Map(is.Spec.Volumes, func(v spec.VolumeSpec) string { return v.Name })
 	for i, p := range now.Template.Processes {
 		at := slices.IndexFunc(old.Template.Processes, func(o spec.Process) bool { return o.Name == p.Name })
@@ -125,6 +132,7 @@ func (c dataChange) ownerChanged(old *state.Revision, is *state.Set) (out []stri
 		if before.User == p.User && before.Group == p.Group {
 			continue
 		}
+
 		used := now.Template.VolumesWritten(p, volumes)
 		var names []string
 		for _, v := range used {
@@ -135,7 +143,8 @@ func (c dataChange) ownerChanged(old *state.Revision, is *state.Set) (out []stri
 		if len(names) > 0 {
 			out = append(out, fmt.Sprintf("spec.processes[%d].user: process %s will run as %s, but existing directories keep their current owner. "+
 				"Change the owner of %s by running chown -R on the node, or add an init step that runs this as root: "+
-				"chown -R %s ${volume.%s}", i, p.Name, p.User, human.ShortList(names), p.User, used[0]))
+				"chown -R %s ${volume.%s}",
+				i, p.Name, p.User, human.ShortList(names), p.User, used[0]))
 		}
 	}
 	return out

@@ -41,6 +41,7 @@ func changedPrograms(v *state.View, s *state.Set, programs func(string) *spec.Pr
 	if r == nil {
 		return nil
 	}
+
 	now, _ := spec.Resolve(s.Spec, programs)
 	all := !sameJSON(spec.Template{Init: now.Init, Scratch: now.Scratch}, spec.Template{Init: r.Template.Init, Scratch: r.Template.Scratch})
 	for i, p := range s.Spec.Processes {
@@ -54,6 +55,7 @@ func changedPrograms(v *state.View, s *state.Set, programs func(string) *spec.Pr
 			names = append(names, p.Image)
 		}
 	}
+
 	for _, step := range s.Spec.Init {
 		if all && step.Runtime() == spec.EmulatedImage && programs(step.Image) != nil && !slices.Contains(names, step.Image) {
 			names = append(names, step.Image)

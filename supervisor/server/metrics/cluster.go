@@ -40,6 +40,7 @@ func (s sink) counts(rd explain.Reading) {
 	v, k := rd.View, rd.Known
 	s.gauge("supd_cluster_frozen", "1 if an operator has frozen the cluster.", oneIf(rd.View.Cluster.Frozen != nil))
 	s.gauge("supd_raft_voters", "Number of voters in the cluster.", float64(len(rd.Report.Voters)))
+
 	members := zeros(spec.MemberPending, spec.MemberStarting, spec.MemberRunning, spec.MemberStopping,
 		spec.MemberStopped, spec.MemberFailed, spec.MemberLost, spec.MemberUnknown)
 	unhealthy, restarts := 0, 0
@@ -51,19 +52,23 @@ func (s sink) counts(rd explain.Reading) {
 			unhealthy++
 		}
 	}
+
 	nodes := zeros(nodeStates...)
 	for n := range v.Nodes() {
 		nodes[explain.NodeState(n, k)]++
 	}
+
 	volumes := zeros(spec.VolumePending, spec.VolumeBound, spec.VolumeRetained, spec.VolumeReleasing,
 		spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeCopying, spec.VolumeSnapshot)
 	for vol := range v.Volumes("") {
 		volumes[vol.Phase]++
 	}
+
 	sets := 0
 	for range v.Sets("") {
 		sets++
 	}
+
 	s.gauge("supd_statefulsets", "Number of sets.", float64(sets))
 	s.by("supd_members", "phase", "Number of members by phase.", members)
 	s.gauge("supd_members_unhealthy", "Number of unhealthy members.", float64(unhealthy))

@@ -14,18 +14,22 @@ func (s sink) raft(rd explain.Reading) {
 	s.gauge("supd_raft_has_leader", "1 if this node has a known leader.", oneIf(rd.Report.Leader != ""))
 	s.gauge("supd_raft_trouble", "1 if a fault keeps this node from taking part in replication, such as an unwritable Raft log, "+
 		"an unsupported log entry, or state that differs from the majority.", oneIf(rd.Report.Trouble != ""))
+
 	s.gauge("supd_state_differs", "1 if this node's state differs from other nodes at the same Raft log index.", oneIf(rd.Report.State.Differs != nil))
 	s.gauge("supd_state_compared_index",
 		"Latest Raft log index at which this node's state was compared with other nodes, or 0 before the first comparison.",
 		float64(rd.Report.State.Index))
+
 	s.gauge("supd_snapshot_trouble", "1 if this node cannot write its scheduled snapshot.", oneIf(rd.Report.NoSnapshot))
 	s.gauge("supd_snapshot_last_timestamp_seconds", "Unix time of this node's latest scheduled snapshot, or 0 if there is none.", timestamp(rd.Report.Snapshot))
+
 	s.gauge("supd_raft_last_index", "Index of the last entry in this node's Raft log.", float64(rd.Report.Last))
 	s.gauge("supd_raft_commit_index", "Highest Raft log index known to be committed.", float64(rd.Report.Commit))
 	s.counter("supd_raft_apply_total", "Number of Raft log entries applied by this node, which equals its applied index.", float64(rd.View.Index))
 	s.counter("supd_gossip_dropped_total",
 		"Number of gossip packets and connections dropped because they were not encrypted with one of the cluster's keys.",
 		float64(rd.Report.GossipDropped))
+
 	age := 0.0
 	if at := rd.Known.Confirmed; !at.IsZero() {
 		age = max(0, rd.Now.Sub(at).Seconds())

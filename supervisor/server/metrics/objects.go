@@ -21,6 +21,7 @@ func (s sink) sets(rd explain.Reading, namespaces []string) {
 		if !visible(namespaces, set.Meta.Namespace) {
 			continue
 		}
+
 		st := explain.StatefulSet(rd.View, set, rd.Known, rd.Waits(set)).Status
 		s := s.ofSet(set.Meta.Namespace, set.Meta.Name)
 		s.gauge("supd_statefulset_replicas", "Desired number of members.", float64(*set.Spec.Replicas))
@@ -31,6 +32,7 @@ func (s sink) sets(rd explain.Reading, namespaces []string) {
 			s.with("type", c.Type).with("reason", c.Reason).gauge("supd_statefulset_condition",
 				"1 if the condition is True, 0 if it is False or Unknown.", oneIf(c.Status == "True"))
 		}
+
 		if r := st.Replication; r != nil && r.Writable != nil {
 			s.gauge("supd_statefulset_writable", "1 if a set with failover accepts writes, 0 if it does not. Absent while that is unknown.", oneIf(*r.Writable))
 		}
@@ -41,6 +43,7 @@ func (s sink) sets(rd explain.Reading, namespaces []string) {
 						"Updated about every 10 seconds.", float64(*r.Lag))
 			}
 		}
+
 		for _, b := range rd.View.Backups(set) {
 			s.with("kind", "data").with("backup", b.Name).backup(cmp.Or(b.LastSuccess, &state.BackupRun{}).EndedAt, b.Definition.Every.D())
 		}
@@ -53,6 +56,7 @@ func (s sink) members(n Node, namespaces []string) {
 		if !visible(namespaces, m.Namespace) {
 			continue
 		}
+
 		st := explain.Member(n.View, m, n.Known).Status
 		s := s.ofSet(m.Namespace, m.Set).with("member", m.Name())
 		s.gauge("supd_member_ready", "1 if the member is ready.", oneIf(st.Ready))
@@ -65,6 +69,7 @@ func (s sink) members(n Node, namespaces []string) {
 		if st.Role != "" {
 			s.with("role", st.Role).gauge("supd_member_role", "1 for the member's current role, which comes from its role probe or from failover.", 1)
 		}
+
 		used := explain.MemberStats(n.View, m, n.Measured)
 		if used.Reason != "" {
 			continue
@@ -84,6 +89,7 @@ func (s sink) volumes(n Node, namespaces []string) {
 		if vol.Node != n.Name || !visible(namespaces, vol.Namespace) {
 			continue
 		}
+
 		v := explain.VolumeStats(vol, n.Measured)
 		s := s.ofSet(v.Namespace, v.Set).with("member", v.Member).with("volume", v.Name)
 		if v.Reason == "" {
@@ -92,6 +98,7 @@ func (s sink) volumes(n Node, namespaces []string) {
 		if v.SizeBytes > 0 && vol.Copy == nil && vol.Snapshot == nil { // a copy must not repeat the alert of its source
 			s.gauge("supd_volume_size_bytes", "Size specified in the volume's definition, if any.", float64(v.SizeBytes))
 		}
+
 		if vol.Phase == spec.VolumeBound {
 			s.gauge("supd_volume_size_enforced", "1 if a project quota limits the volume to its size.", oneIf(explain.Limit(n.View, vol).Enforced()))
 		}

@@ -69,6 +69,7 @@ func Describe(version string, operations []Operation) map[string]any {
 			s.of(op.Request)
 		}
 	}
+
 	s.input = false
 	paths := map[string]object{}
 	for _, op := range operations {
@@ -77,10 +78,12 @@ func Describe(version string, operations []Operation) map[string]any {
 		}
 		paths[op.Path][strings.ToLower(op.Method)] = op.describe(s)
 	}
+
 	headers := object{}
 	for name, text := range responseHeaders {
 		headers[name] = object{"description": text, "schema": ofType("string")}
 	}
+
 	return object{
 		"openapi": "3.0.3",
 		"info": object{

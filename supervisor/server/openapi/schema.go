@@ -49,6 +49,7 @@ func (s *schemas) of(t reflect.Type) object {
 	case t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		return ofType("string")
 	}
+
 	switch t.Kind() {
 	case reflect.Bool:
 		return ofType("boolean")
@@ -132,6 +133,7 @@ func (s *schemas) addFields(t reflect.Type, properties object) (required []strin
 		if name == "-" || !f.IsExported() || properties[name] != nil {
 			continue
 		}
+
 		schema := s.of(f.Type)
 		if !slices.Contains(tag[1:], "omitempty") && !slices.Contains(tag[1:], "omitzero") {
 			required = append(required, name)
@@ -141,6 +143,7 @@ func (s *schemas) addFields(t reflect.Type, properties object) (required []strin
 		}
 		properties[name] = schema
 	}
+
 	for _, e := range embedded {
 		if e.Kind() == reflect.Pointer { // its fields are omitted if it is nil
 			s.addFields(e.Elem(), properties)
