@@ -28,20 +28,20 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// canary is a secret, in every form in which it might be seen.
+// canary is a secret, in every encoding in which it might leak.
 type canary struct {
 	name  string
 	forms [][]byte
 }
 
-// canaries are looked for in whatever a cluster shows and writes.
+// canaries are the secrets that the test searches for in everything that a cluster shows and writes.
 type canaries []canary
 
-// add takes a text, and what it means if it is hexadecimal.
+// add records a secret. If the text is hexadecimal, it also records the decoded bytes.
 func (c *canaries) add(t *testing.T, name, text string) {
 	t.Helper()
 	if text = strings.TrimSpace(text); len(text) < 16 {
-		t.Fatalf("%s is too short to be looked for: %q", name, text)
+		t.Fatalf("%s is too short to search for: %q", name, text)
 	}
 	k := canary{name: name, forms: [][]byte{[]byte(text), []byte(base64.StdEncoding.EncodeToString([]byte(text))[:20])}}
 	if raw, err := hex.DecodeString(text); err == nil {
@@ -50,7 +50,7 @@ func (c *canaries) add(t *testing.T, name, text string) {
 	*c = append(*c, k)
 }
 
-// addFile takes each line of a file that holds a secret: all of a key, or what stands behind a name.
+// addFile records the secrets in a file: the key of a PEM file, or else every long word.
 func (c *canaries) addFile(t *testing.T, path string) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -71,11 +71,11 @@ func (c *canaries) addFile(t *testing.T, path string) {
 		}
 	}
 	if n == 0 {
-		t.Fatalf("%s holds nothing to look for: its form has changed", path)
+		t.Fatalf("%s contains no secret to search for, so its format must have changed", path)
 	}
 }
 
-// in tells which secrets stand in b.
+// in returns the names of the secrets that occur in b.
 func (c canaries) in(b []byte) (found []string) {
 	for _, k := range c {
 		for _, f := range k.forms {
@@ -88,7 +88,7 @@ func (c canaries) in(b []byte) (found []string) {
 	return found
 }
 
-// secretsOf are all that a cluster in dir holds.
+// secretsOf returns all secrets of the cluster in dir.
 func secretsOf(t *testing.T, dir string, nodes int) (c canaries) {
 	t.Helper()
 	c.addFile(t, filepath.Join(dir, "secret"))
@@ -100,12 +100,12 @@ func secretsOf(t *testing.T, dir string, nodes int) (c canaries) {
 	return c
 }
 
-// look looks for secrets below dir, but where they belong.
+// look searches the files below dir for secrets, except where they belong. It returns the number of files searched.
 func (c canaries) look(t *testing.T, dir string, belongs func(path string) bool) (files int) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() || belongs(strings.TrimPrefix(path, dir+"/")) {
-			return nil //nolint:nilerr // it went away meanwhile
+			return nil //nolint:nilerr // the file was removed during the search
 		}
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -113,7 +113,7 @@ func (c canaries) look(t *testing.T, dir string, belongs func(path string) bool)
 		}
 		files++
 		if found := c.in(b); len(found) > 0 {
-			t.Errorf("%s holds %v", path, found)
+			t.Errorf("%s contains the secrets %v", path, found)
 		}
 		return nil
 	})
@@ -123,9 +123,9 @@ func (c canaries) look(t *testing.T, dir string, belongs func(path string) bool)
 	return files
 }
 
-// TestNoSecretIsTold puts secrets into a cluster, uses and misuses them in every way there is, and looks for them in all that it
-// writes and says.
-func TestNoSecretIsTold(t *testing.T) {
+// TestNoSecretLeaks puts secrets into a cluster, and uses them both correctly and incorrectly. No secret may appear in the cluster's
+// files, logs or answers.
+func TestNoSecretLeaks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons and members")
 	}
@@ -136,7 +136,7 @@ func TestNoSecretIsTold(t *testing.T) {
 	api := dial(t, p.ready)
 	secrets := secretsOf(t, dir, nodes)
 
-	// Secrets of members, by name.
+	// Give the members secrets, which the definition refers to by file name.
 	given := map[string]string{}
 	for _, what := range []string{"env", "file"} {
 		text := "canary-" + what + "-" + rand.Text()
@@ -156,7 +156,7 @@ func TestNoSecretIsTold(t *testing.T) {
 	}
 	memberPids(t, api, nodes)
 
-	// Tokens, used as they should be.
+	// Create tokens and use them correctly.
 	made, err := api.CreateAccount(t.Context(), "ci", client.AccountRequest{Role: spec.RoleAdmin}, client.WriteOptions{Reason: "a test"})
 	if err != nil {
 		t.Fatal(err)
@@ -198,7 +198,7 @@ func TestNoSecretIsTold(t *testing.T) {
 		if _, err := c.Uncordon(t.Context(), nodeName(1), client.WriteOptions{}); err != nil {
 			t.Error(err)
 		}
-		// It is open when the daemon is made to tell all it does.
+		// This watch is still open when the daemon dumps its goroutines.
 		w, err := c.Watch(t.Context(), client.Events, "", 0, client.ReadOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -213,13 +213,13 @@ func TestNoSecretIsTold(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, id := range []string{"node-8.00000008", "node-9.00000009"} { // the second is one too many
+	for _, id := range []string{"node-8.00000008", "node-9.00000009"} { // the token allows only one join
 		welcome, err := api.Join(t.Context(), client.JoinRequest{Token: join.Token, ID: id, Request: string(request)})
 		if (err == nil) != (id == "node-8.00000008") {
-			t.Errorf("%s joins: %v", id, err)
+			t.Errorf("joining as %s: got the error %v, want only the first join to succeed", id, err)
 		}
 		if err == nil && welcome.GossipKeys == "" {
-			t.Error("it gets no keys of gossip")
+			t.Error("the joining node received no gossip keys")
 		}
 	}
 
@@ -228,7 +228,7 @@ func TestNoSecretIsTold(t *testing.T) {
 		misuse(t, "http://localhost", throughSocket(cfg[k].Socket), tokens)
 	}
 
-	// All that the API tells, to root.
+	// Collect everything that the API shows to root.
 	var told bytes.Buffer
 	local := &http.Client{Transport: throughSocket(cfg[0].Socket)}
 	defer local.CloseIdleConnections()
@@ -254,7 +254,7 @@ func TestNoSecretIsTold(t *testing.T) {
 		}
 		_ = resp.Body.Close()
 		if resp.StatusCode != http.StatusOK {
-			t.Errorf("%s = %d", path, resp.StatusCode)
+			t.Errorf("GET %s: got status %d, want 200", path, resp.StatusCode)
 		}
 	}
 	preview, err := api.Preview(t.Context(), client.PreviewRequest{StatefulSet: s}, client.WriteOptions{})
@@ -263,15 +263,15 @@ func TestNoSecretIsTold(t *testing.T) {
 	}
 	fmt.Fprintf(&told, "%+v", preview)
 	if found := secrets.in(told.Bytes()); len(found) > 0 {
-		t.Errorf("the API tells %v", found)
+		t.Errorf("the API reveals the secrets %v", found)
 	}
-	for _, want := range []string{"PASSWORD", "account:ci@127.0.0.1", join.ID} { // what may be told is there
+	for _, want := range []string{"PASSWORD", "account:ci@127.0.0.1", join.ID} { // public values must be present
 		if !strings.Contains(told.String(), want) {
-			t.Errorf("the API does not even tell %s: this test looks at the wrong place", want)
+			t.Errorf("the API's answers lack the public value %s, so the test is searching the wrong data", want)
 		}
 	}
 
-	// A daemon that is made to tell all it does, and one whose command line was wrong.
+	// Search the output of supd's commands, including wrong command lines, and then cause a goroutine dump.
 	bin, err := binaries()
 	if err != nil {
 		t.Fatal(err)
@@ -284,42 +284,42 @@ func TestNoSecretIsTold(t *testing.T) {
 	} {
 		out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "supd"), args...).CombinedOutput()
 		if found := secrets.in(out); len(found) > 0 {
-			t.Errorf("supd %s (%v) tells %v:\n%s", args[0], err, found, out)
+			t.Errorf("supd %s (%v) reveals the secrets %v:\n%s", args[0], err, found, out)
 		}
 	}
 	dead := p.pid(t, 1, "supd.pid")
 	if err := syscall.Kill(dead, syscall.SIGQUIT); err != nil {
 		t.Fatal(err)
 	}
-	waittest.Until(t, "the daemon has told what it did, and is gone", func() error {
+	waittest.Until(t, "the daemon has dumped its goroutines and exited", func() error {
 		if alive(dead) {
-			return fmt.Errorf("%d lives", dead)
+			return fmt.Errorf("process %d is still running", dead)
 		}
 		return nil
 	})
 	if len(p.logLines(t, nodeName(1), "SIGQUIT")) == 0 || len(p.logLines(t, nodeName(1), "goroutine ")) < 10 {
-		t.Error("there is no crash dump in the log: this test looks at the wrong place")
+		t.Error("the log has no crash dump, so the test is searching the wrong file")
 	}
 
 	if n := secrets.look(t, dir, belongs); n < 30 {
-		t.Errorf("%d files were looked at: this test looks at the wrong place", n)
+		t.Errorf("searched %d files, want at least 30: the test is searching the wrong directory", n)
 	}
 }
 
-// belongs tells where secrets may stand: the cluster's own, and the member's own copy of a file.
+// belongs reports whether a file may contain secrets. Those are the cluster's key files, and a member's own copy of a file.
 func belongs(path string) bool {
 	parts := strings.Split(path, "/")
 	return path == "secret" || (len(parts) > 1 && parts[1] == "pki") || (len(parts) > 5 && parts[1] == "run" && parts[4] == "files")
 }
 
-// throughSocket asks over a unix socket, whatever the address says.
+// throughSocket returns a transport that connects to a Unix socket, regardless of the URL's host.
 func throughSocket(path string) *http.Transport {
 	return &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return door{network: "unix", addr: path}.dial()
 	}}
 }
 
-// misuse shows tokens wherever one can stand, in requests good and bad.
+// misuse puts the tokens into every part of a request, in both valid and invalid requests.
 func misuse(t *testing.T, base string, rt http.RoundTripper, tokens map[string]string) {
 	t.Helper()
 	c := &http.Client{Transport: rt}
@@ -343,7 +343,7 @@ func misuse(t *testing.T, base string, rt http.RoundTripper, tokens map[string]s
 			t.Errorf("%s %.60s: %v", method, path, err)
 			return
 		}
-		_, _ = io.Copy(io.Discard, resp.Body) // whatever it says: to whom showed it
+		_, _ = io.Copy(io.Discard, resp.Body) // the answer goes only to the client that sent the token, so it may contain it
 		_ = resp.Body.Close()
 	}
 	for _, text := range tokens {

@@ -18,15 +18,15 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestLongChanges changes every field of a definition on a set of three that runs, and sees by /proc alone whether that did what the
-// plan had said: which members were restarted, in which order, and that never more than one was away.
+// TestLongChanges changes every field of a definition on a running set of three members. It reads only /proc to check that the plan
+// predicted which members restart and in which order, and that at most one member was down at a time.
 func TestLongChanges(t *testing.T) {
 	waittest.Long(t)
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: a change of every field: not root")
 	}
 	t.Parallel()
-	const side = 4 // sets beside each other
+	const side = 4 // number of sets that are changed concurrently
 	dir := t.TempDir()
 	word := filepath.Base(filepath.Dir(dir))
 	dev := startDev(t, dir, "--nodes", "1")
@@ -56,7 +56,7 @@ func TestLongChanges(t *testing.T) {
 	all.Wait()
 }
 
-// changed is a set whose definition is changed, again and again.
+// changed is a set whose definition is changed repeatedly.
 type changed struct {
 	t          *testing.T
 	api        *client.Client
@@ -67,7 +67,7 @@ type changed struct {
 func (c *changed) try(change servertest.Change) error {
 	was, is := change.Definitions(c.name, c.word)
 	if err := c.put(was, nil); err != nil {
-		return fmt.Errorf("before: %w", err)
+		return fmt.Errorf("applying the initial definition: %w", err)
 	}
 	p, err := c.api.Preview(c.t.Context(), client.PreviewRequest{StatefulSet: is}, client.WriteOptions{})
 	said := servertest.Effect(p, err)
@@ -75,12 +75,12 @@ func (c *changed) try(change servertest.Change) error {
 		return nil
 	}
 	before := c.lives()
-	var anew []string // in the order in which they were seen
+	var restarted []string // the restarted members, in the order in which they were seen
 	err = c.put(is, func() error {
 		now := c.lives()
-		for _, name := range slices.Backward(slices.Sorted(maps.Keys(now))) { // a busy machine may show two at once
-			if before[name] != "" && before[name] != now[name] && !slices.Contains(anew, name) {
-				anew = append(anew, name)
+		for _, name := range slices.Backward(slices.Sorted(maps.Keys(now))) { // on a busy machine, one scan may find two restarts
+			if before[name] != "" && before[name] != now[name] && !slices.Contains(restarted, name) {
+				restarted = append(restarted, name)
 			}
 		}
 		away := 0
@@ -90,7 +90,7 @@ func (c *changed) try(change servertest.Change) error {
 			}
 		}
 		if away > 1 {
-			return fmt.Errorf("%d members are away at once: of %v there are %v", away, before, now)
+			return fmt.Errorf("%d members are down at the same time: %v ran before, and %v run now", away, before, now)
 		}
 		return nil
 	})
@@ -102,13 +102,13 @@ func (c *changed) try(change servertest.Change) error {
 		want = slices.Sorted(maps.Keys(before))
 		slices.Reverse(want)
 	}
-	if !slices.Equal(anew, want) {
-		return fmt.Errorf("the plan said that members %s, but started anew are %v", said, anew)
+	if !slices.Equal(restarted, want) {
+		return fmt.Errorf("the plan said that members %s, but the restarted members are %v", said, restarted)
 	}
 	return nil
 }
 
-// lives are the members' main processes, by name.
+// lives returns the pid of each member's main process, by member name.
 func (c *changed) lives() map[string]string {
 	out := map[string]string{}
 	for i := range 6 {
@@ -120,7 +120,7 @@ func (c *changed) lives() map[string]string {
 	return out
 }
 
-// put applies a definition and waits until the set is as it says; look is called all the time meanwhile, and once after.
+// put applies a definition and waits until it is rolled out. It calls look repeatedly while it waits, and once afterwards.
 func (c *changed) put(s *spec.StatefulSet, look func() error) error {
 	ctx, cancel := context.WithTimeout(c.t.Context(), waittest.Patience)
 	defer cancel()
@@ -137,7 +137,7 @@ func (c *changed) put(s *spec.StatefulSet, look func() error) error {
 			err = look()
 		}
 		if !done && ctx.Err() != nil {
-			err = fmt.Errorf("it is not as wished: %+v", now.Status)
+			err = fmt.Errorf("the set has not reached its desired state: %+v", now.Status)
 		}
 	}
 	return err

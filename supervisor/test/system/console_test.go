@@ -131,7 +131,7 @@ func (c console) restartAll(namespace, set string) {
 	after := pids()
 
 	if len(before) == 0 || len(after) != len(before) {
-		c.Fatalf("%s had the processes %v, and has %v after its restart", set, before, after)
+		c.Fatalf("%s has the wrong number of processes: %v before its restart, and %v after it", set, before, after)
 	}
 	for i := range before {
 		if before[i] == after[i] {

@@ -15,7 +15,7 @@ import (
 // outsideHost runs no supd. Its client writes through the name primary.
 const outsideHost = 9
 
-// failoverCells are what happens to an example with failover, in this order. DESIGN.md says what each cell shows.
+// failoverCells are the scenarios for an example with failover, in the order in which they run. DESIGN.md describes each.
 var failoverCells = []databaseCell{
 	{"formed", (*database).form, true},
 	{"supd", (*database).stopSupd, false},
@@ -159,7 +159,7 @@ func (d *database) stopSupd() {
 		d.well()
 	}
 	if after := identity(); after != before {
-		d.t.Errorf("the term and the primary's PID were %s, and are %s", before, after)
+		d.t.Errorf("the term and the primary's PID changed from %s to %s", before, after)
 	}
 	numbers := w.all()[earlier-1:]
 	if failed := numbers[len(numbers)-1] - numbers[0] + 1 - len(numbers); failed != 0 || len(numbers) < 100 {
@@ -218,7 +218,7 @@ func (d *database) resize(members int) {
 	d.well()
 }
 
-// sizes also fails over with the sizes that no other cell has.
+// sizes scales the set up and down, and fails over at the sizes that no other cell covers.
 func (d *database) sizes() {
 	d.recreate()
 	d.must(1, "supctl switchover "+d.set+" --wait") // so that scaling down may have to switch over

@@ -18,10 +18,10 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestLabDatabases runs each database of testdata/hosts on three hosts with systemd, as its example's README says, while a client on
-// each host writes numbers. Whatever happens to the hosts and to the set, all that was acknowledged is read back from each member.
-// SUPD_DATABASES names them (a,b; all). Without it, redis goes through the brief cells. The examples with failover have
-// their own cells (see failoverCells).
+// TestLabDatabases runs each database of testdata/hosts on three hosts with systemd, as its example's README says, while a client on each
+// host writes numbers. After each scenario (a cell), every member must have all acknowledged numbers. SUPD_DATABASES names the databases
+// (a,b or all). Without it, the test runs only the brief cells, on redis. The examples with failover have their own cells (see
+// failoverCells).
 func TestLabDatabases(t *testing.T) {
 	waittest.Long(t)
 	chosen := os.Getenv("SUPD_DATABASES")
@@ -59,7 +59,7 @@ func chooseDatabases(t *testing.T, chosen string) (all []*database) {
 		}
 	}
 	if len(all) == 0 {
-		t.Fatalf("SUPD_DATABASES=%s: testdata/hosts has none of these", chosen)
+		t.Fatalf("SUPD_DATABASES=%s: testdata/hosts has none of these databases", chosen)
 	}
 	return all
 }
@@ -90,10 +90,10 @@ func useDatabaseImage(t testing.TB, databases ...*database) {
 type databaseCell struct {
 	name  string
 	do    func(*database)
-	brief bool // done also without SUPD_DATABASES
+	brief bool // the cell also runs without SUPD_DATABASES
 }
 
-// databaseCells are what happens to a database, in this order.
+// databaseCells are the scenarios for a database, in the order in which they run.
 var databaseCells = []databaseCell{
 	{"formed", (*database).form, true},
 	{"reboot", (*database).reboot, false},
@@ -107,19 +107,19 @@ var databaseCells = []databaseCell{
 	{"worker", (*database).worker, false},
 }
 
-// database is a set on hosts of a laboratory, and its clients.
+// database is a set on the hosts of a lab, together with its clients.
 type database struct {
-	t       *testing.T // of the cell that runs
+	t       *testing.T // the current cell's test
 	lab     *labtest.Lab
-	name    string // of its file in testdata/hosts
+	name    string // the name of its file in testdata/hosts
 	example string
 	set     string
 	more    int
-	most    int // hosts, that many members need
-	hosts   int // that there are
+	most    int // number of hosts that the set needs at its largest size
+	hosts   int // current number of hosts
 	writers []*databaseWriter
 
-	packages []string // that its hosts need
+	packages []string // the Debian packages that its hosts need
 	clients  []int    // the hosts on which a client writes
 	pool     string   // the members' addresses, if they come from an address pool
 }
@@ -193,7 +193,7 @@ func (d *database) readme() (commands []string) {
 	return commands
 }
 
-// run gives a line of the table: how each cell went.
+// run runs the cells, and returns a line of the summary table with their results.
 func (d *database) run(cells []databaseCell, brief bool) string {
 	t, line, over := d.t, fmt.Sprintf("%-15s", d.name), false
 	for _, cell := range cells {
@@ -208,7 +208,7 @@ func (d *database) run(cells []databaseCell, brief bool) string {
 			d.well()
 		})
 		d.t = t
-		if !ran { // go test -run leaves it out
+		if !ran { // go test -run has excluded the cell
 			line += fmt.Sprintf(" %s: not run;", cell.name)
 			continue
 		}
@@ -217,7 +217,7 @@ func (d *database) run(cells []databaseCell, brief bool) string {
 		line += " " + result
 		if !passed {
 			d.tell()
-			// Lost numbers are told once: what comes after is judged by itself, if the set is well.
+			// Lost numbers are reported only once, so the remaining cells can still run if the set is healthy.
 			_, err := d.sh(1, "supctl wait sts/"+d.set+" --for=ready --timeout 10s")
 			over = err != nil || len(d.writers) == 0
 		}
@@ -225,8 +225,8 @@ func (d *database) run(cells []databaseCell, brief bool) string {
 	return line
 }
 
-// form follows the README: packages are there, units are seen to on each host, the rest is typed on the first, and what secrets that
-// makes are copied to the others before a definition is applied.
+// form creates the set by following the README. The packages are already installed. It runs systemctl commands on each host and all others
+// on the first host, and copies any secrets to the other hosts before the first supctl command.
 func (d *database) form() {
 	copied := false
 	for _, command := range d.readme() {
@@ -244,7 +244,7 @@ func (d *database) form() {
 		}
 		d.must(1, command)
 	}
-	d.secrets(d.clients...) // with those of clients
+	d.secrets(d.clients...) // including the clients' secrets
 	if members := d.members(); !slices.Contains(strings.Fields(labAddresses), members[0].ip) {
 		for _, m := range members {
 			d.pool += m.ip + " "
@@ -257,18 +257,18 @@ func (d *database) form() {
 	for _, host := range d.clients {
 		d.writers = append(d.writers, startDatabaseWriter(d, host))
 	}
-	// A client that lies is found: number 0 was never written.
+	// Prove that the check can fail, by acknowledging the number 0, which no client has written.
 	d.well()
 	d.writers[0].acknowledge(0)
 	for _, m := range d.members() {
 		if missing, err := d.missing(m); err != nil || len(missing) != 1 || missing[0] != 0 {
-			d.t.Fatalf("%s is to miss the number 0, which nobody wrote, and no other: %v, %v", m.name, missing, err)
+			d.t.Fatalf("%s: got the missing numbers %v (error %v), want only 0, which was never written", m.name, missing, err)
 		}
 	}
 	d.writers[0].forget(0)
 }
 
-// unmasked is a command of the README where the laboratory has masked what packages would start.
+// unmasked adapts a README command to the lab, which masks the units that packages would start.
 func unmasked(command string) string {
 	return regexp.MustCompile(`enable --now ([\w. -]+)`).ReplaceAllString(command, "unmask $1; systemctl $0")
 }
@@ -281,17 +281,17 @@ func (d *database) secrets(hosts ...int) {
 		c := d.lab.Command(host, "sh", "-c", "base64 -d | tar -x -C /etc/supd")
 		c.Stdin = strings.NewReader(out)
 		if out, err := c.CombinedOutput(); err != nil {
-			d.t.Fatalf("h%d gets no secrets: %v: %s", host, err, out)
+			d.t.Fatalf("cannot copy the secrets to h%d: %v: %s", host, err, out)
 		}
 	}
 }
 
 func (d *database) reboot() { d.do("off 2", "boot 2") }
 
-// cut takes a host's network away until the others have given it up.
+// cut disconnects a host until the others have declared it Lost.
 func (d *database) cut() {
 	d.do("unplug 3")
-	d.until("h3 is given up", 1, "supctl get node h3 -o 'jsonpath={.status.state}' | grep Lost")
+	d.until("h3 is Lost", 1, "supctl get node h3 -o 'jsonpath={.status.state}' | grep Lost")
 	d.do("plug 3")
 	d.until("h3 is back", 1, "supctl get node h3 -o 'jsonpath={.status.state}' | grep Ready")
 }
@@ -317,12 +317,12 @@ func (d *database) lose() {
 	}
 	answer := strings.Fields(d.must(witness, fmt.Sprintf("supctl exec %s -- getent ahostsv4 %s.default.svc.cluster.local", members[1].name, d.set)))
 	if slices.Contains(answer, members[0].ip) {
-		d.t.Errorf("the set's name leads to the lost primary: %v", answer)
+		d.t.Errorf("the set's name still resolves to the lost primary: %v", answer)
 	}
 	for _, m := range members[1:] {
 		d.must(witness, "supctl wait member/"+m.name+" --for=ready --timeout 10s")
 		if !slices.Contains(answer, m.ip) || d.must(witness, d.client("numbers", m.name, m.ip)) == "" {
-			d.t.Errorf("%s serves no reads under the set's name, which leads to %v", m.name, answer)
+			d.t.Errorf("%s serves no reads under the set's name, which resolves to %v", m.name, answer)
 		}
 	}
 }
@@ -342,7 +342,7 @@ func (d *database) addHosts() {
 	}
 }
 
-// scale goes up, on as many hosts as that needs, and down again.
+// scale scales the set up, adding hosts as needed, and down again.
 func (d *database) scale() {
 	d.addHosts()
 	few := len(d.members())
@@ -352,14 +352,14 @@ func (d *database) scale() {
 	}
 }
 
-// roll restarts all members, one after the other; then it is scaled once more, for others lead now, and a member that returns finds what it left.
+// roll restarts all members in turn, and then scales once more. This time, other members lead, and a returning member finds its old data.
 func (d *database) roll() {
 	d.until("restarted", 1, fmt.Sprintf("supctl restart %s --wait --timeout 30m", d.set))
 	d.well()
 	d.scale()
 }
 
-// power takes one host's, and at last that of all.
+// power cuts the power of one host, and then of all hosts.
 func (d *database) power() {
 	d.do("cut 1", "boot 1")
 	d.well()
@@ -402,7 +402,7 @@ func (d *database) well() {
 		var missing []int
 		err := waitFor(waittest.Patience, func() (err error) {
 			if missing, err = d.missing(m); err == nil && len(missing) > 0 {
-				err = fmt.Errorf("%s misses %d acknowledged numbers, %d for one", m.name, len(missing), missing[0])
+				err = fmt.Errorf("%s lacks %d acknowledged numbers, such as %d", m.name, len(missing), missing[0])
 			}
 			return err
 		})
@@ -417,10 +417,10 @@ func (d *database) well() {
 	for _, w := range d.writers {
 		total += len(w.all())
 	}
-	d.t.Logf("%s has all of %d acknowledged numbers", d.set, total)
+	d.t.Logf("%s has all %d acknowledged numbers", d.set, total)
 }
 
-// missing are the numbers that were acknowledged before and are not read from a member.
+// missing returns the acknowledged numbers that a member does not have.
 func (d *database) missing(m databaseMember) (missing []int, err error) {
 	var acknowledged []int
 	for _, w := range d.writers {
@@ -429,7 +429,7 @@ func (d *database) missing(m databaseMember) (missing []int, err error) {
 	c := d.lab.Command(1, "sh", "-c", d.client("numbers", m.name, m.ip))
 	out, err := c.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%s can't be read: %w: %s", m.name, err, errorOutput(err))
+		return nil, fmt.Errorf("cannot read %s: %w: %s", m.name, err, errorOutput(err))
 	}
 	have := map[string]bool{}
 	for line := range strings.Lines(string(out)) {
@@ -445,13 +445,13 @@ func (d *database) missing(m databaseMember) (missing []int, err error) {
 
 const labAddresses = "10.77.0.1 10.77.0.2 10.77.0.3"
 
-// client is a command of testdata/hosts/client.sh.
+// client returns a shell command that runs testdata/hosts/client.sh.
 func (d *database) client(args ...string) string {
 	return fmt.Sprintf(`HOSTS="%s" HERE="%s" exec sh /root/hosts/client.sh %s %s`,
 		cmp.Or(d.pool, labAddresses), cmp.Or(d.pool, `$(hostname -I | cut -d" " -f1)`), d.name, strings.Join(args, " "))
 }
 
-// do gives commands to lab.sh.
+// do runs commands of lab.sh.
 func (d *database) do(commands ...string) {
 	d.t.Helper()
 	for _, command := range commands {
@@ -461,7 +461,7 @@ func (d *database) do(commands ...string) {
 	}
 }
 
-// sh types a command on a host.
+// sh runs a shell command on a host.
 func (d *database) sh(host int, command string) (string, error) {
 	began := time.Now()
 	c := d.lab.Command(host, "sh", "-c", "cd /root && "+command)
@@ -482,7 +482,7 @@ func (d *database) must(host int, command string) string {
 	return out
 }
 
-// until types a command until it ends well.
+// until repeats a command until it succeeds.
 func (d *database) until(what string, host int, command string) {
 	d.t.Helper()
 	var err error
@@ -496,7 +496,7 @@ func (d *database) until(what string, host int, command string) {
 	}
 }
 
-// tell logs what there is to know of a set that is not well.
+// tell logs diagnostics for a set that is unhealthy.
 func (d *database) tell() {
 	d.t.Helper()
 	out, err := d.sh(1, fmt.Sprintf(`exec 2>&1; supctl get nodes; supctl get members -o wide; supctl explain %[1]s

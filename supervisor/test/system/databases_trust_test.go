@@ -7,9 +7,9 @@ import (
 	"supd/supervisor/test/manualtest"
 )
 
-// The cells of TestLabDatabases that follow trust.md.
+// This file has the cells of TestLabDatabases that follow trust.md.
 
-// byManual types the commands of a section of trust.md on the first host, and returns the last one's output.
+// byManual runs the commands of a section of trust.md on the first host, and returns the last one's output.
 func (d *database) byManual(heading string) (out string) {
 	d.t.Helper()
 	for _, command := range manualtest.Commands(d.t, "../../../configs/docs/guides/trust.md", heading) {
@@ -18,11 +18,11 @@ func (d *database) byManual(heading string) (out string) {
 	return out
 }
 
-// refused types a command that must fail with these words.
+// refused runs a command that must fail with these words in its output.
 func (d *database) refused(host int, command, words string) {
 	d.t.Helper()
 	if out := d.must(host, "! "+command+" 2>&1"); !strings.Contains(out, words) {
-		d.t.Errorf("h%d# %s: %s; want %q", host, command, out, words)
+		d.t.Errorf("h%d# %s: got %s, want %q", host, command, out, words)
 	}
 }
 
@@ -36,7 +36,7 @@ func (d *database) memberOn(host int, field string) string {
 	return all[0]
 }
 
-// evict puts h3 out while it runs a member and its root has a shell in a member of h1. Then it takes h3 back.
+// evict evicts h3 while it runs a member and its root user has a shell in a member on h1. It then undoes the eviction.
 func (d *database) evict() {
 	pid := d.memberOn(3, "status.processes[0].pid")
 	d.must(3, "supctl auth create left-behind --role viewer")
@@ -45,8 +45,8 @@ func (d *database) evict() {
 	d.until("the shell is open", 3, "grep open shell")
 
 	d.byManual("Evict a node")
-	d.until("the shell is told why it ends", 3, "grep 'was evicted' shell")
-	d.until("its command has ended", 1, "! pgrep -fx 'sleep 7777'")
+	d.until("the shell reports why it was closed", 3, "grep 'was evicted' shell")
+	d.until("its command has ended", 1, "the shell's command has exited")
 	d.until("h3 has stopped its member", 3, "! test -e /proc/"+pid)
 	d.refused(3, "supctl auth create x --role admin --request-timeout 2s", "was evicted")
 	d.until("h3 says why its answers are old", 3, "supctl get members 2>&1 | grep 'may be out of date.*was evicted' | grep -v recover")
@@ -57,8 +57,8 @@ func (d *database) evict() {
 	d.until("h3 is back", 1, "supctl get node h3 | grep -w Ready")
 }
 
-// rotate changes the CA and then the secret. No member restarts, and an earlier token works on. Another machine is
-// refused with the old secret, and with a copy of h3 from before.
+// rotate rotates the CA and then the bootstrap secret. No member may restart, and an earlier token must keep working. Another machine must
+// be refused, both with the old secret and with an earlier copy of h3.
 func (d *database) rotate() {
 	const processes = `supctl get members -o 'jsonpath={range .items[*]}{.status.processes[*].pid} {.spec.epoch}{"\n"}{end}'`
 	before := d.must(1, processes)
@@ -77,18 +77,18 @@ func (d *database) rotate() {
 		supd recover --moved --confirm $(grep -o 'h3\.[0-9a-f]*' node.json); systemctl start supd`)
 	restore.Stdin = strings.NewReader(backup)
 	if out, err := restore.CombinedOutput(); err != nil {
-		d.t.Fatalf("the copy does not start: %v: %s", err, out)
+		d.t.Fatalf("the copy of h3 did not start: %v: %s", err, out)
 	}
 	d.until("the copy gets no connection", 1, logged+"certificate")
 	d.refused(other, "supctl auth create x --role admin --request-timeout 1s", "leader")
 	d.must(1, fmt.Sprintf("! supctl get nodes -o json | grep -F 10.77.0.%d", other))
 	d.do(fmt.Sprintf("cut %d", other))
 	if after := d.must(1, processes); after != before {
-		d.t.Errorf("members were\n%s\nand are\n%s", before, after)
+		d.t.Errorf("members before the rotation:\n%s\nmembers after it:\n%s", before, after)
 	}
 }
 
-// worker joins a host that runs a fenced member and can do nothing else. After its eviction the member moves.
+// worker joins a host as a worker, which may run a fenced member and do nothing else. After its eviction, the member must move.
 func (d *database) worker() {
 	host := d.hosts + 1
 	name := fmt.Sprintf("h%d", host)

@@ -14,19 +14,19 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// databaseWriter is the client on one host: it writes ever greater numbers, and this keeps those that were acknowledged. When the host
-// ends so does the client; it is started again as soon as the host runs.
+// databaseWriter runs the client on one host, which writes increasing numbers, and records the numbers that were acknowledged. The client
+// dies with its host, and is restarted as soon as the host is back.
 type databaseWriter struct {
 	host  int
-	first int // its numbers are from here on, and no other's
+	first int // start of its range of numbers, which no other writer uses
 	next  int // the first number that it has not tried
 	stop  func()
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	acked  []int
-	times  []time.Time   // of all acknowledgements
-	more   chan struct{} // closed when there is one more
-	silent string        // what its last program said as it ended
+	times  []time.Time   // the time of each acknowledgement
+	more   chan struct{} // closed at the next acknowledgement
+	silent string        // the error with which the client last exited
 }
 
 func startDatabaseWriter(d *database, host int) *databaseWriter {
@@ -55,7 +55,7 @@ func (w *databaseWriter) start(d *database) {
 	}()
 }
 
-// write runs a client from a number on until it ends. It gives the first number that it has not tried.
+// write runs a client that starts at the number next, until the client exits. It returns the first number that was not tried.
 func (w *databaseWriter) write(ctx context.Context, d *database, next int) int {
 	c := d.lab.Command(w.host, "sh", "-c", d.client("writes", strconv.Itoa(next)))
 	var said strings.Builder
@@ -69,7 +69,7 @@ func (w *databaseWriter) write(ctx context.Context, d *database, next int) int {
 		w.fails(err.Error())
 		return next
 	}
-	ended := context.AfterFunc(ctx, func() { _ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }) // gone: it has ended by itself
+	ended := context.AfterFunc(ctx, func() { _ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }) // an error means that the client has already exited
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if n, err := strconv.Atoi(lines.Text()); err == nil {
 			w.acknowledge(n)
@@ -80,7 +80,7 @@ func (w *databaseWriter) write(ctx context.Context, d *database, next int) int {
 	if err := c.Wait(); err != nil {
 		w.fails(err.Error() + ": " + said.String())
 	}
-	return next + 1000 // it may have tried some without an answer
+	return next + 1000 // the client may have tried further numbers without getting an answer
 }
 
 func (w *databaseWriter) fails(why string) {
@@ -97,14 +97,14 @@ func (w *databaseWriter) acknowledge(n int) {
 	w.more = make(chan struct{})
 }
 
-// forget takes numbers off the list.
+// forget removes numbers from the list of acknowledged ones.
 func (w *databaseWriter) forget(numbers ...int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.acked = slices.DeleteFunc(w.acked, func(n int) bool { return slices.Contains(numbers, n) })
 }
 
-// all are the numbers that were acknowledged so far.
+// all returns the numbers that have been acknowledged so far.
 func (w *databaseWriter) all() []int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -133,7 +133,7 @@ func (w *databaseWriter) awaitMore(t testing.TB) {
 		case <-time.After(waittest.Patience):
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			t.Fatalf("no number of h%d's client is acknowledged any more: %s", w.host, w.silent)
+			t.Fatalf("the writes of the client on h%d are no longer acknowledged: %s", w.host, w.silent)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func withoutSupd(env []string) []string {
 	return slices.DeleteFunc(env, func(e string) bool { return strings.HasPrefix(e, "SUPD_") || strings.HasPrefix(e, "NOTIFY_SOCKET=") })
 }
 
-// builtIn is where binaries has put them; "": no test has asked for them.
+// builtIn is the directory into which binaries has built the programs, or "" if no test has needed them.
 var builtIn string
 
 // binaries builds supd and supd-keeper once for all tests.
@@ -82,7 +82,7 @@ func TestMain(m *testing.M) {
 type devProcess struct {
 	cmd    *exec.Cmd
 	dir    string
-	ready  string // the address of the ready line
+	ready  string // the address from the ready line
 	stderr *bytes.Buffer
 }
 
@@ -91,7 +91,7 @@ func startDev(t testing.TB, dir string, args ...string) *devProcess {
 	return startDevAs(t, 0, dir, args...)
 }
 
-// startDevAs starts it as another user; 0 is this one, whoever that is.
+// startDevAs starts supd dev as another user. A uid of 0 means the current user, even if that is not root.
 func startDevAs(t testing.TB, uid uint32, dir string, args ...string) *devProcess {
 	t.Helper()
 	bin, err := binaries()
@@ -101,7 +101,7 @@ func startDevAs(t testing.TB, uid uint32, dir string, args ...string) *devProces
 	return startDevOf(t, bin, uid, dir, args...)
 }
 
-// startDevOf starts that of a build.
+// startDevOf starts the supd dev of the build in bin.
 func startDevOf(t testing.TB, bin string, uid uint32, dir string, args ...string) *devProcess {
 	t.Helper()
 	p := &devProcess{dir: dir, stderr: new(bytes.Buffer)}
@@ -125,11 +125,11 @@ func startDevOf(t testing.TB, bin string, uid uint32, dir string, args ...string
 			return p
 		}
 	}
-	t.Fatalf("supd dev never got ready: %s", p.stderr)
+	t.Fatalf("supd dev never became ready: %s", p.stderr)
 	return nil
 }
 
-// end presses Ctrl-C and waits.
+// end sends SIGINT, as Ctrl-C does, and waits for supd dev to exit.
 func (p *devProcess) end(t testing.TB) {
 	t.Helper()
 	if p.cmd.ProcessState != nil {
@@ -143,7 +143,7 @@ func (p *devProcess) end(t testing.TB) {
 	}
 }
 
-// pid reads a pid file of node k; 0 when there is none.
+// pid reads a pid file of node k. It returns 0 if the file does not exist.
 func (p *devProcess) pid(t testing.TB, k int, name string) int {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(p.dir, nodeName(k), name))
@@ -160,14 +160,14 @@ func (p *devProcess) pid(t testing.TB, k int, name string) int {
 	return n
 }
 
-// alive reports whether a process runs; one that only awaits its burial does not.
+// alive reports whether a process is running. A zombie does not count.
 func alive(pid int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	_, rest, ok := strings.Cut(string(b), ") ")
 	return err == nil && ok && !strings.HasPrefix(rest, "Z") && !strings.HasPrefix(rest, "X")
 }
 
-// set is a set that needs nothing but sleep.
+// set returns a set whose members only run sleep.
 func set(replicas int) *spec.StatefulSet {
 	s := &spec.StatefulSet{
 		APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet,
@@ -212,16 +212,16 @@ func dial(t testing.TB, addr string) *client.Client {
 	return api
 }
 
-func TestDevLife(t *testing.T) {
+func TestDevLifecycle(t *testing.T) {
 	t.Parallel()
-	// A path longer than a socket address, as homes may be.
+	// Use a path that is too long for a socket address, as a home directory can be.
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long-", 20))
 	p := startDev(t, dir, "--nodes", "3")
 	if want := "unix://" + filepath.Join(dir, "node-1", "supd.sock"); p.ready != want {
-		t.Errorf("ready: %s, want %s", p.ready, want)
+		t.Errorf("got the address %s, want %s", p.ready, want)
 	}
 	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o711 {
-		t.Errorf("directory: %v, %v", info.Mode(), err)
+		t.Errorf("the directory has the mode %v (error %v), want 0711", info.Mode(), err)
 	}
 	api := dial(t, p.ready)
 	if _, _, err := api.PutStatefulSet(t.Context(), set(3), client.WriteOptions{}); err != nil {
@@ -236,15 +236,15 @@ func TestDevLife(t *testing.T) {
 	}
 	out, err := exec.Command(filepath.Join(bin, "supd"), "dev", "--dir", dir).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "is in use by another supd dev") {
-		t.Errorf("got %v: %s", err, out)
+		t.Errorf("got %v: %s, want a refusal because the directory is in use", err, out)
 	}
 
-	t.Log("a killed keeper is back at once")
+	t.Log("a killed keeper is restarted immediately")
 	old := p.pid(t, 2, "keeper.pid")
 	if err := syscall.Kill(old, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	waittest.Until(t, "another keeper", func() error {
+	waittest.Until(t, "a new keeper is running", func() error {
 		now := p.pid(t, 2, "keeper.pid")
 		if now == old || !alive(now) {
 			return fmt.Errorf("keeper.pid holds %d", now)
@@ -257,14 +257,14 @@ func TestDevLife(t *testing.T) {
 		return err
 	})
 
-	t.Log("a killed daemon is not, and touches no member")
+	t.Log("a killed daemon is not restarted, and its members keep running")
 	dead := p.pid(t, 3, "supd.pid")
 	if err := syscall.Kill(dead, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	waittest.Until(t, "the daemon is dead", func() error {
 		if alive(dead) {
-			return errors.New("it lives")
+			return errors.New("the daemon is still running")
 		}
 		return nil
 	})
@@ -273,12 +273,12 @@ func TestDevLife(t *testing.T) {
 		t.Fatal(err)
 	}
 	third := dial(t, "unix://"+filepath.Join(dir, "node-3", "supd.sock"))
-	waittest.Until(t, "brought back by hand", func() error { return third.Ready(t.Context()) })
+	waittest.Until(t, "the manually restarted daemon is ready", func() error { return third.Ready(t.Context()) })
 	if got := memberPids(t, third, 3); fmt.Sprint(got) != fmt.Sprint(pids) {
-		t.Errorf("members have pids %v, had %v", got, pids)
+		t.Errorf("got the member pids %v, want %v as before", got, pids)
 	}
 
-	t.Log("Ctrl-C stops members, daemons and keepers, whoever started them")
+	t.Log("Ctrl-C stops members, daemons and keepers, including those that were started manually")
 	var keepers, daemons []int
 	for k := 1; k <= 3; k++ {
 		keepers = append(keepers, p.pid(t, k, "keeper.pid"))
@@ -286,7 +286,7 @@ func TestDevLife(t *testing.T) {
 	}
 	p.end(t)
 	if err := by.Wait(); err != nil {
-		t.Errorf("the daemon brought back by hand: %v", err)
+		t.Errorf("the manually restarted daemon failed: %v", err)
 	}
 	for what, list := range map[string][]int{"member": pids, "keeper": keepers, "daemon": daemons} {
 		for _, pid := range list {
@@ -296,14 +296,14 @@ func TestDevLife(t *testing.T) {
 		}
 	}
 
-	t.Log("the same directory resumes, with as many nodes, and members start again")
+	t.Log("the same directory resumes with the same number of nodes, and the members start again")
 	again := startDev(t, dir, "--detach-members")
 	if again.ready != p.ready {
-		t.Errorf("ready: %s, was %s", again.ready, p.ready)
+		t.Errorf("got the address %s, want %s as before", again.ready, p.ready)
 	}
 	pids = memberPids(t, api, 3)
 
-	t.Log("--detach-members leaves members and keepers")
+	t.Log("--detach-members leaves members and keepers running")
 	again.end(t)
 	for _, pid := range pids {
 		if !alive(pid) {
@@ -312,7 +312,7 @@ func TestDevLife(t *testing.T) {
 	}
 	last := startDev(t, dir)
 	if got := memberPids(t, api, 3); fmt.Sprint(got) != fmt.Sprint(pids) {
-		t.Errorf("members have pids %v, had %v", got, pids)
+		t.Errorf("got the member pids %v, want %v as before", got, pids)
 	}
 	last.end(t)
 	for _, pid := range pids {
@@ -322,14 +322,14 @@ func TestDevLife(t *testing.T) {
 	}
 }
 
-// TestDevReadyLineIsForAShell: people paste it, wherever their directory is.
+// TestDevReadyLineIsForAShell checks that users can paste the ready line into a shell, whatever characters the path contains.
 func TestDevReadyLineIsForAShell(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "it's a dir")
 	p := startDev(t, dir, "--nodes", "1")
 	out, err := exec.CommandContext(t.Context(), "/bin/sh", "-c", "export SUPCTL_ADDR="+p.ready+`; printf %s "$SUPCTL_ADDR"`).CombinedOutput()
 	if want := "unix://" + filepath.Join(dir, "node-1", "supd.sock"); err != nil || string(out) != want {
-		t.Errorf("the shell makes %q of it, %v; want %q", out, err, want)
+		t.Errorf("the shell reads the address as %q (error %v), want %q", out, err, want)
 	}
 }
 
@@ -374,7 +374,7 @@ func TestDevThatFailsToStartLeavesNoKeeper(t *testing.T) {
 	defer taken.Close()
 	out, err := exec.Command(p.cmd.Path, "dev", "--dir", p.dir).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "node-2 exited during startup") {
-		t.Fatalf("got %v: %s", err, out)
+		t.Fatalf("got %v: %s, want an error that node-2 exited during startup", err, out)
 	}
 	for k := 1; k <= 2; k++ {
 		if pid := p.pid(t, k, "keeper.pid"); alive(pid) {

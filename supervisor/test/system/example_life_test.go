@@ -53,7 +53,7 @@ func (l *exampleLife) runStep(step func()) {
 	}
 }
 
-// checkHistory checks that each member has its first paths, and none of the writes that the restore has discarded.
+// checkHistory checks that each member still has its original paths, and none of the writes that the restore has discarded.
 func (l *exampleLife) checkHistory() {
 	for _, m := range l.members() {
 		if got := l.volumePaths(m); got != l.paths[m.name] {

@@ -23,7 +23,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// door is a listener of a node.
+// door is one of a node's listening sockets.
 type door struct{ node, what, network, addr string }
 
 func doorsOf(t *testing.T, p *devProcess, nodes int) (doors []door) {
@@ -64,7 +64,7 @@ func (d door) dial() (net.Conn, error) {
 	return net.DialTimeout("unix", short, 5*time.Second)
 }
 
-// garbage is what strangers and broken programs send, in one piece each.
+// garbage returns messages that scanners and broken programs might send.
 func garbage(r *rand.Rand) [][]byte {
 	noise := func(n int) []byte {
 		b := make([]byte, n)
@@ -74,7 +74,7 @@ func garbage(r *rand.Rand) [][]byte {
 		return b
 	}
 	huge := func(head ...byte) []byte { return append(head, noise(4000)...) }
-	hello := append([]byte{22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3}, noise(200)...) // a ClientHello that is cut
+	hello := append([]byte{22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3}, noise(200)...) // a truncated ClientHello
 	packet := binary.BigEndian.AppendUint16(nil, 40)
 	return [][]byte{
 		{},
@@ -98,8 +98,8 @@ func garbage(r *rand.Rand) [][]byte {
 	}
 }
 
-// pour sends each piece to a door by a connection of its own, and looks what comes back for a moment; some connections stay
-// open and say a byte now and then until ctx ends.
+// pour sends each message of garbage to a listener on its own connection, and waits briefly for an answer. Some connections stay open and
+// send an occasional byte until ctx ends.
 func (d door) pour(ctx context.Context, r *rand.Rand) error {
 	var slow []net.Conn
 	defer func() {
@@ -113,16 +113,16 @@ func (d door) pour(ctx context.Context, r *rand.Rand) error {
 		}
 		c, err := d.dial()
 		if err != nil {
-			return fmt.Errorf("piece %d: %w", i, err)
+			return fmt.Errorf("message %d: %w", i, err)
 		}
 		_ = c.SetDeadline(time.Now().Add(5 * time.Second))
-		_, _ = c.Write(b) // it may have hung up
+		_, _ = c.Write(b) // the server may have closed the connection
 		if i%3 == 0 && d.network != "udp" {
 			slow = append(slow, c)
 			continue
 		}
 		_ = c.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
-		_, _ = c.Read(make([]byte, 4096)) // whatever it says
+		_, _ = c.Read(make([]byte, 4096)) // the answer does not matter
 		_ = c.Close()
 	}
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -135,12 +135,12 @@ func (d door) pour(ctx context.Context, r *rand.Rand) error {
 		}
 		for _, c := range slow {
 			_ = c.SetDeadline(time.Now().Add(time.Second))
-			_, _ = c.Write([]byte{'a'}) // as above
+			_, _ = c.Write([]byte{'a'}) // the server may have closed the connection
 		}
 	}
 }
 
-// logLines are the lines of a node's log that hold something.
+// logLines returns the lines of a node's log that contain the given text.
 func (p *devProcess) logLines(t *testing.T, node, with string) (lines []string) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(p.dir, node, "supd.log"))
@@ -155,9 +155,9 @@ func (p *devProcess) logLines(t *testing.T, node, with string) (lines []string) 
 	return lines
 }
 
-// TestGarbageAtEveryDoor: what strangers and broken programs send to a running cluster is refused and said once; daemons, keepers
-// and members live on as they were, and writes go on.
-func TestGarbageAtEveryDoor(t *testing.T) {
+// TestGarbageOnEveryPort sends garbage to every listener of a running cluster. Each node must reject it and log that at most once a
+// minute. No daemon, keeper or member may restart, and writes must continue.
+func TestGarbageOnEveryPort(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons and members")
 	}
@@ -190,7 +190,7 @@ func TestGarbageAtEveryDoor(t *testing.T) {
 		})
 	}
 	for i := range 40 {
-		waittest.Until(t, "a write meanwhile", func() error {
+		waittest.Until(t, "a write succeeds during the garbage", func() error {
 			_, err := api.LabelNode(t.Context(), nodeName(1), client.Labels{Set: map[string]string{"n": fmt.Sprint(i)}}, client.WriteOptions{})
 			return err
 		})
@@ -201,7 +201,7 @@ func TestGarbageAtEveryDoor(t *testing.T) {
 	minutes := 1 + int(time.Since(began)/time.Minute)
 
 	if got := memberPids(t, api, 3); !slices.Equal(got, members) {
-		t.Errorf("members are %v, were %v", got, members)
+		t.Errorf("got the member pids %v, want %v as before", got, members)
 	}
 	list, _, err := client.List[spec.Member](t.Context(), api, client.Members, client.ReadOptions{})
 	if err != nil {
@@ -219,28 +219,28 @@ func TestGarbageAtEveryDoor(t *testing.T) {
 	for k := 1; k <= nodes; k++ {
 		node := nodeName(k)
 		if got := []int{p.pid(t, k, "supd.pid"), p.pid(t, k, "keeper.pid")}; !slices.Equal(got, daemons[2*k-2:2*k]) || !alive(got[0]) || !alive(got[1]) {
-			t.Errorf("supd and keeper of %s are %v, were %v", node, got, daemons[2*k-2:2*k])
+			t.Errorf("supd and the keeper of %s have the pids %v, want %v as before, both running", node, got, daemons[2*k-2:2*k])
 		}
 		for _, what := range []string{"API connection failed the TLS handshake", "rejected Raft connection"} {
 			if got := p.logLines(t, node, what); len(got) == 0 || len(got) > minutes {
-				t.Errorf("%s says %q %d times in %d minutes, want once a minute:\n%s", node, what, len(got), minutes, strings.Join(got, ""))
+				t.Errorf("%s logged %q %d times in %d minutes, want once a minute:\n%s", node, what, len(got), minutes, strings.Join(got, ""))
 			}
 		}
 		if got := p.logLines(t, node, "panic"); len(got) > 0 {
 			t.Errorf("%s: %s", node, got)
 		}
 		if got := len(p.logLines(t, node, "")) - before[node]; got > 60*minutes {
-			t.Errorf("%s wrote %d lines into its log meanwhile:\n%s", node, got, strings.Join(p.logLines(t, node, "")[before[node]:], ""))
+			t.Errorf("%s logged %d lines during the garbage, want at most 60 a minute:\n%s", node, got, strings.Join(p.logLines(t, node, "")[before[node]:], ""))
 		}
 	}
 	for _, d := range doorsOf(t, p, nodes) {
 		if err := d.answers(t.Context()); err != nil {
-			t.Errorf("%s, afterwards: %v", d, err)
+			t.Errorf("%s does not work after the garbage: %v", d, err)
 		}
 	}
 }
 
-// answers reports whether a door still does its work.
+// answers returns nil if a listener still works.
 func (d door) answers(ctx context.Context) error {
 	if d.what == "the keeper's socket" {
 		k := keeper.Dial(d.addr)
@@ -254,7 +254,7 @@ func (d door) answers(ctx context.Context) error {
 	}
 	defer c.Close()
 	if d.what != "DNS" {
-		return nil // that the cluster works tells the rest
+		return nil // the other listeners must work, because the cluster does
 	}
 	ask := []byte{0xab, 0xcd, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 3, 'w', 'e', 'b', 7, 'd', 'e', 'f', 'a', 'u', 'l', 't', 3, 's', 'v', 'c', 7, 'c', 'l', 'u', 's', 't', 'e', 'r', 5, 'l', 'o', 'c', 'a', 'l', 0, 0, 1, 0, 1}
 	want := 0
@@ -267,13 +267,13 @@ func (d door) answers(ctx context.Context) error {
 	}
 	got := make([]byte, 4096)
 	n, err := c.Read(got)
-	if err == nil && want == 2 && n == 2 { // the length came alone
+	if err == nil && want == 2 && n == 2 { // the length prefix arrived separately
 		var more int
 		more, err = c.Read(got[n:])
 		n += more
 	}
 	if err != nil || n < want+12 || got[want] != 0xab || got[want+1] != 0xcd {
-		return errors.Join(err, fmt.Errorf("it answers %x", got[:n]))
+		return errors.Join(err, fmt.Errorf("got %x, want an answer to the DNS query", got[:n]))
 	}
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestLabAddressPool has members with addresses of their own on h1 and h2, and calls them from h3. What it believes comes
-// from their answers and from the hosts' kernels.
+// TestLabAddressPool runs members with their own addresses on h1 and h2, and calls them from h3. It relies on their answers and on the
+// state of the hosts' kernels.
 func TestLabAddressPool(t *testing.T) {
 	waittest.Long(t)
 	h := &manualHosts{t: t, lab: labtest.New(t, "addresses of a pool")}
@@ -31,14 +31,14 @@ func TestLabAddressPool(t *testing.T) {
 		name string
 		run  func(*manualHosts)
 	}{
-		{"a set takes the pool by a rollout", enterPool},
-		{"all reach each other", reachMembers},
-		{"another network", reachAnotherNetwork},
-		{"new keepers", replaceKeepers},
-		{"the host is changed", sabotagePoolHost},
-		{"the cable is out for a moment", flapCable},
-		{"a host is cut off", cutOffPoolHost},
-		{"nothing is left", leavePool},
+		{"a rollout moves a set into the pool", enterPool},
+		{"all hosts and members reach each other", reachMembers},
+		{"members reach another network", reachAnotherNetwork},
+		{"links survive a new keeper", replaceKeepers},
+		{"damaged links are repaired", sabotagePoolHost},
+		{"members survive a brief link failure", flapCable},
+		{"a cut-off host withdraws its addresses", cutOffPoolHost},
+		{"deleting the set leaves nothing behind", leavePool},
 	} {
 		if !t.Run(part.name, func(t *testing.T) {
 			h.t = t
@@ -51,10 +51,10 @@ func TestLabAddressPool(t *testing.T) {
 	}
 }
 
-// poolMembers are the addresses of echo-0, echo-1 and echo-2: a rollout begins with the highest ordinal.
+// poolMembers are the addresses of echo-0, echo-1 and echo-2. They are out of order because a rollout begins with the highest ordinal.
 var poolMembers = []string{"10.77.0.130", "10.77.0.129", "10.77.0.131"}
 
-// allAnswer waits until each member answers host n at its address, and sees that host's.
+// allAnswer waits until host n reaches each member at its address, and the member sees that host's address as the source.
 func (h *manualHosts) allAnswer(n int) {
 	h.t.Helper()
 	for o, ip := range poolMembers {
@@ -101,7 +101,7 @@ func reachAnotherNetwork(h *manualHosts) {
 }
 
 func replaceKeepers(h *manualHosts) {
-	const link = "supctl exec echo-0 -- ip -o link show eth0" // which names the other end by a number that is never reused
+	const link = "supctl exec echo-0 -- ip -o link show eth0" // the output includes the peer's interface index, which is never reused
 	before := h.must(1, link)
 	for _, replace := range []string{"systemctl kill -s KILL --kill-whom=main supd-keeper", "supctl node upgrade-keeper h1"} {
 		h.must(1, replace)
@@ -111,7 +111,7 @@ func replaceKeepers(h *manualHosts) {
 		h.until(1, "pgrep -f '^perl.*echo-0' | grep -vx "+pid)
 		h.allAnswer(3)
 		if after := h.must(1, link); after != before {
-			h.t.Errorf("after %s and a restart in place the link is %s; it was %s", replace, after, before)
+			h.t.Errorf("after %s and a restart in place, got the link %s, want %s as before", replace, after, before)
 		}
 	}
 }
@@ -139,8 +139,7 @@ func flapCable(h *manualHosts) {
 // holdsNoAddress succeeds on a host that has no member's link, and answers for no member.
 const holdsNoAddress = "! ip link | grep supd && ! ip neighbor show proxy | grep ."
 
-// cutOffPoolHost has the guard take the addresses away: supd is stopped, and the keeper, which holds the namespaces,
-// hangs.
+// cutOffPoolHost checks that the guard withdraws the addresses while supd is stopped and the keeper, which holds the namespaces, hangs.
 func cutOffPoolHost(h *manualHosts) {
 	h.must(1, `mkdir -p /run/systemd/system/supd-keeper.service.d && printf '[Service]\nWatchdogSec=0\n' >/run/systemd/system/supd-keeper.service.d/hang.conf`)
 	h.must(1, "systemctl daemon-reload && systemctl restart supd-keeper && systemctl stop supd && systemctl kill -s STOP --kill-whom=main supd-keeper")

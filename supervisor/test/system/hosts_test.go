@@ -22,7 +22,7 @@ func TestLabHostsManual(t *testing.T) {
 	h := newManualHosts(t)
 	commands := manualtest.Commands(t, "../../../configs/docs/guides/cluster.md", "A cluster of several machines")
 	if got := strings.Join(commands, "\n"); !strings.HasPrefix(got, "supd init\nsupd join TOKEN\nsupctl get nodes\nsupctl apply ") {
-		t.Fatalf("the manual has other commands than this test knows the hosts of:\n%s", got)
+		t.Fatalf("the manual's commands have changed, so the test does not know on which hosts to run them:\n%s", got)
 	}
 	out := h.must(1, commands[0])
 	join := regexp.MustCompile(`(?m)^ +(supd join supd-join-\S+)$`).FindStringSubmatch(out)
@@ -30,7 +30,7 @@ func TestLabHostsManual(t *testing.T) {
 		t.Fatalf("%s prints no command for the other hosts:\n%s", commands[0], out)
 	}
 	if out, err := h.run(2, join[1][:len(join[1])-8]+"00000000"); err == nil {
-		t.Errorf("a wrong token is taken: %s", out)
+		t.Errorf("a wrong token was accepted: %s", out)
 	}
 	if out := h.must(2, "systemctl is-enabled supd; ls -A /var/lib/supd; cat /etc/supd/supd.yaml /etc/supd/supd.d/* 2>/dev/null | grep -c 10.77; true"); strings.TrimSpace(out) != "disabled\n0" {
 		t.Errorf("a refused token has changed the host: %s", out)
@@ -50,19 +50,19 @@ func TestLabHostsManual(t *testing.T) {
 	for member := range 3 {
 		ip := h.must(1, fmt.Sprintf("supctl get member web-%d -o 'jsonpath={.spec.ip}'", member))
 		if !strings.HasPrefix(ip, address) {
-			t.Errorf("web-%d has the address %s", member, ip)
+			t.Errorf("web-%d has the address %s, want a host's address", member, ip)
 		}
-		for asker := range 3 { // each on a host of its own
+		for asker := range 3 { // each member runs on a different host
 			name := fmt.Sprintf("web-%d.web.default.svc.cluster.local", member)
 			out := h.must(asker+1, fmt.Sprintf("supctl exec web-%d -- getent hosts %s", asker, name))
 			if !strings.HasPrefix(out, strings.TrimSpace(ip)+" ") {
-				t.Errorf("web-%d finds %s at %q; want %s", asker, name, out, ip)
+				t.Errorf("web-%d resolves %s to %q, want %s", asker, name, out, ip)
 			}
 		}
 	}
 	if ips := h.must(1, "supctl get members -o 'jsonpath={.items[*].spec.ip}'"); len(strings.Fields(ips)) != 3 ||
 		!strings.Contains(ips, address+"1") || !strings.Contains(ips, address+"2") || !strings.Contains(ips, address+"3") {
-		t.Errorf("the members have the addresses %s", ips)
+		t.Errorf("the members have the addresses %s, want one of each host", ips)
 	}
 	for _, part := range []struct {
 		name string
@@ -88,13 +88,13 @@ func TestLabHostsManual(t *testing.T) {
 	}
 }
 
-// upgradeByManual has one host's keeper and daemon become the installed ones. No member notices it.
+// upgradeByManual switches one host's keeper and daemon to the installed programs. No member may restart.
 func upgradeByManual(h *manualHosts) {
 	before := h.members()
 	h.typed("guides/install.md", "Upgrade", 1)
 	h.well()
 	if after := h.members(); after != before {
-		h.t.Errorf("members were\n%s\nand are after an upgrade\n%s", before, after)
+		h.t.Errorf("members before the upgrade:\n%s\nmembers after the upgrade:\n%s", before, after)
 	}
 }
 
@@ -321,7 +321,7 @@ type manualHosts struct {
 func newManualHosts(t *testing.T) *manualHosts {
 	t.Helper()
 	h := &manualHosts{t: t, lab: labtest.New(t, "the manual's cluster of several machines")}
-	// The commands name files of the source.
+	// The manual's commands refer to files in the source tree.
 	if err := os.CopyFS(h.lab.Layer()+"/root/configs/examples/web", os.DirFS("../../../configs/examples/web")); err != nil {
 		t.Fatal(err)
 	}
@@ -331,7 +331,7 @@ func newManualHosts(t *testing.T) *manualHosts {
 	return h
 }
 
-// run types a command on a host.
+// run runs a shell command on a host.
 func (h *manualHosts) run(n int, command string) (string, error) {
 	began := time.Now()
 	out, err := h.lab.Command(n, "sh", "-c", "cd /root && "+command).CombinedOutput()
@@ -348,7 +348,7 @@ func (h *manualHosts) must(n int, command string) string {
 	return out
 }
 
-// until types a command again until it succeeds.
+// until repeats a command until it succeeds.
 func (h *manualHosts) until(n int, command string) {
 	h.t.Helper()
 	waittest.Until(h.t, command, func() error {
@@ -389,24 +389,24 @@ func (h *manualHosts) wellOn(hosts ...int) {
 	}
 }
 
-// members are the processes that run: a node, a number and an epoch for each.
+// members lists the node, pid and epoch of each member.
 func (h *manualHosts) members() string {
 	h.t.Helper()
 	return h.must(1, `supctl get members -o 'jsonpath={range .items[*]}{.spec.node} {.status.processes[0].pid} {.spec.epoch}{"\n"}{end}'`)
 }
 
-// commands are those of a section of the manual, so many.
+// commands returns the commands of a section of the manual, and fails unless there are n.
 func (h *manualHosts) commands(page, heading string, n int) []string {
 	h.t.Helper()
 	commands := manualtest.Commands(h.t, "../../../configs/docs/"+page, heading)
-	commands = slices.DeleteFunc(commands, func(c string) bool { return c == "make install" }) // which the laboratory has done
+	commands = slices.DeleteFunc(commands, func(c string) bool { return c == "make install" }) // the lab has already done that
 	if len(commands) != n {
-		h.t.Fatalf("%s has other commands below %q than this test knows the hosts of: %q", page, heading, commands)
+		h.t.Fatalf("the commands of %s below %q have changed, so the test does not know on which hosts to run them: %q", page, heading, commands)
 	}
 	return commands
 }
 
-// typed types a section's commands, each on its host.
+// typed runs a section's commands, each on the corresponding host.
 func (h *manualHosts) typed(page, heading string, hosts ...int) {
 	h.t.Helper()
 	for i, command := range h.commands(page, heading, len(hosts)) {
@@ -414,7 +414,7 @@ func (h *manualHosts) typed(page, heading string, hosts ...int) {
 	}
 }
 
-// confirmed adds to a command what one types when it asks for a name.
+// confirmed adds --confirm to a command that would otherwise prompt for a name.
 func confirmed(command string) string {
 	if words := strings.Fields(command); strings.Contains(command, " abandon ") || strings.Contains(command, " forget ") {
 		return command + " --confirm " + words[len(words)-1]
@@ -422,17 +422,17 @@ func confirmed(command string) string {
 	return command
 }
 
-// recovered is what a line of supd recover says.
+// recovered returns the value of a labelled line in the output of supd recover.
 func recovered(t *testing.T, out, line string) string {
 	t.Helper()
 	m := regexp.MustCompile(`(?m)^` + line + `: +(\S+)`).FindStringSubmatch(out)
 	if m == nil {
-		t.Fatalf("supd recover does not tell the %s", line)
+		t.Fatalf("supd recover did not print the %s", line)
 	}
 	return m[1]
 }
 
-// furthest finds the host, from 1, that has the greatest position, and what the others have, as --seen takes it.
+// furthest returns the number (from 1) of the host with the highest position, and the other positions in the format of --seen.
 func furthest(t *testing.T, positions []string) (best int, others string) {
 	t.Helper()
 	var most [2]int

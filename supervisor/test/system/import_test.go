@@ -23,8 +23,8 @@ type importHost struct {
 	config string // the node's configuration file
 }
 
-// TestLongImportGuide follows the guide with Debian's PostgreSQL and MariaDB. Each is refused while it runs, and has its rows
-// afterwards.
+// TestLongImportGuide follows the guide with Debian's PostgreSQL and MariaDB. The import must be refused while the server runs, and must
+// keep all rows once the server is stopped.
 func TestLongImportGuide(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
@@ -48,7 +48,7 @@ func TestLongImportGuide(t *testing.T) {
 		h.must(psql + "'CREATE TABLE t AS SELECT generate_series(1, 1000) n'")
 
 		h.follow("PostgreSQL", "postgres", func() {
-			h.want(psql+"'INSERT INTO t VALUES (1001)'", "INSERT 0 1") // the refusal did it no harm
+			h.want(psql+"'INSERT INTO t VALUES (1001)'", "INSERT 0 1") // the refused import has not harmed the server
 			stop()
 		})
 		h.want(`supctl exec postgres-0 -- psql -XAt -c "SELECT sum(n), current_setting('work_mem') FROM t"`, "501501|7MB")
@@ -175,8 +175,8 @@ func (h *importHost) serve(user string, signal syscall.Signal, line, probe strin
 
 var importedUID = regexp.MustCompile(`(?m)^Found as \S+\.([0-9a-f]{8})$`)
 
-// follow types a section of the guide. In the place of its systemctl command, it checks that the section's import is
-// refused, and calls stop.
+// follow runs the commands of a section of the guide. Instead of its systemctl command, it checks that the section's import is refused,
+// and calls stop.
 func (h *importHost) follow(heading, set string, stop func()) {
 	h.t.Helper()
 	const page, sampleUID = repository + "/configs/docs/guides/import.md", "1a2b3c4d"
@@ -216,7 +216,7 @@ func (h *importHost) follow(heading, set string, stop func()) {
 				expectedWarnings = 1
 			}
 			if missing := c.Missing(shown); missing != nil || strings.Count(out, "warning") != expectedWarnings {
-				h.t.Fatalf("%s: a warning, or missing lines %q, in\n%s", c.Command, missing, out)
+				h.t.Fatalf("%s: the output has the wrong number of warnings, or lacks the lines %q:\n%s", c.Command, missing, out)
 			}
 		}
 	}
@@ -231,7 +231,7 @@ func (h *importHost) refused(commands []string) {
 		}
 		out, err := h.command(line).CombinedOutput()
 		if err == nil || !regexp.MustCompile(`it is in use .*"(postgres|mariadbd)" \(PID \d+\)`).Match(out) {
-			h.t.Fatalf("%s, while the server runs: %v\n%s", line, err, out)
+			h.t.Fatalf("%s: want a refusal that names the running server, got %v\n%s", line, err, out)
 		}
 		h.t.Logf("%s", out)
 		return

@@ -21,25 +21,25 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// A kept data directory is one that an earlier build left behind: see TestKeptData.
+// A kept data directory is one that an earlier build has written. See TestKeptData.
 var (
 	makeKept = flag.String("make-kept", "", "make testdata/kept/NAME*.tar.gz from SUPD_KEPT_SOURCE and its programs in SUPD_KEPT_BIN (default: this source)")
 	keptIn   = filepath.Join("testdata", "kept")
 )
 
-// keptHome is where kept directories are made: their logs name it, and no other path.
+// keptHome is where kept directories are created, so that their logs contain no other path.
 const keptHome = "/tmp/supd-kept"
 
-// keptAccount is a file that is there when the build knew accounts.
+// keptAccount is a marker file that exists if the build supported accounts.
 const keptAccount = "has-account"
 
-// keptWAL ends the name of an archive whose node has raft_log: wal.
+// keptWAL is the suffix of an archive whose node has raft_log: wal.
 const keptWAL = "-wal"
 
-// keptUID is whose they are, so that none needs root.
+// keptUID owns the kept directories, so that none of them needs root.
 const keptUID = 65534
 
-// smallSnapshots makes a build that writes a snapshot where others do after 8192 entries.
+// smallSnapshots edits the source so that the build writes a Raft snapshot after 24 entries instead of 8192.
 var smallSnapshots = strings.NewReplacer(
 	"o.SnapshotThreshold = 8192", "o.SnapshotThreshold = 24",
 	"o.TrailingLogs = 8192", "o.TrailingLogs = 16",
@@ -64,7 +64,7 @@ func buildKept(t *testing.T, source string) string {
 	}
 	small := smallSnapshots.Replace(string(text))
 	if small == string(text) || regexp.MustCompile(`[=,] (8192|30 ?\* ?time\.Second)`).MatchString(small) {
-		t.Fatalf("%s has its defaults elsewhere", store)
+		t.Fatalf("cannot find the snapshot defaults in %s", store)
 	}
 	if err := buildOver(t, bin, source, map[string]string{store: small}, "-trimpath"); err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func makeKeptHome(t *testing.T) {
 	}
 
 	if err := os.Mkdir(keptHome, 0o755); err != nil {
-		t.Fatalf("%v; remove it if nobody uses it", err)
+		t.Fatalf("%v. Remove the directory unless another test is using it", err)
 	}
 	t.Cleanup(func() { // runs after the daemon has exited
 		if err := os.RemoveAll(keptHome); err != nil {
@@ -115,8 +115,8 @@ func makeKeptNode(t *testing.T, bin, name, raftLog string) {
 	}
 }
 
-// fillKept makes three sets, one of which leaves its directories behind, and writes
-// until there are two snapshots, and entries behind the last.
+// fillKept creates three sets, and deletes one so that its directories are retained. It then writes until there are two Raft snapshots,
+// and some entries after the last one.
 func fillKept(t *testing.T, api *client.Client, snapshots string) {
 	for _, s := range []*spec.StatefulSet{keptSet("web", true), keptSet("plain", false), keptSet("old", true)} {
 		if _, _, err := api.PutStatefulSet(t.Context(), s, client.WriteOptions{}); err != nil {
@@ -152,7 +152,7 @@ func fillKept(t *testing.T, api *client.Client, snapshots string) {
 		write()
 		metas, err := filepath.Glob(filepath.Join(snapshots, "*", "meta.json"))
 		if err == nil && len(metas) < 2 {
-			err = fmt.Errorf("there are %d", len(metas))
+			err = fmt.Errorf("got %d snapshots, want 2", len(metas))
 		}
 		return err
 	})
@@ -161,7 +161,7 @@ func fillKept(t *testing.T, api *client.Client, snapshots string) {
 	}
 }
 
-// keptSet is a set of two whose members write their epoch where they can.
+// keptSet returns a set of two members. If they have a volume, they append their epoch to a file in it.
 func keptSet(name string, volume bool) *spec.StatefulSet {
 	s := set(2)
 	s.Metadata.Name = name
@@ -173,8 +173,7 @@ func keptSet(name string, volume bool) *spec.StatefulSet {
 	return s
 }
 
-// pack writes a directory's files and directories to an archive, with nothing of their
-// owners and times.
+// pack archives the files and directories below dir, without their owners and times.
 func pack(archive, dir string) (err error) {
 	f, err := os.Create(archive)
 	if err != nil {
@@ -192,7 +191,7 @@ func pack(archive, dir string) (err error) {
 		}
 		info, err := d.Info()
 		if err != nil || (!info.Mode().IsRegular() && !info.IsDir()) {
-			return err // a socket
+			return err // skip sockets
 		}
 		rel, err := filepath.Rel(dir, path)
 		if err != nil {
@@ -214,7 +213,7 @@ func pack(archive, dir string) (err error) {
 	})
 }
 
-// unpack is pack backwards.
+// unpack extracts an archive that pack has written.
 func unpack(archive, dir string) error {
 	f, err := os.Open(archive)
 	if err != nil {
@@ -251,8 +250,7 @@ func unpack(archive, dir string) error {
 	}
 }
 
-// buildOver builds supd and supd-keeper of a source tree, some of whose files have
-// another text, or are not there ("").
+// buildOver builds supd and supd-keeper from a source tree, with the contents of some files replaced. An empty text removes the file.
 func buildOver(t *testing.T, bin, source string, texts map[string]string, flags ...string) error {
 	t.Helper()
 	overlay := map[string]string{}

@@ -28,10 +28,9 @@ func overlayJSON(t *testing.T, replace map[string]string) []byte {
 	return b
 }
 
-// TestKeptData opens the data directories that earlier builds left: testdata/kept has
-// one of each build that changed something, and every later one must open all of them.
-// make kept adds one. They are unpacked elsewhere than where they were made: nothing
-// in a data directory may hang on its path but what is told anew at each start.
+// TestKeptData opens the data directories that earlier builds have written. testdata/kept has one for each build that changed the format,
+// and every later build must open all of them. make kept adds one. Each is unpacked to a different path than the one it was created at, so
+// a data directory may depend on its path only in values that are reported again at each start.
 func TestKeptData(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons and members")
@@ -61,8 +60,8 @@ func TestKeptData(t *testing.T) {
 	}
 }
 
-// kept is a daemon that runs on a kept directory, with a keeper that this test started:
-// one that supd starts would take the cgroup of the directory's node, which others may be using at the same time.
+// kept is a daemon that runs on a kept directory. The test starts the keeper itself, because a keeper that supd starts would take the
+// cgroup of the directory's node, which concurrent tests may be using.
 type kept struct {
 	*testing.T
 	dir string
@@ -113,12 +112,12 @@ func startKept(t *testing.T, archive string) *kept {
 	kc := keeper.Dial(cfg.KeeperSocket())
 	defer kc.Close()
 	if _, err := kc.List(t.Context(), 0); err != nil {
-		t.Errorf("the keeper's records: %v", err)
+		t.Errorf("cannot list the keeper's records: %v", err)
 	}
 	return k
 }
 
-// start starts a program, and stops it at the end.
+// start starts a program, and stops it when the test ends.
 func (k *kept) start(name string, args ...string) {
 	k.Helper()
 	log, err := os.OpenFile(k.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -141,7 +140,7 @@ func (k *kept) start(name string, args ...string) {
 	})
 }
 
-// stopMembers stops all members, for the keeper to be able to end.
+// stopMembers stops all members, so that the keeper can exit.
 func (k *kept) stopMembers() {
 	ctx := context.WithoutCancel(k.Context())
 	waittest.Until(k, "the members stop", func() error {
@@ -160,11 +159,11 @@ func (k *kept) stopMembers() {
 	})
 }
 
-// objects: what was in the View is there.
+// objects checks that the stored sets, volumes, accounts and events are present.
 func (k *kept) objects() {
 	sets, _, err := client.List[spec.StatefulSet](k.Context(), k.api, client.StatefulSets, client.ReadOptions{Namespace: spec.DefaultNS})
 	if err != nil || len(sets) != 2 {
-		k.Errorf("there are %d sets, %v", len(sets), err)
+		k.Errorf("got %d sets (error %v), want 2", len(sets), err)
 	}
 	volumes := map[string]string{}
 	vols, _, err := client.List[spec.Volume](k.Context(), k.api, client.Volumes, client.ReadOptions{})
@@ -179,23 +178,23 @@ func (k *kept) objects() {
 			k.Errorf("volume %s is %q, want %s", name, volumes[name], want)
 		}
 	}
-	// Its time in the trash is over some day.
+	// The released volume disappears once its time in the trash has expired.
 	if p := volumes["data-old-1"]; p != spec.VolumeReleasing && p != "" {
-		k.Errorf("released volume is %s", p)
+		k.Errorf("the released volume is %s, want Releasing or deleted", p)
 	}
 	if _, err := os.Stat(filepath.Join(k.dir, keptAccount)); err == nil {
 		l, err := k.api.Accounts(k.Context())
 		if err != nil || len(l.Items) != 1 {
-			k.Errorf("accounts: %v, %v", l.Items, err)
+			k.Errorf("got the accounts %v (error %v), want one", l.Items, err)
 		}
 	}
 	events, _, err := client.List[spec.Event](k.Context(), k.api, client.Events, client.ReadOptions{})
 	if err != nil || len(events) < 10 {
-		k.Errorf("there are %d events, %v", len(events), err)
+		k.Errorf("got %d events (error %v), want at least 10", len(events), err)
 	}
 }
 
-// membersAgain: they start, with higher epochs than they had.
+// membersAgain starts the members, and waits until they run.
 func (k *kept) membersAgain() {
 	if err := k.api.Stopping(k.Context(), false); err != nil {
 		k.Fatal(err)
@@ -203,19 +202,19 @@ func (k *kept) membersAgain() {
 	memberPids(k.T, k.api, 4)
 }
 
-// directories: the members found what they had written; the one retained is there.
+// directories checks that the members found their old data and have higher epochs, and that the retained directory still exists.
 func (k *kept) directories() {
 	for _, m := range []string{"web-0", "web-1"} {
 		files, err := filepath.Glob(filepath.Join(k.dir, "volumes", "*", "data-"+m+".*", "data", "epochs"))
 		if err != nil || len(files) != 1 {
-			k.Errorf("%s has %d files, %v", m, len(files), err)
+			k.Errorf("%s has %d files of epochs (error %v), want 1", m, len(files), err)
 			continue
 		}
 		var f []string
-		waittest.Until(k, m+" writes", func() error { // a member is ready before its first word
+		waittest.Until(k, m+" writes", func() error { // a member is ready before its first write
 			b, err := os.ReadFile(files[0])
 			if f = strings.Fields(string(b)); err == nil && len(f) < 2 {
-				err = fmt.Errorf("it has written %d times, want before and after", len(f))
+				err = fmt.Errorf("got %d epochs, want one from the archive and one from this start", len(f))
 			}
 			return err
 		})
@@ -223,29 +222,29 @@ func (k *kept) directories() {
 		for _, s := range f {
 			n, err := strconv.Atoi(s)
 			if err != nil || n <= last {
-				k.Errorf("%s has had the epochs %v", m, f)
+				k.Errorf("%s has had the epochs %v, want increasing numbers", m, f)
 			}
 			last = n
 		}
 		if len(f) != 2 {
-			k.Errorf("%s has written %d times, want before and after", m, len(f))
+			k.Errorf("%s has written %d epochs, want one from the archive and one from this start", m, len(f))
 		}
 		var v *spec.Volume
-		waittest.Until(k, "the path is told anew", func() error {
+		waittest.Until(k, "the volume's new path is reported", func() error {
 			vs, _, err := client.Get[spec.Volume](k.Context(), k.api, client.Volumes, spec.DefaultNS, "data-"+m, client.ReadOptions{})
 			v = vs
 			if err == nil && v.Status.Path != filepath.Dir(files[0]) {
-				err = fmt.Errorf("%s is at %s by the View, and at %s", m, v.Status.Path, files[0])
+				err = fmt.Errorf("the volume of %s is reported at %s, but its file is %s", m, v.Status.Path, files[0])
 			}
 			return err
 		})
 	}
 	if files, err := filepath.Glob(filepath.Join(k.dir, "volumes", "*", "data-old-0.*", "data", "epochs")); err != nil || len(files) != 1 {
-		k.Errorf("the retained directory: %v, %v", files, err)
+		k.Errorf("got the files %v (error %v), want one in the retained directory", files, err)
 	}
 }
 
-// writes: a set grows.
+// writes checks that the cluster accepts changes, by scaling a set up.
 func (k *kept) writes() {
 	three := 3
 	if _, _, err := k.api.Scale(k.Context(), spec.DefaultNS, "web", client.ScaleRequest{Replicas: &three}, client.WriteOptions{}); err != nil {

@@ -21,7 +21,7 @@ func TestLabManual(t *testing.T) {
 	lab := labtest.New(t, "the manual's commands and definitions")
 	lab.Lend("curl", "dig", "redis-server", "redis-cli")
 	installStandIns(t, lab.Layer()+"/usr/bin")
-	if err := os.Symlink("/usr/local/bin/redis-server", lab.Layer()+"/usr/bin/redis-server"); err != nil { // as the example names it
+	if err := os.Symlink("/usr/local/bin/redis-server", lab.Layer()+"/usr/bin/redis-server"); err != nil { // the example uses this path
 		t.Fatal(err)
 	}
 	if err := os.CopyFS(lab.Layer()+"/root/configs", os.DirFS("../../../configs")); err != nil {
@@ -39,11 +39,11 @@ func TestLabManual(t *testing.T) {
 		}
 		t.Run(play.Name, func(t *testing.T) {
 			h := &manualHosts{t: t, lab: lab}
-			// The example, without pauses in rollouts and with a probe that bears a busy machine.
+			// Use the example without pauses in rollouts, and with a probe that tolerates a busy machine.
 			h.must(1, `sed 's/^  replicas = 3/&\n  min_ready = "0s"/; s/"200ms"/"1s"/; s/failure_threshold = 1/timeout = "1m"/' configs/examples/web/web.hcl >web.hcl`)
 			h.until(1, "supctl apply -f web.hcl --wait --timeout 1m")
 			h.well()
-			h.until(1, "supctl get node h1 | grep -w leader || { supctl cluster transfer-leader h1; false; }") // so that no answer lags
+			h.until(1, "supctl get node h1 | grep -w leader || { supctl cluster transfer-leader h1; false; }") // h1 must lead, so that its answers are never stale
 			h.perform(play)
 			if play.Name == "access" {
 				hostsRefuseTeams(h)
@@ -67,7 +67,7 @@ func installStandIns(t *testing.T, dir string) {
 // inLab turns the manual's addresses into those of the hosts.
 var inLab = strings.NewReplacer("10.0.0.5", "10.77.0.1", "10.0.0.6", "10.77.0.2", "10.0.0.7", "10.77.0.3")
 
-// terminal is where a section is typed.
+// terminal is the state of the shell in which a section's commands run.
 type terminal struct {
 	heading string
 	host    int
@@ -101,7 +101,7 @@ func (h *manualHosts) perform(play manualtest.Play) {
 	}
 }
 
-// typeBlock types a block's commands, and saves their output in the file "printed".
+// typeBlock runs a block's commands, and saves their output in the file "printed".
 func (h *manualHosts) typeBlock(at *terminal, b manualtest.Block, placeholders string) {
 	b.Text = inLab.Replace(b.Text)
 	for pair := range strings.SplitSeq(placeholders, "; ") {

@@ -13,23 +13,23 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// The members of the crash matrix are this test binary. Each process of a member has in its arguments, for anybody to
-// see, whose it is and of which life: matrixMark, the member's word, its role and the pid of the life's main process.
-// A member takes no lock of its own, as many databases don't.
+// The members of the crash matrix run this test binary. The arguments of each process show the observer which member and which life (one
+// instance of the member, from start to exit) it belongs to. They are matrixMark, the member's word, the role, and the pid of the
+// instance's main process. Like many databases, a member takes no lock of its own.
 const matrixMark = "supd-matrix"
 
-// The kinds of members.
+// These are the kinds of members.
 const (
 	kindQuiet       = "quiet"       // does nothing
 	kindChatty      = "chatty"      // prints numbered lines
-	kindForking     = "forking"     // has children come and go, some in sessions of their own
-	kindDaemonizing = "daemonizing" // has a worker that has left session and descriptors behind
+	kindForking     = "forking"     // starts and kills children, some in their own sessions
+	kindDaemonizing = "daemonizing" // has a worker that has left the session and closed its descriptors
 	kindStubborn    = "stubborn"    // ignores SIGTERM
 )
 
 var matrixKinds = []string{kindQuiet, kindChatty, kindForking, kindDaemonizing, kindStubborn}
 
-// matrixMain is the program: MARK WORD ROLE LIFE.
+// matrixMain is the members' main function. The command line is MARK WORD ROLE LIFE.
 func matrixMain(args []string) int {
 	word, role, life := args[0], args[1], args[2]
 	switch role {
@@ -44,7 +44,7 @@ func matrixMain(args []string) int {
 		tick(role, life, func(int) error { return nil })
 		return 1
 	case "start":
-		// From here on all that it forks shows its life, also between fork and exec.
+		// After this exec, every child shows the instance in its arguments, even between its fork and its exec.
 		err := syscall.Exec("/proc/self/exe", []string{os.Args[0], matrixMark, word, os.Getenv("MATRIX_KIND"), strconv.Itoa(os.Getpid())}, os.Environ())
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -63,7 +63,7 @@ func matrixMain(args []string) int {
 	return 1
 }
 
-// matrixWork is what a member does ten times a second or, if chatty, as fast as it is let.
+// matrixWork does one round of a member's work, which depends on the member's kind.
 func matrixWork(role, word, life string, n int) error {
 	switch role {
 	case kindChatty:
@@ -79,24 +79,24 @@ func matrixWork(role, word, life string, n int) error {
 			return err
 		}
 		if n%4 == 0 {
-			return nil // this one stays
+			return nil // this child keeps running
 		}
 		return errorOnly(c.Process.Kill(), c.Wait())
 	}
 	return nil
 }
 
-// errorOnly is the first error; the end of a killed child is none.
+// errorOnly returns its first argument. The second is the exit status of a killed child, which is not an error.
 func errorOnly(err, _ error) error { return err }
 
-// leave starts a worker in a session of its own whose parent is gone.
+// leave starts a worker in its own session, whose parent exits immediately.
 func leave(word, life string) error {
 	c := exec.Command("/bin/sh", "-c", `setsid "$0" "$@" & exit 0`, "/proc/"+strconv.Itoa(os.Getpid())+"/exe", matrixMark, word, "worker", life)
 	return c.Run()
 }
 
-// tick calls f for ever and notes each round in the member's journal: life, role and number. The journal shows afterwards
-// whether two lives wrote at once, with no gap for an observer to miss.
+// tick calls f in an endless loop, and writes the life, the role and the round's number to the member's journal. The journal later shows
+// whether two instances ran at the same time, even for an overlap that the observer's scans would miss.
 func tick(role, life string, f func(n int) error) {
 	j, err := os.OpenFile(filepath.Join(os.Getenv("SUP_VOLUME_DATA"), "journal"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	pause := 20 * time.Millisecond

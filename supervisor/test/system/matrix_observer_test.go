@@ -18,17 +18,17 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// observer looks at all processes of this machine, over and over, and judges by their arguments alone which lives of a
-// member there are. It asks neither supd nor the keeper.
+// observer repeatedly scans all processes of this machine, and decides from their arguments alone which instances (lives) of each member
+// are running. It asks neither supd nor the keeper.
 type observer struct {
 	identify func(pid int) (lifeProcess, bool) // false for a process that belongs to no member
-	pace     time.Duration                     // between two looks
-	rest     int                               // any other process is looked at again in every so many looks
+	pace     time.Duration                     // pause between two scans
+	rest     int                               // a process that belongs to no member is examined only in one of this many scans
 
-	strangers map[int]bool // of the one that looks
+	strangers map[int]bool // pids that belong to no member; used only by the scanning goroutine
 
-	mu     sync.Mutex                          // guards what follows
-	lives  map[string]map[string][]lifeProcess // word to life to processes, of the latest look
+	mu     sync.Mutex                          // guards the fields below
+	lives  map[string]map[string][]lifeProcess // the processes in the latest scan, by member's word and life
 	looks  int
 	breach []string
 }
@@ -42,7 +42,7 @@ type lifeProcess struct {
 
 var theObserver = sync.OnceValue(func() *observer {
 	o := newObserver(matrixMark, 1)
-	go o.run(context.Background()) // ends with the test binary
+	go o.run(context.Background()) // runs until the test binary exits
 	return o
 })
 
@@ -58,13 +58,13 @@ func newObserverOf(identify func(pid int) (lifeProcess, bool), rest int) *observ
 func (o *observer) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		o.look()
-		<-time.After(o.pace) // all others want to run too
+		<-time.After(o.pace) // leave some CPU time to the other processes
 	}
 }
 
-// lifeOf reads whose process a pid is. One that has ended, also one that awaits its burial, has no arguments.
+// lifeOf identifies the member that a process belongs to. A process that has exited has no arguments, even as a zombie.
 func lifeOf(pid int, mark string) (lifeProcess, bool) {
-	args := append(keeper.Arguments(pid), "") // a start names no life
+	args := append(keeper.Arguments(pid), "") // a process in the role "start" may have no life argument
 	for i, a := range args {
 		if a == mark && i+3 < len(args) {
 			p := lifeProcess{pid: pid, word: args[i+1], role: args[i+2], life: args[i+3]}
@@ -118,7 +118,8 @@ func (o *observer) look() {
 	o.mu.Unlock()
 }
 
-// twoAtOnce looks again, since the look took a while: a process that is still there was there when the others were seen.
+// twoAtOnce confirms an overlap by examining the processes again, because a scan is not atomic. A process that still exists was running
+// when the others were seen.
 func (o *observer) twoAtOnce(word string, l map[string][]lifeProcess) string {
 	still := map[string]string{}
 	for life, ps := range l {
@@ -131,13 +132,13 @@ func (o *observer) twoAtOnce(word string, l map[string][]lifeProcess) string {
 	if len(still) < 2 {
 		return ""
 	}
-	return word + ": " + strings.Join(slices.Sorted(maps.Values(still)), " and ") + " at once"
+	return word + ": " + strings.Join(slices.Sorted(maps.Values(still)), " and ") + " at the same time"
 }
 
-// of gives the lives of a member and their processes, by a look begun after the call.
+// of returns a member's instances and their processes, from a scan that began after the call.
 func (o *observer) of(word string) map[string][]lifeProcess { return o.now()[word] }
 
-// now gives all members' lives and their processes, by a look begun after the call.
+// now returns all members' instances and their processes, from a scan that began after the call.
 func (o *observer) now() map[string]map[string][]lifeProcess {
 	o.mu.Lock()
 	from := o.looks
@@ -154,7 +155,7 @@ func (o *observer) now() map[string]map[string][]lifeProcess {
 	}
 }
 
-// locked asks the kernel whether anybody holds the lock of a file.
+// locked asks the kernel whether any process holds a lock on a file.
 func locked(path string) (bool, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -174,7 +175,7 @@ func locked(path string) (bool, error) {
 	return false, nil
 }
 
-// breaches are the members with this word that were seen twice at once.
+// breaches returns the overlapping instances that were seen, for the members whose word has this prefix.
 func (o *observer) breaches(word string) []string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -187,12 +188,12 @@ func (o *observer) breaches(word string) []string {
 	return found
 }
 
-// checkJournal judges a member's journal: the lives in it follow each other.
+// checkJournal checks that the instances in a member's journal do not interleave.
 func checkJournal(t *testing.T, path string) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
-		t.Errorf("the journal: %v", err)
+		t.Errorf("cannot read the journal: %v", err)
 		return
 	}
 	seen := map[string]bool{}
@@ -209,14 +210,14 @@ func checkJournal(t *testing.T, path string) {
 	}
 }
 
-// checkLog judges the logs of a chatty member, all that are kept: of each life every line is there, whole and in order,
-// up to the last one that the journal knows of.
+// checkLog checks all retained logs of a chatty member. Each instance's lines must be complete and in order, up to the last one that the
+// journal records.
 func checkLog(t *testing.T, logs []string, journal string) {
 	t.Helper()
 	noted := map[string]int{}
 	b, err := os.ReadFile(journal)
 	if err != nil {
-		t.Errorf("the journal: %v", err)
+		t.Errorf("cannot read the journal: %v", err)
 		return
 	}
 	for line := range strings.Lines(string(b)) {
@@ -226,7 +227,7 @@ func checkLog(t *testing.T, logs []string, journal string) {
 		}
 		n, err := strconv.Atoi(f[2])
 		if err != nil {
-			t.Errorf("journal line %q", line)
+			t.Errorf("malformed journal line %q", line)
 			continue
 		}
 		noted[f[0]] = n*50 + 49
@@ -237,7 +238,7 @@ func checkLog(t *testing.T, logs []string, journal string) {
 		}
 		b, err := os.ReadFile(path)
 		if err != nil {
-			t.Errorf("the log: %v", err)
+			t.Errorf("cannot read the log: %v", err)
 			continue
 		}
 		life, next := "", 0
@@ -251,13 +252,13 @@ func checkLog(t *testing.T, logs []string, journal string) {
 				continue
 			}
 			if !strings.HasSuffix(line, "\n") {
-				break // the writer was killed within it
+				break // the writer was killed in the middle of the line
 			}
-			t.Errorf("%s: got %q where line %d of life %s should be", path, line, next, life)
+			t.Errorf("%s: got %q, want line %d of life %s", path, line, next, life)
 			break
 		}
 		if want, ok := noted[life]; ok && next <= want {
-			t.Errorf("%s: life %s printed up to line %d, the log ends before line %d", path, life, want, next)
+			t.Errorf("%s: life %s printed up to line %d, but the log ends before line %d", path, life, want, next)
 		}
 	}
 }

@@ -21,9 +21,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestLongCrashMatrix strikes members, supd and the keeper in every combination, in every way and at every moment of five
-// kinds of members' lives. An outside observer judges: never two lives of one member at once, none lost, no line of a log
-// lost or torn, and members that were not struck themselves don't notice.
+// TestLongCrashMatrix kills, terminates or freezes members, supd and the keeper in every combination, while five kinds of members are
+// starting, running or stopping. An outside observer checks that a member never has two instances, that no member is lost, that no log
+// line is lost or torn, and that members are unaffected unless they were signalled themselves.
 func TestLongCrashMatrix(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
@@ -36,7 +36,7 @@ func TestLongCrashMatrix(t *testing.T) {
 	}
 	t.Logf("seed %d (SUPD_MATRIX_SEED)", seed)
 	exe := matrixBinary(t)
-	room := make(chan struct{}, 4) // each is a daemon, a keeper and five members
+	room := make(chan struct{}, 4) // limits the concurrent cases, each of which runs a daemon, a keeper and five members
 	n := uint64(0)
 	try := func(m matrix) {
 		n++
@@ -60,7 +60,7 @@ func TestLongCrashMatrix(t *testing.T) {
 	}
 }
 
-// matrixBinary is a copy of this binary that any user may run.
+// matrixBinary returns the path of a copy of this binary that any user may run.
 func matrixBinary(t *testing.T) string {
 	t.Helper()
 	self, err := os.Open("/proc/self/exe")
@@ -80,7 +80,7 @@ func matrixBinary(t *testing.T) string {
 	return path
 }
 
-// openDir is a temporary directory that other users can reach.
+// openDir returns a temporary directory that other users can reach.
 func openDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -90,17 +90,17 @@ func openDir(t *testing.T) string {
 	return dir
 }
 
-// matrix is one case: a cluster of one node, a set of each kind of members, one blow.
+// matrix is one case: a cluster of one node, one set for each kind of member, and one fault.
 type matrix struct {
 	victim, blow, moment string
-	uid                  uint32 // whose daemon it is: without root there are no cgroups
+	uid                  uint32 // the daemon's user; without root there are no cgroups
 	exe                  string
 	rand                 *rand.Rand
 
 	t       *testing.T
 	dev     *devProcess
 	api     *client.Client
-	again   []*exec.Cmd // daemons brought back by hand
+	again   []*exec.Cmd // daemons that the test has restarted
 	before  map[string]string
 	watcher *observer
 }
@@ -123,10 +123,10 @@ func (m *matrix) run(t *testing.T) {
 		}
 	}
 	m.dev = startDevAs(t, m.uid, dir, "--nodes", "1")
-	t.Cleanup(func() { // after Ctrl-C has stopped all
+	t.Cleanup(func() { // runs after Ctrl-C has stopped everything
 		for _, kind := range matrixKinds {
 			if l := m.watcher.of(m.word(kind)); len(l) != 0 {
-				t.Errorf("%s: %v runs after the end", kind, l)
+				t.Errorf("%s: %v is still running after supd dev has exited", kind, l)
 			}
 		}
 	})
@@ -148,7 +148,7 @@ func (m *matrix) run(t *testing.T) {
 		}
 	}
 	if m.moment != "running" {
-		<-time.After(time.Duration(m.rand.IntN(150)) * time.Millisecond) // not to wait for anything: to hit any instant
+		<-time.After(time.Duration(m.rand.IntN(150)) * time.Millisecond) // a random delay, so that the fault can hit any instant
 	}
 	m.strike()
 	m.recover()
@@ -165,15 +165,15 @@ func (m *matrix) run(t *testing.T) {
 	}
 }
 
-// set is a set of one member.
+// set returns a set with one member of the given kind.
 func (m *matrix) set(kind string) *spec.StatefulSet {
 	s := set(1)
 	s.Metadata.Name = kind
 	p := &s.Spec.Processes[0]
-	// The life is not known yet: the program fills it in.
+	// The life is not known yet, so the program fills it in.
 	p.Command = []string{m.exe, matrixMark, m.word(kind), "start", "0"}
 	p.Env = spec.Env{{Name: "MATRIX_KIND", Value: kind}}
-	if m.uid != 0 { // else it would not be seen: the documented limit
+	if m.uid != 0 { // without cgroups, the keeper detects a worker only by its lock, which is a documented limit
 		p.Env = append(p.Env, spec.EnvVar{Name: "MATRIX_KEEP_LOCK", Value: "1"})
 	}
 	timeout := spec.Duration(500 * time.Millisecond)
@@ -181,7 +181,7 @@ func (m *matrix) set(kind string) *spec.StatefulSet {
 	return s
 }
 
-// strike gives the blow to all that it is meant for, in random order.
+// strike signals all victims, in random order.
 func (m *matrix) strike() {
 	var pids []int
 	if m.victim == "supd" || m.victim == "both" || m.victim == "all" {
@@ -211,29 +211,29 @@ func (m *matrix) strike() {
 		m.signal(pids, syscall.SIGTERM)
 	case "freeze":
 		m.signal(pids, syscall.SIGSTOP)
-		<-time.After(300 * time.Millisecond) // long enough for all others to act
+		<-time.After(300 * time.Millisecond) // long enough for the other processes to react
 		m.signal(pids, syscall.SIGCONT)
 	}
 }
 
 func (m *matrix) signal(pids []int, sig syscall.Signal) {
 	for _, pid := range pids {
-		// One that has just ended by itself is no victim any more.
+		// Ignore a process that has just exited.
 		if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
 			m.t.Errorf("signal to %d: %v", pid, err)
 		}
 	}
 }
 
-// recover brings a daemon back that was killed; nobody else does in supd dev.
+// recover restarts a daemon that was killed, because supd dev does not.
 func (m *matrix) recover() {
 	if m.victim == "member" || m.victim == "keeper" || m.blow == "freeze" {
 		return
 	}
 	old := m.dev.pid(m.t, 1, "supd.pid")
-	waittest.Until(m.t, "the daemon has ended", func() error {
+	waittest.Until(m.t, "the daemon has exited", func() error {
 		if old != 0 && alive(old) {
-			return fmt.Errorf("process %d lives", old)
+			return fmt.Errorf("process %d is still running", old)
 		}
 		return nil
 	})
@@ -252,17 +252,17 @@ func (m *matrix) recover() {
 	waittest.Until(m.t, "the daemon is back", func() error { return m.api.Ready(m.t.Context()) })
 }
 
-// end presses Ctrl-C, which ends the daemons brought back too.
+// end sends Ctrl-C, which also stops the restarted daemons.
 func (m *matrix) end() {
 	m.dev.end(m.t)
 	for _, c := range m.again {
 		if err := c.Wait(); err != nil {
-			m.t.Errorf("the daemon brought back: %v", err)
+			m.t.Errorf("the restarted daemon failed: %v", err)
 		}
 	}
 }
 
-// mustLive are the lives that the blow must not have ended.
+// mustLive returns the instances that must have survived the fault.
 func (m *matrix) mustLive() map[string]string {
 	if m.blow != "freeze" && (m.victim == "member" || m.victim == "all") {
 		return nil
@@ -270,7 +270,7 @@ func (m *matrix) mustLive() map[string]string {
 	return m.before
 }
 
-// allRun waits until each member has one life and is ready; those in same the very life named there.
+// allRun waits until each member is ready and has one instance. The members in same must still have the instance named there.
 func (m *matrix) allRun(same map[string]string) {
 	m.t.Helper()
 	waittest.Until(m.t, "all members run", func() error {
@@ -285,7 +285,7 @@ func (m *matrix) allRun(same map[string]string) {
 			l := m.watcher.of(m.word(o.Spec.Set))
 			ps := o.Status.Processes
 			if !o.Status.Ready || len(l) != 1 || len(ps) != 1 || len(l[strconv.Itoa(ps[0].PID)]) == 0 {
-				return fmt.Errorf("%s is %s (%s), processes %+v, seen are %v", o.Metadata.Name, o.Status.Phase, o.Status.Message, ps, l)
+				return fmt.Errorf("%s is %s (%s) with the processes %+v, and the observer sees %v", o.Metadata.Name, o.Status.Phase, o.Status.Message, ps, l)
 			}
 		}
 		return nil
@@ -295,12 +295,12 @@ func (m *matrix) allRun(same map[string]string) {
 	}
 	for kind, life := range same {
 		if l := m.watcher.of(m.word(kind)); len(l[life]) == 0 {
-			m.t.Errorf("%s was in life %s before, which nobody struck, now %v", kind, life, l)
+			m.t.Errorf("%s lost its instance %s, which was not signalled, and now has %v", kind, life, l)
 		}
 	}
 }
 
-// sets tells how the sets are, to explain a missing member.
+// sets describes the nodes and sets, to explain a missing member.
 func (m *matrix) sets() error {
 	sets, _, err := client.List[spec.StatefulSet](m.t.Context(), m.api, client.StatefulSets, client.ReadOptions{})
 	if err != nil {
@@ -320,7 +320,7 @@ func (m *matrix) sets() error {
 	return errors.Join(out...)
 }
 
-// allGone waits until nothing of any member is left.
+// allGone waits until all members are deleted, and checks that they left no process or lock behind.
 func (m *matrix) allGone() {
 	m.t.Helper()
 	waittest.Until(m.t, "all members are gone", func() error {
@@ -335,13 +335,13 @@ func (m *matrix) allGone() {
 	})
 	for _, kind := range matrixKinds {
 		if l := m.watcher.of(m.word(kind)); len(l) != 0 {
-			m.t.Errorf("%s is gone by supd's word, but %v runs", kind, l)
+			m.t.Errorf("supd reports that %s is gone, but %v is still running", kind, l)
 		}
 		m.lockIs(kind, false)
 	}
 }
 
-// lockIs checks the lock beside the member's volume, by the kernel's list of locks.
+// lockIs uses the kernel's list of locks to check whether the lock beside the member's volume is held.
 func (m *matrix) lockIs(kind string, want bool) {
 	m.t.Helper()
 	locks, err := filepath.Glob(filepath.Join(m.dev.dir, nodeName(1), "volumes", "*", "data-"+kind+"-0.*", "lock.main"))
@@ -356,7 +356,7 @@ func (m *matrix) lockIs(kind string, want bool) {
 			}
 			continue
 		}
-		waittest.Until(m.t, kind+" holds its lock", func() error { // the kernel's list passes some over while others end
+		waittest.Until(m.t, kind+" holds its lock", func() error { // the kernel's list can skip entries while other locks are being released
 			if got, err := locked(path); err != nil || !got {
 				return fmt.Errorf("lock held is %t (%v)", got, err)
 			}
@@ -365,19 +365,19 @@ func (m *matrix) lockIs(kind string, want bool) {
 	}
 }
 
-// checkFiles judges what a member has written.
+// checkFiles checks a member's journal and logs.
 func (m *matrix) checkFiles(kind string) {
 	node := filepath.Join(m.dev.dir, nodeName(1))
 	var journals []string
-	waittest.Until(m.t, "the journal of "+kind, func() (err error) { // a member is ready before its first word
+	waittest.Until(m.t, "the journal of "+kind, func() (err error) { // a member is ready before its first write
 		journals, err = filepath.Glob(filepath.Join(node, "volumes", "*", "data-"+kind+"-0.*", "data", "journal"))
 		if err == nil && len(journals) != 1 && (m.moment != "stop" || len(journals) > 1) {
-			err = fmt.Errorf("there are %d", len(journals))
+			err = fmt.Errorf("got %d journals, want 1", len(journals))
 		}
 		return err
 	})
 	if len(journals) == 0 {
-		return // stopped before its first word
+		return // the member was stopped before its first write
 	}
 	checkJournal(m.t, journals[0])
 	if kind != kindChatty {

@@ -251,7 +251,7 @@ func (l *moveLab) releaseOld() (released int) {
 	return released
 }
 
-// moveWithFault returns the outcome of one move, after the fault has ended and the cluster has been judged.
+// moveWithFault runs one move with its fault, checks the cluster afterwards, and returns the move's outcome.
 func (l *moveLab) moveWithFault(f faultyMove) *spec.MoveStatus {
 	m, before := l.member(1, f.member), l.directories()
 	from := hostNumber(m.Spec.Node)

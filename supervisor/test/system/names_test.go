@@ -14,8 +14,8 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// The unit supd-members runs it between the end of supd and that of the members.
-func TestNamesGoOnInTheBackground(t *testing.T) {
+// The unit supd-members runs supd names --background to serve DNS after supd has stopped, until the members have stopped too.
+func TestNamesAreServedWithoutSupd(t *testing.T) {
 	t.Parallel()
 	bin, err := binaries()
 	if err != nil {
@@ -24,7 +24,7 @@ func TestNamesGoOnInTheBackground(t *testing.T) {
 	dir := t.TempDir()
 	config := "--config=" + filepath.Join(dir, nodeName(1), "supd.yaml")
 	names := func() (string, error) {
-		said, err := os.Create(filepath.Join(t.TempDir(), "said")) // no pipe: it would be open for as long as names are answered
+		said, err := os.Create(filepath.Join(t.TempDir(), "said")) // a pipe would stay open for as long as the background process runs
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,7 +37,7 @@ func TestNamesGoOnInTheBackground(t *testing.T) {
 	}
 	p := startDev(t, dir, "--nodes", "1")
 	if out, err := names(); err == nil || !strings.Contains(out, "Stop supd first") {
-		t.Errorf("beside a daemon that runs: %v: %s", err, out)
+		t.Errorf("while the daemon runs: got %v: %s, want a refusal", err, out)
 	}
 	p.end(t)
 	if out, err := names(); err != nil || !strings.Contains(out, "serving DNS at 127.") {
@@ -48,14 +48,14 @@ func TestNamesGoOnInTheBackground(t *testing.T) {
 		return !slices.Contains(args, "names") || !slices.Contains(args, config)
 	})
 	if len(pids) != 1 {
-		t.Fatalf("processes %v answer names", pids)
+		t.Fatalf("got the DNS processes %v, want exactly one", pids)
 	}
 	if err := syscall.Kill(pids[0], syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(20 * time.Second); alive(pids[0]); {
 		if time.Now().After(deadline) {
-			t.Fatal("SIGTERM does not end it")
+			t.Fatal("the DNS process is still running after SIGTERM")
 		}
 		<-time.After(10 * time.Millisecond)
 	}

@@ -42,9 +42,9 @@ statefulset "fenced" {
   process "main" { command = ["sleep", "infinity"] }
 }`
 
-// TestLabPackages has three hosts with a database under load go from make install to a package, and from that to the next: no process
-// ends and no write fails. Then one host goes the whole way of a package, an rpm and the archive. SUPD_UPGRADE_FROM names a commit
-// whose make install is to be the first.
+// TestLabPackages upgrades three hosts that run a database under load, from make install to a package and then to the next version. No
+// member or keeper may restart, and no write may fail. One host then removes and reinstalls supd as a Debian package, an RPM and an
+// archive. SUPD_UPGRADE_FROM names a commit whose make install the hosts start with.
 func TestLabPackages(t *testing.T) {
 	waittest.Long(t)
 	t.Setenv("LAB_PACKAGES", packageHosts)
@@ -60,7 +60,7 @@ func TestLabPackages(t *testing.T) {
 	for name, text := range map[string]string{
 		"/packages/fenced.hcl":                fencedSet,
 		"/packages/db.hcl":                    loadedSet,
-		"/etc/needrestart/conf.d/always.conf": `$nrconf{restart} = "a";`, // as hosts have it that upgrade by themselves
+		"/etc/needrestart/conf.d/always.conf": `$nrconf{restart} = "a";`, // as on hosts with unattended upgrades
 	} {
 		if err := os.MkdirAll(filepath.Dir(h.lab.Layer()+name), 0o755); err != nil {
 			t.Fatal(err)
@@ -80,17 +80,17 @@ func TestLabPackages(t *testing.T) {
 	before := h.processes()
 	for _, version := range []string{"1.0.0", "1.1.0"} {
 		for n := 1; n <= 3; n++ {
-			// A library of the database was upgraded too: the same file in another place on the disk.
+			// Simulate the upgrade of one of the database's libraries, by replacing it with a copy.
 			h.must(n, "lib=$(ldd /usr/bin/redis-server | sed -n 's/.*=> \\(.*jemalloc[^ ]*\\).*/\\1/p') && cp -L $lib $lib.new && mv $lib.new $lib")
 		}
 		h.upgradeAll(made, version)
 		for n := 1; n <= 3; n++ {
 			if out := h.must(n, "supctl version; /usr/bin/supd-keeper version"); strings.Count(out, " "+version+" ") != 3 {
-				t.Errorf("h%d runs another version than %s: %s", n, version, out)
+				t.Errorf("h%d: want version %s in all programs, got: %s", n, version, out)
 			}
 		}
 		if now := h.processes(); now != before {
-			t.Errorf("after the upgrade to %s other processes run\n%s\nthan before\n%s", version, now, before)
+			t.Errorf("the upgrade to %s changed the processes. Got:\n%s\nwant:\n%s", version, now, before)
 		}
 	}
 	for n, load := range loads {
@@ -115,7 +115,7 @@ supctl() { ssh root@n1 "supctl $*"; }
 	}
 }
 
-// makePackages makes this machine's packages of several versions. The first is made twice: it must have the same bytes.
+// makePackages builds several versions of the packages for this machine. It builds the first twice, to check that it is reproducible.
 func makePackages(t *testing.T, versions ...string) string {
 	t.Helper()
 	bin := t.TempDir()
@@ -128,7 +128,7 @@ func makePackages(t *testing.T, versions ...string) string {
 		}
 		for file, sum := range sums(t, packages) {
 			if old := before[file]; old != "" && old != sum {
-				t.Errorf("%s has other bytes when it is made again", filepath.Base(file))
+				t.Errorf("%s is not reproducible: a second build produced different bytes", filepath.Base(file))
 			}
 		}
 	}
@@ -152,7 +152,7 @@ func sums(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// sameFiles checks that make install puts the same files in the same places as the package, but below /usr/local.
+// sameFiles checks that make install installs the same files as the package, except that they are below /usr/local.
 func sameFiles(t *testing.T, packages, layer string) {
 	t.Helper()
 	out, err := exec.Command("sh", "-c", `dpkg-deb --fsys-tarfile "$1"/supd_1.0.0-1_*.deb | tar -t`, "sh", packages).Output()
@@ -169,7 +169,7 @@ func sameFiles(t *testing.T, packages, layer string) {
 	}
 	err = filepath.WalkDir(layer, func(path string, d fs.DirEntry, err error) error {
 		name := strings.Replace(strings.TrimPrefix(path, layer), "/usr/local/", "/usr/", 1)
-		if err == nil && !d.IsDir() && !strings.HasSuffix(name, "/LICENSE") { // Debian has it
+		if err == nil && !d.IsDir() && !strings.HasSuffix(name, "/LICENSE") { // Debian already ships the license text
 			installed = append(installed, name)
 		}
 		return err
@@ -185,11 +185,11 @@ func sameFiles(t *testing.T, packages, layer string) {
 	slices.Sort(packaged)
 	slices.Sort(installed)
 	if !slices.Equal(packaged, installed) {
-		t.Errorf("the package has\n%s\nmake install\n%s", strings.Join(packaged, "\n"), strings.Join(installed, "\n"))
+		t.Errorf("the package has:\n%s\nbut make install has:\n%s", strings.Join(packaged, "\n"), strings.Join(installed, "\n"))
 	}
 }
 
-// installCommit has hosts begin with what make install of another commit installs.
+// installCommit makes the hosts start with the files of another commit's make install.
 func installCommit(t *testing.T, commit, layer string) {
 	t.Helper()
 	source := t.TempDir()
@@ -199,7 +199,7 @@ func installCommit(t *testing.T, commit, layer string) {
 	}
 }
 
-// processes are those of all members, with their restarts, and the keepers.
+// processes lists the pids and restart counts of all members, and the pids of the keepers.
 func (h *manualHosts) processes() string {
 	h.t.Helper()
 	all := h.must(1, `supctl get members -o 'jsonpath={range .items[*]}{.metadata.name} {.status.processes[0].pid} {.status.processes[0].restarts}{"\n"}{end}'`)
@@ -209,7 +209,7 @@ func (h *manualHosts) processes() string {
 	return all
 }
 
-// startLoads has a client on each host write to its database, over one connection, one number after the other.
+// startLoads starts a client on each host, which writes consecutive numbers to the local database over one connection.
 func (h *manualHosts) startLoads() (loads []*exec.Cmd) {
 	h.t.Helper()
 	for n := 1; n <= 3; n++ {
@@ -224,7 +224,7 @@ func (h *manualHosts) startLoads() (loads []*exec.Cmd) {
 	return loads
 }
 
-// endLoad checks that every write was acknowledged, and is there.
+// endLoad stops a client, and checks that every write was acknowledged and stored.
 func (h *manualHosts) endLoad(n int, load *exec.Cmd) {
 	h.t.Helper()
 	h.must(n, "rm /run/load")
@@ -232,15 +232,15 @@ func (h *manualHosts) endLoad(n int, load *exec.Cmd) {
 		h.t.Errorf("the client on h%d: %v", n, err)
 	}
 	if bad := h.must(n, "grep -vx OK /root/answers | head -n 3"); bad != "" {
-		h.t.Errorf("the client on h%d was told %s", n, bad)
+		h.t.Errorf("the client on h%d got the answers %s, want only OK", n, bad)
 	}
 	rows := strings.Fields(h.must(n, fmt.Sprintf("wc -l </root/answers; redis-cli -h 10.77.0.%d DBSIZE", n)))
 	if len(rows) != 2 || rows[0] != rows[1] || rows[0] == "0" {
-		h.t.Errorf("h%d has acknowledged rows, and rows: %v", n, rows)
+		h.t.Errorf("h%d: got %v as the numbers of acknowledged and stored rows, want two equal numbers above 0", n, rows)
 	}
 }
 
-// wholeWay removes, purges and installs supd on the third host, by each format that there is. Its member's data stays.
+// wholeWay removes, purges and reinstalls supd on the third host, in each package format. The member's data must survive.
 func (h *manualHosts) wholeWay() {
 	const n, data = 3, "find /var/lib/supd -name 'appendonly*.aof' | sort | xargs sha256sum"
 	manual := h.commands("guides/upgrade.md", "Remove supd", 2)
@@ -248,19 +248,19 @@ func (h *manualHosts) wholeWay() {
 		h.t.Helper()
 		before := h.processes()
 		if out, err := h.run(n, command); err == nil || !strings.Contains(out, "members run on this host") {
-			h.t.Errorf("%s with a member running: %v", command, err)
+			h.t.Errorf("%s with a member running: got %v, want a refusal", command, err)
 		}
 		if now := h.processes(); now != before {
-			h.t.Errorf("a refused %s has touched processes\n%s\nbefore\n%s", command, now, before)
+			h.t.Errorf("a refused %s changed the processes. Got:\n%s\nwant:\n%s", command, now, before)
 		}
 		h.must(n, manual[0])
 		files := h.must(n, data)
 		h.must(n, command)
 		if now := h.must(n, data); now != files || files == "" {
-			h.t.Errorf("after %s there is\n%s\nbefore there was\n%s", command, now, files)
+			h.t.Errorf("%s changed the data files. Got:\n%s\nwant:\n%s", command, now, files)
 		}
 		if out := h.must(n, "pgrep -a '^supd|^redis' || true; systemctl list-units --no-legend --all 'supd*'"); out != "" {
-			h.t.Errorf("%s leaves %s", command, out)
+			h.t.Errorf("%s left processes or units behind: %s", command, out)
 		}
 	}
 	const start = "systemctl enable -q --now supd-members supd-keeper supd"
@@ -269,7 +269,7 @@ func (h *manualHosts) wholeWay() {
 	// The guard of a fenced member has a cgroup beside those of the members, and must not block the removal.
 	h.must(1, "supctl apply -f /packages/fenced.hcl --wait")
 	remove("echo y | " + manual[1])
-	h.must(n, "apt-get install -y -o Dpkg::Options::=--force-confold /packages/supd_1.0.0-1_*.deb && "+start) // the configuration was left
+	h.must(n, "apt-get install -y -o Dpkg::Options::=--force-confold /packages/supd_1.0.0-1_*.deb && "+start) // the removal kept the configuration
 	ready()
 	h.must(1, "supctl delete sts/fenced --wait")
 	remove("apt-get purge -y supd")
@@ -278,7 +278,7 @@ func (h *manualHosts) wholeWay() {
 	before := h.processes()
 	h.must(n, "rpm -U --nodeps /packages/supd-1.1.0-1.*.rpm && supctl version | grep -F 'supd   1.1.0 '")
 	if now := h.processes(); now != before {
-		h.t.Errorf("after rpm -U other processes run\n%s\nthan before\n%s", now, before)
+		h.t.Errorf("rpm -U changed the processes. Got:\n%s\nwant:\n%s", now, before)
 	}
 	remove("rpm -e supd")
 	h.must(n, "tar -xzf /packages/supd-1.1.0-linux-*.tar.gz && sh supd-1.1.0-linux-*/install.sh && supd init")

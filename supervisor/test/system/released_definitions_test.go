@@ -16,7 +16,7 @@ import (
 type upgradeCase struct {
 	set      string
 	file     string   // in testdata/upgraded, with NAME for the set's name
-	releases []string // those that could run it
+	releases []string // the releases that could run the set
 	// before runs with the release's programs, and after with the current ones.
 	before, after func(c console, set string)
 }

@@ -68,8 +68,8 @@ const (
 	runCurrentClient = "new-supctl"
 )
 
-// corrected are the differences that fixed a wrong result. The first release's plan of a new set showed a
-// resourceVersion that no object had.
+// corrected lists the differences that fixed a wrong result. The first release's plan of a new set showed a resourceVersion that no object
+// had.
 var corrected = []string{"$.object.metadata.resourceVersion is missing"}
 
 // sessionOf reads the common session and the release's own, and adds a plan of each of the release's examples.

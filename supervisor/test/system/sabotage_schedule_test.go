@@ -19,10 +19,10 @@ type sabotage struct {
 	// prepare, if set, runs first. The walk then waits until the status of the node matches warning.
 	prepare, warning string
 	do               string
-	// cause is a pattern for what supctl status must say about a member that fails, with MEMBER for its name. Without a
-	// cause there is no excuse, and the client must succeed.
+	// cause is a pattern for what supctl status must say about a member that fails, with MEMBER for its name. If it is empty, supd must
+	// repair the damage, and the client must succeed.
 	cause string
-	// undo is what an operator does about it, and restart is set if the members must then be restarted.
+	// undo is the operator's repair, and restart is set if the members must then be restarted.
 	undo    string
 	restart bool
 }
@@ -117,8 +117,8 @@ func (s sabotageStep) String() string {
 	return fmt.Sprintf("h%d: %s", s.host, strings.Join(names, ", then "))
 }
 
-// sabotageSchedule returns the first steps of a seed's walk. It deals the sabotages like cards, so that each has its turn
-// before any is repeated. A third of the steps add a second one, which supd must repair meanwhile.
+// sabotageSchedule returns the first steps of a seed's walk. It shuffles the sabotages, so that each occurs before any is repeated. A
+// third of the steps add a second sabotage, which supd must repair in the meantime.
 func sabotageSchedule(seed uint64, n int, managed bool) (steps []sabotageStep) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	deck := slices.DeleteFunc(slices.Clone(sabotages), func(s sabotage) bool { return s.managed && !managed })

@@ -23,21 +23,21 @@ import (
 const (
 	// sabotageDeadline is how long a member may fail its client before supctl status must say why.
 	sabotageDeadline = 30 * time.Second
-	// The walk looks at most once per sabotagePace, and ignores its first looks, because a sabotage may take effect late.
+	// The walk polls at most once per sabotagePace, and ignores the first results, because a sabotage may take effect late.
 	sabotagePace         = 500 * time.Millisecond
 	sabotageIgnoredLooks = 2
 	// sabotageClient is the host outside the cluster.
 	sabotageClient = 4
 
-	// The walk without SUPD_WALK_FOR. A slow machine leaves out the steps that it has not begun in time.
+	// These are the settings without SUPD_WALK_FOR. A slow machine skips the steps that it has not begun in time.
 	shortSabotageSeed   = 1915
 	shortSabotageSteps  = 9
 	shortSabotageLength = 2 * time.Minute
 )
 
-// TestLabSabotage does to the hosts of a cluster what administrators and other software do, while a client on a fourth host
-// calls each member at its pool address. Within 30 s, either the client succeeds, or supctl status names the member or its
-// node and the real cause. After the operator's repair, the client must succeed and the cause must leave the status.
+// TestLabSabotage changes the hosts of a cluster as administrators and other software do, while a client on a fourth host calls each
+// member at its pool address. Within 30 s, either the client succeeds, or supctl status names the member or its node and the real cause.
+// After the operator's repair, the client must succeed and the status must no longer show the cause.
 //
 // SUPD_WALK_FOR makes it a long walk with a random seed. SUPD_WALK_SEED and SUPD_WALK_BIN are as for TestLongWalk.
 func TestLabSabotage(t *testing.T) {
@@ -208,7 +208,7 @@ func (w *sabotageWalk) awaitTruth(witness int, cause string) {
 	})
 }
 
-// awaitRecovery waits until all members answer at once, and the status no longer gives the cause.
+// awaitRecovery waits until all members answer in the same poll, and the status no longer shows the cause.
 func (w *sabotageWalk) awaitRecovery(witness int, cause string) {
 	w.await(witness, "no recovery", func(l sabotageLook) (err error) {
 		for _, m := range w.members {
@@ -220,8 +220,8 @@ func (w *sabotageWalk) awaitRecovery(witness int, cause string) {
 	})
 }
 
-// await looks until judge returns nil, and ends the test after sabotageDeadline. The time of a look does not count if
-// supctl took more than a second, because the machine is then too busy for the daemons as well.
+// await polls until judge returns nil, and fails the test after sabotageDeadline. The time of a poll does not count if supctl took more
+// than a second, because the machine is then too busy for the daemons as well.
 func (w *sabotageWalk) await(witness int, verdict string, judge func(sabotageLook) error) {
 	w.t.Helper()
 	pace := time.NewTicker(sabotagePace)

@@ -1,6 +1,6 @@
 package system
 
-// hostsRefuseTeams goes on from the story of access.md, and tries what only a host can refuse.
+// hostsRefuseTeams continues from the commands of access.md, and checks the restrictions that only a host can enforce.
 func hostsRefuseTeams(h *manualHosts) {
 	t := h.t
 	const team = "supctl --addr https://10.77.0.1:7950 --token-file data.token -n data "
@@ -23,7 +23,7 @@ func hostsRefuseTeams(h *manualHosts) {
 	}
 	h.must(1, team+"exec secret-0 -- sh -c 'test ! -e /etc/supd/secrets/data && ! pgrep -x systemd'")
 
-	// Rules that come later leave a member and its probe running.
+	// Rules that are added to a namespace later leave its member and the member's probe running.
 	h.write(1, "early.hcl", "statefulset \"early\" {\nmin_ready = \"0s\"\nprocess \"main\" {\nuser = \"backup\"\ncommand = [\"sleep\", \"infinity\"]\nreadiness {\nperiod = \"1s\"\nexec = [\"true\"]\n}\n}\n}\n")
 	h.write(1, "late.hcl", `namespace "late" { users = ["backup"] }`)
 	const pid = "supctl -n late get member early-0 -o 'jsonpath={.status.processes[0].pid}'"
@@ -31,6 +31,6 @@ func hostsRefuseTeams(h *manualHosts) {
 	before := h.must(1, pid)
 	h.must(1, `supctl apply -f late.hcl && sed 's/"true"/"pgrep", "-fx", "sleep infinity"/' early.hcl >probe.hcl && supctl -n late apply -f probe.hcl --wait --timeout 1m`)
 	if after := h.must(1, pid); after != before {
-		t.Errorf("the member had pid %s, and has %s under rules", before, after)
+		t.Errorf("the member's pid changed from %s to %s after the rules were added", before, after)
 	}
 }

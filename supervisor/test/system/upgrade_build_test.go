@@ -22,11 +22,11 @@ func releases() []string {
 // earlier is a build of the programs from an earlier commit.
 type earlier struct {
 	bin, source, commit string
-	// sameLog: it knows the same entries, and writes the same objects.
+	// sameLog is set if the build understands the same log entries, and writes the same objects, as this source.
 	sameLog bool
 }
 
-// logOnly are those that decide which entries and objects a build understands.
+// logOnly lists the source files that decide which log entries and objects a build understands.
 var logOnly = []string{
 	"raftstore/state/level.go", "raftstore/state/command*.go", "raftstore/state/codec.go", "raftstore/state/view.go",
 	"raftstore/state/event.go", "raftstore/state/volume.go", "supervisor/spec", ":(exclude)*_test.go",
@@ -58,7 +58,7 @@ func buildEarlier(t *testing.T, commit string) earlier {
 	return e
 }
 
-// differs reports whether files of this source are not as a commit has them.
+// differs reports whether any of these paths has changed since a commit.
 func differs(t *testing.T, commit string, paths []string) bool {
 	t.Helper()
 	_, err := git(append([]string{"diff", "--quiet", commit, "--"}, paths...)...)
@@ -71,7 +71,7 @@ func differs(t *testing.T, commit string, paths []string) bool {
 	return false
 }
 
-// git asks this repository, from the top of the source.
+// git runs git at the top of the source tree.
 func git(args ...string) (string, error) {
 	c := exec.Command("git", args...)
 	c.Dir = repository

@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// newTeam makes an account that is limited to namespace shop, and returns its client.
+// newTeam creates an account that is limited to namespace shop, and returns its client.
 func (u *rolling) newTeam() *client.Client {
 	u.Helper()
 	// A cluster that a later release formed is restricted from the start. The first release lacks the route.
@@ -42,7 +42,7 @@ func (u *rolling) newTeam() *client.Client {
 	return team
 }
 
-// applyAsTeam applies a set that names no user, and so runs as the daemon's.
+// applyAsTeam applies a set that names no user, and so runs as the daemon's user.
 func (u *rolling) applyAsTeam(team *client.Client) error {
 	s := set(1)
 	s.Metadata = spec.Meta{Namespace: "shop", Name: "theirs"}
@@ -58,14 +58,14 @@ func (u *rolling) execAsTeam(team *client.Client) error {
 	return err
 }
 
-// teamGoesOn checks that the team may do what it did before the upgrade, and that the cluster's status says so.
+// teamGoesOn checks that the team may still do what it did before the upgrade, and that the cluster's status reports that.
 func (u *rolling) teamGoesOn(team *client.Client) {
 	u.Helper()
 	waittest.Until(u, "the team works", func() error { return errors.Join(u.applyAsTeam(team), u.execAsTeam(team)) })
 	u.statusTells("(team in shop) supctl cluster restrict")
 }
 
-// restrict closes the cluster. The team's member runs on, out of its reach.
+// restrict restricts the cluster. The team's member keeps running, but the team can no longer change it or run commands in it.
 func (u *rolling) restrict(team *client.Client) {
 	u.Helper()
 	waittest.Until(u, "the cluster is restricted", func() error {
@@ -75,7 +75,7 @@ func (u *rolling) restrict(team *client.Client) {
 	u.statusTells("statefulset shop/theirs violates the rules of its namespace")
 	for _, err := range []error{u.applyAsTeam(team), u.execAsTeam(team)} {
 		if e, ok := errors.AsType[*spec.Error](err); !ok || e.Reason != spec.ReasonNotAllowed {
-			u.Errorf("the team of a restricted cluster gets %v", err)
+			u.Errorf("the team of a restricted cluster got %v, want the reason NotAllowed", err)
 		}
 	}
 	u.same()
@@ -83,7 +83,7 @@ func (u *rolling) restrict(team *client.Client) {
 
 func (u *rolling) statusTells(text string) {
 	u.Helper()
-	waittest.Until(u, "the status tells "+text, func() error {
+	waittest.Until(u, "the status reports "+text, func() error {
 		st, err := u.apis[0].Cluster(u.Context())
 		if err == nil && !strings.Contains(fmt.Sprint(st.Open), text) {
 			err = fmt.Errorf("open: %v", st.Open)

@@ -19,7 +19,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// longestSilence is how long writes may fail at a stretch: one change of leaders, on a machine with much else to do.
+// longestSilence is the longest time for which writes may fail. It allows for one leader change on a busy machine.
 const longestSilence = time.Minute
 
 // TestLongRollingUpgrade upgrades three nodes from each release, one at a time. Members must keep their processes, and writes must
@@ -53,7 +53,7 @@ func upgradeFrom(t *testing.T, from earlier) {
 	newer := currentBuild(t)
 	u := startRolling(t, from)
 	for _, s := range []*spec.StatefulSet{set(3), keptSet("plain", false)} {
-		s.Spec.OnNodeLoss = spec.Keep // a machine with much to do may take longer than a lease to start a daemon
+		s.Spec.OnNodeLoss = spec.Keep // a busy machine may take longer than a lease to start a daemon
 		if _, _, err := u.apis[0].PutStatefulSet(t.Context(), s, client.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -68,12 +68,12 @@ func upgradeFrom(t *testing.T, from earlier) {
 	u.install(newer)
 	for k := range 3 {
 		if err := u.replace(k); err != nil {
-			t.Fatalf("%s to the new build: %v", nodeName(k+1), err)
+			t.Fatalf("upgrading %s: %v", nodeName(k+1), err)
 		}
 	}
 	u.teamGoesOn(team)
 	u.same()
-	t.Logf("up from %.7s in %s", from.commit, time.Since(began).Round(time.Millisecond))
+	t.Logf("upgraded from %.7s in %s", from.commit, time.Since(began).Round(time.Millisecond))
 
 	c := console{t, newer, u.dev.ready}
 	c.restartAll(spec.DefaultNS, "web")
@@ -86,14 +86,14 @@ func upgradeFrom(t *testing.T, from earlier) {
 	for k := range 3 {
 		err := u.replace(k)
 		if err != nil && (from.sameLog || !errors.Is(err, errTooOld)) {
-			t.Fatalf("%s back to the earlier build: %v", nodeName(k+1), err)
+			t.Fatalf("downgrading %s: %v", nodeName(k+1), err)
 		}
 		if err != nil {
-			t.Logf("not back to the earlier build, which knows less of the log: %v", err)
+			t.Logf("cannot downgrade, because the log has entries that the release does not know: %v", err)
 			u.install(newer)
 			for k := range k + 1 {
 				if err := u.replace(k); err != nil {
-					t.Fatalf("%s to the new build again: %v", nodeName(k+1), err)
+					t.Fatalf("upgrading %s again: %v", nodeName(k+1), err)
 				}
 			}
 			u.restrict(team)
@@ -101,9 +101,9 @@ func upgradeFrom(t *testing.T, from earlier) {
 		}
 	}
 	u.same()
-	t.Logf("back in %s", time.Since(began).Round(time.Millisecond))
+	t.Logf("the downgrade took %s", time.Since(began).Round(time.Millisecond))
 	n, longest := u.writes.end()
-	t.Logf("%d conditional writes, none lost; for %s at most none was acknowledged", n, longest.Round(time.Millisecond))
+	t.Logf("%d conditional writes, none lost; the longest pause between acknowledgements was %s", n, longest.Round(time.Millisecond))
 	u.statesEqual()
 	if longest > longestSilence {
 		t.Errorf("no write was acknowledged for %s", longest)
@@ -113,22 +113,22 @@ func upgradeFrom(t *testing.T, from earlier) {
 // rolling is a cluster whose programs are replaced. Nodes are numbered from 0.
 type rolling struct {
 	*testing.T
-	bin, dir string // the installed programs; the cluster
+	bin, dir string // the directories of the installed programs and of the cluster
 	dev      *devProcess
 	apis     []*client.Client
-	daemons  []*daemon // those that the test started
+	daemons  []*daemon // the daemons that the test has started
 	before   map[string]string
 	writes   *counter
 }
 
-// daemon is one that the test started.
+// daemon is a supd process that the test has started.
 type daemon struct {
 	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended
+	done chan struct{} // closed when the process has exited
 }
 
-// install puts a build's programs where the nodes' are, as an installation does: the
-// running ones are not written to.
+// install replaces the nodes' programs with those of another build. Like a package manager, it renames new files into place and does not
+// write to the running ones.
 func (u *rolling) install(from string) {
 	u.Helper()
 	for _, name := range []string{"supd", "supd-keeper"} {
@@ -145,7 +145,7 @@ func (u *rolling) install(from string) {
 	}
 }
 
-// errTooOld: a build is too old for what the cluster's log or the keeper's state has.
+// errTooOld means that a build is too old for the cluster's log or for the keeper's state.
 var errTooOld = errors.New("too old")
 
 // replace switches a node's programs, and checks that writes continue and that no member has restarted.
@@ -165,8 +165,8 @@ func (u *rolling) switchPrograms(k int) error {
 	keeper := u.dev.pid(u, k+1, "keeper.pid")
 	var up client.KeeperUpgrade
 	var refused error
-	waittest.Until(u, "the keeper is asked", func() (err error) {
-		up, err = u.apis[(k+1)%3].UpgradeKeeper(u.Context(), nodeName(k+1)) // by way of another node
+	waittest.Until(u, "the keeper answers the upgrade request", func() (err error) {
+		up, err = u.apis[(k+1)%3].UpgradeKeeper(u.Context(), nodeName(k+1)) // through another node
 		if spec.CodeOf(err) == spec.CodeRefused {
 			refused, err = err, nil
 		}
@@ -176,21 +176,21 @@ func (u *rolling) switchPrograms(k int) error {
 		return fmt.Errorf("the keeper: %w: %w", errTooOld, refused)
 	}
 	if up.PID != keeper || u.dev.pid(u, k+1, "keeper.pid") != keeper {
-		return fmt.Errorf("the keeper had pid %d and has %d", keeper, up.PID)
+		return fmt.Errorf("the keeper's pid changed from %d to %d", keeper, up.PID)
 	}
 	return u.restart(k)
 }
 
-// restart ends a node's supd, and starts the one that is installed.
+// restart stops a node's supd, and starts the installed one.
 func (u *rolling) restart(k int) error {
 	u.Helper()
 	pid := u.dev.pid(u, k+1, "supd.pid")
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
 		u.Fatal(err)
 	}
-	waittest.Until(u, "supd ends", func() error {
+	waittest.Until(u, "supd has exited", func() error {
 		if alive(pid) {
-			return fmt.Errorf("pid %d is there", pid)
+			return fmt.Errorf("process %d is still running", pid)
 		}
 		return nil
 	})
@@ -209,13 +209,13 @@ func (u *rolling) restart(k int) error {
 		u.Fatal(err)
 	}
 	d := &daemon{cmd: c, done: make(chan struct{})}
-	go func() { _ = c.Wait(); close(d.done) }() // how it ended is seen in what it did
+	go func() { _ = c.Wait(); close(d.done) }() // the test checks the daemon's behavior instead of its exit status
 	u.daemons = append(u.daemons, d)
 	var old error
 	waittest.Until(u, nodeName(k+1)+" is back", func() error {
 		select {
 		case <-d.done:
-			u.Fatalf("%s ended: %s", nodeName(k+1), u.log(k))
+			u.Fatalf("%s has exited: %s", nodeName(k+1), u.log(k))
 		default:
 		}
 		said, err := os.ReadFile(logged.Name())
@@ -234,10 +234,10 @@ func (u *rolling) restart(k int) error {
 	return old
 }
 
-// ready reports whether a node takes part, by another's word, in the run that was started last.
+// ready returns nil once d is node k's daemon, and another node reports that all three nodes are healthy voters.
 func (u *rolling) ready(k int, d *daemon) error {
 	if pid := u.dev.pid(u, k+1, "supd.pid"); pid != d.cmd.Process.Pid {
-		return fmt.Errorf("supd.pid says %d", pid)
+		return fmt.Errorf("supd.pid still contains %d", pid)
 	}
 	st, err := u.apis[(k+1)%3].Cluster(u.Context())
 	if err != nil {
@@ -258,7 +258,7 @@ func (u *rolling) ready(k int, d *daemon) error {
 	return nil
 }
 
-// members are the processes of all members, with their epochs and restarts.
+// members returns each member's pid, epoch and number of restarts.
 func (u *rolling) members() map[string]string {
 	u.Helper()
 	out := map[string]string{}
@@ -274,12 +274,12 @@ func (u *rolling) members() map[string]string {
 	return out
 }
 
-// same: the members' processes are those of the beginning, and all are healthy.
+// same checks that all members are ready, and still have the processes in u.before.
 func (u *rolling) same() {
 	u.Helper()
 	memberPids(u.T, u.apis[0], len(u.before))
 	if now := u.members(); !maps.Equal(now, u.before) {
-		u.Fatalf("the members were %v, and are %v", u.before, now)
+		u.Fatalf("the members changed from %v to %v", u.before, now)
 	}
 	for _, s := range u.before {
 		var pid int
@@ -289,7 +289,7 @@ func (u *rolling) same() {
 	}
 }
 
-// statesEqual: all nodes, which run one build now, have the same state.
+// statesEqual waits until all nodes, which now run the same build, have the same state.
 func (u *rolling) statesEqual() {
 	u.Helper()
 	waittest.Until(u, "the states are the same", func() error {
@@ -303,7 +303,7 @@ func (u *rolling) statesEqual() {
 				first = st
 			}
 			if st.Index != first.Index || st.Hash != first.Hash {
-				return fmt.Errorf("index %d with hash %s, and %d with %s", first.Index, first.Hash, st.Index, st.Hash)
+				return fmt.Errorf("one node is at index %d with hash %s, and another at index %d with hash %s", first.Index, first.Hash, st.Index, st.Hash)
 			}
 		}
 		return nil
@@ -319,7 +319,7 @@ func (u *rolling) log(k int) string {
 	return strings.Join(lines[max(0, len(lines)-20):], "\n")
 }
 
-// end ends the cluster, and waits for the daemons that the test started.
+// end stops the cluster, and waits for the daemons that the test has started.
 func (u *rolling) end() {
 	if u.Failed() {
 		for k := range 3 {
@@ -331,7 +331,7 @@ func (u *rolling) end() {
 		select {
 		case <-d.done:
 		case <-time.After(waittest.Patience):
-			u.Errorf("daemon %d is still there", d.cmd.Process.Pid)
+			u.Errorf("daemon %d is still running", d.cmd.Process.Pid)
 			_ = d.cmd.Process.Kill()
 			<-d.done
 		}

@@ -13,23 +13,22 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// counter is a number in the cluster that one writer raises without end, by way of any
-// node that answers, each time only if it is as the last acknowledged write left it. So
-// a write that is lost, or done twice, is seen at the next.
+// counter is a number in the cluster that one writer keeps incrementing, through any node that answers. Each write is conditional on the
+// version of the last acknowledged one, so the next write detects a write that was lost or applied twice.
 type counter struct {
 	t    *testing.T
 	apis []*client.Client
 	stop context.CancelFunc
 	done sync.WaitGroup
 
-	mu      sync.Mutex // guards what follows
-	last    int        // acknowledged
+	mu      sync.Mutex // guards the fields below
+	last    int        // the last acknowledged number
 	version uint64
-	at      time.Time     // of the last acknowledgement
-	longest time.Duration // between two
+	at      time.Time     // the time of the last acknowledgement
+	longest time.Duration // the longest time between two acknowledgements
 }
 
-// count begins with 0.
+// count creates a counter at 0, and starts its writer.
 func count(t *testing.T, apis []*client.Client) *counter {
 	t.Helper()
 	c := &counter{t: t, apis: apis, at: time.Now()}
@@ -55,11 +54,11 @@ func (c *counter) number(n int) *spec.Program {
 func (c *counter) run(ctx context.Context) {
 	pace := time.NewTicker(20 * time.Millisecond)
 	defer pace.Stop()
-	sure := true // the last write's fate is known
+	sure := true // the outcome of the last write is known
 	for i := 0; ctx.Err() == nil; {
 		err := c.step(ctx, c.apis[i%len(c.apis)], sure)
 		if sure = err == nil; !sure {
-			i++ // by way of another node
+			i++ // try another node
 		}
 		select {
 		case <-pace.C:
@@ -68,7 +67,7 @@ func (c *counter) run(ctx context.Context) {
 	}
 }
 
-// step writes the next number, or finds out what became of the last one.
+// step writes the next number, or finds out whether the last write was applied.
 func (c *counter) step(ctx context.Context, api *client.Client, sure bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -103,7 +102,7 @@ func (c *counter) acknowledged(n int, version uint64) {
 	c.longest, c.at = max(c.longest, time.Since(c.at)), time.Now()
 }
 
-// moves waits until so many more were acknowledged.
+// moves waits until this many more writes have been acknowledged.
 func (c *counter) moves(more int) {
 	c.t.Helper()
 	read := func() int {
@@ -112,7 +111,7 @@ func (c *counter) moves(more int) {
 		return c.last
 	}
 	from := read()
-	waittest.Until(c.t, "writes go on", func() error {
+	waittest.Until(c.t, "writes continue", func() error {
 		if n := read(); n < from+more {
 			return fmt.Errorf("%d writes since %d", n-from, from)
 		}
@@ -120,19 +119,18 @@ func (c *counter) moves(more int) {
 	})
 }
 
-// end stops writing, and tells how many writes were acknowledged and how long nobody
-// could write at most.
+// end stops the writer. It returns the number of acknowledged writes, and the longest time without one.
 func (c *counter) end() (writes int, longest time.Duration) {
 	c.t.Helper()
 	c.stop()
 	c.done.Wait()
 	ctx := context.WithoutCancel(c.t.Context())
-	waittest.Until(c.t, "the counter is what was acknowledged last", func() error {
+	waittest.Until(c.t, "the counter has the last acknowledged value", func() error {
 		p, _, err := client.Get[spec.Program](ctx, c.apis[0], client.Programs, spec.DefaultNS, "counter", client.ReadOptions{Consistent: true})
 		if err != nil {
 			return err
 		}
-		// The write that was under way at the end may be there.
+		// The write that was in flight at the end may have been applied.
 		if n, err := strconv.Atoi(p.Spec.Command[1]); err != nil || (n != c.last && n != c.last+1) {
 			c.t.Fatalf("the counter is %q after %d was acknowledged", p.Spec.Command, c.last)
 		}
