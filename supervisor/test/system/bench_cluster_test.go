@@ -16,17 +16,17 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// Benchmarks of this package are of a fixed size, whatever -benchtime says, and start the real binaries. Each logs one
-// line for people. They prove nothing: no figure is asserted. SUPD_BENCH_BESIDE names a directory with another build of supd and
-// supd-keeper, which some measure by turns with this one.
+// The benchmarks of this package start the real binaries, and have a fixed size regardless of -benchtime. They log their results, and
+// assert no figure. SUPD_BENCH_BESIDE names a directory with another build of supd and supd-keeper, which some benchmarks measure in
+// alternation with this one.
 
-// beside is a directory with supd and supd-keeper of another build, to be measured by turns with this one; "": none.
+// beside returns the directory of the build to compare with, or "" if there is none.
 func beside() string { return os.Getenv("SUPD_BENCH_BESIDE") }
 
 // cluster is a supd dev and a client for each of its nodes.
 type cluster struct {
 	*devProcess
-	bin  string // where its supd is
+	bin  string // the directory of its supd
 	apis []*client.Client
 }
 
@@ -35,7 +35,7 @@ func startCluster(b *testing.B, nodes int) *cluster {
 	return startClusterOf(b, "", nodes)
 }
 
-// startClusterOf starts the binaries in bin; "" are this tree's.
+// startClusterOf starts a cluster with the binaries in bin, or with those of this source if bin is "".
 func startClusterOf(b *testing.B, bin string, nodes int, flags ...string) *cluster {
 	b.Helper()
 	if bin == "" {
@@ -55,7 +55,7 @@ func (c *cluster) addr(k int) string {
 	return "unix://" + filepath.Join(c.dir, nodeName(k), "supd.sock")
 }
 
-// leader is the index of the leading node.
+// leader returns the index of the leading node.
 func (c *cluster) leader(b *testing.B) (lead int) {
 	b.Helper()
 	waittest.Until(b, "a leader", func() error {
@@ -68,14 +68,14 @@ func (c *cluster) leader(b *testing.B) (lead int) {
 				return nil
 			}
 		}
-		return fmt.Errorf("%q leads", st.Leader)
+		return fmt.Errorf("the leader is %q", st.Leader)
 	})
 	return lead
 }
 
 func (c *cluster) wellAgain(b *testing.B) {
 	b.Helper()
-	waittest.Until(b, "all well again", func() error {
+	waittest.Until(b, "all nodes are ready again", func() error {
 		for _, api := range c.apis {
 			if err := api.Ready(b.Context()); err != nil {
 				return err
@@ -85,7 +85,7 @@ func (c *cluster) wellAgain(b *testing.B) {
 	})
 }
 
-// program is a small object: a write.
+// program returns a small object for benchmarks to write.
 func program(name, text string) *spec.Program {
 	return &spec.Program{
 		APIVersion: spec.APIVersion, Kind: spec.KindProgram,
@@ -94,7 +94,7 @@ func program(name, text string) *spec.Program {
 	}
 }
 
-// BenchmarkOrdered starts and deletes a set of ordered members, each ready at once.
+// BenchmarkOrdered starts and deletes a set of ordered members, each of which is ready immediately.
 func BenchmarkOrdered(b *testing.B) {
 	const members, rounds = 100, 3
 	for _, c := range []struct {
@@ -117,7 +117,7 @@ func BenchmarkOrdered(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle reports the processor time of idle nodes: of three beside three etcd, and of larger clusters.
+// BenchmarkIdle reports the CPU time of idle nodes, for three nodes in comparison with etcd, and for larger clusters.
 func BenchmarkIdle(b *testing.B) {
 	var etcd []benchtest.Series
 	b.Run("nodes=3", func(b *testing.B) {
@@ -189,20 +189,21 @@ func (p *devProcess) gossipDeaths(b *testing.B, nodes int) float64 {
 	return float64(count)
 }
 
-// settleTime is enough for what follows a change: members turn steady, the state is compared, memory is given back.
+// settleTime is long enough for the work after a change to finish: members become steady, nodes compare their states, and unused memory is
+// returned.
 const settleTime = 15 * time.Second
 
-// idleCPU is the processor time that processes use from now on, in ms a second.
+// idleCPU measures the CPU time of processes over the next five seconds, in ms per second.
 func idleCPU(b *testing.B, pids []int) float64 { return cpuDuring(b, pids, 5*time.Second) }
 
-// cpuDuring is idleCPU over another span.
+// cpuDuring is like idleCPU, but measures over the given span.
 func cpuDuring(b *testing.B, pids []int, span time.Duration) float64 {
 	before := cpuOf(b, pids)
 	<-time.After(span)
 	return ms(cpuOf(b, pids)-before) / span.Seconds()
 }
 
-// memory is in MiB.
+// memory is a process's memory use in MiB.
 type memory struct{ pss, anonymous float64 }
 
 func memoryOf(b *testing.B, pid int) (m memory) {
@@ -215,7 +216,7 @@ func memoryOf(b *testing.B, pid int) (m memory) {
 		var word string
 		var kib float64
 		if n, _ := fmt.Sscan(line, &word, &kib); n != 2 {
-			continue // the head
+			continue // the header line
 		}
 		switch word {
 		case "Pss:":

@@ -17,14 +17,14 @@ import (
 	"supd/supervisor/test/labtest"
 )
 
-// contender is a supervisor that is about to run its witness's program many times. It ends with the benchmark.
+// contender is a supervisor that is prepared to run many copies of its witness's program. It is stopped when the benchmark ends.
 type contender struct {
 	witness      witness
-	start        func() // need not wait until they run
-	supd, keeper int    // pids; 0 for a peer
+	start        func() // starts the members, and need not wait until they run
+	supd, keeper int    // pids, or 0 for another supervisor
 }
 
-// parallelSet returns a set without volumes whose members all start at once.
+// parallelSet returns a set without volumes whose members all start in parallel.
 func parallelSet(members int, program string) *spec.StatefulSet {
 	s := set(members)
 	s.Spec.PodManagementPolicy, s.Spec.Volumes, s.Spec.Processes[0].Command = spec.Parallel, nil, []string{program}
@@ -59,7 +59,7 @@ func underCluster(b *testing.B, c *cluster, members int, mounts bool) contender 
 
 func underNothing(b *testing.B, members int) contender { return underFloor(b, members) }
 
-// underKernel is the floor with a cgroup, namespaces and files for each process.
+// underKernel is the baseline that also creates a cgroup, namespaces and files for each process.
 func underKernel(b *testing.B, members int) contender {
 	tree, err := cgroup.Open(fmt.Sprintf("floor-%d", os.Getpid()), "")
 	if err != nil {
@@ -97,7 +97,7 @@ func underS6(b *testing.B, members int) contender {
 	return underCommand(b, w, "s6-svscan", "-c", strconv.Itoa(2*members), serviceDirs(b, w, members))
 }
 
-// serviceDirs makes services whose run file is the program itself: with a shell in front runit and s6 take longer.
+// serviceDirs creates services whose run file is the program itself, because a shell wrapper would slow down runit and s6.
 func serviceDirs(b *testing.B, w witness, members int) string {
 	dir := b.TempDir()
 	for i := range members {
@@ -109,7 +109,7 @@ func serviceDirs(b *testing.B, w witness, members int) string {
 	return dir
 }
 
-// underCommand runs a supervisor as the first process of a pid namespace, so that all it has started ends with it.
+// underCommand runs a supervisor as the first process of a pid namespace, so that all its children die with it.
 func underCommand(b *testing.B, w witness, name string, args ...string) contender {
 	cmd := exec.Command(name, args...)
 	if cmd.Err != nil || os.Geteuid() != 0 {
@@ -129,7 +129,7 @@ func underCommand(b *testing.B, w witness, name string, args ...string) contende
 	}}
 }
 
-// underSystemd has instances of one template on a host of the laboratory, and starts them by one target.
+// underSystemd defines the members as instances of one template unit on a lab host, and starts them through one target.
 func underSystemd(b *testing.B, members int) contender {
 	l := labtest.New(b, "systemd")
 	if err := l.Do("boot", "1"); err != nil {

@@ -22,16 +22,16 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// etcdCluster is three etcd.
+// etcdCluster is a cluster of three etcd nodes.
 type etcdCluster struct {
 	b              *testing.B
 	exe, dir       string
 	clients, peers []string // addresses
-	netns          []int    // processes in whose network namespaces they run; nil: here
+	netns          []int    // the processes in whose network namespaces the nodes run, or nil for this process's namespace
 	cmds           []*exec.Cmd
 }
 
-// startEtcd starts three etcd on loopback. Without etcd it gives nil, and the log says so.
+// startEtcd starts three etcd nodes on loopback. If etcd is not installed, it logs that and returns nil.
 func startEtcd(b *testing.B) *etcdCluster {
 	b.Helper()
 	exe := etcdBinary(b)
@@ -50,7 +50,7 @@ func startEtcd(b *testing.B) *etcdCluster {
 func etcdBinary(b *testing.B) string {
 	exe, err := exec.LookPath("etcd")
 	if err != nil {
-		b.Logf("WITHOUT etcd beside it: it is not installed (Debian: apt-get install etcd-server): %v", err)
+		b.Logf("no comparison with etcd, which is not installed (Debian: apt-get install etcd-server): %v", err)
 	}
 	return exe
 }
@@ -69,7 +69,7 @@ func (e *etcdCluster) startAll() {
 	e.leader()
 }
 
-// start starts one, the first time or again.
+// start starts or restarts node i.
 func (e *etcdCluster) start(i int) {
 	e.b.Helper()
 	var initial []string
@@ -100,14 +100,14 @@ func (e *etcdCluster) start(i int) {
 	e.cmds[i] = cmd
 }
 
-// signal sends one a signal.
+// signal sends a signal to node i.
 func (e *etcdCluster) signal(i int, sig syscall.Signal) {
 	if err := e.cmds[i].Process.Signal(sig); err != nil {
 		e.b.Errorf("etcd: %v; see %s/%d.log", err, e.dir, i)
 	}
 }
 
-// end ends one and buries it.
+// end signals node i and waits for it to exit.
 func (e *etcdCluster) end(i int, sig syscall.Signal) {
 	if e.cmds[i] == nil {
 		return
@@ -117,7 +117,7 @@ func (e *etcdCluster) end(i int, sig syscall.Signal) {
 	e.cmds[i] = nil
 }
 
-// leader is the index of the one that leads.
+// leader returns the index of the leading node.
 func (e *etcdCluster) leader() (lead int) {
 	e.b.Helper()
 	waittest.Until(e.b, "etcd has a leader", func() error {
@@ -129,12 +129,12 @@ func (e *etcdCluster) leader() (lead int) {
 				return nil
 			}
 		}
-		return errors.New("none leads")
+		return errors.New("no node is the leader")
 	})
 	return lead
 }
 
-// store writes through node (leader + n) mod 3.
+// store returns the cluster as a store, whose client n writes through node (leader + n) mod 3.
 func (e *etcdCluster) store() store {
 	lead := e.leader()
 	var pids []int
@@ -154,7 +154,7 @@ func (e *etcdCluster) dial(ctx context.Context, i int) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", e.clients[i])
 }
 
-// leads asks an etcd's metrics.
+// leads reads node i's metrics to find out whether it is the leader.
 func (e *etcdCluster) leads(i int) (bool, error) {
 	hc := &http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return e.dial(ctx, i)
@@ -168,7 +168,7 @@ func (e *etcdCluster) leads(i int) (bool, error) {
 	return strings.Contains(string(text), "\netcd_server_is_leader 1\n"), err
 }
 
-// client puts values under one key through etcd's own protocol.
+// client returns a function that puts values under one key through etcd's own protocol, and one that closes the connection.
 func (e *etcdCluster) client(i int, key string) (func(context.Context, string) error, func()) {
 	e.b.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+e.clients[i], grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -197,7 +197,7 @@ func field(number byte, text string) []byte {
 	return append(out, text...)
 }
 
-// bytesCodec passes encoded messages on as they are.
+// bytesCodec passes encoded messages through unchanged.
 type bytesCodec struct{}
 
 func (bytesCodec) Name() string                  { return "proto" }

@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/test/benchtest"
 )
 
-// BenchmarkGrowth takes members that only wait through their life on one node, at each size of
-// SUPD_BENCH_MEMBERS: as one set, and as sets of ten in which each member has a volume and a port.
+// BenchmarkGrowth starts, updates and deletes idle members on one node, at each size in SUPD_BENCH_MEMBERS. It runs them as one set, and
+// as sets of ten in which each member has a volume and a port.
 func BenchmarkGrowth(b *testing.B) {
 	for _, shape := range []string{"one set", "sets of ten"} {
 		b.Run(shape, func(b *testing.B) {
@@ -26,7 +26,7 @@ func BenchmarkGrowth(b *testing.B) {
 			for size := range strings.SplitSeq(cmp.Or(os.Getenv("SUPD_BENCH_MEMBERS"), "200,600,2000"), ",") {
 				members, err := strconv.Atoi(size)
 				if err != nil || members < 10 {
-					b.Fatalf("SUPD_BENCH_MEMBERS has %q: want numbers from 10 on, with commas between", size)
+					b.Fatalf("SUPD_BENCH_MEMBERS contains %q, want comma-separated numbers of at least 10", size)
 				}
 				b.Run(size, func(b *testing.B) {
 					f := fleet{b: b, cluster: startCluster(b, 1), sets: 1, replicas: members, program: benchtest.Waiter(b), policy: spec.Parallel}
@@ -43,11 +43,11 @@ func BenchmarkGrowth(b *testing.B) {
 	}
 }
 
-// stepCost is what one step of a fleet's life took.
+// stepCost is the cost of one step in a fleet's life cycle.
 type stepCost struct {
 	name             string
 	seconds, cpuEach float64
-	supd, keeper     memory // afterwards
+	supd, keeper     memory // measured after the step
 }
 
 func (f fleet) costs() (steps []stepCost) {
@@ -84,7 +84,7 @@ func reportGrowth(b *testing.B, shape string, lives [][]stepCost) {
 	}
 }
 
-// fleet is sets of one size on a cluster.
+// fleet is a number of equally sized sets on a cluster.
 type fleet struct {
 	*cluster
 	b               *testing.B
@@ -93,7 +93,7 @@ type fleet struct {
 	stateful        bool // each member has a volume and a port
 }
 
-// live gives each step of the fleet's life to measure.
+// live passes each step of the fleet's life cycle to measure.
 func (f fleet) live(measure func(step string, do func())) {
 	api, ctx := f.apis[0], f.b.Context()
 	measure("start", func() { f.change(f.sets, f.replicas, "first", 0) })
@@ -101,12 +101,12 @@ func (f fleet) live(measure func(step string, do func())) {
 	measure("idle", func() { <-time.After(2 * time.Second) })
 	measure("list members", func() {
 		if all, _, err := client.List[spec.Member](ctx, api, client.Members, client.ReadOptions{}); err != nil || len(all) != f.sets*f.replicas {
-			f.b.Fatalf("%d members are listed: %v", len(all), err)
+			f.b.Fatalf("got %d members (error %v), want all of them", len(all), err)
 		}
 	})
 	measure("update one member", func() { f.change(1, f.replicas, "second", f.replicas-1) })
 	measure("roll out", func() { f.change(f.sets, f.replicas, "third", 0) })
-	<-time.After(3 * time.Second) // a scale-down is refused until all are steady
+	<-time.After(3 * time.Second) // a scale-down is refused until all members are steady
 	measure("scale down by half", func() { f.change(f.sets, f.replicas/2, "third", 0) })
 	measure("delete", f.delete)
 }
@@ -118,7 +118,7 @@ func (f fleet) delete() {
 	}, func(event string, _ spec.StatefulSet) bool { return event == client.WatchDeleted })
 }
 
-// change applies a definition to the first sets, and waits until their members from partition on run it.
+// change applies a definition to the first sets, and waits until their members at or above partition run it.
 func (f fleet) change(sets, replicas int, argument string, partition int) {
 	f.each(sets, func(name string) error {
 		s := set(replicas)

@@ -19,10 +19,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// BenchmarkLeaderIsolated cuts the leader's link, so that packets to and from it vanish and nobody is told, 10 times; and
-// measures the time to the next accepted write through one of the other two nodes. By turns with it the same with three
-// etcd on the same pretended hosts. What the isolated leader answers meanwhile is watched too: when it first refuses
-// a write, and that none is accepted.
+// BenchmarkLeaderIsolated cuts the leader's link 10 times, so that its packets are silently dropped. It measures the time until one of the
+// other two nodes accepts a write, in alternation with three etcd nodes on the same simulated hosts. It also measures when the isolated
+// leader first refuses a write, and checks that it accepts none.
 func BenchmarkLeaderIsolated(b *testing.B) {
 	const times = 10
 	l := startRoom(b)
@@ -42,7 +41,7 @@ func BenchmarkLeaderIsolated(b *testing.B) {
 		other, doneToo := e.client((lead+1)%3, "other")
 		took, refusal = l.isolated(b, lead+1, other, at)
 		theirs, refusedByEtcd = append(theirs, took), append(refusedByEtcd, refusal)
-		waittest.Until(b, "etcd is whole", func() error { return at(b.Context(), "after") })
+		waittest.Until(b, "the isolated etcd node is back", func() error { return at(b.Context(), "after") })
 		done()
 		doneToo()
 		l.wellAgain(b)
@@ -52,8 +51,8 @@ func BenchmarkLeaderIsolated(b *testing.B) {
 	reportGaps(b, "leader isolated to its first refusal of a write, none accepted", refused, refusedByEtcd)
 }
 
-// BenchmarkNodeLost takes a host's power and measures when the others call it Suspect and Lost, 5 times. The lease is
-// that of the room, see chaosLease.
+// BenchmarkNodeLost cuts a host's power 5 times, and measures when the other nodes report it as Suspect and as Lost. The lease is
+// chaosLease.
 func BenchmarkNodeLost(b *testing.B) {
 	const times = 5
 	l := startRoom(b)
@@ -61,7 +60,7 @@ func BenchmarkNodeLost(b *testing.B) {
 	for range times {
 		gone := l.leader(b)%3 + 1 // not the leader
 		watcher := l.hosts[gone%3]
-		waittest.Until(b, "the host is well to all", func() error { return l.nodeIs(b, watcher, gone, spec.NodeReady) })
+		waittest.Until(b, "the host is Ready", func() error { return l.nodeIs(b, watcher, gone, spec.NodeReady) })
 		toSuspect, toLost := timeLoss(b, watcher, l.hosts[gone-1])
 		suspect, lost = append(suspect, toSuspect), append(lost, toLost)
 		if err := l.hosts[gone-1].boot(time.Minute); err != nil {
@@ -115,7 +114,7 @@ func timeLoss(b *testing.B, watcher, gone *host) (suspect, lost time.Duration) {
 	return suspect, lost
 }
 
-// startRoom gives three hosts power and waits for their cluster.
+// startRoom boots three hosts and waits until they have formed a cluster.
 func startRoom(b *testing.B) *lab {
 	b.Helper()
 	if why := chaosSkip(); why != "" {
@@ -138,7 +137,7 @@ func startRoom(b *testing.B) *lab {
 // wellAgain waits until all nodes are ready and voters.
 func (l *lab) wellAgain(b *testing.B) {
 	b.Helper()
-	waittest.Until(b, "all well again", func() error {
+	waittest.Until(b, "all nodes are ready again", func() error {
 		for n, h := range l.hosts {
 			api := h.api()
 			if err := api.Ready(b.Context()); err != nil {
@@ -149,7 +148,7 @@ func (l *lab) wellAgain(b *testing.B) {
 				return err
 			}
 			if len(st.Voters) != l.size || st.Leader == "" {
-				return fmt.Errorf("of %d voters, leader %q", len(st.Voters), st.Leader)
+				return fmt.Errorf("the cluster has %d voters and the leader %q", len(st.Voters), st.Leader)
 			}
 			if err := l.nodeIs(b, h, n+1, spec.NodeReady); err != nil {
 				return err
@@ -159,7 +158,7 @@ func (l *lab) wellAgain(b *testing.B) {
 	})
 }
 
-// nodeIs reports whether host n has this phase, as seen on another.
+// nodeIs returns nil if host n has this state, as the host seenBy reports it.
 func (l *lab) nodeIs(b *testing.B, seenBy *host, n int, phase string) error {
 	nodes, _, err := client.List[spec.Node](b.Context(), seenBy.api(), client.Nodes, client.ReadOptions{})
 	if err != nil {
@@ -173,7 +172,7 @@ func (l *lab) nodeIs(b *testing.B, seenBy *host, n int, phase string) error {
 	return nil
 }
 
-// leader is the number of the host that leads.
+// leader returns the number of the leading host.
 func (l *lab) leader(b *testing.B) (lead int) {
 	b.Helper()
 	waittest.Until(b, "a leader", func() error {
@@ -184,12 +183,12 @@ func (l *lab) leader(b *testing.B) (lead int) {
 				return nil
 			}
 		}
-		return errors.New("none leads")
+		return errors.New("no node is the leader")
 	})
 	return lead
 }
 
-// writer writes through the socket of host n.
+// writer returns a function that writes through the socket of host n.
 func (l *lab) writer(n int) func(context.Context, string) error {
 	api, name := l.hosts[n-1].api(), fmt.Sprintf("p%d", n)
 	return func(ctx context.Context, text string) error {
@@ -198,7 +197,7 @@ func (l *lab) writer(n int) func(context.Context, string) error {
 	}
 }
 
-// startEtcd starts an etcd in each host's network; nil without etcd.
+// startEtcd starts an etcd node in each host's network namespace. It returns nil if etcd is not installed.
 func (l *lab) startEtcd(b *testing.B) *etcdCluster {
 	b.Helper()
 	exe := etcdBinary(b)
@@ -213,7 +212,7 @@ func (l *lab) startEtcd(b *testing.B) *etcdCluster {
 	return e
 }
 
-// isolated cuts host n off, waits until the other accepts a write and the isolated one has refused one, and heals.
+// isolated cuts host n off, waits until another node has accepted a write and host n has refused one, and restores the link.
 func (l *lab) isolated(b *testing.B, n int, other, at func(context.Context, string) error) (took, refusal time.Duration) {
 	b.Helper()
 	ways := between([]int{n}, []int{n%3 + 1, (n+1)%3 + 1}, true)

@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// BenchmarkLeaderEnds ends the leading supd 9 times, and measures the time to the next accepted write through another node;
-// by turns with it the same with three etcd. It is killed (kill -9), or told to end (SIGTERM), as a restart does.
+// BenchmarkLeaderEnds stops the leading supd 9 times, and measures the time until another node accepts a write, in alternation with three
+// etcd nodes. The leader receives either SIGKILL, or SIGTERM as in a restart.
 func BenchmarkLeaderEnds(b *testing.B) {
 	const times = 9
 	c, e := startCluster(b, 3), startEtcd(b)
@@ -49,7 +49,7 @@ func seconds(took []time.Duration) (out []float64) {
 	return out
 }
 
-// logRound tells the last gaps: the benchmark takes minutes.
+// logRound logs the latest gaps as progress, because the benchmark takes minutes.
 func logRound(b *testing.B, ours, theirs []time.Duration) {
 	line := fmt.Sprintf("supd %.3f s", ours[len(ours)-1].Seconds())
 	if theirs != nil {
@@ -58,11 +58,11 @@ func logRound(b *testing.B, ours, theirs []time.Duration) {
 	b.Log(line)
 }
 
-// nextWrite tries to write until it is accepted, and tells how long that took.
+// nextWrite retries a write until it is accepted, and returns the time since began.
 func nextWrite(b *testing.B, began time.Time, write func(ctx context.Context, text string) error) time.Duration {
 	b.Helper()
 	for {
-		// A short try: one that waits for a leader that is gone must not hide that there is another.
+		// Keep each attempt short, so that a request that waits for the dead leader does not hide that there is a new one.
 		ctx, cancel := context.WithTimeout(b.Context(), 300*time.Millisecond)
 		err := write(ctx, strconv.FormatInt(time.Now().UnixNano(), 10))
 		cancel()
@@ -73,11 +73,11 @@ func nextWrite(b *testing.B, began time.Time, write func(ctx context.Context, te
 		if took > 30*time.Second {
 			b.Fatal(err)
 		}
-		<-time.After(5 * time.Millisecond) // there are only so many CPUs
+		<-time.After(5 * time.Millisecond) // leave some CPU time to the servers
 	}
 }
 
-// leaderEnds signals the leader and waits for a write through another node, then starts the ended one again.
+// leaderEnds signals the leader, waits for a write through another node, and then restarts the old leader.
 func (c *cluster) leaderEnds(b *testing.B, sig syscall.Signal) time.Duration {
 	b.Helper()
 	lead := c.leader(b)
@@ -94,9 +94,9 @@ func (c *cluster) leaderEnds(b *testing.B, sig syscall.Signal) time.Duration {
 		_, _, err := other.PutProgram(ctx, program("p", text), client.WriteOptions{})
 		return err
 	})
-	waittest.Until(b, "the daemon has ended", func() error {
+	waittest.Until(b, "the daemon has exited", func() error {
 		if alive(pid) {
-			return fmt.Errorf("%d has not", pid)
+			return fmt.Errorf("process %d is still running", pid)
 		}
 		return nil
 	})
@@ -104,12 +104,12 @@ func (c *cluster) leaderEnds(b *testing.B, sig syscall.Signal) time.Duration {
 	if err := back.Start(); err != nil {
 		b.Fatal(err)
 	}
-	go func() { _ = back.Wait() }() // ends when it is killed, or ended by supd dev
+	go func() { _ = back.Wait() }() // a later round or supd dev stops the daemon
 	c.wellAgain(b)
 	return took
 }
 
-// leaderEnds does the same with etcd.
+// leaderEnds is the equivalent of cluster.leaderEnds for etcd.
 func (e *etcdCluster) leaderEnds(b *testing.B, sig syscall.Signal) time.Duration {
 	b.Helper()
 	lead := e.leader()
@@ -125,12 +125,12 @@ func (e *etcdCluster) leaderEnds(b *testing.B, sig syscall.Signal) time.Duration
 	e.start(lead)
 	again, closed := e.client(lead, "p")
 	defer closed()
-	waittest.Until(b, "the etcd that ended is back", func() error { return again(b.Context(), "after") })
+	waittest.Until(b, "the stopped etcd node is back", func() error { return again(b.Context(), "after") })
 	return took
 }
 
-// BenchmarkElectionsUnderLoad burns all CPUs for twenty seconds beside three idle nodes and counts the
-// elections in that time. None is needed.
+// BenchmarkElectionsUnderLoad saturates all CPUs for twenty seconds beside three idle nodes, and counts the elections in that time.
+// Ideally there are none.
 func BenchmarkElectionsUnderLoad(b *testing.B) {
 	const load = 20 * time.Second
 	c := startCluster(b, 3)
@@ -156,8 +156,8 @@ func burnCPUs(b *testing.B, load time.Duration) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for range 4 * runtime.NumCPU() {
-		wg.Go(func() { // a process of its own: the scheduler is to take it for a stranger
-			_ = exec.CommandContext(ctx, "/bin/sh", "-c", "while :; do :; done").Run() // ends when it is killed
+		wg.Go(func() { // use a separate process, so that the scheduler treats the load as unrelated
+			_ = exec.CommandContext(ctx, "/bin/sh", "-c", "while :; do :; done").Run() // runs until it is killed
 		})
 	}
 	wg.Wait()

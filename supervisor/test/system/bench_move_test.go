@@ -144,7 +144,7 @@ func (m *moveBench) move() moveCost {
 				sampled = time.Now()
 			}
 			if lives := m.watch.of("files"); !reached(lives) {
-				return fmt.Errorf("its processes are %v", lives)
+				return fmt.Errorf("the member's processes are %v", lives)
 			}
 			return nil
 		})

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dialIn connects from the network namespace of a process; addr is an IP address and a port. The thread comes back and
-// lives on: children whose Pdeathsig is set die with the thread that started them.
+// dialIn connects to addr, an IP address and a port, from the network namespace of a process. The thread returns to its own namespace
+// instead of exiting, because children with Pdeathsig die with the thread that started them.
 func dialIn(ctx context.Context, pid int, addr string) (net.Conn, error) {
 	type result struct {
 		c   net.Conn
@@ -19,7 +19,7 @@ func dialIn(ctx context.Context, pid int, addr string) (net.Conn, error) {
 	}
 	done := make(chan result, 1)
 	go func() {
-		runtime.LockOSThread() // for ever if it does not find back
+		runtime.LockOSThread() // stays locked if it cannot return to its own namespace
 		c, back, err := dialInThread(ctx, pid, addr)
 		if back {
 			runtime.UnlockOSThread()

@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/test/benchtest"
 )
 
-// peerRounds is how often each supervisor has its turn.
+// peerRounds is how many times each supervisor is measured.
 const peerRounds = 3
 
 // supervisorKind is a way to run members.
@@ -30,7 +30,7 @@ var (
 	peerKinds = []supervisorKind{{"Go baseline", underNothing}, {"full baseline", underKernel}, {"runit", underRunit}, {"s6", underS6}, {"systemd", underSystemd}}
 )
 
-// byTurns runs measure for each kind in turn, and returns a series of each. The first two kinds are supd.
+// byTurns runs measure for each kind in turn, and returns a series for each. The first two kinds are supd.
 func byTurns(b *testing.B, all []supervisorKind, members int, measure func(*testing.B, string, contender) float64) (series []benchtest.Series) {
 	series = make([]benchtest.Series, len(all))
 	for range peerRounds {
@@ -51,7 +51,7 @@ func byTurns(b *testing.B, all []supervisorKind, members int, measure func(*test
 
 // startAll returns the seconds from the command to the first instruction of the last member.
 func (c contender) startAll(b *testing.B, members int) float64 {
-	unix.Sync() // what the preparation has written
+	unix.Sync() // flush what the preparation has written
 	began := time.Now()
 	c.start()
 	c.witness.await(b, members)
@@ -97,8 +97,8 @@ func BenchmarkPoolGrowth(b *testing.B) {
 	}
 }
 
-// BenchmarkCrash measures from kill -9 to the first instruction of the process that follows. Each has lived for more
-// than a second: runit makes others wait for one.
+// BenchmarkCrash measures the time from SIGKILL to the first instruction of the replacement process. Each process has run for more than a
+// second, because runit delays the restart of younger ones.
 func BenchmarkCrash(b *testing.B) {
 	const members, enough = 20, 2 * time.Second
 	took := byTurns(b, append([]supervisorKind{plainSupd, {"supd with mounts", underSupdWithMounts}}, peerKinds...), members, func(b *testing.B, _ string, c contender) float64 {
@@ -107,7 +107,7 @@ func BenchmarkCrash(b *testing.B) {
 		<-time.After(1500 * time.Millisecond)
 		var took []float64
 		for until := time.Now().Add(enough); len(pids) > 0 && time.Now().Before(until); pids = pids[1:] {
-			<-time.After(30 * time.Millisecond) // the supervisor is done with the last one
+			<-time.After(30 * time.Millisecond) // let the supervisor finish the previous restart
 			began := time.Now()
 			if err := unix.Kill(pids[0], unix.SIGKILL); err != nil {
 				b.Fatal(err)
@@ -121,7 +121,7 @@ func BenchmarkCrash(b *testing.B) {
 	benchtest.Compare(b, "Time to restart a killed member with a pool address and a mounted volume", "ms", took[1].Values, took[2:]...)
 }
 
-// witness is called by its program at each start, so no supervisor's own word is needed.
+// witness receives a connection from its program at each start, so the benchmarks need not rely on a supervisor's reports.
 type witness struct {
 	listener *net.UnixListener
 	program  string

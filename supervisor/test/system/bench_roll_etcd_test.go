@@ -28,10 +28,10 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// BenchmarkRollEtcd restarts the etcd of configs/examples/etcd on three nodes, member by member, while clients write: for each
-// member two that know no other, and six that go to the next member when one fails, as etcd's own client does. Every write
-// makes a key of its own, on the condition that there is none, so it may be repeated when its fate is not known. Each that
-// was acknowledged is read back at the end: one that is lost fails the benchmark.
+// BenchmarkRollEtcd restarts the etcd of configs/examples/etcd on three nodes, one member at a time, while clients write. Each member has
+// two clients that know only that member. Six more switch to the next member when one fails, as etcd's own client does. Every write
+// creates its own key, on the condition that the key does not exist, so a write with an unknown outcome can be retried. The benchmark
+// reads all acknowledged writes back at the end, and fails if one is lost.
 func BenchmarkRollEtcd(b *testing.B) {
 	const rollouts = 3
 	if etcdBinary(b) == "" {
@@ -76,7 +76,7 @@ func BenchmarkRollEtcd(b *testing.B) {
 		b.ReportMetric(float64(roll.failed), word+"-failed-requests")
 		b.ReportMetric(roll.longest.Seconds(), word+"-longest-write-s")
 		b.ReportMetric(roll.rate()/quiet.rate(), word+"-writes-roll/rest")
-		b.Logf("clients of %s: %d writes acknowledged in %d rollouts, LOST %d; %d requests, %d failed (%.2f%%), %d writes were tried again, %d had been done by a request that failed; "+
+		b.Logf("clients of %s: %d writes acknowledged in %d rollouts, LOST %d; %d requests, %d failed (%.2f%%), %d writes were retried, %d had been done by a request that failed; "+
 			"the longest took %.2f s; %.0f writes/s, at rest %.0f (%.2f; %d of %d requests failed, the longest took %.2f s)",
 			name, roll.acked, rollouts, n, roll.requests, roll.failed, 100*float64(roll.failed)/float64(roll.requests), roll.again, roll.done,
 			roll.longest.Seconds(), roll.rate(), quiet.rate(), roll.rate()/quiet.rate(), quiet.failed, quiet.requests, quiet.longest.Seconds())
@@ -87,7 +87,7 @@ func BenchmarkRollEtcd(b *testing.B) {
 	}
 }
 
-// example is the set that a file defines.
+// example returns the set that a file defines.
 func example(b *testing.B, file string) *spec.StatefulSet {
 	b.Helper()
 	sources, err := definition.Load([]string{file}, nil)
@@ -105,7 +105,7 @@ func example(b *testing.B, file string) *spec.StatefulSet {
 	return nil
 }
 
-// etcdLogin makes the authority that the example wants in a directory, and is a client with a certificate of it.
+// etcdLogin creates the CA that the example needs in dir, and returns client credentials with a certificate from that CA.
 func etcdLogin(b *testing.B, dir string) credentials.TransportCredentials {
 	b.Helper()
 	const key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes "
@@ -132,7 +132,7 @@ func etcdLogin(b *testing.B, dir string) credentials.TransportCredentials {
 	return credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{own}, RootCAs: roots, MinVersion: tls.VersionTLS12})
 }
 
-// memberConn connects to the client port of a set's member. It comes back soon after the member does.
+// memberConn connects to the client port of a set's member. The connection reconnects quickly after the member restarts.
 func (c *cluster) memberConn(b *testing.B, s *spec.StatefulSet, ordinal int, login credentials.TransportCredentials) *grpc.ClientConn {
 	b.Helper()
 	m, _, err := client.Get[spec.Member](b.Context(), c.apis[0], client.Members, spec.DefaultNS, spec.MemberName(s.Metadata.Name, ordinal), client.ReadOptions{})
@@ -159,28 +159,28 @@ func (k *etcdClients) add(prefix string, to []*grpc.ClientConn) {
 	k.clients = append(k.clients, &etcdClient{prefix: prefix, to: to})
 }
 
-// etcdClient writes keys prefix + number, one after the other.
+// etcdClient writes a sequence of keys, each of which is its prefix and a number.
 type etcdClient struct {
 	prefix string
-	to     []*grpc.ClientConn // the members it knows; the first is asked until it fails
+	to     []*grpc.ClientConn // the members that it knows; it uses the first until that fails
 	next   int
 	acked  []string
 }
 
-// tally is what clients have met in one time of writing.
+// tally counts the clients' results during one period of writing.
 type tally struct {
 	acked, requests, failed int
 	again                   int // writes that took more than one request
-	done                    int // of them those that a request that failed had done
+	done                    int // retried writes that a failed request had already applied
 	longest, during         time.Duration
 }
 
 func (t tally) rate() float64 { return float64(t.acked) / t.during.Seconds() }
 
-// writing has all write while f runs.
+// writing lets all clients write while f runs.
 func writing(b *testing.B, kinds map[string]*etcdClients, f func()) map[string]tally {
 	b.Helper()
-	const pause = 20 * time.Millisecond // between two writes of a client: constant, and not all that the machine can do
+	const pause = 20 * time.Millisecond // between a client's writes, for a constant load below the machine's capacity
 	out := map[string]tally{}
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
@@ -220,12 +220,12 @@ func writing(b *testing.B, kinds map[string]*etcdClients, f func()) map[string]t
 	return out
 }
 
-// write makes the next key, with as many requests as that takes.
+// write creates the next key, and retries until that succeeds.
 func (c *etcdClient) write(ctx context.Context, t *tally) error {
 	const patience, one = time.Minute, 5 * time.Second
 	key := fmt.Sprintf("%s%08d", c.prefix, c.next)
 	c.next++
-	// If key has version 0 (no field is 0 already), put it.
+	// The transaction puts the key if its version is 0. The comparison omits the fields whose value is the default, 0.
 	txn := append(field(1, string(field(3, key))), field(2, string(field(2, string(append(field(1, key), field(2, key)...)))))...)
 	began := time.Now()
 	for tries := 1; ; tries++ {
@@ -243,7 +243,7 @@ func (c *etcdClient) write(ctx context.Context, t *tally) error {
 				return perr
 			case len(done) > 0:
 			case tries == 1:
-				return fmt.Errorf("%s was there before it was written", key)
+				return fmt.Errorf("%s existed before it was written", key)
 			default:
 				t.done++
 			}
@@ -259,17 +259,17 @@ func (c *etcdClient) write(ctx context.Context, t *tally) error {
 		if len(c.to) > 1 {
 			c.to = append(c.to[1:len(c.to):len(c.to)], c.to[0])
 		}
-		if tries%len(c.to) == 0 { // all have been asked
+		if tries%len(c.to) == 0 { // every member has been tried
 			<-time.After(10 * time.Millisecond)
 		}
 	}
 }
 
-// lost reads all back and counts the acknowledged that are not there.
+// lost reads all keys back, and counts the acknowledged ones that are missing.
 func (k *etcdClients) lost(b *testing.B, conn *grpc.ClientConn) (lost int) {
 	b.Helper()
 	for _, c := range k.clients {
-		after := c.prefix[:len(c.prefix)-1] + "0" // what follows the slash
+		after := c.prefix[:len(c.prefix)-1] + "0" // "0" follows the slash in ASCII, so this ends the range
 		request := append(field(1, c.prefix), field(2, after)...)
 		var answer []byte
 		waittest.Until(b, "the keys are read", func() error { return conn.Invoke(b.Context(), "/etcdserverpb.KV/Range", &request, &answer) })
@@ -288,14 +288,14 @@ func (k *etcdClients) lost(b *testing.B, conn *grpc.ClientConn) (lost int) {
 		for _, key := range c.acked {
 			if !there[key] {
 				lost++
-				b.Errorf("LOST: %s was acknowledged", key)
+				b.Errorf("LOST: %s was acknowledged, but is missing", key)
 			}
 		}
 	}
 	return lost
 }
 
-// protoFields are the values of a field in an encoded message: bytes as they are, numbers as eight of them.
+// protoFields returns the values of a field in an encoded message. It returns bytes unchanged, and numbers as eight bytes.
 func protoFields(message []byte, number uint64) (out [][]byte, err error) {
 	bad := errors.New("the answer cannot be decoded")
 	for len(message) > 0 {

@@ -18,10 +18,10 @@ import (
 	"supd/supervisor/test/benchtest"
 )
 
-// BenchmarkRoll restarts 100 ordered members on three nodes with maxUnavailable 1 and 10, by turns with the program alone: as many
-// of it at once by plain fork and exec, each until it has said that it is ready, then ended. What a member costs above that is
-// supd's; by turns with it, that of SUPD_BENCH_BESIDE, if set. The program is ready as soon as it runs and says so (sd_notify): without
-// any word of its own readiness a member must have run a second before the next is touched, and that is for safety.
+// BenchmarkRoll restarts 100 ordered members on three nodes, with maxUnavailable 1 and 10. In alternation, it runs the program without a
+// supervisor: it starts batches of the same size with fork and exec, waits until they are ready, and stops them. The difference is supd's
+// cost per member. The build in SUPD_BENCH_BESIDE, if set, is measured too. The program reports readiness with sd_notify as soon as it
+// runs. Without a readiness signal, supd would wait a second after each member for safety.
 func BenchmarkRoll(b *testing.B) {
 	const members, rounds = 100, 3
 	exe := filepath.Join(b.TempDir(), "ready")
@@ -60,7 +60,7 @@ func BenchmarkRoll(b *testing.B) {
 	}
 }
 
-// restart is the restart of a set.
+// restart returns a function that requests the restart of a set.
 func (c *cluster) restart(b *testing.B, s *spec.StatefulSet) func() error {
 	return func() error {
 		_, err := c.apis[0].RestartSet(b.Context(), spec.DefaultNS, s.Metadata.Name, client.RestartRequest{}, client.WriteOptions{})
@@ -68,7 +68,7 @@ func (c *cluster) restart(b *testing.B, s *spec.StatefulSet) func() error {
 	}
 }
 
-// rolls puts a set, does what makes it roll, and waits until all of it is as wished; it tells how long that took.
+// rolls applies a set, calls begin (unless it is nil) to start a rollout, and returns how long the rollout took.
 func (c *cluster) rolls(b *testing.B, s *spec.StatefulSet, begin func() error) time.Duration {
 	b.Helper()
 	written, _, err := c.apis[0].PutStatefulSet(b.Context(), s, client.WriteOptions{})
@@ -117,7 +117,7 @@ func isTrue(s *spec.StatefulSet, kind string) bool {
 	return false
 }
 
-// alone runs a program so many times, batch by batch, and tells how long that took.
+// alone runs a program the given number of times without a supervisor, in batches, and returns how long that took.
 func alone(b *testing.B, exe string, batch, times int) time.Duration {
 	b.Helper()
 	socket := filepath.Join(b.TempDir(), "notify")
@@ -140,7 +140,7 @@ func alone(b *testing.B, exe string, batch, times int) time.Duration {
 		word := make([]byte, 64)
 		for range cmds {
 			if n, err := l.Read(word); err != nil || !strings.HasPrefix(string(word[:n]), "READY=1") {
-				b.Fatalf("%q, %v", word[:n], err)
+				b.Fatalf("got the notification %q (error %v), want READY=1", word[:n], err)
 			}
 		}
 		for _, cmd := range cmds {

@@ -36,7 +36,7 @@ func BenchmarkSoak(b *testing.B) {
 	for end := time.Now().Add(length); rounds < soakParts || time.Now().Before(end); {
 		rounds++
 		c.soakRound(rounds)
-		<-time.After(5 * time.Second) // the last steps end, and unused memory is returned
+		<-time.After(5 * time.Second) // let the last steps finish, and unused memory be returned
 		line := fmt.Sprintf("round %d, log index %d:", rounds, c.logIndex())
 		for i, r := range resources {
 			readings[i] = append(readings[i], r.read())

@@ -13,9 +13,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// BenchmarkTakeOver takes the power of the host that runs a fenced member without volumes, 5 times, and measures when the others
-// call the host Lost, when the member's first instruction runs elsewhere, and when it is ready there. The lease is that
-// of the room, see chaosLease.
+// BenchmarkTakeOver cuts the power of the host that runs a fenced member without volumes, 5 times. It measures when the other nodes report
+// the host as Lost, when the member's first instruction runs elsewhere, and when the member is ready there. The lease is chaosLease.
 func BenchmarkTakeOver(b *testing.B) {
 	const times = 5
 	l := startRoom(b)
@@ -27,7 +26,7 @@ func BenchmarkTakeOver(b *testing.B) {
 	for range times {
 		from := l.ranBy(b)
 		watcher := l.hosts[from%3]
-		waittest.Until(b, "the host is well to all", func() error { return l.nodeIs(b, watcher, from, spec.NodeReady) })
+		waittest.Until(b, "the host is Ready", func() error { return l.nodeIs(b, watcher, from, spec.NodeReady) })
 		boot, err := bootNow()
 		if err != nil {
 			b.Fatal(err)
@@ -41,7 +40,7 @@ func BenchmarkTakeOver(b *testing.B) {
 		waittest.Until(b, "the member is ready elsewhere", func() error {
 			m, err := l.fenced(b, watcher)
 			if err == nil && (!m.Status.Ready || m.Spec.Node == l.hosts[from-1].name) {
-				err = fmt.Errorf("it is %s on %s: %s", m.Status.Phase, m.Spec.Node, m.Status.Message)
+				err = fmt.Errorf("the member is %s on %s: %s", m.Status.Phase, m.Spec.Node, m.Status.Message)
 			}
 			return err
 		})
@@ -71,14 +70,14 @@ func BenchmarkTakeOver(b *testing.B) {
 	}
 }
 
-// fenced is the fenced member, as a host sees it.
+// fenced returns the fenced member, as a host sees it.
 func (l *lab) fenced(b *testing.B, seenBy *host) (*spec.Member, error) {
 	m, _, err := client.Get[spec.Member](b.Context(), seenBy.api(), client.Members, spec.DefaultNS, "fence-0", client.ReadOptions{})
 	return m, err
 }
 
-// ranBy is the number of the host where the fenced member is ready. If that leads, it hands over first: an election is not
-// what is to be measured.
+// ranBy returns the number of the host on which the fenced member is ready. If that host leads, it first transfers the leadership, so that
+// the measurement includes no election.
 func (l *lab) ranBy(b *testing.B) (n int) {
 	b.Helper()
 	waittest.Until(b, "the member is ready on a host that does not lead", func() error {
@@ -94,21 +93,21 @@ func (l *lab) ranBy(b *testing.B) (n int) {
 		}
 		switch {
 		case !m.Status.Ready || n == 0:
-			return fmt.Errorf("it is %s on %q: %s", m.Status.Phase, m.Spec.Node, m.Status.Message)
+			return fmt.Errorf("the member is %s on %q: %s", m.Status.Phase, m.Spec.Node, m.Status.Message)
 		case n == lead:
 			_, err := l.hosts[lead-1].api().TransferLeader(b.Context(), l.hosts[lead%3].name, client.WriteOptions{})
-			return errors.Join(fmt.Errorf("host %d leads and has it", lead), err)
+			return errors.Join(fmt.Errorf("host %d is the leader and runs the member", lead), err)
 		}
 		return nil
 	})
 	return n
 }
 
-// lastLife is how long after a time of the machine's CLOCK_BOOTTIME the fenced member's latest life began.
+// lastLife returns how long after since, a value of the machine's CLOCK_BOOTTIME, the fenced member's latest instance started.
 func (l *lab) lastLife(b *testing.B, since int64) time.Duration {
 	b.Helper()
 	var began int64
-	waittest.Until(b, "the member has written down its life", func() error {
+	waittest.Until(b, "the member has recorded its start", func() error {
 		lives, err := readLives(filepath.Join(l.dir, "lives"))
 		if err != nil {
 			return err
@@ -117,7 +116,7 @@ func (l *lab) lastLife(b *testing.B, since int64) time.Duration {
 			began = life.Start
 		}
 		if began <= since {
-			return errors.New("it has none after the power cut")
+			return errors.New("the member has not started since the power cut")
 		}
 		return nil
 	})

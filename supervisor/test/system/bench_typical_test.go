@@ -11,10 +11,10 @@ import (
 	"supd/supervisor/test/benchtest"
 )
 
-// BenchmarkTypical measures what each node of a typicalCluster spends while nothing changes, beside three idle etcd.
+// BenchmarkTypical measures what each node of a typicalCluster spends while nothing changes, compared with three idle etcd nodes.
 func BenchmarkTypical(b *testing.B) {
 	const (
-		// For two minutes after a change, the voters count their lives in the log, and a new PostgreSQL still writes.
+		// For two minutes after a change, the voters still write log entries, and a new PostgreSQL still writes to its disk.
 		quietAfter = 130 * time.Second
 		span       = 30 * time.Second
 	)
@@ -64,7 +64,7 @@ func (c *idleCosts) begin(b *testing.B) (end func()) {
 // processUsage is a sum over processes.
 type processUsage struct {
 	own      time.Duration
-	children time.Duration // of those that have exited
+	children time.Duration // CPU time of the children that have exited
 	written  float64       // bytes, including those of the same children
 	mib      float64
 }

@@ -16,9 +16,9 @@ import (
 	"supd/supervisor/test/benchtest"
 )
 
-// BenchmarkWrites puts small objects (256 bytes of content) through the API of three nodes, with 1, 16 and 64 clients, each
-// with a connection of its own and writing one after the other: all to the leader, then all to the others, which forward.
-// By turns with it, the same with raft-wal, through the supd of SUPD_BENCH_BESIDE, if set, and through three etcd on this machine.
+// BenchmarkWrites puts small objects (256 bytes of content) through the API of three nodes, with 1, 16 and 64 clients. Each client has its
+// own connection and writes sequentially. All clients first write to the leader, and then to the followers, which forward. In alternation,
+// it measures raft-wal, the supd in SUPD_BENCH_BESIDE if that is set, and three etcd nodes on this machine.
 func BenchmarkWrites(b *testing.B) {
 	const rounds, round = 3, 1500 * time.Millisecond
 	stores := append([]store{startSupdStore(b, "wal", "", "--raft-log", "wal")}, startStores(b)...)
@@ -45,7 +45,7 @@ func BenchmarkWrites(b *testing.B) {
 	}
 }
 
-// startStores starts three nodes of supd, of the build beside it if there is one, and of etcd if that is installed.
+// startStores starts three nodes each of supd, of the build in SUPD_BENCH_BESIDE if there is one, and of etcd if that is installed.
 func startStores(b *testing.B) []store {
 	stores := []store{startSupdStore(b, "supd", "")}
 	if dir := beside(); dir != "" {
@@ -66,24 +66,24 @@ func seriesOf(stores []store) (all []benchtest.Series) {
 
 func ms(d time.Duration) float64 { return d.Seconds() * 1000 }
 
-// quantile is in ms.
+// quantile returns a percentile of the durations, in ms.
 func quantile(took []time.Duration, percent int) float64 {
 	slices.Sort(took)
 	return float64(took[len(took)*percent/100].Microseconds()) / 1000
 }
 
-// store is what is written to. connect makes the write of one client, number n, over a connection of its own to a node: for n
-// divisible by three it is the leader, else another.
+// store is a cluster that receives writes. connect returns the write function of client n, which has its own connection to a node. That
+// node is the leader if n is divisible by three, and a follower otherwise.
 type store struct {
 	name    string
 	pids    []int // of the three servers
 	connect func(n int) (write func(ctx context.Context, text string) error, done func())
 }
 
-// writeFor writes with so many clients for d and tells how long each write took, and the servers' processor time.
+// writeFor writes with the given number of clients for d. It returns the duration of each write, and the servers' CPU time.
 func writeFor(b *testing.B, s store, clients int, leader bool, d time.Duration) ([]time.Duration, time.Duration) {
 	b.Helper()
-	var mu sync.Mutex // guards all
+	var mu sync.Mutex // guards the variable all
 	var all []time.Duration
 	var wg sync.WaitGroup
 	begin, ctx := make(chan struct{}), b.Context()
@@ -125,7 +125,7 @@ func writeFor(b *testing.B, s store, clients int, leader bool, d time.Duration) 
 	return all, cpuOf(b, s.pids) - before
 }
 
-// startSupdStore starts three nodes with the binaries in bin; "" are this tree's.
+// startSupdStore starts three nodes with the binaries in bin, or with those of this source if bin is "".
 func startSupdStore(b *testing.B, name, bin string, flags ...string) store {
 	b.Helper()
 	c := startClusterOf(b, bin, 3, flags...)
@@ -149,12 +149,12 @@ func startSupdStore(b *testing.B, name, bin string, flags ...string) store {
 	}}
 }
 
-// cpuOf is the processor time that processes have used.
+// cpuOf returns the total CPU time that the processes have used.
 func cpuOf(b *testing.B, pids []int) (sum time.Duration) {
 	b.Helper()
 	for _, pid := range pids {
 		var used unix.Timespec
-		if err := unix.ClockGettime(int32(^pid<<3|2), &used); err != nil { // as clock_getcpuclockid(3) names its clock
+		if err := unix.ClockGettime(int32(^pid<<3|2), &used); err != nil { // the clock ID that clock_getcpuclockid(3) would return
 			b.Fatalf("process %d: %v", pid, err)
 		}
 		sum += time.Duration(used.Nano())

@@ -1,6 +1,6 @@
-// Command floor is the least that a supervisor in Go can do: floor N PROGRAM starts the program N times, and again
-// whenever one ends. With floor N PROGRAM CGROUP DIR each start also gets a cgroup below CGROUP, a mount and a UTS
-// namespace, and four empty files in DIR, which are neither synced nor mounted.
+// Command floor is the smallest possible supervisor in Go. floor N PROGRAM starts the program N times, and restarts each copy when it
+// exits. With floor N PROGRAM CGROUP DIR, each start also gets a cgroup below CGROUP, a mount and a UTS namespace, and four empty files in
+// DIR, which are neither synced nor mounted.
 package main
 
 import (

@@ -1,24 +1,24 @@
 #!/bin/sh
-# client.sh DATABASE COMMAND: what TestLabDatabases does to a database, typed on one of the laboratory's hosts. DATABASE.sh beside it
-# says how; to add a database, write one. It sets
+# client.sh DATABASE COMMAND runs a client operation of TestLabDatabases on a lab host. DATABASE.sh, in the same directory,
+# implements the operations. To add a database, write such a file. It sets the variables
 #
-#   example   its definition below configs/examples; the README beside that is followed, command for command
+#   example   its definition below configs/examples; the test runs the commands of the README beside it
 #   set       the definition's name
-#   more      how many members it is scaled to, and back
-#   hosts     how many hosts so many members need, where that is not one each
-#   client    Debian's packages that its client needs (a,b), beside those that the README installs
+#   more      the number of members that the test scales up to
+#   hosts     the number of hosts that those members need, if that is not one each
+#   client    the Debian packages that its client needs (a,b), in addition to those that the README installs
 #
-# and has the functions
+# and defines the functions
 #
-#   setup             once, when the set is ready for the first time: make the table
-#   write N           write the number N; it ends well only when the database has acknowledged it
-#   numbers MEMBER IP all numbers that this member has, one a line
+#   setup             create the table; runs once, when the set is first ready
+#   write N           write the number N; succeed only if the database has acknowledged it
+#   numbers MEMBER IP print all numbers that this member has, one per line
 #   change_leader     make another member the primary or leader. By default, a rolling restart forces an election
-#   writes FIRST      only where write is slow to start: FIRST and on, each printed when it is acknowledged; for ever
+#   writes FIRST      only if write is slow to start: write FIRST and up endlessly, and print each acknowledged number
 #
 # The name of an example with failover ends in -ha. Its file reads shared/failover.sh, which provides write.
 #
-# HERE is the host's own address, HOSTS has those of the first three hosts. A definition with fixed ports has one member on each.
+# HERE is the host's own address, and HOSTS has those of the first three hosts. A definition with fixed ports has one member on each.
 # In TestLabMoves the members have addresses from a pool, and both variables list all of them.
 set -u
 

@@ -1,4 +1,4 @@
-# etcd: each host's client writes to the member there, and reads of a member's own copy.
+# etcd: each host's client writes to the member there, and each member is read from its own copy.
 example=etcd/etcd.hcl
 set=etcd
 more=5

@@ -1,8 +1,8 @@
-# galera: each host's client writes to the member there; each member is asked for what all have committed.
+# galera: each host's client writes to the member there. Each member is asked for the rows that the cluster has committed.
 example=galera/galera.hcl
 set=galera
 more=4
-client=openssl # which its README types
+client=openssl # its README runs this
 
 setup() {
   supctl exec galera-0 -- mariadb -e "CREATE DATABASE IF NOT EXISTS d; CREATE TABLE d.numbers (n BIGINT PRIMARY KEY); CREATE USER app@'%' IDENTIFIED BY 'app'; GRANT ALL ON d.* TO app@'%'"

@@ -1,8 +1,8 @@
-# mysql: clients on all hosts write to whom they find to be the primary; a replica is read by itself.
+# mysql: clients on all hosts find the primary and write to it. Each replica is read directly.
 example=mysql/program.yaml
 set=mysql
 more=4
-client=openssl,stunnel4 # which its README types; and so that it shares an image with galera
+client=openssl,stunnel4 # its README runs openssl, and stunnel4 lets it share a lab image with galera
 
 setup() {
   supctl exec mysql-0 -- mariadb -e "CREATE DATABASE IF NOT EXISTS d; CREATE TABLE d.numbers (n BIGINT PRIMARY KEY); CREATE USER app@'%' IDENTIFIED BY 'app'; GRANT ALL ON d.* TO app@'%'"

@@ -1,4 +1,4 @@
-# Members without volumes that listen on port 80 of all addresses, and tell callers their name and the caller's address.
+# Members without volumes that listen on port 80 of all addresses, and answer with their name and the caller's address.
 statefulset "echo" {
   replicas              = 3
   pod_management_policy = "Parallel"

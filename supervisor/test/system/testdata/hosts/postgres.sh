@@ -1,10 +1,10 @@
-# postgres: clients on all hosts write to whom they find to be the primary; a replica is read by itself.
+# postgres: clients on all hosts find the primary and write to it. Each replica is read directly.
 example=postgres/postgres.hcl
 set=postgres
 more=5
 client=
 
-# As root of a host, who may enter members.
+# This runs as a host's root, who may run commands in members.
 setup() { supctl exec postgres-0 -- psql -qc 'CREATE TABLE numbers (n bigint PRIMARY KEY)' -c "CREATE ROLE app LOGIN PASSWORD 'app'" -c 'GRANT ALL ON numbers TO app'; }
 
 psql=$(printf "%s\n" /usr/lib/postgresql/*/bin/psql | tail -n 1)

@@ -1,4 +1,4 @@
-# rabbitmq: each host's client publishes to the broker there, with confirms; all messages are read by each broker, and left in the queue.
+# rabbitmq: each host's client publishes to the broker there, with confirms. All messages are read through each broker, and left in the queue.
 example=rabbitmq/rabbitmq.hcl
 set=rabbitmq
 more=4
@@ -26,7 +26,7 @@ if what == "setup":
     connected().queue_declare("numbers", durable=True, arguments={"x-queue-type": "quorum", "x-quorum-initial-group-size": 3})
 elif what == "numbers":
     c = connected()
-    c.basic_qos(prefetch_count=65535)  # all at once: asked for one by one, more come meanwhile
+    c.basic_qos(prefetch_count=65535)  # fetch all together, because more would arrive while fetching one by one
     left = c.queue_declare("numbers", passive=True).method.message_count
     for method, _, body in c.consume("numbers", inactivity_timeout=10):
         if method is None:

@@ -1,10 +1,10 @@
-# redis-cluster: clients write by way of any member, and count a number as written when the leader's partner has it too. Numbers are
-# spread over all shards; each member is asked for the leaders that it knows.
+# redis-cluster: clients write through any member, and count a number as written when the leader's partner has it too. Numbers are
+# spread over all shards, so each member is asked for the leaders that it knows.
 example=redis-cluster/shards.hcl
 set=shards
 more=8
 hosts=3
-client=openssl # which its README types
+client=openssl # its README runs this
 
 REDISCLI_AUTH=$(cat /etc/supd/secrets/redis/password)
 export REDISCLI_AUTH

@@ -1,8 +1,8 @@
-# redis-sentinel: clients ask the sentinels who leads, and count a number as written when a follower has it too.
+# redis-sentinel: clients ask the sentinels for the primary, and count a number as written when a follower has it too.
 example=redis-sentinel/store.hcl
 set=store
 more=5
-client=openssl # which its README types
+client=openssl # its README runs this
 
 REDISCLI_AUTH=$(cat /etc/supd/secrets/redis/password)
 export REDISCLI_AUTH

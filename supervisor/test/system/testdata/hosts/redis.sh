@@ -1,8 +1,8 @@
-# redis: clients on all hosts write to whom they find to be the primary; a replica is read by itself.
+# redis: clients on all hosts find the primary and write to it. Each replica is read directly.
 example=redis/redis.hcl
 set=redis
 more=4
-client=openssl # which its README types
+client=openssl # its README runs this
 
 REDISCLI_AUTH=$(cat /etc/supd/secrets/redis/password)
 export REDISCLI_AUTH

@@ -1,4 +1,4 @@
-// Ready is the smallest member there is: it says that it is ready, and ends when it is told to.
+// Command ready is the smallest possible member. It reports that it is ready, and exits on SIGTERM.
 package main
 
 import (

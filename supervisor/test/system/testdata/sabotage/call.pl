@@ -1,4 +1,4 @@
-# The client. It calls all addresses at once, and prints a line for each with the answer or the error.
+# The client. It calls all addresses concurrently, and prints a line for each with the answer or the error.
 use strict;
 use IO::Socket::INET;
 

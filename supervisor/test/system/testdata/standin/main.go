@@ -1,5 +1,5 @@
-// Command standin is each program that the manual makes up: db, db-ctl, web, server and app. It prints its arguments and
-// what happens to it, and answers HTTP and gRPC health checks. As file-server ADDRESS DIRECTORY, it serves artifacts.
+// Command standin plays each fictional program of the manual: db, db-ctl, web, server and app. It prints its arguments and what happens to
+// it, and answers HTTP and gRPC health checks. As file-server ADDRESS DIRECTORY, it serves artifacts.
 package main
 
 import (

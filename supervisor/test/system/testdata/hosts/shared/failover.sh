@@ -1,4 +1,4 @@
-# What the clients of the examples with failover share. Each defines insert ADDRESS N, and checksums MEMBER for the
+# Shared code for the clients of the examples with failover. Each defines insert ADDRESS N, and checksums MEMBER for the
 # realistic database that its setup loads.
 more=5
 client=
