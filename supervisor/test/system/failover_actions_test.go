@@ -19,7 +19,7 @@ const (
 	nuisanceTime = 20 * time.Second
 	// slowTime is how long a slow copy, load or save takes at least.
 	slowTime = 75 * time.Second
-	// slowCopyRate lets less data through in slowTime than any of the databases has.
+	// slowCopyRate is so low that no database can be copied within slowTime.
 	slowCopyRate = "1mbit"
 )
 
@@ -110,7 +110,7 @@ func (a *adminTask) on(ctx context.Context, member spec.Member, statements strin
 	return err
 }
 
-// onLater undoes a change of a server's memory.
+// onLater schedules statements that undo a change in a server's memory.
 func (a *adminTask) onLater(member spec.Member, statements string) {
 	a.later(func(ctx context.Context) error { return a.on(ctx, member, statements) })
 }
@@ -306,7 +306,7 @@ func (a *adminTask) changeReplicationPassword(ctx context.Context) error {
 	return a.supctl(ctx, "stop SET", "secret update SET-replication --generate password", "start SET")
 }
 
-// move takes a member to the console's host, which has room for it.
+// move moves a member to the console's host, which has room for it.
 func (a *adminTask) move(ctx context.Context) error {
 	member := []spec.Member{a.primary, a.replica}[a.choice%2]
 	a.returnLater(member)
@@ -337,7 +337,7 @@ func (a *adminTask) rebuild(ctx context.Context) error {
 	return a.supctl(ctx, fmt.Sprintf("rebuild %s --confirm %[1]s --wait --timeout 10m", a.replica.Metadata.Name))
 }
 
-// abandon gives up the volume on the failed host, once the set is writing without it.
+// abandon abandons the volume on the failed host, once the set is writing without it.
 func (a *adminTask) abandon(ctx context.Context) error {
 	members := append([]spec.Member{a.primary}, a.replicas...)
 	i := slices.IndexFunc(members, func(m spec.Member) bool { return hostNumber(m.Spec.Node) == a.victim })

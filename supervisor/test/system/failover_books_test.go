@@ -28,7 +28,7 @@ type acknowledgement struct {
 	excused bool
 }
 
-// failoverBooks is the walk's own record of one set: what its writer was told, and what the status said meanwhile.
+// failoverBooks is the walk's own record of one set: the results of its writer's attempts, and what the status showed at the time.
 type failoverBooks struct {
 	mu     sync.Mutex // guards all fields
 	writes []acknowledgement
@@ -122,8 +122,8 @@ func (b *failoverBooks) checkWriting(since time.Duration) error {
 	return nil
 }
 
-// audit compares the books with the numbers that the database has. Writes that are missing leave the books, and those that
-// are present may never be lost again. It returns how many were lost with permission.
+// audit compares the books with the numbers that the database has. It removes the missing writes from the books, and the writes that are
+// present must never be lost afterwards. It returns the number of lost writes that the guarantees allow.
 func (b *failoverBooks) audit(present map[int]bool) (tolerated int, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -165,11 +165,11 @@ func TestFailoverBooksFindLostWrites(t *testing.T) {
 		wantError   bool
 	}{
 		{name: "nothing is lost"},
-		{name: "a replicated write", lost: []int{4}, wantError: true},
-		{name: "excused writes", excuseFrom: 4, lost: []int{4, 5}},
-		{name: "a write before the excuse", excuseFrom: 4, lost: []int{3}, wantError: true},
-		{name: "the window of Redis, twice", unconfirmed: true, lost: []int{0, 1, 2, 3, 4, 6, 7, 8, 9}},
-		{name: "more than the window", unconfirmed: true, lost: []int{1, 2, 3, 4, 5, 6, 7, 8, 9}, wantError: true},
+		{name: "a replicated write is lost", lost: []int{4}, wantError: true},
+		{name: "excused writes are lost", excuseFrom: 4, lost: []int{4, 5}},
+		{name: "a write before the excuse is lost", excuseFrom: 4, lost: []int{3}, wantError: true},
+		{name: "two losses within the Redis window", unconfirmed: true, lost: []int{0, 1, 2, 3, 4, 6, 7, 8, 9}},
+		{name: "a loss exceeds the Redis window", unconfirmed: true, lost: []int{1, 2, 3, 4, 5, 6, 7, 8, 9}, wantError: true},
 		{name: "weakened and unprotected", prepare: func(b *failoverBooks) { b.weakened = true }, lost: []int{4}},
 		{name: "weakened but protected", prepare: func(b *failoverBooks) { b.weakened, b.protected = true, true }, lost: []int{4}, wantError: true},
 	} {

@@ -24,7 +24,7 @@ const (
 	tasksPerCore = 8
 )
 
-// stallClock measures time without the part in which the machine was stalled. On an idle machine, it equals the wall clock.
+// stallClock measures elapsed time, excluding the periods in which the machine was stalled. On an idle machine, it equals the wall clock.
 type stallClock struct {
 	began   time.Time
 	stalled atomic.Int64 // a time.Duration

@@ -10,9 +10,9 @@ import (
 // realisticData has the databases that the failover tests load, and their checksums.
 const realisticData = "../../core/programs/testdata/realistic"
 
-// databaseEngine is what the failover walk types into one kind of database.
+// databaseEngine holds the commands and statements that the failover walk uses for one kind of database.
 type databaseEngine struct {
-	name string // of its file in testdata/hosts
+	name string // the name of its file in testdata/hosts
 	port int
 
 	// arguments are the server's arguments. A rollout adds harmlessArguments or harmfulArguments.
@@ -155,7 +155,7 @@ func mariaDBEngine(t *testing.T) *databaseEngine {
 	}
 }
 
-// redisEngine uses no redis-cli, because that reconnects silently, and WAIT confirms only the writes of its own connection.
+// redisEngine avoids redis-cli, which reconnects silently, because WAIT confirms only the writes of its own connection.
 func redisEngine(t *testing.T) *databaseEngine {
 	configSet := func(setting, value string) weakening {
 		return weakening{setting: setting, change: "CONFIG SET " + setting + " " + value, query: "CONFIG GET " + setting, unsafe: value}

@@ -15,7 +15,7 @@ import (
 const (
 	// firstFailoverRelease trusted its last orders, instead of observing the databases.
 	firstFailoverRelease = "c4f07b1"
-	// currentInstallation is where hosts that run a release have what make install puts into /usr/local.
+	// currentInstallation is where hosts that run a release keep the current build, which make install would put into /usr/local.
 	currentInstallation = "/opt/current"
 )
 
@@ -54,7 +54,7 @@ var failoverMutations = []struct {
 	},
 }
 
-// TestSoakFailoverWalkFindsMutations shows that the failover walk finds the faults of an earlier release.
+// TestSoakFailoverWalkFindsMutations shows that the failover walk finds the bugs of firstFailoverRelease.
 func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 	waittest.Long(t)
 	t.Setenv("SUPD_DATABASES", "all")

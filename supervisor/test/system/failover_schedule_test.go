@@ -43,7 +43,7 @@ func commandFault(strike, repair string) func(*database, int) func() {
 	}
 }
 
-// partitionHost leaves the client its connection to the host, and makes that host the client's first name server.
+// partitionHost cuts a host off from the other nodes. The client can still reach the host, and uses it as its first name server.
 func partitionHost(d *database, host int) (repair func()) {
 	route := func(verb string) {
 		others := ""
@@ -139,7 +139,7 @@ func shortFailoverWalk(t *testing.T) (rounds []failoverRound) {
 	return append(rounds, overlapping)
 }
 
-// failoverSchedule deals actions and faults like cards, so that each comes up once before any comes up again.
+// failoverSchedule shuffles the actions and the faults, so that each occurs once before any is repeated.
 type failoverSchedule struct {
 	random    *rand.Rand
 	databases []string
@@ -202,7 +202,7 @@ func dealFault(random *rand.Rand, remaining *[]failoverFault, fits func(failover
 	return fault
 }
 
-func TestFailoverScheduleIsCompleteAndOfItsSeed(t *testing.T) {
+func TestFailoverScheduleIsCompleteAndRepeatable(t *testing.T) {
 	t.Parallel()
 	deal := func(seed uint64) (rounds string) {
 		schedule := newFailoverSchedule(seed, []string{"redis-ha"}, true)

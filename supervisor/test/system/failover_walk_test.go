@@ -63,7 +63,7 @@ func TestLabFailoverWalk(t *testing.T) {
 	}
 }
 
-// playAtRandom continues for as long as any set has no finding.
+// playAtRandom plays random rounds until the time is over or every set has a finding.
 func (w *failoverWalk) playAtRandom(length time.Duration) {
 	seed := seedFrom(w.t, "SUPD_DATABASES_SEED", "SUPD_DATABASES_FOR", 1)
 	w.t.Logf("SUPD_DATABASES_SEED=%d", seed)
