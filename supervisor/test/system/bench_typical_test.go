@@ -14,7 +14,7 @@ import (
 // BenchmarkTypical measures what each node of a typicalCluster spends while nothing changes, compared with three idle etcd nodes.
 func BenchmarkTypical(b *testing.B) {
 	const (
-		// For two minutes after a change, the voters still write log entries, and a new PostgreSQL still writes to its disk.
+		// For two minutes after a change, the voters still register store generations in the log, and a new PostgreSQL still writes.
 		quietAfter = 130 * time.Second
 		span       = 30 * time.Second
 	)
