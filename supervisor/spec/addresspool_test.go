@@ -21,23 +21,23 @@ func TestAddressPoolCheck(t *testing.T) {
 		{"10.0.5.0/24", "fd00::100/121"}: "use a /120",
 	} {
 		if err := pool.Check(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", pool, err, want)
+			t.Errorf("%s: got %v, want %q", pool, err, want)
 		}
 	}
 }
 
-func TestIPv6FollowsIPv4(t *testing.T) {
+func TestIPv6AddressIsDerivedFromIPv4(t *testing.T) {
 	t.Parallel()
 	for v6, want := range map[string]string{"fd00::/64": "fd00::a00:511", "fd00::5:0/112": "fd00::5:511", "fd00::100/120": "fd00::111"} {
 		pool := AddressPool{"10.0.5.0/24", v6}
 		if got := pool.IPv6Of("10.0.5.17"); got != want || pool.Check() != nil {
-			t.Errorf("%s: %s (%v), want %s", pool, got, pool.Check(), want)
+			t.Errorf("%s: got %s and error %v, want %s", pool, got, pool.Check(), want)
 		}
 		if got := pool.IPv4Of(netip.MustParseAddr(want)); got != "10.0.5.17" {
-			t.Errorf("%s: %s leads back to %q", pool, want, got)
+			t.Errorf("%s: %s maps back to %q, want 10.0.5.17", pool, want, got)
 		}
 		if got := pool.IPv4Of(netip.MustParseAddr("fd00::5:611")) + pool.IPv6Of("10.0.6.17"); got != "" {
-			t.Errorf("%s: a stranger's address leads to %s", pool, got)
+			t.Errorf("%s: an address outside the pool maps to %s, want no address", pool, got)
 		}
 	}
 }

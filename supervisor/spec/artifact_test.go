@@ -54,7 +54,7 @@ func TestValidateArtifactSources(t *testing.T) {
 		"files.invalid/shop": false, "https://*.invalid/": false, "https://files.invalid/?a": false, "https://me@files.invalid/": false,
 	} {
 		if got := ValidateNamespace(&Namespace{Metadata: Meta{Name: "shop"}, Spec: NamespaceSpec{ArtifactSources: []string{prefix}}}); (len(got) == 0) != valid {
-			t.Errorf("%s: got %v", prefix, got)
+			t.Errorf("%s: got the problems %v, want valid = %t", prefix, got, valid)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestArtifactFormatFollowsTheURL(t *testing.T) {
 	}
 }
 
-// Running members use the key in their paths, so it is written out.
+// Running members use the key in their paths, so this test fixes its exact value.
 func TestArtifactKeyNeverChanges(t *testing.T) {
 	t.Parallel()
 	if got, want := soundArtifact().Key("shop"), "shop/app-d8c2o3f2fdkj0dn8c08h76b9s8"; got != want {
@@ -81,6 +81,6 @@ func TestAnArtifactIsPartOfTheRevision(t *testing.T) {
 	was, is := Template{Artifacts: []Artifact{soundArtifact()}}, Template{Artifacts: []Artifact{soundArtifact()}}
 	is.Artifacts[0].SHA256 = strings.Repeat("0", 64)
 	if got := was.Changes(is); was.Hash() == is.Hash() || !slices.Equal(got, []string{"artifact app: sha256"}) {
-		t.Errorf("the hashes are %s and %s, and the changes %q", was.Hash(), is.Hash(), got)
+		t.Errorf("got the hashes %s and %s and the changes %q, want different hashes and a changed sha256", was.Hash(), is.Hash(), got)
 	}
 }

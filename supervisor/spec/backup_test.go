@@ -53,7 +53,7 @@ func TestABackupChangesNoRevision(t *testing.T) {
 	s.Spec.Processes[0].Backups = []Backup{nightly()}
 	after, problems := Resolve(s.Spec, nil)
 	if followed := before.Followed(after)["web"]; len(problems) > 0 || before.Hash() != after.Hash() || !slices.Equal(followed, []string{"backups"}) {
-		t.Errorf("problems %v, revisions %s and %s, changes without a restart %v", problems, before.Hash(), after.Hash(), followed)
+		t.Errorf("got the problems %v, the revisions %s and %s, and the changes %v, want one revision in which only the backups change", problems, before.Hash(), after.Hash(), followed)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// What members follow with a restart is in the hash and named by Changes; what they follow
-// as it is, is neither.
+// A change that requires a restart alters the hash and is named by Changes. A change that running members can follow
+// does neither.
 func TestChanges(t *testing.T) {
 	t.Parallel()
 	base := func() Template {
@@ -50,19 +50,19 @@ func TestChanges(t *testing.T) {
 			t.Errorf("changes are %q, want %q", got, c.want)
 		}
 		if (was.Hash() == is.Hash()) != (c.want == "") {
-			t.Errorf("%q: hashes %s and %s", c.want, was.Hash(), is.Hash())
+			t.Errorf("with the changes %q: got the hashes %s and %s, want them to differ only if there are changes", c.want, was.Hash(), is.Hash())
 		}
 	}
 }
 
-// A template whose init steps lose their time limit restarts nobody: what runs has them behind it.
-func TestInitStepsLoseTheirLimitWithoutARestart(t *testing.T) {
+// Removing the default time limit of init steps restarts no member, because running members have finished those steps.
+func TestRemovingDefaultInitTimeoutKeepsTheHash(t *testing.T) {
 	t.Parallel()
 	usual, none, hour := DefaultInitTimeout, NoInitTimeout, Duration(time.Hour)
 	with := func(d *Duration) string {
 		return Template{Init: []InitStep{{Name: "a", Timeout: d}}, Processes: []Process{{Name: "main"}}}.Hash()
 	}
 	if with(&usual) != with(&none) || with(&usual) == with(&hour) {
-		t.Errorf("hashes %s, %s, %s", with(&usual), with(&none), with(&hour))
+		t.Errorf("got the hashes %s (default), %s (no limit) and %s (one hour), want only the first two to be equal", with(&usual), with(&none), with(&hour))
 	}
 }

@@ -2,7 +2,7 @@ package spec
 
 import "testing"
 
-func TestWhichSourcesReferToTheCluster(t *testing.T) {
+func TestSourcesReferToClusterSecrets(t *testing.T) {
 	t.Parallel()
 	for source, want := range map[SecretSource]string{
 		{Secret: "db/password"}:                                  "db/password",
@@ -18,7 +18,7 @@ func TestWhichSourcesReferToTheCluster(t *testing.T) {
 		{Secret: "db"}:                                           "",
 	} {
 		if ref, ok := source.Ref("shop"); ok != (want != "") || (ok && ref.String() != want) {
-			t.Errorf("%+v refers to %v, %v, want %q", source, ref, ok, want)
+			t.Errorf("%+v: got the reference %v (found: %v), want %q", source, ref, ok, want)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestAProgramsReplicationIsMergedOnlyWithFailover(t *testing.T) {
 	plain.Replication = nil
 	before, _ := resolveDatabase(plain, without)
 	if after, problems := resolveDatabase(databaseProgram(), without); len(problems) > 0 || after.Hash() != before.Hash() {
-		t.Errorf("the block changes a set without failover: %v, %v", before.Changes(after), problems)
+		t.Errorf("the Program's replication block changes a set without failover: got the changes %v and the problems %v, want none", before.Changes(after), problems)
 	}
 	got, problems := resolveDatabase(databaseProgram(), func(*StatefulSetSpec) {})
 	if len(problems) > 0 {
@@ -45,7 +45,7 @@ func TestAProgramsReplicationIsMergedOnlyWithFailover(t *testing.T) {
 	main, r := got.Processes[0], got.Replication()
 	if r.Port != "sql" || r.Promote[0] != ScriptDir+"/replicate" || len(main.Files) != 2 || main.Files[0].Content != "replicated" ||
 		!slices.Contains(main.Env, EnvVar{Name: ReplicationPasswordVariable, FromSecret: "db-replication/password"}) {
-		t.Errorf("merged %+v into %+v", r, main)
+		t.Errorf("got the replication %+v and the process %+v, want the Program's port, commands, scripts and password", r, main)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Only the volumes that a process may want to write in matter where it has another user than they.
+// If a process runs as another user than a volume's owner, only the volumes that it may write to matter.
 func TestVolumesWritten(t *testing.T) {
 	t.Parallel()
 	main, side, reader, other := spec.Process{Name: "main"}, spec.Process{Name: "side"}, spec.Process{Name: "reader"}, spec.Process{Name: "other"}
@@ -19,7 +19,7 @@ func TestVolumesWritten(t *testing.T) {
 		want string
 	}{{main, "data log"}, {side, "log"}, {reader, "log"}, {other, ""}} {
 		if got := strings.Join(tpl.VolumesWritten(c.proc, []string{"data", "log"}), " "); got != c.want {
-			t.Errorf("%s writes in %q, want %q", c.proc.Name, got, c.want)
+			t.Errorf("process %s writes to %q, want %q", c.proc.Name, got, c.want)
 		}
 	}
 }

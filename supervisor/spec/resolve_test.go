@@ -44,7 +44,7 @@ func find(p *ProgramSpec) func(string) *ProgramSpec {
 	}
 }
 
-func TestResolveFillsGaps(t *testing.T) {
+func TestProgramFillsOmittedFields(t *testing.T) {
 	t.Parallel()
 	tpl, problems := Resolve(imageSet(), find(program()))
 	if len(problems) > 0 {
@@ -71,13 +71,13 @@ func TestResolveFillsGaps(t *testing.T) {
 	}
 }
 
-func TestResolveContainerWins(t *testing.T) {
+func TestContainerOverridesItsProgram(t *testing.T) {
 	t.Parallel()
 	args := imageSet()
 	args.Processes[0].Args = []string{"--own"}
 	tpl, _ := Resolve(args, find(program()))
 	if got := strings.Join(append(tpl.Processes[0].Command, tpl.Processes[0].Args...), " "); got != "/usr/sbin/mysqld --own" {
-		t.Errorf("args of its own: got %q", got)
+		t.Errorf("with the container's own args: got %q, want the Program's command with those args", got)
 	}
 	command := imageSet()
 	command.Processes[0].Command = []string{"/bin/own"}
@@ -85,10 +85,10 @@ func TestResolveContainerWins(t *testing.T) {
 	tpl, _ = Resolve(command, find(program()))
 	p := tpl.Processes[0]
 	if got := strings.Join(append(p.Command, p.Args...), " "); got != "/bin/own" {
-		t.Errorf("a command of its own: got %q", got)
+		t.Errorf("with the container's own command: got %q, want only that command", got)
 	}
 	if p.User != "1000" || p.Group != "" {
-		t.Errorf("a user of its own: got %s:%s", p.User, p.Group)
+		t.Errorf("with the container's own user: got %s:%s, want that user without the Program's group", p.User, p.Group)
 	}
 }
 
@@ -104,13 +104,13 @@ func TestResolveRefusals(t *testing.T) {
 		name, path, message string
 		change              func(*StatefulSetSpec, *ProgramSpec)
 	}{
-		{"no Program", "spec.processes[0].image", "Apply a Program", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Processes[0].Image = "other" }},
-		{"no command", "spec.processes[0].image", "a command is required", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Command = nil }},
-		{"once, no volumes", "spec.volumes", "once", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Volumes = nil }},
-		{"same step", "spec.init", "duplicate init step name", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Init[0].Name = "install" }},
-		{"same scratch", "spec.scratch[0].name", "duplicate volume or scratch directory name", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Scratch[0].Name = "data" }},
-		{"probe port", "spec.processes[0].readiness.tcp.port", "no port", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Readiness.TCP.Port = "x" }},
-		{"mount over mount", "spec.processes[0].mounts[0].mountPath", "already", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Scratch[0].MountPath = "/var/lib/mysql" }},
+		{"the image has no Program", "spec.processes[0].image", "Apply a Program", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Processes[0].Image = "other" }},
+		{"neither the Program nor the container has a command", "spec.processes[0].image", "a command is required", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Command = nil }},
+		{"the Program has a once step but the set has no volumes", "spec.volumes", "once", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Volumes = nil }},
+		{"two init steps have the same name", "spec.init", "duplicate init step name", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Init[0].Name = "install" }},
+		{"a scratch directory has the name of a volume", "spec.scratch[0].name", "duplicate volume or scratch directory name", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Scratch[0].Name = "data" }},
+		{"the Program's probe names an unknown port", "spec.processes[0].readiness.tcp.port", "no port", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Readiness.TCP.Port = "x" }},
+		{"two mounts have the same path", "spec.processes[0].mounts[0].mountPath", "already", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Scratch[0].MountPath = "/var/lib/mysql" }},
 	} {
 		got := bad(c.change)
 		found := false
@@ -123,8 +123,7 @@ func TestResolveRefusals(t *testing.T) {
 	}
 }
 
-// TestResolveSharesNothing: what Resolve gives may be changed without changing the set
-// or the Program.
+// The caller may change the result of Resolve without changing the set or the Program.
 func TestResolveSharesNothing(t *testing.T) {
 	t.Parallel()
 	s, p := imageSet(), program()
@@ -138,6 +137,6 @@ func TestResolveSharesNothing(t *testing.T) {
 	*tpl.Init[1].Timeout = 1
 	tpl.Scratch[0].Name = "x"
 	if after, _ := Resolve(s, find(p)); after.Hash() != before.Hash() || !reflect.DeepEqual(after, before) {
-		t.Errorf("changing a template changed what it was made from:\n%+v\n%+v", before, after)
+		t.Errorf("changing the template also changed the set or the Program:\nbefore: %+v\nafter: %+v", before, after)
 	}
 }

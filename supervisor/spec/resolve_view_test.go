@@ -16,7 +16,7 @@ func resolveOne(t *testing.T, e Exec, prog ProgramSpec) Process {
 	return tpl.Processes[0]
 }
 
-func TestCommandInstead(t *testing.T) {
+func TestProgramRedirectsOrOverridesTheCommand(t *testing.T) {
 	t.Parallel()
 	const script = ScriptDir + "/run.sh"
 	for _, c := range []struct {

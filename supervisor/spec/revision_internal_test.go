@@ -24,7 +24,7 @@ func TestEverySetLevelFieldOfATemplateIsRestored(t *testing.T) {
 	}
 }
 
-func TestSetLevelFieldsGoIntoARevisionAndBack(t *testing.T) {
+func TestSetLevelFieldsSurviveARevision(t *testing.T) {
 	t.Parallel()
 	plain := StatefulSetSpec{Network: Network{Mode: NetworkNode, Resolve: ResolvePrivate}, Volumes: []VolumeSpec{{Name: "data"}}}
 	full := StatefulSetSpec{

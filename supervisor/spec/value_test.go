@@ -17,8 +17,8 @@ func TestCPUMilli(t *testing.T) {
 	}
 }
 
-// As k8s.io/apimachinery/pkg/api/resource reads them.
-func TestQuantitiesAsKubernetesHasThem(t *testing.T) {
+// The expected values are those of k8s.io/apimachinery/pkg/api/resource.
+func TestQuantitiesAreParsedAsInKubernetes(t *testing.T) {
 	for text, want := range map[Quantity]int64{
 		"": 0, "0": 0, "10": 10, "10Gi": 10 << 30, "500M": 500e6, "1Ei": 1 << 60, "1E": 1e18, "1E3": 1000, "1e3k": 1e6, "0.5Ki": 512,
 		"128974848000m": 128974848, "1500m": 2, "1u": 1, "2500000000n": 3, "1.1G": 1.1e9,
@@ -29,7 +29,7 @@ func TestQuantitiesAsKubernetesHasThem(t *testing.T) {
 	}
 	for _, text := range []Quantity{"NaN", "nan", "NaNGi", "Inf", "-1", "5Ei", "Gi", "1Zi", "ten", "1 Gi"} {
 		if got, err := text.Bytes(); err == nil {
-			t.Errorf("%q is taken as %d", text, got)
+			t.Errorf("%q: got %d, want an error", text, got)
 		}
 	}
 	for text, want := range map[string]int64{"100u": 1, "1500000u": 1500, "2000000000n": 2000, "0.001k": 1000} {

@@ -22,7 +22,7 @@ func TestASingleFileIsExecutable(t *testing.T) {
 	a := published(t, "app.zip?job=build", []byte("program"))
 	a.Format, a.SHA256 = spec.FormatFile, strings.ToUpper(a.SHA256)
 	if got, err := fetched(t, newFetcher(t), a, nil); got != ". dr-xr-xr-x\n./app.zip -r-xr-xr-x program\n" {
-		t.Errorf("got %v and\n%s", err, got)
+		t.Errorf("got error %v and\n%s\nwant one executable file named app.zip", err, got)
 	}
 }
 
@@ -41,16 +41,16 @@ func TestHTTPSRequiresATrustedCertificate(t *testing.T) {
 		return fetched(t, f, artifactAt(s.URL+"/app", []byte("program")), nil)
 	}
 	if _, err := fetch(x509.NewCertPool()); err == nil || !strings.Contains(err.Error(), "certificate signed by unknown authority") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error about the untrusted certificate", err)
 	}
 	trusted := x509.NewCertPool()
 	trusted.AddCert(s.Certificate())
 	if got, err := fetch(trusted); !strings.Contains(got, "./app -r-xr-xr-x program") {
-		t.Errorf("got %v and\n%s", err, got)
+		t.Errorf("got error %v and\n%s\nwant the downloaded program", err, got)
 	}
 }
 
-func TestFailedDownloadsSayWhy(t *testing.T) {
+func TestFailedDownloadsReportTheCause(t *testing.T) {
 	t.Parallel()
 	redirect := func(to string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
@@ -117,13 +117,13 @@ func TestRulesApplyToEachRedirect(t *testing.T) {
 		return err
 	}
 	if err := fetch(storage); err == nil || !strings.Contains(err.Error(), "the URL is not allowed") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want a refusal of the URL", err)
 	}
 	if err := fetch(front+"/shop/", storage+"/shop/"); err == nil || !strings.Contains(err.Error(), "a redirect to a URL at "+storage+" is not allowed") || strings.Contains(err.Error(), "hunter2") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want a refusal of the redirect without its signature", err)
 	}
 	if n := requests.Load(); n > 0 {
-		t.Errorf("a URL that is not allowed got %d requests", n)
+		t.Errorf("a URL that is not allowed got %d requests, want none", n)
 	}
 	must(t, fetch(front+"/shop/", storage+"/blobs/"))
 }

@@ -22,7 +22,7 @@ import (
 // cluster is the log of a cluster whose only node is n1.
 type cluster struct {
 	t       *testing.T
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards view and changed
 	view    *state.View
 	changed chan struct{}
 }
@@ -71,19 +71,19 @@ func (c *cluster) report(outcomes map[string]state.Download) {
 	}
 }
 
-// reports waits until the node reports exactly this artifact, as failed or not.
+// reports waits until the node reports only this artifact, with the given outcome.
 func (c *cluster) reports(a spec.Artifact, failed bool) {
 	c.t.Helper()
 	waittest.Until(c.t, "the node reports "+a.URL, func() error {
 		all := c.View().Node("n1").Artifacts
 		if d, ok := all[a.Key("shop")]; !ok || len(all) != 1 || (d.Failure != "") != failed {
-			return fmt.Errorf("it reports %v", all)
+			return fmt.Errorf("the node reports %v", all)
 		}
 		return nil
 	})
 }
 
-func TestANodeDownloadsWhatItsMembersNeed(t *testing.T) {
+func TestNodeDownloadsItsMembersArtifacts(t *testing.T) {
 	t.Parallel()
 	var up atomic.Bool
 	files := serve(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -112,7 +112,7 @@ func TestANodeDownloadsWhatItsMembersNeed(t *testing.T) {
 	})
 	c.reports(first, true)
 	if err := check(first); err == nil || failure.Of(err).Reason != spec.ReasonArtifactFailed {
-		t.Errorf("a start gets %v while the server is down", err)
+		t.Errorf("got %v from Check while the server is down, want the reason ArtifactFailed", err)
 	}
 	up.Store(true)
 	c.reports(first, false)
@@ -126,12 +126,12 @@ func TestANodeDownloadsWhatItsMembersNeed(t *testing.T) {
 
 	must(t, f.store.remove(first.Key("shop")))
 	if check(first) == nil {
-		t.Error("a member may start although its artifact was deleted")
+		t.Error("Check succeeded although the artifact was deleted, want an error")
 	}
 	c.reports(first, true)
 }
 
-func TestSweepKeepsWhatRevisionsNeed(t *testing.T) {
+func TestSweepKeepsArtifactsOfKeptRevisions(t *testing.T) {
 	t.Parallel()
 	c, f := newCluster(t), newFetcher(t)
 	var keys []string

@@ -42,10 +42,10 @@ func TestHardLinksStayInside(t *testing.T) {
 		return fetched(t, newFetcher(t), published(t, "app.tgz", content), nil)
 	}
 	if got, err := linked("./a"); !strings.Contains(got, "./b -r--r--r-- text") {
-		t.Errorf("got %v and\n%s", err, got)
+		t.Errorf("got error %v and\n%s\nwant b with the content of a", err, got)
 	}
 	if _, err := linked("../a"); err == nil || !strings.Contains(err.Error(), "points outside") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want a refusal of the link that points outside", err)
 	}
 }
 
@@ -78,16 +78,16 @@ func TestUnsafeArchivesAreRefused(t *testing.T) {
 	}
 	for name := range archivers {
 		if _, err := fetched(t, newFetcher(t), published(t, name, []byte("this is not an archive")), nil); err == nil || !strings.Contains(err.Error(), "cannot unpack") {
-			t.Errorf("%s: got %v", name, err)
+			t.Errorf("%s: got %v, want an error that the archive cannot be unpacked", name, err)
 		}
 	}
 }
 
-func TestATarWithTooManyHeadersIsNotCutShort(t *testing.T) {
+func TestTarWithTooManyHeadersIsRefused(t *testing.T) {
 	t.Parallel()
 	content := tarGzOf(t, append(slices.Repeat([]item{{name: "d/", mode: fs.ModeDir}}, 1000), item{name: "d/app"})...)
 	if got, err := fetched(t, newFetcher(t), published(t, "app.tgz", content), nil); err == nil || !strings.Contains(err.Error(), "headers are too large") {
-		t.Errorf("got %v and\n%s", err, got)
+		t.Errorf("got error %v and\n%s\nwant an error that the headers are too large", err, got)
 	}
 }
 

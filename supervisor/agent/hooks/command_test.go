@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestHookByHTTP: a hook's request is rendered as a probe's is, and passes with the same.
-func TestHookByHTTP(t *testing.T) {
+// A hook's request is rendered like a probe's, and succeeds with the same responses.
+func TestHTTPHookReportsItsOutcome(t *testing.T) {
 	t.Parallel()
 	hang := make(chan struct{})
 	var asked string
@@ -42,14 +42,14 @@ func TestHookByHTTP(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		hook spec.Hook
-		says string // "": it succeeds
+		says string // a part of the error, or "" if the hook succeeds
 	}{
-		{"well", hook("/bye?who=${member.name}", "admin"), ""},
-		{"refused", hook("/no", "admin"), "returned status 409: not now"},
-		{"too slow", hook("/hang", "admin"), "timed out"},
-		{"nobody there", hook("/", "1"), "connection refused"},
-		{"no such port", hook("/", "admim"), `Did you mean "admin"`},
-		{"a template that is wrong", hook("/${nope}", "admin"), "nope"},
+		{"the server accepts the request", hook("/bye?who=${member.name}", "admin"), ""},
+		{"the server refuses the request", hook("/no", "admin"), "returned status 409: not now"},
+		{"the server does not respond in time", hook("/hang", "admin"), "timed out"},
+		{"no server listens on the port", hook("/", "1"), "connection refused"},
+		{"the port's name is unknown", hook("/", "admim"), `Did you mean "admin"`},
+		{"the path is an invalid template", hook("/${nope}", "admin"), "nope"},
 	} {
 		do, err := hr.actionOf(Call{Hook: spec.HookPreStop, Process: "main"}, c.hook, keeper.Exec{}, f)
 		if err == nil {
@@ -60,10 +60,10 @@ func TestHookByHTTP(t *testing.T) {
 			err = do.get(t.Context(), spec.HookPreStop, within)
 		}
 		if (err == nil) != (c.says == "") || (err != nil && (!strings.Contains(err.Error(), c.says) || !failedHook(err))) {
-			t.Errorf("%s: %v, want %q", c.name, err, c.says)
+			t.Errorf("%s: got %v, want %q", c.name, err, c.says)
 		}
 		if c.says == "" && asked != "/bye?who=web-0 web" {
-			t.Errorf("%s: it was asked %q", c.name, asked)
+			t.Errorf("%s: the server got the request %q, want the rendered path and header", c.name, asked)
 		}
 	}
 	ended, cancel := context.WithCancel(t.Context())
@@ -73,11 +73,11 @@ func TestHookByHTTP(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := do.get(ended, spec.HookPreStop, time.Second); !errors.Is(err, context.Canceled) {
-		t.Errorf("cut off: %v, which says nothing of the hook", err)
+		t.Errorf("got %v for a cancelled request, want context.Canceled instead of a failed hook", err)
 	}
 }
 
-func TestHookErrorsAreTheHooksOwn(t *testing.T) {
+func TestOnlyHookFailuresCountAsFailedHooks(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		err  error
@@ -89,7 +89,7 @@ func TestHookErrorsAreTheHooksOwn(t *testing.T) {
 		{errors.New("disk"), false},
 	} {
 		if got := failedHook(c.err); got != c.want {
-			t.Errorf("%v: %v, want %v", c.err, got, c.want)
+			t.Errorf("failedHook(%v) = %v, want %v", c.err, got, c.want)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-func TestTableFitsTheMoments(t *testing.T) {
+func TestHookTableMatchesEachHooksMoment(t *testing.T) {
 	t.Parallel()
 	for name, h := range table {
 		switch when := spec.MomentOf(name); {

@@ -20,7 +20,7 @@ func containerRenderer(t *testing.T) Renderer {
 	return Renderer{Host: Host{Privileged: true, DataDir: t.TempDir()}, Part: reconcile.Part{Key: reconcile.Key{Namespace: "shop", Set: "a"}, Template: tpl}}
 }
 
-func TestContainerShell(t *testing.T) {
+func TestContainerShellIsBashWithDashsEcho(t *testing.T) {
 	t.Parallel()
 	rd := containerRenderer(t)
 	if err := rd.writeContainerFiles(); err != nil {
@@ -39,7 +39,7 @@ func TestContainerShell(t *testing.T) {
 		}
 	}
 	if got, err := os.ReadFile(filepath.Join(rd.accountFiles(), "namespace")); err != nil || string(got) != "shop" {
-		t.Errorf("the namespace file has %q, %v", got, err)
+		t.Errorf("got %q and error %v from the namespace file, want shop", got, err)
 	}
 }
 
@@ -54,10 +54,10 @@ func TestOnlyDashIsReplaced(t *testing.T) {
 			}
 		}
 		if got := replaceableShell(RootFS{}, sh, bash); (got != "") != replaced {
-			t.Errorf("%s: got %q", shell, got)
+			t.Errorf("with sh linked to %s: got %q, want a replacement: %t", shell, got, replaced)
 		}
 		if got := replaceableShell(RootFS{}, sh, bash+".missing"); got != "" {
-			t.Errorf("%s without bash: got %q", shell, got)
+			t.Errorf("with sh linked to %s and no bash: got %q, want no replacement", shell, got)
 		}
 	}
 }
@@ -68,11 +68,11 @@ func TestContainerMountsGiveWayToTheDefinition(t *testing.T) {
 	for target, want := range map[string]bool{"/data": true, "/run/secrets/login": true, "/run/secrets": false, "/var/run": false, accountDir + "/token": false} {
 		got := rd.containerMounts(spec.Exec{Image: "app"}, []keeper.Mount{{Target: target}})
 		if slices.ContainsFunc(got, func(m keeper.Mount) bool { return m.Target == accountDir }) != want {
-			t.Errorf("with a mount at %s: got %+v", target, got)
+			t.Errorf("with a mount at %s: got %+v, want the service account's mount: %t", target, got, want)
 		}
 	}
 	if got := rd.containerMounts(spec.Exec{}, nil); got != nil {
-		t.Errorf("a process without an image got %+v", got)
+		t.Errorf("got the mounts %+v for a process without an image, want none", got)
 	}
 }
 
@@ -85,7 +85,7 @@ func TestAdoptedMemberKeepsTheShellOfItsStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := rd.containerMounts(spec.Exec{Image: "app"}, nil); (len(got) > 0) != start {
-			t.Errorf("after writing for a start (%t): got %+v", start, got)
+			t.Errorf("after WriteEtc with start = %t: got the mounts %+v, want mounts only after a start", start, got)
 		}
 	}
 }
@@ -101,7 +101,7 @@ func TestSubPathExprIsRendered(t *testing.T) {
 			got, err = rd.ownMounts("process main", mounts, nil)
 		}
 		if (err == nil) != (want != "") || (err == nil && got[0].Source != filepath.Join(rd.Scratch("dir"), want)) {
-			t.Errorf("%s: got %+v, %v", expr, got, err)
+			t.Errorf("%s: got %+v and error %v, want the subPath %q (or an error if that is empty)", expr, got, err, want)
 		}
 	}
 }

@@ -34,12 +34,12 @@ func TestPeersVariableOfLargeSet(t *testing.T) {
 		t.Errorf("%d members: the variable has %d bytes, want %d", most, len(got), len(want))
 	}
 	if got := variable(most+1, nil); got != "" {
-		t.Errorf("%d members: the variable has %d bytes, with which no process starts", most+1, len(got))
+		t.Errorf("%d members: the variable has %d bytes, want no variable because Linux would refuse it", most+1, len(got))
 	}
 	if got := variable(200, nil); strings.Count(got, ",") != 198 {
-		t.Errorf("200 members: %.80s", got)
+		t.Errorf("200 members: got %.80s, want a list of 199 peers", got)
 	}
 	if got := variable(200, map[string]string{spec.AnnotationOmitPeers: "true"}); got != "" {
-		t.Errorf("the set has opted out, and has %.80s", got)
+		t.Errorf("got %.80s for a set that has opted out, want no variable", got)
 	}
 }

@@ -15,10 +15,10 @@ import (
 	"supd/volumes"
 )
 
-// memberDir makes a data directory that the member owns and can reach.
+// memberDir creates a data directory that the member owns and can reach.
 func memberDir(t *testing.T, sub string) string {
 	t.Helper()
-	// t.TempDir is root's alone.
+	// Only root can enter t.TempDir.
 	dir, err := os.MkdirTemp("", "supd-race-")
 	if err != nil {
 		t.Fatal(err)
@@ -40,9 +40,9 @@ func memberDir(t *testing.T, sub string) string {
 
 const raceRounds = 3000
 
-// TestFilesAreNotLedAstray: root writes a file of a member's, while the member changes a directory on the way for a
-// link out of it. What the file is in is a volume, or part of one, mounted elsewhere.
-func TestFilesAreNotLedAstray(t *testing.T) {
+// Root writes a member's file while the member repeatedly swaps a directory in its path for a link out of the volume.
+// The file is either directly in the volume, or in a subPath that is mounted elsewhere.
+func TestFileWriteResistsSymlinkRace(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		path   string
@@ -68,7 +68,7 @@ func TestFilesAreNotLedAstray(t *testing.T) {
 			rd := Renderer{Part: reconcile.Part{Template: &spec.Template{}}}
 			base, rel, ok := rd.ownPlace(path, map[string]volumes.Dir{"data": {Data: data}}, mounts)
 			if !ok {
-				t.Fatalf("%s is in no directory of the member's", path)
+				t.Fatalf("%s is not in any of the member's directories", path)
 			}
 			flips, stop := racetest.Flip(t, filepath.Join(data, "sub"), canary)
 			wrote := 0
@@ -81,16 +81,16 @@ func TestFilesAreNotLedAstray(t *testing.T) {
 				}
 			}
 			stop()
-			t.Logf("%d of %d rounds wrote, %d flips", wrote, raceRounds, flips())
+			t.Logf("%d of %d writes succeeded during %d swaps", wrote, raceRounds, flips())
 			if wrote == 0 || flips() == 0 {
-				t.Error("nobody raced")
+				t.Error("there was no race: want at least one successful write and one swap")
 			}
 		})
 	}
 }
 
-// TestSubPathsAreNotLedAstray: so it is with the directories that root makes.
-func TestSubPathsAreNotLedAstray(t *testing.T) {
+// Root creates a subPath while the member repeatedly swaps a directory in its path for a link out of the volume.
+func TestSubPathResistsSymlinkRace(t *testing.T) {
 	t.Parallel()
 	canary := racetest.Canary(t, "new")
 	data := memberDir(t, "sub")
@@ -102,14 +102,14 @@ func TestSubPathsAreNotLedAstray(t *testing.T) {
 		}
 	}
 	stop()
-	t.Logf("%d of %d made, %d flips", made, raceRounds, flips())
+	t.Logf("%d of %d subPaths were created during %d swaps", made, raceRounds, flips())
 	if made == 0 || flips() == 0 {
-		t.Error("nobody raced")
+		t.Error("there was no race: want at least one created subPath and one swap")
 	}
 }
 
-// TestHardLinksAreNotDressed: a file that has another name may be another's, and is replaced, not changed.
-func TestHardLinksAreNotDressed(t *testing.T) {
+// A file with another hard link may belong to another user, so it is replaced instead of changed in place.
+func TestHardLinkedFileIsReplaced(t *testing.T) {
 	t.Parallel()
 	canary := racetest.Canary(t, "shadow")
 	data := filepath.Join(filepath.Dir(canary), "data") // the same file system
@@ -124,7 +124,7 @@ func TestHardLinksAreNotDressed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if st, err := os.Stat(filepath.Join(data, "f")); err != nil || st.Mode() != 0o644 {
-		t.Errorf("the file is %v, %v", st.Mode(), err)
+		t.Errorf("got mode %v and error %v, want mode 0644", st.Mode(), err)
 	}
 }
 
@@ -146,13 +146,13 @@ func TestFilesAreNeverWrittenThroughLinks(t *testing.T) {
 		f := File{Name: rel, Base: dir, Rel: rel, Content: []byte("new"), Mode: 0o600, UID: -1, GID: -1}
 		err := f.Write()
 		if name == "parent" && err == nil {
-			t.Error("a file below a link out of the volume was written")
+			t.Error("the write succeeded through a link that leads out of the volume, want an error")
 		}
 		if b, err := os.ReadFile(victim); err != nil || string(b) != "precious" {
-			t.Fatalf("%s: the file outside now holds %q, %v", name, b, err)
+			t.Fatalf("%s: got %q and error %v from the file outside the volume, want it unchanged", name, b, err)
 		}
 	}
 	if err := MakeSubPath(dir, "etc/sub", -1, -1); !errors.As(err, new(*failure.Error)) {
-		t.Errorf("a subPath through a link: %v, want it refused", err)
+		t.Errorf("got %v for a subPath through a link, want a refusal", err)
 	}
 }

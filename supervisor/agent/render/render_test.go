@@ -19,11 +19,11 @@ func TestMembersWithAnImageGetPrivateIPC(t *testing.T) {
 		image, hostPath string
 		want            bool
 	}{
-		"image":             {true, "postgres:15", "/srv", true},
-		"no image":          {true, "", "/srv", false},
-		"no root":           {false, "postgres:15", "/srv", false},
-		"the host's shm":    {true, "postgres:15", "/dev/shm", false},
-		"a part of the shm": {true, "postgres:15", "/dev/shm/app/", false},
+		"a container gets private IPC":                     {true, "postgres:15", "/srv", true},
+		"a native process shares the host's IPC":           {true, "", "/srv", false},
+		"an unprivileged node cannot provide private IPC":  {false, "postgres:15", "/srv", false},
+		"a container mounts the host's /dev/shm":           {true, "postgres:15", "/dev/shm", false},
+		"a container mounts a part of the host's /dev/shm": {true, "postgres:15", "/dev/shm/app/", false},
 	} {
 		side := spec.Process{Exec: spec.Exec{Image: c.image, Mounts: []spec.Mount{{HostPath: c.hostPath}}}}
 		rd := Renderer{Host: Host{Privileged: c.root}, Part: reconcile.Part{Template: &spec.Template{Processes: []spec.Process{{Name: "main"}, side}}}}
@@ -37,11 +37,11 @@ func TestLimitsOf(t *testing.T) {
 	t.Parallel()
 	all := LimitsOf(&spec.Limits{CPU: "1.5", Memory: "64Mi", Pids: 20, IOWeight: 50, Nofile: 7})
 	if all == nil || *all != (keeper.Limits{MemoryMax: 64 << 20, CPUMilli: 1500, PidsMax: 20, IOWeight: 50}) {
-		t.Errorf("got %+v", all)
+		t.Errorf("got %+v, want the memory, CPU, PID and I/O limits", all)
 	}
-	for _, none := range []*spec.Limits{nil, {Nofile: 7}} { // what needs no cgroup must ask for none
+	for _, none := range []*spec.Limits{nil, {Nofile: 7}} { // these limits need no cgroup
 		if got := LimitsOf(none); got != nil {
-			t.Errorf("%+v: got %+v", none, got)
+			t.Errorf("%+v: got %+v, want no cgroup limits", none, got)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestMayWrite(t *testing.T) {
 		{0o777, 1, 1, keeper.Exec{UID: 2, GID: 2}, true},
 	} {
 		if got := MayWrite(c.x, &syscall.Stat_t{Mode: syscall.S_IFDIR | c.mode, Uid: c.uid, Gid: c.gid}); got != c.want {
-			t.Errorf("mode %o of %d:%d: %+v may write: %v", c.mode, c.uid, c.gid, c.x, got)
+			t.Errorf("MayWrite for mode %o, owner %d:%d and %+v: got %v, want %v", c.mode, c.uid, c.gid, c.x, got, c.want)
 		}
 	}
 }
@@ -78,10 +78,10 @@ func TestKeeperPreStop(t *testing.T) {
 	proc := spec.Process{Name: "main", Hooks: spec.Hooks{spec.HookPreStop: bye}}
 	h := keeperPreStop(proc, f)
 	if h == nil || h.Get == nil || h.Get.To != at.String() || !strings.HasPrefix(string(h.Get.Request), "GET /bye HTTP/1.1\r\n") || !strings.Contains(string(h.Get.Request), "X-Set: web\r\n") {
-		t.Errorf("the keeper is told %+v", h)
+		t.Errorf("got the hook %+v, want a rendered GET request for /bye", h)
 	}
 	proc.Hooks[spec.HookPreStop].HTTP.Scheme = "https"
 	if h := keeperPreStop(proc, f); h != nil {
-		t.Errorf("the keeper is told %+v of a request by https", h)
+		t.Errorf("got the hook %+v for an https request, want none", h)
 	}
 }

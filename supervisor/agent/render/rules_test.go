@@ -26,7 +26,7 @@ func wantRefusal(t *testing.T, what string, err error, want string) {
 	}
 }
 
-func TestAHostFollowsLinksBeforeItReadsForANamespace(t *testing.T) {
+func TestHostPathRuleAppliesAfterResolvingLinks(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -59,15 +59,15 @@ func TestAHostFollowsLinksBeforeItReadsForANamespace(t *testing.T) {
 	}
 }
 
-func TestAHostBoundsInitStepsUnderAQuota(t *testing.T) {
+func TestQuotaLimitsInitSteps(t *testing.T) {
 	t.Parallel()
 	rd := ruledRenderer(spec.NamespaceSpec{Quota: spec.Quota{Memory: "8Gi"}}, spec.Process{Limits: &spec.Limits{CPU: "1", Memory: "1Gi"}})
 	if got := rd.Part.InitLimits(spec.InitStep{}); got.Memory != "1Gi" || got.CPU != "" {
-		t.Errorf("got %+v, want the main process's memory alone", got)
+		t.Errorf("got %+v, want only the main process's memory limit", got)
 	}
 }
 
-func TestAHostKnowsRootByAnyName(t *testing.T) {
+func TestRulesRecognizeRootByAnyName(t *testing.T) {
 	t.Parallel()
 	rules := spec.NamespaceSpec{Users: []string{"00", "4711"}, Groups: []string{"00"}}
 	for want, e := range map[string]spec.Exec{
@@ -77,7 +77,7 @@ func TestAHostKnowsRootByAnyName(t *testing.T) {
 	}
 }
 
-func TestMountPointsOfANamespace(t *testing.T) {
+func TestRulesRestrictMountPoints(t *testing.T) {
 	t.Parallel()
 	rd := ruledRenderer(spec.NamespaceSpec{MountPaths: []string{"/etc/of-shop"}}, spec.Process{})
 	rd.DataDir = t.TempDir()

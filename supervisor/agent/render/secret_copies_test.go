@@ -6,17 +6,17 @@ import (
 	"testing"
 )
 
-func TestWhatTakesPrecedenceOverTheCluster(t *testing.T) {
+func TestNodeFileOverridesClusterSecret(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "password")
 	if HasSecretFile(dir) || HasSecretFile(file) {
-		t.Error("an empty directory or a missing file takes precedence")
+		t.Error("HasSecretFile is true for an empty directory or a missing file, want false")
 	}
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if !HasSecretFile(dir) || !HasSecretFile(file) {
-		t.Error("a file, or a directory with a file, does not take precedence")
+		t.Error("HasSecretFile is false for a file or for a directory with a file, want true")
 	}
 }

@@ -32,7 +32,7 @@ func TestSecretPath(t *testing.T) {
 	} {
 		p := reconcile.Part{Key: reconcile.Key{Namespace: c.namespace}, Rules: c.rules}
 		if got := secretPath(p, c.named, func(path string) bool { return slices.Contains(c.files, path) }); got != c.want {
-			t.Errorf("%+v: got %s", c, got)
+			t.Errorf("%+v: got %s, want %s", c, got, c.want)
 		}
 	}
 }

@@ -15,7 +15,7 @@ func TestMissingUserNamesItsPackage(t *testing.T) {
 	nobody := func(string) (Account, error) { return Account{}, errors.New("no such user") }
 	tpl := &spec.Template{Processes: []spec.Process{{Exec: spec.Exec{Image: "mysql:8", User: "mysql"}}}}
 	if err := missingPackage(tpl, RootFS{}, nobody); err == nil || !strings.Contains(err.Error(), "apt-get install mariadb-server") {
-		t.Errorf("got %v, want the command that installs it", err)
+		t.Errorf("got %v, want the command that installs the package", err)
 	}
 	tpl.Processes[0].Replication = &spec.Replication{}
 	if err := missingPackage(tpl, RootFS{}, nobody); err == nil || !strings.HasSuffix(err.Error(), " mariadb-server mariadb-backup") {
@@ -23,11 +23,11 @@ func TestMissingUserNamesItsPackage(t *testing.T) {
 	}
 	tpl.Processes[0].User = "other"
 	if err := missingPackage(tpl, RootFS{}, nobody); err != nil {
-		t.Errorf("a user that no package makes: %v", err)
+		t.Errorf("got %v for a user that no package creates, want no error", err)
 	}
 }
 
-func TestValkeysUserStandsInForRedis(t *testing.T) {
+func TestValkeyUserSubstitutesForRedis(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ accounts, name, want string }{
 		{"redis valkey", "redis", "redis"},

@@ -28,7 +28,7 @@ func TestPathsOfAVolume(t *testing.T) {
 		"a snapshot keeps its path in a recreated set, whose path leads to it too": {
 			pathEvidence{volume: &state.Volume{MemberPath: first}, predecessors: []*state.Volume{{Path: second}}}, []string{first, second, host},
 		},
-		"a new cluster uses the container's record": {
+		"a new cluster uses the record in the volume's directory": {
 			pathEvidence{volume: &state.Volume{Path: host}, recorded: []string{first, host}}, []string{first, host},
 		},
 		"a volume that c4f07b1 copied keeps its present path and regains the former ones": {

@@ -112,14 +112,14 @@ func TestSizeLimit(t *testing.T) {
 	t.Parallel()
 	first, second := projectsOf(uid)[0], projectsOf(uid)[1]
 	for name, tell := range map[string]func(*story){
-		"set at the next start, and raised immediately": func(s *story) {
+		"a limit is set at the next start, and raised immediately": func(s *story) {
 			s.check(spec.SizeNextStart, 0)
 			s.wantTag(quota.Tag{})
 			s.start("", 8*mib)
 			s.used, s.task.size = 20*mib, "16Mi" // a privileged writer has exceeded both sizes
 			s.check("", 16*mib)
 		},
-		"rounded up to blocks": func(s *story) {
+		"a limit is rounded up to whole blocks": func(s *story) {
 			s.task.size = "10M"
 			s.start("", 2442*4096)
 		},
@@ -128,7 +128,7 @@ func TestSizeLimit(t *testing.T) {
 			s.used = 8 * mib
 			s.start("", 8*mib)
 		},
-		"too large": func(s *story) {
+		"a volume that exceeds its size gets no limit": func(s *story) {
 			s.used = 9 * mib
 			s.start(spec.SizeExceeded, 0)
 			s.used = 7 * mib
@@ -140,7 +140,7 @@ func TestSizeLimit(t *testing.T) {
 			s.start(spec.SizeExceeded, 0)
 			s.wantLimit(first, 0)
 		},
-		"no size": func(s *story) {
+		"removing the size removes the limit": func(s *story) {
 			s.start("", 8*mib)
 			s.task.size = ""
 			s.start(spec.SizeUnspecified, 0)
@@ -166,7 +166,7 @@ func TestSizeLimit(t *testing.T) {
 			s.start("", 0)
 			s.wantTag(quota.Tag{Project: 42, Inherit: true})
 		},
-		"no quotas": func(s *story) {
+		"a file system without quotas gets no limit": func(s *story) {
 			s.keeperErr = keeper.ErrNoQuota
 			s.start(spec.SizeNoProjectQuota, 0)
 			s.keeperErr = keeper.ErrDown
@@ -175,12 +175,12 @@ func TestSizeLimit(t *testing.T) {
 			s.start(spec.SizeNoProjectQuota, 0)
 			s.wantTag(quota.Tag{})
 		},
-		"a limit that statfs does not report": func(s *story) {
+		"a limit that statfs does not report is removed": func(s *story) {
 			s.silent = true
 			s.start(spec.SizeNoProjectQuota, 0)
 			s.wantLimit(first, 0)
 		},
-		"a small disk": func(s *story) {
+		"a disk that is smaller than the size is reported": func(s *story) {
 			s.task.size, s.dir.OwnDisk = "2Gi", true
 			s.start(spec.SizeOwnDisk, 0)
 			s.dir.OwnDisk = false
@@ -188,7 +188,7 @@ func TestSizeLimit(t *testing.T) {
 			s.dir.Size = 4000 * mib
 			s.check("", 2048*mib)
 		},
-		"an old keeper": func(s *story) {
+		"an old keeper cannot set or change a limit": func(s *story) {
 			s.keeperErr = keeper.ErrProtocol
 			s.start(spec.SizeFailed, 0)
 			s.wantTag(quota.Tag{})
@@ -199,7 +199,7 @@ func TestSizeLimit(t *testing.T) {
 			s.task.size = "16Mi"
 			s.check(spec.SizeFailed, 8*mib)
 		},
-		"an interrupted assignment": func(s *story) {
+		"an interrupted assignment is retried at the next start": func(s *story) {
 			s.tagErr = errors.New("a file is immutable")
 			s.start(spec.SizeFailed, 0)
 			s.check(spec.SizeFailed, 0)
@@ -210,7 +210,7 @@ func TestSizeLimit(t *testing.T) {
 			s.start("", 8*mib)
 			s.wantTag(quota.Tag{Project: first, Inherit: true})
 		},
-		"root on ext4": func(s *story) {
+		"root can exceed a limit on ext4": func(s *story) {
 			s.task.template = &spec.Template{Processes: []spec.Process{{Name: "main", Exec: spec.Exec{User: "0"}}}}
 			s.start("", 8*mib)
 			s.dir.FileSystem = volumes.Ext4
@@ -220,7 +220,7 @@ func TestSizeLimit(t *testing.T) {
 			s.task.template.Processes[0] = spec.Process{Name: "main", Exec: spec.Exec{User: "4711"}}
 			s.start("", 8*mib)
 		},
-		"turned off": func(s *story) {
+		"turning enforcement off removes the limit": func(s *story) {
 			s.start("", 8*mib)
 			s.off, s.keeperErr = true, keeper.ErrDown
 			s.check(spec.SizeFailed, 8*mib)

@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-func TestDataThatNoCheckHasSeenIsFound(t *testing.T) {
+func TestUncheckedDataIsFound(t *testing.T) {
 	t.Parallel()
 	const (
 		own        = "scratch/supd-program/main/"

@@ -46,7 +46,7 @@ func TestServersWithoutAuthenticationAreFound(t *testing.T) {
 			Files: []spec.File{{Path: "/etc/a.conf", Content: c.file}},
 		}}}
 		if _, open := For(c.image).OpenServer(set, 0); open != c.open {
-			t.Errorf("%+v: got open = %t", c, open)
+			t.Errorf("%+v: got open = %t, want %t", c, open, c.open)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// warnings returns what is said of a manifest with a claim named data, a ConfigMap named files and an emptyDir named
-// empty, beside the warning about the tag.
+// warnings returns the messages of Check for a manifest with a claim named data, a ConfigMap named files and an emptyDir
+// named empty.
 func warnings(t *testing.T, containers, files string) string {
 	t.Helper()
 	manifest := fmt.Sprintf(`{apiVersion: v1, kind: ConfigMap, metadata: {name: files}, data: {%s}}
@@ -142,7 +142,7 @@ func TestApplyWarnsOfFilesThatNothingReads(t *testing.T) {
 	})
 }
 
-func TestCheckDoesNotMultiplyItsInput(t *testing.T) {
+func TestCheckUsesBoundedMemory(t *testing.T) {
 	env := spec.Env{{Name: "A", Value: strings.Repeat("a ", 100)}}
 	for range 64 {
 		env = append(env, spec.EnvVar{Name: "B", Value: "${env.B}${env.B}${env.A}"})
@@ -158,12 +158,12 @@ func TestCheckDoesNotMultiplyItsInput(t *testing.T) {
 		programs.For("redis").Check(set, set.Images()[0])
 		runtime.ReadMemStats(&after)
 		if used := after.TotalAlloc - before.TotalAlloc; used > 20<<20 && !racing() {
-			t.Errorf("%s: 100 KiB of input took %d MiB", name, used>>20)
+			t.Errorf("%s: 100 KiB of input allocated %d MiB, want at most 20", name, used>>20)
 		}
 	}
 }
 
-// racing reports whether the race detector is on. It makes sync.Pool drop what regular expressions would reuse.
+// racing reports whether the race detector is on. With it, sync.Pool drops the buffers that regular expressions reuse.
 func racing() bool {
 	info, ok := debug.ReadBuildInfo()
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})

@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// mountinfo is a member's view with its directories below $D. The volume lies inside a directory of the Program, as
+// mountinfo is a member's mount table, with its directories below $D. The volume lies inside a directory of the Program, as
 // PostgreSQL's does, and a disk of the host is hidden below that directory.
 const mountinfo = `8 1 0:20 / $D/shm rw - tmpfs tmpfs rw
 1 0 8:1 / / rw shared:1 - ext4 /dev/a rw
@@ -23,7 +23,7 @@ const mountinfo = `8 1 0:20 / $D/shm rw - tmpfs tmpfs rw
 6 1 8:1 /s/run/default/db-0/private/tmp $D/tmp rw - ext4 /dev/a rw
 `
 
-// start runs commands with a Program's functions in that view. The server itself is replaced by echo.
+// start runs commands with a Program's functions and that mount table. The server itself is replaced by echo.
 func start(t *testing.T, script, commands string) (out, refusal string, code int) {
 	t.Helper()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
@@ -49,7 +49,7 @@ func start(t *testing.T, script, commands string) (out, refusal string, code int
 	return strings.ReplaceAll(out, dir, "$D"), strings.ReplaceAll(string(text), dir, "$D"), code
 }
 
-// All Programs share the code that the cases of Redis test.
+// The Redis cases test the code that all Programs share.
 func TestServerDoesNotStartOutsideItsVolume(t *testing.T) {
 	t.Parallel()
 	checkDataGuard(t, func(script string) bool { return script == "redis" })
@@ -69,29 +69,29 @@ func checkDataGuard(t *testing.T, selected func(script string) bool) {
 	)
 	needs := map[string]string{"postgres": "/usr/lib/postgresql/*/bin/postgres", "mariadb": "/usr/sbin/mariadbd"}
 	for name, c := range map[string]struct{ script, commands, refused string }{
-		"default":          {"redis", `server`, ""},
-		"argument":         {"redis", `server --dir $D/own/x`, "$D/own/x,"},
-		"relative":         {"redis", `server --dir ..`, "$D/own,"},
-		"sibling":          {"redis", `server --dir $D/own/volume`, "$D/own/volume,"},
-		"hidden disk":      {"redis", `server --dir $D/own/hidden`, "$D/own/hidden,"},
-		"link out":         {"redis", `ln -s $D/tmp l; server --dir l`, "$D/tmp,"},
-		"link in":          {"redis", `ln -s $PWD $D/tmp/l; server --dir $D/tmp/l`, ""},
-		"memory":           {"redis", `server --dir $D/shm`, "$D/shm, which is in memory"},
-		"path on the node": {"redis", `server --dir $SUP_VOLUME_DATA`, ""},
-		"scratch":          {"redis", `server --dir $D/empty`, "$D/empty,"},
-		"scratch by path":  {"redis", `server --dir $SUP_VOLUME_CACHE`, "scratch/cache,"},
-		"sidecar scratch":  {"redis", `PROGRAM_SIDECAR=true; server --dir $D/empty`, ""},
-		"sidecar cache":    {"redis", `PROGRAM_SIDECAR=true; cd $D/own; server`, ""},
-		"sidecar database": {"redis", `PROGRAM_SIDECAR=true; cd $D/own; server --appendonly yes`, "$D/own,"},
-		"no volume":        {"redis", `unset SUP_VOLUME_DATA; server --dir $D/own`, ""},
-		"disposable":       {"redis", `PROGRAM_EPHEMERAL_DATA=true; server --dir $D/own`, ""},
-		"init step":        {"redis", `SUP_ATTEMPT=1; server --dir $D/own`, ""},
-		"no persistence":   {"redis", `server --dir $D/own --save ""`, ""},
-		"sentinel":         {"redis", `echo "dir $D/tmp" >s.conf; sentinel s.conf`, ""},
-		"include":          {"redis", `printf 'DIR "%s"\r\n' $D/tmp >b.conf; echo 'include b*.conf' >a.conf; server a.conf`, "$D/tmp,"},
-		"argument wins":    {"redis", `echo "dir $D/tmp" >a.conf; server a.conf --dir $PWD`, ""},
-		"standard input":   {"redis", `server - <<<"dir $D/tmp"`, "$D/tmp,"},
-		"corrected":        {"redis", `echo old >$run/refusal; server`, ""},
+		"default directory":                         {"redis", `server`, ""},
+		"argument outside the volume":               {"redis", `server --dir $D/own/x`, "$D/own/x,"},
+		"relative path out of the volume":           {"redis", `server --dir ..`, "$D/own,"},
+		"sibling of the volume":                     {"redis", `server --dir $D/own/volume`, "$D/own/volume,"},
+		"hidden disk of the host":                   {"redis", `server --dir $D/own/hidden`, "$D/own/hidden,"},
+		"link out of the volume":                    {"redis", `ln -s $D/tmp l; server --dir l`, "$D/tmp,"},
+		"link into the volume":                      {"redis", `ln -s $PWD $D/tmp/l; server --dir $D/tmp/l`, ""},
+		"directory in memory":                       {"redis", `server --dir $D/shm`, "$D/shm, which is in memory"},
+		"volume by its path on the node":            {"redis", `server --dir $SUP_VOLUME_DATA`, ""},
+		"scratch directory":                         {"redis", `server --dir $D/empty`, "$D/empty,"},
+		"scratch directory by its path on the node": {"redis", `server --dir $SUP_VOLUME_CACHE`, "scratch/cache,"},
+		"sidecar in a scratch directory":            {"redis", `PROGRAM_SIDECAR=true; server --dir $D/empty`, ""},
+		"sidecar used as a cache":                   {"redis", `PROGRAM_SIDECAR=true; cd $D/own; server`, ""},
+		"sidecar used as a database":                {"redis", `PROGRAM_SIDECAR=true; cd $D/own; server --appendonly yes`, "$D/own,"},
+		"set without a volume":                      {"redis", `unset SUP_VOLUME_DATA; server --dir $D/own`, ""},
+		"disposable data":                           {"redis", `PROGRAM_EPHEMERAL_DATA=true; server --dir $D/own`, ""},
+		"server in an init step":                    {"redis", `SUP_ATTEMPT=1; server --dir $D/own`, ""},
+		"server without persistence":                {"redis", `server --dir $D/own --save ""`, ""},
+		"sentinel":                                  {"redis", `echo "dir $D/tmp" >s.conf; sentinel s.conf`, ""},
+		"directory in an included file":             {"redis", `printf 'DIR "%s"\r\n' $D/tmp >b.conf; echo 'include b*.conf' >a.conf; server a.conf`, "$D/tmp,"},
+		"argument overrides the file":               {"redis", `echo "dir $D/tmp" >a.conf; server a.conf --dir $PWD`, ""},
+		"configuration on standard input":           {"redis", `server - <<<"dir $D/tmp"`, "$D/tmp,"},
+		"earlier refusal is cleared":                {"redis", `echo old >$run/refusal; server`, ""},
 
 		"new cluster node":      {"redis", `server --cluster-enabled yes --cluster-config-file $D/tmp/n`, "$D/tmp/n,"},
 		"existing cluster node": {"redis", `touch dump.rdb; server --cluster-enabled yes --cluster-config-file $D/tmp/n`, ""},
@@ -156,7 +156,7 @@ func checkDataGuard(t *testing.T, selected func(script string) bool) {
 	}
 }
 
-func TestFilesThatImagesReadUnasked(t *testing.T) {
+func TestScriptsReadTheImagesImplicitFiles(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ script, commands, want string }{
 		{"redis", `echo 'protected-mode yes' >b.conf; echo 'include b.conf' >a.conf; server a.conf`, "a.conf\n"},

@@ -67,7 +67,7 @@ func shell(t *testing.T, dir, commands string) (string, error) {
 func TestMissingPackageIsNamed(t *testing.T) {
 	t.Parallel()
 	if out, err := shell(t, "", "program=$(system no-such-server)"); err == nil || !strings.Contains(out, "apt-get install some-package") {
-		t.Errorf("got %q and %v, want a failure that says what to install", out, err)
+		t.Errorf("got %q and %v, want a failure that names the package to install", out, err)
 	}
 }
 
@@ -78,17 +78,17 @@ func TestSeedSurvivesCrashes(t *testing.T) {
 		what, commands string
 		fails          bool
 	}{
-		{"a failure while it is made", `touch $D/kept; make() { touch $1/a $1/half; false; touch $1/b; }`, true},
-		{"a crash while it is moved", `make() { touch $1/a $1/b; }; mv() { [ ! -e $D/a ] && command mv "$@"; }`, true},
+		{"a failure while the database is created", `touch $D/kept; make() { touch $1/a $1/half; false; touch $1/b; }`, true},
+		{"a crash while the database is moved", `make() { touch $1/a $1/b; }; mv() { [ ! -e $D/a ] && command mv "$@"; }`, true},
 		{"the next start", `make() { false; }`, false},
 		{"a later start", `make() { false; }`, false},
 	} {
 		if out, err := shell(t, dir, step.commands+"; seed $D a make"); (err != nil) != step.fails {
-			t.Fatalf("%s: %v: %s", step.what, err, out)
+			t.Fatalf("%s: got error %v, want a failure: %t. Output: %s", step.what, err, step.fails, out)
 		}
 	}
 	got, err := filepath.Glob(dir + "/*")
 	if diff := cmp.Diff([]string{dir + "/a", dir + "/b", dir + "/kept"}, got); err != nil || diff != "" {
-		t.Errorf("%v %s", err, diff)
+		t.Errorf("got error %v and these differences in the files (-want +got): %s", err, diff)
 	}
 }

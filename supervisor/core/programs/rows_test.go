@@ -156,7 +156,7 @@ func checkRows(t *testing.T, runsScript func(*rowCase) bool) {
 	}
 }
 
-// checkProblems expects the row's own problem, and no other besides the text always.
+// checkProblems expects the row's own problem. The only other message that it accepts is always.
 func checkProblems(t *testing.T, set *spec.StatefulSetSpec, row programs.Row, always string) {
 	t.Helper()
 	use, got := set.Images()[0], programs.Supported
@@ -269,7 +269,7 @@ func checkDirectory(t *testing.T, script string, c *rowCase) string {
 	return dir
 }
 
-func TestRowsIgnoreWhatTheDefinitionHandles(t *testing.T) {
+func TestRowsSkipCasesTheDefinitionHandles(t *testing.T) {
 	t.Parallel()
 	const my = "data:/var/lib/mysql"
 	checkWarnings(t, []warningCase{

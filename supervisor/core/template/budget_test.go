@@ -14,31 +14,31 @@ func renderAsChecked(src string) (string, error) {
 	return Render(src, &Facts{session: newSession(memberWork, map[string]*parsed{})})
 }
 
-// TestNoTemplateWorksForEver checks that loops, functions and numbers all end with the budget's error.
-func TestNoTemplateWorksForEver(t *testing.T) {
+// Expensive loops, functions and numbers all fail with the budget's error.
+func TestBudgetStopsExpensiveTemplates(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("x", 400)
 	letters := strings.Repeat("replace(", 7) + `"a"` + strings.Repeat(`, "a", "aaaaaaaaaa")`, 7)
 	for name, src := range map[string]string{
-		"lengths":   `${length([for a in range(900) : length([for b in range(900) : length([for c in range(900) : 1])])])}`,
-		"lists":     `${length(flatten([for a in range(900) : flatten([for b in range(900) : flatten([for c in range(900) : "` + text + `"])])]))}`,
-		"texts":     `${length([for a in range(900) : join("", [for b in range(900) : join("", [for c in range(900) : "` + text + `"])])])}`,
-		"control":   `%{ for a in range(900) }%{ for b in range(900) }%{ for c in range(900) }x%{ endfor }%{ endfor }%{ endfor }`,
-		"if":        `${length([for a in range(900) : 1 if length([for b in range(900) : 1 if length([for c in range(900) : 1]) > 0]) > 0])}`,
-		"split":     `${length(split("a", ` + letters + `))}`,
-		"indent":    `${indent(4000000000, "a\nb")}`,
-		"exponent":  `${"1e600000000" % 7}`,
-		"discarded": `${true ? "a" : indent(4000000000, "a\nb")}`,
+		"nested loops in length":             `${length([for a in range(900) : length([for b in range(900) : length([for c in range(900) : 1])])])}`,
+		"nested loops that build lists":      `${length(flatten([for a in range(900) : flatten([for b in range(900) : flatten([for c in range(900) : "` + text + `"])])]))}`,
+		"nested loops that build strings":    `${length([for a in range(900) : join("", [for b in range(900) : join("", [for c in range(900) : "` + text + `"])])])}`,
+		"nested for directives":              `%{ for a in range(900) }%{ for b in range(900) }%{ for c in range(900) }x%{ endfor }%{ endfor }%{ endfor }`,
+		"nested loops in conditions":         `${length([for a in range(900) : 1 if length([for b in range(900) : 1 if length([for c in range(900) : 1]) > 0]) > 0])}`,
+		"split of a huge string":             `${length(split("a", ` + letters + `))}`,
+		"indent by a huge width":             `${indent(4000000000, "a\nb")}`,
+		"number with a huge exponent":        `${"1e600000000" % 7}`,
+		"expensive branch that is not taken": `${true ? "a" : indent(4000000000, "a\nb")}`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if _, err := renderAsChecked(src); !errors.Is(err, errTooMuchWork) {
-				t.Errorf("%v", err)
+				t.Errorf("got %v, want the budget's error", err)
 			}
 		})
 	}
 	if got, err := renderAsChecked(`${join(",", [for a in range(300) : join("", [for b in range(300) : "x"])])}`); err != nil || len(got) != 300*301-1 {
-		t.Errorf("an honest one: %d bytes, %v", len(got), err)
+		t.Errorf("got %d bytes and error %v from a reasonable template, want its full result", len(got), err)
 	}
 }
 
@@ -64,11 +64,11 @@ func TestTemplatesOfAMemberShareOneBudget(t *testing.T) {
 		_, err = Render(src, f.WithEnv(nil, nil))
 	}
 	if !errors.Is(err, errTooMuchWork) {
-		t.Errorf("a gigabyte in a thousand templates: %v", err)
+		t.Errorf("got %v for a gigabyte in a thousand templates, want the budget's error", err)
 	}
 	end()
 	if _, err := Render(src, f); err != nil {
-		t.Errorf("a hook that is rendered later: %v", err)
+		t.Errorf("got %v for a template that is rendered after the shared budget has ended, want no error", err)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestSetsOfARequestShareOneBudget(t *testing.T) {
 		accepted++
 	}
 	if accepted == 0 || !k.Exhausted() {
-		t.Errorf("%d sets were accepted, exhausted: %t", accepted, k.Exhausted())
+		t.Errorf("%d sets were accepted, and exhausted is %t. Want at least one set, and then an exhausted budget", accepted, k.Exhausted())
 	}
 }
 
@@ -94,7 +94,7 @@ func TestUsualLoopsFitLargeSets(t *testing.T) {
 	}
 }
 
-// A set that is too large to try every member is still tried at both ends.
+// If a set is too large to check every member, its first and last members are still checked.
 func TestTheHighestOrdinalIsAlwaysTried(t *testing.T) {
 	t.Parallel()
 	tpl := spec.Template{Processes: []spec.Process{{Exec: spec.Exec{Command: []string{`${members[member.ordinal + 1].name}`}}}}}

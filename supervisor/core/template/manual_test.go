@@ -14,7 +14,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the manual")
 
-// TestDefinitionPage keeps the manual's tables of template and environment variables true.
+// TestDefinitionPage keeps the manual's tables of template and environment variables up to date.
 func TestDefinitionPage(t *testing.T) {
 	t.Parallel()
 	const page = "../../../configs/docs/reference/definition.md"
@@ -23,7 +23,7 @@ func TestDefinitionPage(t *testing.T) {
 	manualtest.Printed(t, *update, page, "environment", printEnvironment(t))
 }
 
-// manualFacts are of a member with a volume and a port.
+// manualFacts returns the facts of a member with a volume and a port.
 func manualFacts() *Facts {
 	set := spec.StatefulSet{Metadata: spec.Meta{Name: "web"}, Spec: spec.StatefulSetSpec{
 		Volumes: []spec.VolumeSpec{{Name: "data"}}, Processes: []spec.Process{{Name: "main", Ports: []spec.Port{{Name: "client", Port: 7000}}}},
@@ -111,7 +111,7 @@ var templateNames = []struct{ name, text string }{
 	{"leaver", "the member that was removed, available only in afterLeave hooks. It has `name`, `ordinal`, `ip`, `hostname`, `fqdn`, `node` and `port`"},
 }
 
-// printNames renders each name, and finds those that are missing.
+// printNames returns the table of names. It checks that each name can be rendered, and that none is missing.
 func printNames(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder

@@ -111,7 +111,7 @@ func TestRenderRefuses(t *testing.T) {
 	}
 }
 
-func TestErrorTellsItsPlace(t *testing.T) {
+func TestErrorReportsLineAndColumn(t *testing.T) {
 	t.Parallel()
 	_, err := Render("line one\nx = ${member.nme}\n", facts())
 	if err == nil || !strings.Contains(err.Error(), "line 2, column 13") {
@@ -154,19 +154,19 @@ func TestRenderEnv(t *testing.T) {
 	last := map[string]string{}
 	for _, v := range vars {
 		if _, twice := last[v.Name]; twice {
-			t.Errorf("%s stands twice in the environment", v.Name)
+			t.Errorf("%s appears twice in the environment", v.Name)
 		}
 		last[v.Name] = v.Value
 	}
 	if last["A"] != "a-1" || last["B"] != "a-1/db" || last["HOSTNAME"] != "mine" {
-		t.Errorf("got A=%q B=%q HOSTNAME=%q", last["A"], last["B"], last["HOSTNAME"])
+		t.Errorf("got A=%q B=%q HOSTNAME=%q, want a-1, a-1/db and mine", last["A"], last["B"], last["HOSTNAME"])
 	}
 	if _, ok := last["PW"]; ok || !g.Secret["PW"] {
-		t.Errorf("PW must be known by name only; secret: %v", g.Secret)
+		t.Errorf("got the secrets %v, want PW among them and without a value in the environment", g.Secret)
 	}
 	if _, _, err := f.RenderEnv(nil, spec.Env{{Name: "A", Value: "${env.B}"}, {Name: "B", Value: "x"}}); err == nil ||
 		!strings.Contains(err.Error(), "env A") {
-		t.Errorf("a variable below must not be known: %v", err)
+		t.Errorf("got %v for a reference to a later variable, want an error about A", err)
 	}
 }
 
@@ -197,7 +197,7 @@ func TestCheckSet(t *testing.T) {
 	got := map[string]string{}
 	for _, p := range CheckSet("default", "web", s, tpl, "") {
 		if _, twice := got[p.Path]; twice {
-			t.Errorf("%s told twice", p.Path)
+			t.Errorf("the problem at %s is reported twice", p.Path)
 		}
 		got[p.Path] = p.Message
 	}
@@ -211,7 +211,7 @@ func TestCheckSet(t *testing.T) {
 		"spec.processes[0].readiness.http.path": `member has no attribute "x"`,
 	} {
 		if msg, ok := got[path]; !ok || !strings.Contains(msg, want) {
-			t.Errorf("%s: %q, want %q; all: %v", path, msg, want, got)
+			t.Errorf("%s: got %q, want %q. All problems: %v", path, msg, want, got)
 		}
 	}
 	tpl.Processes[0].Env = spec.Env{{Name: "OK", Value: "${volume.data}"}}
@@ -226,33 +226,33 @@ func TestCheckSet(t *testing.T) {
 		"spec.processes[0].readiness.http.path": `member has no attribute "x"`,
 	} {
 		if !strings.Contains(got[path], want) {
-			t.Errorf("%s: %q, want %q", path, got[path], want)
+			t.Errorf("%s: got %q, want %q", path, got[path], want)
 		}
 	}
 	if len(got) != 6 {
-		t.Errorf("%d problems, want 6: %v", len(got), got)
+		t.Errorf("got %d problems, want 6: %v", len(got), got)
 	}
 }
 
-func TestCheckSetSeesLoopsThatAreNotEnteredYet(t *testing.T) {
+func TestCheckSetChecksEmptyLoops(t *testing.T) {
 	t.Parallel()
 	one, tpl := set(1, spec.Process{Name: "main", Exec: spec.Exec{
 		Command: []string{"x", "%{ for p in peers }${p.nam}%{ endfor }"},
 	}})
 	if got := CheckSet("default", "web", one, tpl, ""); len(got) != 1 || !strings.Contains(got[0].Message, `Did you mean "name"?`) {
-		t.Errorf("got %v, want the unknown name of peers", got)
+		t.Errorf("got %v, want one problem about the unknown attribute of a peer", got)
 	}
 	tpl.Processes[0].Command = []string{"x", "${length(peers) > 0 ? tonumber(\"x\") : 1}"}
 	for _, p := range CheckSet("default", "web", one, tpl, "") {
-		t.Logf("told: %v", p)
+		t.Logf("reported problem: %v", p)
 	}
 	zero, tpl := set(0, spec.Process{Name: "main", Exec: spec.Exec{Command: []string{"${members[0].ip}"}}})
 	if got := CheckSet("default", "web", zero, tpl, ""); len(got) != 0 {
-		t.Errorf("a set of none is tried as one of one: %v", got)
+		t.Errorf("got %v for a set without replicas, want it checked as a set with one member", got)
 	}
 	two, tpl := set(2, spec.Process{Name: "main", Exec: spec.Exec{Command: []string{"${members[2].ip}"}}})
 	if got := CheckSet("default", "web", two, tpl, ""); len(got) != 1 {
-		t.Errorf("an index out of range is refused: %v", got)
+		t.Errorf("got %v, want one problem about the index that is out of range", got)
 	}
 }
 
@@ -288,8 +288,8 @@ func FuzzRender(f *testing.F) {
 	})
 }
 
-// TestOnlyAfterLeaveKnowsTheLeaver: other hooks that name it are refused when they are applied.
-func TestOnlyAfterLeaveKnowsTheLeaver(t *testing.T) {
+// Applying a definition fails if any other hook refers to the leaver.
+func TestOnlyAfterLeaveMayUseTheLeaver(t *testing.T) {
 	t.Parallel()
 	two := 2
 	for hook, want := range map[string]int{spec.HookAfterLeave: 0, spec.HookOnLeave: 1} {
@@ -299,12 +299,12 @@ func TestOnlyAfterLeaveKnowsTheLeaver(t *testing.T) {
 		}}}
 		got := CheckSet("default", "web", spec.StatefulSetSpec{Replicas: &two, Processes: tpl.Processes}, tpl, "zone")
 		if len(got) != want || (want == 1 && got[0].Path != "spec.processes[0].hooks.onLeave.command[1]") {
-			t.Errorf("%s: %+v, want %d problems", hook, got, want)
+			t.Errorf("%s: got %+v, want %d problems", hook, got, want)
 		}
 	}
 }
 
-// A password or a file's name is bytes, whatever Unicode thinks of them.
+// A password or a file name keeps its exact bytes, without Unicode normalization.
 func TestTextKeepsItsBytes(t *testing.T) {
 	const text = "cafe\u0301 \u212b q\u0307\u0323 \u1112\u1161\u11ab \U00100041\U00101042 caf\u00e9 \u65e5"
 	f := &Facts{Env: map[string]string{"HOME": "/root", "PW": text}, Volumes: map[string]string{"data": "/e\u0301"}}
@@ -323,17 +323,17 @@ func TestTextKeepsItsBytes(t *testing.T) {
 	}
 }
 
-// TestNodeLabelsAreNotKnownBefore: a definition may name any, and the caller that checks it can ask which.
-func TestNodeLabelsAreNotKnownBefore(t *testing.T) {
+// The node is not known when a definition is checked, so any label is accepted. NodeLabels lists those that it uses.
+func TestCheckSetAcceptsAnyNodeLabel(t *testing.T) {
 	t.Parallel()
 	p := spec.Process{Name: "main", Exec: spec.Exec{Command: []string{
 		"x", "${node.labels.rack}", `${node.labels["topology/zone"]}`, `${lookup(node.labels, "disk", "")}`, "${node.labels.rack}",
 	}}}
 	tpl := spec.Template{Processes: []spec.Process{p}}
 	if got := CheckSet("default", "web", spec.StatefulSetSpec{Processes: tpl.Processes}, tpl, ""); len(got) > 0 {
-		t.Errorf("refused: %v", got)
+		t.Errorf("got the problems %v, want none", got)
 	}
 	if got := NodeLabels(tpl); !slices.Equal(got, []string{"rack", "topology/zone"}) {
-		t.Errorf("it asks for the labels %q", got)
+		t.Errorf("got the labels %q, want rack and topology/zone", got)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-func TestEveryCharacterIsCarried(t *testing.T) {
+func TestEveryCharacterSurvivesNormalization(t *testing.T) {
 	t.Parallel()
 	for r := range rune(utf8.MaxRune + 1) {
 		if !utf8.ValidRune(r) {
@@ -15,7 +15,7 @@ func TestEveryCharacterIsCarried(t *testing.T) {
 		}
 		text := "e" + string(r) + "\u0301"
 		if c := carry(text); !norm.NFC.IsNormalString(c) || restore(c) != text {
-			t.Fatalf("%+q is carried as %+q and comes back as %+q", text, c, restore(c))
+			t.Fatalf("%+q is encoded as %+q and decoded as %+q, want a normalized encoding and the original text", text, c, restore(c))
 		}
 	}
 }
