@@ -215,7 +215,8 @@ func entryError(name string, err error) error {
 
 // count charges one file, directory or link.
 func (u *unpacker) count() error {
-	if u.files++; u.files > u.maxFiles {
+	u.files++
+	if u.files > u.maxFiles {
 		return fmt.Errorf("the archive exceeds the limit of %d files", u.maxFiles)
 	}
 	return u.allowance.check(0)

@@ -20,7 +20,7 @@ func TestPeersVariableOfLargeSet(t *testing.T) {
 		set := &state.Set{Meta: spec.Meta{Namespace: "default", Name: "web", Annotations: annotations}}
 		set.Spec.Replicas, set.Spec.ServiceName = &replicas, "web"
 		facts := &SetFacts{Set: set, Zone: "cluster.local", Unlisted: true}
-		vars := (&template.Facts{Member: template.Member{FQDN: name(0)}, Unlisted: true, Wanted: facts.wantedPeers("web")}).Environment()
+		vars := (&template.Facts{Member: template.Member{FQDN: name(0)}, Unlisted: true, DesiredPeers: facts.desiredPeers("web")}).Environment()
 		if i := slices.IndexFunc(vars, func(v template.Var) bool { return v.Name == spec.PeersVariable }); i >= 0 {
 			return vars[i].Name + "=" + vars[i].Value
 		}

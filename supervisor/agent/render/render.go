@@ -79,7 +79,7 @@ func (rd Renderer) factsOf(dirs map[string]volumes.Dir) *template.Facts {
 	}
 
 	f.Members, _ = rd.Set.all(p.Service)
-	f.Unlisted, f.Wanted = rd.Set.Unlisted, rd.Set.wantedPeers(p.Service)
+	f.Unlisted, f.DesiredPeers = rd.Set.Unlisted, rd.Set.desiredPeers(p.Service)
 	f.Member = memberFacts(p.Service, p.Cluster.Zone, m)
 	f.Member.OwnNetwork, f.Member.IPv6 = p.OwnNetwork(), p.Cluster.Pool.IPv6Of(m.IP)
 

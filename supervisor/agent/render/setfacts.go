@@ -21,24 +21,24 @@ type SetFacts struct {
 	Ports    map[string]int // see portsOf
 	Unlisted bool           // see View.ListsPeers
 
-	once  sync.Once // guards what follows
+	once  sync.Once // guards facts and hosts
 	facts []template.Member
 	hosts []netid.Host
 
-	wantedOnce sync.Once // guards wanted
-	wanted     []string
+	desiredOnce sync.Once // guards desired
+	desired     []string
 }
 
-// wantedPeers returns the names for SUP_PEERS in an unlisted set, or nil. The caller must not change them.
-func (c *SetFacts) wantedPeers(service string) []string {
+// desiredPeers returns the names for SUP_PEERS in an unlisted set, or nil. The caller must not change them.
+func (c *SetFacts) desiredPeers(service string) []string {
 	switch {
 	case !c.Unlisted:
 		return nil
 	case service != c.Set.Spec.ServiceName:
 		return c.Set.WantedPeers(service, c.Zone)
 	}
-	c.wantedOnce.Do(func() { c.wanted = c.Set.WantedPeers(service, c.Zone) })
-	return c.wanted
+	c.desiredOnce.Do(func() { c.desired = c.Set.WantedPeers(service, c.Zone) })
+	return c.desired
 }
 
 // all returns the facts and hosts of all members, by ordinal, as a member of that governing service sees them. The

@@ -97,7 +97,8 @@ func lastOfEachPlace(files []render.File) (out []render.File) {
 	return out
 }
 
-// SecretSources returns the sources of the member's current epoch. They are empty if an older supd started it.
+// SecretSources returns the sources of the member's current epoch. They are empty if 9afc05b or an earlier release
+// started the member.
 func (mb *Member) SecretSources() (render.SecretSources, error) {
 	if !render.HasSecrets(mb.part.Template) {
 		return render.SecretSources{}, nil

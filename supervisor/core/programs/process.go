@@ -183,7 +183,8 @@ func (p *process) expand(template string) string {
 		}
 		return p.variable(ref[2])
 	})
-	if p.grown += max(0, len(text)-len(template)); conditional || (p.grown > maxBytes && len(text) > len(template)) {
+	p.grown += max(0, len(text)-len(template))
+	if conditional || (p.grown > maxBytes && len(text) > len(template)) {
 		return unknown
 	}
 	return text

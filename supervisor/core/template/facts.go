@@ -19,11 +19,11 @@ type Facts struct {
 	Member Member
 	// Members are all members of the set by ordinal, this one included.
 	Members []Member
-	// Unlisted means that SUP_PEERS comes from Wanted instead of Members, and is not set if Wanted is nil.
+	// Unlisted means that SUP_PEERS comes from DesiredPeers instead of Members, and is not set if DesiredPeers is nil.
 	Unlisted bool
-	// Wanted holds the full names of the desired members of a large set.
-	Wanted []string
-	Set    Set
+	// DesiredPeers holds the full names of the desired members of a large set.
+	DesiredPeers []string
+	Set          Set
 	// Volumes maps the names of volumes and scratch directories to their paths, as this member's processes see them.
 	Volumes map[string]string
 	// Artifacts maps the names of artifacts to their directories.
@@ -128,8 +128,8 @@ func (f *Facts) Environment() []Var {
 			}
 		}
 		vars = append(vars, Var{spec.PeersVariable, strings.Join(names, ",")})
-	} else if f.Wanted != nil {
-		names := slices.DeleteFunc(slices.Clone(f.Wanted), func(name string) bool { return name == f.Member.FQDN })
+	} else if f.DesiredPeers != nil {
+		names := slices.DeleteFunc(slices.Clone(f.DesiredPeers), func(name string) bool { return name == f.Member.FQDN })
 		vars = append(vars, Var{spec.PeersVariable, strings.Join(names, ",")})
 	}
 
