@@ -25,14 +25,14 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// scripted is a pretended cluster as a script uses it.
+// scripted is a simulated cluster against which a test runs supctl as a shell script would.
 type scripted struct {
 	*testing.T
 	n    *servertest.Node
 	addr string
 }
 
-// script serves the story. between, if not nil, gets each request in place of the server.
+// script serves the cluster of servertest's story. If between is not nil, it receives each request instead of the server.
 func script(t *testing.T, between func(server http.Handler, w http.ResponseWriter, r *http.Request)) scripted {
 	t.Helper()
 	n := servertest.Story()
@@ -63,7 +63,7 @@ func scriptOf(t *testing.T, n *servertest.Node, o server.Options, between func(h
 	return scripted{t, n, "unix://" + path}
 }
 
-// do runs supctl, wants an exit status and a text on either output, and returns standard output.
+// do runs supctl, checks its exit status and that either output contains text, and returns standard output.
 func (s scripted) do(args, stdin string, status int, text string) string {
 	s.Helper()
 	r := call(s.T, s.Context(), s.n, stdin, append([]string{"--addr", s.addr, "--request-timeout", "5m"}, strings.Fields(args)...)...)
@@ -80,7 +80,7 @@ func setsNamed(names ...string) (text string) {
 	return text
 }
 
-// withoutApplyRoute answers as the first release does.
+// withoutApplyRoute responds as the first release does, which lacks the apply route.
 func withoutApplyRoute(h http.Handler, w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == client.ApplyPath {
 		r.URL.Path = "/v1/unknown"
@@ -96,7 +96,7 @@ func TestApplyIsOneRequest(t *testing.T) {
 	s := script(t, func(h http.Handler, w http.ResponseWriter, r *http.Request) { requests.Add(1); h.ServeHTTP(w, r) })
 	s.do("apply -f - -o jsonpath={.items[*].result}", setsNamed("a", "b", "c", "d"), exitOK, "created created created created")
 	if got := requests.Load(); got != 2 {
-		t.Errorf("%d requests, want the empty one and one with all sets", got)
+		t.Errorf("got %d requests, want the empty one and one with all sets", got)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestApplyChecksObjectsTogether(t *testing.T) {
 	}
 	s.do("apply -n team -f -", setsNamed("a", "a\n  namespace: team"), exitUsage, "twice")
 	if got := s.n.View().Index; got != before {
-		t.Errorf("%d entries were written", got-before)
+		t.Errorf("%d entries were written, want none", got-before)
 	}
 	s.do("apply -f -", setsNamed("a")+port+setsNamed("b")+port, exitOK, "port 4711 is also used by statefulset default/a")
 }
@@ -134,7 +134,7 @@ func TestExportDoesNotOverwrite(t *testing.T) {
 		s.do("delete sts kv", "", exitOK, "")
 		s.n.Settle()
 		s.do("apply -f -", old, exitOK, "created")
-		s.do("apply -f -", edited, exitOK, "configured") // its version is that of another object
+		s.do("apply -f -", edited, exitOK, "configured") // the export's version belongs to another object
 	}
 }
 
@@ -152,12 +152,12 @@ func TestPlanCanBeGuarded(t *testing.T) {
 	s.do("scale kv --replicas 5", "", exitOK, "")
 	s.do("apply -f -", saved, exitRefused, "--force-conflicts")
 	if out := s.do("plan -f - -o yaml", setsNamed("a", "b"), exitOK, ""); strings.Count(out, "---\n") != 1 {
-		t.Errorf("two plans are not two documents:\n%s", out)
+		t.Errorf("want two YAML documents for two plans, got:\n%s", out)
 	}
 	script(t, withoutApplyRoute).do("apply -f - --if-version 0", kvDefinition, exitRefused, "newer supd")
 }
 
-func TestLostAnswerKeepsItsResult(t *testing.T) {
+func TestLostResponseKeepsItsResult(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
 	s := scriptOf(t, n, n.Options(), func(h http.Handler, w http.ResponseWriter, r *http.Request) {
@@ -170,7 +170,7 @@ func TestLostAnswerKeepsItsResult(t *testing.T) {
 	s.do("scale kv --replicas 4", "", exitOK, "may already have made the change")
 }
 
-// heldBack hangs up instead of answering, if lose says so.
+// heldBack closes the connection instead of responding, if lose returns true.
 type heldBack struct {
 	http.ResponseWriter
 	lose func() bool
@@ -183,7 +183,7 @@ func (h *heldBack) WriteHeader(status int) {
 	h.ResponseWriter.WriteHeader(status)
 }
 
-// overtaken is a store in which another writer's entry comes between the check and the writes.
+// overtaken is a store that commits another writer's entry between the check and the writes.
 type overtaken struct{ *servertest.Node }
 
 func (o overtaken) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.Result, error) {
@@ -200,11 +200,11 @@ func TestApplyPrintsWhatSucceeded(t *testing.T) {
 	o.Store = overtaken{n}
 	out := scriptOf(t, n, o, nil).do("apply -f - --if-version 0 -o jsonpath={.items[*].metadata.name}", setsNamed("a", "b", "c"), exitRefused, "cannot create statefulset b")
 	if out != "a c\n" {
-		t.Errorf("it prints %q", out)
+		t.Errorf("apply printed %q, want %q", out, "a c\n")
 	}
 }
 
-// Whatever text the objects hold, their export applies as unchanged, and makes the same objects in another cluster.
+// For any text in the objects, their export applies as unchanged, and creates the same objects in another cluster.
 func TestExportsRoundTrip(t *testing.T) {
 	t.Parallel()
 	pieces := []string{
@@ -238,7 +238,7 @@ func TestExportsRoundTrip(t *testing.T) {
 		for _, kind := range []string{"ns", "prog -n own", "sts -n own", "svc -A"} {
 			export := s.do("get "+kind+" -o "+[]string{"yaml", "json"}[seed%2], "", exitOK, "")
 			if out := s.do("apply -f -", export, exitOK, ""); strings.Count(out, " unchanged\n") != strings.Count(out, "\n") {
-				t.Errorf("seed %d: the export of %s changes something:\n%s", seed, kind, out)
+				t.Errorf("seed %d: the export of %s does not apply as unchanged:\n%s", seed, kind, out)
 			}
 			other.do("apply -f -", export, exitOK, "")
 		}
@@ -247,7 +247,7 @@ func TestExportsRoundTrip(t *testing.T) {
 		}
 	}
 	if v := s.n.View(); !v.Service("own", "kv").Auto || v.Namespace("default") != nil {
-		t.Error("an export has stored what nobody defined")
+		t.Error("applying an export stored an object that no user defined")
 	}
 }
 

@@ -24,7 +24,7 @@ func TestVariablesAndDrift(t *testing.T) {
 	s.do("diff --exit-code"+args, "", exitFailed, "+  replicas: 2")
 	s.do("apply"+args, "", exitOK, "created")
 	if out := s.do("diff --exit-code"+args, "", exitOK, ""); out != "" {
-		t.Errorf("got %s", out)
+		t.Errorf("diff printed %q, want no output", out)
 	}
 	s.do("diff --exit-code --var n=3"+args, "", exitFailed, "+  replicas: 3")
 	s.do("diff --var n=3"+args, "", exitOK, "+  replicas: 3")
@@ -70,7 +70,7 @@ func TestAuthCreateIfNotExists(t *testing.T) {
 	l.do(create+"viewer -o jsonpath={.result}", exitOK, "unchanged")
 	l.do(create+"viewer --out "+file+".2", exitOK, "is missing or empty")
 	if out := l.do(create+"viewer", exitOK, "unchanged"); out != "" {
-		t.Errorf("a script would take %q for the token", out)
+		t.Errorf("got %q on standard output, want nothing, because a script would take it for the token", out)
 	}
 	l.do(create+"admin --out "+file, exitRefused, "its role is viewer")
 	l.do(create+"viewer -n shop", exitRefused, "different namespaces (all)")
@@ -88,7 +88,7 @@ func TestAuthCreateIfNotExists(t *testing.T) {
 	defer redirected.Close()
 	var errs bytes.Buffer
 	if got := (&app{stdout: redirected, stderr: &errs}).run(t.Context(), strings.Fields(create+"viewer")); got != exitUsage || !strings.Contains(errs.String(), "Use --out") {
-		t.Errorf("with a redirection: %d, %s", got, &errs)
+		t.Errorf("with redirected output: got status %d and %q, want a usage error that suggests --out", got, &errs)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestReleaseSeveralVolumes(t *testing.T) {
 	s.do("volume release data-web-1 data-web-2 --now --confirm data-web-1", "", exitRefused, "--confirm data-web-1,data-web-2")
 	s.do("volume release data-web-1 data-web-2 --now --confirm data-web-1,data-web-2,x", "", exitRefused, "no volume was released")
 	if got := s.n.View().Index; got != before {
-		t.Errorf("%d entries were written", got-before)
+		t.Errorf("%d entries were written, want none", got-before)
 	}
 	s.do("volume release data-web-1 data-web-0 data-web-2", "", exitRefused, "stopped before releasing data-web-0 and data-web-2: ")
 	s.do("volume undo-release data-web-1", "", exitOK, "is being restored")

@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// expect runs supctl and wants success with these lines.
+// expect runs supctl and checks that it succeeds with exactly this output.
 func expect(t *testing.T, n *servertest.Node, addr, args, want string) {
 	t.Helper()
 	r := call(t, t.Context(), n, "", append(strings.Fields(args), "--addr", addr)...)
@@ -40,11 +40,11 @@ func TestApply(t *testing.T) {
 	golden(t, "output/diff.txt", call(t, t.Context(), n, "", "diff", "-f", more, "--addr", addr).stdout)
 	expect(t, n, addr, "apply -f "+more+" -o name", "statefulset/kv\n")
 
-	// What get prints is taken back.
+	// The output of get can be applied, and changes nothing.
 	r := call(t, t.Context(), n, "", "get", "sts", "kv", "-o", "yaml", "--addr", addr)
 	back := call(t, t.Context(), n, r.stdout, "apply", "-f", "-", "--addr", addr)
 	if back.status != exitOK || back.stdout != "statefulset/kv unchanged\n" {
-		t.Errorf("apply of get -o yaml = %d %s%s", back.status, back.stdout, back.stderr)
+		t.Errorf("apply of get -o yaml = %d %s%s, want statefulset/kv unchanged", back.status, back.stdout, back.stderr)
 	}
 	n.Settle()
 	expect(t, n, addr, "wait sts/kv --for=ready", "statefulset/kv is ready\n")
@@ -53,8 +53,8 @@ func TestApply(t *testing.T) {
 	expect(t, n, addr, "wait sts/kv --for=deleted", "statefulset/kv is deleted\n")
 }
 
-// TestApplyKeepsWhatItDoesNotSay: the number of members that a scale command has set, and a pause.
-func TestApplyKeepsWhatItDoesNotSay(t *testing.T) {
+// A definition that omits replicas keeps the count that scale has set. Applying a definition also keeps a pause.
+func TestApplyKeepsOmittedSettings(t *testing.T) {
 	t.Parallel()
 	manifest := `apiVersion: apps/v1
 kind: StatefulSet
@@ -94,7 +94,7 @@ spec:
 			wants("1")
 		})
 	}
-	t.Run("told", func(t *testing.T) {
+	t.Run("explicit", func(t *testing.T) {
 		t.Parallel()
 		n := servertest.New("node-1")
 		n.Form(3)
@@ -105,12 +105,12 @@ spec:
 		expect(t, n, addr, "scale kv --replicas 4", "statefulset/kv scaled to 4\n")
 		n.Settle()
 		if r := call(t, t.Context(), n, "", "plan", "-f", f, "--addr", addr); !strings.Contains(r.stdout, "replicas will change from 4 to 2") {
-			t.Errorf("plan says %s%s", r.stdout, r.stderr)
+			t.Errorf("plan printed %s%s, want the change of replicas from 4 to 2", r.stdout, r.stderr)
 		}
 	})
 }
 
-// TestApplyProgram: a Program goes first, and counts in dry runs before it is stored.
+// A Program is applied before the sets, and a dry run uses it although it is not stored yet.
 func TestApplyProgram(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -132,7 +132,7 @@ spec: {command: [sleep, infinity]}
 	expect(t, n, addr, "plan -f "+f, "program/sleeper:1 would be created\nstatefulset/db would be created\n   1  reserve db-0 on node-1\n   2  start db-0 on node-1\n")
 	expect(t, n, addr, "apply -f "+f, "program/sleeper:1 created\nstatefulset/db created\n")
 	if r := call(t, t.Context(), n, "", "delete", "prog", "sleeper:1", "--addr", addr); r.status != 4 || !strings.Contains(r.stderr, "it is used by statefulsets") {
-		t.Errorf("a program that db uses is deleted: %+v", r)
+		t.Errorf("deleting a Program that db uses = %+v, want a refusal", r)
 	}
 }
 
@@ -154,7 +154,7 @@ func TestChanges(t *testing.T) {
 	expect(t, n, addr, "volume release data-web-2 --now --confirm data-web-2", "volume/data-web-2 is being deleted\n")
 }
 
-// lines hands a command's output over line by line.
+// lineWriter sends a command's output to a channel, line by line.
 type lineWriter struct {
 	mu  sync.Mutex
 	buf bytes.Buffer // guarded by mu
@@ -175,7 +175,7 @@ func (w *lineWriter) Write(b []byte) (int, error) {
 	}
 }
 
-// TestFollow: --wait returns when the set is ready, not before.
+// A command with --wait returns when the set is ready, and not before.
 func TestFollow(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -193,26 +193,26 @@ func TestFollow(t *testing.T) {
 		a := &app{stdin: strings.NewReader(""), stdout: io.Discard, stderr: progress, now: n.Now}
 		done := make(chan int, 1)
 		go func() { done <- a.run(t.Context(), append(strings.Fields(step.args), "--addr", addr)) }()
-		line := <-progress.ch // it is following: nothing has been done yet
+		line := <-progress.ch // the command is waiting, and the cluster has not acted yet
 		select {
 		case status := <-done:
-			t.Fatalf("supctl %s returned %d before anything was done: %s", step.args, status, line)
+			t.Fatalf("supctl %s returned %d before the cluster acted: %s", step.args, status, line)
 		default:
 		}
 		n.Settle()
 		if status := <-done; status != exitOK {
-			t.Errorf("supctl %s = %d", step.args, status)
+			t.Errorf("supctl %s = %d, want 0", step.args, status)
 		}
 		for len(progress.ch) > 0 {
 			line = <-progress.ch
 		}
 		if strings.HasPrefix(step.args, "scale") && strings.TrimSpace(line) != "statefulset/kv: 1 of 1 ready, 1 updated" {
-			t.Errorf("supctl %s ends with %q", step.args, line)
+			t.Errorf("supctl %s ended with %q, want 1 of 1 ready, 1 updated", step.args, line)
 		}
 	}
 }
 
-// TestWatchOutput shows a change as one more row, or one JSON object a line.
+// A watch prints each change as another row, or as one JSON object per line.
 func TestWatchOutput(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -233,7 +233,7 @@ func TestWatchOutput(t *testing.T) {
 	}
 	cancel()
 	if status := <-done; status != exitOK {
-		t.Errorf("after Ctrl-C = %d, want 0", status)
+		t.Errorf("the exit status after Ctrl-C is %d, want 0", status)
 	}
 
 	ctx, cancel = context.WithCancel(t.Context())

@@ -16,10 +16,10 @@ func TestDrainThatCannotFinishStopsNothing(t *testing.T) {
 	args := []string{"node", "drain", "node-1", "--addr", serve(t, n), "--request-timeout", "1m"}
 	r := call(t, t.Context(), n, "", append(args, "--wait")...)
 	if r.status != exitRefused || !strings.Contains(r.stderr, "2 members of web would stay stopped on node node-1") || n.View().Node("node-1").Cordoned {
-		t.Errorf("exit status %d, cordoned %t: %s", r.status, n.View().Node("node-1").Cordoned, r.stderr)
+		t.Errorf("got exit status %d and cordoned %t, want a refusal and no cordon: %s", r.status, n.View().Node("node-1").Cordoned, r.stderr)
 	}
 	r = call(t, t.Context(), n, "", args...)
 	if r.status != exitOK || !strings.Contains(r.stderr, "the drain cannot finish") || !strings.Contains(r.stderr, "the cluster needs it for quorum") {
-		t.Errorf("without --wait: exit status %d: %s", r.status, r.stderr)
+		t.Errorf("without --wait: got exit status %d, want 0 and a warning about the quorum: %s", r.status, r.stderr)
 	}
 }

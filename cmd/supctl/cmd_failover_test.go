@@ -78,7 +78,7 @@ func TestDescribeWarnsThatTheLastReplicaCouldNotCommit(t *testing.T) {
 	n := servertest.Protected()
 	addr := serve(t, n)
 	if r := call(t, t.Context(), n, "", "--addr", addr, "stop", "web-2", "--wait=false"); r.status != exitOK {
-		t.Fatalf("%+v", r)
+		t.Fatalf("stop = %+v, want success", r)
 	}
 	n.Settle()
 	const want = "only web-1 is a replica, so after a failover, commits would wait for another member"

@@ -26,6 +26,6 @@ func TestReadyIsNotYetHealthy(t *testing.T) {
 func TestUnknownConditionListsTheChoices(t *testing.T) {
 	t.Parallel()
 	if _, err := judgeOf(kindOf{word: "member"}, "web-0", "fine"); err == nil || !strings.Contains(err.Error(), "ready, available, healthy, create") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error that lists the valid conditions", err)
 	}
 }

@@ -61,11 +61,11 @@ func TestConfigCommands(t *testing.T) {
 	l.with("SUPCTL_CONTEXT", "local").do("config current-context", exitOK, "local")
 	l.do("config set-context --current -n shop", exitOK, "context/prod configured")
 	if got := strings.Join(strings.Fields(l.do("config get-contexts", exitOK, "")), " "); !strings.HasSuffix(got, "local "+defaultAddr+" - - * prod https://h shop "+file) {
-		t.Errorf("got %s", got)
+		t.Errorf("get-contexts printed %q, want the contexts local and prod, with prod in use", got)
 	}
 	l.do("config set-context prod --namespace= --cert "+file+" --key "+file, exitOK, "configured")
 	if got := l.do("config view", exitOK, "current_context: prod"); strings.Contains(got, "token_file") || strings.Contains(got, "shop") || strings.Contains(got, "secret text") {
-		t.Errorf("got %s", got)
+		t.Errorf("config view printed %q, want no token file, namespace or token", got)
 	}
 	l.do("config rename-context prod local", exitRefused, "already exists")
 	l.do("config rename-context prod eu", exitOK, "renamed")
@@ -133,12 +133,12 @@ func TestPrecedenceOfCredentials(t *testing.T) {
 		explicit     bool
 		want         connection
 	}{
-		"flags mix with variables":              {flags: values{Cert: "c"}, env: map[string]string{"SUPCTL_KEY": "k", "SUPCTL_ADDR": "e"}, want: connection{Context: values{Addr: "e", Cert: "c", Key: "k"}}},
-		"the token before its file":             {env: map[string]string{"SUPCTL_TOKEN": "x\n", "SUPCTL_TOKEN_FILE": "f"}, want: connection{token: "x"}},
-		"a variable before the current context": {named: named, env: map[string]string{"SUPCTL_TOKEN": "x"}, want: connection{Context: values{Addr: "named"}, token: "x"}},
-		"--context before variables":            {named: named, explicit: true, env: map[string]string{"SUPCTL_TOKEN": "x", "SUPCTL_CA": "ca"}, want: connection{Context: named}},
-		"--context without credentials":         {named: values{}, explicit: true, env: map[string]string{"SUPCTL_TOKEN": "x", "SUPCTL_ADDR": "e"}, want: connection{token: "x"}},
-		"a flag replaces the token":             {flags: values{Cert: "c", Key: "k"}, named: named, explicit: true, want: connection{Context: values{Addr: "named", Cert: "c", Key: "k"}}},
+		"flags mix with variables":                 {flags: values{Cert: "c"}, env: map[string]string{"SUPCTL_KEY": "k", "SUPCTL_ADDR": "e"}, want: connection{Context: values{Addr: "e", Cert: "c", Key: "k"}}},
+		"the token overrides its file":             {env: map[string]string{"SUPCTL_TOKEN": "x\n", "SUPCTL_TOKEN_FILE": "f"}, want: connection{token: "x"}},
+		"a variable overrides the current context": {named: named, env: map[string]string{"SUPCTL_TOKEN": "x"}, want: connection{Context: values{Addr: "named"}, token: "x"}},
+		"--context overrides variables":            {named: named, explicit: true, env: map[string]string{"SUPCTL_TOKEN": "x", "SUPCTL_CA": "ca"}, want: connection{Context: named}},
+		"--context without credentials":            {named: values{}, explicit: true, env: map[string]string{"SUPCTL_TOKEN": "x", "SUPCTL_ADDR": "e"}, want: connection{token: "x"}},
+		"a flag replaces the token":                {flags: values{Cert: "c", Key: "k"}, named: named, explicit: true, want: connection{Context: values{Addr: "named", Cert: "c", Key: "k"}}},
 	} {
 		if got := combine(c.flags, func(name string) string { return c.env[name] }, connection{Context: c.named}, c.explicit); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", what, got, c.want)

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// A command that follows while its account is revoked says so and fails.
+// If the account is revoked while a command follows a stream, the command reports that and fails.
 func TestAccessEndsWhileFollowing(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{
@@ -29,11 +29,11 @@ func TestAccessEndsWhileFollowing(t *testing.T) {
 			made := call(t, t.Context(), n, "", "--addr", x.root, "auth", "create", "ci", "--role", "operator")
 			file := writeFile(t, made.stdout)
 			r, w := io.Pipe()
-			in, keep := io.Pipe() // what exec reads goes on
+			in, keep := io.Pipe() // the input of exec stays open
 			defer keep.Close()
 			var errs bytes.Buffer
 			a := &app{stdin: in, stdout: w, stderr: &errs, now: n.Now}
-			if args[0] == "wait" { // it writes how far it is to standard error, and nothing else
+			if args[0] == "wait" { // wait prints only its progress, to standard error
 				a.stdout, a.stderr = io.Discard, io.MultiWriter(w, &errs)
 			}
 			status := make(chan int, 1)
@@ -45,16 +45,16 @@ func TestAccessEndsWhileFollowing(t *testing.T) {
 				go func() { _, _ = io.WriteString(keep, "hello\n") }() // ends with the test, which closes it
 			}
 			if _, err := r.Read(make([]byte, 1)); err != nil {
-				t.Fatalf("%v before it followed: %s", err, errs.String())
+				t.Fatalf("the command failed before it printed anything: %v: %s", err, errs.String())
 			}
 			go func() { _, _ = io.Copy(io.Discard, r) }() // ends with the command
 			n.Do(&state.RevokeAccount{Name: "ci"})
 			want := "access denied: account ci was revoked"
-			if args[1] == "web" { // one of its streams may be opened only now
+			if args[1] == "web" { // the command may open one of its streams after the revocation
 				want = "was revoked"
 			}
 			if got := <-status; got != exitRefused || !strings.Contains(errs.String(), want) {
-				t.Errorf("exit status %d, want %d; it says: %s", got, exitRefused, errs.String())
+				t.Errorf("exit status %d, want %d, with this error output: %s", got, exitRefused, errs.String())
 			}
 		})
 	}

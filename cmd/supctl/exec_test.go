@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// The command's exit status is supctl's; what kept it from running has its own.
+// supctl exits with the status of the remote command. A command that could not run has a status of its own.
 func TestExecStatus(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -44,11 +44,11 @@ func TestExecStatus(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if r := call(t, ctx, n, "", "--addr", addr, "exec", "web-0", "--", "hang"); r.status == 0 {
-		t.Errorf("interrupted: %+v", r)
+		t.Errorf("an interrupted exec = %+v, want a failure", r)
 	}
 }
 
-func TestParsePlace(t *testing.T) {
+func TestParseCopyPath(t *testing.T) {
 	t.Parallel()
 	for arg, want := range map[string]copyPath{
 		"file":           {"", "file"},
@@ -59,17 +59,17 @@ func TestParsePlace(t *testing.T) {
 		"pod/web-0:data": {"web-0", "data"},
 	} {
 		if got, err := parseCopyPath(arg); err != nil || got != want {
-			t.Errorf("%s: %+v, %v, want %+v", arg, got, err, want)
+			t.Errorf("parseCopyPath(%q) = %+v, %v, want %+v", arg, got, err, want)
 		}
 	}
 	for _, arg := range []string{"", ":x", "web-0:", "sts/web:x"} {
 		if got, err := parseCopyPath(arg); err == nil {
-			t.Errorf("%s: %+v, want an error", arg, got)
+			t.Errorf("parseCopyPath(%q) = %+v, want an error", arg, got)
 		}
 	}
 	for p, want := range map[string]string{"a/b": "b", "a/b/": "b", "a/.": ".", ".": ".", "/": ".", "b": "b", "..": ".."} {
 		if got := lastName(p); got != want {
-			t.Errorf("%s: %s, want %s", p, got, want)
+			t.Errorf("lastName(%q) = %s, want %s", p, got, want)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// background is a command that goes on, with all that it writes in one.
+// background is a command that runs while the test continues.
 type background struct {
 	out    *bufio.Reader
 	errs   bytes.Buffer
@@ -34,13 +34,13 @@ func inBackground(t *testing.T, n *servertest.Node, args ...string) *background 
 	return f
 }
 
-// until reads up to a line that holds text.
+// until reads the output up to a line that contains text.
 func (f *background) until(t *testing.T, text string) {
 	t.Helper()
 	for {
 		line, err := f.out.ReadString('\n')
 		if err != nil {
-			t.Fatalf("no %q: %v", text, err)
+			t.Fatalf("the output ended without %q: %v", text, err)
 		}
 		if strings.Contains(line, text) {
 			return
@@ -48,13 +48,13 @@ func (f *background) until(t *testing.T, text string) {
 	}
 }
 
-// end is the exit status, and what was written to standard error.
+// end waits for the command, and returns its exit status and its standard error.
 func (f *background) end() (int, string) {
 	_, _ = io.Copy(io.Discard, f.out) // ends with the command
 	return <-f.status, f.errs.String()
 }
 
-// others serves all nodes but the first by one server.
+// others serves all nodes except the first from one server.
 func others(t *testing.T, n *servertest.Node) *httptest.Server {
 	t.Helper()
 	o := n.Options()
@@ -66,7 +66,7 @@ func others(t *testing.T, n *servertest.Node) *httptest.Server {
 	return hs
 }
 
-// A member that comes while the logs of its set are followed is followed too, and the end of the set is the end.
+// logs -f on a set also follows members that start later, and exits when the set is deleted.
 func TestFollowedSetGrows(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -83,11 +83,11 @@ func TestFollowedSetGrows(t *testing.T) {
 	n.Do(&state.DeleteSet{Namespace: spec.DefaultNS, Name: "web"})
 	n.Settle()
 	if status, errs := f.end(); status != exitOK || errs != "" {
-		t.Errorf("after the set is gone it ends with %d: %s", status, errs)
+		t.Errorf("after the set's deletion, logs exited with %d and %q, want 0 and no error", status, errs)
 	}
 }
 
-// One log that breaks off is told at once, and the others go on; when none is left it is an error.
+// An interrupted log is reported immediately, and the other logs continue. The command fails only when no log is left.
 func TestFollowedSetLosesMembers(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -102,15 +102,15 @@ func TestFollowedSetLosesMembers(t *testing.T) {
 	f.until(t, "the other logs continue")
 	n.Do(&state.Restart{Namespace: spec.DefaultNS, Set: "web"})
 	n.Settle()
-	f.until(t, "one") // of its new start
+	f.until(t, "one") // this line is from the member's new start
 	n.Do(&state.DeleteSet{Namespace: spec.DefaultNS, Name: "web"})
 	n.Settle()
 	if status, errs := f.end(); status != exitOK || !strings.Contains(errs, " was interrupted: node node-2 stopped responding") {
-		t.Errorf("it ends with %d: %s", status, errs)
+		t.Errorf("logs exited with %d and %q, want 0 and a note about the interrupted log", status, errs)
 	}
 }
 
-func TestFollowedSetIsAway(t *testing.T) {
+func TestFollowedSetIsUnreachable(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(2)
@@ -120,6 +120,6 @@ func TestFollowedSetIsAway(t *testing.T) {
 	n.SetAPI("node-2", "127.0.0.1:1")
 	r := call(t, t.Context(), n, "", "--addr", serve(t, n), "logs", "web", "--all-members", "-f")
 	if r.status != exitNoLeader || !strings.Contains(r.stderr, "node-2 is not responding") {
-		t.Errorf("when no member's node answers it ends with %d: %s", r.status, r.stderr)
+		t.Errorf("with no member's node responding, logs exited with %d and %q, want 5 and the node's name", r.status, r.stderr)
 	}
 }

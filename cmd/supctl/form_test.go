@@ -91,7 +91,7 @@ indented: "\ta\nb\n"
 func TestDiff(t *testing.T) {
 	t.Parallel()
 	if got := unifiedDiff("a", "b", "x\ny\n", "x\ny\n"); got != "" {
-		t.Errorf("no difference = %q", got)
+		t.Errorf("the diff of equal texts is %q, want nothing", got)
 	}
 	got := unifiedDiff("a", "b", "1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n", "1\n2\n3\n4\nfive\n6\n7\n8\n9\n10\n11\n")
 	want := "--- a\n+++ b\n@@ -2,9 +2,10 @@\n 2\n 3\n 4\n-5\n+five\n 6\n 7\n 8\n 9\n 10\n+11\n"
@@ -99,6 +99,6 @@ func TestDiff(t *testing.T) {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 	if got := unifiedDiff("a", "b", "", "1\n"); got != "--- a\n+++ b\n@@ -0,0 +1,1 @@\n+1\n" {
-		t.Errorf("from nothing: %q", got)
+		t.Errorf("the diff from an empty text is %q, want one added line", got)
 	}
 }

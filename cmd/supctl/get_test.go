@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestGetMembersNamesThoseWithoutAPlace: they are in no list, for what is listed has one.
-func TestGetMembersNamesThoseWithoutAPlace(t *testing.T) {
+// The table lists only members that are assigned to a node, so get names the others in a note.
+func TestGetNamesUnassignedMembers(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(3)
@@ -25,27 +25,27 @@ func TestGetMembersNamesThoseWithoutAPlace(t *testing.T) {
 	addr := serve(t, n)
 	r := call(t, t.Context(), n, "", "get", "members", "--addr", addr)
 	if r.status != exitOK || !strings.Contains(r.stderr, "web-3 is not assigned to a node yet. For details, run: supctl explain web-3\n") || strings.Contains(r.stderr, "web-2") {
-		t.Errorf("get members: %d\n%s%s", r.status, r.stdout, r.stderr)
+		t.Errorf("get members = %d, want 0 and a note about web-3 only:\n%s%s", r.status, r.stdout, r.stderr)
 	}
 	if r := call(t, t.Context(), n, "", "get", "members", "-o", "json", "--addr", addr); r.stderr != "" {
-		t.Errorf("with -o json: %s", r.stderr)
+		t.Errorf("with -o json, got %q on standard error, want nothing", r.stderr)
 	}
 }
 
-// TestSetWordTellsOfFailedHooks: the members of a set may all be well, and it is not formed.
-func TestSetWordTellsOfFailedHooks(t *testing.T) {
+// A set's status shows a failing onFormed hook, even if all its members are healthy.
+func TestSetWordShowsFailedHooks(t *testing.T) {
 	t.Parallel()
 	s := &spec.StatefulSet{Status: &spec.StatefulSetStatus{WaitsFor: []spec.Wait{{Subject: "web", Reason: "OnFormedFailed"}}}}
 	if got := setWord(s); got != "OnFormedFailed" {
-		t.Errorf("the set is called %s", got)
+		t.Errorf("the set's status is %s, want OnFormedFailed", got)
 	}
 	s.Status.WaitsFor[0].Reason = "OnFormedRunning"
 	if got := setWord(s); got != "Ready" {
-		t.Errorf("while the hook runs the set is called %s", got)
+		t.Errorf("while the hook runs, the set's status is %s, want Ready", got)
 	}
 }
 
-// TestWarningsWithoutAPath: the server's sentences are no fields of the definition.
+// A warning from the server that is a plain sentence is not mistaken for a field path.
 func TestWarningsWithoutAPath(t *testing.T) {
 	t.Parallel()
 	var errs bytes.Buffer
@@ -54,6 +54,6 @@ func TestWarningsWithoutAPath(t *testing.T) {
 	const warning = "the rollout of statefulset w2 is paused since noon: members stay on their revisions"
 	a.warn(&d, []string{warning})
 	if got := errs.String(); !strings.Contains(got, warning) || strings.Contains(got, "w2the") {
-		t.Errorf("it says %q, want %q as it is", got, warning)
+		t.Errorf("got %q, want %q unchanged", got, warning)
 	}
 }

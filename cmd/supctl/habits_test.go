@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// typeLines runs command lines, each followed by all that the cluster does, and returns what a terminal would show.
-// FILE stands for file.
+// typeLines runs command lines, lets the cluster settle after each, and returns what a terminal would show. It replaces
+// FILE with file.
 func typeLines(t *testing.T, n *servertest.Node, file, lines string) string {
 	t.Helper()
 	addr := serve(t, n)
@@ -164,7 +164,7 @@ func TestStopAndStart(t *testing.T) {
 		get sts`))
 }
 
-// TestDeleteWaitsForSetsBeforeWhatTheyUse: the cluster refuses to delete the service of a set that is still there.
+// delete waits for a set to be gone, because the cluster refuses to delete the service of a set that still exists.
 func TestDeleteWaitsForSetsBeforeWhatTheyUse(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -206,7 +206,7 @@ func TestWatchOnlyShowsSelectedChanges(t *testing.T) {
 	})}
 	a.run(ctx, strings.Fields("get nodes --watch-only --field-selector metadata.name=node-2 -o custom-columns=N:metadata.name,C:spec.cordoned --addr "+serve(t, n)))
 	if got := strings.Join(lines, ", "); got != "N C, node-2 true" {
-		t.Errorf("got %q, want the head and the change of node-2", got)
+		t.Errorf("got %q, want the header and the change of node-2", got)
 	}
 }
 
@@ -231,7 +231,7 @@ func TestEdit(t *testing.T) {
 		t.Setenv("KUBE_EDITOR", c.editor)
 		var out, errs strings.Builder
 		a := &app{stdout: &out, now: n.Now, stderr: onWrite(func(text string) {
-			if errs.WriteString(text); strings.HasPrefix(text, `statefulset "web"`) { // the last editor: somebody else is faster
+			if errs.WriteString(text); strings.HasPrefix(text, `statefulset "web"`) { // in the last case, another user changes the set first
 				n.Do(&state.ScaleSet{Namespace: spec.DefaultNS, Name: "web", Replicas: 7})
 			}
 		})}
@@ -272,7 +272,7 @@ func TestVersionFlag(t *testing.T) {
 	}
 }
 
-// stuckPipe gets SIGTERM sent when it is used, and then blocks until end is closed.
+// stuckPipe sends SIGTERM when it is read or written, and then blocks until end is closed.
 type stuckPipe struct {
 	signals chan os.Signal
 	end     <-chan struct{}

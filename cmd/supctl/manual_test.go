@@ -11,7 +11,7 @@ import (
 
 const repository = "../.."
 
-// TestManualDefinitions: each definition that the manual shows is valid. A piece of one is put where it belongs.
+// TestManualDefinitions checks that each definition in the manual is valid. It completes fragments to whole definitions.
 func TestManualDefinitions(t *testing.T) {
 	t.Parallel()
 	seen := 0
@@ -19,7 +19,7 @@ func TestManualDefinitions(t *testing.T) {
 		for _, b := range manualtest.Blocks(t, page) {
 			text := b.File("example")
 			if b.Lang != "hcl" && (b.Lang != "yaml" || !strings.Contains(text, "apiVersion:")) {
-				continue // of another program, or no definition
+				continue // the block belongs to another program, or is not a definition
 			}
 			seen++
 			file := filepath.Join(t.TempDir(), "shown."+b.Lang)
@@ -32,17 +32,17 @@ func TestManualDefinitions(t *testing.T) {
 		}
 	}
 	if seen < 5 {
-		t.Errorf("the manual has only %d definitions", seen)
+		t.Errorf("the manual has only %d definitions, want at least 5", seen)
 	}
 }
 
-// TestManualCommands: each call of supctl that the manual shows is one that supctl takes.
+// TestManualCommands checks that supctl accepts each command line that the manual shows.
 func TestManualCommands(t *testing.T) {
 	t.Parallel()
 	for _, c := range manualtest.Calls(t, repository, "supctl") {
 		a := &app{}
 		for i, arg := range c.Args {
-			if arg == "N" { // a number in general
+			if arg == "N" { // a placeholder for a number
 				c.Args[i] = "1"
 			}
 		}
@@ -53,7 +53,7 @@ func TestManualCommands(t *testing.T) {
 		switch {
 		case err != nil:
 		case c.Lang == "inline" && !cmd.HasSubCommands():
-			continue // in a sentence it may be cut short
+			continue // a command within a sentence may be incomplete
 		case cmd.HasSubCommands() && cmd.Flags().NArg() > 0:
 			t.Errorf("%s:%d: supctl %s: there is no such command", c.Page, c.Line, strings.Join(c.Args, " "))
 		case !cmd.HasSubCommands():

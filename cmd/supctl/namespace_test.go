@@ -47,6 +47,6 @@ func TestNamespaceCommands(t *testing.T) {
 	}
 	r := call(t, t.Context(), n, "", "validate", "-n", "shop", "-f", set("mail"), "--addr", "unix://"+t.TempDir()+"/none", "--request-timeout", "10ms")
 	if r.status != 0 || !strings.Contains(r.stderr, "not checked") {
-		t.Errorf("without a cluster: %+v", r)
+		t.Errorf("without a cluster, got %+v, want success and a warning that the rules were not checked", r)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// All that is wrong with a definition is told at once, templates too, in order and once.
-func TestAllErrorsAtOnce(t *testing.T) {
+// All errors in a definition, including those in templates, are reported in one run, in order and without duplicates.
+func TestAllErrorsInOneRun(t *testing.T) {
 	t.Parallel()
 	file := write(t, "bad.yaml", `apiVersion: supd/v1
 kind: StatefulSet
@@ -30,7 +30,7 @@ spec:
 		lines := strings.Split(strings.TrimSpace(stderr), "\n")
 		want := []string{":5:3: ", ":8:26: ", ":8:43: ", ":9:28: ", ":9:58: ", ":10:29: ", "found 6 errors"}
 		if status != exitUsage || len(lines) != len(want) {
-			t.Errorf("%s: exit status %d\n%s", verb, status, stderr)
+			t.Errorf("%s: got exit status %d, want %d and %d lines:\n%s", verb, status, exitUsage, len(want), stderr)
 			continue
 		}
 		for i, w := range want {
@@ -41,8 +41,8 @@ spec:
 	}
 }
 
-// When --wait returns nothing that follows by itself changes the set any more.
-func TestSetReadyWaitsForTheLastNote(t *testing.T) {
+// When --wait returns, the leader has made its last automatic change to the set.
+func TestSetReadyWaitsForTheLastChange(t *testing.T) {
 	t.Parallel()
 	one := 1
 	set := &spec.StatefulSet{Spec: spec.StatefulSetSpec{Replicas: &one}, Status: &spec.StatefulSetStatus{
@@ -59,11 +59,11 @@ func TestSetReadyWaitsForTheLastNote(t *testing.T) {
 		{false, "a", 1, 1, false},
 		{true, "", 1, 1, false},
 		{true, "a", 1, 1, true},
-		{false, "", 1, 0, true}, // minReady: noted when it is available
+		{false, "", 1, 0, true}, // with minReady, the leader records these only once the member is available
 	} {
 		st.Formed, st.CurrentRevision, st.UpdatedReplicas, st.AvailableReplicas = c.formed, c.current, c.updated, c.available
 		if got := setReady(set, 0); got.done != c.want {
-			t.Errorf("%+v: ready is %v (%s)", c, got.done, got.note)
+			t.Errorf("%+v: ready is %v (%s), want %v", c, got.done, got.note, c.want)
 		}
 	}
 }

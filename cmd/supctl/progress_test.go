@@ -88,6 +88,6 @@ func TestAResultIsShownWithoutEarlierProgress(t *testing.T) {
 	p := &progress{out: &out, now: time.Now}
 	p.finish("statefulset/db", "backup nightly succeeded on db-0")
 	if got := out.String(); got != "statefulset/db: backup nightly succeeded on db-0\n" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want the result of the backup", got)
 	}
 }

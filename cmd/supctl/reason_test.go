@@ -10,15 +10,15 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// asks are the commands that change nothing that the cluster records: they read, or work without a cluster, or act on
-// one host's processes.
+// asks lists the commands that change nothing that the cluster records. They only read, work without a cluster, or act
+// on one host's processes.
 var asks = strings.Fields(`plan diff validate convert get describe explain logs events wait version completion-bash completion-fish completion-powershell
 	completion-zsh help status top rollout-status rollout-history ps volume-list volume-describe volume-snapshots node-list cluster-status cluster-snapshot-save cluster-snapshot-inspect
 	cluster-join-token-list auth-list auth-whoami ui exec cp node-upgrade-keeper cluster-init man images secret-list schema auth-ca
 	config-set-context config-use-context config-current-context config-get-contexts config-rename-context config-delete-context config-unset config-view`)
 
-// changes are a use of every command that changes something, in this order, on the story of servertest. Those that end
-// in ! need more than it has, and are refused there; their own tests have them succeed.
+// changes has a call of every command that makes a change. The calls run in this order on servertest's story. Those
+// that end in ! are refused there, because the story lacks what they need. Their own tests cover their success.
 var changes = []string{
 	"auth create ann --role viewer", "auth revoke ann", "cluster restrict", "cluster unrestrict",
 	"stop web-1 --wait=false", "start web-1 --wait=false", "label sts web tier=front", "rollout restart sts/db", "edit web !",
@@ -35,8 +35,8 @@ var changes = []string{
 	"volume snapshot web --name before !", "volume restore web --snapshot before !",
 }
 
-// TestReasons: every command that changes something takes --reason, no other does, and what was given stands in the
-// event with who asked and from where.
+// TestReasons checks that exactly the commands that make a change accept --reason, and that the event records the reason,
+// the user and the origin of the request.
 func TestReasons(t *testing.T) {
 	t.Parallel()
 	var verbs []string
@@ -50,7 +50,7 @@ func TestReasons(t *testing.T) {
 		switch takes := c.Annotations[writes] != ""; {
 		case !c.HasParent(), c.HasSubCommands() && !takes && c.CommandPath() != "supctl cluster join-token":
 		case takes == known:
-			t.Errorf("%s: takes --reason: %v, but is among what changes nothing: %v", c.CommandPath(), takes, known)
+			t.Errorf("%s: accepts --reason is %v and listed in asks is %v, want exactly one of them", c.CommandPath(), takes, known)
 		case takes:
 			verbs = append(verbs, strings.TrimPrefix(c.CommandPath(), "supctl "))
 		}
@@ -65,7 +65,7 @@ func TestReasons(t *testing.T) {
 			used = used || strings.HasPrefix(c+" ", v+" ")
 		}
 		if !used {
-			t.Errorf("supctl %s is not tried here", v)
+			t.Errorf("supctl %s is missing from the list of changes", v)
 		}
 	}
 
@@ -88,7 +88,7 @@ func TestReasons(t *testing.T) {
 			continue
 		}
 		if r.status != exitOK {
-			t.Errorf("supctl %s = %d: %s", c, r.status, r.stderr)
+			t.Errorf("supctl %s = %d, want 0: %s", c, r.status, r.stderr)
 			continue
 		}
 		found := false
@@ -96,7 +96,7 @@ func TestReasons(t *testing.T) {
 			found = found || (e.Index > before && strings.HasSuffix(e.Message, "("+why+")") && strings.Contains(e.Who, ":"))
 		}
 		if !found {
-			t.Errorf("supctl %s: no event has the reason, with who asked and from where", c)
+			t.Errorf("supctl %s: no event has the reason together with the user and the origin", c)
 		}
 	}
 }

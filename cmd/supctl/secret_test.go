@@ -52,14 +52,14 @@ func TestSecretCommands(t *testing.T) {
 	s.do("secret create s --from-literal user=a=b --generate password --from-file note=- --from-file "+write(t, "cert.pem", "CERT\n"), "piped", exitOK, "secret/s created")
 	password := s.storedValue("s", "password")
 	if got := s.storedValue("s", "user") + s.storedValue("s", "note") + s.storedValue("s", "cert.pem"); got != "a=bpipedCERT\n" || len(password) != 26 {
-		t.Errorf("got %q and the password %q", got, password)
+		t.Errorf("got %q and the password %q, want the given values and 26 generated characters", got, password)
 	}
 	s.do("create secret generic s --from-literal a=b", "", exitRefused, "already exists")
 	s.do("secret create s --from-literal a=b", "", exitRefused, "use supctl secret update")
 	s.do("secret update s --from-literal user=a=b", "", exitOK, "secret/s unchanged")
 	s.do("secret update s --from-literal user=c --remove note", "", exitOK, "secret/s configured")
 	if s.storedValue("s", "password") != password || s.storedValue("s", "user") != "c" {
-		t.Error("the update has not changed exactly its key")
+		t.Error("the update must change the key user and keep the password")
 	}
 	s.do("secret list", "", exitOK, "cert.pem,password,user")
 	s.do("secret update none --generate a", "", exitNotFound, "secret none not found")
@@ -95,13 +95,13 @@ func TestSecretsOfAManifestAreStoredAndNeverShown(t *testing.T) {
 		}
 	}
 	if got := s.storedValue("login", "password"); got != knownValue {
-		t.Errorf("got %q", got)
+		t.Errorf("the stored password is %q, want the manifest's value", got)
 	}
 	s.do("secret update login --generate password", "", exitOK, "supctl restart cache")
 	s.do("secret delete login", "", exitRefused, "in use by statefulset cache")
 	s.do("apply -f -", strings.Replace(secretManifest, "[cache]", `[cache, --requirepass, "$(P)"]`, 1), exitOK, "process listings")
 	if p := s.n.View().Set("default", "cache").Spec.Processes[0]; !p.Env[0].InArgs || p.Command[2] != "$(P)" {
-		t.Errorf("got %+v", p.Exec)
+		t.Errorf("got %+v, want inArgs and an unexpanded $(P)", p.Exec)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestSecretsWithAnOlderDaemon(t *testing.T) {
 	s.do("apply -f -", strings.Replace(secretManifest, "[cache]", `[cache, "$(P)"]`, 1), exitRefused, "Upgrade all nodes first")
 	s.do("apply -f -", withEnvFrom(`[cache, "$(P)"]`), exitOK, "is not expanded from the Secrets in envFrom")
 	if env := s.n.View().Set("default", "cache").Spec.Processes[0].Env; env[0].InArgs {
-		t.Errorf("got %+v", env)
+		t.Errorf("got %+v, want no inArgs with an older daemon", env)
 	}
 }
 
@@ -211,7 +211,7 @@ func TestApplyRenamesAKeyThatIsInUse(t *testing.T) {
 	s.finishRollouts()
 	s.do("apply -f -", renamed, exitOK, "secret/login configured")
 	if keys := s.n.View().Secret("default", "login").Keys(); len(keys) != 1 {
-		t.Errorf("got the keys %v after the rollout", keys)
+		t.Errorf("got the keys %v after the rollout, want one key", keys)
 	}
 }
 

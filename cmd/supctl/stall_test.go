@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// following runs supctl beside the test; it is under way when its first line of progress is there.
+// following runs supctl in the background. The command has begun to wait once it prints its first line of progress.
 func following(t *testing.T, n *servertest.Node, addr, args string) (done <-chan int, progress *lineWriter) {
 	t.Helper()
 	progress = &lineWriter{ch: make(chan string, 1000)}
@@ -20,8 +20,8 @@ func following(t *testing.T, n *servertest.Node, addr, args string) (done <-chan
 	return status, progress
 }
 
-// TestWaitEndsWhenStalled: what is followed to its end ends with 1 when nothing goes on by
-// itself, but not for a stall that the change itself may have ended.
+// A waiting command exits with 1 when the set has stalled. It does not exit immediately for an earlier stall, which its
+// own change may resolve.
 func TestWaitEndsWhenStalled(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -39,16 +39,16 @@ func TestWaitEndsWhenStalled(t *testing.T) {
 	over := spec.DefaultProgressDeadline.D() + time.Second
 	for _, c := range []struct {
 		name, args string
-		under      bool // not ended at once, though it may be stalled of old
+		under      bool // the command waits first, even if the set was already stalled
 		touch      string
 		says       string
 	}{
 		{"a rollout stalls", "apply --wait -f " + changed("1h"), true, "", "the rollout of statefulset kv has stalled: no progress for 10m0s ("},
 		{"a better definition ends the old stall", "apply --wait -f " + changed("2h"), true, "", "supctl rollout undo kv"},
-		{"one that leaves it as it is", "apply --wait -f " + labelled("front"), true, labelled("back"), "has stalled"},
-		{"nothing changed", "apply --wait -f " + labelled("back"), false, "", "has stalled"},
-		{"followed later", "rollout status kv", false, "", "has stalled"},
-		{"told as it is", "rollout status kv --wait=false", false, "", "has stalled"},
+		{"a change leaves the stall in place", "apply --wait -f " + labelled("front"), true, labelled("back"), "has stalled"},
+		{"an unchanged definition", "apply --wait -f " + labelled("back"), false, "", "has stalled"},
+		{"rollout status waits after the stall", "rollout status kv", false, "", "has stalled"},
+		{"rollout status does not wait", "rollout status kv --wait=false", false, "", "has stalled"},
 		{"a restart", "restart kv --wait", true, labelled("side"), "has stalled"},
 		{"more members", "scale kv --replicas 3 --wait", true, "", "has stalled"},
 	} {
@@ -57,12 +57,12 @@ func TestWaitEndsWhenStalled(t *testing.T) {
 			line := <-progress.ch
 			select {
 			case status := <-done:
-				t.Fatalf("%s: supctl %s = %d at once: %s", c.name, c.args, status, line)
+				t.Fatalf("%s: supctl %s returned %d immediately, want it to wait: %s", c.name, c.args, status, line)
 			default:
 			}
 			n.Advance(over)
 		}
-		if c.touch != "" { // something of the set changes, so the stream tells it
+		if c.touch != "" { // a change to the set makes the stream report it again
 			expect(t, n, addr, "apply -f "+c.touch, "statefulset/kv configured\n")
 		}
 		status := <-done
@@ -71,13 +71,13 @@ func TestWaitEndsWhenStalled(t *testing.T) {
 			last = <-progress.ch
 		}
 		if status != exitFailed || !strings.Contains(last, c.says) {
-			t.Errorf("%s: supctl %s = %d, want 1 and %q; it said %s", c.name, c.args, status, c.says, last)
+			t.Errorf("%s: supctl %s = %d, want 1 and %q, and its last line was %s", c.name, c.args, status, c.says, last)
 		}
 	}
 }
 
-// TestWaitTellsWhoReplacedTheRevision: a wait for a revision names the one that replaced it, and its author.
-func TestWaitTellsWhoReplacedTheRevision(t *testing.T) {
+// A wait for a revision names the revision that replaced it, and the author of that revision.
+func TestWaitNamesWhoReplacedTheRevision(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(1)
@@ -98,12 +98,12 @@ func TestWaitTellsWhoReplacedTheRevision(t *testing.T) {
 			last = <-progress.ch
 		}
 		if status != exitFailed || !strings.Contains(last, "was superseded by revision kv-") || !strings.Contains(last, " from ") || !strings.Contains(last, "(urgent)") {
-			t.Errorf("supctl %s = %d, want 1 and who replaced it; it said %s", args, status, last)
+			t.Errorf("supctl %s = %d, want 1 and the author of the new revision, and its last line was %s", args, status, last)
 		}
 	}
 }
 
-// TestStall: which stall ends following, by what was before and what is to come.
+// TestStall checks when a stall ends a wait, depending on whether it predates the change and whether a rollback is due.
 func TestStall(t *testing.T) {
 	t.Parallel()
 	deadline := spec.Duration(time.Minute)
@@ -130,18 +130,18 @@ func TestStall(t *testing.T) {
 		before *stall
 		looks  []sample
 	}{
-		{"new", stallBefore(none, true), []sample{{0, none, false}, {1, old, true}}},
-		{"of before", stallBefore(old, true), []sample{{0, old, false}, {59 * time.Second, old, false}, {time.Minute, old, true}}},
-		{"of before, and a new one", stallBefore(old, true), []sample{{0, old, false}, {1, none, false}, {2, later, true}}},
-		{"of before, seen as a new one", stallBefore(old, true), []sample{{0, old, false}, {2, later, true}}},
-		{"nothing was changed", stallBefore(old, false), []sample{{0, old, true}}},
-		{"what was before is not known", stallBefore(&spec.StatefulSet{}, true), []sample{{0, old, false}, {time.Minute, old, true}}},
-		{"not known, and none", stallBefore(&spec.StatefulSet{}, true), []sample{{0, none, false}, {1, old, true}}},
-		{"it goes back by itself", &stall{}, []sample{{0, set(0, true), false}, {59 * time.Second, set(0, true), false}, {time.Minute, set(0, true), true}}},
+		{"a new stall", stallBefore(none, true), []sample{{0, none, false}, {1, old, true}}},
+		{"an earlier stall", stallBefore(old, true), []sample{{0, old, false}, {59 * time.Second, old, false}, {time.Minute, old, true}}},
+		{"an earlier stall, progress, a new stall", stallBefore(old, true), []sample{{0, old, false}, {1, none, false}, {2, later, true}}},
+		{"an earlier stall replaced by a new one", stallBefore(old, true), []sample{{0, old, false}, {2, later, true}}},
+		{"a stall after a write that changed nothing", stallBefore(old, false), []sample{{0, old, true}}},
+		{"unknown earlier status, stalled at first", stallBefore(&spec.StatefulSet{}, true), []sample{{0, old, false}, {time.Minute, old, true}}},
+		{"unknown earlier status, not stalled at first", stallBefore(&spec.StatefulSet{}, true), []sample{{0, none, false}, {1, old, true}}},
+		{"an automatic rollback is due", &stall{}, []sample{{0, set(0, true), false}, {59 * time.Second, set(0, true), false}, {time.Minute, set(0, true), true}}},
 	} {
 		for i, l := range c.looks {
 			if err := c.before.judge(l.set, at.Add(l.after)); (err != nil) != l.ends {
-				t.Errorf("%s: look %d = %v, want the end: %v", c.name, i, err, l.ends)
+				t.Errorf("%s: sample %d = %v, want an error: %v", c.name, i, err, l.ends)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// definition is a small set in native YAML.
+// kvDefinition is a small set in native YAML.
 const kvDefinition = `apiVersion: supd/v1
 kind: StatefulSet
 metadata:
@@ -35,7 +35,7 @@ func write(t *testing.T, name, text string) string {
 	return path
 }
 
-// TestExitStatus: one line on standard error, and the status that supctl --help says.
+// A failed command prints one line to standard error, and exits with the status that supctl --help documents.
 func TestExitStatus(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -115,7 +115,7 @@ func TestExitStatus(t *testing.T) {
 	} {
 		r := call(t, t.Context(), n, "", append(strings.Fields(c.args), "--addr", addr)...)
 		if r.status != c.status || !strings.Contains(r.stderr, c.says) {
-			t.Errorf("supctl %s = %d, want %d; stderr, which should say %q: %s", c.args, r.status, c.status, c.says, r.stderr)
+			t.Errorf("supctl %s = %d, want %d and %q on standard error: %s", c.args, r.status, c.status, c.says, r.stderr)
 		}
 		last := r.stderr[strings.LastIndex(strings.TrimSuffix(r.stderr, "\n"), "\n")+1:]
 		if r.status != exitOK && !strings.HasPrefix(last, "supctl: ") {
@@ -124,7 +124,7 @@ func TestExitStatus(t *testing.T) {
 	}
 }
 
-// TestNoDaemon: status 5, by socket and by TCP.
+// Without a daemon, supctl exits with 5, over both a Unix socket and TCP.
 func TestNoDaemon(t *testing.T) {
 	t.Parallel()
 	token := writeFile(t, "supd-auth-v1."+strings.Repeat("0", 32)+"."+strings.Repeat("0", 12)+"."+strings.Repeat("0", 64))
@@ -138,12 +138,12 @@ func TestNoDaemon(t *testing.T) {
 	}
 	for _, addr := range []string{"nonsense", "ftp://127.0.0.1:1", "127.0.0.1:1/x", "http://127.0.0.1:1"} {
 		if r := call(t, t.Context(), nil, "", "get", "sts", "--addr", addr, "--token-file", token); r.status != exitUsage || !strings.Contains(r.stderr, "https://HOST:PORT") {
-			t.Errorf("the wrong address %s = %d %s, want 2 and what is right", addr, r.status, r.stderr)
+			t.Errorf("the wrong address %s = %d %s, want 2 and the correct form", addr, r.status, r.stderr)
 		}
 	}
 }
 
-// TestNoLeader: a write waits for the request timeout, then status 5; reads go on.
+// Without a leader, a write waits for the request timeout and then exits with 5. Reads still succeed.
 func TestNoLeader(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -154,7 +154,7 @@ func TestNoLeader(t *testing.T) {
 		t.Errorf("a write = %d %s, want 5", r.status, r.stderr)
 	}
 	if r := call(t, t.Context(), n, "", "get", "sts", "--addr", addr); r.status != exitOK {
-		t.Errorf("a read = %d %s, want it answered", r.status, r.stderr)
+		t.Errorf("a read = %d %s, want success", r.status, r.stderr)
 	}
 }
 
@@ -169,11 +169,11 @@ func TestExitStatusOfCodes(t *testing.T) {
 		}
 	}
 	if exitStatus(nil) != 0 || exitStatus(errors.New("x")) != 1 {
-		t.Error("no error is 0, an unknown one 1")
+		t.Error("want exit status 0 for no error, and 1 for an unknown error")
 	}
 }
 
-// TestCtrlC only stops following.
+// Ctrl-C stops only the wait, not the change.
 func TestCtrlC(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -182,6 +182,6 @@ func TestCtrlC(t *testing.T) {
 	cancel()
 	r := call(t, ctx, n, "", "wait", "sts/web", "--for=ready", "--addr", addr)
 	if r.status != exitInterrupted || !strings.Contains(r.stderr, "interrupted while waiting for") {
-		t.Errorf("after Ctrl-C = %d %s", r.status, r.stderr)
+		t.Errorf("after Ctrl-C, got %d and %q, want 130 and a note about the interrupted wait", r.status, r.stderr)
 	}
 }

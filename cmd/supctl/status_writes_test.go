@@ -23,7 +23,7 @@ func (o *operator) replicationField(name string) string {
 	return strings.TrimSpace(o.run("get sts web -o jsonpath={.status.replication." + name + "}"))
 }
 
-func TestBlockedWritesAreCriticalAtOnce(t *testing.T) {
+func TestBlockedWritesAreInstantlyCritical(t *testing.T) {
 	t.Parallel()
 	for word, want := range map[string]string{"lock": "is blocked by a lock", "disk": "cannot write to its disk", "quota": "cannot commit (quota)"} {
 		o := newOperator(t, withFailover(3))

@@ -23,7 +23,7 @@ func TestStopAndStartOfSeveralTargetsInOneSet(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, unhealthy, lines, want string }{
 		{"two members", "", "stop web-0 web-1 --wait=false", "web-0 web-1"},
-		{"the second is unhealthy", "web-1", "stop web-0 web-1 --wait=false", "web-0 web-1"},
+		{"one of two is unhealthy", "web-1", "stop web-0 web-1 --wait=false", "web-0 web-1"},
 		{"a set and its member", "", "stop web web-1 --wait=false\nstart web --wait=false", "web-1"},
 		{"start of a member and its set", "", "stop web --wait=false\nstart web-1 web --wait=false", ""},
 	} {

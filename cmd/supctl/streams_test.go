@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-func TestLogsOfMany(t *testing.T) {
+func TestLogsOfManyMembers(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(1)
@@ -45,7 +45,7 @@ func TestLogsOfMany(t *testing.T) {
 }
 
 // Each stream is a list of objects, as name and version; "." is a bookmark and "-" marks a deletion.
-func TestWatchTellsEachChangeOnce(t *testing.T) {
+func TestWatchShowsEachChangeOnce(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ kind, streams, want string }{
 		{"sts", "a1 | a1 b1 c1 . -c1 | a1 | a2 d1 .", "a1 b1 c1 c1true a2 d1 b1true"},
@@ -88,7 +88,7 @@ func TestSnapshotThroughPipes(t *testing.T) {
 	s.do("cluster snapshot save - -o json", "", exitUsage, "omit -o")
 }
 
-func TestNextAddressIsAsked(t *testing.T) {
+func TestNextAddressIsTried(t *testing.T) {
 	t.Parallel()
 	s := script(t, nil)
 	gone := s.addr + ",gone"
@@ -104,7 +104,7 @@ func TestStallComesBeforeTheTimeout(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d, err := cmd.Flags().GetDuration("timeout"); err != nil || d <= 2*spec.DefaultProgressDeadline.D() {
-			t.Errorf("%s gives up after %v, %v", args, d, err)
+			t.Errorf("the default timeout of %s is %v (%v), want more than twice the progress deadline", args, d, err)
 		}
 	}
 }

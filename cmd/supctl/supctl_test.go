@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// serve starts a server on a pretended node and returns its address.
+// serve starts a server on a simulated node and returns its address.
 func serve(t *testing.T, n *servertest.Node) string {
 	t.Helper()
 	return serveThrough(t, n, servertest.Trusting)
@@ -67,13 +67,13 @@ func serveThrough(t *testing.T, n *servertest.Node, wrap func(http.Handler) http
 	return "unix://" + path
 }
 
-// result is what one call of supctl did.
+// result is the outcome of one call of supctl.
 type result struct {
 	status         int
 	stdout, stderr string
 }
 
-// call runs supctl at the pretended time of n (nil: no daemon is needed).
+// call runs supctl at the simulated time of n. n may be nil if the command needs no daemon.
 func call(t *testing.T, ctx context.Context, n *servertest.Node, stdin string, args ...string) result {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -108,7 +108,7 @@ func golden(t *testing.T, name, got string) {
 
 var viewHash = regexp.MustCompile(`[0-9a-f]{64}`)
 
-// TestGoldenOutput pins every table and form of output.
+// TestGoldenOutput compares every table and output format with its golden file.
 func TestGoldenOutput(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -165,13 +165,13 @@ func TestGoldenOutput(t *testing.T) {
 	} {
 		r := call(t, t.Context(), n, "", append(strings.Fields(args), "--addr", addr)...)
 		if r.status != exitOK {
-			t.Errorf("supctl %s = %d, %s", args, r.status, r.stderr)
+			t.Errorf("supctl %s = %d, want 0: %s", args, r.status, r.stderr)
 		}
 		golden(t, "output/"+name+".txt", "$ supctl "+args+"\n"+viewHash.ReplaceAllString(r.stdout, "#")+r.stderr)
 	}
 }
 
-// TestHelp keeps the manual's page of commands what their --help prints.
+// TestHelp checks that the manual's page of commands matches their --help output.
 func TestHelp(t *testing.T) {
 	t.Parallel()
 	var commands []manualtest.Command
@@ -180,7 +180,7 @@ func TestHelp(t *testing.T) {
 	walk = func(args []string) {
 		r := call(t, t.Context(), nil, "", append(args, "--help")...)
 		if r.status != exitOK || r.stderr != "" {
-			t.Errorf("supctl %v --help = %d, %s", args, r.status, r.stderr)
+			t.Errorf("supctl %v --help = %d and %q, want 0 and no error", args, r.status, r.stderr)
 		}
 		cmd, _, err := a.root().Find(args)
 		if err != nil {

@@ -37,7 +37,7 @@ func TestTopFitsAnyHeight(t *testing.T) {
 		s.cursor = 1000
 		lines := s.layOut(height, time.Time{})
 		if len(lines) != height || (height > 8 && !strings.Contains(fmt.Sprint(lines), "web-49")) {
-			t.Errorf("scrolled to the end in %d lines: %v", height, lines)
+			t.Errorf("after scrolling to the end, want %d lines and the last member, got %v", height, lines)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestTopOpensTheSelectedMember(t *testing.T) {
 		{"", "MEMBER"}, {"\r", "command: supctl logs web-1"}, {"q", "MEMBER"}, {" ", "MEMBER"}, {"l", "default/web-0 main three"},
 	} {
 		if s.press(step.key) {
-			t.Fatalf("%q ends top", step.key)
+			t.Fatalf("the key %q made top quit", step.key)
 		}
 		if s.sample, err = takeSample(t.Context(), c, s.topOptions); err != nil {
 			t.Fatal(err)

@@ -27,7 +27,7 @@ func TestUI(t *testing.T) {
 	}()
 	login, err := bufio.NewReader(printed).ReadString('\n')
 	if err != nil || !strings.HasPrefix(login, "http://127.0.0.1:") {
-		t.Fatalf("printed %q: %v", login, err)
+		t.Fatalf("ui printed %q (%v), want a login URL on 127.0.0.1", login, err)
 	}
 	jar, err := cookiejar.New(nil)
 	if err != nil {
@@ -50,10 +50,10 @@ func TestUI(t *testing.T) {
 	}
 	second := call(t, ctx, n, "", "ui", "--no-browser", "--addr", addr, "--request-timeout", "5m", "--port", port)
 	if second.status != exitFailed || !strings.Contains(second.stderr, "Choose a different --port") {
-		t.Errorf("on a port that is taken: %+v", second)
+		t.Errorf("ui on a port that is in use = %+v, want a failure that suggests --port", second)
 	}
 	interrupt()
 	if got := <-status; got != exitOK {
-		t.Errorf("interrupted: status %d", got)
+		t.Errorf("the exit status after Ctrl-C is %d, want 0", got)
 	}
 }

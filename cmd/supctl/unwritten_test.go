@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// fullDisk takes so many bytes, and then none.
+// fullDisk accepts a limited number of bytes, and then fails every write.
 type fullDisk struct{ left int }
 
 func (f *fullDisk) Write(p []byte) (int, error) {
@@ -21,8 +21,8 @@ func (f *fullDisk) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// Output that is cut is no success, whatever the command: a script would take the rest for all there is.
-func TestCutOutputIsAnError(t *testing.T) {
+// Every command fails if its output is truncated, because a script would take the partial output for the whole.
+func TestTruncatedOutputIsAnError(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
 	n.Name = n.View().MemberNamed("default", "web-0").Node
@@ -38,10 +38,10 @@ func TestCutOutputIsAnError(t *testing.T) {
 			var errs bytes.Buffer
 			a := &app{stdin: strings.NewReader(""), stdout: &fullDisk{left: 3}, stderr: &errs, now: n.Now}
 			if status := a.run(t.Context(), append([]string{"--addr", addr}, strings.Fields(args)...)); status != exitFailed || !strings.Contains(errs.String(), "no space left on device") {
-				t.Errorf("exit status %d, want %d; it says: %s", status, exitFailed, errs.String())
+				t.Errorf("exit status %d, want %d, with this error output: %s", status, exitFailed, errs.String())
 			}
 			if strings.Contains(args, "auth create") && !strings.Contains(errs.String(), "its credentials could not be saved") {
-				t.Errorf("of a token that nobody has it says: %s", errs.String())
+				t.Errorf("got %q, want a report that the credentials could not be saved", errs.String())
 			}
 		})
 	}

@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// reportCopies has the nodes report the same event for all copies.
+// reportCopies makes the nodes report the same event for all copies.
 func reportCopies(n *servertest.Node, event, reason, message string) {
 	for _, vol := range slices.Collect(n.View().Copies()) {
 		r, _ := ideal.CopyEvent(n.View(), vol, "/copy")

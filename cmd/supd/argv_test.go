@@ -11,12 +11,12 @@ func TestHideTokens(t *testing.T) {
 	want := []string{"run", "--token=supd-join-v1.12.34", "--join", "10.0.0.1"}
 	var args []string
 	for _, a := range want {
-		args = append(args, strings.Clone(a)) // as the kernel's memory, these may be written
+		args = append(args, strings.Clone(a)) // unlike literals, the copies are writable, as real arguments are
 	}
 	if got := hideTokens(args); !slices.Equal(got, want) {
-		t.Errorf("the program gets %q", got)
+		t.Errorf("the program gets %q, want %q", got, want)
 	}
 	if shown := []string{"run", "--token=" + strings.Repeat("x", 18), "--join", "10.0.0.1"}; !slices.Equal(args, shown) {
-		t.Errorf("others see %q", args)
+		t.Errorf("other users see %q, want %q", args, shown)
 	}
 }

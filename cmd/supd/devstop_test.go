@@ -12,12 +12,12 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// A keeper that the daemon started just before its own end does not answer yet, and is stopped all the same.
-func TestDevStopsAKeeperThatComes(t *testing.T) {
+// supd dev also stops a keeper that the daemon started just before it exited, and that does not respond yet.
+func TestDevStopsAStartingKeeper(t *testing.T) {
 	t.Parallel()
 	bin := t.TempDir()
 	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", bin, "supd/cmd/supd-keeper").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("cannot build the keeper: %v: %s", err, out)
 	}
 	n := &devNode{name: nodeName(1), dir: t.TempDir()}
 	n.cfg.DataDir, n.cfg.Socket = n.dir, filepath.Join(n.dir, "supd.sock")
@@ -32,7 +32,7 @@ func TestDevStopsAKeeperThatComes(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = cmd.Process.Kill() }) // ended by now, or the test has failed
+	t.Cleanup(func() { _ = cmd.Process.Kill() }) // the keeper has already exited, unless the test failed
 	if err := os.WriteFile(filepath.Join(n.dir, "keeper.pid"), fmt.Appendln(nil, cmd.Process.Pid), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -45,9 +45,9 @@ func TestDevStopsAKeeperThatComes(t *testing.T) {
 	select {
 	case <-ended:
 	case <-time.After(waittest.Patience):
-		t.Error("the keeper runs on")
+		t.Error("the keeper is still running")
 	}
 	if pid := n.recordedKeeperPID(); pid != 0 {
-		t.Errorf("keeper %d is noted still", pid)
+		t.Errorf("the recorded keeper PID is %d, want 0", pid)
 	}
 }

@@ -18,7 +18,7 @@ func TestReplacementIsNotReadyByItsPredecessorsRecord(t *testing.T) {
 	for uid, want := range map[string]bool{id.ID: true, "h2.earlier": false} {
 		n := spec.Node{Metadata: spec.Meta{Name: "h2", UID: uid}, Spec: spec.NodeSpec{Address: h.cfg.MemberIP()}, Status: spec.NodeStatus{State: spec.NodeReady}}
 		if got, err := h.isReady(&spec.ClusterStatus{Leader: "h1", Nodes: []spec.Node{n}}); got != want || err != nil {
-			t.Errorf("with a ready node %s: got %t, %v", uid, got, err)
+			t.Errorf("with a ready node %s: got %t, %v, want %t", uid, got, err, want)
 		}
 	}
 }

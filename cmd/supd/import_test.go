@@ -51,9 +51,9 @@ func TestImport(t *testing.T) {
 		}
 	}
 	if rows, err := filepath.Glob(node + "/volumes/shop/data-db-0.*/data/row"); err != nil || len(rows) != 1 {
-		t.Errorf("the file is in %q, %v", rows, err)
+		t.Errorf("found the imported file at %q (%v), want exactly one match", rows, err)
 	}
 	if err := checkImporter(node, os.Geteuid()+1); err == nil || !strings.Contains(err.Error(), "must be run as "+userName(os.Geteuid())) {
-		t.Errorf("as another user: %v", err)
+		t.Errorf("as another user, got %v, want an error that names the daemon's user", err)
 	}
 }

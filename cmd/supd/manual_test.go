@@ -12,7 +12,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the manual")
 
-// TestCommandPage keeps the manual's page of supd's and supd-keeper's commands what their help prints.
+// TestCommandPage checks that the manual's page of supd and supd-keeper matches their help output.
 func TestCommandPage(t *testing.T) {
 	t.Parallel()
 	var commands []manualtest.Command
@@ -21,7 +21,7 @@ func TestCommandPage(t *testing.T) {
 		args := append(strings.Fields(c.CommandPath())[1:], "--help")
 		var out, errs bytes.Buffer
 		if status := run(args, &out, &errs); status != exitOK || errs.Len() > 0 {
-			t.Errorf("supd %v = %d, %s", args, status, &errs)
+			t.Errorf("supd %v = %d and %q, want 0 and no error", args, status, &errs)
 		}
 		commands = append(commands, manualtest.Command{Path: c.CommandPath(), Short: c.Short, Help: out.String()})
 	}
@@ -29,13 +29,13 @@ func TestCommandPage(t *testing.T) {
 	commands = append([]manualtest.Command{commands[last]}, commands[:last]...)
 	var out bytes.Buffer
 	if status := engine.Main([]string{"--help"}, &out, &out); status != 0 {
-		t.Errorf("supd-keeper --help = %d", status)
+		t.Errorf("supd-keeper --help = %d, want 0", status)
 	}
 	commands = append(commands, manualtest.Command{Path: "supd-keeper", Short: "Supervise the member processes of a host", Help: out.String()})
 	manualtest.Printed(t, *update, "../../configs/docs/reference/supd.md", "commands", manualtest.CommandPage(commands))
 }
 
-// TestManualCommands: each call of supd that the manual shows is one that supd takes.
+// TestManualCommands checks that supd accepts each command line that the manual shows.
 func TestManualCommands(t *testing.T) {
 	t.Parallel()
 	for _, c := range manualtest.Calls(t, "../..", "supd") {

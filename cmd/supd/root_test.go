@@ -26,7 +26,7 @@ func TestUsage(t *testing.T) {
 		if got := run(strings.Fields(args), &stdout, &stderr); got != want {
 			t.Errorf("supd %s: exit %d, want %d: %s", args, got, want, &stderr)
 		} else if got != exitOK && !strings.HasPrefix(stderr.String(), "supd: ") {
-			t.Errorf("supd %s: %q", args, &stderr)
+			t.Errorf("supd %s printed %q, want an error that starts with the program's name", args, &stderr)
 		}
 	}
 }
@@ -46,6 +46,6 @@ func TestConfigPrintsWhatItReads(t *testing.T) {
 		t.Fatal(&stderr)
 	}
 	if first.String() != second.String() {
-		t.Errorf("got\n%s\nfrom\n%s", &second, &first)
+		t.Errorf("after reading its own output, config printed\n%s\nwant\n%s", &second, &first)
 	}
 }
