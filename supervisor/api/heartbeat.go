@@ -27,7 +27,7 @@ type Heartbeat struct {
 	NoKeeper time.Duration `json:"noKeeper,omitempty"`
 	// Digests are hashes of the node's state at the latest indexes at which all nodes compare states, newest last.
 	Digests []spec.Digest `json:"digests,omitempty"`
-	// Granted is the longest unexpired lease that the node has been granted. Older versions do not send it.
+	// Granted is the longest unexpired lease that the node has been granted. Release 58a1537 does not send it.
 	Granted time.Duration `json:"granted,omitempty"`
 }
 

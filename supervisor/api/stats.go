@@ -57,7 +57,7 @@ type MemberStats struct {
 	DiskBytes *int64 `json:"diskBytes"`
 	// ProgramOutdated means that a program or library that the member runs has been replaced or removed on disk.
 	ProgramOutdated bool `json:"programOutdated"`
-	// ProgramUnknown means that the keeper did not report whether the program is outdated. Older keepers cannot.
+	// ProgramUnknown means that the keeper did not report whether the program is outdated. The keeper of 58a1537 cannot.
 	ProgramUnknown bool `json:"programUnknown,omitempty"`
 }
 

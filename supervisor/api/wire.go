@@ -28,7 +28,7 @@ const (
 	HeaderError = "X-Supd-Error"
 	// HeaderWarning carries one warning about a definition or a read. It may be repeated.
 	HeaderWarning = "X-Supd-Warning"
-	// HeaderTimestamps confirms that log lines have timestamps. Older daemons ignore a request for them.
+	// HeaderTimestamps confirms that log lines have timestamps. Release 58a1537 ignores a request for them.
 	HeaderTimestamps = "X-Supd-Timestamps"
 	// HeaderUndo is the command that undoes a write, and HeaderUndoUntil the deadline for that.
 	HeaderUndo      = "X-Supd-Undo"
@@ -324,7 +324,7 @@ type Trouble struct {
 	Trouble string `json:"trouble"`
 	// Votes is true if the node can vote despite the fault.
 	Votes *bool `json:"votes,omitempty"`
-	// Rejoin is true if the node's log or state has diverged from the cluster's. Older versions omit it.
+	// Rejoin is true if the node's log or state has diverged from the cluster's. Releases before c4f07b1 omit it.
 	Rejoin *bool `json:"rejoin,omitempty"`
 }
 

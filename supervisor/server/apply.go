@@ -108,7 +108,8 @@ func (s *Server) putOne(w http.ResponseWriter, r *http.Request, it client.ApplyI
 	if err := checkName(r, m); err != nil {
 		return err
 	}
-	if it.IfVersion, err = condition(r); err != nil {
+	it.IfVersion, err = condition(r)
+	if err != nil {
 		return err
 	}
 	p := newPut(it, checker)
@@ -132,7 +133,7 @@ func answerPut(w http.ResponseWriter, p *put, out client.ApplyAnswer) error {
 	return answer(w, p.res, out.Items[0].Object)
 }
 
-// fromEarlierClient reports whether a PUT or a plan may come from the first release's supctl or Go client. They send the
+// fromEarlierClient reports whether a PUT or a plan may come from the supctl or Go client of 58a1537. They send the
 // resourceVersion of an export without meaning it as a condition, and have no --force-conflicts. Every later supctl
 // applies through POST /v1/apply.
 func fromEarlierClient(r *http.Request) bool {
@@ -195,7 +196,8 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 					o.value = withVersion(o.value, p.stored(before).ResourceVersion)
 				}
 				var err error
-				if one.Object, err = json.Marshal(o.value); err != nil {
+				one.Object, err = json.Marshal(o.value)
+				if err != nil {
 					return out, err
 				}
 			}
@@ -242,7 +244,8 @@ func (s *Server) prepare(r *http.Request, before, v *state.View, p *put) error {
 		p.res.Index = before.Index
 		return err
 	}
-	if p.entry, err = s.entry(r, cmd); err != nil {
+	p.entry, err = s.entry(r, cmd)
+	if err != nil {
 		return err
 	}
 	if err := policy.Admit(v, &p.entry, authorOf(r)); err != nil {

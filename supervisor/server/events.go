@@ -20,7 +20,8 @@ type timeline struct {
 
 func parseTimeline(q url.Values) (t timeline, err error) {
 	t.set = q.Get("set")
-	if t.since, err = queryTime(q, "sinceTime"); err == nil {
+	t.since, err = queryTime(q, "sinceTime")
+	if err == nil {
 		t.until, err = queryTime(q, "untilTime")
 	}
 	return t, err

@@ -75,7 +75,8 @@ func (s *Server) beginMove(w http.ResponseWriter, r *http.Request, in api.MoveRe
 	}
 
 	move := state.Move{To: in.To, Rebuild: rebuild}
-	if move.Limits, err = moveLimits(in.MoveLimits); err != nil {
+	move.Limits, err = moveLimits(in.MoveLimits)
+	if err != nil {
 		return err
 	}
 	if rebuild {
