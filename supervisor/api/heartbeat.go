@@ -23,7 +23,7 @@ type Heartbeat struct {
 	// while it was down.
 	Unsettled bool `json:"unsettled,omitempty"`
 	// NoKeeper is how long the node's keeper has been unresponsive, or 0. Only the keeper can report which members are
-	// running. Older versions do not send it.
+	// running. Release 58a1537 does not send it.
 	NoKeeper time.Duration `json:"noKeeper,omitempty"`
 	// Digests are hashes of the node's state at the latest indexes at which all nodes compare states, newest last.
 	Digests []spec.Digest `json:"digests,omitempty"`

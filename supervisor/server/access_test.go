@@ -24,7 +24,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// fixture is a server of a cluster with a CA and accounts, asked without a network.
+// fixture is the server of a cluster with a CA and accounts. Requests reach it without a network.
 type fixture struct {
 	t      *testing.T
 	n      *servertest.Node
@@ -35,7 +35,7 @@ type fixture struct {
 	asked  int
 }
 
-// testAuthority signs with the CA at hand.
+// testAuthority signs certificates with the test's CA.
 type testAuthority struct{ ca *pki.CA }
 
 func (a testAuthority) CA() []byte { return a.ca.Certificate() }
@@ -95,7 +95,7 @@ func newFixture(t *testing.T, change func(*server.Options)) *fixture {
 	return g
 }
 
-// account makes an account with a token.
+// account creates an account with a token.
 func (g *fixture) account(name string, a state.PutAccount) {
 	g.t.Helper()
 	text, tok, err := pki.NewToken(pki.AuthToken, g.ca.Pin())
@@ -117,7 +117,7 @@ func parse(t *testing.T, cert []byte) *x509.Certificate {
 	return c
 }
 
-// node is a node's certificate, good from so long before the pretended now.
+// node returns a node's certificate that was issued age before the fake time.
 func (g *fixture) node(ca *pki.CA, id string, age time.Duration) *x509.Certificate {
 	g.t.Helper()
 	pub, _, err := ed25519.GenerateKey(rand.Reader)
@@ -132,7 +132,7 @@ func (g *fixture) node(ca *pki.CA, id string, age time.Duration) *x509.Certifica
 	return parse(g.t, cert)
 }
 
-// holder is an account's certificate, with the account if it is to be known.
+// holder returns an account's certificate. If known is true, it also creates the account.
 func (g *fixture) holder(ca *pki.CA, name string, known bool) *x509.Certificate {
 	g.t.Helper()
 	pub, _, err := ed25519.GenerateKey(rand.Reader)
@@ -154,7 +154,7 @@ func (g *fixture) holder(ca *pki.CA, name string, known bool) *x509.Certificate 
 	return parse(g.t, cert)
 }
 
-// identity is how somebody comes: over TLS unless it is over the socket.
+// identity holds the credentials of a request. The request uses the Unix socket if peer is set, and TLS otherwise.
 type identity struct {
 	name   string
 	bearer string
@@ -170,7 +170,7 @@ func (g *fixture) ask(id identity, method, path, body string) *http.Response {
 	if p, q, ok := strings.Cut(path, "?"); ok {
 		r.URL.Path, r.URL.RawQuery = p, q
 	}
-	g.asked++ // each comes from another address: attempts are limited by it
+	g.asked++ // each request comes from a new address, because failed attempts are limited by address
 	r.RemoteAddr = fmt.Sprintf("10.%d.%d.5:1234", g.asked/250, g.asked%250)
 	r.TLS = &tls.ConnectionState{}
 	if id.cert != nil {
@@ -198,7 +198,7 @@ func (g *fixture) ask(id identity, method, path, body string) *http.Response {
 	return w.Result()
 }
 
-// identities are all the ways to come.
+// identities returns every kind of caller.
 func (g *fixture) identities() []identity {
 	otherSeed := pki.NewSeed()
 	other, err := otherSeed.CA()
@@ -249,7 +249,7 @@ func TestCertificatesFollowTheHostsClock(t *testing.T) {
 	}
 }
 
-// verdict says in a word how a route answered: an admitted caller gets whatever the route itself has to say.
+// verdict summarizes a status in one word. Any status other than a denial of access means that the caller was admitted.
 func verdict(status int) string {
 	switch status {
 	case http.StatusUnauthorized:
@@ -262,7 +262,7 @@ func verdict(status int) string {
 	return "yes"
 }
 
-// TestAccess asks for every route in every way there is to come. A new route changes the table: look at what it says.
+// TestAccess requests every route as every kind of caller. A new route changes the golden table, so review its row.
 func TestAccess(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
@@ -271,8 +271,8 @@ func TestAccess(t *testing.T) {
 	for _, rt := range server.Routes() {
 		words := []string{}
 		for _, id := range ids {
-			// Writes and streams without a body do nothing; those that need none must not change the story for the
-			// next.
+			// Writes and streams without a body do nothing. The dry run keeps the routes that need no body from changing the
+			// cluster for the next request.
 			resp := g.ask(id, rt.Method, fill(rt.Pattern)+"?dryRun=1", "")
 			words = append(words, fmt.Sprintf("%-10s", verdict(resp.StatusCode)))
 			if resp.StatusCode >= 500 && resp.StatusCode != http.StatusServiceUnavailable {
@@ -298,12 +298,12 @@ func TestAccess(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(want) != got {
-		t.Errorf("who may what has changed (go test -update, and read the difference):\n%s", got)
+		t.Errorf("the access table has changed (run go test -update, and review the difference):\n%s", got)
 	}
 }
 
-// A node's word on whom it asks for is believed, nobody else's is.
-func TestNobodySpeaksForOthers(t *testing.T) {
+// The server trusts the headers that name a forwarded user only if a node sends them.
+func TestOnlyNodesForwardForOthers(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
 	admin := map[string]string{
@@ -315,26 +315,26 @@ func TestNobodySpeaksForOthers(t *testing.T) {
 		made := g.n.View().Account("evil") != nil
 		want := slices.Contains([]string{"admin", "cert-admin", "node", "unix-root"}, id.name)
 		if made != want {
-			t.Errorf("%s with a node's headers = %d, account made: %v, want %v", id.name, resp.StatusCode, made, want)
+			t.Errorf("%s with a node's headers got status %d, account created: %v, want %v", id.name, resp.StatusCode, made, want)
 		}
 		if made {
 			if by := g.n.View().Account("evil").CreatedBy; (by == "unix:root@node-2") != (id.name == "node") || (by == "unix:root@node-1") != (id.name == "unix-root") {
-				t.Errorf("%s with a node's headers was taken for %s", id.name, by)
+				t.Errorf("%s with a node's headers was identified as %s", id.name, by)
 			}
 			g.n.Do(&state.RevokeAccount{Name: "evil"})
 		}
 	}
 	node := identity{cert: g.node(g.ca, "node-2.00000002", 0)}
 	for what, change := range map[string]map[string]string{
-		"no who":                {client.HeaderWho: ""},
-		"no namespaces":         {client.HeaderNamespaces: ""},
-		"an unknown role":       {client.HeaderRole: "king"},
-		"a viewer":              {client.HeaderRole: "viewer"},
-		"another namespace":     {client.HeaderNamespaces: "other"},
-		"a revoked account":     {client.HeaderName: "revoked"},
-		"an expired account":    {client.HeaderName: "expired"},
-		"an account of its own": {client.HeaderName: "viewer"}, // its role counts, not what the node says
-		"a node":                {client.HeaderRole: "node", client.HeaderName: "node-2"},
+		"no user name":                 {client.HeaderWho: ""},
+		"no namespaces":                {client.HeaderNamespaces: ""},
+		"an unknown role":              {client.HeaderRole: "king"},
+		"a viewer":                     {client.HeaderRole: "viewer"},
+		"another namespace":            {client.HeaderNamespaces: "other"},
+		"a revoked account":            {client.HeaderName: "revoked"},
+		"an expired account":           {client.HeaderName: "expired"},
+		"an account with a lower role": {client.HeaderName: "viewer"}, // the account's stored role overrides the header
+		"a node":                       {client.HeaderRole: "node", client.HeaderName: "node-2"},
 	} {
 		node.header = map[string]string{}
 		for k, v := range admin {
@@ -344,37 +344,37 @@ func TestNobodySpeaksForOthers(t *testing.T) {
 			node.header[k] = v
 		}
 		if resp := g.ask(node, "PUT", "/v1/accounts/evil", `{"role":"admin"}`); resp.StatusCode != 401 && resp.StatusCode != 403 {
-			t.Errorf("a node for %s = %d, want it refused", what, resp.StatusCode)
+			t.Errorf("a node that forwards for %s got status %d, want 401 or 403", what, resp.StatusCode)
 		}
 	}
 }
 
-// Revoking ends what an account may at once.
-func TestRevokedAtOnce(t *testing.T) {
+// A revoked account loses its access immediately.
+func TestRevocationIsImmediate(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
 	id := identity{bearer: g.tokens["viewer"]}
 	if resp := g.ask(id, "GET", "/v1/nodes", ""); resp.StatusCode != http.StatusOK {
-		t.Fatalf("before = %d", resp.StatusCode)
+		t.Fatalf("before the revocation: got status %d, want 200", resp.StatusCode)
 	}
 	g.n.Do(&state.RevokeAccount{Name: "viewer"})
 	if resp := g.ask(id, "GET", "/v1/nodes", ""); resp.StatusCode != http.StatusUnauthorized {
-		t.Errorf("after = %d, want 401", resp.StatusCode)
+		t.Errorf("after the revocation: got status %d, want 401", resp.StatusCode)
 	}
-	// One of the same name is another account.
+	// A new account with the same name does not accept the old token.
 	g.account("viewer", state.PutAccount{Role: spec.RoleViewer})
 	if resp := g.ask(id, "GET", "/v1/nodes", ""); resp.StatusCode != http.StatusUnauthorized {
 		t.Errorf("the old token for a new account of the same name = %d, want 401", resp.StatusCode)
 	}
 }
 
-// Users of the socket who are in no group read where the configuration lets them.
+// With SocketRead, a user outside the socket's group can read but not write.
 func TestSocketRead(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, func(o *server.Options) { o.SocketRead = true })
 	bob := identity{peer: &server.Peer{UID: 4243, Groups: []uint32{100}, Name: "bob"}}
 	if resp := g.ask(bob, "GET", "/v1/nodes", ""); resp.StatusCode != http.StatusOK {
-		t.Errorf("read = %d, want it answered", resp.StatusCode)
+		t.Errorf("read = %d, want 200", resp.StatusCode)
 	}
 	if resp := g.ask(bob, "POST", "/v1/nodes/node-1/cordon", ""); resp.StatusCode != http.StatusForbidden {
 		t.Errorf("write = %d, want 403", resp.StatusCode)

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-func TestApplyAsksTheRightsOfEachObject(t *testing.T) {
+func TestApplyChecksAccessToEachObject(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
 	for _, c := range []struct {
@@ -48,7 +48,7 @@ func TestCreateOnly(t *testing.T) {
 		first, b := request(t, "PUT", leader.URL+"/v1/namespaces/"+path, header, body)
 		second, why := request(t, "PUT", follower.URL+"/v1/namespaces/"+path, header, body)
 		if first.StatusCode != http.StatusCreated || second.StatusCode != http.StatusConflict || errorOf(t, why).Reason != "VersionConflict" {
-			t.Errorf("%s = %d %s, then %d %s", path, first.StatusCode, b, second.StatusCode, why)
+			t.Errorf("PUT %s twice: got %d %s, then %d %s, want 201, then a version conflict", path, first.StatusCode, b, second.StatusCode, why)
 		}
 	}
 }
@@ -58,10 +58,10 @@ func TestUnknownQuery(t *testing.T) {
 	_, hs := serve(t, servertest.Story())
 	for _, query := range []string{"selector=a", "fieldSelector=a", "dryrun=1", "dry-run=1", "dryRun=All", "dryRun", "dryRun=1;a"} {
 		if resp, b := request(t, "DELETE", hs.URL+"/v1/namespaces/default/statefulsets/web?"+query, nil, ""); resp.StatusCode != http.StatusBadRequest {
-			t.Errorf("?%s = %d %s", query, resp.StatusCode, b)
+			t.Errorf("?%s: got %d %s, want 400", query, resp.StatusCode, b)
 		}
 	}
 	if resp, _ := httpGet(t, hs.URL+"/v1/members?limit=1"); resp.StatusCode != http.StatusOK || !strings.Contains(resp.Header.Get(client.HeaderWarning), "limit") {
-		t.Errorf("?limit = %d, %v", resp.StatusCode, resp.Header)
+		t.Errorf("?limit: got %d with the headers %v, want 200 with a warning", resp.StatusCode, resp.Header)
 	}
 }

@@ -35,7 +35,7 @@ block names, as in ` + "`update_strategy { rolling_update { max_unavailable = 2 
 |---|---|---|
 `
 
-// TestChanges: the manual's table of fields says what the plan of each change does.
+// TestChanges checks that the manual's table of fields matches the plan of each change.
 func TestChanges(t *testing.T) {
 	t.Parallel()
 	const page = "../../configs/docs/concepts/changes.md"
@@ -61,7 +61,7 @@ func TestChanges(t *testing.T) {
 		fmt.Fprintf(out, "| `%s` | %s | %s |\n", ch.Field, effect, ch.Note)
 	}
 	if want := servertest.ChangedFields(); !slices.Equal(fields, want) {
-		t.Errorf("changed are\n%s\nthe fields are\n%s", strings.Join(fields, "\n"), strings.Join(want, "\n"))
+		t.Errorf("the changes cover the fields\n%s\nwant\n%s", strings.Join(fields, "\n"), strings.Join(want, "\n"))
 	}
 	if *update {
 		if err := os.WriteFile(page, out.Bytes(), 0o644); err != nil {
@@ -69,6 +69,6 @@ func TestChanges(t *testing.T) {
 		}
 	}
 	if is, err := os.ReadFile(page); err != nil || !bytes.Equal(is, out.Bytes()) {
-		t.Errorf("%s is not what the plan says (go test ./supervisor/server -run TestChanges -update): %v", page, err)
+		t.Errorf("%s does not match the plans (go test ./supervisor/server -run TestChanges -update): %v", page, err)
 	}
 }

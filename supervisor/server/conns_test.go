@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// TestWhoeverHasManyConnectionsKeepsNobodyOut: an account's connections from an address take no place from the node
-// there, which nobody knows before its first request.
-func TestWhoeverHasManyConnectionsKeepsNobodyOut(t *testing.T) {
+// An account's many connections from one address do not displace a node's connection from that address, although the server
+// cannot identify the node before its first request.
+func TestManyConnectionsDoNotDisplaceANode(t *testing.T) {
 	t.Parallel()
 	for name, priority := range map[string]int{"an account": priorityUser, "root": priorityNode} {
 		t.Run(name, func(t *testing.T) {
@@ -23,16 +23,16 @@ func TestWhoeverHasManyConnectionsKeepsNobodyOut(t *testing.T) {
 			}
 			for range 100 {
 				if _, out := add(priority, began); out != nil {
-					t.Fatal("closed within the limit")
+					t.Fatal("a connection was closed although the limit was not reached")
 				}
 			}
 			node, out := add(priorityUnknown, time.Now())
 			if out != nil {
-				t.Fatalf("a new connection has one of standing %d closed before anybody knows whose it is", out.priority)
+				t.Fatalf("a new connection displaced one of priority %d before its caller was identified", out.priority)
 			}
 			node.priority = priorityNode
 			gone := 0
-			for range 40 { // those that were closed come again
+			for range 40 { // the clients of the closed connections reconnect
 				switch _, out := add(priorityUnknown, time.Now()); {
 				case out == node:
 					t.Fatal("the node's connection was closed")
@@ -41,7 +41,7 @@ func TestWhoeverHasManyConnectionsKeepsNobodyOut(t *testing.T) {
 				}
 			}
 			if want := map[int]int{priorityUser: 1, priorityNode: 0}[priority]; gone != want {
-				t.Errorf("%d connections made room, want %d", gone, want)
+				t.Errorf("got %d closed connections of the account, want %d", gone, want)
 			}
 		})
 	}

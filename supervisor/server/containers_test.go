@@ -56,7 +56,7 @@ func TestServerBehindACommandGetsAStartupProbe(t *testing.T) {
 			t.Fatalf("%s: %v, and the definition has the probe %+v", script, problems, set.Spec.Processes[0].Startup)
 		}
 		if p := tpl.Processes[0].Startup; (p != nil) != (want != "") || (p != nil && !strings.HasPrefix(p.Exec[2], want)) {
-			t.Errorf("%s: got %+v", script, p)
+			t.Errorf("%s: got the unexpected startup probe %+v", script, p)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestWhoKeepsCrashingLooksLikeIt: also in the moments in which it is ready.
-func TestWhoKeepsCrashingLooksLikeIt(t *testing.T) {
+// A member in a crash loop is reported as crashing even while it is briefly ready.
+func TestCrashLoopIsReportedWhileReady(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(3)

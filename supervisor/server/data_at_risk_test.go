@@ -39,7 +39,7 @@ func TestStatusNamesDataThatARestartWouldLose(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprint(problems); strings.Contains(got, "stores its data in "+dir) != atRisk {
-			t.Errorf("with dir %s the problems are %s", dir, got)
+			t.Errorf("with dir %s: got the problems %s, want a warning only for data outside the volume", dir, got)
 		}
 	}
 }

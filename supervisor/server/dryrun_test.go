@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// yielding counts how often leadership is given up.
+// yielding counts the transfers of leadership.
 type yielding struct {
 	server.Membership
 	yields int
@@ -24,7 +24,7 @@ func (y *yielding) Yield(context.Context) error {
 	return errors.New("leadership was given up")
 }
 
-// TestDryRunOutsideTheLog: routes that do more than propose an entry do none of it in a dry run.
+// A route that does more than propose an entry has no side effects in a dry run.
 func TestDryRunOutsideTheLog(t *testing.T) {
 	t.Parallel()
 	for path, want := range map[string]int{

@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// The tests of this file cover requests and definitions that worked with the first release.
+// The tests in this file cover requests and definitions that worked with the first release, 58a1537.
 
 func TestQueriesOfTheFirstRelease(t *testing.T) {
 	t.Parallel()
@@ -26,7 +26,7 @@ func TestQueriesOfTheFirstRelease(t *testing.T) {
 		"/v1/volumes?usage=None", "/v1/members?fieldSelector=", "/v1/members?reason=100%",
 	} {
 		if resp, b := httpGet(t, hs.URL+path); resp.StatusCode != http.StatusOK {
-			t.Errorf("GET %s = %d %s", path, resp.StatusCode, b)
+			t.Errorf("GET %s = %d %s, want 200", path, resp.StatusCode, b)
 		}
 	}
 }
@@ -44,10 +44,10 @@ func TestBooleansAreForwardedAsDigits(t *testing.T) {
 	before := lead.View().Index
 	resp, b := request(t, "DELETE", followerOf(t, leader.Listener.Addr().String())+"/v1/namespaces/default/statefulsets/web?dryRun=True", nil, "")
 	if resp.StatusCode != http.StatusOK {
-		t.Fatalf("got %d %s", resp.StatusCode, b)
+		t.Fatalf("got %d %s, want 200", resp.StatusCode, b)
 	}
 	if got := <-queries; got != "dryRun=1" || lead.View().Index != before {
-		t.Errorf("the leader got ?%s, and wrote %d entries", got, lead.View().Index-before)
+		t.Errorf("the leader got ?%s and wrote %d entries, want ?dryRun=1 and no entries", got, lead.View().Index-before)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestEarlierClientPlansAnOutdatedExport(t *testing.T) {
 	url := hs.URL + "/v1/namespaces/default/statefulsets/web"
 	_, export := httpGet(t, url)
 	if resp, b := request(t, "PUT", url, nil, strings.Replace(string(export), "1000", "2000", 1)); resp.StatusCode != http.StatusOK {
-		t.Fatalf("got %d %s", resp.StatusCode, b)
+		t.Fatalf("got %d %s, want 200", resp.StatusCode, b)
 	}
 	if resp, b := request(t, "POST", url+"/plan", nil, `{"statefulSet": `+string(export)+`}`); resp.StatusCode != http.StatusOK || !strings.Contains(string(b), "overwrites") {
 		t.Errorf("got %d %s, want a plan with a warning", resp.StatusCode, b)
@@ -103,14 +103,14 @@ func TestRecreatedContainerKeepsItsUser(t *testing.T) {
 	for _, c := range []struct {
 		name, image            string
 		command                []string
-		builtIn, kept, volumes bool // of the deleted set
+		builtIn, kept, volumes bool // properties of the deleted set
 		want                   string
 	}{
 		{"deleted after the upgrade", "redis:7", own, false, true, true, ""},
 		{"deleted by the first release", "postgres:15", own, false, false, true, ""},
 		{"without volumes", "nginx", own, false, true, false, ""},
-		{"it had the built-in Program", "redis:7", own, true, true, true, "redis"},
-		{"nothing is left of it", "redis:7", own, false, false, false, "redis"},
+		{"the deleted set had the built-in Program", "redis:7", own, true, true, true, "redis"},
+		{"the deleted set left nothing behind", "redis:7", own, false, false, false, "redis"},
 		{"no command", "redis:7", nil, true, false, true, "redis"},
 		{"the image's entry point", "postgres:15", []string{"docker-entrypoint.sh", "postgres"}, true, false, true, "postgres"},
 	} {

@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// serveOperator makes an operator's account and serves n as if that always called.
+// serveOperator creates an operator's account, and serves n as if every request came from that account.
 func serveOperator(t *testing.T, n *servertest.Node, expires time.Time) *client.Client {
 	t.Helper()
 	n.Do(&state.PutAccount{Name: "ci", UID: "uid-ci", Role: spec.RoleOperator, Kind: spec.AccountToken, Token: "0123456789ab", Hash: strings.Repeat("0", 64), Expires: expires})
@@ -46,7 +46,7 @@ func openStreams(t *testing.T, c *client.Client) map[string]func() error {
 		}
 		return func() error {
 			defer s.Close()
-			_ = s.Stdin(make([]byte, 200_000)) // what nobody has read must not cost the client the last words
+			_ = s.Stdin(make([]byte, 200_000)) // unread input must not keep the client from receiving the final error
 			_, err := s.Copy(io.Discard, io.Discard)
 			return err
 		}
@@ -65,24 +65,24 @@ func openStreams(t *testing.T, c *client.Client) map[string]func() error {
 				}
 			}
 		},
-		"a command":             exec("cat"),
-		"a command that hangs":  exec("hang"),
-		"a command that is new": exec("cat"),
+		"a command":            exec("cat"),
+		"a command that hangs": exec("hang"),
+		"a second command":     exec("cat"),
 	}
 }
 
-// A caller whose access ends during a stream gets an error, wherever the member is: an end by itself would look like
-// the end of the stream.
-func TestStreamsTellThatAccessEnded(t *testing.T) {
+// A caller whose access ends during a stream gets an error, regardless of the member's node. Without the error, the caller
+// could not distinguish this from the normal end of the stream.
+func TestStreamsReportThatAccessEnded(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"was revoked", "expired"} {
-		for _, where := range []string{"at the owner", "by way of another node"} {
+		for _, where := range []string{"on the member's node", "through another node"} {
 			t.Run(how+" "+where, func(t *testing.T) {
 				t.Parallel()
 				n := servertest.Story()
 				owner := n.View().MemberNamed("default", "web-0").Node
 				n.Name = owner
-				if where != "at the owner" {
+				if where != "on the member's node" {
 					_, hs := serve(t, n)
 					n = servertest.Story()
 					n.Name = "node-9"
@@ -100,7 +100,7 @@ func TestStreamsTellThatAccessEnded(t *testing.T) {
 						err := end()
 						var e *spec.Error
 						if !errors.As(err, &e) || e.Code != spec.CodeRefused || e.Reason != client.ReasonAccessEnded || !strings.Contains(e.Message, "account ci "+how) {
-							t.Errorf("%s ended with %v, want that access has ended", what, err)
+							t.Errorf("%s ended with %v, want AccessEnded", what, err)
 						}
 						ends <- nil
 					}()
@@ -116,8 +116,8 @@ func TestStreamsTellThatAccessEnded(t *testing.T) {
 	}
 }
 
-// A watch that the leader answers for another node passes on why it ended.
-func TestForwardedStreamTellsItsEnd(t *testing.T) {
+// A node that forwards a watch to the leader reports why the watch ended.
+func TestForwardedStreamReportsItsEnd(t *testing.T) {
 	t.Parallel()
 	leader := servertest.Story()
 	leader.Do(&state.PutAccount{Name: "ci", UID: "uid-ci", Role: spec.RoleOperator, Kind: spec.AccountToken, Token: "0123456789ab", Hash: strings.Repeat("0", 64)})
@@ -137,6 +137,6 @@ func TestForwardedStreamTellsItsEnd(t *testing.T) {
 		_, err = w.Next()
 	}
 	if e := asSpec(t, err); e.Reason != client.ReasonAccessEnded {
-		t.Errorf("it ended with %v", err)
+		t.Errorf("the watch ended with %v, want AccessEnded", err)
 	}
 }

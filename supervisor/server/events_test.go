@@ -42,14 +42,15 @@ func TestStarts(t *testing.T) {
 		t.Fatalf("got %+v, %v; want two starts", got, err)
 	}
 	if now := got[0]; now.Epoch != s.member("web-2").Epoch || now.EndedAt != nil || now.Node != "node-3" {
-		t.Errorf("the present start is %+v", now)
+		t.Errorf("got the current start %+v, want it running on node-3 in the member's epoch", now)
 	}
 	if old := got[1]; old.Revision != "web-"+first.Revision || old.Restarts != 2 || old.Ended != "Rollout" || old.EndedAt == nil {
-		t.Errorf("the first start is %+v", old)
+		t.Errorf("got the first start %+v, want it ended by a rollout after 2 restarts", old)
 	}
 }
 
-// TestCrashLoopKeepsOtherEvents: but not beside a node of the first release, whose state must stay the same as ours.
+// The events of a crash loop do not displace other events. The exception is a cluster with a node of the first release,
+// because all nodes must compute the same state.
 func TestCrashLoopKeepsOtherEvents(t *testing.T) {
 	t.Parallel()
 	for _, mixed := range []bool{false, true} {
@@ -57,7 +58,7 @@ func TestCrashLoopKeepsOtherEvents(t *testing.T) {
 		if mixed {
 			s.Do(&state.RegisterNode{Node: state.Node{Name: "old", ID: "old.00000009", Run: "r", Machine: "m", HostIP: "127.0.0.1"}})
 		}
-		for i := range state.MaxEvents / 2 { // each makes two events
+		for i := range state.MaxEvents / 2 { // each observation causes two events
 			s.See(s.member("web-0"), state.Observation{Phase: spec.MemberRunning, Restarts: i + 1, Ready: i%2 == 1})
 		}
 		if oldest := slices.Collect(s.View().Events())[0]; (oldest.Seq == 1) == mixed {

@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// execute runs a command to its end.
+// execute runs a command until it exits.
 func execute(t *testing.T, c *client.Client, member, stdin string, o client.ExecOptions) (out, errs string, res client.ExecResult, err error) {
 	t.Helper()
 	s, err := c.Exec(t.Context(), "default", member, o)
@@ -43,7 +43,7 @@ func execute(t *testing.T, c *client.Client, member, stdin string, o client.Exec
 
 func command(argv ...string) client.ExecOptions { return client.ExecOptions{Command: argv} }
 
-// twoNodes are a node without members of its own, as good as, and the owner of web-0.
+// twoNodes returns the clients of a node that has no members and of the node that runs web-0.
 func twoNodes(t *testing.T) (here, owner *client.Client, other *servertest.Node) {
 	t.Helper()
 	n := servertest.Story()
@@ -61,25 +61,25 @@ func TestExec(t *testing.T) {
 	t.Parallel()
 	here, owner, other := twoNodes(t)
 	big := strings.Repeat("0123456789abcdef", 200_000)
-	for what, c := range map[string]*client.Client{"at the owner": owner, "forwarded": here} {
+	for what, c := range map[string]*client.Client{"on the member's node": owner, "forwarded": here} {
 		out, errs, res, err := execute(t, c, "web-0", "", command("say", "hello"))
 		if err != nil || out != "default/web-0 main: say hello\n" || errs != "to stderr\n" || res.Code != 0 {
-			t.Errorf("%s: %q %q %+v %v", what, out, errs, res, err)
+			t.Errorf("%s: got stdout %q, stderr %q, result %+v and error %v, want the command's output and exit code 0", what, out, errs, res, err)
 		}
 		if _, _, res, err := execute(t, c, "web-0", "", command("exit", "7")); err != nil || res.Code != 7 {
-			t.Errorf("%s: %+v, %v, want 7", what, res, err)
+			t.Errorf("%s: got %+v, %v, want exit code 7", what, res, err)
 		}
 		if _, _, res, err := execute(t, c, "web-0", "", command("exit", "SIGKILL")); err != nil || res.Code != -1 || res.Signal != "SIGKILL" {
-			t.Errorf("%s: %+v, %v, want a signal", what, res, err)
+			t.Errorf("%s: got %+v, %v, want SIGKILL", what, res, err)
 		}
 		o := command("cat")
 		o.Stdin = true
 		if out, _, _, err := execute(t, c, "web-0", big, o); err != nil || out != big {
-			t.Errorf("%s: %d bytes of %d came back, %v", what, len(out), len(big), err)
+			t.Errorf("%s: cat returned %d bytes, want %d (error: %v)", what, len(out), len(big), err)
 		}
 		var e *spec.Error
 		if _, err := c.Exec(t.Context(), "default", "web-0", command("missing")); !errors.As(err, &e) || e.Reason != client.ReasonNoCommand {
-			t.Errorf("%s: a missing command: %v", what, err)
+			t.Errorf("%s: a missing command returned %v, want NoCommand", what, err)
 		}
 		for _, c2 := range []struct {
 			member string
@@ -92,24 +92,24 @@ func TestExec(t *testing.T) {
 			{"web-0", client.ExecOptions{Copy: true, Command: []string{"run"}}, spec.CodeInvalid},
 		} {
 			if _, err := c.Exec(t.Context(), "default", c2.member, c2.o); spec.CodeOf(err) != c2.want {
-				t.Errorf("%s: %+v: %v, want %s", what, c2, err, c2.want)
+				t.Errorf("%s: %+v: got %v, want %s", what, c2, err, c2.want)
 			}
 		}
 	}
 	other.SetAPI(other.View().MemberNamed("default", "web-0").Node, "127.0.0.1:1")
 	if _, err := here.Exec(t.Context(), "default", "web-0", command("true")); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "is not responding") {
-		t.Errorf("with its node down: %v", err)
+		t.Errorf("with the member's node down: got %v, want an error that the node is not responding", err)
 	}
 	if _, err := owner.Exec(t.Context(), "default", "web-1", command("true")); err == nil {
-		t.Error("a member of a node whose address is not known: no error")
+		t.Error("got no error for a member whose node has no known address")
 	}
 }
 
-// A client that goes ends its command, also when the command does not take what was sent.
+// A command is hung up when its client disconnects, even if the command does not read its input.
 func TestExecHangup(t *testing.T) {
 	t.Parallel()
 	here, owner, _ := twoNodes(t)
-	for what, c := range map[string]*client.Client{"at the owner": owner, "forwarded": here} {
+	for what, c := range map[string]*client.Client{"on the member's node": owner, "forwarded": here} {
 		ctx, cancel := context.WithCancel(t.Context())
 		o := command("hang")
 		o.Stdin = true
@@ -129,13 +129,13 @@ func TestExecHangup(t *testing.T) {
 		cancel()
 		<-stuck
 		if _, err := s.Copy(nil, nil); err == nil {
-			t.Errorf("%s: no error", what)
+			t.Errorf("%s: got no error after the client disconnected", what)
 		}
 		_ = s.Close()
-	} // that it has ended the test's cleanup waits for
+	} // the test's cleanup waits until the command has exited
 }
 
-// Run doesn't end before its sessions, and ends them.
+// Run closes its sessions, and waits for them before it returns.
 func TestExecEndsWithServer(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -159,14 +159,14 @@ func TestExecEndsWithServer(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := x.Copy(nil, nil); err == nil {
-		t.Error("the session went on")
+		t.Error("the session continued after Run returned")
 	}
 	if _, err := c.Exec(t.Context(), "default", "web-0", command("hang")); spec.CodeOf(err) != spec.CodeNoLeader {
-		t.Errorf("a session after the end: %v", err)
+		t.Errorf("a new session after Run returned: got %v, want NoLeader", err)
 	}
 }
 
-// Strangers and web pages run nothing.
+// Unauthenticated callers and web pages cannot run commands.
 func TestExecIsGuarded(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -178,11 +178,11 @@ func TestExecIsGuarded(t *testing.T) {
 			header   map[string]string
 			want     int
 		}{
-			"a stranger":        {true, nil, http.StatusUnauthorized},
-			"a page":            {false, map[string]string{"Origin": "SELF"}, http.StatusBadRequest},
-			"a foreign page":    {false, map[string]string{"Origin": "https://evil.example"}, http.StatusBadRequest},
-			"no upgrade":        {false, map[string]string{"Upgrade": ""}, http.StatusBadRequest},
-			"all in good order": {false, nil, http.StatusSwitchingProtocols},
+			"an unauthenticated caller": {true, nil, http.StatusUnauthorized},
+			"a page of the same origin": {false, map[string]string{"Origin": "SELF"}, http.StatusBadRequest},
+			"a page of another origin":  {false, map[string]string{"Origin": "https://evil.example"}, http.StatusBadRequest},
+			"a request without Upgrade": {false, map[string]string{"Upgrade": ""}, http.StatusBadRequest},
+			"a valid request":           {false, nil, http.StatusSwitchingProtocols},
 		} {
 			h := servertest.Trusting(s.Handler())
 			if c.stranger {

@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestExplainSick: the command that explain gives is one that tells what ails the member.
-func TestExplainSick(t *testing.T) {
+// For an unhealthy member, explain suggests the command that shows the cause.
+func TestExplainUnhealthyMember(t *testing.T) {
 	t.Parallel()
 	two := []spec.ProcessStatus{{Name: "main", Ready: true}, {Name: "side"}}
 	for _, c := range []struct {
@@ -39,13 +39,13 @@ func TestExplainSick(t *testing.T) {
 		}{{client.Members, "web-1"}, {client.StatefulSets, "web"}} {
 			x, err := api.Explain(t.Context(), of.kind, "default", of.name)
 			if err != nil || x.Command != c.want || !strings.HasPrefix(x.Rule, c.seen.Reason+": ") {
-				t.Errorf("%s: explain %s says %q and %q, %v; want %q, and the reason %s", c.seen.Message, of.name, x.Command, x.Rule, err, c.want, c.seen.Reason)
+				t.Errorf("%s: explain %s returned %q and %q, %v; want %q, and the reason %s", c.seen.Message, of.name, x.Command, x.Rule, err, c.want, c.seen.Reason)
 			}
 		}
 	}
 }
 
-// TestExplainHook: for a set that waits for a hook, explain points at the hook's log, never at itself.
+// For a set that waits for a hook, explain suggests the hook's log instead of another explain.
 func TestExplainHook(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -56,17 +56,17 @@ func TestExplainHook(t *testing.T) {
 	n.Settle()
 	two := 2
 	set.Spec.Replicas = &two
-	n.Sleep(n.View().Member("default", "web", 0).Node, true) // it does not say how the hook went
+	n.Sleep(n.View().Member("default", "web", 0).Node, true) // the node does not report the hook's result
 	n.Put(set)
 	n.Settle()
 	api, _ := serve(t, n)
 	x, err := api.Explain(t.Context(), client.StatefulSets, "default", "web")
 	if want := "supctl logs web-0 -c hook-afterLeave"; err != nil || x.Command != want {
-		t.Errorf("explain says %+v, %v; want %q", x, err, want)
+		t.Errorf("got %+v, %v; want the command %q", x, err, want)
 	}
 }
 
-// TestExplainOrder: for a member that waits its turn, explain points at the member that it waits for.
+// For a member that waits for its turn, explain points at the member that it waits for.
 func TestExplainOrder(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -77,11 +77,11 @@ func TestExplainOrder(t *testing.T) {
 	api, _ := serve(t, n)
 	x, err := api.Explain(t.Context(), client.Members, "default", "web-1")
 	if want := "supctl explain web-0"; err != nil || x.Command != want {
-		t.Errorf("explain says %+v, %v; want %q", x, err, want)
+		t.Errorf("got %+v, %v; want the command %q", x, err, want)
 	}
 }
 
-// TestExplainOnDeleteNamesTheNamespace: without -n the command would delete a member of the default namespace.
+// Without -n, the suggested command would delete a member in the default namespace.
 func TestExplainOnDeleteNamesTheNamespace(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -96,6 +96,6 @@ func TestExplainOnDeleteNamesTheNamespace(t *testing.T) {
 	api, _ := serve(t, n)
 	x, err := api.Explain(t.Context(), client.Members, "shop", "web-0")
 	if want := "supctl delete member web-0 -n shop"; err != nil || x.Command != want {
-		t.Errorf("explain says %+v, %v; want %q", x, err, want)
+		t.Errorf("got %+v, %v; want the command %q", x, err, want)
 	}
 }

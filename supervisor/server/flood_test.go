@@ -47,7 +47,7 @@ func body(t *testing.T, resp *http.Response) string {
 	return string(b)
 }
 
-// serveFixture serves a gate over the network; X-Test-Token names the account that asks.
+// serveFixture serves a fixture over the network. The header X-Test-Token names the account that sends a request.
 func serveFixture(t *testing.T, g *fixture) (*server.Server, *httptest.Server) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -75,8 +75,8 @@ func serveFixture(t *testing.T, g *fixture) (*server.Server, *httptest.Server) {
 	return g.s, hs
 }
 
-// A crowd that only connects makes room for each other: a node that was there before keeps its connection, health is
-// answered to every caller, and the crowd is bounded.
+// Idle connections displace only each other. A node keeps its earlier connection, health checks get a response, and the
+// number of connections stays bounded.
 func TestFloodOfConnections(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, func(o *server.Options) { o.Limits.Connections = 64 })
@@ -105,7 +105,7 @@ func TestFloodOfConnections(t *testing.T) {
 		_, _ = io.Copy(io.Discard, resp.Body)
 		_ = resp.Body.Close()
 		if resp.StatusCode != http.StatusOK {
-			t.Fatalf("a node's request = %d", resp.StatusCode)
+			t.Fatalf("a node's request = %d, want 200", resp.StatusCode)
 		}
 	}
 	heartbeat()

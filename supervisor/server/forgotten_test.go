@@ -10,14 +10,14 @@ import (
 	"supd/supervisor/server"
 )
 
-// asAdmin are the headers by which a node says that it asks for an admin.
+// asAdmin holds the headers with which a node forwards an admin's request.
 var asAdmin = map[string]string{
 	client.HeaderForwarded: "node-9", client.HeaderWho: "unix:root", client.HeaderRole: "admin", client.HeaderNamespaces: "*",
 }
 
-// A node's certificate lives for weeks; when its node has left, it opens nothing that is not open to all, neither for
-// itself nor for others.
-func TestNodeThatLeftIsNobody(t *testing.T) {
+// A node's certificate is valid for weeks. After the node has left, the certificate grants access only to the open routes,
+// both for the node's own requests and for those that it forwards.
+func TestNodeThatLeftHasNoAccess(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
 	g.n.Do(&state.RegisterNode{Node: state.Node{Name: "node-9", ID: "node-9.00000009", Run: "r", API: "127.0.0.1:1", Machine: g.n.View().Node("node-1").Machine}})
@@ -26,7 +26,7 @@ func TestNodeThatLeftIsNobody(t *testing.T) {
 	}
 	cert := g.node(g.ca, "node-9.00000009", 0)
 	if resp := g.ask(identity{cert: cert}, "GET", "/v1/internal/leases", ""); resp.StatusCode != http.StatusOK {
-		t.Fatalf("a node's request = %d", resp.StatusCode)
+		t.Fatalf("a node's request = %d, want 200", resp.StatusCode)
 	}
 	g.n.Do(&state.RemoveNode{Name: "node-9", ID: "node-9.00000009"})
 	for _, rt := range server.Routes() {
@@ -41,7 +41,7 @@ func TestNodeThatLeftIsNobody(t *testing.T) {
 	}
 }
 
-// A node that the View does not have, be it new or forgotten long ago, registers and does nothing else.
+// A node that is not in the View can only register. This applies to a new node and to one that was forgotten long ago.
 func TestUnknownNodeOnlyRegisters(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
@@ -57,18 +57,18 @@ func TestUnknownNodeOnlyRegisters(t *testing.T) {
 			case who == "itself" && (strings.HasSuffix(rt.Pattern, "/register") || strings.HasSuffix(rt.Pattern, "/certificate") ||
 				strings.HasSuffix(rt.Pattern, "/heartbeat") || strings.HasSuffix(rt.Pattern, "/seed") || strings.HasSuffix(rt.Pattern, "/admission")):
 				if strings.Contains(text, "not registered in the cluster yet") {
-					t.Errorf("%s %s by a new node = %d: %s", rt.Method, rt.Pattern, resp.StatusCode, text)
+					t.Errorf("%s %s by a new node = %d: %s, want it admitted", rt.Method, rt.Pattern, resp.StatusCode, text)
 				}
 			case resp.StatusCode != http.StatusServiceUnavailable && resp.StatusCode != http.StatusForbidden:
-				t.Errorf("%s %s by a new node, for %s = %d: %s", rt.Method, rt.Pattern, who, resp.StatusCode, text)
+				t.Errorf("%s %s by a new node, for %s = %d: %s, want 403 or 503", rt.Method, rt.Pattern, who, resp.StatusCode, text)
 			}
 		}
 	}
 }
 
-// A token that somebody put into a path, or gave as the reason, is never shown: it enters neither the log of the daemon
-// nor that of the cluster.
-func TestTokenInPathIsTaken(t *testing.T) {
+// A token that a user puts in a path or in the reason is never shown. It appears in neither the daemon's log nor the Raft
+// log.
+func TestTokenInPathIsNeverShown(t *testing.T) {
 	t.Parallel()
 	var log lines
 	g := newFixture(t, func(o *server.Options) { o.Logger = log.logger() })
@@ -79,13 +79,13 @@ func TestTokenInPathIsTaken(t *testing.T) {
 		for _, id := range []identity{{}, {bearer: g.tokens["admin"]}, {peer: &server.Peer{UID: 0, Name: "root"}}} {
 			for _, path := range []string{"/v1/accounts/" + token, "/v1/cluster/join-tokens/" + token, "/v1/cluster/join-tokens/x" + token + "x"} {
 				if resp := g.ask(id, "DELETE", path, ""); resp.StatusCode != http.StatusBadRequest || strings.Contains(body(t, resp), "ccc") {
-					t.Errorf("DELETE of a token = %d", resp.StatusCode)
+					t.Errorf("DELETE of a token = %d, want 400 without the token", resp.StatusCode)
 				}
 			}
 		}
 		resp := g.ask(identity{bearer: g.tokens["admin"]}, "POST", "/v1/nodes/node-1/cordon?reason=see+"+token, "")
 		if text := body(t, resp); resp.StatusCode != http.StatusBadRequest || strings.Contains(text, "ccc") {
-			t.Errorf("a token as the reason = %d: %s", resp.StatusCode, text)
+			t.Errorf("a token as the reason = %d: %s, want 400 without the token", resp.StatusCode, text)
 		}
 		g.ask(identity{}, "POST", "/v1/join", `{"token":"x","id":"`+token+`"}`)
 	}
@@ -93,6 +93,6 @@ func TestTokenInPathIsTaken(t *testing.T) {
 		t.Errorf("the log holds tokens:\n%s", got)
 	}
 	if got := g.n.View().Index; got != before {
-		t.Errorf("%d entries entered the cluster's log", got-before)
+		t.Errorf("got %d new entries in the Raft log, want none", got-before)
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"supd/supervisor/server"
 )
 
-// FuzzBody sends bodies to every route that takes one, as a caller that may use it: they are answered, never with an
-// internal error, and nothing that was refused changes anything.
+// FuzzBody sends bodies, as an authorized caller, to every route that takes one. No body may cause an internal error, and no
+// dry run may change anything.
 func FuzzBody(f *testing.F) {
 	routes := slices.DeleteFunc(server.Routes(), func(rt server.Route) bool {
-		// A snapshot has its own target (state.FuzzSnapshot), and what is no entry of the log can't only be tried.
+		// Snapshots have their own target (state.FuzzSnapshot), and routes that act outside the log have no dry run.
 		return rt.Method == http.MethodGet || rt.Method == http.MethodDelete || slices.Contains([]string{
 			"/v1/cluster/restore", "/v1/cluster/transfer-leader", "/v1/cluster/init", "/v1/nodes/{name}/upgrade-keeper", "/v1/internal/upgrade-keeper",
 		}, rt.Pattern)
@@ -62,12 +62,12 @@ func FuzzBody(f *testing.F) {
 		case resp.StatusCode >= 500 || resp.StatusCode < 200 || (resp.StatusCode >= 300 && resp.StatusCode < 400):
 			t.Errorf("%s %s with %q = %d: %s", rt.Method, rt.Pattern, text, resp.StatusCode, b)
 		case resp.StatusCode >= 400 && errorOf(t, []byte(b)).Message == "":
-			t.Errorf("%s %s with %q is refused without a word: %s", rt.Method, rt.Pattern, text, b)
+			t.Errorf("%s %s with %q was refused without a message: %s", rt.Method, rt.Pattern, text, b)
 		case resp.StatusCode < 300 && !json.Valid([]byte(b)):
-			t.Errorf("%s %s with %q = %q", rt.Method, rt.Pattern, text, b)
+			t.Errorf("%s %s with %q = %q, want valid JSON", rt.Method, rt.Pattern, text, b)
 		}
 		if rt.Access != server.NodeOnly && g.n.View().Index != before {
-			t.Errorf("%s %s with %q changed something, and was only to be tried", rt.Method, rt.Pattern, text)
+			t.Errorf("%s %s with %q changed the log in a dry run", rt.Method, rt.Pattern, text)
 		}
 	})
 }

@@ -62,7 +62,7 @@ func httpDo(t *testing.T, req *http.Request) (*http.Response, []byte) {
 	return resp, b
 }
 
-// TestGoldenJSON pins every object and answer that programs read.
+// TestGoldenJSON pins every object and response that programs read.
 func TestGoldenJSON(t *testing.T) {
 	t.Parallel()
 	_, hs := serve(t, servertest.Story())
@@ -111,8 +111,7 @@ func TestGoldenJSON(t *testing.T) {
 	golden(t, "metrics.txt", maskRequests(b))
 }
 
-// viewHash changes with every new field of the View; what it covers is not this
-// package's.
+// viewHash matches the hash of the View, which changes with every new field and is tested in another package.
 var viewHash = regexp.MustCompile(`"hash": "[0-9a-f]{64}"`)
 
 // maskRequests hides the counter that depends on the order of requests.

@@ -11,14 +11,13 @@ import (
 	"supd/supervisor/server"
 )
 
-// nasty are names that no object has, as they would stand in a path that has been unescaped.
+// nasty holds names that no object has, as they appear in an unescaped path.
 var nasty = []string{
 	"..", ".", "", "../other", "a/../../b", "a//b", `a\b`, `..\..`, "a\x00b", "\x00", "a\nb", "\x7f", "\xff\xfe", strings.Repeat("a", 600),
 	strings.Repeat("a/", 1200), "web-0%2f..", "web-0/..", " web", "wéb", "web\u202e0", "{name}", "*", "-1", "web-99999999999999999999", "web--1",
 }
 
-// No name in a path, however odd, breaks a route, reaches another object, or tells an account of a namespace that is
-// not its own.
+// No name in a path can break a route, reach another object, or reveal another namespace to a limited account.
 func TestPathTricks(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
@@ -35,10 +34,10 @@ func TestPathTricks(t *testing.T) {
 				for _, id := range []identity{{bearer: g.tokens["admin"]}, {bearer: g.tokens["elsewhere"]}} {
 					resp := g.ask(id, rt.Method, strings.ReplaceAll(path, "?", ""), "")
 					if (resp.StatusCode >= 300 && resp.StatusCode < 400) || (resp.StatusCode >= 500 && resp.StatusCode != http.StatusServiceUnavailable) {
-						t.Errorf("%s %q = %d", rt.Method, path, resp.StatusCode)
+						t.Errorf("%s %q = %d, want neither a redirect nor an internal error", rt.Method, path, resp.StatusCode)
 					}
 					if id.bearer == g.tokens["elsewhere"] && resp.StatusCode < 300 && strings.Contains(rt.Pattern, "{ns}") {
-						t.Errorf("%s %q by an account of another namespace = %d", rt.Method, path, resp.StatusCode)
+						t.Errorf("%s %q by an account of another namespace = %d, want a refusal", rt.Method, path, resp.StatusCode)
 					}
 				}
 			}
@@ -46,12 +45,12 @@ func TestPathTricks(t *testing.T) {
 	}
 	for e := range g.n.View().Events() {
 		if e.Index > before {
-			t.Errorf("a path trick did something: %s %s %s", e.Object, e.Reason, e.Message)
+			t.Errorf("an invalid path caused an event: %s %s %s", e.Object, e.Reason, e.Message)
 		}
 	}
 }
 
-// A caller that floods has to wait, and no other does.
+// The rate limit throttles the caller that floods the server, and no other caller.
 func TestRates(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, func(o *server.Options) { o.Limits.Rate = 1 })
@@ -62,7 +61,7 @@ func TestRates(t *testing.T) {
 		if resp.StatusCode == http.StatusTooManyRequests {
 			waits++
 			if s := resp.Header.Get("Retry-After"); s == "" || s == "0" {
-				t.Errorf("Retry-After = %q", s)
+				t.Errorf("Retry-After = %q, want a positive number", s)
 			}
 		}
 	}
@@ -79,7 +78,7 @@ func TestRates(t *testing.T) {
 			path = "/v1/internal/leases"
 		}
 		if resp := g.ask(id, "GET", path, ""); resp.StatusCode != http.StatusOK {
-			t.Errorf("%s meanwhile = %d", id.name, resp.StatusCode)
+			t.Errorf("%s during the flood = %d, want 200", id.name, resp.StatusCode)
 		}
 	}
 	node := identity{cert: g.node(g.ca, "node-2.00000002", 0)}
@@ -88,16 +87,16 @@ func TestRates(t *testing.T) {
 			client.HeaderForwarded: "node-2", client.HeaderWho: "unix:root", client.HeaderRole: "admin", client.HeaderNamespaces: "*",
 		}}
 		if resp := g.ask(forwarded, "GET", "/v1/whoami", ""); resp.StatusCode != http.StatusOK {
-			t.Fatalf("root through another node = %d", resp.StatusCode)
+			t.Fatalf("root through another node = %d, want 200", resp.StatusCode)
 		}
 		if resp := g.ask(node, "GET", "/v1/internal/leases", ""); resp.StatusCode != http.StatusOK {
-			t.Fatalf("a node's request = %d: nodes are not limited", resp.StatusCode)
+			t.Fatalf("a node's request = %d, want 200, because nodes have no rate limit", resp.StatusCode)
 		}
 	}
 }
 
-// Bad tokens without end: the address has to wait, good ones of the same address are not held up, and the log is not
-// filled.
+// An address that keeps sending invalid tokens is throttled. Valid tokens from that address still work, and the log does not
+// fill up.
 func TestBadTokens(t *testing.T) {
 	t.Parallel()
 	var log lines
@@ -112,17 +111,17 @@ func TestBadTokens(t *testing.T) {
 		seen[ask(canary)]++
 	}
 	if seen[http.StatusUnauthorized] < 10 || seen[http.StatusTooManyRequests] < 1900 || len(seen) != 2 {
-		t.Errorf("2000 bad tokens = %v", seen)
+		t.Errorf("2000 invalid tokens got the statuses %v, want a few 401 and otherwise 429", seen)
 	}
 	if got := ask(g.tokens["viewer"]); got != http.StatusOK {
-		t.Errorf("a good token of the same address = %d", got)
+		t.Errorf("a valid token from the same address = %d, want 200", got)
 	}
 	if got := log.all(); strings.Count(got, "request refused") != 1 || strings.Contains(got, strings.Repeat("c", 64)) {
-		t.Errorf("the log of 2000 bad tokens of one address, want one line and no token:\n%s", got)
+		t.Errorf("after 2000 invalid tokens from one address, want one log line and no token, got:\n%s", got)
 	}
 }
 
-// Streams are bounded for each caller; one that ends makes room. An account's end when it is revoked.
+// Each caller can open a limited number of streams. An account's streams end when the account is revoked.
 func TestStreams(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, func(o *server.Options) { o.Limits.Streams = 2 })
@@ -145,24 +144,24 @@ func TestStreams(t *testing.T) {
 	c := open("viewer")
 	_ = c.Body.Close()
 	if a.StatusCode != http.StatusOK || b.StatusCode != http.StatusOK || c.StatusCode != http.StatusTooManyRequests {
-		t.Fatalf("three streams where two may be = %d, %d, %d", a.StatusCode, b.StatusCode, c.StatusCode)
+		t.Fatalf("three streams with a limit of two = %d, %d, %d, want 200, 200, 429", a.StatusCode, b.StatusCode, c.StatusCode)
 	}
 	d := open("admin")
 	defer d.Body.Close()
 	if d.StatusCode != http.StatusOK {
-		t.Errorf("another account's = %d", d.StatusCode)
+		t.Errorf("another account's stream = %d, want 200", d.StatusCode)
 	}
 	g.n.Do(&state.RevokeAccount{Name: "viewer"})
 	buf := make([]byte, 4096)
 	for {
 		if _, err := a.Body.Read(buf); err != nil {
-			break // it has ended
+			break // the stream has ended
 		}
 	}
 	_ = a.Body.Close()
 }
 
-// An account of some namespaces learns nothing of others, in lists, events and by name.
+// A limited account learns nothing about other namespaces from lists, events or lookups by name.
 func TestNamespacesAreKeptApart(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
@@ -172,13 +171,13 @@ func TestNamespacesAreKeptApart(t *testing.T) {
 			resp := g.ask(identity{bearer: token}, "GET", "/v1/"+k, "")
 			text := body(t, resp)
 			if resp.StatusCode != http.StatusOK {
-				t.Errorf("%s of %s = %d", k, ns, resp.StatusCode)
+				t.Errorf("%s of %s = %d, want 200", k, ns, resp.StatusCode)
 			}
 			if ns == "other" && !strings.Contains(text, `"items":[]`) {
 				t.Errorf("an account of namespace other sees %s: %s", k, text)
 			}
 			if strings.Contains(text, "node/node-") {
-				t.Errorf("an account of namespace %s sees what happened to nodes", ns)
+				t.Errorf("an account of namespace %s sees the events of nodes", ns)
 			}
 			other[k] = text
 		}
@@ -191,12 +190,12 @@ func TestNamespacesAreKeptApart(t *testing.T) {
 	}
 	for _, name := range []string{cluster, "event-" + cluster, fmt.Sprintf("%016x", 1)} {
 		if resp := g.ask(identity{bearer: g.tokens["here"]}, "GET", "/v1/namespaces/default/events/"+name, ""); resp.StatusCode == http.StatusOK {
-			t.Errorf("an event of the cluster by name = %d", resp.StatusCode)
+			t.Errorf("a limited account's request for a cluster event = %d, want an error", resp.StatusCode)
 		}
 	}
 }
 
-// FuzzRequest feeds paths and Authorization headers: nobody gets in, nothing breaks.
+// FuzzRequest sends arbitrary paths and Authorization headers. None may gain access or cause an internal error.
 func FuzzRequest(f *testing.F) {
 	for _, n := range nasty {
 		f.Add("/v1/namespaces/default/members/"+n, "Bearer "+n)
@@ -214,7 +213,7 @@ func FuzzRequest(f *testing.F) {
 				continue
 			}
 			if resp.StatusCode < 400 || resp.StatusCode >= 500 {
-				t.Errorf("%s %q with %q = %d", method, path, auth, resp.StatusCode)
+				t.Errorf("%s %q with %q = %d, want a client error", method, path, auth, resp.StatusCode)
 			}
 		}
 	})

@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// past is what a cluster has left of a set.
+// past describes what remains of an earlier set in the cluster.
 type past int
 
 const (
@@ -23,7 +23,8 @@ const (
 	pastForgotten // with retained volumes, and without the definition
 )
 
-// prepareAfter prepares a set that has the process now and a volume at dir. Earlier, the set ran the process old with the Program then.
+// prepareAfter prepares a set with the process now and a volume at dir. Earlier, the set ran the process old with the
+// Program then.
 func prepareAfter(p past, then *spec.ProgramSpec, dir string, old, now spec.Exec) (spec.Template, []spec.Problem) {
 	definition := func(e spec.Exec) *spec.StatefulSet {
 		s := setOfImage(e)
@@ -73,7 +74,7 @@ func TestSetWithDataKeepsItsLocaleAndLayout(t *testing.T) {
 			t.Fatalf("case %d: %v", i, errs)
 		}
 		if warned := strings.Contains(fmt.Sprint(problems), "no longer stored"); warned != (c.past == pastForgotten) {
-			t.Errorf("case %d: got %v", i, problems)
+			t.Errorf("case %d: got %v, want a warning only if the earlier definition is no longer stored", i, problems)
 		}
 		env := map[string]string{}
 		for _, v := range tpl.Processes[0].Env {

@@ -19,7 +19,7 @@ func setOfImage(e spec.Exec) *spec.StatefulSet {
 	return s
 }
 
-func TestWhatIsSaidOfImages(t *testing.T) {
+func TestProblemsOfImages(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(1)
@@ -54,7 +54,7 @@ func TestWhatIsSaidOfImages(t *testing.T) {
 	}
 }
 
-// TestNewSupdKeepsRevisions applies again what an older supd has stored: without a built-in Program, or with another text.
+// TestNewSupdKeepsRevisions reapplies a set that an older supd stored without a built-in Program, or with different scripts.
 func TestNewSupdKeepsRevisions(t *testing.T) {
 	t.Parallel()
 	older := programs.For("redis").Spec()
@@ -76,16 +76,16 @@ func TestNewSupdKeepsRevisions(t *testing.T) {
 		}
 		set.Spec.Replicas = new(2)
 		if got := apply(); got != tpl.Hash() {
-			t.Errorf("built in then: %t: revision %s became %s", then != nil, tpl.Hash(), got)
+			t.Errorf("stored with a built-in Program: %t: revision %s became %s, want it unchanged", then != nil, tpl.Hash(), got)
 		}
 		set.Spec.Processes[0].Args = []string{"--appendonly", "yes"}
 		if apply() == tpl.Hash() {
-			t.Errorf("built in then: %t: a changed definition has the old revision", then != nil)
+			t.Errorf("stored with a built-in Program: %t: a changed definition kept the old revision", then != nil)
 		}
 	}
 }
 
-func TestNewTagDoesNotFallToBuiltIn(t *testing.T) {
+func TestNewTagDoesNotFallBackToBuiltIn(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(1)

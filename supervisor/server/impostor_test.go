@@ -12,13 +12,13 @@ import (
 	"supd/supervisor/server"
 )
 
-// nodeRequest is what a node may tell of a node.
+// nodeRequest is a request in which a node reports about a node.
 type nodeRequest struct {
 	path string
 	body any
 }
 
-// nodeRequests are all requests about a node, as if of the node name with this id.
+// nodeRequests returns every kind of request about a node, for the given name and ID.
 func (g *fixture) nodeRequests(name, id string) []nodeRequest {
 	v := g.n.View()
 	run, seq := "r", uint64(1)
@@ -42,8 +42,8 @@ func (g *fixture) tell(id identity, what nodeRequest) *http.Response {
 	return g.ask(id, "POST", what.path, string(b))
 }
 
-// A request about a node is accepted from that node's own certificate, and from nothing and nobody else.
-func TestNodeSpeaksForItselfOnly(t *testing.T) {
+// A request about a node is accepted only with that node's own certificate.
+func TestNodeReportsOnlyAboutItself(t *testing.T) {
 	t.Parallel()
 	var log lines
 	g := newFixture(t, func(o *server.Options) { o.Logger = log.logger() })
@@ -81,42 +81,42 @@ func TestNodeSpeaksForItselfOnly(t *testing.T) {
 	} {
 		for _, what := range g.nodeRequests(lie.name, lie.id) {
 			if lie.by.cert != nil && lie.name == "node-2" && lie.by.header == nil && strings.HasSuffix(what.path, "/report") {
-				continue // it names no id: this one is the node's own
+				continue // a report has no ID, so this one is truthful
 			}
 			before := g.n.View().Index
 			resp := g.tell(lie.by, what)
 			want := http.StatusForbidden
 			if lie.by.name == stranger.name && strings.HasSuffix(what.path, "/report") {
-				want = http.StatusServiceUnavailable // it may not report at all yet
+				want = http.StatusServiceUnavailable // an unregistered node may not report yet
 			}
 			if lie.by.name == stranger.name && lie.by.header != nil {
 				want = http.StatusForbidden
 			}
 			if resp.StatusCode != want {
-				t.Errorf("%s by %s (%v) of node %q, id %s = %d: %s; want %d", what.path, lie.by.name, lie.by.header, lie.name, lie.id, resp.StatusCode, body(t, resp), want)
+				t.Errorf("%s by %s (%v) about node %q, id %s = %d: %s; want %d", what.path, lie.by.name, lie.by.header, lie.name, lie.id, resp.StatusCode, body(t, resp), want)
 			}
 			if got := g.n.View().Index; got != before {
-				t.Errorf("%s by %s of node %q, id %s entered the log", what.path, lie.by.name, lie.name, lie.id)
+				t.Errorf("%s by %s about node %q, id %s was written to the log", what.path, lie.by.name, lie.name, lie.id)
 			}
 		}
 	}
 	if n := strings.Count(log.all(), "rejected a request from a node that claimed to be a different node"); n != 2 {
-		t.Errorf("the two impostors are named %d times in the log, want each once:\n%s", n, log.all())
+		t.Errorf("the two impostors are named %d times in the log, want once each:\n%s", n, log.all())
 	}
 	for _, what := range g.nodeRequests("node-2", two) {
 		if what.path == "/v1/internal/report" {
-			what.body = state.Report{Node: "node-2", Run: "run-2x", Seq: 1} // of the run that was registered just before
+			what.body = state.Report{Node: "node-2", Run: "run-2x", Seq: 1} // the run that the previous request registered
 		}
 		if resp := g.tell(node2, what); resp.StatusCode != http.StatusOK {
-			t.Errorf("%s of itself = %d: %s", what.path, resp.StatusCode, body(t, resp))
+			t.Errorf("%s by a node about itself = %d: %s, want 200", what.path, resp.StatusCode, body(t, resp))
 		}
 	}
 	if resp := g.tell(stranger, g.nodeRequests("node-9", "node-9.00000009")[1]); resp.StatusCode != http.StatusCreated || g.n.View().Node("node-9") == nil {
-		t.Errorf("a new node registers itself = %d: %s", resp.StatusCode, body(t, resp))
+		t.Errorf("a new node's registration = %d: %s, want 201", resp.StatusCode, body(t, resp))
 	}
 }
 
-// counting counts what goes out to other nodes.
+// counting counts the requests that are sent to other nodes.
 type counting struct{ sent int }
 
 func (c *counting) RoundTrip(*http.Request) (*http.Response, error) {
@@ -124,8 +124,8 @@ func (c *counting) RoundTrip(*http.Request) (*http.Response, error) {
 	return nil, http.ErrServerClosed
 }
 
-// What nodes say of themselves is sent on by nobody: it would be the sender's word.
-func TestNodesOwnWordIsNotForwarded(t *testing.T) {
+// A node's request about itself is never forwarded, because it would then carry the forwarding node's certificate.
+func TestNodeRequestsAreNotForwarded(t *testing.T) {
 	t.Parallel()
 	var out counting
 	g := newFixture(t, func(o *server.Options) { o.TransportTo = func(string) http.RoundTripper { return &out } })
@@ -134,7 +134,7 @@ func TestNodesOwnWordIsNotForwarded(t *testing.T) {
 	for _, what := range g.nodeRequests("node-2", "node-2.00000002") {
 		resp := g.tell(node2, what)
 		if text := body(t, resp); resp.StatusCode != http.StatusServiceUnavailable || errorOf(t, []byte(text)).Reason != client.ReasonNoLeader || !strings.Contains(text, "Send the request to node node-3") {
-			t.Errorf("%s at a node that does not lead = %d: %s", what.path, resp.StatusCode, text)
+			t.Errorf("%s on a follower = %d: %s, want 503 with the leader's name", what.path, resp.StatusCode, text)
 		}
 	}
 	for _, rt := range server.Routes() {
@@ -143,6 +143,6 @@ func TestNodesOwnWordIsNotForwarded(t *testing.T) {
 		}
 	}
 	if out.sent != 0 {
-		t.Errorf("%d requests of a node were sent on", out.sent)
+		t.Errorf("%d requests of a node were forwarded, want none", out.sent)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestANewerNodeIsHeard: it may tell more of itself than this version knows.
-func TestANewerNodeIsHeard(t *testing.T) {
+// A newer node can register although it sends fields that this version does not know.
+func TestNewerNodeCanRegister(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(1)

@@ -66,7 +66,7 @@ func TestEveryChangeIsOneLineOfTheJournal(t *testing.T) {
 		lines := j.take()
 		switch {
 		case c.want == "" && len(lines) > 0:
-			t.Errorf("%s %s changes nothing, and logs %q", c.method, c.path, lines)
+			t.Errorf("%s %s changes nothing but logs %q, want no line", c.method, c.path, lines)
 		case c.want == "":
 		case len(lines) != 1 || !strings.Contains(lines[0], "msg=change who=account:admin from=") || !strings.Contains(lines[0], " "+c.want+" reason=ticket result="):
 			t.Errorf("%s %s logs %q, want one line with %q", c.method, c.path, lines, c.want)

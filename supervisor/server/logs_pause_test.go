@@ -17,7 +17,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// pipedAnswer is an answer without a buffer, with the deadlines of a connection.
+// pipedAnswer is an unbuffered ResponseWriter that has the deadlines of a connection.
 type pipedAnswer struct{ net.Conn }
 
 func (pipedAnswer) Header() http.Header { return http.Header{} }
@@ -31,11 +31,12 @@ const longLogSize = 200_000
 
 func (longLog) Logs(context.Context, string, string, client.LogOptions) (io.ReadCloser, error) {
 	r, w := io.Pipe()
-	go func() { _, _ = io.WriteString(w, strings.Repeat("\n", longLogSize)) }() // ends when the log is closed
+	go func() { _, _ = io.WriteString(w, strings.Repeat("\n", longLogSize)) }() // exits when the log is closed
 	return r, nil
 }
 
-// A reader that pauses gets the whole log, even if the member goes meanwhile. It holds up no request that has ended.
+// A reader that pauses gets the whole log, even if the member is removed meanwhile. It cannot block a request that has timed
+// out.
 func TestLogWaitsForItsReader(t *testing.T) {
 	t.Parallel()
 	for pause, want := range map[time.Duration]int{time.Minute: longLogSize, 3 * time.Minute: 0} {
@@ -59,7 +60,7 @@ func TestLogWaitsForItsReader(t *testing.T) {
 			n.Settle()
 			<-time.After(pause)
 			if got, err := io.ReadAll(ours); err != nil || len(got) != want {
-				t.Errorf("after %v: %d bytes, %v; want %d", pause, len(got), err, want)
+				t.Errorf("after a pause of %v: got %d bytes, %v; want %d", pause, len(got), err, want)
 			}
 		})
 	}

@@ -17,7 +17,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// spread is a cluster of three nodes with a set that has no volumes, and a server on each.
+// spread returns a cluster of three nodes, each with a server, that runs a set without volumes.
 func spread(t *testing.T) (n *servertest.Node, asked *client.Client, at map[string]*httptest.Server) {
 	t.Helper()
 	n = servertest.New("node-1")
@@ -39,7 +39,7 @@ func spread(t *testing.T) (n *servertest.Node, asked *client.Client, at map[stri
 	return n, asked, at
 }
 
-// memberOn is a member of the set on a node.
+// memberOn returns the name of a member on the given node.
 func memberOn(t *testing.T, n *servertest.Node, node string) string {
 	t.Helper()
 	for m := range n.View().NodeMembers(node) {
@@ -59,13 +59,12 @@ func followLog(t *testing.T, c *client.Client, member string) *bufio.Reader {
 	t.Cleanup(func() { cancel(); _ = body.Close() })
 	r := bufio.NewReader(body)
 	if line, err := r.ReadString('\n'); err != nil || !strings.HasSuffix(line, "three\n") {
-		t.Fatalf("the log begins with %q, %v", line, err)
+		t.Fatalf("the log begins with %q, %v, want its last line", line, err)
 	}
 	return r
 }
 
-// TestFollowedLogMovesWithItsMember: it goes on with what the member writes where it is now, and not with what an
-// earlier life has left there.
+// A followed log continues with the member's output on its new node. It skips the output of an earlier start there.
 func TestFollowedLogMovesWithItsMember(t *testing.T) {
 	t.Parallel()
 	for _, from := range []string{"node-1", "node-2"} {
@@ -80,14 +79,14 @@ func TestFollowedLogMovesWithItsMember(t *testing.T) {
 				t.Fatalf("%s is still on %s", member, now)
 			}
 			if line, err := r.ReadString('\n'); err != nil || !strings.HasPrefix(line, "default/"+member+" main since 1970-01-01T00:59:") {
-				t.Errorf("after the move the log says %q, %v", line, err)
+				t.Errorf("after the move: got the line %q, %v, want only output since the move", line, err)
 			}
 		})
 	}
 }
 
-// TestFollowedLogSaysThatItBrokeOff: an end by itself would look like the end of the member.
-func TestFollowedLogSaysThatItBrokeOff(t *testing.T) {
+// An interrupted log ends with an error. Otherwise, the reader would conclude that the member has exited.
+func TestFollowedLogReportsAnInterruption(t *testing.T) {
 	t.Parallel()
 	n, c, at := spread(t)
 	member := memberOn(t, n, "node-2")
@@ -95,12 +94,12 @@ func TestFollowedLogSaysThatItBrokeOff(t *testing.T) {
 	at["node-2"].CloseClientConnections()
 	_, err := io.Copy(io.Discard, r)
 	if spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "the log stream of member "+member+" was interrupted: node node-2 stopped responding") {
-		t.Errorf("when supd on its node is killed the log ends with %v", err)
+		t.Errorf("after supd on the member's node was killed: got %v, want an error that the stream was interrupted", err)
 	}
 }
 
-// TestFollowedLogSaysThatSupdEnds: a daemon that ends in order ends the contexts of its requests first.
-func TestFollowedLogSaysThatSupdEnds(t *testing.T) {
+// A daemon that shuts down gracefully first cancels the contexts of its requests.
+func TestFollowedLogReportsShutdown(t *testing.T) {
 	t.Parallel()
 	n, _, _ := spread(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -120,7 +119,7 @@ func TestFollowedLogSaysThatSupdEnds(t *testing.T) {
 	cancel()
 	for node, r := range logs {
 		if _, err := io.Copy(io.Discard, r); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "supd on node node-1 is shutting down") {
-			t.Errorf("the log of a member on %s ends with %v", node, err)
+			t.Errorf("the log of a member on %s ended with %v, want an error that supd is shutting down", node, err)
 		}
 	}
 }

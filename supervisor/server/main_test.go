@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// serve starts a server on a pretended node, with its Run, and a client of it.
+// serve runs a server on a fake node, and returns a client for it.
 func serve(t *testing.T, n *servertest.Node) (*client.Client, *httptest.Server) {
 	t.Helper()
 	return serveBehind(t, n, servertest.Trusting)

@@ -25,7 +25,7 @@ const manual = "../../configs/docs/reference/"
 
 var bodyWord = regexp.MustCompile(`body (\{(?:[^{}]|\{[^{}]*\})*\})`)
 
-// TestAPIPage keeps the manual's page of the API what the routes are.
+// TestAPIPage checks that the manual's API page matches the routes.
 func TestAPIPage(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
@@ -33,7 +33,7 @@ func TestAPIPage(t *testing.T) {
 	for _, rt := range server.Routes() {
 		internal := rt.Access == server.NodeOnly || strings.HasPrefix(rt.Pattern, "/v1/internal/")
 		if internal != (rt.Does == "") {
-			t.Errorf("%s %s: %q is said of it; the routes of nodes alone have nothing", rt.Method, rt.Pattern, rt.Does)
+			t.Errorf("%s %s has the description %q, want one for every public route and none for internal routes", rt.Method, rt.Pattern, rt.Does)
 		}
 		if !internal {
 			fmt.Fprintf(&b, "| %s | `%s` | %s | %s |\n", rt.Method, rt.Pattern, cmp.Or(string(rt.Role()), "none"), bodyWord.ReplaceAllString(rt.Does, "body `$1`"))
@@ -42,8 +42,8 @@ func TestAPIPage(t *testing.T) {
 	manualtest.Printed(t, *update, manual+"api.md", "routes", b.String())
 }
 
-// TestReasonPage keeps the manual's page of reasons what the table and the code say, and the table complete: all that a
-// member or set can wait for or suffer from has one row.
+// TestReasonPage checks that the manual's page of reasons matches the table and the code. It also checks that the table has
+// a row for every reason why a member or set can wait or fail.
 func TestReasonPage(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
@@ -77,11 +77,11 @@ func TestReasonPage(t *testing.T) {
 	manualtest.Printed(t, *update, manual+"reasons.md", "refusals", saidTable("Reason", s.said["refuse"], s.said["refused"]))
 }
 
-// said is a word with the text that goes with it.
+// said is a reason with its message.
 type said struct{ word, text string }
 
 type source struct {
-	said   map[string][]said // by the function that says it
+	said   map[string][]said // by the name of the function that reports the reason
 	consts map[string]string
 	of     map[string]string // the file of a constant
 }
@@ -127,7 +127,7 @@ func readSource(t *testing.T, dirs ...string) source {
 	return s
 }
 
-// call notes what a call says: a word, followed by a text.
+// call records the reason and the message that a call passes as consecutive arguments.
 func (s source) call(c *ast.CallExpr) {
 	name := nameOf(c.Fun)
 	if !slices.Contains([]string{"wait", "waitOn", "event", "warn", "refuse", "refused"}, name) {
@@ -157,7 +157,7 @@ func nameOf(e ast.Expr) string {
 	return ""
 }
 
-// literal is the text of a string, also one that is written in pieces.
+// literal returns the text of a string literal, or of a concatenation of string literals.
 func literal(e ast.Expr) (string, bool) {
 	switch e := e.(type) {
 	case *ast.BasicLit:
@@ -173,7 +173,7 @@ func literal(e ast.Expr) (string, bool) {
 
 var verb = regexp.MustCompile(`%[-+#0-9.]*[a-zA-Z]`)
 
-// saidTable has for each word what is said with it.
+// saidTable returns a Markdown table with the messages of each reason.
 func saidTable(head string, lists ...[]said) string {
 	texts := map[string][]string{}
 	for _, s := range slices.Concat(lists...) {
@@ -206,7 +206,7 @@ func reasonWords(t *testing.T, comment string) (words []string) {
 	block, _, _ = strings.Cut(block, "\n)")
 	for _, m := range reasonConst.FindAllStringSubmatch(block, -1) {
 		if m[1] != m[2] {
-			t.Errorf("spec.Reason%s is %q", m[1], m[2])
+			t.Errorf("spec.Reason%s is %q, want the same word as in its name", m[1], m[2])
 		}
 		words = append(words, m[2])
 	}

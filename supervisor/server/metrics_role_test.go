@@ -44,10 +44,10 @@ func TestTheMetricsRoleWaitsForOlderNodes(t *testing.T) {
 	g := newTeams(t)
 	account := &state.PutAccount{Name: "prometheus", Role: spec.RoleMetrics}
 	if _, err := g.n.View().Fit(account); err != nil {
-		t.Errorf("with current nodes: %v", err)
+		t.Errorf("with current nodes: got %v, want no error", err)
 	}
 	g.addOldNode()
 	if _, err := g.n.View().Fit(account); err == nil || err.Reason != spec.ReasonNodeTooOld {
-		t.Errorf("with an older node: %v", err)
+		t.Errorf("with an older node: got %v, want NodeTooOld", err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestForbiddenNodes: a definition that members run on nodes that it does not allow says so when it is planned and
-// applied, with what becomes of them; so does explain.
+// If a definition no longer allows the nodes of running members, plan, apply and explain all report this, and describe what
+// happens to those members.
 func TestForbiddenNodes(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -52,15 +52,15 @@ func TestForbiddenNodes(t *testing.T) {
 			t.Errorf("%s: explain web-1: %+v, %v; want the rule %q and the command %q", c.name, x, err, c.rule, c.advice)
 		}
 		if x, err = api.Explain(t.Context(), client.Members, spec.DefaultNS, "web-2"); err != nil || x.Rule != "the actual state matches the desired state" {
-			t.Errorf("%s: explain web-2, on a node that is allowed: %+v, %v", c.name, x, err)
+			t.Errorf("%s: explain web-2, on an allowed node: got %+v, %v, want no problem", c.name, x, err)
 		}
 		if x, err = api.Explain(t.Context(), client.StatefulSets, spec.DefaultNS, "web"); err != nil || !strings.Contains(strings.Join(x.Details, "\n"), "web-0 is on a node that the definition does not allow") {
-			t.Errorf("%s: explain web: %+v, %v", c.name, x, err)
+			t.Errorf("%s: explain web: got %+v, %v, want a detail about the node of web-0", c.name, x, err)
 		}
 	}
 }
 
-// TestNodeLabelsInTemplates: a label that every node has may be named; one that a node lacks is warned of.
+// A template may refer to a label that every node has. If a node lacks the label, apply warns about it.
 func TestNodeLabelsInTemplates(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -79,11 +79,11 @@ func TestNodeLabelsInTemplates(t *testing.T) {
 	}
 	n.Do(&state.LabelNode{Name: "node-1", Set: map[string]string{"rack": "a"}})
 	if got := warned(); !strings.Contains(got, "node.labels.rack, but node node-2 does not have that label") || !strings.Contains(got, `lookup(node.labels, "rack", "")`) {
-		t.Errorf("while node-2 lacks it: %q", got)
+		t.Errorf("while node-2 lacks the label: got %q, want a warning that suggests lookup", got)
 	}
 	n.Do(&state.LabelNode{Name: "node-2", Set: map[string]string{"rack": "b"}})
 	if got := warned(); got != "" {
-		t.Errorf("when all have it: %q", got)
+		t.Errorf("when all nodes have the label: got %q, want no warning", got)
 	}
 }
 
@@ -96,6 +96,6 @@ func TestApplyWarnsOfASetThatNoNodeCanTake(t *testing.T) {
 	set.Spec.Placement.NodeSelector = map[string]string{"disk": "ssd"}
 	_, res, err := api.PutStatefulSet(t.Context(), set, client.WriteOptions{})
 	if err != nil || !strings.Contains(strings.Join(res.Warnings, "\n"), "no node has the required labels") {
-		t.Errorf("%v, %v", res.Warnings, err)
+		t.Errorf("got %v, %v, want a warning that no node has the labels", res.Warnings, err)
 	}
 }

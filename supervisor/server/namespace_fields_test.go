@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// refusedField is a definition that a limited account may not apply, until its namespace has the rules allow.
+// refusedField is a definition that a limited account may apply only after its namespace gets the rules in allow.
 type refusedField struct{ fields, definition, rule, allow string }
 
 const hostMount = "mount \"h\" {\nhost_path = \"/srv/a\"\nmount_path = \"/h\"\n}"
@@ -116,7 +116,7 @@ func refusedFields() []refusedField {
 	return rows
 }
 
-// otherFields are the fields that no rule refuses in a definition, by the reason why none need to.
+// otherFields lists the fields that no rule refuses, grouped by the reason why they are harmless.
 var otherFields = map[string]string{
 	"replication commands run as their process, and choose among the set's own members": `StatefulSetSpec.Failover FailoverSpec.After
 		FailoverSpec.Automatic FailoverSpec.Synchronous FailoverSpec.PasswordSecret Process.Replication Replication.Rejoin Replication.Follow
@@ -176,7 +176,7 @@ func TestFieldsThatReachTheHostNeedARule(t *testing.T) {
 	}
 }
 
-func TestATeamsOrdinaryManifestsNeedNoRule(t *testing.T) {
+func TestOrdinaryManifestsNeedNoRule(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{
 		manifest("securityContext: {runAsNonRoot: true}", "securityContext: {capabilities: {drop: [NET_RAW]}}"),
@@ -205,7 +205,7 @@ func TestBuiltInProgramsRunAsATeamsOwnUser(t *testing.T) {
 	}
 }
 
-func TestAHostPathWithoutRulesTakesAnAdmin(t *testing.T) {
+func TestHostPathWithoutRulesNeedsAnAdmin(t *testing.T) {
 	t.Parallel()
 	g := newTeams(t)
 	g.refused(g.apply(g.operator, app("", hostMount)), "A cluster admin must either apply the set")
@@ -227,7 +227,7 @@ func TestEveryFieldIsRefusedOrHarmless(t *testing.T) {
 	fieldsOf(reflect.TypeFor[spec.ProgramSpec](), hasRow)
 	for _, field := range strings.Fields(listed) {
 		if _, exists := hasRow[field]; !exists {
-			t.Errorf("%s has a row, and is no field", field)
+			t.Errorf("%s is listed, but no such field exists", field)
 		}
 		hasRow[field] = true
 	}
@@ -238,7 +238,7 @@ func TestEveryFieldIsRefusedOrHarmless(t *testing.T) {
 	}
 }
 
-// fieldsOf enters all fields of a type and of the types in it, as "Type.Field".
+// fieldsOf adds all fields of a type and of its nested types to the map, as "Type.Field".
 func fieldsOf(t reflect.Type, into map[string]bool) {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map:

@@ -43,7 +43,7 @@ func app(set, process string) string {
 
 func shop(rules string) string { return "namespace \"shop\" {\n" + rules + "\n}\n" }
 
-// apply applies definitions in namespace shop, and lets the cluster follow.
+// apply applies definitions in namespace shop, and lets the cluster settle.
 func (g *teams) apply(c *client.Client, text string) (err error) {
 	g.Helper()
 	name := "test.hcl"
@@ -65,7 +65,7 @@ func (g *teams) apply(c *client.Client, text string) (err error) {
 			o.Metadata.Namespace, o.Spec.MinReady = "shop", new(spec.Duration)
 			_, planned := c.Preview(g.Context(), client.PreviewRequest{StatefulSet: o}, client.WriteOptions{})
 			if _, _, err = c.PutStatefulSet(g.Context(), o, client.WriteOptions{}); (planned == nil) != (err == nil) {
-				g.Errorf("plan says %v, and apply %v", planned, err)
+				g.Errorf("plan returned %v, but apply returned %v", planned, err)
 			}
 		}
 		if err != nil {
@@ -137,7 +137,7 @@ func TestATeamsSetKeepsItsNamespacesUser(t *testing.T) {
 	g.taken(g.apply(g.team, app("", `user = "root"`)))
 }
 
-func TestATeamHasNoWayIntoARootSet(t *testing.T) {
+func TestTeamCannotEnterARootSet(t *testing.T) {
 	t.Parallel()
 	g := newTeams(t)
 	g.taken(g.apply(g.admin, app("replicas = 2", "")))
@@ -157,14 +157,14 @@ func TestATeamHasNoWayIntoARootSet(t *testing.T) {
 	g.refused(g.undo(), "runs as user root")
 }
 
-func TestATeamsProgramIsHeldToTheRulesInAnAdminsSet(t *testing.T) {
+func TestTeamProgramObeysTheRulesInAnAdminsSet(t *testing.T) {
 	t.Parallel()
 	g := newTeams(t)
 	g.taken(g.apply(g.team, "program \"db\" {\ninit \"first\" {\nuser = \"root\"\ncommand = [\"true\"]\n}\n}"))
 	g.refused(g.apply(g.admin, app("", `image = "db"`)), "first runs as user root")
 }
 
-func TestRulesAreTheAdminsAndHoldForEverybody(t *testing.T) {
+func TestOnlyAdminsSetRulesAndAllObeyThem(t *testing.T) {
 	t.Parallel()
 	g := newTeams(t)
 	g.refused(g.apply(g.team, shop("privileged = true")), "is cluster-wide")
@@ -174,13 +174,13 @@ func TestRulesAreTheAdminsAndHoldForEverybody(t *testing.T) {
 	g.taken(g.apply(g.team, app("", `user = "games"`)))
 	seen, _, err := client.List[spec.Namespace](t.Context(), g.team, client.Namespaces, client.ReadOptions{})
 	if err != nil || len(seen) != 1 || seen[0].Metadata.Name != "shop" {
-		t.Errorf("the team sees %+v, %v", seen, err)
+		t.Errorf("the team sees %+v, %v, want only namespace shop", seen, err)
 	}
 	g.taken(g.apply(g.admin, shop("")))
 	_, err = g.admin.RestartSet(t.Context(), "shop", "app", client.RestartRequest{}, client.WriteOptions{})
 	g.refused(err, "runs as user games")
 	if st, err := g.admin.Cluster(t.Context()); err != nil || len(st.Open) != 1 || !strings.Contains(st.Open[0].What, "shop/app") {
-		t.Errorf("cluster status: %+v, %v", st, err)
+		t.Errorf("got the cluster status %+v, %v, want it to list shop/app as violating its rules", st, err)
 	}
 }
 
@@ -194,12 +194,12 @@ func TestANamespaceHasItsNodes(t *testing.T) {
 	g.taken(g.apply(g.team, app("replicas = 3", "")))
 	for ordinal := range 3 {
 		if m := g.n.View().Member("shop", "app", ordinal); m == nil || m.Node != "node-2" {
-			t.Errorf("member %d is %+v", ordinal, m)
+			t.Errorf("member %d is %+v, want it on node-2", ordinal, m)
 		}
 	}
 }
 
-func TestATeamsSetFromBeforeThePoolGoesOn(t *testing.T) {
+func TestTeamSetOlderThanThePoolKeepsWorking(t *testing.T) {
 	t.Parallel()
 	g := newTeams(t)
 	g.taken(g.apply(g.team, app(`network { mode = "Node" }`, "")))
@@ -250,7 +250,7 @@ func TestANamespaceAboveItsQuotaOnlyShrinks(t *testing.T) {
 	g.refused(g.deleteAndUndelete(), "quota.memory")
 }
 
-func TestViewersSeeNoValuesOfEnv(t *testing.T) {
+func TestViewersCannotSeeEnvValues(t *testing.T) {
 	t.Parallel()
 	g := newTeams(t)
 	const env = "env = { PASSWORD = \"sesame\" }\n"
@@ -267,7 +267,7 @@ func TestViewersSeeNoValuesOfEnv(t *testing.T) {
 			g.taken(err)
 			for _, got := range []json.RawMessage{list, first.Object} {
 				if strings.Contains(string(got), "sesame") != (c == g.team) {
-					t.Errorf("%s, as a viewer: %v: %s", r, c == g.viewer, got)
+					t.Errorf("%s (viewer: %v): got %s, want the value shown to the team and hidden from a viewer", r, c == g.viewer, got)
 				}
 			}
 		}
@@ -275,6 +275,6 @@ func TestViewersSeeNoValuesOfEnv(t *testing.T) {
 	seen, _, err := client.Get[spec.StatefulSet](t.Context(), g.viewer, client.StatefulSets, "shop", "app", client.ReadOptions{})
 	g.taken(err)
 	if _, _, err := g.team.PutStatefulSet(t.Context(), seen, client.WriteOptions{}); spec.CodeOf(err) != spec.CodeInvalid {
-		t.Errorf("what a viewer saw is applied: %v", err)
+		t.Errorf("applying a definition with hidden values: got %v, want Invalid", err)
 	}
 }

@@ -88,7 +88,7 @@ func bareCluster() *servertest.Node {
 	return bare
 }
 
-// TestNoListIsNull sends every route for every object of several clusters. Changes are dry runs.
+// TestNoListIsNull requests every route for every object of several clusters. Changes are dry runs.
 func TestNoListIsNull(t *testing.T) {
 	t.Parallel()
 	lists := listNames(t)
@@ -118,7 +118,7 @@ func TestNoListIsNull(t *testing.T) {
 				}
 			}
 			if answers < 20 {
-				t.Errorf("only %d requests succeeded", answers)
+				t.Errorf("only %d requests succeeded, want at least 20", answers)
 			}
 		})
 	}

@@ -69,7 +69,7 @@ func checkJSON(schema *openapi3.SchemaRef, text []byte) error {
 	return schema.Value.VisitJSON(v)
 }
 
-// TestOpenAPIDescribesTheResponses sends every route for the objects of two clusters. Changes are dry runs.
+// TestOpenAPIDescribesTheResponses requests every route for the objects of two clusters. Changes are dry runs.
 func TestOpenAPIDescribesTheResponses(t *testing.T) {
 	t.Parallel()
 	_, story := serve(t, servertest.Story())
@@ -112,7 +112,7 @@ func TestOpenAPIDescribesTheResponses(t *testing.T) {
 		}
 	}
 	if len(succeeded) < 50 {
-		t.Errorf("only %d operations succeeded", len(succeeded))
+		t.Errorf("only %d operations succeeded, want at least 50", len(succeeded))
 	}
 }
 

@@ -58,14 +58,14 @@ func TestNamespaceUserAndLowPorts(t *testing.T) {
 	set := servertest.Web(1)
 	set.Metadata.Namespace, set.Spec.Processes[0].User = "blog", "supd-blog"
 	if tpl, _ := server.PrepareSet(n.View(), set, func(string) *spec.ProgramSpec { return nil }); tpl.Processes[0].User != spec.NamespaceUser("blog") {
-		t.Errorf("the user is %s", tpl.Processes[0].User)
+		t.Errorf("the user is %s, want the namespace's user", tpl.Processes[0].User)
 	}
 	for port, warns := range map[int]bool{80: true, 8080: false} {
 		set = servertest.Web(1)
 		set.Metadata.Namespace = "blog"
 		set.Spec.Processes = []spec.Process{{Name: "main", Exec: spec.Exec{Image: "nginx"}, Ports: []spec.Port{{Name: "http", Port: port}}}}
 		if _, problems := server.PrepareSet(n.View(), set, func(string) *spec.ProgramSpec { return nil }); strings.Contains(fmt.Sprint(problems), "NET_BIND_SERVICE") != warns {
-			t.Errorf("port %d: got %v", port, problems)
+			t.Errorf("port %d: got %v, want a warning about NET_BIND_SERVICE only for a low port", port, problems)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestApplyNamesMissingControllersAndTools(t *testing.T) {
 		}
 		got := fmt.Sprint(out[0].Warnings)
 		if !strings.Contains(got, want) || !strings.Contains(got, "not installed on node-1: nc. To install them, run on each node: apt-get install netcat-openbsd") {
-			t.Errorf("optional limits %t: got %s", optional, got)
+			t.Errorf("optional limits %t: got %s, want warnings about the limits and about nc", optional, got)
 		}
 	}
 }

@@ -80,9 +80,9 @@ func TestStatusNamesMembersOfAForgottenPool(t *testing.T) {
 	v = v.RecoveredFromFile("again", "test", n.Now())
 	const title = "web-0 has an address outside the pool"
 	if got := apply(&state.Report{Node: m.Node, Run: v.Node(m.Node).Run, Seq: 1 << 20, Running: []state.RunningMember{running}}); !strings.Contains(got, title) {
-		t.Errorf("after the recovery: %s", got)
+		t.Errorf("after the recovery: got %s, want a problem about the address outside the pool", got)
 	}
 	if got := apply(&state.SetAddressPool{Pool: spec.AddressPool{IPv4: "10.77.0.128/27"}, Adopted: true}); strings.Contains(got, title) {
-		t.Errorf("with the pool: %s", got)
+		t.Errorf("after the pool was configured again: got %s, want no problem about the address", got)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestPreviewOnce: plan says in which members a step that is to run once does not run, for they have data.
+// A plan names the members that skip a run-once init step because they already have data.
 func TestPreviewOnce(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -34,22 +34,22 @@ func TestPreviewOnce(t *testing.T) {
 	}
 	const not = "It will be skipped on the members that already have data: "
 	if got := notes(set("create", "data")); strings.Contains(got, not) {
-		t.Errorf("of a new set: %s", got)
+		t.Errorf("for a new set: got %s, want no note about a skipped step", got)
 	}
 	n.Put(set("create", "data"))
 	n.Settle()
 	if got := notes(set("make", "data")); !strings.Contains(got, "init step make") || !strings.Contains(got, not+"web-0, web-1") {
-		t.Errorf("of one that is renamed: %s", got)
+		t.Errorf("for a renamed step: got %s, want a note that web-0 and web-1 skip it", got)
 	}
 	if got := notes(set("create", "data")); strings.Contains(got, not) {
-		t.Errorf("of one that stays: %s", got)
+		t.Errorf("for an unchanged step: got %s, want no note about a skipped step", got)
 	}
 	other := set("create", "data")
 	other.Spec.Volumes[0].Mode = "0750"
 	if got := notes(other); !strings.Contains(got, "To change them for data-web-0, data-web-1, run") {
-		t.Errorf("of another mode: %s", got)
+		t.Errorf("for a changed mode: got %s, want a note about the existing volumes", got)
 	}
 	if got := notes(set("make", "data", "log")); strings.Contains(got, not) {
-		t.Errorf("of one for a new volume: %s", got)
+		t.Errorf("for a step that uses a new volume: got %s, want no note about a skipped step", got)
 	}
 }

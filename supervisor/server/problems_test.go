@@ -36,7 +36,7 @@ func (s webShop) put(change func(*spec.StatefulSet)) {
 	s.Settle()
 }
 
-// rest lets a minute pass, in which all is done that can be.
+// rest advances the time by a minute, and lets the cluster settle along the way.
 func (s webShop) rest() {
 	for range 4 {
 		s.Settle()
@@ -49,7 +49,7 @@ func (s webShop) roll() {
 	s.put(func(set *spec.StatefulSet) { set.Spec.Processes[0].Command = []string{"/bin/new"} })
 }
 
-// rollBroken begins a rollout whose first member does not get ready.
+// rollBroken starts a rollout whose first member does not become ready.
 func (s webShop) rollBroken() {
 	s.Sleep("node-3", true)
 	s.roll()
@@ -67,12 +67,12 @@ func (s webShop) lose(node string) {
 	}
 }
 
-// unreported has a node send heartbeats without reporting its members.
+// unreported makes a node send heartbeats without reporting its members.
 func (s webShop) unreported(node string, lasting time.Duration) {
 	s.SetKnown(known.Facts{Doubts: []client.Doubt{{Node: node, Reason: spec.ReasonNotReported, Since: s.Now().Add(-lasting)}}})
 }
 
-// crash has a member crash repeatedly. It is ready for half a minute before each crash.
+// crash makes a member crash repeatedly. The member is ready for half a minute before each crash.
 func (s webShop) crash(name string, times int) {
 	seen := s.member(name).Seen
 	for range times {
@@ -301,7 +301,7 @@ func TestProblems(t *testing.T) {
 			for _, r := range p.Remedies {
 				fmt.Fprintf(&out, "  $ %s\n", r.Command)
 				if r.Effect == "" {
-					t.Errorf("%s: %s has no effect", story.name, r.Command)
+					t.Errorf("%s: the remedy %s has no description of its effect", story.name, r.Command)
 				}
 			}
 		}
@@ -341,7 +341,7 @@ func TestFullDiskIsTheCause(t *testing.T) {
 	rd := explain.Reading{View: s.View(), Now: s.Now(), Known: s.Known(nil, s.Now())}
 	own := client.Measured{Volumes: map[string]client.VolumeStats{"shop/data-web-0": {Disk: &client.DiskStats{SizeBytes: 1 << 30}}}}
 	if got := explain.Problems(rd, explain.Scope{}, explain.Checkup{"node-1": {Measured: own}}).Items; len(got) != 1 || got[0].Title != "the disk used by data-web-0 is full" {
-		t.Errorf("with a full disk mounted at the volume got %+v", got)
+		t.Errorf("with a full disk mounted at the volume: got %+v, want one problem about that disk", got)
 	}
 	for free, want := range map[int64]string{
 		0:        "the disk used by node-1 is full: 1;",
@@ -368,7 +368,7 @@ func TestEveryAdvisedCommandHasAnEffect(t *testing.T) {
 	}
 }
 
-// BenchmarkProblems has 1000 sets of three on 100 nodes, of which five are lost.
+// BenchmarkProblems uses 1000 sets of three members on 100 nodes, five of which are lost.
 func BenchmarkProblems(b *testing.B) {
 	s := webShop{servertest.New("node-1")}
 	s.Form(100)

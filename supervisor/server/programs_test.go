@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestProgramInUse: changing a Program names the sets that use it, and applying such a set says that the Program has
-// changed; and it is not deleted under them.
+// Changing a Program warns about the sets that use it, and applying such a set warns that the Program has changed. A Program
+// that is in use cannot be deleted.
 func TestProgramInUse(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -44,40 +44,40 @@ func TestProgramInUse(t *testing.T) {
 	}
 	const changed = "changes made to Program mysql:5.7 since the set was last applied"
 	if got := put("one"); got != "" {
-		t.Errorf("a Program that nobody uses: %s", got)
+		t.Errorf("creating an unused Program: got %s, want no warning", got)
 	}
 	if got := apply() + plan(); got != "" {
-		t.Errorf("a set with a Program that has not changed: %s", got)
+		t.Errorf("a set whose Program has not changed: got %s, want no warning", got)
 	}
 	if got := put("one"); got != "" {
-		t.Errorf("a Program that stays as it is: %s", got)
+		t.Errorf("applying an unchanged Program: got %s, want no warning", got)
 	}
 	if got := put("two"); !strings.Contains(got, "is used by db. A set picks up the change only when you apply the set again") {
-		t.Errorf("a Program in use is changed: %q", got)
+		t.Errorf("changing a Program in use: got %q, want a warning that names the set", got)
 	}
 	if got := plan(); !strings.Contains(got, changed) {
-		t.Errorf("plan says %q, want %q", got, changed)
+		t.Errorf("plan warns %q, want %q", got, changed)
 	}
 	if got := apply(); !strings.Contains(got, changed) {
-		t.Errorf("apply says %q, want %q", got, changed)
+		t.Errorf("apply warns %q, want %q", got, changed)
 	}
 	if got := plan(); got != "" {
-		t.Errorf("once it has followed: %s", got)
+		t.Errorf("after the set was applied again: got %s, want no warning", got)
 	}
 
 	_, err := api.Delete(t.Context(), client.Programs, spec.DefaultNS, "mysql:5.7", client.WriteOptions{})
 	if e, ok := errors.AsType[*spec.Error](err); !ok || e.Code != spec.CodeRefused || !strings.Contains(e.Message, "db") {
-		t.Errorf("deleted in use: %v, want a refusal that names the set", err)
+		t.Errorf("deleting a Program in use: got %v, want a refusal that names the set", err)
 	}
 	if _, err := api.Delete(t.Context(), client.StatefulSets, spec.DefaultNS, "db", client.WriteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := api.Delete(t.Context(), client.Programs, spec.DefaultNS, "mysql:5.7", client.WriteOptions{}); err != nil {
-		t.Errorf("when its set is being deleted: %v", err)
+		t.Errorf("deleting the Program of a set that is being deleted: got %v, want no error", err)
 	}
 }
 
-// imaged is a set whose process is what a Program says.
+// imaged returns a set whose process comes from a Program.
 func imaged() *spec.StatefulSet {
 	return &spec.StatefulSet{
 		Metadata: spec.Meta{Namespace: spec.DefaultNS, Name: "db"},

@@ -109,12 +109,12 @@ func TestAFullPoolNamesItsHoldersToAdminsOnly(t *testing.T) {
 		t.Errorf("the admin sees neither the holder nor the command: %s", got)
 	}
 	if got := seenBy(g.team); strings.Contains(got, "hoard") || !strings.Contains(got, "Other namespaces use 14 of the addresses") {
-		t.Errorf("the team sees: %s", got)
+		t.Errorf("the team sees %s, want the number of used addresses without their holder", got)
 	}
 	st, err := g.admin.Cluster(t.Context())
 	g.taken(err)
 	if got := fmt.Sprintf("%+v", st); !strings.Contains(got, "Size:14 Held:14 Holders:[other/hoard holds 14") {
-		t.Errorf("the cluster's status is %s", got)
+		t.Errorf("got the cluster status %s, want it to name the holder of the addresses", got)
 	}
 }
 

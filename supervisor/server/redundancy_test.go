@@ -42,12 +42,12 @@ func TestRedundancyWarnings(t *testing.T) {
 			got += p.Severity + " " + p.Reason + ";"
 		}
 		if got != c.want {
-			t.Errorf("%+v: got %q", c, got)
+			t.Errorf("%+v: got %q, want %q", c, got, c.want)
 		}
 	}
 }
 
-func TestAbandonSaysWhereTheMemberLands(t *testing.T) {
+func TestAbandonReportsTheMembersNewNode(t *testing.T) {
 	t.Parallel()
 	s := newShop()
 	s.lose("node-2")
@@ -59,7 +59,7 @@ func TestAbandonSaysWhereTheMemberLands(t *testing.T) {
 		}
 	}
 	if s.Settle(); s.member("web-1").Node != "node-1" {
-		t.Errorf("web-1 is on %s", s.member("web-1").Node)
+		t.Errorf("web-1 is on %s, want node-1", s.member("web-1").Node)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestListOfNodesMarksAVoterThatCannotVote(t *testing.T) {
 	s.SetStatus(func(r *explain.NodeReport) { r.Trouble, r.NoVote = "its disk is full", true })
 	nodes, _, err := client.List[spec.Node](t.Context(), s.clientOf(t, anyViewer), client.Nodes, client.ReadOptions{})
 	if err != nil || nodes[0].Status.CanVote == nil || *nodes[0].Status.CanVote {
-		t.Errorf("got %+v, %v", nodes, err)
+		t.Errorf("got %+v, %v, want node-1 marked as unable to vote", nodes, err)
 	}
 }
 
@@ -115,18 +115,18 @@ func TestExplainNamesAFullDisk(t *testing.T) {
 		return explain.Checkup{"node-1": {Measured: client.Measured{Node: full}}}
 	})
 	if !strings.Contains(fmt.Sprint(x.Details), "the disk used by node-1 is full") {
-		t.Errorf("got %q", x.Details)
+		t.Errorf("got %q, want a detail about the full disk", x.Details)
 	}
 }
 
-func TestTeamIsToldWhatToAskFor(t *testing.T) {
+func TestTeamLearnsWhatToAskAnAdminFor(t *testing.T) {
 	t.Parallel()
 	s := newShop()
 	s.put(func(set *spec.StatefulSet) { set.Spec.Replicas, set.Spec.Placement.MaxPerNode = new(4), 1 })
 	api := s.clientOf(t, server.Caller{Who: "bob", Role: spec.RoleViewer, Namespaces: []string{"shop"}})
 	x, err := api.Explain(t.Context(), client.Members, "shop", "web-3")
 	if err != nil || x.Command != "" || !strings.Contains(x.Next, "administrator to add, label or uncordon a node") {
-		t.Errorf("got %+v, %v", x, err)
+		t.Errorf("got %+v, %v, want advice to ask an administrator and no command", x, err)
 	}
 }
 

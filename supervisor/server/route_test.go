@@ -58,7 +58,7 @@ func request(t *testing.T, method, url string, header map[string]string, body st
 	return httpDo(t, req)
 }
 
-// TestEveryRoute walks the table: its rules hold for every line.
+// TestEveryRoute checks the rules that hold for every line of the route table.
 func TestEveryRoute(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -68,15 +68,15 @@ func TestEveryRoute(t *testing.T) {
 	for _, rt := range server.Routes() {
 		key := rt.Method + " " + rt.Pattern
 		if seen[key] {
-			t.Errorf("%s stands twice in the table", key)
+			t.Errorf("%s appears twice in the table", key)
 		}
 		seen[key] = true
 		if rt.Access == server.Write && !rt.Leader {
-			t.Errorf("%s becomes a log entry and must be the leader's", key)
+			t.Errorf("%s writes a log entry, so it must run on the leader", key)
 		}
-		// A joining node shows a token in its request.
+		// A joining node presents a token in the body of its request.
 		if rt.Method != http.MethodGet && rt.Pattern != "/v1/join" && (rt.Access == server.Open || rt.Access == server.Read) {
-			t.Errorf("%s changes something: its access must be more than Read", key)
+			t.Errorf("%s makes a change, so it must require more than Read access", key)
 		}
 		url := hs.URL + fill(rt.Pattern)
 		for what, header := range map[string]map[string]string{
@@ -99,12 +99,12 @@ func TestEveryRoute(t *testing.T) {
 		}
 		resp, b := request(t, rt.Method, url, header, "")
 		if e := errorOf(t, b); resp.StatusCode != http.StatusServiceUnavailable || e.Code != spec.CodeNoLeader {
-			t.Errorf("%s forwarded to a node that does not lead = %d %s, want NoLeader and no second forwarding", key, resp.StatusCode, b)
+			t.Errorf("%s forwarded to a follower = %d %s, want NoLeader and no second forwarding", key, resp.StatusCode, b)
 		}
 	}
 }
 
-// TestNoHost: health checks by HTTP/1.0 name no host; everything else must.
+// HTTP/1.0 health checks may omit the Host header. Every other request must have it.
 func TestNoHost(t *testing.T) {
 	t.Parallel()
 	_, hs := serve(t, servertest.Story())
@@ -128,7 +128,7 @@ func TestUnknownPath(t *testing.T) {
 	_, hs := serve(t, servertest.Story())
 	resp, b := request(t, http.MethodGet, hs.URL+"/v1/nothing", nil, "")
 	if resp.StatusCode != http.StatusNotFound || errorOf(t, b).Code != spec.CodeNotFound || errorOf(t, b).Reason != client.ReasonUnknownRoute {
-		t.Errorf("GET /v1/nothing = %d %s", resp.StatusCode, b)
+		t.Errorf("GET /v1/nothing = %d %s, want 404 with UnknownRoute", resp.StatusCode, b)
 	}
 }
 
@@ -152,11 +152,11 @@ func TestBodies(t *testing.T) {
 	}
 	resp, b := request(t, http.MethodPut, url, map[string]string{"Content-Type": "text/plain"}, `{}`)
 	if resp.StatusCode != http.StatusBadRequest || !strings.Contains(string(b), "must be application/json") {
-		t.Errorf("PUT of text/plain = %d %s, want it refused: browsers can send that", resp.StatusCode, b)
+		t.Errorf("PUT of text/plain = %d %s, want it refused, because browsers can send that type", resp.StatusCode, b)
 	}
 }
 
-// TestForward writes and reads consistently by way of a node that does not lead.
+// TestForward sends writes and consistent reads through a follower.
 func TestForward(t *testing.T) {
 	t.Parallel()
 	leader := servertest.Story()
@@ -179,7 +179,7 @@ func TestForward(t *testing.T) {
 		last = e.Who + " " + e.Message
 	}
 	if !strings.Contains(last, "tcp:127.0.0.1") || !strings.Contains(last, "disk") {
-		t.Errorf("the event says %q, want who asked at the first node, and why", last)
+		t.Errorf("the event is %q, want the original caller and the reason", last)
 	}
 	got, index, err := client.Get[spec.Node](t.Context(), c, client.Nodes, "", "node-2", client.ReadOptions{Consistent: true})
 	if err != nil || !got.Spec.Cordoned || index != before+1 {
@@ -190,19 +190,19 @@ func TestForward(t *testing.T) {
 	}
 	gone, err := c.Delete(t.Context(), client.StatefulSets, spec.DefaultNS, "web", client.WriteOptions{})
 	if err != nil || gone.Undo == "" || gone.UndoUntil == "" {
-		t.Errorf("a deletion = %+v, %v; want how it is undone", gone, err)
+		t.Errorf("a deletion = %+v, %v; want the command that undoes it", gone, err)
 	}
 	follower.SetStatus(func(st *explain.NodeReport) { st.Leader, st.LeaderAPI = "", "" })
 	if _, err := c.Uncordon(t.Context(), "node-2", client.WriteOptions{}); spec.CodeOf(err) != spec.CodeNoLeader {
 		t.Errorf("a write without a leader = %v, want NoLeader", err)
 	}
 	if _, _, err := c.ListRaw(t.Context(), client.Nodes, client.ReadOptions{}); err != nil {
-		t.Errorf("a read without a leader = %v, want it answered", err)
+		t.Errorf("a read without a leader = %v, want no error", err)
 	}
 }
 
-// TestBehind: a node that has just begun shows nothing from its old log while the leader can be asked.
-func TestBehind(t *testing.T) {
+// A node that is still catching up forwards reads to the leader instead of serving its outdated state.
+func TestNodeThatIsBehindForwardsReads(t *testing.T) {
 	t.Parallel()
 	leader := servertest.Story()
 	_, lead := serve(t, leader)
@@ -227,30 +227,29 @@ func TestBehind(t *testing.T) {
 		return got.Spec.Cordoned
 	}
 	if got := ready(); got != http.StatusServiceUnavailable {
-		t.Errorf("/readyz = %d, want that it is not ready", got)
+		t.Errorf("/readyz = %d, want 503", got)
 	}
 	if !marked() {
-		t.Error("a node that was cordoned meanwhile is shown as it was")
+		t.Error("the read returned the node's outdated state, want the leader's")
 	}
 	late.SetStatus(func(st *explain.NodeReport) { st.Leader, st.LeaderAPI = "", "" })
 	if marked() {
-		t.Error("without a leader, want this node's own copy")
+		t.Error("without a leader, the read returned the leader's state, want this node's own copy")
 	}
 	late.SetStatus(func(st *explain.NodeReport) { st.Behind, st.Leader = false, "node-1" })
 	if got := ready(); got != http.StatusOK {
-		t.Errorf("/readyz = %d once it has caught up", got)
+		t.Errorf("/readyz = %d after the node has caught up, want 200", got)
 	}
 }
 
-// TestForwardUnknown: a leader that goes away in the middle leaves the outcome open.
+// If the leader disconnects during a forwarded write, the outcome is unknown.
 func TestForwardUnknown(t *testing.T) {
 	t.Parallel()
 	dead := newHangup(t)
 	n := servertest.Story()
 	n.SetStatus(func(st *explain.NodeReport) { st.Leading, st.Leader, st.LeaderAPI = false, "node-2", dead })
 	_, hs := serve(t, n)
-	// One try, with time to be answered: of one that is cut off by the client's own timeout nobody knows the outcome
-	// either.
+	// The client makes one attempt with a long timeout, because its own timeout would also leave the outcome unknown.
 	tr := client.NewTransport(nil)
 	defer tr.CloseIdleConnections()
 	c, err := client.New(hs.URL, client.Options{RequestTimeout: time.Minute, NoRetry: true, Transport: tr})
@@ -259,16 +258,16 @@ func TestForwardUnknown(t *testing.T) {
 	}
 	_, err = c.Cordon(t.Context(), "node-2", client.WriteOptions{})
 	if e := asSpec(t, err); e.Code != spec.CodeNoLeader || e.Reason != client.ReasonUnknown {
-		t.Errorf("got %+v, want that the outcome is unknown", e)
+		t.Errorf("got %+v, want an unknown outcome", e)
 	}
 	n.SetStatus(func(st *explain.NodeReport) { st.LeaderAPI = "127.0.0.1:1" })
 	_, err = c.Cordon(t.Context(), "node-2", client.WriteOptions{})
 	if e := asSpec(t, err); e.Code != spec.CodeNoLeader || e.Reason != client.ReasonNoLeader {
-		t.Errorf("got %+v, want that nothing was done", e)
+		t.Errorf("got %+v, want NoLeader, which means that nothing was written", e)
 	}
 }
 
-// TestRetry: a write is tried again until a leader is there.
+// The client retries a write until the cluster has a leader.
 func TestRetry(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -279,13 +278,13 @@ func TestRetry(t *testing.T) {
 		_, err := c.Cordon(context.Background(), "node-2", client.WriteOptions{})
 		done <- err
 	}()
-	for range 3 { // it has been tried at least once when the errors are counted
+	for range 3 { // these reads give the write time for its first attempt
 		if _, _, err := c.ListRaw(t.Context(), client.Nodes, client.ReadOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	n.FailWith(nil)
 	if err := <-done; err != nil {
-		t.Errorf("the write = %v, want it done when the leader was back", err)
+		t.Errorf("the write = %v, want it to succeed once the leader is back", err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// The manifest of a set that the first release made names its Secrets with their namespace now. That changes nothing.
+// A manifest now resolves its Secrets to paths that include the namespace. A set from the first release keeps its old paths.
 func TestASetKeepsItsSecretsWithoutANamespace(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -30,7 +30,7 @@ func TestASetKeepsItsSecretsWithoutANamespace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := set.Spec.Processes[0].Env[0].FromFile; got != step.want || wrote.Result != step.result {
-			t.Errorf("%+v: %s, with %s", step, wrote.Result, got)
+			t.Errorf("%+v: got the result %s and the path %s", step, wrote.Result, got)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func TestSelector(t *testing.T) {
 	}
 	for _, s := range []string{"=x", "a in b", "a=b=c", "!"} {
 		if _, err := parseSelector(s); err == nil {
-			t.Errorf("%q is taken, want an error", s)
+			t.Errorf("%q was accepted, want an error", s)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func twoTeams() *servertest.Node {
 	return n
 }
 
-// viewerGets asks as a viewer of some namespaces, or of all.
+// viewerGets sends a request as a viewer that is limited to the given namespaces, if there are any.
 func viewerGets(t *testing.T, o server.Options, path string, namespaces ...string) string {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -80,14 +80,14 @@ func TestStatsWithoutOneNode(t *testing.T) {
 			began := time.Now()
 			var got client.Stats
 			if err := json.Unmarshal([]byte(viewerGets(t, o, "/v1/stats")), &got); err != nil || len(got.Nodes) != 3 || len(got.Members) != 6 || len(got.Volumes) != 6 {
-				t.Fatalf("%s: %+v, %v", c.reason, got, err)
+				t.Fatalf("%s: got %+v, %v, want 3 nodes, 6 members and 6 volumes", c.reason, got, err)
 			}
 			if time.Since(began) != c.takes || !strings.Contains(got.Nodes[2].Reason, c.reason) || len(got.Nodes[1].Disks) != 2 {
-				t.Errorf("%s: after %s: %+v", c.reason, time.Since(began), got.Nodes)
+				t.Errorf("%s: after %s, got the nodes %+v, want the reason on node-3 and the disks of node-2", c.reason, time.Since(began), got.Nodes)
 			}
-			for _, m := range got.Members { // the others tell of node-3's members too, and are not believed
+			for _, m := range got.Members { // the other nodes also report node-3's members, which must be ignored
 				if gone := m.Node == "node-3"; strings.Contains(m.Reason, c.reason) != gone || (m.MemoryBytes == 0) != gone || (m.DiskBytes == nil) != gone {
-					t.Errorf("%s: %+v", c.reason, m)
+					t.Errorf("%s: got the member %+v, want the reason instead of measurements only on node-3", c.reason, m)
 				}
 			}
 		})
@@ -98,9 +98,9 @@ func TestStatsOfOneNamespace(t *testing.T) {
 	t.Parallel()
 	o := twoTeams().Options()
 	if got := viewerGets(t, o, "/v1/stats", "blog"); strings.Contains(got, "default") || !strings.Contains(got, "blog") || !strings.Contains(got, `"nodes":[]`) {
-		t.Errorf("an account of blog sees %s", got)
+		t.Errorf("an account limited to blog sees %s, want only blog and no nodes", got)
 	}
 	if got := viewerGets(t, o, "/v1/namespaces/blog/stats"); strings.Contains(got, "default") || !strings.Contains(got, "blog") || !strings.Contains(got, "freeBytes") {
-		t.Errorf("asked for blog: %s", got)
+		t.Errorf("the stats of blog are %s, want only blog, with the disks", got)
 	}
 }

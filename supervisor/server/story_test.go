@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestStory is a look at the fixture that golden files are made from.
+// TestStory checks and logs the fixture from which the golden files are generated.
 func TestStory(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()

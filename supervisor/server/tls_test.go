@@ -23,10 +23,10 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// secret is what the nodes of these clusters share.
+// secret is the cluster secret of the nodes in these tests.
 const secret = "the secret of all pretended clusters"
 
-// nodeStore makes the credentials of a node of the cluster that shares a secret.
+// nodeStore creates the credentials of a node in the cluster that has the given secret.
 func nodeStore(t *testing.T, shared, id string, v pki.Validity) *pki.Store {
 	t.Helper()
 	s, err := pki.Open(t.TempDir())
@@ -40,7 +40,7 @@ func nodeStore(t *testing.T, shared, id string, v pki.Validity) *pki.Store {
 	return s
 }
 
-// serveTLS serves a pretended cluster's API as a node does.
+// serveTLS serves a fake cluster's API over TLS, as a real node does.
 func serveTLS(t *testing.T, n *servertest.Node, own *pki.Store) (addr string) {
 	t.Helper()
 	o := n.Options()
@@ -69,8 +69,9 @@ func serveTLS(t *testing.T, n *servertest.Node, own *pki.Store) (addr string) {
 	return l.Addr().String()
 }
 
-// TestWhatCertificatesOpen: a node of the cluster gets in, any other caller gets health and metrics, or nothing.
-func TestWhatCertificatesOpen(t *testing.T) {
+// A node of the cluster can use the internal routes. A caller without credentials gets only health checks and metrics, and a
+// node of another cluster gets no connection.
+func TestAccessByCertificate(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	good := pki.NodeValidity(now)
@@ -90,22 +91,22 @@ func TestWhatCertificatesOpen(t *testing.T) {
 	for name, x := range map[string]struct {
 		tls  *tls.Config
 		path string
-		want int // 0: no answer at all
+		want int // 0 means that the connection fails
 	}{
-		"a node":                           {node.Client(pki.AnyNode), "/v1/internal/leases", http.StatusOK},
-		"a node as a user":                 {node.Client(pki.AnyNode), "/v1/nodes", http.StatusForbidden},
-		"a node registers":                 {node.Client(pki.AnyNode), register, http.StatusBadRequest}, // an empty body
-		"a node, meaning another":          {node.Client(pki.Is("node-9.00000009")), "/v1/nodes", 0},
-		"nobody":                           {bare, "/healthz", http.StatusOK},
-		"nobody, metrics":                  {bare, "/metrics", http.StatusOK},
-		"nobody, nodes":                    {bare, "/v1/nodes", http.StatusUnauthorized},
-		"nobody registers":                 {bare, register, http.StatusUnauthorized},
-		"nobody with the CA":               {trusting, "/readyz", http.StatusOK},
-		"nobody with the pin":              {pki.Pinned(own.Pin(), nil), "/readyz", http.StatusOK},
-		"a node that ran out":              {old.Client(pki.AnyNode), "/v1/internal/leases", http.StatusUnauthorized},
-		"a node that ran out registers":    {old.Client(pki.AnyNode), register, http.StatusUnauthorized},
-		"another cluster's node":           {other, "/healthz", 0},
-		"another cluster's node registers": {other, register, 0},
+		"a node reads the leases":           {node.Client(pki.AnyNode), "/v1/internal/leases", http.StatusOK},
+		"a node uses a route for users":     {node.Client(pki.AnyNode), "/v1/nodes", http.StatusForbidden},
+		"a node registers":                  {node.Client(pki.AnyNode), register, http.StatusBadRequest}, // an empty body
+		"a node expects another server":     {node.Client(pki.Is("node-9.00000009")), "/v1/nodes", 0},
+		"an anonymous caller checks health": {bare, "/healthz", http.StatusOK},
+		"an anonymous caller reads metrics": {bare, "/metrics", http.StatusOK},
+		"an anonymous caller lists nodes":   {bare, "/v1/nodes", http.StatusUnauthorized},
+		"an anonymous caller registers":     {bare, register, http.StatusUnauthorized},
+		"an anonymous caller trusts the CA": {trusting, "/readyz", http.StatusOK},
+		"an anonymous caller pins the CA":   {pki.Pinned(own.Pin(), nil), "/readyz", http.StatusOK},
+		"an expired node reads the leases":  {old.Client(pki.AnyNode), "/v1/internal/leases", http.StatusUnauthorized},
+		"an expired node registers":         {old.Client(pki.AnyNode), register, http.StatusUnauthorized},
+		"a foreign node checks health":      {other, "/healthz", 0},
+		"a foreign node registers":          {other, register, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -122,7 +123,7 @@ func TestWhatCertificatesOpen(t *testing.T) {
 			res, err := tr.RoundTrip(req)
 			if err != nil {
 				if x.want != 0 || !client.NotDone(err) {
-					t.Errorf("%v (not done: %t)", err, client.NotDone(err))
+					t.Errorf("got the unexpected error %v (not done: %t)", err, client.NotDone(err))
 				}
 				return
 			}
@@ -151,8 +152,7 @@ func TestWhatCertificatesOpen(t *testing.T) {
 	})
 }
 
-// TestRenewal: a node whose certificate ran out gets a new one for its key, and for no
-// other, and nobody else gets any.
+// A node whose certificate has expired gets a new one, but only for its existing key. An anonymous caller gets none.
 func TestRenewal(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
@@ -180,21 +180,21 @@ func TestRenewal(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := ask(&tls.Config{InsecureSkipVerify: true}, request); err == nil {
-		t.Errorf("nobody: %v", err)
+		t.Errorf("an anonymous caller got %v, want an error", err)
 	}
 	if _, err := ask(old.Client(pki.AnyNode), foreign); err == nil || !strings.Contains(err.Error(), "must use the node's existing key") {
-		t.Errorf("another key: %v", err)
+		t.Errorf("a request for another key: got %v, want a refusal", err)
 	}
 	cert, err := ask(old.Client(pki.AnyNode), request)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := old.SaveCertificate(cert); err != nil || pki.Due(old.Certificate(), "node-2.00000002", now) {
-		t.Errorf("renewed: %v, until %s", err, old.Certificate().NotAfter)
+		t.Errorf("saving the renewed certificate returned %v, and it expires at %s, want a valid certificate", err, old.Certificate().NotAfter)
 	}
 }
 
-// TestSlowHandshakesOfTheAPI: connections that say nothing hold up nobody.
+// Connections that stall in their handshake do not delay other callers.
 func TestSlowHandshakesOfTheAPI(t *testing.T) {
 	t.Parallel()
 	own := nodeStore(t, secret, "node-1.00000001", pki.NodeValidity(time.Now()))
@@ -209,7 +209,7 @@ func TestSlowHandshakesOfTheAPI(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second) // less than a handshake is given
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second) // shorter than the handshake timeout
 	defer cancel()
 	c, err := client.New(addr, client.Options{TLS: own.Client(pki.AnyNode)})
 	if err != nil {

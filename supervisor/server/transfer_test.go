@@ -9,9 +9,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// An event records the caller, address and reason of a transfer; a cluster with a node too old for it hands over all
-// the same.
-func TestTransferIsTold(t *testing.T) {
+// An event records the caller, address and reason of a leadership transfer. If a node is too old for that event, the
+// transfer happens without it.
+func TestTransferIsRecorded(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
 	lead := func() {
@@ -30,22 +30,22 @@ func TestTransferIsTold(t *testing.T) {
 	admin := identity{bearer: g.tokens["admin"]}
 	lead()
 	if resp := g.ask(admin, "POST", "/v1/cluster/transfer-leader?reason=new+disk", `{"node":"node-2"}`); resp.StatusCode != http.StatusOK {
-		t.Fatalf("transfer = %d: %s", resp.StatusCode, body(t, resp))
+		t.Fatalf("transfer = %d: %s, want 200", resp.StatusCode, body(t, resp))
 	}
 	if got := told(); !strings.HasPrefix(got, "cluster/account:admin@10.") || !strings.Contains(got, "transferring leadership from node node-1 to node node-2 (new disk)") {
-		t.Errorf("the event says %q", got)
+		t.Errorf("the event is %q, want the caller, the nodes and the reason", got)
 	}
 	lead()
 	before := g.n.View().Index
 	if resp := g.ask(admin, "POST", "/v1/cluster/transfer-leader", `{"node":"node-1"}`); resp.StatusCode != http.StatusOK || g.n.View().Index != before {
-		t.Errorf("to the one that leads = %d, index %d, want nothing done at %d", resp.StatusCode, g.n.View().Index, before)
+		t.Errorf("transfer to the current leader = %d at index %d, want 200 and no entry after index %d", resp.StatusCode, g.n.View().Index, before)
 	}
 	if resp := g.ask(admin, "POST", "/v1/cluster/transfer-leader", ""); resp.StatusCode != http.StatusOK || !strings.HasSuffix(told(), "to another voter") {
-		t.Errorf("to any = %d: %q", resp.StatusCode, told())
+		t.Errorf("transfer to any voter = %d with the event %q, want 200 and an event about another voter", resp.StatusCode, told())
 	}
 	lead()
 	g.n.FailWith(&spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNodeTooOld, Message: "node node-3 does not understand NoteTransfer yet"})
 	if resp := g.ask(admin, "POST", "/v1/cluster/transfer-leader", ""); resp.StatusCode != http.StatusOK || g.n.Status().Leading {
-		t.Errorf("with a node that is too old for the event = %d, leads still: %v", resp.StatusCode, g.n.Status().Leading)
+		t.Errorf("with a node that is too old for the event = %d, still leading: %v, want 200 and a transfer", resp.StatusCode, g.n.Status().Leading)
 	}
 }

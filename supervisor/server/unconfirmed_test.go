@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// healthyCluster is a cluster of three nodes with one member each, all well for a minute.
+// healthyCluster returns a cluster of three nodes with one member each. All have been healthy for a minute.
 func healthyCluster() *servertest.Node {
 	n := servertest.New("node-1")
 	n.Form(3)
@@ -25,9 +25,9 @@ func healthyCluster() *servertest.Node {
 
 func ago(n *servertest.Node, d time.Duration) time.Time { return n.Now().Add(-d) }
 
-// TestOldNewsIsNotCalledWell: what all reads say of members, nodes and sets of which the log has
-// only old news. Member web-I is on node-(I+1), and node-1 is asked.
-func TestOldNewsIsNotCalledWell(t *testing.T) {
+// When the log's information about members, nodes and sets may be outdated, no read reports them as healthy. Member web-I
+// runs on node-(I+1), and the requests go to node-1.
+func TestUnconfirmedIsNotHealthy(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		about   string
@@ -36,27 +36,27 @@ func TestOldNewsIsNotCalledWell(t *testing.T) {
 		nodes   string
 		ready   int
 		word    string // the status of condition Available
-		rule    string // begins explain of web-2
+		rule    string // the start of the rule in the explanation of web-2
 		warns   bool
 	}{
 		{
-			"a leader answers, and all nodes do", func(n *servertest.Node) known.Facts { return known.Facts{Confirmed: ago(n, time.Second)} },
+			"the leader and all nodes respond", func(n *servertest.Node) known.Facts { return known.Facts{Confirmed: ago(n, time.Second)} },
 			"Running/true/ Running/true/ Running/true/", "Ready Ready Ready", 3, "True", "the actual state matches the desired state", false,
 		},
 		{
-			"the leader changes, and a keeper is started anew", func(n *servertest.Node) known.Facts {
+			"the leader changes, and a keeper restarts", func(n *servertest.Node) known.Facts {
 				return known.Facts{Confirmed: ago(n, 3*time.Second), Doubts: []client.Doubt{{Node: "node-3", Reason: spec.ReasonKeeperDown, Since: ago(n, 2*time.Second)}}}
 			},
 			"Running/true/ Running/true/ Running/true/", "Ready Ready Ready", 3, "True", "the actual state matches the desired state", false,
 		},
 		{
-			"the keeper of node-3 is away", func(n *servertest.Node) known.Facts {
+			"the keeper of node-3 is down", func(n *servertest.Node) known.Facts {
 				return known.Facts{Doubts: []client.Doubt{{Node: "node-3", Reason: spec.ReasonKeeperDown, Since: ago(n, time.Minute)}}}
 			},
 			"Running/true/ Running/true/ Unknown/false/KeeperDown", "Ready Ready Ready", 2, "Unknown", "KeeperDown: supd-keeper starts", false,
 		},
 		{
-			"supd on node-3 is back, and its agent has not looked", func(n *servertest.Node) known.Facts {
+			"supd on node-3 is back, and has not reported its members", func(n *servertest.Node) known.Facts {
 				return known.Facts{Doubts: []client.Doubt{{Node: "node-3", Reason: spec.ReasonNotReported, Since: ago(n, 10*time.Second)}}}
 			},
 			"Running/true/ Running/true/ Unknown/false/NotReported", "Ready Ready Ready", 2, "Unknown", "after supd starts on a node", false,
@@ -68,7 +68,7 @@ func TestOldNewsIsNotCalledWell(t *testing.T) {
 			"Running/true/ Running/true/ Unknown/false/NodeSilent", "Ready Ready Unknown", 2, "Unknown", "the member's node is not responding, so the member's status is unknown", false,
 		},
 		{
-			"no quorum, and the fence has ended the member here", func(n *servertest.Node) known.Facts {
+			"no quorum, and the fence has stopped the local member", func(n *servertest.Node) known.Facts {
 				m := n.View().Member("default", "web", 0)
 				return known.Facts{Confirmed: ago(n, time.Minute), Own: map[string]state.Observation{
 					"default/web-0": {Epoch: m.Epoch, Phase: spec.MemberStopped, Reason: "LeaseEnded", Message: "the node's lease was not renewed in time"},
@@ -77,7 +77,7 @@ func TestOldNewsIsNotCalledWell(t *testing.T) {
 			"Stopped/false/LeaseEnded Unknown/false/NoLeader Unknown/false/NoLeader", "Unknown Unknown Unknown", 0, "Unknown", "without a leader, the state of other nodes is unknown", true,
 		},
 		{
-			"no quorum, and the keeper here is away", func(n *servertest.Node) known.Facts { return known.Facts{Confirmed: ago(n, time.Minute)} },
+			"no quorum, and the local keeper is down", func(n *servertest.Node) known.Facts { return known.Facts{Confirmed: ago(n, time.Minute)} },
 			"Unknown/false/NoLeader Unknown/false/NoLeader Unknown/false/NoLeader", "Unknown Unknown Unknown", 0, "Unknown", "without a leader, the state of other nodes is unknown", true,
 		},
 	} {
@@ -95,7 +95,7 @@ func TestOldNewsIsNotCalledWell(t *testing.T) {
 				st := m.Status
 				got = append(got, fmt.Sprintf("%s/%t/%s", st.Phase, st.Healthy, st.Reason))
 				if unknown := st.Phase == spec.MemberUnknown; unknown != (st.Unconfirmed != nil) || (unknown && (st.Ready || st.Available || st.Processes[0].Ready)) {
-					t.Errorf("%s is %+v", m.Metadata.Name, st)
+					t.Errorf("%s has the status %+v, want it unconfirmed and not ready exactly if its phase is Unknown", m.Metadata.Name, st)
 				}
 			}
 			if strings.Join(got, " ") != c.members {
@@ -128,12 +128,12 @@ func TestOldNewsIsNotCalledWell(t *testing.T) {
 					t.Errorf("explain %s: %+v, %v; want the rule %q and a command", of.name, x, err, c.rule)
 				}
 				if recover := strings.Contains(strings.Join(x.Details, " "), "supd recover"); recover != c.warns {
-					t.Errorf("explain %s speaks of supd recover: %t", of.name, recover)
+					t.Errorf("explain %s mentions supd recover: got %t, want %t", of.name, recover, c.warns)
 				}
 			}
 			resp, _ := httpGet(t, hs.URL+"/v1/members")
 			if warning := resp.Header.Get(client.HeaderWarning); (warning != "") != c.warns {
-				t.Errorf("the answer warns %q", warning)
+				t.Errorf("got the warning %q, want a warning: %t", warning, c.warns)
 			}
 			_, metrics := httpGet(t, hs.URL+"/metrics")
 			unknown := strings.Count(c.members, "Unknown/")
@@ -144,8 +144,8 @@ func TestOldNewsIsNotCalledWell(t *testing.T) {
 	}
 }
 
-// TestNoScaleDownOverOldNews: the refusal names the member, why, since when, and the way past it.
-func TestNoScaleDownOverOldNews(t *testing.T) {
+// A scale-down is refused while a member is unconfirmed. The refusal names the member, the cause, the time and the override.
+func TestNoScaleDownWhileUnconfirmed(t *testing.T) {
 	t.Parallel()
 	n := healthyCluster()
 	n.SetKnown(known.Facts{Doubts: []client.Doubt{{Node: "node-2", Reason: spec.ReasonKeeperDown, Since: ago(n, time.Second)}}})
@@ -159,16 +159,15 @@ func TestNoScaleDownOverOldNews(t *testing.T) {
 		}
 	}
 	if _, _, err := api.PutStatefulSet(t.Context(), servertest.Web(2), client.WriteOptions{}); asSpec(t, err).Code != spec.CodeRefused {
-		t.Errorf("apply with fewer replicas = %v", err)
+		t.Errorf("apply with fewer replicas = %v, want a refusal", err)
 	}
 	if _, _, err := api.Scale(t.Context(), "default", "web", client.ScaleRequest{Replicas: &two, AcceptUnhealthy: []string{"web-1"}}, client.WriteOptions{}); err != nil {
-		t.Errorf("with the member accepted: %v", err)
+		t.Errorf("with the member accepted: got %v, want no error", err)
 	}
 }
 
-// TestWatchTellsOldNews: a reader of a stream hears when all that it was told may be old, and when
-// that is over.
-func TestWatchTellsOldNews(t *testing.T) {
+// The bookmarks of a watch report when its data may be outdated, and when it is confirmed again.
+func TestWatchReportsUnconfirmedData(t *testing.T) {
 	t.Parallel()
 	n := healthyCluster()
 	api, _ := serve(t, n)
@@ -186,7 +185,7 @@ func TestWatchTellsOldNews(t *testing.T) {
 			}
 			if ev.Type == client.WatchBookmark {
 				if (ev.Unconfirmed != nil) != old {
-					t.Errorf("the bookmark has %+v, want old news: %t", ev.Unconfirmed, old)
+					t.Errorf("the bookmark has %+v, want unconfirmed: %t", ev.Unconfirmed, old)
 				}
 				return
 			}

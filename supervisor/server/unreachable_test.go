@@ -12,9 +12,8 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestMuteMembersAreWaitedFor: a member whose mayStop question got no answer shows on every node as what the set waits
-// for.
-func TestMuteMembersAreWaitedFor(t *testing.T) {
+// If a member's mayStop probe cannot be reached, every node reports that the set waits for that member.
+func TestSetWaitsForUnreachableMayStop(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(3)

@@ -7,8 +7,8 @@ import (
 	"supd/raftstore/state"
 )
 
-// TestViewHashIsMadeOnce for each View, however many ask.
-func TestViewHashIsMadeOnce(t *testing.T) {
+// The hash is computed once for each View, regardless of the number of callers.
+func TestViewHashIsComputedOnce(t *testing.T) {
 	t.Parallel()
 	var h viewHash
 	v := state.New()
@@ -23,6 +23,6 @@ func TestViewHashIsMadeOnce(t *testing.T) {
 	all.Wait()
 	next, _ := v.Apply(1, state.Entry{Cmd: &state.InitCluster{ID: "c", Incarnation: "1", Plan: "none", Zone: "cluster.local"}})
 	if got := h.get(next); got != hashOf(next.Digest()) || got == hashOf(v.Digest()) || h.made != 2 {
-		t.Errorf("of the next View it is %s, want %s; %d were made, want 2", got, hashOf(next.Digest()), h.made)
+		t.Errorf("the next View's hash is %s, want %s; %d hashes were computed, want 2", got, hashOf(next.Digest()), h.made)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestTroubleOfAVoter: a failed snapshot is reported as trouble and costs no vote; a disk that takes no log does.
+// A failed snapshot is reported as trouble, but the node still votes. A node that cannot write its log counts as gone.
 func TestTroubleOfAVoter(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -27,7 +27,7 @@ func TestTroubleOfAVoter(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := st.Nodes[0].Status; got.Trouble == nil || *got.Trouble == "" || len(st.VotersGone) != x.gone {
-			t.Errorf("%+v: trouble %v, gone %v; want %d", n.Status(), got.Trouble, st.VotersGone, x.gone)
+			t.Errorf("%+v: got the trouble %v and the gone voters %v; want trouble and %d gone", n.Status(), got.Trouble, st.VotersGone, x.gone)
 		}
 	}
 }

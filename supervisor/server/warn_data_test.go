@@ -9,10 +9,10 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// deleting is web with a definition that asks for the deletion of directories.
+// deleting returns the set web with a volumeRetention that deletes volumes.
 func deleting(replicas int) *spec.StatefulSet {
 	s := servertest.Web(replicas)
-	s.Spec.Processes[0].Readiness = nil // it names a volume
+	s.Spec.Processes[0].Readiness = nil // the probe refers to a volume
 	s.Spec.VolumeRetention = spec.VolumeRetention{WhenScaled: spec.Delete, WhenDeleted: spec.Delete}
 	return s
 }
@@ -22,13 +22,13 @@ func expectWarning(t *testing.T, what string, w client.Written, parts ...string)
 	all := strings.Join(w.Warnings, "\n")
 	for _, part := range parts {
 		if !strings.Contains(all, part) {
-			t.Errorf("%s warns %q, want %q in it", what, all, part)
+			t.Errorf("%s warns %q, want it to contain %q", what, all, part)
 		}
 	}
 }
 
-// TestAChangeSaysWhatItDoesToData: a user who makes a mistake reads of it, and of the way back, in the answer.
-func TestAChangeSaysWhatItDoesToData(t *testing.T) {
+// The response to a change warns about its effect on data, and shows how to undo it.
+func TestChangeWarnsAboutItsEffectOnData(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(3)
@@ -44,7 +44,7 @@ func TestAChangeSaysWhatItDoesToData(t *testing.T) {
 		return w
 	}
 	if w := put(deleting(3)); len(w.Warnings) > 0 {
-		t.Errorf("a new set warns %q", w.Warnings)
+		t.Errorf("a new set warns %q, want no warning", w.Warnings)
 	}
 	uid := n.View().Volume("default", "data-web-2").UID[:8]
 	two, three := 2, 3
@@ -71,17 +71,17 @@ func TestAChangeSaysWhatItDoesToData(t *testing.T) {
 	dropped := deleting(3)
 	dropped.Spec.Volumes = nil
 	expectWarning(t, "a volume left out", put(dropped), "store was removed from the definition", "retained in store-web-0, store-web-1, store-web-2")
-	// The data is back. Without volumes the members were fenced, which the only warning is about.
+	// The data is used again. The only warning is about the fence, which the members had while they had no volumes.
 	if w := put(deleting(3)); len(w.Warnings) != 1 || !strings.HasPrefix(w.Warnings[0], "spec.onNodeLoss: Keep takes effect") {
-		t.Errorf("the old name again warns %q", w.Warnings)
+		t.Errorf("restoring the old volume name warns %q, want only the warning about onNodeLoss", w.Warnings)
 	}
 	more := deleting(3)
 	more.Spec.Volumes = append(more.Spec.Volumes, spec.VolumeSpec{Name: "log"})
 	expectWarning(t, "another volume", put(more), "log is new", "an empty directory for it the next time it starts (log-web-0, log-web-1, log-web-2)")
 }
 
-// TestAnotherUserIsToldOfTheOldOnesDirectories: they keep their owner, and mostly are closed to all others.
-func TestAnotherUserIsToldOfTheOldOnesDirectories(t *testing.T) {
+// Existing directories keep their owner, and their mode usually denies access to other users.
+func TestNewUserGetsAWarningAboutOwners(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
 	n.Form(3)
@@ -105,17 +105,17 @@ func TestAnotherUserIsToldOfTheOldOnesDirectories(t *testing.T) {
 		n.Settle()
 	}
 	if got := notes(set("app", "")); strings.Contains(got, keep) {
-		t.Errorf("of a new set: %s", got)
+		t.Errorf("for a new set: got %s, want no warning about owners", got)
 	}
 	put(set("", ""))
 	if got := notes(set("app", "")); !strings.Contains(got, "spec.processes[0].user: process main will run as app, but "+keep+". Change the owner of data-web-0, data-web-1 by") ||
 		!strings.Contains(got, "chown -R app ${volume.data}") {
-		t.Errorf("of another user: %s", got)
+		t.Errorf("for another user: got %s, want a warning with the chown command", got)
 	}
 	put(set("app", ""))
-	for what, s := range map[string]*spec.StatefulSet{"of the same user": set("app", ""), "of root, who may write anywhere": set("root", "")} {
+	for what, s := range map[string]*spec.StatefulSet{"for the same user": set("app", ""), "for root, which can write anywhere": set("root", "")} {
 		if got := notes(s); strings.Contains(got, keep) {
-			t.Errorf("%s: %s", what, got)
+			t.Errorf("%s: got %s, want no warning about owners", what, got)
 		}
 	}
 	n = servertest.New("node-1")
@@ -123,9 +123,9 @@ func TestAnotherUserIsToldOfTheOldOnesDirectories(t *testing.T) {
 	c, _ = serve(t, n)
 	put(set("app", "store:team"))
 	if got := notes(set("store", "store:team")); strings.Contains(got, keep) {
-		t.Errorf("of the user who owns them: %s", got)
+		t.Errorf("for the user that owns the directories: got %s, want no warning about owners", got)
 	}
 	if got := notes(set("other", "store:team")); !strings.Contains(got, keep) {
-		t.Errorf("of a third one: %s", got)
+		t.Errorf("for a user that does not own the directories: got %s, want a warning about owners", got)
 	}
 }

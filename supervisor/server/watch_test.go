@@ -17,7 +17,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// readUntil reads events until one is what is wanted, and returns what came before it.
+// readUntil reads events until one matches, and returns all of them, including the match.
 func readUntil(t *testing.T, w *client.Watcher, want func(client.WatchEvent) bool) []client.WatchEvent {
 	t.Helper()
 	var seen []client.WatchEvent
@@ -74,7 +74,7 @@ func TestWatch(t *testing.T) {
 	readUntil(t, w, ofType(client.WatchDeleted))
 	readUntil(t, w, ofType(client.WatchDeleted))
 
-	// A stream that begins after a remembered index tells the difference since then.
+	// A watch that starts after a recent index reports the changes since that index.
 	w2, err := c.Watch(ctx, client.Members, "", index, client.ReadOptions{Namespace: "default", Selector: "app=web"})
 	if err != nil {
 		t.Fatal(err)
@@ -82,11 +82,11 @@ func TestWatch(t *testing.T) {
 	defer w2.Close()
 	since := readUntil(t, w2, ofType(client.WatchBookmark))
 	if len(since) != 3 || since[0].Type != client.WatchDeleted || since[1].Type != client.WatchDeleted {
-		t.Errorf("after index %d the stream says %+v, want both members deleted", index, since)
+		t.Errorf("after index %d the stream has %+v, want both members deleted", index, since)
 	}
 }
 
-// TestWatchReset: a watcher that asks for what has been forgotten starts over.
+// A watch that starts after an index that the server no longer remembers begins with a reset.
 func TestWatchReset(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -101,12 +101,12 @@ func TestWatchReset(t *testing.T) {
 		t.Errorf("the stream begins with %+v, want RESET and all objects", first)
 	}
 	if _, err := c.Watch(t.Context(), client.StatefulSets, "", n.View().Index+1000, client.ReadOptions{Namespace: "default"}); spec.CodeOf(err) != spec.CodeConflict {
-		t.Errorf("watch after an index that is not there = %v, want a conflict", err)
+		t.Errorf("watch after a future index = %v, want a conflict", err)
 	}
 }
 
-// TestEventsGoOnAfterARestart: a daemon that has just been started knows of no earlier state, and tells no event twice.
-func TestEventsGoOnAfterARestart(t *testing.T) {
+// A daemon that has just started remembers no earlier View, but still sends no event twice.
+func TestEventsResumeAfterARestart(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
 	heard := n.View().Index
@@ -124,7 +124,7 @@ func TestEventsGoOnAfterARestart(t *testing.T) {
 	}
 }
 
-// TestWatchEnds: the server's end is the end of its streams.
+// The server's shutdown ends its streams.
 func TestWatchEnds(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -154,18 +154,18 @@ func TestWatchEnds(t *testing.T) {
 	}
 	cancel()
 	if _, err := w.Next(); !errors.Is(err, io.EOF) {
-		t.Errorf("after the end Next = %v, want EOF", err)
+		t.Errorf("after the shutdown, Next = %v, want EOF", err)
 	}
 	if _, err := io.Copy(io.Discard, logs); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "the log stream of member web-0 was interrupted: supd on node node-1 is shutting down") {
-		t.Errorf("after the end the log = %v, want that it broke off", err)
+		t.Errorf("after the shutdown, the log = %v, want an error that it was interrupted", err)
 	}
 	if err := <-done; err != nil {
 		t.Errorf("Run = %v", err)
 	}
 }
 
-// TestLogsOfAMemberThatGoes: a follower of its log is not left waiting.
-func TestLogsOfAMemberThatGoes(t *testing.T) {
+// A followed log ends when its member is removed.
+func TestLogEndsWhenItsMemberIsRemoved(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
 	c, _ := serve(t, n)
@@ -183,7 +183,7 @@ func TestLogsOfAMemberThatGoes(t *testing.T) {
 	n.Do(&state.DeleteSet{Namespace: "default", Name: "web"})
 	n.Settle()
 	if _, err := io.Copy(io.Discard, r); err != nil {
-		t.Errorf("after the member is gone its log = %v, want its end", err)
+		t.Errorf("after the member was removed, its log = %v, want EOF", err)
 	}
 }
 
@@ -209,11 +209,11 @@ func TestLogsOfAnInitStep(t *testing.T) {
 	}
 	defer body.Close()
 	if b, err := io.ReadAll(body); err != nil || string(b) != "default/pg-0 init-create three\n" {
-		t.Errorf("the log of an init step is %q, %v", b, err)
+		t.Errorf("the log of an init step is %q, %v, want its last line", b, err)
 	}
 	_, err = c.Logs(t.Context(), "default", "pg-0", client.LogOptions{Process: "create"})
 	if spec.CodeOf(err) != spec.CodeNotFound || !strings.Contains(err.Error(), "main, init-create") {
-		t.Errorf("an unknown process: %v", err)
+		t.Errorf("an unknown process: got %v, want NotFound with the valid names", err)
 	}
 }
 
@@ -231,7 +231,7 @@ func TestLogs(t *testing.T) {
 		want   string
 	}{
 		{"web-0", client.LogOptions{Tail: -1}, "default/web-0 main one\ndefault/web-0 main two\ndefault/web-0 main three\n"},
-		{"web-1", client.LogOptions{Tail: 1}, "default/web-1 main three\n"}, // by way of its owner
+		{"web-1", client.LogOptions{Tail: 1}, "default/web-1 main three\n"}, // forwarded to the member's node
 		{"web-1", client.LogOptions{Tail: -1, Previous: true, Process: "main"}, "default/web-1 main earlier\n"},
 		{"web-0", client.LogOptions{Tail: 0}, ""},
 		{"web-0", client.LogOptions{Tail: -1, Since: 10 * time.Minute}, "default/web-0 main since 1970-01-01T00:50:00Z\n"},
@@ -260,6 +260,6 @@ func TestLogs(t *testing.T) {
 	}
 	n.SetAPI("node-2", "127.0.0.1:1")
 	if _, err := c.Logs(t.Context(), "default", "web-1", client.LogOptions{}); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "node-2") {
-		t.Errorf("logs of a member whose node is away = %v", err)
+		t.Errorf("logs of a member whose node is unreachable = %v, want an error that names the node", err)
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"supd/supervisor/server"
 )
 
-// A worker's certificate changes nothing and reaches no member or secret, whomever it forwards for.
+// A worker's certificate cannot change anything or reach a member or secret, even in a request that it forwards for an
+// admin.
 func TestWorkerOnlyReads(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
@@ -28,13 +29,13 @@ func TestWorkerOnlyReads(t *testing.T) {
 		for who, header := range map[string]map[string]string{"itself": nil, "an admin": asAdmin} {
 			resp := g.ask(identity{cert: parse(t, cert), header: header}, rt.Method, fill(rt.Pattern), "")
 			if text := body(t, resp); resp.StatusCode != http.StatusForbidden || !strings.Contains(text, "is a worker") {
-				t.Errorf("%s %s by a worker, for %s = %d: %s", rt.Method, rt.Pattern, who, resp.StatusCode, text)
+				t.Errorf("%s %s by a worker, for %s = %d: %s, want 403", rt.Method, rt.Pattern, who, resp.StatusCode, text)
 			}
 		}
 	}
 }
 
-func TestEvictedNodeIsNobody(t *testing.T) {
+func TestEvictedNodeHasNoAccess(t *testing.T) {
 	t.Parallel()
 	g := newFixture(t, nil)
 	cert := g.node(g.ca, "node-2.00000002", 0)

@@ -69,13 +69,13 @@ func TestSlowMoveIsNeitherAnErrorNorAStall(t *testing.T) {
 		onlyProblem(t, c, client.SeverityWaiting, spec.ReasonMovingData)
 		set, _, err := client.Get[spec.StatefulSet](t.Context(), c, client.StatefulSets, spec.DefaultNS, "web", client.ReadOptions{})
 		if err != nil || slices.ContainsFunc(set.Status.Conditions, func(c spec.Condition) bool { return c.Type == spec.ConditionStalled && c.Status != "False" }) {
-			t.Errorf("in stage %s, the set is %+v, %v", stage, set.Status, err)
+			t.Errorf("in stage %s, the set is %+v, %v, want it not stalled", stage, set.Status, err)
 		}
 		finishPass(n)
 	}
 	n.Advance(time.Minute)
 	if p := onlyProblem(t, c, client.SeverityHeld, "OldVolumes"); !strings.HasPrefix(p.Remedies[0].Command, "supctl volume release data-web-2.") {
-		t.Errorf("remedies = %+v", p.Remedies)
+		t.Errorf("remedies = %+v, want the release of the old volume first", p.Remedies)
 	}
 }
 
@@ -87,12 +87,12 @@ func TestFailedMoveShowsItsCause(t *testing.T) {
 	n.Settle()
 	n.Do(&state.CordonNode{Name: "node-4"})
 	if p := onlyProblem(t, c, client.SeverityWarning, spec.ReasonMoveFailed); p.Message != "node node-4 is cordoned" {
-		t.Errorf("message = %q", p.Message)
+		t.Errorf("message = %q, want the cordon as the cause", p.Message)
 	}
 	n.Advance(2 * time.Hour)
 	x, err := c.Explain(t.Context(), client.Members, spec.DefaultNS, "web-2")
 	if err != nil || !strings.Contains(strings.Join(x.Details, "\n"), "Cause: node node-4 is cordoned") {
-		t.Errorf("explain = %+v, %v", x, err)
+		t.Errorf("explain = %+v, %v, want the cordon as the cause", x, err)
 	}
 }
 
@@ -101,23 +101,23 @@ func TestDrainWithMovesWaitsForItsCopies(t *testing.T) {
 	n, c := movable(t)
 	p, _, err := c.DrainMove(t.Context(), "node-3", client.MoveLimits{}, client.WriteOptions{})
 	if err != nil || len(p.Obstacles) > 0 || len(p.Moves) != 1 || p.Moves[0].Member != "web-2" || p.Moves[0].Move.To != "node-4" {
-		t.Fatalf("plan = %+v, %v", p, err)
+		t.Fatalf("plan = %+v, %v, want one move of web-2 to node-4", p, err)
 	}
 	n.Settle()
 	n.Advance(time.Hour)
 	problems, err := c.Problems(t.Context(), "")
 	if err != nil || len(problems.Items) != 2 || slices.ContainsFunc(problems.Items, client.Problem.NeedsAttention) {
-		t.Errorf("during the copy, problems = %+v, %v", problems, err)
+		t.Errorf("during the copy, problems = %+v, %v, want two that need no attention", problems, err)
 	}
 	if _, _, err := c.CancelMove(t.Context(), spec.DefaultNS, "web-2", client.WriteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	n.Settle()
 	if p := onlyProblem(t, c, client.SeverityError, spec.ReasonDraining); !strings.Contains(p.Next, "supctl node drain node-3 --move") {
-		t.Errorf("next = %q", p.Next)
+		t.Errorf("next = %q, want the command that retries the drain", p.Next)
 	}
 	if _, err := c.Drain(t.Context(), "node-3", client.WriteOptions{}); spec.CodeOf(err) != spec.CodeRefused {
-		t.Errorf("a plain drain, which would stop nothing, returned %v", err)
+		t.Errorf("a plain drain, which would stop nothing, returned %v, want a refusal", err)
 	}
 }
 
@@ -156,7 +156,7 @@ func TestLimitedAccountsAndMoves(t *testing.T) {
 		problems, err4 := team.Problems(ctx, spec.DefaultNS)
 		all, err5 := json.Marshal([]any{member, set, x, problems})
 		if errs := []error{err1, err2, err3, err4, err5}; slices.ContainsFunc(errs, func(err error) bool { return err != nil }) || strings.Contains(string(all), "node-4") {
-			t.Errorf("the team reads %s, with errors %v", all, errs)
+			t.Errorf("the team reads %s, with errors %v, want no errors and no mention of node-4", all, errs)
 		}
 	}
 	_, _, err := team.MoveMember(ctx, spec.DefaultNS, "web-2", client.MoveRequest{}, none)
@@ -179,6 +179,6 @@ func TestLimitedAccountsAndMoves(t *testing.T) {
 	n.Settle()
 	_, _, err = team.RebuildMember(ctx, spec.DefaultNS, "web-2", rebuild, none)
 	if refused("second rebuild", err); !strings.Contains(err.Error(), "supctl volume release data-web-2.") {
-		t.Errorf("the second rebuild fails with %v", err)
+		t.Errorf("the second rebuild fails with %v, want advice to release the old volume", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// newHangup listens and closes every connection when a request has begun.
+// newHangup starts a listener that closes each connection after the first byte of a request.
 func newHangup(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -54,7 +54,7 @@ func TestPutSet(t *testing.T) {
 	ctx := t.Context()
 	set, w, err := c.PutStatefulSet(ctx, servertest.Web(3), client.WriteOptions{Reason: "first"})
 	if err != nil || w.Result != client.Created || w.Index != n.View().Index {
-		t.Fatalf("first PUT = %+v, %v", w, err)
+		t.Fatalf("first PUT = %+v, %v, want created", w, err)
 	}
 	if set.Spec.Network.Mode != spec.NetworkMember || set.Metadata.ResourceVersion == 0 {
 		t.Errorf("stored %+v, want defaults of this cluster and a version", set)
@@ -65,7 +65,7 @@ func TestPutSet(t *testing.T) {
 	if _, w, err = c.PutStatefulSet(ctx, servertest.Web(3), client.WriteOptions{}); err != nil || w.Result != client.Unchanged {
 		t.Errorf("the same PUT = %+v, %v, want unchanged", w, err)
 	}
-	// What get prints is taken back as it is.
+	// The output of get can be applied unchanged.
 	if _, w, err = c.PutStatefulSet(ctx, set, client.WriteOptions{IfVersion: set.Metadata.ResourceVersion}); err != nil || w.Result != client.Unchanged {
 		t.Errorf("PUT of what was read = %+v, %v, want unchanged", w, err)
 	}
@@ -79,8 +79,7 @@ func TestPutSet(t *testing.T) {
 	}
 }
 
-// TestScaleDownRefused: nothing changes, the members are named, and the one way round
-// names them.
+// A refused scale-down changes nothing and names the unhealthy members. The only override must name them too.
 func TestScaleDownRefused(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -97,7 +96,7 @@ func TestScaleDownRefused(t *testing.T) {
 		t.Errorf("apply = %v, want it refused as well", e)
 	}
 	if n.View().Set("default", "web") != before {
-		t.Error("something was changed")
+		t.Error("a refused scale-down changed the set")
 	}
 	n.Heal("default", "web-1")
 	n.SetSilent("node-2", true)
@@ -109,17 +108,17 @@ func TestScaleDownRefused(t *testing.T) {
 	three := 3
 	_, _, err = c.Scale(ctx, "default", "web", client.ScaleRequest{Replicas: &one, CurrentReplicas: &three}, client.WriteOptions{})
 	if e := asSpec(t, err); e.Code != spec.CodeConflict {
-		t.Errorf("scale from another number = %v, want a conflict", e)
+		t.Errorf("scale with a wrong currentReplicas = %v, want a conflict", e)
 	}
 	n.Sicken("default", "web-1", "still")
 	set, w, err := c.Scale(ctx, "default", "web", client.ScaleRequest{Replicas: &one, AcceptUnhealthy: []string{"web-1"}}, client.WriteOptions{})
 	if err != nil || w.Result != client.Configured || *set.Spec.Replicas != 1 {
-		t.Errorf("scale with the member accepted = %+v, %v", w, err)
+		t.Errorf("scale with the member accepted = %+v, %v, want one replica", w, err)
 	}
 }
 
-// TestScaleDownWaitsForSteady: what has been ready for a moment will be steady in another, and a script that waited for
-// ready need not guess how long.
+// A member that has just become ready is steady a moment later. The server waits for that, so that a script that has waited
+// for readiness does not need to guess the delay.
 func TestScaleDownWaitsForSteady(t *testing.T) {
 	t.Parallel()
 	n := servertest.Story()
@@ -132,7 +131,7 @@ func TestScaleDownWaitsForSteady(t *testing.T) {
 	c, _ := serve(t, n)
 	_, _, err := c.Scale(t.Context(), "default", "web", client.ScaleRequest{Replicas: &one}, client.WriteOptions{})
 	if e := asSpec(t, err); e.Code != spec.CodeRefused || !strings.Contains(e.Message, "NotSteady") {
-		t.Errorf("scale = %v, want it refused after its time", e)
+		t.Errorf("scale = %v, want it refused when the wait times out", e)
 	}
 	n.Patience = time.Minute
 	c, _ = serve(t, n)
@@ -143,13 +142,13 @@ func TestScaleDownWaitsForSteady(t *testing.T) {
 	}()
 	n.See(m, steady)
 	if err := <-done; err != nil {
-		t.Errorf("scale = %v, want it done when the member is steady", err)
+		t.Errorf("scale = %v, want it to succeed once the member is steady", err)
 	}
 	n.Sicken("default", "web-0", "really sick")
 	zero := 0
 	_, _, err = c.Scale(t.Context(), "default", "web", client.ScaleRequest{Replicas: &zero}, client.WriteOptions{})
 	if e := asSpec(t, err); e.Code != spec.CodeRefused {
-		t.Errorf("scale with a sick member = %v, want it refused at once", e)
+		t.Errorf("scale with an unhealthy member = %v, want it refused immediately", e)
 	}
 }
 
@@ -164,7 +163,7 @@ func TestVolumeRelease(t *testing.T) {
 	}
 	_, _, err = c.ReleaseVolume(ctx, "default", "data-web-2", client.ReleaseRequest{Now: true, Confirm: "data-web-1"}, client.WriteOptions{})
 	if e := asSpec(t, err); e.Code != spec.CodeRefused || e.Reason != "NotConfirmed" {
-		t.Errorf("release at once with another name = %v, want it refused", e)
+		t.Errorf("immediate release with the wrong confirmation = %v, want it refused", e)
 	}
 	v, _, err := c.ReleaseVolume(ctx, "default", "data-web-2", client.ReleaseRequest{}, client.WriteOptions{})
 	if err != nil || v.Status.Phase != spec.VolumeReleasing || !v.Status.ReleaseAt.Equal(n.Now().Add(24*time.Hour)) {
@@ -176,14 +175,14 @@ func TestVolumeRelease(t *testing.T) {
 	}
 	n.Settle()
 	if v, _, err = client.Get[spec.Volume](ctx, c, client.Volumes, "default", "data-web-2", client.ReadOptions{}); err != nil || v.Status.Phase != spec.VolumeRetained {
-		t.Errorf("after the undo it is %+v, %v, want Retained", v, err)
+		t.Errorf("after the undo the volume is %+v, %v, want Retained", v, err)
 	}
 	if _, _, err = c.ReleaseVolume(ctx, "default", "data-web-2", client.ReleaseRequest{Now: true, Confirm: "data-web-2"}, client.WriteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	n.Settle()
 	if _, _, err = c.GetRaw(ctx, client.Volumes, "default", "data-web-2", client.ReadOptions{}); spec.CodeOf(err) != spec.CodeNotFound {
-		t.Errorf("after release at once: %v, want it gone", err)
+		t.Errorf("after an immediate release: got %v, want NotFound", err)
 	}
 }
 
@@ -198,7 +197,7 @@ func TestMemberWrites(t *testing.T) {
 	}
 	m, _, err := client.Get[spec.Member](ctx, c, client.Members, "default", "web-0", client.ReadOptions{})
 	if err != nil || m.Status.Ready || m.Status.Phase != spec.MemberStopping {
-		t.Errorf("right after its deletion it is %+v, %v; want it not ready from that very entry", m, err)
+		t.Errorf("right after its deletion the member is %+v, %v; want it Stopping and not ready", m, err)
 	}
 	n.Sleep("node-1", false)
 	n.Settle()
@@ -211,7 +210,7 @@ func TestMemberWrites(t *testing.T) {
 		}
 	}
 	if _, err := c.RestartSet(ctx, "default", "web", client.RestartRequest{}, client.WriteOptions{IfVersion: 3}); spec.CodeOf(err) != spec.CodeInvalid {
-		t.Errorf("a condition that cannot be kept = %v, want it refused", err)
+		t.Errorf("a restart with a version condition = %v, want it rejected as invalid", err)
 	}
 	res, err := c.RestartSet(ctx, "default", "web", client.RestartRequest{}, client.WriteOptions{})
 	if err != nil || len(res.Warnings) != 0 {
@@ -220,11 +219,11 @@ func TestMemberWrites(t *testing.T) {
 	n.Do(&state.PauseRollout{Namespace: "default", Name: "web", Paused: true})
 	res, err = c.RestartSet(ctx, "default", "web", client.RestartRequest{}, client.WriteOptions{})
 	if err != nil || len(res.Warnings) != 1 || !strings.Contains(res.Warnings[0], "supctl rollout resume web") {
-		t.Errorf("restart of a paused set: %+v, %v; want it told that it waits", res, err)
+		t.Errorf("restart of a paused set: %+v, %v; want a warning that suggests resuming the rollout", res, err)
 	}
 }
 
-// TestPreview: the steps are those that then happen, and nothing is changed by asking.
+// A preview lists the steps of a change, and changes nothing.
 func TestPreview(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -273,26 +272,26 @@ func TestPreview(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.Steps[0].Why + " | " + p.Steps[1].Why; !strings.Contains(got, "template changed: process main: env; volumes") || !strings.Contains(got, "creates volume logs-web-2") {
-		t.Errorf("the first steps are because of %s", got)
+		t.Errorf("the reasons of the first steps are %s, want the template change and the new volume", got)
 	}
 	if got := strings.Join(p.Notes, "; "); got != "at most 1 of 3 members will be stopped at a time (maxUnavailable is 20%, rounded down, with a minimum of 1)" {
-		t.Errorf("notes: %s", got)
+		t.Errorf("got the notes %s, want only the note about maxUnavailable", got)
 	}
 	p, err = c.Preview(ctx, client.PreviewRequest{StatefulSet: probe}, client.WriteOptions{})
 	if err != nil || len(p.Restarts) != 0 || len(p.Notes) != 2 || !strings.Contains(p.Notes[0], "no members will be restarted") ||
 		p.Notes[1] != "these changes to process main take effect without a restart: readiness. A failing readiness probe makes members unavailable" {
-		t.Errorf("another probe: %+v, %v", p, err)
+		t.Errorf("a changed probe: got %+v, %v, want no restart and a note about readiness", p, err)
 	}
 	steady := n.View().Member("default", "web", 0)
 	fresh := steady.Seen
-	fresh.Steady = false // it has just been started: it does not make its new directory now
+	fresh.Steady = false // the member has just started, and must not create its new directory yet
 	report := func(seen state.Observation) {
 		n.See(steady, seen)
 	}
 	report(fresh)
 	p, err = c.Preview(ctx, client.PreviewRequest{StatefulSet: percent}, client.WriteOptions{})
 	if err != nil || len(p.Steps) != 6 || !strings.Contains(p.Steps[5].Why, "creates volume logs-web-0") {
-		t.Errorf("steps while web-0 is not steady: %+v, %v", p.Steps, err)
+		t.Errorf("while web-0 is not steady: got the steps %+v, %v, want its volume created in the last of six", p.Steps, err)
 	}
 	report(steady.Seen)
 	onDelete := servertest.Web(3)
@@ -300,7 +299,7 @@ func TestPreview(t *testing.T) {
 	onDelete.Spec.Processes[0].Command = []string{"/bin/sleep", "infinity"}
 	p, err = c.Preview(ctx, client.PreviewRequest{StatefulSet: onDelete}, client.WriteOptions{})
 	if got := strings.Join(p.Notes, "; "); err != nil || got != "these members will be updated only when you delete them (OnDelete): web-0, web-1, web-2" {
-		t.Errorf("notes with OnDelete: %s, %v", got, err)
+		t.Errorf("with OnDelete: got the notes %s, %v, want only the note about deleting the members", got, err)
 	}
 	hooked := servertest.Web(1)
 	hooked.Spec.Processes[0].Hooks = spec.Hooks{spec.HookOnLeave: {Command: []string{"leave"}}, spec.HookAfterLeave: {Command: []string{"after"}}}
@@ -313,12 +312,12 @@ func TestPreview(t *testing.T) {
 	n.Do(&state.SetNode{Name: "node-2", State: spec.NodeSuspect, IfGeneration: n.View().Node("node-2").Generation})
 	p, err = c.Preview(ctx, client.PreviewRequest{StatefulSet: changed}, client.WriteOptions{})
 	if err != nil || len(p.Waits) == 0 || len(p.Notes) == 0 || !strings.HasPrefix(p.Notes[len(p.Notes)-1], "these members will be restarted later, once they are no longer blocked: web-0, web-1") {
-		t.Errorf("preview while a node is silent: %+v, %v; want who is restarted later", p, err)
+		t.Errorf("preview while a node is silent: %+v, %v; want the members that are restarted later", p, err)
 	}
 	n.Sicken(spec.DefaultNS, "web-0", "the disk is full")
 	n.Advance(time.Hour)
 	p, err = c.Preview(ctx, client.PreviewRequest{StatefulSet: changed}, client.WriteOptions{})
 	if err != nil || !strings.HasSuffix(strings.Join(p.Notes, "; "), "can be stopped together: web-0, web-2") {
-		t.Errorf("two failing members: %+v, %v", p, err)
+		t.Errorf("with two failing members: got %+v, %v, want a note that they can be stopped together", p, err)
 	}
 }

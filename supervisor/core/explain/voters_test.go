@@ -8,21 +8,21 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestCountVoters: only what keeps a voter from voting counts it as gone.
+// A voter counts as gone only if it cannot vote.
 func TestCountVoters(t *testing.T) {
 	t.Parallel()
 	yes, no, none, text := true, false, "", "the newest snapshot is of yesterday"
 	fine := spec.NodeStatus{Alive: true, Trouble: &none, CanVote: &yes}
 	for _, c := range []struct {
 		what string
-		one  *spec.NodeStatus // of the first voter; the others are fine
+		one  *spec.NodeStatus // the status of the first voter. The other voters are healthy
 		gone bool
 	}{
-		{"nothing", &fine, false},
-		{"a warning", &spec.NodeStatus{Alive: true, Trouble: &text, CanVote: &yes}, false},
-		{"a disk that can't be written", &spec.NodeStatus{Alive: true, Trouble: &text, CanVote: &no}, true},
-		{"silence in the log", &spec.NodeStatus{TroubleReason: "NodeLost: it does not answer the leader"}, true},
-		{"no answer to this node", &spec.NodeStatus{Alive: true, TroubleReason: "cannot reach supd at 10.0.0.1:7950"}, true},
+		{"healthy", &fine, false},
+		{"reports a warning", &spec.NodeStatus{Alive: true, Trouble: &text, CanVote: &yes}, false},
+		{"cannot write its disk", &spec.NodeStatus{Alive: true, Trouble: &text, CanVote: &no}, true},
+		{"lost", &spec.NodeStatus{TroubleReason: "NodeLost: it does not answer the leader"}, true},
+		{"unreachable from this node", &spec.NodeStatus{Alive: true, TroubleReason: "cannot reach supd at 10.0.0.1:7950"}, true},
 		{"not asked", &spec.NodeStatus{Alive: true, TroubleReason: troubleNotAsked}, false},
 		{"lost, and not asked", &spec.NodeStatus{TroubleReason: troubleNotAsked}, true},
 		{"no such node", nil, true},
@@ -45,11 +45,11 @@ func TestCountVoters(t *testing.T) {
 				gone, lose = []string{"n0"}, canLose[1]
 			}
 			if CountVoters(&st); !slices.Equal(st.VotersGone, gone) || st.CanLose != lose {
-				t.Errorf("%s of one in %d voters: gone %v, can lose %d; want %v, %d", c.what, voters, st.VotersGone, st.CanLose, gone, lose)
+				t.Errorf("%s, one of %d voters: got VotersGone %v and CanLose %d, want %v and %d", c.what, voters, st.VotersGone, st.CanLose, gone, lose)
 			}
 			st.Leader = ""
 			if CountVoters(&st); st.CanLose != 0 {
-				t.Errorf("%s of one in %d voters, without a leader: can lose %d", c.what, voters, st.CanLose)
+				t.Errorf("%s, one of %d voters, without a leader: got CanLose %d, want 0", c.what, voters, st.CanLose)
 			}
 		}
 	}

@@ -54,7 +54,7 @@ func boardQueries(t *testing.T) (panels, variables []string) {
 	return panels, variables
 }
 
-func TestRulesAndBoardUseSeriesThatExist(t *testing.T) {
+func TestAlertsAndBoardUseExistingSeries(t *testing.T) {
 	t.Parallel()
 	have := labelsOf(newStory().get(t, "/v1/metrics"))
 	queries := slices.Concat(boardQueries(t))
@@ -79,7 +79,7 @@ func TestAlertsPage(t *testing.T) {
 	b.WriteString("| Alert | Fires after | Severity | Summary | Command |\n|---|---|---|---|---|\n")
 	for _, r := range shippedRules(t) {
 		if !strings.HasPrefix(r.Annotations["command"], "supctl ") {
-			t.Errorf("%s names no command", r.Alert)
+			t.Errorf("alert %s does not suggest a supctl command", r.Alert)
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | `%s` |\n", r.Alert, r.For, r.Labels["severity"], r.Annotations["summary"], r.Annotations["command"])
 	}
@@ -123,7 +123,8 @@ func TestBoardQueriesParse(t *testing.T) {
 	promtool(t, object{"groups": []object{{"name": "board", "rules": rules}}}, "check", "rules")
 }
 
-// spell gives a series a sample each 30 s: well for 10 minutes, ill for 70, and well for 20. "_" is no sample.
+// spell returns a sample for every 30 seconds: the first value for 10 minutes, the second for 70, and the first again for
+// 20. "_" is a missing sample.
 func spell(well, ill string) string {
 	return strings.Repeat(well+" ", 20) + strings.Repeat(ill+" ", 140) + strings.TrimSpace(strings.Repeat(well+" ", 40))
 }
@@ -137,7 +138,7 @@ const (
 	backedUp    = `supd_statefulset_condition{type="BackedUp",reason=`
 )
 
-// incidents are what makes each alert fire, and what must make none fire.
+// incidents are the inputs that make each alert fire. An input without an alert must not fire any.
 var incidents = []struct {
 	alert string
 	input series
@@ -152,7 +153,7 @@ var incidents = []struct {
 	{"SupdSetUnavailable", series{available: spell("1", "0"), progressing + `"RollingUpdate"}`: spell("_", "1"), "supd_statefulset_replicas": spell("3", "3"), "supd_statefulset_replicas_available": spell("3", "1")}},
 	{"SupdSetStalled", series{`supd_statefulset_condition{type="Stalled"}`: spell("0", "1")}},
 	{"SupdScaleDownHeld", series{blocked: spell("0", "1"), progressing + `"ScalingDown"}`: spell("_", "1")}},
-	{"", series{blocked: spell("0", "1")}}, // nobody scales down
+	{"", series{blocked: spell("0", "1")}}, // no scale-down is in progress
 	{"SupdBackupFailing", series{backedUp + `"BackupSucceeded"}`: spell("1", "_"), backedUp + `"BackupFailed"}`: spell("_", "0")}},
 	{"SupdBackupFailing", series{backedUp + `"BackupOverdue"}`: spell("_", "0")}},
 	{"", series{backedUp + `"BackupPending"}`: spell("0", "0")}},
@@ -162,7 +163,7 @@ var incidents = []struct {
 	{"", series{"supd_statefulset_writable": spell("1", "0")}}, // the set is stopped
 	{"SupdCannotFailOver", series{`supd_statefulset_condition{type="FailoverPossible"}`: spell("1", "0")}},
 	{"SupdReplicaFallingBehind", series{"supd_replica_lag": "0x19 0+100x139 0x39"}},
-	{"", series{"supd_replica_lag": "0x129 5000x69"}}, // it has not grown further
+	{"", series{"supd_replica_lag": "0x129 5000x69"}}, // the lag has stopped growing
 	{"SupdMemberRestarting", series{"supd_member_restarts_total": "0x139 1 2 3x57"}},
 	{"", series{"supd_member_restarts_total": "0x139 1 2x58"}},
 	{"SupdProgramOutdated", series{"supd_member_program_outdated": spell("0", "1")}},
@@ -188,7 +189,7 @@ var incidents = []struct {
 	{"SupdCertificateExpiring", series{"supd_certificate_expiry_timestamp_seconds": "606000x159 2592000x39"}},
 }
 
-// TestEachAlertFiresAndEnds gives promtool all incidents at once, each as a cluster of its own.
+// TestEachAlertFiresAndEnds passes all incidents to one run of promtool, each as a separate cluster.
 func TestEachAlertFiresAndEnds(t *testing.T) {
 	t.Parallel()
 	var input, firing []object

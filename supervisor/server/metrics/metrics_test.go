@@ -75,7 +75,7 @@ func (s story) Measure(ctx context.Context) api.Measured {
 	return m
 }
 
-// get asks as a viewer of some namespaces, or of all.
+// get sends a request as a viewer that is limited to the given namespaces, if there are any.
 func (s story) get(t *testing.T, path string, namespaces ...string) string {
 	t.Helper()
 	o, w := s.Options(), httptest.NewRecorder()
@@ -109,7 +109,7 @@ func labelsOf(answer string) map[string]map[string][]string {
 	return out
 }
 
-func TestSeriesNameThings(t *testing.T) {
+func TestSeriesHaveObjectLabels(t *testing.T) {
 	t.Parallel()
 	got := newStory().get(t, "/v1/metrics")
 	for text, want := range map[string]bool{
@@ -122,12 +122,12 @@ func TestSeriesNameThings(t *testing.T) {
 		`supd_member_ready{member="web-0",namespace="blog"`:        true,
 		`supd_member_memory_bytes{member="web-0",namespace="blog"`: false, // not measured
 		`supd_volume_used_bytes{member="web-0",namespace="blog"`:   false,
-		`member="web-1"`: false, // another node's
+		`member="web-1"`: false, // this member runs on another node
 		`job="`:          false,
 		`instance="`:     false,
 	} {
 		if strings.Contains(got, text) != want {
-			t.Errorf("has %s: %t, want %t", text, !want, want)
+			t.Errorf("the response contains %s: got %t, want %t", text, !want, want)
 		}
 	}
 }
@@ -136,21 +136,21 @@ func TestFollowerReportsOnlyItself(t *testing.T) {
 	t.Parallel()
 	for name, labels := range labelsOf(newStory().following().get(t, "/v1/metrics")) {
 		if !slices.Equal(labels["node"], []string{"node-1"}) || strings.HasPrefix(name, "supd_statefulset") {
-			t.Errorf("a follower has %s %v", name, labels)
+			t.Errorf("a follower reports %s %v, want only the series of its own node", name, labels)
 		}
 	}
 }
 
-func TestLimitedAccountSeesItsOwn(t *testing.T) {
+func TestLimitedAccountSeesOnlyItsSeries(t *testing.T) {
 	t.Parallel()
 	all := labelsOf(newStory().get(t, "/v1/metrics", "blog"))
 	for name, labels := range all {
 		if !slices.Equal(labels["namespace"], []string{"blog"}) {
-			t.Errorf("an account of blog sees %s %v", name, labels)
+			t.Errorf("an account limited to blog sees %s %v, want only series of blog", name, labels)
 		}
 	}
 	if all["supd_statefulset_condition"] == nil || all["supd_member_ready"] == nil || all["supd_volume_size_bytes"] == nil {
-		t.Errorf("an account of blog sees only %v", all)
+		t.Errorf("an account limited to blog sees only %v, want the series of its sets, members and volumes", all)
 	}
 }
 
@@ -158,11 +158,11 @@ func TestTargets(t *testing.T) {
 	t.Parallel()
 	s := newStory()
 	if got := s.get(t, "/v1/prometheus/targets"); got != "[]\n" {
-		t.Errorf("without a port named metrics: %s", got)
+		t.Errorf("without a port named metrics: got %s, want an empty list", got)
 	}
 	var got []metrics.Target
 	if err := json.Unmarshal([]byte(s.get(t, "/v1/prometheus/targets?port=http", "default")), &got); err != nil || len(got) != 3 {
-		t.Fatalf("an account of one namespace gets %v, %v", got, err)
+		t.Fatalf("an account limited to one namespace got %v, %v, want three targets", got, err)
 	}
 	if sick := s.View().MemberNamed("default", "web-1"); got[1].Targets[0] != sick.IP+":8080" || got[1].Labels["member"] != "web-1" {
 		t.Errorf("web-1 at %s is listed as %v", sick.IP, got[1])

@@ -15,19 +15,19 @@ import (
 
 // Change gives one field of a set's definition another value.
 type Change struct {
-	Field string // "processes.env"; of lists the first element is meant
-	At    string // where the value is put, if not there: "processes.1" is another process
-	Was   string // JSON; "" leaves it out
+	Field string // a path such as "processes.env". In a list, it refers to the first element
+	At    string // the path of the value, if it differs from Field. For example, "processes.1" adds a process
+	Was   string // the old value as JSON, or "" to omit the field
 	Is    string
-	With  map[string]string // what both definitions have besides, by path
-	Note  string            // what the plan can't say of it
+	With  map[string]string // the other values that both definitions have, by path
+	Note  string            // the effects that a plan does not show
 }
 
-// changeMark stands in the arguments of the members' programs. An observer reads the member's word, role and life after
-// it.
+// changeMark appears in the arguments of the members' programs. It is followed by the arguments from which an observer
+// identifies the member.
 const changeMark = "supd-change"
 
-// changeCommand is the program of all changes. An observer recognises the member by its word.
+// changeCommand returns the command that every definition runs. An observer recognises the member by word.
 func changeCommand(word, seconds string) string {
 	b, err := json.Marshal([]string{"/bin/sh", "-c", "sleep " + seconds + "; :", changeMark, word + "/${member.name}", "start", "0"})
 	if err != nil {
@@ -36,13 +36,13 @@ func changeCommand(word, seconds string) string {
 	return string(b)
 }
 
-// ChangeMark is how an observer knows the members' programs.
+// ChangeMark returns the argument by which an observer recognises the members' programs.
 func ChangeMark() string { return changeMark }
 
 // ArtifactContent is what the URL that is passed to Changes must serve.
 const ArtifactContent = "content"
 
-// Changes has one for each field (ChangedFields), in their order.
+// Changes returns one change for each field of ChangedFields, in the same order.
 func Changes(word, artifactURL string) []Change {
 	const (
 		step  = `[{"name": "prepare", "command": ["true"]}]`
@@ -57,9 +57,11 @@ func Changes(word, artifactURL string) []Change {
 		asRoot  = "Refused only if the command is configured to run as root. Otherwise, the change needs no restart."
 		fresh   = "Applies only to directories that are created after the change."
 	)
+
 	of := func(field, was, is string) Change { return Change{Field: field, Was: was, Is: is} }
 	noted := func(field, was, is, note string) Change { return Change{Field: field, Was: was, Is: is, Note: note} }
 	in := func(field, was, is string) Change { return Change{Field: field, Was: was, Is: is, With: init} }
+
 	return []Change{
 		noted("replicas", `3`, `4`, "Members are added with the next ordinals, or removed starting with the highest ordinal, one at a time."),
 		of("serviceName", `"one"`, `"two"`),
@@ -173,7 +175,7 @@ func Changes(word, artifactURL string) []Change {
 	}
 }
 
-// leaves are structures that change as a whole: one line says it for all that is in them.
+// leaves are the structs that change as a whole, so that one Change covers all of their fields.
 var leaves = []reflect.Type{
 	reflect.TypeFor[spec.Probe](), reflect.TypeFor[spec.Limits](), reflect.TypeFor[spec.Port](), reflect.TypeFor[spec.File](),
 	reflect.TypeFor[spec.Mount](), reflect.TypeFor[spec.EnvVar](), reflect.TypeFor[spec.NodeTerm](), reflect.TypeFor[spec.Backup](),
@@ -191,13 +193,14 @@ func fieldsOf(t reflect.Type, path string) (out []string) {
 		if inner.Kind() == reflect.Pointer || inner.Kind() == reflect.Slice {
 			inner = inner.Elem()
 		}
+
 		switch {
 		case f.Anonymous:
 			out = append(out, fieldsOf(f.Type, path)...)
 		case inner.Kind() != reflect.Struct || slices.Contains(leaves, inner):
 			out = append(out, at)
 		default:
-			if f.Type.Kind() == reflect.Slice { // to have one more, or less
+			if f.Type.Kind() == reflect.Slice { // adding or removing an element is a separate change
 				out = append(out, at)
 			}
 			out = append(out, fieldsOf(inner, at)...)
@@ -206,12 +209,13 @@ func fieldsOf(t reflect.Type, path string) (out []string) {
 	return out
 }
 
-// Definitions are those before and after the change, of a set of three.
+// Definitions returns the definitions of a set with three members before and after the change.
 func (c Change) Definitions(name, word string) (was, is *spec.StatefulSet) {
 	at := c.At
 	if at == "" {
 		at = c.Field
 	}
+
 	make := func(value string) *spec.StatefulSet {
 		var tree any = map[string]any{}
 		put := func(path, value string) { tree = putAt(tree, strings.Split(path, "."), value) }
@@ -225,6 +229,7 @@ func (c Change) Definitions(name, word string) (was, is *spec.StatefulSet) {
 		if value != "" {
 			put(at, value)
 		}
+
 		b, err := json.Marshal(map[string]any{
 			"apiVersion": spec.APIVersion,
 			"kind":       spec.KindStatefulSet,
@@ -240,10 +245,11 @@ func (c Change) Definitions(name, word string) (was, is *spec.StatefulSet) {
 		}
 		return s
 	}
+
 	return make(c.Was), make(c.Is)
 }
 
-// putAt puts JSON at a path of a tree; of a list the first element is meant where the path has no number.
+// putAt stores a JSON value at a path in a tree. Where the path has no index for a list, it uses the first element.
 func putAt(tree any, path []string, value string) any {
 	if len(path) == 0 {
 		var v any
@@ -252,6 +258,7 @@ func putAt(tree any, path []string, value string) any {
 		}
 		return v
 	}
+
 	if l, ok := tree.([]any); ok {
 		i, err := strconv.Atoi(path[0])
 		if err != nil {
@@ -263,6 +270,7 @@ func putAt(tree any, path []string, value string) any {
 		l[i] = putAt(l[i], path[1:], value)
 		return l
 	}
+
 	m, ok := tree.(map[string]any)
 	if !ok {
 		m = map[string]any{}
@@ -271,7 +279,7 @@ func putAt(tree any, path []string, value string) any {
 	return m
 }
 
-// What a change does to members that run.
+// These are the effects that a change can have on running members.
 const (
 	Restarted = "Rolling restart"
 	TakenUp   = "Rolling probe update"
@@ -279,12 +287,13 @@ const (
 	Refused   = "Refused"
 )
 
-// Effect is what a plan says of a change.
+// Effect returns the effect of a change, according to its plan.
 func Effect(p *api.Preview, err error) string {
 	if err != nil {
 		return Refused
 	}
-	var order []string // of those that are restarted
+
+	var order []string // the restarted members, in the order in which they stop
 	probed := false
 	for _, s := range p.Steps {
 		probed = probed || s.Verb == "probe"
@@ -292,6 +301,7 @@ func Effect(p *api.Preview, err error) string {
 			order = append(order, s.Subject)
 		}
 	}
+
 	switch {
 	case len(order) == 3 && slices.IsSortedFunc(order, func(a, b string) int { return strings.Compare(b, a) }):
 		return Restarted

@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// keeperOf pretends a node's keeper: it is upgraded once from v1 to v2, then refuses.
+// keeperOf is a fake keeper. It accepts one upgrade, from v1 to v2, and refuses any further upgrade.
 type keeperOf struct{ node *Node }
 
 func (k keeperOf) Status(context.Context) (spec.KeeperStatus, error) {

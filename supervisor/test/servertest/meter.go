@@ -6,8 +6,8 @@ import (
 	"supd/supervisor/api"
 )
 
-// Measure gives fixed numbers for the host and for all members and volumes. Those of other nodes are included, so that
-// one server can stand in for every node (see SetAPI).
+// Measure returns fixed numbers for the host and for all members and volumes. It includes those of other nodes, so that one
+// server can stand in for every node (see SetAPI).
 func (n *Node) Measure(context.Context) api.Measured {
 	out := api.Measured{
 		Node: api.NodeStats{CPUs: 8, CPUMilli: 1200, MemoryBytes: 4 << 30, MemoryTotalBytes: 16 << 30, Disks: []api.DiskStats{

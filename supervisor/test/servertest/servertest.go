@@ -1,6 +1,5 @@
-// Package servertest is for tests: a node of a pretended cluster whose log is a
-// slice and whose agents obey at once, behind the interfaces that package server
-// declares. Entries go through the real state.Apply and the real planner.
+// Package servertest provides a node of a fake cluster, which implements the interfaces that package server declares. Its
+// state is in memory, and its agents act immediately. Entries go through the real state.Apply and the real planner.
 package servertest
 
 import (
@@ -24,26 +23,25 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Epoch is the time at which every pretended cluster begins.
+// Epoch is the time at which every fake cluster starts.
 var Epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// Node is one node of the pretended cluster: the store, Raft, control and agent of
-// one server. The zero value is not useful; make it with New.
+// Node is one node of the fake cluster. It provides the store, Raft, control and agent of one server. Create it with New.
 type Node struct {
 	Name     string
-	Patience time.Duration // Settle of server.Options; nearly nothing by default
+	Patience time.Duration // the value of server.Options.Settle. The default is one nanosecond
 
 	keys pki.Keyring
 
 	mu      sync.Mutex
-	view    *state.View   // guarded by mu, as all below
+	view    *state.View   // mu guards this field and all that follow
 	changed chan struct{} // closed when view changes
 	now     time.Time
 	status  explain.NodeReport
 	apis    map[string]string
 	silent  map[string]bool
 	known   known.Facts
-	err     error // what Propose answers instead
+	err     error // if set, Propose returns this error
 	uids    int
 	asleep  map[string]bool // nodes whose agents do nothing
 
@@ -57,7 +55,7 @@ var (
 	_ server.Agent   = (*Node)(nil)
 )
 
-// New makes a node that leads a cluster with no nodes yet.
+// New returns the leader of a cluster that has no registered nodes yet.
 func New(name string) *Node {
 	n := &Node{
 		Name: name, view: state.New(), changed: make(chan struct{}), now: Epoch, keys: pki.NewSeed().Keyring(),
@@ -85,14 +83,14 @@ func (n *Node) Options() server.Options {
 	}
 }
 
-// Now is the pretended time.
+// Now returns the fake time.
 func (n *Node) Now() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.now
 }
 
-// Advance lets time pass.
+// Advance moves the fake time forward.
 func (n *Node) Advance(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -106,14 +104,14 @@ func (n *Node) View() *state.View {
 	return n.view
 }
 
-// Changed is closed when a newer View is there.
+// Changed returns a channel that is closed when the View changes.
 func (n *Node) Changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.changed
 }
 
-// Propose applies an entry at once, or fails as FailWith says.
+// Propose applies an entry immediately, or returns the error that was passed to FailWith.
 func (n *Node) Propose(_ context.Context, e state.Entry) (state.Result, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -123,7 +121,7 @@ func (n *Node) Propose(_ context.Context, e state.Entry) (state.Result, error) {
 	return n.applyLocked(e)
 }
 
-// ProposeAll proposes one entry after the other.
+// ProposeAll proposes the entries in order.
 func (n *Node) ProposeAll(ctx context.Context, entries []state.Entry) (results []state.Result, _ error) {
 	for _, e := range entries {
 		res, err := n.Propose(ctx, e)
@@ -151,27 +149,27 @@ func (n *Node) applyLocked(e state.Entry) (state.Result, error) {
 	return res, nil
 }
 
-// FailWith makes Propose fail; nil: not any more.
+// FailWith makes Propose return err. With nil, Propose succeeds again.
 func (n *Node) FailWith(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.err = err
 }
 
-// Do proposes a command at the pretended time, and panics when it is refused.
+// Do applies a command at the fake time, and panics if the command is refused.
 func (n *Node) Do(c state.Command) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	res, err := n.applyLocked(state.Entry{At: n.now, Who: "unix:root", Cmd: c})
 	if err != nil || res.Err != nil {
-		panic(fmt.Sprintf("servertest: %T was refused: %v %v; the story is wrong", c, err, res.Err))
+		panic(fmt.Sprintf("servertest: the test's setup is invalid, because %T was refused: %v %v", c, err, res.Err))
 	}
 }
 
-// Barrier does nothing: all is applied.
+// Barrier does nothing, because every entry is already applied.
 func (n *Node) Barrier(context.Context) error { return nil }
 
-// Verify fails when the node does not lead.
+// Verify fails if the node is not the leader.
 func (n *Node) Verify(context.Context) error {
 	if !n.Status().Leading {
 		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "not the leader"}
@@ -179,7 +177,7 @@ func (n *Node) Verify(context.Context) error {
 	return nil
 }
 
-// Status is what SetStatus said, with the View's index.
+// Status returns the report that SetStatus has set, with the View's index.
 func (n *Node) Status() explain.NodeReport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -193,21 +191,21 @@ func (n *Node) Status() explain.NodeReport {
 // Lead is Status.
 func (n *Node) Lead() explain.NodeReport { return n.Status() }
 
-// SetStatus changes what Raft is pretended to know.
+// SetStatus changes the Raft status that the node reports.
 func (n *Node) SetStatus(change func(*explain.NodeReport)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	change(&n.status)
 }
 
-// SetAPI says where another node's API is.
+// SetAPI sets the address of another node's API.
 func (n *Node) SetAPI(node, addr string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.apis[node] = addr
 }
 
-// NodeAPI is what SetAPI said.
+// NodeAPI returns the address that SetAPI has set.
 func (n *Node) NodeAPI(node string) (string, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -215,7 +213,7 @@ func (n *Node) NodeAPI(node string) (string, bool) {
 	return addr, ok
 }
 
-// Transfer makes another voter the leader as this node knows it.
+// Transfer records another voter as the leader in this node's status.
 func (n *Node) Transfer(_ context.Context, node string) (string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -233,21 +231,21 @@ func (n *Node) Heartbeat(context.Context, api.Heartbeat) (api.HeartbeatAnswer, e
 	return api.HeartbeatAnswer{Leader: n.Name, Term: 3, Index: n.View().Index, Lease: 10 * time.Second}, nil
 }
 
-// SetSilent makes a node silent, or not.
+// SetSilent sets whether a node counts as silent.
 func (n *Node) SetSilent(node string, silent bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.silent[node] = silent
 }
 
-// Silent is what SetSilent said.
+// Silent returns the value that SetSilent has set.
 func (n *Node) Silent(node string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.silent[node]
 }
 
-// Unconfirmed is what SetUnconfirmed said, or that the node is silent.
+// Unconfirmed describes a doubt about the node that SetKnown has set, or else reports that the node is silent.
 func (n *Node) Unconfirmed(node string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -262,14 +260,14 @@ func (n *Node) Unconfirmed(node string) string {
 	return ""
 }
 
-// SetKnown says what is known beside the View; Self and Now are this node's.
+// SetKnown sets the facts that are known in addition to the View. Known overwrites Self, Now and Voters.
 func (n *Node) SetKnown(f known.Facts) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.known = f
 }
 
-// Known is what SetKnown said.
+// Known returns the facts that SetKnown has set.
 func (n *Node) Known(_ *state.View, now time.Time) known.Facts {
 	voters := n.Status().Voters
 	n.mu.Lock()
@@ -281,13 +279,13 @@ func (n *Node) Known(_ *state.View, now time.Time) known.Facts {
 	return f
 }
 
-// Admit lets every machine in.
+// Admit accepts every host.
 func (n *Node) Admit(state.Registration) error { return nil }
 
-// Claims returns none, because Admit lets every machine in.
+// Claims returns none, because Admit accepts every host.
 func (n *Node) Claims() []state.Node { return nil }
 
-// Leases last ten seconds from now for every node of the View.
+// Leases returns a lease that expires in ten seconds for every node in the View.
 func (n *Node) Leases() map[string]time.Time {
 	out := map[string]time.Time{}
 	for x := range n.View().Nodes() {
@@ -296,7 +294,7 @@ func (n *Node) Leases() map[string]time.Time {
 	return out
 }
 
-// Logs are three lines; a follower's log then stays open until it is closed.
+// Logs returns three lines. A followed log then stays open until the reader closes it.
 func (n *Node) Logs(_ context.Context, ns, member string, o api.LogOptions) (io.ReadCloser, error) {
 	lines := []string{"one", "two", "three"}
 	if o.Previous {
@@ -308,6 +306,7 @@ func (n *Node) Logs(_ context.Context, ns, member string, o api.LogOptions) (io.
 	if o.Tail >= 0 && o.Tail < len(lines) {
 		lines = lines[len(lines)-o.Tail:]
 	}
+
 	var text strings.Builder
 	for _, l := range lines {
 		if o.Timestamps {
@@ -315,18 +314,19 @@ func (n *Node) Logs(_ context.Context, ns, member string, o api.LogOptions) (io.
 		}
 		fmt.Fprintf(&text, "%s/%s %s %s\n", ns, member, o.Process, l)
 	}
+
 	if !o.Follow {
 		return io.NopCloser(strings.NewReader(text.String())), nil
 	}
 	r, w := io.Pipe()
-	go func() { _, _ = io.WriteString(w, text.String()) }() // ends when the reader has it, or has closed
+	go func() { _, _ = io.WriteString(w, text.String()) }() // exits when the reader has read the text or closed the log
 	return r, nil
 }
 
-// Usage is always one page.
+// Usage always returns 4096 bytes.
 func (n *Node) Usage(context.Context, string, string) (int64, error) { return 4096, nil }
 
-// Probes is always one that passes.
+// Probes always returns one passing probe.
 func (n *Node) Probes(string, string) ([]spec.ProbeStatus, error) {
 	at := time.Unix(3600, 0).UTC()
 	return []spec.ProbeStatus{{
@@ -335,26 +335,26 @@ func (n *Node) Probes(string, string) ([]spec.ProbeStatus, error) {
 	}}, nil
 }
 
-// MayStop is always yes.
+// MayStop always allows the stop.
 func (n *Node) MayStop(context.Context, api.MayStopRequest) (api.MayStop, error) {
 	return api.MayStop{MayStop: true}, nil
 }
 
-// Sleep stops the agent of a node from doing anything, or lets it go on.
+// Sleep pauses or resumes the agent of a node.
 func (n *Node) Sleep(node string, asleep bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.asleep[node] = asleep
 }
 
-// Settle runs the planner and the agents until nothing is left to be done now.
+// Settle runs the planner and the agents until neither has anything to do at the current time.
 func (n *Node) Settle() {
 	for range 10_000 {
 		if !n.plan() && !n.agents() {
 			return
 		}
 	}
-	panic("servertest: the cluster does not come to rest; the story is wrong")
+	panic("servertest: the test's setup is invalid, because the cluster never settles")
 }
 
 func (n *Node) plan() (moved bool) {
@@ -378,7 +378,7 @@ func (n *Node) uid() string {
 	return fmt.Sprintf("%08d-0000-4000-8000-000000000000", n.uids)
 }
 
-// agents do what every awake node would, and tell whether that was anything.
+// agents runs the agent of every node that is not paused, and reports whether any agent acted.
 func (n *Node) agents() (moved bool) {
 	for _, s := range n.View().ArtifactSets() {
 		for _, r := range ideal.Downloads(n.View(), s) {
@@ -391,6 +391,7 @@ func (n *Node) agents() (moved bool) {
 			}
 		}
 	}
+
 	for m := range n.View().Members("") {
 		n.mu.Lock()
 		asleep := n.asleep[m.Node]
@@ -403,6 +404,7 @@ func (n *Node) agents() (moved bool) {
 			moved = true
 		}
 	}
+
 	for vol := range n.View().Volumes("") {
 		if event := volumeEvent(vol); event != "" {
 			path := fmt.Sprintf("/var/lib/supd/volumes/%s/%s.%s/data", vol.Namespace, vol.Name(), vol.UID[:8])
@@ -461,19 +463,19 @@ func (n *Node) Sicken(ns, member, message string) {
 	n.See(m, seen)
 }
 
-// Heal makes it pass again.
+// Heal makes a member's readiness pass again.
 func (n *Node) Heal(ns, member string) {
 	m := n.View().MemberNamed(ns, member)
 	n.See(m, n.withProcesses(m, n.agent().Running(m)))
 }
 
-// Trusting serves h with full rights for every caller on TCP: a test's own client, and nodes that forward to each
-// other.
+// Trusting serves h with full permissions for every TCP caller, which includes the test's own client and nodes that forward
+// requests.
 func Trusting(h http.Handler) http.Handler {
 	return As(server.Caller{Who: "tcp:127.0.0.1", Role: spec.RoleAdmin, Node: "test"}, h)
 }
 
-// As serves h as if c always asked.
+// As serves h as if every request came from c.
 func As(c server.Caller, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.ServeHTTP(w, r.WithContext(server.WithCaller(r.Context(), c)))

@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// session pretends a command: "cat" copies, "exit N" ends with N, "hang" reads nothing and ends when it is hung up,
-// others print themselves, "to stderr" and what they are given.
+// session is a fake command. "cat" copies its input, and "exit N" exits with code N. "hang" reads nothing and runs until the
+// hangup. Any other command prints its arguments on stdout, and "to stderr" on stderr.
 type session struct {
 	theirs, ours [3]*os.File
 	opts         api.ExecOptions
@@ -28,11 +28,12 @@ type session struct {
 	size string // guarded by mu
 }
 
-// Exec pretends a command in a member; "missing" can't be found.
+// Exec runs a fake command in a member. The command "missing" is not found.
 func (n *Node) Exec(_ context.Context, ns, member string, o api.ExecOptions) (server.Session, error) {
 	if o.Command[0] == "missing" {
 		return nil, &spec.Error{Code: spec.CodeInvalid, Reason: api.ReasonNoCommand, Message: "cannot run missing in member " + member + ": it is not in PATH"}
 	}
+
 	s := &session{opts: o, hung: make(chan struct{}), done: make(chan api.ExecResult, 1)}
 	for i := range s.ours {
 		r, w, err := os.Pipe()
@@ -44,10 +45,11 @@ func (n *Node) Exec(_ context.Context, ns, member string, o api.ExecOptions) (se
 			s.theirs[i], s.ours[i] = r, w
 		}
 	}
-	if !o.Stdin { // it reads the end at once, as of /dev/null
+	if !o.Stdin { // the command reads EOF immediately, as from /dev/null
 		_ = s.ours[0].Close()
 	}
-	go func() { // ends with the pretended command, or when it is hung up
+
+	go func() { // exits with the fake command, or after the hangup
 		res := s.run(ns + "/" + member)
 		for _, f := range s.theirs {
 			_ = f.Close()
@@ -60,7 +62,7 @@ func (n *Node) Exec(_ context.Context, ns, member string, o api.ExecOptions) (se
 func (s *session) run(member string) api.ExecResult {
 	switch s.opts.Command[0] {
 	case "cat":
-		_, _ = io.Copy(s.theirs[1], s.theirs[0]) // ends when either side does
+		_, _ = io.Copy(s.theirs[1], s.theirs[0]) // returns when either side is closed
 	case "exit":
 		code, err := strconv.Atoi(s.opts.Command[1])
 		if err != nil {
@@ -95,7 +97,7 @@ func (s *session) Wait() (api.ExecResult, error) {
 	case res := <-s.done:
 		return res, nil
 	case <-s.hung:
-		_ = s.theirs[0].Close() // ends a pretended cat
+		_ = s.theirs[0].Close() // makes the fake cat exit
 		<-s.done
 		return api.ExecResult{}, errors.New("hung up")
 	}

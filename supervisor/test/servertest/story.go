@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Form makes a cluster of so many nodes, node-1 to node-N, with loopback addresses.
+// Form creates a cluster with the nodes node-1 to node-N, which have loopback addresses.
 func (n *Node) Form(nodes int) {
 	n.Do(&state.InitCluster{ID: "5f0c1d2e", Incarnation: "1", Plan: spec.PlanLoopback, PlanCIDR: "127.77.16.0/20", Zone: spec.ClusterZone})
 	var voters []string
@@ -26,7 +26,7 @@ func (n *Node) Form(nodes int) {
 	n.SetStatus(func(st *explain.NodeReport) { st.Voters = voters })
 }
 
-// Web is a set of three shells with a directory each.
+// Web returns a set whose members each run a shell and have one volume.
 func Web(replicas int) *spec.StatefulSet {
 	return &spec.StatefulSet{
 		APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet,
@@ -71,7 +71,7 @@ func (n *Node) Put(in *spec.StatefulSet) {
 		return nil
 	})
 	if len(spec.Errors(problems)) > 0 {
-		panic(fmt.Sprintf("servertest: the definition of %s is wrong: %v", in.Metadata.Name, problems))
+		panic(fmt.Sprintf("servertest: the definition of %s is invalid: %v", in.Metadata.Name, problems))
 	}
 	n.Do(&state.PutSet{
 		Namespace: in.Metadata.Namespace, Name: in.Metadata.Name, UID: "uid-" + in.Metadata.Name,
@@ -79,9 +79,8 @@ func (n *Node) Put(in *spec.StatefulSet) {
 	})
 }
 
-// Story makes the cluster that golden files show: web was scaled from three to two
-// members and web-1 is sick, db runs a Program and is being rolled out, node-3 is
-// cordoned. Ten minutes have passed since.
+// Story returns the cluster that the golden files show. Set web was scaled from three members to two, and web-1 is
+// unhealthy. Set db runs a Program and is being rolled out, and node-3 is cordoned. All of this happened ten minutes ago.
 func Story() *Node {
 	n := New("node-1")
 	n.Form(3)
@@ -100,7 +99,7 @@ func Story() *Node {
 	return n
 }
 
-// database is a set with a Program and a Service, in the middle of a rollout.
+// database adds a set with a Program and a Service, and leaves it in the middle of a rollout.
 func (n *Node) database() {
 	n.Do(&state.PutProgram{
 		Namespace: spec.DefaultNS, Name: "mysql:5.7", UID: "uid-mysql",
