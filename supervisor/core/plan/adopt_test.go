@@ -54,7 +54,7 @@ func (b *fixture) regains(node string) {
 func (b *fixture) runsAgain() {
 	b.t.Helper()
 	b.settle()
-	b.say(spec.MemberRunning, 0)
+	b.report(spec.MemberRunning, 0)
 	b.settle()
 }
 
@@ -67,7 +67,7 @@ func twoVolumes(t *testing.T) *fixture {
 	return b
 }
 
-// replaced returns twoVolumes after web-0 has moved to n2 and n1 is back, with what web-0 had on n1.
+// replaced returns twoVolumes after web-0 has moved to n2 and n1 is back. was describes the volumes that web-0 had on n1.
 func replaced(t *testing.T) (b *fixture, was string, abandoned []string) {
 	t.Helper()
 	b = twoVolumes(t)
@@ -79,7 +79,7 @@ func replaced(t *testing.T) (b *fixture, was string, abandoned []string) {
 
 func (b *fixture) restartsWith(want string) {
 	b.t.Helper()
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect("start 0")
 	if got := b.directories(); got != want {
 		b.t.Errorf("web-0 is %s, want %s", got, want)
@@ -98,12 +98,12 @@ func TestDirectoriesThatWereAbandonedTogetherAreAdoptedTogether(t *testing.T) {
 	b.restartsWith(was)
 	b.do(adopt(abandoned[1]))
 
-	b.say(spec.MemberRunning, 0)
+	b.report(spec.MemberRunning, 0)
 	b.do(adopt(log.Name() + "." + log.UID))
 	b.restartsWith(replacement)
 }
 
-// Here nothing would fail: the member would run on its old data with a new log.
+// A partial adoption would cause no error here: the member would silently run on its old data with a new log.
 func TestDirectoriesOnTheMembersOwnNodeAreAdoptedTogether(t *testing.T) {
 	t.Parallel()
 	b := twoVolumes(t)
@@ -120,7 +120,7 @@ func TestDirectoriesOnTheMembersOwnNodeAreAdoptedTogether(t *testing.T) {
 
 func TestAdoptionBeforeTheMemberHasNewDirectories(t *testing.T) {
 	t.Parallel()
-	for name, planned := range map[string]bool{"it has none": false, "they are not made yet": true} {
+	for name, planned := range map[string]bool{"no new volumes are reserved": false, "the new volumes are reserved but not created": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := twoVolumes(t)
@@ -143,7 +143,7 @@ func TestRetainedDirectoriesAreReplacedTogether(t *testing.T) {
 	b, was, abandoned := replaced(t)
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 0})
 	b.settle()
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.settle()
 	b.do(adopt(abandoned[1]))
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1})
@@ -166,11 +166,11 @@ func TestAnAdoptionThatWouldSplitAMemberIsRefused(t *testing.T) {
 func TestAnAdoptionIsCancelledAsAWhole(t *testing.T) {
 	t.Parallel()
 	for name, meanwhile := range map[string]func(b *fixture, log string){
-		"one is released": func(b *fixture, log string) {
+		"one volume is released": func(b *fixture, log string) {
 			b.do(&state.ReleaseVolume{Namespace: "default", Name: log, At: b.now.Add(time.Hour)})
 		},
-		"one is abandoned again": func(b *fixture, log string) { b.do(&state.AbandonVolume{Namespace: "default", Name: log}) },
-		"their node is lost":     func(b *fixture, _ string) { b.lose("n1") },
+		"one volume is abandoned again":   func(b *fixture, log string) { b.do(&state.AbandonVolume{Namespace: "default", Name: log}) },
+		"the node of the volumes is lost": func(b *fixture, _ string) { b.lose("n1") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

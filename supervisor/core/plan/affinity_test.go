@@ -6,7 +6,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-func TestAffinity(t *testing.T) {
+func TestPlacementFollowsNodeAffinity(t *testing.T) {
 	t.Parallel()
 	zone := func(operator string, values ...string) spec.NodeTerm {
 		return spec.NodeTerm{Match: []spec.LabelRule{{Key: "zone", Operator: operator, Values: values}}}
@@ -17,14 +17,14 @@ func TestAffinity(t *testing.T) {
 		"n1 n2 n3": {NodeAffinity: []spec.NodeTerm{zone("In", "1"), zone("DoesNotExist")}},
 		"n2 n4":    {NodeAffinity: []spec.NodeTerm{zone("Exists")}, OnePer: "zone"},
 	} {
-		b := crowd(t, 0, func(*spec.StatefulSetSpec) {})
+		b := onOneNode(t, 0, func(*spec.StatefulSetSpec) {})
 		for node, zone := range map[string]string{"n2": "1", "n3": "1", "n4": "2"} {
 			b.addNode(node, map[string]string{"zone": zone})
 		}
 		b.mustSet(3, "a", func(s *spec.StatefulSetSpec) { s.Placement = placement })
 		b.settle()
 		if got := b.places(); got != want {
-			t.Errorf("%+v: on %s, want %s", placement, got, want)
+			t.Errorf("with %+v the members are on %s, want %s", placement, got, want)
 		}
 	}
 }
@@ -40,14 +40,14 @@ func TestEitherNameOfTheZoneCounts(t *testing.T) {
 		{spec.Placement{NodeSelector: map[string]string{"zone": "1"}}, "n2 n3 n2"},
 		{spec.Placement{NodeSelector: map[string]string{"zone": "1"}, OnePer: "zone"}, "n2"},
 	} {
-		b := crowd(t, 0, func(*spec.StatefulSetSpec) {})
+		b := onOneNode(t, 0, func(*spec.StatefulSetSpec) {})
 		b.addNode("n2", map[string]string{"zone": "1"})
 		b.addNode("n3", map[string]string{long: "1"})
 		b.addNode("n4", map[string]string{long: "2"})
 		b.mustSet(3, "a", func(s *spec.StatefulSetSpec) { s.Placement = c.placement })
 		b.settle()
 		if got := b.places(); got != c.want {
-			t.Errorf("%+v: on %s, want %s", c.placement, got, c.want)
+			t.Errorf("with %+v the members are on %s, want %s", c.placement, got, c.want)
 		}
 	}
 }

@@ -30,12 +30,12 @@ func (b *fixture) downloads(failure string, nodes ...string) {
 // losesProcesses stops a member as a reboot would, and returns the program that the planner starts it with.
 func (b *fixture) losesProcesses(o int) string {
 	b.t.Helper()
-	b.say(spec.MemberStopped, o)
+	b.report(spec.MemberStopped, o)
 	b.settle()
 	if b.member(o).MayStart() {
 		b.t.Fatalf("web-%d stays down: %s", o, b.waits())
 	}
-	b.say(spec.MemberRunning, o)
+	b.report(spec.MemberRunning, o)
 	return b.program(b.member(o))
 }
 
@@ -75,7 +75,7 @@ func TestRecreateDoesNotScaleUpBesideTheOldRevision(t *testing.T) {
 	b.downloads("the disk is full", "n1")
 	b.expect()
 	b.downloads("", "n1")
-	b.live()
+	b.converge()
 	b.all("b")
 }
 
@@ -90,7 +90,7 @@ func TestAStoppedSetDoesNotStartWithItsPreviousProgram(t *testing.T) {
 		b.expect("start 0", "start 1")
 		for o := range 2 {
 			if got := b.program(b.member(o)); got != "b" {
-				t.Errorf("%s: web-%d starts with program %s", strategy, o, got)
+				t.Errorf("%s: web-%d starts with program %s, want b", strategy, o, got)
 			}
 		}
 	}
@@ -133,10 +133,10 @@ func TestARolloutWaitsForTheDownloadsOfAllNodes(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", strategy, got, want)
 		}
 		if got := b.losesProcesses(1); got != "a" {
-			t.Errorf("%s: a member whose node lacks the artifact is repaired with program %s", strategy, got)
+			t.Errorf("%s: a member whose node lacks the artifact is repaired with program %s, want a", strategy, got)
 		}
 		b.downloads("", "n1", "n2")
-		b.live()
+		b.converge()
 		b.all("b")
 	}
 }
@@ -147,15 +147,15 @@ func TestRecreateDoesNotMixRevisionsWhileADownloadFails(t *testing.T) {
 	b.mustSet(3, "b", func(s *spec.StatefulSetSpec) { withArtifact(s); s.UpdateStrategy.Type = spec.Recreate })
 	b.downloads("", "n1", "n2")
 	b.downloads("the disk is full", "n3")
-	b.say(spec.MemberStopped, 0, 1, 2)
-	b.live()
+	b.report(spec.MemberStopped, 0, 1, 2)
+	b.converge()
 	b.all("a")
 }
 
 func TestABrokenMemberNeedsOnlyItsOwnNodesDownload(t *testing.T) {
 	t.Parallel()
 	b := spreadOut(t, 2, nil)
-	b.say(spec.MemberFailed, 0)
+	b.report(spec.MemberFailed, 0)
 	b.now = b.now.Add(time.Minute)
 	b.mustSet(2, "b", withArtifact)
 	b.expect()
@@ -169,7 +169,7 @@ func TestAMoveWaitsForTheDestinationsDownload(t *testing.T) {
 		b := newFixture(t, "n1", "n2", "n3")
 		b.mustSet(2, "a", withArtifact)
 		b.downloads("", "n1", "n2")
-		b.live()
+		b.converge()
 		move := b.moveOf(1, "n3")
 		move.Rebuild = rebuild
 		b.do(move)
@@ -194,7 +194,7 @@ func TestADrainWaitsForTheNodesThatCouldReceiveTheMember(t *testing.T) {
 	b := newFixture(t, "n1", "n2", "n3")
 	b.mustSet(1, "a", func(s *spec.StatefulSetSpec) { withArtifact(s); noVolumes(s) })
 	b.downloads("", "n1")
-	b.live()
+	b.converge()
 	needs := func(node string, want int) {
 		t.Helper()
 		if needed := b.v.NeededArtifacts(b.v.Set("default", "web"), node); len(needed) != want {
@@ -214,7 +214,7 @@ func TestADrainWaitsForTheNodesThatCouldReceiveTheMember(t *testing.T) {
 	b.do(&state.CordonNode{Name: "n3", Cordon: true})
 	needs("n3", 0)
 	b.expect("stop 0 Drain")
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect("Place", "start 0")
 }
 
@@ -228,9 +228,9 @@ func TestADrainDoesNotWaitForADownloadThatProtectsNothing(t *testing.T) {
 			}
 		})
 		b.downloads("", "n1")
-		b.live()
+		b.converge()
 		if !hasVolumes {
-			b.say(spec.MemberFailed, 0)
+			b.report(spec.MemberFailed, 0)
 		}
 		b.do(&state.DrainNode{Name: "n1"})
 		b.expect("stop 0 Drain")
@@ -246,7 +246,7 @@ func TestAFailedDownloadIsRolledBackAtTheDeadline(t *testing.T) {
 	b.now = b.now.Add(time.Hour)
 	b.expect("UndoRollout")
 	if why := b.v.Set("default", "web").Rollback.Why; !strings.Contains(why, "the checksum does not match") {
-		t.Errorf("the rollback's reason is %q", why)
+		t.Errorf("the rollback's reason is %q, want the checksum failure", why)
 	}
 }
 

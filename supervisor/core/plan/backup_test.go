@@ -68,14 +68,14 @@ func TestFailedBackupsBackOffAndTakeTurns(t *testing.T) {
 	b.endBackup("")
 	b.sleeps(23 * time.Hour)
 	b.startsBackupOn(1)
-	b.rests()
+	b.hasNoWaits()
 }
 
 func TestInterruptedBackupsFail(t *testing.T) {
 	t.Parallel()
 	for why, interrupt := range map[string]func(*fixture){
 		"member was stopped": func(b *fixture) { b.do(&state.DeleteMember{Namespace: "default", Set: "web"}) },
-		"stopped during":     func(b *fixture) { b.say(spec.MemberStopped, 0) },
+		"stopped during":     func(b *fixture) { b.report(spec.MemberStopped, 0) },
 		"node was lost":      func(b *fixture) { b.lose(b.member(0).Node) },
 		"reported no result": func(b *fixture) { b.sleeps(4*time.Hour + 5*time.Minute) },
 		"restarted": func(b *fixture) {
@@ -88,7 +88,7 @@ func TestInterruptedBackupsFail(t *testing.T) {
 		interrupt(b)
 		b.settle()
 		if got := b.backup(); got.Running != nil || got.Failures != 1 || !strings.Contains(got.LastFailure.Failure, why) {
-			t.Fatalf("%s: the record is %+v, with failure %+v", why, got, got.LastFailure)
+			t.Fatalf("%s: got the record %+v with the failure %+v, want one failed run with that cause", why, got, got.LastFailure)
 		}
 		b.now = b.now.Add(15 * time.Second)
 		b.startsBackupOn(1)
@@ -102,7 +102,7 @@ func TestABackupWaitsForAHealthyMemberWithItsRole(t *testing.T) {
 	b.mustSet(3, "a", withBackup("primary"))
 	b.expect()
 	if err := b.apply(&state.RequestBackup{Namespace: "default", Set: "web", Name: "nightly"}); err == nil || !strings.Contains(err.Message, "no healthy member has the role primary") {
-		t.Errorf("a request without a primary: %v", err)
+		t.Errorf("a request without a primary returned %v, want a refusal that names the role", err)
 	}
 	m := b.member(2)
 	seen := m.Seen
@@ -162,7 +162,7 @@ func TestTheHistoryOfABackupSurvives(t *testing.T) {
 			b.do(&state.DeleteSet{Namespace: "default", Name: "web", Retention: state.Retention{Keep: spec.Duration(time.Hour)}})
 			for _, ordinal := range []int{2, 1, 0} {
 				b.settle()
-				b.say(spec.MemberStopped, ordinal)
+				b.report(spec.MemberStopped, ordinal)
 			}
 			if did := b.settle(); !slices.Contains(did, "DropSet") {
 				t.Fatalf("the set was not dropped: %v", did)

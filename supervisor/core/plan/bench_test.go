@@ -13,13 +13,13 @@ import (
 	"supd/supervisor/test/benchtest"
 )
 
-// BenchmarkMake plans a cluster of 1000 sets and 10 000 members on 100 nodes, all well.
+// BenchmarkMake plans a healthy cluster of 1000 sets and 10,000 members on 100 nodes.
 func BenchmarkMake(b *testing.B) {
-	v := contented(b, 1000, 10)
+	v := healthyCluster(b, 1000, 10)
 	now := start.Add(time.Hour)
 	f := plan.Facts{Silent: func(string) bool { return false }, UID: func() string { return "u" }}
 	if p := plan.Make(v, now, f); len(p.Commands) != 0 || len(p.Waits) != 0 {
-		b.Fatalf("there is something to do: %d commands, %d waits, first %v", len(p.Commands), len(p.Waits), p)
+		b.Fatalf("got %d commands and %d waits, want none: %v", len(p.Commands), len(p.Waits), p)
 	}
 	b.Run("all", func(b *testing.B) {
 		for b.Loop() {
@@ -33,7 +33,7 @@ func BenchmarkMake(b *testing.B) {
 		for b.Loop() {
 			v, _ = v.Apply(v.Index+1, state.Entry{At: now, Cmd: &state.Restart{Namespace: "default", Set: "s500"}})
 			if p := memory.Make(v, now, f); len(p.Commands) != 1 {
-				b.Fatalf("the plan is %+v", p)
+				b.Fatalf("got the plan %+v, want one command", p)
 			}
 		}
 		report(b, "Time to plan one change with 100 nodes, 1000 sets and 10,000 members")
@@ -70,27 +70,27 @@ func loseNode(b *testing.B, v *state.View, now time.Time, f plan.Facts) {
 	}
 }
 
-// The places of the largest set do not fit into one entry of the log. All are given before any member starts.
+// The reservations of the largest set do not fit into one log entry. All members are assigned to nodes before any starts.
 func TestLargestSetIsReserved(t *testing.T) {
 	t.Parallel()
 	const members = 10_000
-	v := contented(t, 100, 1)
+	v := healthyCluster(t, 100, 1)
 	v, _ = v.Apply(v.Index+1, state.Entry{At: start, Cmd: &state.ScaleSet{Namespace: "default", Name: "s0", Replicas: members}})
 	for _, c := range plan.Make(v, start, plan.Facts{UID: func() string { return strings.Repeat("u", 64) }}).Commands {
 		e := state.Entry{At: start, Cmd: c}
 		text, err := state.Encode(e)
 		if _, reserves := c.(*state.Reserve); err != nil || !reserves || len(text) > spec.MaxEntry {
-			t.Fatalf("%T has %d bytes: %v", c, len(text), err)
+			t.Fatalf("got a %T of %d bytes and the error %v, want a Reserve that fits into one entry", c, len(text), err)
 		}
 		v, _ = v.Apply(v.Index+1, e)
 	}
 	if got := len(v.SetMembers("default", "s0")); got != members {
-		t.Errorf("%d of %d members have a place", got, members)
+		t.Errorf("%d members are assigned to nodes, want %d", got, members)
 	}
 }
 
-// contented is a View of sets times replicas members that all run and are healthy, on a hundred nodes.
-func contented(tb testing.TB, sets, replicas int) *state.View {
+// healthyCluster returns a View with the given number of sets on a hundred nodes. All members are running and healthy.
+func healthyCluster(tb testing.TB, sets, replicas int) *state.View {
 	tb.Helper()
 	const nodes = 100
 	v := state.New()
@@ -135,7 +135,7 @@ func contented(tb testing.TB, sets, replicas int) *state.View {
 	for i := range nodes {
 		do(reports[node(i)])
 	}
-	for range 3 { // what is noted once all are well
+	for range 3 { // the planner marks the healthy sets as formed
 		for _, c := range plan.Make(v, start.Add(time.Minute), plan.Facts{}).Commands {
 			do(c)
 		}

@@ -8,14 +8,14 @@ import (
 	"supd/supervisor/spec"
 )
 
-// crowd brings up a set whose members are all on n1.
-func crowd(t *testing.T, replicas int, change func(*spec.StatefulSetSpec)) *fixture {
+// onOneNode brings up a set whose members are all on n1.
+func onOneNode(t *testing.T, replicas int, change func(*spec.StatefulSetSpec)) *fixture {
 	t.Helper()
 	b := newFixture(t, "n1")
 	b.mustSet(replicas, "a", change)
 	for o := range replicas {
 		b.settle()
-		b.say(spec.MemberRunning, o)
+		b.report(spec.MemberRunning, o)
 	}
 	b.settle()
 	return b
@@ -23,59 +23,55 @@ func crowd(t *testing.T, replicas int, change func(*spec.StatefulSetSpec)) *fixt
 
 func noVolumes(s *spec.StatefulSetSpec) { s.Volumes = nil }
 
-// The highest member goes first. It keeps its place and is unavailable, so the next waits. The budget does not protect
-// unhealthy members. Uncordon brings all back at once.
+// The highest member is stopped first. It stays assigned to the node and is unavailable, so the next member waits. The
+// budget does not protect unhealthy members. An uncordon starts all stopped members together.
 func TestDrainKeepsTheBudget(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 3, nil)
+	b := onOneNode(t, 3, nil)
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect("stop 2 Drain")
-	if got := b.waits(); got != "web-2 Stopping, web-1 DrainBudget, web-0 DrainBudget" {
-		t.Errorf("waits: %q", got)
-	}
-	b.say(spec.MemberStopped, 2)
+	b.waitsFor("web-2 Stopping, web-1 DrainBudget, web-0 DrainBudget")
+	b.report(spec.MemberStopped, 2)
 	b.expect()
-	if got := b.waits(); got != "web-2 Drained, web-1 DrainBudget, web-0 DrainBudget" {
-		t.Errorf("waits: %q", got)
-	}
-	b.say(spec.MemberFailed, 0)
+	b.waitsFor("web-2 Drained, web-1 DrainBudget, web-0 DrainBudget")
+	b.report(spec.MemberFailed, 0)
 	b.expect("stop 0 Drain")
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect()
 	if b.v.Drained(b.v.Node("n1")) {
-		t.Error("drained while web-1 runs")
+		t.Error("the node counts as drained while web-1 is running")
 	}
 	b.do(&state.CordonNode{Name: "n1"})
 	b.expect("start 0", "start 2")
 }
 
-// A wider budget empties the node.
+// A budget of two lets the drain stop two members together.
 func TestDrainWithAWideBudget(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 3, func(s *spec.StatefulSetSpec) {
+	b := onOneNode(t, 3, func(s *spec.StatefulSetSpec) {
 		s.UpdateStrategy.RollingUpdate = &spec.RollingUpdateOptions{MaxUnavailable: "2"}
 	})
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect("stop 2 Drain", "stop 1 Drain")
-	b.say(spec.MemberStopped, 2)
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 1)
 	b.expect()
 }
 
-// A set of one has a budget of one: it is stopped.
-func TestDrainOfOne(t *testing.T) {
+// A set of one member has a budget of one, so the drain stops that member.
+func TestDrainStopsTheOnlyMember(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 1, nil)
+	b := onOneNode(t, 1, nil)
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect("stop 0 Drain")
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect()
 	if !b.v.Drained(b.v.Node("n1")) {
-		t.Error("not drained")
+		t.Error("the node does not count as drained after its last member has stopped")
 	}
 }
 
-// Rollout and drain share the budget, and a member that is drained is not restarted too.
+// A rollout and a drain share the budget, and the rollout does not also restart a drained member.
 func TestDrainAndRolloutShareTheBudget(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
@@ -83,99 +79,93 @@ func TestDrainAndRolloutShareTheBudget(t *testing.T) {
 	b.mustSet(3, "b", nil)
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect("stop 0 Drain")
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect()
-	if got := b.waits(); got != "web-0 Drained, web-2 Budget" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-0 Drained, web-2 Budget")
 	b.do(&state.CordonNode{Name: "n1"})
 	b.expect("start 0")
-	b.say(spec.MemberRunning, 0)
+	b.report(spec.MemberRunning, 0)
 	b.expect("stop 2 Rollout")
 }
 
-// Without directories a member starts elsewhere, when it has stopped: not before.
+// A member without volumes starts on another node, but only after it has stopped.
 func TestDrainedMemberStartsElsewhere(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 2, noVolumes)
+	b := onOneNode(t, 2, noVolumes)
 	b.do(&state.RegisterNode{Node: state.Node{Name: "n2", ID: "n2.1", HostIP: "127.0.0.1", Machine: "m", Run: "r"}})
 	was := b.v.Member("default", "web", 1)
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect("stop 1 Drain")
 	b.expect()
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	b.expect("Place", "start 1")
 	m := b.v.Member("default", "web", 1)
 	if m.Node != "n2" || m.IP != was.IP || m.UID != was.UID || m.Epoch <= was.Epoch {
-		t.Errorf("started as %+v, was %+v", m, was)
+		t.Errorf("got the member %+v, want it on n2 with a higher epoch and the identity of %+v", m, was)
 	}
-	b.say(spec.MemberRunning, 1)
+	b.report(spec.MemberRunning, 1)
 	b.expect("stop 0 Drain")
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect("Place", "start 0")
 	if !b.v.Drained(b.v.Node("n1")) {
-		t.Error("not drained")
+		t.Error("the node does not count as drained after its last member has left")
 	}
 	b.do(&state.CordonNode{Name: "n1"})
-	b.expect() // nobody moves back
+	b.expect() // no member moves back
 }
 
-// With no other node it waits, says so, and comes back.
-func TestDrainedMemberWithoutAPlace(t *testing.T) {
+// Without another node, a drained member reports a wait, and starts again after the uncordon.
+func TestDrainedMemberWaitsWithoutAnotherNode(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 1, noVolumes)
+	b := onOneNode(t, 1, noVolumes)
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect("stop 0 Drain")
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect()
-	if got := b.waits(); got != "web-0 NoNode" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-0 NoNode")
 	b.do(&state.CordonNode{Name: "n1"})
 	b.expect("start 0")
 }
 
-// A node that does not answer is not told to stop what may serve on.
-func TestDrainOfASilentNode(t *testing.T) {
+// The drain stops no member on a silent node, because the member may still be serving clients.
+func TestDrainWaitsForASilentNode(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 1, nil)
+	b := onOneNode(t, 1, nil)
 	b.do(&state.SetNode{Name: "n1", State: spec.NodeSuspect, Reason: "silent", IfGeneration: b.v.Node("n1").Generation})
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect()
-	if got := b.waits(); got != "web-0 NodeLost, web-0 NodeLost" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-0 NodeLost, web-0 NodeLost")
 }
 
-// A host that boots while it is drained starts nothing.
-func TestDrainedHostBoots(t *testing.T) {
+// A host that boots during its drain starts no members.
+func TestDrainedHostStartsNothingAfterABoot(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 1, nil)
+	b := onOneNode(t, 1, nil)
 	b.do(&state.DrainNode{Name: "n1"})
-	b.say(spec.MemberStopped, 0) // nobody asked for it: the host went down
+	b.report(spec.MemberStopped, 0) // the host went down without a stop request
 	b.expect("stop 0 Drain")
 	b.expect()
 	if !b.v.Drained(b.v.Node("n1")) {
-		t.Error("not drained")
+		t.Error("the node does not count as drained although its member is down")
 	}
 }
 
-// A set is not made smaller while a member is drained away, unless it is named.
+// A set cannot be scaled down while a drain keeps a member down, unless the user accepts that member as unhealthy.
 func TestScaleDownWhileDrained(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 2, nil)
+	b := onOneNode(t, 2, nil)
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect("stop 1 Drain")
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	if err := b.apply(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1}); err == nil || err.Reason != "Unhealthy" {
-		t.Errorf("scale-down with a drained member: %v", err)
+		t.Errorf("a scale-down with a drained member returned %v, want the reason Unhealthy", err)
 	}
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1, AcceptUnhealthy: []string{"web-1"}})
 	b.expect("stop 1 ScaleDown", "drop 1", "stop 0 Drain") // the budget is free again
 }
 
-// While the cluster is frozen the plan is empty and says what waits.
-func TestFrozen(t *testing.T) {
+// While the cluster is frozen, the plan has no commands, and its waits describe the postponed steps.
+func TestFrozenClusterOnlyReportsWaits(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2")
 	b.running(2)
@@ -183,17 +173,15 @@ func TestFrozen(t *testing.T) {
 	b.do(&state.Restart{Namespace: "default", Set: "web"})
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 3})
 	b.expect()
-	if got := b.waits(); got != "web Frozen, web-1 Frozen, web-0 Budget" {
-		t.Errorf("waits: %q", got)
-	}
-	// What users are shown is the same.
+	b.waitsFor("web Frozen, web-1 Frozen, web-0 Budget")
+	// The plan that users see for one set has the same waits.
 	if p := plan.MakeSet(b.v, b.v.Set("default", "web"), b.now, plan.Facts{UID: func() string { return "u" }}); len(p.Commands) > 0 || len(p.Waits) != 3 {
-		t.Errorf("for one set: %+v", p)
+		t.Errorf("MakeSet returned %+v, want no commands and three waits", p)
 	}
-	b.do(&state.SetStopping{Stopping: true}) // a shutdown is not held up
+	b.do(&state.SetStopping{Stopping: true}) // a freeze does not delay a shutdown
 	b.expect("stop 1 Shutdown")
 	b.do(&state.SetStopping{})
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	b.expect()
 	b.do(&state.SetFrozen{})
 	b.expect("reserve 2@n1", "start 1")

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// probes changes the set's liveness probe alone.
+// probes changes only the set's liveness probe.
 func (b *fixture) probes(alive string, change func(*spec.StatefulSetSpec)) {
 	b.t.Helper()
 	b.mustSet(3, "a", func(s *spec.StatefulSetSpec) {
@@ -27,7 +27,7 @@ func (b *fixture) notReady(ordinal int) {
 	b.see(m, state.Observation{Epoch: m.Epoch, Phase: spec.MemberRunning, Started: true, Probes: m.Probes})
 }
 
-func TestChangedProbesGoRoundWithoutARestart(t *testing.T) {
+func TestChangedProbesRollOutWithoutARestart(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*spec.StatefulSetSpec){
 		"ordered":  nil,
@@ -41,12 +41,12 @@ func TestChangedProbesGoRoundWithoutARestart(t *testing.T) {
 			b.probes("right", change)
 			for _, o := range []int{2, 1, 0} {
 				b.expect("follow " + string(rune('0'+o)))
-				b.tell(spec.MemberRunning, false, o) // its new probe was not asked yet
+				b.reportSteady(spec.MemberRunning, false, o) // its new probe has not run yet
 				b.expect()
-				b.say(spec.MemberRunning, o)
+				b.report(spec.MemberRunning, o)
 			}
 			b.expect("SetCurrent")
-			b.rests()
+			b.hasNoWaits()
 			b.mustSet(3, "b", change)
 			if name != "recreate" {
 				b.restarts(2, "Rollout")
@@ -55,7 +55,7 @@ func TestChangedProbesGoRoundWithoutARestart(t *testing.T) {
 	}
 }
 
-// A wrong probe costs one member, and an undo or a right probe heals it without a restart.
+// A wrong probe makes only one member unready, and an undo or a corrected probe fixes that member without a restart.
 func TestAWrongProbeCostsOneMember(t *testing.T) {
 	t.Parallel()
 	for _, undo := range []bool{true, false} {
@@ -66,24 +66,22 @@ func TestAWrongProbeCostsOneMember(t *testing.T) {
 		b.notReady(2)
 		b.now = b.now.Add(time.Hour)
 		b.expect()
-		if got := b.waits(); got != "web-1 Budget" {
-			t.Errorf("waits %q", got)
-		}
+		b.waitsFor("web-1 Budget")
 		s := b.v.Set("default", "web")
 		if undo {
 			if prev := b.v.Previous(s); prev == nil || prev.Template.Processes[0].Liveness != nil {
-				t.Fatalf("undo goes back to %+v", prev)
+				t.Fatalf("the previous revision is %+v, want one without a liveness probe", prev)
 			}
 			b.do(&state.UndoRollout{Namespace: "default", Name: "web", Revision: s.Current})
 			b.expect("follow 2")
-			b.say(spec.MemberRunning, 2)
+			b.report(spec.MemberRunning, 2)
 			b.expect()
-			b.rests()
+			b.hasNoWaits()
 			continue
 		}
 		b.probes("right", nil)
 		b.expect("follow 2")
-		b.say(spec.MemberRunning, 2)
+		b.report(spec.MemberRunning, 2)
 		b.expect("follow 1")
 	}
 }
@@ -96,7 +94,7 @@ func TestProbesWaitAsARolloutDoes(t *testing.T) {
 	b.probes("one", nil)
 	b.expect()
 	if got := b.waits(); got != "web Paused" {
-		t.Errorf("paused it waits for %q", got)
+		t.Errorf("the paused set has the waits %q, want web Paused", got)
 	}
 	b.do(&state.PauseRollout{Namespace: "default", Name: "web"})
 
@@ -107,20 +105,20 @@ func TestProbesWaitAsARolloutDoes(t *testing.T) {
 		s.UpdateStrategy.RollingUpdate, s.MinReady = &spec.RollingUpdateOptions{Partition: 1}, new(spec.Duration(time.Minute))
 	})
 	b.expect("follow 2")
-	b.say(spec.MemberRunning, 2)
+	b.report(spec.MemberRunning, 2)
 	b.expect()
-	b.now = b.now.Add(time.Minute) // ready for so long with its new probe
+	b.now = b.now.Add(time.Minute) // the member has now passed its new probe for minReady
 	b.expect("follow 1")
-	b.say(spec.MemberRunning, 1)
+	b.report(spec.MemberRunning, 1)
 	b.now = b.now.Add(time.Minute)
 	b.expect()
 
-	// A restart that is asked for is one.
+	// A requested restart really restarts the member.
 	b.do(&state.Restart{Namespace: "default", Set: "web", Ordinals: []int{2}})
 	b.restarts(2, "Restart")
 }
 
-// While a node is there that doesn't know the entry, nobody is restarted for a probe.
+// While a node is too old for FollowRevision, a changed probe waits and restarts no member.
 func TestProbesWaitForAnOlderNode(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
@@ -129,12 +127,11 @@ func TestProbesWaitForAnOlderNode(t *testing.T) {
 	b.do(&state.RegisterNode{Node: state.Node{Name: "old", ID: "old.1", HostIP: "127.0.0.1", Machine: "m", Run: "r", Level: state.Level{Commands: state.FirstCommands}}})
 	b.expect()
 	if got := b.waits(); !strings.HasPrefix(got, "web-2 NodeTooOld") {
-		t.Errorf("waits %q", got)
+		t.Errorf("got the waits %q, want them to begin with web-2 NodeTooOld", got)
 	}
 }
 
-// A process learns at its start where it is heard, and how often it must ping: such a probe is no probe of one that
-// runs.
+// A process learns its notify socket and its watchdog interval when it starts, so a change to either needs a restart.
 func TestProbesByNotifyNeedARestart(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")

@@ -9,13 +9,13 @@ import (
 	"supd/supervisor/spec"
 )
 
-// plain is a set without volumes, of which nothing is left once it is deleted.
+// plain defines a set without volumes, which leaves nothing behind when it is deleted.
 func plain(s *spec.StatefulSetSpec) {
 	s.Volumes, s.PodManagementPolicy = nil, spec.Parallel
 	s.Processes[0].Ports = []spec.Port{{Name: "client", Protocol: "TCP"}}
 }
 
-// putOther puts another such set.
+// putOther applies a plain set with another name.
 func (b *fixture) putOther(name string, replicas int, network string, changes ...func(*spec.StatefulSetSpec)) {
 	b.t.Helper()
 	s := spec.StatefulSetSpec{
@@ -30,7 +30,7 @@ func (b *fixture) putOther(name string, replicas int, network string, changes ..
 	b.settle()
 }
 
-// gone deletes web, until nothing of it is left.
+// gone deletes web, and reports its members as stopped until the set is removed.
 func (b *fixture) gone() {
 	b.t.Helper()
 	var all []int
@@ -44,7 +44,7 @@ func (b *fixture) gone() {
 		b.settle()
 		for _, o := range all {
 			if b.v.Member("default", "web", o) != nil {
-				b.say(spec.MemberStopped, o)
+				b.report(spec.MemberStopped, o)
 			}
 		}
 		b.settle()
@@ -60,9 +60,9 @@ func (b *fixture) addresses(set string) (ips []string, ports []int) {
 	return ips, ports
 }
 
-// TestAddressesOfTheGone: a name may still lead to where a deleted set was, so another set gets that last. The set
-// itself has it again when it comes back.
-func TestAddressesOfTheGone(t *testing.T) {
+// Cached DNS answers may still lead to the addresses of a deleted set, so other sets get those addresses last. The set gets
+// them back when it is recreated.
+func TestDeletedSetsAddressesAreReusedLast(t *testing.T) {
 	t.Parallel()
 	for _, network := range []string{spec.NetworkMember, spec.NetworkNode} {
 		b := newFixture(t, "n1")
@@ -81,14 +81,14 @@ func TestAddressesOfTheGone(t *testing.T) {
 		b.mustSet(2, "a", of)
 		b.settle()
 		if again, at := b.addresses("web"); !slices.Equal(again, ips) || !slices.Equal(at, ports) {
-			t.Errorf("%s: the set came back to %v %v, and had %v %v", network, again, at, ips, ports)
+			t.Errorf("%s: the recreated set has the addresses %v and the ports %v, want %v and %v", network, again, at, ips, ports)
 		}
 	}
 }
 
-// TestAddressesRest: where no other address is left, a set waits until the last answers that name one are forgotten,
-// and gets those that have been free for longest.
-func TestAddressesRest(t *testing.T) {
+// If no unused address is left, a set waits until the DNS answers for a freed address have expired. It then gets the address
+// that has been free the longest.
+func TestFreedAddressIsReusedAfterItsRest(t *testing.T) {
 	t.Parallel()
 	b := newFixtureIn(t, "127.64.0.0/27", "n1") // 15 addresses
 	b.mustSet(14, "a", plain)
@@ -97,25 +97,25 @@ func TestAddressesRest(t *testing.T) {
 	b.putOther("one", 1, spec.NetworkMember)
 	b.putOther("two", 1, spec.NetworkMember)
 	if got := b.waits(); got != "two-0 NoAddress" {
-		t.Fatalf("waits: %q", got)
+		t.Fatalf("got the waits %q, want two-0 NoAddress", got)
 	}
 	next := b.plan().Next
 	if want := b.now.Add(state.AddressRest); !next.Equal(want) {
-		t.Fatalf("the plan looks again at %v, want %v", next, want)
+		t.Fatalf("the next plan is due at %v, want %v", next, want)
 	}
 	b.now = next
 	b.settle()
 	if ips, _ := b.addresses("two"); len(ips) != 1 {
-		t.Errorf("after the rest: %v, waits %q", ips, b.waits())
+		t.Errorf("after the rest, the set has the addresses %v and the waits %q, want one address", ips, b.waits())
 	}
 	b.now = b.now.Add(2 * time.Hour)
 	b.putOther("three", 1, spec.NetworkMember)
 	if left := slices.Collect(b.v.FreedIdentities()); len(left) > 0 {
-		t.Errorf("it is still noted whose addresses were long ago: %d", len(left))
+		t.Errorf("the View still has %d freed identities after two hours, want none", len(left))
 	}
 }
 
-// A member that finds no address does not search the whole range again. It counts allocations, and so runs alone.
+// A member that finds no address does not search the whole range again. The test counts allocations, so it is not parallel.
 func TestFullRangeIsSearchedOnce(t *testing.T) {
 	const members = 1500
 	b := newFixtureIn(t, "127.64.0.0/22", "n1")

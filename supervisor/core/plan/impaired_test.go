@@ -15,7 +15,7 @@ func TestNothingNewOnAnImpairedNode(t *testing.T) {
 	b.unsettled["n1"] = true
 	b.mustSet(1, "a", nil)
 	if got := fmt.Sprint(b.settle(), " ", b.waits()); got != "[reserve 0@n1] web-0 NotReported" {
-		t.Fatalf("got %s", got)
+		t.Fatalf("got %s, want web-0 reserved on n1 and waiting with NotReported", got)
 	}
 	facts := plan.Facts{Impaired: func(n string) bool { return n == "n1" }, UID: func() string { b.uid++; return fmt.Sprint("u", b.uid) }}
 	b.mustSet(3, "a", nil)
@@ -24,7 +24,7 @@ func TestNothingNewOnAnImpairedNode(t *testing.T) {
 	}
 	for _, m := range b.v.SetMembers("default", "web") {
 		if m.Node != "n2" {
-			t.Errorf("%s is on %s", m.Name(), m.Node)
+			t.Errorf("%s is on %s, want n2", m.Name(), m.Node)
 		}
 	}
 }

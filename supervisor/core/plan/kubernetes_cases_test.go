@@ -7,18 +7,17 @@ import (
 	"supd/supervisor/spec"
 )
 
-// What Kubernetes' documentation says in words, each by name, as the sequence that it means.
-// The script is compared with the model as well, so the model is held to the words too. Of
-// what may happen next, the lowest ordinal's comes first. Batches that begin together are one
-// line.
+// Each case is a statement of the Kubernetes documentation, with the sequence of starts and stops that it implies. The
+// script also runs against the model, so the cases check the model too. Of the possible next events, that of the lowest
+// ordinal happens first. In want, commas join the steps that begin together.
 func TestKubernetesDocumentedExamples(t *testing.T) {
 	t.Parallel()
-	web := wish{replicas: 3, policy: spec.OrderedReady, strategy: spec.RollingUpdate, max: "1", template: "a"}
+	web := definition{replicas: 3, policy: spec.OrderedReady, strategy: spec.RollingUpdate, max: "1", template: "a"}
 	for _, c := range []struct {
 		name string
-		with func(w *wish)
+		with func(w *definition)
 		do   []func(b *comparison)
-		want string // of the last step alone
+		want string // the sequence that the last step causes
 	}{
 		{
 			name: "web-1 will not be deployed before web-0 is Running and Ready",
@@ -31,17 +30,17 @@ func TestKubernetesDocumentedExamples(t *testing.T) {
 		},
 		{
 			name: "with replicas=1 web-2 is terminated first, web-1 not until web-2 is deleted",
-			do:   does(func(w *wish) { w.replicas = 1 }),
+			do:   does(func(w *definition) { w.replicas = 1 }),
 			want: "stop 2; stop 1",
 		},
 		{
-			name: "scaling up goes on from the highest",
-			do:   does(func(w *wish) { w.replicas = 5 }),
+			name: "scaling up continues from the highest ordinal",
+			do:   does(func(w *definition) { w.replicas = 5 }),
 			want: "start 3 of a; start 4 of a",
 		},
 		{
-			name: "scaled to 0 and back",
-			do:   does(func(w *wish) { w.replicas = 0 }, func(w *wish) { w.replicas = 2 }),
+			name: "a set that was scaled to 0 starts in order again",
+			do:   does(func(w *definition) { w.replicas = 0 }, func(w *definition) { w.replicas = 2 }),
 			want: "start 0 of a; start 1 of a",
 		},
 		{
@@ -75,16 +74,16 @@ func TestKubernetesDocumentedExamples(t *testing.T) {
 			want: "start 2 of b",
 		},
 		{
-			name: "phased roll out",
+			name: "lowering the partition continues a phased rollout",
 			do:   does(partition(3), template("b"), partition(2), partition(0)),
 			want: "stop 1; start 1 of b; stop 0; start 0 of b",
 		},
 		{
-			name: "a raised partition leaves the updated as they are",
+			name: "raising the partition does not revert updated Pods",
 			do:   does(partition(1), template("b"), partition(3)),
 		},
 		{
-			name: "and brings them back when they are deleted",
+			name: "a Pod below a raised partition is reverted when it is deleted",
 			do:   append(does(partition(1), template("b"), partition(3)), deletes(2)),
 			want: "start 2 of a",
 		},
@@ -98,76 +97,76 @@ func TestKubernetesDocumentedExamples(t *testing.T) {
 			do:   does(onDelete, template("b")),
 		},
 		{
-			name: "OnDelete: users delete Pods to have new ones made",
+			name: "OnDelete: a deleted Pod is recreated at the new version",
 			do:   append(does(onDelete, template("b")), deletes(1)),
 			want: "start 1 of b",
 		},
 		{
-			name: "from OnDelete to RollingUpdate: the rest follows",
+			name: "changing OnDelete to RollingUpdate updates the remaining Pods",
 			do: append(does(onDelete, template("b")), deletes(1),
-				puts(func(w *wish) { w.strategy, w.max = spec.RollingUpdate, "1" })),
+				puts(func(w *definition) { w.strategy, w.max = spec.RollingUpdate, "1" })),
 			want: "stop 2; start 2 of b; stop 0; start 0 of b",
 		},
 		{
-			name: "maxUnavailable 2 of 4, each place in the budget used at once (KEP-961, choice 2)",
-			with: func(w *wish) { w.replicas, w.max = 4, "2"; parallel(w) },
+			name: "maxUnavailable 2 of 4: a free slot in the budget is used immediately (KEP-961, choice 2)",
+			with: func(w *definition) { w.replicas, w.max = 4, "2"; parallel(w) },
 			do:   does(template("b")),
 			want: "stop 3, stop 2; start 2 of b; stop 1; start 1 of b; stop 0; start 0 of b; start 3 of b",
 		},
 		{
 			name: "a percentage of maxUnavailable is rounded down",
-			with: func(w *wish) { w.replicas, w.max = 5, "30%"; parallel(w) },
+			with: func(w *definition) { w.replicas, w.max = 5, "30%"; parallel(w) },
 			do:   does(partition(3), template("b")),
 			want: "stop 4; start 4 of b; stop 3; start 3 of b",
 		},
 		{
-			name: "minReadySeconds: the next when the last is available",
-			with: func(w *wish) { w.minReady = true },
+			name: "minReadySeconds: the next Pod is updated when the previous one is available",
+			with: func(w *definition) { w.minReady = true },
 			do:   does(template("b")),
 			want: "stop 2; start 2 of b; stop 1; start 1 of b; stop 0; start 0 of b",
 		},
 		{
 			name: "start ordinal 2 with 3 replicas: web-2, web-3 and web-4",
-			with: func(w *wish) { w.start = 2 },
+			with: func(w *definition) { w.start = 2 },
 			want: "start 2 of a; start 3 of a; start 4 of a",
 		},
 		{
 			name: "increasing the start ordinal",
-			do:   does(func(w *wish) { w.start = 2 }),
+			do:   does(func(w *definition) { w.start = 2 }),
 			want: "start 3 of a; start 4 of a; stop 1; stop 0",
 		},
 		{
 			name: "removing the start ordinal",
-			with: func(w *wish) { w.start = 2 },
-			do:   does(func(w *wish) { w.start = 0 }),
+			with: func(w *definition) { w.start = 2 },
+			do:   does(func(w *definition) { w.start = 0 }),
 			want: "start 0 of a; start 1 of a; stop 4; stop 3",
 		},
 		{
 			name: "scaling takes precedence over updates, upwards",
-			do:   does(func(w *wish) { w.replicas, w.template = 5, "b" }),
+			do:   does(func(w *definition) { w.replicas, w.template = 5, "b" }),
 			want: "start 3 of b; start 4 of b; stop 2; start 2 of b; stop 1; start 1 of b; stop 0; start 0 of b",
 		},
 		{
 			name: "scaling takes precedence over updates, downwards",
-			with: func(w *wish) { w.replicas = 4 },
-			do:   does(func(w *wish) { w.replicas, w.template = 2, "b" }),
+			with: func(w *definition) { w.replicas = 4 },
+			do:   does(func(w *definition) { w.replicas, w.template = 2, "b" }),
 			want: "stop 3; stop 2; stop 1; start 1 of b; stop 0; start 0 of b",
 		},
-		// Where supd differs, and says so in the model.
+		// In the following cases supd differs from Kubernetes. The model marks these differences.
 		{
 			name: "scale-down: one at a time under Parallel too",
 			with: parallel,
-			do:   does(func(w *wish) { w.replicas = 0 }),
+			do:   does(func(w *definition) { w.replicas = 0 }),
 			want: "stop 2; stop 1; stop 0",
 		},
 		{
-			name: "repair: waits for nobody",
+			name: "repair: a member restarts without waiting for lower ones",
 			do:   []func(b *comparison){func(b *comparison) { b.pick = last }, deletes(0, 2)},
 			want: "start 2 of a; start 0 of a",
 		},
 		{
-			name: "one budget: used at once under OrderedReady too",
-			with: func(w *wish) { w.replicas, w.max = 4, "2" },
+			name: "one budget: a free slot is used immediately under OrderedReady too",
+			with: func(w *definition) { w.replicas, w.max = 4, "2" },
 			do:   does(template("b")),
 			want: "stop 3, stop 2; start 2 of b; stop 1; start 1 of b; stop 0; start 0 of b; start 3 of b",
 		},
@@ -184,22 +183,22 @@ func TestKubernetesDocumentedExamples(t *testing.T) {
 				do(b)
 			}
 			if got := strings.Join(b.did, "; "); got != c.want {
-				b.fail("it did %q, want %q", got, c.want)
+				b.fail("supd did %q, want %q", got, c.want)
 			}
 		})
 	}
 }
 
-func parallel(w *wish) { w.policy = spec.Parallel }
+func parallel(w *definition) { w.policy = spec.Parallel }
 
-func onDelete(w *wish) { w.strategy, w.max = spec.OnDelete, "" }
+func onDelete(w *definition) { w.strategy, w.max = spec.OnDelete, "" }
 
-func template(name string) func(*wish) { return func(w *wish) { w.template = name } }
+func template(name string) func(*definition) { return func(w *definition) { w.template = name } }
 
-func partition(p int) func(*wish) { return func(w *wish) { w.partition = p } }
+func partition(p int) func(*definition) { return func(w *definition) { w.partition = p } }
 
 // puts applies a changed definition.
-func puts(change func(w *wish)) func(b *comparison) {
+func puts(change func(w *definition)) func(b *comparison) {
 	return func(b *comparison) {
 		w := b.k.want
 		change(&w)
@@ -207,7 +206,7 @@ func puts(change func(w *wish)) func(b *comparison) {
 	}
 }
 
-func does(changes ...func(w *wish)) (out []func(b *comparison)) {
+func does(changes ...func(w *definition)) (out []func(b *comparison)) {
 	for _, c := range changes {
 		out = append(out, puts(c))
 	}
@@ -218,5 +217,5 @@ func deletes(ordinals ...int) func(b *comparison) {
 	return func(b *comparison) { b.delete(ordinals...) }
 }
 
-// last lets the highest ordinal's come first.
+// last picks the event of the highest ordinal.
 func last(n int) int { return n - 1 }

@@ -10,31 +10,30 @@ import (
 	"supd/supervisor/spec"
 )
 
-// kube is what Kubernetes' documentation says of a StatefulSet's pods while nothing fails:
-// which start and which stop, given which are down, starting or available. It is written from
-// "StatefulSets" (Deployment and Scaling Guarantees, Pod Management Policies, Update
-// Strategies, Partitions, Maximum unavailable Pods, Start ordinal, Minimum ready seconds) and
-// KEP-961, and knows nothing of supd.
+// kube models what the Kubernetes documentation says about a StatefulSet's pods while nothing fails. It decides which pods
+// start and stop, given which are down, starting or available. It is written from "StatefulSets" (Deployment and Scaling
+// Guarantees, Pod Management Policies, Update Strategies, Partitions, Maximum unavailable Pods, Start ordinal, Minimum
+// ready seconds) and KEP-961, and uses none of supd's logic.
 //
-// supd differs on purpose in three places, marked below (and in a fourth: where minReady is left out, a rollout
-// waits for 10 s after each member; here it is always said):
+// supd deliberately differs in three places, which are marked below:
+//   - scale-down: Members are removed one at a time, highest first, under Parallel too. Each waits until the previous one
+//     is gone and the others are healthy, because removing data is never urgent.
+//   - repair: A member that has run restarts without waiting for others. With OrderedReady, Kubernetes holds such a pod
+//     back while a lower one is down, so one unhealthy pod blocks the return of another.
+//   - one budget: maxUnavailable bounds rollouts and scaling together, and a free slot is used immediately with any
+//     policy. Kubernetes does that under Parallel. With OrderedReady it waits for a whole batch, and for the end of all
+//     scaling. There is no difference if maxUnavailable is 1.
 //
-//	scale-down    is one at a time, from the highest down, the next when the last is gone and
-//	              the rest is well, under Parallel too: taking data away is never in a hurry.
-//	repair        waits for nobody. Kubernetes' OrderedReady holds pods that ran back behind
-//	              lower ones that are down, so one sick member blocks the return of another.
-//	one budget    of maxUnavailable bounds rollouts and scaling together and is filled at any
-//	              time, whatever the policy, as Kubernetes does under Parallel. Its OrderedReady
-//	              waits for a batch as a whole, and for the end of all scaling. With a
-//	              maxUnavailable of 1 there is no difference.
+// A fourth difference does not show here, because the tests always set minReady. Without it, a rollout waits for 10 s
+// after each member.
 type kube struct {
-	want    wish
-	current string // the template that all ran last
+	want    definition
+	current string // the last template that all pods ran
 	pods    map[int]*pod
 }
 
-// wish is a definition, and the model's only input beside events.
-type wish struct {
+// definition is the desired state of a set. Besides events, it is the model's only input.
+type definition struct {
 	start, replicas int
 	policy          string
 	strategy        string
@@ -44,7 +43,7 @@ type wish struct {
 	template        string
 }
 
-func (w wish) String() string {
+func (w definition) String() string {
 	s := fmt.Sprintf("%s: %d from %d, %s, %s", w.template, w.replicas, w.start, w.policy, w.strategy)
 	if w.strategy == spec.RollingUpdate {
 		s += fmt.Sprintf(", partition %d, maxUnavailable %s", w.partition, w.max)
@@ -56,11 +55,11 @@ func (w wish) String() string {
 }
 
 // wants reports whether an ordinal is one of the set's.
-func (w wish) wants(o int) bool { return o >= w.start && o < w.start+w.replicas }
+func (w definition) wants(o int) bool { return o >= w.start && o < w.start+w.replicas }
 
 // unavailable follows the controller (getStatefulSetMaxUnavailable), which rounds a percentage down, to at least 1. The
 // documentation says that it rounds up.
-func (w wish) unavailable() int {
+func (w definition) unavailable() int {
 	if percent, ok := strings.CutSuffix(w.max, "%"); ok {
 		return max(1, int(math.Floor(atof(percent)*float64(w.replicas)/100)))
 	}
@@ -83,19 +82,19 @@ type pod struct {
 type phase int
 
 const (
-	down phase = iota // it ran, and is to run again
+	down phase = iota // the pod has run, and must start again
 	starting
-	ready // but not for minReady
+	ready // but not yet for minReady
 	available
 	stopping
 )
 
-func newKube(w wish) *kube { return &kube{want: w, current: w.template, pods: map[int]*pod{}} }
+func newKube(w definition) *kube { return &kube{want: w, current: w.template, pods: map[int]*pod{}} }
 
 // delete is "kubectl delete pod".
 func (k *kube) delete(o int) { k.pods[o].phase = stopping }
 
-// happens takes what comes next for a pod: it is ready, or gone.
+// happens applies a pod's next event: it becomes ready, or it exits.
 func (k *kube) happens(o int) {
 	switch p := k.pods[o]; {
 	case p.phase == starting && k.want.minReady:
@@ -109,7 +108,7 @@ func (k *kube) happens(o int) {
 	}
 }
 
-// passes is the time of minReady.
+// passes lets the minReady period elapse.
 func (k *kube) passes() {
 	for _, p := range k.pods {
 		if p.phase == ready {
@@ -118,7 +117,7 @@ func (k *kube) passes() {
 	}
 }
 
-// pending are the pods of which something is to come.
+// pending returns the pods that are starting or stopping.
 func (k *kube) pending() (out []int) {
 	for o, p := range k.pods {
 		if p.phase == starting || p.phase == stopping {
@@ -136,8 +135,8 @@ func (k *kube) act() (did []string) {
 	return append(did, k.update()...)
 }
 
-// create: "Pods are created sequentially, in order from {0..N-1}", the next when all its
-// predecessors are available; under Parallel all at once.
+// create starts pods: "Pods are created sequentially, in order from {0..N-1}", each when all its predecessors are available.
+// Under Parallel they all start together.
 func (k *kube) create() (did []string) {
 	for o := k.want.start; k.want.wants(o); o++ {
 		p := k.pods[o]
@@ -154,7 +153,7 @@ func (k *kube) create() (did []string) {
 	return did
 }
 
-// next: pods below the partition are "recreated at the previous version".
+// next returns the template of a pod's next start. Pods below the partition are "recreated at the previous version".
 func (k *kube) next(o int) string {
 	if k.want.strategy == spec.RollingUpdate && o < k.want.partition {
 		return k.current
@@ -162,7 +161,7 @@ func (k *kube) next(o int) string {
 	return k.want.template
 }
 
-// allAvailable reports whether those that the set wants below an ordinal are available.
+// allAvailable reports whether the desired pods below an ordinal are available.
 func (k *kube) allAvailable(below int) bool {
 	for o := k.want.start; k.want.wants(o) && o < below; o++ {
 		if p := k.pods[o]; p == nil || p.phase != available {
@@ -172,8 +171,8 @@ func (k *kube) allAvailable(below int) bool {
 	return true
 }
 
-// remove: "terminated in reverse order, from {N-1..0}", each when "all of its successors are
-// completely shutdown" and its predecessors available.
+// remove stops surplus pods. They are "terminated in reverse order, from {N-1..0}", each when "all of its successors are
+// completely shutdown" and its predecessors are available.
 func (k *kube) remove() (did []string) {
 	highest := -1
 	for o, p := range k.pods {
@@ -192,7 +191,7 @@ func (k *kube) remove() (did []string) {
 	return []string{fmt.Sprintf("stop %d", highest)}
 }
 
-// update: "from the largest ordinal to the smallest", down to the partition, while fewer than
+// update stops outdated pods "from the largest ordinal to the smallest", down to the partition, while fewer than
 // maxUnavailable are unavailable.
 func (k *kube) update() (did []string) {
 	if k.want.strategy != spec.RollingUpdate {
@@ -214,7 +213,7 @@ func (k *kube) update() (did []string) {
 	return did
 }
 
-// settled notes at rest whether the set has come to be of one version.
+// settled records the desired template as current once all pods run it.
 func (k *kube) settled() {
 	for o := k.want.start; k.want.wants(o); o++ {
 		if k.pods[o].template != k.want.template {

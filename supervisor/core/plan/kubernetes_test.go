@@ -17,28 +17,28 @@ import (
 
 const kubeMinReady = 10 * time.Second
 
-// timePasses stands among ordinals for the time of minReady.
+// timePasses is the event that the minReady period elapses. All other events are ordinals.
 const timePasses = -1
 
-// comparison drives the planner (with Apply and obedient agents) and the model of Kubernetes through the same script.
+// comparison drives the planner, with Apply and ideal agents, and the model of Kubernetes through the same script.
 type comparison struct {
 	*fixture
-	k    *kube
-	pick func(n int) int // of what may happen next, which does
-	told []string        // the script so far, for failure messages
-	did  []string        // what was started and stopped, as batches that began together
+	k      *kube
+	pick   func(n int) int // chooses one of the n possible next events
+	script []string        // the script so far, for failure messages
+	did    []string        // what was started and stopped, as batches that began together
 }
 
-func newComparison(t *testing.T, w wish, pick func(n int) int) *comparison {
+func newComparison(t *testing.T, w definition, pick func(n int) int) *comparison {
 	b := &comparison{fixture: newFixture(t, "n1", "n2", "n3"), k: newKube(w), pick: pick}
 	b.put(w)
 	return b
 }
 
-// put applies a definition and goes on until nothing happens any more.
-func (b *comparison) put(w wish) {
+// put applies a definition, and continues until nothing more happens.
+func (b *comparison) put(w definition) {
 	b.t.Helper()
-	b.tell("apply %s", w)
+	b.note("apply %s", w)
 	err := b.set(w.replicas, w.template, func(s *spec.StatefulSetSpec) {
 		s.PodManagementPolicy, s.Ordinals = w.policy, &spec.Ordinals{Start: w.start}
 		s.UpdateStrategy = spec.UpdateStrategy{Type: w.strategy}
@@ -52,16 +52,16 @@ func (b *comparison) put(w wish) {
 		}
 	})
 	if err != nil {
-		b.fail("it is refused: %v", err)
+		b.fail("the definition was refused: %v", err)
 	}
 	b.k.want = w
 	b.rest()
 }
 
-// delete deletes members by hand, all in one moment.
+// delete deletes several members at the same moment, as a user would.
 func (b *comparison) delete(ordinals ...int) {
 	b.t.Helper()
-	b.tell("delete %v", ordinals)
+	b.note("delete %v", ordinals)
 	for _, o := range ordinals {
 		b.do(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: o})
 		b.k.delete(o)
@@ -69,7 +69,7 @@ func (b *comparison) delete(ordinals ...int) {
 	b.rest()
 }
 
-// rest compares after each thing that happens what both do next, until nothing is to come.
+// rest compares the steps of supd and the model after each event, until no event is pending.
 func (b *comparison) rest() {
 	b.t.Helper()
 	for range 1000 {
@@ -86,22 +86,22 @@ func (b *comparison) rest() {
 		}
 		want := b.k.act()
 		if batch := strings.Join(got, ", "); batch != "" {
-			b.tell("    supd does: %s", batch)
+			b.note("    supd does: %s", batch)
 			b.did = append(b.did, batch)
 		}
 		slices.Sort(got)
 		if slices.Sort(want); !slices.Equal(got, want) {
-			b.fail("supd does %q, Kubernetes %q", got, want)
+			b.fail("supd does %q, want %q as in Kubernetes", got, want)
 		}
 		if !b.next() {
 			b.k.settled()
 			return
 		}
 	}
-	b.fail("it never comes to rest")
+	b.fail("the set has not settled after 1000 events")
 }
 
-// next lets one thing happen; false: nothing is to come.
+// next lets one event happen. It returns false if none is pending.
 func (b *comparison) next() bool {
 	b.t.Helper()
 	events := b.k.pending()
@@ -113,34 +113,33 @@ func (b *comparison) next() bool {
 	}
 	o := events[b.pick(len(events))]
 	if o == timePasses {
-		b.tell("  minReady passes")
+		b.note("  minReady passes")
 		b.now = b.now.Add(kubeMinReady)
 		b.k.passes()
 		return true
 	}
 	if b.k.pods[o].phase == stopping {
-		b.tell("  %d has stopped", o)
-		b.say(spec.MemberStopped, o)
+		b.note("  %d has stopped", o)
+		b.report(spec.MemberStopped, o)
 	} else {
-		b.tell("  %d is ready", o)
-		b.say(spec.MemberRunning, o)
+		b.note("  %d is ready", o)
+		b.report(spec.MemberRunning, o)
 	}
 	b.k.happens(o)
 	return true
 }
 
-func (b *comparison) tell(format string, args ...any) {
-	b.told = append(b.told, fmt.Sprintf(format, args...))
+func (b *comparison) note(format string, args ...any) {
+	b.script = append(b.script, fmt.Sprintf(format, args...))
 }
 
 func (b *comparison) fail(format string, args ...any) {
 	b.t.Helper()
-	b.t.Fatalf("%s\n%s\nwaits: %s", fmt.Sprintf(format, args...), strings.Join(b.told, "\n"), b.waits())
+	b.t.Fatalf("%s\n%s\nwaits: %s", fmt.Sprintf(format, args...), strings.Join(b.script, "\n"), b.waits())
 }
 
-// TestAsKubernetes runs random scripts of what people do to a set, each step from rest to
-// rest and with members that stop and start in random order, and wants each start and stop
-// to come exactly when Kubernetes' documentation says. SUPD_KUBE_SEED repeats one.
+// The test runs random scripts of user actions. The set settles after each action, and its members stop and start in random
+// order. Each start and stop must happen exactly when the Kubernetes documentation says. SUPD_KUBE_SEED repeats one script.
 func TestAsKubernetes(t *testing.T) {
 	t.Parallel()
 	first, seeds := uint64(1), uint64(400)
@@ -159,9 +158,9 @@ func TestAsKubernetes(t *testing.T) {
 	}
 }
 
-// kubeScript is one of them.
+// kubeScript runs one random script.
 func kubeScript(t *testing.T, rng *rand.Rand) {
-	w := wish{
+	w := definition{
 		replicas: rng.IntN(6), policy: []string{spec.OrderedReady, spec.Parallel}[rng.IntN(2)],
 		strategy: spec.RollingUpdate, max: "1", minReady: rng.IntN(4) == 0, template: "a",
 	}
@@ -178,14 +177,14 @@ func kubeScript(t *testing.T, rng *rand.Rand) {
 			continue
 		}
 		w = b.k.want
-		for range 1 + rng.IntN(2) { // mostly one thing, or two in one apply
+		for range 1 + rng.IntN(2) { // one or two changes in one apply
 			change(rng, &w)
 		}
 		b.put(w)
 	}
 }
 
-func change(rng *rand.Rand, w *wish) {
+func change(rng *rand.Rand, w *definition) {
 	switch rng.IntN(6) {
 	case 0, 1:
 		w.replicas = rng.IntN(7)

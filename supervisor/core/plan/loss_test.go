@@ -9,20 +9,20 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A member whose node is gone before it has told of the directory that its start may have made is
-// not taken over beside that, and its wait says how it goes on.
-func TestNeverMadeVolumeHoldsItsMember(t *testing.T) {
+// A start may have created a volume that its node never reported. If that node is gone, the member is not taken over, and
+// its wait names the command that abandons the volume.
+func TestUnreportedVolumeBlocksATakeOver(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
 		lose func(b *fixture, node string)
 	}{
 		{"on a lost node", func(b *fixture, node string) {
-			// Its end was told, its directory was not.
-			b.say(spec.MemberStopped, 0)
+			// The node reported that the member stopped, but not that its volume exists.
+			b.report(spec.MemberStopped, 0)
 			b.lose(node)
 		}},
-		{"on a forgotten one", func(b *fixture, node string) {
+		{"on a forgotten node", func(b *fixture, node string) {
 			b.lose(node)
 			b.do(&state.ForgetNode{Name: node, ID: b.v.Node(node).ID})
 		}},
@@ -39,18 +39,18 @@ func TestNeverMadeVolumeHoldsItsMember(t *testing.T) {
 		p := b.plan()
 		if len(p.Commands) != 0 || len(p.Waits) != 1 || p.Waits[0].Subject != "web-0" || p.Waits[0].Reason != "VolumeNodeLost" ||
 			!strings.Contains(p.Waits[0].Message, "supctl volume abandon data-web-0") {
-			t.Errorf("%s: %+v, want the wait for its directory", c.name, p)
+			t.Errorf("%s: got the plan %+v, want only the wait for the volume", c.name, p)
 		}
 		b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-0"})
 		b.settle()
 		if m := b.v.Member("default", "web", 0); m.Node == home || m.Epoch < 2 {
-			t.Errorf("%s: after its directory was given up web-0 is on %s", c.name, m.Node)
+			t.Errorf("%s: after its volume was abandoned, web-0 is on %s, want it started on the other node", c.name, m.Node)
 		}
 	}
 }
 
-// One of two directories was given up; the other, never told of, keeps the member on its node.
-func TestTakeOverStaysByWhatMayBeMade(t *testing.T) {
+// One of two volumes is abandoned. The other may exist although it was never reported, so it keeps the member on its node.
+func TestUnreportedVolumeKeepsItsMemberOnTheNode(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2")
 	if err := b.set(1, "a", func(s *spec.StatefulSetSpec) {
@@ -63,7 +63,7 @@ func TestTakeOverStaysByWhatMayBeMade(t *testing.T) {
 	b.lose(home)
 	b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-0"})
 	if w := b.plan().Waits; len(w) != 1 || w[0].Reason != "VolumeNodeLost" || !strings.Contains(w[0].Message, "log-web-0") {
-		t.Errorf("while its node is away: %+v, want the wait for its other directory", w)
+		t.Errorf("while the node is lost, the waits are %+v, want one for log-web-0", w)
 	}
 	b.do(&state.SetNode{Name: home, State: spec.NodeReady, IfGeneration: b.v.Node(home).Generation})
 	b.settle()

@@ -140,7 +140,7 @@ type setPlan struct {
 	wanted  []*state.Member // those of them that the set wants
 	leaving []*state.Member // the others
 	gaps    []gap           // see skim
-	hasAll  bool            // every wanted ordinal has a member that stays
+	hasAll  bool            // every desired ordinal has a member that stays
 	trials  bool            // the plan has asked whether a member is proven
 	going   *state.Member   // the member whose removal this plan proposes
 	placing bool            // this plan assigns ordinals to nodes

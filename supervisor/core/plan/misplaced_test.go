@@ -23,7 +23,7 @@ func (b *fixture) places() string {
 
 // A changed nodeSelector or maxPerNode moves no running member. Members without directories move at their next start;
 // the others start where their data is.
-func TestChangedPlacementIsObeyedWithTheNextStart(t *testing.T) {
+func TestChangedPlacementAppliesAtTheNextStart(t *testing.T) {
 	t.Parallel()
 	ssd := func(s *spec.StatefulSetSpec) { s.Placement.NodeSelector = map[string]string{"disk": "ssd"} }
 	one := func(s *spec.StatefulSetSpec) { s.Placement.MaxPerNode = 1 }
@@ -31,7 +31,7 @@ func TestChangedPlacementIsObeyedWithTheNextStart(t *testing.T) {
 		name    string
 		volumes bool
 		change  func(*spec.StatefulSetSpec)
-		want    string // the places of web-0 and web-1 after a restart
+		want    string // the nodes of web-0 and web-1 after a restart
 	}{
 		{"selector", false, ssd, "n2 n2"},
 		{"selector, with data", true, ssd, "n1 n1"},
@@ -45,51 +45,51 @@ func TestChangedPlacementIsObeyedWithTheNextStart(t *testing.T) {
 					s.Volumes = nil
 				}
 			}
-			b := crowd(t, 2, shape)
+			b := onOneNode(t, 2, shape)
 			b.addNode("n2", map[string]string{"disk": "ssd"})
 			b.mustSet(2, "a", func(s *spec.StatefulSetSpec) { shape(s); c.change(s) })
 			b.expect()
-			b.rests()
+			b.hasNoWaits()
 			if got := b.places(); got != "n1 n1" {
-				t.Fatalf("the change alone puts them on %s", got)
+				t.Fatalf("before any restart, the members are on %s, want n1 n1", got)
 			}
 			b.do(&state.Restart{Namespace: "default", Set: "web"})
 			for _, o := range []int{1, 0} {
 				b.settle()
-				b.say(spec.MemberStopped, o)
+				b.report(spec.MemberStopped, o)
 				b.settle()
-				b.say(spec.MemberRunning, o)
+				b.report(spec.MemberRunning, o)
 			}
 			b.settle()
-			b.rests()
+			b.hasNoWaits()
 			if got := b.places(); got != c.want {
-				t.Errorf("after a restart they are on %s, want %s", got, c.want)
+				t.Errorf("after a restart, the members are on %s, want %s", got, c.want)
 			}
 		})
 	}
 }
 
-// Where no node is allowed a member waits, as it would for its first start, and says for what.
+// If no node is allowed, a stopped member waits as it would for its first start, and the wait names the cause.
 func TestMisplacedMemberWaitsForANode(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 1, noVolumes)
+	b := onOneNode(t, 1, noVolumes)
 	b.mustSet(1, "a", func(s *spec.StatefulSetSpec) {
 		noVolumes(s)
 		s.Placement.NodeSelector = map[string]string{"disk": "ssd"}
 	})
 	b.do(&state.Restart{Namespace: "default", Set: "web"})
 	b.expect("stop 0 Restart")
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect()
 	if w := b.plan().Waits; len(w) != 1 || w[0].Reason != "NoNode" || !strings.Contains(w[0].Message, "n1: missing label disk=ssd") {
-		t.Errorf("it waits for %+v", w)
+		t.Errorf("got the waits %+v, want NoNode with the missing label", w)
 	}
 	b.do(&state.LabelNode{Name: "n1", Set: map[string]string{"disk": "ssd"}})
 	b.expect("start 0")
 }
 
-// A place that is only reserved is another one as soon as the definition is.
-func TestReservationObeysAtOnce(t *testing.T) {
+// A member that has never started is reassigned as soon as the placement rules change.
+func TestChangedPlacementMovesAReservation(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1")
 	b.mustSet(2, "a", nil)
@@ -98,16 +98,16 @@ func TestReservationObeysAtOnce(t *testing.T) {
 	b.mustSet(2, "a", func(s *spec.StatefulSetSpec) { s.Placement.NodeSelector = map[string]string{"disk": "ssd"} })
 	b.expect("Place")
 	if got := b.places(); got != "n1 n2" {
-		t.Errorf("they are on %s, want web-1 on n2", got)
+		t.Errorf("the members are on %s, want web-1 on n2", got)
 	}
-	b.say(spec.MemberRunning, 0)
+	b.report(spec.MemberRunning, 0)
 	b.expect("start 1")
 }
 
-// An older node would not follow: until it is upgraded members stay.
-func TestNobodyObeysWhileAnOlderNodeIsThere(t *testing.T) {
+// An older node could not apply the reassignment, so members stay on their nodes until it is upgraded.
+func TestMisplacedMemberStaysBesideAnOlderNode(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 1, noVolumes)
+	b := onOneNode(t, 1, noVolumes)
 	old := state.OwnLevel()
 	old.Fields = state.LevelWithout(state.MisplacedTakeOver).Fields
 	b.do(&state.RegisterNode{Node: state.Node{Name: "n2", ID: "n2.1", HostIP: "127.0.0.1", Machine: "m", Run: "r", Level: old, Labels: map[string]string{"disk": "ssd"}}})
@@ -118,6 +118,6 @@ func TestNobodyObeysWhileAnOlderNodeIsThere(t *testing.T) {
 	b.do(&state.Restart{Namespace: "default", Set: "web"})
 	b.restarts(0, "Restart")
 	if got := b.places(); got != "n1" {
-		t.Errorf("it is on %s, want n1", got)
+		t.Errorf("the member is on %s, want n1", got)
 	}
 }

@@ -8,44 +8,44 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestMissingDirectoryGivenUp: a directory that its node answers for and does not find is given up by name; its member
-// is asked to stop, and has a new one only when its node has said that it has stopped. Nobody is vouched for.
-func TestMissingDirectoryGivenUp(t *testing.T) {
+// A user can abandon a volume that its node reports as missing. The member is asked to stop, and gets a new volume only
+// after its node has reported the stop.
+func TestMissingVolumeCanBeAbandoned(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2")
 	b.running(2)
 	m := b.member(1)
 	gone := &state.AbandonVolume{Namespace: "default", Name: "data-web-1", Missing: true}
 	if err := b.apply(gone); err == nil {
-		t.Fatal("a directory that nobody misses was given up")
+		t.Fatal("a volume that was not reported missing was abandoned")
 	}
 	old := b.v.Volume("default", "data-web-1")
 	b.seeVolume(old, state.VolumeTrouble, spec.ReasonVolumeMissing)
 	if err := b.apply(&state.AbandonVolume{Namespace: "default", Name: "data-web-1"}); err == nil || err.Reason != "NodeNotLost" {
-		t.Fatalf("as if its node were lost: %v", err)
+		t.Fatalf("abandoning the volume without Missing returned %v, want the reason NodeNotLost", err)
 	}
 	b.do(gone)
 	if v := b.v.Volume("default", "data-web-1."+old.UID[:min(8, len(old.UID))]); v == nil || v.Phase != spec.VolumeAbandoned {
-		t.Errorf("it is not kept by another name: %+v", v)
+		t.Errorf("got the old volume %+v, want it abandoned under another name", v)
 	}
 	if m := b.member(1); m.Desired != state.DesiredStop || m.Down() {
-		t.Errorf("it counts as %+v", m)
+		t.Errorf("got the member %+v, want it stopping", m)
 	}
 	if did := b.settle(); len(did) > 0 {
-		t.Errorf("before it has stopped: %v", did)
+		t.Errorf("before the member has stopped, the plan did %v, want nothing", did)
 	}
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	did := b.settle()
 	if strings.Join(did, ", ") != "TakeOver, start 1" || b.member(1).Epoch <= m.Epoch {
-		t.Errorf("it does not start again: %v, %+v", did, b.member(1))
+		t.Errorf("the plan did %v and left %+v, want a takeover and a start with a higher epoch", did, b.member(1))
 	}
 	if v := b.v.Volume("default", "data-web-1"); v == nil || v.UID == old.UID || b.member(1).VolumesState != "new" {
-		t.Errorf("its new directory: %+v", v)
+		t.Errorf("got the volume %+v, want a new one", v)
 	}
 }
 
-// TestUnplacedHoldsScaleDown: a wanted ordinal without a place is unhealthy like any other. While it is not accepted as
-// lost the removal of others waits, and says for whom; accepted, it holds nobody.
+// A desired ordinal that is not assigned to a node counts as unhealthy. It blocks a scale-down until a user accepts it as
+// lost.
 func TestUnplacedHoldsScaleDown(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1")
@@ -59,7 +59,7 @@ func TestUnplacedHoldsScaleDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.settle()
-	b.say(spec.MemberRunning, 1, 2)
+	b.report(spec.MemberRunning, 1, 2)
 	b.settle()
 	if err := b.set(3, "a", from(0)); err != nil {
 		t.Fatal(err)
@@ -67,17 +67,17 @@ func TestUnplacedHoldsScaleDown(t *testing.T) {
 	b.expect()
 	down := &state.ScaleSet{Namespace: "default", Name: "web", Replicas: 2}
 	if err := b.apply(down); err == nil {
-		t.Fatal("a set is made smaller while web-0 has no place")
+		t.Fatal("the scale-down was accepted although web-0 is not assigned to a node")
 	}
 	down.AcceptUnhealthy = []string{"web-0"}
 	b.do(down)
 	b.expect("stop 2 ScaleDown")
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.expect("drop 2", "reserve 0@n1", "start 0")
 }
 
-// TestUnplacedIsSaid: one that lost its place while others leave is named.
-func TestUnplacedIsSaid(t *testing.T) {
+// The wait of a blocked removal names the ordinal that is not assigned to a node.
+func TestBlockedRemovalNamesTheUnplacedMember(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1")
 	b.running(2)
@@ -87,10 +87,8 @@ func TestUnplacedIsSaid(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.expect()
-	if got := b.waits(); got != "web-2 NoNode, web-1 ScaleDownBlocked" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-2 NoNode, web-1 ScaleDownBlocked")
 	if w := b.plan().Waits[1]; !strings.Contains(w.Message, "web-2: the member is not assigned to a node yet") {
-		t.Errorf("it says %q", w.Message)
+		t.Errorf("got the message %q, want it to name the unassigned web-2", w.Message)
 	}
 }

@@ -14,14 +14,14 @@ import (
 
 var oneMinuteDown = state.MoveLimits{MaxDowntime: spec.Duration(time.Minute)}
 
-// spreadOut brings up web on n1 to n4, one member on each node from the first.
+// spreadOut starts web on a cluster of n1 to n4, with one member on each node from n1 on.
 func spreadOut(t *testing.T, replicas int, change func(*spec.StatefulSetSpec)) *fixture {
 	t.Helper()
 	b := newFixture(t, "n1", "n2", "n3", "n4")
 	b.mustSet(replicas, "a", change)
 	for o := range replicas {
 		b.settle()
-		b.say(spec.MemberRunning, o)
+		b.report(spec.MemberRunning, o)
 	}
 	b.settle()
 	return b
@@ -46,7 +46,7 @@ func (b *fixture) stopsForMove(o int) {
 	b.t.Helper()
 	b.seeCopies(o, state.VolumePrimed, "")
 	b.expect(fmt.Sprintf("stop %d Move", o))
-	b.say(spec.MemberStopped, o)
+	b.report(spec.MemberStopped, o)
 	b.expect()
 }
 
@@ -73,8 +73,8 @@ func TestAMoveCopiesStopsSwitchesAndStarts(t *testing.T) {
 	b.seeCopies(1, state.VolumeCopied, "")
 	b.now = b.now.Add(time.Hour) // switching is still the faster way to start the member
 	b.expect("SwitchVolumes", "start 1")
-	b.say(spec.MemberRunning, 1)
-	b.rests()
+	b.report(spec.MemberRunning, 1)
+	b.hasNoWaits()
 	if node := b.member(1).Node; node != "n3" {
 		t.Errorf("web-1 is on %s, want n3", node)
 	}
@@ -89,7 +89,7 @@ func TestWhatDelaysTheStopForAMove(t *testing.T) {
 	}{
 		{
 			name: "the budget", waits: "web-1 Budget",
-			block: func(b *fixture) { b.say(spec.MemberFailed, 0) }, free: func(b *fixture) { b.say(spec.MemberRunning, 0) },
+			block: func(b *fixture) { b.report(spec.MemberFailed, 0) }, free: func(b *fixture) { b.report(spec.MemberRunning, 0) },
 		},
 		{
 			name: "mayStop", waits: "web-1 MayStop", change: asking,
@@ -109,7 +109,7 @@ func TestWhatDelaysTheStopForAMove(t *testing.T) {
 		},
 		{
 			name: "the budget, until the member fails too", waits: "web-1 Budget",
-			block: func(b *fixture) { b.say(spec.MemberFailed, 0) }, free: func(b *fixture) { b.say(spec.MemberFailed, 1) },
+			block: func(b *fixture) { b.report(spec.MemberFailed, 0) }, free: func(b *fixture) { b.report(spec.MemberFailed, 1) },
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -199,7 +199,7 @@ func TestAMemberWithoutVolumesMovesWithoutACopy(t *testing.T) {
 	b := spreadOut(t, 1, noVolumes)
 	b.do(b.moveOf(0, "n2"))
 	b.expect("stop 0 Move")
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect("SwitchVolumes", "start 0")
 }
 
@@ -211,21 +211,21 @@ func TestARebuildNeedsAHealthyMemberUntilItsSwitch(t *testing.T) {
 		rebuild.Rebuild = true
 		b.do(rebuild)
 		b.expect("stop 1 Move")
-		b.say(spec.MemberStopped, 1)
-		b.say(phase, 0)
+		b.report(spec.MemberStopped, 1)
+		b.report(phase, 0)
 		b.expect(want, "start 1")
 		if m := b.member(1); m.Joining != (phase == spec.MemberRunning) {
-			t.Errorf("after %s web-1 starts with joining=%v", want, m.Joining)
+			t.Errorf("after %s, web-1 starts with joining=%v, want it to join only after the switch", want, m.Joining)
 		}
 	}
 }
 
 func TestAColdStartWaitsForAMove(t *testing.T) {
 	t.Parallel()
-	b := hookBench(t, 2, spec.HookPosition)
+	b := hookedSet(t, 2, spec.HookPosition)
 	b.do(b.moveOf(1, "n3"))
 	b.stopsForMove(1)
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect("hold 0")
 	b.position(0, 1)
 	b.expect()
@@ -256,7 +256,7 @@ func TestMoveTarget(t *testing.T) {
 		{name: "the requested node", move: state.Move{To: "n1"}, want: "n1"},
 		{name: "a rebuild in place", move: state.Move{To: "n2", Rebuild: true}, change: onePerNode, want: "n2"},
 		{name: "a silent node", prepare: func(b *fixture) { b.silent["n3"] = true }, want: "n4"},
-		{name: "another member is on its way", prepare: func(b *fixture) { b.do(b.moveOf(0, "n3")) }, want: "n4"},
+		{name: "another member is moving to the first free node", prepare: func(b *fixture) { b.do(b.moveOf(0, "n3")) }, want: "n4"},
 		{name: "maxPerNode", move: state.Move{To: "n1"}, change: onePerNode, want: "not eligible (n1: maxPerNode limit of 1 reached)"},
 		{name: "spread", change: func(s *spec.StatefulSetSpec) { s.Placement.Spread = "rack" }, prepare: label("rack", "a", "b", "a", "b"), want: "n4"},
 		{name: "onePer", move: state.Move{To: "n3"}, change: func(s *spec.StatefulSetSpec) { s.Placement.OnePer = "rack" }, prepare: label("rack", "a", "b", "a"), want: "rack a already has a member"},
@@ -283,7 +283,7 @@ func TestMoveTarget(t *testing.T) {
 
 func TestADrainMovesOneMemberAtATime(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 2, nil)
+	b := onOneNode(t, 2, nil)
 	drain := &state.DrainNode{Name: "n1", Move: &oneMinuteDown}
 	b.do(drain)
 	b.expect()
@@ -299,7 +299,7 @@ func TestADrainMovesOneMemberAtATime(t *testing.T) {
 	b.stopsForMove(0)
 	b.seeCopies(0, state.VolumeCopied, "")
 	b.expect("SwitchVolumes", "start 0")
-	b.say(spec.MemberRunning, 0)
+	b.report(spec.MemberRunning, 0)
 	b.now = b.now.Add(24 * time.Hour)
 	b.expect() // the failed move is not retried automatically
 	b.waitsFor("web-1 MoveFailed")
@@ -324,7 +324,7 @@ func TestTwoDrainsChooseDifferentNodes(t *testing.T) {
 
 func TestADrainMovesOneMemberOfAllSetsAtATime(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 1, nil)
+	b := onOneNode(t, 1, nil)
 	web := b.v.Set("default", "web").Spec
 	b.do(&state.PutSet{Namespace: "default", Name: "db", UID: "d", Spec: web, Template: spec.Template{Processes: web.Processes}, Rules: state.RulesNow})
 	b.settle()

@@ -72,12 +72,12 @@ func TestRepairContinuesWhileAChangeWaitsForConsent(t *testing.T) {
 			b.expect("TakeOver", "start 1")
 		},
 		"reboot": func(b *fixture) {
-			b.say(spec.MemberStopped, 1)
+			b.report(spec.MemberStopped, 1)
 			b.expect("start 1")
 		},
 		"delete member": func(b *fixture) {
 			b.do(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: 1})
-			b.say(spec.MemberStopped, 1)
+			b.report(spec.MemberStopped, 1)
 			b.expect("start 1")
 		},
 	}
@@ -91,7 +91,7 @@ func TestRepairContinuesWhileAChangeWaitsForConsent(t *testing.T) {
 				b.expect()
 				failAndRecover(b)
 				if got := b.member(1).Revision; got != revision {
-					t.Errorf("web-1 restarted with revision %s beside members of %s", got, revision)
+					t.Errorf("web-1 restarted with revision %s, want %s like the other members", got, revision)
 				}
 			})
 		}
@@ -102,12 +102,12 @@ func TestAPendingStopBeginsAfterTheRepair(t *testing.T) {
 	t.Parallel()
 	b := refusing(t)
 	b.do(stopOf("web"))
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	late := b.plan().Commands[0]
 	b.answersFenced(spec.Yes, 0, 2)
 	b.expect("stop 2 Requested")
 	b.refusesWith(late, "stay stopped")
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.expect("stop 1 Requested", "stop 0 Requested")
 }
 
@@ -115,13 +115,13 @@ func TestRecreateProceedsAfterTheRepair(t *testing.T) {
 	t.Parallel()
 	b := refusing(t)
 	b.mustSet(3, "b", recreated)
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	b.expect("start 1")
 	b.answersFenced(spec.Yes, 0, 1, 2)
 	b.expect("stop 2 Rollout", "stop 1 Rollout", "stop 0 Rollout")
-	b.say(spec.MemberStopped, 1, 2)
+	b.report(spec.MemberStopped, 1, 2)
 	b.expect()
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect("start 0", "start 1", "start 2")
 	if got, want := b.member(1).Revision, b.v.Set("default", "web").Revision; got != want {
 		t.Errorf("web-1 has revision %s, want %s", got, want)
@@ -147,7 +147,7 @@ func TestAPendingStopHoldsUpAScaleDown(t *testing.T) {
 	b.answersFenced(spec.Yes, 2)
 	b.expect()
 	if got := b.waits(); !strings.Contains(got, "web-2 ScaleDownBlocked") {
-		t.Errorf("waits: %q", got)
+		t.Errorf("got the waits %q, want them to include web-2 ScaleDownBlocked", got)
 	}
 	b.do(startOf("web"))
 	b.expect("stop 2 ScaleDown")
@@ -166,7 +166,7 @@ func TestNoRepairDuringAStopBesideAnOlderNode(t *testing.T) {
 	t.Parallel()
 	b := refusing(t)
 	b.do(stopOf("web"))
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	start, ok := b.plan().Commands[0].(*state.StartMember)
 	if !ok {
 		t.Fatal("the plan does not start web-1")
@@ -184,7 +184,7 @@ func TestMembersThatAreStoppedTogetherAreAskedInTurn(t *testing.T) {
 	b.do(stopOf("web-0", "web-1"))
 	b.do(stopOf("web-1", "web-0"))
 	b.expect("stop 1 Requested")
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	b.answersFenced(spec.No, 0) // the quorum is at stake now
 	b.expect()
 	b.answersFenced(spec.Yes, 0)

@@ -16,19 +16,19 @@ import (
 
 var start = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// fixture drives a View by hand. It applies what the planner proposes, and the test supplies the agents' reports.
+// fixture drives a View step by step. It applies what the planner proposes, and the test supplies the agents' reports.
 type fixture struct {
 	t   *testing.T
 	v   *state.View
 	now time.Time
 	uid int
-	// silent nodes
+	// silent holds the nodes that have sent no heartbeat in the last second.
 	silent map[string]bool
-	// of whose members nobody knows whether they run
+	// unsettled holds the nodes that have not yet reported whether their members are running.
 	unsettled map[string]bool
-	// since when the leader leads; zero: always
+	// since is when the leader began to lead. Zero means that it has always led.
 	since time.Time
-	// rollBack: definitions ask for autoRollback
+	// rollBack makes the definitions of the helper every set autoRollback.
 	rollBack bool
 
 	setUIDSuffix string // distinguishes the set from that of another fixture
@@ -39,7 +39,7 @@ func newFixture(t *testing.T, nodes ...string) *fixture {
 	return newFixtureIn(t, "127.64.0.0/24", nodes...)
 }
 
-// newFixtureIn is a bench with an address plan.
+// newFixtureIn returns a fixture whose cluster has the given address plan.
 func newFixtureIn(t *testing.T, cidr string, nodes ...string) *fixture {
 	t.Helper()
 	b := &fixture{t: t, v: state.New(), now: start, silent: map[string]bool{}, unsettled: map[string]bool{}}
@@ -72,7 +72,7 @@ func (b *fixture) plan() plan.Plan {
 	})
 }
 
-// lose has a node answer no more, for so long that it is Lost.
+// lose marks a node as Suspect and then as Lost.
 func (b *fixture) lose(node string) {
 	b.t.Helper()
 	for _, s := range []string{spec.NodeSuspect, spec.NodeLost} {
@@ -95,11 +95,11 @@ func (b *fixture) settle() (did []string) {
 			did = append(did, line(c))
 		}
 	}
-	b.t.Fatal("the plan never ends")
+	b.t.Fatal("the planner still proposes commands after 100 plans")
 	return nil
 }
 
-// line is a command in short.
+// line returns a short description of a command.
 func line(c state.Command) string {
 	switch c := c.(type) {
 	case *state.Reserve:
@@ -143,7 +143,7 @@ func (b *fixture) set(replicas int, program string, change func(*spec.StatefulSe
 	return b.apply(&state.PutSet{Namespace: "default", Name: "web", UID: "w" + b.setUIDSuffix, Spec: s, Template: tpl, Rules: state.RulesNow, ProbeRevisions: true})
 }
 
-// mustSet is set where it must be accepted.
+// mustSet is like set, but fails the test if the definition is refused.
 func (b *fixture) mustSet(replicas int, program string, change func(*spec.StatefulSetSpec)) {
 	b.t.Helper()
 	if err := b.set(replicas, program, change); err != nil {
@@ -151,31 +151,31 @@ func (b *fixture) mustSet(replicas int, program string, change func(*spec.Statef
 	}
 }
 
-// restarts: the plan has one member stopped for a reason and started again, and nothing else.
+// restarts expects the plan to stop one member for the given reason, to start it again, and to do nothing else.
 func (b *fixture) restarts(ordinal int, why string) {
 	b.t.Helper()
 	b.expect(fmt.Sprintf("stop %d %s", ordinal, why))
-	b.say(spec.MemberStopped, ordinal)
+	b.report(spec.MemberStopped, ordinal)
 	b.expect(fmt.Sprintf("start %d", ordinal))
-	b.say(spec.MemberRunning, ordinal)
+	b.report(spec.MemberRunning, ordinal)
 }
 
-// rests: nothing waits for anything.
-func (b *fixture) rests() {
+// hasNoWaits expects the plan to have no waits.
+func (b *fixture) hasNoWaits() {
 	b.t.Helper()
 	if p := b.plan(); len(p.Waits) > 0 {
-		b.t.Errorf("waits at rest: %v", p.Waits)
+		b.t.Errorf("got the waits %v, want none", p.Waits)
 	}
 }
 
-// say reports a member's phase as its node would.
-func (b *fixture) say(phase string, ordinals ...int) {
+// report reports a member's phase as its node would.
+func (b *fixture) report(phase string, ordinals ...int) {
 	b.t.Helper()
-	b.tell(phase, phase == spec.MemberRunning, ordinals...)
+	b.reportSteady(phase, phase == spec.MemberRunning, ordinals...)
 }
 
-// tell is say for a running member that may have run too short to be steady.
-func (b *fixture) tell(phase string, steady bool, ordinals ...int) {
+// reportSteady is like report, but lets the caller choose whether the members are steady.
+func (b *fixture) reportSteady(phase string, steady bool, ordinals ...int) {
 	b.t.Helper()
 	for _, o := range ordinals {
 		m := b.v.Member("default", "web", o)
@@ -222,7 +222,7 @@ func (b *fixture) waits() string {
 	return strings.Join(out, ", ")
 }
 
-// running brings web up with all members well.
+// running starts web, and reports all its members as healthy.
 func (b *fixture) running(replicas int) {
 	b.t.Helper()
 	if err := b.set(replicas, "a", nil); err != nil {
@@ -230,7 +230,7 @@ func (b *fixture) running(replicas int) {
 	}
 	for o := range replicas {
 		b.settle()
-		b.say(spec.MemberRunning, o)
+		b.report(spec.MemberRunning, o)
 	}
 	b.settle()
 }
@@ -240,18 +240,16 @@ func TestOrderedStart(t *testing.T) {
 	b := newFixture(t, "n1", "n2", "n3")
 	b.mustSet(3, "a", nil)
 	b.expect("reserve 0@n1 1@n2 2@n3", "start 0")
-	if got := b.waits(); got != "web-1 Order" {
-		t.Errorf("waits: %q", got)
-	}
-	b.say(spec.MemberStarting, 0)
+	b.waitsFor("web-1 Order")
+	b.report(spec.MemberStarting, 0)
 	b.expect()
-	b.say(spec.MemberRunning, 0)
+	b.report(spec.MemberRunning, 0)
 	b.expect("start 1")
-	b.say(spec.MemberRunning, 1)
+	b.report(spec.MemberRunning, 1)
 	b.expect("start 2")
-	b.say(spec.MemberRunning, 2)
+	b.report(spec.MemberRunning, 2)
 	b.expect("MarkFormed")
-	b.rests()
+	b.hasNoWaits()
 }
 
 func TestParallelStart(t *testing.T) {
@@ -270,7 +268,7 @@ func TestOrderedStartedNeedsNoReadiness(t *testing.T) {
 	b.see(m, state.Observation{Epoch: m.Epoch, Phase: spec.MemberRunning, Started: true, StartedOK: b.now})
 	b.expect()
 	if next := b.plan().Next; !next.Equal(b.now.Add(time.Second)) {
-		t.Errorf("the plan looks again at %v, want in one second", next)
+		t.Errorf("the next plan is due at %v, want it in one second", next)
 	}
 	b.now = b.now.Add(time.Second)
 	b.expect("start 1")
@@ -280,29 +278,29 @@ func TestScaleDownHighestFirstAndGated(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
-	b.say(spec.MemberFailed, 1)
+	b.report(spec.MemberFailed, 1)
 	err := b.apply(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1})
 	if err == nil || err.Code != spec.CodeRefused || !strings.Contains(err.Message, "web-1") {
-		t.Fatalf("scale-down with a sick member: %v", err)
+		t.Fatalf("a scale-down with an unhealthy member returned %v, want a refusal that names web-1", err)
 	}
 	if got := b.set(1, "a", nil); got == nil || got.Code != spec.CodeRefused {
-		t.Fatalf("the same by apply: %v", got)
+		t.Fatalf("applying a smaller definition returned %v, want a refusal", got)
 	}
-	b.say(spec.MemberRunning, 1)
+	b.report(spec.MemberRunning, 1)
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1})
 	b.expect("stop 2 ScaleDown")
-	b.say(spec.MemberStopped, 2)
-	b.say(spec.MemberFailed, 0)
+	b.report(spec.MemberStopped, 2)
+	b.report(spec.MemberFailed, 0)
 	b.expect("drop 2")
 	if got := b.waits(); !strings.Contains(got, "web-1 ScaleDownBlocked") {
-		t.Errorf("waits: %q", got)
+		t.Errorf("got the waits %q, want them to include web-1 ScaleDownBlocked", got)
 	}
-	b.say(spec.MemberRunning, 0)
+	b.report(spec.MemberRunning, 0)
 	b.expect("stop 1 ScaleDown")
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	b.expect("drop 1")
 	if vol := b.v.Volume("default", "data-web-2"); vol == nil || vol.Phase != spec.VolumeRetained {
-		t.Errorf("volume of web-2: %+v", vol)
+		t.Errorf("got the volume %+v for web-2, want it retained", vol)
 	}
 }
 
@@ -314,14 +312,14 @@ func TestReturningOrdinalGetsItsDirectoryAndAddress(t *testing.T) {
 	vol := b.v.Volume("default", "data-web-2")
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 2})
 	b.settle()
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.settle()
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 3})
 	b.expect("reserve 2@"+before.Node, "start 2")
 	after := b.v.Member("default", "web", 2)
 	again := b.v.Volume("default", "data-web-2")
 	if after.IP != before.IP || after.Epoch <= before.Epoch || again.UID != vol.UID || again.Phase != spec.VolumeBound || after.VolumesState != "returned" {
-		t.Errorf("before %+v %+v\nafter %+v %+v", before, vol, after, again)
+		t.Errorf("want the same address and volume, and a higher epoch:\nbefore %+v %+v\nafter %+v %+v", before, vol, after, again)
 	}
 }
 
@@ -332,9 +330,7 @@ func TestSilentNodeBlocksScaleDown(t *testing.T) {
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1})
 	b.silent["n1"] = true
 	b.expect()
-	if got := b.waits(); got != "web-1 ScaleDownBlocked" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-1 ScaleDownBlocked")
 }
 
 func TestRolloutHighToLowOneAtATime(t *testing.T) {
@@ -344,36 +340,35 @@ func TestRolloutHighToLowOneAtATime(t *testing.T) {
 	b.mustSet(3, "b", nil)
 	for o := 2; o >= 0; o-- {
 		b.expect(fmt.Sprintf("stop %d Rollout", o))
-		b.say(spec.MemberStopped, o)
+		b.report(spec.MemberStopped, o)
 		b.expect(fmt.Sprintf("start %d", o))
-		b.say(spec.MemberRunning, o)
+		b.report(spec.MemberRunning, o)
 	}
 	b.expect("SetCurrent")
 }
 
-// A program that dies soon after each start is ready for a moment, but nothing to
-// build on: the rollout goes no further than the first member.
+// A program that exits soon after each start is ready for a moment, but never steady. The rollout stops at the first member.
 func TestRolloutWaitsUntilSteady(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
 	b.mustSet(3, "bad", nil)
 	b.expect("stop 2 Rollout")
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.expect("start 2")
-	b.tell(spec.MemberRunning, false, 2)
+	b.reportSteady(spec.MemberRunning, false, 2)
 	b.expect()
 	if p := b.plan(); len(p.Waits) == 0 || !strings.Contains(p.Waits[0].Message, "web-2: the member has not been running long enough") {
-		t.Errorf("waits: %+v", p.Waits)
+		t.Errorf("got the waits %+v, want one that says web-2 has not run long enough", p.Waits)
 	}
 	m := b.v.Member("default", "web", 1)
 	err := b.apply(&state.StopMember{
 		Namespace: "default", Set: "web", Ordinal: 1, IfEpoch: m.Epoch, IfGeneration: m.Generation, Why: "Rollout", Budget: 1,
 	})
 	if err == nil || err.Reason != "Budget" {
-		t.Errorf("the log takes a second member away: %v", err)
+		t.Errorf("stopping a second member returned %v, want the reason Budget", err)
 	}
-	b.tell(spec.MemberRunning, true, 2)
+	b.reportSteady(spec.MemberRunning, true, 2)
 	b.expect("stop 1 Rollout")
 }
 
@@ -389,23 +384,23 @@ func TestRolloutWaitsForARemoval(t *testing.T) {
 		Namespace: "default", Set: "web", Ordinal: 2, IfEpoch: m.Epoch, IfGeneration: m.Generation, Why: "Rollout", Budget: 1,
 	})
 	if err == nil || err.Reason != "Budget" {
-		t.Errorf("the log takes a second member away: %v", err)
+		t.Errorf("stopping a second member returned %v, want the reason Budget", err)
 	}
-	b.say(spec.MemberStopped, 3)
+	b.report(spec.MemberStopped, 3)
 	b.expect("drop 3", "stop 2 Rollout")
 }
 
-// A broken revision is left by a new one with no hand on it (Kubernetes 67250),
-// also when it was broken from the first start on (Kubernetes 137409).
+// A new revision replaces a broken one without a user's help (Kubernetes issue 67250). TestBrokenFirstRevision covers a set
+// that was broken from its first start (Kubernetes issue 137409).
 func TestBrokenRolloutGoesForward(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
 	b.mustSet(3, "bad", nil)
 	b.expect("stop 2 Rollout")
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.expect("start 2")
-	b.say(spec.MemberFailed, 2)
+	b.report(spec.MemberFailed, 2)
 	b.expect()
 	b.mustSet(3, "good", nil)
 	b.restarts(2, "Rollout")
@@ -417,53 +412,53 @@ func TestBrokenFirstRevision(t *testing.T) {
 	b := newFixture(t, "n1")
 	b.mustSet(3, "bad", nil)
 	b.settle()
-	b.say(spec.MemberFailed, 0)
+	b.report(spec.MemberFailed, 0)
 	b.expect()
 	b.mustSet(3, "good", nil)
 	b.restarts(0, "Rollout")
 	b.expect("start 1")
 }
 
-// Undoing a rollout restarts only what it had touched.
-func TestUndoTouchesOnlyTheTouched(t *testing.T) {
+// Undoing a rollout restarts only the members that the rollout had updated.
+func TestUndoRestartsOnlyUpdatedMembers(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
 	b.mustSet(3, "bad", nil)
 	b.settle()
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.settle()
-	b.say(spec.MemberFailed, 2)
+	b.report(spec.MemberFailed, 2)
 	b.mustSet(3, "a", nil)
 	b.restarts(2, "Rollout")
 	b.expect()
 }
 
-// Repair waits for nobody, however sick the others are.
-func TestRepairWaitsForNobody(t *testing.T) {
+// A member that is down restarts, however unhealthy the others are.
+func TestRepairIgnoresUnhealthyMembers(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
-	b.say(spec.MemberFailed, 0, 1)
+	b.report(spec.MemberFailed, 0, 1)
 	b.do(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: 2})
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.expect("start 2")
 }
 
-func TestColdStartWaitsForNobody(t *testing.T) {
+func TestColdStartStartsAllMembersTogether(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
 	b.do(&state.SetStopping{Stopping: true})
 	for o := 2; o >= 0; o-- {
 		b.expect(fmt.Sprintf("stop %d Shutdown", o))
-		b.say(spec.MemberStopped, o)
+		b.report(spec.MemberStopped, o)
 	}
 	b.expect()
 	b.do(&state.SetStopping{Stopping: false})
 	b.expect("start 0", "start 1", "start 2")
 	if !b.v.Member("default", "web", 0).Bootstrap || b.v.Member("default", "web", 1).Bootstrap {
-		t.Error("web-0, and nobody else, is to bootstrap")
+		t.Error("want web-0 to bootstrap, and web-1 not to")
 	}
 }
 
@@ -471,12 +466,12 @@ func TestDeleteIsOrderedNotGated(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2")
 	b.running(2)
-	b.say(spec.MemberFailed, 0)
+	b.report(spec.MemberFailed, 0)
 	b.do(&state.DeleteSet{Namespace: "default", Name: "web"})
 	b.expect("stop 1 SetDeleted")
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	b.expect("drop 1", "stop 0 SetDeleted")
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect("drop 0", "DropSet")
 	if b.v.Volume("default", "data-web-0").Phase != spec.VolumeRetained {
 		t.Error("the directory is not retained")
@@ -493,20 +488,18 @@ func TestLostNodeFreezesItsMember(t *testing.T) {
 	b.do(&state.SetNode{Name: "n2", State: spec.NodeSuspect, IfGeneration: n.Generation})
 	b.do(&state.SetNode{Name: "n2", State: spec.NodeLost, IfGeneration: n.Generation + 1})
 	b.expect()
-	if got := b.waits(); got != "web-1 NodeLost" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-1 NodeLost")
 	if phase := b.v.Phase(b.v.Member("default", "web", 1)); phase != spec.MemberLost {
-		t.Errorf("phase %s", phase)
+		t.Errorf("got the phase %s, want Lost", phase)
 	}
-	// Only naming exactly the lost member makes the set smaller; its record stays.
+	// The set can be scaled down only if the user names the lost member. That member's record stays.
 	if err := b.apply(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1}); err == nil {
 		t.Fatal("scale-down with a lost member was not refused")
 	}
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1, AcceptUnhealthy: []string{"web-1"}})
 	b.expect("stop 1 ScaleDown")
 	if m := b.v.Member("default", "web", 1); m == nil || m.Desired != state.DesiredGone {
-		t.Errorf("the lost member's record: %+v", m)
+		t.Errorf("got the record %+v for the lost member, want it kept and marked for removal", m)
 	}
 }
 
@@ -523,9 +516,7 @@ func TestNodeModePortsDoNotCollide(t *testing.T) {
 	b.mustSet(2, "a", port(2379))
 	// Both nodes share one host address, so the second cannot be placed.
 	b.expect("reserve 0@n1", "start 0")
-	if got := b.waits(); got != "web-1 NoNode" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-1 NoNode")
 }
 
 func TestChosenPortsAreKept(t *testing.T) {
@@ -540,29 +531,29 @@ func TestChosenPortsAreKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.settle()
-	b.say(spec.MemberRunning, 0, 1)
+	b.report(spec.MemberRunning, 0, 1)
 	was := b.v.Member("default", "web", 1).Ports["client"]
 	if was == 0 || was == b.v.Member("default", "web", 0).Ports["client"] {
-		t.Fatalf("port %d", was)
+		t.Fatalf("web-1 has port %d, want a nonzero port that differs from that of web-0", was)
 	}
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1})
 	b.settle()
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	b.settle()
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 2})
 	b.settle()
 	if got := b.v.Member("default", "web", 1).Ports["client"]; got != was {
-		t.Errorf("port %d, want %d again", got, was)
+		t.Errorf("got port %d, want %d again", got, was)
 	}
 }
 
-func TestReleasedDirectoryIsEmptiedInItsTime(t *testing.T) {
+func TestReleasedVolumeIsEmptiedAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1")
 	b.running(1)
 	b.do(&state.DeleteSet{Namespace: "default", Name: "web"})
 	b.settle()
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.settle()
 	b.do(&state.ReleaseVolume{Namespace: "default", Name: "data-web-0", At: b.now.Add(time.Hour)})
 	vol := b.v.Volume("default", "data-web-0")
@@ -572,8 +563,7 @@ func TestReleasedDirectoryIsEmptiedInItsTime(t *testing.T) {
 	b.expect("EmptyVolume")
 }
 
-// A node killed a moment ago still looks ready in the log: what is placed and started
-// there would be tied to it.
+// A node that died a moment ago still looks Ready in the log. A member that started there would be tied to it.
 func TestNothingNewOnASilentNode(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2")
@@ -583,12 +573,10 @@ func TestNothingNewOnASilentNode(t *testing.T) {
 
 	b = newFixture(t, "n1", "n2")
 	b.mustSet(1, "a", nil)
-	b.do(b.plan().Commands[0]) // reserved on n1, which dies now
+	b.do(b.plan().Commands[0]) // the member is reserved on n1, which then dies
 	b.silent["n1"] = true
 	b.expect()
-	if got := b.waits(); got != "web-0 NodeSilent" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-0 NodeSilent")
 	b.do(&state.SetNode{Name: "n1", State: spec.NodeSuspect, IfGeneration: b.v.Node("n1").Generation})
 	b.expect("Place", "start 0")
 	if got := b.v.Member("default", "web", 0).Node; got != "n2" {

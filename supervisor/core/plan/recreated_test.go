@@ -17,15 +17,15 @@ func TestLateCommandDoesNotReachARecreatedSet(t *testing.T) {
 		"MarkFormed": func(b *fixture) {
 			b.mustSet(1, "a", nil)
 			b.settle()
-			b.say(spec.MemberRunning, 0)
+			b.report(spec.MemberRunning, 0)
 		},
 		"SetCurrent": func(b *fixture) {
 			b.running(1)
 			b.mustSet(1, "b", nil)
 			b.settle()
-			b.say(spec.MemberStopped, 0)
+			b.report(spec.MemberStopped, 0)
 			b.settle()
-			b.say(spec.MemberRunning, 0)
+			b.report(spec.MemberRunning, 0)
 		},
 		"UndoRollout": func(b *fixture) {
 			b.running(1)

@@ -19,20 +19,20 @@ func TestRestartOnChange(t *testing.T) {
 		unsettled  bool
 		want       []int
 	}{
-		"not asked for":      {files: replaced, secrets: rotated},
-		"programs":           {annotation: "programs", files: replaced, want: []int{2, 0}},
-		"secrets":            {annotation: "programs, secrets", secrets: rotated, want: []int{2, 0}},
-		"the other kind":     {annotation: "secrets", files: replaced},
-		"only trimmed":       {annotation: "secrets", secrets: []spec.StaleSecret{{Path: "/key", State: spec.SecretTrimmed}}},
-		"still changing":     {annotation: "programs", files: replaced, unsettled: true},
-		"a missing program":  {annotation: "programs", files: []spec.OutdatedFile{{Path: "/usr/bin/db", State: spec.FileMissing}}},
-		"a missing password": {annotation: "programs", files: replaced, secrets: []spec.StaleSecret{{Path: "/key", State: spec.SecretMissing}}},
+		"no annotation":                    {files: replaced, secrets: rotated},
+		"a replaced program":               {annotation: "programs", files: replaced, want: []int{2, 0}},
+		"a changed secret":                 {annotation: "programs, secrets", secrets: rotated, want: []int{2, 0}},
+		"a kind that the annotation omits": {annotation: "secrets", files: replaced},
+		"a secret that was only trimmed":   {annotation: "secrets", secrets: []spec.StaleSecret{{Path: "/key", State: spec.SecretTrimmed}}},
+		"files that are still changing":    {annotation: "programs", files: replaced, unsettled: true},
+		"a missing program":                {annotation: "programs", files: []spec.OutdatedFile{{Path: "/usr/bin/db", State: spec.FileMissing}}},
+		"a missing password":               {annotation: "programs", files: replaced, secrets: []spec.StaleSecret{{Path: "/key", State: spec.SecretMissing}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := newFixture(t, "n1", "n2", "n3")
 			b.mustSet(3, "v1", nil)
-			b.live()
+			b.converge()
 			s := b.v.Set("default", "web")
 			b.do(&state.PutSet{
 				Namespace: "default", Name: "web", UID: "w", Annotations: map[string]string{spec.AnnotationRestartOnChange: c.annotation},
@@ -45,9 +45,9 @@ func TestRestartOnChange(t *testing.T) {
 				b.see(m, seen)
 			}
 			if n := len(b.plan().Commands); n > 1 {
-				t.Errorf("%d commands at once, want at most one stop", n)
+				t.Errorf("got %d commands in one plan, want at most one stop", n)
 			}
-			if got := b.live(); !slices.Equal(got, c.want) {
+			if got := b.converge(); !slices.Equal(got, c.want) {
 				t.Errorf("restarted %v, want %v", got, c.want)
 			}
 			b.all("v1")

@@ -12,9 +12,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// live plays the agents until nothing changes, and returns the stops in order. Members stop and start at once, and are
-// healthy unless their program is called bad.
-func (b *fixture) live() (stops []int) {
+// converge acts as the agents until nothing changes, and returns the stopped ordinals in order. Members stop and start
+// immediately, and are healthy unless their program is called bad.
+func (b *fixture) converge() (stops []int) {
 	b.t.Helper()
 	for range 200 {
 		for _, line := range b.settle() {
@@ -33,7 +33,7 @@ func (b *fixture) live() (stops []int) {
 			if seen.Started && b.program(m) == "bad" {
 				seen.Phase = spec.MemberFailed
 			}
-			b.say(seen.Phase, m.Ordinal)
+			b.report(seen.Phase, m.Ordinal)
 			moved = true
 			break // one at a time, and the planner sees each
 		}
@@ -41,16 +41,16 @@ func (b *fixture) live() (stops []int) {
 			return stops
 		}
 	}
-	b.t.Fatal("it never comes to rest")
+	b.t.Fatal("the set has not settled after 200 reports")
 	return nil
 }
 
-// program is what a member runs.
+// program returns the command that a member runs.
 func (b *fixture) program(m *state.Member) string {
 	return b.v.Revision("default", "web", m.Revision).Template.Processes[0].Command[0]
 }
 
-// all tells what every member runs, and that all are well.
+// all expects three healthy members that run the given program.
 func (b *fixture) all(program string) {
 	b.t.Helper()
 	members := b.v.SetMembers("default", "web")
@@ -96,7 +96,7 @@ func every(t *testing.T, f func(t *testing.T, b *fixture, put func(program strin
 	}
 }
 
-// onDelete deletes members, as people do with that strategy, so that they follow.
+// onDelete deletes members if the strategy is OnDelete, as a user would do to update them.
 func (b *fixture) onDelete(ordinals ...int) {
 	b.t.Helper()
 	if b.v.Set("default", "web").Spec.UpdateStrategy.Type != spec.OnDelete {
@@ -104,48 +104,48 @@ func (b *fixture) onDelete(ordinals ...int) {
 	}
 	for _, o := range ordinals {
 		b.do(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: o})
-		b.live()
+		b.converge()
 	}
 }
 
-// K2: a broken first revision is left by a good one.
-func TestBrokenFirstRevisionIsLeftInEveryPolicy(t *testing.T) {
+// A good revision replaces a first revision that never worked.
+func TestBrokenFirstRevisionIsReplacedInEveryPolicy(t *testing.T) {
 	t.Parallel()
 	every(t, func(_ *testing.T, b *fixture, put func(string)) {
 		put("bad")
-		b.live()
+		b.converge()
 		put("good")
-		b.live()
+		b.converge()
 		b.all("good")
 	})
 }
 
-// K1: a broken rollout goes forward with no hand on it.
+// A new revision replaces a broken rollout without a user's help.
 func TestBrokenRolloutGoesForwardInEveryPolicy(t *testing.T) {
 	t.Parallel()
 	every(t, func(_ *testing.T, b *fixture, put func(string)) {
 		put("a")
-		b.live()
+		b.converge()
 		put("bad")
-		b.live()
+		b.converge()
 		b.onDelete(2)
 		put("good")
-		b.live()
+		b.converge()
 		b.onDelete(0, 1)
 		b.all("good")
 	})
 }
 
-// The undo of a broken rollout needs no other help. It reuses the revision's name, and restarts only the members that
-// the rollout had reached (S10).
+// The undo of a broken rollout needs no other help. It reuses the revision's name, and restarts only the members that the
+// rollout had reached.
 func TestBrokenRolloutIsUndoneInEveryPolicy(t *testing.T) {
 	t.Parallel()
 	every(t, func(t *testing.T, b *fixture, put func(string)) {
 		put("a")
-		b.live()
+		b.converge()
 		first := b.v.Set("default", "web").Revision
 		put("bad")
-		b.live()
+		b.converge()
 		b.onDelete(2)
 		var touched []int
 		for _, m := range b.v.SetMembers("default", "web") {
@@ -154,13 +154,13 @@ func TestBrokenRolloutIsUndoneInEveryPolicy(t *testing.T) {
 			}
 		}
 		if len(touched) == 0 {
-			t.Fatal("nobody was touched")
+			t.Fatal("the rollout updated no member")
 		}
 		b.do(&state.UndoRollout{Namespace: "default", Name: "web", Revision: b.v.Previous(b.v.Set("default", "web")).Hash})
-		stops := b.live()
+		stops := b.converge()
 		slices.Sort(stops)
 		if !slices.Equal(stops, touched) {
-			t.Errorf("undoing what had touched %v stops %v", touched, stops)
+			t.Errorf("the rollout had updated %v, but the undo stopped %v", touched, stops)
 		}
 		b.all("a")
 		set := b.v.Set("default", "web")
@@ -170,42 +170,42 @@ func TestBrokenRolloutIsUndoneInEveryPolicy(t *testing.T) {
 	})
 }
 
-// A rollout that stalls goes back by itself where the definition asks for it.
+// A stalled rollout is undone automatically if the definition sets autoRollback.
 func TestAutoRollbackInEveryPolicy(t *testing.T) {
 	t.Parallel()
 	every(t, func(t *testing.T, b *fixture, put func(string)) {
 		b.rollBack = true
 		put("a")
-		b.live()
+		b.converge()
 		put("bad")
-		b.live()
+		b.converge()
 		b.onDelete(2)
 		p := b.plan()
 		if b.v.Set("default", "web").Rollback != nil || p.Next.IsZero() {
-			t.Fatalf("it went back at once, or looks never again (%v)", p.Next)
+			t.Fatalf("the rollout was undone immediately, or no plan is scheduled for its deadline (next: %v)", p.Next)
 		}
 		b.now = p.Next.Add(-time.Second)
-		b.live()
+		b.converge()
 		if b.v.Set("default", "web").Rollback != nil {
-			t.Fatal("it went back before its time")
+			t.Fatal("the rollout was undone before its deadline")
 		}
 		b.now = b.now.Add(time.Second)
-		b.live()
+		b.converge()
 		b.all("a")
 		set := b.v.Set("default", "web")
 		if set.Rollback == nil || !set.Rollback.Auto || !strings.Contains(set.Rollback.Why, "no progress for 10m0s (web-") {
-			t.Errorf("rollback: %+v", set.Rollback)
+			t.Errorf("got the rollback %+v, want an automatic one for lack of progress", set.Rollback)
 		}
 		b.now = b.now.Add(time.Hour)
-		if did := b.live(); len(did) > 0 || b.v.Set("default", "web").Rollback == nil {
-			t.Errorf("it goes on: %v", did)
+		if did := b.converge(); len(did) > 0 || b.v.Set("default", "web").Rollback == nil {
+			t.Errorf("after the rollback, the plan stopped %v, want no stops and the rollback's record kept", did)
 		}
 	})
 }
 
-// A program that seems ready for a moment after each start has not been rolled out, though all
-// run it at once: the set knows what to go back to.
-func TestMomentsOfReadinessAreNoRollout(t *testing.T) {
+// A rollout is not complete while the program is ready only for a moment after each start, even if all members run it. The
+// set therefore still knows the revision to roll back to.
+func TestBriefReadinessDoesNotCompleteARollout(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	shape := func(s *spec.StatefulSetSpec) {
@@ -214,100 +214,98 @@ func TestMomentsOfReadinessAreNoRollout(t *testing.T) {
 	if err := b.set(3, "a", shape); err != nil {
 		t.Fatal(err)
 	}
-	b.live()
+	b.converge()
 	if err := b.set(3, "b", shape); err != nil {
 		t.Fatal(err)
 	}
 	b.settle()
-	b.say(spec.MemberStopped, 0, 1, 2)
+	b.report(spec.MemberStopped, 0, 1, 2)
 	b.settle()
-	b.tell(spec.MemberRunning, false, 0, 1, 2)
+	b.reportSteady(spec.MemberRunning, false, 0, 1, 2)
 	b.settle()
 	if s := b.v.Set("default", "web"); s.Current == s.Revision {
-		t.Fatal("a revision that nobody has run steadily counts as rolled out")
+		t.Fatal("a revision that no member has run steadily counts as rolled out")
 	}
-	b.say(spec.MemberFailed, 0, 1, 2)
+	b.report(spec.MemberFailed, 0, 1, 2)
 	b.settle()
 	b.now = b.now.Add(time.Hour)
-	b.live()
+	b.converge()
 	b.all("a")
 }
 
-// What a new revision can't help is no reason to go back: an old member's illness.
-func TestNoRollbackForWhatTheRevisionIsNotToBlame(t *testing.T) {
+// A rollout that stalls because an old member is unavailable is not undone, because the new revision is not the cause.
+func TestNoRollbackForAnUnavailableOldMember(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	auto := func(s *spec.StatefulSetSpec) { s.AutoRollback = true }
 	b.mustSet(3, "a", auto)
-	b.live()
+	b.converge()
 	b.now = b.now.Add(time.Hour)
 	n := b.v.Node(b.v.Member("default", "web", 0).Node)
 	b.do(&state.SetNode{Name: n.Name, State: spec.NodeSuspect, IfGeneration: n.Generation})
 	b.mustSet(3, "b", auto)
-	b.live()
+	b.converge()
 	b.now = b.now.Add(time.Hour)
-	b.live()
+	b.converge()
 	set := b.v.Set("default", "web")
 	if at, _ := b.v.Stalls(set, b.now); set.Rollback != nil || !b.now.After(at) {
-		t.Errorf("rollback %+v, stalls at %v, it is %v", set.Rollback, at, b.now)
+		t.Errorf("got the rollback %+v and the deadline %v at %v, want no rollback although the deadline has passed", set.Rollback, at, b.now)
 	}
 	if got := b.waits(); !strings.Contains(got, "Budget") && !strings.Contains(got, "NodeLost") {
-		t.Errorf("waits: %s", got)
+		t.Errorf("got the waits %s, want Budget or NodeLost", got)
 	}
 }
 
-// A leader that was just elected, or an unfrozen cluster, gives a rollout its whole time.
+// After an election or an unfreeze, a rollout gets its whole progress deadline again.
 func TestNoRollbackForTimeWithoutALeader(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	for _, program := range []string{"a", "bad"} {
 		b.mustSet(3, program, func(s *spec.StatefulSetSpec) { s.AutoRollback = true })
-		b.live()
+		b.converge()
 	}
 	b.now = b.now.Add(time.Hour)
 	b.since = b.now
-	b.live()
+	b.converge()
 	if b.v.Set("default", "web").Rollback != nil {
-		t.Error("the leader judges a time in which nobody led")
+		t.Error("the rollout was undone because of time during which there was no leader")
 	}
 	b.now = b.now.Add(10 * time.Minute)
-	b.live()
+	b.converge()
 	b.all("a")
 }
 
-// Nothing is rolled while it is paused, and repair goes on, on the revision that was.
-func TestPaused(t *testing.T) {
+// A paused rollout stops no member. Members that go down still restart, on their previous revision.
+func TestPausedRolloutOnlyRepairs(t *testing.T) {
 	t.Parallel()
 	every(t, func(t *testing.T, b *fixture, put func(string)) {
 		put("a")
-		b.live()
+		b.converge()
 		put("b")
 		b.do(&state.PauseRollout{Namespace: "default", Name: "web", Paused: true})
 		b.do(&state.Restart{Namespace: "default", Set: "web", Ordinals: []int{0}})
-		if stops := b.live(); len(stops) > 0 {
-			t.Errorf("stops while paused: %v", stops)
+		if stops := b.converge(); len(stops) > 0 {
+			t.Errorf("the paused rollout stopped %v, want no stops", stops)
 		}
-		if got := b.waits(); got != "web Paused" {
-			t.Errorf("waits: %q", got)
-		}
+		b.waitsFor("web Paused")
 		b.now = b.now.Add(time.Hour)
 		if _, ever := b.v.Stalls(b.v.Set("default", "web"), b.now); ever {
-			t.Error("it stalls while paused")
+			t.Error("the paused rollout has a progress deadline, want none")
 		}
 		b.do(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: 1})
-		b.live()
+		b.converge()
 		b.all("a")
 		b.do(&state.PauseRollout{Namespace: "default", Name: "web"})
 		if at, _ := b.v.Stalls(b.v.Set("default", "web"), b.now); at.Sub(b.now) != 10*time.Minute {
-			t.Errorf("it stalls at %v, it is %v", at, b.now)
+			t.Errorf("got the deadline %v at %v, want it ten minutes after the resume", at, b.now)
 		}
-		b.live()
+		b.converge()
 		b.onDelete(0, 1, 2)
 		b.all("b")
 	})
 }
 
-// A new ordinal of a paused set starts with what all others had.
+// A new ordinal of a paused set starts with the revision that the other members run.
 func TestPausedSetGrowsWithTheCurrentRevision(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
@@ -315,12 +313,12 @@ func TestPausedSetGrowsWithTheCurrentRevision(t *testing.T) {
 	b.mustSet(2, "bad", nil)
 	b.do(&state.PauseRollout{Namespace: "default", Name: "web", Paused: true})
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 3})
-	b.live()
+	b.converge()
 	b.all("a")
 }
 
 // A stop that was planned before the pause is not carried out after it.
-func TestNoStopOfBeforeThePause(t *testing.T) {
+func TestPauseRefusesAnEarlierStop(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
@@ -329,12 +327,12 @@ func TestNoStopOfBeforeThePause(t *testing.T) {
 	b.do(&state.PauseRollout{Namespace: "default", Name: "web", Paused: true})
 	for _, c := range old {
 		if err := b.apply(c); err == nil {
-			t.Errorf("%s was accepted", line(c))
+			t.Errorf("%s was accepted after the pause, want a refusal", line(c))
 		}
 	}
 }
 
-// A batch is as large as the budget allows: all of it stops at once and starts together.
+// A batch is as large as the budget allows. Its members stop together and start together.
 func TestBatchesInParallel(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
@@ -344,31 +342,31 @@ func TestBatchesInParallel(t *testing.T) {
 	b.running(4)
 	b.mustSet(4, "b", two)
 	b.expect("stop 3 Rollout", "stop 2 Rollout")
-	b.say(spec.MemberStopped, 3, 2)
+	b.report(spec.MemberStopped, 3, 2)
 	b.expect("start 2", "start 3")
-	b.say(spec.MemberRunning, 2)
+	b.report(spec.MemberRunning, 2)
 	b.expect("stop 1 Rollout")
-	b.say(spec.MemberRunning, 3)
+	b.report(spec.MemberRunning, 3)
 	b.expect("stop 0 Rollout")
-	b.say(spec.MemberStopped, 1, 0)
+	b.report(spec.MemberStopped, 1, 0)
 	b.expect("start 0", "start 1")
-	b.say(spec.MemberRunning, 1, 0)
+	b.report(spec.MemberRunning, 1, 0)
 	b.expect("SetCurrent")
 }
 
-// Every unavailable member counts in the budget, whatever made it so.
+// Every unavailable member counts against the budget, whatever the cause.
 func TestBudgetCountsTheBroken(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
-	b.say(spec.MemberFailed, 0)
+	b.report(spec.MemberFailed, 0)
 	b.mustSet(3, "b", nil)
-	b.expect() // web-0 is broken since a moment: nobody else is taken down
+	b.expect() // web-0 has just failed, so no other member is stopped
 	if got := b.waits(); !strings.Contains(got, "web-2 Budget") {
-		t.Errorf("waits: %s", got)
+		t.Errorf("got the waits %q, want them to include web-2 Budget", got)
 	}
 	b.now = b.now.Add(10 * time.Second)
-	b.expect("stop 0 Rollout") // and then it goes first
+	b.expect("stop 0 Rollout") // once it counts as broken, it is replaced first
 }
 
 func unavailable(most spec.IntOrString) func(*spec.StatefulSetSpec) {
@@ -390,33 +388,33 @@ func TestPercentIsRoundedDownToAtLeastOne(t *testing.T) {
 
 func TestADrainRoundsAPercentageDown(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 5, unavailable("50%"))
+	b := onOneNode(t, 5, unavailable("50%"))
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect("stop 4 Drain", "stop 3 Drain")
 }
 
-// With OnDelete a member that was once healthy is not touched, however sick it becomes.
-func TestOnDeleteLeavesTheOnceWell(t *testing.T) {
+// With OnDelete, a member that was once healthy is not replaced, however unhealthy it becomes.
+func TestOnDeleteKeepsAOnceHealthyMember(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	onDelete := func(s *spec.StatefulSetSpec) { s.UpdateStrategy = spec.UpdateStrategy{Type: spec.OnDelete} }
 	b.mustSet(3, "a", onDelete)
-	b.live()
-	b.say(spec.MemberFailed, 1)
+	b.converge()
+	b.report(spec.MemberFailed, 1)
 	b.mustSet(3, "b", onDelete)
 	b.now = b.now.Add(time.Hour)
 	b.expect()
 }
 
-// But for those whose readiness has passed only in moments between deaths.
-func TestOnDeleteLeavesNotWhoDiedYoung(t *testing.T) {
+// With OnDelete, a member that was only ready for moments between crashes is replaced.
+func TestOnDeleteReplacesACrashingMember(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	onDelete := func(s *spec.StatefulSetSpec) { s.UpdateStrategy = spec.UpdateStrategy{Type: spec.OnDelete} }
 	if err := b.set(3, "a", onDelete); err != nil {
 		t.Fatal(err)
 	}
-	b.live()
+	b.converge()
 	dying := func(ready bool) func(*state.Observation) {
 		return func(o *state.Observation) { o.Ready, o.Steady, o.ExitedEarly = ready, false, true }
 	}
@@ -431,9 +429,9 @@ func TestOnDeleteLeavesNotWhoDiedYoung(t *testing.T) {
 	b.expect("stop 1 Rollout")
 }
 
-// A program that lives for some seconds each time is nearly always ready, so all members may get it. They are replaced
-// at once. Healthy members keep to the budget.
-func TestARolloutMendsACrashLoop(t *testing.T) {
+// A program that runs for some seconds before each crash is nearly always ready, so all members may get it. The next rollout
+// replaces those members immediately. Healthy members are still replaced within the budget.
+func TestARolloutFixesACrashLoop(t *testing.T) {
 	t.Parallel()
 	crashing := func(o *state.Observation) { o.Ready, o.Steady, o.Crashing, o.Restarts = true, false, true, 7 }
 	for _, policy := range []string{spec.OrderedReady, spec.OrderedStarted, spec.Parallel} {
@@ -443,7 +441,7 @@ func TestARolloutMendsACrashLoop(t *testing.T) {
 				s.PodManagementPolicy, s.UpdateStrategy = policy, spec.UpdateStrategy{Type: strategy}
 			}
 			b.mustSet(3, "a", how)
-			b.live()
+			b.converge()
 			b.observe(crashing, 0, 1, 2)
 			b.mustSet(3, "b", how)
 			b.expect("stop 2 Rollout", "stop 1 Rollout", "stop 0 Rollout")
@@ -451,7 +449,7 @@ func TestARolloutMendsACrashLoop(t *testing.T) {
 	}
 	b := newFixture(t, "n1", "n2", "n3")
 	b.mustSet(3, "a", nil)
-	b.live()
+	b.converge()
 	b.observe(crashing, 0)
 	b.mustSet(3, "b", nil)
 	before, stop := b.v, b.plan().Commands[0]
@@ -459,13 +457,12 @@ func TestARolloutMendsACrashLoop(t *testing.T) {
 	b.v = before
 	b.observe(func(*state.Observation) {}, 0)
 	if err := b.apply(stop); err == nil {
-		t.Error("it has become steady, and was stopped beside the budget")
+		t.Error("a member that has become steady was stopped outside the budget")
 	}
 	b.expect("stop 2 Rollout")
 }
 
-// A template with other ports gives members those with their next start, and keeps what
-// was chosen; one whose port is another member's waits, and takes nobody down for it.
+// Members get the ports of a changed template at their next start, and keep their automatically chosen ports.
 func TestPortsFollowTheTemplate(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
@@ -475,22 +472,23 @@ func TestPortsFollowTheTemplate(t *testing.T) {
 		}
 	}
 	b.mustSet(3, "a", ports(spec.NetworkMember, spec.Port{Name: "peer"}, spec.Port{Name: "client", Port: 2379}))
-	b.live()
+	b.converge()
 	peer := b.v.Member("default", "web", 1).Ports["peer"]
 	b.mustSet(3, "a", ports(spec.NetworkMember, spec.Port{Name: "peer"}, spec.Port{Name: "client", Port: 2390}, spec.Port{Name: "admin"}))
 	b.expect("stop 2 Rollout")
-	b.live()
+	b.converge()
 	b.all("a")
 	m := b.v.Member("default", "web", 1)
 	if m.Ports["peer"] != peer || m.Ports["client"] != 2390 || m.Ports["admin"] == 0 || m.Ports["admin"] == peer {
-		t.Errorf("ports %v, want peer %d, client 2390 and an admin of its own", m.Ports, peer)
+		t.Errorf("got the ports %v, want peer %d, client 2390 and a separate admin port", m.Ports, peer)
 	}
 	if id := b.v.Identity("default", "web", 1); id.Ports["admin"] != m.Ports["admin"] {
-		t.Errorf("identity %+v", id)
+		t.Errorf("got the identity %+v, want it to record the admin port", id)
 	}
 }
 
-func TestTakenPortTakesNobodyDown(t *testing.T) {
+// A rollout to a port that another member uses waits, and stops no member.
+func TestTakenPortStopsNoMember(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1")
 	on := func(name string, port int) *spec.Error {
@@ -506,18 +504,18 @@ func TestTakenPortTakesNobodyDown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b.live()
+	b.converge()
 	if err := on("web", 2380); err != nil {
 		t.Fatal(err)
 	}
 	b.expect()
 	if got := b.waits(); !strings.Contains(got, "web-0 PortTaken") {
-		t.Errorf("waits: %q", got)
+		t.Errorf("got the waits %q, want them to include web-0 PortTaken", got)
 	}
 }
 
-// A node of the first release cannot follow a stop beside the budget, so the planner proposes an ordinary one.
-func TestShakyMemberBesideAnOlderNode(t *testing.T) {
+// A node of release 58a1537 cannot apply a stop outside the budget, so the planner proposes an ordinary stop.
+func TestFlappingMemberBesideAnOlderNode(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)

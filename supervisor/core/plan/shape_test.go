@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// shape makes web have these volumes, and a service.
+// shape applies web with the given service and volumes.
 func (b *fixture) shape(service string, volumes ...string) *spec.Error {
 	b.t.Helper()
 	return b.set(3, "a", func(s *spec.StatefulSetSpec) {
@@ -26,7 +26,7 @@ func (b *fixture) mustShape(service string, volumes ...string) {
 	}
 }
 
-// phases are those of web-1's volumes, and which of them the member has.
+// phases returns the phase of a volume, followed by "held" if its member has it.
 func (b *fixture) phases(name string) string {
 	b.t.Helper()
 	v := b.v.Volume("default", name)
@@ -49,26 +49,26 @@ func (b *fixture) wantPhase(name, want string) {
 	}
 }
 
-// An added volume is a member's from its next start on; a dropped one is retained then, and
-// comes back as the same directory. Members are restarted for both, one at a time.
+// A member uses an added volume from its next start on. A dropped volume is retained at that start, and returns as the same
+// directory. Both changes restart the members one at a time.
 func TestVolumesAreAddedAndDropped(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.mustShape("web", "data")
-	b.live()
+	b.converge()
 	first, data := b.v.Set("default", "web").Revision, b.v.Volume("default", "data-web-1").UID
 
 	b.mustShape("web", "data", "logs")
 	b.wantPhase("logs-web-1", "Pending held")
 	b.expect("stop 2 Rollout")
-	b.live()
+	b.converge()
 	b.all("a")
 	logs := b.v.Volume("default", "logs-web-1")
 	if m := b.v.Member("default", "web", 1); logs.Node != m.Node || !logs.Added || m.Fresh || m.Joining || m.VolumesState != "returned" {
-		t.Errorf("volume %+v of member %+v", logs, m)
+		t.Errorf("got the volume %+v and the member %+v, want an added volume on the node of a returning member", logs, m)
 	}
 	if b.v.Volume("default", "data-web-1").UID != data {
-		t.Error("another data directory")
+		t.Error("adding a volume replaced the data directory")
 	}
 
 	b.mustShape("web", "data")
@@ -76,53 +76,53 @@ func TestVolumesAreAddedAndDropped(t *testing.T) {
 		t.Errorf("revision %s, want the first, %s, again", got, first)
 	}
 	b.expect("stop 2 Rollout")
-	b.say(spec.MemberStopped, 2)
-	b.wantPhase("logs-web-2", "Bound held") // what has stopped may start as it was
+	b.report(spec.MemberStopped, 2)
+	b.wantPhase("logs-web-2", "Bound held") // a stopped member may still start on its old revision
 	b.expect("start 2")
 	b.wantPhase("logs-web-2", "Retained")
-	b.wantPhase("logs-web-1", "Bound held") // it runs, and may write there
+	b.wantPhase("logs-web-1", "Bound held") // the member is running and may write to it
 	if err := b.apply(&state.ReleaseVolume{Namespace: "default", Name: "logs-web-1", At: b.now}); err == nil || err.Reason != "VolumeInUse" {
-		t.Errorf("a directory in use is released: %v", err)
+		t.Errorf("releasing a volume in use returned %v, want the reason VolumeInUse", err)
 	}
-	b.live()
+	b.converge()
 	b.wantPhase("logs-web-1", "Retained")
 
 	b.mustShape("web", "logs", "data")
 	b.wantPhase("logs-web-1", "Bound held")
-	b.live()
+	b.converge()
 	b.all("a")
 	if again := b.v.Volume("default", "logs-web-1"); again.UID != logs.UID || !again.Returned {
 		t.Errorf("volume %+v, want %+v again", again, logs)
 	}
 }
 
-// Undoing the drop of a volume gives the directories back, to those that lost them too.
+// Undoing the drop of a volume returns the directories, also to the members that had already restarted without them.
 func TestUndoBringsVolumesBack(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.mustShape("web", "data", "logs")
-	b.live()
+	b.converge()
 	uids := [2]string{b.v.Volume("default", "logs-web-0").UID, b.v.Volume("default", "logs-web-2").UID}
 	b.mustShape("web", "data")
 	b.settle()
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.settle()
-	b.say(spec.MemberRunning, 2)
+	b.report(spec.MemberRunning, 2)
 	b.wantPhase("logs-web-2", "Retained")
 	b.do(&state.UndoRollout{Namespace: "default", Name: "web", Revision: b.v.Set("default", "web").Current, UID: "x"})
-	if stops := b.live(); len(stops) == 0 || len(stops) > 2 {
-		t.Errorf("stops %v, want those that were touched", stops)
+	if stops := b.converge(); len(stops) == 0 || len(stops) > 2 {
+		t.Errorf("the undo stopped %v, want only the updated members", stops)
 	}
 	b.all("a")
 	if got := [2]string{b.v.Volume("default", "logs-web-0").UID, b.v.Volume("default", "logs-web-2").UID}; got != uids {
 		t.Errorf("directories %v, want %v", got, uids)
 	}
 	if s := b.v.Set("default", "web"); len(s.Spec.Volumes) != 2 || s.Spec.Volumes[1].Size != "1Gi" {
-		t.Errorf("the definition has %+v", s.Spec.Volumes)
+		t.Errorf("the definition has the volumes %+v, want data and logs of 1Gi", s.Spec.Volumes)
 	}
 }
 
-// Below the partition members keep what their revision names, through restarts.
+// Members below the partition keep the volumes that their revision names, also across restarts.
 func TestDroppedVolumeBelowThePartition(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
@@ -136,42 +136,42 @@ func TestDroppedVolumeBelowThePartition(t *testing.T) {
 		}
 	}
 	b.mustSet(3, "a", part("data", "logs"))
-	b.live()
+	b.converge()
 	uid := b.v.Volume("default", "logs-web-1").UID
 	b.mustSet(3, "a", part("data"))
-	b.live()
+	b.converge()
 	b.do(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: 1})
-	b.live()
+	b.converge()
 	b.wantPhase("logs-web-1", "Bound held")
 	b.wantPhase("logs-web-2", "Retained")
 	if b.v.Volume("default", "logs-web-1").UID != uid {
-		t.Error("another directory")
+		t.Error("the restart replaced the directory of logs-web-1")
 	}
-	// Scaled away and back it has it again.
+	// The member gets the volume again after a scale-down and a scale-up.
 	for _, n := range []int{1, 3} {
 		b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: n})
-		b.live()
+		b.converge()
 	}
 	b.all("a")
 	b.wantPhase("logs-web-1", "Bound held")
 }
 
-// A revision that needs a directory that was dropped and released is not started: the
-// member stays as it is, and the plan says why.
-func TestDroppedAndReleasedIsNotGoneBackTo(t *testing.T) {
+// No member starts on a revision that needs a volume which was dropped and released. The member keeps running, and its wait
+// explains why.
+func TestRevisionWithAReleasedVolumeIsRefused(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.mustShape("web", "data", "logs")
-	b.live()
+	b.converge()
 	b.mustShape("web", "data")
 	b.settle()
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.settle()
-	b.say(spec.MemberRunning, 2)
+	b.report(spec.MemberRunning, 2)
 	b.do(&state.ReleaseVolume{Namespace: "default", Name: "logs-web-2", At: b.now})
 	old := b.v.Set("default", "web").Current
 	if err := b.apply(&state.UndoRollout{Namespace: "default", Name: "web", Revision: old, UID: "x"}); err == nil || err.Reason != "VolumeReleasing" {
-		t.Errorf("undo: %v", err)
+		t.Errorf("the undo returned %v, want the reason VolumeReleasing", err)
 	}
 	if err := b.set(3, "a", func(s *spec.StatefulSetSpec) {
 		s.UpdateStrategy = spec.UpdateStrategy{Type: spec.RollingUpdate, RollingUpdate: &spec.RollingUpdateOptions{Partition: 3}}
@@ -182,43 +182,43 @@ func TestDroppedAndReleasedIsNotGoneBackTo(t *testing.T) {
 	b.do(&state.Restart{Namespace: "default", Set: "web", Ordinals: []int{2}})
 	b.expect()
 	if got := b.waits(); !strings.Contains(got, "web-2 VolumeDropped") {
-		t.Errorf("waits: %q", got)
+		t.Errorf("got the waits %q, want them to include web-2 VolumeDropped", got)
 	}
 }
 
-// Volumes grow and do not shrink, and the kind of network stays.
+// A volume can grow but not shrink, and the network mode cannot change from Member to Node.
 func TestWhatCannotBeChanged(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.mustShape("web", "data")
-	b.live()
+	b.converge()
 	size := func(q spec.Quantity) func(*spec.StatefulSetSpec) {
 		return func(s *spec.StatefulSetSpec) { s.Volumes[0].Size = q }
 	}
 	b.mustSet(3, "a", size("2Gi"))
 	b.expect()
 	if got := b.v.Volume("default", "data-web-1").Size; got != "2Gi" {
-		t.Errorf("size %s", got)
+		t.Errorf("got the size %s, want 2Gi", got)
 	}
 	if err := b.set(3, "a", size("1Gi")); err == nil || err.Reason != "FixedField" || !strings.Contains(err.Message, "cannot shrink") {
-		t.Errorf("shrinking: %v", err)
+		t.Errorf("shrinking a volume returned %v, want the reason FixedField", err)
 	}
 	if err := b.set(3, "a", func(s *spec.StatefulSetSpec) { s.Network.Mode = spec.NetworkNode }); err == nil || err.Reason != "FixedField" || !strings.Contains(err.Message, "a new address") {
-		t.Errorf("network mode: %v", err)
+		t.Errorf("changing the network mode returned %v, want the reason FixedField", err)
 	}
 }
 
-// A changed service is rolled; until all follow, every member has both names.
+// A changed service name is rolled out. Both services govern the set until all members are updated.
 func TestServiceIsChanged(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.mustShape("web", "data")
-	b.live()
+	b.converge()
 	b.mustShape("front", "data")
 	b.expect("stop 2 Rollout")
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.settle()
-	b.say(spec.MemberRunning, 2)
+	b.report(spec.MemberRunning, 2)
 	b.settle()
 	for name, want := range map[string]int{"web": 1, "front": 1, "other": 0} {
 		if got := len(b.v.Governs("default", name)); got != want {
@@ -226,17 +226,17 @@ func TestServiceIsChanged(t *testing.T) {
 		}
 	}
 	if a, z := b.v.FQDN(b.v.Member("default", "web", 0)), b.v.FQDN(b.v.Member("default", "web", 2)); !strings.HasPrefix(a, "web-0.web.") || !strings.HasPrefix(z, "web-2.front.") {
-		t.Errorf("names %s, %s", a, z)
+		t.Errorf("got the names %s and %s, want web-0 in service web and web-2 in service front", a, z)
 	}
-	b.live()
+	b.converge()
 	b.all("a")
 	if len(b.v.Governs("default", "web")) != 0 || b.v.Service("default", "web") != nil || b.v.Service("default", "front") == nil {
 		t.Error("the old service is still there, or the new one is not")
 	}
 }
 
-// Policy and retention are followed at once, by nobody's restart.
-func TestPolicyAndRetentionRestartNobody(t *testing.T) {
+// Changes to the pod management policy and the retention take effect without a restart.
+func TestPolicyAndRetentionNeedNoRestart(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)

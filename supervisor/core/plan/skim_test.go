@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A Memory leaves out parts of a large set, and must decide all the same as a plan that reads every member.
+// A Memory skips parts of a large set, but must produce the same plan as Make, which reads every member.
 func TestLargeSetIsPlannedAsAWhole(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(6) {
@@ -30,13 +30,13 @@ func TestLargeSetIsPlannedAsAWhole(t *testing.T) {
 				for left := w.random.IntN(90); left > 0 && w.step(); left-- {
 				}
 				w.checkRoster()
-				w.mend()
+				w.repair()
 			}
 		})
 	}
 }
 
-// largeWalk plays operator and agents for one large set.
+// largeWalk acts as the operator and the agents for one large set.
 type largeWalk struct {
 	*fixture
 	random *rand.Rand
@@ -72,7 +72,7 @@ func (w *largeWalk) disturb() {
 		w.try(w.apply(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: m.Ordinal}))
 	case 6:
 		if m.Ready() {
-			w.say(spec.MemberFailed, m.Ordinal)
+			w.report(spec.MemberFailed, m.Ordinal)
 		}
 	case 7:
 		w.silent[m.Node] = true
@@ -89,7 +89,7 @@ func (w *largeWalk) disturb() {
 	}
 }
 
-func (w *largeWalk) mend() {
+func (w *largeWalk) repair() {
 	clear(w.silent)
 	for n := range w.v.Nodes() {
 		if n.Cordoned {
@@ -119,7 +119,7 @@ func (w *largeWalk) step() bool {
 		}
 		if m.Epoch != 0 && m.Seen.Phase != phase && m.Seen.Phase != spec.MemberStopped {
 			if busy = true; w.random.IntN(8) > 0 {
-				w.say(phase, m.Ordinal)
+				w.report(phase, m.Ordinal)
 			}
 		}
 	}

@@ -132,7 +132,7 @@ func (p *planner) unbound(w *setPlan, m *state.Member) (revision, why string) {
 }
 
 // bootstraps reports whether m's start is the one that forms the set. No other member may be running, and m must be the
-// lowest wanted member with data, or the lowest of all if none has data. In a formed set with a position hook the
+// lowest desired member with data, or the lowest of all if none has data. In a formed set with a position hook the
 // positions decide instead, once any member has run.
 func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 	if w.first == nil {

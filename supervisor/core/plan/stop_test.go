@@ -31,7 +31,7 @@ func (b *fixture) stopsInTurn(ordinals ...int) {
 	b.t.Helper()
 	for _, o := range ordinals {
 		b.expect(fmt.Sprintf("stop %d Requested", o))
-		b.say(spec.MemberStopped, o)
+		b.report(spec.MemberStopped, o)
 	}
 	b.expect()
 }
@@ -45,7 +45,7 @@ func (b *fixture) refusesWith(c state.Command, says string) {
 
 func TestStopKeepsVolumesWhateverTheRetention(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 3, func(s *spec.StatefulSetSpec) {
+	b := onOneNode(t, 3, func(s *spec.StatefulSetSpec) {
 		s.PodManagementPolicy = spec.Parallel
 		s.VolumeRetention.WhenScaled, s.VolumeRetention.WhenDeleted = spec.Delete, spec.Delete
 	})
@@ -64,15 +64,15 @@ func TestStopKeepsVolumesWhateverTheRetention(t *testing.T) {
 
 func TestStopIsGatedByHealth(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 3, nil)
+	b := onOneNode(t, 3, nil)
 	doubtful := stopOf("web")
 	doubtful.Unconfirmed = []string{"web-2"}
 	b.refusesWith(doubtful, "web-2: Unconfirmed")
-	b.say(spec.MemberFailed, 1)
+	b.report(spec.MemberFailed, 1)
 	b.refusesWith(stopOf("web"), "supctl stop web --accept-unhealthy web-1")
 	b.refusesWith(stopOf("web-0"), "supctl stop web-0 --accept-unhealthy web-1")
 	b.refusesWith(stopOf("web", "web-7"), "no such member")
-	b.do(stopOf("web-1")) // the sick one itself may go
+	b.do(stopOf("web-1")) // the unhealthy member itself may be stopped
 	b.stopsInTurn(1)
 	b.refusesWith(stopOf("web-0"), "web-1: StoppedByUser")
 	b.do(stopOf("web"))
@@ -86,18 +86,16 @@ func TestStopIsGatedByHealth(t *testing.T) {
 
 func TestStopOfAMemberIsCheckedAgainInItsTurn(t *testing.T) {
 	t.Parallel()
-	b := polite(t, 3)
+	b := askingSet(t, 3)
 	b.answers(spec.No, 0)
 	b.do(stopOf("web-0"))
 	b.expect()
 	b.refusesWith(stopOf("web-1"), "web-0") // though web-0 still runs
 	b.answers(spec.Yes, 0)
 	planned := b.plan().Commands[0]
-	b.say(spec.MemberFailed, 2)
+	b.report(spec.MemberFailed, 2)
 	b.refusesWith(planned, "unhealthy")
-	if got := b.waits(); got != "web-0 StopBlocked" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-0 StopBlocked")
 	b.answers(spec.No, 0)
 	b.do(stopOf("web-0", "web-0", "web-2"))
 	b.stopsInTurn(0)
@@ -105,24 +103,24 @@ func TestStopOfAMemberIsCheckedAgainInItsTurn(t *testing.T) {
 
 func TestStopOfASetAsksAllAndOnlyOnce(t *testing.T) {
 	t.Parallel()
-	b := polite(t, 3)
+	b := askingSet(t, 3)
 	b.answers(spec.Yes, 1, 2)
 	b.answers(spec.No, 0)
 	b.do(stopOf("web"))
 	b.expect()
 	b.answers(spec.Yes, 0)
 	b.expect("stop 2 Requested")
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.answers(spec.No, 1) // the quorum is at stake
-	b.say(spec.MemberFailed, 0)
+	b.report(spec.MemberFailed, 0)
 	b.stopsInTurn(1, 0)
 }
 
 func TestStepsPlannedBeforeAStopOrStartAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"web", "web-0"} {
-		b := crowd(t, 1, nil)
-		b.say(spec.MemberStopped, 0)
+		b := onOneNode(t, 1, nil)
+		b.report(spec.MemberStopped, 0)
 		repair := b.plan().Commands[0]
 		b.do(stopOf(name, "web-0"))
 		b.refusesWith(repair, "stopped")
@@ -134,7 +132,7 @@ func TestStepsPlannedBeforeAStopOrStartAreRefused(t *testing.T) {
 
 func TestWhileASetIsStopped(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 2, nil)
+	b := onOneNode(t, 2, nil)
 	b.do(stopOf("web"))
 	b.stopsInTurn(1, 0)
 	b.refusesWith(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1, AcceptUnhealthy: []string{"web-0", "web-1"}}, "supctl start web")
@@ -143,7 +141,7 @@ func TestWhileASetIsStopped(t *testing.T) {
 	b.mustSet(3, "b", nil)
 	b.do(&state.DrainNode{Name: "n1"})
 	if !b.v.Drained(b.v.Node("n1")) {
-		t.Error("a node with only stopped members is not drained at once")
+		t.Error("a node with only stopped members does not count as drained immediately")
 	}
 	b.do(&state.CordonNode{Name: "n1"})
 	b.expect()
@@ -156,7 +154,7 @@ func TestWhileASetIsStopped(t *testing.T) {
 
 func TestAStoppedSetCanBeDeleted(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 1, nil)
+	b := onOneNode(t, 1, nil)
 	b.do(stopOf("web"))
 	b.stopsInTurn(0)
 	b.do(&state.DeleteSet{Namespace: "default", Name: "web"})
@@ -171,16 +169,14 @@ func TestAStoppedMemberUsesUpTheBudget(t *testing.T) {
 	b.mustSet(3, "b", nil)
 	b.do(&state.DrainNode{Name: "n1"})
 	b.stopsInTurn(1)
-	if got := b.waits(); got != "web-1 StoppedByUser, web-0 DrainBudget, web-2 Budget" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-1 StoppedByUser, web-0 DrainBudget, web-2 Budget")
 	b.refusesWith(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 2}, "supctl start web-1")
 	b.refusesWith(&state.Restart{Namespace: "default", Set: "web", Ordinals: []int{1}}, "supctl start web-1")
 	b.do(startOf("web-1"))
 	b.expect("start 1")
 }
 
-func TestAStoppedMemberStaysSoOnAnotherNode(t *testing.T) {
+func TestAStoppedMemberStaysStoppedOnAnotherNode(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2")
 	b.mustSet(1, "a", noVolumes)
@@ -202,7 +198,7 @@ func TestAMemberStoppedBeforeItsFirstStart(t *testing.T) {
 	b.mustSet(2, "a", nil)
 	b.settle()
 	b.do(stopOf("web-1", "web-0"))
-	b.say(spec.MemberRunning, 0)
+	b.report(spec.MemberRunning, 0)
 	b.expect()
 	b.do(startOf("web-1"))
 	b.expect("start 1")
@@ -223,23 +219,23 @@ func TestStopWaitsForALostNodeUntilItIsAccepted(t *testing.T) {
 
 func TestStartDuringTheLastStopBootstraps(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 2, nil)
+	b := onOneNode(t, 2, nil)
 	b.do(stopOf("web"))
 	b.expect("stop 1 Requested")
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	b.expect("stop 0 Requested")
 	b.do(startOf("web"))
 	b.expect()
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect("start 0", "start 1")
 	if !b.member(0).Bootstrap {
-		t.Error("nobody bootstraps")
+		t.Error("web-0 does not bootstrap the set")
 	}
 }
 
-func TestStartIsAColdStartAndNobodyLeaves(t *testing.T) {
+func TestStartIsAColdStartWithoutLeaveHooks(t *testing.T) {
 	t.Parallel()
-	b := hookBench(t, 2, spec.HookPosition, spec.HookOnLeave, spec.HookAfterLeave)
+	b := hookedSet(t, 2, spec.HookPosition, spec.HookOnLeave, spec.HookAfterLeave)
 	b.do(stopOf("web"))
 	b.stopsInTurn(1, 0)
 	b.do(stopOf("web-1"))
@@ -253,14 +249,14 @@ func TestStartIsAColdStartAndNobodyLeaves(t *testing.T) {
 	b.expect("let go [0 1], first 1")
 }
 
-// TestStopsInRandomWalks mixes stops with all that operators and hosts do. Apply accepts each step, nothing that is
-// stopped starts, no wanted volume is released, and in the end all runs again.
+// The test mixes stops with other actions of users and with host failures. Apply must accept each planned command, no
+// stopped member may start, no desired volume may be released, and all members must be healthy in the end.
 func TestStopsInRandomWalks(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
-			b := hookBench(t, 3, []string{spec.HookPosition, spec.HookOnLeave}[seed%2])
+			b := hookedSet(t, 3, []string{spec.HookPosition, spec.HookOnLeave}[seed%2])
 			names := []string{"web", "web-0", "web-1", "web-2"}
 			for range 60 {
 				b.disturb(r, names)
@@ -271,7 +267,7 @@ func TestStopsInRandomWalks(t *testing.T) {
 						t.Fatalf("%s was started during a stop", m.Name())
 					}
 					if vol := b.v.MemberVolumes("default", "web", m.Ordinal); len(vol) != 1 || vol[0].Phase != spec.VolumeBound {
-						t.Fatalf("volumes of %s: %+v", m.Name(), vol)
+						t.Fatalf("got the volumes of %s as %+v, want one that is bound", m.Name(), vol)
 					}
 				}
 				b.obey(r.IntN(3))
@@ -289,8 +285,8 @@ func TestStopsInRandomWalks(t *testing.T) {
 				b.stepByStep()
 				b.obey(i % 3)
 			}
-			if unwell := b.v.Unhealthy(b.v.Set("default", "web"), nil, b.v.Healthy); len(unwell) > 0 {
-				t.Errorf("in the end: %v; waits: %s", unwell, b.waits())
+			if unhealthy := b.v.Unhealthy(b.v.Set("default", "web"), nil, b.v.Healthy); len(unhealthy) > 0 {
+				t.Errorf("after the walk, %v are unhealthy, want none; waits: %s", unhealthy, b.waits())
 			}
 		})
 	}
@@ -306,7 +302,7 @@ func (b *fixture) stepByStep() {
 		}
 		b.do(p.Commands[0])
 	}
-	b.t.Fatal("the plan never ends")
+	b.t.Fatal("the planner still proposes commands after 100 plans")
 }
 
 // disturb does one thing at random. Refusals are part of the walk.
@@ -314,7 +310,7 @@ func (b *fixture) disturb(r *rand.Rand, names []string) {
 	m := b.member(r.IntN(3))
 	n := b.v.Node(m.Node)
 	if r.IntN(10) == 0 && n.State == spec.NodeReady {
-		b.say(spec.MemberStopped, m.Ordinal) // its host has rebooted
+		b.report(spec.MemberStopped, m.Ordinal) // its host has rebooted
 		return
 	}
 	commands := []state.Command{
@@ -331,10 +327,10 @@ func (b *fixture) obey(o int) {
 	switch m := b.member(o); {
 	case b.v.Node(m.Node).State != spec.NodeReady, m.MayStart():
 	case m.Stopping():
-		b.say(spec.MemberStopped, o)
+		b.report(spec.MemberStopped, o)
 	case m.Held:
 		b.position(o, int64(o))
 	default:
-		b.say(spec.MemberRunning, o)
+		b.report(spec.MemberRunning, o)
 	}
 }

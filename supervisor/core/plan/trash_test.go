@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// disk has node tell what became of a volume's directory.
+// disk reports an event of a volume's directory, as its node would.
 func (b *fixture) disk(name, event string) {
 	b.t.Helper()
 	v := b.v.Volume("default", name)
@@ -20,7 +20,7 @@ func (b *fixture) disk(name, event string) {
 	b.do(ideal.Report(b.v.Node(v.Node), ideal.VolumeEvent(v, event, "/"+v.UID)))
 }
 
-// deleting is a set of three whose definition asks for the deletion of directories.
+// deleting returns a set of three members whose retention policy deletes volumes.
 func deleting(t *testing.T) *fixture {
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
@@ -31,12 +31,12 @@ func deleting(t *testing.T) *fixture {
 	return b
 }
 
-// remove has the highest member go.
+// remove scales the set down, and completes the removal of web-2.
 func (b *fixture) remove(replicas int) {
 	b.t.Helper()
 	b.scale(replicas)
 	b.expect("stop 2 ScaleDown")
-	b.say(spec.MemberStopped, 2)
+	b.report(spec.MemberStopped, 2)
 	b.expect("drop 2")
 }
 
@@ -52,7 +52,7 @@ func TestDeletionByDefinitionGoesThroughTheTrash(t *testing.T) {
 	b.expect()
 	b.do(&state.UndoRelease{Namespace: "default", Name: "data-web-2"})
 	b.scale(3)
-	b.expect() // it waits for its directory
+	b.expect() // web-2 waits until its volume is restored
 	b.disk("data-web-2", state.VolumeRestored)
 	b.expect("reserve 2@"+v.Node, "start 2")
 	if again := b.v.Volume("default", "data-web-2"); again.UID != v.UID || again.Phase != spec.VolumeBound {
@@ -60,34 +60,33 @@ func TestDeletionByDefinitionGoesThroughTheTrash(t *testing.T) {
 	}
 }
 
-// TestNobodyWaitsForTheTrash: a scale-up gets a new directory at once, as in Kubernetes, and the old one can still be
-// brought back.
-func TestNobodyWaitsForTheTrash(t *testing.T) {
+// A scale-up gets a new volume immediately, as in Kubernetes, and the old one can still be restored.
+func TestScaleUpDoesNotWaitForTheTrash(t *testing.T) {
 	t.Parallel()
 	b := deleting(t)
 	old := b.v.Volume("default", "data-web-2")
 	b.remove(2)
 	b.scale(3)
 	b.expect("reserve 2@"+old.Node, "start 2")
-	b.say(spec.MemberRunning, 2)
+	b.report(spec.MemberRunning, 2)
 	b.settle()
 	fresh := b.v.Volume("default", "data-web-2")
 	if fresh.UID == old.UID || fresh.Returned {
-		t.Fatalf("web-2 has the released directory %+v", fresh)
+		t.Fatalf("web-2 has the released volume %+v, want a new one", fresh)
 	}
 	b.disk("data-web-2", state.VolumeMade)
 	aside := b.v.Aside("default", "data-web-2")
 	if len(aside) != 1 || aside[0].UID != old.UID || aside[0].Name() != "data-web-2."+old.UID[:min(8, len(old.UID))] {
-		t.Fatalf("set aside: %+v", aside)
+		t.Fatalf("got %+v set aside, want the old volume under a name with its UID", aside)
 	}
 	name := aside[0].Name()
 	b.disk(name, state.VolumeTrashed)
 	b.do(&state.UndoRelease{Namespace: "default", Name: name})
 	b.disk(name, state.VolumeRestored)
 	if v := b.v.Volume("default", name); v == nil || v.Phase != spec.VolumeRetained {
-		t.Fatalf("%s, which web-2 does not need, is %+v", name, v)
+		t.Fatalf("%s, which web-2 does not need, is %+v, want it retained", name, v)
 	}
-	// Its name is free when the newer one goes.
+	// The old volume gets its name back when the newer one is released.
 	b.remove(2)
 	if v := b.v.Volume("default", "data-web-2"); v == nil || v.UID != old.UID || v.Phase != spec.VolumeRetained {
 		t.Fatalf("data-web-2 is %+v, want the old directory", v)
@@ -98,12 +97,11 @@ func TestNobodyWaitsForTheTrash(t *testing.T) {
 		t.Errorf("web-2 has %+v, want the old directory", v)
 	}
 	if left := b.v.Aside("default", "data-web-2"); len(left) != 1 || left[0].UID != fresh.UID || !left[0].InTrash() {
-		t.Errorf("the newer one: %+v, want it in the trash", left)
+		t.Errorf("got %+v set aside, want the newer volume in the trash", left)
 	}
 }
 
-// TestAnOlderDirectoryLeavesTheNameToANewer: a release that is undone has no member start on older data than it had
-// last.
+// Undoing a release never makes a member start on older data than it had last.
 func TestAnOlderDirectoryLeavesTheNameToANewer(t *testing.T) {
 	t.Parallel()
 	const name = "data-web-2"
@@ -115,7 +113,7 @@ func TestAnOlderDirectoryLeavesTheNameToANewer(t *testing.T) {
 	b.disk(name, state.VolumeTrashed)
 	b.scale(3)
 	b.settle()
-	b.say(spec.MemberRunning, 2)
+	b.report(spec.MemberRunning, 2)
 	b.disk(name, state.VolumeMade)
 	newer := b.v.Volume("default", name).UID
 	b.remove(2)
@@ -134,8 +132,8 @@ func TestAnOlderDirectoryLeavesTheNameToANewer(t *testing.T) {
 	}
 }
 
-// TestWithAnOlderNodeTheTrashIsWaitedFor: it would not understand that a volume is set aside.
-func TestWithAnOlderNodeTheTrashIsWaitedFor(t *testing.T) {
+// An older node cannot set a volume aside, so a scale-up waits for the trash.
+func TestScaleUpWaitsForTheTrashBesideAnOlderNode(t *testing.T) {
 	t.Parallel()
 	b := deleting(t)
 	b.do(&state.RegisterNode{Node: state.Node{Name: "n4", ID: "n4.1", HostIP: "127.0.0.1", Machine: "m", Run: "r"}})
@@ -143,25 +141,25 @@ func TestWithAnOlderNodeTheTrashIsWaitedFor(t *testing.T) {
 	b.scale(3)
 	b.expect()
 	if got := b.waits(); got == "" {
-		t.Error("nothing is said of what web-2 waits for")
+		t.Error("the plan has no wait for web-2")
 	}
 	if b.now = b.now.Add(plan.DefaultTrashKeep + time.Second); len(b.settle()) != 0 {
-		t.Error("what is not in the trash yet may be emptied")
+		t.Error("the plan acted on a volume that is not in the trash yet")
 	}
 }
 
-// TestVolumesAreReturnedOnceUsed: what a member's templates say of its directories is true of its later starts too.
+// VolumesState, which a member's templates can read, changes from new to returned at the second start.
 func TestVolumesAreReturnedOnceUsed(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1")
 	b.running(1)
 	if got := b.member(0).VolumesState; got != "new" {
-		t.Errorf("at its first start it is told of %s directories", got)
+		t.Errorf("at the first start, VolumesState is %s, want new", got)
 	}
 	b.do(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: 0})
-	b.say(spec.MemberStopped, 0)
+	b.report(spec.MemberStopped, 0)
 	b.expect("start 0")
 	if got := b.member(0).VolumesState; got != "returned" {
-		t.Errorf("at its second start it is told of %s directories", got)
+		t.Errorf("at the second start, VolumesState is %s, want returned", got)
 	}
 }

@@ -14,7 +14,7 @@ func (b *fixture) deletes(ordinals ...int) {
 	b.do(&state.DeleteSet{Namespace: "default", Name: "web", Retention: state.Retention{Keep: spec.Duration(time.Hour), Bytes: 1}})
 	for _, o := range ordinals {
 		if b.settle(); b.member(o) != nil {
-			b.say(spec.MemberStopped, o)
+			b.report(spec.MemberStopped, o)
 		}
 	}
 	b.settle()
@@ -26,31 +26,29 @@ func undeleteWeb() *state.Undelete {
 
 func TestAStoppedMemberStaysStoppedAfterUndelete(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 3, nil)
+	b := onOneNode(t, 3, nil)
 	b.do(stopOf("web-1"))
 	b.stopsInTurn(1)
 	b.deletes(2, 1, 0)
 	b.do(undeleteWeb())
 	b.expect("reserve 0@n1 1@n1 2@n1", "start 0")
-	b.say(spec.MemberRunning, 0)
+	b.report(spec.MemberRunning, 0)
 	b.expect("start 2")
-	if got := b.waits(); got != "web-1 StoppedByUser" {
-		t.Errorf("waits: %q", got)
-	}
+	b.waitsFor("web-1 StoppedByUser")
 	b.do(startOf("web-1"))
 	b.expect("start 1")
 }
 
 func TestAStoppedMemberStaysStoppedWhenADeletionIsCancelled(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 3, nil)
+	b := onOneNode(t, 3, nil)
 	b.do(stopOf("web-2"))
 	b.stopsInTurn(2)
-	b.deletes() // web-2 is removed at once, and web-1 is stopping
+	b.deletes() // web-2 is removed immediately, and web-1 is stopping
 	b.do(undeleteWeb())
-	b.say(spec.MemberStopped, 1)
+	b.report(spec.MemberStopped, 1)
 	b.settle()
-	b.say(spec.MemberRunning, 1)
+	b.report(spec.MemberRunning, 1)
 	b.expect()
 	if m := b.member(2); m.Epoch != 0 || m.Stopped == nil {
 		t.Errorf("web-2 has epoch %d and stop %v, want it stopped", m.Epoch, m.Stopped)
@@ -59,7 +57,7 @@ func TestAStoppedMemberStaysStoppedWhenADeletionIsCancelled(t *testing.T) {
 
 func TestAKeptStopEndsBeforeTheMemberIsReserved(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 1, nil)
+	b := onOneNode(t, 1, nil)
 	b.do(stopOf("web-0"))
 	b.stopsInTurn(0)
 	b.do(stopOf("web"))
@@ -73,14 +71,14 @@ func TestAKeptStopEndsBeforeTheMemberIsReserved(t *testing.T) {
 
 func TestAStopEndsWithAScaleDownOrANewDefinition(t *testing.T) {
 	t.Parallel()
-	b := crowd(t, 2, nil)
+	b := onOneNode(t, 2, nil)
 	b.do(stopOf("web-1"))
 	b.stopsInTurn(1)
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1, AcceptUnhealthy: []string{"web-1"}})
 	b.settle()
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 2})
 	b.expect("reserve 1@n1", "start 1")
-	b.say(spec.MemberRunning, 1)
+	b.report(spec.MemberRunning, 1)
 	b.do(stopOf("web-0"))
 	b.stopsInTurn(0)
 	b.deletes(1, 0)

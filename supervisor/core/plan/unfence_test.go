@@ -47,7 +47,7 @@ func TestAMemberThatIsStillFencedIsRemovedFromALostNode(t *testing.T) {
 	b.expect("stop 2 SetDeleted", "stop 1 SetDeleted", "stop 0 SetDeleted", "drop 2")
 }
 
-// An entry of an older leader, and a cluster with an older node, keep the older result.
+// A fence does not count under Keep in an entry of an older leader, or while the cluster has an older node.
 func TestAFenceUnderKeepCountsOnlyIfAllNodesAgree(t *testing.T) {
 	t.Parallel()
 	b := stillFenced(t)

@@ -52,7 +52,7 @@ func (p *planner) update(w *setPlan) {
 	w.rollout = roleLast(w.set, due)
 	for _, m := range w.rollout {
 		switch {
-		case p.draining(m): // the drain stops it, and its next start has the wanted revision
+		case p.draining(m): // the drain stops it, and its next start has the desired revision
 		case w.set.Follows(m):
 			p.follow(w, m)
 		default:
@@ -168,7 +168,7 @@ func (p *planner) countUnproven(w *setPlan) {
 	}
 }
 
-// onTrial reports whether m already runs the wanted revision and is not due for a restart.
+// onTrial reports whether m already runs the desired revision and is not due for a restart.
 func (p *planner) onTrial(w *setPlan, m *state.Member) bool {
 	return m.Epoch != 0 && m.Revision == w.set.Revision && !p.due(w, m)
 }

@@ -7,8 +7,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// On a node's address another set listens on a fixed port only when no DNS answer can lead the former set's clients there.
-func TestFixedPortsRest(t *testing.T) {
+// A set may listen on another set's former port on a node's address only after the DNS answers for that set have expired.
+func TestVacatedPortIsReusedAfterItsRest(t *testing.T) {
 	t.Parallel()
 	at := func(port int) func(*spec.StatefulSetSpec) {
 		return func(s *spec.StatefulSetSpec) {
@@ -20,7 +20,7 @@ func TestFixedPortsRest(t *testing.T) {
 		return func(b *fixture) {
 			b.mustSet(replicas, "a", at(port))
 			b.settle()
-			b.say(spec.MemberStopped, 0)
+			b.report(spec.MemberStopped, 0)
 			b.settle()
 		}
 	}
@@ -32,7 +32,7 @@ func TestFixedPortsRest(t *testing.T) {
 			b := newFixture(t, "n1")
 			b.mustSet(1, "a", at(5000))
 			b.settle()
-			b.say(spec.MemberRunning, 0)
+			b.report(spec.MemberRunning, 0)
 			b.settle()
 			leave(b)
 			b.putOther("other", 1, spec.NetworkNode, at(5000))
@@ -41,7 +41,7 @@ func TestFixedPortsRest(t *testing.T) {
 			}
 			rested := b.now.Add(state.AddressRest)
 			if next := b.plan().Next; !next.Equal(rested) {
-				t.Errorf("the plan looks again at %v, want %v", next, rested)
+				t.Errorf("the next plan is due at %v, want %v", next, rested)
 			}
 			b.now = rested
 			b.settle()

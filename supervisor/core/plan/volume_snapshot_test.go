@@ -56,9 +56,9 @@ func (b *fixture) followPlans() {
 		for _, m := range b.v.SetMembers("default", "web") {
 			switch {
 			case m.Desired == state.DesiredRun:
-				b.say(spec.MemberRunning, m.Ordinal)
+				b.report(spec.MemberRunning, m.Ordinal)
 			case !m.Down():
-				b.say(spec.MemberStopped, m.Ordinal)
+				b.report(spec.MemberStopped, m.Ordinal)
 			}
 		}
 	}
@@ -139,7 +139,7 @@ func TestSnapshotIsCompleteOnlyWithItsLastCopy(t *testing.T) {
 	b.finishCopiesOf(0)
 	b.expect()
 	if got := b.v.Snapshots("default", "web"); len(got) > 0 || b.waits() != "web Copying" {
-		t.Fatalf("with one of two copies: snapshots %+v, waits %q", got, b.waits())
+		t.Fatalf("with one of two copies, got the snapshots %+v and the waits %q, want none and web Copying", got, b.waits())
 	}
 	b.refusesWith(b.releaseOf(b.inPhase(spec.VolumeCopying)[0]), "unfinished copy")
 	b.finishCopiesOf(1)
@@ -171,7 +171,7 @@ func TestRestoreSwitchesAllMembersTogether(t *testing.T) {
 			}
 		}
 		if bound, kept, old := len(b.boundUIDs()), len(b.inPhase(spec.VolumeSnapshot)), len(b.inPhase(spec.VolumeAbandoned)); bound != 2 || kept != 2 || old != 2*round {
-			t.Errorf("after restore %d: %d bound, %d snapshot and %d abandoned volumes", round, bound, kept, old)
+			t.Errorf("after restore %d, got %d bound, %d snapshot and %d abandoned volumes, want 2, 2 and two for each restore", round, bound, kept, old)
 		}
 	}
 }
