@@ -251,7 +251,7 @@ func init() {
 	op.held = func(t *testing.T, p *volumes.Pool, dir string) {
 		must(t, errors.Join(cancelled.check(p, 0, 1, true), cancelled.do(t.Context(), p, 0, 2), cancelled.do(t.Context(), p, 0, 3), cancelled.check(p, 0, 4, false)))
 		if left, err := os.ReadDir(dir + "/default"); err != nil || len(left) != 1 {
-			t.Fatalf("the cancellation has left %v, %v", left, err)
+			t.Fatalf("the cancellation left %v (error %v), want only the source", left, err)
 		}
 	}
 	operations["cancel an interrupted first pass"] = op
@@ -283,8 +283,8 @@ func TestCopyPowerChild(t *testing.T) {
 	}
 }
 
-// TestLongCopyPowerCut: after a cut at any point, each complete directory that was not released has its rows and its
-// marks, and the interrupted step can be repeated.
+// After a power cut at any point, each complete directory that was not released has its rows and its marks, and the
+// interrupted step can be repeated.
 func TestLongCopyPowerCut(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()

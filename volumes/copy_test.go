@@ -46,7 +46,7 @@ func completeOrMarked(t *testing.T, p *volumes.Pool, _ string) {
 	t.Helper()
 	for _, f := range listed(t, p) {
 		if f.Foreign || !f.Abandoned || (!f.Incomplete && (f.Epoch != 3 || !f.Used || read(t, f.Data()+"/row") != "1")) {
-			t.Fatalf("got %+v", f)
+			t.Fatalf("got %+v, want an abandoned copy that is complete or marked as incomplete", f)
 		}
 		wants(t, p.Take(made(sampleCopy), 9, "n1"), volumes.ErrAbandoned)
 	}
@@ -61,7 +61,7 @@ func inherited(t *testing.T, p *volumes.Pool, dir string) {
 	must(t, err)
 	files, err := p.Files(sampleCopy)
 	if err != nil || !use.Used || use.Epoch != 3 || !slices.Equal(use.Once, sampleHistory.Once) || !maps.Equal(files, sampleHistory.Files) {
-		t.Fatalf("got %+v, %v, %v", use, files, err)
+		t.Fatalf("got the use record %+v and the files %v (error %v), want the source's history", use, files, err)
 	}
 }
 
@@ -74,7 +74,7 @@ func init() {
 	emptyAndMarked := func(t *testing.T, p *volumes.Pool, _ string) {
 		f := listed(t, p)[0]
 		if left, err := os.ReadDir(f.Data()); err != nil || len(left) > 0 || !f.Incomplete {
-			t.Fatalf("got %+v with %v, %v", f, left, err)
+			t.Fatalf("got %+v with the entries %v (error %v), want an empty, incomplete copy", f, left, err)
 		}
 	}
 	operations["BeginCopy"] = operation{do: begin, held: completeOrMarked, after: emptyAndMarked}
@@ -100,7 +100,7 @@ func TestUnfinishedCopyIsNeverUsed(t *testing.T) {
 	_, err = p.Inspect(t.Context(), switchedTo())
 	wants(t, err, volumes.ErrDamaged)
 	if others, err := p.Others(sample); err != nil || len(others) > 0 {
-		t.Errorf("it is offered as existing data: %+v, %v", others, err)
+		t.Errorf("Others returned %+v and %v, want no unfinished copy", others, err)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestPassSparesACopyThatMayBeLive(t *testing.T) {
 	completeCopy(t, p)
 	before := tree(t, dir)
 	if _, complete := beginCopy(t, p, volumes.Pass{Epoch: 3, Empty: true}); !complete || tree(t, dir) != before {
-		t.Fatalf("a pass for the same epoch: complete is %t, and the pool has\n%s", complete, tree(t, dir))
+		t.Fatalf("a pass for the same epoch returned complete=%t, want true and an unchanged pool:\n%s", complete, tree(t, dir))
 	}
 	_, _, err := p.BeginCopy(t.Context(), sampleCopy, volumes.Pass{Epoch: 2, Empty: true})
 	wants(t, err, volumes.ErrOldEpoch)
@@ -137,7 +137,7 @@ func TestCopyWaitsForItsTool(t *testing.T) {
 		wants(t, err, volumes.ErrInUse)
 	}
 	if !p.BeingFilled(sampleCopy) {
-		t.Error("the tool's lock is not noticed")
+		t.Error("BeingFilled is false while the tool holds its lock")
 	}
 }
 
@@ -151,16 +151,16 @@ func TestInspect(t *testing.T) {
 	must(t, os.Symlink("/etc", dir.Data+"/link"))
 	s, err := p.Inspect(t.Context(), made(sample))
 	if err != nil || s.Length != 1 || s.Foreign.Count+s.Special.Count > 0 || !slices.Equal(s.Processes, []string{"main"}) {
-		t.Errorf("got %+v, %v", s, err)
+		t.Errorf("got %+v and %v, want one byte, no foreign or special files, and the process main", s, err)
 	}
 	if h, err := p.History(made(sample)); err != nil || h.Epoch != 3 || !h.Fresh || len(h.Once) != 1 {
-		t.Errorf("got %+v, %v", h, err)
+		t.Errorf("got %+v and %v, want a fresh volume of epoch 3 with one once step", h, err)
 	}
-	if os.Geteuid() == 0 { // the files of root are foreign now, except for a mount point
+	if os.Geteuid() == 0 { // root's files now count as foreign, except for a mount point
 		must(t, os.Chown(dir.Data, 54321, 54321))
 		must(t, os.Mkdir(filepath.Join(dir.Data, "point"), 0o755))
 		if s, err := p.Inspect(t.Context(), made(sample)); err != nil || !slices.Equal(s.Foreign.First, []string{"again", "link"}) {
-			t.Errorf("got %+v, %v", s, err)
+			t.Errorf("got %+v and %v, want the foreign files again and link", s, err)
 		}
 	}
 	must(t, p.Abandon(made(sample), "moved on")) // as seen by a log that was recovered to a point before a move
@@ -177,7 +177,7 @@ func TestSourceOnItsOwnDisk(t *testing.T) {
 		must(t, os.Mkdir(data+"/lost+found", 0o700))
 		must(t, p.Take(sample, 1, "n1"))
 		if s, err := p.Inspect(t.Context(), made(sample)); err != nil || !s.SkipLostFound || s.Foreign.Count > 0 {
-			t.Errorf("got %+v, %v", s, err)
+			t.Errorf("got %+v and %v, want lost+found skipped and no foreign files", s, err)
 		}
 	})
 	if listed(t, p)[0].Epoch == 0 {
@@ -186,7 +186,7 @@ func TestSourceOnItsOwnDisk(t *testing.T) {
 	_, err := p.Inspect(t.Context(), made(sample))
 	wants(t, err, volumes.ErrMissing) // a copy of the bare mount point would be an empty database
 	if own, err := p.HasOwnDisk(made(sample)); err != nil || !own {
-		t.Errorf("got %t, %v", own, err)
+		t.Errorf("HasOwnDisk returned %t and %v, want true", own, err)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"supd/volumes"
 )
 
-// faults makes the nth change on disk fail, and all after it when crash is set.
+// faults makes the nth change on disk fail. With crash, all later changes fail too.
 type faults struct {
 	err   error
 	crash bool
@@ -35,8 +35,8 @@ func (f *faults) fault(op, path string) error {
 
 var errCrash = errors.New("the machine went away")
 
-// change on disk: what comes before, the operation, and what must hold after it
-// whatever happened in between. Doing it again must always succeed.
+// operation is a change on disk that is tested with a fault at each step. before prepares it, and do performs it. held
+// checks what must be true after any fault. Repeating do must then succeed, and after checks the result.
 type operation struct {
 	before func(t *testing.T, p *volumes.Pool)
 	do     func(t *testing.T, p *volumes.Pool) error
@@ -59,7 +59,7 @@ func trashedRow(t *testing.T, p *volumes.Pool) {
 	must(t, p.Trash(sample))
 }
 
-// rowSomewhere: the row is in exactly one place.
+// rowSomewhere checks that the row exists in exactly one place.
 func rowSomewhere(t *testing.T, _ *volumes.Pool, dir string) {
 	t.Helper()
 	found, err := filepath.Glob(dir + "/*/*/data/row")
@@ -67,7 +67,7 @@ func rowSomewhere(t *testing.T, _ *volumes.Pool, dir string) {
 	trash, err := filepath.Glob(dir + "/.trash/*/*/data/row")
 	must(t, err)
 	if all := append(found, trash...); len(all) != 1 || read(t, all[0]) != "1" {
-		t.Fatalf("the row is in %q", all)
+		t.Fatalf("the row is in %q, want exactly one intact copy", all)
 	}
 }
 
@@ -79,10 +79,10 @@ var operations = map[string]operation{
 			return err
 		},
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
-			// Never a volume directory that is not whole.
+			// A partly created volume directory must never be listed.
 			for _, f := range listed(t, p) {
 				if f.Foreign || f.Why != "" || !exists(t, f.Path+"/data") {
-					t.Fatalf("half made: %+v", f)
+					t.Fatalf("got the partly created volume %+v", f)
 				}
 			}
 		},
@@ -96,7 +96,7 @@ var operations = map[string]operation{
 		do:     func(t *testing.T, p *volumes.Pool) error { return p.Take(sample, 9, "n1") },
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
 			if f := listed(t, p)[0]; f.Epoch != 3 && f.Epoch != 9 {
-				t.Fatalf("claim: %+v", f)
+				t.Fatalf("got %+v, want the old epoch 3 or the new epoch 9", f)
 			}
 		},
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
@@ -108,12 +108,12 @@ var operations = map[string]operation{
 		do:     func(t *testing.T, p *volumes.Pool) error { return p.OnceDone(sample, "second") },
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
 			if l, err := p.UseRecord(sample); err != nil || len(l.Once) == 0 || l.Once[0] != "first" {
-				t.Fatalf("steps %q, %v", l.Once, err)
+				t.Fatalf("got the steps %q and %v, want the first step kept", l.Once, err)
 			}
 		},
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
 			if l, err := p.UseRecord(sample); err != nil || len(l.Once) != 2 {
-				t.Fatalf("steps %q, %v", l.Once, err)
+				t.Fatalf("got the steps %q and %v, want both steps", l.Once, err)
 			}
 		},
 	},
@@ -122,12 +122,12 @@ var operations = map[string]operation{
 		do:     func(t *testing.T, p *volumes.Pool) error { return p.Begin(sample, []string{"data", "log"}) },
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
 			if l, err := p.UseRecord(sample); err != nil || l.Used != (len(l.Beside) == 2) || len(l.Once) != 1 {
-				t.Fatalf("use record %+v, %v", l, err)
+				t.Fatalf("got the use record %+v and %v, want Used and Beside to change together", l, err)
 			}
 		},
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
 			if l, err := p.UseRecord(sample); err != nil || !l.Used {
-				t.Fatalf("use record %+v, %v", l, err)
+				t.Fatalf("got the use record %+v and %v, want it used", l, err)
 			}
 		},
 	},
@@ -145,13 +145,13 @@ var operations = map[string]operation{
 		},
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
 			if f := listed(t, p)[0]; !f.Used || (!f.Foreign && f.Epoch != 0) {
-				t.Fatalf("neither the other cluster's nor ours: %+v", f)
+				t.Fatalf("got %+v, want a used volume that is either foreign or has epoch 0", f)
 			}
 		},
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
 			must(t, p.Take(sample, 1, "n1"))
 			if l, err := p.UseRecord(sample); err != nil || !l.Used || len(l.Once) != 1 {
-				t.Fatalf("use record %+v, %v", l, err)
+				t.Fatalf("got the use record %+v and %v, want it used, with one once step", l, err)
 			}
 			rowSomewhere(t, p, dir)
 		},
@@ -176,13 +176,13 @@ var operations = map[string]operation{
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
 			for _, f := range listed(t, p) {
 				if f.Place == volumes.PlaceLive {
-					t.Fatalf("back in place: %+v", f)
+					t.Fatalf("got %+v, want no volume back in place", f)
 				}
 			}
 		},
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
 			if left := listed(t, p); len(left) != 0 {
-				t.Fatalf("left %+v", left)
+				t.Fatalf("got %+v, want no volumes", left)
 			}
 		},
 	},
@@ -195,8 +195,7 @@ func listed(t *testing.T, p *volumes.Pool) []volumes.Found {
 	return found
 }
 
-// TestCrashAnywhere stops the machine before every single change on disk, starts
-// it again and does the same once more.
+// The test simulates a crash before each change on disk, and then repeats the operation.
 func TestCrashAnywhere(t *testing.T) {
 	t.Parallel()
 	crashAnywhere(t, false)
@@ -219,14 +218,14 @@ func crashAnywhere(t *testing.T, slow bool) {
 			sweep(t, op, func(at int64) *faults { return &faults{err: errCrash, crash: true, at: at} },
 				func(t *testing.T, err error) {
 					if !errors.Is(err, errCrash) {
-						t.Fatalf("got %v", err)
+						t.Fatalf("got %v, want the injected crash", err)
 					}
 				})
 		})
 	}
 }
 
-// TestDiskErrorAnywhere fails every single change on disk, alone.
+// The test makes each single change on disk fail, while the others succeed.
 func TestDiskErrorAnywhere(t *testing.T) {
 	t.Parallel()
 	for errno, want := range map[syscall.Errno]volumes.Reason{
@@ -235,7 +234,7 @@ func TestDiskErrorAnywhere(t *testing.T) {
 	} {
 		for name, op := range operations {
 			if op.slow || (errno != syscall.ENOSPC && name != "Take" && name != "Trash") {
-				continue // the way is the same for all, and syncs take time
+				continue // all errors take the same path, and syncs are slow
 			}
 			t.Run(fmt.Sprintf("%s/%s", name, errno), func(t *testing.T) {
 				t.Parallel()
@@ -246,8 +245,8 @@ func TestDiskErrorAnywhere(t *testing.T) {
 	}
 }
 
-// TestCrashWhileNamed stops the machine at every change with which a pool becomes the node's: the next start knows it.
-func TestCrashWhileNamed(t *testing.T) {
+// After a crash at any step of giving the pool its ID, the next start recognizes the pool.
+func TestCrashWhileThePoolGetsItsID(t *testing.T) {
 	t.Parallel()
 	for at := int64(1); ; at++ {
 		home := t.TempDir()
@@ -279,7 +278,7 @@ func sweep(t *testing.T, op operation, make func(at int64) *faults, check func(*
 		if f.n.Load() < at {
 			must(t, err)
 			if at < 3 {
-				t.Fatalf("only %d changes seen", at)
+				t.Fatalf("the operation made only %d changes on disk, want at least 3", at)
 			}
 			return
 		}
@@ -297,7 +296,7 @@ func sweep(t *testing.T, op operation, make func(at int64) *faults, check func(*
 		if left, _ := filepath.Glob(dir + "/*/.*"); len(left) > 0 && !strings.Contains(dir, ".trash") {
 			for _, l := range left {
 				if !strings.HasSuffix(l, "/.gone") {
-					t.Errorf("after a fault at %s: left %s", where, l)
+					t.Errorf("a fault at %s left %s behind", where, l)
 				}
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// tree prints all below dir, with the contents of its files.
+// tree returns a listing of everything below dir, with the contents of the files.
 func tree(t *testing.T, dir string) string {
 	t.Helper()
 	var b strings.Builder

@@ -55,7 +55,7 @@ func TestImportPowerChild(t *testing.T) {
 	}
 }
 
-// TestLongImportPowerCut: after a cut at any point, a finished import stays finished, and any other can be finished.
+// After a power cut at any point, a finished import stays finished, and any other can be finished.
 func TestLongImportPowerCut(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()

@@ -44,7 +44,7 @@ func rowOnce(t *testing.T, pool string) string {
 		return err
 	}))
 	if len(rows) != 1 || read(t, rows[0]) != "1" {
-		t.Fatalf("the row is in %q", rows)
+		t.Fatalf("the row is in %q, want exactly one intact copy", rows)
 	}
 	return filepath.Dir(rows[0])
 }
@@ -70,10 +70,10 @@ func importing(subdir string) operation {
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
 			found := listed(t, p)
 			if len(found) != 1 || !found[0].Used || rowOnce(t, dir) != filepath.Join(found[0].Data(), subdir) || exists(t, dir+"/.import") {
-				t.Fatalf("listed %+v in\n%s", found, tree(t, filepath.Dir(dir)))
+				t.Fatalf("got %+v, want one used volume with the row and no stage, in\n%s", found, tree(t, filepath.Dir(dir)))
 			}
 			if got := p.LastImport(); got != found[0].Marker.UID+"\n" {
-				t.Fatalf("the last import is %q", got)
+				t.Fatalf("the last import is %q, want the volume's UID", got)
 			}
 		},
 	}
@@ -93,7 +93,7 @@ func TestImportedDirectoryIsAdopted(t *testing.T) {
 	planned, err := p.Import(im)
 	must(t, err)
 	if c := planned.Contents; c.Files != 1 || c.Bytes != 1 || !slices.Equal(c.LinksOut.First, []string{"sub/wal", "was"}) || c.OtherOwners.Count != 0 {
-		t.Errorf("contents %+v", c)
+		t.Errorf("got the contents %+v, want one file of one byte and the links sub/wal and was", c)
 	}
 	if after := tree(t, filepath.Dir(dir)); after != before {
 		t.Errorf("a dry run has changed\n%s\nto\n%s", before, after)
@@ -104,10 +104,10 @@ func TestImportedDirectoryIsAdopted(t *testing.T) {
 	info, err := os.Stat(done.Path)
 	must(t, err)
 	if done.Name != "data-web-0.aaaaaaaa" || rowOnce(t, dir) != done.Path || exists(t, old) || info.Mode().Perm() != 0o750 {
-		t.Errorf("imported %+v with mode %v", done, info.Mode())
+		t.Errorf("got %+v with mode %v, want data-web-0.aaaaaaaa moved into the pool with mode 0750", done, info.Mode())
 	}
 	if others, err := p.Others(claim(0, "bbbbbbbb")); err != nil || len(others) != 1 || others[0].Marker.ClusterID != spec.FromImport {
-		t.Errorf("another volume of that name finds %+v, %v", others, err)
+		t.Errorf("Others returned %+v and %v, want the imported directory", others, err)
 	}
 
 	c := made(sample)
@@ -115,17 +115,17 @@ func TestImportedDirectoryIsAdopted(t *testing.T) {
 	ensure(t, p, c)
 	must(t, p.Take(c, 1, "n1"))
 	if l, err := p.UseRecord(made(sample)); err != nil || !l.Used {
-		t.Errorf("use record %+v, %v", l, err)
+		t.Errorf("got the use record %+v and %v, want it used", l, err)
 	}
 	again, err := p.Import(volumes.Import{Source: old, Claim: claim(0, "cccccccc")})
 	if err != nil || again.Name != done.Name || again.Contents != nil {
-		t.Errorf("importing again: %+v, %v", again, err)
+		t.Errorf("repeating the import returned %+v and %v, want the same volume without contents", again, err)
 	}
 
 	must(t, os.Rename(done.Path, old)) // as the guide undoes an import
 	must(t, errors.Join(p.Trash(c), p.Empty(t.Context(), c)))
 	if left := listed(t, p); len(left) != 0 || rowOnce(t, dir) != old {
-		t.Errorf("left %+v", left)
+		t.Errorf("got %+v, want no volumes and the row at its old path", left)
 	}
 }
 
@@ -143,11 +143,11 @@ func TestImportKeepsOwners(t *testing.T) {
 	must(t, err)
 	for _, path := range []string{done.Path, filepath.Dir(done.Path)} {
 		if uid, gid := owner(t, path); uid != 1234 || gid != 2345 {
-			t.Errorf("%s is owned by %d:%d", path, uid, gid)
+			t.Errorf("%s is owned by %d:%d, want 1234:2345", path, uid, gid)
 		}
 	}
 	if got := done.Contents.OtherOwners; !slices.Equal(got.First, []string{"row"}) {
-		t.Errorf("other owners: %+v", got)
+		t.Errorf("got the files of other owners %+v, want only row", got)
 	}
 }
 
@@ -247,7 +247,7 @@ func TestImportIsUndoneIfUseBegins(t *testing.T) {
 		withOldDir(t, good)
 		old, f := oldDir(t, good), &faults{err: errCrash, crash: true, at: at}
 		var err error
-		t.Run(fmt.Sprint(at), func(t *testing.T) { // its end stops the process
+		t.Run(fmt.Sprint(at), func(t *testing.T) { // the end of the subtest stops the process
 			held := false
 			_, err = open(t, volumes.Options{Dir: dir, Fault: func(op, path string) error {
 				if held {
@@ -262,7 +262,7 @@ func TestImportIsUndoneIfUseBegins(t *testing.T) {
 		wants(t, err, volumes.ErrInUse)
 		finished := f.n.Load() < at
 		if finished && (rowOnce(t, dir) != old || exists(t, dir+"/.import")) {
-			t.Fatalf("left\n%s", tree(t, filepath.Dir(dir)))
+			t.Fatalf("the directory was not moved back cleanly:\n%s", tree(t, filepath.Dir(dir)))
 		}
 		op := importing("")
 		op.held(t, good, dir)
@@ -274,8 +274,8 @@ func TestImportIsUndoneIfUseBegins(t *testing.T) {
 	}
 }
 
-// TestInterruptedImportComesFirst: any other import names the command that finishes it, and a new directory at the old
-// path is left alone.
+// After an interrupted import, any other import fails with the command that finishes the first. Finishing it does not touch
+// a new directory at the old path.
 func TestInterruptedImportComesFirst(t *testing.T) {
 	t.Parallel()
 	p, dir := newPool(t)
@@ -299,7 +299,7 @@ func TestInterruptedImportComesFirst(t *testing.T) {
 	write(t, old+"/new", "")
 	done, err := p.Import(importOf(old))
 	if err != nil || rowOnce(t, dir) != done.Path || !exists(t, old+"/new") {
-		t.Errorf("imported %+v, %v", done, err)
+		t.Errorf("got %+v and %v, want the import finished and the new directory untouched", done, err)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"supd/volumes"
 )
 
-// mount puts a file system of its own under a test; it is taken off at its end.
+// mount mounts a file system at target until the test ends.
 func mount(t *testing.T, source, target, fstype string, flags uintptr, data string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -23,7 +23,7 @@ func mount(t *testing.T, source, target, fstype string, flags uintptr, data stri
 	if err := unix.Mount(source, target, fstype, flags, data); err != nil {
 		t.Skipf("this root may not mount: %v", err)
 	}
-	// By a descriptor, for the mount point may be renamed meanwhile.
+	// The cleanup unmounts through a descriptor, because the mount point may be renamed meanwhile.
 	fd, err := unix.Open(target, unix.O_PATH|unix.O_CLOEXEC, 0)
 	must(t, err)
 	t.Cleanup(func() {
@@ -50,9 +50,9 @@ func TestFullDisk(t *testing.T) {
 	_, err := p.Ensure(t.Context(), claim(1, "bbbbbbbb"))
 	wants(t, err, volumes.ErrFull)
 	if after := tree(t, d.VolumeDir+"/data/.."); after != before {
-		t.Errorf("something was touched\nbefore:\n%s\nafter:\n%s", before, after)
+		t.Errorf("the failed calls changed the disk\nbefore:\n%s\nafter:\n%s", before, after)
 	}
-	ensure(t, p, made(c)) // what is there is found
+	ensure(t, p, made(c)) // an existing volume is still found
 
 	must(t, os.Remove(d.Data+"/big"))
 	must(t, p.Take(c, 2, "n1"))
@@ -93,7 +93,7 @@ func TestReadOnlyDisk(t *testing.T) {
 	wants(t, p.Restore(trashed), volumes.ErrReadOnly)
 	wants(t, p.Empty(t.Context(), trashed), volumes.ErrReadOnly)
 	if after := tree(t, dir); after != before {
-		t.Errorf("something was touched\nbefore:\n%s\nafter:\n%s", before, after)
+		t.Errorf("the failed calls changed the disk\nbefore:\n%s\nafter:\n%s", before, after)
 	}
 
 	must(t, unix.Mount("", dir, "", unix.MS_REMOUNT, ""))
@@ -110,12 +110,12 @@ func TestEmptyCrossesNoMountPoint(t *testing.T) {
 	c := claim(0, "aaaaaaaa")
 	ensure(t, p, c)
 	must(t, p.Trash(c))
-	// A bind mount of the same file system: the device number does not tell.
+	// A bind mount of the same file system has the same device number.
 	in := dir + "/.trash/default/data-web-0.aaaaaaaa/data/sub/bind"
 	mount(t, outside, in, "", unix.MS_BIND, "")
 	wants(t, p.Empty(t.Context(), c), volumes.ErrInUse)
 	if read(t, outside+"/precious") != "1" {
-		t.Error("emptied what was mounted")
+		t.Error("Empty deleted a file in the mounted directory")
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A volume directory that somebody puts there is seen at once in a directory of usual size, and a moment later in a large one.
+// A new volume directory is found immediately in a directory of the usual size, and a moment later in a large one.
 func TestNamesAreKeptForAMoment(t *testing.T) {
 	t.Parallel()
 	for others, delay := range map[int]time.Duration{3: 0, keptFrom: 2 * keptFrom * keptEach} {
@@ -31,7 +31,7 @@ func TestNamesAreKeptForAMoment(t *testing.T) {
 			<-time.After(delay)
 			after, aerr := recent.withPrefix(dir, "data-web-1.")
 			if err := errors.Join(err, aerr); err != nil || !slices.Equal(before, []string{"data-web-1.a"}) || !slices.Equal(after, []string{"data-web-1.a", "data-web-1.b"}) {
-				t.Errorf("among %d: first %v, after %s %v: %v", others, before, delay, after, err)
+				t.Errorf("among %d entries, got %v at first, and after %s got %v (error %v); want the new name only the second time", others, before, delay, after, err)
 			}
 		})
 	}

@@ -58,7 +58,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// wants checks an error's reason and that its text says what could not be done.
+// wants checks an error's reason, and that the error names the operation that failed.
 func wants(t *testing.T, err error, want volumes.Reason) {
 	t.Helper()
 	var e *volumes.Error
@@ -66,7 +66,7 @@ func wants(t *testing.T, err error, want volumes.Reason) {
 		t.Fatalf("got error %v, want %s", err, want)
 	}
 	if e.Op == "" {
-		t.Fatalf("error %v does not say what could not be done", err)
+		t.Fatalf("the error %v does not name its operation", err)
 	}
 }
 
@@ -98,13 +98,13 @@ func TestVolumeDir(t *testing.T) {
 	c.Mode = 0o750
 	d := ensure(t, p, c)
 	if want := filepath.Join(dir, "default/data-web-3.01234567"); d.VolumeDir != want {
-		t.Errorf("volume directory %s, want %s", d.VolumeDir, want)
+		t.Errorf("got the volume directory %s, want %s", d.VolumeDir, want)
 	}
 	if want := d.VolumeDir + "/data"; d.Data != want {
-		t.Errorf("data %s, want %s", d.Data, want)
+		t.Errorf("got the data directory %s, want %s", d.Data, want)
 	}
 	if want := d.VolumeDir + "/lock.main"; d.Lock("main") != want {
-		t.Errorf("lock %s, want %s", d.Lock("main"), want)
+		t.Errorf("got the lock %s, want %s", d.Lock("main"), want)
 	}
 	for path, mode := range map[string]os.FileMode{
 		dir: 0o711, filepath.Dir(d.VolumeDir): 0o711, d.VolumeDir: 0o711, d.Data: 0o750,
@@ -122,13 +122,13 @@ func TestVolumeDir(t *testing.T) {
 		Name: "data-web-3", Set: "web", Template: "data", Ordinal: 3,
 	}
 	if m != want {
-		t.Errorf("marker %+v, want %+v", m, want)
+		t.Errorf("got the marker %+v, want %+v", m, want)
 	}
 	if again := ensure(t, p, made(c)); again != d {
-		t.Errorf("found %+v, made %+v", again, d)
+		t.Errorf("the second Ensure returned %+v, want %+v", again, d)
 	}
 	if w, err := p.Where(c); err != nil || w != d {
-		t.Errorf("Where says %+v, %v", w, err)
+		t.Errorf("Where returned %+v and %v, want %+v", w, err, d)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestModeAndDataAreNeverChangedAfterwards(t *testing.T) {
 	st, err := os.Stat(d.Data)
 	must(t, err)
 	if st.Mode().Perm() != 0o755 || read(t, d.Data+"/row") != "1" {
-		t.Errorf("mode %v, row %q", st.Mode(), read(t, d.Data+"/row"))
+		t.Errorf("got the mode %v and the row %q, want 0755 and 1", st.Mode(), read(t, d.Data+"/row"))
 	}
 }
 
@@ -160,21 +160,21 @@ func TestOwner(t *testing.T) {
 	}
 	must(t, err)
 	if uid, gid := owner(t, d.Data); uid != 12345 || gid != 12346 {
-		t.Errorf("data belongs to %d:%d", uid, gid)
+		t.Errorf("the data directory is owned by %d:%d, want 12345:12346", uid, gid)
 	}
 	if uid, _ := owner(t, d.VolumeDir); uid != 0 {
-		t.Errorf("volume directory belongs to %d", uid)
+		t.Errorf("the volume directory is owned by %d, want root", uid)
 	}
 }
 
-func TestMadeVolumeIsNeverMadeAnew(t *testing.T) {
+func TestMissingVolumeIsNeverRecreated(t *testing.T) {
 	t.Parallel()
 	p, dir := newPool(t)
 	c := claim(0, "aaaaaaaa")
-	_, err := p.Ensure(t.Context(), made(c)) // not even the pool is there
+	_, err := p.Ensure(t.Context(), made(c)) // even the pool does not exist
 	wants(t, err, volumes.ErrMissing)
 	if exists(t, dir) {
-		t.Error("the pool was made for a volume that is missing")
+		t.Error("the pool was created for a volume that is missing")
 	}
 	d := ensure(t, p, c)
 	must(t, os.Rename(d.Data, d.VolumeDir+"/elsewhere"))
@@ -187,7 +187,7 @@ func TestMadeVolumeIsNeverMadeAnew(t *testing.T) {
 	wants(t, err, volumes.ErrMissing)
 	wants(t, p.Take(made(c), 1, "n1"), volumes.ErrMissing)
 	if exists(t, d.VolumeDir) {
-		t.Error("the volume directory was made anew")
+		t.Error("the volume directory was recreated")
 	}
 }
 
@@ -223,7 +223,7 @@ func TestForeignIsLeftAlone(t *testing.T) {
 				wants(t, err, volumes.ErrForeign)
 			}
 			if after := tree(t, dir); after != before {
-				t.Errorf("something was touched\nbefore:\n%s\nafter:\n%s", before, after)
+				t.Errorf("the refused calls changed the disk\nbefore:\n%s\nafter:\n%s", before, after)
 			}
 		})
 	}
@@ -244,7 +244,7 @@ func TestForeignInTrashIsNeverEmptied(t *testing.T) {
 	must(t, os.Rename(trashed, dir+"/.trash/.gone/default.data-web-0.aaaaaaaa"))
 	wants(t, p.Empty(t.Context(), c), volumes.ErrForeign)
 	if got := read(t, dir+"/.trash/.gone/default.data-web-0.aaaaaaaa/data/row"); got != "1" {
-		t.Errorf("row is %q", got)
+		t.Errorf("the row is %q, want 1", got)
 	}
 }
 
@@ -272,13 +272,13 @@ func TestSymlinkInTheWay(t *testing.T) {
 				wants(t, err, volumes.ErrSymlink)
 			}
 			if after := tree(t, filepath.Dir(dir)); after != before {
-				t.Errorf("something was touched\nbefore:\n%s\nafter:\n%s", before, after)
+				t.Errorf("the refused calls changed the disk\nbefore:\n%s\nafter:\n%s", before, after)
 			}
 		})
 	}
 }
 
-func TestNoDirectoryInTheWay(t *testing.T) {
+func TestFileInPlaceOfAVolumeIsRefused(t *testing.T) {
 	t.Parallel()
 	p, dir := newPool(t)
 	must(t, os.MkdirAll(dir+"/default", 0o711))
@@ -301,14 +301,14 @@ func TestBadClaims(t *testing.T) {
 		c := claim(0, "aaaaaaaa")
 		spoil(&c)
 		if _, err := p.Ensure(t.Context(), c); !errors.Is(err, volumes.ErrInvalid) {
-			t.Errorf("%s: got %v", name, err)
+			t.Errorf("%s: got %v, want ErrInvalid", name, err)
 		}
 	}
-	nobody := open(t, volumes.Options{Dir: dir, ClusterID: func() string { return "" }})
-	_, err := nobody.Ensure(t.Context(), claim(0, "aaaaaaaa"))
+	withoutID := open(t, volumes.Options{Dir: dir, ClusterID: func() string { return "" }})
+	_, err := withoutID.Ensure(t.Context(), claim(0, "aaaaaaaa"))
 	wants(t, err, volumes.ErrInvalid)
 	if exists(t, dir) {
-		t.Error("something was made")
+		t.Error("an invalid claim created the pool")
 	}
 	_, err = volumes.Open(volumes.Options{Dir: "relative"})
 	wants(t, err, volumes.ErrInvalid)
@@ -345,12 +345,12 @@ func TestOnceTravelsWithTheVolume(t *testing.T) {
 	l, err := p.UseRecord(made(c))
 	must(t, err)
 	if steps := l.Once; len(steps) != 2 || steps[0] != "initdb" || steps[1] != "load" {
-		t.Errorf("steps %q", steps)
+		t.Errorf("got the steps %q, want initdb and load", steps)
 	}
 	wants(t, p.Take(c, 4, "n1"), volumes.ErrOldEpoch)
 }
 
-func TestManyAtOnce(t *testing.T) {
+func TestConcurrentEnsureAndTake(t *testing.T) {
 	t.Parallel()
 	p, dir := newPool(t)
 	var wg sync.WaitGroup
@@ -371,6 +371,6 @@ func TestManyAtOnce(t *testing.T) {
 	found, err := p.List()
 	must(t, err)
 	if len(found) != 20 {
-		t.Errorf("found %d volume directories in %s", len(found), dir)
+		t.Errorf("found %d volume directories in %s, want 20", len(found), dir)
 	}
 }

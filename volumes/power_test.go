@@ -16,7 +16,7 @@ import (
 
 const canary = "the member's own"
 
-// keepCanary writes what a member would be sorry to lose, as a careful member does.
+// keepCanary writes and syncs a file, as a database does with data that it must not lose.
 func keepCanary(t *testing.T, data string) {
 	t.Helper()
 	f, err := os.OpenFile(filepath.Join(data, "canary"), os.O_CREATE|os.O_WRONLY, 0o600)
@@ -28,14 +28,14 @@ func keepCanary(t *testing.T, data string) {
 	must(t, errors.Join(d.Sync(), d.Close()))
 }
 
-// powerPool is a pool that the node knows by its id.
+// powerPool returns a pool whose ID is recorded in dir.
 func powerPool(t *testing.T, dir string) *volumes.Pool {
 	t.Helper()
 	return open(t, volumes.Options{Dir: filepath.Join(dir, "pool", "volumes"), Home: dir})
 }
 
-// TestPowerChild goes on with the volumes that it finds, and makes new ones: all that an agent does with them, in
-// random order.
+// TestPowerChild continues with the volumes that it finds, and creates new ones. It performs an agent's operations on them
+// in random order.
 func TestPowerChild(t *testing.T) {
 	dir, say := powertest.Child(t)
 	p := powerPool(t, dir)
@@ -48,27 +48,27 @@ func TestPowerChild(t *testing.T) {
 	found, err := p.List()
 	must(t, err)
 	for _, f := range found {
-		if f.Foreign { // an emptied one may have lost its marker: it is taken away below
+		if f.Foreign { // a partly deleted directory may have lost its marker
 			continue
 		}
 		c := claim(f.Marker.Ordinal, f.Marker.UID)
-		switch f.Place { // a daemon that was killed asks again, whether or not it was done
+		switch f.Place { // a daemon that was killed repeats the call, whether or not it had completed
 		case volumes.PlaceTrash:
 			do("trash", c, func() error { return p.Trash(made(c)) })
 		case volumes.PlaceLive:
 			do("restore", c, func() error { return p.Restore(made(c)) })
 		}
-		goOn(t, p, f.Place, c, do)
+		proceed(t, p, f.Place, c, do)
 	}
 	for i := range 8 {
 		c := claim(i, fmt.Sprintf("%08x-%d", life+uint32(i), i))
 		do("make", c, func() error { _, err := p.Ensure(t.Context(), c); return err })
-		goOn(t, p, volumes.PlaceLive, c, do)
+		proceed(t, p, volumes.PlaceLive, c, do)
 	}
 }
 
-// goOn does a few things with one volume.
-func goOn(t *testing.T, p *volumes.Pool, place string, c volumes.Claim, do func(string, volumes.Claim, func() error)) {
+// proceed performs a few random operations on one volume.
+func proceed(t *testing.T, p *volumes.Pool, place string, c volumes.Claim, do func(string, volumes.Claim, func() error)) {
 	c = made(c)
 	for range 1 + rand.IntN(6) {
 		switch place {
@@ -110,7 +110,7 @@ func goOn(t *testing.T, p *volumes.Pool, place string, c volumes.Claim, do func(
 	}
 }
 
-// past is what was acknowledged of one volume.
+// past holds the acknowledged operations of one volume.
 type past struct {
 	claim   volumes.Claim
 	made    bool
@@ -119,7 +119,7 @@ type past struct {
 	epoch   uint64
 	once    []string
 	place   string
-	pending string // what had begun, and may be there or not
+	pending string // the operation that had begun, and may or may not have taken effect
 }
 
 func remember(said []string) map[string]*past {
@@ -163,7 +163,7 @@ func remember(said []string) map[string]*past {
 	return all
 }
 
-// check looks at one volume after the cut, and then does what an agent would.
+// check examines one volume after the power cut, and then continues as an agent would.
 func (v *past) check(t *testing.T, p *volumes.Pool, found []volumes.Found) error {
 	var places []string
 	for _, f := range found {
@@ -198,16 +198,16 @@ func (v *past) check(t *testing.T, p *volumes.Pool, found []volumes.Found) error
 	}
 	switch {
 	case len(places) > 1:
-		return fmt.Errorf("it is in %v", places)
+		return fmt.Errorf("the volume is in %v, want one place", places)
 	case v.place == volumes.PlaceGone && at == "nowhere", !v.made && at == "nowhere":
 	case !slices.Contains(may, at):
-		return fmt.Errorf("it is %s, and may be %v (%s had begun)", at, may, v.pending)
+		return fmt.Errorf("the volume is %s, want one of %v (%s had begun)", at, may, v.pending)
 	}
-	return v.goOn(t, p, at)
+	return v.proceed(t, p, at)
 }
 
-// goOn makes sure that the way on is open.
-func (v *past) goOn(t *testing.T, p *volumes.Pool, at string) error {
+// proceed checks that an agent can continue to use or delete the volume.
+func (v *past) proceed(t *testing.T, p *volumes.Pool, at string) error {
 	c := v.claim
 	c.Made = v.made
 	switch {
@@ -228,17 +228,17 @@ func (v *past) goOn(t *testing.T, p *volumes.Pool, at string) error {
 	l, err := p.UseRecord(c)
 	for _, s := range v.once {
 		if !slices.Contains(l.Once, s) {
-			return fmt.Errorf("once step %s is forgotten: %+v, %v", s, l, err)
+			return fmt.Errorf("the once step %s is no longer recorded: %+v, %v", s, l, err)
 		}
 	}
 	if v.begun && !l.Used {
-		return fmt.Errorf("it is forgotten that the member ran on it: %+v, %v", l, err)
+		return fmt.Errorf("the volume is no longer recorded as used: %+v, %v", l, err)
 	}
 	return err
 }
 
-// TestPowerCut: after a cut at any point each volume is where it was last known to be, whole, with its epoch and what
-// the member had synced; and whatever was under way can be done.
+// After a power cut at any point, each volume is complete and in its last acknowledged place, with its epoch and the data
+// that the member had synced. An interrupted operation can be repeated.
 func TestPowerCut(t *testing.T) {
 	t.Parallel()
 	powertest.Lives(t, powertest.Life{
@@ -259,14 +259,14 @@ func TestPowerCut(t *testing.T) {
 	})
 }
 
-// mustScan reads a number that the program under test has said.
+// mustScan parses a number that the child process has printed.
 func mustScan(text string, into any) {
 	if _, err := fmt.Sscan(text, into); err != nil {
 		panic("line of the program under test: " + err.Error())
 	}
 }
 
-// A power cut must not leave the note of a pool without the pool: the node would take its disk for missing.
+// A power cut must not leave the record of a pool's ID without the pool, because the node would treat its disk as missing.
 func TestPoolIsSyncedBeforeItIsRemembered(t *testing.T) {
 	t.Parallel()
 	home, err := filepath.EvalSymlinks(t.TempDir())

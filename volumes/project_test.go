@@ -98,10 +98,10 @@ func TestSetProject(t *testing.T) {
 	}
 	got, err := p.Project(c)
 	if err != nil || got.FileSystem != volumes.XFS || got.OwnDisk || got.Tag != (quota.Tag{Project: quota.FirstID, Inherit: true}) {
-		t.Errorf("Project = %+v, %v", got, err)
+		t.Errorf("Project returned %+v and %v, want XFS with the first project inherited", got, err)
 	}
 	if tag := tagOf(t, disk+"/outside"); tag != (quota.Tag{}) {
-		t.Errorf("the target of a link has %+v", tag)
+		t.Errorf("the target of a link has %+v, want no project", tag)
 	}
 	must(t, os.Rename(d.Data+"/f", d.Data+"/a/b/g"))
 	must(t, p.Trash(made(c)))

@@ -12,12 +12,12 @@ import (
 	"supd/volumes"
 )
 
-// TestNotLedAstray: root measures, releases and removes a volume while its member, with a directory still open, changes
-// what is in it for links to elsewhere.
-func TestNotLedAstray(t *testing.T) {
+// Root measures, trashes and deletes a volume while its member, which still has a directory open, keeps replacing entries
+// with links to other places. No operation may follow those links.
+func TestRacingLinksAreNotFollowed(t *testing.T) {
 	t.Parallel()
 	canary := racetest.Canary(t, "a", "b", "c")
-	dir, err := os.MkdirTemp("", "supd-race-") // t.TempDir is root's alone
+	dir, err := os.MkdirTemp("", "supd-race-") // only root can enter t.TempDir
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	must(t, os.Chmod(dir, 0o711))
@@ -37,18 +37,18 @@ func TestNotLedAstray(t *testing.T) {
 		flips, stop := racetest.Flip(t, sub, canary)
 		for range 20 {
 			if n, err := p.Usage(t.Context(), c); err == nil && n > 1<<20 {
-				t.Errorf("it takes %d bytes", n)
+				t.Errorf("the usage is %d bytes, want at most 1 MiB", n)
 			}
 		}
 		must(t, p.Trash(c))
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		_ = p.Empty(ctx, c) // the member may go on making links for ever
+		_ = p.Empty(ctx, c) // the member may keep creating links forever
 		cancel()
 		stop()
 		must(t, p.Empty(t.Context(), c))
 		total += flips()
 	}
 	if t.Logf("%d flips", total); total == 0 {
-		t.Error("nobody raced")
+		t.Error("the member replaced no entry, so the race was not tested")
 	}
 }

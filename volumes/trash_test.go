@@ -23,26 +23,26 @@ func TestTrashRestoreEmpty(t *testing.T) {
 	write(t, d.Data+"/row", "1")
 	trashed := dir + "/.trash/default/data-web-0.aaaaaaaa"
 
-	wants(t, p.Empty(ctx, c), volumes.ErrInUse) // in place
+	wants(t, p.Empty(ctx, c), volumes.ErrInUse) // the volume is not in the trash yet
 	must(t, p.Trash(c))
 	must(t, p.Trash(c))
 	if exists(t, d.VolumeDir) || read(t, trashed+"/data/row") != "1" {
-		t.Fatal("not in the trash")
+		t.Fatal("the volume was not moved to the trash")
 	}
 	for _, c := range []volumes.Claim{c, made(c)} {
 		_, err := p.Ensure(ctx, c)
 		wants(t, err, volumes.ErrMissing)
 		if !strings.Contains(err.Error(), "trash") {
-			t.Errorf("%v does not say that it is in the trash", err)
+			t.Errorf("got %v, want an error that mentions the trash", err)
 		}
 	}
 	if n, err := p.Usage(ctx, c); err != nil || n == 0 {
-		t.Errorf("usage in the trash: %d, %v", n, err)
+		t.Errorf("Usage in the trash returned %d and %v, want more than 0", n, err)
 	}
 	must(t, p.Restore(c))
 	must(t, p.Restore(c))
 	if read(t, d.Data+"/row") != "1" {
-		t.Fatal("row lost")
+		t.Fatal("the restored volume has lost its row")
 	}
 	must(t, p.Trash(c))
 	must(t, p.Empty(ctx, made(c)))
@@ -52,23 +52,23 @@ func TestTrashRestoreEmpty(t *testing.T) {
 	found, err := p.List()
 	must(t, err)
 	if len(found) != 0 {
-		t.Errorf("left: %+v", found)
+		t.Errorf("got %+v, want no volumes", found)
 	}
 }
 
-func TestReleaseOfWhatWasNeverMade(t *testing.T) {
+func TestReleaseOfAVolumeThatWasNeverCreated(t *testing.T) {
 	t.Parallel()
 	p, dir := newPool(t)
 	c := claim(0, "aaaaaaaa")
 	must(t, p.Trash(c))
-	must(t, p.Restore(c)) // else it would wait for ever to come back, and its ordinal with it
+	must(t, p.Restore(c)) // otherwise the volume and its ordinal would wait forever for the restore
 	must(t, p.Trash(c))
 	must(t, p.Empty(t.Context(), c))
 	wants(t, p.Trash(made(c)), volumes.ErrMissing)
 	wants(t, p.Restore(made(c)), volumes.ErrMissing)
 	wants(t, p.Empty(t.Context(), made(c)), volumes.ErrMissing)
 	if exists(t, dir) {
-		t.Error("something was made")
+		t.Error("releasing a volume that never existed created the pool")
 	}
 }
 
@@ -106,7 +106,7 @@ func TestEmptyFollowsNoLink(t *testing.T) {
 	must(t, p.Trash(c))
 	must(t, p.Empty(t.Context(), c))
 	if read(t, outside+"/precious") != "1" {
-		t.Error("emptied what was linked to")
+		t.Error("Empty deleted the target of a link")
 	}
 }
 
@@ -127,11 +127,11 @@ func TestEmptyDeepAndLocked(t *testing.T) {
 	must(t, p.Trash(c))
 	must(t, p.Empty(t.Context(), c))
 	if found, err := p.List(); err != nil || len(found) != 0 {
-		t.Errorf("left %+v, %v", found, err)
+		t.Errorf("got %+v and %v, want no volumes", found, err)
 	}
 }
 
-// deep makes n directories within each other, longer than any path may be.
+// deep creates n nested directories, whose full path is longer than the kernel allows.
 func deep(t *testing.T, at string, n int) {
 	t.Helper()
 	fd, err := unix.Open(at, unix.O_DIRECTORY, 0)
@@ -156,12 +156,12 @@ func TestEmptyStopsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := p.Empty(ctx, c); !errors.Is(err, context.Canceled) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want context.Canceled", err)
 	}
 	found, err := p.List()
 	must(t, err)
 	if len(found) != 1 || found[0].Place != volumes.PlaceGone || found[0].Foreign {
-		t.Fatalf("found %+v in %s", found, dir)
+		t.Fatalf("found %+v in %s, want one of our volumes that is being deleted", found, dir)
 	}
 	wants(t, p.Restore(made(c)), volumes.ErrMissing)
 	must(t, p.Empty(t.Context(), c))
@@ -188,7 +188,7 @@ func TestList(t *testing.T) {
 		if f.Foreign {
 			s += " foreign"
 			if f.Why == "" {
-				t.Errorf("%s: not said why it is foreign", rel)
+				t.Errorf("%s is foreign, but has no reason", rel)
 			}
 		}
 		got = append(got, s)
@@ -204,7 +204,7 @@ func TestList(t *testing.T) {
 		t.Errorf("got:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	if f := found[1]; f.Epoch != 7 || f.Node != "n1" || f.Marker.UID != "aaaaaaaa1" {
-		t.Errorf("found %+v", f)
+		t.Errorf("got %+v, want epoch 7 of n1 and the UID aaaaaaaa1", f)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestUsage(t *testing.T) {
 	n, err := p.Usage(t.Context(), c)
 	must(t, err)
 	if n < 2<<20 || n > 3<<20 {
-		t.Errorf("usage %d", n)
+		t.Errorf("the usage is %d bytes, want 2 to 3 MiB", n)
 	}
 	_, err = p.Usage(t.Context(), claim(1, "bbbbbbbb"))
 	wants(t, err, volumes.ErrMissing)

@@ -11,40 +11,40 @@ import (
 	"supd/volumes"
 )
 
-// TestUseRecord: a directory knows whether its member ever ran in it; one that an older version made is known by what is in
-// it.
+// The claim file records whether the member has ever run on the volume. For a claim of release 58a1537, the contents of the
+// directory decide.
 func TestUseRecord(t *testing.T) {
 	t.Parallel()
 	p, _ := newPool(t)
 	used := func(what string, c volumes.Claim, want bool) {
 		t.Helper()
 		if l, err := p.UseRecord(c); err != nil || l.Used != want {
-			t.Errorf("%s: %+v, %v; want used %v", what, l, err, want)
+			t.Errorf("%s: got %+v and %v, want used=%v", what, l, err, want)
 		}
 	}
 	c := claim(0, "aaaaaaaa")
 	d := ensure(t, p, c)
-	used("new", c, false)
+	used("a new volume", c, false)
 	must(t, p.Take(c, 3, "n1"))
 	must(t, p.OnceDone(c, "create"))
 	write(t, d.Data+"/row", "1")
-	used("only initialised", c, false)
+	used("after only the init steps", c, false)
 	must(t, p.Begin(c, []string{"data"}))
-	used("ran", c, true)
+	used("after the member has run", c, true)
 	must(t, os.Remove(d.Data+"/row"))
-	used("ran, and was emptied", c, true)
+	used("after the member has run and its data was deleted", c, true)
 	if l, err := p.UseRecord(c); err != nil || l.Epoch != 3 || !slices.Equal(l.Once, []string{"create"}) || !slices.Equal(l.Beside, []string{"data"}) {
-		t.Errorf("it knows %+v, %v", l, err)
+		t.Errorf("got %+v and %v, want epoch 3, the step create and the volume data", l, err)
 	}
 
 	write(t, d.VolumeDir+"/claim", `{"version":1,"uid":"aaaaaaaa","epoch":3,"node":"n1","once":["create"]}`)
-	used("an older version's, empty", c, false)
+	used("an old claim with an empty directory", c, false)
 	write(t, d.Data+"/row", "1")
-	used("an older version's", c, true)
+	used("an old claim with data", c, true)
 }
 
-// TestOwnDisk: a member's disk is mounted at its data directory. Without it, or with another in its place, the
-// directory is not there; what an administrator puts there is used only when that is said.
+// A member's own disk is mounted at its data directory. Without that disk, or with another one in its place, the volume
+// counts as missing. A replacement is used only after an administrator has accepted it.
 func TestOwnDisk(t *testing.T) {
 	t.Parallel()
 	p, dir := newPool(t)
@@ -80,7 +80,7 @@ func TestOwnDisk(t *testing.T) {
 	write(t, d.VolumeDir+"/accept", "")
 	ensure(t, p, made(c))
 	if l, err := p.UseRecord(c); err != nil || l.Used || exists(t, d.VolumeDir+"/accept") {
-		t.Errorf("on an empty disk all begins anew, and is asked once: %+v, %v", l, err)
+		t.Errorf("got %+v and %v, want an unused volume on the accepted empty disk, and the accept file removed", l, err)
 	}
 	off()
 	missing()
@@ -99,7 +99,7 @@ func TestOwnDisk(t *testing.T) {
 	must(t, p.Trash(made(c)))
 }
 
-// TestPoolNotMounted: what lies below the mount point of the pool's disk is not the pool.
+// The bare mount point of the pool's disk is not mistaken for the pool.
 func TestPoolNotMounted(t *testing.T) {
 	t.Parallel()
 	home := t.TempDir()
@@ -109,7 +109,7 @@ func TestPoolNotMounted(t *testing.T) {
 		return open(t, volumes.Options{Dir: dir, Home: home, Made: func() ([]string, error) { return notes, nil }})
 	}
 	c, released := claim(0, "aaaaaaaa"), claim(1, "bbbbbbbb")
-	older := open(t, volumes.Options{Dir: dir}) // pools had no ids
+	older := open(t, volumes.Options{Dir: dir}) // without Home the pool gets no ID, as in release 58a1537
 	ensure(t, older, c)
 	ensure(t, older, released)
 	must(t, older.Trash(released))
@@ -129,7 +129,7 @@ func TestPoolNotMounted(t *testing.T) {
 		wants(t, err, volumes.ErrMissing)
 		wants(t, p.Empty(t.Context(), made(released)), volumes.ErrMissing)
 		if p.Trouble() == "" {
-			t.Error("it tells of no trouble")
+			t.Error("Trouble is empty while the pool is missing")
 		}
 	}
 	away()
@@ -141,7 +141,7 @@ func TestPoolNotMounted(t *testing.T) {
 	ensure(t, p, made(c))
 	ensure(t, p, claim(2, "cccccccc"))
 	if p.Trouble() != "" {
-		t.Errorf("in trouble: %s", p.Trouble())
+		t.Errorf("got the trouble %s, want none", p.Trouble())
 	}
 
 	notes = nil
@@ -154,7 +154,7 @@ func TestPoolNotMounted(t *testing.T) {
 	back()
 	p.Look()
 	if p.Trouble() != "" {
-		t.Errorf("back, and in trouble: %s", p.Trouble())
+		t.Errorf("after the pool is back, got the trouble %s, want none", p.Trouble())
 	}
 	must(t, p.Empty(t.Context(), made(released)))
 
