@@ -7,8 +7,8 @@ import (
 	"supd/raftstore/state"
 )
 
-// TestCloneIsDetected: of two machines that are one node the one that is known goes on. A machine that has only moved,
-// or was booted anew, is let in when its former life stays silent.
+// If two hosts claim to be one node, the host that the log knows continues. A host that has only moved or rebooted is
+// admitted once the previous instance has stayed silent.
 func TestCloneIsDetected(t *testing.T) {
 	t.Parallel()
 	at := func(s float64) time.Time { return time.Unix(1000, 0).Add(time.Duration(s * float64(time.Second))) }
@@ -22,13 +22,13 @@ func TestCloneIsDetected(t *testing.T) {
 		wait, cloned bool
 	}
 	for name, steps := range map[string][]step{
-		"new":                 {{nil, 0, 0, false, false}},
-		"restarted":           {{restarted, 9.9, 10, false, false}},
-		"booted, long silent": {{booted, 5, 10, false, false}},
-		"booted quickly":      {{booted, 9.5, 10, true, false}, {booted, 9.5, 11, true, false}, {booted, 9.5, 11.6, false, false}},
-		"moved":               {{moved, 9.5, 10, true, false}, {moved, 9.5, 12, false, false}},
-		"cloned":              {{booted, 9.5, 10, true, false}, {booted, 10.2, 10.5, false, true}, {booted, 10.7, 20, false, true}},
-		"cloned twice":        {{booted, 9.5, 10, true, false}, {moved, 10.2, 10.5, true, false}, {moved, 10.7, 11, false, true}},
+		"a new node":                    {{nil, 0, 0, false, false}},
+		"a restart of supd":             {{restarted, 9.9, 10, false, false}},
+		"a reboot after a long silence": {{booted, 5, 10, false, false}},
+		"a quick reboot":                {{booted, 9.5, 10, true, false}, {booted, 9.5, 11, true, false}, {booted, 9.5, 11.6, false, false}},
+		"a new address":                 {{moved, 9.5, 10, true, false}, {moved, 9.5, 12, false, false}},
+		"a clone":                       {{booted, 9.5, 10, true, false}, {booted, 10.2, 10.5, false, true}, {booted, 10.7, 20, false, true}},
+		"a clone that changes its identity again": {{booted, 9.5, 10, true, false}, {moved, 10.2, 10.5, true, false}, {moved, 10.7, 11, false, true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -39,7 +39,7 @@ func TestCloneIsDetected(t *testing.T) {
 					known, s.n = nil, booted
 				}
 				if wait, cloned := r.judge(known, s.n, at(s.heard), at(s.now)); wait != s.wait || cloned != s.cloned {
-					t.Errorf("step %d: wait %v, cloned %v", i, wait, cloned)
+					t.Errorf("step %d: got wait=%v and cloned=%v, want %v and %v", i, wait, cloned, s.wait, s.cloned)
 				}
 			}
 		})

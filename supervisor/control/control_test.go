@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// fakeStore is a log of one server, whose leadership the test gives and takes.
+// fakeStore is the log of a single server. The test decides when that server is the leader.
 type fakeStore struct {
 	mu        sync.Mutex
 	view      *state.View
@@ -138,7 +138,7 @@ type noPeers struct{ never chan struct{} }
 func (noPeers) Peers() []Peer              { return nil }
 func (p noPeers) Changed() <-chan struct{} { return p.never }
 
-// fixture runs a Control on a fake store in a bubble.
+// fixture runs a Control on a fake store in a synctest bubble.
 type fixture struct {
 	*Control
 	f     *fakeStore
@@ -173,7 +173,7 @@ func withFixture(t *testing.T, f func(t *testing.T, l *fixture)) {
 	})
 }
 
-// begin leads and registers node a.
+// begin makes this node the leader, and registers node a.
 func (l *fixture) begin(t *testing.T) {
 	t.Helper()
 	l.f.lead(true)
@@ -208,7 +208,7 @@ func (l *fixture) stateOf(name string) string {
 func TestHeartbeatIsAnsweredByAVerifiedLeaderOnly(t *testing.T) {
 	withFixture(t, func(t *testing.T, l *fixture) {
 		if _, err := l.beat(t); err == nil {
-			t.Error("answered by who does not lead")
+			t.Error("a node that is not the leader granted a lease")
 		}
 		l.begin(t)
 		if l.f.View().Cluster.ID != "c" {
@@ -220,33 +220,33 @@ func TestHeartbeatIsAnsweredByAVerifiedLeaderOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 		if l.f.verified != before+1 {
-			t.Errorf("%d verifications for a heartbeat, want 1", l.f.verified-before)
+			t.Errorf("got %d verifications for one heartbeat, want 1", l.f.verified-before)
 		}
 		if ans.Leader != "a" || ans.Term != 1 || ans.Lease != 10*time.Second || ans.Index != l.f.View().Index {
-			t.Errorf("answer %+v", ans)
+			t.Errorf("got the answer %+v, want leader a, term 1, a lease of 10s and the current index", ans)
 		}
 		if _, err := l.Heartbeat(t.Context(), api.Heartbeat{Node: "a", ID: "a.2", Run: "r"}); spec.CodeOf(err) != spec.CodeRefused {
-			t.Errorf("another id: %v", err)
+			t.Errorf("a heartbeat with another ID returned %v, want a refusal", err)
 		}
 		if _, err := l.Heartbeat(t.Context(), api.Heartbeat{Node: "a", ID: "a.1", Run: "old"}); spec.CodeOf(err) != spec.CodeConflict {
-			t.Errorf("another run: %v", err)
+			t.Errorf("a heartbeat of another run returned %v, want a conflict", err)
 		}
 		if _, err := l.Heartbeat(t.Context(), api.Heartbeat{Node: "b", ID: "b.1", Run: "r"}); spec.CodeOf(err) != spec.CodeNotFound {
-			t.Errorf("an unknown node: %v", err)
+			t.Errorf("a heartbeat of an unknown node returned %v, want not found", err)
 		}
 		l.f.mu.Lock()
 		l.f.verifyErr = errors.New("no quorum")
 		l.f.mu.Unlock()
 		if _, err := l.beat(t); err == nil {
-			t.Error("answered without a quorum")
+			t.Error("the leader granted a lease without a quorum")
 		}
 		l.f.lead(false)
 		synctest.Wait()
 		if _, err := l.beat(t); err == nil {
-			t.Error("answered after leadership was lost")
+			t.Error("the node granted a lease after it had lost leadership")
 		}
 		if !l.Silent("a") || l.Leases() != nil {
-			t.Error("a deposed leader still accounts for leases")
+			t.Error("a deposed leader still reports heartbeats or leases")
 		}
 	})
 }
@@ -259,7 +259,7 @@ func TestNoAnswerAfterAPause(t *testing.T) {
 		}
 		l.pause = 30 * time.Second // the clock that counts suspend jumps
 		if _, err := l.beat(t); err == nil {
-			t.Error("answered right after a pause")
+			t.Error("the leader granted a lease immediately after a pause")
 		}
 		time.Sleep(stale + beatEvery)
 		if _, err := l.beat(t); err != nil {
@@ -301,10 +301,10 @@ func TestHeartbeatsShareRounds(t *testing.T) {
 	})
 }
 
-func TestSuspectLostAndBack(t *testing.T) {
+func TestSilentNodeBecomesSuspectThenLost(t *testing.T) {
 	withFixture(t, func(t *testing.T, l *fixture) {
 		l.begin(t)
-		time.Sleep(5 * time.Second) // past settling, which would put the loss off
+		time.Sleep(5 * time.Second) // let the term settle, because that would delay Lost
 		if _, err := l.beat(t); err != nil {
 			t.Fatal(err)
 		}
@@ -315,15 +315,15 @@ func TestSuspectLostAndBack(t *testing.T) {
 		}
 		time.Sleep(time.Until(heard.Add(1999 * time.Millisecond)))
 		if got := l.stateOf("a"); got != spec.NodeReady {
-			t.Errorf("%s before 2 s of silence", got)
+			t.Errorf("the node is %s before 2 s of silence, want Ready", got)
 		}
 		time.Sleep(time.Millisecond)
 		if got := l.stateOf("a"); got != spec.NodeSuspect {
-			t.Errorf("%s after 2 s of silence", got)
+			t.Errorf("the node is %s after 2 s of silence, want Suspect", got)
 		}
 		time.Sleep(time.Until(heard.Add(12099 * time.Millisecond)))
 		if got := l.stateOf("a"); got != spec.NodeSuspect {
-			t.Errorf("%s before lease and margin are over", got)
+			t.Errorf("the node is %s before its lease and the margin have ended, want Suspect", got)
 		}
 		hold := make(chan error)
 		l.f.mu.Lock()
@@ -332,19 +332,19 @@ func TestSuspectLostAndBack(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		synctest.Wait()
 		if _, err := l.beat(t); err == nil {
-			t.Error("answered while Lost is under way")
+			t.Error("the leader granted a lease while its proposal of Lost was pending")
 		}
 		hold <- nil
 		if got := l.stateOf("a"); got != spec.NodeLost {
-			t.Errorf("%s after lease and margin", got)
+			t.Errorf("the node is %s after its lease and the margin, want Lost", got)
 		}
-		// The heartbeat has the node called ready again; a lease may come with that
-		// entry, never before.
+		// The heartbeat makes the leader mark the node as Ready again. A lease may be granted from that entry on, but never
+		// before.
 		if ans, err := l.beat(t); err == nil && ans.Index < l.f.View().Node("a").Index {
-			t.Errorf("a lost node gets a lease at index %d", ans.Index)
+			t.Errorf("a lost node got a lease at index %d, before it was marked Ready", ans.Index)
 		}
 		if got := l.stateOf("a"); got != spec.NodeReady {
-			t.Errorf("%s after a lost node's heartbeat", got)
+			t.Errorf("the lost node is %s after a heartbeat, want Ready", got)
 		}
 		if _, err := l.beat(t); err != nil {
 			t.Error(err)
@@ -360,16 +360,16 @@ func TestLeavingSuspendsSuspicion(t *testing.T) {
 		}
 		time.Sleep(9 * time.Second)
 		if got := l.stateOf("a"); got != spec.NodeReady {
-			t.Errorf("%s 9 s after a planned restart", got)
+			t.Errorf("the node is %s 9 s after it announced a restart, want Ready", got)
 		}
 		time.Sleep(2 * time.Second)
 		if got := l.stateOf("a"); got != spec.NodeSuspect {
-			t.Errorf("%s 11 s after a planned restart", got)
+			t.Errorf("the node is %s 11 s after it announced a restart, want Suspect", got)
 		}
 	})
 }
 
-func TestHoldsBackOff(t *testing.T) {
+func TestRejectedCommandsBackOff(t *testing.T) {
 	t.Parallel()
 	h := backoffs{}
 	cmd := state.Command(&state.Reserve{Namespace: "default", Set: "web", Slots: []state.Slot{{Ordinal: 1, UID: "x"}}})
@@ -378,7 +378,7 @@ func TestHoldsBackOff(t *testing.T) {
 	now := t0
 	h.failed(cmd, now)
 	if out, _ := h.free([]state.Command{again, other}, now); len(out) != 2 {
-		t.Fatal("held back after one refusal")
+		t.Fatal("a command was delayed after only one refusal")
 	}
 	tries := 0
 	for range 10_000 {
@@ -389,17 +389,17 @@ func TestHoldsBackOff(t *testing.T) {
 			continue
 		}
 		if !next.After(now) {
-			t.Fatal("held back for no time")
+			t.Fatal("a delayed command has no later due time")
 		}
 		if now = next; now.After(t0.Add(time.Minute)) {
 			break
 		}
 	}
 	if tries > 25 {
-		t.Errorf("%d tries in a minute", tries)
+		t.Errorf("got %d attempts in a minute, want at most 25", tries)
 	}
 	if out, _ := h.free([]state.Command{other}, now); len(out) != 1 || len(h) != 0 {
-		t.Error("what is not planned any more is still held")
+		t.Error("the backoff of a command that is no longer planned was not dropped")
 	}
 }
 
@@ -429,7 +429,7 @@ func TestReplacementHostDoesNotInheritADoubt(t *testing.T) {
 		l.register(t, "b.1", "127.0.0.2")
 		time.Sleep(time.Minute)
 		if d, ok := l.doubt("b"); !ok || time.Since(d.Since) < time.Minute {
-			t.Fatalf("the doubt about the dead host is %+v", d)
+			t.Fatalf("the doubt about the dead host is %+v, want one that is a minute old", d)
 		}
 		l.commit(t, &state.ForgetNode{Name: "b", ID: "b.1"})
 		l.register(t, "b.2", "127.0.0.2")

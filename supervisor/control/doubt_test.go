@@ -25,7 +25,7 @@ func TestImpaired(t *testing.T) {
 	} {
 		c.beat.Node = "n1"
 		if l.hear(c.beat, began.Add(c.second*time.Second)); l.impaired("n1") != c.want {
-			t.Errorf("after %+v at second %d: impaired is %t", c.beat, c.second, !c.want)
+			t.Errorf("after %+v at second %d: got impaired=%t, want %t", c.beat, c.second, !c.want, c.want)
 		}
 	}
 }

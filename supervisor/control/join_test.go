@@ -8,8 +8,8 @@ import (
 	"supd/raftstore/state"
 )
 
-// TestMayNotJoin: a refused node gets the reason, and another machine is refused while some members can be reached on
-// their own machine only.
+// A refused node gets the reason. A node on another host is refused while some members can be reached only from their own
+// host.
 func TestMayNotJoin(t *testing.T) {
 	t.Parallel()
 	v := state.New()
@@ -27,7 +27,7 @@ func TestMayNotJoin(t *testing.T) {
 	check := func(p Peer, want string) {
 		t.Helper()
 		if got := mayNotJoin(v, "m1", p); (want == "" && got != "") || !strings.Contains(got, want) {
-			t.Errorf("%+v: %q; want %q", p, got, want)
+			t.Errorf("for %+v, got %q, want %q", p, got, want)
 		}
 	}
 	check(other, "Set host_ip: 10.0.0.1 in that node's configuration")

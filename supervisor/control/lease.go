@@ -83,7 +83,7 @@ func (l *leases) hear(h api.Heartbeat, now time.Time) (refusal string) {
 	if !h.Unsettled && h.NoKeeper == 0 {
 		n.confirmed = n.heard
 	}
-	l.Told = max(l.Told, h.Granted)
+	l.Reported = max(l.Reported, h.Granted)
 	return ""
 }
 

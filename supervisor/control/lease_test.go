@@ -21,7 +21,7 @@ func at(s float64) time.Time { return t0.Add(time.Duration(s * float64(time.Seco
 
 const stale = 2 * time.Second
 
-// view makes a View with node a in a state reached by legal moves.
+// view returns a View in which node a has passed through the given states.
 func view(t *testing.T, states ...string) *state.View {
 	t.Helper()
 	v := state.New()
@@ -48,7 +48,7 @@ func respondedAt(seconds float64) func(string) time.Time {
 func responding(string) time.Time   { return at(1e6) }
 func unresponsive(string) time.Time { return time.Time{} }
 
-// verdictAt is what is said of node a at a time: a state, or "".
+// verdictAt returns the state that judge proposes for node a at a time, or "".
 func verdictAt(t *testing.T, l *leases, v *state.View, now time.Time, responded func(string) time.Time) string {
 	t.Helper()
 	out, _ := l.judge(v, now, responded)
@@ -56,7 +56,7 @@ func verdictAt(t *testing.T, l *leases, v *state.View, now time.Time, responded 
 		return ""
 	}
 	if out[0].Generation != v.Node("a").Generation {
-		t.Errorf("verdict carries generation %d, the node has %d", out[0].Generation, v.Node("a").Generation)
+		t.Errorf("the verdict has generation %d, want the node's %d", out[0].Generation, v.Node("a").Generation)
 	}
 	return out[0].State
 }
@@ -66,32 +66,32 @@ func TestJudge(t *testing.T) {
 	ready, suspect, lost := view(t), view(t, spec.NodeSuspect), view(t, spec.NodeSuspect, spec.NodeLost)
 	cases := map[string]struct {
 		v         *state.View
-		heard     float64 // seconds after the barrier; < 0: never
+		heard     float64 // seconds after the barrier, or negative for never
 		leaving   bool
 		responded func(string) time.Time
 		now       float64
 		want      string
 	}{
-		"heard a moment ago":                    {ready, 20, false, responding, 21.9, ""},
-		"silent for 2 s":                        {ready, 20, false, responding, 22, spec.NodeSuspect},
-		"no Raft response, after 1 s":           {ready, 20, false, unresponsive, 21, spec.NodeSuspect},
-		"no Raft response, but a fresh beat":    {ready, 20, false, unresponsive, 20.9, ""},
-		"a late Raft response delays suspicion": {ready, 20, false, respondedAt(20.5), 21.39, ""},
-		"0.9 s after the last Raft response":    {ready, 20, false, respondedAt(20.5), 21.4, spec.NodeSuspect},
-		"never heard since the barrier":         {ready, -1, false, responding, 1.9, ""},
-		"never heard, 2 s after the barrier":    {ready, -1, false, responding, 2, spec.NodeSuspect},
-		"leaving is not suspected":              {ready, 20, true, unresponsive, 29.9, ""},
-		"leaving and not back by its lease":     {ready, 20, true, unresponsive, 30, spec.NodeSuspect},
-		"suspect is not lost before its time":   {suspect, 20, false, unresponsive, 32.09, ""},
-		"lost after lease x 1.01 and margin":    {suspect, 20, false, responding, 32.1, spec.NodeLost},
-		"a new leader counts from its barrier":  {suspect, -1, false, unresponsive, 14.09, ""},
-		"lost, lease and margin after settling": {suspect, -1, false, unresponsive, 14.1, spec.NodeLost},
-		"heard before settling counts as then":  {suspect, 0.5, false, unresponsive, 14.09, ""},
-		"ready is never lost at once":           {ready, -1, false, unresponsive, 100, spec.NodeSuspect},
-		"suspect answers":                       {suspect, 20, false, responding, 20.1, spec.NodeReady},
-		"lost answers":                          {lost, 20, false, responding, 20.1, spec.NodeReady},
-		"lost stays lost":                       {lost, -1, false, unresponsive, 100, ""},
-		"suspect that takes leave stays so":     {suspect, 20, true, responding, 20.1, ""},
+		"heard a moment ago":                                    {ready, 20, false, responding, 21.9, ""},
+		"silent for 2 s":                                        {ready, 20, false, responding, 22, spec.NodeSuspect},
+		"no Raft response, after 1 s":                           {ready, 20, false, unresponsive, 21, spec.NodeSuspect},
+		"no Raft response, but a fresh beat":                    {ready, 20, false, unresponsive, 20.9, ""},
+		"a late Raft response delays suspicion":                 {ready, 20, false, respondedAt(20.5), 21.39, ""},
+		"0.9 s after the last Raft response":                    {ready, 20, false, respondedAt(20.5), 21.4, spec.NodeSuspect},
+		"never heard since the barrier":                         {ready, -1, false, responding, 1.9, ""},
+		"never heard, 2 s after the barrier":                    {ready, -1, false, responding, 2, spec.NodeSuspect},
+		"a restarting node is not suspected during its lease":   {ready, 20, true, unresponsive, 29.9, ""},
+		"a restarting node is suspected when its lease ends":    {ready, 20, true, unresponsive, 30, spec.NodeSuspect},
+		"not Lost before the lease and the margin end":          {suspect, 20, false, unresponsive, 32.09, ""},
+		"Lost after 1.01 leases and the margin":                 {suspect, 20, false, responding, 32.1, spec.NodeLost},
+		"a new leader counts from its barrier":                  {suspect, -1, false, unresponsive, 14.09, ""},
+		"Lost one lease and margin after the term settles":      {suspect, -1, false, unresponsive, 14.1, spec.NodeLost},
+		"an early heartbeat counts from when the term settles":  {suspect, 0.5, false, unresponsive, 14.09, ""},
+		"a Ready node becomes Suspect before Lost":              {ready, -1, false, unresponsive, 100, spec.NodeSuspect},
+		"a Suspect node sends a heartbeat":                      {suspect, 20, false, responding, 20.1, spec.NodeReady},
+		"a Lost node sends a heartbeat":                         {lost, 20, false, responding, 20.1, spec.NodeReady},
+		"a silent Lost node stays Lost":                         {lost, -1, false, unresponsive, 100, ""},
+		"a Suspect node that announces a restart stays Suspect": {suspect, 20, true, responding, 20.1, ""},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestJudgeSaysWhenToLookAgain(t *testing.T) {
+func TestJudgeReturnsItsNextDeadline(t *testing.T) {
 	t.Parallel()
 	l := newLeases(10*time.Second, stale, t0)
 	l.hear(api.Heartbeat{Node: "a"}, at(20))
@@ -132,17 +132,17 @@ func TestNoLeaseOutlivesLost(t *testing.T) {
 	t.Parallel()
 	l := newLeases(10*time.Second, stale, t0)
 	v := view(t, spec.NodeSuspect)
-	// The node counts from when it sent, which is before the leader heard it.
+	// The node counts its lease from when it sent the heartbeat, which is before the leader received it.
 	for _, heard := range []float64{0, 0.1, 1.9, 2, 5, 100} {
 		l.hear(api.Heartbeat{Node: "a"}, at(heard))
 		until, ok := l.until("a")
 		if !ok {
-			t.Fatal("no lease")
+			t.Fatal("the node has no lease after a heartbeat")
 		}
 		if old := at(stale.Seconds()).Add(10 * time.Second); until.Before(old) {
 			until = old // what a deposed leader may still have granted
 		}
-		// With a node's clock one hundredth slow, and the kill's second.
+		// Allow for a node's clock that is 1% slow, and one second for the kill.
 		ends := until.Add(100*time.Millisecond + time.Second)
 		if got := verdictAt(t, &l, v, ends, unresponsive); got == spec.NodeLost {
 			t.Errorf("heard at %v: lost at %v although a lease may last until %v", heard, ends, until)
@@ -155,10 +155,10 @@ func TestNoAnswerWhileLosing(t *testing.T) {
 	l := newLeases(10*time.Second, stale, t0)
 	l.node("a").losing = true
 	if l.hear(api.Heartbeat{Node: "a"}, at(30)) == "" {
-		t.Error("a heartbeat is answered while Lost is under way")
+		t.Error("a heartbeat was accepted while the proposal of Lost was pending")
 	}
 	if out, _ := l.judge(view(t, spec.NodeSuspect), at(31), responding); len(out) > 0 {
-		t.Errorf("judged while Lost is under way: %v", out)
+		t.Errorf("got the verdicts %v while the proposal of Lost was pending, want none", out)
 	}
 	l.node("a").losing = false
 	if why := l.hear(api.Heartbeat{Node: "a"}, at(32)); why != "" {
@@ -170,7 +170,7 @@ func TestSilent(t *testing.T) {
 	t.Parallel()
 	l := newLeases(10*time.Second, stale, t0)
 	if !l.silent("a", at(0.1)) {
-		t.Error("a node never heard is not silent")
+		t.Error("a node that has sent no heartbeat does not count as silent")
 	}
 	l.hear(api.Heartbeat{Node: "a"}, at(5))
 	if l.silent("a", at(6)) || !l.silent("a", at(6.1)) {
@@ -178,17 +178,17 @@ func TestSilent(t *testing.T) {
 	}
 }
 
-// A node whose supd announces its end may be shutting down, so its members no longer count as confirmed.
-func TestGoodbyeIsSilence(t *testing.T) {
+// A node whose supd announces that it is stopping may be shutting down, so its members no longer count as confirmed.
+func TestAnnouncedStopCountsAsSilence(t *testing.T) {
 	t.Parallel()
 	l := newLeases(10*time.Second, time.Second, at(0))
 	l.hear(api.Heartbeat{Node: "a"}, at(1))
 	if reason, _ := l.doubt("a", at(1)); reason != "" || l.silent("a", at(1)) {
-		t.Errorf("it answers, and is doubted: %s", reason)
+		t.Errorf("after a heartbeat, got the doubt %s, want a node that is neither silent nor in doubt", reason)
 	}
 	l.hear(api.Heartbeat{Node: "a", Leaving: true}, at(1))
 	if reason, _ := l.doubt("a", at(1)); reason != spec.ReasonNodeSilent || !l.silent("a", at(1)) {
-		t.Errorf("it has said goodbye, and is doubted: %q", reason)
+		t.Errorf("after the announcement, got the doubt %q, want a silent node", reason)
 	}
 }
 
@@ -196,15 +196,15 @@ func TestUnsettled(t *testing.T) {
 	t.Parallel()
 	l := newLeases(10*time.Second, stale, t0)
 	if !l.unsettled("a", at(0.1)) {
-		t.Error("it is known what runs on a node that was never heard")
+		t.Error("a node that has sent no heartbeat counts as settled")
 	}
 	l.hear(api.Heartbeat{Node: "a", Unsettled: true}, at(5))
 	if !l.unsettled("a", at(5)) || l.silent("a", at(5)) {
-		t.Error("what its agent says does not count")
+		t.Error("a node whose heartbeat says Unsettled must be unsettled and not silent")
 	}
 	l.hear(api.Heartbeat{Node: "a"}, at(5.5))
 	if l.unsettled("a", at(6)) || !l.unsettled("a", at(6.6)) {
-		t.Error("it is not settled while it is heard")
+		t.Error("a settled node must stay settled for one second after its heartbeat, and no longer")
 	}
 }
 
@@ -220,17 +220,17 @@ func TestCheckLease(t *testing.T) {
 		{10 * time.Second, 0, false},
 	} {
 		if err := CheckLease(c.lease, c.heartbeat); (err == nil) != c.ok {
-			t.Errorf("lease %s, heartbeat %s: %v", c.lease, c.heartbeat, err)
+			t.Errorf("lease %s with heartbeat %s: got %v, want valid=%v", c.lease, c.heartbeat, err, c.ok)
 		}
 	}
 }
 
-// TestDoubt is what a leader does not know of a node, and since when.
+// The leader reports why a node's members are unconfirmed, and since when.
 func TestDoubt(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		about string
-		beats map[float64]api.Heartbeat // by when they came
+		beats map[float64]api.Heartbeat // by arrival time
 		at    float64
 		want  string
 		since float64
@@ -238,10 +238,10 @@ func TestDoubt(t *testing.T) {
 		{"never heard in this term", nil, 0.3, spec.ReasonNodeSilent, 0},
 		{"heard just now", map[float64]api.Heartbeat{5: {}}, 5.4, "", 0},
 		{"silent", map[float64]api.Heartbeat{5: {}}, 9, spec.ReasonNodeSilent, 5},
-		{"back, and its agent has not looked", map[float64]api.Heartbeat{5: {}, 20: {Unsettled: true}}, 20.1, spec.ReasonNotReported, 5},
-		{"back, and it has", map[float64]api.Heartbeat{5: {}, 20: {Unsettled: true}, 20.5: {}}, 20.6, "", 0},
-		{"its keeper is away", map[float64]api.Heartbeat{5: {}, 20: {NoKeeper: 15 * time.Second}}, 20.1, spec.ReasonKeeperDown, 5},
-		{"its keeper is away since before this term", map[float64]api.Heartbeat{5: {NoKeeper: time.Minute}}, 5.1, spec.ReasonKeeperDown, -55},
+		{"the node is back but has not reported its members", map[float64]api.Heartbeat{5: {}, 20: {Unsettled: true}}, 20.1, spec.ReasonNotReported, 5},
+		{"the node is back and has reported its members", map[float64]api.Heartbeat{5: {}, 20: {Unsettled: true}, 20.5: {}}, 20.6, "", 0},
+		{"the keeper is down", map[float64]api.Heartbeat{5: {}, 20: {NoKeeper: 15 * time.Second}}, 20.1, spec.ReasonKeeperDown, 5},
+		{"the keeper has been down since before this term", map[float64]api.Heartbeat{5: {NoKeeper: time.Minute}}, 5.1, spec.ReasonKeeperDown, -55},
 	} {
 		l := newLeases(10*time.Second, stale, t0)
 		for _, when := range slices.Sorted(maps.Keys(c.beats)) {
@@ -251,7 +251,7 @@ func TestDoubt(t *testing.T) {
 		}
 		reason, since := l.doubt("a", at(c.at))
 		if reason != c.want || (c.want != "" && !since.Equal(at(c.since))) {
-			t.Errorf("%s: %q since %v, want %q since %v", c.about, reason, since, c.want, at(c.since))
+			t.Errorf("%s: got %q since %v, want %q since %v", c.about, reason, since, c.want, at(c.since))
 		}
 	}
 }
@@ -262,12 +262,12 @@ func TestSilenceCountsFromTheJoin(t *testing.T) {
 	l.judge(state.New(), at(0), responding)
 	v := view(t)
 	if got := verdictAt(t, &l, v, at(50), responding); got != "" {
-		t.Errorf("a node that has just joined is %s", got)
+		t.Errorf("a node that has just joined got the verdict %s, want none", got)
 	}
 	if out, _ := l.judge(v, at(52), responding); len(out) != 1 || out[0].Reason != "no heartbeat for 2s" {
-		t.Errorf("two seconds after its join: %+v", out)
+		t.Errorf("two seconds after the join, got the verdicts %+v, want one for 2s without a heartbeat", out)
 	}
 	if got := verdictAt(t, &l, view(t, spec.NodeSuspect), at(53), responding); got != "" {
-		t.Errorf("three seconds after its join it is %s", got)
+		t.Errorf("three seconds after the join, got the verdict %s, want none", got)
 	}
 }

@@ -80,7 +80,7 @@ func TestSilenceDoesNotLetACloneIn(t *testing.T) {
 	} {
 		heard := time.Unix(1000, 0)
 		if err := (claimants{}).admit(c.v, c.in, heard, heard.Add(time.Hour)); reasonOf(err) != c.want {
-			t.Errorf("%s: %v, want reason %q", name, err, c.want)
+			t.Errorf("%s: got %v, want the reason %q", name, err, c.want)
 		}
 	}
 }
@@ -93,17 +93,17 @@ func TestMoveCannotBeConfirmedOnceTheOriginalIsBack(t *testing.T) {
 	now := heard.Add(time.Minute)
 	waiting := func(at time.Time) int { return len(r.unconfirmed(v, func(string) time.Time { return heard }, at)) }
 	if err := r.admit(v, clone, heard, now); reasonOf(err) != spec.ReasonNodeMoved || waiting(now) != 1 || waiting(now.Add(moveTTL)) != 0 {
-		t.Fatalf("the clone: %v; %d wait now, %d when it asks no more", err, waiting(now), waiting(now.Add(moveTTL)))
+		t.Fatalf("the clone got %v, with %d moves pending now and %d after moveTTL; want NodeMoved, 1 and 0", err, waiting(now), waiting(now.Add(moveTTL)))
 	}
 	back := comesAs(func(n *state.Node) { n.Run = "s2/r3" })
 	if err := r.admit(v, back, heard, now); err != nil {
-		t.Fatalf("the original: %v", err)
+		t.Fatalf("the original host got %v, want it admitted", err)
 	}
 	v, heard = applied(t, v, &state.RegisterNode{Node: back.Node}), now.Add(time.Second)
 	if n := waiting(heard); n != 0 {
-		t.Errorf("%d moves can be confirmed while the original is heard", n)
+		t.Errorf("%d moves can be confirmed while the original host sends heartbeats, want none", n)
 	}
 	if err := r.admit(v, clone, heard, heard); reasonOf(err) != state.NodeCopied {
-		t.Errorf("the clone again: %v", err)
+		t.Errorf("the clone's second attempt got %v, want NodeCopied", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// leadTerm has a node lead that grants leases of this length, for as long as f runs.
+// leadTerm runs f during a term of a leader that grants leases of the given length.
 func leadTerm(t *testing.T, store *fakeStore, length time.Duration, f func(l *fixture)) {
 	t.Helper()
 	l := &fixture{f: store}
@@ -42,7 +42,7 @@ func leadTerm(t *testing.T, store *fakeStore, length time.Duration, f func(l *fi
 	}
 }
 
-// register adds a node that understands so much of the log.
+// register adds a node with the given level.
 func register(t *testing.T, f *fakeStore, name string, level state.Level) {
 	t.Helper()
 	res, err := f.Propose(t.Context(), state.Entry{Cmd: &state.RegisterNode{
@@ -53,31 +53,30 @@ func register(t *testing.T, f *fakeStore, name string, level state.Level) {
 	}
 }
 
-// lostAfter waits until node b is lost and says how long that took.
+// lostAfter waits until node b is Lost, and returns how long that took.
 func lostAfter(t *testing.T, l *fixture) time.Duration {
 	t.Helper()
 	began := time.Now()
 	for l.stateOf("b") != spec.NodeLost {
 		if time.Since(began) > 5*time.Minute {
-			t.Fatal("never lost")
+			t.Fatal("node b is not Lost after five minutes")
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
 	return time.Since(began)
 }
 
-// TestLostCountsEarlierLeadersLeases: a node is lost only when its last lease has ended, even if an earlier leader
-// granted a longer one.
+// A node is declared Lost only after its last lease has ended, even if an earlier leader granted a longer one.
 func TestLostCountsEarlierLeadersLeases(t *testing.T) {
 	old := state.OwnLevel()
 	old.Commands = slices.IndexFunc(state.Commands(), func(c state.Command) bool { _, is := c.(*state.NoteLease); return is })
 	for name, c := range map[string]struct {
-		level state.Level   // of the other node in the cluster
-		told  time.Duration // by it, to the new leader
-		noted time.Duration // in the log, after the first leader
+		level    state.Level   // the level of node b
+		reported time.Duration // the earlier lease that a node reports to the new leader
+		noted    time.Duration // the lease in the log after the term with long leases
 	}{
-		"by the log": {state.OwnLevel(), 0, 40 * time.Second},
-		"by a node's word, beside one of an old version": {old, 40 * time.Second, 0},
+		"the log records the lease":                     {state.OwnLevel(), 0, 40 * time.Second},
+		"a node reports the lease beside an older node": {old, 40 * time.Second, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -87,23 +86,23 @@ func TestLostCountsEarlierLeadersLeases(t *testing.T) {
 					register(t, f, "b", c.level)
 				})
 				if got := f.View().Cluster.Lease; got != 0 {
-					t.Errorf("the default lease is noted as %s", got)
+					t.Errorf("the default lease was recorded as %s, want no record", got)
 				}
 				leadTerm(t, f, 40*time.Second, func(l *fixture) {
 					ans, err := l.Heartbeat(t.Context(), api.Heartbeat{Node: "b", ID: "b.1", Run: "r"})
 					if err != nil || ans.Lease != 40*time.Second {
-						t.Fatalf("answer %+v, %v", ans, err)
+						t.Fatalf("got %+v and %v, want a lease of 40s", ans, err)
 					}
 				})
 				if got := f.View().Cluster.Lease.D(); got != c.noted {
-					t.Errorf("noted %s, want %s", got, c.noted)
+					t.Errorf("the log records the lease %s, want %s", got, c.noted)
 				}
 				leadTerm(t, f, 10*time.Second, func(l *fixture) {
-					if _, err := l.Heartbeat(t.Context(), api.Heartbeat{Node: "a", ID: "a.1", Run: "r", Granted: c.told}); err != nil {
+					if _, err := l.Heartbeat(t.Context(), api.Heartbeat{Node: "a", ID: "a.1", Run: "r", Granted: c.reported}); err != nil {
 						t.Fatal(err)
 					}
 					if got := lostAfter(t, l); got < 42400*time.Millisecond {
-						t.Errorf("lost after %s, while a lease of 40 s may run", got)
+						t.Errorf("the node was Lost after %s, while a lease of 40 s may still run", got)
 					}
 				})
 			})
@@ -111,8 +110,8 @@ func TestLostCountsEarlierLeadersLeases(t *testing.T) {
 	}
 }
 
-// TestLeaseIsLowered: after longer leases the leader grants shorter ones little by little, and
-// says so in the log when the long ones are over.
+// After longer leases, the leader shortens its grants gradually. It records the shorter lease in the log once the long ones
+// have ended.
 func TestLeaseIsLowered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeStore()
@@ -135,7 +134,7 @@ func TestLeaseIsLowered(t *testing.T) {
 				time.Sleep(500 * time.Millisecond)
 			}
 			if ans, err := l.beat(t); err != nil || ans.Lease != 10*time.Second || f.View().Cluster.Lease.D() != 10*time.Second {
-				t.Errorf("after two minutes: answer %+v, %v, noted %s", ans, err, f.View().Cluster.Lease)
+				t.Errorf("after two minutes, got %+v and %v, and the log records %s; want 10s in both", ans, err, f.View().Cluster.Lease)
 			}
 		})
 	})

@@ -9,20 +9,19 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A plan made while a node was silent places nothing there. When the node answers
-// before the planner has checked the silent nodes again, the plan must still be
-// made anew: or a scale-up is accepted and nothing is placed, for as long as nothing
-// else changes. Each case ends with a wish that is planned in the silence and a
-// heartbeat within silencePoll of it, so no look falls between the two.
-func TestPlanOfASilentMomentIsMadeAnew(t *testing.T) {
+// A plan that is made while a node is silent assigns nothing to it. If the node sends a heartbeat before the planner polls
+// the silent nodes again, the planner must still make a new plan. Otherwise a scale-up would be accepted, but no member
+// would be assigned until something else changed. Each case applies a set during the silence and sends a heartbeat within
+// silencePoll, so that no poll falls between the two.
+func TestPlanIsRepeatedWhenASilenceEnds(t *testing.T) {
 	t.Parallel()
 	for name, silence := range map[string]func(t *testing.T, l *fixture){
-		// The new leader has not heard of the node in its term.
+		// The new leader has had no heartbeat from the node in its term.
 		"new leader": func(*testing.T, *fixture) {},
-		// The node's heartbeat is late by less than the planner's next look.
+		// The heartbeat is late by less than the planner's poll interval.
 		"late heartbeat": func(t *testing.T, l *fixture) {
 			l.mustBeat(t)
-			time.Sleep(time.Second) // a look of the planner's, and the node still counts
+			time.Sleep(time.Second) // the planner polls while the node is not yet silent
 			synctest.Wait()
 			if l.Silent("a") {
 				t.Fatal("the node is silent too early for this test")
@@ -60,7 +59,7 @@ func (l *fixture) mustBeat(t *testing.T) {
 	}
 }
 
-// put wishes for a set web, and returns when the planner has seen it.
+// put applies a set named web, and returns when the planner has seen it.
 func (l *fixture) put(t *testing.T, replicas int) {
 	t.Helper()
 	p := []spec.Process{{Name: "main", Exec: spec.Exec{Command: []string{"a"}}}}

@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// digest is written INDEX WORD: nodes with the same word have the same state.
+// digest parses "INDEX WORD" or "INDEX FORM/WORD". Nodes with the same word have the same state.
 func digest(t *testing.T, s string) (d spec.Digest) {
 	t.Helper()
 	var word string
@@ -26,8 +26,8 @@ func digest(t *testing.T, s string) (d spec.Digest) {
 	return d
 }
 
-// said writes a check down: "5", or "5: a astray of b+c at 5", or "5: a+b split at 5".
-func said(c spec.StateCheck) string {
+// describeCheck formats a check as "5", "5: a astray of b+c at 5 in PART" or "5: a+b split at 5 in PART".
+func describeCheck(c spec.StateCheck) string {
 	out := fmt.Sprint(c.Index)
 	if x := c.Differs; x != nil {
 		out += ": " + strings.Join(x.Nodes, "+")
@@ -49,61 +49,61 @@ func TestCompareStates(t *testing.T) {
 		}}}
 	}
 	for _, c := range []struct {
-		name   string
-		before map[string]spec.StateCheck
-		told   map[string]string // node to its digests
-		unripe uint64
-		want   map[string]string
+		name     string
+		before   map[string]spec.StateCheck
+		reported map[string]string // the digests that each node has reported
+		unripe   uint64
+		want     map[string]string
 	}{
-		{"nobody told", nil, map[string]string{}, 0, map[string]string{}},
-		{"one alone is compared with nobody", nil, map[string]string{"a": "5 x"}, 0, map[string]string{}},
-		{"the same", nil, map[string]string{"a": "5 x", "b": "5 x", "c": "5 x"}, 0, map[string]string{"a": "5", "b": "5", "c": "5"}},
-		{"no place in common", nil, map[string]string{"a": "5 x", "b": "6 x"}, 0, map[string]string{}},
-		{"forms are not compared", nil, map[string]string{"a": "5 x", "b": "5 x", "c": "5 new/y"}, 0, map[string]string{"a": "5", "b": "5"}},
-		{"each form by itself", nil, map[string]string{"a": "5 x", "b": "5 x", "c": "5 new/y", "d": "5 new/z"}, 0, map[string]string{
+		{"no node has reported", nil, map[string]string{}, 0, map[string]string{}},
+		{"a single digest is not compared", nil, map[string]string{"a": "5 x"}, 0, map[string]string{}},
+		{"all digests agree", nil, map[string]string{"a": "5 x", "b": "5 x", "c": "5 x"}, 0, map[string]string{"a": "5", "b": "5", "c": "5"}},
+		{"the nodes have no index in common", nil, map[string]string{"a": "5 x", "b": "6 x"}, 0, map[string]string{}},
+		{"different formats are not compared", nil, map[string]string{"a": "5 x", "b": "5 x", "c": "5 new/y"}, 0, map[string]string{"a": "5", "b": "5"}},
+		{"each format is compared separately", nil, map[string]string{"a": "5 x", "b": "5 x", "c": "5 new/y", "d": "5 new/z"}, 0, map[string]string{
 			"a": "5", "b": "5", "c": "5: c+d split at 5 in member", "d": "5: c+d split at 5 in member",
 		}},
-		{"one astray", nil, map[string]string{"a": "5 x", "b": "5 y", "c": "5 x"}, 0, map[string]string{
+		{"one node diverges", nil, map[string]string{"a": "5 x", "b": "5 y", "c": "5 x"}, 0, map[string]string{
 			"a": "5", "b": "5: b astray of a+c at 5 in member", "c": "5",
 		}},
-		{"two astray in two ways", nil, map[string]string{"a": "5 x", "b": "5 y", "c": "5 x", "d": "5 z", "e": "5 x"}, 0, map[string]string{
+		{"two nodes diverge differently", nil, map[string]string{"a": "5 x", "b": "5 y", "c": "5 x", "d": "5 z", "e": "5 x"}, 0, map[string]string{
 			"a": "5", "b": "5: b+d astray of a+c+e at 5 in member", "c": "5", "d": "5: b+d astray of a+c+e at 5 in member", "e": "5",
 		}},
-		{"two differ, nobody knows who", nil, map[string]string{"a": "5 x", "b": "5 y"}, 0, map[string]string{
+		{"two nodes differ without a majority", nil, map[string]string{"a": "5 x", "b": "5 y"}, 0, map[string]string{
 			"a": "5: a+b split at 5 in member", "b": "5: a+b split at 5 in member",
 		}},
-		{"two and two", nil, map[string]string{"a": "5 x", "b": "5 y", "c": "5 x", "d": "5 y"}, 0, map[string]string{
+		{"two pairs differ without a majority", nil, map[string]string{"a": "5 x", "b": "5 y", "c": "5 x", "d": "5 y"}, 0, map[string]string{
 			"a": "5: a+b+c+d split at 5 in member", "b": "5: a+b+c+d split at 5 in member",
 			"c": "5: a+b+c+d split at 5 in member", "d": "5: a+b+c+d split at 5 in member",
 		}},
-		{"others may still tell", nil, map[string]string{"a": "4 x,5 x", "b": "4 x,5 y"}, 5, map[string]string{"a": "4", "b": "4"}},
-		{"who agrees need not wait", nil, map[string]string{"a": "5 x", "b": "5 x"}, 5, map[string]string{"a": "5", "b": "5"}},
+		{"a difference waits for the other nodes' digests", nil, map[string]string{"a": "4 x,5 x", "b": "4 x,5 y"}, 5, map[string]string{"a": "4", "b": "4"}},
+		{"an agreement does not wait", nil, map[string]string{"a": "5 x", "b": "5 x"}, 5, map[string]string{"a": "5", "b": "5"}},
 		{
-			"a later place without a majority takes nothing back", nil,
+			"a later index without a majority keeps the earlier result", nil,
 			map[string]string{"a": "5 x,6 x", "b": "5 x", "c": "5 y,6 y"},
 			0,
 			map[string]string{"a": "5", "b": "5", "c": "5: c astray of a+b at 5 in member"},
 		},
 		{
-			"first seen earlier", diverged("c", 3, "a", "b"),
+			"a lasting difference keeps its first index", diverged("c", 3, "a", "b"),
 			map[string]string{"a": "5 x", "b": "5 x", "c": "5 y"},
 			0,
 			map[string]string{"a": "5", "b": "5", "c": "5: c astray of a+b at 3 in member"},
 		},
 		{
-			"until a newer place says otherwise", diverged("c", 3, "a", "b"),
+			"a result holds until the node reports a newer index", diverged("c", 3, "a", "b"),
 			map[string]string{"a": "5 x", "b": "5 x"},
 			0,
 			map[string]string{"a": "5", "b": "5", "c": "3: c astray of a+b at 3 in member"},
 		},
 		{
-			"mended", diverged("c", 3, "a", "b"),
+			"a newer matching digest clears the difference", diverged("c", 3, "a", "b"),
 			map[string]string{"a": "3 x,5 x", "b": "3 x,5 x", "c": "5 x"},
 			0,
 			map[string]string{"a": "5", "b": "5", "c": "5"},
 		},
 		{
-			"a new leader that is astray itself accuses nobody else", nil,
+			"a diverged leader is reported like any other node", nil,
 			map[string]string{"leader": "5 y", "b": "5 x", "c": "5 x"},
 			0,
 			map[string]string{"leader": "5: leader astray of b+c at 5 in member", "b": "5", "c": "5"},
@@ -111,30 +111,30 @@ func TestCompareStates(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			told := map[string][]spec.Digest{}
-			for node, list := range c.told {
+			reported := map[string][]spec.Digest{}
+			for node, list := range c.reported {
 				for d := range strings.SplitSeq(list, ",") {
-					told[node] = append(told[node], digest(t, d))
+					reported[node] = append(reported[node], digest(t, d))
 				}
 			}
 			got := map[string]string{}
-			for node, check := range compareStates(c.before, told, func(p position) bool { return p.index != c.unripe }) {
-				got[node] = said(check)
+			for node, check := range compareStates(c.before, reported, func(p position) bool { return p.index != c.unripe }) {
+				got[node] = describeCheck(check)
 			}
 			if !maps.Equal(got, c.want) {
-				t.Errorf("told %v: got %v, want %v", c.told, got, c.want)
+				t.Errorf("for the digests %v, got %v, want %v", c.reported, got, c.want)
 			}
 		})
 	}
 }
 
-// TestStatesOfATerm: a difference is reported once, when it is due; a removed node is dropped.
-func TestStatesOfATerm(t *testing.T) {
+// A difference is reported once, when it is due. A node that is removed from the log is dropped.
+func TestStateDifferenceIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	s, now := newStates(), time.Unix(1000, 0)
 	nodes := []string{"a", "b", "c"}
 	known := func(n string) bool { return slices.Contains(nodes, n) }
-	tell := func(index uint64, words ...string) {
+	report := func(index uint64, words ...string) {
 		for i, w := range words {
 			s.hear(string(rune('a'+i)), []spec.Digest{digest(t, fmt.Sprint(index, " ", w))}, now)
 		}
@@ -144,31 +144,31 @@ func TestStatesOfATerm(t *testing.T) {
 		f, h := s.check(known, now)
 		got := map[string]string{}
 		for n, c := range s.checks {
-			got[n] = said(c)
+			got[n] = describeCheck(c)
 		}
 		if len(f) != found || h != healed || !maps.Equal(got, checks) {
-			t.Errorf("%s: found %d, healed %t, %v; want %d, %t, %v", what, len(f), h, got, found, healed, checks)
+			t.Errorf("%s: got %d differences, healed=%t and %v; want %d, %t and %v", what, len(f), h, got, found, healed, checks)
 		}
 	}
-	tell(10, "x", "x", "x")
-	expect("all the same", 0, false, map[string]string{"a": "10", "b": "10", "c": "10"})
-	tell(20, "x", "y", "x")
-	expect("not ripe", 0, false, map[string]string{"a": "10", "b": "10", "c": "10"})
+	report(10, "x", "x", "x")
+	expect("all nodes agree", 0, false, map[string]string{"a": "10", "b": "10", "c": "10"})
+	report(20, "x", "y", "x")
+	expect("before the difference is due", 0, false, map[string]string{"a": "10", "b": "10", "c": "10"})
 	now = now.Add(digestWait)
 	diverged := map[string]string{"a": "20", "b": "20: b astray of a+c at 20 in member", "c": "20"}
-	expect("ripe", 1, false, diverged)
-	expect("told once", 0, false, diverged)
-	tell(30, "x", "y", "x")
+	expect("when the difference is due", 1, false, diverged)
+	expect("at the next check", 0, false, diverged)
+	report(30, "x", "y", "x")
 	now = now.Add(digestWait)
 	diverged = map[string]string{"a": "30", "b": "30: b astray of a+c at 20 in member", "c": "30"}
-	expect("still", 0, false, diverged)
+	expect("at a later index", 0, false, diverged)
 	s.hear("b", nil, now)
-	expect("started again", 0, false, diverged)
-	tell(40, "x", "x", "x")
-	expect("mended", 0, true, map[string]string{"a": "40", "b": "40", "c": "40"})
+	expect("after the node has restarted", 0, false, diverged)
+	report(40, "x", "x", "x")
+	expect("after the repair", 0, true, map[string]string{"a": "40", "b": "40", "c": "40"})
 	nodes = []string{"a", "c"}
-	expect("forgotten", 0, false, map[string]string{"a": "40", "c": "40"})
+	expect("after the node is forgotten", 0, false, map[string]string{"a": "40", "c": "40"})
 	if len(s.digests) != 2 || len(s.first) != 1 {
-		t.Errorf("kept: %d nodes, %d places", len(s.digests), len(s.first))
+		t.Errorf("kept the digests of %d nodes and %d positions, want 2 and 1", len(s.digests), len(s.first))
 	}
 }

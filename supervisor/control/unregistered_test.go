@@ -20,19 +20,19 @@ func TestServerThatCannotRegisterIsNotKept(t *testing.T) {
 		peers []Peer
 		want  string
 	}{
-		"outside the pool":            {nil, at("10.0.0.2"), doAdd},
-		"in the pool":                 {nil, at("10.0.0.130"), ""},
-		"in the pool, and was added":  {[]Standing{{Server: b}}, at("10.0.0.130"), doRemove},
-		"about to register":           {[]Standing{{Server: b, Dead: true}}, at("10.0.0.2"), ""},
-		"away for a moment":           {[]Standing{{Server: b}}, nil, ""},
-		"switched off before it came": {[]Standing{{Server: b, Dead: true}}, nil, doRemove},
+		"outside the pool":                  {nil, at("10.0.0.2"), doAdd},
+		"in the pool":                       {nil, at("10.0.0.130"), ""},
+		"in the pool, and was added":        {[]Standing{{Server: b}}, at("10.0.0.130"), doRemove},
+		"about to register":                 {[]Standing{{Server: b, Dead: true}}, at("10.0.0.2"), ""},
+		"absent for a moment":               {[]Standing{{Server: b}}, nil, ""},
+		"switched off before it registered": {[]Standing{{Server: b, Dead: true}}, nil, doRemove},
 	} {
 		servers := []Server{leader.Server}
 		for _, s := range c.added {
 			servers = append(servers, s.Server)
 		}
 		if ch, _ := membership(&v, "m", servers, c.peers, append([]Standing{leader}, c.added...)); ch.Do != c.want {
-			t.Errorf("%s: %+v, want %q", name, ch, c.want)
+			t.Errorf("%s: got %+v, want %q", name, ch, c.want)
 		}
 	}
 }

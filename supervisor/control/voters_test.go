@@ -12,7 +12,7 @@ import (
 	"supd/raftstore/state"
 )
 
-// servers makes n servers, the first v of them voters.
+// servers returns n servers, of which the first v are voters.
 func servers(n, v int) []Server {
 	var out []Server
 	for i := range n {
@@ -21,8 +21,8 @@ func servers(n, v int) []Server {
 	return out
 }
 
-// stand makes servers of words: "a1V" is server 1 of rack a with a vote. After V come
-// what it is: "S" the leader, "-" silent, "x" dead, "g" gone, "~" not fit.
+// stand parses a list of servers. "a1V" is server 1 in rack a, and a voter. The other flags are "S" for the leader, "-" for
+// silent, "x" for dead, "g" for gone and "~" for not fit.
 func stand(text string) []Standing {
 	var out []Standing
 	for _, w := range strings.Fields(text) {
@@ -51,34 +51,34 @@ func stand(text string) []Standing {
 func TestVoters(t *testing.T) {
 	t.Parallel()
 	for servers, want := range map[string]string{
-		// growing
+		// The cluster grows.
 		"a1VS":                 "",
-		"a1VS a2":              "", // two voters could lose no more than one
+		"a1VS a2":              "", // two voters tolerate no more failures than one
 		"a1VS a2 a3":           "promote a2",
-		"a1VS a2~ a3":          "", // one of two is not fit yet
+		"a1VS a2~ a3":          "", // one of the two candidates is not fit yet
 		"a1VS a2V a3":          "promote a3",
-		"a1VS a2V a3~":         "", // it will be
+		"a1VS a2V a3~":         "", // a3 will be fit soon
 		"a1VS a2V a3V a4":      "",
 		"a1VS a2V a3V a4 a5":   "promote a4",
 		"a1VS a2V a3V a4 a5~":  "",
 		"a1VS a2V a3V a4V a5":  "promote a5",
 		"a1VS a2V a3V a4V a5V": "", "a1VS a2V a3V a4V a5V a6 a7": "",
-		// spread
+		// The voters are spread over the racks.
 		"a1VS a2 b1 b2":              "promote b1",
 		"a1VS b1V a2 c1":             "promote c1",
 		"a1VS a2V b1V b2 c1":         "promote c1",
 		"a1VS a2V b1V c1V":           "demote a2",
 		"a1V a2VS b1V c1V":           "demote a1",
-		"a1VS a2V b1V c1-":           "", // all must be well for an exchange
+		"a1VS a2V b1V c1-":           "", // an exchange requires all servers to be healthy
 		"a1VS b1V c1V a2 b2":         "promote a2",
 		"a1VS a2V a3V b1V b2V c1":    "promote c1",
 		"a1VS a2V a3V b1V b2V c1V":   "demote a3",
 		"a1VS a2V b1V b2V c1V c2":    "",
 		"a1VS a2V b1V b2V c1V d1":    "promote d1",
 		"a1VS a2V b1V b2V c1V d1 c2": "promote d1",
-		// death
+		// Voters die.
 		"a1VS a2V a3V-":              "",
-		"a1VS a2V a3Vx":              "", // nobody is there for it
+		"a1VS a2V a3Vx":              "", // no server can replace a3
 		"a1VS a2V a3Vx a4":           "promote a4",
 		"a1VS a2V a3Vx a4~":          "",
 		"a1VS a2V a3Vx a4V":          "demote a3",
@@ -86,16 +86,16 @@ func TestVoters(t *testing.T) {
 		"a1VS a2V a3V a4V-":          "demote a4",
 		"a1VS a2Vx a3Vx a4":          "", // no majority
 		"a1VS a2V a3V a4Vx a5Vx":     "",
-		"a1VS b1Vx c1V a2 b2":        "promote b2", // the dead one's rack has no other vote
+		"a1VS b1Vx c1V a2 b2":        "promote b2", // the dead voter's rack has no other voter
 		"a1VS a2V a3V a4Vx a5Vx a6":  "promote a6",
 		"a1VS a2V a3V a4Vx a5Vx a6V": "demote a4",
-		// forgotten
+		// Nodes are forgotten.
 		"a1VS a2V a3V a4g":   "remove a4",
 		"a1VS a2V a3Vxg":     "remove a3",
 		"a1VS a2V":           "demote a2",
 		"a1VS a2V a3Vxg a4":  "promote a4",
 		"a1VS a2V a3Vxg a4V": "remove a3",
-		"a1VS a2V a3Vg":      "remove a3", // it has left, and ends soon
+		"a1VS a2V a3Vg":      "remove a3", // a3 has left, and will exit soon
 		"a1VS a2V a3Vg a4":   "promote a4",
 		"a1VS a2V a3Vg a4V":  "remove a3",
 		"a1VS a2Vg":          "remove a2",
@@ -114,7 +114,7 @@ func TestVoters(t *testing.T) {
 	}
 }
 
-// TestVotersWalk lets servers die, return, move and be forgotten, and looks after each step.
+// The walk lets servers die, return, change racks and be forgotten, and checks the voters after each step.
 func TestVotersWalk(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
@@ -148,7 +148,7 @@ func (w *votersWalk) add() *Standing {
 	return s
 }
 
-// happen is one thing from outside.
+// happen applies one random external event.
 func (w *votersWalk) happen() {
 	s := w.servers[w.r.IntN(len(w.servers))]
 	switch w.r.IntN(8) {
@@ -169,7 +169,7 @@ func (w *votersWalk) happen() {
 	case 7:
 		s.Fit = s.Alive
 	}
-	// Raft sees to it that a living voter leads.
+	// Raft ensures that a live voter is the leader.
 	leader := false
 	for _, s := range w.servers {
 		s.Self = s.Self && s.Voter && s.Alive
@@ -204,7 +204,7 @@ func (w *votersWalk) settle() {
 			return
 		}
 		if step > 50 {
-			w.t.Errorf("%s: no end of steps: %+v of %+v", w.name, ch, before)
+			w.t.Errorf("%s: the steps do not converge: got %+v for %+v", w.name, ch, before)
 			return
 		}
 		for i, s := range w.servers {
@@ -215,17 +215,17 @@ func (w *votersWalk) settle() {
 				}
 			case ch.Do == doPromote:
 				if !s.Fit || s.Voter {
-					w.t.Errorf("%s: %+v gets a vote", w.name, s)
+					w.t.Errorf("%s: %+v is promoted, although it is unfit or already a voter", w.name, s)
 				}
 				s.Voter = true
 			case ch.Do == doDemote:
 				if s.Self {
-					w.t.Errorf("%s: the leader loses its vote", w.name)
+					w.t.Errorf("%s: the leader is demoted", w.name)
 				}
 				s.Voter = false
 			case ch.Do == doRemove:
 				if !s.Gone || s.Self {
-					w.t.Errorf("%s: %+v is removed", w.name, s)
+					w.t.Errorf("%s: %+v is removed, although it is the leader or is not gone", w.name, s)
 				}
 				w.servers = slices.Delete(slices.Clone(w.servers), i, i+1)
 			}
@@ -240,27 +240,27 @@ func (w *votersWalk) settle() {
 			return
 		}
 		if a, b := spare(voting(before)), spare(voting(w.list())); b < max(a, 0) {
-			w.t.Errorf("%s: %+v leaves %d voters to spare, before %d: %+v", w.name, ch, b, a, before)
+			w.t.Errorf("%s: %+v lowers the failure tolerance to %d from %d: %+v", w.name, ch, b, a, before)
 			return
 		}
 	}
 }
 
-// rest says what holds when nothing is left to do.
+// rest checks the invariants that hold when no step is left.
 func (w *votersWalk) rest(in []Standing) {
 	e := newElectorate(in)
 	if spare(e.voters) < 0 {
-		return // frozen
+		return // nothing can change without a majority
 	}
 	n := len(e.voters)
 	if n%2 == 0 && !e.later {
-		w.t.Errorf("%s: at rest with %d voters: %+v", w.name, n, in)
+		w.t.Errorf("%s: settled with %d voters, want an odd number: %+v", w.name, n, in)
 	}
 	if n > MaxVoters {
-		w.t.Errorf("%s: at rest with %d voters", w.name, n)
+		w.t.Errorf("%s: settled with %d voters, want at most MaxVoters", w.name, n)
 	}
 	if n%2 == 1 && e.dead != nil && len(e.fit) > 0 {
-		w.t.Errorf("%s: at rest with a dead voter and one who could vote: %+v", w.name, in)
+		w.t.Errorf("%s: settled with a dead voter although a server could replace it: %+v", w.name, in)
 	}
 }
 
@@ -278,11 +278,11 @@ func TestFirstIsTheSameEverywhere(t *testing.T) {
 		}
 	}
 	if voters != 3 {
-		t.Errorf("%d of 4 vote, want 3", voters)
+		t.Errorf("%d of 4 servers vote, want 3", voters)
 	}
 }
 
-// forming is a small world of nodes that gossip perfectly or partially.
+// forming is the state of one node while the cluster forms.
 type forming struct {
 	id, ballot string
 	formed     []Server
@@ -311,11 +311,11 @@ func TestFormationIsUnanimous(t *testing.T) {
 		return f
 	}
 	if f := step("a.1", "a.1", "b.2"); f.Ballot != "" || f.Servers != nil {
-		t.Fatalf("two of three: %+v", f)
+		t.Fatalf("with two of three nodes, got %+v, want no ballot", f)
 	}
 	for _, id := range ids {
 		if f := step(id, ids...); f.Ballot == "" {
-			t.Fatalf("all three: %+v", f)
+			t.Fatalf("with all three nodes, got %+v, want a ballot", f)
 		}
 	}
 	for _, id := range ids {
@@ -335,19 +335,19 @@ func TestFormationRefuses(t *testing.T) {
 	}
 	four := []Peer{peer("a.1", ""), peer("b.2", ""), peer("c.3", ""), peer("d.4", "")}
 	if f := Form("a.1", 3, "", four); f.Ballot != "" || f.Servers != nil {
-		t.Errorf("four nodes that expect three: %+v", f)
+		t.Errorf("with four nodes that expect three, got %+v, want no ballot", f)
 	}
 	found := []Peer{peer("a.1", ""), peer("b.2", "cluster-1"), peer("c.3", "")}
 	if f := Form("a.1", 3, "", found); !f.Found || f.Ballot != "" || f.Servers != nil {
-		t.Errorf("a cluster exists: %+v", f)
+		t.Errorf("with an existing cluster, got %+v, want Found and no ballot", f)
 	}
 	if f := Form("a.1", 0, "", four[:3]); f.Ballot != "" || f.Servers != nil {
-		t.Errorf("no expectation: %+v", f)
+		t.Errorf("without bootstrap_expect, got %+v, want no ballot", f)
 	}
-	// Committed to a, b, c: never to b, c, d, whichever nodes appear.
+	// A node that has committed to a, b and c never commits to b, c and d.
 	b := Form("b.2", 3, "", four[:3]).Ballot
 	if f := Form("b.2", 3, b, []Peer{peer("b.2", b), peer("c.3", ""), peer("d.4", "")}); f.Ballot != b || f.Servers != nil {
-		t.Errorf("committed to others: %+v", f)
+		t.Errorf("after a commitment to other nodes, got %+v, want the same ballot and no servers", f)
 	}
 }
 
@@ -361,17 +361,17 @@ func TestMembership(t *testing.T) {
 		peers []Peer
 		want  change
 	}{
-		{"as it is", []Peer{peer("a", "h:1"), peer("b", "h:2"), peer("c", "h:3")}, change{}},
+		{"nothing has changed", []Peer{peer("a", "h:1"), peer("b", "h:2"), peer("c", "h:3")}, change{}},
 		{"a new node", []Peer{peer("a", "h:1"), peer("d", "h:4")}, change{Do: doAdd, ID: "d", Addr: "h:4"}},
 		{"a new address", []Peer{peer("a", "h:1"), peer("b", "i:2")}, change{Do: doMove, ID: "b", Addr: "i:2", Voter: true}},
-		{"the dead stay", []Peer{peer("a", "h:1"), gone(peer("b", "i:2"))}, change{}},
+		{"a dead peer's new address is ignored", []Peer{peer("a", "h:1"), gone(peer("b", "i:2"))}, change{}},
 		{
-			"two have changed addresses with each other",
+			"two nodes have swapped addresses",
 			[]Peer{peer("a", "h:2"), peer("b", "h:1")},
 			change{Do: doMove, ID: "b", Addr: "b.moved:0", Voter: true},
 		},
 		{
-			"a new node has a dead one's address",
+			"a new node has a dead node's address",
 			[]Peer{gone(peer("c", "h:3")), peer("d", "h:3")},
 			change{Do: doMove, ID: "c", Addr: "c.moved:0"},
 		},
@@ -384,7 +384,7 @@ func TestMembership(t *testing.T) {
 	}
 }
 
-// TestMembershipAfterExchange walks two servers that have changed addresses to their places.
+// Three servers that have exchanged their addresses all reach the new ones, and no step uses an address twice.
 func TestMembershipAfterExchange(t *testing.T) {
 	t.Parallel()
 	list := []Server{{ID: "a", Addr: "h:1"}, {ID: "b", Addr: "h:2"}, {ID: "c", Addr: "h:3"}}
@@ -398,7 +398,7 @@ func TestMembershipAfterExchange(t *testing.T) {
 			if s.ID == ch.ID {
 				list[i].Addr = ch.Addr
 			} else if s.Addr == ch.Addr {
-				t.Fatalf("%s gets the address of %s, which raft refuses", ch.ID, s.ID)
+				t.Fatalf("%s gets the address of %s, which Raft refuses", ch.ID, s.ID)
 			}
 		}
 	}
@@ -412,9 +412,9 @@ func TestMayLeave(t *testing.T) {
 	t.Parallel()
 	for servers, want := range map[string]string{
 		"a1VS":                   "the last node that can vote",
-		"a1VS a2":                "", // the other gets a vote first
+		"a1VS a2":                "", // a2 is promoted first
 		"a1VS a2V a3V":           "",
-		"a1VS a2V- a3V a4":       "would lose quorum", // a1 and a3 of three, then one of two
+		"a1VS a2V- a3V a4":       "would lose quorum", // only one of the two remaining voters is alive
 		"a1VS a2V a3V a4V- a5V-": "would lose quorum",
 		"a1VS a2V a3V a4V- a5V":  "",
 		"a1VS a2Vxg":             "the last node that can vote",
@@ -429,11 +429,11 @@ func TestMayLeave(t *testing.T) {
 	// A server without a vote may leave, whichever voters are silent.
 	list := stand("a1VS a2V a3V- a4")
 	if got := mayLeave(list, "a4"); got != "" {
-		t.Errorf("a server without a vote: %s", got)
+		t.Errorf("a server without a vote cannot leave: %s", got)
 	}
 }
 
-// TestSeedBeforeVote: a server fetches the seed before it gets a vote.
+// A server fetches the cluster secret before it is promoted.
 func TestSeedBeforeVote(t *testing.T) {
 	t.Parallel()
 	list := stand("a1VS a2 a3")
@@ -441,11 +441,11 @@ func TestSeedBeforeVote(t *testing.T) {
 		list[i].NoSeed = list[i].ID != "a1"
 	}
 	if ch, ok := Voters(list); !ok || ch.Do != doSeed || ch.ID != "a2" {
-		t.Errorf("without the secret: %+v", ch)
+		t.Errorf("without the secret, got %+v, want a2 to fetch it", ch)
 	}
 	list[1].NoSeed = false
 	if ch, ok := Voters(list); !ok || ch.Do != doPromote || ch.ID != "a2" {
-		t.Errorf("with it: %+v", ch)
+		t.Errorf("with the secret, got %+v, want a2 promoted", ch)
 	}
 }
 
@@ -459,6 +459,6 @@ func TestWorkersGetNoVote(t *testing.T) {
 		t.Errorf("Voters = %+v; want no change", ch)
 	}
 	if mayLeave(servers, "a") == "" || mayEvict(servers, "a") == "" {
-		t.Error("the only voter may go, and leave the workers behind")
+		t.Error("the only voter may leave or be evicted, although only workers would remain")
 	}
 }

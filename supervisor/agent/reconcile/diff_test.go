@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestAnEpochOfALostLogIsStopped: the counter of the View is past it, so the View is not
-// just old.
+// A process with a higher epoch than its member's is stopped if the cluster's counter has reached that epoch. The View is
+// then not merely out of date.
 func TestAnEpochOfALostLogIsStopped(t *testing.T) {
 	t.Parallel()
 	m := &state.Member{Namespace: "default", Set: "web", Node: "n1", Desired: state.DesiredRun, Epoch: 5}
@@ -21,7 +21,7 @@ func TestAnEpochOfALostLogIsStopped(t *testing.T) {
 	for last, want := range map[uint64]string{8: "[]", 9: "[stop a epoch 9 (epoch is from a lost part of the Raft log)]"} {
 		p := Part{Member: m, Template: tpl, Cluster: &state.Cluster{Epoch: last}}
 		if got := fmt.Sprint(Diff(p, f)); got != want {
-			t.Errorf("the last epoch given is %d: %s, want %s", last, got, want)
+			t.Errorf("with the cluster's counter at %d, got %s, want %s", last, got, want)
 		}
 	}
 }
@@ -35,7 +35,7 @@ func TestMembersThatAreAboutToStopAreNotRenderedAgain(t *testing.T) {
 		p := Part{Member: m, Template: &spec.Template{Processes: []spec.Process{{Name: "a"}}}, Cluster: &state.Cluster{Epoch: 5}, Set: &state.Set{Deleting: true}}
 		p.Set.Spec.PodManagementPolicy = policy
 		if got := fmt.Sprint(Diff(p, f)); got != want {
-			t.Errorf("%s: %s, want %s", policy, got, want)
+			t.Errorf("%s: got %s, want %s", policy, got, want)
 		}
 	}
 }
@@ -44,8 +44,8 @@ func TestDiff(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	tpl := &spec.Template{Processes: []spec.Process{{Name: "a"}, {Name: "b"}}}
-	member := func(wish state.Desired, epoch uint64) *state.Member {
-		return &state.Member{Namespace: "default", Set: "web", Node: "n1", Desired: wish, Epoch: epoch}
+	member := func(desired state.Desired, epoch uint64) *state.Member {
+		return &state.Member{Namespace: "default", Set: "web", Node: "n1", Desired: desired, Epoch: epoch}
 	}
 	seen := func(m *state.Member, phase string, pid int) *state.Member {
 		m.Seen = state.Observation{Epoch: m.Epoch, Phase: phase, Processes: []spec.ProcessStatus{{Name: "a", PID: pid}}}
@@ -58,7 +58,7 @@ func TestDiff(t *testing.T) {
 		}
 		return r
 	}
-	unread := rec("a", 5, keeper.Failed) // its record is damaged, and it runs
+	unread := rec("a", 5, keeper.Failed) // its record is damaged, and the process is running
 	unread.PID = 7
 	failed := rec("a", 5, keeper.Failed)
 	failed.LastExit = keeper.Exit{Code: 78, At: now}
@@ -82,56 +82,56 @@ func TestDiff(t *testing.T) {
 		want string
 	}{
 		{"an old View is not acted on", run, Facts{Lease: true}, ""},
-		{"reserved", member(state.DesiredReserved, 0), Facts{Fresh: true, Lease: true}, ""},
-		{"reserved, with leftovers", member(state.DesiredReserved, 0), Facts{Fresh: true, Records: live(rec("a", 2, keeper.Running))}, "stop a epoch 2 (left over from an earlier member with this name)"},
-		{"start", run, Facts{Fresh: true, Lease: true}, "prepare epoch 5 with init"},
-		{"no lease", run, Facts{Fresh: true}, ""},
-		{"after a failure", run, Facts{Fresh: true, Lease: true, Retry: now.Add(1)}, ""},
-		{"prepared", run, Facts{Fresh: true, Lease: true, Prepared: 5}, "start a epoch 5"},
-		{"prepared, the lease is gone", run, Facts{Fresh: true, Prepared: 5}, ""},
-		{"prepared for another epoch", run, Facts{Fresh: true, Lease: true, Prepared: 4}, "prepare epoch 5 with init"},
-		{"first not passed", run, Facts{Fresh: true, Lease: true, Prepared: 5, Records: live(rec("a", 5, keeper.Running))}, ""},
-		{"first passed", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a"), Records: live(rec("a", 5, keeper.Running))}, "start b epoch 5"},
-		{"all run", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a", "b"), Records: both}, ""},
-		{"found running", run, Facts{Fresh: true, Passed: passed("a", "b"), Records: both}, "adopt epoch 5"},
-		{"found half started, no lease", run, Facts{Fresh: true, Passed: passed("a"), Records: both[:1]}, "adopt epoch 5"},
-		{"found half started", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a"), Records: both[:1]}, "start b epoch 5"},
-		{"restart in place is the keeper's", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("b"), Records: live(rec("a", 5, keeper.Backoff), rec("b", 5, keeper.Running))}, ""},
-		{"ended while no keeper ran", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("b"), Records: live(held, rec("b", 5, keeper.Running))}, "resume a epoch 5"},
-		{"the same, and it may be elsewhere by now", run, Facts{Fresh: true, Prepared: 5, Passed: passed("b"), Records: live(held, rec("b", 5, keeper.Running))}, ""},
-		{"a probe wants a restart", run, Facts{Fresh: true, Prepared: 5, ToRestart: map[string]RestartRequest{"a": {Why: "liveness"}}, Records: both}, "restart a epoch 5 (liveness)"},
-		{"new settings, new peers", run, Facts{Fresh: true, Prepared: 5, Outdated: []string{"b"}, Stale: true, Passed: passed("a", "b"), Records: both}, "update b; refresh epoch 5"},
-		{"ended for good", run, Facts{Fresh: true, Lease: true, Prepared: 5, Records: live(failed)}, ""},
-		{"record damaged", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 5, keeper.Failed))}, "give-up epoch 5 (RecordDamaged); forget a epoch 5"},
-		{"record damaged, it runs", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("b"), Records: live(unread, rec("b", 5, keeper.Running))}, ""},
-		{"record damaged, to be stopped", member(state.DesiredStop, 5), Facts{Fresh: true, Lease: true, Records: live(unread)}, "stop a epoch 5"},
-		{"down with its host", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 5, keeper.Stopped), rec("b", 5, keeper.Stopped))}, "give-up epoch 5 (HostRebooted); forget a epoch 5; forget b epoch 5"},
-		{"fenced", run, Facts{Fresh: true, Lease: true, Records: live(fenced)}, "give-up epoch 5 (LeaseEnded); forget a epoch 5"},
-		{"being fenced", run, Facts{Fresh: true, Lease: true, Prepared: 5, Records: live(fencing)}, ""},
-		{"one went down", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 5, keeper.Stopped), rec("b", 5, keeper.Running))}, "stop b epoch 5 (HostRebooted)"},
-		{"keeper has forgotten", seen(member(state.DesiredRun, 5), spec.MemberRunning, 7), Facts{Fresh: true, Lease: true}, "give-up epoch 5 (KeeperLost)"},
-		{"start was interrupted", seen(member(state.DesiredRun, 5), spec.MemberStarting, 0), Facts{Fresh: true, Lease: true}, "prepare epoch 5 with init"},
-		{"given up", run, Facts{Fresh: true, Lease: true, GivenUp: 5}, ""},
-		{"reported stopped", seen(member(state.DesiredRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true}, ""},
-		{"vouched for, and runs", seen(member(state.DesiredRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a", "b"), Records: both}, "stop b epoch 5 (declared stopped by the cluster: )"},
-		{"lower epoch", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 4, keeper.Running))}, "stop a epoch 4 (epoch is lower than the member's)"},
-		{"lower epoch, gone", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 4, keeper.Stopped))}, "give-up epoch 4 (epoch is lower than the member's); forget a epoch 4"},
-		{"lower epoch, given up", run, Facts{Fresh: true, Lease: true, GivenUp: 4, Records: live(rec("a", 4, keeper.Stopped))}, "forget a epoch 4"},
-		{"higher epoch", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 6, keeper.Running))}, ""},
-		{"not ours", nil, Facts{Fresh: true, Records: both}, "stop b epoch 5 (not assigned to this node)"},
-		{"not ours, gone", nil, Facts{Fresh: true, GivenUp: 5, HasRunDir: true}, "clean"},
-		{"not ours, old View", nil, Facts{Records: both}, ""},
-		{"stop, last first", member(state.DesiredStop, 5), Facts{Fresh: true, Records: both}, "stop b epoch 5"},
-		{"stop, asked", member(state.DesiredStop, 5), Facts{Fresh: true, Now: now, StopBegan: now, Asked: map[string]time.Time{"b": now}, Records: both}, ""},
-		{"stop, asked, and the turn of the next", member(state.DesiredStop, 5), Facts{Fresh: true, Now: now, StopBegan: now.Add(-time.Hour), Asked: map[string]time.Time{"b": now}, Records: both}, "stop a epoch 5"},
-		{"stop, asked long ago", member(state.DesiredStop, 5), Facts{Fresh: true, Asked: map[string]time.Time{"b": now.Add(-time.Minute)}, Records: both}, "stop b epoch 5"},
-		{"stop of what a probe restarts", member(state.DesiredGone, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Stopping))}, "stop a epoch 5"},
-		{"stopping takes its time", member(state.DesiredGone, 5), Facts{Fresh: true, Asked: map[string]time.Time{"a": now.Add(-time.Hour)}, Records: live(rec("a", 5, keeper.Stopping))}, ""},
-		{"stop, then the first", member(state.DesiredStop, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Running), rec("b", 5, keeper.Stopped))}, "stop a epoch 5"},
-		{"stop, all gone", member(state.DesiredStop, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Stopped))}, "give-up epoch 5; forget a epoch 5"},
-		{"stop of what never was", member(state.DesiredStop, 5), Facts{Fresh: true}, "give-up epoch 5"},
-		{"stop, given up", member(state.DesiredStop, 5), Facts{Fresh: true, GivenUp: 5}, ""},
-		{"gone, never started", member(state.DesiredGone, 0), Facts{Fresh: true}, ""},
+		{"a reserved member is not started", member(state.DesiredReserved, 0), Facts{Fresh: true, Lease: true}, ""},
+		{"leftovers of a reserved member are stopped", member(state.DesiredReserved, 0), Facts{Fresh: true, Records: live(rec("a", 2, keeper.Running))}, "stop a epoch 2 (left over from an earlier member with this name)"},
+		{"a start begins with the preparation", run, Facts{Fresh: true, Lease: true}, "prepare epoch 5 with init"},
+		{"nothing is prepared without a lease", run, Facts{Fresh: true}, ""},
+		{"a failed start waits for its retry", run, Facts{Fresh: true, Lease: true, Retry: now.Add(1)}, ""},
+		{"a prepared member starts its first process", run, Facts{Fresh: true, Lease: true, Prepared: 5}, "start a epoch 5"},
+		{"a prepared member does not start without a lease", run, Facts{Fresh: true, Prepared: 5}, ""},
+		{"the preparation of another epoch does not count", run, Facts{Fresh: true, Lease: true, Prepared: 4}, "prepare epoch 5 with init"},
+		{"the second process waits for the first one's startup", run, Facts{Fresh: true, Lease: true, Prepared: 5, Records: live(rec("a", 5, keeper.Running))}, ""},
+		{"the second process starts after the first one's startup", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a"), Records: live(rec("a", 5, keeper.Running))}, "start b epoch 5"},
+		{"a running member needs no step", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a", "b"), Records: both}, ""},
+		{"a member that is found running is adopted", run, Facts{Fresh: true, Passed: passed("a", "b"), Records: both}, "adopt epoch 5"},
+		{"a partly started member is adopted without a lease", run, Facts{Fresh: true, Passed: passed("a"), Records: both[:1]}, "adopt epoch 5"},
+		{"a partly started member starts its next process", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a"), Records: both[:1]}, "start b epoch 5"},
+		{"the keeper restarts a crashed process", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("b"), Records: live(rec("a", 5, keeper.Backoff), rec("b", 5, keeper.Running))}, ""},
+		{"a process that exited without a keeper is resumed", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("b"), Records: live(held, rec("b", 5, keeper.Running))}, "resume a epoch 5"},
+		{"a process is not resumed without a lease", run, Facts{Fresh: true, Prepared: 5, Passed: passed("b"), Records: live(held, rec("b", 5, keeper.Running))}, ""},
+		{"a failed probe restarts its process", run, Facts{Fresh: true, Prepared: 5, ToRestart: map[string]RestartRequest{"a": {Why: "liveness"}}, Records: both}, "restart a epoch 5 (liveness)"},
+		{"new settings and peers are applied", run, Facts{Fresh: true, Prepared: 5, Outdated: []string{"b"}, Stale: true, Passed: passed("a", "b"), Records: both}, "update b; refresh epoch 5"},
+		{"a permanently failed process is not restarted", run, Facts{Fresh: true, Lease: true, Prepared: 5, Records: live(failed)}, ""},
+		{"a damaged record ends the epoch", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 5, keeper.Failed))}, "give-up epoch 5 (RecordDamaged); forget a epoch 5"},
+		{"a running process with a damaged record is left alone", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("b"), Records: live(unread, rec("b", 5, keeper.Running))}, ""},
+		{"a process with a damaged record can be stopped", member(state.DesiredStop, 5), Facts{Fresh: true, Lease: true, Records: live(unread)}, "stop a epoch 5"},
+		{"a reboot ends the epoch", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 5, keeper.Stopped), rec("b", 5, keeper.Stopped))}, "give-up epoch 5 (HostRebooted); forget a epoch 5; forget b epoch 5"},
+		{"a fence ends the epoch", run, Facts{Fresh: true, Lease: true, Records: live(fenced)}, "give-up epoch 5 (LeaseEnded); forget a epoch 5"},
+		{"a process that is being fenced is left to the keeper", run, Facts{Fresh: true, Lease: true, Prepared: 5, Records: live(fencing)}, ""},
+		{"one stopped process ends the others", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 5, keeper.Stopped), rec("b", 5, keeper.Running))}, "stop b epoch 5 (HostRebooted)"},
+		{"a record that the keeper has lost ends the epoch", seen(member(state.DesiredRun, 5), spec.MemberRunning, 7), Facts{Fresh: true, Lease: true}, "give-up epoch 5 (KeeperLost)"},
+		{"an interrupted start is prepared again", seen(member(state.DesiredRun, 5), spec.MemberStarting, 0), Facts{Fresh: true, Lease: true}, "prepare epoch 5 with init"},
+		{"an abandoned epoch is not started", run, Facts{Fresh: true, Lease: true, GivenUp: 5}, ""},
+		{"an epoch that was reported stopped is not started", seen(member(state.DesiredRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true}, ""},
+		{"an epoch that the cluster declared stopped is stopped", seen(member(state.DesiredRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a", "b"), Records: both}, "stop b epoch 5 (declared stopped by the cluster: )"},
+		{"a lower epoch is stopped", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 4, keeper.Running))}, "stop a epoch 4 (epoch is lower than the member's)"},
+		{"a stopped lower epoch is abandoned and forgotten", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 4, keeper.Stopped))}, "give-up epoch 4 (epoch is lower than the member's); forget a epoch 4"},
+		{"an abandoned lower epoch is forgotten", run, Facts{Fresh: true, Lease: true, GivenUp: 4, Records: live(rec("a", 4, keeper.Stopped))}, "forget a epoch 4"},
+		{"a higher epoch is left alone", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 6, keeper.Running))}, ""},
+		{"a member that is not assigned here is stopped", nil, Facts{Fresh: true, Records: both}, "stop b epoch 5 (not assigned to this node)"},
+		{"a member that is gone is cleaned up", nil, Facts{Fresh: true, GivenUp: 5, HasRunDir: true}, "clean"},
+		{"an old View stops no unassigned member", nil, Facts{Records: both}, ""},
+		{"a stop begins with the last process", member(state.DesiredStop, 5), Facts{Fresh: true, Records: both}, "stop b epoch 5"},
+		{"a stop waits for the process that was asked", member(state.DesiredStop, 5), Facts{Fresh: true, Now: now, StopBegan: now, Asked: map[string]time.Time{"b": now}, Records: both}, ""},
+		{"the next process is stopped when its turn comes", member(state.DesiredStop, 5), Facts{Fresh: true, Now: now, StopBegan: now.Add(-time.Hour), Asked: map[string]time.Time{"b": now}, Records: both}, "stop a epoch 5"},
+		{"a stop without effect is repeated", member(state.DesiredStop, 5), Facts{Fresh: true, Asked: map[string]time.Time{"b": now.Add(-time.Minute)}, Records: both}, "stop b epoch 5"},
+		{"a process that a probe is restarting is stopped too", member(state.DesiredGone, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Stopping))}, "stop a epoch 5"},
+		{"a slow stop is not repeated", member(state.DesiredGone, 5), Facts{Fresh: true, Asked: map[string]time.Time{"a": now.Add(-time.Hour)}, Records: live(rec("a", 5, keeper.Stopping))}, ""},
+		{"the first process is stopped after the last has exited", member(state.DesiredStop, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Running), rec("b", 5, keeper.Stopped))}, "stop a epoch 5"},
+		{"a completed stop abandons the epoch", member(state.DesiredStop, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Stopped))}, "give-up epoch 5; forget a epoch 5"},
+		{"a stop abandons an epoch that never started", member(state.DesiredStop, 5), Facts{Fresh: true}, "give-up epoch 5"},
+		{"a stop of an abandoned epoch needs no step", member(state.DesiredStop, 5), Facts{Fresh: true, GivenUp: 5}, ""},
+		{"a removed member that never started needs no step", member(state.DesiredGone, 0), Facts{Fresh: true}, ""},
 	} {
 		p := Part{Key: Key{"default", "web", 0}, Member: c.m, Template: tpl}
 		if c.f.Now.IsZero() {
@@ -143,7 +143,7 @@ func TestDiff(t *testing.T) {
 			got[i] = fmt.Sprint(s)
 		}
 		if s := strings.Join(got, "; "); s != c.want {
-			t.Errorf("%s: %q, want %q", c.name, s, c.want)
+			t.Errorf("%s: got %q, want %q", c.name, s, c.want)
 		}
 	}
 }
@@ -152,12 +152,12 @@ func TestKeys(t *testing.T) {
 	t.Parallel()
 	for _, s := range []string{"default/web-0", "a/b-c-12"} {
 		if k, ok := KeyOf(s); !ok || k.String() != s {
-			t.Errorf("keyOf(%q) = %v, %v", s, k, ok)
+			t.Errorf("KeyOf(%q) = %v, %v, want the same key", s, k, ok)
 		}
 	}
 	for _, s := range []string{"", "x", "/web-0", "default/web", "default/web-01", "default/"} {
 		if k, ok := KeyOf(s); ok {
-			t.Errorf("keyOf(%q) = %v, want none", s, k)
+			t.Errorf("KeyOf(%q) = %v, want none", s, k)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func TestDiffVolume(t *testing.T) {
 			got = s.Do
 		}
 		if got != c.want {
-			t.Errorf("%+v: %q, want %q", c.vol, got, c.want)
+			t.Errorf("for %+v, got %q, want %q", c.vol, got, c.want)
 		}
 	}
 }

@@ -8,9 +8,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestSameTellsWhyOnce: what a probe says is reported when nothing was said of it yet, and not each time that it
-// differs.
-func TestSameTellsWhyOnce(t *testing.T) {
+// A probe's output is reported when the message had no cause yet, and not each time that the output changes.
+func TestProbeCauseIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	say := func(text string) state.Observation {
 		return state.Observation{Epoch: 1, Phase: spec.MemberStarting, Reason: "StartupPending", Message: text, HasCause: strings.Contains(text, ": ")}
@@ -25,7 +24,7 @@ func TestSameTellsWhyOnce(t *testing.T) {
 		{"", "it has not passed yet: no answer", true},
 	} {
 		if got := SameObservation(say(c.was), say(c.now)); got != c.same {
-			t.Errorf("%q after %q: same=%v, want %v", c.now, c.was, got, c.same)
+			t.Errorf("for %q after %q, got same=%v, want %v", c.now, c.was, got, c.same)
 		}
 	}
 }

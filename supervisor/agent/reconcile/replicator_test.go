@@ -39,7 +39,7 @@ func TestReplicatorResultsHoldForOneProcess(t *testing.T) {
 	r.Follow(d, "second", state.ReplicationReport{Process: "first", Done: d.Order})
 	r.Finish(d, task, reconcile.TaskResult{}, now)
 	if task, due, _ := r.Next(d, true, now); !due || task.Command != spec.CommandDetach || r.Report.Done != (state.Order{}) {
-		t.Errorf("after a restart, the next task is %+v and the report is %+v", task, r.Report)
+		t.Errorf("after a restart, the next task is %+v and the report is %+v, want the order to run again", task, r.Report)
 	}
 }
 

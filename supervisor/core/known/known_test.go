@@ -19,7 +19,7 @@ func doubt(reason string, s int) []api.Doubt {
 	return []api.Doubt{{Node: "n2", Reason: reason, Since: ago(s)}}
 }
 
-// fixture has nodes n1 and n2, and a member web-0 that runs well on n2.
+// fixture returns a View with the nodes n1 and n2, with n2 in the given state.
 func fixture(t *testing.T, nodeState string) *state.View {
 	t.Helper()
 	v := state.New()
@@ -57,65 +57,65 @@ func word(u *spec.Unconfirmed) string {
 	return fmt.Sprintf("%s %ds", u.Reason, int(now.Sub(u.Since).Seconds()))
 }
 
-// TestMember is the whole rule: what was seen of a member that ran well on n2.
+// The table is the complete rule for when the last report of a member on n2 counts as confirmed.
 func TestMember(t *testing.T) {
 	t.Parallel()
 	running := map[string]state.Observation{"default/web-0": {Epoch: 3, Phase: spec.MemberRunning, Ready: true}}
 	for _, c := range []struct {
 		about string
 		node  string // n2's state in the log
-		phase string // of the member, as seen last
+		phase string // the member's last reported phase
 		f     known.Facts
 		want  string
 	}{
-		{"nothing is known beside the log", "Ready", "Running", known.Facts{}, "confirmed"},
+		{"there are no facts besides the log", "Ready", "Running", known.Facts{}, "confirmed"},
 		{"a leader answered a second ago", "Ready", "Running", known.Facts{Confirmed: ago(1)}, "confirmed"},
 		{"the leader changes", "Ready", "Running", known.Facts{Confirmed: ago(4)}, "confirmed"},
-		{"no leader", "Ready", "Running", known.Facts{Confirmed: ago(6)}, "NoLeader 6s"},
-		{"no leader, and a short lease", "Ready", "Running", known.Facts{Confirmed: ago(3), Lease: 4 * time.Second}, "NoLeader 3s"},
-		{"no leader, and it was stopped then", "Ready", "Stopped", known.Facts{Confirmed: ago(6)}, "NoLeader 6s"},
-		{"the log is not followed", "Ready", "Running", known.Facts{Confirmed: ago(6), Behind: true}, "Behind 6s"},
-		{"no leader, and its own agent sees it", "Ready", "Running", known.Facts{Self: "n2", Confirmed: ago(6), Own: running}, "confirmed"},
-		{"no leader, and its own keeper is away", "Ready", "Running", known.Facts{Self: "n2", Confirmed: ago(6)}, "NoLeader 6s"},
-		{"no leader, and another node's member", "Ready", "Running", known.Facts{Self: "n1", Confirmed: ago(6), Own: running}, "NoLeader 6s"},
-		{"its node is late", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonNodeSilent, 3)}, "confirmed"},
-		{"its node left for a restart and is not back", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonNodeSilent, 7)}, "NodeSilent 7s"},
-		{"the keeper is started anew", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonKeeperDown, 2)}, "confirmed"},
-		{"the keeper is away", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonKeeperDown, 90)}, "KeeperDown 90s"},
-		{"the keeper is away, and it had not become ready", "Ready", "Starting", known.Facts{Doubts: doubt(spec.ReasonKeeperDown, 90)}, "KeeperDown 90s"},
-		{"the keeper is away, and it was known to be stopped", "Ready", "Stopped", known.Facts{Doubts: doubt(spec.ReasonKeeperDown, 90)}, "confirmed"},
+		{"there has been no leader for longer than the grace period", "Ready", "Running", known.Facts{Confirmed: ago(6)}, "NoLeader 6s"},
+		{"a short lease shortens the grace period", "Ready", "Running", known.Facts{Confirmed: ago(3), Lease: 4 * time.Second}, "NoLeader 3s"},
+		{"without a leader, a stopped member is unconfirmed too", "Ready", "Stopped", known.Facts{Confirmed: ago(6)}, "NoLeader 6s"},
+		{"this node's log is behind the leader's", "Ready", "Running", known.Facts{Confirmed: ago(6), Behind: true}, "Behind 6s"},
+		{"without a leader, the local agent confirms its member", "Ready", "Running", known.Facts{Self: "n2", Confirmed: ago(6), Own: running}, "confirmed"},
+		{"without a leader and a keeper, the local member is unconfirmed", "Ready", "Running", known.Facts{Self: "n2", Confirmed: ago(6)}, "NoLeader 6s"},
+		{"without a leader, another node's member is unconfirmed", "Ready", "Running", known.Facts{Self: "n1", Confirmed: ago(6), Own: running}, "NoLeader 6s"},
+		{"the node's heartbeat is late", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonNodeSilent, 3)}, "confirmed"},
+		{"the node has not returned from a restart", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonNodeSilent, 7)}, "NodeSilent 7s"},
+		{"the keeper is restarting", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonKeeperDown, 2)}, "confirmed"},
+		{"the keeper is down", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonKeeperDown, 90)}, "KeeperDown 90s"},
+		{"the keeper is down and the member was starting", "Ready", "Starting", known.Facts{Doubts: doubt(spec.ReasonKeeperDown, 90)}, "KeeperDown 90s"},
+		{"the keeper is down and the member had stopped", "Ready", "Stopped", known.Facts{Doubts: doubt(spec.ReasonKeeperDown, 90)}, "confirmed"},
 		{"supd was restarted", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonNotReported, 3)}, "confirmed"},
-		{"supd is back after a while", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonNotReported, 10)}, "NotReported 10s"},
-		{"its node is Suspect", "Suspect", "Running", known.Facts{}, "NodeSuspect 60s"},
-		{"its node is Lost", "Lost", "Running", known.Facts{}, "NodeLost 60s"},
-		{"its node is Lost, and the leader knows since when", "Lost", "Running", known.Facts{Doubts: doubt(spec.ReasonNodeSilent, 72)}, "NodeLost 72s"},
+		{"supd has not reported its members for 10 s", "Ready", "Running", known.Facts{Doubts: doubt(spec.ReasonNotReported, 10)}, "NotReported 10s"},
+		{"the node is Suspect", "Suspect", "Running", known.Facts{}, "NodeSuspect 60s"},
+		{"the node is Lost", "Lost", "Running", known.Facts{}, "NodeLost 60s"},
+		{"the node is Lost and the leader knows its last heartbeat", "Lost", "Running", known.Facts{Doubts: doubt(spec.ReasonNodeSilent, 72)}, "NodeLost 72s"},
 	} {
 		v := fixture(t, c.node)
 		c.f.Now = now
 		if _, got := c.f.Member(v, member(c.phase)); word(got) != c.want {
-			t.Errorf("%s: %s, want %s", c.about, word(got), c.want)
+			t.Errorf("%s: got %s, want %s", c.about, word(got), c.want)
 		}
 	}
 }
 
-// TestRebooted: reports from before a host's boot get no grace.
-func TestRebooted(t *testing.T) {
+// A report from before the host's boot gets no grace period.
+func TestReportBeforeARebootIsUnconfirmed(t *testing.T) {
 	t.Parallel()
 	m := member(spec.MemberRunning)
 	m.Seen.Ready, m.Seen.Reason, m.UnreadySince = false, "HostRebooted", ago(0)
 	if _, got := (known.Facts{Now: now}).Member(fixture(t, spec.NodeReady), m); word(got) != "HostRebooted 0s" {
-		t.Errorf("a member of before its host's boot: %s", word(got))
+		t.Errorf("got %s, want HostRebooted 0s", word(got))
 	}
 }
 
-// TestOwnMember: without a leader this node's members are shown as its agent sees them.
-func TestOwnMember(t *testing.T) {
+// Without a leader, this node's members are shown as its agent sees them.
+func TestOwnMemberIsShownWithoutALeader(t *testing.T) {
 	t.Parallel()
 	f := known.Facts{Self: "n2", Now: now, Confirmed: ago(60), Own: map[string]state.Observation{
 		"default/web-0": {Epoch: 3, Phase: spec.MemberStopped, Reason: "LeaseEnded"},
 	}}
 	v := fixture(t, spec.NodeReady)
 	if m, old := f.Member(v, member(spec.MemberRunning)); old != nil || m.Seen.Reason != "LeaseEnded" {
-		t.Errorf("a member that the fence has ended here: %+v, %v", m.Seen, old)
+		t.Errorf("got %+v and %v, want the local observation LeaseEnded as confirmed", m.Seen, old)
 	}
 }

@@ -14,7 +14,7 @@ func TestFencedMembersEndBeforeLostWhileClocksAreSlewed(t *testing.T) {
 	for length := 3 * time.Second; length <= time.Hour; length += time.Second {
 		killed := slewed(length - time.Second) // the keeper kills a second before the end
 		if Over(length) < slewed(length) || Over(length) < killed+time.Second {
-			t.Fatalf("a lease of %s is over after %s, and its members may run for %s", length, Over(length), killed)
+			t.Fatalf("a lease of %s counts as over after %s, but its members may run for %s", length, Over(length), killed)
 		}
 	}
 }
@@ -25,6 +25,6 @@ func TestShorterLeaseIsNotedAfterSlewedLongOnesHaveEnded(t *testing.T) {
 	began := time.Unix(1000, 0)
 	term := Term{Own: long - time.Second, Began: began, Settled: began}
 	if _, from := term.Note(long); from.Before(began.Add(slewed(long))) {
-		t.Errorf("noted after %s, and a lease granted at the start may last %s", from.Sub(began), slewed(long))
+		t.Errorf("the shorter lease is recorded after %s, but a lease granted at the start may last %s", from.Sub(began), slewed(long))
 	}
 }

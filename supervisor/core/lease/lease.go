@@ -42,9 +42,9 @@ func Over(length time.Duration) time.Duration { return length + max(length/100+M
 type Term struct {
 	// Own is the lease that this leader is configured to grant.
 	Own time.Duration
-	// Told is the longest lease that a node has reported from an earlier leader. It counts only while the log has none,
+	// Reported is the longest lease that a node has reported from an earlier leader. It counts only while the log has none,
 	// because a version that records none may have led.
-	Told time.Duration
+	Reported time.Duration
 	// Began is when this leader could first grant leases. Settled is when no earlier leader can grant them any more.
 	Began, Settled time.Time
 }
@@ -54,7 +54,7 @@ func (t Term) Longest(noted time.Duration) time.Duration {
 	if noted > 0 {
 		return noted
 	}
-	return max(Default, t.Own, t.Told)
+	return max(Default, t.Own, t.Reported)
 }
 
 // Grant returns the lease to grant now, which is never longer than Longest. If that is longer than Own, the grant
@@ -70,7 +70,7 @@ func (t Term) Grant(noted time.Duration, now time.Time) time.Duration {
 func (t Term) Note(noted time.Duration) (length time.Duration, from time.Time) {
 	has, wants := cmp.Or(noted, Default), t.Own
 	if noted == 0 {
-		wants = max(t.Own, t.Told)
+		wants = max(t.Own, t.Reported)
 	}
 	switch {
 	case wants == has:

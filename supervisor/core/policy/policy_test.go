@@ -26,21 +26,21 @@ func TestCheck(t *testing.T) {
 		field   string
 		allowed rules
 	}{
-		"the daemon's user": {func(p *spec.Process) { p.User = "" }, "user", rules{Users: []string{"0"}}},
-		"a user by name":    {func(p *spec.Process) { p.User = "games" }, "user", rules{Users: []string{"games"}}},
-		"a user in a range": {func(p *spec.Process) { p.User = "1999" }, "user", rules{Users: []string{"1000-1999"}}},
-		"another team's":    {func(p *spec.Process) { p.User = spec.NamespaceUser("blog") }, "user", rules{Users: []string{spec.NamespaceUser("blog")}}},
-		"a group":           {func(p *spec.Process) { p.Group = "disk" }, "group", rules{Groups: []string{"disk"}}},
-		"a further group":   {func(p *spec.Process) { p.SupplementaryGroups = []string{"docker"} }, "supplementaryGroups", rules{Groups: []string{"docker"}}},
-		"a mount user":      {func(p *spec.Process) { p.MountUsers = []string{"games"} }, "mountUsers", rules{Users: []string{"games"}}},
-		"new privileges":    {func(p *spec.Process) { p.NoNewPrivs = new(false) }, "noNewPrivileges", rules{Users: []string{"root"}}},
-		"a capability":      {func(p *spec.Process) { p.Capabilities = []string{"NET_ADMIN"} }, "capabilities", rules{Capabilities: []string{"NET_ADMIN"}}},
-		"a negative nice":   {func(p *spec.Process) { p.Limits = &spec.Limits{Nice: new(-1)} }, "limits.nice", rules{Capabilities: []string{"SYS_NICE"}}},
-		"a high I/O weight": {func(p *spec.Process) { p.Limits = &spec.Limits{IOWeight: 101} }, "limits.ioWeight", rules{Capabilities: []string{"SYS_NICE"}}},
-		"a low OOM score":   {func(p *spec.Process) { p.Limits = &spec.Limits{OOMScore: new(-1)} }, "limits.oomScore", rules{Capabilities: []string{"SYS_RESOURCE"}}},
-		"a host path":       {func(p *spec.Process) { p.Mounts = []spec.Mount{{HostPath: "/srv/data/x"}} }, "mounts", rules{HostPaths: []string{"/srv/data"}}},
-		"a host's file":     {func(p *spec.Process) { p.Files = []spec.File{{FromFile: "/etc/shadow"}} }, "files", rules{HostPaths: []string{"/etc/shadow"}}},
-		"a way out of the secrets": {
+		"the daemon's user":     {func(p *spec.Process) { p.User = "" }, "user", rules{Users: []string{"0"}}},
+		"a user by name":        {func(p *spec.Process) { p.User = "games" }, "user", rules{Users: []string{"games"}}},
+		"a user in a range":     {func(p *spec.Process) { p.User = "1999" }, "user", rules{Users: []string{"1000-1999"}}},
+		"another team's user":   {func(p *spec.Process) { p.User = spec.NamespaceUser("blog") }, "user", rules{Users: []string{spec.NamespaceUser("blog")}}},
+		"a group":               {func(p *spec.Process) { p.Group = "disk" }, "group", rules{Groups: []string{"disk"}}},
+		"a supplementary group": {func(p *spec.Process) { p.SupplementaryGroups = []string{"docker"} }, "supplementaryGroups", rules{Groups: []string{"docker"}}},
+		"a mount user":          {func(p *spec.Process) { p.MountUsers = []string{"games"} }, "mountUsers", rules{Users: []string{"games"}}},
+		"new privileges":        {func(p *spec.Process) { p.NoNewPrivs = new(false) }, "noNewPrivileges", rules{Users: []string{"root"}}},
+		"a capability":          {func(p *spec.Process) { p.Capabilities = []string{"NET_ADMIN"} }, "capabilities", rules{Capabilities: []string{"NET_ADMIN"}}},
+		"a negative nice":       {func(p *spec.Process) { p.Limits = &spec.Limits{Nice: new(-1)} }, "limits.nice", rules{Capabilities: []string{"SYS_NICE"}}},
+		"a high I/O weight":     {func(p *spec.Process) { p.Limits = &spec.Limits{IOWeight: 101} }, "limits.ioWeight", rules{Capabilities: []string{"SYS_NICE"}}},
+		"a low OOM score":       {func(p *spec.Process) { p.Limits = &spec.Limits{OOMScore: new(-1)} }, "limits.oomScore", rules{Capabilities: []string{"SYS_RESOURCE"}}},
+		"a host path":           {func(p *spec.Process) { p.Mounts = []spec.Mount{{HostPath: "/srv/data/x"}} }, "mounts", rules{HostPaths: []string{"/srv/data"}}},
+		"a host's file":         {func(p *spec.Process) { p.Files = []spec.File{{FromFile: "/etc/shadow"}} }, "files", rules{HostPaths: []string{"/etc/shadow"}}},
+		"a path that climbs out of the secrets": {
 			func(p *spec.Process) {
 				p.Env = spec.Env{{Name: "A", FromFile: spec.SecretsRoot + "/shop/../blog/db/key"}}
 			},
@@ -64,7 +64,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%s: the default rules refuse %q, want %q", name, got, want)
 		}
 		if got := append(paths(c.allowed), paths(rules{Privileged: true})...); got != nil {
-			t.Errorf("%s: rules that allow it refuse %q", name, got)
+			t.Errorf("%s: the rules that should allow it refuse %q, want no problems", name, got)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestAdmit(t *testing.T) {
 			e := state.Entry{Cmd: &state.PutSet{Namespace: c.ns, Name: "app", UID: "u", Template: spec.Template{Processes: []spec.Process{p}}}}
 			err := policy.Admit(v, &e, c.by)
 			if refusal, ok := errors.AsType[*spec.Error](err); err != nil && (!ok || refusal.Reason != spec.ReasonNotAllowed) {
-				t.Errorf("%+v: %v", c, err)
+				t.Errorf("%+v: got %v, want success or the reason NotAllowed", c, err)
 			}
 			return e, err == nil
 		}
@@ -136,7 +136,7 @@ func TestAdmit(t *testing.T) {
 		_, root := admit(func(p *spec.Process) { p.User = "root" })
 		_, hostPath := admit(func(p *spec.Process) { p.Mounts = []spec.Mount{{HostPath: "/srv"}} })
 		if bounded := e.DefaultQuota != nil; !plain || root != c.root || hostPath != c.hostPath || bounded != c.bounded {
-			t.Errorf("%+v: got plain %v, root %v, hostPath %v, bounded %v", c, plain, root, hostPath, bounded)
+			t.Errorf("want %+v, got plain %v, root %v, hostPath %v and bounded %v", c, plain, root, hostPath, bounded)
 		}
 	}
 }
