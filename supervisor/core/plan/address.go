@@ -171,6 +171,7 @@ func (p *planner) longestFree(mode string, cidr netip.Prefix, first netip.Addr) 
 	}
 	p.reusable[mode] = free
 	if len(free) == 0 {
+		return nil
 	}
 	return free[0]
 }
