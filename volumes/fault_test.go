@@ -286,7 +286,7 @@ func sweep(t *testing.T, op operation, make func(at int64) *faults, check func(*
 		t.Logf("fault at %d: %s: %v", at, where, err)
 		check(t, err)
 		if strings.Contains(err.Error(), "cannot :") {
-			t.Errorf("bad text: %v", err)
+			t.Errorf("got %v, want an error that names its operation", err)
 		}
 		op.held(t, good, dir)
 		if err := op.do(t, good); err != nil {
