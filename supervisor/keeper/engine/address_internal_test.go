@@ -22,17 +22,17 @@ func TestFencedInitStepDoesNotClaimItsAddress(t *testing.T) {
 	owner := linkOwner{&Keeper{lease: l, members: map[string]*member{"db-0": {net: memberNetwork{runs: []*runFence{fence}}}}}}
 	end := owner.LeaseEnd()
 	if !owner.MayClaim("db-0") {
-		t.Error("the step may not claim its address while the lease holds")
+		t.Error("MayClaim is false while the lease is valid, want true")
 	}
 	now += time.Hour
 	if owner.LeaseEnd() == end {
 		t.Error("LeaseEnd has not changed at the end of the lease")
 	}
 	if owner.MayClaim("db-0") {
-		t.Error("the step may claim its address after the lease has ended")
+		t.Error("MayClaim is true after the lease has expired, want false")
 	}
 	l.leaveRun(fence)
 	if owner.MayClaim("db-0") {
-		t.Error("the address may be claimed while it lingers after the step")
+		t.Error("MayClaim is true while the address lingers after the fenced step, want false")
 	}
 }

@@ -22,7 +22,7 @@ func TestKeeperKilledMemberAdopted(t *testing.T) {
 	both(t, func(t *testing.T, r *fixture) {
 		word := uniqueWord()
 		s := r.shell("default/web-0", `trap "exit 42" TERM; echo up; while :; do sleep 1000 & wait $!; done`, word)
-		// Between its fork and exec a child has its parent's arguments: it is waited for before copies are counted.
+		// Between fork and exec a child has its parent's arguments, so the test polls until it counts one copy.
 		st := r.mustStart(s)
 		r.logHas("up")
 		r.crash()
@@ -35,7 +35,7 @@ func TestKeeperKilledMemberAdopted(t *testing.T) {
 			t.Errorf("got %+v, want it adopted as %+v", got, st)
 		}
 		if err := r.Start(t.Context(), s); err != nil {
-			t.Errorf("start of what runs: %v", err)
+			t.Errorf("repeating the start of a running process: %v", err)
 		}
 		eventually(t, "one copy runs", func() bool { return len(copies(t, word)) == 1 })
 		if err := r.Stop(t.Context(), "default/web-0", "main"); err != nil {
@@ -46,7 +46,7 @@ func TestKeeperKilledMemberAdopted(t *testing.T) {
 			t.Errorf("exit is %+v, want 42 or unknown", e)
 		}
 		if alive(st.PID) {
-			t.Error("it runs after its stop")
+			t.Error("the process still runs after its stop")
 		}
 	})
 }
@@ -63,7 +63,7 @@ func TestAdoptedIsRestartedInPlace(t *testing.T) {
 		}
 		s := r.see("a", "a restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
 		if s.Adopted || s.PID == st.PID {
-			t.Errorf("got %+v", s)
+			t.Errorf("got %+v, want a new process that is not marked as adopted", s)
 		}
 	})
 }
@@ -76,7 +76,7 @@ func TestMemberDiesWhileNoKeeperRuns(t *testing.T) {
 		if err := unix.Kill(st.PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "it is dead", func() bool { return !alive(st.PID) })
+		eventually(t, "the process is dead", func() bool { return !alive(st.PID) })
 		r.up()
 		r.mustHold(t, "a")
 		s := r.see("a", "a restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
@@ -86,30 +86,32 @@ func TestMemberDiesWhileNoKeeperRuns(t *testing.T) {
 	})
 }
 
-// mustHold sees that a member which ended while no keeper ran is not started by this one or the next, and asks for it.
+// mustHold checks that neither this keeper nor the next restarts a member that exited while no keeper was running. Then
+// it requests the restart.
 func (r *fixture) mustHold(t *testing.T, member string) {
 	t.Helper()
 	held := func(s keeper.Status) bool { return s.State == keeper.Backoff && s.Held }
-	r.see(member, "it is held", held)
+	r.see(member, "a hold", held)
 	r.crash()
 	r.up()
-	if s := r.see(member, "it is held by the next keeper too", held); s.PID != 0 || s.Restarts != 0 {
-		t.Errorf("got %+v", s)
+	if s := r.see(member, "a hold by the next keeper too", held); s.PID != 0 || s.Restarts != 0 {
+		t.Errorf("got %+v, want no process and no restart", s)
 	}
 	r.resume(t, member)
 }
 
-// resume does what supd does when it knows that a held member is still to run here.
+// resume restarts a held member, as supd does once it knows that the member is still assigned to this node.
 func (r *fixture) resume(t *testing.T, member string) {
 	t.Helper()
-	r.see(member, "it is held", func(s keeper.Status) bool { return s.Held })
+	r.see(member, "a hold", func(s keeper.Status) bool { return s.Held })
 	if err := r.Restart(t.Context(), member, "main", 0, ""); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestLifeLost: the keeper was killed between the fork and the note of it. The lock finds the process.
-func TestLifeLost(t *testing.T) {
+// If the keeper is killed between the fork and writing the exec record, the next keeper finds the process through its
+// lock.
+func TestAdoptionWithoutExecRecord(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		st := r.mustStart(r.shell("a", "setsid sleep 1000 & sleep 1000 & echo up; wait"))
@@ -126,7 +128,8 @@ func TestLifeLost(t *testing.T) {
 	})
 }
 
-// TestOnlyAChildHoldsTheLock: keeper and main process are killed, a child in another session lives on with the lock.
+// The keeper and the main process are killed, while a child in another session keeps the lock. The child never runs
+// alongside a new main process.
 func TestOnlyAChildHoldsTheLock(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -140,18 +143,18 @@ func TestOnlyAChildHoldsTheLock(t *testing.T) {
 		}
 		before := copies(t, word)
 		r.up()
-		if r.see("a", "held, or what was left adopted", func(s keeper.Status) bool { return s.State == keeper.Running || s.Held }).Held {
+		if r.see("a", "a hold, or the adoption of the child", func(s keeper.Status) bool { return s.State == keeper.Running || s.Held }).Held {
 			r.mustHold(t, "a")
 		}
 		for _, pid := range before {
 			if s := r.seeState("a", keeper.Running); alive(pid) && s.PID != pid {
-				t.Errorf("process %d of the first life runs beside %d", pid, s.PID)
+				t.Errorf("process %d of the first execution runs alongside %d", pid, s.PID)
 			}
 		}
 	})
 }
 
-func TestStopGoesOnInTheNextKeeper(t *testing.T) {
+func TestNextKeeperContinuesAStop(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		s := r.shell("a", `trap "" TERM; echo up; while :; do sleep 0.01; done`)
@@ -169,7 +172,7 @@ func TestStopGoesOnInTheNextKeeper(t *testing.T) {
 	})
 }
 
-// edit changes fields of a file of the keeper's.
+// edit changes fields in one of the keeper's files.
 func edit(t *testing.T, path string, change func(map[string]any)) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -191,17 +194,17 @@ func edit(t *testing.T, path string, change func(map[string]any)) {
 	}
 }
 
-// stranger is a process that has nothing to do with the keeper.
+// stranger starts a process that is unrelated to the keeper.
 func stranger(t *testing.T) *exec.Cmd {
 	t.Helper()
 	c := exec.Command("sleep", "1000")
-	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // as like a member as can be
+	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a session leader, like a member
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		if err := c.Process.Kill(); err != nil {
-			t.Errorf("the stranger was killed: %v", err)
+			t.Errorf("the unrelated process was killed: %v", err)
 		}
 		_ = c.Wait() // "signal: killed"
 	})
@@ -216,7 +219,7 @@ func TestHostRebooted(t *testing.T) {
 		if err := unix.Kill(st.PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "it is dead", func() bool { return !alive(st.PID) })
+		eventually(t, "the process is dead", func() bool { return !alive(st.PID) })
 		other := stranger(t)
 		reboot := func(m map[string]any) {
 			m["boot"] = "00000000-0000-0000-0000-000000000000"
@@ -230,13 +233,13 @@ func TestHostRebooted(t *testing.T) {
 		r.up()
 		got := r.seeState("a", keeper.Stopped)
 		if got.Message != "host rebooted" || !alive(other.Process.Pid) {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want the message about the reboot and the unrelated process alive", got)
 		}
-		r.mustStart(r.shell("a", "exec sleep 1000")) // when asked, in the same epoch: it was not given up
+		r.mustStart(r.shell("a", "exec sleep 1000")) // the same epoch may start again, because it was not abandoned
 	})
 }
 
-func TestPIDUsedAgain(t *testing.T) {
+func TestReusedPIDIsNotAdopted(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		st := r.mustStart(r.shell("a", "exec sleep 1000"))
@@ -244,7 +247,7 @@ func TestPIDUsedAgain(t *testing.T) {
 		if err := unix.Kill(st.PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "it is dead", func() bool { return !alive(st.PID) })
+		eventually(t, "the process is dead", func() bool { return !alive(st.PID) })
 		other := stranger(t)
 		edit(t, filepath.Join(r.dir, "records", "a@main.life"), func(m map[string]any) {
 			m["pid"], m["ticks"] = other.Process.Pid, 1
@@ -253,14 +256,14 @@ func TestPIDUsedAgain(t *testing.T) {
 		r.resume(t, "a")
 		got := r.see("a", "a restart", func(s keeper.Status) bool { return s.State == keeper.Running })
 		if got.PID == other.Process.Pid || got.Adopted {
-			t.Errorf("got %+v: the stranger was adopted", got)
+			t.Errorf("got %+v, want a new process instead of the unrelated one", got)
 		}
 		if err := r.Stop(t.Context(), "a", "main"); err != nil {
 			t.Fatal(err)
 		}
 		r.seeState("a", keeper.Stopped)
 		if !alive(other.Process.Pid) {
-			t.Error("the stranger was killed")
+			t.Error("the unrelated process was killed")
 		}
 	})
 }
@@ -277,26 +280,26 @@ func TestDamagedRecord(t *testing.T) {
 		}
 		r.up()
 		if got := r.seeState("a", keeper.Failed); !strings.Contains(got.Message, "cannot read the process record") {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want a message about the unreadable record", got)
 		}
 		s.Epoch = 2
 		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrBusy) && !errors.Is(err, keeper.ErrLocked) {
-			t.Errorf("start beside it: %v", err)
+			t.Errorf("Start while the process runs: got %v, want ErrBusy or ErrLocked", err)
 		}
 		if err := r.GiveUp(t.Context(), "a", 1); !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("give up beside it: %v", err)
+			t.Errorf("GiveUp while the process runs: got %v, want ErrBusy", err)
 		}
 		if !alive(st.PID) {
-			t.Error("it was killed")
+			t.Error("the process with the damaged record was killed")
 		}
 		if err := unix.Kill(st.PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "a start when it has gone", func() bool { return r.Start(t.Context(), s) == nil })
+		eventually(t, "Start succeeds after the process has exited", func() bool { return r.Start(t.Context(), s) == nil })
 	})
 }
 
-// TestDamagedRecordStops: what runs without a record is shown, and can be stopped like anything else.
+// A running process whose record is damaged is listed with its PID and can be stopped gracefully.
 func TestDamagedRecordStops(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -308,13 +311,13 @@ func TestDamagedRecordStops(t *testing.T) {
 		}
 		r.up()
 		if got := r.seeState("a", keeper.Failed); got.PID != st.PID || !strings.Contains(got.Message, fmt.Sprintf("PID %d is still running", st.PID)) {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want the PID in the status and in the message", got)
 		}
 		if err := r.Stop(t.Context(), "a", "main"); err != nil {
 			t.Fatal(err)
 		}
 		if r.seeState("a", keeper.Stopped); alive(st.PID) {
-			t.Error("it runs on")
+			t.Error("the process still runs after its stop")
 		}
 		r.logHas("bye")
 		if err := r.GiveUp(t.Context(), "a", 1); err != nil {

@@ -15,9 +15,9 @@ import (
 	"supd/supervisor/test/benchtest"
 )
 
-// BenchmarkLogThroughput has a member write 57-byte lines, one write(2) each, as fast as it can: into a file that
-// nobody keeps, into its log, and through a pipe. The three take turns; the ratios are the figures. Of a small log most
-// is given back while it is written.
+// BenchmarkLogThroughput has a member write 57-byte lines as fast as it can, with one write(2) each: to a plain file,
+// to its log, and through a pipe. The three alternate, and the results are their ratios. With the small limit, most of
+// the log is freed while it is written.
 func BenchmarkLogThroughput(b *testing.B) {
 	b.Run("default", func(b *testing.B) { benchLog(b, 0) })
 	b.Run("4MiB", func(b *testing.B) { benchLog(b, 4<<20) })
@@ -68,8 +68,8 @@ func plainWriter(b *testing.B, lines int) time.Duration {
 	return took
 }
 
-// BenchmarkQuietLogs has the keeper idle with a thousand members that have written something once, of each output: the
-// processor time it takes in a second.
+// BenchmarkQuietLogs measures the CPU time per second of an idle keeper, for each kind of output. The keeper has a
+// thousand members that have each written once.
 func BenchmarkQuietLogs(b *testing.B) {
 	const members = 1000
 	for _, output := range []string{keeper.OutputFile, keeper.OutputPipe} {
@@ -93,7 +93,7 @@ func BenchmarkQuietLogs(b *testing.B) {
 			if output == keeper.OutputFile {
 				eventually(b, "all logs are quiet", func() bool { return watches(b, r.cmd.Process.Pid) == members })
 			}
-			for before := time.Duration(-1); before != cpuOf(b, r.cmd.Process.Pid); { // until it has come to rest
+			for before := time.Duration(-1); before != cpuOf(b, r.cmd.Process.Pid); { // wait until the keeper is idle
 				before = cpuOf(b, r.cmd.Process.Pid)
 				<-time.After(5 * time.Second)
 			}
@@ -108,7 +108,7 @@ func BenchmarkQuietLogs(b *testing.B) {
 	}
 }
 
-// cpuOf is the processor time that a process has had.
+// cpuOf returns the CPU time that a process has used.
 func cpuOf(b *testing.B, pid int) (sum time.Duration) {
 	b.Helper()
 	stats, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))

@@ -16,8 +16,8 @@ import (
 	"supd/supervisor/test/benchtest"
 )
 
-// BenchmarkCrashToRestart measures from kill -9 to the first instruction of the process that follows. The median is the
-// figure; compare it with bare, a loop of fork, exec and wait in Go, of the same run.
+// BenchmarkCrashToRestart measures the time from kill -9 to the first instruction of the next process. Compare its
+// median with that of "bare" in the same run, which is a loop of fork, exec and wait in Go.
 func BenchmarkCrashToRestart(b *testing.B) {
 	b.Run("bare", benchBare)
 	b.Run("plain", func(b *testing.B) { benchKeeper(b, false, func(*keeper.Start) {}) })
@@ -32,7 +32,7 @@ func BenchmarkCrashToRestart(b *testing.B) {
 	})
 }
 
-// kills measures one restart after the other: next gives the pid that lives, a byte from out says that it does.
+// kills measures consecutive restarts. next returns the PID of the new process, and a byte on out shows that it runs.
 func kills(b *testing.B, out *os.File, next func(last int) int) {
 	b.Helper()
 	var one [1]byte
@@ -119,12 +119,12 @@ func benchKeeper(b *testing.B, cgroup bool, change func(*keeper.Start)) {
 	out := fifo(b, keeper.LogPath(r.logs, "main"))
 	s := r.shell("a", "")
 	s.Argv = []string{benchtest.Writer(b)}
-	s.BackoffFirst, s.BackoffMax = 1, 1 // so that it needs no second of life before each death
+	s.BackoffFirst, s.BackoffMax = 1, 1 // so that each restart is immediate, however short the uptime
 	change(&s)
 	if err := r.Start(b.Context(), s); err != nil {
 		b.Fatal(err)
 	}
 	kills(b, out, func(last int) int {
-		return r.see("a", "the next life", func(s keeper.Status) bool { return s.PID != 0 && s.PID != last }).PID
+		return r.see("a", "the next execution", func(s keeper.Status) bool { return s.PID != 0 && s.PID != last }).PID
 	})
 }

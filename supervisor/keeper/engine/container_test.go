@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// contained is a keeper with the capabilities that Docker leaves to root.
+// contained starts a keeper with only the capabilities that root has in a Docker container.
 func contained(t *testing.T) *fixture {
 	t.Helper()
 	needRoot(t)
@@ -33,7 +33,7 @@ func contained(t *testing.T) *fixture {
 	return startedAs(t, binary)
 }
 
-func TestContainersRootRunsMembers(t *testing.T) {
+func TestKeeperRunsInAContainer(t *testing.T) {
 	t.Parallel()
 	r := contained(t)
 	host, err := os.Hostname()
@@ -51,19 +51,19 @@ func TestContainersRootRunsMembers(t *testing.T) {
 	r.mustStart(s)
 	r.logHas("up")
 	if got := r.log(keeper.LogOptions{}); got != host+"\nup\n" {
-		t.Errorf("the member says %q", got)
+		t.Errorf("the member printed %q, want the host's name and no line of its own hosts file", got)
 	}
 	if got := r.mustExec(session("/bin/sh", "-c", "id -u"), ""); got.out != "65534\n" {
-		t.Errorf("a command in it says %+v", got)
+		t.Errorf("a session printed %+v, want user 65534", got)
 	}
 
 	s.Member = "default/web-1"
 	s.Mounts[0].IfPossible = false
 	if err := r.Start(t.Context(), s); !errors.Is(err, unix.EPERM) || !strings.Contains(err.Error(), "CAP_SYS_ADMIN") {
-		t.Errorf("with a mount that it can't do without: %v", err)
+		t.Errorf("Start with a required mount: got %v, want EPERM that names CAP_SYS_ADMIN", err)
 	}
 	s.Mounts, s.Isolated = nil, true
 	if err := r.Start(t.Context(), s); !errors.Is(err, unix.EPERM) || !strings.Contains(err.Error(), "CAP_SYS_ADMIN") {
-		t.Errorf("isolated: %v", err)
+		t.Errorf("Start of an isolated member: got %v, want EPERM that names CAP_SYS_ADMIN", err)
 	}
 }

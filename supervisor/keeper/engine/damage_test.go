@@ -17,9 +17,9 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// TestDamagedAnyhow: records and lives cut short at any byte, and with bytes turned. No member is killed, none started
-// twice, and a damaged life alone loses nothing: the lock leads to the process.
-func TestDamagedAnyhow(t *testing.T) {
+// Records and exec records are truncated or corrupted at random. No member is killed or started twice. If only the exec
+// record is damaged, the process is still adopted, because the lock leads to it.
+func TestRandomlyDamagedRecords(t *testing.T) {
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -43,16 +43,16 @@ func TestDamagedAnyhow(t *testing.T) {
 			}
 			return b
 		}
-		harmed := map[string]bool{} // whose record can't be believed
+		harmed := map[string]bool{} // the members whose record is damaged
 		for i := range members {
 			ext := []string{".json", ".life"}[i%2]
 			path := filepath.Join(r.dir, "records", name(i)+"@main"+ext)
 			b := whole(path)
 			line := strings.IndexByte(string(b), '\n')
 			switch (i / 2) % 4 {
-			case 0: // cut within the line
+			case 0: // truncate the line
 				b = b[:rnd.IntN(line+1)]
-			case 1: // a byte turned into another that JSON takes as well
+			case 1: // change a digit, so that the JSON stays valid
 				for {
 					at := rnd.IntN(line)
 					if c := b[at]; c >= '0' && c <= '9' {
@@ -64,7 +64,7 @@ func TestDamagedAnyhow(t *testing.T) {
 				for range 1 + rnd.IntN(8) {
 					b[rnd.IntN(line)] ^= byte(1 + rnd.IntN(255))
 				}
-			case 3: // a newer keeper's, or another member's
+			case 3: // substitute the file of a newer keeper or of another member
 				if ext == ".json" && rnd.IntN(2) == 0 {
 					b = whole(filepath.Join(r.dir, "records", name((i+2)%members)+"@main"+ext))
 				} else {
@@ -81,42 +81,42 @@ func TestDamagedAnyhow(t *testing.T) {
 			m := name(i)
 			if !harmed[m] {
 				if got := r.seeState(m, keeper.Running); got.PID != pids[m] || !got.Adopted {
-					t.Errorf("%s, life damaged (case %d): got %+v, want process %d adopted", m, (i/2)%4, got, pids[m])
+					t.Errorf("%s, exec record damaged (case %d): got %+v, want process %d adopted", m, (i/2)%4, got, pids[m])
 				}
 				continue
 			}
 			got := r.seeState(m, keeper.Failed)
 			if !strings.Contains(got.Message, "cannot read the process record") {
-				t.Errorf("%s, record damaged (case %d): got %+v", m, (i/2)%4, got)
+				t.Errorf("%s, record damaged (case %d): got %+v, want a message about the unreadable record", m, (i/2)%4, got)
 			}
 			s := r.shell(m, "while :; do sleep 1000; done", words[m])
 			s.Epoch = 2
 			if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrBusy) && !errors.Is(err, keeper.ErrLocked) {
-				t.Errorf("%s: start beside it: %v", m, err)
+				t.Errorf("%s: Start while the process runs: got %v, want ErrBusy or ErrLocked", m, err)
 			}
 			if err := r.GiveUp(t.Context(), m, 1); !errors.Is(err, keeper.ErrBusy) {
-				t.Errorf("%s: given up beside it: %v", m, err)
+				t.Errorf("%s: GiveUp while the process runs: got %v, want ErrBusy", m, err)
 			}
 		}
 		run := copiesOf(t, slices.Collect(maps.Values(words))...)
 		for m, pid := range pids {
 			if got := run[words[m]]; len(got) != 1 || got[0] != pid {
-				t.Errorf("%s: %v run, want %d", m, got, pid)
+				t.Errorf("%s: got processes %v, want only %d", m, got, pid)
 			}
-			if harmed[m] && r.cgroup == "" { // nobody stops those
+			if harmed[m] && r.cgroup == "" { // the teardown cannot stop these
 				if err := unix.Kill(-pid, unix.SIGKILL); err != nil {
 					t.Error(err)
 				}
-				eventually(t, "it is given up when it is gone", func() bool { return r.GiveUp(t.Context(), m, 1) == nil })
+				eventually(t, "GiveUp succeeds after the process has exited", func() bool { return r.GiveUp(t.Context(), m, 1) == nil })
 				if err := r.Forget(t.Context(), m, "main"); err != nil {
-					t.Errorf("%s: forgotten when it is gone: %v", m, err)
+					t.Errorf("%s: Forget after the process has exited: %v", m, err)
 				}
 			}
 		}
 	})
 }
 
-// TestDamagedEpochs: what says which epochs were given up is damaged: nothing is started.
+// If the record of a member's abandoned epochs is damaged, the keeper refuses to start the member.
 func TestDamagedEpochs(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -139,27 +139,27 @@ func TestDamagedEpochs(t *testing.T) {
 		s := r.shell("a", "exec sleep 1000")
 		s.Epoch = 9
 		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
-			t.Errorf("started with %q: %v", bad, err)
+			t.Errorf("Start with the epoch file %q: got %v, want ErrStaleEpoch", bad, err)
 		}
 	}
 	r.crash()
-	if err := os.WriteFile(path, []byte(strings.SplitAfter(string(good), "\n")[0]), 0o600); err != nil { // an older keeper's
+	if err := os.WriteFile(path, []byte(strings.SplitAfter(string(good), "\n")[0]), 0o600); err != nil { // without a checksum, as older keepers wrote it
 		t.Fatal(err)
 	}
 	r.up()
 	s := r.shell("a", "exec sleep 1000")
 	if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
-		t.Errorf("started in an epoch given up: %v", err)
+		t.Errorf("Start in an abandoned epoch: got %v, want ErrStaleEpoch", err)
 	}
 	s.Epoch = 8
 	r.mustStart(s)
 }
 
-// TestLockRemoved: the lock's name is removed while it is held, and so is all else that leads to the process.
+// No second copy starts when the lock file is removed while it is held, even if the records are removed too.
 func TestLockRemoved(t *testing.T) {
 	t.Parallel()
 	for name, remove := range map[string][]string{
-		"lock alone": {"locks"}, "lock and life": {"locks", "records/a@main.life"}, "lock and record": {"locks", "records"},
+		"lock only": {"locks"}, "lock and exec record": {"locks", "records/a@main.life"}, "lock and record": {"locks", "records"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -176,14 +176,14 @@ func TestLockRemoved(t *testing.T) {
 				r.up()
 				s.Epoch = 2
 				if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrBusy) && !errors.Is(err, keeper.ErrLocked) {
-					t.Errorf("start beside it: %v", err)
+					t.Errorf("Start while the process runs: got %v, want ErrBusy or ErrLocked", err)
 				}
 				err := r.GiveUp(t.Context(), "a", 1, filepath.Join(r.dir, "locks", "a@main.lock"))
 				if !errors.Is(err, keeper.ErrBusy) {
-					t.Errorf("given up beside it: %v", err)
+					t.Errorf("GiveUp while the process runs: got %v, want ErrBusy", err)
 				}
 				if got := copies(t, word); len(got) != 1 || got[0] != st.PID {
-					t.Errorf("%v run, want %d", got, st.PID)
+					t.Errorf("got processes %v, want only %d", got, st.PID)
 				}
 				if _, err := os.Stat(filepath.Join(r.dir, "records", "a@main.json")); err == nil {
 					if got := r.seeState("a", keeper.Running); got.PID != st.PID {
@@ -192,12 +192,12 @@ func TestLockRemoved(t *testing.T) {
 					return
 				}
 				if !strings.Contains(fmt.Sprint(err), fmt.Sprint(st.PID)) {
-					t.Errorf("whom it waits for is not told: %v", err)
+					t.Errorf("got %v, want an error that names the running process", err)
 				}
 				if err := unix.Kill(-st.PID, unix.SIGKILL); err != nil {
 					t.Fatal(err)
 				}
-				eventually(t, "a start when it has gone", func() bool { return r.Start(t.Context(), s) == nil })
+				eventually(t, "Start succeeds after the process has exited", func() bool { return r.Start(t.Context(), s) == nil })
 			})
 		})
 	}

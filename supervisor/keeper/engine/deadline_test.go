@@ -11,35 +11,38 @@ import (
 	"supd/supervisor/keeper"
 )
 
-func TestTerm(t *testing.T) {
+func TestLeaseTermLapsesAndExpires(t *testing.T) {
 	const s = time.Second
 	var m leaseTerm
 	m.advance(100 * s)
 	if !m.lapsed || m.lastExpiredLapse != m.lastLapse || m.next() != 0 {
-		t.Fatalf("no lease at all: %+v", m)
+		t.Fatalf("without any lease: got %+v, want an expired term", m)
 	}
 	none := m.lastLapse
 	if err := m.renew(100*s, 110*s, 10*s); err != nil || m.lapsed || m.next() != 110*s-10*s/3 {
-		t.Fatalf("the first: %+v, %v", m, err)
+		t.Fatalf("after the first renewal: got %+v, %v, want a valid term that lapses with a third left", m, err)
 	}
 	for name, c := range map[string]struct{ deadline, length time.Duration }{
-		"later than it can be": {120*s + 1, 10 * s}, "no length": {105 * s, 0}, "a second": {101 * s, s},
-		"backwards": {105 * s, -10 * s}, "for ever": {1 << 62, 1 << 62},
+		"more time left than the length": {120*s + 1, 10 * s},
+		"zero length":                    {105 * s, 0},
+		"length of one second":           {101 * s, s},
+		"negative length":                {105 * s, -10 * s},
+		"excessive length":               {1 << 62, 1 << 62},
 	} {
 		before := m
 		if err := m.renew(110*s-10*s/3-1, c.deadline, c.length); !errors.Is(err, keeper.ErrInvalid) || m != before {
-			t.Errorf("%s: %v, %+v", name, err, m)
+			t.Errorf("%s: got %v, %+v, want ErrInvalid and an unchanged term", name, err, m)
 		}
 	}
 	if err := m.renew(101*s, 105*s, 10*s); err != nil || m.deadline != 110*s {
-		t.Errorf("late news: %+v, %v", m, err)
+		t.Errorf("after a delayed renewal: got %+v, %v, want the deadline unchanged", m, err)
 	}
 	if err := m.renew(102*s, 109*s, 20*s); err != nil || m.length != 10*s {
-		t.Errorf("late news of another length: %+v, %v", m, err)
+		t.Errorf("after a delayed renewal with a longer length: got %+v, %v, want the length unchanged", m, err)
 	}
 	m.advance(110*s - 10*s/3 - 1)
 	if m.lapsed {
-		t.Error("lapsed with more than a third left")
+		t.Error("the lease lapsed with more than a third left")
 	}
 	shorter := leaseTerm{}
 	for now := 100 * s; now < 300*s; now += s { // renewed each second, once with 90 s, then with 9 s
@@ -48,45 +51,45 @@ func TestTerm(t *testing.T) {
 			length = 90 * s
 		}
 		if err := shorter.renew(now, now+length, length); err != nil || shorter.lapsed || shorter.lastLapse != 100*s {
-			t.Fatalf("a shorter lease, at %s: %+v, %v", now, shorter, err)
+			t.Fatalf("after the change to a shorter lease, at %s: got %+v, %v, want no lapse", now, shorter, err)
 		}
 	}
 	m.advance(110*s - 10*s/3)
 	if !m.lapsed || m.lastLapse <= none || m.lastExpiredLapse >= m.lastLapse || m.next() != 109*s {
-		t.Errorf("with a third left: %+v", m)
+		t.Errorf("with a third left: got %+v, want a term that has lapsed but not expired", m)
 	}
 	lapse := m.lastLapse
 	if err := m.renew(108*s, 118*s, 10*s); err != nil || m.lapsed || m.lastLapse != lapse || m.lastExpiredLapse >= lapse {
-		t.Errorf("renewed after a lapse: %+v, %v", m, err)
+		t.Errorf("renewed after a lapse: got %+v, %v, want a valid term that remembers the lapse", m, err)
 	}
-	// Not seen before the next renewal: the keeper was stopped, or the host slept.
+	// The keeper does not notice the expiry before the next renewal, as when it was stopped or the host was suspended.
 	if err := m.renew(300*s, 310*s, 10*s); err != nil || m.lapsed || m.lastLapse <= lapse || m.lastExpiredLapse != m.lastLapse {
-		t.Errorf("renewed after its end: %+v, %v", m, err)
+		t.Errorf("renewed after the expiry: got %+v, %v, want a valid term that remembers the expiry", m, err)
 	}
 	if err := m.renew(302*s, 310*s+1, 20*s); err != nil {
 		t.Error(err)
 	}
 	m.advance(310*s + 1 - s)
 	if m.lastExpiredLapse != m.lastLapse {
-		t.Errorf("a second before its end: %+v", m)
+		t.Errorf("one second before the deadline: got %+v, want an expired term", m)
 	}
-	// A lapse at the very instant of another is another.
+	// Two lapses at the same instant are still distinct.
 	was := m.lastLapse
 	m.lapsed = false
 	m.deadline = 0
 	m.advance(was)
 	if m.lastLapse <= was {
-		t.Errorf("got %+v, want a lapse of its own", m)
+		t.Errorf("got %+v, want a new lapse", m)
 	}
 }
 
-// testClock is a CLOCK_BOOTTIME of the test's own.
+// testClock is a fake CLOCK_BOOTTIME.
 type testClock struct{ now time.Duration }
 
 func (c *testClock) read() time.Duration { return c.now }
 
-// TestLeaseIsRead: the deadline is the host's time since boot, whatever the date is.
-func TestLeaseIsRead(t *testing.T) {
+// The next keeper reads the saved deadline, which is a time since boot and independent of the date.
+func TestSavedLeaseIsRead(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "lease.json")
 	clock := &testClock{now: time.Hour}
@@ -102,67 +105,67 @@ func TestLeaseIsRead(t *testing.T) {
 	l := open("b1")
 	p := &process{keeper: k, key: key{"a", "main"}}
 	if err := l.join(p, 0); !errors.Is(err, keeper.ErrNoLease) {
-		t.Fatalf("without a lease: %v", err)
+		t.Fatalf("join without a lease: got %v, want ErrNoLease", err)
 	}
 	w := keeper.Lease{Boot: "b1", Deadline: clock.now + 10*time.Second, Length: 10 * time.Second}
 	if err := l.renew(w); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("written though nobody lives by it: %v", err)
+		t.Errorf("the lease was saved although nothing is fenced: %v", err)
 	}
 	if err := l.join(p, 0); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.renew(keeper.Lease{Boot: "b2", Deadline: clock.now + 10*time.Second, Length: 10 * time.Second}); !errors.Is(err, keeper.ErrInvalid) {
-		t.Errorf("of another boot: %v", err)
+		t.Errorf("renewal from another boot: got %v, want ErrInvalid", err)
 	}
 
-	// The next keeper, in time.
+	// The next keeper starts while the lease is valid.
 	clock.now += 2 * time.Second
 	next := open("b1")
 	next.adopt(p)
 	if stop, kill := next.dueFor(p); stop || kill {
-		t.Errorf("in time: stop %v, kill %v", stop, kill)
+		t.Errorf("with a valid lease: got stop %v, kill %v, want neither", stop, kill)
 	}
 	if err := next.join(p, clock.now-1); !errors.Is(err, keeper.ErrNoLease) {
-		t.Errorf("decided under the keeper before: %v", err)
+		t.Errorf("join that was decided before this keeper started: got %v, want ErrNoLease", err)
 	}
 	clock.now += 5 * time.Second
 	if stop, kill := next.dueFor(p); !stop || kill {
-		t.Errorf("with less than a third left: stop %v, kill %v", stop, kill)
+		t.Errorf("with less than a third left: got stop %v, kill %v, want only the stop", stop, kill)
 	}
-	// One after that, too late; and in another boot.
+	// Another keeper starts after the lease has expired, or in another boot.
 	for boot, deadline := range map[string]time.Duration{"b1": 2 * time.Second, "b2": 0} {
 		clock.now = w.Deadline - time.Second + deadline
 		late := open(boot)
 		late.adopt(p)
 		if stop, kill := late.dueFor(p); !stop || !kill {
-			t.Errorf("boot %s: stop %v, kill %v", boot, stop, kill)
+			t.Errorf("boot %s: got stop %v, kill %v, want both", boot, stop, kill)
 		}
-		// Renewed only when what is dead is known to be.
+		// The lease is renewed only after the process is killed and its stop is saved.
 		again := keeper.Lease{Boot: boot, Deadline: clock.now + 10*time.Second, Length: 10 * time.Second}
 		if err := late.renew(again); !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("boot %s, before the kill: %v", boot, err)
+			t.Errorf("boot %s, renewal before the kill: got %v, want ErrBusy", boot, err)
 		}
 		if v := late.takeDue(); len(v.kill) != 1 || len(v.stop) != 1 {
-			t.Errorf("boot %s: %+v", boot, v)
+			t.Errorf("boot %s: got %+v, want one kill and one stop", boot, v)
 		}
 		if v := late.takeDue(); len(v.kill) != 0 || len(v.stop) != 0 {
-			t.Errorf("boot %s, a second look: %+v", boot, v)
+			t.Errorf("boot %s, second call of takeDue: got %+v, want no actions", boot, v)
 		}
 		if err := late.renew(again); !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("boot %s, before the note: %v", boot, err)
+			t.Errorf("boot %s, renewal before the stop is saved: got %v, want ErrBusy", boot, err)
 		}
 		late.markStopSaved(p)
 		if err := late.renew(again); err != nil {
 			t.Errorf("boot %s: %v", boot, err)
 		}
 		if stop, kill := late.dueFor(p); !stop || !kill {
-			t.Errorf("boot %s, renewed: stop %v, kill %v", boot, stop, kill)
+			t.Errorf("boot %s, after the renewal: got stop %v, kill %v, want both", boot, stop, kill)
 		}
 	}
-	// Damaged, or of a deadline that there can't be.
+	// A file that is damaged or has an impossible deadline counts as an expired lease.
 	for _, text := range []string{"", "{", `{"version":9,"boot":"b1"}` + "\n", `{"version":1,"boot":"b1","deadline":99999999999999999,"length":10000000000}` + "\n"} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -170,7 +173,7 @@ func TestLeaseIsRead(t *testing.T) {
 		l := open("b1")
 		l.adopt(p)
 		if _, kill := l.dueFor(p); !kill {
-			t.Errorf("%q is taken for a lease", text)
+			t.Errorf("%q was accepted as a valid lease", text)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // startAmbiguousDaemon starts member "a" without cgroups. Its main process daemonizes a helper after its sidecar has
-// started, so the keeper cannot tell whose the helper is.
+// started, so the keeper cannot determine which of the two owns the helper.
 func startAmbiguousDaemon(t *testing.T) (r *fixture, sidecar, helper int) {
 	t.Helper()
 	r = newFixture(t, "")

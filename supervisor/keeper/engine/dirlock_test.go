@@ -15,11 +15,11 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// fresh is a client with a connection of its own.
+// fresh returns a client with a new connection.
 func (r *fixture) fresh() *keeper.Client { return keeper.Dial(filepath.Join(r.dir, "keeper.sock")) }
 
-// answersAnew waits until the running keeper takes new connections.
-func (r *fixture) answersAnew() {
+// awaitNewConnection waits until the running keeper accepts new connections.
+func (r *fixture) awaitNewConnection() {
 	r.t.Helper()
 	eventually(r.t, "the same keeper answers on a new connection", func() bool {
 		c := r.fresh()
@@ -28,7 +28,7 @@ func (r *fixture) answersAnew() {
 	})
 }
 
-// secondKeeper tells how one ends that is started beside the first.
+// secondKeeper starts another keeper on the same directory, and returns its output and exit status.
 func (r *fixture) secondKeeper() (string, error) {
 	c := exec.Command("/proc/self/exe", "run", "--dir", r.dir)
 	var out bytes.Buffer
@@ -51,9 +51,9 @@ func tree(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// TestHomeTidiedUp: somebody removes what the keeper has in its directory, all or a part of it, while it runs. It goes
-// on, can be reached, lets no second one in, and a kill -9 after that loses nothing.
-func TestHomeTidiedUp(t *testing.T) {
+// A user removes some or all files from the directory of a running keeper. The keeper recreates them, stays reachable
+// and keeps a second keeper out. A later kill -9 loses nothing.
+func TestRemovedFilesAreRecreated(t *testing.T) {
 	t.Parallel()
 	for name, remove := range map[string]func(dir string) error{
 		"socket": func(dir string) error { return os.Remove(filepath.Join(dir, "keeper.sock")) },
@@ -67,7 +67,7 @@ func TestHomeTidiedUp(t *testing.T) {
 			return errors.Join(os.Remove(filepath.Join(dir, "records", "a@main.json")), os.Remove(filepath.Join(dir, "epochs", "b.json")))
 		},
 		"all": func(dir string) (err error) {
-			for range 100 { // the keeper makes anew what was removed, meanwhile too
+			for range 100 { // the keeper recreates files while RemoveAll runs
 				if err = os.RemoveAll(dir); err == nil {
 					return nil
 				}
@@ -89,12 +89,12 @@ func TestHomeTidiedUp(t *testing.T) {
 			if err := remove(r.dir); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "all is there again", func() bool {
+			eventually(t, "all files are recreated", func() bool {
 				return strings.Join(tree(t, r.dir), " ") == strings.Join(want, " ")
 			})
-			r.answersAnew()
+			r.awaitNewConnection()
 			if out, err := r.secondKeeper(); err == nil || !strings.Contains(out, "another keeper is using") {
-				t.Errorf("a second keeper: %v: %s", err, out)
+				t.Errorf("a second keeper: got %v: %s, want it to be refused", err, out)
 			}
 			r.crash()
 			r.up()
@@ -104,15 +104,15 @@ func TestHomeTidiedUp(t *testing.T) {
 			b := r.shell("b", "exec sleep 1000")
 			b.Epoch = 3
 			if err := r.Start(t.Context(), b); !errors.Is(err, keeper.ErrStaleEpoch) {
-				t.Errorf("a start in an epoch given up: %v", err)
+				t.Errorf("Start in an abandoned epoch: got %v, want ErrStaleEpoch", err)
 			}
 		})
 	}
 }
 
-// TestSuperseded: a second keeper has taken the directory while the first stood still. The first starts nothing more
-// and ends; its members run on.
-func TestSuperseded(t *testing.T) {
+// A second keeper takes over the directory while the first is stopped. The first keeper then exits with an error, and
+// its members keep running.
+func TestSupersededKeeperExits(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		word := uniqueWord()
@@ -129,33 +129,33 @@ func TestSuperseded(t *testing.T) {
 		if err := r.Close(); err != nil {
 			t.Fatal(err)
 		}
-		r.Client, r.out = r.fresh(), new(bytes.Buffer) // the first one writes to the other
+		r.Client, r.out = r.fresh(), new(bytes.Buffer) // the first keeper still writes to the old buffer
 		r.up()
 		if err := first.Process.Signal(unix.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
 		if err := first.Wait(); err == nil {
-			t.Error("the first keeper ended well")
+			t.Error("the first keeper exited with status 0, want an error")
 		}
 		if !alive(st.PID) {
-			t.Error("the member died with it")
+			t.Error("the member died with the first keeper")
 		}
 		if _, err := os.Stat(filepath.Join(r.dir, "keeper.sock")); err != nil {
-			t.Errorf("the second keeper's socket: %v", err)
+			t.Errorf("the second keeper's socket is missing: %v", err)
 		}
 		s.Epoch = 2
 		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrBusy) && !errors.Is(err, keeper.ErrLocked) {
-			t.Errorf("a start beside it: %v", err)
+			t.Errorf("Start while the process runs: got %v, want ErrBusy or ErrLocked", err)
 		}
 		if err := r.GiveUp(t.Context(), "a", 1, s.Lock); !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("giving up beside it: %v", err)
+			t.Errorf("GiveUp while the process runs: got %v, want ErrBusy", err)
 		}
 		if got := copies(t, word); len(got) != 1 {
-			t.Errorf("%v run", got)
+			t.Errorf("got processes %v, want one", got)
 		}
-		if err := unix.Kill(-st.PID, unix.SIGKILL); err != nil { // its shell has a child
+		if err := unix.Kill(-st.PID, unix.SIGKILL); err != nil { // kill the whole group, because the shell has a child
 			t.Fatal(err)
 		}
-		eventually(t, "a start when it has gone", func() bool { return r.Start(t.Context(), s) == nil })
+		eventually(t, "Start succeeds after the process has exited", func() bool { return r.Start(t.Context(), s) == nil })
 	})
 }

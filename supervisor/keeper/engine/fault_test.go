@@ -40,12 +40,12 @@ func kill9(t testing.TB, pid int) {
 	if err := unix.Kill(pid, unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it is dead", func() bool { return !alive(pid) })
+	eventually(t, "the process is dead", func() bool { return !alive(pid) })
 }
 
-// TestFrozen: a cgroup that somebody has frozen hinders no stop and no restart, and one above does not make the keeper
-// hang.
-func TestFrozen(t *testing.T) {
+// A member whose cgroup is frozen can still be stopped and restarted. A frozen parent cgroup delays starts, but does
+// not make the keeper hang.
+func TestFrozenCgroup(t *testing.T) {
 	t.Parallel()
 	r := newCgroupFixture(t)
 	s := r.shell("a", "exec sleep 1000")
@@ -54,11 +54,11 @@ func TestFrozen(t *testing.T) {
 	dir := r.cgroupDir("a")
 	put(t, filepath.Join(dir, "cgroup.freeze"), "1")
 	if _, err := r.tryExec(keeper.Session{Member: "a", Process: "main", Argv: []string{"/bin/true"}}, ""); err == nil || !strings.Contains(err.Error(), "frozen") {
-		t.Errorf("a command beside it: %v", err)
+		t.Errorf("a session in the frozen cgroup: got %v, want an error that says frozen", err)
 	}
 	run := keeper.Run{Member: "a", Process: "main", Exec: keeper.Exec{Argv: []string{"/bin/true"}, Umask: -1}, Timeout: time.Second}
 	if _, err := r.Run(t.Context(), run); err == nil || !strings.Contains(err.Error(), "frozen") {
-		t.Errorf("a run beside it: %v", err)
+		t.Errorf("a Run in the frozen cgroup: got %v, want an error that says frozen", err)
 	}
 	kill9(t, st.PID)
 	r.see("a", "a restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
@@ -75,20 +75,20 @@ func TestFrozen(t *testing.T) {
 	thaw := func() { put(t, filepath.Join(root, "cgroup.freeze"), "0") }
 	t.Cleanup(thaw)
 	kill9(t, st.PID)
-	r.see("a", "why it is not restarted", func(s keeper.Status) bool { return strings.Contains(s.Message, root+" is frozen") })
+	r.see("a", "a message about the frozen cgroup", func(s keeper.Status) bool { return strings.Contains(s.Message, root+" is frozen") })
 	if err := r.Start(t.Context(), r.shell("b", "exec sleep 1000")); !errors.Is(err, keeper.ErrBusy) || !strings.Contains(err.Error(), "frozen") {
-		t.Errorf("a start below: %v", err)
+		t.Errorf("Start below the frozen cgroup: got %v, want ErrBusy that says frozen", err)
 	}
 	r.crash()
-	r.up() // it tries its own forks at first
+	r.up() // a new keeper first tests a fork into a cgroup, which must not hang
 	thaw()
 	r.resume(t, "a")
 	r.seeState("a", keeper.Running)
 }
 
-// TestCgroupsElsewhere: the keeper is started with another place for cgroups than before. What it adopts is where it
-// was.
-func TestCgroupsElsewhere(t *testing.T) {
+// The next keeper uses another cgroup root than the previous one, or none. It still finds and kills all processes of an
+// adopted member in their original place.
+func TestCgroupRootChanges(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
 	const script = `(exec 731>&-; exec setsid sh -c 'echo up; while :; do sleep 1000; done' "$1") & while :; do sleep 1000; done`
@@ -103,11 +103,11 @@ func TestCgroupsElsewhere(t *testing.T) {
 				}
 				word := uniqueWord()
 				text := script
-				if name != "another" { // without the lock nothing would lead to it
+				if name != "another" { // in these cases only the lock leads to the child
 					text = strings.Replace(script, "exec 731>&-; ", "", 1)
 				}
 				s := r.shell("a", text, word)
-				s.Argv[0], s.StopTimeout = "/bin/bash", 300*time.Millisecond // a plain sh closes no such descriptor
+				s.Argv[0], s.StopTimeout = "/bin/bash", 300*time.Millisecond // plain sh cannot close a descriptor with such a high number
 				st := r.mustStart(s)
 				r.logHas("up")
 				r.crash()
@@ -147,7 +147,7 @@ func TestCgroupsElsewhere(t *testing.T) {
 				}
 				for _, pid := range old {
 					if alive(pid) {
-						t.Errorf("process %d of the life before is left", pid)
+						t.Errorf("process %d of the previous execution still runs", pid)
 					}
 				}
 			})
@@ -155,8 +155,8 @@ func TestCgroupsElsewhere(t *testing.T) {
 	}
 }
 
-// TestStrangersGroup: where there are no cgroups, strangers in a group of the dead process's number are not signalled.
-func TestStrangersGroup(t *testing.T) {
+// Without cgroups, the keeper does not signal unrelated processes whose group ID equals the PID of the dead process.
+func TestUnrelatedGroupIsSpared(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
 	st := r.mustStart(r.shell("a", "exec sleep 1000"))
@@ -179,24 +179,24 @@ func TestStrangersGroup(t *testing.T) {
 	})
 	edit(t, filepath.Join(r.dir, "records", "a@main.life"), func(m map[string]any) { m["pid"], m["ticks"] = c.Process.Pid, 1 })
 	r.up()
-	r.see("a", "what it waits for", func(s keeper.Status) bool {
+	r.see("a", "a message that names the unrelated process", func(s keeper.Status) bool {
 		return strings.Contains(s.Message, fmt.Sprintf("may belong to the member's process group are still running (PID %d)", other))
 	})
 	if err := r.Stop(t.Context(), "a", "main"); err != nil {
 		t.Fatal(err)
 	}
-	r.see("a", "what its stop waits for", func(s keeper.Status) bool {
+	r.see("a", "a stop that waits for the unrelated process", func(s keeper.Status) bool {
 		return s.State == keeper.Stopping && strings.Contains(s.Message, "may belong to the member's process group")
 	})
 	if !alive(other) {
-		t.Fatal("the stranger was killed")
+		t.Fatal("the unrelated process was killed")
 	}
 	kill9(t, other)
 	r.seeState("a", keeper.Stopped)
 }
 
-// TestRebootedToTheSameNumbers: after a boot a stranger has the very pid and start time of the record.
-func TestRebootedToTheSameNumbers(t *testing.T) {
+// After a reboot, an unrelated process with exactly the recorded PID and start time is neither adopted nor killed.
+func TestSamePIDAfterReboot(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		st := r.mustStart(r.shell("a", "exec sleep 1000"))
@@ -219,16 +219,16 @@ func TestRebootedToTheSameNumbers(t *testing.T) {
 				}
 			})
 		}
-		for range 2 { // the second has the first one's word only
+		for range 2 { // the second keeper sees only the files that the first has left
 			r.up()
 			if got := r.seeState("a", keeper.Stopped); got.Message != "host rebooted" || got.PID != 0 {
-				t.Errorf("got %+v", got)
+				t.Errorf("got %+v, want no PID and the message about the reboot", got)
 			}
 			if err := errors.Join(r.Stop(t.Context(), "a", "main"), r.GiveUp(t.Context(), "a", 1)); err != nil {
 				t.Error(err)
 			}
 			if err := r.Signal(t.Context(), "a", "main", "TERM"); !errors.Is(err, keeper.ErrNotFound) {
-				t.Errorf("a signal: %v", err)
+				t.Errorf("Signal: got %v, want ErrNotFound", err)
 			}
 			r.crash()
 		}
@@ -237,13 +237,12 @@ func TestRebootedToTheSameNumbers(t *testing.T) {
 		s.Epoch = 2
 		r.mustStart(s)
 		if !alive(other.Process.Pid) {
-			t.Error("the stranger was killed")
+			t.Error("the unrelated process was killed")
 		}
 	})
 }
 
-// initChild is a host's init as it should be: it starts a keeper, and at once reaps every process that has lost its
-// parent.
+// initChild acts as a well-behaved init: it starts a keeper and immediately reaps every orphan.
 func initChild() int {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -267,7 +266,7 @@ func initChild() int {
 	}
 }
 
-// upBelowInit replaces the keeper by one whose orphans are reaped at once. crash kills the new one.
+// upBelowInit replaces the keeper with one whose orphans are reaped immediately. crash kills the new keeper.
 func (r *fixture) upBelowInit() (crash func()) {
 	r.t.Helper()
 	r.crash()
@@ -279,18 +278,18 @@ func (r *fixture) upBelowInit() (crash func()) {
 		pid = i.PID
 		return err == nil
 	})
-	r.t.Cleanup(func() { // the fixture's keeper has no children of init's then
+	r.t.Cleanup(func() { // by then, none of the keeper's processes is a child of init
 		_ = init.Process.Kill()
 		_ = init.Wait()
 	})
 	return func() {
 		kill9(r.t, pid)
-		r.out = new(bytes.Buffer) // init still has the other
+		r.out = new(bytes.Buffer) // init still writes to the old buffer
 		eventually(r.t, "it is reaped, with all its threads", func() bool { return errors.Is(unix.Kill(pid, 0), unix.ESRCH) })
 	}
 }
 
-// knowsExit reports whether the kernel says how a process ended that isn't one's child (Linux 6.15).
+// knowsExit reports whether the kernel provides the exit status of processes other than children (Linux 6.15).
 func knowsExit(t *testing.T) bool {
 	t.Helper()
 	var u unix.Utsname
@@ -304,8 +303,8 @@ func knowsExit(t *testing.T) bool {
 	return major > 6 || (major == 6 && minor >= 15)
 }
 
-// TestAdoptedObeys: all that can be done to a process of the keeper's own can be done to an adopted one.
-func TestAdoptedObeys(t *testing.T) {
+// An adopted process supports the same operations as one that the keeper started itself.
+func TestAdoptedIsControllable(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		crash := r.upBelowInit()
@@ -334,7 +333,7 @@ while :; do sleep 0.01; done`)
 			seen += string(b[:n])
 		}
 		if e, err := r.tryExec(keeper.Session{Member: "a", Process: "main", Argv: []string{"/bin/sh", "-c", "echo beside; exit 3"}}, ""); err != nil || e.Code != 3 || e.out != "beside\n" {
-			t.Errorf("a command beside it: %+v, %v", e, err)
+			t.Errorf("session: got %+v, %v, want status 3 and its output", e, err)
 		}
 		if err := r.Restart(t.Context(), "a", "main", 5*time.Second, "asked"); err != nil {
 			t.Fatal(err)
@@ -350,13 +349,13 @@ while :; do sleep 0.01; done`)
 		defer l.Close()
 		b := make([]byte, 1<<16)
 		if n, _ := l.Read(b); !strings.Contains(string(b[:n]), "bye\n") {
-			t.Errorf("log is %q, want the child's good-bye in it", b[:n])
+			t.Errorf("log is %q, want it to contain the child's bye", b[:n])
 		}
 	})
 }
 
-// TestAbsurdTimes: the clock was set by years, or the life is nonsense: no long pause, no life that begins in the
-// future.
+// The exec record has absurd values, as after the clock was set by years. They cause neither a long pause nor a start
+// time in the future.
 func TestAbsurdTimes(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -383,7 +382,7 @@ func TestAbsurdTimes(t *testing.T) {
 			}
 			got := r.seeState(m, keeper.Running)
 			if got.StartedAt.After(time.Now()) || (lives && got.PID != st.PID) || (!lives && got.Restarts != 1) {
-				t.Errorf("%s: got %+v", m, got)
+				t.Errorf("%s: got %+v, want a past start time and the process adopted or restarted once", m, got)
 			}
 			for n := got.Restarts + 1; n < got.Restarts+3; n++ {
 				kill9(t, r.seeState(m, keeper.Running).PID)
@@ -393,8 +392,7 @@ func TestAbsurdTimes(t *testing.T) {
 	}
 }
 
-// TestFullDisk: the keeper's directory takes nothing more, or is read-only. What runs is kept and can be stopped, for
-// good.
+// When the keeper's disk is full or read-only, running processes are still supervised and can be stopped permanently.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
@@ -430,7 +428,7 @@ func TestFullDisk(t *testing.T) {
 			b := r.shell("b", "exec sleep 1000")
 			b.Lock = filepath.Join(t.TempDir(), "lock")
 			if err := r.Start(t.Context(), b); err == nil || !strings.Contains(err.Error(), "cannot write the record of process main of b") {
-				t.Errorf("a start: %v", err)
+				t.Errorf("Start: got %v, want an error about writing the record", err)
 			}
 			kill9(t, st.PID)
 			st = r.see("a", "a restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
@@ -449,7 +447,7 @@ func TestFullDisk(t *testing.T) {
 				r.crash()
 				r.up()
 				if got := r.seeState("a", keeper.Stopped); got.Restarts != 1 {
-					t.Errorf("got %+v, want it stopped still", got)
+					t.Errorf("got %+v, want it to stay stopped", got)
 				}
 			}
 			repair()
@@ -459,8 +457,8 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// TestKeeperKilledAtAnyMoment kills the keeper at a random moment after each request. However that was cut short, there
-// is at most one copy, a start can be asked for again, and what was given up stays so.
+// The keeper is killed at random moments during requests. At most one copy of the member ever runs, a start can be
+// repeated, and an abandoned epoch stays abandoned.
 func TestKeeperKilledAtAnyMoment(t *testing.T) {
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
@@ -490,39 +488,39 @@ func TestKeeperKilledAtAnyMoment(t *testing.T) {
 				done := make(chan error, 1)
 				go func() { done <- ask[what]() }()
 				if rnd.IntN(3) > 0 {
-					<-done // its answer is not the point, what comes after the kill is
+					<-done // only the state after a kill matters, not the response
 					continue
 				}
-				<-time.After(time.Duration(rnd.IntN(6000)) * time.Microsecond) // the moment of the kill, no synchronisation
+				<-time.After(time.Duration(rnd.IntN(6000)) * time.Microsecond) // chooses the moment of the kill, and synchronizes nothing
 				r.crash()
 				<-done
 				if got := copies(t, word); len(got) > 1 {
-					t.Fatalf("round %d, %s: %v run", i, what, got)
+					t.Fatalf("round %d, %s: got processes %v, want at most one", i, what, got)
 				}
 				r.up()
 			}
 			if given == epoch {
 				if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
-					t.Fatalf("round %d: a start in epoch %d, given up: %v", i, epoch, err)
+					t.Fatalf("round %d: Start in the abandoned epoch %d: got %v, want ErrStaleEpoch", i, epoch, err)
 				}
 				epoch++
 				s.Epoch = epoch
 			}
 			if rnd.IntN(2) == 0 {
-				eventually(t, "a start that is asked for again", func() bool {
+				eventually(t, "a repeated start succeeds", func() bool {
 					err := r.Start(t.Context(), s)
-					if errors.Is(err, keeper.ErrStaleEpoch) { // what was cut short was done
+					if errors.Is(err, keeper.ErrStaleEpoch) { // the interrupted GiveUp had taken effect
 						epoch++
 						s.Epoch = epoch
 					}
 					return err == nil
 				})
 				r.seeState("a", keeper.Running)
-				// One that was adopted may have the signal of a restart that was cut short, and be about to die.
+				// An adopted process may have received the signal of an interrupted restart, and be about to exit.
 				eventually(t, "one copy", func() bool {
 					got := copies(t, word)
 					if len(got) > 1 {
-						t.Fatalf("round %d: %v run", i, got)
+						t.Fatalf("round %d: got processes %v, want at most one", i, got)
 					}
 					return len(got) == 1
 				})

@@ -25,7 +25,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// patience is how long tests wait for what must come.
+// patience limits how long a test waits for a condition.
 const patience = waittest.Patience
 
 func TestMain(m *testing.M) {
@@ -39,11 +39,11 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// testChild is what this binary does when a test starts it as something else.
+// testChild runs this binary as one of the helper programs that the tests start.
 func testChild(mode string) int {
 	switch mode {
-	case "whole-life": // a keeper in this process, from New to the end of Run
-		if err := wholeLife(os.Getenv("KEEPER_TEST_DIR")); err != nil {
+	case "in-process": // a keeper in this process, from New to the end of Run
+		if err := runKeeperInProcess(os.Getenv("KEEPER_TEST_DIR")); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
@@ -54,7 +54,7 @@ func testChild(mode string) int {
 		return teller()
 	case "writer":
 		return writerChild()
-	case "stamp": // says when it got to run
+	case "stamp": // prints the time at which it began to run
 		fmt.Println(time.Now().UnixNano())
 		return untilKilled()
 	case "closer":
@@ -69,14 +69,14 @@ func testChild(mode string) int {
 	return 2
 }
 
-// fixture is a keeper in a process of its own.
+// fixture is a keeper that runs in a separate process.
 type fixture struct {
 	t      testing.TB
-	dir    string // the keeper's
+	dir    string // the keeper's directory
 	logs   string
 	cgroup string // name, "" = none
-	soft   int    // the keeper's soft limit of descriptors, 0 = ours
-	binary string // that it is started from
+	soft   int    // the keeper's soft limit of descriptors; 0 = the test's own
+	binary string // the path that the keeper is started from
 	cmd    *exec.Cmd
 	out    *bytes.Buffer
 	*keeper.Client
@@ -84,7 +84,7 @@ type fixture struct {
 
 var fixtures atomic.Int64
 
-// both runs a test with cgroups, where the host lets us, and without.
+// both runs a test without cgroups and, where the host permits it, with cgroups.
 func both(t *testing.T, f func(t *testing.T, r *fixture)) {
 	t.Helper()
 	t.Run("groups", func(t *testing.T) { t.Parallel(); f(t, newFixture(t, "")) })
@@ -128,7 +128,7 @@ func startFixture(t testing.TB, cgroup, binary string) *fixture {
 	return (&fixture{t: t, dir: filepath.Join(dir, "keeper"), logs: filepath.Join(dir, "logs"), cgroup: cgroup, binary: binary}).begin()
 }
 
-// fixtureAt is a fixture whose keeper has a directory given.
+// fixtureAt returns a fixture whose keeper uses the given directories.
 func fixtureAt(t testing.TB, dir, logs string) *fixture {
 	t.Helper()
 	return (&fixture{t: t, dir: dir, logs: logs}).begin()
@@ -204,7 +204,7 @@ func (r *fixture) crash() {
 	_ = r.cmd.Wait() // "signal: killed"
 }
 
-// tearDown stops all members, if need be by a new keeper, and then the keeper.
+// tearDown stops all members and then the keeper. It starts a new keeper for that if the test has killed the last one.
 func (r *fixture) tearDown() {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -213,29 +213,29 @@ func (r *fixture) tearDown() {
 	}
 	tab, err := r.List(ctx, 0)
 	if err != nil {
-		r.t.Errorf("list at the end: %v\n%s", err, r.out)
+		r.t.Errorf("cannot list the processes during teardown: %v\n%s", err, r.out)
 	}
 	for _, s := range tab.Processes {
 		fast := keeper.Settings{StopTimeout: 0}
-		_ = r.Update(ctx, s.Member, s.Process, fast) // a damaged record can't be updated, but stopped
+		_ = r.Update(ctx, s.Member, s.Process, fast) // fails for a damaged record, whose process can still be stopped
 		if err := r.Stop(ctx, s.Member, s.Process); err != nil {
-			r.t.Errorf("stop at the end: %v", err)
+			r.t.Errorf("cannot stop a process during teardown: %v", err)
 		}
 	}
 	for err == nil && !allGone(tab) {
 		tab, err = r.List(ctx, tab.Version)
 	}
 	if err != nil {
-		r.t.Errorf("not all stopped: %v: %+v", err, tab)
+		r.t.Errorf("some processes did not stop during teardown: %v: %+v", err, tab)
 	}
 	if err := errors.Join(r.Close(), r.cmd.Process.Signal(unix.SIGTERM)); err != nil {
 		r.t.Error(err)
 	}
 	if err := r.cmd.Wait(); err != nil {
-		r.t.Errorf("the keeper ended badly: %v", err)
+		r.t.Errorf("the keeper did not exit cleanly: %v", err)
 	}
-	if strings.Contains(r.out.String(), "illegal state transition") { // also of a keeper that the test has killed
-		r.t.Error("a process made an illegal move")
+	if strings.Contains(r.out.String(), "illegal state transition") { // the output includes that of keepers that the test has killed
+		r.t.Error("the keeper logged an illegal state transition")
 	}
 	if r.t.Failed() {
 		r.t.Logf("keeper's log:\n%s", r.out)
@@ -243,11 +243,11 @@ func (r *fixture) tearDown() {
 	if r.cgroup != "" {
 		for _, root := range []string{"/sys/fs/cgroup/unified/supd", "/sys/fs/cgroup/supd"} {
 			if _, err := os.Stat(filepath.Join(root, r.cgroup)); err == nil {
-				r.t.Errorf("its cgroup %s is left in %s", r.cgroup, root)
+				r.t.Errorf("the keeper left its cgroup %s in %s", r.cgroup, root)
 			}
 		}
 		if root := os.Getenv("KEEPER_TEST_CGROUP_ROOT"); root != "" {
-			_ = os.Remove(filepath.Join(root, r.cgroup)) // a delegated one is not the keeper's
+			_ = os.Remove(filepath.Join(root, r.cgroup)) // the keeper does not remove a delegated cgroup
 		}
 	}
 }
@@ -271,12 +271,12 @@ func eventually(t testing.TB, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-late:
-			t.Fatalf("waited in vain: %s", what)
+			t.Fatalf("timed out waiting for this condition: %s", what)
 		}
 	}
 }
 
-// see waits until a process's status is as wanted.
+// see waits until the status of the member's main process satisfies ok.
 func (r *fixture) see(member string, what string, ok func(keeper.Status) bool) keeper.Status {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
@@ -285,7 +285,7 @@ func (r *fixture) see(member string, what string, ok func(keeper.Status) bool) k
 	for after := uint64(0); ; {
 		tab, err := r.List(ctx, after)
 		if err != nil {
-			r.t.Fatalf("%s: waited in vain for %s: %v; last seen %+v\nkeeper's log:\n%s", member, what, err, last, r.out)
+			r.t.Fatalf("%s: timed out waiting for %s: %v; the last status was %+v\nkeeper's log:\n%s", member, what, err, last, r.out)
 		}
 		after = tab.Version
 		s, found := tab.Find(member, "main")
@@ -301,7 +301,7 @@ func (r *fixture) seeState(member string, want keeper.State) keeper.Status {
 	return r.see(member, string(want), func(s keeper.Status) bool { return s.State == want })
 }
 
-// shell is a start of a shell script.
+// shell returns a Start that runs a shell script.
 func (r *fixture) shell(member string, script string, args ...string) keeper.Start {
 	return keeper.Start{
 		Member: member, Process: "main", Epoch: 1,
@@ -322,7 +322,7 @@ func (r *fixture) mustStart(s keeper.Start) keeper.Status {
 	}
 	st, ok := tab.Find(s.Member, s.Process)
 	if !ok {
-		r.t.Fatalf("%s isn't listed", s.Member)
+		r.t.Fatalf("%s is not listed after its start", s.Member)
 	}
 	return st
 }
@@ -357,7 +357,7 @@ func logOf(t testing.TB, dir string, o keeper.LogOptions) string {
 	return string(b)
 }
 
-// alive looks at a process from outside.
+// alive reports whether a process exists and is not a zombie. It asks the kernel, not the keeper.
 func alive(pid int) bool {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
@@ -366,13 +366,13 @@ func alive(pid int) bool {
 	return b[bytes.LastIndexByte(b, ')')+2] != 'Z'
 }
 
-// copies counts the live processes with this word among their arguments.
+// copies returns the live processes that have this word among their arguments.
 func copies(t *testing.T, word string) (pids []int) {
 	t.Helper()
 	return copiesOf(t, word)[word]
 }
 
-// copiesOf is copies for many words, by one look.
+// copiesOf is copies for several words, in one pass over /proc.
 func copiesOf(t *testing.T, words ...string) map[string][]int {
 	t.Helper()
 	found := map[string][]int{}
@@ -397,9 +397,9 @@ func copiesOf(t *testing.T, words ...string) map[string][]int {
 // uniqueWord marks the processes of one test among the host's.
 func uniqueWord() string { return fmt.Sprintf("word-%d-%d", os.Getpid(), fixtures.Add(1)) }
 
-// untilKilled is the end of a child that stays. An empty select would be a deadlock to a runtime without cgo.
+// untilKilled blocks forever. Without cgo, the runtime would report an empty select as a deadlock.
 func untilKilled() int {
 	for {
-		_ = unix.Pause() // any signal ends it
+		_ = unix.Pause() // returns after any signal
 	}
 }

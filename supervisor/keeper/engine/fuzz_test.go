@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// asked is what of a request decides whether a fuzzer may send it.
+// asked holds the fields of a request that decide whether the fuzzer may send it.
 type asked struct {
 	Op      string          `json:"op"`
 	Start   *keeper.Start   `json:"start"`
@@ -23,18 +23,18 @@ type asked struct {
 	Locks   []string        `json:"locks"`
 }
 
-// mayFuzz keeps a fuzzer from running what it made up, or making files wherever it likes: those are real programs and
-// paths.
+// mayFuzz keeps the fuzzer from running generated commands or creating files at generated paths, because the keeper
+// would really do so.
 func mayFuzz(line []byte) bool {
 	var q asked
 	if json.Unmarshal(line, &q) != nil {
-		return true // the keeper can't read it either
+		return true // the keeper cannot parse it either
 	}
 	return q.Op != "upgrade" && q.Op != "tool" && len(q.Locks) == 0 && (q.Start == nil || len(q.Start.Argv) == 0) && (q.Run == nil || len(q.Run.Argv) == 0) &&
 		(q.Session == nil || (len(q.Session.Argv) == 0 && !q.Session.Self))
 }
 
-// FuzzSocket sends a keeper what clients may, and what none would: it answers or hangs up, and goes on.
+// FuzzSocket sends valid and invalid requests. The keeper must respond or close the connection, and keep serving.
 func FuzzSocket(f *testing.F) {
 	f.Add([]byte(`{"op":"hello","protocol":2}` + "\n"))
 	f.Add([]byte(`{"op":"list"}` + "\n" + `{"op":"list","after":1}` + "\n"))
@@ -56,18 +56,18 @@ func FuzzSocket(f *testing.F) {
 		if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
 			t.Fatal(err)
 		}
-		_, _ = c.Write(send) // it may have hung up
+		_, _ = c.Write(send) // the keeper may have closed the connection
 		if err := c.(*net.UnixConn).CloseWrite(); err != nil {
 			t.Fatal(err)
 		}
 		got, err := io.ReadAll(c)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("no end of the answers to %q: %q", send, got)
+			t.Fatalf("the keeper did not close the connection after %q; it sent %q", send, got)
 		}
 		for line := range bytes.Lines(got) {
 			var answer map[string]json.RawMessage
 			if err := json.Unmarshal(line, &answer); err != nil {
-				t.Errorf("to %q it answers %q: %v", send, line, err)
+				t.Errorf("the response to %q is %q, which is not valid JSON: %v", send, line, err)
 			}
 		}
 		if _, err := r.Hello(t.Context()); err != nil {

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// renewWithoutGuard does to the directory what a keeper without a guard does at a renewal.
+// renewWithoutGuard updates lease.json as a keeper without a guard does at a renewal.
 func (r *fixture) renewWithoutGuard(t *testing.T) {
 	t.Helper()
 	edit(t, filepath.Join(r.dir, "lease.json"), func(m map[string]any) { m["deadline"] = int64(sinceBoot(t) + time.Hour) })
@@ -47,7 +47,7 @@ func TestGuardYieldsToAKeeperWithoutOne(t *testing.T) {
 					t.Fatalf("got %+v and processes %v, want pid %d and %d processes", got, copies(t, word), pid, want)
 				}
 				killOrders["guard first"](t, r, onlyGuard(t, r))
-				eventually(t, "all of it is dead", func() bool { return len(copies(t, word)) == 0 })
+				eventually(t, "all of its processes are dead", func() bool { return len(copies(t, word)) == 0 })
 				r.up()
 			})
 		})

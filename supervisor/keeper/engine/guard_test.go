@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// TestFenceWithoutAKeeper: what is fenced ends with the lease though no keeper lives, and what isn't runs on.
+// Fenced processes end with the lease even if no keeper is running. Other processes keep running.
 func TestFenceWithoutAKeeper(t *testing.T) {
 	t.Parallel()
 	for _, how := range []unix.Signal{unix.SIGKILL, unix.SIGTERM} {
@@ -30,10 +30,10 @@ func TestFenceWithoutAKeeper(t *testing.T) {
 				if err := r.cmd.Process.Signal(how); err != nil {
 					t.Fatal(err)
 				}
-				_ = r.cmd.Wait() // of a kill it tells
+				_ = r.cmd.Wait() // returns an error after SIGKILL
 				eventually(t, "all that is fenced is dead", func() bool { return len(copies(t, word)) == 0 })
 				if len(copies(t, other)) == 0 {
-					t.Error("the one that isn't fenced is dead")
+					t.Error("the process that is not fenced was killed")
 				}
 				eventually(t, "the guard has ended", func() bool { return len(guards(t, r)) == 0 })
 				r.up()
@@ -43,7 +43,7 @@ func TestFenceWithoutAKeeper(t *testing.T) {
 	}
 }
 
-// TestStepWithoutAKeeper: so does an init step.
+// A fenced init step ends with the lease even if no keeper is running.
 func TestStepWithoutAKeeper(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -57,14 +57,14 @@ func TestStepWithoutAKeeper(t *testing.T) {
 		eventually(t, "the step runs", func() bool { return len(copies(t, word)) > 0 })
 		r.crash()
 		if err := <-ended; err == nil {
-			t.Error("the step has ended well")
+			t.Error("Run succeeded although the keeper was killed")
 		}
-		eventually(t, "all of it is dead", func() bool { return len(copies(t, word)) == 0 })
+		eventually(t, "all of its processes are dead", func() bool { return len(copies(t, word)) == 0 })
 		r.up()
 	})
 }
 
-// TestFenceOfAKeeperThatHangs: it is stopped until after the lease's end, and acts for nobody.
+// The guard kills fenced processes if the keeper is stopped until after the lease has expired.
 func TestFenceOfAKeeperThatHangs(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -77,26 +77,26 @@ func TestFenceOfAKeeperThatHangs(t *testing.T) {
 		if err := r.cmd.Process.Signal(unix.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "all of it is dead", func() bool { return len(copies(t, word)) == 0 })
+		eventually(t, "all of its processes are dead", func() bool { return len(copies(t, word)) == 0 })
 		if err := r.cmd.Process.Signal(unix.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
 		if got := r.seeFenced(t, "a"); got.Restarts != 0 {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want no restart", got)
 		}
 	})
 }
 
-// TestKeeperAndGuardKilled: where nobody is left to count, what is fenced ends at once, by the kernel, and the rest
-// runs on.
+// When both the keeper and the guard are killed, the kernel immediately kills the fenced processes. Other processes
+// keep running.
 func TestKeeperAndGuardKilled(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
-		for _, later := range []bool{false, true} { // the second keeper goes on with the first one's tether
+		for _, later := range []bool{false, true} { // the second keeper takes over the first one's tether
 			r.good(t)
 			a, k := r.fenced("a", "exec sleep 1000"), r.shell("k", "exec sleep 1000")
 			limited := r.fenced("b", "exec sleep 1000")
-			limited.Rlimits = map[string]uint64{"core": 0} // by the stage
+			limited.Rlimits = map[string]uint64{"core": 0} // an rlimit forces a start through the stage
 			if later {
 				a.Epoch, limited.Epoch = 2, 2
 			}
@@ -124,14 +124,14 @@ func TestKeeperAndGuardKilled(t *testing.T) {
 				}
 				return len(all) == 0
 			})
-			eventually(t, "what is fenced is dead", func() bool { return !slices.ContainsFunc(fenced, alive) })
+			eventually(t, "the fenced processes are dead", func() bool { return !slices.ContainsFunc(fenced, alive) })
 			if !alive(other) {
-				t.Error("the one that isn't fenced is dead")
+				t.Error("the process that is not fenced was killed")
 			}
 			r.up()
 			for _, m := range []string{"a", "b"} {
-				if s := r.see(m, "it is held", func(s keeper.Status) bool { return s.Held }); s.Restarts != 0 {
-					t.Errorf("got %+v", s)
+				if s := r.see(m, "a hold", func(s keeper.Status) bool { return s.Held }); s.Restarts != 0 {
+					t.Errorf("got %+v, want no restart", s)
 				}
 				if err := r.Stop(t.Context(), m, "main"); err != nil {
 					t.Fatal(err)
@@ -142,8 +142,8 @@ func TestKeeperAndGuardKilled(t *testing.T) {
 	})
 }
 
-// TestGuardIsReplaced: a keeper has one guard, its own, whatever becomes of it; an earlier keeper's older deadline ends
-// nobody.
+// A keeper always has exactly one guard: it replaces a guard that dies, and the guard of an earlier keeper. The earlier
+// guard's stale deadline kills no process.
 func TestGuardIsReplaced(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {

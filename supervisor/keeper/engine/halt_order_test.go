@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// startMember starts the processes of one member in the order of their names; each runs script, with its name as $1 and
-// a file to note it in as $2.
+// startMember starts the named processes of one member in the given order. Each runs script, with its name as $1 and
+// the path of the file order as $2.
 func (r *fixture) startMember(t *testing.T, script string, timeout time.Duration, names ...string) (order string) {
 	t.Helper()
 	order = filepath.Join(t.TempDir(), "order")
@@ -26,7 +26,7 @@ func (r *fixture) startMember(t *testing.T, script string, timeout time.Duration
 	return order
 }
 
-// The main process is needed by those that were started after it, until they have ended.
+// The main process stops last, because the processes that started after it depend on it.
 func TestHaltStopsAMembersProcessesFromTheLastToTheFirst(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -35,12 +35,12 @@ func TestHaltStopsAMembersProcessesFromTheLastToTheFirst(t *testing.T) {
 		r.halt()
 		b, err := os.ReadFile(order)
 		if err != nil || string(b) != "proxy\nagent\nmain\n" {
-			t.Errorf("stopped in the order %q, %v", b, err)
+			t.Errorf("got the stop order %q, %v, want proxy, agent, main", b, err)
 		}
 	})
 }
 
-// Those that don't stop take no more than one stop timeout together, and each is asked.
+// Processes that ignore the stop signal share one stop timeout, and each of them receives the signal.
 func TestHaltGivesAMemberOneStopTimeout(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -48,10 +48,10 @@ func TestHaltGivesAMemberOneStopTimeout(t *testing.T) {
 	began := time.Now()
 	r.halt()
 	if took := time.Since(began); took > 7*time.Second {
-		t.Errorf("it took %s, want little more than 4s", took)
+		t.Errorf("halt took %s, want little more than 4s", took)
 	}
 	b, err := os.ReadFile(order)
 	if err != nil || !slices.Equal(strings.Fields(string(b)), []string{"proxy", "agent", "main"}) {
-		t.Errorf("asked to stop: %q, %v", b, err)
+		t.Errorf("got the signal order %q, %v, want proxy, agent, main", b, err)
 	}
 }

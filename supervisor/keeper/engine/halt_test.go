@@ -23,7 +23,7 @@ func (r *fixture) halt(args ...string) string {
 	return string(out)
 }
 
-// startSet starts members that note their end in a file, and take a moment for it.
+// startSet starts members that take a moment to stop, and then append their names to the file order.
 func (r *fixture) startSet(t *testing.T, members ...string) (order string) {
 	t.Helper()
 	order = filepath.Join(t.TempDir(), "order")
@@ -46,7 +46,7 @@ func TestHaltStopsFromTheLastToTheFirst(t *testing.T) {
 		says  string
 	}{
 		{"with a keeper", false, "all members have stopped"},
-		{"without one", true, "no keeper is running, adopting its processes to stop them"},
+		{"without a keeper", true, "no keeper is running, adopting its processes to stop them"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -56,25 +56,25 @@ func TestHaltStopsFromTheLastToTheFirst(t *testing.T) {
 					r.crash()
 				}
 				if out := r.halt(); !strings.Contains(out, c.says) {
-					t.Errorf("halt says:\n%s", out)
+					t.Errorf("halt did not print the expected message:\n%s", out)
 				}
 				b, err := os.ReadFile(order)
 				if err != nil || string(b) != "a-2\na-1\na-0\n" {
-					t.Errorf("stopped in the order %q, %v", b, err)
+					t.Errorf("got the stop order %q, %v, want a-2, a-1, a-0", b, err)
 				}
 				if c.crash {
 					r.up()
 				}
 				tab, err := r.List(t.Context(), 0)
 				if err != nil || len(tab.Processes) != 3 || !allGone(tab) {
-					t.Errorf("afterwards: %+v, %v", tab, err)
+					t.Errorf("after halt: got %+v, %v, want three processes that are gone", tab, err)
 				}
 			})
 		})
 	}
 }
 
-// One that doesn't stop doesn't keep the others waiting for longer than they are to be in order.
+// A member that does not stop delays the others only until the --in-order limit.
 func TestHaltEndsInTime(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -85,7 +85,7 @@ func TestHaltEndsInTime(t *testing.T) {
 	r.halt("--in-order", "100ms")
 	b, err := os.ReadFile(order)
 	if err != nil || len(strings.Fields(string(b))) != 2 {
-		t.Errorf("stopped: %q, %v", b, err)
+		t.Errorf("got the stopped members %q, %v, want two", b, err)
 	}
 	tab, err := r.List(t.Context(), 0)
 	if err != nil {
@@ -94,6 +94,6 @@ func TestHaltEndsInTime(t *testing.T) {
 	stubborn, _ := tab.Find("d/a-2", "main")
 	patient, _ := tab.Find("d/a-0", "main")
 	if !allGone(tab) || stubborn.LastExit.Signal != "SIGKILL" || !patient.LastExit.At.Before(stubborn.LastExit.At) {
-		t.Errorf("afterwards: %+v", tab)
+		t.Errorf("after halt: got %+v, want d/a-2 killed after d/a-0 had stopped", tab)
 	}
 }

@@ -16,59 +16,59 @@ import (
 	"supd/supervisor/keeper"
 )
 
-var update = flag.Bool("update-handover", false, "write testdata/handover-1.json anew")
+var update = flag.Bool("update-handover", false, "rewrite testdata/handover-1.json")
 
-// handedFields maps each field to those that carry it over an upgrade, or to "-" and why none does.
+// handedFields maps each field to the fields that carry it over an upgrade, or to "-" and the reason why none does.
 var handedFields = map[reflect.Type]map[string]string{
 	reflect.TypeFor[process](): {
 		"keeper": "- the new keeper", "member": "- its member", "key": "Start",
 		"start": "Start", "want": "Want", "recordErr": "RecordErr", "status": "Status", "why": "Why", "trouble": "Trouble",
 		"logNote": "- found again at the first look at the log",
-		"main":    "Pidfd Own", "streak": "Streak Pause", "remakeCgroup": "RemakeCgroup", "restartAfterStop": "RestartAfterStop", "killAt": "KillIn", "killMax": "KillMaxIn", "slept": "- counted anew", "adoptedCgroup": "AdoptedCgroup",
+		"main":    "Pidfd Own", "streak": "Streak Pause", "remakeCgroup": "RemakeCgroup", "restartAfterStop": "RestartAfterStop", "killAt": "KillIn", "killMax": "KillMaxIn", "slept": "- counted again", "adoptedCgroup": "AdoptedCgroup",
 		"last": "PID Ticks", "lastOwn": "LastOwn", "grace": "Grace", "notify": "Notify", "output": "Output",
 		"savedOutput": "Output", "handedPipe": "Output", "endHook": "- an upgrade is refused while one runs",
-		"seq": "- rearm waits anew", "timers": "StartIn KillIn", "unwatch": "- rearm watches anew", "poll": "- begins anew",
+		"seq": "- rearm waits again", "timers": "StartIn KillIn", "unwatch": "- rearm watches again", "poll": "- begins again",
 		"knownStrays": "- found again by their environment", "secrets": "Secrets",
 	},
-	reflect.TypeFor[mainProc](): {"stat": "PID Ticks", "pidfd": "Pidfd", "own": "Own", "mountNS": "- looked at anew"},
+	reflect.TypeFor[mainProc](): {"stat": "PID Ticks", "pidfd": "Pidfd", "own": "Own", "mountNS": "- looked at again"},
 	reflect.TypeFor[backoff]():  {"streak": "Streak", "pause": "Pause"},
 	reflect.TypeFor[notifySocket](): {
-		"fd": "FD", "name": "Name", "cancel": "- watched anew", "warned": "Warned",
+		"fd": "FD", "name": "Name", "cancel": "- watched again", "warned": "Warned",
 		"pinged": "PingedAgo", "watchdog": "Watching", "extend": "Extend", "extendTimer": "Extend",
 	},
 	reflect.TypeFor[output](): {
 		"process": "-", "path": "- computed", "mu": "-", "closed": "-", "limit": "- computed",
-		"file": "- opened again", "idle": "- begins anew", "fileID": "LogDev LogIno", "regular": "- looked up", "block": "- looked up", "size": "- looked up", "seen": "- looked up",
-		"head": "- looked up", "noHoles": "- tried again", "gone": "- found again", "trimmed": "- done again", "index": "- read again",
-		"timer": "- looks at once", "pause": "- begins anew", "checked": "- begins anew", "watched": "- watched anew",
-		"pipe": "Pipe", "pipeID": "PipeDev PipeIno", "unwatchPipe": "- watched anew", "drainTimer": "- looks at once",
-		"dropped": "Dropped", "dropping": "Dropping", "tried": "- begins anew", "problem": "- found again", "published": "- found again",
+		"file": "- opened again", "idle": "- begins again", "fileID": "LogDev LogIno", "regular": "- looked up", "block": "- looked up", "size": "- looked up", "seen": "- looked up",
+		"head": "- looked up", "noHoles": "- retried", "gone": "- found again", "trimmed": "- repeated", "index": "- read again",
+		"timer": "- checked immediately", "pause": "- begins again", "checked": "- begins again", "watched": "- watched again",
+		"pipe": "Pipe", "pipeID": "PipeDev PipeIno", "unwatchPipe": "- watched again", "drainTimer": "- checked immediately",
+		"dropped": "Dropped", "dropping": "Dropping", "tried": "- begins again", "problem": "- found again", "published": "- found again",
 	},
 	reflect.TypeFor[member](): {
-		"name": "Name", "mu": "-", "givenUp": "- of disk", "givenUpErr": "- of disk", "procs": "Processes", "runs": "Runs", "net": "- found by a process",
-		"isolatedRuns": "- counted anew", "keepPID1Until": "- the next step gets a new pid 1",
+		"name": "Name", "mu": "-", "givenUp": "- read from disk", "givenUpErr": "- read from disk", "procs": "Processes", "runs": "Runs", "net": "- found by a process",
+		"isolatedRuns": "- counted again", "keepPID1Until": "- the next step gets a new pid 1",
 	},
 	reflect.TypeFor[fence](): {
-		"lapseAtJoin": "Since", "stopBegun": "- Status.Fenced", "stopSaved": "- Status.Fenced", "killed": "- done again",
-		"Target": "- computed", "signal": "- of the process", "own": "- of the process",
+		"lapseAtJoin": "Since", "stopBegun": "- Status.Fenced", "stopSaved": "- Status.Fenced", "killed": "- repeated",
+		"Target": "- computed", "signal": "- taken from the process", "own": "- taken from the process",
 	},
 	reflect.TypeFor[leaseTerm](): {"deadline": "Deadline", "length": "Length", "lastLapse": "Since", "lapsed": "Lapsed", "lastExpiredLapse": "Dead"},
 	reflect.TypeFor[lease](): {
-		"path": "- computed", "boot": "- of the kernel", "clock": "-", "log": "-", "timer": "- made anew",
+		"path": "- computed", "boot": "- taken from the kernel", "clock": "-", "log": "-", "timer": "- recreated",
 		"keeperStart": "- each fence carries its own lapseAtJoin", "writing": "-", "mu": "-", "guard": "- another is started", "runCount": "-", "term": "- handedLease", "fences": "- handedFence", "runs": "- handedFence",
 	},
-	reflect.TypeFor[runFence](): {"Target": "- computed", "name": "- for another guard", "lapseAtJoin": "Since", "partOfStart": "Start", "stopped": "- done again", "cancel": "- made anew"},
+	reflect.TypeFor[runFence](): {"Target": "- computed", "name": "- for another guard", "lapseAtJoin": "Since", "partOfStart": "Start", "stopped": "- repeated", "cancel": "- recreated"},
 	reflect.TypeFor[activeRun](): {
 		"keeper": "-", "key": "Member Process", "dir": "Dir", "lock": "Lock", "number": "Number", "limit": "Left Renewal", "isolated": "- assumed", "fence": "Fence",
-		"child": "PID Pidfd", "exited": "Ended", "output": "Output", "maxOutput": "Most", "have": "Got Truncated", "got": "- read anew", "log": "Log", "grace": "Grace",
+		"child": "PID Pidfd", "exited": "Ended", "output": "Output", "maxOutput": "Most", "have": "Got Truncated", "got": "- read again", "log": "Log", "grace": "Grace",
 	},
 	reflect.TypeFor[Keeper](): {
-		"opts": "Dir Binary", "log": "-", "files": "Dir", "boot": "Boot", "cgroups": "Cgroup", "noCgroups": "- found anew", "launch": "NoCloneInto",
-		"watch": "- made anew", "logs": "- made anew", "mountWatch": "- made anew", "table": "Table", "ready": "-",
-		"code": "- read anew from /proc", "logGuard": "- another is started", "pid1s": "- found in /proc", "escapes": "- read from its file", "foundLocks": "- read anew", "journal": "- emptied before",
+		"opts": "Dir Binary", "log": "-", "files": "Dir", "boot": "Boot", "cgroups": "Cgroup", "noCgroups": "- found again", "launch": "NoCloneInto",
+		"watch": "- recreated", "logs": "- recreated", "mountWatch": "- recreated", "table": "Table", "ready": "-",
+		"code": "- read again from /proc", "logGuard": "- another is started", "pid1s": "- found in /proc", "escapes": "- read from its file", "foundLocks": "- read again", "journal": "- emptied before",
 		"sessions": "- an upgrade is refused while one is open",
 		"lease":    "Lease", "fencers": "-", "network": "-", "networksKnown": "-", "quiescer": "Conns", "inherited": "-", "dirLock": "Socket DirLock", "failed": "-", "hup": "- SIGHUP is ignored meanwhile",
-		"upgrading": "-", "busy": "- a hint only: memory is freed after the next start", "mu": "-", "members": "Members", "awaitingLeftovers": "- rearm waits anew", "aux": "Aux", "upgrades": "Upgrades",
+		"upgrading": "-", "busy": "- a hint only: memory is freed after the next start", "mu": "-", "members": "Members", "awaitingLeftovers": "- rearm waits again", "aux": "Aux", "upgrades": "Upgrades",
 	},
 }
 
@@ -89,20 +89,20 @@ func TestEveryFieldIsHandedOver(t *testing.T) {
 			names = append(names, f.Name)
 			how, ok := fields[f.Name]
 			if !ok {
-				t.Errorf("%s.%s: say in handedFields how it goes over to the next keeper", typ, f.Name)
+				t.Errorf("%s.%s needs an entry in handedFields that explains how the next keeper gets it", typ, f.Name)
 			}
 			if strings.HasPrefix(how, "-") {
 				continue
 			}
 			for _, to := range strings.Fields(how) {
 				if _, ok := handed[typ].FieldByName(to); !ok {
-					t.Errorf("%s.%s goes over as %s.%s, which isn't there", typ, f.Name, handed[typ], to)
+					t.Errorf("%s.%s is handed over as %s.%s, which does not exist", typ, f.Name, handed[typ], to)
 				}
 			}
 		}
 		for name := range fields {
 			if !slices.Contains(names, name) {
-				t.Errorf("%s has no field %s any more", typ, name)
+				t.Errorf("handedFields lists a field that %s does not have: %s", typ, name)
 			}
 		}
 	}
@@ -136,7 +136,7 @@ func goldenHandover() *handover {
 	}
 }
 
-// A state that a keeper of version 1 has handed over is read as it was meant, by this keeper and by all after it.
+// This keeper and all later ones correctly read a handover of version 1.
 func TestReadsFirstHandover(t *testing.T) {
 	t.Parallel()
 	want := goldenHandover()
@@ -167,7 +167,7 @@ func TestReadsFirstHandover(t *testing.T) {
 		return string(b)
 	}
 	if text(got) != text(want) {
-		t.Errorf("read as\n%s\nwant\n%s", text(got), text(want))
+		t.Errorf("got\n%s\nwant\n%s", text(got), text(want))
 	}
 	for _, v := range []reflect.Value{
 		reflect.ValueOf(*want), reflect.ValueOf(want.Members[0]), reflect.ValueOf(want.Members[0].Processes[0]), reflect.ValueOf(*want.Members[0].Processes[0].Notify),
@@ -182,7 +182,7 @@ func TestReadsFirstHandover(t *testing.T) {
 	}
 }
 
-// What a later version adds harmlessly is passed over; a state of a later version is refused before it is read.
+// A keeper ignores unknown fields in a handover, and refuses a handover of a later version before it parses the rest.
 func TestHandoverOfLaterKeepers(t *testing.T) {
 	t.Parallel()
 	b, err := os.ReadFile("testdata/handover-1.json")
@@ -191,10 +191,10 @@ func TestHandoverOfLaterKeepers(t *testing.T) {
 	}
 	more := bytes.Replace(b, []byte(`"from": "v1"`), []byte(`"from": "v1", "later": {"a": 1}`), 1)
 	if h, err := readHandover(bytes.NewReader(more)); err != nil || h.From != "v1" {
-		t.Errorf("with a field more: %v", err)
+		t.Errorf("with an unknown field: got %v, want the handover to be read", err)
 	}
 	newer := bytes.Replace(b, []byte(`"version": 1`), []byte(`"version": 2`), 1)
 	if _, err := readHandover(bytes.NewReader(newer)); err == nil || !strings.Contains(err.Error(), "supports only up to version 1") {
-		t.Errorf("of a later version: %v", err)
+		t.Errorf("with a later version: got %v, want an error about the version", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// Between execve and the new program's start a process has no command line.
+// Arguments works for a process in the middle of an exec, although /proc then shows no command line.
 func TestArgumentsOfAProcessThatExecs(t *testing.T) {
 	t.Parallel()
 	script := filepath.Join(t.TempDir(), "again")
@@ -23,7 +23,7 @@ func TestArgumentsOfAProcessThatExecs(t *testing.T) {
 	}
 	for range 5000 {
 		if args := keeper.Arguments(cmd.Process.Pid); !slices.Contains(args, "it-is-me") {
-			t.Errorf("its arguments are %q", args)
+			t.Errorf("got arguments %q, want them to include it-is-me", args)
 			break
 		}
 	}
@@ -31,9 +31,9 @@ func TestArgumentsOfAProcessThatExecs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := cmd.Wait(); err == nil {
-		t.Error("killed, and it succeeded")
+		t.Error("Wait succeeded although the process was killed")
 	}
 	if args := keeper.Arguments(cmd.Process.Pid); args != nil {
-		t.Errorf("when it has ended they are %q", args)
+		t.Errorf("after the exit: got arguments %q, want none", args)
 	}
 }

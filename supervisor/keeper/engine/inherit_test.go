@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// paths are the three ways on which a program is started.
+// paths are the three ways in which the keeper starts a program.
 var paths = []struct {
 	name   string
 	change func(*keeper.Exec)
@@ -23,8 +23,8 @@ var paths = []struct {
 	{"stage", func(e *keeper.Exec) { e.Rlimits = map[string]uint64{"rttime": ^uint64(0)} }},
 }
 
-// hostile starts a keeper that has inherited all that its members must not: a priority, an oom score, ignored and
-// blocked signals, descriptors, an environment, a low soft limit.
+// hostile starts a keeper with properties that its members must not inherit: a priority, an OOM score, ignored and
+// blocked signals, descriptors, an environment and a low soft limit.
 func (r *fixture) hostile() {
 	r.t.Helper()
 	self, err := os.Executable()
@@ -54,7 +54,7 @@ func TestNothingOfTheKeeperIsInherited(t *testing.T) {
 	for _, p := range paths {
 		for _, member := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s member=%v", p.name, member), func(t *testing.T) {
-				r.logs = logs + "-" + p.name // earlier members still write to theirs
+				r.logs = logs + "-" + p.name // earlier members still write to their logs
 				x := r.shell("default/"+p.name, script+"; echo done; exec sleep 1000")
 				p.change(&x.Exec)
 				x.Umask = 0o022
@@ -65,7 +65,7 @@ func TestNothingOfTheKeeperIsInherited(t *testing.T) {
 				var got string
 				if member {
 					r.mustStart(x)
-					eventually(t, "the program has said all", func() bool { got = r.log(keeper.LogOptions{}); return strings.HasSuffix(got, "done\n") })
+					eventually(t, "the program has finished printing", func() bool { got = r.log(keeper.LogOptions{}); return strings.HasSuffix(got, "done\n") })
 					want += "731\ndone\n"
 				} else {
 					x.Argv[2] = script
@@ -79,11 +79,11 @@ func TestNothingOfTheKeeperIsInherited(t *testing.T) {
 	}
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", r.cmd.Process.Pid))
 	if err != nil || string(b) != "500\n" {
-		t.Errorf("the keeper's own score is %q, %v, want it as it was", b, err)
+		t.Errorf("the keeper's own OOM score is %q, %v, want it unchanged", b, err)
 	}
 }
 
-// TestOOMScoreIsLentToOneChild: many at once, each with its own.
+// Each of many concurrent commands gets its own OOM score.
 func TestOOMScoreIsLentToOneChild(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -155,7 +155,7 @@ func TestCapabilities(t *testing.T) {
 					t.Errorf("got\n%swant\n%s", got, want)
 				}
 				if got := r.run(`grep ^CapBnd /proc/self/status`, nil); got != "CapBnd:\t"+all+"\n" {
-					t.Errorf("the next one inherits %s", got)
+					t.Errorf("the next command got %s, want the full bounding set", got)
 				}
 			})
 		}
@@ -173,6 +173,6 @@ func capsOf(t *testing.T, field string) string {
 			return strings.TrimSpace(v)
 		}
 	}
-	t.Fatalf("no %s", field)
+	t.Fatalf("/proc/self/status has no field %s", field)
 	return ""
 }

@@ -59,7 +59,7 @@ func TestPrivateIPC(t *testing.T) {
 	})
 }
 
-// A member that an earlier version has started uses the host's shared memory, and so must its probes.
+// A member that was started by release 9afc05b or earlier uses the host's shared memory, and so must its probes.
 func TestProbeFollowsTheIPCOfItsProcess(t *testing.T) {
 	t.Parallel()
 	needRoot(t)

@@ -15,7 +15,7 @@ import (
 
 func isolate(s *keeper.Start) { s.Isolated = true }
 
-// isolated is the start of a shell script in an isolated member.
+// isolated returns a Start that runs a shell script in an isolated member.
 func (r *fixture) isolated(member, script string, args ...string) keeper.Start {
 	s := r.shell(member, script, args...)
 	isolate(&s)
@@ -32,7 +32,7 @@ func (r *fixture) pid1(member string) int {
 	return all[filepath.Join(r.dir, "pid1", keeper.FileName(member))].PID
 }
 
-// probe runs a script beside s, and returns its output.
+// probe runs a script alongside s, and returns its output.
 func (r *fixture) probe(s keeper.Start, script string) string {
 	r.t.Helper()
 	s.Argv = []string{"/bin/sh", "-c", script}
@@ -62,7 +62,7 @@ func TestIsolatedMemberSeesItselfOnly(t *testing.T) {
 		main := r.isolated(member, `: >/dev/shm/mine; exec sleep 1001`)
 		main.OOMScore = new(100)
 		side := r.isolated(member, `exec sleep 1002`)
-		side.Process, side.Rlimits = "side", map[string]uint64{"core": 0} // by the stage
+		side.Process, side.Rlimits = "side", map[string]uint64{"core": 0} // an rlimit forces a start through the stage
 		side.ReadOnlyPaths = []string{"/"}
 		other := r.isolated("default/web-1", `exec sleep 1003`)
 		for _, s := range []keeper.Start{main, side, other} {
@@ -75,10 +75,10 @@ func TestIsolatedMemberSeesItselfOnly(t *testing.T) {
 			t.Errorf("a session sees %+v, want %q", got, want)
 		}
 		if exit := r.mustStop(member).LastExit; exit.Signal != "SIGTERM" {
-			t.Errorf("a program without handlers ended by %+v", exit)
+			t.Errorf("got exit %+v, want SIGTERM to end a program without handlers", exit)
 		}
 		if got := r.probe(side, `kill 1; `+sleepers); got != "1002\n" {
-			t.Errorf("after the main process has stopped: %q", got)
+			t.Errorf("after the main process has stopped, a probe sees %q, want only the sidecar", got)
 		}
 		r.mustStop(other.Member)
 		r.probe(other, "true") // a hook of a stopped member
@@ -94,7 +94,7 @@ func TestIsolatedOrphansAreReaped(t *testing.T) {
 	s.NeverOn = []int{42}
 	r.mustStart(s)
 	if exit := r.seeState("a", keeper.Failed).LastExit; exit.Code != 42 {
-		t.Errorf("it ended by %+v", exit)
+		t.Errorf("got exit %+v, want status 42", exit)
 	}
 }
 
@@ -201,7 +201,7 @@ func TestIsolatedMountNSIsRepaired(t *testing.T) {
 	eventually(t, "the mount is back", func() bool { return r.mustExec(session("cat", target), "").out == "own" })
 	r.crash()
 	if log := r.out.String(); strings.Contains(log, "no such file") {
-		t.Errorf("the keeper says:\n%s", log)
+		t.Errorf("the keeper logged a missing file:\n%s", log)
 	}
 	r.up()
 }

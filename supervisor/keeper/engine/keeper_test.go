@@ -41,12 +41,12 @@ func TestStartAndStop(t *testing.T) {
 			t.Fatal(err)
 		}
 		if tab, err := r.List(t.Context(), 0); err != nil || len(tab.Processes) != 0 {
-			t.Errorf("after Forget: %+v, %v", tab, err)
+			t.Errorf("after Forget: got %+v, %v, want no processes", tab, err)
 		}
 	})
 }
 
-func TestStopKillsWhatIgnoresIt(t *testing.T) {
+func TestIgnoredStopEndsInAKill(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		s := r.shell("a", `trap "" TERM; sleep 1000 & echo child $!; while :; do wait; done`)
@@ -62,13 +62,13 @@ func TestStopKillsWhatIgnoresIt(t *testing.T) {
 		}
 		e := r.seeState("a", keeper.Stopped)
 		if e.LastExit.Signal != "SIGKILL" || !e.LastExit.Late || alive(st.PID) || alive(child) {
-			t.Errorf("got %+v, want all of it killed", e)
+			t.Errorf("got %+v, want the process and its child killed", e)
 		}
 	})
 }
 
-// TestShorterStopTimeoutHoldsAtOnce: for a stop under way; a longer one changes nothing.
-func TestShorterStopTimeoutHoldsAtOnce(t *testing.T) {
+// A shorter stop timeout applies immediately to a stop in progress. A longer one changes nothing.
+func TestUpdateShortensARunningStop(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		s := r.shell("a", `trap "" TERM; echo up; while :; do sleep 0.01; done`)
@@ -97,10 +97,10 @@ func TestShorterStopTimeoutHoldsAtOnce(t *testing.T) {
 	})
 }
 
-func TestStopIsPassedOnToWhatTheMainProcessLeaves(t *testing.T) {
+func TestLeftoversReceiveTheStopSignal(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
-		// The shell dies of SIGTERM at once, its child needs the signal too and says good-bye.
+		// The shell dies of SIGTERM immediately. Its child prints "bye" if it receives the signal too.
 		s := r.shell("a", `sh -c 'trap "echo bye; exit" TERM; echo up; while :; do sleep 0.01; done' & wait`)
 		r.mustStart(s)
 		r.logHas("up")
@@ -109,7 +109,7 @@ func TestStopIsPassedOnToWhatTheMainProcessLeaves(t *testing.T) {
 		}
 		r.seeState("a", keeper.Stopped)
 		if got := r.log(keeper.LogOptions{}); !strings.Contains(got, "bye\n") {
-			t.Errorf("log is %q, want the child's good-bye in it", got)
+			t.Errorf("log is %q, want it to contain the child's bye", got)
 		}
 	})
 }
@@ -124,10 +124,10 @@ func TestRestartInPlace(t *testing.T) {
 		}
 		s := r.see("a", "a restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
 		if s.Backoff != 0 || s.LastExit.Signal != "SIGKILL" || s.PID == st.PID || s.Epoch != 1 {
-			t.Errorf("got %+v, want a restart at once", s)
+			t.Errorf("got %+v, want an immediate restart", s)
 		}
 		if late := s.StartedAt.Sub(s.LastExit.At); late > time.Second {
-			t.Errorf("restarted %s after the death", late)
+			t.Errorf("the process restarted %s after its exit, want at most a second", late)
 		}
 	})
 }
@@ -138,7 +138,7 @@ func TestBackoffGrowsAndNeverGivesUp(t *testing.T) {
 	r.mustStart(r.shell("a", "exit 3"))
 	s := r.see("a", "many restarts", func(s keeper.Status) bool { return s.Restarts >= 8 && s.State == keeper.Backoff })
 	if s.LastExit.Code != 3 || s.Backoff < 30*time.Millisecond || s.Backoff > 40*time.Millisecond {
-		t.Errorf("got %+v, want exit code 3 and a pause near the greatest", s)
+		t.Errorf("got %+v, want exit code 3 and a pause near the limit", s)
 	}
 	if err := r.Stop(t.Context(), "a", "main"); err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func TestNeverOn(t *testing.T) {
 		r.mustStart(s)
 		got := r.seeState("a", keeper.Failed)
 		if got.Restarts != 0 || got.LastExit.Code != 7 || !strings.Contains(got.Message, "7") {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want exit code 7 in the status and the message, and no restart", got)
 		}
 		if err := r.Start(t.Context(), s); err != nil {
 			t.Error(err)
@@ -162,12 +162,12 @@ func TestNeverOn(t *testing.T) {
 		r.crash()
 		r.up()
 		if got := r.seeState("a", keeper.Failed); got.LastExit.Code != 7 {
-			t.Errorf("after the keeper's crash: %+v", got)
+			t.Errorf("after the keeper's crash: got %+v, want exit code 7", got)
 		}
 		s.Epoch, s.NeverOn = 2, nil
 		s.Argv = []string{"sleep", "1000"}
 		if got := r.mustStart(s); got.State != keeper.Running || got.LastExit.At != (time.Time{}) {
-			t.Errorf("in a new epoch: %+v", got)
+			t.Errorf("in a new epoch: got %+v, want Running without a last exit", got)
 		}
 	})
 }
@@ -182,21 +182,21 @@ func TestRestartOnRequest(t *testing.T) {
 		}
 		s := r.see("a", "a restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
 		if alive(st.PID) || s.PID == st.PID || s.LastExit.Why != "liveness failed" {
-			t.Errorf("got %+v, want another process, and why", s)
+			t.Errorf("got %+v, want a new process and the reason for the restart", s)
 		}
 		if err := unix.Kill(s.PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 		s = r.see("a", "a crash", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 2 })
 		if s.LastExit.Why != "" {
-			t.Errorf("got %+v, want nobody to have asked for the end of a crash", s)
+			t.Errorf("got %+v, want no reason for a crash", s)
 		}
 	})
 }
 
-// TestRestartWaitsForWhatIsLeft: the main process dies, a child of another session holds on to the lock and ignores
-// SIGTERM. It is killed, and only then the next is started.
-func TestRestartWaitsForWhatIsLeft(t *testing.T) {
+// The main process dies, while a child in another session holds the lock and ignores SIGTERM. The keeper kills the
+// child before it restarts the process.
+func TestRestartWaitsForLeftovers(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		word := uniqueWord()
@@ -211,7 +211,7 @@ func TestRestartWaitsForWhatIsLeft(t *testing.T) {
 		r.see("a", "a restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
 		for _, pid := range before {
 			if alive(pid) {
-				t.Errorf("process %d of the first life still runs", pid)
+				t.Errorf("process %d of the first execution still runs", pid)
 			}
 		}
 		if err := r.Update(t.Context(), "a", "main", keeper.Settings{StopTimeout: 20 * time.Millisecond}); err != nil {
@@ -222,12 +222,12 @@ func TestRestartWaitsForWhatIsLeft(t *testing.T) {
 		}
 		r.seeState("a", keeper.Stopped)
 		if left := copies(t, word); len(left) != 0 {
-			t.Errorf("%v run after the stop", left)
+			t.Errorf("processes %v still run after the stop", left)
 		}
 	})
 }
 
-func TestLockHeldByAStranger(t *testing.T) {
+func TestHeldLockRefusesAStart(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		s := r.shell("a", "exec sleep 1000")
@@ -259,16 +259,16 @@ func TestEpochs(t *testing.T) {
 		low, high := s, s
 		low.Epoch, high.Epoch = 4, 6
 		if err := r.Start(t.Context(), low); !errors.Is(err, keeper.ErrStaleEpoch) {
-			t.Errorf("a lower epoch: %v", err)
+			t.Errorf("Start in a lower epoch: got %v, want ErrStaleEpoch", err)
 		}
 		if err := r.Start(t.Context(), high); !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("a higher epoch beside it: %v", err)
+			t.Errorf("Start in a higher epoch while the process runs: got %v, want ErrBusy", err)
 		}
 		if err := r.GiveUp(t.Context(), "default/web-0", 5); !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("give up while it runs: %v", err)
+			t.Errorf("GiveUp while the process runs: got %v, want ErrBusy", err)
 		}
 		if err := r.GiveUp(t.Context(), "default/web-0", 4); err != nil {
-			t.Errorf("give up an older epoch: %v", err)
+			t.Errorf("GiveUp of an older epoch: %v", err)
 		}
 		if err := r.Stop(t.Context(), "default/web-0", "main"); err != nil {
 			t.Fatal(err)
@@ -283,13 +283,13 @@ func TestEpochs(t *testing.T) {
 		r.crash()
 		r.up()
 		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
-			t.Errorf("given up, forgotten, and a new keeper: %v", err)
+			t.Errorf("Start in an abandoned epoch, after Forget and with a new keeper: got %v, want ErrStaleEpoch", err)
 		}
 		if tab, err := r.List(t.Context(), 0); err != nil || tab.GivenUp != 5 {
-			t.Errorf("the highest epoch given up is %d, want 5 (%v)", tab.GivenUp, err)
+			t.Errorf("the highest abandoned epoch is %d, want 5 (%v)", tab.GivenUp, err)
 		}
 		if st := r.mustStart(high); st.Epoch != 6 {
-			t.Errorf("got %+v", st)
+			t.Errorf("got %+v, want epoch 6", st)
 		}
 	})
 }
@@ -308,7 +308,7 @@ func TestDamagedEpochRefusesEverything(t *testing.T) {
 	s := r.shell("a", "exec sleep 1000")
 	s.Epoch = 9
 	if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
-		t.Errorf("got %v, want ErrGivenUp", err)
+		t.Errorf("got %v, want ErrStaleEpoch", err)
 	}
 }
 
@@ -334,10 +334,10 @@ func TestOneKeeperPerDirectory(t *testing.T) {
 	r := newFixture(t, "")
 	out, err := exec.Command("/proc/self/exe", "run", "--dir", r.dir).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "another keeper is using") {
-		t.Errorf("got %v, %s", err, out)
+		t.Errorf("a second keeper: got %v, %s, want it to be refused", err, out)
 	}
 	if _, err := r.Hello(t.Context()); err != nil {
-		t.Errorf("the first one: %v", err)
+		t.Errorf("the first keeper no longer responds: %v", err)
 	}
 }
 
@@ -349,7 +349,7 @@ func TestSocketPathMayBeLong(t *testing.T) {
 	t.Cleanup(r.tearDown)
 	st, err := os.Stat(filepath.Join(dir, "keeper.sock"))
 	if err != nil || st.Mode().Perm() != 0o600 {
-		t.Errorf("socket: %v, %v", st, err)
+		t.Errorf("socket: got %v, %v, want mode 0600", st, err)
 	}
 }
 
@@ -371,23 +371,23 @@ func TestListEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	if _, err := r.List(ctx, tab.Version); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want DeadlineExceeded", err)
 	}
 	if got, err := r.List(t.Context(), tab.Version+1000); err != nil || got.Version != tab.Version {
-		t.Errorf("a version from the future: %+v, %v", got, err)
+		t.Errorf("List after a future version: got %+v, %v, want the current table", got, err)
 	}
 }
 
-func TestWholeLifeLeavesNoGoroutine(t *testing.T) {
+func TestKeeperLeaksNoGoroutine(t *testing.T) {
 	t.Parallel()
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), "KEEPER_TEST_CHILD=whole-life", "KEEPER_TEST_DIR="+t.TempDir())
+	cmd.Env = append(os.Environ(), "KEEPER_TEST_CHILD=in-process", "KEEPER_TEST_DIR="+t.TempDir())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
-func wholeLife(dir string) error {
+func runKeeperInProcess(dir string) error {
 	k, err := engine.New(engine.Options{Dir: dir})
 	if err != nil {
 		return err
@@ -401,7 +401,7 @@ func wholeLife(dir string) error {
 	c := keeper.Dial(filepath.Join(dir, "keeper.sock"))
 	waiting := make(chan error, 1)
 	tab, err := c.List(ctx, 0)
-	go func() { // a long poll that the end cuts off
+	go func() { // a long poll that the keeper's exit interrupts
 		_, err := c.List(ctx, tab.Version+2) // Starting, Running
 		waiting <- err
 	}()

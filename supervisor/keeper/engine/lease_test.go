@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// sinceBoot is the outside clock.
+// sinceBoot reads CLOCK_BOOTTIME independently of the keeper.
 func sinceBoot(t *testing.T) time.Duration {
 	t.Helper()
 	var ts unix.Timespec
@@ -26,7 +26,7 @@ func sinceBoot(t *testing.T) time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// lease grants one of a length that ends in left, and returns its end.
+// lease grants a lease of the given length whose deadline is left from now, and returns the deadline.
 func (r *fixture) lease(t *testing.T, left, length time.Duration) time.Duration {
 	t.Helper()
 	end := sinceBoot(t) + left
@@ -40,20 +40,20 @@ func (r *fixture) lease(t *testing.T, left, length time.Duration) time.Duration 
 	return end
 }
 
-// good is a lease that outlasts the test.
+// good grants a lease that outlasts the test.
 func (r *fixture) good(t *testing.T) time.Duration { return r.lease(t, time.Hour, time.Hour) }
 
-// fenced is a start of a script that lives by the lease.
+// fenced returns a Start that runs a script as a fenced process.
 func (r *fixture) fenced(member, script string, args ...string) keeper.Start {
 	s := r.shell(member, script, args...)
 	s.Fence = true
 	return s
 }
 
-// stubborn ignores SIGTERM, and so does its child in a session of its own.
+// stubborn is a script that ignores SIGTERM, as does its child in a separate session.
 const stubborn = `trap "" TERM; setsid sh -c 'echo up; while :; do sleep 0.05; done' "$1" & while :; do sleep 0.05; done`
 
-// short is a lease of which the graceful stop begins after 300 ms and the kill a second later.
+// short and shortLength describe a lease that lapses after 300 ms and expires a second later.
 const short, shortLength = 2300 * time.Millisecond, 6 * time.Second
 
 // startTime extends a short lease, so that a busy machine can start a process before the stop begins.
@@ -72,13 +72,13 @@ func TestLeaseLapses(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		if err := r.Start(t.Context(), r.fenced("a", "exec sleep 1000")); !errors.Is(err, keeper.ErrNoLease) {
-			t.Fatalf("start without a lease: %v", err)
+			t.Fatalf("Start without a lease: got %v, want ErrNoLease", err)
 		}
 		r.good(t)
 		if i, err := r.Hello(t.Context()); err != nil || i.Lease == nil || i.Lease.Length != time.Hour {
-			t.Errorf("got %+v, %v", i, err)
+			t.Errorf("got %+v, %v, want a lease of one hour", i, err)
 		}
-		// The lease in force is long; a keeper that knows only the short one is the next.
+		// A deadline never moves back, so shorten starts another keeper that knows only the short lease.
 		r.mustStart(r.fenced("a", `trap "echo bye; exit 3" TERM; echo up; while :; do sleep 0.05; done`))
 		r.logHas("up")
 		other := r.shell("k", "exec sleep 1000")
@@ -87,28 +87,28 @@ func TestLeaseLapses(t *testing.T) {
 		r.shorten(t, short, shortLength)
 		got := r.seeFenced(t, "a")
 		if (got.LastExit.Code != 3 && !got.LastExit.Unknown) || got.Restarts != 0 {
-			t.Errorf("got %+v, want a graceful end", got)
+			t.Errorf("got %+v, want a graceful exit", got)
 		}
 		r.logHas("bye")
 		if err := r.Start(t.Context(), r.fenced("b", "exec sleep 1000")); !errors.Is(err, keeper.ErrNoLease) {
-			t.Errorf("start with the lease lapsed: %v", err)
+			t.Errorf("Start after the lapse: got %v, want ErrNoLease", err)
 		}
 		r.good(t)
 		if got := r.seeState("a", keeper.Stopped); !got.Fenced {
-			t.Errorf("renewed: got %+v", got)
+			t.Errorf("after the renewal: got %+v, want it still fenced", got)
 		}
 		s := r.fenced("a", "exec sleep 1000")
 		s.Epoch = 2
 		if got := r.mustStart(s); got.Fenced || got.State != keeper.Running {
-			t.Errorf("the next epoch: %+v", got)
+			t.Errorf("in the next epoch: got %+v, want it running and not fenced", got)
 		}
 		if k := r.seeState("k", keeper.Running); k.PID != keep.PID || k.Restarts != 0 {
-			t.Errorf("the one that isn't fenced: %+v, want %+v", k, keep)
+			t.Errorf("the process that is not fenced: got %+v, want %+v", k, keep)
 		}
 	})
 }
 
-// shorten puts the next keeper in place, which knows a lease that ends in left.
+// shorten replaces the keeper with one whose saved lease has its deadline left from now.
 func (r *fixture) shorten(t *testing.T, left, length time.Duration) time.Duration {
 	t.Helper()
 	r.crash()
@@ -118,23 +118,24 @@ func (r *fixture) shorten(t *testing.T, left, length time.Duration) time.Duratio
 	return end
 }
 
-// killedBy waits until no process has the word, and fails if one could still run after end. On a busy machine looking
-// takes long, and so does dying: only a look begun after end counts, and only a process that has no SIGKILL pending.
+// killedBy waits until no process has the word among its arguments, and fails if one could still run after end. On a
+// busy machine both scanning /proc and exiting are slow, so it counts only scans that began after end, and only
+// processes without a pending SIGKILL.
 func killedBy(t *testing.T, word string, end time.Duration) {
 	t.Helper()
 	pending := regexp.MustCompile(`(?m)^(Sig|Shd)Pnd:\t\w*[13579bdf]\w\w$`)
-	eventually(t, "all of it is dead", func() bool {
+	eventually(t, "all of its processes are dead", func() bool {
 		late, pids := sinceBoot(t)-end, copies(t, word)
 		for _, pid := range pids {
 			if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)); err == nil && late > 0 && !pending.Match(status) && alive(pid) {
-				t.Fatalf("process %d runs %s after the lease's end", pid, late)
+				t.Fatalf("process %d still runs %s after the lease's deadline", pid, late)
 			}
 		}
 		return len(pids) == 0
 	})
 }
 
-// TestLeaseEnds: nothing is left before the lease ends, by an outside clock.
+// All fenced processes are killed before the lease's deadline, as measured outside the keeper.
 func TestLeaseEnds(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -156,10 +157,10 @@ func TestRenewedInTime(t *testing.T) {
 		st := r.mustStart(r.fenced("a", "exec sleep 1000"))
 		last := r.lease(t, 3*time.Minute, 3*time.Minute)
 		if err := r.Renew(t.Context(), first, 3*time.Second); err != nil {
-			t.Errorf("late news: %v", err)
+			t.Errorf("a delayed renewal: %v", err)
 		}
 		if err := r.Renew(t.Context(), last+time.Hour, time.Minute); !errors.Is(err, keeper.ErrInvalid) {
-			t.Errorf("later than can be: %v", err)
+			t.Errorf("a deadline beyond the lease's length: got %v, want ErrInvalid", err)
 		}
 		if i, err := r.Hello(t.Context()); err != nil || i.Lease == nil || i.Lease.Deadline != last {
 			t.Errorf("got %+v, %v, want %s", i.Lease, err, last)
@@ -171,8 +172,8 @@ func TestRenewedInTime(t *testing.T) {
 	})
 }
 
-// TestAStopBegunIsCompleted: renewing the lease in between doesn't take it back.
-func TestAStopBegunIsCompleted(t *testing.T) {
+// A renewal does not cancel a stop that a lapse has begun.
+func TestRenewalKeepsAStop(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		r.lease(t, short+startTime, shortLength)
@@ -180,23 +181,22 @@ func TestAStopBegunIsCompleted(t *testing.T) {
 		s.StopTimeout = 400 * time.Millisecond
 		r.mustStart(s)
 		r.see("a", "the stop begins", func(s keeper.Status) bool { return s.State == keeper.Stopping && s.Fenced })
-		life, err := os.ReadFile(filepath.Join(r.dir, "records", "a@main.life"))
-		if err != nil || !strings.Contains(string(life), `"fenced":true`) {
-			t.Errorf("%s, %v: the stop isn't noted", life, err)
+		saved, err := os.ReadFile(filepath.Join(r.dir, "records", "a@main.life"))
+		if err != nil || !strings.Contains(string(saved), `"fenced":true`) {
+			t.Errorf("the exec record is %s, %v, want it to mark the process as fenced", saved, err)
 		}
 		r.good(t)
 		if got := r.seeFenced(t, "a"); got.Restarts != 0 || got.LastExit.Signal != "SIGKILL" {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want SIGKILL and no restart", got)
 		}
 		record, err := os.ReadFile(filepath.Join(r.dir, "records", "a@main.json"))
 		if err != nil || !strings.Contains(string(record), `"want":"stop"`) {
-			t.Errorf("%s, %v", record, err)
+			t.Errorf("the record is %s, %v, want it to contain the stop", record, err)
 		}
 	})
 }
 
-// TestKeeperDiesInALapse: the note of the stop counts, though the record is not written yet and the lease is good
-// again.
+// The next keeper completes a stop that is saved only in the exec record, even if the lease is valid again.
 func TestKeeperDiesInALapse(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -206,12 +206,12 @@ func TestKeeperDiesInALapse(t *testing.T) {
 		edit(t, filepath.Join(r.dir, "records", "a@main.life"), func(m map[string]any) { m["fenced"] = true })
 		r.up()
 		if got := r.seeFenced(t, "a"); alive(st.PID) || got.Restarts != 0 {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want the process dead and not restarted", got)
 		}
 	})
 }
 
-// TestNextKeeperReadsTheLease: before anything else.
+// A new keeper kills the fenced processes if the saved lease has expired or is unusable, and adopts the others.
 func TestNextKeeperReadsTheLease(t *testing.T) {
 	t.Parallel()
 	path := func(r *fixture) string { return filepath.Join(r.dir, "lease.json") }
@@ -220,8 +220,8 @@ func TestNextKeeperReadsTheLease(t *testing.T) {
 		name    string
 		between func(t *testing.T, r *fixture)
 	}{
-		{"ended", func(t *testing.T, r *fixture) { edit(t, path(r), ended) }},
-		{"lost", func(t *testing.T, r *fixture) {
+		{"expired", func(t *testing.T, r *fixture) { edit(t, path(r), ended) }},
+		{"missing", func(t *testing.T, r *fixture) {
 			if err := os.Remove(path(r)); err != nil {
 				t.Fatal(err)
 			}
@@ -231,21 +231,21 @@ func TestNextKeeperReadsTheLease(t *testing.T) {
 				t.Fatal(err)
 			}
 		}},
-		{"of another boot", func(t *testing.T, r *fixture) { edit(t, path(r), func(m map[string]any) { m["boot"] = "x" }) }},
-		{"ended, its main process is dead", func(t *testing.T, r *fixture) {
+		{"from another boot", func(t *testing.T, r *fixture) { edit(t, path(r), func(m map[string]any) { m["boot"] = "x" }) }},
+		{"expired, main process dead", func(t *testing.T, r *fixture) {
 			edit(t, path(r), ended)
 			tab := readPID(t, r)
 			if err := unix.Kill(tab, unix.SIGKILL); err != nil {
 				t.Fatal(err)
 			}
 		}},
-		{"ended, the record is damaged", func(t *testing.T, r *fixture) {
+		{"expired, record damaged", func(t *testing.T, r *fixture) {
 			edit(t, path(r), ended)
 			if err := os.WriteFile(filepath.Join(r.dir, "records", "a@main.json"), []byte("{"), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}},
-		{"ended, record and life are damaged", func(t *testing.T, r *fixture) {
+		{"expired, both records damaged", func(t *testing.T, r *fixture) {
 			edit(t, path(r), ended)
 			for _, f := range []string{"a@main.json", "a@main.life"} {
 				if err := os.WriteFile(filepath.Join(r.dir, "records", f), []byte("{"), 0o600); err != nil {
@@ -267,16 +267,16 @@ func TestNextKeeperReadsTheLease(t *testing.T) {
 				r.crash()
 				c.between(t, r)
 				r.up()
-				eventually(t, "all that is fenced is dead", func() bool { return len(copies(t, word)) == 0 })
+				eventually(t, "the fenced processes are dead", func() bool { return len(copies(t, word)) == 0 })
 				r.good(t)
-				got := r.see("a", "it is over", keeper.Status.Gone)
-				// Of a damaged record the keeper may not know that it was the lease.
+				got := r.see("a", "the process to be gone", keeper.Status.Gone)
+				// If the record is damaged, the keeper may not know that the lease caused the exit.
 				unknown := strings.Contains(c.name, "damaged") && (got.State == keeper.Failed || got.LastExit.Unknown)
 				if !got.Fenced && !unknown {
-					t.Errorf("got %+v", got)
+					t.Errorf("got %+v, want it fenced", got)
 				}
 				if k := r.seeState("k", keeper.Running); !k.Adopted || k.Restarts != 0 {
-					t.Errorf("the one that isn't fenced: %+v", k)
+					t.Errorf("the process that is not fenced: got %+v, want it adopted without a restart", k)
 				}
 				s.Epoch = 2
 				eventually(t, "the next epoch starts", func() bool { return r.Start(t.Context(), s) == nil })
@@ -300,7 +300,7 @@ func readPID(t *testing.T, r *fixture) int {
 	return pid
 }
 
-// TestDamagedRecordNotFenced: its life says that the lease is none of its business.
+// A process with a damaged record is not killed without a lease if its exec record shows that it is not fenced.
 func TestDamagedRecordNotFenced(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -313,18 +313,18 @@ func TestDamagedRecordNotFenced(t *testing.T) {
 		r.up()
 		r.seeState("a", keeper.Failed)
 		if !alive(st.PID) {
-			t.Error("it was killed")
+			t.Error("the process was killed although it is not fenced")
 		}
 		if err := unix.Kill(st.PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 		s.Epoch = 2
-		eventually(t, "a start when it has gone", func() bool { return r.Start(t.Context(), s) == nil })
+		eventually(t, "Start succeeds after the process has exited", func() bool { return r.Start(t.Context(), s) == nil })
 	})
 }
 
-// TestKeeperStoppedPastTheLease: that it isn't is an assumption, but when it goes on it acts at once, and a renewal
-// that waits in its socket helps nobody.
+// A keeper that was stopped until after the deadline completes the fencing as soon as it continues. A renewal that has
+// waited in its socket does not rescue the process.
 func TestKeeperStoppedPastTheLease(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -335,7 +335,7 @@ func TestKeeperStoppedPastTheLease(t *testing.T) {
 		if err := r.cmd.Process.Signal(unix.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "all its threads stand still", func() bool { return stopped(t, r.cmd.Process.Pid) })
+		eventually(t, "all threads of the keeper are stopped", func() bool { return stopped(t, r.cmd.Process.Pid) })
 		renewed := make(chan error, 1)
 		go func() { renewed <- r.Renew(t.Context(), end+time.Minute, 2*time.Minute) }()
 		eventually(t, "the lease ends", func() bool { return sinceBoot(t) > end })
@@ -343,15 +343,15 @@ func TestKeeperStoppedPastTheLease(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := <-renewed; err != nil && !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("renew: %v", err)
+			t.Errorf("Renew: got %v, want nil or ErrBusy", err)
 		}
 		if got := r.seeFenced(t, "a"); alive(st.PID) || got.Restarts != 0 {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want the process dead and not restarted", got)
 		}
 	})
 }
 
-// stopped reports whether every thread of a process is: a signal only begins that.
+// stopped reports whether every thread of a process is stopped. SIGSTOP takes effect asynchronously.
 func stopped(t *testing.T, pid int) bool {
 	t.Helper()
 	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
@@ -367,7 +367,7 @@ func stopped(t *testing.T, pid int) bool {
 	return len(files) > 0
 }
 
-// TestNoRestartInPlace: what waits for its next start when the lease lapses gets none.
+// A process that is waiting for its restart when the lease lapses is not restarted.
 func TestNoRestartInPlace(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -380,7 +380,7 @@ func TestNoRestartInPlace(t *testing.T) {
 	})
 }
 
-// TestDecidedBeforeTheLapse: a start that was on its way when the lease lapsed doesn't count under the next.
+// A start that was decided before a lapse is refused, even after the lease is renewed.
 func TestDecidedBeforeTheLapse(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -391,18 +391,18 @@ func TestDecidedBeforeTheLapse(t *testing.T) {
 		eventually(t, "the lease lapses", func() bool { return sinceBoot(t) > before+300*time.Millisecond })
 		r.good(t)
 		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrNoLease) {
-			t.Errorf("start: %v", err)
+			t.Errorf("Start: got %v, want ErrNoLease", err)
 		}
 		run := keeper.Run{Member: "a", Process: "main", Epoch: 1, Exec: s.Exec, Fence: true, Decided: before}
 		if _, err := r.Run(t.Context(), run); !errors.Is(err, keeper.ErrNoLease) {
-			t.Errorf("run: %v", err)
+			t.Errorf("Run: got %v, want ErrNoLease", err)
 		}
 		s.Decided = sinceBoot(t)
 		r.mustStart(s)
 	})
 }
 
-// TestLeaseEndsRuns: init steps end when the lease lapses.
+// A fenced init step is killed when the lease lapses.
 func TestLeaseEndsRuns(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -415,12 +415,12 @@ func TestLeaseEndsRuns(t *testing.T) {
 		}
 		killedBy(t, word, end)
 		if _, err := r.Run(t.Context(), keeper.Run{Member: "a", Process: "main", Epoch: 1, Exec: exec, Fence: true}); !errors.Is(err, keeper.ErrNoLease) {
-			t.Errorf("without a lease: %v", err)
+			t.Errorf("Run without a lease: got %v, want ErrNoLease", err)
 		}
 	})
 }
 
-// TestFenceChangesWhileItRuns: what runs can be fenced, and then stays so.
+// Update can fence a running process, but cannot unfence one.
 func TestFenceChangesWhileItRuns(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -429,7 +429,7 @@ func TestFenceChangesWhileItRuns(t *testing.T) {
 		off, on := keep.Settings, fence.Settings
 		on.Fence = true
 		if err := r.Update(t.Context(), "fence", "main", on); !errors.Is(err, keeper.ErrNoLease) {
-			t.Errorf("update without a lease: %v", err)
+			t.Errorf("Update without a lease: got %v, want ErrNoLease", err)
 		}
 		r.lease(t, 3*time.Second, 6*time.Second) // lapses in a second
 		keep.Fence = true
@@ -445,8 +445,8 @@ func TestFenceChangesWhileItRuns(t *testing.T) {
 	})
 }
 
-// TestKillWaitsForNobody: another process of the member hangs in its start, as on a disk that is gone.
-func TestKillWaitsForNobody(t *testing.T) {
+// A fenced process is killed in time while the start of another process of its member hangs, as on a failed disk.
+func TestKillSkipsHungStart(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		word := uniqueWord()
@@ -463,7 +463,7 @@ func TestKillWaitsForNobody(t *testing.T) {
 		started := make(chan error, 1)
 		go func() { started <- r.Start(t.Context(), hanging) }()
 		killedBy(t, word, end)
-		// The start goes on, and is not forked any more.
+		// The hung start continues, but the keeper no longer forks it.
 		if err := os.WriteFile(fifo, []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -472,13 +472,13 @@ func TestKillWaitsForNobody(t *testing.T) {
 		}
 		r.seeFenced(t, "a")
 		if n := len(copies(t, word)); n != 0 {
-			t.Errorf("%d processes run", n)
+			t.Errorf("got %d processes, want none", n)
 		}
 	})
 }
 
-// TestGivenUpForEver: also when the host has been down since.
-func TestGivenUpForEver(t *testing.T) {
+// An abandoned epoch stays abandoned after a reboot and after Forget.
+func TestGiveUpIsFinal(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		s := r.shell("a", "exec sleep 1000")
@@ -498,7 +498,7 @@ func TestGivenUpForEver(t *testing.T) {
 		r.up()
 		for s.Epoch = 4; s.Epoch <= 5; s.Epoch++ {
 			if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
-				t.Errorf("epoch %d: %v", s.Epoch, err)
+				t.Errorf("Start in epoch %d: got %v, want ErrStaleEpoch", s.Epoch, err)
 			}
 		}
 		if err := r.Forget(t.Context(), "a", "main"); err != nil {
@@ -506,14 +506,15 @@ func TestGivenUpForEver(t *testing.T) {
 		}
 		s.Epoch = 5
 		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
-			t.Errorf("forgotten, epoch %d: %v", s.Epoch, err)
+			t.Errorf("Start in epoch %d after Forget: got %v, want ErrStaleEpoch", s.Epoch, err)
 		}
 		s.Epoch = 6
 		r.mustStart(s)
 	})
 }
 
-// TestKillWaitsForNoAdoption: the next keeper hangs while it adopts one member, as with a disk that is gone.
+// Fenced processes are killed in time while the next keeper hangs in the adoption of another member, as on a failed
+// disk.
 func TestKillWaitsForNoAdoption(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -522,14 +523,14 @@ func TestKillWaitsForNoAdoption(t *testing.T) {
 		hanging := r.shell("a", "exec sleep 1000")
 		hanging.LogDir = t.TempDir()
 		r.mustStart(hanging)
-		for _, m := range []string{"b", "c", "d"} { // whatever the order
+		for _, m := range []string{"b", "c", "d"} { // several, because the order of adoption is random
 			s := r.fenced(m, stubborn, word)
 			s.StopTimeout = time.Hour
 			r.mustStart(s)
 		}
 		eventually(t, "all run", func() bool { return len(copies(t, word)) == 6 })
 		log := keeper.LogPath(hanging.LogDir, "main")
-		if err := errors.Join(os.Remove(log), unix.Mkfifo(log, 0o600)); err != nil { // opened for writing it waits for a reader
+		if err := errors.Join(os.Remove(log), unix.Mkfifo(log, 0o600)); err != nil { // opening a FIFO for writing blocks until it has a reader
 			t.Fatal(err)
 		}
 		r.crash()

@@ -12,7 +12,8 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// TestLeaseEndsRunsInAnUpgrade: the command's own call stands still for 3 s, for a start hangs.
+// The lease kills a fenced Run in time even while an upgrade has parked its call. A hung start makes the upgrade wait
+// for 3 s.
 func TestLeaseEndsRunsInAnUpgrade(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -33,7 +34,7 @@ func TestLeaseEndsRunsInAnUpgrade(t *testing.T) {
 			_, err := r.Run(t.Context(), keeper.Run{Member: "b", Process: "main", Epoch: 1, Exec: exec, Fence: true})
 			run <- err
 		}()
-		eventually(t, "it runs", func() bool { end = renew(); return len(copies(t, word)) == 2 })
+		eventually(t, "the command runs", func() bool { end = renew(); return len(copies(t, word)) == 2 })
 		upgraded := make(chan error, 1)
 		go func() {
 			_, err := r.Upgrade(t.Context(), "")
@@ -55,12 +56,12 @@ func TestLeaseEndsRunsInAnUpgrade(t *testing.T) {
 	})
 }
 
-// TestUpgradeKeepsTheLease: the next binary goes on with it, also with one that no file holds.
+// The new binary continues the lease after an upgrade, even if the lease was never saved to a file.
 func TestUpgradeKeepsTheLease(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		word := uniqueWord()
-		end := r.lease(t, 7*time.Second, 9*time.Second) // lapses in 4 s, ends what is fenced in 6
+		end := r.lease(t, 7*time.Second, 9*time.Second) // lapses in 4 s and expires in 6 s
 		if i := r.mustUpgrade(); i.Lease == nil || i.Lease.Deadline != end {
 			t.Fatalf("the lease is %+v, want one until %s", i.Lease, end)
 		}
@@ -78,7 +79,7 @@ func TestUpgradeKeepsTheLease(t *testing.T) {
 			t.Errorf("got %+v, want %+v", got, st)
 		}
 		if err := <-run; !errors.Is(err, keeper.ErrNoLease) {
-			t.Errorf("the init step: %v", err)
+			t.Errorf("the init step: got %v, want ErrNoLease", err)
 		}
 		r.see("a", "its stop", func(s keeper.Status) bool { return s.Fenced })
 		r.mustUpgradeSoon()

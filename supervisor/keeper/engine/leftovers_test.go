@@ -13,8 +13,8 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// TestDaemonizing: a program that goes to the background, in a session of its own and with a dead parent, is held: its
-// main process's end is an end, what it leaves is killed before the next start, and the status says what is wrong.
+// A program that daemonizes does not escape supervision. The exit of its main process counts as an exit, its leftovers
+// are killed before the next start, and the status explains the problem.
 func TestDaemonizing(t *testing.T) {
 	t.Parallel()
 	for name, script := range map[string]string{
@@ -29,22 +29,22 @@ func TestDaemonizing(t *testing.T) {
 while ! grep -q up "$2"; do sleep 0.01; done; exit 0`, word, keeper.LogPath(r.logs, "main")))
 				s := r.see("a", "restarts with pauses", func(s keeper.Status) bool { return s.Restarts >= 3 && s.State == keeper.Backoff })
 				if s.LastExit.Code != 0 || (r.cgroup != "" && !strings.Contains(s.Message, "foreground")) {
-					t.Errorf("got %+v", s)
+					t.Errorf("got %+v, want exit code 0 and, with cgroups, the advice to run in the foreground", s)
 				}
 				if err := r.Stop(t.Context(), "a", "main"); err != nil {
 					t.Fatal(err)
 				}
 				r.seeState("a", keeper.Stopped)
 				if left := copies(t, word); len(left) > 0 {
-					t.Errorf("%v are left", left)
+					t.Errorf("processes %v still run after the stop", left)
 				}
 			})
 		})
 	}
 }
 
-// TestEndingWellAlone: exiting with 0 is not yet daemonizing, not even with something running beside.
-func TestEndingWellAlone(t *testing.T) {
+// An exit with status 0 is not reported as daemonizing, even while a Run of the same process is active.
+func TestExit0IsNoDaemon(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		done := filepath.Join(t.TempDir(), "done")
@@ -58,9 +58,9 @@ func TestEndingWellAlone(t *testing.T) {
 		}()
 		s := r.see("a", "a restart", func(s keeper.Status) bool { return s.Restarts >= 2 && s.State == keeper.Backoff })
 		if strings.Contains(s.Message, "foreground") {
-			t.Errorf("got %+v", s)
+			t.Errorf("got %+v, want no advice to run in the foreground", s)
 		}
-		if r.cgroup == "" { // nothing ends it there but its time
+		if r.cgroup == "" { // without cgroups, only its timeout ends the Run
 			return
 		}
 		if err := <-beside; err != nil {
@@ -69,7 +69,7 @@ func TestEndingWellAlone(t *testing.T) {
 	})
 }
 
-// TestGiveUpAsksLocks: a member whose record was lost runs on, and there are no cgroups to find it in.
+// Without cgroups, GiveUp finds a running member whose record was lost through its lock.
 func TestGiveUpAsksLocks(t *testing.T) {
 	t.Parallel()
 	for _, own := range []bool{true, false} {
@@ -77,7 +77,7 @@ func TestGiveUpAsksLocks(t *testing.T) {
 			t.Parallel()
 			r := newFixture(t, "")
 			s := r.shell("ns/a-0", "exec sleep 1000")
-			other := r.shell("ns/a-01", "exec sleep 1000") // must not be taken for it
+			other := r.shell("ns/a-01", "exec sleep 1000") // its name begins with that of the first member
 			var locks []string
 			if !own {
 				s.Lock = filepath.Join(t.TempDir(), "lock.main")
@@ -93,17 +93,17 @@ func TestGiveUpAsksLocks(t *testing.T) {
 			}
 			r.up()
 			if err := r.GiveUp(t.Context(), "ns/a-0", 1, locks...); !errors.Is(err, keeper.ErrBusy) || !strings.Contains(err.Error(), fmt.Sprint(st.PID)) {
-				t.Errorf("got %v, want it busy with process %d", err, st.PID)
+				t.Errorf("got %v, want ErrBusy that names process %d", err, st.PID)
 			}
 			if err := unix.Kill(st.PID, unix.SIGKILL); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "it ends", func() bool { return !alive(st.PID) })
+			eventually(t, "the process exits", func() bool { return !alive(st.PID) })
 			if err := r.GiveUp(t.Context(), "ns/a-0", 1, locks...); err != nil {
-				t.Errorf("when it is gone: %v", err)
+				t.Errorf("GiveUp after the process has exited: %v", err)
 			}
 			if err := r.GiveUp(t.Context(), "ns/a-0", 2, "lock"); !errors.Is(err, keeper.ErrInvalid) {
-				t.Errorf("a lock nowhere: %v", err)
+				t.Errorf("GiveUp with a relative lock path: got %v, want ErrInvalid", err)
 			}
 		})
 	}

@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// newLimitRig is a keeper that can limit what is named. Where the host offers no controllers the test is skipped; with
-// KEEPER_TEST_NEED_LIMITS set, as in the virtual machine, it fails. KEEPER_TEST_CGROUP_ROOT names a delegated cgroup.
+// newLimitRig starts a keeper that has the given cgroup controllers. If the host lacks one, the test is skipped, or
+// fails if KEEPER_TEST_NEED_LIMITS is set, as in the virtual machine. KEEPER_TEST_CGROUP_ROOT names a delegated cgroup.
 func newLimitRig(t *testing.T, controllers ...string) *fixture {
 	t.Helper()
 	skip := t.Skipf
@@ -42,7 +42,7 @@ func newLimitRig(t *testing.T, controllers ...string) *fixture {
 	return r
 }
 
-// limited is a start of this binary as a child of a test.
+// limited returns a Start that runs this binary with limits, in a mode of testChild.
 func (r *fixture) limited(member string, l keeper.Limits, mode string, env ...string) keeper.Start {
 	self, err := os.Executable()
 	if err != nil {
@@ -55,7 +55,7 @@ func (r *fixture) limited(member string, l keeper.Limits, mode string, env ...st
 	return s
 }
 
-// hog takes memory until something ends it, and says how far it came.
+// hog allocates memory until it is killed, and prints its progress.
 func hog() int {
 	for i := 1; ; i++ {
 		b, err := syscall.Mmap(-1, 0, 1<<20, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
@@ -69,7 +69,7 @@ func hog() int {
 	}
 }
 
-// bomb forks until it may not, says how often it could, and waits.
+// bomb forks until a fork fails, prints the number of forks, and waits.
 func bomb() int {
 	for n := 0; ; n++ {
 		if _, err := syscall.ForkExec("/bin/sleep", []string{"sleep", "1000"}, &syscall.ProcAttr{}); err != nil {
@@ -79,7 +79,7 @@ func bomb() int {
 	}
 }
 
-// spin uses two CPUs for ever.
+// spin keeps two CPUs busy forever.
 func spin() int {
 	fmt.Println("spins")
 	var n [2]uint
@@ -97,23 +97,23 @@ func TestLimitsMemory(t *testing.T) {
 	r := newLimitRig(t, "memory")
 	word := "oom-" + strconv.Itoa(os.Getpid())
 	s := r.limited("a", keeper.Limits{MemoryMax: 64 << 20}, "hog")
-	// The main process only waits; a child of it takes the memory. All of it must go.
+	// The main process only waits, and its child allocates the memory. The OOM killer must kill both.
 	s.Argv = []string{"/bin/sh", "-c", `"$0" & wait; echo survived; exec sleep 1000`, s.Argv[0], word}
 	r.mustStart(s)
-	got := r.see("a", "an end for want of memory", func(s keeper.Status) bool { return s.OOMKills >= 2 })
+	got := r.see("a", "two OOM kills", func(s keeper.Status) bool { return s.OOMKills >= 2 })
 	if !got.LastExit.OOMKilled || got.LastExit.Signal != "SIGKILL" || got.Restarts < 1 {
-		t.Errorf("got %+v", got)
+		t.Errorf("got %+v, want an OOM kill and a restart", got)
 	}
 	got = r.see("a", "a pause", func(s keeper.Status) bool { return s.State == keeper.Backoff && s.OOMKills >= 3 })
 	if !strings.Contains(got.Message, "out of memory") || !strings.Contains(got.Message, strconv.Itoa(64<<20)) {
-		t.Errorf("the message is %q", got.Message)
+		t.Errorf("the message is %q, want it to name the memory limit", got.Message)
 	}
 	if l := r.log(keeper.LogOptions{Previous: true}); strings.Contains(l, "survived") || !strings.Contains(l, "has 40 MiB") || strings.Contains(l, "has 65 MiB") {
-		t.Errorf("it came this far: %q", l[max(0, len(l)-200):])
+		t.Errorf("the log ends with %q, want both processes killed between 40 and 64 MiB", l[max(0, len(l)-200):])
 	}
 }
 
-// TestLimitsMemoryNoKeeper: the keeper is dead when it happens; the next one finds it out from the cgroup.
+// The next keeper learns from the cgroup of an OOM kill that happened while no keeper was running.
 func TestLimitsMemoryNoKeeper(t *testing.T) {
 	t.Parallel()
 	r := newLimitRig(t, "memory")
@@ -127,18 +127,18 @@ func TestLimitsMemoryNoKeeper(t *testing.T) {
 	}
 	eventually(t, "the kernel kills it", func() bool { return !alive(st.PID) })
 	r.up()
-	got := r.see("a", "its end, and that it waits", func(s keeper.Status) bool { return s.Held && s.OOMKills >= 1 })
+	got := r.see("a", "a hold after an OOM kill", func(s keeper.Status) bool { return s.Held && s.OOMKills >= 1 })
 	if !got.LastExit.OOMKilled {
-		t.Errorf("got %+v", got)
+		t.Errorf("got %+v, want an OOM kill as the last exit", got)
 	}
-	if err := r.Restart(t.Context(), "a", "main", 0, ""); err != nil { // its place is still here
+	if err := r.Restart(t.Context(), "a", "main", 0, ""); err != nil { // the member is still assigned to this node
 		t.Fatal(err)
 	}
-	// It runs into its limit again and again: that is written anew each time.
-	r.see("a", "more of them", func(s keeper.Status) bool { return s.OOMKills >= 3 })
+	// The limit is written at every restart, so the process keeps running into it.
+	r.see("a", "more OOM kills", func(s keeper.Status) bool { return s.OOMKills >= 3 })
 }
 
-// TestLimitsSurvive: a stop by cgroup.kill and the keeper's crash leave nobody without limits.
+// The limits still apply after a restart through cgroup.kill and after a crash of the keeper.
 func TestLimitsSurvive(t *testing.T) {
 	t.Parallel()
 	r := newLimitRig(t, "memory", "cpu", "pids")
@@ -165,7 +165,7 @@ func TestLimitsSurvive(t *testing.T) {
 	if err := r.Restart(t.Context(), "default/web-0", "main", 10*time.Millisecond, "test"); err != nil {
 		t.Fatal(err)
 	}
-	r.see("default/web-0", "what is wanted", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
+	r.see("default/web-0", "the first restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
 	has("after a kill of the cgroup")
 	r.crash()
 	r.up()
@@ -174,10 +174,10 @@ func TestLimitsSurvive(t *testing.T) {
 	if err := unix.Kill(st.PID, unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	r.see("default/web-0", "what is wanted", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 2 })
+	r.see("default/web-0", "the second restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 2 })
 	has("restarted in place by the next keeper")
-	if st := r.see("default/web-0", "what is wanted", func(keeper.Status) bool { return true }); st.LastExit.OOMKilled {
-		t.Errorf("a SIGKILL of ours is taken for the kernel's: %+v", st)
+	if st := r.see("default/web-0", "the status", func(keeper.Status) bool { return true }); st.LastExit.OOMKilled {
+		t.Errorf("the test's SIGKILL was reported as an OOM kill: %+v", st)
 	}
 }
 
@@ -188,12 +188,12 @@ func TestLimitsPids(t *testing.T) {
 	r.logHas("forks:")
 	var n int
 	if _, err := fmt.Sscanf(r.log(keeper.LogOptions{}), "forks: %d", &n); err != nil || n < 1 || n >= 40 {
-		t.Errorf("%d forks, %v: want less than 40, for threads count too", n, err)
+		t.Errorf("got %d forks, %v, want fewer than 40, because threads count too", n, err)
 	}
 	if err := r.Stop(t.Context(), "a", "main"); err != nil {
 		t.Fatal(err)
 	}
-	r.seeState("a", keeper.Stopped) // nothing of the bomb is left
+	r.seeState("a", keeper.Stopped) // the forked processes are gone too
 }
 
 func TestLimitsCPU(t *testing.T) {
@@ -205,14 +205,15 @@ func TestLimitsCPU(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// How long it ran says nothing on a busy host; that it was held back and that its periods are not exceeded does.
-	eventually(t, "it is held back", func() bool {
+	// CPU time alone proves nothing on a busy host. So check that the process was throttled and stayed within its
+	// quota.
+	eventually(t, "the process is throttled", func() bool {
 		periods, throttled, used := cpuStat(t, filepath.Join(i.Cgroup, "a", "main"))
 		if periods < 10 || throttled < 5 {
 			return false
 		}
 		if most := (periods + 3) * 20_000 * 3 / 2; used > most {
-			t.Fatalf("it has used %d us in %d periods, want at most %d", used, periods, most)
+			t.Fatalf("the process has used %d us in %d periods, want at most %d", used, periods, most)
 		}
 		return true
 	})
@@ -260,11 +261,11 @@ func TestLimitsIO(t *testing.T) {
 	}
 	b, err := os.ReadFile(filepath.Join(i.Cgroup, "a", "main", "io.weight"))
 	if err != nil || !strings.HasPrefix(string(b), "default 300") {
-		t.Errorf("got %q, %v", b, err)
+		t.Errorf("io.weight is %q, %v, want default 300", b, err)
 	}
 }
 
-// TestLimitsRefused: what can't be limited isn't started, and leaves nothing.
+// A process whose limits cannot be applied is not started, and leaves neither a cgroup nor a record.
 func TestLimitsRefused(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -280,18 +281,18 @@ func TestLimitsRefused(t *testing.T) {
 		err = r.Start(t.Context(), s)
 		var ex *keeper.ErrExec
 		if !errors.As(err, &ex) || ex.Step != "limits" || !strings.Contains(err.Error(), "memory") {
-			t.Fatalf("got %v, want the step limits", err)
+			t.Fatalf("got %v, want an ErrExec in the step limits", err)
 		}
 		if i.Cgroup != "" {
 			if !strings.Contains(err.Error(), filepath.Dir(filepath.Dir(i.Cgroup))) {
-				t.Errorf("the cgroup isn't named: %v", err)
+				t.Errorf("got %v, want an error that names the cgroup", err)
 			}
 			if _, err := os.Stat(filepath.Join(i.Cgroup, "a")); !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("its cgroup: %v", err)
+				t.Errorf("stat of the member's cgroup: got %v, want ErrNotExist", err)
 			}
 		}
 		if tab, err := r.List(t.Context(), 0); err != nil || len(tab.Processes) != 0 {
-			t.Errorf("listed: %+v, %v", tab, err)
+			t.Errorf("got %+v, %v, want no processes", tab, err)
 		}
 		s.Limits = nil
 		r.mustStart(s)
@@ -314,14 +315,14 @@ func TestLimitsOfAnInitStep(t *testing.T) {
 	res, err := r.Run(t.Context(), run)
 	if !slices.Contains(info.Controllers, "memory") {
 		if ex, ok := errors.AsType[*keeper.ErrExec](err); !ok || ex.Step != "limits" {
-			t.Errorf("without the controller: %v", err)
+			t.Errorf("without the controller: got %v, want an ErrExec in the step limits", err)
 		}
 	} else if err != nil || string(res.Output) != limit {
-		t.Errorf("its limit is %q, %v", res.Output, err)
+		t.Errorf("the step's memory.max is %q, %v, want 64 MiB", res.Output, err)
 	}
 	run.Limits = nil
 	if res, err = r.Run(t.Context(), run); err != nil || string(res.Output) == limit {
-		t.Errorf("the next step: %q, %v", res.Output, err)
+		t.Errorf("the next step's memory.max is %q, %v, want no limit", res.Output, err)
 	}
 }
 
@@ -336,23 +337,23 @@ func TestLimitsOfARunInItsOwnCgroup(t *testing.T) {
 	s := r.shell("default/web-0", "cat /proc/self/cgroup")
 	run := keeper.Run{Member: s.Member, Process: s.Process, Exec: s.Exec, Cgroup: "backup.b"}
 	if res, err := r.Run(t.Context(), run); err != nil || !strings.Contains(string(res.Output), "/default_web-0/backup.b/aux/") {
-		t.Errorf("its cgroups are %q, %v", res.Output, err)
+		t.Errorf("the Run's cgroups are %q, %v, want one below backup.b", res.Output, err)
 	}
 	dir := filepath.Join(info.Cgroup, keeper.FileName(s.Member), run.Cgroup)
 	run.Argv, run.Limits = []string{"/bin/cat", filepath.Join(dir, "memory.max")}, &keeper.Limits{MemoryMax: 64 << 20}
 	res, err := r.Run(t.Context(), run)
 	if !slices.Contains(info.Controllers, "memory") {
 		if ex, ok := errors.AsType[*keeper.ErrExec](err); !ok || ex.Step != "limits" {
-			t.Errorf("without the controller: %v", err)
+			t.Errorf("without the controller: got %v, want an ErrExec in the step limits", err)
 		}
 	} else if err != nil || string(res.Output) != "67108864\n" {
-		t.Errorf("its limit is %q, %v", res.Output, err)
+		t.Errorf("the Run's memory.max is %q, %v, want 64 MiB", res.Output, err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("its cgroup is left behind: %v", err)
+		t.Errorf("stat of the Run's cgroup: got %v, want ErrNotExist", err)
 	}
 	run.Cgroup = run.Process
 	if _, err := r.Run(t.Context(), run); !errors.Is(err, keeper.ErrInvalid) {
-		t.Errorf("in the cgroup of its process: %v", err)
+		t.Errorf("a Cgroup named like the process: got %v, want ErrInvalid", err)
 	}
 }

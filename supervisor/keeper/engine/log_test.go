@@ -29,13 +29,13 @@ func TestEachStartHasItsLog(t *testing.T) {
 	r.mustStart(s)
 	r.logHas("life 8")
 	if got := r.log(keeper.LogOptions{Previous: true}); got != "life 7\n" {
-		t.Errorf("previous is %q", got)
+		t.Errorf("the previous log is %q, want that of the seventh start", got)
 	}
 	for i := 1; i <= memberlog.Kept+1; i++ {
 		b, err := os.ReadFile(fmt.Sprintf("%s.%d", keeper.LogPath(r.logs, "main"), i))
 		if i > memberlog.Kept {
 			if !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("one too many is kept: %q, %v", b, err)
+				t.Errorf("got a log beyond the number that is kept: %q, %v", b, err)
 			}
 		} else if want := fmt.Sprintf("life %d\n", 8-i); err != nil || string(b) != want {
 			t.Errorf("log %d is %q, %v, want %q", i, b, err, want)
@@ -43,11 +43,11 @@ func TestEachStartHasItsLog(t *testing.T) {
 	}
 	st, err := os.Stat(keeper.LogPath(r.logs, "main"))
 	if err != nil || st.Mode().Perm() != 0o640 {
-		t.Errorf("mode is %v, %v", st.Mode(), err)
+		t.Errorf("mode is %v, %v, want 0640", st.Mode(), err)
 	}
 }
 
-func TestFollowGoesOnOverARestart(t *testing.T) {
+func TestFollowSpansRestarts(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
 	st := r.mustStart(r.shell("a", "echo life $$; exec sleep 1000"))
@@ -59,7 +59,7 @@ func TestFollowGoesOnOverARestart(t *testing.T) {
 	lines := bufio.NewScanner(l)
 	for i := range 4 {
 		if !lines.Scan() || lines.Text() != fmt.Sprint("life ", st.PID) {
-			t.Fatalf("life %d: got %q, %v, want that of %d", i, lines.Text(), lines.Err(), st.PID)
+			t.Fatalf("execution %d: got %q, %v, want the line of process %d", i, lines.Text(), lines.Err(), st.PID)
 		}
 		if err := unix.Kill(st.PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
@@ -75,7 +75,7 @@ func TestFollowGoesOnOverARestart(t *testing.T) {
 		t.Error(err)
 	}
 	if <-ended {
-		t.Error("it reads on after Close")
+		t.Error("the reader still returns lines after Close")
 	}
 }
 
@@ -114,7 +114,7 @@ func TestTail(t *testing.T) {
 		}
 	}
 	if _, err := keeper.OpenLog(dir, "main", keeper.LogOptions{Previous: true}); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("no previous log: %v", err)
+		t.Errorf("without a previous log: got %v, want ErrNotExist", err)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestFollowCatchesUpWithManyRotations(t *testing.T) {
 	defer l.Close()
 	lines := bufio.NewScanner(l)
 	if !lines.Scan() || lines.Text() != "one" {
-		t.Fatalf("got %q", lines.Text())
+		t.Fatalf("got %q, want the first line", lines.Text())
 	}
 	for _, err := range []error{os.Rename(path, path+".3")} {
 		if err != nil {

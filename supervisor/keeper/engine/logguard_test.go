@@ -46,7 +46,7 @@ func TestMemberLogsWhileTheKeeperIsStopped(t *testing.T) {
 			t.Errorf("got %+v, want process %d", now, pid)
 		}
 		if all := copies(t, r.dir); len(all) != 2 {
-			t.Errorf("want a keeper and one log guard, got the processes %v", all)
+			t.Errorf("got processes %v, want a keeper and one log guard", all)
 		}
 	})
 }

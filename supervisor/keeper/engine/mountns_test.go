@@ -50,7 +50,7 @@ func TestReadOnlyPaths(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	if _, err := os.Stat(other + "/try"); err != nil {
-		t.Errorf("a mount below another: %v", err)
+		t.Errorf("the write did not reach the mount below another mount: %v", err)
 	}
 	t.Run("root", func(t *testing.T) {
 		target := dir + "/made/for/it"
@@ -77,18 +77,18 @@ func TestReadOnlyPaths(t *testing.T) {
 			}
 		}
 		if err := os.WriteFile(free+"/host", nil, 0o600); err != nil {
-			t.Errorf("the host's own mount namespace: %v", err)
+			t.Errorf("the host can no longer write to the directory: %v", err)
 		}
 	})
 	run := keeper.Run{Member: "a", Process: "main", Exec: r.shell("", "exit 0").Exec}
 	run.ReadOnlyPaths = []string{dir + "/missing"}
 	_, err := r.Run(t.Context(), run)
 	if !errors.Is(err, unix.ENOENT) || !strings.Contains(err.Error(), dir+"/missing") {
-		t.Errorf("a path that is not there: %v", err)
+		t.Errorf("a missing read-only path: got %v, want ENOENT that names it", err)
 	}
 }
 
-// TestMountsFollowNoLinksOfMembers: neither the mount point nor the source is taken through a link that a member made.
+// The keeper resolves neither a mount point nor a source through a link that a member has created.
 func TestMountsFollowNoLinksOfMembers(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
@@ -123,19 +123,19 @@ func TestMountsFollowNoLinksOfMembers(t *testing.T) {
 	} {
 		err := start(c.m)
 		if !errors.Is(err, c.want) || (err != nil && !strings.Contains(err.Error(), c.text)) {
-			t.Errorf("%s: %v, want %v naming %q", c.name, err, c.want, c.text)
+			t.Errorf("%s: got %v, want %v naming %q", c.name, err, c.want, c.text)
 		}
 	}
 	if left, err := os.ReadDir(victim); err != nil || len(left) > 0 {
-		t.Errorf("made where a link led: %v, %v", left, err)
+		t.Errorf("the keeper created entries in the link's target: %v, %v", left, err)
 	}
 	if _, err := os.Stat(vol + "/real/new"); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestMountRace: a member swaps a directory for a link while its next start mounts on it and from it. Nothing is ever
-// made, shown or hidden outside of its volume.
+// A member swaps a directory with a link while its next start mounts on that directory and from it. The keeper never
+// creates, exposes or hides anything outside the member's volume.
 func TestMountRace(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
@@ -170,9 +170,9 @@ func TestMountRace(t *testing.T) {
 		case errors.Is(err, unix.ELOOP), errors.Is(err, unix.EXDEV), errors.Is(err, unix.ENOENT):
 			bad++
 		case err != nil:
-			t.Errorf("a start: %v", err)
-		case strings.Count(string(res.Output), "secret") != 1: // once: the victim as it is
-			t.Fatalf("a member sees %s", res.Output)
+			t.Errorf("Run failed unexpectedly: %v", err)
+		case strings.Count(string(res.Output), "secret") != 1: // once, in the listing of the victim directory itself
+			t.Fatalf("the member sees %s, want the secret listed once", res.Output)
 		default:
 			good++
 		}
@@ -183,21 +183,22 @@ func TestMountRace(t *testing.T) {
 	}
 	left, err := os.ReadDir(victim)
 	if err != nil || len(left) != 1 {
-		t.Errorf("something was made outside: %v, %v", left, err)
+		t.Errorf("the keeper created entries outside the volume: %v, %v", left, err)
 	}
-	t.Logf("%d starts went through, %d were refused", good, bad)
+	t.Logf("%d starts succeeded, %d were refused", good, bad)
 	if good == 0 || bad == 0 {
-		t.Error("there was no race")
+		t.Error("the race did not occur: want both successful and refused starts")
 	}
 }
 
-// TestReadOnlyRootWithCgroups: new kernels refuse a fork into a cgroup that was opened on a read-only mount.
+// A read-only root works with cgroups, although new kernels refuse a fork into a cgroup that was opened on a read-only
+// mount.
 func TestReadOnlyRootWithCgroups(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
 	both(t, func(t *testing.T, r *fixture) {
 		if got := r.writable(func(e *keeper.Exec) { e.ReadOnlyPaths = []string{"/"} }, "/etc"); got != "/etc no\n" {
-			t.Errorf("got %q", got)
+			t.Errorf("got %q, want /etc to be read-only", got)
 		}
 	})
 }

@@ -19,16 +19,18 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// teller is a program that speaks sd_notify. It does what the lines of the FIFO in its first argument say:
+// teller is a program that sends sd_notify messages. It executes commands from the FIFO in its first argument:
 //
-//	tell A|B   sends A and B as one message, and waits until it was taken
-//	fork A|B   has a child send it that stays
-//	raw N      sends N bytes that are no message; flood N sends N messages
-//	fds        sends descriptors along
-//	background VERB
-//	exit N     ends
+//	tell A|B         sends A and B as one message, and waits until the keeper has handled it
+//	fork A|B         starts a child that sends the message and keeps running
+//	raw N            sends N bytes that are not a valid message
+//	flood N          sends N messages
+//	fds              sends a message with descriptors
+//	background VERB  executes a command in the background
+//	exit N           exits with status N
 //
-// Further arguments are sent when SIGTERM comes, after which the last of them ends it: a duration or "never".
+// On SIGTERM it sends its further arguments as messages, except the last. That one is its delay before it exits: a
+// duration or "never".
 func teller() int {
 	if m := os.Getenv("TELLER_CHILD"); m != "" {
 		if err := tell(m); err != nil {
@@ -55,7 +57,7 @@ func teller() int {
 		if err != nil {
 			d = 0
 		}
-		<-time.After(d) // its way of stopping
+		<-time.After(d) // simulates a slow shutdown
 		os.Exit(0)
 	}()
 	f, err := os.OpenFile(os.Args[1], os.O_RDWR, 0)
@@ -75,7 +77,7 @@ func teller() int {
 
 func tellerDoes(verb, rest string) error {
 	n := 0
-	_, _ = fmt.Sscan(rest, &n) // of those verbs that have a number
+	_, _ = fmt.Sscan(rest, &n) // fails for the commands that take no number
 	switch verb {
 	case "tell":
 		return tell(rest)
@@ -119,7 +121,7 @@ func send(message string, fds ...int) error {
 	return unix.Sendmsg(fd, []byte(message), oob, &unix.SockaddrUnix{Name: os.Getenv("NOTIFY_SOCKET")}, 0)
 }
 
-// tell sends a message and waits, as sd_notify_barrier does, until it was taken.
+// tell sends a message and waits, as sd_notify_barrier does, until the keeper has handled it.
 func tell(lines string) error {
 	if err := send(strings.ReplaceAll(lines, "|", "\n")); err != nil {
 		return err
@@ -138,7 +140,8 @@ func tell(lines string) error {
 	return err
 }
 
-// teller starts a member that speaks sd_notify; the function it gives tells it what to do and waits until it has.
+// teller starts a member that runs the teller program. The returned function sends it a command and waits until it is
+// done.
 func (r *fixture) teller(member string, change func(*keeper.Start), args ...string) func(line string) {
 	r.t.Helper()
 	fifo := filepath.Join(r.t.TempDir(), "do")
@@ -160,7 +163,7 @@ func (r *fixture) teller(member string, change func(*keeper.Start), args ...stri
 	if change != nil {
 		change(&s)
 	}
-	f, err := os.OpenFile(fifo, os.O_RDWR, 0) // before it is removed and after a restart too
+	f, err := os.OpenFile(fifo, os.O_RDWR, 0) // stays usable if the FIFO is removed or the member restarts
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -220,10 +223,10 @@ func TestNotify(t *testing.T) {
 		do("exit 3")
 		s = r.see(m, "the restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
 		if s.Notify != (keeper.NotifyStatus{}) {
-			t.Errorf("after a restart in place: %+v", s.Notify)
+			t.Errorf("after a restart in place: got %+v, want an empty status", s.Notify)
 		}
 		do("tell READY=1")
-		r.seeNotify(m, "READY of the second", isReady)
+		r.seeNotify(m, "READY from the second execution", isReady)
 	})
 }
 
@@ -233,7 +236,7 @@ func TestNotifyOfAChild(t *testing.T) {
 		do := r.teller("default/web-0", nil)
 		do("fork READY=1|STATUS=a child's")
 		if s := r.seeNotify("default/web-0", "the child's READY", isReady); s.Notify.Text != "a child's" {
-			t.Errorf("got %+v", s.Notify)
+			t.Errorf("got %+v, want the child's STATUS", s.Notify)
 		}
 	})
 }
@@ -256,13 +259,13 @@ func TestNotifyOfAStranger(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		do("tell STOPPING=1") // in line behind them
+		do("tell STOPPING=1") // queued behind those messages
 		if s := r.seeNotify("default/web-0", "STOPPING", func(n keeper.NotifyStatus) bool { return n.Stopping }); s.Notify.Ready {
-			t.Errorf("a stranger's READY=1 was taken: %+v", s.Notify)
+			t.Errorf("READY=1 from an unrelated process was accepted: %+v", s.Notify)
 		}
-		r.crash() // its log is read
+		r.crash() // so that the keeper's log is complete
 		if n := strings.Count(r.out.String(), "does not belong to the member"); n != 1 {
-			t.Errorf("told %d times of a stranger, want once:\n%s", n, r.out)
+			t.Errorf("the keeper logged the unrelated sender %d times, want once:\n%s", n, r.out)
 		}
 		r.up()
 	})
@@ -284,7 +287,7 @@ func TestNotifyOutlivesTheKeeper(t *testing.T) {
 		do("tell RELOADING=1|STATUS=later")
 		s = r.seeNotify(m, "a message after the adoption", func(n keeper.NotifyStatus) bool { return n.Reloading })
 		if s.Notify.Text != "later" {
-			t.Errorf("got %+v", s.Notify)
+			t.Errorf("got %+v, want the STATUS that was sent after the adoption", s.Notify)
 		}
 	})
 }
@@ -301,16 +304,16 @@ func TestNotifyWatchdog(t *testing.T) {
 		r.up()
 		s := r.see(m, "the adoption", func(s keeper.Status) bool { return s.Adopted })
 		if s.Notify.Missed > 2 {
-			t.Logf("%d missed so soon: a busy machine", s.Notify.Missed)
+			t.Logf("%d pings were missed immediately after the adoption, so the machine is busy", s.Notify.Missed)
 		}
 		r.seeNotify(m, "missed pings", func(n keeper.NotifyStatus) bool { return n.Missed >= 3 })
-		last := r.seeNotify(m, "the last that is counted", func(n keeper.NotifyStatus) bool { return n.Missed == 100 })
+		last := r.seeNotify(m, "the limit of missed pings", func(n keeper.NotifyStatus) bool { return n.Missed == 100 })
 		do("tell WATCHDOG=1")
-		r.seeNotify(m, "counted anew", func(n keeper.NotifyStatus) bool { return n.Missed < last.Notify.Missed })
+		r.seeNotify(m, "a reset of the count", func(n keeper.NotifyStatus) bool { return n.Missed < last.Notify.Missed })
 	})
 }
 
-func TestPingsAreNoNews(t *testing.T) {
+func TestPingsAreQuiet(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		do := r.teller("default/web-0", func(s *keeper.Start) { s.Watchdog = time.Hour })
@@ -323,7 +326,7 @@ func TestPingsAreNoNews(t *testing.T) {
 		for range 50 {
 			do("tell WATCHDOG=1")
 		}
-		do("flood 500") // with texts
+		do("flood 500") // STATUS messages
 		eventually(t, "the last text is read", func() bool { return r.status("default/web-0").Notify.Text == "499" })
 		after, err := r.List(t.Context(), 0)
 		if err != nil {
@@ -335,7 +338,7 @@ func TestPingsAreNoNews(t *testing.T) {
 	})
 }
 
-// TestNotifyFlood shows that a member that floods its socket keeps nobody else waiting.
+// A member that floods its socket does not delay the messages of other members.
 func TestNotifyFlood(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -364,7 +367,7 @@ func TestExtendedStop(t *testing.T) {
 	both(t, func(t *testing.T, r *fixture) {
 		do0 := r.teller("default/web-0", func(s *keeper.Start) { s.StopTimeout = time.Second }, "STOPPING=1|EXTEND_TIMEOUT_USEC=5000000", "1500ms")
 		do1 := r.teller("default/web-1", func(s *keeper.Start) { s.StopTimeout = 100 * time.Millisecond }, "EXTEND_TIMEOUT_USEC=3600000000", "never")
-		do0("tell READY=1") // SIGTERM is caught by now
+		do0("tell READY=1") // the handler for SIGTERM is installed by now
 		do1("tell READY=1")
 		for _, m := range []string{"default/web-0", "default/web-1"} {
 			if err := r.Stop(t.Context(), m, "main"); err != nil {
@@ -372,10 +375,10 @@ func TestExtendedStop(t *testing.T) {
 			}
 		}
 		if s := r.seeState("default/web-0", keeper.Stopped); s.LastExit.Code != 0 || s.LastExit.Signal != "" {
-			t.Errorf("one that asked for more time ended with %+v, want 0", s.LastExit)
+			t.Errorf("the member that extended its stop exited with %+v, want status 0", s.LastExit)
 		}
 		if s := r.seeState("default/web-1", keeper.Stopped); s.LastExit.Signal != "SIGKILL" {
-			t.Errorf("one that asks for ever ended with %+v, want SIGKILL", s.LastExit)
+			t.Errorf("the member that asked for an hour exited with %+v, want SIGKILL", s.LastExit)
 		}
 	})
 }
@@ -403,12 +406,12 @@ func TestNotifyOfAnotherUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	if st.Mode().Perm() != 0o600 {
-		t.Errorf("the socket of an ordinary user has mode %v", st.Mode())
+		t.Errorf("the socket of an ordinary user has mode %v, want 0600", st.Mode())
 	}
-	// Nothing else of the keeper's can be reached that way.
+	// The user can reach the socket, but none of the keeper's other files.
 	for _, name := range []string{"records", "epochs", "locks"} {
 		if st, err := os.Stat(filepath.Join(r.dir, name)); err != nil || st.Mode().Perm() != 0o700 {
-			t.Errorf("%s: %v, %v", name, st.Mode(), err)
+			t.Errorf("%s has mode %v, %v, want 0700", name, st.Mode(), err)
 		}
 	}
 }
@@ -423,8 +426,8 @@ func open(t *testing.T, dir string) {
 	}
 }
 
-// TestNotifyInADeepDirectory shows that the socket's name is a hash, then an abstract one, where the directory's is
-// long.
+// If the socket's path would be too long, its name becomes a hash. If the directory alone is too long, the socket is
+// abstract.
 func TestNotifyInADeepDirectory(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -449,7 +452,7 @@ func TestNotifyInADeepDirectory(t *testing.T) {
 	}
 }
 
-// TestNotifyEnvironment shows that the program gets each variable once, and a Run gets none.
+// The keeper's sd_notify variables replace any that the Start contains.
 func TestNotifyEnvironment(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")

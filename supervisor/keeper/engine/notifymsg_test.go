@@ -67,17 +67,17 @@ func FuzzParseNotice(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n := parseNotice(b)
 		if n.extend < 0 || n.extend > maxExtend || n.errno < 0 {
-			t.Errorf("%q: %+v", b, n)
+			t.Errorf("%q parses as %+v, which has a value out of range", b, n)
 		}
 		if n.text == nil {
 			return
 		}
 		if len(*n.text) > maxText || !utf8.ValidString(*n.text) {
-			t.Errorf("%q: %q", b, *n.text)
+			t.Errorf("%q has the text %q, which is too long or not UTF-8", b, *n.text)
 		}
 		for _, r := range *n.text {
 			if !unicode.IsPrint(r) {
-				t.Errorf("%q: %q", b, *n.text)
+				t.Errorf("%q has the text %q, which is not printable", b, *n.text)
 			}
 		}
 	})

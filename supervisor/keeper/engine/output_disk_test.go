@@ -31,8 +31,8 @@ func (r *fixture) smallDisk(fstype, options string) {
 	})
 }
 
-// TestFullDiskBlocksNobody: neither a member with a pipe nor one with a file, nor the keeper.
-func TestFullDiskBlocksNobody(t *testing.T) {
+// A full log disk blocks neither the keeper nor a member, whether it writes to a pipe or to a file.
+func TestFullDiskDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	outputs(t, func(t *testing.T, output string) {
 		r := newFixture(t, "")
@@ -51,11 +51,11 @@ func TestFullDiskBlocksNobody(t *testing.T) {
 		give()
 		r.wrote(done, 50000)
 		if output == keeper.OutputPipe {
-			r.see("a", "that output is dropped", func(s keeper.Status) bool { return strings.Contains(s.Message, "no space left") })
+			r.see("a", "a message about dropped output", func(s keeper.Status) bool { return strings.Contains(s.Message, "no space left") })
 			if _, err := os.Stat(kept); !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("an earlier log is there: %v, want it dropped to make room", err)
+				t.Errorf("stat of the earlier log: got %v, want it deleted to free space", err)
 			}
-			r.mustUpgrade() // the next one knows of what was dropped too
+			r.mustUpgrade() // the count of dropped bytes survives an upgrade
 		}
 		if err := os.Remove(ballast); err != nil {
 			t.Fatal(err)
@@ -68,12 +68,12 @@ func TestFullDiskBlocksNobody(t *testing.T) {
 		r.logHas(string(numbered(nil, 99999)))
 		if output == keeper.OutputPipe {
 			r.logHas(" bytes of output were dropped here: no space left on device]\n")
-			r.see("a", "that all is well", func(s keeper.Status) bool { return s.Message == "" })
+			r.see("a", "an empty message", func(s keeper.Status) bool { return s.Message == "" })
 		}
 	})
 }
 
-// TestNoDiskForALog: where no log can be opened at all, a member starts, and one with a pipe gets its log later.
+// A member starts even if no log can be created. A member with a pipe gets its log once that is possible.
 func TestNoDiskForALog(t *testing.T) {
 	t.Parallel()
 	outputs(t, func(t *testing.T, output string) {
@@ -83,7 +83,7 @@ func TestNoDiskForALog(t *testing.T) {
 		s.Output = output
 		st := r.mustStart(s)
 		if st.State != keeper.Running || !strings.Contains(st.Message, "no space left") {
-			t.Errorf("got %+v, want it running and that no log is written", st)
+			t.Errorf("got %+v, want it running with a message about the missing log", st)
 		}
 		if output == keeper.OutputFile {
 			return
@@ -92,11 +92,11 @@ func TestNoDiskForALog(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.logHas("tick")
-		r.see("a", "that all is well", func(s keeper.Status) bool { return s.Message == "" })
+		r.see("a", "an empty message", func(s keeper.Status) bool { return s.Message == "" })
 	})
 }
 
-// TestFileSystemWithoutHoles: the log is bounded all the same, and it is said how.
+// On a file system without hole punching, the log is truncated at its limit and the status explains that.
 func TestFileSystemWithoutHoles(t *testing.T) {
 	t.Parallel()
 	outputs(t, func(t *testing.T, output string) {
@@ -108,7 +108,7 @@ func TestFileSystemWithoutHoles(t *testing.T) {
 		r.mustStart(s)
 		give()
 		r.wrote(done, 20000)
-		r.see("a", "how it is bounded", func(s keeper.Status) bool { return strings.Contains(s.Message, "does not support hole punching") })
+		r.see("a", "a message about hole punching", func(s keeper.Status) bool { return strings.Contains(s.Message, "does not support hole punching") })
 		eventually(t, "the log is emptied", func() bool {
 			st, err := os.Stat(keeper.LogPath(r.logs, "main"))
 			return err == nil && st.Size() <= smallLog
@@ -148,25 +148,25 @@ func TestTruncatedAndRemovedLogs(t *testing.T) {
 			t.Fatal(err)
 		}
 		if line, err := lines.ReadString('\n'); err != nil || !strings.HasPrefix(line, "[supd: the log was truncated here, ") {
-			t.Fatalf("got %q, %v", line, err)
+			t.Fatalf("got %q, %v, want a notice of the truncation", line, err)
 		}
 		give()
 		read(10, 20)
 		if got := r.log(keeper.LogOptions{}); !strings.HasPrefix(got, string(numbered(nil, 10))) {
-			t.Errorf("after the truncation the log is %q", got)
+			t.Errorf("after the truncation the log is %q, want it to begin with line 10", got)
 		}
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
 		give()
 		r.wrote(done, 30)
-		if output == keeper.OutputPipe { // goes on in a new file
+		if output == keeper.OutputPipe { // the output continues in a new file
 			r.logHas(string(numbered(nil, 29)))
 			return
 		}
-		r.see("a", "that the log is gone", func(s keeper.Status) bool { return strings.Contains(s.Message, "removed") })
+		r.see("a", "a message about the removed log", func(s keeper.Status) bool { return strings.Contains(s.Message, "removed") })
 		r.crash()
 		r.up()
-		r.see("a", "that the log is gone, from the next keeper", func(s keeper.Status) bool { return strings.Contains(s.Message, "removed") })
+		r.see("a", "the same message from the next keeper", func(s keeper.Status) bool { return strings.Contains(s.Message, "removed") })
 	})
 }

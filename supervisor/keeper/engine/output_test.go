@@ -19,8 +19,8 @@ import (
 	"supd/supervisor/keeper/memberlog"
 )
 
-// writerChild writes numbered lines: so many, each time it gets a byte from the file named, or without one at once.
-// Then it says so in another file, and waits.
+// writerChild writes $LINES numbered lines each time it reads a byte from the file $TOKENS, or once if TOKENS is not
+// set. After each batch it writes the total to the file $DONE.
 func writerChild() int {
 	n, err := strconv.Atoi(os.Getenv("LINES"))
 	if err != nil {
@@ -43,7 +43,7 @@ func writerChild() int {
 		for range n {
 			b = append(numbered(b[:0], next), '\n')
 			next++
-			for len(b) > 0 { // what a full disk doesn't take is lost, not waited for
+			for len(b) > 0 { // on a full disk, drop the rest of the line instead of waiting
 				w, err := os.Stdout.Write(b)
 				if err != nil && !errors.Is(err, unix.ENOSPC) {
 					return 6
@@ -66,7 +66,7 @@ func numbered(b []byte, n int) []byte {
 	return fmt.Appendf(b, "%012d the quick brown fox jumps over the lazy dog", n)
 }
 
-// writer is a start of the above.
+// writer returns a Start that runs writerChild.
 func (r *fixture) writer(output string, lines int, tokens string) (s keeper.Start, done string) {
 	self, err := os.Executable()
 	if err != nil {
@@ -80,7 +80,7 @@ func (r *fixture) writer(output string, lines int, tokens string) (s keeper.Star
 	return s, done
 }
 
-// wrote waits until the writer has written so many lines.
+// wrote waits until the writer has written the given number of lines.
 func (r *fixture) wrote(done string, lines int) {
 	r.t.Helper()
 	eventually(r.t, fmt.Sprintf("%d lines written", lines), func() bool {
@@ -122,7 +122,7 @@ func blocks(t testing.TB, path string) int64 {
 	return st.Blocks * 512
 }
 
-// isNumbered gives the number of a line, and fails the test if it is torn.
+// isNumbered returns the number of a line, and fails the test if the line is torn.
 func isNumbered(t *testing.T, line string) int {
 	t.Helper()
 	n, err := strconv.Atoi(line[:min(12, len(line))])
@@ -134,8 +134,8 @@ func isNumbered(t *testing.T, line string) int {
 
 const smallLog = 256 << 10
 
-// TestBoundedLogLosesNoLineOfAReaderWhoKeepsUp: sixteen times the bound goes through, and a follower sees all of it.
-func TestBoundedLogLosesNoLineOfAReaderWhoKeepsUp(t *testing.T) {
+// A follower that keeps up sees every line, although sixteen times the log's limit is written.
+func TestFollowerOfABoundedLogLosesNoLine(t *testing.T) {
 	t.Parallel()
 	outputs(t, func(t *testing.T, output string) {
 		const batch, batches = 1000, 70 // 57 kB each
@@ -165,8 +165,8 @@ func TestBoundedLogLosesNoLineOfAReaderWhoKeepsUp(t *testing.T) {
 	})
 }
 
-// TestLogNeverGetsTooLongForItsFileSystem: offsets grow for as long as a process writes, and a file ends at 16 TiB on
-// ext4.
+// The keeper shortens a very long sparse log, because offsets grow for as long as a process writes, and ext4 limits a
+// file to 16 TiB.
 func TestLogNeverGetsTooLongForItsFileSystem(t *testing.T) {
 	t.Parallel()
 	outputs(t, func(t *testing.T, output string) {
@@ -188,7 +188,7 @@ func TestLogNeverGetsTooLongForItsFileSystem(t *testing.T) {
 		}
 		defer l.Close()
 		lines := bufio.NewScanner(l)
-		for i := 1; i < batch*batches; i++ { // a reader that begins behind a hole can't know whether the first line is whole
+		for i := 1; i < batch*batches; i++ { // a reader that starts after a hole skips the first line, which may be torn
 			if i%batch == 0 {
 				give()
 			}
@@ -207,14 +207,14 @@ func TestLogNeverGetsTooLongForItsFileSystem(t *testing.T) {
 	})
 }
 
-// bounded looks at a log that ended with a line: no more blocks than allowed, whole lines, none missing between.
+// bounded checks that the log is within its limit, and holds only whole, consecutive lines up to line last.
 func (r *fixture) bounded(last int) {
 	t := r.t.(*testing.T)
 	t.Helper()
 	path := keeper.LogPath(r.logs, "main")
-	eventually(t, "blocks are given back", func() bool { return blocks(t, path) <= smallLog+4096 })
+	eventually(t, "the oldest blocks are freed", func() bool { return blocks(t, path) <= smallLog+4096 })
 	if st, err := os.Stat(path); err != nil || st.Size() <= smallLog {
-		t.Errorf("the size is %v, %v: offsets must stay", st, err)
+		t.Errorf("got %v, %v, want a size above the limit, because offsets must not change", st, err)
 	}
 	lines := strings.Split(strings.TrimSuffix(r.log(keeper.LogOptions{}), "\n"), "\n")
 	first := isNumbered(t, lines[0])
@@ -230,7 +230,7 @@ func (r *fixture) bounded(last int) {
 		t.Errorf("%d lines are left, want %d or more", len(lines), least)
 	}
 	if got := r.log(keeper.LogOptions{Tail: 3}); strings.Count(got, "\n") != 3 || !strings.HasSuffix(got, lines[len(lines)-1]+"\n") {
-		t.Errorf("the tail is %q", got)
+		t.Errorf("the tail is %q, want the last three lines", got)
 	}
 }
 
@@ -250,33 +250,33 @@ func TestBoundedLogAtFullSpeed(t *testing.T) {
 		}
 		defer l.Close()
 		lines := bufio.NewScanner(l)
-		for last, told := -1, true; last < count-1; { // it may begin late
+		for last, noticed := -1, true; last < count-1; { // the reader may start after the first line
 			if !lines.Scan() {
 				t.Fatalf("the log ends after line %d: %v", last, lines.Err())
 			}
 			if strings.HasPrefix(lines.Text(), "[supd: ") {
-				told = true
+				noticed = true
 				continue
 			}
-			if line := lines.Text(); len(line) < 57-1 { // it was overtaken just behind the end of what it had read
+			if line := lines.Text(); len(line) < 57-1 { // the hole overtook the reader in the middle of a line
 				if !lines.Scan() || !strings.HasPrefix(lines.Text(), "[supd: ") {
 					t.Fatalf("a torn line: %q, then %q", line, lines.Text())
 				}
-				told = true
+				noticed = true
 				continue
 			}
 			n := isNumbered(t, lines.Text())
-			if n != last+1 && (!told || n <= last) {
-				t.Fatalf("line %d came after %d, told: %v", n, last, told)
+			if n != last+1 && (!noticed || n <= last) {
+				t.Fatalf("line %d came after %d (with a notice between them: %v)", n, last, noticed)
 			}
-			last, told = n, false
+			last, noticed = n, false
 		}
 		r.wrote(done, count)
 		r.bounded(count - 1)
 	})
 }
 
-// TestQuietLogIsBoundedWhenItWakes: nothing looks at a quiet log but the kernel, which tells of the first write.
+// The keeper does not poll a quiet log. It learns of the next write through inotify, and then enforces the limit.
 func TestQuietLogIsBoundedWhenItWakes(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -284,12 +284,12 @@ func TestQuietLogIsBoundedWhenItWakes(t *testing.T) {
 	s, done := r.writer(keeper.OutputFile, 20000, tokens)
 	s.LogMax = smallLog
 	r.mustStart(s)
-	for life := 1; life <= 2; life++ {
+	for round := 1; round <= 2; round++ {
 		eventually(t, "the log is watched", func() bool { return watches(t, r.cmd.Process.Pid) == 1 })
 		give()
-		r.wrote(done, life*20000)
-		r.bounded(life*20000 - 1)
-		if life == 1 {
+		r.wrote(done, round*20000)
+		r.bounded(round*20000 - 1)
+		if round == 1 {
 			r.crash()
 			r.up()
 		}
@@ -333,7 +333,7 @@ func TestQuietLogIsBoundedWhenItIsMoved(t *testing.T) {
 	if err := os.Rename(keeper.LogPath(r.logs, "main"), moved); err != nil {
 		t.Fatal(err)
 	}
-	r.see("a", "that the log is gone", func(s keeper.Status) bool { return strings.Contains(s.Message, "moved") })
+	r.see("a", "a message about the moved log", func(s keeper.Status) bool { return strings.Contains(s.Message, "moved") })
 	give()
 	r.wrote(done, 20000)
 	eventually(t, "the moved log is bounded", func() bool {
@@ -359,7 +359,7 @@ func watches(t testing.TB, pid int) (n int) {
 			if !ok {
 				continue
 			}
-			if m, err := strconv.ParseUint(strings.Fields(mask)[0], 16, 64); err == nil && m&unix.IN_MODIFY != 0 { // its directories are watched for what goes only
+			if m, err := strconv.ParseUint(strings.Fields(mask)[0], 16, 64); err == nil && m&unix.IN_MODIFY != 0 { // watches of directories lack IN_MODIFY
 				n++
 			}
 		}
@@ -367,8 +367,8 @@ func watches(t testing.TB, pid int) (n int) {
 	return n
 }
 
-// TestPipeOutlivesKeepers: keepers are killed, or replaced, while a member writes as fast as it can. It gets no
-// SIGPIPE, and no line is lost, torn or doubled.
+// Keepers are killed or upgraded while a member writes to its pipe as fast as it can. The member gets no SIGPIPE, and
+// no line is lost, torn or duplicated.
 func TestPipeOutlivesKeepers(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -415,8 +415,8 @@ func (r *fixture) logHasMoreThan() {
 	eventually(r.t, "the log grows", func() bool { return size() > was || was > 17000000 })
 }
 
-// TestOutputCanBeOpenedAgain: by a program that was given another user, or has taken one. Of a file, what > has cut off
-// is gone: that is what the pipe is for.
+// A program that runs as another user can reopen /dev/stdout. With file output, > truncates the log. With a pipe,
+// nothing is lost.
 func TestOutputCanBeOpenedAgain(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
@@ -433,7 +433,7 @@ func TestOutputCanBeOpenedAgain(t *testing.T) {
 	}
 }
 
-// TestRunMayOpenItsOutputAgain: an init step or hook with a user, too.
+// An init step or hook that runs as another user can reopen /dev/stdout.
 func TestRunMayOpenItsOutputAgain(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
@@ -441,28 +441,28 @@ func TestRunMayOpenItsOutputAgain(t *testing.T) {
 	x := keeper.Exec{Argv: []string{"/bin/sh", "-c", "echo one; echo two >/dev/stdout; echo three >/dev/stderr"}, SetUser: true, UID: 65534, GID: 65534, Umask: -1}
 	res, err := r.Run(t.Context(), keeper.Run{Member: "a", Process: "main", Exec: x})
 	if err != nil || res.Code != 0 || string(res.Output) != "one\ntwo\nthree\n" {
-		t.Errorf("it ended with %+v, %v: %s", res, err, res.Output)
+		t.Errorf("got %+v, %v with the output %s, want status 0 and three lines", res, err, res.Output)
 	}
 }
 
-// TestLastWordsInThePipe: what a process wrote just before its death is in its own log, not in the next one's.
+// Output that a process wrote just before it exited goes to its own log, not to the log of the next execution.
 func TestLastWordsInThePipe(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
 	s := r.shell("a", `i=0; while [ $i -lt 200 ]; do echo "$$ line $i"; i=$((i+1)); done; [ -e "$1" ] && exec sleep 1000; : >"$1"`, filepath.Join(r.dir, "flag"))
 	s.Output = keeper.OutputPipe
 	r.mustStart(s)
-	st := r.see("a", "its second life", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
+	st := r.see("a", "its second execution", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
 	r.logHas(fmt.Sprintf("%d line 199", st.PID))
 	if got := r.log(keeper.LogOptions{Previous: true}); strings.Count(got, "line") != 200 || strings.Contains(got, strconv.Itoa(st.PID)+" line") {
-		t.Errorf("previous is %q", got)
+		t.Errorf("the previous log is %q, want the 200 lines of the first execution", got)
 	}
 	if got := r.log(keeper.LogOptions{Since: time.Now().Add(-time.Hour)}); strings.Count(got, "line") != 400 {
-		t.Errorf("since an hour ago: %q", got)
+		t.Errorf("since an hour ago: got %q, want 400 lines", got)
 	}
 }
 
-// TestSinceReadsOverRestarts shows what was written after a time, and nothing of a life that had ended by then.
+// Since returns everything that was written after a time, and nothing from an execution that had ended by then.
 func TestSinceReadsOverRestarts(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -487,11 +487,11 @@ func TestSinceReadsOverRestarts(t *testing.T) {
 	rest := want
 	for i, at := range times {
 		if got := r.log(keeper.LogOptions{Since: at}); got != rest {
-			t.Errorf("since life %d: got %q, want %q", i, got, rest)
+			t.Errorf("since execution %d: got %q, want %q", i, got, rest)
 		}
 		_, rest, _ = strings.Cut(rest, "\n")
 		if got := r.log(keeper.LogOptions{Since: at.Add(1)}); got != rest {
-			t.Errorf("since after life %d: got %q, want %q", i, got, rest)
+			t.Errorf("since just after execution %d: got %q, want %q", i, got, rest)
 		}
 	}
 	all := strings.SplitAfter(strings.TrimSuffix(want, "\n"), "\n")
@@ -502,11 +502,11 @@ func TestSinceReadsOverRestarts(t *testing.T) {
 		}
 	}
 	if got := r.log(keeper.LogOptions{Since: time.Now().Add(time.Hour)}); got != "" {
-		t.Errorf("since a time to come: %q", got)
+		t.Errorf("since a future time: got %q, want nothing", got)
 	}
 }
 
-// TestKeptLogsAreBoundedTogether: the earlier logs have as much room as the present one.
+// The earlier logs together have the same size limit as the current one.
 func TestKeptLogsAreBoundedTogether(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -514,7 +514,7 @@ func TestKeptLogsAreBoundedTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := keeper.LogPath(r.logs, "main")
-	if err := os.WriteFile(path, make([]byte, 4*smallLog), 0o640); err != nil { // grown faster than anybody looked
+	if err := os.WriteFile(path, make([]byte, 4*smallLog), 0o640); err != nil { // as if it had grown faster than the keeper checked it
 		t.Fatal(err)
 	}
 	for n := 1; n < memberlog.Kept; n++ {
@@ -525,7 +525,8 @@ func TestKeptLogsAreBoundedTogether(t *testing.T) {
 	s := r.shell("a", "exec sleep 1000")
 	s.LogMax = smallLog
 	r.mustStart(s)
-	// The latest of them fills the room. The keeper removes the others at any moment, so only their names are read.
+	// The latest earlier log uses the whole limit. The keeper removes the others at any moment, so only their names are
+	// read.
 	eventually(t, "only the latest of the earlier logs is left", func() bool {
 		files, err := filepath.Glob(path + ".?")
 		if err != nil {
@@ -538,7 +539,7 @@ func TestKeptLogsAreBoundedTogether(t *testing.T) {
 	}
 }
 
-// TestReaderEndsWhereTheLogEnded: without Follow a log that grows faster than it is read has an end.
+// Without Follow, a reader stops where the log ended when it was opened, even if the log keeps growing.
 func TestReaderEndsWhereTheLogEnded(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -555,6 +556,6 @@ func TestReaderEndsWhereTheLogEnded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b, err := io.ReadAll(l); err != nil || string(b) != "one\n" {
-		t.Errorf("got %q, %v", b, err)
+		t.Errorf("got %q, %v, want only the first line", b, err)
 	}
 }

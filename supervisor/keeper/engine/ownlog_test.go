@@ -28,7 +28,7 @@ func TestOwnLogIsBounded(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if l, err = openOwnLog(path, most); err != nil { // the next keeper goes on where this one ended
+	if l, err = openOwnLog(path, most); err != nil { // the next keeper appends to the same file
 		t.Fatal(err)
 	}
 	write(50, 70)
@@ -42,7 +42,7 @@ func TestOwnLogIsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(b) > most {
-			t.Errorf("%s has %d bytes, the most is %d", p, len(b), most)
+			t.Errorf("%s has %d bytes, want at most %d", p, len(b), most)
 		}
 		all += string(b)
 	}
@@ -53,6 +53,6 @@ func TestOwnLogIsBounded(t *testing.T) {
 		}
 	}
 	if len(lines) <= most/line {
-		t.Errorf("only %d lines are kept", len(lines))
+		t.Errorf("got %d lines, want more than one file holds", len(lines))
 	}
 }

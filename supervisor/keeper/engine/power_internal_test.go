@@ -16,7 +16,8 @@ import (
 	"supd/supervisor/test/powertest"
 )
 
-// TestPowerChild writes what a keeper does, in random order: epochs given up, records, lives, and takes records away.
+// TestPowerChild makes a keeper's changes in random order: it abandons epochs, writes records and exec records, and
+// removes records.
 func TestPowerChild(t *testing.T) {
 	dir, say := powertest.Child(t)
 	k := &Keeper{files: files{filepath.Join(dir, "keeper")}}
@@ -24,7 +25,7 @@ func TestPowerChild(t *testing.T) {
 		t.Fatal(err)
 	}
 	var err error
-	boot := dir // each life mounts the disk elsewhere, and a kill -9 within a life is not a reboot
+	boot := dir // each simulated boot mounts the disk at another path, while a kill -9 keeps the path
 	if k.journal, err = openJournal(k.files, boot, neverSuperseded, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +42,7 @@ func TestPowerChild(t *testing.T) {
 func writeAtRandom(t *testing.T, k *Keeper, m *member, say func(string, ...any)) {
 	for range 20 {
 		p := key{m.name, "main"}
-		epoch := uint64(boottime.Now()) // epochs grow, over lives too
+		epoch := uint64(boottime.Now()) // epochs grow across runs of the child too
 		var err error
 		switch rand.IntN(5) {
 		case 0:
@@ -70,8 +71,8 @@ func writeAtRandom(t *testing.T, k *Keeper, m *member, say func(string, ...any))
 	}
 }
 
-// TestPowerCut: after a cut no epoch given up is forgotten, and each record is the last one, or that which was under
-// way.
+// After a power cut, no abandoned epoch is forgotten, and each record is either the last one written or the one in
+// progress.
 func TestPowerCut(t *testing.T) {
 	t.Parallel()
 	powertest.Lives(t, powertest.Life{
@@ -105,7 +106,7 @@ func TestPowerCut(t *testing.T) {
 			}
 			for m, epoch := range floors {
 				if got, err := f.readEpoch(m); err != nil || got < epoch {
-					return fmt.Errorf("%s: epoch %d is given up, and was %d: %v", m, got, epoch, err)
+					return fmt.Errorf("%s: got abandoned epoch %d, want at least %d: %v", m, got, epoch, err)
 				}
 			}
 			for m, epoch := range records {
@@ -114,7 +115,7 @@ func TestPowerCut(t *testing.T) {
 					err = nil
 				}
 				if err != nil || (!open[m] && r.Start.Epoch != epoch) {
-					return fmt.Errorf("%s: the record is of epoch %d, and was of %d: %v", m, r.Start.Epoch, epoch, err)
+					return fmt.Errorf("%s: got a record of epoch %d, want %d: %v", m, r.Start.Epoch, epoch, err)
 				}
 			}
 			return nil

@@ -13,8 +13,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// A preStop hook is run by a halt, within the stop timeout and before the signal, whether a keeper runs or not; a stop
-// that somebody else asks for is without.
+// halt runs the preStop hook before the stop signal and within the stop timeout. A plain Stop does not run the hook.
 func TestHaltRunsPreStop(t *testing.T) {
 	t.Parallel()
 	halt := func(r *fixture) { r.halt() }
@@ -23,15 +22,15 @@ func TestHaltRunsPreStop(t *testing.T) {
 		hook   string // $1 is the file, which holds the main process's pid in its first line
 		end    func(*fixture)
 		want   string // in the file, after the pid
-		says   string // the keeper's log; how a hook went that has ended the process may come too late for it
+		says   string // in the keeper's log; empty if the message may be written too late
 		signal string
 	}{
-		{"before the signal", `echo "hook $SUP_ATTEMPT $OWN" >>$1`, halt, "hook 1 mine\nterm\n", "preStop hook succeeded", ""},
-		{"where it fails", `echo hook >>$1; exit 3`, halt, "hook\nterm\n", "exited with status 3", ""},
-		{"where it hangs", `echo hook >>$1; exec sleep 1000`, halt, "hook\nterm\n", "timed out after 500ms", ""},
-		{"where it can't be run", "", halt, "term\n", "preStop hook failed", ""},
-		{"where it ends the process", `kill -KILL $(head -n 1 $1)`, halt, "", "", "SIGKILL"},
-		{"but not by a stop", `echo hook >>$1`, func(r *fixture) {
+		{"hook succeeds", `echo "hook $SUP_ATTEMPT $OWN" >>$1`, halt, "hook 1 mine\nterm\n", "preStop hook succeeded", ""},
+		{"hook fails", `echo hook >>$1; exit 3`, halt, "hook\nterm\n", "exited with status 3", ""},
+		{"hook hangs", `echo hook >>$1; exec sleep 1000`, halt, "hook\nterm\n", "timed out after 500ms", ""},
+		{"hook is missing", "", halt, "term\n", "preStop hook failed", ""},
+		{"hook kills the process", `kill -KILL $(head -n 1 $1)`, halt, "", "", "SIGKILL"},
+		{"Stop skips hook", `echo hook >>$1`, func(r *fixture) {
 			if err := r.Stop(r.t.Context(), "d/a-0", "main"); err != nil {
 				r.t.Error(err)
 			}
@@ -49,20 +48,20 @@ func TestHaltRunsPreStop(t *testing.T) {
 					s.PreStop.Argv = []string{"/nowhere/hook"}
 				}
 				if st := r.mustStart(s); !st.PreStop {
-					t.Errorf("the keeper shows %+v, want that it knows the hook", st)
+					t.Errorf("got %+v, want PreStop to be set", st)
 				}
 				up := func() bool { _, err := os.Stat(file + ".up"); return err == nil }
-				eventually(t, "it has set its trap", up)
+				eventually(t, "the process has set its trap", up)
 				c.end(r)
 				st := r.seeState("d/a-0", keeper.Stopped)
 				b, err := os.ReadFile(file)
 				if _, after, _ := strings.Cut(string(b), "\n"); err != nil || after != c.want {
-					t.Errorf("it was stopped with %q, %v, want %q", after, err, c.want)
+					t.Errorf("the file records %q, %v, want %q", after, err, c.want)
 				}
 				if st.Restarts != 0 || st.LastExit.Signal != c.signal {
-					t.Errorf("afterwards: %+v", st)
+					t.Errorf("got %+v, want no restart and the signal %q", st, c.signal)
 				}
-				r.crash() // its log is whole then
+				r.crash() // so that the keeper's log is complete
 				defer r.up()
 				if said := r.out.String(); !strings.Contains(said, c.says) {
 					t.Errorf("the keeper's log has no %q:\n%s", c.says, said)
@@ -72,7 +71,7 @@ func TestHaltRunsPreStop(t *testing.T) {
 	}
 }
 
-// A hook that is a request is asked by the keeper itself; an answer that is none delays nothing.
+// The keeper sends the request of an HTTP hook itself. An invalid response does not delay the stop.
 func TestHaltAsksPreStop(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ answer, says string }{
@@ -96,7 +95,7 @@ func TestHaltAsksPreStop(t *testing.T) {
 			const request = "GET /bye HTTP/1.1\r\nHost: a\r\n\r\n"
 			s.PreStop = &keeper.PreStop{Get: &keeper.Get{To: l.Addr().String(), Request: []byte(request)}, Timeout: time.Second}
 			r.mustStart(s)
-			eventually(t, "it has set its trap", func() bool { _, err := os.Stat(file + ".up"); return err == nil })
+			eventually(t, "the process has set its trap", func() bool { _, err := os.Stat(file + ".up"); return err == nil })
 			if err := r.Halt(t.Context(), "d/a-0", "main", 0); err != nil {
 				t.Fatal(err)
 			}
@@ -106,18 +105,18 @@ func TestHaltAsksPreStop(t *testing.T) {
 			}
 			got := make([]byte, len(request))
 			if _, err := io.ReadFull(conn, got); err != nil || string(got) != request {
-				t.Errorf("it was asked %q, %v", got, err)
+				t.Errorf("the server received %q, %v, want the hook's request", got, err)
 			}
 			if _, err := os.Stat(file); err == nil {
-				t.Error("the signal came before the answer")
+				t.Error("the stop signal came before the response")
 			}
-			_, _ = io.WriteString(conn, c.answer) // it may have heard enough
+			_, _ = io.WriteString(conn, c.answer) // the keeper may already have closed the connection
 			conn.Close()
 			r.seeState("d/a-0", keeper.Stopped)
 			if b, err := os.ReadFile(file); err != nil || string(b) != "term\n" {
-				t.Errorf("it was stopped with %q, %v", b, err)
+				t.Errorf("the file records %q, %v, want one SIGTERM", b, err)
 			}
-			r.crash() // its log is whole then
+			r.crash() // so that the keeper's log is complete
 			defer r.up()
 			if said := r.out.String(); !strings.Contains(said, c.says) {
 				t.Errorf("the keeper's log has no %q:\n%s", c.says, said)
@@ -126,7 +125,8 @@ func TestHaltAsksPreStop(t *testing.T) {
 	}
 }
 
-// What a hook uses of the stop timeout, the process does not get, but for the least grace; and it is killed then.
+// The hook's time counts against the stop timeout. The process then gets only the minimum grace period before it is
+// killed.
 func TestPreStopCostsNoMoreThanTheStopTimeout(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -139,14 +139,14 @@ func TestPreStopCostsNoMoreThanTheStopTimeout(t *testing.T) {
 		t.Fatal(err)
 	}
 	if st := r.seeState("d/a-0", keeper.Stopping); st.KillAt.Before(began.Add(s.StopTimeout)) || st.KillAt.After(time.Now().Add(2*s.StopTimeout)) {
-		t.Errorf("it is killed %s after its stop began, want once more its stop timeout of %s", st.KillAt.Sub(began), s.StopTimeout)
+		t.Errorf("the kill is due %s after the stop began, want one to two times the stop timeout of %s", st.KillAt.Sub(began), s.StopTimeout)
 	}
 	if st := r.seeState("d/a-0", keeper.Stopped); st.LastExit.Signal != "SIGKILL" {
-		t.Errorf("afterwards: %+v", st)
+		t.Errorf("got %+v, want SIGKILL", st)
 	}
 }
 
-// A keeper that dies while a hook runs leaves no hook, and the next one goes on with the stop.
+// If the keeper dies while a hook runs, the next keeper continues the stop without running the hook again.
 func TestKeeperDiesInPreStop(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -162,12 +162,12 @@ func TestKeeperDiesInPreStop(t *testing.T) {
 		r.up()
 		r.seeState("d/a-0", keeper.Stopped)
 		if b, err := os.ReadFile(file); err != nil || string(b) != "hook\nterm\n" {
-			t.Errorf("it was stopped with %q, %v", b, err)
+			t.Errorf("the file records %q, %v, want one hook and then SIGTERM", b, err)
 		}
 	})
 }
 
-// An upgrade is refused while a hook runs, and says so.
+// An upgrade is refused with ErrBusy while a hook runs.
 func TestNoUpgradeInPreStop(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")

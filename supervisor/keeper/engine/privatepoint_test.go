@@ -37,7 +37,8 @@ func newTeamHost(t *testing.T) teamHost {
 	return h
 }
 
-// team makes an Exec that of a team with these mounts. Another team has two hostPaths, of which one exists.
+// team returns a function that makes an Exec belong to a team, with these mounts. Another team has two hostPaths, of
+// which one exists.
 func (h teamHost) team(mounts ...keeper.Mount) func(*keeper.Exec) {
 	return func(e *keeper.Exec) {
 		e.SetUser, e.UID, e.GID, e.Mounts = true, nobody, nobody, mounts
@@ -77,7 +78,8 @@ func TestMountPointsStayOutOfOthersDirectories(t *testing.T) {
 	}
 }
 
-// The rest of the directory looks and works as on the host, but takes no new entries, which would be lost.
+// The rest of a mirrored directory looks and works as on the host. The mirror refuses new entries, because they would
+// be lost.
 func TestMirrorShowsTheDirectory(t *testing.T) {
 	t.Parallel()
 	h := newTeamHost(t)
@@ -87,7 +89,7 @@ func TestMirrorShowsTheDirectory(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	if _, err := os.Stat(data + "/old/written"); err != nil {
-		t.Errorf("a write below the mirror: %v", err)
+		t.Errorf("a write below the mirror did not reach the host: %v", err)
 	}
 	h.run("true", h.team(keeper.Mount{Source: h.file, Target: h.root + "/taken"}))
 	got = h.writable(func(e *keeper.Exec) { e.Mounts = []keeper.Mount{{Source: h.volume, Target: h.root + "/taken"}} }, h.root)
@@ -134,11 +136,11 @@ func TestPrivateMountPointInTheRoot(t *testing.T) {
 		s.ForeignPaths, s.Isolated, s.NoNewPrivs = []string{target}, isolated, true
 		pid := h.mustStart(s).PID
 		if b, err := os.ReadFile(fmt.Sprintf("/proc/%d/root%s/whose", pid, target)); err != nil || string(b) != "volume\n" {
-			t.Errorf("the member reads %q, %v", b, err)
+			t.Errorf("the member reads %q, %v, want its volume", b, err)
 		}
 		session := keeper.Session{Member: s.Member, Process: "main", Argv: []string{"/bin/cat", target + "/whose"}}
 		if got := h.mustExec(session, ""); got.out != "volume\n" {
-			t.Errorf("an exec session gets %+v", got)
+			t.Errorf("a session gets %+v, want the member's volume", got)
 		}
 		h.run("test ! -e "+target, func(e *keeper.Exec) { e.NoNewPrivs = true })
 		wantMissing(t, target)

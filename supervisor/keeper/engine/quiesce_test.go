@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestSlowUpgradeSparesIdleClients: a task that hangs on a disk is no reason to cut off a client that has had its answer.
+// An upgrade that times out on a hung task does not disconnect a client that has already received its response.
 func TestSlowUpgradeSparesIdleClients(t *testing.T) {
 	t.Parallel()
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
@@ -37,7 +37,7 @@ func TestSlowUpgradeSparesIdleClients(t *testing.T) {
 			g.park(w, &handedConn{})
 		}()
 		if g.quiesce(nil) == nil {
-			t.Error("the keeper stands still while a task runs")
+			t.Error("quiesce succeeded while a task was running")
 		}
 	})
 	if _, err := io.WriteString(client, "the next answer"); err != nil {

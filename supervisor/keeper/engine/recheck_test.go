@@ -15,8 +15,9 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// TestStepAsksAgain: a step that waited, for its member's lock say, is not forked when the lease has lapsed meanwhile.
-func TestStepAsksAgain(t *testing.T) {
+// An init step that had to wait, for example for its member's lock, is not forked if the lease has lapsed meanwhile.
+// Other fenced Runs are refused only once the lease has expired.
+func TestRunRechecksTheLease(t *testing.T) {
 	t.Parallel()
 	now := time.Hour
 	l, err := openLease(filepath.Join(t.TempDir(), "lease.json"), "boot", func() time.Duration { return now }, slog.New(slog.DiscardHandler))
@@ -50,7 +51,7 @@ func TestStepAsksAgain(t *testing.T) {
 	}
 }
 
-// TestOpenSame: a member that puts another file in the place of its pipe has that neither opened nor read.
+// If a member replaces its pipe with another file, the keeper neither opens nor reads that file.
 func TestOpenSame(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "f")
@@ -62,7 +63,7 @@ func TestOpenSame(t *testing.T) {
 		t.Fatal(err)
 	}
 	if fd, err := openSame(path, proc.FileID{Dev: id.Dev, Ino: id.Ino + 1}, unix.O_RDONLY); !errors.Is(err, unix.ESTALE) {
-		t.Errorf("another file: %d, %v", fd, err)
+		t.Errorf("with another inode: got %d, %v, want ESTALE", fd, err)
 	}
 	fd, err := openSame(path, id, unix.O_RDONLY)
 	if err != nil {

@@ -11,23 +11,23 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// sight is a member with mounts on a host's files, which a test replaces.
-type sight struct {
+// mountedMember is a member with mounts on host files that a test replaces.
+type mountedMember struct {
 	*fixture
 	host string // stands for the host's /etc and /var/lib
-	own  string // what is mounted from
+	own  string // the directory with the sources of the mounts
 	pid  int
 }
 
-func newObserved(t *testing.T) *sight {
+func newMountedMember(t *testing.T) *mountedMember {
 	t.Helper()
-	return newObservedAt(t, t.TempDir())
+	return newMountedMemberAt(t, t.TempDir())
 }
 
-func newObservedAt(t *testing.T, host string) *sight {
+func newMountedMemberAt(t *testing.T, host string) *mountedMember {
 	t.Helper()
 	needRoot(t)
-	s := &sight{fixture: newFixture(t, ""), host: host, own: t.TempDir()}
+	s := &mountedMember{fixture: newFixture(t, ""), host: host, own: t.TempDir()}
 	mkdirs(t, s.host+"/etc", s.host+"/run", s.host+"/lib/db", s.own+"/data/sub", s.own+"/more")
 	for path, text := range map[string]string{
 		s.host + "/etc/hosts": "host", s.host + "/run/stub": "host", s.own + "/hosts": "member", s.own + "/resolv": "member",
@@ -54,7 +54,7 @@ func newObservedAt(t *testing.T, host string) *sight {
 }
 
 // sees waits until all of the member's mounts are there.
-func (s *sight) sees(t *testing.T) {
+func (s *mountedMember) sees(t *testing.T) {
 	t.Helper()
 	for _, path := range []string{"/etc/hosts", "/etc/resolv", "/lib/db/whose", "/lib/db/sub/whose"} {
 		eventually(t, "the member sees its own "+path, func() bool {
@@ -64,74 +64,75 @@ func (s *sight) sees(t *testing.T) {
 	}
 }
 
-// anew writes a file as sed -i and editors do.
-func anew(path string) error {
+// replaceFile replaces a file by renaming a new one over it, as sed -i and editors do.
+func replaceFile(path string) error {
 	return errors.Join(os.WriteFile(path+".new", []byte("host"), 0o644), os.Rename(path+".new", path))
 }
 
-// TestMountsOutliveWhatTheyStandOn: whatever the host does to the files and directories below, a member sees its own.
-func TestMountsOutliveWhatTheyStandOn(t *testing.T) {
+// A member keeps its mounts however the host replaces, moves or removes the mount points.
+func TestMountsSurviveHostChanges(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(host string) error{
-		"a file replaced": func(h string) error { return anew(h + "/etc/hosts") },
+		"a file replaced": func(h string) error { return replaceFile(h + "/etc/hosts") },
 		"a file moved away": func(h string) error {
 			return errors.Join(os.Rename(h+"/etc/hosts", h+"/etc/hosts~"), os.WriteFile(h+"/etc/hosts", []byte("host"), 0o644))
 		},
 		"a file removed":             func(h string) error { return os.Remove(h + "/etc/hosts") },
-		"what a link leads to":       func(h string) error { return anew(h + "/run/stub") },
-		"a link replaced":            func(h string) error { return errors.Join(os.Remove(h+"/etc/resolv"), anew(h+"/etc/resolv")) },
+		"a link's target replaced":   func(h string) error { return replaceFile(h + "/run/stub") },
+		"a link replaced":            func(h string) error { return errors.Join(os.Remove(h+"/etc/resolv"), replaceFile(h+"/etc/resolv")) },
 		"an empty directory removed": func(h string) error { return os.Remove(h + "/lib/db") },
-		"a directory made anew":      func(h string) error { return errors.Join(os.Remove(h+"/lib/db"), ignore(os.Mkdir(h+"/lib/db", 0o755))) },
-		"a directory above moved": func(h string) error {
-			return errors.Join(os.Rename(h+"/lib", h+"/old"), ignore(os.Mkdir(h+"/lib", 0o755)))
+		"a directory recreated": func(h string) error {
+			return errors.Join(os.Remove(h+"/lib/db"), ignoreExists(os.Mkdir(h+"/lib/db", 0o755)))
+		},
+		"a parent directory moved": func(h string) error {
+			return errors.Join(os.Rename(h+"/lib", h+"/old"), ignoreExists(os.Mkdir(h+"/lib", 0o755)))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newObserved(t)
+			s := newMountedMember(t)
 			if err := change(s.host); err != nil {
 				t.Fatal(err)
 			}
 			s.sees(t)
 			if left, err := os.ReadDir(s.host + "/lib/db"); err != nil || len(left) > 0 {
-				t.Errorf("in the host's own directory: %v, %v", left, err)
+				t.Errorf("the host's directory contains %v, %v, want it empty", left, err)
 			}
 		})
 	}
 }
 
-// ignore lets somebody else have made a directory before.
-func ignore(err error) error {
+// ignoreExists drops the error of a directory that the keeper has already recreated.
+func ignoreExists(err error) error {
 	if errors.Is(err, os.ErrExist) {
 		return nil
 	}
 	return err
 }
 
-// TestNothingIsWrittenBelowAMount while the host removes its directory again and again, and a program writes all the
-// time.
+// No write of a member reaches the host's directory under its mount, even while the host keeps removing that directory.
 func TestNothingIsWrittenBelowAMount(t *testing.T) {
 	t.Parallel()
-	s := newObserved(t)
+	s := newMountedMember(t)
 	writer := s.shell("w", `while :; do echo x > "$1"/w; done 2>/dev/null`, s.host+"/lib/db")
 	writer.Mounts = []keeper.Mount{{Source: s.own + "/data", Target: s.host + "/lib/db"}}
 	s.mustStart(writer)
-	eventually(t, "it writes", func() bool { _, err := os.Stat(s.own + "/data/w"); return err == nil })
+	eventually(t, "the member writes", func() bool { _, err := os.Stat(s.own + "/data/w"); return err == nil })
 	for range 300 {
 		eventually(t, "the directory is there again", func() bool { _, err := os.Stat(s.host + "/lib/db"); return err == nil })
 		if err := os.Remove(s.host + "/lib/db"); err != nil {
-			t.Fatalf("something is in the host's directory: %v", err)
+			t.Fatalf("cannot remove the host's directory, which should be empty: %v", err)
 		}
 	}
 	s.sees(t)
 	left, err := os.ReadDir(s.host + "/lib")
 	if err != nil || len(left) != 1 {
-		t.Errorf("left beside it: %v, %v", left, err)
+		t.Errorf("the parent directory contains %v, %v, want only the mount point", left, err)
 	}
 }
 
-// TestMountsOutliveWhatTheHostMountsAbove: members see what the host mounts, but for what is theirs.
-func TestMountsOutliveWhatTheHostMountsAbove(t *testing.T) {
+// If the host mounts a file system above a member's mounts, the member sees that file system and keeps its own mounts.
+func TestMountsSurviveAHostMountAbove(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
 	shared := t.TempDir()
@@ -145,7 +146,7 @@ func TestMountsOutliveWhatTheHostMountsAbove(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	s := newObservedAt(t, shared)
+	s := newMountedMemberAt(t, shared)
 	if err := unix.Mount("none", s.host+"/lib", "tmpfs", 0, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -154,15 +155,15 @@ func TestMountsOutliveWhatTheHostMountsAbove(t *testing.T) {
 	}
 	s.sees(t)
 	if _, err := os.Stat(fmt.Sprintf("/proc/%d/root%s/lib/new", s.pid, s.host)); err != nil {
-		t.Errorf("beside its own mounts the member sees the host's files: %v", err)
+		t.Errorf("the member does not see the host's new file: %v", err)
 	}
 }
 
-// TestMountsAreKeptByTheNextKeeper, whether it replaces the last one in place or finds what that has left, and also
-// what was taken away while none ran.
+// The next keeper restores mounts too, after a crash and after an upgrade. That includes mounts that were lost while no
+// keeper was running.
 func TestMountsAreKeptByTheNextKeeper(t *testing.T) {
 	t.Parallel()
-	s := newObserved(t)
+	s := newMountedMember(t)
 	s.crash()
 	if err := os.Remove(s.host + "/lib/db"); err != nil {
 		t.Fatal(err)
@@ -170,7 +171,7 @@ func TestMountsAreKeptByTheNextKeeper(t *testing.T) {
 	s.up()
 	s.sees(t)
 	s.mustUpgrade()
-	if err := anew(s.host + "/etc/hosts"); err != nil {
+	if err := replaceFile(s.host + "/etc/hosts"); err != nil {
 		t.Fatal(err)
 	}
 	s.sees(t)

@@ -27,11 +27,11 @@ func TestStopIsExtendedAfterUpgrade(t *testing.T) {
 
 		time.Sleep(4 * time.Second)
 		if p.grace.get() == 0 {
-			t.Error("killed before the extension was over")
+			t.Error("the process was killed before the extension was over")
 		}
 		time.Sleep(2 * time.Second)
 		if p.grace.get() != 0 {
-			t.Error("not killed after the extension")
+			t.Error("the process was not killed after the extension")
 		}
 	})
 }

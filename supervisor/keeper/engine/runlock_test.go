@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// step is an init step that never ends, whatever happens to its output.
+// step returns an init step that never exits, even if its output is closed.
 func step(r *fixture, word string) keeper.Run {
 	return keeper.Run{
 		Member: "default/web-0", Process: "main", Epoch: 1, Timeout: time.Hour, Lock: filepath.Join(filepath.Dir(r.dir), "lock.main"),
@@ -23,7 +23,7 @@ func step(r *fixture, word string) keeper.Run {
 	}
 }
 
-// begin runs a step until end is called, which waits for it.
+// begin starts a step. end cancels the step and waits for its result.
 func begin(t *testing.T, r *fixture, run keeper.Run) (end func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -32,8 +32,8 @@ func begin(t *testing.T, r *fixture, run keeper.Run) (end func() error) {
 	return func() error { cancel(); return <-done }
 }
 
-// TestStepOutlivesItsKeeper: the keeper is killed while an init step runs. The next try of the step must not run beside
-// it: two of them in one directory would spoil it.
+// The keeper is killed while an init step runs. The next attempt must not run alongside that step, because two steps in
+// one directory would corrupt it.
 func TestStepOutlivesItsKeeper(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -41,22 +41,22 @@ func TestStepOutlivesItsKeeper(t *testing.T) {
 		end := begin(t, r, step(r, word))
 		eventually(t, "the step runs", func() bool { return len(copies(t, word)) == 1 })
 		r.crash()
-		_ = end() // its keeper was killed: some error
+		_ = end() // returns an error, because the keeper was killed
 		before := copies(t, word)
 		if len(before) != 1 {
-			t.Fatalf("copies after the crash: %v", before)
+			t.Fatalf("after the crash: got processes %v, want one", before)
 		}
 		t.Cleanup(func() {
 			for _, pid := range before {
-				_ = unix.Kill(-pid, unix.SIGKILL) // mostly it is gone
+				_ = unix.Kill(-pid, unix.SIGKILL) // it has usually exited already
 			}
 		})
 		r.up()
 		next := step(r, word)
 		next.Argv[2] = "exit 7"
-		if r.cgroup == "" { // nobody may be killed on a guess: it waits until the lock is free
+		if r.cgroup == "" { // the keeper kills no process on a guess, so it refuses until the lock is free
 			if _, err := r.Run(t.Context(), next); !errors.Is(err, keeper.ErrLocked) {
-				t.Fatalf("beside what is left: %v, want ErrLocked", err)
+				t.Fatalf("Run while the first step runs: got %v, want ErrLocked", err)
 			}
 			for _, pid := range before {
 				if err := unix.Kill(-pid, unix.SIGKILL); err != nil {
@@ -66,7 +66,7 @@ func TestStepOutlivesItsKeeper(t *testing.T) {
 		}
 		eventually(t, "nothing is left", func() bool { return len(copies(t, word)) == 0 })
 		var res keeper.RunResult
-		eventually(t, "the next try", func() bool {
+		eventually(t, "the next attempt runs", func() bool {
 			var err error
 			res, err = r.Run(t.Context(), next)
 			if err != nil && !errors.Is(err, keeper.ErrLocked) {
@@ -75,12 +75,12 @@ func TestStepOutlivesItsKeeper(t *testing.T) {
 			return err == nil
 		})
 		if res.Code != 7 {
-			t.Errorf("got %+v", res)
+			t.Errorf("got %+v, want status 7", res)
 		}
 	})
 }
 
-// TestStepKeepsTheEpoch: while an init step runs its epoch can't be given up, and afterwards there is no further one.
+// An epoch cannot be abandoned while its init step runs. Once it is abandoned, no further step runs in it.
 func TestStepKeepsTheEpoch(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -89,34 +89,34 @@ func TestStepKeepsTheEpoch(t *testing.T) {
 		end := begin(t, r, run)
 		eventually(t, "the step runs", func() bool { return len(copies(t, word)) == 1 })
 		if err := r.GiveUp(t.Context(), run.Member, 1); !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("given up under a step: %v, want ErrBusy", err)
+			t.Errorf("GiveUp while a step runs: got %v, want ErrBusy", err)
 		}
 		if _, err := r.Run(t.Context(), run); !errors.Is(err, keeper.ErrLocked) {
-			t.Errorf("a second step: %v, want ErrLocked", err)
+			t.Errorf("a second step: got %v, want ErrLocked", err)
 		}
 		s := r.shell(run.Member, "exec sleep 1000")
 		s.Lock = run.Lock
 		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrLocked) && !errors.Is(err, keeper.ErrBusy) && r.cgroup == "" {
-			t.Errorf("started beside a step: %v", err)
+			t.Errorf("Start while a step runs: got %v, want ErrLocked or ErrBusy", err)
 		}
 		_ = end() // canceled
 		if r.cgroup != "" {
-			// Without an answer of the keeper's it may be at it still.
+			// With cgroups, the Start above may have succeeded.
 			if err := r.Stop(t.Context(), run.Member, "main"); err != nil && !errors.Is(err, keeper.ErrNotFound) {
 				t.Fatal(err)
 			}
 		}
-		eventually(t, "the epoch is given up", func() bool { return r.GiveUp(t.Context(), run.Member, 1) == nil })
+		eventually(t, "GiveUp succeeds", func() bool { return r.GiveUp(t.Context(), run.Member, 1) == nil })
 		if left := copies(t, word); len(left) != 0 {
-			t.Errorf("given up while %v run", left)
+			t.Errorf("GiveUp succeeded while processes %v run", left)
 		}
 		if _, err := r.Run(t.Context(), run); !errors.Is(err, keeper.ErrStaleEpoch) {
-			t.Errorf("a step of an epoch given up: %v, want ErrGivenUp", err)
+			t.Errorf("a step in an abandoned epoch: got %v, want ErrStaleEpoch", err)
 		}
 	})
 }
 
-// TestStepsChildrenDieWithIt: what a step leaves behind must not write beside the member.
+// A step's leftovers are killed when it exits, so that they cannot write alongside the member.
 func TestStepsChildrenDieWithIt(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -127,7 +127,7 @@ func TestStepsChildrenDieWithIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		if left := copies(t, word); len(left) != 0 {
-			t.Errorf("left behind: %v", left)
+			t.Errorf("processes %v still run after the step", left)
 		}
 		s := r.shell(run.Member, "exec sleep 1000")
 		s.Lock = run.Lock
@@ -135,8 +135,8 @@ func TestStepsChildrenDieWithIt(t *testing.T) {
 	})
 }
 
-// TestMovedOutOfItsCgroup: the member has closed the lock's descriptor, somebody moves it to another cgroup, and the
-// keeper is killed. Its number and start time still tell that it lives.
+// The member closes its lock, a user moves it to another cgroup, and the keeper is killed. The next keeper still adopts
+// the process, by its PID and start time.
 func TestMovedOutOfItsCgroup(t *testing.T) {
 	t.Parallel()
 	r := newCgroupFixture(t)
@@ -165,7 +165,7 @@ func TestMovedOutOfItsCgroup(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = unix.Kill(n, unix.SIGKILL) }) // mostly it is gone
+		t.Cleanup(func() { _ = unix.Kill(n, unix.SIGKILL) }) // it has usually exited already
 	}
 	r.crash()
 	r.up()
@@ -174,10 +174,10 @@ func TestMovedOutOfItsCgroup(t *testing.T) {
 		t.Errorf("got %+v, want process %d adopted", got, st.PID)
 	}
 	if n := copies(t, word); len(n) != 1 {
-		t.Errorf("copies: %v", n)
+		t.Errorf("got processes %v, want one", n)
 	}
 	if err := r.Stop(t.Context(), "default/web-0", "main"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it is dead", func() bool { return !alive(st.PID) })
+	eventually(t, "the process is dead", func() bool { return !alive(st.PID) })
 }

@@ -40,23 +40,23 @@ func (r *fixture) wantSecret(t *testing.T, when string, s keeper.Start, want str
 // secretsCopy returns the path of the copy that the only exec record names.
 func (r *fixture) secretsCopy(t *testing.T) string {
 	t.Helper()
-	lives, err := filepath.Glob(filepath.Join(r.dir, "records", "*.life"))
-	if err != nil || len(lives) != 1 {
-		t.Fatalf("exec records: %v, %v", lives, err)
+	paths, err := filepath.Glob(filepath.Join(r.dir, "records", "*.life"))
+	if err != nil || len(paths) != 1 {
+		t.Fatalf("got exec records %v, %v, want one", paths, err)
 	}
-	b, err := os.ReadFile(lives[0])
+	b, err := os.ReadFile(paths[0])
 	if err != nil {
 		t.Fatal(err)
 	}
 	line, _, _ := strings.Cut(string(b), "\n")
-	var life struct{ Secrets string }
-	if err := json.Unmarshal([]byte(line), &life); err != nil || life.Secrets == "" {
+	var saved struct{ Secrets string }
+	if err := json.Unmarshal([]byte(line), &saved); err != nil || saved.Secrets == "" {
 		t.Fatalf("the exec record %s names no copy: %v", line, err)
 	}
-	return filepath.Join("/dev/shm", life.Secrets)
+	return filepath.Join("/dev/shm", saved.Secrets)
 }
 
-// forgetsEnv is a program that loses its environment, as those do that set their process title.
+// forgetsEnv is a program that loses its environment, as programs do that set their process title.
 const forgetsEnv = `exec env -i /bin/sh -c 'echo up; exec /bin/sleep 1000'`
 
 func TestCommandsBesideAProcessKeepItsSecrets(t *testing.T) {
@@ -92,11 +92,11 @@ func TestPreStopOfAHaltKeepsTheSecrets(t *testing.T) {
 	}
 	r.halt()
 	if b, err := os.ReadFile(out); err != nil || string(b) != "old" {
-		t.Errorf("the hook got %q, %v", b, err)
+		t.Errorf("the hook got %q, %v, want the value from the start", b, err)
 	}
 }
 
-func TestEachLifeReadsItsSecrets(t *testing.T) {
+func TestRestartRereadsSecrets(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
 	s, file := r.withSecret(t, "first-value", `exec sleep 1000`)
@@ -105,7 +105,7 @@ func TestEachLifeReadsItsSecrets(t *testing.T) {
 		t.Helper()
 		got, err := r.Secrets(t.Context(), s.Member, s.Process)
 		if err != nil || len(got) != 1 || got[0].File != file || got[0].Changed != changed || got[0].Missing != missing {
-			t.Errorf("%s: %+v, %v", when, got, err)
+			t.Errorf("%s: got %+v, %v, want Changed %t and Missing %t", when, got, err, changed, missing)
 		}
 	}
 	write(t, file, "first-value")
@@ -150,7 +150,8 @@ func TestEachLifeReadsItsSecrets(t *testing.T) {
 	}
 }
 
-// A start by an older supd lacks SecretEnv.Text, so the process has the mark and the carriage return.
+// A start by supd 9afc05b or earlier lacks SecretEnv.Text, so the process has the byte-order mark and the carriage
+// return.
 func TestAnUntouchedWindowsFileIsTrimmed(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
@@ -160,12 +161,12 @@ func TestAnUntouchedWindowsFileIsTrimmed(t *testing.T) {
 		write(t, file, content)
 		got, err := r.Secrets(t.Context(), s.Member, s.Process)
 		if err != nil || len(got) != 1 || !got[0].Changed || got[0].Trimmed != trimmed {
-			t.Errorf("with %q: %+v, %v", content, got, err)
+			t.Errorf("with %q: got %+v, %v, want Changed, and Trimmed %t", content, got, err, trimmed)
 		}
 	}
 }
 
-// An older keeper leaves no copy of the secrets.
+// Keepers up to release 9afc05b leave no copy of the secrets.
 func TestSecretsAreRecoveredWithoutACopy(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ script, meanwhile string }{

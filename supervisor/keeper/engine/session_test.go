@@ -17,13 +17,13 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// ended is what a session has left.
+// ended is the result and the output of a session.
 type ended struct {
 	keeper.SessionResult
 	out, errs string
 }
 
-// tryExec runs a session with pipes to its end.
+// tryExec runs a session with pipes, and waits until it ends.
 func (r *fixture) tryExec(s keeper.Session, stdin string) (ended, error) {
 	r.t.Helper()
 	var child, ours [3]*os.File
@@ -97,11 +97,11 @@ func TestSession(t *testing.T) {
 		self := session("version")
 		self.Self = true
 		if e := r.mustExec(self, ""); !strings.HasPrefix(e.out, "supd-keeper") || e.Code != 0 {
-			t.Errorf("the keeper's own binary: %+v", e)
+			t.Errorf("a session of the keeper's own binary: got %+v, want its version", e)
 		}
 		var ex *keeper.ErrExec
 		if _, err := r.tryExec(session("no-such-program"), ""); !errors.As(err, &ex) || !errors.Is(err, unix.ENOENT) {
-			t.Errorf("a missing program: %v", err)
+			t.Errorf("a missing program: got %v, want an ErrExec with ENOENT", err)
 		}
 		for _, c := range []struct {
 			what string
@@ -112,19 +112,19 @@ func TestSession(t *testing.T) {
 			{"an unknown process", keeper.Session{Member: "default/web-0", Process: "other", Argv: []string{"true"}}, keeper.ErrNotFound},
 		} {
 			if _, err := r.tryExec(c.q, ""); !errors.Is(err, c.want) {
-				t.Errorf("%s: %v, want %v", c.what, err, c.want)
+				t.Errorf("%s: got %v, want %v", c.what, err, c.want)
 			}
 		}
 		if _, err := r.Exec(t.Context(), session("true")); !errors.Is(err, keeper.ErrInvalid) {
-			t.Errorf("without descriptors: %v", err)
+			t.Errorf("without descriptors: got %v, want ErrInvalid", err)
 		}
 		if tab, err := r.List(t.Context(), 0); err != nil || tab.Processes[0].PID != pid {
-			t.Errorf("the process was touched: %+v, %v", tab, err)
+			t.Errorf("got %+v, %v, want the member's process unchanged", tab, err)
 		}
 	})
 }
 
-// What a session leaves behind is killed with it, and the keeper has none of its descriptors any more.
+// A session's leftovers are killed when it ends, and the keeper closes all of its descriptors.
 func TestSessionLeavesNothing(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -140,13 +140,13 @@ func TestSessionLeavesNothing(t *testing.T) {
 		run := func() {
 			e := r.mustExec(session("/bin/sh", "-c", "sh -c 'sleep 1000; :' "+word+" >/dev/null 2>&1 </dev/null & exit 3"), "")
 			if e.Code != 3 {
-				t.Errorf("got %+v", e)
+				t.Errorf("got %+v, want status 3", e)
 			}
 			if pids := copies(t, word); len(pids) > 0 {
-				t.Errorf("%v live on", pids)
+				t.Errorf("processes %v still run after the session", pids)
 			}
 			if _, err := r.tryExec(session("/no/such"), ""); err == nil {
-				t.Error("no error")
+				t.Error("a session with a missing program succeeded")
 			}
 		}
 		run()
@@ -158,7 +158,7 @@ func TestSessionLeavesNothing(t *testing.T) {
 	})
 }
 
-// A session ends with the process, and doesn't hold up its stop.
+// A session ends with its process, and does not delay the stop of that process.
 func TestSessionEndsWithProcess(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -180,15 +180,15 @@ func TestSessionEndsWithProcess(t *testing.T) {
 		}
 		r.seeState("default/web-0", keeper.Stopped)
 		if e := <-done; e.Signal != "SIGKILL" || e.Message == "" {
-			t.Errorf("got %+v, want it killed, and why", e)
+			t.Errorf("got %+v, want SIGKILL and a message with the reason", e)
 		}
 		if _, err := r.tryExec(session("true"), ""); !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("beside a stopped process: %v, want ErrBusy", err)
+			t.Errorf("a session of a stopped process: got %v, want ErrBusy", err)
 		}
 	})
 }
 
-// A client that goes takes its session along, first politely.
+// When its client disconnects, a session receives SIGHUP and then SIGKILL.
 func TestSessionHangup(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -215,7 +215,7 @@ func TestSessionHangup(t *testing.T) {
 		}
 		eventually(t, "the session is killed", func() bool { return len(copies(t, word)) == 0 })
 		if b, err := os.ReadFile(note); err != nil || string(b) != "hup\n" {
-			t.Errorf("it was not hung up first: %q, %v", b, err)
+			t.Errorf("the note is %q, %v, want the session to have received SIGHUP first", b, err)
 		}
 		r.seeState("default/web-0", keeper.Running)
 	})
@@ -253,16 +253,16 @@ func TestSessionTerminal(t *testing.T) {
 		}
 		read("go\r\n")
 		if !strings.HasPrefix(out.String(), "/dev/pts/") || !strings.Contains(out.String(), "33 101") {
-			t.Errorf("got %q", &out)
+			t.Errorf("got %q, want a terminal of 33 rows and 101 columns", &out)
 		}
 		if err := keeper.ResizeTerminal(master, 44, 55); err != nil {
 			t.Fatal(err)
 		}
 		read("44 55")
 		if res, err := open.Wait(); err != nil || res.Code != 5 {
-			t.Errorf("got %+v, %v", res, err)
+			t.Errorf("got %+v, %v, want status 5", res, err)
 		}
-		// Ctrl-C is a byte.
+		// The terminal turns the byte of Ctrl-C into SIGINT.
 		master, slave, err = keeper.OpenTerminal()
 		if err != nil {
 			t.Fatal(err)
@@ -280,12 +280,13 @@ func TestSessionTerminal(t *testing.T) {
 			t.Fatal(err)
 		}
 		if res, err := open.Wait(); err != nil || res.Signal != "SIGINT" {
-			t.Errorf("got %+v, %v", res, err)
+			t.Errorf("got %+v, %v, want SIGINT", res, err)
 		}
 	})
 }
 
-// A session enters the member's own mount namespace, also when another keeper has started it, and stays in its cgroup.
+// A session enters the member's mount namespace and runs below its cgroup, even if an earlier keeper started the
+// member.
 func TestSessionMountNS(t *testing.T) {
 	t.Parallel()
 	r := newCgroupFixture(t)
@@ -297,7 +298,7 @@ func TestSessionMountNS(t *testing.T) {
 	}
 	write(t, filepath.Join(dir, "secret"), "s3cret\n")
 	write(t, filepath.Join(dir, "hosts"), "mine\n")
-	for i, limit := range []map[string]uint64{nil, {"nofile": 77}} { // on a thread, and by the stage
+	for i, limit := range []map[string]uint64{nil, {"nofile": 77}} { // started from a thread, and through the stage
 		member := "default/web-" + strconv.Itoa(i)
 		s := r.shell(member, "exec sleep 1000")
 		s.SetUser, s.UID, s.GID, s.Groups = true, 65534, 65533, []uint32{7}
@@ -327,7 +328,7 @@ func TestSessionMountNS(t *testing.T) {
 				}
 			}
 			if !strings.Contains(e.out, "NoNewPrivs:\t1") || !strings.Contains(e.out, "/main/aux/") {
-				t.Errorf("%s: got %q", when, e.out)
+				t.Errorf("%s: got %q, want NoNewPrivs and an aux cgroup", when, e.out)
 			}
 		}
 		look("its own child")
@@ -335,7 +336,7 @@ func TestSessionMountNS(t *testing.T) {
 		r.up()
 		look("adopted")
 	}
-	// What the command owns, it may open again by name.
+	// The command owns its terminal, so it can reopen the terminal by name.
 	master, slave, err := keeper.OpenTerminal()
 	if err != nil {
 		t.Fatal(err)
@@ -349,7 +350,7 @@ func TestSessionMountNS(t *testing.T) {
 	slave.Close()
 	b, err := io.ReadAll(master)
 	if !errors.Is(err, unix.EIO) || string(b) != "x\r\n65534 620\r\n" {
-		t.Errorf("got %q, %v", b, err)
+		t.Errorf("got %q, %v, want the user to own the terminal with mode 620", b, err)
 	}
 	if _, err := open.Wait(); err != nil {
 		t.Error(err)
@@ -363,7 +364,7 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// hangup ends a session, which may have ended.
+// hangup ends a session, unless it has already ended.
 func hangup(t testing.TB, s *keeper.OpenSession) {
 	t.Helper()
 	if err := s.Hangup(); err != nil && !errors.Is(err, net.ErrClosed) {

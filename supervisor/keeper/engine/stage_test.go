@@ -16,7 +16,7 @@ import (
 
 func ptr[T any](v T) *T { return &v }
 
-// run runs a script beside a member that needs not exist, and returns its output.
+// run runs a script as a Run of a member that need not exist, and returns its output.
 func (r *fixture) run(script string, change func(*keeper.Exec)) string {
 	r.t.Helper()
 	run := keeper.Run{Member: "default/web-0", Process: "main", Exec: r.shell("", script).Exec, Timeout: patience}
@@ -58,13 +58,13 @@ func TestPrivateMountNS(t *testing.T) {
 			t.Errorf("log is %q, want %q", got, want)
 		}
 		if b, err := os.ReadFile(filepath.Join(data, "table")); err != nil || string(b) != "row\n" {
-			t.Errorf("what it wrote: %q, %v", b, err)
+			t.Errorf("the mount's source has %q, %v, want the row that the member wrote", b, err)
 		}
 		if b, err := os.ReadFile(filepath.Join(target, "table")); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("its mount namespace is seen outside: %q, %v", b, err)
+			t.Errorf("the member's mount is visible on the host: %q, %v", b, err)
 		}
 		if h, err := os.Hostname(); err != nil || h == "web-0" {
-			t.Errorf("the host's name is %q, %v", h, err)
+			t.Errorf("the host's name is %q, %v, want it unchanged", h, err)
 		}
 	})
 }
@@ -95,7 +95,7 @@ func TestWhatAProgramIsGiven(t *testing.T) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 			if got := r.run("umask; grep NoNewPrivs /proc/self/status | cut -f2", nil); got != fmt.Sprintf("%04o\n0\n", umask()) {
-				t.Errorf("the next one inherits from the keeper %q", got)
+				t.Errorf("the next command got %q, want the keeper's own umask and no NoNewPrivs", got)
 			}
 		})
 	}
@@ -118,8 +118,8 @@ func umask() int {
 	return m
 }
 
-// TestDescriptors: a member has 0-2 and the lock, what runs beside it 0-2, and the keeper's raised limit reaches
-// neither.
+// A member has descriptors 0 to 2 and its lock, and a Run has only 0 to 2. Neither inherits the keeper's raised
+// descriptor limit.
 func TestDescriptors(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
@@ -130,13 +130,13 @@ func TestDescriptors(t *testing.T) {
 		r.mustStart(r.shell("a", list+"; echo done; exec sleep 1000"))
 		r.logHas("done")
 		if got, want := r.log(keeper.LogOptions{}), "0\n1\n2\n731\n600\ndone\n"; got != want {
-			t.Errorf("a member's: %q, want %q", got, want)
+			t.Errorf("a member printed %q, want %q", got, want)
 		}
 		if got, want := r.run(list, nil), "0\n1\n2\n600\n"; got != want {
-			t.Errorf("a probe's: %q, want %q", got, want)
+			t.Errorf("a probe printed %q, want %q", got, want)
 		}
 		if got, want := r.run(list, func(e *keeper.Exec) { e.Rlimits = map[string]uint64{"core": 0} }), "0\n1\n2\n600\n"; got != want {
-			t.Errorf("a staged probe's: %q, want %q", got, want)
+			t.Errorf("a staged probe printed %q, want %q", got, want)
 		}
 	})
 }
@@ -188,9 +188,9 @@ func TestStartErrorsNameTheStep(t *testing.T) {
 					t.Fatalf("got %v, want it to fail at %s with %v and name %s", err, c.step, c.is, c.text)
 				}
 				if st := r.seeState("a", keeper.Stopped); !strings.Contains(st.Message, c.text) {
-					t.Errorf("status is %+v", st)
+					t.Errorf("got %+v, want the cause in the message", st)
 				}
-				// Nothing is left that keeps the next try from its turn, in the same epoch.
+				// The failed start leaves nothing that blocks the next attempt in the same epoch.
 				eventually(t, "a good start", func() bool { return r.Start(t.Context(), r.shell("a", "exec sleep 1000")) == nil })
 			})
 		})
@@ -220,7 +220,7 @@ func TestInvalidRequests(t *testing.T) {
 		}
 	}
 	if tab, err := r.List(t.Context(), 0); err != nil || len(tab.Processes) != 0 {
-		t.Errorf("they left %+v, %v", tab, err)
+		t.Errorf("after the invalid requests: got %+v, %v, want no processes", tab, err)
 	}
 }
 
@@ -233,10 +233,10 @@ func TestRunTimeoutKillsTheTree(t *testing.T) {
 		began := time.Now()
 		res, err := r.Run(t.Context(), run)
 		if err != nil || !res.TimedOut || string(res.Output) != "out\n" || res.Signal != "SIGKILL" {
-			t.Errorf("got %+v, %v", res, err)
+			t.Errorf("got %+v, %v, want a timeout with SIGKILL and the output so far", res, err)
 		}
 		if d := time.Since(began); d > 5*time.Second {
-			t.Errorf("took %s", d)
+			t.Errorf("Run took %s, want at most 5s", d)
 		}
 		eventually(t, "its children are gone", func() bool { return len(copies(t, word)) == 0 })
 	})
@@ -247,20 +247,20 @@ func TestRunResult(t *testing.T) {
 	both(t, func(t *testing.T, r *fixture) {
 		run := keeper.Run{Member: "a", Process: "main", Exec: r.shell("", "echo out; echo err >&2; exit 9").Exec}
 		if res, err := r.Run(t.Context(), run); err != nil || res.Code != 9 || string(res.Output) != "out\nerr\n" {
-			t.Errorf("got %+v, %v", res, err)
+			t.Errorf("got %+v, %v, want status 9 and both outputs", res, err)
 		}
 		run.Argv[2], run.MaxOutput = "head -c 1000000 /dev/zero | tr '\\0' x", 100
 		if res, err := r.Run(t.Context(), run); err != nil || res.Code != 0 || len(res.Output) != 100 || !res.Truncated {
-			t.Errorf("got %d bytes, %+v, %v", len(res.Output), res, err)
+			t.Errorf("got %d bytes, %+v, %v, want 100 bytes and Truncated", len(res.Output), res, err)
 		}
 		run.Argv[2] = "sleep 1000 & echo left one"
 		if res, err := r.Run(t.Context(), run); err != nil || string(res.Output) != "left one\n" || res.TimedOut {
-			t.Errorf("got %+v, %v", res, err)
+			t.Errorf("got %+v, %v, want the output without waiting for the leftover", res, err)
 		}
 	})
 }
 
-// TestRestartEmptiesAux: a probe that hangs doesn't hold up the restart, and is gone after it.
+// A probe that hangs does not delay a restart, and is killed by it.
 func TestRestartEmptiesAux(t *testing.T) {
 	t.Parallel()
 	r := newCgroupFixture(t)
@@ -281,6 +281,6 @@ func TestRestartEmptiesAux(t *testing.T) {
 	}
 	r.see("a", "a restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
 	if res := <-ended; res.Signal != "SIGKILL" {
-		t.Errorf("the probe: %+v", res)
+		t.Errorf("the probe ended with %+v, want SIGKILL", res)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/keeper/launch"
 )
 
-// PanicOnIllegalMove is called by TestMain, so it also holds in the keepers that tests start from this binary.
+// PanicOnIllegalMove is called by TestMain, so it also applies to the keepers that tests start from this binary.
 func PanicOnIllegalMove() { panicOnIllegalMove = true }
 
 // bareProcess returns a process of a keeper that has opened nothing and runs no loops.
@@ -37,7 +37,7 @@ func TestIllegalMoveIsNoticed(t *testing.T) {
 			p.foundIn(m.from)
 			defer func() {
 				if recover() == nil {
-					t.Error("the move was accepted")
+					t.Error("the illegal transition did not panic")
 				}
 			}()
 			p.become(m.to)

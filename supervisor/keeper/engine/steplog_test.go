@@ -11,9 +11,9 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// What a step writes is in its log at once, all of it, and of the result the last lines are known: there a program says
-// why it fails.
-func TestALogOfAStepGoesOnWhileItRuns(t *testing.T) {
+// A step's whole output is written to its log while it runs. The result holds the last lines, where a program usually
+// explains its failure.
+func TestStepLogIsStreamed(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		dir := t.TempDir()
@@ -43,53 +43,53 @@ func TestALogOfAStepGoesOnWhileItRuns(t *testing.T) {
 		}
 		e := <-done
 		if e.err != nil || e.res.Code != 1 || !e.res.Logged || len(e.res.Output) > run.MaxOutput || !strings.HasSuffix(string(e.res.Output), "200000\nFATAL: disk full") {
-			t.Errorf("it ended with %+v, %v", e.res, e.err)
+			t.Errorf("got %+v, %v, want status 1 and the last lines", e.res, e.err)
 		}
 		if all := read(); !strings.HasPrefix(all, "begun\n1\n2\n") || !strings.HasSuffix(all, "\nFATAL: disk full\n") {
-			t.Errorf("the log has %d bytes", len(all))
+			t.Errorf("the log has %d bytes, but lacks the beginning or the end of the output", len(all))
 		}
 	})
 }
 
-// Whose time is over, or whose client has gone, is asked to end before it is killed.
-func TestAStepIsAskedToEnd(t *testing.T) {
+// A step receives SIGTERM before SIGKILL when it times out or its client disconnects.
+func TestStepGetsSIGTERM(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
-		for _, word := range []string{"its time", "its client", "deaf"} {
+		for _, word := range []string{"timeout", "disconnect", "ignores SIGTERM"} {
 			dir := t.TempDir()
 			trap := "trap 'echo flushed > " + dir + "/flushed; exit 3' TERM"
-			if word == "deaf" {
+			if word == "ignores SIGTERM" {
 				trap = "trap '' TERM"
 			}
 			run := keeper.Run{
 				Member: "default/web-0", Process: "main", Timeout: 100 * time.Millisecond, Grace: time.Minute,
 				Exec: keeper.Exec{Argv: []string{"/bin/sh", "-c", trap + "; touch " + dir + "/up; while :; do sleep 0.01; done"}, Umask: -1},
 			}
-			if word == "deaf" {
+			if word == "ignores SIGTERM" {
 				run.Grace = 50 * time.Millisecond
 			}
 			ctx, cancel := context.WithCancel(t.Context())
-			if word == "its client" {
+			if word == "disconnect" {
 				run.Timeout = time.Hour
 				go func() {
 					defer cancel()
-					eventually(t, "it runs", func() bool { _, err := os.Stat(dir + "/up"); return err == nil })
+					eventually(t, "the command runs", func() bool { _, err := os.Stat(dir + "/up"); return err == nil })
 				}()
 			}
 			res, err := r.Run(ctx, run)
 			cancel()
 			switch word {
-			case "its time":
+			case "timeout":
 				if err != nil || !res.TimedOut || res.Code != 3 {
-					t.Errorf("timed out: %+v, %v", res, err)
+					t.Errorf("timeout: got %+v, %v, want TimedOut and the trap's status 3", res, err)
 				}
-			case "deaf":
+			case "ignores SIGTERM":
 				if err != nil || !res.TimedOut || res.Signal == "" {
-					t.Errorf("deaf: %+v, %v", res, err)
+					t.Errorf("ignores SIGTERM: got %+v, %v, want TimedOut and a signal", res, err)
 				}
 				continue
 			}
-			eventually(t, word+" has ended, and it has flushed", func() bool { _, err := os.Stat(dir + "/flushed"); return err == nil })
+			eventually(t, "the step has flushed after the "+word, func() bool { _, err := os.Stat(dir + "/flushed"); return err == nil })
 		}
 	})
 }

@@ -9,8 +9,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// TestLeavesItsCgroup: a program that leaves its cgroup and closes the lock does not outlive its member's life, nor the
-// stop.
+// A program that leaves its cgroup and closes its lock is still killed at a restart and at a stop.
 func TestLeavesItsCgroup(t *testing.T) {
 	t.Parallel()
 	t.Run("host", func(t *testing.T) { leavesItsCgroup(t, func(*keeper.Start) {}) })
@@ -45,7 +44,7 @@ func leavesItsCgroup(t *testing.T, change func(*keeper.Start)) {
 	r.see("a", "a restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
 	for _, pid := range old {
 		if alive(pid) {
-			t.Errorf("process %d of the first life runs beside the second", pid)
+			t.Errorf("process %d of the first execution runs alongside the second", pid)
 		}
 	}
 	if err := r.Stop(t.Context(), "a", "main"); err != nil {
@@ -53,6 +52,6 @@ func leavesItsCgroup(t *testing.T, change func(*keeper.Start)) {
 	}
 	r.seeState("a", keeper.Stopped)
 	if left := copies(t, word); len(left) > 0 {
-		t.Errorf("%v are left after the stop", left)
+		t.Errorf("processes %v still run after the stop", left)
 	}
 }

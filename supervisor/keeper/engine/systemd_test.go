@@ -14,8 +14,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// What a keeper tells systemd, to its end.
-func TestPulse(t *testing.T) {
+// The keeper sends READY to systemd, and withholds WATCHDOG while one of its loops does not respond.
+func TestSystemdReports(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "notify")
@@ -41,23 +41,23 @@ func TestPulse(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	// No loops here: they would reap what other tests wait for.
+	// The keeper's loops do not run here, because the reaper would take the children of other tests.
 	k.launch = &launch.Launcher{Reaper: launch.NewReaper(k.task, func() {}, k.log)}
 	done := make(chan struct{})
 	go func() { defer close(done); k.reportToSystemd(ctx, k.opts.systemd) }()
 	close(k.ready)
 	if got := hear(); got != "READY=1" {
-		t.Fatalf("first: %q", got)
+		t.Fatalf("the first message is %q, want READY=1", got)
 	}
 	err = k.alive(ctx, 50*time.Millisecond)
 	if err == nil || !strings.Contains(err.Error(), "the child reaper is not responding") {
-		t.Errorf("with no reaper: %v", err)
+		t.Errorf("without a reaper: got %v, want an error about the reaper", err)
 	}
 	if err := l.SetReadDeadline(time.Now().Add(3 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
 	if n, err := l.Read(make([]byte, 99)); err == nil {
-		t.Errorf("a keeper without a reaper says that it lives (%d bytes)", n)
+		t.Errorf("a keeper without a reaper sent a watchdog message (%d bytes)", n)
 	}
 	cancel()
 	<-done
@@ -72,7 +72,7 @@ func TestWatcherPing(t *testing.T) {
 	short, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	if w.ping(short) == nil {
-		t.Error("a watcher whose loop doesn't run gives a sign")
+		t.Error("ping succeeded although the watcher's loop does not run")
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -106,6 +106,6 @@ func TestStopNext(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if got := stopNext(nil); len(got) != 0 {
-		t.Errorf("of nothing: %v", got)
+		t.Errorf("without processes: got %v, want none", got)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/keeper/network"
 )
 
-// A client that puts the changes together has the whole table, however far it falls behind.
+// A client that merges the changes has the whole table, however far it falls behind.
 func TestTableChanges(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
@@ -37,7 +37,7 @@ func TestTableChanges(t *testing.T) {
 			continue
 		}
 		if lost != (len(part.Only) == 0) {
-			t.Fatalf("after %d changes the answer is about %v", steps, part.Only)
+			t.Fatalf("after %d changes: got Only %v, want it empty exactly when the client is too far behind", steps, part.Only)
 		}
 		kept := slices.DeleteFunc(have.Processes, func(s keeper.Status) bool { return lost || slices.Contains(part.Only, s.Member) })
 		have = keeper.Table{Version: part.Version, Processes: append(kept, part.Processes...)}
@@ -60,11 +60,11 @@ func TestTableShowsNetworkFaults(t *testing.T) {
 	got, _ := tab.after(before.Version, true)
 	if got == nil || len(got.Processes) != 2 || got.Processes[0].Unreachable != "" || got.Processes[1].Unreachable != fault.String() ||
 		!slices.Equal(got.NetworkFaults, []string{fault.String()}) || len(got.FaultDetails) != 1 || got.FaultDetails[0].Command != fault.Command {
-		t.Fatalf("with a fault: got %+v", got)
+		t.Fatalf("got %+v, want the fault on default/web-1 only", got)
 	}
 	tab.setFaults(nil)
 	if got, _ = tab.after(got.Version, true); got == nil || len(got.Processes) != 2 || got.Processes[1].Unreachable != "" || got.NetworkFaults != nil {
-		t.Errorf("after the repair: got %+v", got)
+		t.Errorf("after the repair: got %+v, want no fault", got)
 	}
 }
 
@@ -76,10 +76,10 @@ func TestTableShowsALogGuardThatCannotStart(t *testing.T) {
 	newLogGuardLink(o, &launch.Launcher{}, func(func()) {}, tab.setOwnFault).ensure()
 	got, _ := tab.after(before.Version, true)
 	if got == nil || !strings.Contains(got.Fault, "cannot start its log guard") {
-		t.Fatalf("got %+v", got)
+		t.Fatalf("got %+v, want a fault about the log guard", got)
 	}
 	tab.setOwnFault("")
 	if got, _ = tab.after(got.Version, true); got == nil || got.Fault != "" {
-		t.Errorf("once it runs: got %+v", got)
+		t.Errorf("once the log guard runs: got %+v, want no fault", got)
 	}
 }

@@ -123,7 +123,7 @@ func TestTetherCannotBeDropped(t *testing.T) {
 				awaitTethered(t, r.cmd.Process.Pid, c.groups)
 				awaitTethered(t, guard, c.groups)
 				killOrders[c.order](t, r, guard)
-				eventually(t, "all of it is dead", func() bool { return len(copies(t, word)) == 0 })
+				eventually(t, "all of its processes are dead", func() bool { return len(copies(t, word)) == 0 })
 				r.up()
 				if !alive(unfenced) {
 					t.Error("the process that is not fenced is dead")
@@ -150,7 +150,7 @@ func TestInitStepIsTethered(t *testing.T) {
 		if err := <-ended; err == nil {
 			t.Error("the step succeeded")
 		}
-		eventually(t, "all of it is dead", func() bool { return len(copies(t, word)) == 0 })
+		eventually(t, "all of its processes are dead", func() bool { return len(copies(t, word)) == 0 })
 		r.up()
 	})
 }
@@ -173,7 +173,7 @@ func TestTetherSurvivesTheKeeper(t *testing.T) {
 			t.Fatalf("processes %v run after the keeper was replaced, want two", got)
 		}
 		killOrders["keeper first"](t, r, guard)
-		eventually(t, "all of it is dead", func() bool { return len(copies(t, word)) == 0 })
+		eventually(t, "all of its processes are dead", func() bool { return len(copies(t, word)) == 0 })
 		r.up()
 	})
 }

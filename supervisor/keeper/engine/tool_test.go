@@ -108,7 +108,7 @@ func TestToolNeedsNoMember(t *testing.T) {
 		rt := r.mustTool(shellTool(`cat; printf %s "$1" >&2; exit 7`, "\xff"))
 		rt.mustEcho()
 		if res, out := rt.finish(); res != (keeper.SessionResult{Code: 7}) || out != "\xff" {
-			t.Errorf("got %+v, %q", res, out)
+			t.Errorf("got %+v, %q, want status 7 and the argument unchanged", res, out)
 		}
 		self := shellTool("")
 		self.Argv, self.Self = []string{"version"}, true
@@ -149,10 +149,10 @@ func TestToolAndMemberExcludeEachOtherByLock(t *testing.T) {
 		rt := r.mustTool(q)
 		rt.mustEcho()
 		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrLocked) || !strings.Contains(err.Error(), "an exec session or a copy (PID") {
-			t.Errorf("a start beside the tool: %v", err)
+			t.Errorf("Start while the tool runs: got %v, want ErrLocked that names the tool", err)
 		}
 		if _, err := r.tryTool(q); !errors.Is(err, keeper.ErrLocked) {
-			t.Errorf("a second tool: %v", err)
+			t.Errorf("a second tool: got %v, want ErrLocked", err)
 		}
 		rt.finish()
 		if pids := copies(t, word); len(pids) > 0 {
@@ -163,7 +163,7 @@ func TestToolAndMemberExcludeEachOtherByLock(t *testing.T) {
 		r.mustStart(s)
 		eventually(t, "the member has closed its lock", func() bool { return !lockIsHeld(t, s.Lock) })
 		if _, err := r.tryTool(q); !errors.Is(err, keeper.ErrLocked) {
-			t.Errorf("a tool beside the running member: %v", err)
+			t.Errorf("a tool while the member runs: got %v, want ErrLocked", err)
 		}
 	})
 }
@@ -237,10 +237,10 @@ func TestToolHasItsOwnNamespaces(t *testing.T) {
 		_, out := r.mustTool(q).finish()
 		pid1, ok := strings.CutPrefix(out, "\n0\nup\n")
 		if !ok {
-			t.Fatalf("got %q", out)
+			t.Fatalf("got %q, want no other processes and only a loopback interface", out)
 		}
 		if pids := copies(t, strings.TrimSpace(pid1)); len(pids) > 0 {
-			t.Errorf("its pid 1 is still running: %v", pids)
+			t.Errorf("the tool's pid 1 is still running: %v", pids)
 		}
 	})
 }
@@ -253,13 +253,13 @@ func TestUpgradeInterruptsOnlyBackgroundTools(t *testing.T) {
 		q.Background = true
 		background := r.mustTool(q)
 		if _, err := r.Upgrade(t.Context(), ""); !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("an upgrade during a session: %v", err)
+			t.Errorf("an upgrade during a session: got %v, want ErrBusy", err)
 		}
 		background.mustEcho()
 		session.finish()
 		r.mustUpgrade()
 		if res, err := background.Wait(); err != nil || res.Signal != "SIGKILL" || !strings.Contains(res.Message, "upgraded") {
-			t.Errorf("got %+v, %v", res, err)
+			t.Errorf("got %+v, %v, want SIGKILL and a message about the upgrade", res, err)
 		}
 		r.mustTool(q).mustEcho()
 	})

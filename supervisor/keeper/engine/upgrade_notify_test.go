@@ -8,8 +8,8 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// What a program tells by sd_notify is heard after an upgrade as before it, on the same socket.
-func TestUpgradeKeepsHearing(t *testing.T) {
+// The keeper still receives a program's sd_notify messages on the same socket after an upgrade.
+func TestUpgradeKeepsNotify(t *testing.T) {
 	t.Parallel()
 	python, err := exec.LookPath("python3")
 	if err != nil {
@@ -26,13 +26,13 @@ s.send(b"STATUS=before")
 while True: time.sleep(0.01)'`, python)
 	s.Notify, s.StopTimeout = true, 0
 	was := r.mustStart(s)
-	eventually(t, "its first words", func() bool { return r.status("d/a").Notify.Text == "before" }) // a text alone is no news
+	eventually(t, "the first STATUS arrives", func() bool { return r.status("d/a").Notify.Text == "before" }) // a STATUS alone does not wake List
 	r.mustUpgrade()
 	if err := r.Signal(t.Context(), "d/a", "main", "USR1"); err != nil {
 		t.Fatal(err)
 	}
-	now := r.see("d/a", "its next words", func(s keeper.Status) bool { return s.Notify.Ready && s.Notify.Text == "after" })
+	now := r.see("d/a", "the second message", func(s keeper.Status) bool { return s.Notify.Ready && s.Notify.Text == "after" })
 	if now.PID != was.PID || now.StartedAt.Sub(was.StartedAt).Abs() > time.Millisecond {
-		t.Errorf("it was %+v, and is %+v", was, now)
+		t.Errorf("before the upgrade %+v, after it %+v, want the same process", was, now)
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// mustUpgrade has the keeper become its own binary again.
+// mustUpgrade upgrades the keeper to its own binary.
 func (r *fixture) mustUpgrade() keeper.Info {
 	r.t.Helper()
 	before, err := r.Hello(r.t.Context())
@@ -32,7 +32,7 @@ func (r *fixture) mustUpgrade() keeper.Info {
 		r.t.Fatalf("upgrade: %v\nkeeper's log:\n%s", err, r.out)
 	}
 	if i.PID != before.PID || i.Upgrades.Done != before.Upgrades.Done+1 {
-		r.t.Fatalf("before the upgrade %+v, after it %+v", before, i)
+		r.t.Fatalf("before the upgrade %+v, after it %+v, want the same PID and one more upgrade", before, i)
 	}
 	return i
 }
@@ -45,7 +45,7 @@ func (r *fixture) status(member string) keeper.Status {
 	}
 	s, ok := tab.Find(member, "main")
 	if !ok {
-		r.t.Fatalf("%s isn't listed", member)
+		r.t.Fatalf("%s is not listed", member)
 	}
 	return s
 }
@@ -72,7 +72,7 @@ func TestUpgradeKeepsEverything(t *testing.T) {
 		if err := r.Start(t.Context(), never); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "both trap", func() bool { return r.logged("d/running", "up") && r.logged("d/stopping", "up") })
+		eventually(t, "both have set their traps", func() bool { return r.logged("d/running", "up") && r.logged("d/stopping", "up") })
 		if err := r.Stop(t.Context(), "d/stopping", "main"); err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func TestUpgradeKeepsEverything(t *testing.T) {
 			t.Fatal(err)
 		}
 		if after.Version <= before.Version {
-			t.Errorf("the table's version went from %d to %d", before.Version, after.Version)
+			t.Errorf("the table's version went from %d to %d, want it to grow", before.Version, after.Version)
 		}
 		for _, was := range before.Processes {
 			now, _ := after.Find(was.Member, was.Process)
@@ -100,18 +100,19 @@ func TestUpgradeKeepsEverything(t *testing.T) {
 			}
 		}
 		if now := r.status("d/backoff"); now.NextStart.Sub(waiting.NextStart).Abs() > time.Minute {
-			t.Errorf("the pause was to end %s, now %s", waiting.NextStart, now.NextStart)
+			t.Errorf("the restart was due at %s, and after the upgrade at %s", waiting.NextStart, now.NextStart)
 		}
 		s := r.see("d/stopping", "its end", func(s keeper.Status) bool { return s.State == keeper.Stopped })
 		if s.LastExit.Signal != "SIGKILL" {
-			t.Errorf("the one being stopped ended as %+v", s.LastExit)
+			t.Errorf("the stopping process ended with %+v, want SIGKILL", s.LastExit)
 		}
 		for member, code := range map[string]int{"d/running": 7, "d/adopted": 9} {
 			if err := r.Signal(t.Context(), member, "main", "USR1"); err != nil {
 				t.Fatal(err)
 			}
 			s := r.see(member, "its restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
-			// The kernel tells of the adopted one's end only once its parent, which the keeper isn't, has reaped it.
+			// The kernel reports an adopted process's exit status only after its parent, which is not the keeper, has
+			// reaped it.
 			if s.LastExit.Code != code && (member != "d/adopted" || !s.LastExit.Unknown) {
 				t.Errorf("%s ended as %+v, want code %d", member, s.LastExit, code)
 			}
@@ -122,7 +123,7 @@ func TestUpgradeKeepsEverything(t *testing.T) {
 	})
 }
 
-// talks is a shell script with a log of its own.
+// talks returns a Start that runs a shell script with its own log directory.
 func (r *fixture) talks(member, script string) keeper.Start {
 	s := r.shell(member, script)
 	s.LogDir = filepath.Join(r.logs, filepath.Base(member))
@@ -134,12 +135,13 @@ func (r *fixture) logged(member, text string) bool {
 	return strings.Contains(string(b), text)
 }
 
-// Members die while the keeper is replaced again and again: every end is known and answered once.
+// Members are killed during repeated upgrades. The keeper notices every exit, and restarts the member exactly once for
+// it.
 func TestUpgradeWhileMembersDie(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		const members, upgrades = 4, 25
-		mark := strconv.FormatInt(time.Now().UnixNano(), 10) // in seconds: the sleep does not end
+		mark := strconv.FormatInt(time.Now().UnixNano(), 10) // also the duration of a sleep that never ends
 		seen := copyCount{mark}
 		var killers sync.WaitGroup
 		var deaths atomic.Int64
@@ -166,7 +168,7 @@ func TestUpgradeWhileMembersDie(t *testing.T) {
 						return
 					}
 					if round > 0 && s.LastExit.Signal != unix.SignalName(sig) {
-						t.Errorf("%s ended as %+v, killed by %s", name, s.LastExit, sig)
+						t.Errorf("%s ended with %+v, want %s", name, s.LastExit, sig)
 					}
 					if err := unix.Kill(s.PID, sig); err != nil {
 						t.Errorf("kill %s: %v", name, err)
@@ -189,7 +191,7 @@ func TestUpgradeWhileMembersDie(t *testing.T) {
 	})
 }
 
-// waitStatus is see for goroutines of a test.
+// waitStatus is like see, but returns an error, so that other goroutines can call it.
 func waitStatus(ctx context.Context, r *fixture, member string, ok func(keeper.Status) bool) (keeper.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -207,7 +209,7 @@ func waitStatus(ctx context.Context, r *fixture, member string, ok func(keeper.S
 	}
 }
 
-// copyCount counts, through /proc, how many of each member run.
+// copyCount checks through /proc that no member runs twice.
 type copyCount struct{ mark string }
 
 func (c copyCount) look(t *testing.T) {
@@ -230,19 +232,19 @@ func (c copyCount) look(t *testing.T) {
 			found[member] = append(found[member], pid)
 		}
 	}
-	for arg, pids := range found { // the look took a while: only those that still live were there together
+	for arg, pids := range found { // the scan takes time, so only processes that still live have certainly run together
 		if len(pids) > 1 && !slices.ContainsFunc(pids, func(pid int) bool { return !alive(pid) }) {
 			t.Errorf("processes %v are copies of member %q", pids, arg)
 		}
 	}
 }
 
-// A member that writes all the time loses no line, and clients see no error.
+// During repeated upgrades, a member that writes continuously loses no line, and clients see no error.
 func TestUpgradeManyTimes(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		const upgrades = 50
-		const all = 1 << 40 // a slow machine's 50 upgrades see more than the default bound
+		const all = 1 << 40 // on a slow machine, the output of 50 upgrades exceeds the default limit
 		s := r.shell("d/chatty", `i=0; while :; do echo line $i; i=$((i+1)); done`)
 		s.LogMax = all
 		r.mustStart(s)
@@ -285,7 +287,7 @@ func TestUpgradeManyTimes(t *testing.T) {
 		for range upgrades {
 			r.mustUpgrade()
 			if n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}, 0); n != 0 {
-				t.Fatalf("the keeper's pidfd tells of its end: %v", err)
+				t.Fatalf("the keeper's process exited during an upgrade: %v", err)
 			}
 		}
 		cancel()
@@ -324,26 +326,26 @@ func TestUpgradeLeaksNothing(t *testing.T) {
 		}
 		env, err := os.ReadFile("/proc/" + strconv.Itoa(r.status("d/a").PID) + "/environ")
 		if err != nil || strings.Contains(string(env), "HANDOVER") {
-			t.Errorf("a member's environment: %q, %v", env, err)
+			t.Errorf("a member's environment is %q, %v, want no handover variable", env, err)
 		}
 	})
 }
 
-// descriptors lists the kinds of what the keeper has open, once no call is under way.
+// descriptors lists the kinds of descriptors that the keeper has open, once no call is in progress.
 func (r *fixture) descriptors() []string {
 	r.t.Helper()
 	var last []string
 	same := 0
-	eventually(r.t, "the number of descriptors stands still", func() bool {
+	eventually(r.t, "the keeper's descriptors have stopped changing", func() bool {
 		links, err := filepath.Glob("/proc/" + strconv.Itoa(r.cmd.Process.Pid) + "/fd/*")
 		if err != nil {
 			r.t.Fatal(err)
 		}
 		var now []string
 		for _, l := range links {
-			to, _ := os.Readlink(l) // it may be closed
+			to, _ := os.Readlink(l) // the descriptor may have been closed
 			kind, _, _ := strings.Cut(to, ":[")
-			if path.Base(kind) == "mountinfo" { // of whichever thread has opened it
+			if path.Base(kind) == "mountinfo" { // its path depends on the thread that opened it
 				kind = "mountinfo"
 			}
 			now = append(now, kind)
@@ -375,15 +377,15 @@ func TestUpgradeRefused(t *testing.T) {
 		{"missing", "", 0, "no such file"},
 		{"not executable", "#!/bin/sh\nexit 0\n", 0o644, "permission denied"},
 		{"not a program", "\x7fELF\x02\x01\x01", 0o755, "exec format error"},
-		{"another machine's", foreign(t, self), 0o755, "exec format error"},
-		{"fails", "#!/bin/sh\necho what is this >&2\nexit 1\n", 0o755, "exit status 1: what is this"},
-		{"knows no check-state", "#!/bin/sh\necho usage >&2\nexit 2\n", 0o755, "exit status 2: usage"},
-		{"is killed", "#!/bin/sh\nkill -9 $$\n", 0o755, "killed by SIGKILL"},
-		{"hangs", "#!/bin/sh\nsleep 1000\n", 0o755, "timed out after 10s"},
-		{"changes", "#!/bin/sh\necho '#' >> $0\n", 0o755, "changed while it was being checked"},
-		{"can't be executed in the end", "#!DIR/sh\nrm DIR/sh\n", 0o755, "no such file"},
+		{"another architecture", foreign(t, self), 0o755, "exec format error"},
+		{"check fails", "#!/bin/sh\necho what is this >&2\nexit 1\n", 0o755, "exit status 1: what is this"},
+		{"lacks check-state", "#!/bin/sh\necho usage >&2\nexit 2\n", 0o755, "exit status 2: usage"},
+		{"check is killed", "#!/bin/sh\nkill -9 $$\n", 0o755, "killed by SIGKILL"},
+		{"check hangs", "#!/bin/sh\nsleep 1000\n", 0o755, "timed out after 10s"},
+		{"changes during the check", "#!/bin/sh\necho '#' >> $0\n", 0o755, "changed while it was being checked"},
+		{"exec fails after the check", "#!DIR/sh\nrm DIR/sh\n", 0o755, "no such file"},
 		{
-			"can't read the state", "#!/bin/sh\nsed 's/\"version\":1,/\"version\":99,/' $2 > DIR/state; exec " + self + " check-state DIR/state\n", 0o755,
+			"refuses the state", "#!/bin/sh\nsed 's/\"version\":1,/\"version\":99,/' $2 > DIR/state; exec " + self + " check-state DIR/state\n", 0o755,
 			"the keeper state has version 99, but this supd-keeper",
 		},
 	} {
@@ -405,31 +407,31 @@ func TestUpgradeRefused(t *testing.T) {
 				}
 			}
 			was := r.mustStart(r.talks("d/a", `trap 'exit 7' USR1; echo up; while :; do sleep 0.01; done`))
-			eventually(t, "it traps", func() bool { return r.logged("d/a", "up") })
+			eventually(t, "the member has set its trap", func() bool { return r.logged("d/a", "up") })
 			_, err = r.Upgrade(t.Context(), binary)
 			if !errors.Is(err, keeper.ErrNotUpgraded) || !strings.Contains(err.Error(), c.want) {
 				t.Fatalf("got %v, want %q", err, c.want)
 			}
 			i, err := r.Hello(t.Context())
 			if err != nil || i.PID != r.cmd.Process.Pid || i.Upgrades.Done != 0 || !strings.Contains(i.Upgrades.Refused, c.want) {
-				t.Errorf("after it the keeper is %+v, %v", i, err)
+				t.Errorf("after the refusal: got %+v, %v, want the same keeper with the reason", i, err)
 			}
 			if s := r.status("d/a"); s.PID != was.PID || s.State != keeper.Running {
-				t.Errorf("after it the member is %+v", s)
+				t.Errorf("after the refusal: got %+v, want the member's process unchanged", s)
 			}
 			if err := r.Signal(t.Context(), "d/a", "main", "USR1"); err != nil {
 				t.Fatal(err)
 			}
 			s := r.see("d/a", "its restart", func(s keeper.Status) bool { return s.State == keeper.Running && s.Restarts == 1 })
 			if s.LastExit.Code != 7 {
-				t.Errorf("it ended as %+v", s.LastExit)
+				t.Errorf("got exit %+v, want status 7", s.LastExit)
 			}
-			r.mustUpgrade() // and to a good one
+			r.mustUpgrade() // an upgrade to a good binary still works
 		})
 	}
 }
 
-// foreign is a program for another kind of machine.
+// foreign returns the beginning of a program for another architecture.
 func foreign(t *testing.T, self string) string {
 	t.Helper()
 	b := make([]byte, 4096)
@@ -481,17 +483,17 @@ func TestUpgradeHandsRunsOver(t *testing.T) {
 		r.mustUpgrade()
 		r.mustUpgrade()
 		if err := r.GiveUp(t.Context(), "d/b", 3); !errors.Is(err, keeper.ErrBusy) {
-			t.Errorf("the epoch of a step under way is given up: %v", err)
+			t.Errorf("GiveUp while a step runs: got %v, want ErrBusy", err)
 		}
 		hangUp()
 		if e := <-left; !errors.Is(e.err, context.Canceled) {
-			t.Errorf("the run that was left: %+v", e)
+			t.Errorf("the canceled Run: got %+v, want Canceled", e)
 		}
 		b, err := os.ReadFile(filepath.Join(dir, "pid3"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the run that was left is killed", func() bool {
+		eventually(t, "the canceled Run is killed", func() bool {
 			_, err := os.Stat("/proc/" + strings.TrimSpace(string(b)))
 			return err != nil
 		})
@@ -499,16 +501,16 @@ func TestUpgradeHandsRunsOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		if e := <-ends; e.err != nil || e.res.Code != 6 || string(e.res.Output) != "before\nafter\n" {
-			t.Errorf("the run that ends: %+v %q", e, e.res.Output)
+			t.Errorf("the Run that exits: got %+v %q, want status 6 and both lines", e, e.res.Output)
 		}
 		if e := <-initStep; e.err != nil || e.res.Code != 8 {
-			t.Errorf("the init step: %+v", e)
+			t.Errorf("the init step: got %+v, want status 8", e)
 		}
 		if e := <-timesOut; e.err != nil || !e.res.TimedOut || string(e.res.Output) != "before\n" {
-			t.Errorf("the run that takes too long: %+v %q", e, e.res.Output)
+			t.Errorf("the Run that times out: got %+v %q, want TimedOut and the first line", e, e.res.Output)
 		}
 		if err := r.GiveUp(t.Context(), "d/b", 3); err != nil {
-			t.Errorf("after the step: %v", err)
+			t.Errorf("GiveUp after the step: %v", err)
 		}
 	})
 }
@@ -529,20 +531,20 @@ func TestHangupUpgrades(t *testing.T) {
 			return i.Upgrades.Done == n
 		})
 	}
-	// A storm of them: each is an upgrade or none, the keeper lives.
+	// The keeper survives a burst of SIGHUPs, each of which causes an upgrade or is ignored.
 	for range 200 {
 		if err := r.cmd.Process.Signal(unix.SIGHUP); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(time.Millisecond) // spreads them over the moments of an exec; nothing waits for it
+		<-time.After(time.Millisecond) // spreads the signals over the phases of an upgrade, and synchronizes nothing
 	}
 	r.mustUpgradeSoon()
 	if s := r.status("d/a"); s.PID != was.PID || s.Restarts != 0 {
-		t.Errorf("the member is %+v", s)
+		t.Errorf("got %+v, want the member's process unchanged", s)
 	}
 }
 
-// mustUpgradeSoon is mustUpgrade while others may be under way.
+// mustUpgradeSoon is like mustUpgrade, but retries while the keeper is busy.
 func (r *fixture) mustUpgradeSoon() {
 	r.t.Helper()
 	eventually(r.t, "an upgrade", func() bool {
@@ -554,8 +556,8 @@ func (r *fixture) mustUpgradeSoon() {
 	})
 }
 
-// The binary is found anew by the name the keeper was started under, so a link that was turned to another file is
-// followed.
+// An upgrade resolves the path that the keeper was started from again, so it follows a link that now points to another
+// file.
 func TestUpgradeFollowsLinks(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -580,6 +582,6 @@ func TestUpgradeFollowsLinks(t *testing.T) {
 		t.Errorf("the keeper's file is %s, want %s", i.Binary, link)
 	}
 	if exe, err := os.Readlink("/proc/" + strconv.Itoa(r.cmd.Process.Pid) + "/exe"); err != nil || exe != other {
-		t.Errorf("the keeper runs %s, %v", exe, err)
+		t.Errorf("the keeper runs %s, %v, want the link's new target", exe, err)
 	}
 }

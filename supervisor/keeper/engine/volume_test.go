@@ -13,7 +13,7 @@ import (
 )
 
 // Replacing the directory has the same effect as unmounting a disk that supd still sees.
-func TestNoStartOnAnotherDirectoryThanSupdHasChecked(t *testing.T) {
+func TestStartRefusesAReplacedVolume(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
 	data := filepath.Join(t.TempDir(), "data")
