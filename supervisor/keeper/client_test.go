@@ -77,6 +77,6 @@ func refuses(t *testing.T, protocol int, call func(*keeper.Client) error) {
 	c.Close()
 	l.Close()
 	if b := <-asked; bytes.Count(b, []byte(`"op"`)) != bytes.Count(b, []byte(`"op":"hello"`)) {
-		t.Errorf("the keeper was asked for %s", b)
+		t.Errorf("the keeper received %s, want only hello", b)
 	}
 }

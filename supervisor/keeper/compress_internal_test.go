@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// peers is the environment of a member of a set of n.
+// peers returns the environment of a member of a set with n members.
 func peers(n int) []string {
 	names := make([]string, n)
 	for i := range names {
@@ -23,21 +23,22 @@ func TestPackedEnvironment(t *testing.T) {
 		"empty at the end": {strings.Repeat("x", 3000), "", ""}, "zero byte": {strings.Repeat("x", 3000), "A=\x00"},
 	} {
 		if got := PackEnv(env).Unpack(); !slices.Equal(got, env) {
-			t.Errorf("%s: it is another environment after it was packed: %.200v", name, got)
+			t.Errorf("%s: the environment changed when it was packed: %.200v", name, got)
 		}
 	}
 }
 
-// What is held of a member of a large set is next to nothing of its environment.
+// The environment of a member of a large set takes only a few KiB when it is packed.
 func TestPackedEnvironmentIsSmall(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ members, most int }{{100, 1 << 10}, {1000, 5 << 10}} {
 		env := peers(c.members)
 		p := PackEnv(env)
 		if n := cap(p.packed); p.plain != nil || n == 0 || n > c.most {
-			t.Errorf("the environment of a member of %d takes %d bytes packed, %d as it is; at most %d are right", c.members, n, len(strings.Join(env, "")), c.most)
+			t.Errorf("with %d members, the environment takes %d bytes packed and %d unpacked, want at most %d packed",
+				c.members, n, len(strings.Join(env, "")), c.most)
 		} else {
-			t.Logf("the environment of a member of %d takes %d bytes packed, %d as it is", c.members, n, len(strings.Join(env, "")))
+			t.Logf("with %d members, the environment takes %d bytes packed and %d unpacked", c.members, n, len(strings.Join(env, "")))
 		}
 	}
 }

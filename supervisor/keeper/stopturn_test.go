@@ -17,10 +17,10 @@ func TestStopTurns(t *testing.T) {
 		{"30s 30s", "0s 15s", "30s"},
 		{"30s 30s 30s", "0s 7.5s 15s", "30s"},
 		{"10s 5m0s", "0s 2m30s", "5m0s"},
-		{"1m0s 10s", "0s 50s", "1m0s"},             // all of its own timeout is left then
-		{"30s 1s 30s", "0s 15s 15s", "30s"},        // never before the one that is signalled first
-		{"0s 0s", "0s 0s", "0s"},                   // killed at once
-		{"8s 8s 8s 8s 8s", "0s 1s 2s 3s 4s", "8s"}, // the last has half of it
+		{"1m0s 10s", "0s 50s", "1m0s"},             // the second process still gets its whole timeout
+		{"30s 1s 30s", "0s 15s 15s", "30s"},        // a turn is never earlier than the previous one
+		{"0s 0s", "0s 0s", "0s"},                   // both are killed immediately
+		{"8s 8s 8s 8s 8s", "0s 1s 2s 3s 4s", "8s"}, // the last process gets half of the timeout
 		{"1s 2s 3s 10s", "0s 5s 5s 5s", "10s"},
 	} {
 		var timeouts []time.Duration
@@ -33,7 +33,7 @@ func TestStopTurns(t *testing.T) {
 		}
 		turns, whole := keeper.StopTurns(timeouts)
 		if got := strings.Trim(fmt.Sprint(turns), "[]"); got != c.turns || whole.String() != c.whole {
-			t.Errorf("%q have their turns at %q of %s, want %q of %s", c.timeouts, got, whole, c.turns, c.whole)
+			t.Errorf("timeouts %q: got turns %q within %s, want %q within %s", c.timeouts, got, whole, c.turns, c.whole)
 		}
 	}
 }

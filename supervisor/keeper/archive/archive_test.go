@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/keeper/archive"
 )
 
-// tree lists what is at a path: "NAME MODE CONTENT".
+// tree lists the files at and below root, each as "NAME MODE CONTENT".
 func tree(t *testing.T, root string) (out []string) {
 	t.Helper()
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
@@ -56,8 +56,8 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-// plant makes a tree with all there is.
-func plant(t *testing.T) string {
+// sampleTree creates a tree with every supported kind of file and name.
+func sampleTree(t *testing.T) string {
 	t.Helper()
 	src := filepath.Join(t.TempDir(), "src")
 	must(t,
@@ -86,7 +86,7 @@ func pack(t *testing.T, path string) []byte {
 
 func TestRoundTrip(t *testing.T) {
 	t.Parallel()
-	src := plant(t)
+	src := sampleTree(t)
 	stream := pack(t, src)
 	dest := t.TempDir()
 	in := filepath.Join(dest, "into")
@@ -94,7 +94,7 @@ func TestRoundTrip(t *testing.T) {
 	for _, c := range []struct{ dest, name, at string }{
 		{filepath.Join(dest, "new"), "src", "new"},
 		{in, "src", "into/src"},
-		{in + "/", "src", "into/src"}, // again: what is there is replaced
+		{in + "/", "src", "into/src"}, // a second copy replaces the existing files
 		{in, "other", "into/other"},
 	} {
 		r, err := archive.Unpack(bytes.NewReader(stream), c.dest, c.name)
@@ -106,17 +106,17 @@ func TestRoundTrip(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", c.dest, got, want)
 		}
 		if r.Files != 10 || r.Bytes != 13 {
-			t.Errorf("%s: %+v", c.dest, r)
+			t.Errorf("%s: got %+v, want 10 files and 13 bytes", c.dest, r)
 		}
 	}
-	// What is in it, into what is there.
+	// The name "." merges the contents into an existing directory.
 	must(t, os.Mkdir(filepath.Join(dest, "merged"), 0o711), os.WriteFile(filepath.Join(dest, "merged", "kept"), nil, 0o600))
 	if _, err := archive.Unpack(bytes.NewReader(stream), filepath.Join(dest, "merged"), "."); err != nil {
 		t.Fatal(err)
 	}
 	got := tree(t, filepath.Join(dest, "merged"))
 	if !slices.Contains(got, "/kept -rw------- ") || !slices.Contains(got, "/a -rw-r----- alpha") || got[0] != " drwx--x--x " {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want the existing file and mode kept, and the new files added", got)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestFiles(t *testing.T) {
 		_, err := archive.Unpack(bytes.NewReader(pack(t, at(c.from))), dir+"/"+c.dest, c.from)
 		if c.want == "" {
 			if err == nil || !strings.HasPrefix(err.Error(), "cannot write ") {
-				t.Errorf("%s: %v, want an error", c.dest, err)
+				t.Errorf("%s: got %v, want an error", c.dest, err)
 			}
 			continue
 		}
@@ -147,18 +147,18 @@ func TestFiles(t *testing.T) {
 		st, err := os.Lstat(at(c.want))
 		b, rerr := os.ReadFile(at(c.want))
 		if err != nil || rerr != nil || string(b) != "new" || st.Mode() != 0o755 {
-			t.Errorf("%s: %v %q %v", c.dest, st, b, errors.Join(err, rerr))
+			t.Errorf("%s: got %v, %q, %v, want the new content with mode 0755", c.dest, st, b, errors.Join(err, rerr))
 		}
 	}
 	if err := func() error {
 		_, err := archive.Pack(io.Discard, at("missing"))
 		return err
 	}(); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a missing one: %v", err)
+		t.Errorf("Pack of a missing path: got %v, want ErrNotExist", err)
 	}
 }
 
-// A directory is not replaced by a file, and the other way round.
+// A file does not replace a directory, and a directory does not replace a file.
 func TestKindsDoNotMix(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -170,33 +170,33 @@ func TestKindsDoNotMix(t *testing.T) {
 		t.Error("a directory became a file")
 	}
 	if got := tree(t, filepath.Join(dir, "t")); len(got) != 2 {
-		t.Errorf("something is left over: %q", got)
+		t.Errorf("got %q, want no temporary file", got)
 	}
 }
 
-// However much of a stream comes: what is cut short is no success, and leaves no file of a wrong size.
-func TestCutShort(t *testing.T) {
+// A stream that is truncated at any point is an error, and leaves no partial file.
+func TestTruncatedStream(t *testing.T) {
 	t.Parallel()
-	src := plant(t)
+	src := sampleTree(t)
 	must(t, os.WriteFile(filepath.Join(src, "big"), bytes.Repeat([]byte("0123456789"), 1000), 0o600))
 	stream := pack(t, src)
 	end := bytes.LastIndex(stream, []byte("SUPD.end="))
 	for n := 0; n <= end; n += 97 {
 		dest := filepath.Join(t.TempDir(), "d")
 		if _, err := archive.Unpack(bytes.NewReader(stream[:n]), dest, "src"); !errors.Is(err, archive.ErrTruncated) {
-			t.Fatalf("%d bytes of %d: %v", n, len(stream), err)
+			t.Fatalf("%d bytes of %d: got %v, want ErrTruncated", n, len(stream), err)
 		}
 		if b, err := os.ReadFile(filepath.Join(dest, "big")); err == nil && len(b) != 10000 {
-			t.Fatalf("%d bytes: a file of %d", n, len(b))
+			t.Fatalf("%d bytes: got a partial file of %d bytes", n, len(b))
 		}
 		left, err := filepath.Glob(filepath.Join(dest, ".supd-cp-*"))
 		if err != nil || len(left) > 0 {
-			t.Fatalf("%d bytes: left over: %q, %v", n, left, err)
+			t.Fatalf("%d bytes: got temporary files %q, %v, want none", n, left, err)
 		}
 	}
 }
 
-// A stream from a member that nobody trusts writes nothing outside of where it belongs.
+// A stream from an untrusted member cannot write outside the destination.
 func TestNothingOutside(t *testing.T) {
 	t.Parallel()
 	for what, entries := range map[string][]tar.Header{
@@ -221,15 +221,15 @@ func TestNothingOutside(t *testing.T) {
 		}
 		must(t, w.Close())
 		if _, err := archive.Unpack(&b, filepath.Join(dir, "a", "b", "dest"), "x"); err == nil {
-			t.Errorf("%s: no error", what)
+			t.Errorf("%s: Unpack succeeded, want an error", what)
 		}
 		st, err := os.Stat(out)
 		left, lerr := os.ReadDir(out)
 		if err != nil || lerr != nil || len(left) > 0 || st.Mode().Perm() != 0o755 {
-			t.Errorf("%s: it got out: %v, %v", what, left, st.Mode())
+			t.Errorf("%s: the outside directory has entries %v and mode %v, want it unchanged", what, left, st.Mode())
 		}
 	}
-	// And one into a link that is there already.
+	// Unpack does not follow a link that already exists in the destination either.
 	dir := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(dir, "src", "l"), 0o755), os.WriteFile(filepath.Join(dir, "src", "l", "f"), nil, 0o644),
 		os.MkdirAll(filepath.Join(dir, "dest", "src"), 0o755), os.Symlink("/tmp", filepath.Join(dir, "dest", "src", "l")))
@@ -249,20 +249,20 @@ func TestSkipsAndFailures(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(dir, "f"), nil, 0o600))
 	r, err := archive.Pack(io.Discard, dir)
 	if err != nil || len(r.Skipped) != 1 || r.Files != 2 {
-		t.Errorf("got %+v, %v", r, err)
+		t.Errorf("got %+v, %v, want two files and the socket skipped", r, err)
 	}
 	var out, errs bytes.Buffer
 	if s := archive.Main([]string{"pack", filepath.Join(dir, "nothing")}, nil, &out, &errs); s != 1 || !strings.Contains(errs.String(), "nothing") {
-		t.Errorf("got %d, %q", s, &errs)
+		t.Errorf("pack of a missing path: got status %d, %q, want 1 and the path", s, &errs)
 	}
 	if s := archive.Main([]string{"pack"}, nil, &out, &errs); s != 2 {
-		t.Errorf("got %d", s)
+		t.Errorf("pack without a path: got status %d, want 2", s)
 	}
 	out.Reset()
 	if s := archive.Main([]string{"pack", dir}, nil, &out, &errs); s != 0 {
-		t.Errorf("got %d, %q", s, &errs)
+		t.Errorf("pack: got status %d, %q, want 0", s, &errs)
 	}
 	if s := archive.Main([]string{"unpack", "--name", "x", t.TempDir()}, &out, io.Discard, &errs); s != 0 {
-		t.Errorf("got %d, %q", s, &errs)
+		t.Errorf("unpack: got status %d, %q, want 0", s, &errs)
 	}
 }

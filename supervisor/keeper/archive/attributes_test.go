@@ -27,7 +27,7 @@ func TestAttributesAreKept(t *testing.T) {
 	r, err := archive.Unpack(bytes.NewReader(pack(t, at("src"))), at("to"), "")
 	must(t, err)
 	if !stat("to").ModTime().Equal(then) || !stat("to/b").ModTime().Equal(then) || stat("to").Mode() != stat("src").Mode() {
-		t.Errorf("times and mode: %v, %v", fs.FormatFileInfo(stat("to")), fs.FormatFileInfo(stat("to/b")))
+		t.Errorf("got %v and %v, want the times and the mode of the source", fs.FormatFileInfo(stat("to")), fs.FormatFileInfo(stat("to/b")))
 	}
 	if !os.SameFile(stat("to/a\xe9"), stat("to/b")) {
 		t.Error("hard links have become two files")

@@ -21,8 +21,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestClientGoes: the client hangs up in the middle of a file. Nothing of it is left.
-func TestClientGoes(t *testing.T) {
+// If the client disconnects in the middle of a file, no part of that file remains.
+func TestHangupLeavesNoFile(t *testing.T) {
 	t.Parallel()
 	from, to := t.TempDir(), t.TempDir()
 	var stream bytes.Buffer
@@ -35,7 +35,7 @@ func TestClientGoes(t *testing.T) {
 	must(t, err, c.Start())
 	_, err = in.Write(stream.Bytes()[:stream.Len()/2])
 	must(t, err)
-	for deadline := time.Now().Add(waittest.Patience); ; { // until it writes
+	for deadline := time.Now().Add(waittest.Patience); ; { // wait until unpack writes the file
 		found, err := filepath.Glob(filepath.Join(to, "*", ".supd-cp-*"))
 		more, err2 := filepath.Glob(filepath.Join(to, ".supd-cp-*"))
 		must(t, err, err2)
@@ -43,17 +43,17 @@ func TestClientGoes(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("no temporary file is seen, but %v", tree(t, to))
+			t.Fatalf("no temporary file appeared; the destination has %v", tree(t, to))
 		}
 		<-time.After(time.Millisecond)
 	}
 	must(t, c.Process.Signal(syscall.SIGHUP), in.Close())
 	if err := c.Wait(); err == nil || c.ProcessState.ExitCode() != 1 {
-		t.Errorf("it ended with %v, want exit status 1", err)
+		t.Errorf("unpack ended with %v, want exit status 1", err)
 	}
 	for _, line := range tree(t, to) {
 		if strings.Contains(line, "big") || strings.Contains(line, ".supd-cp-") {
-			t.Errorf("left: %.80s", line)
+			t.Errorf("a partial file remains: %.80s", line)
 		}
 	}
 }

@@ -36,8 +36,7 @@ func TestBFQWeight(t *testing.T) {
 	}
 }
 
-// fakeTree is a tree of plain files that looks like cgroups; controllers offered are handed down as far as they are
-// enabled.
+// fakeTree is a tree of plain files that imitates cgroups.
 type fakeTree struct {
 	t    *testing.T
 	root string
@@ -66,14 +65,14 @@ func (f fakeTree) read(file string) string {
 	return string(b)
 }
 
-// offer has a cgroup that is offered what it needs, and passes on what is said.
+// offer returns the control files of a cgroup that has all controllers, and enables those in on for its children.
 func offer(on string) map[string]string {
 	return map[string]string{"cgroup.controllers": "cpuset cpu io memory pids\n", "cgroup.subtree_control": on}
 }
 
 func TestLimitWritesAndEnablesFromTheTop(t *testing.T) {
 	f := fakeTree{t, t.TempDir()}
-	f.make("", offer("")) // somebody else's
+	f.make("", offer("")) // above the keeper's tree, so it must stay unchanged
 	f.make("slice", offer(""))
 	f.make("slice/web-0", offer("cpu memory\n"))
 	dir := f.make("slice/web-0/main", map[string]string{
@@ -89,21 +88,21 @@ func TestLimitWritesAndEnablesFromTheTop(t *testing.T) {
 		"cgroup.subtree_control":                  "",
 		"slice/cgroup.subtree_control":            "+memory +cpu +pids +io",
 		"slice/web-0/cgroup.subtree_control":      "+pids +io",
-		"slice/web-0/main/cgroup.subtree_control": "", // it holds processes: nothing may be enabled below
+		"slice/web-0/main/cgroup.subtree_control": "", // a cgroup with processes cannot enable controllers
 		"slice/web-0/main/memory.max":             "67108864",
 		"slice/web-0/main/memory.oom.group":       "1",
 		"slice/web-0/main/cpu.max":                "150000 100000",
 		"slice/web-0/main/pids.max":               "20",
 		"slice/web-0/main/io.weight":              "default 500",
 	} {
-		// Plain files keep the end of what was longer, cgroups don't.
+		// Unlike a control file, a plain file keeps the end of a longer previous value.
 		if got := f.read(file); !strings.HasPrefix(got, want) || (want == "" && got != "") {
 			t.Errorf("%s: got %q, want %q", file, got, want)
 		}
 	}
-	for _, spare := range []string{"memory.swap.max", "io.bfq.weight"} { // not on every kernel, and not made by us
+	for _, spare := range []string{"memory.swap.max", "io.bfq.weight"} { // some kernels lack these files, and Limit must not create them
 		if _, err := os.Stat(filepath.Join(dir, spare)); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s: %v", spare, err)
+			t.Errorf("stat of %s: got %v, want ErrNotExist", spare, err)
 		}
 	}
 }
@@ -120,10 +119,10 @@ func TestIOWeightOfEitherKind(t *testing.T) {
 		dir := f.make("web-0/main", map[string]string{c.file: ""})
 		err := (&Tree{top: f.root, Root: f.root}).Limit(dir, &Limits{IOWeight: 50})
 		if c.ok && (err != nil || f.read("web-0/main/"+c.file) != "default 50") {
-			t.Errorf("%s: %v", c.file, err)
+			t.Errorf("%s: got %v, want the weight to be written", c.file, err)
 		}
 		if !c.ok && (err == nil || !strings.Contains(err.Error(), "cannot limit io")) {
-			t.Errorf("with no weight at all: %v", err)
+			t.Errorf("without a weight file: got %v, want an error that names io", err)
 		}
 	}
 }
@@ -145,14 +144,14 @@ func TestLimitNamesControllerAndCgroup(t *testing.T) {
 	c := &Tree{top: f.root, Root: f.root}
 	err := c.Limit(dir, &Limits{MemoryMax: 1, PidsMax: 5})
 	if err == nil || !strings.Contains(err.Error(), "cannot limit memory") || !strings.Contains(err.Error(), f.root) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error that names the controller and the cgroup", err)
 	}
 	if got := f.read("cgroup.subtree_control"); got != "" {
-		t.Errorf("%q was written all the same", got)
+		t.Errorf("cgroup.subtree_control is %q, want it unchanged after the error", got)
 	}
 	f.make("", offer(""))
 	if err := c.Limit(dir, &Limits{PidsMax: 5}); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "pids.max") {
-		t.Errorf("a file that isn't there: %v", err)
+		t.Errorf("with a missing control file: got %v, want ErrNotExist that names it", err)
 	}
 }
 
@@ -181,7 +180,7 @@ func TestPlace(t *testing.T) {
 	}
 }
 
-// ownCgroup makes a cgroup for a test.
+// ownCgroup creates a cgroup for a test.
 func ownCgroup(t *testing.T) string {
 	t.Helper()
 	mount, err := cgroup2Mount("/proc/self/mountinfo")
@@ -210,12 +209,13 @@ func await(t *testing.T, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-late:
-			t.Fatalf("waited in vain: %s", what)
+			t.Fatalf("timed out waiting for this condition: %s", what)
 		}
 	}
 }
 
-// TestKillFrozen: what kernels without cgroup.kill need, against programs that are never found where they were seen.
+// killFrozen, the fallback for kernels without cgroup.kill, kills processes that keep forking and exiting to change
+// their PID.
 func TestKillFrozen(t *testing.T) {
 	t.Parallel()
 	dir := ownCgroup(t)
@@ -225,7 +225,7 @@ func TestKillFrozen(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := 0
-	await(t, "they walk", func() bool {
+	await(t, "the processes change their PIDs", func() bool {
 		procs, err := Procs(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -241,10 +241,10 @@ func TestKillFrozen(t *testing.T) {
 		t.Error(err)
 	}
 	if ws, err := awaitChild(pid); err != nil || ws.Signal() != unix.SIGKILL {
-		t.Errorf("got %v, %v", ws, err)
+		t.Errorf("got %v, %v, want SIGKILL", ws, err)
 	}
 	if b, err := os.ReadFile(filepath.Join(dir, "cgroup.freeze")); err != nil || strings.TrimSpace(string(b)) != "0" {
-		t.Errorf("left frozen: %q, %v", b, err)
+		t.Errorf("cgroup.freeze is %q, %v, want 0", b, err)
 	}
 }
 
@@ -260,7 +260,7 @@ func awaitChild(pid int) (syscall.WaitStatus, error) {
 func TestMemoryEvents(t *testing.T) {
 	e := parseMemoryEvents("low 0\nhigh 0\nmax 12\noom 3\noom_kill 2\noom_group_kill 1\n")
 	if e != (MemoryEvents{3, 2}) {
-		t.Errorf("got %+v", e)
+		t.Errorf("got %+v, want 3 OOM events and 2 kills", e)
 	}
 }
 
@@ -281,7 +281,7 @@ func TestCgroup2Mount(t *testing.T) {
 	}
 }
 
-// A session's cgroup is removed by the end of its process, perhaps just while the session kills what is in it.
+// The exit of a process removes its session's cgroup, possibly while the session is killing the processes in it.
 func TestKillWhileRemoved(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(ownCgroup(t), "aux")

@@ -65,9 +65,9 @@ func (c *cgroups) noteRemoval() {
 	}
 }
 
-// limitRun writes an init step's limits to the cgroup of its process, which has not started yet. They cannot go on the
-// step's own cgroup below it, because a cgroup that delegates controllers cannot contain processes. Both cgroups are
-// removed when the step exits. A Run.Cgroup takes the place of the process's cgroup.
+// limitRun writes an init step's limits to the cgroup of its process, which has not started yet. They cannot be set on
+// the step's own cgroup below it, because a cgroup that delegates controllers cannot contain processes. Both cgroups
+// are removed when the step exits. A Run.Cgroup takes the place of the process's cgroup.
 func (k *Keeper) limitRun(key key, run *keeper.Run) error {
 	if run.Cgroup != "" && k.cgroups != nil {
 		_ = os.Remove(k.cgroups.process(key)) // a keeper that died may have left it behind, with other limits

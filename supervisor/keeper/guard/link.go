@@ -215,7 +215,7 @@ func (g *Link) Close() {
 	defer g.mu.Unlock()
 	g.ended = true
 	if g.updates != nil {
-		_ = g.updates.Close() // EOF tells the guard that it is alone
+		_ = g.updates.Close() // the guard takes EOF to mean that the keeper has gone
 		g.updates = nil
 	}
 	g.tether.close()

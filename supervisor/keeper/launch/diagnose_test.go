@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestWhyAStartFails lets the kernel refuse programs and reads what is said of it.
+// diagnose names the step and the cause for each way in which the kernel refuses a program.
 func TestWhyAStartFails(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -74,30 +74,30 @@ func TestWhyAStartFails(t *testing.T) {
 		is              error
 		want            string
 	}{
-		{"missing", "/no/such/thing", "", "exec", unix.ENOENT, "/no/such/thing: no such file"},
+		{"missing program", "/no/such/thing", "", "exec", unix.ENOENT, "/no/such/thing: no such file"},
 		{"no interpreter", file("script", 0o755, []byte("#! /no/such/shell -x\n")), "", "exec", unix.ENOENT, "the interpreter /no/such/shell named in the script's first line is missing"},
-		{"Windows' line ends", file("crlf", 0o755, []byte("#!/bin/sh\r\nexit 0\r\n")), "", "exec", unix.ENOENT, "the script has Windows (CRLF) line endings"},
+		{"Windows line endings", file("crlf", 0o755, []byte("#!/bin/sh\r\nexit 0\r\n")), "", "exec", unix.ENOENT, "the script has Windows (CRLF) line endings"},
 		{"no loader", file("noloader", 0o755, noLoader), "", "exec", unix.ENOENT, "the dynamic loader /x/x"},
-		{"mode", file("plain", 0o644, shell), "", "exec", unix.EACCES, "user 65534 (group 65534) cannot execute the file (mode 0644, owner 0:0)"},
-		{"way", secret, "", "exec", unix.EACCES, "cannot enter " + dir + "/secret (mode 0700, owner 0:0)"},
-		{"way behind a link", filepath.Join(dir, "link"), "", "exec", unix.EACCES, "cannot enter " + dir + "/secret"},
-		{"directory", dir, "", "exec", unix.EACCES, "the path is a directory"},
-		{"interpreter's mode", file("script2", 0o755, []byte("#!"+dir+"/plain\n")), "", "exec", unix.EACCES, "interpreter " + dir + "/plain: user 65534"},
+		{"program not executable", file("plain", 0o644, shell), "", "exec", unix.EACCES, "user 65534 (group 65534) cannot execute the file (mode 0644, owner 0:0)"},
+		{"program in a forbidden directory", secret, "", "exec", unix.EACCES, "cannot enter " + dir + "/secret (mode 0700, owner 0:0)"},
+		{"link into a forbidden directory", filepath.Join(dir, "link"), "", "exec", unix.EACCES, "cannot enter " + dir + "/secret"},
+		{"program is a directory", dir, "", "exec", unix.EACCES, "the path is a directory"},
+		{"interpreter not executable", file("script2", 0o755, []byte("#!"+dir+"/plain\n")), "", "exec", unix.EACCES, "interpreter " + dir + "/plain: user 65534"},
 		{"noexec", file("noexec/prog", 0o755, shell), "", "exec", unix.EACCES, "mounted with noexec"},
-		{"text", file("text", 0o755, []byte("echo no first line\n")), "", "exec", unix.ENOEXEC, "neither a binary nor a script that starts with #!"},
+		{"script without #!", file("text", 0o755, []byte("echo no first line\n")), "", "exec", unix.ENOEXEC, "neither a binary nor a script that starts with #!"},
 		{"empty", file("empty", 0o755, nil), "", "exec", unix.ENOEXEC, "the file is empty"},
-		{"other machine", file("strange", 0o755, strange), "", "exec", unix.ENOEXEC, "the program was built for "},
+		{"another architecture", file("strange", 0o755, strange), "", "exec", unix.ENOEXEC, "the program was built for "},
 		{"being written", busy, "", "exec", unix.ETXTBSY, "the file is open for writing"},
-		{"no directory", "/bin/true", "/no/such/dir", "chdir", unix.ENOENT, "/no/such/dir"},
-		{"directory is a file", "/bin/true", "/etc/passwd", "chdir", unix.ENOTDIR, "/etc/passwd"},
-		{"directory barred", "/bin/true", filepath.Join(dir, "secret"), "chdir", unix.EACCES, "user 65534 (group 65534) cannot enter " + dir + "/secret"},
-		{"way to the directory", "/bin/true", filepath.Join(dir, "secret", "inner"), "chdir", unix.EACCES, "cannot enter " + dir + "/secret"},
+		{"missing working directory", "/bin/true", "/no/such/dir", "chdir", unix.ENOENT, "/no/such/dir"},
+		{"working directory is a file", "/bin/true", "/etc/passwd", "chdir", unix.ENOTDIR, "/etc/passwd"},
+		{"forbidden working directory", "/bin/true", filepath.Join(dir, "secret"), "chdir", unix.EACCES, "user 65534 (group 65534) cannot enter " + dir + "/secret"},
+		{"working directory below a forbidden one", "/bin/true", filepath.Join(dir, "secret", "inner"), "chdir", unix.EACCES, "cannot enter " + dir + "/secret"},
 	} {
 		e := &Exec{Argv: []string{c.path}, Dir: c.dir, SetUser: true, UID: 65534, GID: 65534}
 		pid, err := syscall.ForkExec(c.path, e.Argv, &syscall.ProcAttr{Dir: workDir(e), Sys: &syscall.SysProcAttr{Credential: credential(e)}})
 		if err == nil {
 			_, err := syscall.Wait4(pid, nil, 0, nil)
-			t.Errorf("%s: it was started (%v)", c.name, err)
+			t.Errorf("%s: the program started (%v), want an error", c.name, err)
 			continue
 		}
 		ex := diagnose(e, c.path, err)

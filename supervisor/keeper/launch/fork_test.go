@@ -17,7 +17,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// Linux before 5.11 (Debian 11) knows no close_range that marks descriptors.
+// Before Linux 5.11 (Debian 11), close_range cannot mark descriptors as close-on-exec, so the fallback must.
 func TestNothingIsKeptWithoutCloseRange(t *testing.T) {
 	var p [2]int
 	if err := unix.Pipe(p[:]); err != nil {
@@ -34,11 +34,11 @@ func TestNothingIsKeptWithoutCloseRange(t *testing.T) {
 		}
 	}
 	if flags, err := unix.FcntlInt(os.Stderr.Fd(), unix.F_GETFD, 0); err != nil || flags&unix.FD_CLOEXEC != 0 {
-		t.Errorf("standard error: flags %x, %v", flags, err)
+		t.Errorf("standard error has flags %x, %v, want it to stay open over exec", flags, err)
 	}
 }
 
-// TestAbandon: a child that has no pidfd is killed with its group and waited for, and its fork counts no more.
+// abandon kills a child that has no pidfd together with its group, reaps it, and ends its fork.
 func TestAbandon(t *testing.T) {
 	t.Parallel()
 	r := NewReaper(func(f func()) { f() }, func() {}, slog.Default())
@@ -61,26 +61,26 @@ func TestAbandon(t *testing.T) {
 	}
 	r.abandon(pid)
 	if err := unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOHANG, nil); err != unix.ECHILD {
-		t.Errorf("not waited for: %v", err)
+		t.Errorf("waitid: got %v, want ECHILD because the child was reaped", err)
 	}
 	if r.forks != 0 {
-		t.Errorf("%d forks are under way", r.forks)
+		t.Errorf("got %d forks in progress, want none", r.forks)
 	}
 	rest, err := out.Read(make([]byte, 8)) // the newline, or the end once all writers are dead
 	for err == nil && rest > 0 {
 		rest, err = out.Read(make([]byte, 8))
 	}
 	if alive, _ := proc.Group(pid); slices.ContainsFunc(alive, func(s proc.Stat) bool { return s.Group == pid }) {
-		t.Errorf("%v of its group live", alive)
+		t.Errorf("processes %v of the child's group are still alive", alive)
 	}
 }
 
-// TestForkAsksLast: MayFork is called after the wait for another fork, which can hang on a disk.
+// MayFork is called only after the wait for another fork, because that fork can hang on a disk.
 func TestForkAsksLast(t *testing.T) {
 	t.Parallel()
 	l := &Launcher{Reaper: NewReaper(func(f func()) { go f() }, func() {}, slog.Default())}
 	var lapsed atomic.Bool
-	errLapsed := errors.New("it may not any more")
+	errLapsed := errors.New("the lease has lapsed")
 	may := func() error {
 		if lapsed.Load() {
 			return errLapsed
@@ -104,7 +104,7 @@ func TestForkAsksLast(t *testing.T) {
 	}
 	for until := time.Now().Add(waittest.Patience); !waits(); <-time.After(time.Millisecond) {
 		if time.Now().After(until) {
-			t.Fatal("the fork does not begin")
+			t.Fatal("the fork did not begin")
 		}
 	}
 	lapsed.Store(true)
@@ -114,7 +114,7 @@ func TestForkAsksLast(t *testing.T) {
 	}
 }
 
-// A child may be reaped before its fork has returned. What it has left in its group must end all the same.
+// If a child is reaped before its fork has returned, the rest of its process group is still killed.
 func TestChildReapedDuringItsForkLeavesNothing(t *testing.T) {
 	t.Parallel()
 	out, w, err := os.Pipe()

@@ -29,7 +29,7 @@ func TestHostPathTypes(t *testing.T) {
 		}
 		err := prepareHostPaths(&Exec{Mounts: []Mount{m}})
 		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("%+v: got %v, want %q", c, err, c.want)
 		}
 	}
 }

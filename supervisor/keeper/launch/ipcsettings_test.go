@@ -35,6 +35,6 @@ func TestIPCSettingsCarryOver(t *testing.T) {
 		t.Skip("needs root and a writable /proc/sys")
 	}
 	if err != nil || !slices.Contains(got, tuned[0]) || !slices.Contains(got, tuned[1]) {
-		t.Errorf("got %q, %v", got, err)
+		t.Errorf("got %q, %v, want them to include %q", got, err, tuned)
 	}
 }

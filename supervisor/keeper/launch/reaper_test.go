@@ -75,7 +75,7 @@ func TestWalkWaitsOnlyWhenASignalledChildOfManyHasDied(t *testing.T) {
 	}{
 		{"few children", walkAtOnceBelow - 1, true, 0},
 		{"many children", walkAtOnceBelow, true, (walkAtOnceBelow - 1) * walkPauseEach},
-		{"a child that died by itself", walkAtOnceBelow, false, 0},
+		{"a child that was not signalled", walkAtOnceBelow, false, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newCrowdedReaper(c.children - 1)
@@ -98,7 +98,7 @@ func TestWalkWaitsOnlyWhenASignalledChildOfManyHasDied(t *testing.T) {
 	}
 }
 
-// When a signalled child explains a SIGCHLD, the delayed walk still finds a child that died unasked at the same time.
+// When a signalled child explains a SIGCHLD, the delayed walk still finds another child that crashed at the same time.
 func TestDelayedWalkReapsTheOthers(t *testing.T) {
 	r := newCrowdedReaper(walkAtOnceBelow)
 	marker, signalled, crashed := r.fork(t), r.fork(t), r.fork(t)

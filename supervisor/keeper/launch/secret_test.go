@@ -37,7 +37,7 @@ func TestSecretArgs(t *testing.T) {
 	}
 	got, err := withSecretArgs(e, []string{"PW=earlier", "PW=a=b $(PW)"})
 	if err != nil || !slices.Equal(got.Argv, []string{"db", "--password=a=b $(PW)", "$(PW)"}) {
-		t.Errorf("got %+v, %v", got, err)
+		t.Errorf("got %+v, %v, want the last value of PW in the placeholder only", got, err)
 	}
 	if !e.HasSecretArgs() {
 		t.Error("the value was written into the request")

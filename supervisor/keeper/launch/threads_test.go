@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// A thread that is used again must carry nothing of one member's setup into the next.
-func TestThreadIsUsedAgainAsItWas(t *testing.T) {
+// A reused thread keeps nothing of the previous member's setup.
+func TestReusedThreadIsClean(t *testing.T) {
 	t.Parallel()
 	pool, err := newThreadPool()
 	if err != nil {
@@ -23,7 +23,7 @@ func TestThreadIsUsedAgainAsItWas(t *testing.T) {
 		dir := t.TempDir()
 		first.Hostname, first.Mounts = "web-0", []Mount{{Source: "/proc", Target: dir}}
 	}
-	// look sets e up, and returns the thread and what it had before.
+	// look sets up e on a thread of the pool, and returns that thread and its state before the setup.
 	look := func(e *Exec) (thread int, before string) {
 		done := make(chan *ErrExec)
 		pool.run(e, nil, func() {
@@ -36,7 +36,7 @@ func TestThreadIsUsedAgainAsItWas(t *testing.T) {
 		return thread, before
 	}
 	thread, fresh := look(first)
-	waittest.Until(t, "the thread rests", func() error {
+	waittest.Until(t, "the thread is idle", func() error {
 		pool.mu.Lock()
 		defer pool.mu.Unlock()
 		if len(pool.idle) == 0 {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestNextLook(t *testing.T) {
+func TestNextCheck(t *testing.T) {
 	const most = 8 << 20 // an eighth is 1 MiB
 	for _, c := range []struct {
 		was   time.Duration
@@ -49,13 +49,13 @@ func TestSince(t *testing.T) {
 		}
 	}
 	if got := since(nil, 5); got != 0 {
-		t.Errorf("without entries: %d", got)
+		t.Errorf("without entries: got %d, want 0", got)
 	}
 }
 
-// TestIndexIsWhole: an index that another keeper left torn goes on, one that is full is thinned, one of another file is
-// not believed.
-func TestIndexIsWhole(t *testing.T) {
+// The next keeper continues an index with a torn last entry. A full index is thinned, and the index of another file is
+// ignored.
+func TestIndexStaysUsable(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "main.log")
 	x := NewIndex(log, 7)
 	var want []mark
@@ -81,10 +81,10 @@ func TestIndexIsWhole(t *testing.T) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 	if got, err := readIndex(log, 7, 55); err != nil || !slices.Equal(got, want[:5]) {
-		t.Errorf("of a shorter log: got %v, %v, want %v", got, err, want[:5])
+		t.Errorf("for a shorter log: got %v, %v, want %v", got, err, want[:5])
 	}
 	if got, err := readIndex(log, 8, 1000); err != nil || got != nil {
-		t.Errorf("of another file: got %v, %v", got, err)
+		t.Errorf("for another file: got %v, %v, want no entries", got, err)
 	}
 	for i := range int64(3 * indexEntries) {
 		if err := x.add(mark{1000 + i, 1000 + i}, 0); err != nil {
@@ -93,11 +93,11 @@ func TestIndexIsWhole(t *testing.T) {
 	}
 	st, err := os.Stat(indexPath(log))
 	if err != nil || st.Size() > indexMax {
-		t.Fatalf("the index has %v bytes, %v", st, err)
+		t.Fatalf("stat of the index: got %v, %v, want at most indexMax bytes", st, err)
 	}
 	marks, err := readIndex(log, 7, 1<<40)
 	if err != nil || len(marks) < indexEntries/4 || marks[len(marks)-1].offset != 999+3*indexEntries {
-		t.Errorf("%d entries are left, %v, the last is %v", len(marks), err, marks[len(marks)-1])
+		t.Errorf("got %d entries, %v, ending with %v, want at least a quarter of the maximum and the latest entry", len(marks), err, marks[len(marks)-1])
 	}
 }
 
@@ -110,15 +110,15 @@ func FuzzIndex(f *testing.F) {
 		last := int64(0)
 		for _, m := range marks {
 			if m.offset <= last || m.offset > size {
-				t.Fatalf("%v of a log of %d bytes", marks, size)
+				t.Fatalf("got %v, want increasing offsets within a log of %d bytes", marks, size)
 			}
 			last = m.offset
 		}
 		if again := decodeIndex(encodeIndex(ino, marks), ino, size); !slices.Equal(again, marks) {
-			t.Errorf("%v became %v", marks, again)
+			t.Errorf("%v became %v after encoding and decoding", marks, again)
 		}
 		if !bytes.HasPrefix(b, []byte(indexMagic)) && marks != nil {
-			t.Errorf("%q was believed", b)
+			t.Errorf("%q was accepted without the magic prefix", b)
 		}
 	})
 }

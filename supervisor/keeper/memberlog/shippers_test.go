@@ -47,11 +47,11 @@ func TestShippersFindThePresentLog(t *testing.T) {
 	for _, name := range []string{"vector.yaml", "config.alloy"} {
 		config := sample(t, name, dir)
 		if found, err := filepath.Glob(regexp.MustCompile(regexp.QuoteMeta(dir) + `[^"\]]+`).FindString(config)); !slices.Equal(found, []string{log}) {
-			t.Errorf("%s reads %v, %v", name, found, err)
+			t.Errorf("%s matches %v, %v, want only the current log", name, found, err)
 		}
 		labels := regexp.MustCompile(regexp.MustCompile(`/\(\?P.*log`).FindString(config))
 		if got := labels.ReplaceAllString(log, " $namespace $member $process"); !strings.HasSuffix(got, " shop db-0 main") {
-			t.Errorf("%s labels it %q", name, got)
+			t.Errorf("%s labels the log %q, want its namespace, member and process", name, got)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func TestLongMonitoringWithRsyslog(t *testing.T) {
 	dir, port := t.TempDir(), strconv.Itoa(server.Addr().(*net.TCPAddr).Port)
 	config := regexp.MustCompile(`target="\S+" port="\d+"`).ReplaceAllString(sample(t, "rsyslog.conf", dir), `target="127.0.0.1" port="`+port+`"`)
 	if !strings.Contains(config, "127.0.0.1") {
-		t.Fatalf("the sample's server is left:\n%s", config)
+		t.Fatalf("the sample's server was not replaced:\n%s", config)
 	}
 	if err := os.WriteFile(dir+"/conf", fmt.Appendf(nil, "global(workDirectory=%q)\n%s", dir, config), 0o600); err != nil {
 		t.Fatal(err)

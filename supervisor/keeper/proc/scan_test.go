@@ -20,7 +20,7 @@ func TestScanSeesAllBeforeTheCall(t *testing.T) {
 				return world.Load(), nil
 			})
 			if err != nil || got < want {
-				t.Errorf("after change %d the search has seen %d: %v", want, got, err)
+				t.Errorf("after change %d, the scan has seen only change %d: %v", want, got, err)
 			}
 		})
 	}
