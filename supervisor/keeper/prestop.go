@@ -30,7 +30,10 @@ func (h *PreStop) Same(o *PreStop) bool {
 	if h == nil || o == nil {
 		return h == o
 	}
-	if (h.Get == nil) != (o.Get == nil) || (h.Get != nil && (h.Get.To != o.Get.To || !bytes.Equal(h.Get.Request, o.Get.Request))) {
+	if (h.Get == nil) != (o.Get == nil) {
+		return false
+	}
+	if h.Get != nil && (h.Get.To != o.Get.To || !bytes.Equal(h.Get.Request, o.Get.Request)) {
 		return false
 	}
 	return h.Timeout == o.Timeout && slices.Equal(h.Argv, o.Argv) && slices.Equal(h.Env, o.Env)

@@ -13,8 +13,8 @@ import (
 // OpenSession is the client's handle on a running Session or Tool.
 type OpenSession struct{ conn *clientConn }
 
-// Exec runs a command beside a live process of a member, with its user, mount namespace, host name, cgroup, environment and
-// limits. files are either one terminal, which becomes the controlling terminal, or stdin, stdout and stderr. The
+// Exec runs a command beside a live process of a member, with its user, mount namespace, host name, cgroup, environment
+// and limits. files are either one terminal, which becomes the controlling terminal, or stdin, stdout and stderr. The
 // caller closes its own copies.
 //
 // Exec returns when the program has been exec'ed, or fails with ErrNotFound (no such process), ErrBusy (it is not

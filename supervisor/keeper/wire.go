@@ -174,8 +174,8 @@ type RunResult struct {
 	Logged    bool   `json:"logged,omitempty"` // all of the output is in Run.Log; release 58a1537 writes none
 }
 
-// Session is a user's command that runs alongside a live process of a member, with its user, mount namespace and host name. It
-// does not inherit the lock, runs in the member's aux cgroup and is killed when the process exits.
+// Session is a user's command that runs alongside a live process of a member, with its user, mount namespace and host
+// name. It does not inherit the lock, runs in the member's aux cgroup and is killed when the process exits.
 type Session struct {
 	Member  string    `json:"member"`
 	Process string    `json:"process"`

@@ -224,8 +224,8 @@ func (k *Keeper) endIdlePID1s() {
 	}
 }
 
-// notifyMounts exposes the notify sockets to an isolated process, whose mount namespace may hide the keeper's directory. It mounts
-// their directory, because the next keeper recreates the socket.
+// notifyMounts exposes the notify sockets to an isolated process, whose mount namespace may hide the keeper's
+// directory. It mounts their directory, because the next keeper recreates the socket.
 func (p *process) notifyMounts() []keeper.Mount {
 	if !p.start.Isolated || !p.start.Notify {
 		return nil

@@ -98,5 +98,11 @@ func (c fileChange) isOlderThan(content []byte, boot string) bool {
 	if json.Unmarshal(content, &is) != nil {
 		return false
 	}
-	return is.Boot == boot || (json.Unmarshal(c.Content, &was) == nil && (is.Epoch > was.Epoch || is.Start.Epoch > was.Start.Epoch))
+	if is.Boot == boot {
+		return true
+	}
+	if json.Unmarshal(c.Content, &was) != nil {
+		return false
+	}
+	return is.Epoch > was.Epoch || is.Start.Epoch > was.Start.Epoch
 }

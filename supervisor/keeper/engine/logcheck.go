@@ -68,7 +68,10 @@ func (o *output) checkLocked(now time.Time) (grown int64) {
 
 // movedLocked reports whether the log can no longer be found by its name.
 func (o *output) movedLocked() bool {
-	if at, err := proc.FileIDAt(o.path); !o.gone && (errors.Is(err, os.ErrNotExist) || (err == nil && at != o.fileID)) {
+	at, err := proc.FileIDAt(o.path)
+	removed := errors.Is(err, os.ErrNotExist)
+	replaced := err == nil && at != o.fileID
+	if !o.gone && (removed || replaced) {
 		o.gone = true
 		o.warn(logGone, nil)
 	}

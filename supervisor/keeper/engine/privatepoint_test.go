@@ -147,7 +147,8 @@ func TestPrivateMountPointInTheRoot(t *testing.T) {
 	}
 }
 
-// If the other team replaces its directory, the private mount point is restored in the mount namespace and not on the host.
+// If the other team replaces its directory, the private mount point is restored in the mount namespace and not on the
+// host.
 func TestPrivateMountPointIsRestored(t *testing.T) {
 	t.Parallel()
 	h := newTeamHost(t)

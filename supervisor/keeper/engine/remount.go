@@ -18,8 +18,8 @@ import (
 )
 
 // A mount point is a file or directory of the host. If the host removes or replaces it, Linux drops the mount from the
-// member's mount namespace (mount_namespaces(7)). If the host renames it, the mount moves with it. So the keeper watches every
-// component of each mount point's path, and remounts immediately.
+// member's mount namespace (mount_namespaces(7)). If the host renames it, the mount moves with it. So the keeper
+// watches every component of each mount point's path, and remounts immediately.
 
 const (
 	// missingFileGrace is how long a missing file is left alone, since many programs remove a file before they rewrite
@@ -229,7 +229,8 @@ func (k *Keeper) watchHostMounts(ctx context.Context) {
 	}
 }
 
-// repairMountNamespaces queues one repair for each mount namespace that has none queued. The host may change faster than mount namespaces are repaired.
+// repairMountNamespaces queues one repair for each mount namespace that has none queued. The host may change faster
+// than mount namespaces are repaired.
 func (k *Keeper) repairMountNamespaces(all map[*mainProc]*process) {
 	for m, p := range all {
 		if !m.mountNS.queued.Swap(true) {

@@ -83,7 +83,9 @@ func (k *Keeper) followProcess(run *keeper.Run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.followIPCLocked(&run.Exec)
-	if p := m.procs[run.Process]; run.Epoch == 0 && p != nil && p.main != nil && p.recordErr == nil {
+	p := m.procs[run.Process]
+	processIsLive := p != nil && p.main != nil && p.recordErr == nil
+	if run.Epoch == 0 && processIsLive {
 		p.secrets.giveTo(&run.Exec)
 		run.Volumes = nil
 	}

@@ -36,10 +36,12 @@ func (l *stepLog) write(b []byte) {
 	if l.size > stepLogMax {
 		l.file.Close()
 		l.file = nil
-		if l.bad = os.Rename(l.path, l.path+".1") != nil; l.bad {
+		l.bad = os.Rename(l.path, l.path+".1") != nil
+		if l.bad {
 			return
 		}
-		if l.open(); l.bad {
+		l.open()
+		if l.bad {
 			return
 		}
 	}

@@ -35,7 +35,8 @@ func (g *guard) copyTargets() (names []string, all []Target) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for name, t := range g.targets {
-		names, all = append(names, name), append(all, t.target())
+		names = append(names, name)
+		all = append(all, t.target())
 	}
 	return names, all
 }

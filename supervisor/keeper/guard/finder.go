@@ -252,7 +252,9 @@ func ownerOfOrphan(all []Target, s proc.Stat, environ []byte) (o owner, marked b
 // SharesOrphan reports whether t may also be the origin of an orphan of other, which makes the orphan ambiguous. orphan
 // is a Witness.Orphan.
 func (t Target) SharesOrphan(other Target, orphan uint64) bool {
-	return orphan != 0 && t.Stat.Ticks <= orphan && len(t.Mark) > 0 && slices.Equal(t.Mark, other.Mark)
+	startedBeforeOrphan := orphan != 0 && t.Stat.Ticks <= orphan
+	sameMark := len(t.Mark) > 0 && slices.Equal(t.Mark, other.Mark)
+	return startedBeforeOrphan && sameMark
 }
 
 // EscapedFrom returns those of a target's processes that are not in the group of its live main process. procs

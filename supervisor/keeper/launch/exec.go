@@ -14,8 +14,8 @@ const TetherFD = 732
 // SelfExe is the running binary, even if its file was replaced.
 const SelfExe = "/proc/self/exe"
 
-// Mount is a bind mount in a member's private mount namespace. Source must exist. A missing Target is created as a directory or an
-// empty file, to match the source.
+// Mount is a bind mount in a member's private mount namespace. Source must exist. A missing Target is created as a
+// directory or an empty file, to match the source.
 type Mount struct {
 	Source   string `json:"source"`
 	Target   string `json:"target"`

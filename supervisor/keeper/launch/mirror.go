@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A mirror is a tmpfs that covers a directory in one mount namespace, and on which each entry of that directory is mounted again.
-// So it shows the same files, and can have more. It does not follow later changes of the directory's own entries. It
-// ends up read-only, because whatever a program created in it would be lost.
+// A mirror is a tmpfs that covers a directory in one mount namespace, and on which each entry of that directory is
+// mounted again. So it shows the same files, and can have more. It does not follow later changes of the directory's own
+// entries. It ends up read-only, because whatever a program created in it would be lost.
 
 // maxMirrored bounds the entries of a mirror, each of which costs a mount at every start.
 const maxMirrored = 4096

@@ -135,8 +135,8 @@ func onSpareThread(f func()) {
 	<-done
 }
 
-// MountNSFDPath returns a path to a descriptor, for a thread that creates or repairs a mount namespace. It is relative to that
-// thread's working directory, because the /proc of an isolated member does not show the keeper.
+// MountNSFDPath returns a path to a descriptor, for a thread that creates or repairs a mount namespace. It is relative
+// to that thread's working directory, because the /proc of an isolated member does not show the keeper.
 func MountNSFDPath(fd int) string { return "self/fd/" + strconv.Itoa(fd) }
 
 // enter moves this thread into namespaces, after which it must not be reused without a reset. Its working directory

@@ -14,8 +14,8 @@ import (
 var errMoved = errors.New("the mount point changed while it was being mounted")
 
 // NewPoint replaces a missing directory on which members have mounts. It has a temporary name until all of them have
-// mounted on it. Then the keeper renames it in the host's mount namespace, and the mounts move along. So no member ever sees the
-// bare directory or writes into it.
+// mounted on it. Then the keeper renames it in the host's mount namespace, and the mounts move along. So no member ever
+// sees the bare directory or writes into it.
 type NewPoint struct {
 	Path string // its final path
 	name string // its temporary name in the same directory

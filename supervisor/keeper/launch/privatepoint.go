@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A missing mount point is normally created on the host. A private one exists only in the program's mount namespace, inside a
-// mirror of its directory. A mount point is private if creating it would intrude on others (see Exec.Confined), or if
-// another member's mount point of the other kind is in its way.
+// A missing mount point is normally created on the host. A private one exists only in the program's mount namespace,
+// inside a mirror of its directory. A mount point is private if creating it would intrude on others (see
+// Exec.Confined), or if another member's mount point of the other kind is in its way.
 
 // place is the existing part of a path, with links resolved.
 type place struct {

@@ -73,7 +73,8 @@ func (p *threadPool) run(e *Exec, join []namespace, f func()) {
 	for _, n := range join {
 		changed |= n.flag
 	}
-	if !e.NoNewPrivs || e.Nice != nil || e.SetCapabilities || changed&unix.CLONE_NEWPID != 0 {
+	reusable := e.NoNewPrivs && e.Nice == nil && !e.SetCapabilities && changed&unix.CLONE_NEWPID == 0
+	if !reusable {
 		go onSpareThread(f) // ends with f
 		return
 	}

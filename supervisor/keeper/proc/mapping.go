@@ -87,7 +87,8 @@ func parseMapping(line string) (m mapping, f mappedFile, ok bool) {
 	var err1, err2 error
 	m.start, err1 = strconv.ParseUint(from, 16, 64)
 	m.end, err2 = strconv.ParseUint(to, 16, 64)
-	return m, f, err1 == nil && err2 == nil && strings.HasPrefix(f.name, "/") && !hasAnyPrefix(f.name, "/memfd:", "/dev/zero", "/anon_hugepage")
+	isFile := strings.HasPrefix(f.name, "/") && !hasAnyPrefix(f.name, "/memfd:", "/dev/zero", "/anon_hugepage")
+	return m, f, err1 == nil && err2 == nil && isFile
 }
 
 func hasAnyPrefix(s string, prefixes ...string) bool {
