@@ -74,7 +74,9 @@ func (c *PutAccount) apply(t *tx) *spec.Error {
 		return refuse("Invalid", "cannot create the account: %v", err)
 	}
 	if c.Hash == "" || (c.Kind == spec.AccountToken) != (c.Token != "") {
-		return refuse("Invalid", "cannot create account %s: a token account requires a token ID and a hash, and a certificate account requires a hash but no token ID", c.Name)
+		return refuse("Invalid",
+			"cannot create account %s: a token account requires a token ID and a hash, "+
+				"and a certificate account requires a hash but no token ID", c.Name)
 	}
 	if t.Account(c.Name) != nil {
 		return &spec.Error{
@@ -86,13 +88,16 @@ func (c *PutAccount) apply(t *tx) *spec.Error {
 		return refuse("TokenTaken", "cannot create account %s: another account has the same token ID. Try again", c.Name)
 	}
 	if t.accounts.Len() >= MaxAccounts {
-		return refuse("TooManyAccounts", "cannot create account %s: the cluster has reached the limit of %d accounts. Revoke unused accounts first", c.Name, MaxAccounts)
+		return refuse("TooManyAccounts",
+			"cannot create account %s: the cluster has reached the limit of %d accounts. Revoke unused accounts first", c.Name, MaxAccounts)
 	}
+
 	t.indexAccount(&Account{
 		Name: c.Name, UID: c.UID, Role: c.Role, Namespaces: c.Namespaces, Kind: c.Kind, Token: c.Token, Hash: c.Hash,
 		Expires: c.Expires.UTC(), CreatedAt: t.now, CreatedBy: t.entry.Who, Index: t.Index,
 	})
 	t.changed, t.created = true, true
+
 	until := "never expires"
 	if !c.Expires.IsZero() {
 		until = "expires at " + c.Expires.UTC().Format(time.RFC3339)

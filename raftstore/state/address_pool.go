@@ -27,8 +27,10 @@ func (c *SetAddressPool) apply(t *tx) *spec.Error {
 		return spec.Errorf(spec.CodeInvalid, "cannot set the address pool: %v", err)
 	}
 	if pool.Local() && t.Cluster.Plan != spec.PlanLoopback {
-		return spec.Errorf(spec.CodeInvalid, "addresses in %s work only on a single host (supd dev). Specify a range in the hosts' own network", spec.LocalPools)
+		return spec.Errorf(spec.CodeInvalid,
+			"addresses in %s work only on a single host (supd dev). Specify a range in the hosts' own network", spec.LocalPools)
 	}
+
 	for n := range t.Nodes() {
 		if pool.Contains(n.HostIP) {
 			return refuse(spec.ReasonAddressInUse, "%s contains %s, the address of node %s. Specify a range that no host uses", pool.IPv4, n.HostIP, n.Name)
@@ -40,21 +42,33 @@ func (c *SetAddressPool) apply(t *tx) *spec.Error {
 		case !old.Contains(id.IP) && pool.Contains(id.IP):
 			return refuse(spec.ReasonAddressInUse, "%s contains %s, a node's address that a member also uses. Specify another range, or free the address. %s",
 				pool.IPv4, id.IP, t.holderOf(id))
-		case old.Contains(id.IP) && (!pool.Contains(id.IP) || pool.Range().Bits() > old.Range().Bits() || pool.IPv6Of(id.IP) != old.IPv6Of(id.IP)):
+		case old.Contains(id.IP) && !keepsAddress(old, pool, id.IP):
 			return refuse(spec.ReasonAddressInUse, "address %s in pool %s is in use. While a pool is in use, its IPv4 range can only grow "+
 				"and its IPv6 range cannot change. %s", id.IP, old, t.holderOf(id))
 		}
 	}
+
 	t.Cluster.Pool = pool
 	t.event("", "cluster/"+t.Cluster.ID, "AddressPool", "the address pool is now %s", cmp.Or(pool.String(), "none"))
 	return nil
+}
+
+// keepsAddress reports whether a member with address ip of the pool old is unaffected by the change to next.
+func keepsAddress(old, next spec.AddressPool, ip string) bool {
+	if !next.Contains(ip) {
+		return false
+	}
+	shrinks := next.Range().Bits() > old.Range().Bits()
+	return !shrinks && next.IPv6Of(ip) == old.IPv6Of(ip)
 }
 
 // OutsidePool reports whether a member has an address of a pool that the cluster does not have. That happens when a
 // recovery adopts a member, and the pool was set or widened in the lost part of the log.
 func (v *View) OutsidePool(m *Member) bool {
 	r, n := v.Revision(m.Namespace, m.Set, m.Revision), v.Node(m.Node)
-	return m.Epoch != 0 && (r == nil || r.Template.Pool) && n != nil && n.HostIP != m.IP && !v.inPlan(m.IP)
+	usesPool := r == nil || r.Template.Pool
+	hasOwnAddress := n != nil && n.HostIP != m.IP
+	return m.Epoch != 0 && usesPool && hasOwnAddress && !v.inPlan(m.IP)
 }
 
 // fromLostPool reports whether an address was given by a pool that this log may not know. While a recovered cluster is
@@ -90,7 +104,9 @@ func (t *tx) holderOf(id *Identity) string {
 			commands = append(commands, fmt.Sprintf("supctl volume release %s -n %s --now", vol.Name(), id.Namespace))
 		}
 	}
-	return fmt.Sprintf("StatefulSet %s/%s was deleted, but the retained volumes of member %s still reserve the address. They are the only copy of its data. To delete their data permanently and free the address, run: %s",
+	return fmt.Sprintf("StatefulSet %s/%s was deleted, but the retained volumes of member %s still reserve the address. "+
+		"They are the only copy of its data. "+
+		"To delete their data permanently and free the address, run: %s",
 		id.Namespace, id.Set, name, strings.Join(commands, "; "))
 }
 
@@ -103,7 +119,9 @@ func (v *View) InPool(s *Set, revision string) bool {
 // NetworkMode returns the effective mode of a definition. One that specifies none gets Pool if the cluster has a pool,
 // unless its members have other addresses already.
 func (v *View) NetworkMode(set *spec.StatefulSet) string {
-	ns, name, network := set.Metadata.Namespace, set.Metadata.Name, set.Spec.Network
+	ns := set.Metadata.Namespace
+	name := set.Metadata.Name
+	network := set.Spec.Network
 	plain := set.Spec.NetworkMode(v.Cluster.Plan)
 	old, first := v.Set(ns, name), v.Identity(ns, name, (&Set{Spec: set.Spec}).Start())
 	switch {
@@ -123,7 +141,9 @@ func (v *View) NetworkMode(set *spec.StatefulSet) string {
 
 // modeMayChange reports whether a rollout can take a set from one network mode to the other.
 func modeMayChange(from, to string) bool {
-	return from == to || (from == spec.NetworkNode && to == spec.NetworkPool) || (from == spec.NetworkPool && to == spec.NetworkNode)
+	joinsPool := from == spec.NetworkNode && to == spec.NetworkPool
+	leavesPool := from == spec.NetworkPool && to == spec.NetworkNode
+	return from == to || joinsPool || leavesPool
 }
 
 // checkNewAddress refuses a start that changes the member's address, unless its node or its revision requires that.

@@ -82,6 +82,7 @@ func (v *View) AddressUse(r AddressRange) spec.AddressUse {
 	if !r.IsValid() {
 		return spec.AddressUse{}
 	}
+
 	use := spec.AddressUse{Range: r.String(), Size: r.Size()}
 	for id := range v.Identities() { // ordered by set
 		if !r.heldBy(id) {
@@ -100,6 +101,7 @@ func (v *View) AddressUse(r AddressRange) spec.AddressUse {
 			}
 		}
 	}
+
 	slices.SortStableFunc(use.Holders, func(a, b spec.AddressHolder) int { return cmp.Or(b.Idle-a.Idle, b.Held-a.Held) })
 	return use
 }

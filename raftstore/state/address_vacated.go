@@ -27,9 +27,14 @@ func (v Vacated) Until() time.Time { return v.At.Add(AddressRest) }
 // vacate records the ports that m had, and drops expired records. A loopback address needs no record: it
 // stays its ordinal's until the Identity is freed.
 func (t *tx) vacate(m *Member) {
-	if m.Epoch == 0 || len(m.Ports) == 0 || (t.inPlan(m.IP) && !t.Cluster.Pool.Contains(m.IP)) || !t.Supports(VacatedPorts) {
+	if m.Epoch == 0 || len(m.Ports) == 0 {
 		return
 	}
+	loopback := t.inPlan(m.IP) && !t.Cluster.Pool.Contains(m.IP)
+	if loopback || !t.Supports(VacatedPorts) {
+		return
+	}
+
 	list := &t.Cluster.Vacated
 	for list.notes != nil {
 		k, oldest, ok := list.notes.Root().Minimum()
@@ -38,6 +43,7 @@ func (t *tx) vacate(m *Member) {
 		}
 		list.notes, _, _ = list.notes.Delete(k)
 	}
+
 	list.add(Vacated{m.Namespace, m.Set, m.IP, slices.Sorted(maps.Values(m.Ports)), t.now})
 }
 

@@ -17,6 +17,8 @@ func (v *View) Apply(index uint64, e Entry) (*View, Result) {
 	}
 	t.Index = index
 	t.Cluster.Now = t.now
+
+	// The command changes only the copy in t, so a refusal discards all of its changes.
 	err := t.apply()
 	if err == nil {
 		err = t.checkQuota(v)
@@ -26,6 +28,7 @@ func (v *View) Apply(index uint64, e Entry) (*View, Result) {
 		refused.Index = index
 		return &refused, Result{Index: index, Err: err}
 	}
+
 	t.noteCommand()
 	if e.Cmd.traits().Scope != WithinSets {
 		if !v.StrictRecords() && t.StrictRecords() {
@@ -33,6 +36,7 @@ func (v *View) Apply(index uint64, e Entry) (*View, Result) {
 		}
 		t.history.forget()
 	}
+
 	next := t.View
 	return &next, Result{Index: index, Changed: t.changed, Created: t.created}
 }
@@ -95,7 +99,8 @@ func checkVersion(kind, name string, asked, have uint64) *spec.Error {
 	}
 	return &spec.Error{
 		Code: spec.CodeConflict, Reason: "VersionConflict",
-		Message: fmt.Sprintf("%s %s was modified after you read it (its resourceVersion is %d, not %d). Get the latest version and try again", kind, name, have, asked),
+		Message: fmt.Sprintf("%s %s was modified after you read it (its resourceVersion is %d, not %d). "+
+			"Get the latest version and try again", kind, name, have, asked),
 	}
 }
 

@@ -36,7 +36,8 @@ func withReports(old map[string]Download, reports []ArtifactReport) map[string]D
 	out := map[string]Download{}
 	maps.Copy(out, old)
 	for _, r := range reports {
-		if delete(out, r.Key); r.Download != nil && len(out) < maxNodeArtifacts && len(r.Key)+len(r.Download.Failure) <= maxArtifactReport {
+		delete(out, r.Key)
+		if r.Download != nil && len(out) < maxNodeArtifacts && len(r.Key)+len(r.Download.Failure) <= maxArtifactReport {
 			out[r.Key] = *r.Download
 		}
 	}
@@ -75,10 +76,17 @@ func (t *tx) markFailedDownload(s *Set) {
 			failed = failed || (n != nil && n.artifactFailure(s, a) != "")
 		}
 	}
-	if !failed || (s.Formed && s.Current == s.Revision) ||
-		slices.ContainsFunc(t.SetMembers(ns, name), func(m *Member) bool { return m.Epoch != 0 && m.Revision == s.Revision }) {
+	if !failed {
 		return
 	}
+
+	// A revision that has run is still a target for a rollback.
+	rolledOut := s.Formed && s.Current == s.Revision
+	runsIt := func(m *Member) bool { return m.Epoch != 0 && m.Revision == s.Revision }
+	if rolledOut || slices.ContainsFunc(t.SetMembers(ns, name), runsIt) {
+		return
+	}
+
 	r := *t.Revision(ns, name, s.Revision)
 	r.DownloadFailed = true
 	put(t, &t.revisions, ns+"/"+name+"/"+r.Hash, &r)
@@ -219,6 +227,7 @@ func (v *View) KeptArtifacts(node string) (kept map[string]bool, known bool) {
 			return nil, false
 		}
 	}
+
 	kept = map[string]bool{}
 	for key := range n.Artifacts {
 		kept[key] = true

@@ -139,7 +139,9 @@ func (b *Backup) OverdueAt() time.Time {
 
 // CanBackUp reports whether m is fit to start a run of b.
 func (v *View) CanBackUp(s *Set, m *Member, b spec.Backup) bool {
-	if v.Cluster.Stopping || !s.Wants(m.Ordinal) || m.Left() || (b.Role != "" && m.Seen.Role != b.Role) {
+	beingRemoved := !s.Wants(m.Ordinal) || m.Left()
+	hasRole := b.Role == "" || m.Seen.Role == b.Role
+	if v.Cluster.Stopping || beingRemoved || !hasRole {
 		return false
 	}
 	healthy, _, _ := v.Healthy(m)

@@ -38,20 +38,28 @@ func (c *RequestBackup) apply(t *tx) *spec.Error {
 	if err := t.checkRollout(s, c.Namespace, c.Set, 0); err != nil {
 		return err
 	}
+
 	b, ok := t.Backup(s, c.Name)
 	if !ok {
 		advice := "To define one, see: supctl explain statefulset.process.backup"
 		if len(s.Backups) > 0 {
 			advice = "Valid names: " + strings.Join(xslices.Map(s.Backups, func(r BackupRecord) string { return r.Name }), ", ")
 		}
-		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "statefulset " + c.Set + " has no backup named " + c.Name + ". " + advice}
+		return &spec.Error{
+			Code:    spec.CodeNotFound,
+			Reason:  spec.ReasonNotFound,
+			Message: "statefulset " + c.Set + " has no backup named " + c.Name + ". " + advice,
+		}
 	}
 	if why := t.BackupBlocked(s, b.Definition); why != "" {
-		return refuse("NoBackupMember", "cannot run backup %s of statefulset %s: %s. For details, run: supctl explain %s", c.Name, c.Set, why, spec.WithNamespace(c.Set, c.Namespace))
+		return refuse("NoBackupMember",
+			"cannot run backup %s of statefulset %s: %s. For details, run: supctl explain %s",
+			c.Name, c.Set, why, spec.WithNamespace(c.Set, c.Namespace))
 	}
 	if !b.Requested.IsZero() {
 		return nil
 	}
+
 	b.Requested = t.now
 	t.saveBackup(s, b.BackupRecord)
 	t.event(c.Namespace, "statefulset/"+c.Set, "BackupRequested", "backup %s requested", c.Name)
@@ -84,9 +92,15 @@ func (c *StartBackup) apply(t *tx) *spec.Error {
 	if m == nil || m.Epoch != c.IfEpoch || !t.CanBackUp(s, m, b.Definition) {
 		return stale("member %s can no longer run backup %s", spec.MemberName(c.Set, c.Ordinal), c.Name)
 	}
+
 	b.Requested = time.Time{}
 	b.Running = &BackupRun{
-		ID: t.Index, Ordinal: m.Ordinal, Epoch: m.Epoch, NodeRun: t.Node(m.Node).Run, Timeout: spec.Duration(b.Definition.TimeLimit()), StartedAt: t.now,
+		ID:        t.Index,
+		Ordinal:   m.Ordinal,
+		Epoch:     m.Epoch,
+		NodeRun:   t.Node(m.Node).Run,
+		Timeout:   spec.Duration(b.Definition.TimeLimit()),
+		StartedAt: t.now,
 	}
 	t.saveBackup(s, b.BackupRecord)
 	return nil
@@ -130,16 +144,22 @@ func (t *tx) endBackup(ns, set string, result BackupResult, mayEnd func(*BackupR
 	if !ok || !mayEnd(r.Running) {
 		return false
 	}
+
 	run := *r.Running
-	run.EndedAt, run.Failure, r.Running = t.now, result.Failure, nil
+	run.EndedAt = t.now
+	run.Failure = result.Failure
+	r.Running = nil
+
 	member := spec.MemberName(set, run.Ordinal)
 	if run.Failure == "" {
 		r.LastSuccess, r.Failures = &run, 0
-		t.event(ns, "statefulset/"+set, spec.ReasonBackupSucceeded, "backup %s succeeded on %s after %s", r.Name, member, run.EndedAt.Sub(run.StartedAt).Round(time.Second))
+		t.event(ns, "statefulset/"+set, spec.ReasonBackupSucceeded,
+			"backup %s succeeded on %s after %s", r.Name, member, run.EndedAt.Sub(run.StartedAt).Round(time.Second))
 	} else {
 		r.LastFailure, r.Failures = &run, r.Failures+1
 		t.warn(ns, "statefulset/"+set, spec.ReasonBackupFailed, "backup %s failed on %s (attempt %d): %s", r.Name, member, r.Failures, run.Failure)
 	}
+
 	t.saveBackup(s, r)
 	return true
 }
@@ -158,9 +178,11 @@ func (t *tx) followBackups(s *Set) {
 	defined := spec.Template{Processes: s.Spec.Processes}
 	for _, r := range s.Backups {
 		if _, kept := defined.Backup(r.Name); !kept {
-			t.warn(s.Meta.Namespace, "statefulset/"+s.Meta.Name, "BackupRemoved", "backup %s will no longer run, because it is not in the set's current definition", r.Name)
+			t.warn(s.Meta.Namespace, "statefulset/"+s.Meta.Name, "BackupRemoved",
+				"backup %s will no longer run, because it is not in the set's current definition", r.Name)
 		}
 	}
+
 	var records []BackupRecord
 	for _, b := range defined.Backups() {
 		r := BackupRecord{Name: b.Name, DefinedAt: t.now}

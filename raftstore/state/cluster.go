@@ -29,8 +29,11 @@ func (c *InitCluster) apply(t *tx) *spec.Error {
 	if c.ID == "" || c.Zone == "" {
 		return refuse("Invalid", "a cluster requires an ID and a DNS zone")
 	}
+
 	t.Cluster.ID, t.Cluster.Incarnation = c.ID, c.Incarnation
-	t.Cluster.Plan, t.Cluster.PlanCIDR, t.Cluster.Zone = c.Plan, c.PlanCIDR, c.Zone
+	t.Cluster.Plan = c.Plan
+	t.Cluster.PlanCIDR = c.PlanCIDR
+	t.Cluster.Zone = c.Zone
 	t.Cluster.CA = c.CA
 	t.Cluster.CreatedAt = t.now
 	t.Cluster.Restricted = c.Restricted
@@ -118,7 +121,8 @@ func (c *SetFrozen) apply(t *tx) *spec.Error {
 	t.Cluster.Frozen = nil
 	if c.Frozen {
 		t.Cluster.Frozen = &Request{Who: t.entry.Who, Why: t.entry.Why, Since: t.now}
-		t.warn("", "cluster/"+t.Cluster.ID, spec.ReasonFrozen, "cluster frozen. Members keep running, but none is started, stopped or assigned to a node until the cluster is unfrozen")
+		t.warn("", "cluster/"+t.Cluster.ID, spec.ReasonFrozen,
+			"cluster frozen. Members keep running, but none is started, stopped or assigned to a node until the cluster is unfrozen")
 		return nil
 	}
 	t.event("", "cluster/"+t.Cluster.ID, "Unfrozen", "cluster unfrozen. Pending changes will now proceed")

@@ -23,8 +23,10 @@ func (v *View) RecoveredFromFile(incarnation, who string, now time.Time) *View {
 	from := *v
 	from.Index = leap(from.Index, IndexLeap, incarnation, spec.Later(now, v.Cluster.Now))
 	from.Cluster.JoinTokens = nil
-	return from.recovered(incarnation, who, now, fmt.Sprintf("recovered the cluster from a snapshot file at index %d (%s) after all Raft stores were lost. "+
-		"Later changes to the desired state are lost. Volumes created after the snapshot will be retained when their nodes reconnect", v.Index, saved))
+	return from.recovered(incarnation, who, now,
+		fmt.Sprintf("recovered the cluster from a snapshot file at index %d (%s) after all Raft stores were lost. "+
+			"Later changes to the desired state are lost. Volumes created after the snapshot will be retained when their nodes reconnect",
+			v.Index, saved))
 }
 
 // IndexLeap is the least that recovering from a file adds to the index.

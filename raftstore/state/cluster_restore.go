@@ -43,21 +43,29 @@ func (c *RestoreCluster) apply(t *tx) *spec.Error {
 	if t.Cluster.Incarnation != c.IfIncarnation {
 		return stale("the cluster was restored or recovered concurrently: its incarnation is now %s, not %s", t.Cluster.Incarnation, c.IfIncarnation)
 	}
+
 	s, err := c.view()
 	if err != nil {
 		return refuse("Invalid", "cannot restore the snapshot: %v", err)
 	}
 	if s.Cluster.ID != t.Cluster.ID {
-		return refuse("AnotherCluster", "cannot restore the snapshot: it belongs to cluster %s, but this is cluster %s. The volumes in the snapshot belong to the other cluster", s.Cluster.ID, t.Cluster.ID)
+		return refuse("AnotherCluster",
+			"cannot restore the snapshot: it belongs to cluster %s, but this is cluster %s. "+
+				"The volumes in the snapshot belong to the other cluster",
+			s.Cluster.ID, t.Cluster.ID)
 	}
 	if c.Incarnation == "" || c.Incarnation == t.Cluster.Incarnation {
 		return refuse("Invalid", "cannot restore the snapshot: a new incarnation ID is required")
 	}
+
 	t.Cluster.Incarnation = c.Incarnation
 	t.Cluster.Epoch = max(t.Cluster.Epoch, s.Cluster.Epoch) + EpochLeap
 	t.Cluster.Sequence = max(t.Cluster.Sequence, s.Cluster.Sequence)
-	t.event("", "cluster/"+t.Cluster.ID, "Restored", "restored the desired state from the snapshot at index %d (%s). The restore itself does not change nodes, running members or directories",
+	t.event("", "cluster/"+t.Cluster.ID, "Restored",
+		"restored the desired state from the snapshot at index %d (%s). "+
+			"The restore itself does not change nodes, running members or directories",
 		s.Index, s.Cluster.Now.UTC().Format(timeForm))
+
 	t.restoreServices(s)
 	t.restoreSecrets(s)
 	t.restoreSets(s)
@@ -72,6 +80,7 @@ func (t *tx) restoreSets(s *View) {
 			t.restoreSet(s, old)
 		}
 	}
+
 	for now := range t.Sets("") {
 		if was := s.Set(now.Meta.Namespace, now.Meta.Name); (was != nil && !was.Deleting) || now.Deleting {
 			continue
@@ -100,10 +109,16 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		t.warn(ns, "statefulset/"+name, "NotRestored", "not restored because revision %s is missing from the snapshot", old.Revision)
 		return
 	}
+
 	next := *old
-	next.AcceptLost, next.Gone, next.LastCopy, next.ScaledAt, next.UpdatedAt = nil, nil, nil, t.now, t.now
+	next.AcceptLost = nil
+	next.Gone = nil
+	next.LastCopy = nil
+	next.ScaledAt = t.now
+	next.UpdatedAt = t.now
 	next.Replication = nil
 	next.Meta.Generation++
+
 	if now := t.Set(ns, name); now != nil {
 		if err := checkFixed(now, old); err != nil {
 			t.warn(ns, "statefulset/"+name, "NotRestored", "not restored because the set was recreated after the snapshot: %s", err.Message)
@@ -113,15 +128,25 @@ func (t *tx) restoreSet(s *View, old *Set) {
 			t.warn(ns, "statefulset/"+name, "NotRestored", "not restored: %s", err.Message)
 			return
 		}
-		if !now.Deleting && now.Revision == old.Revision && same(now.Spec, old.Spec) &&
-			same(now.Meta.Labels, old.Meta.Labels) && same(now.Meta.Annotations, old.Meta.Annotations) {
+
+		sameMeta := same(now.Meta.Labels, old.Meta.Labels) && same(now.Meta.Annotations, old.Meta.Annotations)
+		if !now.Deleting && now.Revision == old.Revision && same(now.Spec, old.Spec) && sameMeta {
 			return
 		}
+		// These fields describe the present members and not the definition, so they keep their present values.
+
 		next.Meta.UID, next.Meta.CreatedAt = now.Meta.UID, now.Meta.CreatedAt
 		next.Meta.Generation = max(now.Meta.Generation, old.Meta.Generation) + 1
-		next.Current, next.Formed, next.LastCopy = now.Current, now.Formed, now.LastCopy
-		next.Gone, next.HookFormed, next.Backups, next.Replication = now.Gone, now.HookFormed, now.Backups, now.Replication
-		next.AcceptLost, next.Stopped, next.MemberStops = now.AcceptLost, now.Stopped, now.MemberStops
+		next.Current = now.Current
+		next.Formed = now.Formed
+		next.LastCopy = now.LastCopy
+		next.Gone = now.Gone
+		next.HookFormed = now.HookFormed
+		next.Backups = now.Backups
+		next.Replication = now.Replication
+		next.AcceptLost = now.AcceptLost
+		next.Stopped = now.Stopped
+		next.MemberStops = now.MemberStops
 		if now.OriginalShape != nil { // it lists all directories that members may have
 			next.OriginalShape = now.OriginalShape
 		}
@@ -138,11 +163,14 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		}
 		t.created = true
 	}
+
+	// A restore that scales the set down must not delete the directories of the members that it removes.
 	for _, m := range t.SetMembers(ns, name) {
 		if !next.Wants(m.Ordinal) {
 			keepDirectories(&next)
 		}
 	}
+
 	if before := s.Revision(ns, name, next.Current); before != nil && t.Revision(ns, name, next.Current) == nil {
 		put(t, &t.revisions, ns+"/"+name+"/"+before.Hash, before)
 	}
@@ -155,7 +183,10 @@ func (t *tx) restoreSet(s *View, old *Set) {
 // checkFixed refuses a restored definition that would take identity or data from the present members.
 func checkFixed(old, next *Set) *spec.Error {
 	fixed := func(field string, from, to any) *spec.Error {
-		return refuse("FixedField", "%s of statefulset %s cannot be changed from %v to %v. Delete the set and apply it again. Its volumes are retained unless volumeRetention.whenDeleted is Delete", field, old.Meta.Name, from, to)
+		return refuse("FixedField",
+			"%s of statefulset %s cannot be changed from %v to %v. Delete the set and apply it again. "+
+				"Its volumes are retained unless volumeRetention.whenDeleted is Delete",
+			field, old.Meta.Name, from, to)
 	}
 	if old.Spec.ServiceName != next.Spec.ServiceName {
 		return fixed("spec.serviceName", old.Spec.ServiceName, next.Spec.ServiceName)
@@ -186,7 +217,8 @@ func (t *tx) restoreVolumes(s *View) {
 			v := t.revise(now)
 			v.Undo = true
 			t.saveVolume(v)
-			t.event(ns, "volume/"+name, "UndoRelease", "restoring the directory from the trash, because the volume was released after the restored snapshot was taken")
+			t.event(ns, "volume/"+name, "UndoRelease",
+				"restoring the directory from the trash, because the volume was released after the restored snapshot was taken")
 			t.restoreClaimName(ns, v.ClaimName())
 		case fateAbandoned:
 			t.warn(ns, "volume/"+name, "NotRestored", "not restored because the volume was abandoned after the snapshot was taken")
@@ -196,7 +228,10 @@ func (t *tx) restoreVolumes(s *View) {
 			v := t.revise(old)
 			v.Reason, v.Message = "", ""
 			t.moveVolume(v, spec.VolumeRetained)
-			t.warn(ns, "volume/"+name, "Restored", "the directory on node %s was deleted after the snapshot was taken. The member cannot start until you put the volume's directory back manually, for example from a backup", v.Node)
+			t.warn(ns, "volume/"+name, "Restored",
+				"the directory on node %s was deleted after the snapshot was taken. "+
+					"The member cannot start until you put the volume's directory back manually, for example from a backup",
+				v.Node)
 		}
 	}
 }
@@ -217,6 +252,7 @@ func (v *View) fateOf(old *Volume) (now *Volume, f fate) {
 	if !old.inUse() && old.Phase != spec.VolumeRetained {
 		return nil, fateSame
 	}
+
 	now = v.Volume(old.Namespace, old.Name())
 	if newer := v.Volume(old.Namespace, old.AsideName()); newer != nil && newer.AbandonedAt.IsZero() {
 		now = newer // another one has its name
@@ -227,6 +263,7 @@ func (v *View) fateOf(old *Volume) (now *Volume, f fate) {
 			return nil, fateSame // no member was going to use it
 		}
 	}
+
 	switch {
 	case now != nil && now.UID == old.UID && now.Recoverable():
 		return now, fateReleased
@@ -248,6 +285,7 @@ func (v *View) MissingAfterRestore(s *View) (out []string) {
 		if set == nil || set.Deleting || !set.Wants(old.Ordinal) {
 			continue
 		}
+
 		what, then := "", old.Member()+" will start with an empty volume"
 		switch _, f := v.fateOf(old); f {
 		case fateSame, fateReleased:
@@ -298,6 +336,7 @@ func (t *tx) restoreServices(s *View) {
 			del(t, &t.services, now.Meta.Key())
 		}
 	}
+
 	for old := range s.Programs("") {
 		now := t.Program(old.Meta.Namespace, old.Meta.Name)
 		if now != nil && same(now.Spec, old.Spec) && same(now.Meta.Labels, old.Meta.Labels) {
@@ -338,6 +377,7 @@ func (v *View) RestoreChanges(s *View) []string {
 	for _, secret := range v.restoredSecrets(s) {
 		out = append(out, "the deleted keys of secret "+secret.Meta.Key()+" are restored")
 	}
+
 	slices.Sort(out)
 	return out
 }

@@ -28,7 +28,9 @@ func (c *Cluster) CheckNoRotation(what string) *spec.Error {
 	if c.Rotation == nil {
 		return nil
 	}
-	return refuse("RotationUnderWay", "cannot %s while the cluster CA is being rotated. To wait for the rotation and see what is blocking it, run: supctl cluster rotate-ca", what)
+	return refuse("RotationUnderWay",
+		"cannot %s while the cluster CA is being rotated. "+
+			"To wait for the rotation and see what is blocking it, run: supctl cluster rotate-ca", what)
 }
 
 // BeginRotation begins a change of the CA from IfCA, and revokes all join tokens. It replaces a rotation that is still
@@ -77,7 +79,9 @@ func (c *AdvanceRotation) apply(t *tx) *spec.Error {
 	case RotationSwitch:
 		r.Phase = RotationRetire
 	default:
-		t.Cluster.CA, t.Cluster.Lineage, t.Cluster.Rotation = r.CA, r.Lineage, nil
+		t.Cluster.CA = r.CA
+		t.Cluster.Lineage = r.Lineage
+		t.Cluster.Rotation = nil
 		t.Cluster.GossipKey, t.Cluster.GossipKeyAt = 0, t.now // a node with the new bootstrap secret begins at 0
 		t.event("", "cluster/"+t.Cluster.ID, "CARotated", "CA rotation complete. All nodes use the new CA and reject node certificates from the old one")
 	}

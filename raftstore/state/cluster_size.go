@@ -13,7 +13,9 @@ func (v *View) CheckSetLimit(ns, name string) *spec.Error {
 	if v.sets.Len() < MaxSets || v.Set(ns, name) != nil {
 		return nil
 	}
-	return refuse("TooManySets", "cannot create statefulset %s: the cluster has reached the limit of %d sets. Delete an unused set first. To list all sets, run: supctl get sts -A", name, MaxSets)
+	return refuse("TooManySets",
+		"cannot create statefulset %s: the cluster has reached the limit of %d sets. "+
+			"Delete an unused set first. To list all sets, run: supctl get sts -A", name, MaxSets)
 }
 
 // CheckNodeLimit refuses a node that would be one more than MaxNodes.
@@ -21,5 +23,7 @@ func (v *View) CheckNodeLimit(name string) *spec.Error {
 	if v.nodes.Len() < MaxNodes || v.Node(name) != nil {
 		return nil
 	}
-	return refuse("TooManyNodes", "cannot add node %s: the cluster has reached the limit of %d nodes. Remove a node first (supctl cluster leave or supctl node forget)", name, MaxNodes)
+	return refuse("TooManyNodes",
+		"cannot add node %s: the cluster has reached the limit of %d nodes. "+
+			"Remove a node first (supctl cluster leave or supctl node forget)", name, MaxNodes)
 }

@@ -73,6 +73,7 @@ func Decode(b []byte) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
+
 	into := reflect.New(reflect.PointerTo(kinds[kind])) // stays nil if the entry has no command
 	w := wire{Cmd: into.Interface()}
 	if err := strict(b, &w); err != nil {
@@ -82,6 +83,7 @@ func Decode(b []byte) (Entry, error) {
 	if !ok || into.Elem().IsNil() {
 		return Entry{}, fmt.Errorf("cannot decode %s: the entry has no command", kind)
 	}
+
 	if c, ok := cmd.(*RestoreCluster); ok {
 		// A newer version may have put unknown fields into the snapshot. That must fail here: Apply would refuse an
 		// entry that other nodes accept.

@@ -87,9 +87,11 @@ func (v *View) CopyTaskOf(target *Volume) (CopyTask, bool) {
 	if target.Phase != spec.VolumeCopying || target.Copy.Stage == CopyFailed {
 		return CopyTask{}, false
 	}
+
 	if source := v.SourceOf(target); source != nil && target.copiesRetained() {
 		return CopyTask{Source: source, Target: target, Member: source.FormerMember(), Final: true}, target.Copy.Stage != CopyComplete
 	}
+
 	task := CopyTask{Source: v.SourceOf(target), Target: target, Member: v.Member(target.Namespace, target.Set, target.Ordinal)}
 	if target.Copy.Purpose == ForRestore {
 		task.Member = v.RestoredMember(target.Namespace, target.Set, target.Ordinal, target.Node)
@@ -97,7 +99,9 @@ func (v *View) CopyTaskOf(target *Volume) (CopyTask, bool) {
 	if task.Source == nil || task.Member == nil || v.Node(task.Source.Node) == nil {
 		return CopyTask{}, false
 	}
-	if task.Final = v.StaysDown(task.Member); task.Final {
+
+	task.Final = v.StaysDown(task.Member)
+	if task.Final {
 		return task, !target.currentFor(task.Member)
 	}
 	return task, target.Copy.Purpose == ForMove && !target.primed()
@@ -136,6 +140,7 @@ func (v *View) copiesObstacle(m *Member, copies []*Volume) string {
 	if len(copies) > 0 && copies[0].Copy.Purpose == ForRestore {
 		return ""
 	}
+
 	own := v.MemberVolumes(m.Namespace, m.Set, m.Ordinal)
 	uncopied := func(vol *Volume) bool {
 		return !slices.ContainsFunc(copies, func(target *Volume) bool { return target.Copy.Source == vol.UID })
@@ -171,7 +176,9 @@ func (t *tx) beginCopy(source *Volume, node string, c Copy, snapshot *Snapshot) 
 		return err
 	}
 	c.Source = source.UID
-	v.Copy, v.Snapshot, v.Added = &c, snapshot, source.Added
+	v.Copy = &c
+	v.Snapshot = snapshot
+	v.Added = source.Added
 	v.MemberPath = t.pathOfCopy(source, c.Purpose)
 	t.moveVolume(v, spec.VolumeCopying)
 	return nil
@@ -182,23 +189,32 @@ func (t *tx) observeCopy(old *Volume, r VolumeReport) {
 	if old.Copy.Stage == CopyFailed || old.Shows(r) {
 		return
 	}
+
 	v, c := *old, *old.Copy
-	v.Copy, v.Reason, v.Message = &c, "", ""
+	v.Copy = &c
+	v.Reason = ""
+	v.Message = ""
 	switch r.Event {
 	case VolumeCopying:
 	case VolumePrimed:
 		c.Stage = cmp.Or(c.Stage, CopyPrimed)
-		t.event(v.Namespace, "volume/"+v.Name(), "FirstCopyDone", "finished the first copy. The remaining changes are copied when member %s has stopped", v.Member())
+		t.event(v.Namespace, "volume/"+v.Name(), "FirstCopyDone",
+			"finished the first copy. The remaining changes are copied when member %s has stopped", v.Member())
 	case VolumeCopied:
-		c.Stage, c.Epoch, v.Path = CopyComplete, r.Epoch, r.Path
+		c.Stage = CopyComplete
+		c.Epoch = r.Epoch
+		v.Path = r.Path
 	case VolumeCopyFailed:
-		c.Stage, v.Reason, v.Message = CopyFailed, r.Reason, r.Message
+		c.Stage = CopyFailed
+		v.Reason = r.Reason
+		v.Message = r.Message
 	case VolumeTrouble:
 		v.Reason, v.Message = r.Reason, r.Message
 		t.warn(v.Namespace, "volume/"+v.Name(), r.Reason, "%s", r.Message)
 	default:
 		return
 	}
+
 	t.saveVolume(&v)
 	if c.Purpose == ForSnapshot && c.Stage == CopyComplete {
 		t.completeSnapshot(t.SetCopyOf(v.Namespace, v.Set))
@@ -213,7 +229,10 @@ func (t *tx) discardCopies(copies []*Volume) {
 			continue
 		}
 		v := t.revise(old)
-		v.ReleaseAt, v.Snapshot, v.Reason, v.Message = t.now, nil, "", ""
+		v.ReleaseAt = t.now
+		v.Snapshot = nil
+		v.Reason = ""
+		v.Message = ""
 		t.moveVolume(v, spec.VolumeReleasing)
 	}
 }
@@ -229,7 +248,11 @@ func (t *tx) useCopies(old *Member) {
 				v.Role = own.Role
 			}
 		}
-		v.Copy, v.Made, v.Revived, v.Reason, v.Message = nil, true, true, "", ""
+		v.Copy = nil
+		v.Made = true
+		v.Revived = true
+		v.Reason = ""
+		v.Message = ""
 		t.makeCurrent(v, spec.VolumeBound, switched)
 		if target.Copy.Purpose == ForMove {
 			t.recordMovedTo(target)
@@ -250,7 +273,8 @@ type SwitchVolumes struct {
 }
 
 func (c *SwitchVolumes) traits() Traits {
-	return Traits{Kind: "SwitchVolumes", WhenFrozen: Refused, Scope: WithinSets, Ordinal: c.Ordinal, Step: stepFor(c.Ordinal, "will switch to its new volumes", "the restore will finish")}
+	step := stepFor(c.Ordinal, "will switch to its new volumes", "the restore will finish")
+	return Traits{Kind: "SwitchVolumes", WhenFrozen: Refused, Scope: WithinSets, Ordinal: c.Ordinal, Step: step}
 }
 
 func (c *SwitchVolumes) apply(t *tx) *spec.Error {
@@ -280,7 +304,8 @@ type CancelCopy struct {
 }
 
 func (c *CancelCopy) traits() Traits {
-	return Traits{Kind: "CancelCopy", WhenFrozen: refusedIf(c.Failure != ""), Scope: WithinSets, Ordinal: c.Ordinal, Step: stepFor(c.Ordinal, "will have its move cancelled", "the copy will be cancelled")}
+	step := stepFor(c.Ordinal, "will have its move cancelled", "the copy will be cancelled")
+	return Traits{Kind: "CancelCopy", WhenFrozen: refusedIf(c.Failure != ""), Scope: WithinSets, Ordinal: c.Ordinal, Step: step}
 }
 
 func (c *CancelCopy) apply(t *tx) *spec.Error {

@@ -36,6 +36,6 @@ func (v *View) unacceptedHostPaths(s *Set, accepted OutsidePaths) (paths Outside
 	return paths
 }
 
-// RecordsAcceptance reports whether the log can tell the nodes which paths a snapshot or restore may leave out. Until it
+// RecordsAcceptance reports whether the log can record which paths a snapshot or restore may leave out. Until it
 // can, the nodes only report the paths, and the leader compares them with the request.
 func (v *View) RecordsAcceptance() bool { return v.Supports(OutsideDataAcceptance) }

@@ -26,6 +26,7 @@ func (v *View) Digest() spec.Digest {
 			d.Parts[part] = short(sum)
 		}
 	}
+
 	v.each(func(table, key string, value any) {
 		if table == "header" {
 			table = "cluster"
@@ -93,7 +94,7 @@ const digestVersion = 3
 func short(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)[:8]) }
 
 // form identifies how this version encodes a View. Versions with other fields or commands have another form, and their
-// digests must not be compared.
+// digests must not be compared. The form includes the Go names of the stored fields, so renaming one changes it too.
 var form = sync.OnceValue(func() string {
 	h := sha256.New()
 	fmt.Fprintln(h, snapshotVersion, OwnLevel(), digestVersion)
@@ -114,11 +115,13 @@ func describe(w io.Writer, t reflect.Type, within map[reflect.Type]bool) {
 		fmt.Fprint(w, "*")
 		t = t.Elem()
 	}
+
 	p := reflect.PointerTo(t)
 	if p.Implements(reflect.TypeFor[json.Marshaler]()) || p.Implements(reflect.TypeFor[encoding.TextMarshaler]()) || within[t] {
 		fmt.Fprintln(w, t)
 		return
 	}
+
 	fmt.Fprintln(w, t.Kind())
 	switch t.Kind() { //nolint:exhaustive // the others have no parts
 	case reflect.Slice, reflect.Array:

@@ -52,7 +52,8 @@ func (v *View) eventFacts() factsBySeq {
 // loadEventFacts completes a View that has just been read. stored is nil if an older version wrote the View.
 func (v *View) loadEventFacts(stored factsBySeq) {
 	for e := range v.Events() {
-		if e.Facts = stored[e.Seq]; stored == nil {
+		e.Facts = stored[e.Seq]
+		if stored == nil {
 			e.Facts = migratedFacts(e)
 		}
 	}

@@ -16,8 +16,8 @@ const (
 	MaxAllEvents = 30_000
 )
 
-// limitsPerNamespace reports whether each namespace has its own limit for events and for deleted definitions. Earlier versions
-// share one limit among all namespaces, so this version does the same while the cluster has such a node.
+// limitsPerNamespace reports whether each namespace has its own limit for events and for deleted definitions. Release 9afc05b
+// and earlier share one limit among all namespaces, so this version does the same while the cluster has such a node.
 func (v *View) limitsPerNamespace() bool { return v.nodes.Len() > 0 && v.Supports(LimitsPerNamespace) }
 
 func (v *View) eventLogOf(ns string) eventLog {

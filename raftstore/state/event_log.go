@@ -28,7 +28,11 @@ func (l eventLog) newest(n int) eventLog {
 	for ; l.count > max(n, 0); l.count-- {
 		if len(l.older) == 0 {
 			l.newer = l.newer[1:]
-		} else if l.skip++; l.skip == len(l.older[0]) {
+			continue
+		}
+
+		l.skip++
+		if l.skip == len(l.older[0]) {
 			l.older, l.skip = l.older[1:], 0
 		}
 	}

@@ -13,7 +13,8 @@ import (
 var (
 	storedNode = regexp.MustCompile(`^(?:a place on|its place is now on|it runs on|start on|all of the set is down:|it is \w+ on|` +
 		`(?:re)?assigned to|(?:adopted|cannot adopt) the instance running on|starting on|checking data position on|phase is \w+ on) node ([\w.-]*\w)`)
-	storedStart    = regexp.MustCompile(`^(?:start on|all of the set is down:|starting on|checking data position on) node .*?with epoch (\d+), revision ([\w.-]+)`)
+	storedStart = regexp.MustCompile(`^(?:start on|all of the set is down:|starting on|checking data position on) ` +
+		`node .*?with epoch (\d+), revision ([\w.-]+)`)
 	storedPhase    = regexp.MustCompile(`^(?:it is|phase is) (\w+) on node [\w.-]+(?:: (\w+))?`)
 	storedStop     = regexp.MustCompile(`^(?:it is asked to stop|stop requested) \((\w+)\)`)
 	storedRestarts = regexp.MustCompile(`^a process (?:died and was restarted in place \(|exited and was restarted in place \(restart count )(\d+)`)

@@ -17,6 +17,7 @@ func (t *tx) trimEvents(old, m *Member) {
 	if !failed || t.eventCount < MaxEvents/2 || !t.Supports(EventTrimming) {
 		return
 	}
+
 	object := "member/" + m.Name()
 	var reported []uint64
 	for e := range t.EventsOf(m.Namespace) {

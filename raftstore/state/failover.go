@@ -177,7 +177,8 @@ func (r *Replication) Replica(ordinal int) (Replica, bool) {
 // Streams reports whether m was last reported as streaming from the present primary.
 func (r *Replication) Streams(m *Member) bool {
 	report := m.Report()
-	return report.Done == r.order(spec.CommandFollow) && report.Status.Streaming && report.Status.Findings.Role != spec.RolePrimary
+	following := report.Done == r.order(spec.CommandFollow)
+	return following && report.Status.Streaming && report.Status.Findings.Role != spec.RolePrimary
 }
 
 // Reached reports whether a replica with this status has every commit from before the mark.
@@ -238,9 +239,10 @@ func (v *View) RoleOf(s *Set, ordinal int) (role VolumeRole) {
 	if len(volumes) < len(s.Spec.Volumes) {
 		return VolumeRole{}
 	}
+
 	for _, vol := range volumes {
 		switch {
-		case vol.Role.Term == 0 && vol.Added:
+		case vol.Role.Term == 0 && vol.Added: // a volume that was added later has no role yet
 		case vol.Role.Term == 0 || (role.Term != 0 && role != vol.Role):
 			return VolumeRole{}
 		default:
@@ -266,7 +268,10 @@ func (v *View) IsReplica(s *Set, ordinal int) bool {
 // IsPrimary reports whether m's present epoch is the primary of its set.
 func (s *Set) IsPrimary(m *Member) bool {
 	r := ReplicationOf(s)
-	return r != nil && r.Primary != nil && r.Last == m.Ordinal && m.Promoted && !m.ended()
+	if r == nil || r.Primary == nil {
+		return false
+	}
+	return r.Last == m.Ordinal && m.Promoted && !m.ended()
 }
 
 // PrimaryOf returns the primary of a set, or nil if it has none or the primary's epoch has ended.
@@ -310,7 +315,8 @@ type Duty struct {
 	Survey bool
 	// Protected means that the log is not waiting for a replica to catch up.
 	Protected bool
-	// OmitFindings means that a node of release c4f07b1 or earlier keeps Findings, Received and Progress out of the log. The agent sets it.
+	// OmitFindings means that a node of release c4f07b1 or earlier keeps Findings, Received and Progress out of the log.
+	// The agent sets it.
 	OmitFindings bool
 }
 
@@ -320,10 +326,12 @@ func (v *View) DutyOf(s *Set, m *Member) Duty {
 	if r == nil {
 		return Duty{}
 	}
+
 	d := Duty{Term: r.Term, Protected: r.Protection == Protected}
 	if r.Primary != nil {
 		d.PrimaryIP, d.PrimaryPort = r.Primary.IP, r.Primary.Port
 	}
+
 	switch {
 	case s.IsPrimary(m):
 		d.Standing, d.Order = IsPrimary, r.order(spec.CommandPromote)
@@ -344,7 +352,8 @@ func (v *View) DutyOf(s *Set, m *Member) Duty {
 	case r.Primary != nil && r.Primary.Serving && m.Ordinal != r.Last:
 		d.Standing = MustRejoin
 	default:
-		d.Standing, d.Survey = AwaitsPrimary, r.Primary == nil && v.HasData(s, m.Ordinal)
+		d.Standing = AwaitsPrimary
+		d.Survey = r.Primary == nil && v.HasData(s, m.Ordinal)
 	}
 	return d
 }

@@ -72,7 +72,12 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	}
 	x := assessor{Circumstances: c, view: v, set: s, replication: ReplicationOf(s), primary: v.PrimaryOf(s)}
 
-	a := Assessment{Primary: x.primary, WhyUnprotected: x.whyUnprotected(), WhyNoElection: v.WhyNoFailover(s, c.Unconfirmed), Writes: x.writes()}
+	a := Assessment{
+		Primary:        x.primary,
+		WhyUnprotected: x.whyUnprotected(),
+		WhyNoElection:  v.WhyNoFailover(s, c.Unconfirmed),
+		Writes:         x.writes(),
+	}
 	a.Streaming, a.Lagging = x.streamingReplicas()
 	a.Doublings = min(len(x.replication.RecentFailovers(c.Now)), maxDoublings)
 	a.After = s.Spec.Failover.Wait() << a.Doublings

@@ -70,7 +70,11 @@ func (x assessor) writes() Writability {
 		predicate := cmp.Or(blockedPredicates[found.Blocked], "cannot commit ("+found.Blocked+")")
 		return Writability{WritesNo, found.Blocked, subject + " " + predicate, p.ObstacleSince}
 	case alone && m.Ready() && report.HasStatus && !report.Status.Unobserved():
-		return Writability{WritesNo, CauseReplicas, "commits on " + subject + " are waiting for a replica, but no replica is streaming from it", p.AloneSince}
+		return Writability{
+			WritesNo, CauseReplicas,
+			"commits on " + subject + " are waiting for a replica, but no replica is streaming from it",
+			p.AloneSince,
+		}
 	case found.Refusing != "": // sessions that are already open may still commit
 		return Writability{WritesUnknown, found.Refusing, subject + " refuses new sessions (" + found.Refusing + ")", p.ObstacleSince}
 	case !m.Ready():
@@ -89,7 +93,9 @@ func (x assessor) writesOfSilentPrimary() Writability {
 	}
 
 	replicas := x.view.replicasOf(x.set)
-	mayAcknowledge := slices.ContainsFunc(replicas, func(m *Member) bool { return x.replication.Streams(m) || m.Report().Status.Unobserved() })
+	mayAcknowledge := slices.ContainsFunc(replicas, func(m *Member) bool {
+		return x.replication.Streams(m) || m.Report().Status.Unobserved()
+	})
 	if x.replication.Protection != Async && !mayAcknowledge {
 		w.Accepted, w.Message = WritesNo, w.Message+", and no replica is streaming from it"
 	}
@@ -127,8 +133,8 @@ func (x assessor) downSince() time.Time {
 // promotionGrace is how long the promote command may fail before the primary counts as down.
 const promotionGrace = 5 * time.Second
 
-// promotionFails tells a promotion that goes wrong from one that is merely slow. Until the command has ended, the member's
-// status is still that of a replica.
+// promotionFails distinguishes a failing promotion from one that is merely slow. Until the command has exited, the
+// member's status is still that of a replica.
 func (x assessor) promotionFails() bool {
 	m := x.primary
 	status := m.Report().Status

@@ -46,9 +46,13 @@ func (r replicated) member(ordinal int) *Member {
 func (r replicated) name(ordinal int) string { return spec.MemberName(r.set.Meta.Name, ordinal) }
 
 // enter begins a new round, which needs a new mark.
-func (r replicated) enter(p Protection) { r.Protection, r.Round, r.Mark = p, r.Round+1, nil }
+func (r replicated) enter(p Protection) {
+	r.Protection = p
+	r.Round++
+	r.Mark = nil
+}
 
-// unprotect is for every change after which a copy of an acknowledged commit may be gone.
+// unprotect must follow every change that may have removed a copy of an acknowledged commit.
 func (r replicated) unprotect() {
 	if r.Protection != Async {
 		r.enter(CatchingUp)
@@ -59,9 +63,13 @@ func (r replicated) unlist(ordinal int) {
 	r.Replicas = xslices.Filter(r.Replicas, func(x Replica) bool { return x.Ordinal != ordinal })
 }
 
+// beginElection ends the present term, and leaves the set without a primary.
 func (r replicated) beginElection(cause ElectionCause) {
 	r.tx.Cluster.Epoch++
-	r.Term, r.Primary, r.Cause, r.Since = r.tx.Cluster.Epoch, nil, cause, r.tx.now
+	r.Term = r.tx.Cluster.Epoch
+	r.Primary = nil
+	r.Cause = cause
+	r.Since = r.tx.now
 }
 
 // makeLast records an ordinal as the last primary, in the set and in the roles of the directories.
@@ -152,19 +160,26 @@ func (c *Promote) apply(t *tx) *spec.Error {
 	if err != nil {
 		return err
 	}
+
 	old := r.member(c.Ordinal)
-	if r.Primary != nil || old == nil || old.Epoch != c.IfEpoch || old.Desired != DesiredRun {
+	stillRuns := old != nil && old.Epoch == c.IfEpoch && old.Desired == DesiredRun
+	if r.Primary != nil || !stillRuns {
 		return stale("member %s can no longer be promoted in term %d", r.name(c.Ordinal), c.IfTerm)
 	}
+
+	// Only the last primary and the winners of the election are known to have every acknowledged commit.
 	returns := t.LastMayReturn(r.set, old)
-	if winners, _ := t.Winners(r.set); !returns && !slices.Contains(winners, old) {
+	winners, _ := t.Winners(r.set)
+	if !returns && !slices.Contains(winners, old) {
 		return refuse("MayLackCommits", "cannot promote member %s: it may lack acknowledged commits", old.Name())
 	}
 	revision := t.Revision(c.Namespace, c.Set, old.Revision)
 	if revision == nil || revision.Template.Replication() == nil {
 		return stale("the revision of member %s has no replication commands", old.Name())
 	}
-	if !returns && (r.Cause == PrimaryFailed || r.Cause == PrimaryEnded) {
+
+	automaticFailover := !returns && (r.Cause == PrimaryFailed || r.Cause == PrimaryEnded)
+	if automaticFailover {
 		r.Failovers = append(r.RecentFailovers(t.now), t.now)
 	}
 
@@ -179,14 +194,19 @@ func (c *Promote) apply(t *tx) *spec.Error {
 	if !staysProtected {
 		r.unprotect()
 	}
+
 	r.makeLast(c.Ordinal)
 	r.Primary = &primary
-	r.Since, r.Initialize, r.Request = t.now, false, nil
+	r.Since = t.now
+	r.Initialize = false
+	r.Request = nil
 	r.save()
+
 	m := *old
 	m.Promoted = true
 	t.saveMember(&m)
-	t.event(c.Namespace, "statefulset/"+c.Set, "Promoted", "member %s on node %s is the primary in term %d", m.Name(), m.Node, r.Term).Facts.Node = m.Node
+	t.event(c.Namespace, "statefulset/"+c.Set, "Promoted",
+		"member %s on node %s is the primary in term %d", m.Name(), m.Node, r.Term).Facts.Node = m.Node
 	return nil
 }
 
@@ -213,10 +233,15 @@ func (c *ChooseOrigin) apply(t *tx) *spec.Error {
 	if c.Forced {
 		return r.force(c.Ordinal)
 	}
-	if origin, why, _ := t.Origin(r.set); !t.NeedsOrigin(r.set) || why != "" || origin != c.Ordinal {
+
+	origin, why, _ := t.Origin(r.set)
+	isOrigin := t.NeedsOrigin(r.set) && why == "" && origin == c.Ordinal
+	if !isOrigin {
 		return stale("member %s is not known to have the newest data", r.name(c.Ordinal))
 	}
-	foreign := t.RoleOf(r.set, c.Ordinal).Term == 0 // so no other directory shares its history
+
+	// A directory without a term has never replicated in this set, so no other directory shares its history.
+	foreign := t.RoleOf(r.set, c.Ordinal).Term == 0
 	r.continueFrom(c.Ordinal, func(o int) bool { return !foreign && t.RoleOf(r.set, o).Term != 0 })
 	r.listStragglers()
 	if foreign || r.set.Spec.Failover.AllowsAsync(r.set.Replicas()) {
@@ -224,6 +249,7 @@ func (c *ChooseOrigin) apply(t *tx) *spec.Error {
 	} else {
 		r.enter(CatchingUp)
 	}
+
 	r.save()
 	t.event(c.Namespace, "statefulset/"+c.Set, "OriginChosen", "member %s will be the first primary", r.name(c.Ordinal))
 	return nil
@@ -234,7 +260,13 @@ func (c *ChooseOrigin) apply(t *tx) *spec.Error {
 func (r replicated) listStragglers() {
 	r.Replicas = nil
 	for _, m := range r.tx.SetMembers(r.set.Meta.Namespace, r.set.Meta.Name) {
-		if m.Ordinal != r.Last && !m.ended() && ((m.Seen.Epoch != m.Epoch && r.tx.HasData(r.set, m.Ordinal)) || !m.Seen.StartedAt.IsZero()) {
+		if m.Ordinal == r.Last || m.ended() {
+			continue
+		}
+
+		mayHaveStarted := m.Seen.Epoch != m.Epoch && r.tx.HasData(r.set, m.Ordinal) // its node has not reported this epoch yet
+		hasStarted := !m.Seen.StartedAt.IsZero()
+		if mayHaveStarted || hasStarted {
 			r.Replicas = append(r.Replicas, Replica{Ordinal: m.Ordinal, Epoch: m.Epoch, Since: r.tx.now})
 		}
 	}
@@ -247,32 +279,40 @@ func (r replicated) continueFrom(ordinal int, related func(int) bool) (diverged 
 	for _, o := range diverged {
 		r.tx.setRole(r.set, o, VolumeRole{Diverged: true})
 	}
+
 	r.beginElection(PrimaryEnded)
 	r.makeLast(ordinal)
 	r.forgetFloor()
-	r.Initialize, r.Request = !r.tx.HasData(r.set, ordinal), nil
+	r.Initialize = !r.tx.HasData(r.set, ordinal)
+	r.Request = nil
 	return diverged
 }
 
 // force carries out a forced failover. Only the replicas that are known not to be ahead of the member remain replicas.
 func (r replicated) force(ordinal int) *spec.Error {
 	t, asked := r.tx, r.Request
-	if asked == nil || !asked.AcceptDataLoss || !asked.Names(ordinal) || !t.HasData(r.set, ordinal) {
+	requested := asked != nil && asked.AcceptDataLoss && asked.Names(ordinal)
+	if !requested || !t.HasData(r.set, ordinal) {
 		return stale("no forced failover to member %s is requested", r.name(ordinal))
 	}
+
 	own, known := t.DetachedAt(r.set, ordinal)
 	diverged := r.continueFrom(ordinal, func(o int) bool {
 		position, ok := t.DetachedAt(r.set, o)
 		return known && ok && position <= own && r.Mark != nil
 	})
-	for _, old := range slices.Collect(t.Volumes(r.set.Meta.Namespace)) { // node unforget can return these to their members
+
+	// Abandoned directories are marked too, because UnforgetNode can return them to their members.
+	for _, old := range slices.Collect(t.Volumes(r.set.Meta.Namespace)) {
 		if old.Set == r.set.Meta.Name && old.Phase == spec.VolumeAbandoned && old.Role.Term != 0 {
 			v := *old
 			v.Role = VolumeRole{Diverged: true}
 			t.saveVolume(&v)
 		}
 	}
-	if !slices.ContainsFunc(r.Replicas, func(x Replica) bool { return t.IsReplica(r.set, x.Ordinal) }) {
+
+	hasReplica := slices.ContainsFunc(r.Replicas, func(x Replica) bool { return t.IsReplica(r.set, x.Ordinal) })
+	if !hasReplica {
 		r.listStragglers()
 		if r.set.Spec.Failover.AllowsAsync(r.set.Replicas()) {
 			r.enter(Async)
@@ -280,11 +320,14 @@ func (r replicated) force(ordinal int) *spec.Error {
 	}
 	r.unprotect()
 	r.save()
+
 	kept := "none"
 	if len(diverged) > 0 {
 		kept = t.listMembers(r.set, diverged)
 	}
 	t.warn(r.set.Meta.Namespace, "statefulset/"+r.set.Meta.Name, "FailoverForced",
-		"forced failover to member %s, which may lack acknowledged commits. Members that keep their data and stay down until they are rebuilt: %s", r.name(ordinal), kept)
+		"forced failover to member %s, which may lack acknowledged commits. "+
+			"Members that keep their data and stay down until they are rebuilt: %s",
+		r.name(ordinal), kept)
 	return nil
 }

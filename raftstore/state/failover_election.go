@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// The functions of this file decide who may become primary. Apply and the planner both use them.
+// The functions of this file decide which member may become primary. Apply and the planner both use them.
 
 // detachedStatus returns the status that a listed replica has reported in the present election, or zero.
 func (v *View) detachedStatus(s *Set, ordinal int) DatabaseStatus {
@@ -19,9 +19,13 @@ func (v *View) detachedStatus(s *Set, ordinal int) DatabaseStatus {
 		return DatabaseStatus{}
 	}
 
+	// Until a replica has detached in this term, it can still acknowledge commits of the old primary, so its position is
+	// not final. A position from another history cannot be compared with those of the other replicas.
 	report := m.Report()
-	sharesHistory := (r.Mark == nil || report.Status.History == r.Mark.History) && report.Status.Findings.Role != spec.RolePrimary
-	if report.Done != r.order(spec.CommandDetach) || !sharesHistory {
+	detached := report.Done == r.order(spec.CommandDetach)
+	inMarkedHistory := r.Mark == nil || report.Status.History == r.Mark.History
+	actsAsPrimary := report.Status.Findings.Role == spec.RolePrimary
+	if !detached || !inMarkedHistory || actsAsPrimary {
 		return DatabaseStatus{}
 	}
 	return report.Status
@@ -40,11 +44,13 @@ func (v *View) Candidates(s *Set) (candidates []*Member, why string) {
 		return nil, why
 	}
 
+	// A commit waits for only one replica, and the log does not record which. So every listed replica must report.
 	best := int64(-1)
 	for _, x := range ReplicationOf(s).Replicas {
 		position, known := v.detachedStatus(s, x.Ordinal).Stored()
 		if !known {
-			return nil, "replica " + spec.MemberName(s.Meta.Name, x.Ordinal) + " has not reported its position, and may have commits that the others lack"
+			return nil, "replica " + spec.MemberName(s.Meta.Name, x.Ordinal) +
+				" has not reported its position, and may have commits that the others lack"
 		}
 		if position > best {
 			best, candidates = position, nil
@@ -60,6 +66,8 @@ func (v *View) Candidates(s *Set) (candidates []*Member, why string) {
 func (v *View) Winners(s *Set) (winners []*Member, why string) {
 	r := ReplicationOf(s)
 	candidates, why := v.Candidates(s)
+
+	// A candidate wins once it has applied and saved its log, unless it is below a position that was acknowledged.
 	for _, m := range candidates {
 		switch status := m.Report().Status; {
 		case !status.HasPosition || status.Findings.Unsaved:
@@ -74,7 +82,11 @@ func (v *View) Winners(s *Set) (winners []*Member, why string) {
 		return nil, why
 	}
 
-	if last := v.Member(s.Meta.Namespace, s.Meta.Name, r.Last); last != nil && last.Promoted && !last.ended() && last.Fenced() {
+	// In a set with fencing, the old primary must have stopped first. It has stopped once its node is Lost or forgotten,
+	// because a fenced member does not outlive its node's lease.
+	last := v.Member(s.Meta.Namespace, s.Meta.Name, r.Last)
+	stillPromoted := last != nil && last.Promoted && !last.ended()
+	if stillPromoted && last.Fenced() {
 		if n := v.Node(last.Node); n != nil && n.State != spec.NodeLost {
 			return nil, fmt.Sprintf("the set has onNodeLoss: Fence, and the last primary %s may still be running", last.Name())
 		}
@@ -85,6 +97,7 @@ func (v *View) Winners(s *Set) (winners []*Member, why string) {
 // WhyReplicasBehind is the clause for an election in which no replica has reached the floor.
 const WhyReplicasBehind = "every replica is behind a position that one of them had already reached"
 
+// whyUnprotected returns a clause that says why an acknowledged commit may be on no replica, or "".
 func (v *View) whyUnprotected(s *Set) string {
 	switch r := ReplicationOf(s); {
 	case len(r.Replicas) == 0:
@@ -103,11 +116,13 @@ func (v *View) WhyNoFailover(s *Set, unconfirmed func(*Member) bool) string {
 	if why := v.whyUnprotected(s); why != "" {
 		return why
 	}
+
 	for _, x := range ReplicationOf(s).Replicas {
 		name, m := spec.MemberName(s.Meta.Name, x.Ordinal), v.Member(s.Meta.Namespace, s.Meta.Name, x.Ordinal)
 		if m == nil || !v.IsReplica(s, x.Ordinal) {
 			return "replica " + name + " has lost its data or must rejoin, and has not been removed from the list of replicas yet"
 		}
+
 		if n := v.Node(m.Node); n == nil || n.State != spec.NodeReady || unconfirmed(m) {
 			return fmt.Sprintf("the status of replica %s on node %s is unknown, and an election needs every replica", name, m.Node)
 		}
@@ -161,7 +176,10 @@ func (v *View) LastMayReturn(s *Set, m *Member) bool {
 // after a recovery or the restore of a snapshot.
 func (v *View) NeedsOrigin(s *Set) bool {
 	r := ReplicationOf(s)
-	return r.Primary == nil && !v.LastHasData(s) && !slices.ContainsFunc(r.Replicas, func(x Replica) bool { return v.IsReplica(s, x.Ordinal) })
+	if r.Primary != nil || v.LastHasData(s) {
+		return false
+	}
+	return !slices.ContainsFunc(r.Replicas, func(x Replica) bool { return v.IsReplica(s, x.Ordinal) })
 }
 
 // ordinalsWithData returns the ordinals that have a directory, whether or not they have a member.
@@ -178,39 +196,53 @@ func (v *View) ordinalsWithData(s *Set) (out []int) {
 // clause that says why. pending means that this may change without an operator.
 func (v *View) Origin(s *Set) (ordinal int, why string, pending bool) {
 	ns, set := s.Meta.Namespace, s.Meta.Name
+
+	// A directory that was found may hold newer data than any that the log knows.
 	for o := s.Start(); s.Wants(o); o++ {
 		if found := v.FoundFor(s, o); len(found) > 0 {
 			return 0, "a directory with data of " + spec.MemberName(set, o) + " was found, and has been neither adopted nor abandoned", true
 		}
 	}
+
 	withData := v.ordinalsWithData(s)
 	if len(withData) == 0 {
 		return s.Start(), "", false
 	}
+
+	// The members' claim files may record later roles than the log does, so each member must report its claim first.
 	for _, o := range withData {
 		m := v.Member(ns, set, o)
-		if (m != nil || s.Wants(o)) && !v.RoleOf(s, o).Diverged && (m == nil || !m.Report().Surveyed) {
+		willReport := m != nil || s.Wants(o)
+		hasReported := m != nil && m.Report().Surveyed
+		if willReport && !hasReported && !v.RoleOf(s, o).Diverged {
 			return 0, spec.MemberName(set, o) + " has not reported its last role yet", true
 		}
 	}
+
 	newest := v.newestOf(s, withData)
 	role, lastTerm := v.RoleOf(s, newest), ReplicationOf(s).LastTerm
-	only := len(withData) == 1 && lastTerm == 0
+	onlyDataEver := len(withData) == 1 && lastTerm == 0
 	for vol := range v.SetVolumes(ns, set) { // an abandoned one may have been the primary's
-		only = only && vol.Role.Term == 0
+		onlyDataEver = onlyDataEver && vol.Role.Term == 0
 	}
 	unseen := xslices.Filter(withData, func(o int) bool { return v.usedUnseen(s, o) })
-	switch alone := s.Replicas() == 1 && v.SetSize(ns, set) <= 1 && slices.Contains(withData, s.Start()); {
-	case alone && v.RoleOf(s, s.Start()).Term == 0 && !role.Primary: // an existing or adopted database
+	singleMember := s.Replicas() == 1 && v.SetSize(ns, set) <= 1 && slices.Contains(withData, s.Start())
+	wasLastPrimary := role.Primary && role.Term >= lastTerm
+
+	switch {
+	case singleMember && v.RoleOf(s, s.Start()).Term == 0 && !role.Primary: // an existing or adopted database
 		return s.Start(), "", false
-	case role.Term == 0 && !only:
+	case role.Term == 0 && !onlyDataEver:
 		return 0, "none of the members with data (" + v.listMembers(s, withData) + ") is known to have been the primary", false
-	case role.Term != 0 && (!role.Primary || role.Term < lastTerm):
-		return 0, "the last primary's directory is missing, and the remaining ones may lack commits. If that directory still exists, bring it back", false
+	case role.Term != 0 && !wasLastPrimary:
+		return 0, "the last primary's directory is missing, and the remaining ones may lack commits. " +
+			"If that directory still exists, bring it back", false
 	case len(unseen) > 0:
-		return 0, "retained volumes (" + v.listMembers(s, unseen) + ") were used in the lost part of the Raft log, and may have the newest data. " + IncludeAdvice(s, unseen...), false
+		return 0, "retained volumes (" + v.listMembers(s, unseen) + ") were used in the lost part of the Raft log, " +
+			"and may have the newest data. " + IncludeAdvice(s, unseen...), false
 	case !s.Wants(newest):
-		return 0, "the newest data is in the retained volumes of " + spec.MemberName(set, newest) + ", which the set does not include at its current size. " + IncludeAdvice(s, newest), false
+		return 0, "the newest data is in the retained volumes of " + spec.MemberName(set, newest) +
+			", which the set does not include at its current size. " + IncludeAdvice(s, newest), false
 	}
 	return newest, "", false
 }

@@ -74,7 +74,8 @@ func (r replicated) followFindings(m *Member, before DatabaseStatus) {
 	found := status.Findings
 
 	if found.Weakened != "" && found.Weakened != before.Findings.Weakened {
-		r.tx.warn(m.Namespace, object, "SettingWeakened", "member %s had an unsafe value for %s, which failover depends on", m.Name(), found.Weakened)
+		r.tx.warn(m.Namespace, object, "SettingWeakened",
+			"member %s had an unsafe value for %s, which failover depends on", m.Name(), found.Weakened)
 	}
 	if !m.Promoted && found.Fault() != "" && found.Fault() != before.Findings.Fault() {
 		r.tx.warn(m.Namespace, object, "ReplicaBroken", "member %s %s", m.Name(), found.Predicate())

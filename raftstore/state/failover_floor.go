@@ -22,7 +22,11 @@ func (r replicated) keepsFloor() bool {
 	return r.tx.SetSize(r.set.Meta.Namespace, r.set.Meta.Name) > 1 && r.tx.observesDatabases()
 }
 
-func (r replicated) forgetFloor() { r.Floor, r.Unsaved, r.Behind = nil, false, false }
+func (r replicated) forgetFloor() {
+	r.Floor = nil
+	r.Unsaved = false
+	r.Behind = false
+}
 
 // raiseFloor takes the position of a listed replica into account.
 func (r replicated) raiseFloor(m *Member) {
@@ -76,9 +80,9 @@ func (r replicated) wentBackward(report ReplicationReport) bool {
 		return false
 	}
 
-	// The commands of a volatile database may count from zero after a restart, unless they report the newer keys.
-	continues := !r.tx.IsVolatile(r.set) || report.Status.Findings.Role != ""
-	return r.Unsaved || (continues && r.Floor.Above(report.Status))
+	// A volatile database may count positions from zero after a restart, unless its status command also reports its role.
+	positionsContinue := !r.tx.IsVolatile(r.set) || report.Status.Findings.Role != ""
+	return r.Unsaved || (positionsContinue && r.Floor.Above(report.Status))
 }
 
 // deposeForLostData ends the term in the entry of the report, so that the replicas detach before they copy the primary.
@@ -91,7 +95,8 @@ func (r replicated) deposeForLostData(m *Member) {
 	r.Behind = true
 	r.beginElection(PrimaryEnded)
 	r.tx.warn(r.set.Meta.Namespace, "statefulset/"+r.set.Meta.Name, "PrimaryBehind",
-		"primary %s has restarted without some acknowledged commits, so it cannot keep its role. Electing a new primary in term %d", r.name(r.Last), r.Term)
+		"primary %s has restarted without some acknowledged commits, so it cannot keep its role. Electing a new primary in term %d",
+		r.name(r.Last), r.Term)
 }
 
 // followPrimaryData records the status of a primary that has passed the check of wentBackward.

@@ -25,21 +25,26 @@ func (c *SetReplication) apply(t *tx) *spec.Error {
 	if err != nil {
 		return err
 	}
+
 	object := "statefulset/" + c.Set
+	mayTurnAsync := !r.Detaches() && r.Protection != Async
+	mayTurnSync := r.Primary != nil && r.Protection == Async && len(r.Replicas) > 0
 	switch {
 	case c.Unlist != nil && t.MayUnlist(r.set, *c.Unlist):
 		r.unlist(*c.Unlist)
 		r.unprotect()
 		t.event(c.Namespace, object, "ReplicaRemoved", "member %s is no longer a replica", r.name(*c.Unlist))
-	case c.Protection == Async && !r.Detaches() && r.Protection != Async && r.set.Spec.Failover.AllowsAsync(r.set.Replicas()):
+	case c.Protection == Async && mayTurnAsync && r.set.Spec.Failover.AllowsAsync(r.set.Replicas()):
 		r.enter(Async)
-		t.note(r.set.Replicas() > 1, c.Namespace, object, "Asynchronous", "no replica is streaming, so commits no longer wait for one. A failover is not possible")
-	case c.Protection == CatchingUp && r.Primary != nil && r.Protection == Async && len(r.Replicas) > 0:
+		t.note(r.set.Replicas() > 1, c.Namespace, object, "Asynchronous",
+			"no replica is streaming, so commits no longer wait for one. A failover is not possible")
+	case c.Protection == CatchingUp && mayTurnSync:
 		r.enter(CatchingUp)
 		t.event(c.Namespace, object, "Synchronous", "commits now wait for one replica")
 	default:
 		return stale("the replication of statefulset %s was modified concurrently", c.Set)
 	}
+
 	r.save()
 	return nil
 }
@@ -48,7 +53,15 @@ func (c *SetReplication) apply(t *tx) *spec.Error {
 func (v *View) MayUnlist(s *Set, ordinal int) bool {
 	x, listed := ReplicationOf(s).Replica(ordinal)
 	m := v.Member(s.Meta.Namespace, s.Meta.Name, ordinal)
-	return listed && (m == nil || m.ended() || (m.Epoch != x.Epoch && !v.IsReplica(s, ordinal)))
+	if !listed {
+		return false
+	}
+	if m == nil || m.ended() {
+		return true
+	}
+
+	// The listed epoch has ended, and the new one does not replicate until it has rejoined.
+	return m.Epoch != x.Epoch && !v.IsReplica(s, ordinal)
 }
 
 // followReplication draws the conclusions from a member's new report. They are part of the report's own entry, so no
@@ -59,7 +72,11 @@ func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 	if old == nil {
 		return
 	}
-	if claim, role := report.Claim, t.RoleOf(s, m.Ordinal); t.DutyOf(s, m).Survey && claim.Term > role.Term && claim.Term <= t.Cluster.Epoch {
+
+	// The member's claim files may record a role from a part of the log that was lost.
+	claim, role := report.Claim, t.RoleOf(s, m.Ordinal)
+	claimIsNewer := claim.Term > role.Term && claim.Term <= t.Cluster.Epoch
+	if t.DutyOf(s, m).Survey && claimIsNewer {
 		t.setRole(s, m.Ordinal, VolumeRole{Term: claim.Term, Primary: claim.Primary})
 	}
 	if report.Process == "" {
@@ -71,7 +88,7 @@ func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 	if !keepsFloor {
 		r.forgetFloor()
 	}
-	if r.set.Halted() == nil { // so that the same revision can be tried again
+	if r.set.Halted() == nil { // so that the same revision can be retried
 		r.Halt = nil
 	}
 
@@ -135,13 +152,14 @@ func (r replicated) followPrimary(m *Member, before DatabaseStatus) {
 	}
 }
 
-// promoteAgain repeats the order for a primary that somebody has turned into a replica.
+// promoteAgain repeats the order for a primary that a user has turned into a replica.
 func (r replicated) promoteAgain(m *Member, before DatabaseStatus) {
 	if before.Findings.Role == spec.RoleReplica || m.Report().Done != r.order(spec.CommandPromote) {
 		return
 	}
 	r.Round++
-	r.tx.warn(m.Namespace, "statefulset/"+m.Set, "PrimaryDemoted", "primary %s reports that it is a replica. Running its promote command again", m.Name())
+	r.tx.warn(m.Namespace, "statefulset/"+m.Set, "PrimaryDemoted",
+		"primary %s reports that it is a replica. Running its promote command again", m.Name())
 }
 
 func (r replicated) followPrimaryStatus(report ReplicationReport) {
@@ -152,11 +170,12 @@ func (r replicated) followPrimaryStatus(report ReplicationReport) {
 		p.AloneSince = r.tx.now
 	}
 
+	needsMark := r.Mark == nil && r.Protection == CatchingUp
 	switch {
 	case r.Mark != nil && status.History != r.Mark.History:
 		r.unprotect()
-	case status.Findings.Weakened != "": // later commits may not wait either, so this position is no mark
-	case r.Mark == nil && r.Protection == CatchingUp && report.Done == r.order(spec.CommandPromote) && status.HasPosition:
+	case status.Findings.Weakened != "": // later commits may not wait either, so this position cannot be the mark
+	case needsMark && report.Done == r.order(spec.CommandPromote) && status.HasPosition:
 		r.Mark = &CommitMark{Position: status.Position, History: status.History}
 	}
 }
@@ -250,22 +269,33 @@ func (t *tx) leaveReplication(s *Set, m *Member) {
 // checkFailoverChange refuses to add or remove failover while a set has several members. s must
 // not grow until its member runs with the new setting.
 func (t *tx) checkFailoverChange(old, s *Set) *spec.Error {
-	ns, name, has := s.Meta.Namespace, s.Meta.Name, s.Spec.Failover != nil
-	if has != (old.Spec.Failover != nil) && max(old.Replicas(), s.Replicas(), t.SetSize(ns, name)) > 1 {
-		return refuse("FixedField", "failover can be added to or removed from statefulset %s only while the set has one member. Scale it down to one member first, and keep replicas at 1 for this change", name)
+	ns := s.Meta.Namespace
+	name := s.Meta.Name
+	has := s.Spec.Failover != nil
+	togglesFailover := has != (old.Spec.Failover != nil)
+	if togglesFailover && max(old.Replicas(), s.Replicas(), t.SetSize(ns, name)) > 1 {
+		return refuse("FixedField",
+			"failover can be added to or removed from statefulset %s only while the set has one member. "+
+				"Scale it down to one member first, and keep replicas at 1 for this change", name)
 	}
+
 	keepsMembers := old.Spec.Failover == nil && s.Start() == old.Start() && s.Replicas() <= old.Replicas()
 	if !keepsMembers {
 		if err := t.checkRetainedRoles(s); err != nil {
 			return err
 		}
 	}
+
 	if s.Replicas() <= max(old.Replicas(), 1) || t.SetSize(ns, name) != 1 {
 		return nil
 	}
+
 	m := t.SetMembers(ns, name)[0]
 	if r := t.Revision(ns, name, m.Revision); r != nil && m.Epoch != 0 && has != (r.Template.Replication() != nil) {
-		return refuse("FixedField", "cannot scale up statefulset %s: member %s has not been restarted since failover was added or removed. Wait for the rollout first: supctl rollout status %s", name, m.Name(), spec.WithNamespace(name, ns))
+		return refuse("FixedField",
+			"cannot scale up statefulset %s: member %s has not been restarted since failover was added or removed. "+
+				"Wait for the rollout first: supctl rollout status %s",
+			name, m.Name(), spec.WithNamespace(name, ns))
 	}
 	return nil
 }

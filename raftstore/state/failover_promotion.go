@@ -9,7 +9,7 @@ import (
 // A promotion is tentative until the member has reported its success. The replicas stay detached until then, so the
 // member cannot acknowledge a commit, and the promotion can be taken back.
 
-// Predecessor is a primary that gave up its role on purpose, with the term that its directories still have.
+// Predecessor is a primary that was relieved of its role on purpose, with the term that its directories still have.
 type Predecessor struct {
 	Ordinal int    `json:"ordinal"`
 	Term    uint64 `json:"term"`
@@ -64,7 +64,9 @@ func (r replicated) confirmPromotion(m *Member) {
 	if r.Halt != nil && r.Halt.Removal == nil && m.Revision == r.Halt.Revision {
 		r.Halt = nil
 	}
-	r.Primary.Serving, r.Primary.Tentative, r.Primary.Predecessor = true, false, nil
+	r.Primary.Serving = true
+	r.Primary.Tentative = false
+	r.Primary.Predecessor = nil
 }
 
 // Fallback returns the former primary that could get its role back from a tentative one, or nil.

@@ -46,6 +46,7 @@ func (c *RequestPrimary) apply(t *tx) *spec.Error {
 	if err := t.checkRollout(s, c.Namespace, c.Set, 0); err != nil {
 		return err
 	}
+
 	verb, noun := "fail over", "failover"
 	if c.Switchover {
 		verb, noun = "switch over", "switchover"
@@ -53,8 +54,11 @@ func (c *RequestPrimary) apply(t *tx) *spec.Error {
 	if why := t.whyNotRequest(s, c); why != "" {
 		return refuse(spec.ReasonNoFailover, "cannot %s statefulset %s: %s", verb, c.Set, why)
 	}
-	r, request := t.editReplication(s), c.PrimaryRequest
-	request.At, r.Request = t.now, &request
+
+	r := t.editReplication(s)
+	request := c.PrimaryRequest
+	request.At = t.now
+	r.Request = &request
 	r.save()
 	t.event(c.Namespace, "statefulset/"+c.Set, "PrimaryRequested", "a user requested a %s", noun)
 	return nil
@@ -74,6 +78,9 @@ func (t *tx) whyNotRequest(s *Set, c *RequestPrimary) string {
 	case asked.Switchover && (primary == nil || !primary.Ready() || slices.Contains(c.Silent, primary.Name())):
 		return "it has no healthy primary" + explain
 	}
+
+	// A forced failover needs only a reachable member with data, and a primary that is down. Any other request needs
+	// an election that can finish.
 	if asked.To != nil {
 		name, to := spec.MemberName(c.Set, *asked.To), t.Member(c.Namespace, c.Set, *asked.To)
 		switch {
@@ -88,13 +95,15 @@ func (t *tx) whyNotRequest(s *Set, c *RequestPrimary) string {
 		case asked.AcceptDataLoss && primary != nil && primary.Ready() && t.Phase(primary) != spec.MemberLost:
 			return t.whyForceIsPremature(primary)
 		case asked.AcceptDataLoss && primary != nil && t.Phase(primary) == spec.MemberLost && t.hasStreamingReplica(s, c.Silent):
-			return "a replica is still streaming from its primary " + primary.Name() + ", so two members could accept writes. Power off node " + primary.Node + " first"
+			return "a replica is still streaming from its primary " + primary.Name() +
+				", so two members could accept writes. Power off node " + primary.Node + " first"
 		case asked.AcceptDataLoss:
 			return ""
 		case !t.IsReplica(s, to.Ordinal):
 			return "member " + name + " is not a replica" + explain
 		}
 	}
+
 	if why := t.WhyNoFailover(s, func(m *Member) bool { return slices.Contains(c.Silent, m.Name()) }); why != "" {
 		return why + explain
 	}
@@ -104,7 +113,8 @@ func (t *tx) whyNotRequest(s *Set, c *RequestPrimary) string {
 // whyForceIsPremature returns the refusal of a forced failover for a primary that was last reported as ready.
 func (t *tx) whyForceIsPremature(primary *Member) string {
 	if n := t.Node(primary.Node); n != nil && n.State == spec.NodeSuspect {
-		return "node " + n.Name + " is not responding, but its primary " + primary.Name() + " may still be running. Try again once the node is marked Lost"
+		return "node " + n.Name + " is not responding, but its primary " + primary.Name() + " may still be running. " +
+			"Try again once the node is marked Lost"
 	}
 	return "its primary " + primary.Name() + " is running, so there is no need to accept data loss. Use supctl switchover instead"
 }

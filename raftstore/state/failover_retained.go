@@ -66,9 +66,11 @@ func (t *tx) checkRetainedRoles(s *Set) *spec.Error {
 	case hadFailover:
 		return after.refuseWithoutFailover(s, newest, replicated)
 	}
-	return refuse("FixedField", "statefulset %s has no failover block, but the retained volumes of %s hold a replica's data, which is read-only and may be outdated. "+
-		"They are the only copy of any changes that the other members lack. "+
-		"Add failover while the set has one member, or release those volumes to start with empty ones: supctl volume release %s",
+	return refuse("FixedField",
+		"statefulset %s has no failover block, but the retained volumes of %s hold a replica's data, "+
+			"which is read-only and may be outdated. "+
+			"They are the only copy of any changes that the other members lack. "+
+			"Add failover while the set has one member, or release those volumes to start with empty ones: supctl volume release %s",
 		name, after.listMembers(s, replicas), spec.WithNamespace(after.listVolumes(s, replicas...), ns))
 }
 

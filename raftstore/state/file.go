@@ -49,7 +49,9 @@ func (v *View) WriteFile(w io.Writer, meta SnapshotMeta) error {
 }
 
 func (v *View) describedBy(meta SnapshotMeta) SnapshotMeta {
-	meta.ClusterID, meta.Incarnation, meta.Index = v.Cluster.ID, v.Cluster.Incarnation, v.Index
+	meta.ClusterID = v.Cluster.ID
+	meta.Incarnation = v.Cluster.Incarnation
+	meta.Index = v.Index
 	return meta
 }
 
@@ -100,10 +102,12 @@ func CheckFile(r io.Reader) (meta SnapshotMeta, counts map[string]int, err error
 	if err != nil {
 		return meta, nil, err
 	}
+
 	z, err := gzip.NewReader(bytes.NewReader(payload))
 	if err != nil {
 		return meta, nil, fmt.Errorf("%w: %w", ErrBadFile, err)
 	}
+
 	sum, counts := sha256.New(), New().Counts()
 	for dec := json.NewDecoder(io.TeeReader(io.LimitReader(z, maxUnpacked), sum)); ; {
 		var l line
@@ -136,6 +140,7 @@ func openFile(r io.Reader) ([]byte, fileHead, error) {
 	if err != nil {
 		return nil, meta, fmt.Errorf("cannot read snapshot: %w", err)
 	}
+
 	const tail = 1 + 2*sha256.Size + 1
 	if !bytes.HasPrefix(b, []byte(fileMagic)) {
 		if bytes.HasPrefix(b, []byte("supd-snapshot/")) {
@@ -146,11 +151,13 @@ func openFile(r io.Reader) ([]byte, fileHead, error) {
 	if len(b) < len(fileMagic)+tail {
 		return nil, meta, fmt.Errorf("%w: the file is truncated", ErrBadFile)
 	}
+
 	body, end := b[:len(b)-tail], b[len(b)-tail:]
 	sum := sha256.Sum256(body)
 	if string(end) != "\n"+hex.EncodeToString(sum[:])+"\n" {
 		return nil, meta, fmt.Errorf("%w: checksum mismatch", ErrBadFile)
 	}
+
 	head, payload, ok := bytes.Cut(body[len(fileMagic):], []byte("\n"))
 	if !ok {
 		return nil, meta, fmt.Errorf("%w: the header is missing", ErrBadFile)

@@ -34,8 +34,12 @@ func (v *View) WriteOutlinedFile(w io.Writer, meta SnapshotMeta) error {
 func (v *View) outline() *View {
 	o := New()
 	o.Index = v.Index
-	o.nodes, o.sets, o.volumes = emptied(v.nodes), emptied(v.sets), emptied(v.volumes)
-	o.services, o.programs, o.revisions = emptied(v.services), emptied(v.programs), emptied(v.revisions)
+	o.nodes = emptied(v.nodes)
+	o.sets = emptied(v.sets)
+	o.volumes = emptied(v.volumes)
+	o.services = emptied(v.services)
+	o.programs = emptied(v.programs)
+	o.revisions = emptied(v.revisions)
 	v.members.Root().Walk(func(_ []byte, m *Member) bool {
 		o.putMember(&Member{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal})
 		return false

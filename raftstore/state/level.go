@@ -270,6 +270,7 @@ func (v *View) Fit(c Command) (Command, *spec.Error) {
 	if e, ok := c.(*EvictNode); ok {
 		return v.fitEviction(e)
 	}
+
 	least, commands, fields := v.Level()
 	if commandNumber[Kind(c)] > least.Commands {
 		return nil, tooOld(commands, c, "")
@@ -277,12 +278,15 @@ func (v *View) Fit(c Command) (Command, *spec.Error) {
 	if fields == nil {
 		return c, nil
 	}
+
+	// These cases depend on a field's value, so addedFields cannot express them.
 	if r, ok := c.(*RegisterNode); ok && r.Node.Worker && v.Node(r.Node.Name) == nil && !v.Supports(Workers) {
 		return nil, tooOld(fields, c, "node.worker")
 	}
 	if a, ok := c.(*PutAccount); ok && a.Role == spec.RoleMetrics && !v.Supports(MetricsRole) {
 		return nil, tooOld(fields, c, "role=metrics") // an older node would refuse the entry, and lack the account
 	}
+
 	if p, ok := c.(*PutSet); ok && !v.Supports(ZeroMinReady) && p.Spec.MinReady != nil && *p.Spec.MinReady == 0 {
 		compatible := *p // an older node would drop the 0, and differ from the others after its upgrade
 		compatible.Spec.MinReady = nil
@@ -316,6 +320,7 @@ func fitFields(c Command, n *Node, added []addedField) (Command, *spec.Error) {
 	if err != nil {
 		return nil, spec.Errorf(spec.CodeInternal, "cannot inspect the fields of %s: %v", Kind(c), err)
 	}
+
 	changed := false
 	for _, f := range added {
 		kind, path, _ := strings.Cut(f.name, " ")
@@ -330,6 +335,7 @@ func fitFields(c Command, n *Node, added []addedField) (Command, *spec.Error) {
 	if !changed {
 		return c, nil
 	}
+
 	fitted := reflect.New(kinds[Kind(c)]).Interface().(Command)
 	if raw, err = json.Marshal(tree); err == nil {
 		err = json.Unmarshal(raw, fitted)
@@ -367,16 +373,19 @@ func tooOld(n *Node, c Command, field string) *spec.Error {
 	if field != "" {
 		what += "." + field
 	}
-	return refuse(spec.ReasonNodeTooOld, "node %s (supd %s) does not support %s, so this change would stop the node from applying the Raft log. Upgrade supd on that node first, "+
-		"or forget the node if it is permanently gone", n.Name, cmp.Or(n.Version, "version unknown"), what)
+	return refuse(spec.ReasonNodeTooOld,
+		"node %s (supd %s) does not support %s, so this change would stop the node from applying the Raft log. "+
+			"Upgrade supd on that node first, "+
+			"or forget the node if it is permanently gone", n.Name, cmp.Or(n.Version, "version unknown"), what)
 }
 
 // checkLevel refuses a node that does not know all commands in use. It could never follow the log, and would hold the
 // other nodes to its level.
 func (t *tx) checkLevel(n *Node) *spec.Error {
 	if have := n.Level.Commands; have > 0 && have < t.Cluster.Commands {
-		return refuse(spec.ReasonNodeTooOld, "node %s (supd %s) is too old for this cluster: it supports %d kinds of Raft log entries, but the cluster requires %d. "+
-			"Upgrade supd on that node. Its data directory can stay as it is", n.Name, n.Version, have, t.Cluster.Commands)
+		return refuse(spec.ReasonNodeTooOld,
+			"node %s (supd %s) is too old for this cluster: it supports %d kinds of Raft log entries, but the cluster requires %d. "+
+				"Upgrade supd on that node. Its data directory can stay as it is", n.Name, n.Version, have, t.Cluster.Commands)
 	}
 	return nil
 }

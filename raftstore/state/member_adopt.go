@@ -35,29 +35,57 @@ func (c *Cluster) LostEpoch(epoch uint64) bool {
 // safe because an epoch was issued only after all lower ones had ended: the process with the highest epoch is the
 // member, and has the newest directories. A process that is not adopted is stopped by its node.
 func (t *tx) adopt(node string, r RunningMember) {
-	s, old := t.Set(r.Namespace, r.Set), t.Member(r.Namespace, r.Set, r.Ordinal)
-	switch {
-	case !t.Cluster.LostEpoch(r.Epoch) || r.UID == "" || s == nil || s.Deleting || !s.Wants(r.Ordinal):
-		return
-	case old == nil || old.Epoch >= r.Epoch || old.Desired == DesiredGone || old.Left():
+	s := t.Set(r.Namespace, r.Set)
+	old := t.Member(r.Namespace, r.Set, r.Ordinal)
+	if !t.Cluster.LostEpoch(r.Epoch) || r.UID == "" {
 		return
 	}
+	inSet := s != nil && !s.Deleting && s.Wants(r.Ordinal)
+	if !inSet || old == nil {
+		return
+	}
+	beingRemoved := old.Desired == DesiredGone || old.Left()
+	if old.Epoch >= r.Epoch || beingRemoved {
+		return
+	}
+
 	if why := t.whyNotAdopt(s, node, r); why != "" {
-		t.warn(r.Namespace, "member/"+old.Name(), "NotAdopted", "cannot adopt the instance running on node %s with epoch %d from the lost part of the Raft log, so it will be stopped: %s",
+		t.warn(r.Namespace, "member/"+old.Name(), "NotAdopted",
+			"cannot adopt the instance running on node %s with epoch %d from the lost part of the Raft log, so it will be stopped: %s",
 			node, r.Epoch, why).Facts.Node = node
 		return
 	}
+
 	for _, f := range r.Volumes {
 		t.adoptVolume(s, node, f, r)
 	}
+
 	m := *old
-	m.Node, m.UID, m.IP, m.Ports, m.Revision, m.Epoch = node, r.UID, r.IP, r.Ports, r.Revision, r.Epoch
-	m.Desired, m.Why, m.Generation, m.Isolated = DesiredRun, "", t.Index, t.isolates(s)
-	m.Fence, m.Held, m.Fresh, m.Bootstrap, m.Joining = false, false, false, false, false
-	m.Seen, m.WasAvailable, m.Probes, m.Trying = Observation{}, false, 0, false
+	m.Node = node
+	m.UID = r.UID
+	m.IP = r.IP
+	m.Ports = r.Ports
+	m.Revision = r.Revision
+	m.Epoch = r.Epoch
+	m.Desired, m.Why = DesiredRun, ""
+	m.Generation = t.Index
+	m.Isolated = t.isolates(s)
+
+	// These fields describe the epoch that the log knew.
+	m.Fence = false
+	m.Held = false
+	m.Fresh = false
+	m.Bootstrap = false
+	m.Joining = false
+	m.Seen = Observation{}
+	m.WasAvailable = false
+	m.Probes = 0
+	m.Trying = false
+
 	t.keepIdentity(&m)
 	t.saveMember(&m)
-	t.event(r.Namespace, "member/"+m.Name(), "Adopted", "adopted the instance running on node %s with epoch %d from the lost part of the Raft log. It keeps running",
+	t.event(r.Namespace, "member/"+m.Name(), "Adopted",
+		"adopted the instance running on node %s with epoch %d from the lost part of the Raft log. It keeps running",
 		node, r.Epoch).Facts.Node = node
 }
 
@@ -66,23 +94,28 @@ func (t *tx) whyNotAdopt(s *Set, node string, r RunningMember) string {
 	if err := t.checkPorts(r.Namespace, r.Set, Slot{Ordinal: r.Ordinal, IP: r.IP, Ports: r.Ports}); err != nil {
 		return err.Message
 	}
+
 	for id := range t.Identities() {
-		if t.inPlan(r.IP) && id.IP == r.IP && (id.Namespace != r.Namespace || id.Set != r.Set || id.Ordinal != r.Ordinal) {
+		own := id.Namespace == r.Namespace && id.Set == r.Set && id.Ordinal == r.Ordinal
+		if t.inPlan(r.IP) && id.IP == r.IP && !own {
 			return "its address " + r.IP + " belongs to " + spec.MemberName(id.Set, id.Ordinal)
 		}
 	}
-	used := map[string]bool{}
+
 	for _, vol := range t.MemberVolumes(r.Namespace, r.Set, r.Ordinal) {
 		if vol.LastEpoch > r.Epoch {
 			return "a newer instance of the member was started on node " + vol.Node + ", with epoch " + strconv.FormatUint(vol.LastEpoch, 10)
 		}
 	}
+
+	used := map[string]bool{}
 	for _, f := range r.Volumes {
 		used[f.Template] = true
 		if vol := t.volumeOf(f.UID); vol != nil && (vol.Node != node || vol.Phase == spec.VolumeReleasing) {
 			return "its volume " + vol.Name() + " is " + vol.Phase + " on node " + vol.Node
 		}
 	}
+
 	for _, vs := range t.SlotVolumes(s, r.Ordinal) {
 		vol := t.Volume(r.Namespace, spec.VolumeName(vs.Name, r.Set, r.Ordinal))
 		if vol == nil || (!used[vs.Name] && vol.Node != node) {
@@ -101,10 +134,17 @@ func (t *tx) adoptVolume(s *Set, node string, f FoundVolume, r RunningMember) {
 	}
 	for _, vs := range s.Spec.Volumes {
 		if vs.Name == f.Template {
-			v.Size, v.Mode, v.Owner = vs.Size, vs.Mode, vs.Owner
+			v.Size = vs.Size
+			v.Mode = vs.Mode
+			v.Owner = vs.Owner
 		}
 	}
-	v.Node, v.Made, v.Path, v.LastEpoch, v.Generation = node, true, f.Path, r.Epoch, t.Index
+
+	v.Node = node
+	v.Made = true
+	v.Path = f.Path
+	v.LastEpoch = r.Epoch
+	v.Generation = t.Index
 	v.Reason, v.Message = "", ""
 	t.makeCurrent(&v, spec.VolumeBound, outdated)
 }

@@ -40,8 +40,8 @@ func (m *Member) Down() bool {
 // Ready reports whether the member was reported ready in its current epoch and has not been asked to stop. It ignores
 // the state of the node.
 func (m *Member) Ready() bool {
-	return m.Desired == DesiredRun && m.Seen.Epoch == m.Epoch && m.Epoch != 0 &&
-		m.Seen.Phase == spec.MemberRunning && m.Seen.Ready
+	reported := m.Epoch != 0 && m.Seen.Epoch == m.Epoch
+	return m.Desired == DesiredRun && reported && m.Seen.Phase == spec.MemberRunning && m.Seen.Ready
 }
 
 // Flapping reports whether the member is ready only between crashes, so that the set cannot rely on it.
@@ -85,7 +85,8 @@ func (v *View) Healthy(m *Member) (ok bool, reason, message string) {
 	case m.Trying && m.Seen.Reason == "":
 		return false, spec.ReasonProbesUntried, "the updated probes have not passed yet"
 	case !m.Seen.Steady:
-		return false, cmp.Or(m.Seen.Reason, spec.ReasonNotSteady), cmp.Or(m.Seen.Message, "the member has not been running long enough since its last start to count as healthy")
+		return false, cmp.Or(m.Seen.Reason, spec.ReasonNotSteady),
+			cmp.Or(m.Seen.Message, "the member has not been running long enough since its last start to count as healthy")
 	}
 	return true, "", ""
 }
@@ -151,17 +152,26 @@ func (s *Set) RestartDue(m *Member) bool { return m.RestartUpTo >= m.Epoch || s.
 // member whose program or secret is missing keeps running, because it might not start again.
 func (s *Set) RestartsForChange(m *Member) bool {
 	seen := &m.Seen
-	if !seen.ChangesSettled || seen.Epoch != m.Epoch || spec.ProgramMissing(seen.OutdatedFiles) || spec.AnySecretMissing(seen.StaleSecrets) {
+	if !seen.ChangesSettled || seen.Epoch != m.Epoch {
 		return false
 	}
-	return (len(seen.OutdatedFiles) > 0 && spec.RestartsOn(s.Meta.Annotations, spec.ChangedPrograms)) ||
-		(spec.AnySecretChanged(seen.StaleSecrets) && spec.RestartsOn(s.Meta.Annotations, spec.ChangedSecrets))
+	if spec.ProgramMissing(seen.OutdatedFiles) || spec.AnySecretMissing(seen.StaleSecrets) {
+		return false
+	}
+
+	forPrograms := len(seen.OutdatedFiles) > 0 && spec.RestartsOn(s.Meta.Annotations, spec.ChangedPrograms)
+	forSecrets := spec.AnySecretChanged(seen.StaleSecrets) && spec.RestartsOn(s.Meta.Annotations, spec.ChangedSecrets)
+	return forPrograms || forSecrets
 }
 
 // Follows reports whether the rollout still has to update m and can do so without a restart, because the revisions
 // differ only in probes and other settings that can be applied to a running member.
 func (s *Set) Follows(m *Member) bool {
-	return m.Epoch != 0 && !s.RestartDue(m) && s.Outdated(m) && !s.belowPartition(m.Ordinal) && spec.SameStart(m.Revision, s.Wanted(m.Ordinal))
+	if m.Epoch == 0 || s.RestartDue(m) {
+		return false
+	}
+	needsUpdate := s.Outdated(m) && !s.belowPartition(m.Ordinal)
+	return needsUpdate && spec.SameStart(m.Revision, s.Wanted(m.Ordinal))
 }
 
 // Outdated reports whether the member's revision is not the one its ordinal should have.

@@ -84,7 +84,8 @@ func (v *View) OwesLeave(s *Set, m *Member) bool {
 // stillJoins reports whether the member's last start had to run onJoin and never got as far as starting a process.
 func (t *tx) stillJoins(m *Member, revision string) bool {
 	r := t.Revision(m.Namespace, m.Set, revision)
-	return m.Joining && r != nil && r.Template.Hooked(spec.HookOnJoin) && (m.Seen.Epoch != m.Epoch || m.Seen.StartedAt.IsZero())
+	noProcessReported := m.Seen.Epoch != m.Epoch || m.Seen.StartedAt.IsZero()
+	return m.Joining && noProcessReported && r != nil && r.Template.Hooked(spec.HookOnJoin)
 }
 
 // AskHook asks a member's node to run onFormed, onLeave or afterLeave. For onLeave it is refused whenever the removal
@@ -116,6 +117,7 @@ func (c *AskHook) apply(t *tx) *spec.Error {
 	if err != nil {
 		return err
 	}
+
 	s := t.Set(c.Namespace, c.Set)
 	switch {
 	case s == nil || s.Deleting || s.Meta.Generation != c.IfSet:
@@ -129,6 +131,7 @@ func (c *AskHook) apply(t *tx) *spec.Error {
 	case old.Left():
 		return stale("member %s has already completed its onLeave hook", old.Name())
 	}
+
 	if _, ok := t.HookOf(old, c.Hook); !ok {
 		return stale("member %s has no %s hook", old.Name(), c.Hook)
 	}
@@ -136,13 +139,24 @@ func (c *AskHook) apply(t *tx) *spec.Error {
 	if err != nil {
 		return err
 	}
+
 	m := *old
 	m.Asked = &Asked{Hook: c.Hook, Run: t.Index, Epoch: m.Epoch, Leaver: leaver, Times: 1, Since: t.now, At: t.now}
-	if a := old.Asked; a != nil && a.Hook == c.Hook && (leaver == nil || (a.Leaver != nil && a.Leaver.Ordinal == leaver.Ordinal)) {
-		m.Asked.Times, m.Asked.Since, m.Asked.Message = a.Times+1, a.Since, a.Message
+	if a := old.Asked; a.isFor(c.Hook, leaver) {
+		m.Asked.Times = a.Times + 1
+		m.Asked.Since = a.Since
+		m.Asked.Message = a.Message
 	}
 	t.saveMember(&m)
 	return nil
+}
+
+// isFor reports whether a, which may be nil, asked for this hook. If leaver is not nil, a must also be about that member.
+func (a *Asked) isFor(hook string, leaver *Leaver) bool {
+	if a == nil || a.Hook != hook {
+		return false
+	}
+	return leaver == nil || (a.Leaver != nil && a.Leaver.Ordinal == leaver.Ordinal)
 }
 
 // checkAsk checks the conditions of each hook. For afterLeave it returns the member that left.
@@ -185,9 +199,14 @@ func (t *tx) recordHookResult(m *Member) {
 	if i < 0 {
 		return
 	}
+
 	next := *a
-	next.State, next.Message, next.At = m.Seen.Hooks[i].State, m.Seen.Hooks[i].Message, t.now
+	next.State = m.Seen.Hooks[i].State
+	next.Message = m.Seen.Hooks[i].Message
+	next.At = t.now
 	m.Asked = &next
+
+	// The success of afterLeave and onFormed is recorded in the set, which outlives this member.
 	s := t.Set(m.Namespace, m.Set)
 	if s == nil || next.State != spec.HookSucceeded {
 		return
@@ -244,8 +263,10 @@ func (t *tx) hookEvents(old, m *Member) {
 
 func (t *tx) hookEvent(m *Member, h spec.HookStatus) {
 	if h.State == spec.HookFailed {
-		t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonHookFailed, "%s hook of process %s (attempt %d) %s", h.Name, h.Process, h.Attempts, HookFailure(h.Name, h.Message))
+		t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonHookFailed,
+			"%s hook of process %s (attempt %d) %s", h.Name, h.Process, h.Attempts, HookFailure(h.Name, h.Message))
 		return
 	}
-	t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded", "%s hook of process %s succeeded (attempt %d)%s", h.Name, h.Process, h.Attempts, detail(h.Message))
+	t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded",
+		"%s hook of process %s succeeded (attempt %d)%s", h.Name, h.Process, h.Attempts, detail(h.Message))
 }

@@ -35,7 +35,7 @@ func (t *tx) freeIdentity(ns, set string, ordinal int) {
 		freed := *id
 		freed.Freed = t.now
 		put(t, &t.ids, ordinalKey(ns, set, ordinal), &freed)
-	default: // older nodes delete the record, so all must
+	default: // a node without this feature deletes the record, so all nodes must
 		del(t, &t.ids, ordinalKey(ns, set, ordinal))
 	}
 }

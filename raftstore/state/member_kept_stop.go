@@ -17,9 +17,12 @@ func (t *tx) keepStop(m *Member) {
 	if m.Stopped == nil || !defined.Wants(m.Ordinal) {
 		return
 	}
-	stops, kept := map[int]*Stop{}, *m.Stopped
+
+	kept := *m.Stopped
+	kept.Kept = true
+	stops := map[int]*Stop{}
 	maps.Copy(stops, s.MemberStops)
-	kept.Kept, stops[m.Ordinal] = true, &kept
+	stops[m.Ordinal] = &kept
 	s.MemberStops = stops
 	t.noteSet(&s)
 }

@@ -4,7 +4,8 @@ import "supd/supervisor/spec"
 
 // Large reports whether a set has or wants more than spec.MaxListed members.
 func (v *View) Large(s *Set) bool {
-	return (s.Spec.Replicas != nil && *s.Spec.Replicas > spec.MaxListed) || v.Member(s.Meta.Namespace, s.Meta.Name, s.Start()+spec.MaxListed) != nil
+	wantsMore := s.Spec.Replicas != nil && *s.Spec.Replicas > spec.MaxListed
+	return wantsMore || v.Member(s.Meta.Namespace, s.Meta.Name, s.Start()+spec.MaxListed) != nil
 }
 
 // WantedPeers returns the names for spec.PeersVariable in a set for which ListsPeers is false. It is nil if the set has

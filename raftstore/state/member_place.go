@@ -43,6 +43,7 @@ func (c *Reserve) apply(t *tx) *spec.Error {
 	if !s.isAsPlanned(c.IfSetUID, c.IfGeneration) || s.Deleting {
 		return stale("statefulset %s was modified concurrently", c.Set)
 	}
+
 	t.forgetFreed()
 	for _, slot := range c.Slots {
 		if id := t.restingAddress(c, slot); id != nil {
@@ -95,6 +96,7 @@ func (t *tx) reserveSlot(s *Set, slot Slot) *spec.Error {
 	if err := t.checkSlot(s, slot); err != nil {
 		return err
 	}
+
 	m := &Member{
 		Namespace: ns, Set: set, Ordinal: slot.Ordinal, UID: slot.UID, Node: slot.Node, IP: slot.IP,
 		Ports: slot.Ports, Revision: s.Wanted(slot.Ordinal), Desired: DesiredReserved, VolumesState: "new",
@@ -109,6 +111,7 @@ func (t *tx) reserveSlot(s *Set, slot Slot) *spec.Error {
 			m.VolumesState = "returned"
 		}
 	}
+
 	m.Stopped = t.takeKeptStop(ns, set, slot.Ordinal)
 	t.keepIdentity(m)
 	t.saveMember(m)
@@ -129,6 +132,8 @@ func (v *View) Misplaced(s *Set, m *Member) string {
 	if !s.Spec.Placement.AffinityAllows(n.Labels) {
 		return fmt.Sprintf("the labels of node %s do not match the set's nodeAffinity", n.Name)
 	}
+
+	// If a node has too many members, those with the lowest ordinals may stay.
 	most, before := s.Spec.Placement.MaxPerNode, 0
 	if most == 0 {
 		return ""
@@ -196,6 +201,7 @@ func (t *tx) checkSlot(s *Set, slot Slot) *spec.Error {
 	if slot.UID == "" || slot.IP == "" {
 		return refuse("Invalid", "a reservation requires a UID and an address")
 	}
+
 	ns, set := s.Meta.Namespace, s.Meta.Name
 	if id := t.Identity(ns, set, slot.Ordinal); id != nil {
 		sameMode := t.Cluster.Pool.Contains(id.IP) == t.Cluster.Pool.Contains(slot.IP)
@@ -205,10 +211,12 @@ func (t *tx) checkSlot(s *Set, slot Slot) *spec.Error {
 		for _, name := range slices.Sorted(maps.Keys(slot.Ports)) {
 			port := slot.Ports[name]
 			if kept, ok := id.Ports[name]; ok && kept != port && !fixedPort(s, t, name) {
-				return stale("member %s already uses port %d for %s, so it cannot be given port %d", spec.MemberName(set, slot.Ordinal), kept, name, port)
+				return stale("member %s already uses port %d for %s, so it cannot be given port %d",
+					spec.MemberName(set, slot.Ordinal), kept, name, port)
 			}
 		}
 	}
+
 	if err := t.checkOwner(ns, set, slot); err != nil {
 		return err
 	}
@@ -257,7 +265,8 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 		}, spec.VolumePending)
 		return false, nil
 	}
-	if old.Set != set || old.Ordinal != slot.Ordinal || old.Template != vs.Name {
+
+	if !old.isFor(set, slot.Ordinal, vs.Name) {
 		return false, refuse(spec.ReasonNameTaken, "the name %s is in use by a volume of member %s", name, old.Member())
 	}
 	if old.inUse() || old.Phase == spec.VolumeReleasing {
@@ -266,6 +275,7 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 	if old.Node != slot.Node {
 		return false, stale("volume %s is on node %s, not %s", name, old.Node, slot.Node)
 	}
+
 	v := t.revise(old)
 	v.Size = t.SizeOnReturn(old, vs.Size)
 	t.rebind(v)
@@ -289,12 +299,14 @@ func (c *Place) traits() Traits {
 func (c *Place) apply(t *tx) *spec.Error {
 	old := t.Member(c.Namespace, c.Set, c.Slot.Ordinal)
 	s := t.Set(c.Namespace, c.Set)
-	if s == nil || old == nil || old.Generation != c.IfGeneration || ((old.Desired != DesiredReserved || old.Epoch != 0) && !t.MayLeave(s, old)) {
+	unchanged := s != nil && old != nil && old.Generation == c.IfGeneration
+	if !unchanged || (!old.neverStarted() && !t.MayLeave(s, old)) {
 		return stale("the node assignment of member %s was modified concurrently", spec.MemberName(c.Set, c.Slot.Ordinal))
 	}
 	if err := t.checkSlot(s, c.Slot); err != nil {
 		return err
 	}
+
 	for _, vs := range s.Spec.Volumes {
 		if t.Volume(c.Namespace, spec.VolumeName(vs.Name, c.Set, c.Slot.Ordinal)) != nil {
 			continue
@@ -303,6 +315,7 @@ func (c *Place) apply(t *tx) *spec.Error {
 			return err
 		}
 	}
+
 	if c.Slot.Node != old.Node {
 		t.retainDropped(s, old)
 	}
@@ -315,16 +328,25 @@ func (c *Place) apply(t *tx) *spec.Error {
 		}
 		// The old node may have created the directory and not reported it yet. A new UID keeps the two apart.
 		moved := *v
-		moved.Node, moved.UID, moved.Generation = c.Slot.Node, c.Slot.VolumeUIDs[v.Template], t.Index
+		moved.Node = c.Slot.Node
+		moved.UID = c.Slot.VolumeUIDs[v.Template]
+		moved.Generation = t.Index
 		if moved.UID == "" || moved.UID == v.UID {
 			return refuse("Invalid", "volume %s requires a new UID to be created on another node", v.Name())
 		}
 		t.saveVolume(&moved)
 	}
+
 	m := *old
-	m.Node, m.IP, m.Ports, m.Generation = c.Slot.Node, c.Slot.IP, c.Slot.Ports, t.Index
+	m.Node = c.Slot.Node
+	m.IP = c.Slot.IP
+	m.Ports = c.Slot.Ports
+	m.Generation = t.Index
 	t.keepIdentity(&m)
 	t.saveMember(&m)
 	t.event(c.Namespace, "member/"+m.Name(), "Placed", "reassigned to node %s", m.Node).Facts.Node = m.Node
 	return nil
 }
+
+// neverStarted reports whether the member is still only a reservation.
+func (m *Member) neverStarted() bool { return m.Desired == DesiredReserved && m.Epoch == 0 }

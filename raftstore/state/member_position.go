@@ -50,7 +50,11 @@ func (v *View) ReportsPositions(s *Set) bool {
 // and has the data that it wrote on a node that is not forgotten.
 func (v *View) HasPosition(s *Set, m *Member) bool {
 	hasRun := m.Epoch != 0 || (s.Wants(m.Ordinal) && v.ReturnsFromSnapshot(m))
-	return hasRun && m.Desired != DesiredGone && !m.Left() && !m.Fresh && v.Node(m.Node) != nil && v.AbandonedVolume(s, m) == ""
+	beingRemoved := m.Desired == DesiredGone || m.Left()
+	if !hasRun || beingRemoved || m.Fresh {
+		return false
+	}
+	return v.Node(m.Node) != nil && v.AbandonedVolume(s, m) == ""
 }
 
 // Position returns the position that a held member has reported.
@@ -91,6 +95,7 @@ func (c *LetGo) apply(t *tx) *spec.Error {
 	if err := t.checkLetGo(s, members, c); err != nil {
 		return err
 	}
+
 	var positions []string
 	for _, old := range members {
 		if c.Epochs[old.Ordinal] == 0 {
@@ -104,6 +109,7 @@ func (c *LetGo) apply(t *tx) *spec.Error {
 		m.Bootstrap = c.Bootstrap != nil && m.Ordinal == *c.Bootstrap
 		t.saveMember(&m)
 	}
+
 	if c.Bootstrap == nil {
 		return nil
 	}
@@ -111,21 +117,27 @@ func (c *LetGo) apply(t *tx) *spec.Error {
 	if t.ReportsPositions(s) {
 		why = "it has the highest data position (" + strings.Join(positions, ", ") + ")"
 	}
-	t.event(c.Namespace, "statefulset/"+c.Set, "Bootstrap", "all members were down. Member %s starts first because %s", spec.MemberName(c.Set, *c.Bootstrap), why)
+	t.event(c.Namespace, "statefulset/"+c.Set, "Bootstrap",
+		"all members were down. Member %s starts first because %s", spec.MemberName(c.Set, *c.Bootstrap), why)
 	return nil
 }
 
+// checkLetGo refuses a start that could let a member with older data bootstrap the set.
 func (t *tx) checkLetGo(s *Set, members []*Member, c *LetGo) *spec.Error {
-	runs, best, asked := false, (*Member)(nil), t.ReportsPositions(s)
+	asked := t.ReportsPositions(s)
+	runs := false    // some member may be running
+	var best *Member // the first member with the highest position
 	for _, m := range members {
 		epoch, listed := c.Epochs[m.Ordinal]
 		runs = runs || m.MayRun()
-		switch {
-		case listed && (m.Epoch != epoch || !m.Held || m.Desired != DesiredRun || m.Stopped != nil):
+		stillHeld := m.Epoch == epoch && m.Held && m.Desired == DesiredRun && m.Stopped == nil
+		if listed && !stillHeld {
 			return stale("member %s was modified concurrently", m.Name())
-		case c.Bootstrap == nil || !asked || !t.HasPosition(s, m):
+		}
+		if c.Bootstrap == nil || !asked || !t.HasPosition(s, m) {
 			continue
 		}
+
 		n, ok := m.Position()
 		if !listed || !ok {
 			return refuse("PositionUnknown", "member %s has not reported its data position", m.Name())
@@ -136,11 +148,13 @@ func (t *tx) checkLetGo(s *Set, members []*Member, c *LetGo) *spec.Error {
 			best = m
 		}
 	}
+
 	for _, o := range slices.Sorted(maps.Keys(c.Epochs)) {
 		if !slices.ContainsFunc(members, func(m *Member) bool { return m.Ordinal == o }) {
 			return stale("member %s no longer exists", spec.MemberName(c.Set, o))
 		}
 	}
+
 	switch {
 	case c.Bootstrap == nil && !runs && asked:
 		return refuse("NobodyRuns", "no member of statefulset %s is running, so one member must bootstrap the set", c.Set)

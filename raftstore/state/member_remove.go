@@ -16,6 +16,7 @@ func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
 	if m.Desired == DesiredGone {
 		return nil
 	}
+
 	if !s.Deleting {
 		if err := t.checkRemoval(s, m, c.Silent, c.Unplaced); err != nil {
 			return err
@@ -24,6 +25,7 @@ func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
 			return refuse("OnLeave", "the onLeave hook of member %s has not succeeded yet", m.Name())
 		}
 	}
+
 	t.requestStop(m, DesiredGone, c.Why)
 	return nil
 }
@@ -34,16 +36,22 @@ func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, lea
 	if s.Wants(m.Ordinal) && !m.Left() {
 		return stale("member %s is still part of its set", m.Name())
 	}
+
+	// Members are removed one at a time, from the highest ordinal down.
 	for _, other := range t.aheadOf(s, m) {
-		if other.Desired == DesiredGone && !t.acceptedLost(s, other) {
+		beingRemoved := other.Desired == DesiredGone
+		if beingRemoved && !t.acceptedLost(s, other) {
 			return refuse("OneAtATime", "member %s is still being removed", other.Name())
 		}
-		if other.Ordinal > m.Ordinal && other.Desired != DesiredGone && !s.Wants(other.Ordinal) {
+		awaitsRemoval := !beingRemoved && !s.Wants(other.Ordinal)
+		if awaitsRemoval && other.Ordinal > m.Ordinal {
 			return refuse("HighestFirst", "member %s must be removed before %s", other.Name(), m.Name())
 		}
 	}
+
+	// An unhealthy member may need data that only m has, so all members must be healthy, except for the accepted ones.
 	accepted := append(stillAccepted(t, s, s.AcceptLost, unplaced), leaving...)
-	if m.Left() { // members that never ran may be waiting for its return
+	if m.Left() { // m has run onLeave, and members that never ran may be waiting for its return
 		for _, other := range t.SetMembers(m.Namespace, m.Set) {
 			if other.Epoch == 0 {
 				accepted = append(accepted, other.Name())
@@ -90,10 +98,13 @@ func (c *KeepMember) apply(t *tx) *spec.Error {
 	if err != nil {
 		return err
 	}
+
 	s := t.Set(c.Namespace, c.Set)
-	if s == nil || s.Deleting || !s.Wants(c.Ordinal) || old.Desired != DesiredGone || old.Left() {
+	inSet := s != nil && !s.Deleting && s.Wants(c.Ordinal)
+	if !inSet || old.Desired != DesiredGone || old.Left() {
 		return stale("the removal of member %s can no longer be cancelled", old.Name())
 	}
+
 	t.cancelRemoval(old)
 	t.event(c.Namespace, "member/"+old.Name(), "Kept", "removal cancelled because the set was scaled up again")
 	return nil
@@ -102,7 +113,9 @@ func (c *KeepMember) apply(t *tx) *spec.Error {
 // cancelRemoval lets a member that was being removed start again.
 func (t *tx) cancelRemoval(old *Member) {
 	m := *old
-	m.Desired, m.Why, m.Generation = DesiredStop, WhyKept, t.Index
+	m.Desired = DesiredStop
+	m.Why = WhyKept
+	m.Generation = t.Index
 	if m.Epoch == 0 {
 		m.Desired, m.Why = DesiredReserved, ""
 	}
@@ -135,6 +148,8 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 	if err != nil {
 		return err
 	}
+
+	// The member must be known not to run: its node has reported the stop, or its epoch is over (see View.Over).
 	s := t.Set(c.Namespace, c.Set)
 	if m.Desired != DesiredGone || (!m.Down() && !t.over(s, m, c.StillFenced)) {
 		return refuse(spec.ReasonStillRunning, "member %s has not been stopped for removal yet", m.Name())
@@ -145,6 +160,7 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 	if t.AwaitsSuccessor(s, m) {
 		return refuse(spec.ReasonNoPrimary, "member %s cannot be removed until another member has been promoted", m.Name())
 	}
+
 	t.retainVolumes(s, m, c.ReleaseAt)
 	t.noteGone(s, m)
 	if c.KeepStop {
@@ -180,21 +196,26 @@ func (t *tx) retainVolumes(s *Set, m *Member, releaseAt time.Time) {
 		if !old.inUse() {
 			continue
 		}
+
 		v, phase := t.revise(old), spec.VolumeRetained
 		v.Restored = false
 		if s.DeletesVolumes() && hasVolume(s.Spec.Volumes, v.Template) {
-			phase, v.ReleaseAt = spec.VolumeReleasing, releaseAt
+			phase = spec.VolumeReleasing
+			v.ReleaseAt = releaseAt
 			if t.Node(v.Node) == nil {
 				t.dropVolume(v, "volume released and its record removed. Its directory will not be deleted, because node "+v.Node+" was forgotten")
 				continue
 			}
 		}
+
 		t.moveVolume(v, phase)
 		if !v.InTrash() {
 			t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s was removed. Its volume on node %s is now %s", m.Name(), v.Node, v.Phase)
 			continue
 		}
-		t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s was removed. Under the retention policy, its directory on node %s is moved to the trash and will be deleted after %s. To restore it, run: supctl volume undo-release %s",
+		t.event(v.Namespace, "volume/"+v.Name(), v.Phase,
+			"member %s was removed. Under the retention policy, its directory on node %s is moved to the trash "+
+				"and will be deleted after %s. To restore it, run: supctl volume undo-release %s",
 			m.Name(), v.Node, v.ReleaseAt.UTC().Format(timeForm), v.Name())
 		t.restoreClaimName(v.Namespace, v.ClaimName())
 	}

@@ -16,7 +16,9 @@ func (t *tx) nameRevision(ns, set string, tpl spec.Template) string {
 // startName returns the prefix shared by all revisions that a member can move between without a restart. It is the
 // template's Hash, or its NotifiedHash if a revision with that Hash has other notification settings.
 func (t *tx) startName(ns, set string, tpl spec.Template) string {
-	start, other, notified := tpl.Hash(), tpl.NotifiedHash(), tpl.Notified()
+	start := tpl.Hash()
+	other := tpl.NotifiedHash()
+	notified := tpl.Notified()
 	for r := range t.Revisions(ns, set) {
 		if spec.SameStart(r.Hash, other) || (spec.SameStart(r.Hash, start) && r.Template.Notified() != notified) {
 			return other
@@ -47,6 +49,7 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 	if err != nil {
 		return err
 	}
+
 	s := t.Set(c.Namespace, c.Set)
 	switch {
 	case s == nil || s.Meta.Generation != c.IfSet || s.Deleting || s.Paused != nil:
@@ -59,9 +62,12 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 			return err
 		}
 	}
+
 	m := *old
 	m.Revision, m.Generation = c.Revision, t.Index
-	m.Probes, m.Trying, m.Seen.Steady = t.Index, true, false
+	m.Probes = t.Index
+	m.Trying = true
+	m.Seen.Steady = false
 	t.saveMember(&m)
 	t.event(m.Namespace, "member/"+m.Name(), "Followed", "switched to the probes of revision %s without a restart", m.Revision)
 	return nil

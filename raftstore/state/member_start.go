@@ -64,6 +64,7 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	if err != nil {
 		return err
 	}
+
 	s := t.Set(c.Namespace, c.Set)
 	n := t.Node(old.Node)
 	switch {
@@ -86,11 +87,14 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	case t.unbound(s, old, c.Revision) != nil:
 		return t.unbound(s, old, c.Revision)
 	case t.AbandonedVolume(s, old) != "":
-		return refuse(spec.ReasonVolumeMissing, "member %s cannot start until its abandoned volume %s has been replaced", old.Name(), t.AbandonedVolume(s, old))
+		return refuse(spec.ReasonVolumeMissing, "member %s cannot start until its abandoned volume %s has been replaced",
+			old.Name(), t.AbandonedVolume(s, old))
 	}
 	if c.Fence && (s.Spec.OnNodeLoss != spec.Fence || !n.Fences) {
 		return stale("member %s no longer requires fencing, or its node no longer supports fencing", old.Name())
 	}
+
+	// The new revision may have other ports, and the node's address may have changed.
 	m := *old
 	if len(c.Ports) > 0 {
 		m.Ports = c.Ports
@@ -107,35 +111,58 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 		}
 		t.keepIdentity(&m)
 	}
-	t.Cluster.Epoch++
-	m.Joining = s.Formed && !t.ReturnsFromSnapshot(old) && (m.Epoch == 0 || m.Fresh || t.stillJoins(old, c.Revision))
-	m.Fence, m.Fresh, m.Held, m.Probes, m.Trying = c.Fence, false, held, 0, false
-	m.Isolated, m.Promoted = t.isolates(s), false
+
+	// A member joins a formed set if it has never run there, has lost its data, or did not finish joining.
+	if s.Formed && !t.ReturnsFromSnapshot(old) {
+		m.Joining = m.Epoch == 0 || m.Fresh || t.stillJoins(old, c.Revision)
+	} else {
+		m.Joining = false
+	}
+	m.Fence = c.Fence
+	m.Fresh = false
+	m.Held = held
+	m.Probes = 0
+	m.Trying = false
+	m.Isolated = t.isolates(s)
+	m.Promoted = false
 	if spec.OtherProbes(c.Revision) && c.Revision != s.Current { // a restart does not skip the trial of new probes
 		m.Probes, m.Trying = t.Index, true
 	}
-	if old.WasAvailable && !old.Fresh && t.HasVolumes(s, m.Ordinal) && t.Supports(Reforming) { // older nodes leave it unchanged
+	ranOnVolumes := old.WasAvailable && !old.Fresh && t.HasVolumes(s, m.Ordinal)
+	if ranOnVolumes && t.Supports(Reforming) { // a node without this feature leaves the field unchanged
 		m.VolumesState = "returned"
 	}
-	m.Epoch, m.Revision, m.Desired, m.Why, m.Bootstrap = t.Cluster.Epoch, c.Revision, DesiredRun, "", c.Bootstrap
-	m.Seen, m.WasAvailable, m.ReadySince = Observation{}, false, time.Time{}
+
+	t.Cluster.Epoch++
+	m.Epoch = t.Cluster.Epoch
+	m.Revision = c.Revision
+	m.Desired = DesiredRun
+	m.Why = ""
+	m.Bootstrap = c.Bootstrap
+	m.Seen = Observation{}
+	m.WasAvailable = false
+	m.ReadySince = time.Time{}
 	m.Generation = t.Index
 	if m.UnreadySince.IsZero() {
 		m.UnreadySince = t.now
 	}
+
 	t.saveMember(&m)
 	t.holdVolumes(s, &m, m.Revision)
 	t.leaveReplication(s, &m)
 	t.cancelAdoption(&m, "the member was started again before its node reported the stop")
+
 	if m.IP != old.IP {
 		t.event(c.Namespace, "member/"+m.Name(), "AddressChanged", "address changed from %s to %s on node %s", old.IP, m.IP, m.Node)
 	}
 	facts := EventFacts{Node: m.Node, Epoch: m.Epoch, Revision: m.Revision}
 	if held {
-		t.event(c.Namespace, "member/"+m.Name(), spec.ReasonHeld, "checking data position on node %s with epoch %d, revision %s, because all members of the set are down",
+		t.event(c.Namespace, "member/"+m.Name(), spec.ReasonHeld,
+			"checking data position on node %s with epoch %d, revision %s, because all members of the set are down",
 			m.Node, m.Epoch, m.Revision).Facts = facts
 		return nil
 	}
-	t.event(c.Namespace, "member/"+m.Name(), "Start", "starting on node %s with epoch %d, revision %s", m.Node, m.Epoch, m.Revision).Facts = facts
+	t.event(c.Namespace, "member/"+m.Name(), "Start", "starting on node %s with epoch %d, revision %s",
+		m.Node, m.Epoch, m.Revision).Facts = facts
 	return nil
 }

@@ -71,6 +71,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 	if err != nil {
 		return err
 	}
+
 	s := t.Set(c.Namespace, c.Set)
 	if s == nil {
 		return stale("statefulset %s no longer exists", c.Set)
@@ -84,6 +85,8 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 	if c.Gone {
 		return t.markGone(s, old, c)
 	}
+
+	// The reason for the stop must still apply.
 	switch {
 	case old.Desired != DesiredRun:
 		return stale("member %s is not supposed to be running", old.Name())
@@ -96,12 +99,13 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 		if err := t.checkDrain(old, c.Budget); err != nil {
 			return err
 		}
-	case c.Why == WhyMove:
+	case c.Why == WhyMove: // stopForMove checks the move
 	case c.Why == WhySwitchover && s.IsPrimary(old):
 	case c.Why == WhyRejoin && s.Spec.Failover != nil && !s.IsPrimary(old):
 	case !s.NeedsRestart(old):
 		return stale("member %s no longer needs a restart", old.Name())
 	}
+
 	if c.Flapping && !old.Flapping() {
 		return stale("member %s is no longer crashing", old.Name())
 	}
@@ -110,6 +114,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 			return err
 		}
 	}
+
 	if c.Why == WhyMove {
 		return t.stopForMove(old)
 	}
@@ -126,10 +131,13 @@ func (t *tx) checkBudget(s *Set, m *Member, budget int) *spec.Error {
 	if budget == OnlyUnready {
 		return stale("member %s has become ready", m.Name())
 	}
-	down, suspects := 1, t.suspects(s)
+
+	suspects := t.suspects(s)
 	if len(suspects) < budget {
 		return nil
 	}
+
+	down := 1 // m itself
 	for _, other := range suspects {
 		if other.Ordinal == m.Ordinal || other.Epoch == 0 {
 			continue
@@ -142,9 +150,10 @@ func (t *tx) checkBudget(s *Set, m *Member, budget int) *spec.Error {
 		}
 		n := t.Node(other.Node)
 		if other.Desired == DesiredGone && !other.Down() && n != nil && n.State == spec.NodeReady {
-			down++ // it is being removed: one budget for all voluntary downtime
+			down++ // a removal counts too, because all voluntary downtime shares one budget
 		}
 	}
+
 	if down > budget {
 		return refuse(spec.ReasonBudget, "stopping %s would leave %d members of %s unavailable, but maxUnavailable is %d", m.Name(), down, m.Set, budget)
 	}
@@ -156,7 +165,9 @@ func (t *tx) requestStop(old *Member, desired Desired, why StopReason) {
 	if m.Ready() {
 		m.UnreadySince = t.now
 	}
-	m.Desired, m.Why, m.Generation = desired, why, t.Index
+	m.Desired = desired
+	m.Why = why
+	m.Generation = t.Index
 	t.saveMember(&m)
 	t.event(m.Namespace, "member/"+m.Name(), "Stop", "stop requested (%s)", why).Facts = EventFacts{State: spec.MemberStopping, Cause: string(why)}
 }

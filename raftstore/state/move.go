@@ -88,7 +88,9 @@ func (c *BeginMove) apply(t *tx) *spec.Error {
 		Operation: c.Operation, To: c.To, Rebuild: c.Rebuild, ByDrain: c.ByDrain, Limits: c.Limits,
 		Asked: Request{Who: t.entry.Who, Why: t.entry.Why, Since: t.now},
 	}
-	switch why := t.WhyNotMove(old, move); {
+
+	why := t.WhyNotMove(old, move)
+	switch {
 	case c.Operation == "" || c.To == "" || c.Limits.MaxDowntime <= 0 || c.Limits.BWLimit < 0:
 		return refuse("Invalid", "a move requires an ID, a node and a positive downtime limit")
 	case old.LastMove != nil && old.LastMove.Move.Operation == c.Operation:
@@ -100,6 +102,7 @@ func (c *BeginMove) apply(t *tx) *spec.Error {
 	case c.ByDrain && t.DrainSkips(old):
 		return stale("an earlier move of member %s off node %s was cancelled", old.Name(), old.Node)
 	}
+
 	m := *old
 	m.Move, m.Generation = move, t.Index
 	t.saveMember(&m)
@@ -109,9 +112,11 @@ func (c *BeginMove) apply(t *tx) *spec.Error {
 				return err
 			}
 		}
-		t.event(m.Namespace, "member/"+m.Name(), "RebuildRequested", "rebuild requested. The member will restart with empty volumes on node %s, and its current volumes will be kept", c.To)
+		t.event(m.Namespace, "member/"+m.Name(), "RebuildRequested",
+			"rebuild requested. The member will restart with empty volumes on node %s, and its current volumes will be kept", c.To)
 		return nil
 	}
+
 	for _, vol := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		if err := t.beginCopy(vol, c.To, Copy{Operation: c.Operation, Purpose: ForMove, AcceptOutside: c.Limits.AcceptOutside}, nil); err != nil {
 			return err
@@ -134,7 +139,10 @@ func (v *View) MovingOff(node string) *Member {
 // DrainSkips reports whether a move of m was cancelled since the drain of its node was last requested.
 func (v *View) DrainSkips(m *Member) bool {
 	n := v.Node(m.Node)
-	return n != nil && n.DrainMoves() && m.LastMove != nil && m.LastMove.Cancelled && !m.LastMove.At.Before(n.DrainMove.Since)
+	if n == nil || !n.DrainMoves() || m.LastMove == nil {
+		return false
+	}
+	return m.LastMove.Cancelled && !m.LastMove.At.Before(n.DrainMove.Since)
 }
 
 // WhyNotMove returns a clause that says why a move of m cannot begin, or "". If move.To is "", it checks everything
@@ -203,6 +211,7 @@ func (v *View) moveObstacle(m *Member, move *Move) string {
 	case move.Rebuild && !v.HasVolumes(s, m.Ordinal):
 		return "the member has no volumes. To restart it, run: supctl restart " + spec.WithNamespace(m.Name(), m.Namespace)
 	}
+
 	if move.Rebuild {
 		if why := v.rebuildObstacle(s, m); why != "" {
 			return why
@@ -215,6 +224,7 @@ func (v *View) moveObstacle(m *Member, move *Move) string {
 		return "the member can write to the hostPath " + strings.Join(paths, " and ") + ", and that data would stay on node " + m.Node +
 			". Mount the path read-only, keep the data in a volume, or leave it out by adding " + paths.Flags()
 	}
+
 	switch to := v.Node(move.To); {
 	case move.To == "":
 		return ""
@@ -244,10 +254,14 @@ func (v *View) rebuildObstacle(s *Set, m *Member) string {
 			roles = append(roles, other.Seen.Role)
 		}
 	}
-	switch {
-	case len(roles) == 0:
+	if len(roles) == 0 {
 		return "no other member of the set is healthy, so there is no member to fetch the data from"
-	case m.Seen.Role == "" && !m.StoppedForMove() && slices.Max(roles) != "" && !slices.ContainsFunc(roles, s.isPrimaryRole): // a member that is down reports no role
+	}
+
+	// A member that is down reports no role, so the role no longer counts once the rebuild has stopped the member.
+	roleUnknown := m.Seen.Role == "" && !m.StoppedForMove()
+	othersHaveRoles := slices.Max(roles) != ""
+	if roleUnknown && othersHaveRoles && !slices.ContainsFunc(roles, s.isPrimaryRole) {
 		return "its role is unknown and no healthy member is the primary, so it may have the newest data. Promote another member first, or " + keepData
 	}
 	return ""
@@ -285,8 +299,11 @@ func (t *tx) stopForMove(old *Member) *spec.Error {
 	if old.Move == nil || !t.Primed(old) || t.MoveObstacle(old) != "" {
 		return stale("member %s is not ready to be moved", old.Name())
 	}
-	m, move := *old, *old.Move
-	move.StoppedAt, m.Move = t.now, &move
+
+	move := *old.Move
+	move.StoppedAt = t.now
+	m := *old
+	m.Move = &move
 	t.requestStop(&m, DesiredStop, WhyMove)
 	return nil
 }
@@ -303,7 +320,9 @@ func (t *tx) moving(ns, set string, ordinal int, operation string) (*Member, *sp
 // endMove returns m without its move.
 func (t *tx) endMove(old *Member) *Member {
 	m := *old
-	m.Move, m.LastMove, m.Generation = nil, &EndedMove{Move: *old.Move, From: old.Node, At: t.now}, t.Index
+	m.Move = nil
+	m.LastMove = &EndedMove{Move: *old.Move, From: old.Node, At: t.now}
+	m.Generation = t.Index
 	return &m
 }
 
@@ -321,6 +340,7 @@ func (t *tx) completeMove(c *SwitchVolumes) *spec.Error {
 	case !t.Copied(old):
 		return refuse(spec.ReasonStillRunning, "member %s may have written to its volumes since they were copied", old.Name())
 	}
+
 	m := t.endMove(old)
 	if move.Rebuild {
 		return t.useEmptyVolumes(m, move)
@@ -343,7 +363,9 @@ func (t *tx) useEmptyVolumes(m *Member, move *Move) *spec.Error {
 		}
 		for _, vs := range t.Set(m.Namespace, m.Set).Spec.Volumes {
 			if vs.Name == v.Template {
-				v.Size, v.Mode, v.Owner = vs.Size, vs.Mode, vs.Owner
+				v.Size = vs.Size
+				v.Mode = vs.Mode
+				v.Owner = vs.Owner
 			}
 		}
 		t.makeCurrent(v, spec.VolumePending, switched)
@@ -364,7 +386,8 @@ func (t *tx) cancelMove(old *Member, failure string) {
 		t.event(m.Namespace, "member/"+m.Name(), "MoveCancelled", "%s cancelled by a user. The member keeps its volumes", old.Move.Noun())
 		return
 	}
-	t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonMoveFailed, "the %s to node %s was cancelled, and the member keeps its volumes. Cause: %s", old.Move.Noun(), old.Move.To, failure)
+	t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonMoveFailed,
+		"the %s to node %s was cancelled, and the member keeps its volumes. Cause: %s", old.Move.Noun(), old.Move.To, failure)
 }
 
 // Cause returns a clause that says why the move was cancelled.

@@ -158,7 +158,8 @@ func (v *View) WhyNotMoveRetained(vol *Volume, move *Move) string {
 	case vol.inUse():
 		return "member " + vol.Member() + " uses it. To move them together, run: supctl move " + spec.WithNamespace(vol.Member(), vol.Namespace)
 	case vol.spare():
-		return "it is " + vol.Phase + ". If member " + vol.Member() + " should have this data, first run: supctl volume adopt " + spec.WithNamespace(vol.Name(), vol.Namespace)
+		return "it is " + vol.Phase + ". If member " + vol.Member() + " should have this data, first run: supctl volume adopt " +
+			spec.WithNamespace(vol.Name(), vol.Namespace)
 	case vol.Phase != spec.VolumeRetained:
 		return "it is in phase " + vol.Phase + ", and only retained volumes can be moved"
 	case !vol.Made:
@@ -166,7 +167,8 @@ func (v *View) WhyNotMoveRetained(vol *Volume, move *Move) string {
 	}
 
 	if copies := v.RetainedCopies(vol.Namespace, vol.Set, vol.Ordinal); len(copies) > 0 {
-		return "a move to node " + copies[0].Node + " is already in progress. To cancel it, run: supctl move --cancel " + spec.WithNamespace("volume/"+vol.Name(), vol.Namespace)
+		return "a move to node " + copies[0].Node + " is already in progress. To cancel it, run: supctl move --cancel " +
+			spec.WithNamespace("volume/"+vol.Name(), vol.Namespace)
 	}
 	return v.retainedObstacle(v.GroupOf(vol), move)
 }
@@ -207,7 +209,8 @@ func (v *View) unsettledVolume(g RetainedGroup) string {
 			return "the directory of volume " + vol.Name() + " is missing on node " + vol.Node
 		case !vol.Made && !v.dropped(vol):
 			return "volume " + vol.Name() + " would stay behind, because its node has never reported a directory for it. " +
-				"If that directory exists, it is the only copy of its data. Release the volume first: supctl volume release " + spec.WithNamespace(vol.Name(), vol.Namespace)
+				"If that directory exists, it is the only copy of its data. Release the volume first: supctl volume release " +
+				spec.WithNamespace(vol.Name(), vol.Namespace)
 		}
 	}
 	return ""
@@ -292,7 +295,8 @@ func (t *tx) cancelRetainedMove(copies []*Volume, failure string) {
 			t.event(source.Namespace, "volume/"+source.Name(), "MoveCancelled", "move cancelled by a user. The volume stays on its node")
 			continue
 		}
-		t.warn(source.Namespace, "volume/"+source.Name(), spec.ReasonMoveFailed, "the move to node %s was cancelled, and the volume stays on its node. Cause: %s", target.Node, failure)
+		t.warn(source.Namespace, "volume/"+source.Name(), spec.ReasonMoveFailed,
+			"the move to node %s was cancelled, and the volume stays on its node. Cause: %s", target.Node, failure)
 	}
 }
 
@@ -316,6 +320,7 @@ func (t *tx) completeRetainedMove(copies []*Volume) {
 		t.deleteVolume(target)
 		t.moveVolume(&moved, spec.VolumeRetained)
 		t.recordMovedTo(target)
-		t.event(moved.Namespace, "volume/"+moved.Name(), "Moved", "moved to node %s. The old directory on node %s is kept as %s", moved.Node, source.Node, source.Name())
+		t.event(moved.Namespace, "volume/"+moved.Name(), "Moved",
+			"moved to node %s. The old directory on node %s is kept as %s", moved.Node, source.Node, source.Name())
 	}
 }

@@ -68,13 +68,16 @@ func (c *PutNamespace) apply(t *tx) *spec.Error {
 		Meta: spec.Meta{Name: c.Name, UID: c.UID, Generation: 1, ResourceVersion: t.Index, CreatedAt: &now, Labels: c.Labels, Annotations: c.Annotations},
 		Spec: c.Spec,
 	}
+
 	old, version := t.Namespace(c.Name), uint64(0)
 	if old != nil && c.IfAbsent {
 		return notAbsent("namespace", old.Meta)
 	}
 	if old != nil {
 		version = old.Meta.ResourceVersion
-		n.Meta.UID, n.Meta.CreatedAt, n.Meta.Generation = old.Meta.UID, old.Meta.CreatedAt, old.Meta.Generation+1
+		n.Meta.UID = old.Meta.UID
+		n.Meta.CreatedAt = old.Meta.CreatedAt
+		n.Meta.Generation = old.Meta.Generation + 1
 	}
 	if err := checkVersion("namespace", c.Name, c.IfVersion, version); err != nil {
 		return err
@@ -82,6 +85,7 @@ func (c *PutNamespace) apply(t *tx) *spec.Error {
 	if old != nil && same(old.Spec, c.Spec) && same(old.Meta.Labels, c.Labels) && same(old.Meta.Annotations, c.Annotations) {
 		return nil
 	}
+
 	t.created = old == nil
 	put(t, &t.namespaces, c.Name, n)
 	t.event(c.Name, "namespace/"+c.Name, createdReason(t.created), "namespace rules saved. They apply to all future definitions and member starts")
@@ -126,9 +130,12 @@ func (c *SetRestricted) apply(t *tx) *spec.Error {
 	}
 	t.Cluster.Restricted = c.Restricted
 	if c.Restricted {
-		t.event("", "cluster/"+t.Cluster.ID, "Configured", "the default rules are now enforced for accounts that are limited to specific namespaces. A namespace's own rules take precedence")
+		t.event("", "cluster/"+t.Cluster.ID, "Configured",
+			"the default rules are now enforced for accounts that are limited to specific namespaces. "+
+				"A namespace's own rules take precedence")
 	} else {
-		t.warn("", "cluster/"+t.Cluster.ID, "Configured", "the default rules are no longer enforced, so any operator can run anything in a namespace that has no rules of its own")
+		t.warn("", "cluster/"+t.Cluster.ID, "Configured",
+			"the default rules are no longer enforced, so any operator can run anything in a namespace that has no rules of its own")
 	}
 	return nil
 }

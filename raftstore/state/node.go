@@ -38,9 +38,12 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 	if f := t.Cluster.Forgot(n.ID); f != nil {
 		return forgotten(n.Name, f)
 	}
+
 	old := t.Node(n.Name)
 	if old != nil && old.ID != n.ID {
-		return refuse(spec.ReasonNameTaken, "the node name %s is in use by node ID %s, but this node has ID %s. Give this node a different name, or restore its original data directory",
+		return refuse(spec.ReasonNameTaken,
+			"the node name %s is in use by node ID %s, but this node has ID %s. "+
+				"Give this node a different name, or restore its original data directory",
 			n.Name, old.ID, n.ID)
 	}
 	if err := t.checkMachine(&n); err != nil {
@@ -55,38 +58,66 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 	if err := t.CheckEvicted(n.ID); err != nil {
 		return err
 	}
+
 	if n.Worker || (old != nil && old.Worker) {
 		n.Worker, n.Labels = true, nil // if it could choose its labels, it could attract any member
 		if c.StandardLabels {
 			n.Labels = standardLabels(&c.Node)
 		}
 	}
-	n.Seq, n.Index, n.EvictedAt, n.Artifacts = 0, 0, time.Time{}, nil
+
+	n.Seq = 0
+	n.Index = 0
+	n.EvictedAt = time.Time{}
+	n.Artifacts = nil
+
 	if old == nil {
 		if err := t.Cluster.CheckNoRotation("add node " + n.Name); err != nil {
 			return err
 		}
-		n.State, n.Since, n.Created, n.Generation, n.Cordoned = spec.NodeReady, t.now, t.now, 1, false
-		n.Own, n.Given, n.Masked, n.Draining = nil, nil, nil, false
-		n.DrainSince, n.DrainWho, n.DrainWhy, n.DrainMove = time.Time{}, "", "", DrainMove{}
+		n.State = spec.NodeReady
+		n.Since = t.now
+		n.Created = t.now
+		n.Generation = 1
+		n.Cordoned = false
+		n.Own = nil
+		n.Given = nil
+		n.Masked = nil
+		n.clearDrain()
 		t.created = true
 		t.saveNode(&n)
 		t.event("", "node/"+n.Name, "Joined", "node %s joined with address %s", n.Name, n.HostIP)
 		return nil
 	}
+
 	if n.Life > 0 && n.Life < old.Life {
-		return refuse(OldCopy, "node %s (ID %s) is running on an outdated copy of its data directory: its start counter is %d, but the cluster has recorded %d. "+
-			"On that host, stop supd, run supd recover --rejoin and then start supd again", n.Name, n.ID, n.Life, old.Life)
+		return refuse(OldCopy,
+			"node %s (ID %s) is running on an outdated copy of its data directory: "+
+				"its start counter is %d, but the cluster has recorded %d. "+
+				"On that host, stop supd, run supd recover --rejoin and then start supd again", n.Name, n.ID, n.Life, old.Life)
 	}
+
+	// The registration replaces only what the node knows about itself. The cluster's decisions about the node are kept.
 	n.Life = max(n.Life, old.Life)
-	n.State, n.Since, n.Created, n.Cordoned = old.State, old.Since, old.Created, old.Cordoned
-	n.Generation, n.Artifacts = old.Generation, old.Artifacts
-	n.Draining, n.DrainSince, n.DrainWho, n.DrainWhy, n.DrainMove = old.Draining, old.DrainSince, old.DrainWho, old.DrainWhy, old.DrainMove
-	n.Own, n.Given, n.Masked = n.Labels, old.Given, old.Masked
+	n.State = old.State
+	n.Since = old.Since
+	n.Created = old.Created
+	n.Cordoned = old.Cordoned
+	n.Generation = old.Generation
+	n.Artifacts = old.Artifacts
+	n.Draining = old.Draining
+	n.DrainSince = old.DrainSince
+	n.DrainWho = old.DrainWho
+	n.DrainWhy = old.DrainWhy
+	n.DrainMove = old.DrainMove
+	n.Own = n.Labels
+	n.Given = old.Given
+	n.Masked = old.Masked
 	n.combineLabels()
 	if old.Run == n.Run {
 		n.Seq = old.Seq
 	}
+
 	if sameNode(*old, n) {
 		return nil
 	}
@@ -103,7 +134,9 @@ func (c *Cluster) CheckHostIP(node, ip string) *spec.Error {
 	if !c.Pool.Contains(ip) {
 		return nil
 	}
-	return refuse(spec.ReasonAddressInUse, "node %s has address %s, which is in the address pool for members (%s). Give the host an address outside the pool", node, ip, c.Pool.IPv4)
+	return refuse(spec.ReasonAddressInUse,
+		"node %s has address %s, which is in the address pool for members (%s). Give the host an address outside the pool",
+		node, ip, c.Pool.IPv4)
 }
 
 // standardLabels returns the labels that every node has, for a worker. It cannot choose its host name.
@@ -119,7 +152,8 @@ func standardLabels(n *Node) map[string]string {
 
 func sameNode(a, b Node) bool {
 	la, lb := a.Labels, b.Labels
-	a.Labels, b.Labels, a.Index, b.Index = nil, nil, 0, 0
+	a.Labels, b.Labels = nil, nil
+	a.Index, b.Index = 0, 0
 	return maps.Equal(la, lb) && fmt.Sprint(a) == fmt.Sprint(b)
 }
 
@@ -131,7 +165,7 @@ func (n *Node) HidesMembers() bool {
 	return err == nil && rerr == nil && own.IsLoopback() && !at.Addr().IsLoopback()
 }
 
-// HostIPAdvice tells the operator how to fix a node for which HidesMembers is true.
+// HostIPAdvice explains how to fix a node for which HidesMembers is true.
 func (n *Node) HostIPAdvice() string {
 	host, _, _ := net.SplitHostPort(n.Raft) // HidesMembers has parsed it
 	return fmt.Sprintf("members on node %s use address %s, which other hosts cannot reach. Set host_ip: %s in that node's configuration "+
@@ -145,7 +179,9 @@ func (t *tx) checkMachine(n *Node) *spec.Error {
 	}
 	for other := range t.Nodes() {
 		if other.Name != n.Name && other.Machine != n.Machine {
-			return refuse("LoopbackPlan", "node %s is on a different host, but this cluster gives its members loopback addresses, which other hosts cannot reach. To use several hosts, create a cluster with address_plan: none", n.Name)
+			return refuse("LoopbackPlan",
+				"node %s is on a different host, but this cluster gives its members loopback addresses, which other hosts cannot reach. "+
+					"To use several hosts, create a cluster with address_plan: none", n.Name)
 		}
 	}
 	return nil
@@ -182,6 +218,7 @@ func (c *SetNode) apply(t *tx) *spec.Error {
 	if !NodeMayMove(old.State, c.State) || (old.Evicted() && c.State == spec.NodeReady) {
 		return refuse("IllegalMove", "node %s cannot change state from %s to %s", c.Name, old.State, c.State)
 	}
+
 	n := *old
 	n.State, n.Since = c.State, t.now
 	n.Generation++
@@ -206,11 +243,13 @@ func (c *CordonNode) apply(t *tx) *spec.Error {
 	if old.Cordoned == c.Cordon {
 		return nil
 	}
+
 	n := *old
 	n.Cordoned = c.Cordon
 	n.Generation++
-	n.Draining, n.DrainSince, n.DrainWho, n.DrainWhy, n.DrainMove = false, time.Time{}, "", "", DrainMove{}
+	n.clearDrain()
 	t.saveNode(&n)
+
 	switch {
 	case c.Cordon:
 		t.event("", "node/"+c.Name, "Cordoned", "node %s was cordoned and accepts no new members", c.Name)
@@ -220,6 +259,14 @@ func (c *CordonNode) apply(t *tx) *spec.Error {
 		t.event("", "node/"+c.Name, "Uncordoned", "node %s was uncordoned and accepts new members again", c.Name)
 	}
 	return nil
+}
+
+// clearDrain removes every trace of a drain from the node's record. It does not uncordon the node.
+func (n *Node) clearDrain() {
+	n.Draining = false
+	n.DrainSince = time.Time{}
+	n.DrainWho, n.DrainWhy = "", ""
+	n.DrainMove = DrainMove{}
 }
 
 // inPlan reports whether ip belongs to the cluster's address plan.

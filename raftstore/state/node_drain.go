@@ -25,23 +25,30 @@ func (c *DrainNode) apply(t *tx) *spec.Error {
 	if old.Draining && c.Move == nil {
 		return nil
 	}
+
 	n := *old
 	if !old.Draining {
-		n.Cordoned, n.Draining, n.DrainSince = true, true, t.now
+		n.Cordoned = true
+		n.Draining = true
+		n.DrainSince = t.now
 		n.DrainWho, n.DrainWhy = t.entry.Who, t.entry.Why
 	}
 	n.Generation++
+
 	if c.Move == nil {
 		t.saveNode(&n)
-		t.event("", "node/"+c.Name, spec.ReasonDraining, "draining node %s. Its members will be stopped as each set's maxUnavailable allows, and no member will start there", c.Name)
+		t.event("", "node/"+c.Name, spec.ReasonDraining,
+			"draining node %s. Its members will be stopped as each set's maxUnavailable allows, and no member will start there", c.Name)
 		return nil
 	}
+
 	if c.Move.MaxDowntime <= 0 || c.Move.BWLimit < 0 {
 		return refuse("Invalid", "a drain that moves members requires a positive downtime limit")
 	}
 	n.DrainMove = DrainMove{Limits: *c.Move, Since: t.now}
 	t.saveNode(&n)
-	t.event("", "node/"+c.Name, spec.ReasonDraining, "draining node %s. Its members will move to other nodes together with their volumes, one member at a time", c.Name)
+	t.event("", "node/"+c.Name, spec.ReasonDraining,
+		"draining node %s. Its members will move to other nodes together with their volumes, one member at a time", c.Name)
 	return nil
 }
 
@@ -80,7 +87,8 @@ func (v *View) Drained(n *Node) bool {
 // reported it yet.
 func (v *View) MayLeave(s *Set, m *Member) bool {
 	n := v.Node(m.Node)
-	return n != nil && n.Draining && m.Desired == DesiredStop && m.Down() && !v.HasVolumes(s, m.Ordinal)
+	stopped := m.Desired == DesiredStop && m.Down()
+	return n != nil && n.Draining && stopped && !v.HasVolumes(s, m.Ordinal)
 }
 
 // checkDrain refuses a stop for a drain if the drain was cancelled or the stop has no budget.

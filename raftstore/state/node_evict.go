@@ -40,6 +40,7 @@ func (c *EvictNode) apply(t *tx) *spec.Error {
 	case old.Evicted():
 		return nil
 	}
+
 	n := *old
 	n.EvictedAt = t.now
 	n.Generation++

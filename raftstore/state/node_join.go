@@ -71,18 +71,22 @@ func (c *AddJoinToken) apply(t *tx) *spec.Error {
 	if err := t.Cluster.CheckNoRotation("create a join token"); err != nil {
 		return err
 	}
+
 	if c.Worker {
 		t.requireWorkerSupport()
 	}
 	list := t.liveTokens()
 	if len(list) >= MaxJoinTokens {
-		return refuse("TooMany", "the cluster has reached the limit of %d unexpired join tokens. Revoke one first: supctl cluster join-token revoke ID", len(list))
+		return refuse("TooMany",
+			"the cluster has reached the limit of %d unexpired join tokens. Revoke one first: supctl cluster join-token revoke ID", len(list))
 	}
+
 	t.Cluster.JoinTokens = append(list, JoinToken{
 		ID: c.ID, Hash: c.Hash, Uses: c.Uses, Expires: c.Expires.UTC(), Created: t.now, Who: t.entry.Who, Worker: c.Worker,
 	})
 	t.changed, t.created = true, true
-	t.event("", "cluster/"+t.Cluster.ID, "JoinTokenAdded", "join token %s created (uses: %d, expires: %s)", c.ID, c.Uses, c.Expires.UTC().Format(time.RFC3339))
+	t.event("", "cluster/"+t.Cluster.ID, "JoinTokenAdded",
+		"join token %s created (uses: %d, expires: %s)", c.ID, c.Uses, c.Expires.UTC().Format(time.RFC3339))
 	return nil
 }
 
@@ -127,26 +131,39 @@ func (c *AdmitNode) apply(t *tx) *spec.Error {
 	if f := t.Cluster.Forgot(c.ID); f != nil {
 		return forgotten(name, f)
 	}
+
 	j := t.Cluster.JoinToken(c.Token)
 	switch {
 	case j == nil:
-		return refuse("TokenUnknown", "unknown join token %s: it was revoked, has expired or belongs to another cluster. To create a new token, run: supctl cluster join-token", c.Token)
+		return refuse("TokenUnknown",
+			"unknown join token %s: it was revoked, has expired or belongs to another cluster. "+
+				"To create a new token, run: supctl cluster join-token", c.Token)
 	case j.Hash != c.Hash:
 		return refuse(spec.ReasonTokenWrong, "the secret of join token %s is incorrect. Check that you copied the whole token", c.Token)
 	}
 	if slices.ContainsFunc(j.Admitted, func(a Admission) bool { return a.ID == c.ID && a.Key == c.Key }) {
 		return nil // a repeated request
 	}
+
 	switch n := t.Node(name); {
 	case !j.Expires.After(t.now):
-		return refuse("TokenExpired", "join token %s expired at %s. To create a new token, run: supctl cluster join-token", c.Token, j.Expires.Format(time.RFC3339))
+		return refuse("TokenExpired",
+			"join token %s expired at %s. To create a new token, run: supctl cluster join-token",
+			c.Token, j.Expires.Format(time.RFC3339))
 	case j.Left() == 0:
-		return refuse("TokenUsed", "join token %s was already used by node ID %s and has no uses left. To create a new token, run: supctl cluster join-token", c.Token, j.Admitted[len(j.Admitted)-1].ID)
+		return refuse("TokenUsed",
+			"join token %s was already used by node ID %s and has no uses left. "+
+				"To create a new token, run: supctl cluster join-token",
+			c.Token, j.Admitted[len(j.Admitted)-1].ID)
 	case n != nil && n.ID != c.ID:
-		return refuse(spec.ReasonNameTaken, "the node name %s is in use by node ID %s, but this node has ID %s. Give this node a different name, restore its original data directory, or forget the old node: supctl node forget %s", name, n.ID, c.ID, name)
+		return refuse(spec.ReasonNameTaken,
+			"the node name %s is in use by node ID %s, but this node has ID %s. "+
+				"Give this node a different name, restore its original data directory, or forget the old node: supctl node forget %s",
+			name, n.ID, c.ID, name)
 	case n != nil || t.admittedOtherwise(c):
 		return refuse("NodeExists", "node ID %s has already joined with a different key", c.ID)
 	}
+
 	list := slices.Clone(t.Cluster.JoinTokens)
 	for i := range list {
 		if list[i].ID == c.Token {
@@ -179,11 +196,14 @@ func (v *View) MayRemove(n *Node) *spec.Error {
 	if len(left) == 0 {
 		return nil
 	}
+
 	shown := strings.Join(left[:min(5, len(left))], ", ")
 	if len(left) > 5 {
 		shown += ", ..."
 	}
-	err := refuse("NodeNotEmpty", "node %s cannot leave the cluster: it still has %s (%d in total). First %s.%s If the host is permanently gone, run: supctl node forget %s",
+	err := refuse("NodeNotEmpty",
+		"node %s cannot leave the cluster: it still has %s (%d in total). First %s.%s "+
+			"If the host is permanently gone, run: supctl node forget %s",
 		n.Name, shown, len(left), strings.Join(v.stepsToEmpty(n), ", then "), v.copyNotes(v.volumesOn(n)), n.Name)
 	err.Details = left
 	return err
@@ -202,6 +222,7 @@ func (c *RemoveNode) apply(t *tx) *spec.Error {
 	if f := t.Cluster.Forgot(c.ID); f != nil && f.Name == c.Name {
 		return nil
 	}
+
 	n := t.Node(c.Name)
 	switch {
 	case n == nil:
@@ -212,6 +233,7 @@ func (c *RemoveNode) apply(t *tx) *spec.Error {
 	if err := t.MayRemove(n); err != nil {
 		return err
 	}
+
 	t.moveIdentities(n.Name, n.ID) // another host may reuse the name
 	del(t, &t.nodes, n.Name)
 	list := append(slices.Clone(t.Cluster.Forgotten), ForgottenNode{ID: n.ID, Name: n.Name, At: t.now, Left: true})

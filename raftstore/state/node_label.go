@@ -27,6 +27,7 @@ func (c *LabelNode) apply(t *tx) *spec.Error {
 	if old == nil {
 		return notFound("node", "-", c.Name)
 	}
+
 	n := *old
 	if len(n.Given) == 0 && len(n.Masked) == 0 {
 		n.Own = n.Labels
@@ -38,6 +39,7 @@ func (c *LabelNode) apply(t *tx) *spec.Error {
 		delete(n.Given, k)
 		masked = append(masked, k)
 	}
+
 	maps.DeleteFunc(n.Given, func(k, v string) bool {
 		own, ok := n.Own[k]
 		return ok && own == v
@@ -49,13 +51,17 @@ func (c *LabelNode) apply(t *tx) *spec.Error {
 		return set || (!own && !slices.Contains(old.Masked, k))
 	})
 	if len(n.Given)+len(n.Masked) > maxLabels {
-		return refuse("TooMany", "node %s would have %d label overrides (labels added or removed with supctl), but the limit is %d", c.Name, len(n.Given)+len(n.Masked), maxLabels)
+		return refuse("TooMany",
+			"node %s would have %d label overrides (labels added or removed with supctl), but the limit is %d",
+			c.Name, len(n.Given)+len(n.Masked), maxLabels)
 	}
+
 	n.Labels = n.Own
 	n.combineLabels()
 	if maps.Equal(n.Labels, old.Labels) && maps.Equal(n.Given, old.Given) && slices.Equal(n.Masked, old.Masked) {
 		return nil
 	}
+
 	n.Generation++
 	t.saveNode(&n)
 	t.event("", "node/"+c.Name, "Labelled", "%s", describeLabelChange(c.Set, c.Remove))
@@ -65,7 +71,9 @@ func (c *LabelNode) apply(t *tx) *spec.Error {
 // combineLabels computes Labels from Own, Given and Masked. If Given and Masked are empty, Labels stays as it is.
 func (n *Node) combineLabels() {
 	if len(n.Given) == 0 && len(n.Masked) == 0 {
-		n.Own, n.Given, n.Masked = nil, nil, nil
+		n.Own = nil
+		n.Given = nil
+		n.Masked = nil
 		return
 	}
 	labels := maps.Collect(maps.All(n.Own))

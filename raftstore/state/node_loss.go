@@ -111,30 +111,41 @@ func (c *TakeOver) apply(t *tx) *spec.Error {
 	if err != nil {
 		return err
 	}
-	s, from, generation := t.Set(c.Namespace, c.Set), t.Node(old.Node), uint64(0)
-	if from != nil {
+
+	s := t.Set(c.Namespace, c.Set)
+	var generation uint64 // 0 for a forgotten node
+	if from := t.Node(old.Node); from != nil {
 		generation = from.Generation
 	}
+	hasRun := old.Epoch != 0 && old.Desired != DesiredReserved
 	switch {
-	case s == nil || s.Deleting || old.Desired == DesiredGone || old.Desired == DesiredReserved || old.Epoch == 0:
+	case s == nil || s.Deleting || old.Desired == DesiredGone || !hasRun:
 		return stale("member %s no longer needs to fail over", old.Name())
 	case generation != c.IfNode:
 		return stale("node %s was modified concurrently", old.Node)
 	case c.Misplaced && !t.MayLeaveMisplaced(s, old), !c.Misplaced && !t.NeedsReassignment(s, old):
 		return stale("member %s no longer needs to move off node %s", old.Name(), old.Node)
 	case !t.over(s, old, c.StillFenced):
-		return refuse(spec.ReasonStillRunning, "member %s may still be running with epoch %d on node %s, because it is not confirmed to be fenced", old.Name(), old.Epoch, old.Node)
+		return refuse(spec.ReasonStillRunning,
+			"member %s may still be running with epoch %d on node %s, because it is not confirmed to be fenced",
+			old.Name(), old.Epoch, old.Node)
 	}
 	if err := t.checkSlot(s, c.Slot); err != nil {
 		return err
 	}
+
+	// A directory that may exist never changes its node. Only an abandoned volume is replaced with an empty one.
 	m := *old
 	for _, vs := range s.Spec.Volumes {
 		name := spec.VolumeName(vs.Name, c.Set, m.Ordinal)
 		if v := t.Volume(c.Namespace, name); v != nil {
-			if uid := c.Slot.VolumeUIDs[vs.Name]; v.Node != c.Slot.Node && v.Follows() && uid != "" && uid != v.UID {
+			uid := c.Slot.VolumeUIDs[vs.Name]
+			hasNewUID := uid != "" && uid != v.UID
+			if v.Node != c.Slot.Node && v.Follows() && hasNewUID {
 				moved := *v
-				moved.Node, moved.UID, moved.Generation = c.Slot.Node, uid, t.Index
+				moved.Node = c.Slot.Node
+				moved.UID = uid
+				moved.Generation = t.Index
 				t.saveVolume(&moved)
 				continue
 			}
@@ -151,10 +162,16 @@ func (c *TakeOver) apply(t *tx) *spec.Error {
 	if c.Slot.Node != old.Node {
 		t.retainDropped(s, old)
 	}
+
 	t.endEpoch(&m, TakenOver, "node "+old.Node+" is Lost, and the member was fenced when the node's lease expired")
-	m.Node, m.IP, m.Ports, m.Generation, m.Before = c.Slot.Node, c.Slot.IP, c.Slot.Ports, t.Index, nil
+	m.Node = c.Slot.Node
+	m.IP = c.Slot.IP
+	m.Ports = c.Slot.Ports
+	m.Generation = t.Index
+	m.Before = nil
 	t.keepIdentity(&m)
 	t.saveMember(&m)
+
 	if c.Misplaced {
 		t.event(c.Namespace, "member/"+m.Name(), "Placed", "reassigned to node %s: %s", m.Node, t.Misplaced(s, old)).Facts.Node = m.Node
 		return nil
@@ -200,6 +217,7 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 	if f := t.Cluster.Forgot(c.ID); f != nil && f.Name == c.Name {
 		return nil
 	}
+
 	n := t.Node(c.Name)
 	switch {
 	case n == nil:
@@ -210,6 +228,7 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 	if err := t.checkForget(n); err != nil {
 		return err
 	}
+
 	for _, m := range slices.Collect(t.NodeMembers(n.Name)) {
 		moved := *m
 		moved.Node = n.ID // another host may reuse the name
@@ -218,9 +237,12 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 		}
 		t.confirmStopped(&moved, NodeForgotten, "node "+n.Name+" was forgotten by an operator, who confirmed that no member is running on it")
 	}
+
 	gone := ForgottenNode{ID: n.ID, Name: n.Name, At: t.now}
 	if c.Keep > 0 {
-		gone.Until, gone.Index, gone.Node = t.now.Add(c.Keep.D()), t.Index, n
+		gone.Until = t.now.Add(c.Keep.D())
+		gone.Index = t.Index
+		gone.Node = n
 	}
 	for _, old := range slices.Collect(t.Volumes("")) {
 		if old.Node != n.Name {
@@ -237,6 +259,8 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 		}
 		t.saveVolume(&v)
 	}
+
+	// The node's full record is kept only for as long as UnforgetNode can use it.
 	t.moveIdentities(n.Name, n.ID)
 	del(t, &t.nodes, n.Name)
 	list := append(slices.Clone(t.Cluster.Forgotten), gone)
@@ -246,7 +270,8 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 		}
 	}
 	t.Cluster.Forgotten = list[max(0, len(list)-MaxForgotten):]
-	t.warn("", "node/"+n.Name, "Forgotten", "node %s (ID %s) was forgotten by an operator, who confirmed that it is permanently gone. Its ID is now rejected", n.Name, n.ID)
+	t.warn("", "node/"+n.Name, "Forgotten",
+		"node %s (ID %s) was forgotten by an operator, who confirmed that it is permanently gone. Its ID is now rejected", n.Name, n.ID)
 	return nil
 }
 
@@ -256,11 +281,16 @@ func (t *tx) checkForget(n *Node) *spec.Error {
 		return nil
 	}
 	if n.Evicted() {
-		return refuse("NodeNotLost", "cannot forget node %s yet: it was evicted, but its lease has not expired. Try again when the node is Lost (supctl get nodes)", n.Name)
+		return refuse("NodeNotLost",
+			"cannot forget node %s yet: it was evicted, but its lease has not expired. "+
+				"Try again when the node is Lost (supctl get nodes)", n.Name)
 	}
 	if !n.Cordoned {
-		return refuse("NodeNotLost", "cannot forget node %s: it is %s. Only a node that is Lost, or is cordoned and empty, can be forgotten. To cordon it, run: supctl node cordon %s", n.Name, n.State, n.Name)
+		return refuse("NodeNotLost",
+			"cannot forget node %s: it is %s. Only a node that is Lost, or is cordoned and empty, can be forgotten. "+
+				"To cordon it, run: supctl node cordon %s", n.Name, n.State, n.Name)
 	}
+
 	left := xslices.MapSeq(t.NodeMembers(n.Name), func(m *Member) string { return "member " + m.Name() })
 	for v := range t.Volumes("") {
 		if v.Node == n.Name && v.Phase != spec.VolumeAbandoned {
@@ -270,7 +300,11 @@ func (t *tx) checkForget(n *Node) *spec.Error {
 	if len(left) == 0 {
 		return nil
 	}
-	err := refuse("NodeNotEmpty", "cannot forget node %s: it is %s and still has members or volumes, including %s (%d in total). Only a node that is Lost, or is cordoned and empty, can be forgotten", n.Name, n.State, left[0], len(left))
+
+	err := refuse("NodeNotEmpty",
+		"cannot forget node %s: it is %s and still has members or volumes, including %s (%d in total). "+
+			"Only a node that is Lost, or is cordoned and empty, can be forgotten",
+		n.Name, n.State, left[0], len(left))
 	err.Details = left
 	return err
 }
@@ -283,19 +317,25 @@ func (t *tx) newRun(old, n *Node) {
 	if n.Fences && !booted {
 		return
 	}
+
 	for _, was := range slices.Collect(t.NodeMembers(n.Name)) {
 		m := *was
 		if !n.Fences {
 			m.Fence, m.Seen.Fenced = false, false
 		}
-		if booted && m.Seen.Epoch == m.Epoch && m.Seen.Phase != spec.MemberStopped && m.Epoch != 0 {
+		reportedRunning := m.Epoch != 0 && m.Seen.Epoch == m.Epoch && m.Seen.Phase != spec.MemberStopped
+		if booted && reportedRunning {
 			if m.Ready() {
 				m.UnreadySince = t.now
 			}
 			m.Seen.Ready, m.Seen.Steady = false, false
-			m.Seen.Reason, m.Seen.Message = spec.ReasonHostRebooted, fmt.Sprintf("node %s rebooted and has not reported this member's status yet", n.Name)
+			m.Seen.Reason = spec.ReasonHostRebooted
+			m.Seen.Message = fmt.Sprintf("node %s rebooted and has not reported this member's status yet", n.Name)
 		}
-		if m.Fence != was.Fence || m.Seen.Fenced != was.Seen.Fenced || m.Seen.Ready != was.Seen.Ready || m.Seen.Reason != was.Seen.Reason {
+
+		fenceChanged := m.Fence != was.Fence || m.Seen.Fenced != was.Seen.Fenced
+		statusChanged := m.Seen.Ready != was.Seen.Ready || m.Seen.Reason != was.Seen.Reason
+		if fenceChanged || statusChanged {
 			t.saveMember(&m)
 			t.observationEvents(was, &m)
 		}

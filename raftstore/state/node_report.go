@@ -90,12 +90,15 @@ func (c *Report) apply(t *tx) *spec.Error {
 	if old.Run != c.Run || c.Seq <= old.Seq {
 		return stale("report %d (run %s) from node %s is out of date: the latest is report %d (run %s)", c.Seq, c.Run, c.Node, old.Seq, old.Run)
 	}
+
 	n := *old
 	n.Seq, n.Artifacts = c.Seq, withReports(old.Artifacts, c.Artifacts)
 	t.saveNode(&n)
 	if len(c.Artifacts) > 0 {
 		t.noteFailedDownloads(old, &n)
 	}
+
+	// Adoption comes first, so that the observations below match the adopted epochs.
 	t.raiseEpoch(c)
 	for _, r := range c.Running {
 		t.adopt(c.Node, r)
@@ -106,6 +109,7 @@ func (c *Report) apply(t *tx) *spec.Error {
 			t.observe(m, r.Seen)
 		}
 	}
+
 	for _, r := range c.Volumes {
 		t.observeVolume(c.Node, r)
 	}
@@ -125,7 +129,9 @@ func (t *tx) raiseEpoch(c *Report) {
 	if c.Epoch <= t.Cluster.Epoch || c.Epoch > lastEpoch {
 		return
 	}
-	t.warn("", "cluster/"+t.Cluster.ID, "EpochRaised", "node %s reported epoch %d, but the highest epoch in the Raft log was %d. Raised the epoch counter so that new epochs are higher than both values",
+	t.warn("", "cluster/"+t.Cluster.ID, "EpochRaised",
+		"node %s reported epoch %d, but the highest epoch in the Raft log was %d. "+
+			"Raised the epoch counter so that new epochs are higher than both values",
 		c.Node, c.Epoch, t.Cluster.Epoch)
 	if lost := t.Cluster.Lost; lost != nil && t.Cluster.Epoch == lost.UpTo { // no epoch was issued since the recovery
 		t.Cluster.Lost = &Epochs{After: lost.After, UpTo: c.Epoch}
@@ -140,12 +146,14 @@ func (t *tx) observe(old *Member, seen Observation) {
 	if old.Seen.Phase == spec.MemberStopped {
 		return // a stopped epoch never resumes
 	}
+
 	m := *old
 	wasReady := old.Ready()
 	m.Seen = seen
 	t.tryProbes(&m)
 	t.recordHookResult(&m)
 	t.recordBackupResults(&m)
+
 	if ready := m.Ready(); ready != wasReady {
 		if ready {
 			m.ReadySince = t.now
@@ -156,12 +164,13 @@ func (t *tx) observe(old *Member, seen Observation) {
 	if m.Ready() && seen.Steady {
 		m.WasAvailable = true
 	}
+
 	t.saveMember(&m)
 	t.observationEvents(old, &m)
 	t.trimEvents(old, &m)
 	t.followReplication(&m, old.Report().Status)
 	if seen.Phase == spec.MemberStopped && len(t.takenVolumes(&m)) > 0 && !t.Supports(GroupAdoption) {
-		t.useTakenVolumes(&m) // as an older node does; otherwise adoptAfterStops does it
+		t.useTakenVolumes(&m) // with GroupAdoption, adoptAfterStops does this
 	}
 }
 
@@ -175,15 +184,18 @@ func (t *tx) observationEvents(old, m *Member) {
 		e := t.warn(m.Namespace, object, reason, "a process exited and was restarted in place (restart count %d%s)", m.Seen.Restarts, describeLastExit(m))
 		e.Facts.Restarts = m.Seen.Restarts
 	}
+
 	if old.Seen.Phase != m.Seen.Phase || old.Seen.Reason != m.Seen.Reason {
 		warning := m.Seen.Phase == spec.MemberFailed || m.Seen.Reason == spec.ReasonStopTimeout
 		e := t.note(warning, m.Namespace, object, cmp.Or(m.Seen.Phase, "Seen"), phaseMessage(m))
 		e.Facts = EventFacts{Node: m.Node, State: m.Seen.Phase, Cause: m.Seen.Reason}
 	}
+
 	if s := t.Set(m.Namespace, m.Set); s != nil && s.RestartsForChange(m) && !s.RestartsForChange(old) {
 		t.event(m.Namespace, object, "RestartAsked", "rolling restart scheduled because files that the member uses changed on node %s (%s)",
 			m.Node, spec.AnnotationRestartOnChange)
 	}
+
 	t.hookEvents(old, m)
 	if old.Ready() != m.Ready() {
 		if m.Ready() {

@@ -48,27 +48,44 @@ func (c *UnforgetNode) apply(t *tx) *spec.Error {
 	if f == nil {
 		name, _, _ := strings.Cut(c.Node, ".")
 		if t.Node(name).Evicted() {
-			return refuse("NodeEvicted", "cannot unforget node %s: it was evicted, not forgotten. Make sure that no member is running on it, then forget it (supctl node forget %s) and try again (supctl node unforget %s)", name, name, name)
+			return refuse("NodeEvicted",
+				"cannot unforget node %s: it was evicted, not forgotten. "+
+					"Make sure that no member is running on it, then forget it (supctl node forget %s) "+
+					"and try again (supctl node unforget %s)", name, name, name)
 		}
 		if t.Node(name) != nil {
 			return nil
 		}
 		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "node " + c.Node + " not found among the forgotten nodes"}
 	}
+
 	other := t.Node(f.Name)
 	switch {
 	case f.Left:
-		return refuse("NodeLeft", "cannot unforget node %s (ID %s): it left the cluster at %s and was not forgotten. To join the host as a new node, create a token: supctl cluster join-token", f.Name, f.ID, f.At.Format(timeForm))
+		return refuse("NodeLeft",
+			"cannot unforget node %s (ID %s): it left the cluster at %s and was not forgotten. "+
+				"To join the host as a new node, create a token: supctl cluster join-token",
+			f.Name, f.ID, f.At.Format(timeForm))
 	case f.Until.IsZero():
-		return refuse("TooLate", "cannot unforget node %s (ID %s): it was forgotten at %s by an older supd version that did not keep its record. Join the host again with an empty data directory", f.Name, f.ID, f.At.Format(timeForm))
+		return refuse("TooLate",
+			"cannot unforget node %s (ID %s): it was forgotten at %s by an older supd version that did not keep its record. "+
+				"Join the host again with an empty data directory",
+			f.Name, f.ID, f.At.Format(timeForm))
 	case !f.MayReturn(t.now):
-		return refuse("TooLate", "cannot unforget node %s (ID %s): the deadline for bringing it back passed at %s. Join the host again with an empty data directory", f.Name, f.ID, f.Until.Format(timeForm))
+		return refuse("TooLate",
+			"cannot unforget node %s (ID %s): the deadline for bringing it back passed at %s. "+
+				"Join the host again with an empty data directory",
+			f.Name, f.ID, f.Until.Format(timeForm))
 	case other != nil:
-		return refuse(spec.ReasonNameTaken, "cannot unforget node %s (ID %s): another node (ID %s) now uses its name. Remove that node first (supctl cluster leave %s), then run: supctl node unforget %s", f.Name, f.ID, other.ID, f.Name, f.ID)
+		return refuse(spec.ReasonNameTaken,
+			"cannot unforget node %s (ID %s): another node (ID %s) now uses its name. "+
+				"Remove that node first (supctl cluster leave %s), then run: supctl node unforget %s",
+			f.Name, f.ID, other.ID, f.Name, f.ID)
 	}
 	if err := t.Cluster.CheckNoRotation("unforget node " + f.Name); err != nil {
 		return err
 	}
+
 	n := *f.Node
 	n.EvictedAt = time.Time{}
 	if err := t.checkMachine(&n); err != nil {
@@ -78,12 +95,15 @@ func (c *UnforgetNode) apply(t *tx) *spec.Error {
 	n.Generation++
 	n.Level = t.levelWith(n.Level)
 	t.saveNode(&n)
+
 	t.returnMembers(f)
 	t.returnVolumes(f)
 	t.moveIdentities(f.ID, n.Name)
 	id := f.ID
 	t.Cluster.Forgotten = slices.DeleteFunc(slices.Clone(t.Cluster.Forgotten), func(f ForgottenNode) bool { return f.ID == id })
-	t.event("", "node/"+n.Name, "Unforgotten", "node %s (ID %s) is back in the cluster and remains Lost until it responds. It keeps the members and volumes that were not replaced", n.Name, n.ID)
+	t.event("", "node/"+n.Name, "Unforgotten",
+		"node %s (ID %s) is back in the cluster and remains Lost until it responds. "+
+			"It keeps the members and volumes that were not replaced", n.Name, n.ID)
 	return nil
 }
 
@@ -106,7 +126,9 @@ func (t *tx) levelWith(l Level) Level {
 func (t *tx) returnMembers(f *ForgottenNode) {
 	for _, old := range slices.Collect(t.NodeMembers(f.ID)) {
 		m := *old
-		m.Node, m.Generation, m.Before = f.Name, t.Index, nil
+		m.Node = f.Name
+		m.Generation = t.Index
+		m.Before = nil
 		if old.Before != nil {
 			m.Seen = *old.Before
 			if m.Ready() {
@@ -132,8 +154,11 @@ func (t *tx) returnVolumes(f *ForgottenNode) {
 			v.Revived = true
 		case old.Generation > f.Index && t.Volume(v.Namespace, v.ClaimName()) == nil && (m == nil || m.Node == f.Name):
 			phase := spec.VolumeRetained
-			if s := t.Set(v.Namespace, v.Set); m != nil && s != nil && (hasVolume(s.Spec.Volumes, v.Template) || hasVolume(t.ShapeOf(s, m.Revision).Volumes, v.Template)) {
-				phase = v.phaseInUse()
+			if s := t.Set(v.Namespace, v.Set); m != nil && s != nil {
+				defined := hasVolume(s.Spec.Volumes, v.Template)
+				if defined || hasVolume(t.ShapeOf(s, m.Revision).Volumes, v.Template) {
+					phase = v.phaseInUse()
+				}
 			}
 			v.Aside = false
 			t.makeCurrent(&v, phase, adopted)
@@ -146,6 +171,7 @@ func (t *tx) returnVolumes(f *ForgottenNode) {
 		}
 		t.saveVolume(&v)
 	}
+
 	for _, old := range f.Released {
 		if t.RecordOf(old) != nil && t.StrictRecords() { // a cluster restore has recorded it again
 			continue

@@ -28,6 +28,7 @@ func (c *PutProgram) apply(t *tx) *spec.Error {
 	if old != nil && c.IfAbsent {
 		return notAbsent("program", old.Meta)
 	}
+
 	now := t.now
 	p := &Program{Meta: spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, CreatedAt: &now, Labels: c.Labels}, Spec: c.Spec}
 	if old != nil {
@@ -37,10 +38,13 @@ func (c *PutProgram) apply(t *tx) *spec.Error {
 		if same(old.Spec, c.Spec) && same(old.Meta.Labels, c.Labels) {
 			return nil
 		}
-		p.Meta.UID, p.Meta.CreatedAt, p.Meta.Generation = old.Meta.UID, old.Meta.CreatedAt, old.Meta.Generation+1
+		p.Meta.UID = old.Meta.UID
+		p.Meta.CreatedAt = old.Meta.CreatedAt
+		p.Meta.Generation = old.Meta.Generation + 1
 	} else if err := checkVersion("program", c.Name, c.IfVersion, 0); err != nil {
 		return err
 	}
+
 	t.created = old == nil
 	p.Meta.ResourceVersion, p.Limited = t.Index, c.Limited
 	put(t, &t.programs, key(c.Namespace, c.Name), p)
@@ -71,7 +75,9 @@ func (c *DeleteProgram) apply(t *tx) *spec.Error {
 		return err
 	}
 	if sets := t.UsersOf(c.Namespace, c.Name); c.IfUnused && len(sets) > 0 {
-		return refuse("InUse", "cannot delete program %s: it is used by statefulsets (%s), and applying them again would fail. Delete those sets or change their image first",
+		return refuse("InUse",
+			"cannot delete program %s: it is used by statefulsets (%s), and applying them again would fail. "+
+				"Delete those sets or change their image first",
 			c.Name, strings.Join(sets, ", "))
 	}
 	t.keepDeleted(t.definition(spec.KindProgram, c.Namespace, c.Name), t.deletion(c.Retention))

@@ -109,9 +109,13 @@ func (v *View) QuotaOf(ns string, defaults spec.Quota) spec.Quota {
 		return defaults
 	}
 	q := n.Spec.Quota
-	q.Members, q.Addresses = cmp.Or(q.Members, defaults.Members), cmp.Or(q.Addresses, defaults.Addresses)
-	q.Ports, q.Volumes, q.Objects = cmp.Or(q.Ports, defaults.Ports), cmp.Or(q.Volumes, defaults.Volumes), cmp.Or(q.Objects, defaults.Objects)
-	q.Revisions, q.Definitions = cmp.Or(q.Revisions, defaults.Revisions), cmp.Or(q.Definitions, defaults.Definitions)
+	q.Members = cmp.Or(q.Members, defaults.Members)
+	q.Addresses = cmp.Or(q.Addresses, defaults.Addresses)
+	q.Ports = cmp.Or(q.Ports, defaults.Ports)
+	q.Volumes = cmp.Or(q.Volumes, defaults.Volumes)
+	q.Objects = cmp.Or(q.Objects, defaults.Objects)
+	q.Revisions = cmp.Or(q.Revisions, defaults.Revisions)
+	q.Definitions = cmp.Or(q.Definitions, defaults.Definitions)
 	return q
 }
 
@@ -141,8 +145,13 @@ func (t *tx) checkQuota(before *View) *spec.Error {
 	if defaults == nil || ns == "" || !t.changed {
 		return nil
 	}
+
 	q := t.QuotaOf(ns, *defaults)
-	sameSets := t.sets == before.sets && t.volumes == before.volumes && t.members == before.members && t.ids == before.ids && t.revisions == before.revisions
+	// The tables are immutable, so equal pointers prove that the entry has not changed them.
+	sameDefinitions := t.sets == before.sets && t.revisions == before.revisions
+	sameAssignments := t.volumes == before.volumes && t.members == before.members && t.ids == before.ids
+	sameSets := sameDefinitions && sameAssignments
+
 	var over []string
 	advice := ""
 	for _, r := range checked {
@@ -162,10 +171,13 @@ func (t *tx) checkQuota(before *View) *spec.Error {
 			advice = before.AddressUse(before.SharedRange()).In(ns).Advice()
 		}
 	}
+
 	if len(over) == 0 {
 		return nil
 	}
-	return refuse(spec.ReasonQuotaExceeded, "%s would exceed the quota of namespace %s: %s. Request less, or ask a cluster admin to raise the quota (supctl get namespace %s)%s",
+	return refuse(spec.ReasonQuotaExceeded,
+		"%s would exceed the quota of namespace %s: %s. "+
+			"Request less, or ask a cluster admin to raise the quota (supctl get namespace %s)%s",
 		traits.subject(), ns, strings.Join(over, ", and "), ns, advice)
 }
 

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// RevisionsInUse returns the revisions that members of a set run or may be started with, the wanted one first.
+// RevisionsInUse returns the revisions that members of a set run or may be started with, the desired one first.
 func (v *View) RevisionsInUse(s *Set) (out []*Revision) {
 	hashes := slices.Compact([]string{s.Revision, s.Current})
 	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
@@ -118,7 +118,7 @@ func (v *Volume) keptSnapshot() bool { return v.Snapshot != nil && !v.InTrash() 
 
 // claimedOrReturning also includes snapshots, and a volume whose release was undone and which its node has yet to restore.
 func (v *Volume) claimedOrReturning() bool {
-	return v.claimed() || v.keptSnapshot() || (v.Phase == spec.VolumeReleasing && v.Undo && v.AbandonedAt.IsZero())
+	return v.claimed() || v.keptSnapshot() || (v.Returning() && !v.GivenUp())
 }
 
 func (v *View) usedStorage(ns string) int64 { return v.storageOf(ns, (*Volume).claimedOrReturning) }
@@ -150,7 +150,8 @@ func (v *View) usedVolumes(ns string) (n int64) {
 	}
 	for vol := range v.Volumes(ns) {
 		s := v.Set(ns, vol.Set)
-		desired := s != nil && s.Wants(vol.Ordinal) && !vol.Aside && !vol.InTrash() && hasVolume(s.Spec.Volumes, vol.Template)
+		inDefinition := s != nil && s.Wants(vol.Ordinal) && hasVolume(s.Spec.Volumes, vol.Template)
+		desired := inDefinition && !vol.Aside && !vol.InTrash()
 		if (!desired && vol.AbandonedAt.IsZero()) || vol.Snapshot != nil {
 			n++
 		}
@@ -190,10 +191,13 @@ func (v *View) countStored(record any, sign int64) {
 	case *Secret:
 		ns = x.Meta.Namespace
 	case *Revision:
-		ns, objects, revisions = x.Namespace, 0, sign
+		ns = x.Namespace
+		objects = 0
+		revisions = sign
 	default:
 		return
 	}
+
 	s := v.storedIn(ns)
 	s = stored{s.objects + objects, s.revisions + revisions, s.bytes + sign*definitionBytes(record)}
 	if s == (stored{}) {
@@ -209,7 +213,9 @@ func definitionBytes(record any) int64 {
 	switch x := record.(type) {
 	case *Set:
 		rest := x.Spec
-		rest.Init, rest.Processes, rest.Scratch = nil, nil, nil
+		rest.Init = nil
+		rest.Processes = nil
+		rest.Scratch = nil
 		parts = []any{x.Meta.Labels, x.Meta.Annotations, &rest}
 	case *Service:
 		parts = []any{x.Meta.Labels, &x.Spec}
@@ -220,6 +226,7 @@ func definitionBytes(record any) int64 {
 	case *Revision:
 		parts = []any{&x.Template, x.Source}
 	}
+
 	var n int64
 	for _, part := range parts {
 		n += valueBytes(reflect.ValueOf(part))

@@ -132,6 +132,7 @@ func (c *PutSecret) apply(t *tx) *spec.Error {
 		Meta:   spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, ResourceVersion: t.Index, CreatedAt: &now},
 		Values: map[string]SecretValue{},
 	}
+
 	old := t.Secret(c.Namespace, c.Name)
 	switch {
 	case old == nil:
@@ -139,17 +140,23 @@ func (c *PutSecret) apply(t *tx) *spec.Error {
 	case c.IfAbsent:
 		return notAbsent("secret", old.Meta)
 	default:
-		next.Meta.UID, next.Meta.CreatedAt, next.Meta.Generation = old.Meta.UID, old.Meta.CreatedAt, old.Meta.Generation+1
+		next.Meta.UID = old.Meta.UID
+		next.Meta.CreatedAt = old.Meta.CreatedAt
+		next.Meta.Generation = old.Meta.Generation + 1
 	}
 	if err := checkVersion("secret", c.Name, c.IfVersion, old.Meta.ResourceVersion); err != nil {
 		return err
 	}
+
 	var changed []string
 	for _, k := range slices.Sorted(maps.Keys(c.Sealed)) {
-		if next.Values[k] = old.Values[k]; old.Values[k].Sealed != c.Sealed[k] {
-			next.Values[k], changed = SecretValue{Sealed: c.Sealed[k], Version: old.Values[k].Version + 1}, append(changed, k)
+		next.Values[k] = old.Values[k]
+		if old.Values[k].Sealed != c.Sealed[k] {
+			next.Values[k] = SecretValue{Sealed: c.Sealed[k], Version: old.Values[k].Version + 1}
+			changed = append(changed, k)
 		}
 	}
+
 	removed := xslices.Filter(old.Keys(), func(k string) bool { _, kept := c.Sealed[k]; return !kept })
 	if err := t.checkKeysUnused(c.Namespace, c.Name, removed); err != nil {
 		return err
@@ -157,6 +164,7 @@ func (c *PutSecret) apply(t *tx) *spec.Error {
 	if len(changed)+len(removed) == 0 && !t.created {
 		return nil
 	}
+
 	put(t, &t.secrets, next.Meta.Key(), next)
 	t.event(c.Namespace, "secret/"+c.Name, createdReason(t.created), "secret saved (keys set: %s, keys removed: %s)", listKeys(changed), listKeys(removed))
 	return nil
@@ -181,7 +189,10 @@ func (t *tx) checkKeysUnused(ns, name string, keys []string) *spec.Error {
 	}
 	for set, use := range t.secretUses(ns) {
 		if use.Name == name && !use.Source.Optional && slices.Contains(keys, use.Key) {
-			return refuse("InUse", "cannot remove key %s from secret %s: statefulset %s uses it. Remove the reference from the set and wait for the rollout to finish first", use.Key, name, set)
+			return refuse("InUse",
+				"cannot remove key %s from secret %s: statefulset %s uses it. "+
+					"Remove the reference from the set and wait for the rollout to finish first",
+				use.Key, name, set)
 		}
 	}
 	return nil
@@ -207,7 +218,10 @@ func (c *DeleteSecret) apply(t *tx) *spec.Error {
 		return err
 	}
 	if sets := t.SecretUsers(c.Namespace)[c.Name]; len(sets) > 0 {
-		return refuse("InUse", "cannot delete secret %s: it is in use by statefulset %s. Remove the references and wait for the rollout to finish, or delete the sets first", c.Name, strings.Join(sets, ", "))
+		return refuse("InUse",
+			"cannot delete secret %s: it is in use by statefulset %s. "+
+				"Remove the references and wait for the rollout to finish, or delete the sets first",
+			c.Name, strings.Join(sets, ", "))
 	}
 	del(t, &t.secrets, old.Meta.Key())
 	t.event(c.Namespace, "secret/"+c.Name, "Deleted", "secret deleted")
@@ -220,7 +234,9 @@ func (v *View) restoredSecrets(s *View) (out []*Secret) {
 	for old := range s.Secrets("") {
 		next, had := *old, 0
 		if now := v.Secret(old.Meta.Namespace, old.Meta.Name); now != nil {
-			next.Meta, next.Values, had = now.Meta, maps.Clone(old.Values), len(now.Values)
+			next.Meta = now.Meta
+			next.Values = maps.Clone(old.Values)
+			had = len(now.Values)
 			maps.Copy(next.Values, now.Values)
 		}
 		if len(next.Values) > had {

@@ -27,6 +27,7 @@ func (c *PutService) apply(t *tx) *spec.Error {
 	if old != nil && c.IfAbsent {
 		return notAbsent("service", old.Meta)
 	}
+
 	now := t.now
 	s := &Service{Meta: spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, CreatedAt: &now, Labels: c.Labels}, Spec: c.Spec}
 	if old != nil {
@@ -36,10 +37,13 @@ func (c *PutService) apply(t *tx) *spec.Error {
 		if !old.Auto && same(old.Spec, c.Spec) && same(old.Meta.Labels, c.Labels) {
 			return nil
 		}
-		s.Meta.UID, s.Meta.CreatedAt, s.Meta.Generation = old.Meta.UID, old.Meta.CreatedAt, old.Meta.Generation+1
+		s.Meta.UID = old.Meta.UID
+		s.Meta.CreatedAt = old.Meta.CreatedAt
+		s.Meta.Generation = old.Meta.Generation + 1
 	} else if err := checkVersion("service", c.Name, c.IfVersion, 0); err != nil {
 		return err
 	}
+
 	t.created = old == nil
 	s.Meta.ResourceVersion = t.Index
 	put(t, &t.services, key(c.Namespace, c.Name), s)
@@ -75,7 +79,8 @@ func (c *DeleteService) apply(t *tx) *spec.Error {
 		return err
 	}
 	if sets := t.Governs(c.Namespace, c.Name); len(sets) > 0 {
-		return refuse("InUse", "cannot delete service %s: the DNS names of the members of statefulset %s depend on it. Delete the set first", c.Name, sets[0].Meta.Name)
+		return refuse("InUse",
+			"cannot delete service %s: the DNS names of the members of statefulset %s depend on it. Delete the set first", c.Name, sets[0].Meta.Name)
 	}
 	if !old.Auto {
 		t.keepDeleted(t.definition(spec.KindService, c.Namespace, c.Name), t.deletion(c.Retention))

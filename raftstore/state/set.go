@@ -57,8 +57,11 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 		return err
 	}
 	if old.Deleting {
-		return refuse(spec.ReasonDeleting, "statefulset %s is being deleted. Wait for the deletion to finish (supctl wait sts/%s --for=deleted), then apply it again", c.Name, c.Name)
+		return refuse(spec.ReasonDeleting,
+			"statefulset %s is being deleted. Wait for the deletion to finish (supctl wait sts/%s --for=deleted), then apply it again",
+			c.Name, c.Name)
 	}
+
 	s := *old
 	s.Spec = c.Spec
 	s.Limited = old.Limited || c.Limited
@@ -69,16 +72,20 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 	if err := t.checkChange(old, &s); err != nil {
 		return err
 	}
+
 	tpl := s.shape(old, c.Template)
 	s.Revision = tpl.Hash()
 	if c.ProbeRevisions {
 		s.Revision = t.nameRevision(c.Namespace, c.Name, tpl)
 	}
+
 	rev := t.Revision(c.Namespace, c.Name, s.Revision)
-	if rev != nil && same(rev.Template, tpl) && same(old.Spec, s.Spec) && s.Revision == old.Revision &&
-		same(old.Meta.Labels, s.Meta.Labels) && same(old.Meta.Annotations, s.Meta.Annotations) {
+	sameRevision := rev != nil && s.Revision == old.Revision && same(rev.Template, tpl)
+	sameMeta := same(old.Meta.Labels, s.Meta.Labels) && same(old.Meta.Annotations, s.Meta.Annotations)
+	if sameRevision && sameMeta && same(old.Spec, s.Spec) {
 		return nil
 	}
+
 	if err := t.resize(old, &s, c.AcceptUnhealthy, c.Silent); err != nil {
 		if err.Code == spec.CodeRefused && s.Replicas() < old.Replicas() {
 			err.Message = fmt.Sprintf("the definition reduces replicas from %d to %d (omit replicas to apply only the other changes): %s",
@@ -86,6 +93,7 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 		}
 		return err
 	}
+
 	t.putRevision(&s, tpl)
 	if err := t.reshape(old, &s, c.UID); err != nil {
 		return err
@@ -101,6 +109,7 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 	} else {
 		t.event(c.Namespace, "statefulset/"+c.Name, "Configured", "definition changed. No member needs a restart")
 	}
+
 	t.ensureService(&s)
 	t.saveSet(&s)
 	return nil
@@ -113,6 +122,7 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	if c.UID == "" {
 		return refuse("Invalid", "a new statefulset requires a UID")
 	}
+
 	now := t.now
 	s := &Set{
 		Meta: spec.Meta{
@@ -127,6 +137,7 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	if err := t.checkRetainedRoles(s); err != nil {
 		return err
 	}
+
 	s.Current = s.Revision
 	t.putRevision(s, c.Template)
 	t.requestRevision(s, true, t.entry.Why)
@@ -141,7 +152,10 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 func same(a, b any) bool {
 	x, errX := json.Marshal(a)
 	y, errY := json.Marshal(b)
-	return errX == nil && errY == nil && (string(x) == string(y) || (empty(x) && empty(y)))
+	if errX != nil || errY != nil {
+		return false
+	}
+	return string(x) == string(y) || (empty(x) && empty(y))
 }
 
 func empty(b []byte) bool { return string(b) == "null" || string(b) == "{}" || string(b) == "[]" }
@@ -198,18 +212,25 @@ func (c *ScaleSet) apply(t *tx) *spec.Error {
 	if old.Deleting {
 		return refuse(spec.ReasonDeleting, "statefulset %s is being deleted", c.Name)
 	}
+
 	if c.Replicas < 0 {
-		return &spec.Error{Code: spec.CodeInvalid, Reason: "Invalid", Message: fmt.Sprintf("cannot scale statefulset %s to %d: replicas must not be negative", c.Name, c.Replicas)}
+		return &spec.Error{
+			Code:    spec.CodeInvalid,
+			Reason:  "Invalid",
+			Message: fmt.Sprintf("cannot scale statefulset %s to %d: replicas must not be negative", c.Name, c.Replicas),
+		}
 	}
 	if c.IfReplicas != nil && *c.IfReplicas != old.Replicas() {
 		return &spec.Error{
 			Code: spec.CodeConflict, Reason: "ReplicasConflict",
-			Message: fmt.Sprintf("the replica count of statefulset %s is %d, not %d. Check the current count and try again", c.Name, old.Replicas(), *c.IfReplicas),
+			Message: fmt.Sprintf("the replica count of statefulset %s is %d, not %d. Check the current count and try again",
+				c.Name, old.Replicas(), *c.IfReplicas),
 		}
 	}
 	if c.Replicas == old.Replicas() && len(c.AcceptUnhealthy) == 0 {
 		return nil
 	}
+
 	s := *old
 	n := c.Replicas
 	s.Spec.Replicas = &n
@@ -227,27 +248,36 @@ func (t *tx) resize(old, s *Set, accept, silent []string) *spec.Error {
 	if err := t.checkFailoverChange(old, s); err != nil {
 		return err
 	}
+
+	// Find the members outside the new range, and carry over the acceptance of those that were already leaving.
 	ns, name := old.Meta.Namespace, old.Meta.Name
-	leaving, named := false, slices.Clone(accept)
+	removalsPending := false // some member outside the new range is not being removed yet
+	named := slices.Clone(accept)
 	for _, m := range t.SetMembers(ns, name) {
 		if s.Wants(m.Ordinal) {
 			continue
 		}
-		leaving = leaving || m.Desired != DesiredGone
-		if !old.Wants(m.Ordinal) && slices.Contains(old.AcceptLost, m.Name()) && !slices.Contains(named, m.Name()) {
+		removalsPending = removalsPending || m.Desired != DesiredGone
+		acceptedEarlier := !old.Wants(m.Ordinal) && slices.Contains(old.AcceptLost, m.Name())
+		if acceptedEarlier && !slices.Contains(named, m.Name()) {
 			named = append(named, m.Name())
 		}
 	}
-	fewer := old.Start() < s.Start() || old.Start()+old.Replicas() > s.Start()+s.Replicas()
-	if (fewer && old.Replicas() > 0) || (leaving && len(accept) > 0) {
+
+	// Accepting more members as lost during a scale-down is checked like a new scale-down.
+	dropsLowest := old.Start() < s.Start()
+	dropsHighest := old.Start()+old.Replicas() > s.Start()+s.Replicas()
+	scalesDown := old.Replicas() > 0 && (dropsLowest || dropsHighest)
+	acceptsMore := removalsPending && len(accept) > 0
+	if scalesDown || acceptsMore {
 		if err := t.checkScaleDown(old, s.Replicas(), named, silent, "cannot scale down"); err != nil {
 			return err
 		}
 		s.AcceptLost = named
-	} else if old.Replicas() != s.Replicas() || old.Start() != s.Start() {
-		s.AcceptLost = named
 	}
+
 	if old.Replicas() != s.Replicas() || old.Start() != s.Start() {
+		s.AcceptLost = named
 		s.ScaledAt = t.now
 		t.event(ns, "statefulset/"+name, "Scaled", "scaled replicas from %d to %d%s", old.Replicas(), s.Replicas(), accepted(accept))
 	}
@@ -265,8 +295,14 @@ func accepted(names []string) string {
 func (t *tx) checkAccepted(s *Set, accept []string) *spec.Error {
 	ns, name := s.Meta.Namespace, s.Meta.Name
 	for _, a := range accept {
-		if set, ordinal, ok := spec.SplitMember(a); !ok || set != name || (t.Member(ns, set, ordinal) == nil && !s.Wants(ordinal)) {
-			return &spec.Error{Code: spec.CodeInvalid, Reason: "Invalid", Message: fmt.Sprintf("cannot accept %s as lost: statefulset %s has no such member", a, name)}
+		set, ordinal, ok := spec.SplitMember(a)
+		isMember := ok && set == name && (t.Member(ns, set, ordinal) != nil || s.Wants(ordinal))
+		if !isMember {
+			return &spec.Error{
+				Code:    spec.CodeInvalid,
+				Reason:  "Invalid",
+				Message: fmt.Sprintf("cannot accept %s as lost: statefulset %s has no such member", a, name),
+			}
 		}
 	}
 	return nil
@@ -282,6 +318,8 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	if err := t.checkAccepted(s, accept); err != nil {
 		return err
 	}
+	// A member whose node has just become silent still looks healthy in the log, so it is not among the suspects.
+
 	suspects := t.suspects(s)
 	if len(silent) > 0 {
 		suspects = t.SetMembers(ns, name)
@@ -296,20 +334,28 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	if len(unhealthy) == 0 {
 		return nil
 	}
-	names := slices.Clone(accept) // the command must name them again
+	// The refusal suggests a command, which must name the members that were already accepted too.
+
+	names := slices.Clone(accept)
 	details := make([]string, len(unhealthy))
 	for i, u := range unhealthy {
-		names, details[i] = append(names, u.Name), u.String()
+		names = append(names, u.Name)
+		details[i] = u.String()
 	}
 	slices.SortFunc(names, func(a, b string) int {
 		_, x, _ := spec.SplitMember(a)
 		_, y, _ := spec.SplitMember(b)
 		return x - y
 	})
-	err := refuse("Unhealthy", "%s statefulset %s: not all members are healthy (%s). Fix the unhealthy members first (supctl explain %s), or accept them as lost: supctl scale %s --replicas %d --accept-unhealthy %s",
+	err := refuse("Unhealthy",
+		"%s statefulset %s: not all members are healthy (%s). "+
+			"Fix the unhealthy members first (supctl explain %s), "+
+			"or accept them as lost: supctl scale %s --replicas %d --accept-unhealthy %s",
 		what, name, strings.Join(details, "; "), spec.WithNamespace(name, ns), name, replicas, spec.WithNamespace(strings.Join(names, ","), ns))
 	err.Details = details
-	if !slices.ContainsFunc(unhealthy, func(u Unhealthy) bool { return u.Reason != spec.ReasonNodeSilent }) {
+
+	onlySilent := !slices.ContainsFunc(unhealthy, func(u Unhealthy) bool { return u.Reason != spec.ReasonNodeSilent })
+	if onlySilent {
 		err.Reason = spec.ReasonNodeSilent
 	}
 	return err
@@ -339,15 +385,18 @@ func (c *DeleteSet) apply(t *tx) *spec.Error {
 	if old.Deleting {
 		return nil
 	}
+
 	s := *old
 	s.Deleting, s.Deletion = true, t.deletion(c.Retention)
 	s.Meta.Generation++
 	t.saveSet(&s)
+
 	fate := "retained"
 	if s.DeletesVolumes() {
 		fate = "moved to the trash, as its retention policy specifies"
 	}
-	t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonDeleting, "deleting the set. Its members will be stopped in reverse order, and its volumes will be %s", fate)
+	t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonDeleting,
+		"deleting the set. Its members will be stopped in reverse order, and its volumes will be %s", fate)
 	return nil
 }
 
@@ -373,6 +422,7 @@ func (c *DropSet) apply(t *tx) *spec.Error {
 	if left := t.SetSize(c.Namespace, c.Name); left > 0 {
 		return refuse("MembersLeft", "statefulset %s still has members (%d remaining)", c.Name, left)
 	}
+
 	if s.Deletion != nil {
 		t.keepDeleted(t.definition(spec.KindStatefulSet, c.Namespace, c.Name), s.Deletion)
 	}
@@ -446,6 +496,7 @@ func (c *SetCurrent) apply(t *tx) *spec.Error {
 	if !old.isAsPlanned(c.IfSetUID, c.IfGeneration) || old.Revision != c.Revision {
 		return stale("statefulset %s was modified concurrently", c.Name)
 	}
+
 	used := map[string]bool{old.Revision: true}
 	for _, m := range t.SetMembers(c.Namespace, c.Name) {
 		if m.Revision != c.Revision && old.Wants(m.Ordinal) {
@@ -456,6 +507,7 @@ func (c *SetCurrent) apply(t *tx) *spec.Error {
 	if old.Current == c.Revision {
 		return nil
 	}
+
 	s := *old
 	s.Current = c.Revision
 	t.trimRevisions(&s, used)
@@ -507,6 +559,7 @@ func (c *Restart) apply(t *tx) *spec.Error {
 	if s.Stopped != nil {
 		return refuse(spec.ReasonStoppedByUser, "cannot restart: %s is %s", s.Stopped.Name, s.Stopped.Sentence(c.Namespace))
 	}
+
 	for _, o := range c.Ordinals {
 		switch m := t.Member(c.Namespace, c.Set, o); {
 		case m == nil:
@@ -515,6 +568,7 @@ func (c *Restart) apply(t *tx) *spec.Error {
 			return refuse(spec.ReasonStoppedByUser, "cannot restart: %s is %s", m.Stopped.Name, m.Stopped.Sentence(c.Namespace))
 		}
 	}
+
 	for _, old := range t.SetMembers(c.Namespace, c.Set) {
 		if old.Epoch == 0 || (len(c.Ordinals) > 0 && !slices.Contains(c.Ordinals, old.Ordinal)) {
 			continue
@@ -524,6 +578,7 @@ func (c *Restart) apply(t *tx) *spec.Error {
 		t.saveMember(&m)
 		t.event(c.Namespace, "member/"+m.Name(), "RestartAsked", "rolling restart requested")
 	}
+
 	if c.Reform && len(c.Ordinals) == 0 && t.ReportsPositions(s) && t.allDataLost(s) {
 		unformed := *s
 		unformed.Formed = false

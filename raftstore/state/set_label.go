@@ -23,6 +23,7 @@ func (c *LabelSet) apply(t *tx) *spec.Error {
 	if err := t.checkRollout(old, c.Namespace, c.Name, 0); err != nil {
 		return err
 	}
+
 	labels := map[string]string{}
 	maps.Copy(labels, old.Meta.Labels)
 	maps.Copy(labels, c.Set)
@@ -35,6 +36,7 @@ func (c *LabelSet) apply(t *tx) *spec.Error {
 	case len(labels) > max(maxLabels, len(old.Meta.Labels)):
 		return refuse("TooMany", "statefulset %s would have %d labels, but the limit for labeling with supctl is %d", c.Name, len(labels), maxLabels)
 	}
+
 	s := *old
 	s.Meta.Labels = labels
 	t.saveSet(&s)

@@ -27,6 +27,7 @@ func (v *View) memberMoved(s *Set, m *Member, now time.Time) time.Time {
 	if m.StoppedForMove() { // the move has its own deadline
 		return now
 	}
+
 	at := m.CreatedAt
 	if m.LastMove != nil && !m.LastMove.Move.StoppedAt.IsZero() {
 		at = spec.Later(at, m.LastMove.At)
@@ -37,12 +38,13 @@ func (v *View) memberMoved(s *Set, m *Member, now time.Time) time.Time {
 	if m.Seen.Epoch == m.Epoch && m.Epoch != 0 {
 		at = spec.Later(at, spec.Later(m.Seen.StartedAt, m.Seen.StartedOK))
 	}
+
 	switch {
 	case m.Stopping() || m.ReadySince.IsZero(),
 		!m.Ready() && s.Current == s.Revision,
 		m.UnreadySince.Sub(m.ReadySince) >= s.ProgressDeadline():
 		at = spec.Later(at, m.UnreadySince)
-	case !m.Ready() || !m.Seen.Steady:
+	case !m.Ready() || !m.Seen.Steady: // a flapping member is not progress
 	default:
 		settled := m.ReadySince.Add(s.SettlesAfter(m))
 		switch {
@@ -58,7 +60,8 @@ func (v *View) memberMoved(s *Set, m *Member, now time.Time) time.Time {
 // Stalls returns when the set counts as stalled if it makes no more progress. ever is false while its rollout is paused,
 // it is stopped, or the cluster is frozen.
 func (v *View) Stalls(s *Set, now time.Time) (at time.Time, ever bool) {
-	if s.Paused != nil || (s.Stopped != nil && !s.Deleting && !v.RepairsDespiteStop(s)) || v.Cluster.Frozen != nil {
+	idleByStop := s.Stopped != nil && !s.Deleting && !v.RepairsDespiteStop(s)
+	if s.Paused != nil || idleByStop || v.Cluster.Frozen != nil {
 		return time.Time{}, false
 	}
 	if halt := s.Halted(); halt != nil && !s.Deleting {

@@ -45,12 +45,17 @@ func (v *View) Definition(s *Set, r *Revision) (out spec.StatefulSetSpec, ok boo
 	out = s.Spec.Clone()
 	switch t := r.Template; {
 	case r.Source != nil:
-		out.Init, out.Processes, out.Scratch = r.Source.Init, r.Source.Processes, r.Source.Scratch
+		out.Init = r.Source.Init
+		out.Processes = r.Source.Processes
+		out.Scratch = r.Source.Scratch
 	case images(t.Init, t.Processes):
 		return s.Spec, false
 	default:
-		out.Init, out.Processes, out.Scratch = t.Init, t.Processes, t.Scratch
+		out.Init = t.Init
+		out.Processes = t.Processes
+		out.Scratch = t.Scratch
 	}
+
 	shape := v.ShapeOf(s, r.Hash)
 	out.ServiceName = shape.Service
 	if !shape.Same(spec.Shape{Service: shape.Service, Volumes: out.Volumes}) {
@@ -107,11 +112,15 @@ func (s *Set) NextRevision(m *Member) string {
 func (t *tx) requestRevision(s *Set, changed bool, why string) {
 	r := *t.Revision(s.Meta.Namespace, s.Meta.Name, s.Revision)
 	r.Source = sourceOf(&s.Spec)
+
 	if changed {
 		if old := t.Set(r.Namespace, r.Set); old != nil {
 			t.markFailedDownload(old)
 		}
-		r.At, r.Who, r.Why, r.DownloadFailed = t.now, t.entry.Who, why, false
+		r.At = t.now
+		r.Who = t.entry.Who
+		r.Why = why
+		r.DownloadFailed = false
 		for other := range t.Revisions(r.Namespace, r.Set) {
 			if other.Hash != r.Hash && other.Number >= r.Number {
 				r.Number = other.Number + 1
@@ -119,6 +128,7 @@ func (t *tx) requestRevision(s *Set, changed bool, why string) {
 		}
 	}
 	put(t, &t.revisions, r.Namespace+"/"+r.Set+"/"+r.Hash, &r)
+
 	used := map[string]bool{s.Revision: true, s.Current: true}
 	for _, m := range t.SetMembers(s.Meta.Namespace, s.Meta.Name) {
 		used[m.Revision] = true
@@ -150,7 +160,8 @@ func (c *PauseRollout) apply(t *tx) *spec.Error {
 	s.Meta.Generation++ // so that stops planned earlier are refused
 	if c.Paused {
 		s.Paused = &Request{Who: t.entry.Who, Why: t.entry.Why, Since: t.now}
-		t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonPaused, "rollout paused. No member is updated until the rollout is resumed, but failed members are still restarted")
+		t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonPaused,
+			"rollout paused. No member is updated until the rollout is resumed, but failed members are still restarted")
 	} else {
 		s.Paused, s.ResumedAt = nil, t.now
 		t.event(c.Namespace, "statefulset/"+c.Name, "Resumed", "rollout resumed")
@@ -202,9 +213,10 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	if err := t.checkRollout(old, c.Namespace, c.Name, c.IfVersion); err != nil {
 		return err
 	}
-	if c.Auto && (!old.isAsPlanned(c.IfSetUID, c.IfGeneration) || !old.Spec.AutoRollback || old.Paused != nil || !old.Formed || old.Current != c.Revision) {
+	if c.Auto && !c.mayRollBackAutomatically(old) {
 		return stale("statefulset %s was modified concurrently", c.Name)
 	}
+
 	r := t.Revision(c.Namespace, c.Name, c.Revision)
 	if r == nil {
 		return notFound("revision", c.Namespace, spec.RevisionName(c.Name, c.Revision))
@@ -214,19 +226,27 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	}
 	definition, ok := t.Definition(old, r)
 	if !ok {
-		return refuse("RevisionIncomplete", "cannot roll back to revision %d of statefulset %s: it was created by an older supd version that did not keep the original definition. Apply that definition again instead", r.Number, c.Name)
+		return refuse("RevisionIncomplete",
+			"cannot roll back to revision %d of statefulset %s: it was created by an older supd version "+
+				"that did not keep the original definition. Apply that definition again instead",
+			r.Number, c.Name)
 	}
+
 	s := *old
-	s.Spec, s.Revision, s.UpdatedAt = definition, r.Hash, t.now
+	s.Spec = definition
+	s.Revision = r.Hash
+	s.UpdatedAt = t.now
 	if err := t.checkFailoverChange(old, &s); err != nil {
 		return err
 	}
+
 	why := t.entry.Why
 	if c.Auto {
 		why = c.Message
 	}
 	s.Rollback = &Rollback{From: old.Revision, At: t.now, Auto: c.Auto, Who: t.entry.Who, Why: why}
 	s.Meta.Generation++
+
 	if err := t.reshape(old, &s, c.UID); err != nil {
 		return err
 	}
@@ -234,9 +254,16 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	t.ensureService(&s)
 	t.saveSet(&s)
 	if c.Auto {
-		t.warn(c.Namespace, "statefulset/"+c.Name, spec.ReasonRolledBack, "rollout of revision %s stalled. Rolling back to revision %s: %s", old.Revision, s.Revision, c.Message)
+		t.warn(c.Namespace, "statefulset/"+c.Name, spec.ReasonRolledBack,
+			"rollout of revision %s stalled. Rolling back to revision %s: %s", old.Revision, s.Revision, c.Message)
 		return nil
 	}
 	t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonRolledBack, "rolling back from revision %s to %s", old.Revision, s.Revision)
 	return nil
+}
+
+// mayRollBackAutomatically reports whether s still allows the rollback that the planner proposed.
+func (c *UndoRollout) mayRollBackAutomatically(s *Set) bool {
+	allowed := s.Spec.AutoRollback && s.Paused == nil && s.Formed
+	return allowed && s.isAsPlanned(c.IfSetUID, c.IfGeneration) && s.Current == c.Revision
 }

@@ -28,13 +28,18 @@ func (b *Block) Members() []*Member { return b.members }
 // with returns a copy that has m at ordinal, or no member there if m is nil.
 func (b Block) with(ordinal int, m *Member) *Block {
 	bit := uint64(1) << (ordinal - b.First)
-	before, after := b.members[:bits.OnesCount64(b.present&(bit-1))], b.members[bits.OnesCount64(b.present&(bit|(bit-1))):]
-	b.present, b.suspects = b.present&^bit, b.suspects&^bit
+	before := b.members[:bits.OnesCount64(b.present&(bit-1))]
+	after := b.members[bits.OnesCount64(b.present&(bit|(bit-1))):]
+
+	b.present &^= bit
+	b.suspects &^= bit
 	if m == nil {
 		b.members = slices.Concat(before, after)
 		return &b
 	}
-	b.members, b.present = slices.Concat(before, []*Member{m}, after), b.present|bit
+
+	b.members = slices.Concat(before, []*Member{m}, after)
+	b.present |= bit
 	if !m.Ready() || !m.Seen.Steady || m.Trying {
 		b.suspects |= bit
 	}
@@ -93,10 +98,13 @@ func (r *roster) findBlock(first int) (i int, found bool) {
 
 func (r *roster) put(ordinal int, m *Member) {
 	i, found := r.findBlock(FirstOfBlock(ordinal))
-	if r.blocks = slices.Clone(r.blocks); !found {
+	r.blocks = slices.Clone(r.blocks)
+	if !found {
 		r.blocks = slices.Insert(r.blocks, i, &Block{First: FirstOfBlock(ordinal)})
 	}
-	if r.blocks[i] = r.blocks[i].with(ordinal, m); r.blocks[i].present == 0 {
+
+	r.blocks[i] = r.blocks[i].with(ordinal, m)
+	if r.blocks[i].present == 0 {
 		r.blocks = slices.Delete(r.blocks, i, i+1)
 	}
 }
@@ -107,10 +115,13 @@ func (r *roster) findNode(node string) (i int, found bool) {
 
 func (r *roster) count(node string, more int) {
 	i, found := r.findNode(node)
-	if r.nodes = slices.Clone(r.nodes); !found {
+	r.nodes = slices.Clone(r.nodes)
+	if !found {
 		r.nodes = slices.Insert(r.nodes, i, nodeCount{node: node})
 	}
-	if r.nodes[i].members += more; r.nodes[i].members == 0 {
+
+	r.nodes[i].members += more
+	if r.nodes[i].members == 0 {
 		r.nodes = slices.Delete(r.nodes, i, i+1)
 	}
 }
@@ -180,7 +191,7 @@ func (v *View) suspects(s *Set) []*Member {
 
 // aheadOf returns, by ordinal, all members that are being removed or have their turn before m, and perhaps others.
 func (v *View) aheadOf(s *Set, m *Member) []*Member {
-	return v.rosterOf(m.Namespace, m.Set).pick(func(b *Block) uint64 { return b.suspects | b.from(m.Ordinal+1)&^b.wanted(s) })
+	return v.rosterOf(m.Namespace, m.Set).pick(func(b *Block) uint64 { return b.suspects | (b.from(m.Ordinal+1) &^ b.wanted(s)) })
 }
 
 // unplaced returns the desired ordinals of s that have no member.

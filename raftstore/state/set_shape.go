@@ -83,7 +83,8 @@ func (v *View) droppedInUse(s *Set, ordinal int) (out []*Volume) {
 	}
 	for _, name := range s.OriginalShape.Volumes {
 		vol := v.Volume(s.Meta.Namespace, spec.VolumeName(name, s.Meta.Name, ordinal))
-		if vol != nil && vol.Set == s.Meta.Name && vol.Ordinal == ordinal && !hasVolume(s.Spec.Volumes, name) && vol.inUse() {
+		own := vol != nil && vol.Set == s.Meta.Name && vol.Ordinal == ordinal
+		if own && !hasVolume(s.Spec.Volumes, name) && vol.inUse() {
 			out = append(out, vol)
 		}
 	}
@@ -99,7 +100,8 @@ func (v *View) HasVolumes(s *Set, ordinal int) bool {
 // retained because it was dropped from the definition.
 func (v *View) dropped(vol *Volume) bool {
 	s := v.Set(vol.Namespace, vol.Set)
-	return vol.Aside || (vol.Phase == spec.VolumeRetained && s != nil && s.OriginalShape != nil && !hasVolume(s.Spec.Volumes, vol.Template))
+	leftDefinition := s != nil && s.OriginalShape != nil && !hasVolume(s.Spec.Volumes, vol.Template)
+	return vol.Aside || (vol.Phase == spec.VolumeRetained && leftDefinition)
 }
 
 func hasVolume(volumes []spec.VolumeSpec, name string) bool {
@@ -140,7 +142,9 @@ func (t *tx) unbound(s *Set, m *Member, revision string) *spec.Error {
 		return nil
 	}
 	phase = cmp.Or(phase, "deleted")
-	return refuse(spec.ReasonVolumeMissing, "member %s cannot start with revision %s: the revision needs volume %s, which was removed from the definition and is now %s", m.Name(), revision, name, phase)
+	return refuse(spec.ReasonVolumeMissing,
+		"member %s cannot start with revision %s: the revision needs volume %s, which was removed from the definition and is now %s",
+		m.Name(), revision, name, phase)
 }
 
 // SlotVolumes returns the volumes that a new ordinal gets: those in the definition, and any others in the revision
@@ -163,12 +167,14 @@ func (t *tx) holdVolumes(s *Set, m *Member, revision string) {
 	if s.OriginalShape == nil {
 		return
 	}
+
 	wanted := t.ShapeOf(s, revision).Volumes
 	for _, name := range s.OriginalShape.Volumes {
 		old := t.Volume(s.Meta.Namespace, spec.VolumeName(name, s.Meta.Name, m.Ordinal))
 		if old == nil || old.Set != s.Meta.Name || old.Ordinal != m.Ordinal {
 			continue
 		}
+
 		v := *old
 		v.Used = v.Used || m.Epoch != 0
 		switch keep := hasVolume(wanted, name) || hasVolume(s.Spec.Volumes, name); {
@@ -184,7 +190,8 @@ func (t *tx) holdVolumes(s *Set, m *Member, revision string) {
 		default:
 			continue
 		}
-		t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s starts with revision %s, so this volume on node %s is now in the %s state", m.Name(), revision, v.Node, v.Phase)
+		t.event(v.Namespace, "volume/"+v.Name(), v.Phase,
+			"member %s starts with revision %s, so this volume on node %s is now in the %s state", m.Name(), revision, v.Node, v.Phase)
 	}
 }
 
@@ -224,10 +231,15 @@ func (t *tx) growVolume(m *Member, vs spec.VolumeSpec) {
 func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.Error {
 	name := spec.VolumeName(vs.Name, s.Meta.Name, m.Ordinal)
 	old := t.Volume(s.Meta.Namespace, name)
-	if old != nil && old.Set == m.Set && old.Ordinal == m.Ordinal && old.Template == vs.Name && old.Node != m.Node && !old.Made && !old.Returned && !old.Used &&
-		old.Phase != spec.VolumeReleasing {
-		old = nil // its node may have created it and not reported it. A new UID keeps the two apart
+	if old != nil && old.isFor(m.Set, m.Ordinal, vs.Name) {
+		// A reservation on another node is replaced. That node may have created the directory and not reported it yet,
+		// so a new UID keeps the two apart.
+		neverUsed := !old.Made && !old.Returned && !old.Used
+		if old.Node != m.Node && neverUsed && old.Phase != spec.VolumeReleasing {
+			old = nil
+		}
 	}
+
 	switch {
 	case old == nil && uid == "":
 		return refuse("Invalid", "a new volume requires a UID")
@@ -238,17 +250,24 @@ func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.
 		}, spec.VolumePending)
 		t.event(m.Namespace, "volume/"+name, "Added", "volume added. Member %s will use it from its next start", m.Name())
 		return nil
-	case old.Set != m.Set || old.Ordinal != m.Ordinal || old.Template != vs.Name:
-		return refuse(spec.ReasonNameTaken, "cannot add volume %s to statefulset %s: the name %s is in use by a volume of member %s", vs.Name, s.Meta.Name, name, old.Member())
+	case !old.isFor(m.Set, m.Ordinal, vs.Name):
+		return refuse(spec.ReasonNameTaken,
+			"cannot add volume %s to statefulset %s: the name %s is in use by a volume of member %s",
+			vs.Name, s.Meta.Name, name, old.Member())
 	case old.Phase == spec.VolumeReleasing:
-		return refuse(spec.ReasonVolumeReleasing, "cannot add volume %s to statefulset %s: volume %s was released but has not been deleted yet. Restore it (supctl volume undo-release %s), or wait until it is deleted",
+		return refuse(spec.ReasonVolumeReleasing,
+			"cannot add volume %s to statefulset %s: volume %s was released but has not been deleted yet. "+
+				"Restore it (supctl volume undo-release %s), or wait until it is deleted",
 			vs.Name, s.Meta.Name, name, name)
 	case old.Node != m.Node:
-		return refuse(spec.ReasonVolumeElsewhere, "cannot add volume %s to statefulset %s: the existing volume %s is on node %s, but member %s is on node %s. "+
-			"That volume is the only copy. To reuse its data, move the member to that node first (supctl move %s). To delete the data permanently instead, run: supctl volume release %s",
+		return refuse(spec.ReasonVolumeElsewhere,
+			"cannot add volume %s to statefulset %s: the existing volume %s is on node %s, but member %s is on node %s. "+
+				"That volume is the only copy. To reuse its data, move the member to that node first (supctl move %s). "+
+				"To delete the data permanently instead, run: supctl volume release %s",
 			vs.Name, s.Meta.Name, name, old.Node, m.Name(), m.Node,
 			spec.WithNamespace(m.Name()+" --to "+old.Node, m.Namespace), spec.WithNamespace(name+" --now", m.Namespace))
 	}
+
 	if old.Phase == spec.VolumeRetained {
 		v := t.revise(old)
 		t.rebind(v)
@@ -269,12 +288,18 @@ func larger(a, b spec.Quantity) bool {
 func (t *tx) checkChange(old *Set, s *Set) *spec.Error {
 	name := s.Meta.Name
 	if from, to := old.Spec.Network.Mode, s.Spec.Network.Mode; !modeMayChange(from, to) {
-		return refuse("FixedField", "spec.network.mode of statefulset %s cannot be changed from %s to %s, because every member would get a new address while peers and clients still use the current one. Delete the set and apply it again. Its volumes are retained unless volumeRetention.whenDeleted is Delete", name, from, to)
+		return refuse("FixedField",
+			"spec.network.mode of statefulset %s cannot be changed from %s to %s, "+
+				"because every member would get a new address while peers and clients still use the current one. "+
+				"Delete the set and apply it again. Its volumes are retained unless volumeRetention.whenDeleted is Delete",
+			name, from, to)
 	}
 	for _, v := range s.Spec.Volumes {
 		for _, was := range old.Spec.Volumes {
 			if v.Name == was.Name && v.Size != "" && larger(was.Size, v.Size) {
-				return refuse("FixedField", "cannot shrink volume %s of statefulset %s from %s to %s: its directories may already hold more data than that", v.Name, name, was.Size, v.Size)
+				return refuse("FixedField",
+					"cannot shrink volume %s of statefulset %s from %s to %s: its directories may already hold more data than that",
+					v.Name, name, was.Size, v.Size)
 			}
 		}
 	}

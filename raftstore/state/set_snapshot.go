@@ -91,8 +91,14 @@ func (t *tx) recordOutcome(op *SetCopy, cancelled bool, failure string) {
 	if old == nil || old.LastCopy == nil {
 		return
 	}
-	s, r := *old, *old.LastCopy
-	r.EndedAt, r.Cancelled, r.Failure, s.LastCopy = t.now, cancelled, failure, &r
+
+	record := *old.LastCopy
+	record.EndedAt = t.now
+	record.Cancelled = cancelled
+	record.Failure = failure
+
+	s := *old
+	s.LastCopy = &record
 	t.noteSet(&s)
 }
 
@@ -136,6 +142,7 @@ func (c *BeginSnapshot) apply(t *tx) *spec.Error {
 			"which is the only copy of the data from its time: supctl volume release --snapshot %[2]s %[3]s",
 			c.Set, c.Name, spec.WithNamespace(c.Set, c.Namespace))
 	}
+
 	why := t.whyNotCopySet(s)
 	snapshot := &Snapshot{Operation: c.Operation, Name: c.Name, At: t.now}
 	var sources []*Volume
@@ -150,17 +157,22 @@ func (c *BeginSnapshot) apply(t *tx) *spec.Error {
 		}
 		sources = append(sources, t.MemberVolumes(c.Namespace, c.Set, m.Ordinal)...)
 	}
-	if snapshot.Volumes = len(sources); len(sources) == 0 {
+
+	snapshot.Volumes = len(sources)
+	if len(sources) == 0 {
 		why = "the set has no volumes in use"
 	}
 	if why != "" {
 		return refuse(spec.ReasonCannotCopy, "cannot take a snapshot of statefulset %s: %s", c.Set, why)
 	}
+
 	for _, vol := range sources {
-		if err := t.beginCopy(vol, vol.Node, Copy{Operation: c.Operation, Purpose: ForSnapshot, Full: c.Full, AcceptOutside: c.AcceptOutside}, snapshot); err != nil {
+		request := Copy{Operation: c.Operation, Purpose: ForSnapshot, Full: c.Full, AcceptOutside: c.AcceptOutside}
+		if err := t.beginCopy(vol, vol.Node, request, snapshot); err != nil {
 			return err
 		}
 	}
+
 	t.recordSetCopy(s, CopyRecord{Operation: c.Operation, Purpose: ForSnapshot, Snapshot: c.Name})
 	t.event(c.Namespace, "statefulset/"+c.Set, "SnapshotRequested", "taking snapshot %s of the set's volumes", c.Name)
 	return nil
@@ -198,9 +210,11 @@ func (c *BeginRestore) apply(t *tx) *spec.Error {
 		err.Message += ". To list the set's snapshots, run: supctl volume snapshots " + spec.WithNamespace(c.Set, c.Namespace)
 		return err
 	}
+
 	why := t.whyNotCopySet(s)
 	if len(snapshot.Stored) != snapshot.Volumes {
-		why = fmt.Sprintf("the snapshot has only %d of its %d volumes, because the rest were released. If they are still in the trash, run: supctl volume undo-release --snapshot %s %s",
+		why = fmt.Sprintf("the snapshot has only %d of its %d volumes, because the rest were released. "+
+			"If they are still in the trash, run: supctl volume undo-release --snapshot %s %s",
 			len(snapshot.Stored), snapshot.Volumes, c.Snapshot, spec.WithNamespace(c.Set, c.Namespace))
 	}
 	for _, vol := range snapshot.Stored {
@@ -214,11 +228,14 @@ func (c *BeginRestore) apply(t *tx) *spec.Error {
 	if why != "" {
 		return refuse(spec.ReasonCannotCopy, "cannot restore snapshot %s of statefulset %s: %s", c.Snapshot, c.Set, why)
 	}
+
 	for _, vol := range snapshot.Stored {
-		if err := t.beginCopy(vol, vol.Node, Copy{Operation: c.Operation, Purpose: ForRestore, Full: c.Full, AcceptOutside: c.AcceptOutside}, nil); err != nil {
+		request := Copy{Operation: c.Operation, Purpose: ForRestore, Full: c.Full, AcceptOutside: c.AcceptOutside}
+		if err := t.beginCopy(vol, vol.Node, request, nil); err != nil {
 			return err
 		}
 	}
+
 	t.recordSetCopy(s, CopyRecord{Operation: c.Operation, Purpose: ForRestore, Snapshot: c.Snapshot, Resize: c.Resize})
 	t.event(c.Namespace, "statefulset/"+c.Set, "RestoreRequested", "restoring the set's volumes from snapshot %s", c.Snapshot)
 	return nil
@@ -256,14 +273,16 @@ func (v *View) nodeObstacle(node string) string {
 }
 
 // resizeFirst is the advice for a set whose members differ from a snapshot's, while a node is too old to resize it.
-const resizeFirst = "Upgrade supd on all nodes, so that the restore can resize the set. Alternatively, start the set, scale it to the snapshot's size, and stop it again"
+const resizeFirst = "Upgrade supd on all nodes, so that the restore can resize the set. " +
+	"Alternatively, start the set, scale it to the snapshot's size, and stop it again"
 
 // restoreObstacle returns a clause that says why the members of s cannot use these volumes in place of theirs, or "".
 func (v *View) restoreObstacle(s *Set, volumes []*Volume) string {
 	ns, name := s.Meta.Namespace, s.Meta.Name
 	have, nodeOf := map[string]bool{}, map[int]string{}
 	for _, vol := range volumes {
-		have[vol.ClaimName()], nodeOf[vol.Ordinal] = true, vol.Node
+		have[vol.ClaimName()] = true
+		nodeOf[vol.Ordinal] = vol.Node
 		own := v.Volume(ns, vol.ClaimName())
 		switch m := v.Member(ns, name, vol.Ordinal); {
 		case m == nil || !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.Left():
@@ -272,6 +291,7 @@ func (v *View) restoreObstacle(s *Set, volumes []*Volume) string {
 			return "the snapshot has volume " + vol.ClaimName() + ", which the set no longer uses. Apply a definition with the snapshot's volumes first"
 		}
 	}
+
 	if why := v.uncoveredOrdinal(s, nodeOf); why != "" {
 		return why
 	}
@@ -343,6 +363,7 @@ func (v *View) SetCopyObstacle(op *SetCopy) string {
 			return "member " + m.Name() + " was started"
 		}
 	}
+
 	if s.resizes() {
 		members = v.copiedMembers(op)
 	}
@@ -353,6 +374,7 @@ func (v *View) SetCopyObstacle(op *SetCopy) string {
 	for _, vol := range op.Copies {
 		why = cmp.Or(why, v.nodeObstacle(vol.Node))
 	}
+
 	switch {
 	case why != "" || op.Purpose != ForRestore:
 		return why
@@ -380,7 +402,12 @@ func (t *tx) completeSnapshot(op *SetCopy) {
 	}
 	for _, old := range op.Copies {
 		v := t.revise(old)
-		v.Copy, v.Made, v.Marked, v.LastEpoch, v.Reason, v.Message = nil, true, true, old.Copy.Epoch, "", ""
+		v.Copy = nil
+		v.Made = true
+		v.Marked = true
+		v.LastEpoch = old.Copy.Epoch
+		v.Reason = ""
+		v.Message = ""
 		t.moveVolume(v, spec.VolumeSnapshot)
 	}
 	t.recordOutcome(op, false, "")
@@ -389,9 +416,11 @@ func (t *tx) completeSnapshot(op *SetCopy) {
 
 func (t *tx) completeRestore(c *SwitchVolumes) *spec.Error {
 	op := t.SetCopyOf(c.Namespace, c.Set)
-	if op == nil || op.Operation != c.Operation || op.Purpose != ForRestore || t.SetCopyObstacle(op) != "" || !t.SetCopied(op) {
+	sameRestore := op != nil && op.Operation == c.Operation && op.Purpose == ForRestore
+	if !sameRestore || t.SetCopyObstacle(op) != "" || !t.SetCopied(op) {
 		return stale("the restore of statefulset %s cannot finish now", c.Set)
 	}
+
 	snapshot := t.SourceOf(op.Copies[0]).Snapshot
 	later := t.LaterVolumes(op)
 	for _, old := range t.SetMembers(c.Namespace, c.Set) {
@@ -407,9 +436,11 @@ func (t *tx) completeRestore(c *SwitchVolumes) *spec.Error {
 			return err
 		}
 	}
+
 	t.followRestore(t.Set(c.Namespace, c.Set))
 	t.recordOutcome(op, false, "")
-	t.event(c.Namespace, "statefulset/"+c.Set, "SnapshotRestored", "restored the set's volumes from snapshot %s. The previous volumes are kept until you release them", snapshot.Name)
+	t.event(c.Namespace, "statefulset/"+c.Set, "SnapshotRestored",
+		"restored the set's volumes from snapshot %s. The previous volumes are kept until you release them", snapshot.Name)
 	return nil
 }
 
@@ -421,5 +452,6 @@ func (t *tx) cancelSetCopy(op *SetCopy, failure string) {
 		t.event(op.Namespace, "statefulset/"+op.Set, "CopyCancelled", "%s cancelled by a user. The set's volumes are unchanged", op.Noun())
 		return
 	}
-	t.warn(op.Namespace, "statefulset/"+op.Set, spec.ReasonCopyFailed, "the %s was cancelled, and the set's volumes are unchanged. Cause: %s", op.Noun(), failure)
+	t.warn(op.Namespace, "statefulset/"+op.Set, spec.ReasonCopyFailed,
+		"the %s was cancelled, and the set's volumes are unchanged. Cause: %s", op.Noun(), failure)
 }

@@ -46,7 +46,9 @@ func (v *View) copiedMembers(op *SetCopy) []*Member {
 // resizeObstacle returns a clause that says why s cannot return to the size of a snapshot, or "". volumes are the
 // snapshot's, or their copies. defaults is as in Entry.DefaultQuota.
 func (v *View) resizeObstacle(s *Set, snapshot *Snapshot, volumes []*Volume, defaults *spec.Quota) string {
-	ns, name, sized := s.Meta.Namespace, s.Meta.Name, s.SizedFor(volumes)
+	ns := s.Meta.Namespace
+	name := s.Meta.Name
+	sized := s.SizedFor(volumes)
 
 	nodeOf := map[int]string{}
 	for _, vol := range volumes {
@@ -66,7 +68,8 @@ func (v *View) resizeObstacle(s *Set, snapshot *Snapshot, volumes []*Volume, def
 
 	revision := v.Revision(ns, name, snapshot.Revision)
 	if revision != nil && revision.Template.Replication() != nil && s.Spec.Failover == nil && sized.Replicas() > 1 {
-		return "the snapshot has a primary and its replicas, but the set no longer has failover. Apply a definition with the failover block and one member first"
+		return "the snapshot has a primary and its replicas, but the set no longer has failover. " +
+			"Apply a definition with the failover block and one member first"
 	}
 
 	if sized.Replicas() > s.Replicas() {
@@ -153,8 +156,12 @@ func (t *tx) retainRestored(target *Volume) {
 		t.inheritPath(vol, own, switched)
 		t.abandonUnused(own)
 	}
-	vol.Copy, vol.Reason, vol.Message = nil, "", ""
-	vol.Made, vol.Revived, vol.Restored = true, true, true
+	vol.Copy = nil
+	vol.Reason = ""
+	vol.Message = ""
+	vol.Made = true
+	vol.Revived = true
+	vol.Restored = true
 	t.makeCurrent(vol, spec.VolumeRetained, switched)
 }
 
@@ -179,7 +186,8 @@ func (t *tx) abandonUnused(old *Volume) {
 	vol := t.revise(old)
 	vol.Marked, vol.Revived = false, false
 	t.moveVolume(vol, spec.VolumeAbandoned)
-	t.event(vol.Namespace, "volume/"+old.Name(), spec.VolumeAbandoned, "abandoned by the restore of a snapshot. The directory is kept on node %s as %s", vol.Node, vol.Name())
+	t.event(vol.Namespace, "volume/"+old.Name(), spec.VolumeAbandoned,
+		"abandoned by the restore of a snapshot. The directory is kept on node %s as %s", vol.Node, vol.Name())
 }
 
 // removeForRestore removes a stopped member without hooks and without regard to the retention policy. A member that is

@@ -72,7 +72,8 @@ func (v *View) StopBlockers(s *Set, accepted, unconfirmed []string) []Unhealthy 
 	return v.Unhealthy(s, accepted, func(m *Member) (bool, string, string) {
 		ok, reason, message := v.Healthy(m)
 		if ok && slices.Contains(unconfirmed, m.Name()) {
-			ok, reason, message = false, spec.ReasonUnconfirmed, "node "+m.Node+" has not confirmed that the member is running"
+			ok = false
+			reason, message = spec.ReasonUnconfirmed, "node "+m.Node+" has not confirmed that the member is running"
 		}
 		return ok || m.Stopped != nil, reason, message
 	})
@@ -111,6 +112,7 @@ func (c *SetStopped) apply(t *tx) *spec.Error {
 	if err := t.checkAccepted(s, c.AcceptUnhealthy); err != nil {
 		return err
 	}
+
 	if m != nil {
 		return t.setMemberStopped(s, m, c)
 	}
@@ -119,8 +121,10 @@ func (c *SetStopped) apply(t *tx) *spec.Error {
 			return err
 		}
 	}
+
 	next := *s
-	if next.Stopped = t.nextStop(s.Stopped, c, "statefulset", c.Set); next.Stopped == s.Stopped {
+	next.Stopped = t.nextStop(s.Stopped, c, "statefulset", c.Set)
+	if next.Stopped == s.Stopped {
 		return nil
 	}
 	if !c.Stopped {
@@ -135,22 +139,30 @@ func (t *tx) setMemberStopped(s *Set, old *Member, c *SetStopped) *spec.Error {
 	switch {
 	case !c.Stopped && old.Stopped == nil && s.Stopped != nil:
 		return refuse(spec.ReasonStoppedByUser, "cannot start member %s: %s is %s", old.Name(), s.Stopped.Name, s.Stopped.Sentence(c.Namespace))
-	case !c.Stopped || old.Stopped != nil:
+	case !c.Stopped || old.Stopped != nil: // a start and a repeated stop need no check
 	case !s.Wants(old.Ordinal) || old.Desired == DesiredGone || old.Left():
-		return refuse(spec.ReasonScalingDown, "cannot stop member %s: it is being removed. For details, run: supctl explain %s", old.Name(), spec.WithNamespace(old.Name(), c.Namespace))
+		return refuse(spec.ReasonScalingDown,
+			"cannot stop member %s: it is being removed. For details, run: supctl explain %s",
+			old.Name(), spec.WithNamespace(old.Name(), c.Namespace))
 	case s.Stopped == nil || !old.Down():
 		blockers := t.StopBlockers(s, append([]string{old.Name()}, c.AcceptUnhealthy...), c.Unconfirmed)
 		for _, other := range t.SetMembers(c.Namespace, c.Set) {
 			if other.Stopped != nil && !slices.Contains(c.AcceptUnhealthy, other.Name()) { // a second stop may cost the quorum
-				blockers = append(blockers, Unhealthy{Name: other.Name(), Reason: spec.ReasonStoppedByUser, Message: "the member is stopped " + other.Stopped.Asked.Sentence()})
+				blockers = append(blockers, Unhealthy{
+					Name:    other.Name(),
+					Reason:  spec.ReasonStoppedByUser,
+					Message: "the member is stopped " + other.Stopped.Asked.Sentence(),
+				})
 			}
 		}
 		if err := refuseStop(c, old.Name(), blockers); err != nil {
 			return err
 		}
 	}
+
 	m := *old
-	if m.Stopped = t.nextStop(old.Stopped, c, "member", m.Name()); m.Stopped == old.Stopped {
+	m.Stopped = t.nextStop(old.Stopped, c, "member", m.Name())
+	if m.Stopped == old.Stopped {
 		return nil
 	}
 	t.saveMember(&m)
@@ -170,6 +182,7 @@ func (t *tx) nextStop(old *Stop, c *SetStopped, kind, name string) *Stop {
 		}
 		return nil
 	}
+
 	next := Stop{Asked: Request{Who: t.entry.Who, Why: t.entry.Why, Since: t.now}, Name: name}
 	if old != nil {
 		next = *old
@@ -178,6 +191,7 @@ func (t *tx) nextStop(old *Stop, c *SetStopped, kind, name string) *Stop {
 	if old != nil && slices.Equal(old.Accepted, next.Accepted) {
 		return old
 	}
+
 	despite := ""
 	if len(next.Accepted) > 0 {
 		despite = ". Accepted as unhealthy: " + strings.Join(next.Accepted, ", ")
@@ -194,9 +208,13 @@ func refuseStop(c *SetStopped, name string, blockers []Unhealthy) *spec.Error {
 	names := slices.Clone(c.AcceptUnhealthy)
 	var details []string
 	for _, u := range blockers {
-		names, details = append(names, u.Name), append(details, u.String())
+		names = append(names, u.Name)
+		details = append(details, u.String())
 	}
-	err := refuse("Unhealthy", "cannot stop %s: not all members of the set are healthy (%s). Fix the unhealthy members first (supctl explain %s), or stop anyway: supctl stop %s --accept-unhealthy %s",
+	err := refuse("Unhealthy",
+		"cannot stop %s: not all members of the set are healthy (%s). "+
+			"Fix the unhealthy members first (supctl explain %s), "+
+			"or stop anyway: supctl stop %s --accept-unhealthy %s",
 		name, strings.Join(details, "; "), spec.WithNamespace(c.Set, c.Namespace), name, spec.WithNamespace(strings.Join(names, ","), c.Namespace))
 	err.Details = details
 	return err
@@ -208,8 +226,10 @@ func (t *tx) stopRequested(s *Set, m *Member, c *StopMember) *spec.Error {
 	wholeSet := s.Stopped != nil && !c.StopPending
 	switch {
 	case wholeSet && !s.Stopped.Begun:
-		next, begun := *s, *s.Stopped
-		begun.Begun, next.Stopped = true, &begun
+		begun := *s.Stopped
+		begun.Begun = true
+		next := *s
+		next.Stopped = &begun
 		t.noteSet(&next)
 	case wholeSet:
 	case m.Stopped == nil:

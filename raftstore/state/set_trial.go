@@ -60,6 +60,8 @@ func (o Observation) Gap(known Observation) (gap Observation, ok bool) {
 		return Observation{}, false
 	}
 	gap = o
-	gap.Ready, gap.Steady, gap.Message = false, false, "a process exited and was restarted"
+	gap.Ready = false
+	gap.Steady = false
+	gap.Message = "a process exited and was restarted"
 	return gap, true
 }

@@ -100,6 +100,7 @@ func ReadSnapshot(r io.Reader) (*View, error) {
 		if err := dec.Decode(&l); err != nil {
 			return nil, fmt.Errorf("cannot read snapshot: line %d: %w", n+1, noEOF(err))
 		}
+
 		if l.Table == "end" {
 			var count int
 			if err := json.Unmarshal(l.Value, &count); err != nil || count != n {
@@ -108,6 +109,7 @@ func ReadSnapshot(r io.Reader) (*View, error) {
 			v.loadEventFacts(l.EventFacts)
 			return v, nil
 		}
+
 		if (l.Table == "header") != (n == 0) {
 			return nil, fmt.Errorf("cannot read snapshot: line %d: unexpected %q record", n+1, l.Table)
 		}

@@ -86,7 +86,8 @@ func (v *View) Deleted(ns string, now time.Time) iter.Seq[*Deleted] {
 // LastDeleted is the last deleted definition of a name, or nil. uid may be "".
 func (v *View) LastDeleted(kind, ns, name, uid string, now time.Time) (last *Deleted) {
 	for d := range walk(v.deleted, ns+"/"+kind+"/"+name+"/") {
-		if now.Before(d.Until) && (uid == "" || d.Meta().UID == uid) && (last == nil || d.Until.After(last.Until)) {
+		matches := now.Before(d.Until) && (uid == "" || d.Meta().UID == uid)
+		if matches && (last == nil || d.Until.After(last.Until)) {
 			last = d
 		}
 	}
@@ -149,9 +150,12 @@ func (t *tx) keepDeleted(d *Deleted, how *Deletion) {
 	if d == nil || how == nil {
 		return
 	}
+
 	d.Deletion = *how
 	d.Until = t.now.Add(how.Keep.D())
 	put(t, &t.deleted, d.key(), d)
+
+	// Keep the newest definitions that fit into the limits.
 	sharing, most := "", MaxDeleted
 	if ns := d.Meta().Namespace; t.limitsPerNamespace() {
 		sharing, most = nsPrefix(ns), *cmp.Or(t.QuotaOf(ns, spec.Quota{}).Deleted, &most)
@@ -160,10 +164,12 @@ func (t *tx) keepDeleted(d *Deleted, how *Deletion) {
 	slices.SortStableFunc(all, func(a, b *Deleted) int { return cmp.Or(b.Until.Compare(a.Until), cmp.Compare(b.Index, a.Index)) })
 	bytes := 0
 	for i, old := range all {
-		if bytes += old.Bytes; i >= most || bytes > MaxDeletedBytes {
+		bytes += old.Bytes
+		if i >= most || bytes > MaxDeletedBytes {
 			del(t, &t.deleted, old.key())
 		}
 	}
+
 	for old := range walk(t.deleted, "") {
 		if !t.now.Before(old.Until) {
 			del(t, &t.deleted, old.key())
@@ -195,9 +201,12 @@ func (c *Undelete) apply(t *tx) *spec.Error {
 			return nil
 		}
 	}
+
 	d := t.LastDeleted(c.Kind, c.Namespace, c.Name, c.UID, t.now)
 	if d == nil {
-		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "deleted " + kindName(c.Kind) + " " + c.Name + " not found in namespace " + c.Namespace + ". To list the definitions that can be restored, run: supctl undelete"}
+		message := "deleted " + kindName(c.Kind) + " " + c.Name + " not found in namespace " + c.Namespace +
+			". To list the definitions that can be restored, run: supctl undelete"
+		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: message}
 	}
 	if now := t.definition(c.Kind, c.Namespace, c.Name); now != nil && (now.Service == nil || !now.Service.Auto) {
 		return refuse("Exists", "cannot undelete %s %s: another one with that name exists. Delete it first", kindName(c.Kind), c.Name)
@@ -209,6 +218,7 @@ func (c *Undelete) apply(t *tx) *spec.Error {
 			return err
 		}
 	}
+
 	del(t, &t.deleted, d.key())
 	t.created = true
 	switch {
@@ -231,7 +241,9 @@ func (c *Undelete) apply(t *tx) *spec.Error {
 func (t *tx) undeleteSet(d *Deleted) {
 	s := *d.Set
 	s.Deleting, s.Deletion = false, nil
-	s.AcceptLost, s.Gone, s.Replication = nil, nil, nil
+	s.AcceptLost = nil
+	s.Gone = nil
+	s.Replication = nil
 	s.ScaledAt, s.UpdatedAt = t.now, t.now
 	s.Meta.Generation++
 	for _, r := range d.Revisions {

@@ -175,7 +175,8 @@ type Node struct {
 	// Boot is the host's boot id.
 	Boot string `json:"boot,omitempty"`
 	// Life is the Count of the node's StoreGeneration. It grows with each start of the node's supd, and on voters while
-	// the log grows. A registration with a lower count comes from an older copy of the node, and is refused.
+	// the log grows. A registration with a lower count comes from an older copy of the data directory. It is 0 for
+	// versions that do not count. The field keeps this name because the form of a Digest includes it.
 	Life uint64 `json:"life,omitempty"`
 	// Worker marks a node that only runs members. The leader takes it from the node's certificate.
 	Worker bool `json:"worker,omitempty"`

@@ -94,3 +94,9 @@ func (v *Volume) ClaimName() string { return spec.VolumeName(v.Template, v.Set, 
 
 // Member is "web-0".
 func (v *Volume) Member() string { return spec.MemberName(v.Set, v.Ordinal) }
+
+// isFor reports whether the volume belongs to this template of this member. The name alone does not show that, because
+// template "a-b" of set "c" and template "a" of set "b-c" give the same name.
+func (v *Volume) isFor(set string, ordinal int, template string) bool {
+	return v.Set == set && v.Ordinal == ordinal && v.Template == template
+}

@@ -30,6 +30,8 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 	if err := checkVersion("volume", c.Name, c.IfVersion, old.Index); err != nil {
 		return err
 	}
+
+	// A directory that a member may use can be abandoned only if it is missing, or if its node is Lost or forgotten.
 	switch n := t.Node(old.Node); {
 	case old.Phase == spec.VolumeAbandoned && !old.Taken:
 		return nil
@@ -37,7 +39,8 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 		v := t.revise(old)
 		v.Taken = false
 		t.moveVolume(v, spec.VolumeAbandoned)
-		t.event(v.Namespace, "volume/"+v.Name(), spec.VolumeAbandoned, "volume abandoned. Its directory is kept on node %s, but member %s will not use it", v.Node, v.Member())
+		t.event(v.Namespace, "volume/"+v.Name(), spec.VolumeAbandoned,
+			"volume abandoned. Its directory is kept on node %s, but member %s will not use it", v.Node, v.Member())
 		return nil
 	case old.Emptying:
 		return refuse("VolumeBusy", "cannot abandon volume %s: it is %s, and its directory is being deleted", c.Name, old.Phase)
@@ -52,9 +55,15 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 			"To delete a retained volume, run: supctl volume release %s",
 			c.Name, n.Name, n.State, t.copyNotes([]*Volume{old}), c.Name)
 	}
+
 	v := t.revise(old)
-	v.Undo, v.ReleaseAt, v.Marked, v.Revived = false, time.Time{}, false, false
+	v.Undo = false
+	v.ReleaseAt = time.Time{}
+	v.Marked = false
+	v.Revived = false
 	t.moveVolume(v, spec.VolumeAbandoned)
+
+	// The member cannot continue on this directory. If its node is alive, the node must report the stop.
 	if m := t.Member(v.Namespace, v.Set, v.Ordinal); m != nil && m.Node == v.Node && !t.dropped(old) {
 		switch {
 		case !c.Missing:
@@ -64,10 +73,15 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 		}
 	}
 	t.dropIdentity(v.Namespace, v.Set, v.Ordinal)
+
 	if c.Missing {
-		t.warn(v.Namespace, "volume/"+c.Name, spec.VolumeAbandoned, "volume abandoned because its directory is missing on node %s. It was renamed to %s in case the directory reappears, and a new volume can use the original name", v.Node, v.Name())
+		t.warn(v.Namespace, "volume/"+c.Name, spec.VolumeAbandoned,
+			"volume abandoned because its directory is missing on node %s. "+
+				"It was renamed to %s in case the directory reappears, and a new volume can use the original name",
+			v.Node, v.Name())
 		return nil
 	}
-	t.warn(v.Namespace, "volume/"+c.Name, spec.VolumeAbandoned, "volume abandoned. Its directory is kept on node %s as %s, and a new volume can use the original name", v.Node, v.Name())
+	t.warn(v.Namespace, "volume/"+c.Name, spec.VolumeAbandoned,
+		"volume abandoned. Its directory is kept on node %s as %s, and a new volume can use the original name", v.Node, v.Name())
 	return nil
 }

@@ -29,9 +29,11 @@ type StrayVolume struct {
 // starting empty (see FoundFor).
 func (t *tx) strayVolume(node string, f StrayVolume) {
 	name := spec.VolumeName(f.Template, f.Set, f.Ordinal)
-	if !validLabels(f.Namespace, f.Set, f.Template, name) || f.UID == "" || f.Cluster == "" || f.Ordinal < 0 || t.volumeOf(f.UID) != nil {
+	wellFormed := validLabels(f.Namespace, f.Set, f.Template, name) && f.UID != "" && f.Cluster != "" && f.Ordinal >= 0
+	if !wellFormed || t.volumeOf(f.UID) != nil {
 		return
 	}
+
 	v := &Volume{
 		Namespace: f.Namespace, Set: f.Set, Template: f.Template, Ordinal: f.Ordinal, UID: f.UID, Node: node,
 		Made: true, Path: f.Path, From: f.Cluster, LastEpoch: f.Epoch, UsedAt: f.UsedAt, CreatedAt: t.now, Generation: t.Index,
@@ -62,7 +64,7 @@ func (v *Volume) LastUse() string {
 func (v *View) foundOf(ns, set, template string, ordinal int) iter.Seq[*Volume] {
 	return func(yield func(*Volume) bool) {
 		for vol := range walk(v.volumes, key(ns, spec.VolumeName(template, set, ordinal))+".") {
-			if vol.Phase == spec.VolumeFound && vol.Set == set && vol.Template == template && vol.Ordinal == ordinal && !yield(vol) {
+			if vol.Phase == spec.VolumeFound && vol.isFor(set, ordinal, template) && !yield(vol) {
 				return
 			}
 		}
@@ -111,15 +113,20 @@ func (c *AdoptVolume) apply(t *tx) *spec.Error {
 	if err := checkVersion("volume", c.Name, c.IfVersion, old.Index); err != nil {
 		return err
 	}
+
 	if returning := t.AdoptionAwaits(old); returning != nil && t.StrictRecords() {
-		return refuse(spec.ReasonVolumeReturning, "cannot adopt volume %s yet: node %s has not restored %s from the trash. Try again when it has", c.Name, returning.Node, returning.Name())
+		return refuse(spec.ReasonVolumeReturning,
+			"cannot adopt volume %s yet: node %s has not restored %s from the trash. Try again when it has",
+			c.Name, returning.Node, returning.Name())
 	}
 	switch n := t.Node(old.Node); {
 	case !t.Adoptable(old):
 		return refuse(spec.ReasonNotFound, "cannot adopt volume %s: it is %s. %s", c.Name, old.Phase, insteadOfAdoption(old))
 	case n == nil || n.State == spec.NodeLost:
-		return refuse(spec.ReasonNodeLost, "cannot adopt volume %s: node %s is Lost or no longer in the cluster. Try again when the node is reachable", c.Name, old.Node)
+		return refuse(spec.ReasonNodeLost,
+			"cannot adopt volume %s: node %s is Lost or no longer in the cluster. Try again when the node is reachable", c.Name, old.Node)
 	}
+
 	if m := t.Member(old.Namespace, old.Set, old.Ordinal); m != nil { // a later switch would replace the adopted directory
 		t.cancelOperationOn(m, "volume "+c.Name+" was adopted")
 	}
@@ -149,24 +156,34 @@ func insteadOfAdoption(vol *Volume) string {
 
 // adoptAlone adopts one directory, without regard to the ordinal's other ones.
 func (t *tx) adoptAlone(v *Volume) *spec.Error {
+	own := t.Volume(v.Namespace, v.ClaimName())
+	m := t.Member(v.Namespace, v.Set, v.Ordinal)
 	phase := spec.VolumeRetained
-	switch own, m := t.Volume(v.Namespace, v.ClaimName()), t.Member(v.Namespace, v.Set, v.Ordinal); {
+
+	// A case that does not return lets v take the claim name from own.
+	switch {
 	case own == nil:
-	case own.Set != v.Set || own.Ordinal != v.Ordinal || own.Template != v.Template:
+	case !own.isFor(v.Set, v.Ordinal, v.Template):
 		return refuse(spec.ReasonNameTaken, "cannot adopt volume %s: the name %s is in use by a volume of member %s", v.UID, own.Name(), own.Member())
 	case own.Phase == spec.VolumeBound && m != nil && m.Desired != DesiredGone && !m.Left():
 		return t.replaceVolume(v, own, m)
 	case own.Phase == spec.VolumeReleasing && t.StrictRecords(): // it is set aside, and stays in the trash
-	case own.Phase == spec.VolumeReleasing && !slices.Contains(t.MemberVolumes(v.Namespace, v.Set, v.Ordinal), own) && t.Supports(TrashSurvivesAdoption):
-		return refuse(spec.ReasonVolumeReleasing, "cannot adopt volume %s: the released volume %s still has its name. Try again when that volume has been deleted, or restore it first: supctl volume undo-release %s",
+	case own.Phase == spec.VolumeReleasing && !slices.Contains(t.MemberVolumes(v.Namespace, v.Set, v.Ordinal), own) &&
+		t.Supports(TrashSurvivesAdoption):
+		return refuse(spec.ReasonVolumeReleasing,
+			"cannot adopt volume %s: the released volume %s still has its name. "+
+				"Try again when that volume has been deleted, or restore it first: supctl volume undo-release %s",
 			v.Name(), own.Name(), spec.WithNamespace(own.Name(), own.Namespace))
 	case own.Phase == spec.VolumeRetained || t.unreserve(own):
 	case own.OnlyReserved() && own.Node == v.Node && (m == nil || m.Node == v.Node):
 		phase = spec.VolumeBound // its member is assigned to that node, and is waiting
 	default:
-		return refuse(spec.ReasonVolumeInUse, "cannot adopt directory %s on node %s: member %s already has volume %s on node %s, and that volume is in the %s state. Scale down or delete the set first. The existing volume will be kept",
+		return refuse(spec.ReasonVolumeInUse,
+			"cannot adopt directory %s on node %s: member %s already has volume %s on node %s, "+
+				"and that volume is in the %s state. Scale down or delete the set first. The existing volume will be kept",
 			v.Path, v.Node, own.Member(), own.Name(), own.Node, own.Phase)
 	}
+
 	t.makeCurrent(t.revise(v), phase, adopted)
 	return nil
 }
@@ -188,7 +205,9 @@ func (t *tx) replaceVolume(v, own *Volume, m *Member) *spec.Error {
 // checkReplaceable refuses to replace m's directory own by v while m may run on a node that does not answer.
 func (t *tx) checkReplaceable(v, own *Volume, m *Member) *spec.Error {
 	if n := t.Node(m.Node); n == nil || n.State == spec.NodeLost {
-		return refuse(spec.ReasonNodeLost, "cannot adopt volume %s: member %s may still be running on node %s, which is Lost or no longer in the cluster. First abandon its volume on that node: supctl volume abandon %s",
+		return refuse(spec.ReasonNodeLost,
+			"cannot adopt volume %s: member %s may still be running on node %s, which is Lost or no longer in the cluster. "+
+				"First abandon its volume on that node: supctl volume abandon %s",
 			v.Name(), m.Name(), m.Node, spec.WithNamespace(own.Name(), own.Namespace))
 	}
 	return nil
@@ -214,11 +233,13 @@ func (t *tx) stopForAdoption(m *Member, volumes ...*Volume) {
 func (t *tx) useTakenVolumes(m *Member) {
 	for _, own := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		for old := range walk(t.volumes, key(own.Namespace, own.Name())+".") {
-			if !old.Taken || old.Set != own.Set || old.Template != own.Template || old.Ordinal != own.Ordinal {
+			if !old.Taken || !old.isFor(own.Set, own.Ordinal, own.Template) {
 				continue
 			}
 			v := t.revise(old)
-			v.Size, v.Mode, v.Owner = own.Size, own.Mode, own.Owner
+			v.Size = own.Size
+			v.Mode = own.Mode
+			v.Owner = own.Owner
 			t.makeCurrent(v, spec.VolumeBound, replaced)
 			t.moveTo(t.Member(m.Namespace, m.Set, m.Ordinal), v.Node)
 			break

@@ -22,10 +22,12 @@ func (t *tx) adoptTogether(vol *Volume) *spec.Error {
 	switch {
 	case m == nil || !t.inDefinition(vol) || t.unreserveForAdoption(m):
 	case m.Desired == DesiredGone || m.Left(): // if the removal were cancelled, the member would start on a retained directory
-		return refuse(spec.ReasonVolumeInUse, "cannot adopt volume %s while member %s is being removed. Try again after the removal has finished", vol.Name(), m.Name())
+		return refuse(spec.ReasonVolumeInUse,
+			"cannot adopt volume %s while member %s is being removed. Try again after the removal has finished", vol.Name(), m.Name())
 	default:
 		return t.replaceVolumes(m, group)
 	}
+
 	for _, v := range group {
 		if err := t.adoptAlone(v); err != nil {
 			return err
@@ -55,6 +57,7 @@ func (t *tx) replaceVolumes(m *Member, group []*Volume) *spec.Error {
 	if !m.ended() && !slices.ContainsFunc(group, func(v *Volume) bool { return !v.Taken }) {
 		return nil // already in progress
 	}
+
 	for _, earlier := range t.takenVolumes(m) {
 		if earlier.Node != group[0].Node || !t.Adoptable(earlier) || hasTemplate(group, earlier.Template) {
 			t.markTaken(earlier, false)
@@ -63,12 +66,14 @@ func (t *tx) replaceVolumes(m *Member, group []*Volume) *spec.Error {
 	for _, v := range group {
 		t.markTaken(v, true)
 	}
+
 	if obstacle := t.adoptionObstacle(m); obstacle != "" {
 		if node := group[0].Node; node != m.Node {
 			obstacle += ". Move the member to that node (supctl move " + spec.WithNamespace(m.Name()+" --to "+node, m.Namespace) + "), then try again"
 		}
 		return refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: %s", group[0].Name(), obstacle)
 	}
+
 	if m.ended() {
 		t.completeAdoption(m)
 	} else {
@@ -104,6 +109,7 @@ func (t *tx) adoptionObstacle(m *Member) string {
 	if n := t.Node(node); n == nil || n.State == spec.NodeLost {
 		return "node " + node + " is Lost or no longer in the cluster"
 	}
+
 	for _, v := range taken {
 		switch own := t.Volume(v.Namespace, v.ClaimName()); {
 		case !t.Adoptable(v):
@@ -116,6 +122,7 @@ func (t *tx) adoptionObstacle(m *Member) string {
 			return fmt.Sprintf("the name %s is in use by a %s volume of member %s", own.Name(), own.Phase, own.Member())
 		}
 	}
+
 	for _, own := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		if own.Node != node && !hasTemplate(taken, own.Template) {
 			return fmt.Sprintf("member %s also needs volume %s, which is on node %s and has no replacement on node %s", m.Name(), own.Name(), own.Node, node)
@@ -146,7 +153,8 @@ func (t *tx) cancelAdoption(m *Member, why string) {
 	for _, v := range taken {
 		t.markTaken(v, false)
 	}
-	t.warn(m.Namespace, "member/"+m.Name(), "NotAdopted", "cancelled the adoption of %s: %s. The member keeps its current volumes", strings.Join(namesOf(taken), ", "), why)
+	t.warn(m.Namespace, "member/"+m.Name(), "NotAdopted",
+		"cancelled the adoption of %s: %s. The member keeps its current volumes", strings.Join(namesOf(taken), ", "), why)
 }
 
 // takenVolumes returns the directories that m will get once it has stopped.

@@ -33,10 +33,13 @@ func (v *View) Companions(vol *Volume) (companions []*Volume, refusal *spec.Erro
 	spare := map[string][]*Volume{} // by template
 	var templates []string
 	for _, other := range all {
-		if v.Adoptable(other) && other.Node == vol.Node && other.Template != vol.Template && v.inDefinition(vol) && v.inDefinition(other) {
-			templates, spare[other.Template] = append(templates, other.Template), append(spare[other.Template], other)
+		sibling := other.Node == vol.Node && other.Template != vol.Template
+		if sibling && v.Adoptable(other) && v.inDefinition(vol) && v.inDefinition(other) {
+			templates = append(templates, other.Template)
+			spare[other.Template] = append(spare[other.Template], other)
 		}
 	}
+
 	slices.Sort(templates)
 	for _, template := range slices.Compact(templates) {
 		own := v.Volume(vol.Namespace, spec.VolumeName(template, vol.Set, vol.Ordinal))
@@ -45,8 +48,9 @@ func (v *View) Companions(vol *Volume) (companions []*Volume, refusal *spec.Erro
 		case 1:
 			companions = append(companions, fit[0])
 		default:
-			return nil, refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: it must be adopted together with another volume, but there are several candidates (%s).%s "+
-				"Release the candidates that you do not need (%s), then try again",
+			return nil, refuse(spec.ReasonVolumesApart,
+				"cannot adopt volume %s: it must be adopted together with another volume, but there are several candidates (%s).%s "+
+					"Release the candidates that you do not need (%s), then try again",
 				vol.Name(), strings.Join(namesOf(fit), ", "), v.copyNotes(fit), spec.WithNamespace("supctl volume release NAME", vol.Namespace))
 		}
 	}

@@ -30,9 +30,11 @@ const FoundRulesNow = 1
 // of an empty one. Only a manually recovered cluster has such directories: otherwise none outlives its record.
 func (t *tx) foundVolume(node string, f FoundVolume) {
 	name := spec.VolumeName(f.Template, f.Set, f.Ordinal)
-	if !validLabels(f.Namespace, f.Set, f.Template, name) || t.Cluster.Recovered == "" || f.UID == "" || f.Ordinal < 0 || t.volumeOf(f.UID) != nil {
+	wellFormed := validLabels(f.Namespace, f.Set, f.Template, name) && f.UID != "" && f.Ordinal >= 0
+	if !wellFormed || t.Cluster.Recovered == "" || t.volumeOf(f.UID) != nil {
 		return
 	}
+
 	v := &Volume{
 		Namespace: f.Namespace, Set: f.Set, Template: f.Template, Ordinal: f.Ordinal, UID: f.UID, Node: node,
 		Made: true, Path: f.Path, LastEpoch: f.Epoch, UsedAt: f.UsedAt, CreatedAt: t.now, Generation: t.Index,
@@ -40,6 +42,7 @@ func (t *tx) foundVolume(node string, f FoundVolume) {
 	if r := ReplicationOf(t.Set(f.Namespace, f.Set)); r != nil && r.LastTerm != 0 { // the primary was chosen without this directory
 		v.Role.Diverged = true
 	}
+
 	old := t.Volume(f.Namespace, name)
 	if old != nil && !f.Abandoned && old.OnlyReserved() && t.unreserve(old) {
 		old = nil
@@ -47,13 +50,17 @@ func (t *tx) foundVolume(node string, f FoundVolume) {
 	object := "volume/" + name
 	if old == nil && !f.Abandoned {
 		t.moveVolume(v, spec.VolumeRetained)
-		t.warn(f.Namespace, object, spec.ReasonFound, "node %s has directory %s, but the recovered Raft log has no record of it. The directory is retained, and member %s will use it when the set needs that member", node, f.Path, v.Member())
+		t.warn(f.Namespace, object, spec.ReasonFound,
+			"node %s has directory %s, but the recovered Raft log has no record of it. "+
+				"The directory is retained, and member %s will use it when the set needs that member",
+			node, f.Path, v.Member())
 		return
 	}
 	if !f.Abandoned && t.isNewer(f, old) {
 		t.takeNewer(old, v)
 		return
 	}
+
 	// Leave the disk untouched: this directory may be the newer of the two.
 	v.Marked = true
 	t.moveVolume(v, spec.VolumeAbandoned)
@@ -61,8 +68,10 @@ func (t *tx) foundVolume(node string, f FoundVolume) {
 		t.warn(f.Namespace, object, spec.ReasonFound, "node %s has an abandoned directory for this volume, %s. It is kept as %s", node, f.Path, v.Name())
 		return
 	}
-	t.warn(f.Namespace, object, spec.ReasonFound, "node %s has a second directory for this volume (%s). It may be newer than the directory on record, which is on node %s. The second directory is kept as %s and is not used. "+
-		"Inspect both directories before you let member %s start (supctl cluster unfreeze)", node, f.Path, old.Node, v.Name(), v.Member())
+	t.warn(f.Namespace, object, spec.ReasonFound,
+		"node %s has a second directory for this volume (%s). It may be newer than the directory on record, which is on node %s. "+
+			"The second directory is kept as %s and is not used. "+
+			"Inspect both directories before you let member %s start (supctl cluster unfreeze)", node, f.Path, old.Node, v.Name(), v.Member())
 }
 
 func validLabels(labels ...string) bool {
@@ -73,14 +82,24 @@ func validLabels(labels ...string) bool {
 // directory only after its first was abandoned. So a directory used in the lost part of the log is newer than one that
 // is in the log, and of two such directories the one with the higher epoch is newer.
 func (t *tx) isNewer(f FoundVolume, old *Volume) bool {
+	usedLater := t.Cluster.LostEpoch(f.Epoch) && f.Epoch > old.LastEpoch
+	if !usedLater || old.Phase == spec.VolumeReleasing {
+		return false
+	}
+
 	m := t.Member(f.Namespace, f.Set, f.Ordinal)
-	return t.Cluster.LostEpoch(f.Epoch) && f.Epoch > old.LastEpoch && old.Phase != spec.VolumeReleasing &&
-		(m == nil || (f.Epoch > m.Epoch && m.Desired != DesiredGone && !m.Left()))
+	if m == nil {
+		return true
+	}
+	beingRemoved := m.Desired == DesiredGone || m.Left()
+	return f.Epoch > m.Epoch && !beingRemoved
 }
 
 // takeNewer gives the name of old to the found directory v, and moves the member to v's node. It keeps old.
 func (t *tx) takeNewer(old, v *Volume) {
-	v.Size, v.Mode, v.Owner = old.Size, old.Mode, old.Owner
+	v.Size = old.Size
+	v.Mode = old.Mode
+	v.Owner = old.Owner
 	m := t.Member(v.Namespace, v.Set, v.Ordinal)
 	if m == nil {
 		t.makeCurrent(v, spec.VolumeRetained, outdated)
@@ -95,7 +114,9 @@ func (t *tx) takeNewer(old, v *Volume) {
 // moveTo places a stopped member on the node where its directory is.
 func (t *tx) moveTo(m *Member, node string) {
 	moved := *m
-	moved.Node, moved.Generation, moved.Before = node, t.Index, nil
+	moved.Node = node
+	moved.Generation = t.Index
+	moved.Before = nil
 	if n := t.Node(node); n != nil && !t.inPlan(m.IP) {
 		moved.IP = n.HostIP
 	}
@@ -120,7 +141,7 @@ func (t *tx) unreserve(old *Volume) bool {
 	if slices.ContainsFunc(volumes, func(v *Volume) bool { return !v.OnlyReserved() }) {
 		return false
 	}
-	if m != nil && (m.Desired != DesiredReserved || m.Epoch != 0) {
+	if m != nil && !m.neverStarted() {
 		return false
 	}
 	for _, v := range volumes {

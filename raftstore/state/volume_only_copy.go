@@ -26,7 +26,8 @@ func (t *tx) recordMovedTo(target *Volume) {
 // movedCopy returns the volume that a move has copied vol to, or nil if there is none or if it may be lost.
 func (v *View) movedCopy(vol *Volume) *Volume {
 	uid := vol.MovedTo
-	if m := v.Member(vol.Namespace, vol.Set, vol.Ordinal); uid == "" && m != nil && m.LastMove.left(vol) { // an earlier version made the move
+	m := v.Member(vol.Namespace, vol.Set, vol.Ordinal)
+	if uid == "" && m != nil && m.LastMove.left(vol) { // the move ended before all nodes supported View.MovesRetained
 		uid = derivedUID(m.LastMove.Move.Operation, vol.ClaimName())
 	}
 
@@ -44,7 +45,7 @@ func (e *EndedMove) left(vol *Volume) bool {
 }
 
 // OnlyCopy reports whether a release of vol would delete data that no other volume is known to have, and returns a
-// clause that tells the user. The clause is "" for a volume that is in use or is an unfinished copy. supd cannot know what
+// clause that explains this to the user. The clause is "" for a volume that is in use or is an unfinished copy. supd cannot know what
 // a program has replicated or backed up.
 func (v *View) OnlyCopy(vol *Volume) (only bool, clause string) {
 	if vol.inUse() || vol.Copy != nil {

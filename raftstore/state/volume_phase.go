@@ -37,6 +37,7 @@ func (t *tx) moveVolume(v *Volume, to string) {
 	if PanicOnIllegalMove && from != to && !slices.Contains(volumeMoves[from], to) {
 		panic(fmt.Sprintf("illegal phase change of volume %s from %q to %q (see volumeMoves)", v.Name(), from, to))
 	}
+
 	v.Phase = to
 	switch {
 	case from == to || to == spec.VolumeReleasing: // a release can be undone, so it keeps the name and the mark
@@ -46,6 +47,7 @@ func (t *tx) moveVolume(v *Volume, to string) {
 	case v.AbandonedAt.IsZero():
 		v.AbandonedAt = t.now
 	}
+
 	if v.Aside && v.GivenUp() && t.StrictRecords() {
 		v.Aside = false // otherwise an adoption would not return the claim name
 	}

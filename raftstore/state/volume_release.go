@@ -34,27 +34,40 @@ func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 	if err := t.checkSingleRecord(old); err != nil {
 		return err
 	}
+
+	// Only a directory that no member uses can be released.
 	switch old.Phase {
 	case spec.VolumeReleasing:
-		if old.Emptying || (!old.Undo && !c.At.Before(old.ReleaseAt)) {
+		// A repeated release may bring the deletion forward, or cancel an undo. It never postpones the deletion.
+		bringsForward := c.At.Before(old.ReleaseAt)
+		if old.Emptying || (!old.Undo && !bringsForward) {
 			return nil
 		}
 	case spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeSnapshot:
 	case spec.VolumeCopying:
-		return refuse(spec.ReasonVolumeInUse, "cannot release volume %s: it is an unfinished copy. To discard it, cancel the operation that creates it. For details, run: supctl explain %s", c.Name, spec.WithNamespace(old.Set, c.Namespace))
+		return refuse(spec.ReasonVolumeInUse,
+			"cannot release volume %s: it is an unfinished copy. "+
+				"To discard it, cancel the operation that creates it. For details, run: supctl explain %s",
+			c.Name, spec.WithNamespace(old.Set, c.Namespace))
 	default:
-		return refuse(spec.ReasonVolumeInUse, "cannot release volume %s: it is %s and in use by member %s. Only a retained volume can be released. Scale down or delete the set first",
+		return refuse(spec.ReasonVolumeInUse,
+			"cannot release volume %s: it is %s and in use by member %s. "+
+				"Only a retained volume can be released. Scale down or delete the set first",
 			c.Name, old.Phase, old.Member())
 	}
+
 	v := t.revise(old)
 	if t.Node(v.Node) == nil {
 		t.dropVolume(v, "volume released and its record removed. Its directory will not be deleted, because node "+v.Node+" was forgotten")
 		return nil
 	}
+
 	v.Trashed = v.Trashed && !v.Undo // its node may have brought it back, and not reported it yet
 	v.ReleaseAt, v.Undo = c.At.UTC(), false
 	t.moveVolume(v, spec.VolumeReleasing)
-	t.event(c.Namespace, "volume/"+c.Name, "Released", "volume released. Its directory on node %s is moved to the trash and will be deleted after %s", v.Node, v.ReleaseAt.Format(timeForm))
+	t.event(c.Namespace, "volume/"+c.Name, "Released",
+		"volume released. Its directory on node %s is moved to the trash and will be deleted after %s",
+		v.Node, v.ReleaseAt.Format(timeForm))
 	t.restoreClaimName(v.Namespace, v.ClaimName())
 	return nil
 }
@@ -82,6 +95,7 @@ func (c *EmptyVolume) apply(t *tx) *spec.Error {
 	if t.now.Before(old.ReleaseAt) {
 		return refuse("TooEarly", "volume %s must stay in the trash until %s", c.Name, old.ReleaseAt)
 	}
+
 	v := t.revise(old)
 	v.Emptying = true
 	t.saveVolume(v)
@@ -108,11 +122,14 @@ func (c *UndoRelease) apply(t *tx) *spec.Error {
 	if c.WholeSnapshot {
 		return t.undoSnapshotRelease(old)
 	}
+
 	if old.Phase != spec.VolumeReleasing {
 		return refuse("NotReleased", "cannot undo the release of volume %s: it is %s and has not been released", c.Name, old.Phase)
 	}
 	if old.Emptying {
-		return refuse("TooLate", "cannot undo the release of volume %s: its time in the trash ended at %s, and its directory is being deleted", c.Name, old.ReleaseAt)
+		return refuse("TooLate",
+			"cannot undo the release of volume %s: its time in the trash ended at %s, and its directory is being deleted",
+			c.Name, old.ReleaseAt)
 	}
 	if old.Copy != nil {
 		return refuse("TooLate", "cannot undo the release of volume %s: it is a copy whose operation was cancelled, and is being deleted", c.Name)
@@ -120,13 +137,17 @@ func (c *UndoRelease) apply(t *tx) *spec.Error {
 	if old.Undo {
 		return nil
 	}
+
 	v := t.revise(old)
 	v.Undo = true
 	t.saveVolume(v)
 	t.event(c.Namespace, "volume/"+c.Name, "UndoRelease", "release undone. Restoring the directory from the trash")
+
 	// A newer directory that exists keeps the name, even without a member. This one gets the name back when the newer
 	// one is released.
-	if holder := t.Volume(v.Namespace, v.ClaimName()); v.Aside && (holder == nil || holder.InTrash() || (holder.Phase == spec.VolumeRetained && !holder.Made)) {
+	holder := t.Volume(v.Namespace, v.ClaimName())
+	nameIsFree := holder == nil || holder.InTrash() || (holder.Phase == spec.VolumeRetained && !holder.Made)
+	if v.Aside && nameIsFree {
 		t.makeCurrent(t.revise(v), v.Phase, returned)
 	}
 	return nil

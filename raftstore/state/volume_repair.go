@@ -80,7 +80,8 @@ func (t *tx) mergeRecords(vol *Volume) {
 	if wronglyTrashed {
 		outcome = "Node " + kept.Node + " had begun to delete the directory. Any remaining files stay in its trash"
 	}
-	t.warn(kept.Namespace, "volume/"+kept.Name(), "RecordRepaired", "removed %s, which was a second record of this volume's directory. %s", duplicate.Name(), outcome)
+	t.warn(kept.Namespace, "volume/"+kept.Name(), "RecordRepaired",
+		"removed %s, which was a second record of this volume's directory. %s", duplicate.Name(), outcome)
 	if duplicate.Current() {
 		t.restoreClaimName(kept.Namespace, kept.ClaimName())
 	}
@@ -95,7 +96,8 @@ func (t *tx) repairAside(old *Volume) {
 		t.saveVolume(vol)
 	case vol.inUse():
 		t.moveVolume(vol, spec.VolumeRetained)
-		t.warn(vol.Namespace, "volume/"+vol.Name(), "RecordRepaired", "this volume was adopted, but member %s never got it. To use it, run: supctl volume adopt %s", vol.Member(), vol.Name())
+		t.warn(vol.Namespace, "volume/"+vol.Name(), "RecordRepaired",
+			"this volume was adopted, but member %s never got it. To use it, run: supctl volume adopt %s", vol.Member(), vol.Name())
 	case vol.Revived && t.Member(vol.Namespace, vol.Set, vol.Ordinal) == nil:
 		t.restoreClaimName(vol.Namespace, vol.ClaimName())
 	}
@@ -107,6 +109,7 @@ func (t *tx) checkSingleRecord(vol *Volume) *spec.Error {
 	if len(records) < 2 || !t.StrictRecords() {
 		return nil
 	}
-	return refuse(spec.ReasonVolumeInUse, "cannot release volume %s: %s and %s are the same directory. Try again when node %s has restored it from the trash",
+	return refuse(spec.ReasonVolumeInUse,
+		"cannot release volume %s: %s and %s are the same directory. Try again when node %s has restored it from the trash",
 		vol.Name(), records[0].Name(), records[1].Name(), vol.Node)
 }

@@ -16,6 +16,7 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 		t.observeCopy(old, r)
 		return
 	}
+
 	v, phase := *old, old.Phase
 	v.Reason, v.Message = "", ""
 	object := "volume/" + r.Name
@@ -42,7 +43,10 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 		if !v.Returning() {
 			return
 		}
-		phase, v.Undo, v.Trashed = spec.VolumeRetained, false, false
+		phase = spec.VolumeRetained
+		v.Undo = false
+		v.Trashed = false
+		// The volume returns to the phase that it had before its release.
 		if !v.AbandonedAt.IsZero() {
 			phase = spec.VolumeAbandoned
 			if v.From != "" && !v.Marked {
@@ -78,6 +82,7 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 	default:
 		return
 	}
+
 	t.moveVolume(&v, phase)
 	if r.Event == VolumeRestored && t.StrictRecords() {
 		t.mergeRecords(&v)

@@ -34,6 +34,7 @@ func (t *tx) makeCurrent(v *Volume, phase string, cause switchCause) {
 		t.deleteVolume(v)
 		v.Aside, v.Taken = false, false
 	}
+
 	switch cause {
 	case outdated, switched:
 		t.moveVolume(v, phase)
@@ -41,9 +42,12 @@ func (t *tx) makeCurrent(v *Volume, phase string, cause switchCause) {
 		t.deleteVolume(v)
 		v.Aside = false
 		t.saveVolume(v)
-		t.event(v.Namespace, "volume/"+v.ClaimName(), "NameBack", "restored volume %s has its original name again. Member %s will use it when the set needs that member", v.AsideName(), v.Member())
+		t.event(v.Namespace, "volume/"+v.ClaimName(), "NameBack",
+			"restored volume %s has its original name again. Member %s will use it when the set needs that member",
+			v.AsideName(), v.Member())
 	case adopted, replaced:
-		v.Taken, v.Revived = false, v.Revived || v.Phase == spec.VolumeAbandoned
+		v.Taken = false
+		v.Revived = v.Revived || v.Phase == spec.VolumeAbandoned
 		if v.Role.Term != 0 || ReplicationOf(t.Set(v.Namespace, v.Set)) != nil { // its data may be of any age
 			v.Role = VolumeRole{Diverged: true}
 		}
@@ -71,13 +75,21 @@ func (t *tx) keepPrevious(old *Volume, next string, cause switchCause) {
 	case cause == outdated:
 		v.Marked = true
 		t.moveVolume(v, spec.VolumeAbandoned)
-		t.warn(v.Namespace, object, "SetAside", "member %s was started on a newer directory on node %s, but the record of that start was lost from the Raft log. The older directory on node %s is kept as %s. To use it instead, run: supctl volume adopt %s", v.Member(), next, v.Node, v.Name(), v.Name())
+		t.warn(v.Namespace, object, "SetAside",
+			"member %s was started on a newer directory on node %s, but the record of that start was lost from the Raft log. "+
+				"The older directory on node %s is kept as %s. To use it instead, run: supctl volume adopt %s",
+			v.Member(), next, v.Node, v.Name(), v.Name())
 	case cause == replaced, cause == switched:
 		m := t.Member(v.Namespace, v.Set, v.Ordinal)
-		v.LastEpoch, v.UsedAt, v.Marked, v.Revived = m.Epoch, m.Seen.StartedAt, false, false
+		v.LastEpoch = m.Epoch
+		v.UsedAt = m.Seen.StartedAt
+		v.Marked = false
+		v.Revived = false
 		t.moveVolume(v, spec.VolumeAbandoned)
-		t.note(cause == replaced, v.Namespace, object, "SetAside", fmt.Sprintf("member %s now uses a different directory on node %s. The previous one on node %s is kept as %s and can be adopted again",
-			v.Member(), next, v.Node, v.Name()))
+		message := fmt.Sprintf(
+			"member %s now uses a different directory on node %s. The previous one on node %s is kept as %s and can be adopted again",
+			v.Member(), next, v.Node, v.Name())
+		t.note(cause == replaced, v.Namespace, object, "SetAside", message)
 	}
 }
 
@@ -88,10 +100,13 @@ func (t *tx) setAside(old *Volume) {
 	v.Aside = true
 	t.saveVolume(v)
 	if !v.InTrash() {
-		t.event(v.Namespace, "volume/"+old.Name(), "SetAside", "an older volume of member %s was restored under this name. The newer volume is retained as %s", v.Member(), v.Name())
+		t.event(v.Namespace, "volume/"+old.Name(), "SetAside",
+			"an older volume of member %s was restored under this name. The newer volume is retained as %s", v.Member(), v.Name())
 		return
 	}
-	t.event(v.Namespace, "volume/"+old.Name(), "SetAside", "member %s will use a different volume. The released volume is kept as %s until %s. To restore it, run: supctl volume undo-release %s",
+	t.event(v.Namespace, "volume/"+old.Name(), "SetAside",
+		"member %s will use a different volume. The released volume is kept as %s until %s. "+
+			"To restore it, run: supctl volume undo-release %s",
 		v.Member(), v.Name(), v.ReleaseAt.UTC().Format(timeForm), v.Name())
 }
 
@@ -99,7 +114,7 @@ func (t *tx) setAside(old *Volume) {
 func (t *tx) setAsideReleased(ns, set string, ordinal int, volumes []spec.VolumeSpec) {
 	for _, vs := range volumes {
 		v := t.Volume(ns, spec.VolumeName(vs.Name, set, ordinal))
-		if v != nil && v.InTrash() && v.Set == set && v.Ordinal == ordinal && v.Template == vs.Name {
+		if v != nil && v.InTrash() && v.isFor(set, ordinal, vs.Name) {
 			t.setAside(v)
 		}
 	}
