@@ -32,13 +32,16 @@ func (b *batcher) join(submit func()) (answered func()) {
 	b.mu.Lock()
 	if mine := b.open; mine != nil {
 		mine.calls = append(mine.calls, submit)
-		if mine.size++; mine.size == mine.expected {
+		mine.size++
+		if mine.size == mine.expected {
 			close(mine.full)
 		}
 		b.mu.Unlock()
 		<-mine.submitted
 		return func() {}
 	}
+
+	// This caller opens a new batch, and later submits the calls of all its members.
 	mine := &batch{calls: []func(){submit}, size: 1, full: make(chan struct{}), submitted: make(chan struct{}), answered: make(chan struct{})}
 	before := b.last
 	b.open, b.last = mine, mine
@@ -46,6 +49,7 @@ func (b *batcher) join(submit func()) (answered func()) {
 	if before != nil {
 		b.gather(mine, before)
 	}
+
 	b.mu.Lock()
 	calls := mine.calls
 	b.open, mine.calls = nil, nil

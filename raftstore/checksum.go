@@ -128,6 +128,7 @@ func (s *Store) checkOwner() error {
 	case !errors.Is(err, raftboltdb.ErrKeyNotFound):
 		return err
 	}
+
 	if s.closed {
 		return nil // opened offline, so do not modify the store
 	}
@@ -152,6 +153,7 @@ func (s *Store) checkStable() error {
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return err
 	}
+
 	for _, key := range []string{keyTerm, keyVoteTerm} {
 		n, err := s.stableDB.GetUint64([]byte(key))
 		missing := errors.Is(err, raftboltdb.ErrKeyNotFound)
@@ -165,6 +167,7 @@ func (s *Store) checkStable() error {
 			return fmt.Errorf("%w: a Raft log entry or snapshot exists but raft.db records no term, so raft.db does not belong to this store", ErrDamaged)
 		}
 	}
+
 	_, err = s.stableDB.Get([]byte(keyVoteFor))
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) && !owned {
 		return nil

@@ -23,7 +23,9 @@ func (c *clock) now(wall, seen time.Time) time.Time {
 	defer c.mu.Unlock()
 	slow := c.seen.Add(max(0, wall.Sub(c.at)) * 9 / 10) // by the monotonic clock
 	if c.at.IsZero() || seen.After(slow) {
-		c.seen, c.at, slow = seen, wall, seen
+		c.seen = seen
+		c.at = wall
+		slow = seen
 	}
 	if wall.After(slow) {
 		return wall.Round(0).UTC()

@@ -33,15 +33,18 @@ func (s *Store) watchLeader(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
+
 		id, addr := s.Leader()
 		term := s.Term()
 		turn := s.candidateRank(id)
-		if id == "" || id == s.opts.ID || turn < 0 || term == asked || !refused(ctx, addr) {
+		mayStand := id != "" && id != s.opts.ID && turn >= 0 && term != asked
+		if !mayStand || !refused(ctx, addr) {
 			continue
 		}
 		if !s.stillFollows(ctx, id, term, time.Duration(turn)*candidateStep) {
 			continue
 		}
+
 		asked = term
 		s.log.Info("leader process has exited, starting an election", "leader", id, "term", term)
 		var resp raft.TimeoutNowResponse

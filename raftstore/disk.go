@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -67,15 +68,18 @@ func (s *Store) openAll() error {
 	if err != nil {
 		return err
 	}
+
 	bolt, err := raftboltdb.New(raftboltdb.Options{Path: s.path("raft.db"), BoltOptions: options})
 	if err != nil {
 		return openError(err)
 	}
 	s.bolt, s.stableDB = bolt, checksummed{bolt}
-	if s.opened, err = s.openEntries(inBolt); err != nil {
+	s.opened, err = s.openEntries(inBolt)
+	if err != nil {
 		return err
 	}
 	s.stable = &retryingStore{StableStore: s.stableDB, retrier: s.retrier, disk: s.disk}
+
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.opts.Dir, 2, adaptLogger(s.log))
 	if err != nil {
 		return err
@@ -84,7 +88,9 @@ func (s *Store) openAll() error {
 	if err := durable.SyncDir(s.opts.Dir); err != nil { // persists the directory entries of the log and the snapshots
 		return err
 	}
-	if s.hadRaft, err = raft.HasExistingState(s.entries(), unfinishedBootstrap{s.stableDB, s.entries()}, s.snaps); err != nil {
+
+	s.hadRaft, err = raft.HasExistingState(s.entries(), unfinishedBootstrap{s.stableDB, s.entries()}, s.snaps)
+	if err != nil {
 		return fmt.Errorf("%w: %v", ErrDamaged, err)
 	}
 	if err := s.checkStable(); err != nil {
@@ -119,10 +125,11 @@ func (s *Store) restore(indexes []uint64) error {
 	if err != nil {
 		return err
 	}
+
 	known := s.readApplied()
 	last := from
 	var entries []*raft.Log
-	reached := false
+	reached := false // the log has the entry that the file `applied` names
 	for _, i := range indexes {
 		l := new(raft.Log)
 		if err := s.entries().GetLog(i, l); err != nil {
@@ -140,12 +147,14 @@ func (s *Store) restore(indexes []uint64) error {
 		}
 		reached = reached || (i == known.Index && l.Term == known.Term)
 	}
+
 	if last < known.Index {
 		return fmt.Errorf("%w: Raft log entry %d was applied, but the log ends at entry %d", ErrDamaged, known.Index, last)
 	}
 	if reached {
 		s.applied = known
 	}
+
 	for _, l := range entries {
 		switch {
 		case l.Index <= v.Index:
@@ -172,6 +181,7 @@ func (s *Store) readSnapshot() (*state.View, uint64, error) {
 	if newest == "" {
 		return state.New(), 0, nil
 	}
+
 	known := false
 	for _, m := range list {
 		known = known || m.ID == newest
@@ -182,6 +192,7 @@ func (s *Store) readSnapshot() (*state.View, uint64, error) {
 	if err := s.snaps.check(newest); err != nil {
 		return nil, 0, err
 	}
+
 	meta, r, err := s.snaps.Open(newest)
 	if err != nil {
 		return nil, 0, fmt.Errorf("%w: snapshot %s: %v", ErrDamaged, newest, err)
@@ -200,6 +211,7 @@ func newestSnapshot(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	var newest string
 	var best [3]uint64
 	for _, e := range entries {
@@ -210,7 +222,7 @@ func newestSnapshot(dir string) (string, error) {
 		if n, err := fmt.Sscanf(e.Name(), "%d-%d-%d", &at[0], &at[1], &at[2]); n != 3 || err != nil {
 			continue
 		}
-		if newest == "" || at[0] > best[0] || (at[0] == best[0] && (at[1] > best[1] || (at[1] == best[1] && at[2] > best[2]))) {
+		if newest == "" || slices.Compare(at[:], best[:]) > 0 {
 			newest, best = e.Name(), at
 		}
 	}

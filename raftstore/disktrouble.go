@@ -34,7 +34,10 @@ func (d *diskTrouble) text() string {
 	if err == nil {
 		return ""
 	}
-	return fmt.Sprintf("this node cannot write its Raft log in %s (%v). Until the disk is writable again, the node cannot lead or vote, and its copy of the cluster state may be out of date", d.dir, err)
+	return fmt.Sprintf(
+		"this node cannot write its Raft log in %s (%v). "+
+			"Until the disk is writable again, the node cannot lead or vote, and its copy of the cluster state may be out of date",
+		d.dir, err)
 }
 
 // DiskTrouble returns why the last write of this node's log, term or vote failed, or "". Such a node cannot lead,

@@ -35,9 +35,11 @@ func createBolt(path string, options *bbolt.Options) (err error) {
 	if err != nil {
 		return fmt.Errorf("cannot lock %s: %w", dir.Name(), err)
 	}
+
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	fresh := path + ".new"
 	if err := os.Remove(fresh); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by a crash
 		return err

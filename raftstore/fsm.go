@@ -29,6 +29,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	v, out := old, make([]any, len(logs))
 	var at position
 	for i, l := range logs {
+
 		if l.Type != raft.LogCommand {
 			continue
 		}
@@ -42,6 +43,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			v, at = next, position{Index: l.Index, Term: l.Term}
 		}
 	}
+
 	if v != old {
 		f.store.publish(v, at)
 	}

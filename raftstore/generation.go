@@ -66,7 +66,8 @@ func (s *Store) writeGeneration(l generationFile) error {
 	return durable.WriteFile(s.path("life"), b, 0o600)
 }
 
-// Generation returns the node's current StoreGeneration. Its count is above Options.GenerationCount, unless the disk was full at startup.
+// Generation returns the node's current StoreGeneration. Its count is above Options.GenerationCount, unless the disk
+// was full at startup.
 func (s *Store) Generation() state.StoreGeneration {
 	l := s.generation.Load()
 	if len(l.Starts) == 0 {
@@ -85,11 +86,13 @@ func (s *Store) countStart() error {
 	if err := s.checkCopy(was); err != nil {
 		return err
 	}
+
 	if was.Count == 0 || was.Count < s.opts.GenerationCount { // the file is lost, or belongs to no log
 		was = generationFile{Count: max(s.opts.GenerationCount, s.knownGeneration(s.opts.ID).Count)}
 	}
 	next := generationFile{Count: was.Count + 1, Made: birthTime(s.path("raft.db"))}
-	next.Starts = slices.Concat(was.Starts[max(0, len(was.Starts)+1-maxStarts):], state.Starts{{ID: rand.Text()[:12], First: next.Count, Last: next.Count}})
+	kept := was.Starts[max(0, len(was.Starts)+1-maxStarts):]
+	next.Starts = slices.Concat(kept, state.Starts{{ID: rand.Text()[:12], First: next.Count, Last: next.Count}})
 	if err := s.writeGeneration(next); err != nil {
 		s.log.Warn("failed to record this supd startup in the Raft store", "err", err)
 		next = was
@@ -151,6 +154,7 @@ func (s *Store) keepGeneration(ctx context.Context) error {
 	tick := time.NewTicker(cmp.Or(s.opts.GenerationEvery, time.Minute))
 	defer tick.Stop()
 	counted := s.raft.LastIndex()
+
 	for {
 		select {
 		case <-tick.C:

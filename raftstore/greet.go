@@ -44,6 +44,7 @@ func (g greeter) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	case <-ctx.Done():
 		return nil, fmt.Errorf("cannot connect to %s: Raft has not started", addr)
 	}
+
 	id := raft.ServerID("")
 	for _, srv := range g.store.raft.GetConfiguration().Configuration().Servers {
 		if srv.Address == addr {
@@ -53,6 +54,7 @@ func (g greeter) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	if id == "" {
 		return nil, fmt.Errorf("cannot connect to %s: no server in the Raft membership has this address", addr)
 	}
+
 	if g.store.opts.Resolve != nil {
 		if now := g.store.opts.Resolve(string(id)); now != "" {
 			addr = raft.ServerAddress(now)
@@ -75,6 +77,7 @@ func (g greeter) greet(ctx context.Context, addr raft.ServerAddress, id raft.Ser
 	if err != nil {
 		return nil, err
 	}
+
 	deadline, _ := ctx.Deadline()
 	err = c.SetDeadline(deadline)
 	if err == nil {
@@ -108,7 +111,16 @@ func (g greeter) Accept() (net.Conn, error) {
 		}
 		tc := tls.Server(c, withIntroduction(g.store.opts.TLS.Server))
 		sc := &secured{tc, c, g.store.recheck}
-		return &greeted{Conn: sc, raw: c, checkPeer: sc.checkPeer, handshake: tc.HandshakeContext, store: g.store, limiter: g.limiter, leave: leave, in: bufio.NewReaderSize(tc, maxGreeting)}, nil
+		return &greeted{
+			Conn:      sc,
+			raw:       c,
+			checkPeer: sc.checkPeer,
+			handshake: tc.HandshakeContext,
+			store:     g.store,
+			limiter:   g.limiter,
+			leave:     leave,
+			in:        bufio.NewReaderSize(tc, maxGreeting),
+		}, nil
 	}
 }
 
@@ -145,19 +157,23 @@ func (g *greeted) Read(b []byte) (int, error) {
 		}
 		g.read = true
 	}
+
 	if own := g.store.View().Cluster.ID; own != "" && g.cluster != "" && own != g.cluster {
 		g.store.log.Warn("rejected Raft messages from a server in another cluster", "cluster", g.cluster)
 		return 0, errWrongServer
 	}
+
 	// A log that still has the cluster's first entry has seen no recovery, even if a crash has left the View empty.
 	if own := g.store.View().Cluster; g.cluster != "" && g.cluster == cmp.Or(own.ID, g.store.founded) && g.recovered != own.Recovered {
 		g.store.divergedAt.Store(new(time.Now()))
 		if _, logged := g.store.divergedLogged.LoadOrStore(g.recovered, true); !logged {
 			g.store.log.Error("rejected Raft messages from a node whose log has diverged from this node's Raft log because of a manual recovery. "+
-				"On the node whose log you want to discard, stop supd, run supd recover --rejoin, and start supd again", "own", own.Recovered, "other", g.recovered)
+				"On the node whose log you want to discard, stop supd, run supd recover --rejoin, and start supd again",
+				"own", own.Recovered, "other", g.recovered)
 		}
 		return 0, errWrongServer
 	}
+
 	n, err := g.in.Read(b)
 	if distrusted := g.checkPeer(); distrusted != nil { // checked after the read, which may have blocked for a long time
 		return 0, distrusted
@@ -185,6 +201,7 @@ func (g *greeted) enter() error {
 	if err := g.raw.SetDeadline(deadline); err != nil {
 		return err
 	}
+
 	if err := g.handshake(ctx); err != nil {
 		return fmt.Errorf("TLS handshake failed: %w", err)
 	}
@@ -200,6 +217,7 @@ func (g *greeted) enter() error {
 		return fmt.Errorf("%w (%s in cluster %q). "+
 			"This node's address previously belonged to another node, or two nodes are using it", errWrongServer, f.id, f.cluster)
 	}
+
 	g.cluster, g.recovered = f.cluster, f.recovered
 	if c, ok := g.Conn.(*secured); ok && c.introduced() {
 		if err := g.store.answerIntroduction(c, g.in); err != nil {

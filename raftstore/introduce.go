@@ -16,7 +16,8 @@ import (
 )
 
 // After the greeting, and before any Raft message, two servers exchange introductions. Each sends the history of its
-// store, and the peer's newest state.StoreGeneration that its log holds. If either history lacks that StoreGeneration, the connection is closed.
+// store, and the peer's newest state.StoreGeneration that its log holds. If either history lacks that generation, the
+// connection is closed.
 // So an older copy can neither vote for nor acknowledge entries to a server that has seen a newer one.
 
 // protocolIntroduced is the ALPN protocol name of connections with an introduction. Earlier versions offer no name, and

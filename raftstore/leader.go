@@ -71,12 +71,14 @@ func (s *Store) observe(ctx context.Context, seen <-chan raft.Observation) error
 		case <-ctx.Done():
 			return nil
 		}
+
 		if id, _ := s.Leader(); id != "" {
 			if last != "" && id != last {
 				s.opts.Observer.LeaderChanged()
 			}
 			last = id
 		}
+
 		if s.Trouble() != "" && s.raft.State() == raft.Leader {
 			// Another node may run a version that can decode the entry.
 			tried, cancel := context.WithTimeout(ctx, transferStuck/2)
@@ -85,6 +87,7 @@ func (s *Store) observe(ctx context.Context, seen <-chan raft.Observation) error
 			}
 			cancel()
 		}
+
 		s.mu.Lock()
 		close(s.leaderChanged)
 		s.leaderChanged = make(chan struct{})

@@ -41,10 +41,12 @@ func (h *hcLogger) Log(level hclog.Level, msg string, args ...any) {
 	if msg == "failed to get previous log" {
 		to = slog.LevelDebug // harmless: a nudge arrived before the entry itself
 	}
+
 	ctx := context.Background() // hclog has none to pass on
 	if !h.logger.Enabled(ctx, to) {
 		return
 	}
+
 	out := make([]any, 0, len(args))
 	for _, a := range args {
 		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
@@ -58,6 +60,7 @@ func (h *hcLogger) Log(level hclog.Level, msg string, args ...any) {
 		}
 		out = append(out, a)
 	}
+
 	if to >= slog.LevelWarn && h.repeats.again(msg) {
 		to = slog.LevelDebug
 	}

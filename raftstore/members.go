@@ -44,6 +44,7 @@ func (s *Store) Bootstrap(ctx context.Context, servers []Server) error {
 			Suffrage: suffrage, ID: raft.ServerID(srv.ID), Address: raft.ServerAddress(srv.Addr),
 		})
 	}
+
 	select {
 	case <-s.started:
 	case <-ctx.Done():

@@ -25,6 +25,7 @@ func (s *Store) nudge(ctx context.Context) error {
 		case <-ctx.Done():
 			return g.Wait()
 		}
+
 		s.mu.Lock()
 		at := s.applied
 		s.mu.Unlock()
@@ -32,6 +33,7 @@ func (s *Store) nudge(ctx context.Context) error {
 		if !leads || at.Index == 0 {
 			continue
 		}
+
 		for _, srv := range s.raft.GetConfiguration().Configuration().Servers {
 			if string(srv.ID) == s.opts.ID {
 				continue

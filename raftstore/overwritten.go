@@ -46,7 +46,9 @@ func (s *Store) noteOverwritten(index uint64) {
 	if !s.overwritten.CompareAndSwap(0, index) {
 		return
 	}
-	s.log.Error("the leader is overwriting Raft log entries that this node has already applied. A majority of the voters has lost acknowledged changes", "index", index)
+	s.log.Error(
+		"the leader is overwriting Raft log entries that this node has already applied. "+
+			"A majority of the voters has lost acknowledged changes", "index", index)
 	if err := durable.WriteFile(s.path("overwritten"), fmt.Appendf(nil, "%d\n", index), 0o600); err != nil {
 		s.log.Warn("failed to record that applied Raft log entries were overwritten", "err", err)
 	}

@@ -49,6 +49,7 @@ func checkPages(path string, pageSize int) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
+
 	p := pages{file: f, size: int64(pageSize), seen: map[uint64]bool{0: true, 1: true}}
 	var root, newest uint64
 	for page := range int64(2) {
@@ -62,9 +63,12 @@ func checkPages(path string, pageSize int) (err error) {
 			return fmt.Errorf("checksum mismatch in page %d", page)
 		}
 		if tx := binary.NativeEndian.Uint64(meta[metaTx:]); tx >= newest {
-			newest, root, p.high = tx, binary.NativeEndian.Uint64(meta[metaRoot:]), binary.NativeEndian.Uint64(meta[metaHigh:])
+			newest = tx
+			root = binary.NativeEndian.Uint64(meta[metaRoot:])
+			p.high = binary.NativeEndian.Uint64(meta[metaHigh:])
 		}
 	}
+
 	_, err = p.walk(root, nil, nil)
 	return err
 }
@@ -78,6 +82,7 @@ func (p *pages) walk(id uint64, least, most []byte) (last []byte, err error) {
 	if _, err := p.file.ReadAt(head[:], int64(id)*p.size); err != nil {
 		return nil, fmt.Errorf("page %d: %w", id, err)
 	}
+
 	more := uint64(binary.NativeEndian.Uint32(head[12:]))
 	if binary.NativeEndian.Uint64(head[:]) != id || id+more >= p.high {
 		return nil, fmt.Errorf("page %d has an invalid header", id)
@@ -88,6 +93,7 @@ func (p *pages) walk(id uint64, least, most []byte) (last []byte, err error) {
 		}
 		p.seen[i] = true
 	}
+
 	b := make([]byte, int64(1+more)*p.size)
 	if _, err := p.file.ReadAt(b, int64(id)*p.size); err != nil {
 		return nil, fmt.Errorf("page %d: %w", id, err)
@@ -107,6 +113,7 @@ func (p *pages) elements(b, least, most []byte) (last []byte, err error) {
 	if (kind != pageBranch && kind != pageLeaf) || (kind == pageBranch && count == 0) {
 		return nil, errors.New("invalid page type or empty branch page")
 	}
+
 	next := pageHead + count*elementLen
 	last = least
 	for i := range count {
@@ -115,19 +122,30 @@ func (p *pages) elements(b, least, most []byte) (last []byte, err error) {
 			return nil, errors.New("the page is truncated")
 		}
 		word := func(n int) int { return int(binary.NativeEndian.Uint32(b[at+4*n:])) }
-		flags, pos, keyLen, valueLen := word(0), word(1), word(2), word(3)
+		flags := word(0)
+		pos := word(1)
+		keyLen := word(2)
+		valueLen := word(3)
 		if kind == pageBranch {
-			flags, pos, keyLen, valueLen = 0, word(0), word(1), 0
+			flags = 0
+			pos = word(0)
+			keyLen = word(1)
+			valueLen = 0
 		}
 		if at+pos != next || flags > isBucket || next+keyLen+valueLen > len(b) {
 			return nil, fmt.Errorf("element %d has an invalid offset, size or flag", i)
 		}
+
 		key, value := b[next:next+keyLen], b[next+keyLen:next+keyLen+valueLen]
 		next += keyLen + valueLen
-		if order := bytes.Compare(key, last); order < 0 || (order == 0 && i > 0) || (most != nil && bytes.Compare(key, most) >= 0) {
+		order := bytes.Compare(key, last)
+		ascends := order > 0 || (order == 0 && i == 0) // the first key may equal the lower bound
+		belowBound := most == nil || bytes.Compare(key, most) < 0
+		if !ascends || !belowBound {
 			return nil, fmt.Errorf("element %d is out of order", i)
 		}
 		last = key
+
 		switch {
 		case kind == pageBranch:
 			end := most

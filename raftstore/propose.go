@@ -52,9 +52,11 @@ func (s *Store) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.
 		if now := s.Now(); e.At.Before(now) {
 			e.At = now
 		}
-		if e, refused[i] = v.FitEntry(e); refused[i] != nil {
+		e, refused[i] = v.FitEntry(e)
+		if refused[i] != nil {
 			continue
 		}
+
 		b, err := state.Encode(e)
 		if err != nil {
 			return nil, err
@@ -68,6 +70,7 @@ func (s *Store) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.
 		}
 		encoded = append(encoded, b)
 	}
+
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -77,6 +80,8 @@ func (s *Store) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.
 	if !s.enter() {
 		return nil, ErrNotLeader
 	}
+
+	// The time spent waiting for the batch counts against the timeout.
 	timeout := enqueueTimeout
 	if d, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(d))
@@ -89,6 +94,7 @@ func (s *Store) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.
 			futures[i] = s.raft.Apply(b, timeout)
 		}
 	})()
+
 	results, err := s.collect(ctx, futures)
 	if len(results) > 0 {
 		s.opts.Observer.Committed(time.Since(began))
@@ -122,6 +128,7 @@ func (s *Store) collect(ctx context.Context, futures []raft.ApplyFuture) ([]stat
 			answers <- f.Error()
 		}
 	}()
+
 	var out []state.Result
 	for _, f := range futures {
 		select {
@@ -171,12 +178,14 @@ func (s *Store) await(ctx context.Context, begin func(*raft.Raft) raft.Future) e
 	if !s.enter() {
 		return ErrNotLeader
 	}
+
 	f := begin(s.raft)
 	done := make(chan error, 1)
 	go func() { // exits when the future completes
 		defer s.waits.Done()
 		done <- f.Error()
 	}()
+
 	select {
 	case err := <-done:
 		if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) ||

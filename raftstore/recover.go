@@ -80,6 +80,7 @@ func (s *Store) inspect() (in Inspection, err error) {
 	if list, err := s.snaps.List(); err == nil && len(list) > 0 {
 		in.LastTerm, in.LastIndex = list[0].Term, list[0].Index
 	}
+
 	last, err := s.entries().LastIndex()
 	if err != nil {
 		return in, fmt.Errorf("%w: %v", ErrDamaged, err)
@@ -91,6 +92,7 @@ func (s *Store) inspect() (in Inspection, err error) {
 		}
 		in.LastTerm, in.LastIndex = l.Term, l.Index
 	}
+
 	_, trans := raft.NewInmemTransport("")
 	c, err := raft.GetConfiguration(s.config(), &fsm{s}, s.entries(), s.stableDB, s.snaps, trans)
 	if err != nil {
@@ -99,7 +101,9 @@ func (s *Store) inspect() (in Inspection, err error) {
 	for _, srv := range c.Servers {
 		in.Servers = append(in.Servers, Server{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter})
 	}
-	in.Cluster, in.Objects, in.Trouble = s.View().Cluster, s.View().Counts(), s.Trouble()
+	in.Cluster = s.View().Cluster
+	in.Objects = s.View().Counts()
+	in.Trouble = s.Trouble()
 	for n := range s.View().Nodes() {
 		if n.Worker {
 			in.Workers = append(in.Workers, n.ID)
@@ -131,12 +135,14 @@ func CreateFrom(o Options, addr string, v *state.View, term uint64) (err error) 
 	if _, err := os.Stat(o.Dir); !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("cannot create a Raft store: %s already exists or is inaccessible (%v)", o.Dir, err)
 	}
+
 	s := closed(o)
 	s.closed = false
 	if err := s.openFiles(); err != nil {
 		return fmt.Errorf("cannot create a Raft store in %s: %w", o.Dir, err)
 	}
 	defer s.closeFiles()
+
 	if err := s.stableDB.SetUint64([]byte(keyTerm), term); err != nil {
 		return fmt.Errorf("cannot create a Raft store in %s: %w", o.Dir, err)
 	}

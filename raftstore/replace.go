@@ -29,7 +29,8 @@ func (i *retrier) retry(what string, write func() error) error {
 			return nil
 		}
 		if !logged {
-			i.log.Error("failed to write to the Raft store, will retry. This node cannot participate in Raft until the write succeeds", "what", what, "err", err)
+			i.log.Error("failed to write to the Raft store, will retry. This node cannot participate in Raft until the write succeeds",
+				"what", what, "err", err)
 		}
 		select {
 		case <-time.After(250 * time.Millisecond):

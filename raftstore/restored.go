@@ -36,6 +36,7 @@ func (s *Store) checkCopy(was generationFile) error {
 	default:
 		return nil
 	}
+
 	in, err := s.inspect()
 	if err != nil || len(in.Servers) <= 1 { // a single server has made no promises to other servers
 		return err

@@ -167,11 +167,23 @@ type position struct {
 // newStore returns a Store whose files are not open yet. o must have its defaults applied.
 func newStore(o Options) *Store {
 	return &Store{
-		opts: o, log: o.Logger, opening: time.Now(),
-		started: make(chan struct{}), stopped: make(chan struct{}), refused: make(chan struct{}), unapplied: map[string]loggedGeneration{},
-		changed: make(chan struct{}), leaderChanged: make(chan struct{}), acks: acks{latest: map[string]ack{}},
-		nudges: make(chan struct{}, 1), hangups: make(chan struct{}, 1), troubled: make(chan struct{}, 1),
-		disk: &diskTrouble{dir: o.Dir}, retrier: &retrier{log: o.Logger, gone: make(chan struct{})}, checkpoints: newCheckpoints(o.CheckpointEvery), transfers: newTransfers(),
+		opts:          o,
+		log:           o.Logger,
+		opening:       time.Now(),
+		started:       make(chan struct{}),
+		stopped:       make(chan struct{}),
+		refused:       make(chan struct{}),
+		unapplied:     map[string]loggedGeneration{},
+		changed:       make(chan struct{}),
+		leaderChanged: make(chan struct{}),
+		acks:          acks{latest: map[string]ack{}},
+		nudges:        make(chan struct{}, 1),
+		hangups:       make(chan struct{}, 1),
+		troubled:      make(chan struct{}, 1),
+		disk:          &diskTrouble{dir: o.Dir},
+		retrier:       &retrier{log: o.Logger, gone: make(chan struct{})},
+		checkpoints:   newCheckpoints(o.CheckpointEvery),
+		transfers:     newTransfers(),
 	}
 }
 
@@ -184,6 +196,7 @@ func Open(o Options) (*Store, error) {
 	if o.ID == "" || o.Dir == "" || o.Stream == nil || o.TLS.missing() {
 		return nil, errors.New("cannot open the Raft store: ID, Dir, Stream and TLS are required")
 	}
+
 	s := newStore(o)
 	if err := s.openFiles(); err != nil {
 		return nil, fmt.Errorf("cannot open the Raft store in %s: %w", o.Dir, err)
@@ -214,16 +227,24 @@ func (s *Store) HasState() bool {
 // if another server shows that the store is an older copy.
 func (s *Store) Run(ctx context.Context) error {
 	defer s.closeFiles()
-	cache, err := raft.NewLogCache(1024, &replacingLog{LogStore: guardedLog{watchedLog{timedLog{s.entries(), s.opts.Observer}, s.disk}, s}, retrier: s.retrier})
+
+	// Each layer of the log adds one concern. The innermost comes first.
+	var entries raft.LogStore = timedLog{s.entries(), s.opts.Observer}
+	entries = watchedLog{entries, s.disk}
+	entries = guardedLog{entries, s}
+	entries = &replacingLog{LogStore: entries, retrier: s.retrier}
+	cache, err := raft.NewLogCache(1024, entries)
 	if err != nil {
 		return fmt.Errorf("cannot start Raft: %w", err)
 	}
+
 	conns := &tracked{StreamLayer: greeter{s.opts.Stream, s, newHandshakeLimiter(s.log)}, open: map[net.Conn]bool{}, hungUp: s.hungUp}
 	s.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: conns, MaxPool: 3, Timeout: rpcTimeout, Logger: adaptLogger(s.log),
 		MaxRPCsInFlight: 1, // no pipeline: it sends a backlog only at each CommitTimeout, and can hang when the term ends
 	})
 	s.trans.TimeoutScale = snapshotScale
+
 	g, runCtx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.stopRetries(runCtx) })
 	r, err := raft.NewRaft(s.config(), &fsm{s}, cache, unfinishedBootstrap{s.stable, cache}, s.snaps, transport{s.trans, s})
@@ -232,15 +253,18 @@ func (s *Store) Run(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("cannot start Raft: %w", err), s.closeTransport(conns))
 	}
 	s.raft = r
+
 	seen := make(chan raft.Observation, 64)
 	obs := raft.NewObserver(seen, false, isLeadership)
 	r.RegisterObserver(obs)
 	close(s.started)
+
 	g.Go(func() error { return s.observe(runCtx, seen) })
 	g.Go(func() error { return s.nudge(runCtx) })
 	g.Go(func() error { return s.persistApplied(runCtx) })
 	g.Go(func() error { return s.watchLeader(runCtx) })
 	g.Go(func() error { return s.keepGeneration(runCtx) })
+
 	<-runCtx.Done()
 	r.DeregisterObserver(obs)
 	defer s.writeApplied() // runs after persistApplied, which writes the same file, has returned

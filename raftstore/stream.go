@@ -34,6 +34,7 @@ func Listen(addr, advertise string) (*TCP, error) {
 	if !ok {
 		return nil, errors.Join(fmt.Errorf("cannot listen on %s: not a TCP address", addr), l.Close())
 	}
+
 	if advertise != "" {
 		ip := net.ParseIP(advertise)
 		if ip == nil {
@@ -42,7 +43,9 @@ func Listen(addr, advertise string) (*TCP, error) {
 		at = &net.TCPAddr{IP: ip, Port: at.Port}
 	}
 	if at.IP.IsUnspecified() {
-		return nil, errors.Join(fmt.Errorf("cannot listen on the wildcard address %s without an advertise address. Set advertise to an address that other nodes can reach", addr), l.Close())
+		wildcard := fmt.Errorf("cannot listen on the wildcard address %s without an advertise address. "+
+			"Set advertise to an address that other nodes can reach", addr)
+		return nil, errors.Join(wildcard, l.Close())
 	}
 	return &TCP{l, at}, nil
 }

@@ -114,7 +114,8 @@ func (d *handshakeLimiter) enter(addr net.Addr) (leave func(), ok bool) {
 	return sync.OnceFunc(func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.unauthenticated[host]--; d.unauthenticated[host] == 0 {
+		d.unauthenticated[host]--
+		if d.unauthenticated[host] == 0 {
 			delete(d.unauthenticated, host)
 		}
 	}), true

@@ -66,7 +66,7 @@ func (s *Store) lacksVote(id raft.ServerID) bool {
 	})
 }
 
-// verifications tells delayed heartbeats when a Verify needs them.
+// verifications notifies delayed heartbeats when a Verify needs them.
 type verifications struct {
 	mu     sync.Mutex // guards the fields below
 	active int        // calls that wait for Raft's VerifyLeader

@@ -18,6 +18,7 @@ func (s *Store) Verify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	// Raft has sent heartbeats to all servers, but it also counts responses from non-voters.
 	for {
 		deposed := s.LeaderChanged()
@@ -86,6 +87,7 @@ func (a *acks) quorum(servers []Server, self string, term uint64, since time.Tim
 			agree++
 		}
 	}
+
 	if agree > voters/2 {
 		return true, nil
 	}

@@ -19,6 +19,7 @@ func walkBolt(path string) (entries []uint64, err error) {
 	if info, serr := os.Stat(path); errors.Is(serr, fs.ErrNotExist) || (serr == nil && info.Size() == 0) {
 		return nil, nil
 	}
+
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, ReadOnly: true})
 	if err != nil {
 		return nil, openError(err)
@@ -27,6 +28,7 @@ func walkBolt(path string) (entries []uint64, err error) {
 	if err := checkPages(path, db.Info().PageSize); err != nil {
 		return nil, fmt.Errorf("%w: %v", ErrDamaged, err)
 	}
+
 	err = db.View(func(tx *bbolt.Tx) error {
 		buckets := 0
 		err := tx.ForEach(func(name []byte, b *bbolt.Bucket) error {

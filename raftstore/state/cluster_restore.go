@@ -133,8 +133,8 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		if !now.Deleting && now.Revision == old.Revision && same(now.Spec, old.Spec) && sameMeta {
 			return
 		}
-		// These fields describe the present members and not the definition, so they keep their present values.
 
+		// These fields describe the present members and not the definition, so they keep their present values.
 		next.Meta.UID, next.Meta.CreatedAt = now.Meta.UID, now.Meta.CreatedAt
 		next.Meta.Generation = max(now.Meta.Generation, old.Meta.Generation) + 1
 		next.Current = now.Current

@@ -318,8 +318,8 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	if err := t.checkAccepted(s, accept); err != nil {
 		return err
 	}
-	// A member whose node has just become silent still looks healthy in the log, so it is not among the suspects.
 
+	// A member whose node has just become silent still looks healthy in the log, so it is not among the suspects.
 	suspects := t.suspects(s)
 	if len(silent) > 0 {
 		suspects = t.SetMembers(ns, name)
@@ -334,8 +334,8 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	if len(unhealthy) == 0 {
 		return nil
 	}
-	// The refusal suggests a command, which must name the members that were already accepted too.
 
+	// The refusal suggests a command, which must name the members that were already accepted too.
 	names := slices.Clone(accept)
 	details := make([]string, len(unhealthy))
 	for i, u := range unhealthy {
