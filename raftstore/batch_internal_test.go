@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestProposalsWaitForTheBatchBefore(t *testing.T) {
+func TestProposalsWaitForThePreviousBatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var b batcher
@@ -17,18 +17,18 @@ func TestProposalsWaitForTheBatchBefore(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			if handed.Load() != n || time.Since(began) != after {
-				t.Fatalf("%s: %d are handed over after %s, want %d after %s", what, handed.Load(), time.Since(began), n, after)
+				t.Fatalf("%s: %d proposals are submitted after %s, want %d after %s", what, handed.Load(), time.Since(began), n, after)
 			}
 		}
 		answered := b.join(hand)
 		for range 5 {
 			go b.join(hand)
 		}
-		want("while the first is under way", 1, 0)
+		want("while the first batch is in progress", 1, 0)
 		answered()
-		want("after its answer", 6, 0)
+		want("after the first batch has a result", 6, 0)
 		b.join(hand)
-		want("behind a batch that gets no answer", 7, batchWait)
+		want("behind a batch that gets no result", 7, batchWait)
 	})
 }
 
@@ -42,7 +42,7 @@ func TestALargeBatchWaitsForItsWriters(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			if handed.Load() != n {
-				t.Fatalf("%s: %d are handed over, want %d", what, handed.Load(), n)
+				t.Fatalf("%s: %d proposals are submitted, want %d", what, handed.Load(), n)
 			}
 		}
 		answered := b.join(func() {})
@@ -51,13 +51,13 @@ func TestALargeBatchWaitsForItsWriters(t *testing.T) {
 		}
 		synctest.Wait()
 		answered()
-		want("while the answered writer is away", 0)
+		want("before the first writer proposes again", 0)
 		go write()
-		want("when it is back", minGatherWriters+1)
+		want("after the first writer has proposed again", minGatherWriters+1)
 		for _, wait := range []time.Duration{gatherWait, 0} {
 			began := time.Now()
 			if write(); time.Since(began) != wait {
-				t.Fatalf("a writer that is left alone waits %s, want %s", time.Since(began), wait)
+				t.Fatalf("a lone writer waits %s, want %s", time.Since(began), wait)
 			}
 		}
 	})

@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// takeCheckpoints waits for n.
+// takeCheckpoints waits until a node has n checkpoints, and returns them.
 func takeCheckpoints(t *testing.T, s *running, n int) (out []*state.View) {
 	t.Helper()
 	timeout := time.After(waittest.Patience)
@@ -27,7 +27,7 @@ func takeCheckpoints(t *testing.T, s *running, n int) (out []*state.View) {
 	return out
 }
 
-// clockedOptions are options whose clock shows noon and a number of seconds.
+// clockedOptions returns options whose clock shows noon plus the given number of seconds.
 func clockedOptions(dir, id string, seconds *atomic.Int64) raftstore.Options {
 	o := options(dir, id)
 	o.Now = func() time.Time {
@@ -36,8 +36,7 @@ func clockedOptions(dir, id string, seconds *atomic.Int64) raftstore.Options {
 	return o
 }
 
-// TestCheckpoints: all nodes keep the same Views, also one that reads its log again, and
-// no more than the newest few.
+// All nodes keep the same checkpoint Views, including a node that replays its log. Only the newest few are kept.
 func TestCheckpoints(t *testing.T) {
 	t.Parallel()
 	var seconds atomic.Int64
@@ -62,7 +61,7 @@ func TestCheckpoints(t *testing.T) {
 		}
 		return lead.View().Index
 	}
-	var want []uint64 // before the first entry of a minute
+	var want []uint64 // the index before the first entry of each minute
 	for _, at := range []int{1, 59, 60, 61, 119, 119, 180, 1000, 1001} {
 		before := lead.View().Index
 		write(at)
@@ -78,7 +77,7 @@ func TestCheckpoints(t *testing.T) {
 		for _, v := range views {
 			at = append(at, v.Index)
 			if was, ok := hashes[v.Index]; ok && was != v.Hash() {
-				t.Errorf("%s has another state at %d", who, v.Index)
+				t.Errorf("%s has a different state at index %d", who, v.Index)
 			}
 			hashes[v.Index] = v.Hash()
 		}
@@ -93,12 +92,12 @@ func TestCheckpoints(t *testing.T) {
 	follower := nodes[slices.IndexFunc(nodes, func(n *running) bool { return n != lead })]
 	follower.end()
 	follower = start(t, clockedOptions(follower.dir, follower.id, &seconds), follower.addr)
-	same("a node started again", takeCheckpoints(t, follower, len(want)))
+	same("the restarted node", takeCheckpoints(t, follower, len(want)))
 	for i := range 9 {
 		last = write(2000 + 60*i)
 	}
 	waitIndex(t, follower, last)
 	if got := follower.TakeCheckpoints(); len(got) != 4 || got[3].Index != last-1 {
-		t.Errorf("of nine %d are kept, the last of them before %d", len(got), last)
+		t.Errorf("got %d of nine checkpoints, want 4, with the last one just before index %d", len(got), last)
 	}
 }

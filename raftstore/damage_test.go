@@ -15,7 +15,7 @@ import (
 	"supd/raftstore"
 )
 
-// damageSeeds is how many stores are damaged; SUPD_DAMAGE_SEEDS asks for more.
+// damageSeeds returns how many stores are damaged. SUPD_DAMAGE_SEEDS overrides the default.
 func damageSeeds(t *testing.T) uint64 {
 	s := os.Getenv("SUPD_DAMAGE_SEEDS")
 	if s == "" {
@@ -28,7 +28,7 @@ func damageSeeds(t *testing.T) uint64 {
 	return n
 }
 
-// kept is all that a store must give back, or be refused.
+// kept is the content that a store must return intact, unless it is refused as damaged.
 type kept struct {
 	hash    string // of the View with all entries
 	terms   [2]uint64
@@ -53,7 +53,7 @@ func keptIn(dir, id string) (k kept, err error) {
 	return k, err
 }
 
-// damagedStore makes a store with a snapshot and entries behind it, which is copied and damaged.
+// damagedStore creates a store with a snapshot and later entries, and returns its files for the test to damage.
 func damagedStore(t *testing.T, backend raftstore.Backend) map[string][]byte {
 	t.Helper()
 	dir := t.TempDir()
@@ -85,7 +85,7 @@ func writeFiles(t *testing.T, dir string, files map[string][]byte) {
 	}
 }
 
-// spoil damages one of the files, and says how.
+// spoil damages one of the files, and describes the damage.
 func spoil(r *rand.Rand, files map[string][]byte) string {
 	var names []string
 	for n := range files {
@@ -114,25 +114,25 @@ func spoil(r *rand.Rand, files map[string][]byte) string {
 	case how == 6:
 		at = at / block * block
 		clear(b[at:min(at+block, len(b))])
-		return fmt.Sprintf("%s: sector at %d zero", name, at)
+		return fmt.Sprintf("%s: sector at %d zeroed", name, at)
 	case how == 7:
 		from := r.IntN(len(b)) / 4096 * 4096
 		at = at / 4096 * 4096
 		copy(b[at:min(at+4096, len(b))], bytes.Clone(b[from:]))
-		return fmt.Sprintf("%s: page at %d is that of %d", name, at, from)
+		return fmt.Sprintf("%s: page at %d overwritten with the page at %d", name, at, from)
 	case how == 8:
 		if r.IntN(3) == 0 {
 			at = 0
 		}
 		files[name] = b[:at]
-		return fmt.Sprintf("%s: cut to %d bytes", name, at)
+		return fmt.Sprintf("%s: truncated to %d bytes", name, at)
 	}
 	delete(files, name)
-	return name + ": gone"
+	return name + ": deleted"
 }
 
-// Whatever a disk does to a store: it is refused as damaged, or nothing of it is missing or another.
-func TestDamageIsSaidOrHarmless(t *testing.T) {
+// After any damage to its files, a store is either refused as damaged or still has all of its content unchanged.
+func TestDamageIsDetectedOrHarmless(t *testing.T) {
 	t.Parallel()
 	for _, backend := range backends {
 		t.Run(string(backend), func(t *testing.T) {
@@ -172,11 +172,11 @@ func checkDamage(t *testing.T, files map[string][]byte) {
 		case err != nil:
 			t.Errorf("SUPD_DAMAGE_SEED=%d: %s: %v, want ErrDamaged", seed, how, err)
 		case got != want:
-			t.Errorf("SUPD_DAMAGE_SEED=%d: %s: not seen; it has %+v, want %+v", seed, how, got, want)
+			t.Errorf("SUPD_DAMAGE_SEED=%d: %s: the damage was not detected: got %+v, want %+v", seed, how, got, want)
 		}
 		if err := os.RemoveAll(dir); err != nil {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("seeds %d to %d: %d of %d refused, the rest whole", base, base+n-1, refused, n)
+	t.Logf("seeds %d to %d: %d of %d stores were refused, and the rest were intact", base, base+n-1, refused, n)
 }

@@ -30,15 +30,15 @@ func (n *notes) have(word string) bool {
 	return strings.Contains(n.text.String(), word)
 }
 
-// A leader whose process is gone is replaced because of that, not of its silence: here
-// the others' patience is long, and one of them says that it asks for an election.
+// The followers notice that the leader's process has exited, and do not wait for the election timeout. That timeout is
+// long here, and one follower logs that it starts an election.
 func TestDeadLeaderIsNoticed(t *testing.T) {
 	t.Parallel()
-	said := &notes{}
+	logged := &notes{}
 	var nodes []*running
 	for i := range 3 {
 		o := options(t.TempDir(), fmt.Sprintf("node-%d", i))
-		o.Heartbeat, o.Logger = 3*time.Second, slog.New(slog.NewTextHandler(said, nil))
+		o.Heartbeat, o.Logger = 3*time.Second, slog.New(slog.NewTextHandler(logged, nil))
 		nodes = append(nodes, start(t, o, "127.0.0.1:0"))
 	}
 	var servers []raftstore.Server
@@ -57,12 +57,12 @@ func TestDeadLeaderIsNoticed(t *testing.T) {
 			rest = append(rest, n)
 		}
 	}
-	if said.have("process has exited") {
-		t.Fatal("a leader that lives was called dead")
+	if logged.have("process has exited") {
+		t.Fatal("a follower reported a running leader as dead")
 	}
 	old.end()
 	leader(t, rest...)
-	if !said.have("process has exited") {
-		t.Error("the leader was replaced without anybody having noticed its end")
+	if !logged.have("process has exited") {
+		t.Error("the leader was replaced, but no follower logged that its process had exited")
 	}
 }

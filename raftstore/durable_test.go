@@ -8,8 +8,8 @@ import (
 	"supd/raftstore"
 )
 
-// TestLogCutInTheMaking: what a power cut leaves of a log that was being made is nobody's loss, and in nobody's way.
-func TestLogCutInTheMaking(t *testing.T) {
+// A power cut can leave a partial log that was being created. It holds no data, and Open removes it.
+func TestPartlyCreatedLogIsRemoved(t *testing.T) {
 	t.Parallel()
 	for name, left := range map[string][]byte{"empty": {}, "torn": make([]byte, 4096), "without its data": make([]byte, 16384)} {
 		dir := t.TempDir()

@@ -10,26 +10,26 @@ import (
 	"supd/raftstore/state"
 )
 
-// WatchStable has said called after each term or vote that is on disk. Before Run.
-func (s *Store) WatchStable(said func(key string, value uint64)) {
-	s.stable.StableStore = watched{s.stable.StableStore, said}
+// WatchStable calls stored after each term or vote has been written to disk. Call it before Run.
+func (s *Store) WatchStable(stored func(key string, value uint64)) {
+	s.stable.StableStore = watched{s.stable.StableStore, stored}
 }
 
 type watched struct {
 	raft.StableStore
 
-	said func(string, uint64)
+	stored func(string, uint64)
 }
 
 func (w watched) SetUint64(k []byte, v uint64) error {
 	err := w.StableStore.SetUint64(k, v)
 	if err == nil {
-		w.said(string(k), v)
+		w.stored(string(k), v)
 	}
 	return err
 }
 
-// Stable reads a term of the vote or of the node, 0 if there is none.
+// Stable returns the current term or the term of the last vote, or 0 if there is none.
 func (s *Store) Stable(key string) uint64 {
 	b, err := s.stableDB.Get([]byte(key))
 	if err != nil || len(b) != 8 {
@@ -38,8 +38,8 @@ func (s *Store) Stable(key string) uint64 {
 	return binary.BigEndian.Uint64(b)
 }
 
-// Whole is the View with every entry of the log, committed or not: what this node can answer for after a crash. It ends
-// at the first that is missing.
+// Whole returns the View with every entry of the log applied, committed or not. That is everything that this node still
+// has after a crash. It fails at the first missing entry.
 func (s *Store) Whole() (*state.View, error) {
 	v, _, err := s.readSnapshot()
 	if err != nil {
@@ -65,8 +65,8 @@ func (s *Store) Whole() (*state.View, error) {
 	return v, nil
 }
 
-// TellsBirth reports whether a store's file system says when files were made.
-func TellsBirth(dir string) bool { return birthTime(filepath.Join(dir, "raft.db")) != 0 }
+// ReportsBirthTime reports whether a store's file system records when files were created.
+func ReportsBirthTime(dir string) bool { return birthTime(filepath.Join(dir, "raft.db")) != 0 }
 
 // BeginBootstrap writes what a bootstrap writes before its entry. The store must not run yet.
 func (s *Store) BeginBootstrap() error { return s.stableDB.SetUint64([]byte(keyTerm), bootstrapTerm) }

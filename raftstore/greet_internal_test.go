@@ -23,7 +23,7 @@ func greetedBy(c net.Conn) *greeted {
 	return &greeted{Conn: c, raw: c, checkPeer: func() error { return nil }, handshake: func(context.Context) error { return nil }, leave: func() {}, limiter: newHandshakeLimiter(s.log), store: s, in: bufio.NewReaderSize(c, maxGreeting)}
 }
 
-// scripted is a connection on which just this comes.
+// scripted is a connection that delivers only the content of in.
 type scripted struct {
 	net.Conn
 
@@ -34,7 +34,7 @@ func (s scripted) Read(b []byte) (int, error)  { return s.in.Read(b) }
 func (s scripted) SetDeadline(time.Time) error { return nil }
 func (s scripted) RemoteAddr() net.Addr        { return &net.TCPAddr{} }
 
-// FuzzGreeting: of what comes in nothing is read that does not follow a greeting meant for this server.
+// FuzzGreeting checks that a connection yields data only after a greeting that is intended for this server.
 func FuzzGreeting(f *testing.F) {
 	for _, s := range []string{"", "\n", "supd-raft/1 a \nrest", "supd-raft/1 a c1\nrest", "supd-raft/1 a c1 r1\nrest", "supd-raft/1 a c1 r1 more\nrest", "supd-raft/1 b c1\n", "GET / HTTP/1.1\r\n\r\n", strings.Repeat("x", 600)} {
 		f.Add([]byte(s))
@@ -45,19 +45,19 @@ func FuzzGreeting(f *testing.F) {
 		fields := 1 + bytes.Count(line, []byte(" ")) // the fourth names the last recovery, and is optional
 		meant := whole && len(line) < maxGreeting && bytes.HasPrefix(line, []byte(greetWord+" a ")) && (fields == 3 || fields == 4)
 		if (meant && err != nil) || (meant && !bytes.Equal(got, rest)) || (!meant && len(got) > 0) {
-			t.Errorf("%q: got %q, %v", b, got, err)
+			t.Errorf("%q: got %q, %v, want data only after a valid greeting", b, got, err)
 		}
 	})
 }
 
-// TestSilentConnection: a peer that sends nothing, or half a greeting, soon loses its connection.
+// A peer that sends nothing, or only half a greeting, soon loses its connection.
 func TestSilentConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, begun := range []string{"", "supd-raft/1 a"} {
 			ours, theirs := net.Pipe()
-			go func() { _, _ = theirs.Write([]byte(begun)) }() // ends when it is read
+			go func() { _, _ = theirs.Write([]byte(begun)) }() // exits when the data has been read
 			if _, err := greetedBy(ours).Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Errorf("%q: %v", begun, err)
+				t.Errorf("after sending %q: got %v, want a timeout", begun, err)
 			}
 			ours.Close()
 			theirs.Close()

@@ -14,8 +14,7 @@ import (
 	"supd/supervisor/pki"
 )
 
-// TestAddressOfAnotherCluster: a node is gone, and its address passes to a node of
-// another cluster. Neither cluster may touch the other's log.
+// A node is gone, and a node of another cluster gets its address. Neither cluster may change the other's log.
 func TestAddressOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
@@ -48,21 +47,20 @@ func TestAddressOfAnotherCluster(t *testing.T) {
 		}
 	}
 	if got := stranger.View().Cluster.ID; got != "c2" {
-		t.Errorf("the stranger is in cluster %q now", got)
+		t.Errorf("the stranger is in cluster %q, want c2", got)
 	}
 	if id, _ := stranger.Leader(); id != "stranger" {
-		t.Errorf("the stranger's leader is %q", id)
+		t.Errorf("the stranger's leader is %q, want the stranger itself", id)
 	}
 	for _, n := range rest {
 		if got := n.View().Cluster.ID; got != "c1" {
-			t.Errorf("%s is in cluster %q now", n.id, got)
+			t.Errorf("%s is in cluster %q, want c1", n.id, got)
 		}
 	}
 }
 
-// TestOneClusterOnly: a node that two clusters take in belongs to the one whose
-// log it has got; the other's leader is not heard.
-func TestOneClusterOnly(t *testing.T) {
+// A node that two clusters add stays with the cluster whose log it got first, and ignores the other cluster's leader.
+func TestNodeFollowsOnlyOneCluster(t *testing.T) {
 	t.Parallel()
 	one, two := start(t, options(t.TempDir(), "one"), "127.0.0.1:0"), start(t, options(t.TempDir(), "two"), "127.0.0.1:0")
 	both := start(t, options(t.TempDir(), "both"), "127.0.0.1:0")
@@ -98,8 +96,8 @@ func TestOneClusterOnly(t *testing.T) {
 	}
 }
 
-// TestNoGreeting: a peer is not read without a greeting and a valid certificate of the cluster.
-func TestNoGreeting(t *testing.T) {
+// A server reads nothing from a peer that lacks a valid greeting or a valid certificate of the cluster.
+func TestInvalidPeersAreDisconnected(t *testing.T) {
 	t.Parallel()
 	a := start(t, options(t.TempDir(), "a"), "127.0.0.1:0")
 	now := time.Now()
@@ -115,12 +113,12 @@ func TestNoGreeting(t *testing.T) {
 		"HTTP":                   {node, "GET / HTTP/1.1\r\n\r\n"},
 		"no cluster":             {node, "supd-raft/1 a\n"},
 		"unknown version":        {node, "supd-raft/2 a c\n"},
-		"endless":                {node, string(make([]byte, 4096))},
+		"endless line":           {node, string(make([]byte, 4096))},
 		"empty line":             {node, "\n"},
 		"another server":         {node, "supd-raft/1 c \n"},
 		"no certificate":         {&tls.Config{InsecureSkipVerify: true}, "supd-raft/1 a \n"},
 		"other CA's certificate": {raftstore.ClientTLS("the secret of another cluster altogether", "b", good), "supd-raft/1 a \n"},
-		"run out certificate":    {raftstore.ClientTLS(secret, "b", pki.Validity{From: now.Add(-2 * time.Hour), Until: now.Add(-time.Hour)}), "supd-raft/1 a \n"},
+		"expired certificate":    {raftstore.ClientTLS(secret, "b", pki.Validity{From: now.Add(-2 * time.Hour), Until: now.Add(-time.Hour)}), "supd-raft/1 a \n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -137,25 +135,25 @@ func TestNoGreeting(t *testing.T) {
 				c = tls.Client(raw, x.tls)
 			}
 			if _, err := c.Write([]byte(x.first)); err != nil {
-				return // refused already
+				return // the server has already closed the connection
 			}
-			_, err = c.Write(make([]byte, 1)) // an AppendEntries, with nothing behind it
-			for err == nil {                  // what TLS itself says is no answer
+			_, err = c.Write(make([]byte, 1)) // the type byte of an AppendEntries, without a body
+			for err == nil {                  // a TLS alert does not count as a response
 				_, err = c.Read(make([]byte, 1))
 				if err == nil {
 					if x.tls != nil {
-						t.Error("an answer")
+						t.Error("the server has responded to an invalid peer")
 					}
 				}
 			}
 			if ne := net.Error(nil); errors.As(err, &ne) && ne.Timeout() {
-				t.Error("it is still read")
+				t.Error("the server has kept the connection open")
 			}
 		})
 	}
 }
 
-// TestSlowHandshakes: peers that connect and send little or nothing hold up no others.
+// Peers that connect and send little or nothing do not delay other peers.
 func TestSlowHandshakes(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
@@ -172,9 +170,9 @@ func TestSlowHandshakes(t *testing.T) {
 				if err != nil {
 					return
 				}
-				_, _ = c.Write([]byte{22, 3, 1}) // the beginning of a hello; the rest never comes
+				_, _ = c.Write([]byte{22, 3, 1}) // the start of a TLS hello that is never completed
 				gone := make(chan struct{})
-				go func() { _, _ = c.Read(make([]byte, 1)); close(gone) }() // ends with the connection
+				go func() { _, _ = c.Read(make([]byte, 1)); close(gone) }() // exits when the connection closes
 				select {
 				case <-gone:
 					_ = c.Close()
@@ -194,7 +192,7 @@ func TestSlowHandshakes(t *testing.T) {
 	term, _ := l.Leading()
 	for _, n := range nodes {
 		if n != l {
-			n.end() // its connections are made anew, among the slow ones
+			n.end() // the follower must connect again, competing with the slow peers
 			o := options(n.dir, n.id)
 			n = start(t, o, n.addr)
 		}
@@ -203,16 +201,15 @@ func TestSlowHandshakes(t *testing.T) {
 			if err != nil || res.Err != nil {
 				t.Fatalf("entry %d: %v, %v", i, err, res.Err)
 			}
-			waitIndex(t, n, res.Index) // before the other follower ends
+			waitIndex(t, n, res.Index) // it must catch up before the other follower is stopped
 		}
 	}
 	if now, leads := l.Leading(); !leads || now != term {
-		t.Errorf("term %d, leads %t; want term %d still", now, leads, term)
+		t.Errorf("got term %d and leads=%t, want the same leader in term %d", now, leads, term)
 	}
 }
 
-// TestServerOfAnotherID: a server that shows a good certificate of another node than the
-// one meant gets nothing.
+// A server that presents a valid certificate of a different node than the intended one receives no entries.
 func TestServerOfAnotherID(t *testing.T) {
 	t.Parallel()
 	a := start(t, options(t.TempDir(), "a"), "127.0.0.1:0")
@@ -237,6 +234,6 @@ func TestServerOfAnotherID(t *testing.T) {
 	}
 	waitIndex(t, good, res.Index)
 	if got := b.View().Index; got != 0 {
-		t.Errorf("b, which calls itself x, has got entries up to %d", got)
+		t.Errorf("b has entries up to %d, want none, because its certificate is for x", got)
 	}
 }

@@ -7,9 +7,8 @@ import (
 	"supd/raftstore/state"
 )
 
-// TestWhatANodeDoesNotUnderstandIsNotProposed: it enters no log, and what is proposed
-// with it does.
-func TestWhatANodeDoesNotUnderstandIsNotProposed(t *testing.T) {
+// An entry that some node cannot decode does not enter the log. The other entries of the same call do.
+func TestUnsupportedEntryIsNotProposed(t *testing.T) {
 	t.Parallel()
 	a := start(t, options(t.TempDir(), "a"), "127.0.0.1:0")
 	if err := a.Bootstrap(testContext(t), []raftstore.Server{{ID: "a", Addr: a.addr, Voter: true}}); err != nil {
@@ -29,9 +28,9 @@ func TestWhatANodeDoesNotUnderstandIsNotProposed(t *testing.T) {
 		t.Fatal(res, err)
 	}
 	if res[0].Err == nil || res[0].Err.Reason != "NodeTooOld" || res[2].Err == nil {
-		t.Errorf("not refused: %v, %v", res[0].Err, res[2].Err)
+		t.Errorf("the newer commands gave %v and %v, want NodeTooOld", res[0].Err, res[2].Err)
 	}
 	if res[1].Err != nil || !res[1].Changed || a.View().Index != before+1 || a.View().Cluster.Stopping {
-		t.Errorf("what is understood: %+v", res[1])
+		t.Errorf("the supported command gave %+v, want it applied as the only new entry", res[1])
 	}
 }

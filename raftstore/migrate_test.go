@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/test/powertest"
 )
 
-func TestMigrationKeepsAll(t *testing.T) {
+func TestMigrationKeepsEverything(t *testing.T) {
 	t.Parallel()
 	for _, from := range backends {
 		t.Run(string(from), func(t *testing.T) {
@@ -35,15 +35,15 @@ func TestMigrationKeepsAll(t *testing.T) {
 			}
 			for _, was := range []raftstore.Backend{from, o.Backend} {
 				if got, n, err := raftstore.Migrate(o); err != nil || got != was || n < 15 {
-					t.Fatalf("Migrate = %s, %d, %v; want %s and the entries behind the snapshot", got, n, err, was)
+					t.Fatalf("Migrate = %s, %d, %v; want %s and the entries after the snapshot", got, n, err, was)
 				}
 				if got, err := keptIn(dir, "a"); err != nil || got != want {
-					t.Fatalf("it has %+v (%v), want %+v", got, err, want)
+					t.Fatalf("the store has %+v (%v), want %+v", got, err, want)
 				}
 			}
 			dirs, err := filepath.Glob(filepath.Join(dir, "wal-*"))
 			if err != nil || (len(dirs) == 1) != (o.Backend == raftstore.WAL) {
-				t.Errorf("directories of segments with %s: %v, %v", o.Backend, dirs, err)
+				t.Errorf("with the backend %s: got the segment directories %v, %v, want one only for WAL", o.Backend, dirs, err)
 			}
 			o.Heartbeat = 50 * time.Millisecond
 			leader(t, start(t, o, "127.0.0.1:0")).fill(t, 200, 5)
@@ -51,7 +51,7 @@ func TestMigrationKeepsAll(t *testing.T) {
 	}
 }
 
-// An operator may bring raft.db back, and then needs the segments.
+// The segments survive the loss of raft.db, because an operator may bring that file back.
 func TestSegmentsOutlastALostIndex(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -71,11 +71,11 @@ func TestSegmentsOutlastALostIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := keptIn(dir, "a"); err != nil || got != want {
-		t.Errorf("it has %+v (%v), want %+v", got, err, want)
+		t.Errorf("the store has %+v (%v), want %+v", got, err, want)
 	}
 }
 
-// TestPowerMigrating is the program whose power is cut: a node that writes, and is migrated, by turns.
+// TestPowerMigrating is the program whose power is cut. Its node alternates between writing and being migrated.
 func TestPowerMigrating(t *testing.T) {
 	dir, say := powertest.Child(t)
 	o := options(filepath.Join(dir, "n0", "raft"), "n0")

@@ -7,16 +7,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestOverwrittenEntriesAreNoted: only what was applied counts, and only at the log's end.
+// The store records a removal as overwritten only if it takes applied entries from the end of the log.
 func TestOverwrittenEntriesAreNoted(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		low, high, want uint64
 	}{
-		"never applied":                  {8, 10, 0},
-		"applied":                        {7, 10, 7},
-		"behind a snapshot":              {1, 6, 0},
-		"all of it, by a newer snapshot": {1, 10, 0},
+		"entries that were never applied":       {8, 10, 0},
+		"entries that were applied":             {7, 10, 7},
+		"compaction after a snapshot":           {1, 6, 0},
+		"the whole log, replaced by a snapshot": {1, 10, 0},
 	} {
 		logs := raft.NewInmemStore()
 		for i := range uint64(10) {
@@ -32,7 +32,7 @@ func TestOverwrittenEntriesAreNoted(t *testing.T) {
 		again := newStore(Options{Dir: filepath.Dir(s.path("x"))}.withDefaults())
 		again.readOverwritten()
 		if s.Overwritten() != c.want || again.Overwritten() != c.want {
-			t.Errorf("%s: %d, and %d when opened again, want %d", name, s.Overwritten(), again.Overwritten(), c.want)
+			t.Errorf("%s: Overwritten = %d, and %d after reopening, want %d", name, s.Overwritten(), again.Overwritten(), c.want)
 		}
 	}
 }

@@ -19,13 +19,13 @@ import (
 	"supd/supervisor/test/powertest"
 )
 
-// silent is a stream that nobody is at the other end of, for a Store that is only opened.
+// silent is a stream without any peer, for a Store that is opened but never run.
 type silent struct{ net.Listener }
 
 func (silent) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) { return nil, net.ErrClosed }
 func (silent) Close() error                                             { return nil }
 
-// proposeMany proposes n registrations by many goroutines and says each that was acknowledged.
+// proposeMany proposes n registrations from several goroutines, and reports each acknowledged one through say.
 func proposeMany(t *testing.T, s *running, prefix string, n int, say func(string, ...any)) {
 	var g sync.WaitGroup
 	for w := range 4 {
@@ -46,7 +46,7 @@ func proposeMany(t *testing.T, s *running, prefix string, n int, say func(string
 	g.Wait()
 }
 
-// TestPowerChild is the program whose power is cut: a node, or three, that are made or come back, and write.
+// TestPowerChild is the program whose power is cut. It creates or restarts one or three nodes, and writes to them.
 func TestPowerChild(t *testing.T) {
 	dir, say := powertest.Child(t)
 	var nodes []*running
@@ -103,7 +103,7 @@ func startWatched(t *testing.T, o raftstore.Options, addr string, said func(stri
 	return run(t, s, o, stream.Addr().String())
 }
 
-// opened opens what a cut has left of one node, and hands it to look.
+// opened opens the store that a power cut has left of one node, and passes it to look.
 func opened(dir, id string, look func(*raftstore.Store) error) error {
 	o := options(dir, id)
 	o.Stream = silent{}
@@ -119,7 +119,7 @@ func opened(dir, id string, look func(*raftstore.Store) error) error {
 	return look(s)
 }
 
-// acknowledged is what was said, and must be there after the cut.
+// acknowledged holds the writes that the child program has reported. They must survive the power cut.
 type acknowledged struct {
 	nodes  []string
 	init   bool
@@ -149,7 +149,7 @@ func heard(said []string) acknowledged {
 	return a
 }
 
-// check opens each node of what a cut has left; an entry must be on a majority of them.
+// check opens each node's store after a power cut. Every acknowledged entry must be on a majority of the nodes.
 func (a acknowledged) check(dir string, nodes int) error {
 	on := map[string]int{}
 	for i := range nodes {
@@ -157,7 +157,7 @@ func (a acknowledged) check(dir string, nodes int) error {
 		err := opened(filepath.Join(dir, id, "raft"), id, func(s *raftstore.Store) error {
 			for _, key := range []string{"CurrentTerm", "LastVoteTerm"} {
 				if got, want := s.Stable(key), a.stable[id+" "+key]; got < want {
-					return fmt.Errorf("%s: %s is %d, and was %d", id, key, got, want)
+					return fmt.Errorf("%s: %s is %d, want at least %d", id, key, got, want)
 				}
 			}
 			if a.formed[id] && !s.HasState() {
@@ -190,8 +190,8 @@ func (a acknowledged) check(dir string, nodes int) error {
 	return nil
 }
 
-// TestPowerCut cuts the power of one node and of three at once, at random points of their lives and of those after a
-// cut.
+// TestPowerCut cuts the power of one node, and of three nodes at the same time. The cuts come at random points, including
+// during the restart after an earlier cut.
 func TestPowerCut(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -201,7 +201,7 @@ func TestPowerCut(t *testing.T) {
 		nodes := c.nodes
 		t.Run(fmt.Sprintf("%d nodes with %s", nodes, c.backend), func(t *testing.T) {
 			t.Parallel()
-			// The nodes keep their addresses, so these are not of the usual ones, where another test's may be.
+			// The nodes keep their addresses across restarts, so they use a random network that other tests are unlikely to use.
 			net := fmt.Sprintf("127.%d.%d", 100+rand.IntN(100), rand.IntN(256))
 			powertest.Lives(t, powertest.Life{
 				Child: "TestPowerChild",

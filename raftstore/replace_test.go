@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// fillingLog is on a disk that is full for the next writes.
+// fillingLog is a log whose next writes fail because the disk is full.
 type fillingLog struct {
 	raft.LogStore
 	fail atomic.Int32
@@ -29,8 +29,7 @@ func (f *fillingLog) StoreLogs(logs []*raft.Log) error {
 
 func (f *fillingLog) StoreLog(l *raft.Log) error { return f.StoreLogs([]*raft.Log{l}) }
 
-// TestADiskThatFillsWhileEntriesAreReplaced: a follower takes the entries of a new leader although its disk was full in
-// the moment when they were to replace others.
+// A follower accepts the entries of a new leader, even if its disk was full just when they had to replace older ones.
 func TestADiskThatFillsWhileEntriesAreReplaced(t *testing.T) {
 	t.Parallel()
 	store, disk := raft.NewInmemStore(), &fillingLog{LogStore: raft.NewInmemStore()}
@@ -41,7 +40,7 @@ func TestADiskThatFillsWhileEntriesAreReplaced(t *testing.T) {
 	trans.Connect(leaderAddr, leader)
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.LogOutput = "follower", io.Discard
-	conf.HeartbeatTimeout, conf.ElectionTimeout = time.Hour, time.Hour // it never asks for votes
+	conf.HeartbeatTimeout, conf.ElectionTimeout = time.Hour, time.Hour // the follower never asks for votes
 	snaps := raft.NewInmemSnapshotStore()
 	members := raft.Configuration{Servers: []raft.Server{{ID: "follower", Address: addr}, {ID: "leader", Address: leaderAddr}}}
 	if err := raft.BootstrapCluster(conf, disk, store, snaps, trans, members); err != nil {
@@ -57,7 +56,7 @@ func TestADiskThatFillsWhileEntriesAreReplaced(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	// send has the leader of a term send entries from the second on.
+	// send delivers n entries from the leader of a term, starting at index 2.
 	send := func(term uint64, n int) error {
 		req := &raft.AppendEntriesRequest{
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte(leaderAddr)},

@@ -11,7 +11,7 @@ import (
 	"supd/raftstore"
 )
 
-// copyOf is a copy of a store that nobody has open.
+// copyOf copies a store that is not open, and returns the new directory.
 func copyOf(t *testing.T, dir string) string {
 	t.Helper()
 	to := t.TempDir()
@@ -21,10 +21,10 @@ func copyOf(t *testing.T, dir string) string {
 	return to
 }
 
-// openOnce opens a store of a node that has started so often, closes it, and tells its life.
-func openOnce(dir, id string, life uint64) (uint64, error) {
+// openOnce opens and closes the store of a node that has recorded this generation count, and returns the new count.
+func openOnce(dir, id string, count uint64) (uint64, error) {
 	o := options(dir, id)
-	o.Stream, o.GenerationCount = silent{}, life
+	o.Stream, o.GenerationCount = silent{}, count
 	s, err := raftstore.Open(o)
 	if err != nil {
 		return 0, err
@@ -40,30 +40,30 @@ func TestCopiesAreNotUsed(t *testing.T) {
 		n.end()
 	}
 	dir, id := nodes[0].dir, nodes[0].id
-	life, err := openOnce(dir, id, nodes[0].Generation().Count)
-	if err != nil || life != nodes[0].Generation().Count+1 {
-		t.Fatalf("its own store: life %d after %d, %v", life, nodes[0].Generation().Count, err)
+	count, err := openOnce(dir, id, nodes[0].Generation().Count)
+	if err != nil || count != nodes[0].Generation().Count+1 {
+		t.Fatalf("opening the node's own store: got the count %d after %d, %v, want an increment", count, nodes[0].Generation().Count, err)
 	}
 	old := copyOf(t, dir)
-	if !raftstore.TellsBirth(old) {
+	if !raftstore.ReportsBirthTime(old) {
 		t.Skip("this file system does not tell when a file was made")
 	}
-	if _, err := openOnce(old, id, life); !errors.Is(err, raftstore.ErrMoved) {
-		t.Errorf("a copy: %v", err)
+	if _, err := openOnce(old, id, count); !errors.Is(err, raftstore.ErrMoved) {
+		t.Errorf("opening a copy: got %v, want ErrMoved", err)
 	}
 	if err := raftstore.Accept(raftstore.Options{Dir: old, ID: id}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openOnce(old, id, life); err != nil {
-		t.Errorf("a copy that was accepted: %v", err)
+	if _, err := openOnce(old, id, count); err != nil {
+		t.Errorf("opening an accepted copy: got %v, want no error", err)
 	}
-	// The same store again, which lacks a life that the node has had.
-	if _, err := openOnce(dir, id, life+1); !errors.Is(err, raftstore.ErrCopied) || errors.Is(err, raftstore.ErrMoved) {
-		t.Errorf("a store that lacks a life: %v", err)
+	// The original store now lacks a generation that the node has recorded.
+	if _, err := openOnce(dir, id, count+1); !errors.Is(err, raftstore.ErrCopied) || errors.Is(err, raftstore.ErrMoved) {
+		t.Errorf("opening a store that lacks a generation: got %v, want ErrCopied but not ErrMoved", err)
 	}
 }
 
-// TestCopyOfOneServerIsUsed: nobody relies on the vote of one that is alone.
+// A copy of a single server's store is accepted, because no other server relies on its vote.
 func TestCopyOfOneServerIsUsed(t *testing.T) {
 	t.Parallel()
 	a := alone(t, t.TempDir())
@@ -97,7 +97,7 @@ func TestBackupWrittenInPlaceIsRefused(t *testing.T) {
 		t.Run(string(backend), func(t *testing.T) {
 			t.Parallel()
 			a := aloneWith(t, t.TempDir(), backend)
-			if !raftstore.TellsBirth(a.dir) {
+			if !raftstore.ReportsBirthTime(a.dir) {
 				t.Skip("this file system does not tell when a file was made")
 			}
 			if err := a.AddNonvoter(testContext(t), "b", "127.0.0.1:1"); err != nil {
@@ -106,7 +106,7 @@ func TestBackupWrittenInPlaceIsRefused(t *testing.T) {
 			a.end()
 			backup, o := copyOf(t, a.dir), options(a.dir, "a")
 			o.Backend, o.Heartbeat = backend, 50*time.Millisecond
-			overwrite(t, backup, a.dir) // nothing is older yet
+			overwrite(t, backup, a.dir) // harmless, because the backup is still current
 			later := start(t, o, "127.0.0.1:0")
 			leader(t, later).fill(t, 0, 1)
 			later.end()

@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// slowDisk is the stream of a node that takes longer over a snapshot than over anything else.
+// slowDisk is the stream of a node that is slow to respond to a snapshot.
 type slowDisk struct{ raft.StreamLayer }
 
 func (s slowDisk) Accept() (net.Conn, error) {
@@ -25,7 +25,7 @@ func (s slowDisk) Accept() (net.Conn, error) {
 
 type slowConn struct {
 	net.Conn
-	got    int // since the last answer
+	got    int // bytes read since the last response
 	closed chan struct{}
 	close  sync.Once
 }
@@ -52,8 +52,8 @@ func (c *slowConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// TestASnapshotHasTime: a node whose disk takes more than a second for a snapshot catches up all the same.
-func TestASnapshotHasTime(t *testing.T) {
+// A node still catches up if its disk needs more than a second to store a snapshot.
+func TestSlowSnapshotDoesNotTimeOut(t *testing.T) {
 	t.Parallel()
 	a := alone(t, t.TempDir())
 	for i := range 100 {
@@ -63,7 +63,7 @@ func TestASnapshotHasTime(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a.fill(t, 0, 60) // the log begins behind what the other one needs
+	a.fill(t, 0, 60) // compaction removes the entries that the other node needs
 	a.snapshot(t)
 	stream, err := raftstore.Listen("127.0.0.1:0", "")
 	if err != nil {

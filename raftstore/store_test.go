@@ -30,11 +30,11 @@ type running struct {
 	end           func()
 }
 
-// secret is what all nodes here share.
+// secret is shared by all nodes in these tests.
 const secret = "the secret of all servers in these tests"
 
-// options that compact soon, and with which a busy machine causes no election. A server whose id ends in 1 has raft-wal,
-// so that clusters are mixed.
+// options returns options that compact the log early, and with which a busy machine causes no election. A server whose
+// ID ends in 1 uses raft-wal, so that clusters mix both backends.
 func options(dir, id string) raftstore.Options {
 	o := raftstore.Options{
 		Dir: dir, ID: id, TLS: raftstore.NodeTLS(secret, id), SnapshotThreshold: 50, TrailingLogs: 20,
@@ -75,7 +75,7 @@ func start(t *testing.T, o raftstore.Options, addr string) *running {
 	return run(t, s, o, stream.Addr().String())
 }
 
-// run lets a store run until the test, or its end, ends it.
+// run runs a store until the test finishes, or until its end function is called.
 func run(t *testing.T, s *raftstore.Store, o raftstore.Options, addr string) *running {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -92,7 +92,7 @@ func run(t *testing.T, s *raftstore.Store, o raftstore.Options, addr string) *ru
 	return r
 }
 
-// alone is a store of one server, which leads a new cluster.
+// alone starts a single server that leads a new cluster.
 func alone(t *testing.T, dir string) *running {
 	t.Helper()
 	return aloneWith(t, dir, raftstore.Bolt)
@@ -102,7 +102,7 @@ func aloneWith(t *testing.T, dir string, backend raftstore.Backend) *running {
 	t.Helper()
 	o := options(dir, "a")
 	o.Backend = backend
-	o.Heartbeat = 50 * time.Millisecond // it has nobody to hear from
+	o.Heartbeat = 50 * time.Millisecond // a single server need not wait for a leader
 	a := start(t, o, "127.0.0.1:0")
 	if err := a.Bootstrap(testContext(t), []raftstore.Server{{ID: "a", Addr: a.addr, Voter: true}}); err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func aloneWith(t *testing.T, dir string, backend raftstore.Backend) *running {
 	return a
 }
 
-// filled is a store of one server with a snapshot, and 15 entries behind it.
+// filled starts a single server that has a snapshot and 15 later entries.
 func filled(t *testing.T, dir string, backend raftstore.Backend) *running {
 	t.Helper()
 	a := aloneWith(t, dir, backend)
@@ -132,7 +132,7 @@ func (r *running) fill(t *testing.T, first, n int) {
 	}
 }
 
-// snapshot has it write one.
+// snapshot makes the store write a snapshot.
 func (r *running) snapshot(t *testing.T) {
 	t.Helper()
 	if err := r.Snapshot(testContext(t)); err != nil {
@@ -140,7 +140,7 @@ func (r *running) snapshot(t *testing.T) {
 	}
 }
 
-// another is one of the nodes that is not the leader.
+// another returns one of the nodes other than lead.
 func another(nodes []*running, lead *running) (other *running) {
 	for _, n := range nodes {
 		if n != lead {
@@ -150,7 +150,7 @@ func another(nodes []*running, lead *running) (other *running) {
 	return other
 }
 
-// testContext makes a context that fails the test's waits.
+// testContext returns a context that expires when a test has waited too long.
 func testContext(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Patience)
@@ -205,7 +205,7 @@ func register(n int) state.Entry {
 	return state.Entry{Who: "test", Cmd: &state.RegisterNode{Node: state.Node{Name: name, ID: name + ".00000000", Run: fmt.Sprint("run", n)}}}
 }
 
-// bootstrap makes r one of the first servers. The others may be a majority already, whose leader reaches r first.
+// bootstrap makes r one of the first servers. The others may already be a majority, whose leader may reach r first.
 func (r *running) bootstrap(t *testing.T, servers []raftstore.Server) {
 	t.Helper()
 	if err := r.Bootstrap(testContext(t), servers); err != nil && !r.HasState() {
@@ -259,7 +259,7 @@ func TestSingleNodeKeepsItsState(t *testing.T) {
 	}
 	hash, index := a.View().Hash(), a.View().Index
 	a.end()
-	// Without any quorum or leader the View is back at once.
+	// Open restores the View immediately, without a quorum or a leader.
 	stream, err := raftstore.Listen("127.0.0.1:0", "")
 	if err != nil {
 		t.Fatal(err)
@@ -282,16 +282,16 @@ func TestSingleNodeKeepsItsState(t *testing.T) {
 		t.Errorf("restarted at index %d with hash %s, want %d, %s", v.Index, v.Hash(), index, hash)
 	}
 	if err := b.Bootstrap(testContext(t), nil); err == nil {
-		t.Error("bootstrapped twice")
+		t.Error("a second Bootstrap succeeded")
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidUseIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, addr := range []string{"0.0.0.0:0", ":0", "192.0.2.1:0"} {
 		if l, err := raftstore.Listen(addr, ""); err == nil {
 			l.Close()
-			t.Errorf("listens on %s", addr)
+			t.Errorf("Listen accepted the address %s", addr)
 		}
 	}
 	l, err := raftstore.Listen("127.0.0.1:0", "192.0.2.1")
@@ -303,7 +303,7 @@ func TestRefusals(t *testing.T) {
 		t.Errorf("address %s, want the advertised one", l.Addr())
 	}
 	if _, err := raftstore.Open(raftstore.Options{Dir: t.TempDir(), ID: "a", Stream: l}); err == nil {
-		t.Error("opened without TLS")
+		t.Error("Open succeeded without TLS")
 	}
 	dir := t.TempDir()
 	a := start(t, options(dir, "a"), "127.0.0.1:0")
@@ -322,7 +322,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestDamageIsSaid(t *testing.T) {
+func TestDamageIsReported(t *testing.T) {
 	t.Parallel()
 	build := func(t *testing.T) string {
 		dir := t.TempDir()
@@ -357,12 +357,12 @@ func TestDamageIsSaid(t *testing.T) {
 				t.Fatal(err)
 			}
 		},
-		"log cut off": func(t *testing.T, dir string) {
+		"log truncated": func(t *testing.T, dir string) {
 			if err := os.Truncate(filepath.Join(dir, "raft.db"), 10000); err != nil {
 				t.Fatal(err)
 			}
 		},
-		"snapshot cut off": func(t *testing.T, dir string) {
+		"snapshot truncated": func(t *testing.T, dir string) {
 			files, err := filepath.Glob(filepath.Join(dir, "snapshots", "*", "state.bin"))
 			if err != nil || len(files) == 0 {
 				t.Fatal("no snapshot", err)
@@ -388,7 +388,7 @@ func TestDamageIsSaid(t *testing.T) {
 	}
 }
 
-func TestThreeNodesCompactUnderLoadAndTakeOneBack(t *testing.T) {
+func TestFollowerCatchesUpAfterCompaction(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
 	lead := leader(t, nodes...)
@@ -412,7 +412,7 @@ func TestThreeNodesCompactUnderLoadAndTakeOneBack(t *testing.T) {
 	if err := lead.Snapshot(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("away at %d, the others at %d", behind, lead.View().Index)
+	t.Logf("the stopped follower is at index %d, the others at %d", behind, lead.View().Index)
 	back := start(t, options(dir, away.id), away.addr)
 	waitIndex(t, back, lead.View().Index)
 	if got, want := back.View().Hash(), lead.View().Hash(); got != want {
@@ -423,7 +423,7 @@ func TestThreeNodesCompactUnderLoadAndTakeOneBack(t *testing.T) {
 	}
 }
 
-func TestLeaderGoneAndTransfer(t *testing.T) {
+func TestLeaderChangesByTransferAndByLoss(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
 	lead := leader(t, nodes...)
@@ -451,7 +451,7 @@ func TestLeaderGoneAndTransfer(t *testing.T) {
 	}
 }
 
-func TestFollowersLearnOfCommitsAtOnce(t *testing.T) {
+func TestFollowersLearnOfCommitsQuickly(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
 	lead := leader(t, nodes...)

@@ -10,8 +10,8 @@ import (
 	"supd/raftstore/state"
 )
 
-// TestTimeGoesOnAfterAWrongClock has a leader write with a clock that is ahead, which then is put right.
-func TestTimeGoesOnAfterAWrongClock(t *testing.T) {
+// A leader writes with a clock that is ahead. After the clock is corrected, the log's time still advances.
+func TestTimeAdvancesAfterAWrongClock(t *testing.T) {
 	t.Parallel()
 	var wrong atomic.Int64
 	o := options(t.TempDir(), "a")
@@ -34,15 +34,15 @@ func TestTimeGoesOnAfterAWrongClock(t *testing.T) {
 	}
 	wrong.Store(int64(20 * time.Hour))
 	if ahead := write(); ahead.Before(time.Now().Add(19 * time.Hour)) {
-		t.Fatalf("the log's time is %v", ahead)
+		t.Fatalf("the log's time is %v, want it 20 hours ahead", ahead)
 	}
 	wrong.Store(0)
-	last := s.Now() // as planners and readers ask all the time
+	last := s.Now() // planners and readers call Now all the time
 	for range 5 {
-		<-time.After(10 * time.Millisecond) // of the time that is measured
+		<-time.After(10 * time.Millisecond) // this is the interval that the test measures
 		now := write()
 		if d := now.Sub(last); d < 5*time.Millisecond || d > 15*time.Hour {
-			t.Errorf("10ms and more later the log's time has gone on by %v", d)
+			t.Errorf("the log's time has advanced by %v, want roughly the 10ms that have passed", d)
 		}
 		last = now
 	}

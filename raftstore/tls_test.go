@@ -9,14 +9,13 @@ import (
 	"supd/supervisor/pki"
 )
 
-// NodeTLS is the TLS of a server in the cluster that shares a secret.
+// NodeTLS returns the TLS configuration of a server in the cluster that shares a secret.
 func NodeTLS(secret, id string) TLS {
 	s := nodeStore(secret, id, pki.NodeValidity(time.Now()))
 	return TLS{Server: s.NodeServer(pki.AnyNode), Client: func(id string) *tls.Config { return s.Client(pki.Is(id)) }}
 }
 
-// ClientTLS is what a node of that cluster, or of another, connects with, wherever it
-// connects to.
+// ClientTLS returns the client configuration of a node in the cluster that shares a secret. It accepts any server.
 func ClientTLS(secret, id string, v pki.Validity) *tls.Config {
 	c := nodeStore(secret, id, v).Client(pki.AnyNode)
 	c.VerifyConnection = nil

@@ -16,11 +16,11 @@ func TestTransfersAreTriedOneAtATime(t *testing.T) {
 		t.Fatal(err)
 	}
 	if tr.begin("c", at(1)) == nil {
-		t.Error("two transfers at a time")
+		t.Error("a second transfer began while the first was in progress")
 	}
 	tr.end("b", errors.New("timeout"), at(2))
 	if tr.begin("b", at(12)) == nil {
-		t.Error("tried again while raft may still wait for the last try")
+		t.Error("a transfer was retried while Raft may still be waiting for the previous attempt")
 	}
 	if err := tr.begin("c", at(12)); err != nil {
 		t.Errorf("another server is refused: %v", err)
@@ -40,12 +40,12 @@ func TestATransferThatHangsIsNoticed(t *testing.T) {
 	tr := newTransfers()
 	refused := raft.ErrLeadershipTransferInProgress
 	for i, err := range []error{refused, refused, nil, refused, refused} {
-		tr.answered(err, at(6*i)) // with an entry taken in between
+		tr.answered(err, at(6*i)) // one entry is accepted in between
 	}
 	if len(tr.stuck) != 0 {
-		t.Fatal("raft is said to hang though it took an entry")
+		t.Fatal("a transfer counts as stuck although Raft has accepted an entry")
 	}
 	if tr.answered(refused, at(30)); len(tr.stuck) != 1 {
-		t.Error("nobody notices that raft refuses every entry")
+		t.Error("no transfer counts as stuck although Raft refuses every entry")
 	}
 }

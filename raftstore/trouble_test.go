@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestEntryOfANewerVersion: what this version can't read must not be passed over.
-// The View stays before it, also after a restart, and no snapshot forgets it.
+// An entry that this version cannot decode is never skipped. The View stays before that entry, also after a restart, and
+// no snapshot replaces it.
 func TestEntryOfANewerVersion(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -57,7 +57,7 @@ func TestEntryOfANewerVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The second rests on the first, for all this version can tell.
+	// As far as this version knows, the second entry may depend on the first.
 	first := s.raft.Apply([]byte(`{"v":1,"kind":"OfTheFuture","at":"2026-01-01T00:00:00Z","cmd":{}}`), time.Second)
 	second := s.raft.Apply(good, time.Second)
 	for _, f := range []interface {
@@ -68,7 +68,7 @@ func TestEntryOfANewerVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r, ok := f.Response().(state.Result); !ok || r.Err == nil || r.Err.Reason != "NotUnderstood" {
-			t.Errorf("answered %v", f.Response())
+			t.Errorf("got the response %v, want NotUnderstood", f.Response())
 		}
 	}
 	check := func(when string) {
@@ -77,18 +77,18 @@ func TestEntryOfANewerVersion(t *testing.T) {
 			t.Errorf("%s: the View is at %d, want %d as it was", when, v.Index, index)
 		}
 		if !strings.Contains(s.Trouble(), "OfTheFuture") {
-			t.Errorf("%s: trouble is %q", when, s.Trouble())
+			t.Errorf("%s: Trouble = %q, want it to name the unknown command", when, s.Trouble())
 		}
 		if _, leads := s.Leading(); leads {
-			t.Errorf("%s: it leads", when)
+			t.Errorf("%s: the node still leads", when)
 		}
 		if _, err := s.Propose(ctx, state.Entry{Cmd: &state.SetStopping{}}); !errors.Is(err, ErrNotLeader) {
-			t.Errorf("%s: proposed: %v", when, err)
+			t.Errorf("%s: Propose = %v, want ErrNotLeader", when, err)
 		}
 	}
-	check("at once")
+	check("before a restart")
 	if err := s.Snapshot(ctx); err == nil {
-		t.Error("a snapshot was taken")
+		t.Error("a snapshot was taken although an entry was not applied")
 	}
 	end()
 	s, end = open()
@@ -97,7 +97,7 @@ func TestEntryOfANewerVersion(t *testing.T) {
 		select {
 		case <-time.After(10 * time.Millisecond):
 		case <-deadline:
-			t.Fatal("the restarted node does not meet the entry")
+			t.Fatal("the restarted node has not reported the unknown entry")
 		}
 	}
 	check("after a restart")

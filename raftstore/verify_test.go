@@ -2,7 +2,7 @@ package raftstore_test
 
 import "testing"
 
-// The voters may have elected another leader, whatever the other servers answer.
+// Responses from non-voters do not verify a leader, because the voters may have elected another one.
 func TestOnlyVotersVerifyALeader(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)

@@ -27,7 +27,7 @@ func (d fillingDisk) Set(k, v []byte) error {
 	return d.StableStore.Set(k, v)
 }
 
-// walWalk does to a walLog what Raft does, and keeps the entries that must be there.
+// walWalk uses a walLog as Raft does, and records the entries that the log must hold.
 type walWalk struct {
 	t    *testing.T
 	r    *rand.Rand
@@ -37,7 +37,7 @@ type walWalk struct {
 	next uint64 // the index of the next entry
 }
 
-// insist repeats a write that failed for the full disk, after making room.
+// insist repeats a write that failed because the disk was full, after freeing space.
 func (w *walWalk) insist(write func() error) {
 	err := write()
 	if errors.Is(err, errFull) {
@@ -63,12 +63,12 @@ func (w *walWalk) append() {
 func (w *walWalk) check() error {
 	indexes, err := indexesOf(w.s.entries())
 	if err != nil || len(indexes) != len(w.want) {
-		return fmt.Errorf("it has the entries %v (%v), want %d", indexes, err, len(w.want))
+		return fmt.Errorf("the log has the entries %v (%v), want %d entries", indexes, err, len(w.want))
 	}
 	for _, want := range w.want {
 		var got raft.Log
 		if err := w.s.entries().GetLog(want.Index, &got); err != nil || got.Term != want.Term || !bytes.Equal(got.Data, want.Data) {
-			return fmt.Errorf("entry %d is another (%v)", want.Index, err)
+			return fmt.Errorf("entry %d differs from the one that was stored (%v)", want.Index, err)
 		}
 	}
 	if len(w.want) > 0 {
@@ -128,7 +128,7 @@ func TestWALHoldsWhatWasStored(t *testing.T) {
 	}
 }
 
-// open opens the log alone: the walk's has no term and no snapshot.
+// open opens only the log, because the walk's store has no term and no snapshot.
 func (w *walWalk) open(dir string) {
 	w.s = closed(Options{Dir: dir, ID: "a", TrailingLogs: 8})
 	var err error

@@ -22,7 +22,7 @@ func token(i int) *state.PutAccount {
 	return &state.PutAccount{Name: fmt.Sprintf("a%d", i), UID: "u", Role: spec.RoleViewer, Kind: spec.AccountToken, Token: fmt.Sprintf("t%d", i), Hash: "h"}
 }
 
-// Accounts are bounded, and one that is revoked makes room.
+// The number of accounts is limited, and revoking an account frees a place.
 func TestAccountsAreBounded(t *testing.T) {
 	t.Parallel()
 	v := formed(t)
@@ -37,18 +37,18 @@ func TestAccountsAreBounded(t *testing.T) {
 		}
 	}
 	if res := put(-1); res.Err == nil || res.Err.Reason != "TooManyAccounts" {
-		t.Errorf("one too many = %v, want TooManyAccounts", res.Err)
+		t.Errorf("one account over the limit: got %v, want TooManyAccounts", res.Err)
 	}
 	v, _ = v.Apply(v.Index+1, state.Entry{At: at(1), Cmd: &state.RevokeAccount{Name: "a7"}})
 	if v.AccountByToken("t7") != nil || v.Account("a7") != nil {
 		t.Error("a revoked account is still found")
 	}
 	if res := put(-1); res.Err != nil {
-		t.Errorf("one in the place of a revoked one = %v", res.Err)
+		t.Errorf("a new account after a revocation: got %v, want no error", res.Err)
 	}
 }
 
-// The index by token comes back with a snapshot.
+// Reading a snapshot rebuilds the index of accounts by token.
 func TestAccountsAreFoundAfterASnapshot(t *testing.T) {
 	t.Parallel()
 	v, res := formed(t).Apply(2, state.Entry{At: at(1), Who: "unix:root", Cmd: token(1)})
@@ -64,9 +64,9 @@ func TestAccountsAreFoundAfterASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a := back.AccountByToken("t1"); a == nil || a.Name != "a1" || a.CreatedBy != "unix:root" {
-		t.Errorf("by token = %+v, want a1", a)
+		t.Errorf("AccountByToken = %+v, want a1", a)
 	}
 	if back.AccountByToken("") != nil {
-		t.Error("an account is found by no token")
+		t.Error("AccountByToken found an account for the empty token")
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestAddressesOfTheGoneRest: a freed address remembers its holder, and is refused to others for a moment. With an
-// older node in the cluster all nodes forget it, as that node does.
-func TestAddressesOfTheGoneRest(t *testing.T) {
+// A freed address remembers its holder, and other sets cannot reserve it for a while. If the cluster has an older node,
+// all nodes forget the address immediately, as that node does.
+func TestFreedAddressIsWithheld(t *testing.T) {
 	t.Parallel()
 	older := state.OwnLevel()
 	older.Fields = state.LevelWithout(state.FreedAddresses).Fields
@@ -61,21 +61,21 @@ func TestAddressesOfTheGoneRest(t *testing.T) {
 		err := reserve("other")
 		if level == older {
 			if err != nil || len(slices.Collect(v.FreedIdentities())) > 0 {
-				t.Errorf("beside a node of before: %v", err)
+				t.Errorf("with an older node: got %v, want a reservation and no freed identity", err)
 			}
 			continue
 		}
 		if err == nil {
-			t.Fatal("another set got the address at once")
+			t.Fatal("another set got the address immediately")
 		}
 		put("web")
 		if err := reserve("web"); err != nil {
-			t.Errorf("the set itself is refused its address: %v", err)
+			t.Errorf("the previous holder cannot reserve its own address: %v", err)
 		}
 		gone("web")
 		now = now.Add(state.AddressRest)
 		if err := reserve("other"); err != nil {
-			t.Errorf("after %s: %v", state.AddressRest, err)
+			t.Errorf("reserving after %s: got %v, want no error", state.AddressRest, err)
 		}
 		if n := len(slices.Collect(v.Identities())); n != 1 {
 			t.Errorf("%d identities have an address, want 1", n)
@@ -84,7 +84,7 @@ func TestAddressesOfTheGoneRest(t *testing.T) {
 		now = now.Add(2 * time.Hour)
 		put("last")
 		if err := reserve("last"); err != nil || len(slices.Collect(v.FreedIdentities())) > 0 {
-			t.Errorf("after two hours: %v, noted %v", err, slices.Collect(v.FreedIdentities()))
+			t.Errorf("after two hours: got %v and the freed identities %v, want neither", err, slices.Collect(v.FreedIdentities()))
 		}
 	}
 }

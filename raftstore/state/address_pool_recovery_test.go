@@ -11,10 +11,10 @@ import (
 func TestRecoveredClusterGetsItsPoolBack(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ saved, lost spec.AddressPool }{
-		"set since":      {lost: spec.AddressPool{IPv4: "10.77.0.128/27"}},
-		"widened since":  {spec.AddressPool{IPv4: "10.77.0.128/29"}, spec.AddressPool{IPv4: "10.77.0.128/27"}},
-		"IPv6 since":     {spec.AddressPool{IPv4: "10.77.0.128/27"}, spec.AddressPool{IPv4: "10.77.0.128/27", IPv6: "fd77::/112"}},
-		"replaced since": {spec.AddressPool{IPv4: "10.77.1.0/24"}, spec.AddressPool{IPv4: "10.77.0.128/27"}},
+		"pool was set in the lost log":      {lost: spec.AddressPool{IPv4: "10.77.0.128/27"}},
+		"pool was widened in the lost log":  {spec.AddressPool{IPv4: "10.77.0.128/29"}, spec.AddressPool{IPv4: "10.77.0.128/27"}},
+		"pool got IPv6 in the lost log":     {spec.AddressPool{IPv4: "10.77.0.128/27"}, spec.AddressPool{IPv4: "10.77.0.128/27", IPv6: "fd77::/112"}},
+		"pool was replaced in the lost log": {spec.AddressPool{IPv4: "10.77.1.0/24"}, spec.AddressPool{IPv4: "10.77.0.128/27"}},
 	} {
 		set := func(v *state.View, c state.SetAddressPool) (*state.View, *spec.Error) {
 			next, res := v.Apply(v.Index+1, state.Entry{At: at(500), Cmd: &c})

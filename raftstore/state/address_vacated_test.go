@@ -43,6 +43,6 @@ func TestVacatedPorts(t *testing.T) {
 	}
 	expect(vacate(back, 6, AddressRest).Cluster, 2, 4, 6)
 	if err := strict([]byte(`{"vacated":[{"newer":1}]}`), new(Cluster)); err == nil {
-		t.Error("a note with an unknown field was read")
+		t.Error("a record with an unknown field was accepted")
 	}
 }

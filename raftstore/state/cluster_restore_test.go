@@ -12,19 +12,19 @@ import (
 	"supd/supervisor/spec"
 )
 
-// saved is the View that a story's restore brings back: a fixed file, for two versions
-// of gzip need not write the same bytes.
+// saved returns the restore command of the story. Its snapshot comes from a fixed file, because two versions of gzip
+// may write different bytes.
 func saved() *state.RestoreCluster {
 	b, err := os.ReadFile(filepath.Join("testdata", "saved.supd"))
 	if err != nil {
 		panic(err)
 	}
-	// The payload stands between the head's line and the checksum's.
+	// The payload is between the header line and the checksum line.
 	lines := bytes.SplitN(b, []byte("\n"), 3)
 	return &state.RestoreCluster{Snapshot: lines[2][:len(lines[2])-66], Incarnation: "i2", IfIncarnation: "i1"}
 }
 
-// TestSavedFile writes the file that the story restores, where it is missing.
+// With -update, TestSavedFile writes the file that the story restores, if that file is missing.
 func TestSavedFile(t *testing.T) {
 	path := filepath.Join("testdata", "saved.supd")
 	if _, err := os.Stat(path); err == nil || !*update {
@@ -112,13 +112,13 @@ func restore(t *testing.T, v, s *state.View) *state.View {
 	return do(t, v, e.Cmd)
 }
 
-// TestRestoreOfThePresentChangesNobody: epochs leap, and that is all.
-func TestRestoreOfThePresentChangesNobody(t *testing.T) {
+// Restoring a snapshot of the current state raises the epoch counter and changes nothing else.
+func TestRestoreOfCurrentStateChangesNoMember(t *testing.T) {
 	t.Parallel()
 	s := storyBefore(t)
 	v := restore(t, s, s)
 	if v.Cluster.Epoch != s.Cluster.Epoch+1<<32 || v.Cluster.Incarnation == s.Cluster.Incarnation {
-		t.Errorf("epoch %d, incarnation %s", v.Cluster.Epoch, v.Cluster.Incarnation)
+		t.Errorf("got epoch %d and incarnation %s, want a leap of the epoch and a new incarnation", v.Cluster.Epoch, v.Cluster.Incarnation)
 	}
 	for m := range s.Members("") {
 		if v.Member(m.Namespace, m.Set, m.Ordinal) != m {
@@ -131,13 +131,12 @@ func TestRestoreOfThePresentChangesNobody(t *testing.T) {
 		}
 	}
 	if a, b := v.Set("default", "db"), s.Set("default", "db"); a != b {
-		t.Errorf("the set was changed: %+v, %+v", a, b)
+		t.Errorf("the set was changed: got %+v, want %+v", a, b)
 	}
 }
 
-// TestRestoreKeepsWhatRuns: wishes go back; members keep node and epoch, however the
-// snapshot had them.
-func TestRestoreKeepsWhatRuns(t *testing.T) {
+// A restore reverts the desired state. Members keep their nodes and epochs, whatever the snapshot records for them.
+func TestRestoreKeepsRunningMembers(t *testing.T) {
 	t.Parallel()
 	s := storyBefore(t)
 	m := s.Member("default", "db", 0)
@@ -159,23 +158,23 @@ func TestRestoreKeepsWhatRuns(t *testing.T) {
 	})
 	r := restore(t, v, s)
 	if got := r.Member("default", "db", 0); got != v.Member("default", "db", 0) || got.Epoch != 3 {
-		t.Errorf("db-0 is %+v", got)
+		t.Errorf("db-0 is %+v, want it unchanged with epoch 3", got)
 	}
 	if got := r.Member("default", "db", 2); got == nil {
-		t.Error("db-2 was made after the snapshot: it must be stopped in order, not forgotten")
+		t.Error("the restore removed the record of db-2, which was created after the snapshot and must be stopped in order")
 	}
 	set := r.Set("default", "db")
 	if set.Replicas() != 2 || set.Meta.Generation <= later.Meta.Generation || set.Spec.VolumeRetention.WhenDeleted != spec.Retain {
-		t.Errorf("the set is %+v", set)
+		t.Errorf("the set is %+v, want 2 replicas, a higher generation and the retention Retain", set)
 	}
 	if late := r.Set("default", "late"); late == nil || !late.Deleting || late.Spec.VolumeRetention.WhenDeleted != spec.Retain {
-		t.Errorf("the set made later is %+v", late)
+		t.Errorf("the set created after the snapshot is %+v, want it deleting with the retention Retain", late)
 	}
 }
 
-// TestRestoreOfADirectoryThatIsGone: its record is back, so nobody makes an empty one
-// in its place; one in the trash comes back.
-func TestRestoreOfADirectoryThatIsGone(t *testing.T) {
+// A restore brings back the record of a deleted directory, so that no node creates an empty one in its place. It also
+// undoes the release of a directory that is still in the trash.
+func TestRestoreRecoversVolumeRecords(t *testing.T) {
 	t.Parallel()
 	s := storyBefore(t)
 	v := do(t, s, &state.ScaleSet{Namespace: "default", Name: "db", Replicas: 0, Silent: nil})
@@ -192,17 +191,17 @@ func TestRestoreOfADirectoryThatIsGone(t *testing.T) {
 	v = do(t, v, &state.EmptyVolume{Namespace: "default", Name: "data-db-0", UID: "w0", IfGeneration: v.Volume("default", "data-db-0").Generation}, trashed("data-db-0", "w0", state.VolumeEmptied, 11))
 	v = do(t, v, &state.ReleaseVolume{Namespace: "default", Name: "data-db-1", At: at(3600)}, trashed("data-db-1", "w1", state.VolumeTrashed, 12))
 	if v.Volume("default", "data-db-0") != nil {
-		t.Fatal("data-db-0 is still there")
+		t.Fatal("data-db-0 still exists after its deletion")
 	}
 	r := restore(t, v, s)
 	if vol := r.Volume("default", "data-db-0"); vol == nil || vol.UID != "w0" || !vol.Made || vol.Phase != spec.VolumeRetained {
-		t.Errorf("data-db-0 is %+v", vol)
+		t.Errorf("data-db-0 is %+v, want the retained directory w0", vol)
 	}
 	if vol := r.Volume("default", "data-db-1"); vol == nil || vol.Phase != spec.VolumeReleasing || !vol.Undo {
-		t.Errorf("data-db-1 is %+v", vol)
+		t.Errorf("data-db-1 is %+v, want it returning from the trash", vol)
 	}
 	for range r.Members("") {
-		t.Error("a restore makes no members: the planner does")
+		t.Error("the restore created a member, which only the planner may do")
 	}
 }
 
@@ -214,12 +213,12 @@ func TestRestoreRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, res := s.Apply(s.Index+1, state.Entry{At: at(9), Cmd: c}); res.Err == nil || res.Err.Reason != "Stale" {
-		t.Errorf("another incarnation: %v", res.Err)
+		t.Errorf("restoring in another incarnation: got %v, want Stale", res.Err)
 	}
 	other := do(t, state.New(), &state.InitCluster{ID: "c2", Incarnation: "i1", Plan: "none", Zone: "z"})
 	c.IfIncarnation = "i1"
 	if _, res := other.Apply(other.Index+1, state.Entry{At: at(9), Cmd: c}); res.Err == nil || res.Err.Reason != "AnotherCluster" {
-		t.Errorf("another cluster: %v", res.Err)
+		t.Errorf("restoring into another cluster: got %v, want AnotherCluster", res.Err)
 	}
 	c.Snapshot = c.Snapshot[:20]
 	raw, err := state.Encode(state.Entry{At: at(9), Cmd: c})
@@ -227,7 +226,7 @@ func TestRestoreRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := state.Decode(raw); err == nil {
-		t.Error("a snapshot that is cut off was decoded")
+		t.Error("Decode accepted a truncated snapshot")
 	}
 }
 
@@ -240,7 +239,7 @@ func TestSnapshotFile(t *testing.T) {
 	}
 	v, meta, err := state.ReadFile(bytes.NewReader(b.Bytes()))
 	if err != nil || v.Hash() != s.Hash() || meta.Hash != s.Hash() || meta.Index != s.Index || meta.Term != 3 || meta.ClusterID != "c1" {
-		t.Fatalf("%+v, %v", meta, err)
+		t.Fatalf("ReadFile = %+v, %v, want the state and metadata that were written", meta, err)
 	}
 	for i := range b.Len() {
 		if i%7 != 0 && i > 200 && i < b.Len()-100 {
@@ -249,19 +248,19 @@ func TestSnapshotFile(t *testing.T) {
 		bad := bytes.Clone(b.Bytes())
 		bad[i] ^= 1
 		if _, _, err := state.ReadFile(bytes.NewReader(bad)); !errors.Is(err, state.ErrBadFile) {
-			t.Fatalf("bit flipped in byte %d: %v", i, err)
+			t.Fatalf("with a bit flipped in byte %d: got %v, want ErrBadFile", i, err)
 		}
 		if _, _, err := state.ReadFile(bytes.NewReader(b.Bytes()[:i])); !errors.Is(err, state.ErrBadFile) {
-			t.Fatalf("cut off at %d: %v", i, err)
+			t.Fatalf("truncated at byte %d: got %v, want ErrBadFile", i, err)
 		}
 	}
 	if !strings.HasPrefix(b.String(), "supd-snapshot/1\n{\"clusterID\":\"c1\"") {
-		t.Errorf("begins %q", b.String()[:60])
+		t.Errorf("the file begins with %q, want the magic line and the header", b.String()[:60])
 	}
 }
 
-// TestRestoreLeavesTheAbandoned: what was given up since keeps its record, and comes back under no other name.
-func TestRestoreLeavesTheAbandoned(t *testing.T) {
+// A volume that was abandoned after the snapshot keeps its record, and does not return under its claim name.
+func TestRestoreKeepsVolumesAbandoned(t *testing.T) {
 	t.Parallel()
 	before := storyBefore(t)
 	v := do(t, before,
@@ -276,22 +275,22 @@ func TestRestoreLeavesTheAbandoned(t *testing.T) {
 		t.Errorf("the abandoned directory is %s as data-db-1 again, uid %s", again.Phase, again.UID)
 	}
 	if kept := v.Volume("default", "data-db-1.w1"); kept == nil || kept.Phase != spec.VolumeAbandoned {
-		t.Errorf("the record of the abandoned directory is %+v", kept)
+		t.Errorf("the record of the abandoned directory is %+v, want phase Abandoned", kept)
 	}
 }
 
-// TestARestoreSaysWhatIsMissed: a directory that was deleted since the snapshot is named, with its set.
-func TestARestoreSaysWhatIsMissed(t *testing.T) {
+// MissingAfterRestore names each directory that was lost since the snapshot, together with its set.
+func TestRestoreListsMissingVolumes(t *testing.T) {
 	t.Parallel()
 	saved := lostWithData(t)
 	if missed := saved.MissingAfterRestore(saved); len(missed) != 0 {
-		t.Errorf("of the present %q is missed", missed)
+		t.Errorf("for a snapshot of the current state: got the missing volumes %q, want none", missed)
 	}
 	gone := saved
 	for i := range 2 {
 		gone = apply(t, gone, &state.AbandonVolume{Namespace: "default", Name: spec.VolumeName("data", "store", i)})
 	}
 	if missed := gone.MissingAfterRestore(saved); len(missed) != 2 || !strings.Contains(missed[0], "statefulset default/store is missing volume data-store-0: it was abandoned after the snapshot was taken") {
-		t.Errorf("missed: %q", missed)
+		t.Errorf("got the missing volumes %q, want the two abandoned ones", missed)
 	}
 }

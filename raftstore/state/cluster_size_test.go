@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-func TestRoom(t *testing.T) {
+func TestSetsAndNodesAreLimited(t *testing.T) {
 	t.Parallel()
 	for kind, c := range map[string]struct {
 		most int
@@ -40,10 +40,10 @@ func TestRoom(t *testing.T) {
 			}
 		}
 		if err := c.room(v, "more"); err == nil || !strings.Contains(err.Message, fmt.Sprintf("the limit of %d %s", c.most, kind)) {
-			t.Errorf("one more of %s: %v", kind, err)
+			t.Errorf("exceeding the limit of %s: got %v, want a refusal that names the limit", kind, err)
 		}
 		if err := c.room(v, "x0"); err != nil {
-			t.Errorf("one that exists: %v", err)
+			t.Errorf("an existing object at the limit: got %v, want no error", err)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// crowd is a View of sets times replicas running members on one node.
+// crowd returns a View with the given number of sets, each with replicas started members on one node.
 func crowd(tb testing.TB, sets, replicas int) *state.View {
 	tb.Helper()
 	v := state.New()

@@ -11,13 +11,13 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestDigest: it is the same after a snapshot, and names what differs.
+// A digest stays the same after a snapshot, and Differs names the parts that differ.
 func TestDigest(t *testing.T) {
 	t.Parallel()
 	v := storyBefore(t)
 	d := v.Digest()
 	if d.Index != v.Index || d.Form == "" || d.Parts["cluster"] == "" || d.Parts["member"] == "" {
-		t.Errorf("the digest is %+v", d)
+		t.Errorf("the digest is %+v, want the View's index, a form, and parts for the cluster and the members", d)
 	}
 	var file bytes.Buffer
 	if err := v.WriteSnapshot(&file); err != nil {
@@ -33,9 +33,9 @@ func TestDigest(t *testing.T) {
 		return back.Digest()
 	}
 	if back := read(text); back.Index != d.Index || back.Form != d.Form || len(back.Differs(d)) != 0 {
-		t.Errorf("after a snapshot %+v, before %+v", back, d)
+		t.Errorf("after a snapshot: got the digest %+v, want %+v", back, d)
 	}
-	// Each part alone.
+	// A change to one table changes only that table's part.
 	tables := slices.Collect(maps.Keys(d.Parts))
 	for _, table := range tables {
 		mark := `{"t":"` + table + `"`
@@ -51,7 +51,7 @@ func TestDigest(t *testing.T) {
 			lines = append(lines, line)
 		}
 		if got := read(strings.Join(lines, "")).Differs(d); !slices.Equal(got, []string{table}) {
-			t.Errorf("with another %s %q differ", table, got)
+			t.Errorf("after changing the table %s, the parts %q differ, want only that one", table, got)
 		}
 	}
 	for _, table := range []string{"node", "set", "member", "volume", "service", "revision", "event"} {
@@ -60,11 +60,11 @@ func TestDigest(t *testing.T) {
 		}
 	}
 	if got := (spec.Digest{Parts: map[string]string{"a": "1", "b": "2"}}).Differs(spec.Digest{Parts: map[string]string{"a": "1", "c": "3"}}); !slices.Equal(got, []string{"b", "c"}) {
-		t.Errorf("parts that only one has: %q differ", got)
+		t.Errorf("with parts that only one digest has: got the differences %q, want b and c", got)
 	}
 }
 
-// BenchmarkDigest of 10 000 members: what each node does once a minute, in a goroutine of its own.
+// BenchmarkDigest measures a digest of 10,000 members. Each node computes one a minute, in a separate goroutine.
 func BenchmarkDigest(b *testing.B) {
 	v := crowd(b, 1000, 10)
 	b.ReportAllocs()

@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// flood creates n services in a namespace, which makes n events.
+// flood creates n services in a namespace, which adds n events.
 func flood(t *testing.T, v *state.View, ns string, n int) *state.View {
 	t.Helper()
 	for range n {
@@ -50,7 +50,7 @@ func TestANamespaceDisplacesOnlyItsOwnEvents(t *testing.T) {
 		t.Errorf("got the events %v, want %v", got, want)
 	}
 	if !v.MayLackEvents("shop", before) || v.MayLackEvents("blog", before) || v.MayLackEvents("", v.Index-1) {
-		t.Error("only a watch of shop from before the flood has missed events")
+		t.Error("MayLackEvents must be true only for a watch of shop that began before the flood")
 	}
 	var b bytes.Buffer
 	if err := v.WriteSnapshot(&b); err != nil {
@@ -81,7 +81,7 @@ func TestClusterEventsDisplaceNoNamespacesEvents(t *testing.T) {
 }
 
 // An older node keeps the newest events of the whole cluster, and all nodes must have the same state.
-func TestEventsShareOneRoomBesideAnOlderNode(t *testing.T) {
+func TestEventsShareOneLimitWithAnOlderNode(t *testing.T) {
 	t.Parallel()
 	older := state.LevelWithout(state.LimitsPerNamespace)
 	v := leveled(t, map[string]state.Level{"a": state.OwnLevel(), "b": older})
@@ -95,7 +95,7 @@ func TestEventsShareOneRoomBesideAnOlderNode(t *testing.T) {
 	}
 }
 
-func TestLongAllRoomsTogetherAreBounded(t *testing.T) {
+func TestLongEventsHaveAClusterWideLimit(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	v := flood(t, current(t), "blog", 3)
@@ -106,7 +106,7 @@ func TestLongAllRoomsTogetherAreBounded(t *testing.T) {
 		v = flood(t, v, fmt.Sprint("ns", i), state.MaxEvents)
 	}
 	if got := eventsByNamespace(t, v); v.Counts()["events"] > state.MaxAllEvents || got[""] != own || got["blog"] != 3 || got["gone"] != 0 {
-		t.Errorf("got the events %v", got)
+		t.Errorf("got the events %v, want at most MaxAllEvents, with those of the cluster and blog kept and those of gone dropped", got)
 	}
 }
 
@@ -135,10 +135,10 @@ func TestAnEntryWithoutDefaultQuotaKeepsItsResult(t *testing.T) {
 	v := apply(t, current(t), &state.PutNamespace{Name: "shop", Spec: spec.NamespaceSpec{Quota: spec.Quota{Objects: new(0)}}})
 	e := state.Entry{At: at(9), Cmd: &state.PutService{Namespace: "shop", Name: "s"}}
 	if _, res := v.Apply(v.Index+1, e); res.Err != nil {
-		t.Errorf("without the field: %v", res.Err)
+		t.Errorf("without DefaultQuota: got %v, want no error", res.Err)
 	}
 	e.DefaultQuota = &spec.Quota{}
 	if _, res := v.Apply(v.Index+1, e); res.Err == nil || res.Err.Reason != spec.ReasonQuotaExceeded {
-		t.Errorf("with the field: %v", res.Err)
+		t.Errorf("with DefaultQuota: got %v, want QuotaExceeded", res.Err)
 	}
 }

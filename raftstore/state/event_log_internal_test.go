@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A dry run adds events to a View that the log then continues with others.
+// A dry run adds events to a View to which the log later adds other events, so adding must not modify the old list.
 func TestEventLogKeepsTheNewestAndNeverChanges(t *testing.T) {
 	t.Parallel()
 	var l eventLog
@@ -20,7 +20,7 @@ func TestEventLogKeepsTheNewestAndNeverChanges(t *testing.T) {
 			l, want = l.without([]uint64{seq - 2, seq - 1}), slices.Delete(want, len(want)-3, len(want)-1)
 		}
 		if got := slices.Collect(l.all); !slices.Equal(got, want) || l.count != len(want) {
-			t.Fatalf("after event %d it has %d events and counts %d, want the newest %d", seq, len(got), l.count, len(want))
+			t.Fatalf("after event %d, the log has %d events and counts %d, want the newest %d", seq, len(got), l.count, len(want))
 		}
 	}
 }

@@ -31,9 +31,9 @@ func TestCheckFileOfANewerVersion(t *testing.T) {
 		t.Errorf("got %v, %v; want one set", counts, err)
 	}
 	if _, _, err := ReadFile(file(text)); !errors.Is(err, ErrBadFile) {
-		t.Errorf("decoding it: got %v, want ErrBadFile", err)
+		t.Errorf("ReadFile: got %v, want ErrBadFile", err)
 	}
 	if _, _, err := CheckFile(file(text + "{}\n")); !errors.Is(err, ErrBadFile) {
-		t.Errorf("with other content than its hash says: got %v, want ErrBadFile", err)
+		t.Errorf("with content that does not match the hash: got %v, want ErrBadFile", err)
 	}
 }

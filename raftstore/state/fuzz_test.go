@@ -9,7 +9,7 @@ import (
 	"supd/raftstore/state"
 )
 
-// FuzzDecode feeds the log decoder, and Apply with what it lets through.
+// FuzzDecode checks that Apply is deterministic for every entry that Decode accepts.
 func FuzzDecode(f *testing.F) {
 	for _, c := range story() {
 		raw, err := state.Encode(state.Entry{At: at(1), Who: "x", Cmd: c})
@@ -35,7 +35,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// FuzzSnapshot feeds the snapshot reader.
+// FuzzSnapshot checks that every snapshot that ReadSnapshot accepts can be written and read again.
 func FuzzSnapshot(f *testing.F) {
 	b, err := os.ReadFile("testdata/story.snapshot")
 	if err != nil {
@@ -58,7 +58,7 @@ func FuzzSnapshot(f *testing.F) {
 	})
 }
 
-// BenchmarkApplyReport is one member's transition in a View of 10 000 members.
+// BenchmarkApplyReport measures a report that changes one member in a View of 10,000 members.
 func BenchmarkApplyReport(b *testing.B) {
 	v := crowd(b, 100, 100)
 	now := time.Unix(2e9, 0)

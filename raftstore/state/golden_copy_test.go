@@ -11,7 +11,7 @@ import (
 func copyStory(before []state.Command) []state.Command {
 	b := &moveBench{v: state.New(), fatalf: log.Panicf}
 	for _, c := range before {
-		_ = b.try(c) // the results of the story have the refusals
+		_ = b.try(c) // story.results records the refusals
 	}
 	b.create(dataOnly)
 
@@ -57,6 +57,6 @@ func copyStory(before []state.Command) []state.Command {
 	cancel.Failure = "the disk is full"
 	b.do(cancel)
 	b.refuses(cancel, "Stale")
-	b.do(b.move(1, "nb")) // it is in progress when the story ends
+	b.do(b.move(1, "nb")) // this move is still in progress when the story ends
 	return b.log[len(before):]
 }

@@ -5,8 +5,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// hookStory goes on with the story after n entries, when epoch was the last one given: a set
-// whose hooks are asked for by the log is formed, and one member leaves.
+// hookStory continues a story of n entries whose last epoch was epoch. A set whose hooks the log requests is formed,
+// and then one member leaves.
 func hookStory(n, epoch uint64) []state.Command {
 	two := 2
 	tpl := spec.Template{Processes: []spec.Process{{
@@ -43,40 +43,40 @@ func hookStory(n, epoch uint64) []state.Command {
 		&state.StartMember{Namespace: "default", Set: "hook", Ordinal: 1, Revision: tpl.Hash(), IfGeneration: n + 3},
 		report(1, seen(0, e0, spec.MemberRunning), seen(1, e1, spec.MemberRunning)),
 		ask(0, spec.HookOnFormed, e0, n+4, 1),
-		ask(0, spec.HookOnFormed, e0, n+4, 1),                                           // refused: it has not answered
-		&state.MarkFormed{Namespace: "default", Name: "hook", IfGeneration: 1},          // refused: the hook first
-		report(2, seen(0, e0, spec.MemberRunning, ran("onFormed", n+6, "Failed", "x"))), // of another run: no answer
+		ask(0, spec.HookOnFormed, e0, n+4, 1),                                           // refused: the first run has no result yet
+		&state.MarkFormed{Namespace: "default", Name: "hook", IfGeneration: 1},          // refused: onFormed has not succeeded
+		report(2, seen(0, e0, spec.MemberRunning, ran("onFormed", n+6, "Failed", "x"))), // ignored: the result belongs to another run
 		report(3, seen(0, e0, spec.MemberRunning, ran("onFormed", n+7, "Failed", "not all answer"))),
 		ask(0, spec.HookOnFormed, e0, n+4, 1),
 		report(4, seen(0, e0, spec.MemberRunning, ran("onFormed", n+12, "Succeeded", ""))),
-		ask(0, spec.HookOnFormed, e0, n+4, 1), // refused: done
+		ask(0, spec.HookOnFormed, e0, n+4, 1), // refused: the hook has already succeeded
 		&state.MarkFormed{Namespace: "default", Name: "hook", IfGeneration: 1},
-		ask(1, spec.HookOnLeave, e1, n+5, 1), // refused: wanted
+		ask(1, spec.HookOnLeave, e1, n+5, 1), // refused: the member is still part of the set
 		&state.ScaleSet{Namespace: "default", Name: "hook", Replicas: 1},
-		&state.StopMember{Namespace: "default", Set: "hook", Ordinal: 1, Gone: true, Why: "ScaleDown", IfEpoch: e1, IfGeneration: n + 5}, // refused: onLeave first
+		&state.StopMember{Namespace: "default", Set: "hook", Ordinal: 1, Gone: true, Why: "ScaleDown", IfEpoch: e1, IfGeneration: n + 5}, // refused: onLeave has not succeeded
 		ask(1, spec.HookOnLeave, e1, n+5, 2),
 		report(5, seen(1, e1, spec.MemberRunning, ran("onLeave", n+19, "Succeeded", ""))),
 		&state.StopMember{Namespace: "default", Set: "hook", Ordinal: 1, Gone: true, Why: "ScaleDown", IfEpoch: e1, IfGeneration: n + 5},
 		&state.ScaleSet{Namespace: "default", Name: "hook", Replicas: 2},
-		&state.KeepMember{Namespace: "default", Set: "hook", Ordinal: 1, IfEpoch: e1, IfGeneration: n + 21}, // refused: it has left
+		&state.KeepMember{Namespace: "default", Set: "hook", Ordinal: 1, IfEpoch: e1, IfGeneration: n + 21}, // refused: the member has already run onLeave
 		report(6, seen(1, e1, spec.MemberStopped)),
 		&state.DropMember{Namespace: "default", Set: "hook", Ordinal: 1, IfEpoch: e1, IfGeneration: n + 21},
 		ask(0, spec.HookAfterLeave, e0, n+4, 3),
 		report(7, seen(0, e0, spec.MemberRunning, ran("afterLeave", n+26, "Succeeded", ""))),
-		ask(0, spec.HookAfterLeave, e0, n+4, 3), // refused: done
-		// All go down, and the newest data goes first.
-		&state.StartMember{Namespace: "default", Set: "hook", Ordinal: 0, Revision: tpl.Hash(), IfEpoch: e0, IfGeneration: n + 4}, // refused: it runs
+		ask(0, spec.HookAfterLeave, e0, n+4, 3), // refused: the hook has already succeeded
+		// All members stop, and the one with the newest data starts first.
+		&state.StartMember{Namespace: "default", Set: "hook", Ordinal: 0, Revision: tpl.Hash(), IfEpoch: e0, IfGeneration: n + 4}, // refused: the member is running
 		report(8, seen(0, e0, spec.MemberStopped)),
 		&state.Reserve{Namespace: "default", Set: "hook", IfGeneration: 3, Slots: []state.Slot{slot(1)}},
 		&state.StartHeld{Namespace: "default", Set: "hook", Ordinal: 0, Revision: tpl.Hash(), IfEpoch: e0, IfGeneration: n + 4},
 		&state.StartHeld{Namespace: "default", Set: "hook", Ordinal: 1, Revision: tpl.Hash(), IfGeneration: n + 31},
-		letGo(0, map[int]uint64{0: e1 + 1, 1: e1 + 2}), // refused: not told yet
-		report(9, telling(seen(0, e1+1, spec.MemberStarting), 7), telling(seen(1, e1+2, spec.MemberStarting), 9)),
-		letGo(0, map[int]uint64{0: e1 + 1, 1: e1 + 2}),  // refused: not the highest
+		letGo(0, map[int]uint64{0: e1 + 1, 1: e1 + 2}), // refused: no position has been reported yet
+		report(9, withPosition(seen(0, e1+1, spec.MemberStarting), 7), withPosition(seen(1, e1+2, spec.MemberStarting), 9)),
+		letGo(0, map[int]uint64{0: e1 + 1, 1: e1 + 2}),  // refused: hook-0 does not have the highest position
 		letGo(1, map[int]uint64{1: e1 + 2}),             // refused: hook-0 is left out
-		letGo(-1, map[int]uint64{0: e1 + 1, 1: e1 + 2}), // refused: nobody runs
+		letGo(-1, map[int]uint64{0: e1 + 1, 1: e1 + 2}), // refused: no member is running, so one must bootstrap
 		letGo(1, map[int]uint64{0: e1 + 1, 1: e1 + 2}),
-		letGo(1, map[int]uint64{0: e1 + 1, 1: e1 + 2}), // refused: done
+		letGo(1, map[int]uint64{0: e1 + 1, 1: e1 + 2}), // refused: the members are no longer held
 	}
 }
 
@@ -88,8 +88,8 @@ func letGo(bootstrap int, epochs map[int]uint64) *state.LetGo {
 	return c
 }
 
-// telling is a report with a position.
-func telling(r state.MemberReport, position int64) state.MemberReport {
+// withPosition adds a data position to a report.
+func withPosition(r state.MemberReport, position int64) state.MemberReport {
 	r.Seen.Position = &position
 	return r
 }

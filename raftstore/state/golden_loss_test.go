@@ -5,8 +5,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// lossStory goes on with the story after n entries, when epoch was the last one given: a
-// node is lost; what was fenced there is taken over, the rest waits for an operator's word.
+// lossStory continues a story of n entries whose last epoch was epoch. A node is lost. Its fenced member is taken over,
+// and its other member waits for an operator.
 func lossStory(n, epoch uint64) []state.Command {
 	two := 2
 	tpl := func(word string) spec.Template {
@@ -58,12 +58,12 @@ func lossStory(n, epoch uint64) []state.Command {
 		&state.AbandonVolume{Namespace: "default", Name: "data-store-0"},
 		&state.TakeOver{Namespace: "default", Set: "job", IfEpoch: epoch + 1, IfGeneration: n + 7, IfNode: 2, Slot: other("job", "n4", "127.64.0.30")},
 		&state.SetNode{Name: "n3", State: spec.NodeLost, IfGeneration: 2},
-		&state.TakeOver{Namespace: "default", Set: "store", IfEpoch: epoch + 2, IfGeneration: n + 8, IfNode: 3, Slot: other("store", "n4", "127.64.0.31")}, // refused: not fenced
+		&state.TakeOver{Namespace: "default", Set: "store", IfEpoch: epoch + 2, IfGeneration: n + 8, IfNode: 3, Slot: other("store", "n4", "127.64.0.31")}, // refused: the member is not fenced
 		&state.TakeOver{Namespace: "default", Set: "job", IfEpoch: epoch + 1, IfGeneration: n + 7, IfNode: 3, Slot: other("job", "n4", "127.64.0.30")},
 		&state.StartMember{Namespace: "default", Set: "job", Revision: tpl("j").Hash(), IfEpoch: epoch + 1, IfGeneration: n + 16, Fence: true},
 		&state.ForgetNode{Name: "n3", ID: "n3.1"},
-		&state.RegisterNode{Node: fencing("n3")}, // refused: forgotten
-		&state.TakeOver{Namespace: "default", Set: "store", IfEpoch: epoch + 2, IfGeneration: n + 18, Slot: other("store", "n4", "127.64.0.31")}, // refused: its volume is there
+		&state.RegisterNode{Node: fencing("n3")}, // refused: the node was forgotten
+		&state.TakeOver{Namespace: "default", Set: "store", IfEpoch: epoch + 2, IfGeneration: n + 18, Slot: other("store", "n4", "127.64.0.31")}, // refused: the member's volume is on n3
 		&state.AbandonVolume{Namespace: "default", Name: "data-store-0"},
 		&state.TakeOver{Namespace: "default", Set: "store", IfEpoch: epoch + 2, IfGeneration: n + 21, Slot: fresh(other("store", "n4", "127.64.0.31"))},
 		&state.ReleaseVolume{Namespace: "default", Name: "data-store-0.store-v1"},

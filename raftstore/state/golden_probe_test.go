@@ -5,8 +5,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// probeStory: another readiness probe makes another revision, which a member that runs takes up. n entries came
-// before, and epoch was given last.
+// probeStory continues a story of n entries whose last epoch was epoch. A changed readiness probe creates a new revision,
+// to which a running member switches without a restart.
 func probeStory(n, epoch uint64) []state.Command {
 	one := 1
 	put := func(revisions bool, ready string) *state.PutSet {
@@ -30,14 +30,14 @@ func probeStory(n, epoch uint64) []state.Command {
 		&state.Reserve{Namespace: "default", Set: "prob", IfGeneration: 1, Slots: []state.Slot{{UID: "pu", Node: "n4", IP: "127.64.0.60"}}},
 		&state.StartMember{Namespace: "default", Set: "prob", Revision: first.Hash(), IfGeneration: n + 2},
 		seen(1001, 0, true),
-		follow(first.Hash(), n+3, 1), // refused: it is there
+		follow(first.Hash(), n+3, 1), // refused: the member already has this revision
 		put(true, "b"),
-		&state.StopMember{Namespace: "default", Set: "prob", Why: "Rollout", Budget: 1, IfEpoch: epoch + 1, IfGeneration: n + 3}, // refused: it needs no restart
+		&state.StopMember{Namespace: "default", Set: "prob", Why: "Rollout", Budget: 1, IfEpoch: epoch + 1, IfGeneration: n + 3}, // refused: the member needs no restart
 		follow(second.Hash()+second.ProbesHash(), n+3, 2),
-		seen(1002, 0, true),   // says nothing of the new probe
-		seen(1003, n+8, true), // it has passed
-		put(true, "a"),        // the revision before
+		seen(1002, 0, true),   // the report predates the new probe
+		seen(1003, n+8, true), // the new probe has passed
+		put(true, "a"),        // returns to the previous revision
 		follow(first.Hash(), n+8, 3),
-		put(false, "c"), // by older rules it is that revision's probe at once
+		put(false, "c"), // without ProbeRevisions, the existing revision gets the probe immediately
 	}
 }

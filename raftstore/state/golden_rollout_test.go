@@ -5,8 +5,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// rolloutStory goes on with the story after n entries: a rollout is paused, resumed,
-// undone, and rolled back by itself; what images meant is kept with a revision.
+// rolloutStory continues a story of n entries. A rollout is paused, resumed, undone and rolled back automatically. Each
+// revision keeps the template that its images resolved to.
 func rolloutStory(n, epoch uint64) []state.Command {
 	one, none := 1, 0
 	resolved := func(word string) spec.Template {
@@ -43,23 +43,23 @@ func rolloutStory(n, epoch uint64) []state.Command {
 		&state.MarkFormed{Namespace: "default", Name: "roll", IfGeneration: 1},
 		&state.PauseRollout{Namespace: "default", Name: "roll", Paused: true},
 		&state.PauseRollout{Namespace: "default", Name: "roll", Paused: true},               // again: nothing changes
-		&state.PauseRollout{Namespace: "default", Name: "roll", Paused: true, IfVersion: 1}, // refused: changed since
+		&state.PauseRollout{Namespace: "default", Name: "roll", Paused: true, IfVersion: 1}, // refused: the set has changed
 		put("b", auto),
-		back(func(c *state.UndoRollout) { c.IfGeneration = 3 }), // refused: paused
+		back(func(c *state.UndoRollout) { c.IfGeneration = 3 }), // refused: the rollout is paused
 		&state.PauseRollout{Namespace: "default", Name: "roll"},
-		back(func(c *state.UndoRollout) { c.IfGeneration = 3 }),                  // refused: changed since
+		back(func(c *state.UndoRollout) { c.IfGeneration = 3 }),                  // refused: the set has changed
 		back(func(c *state.UndoRollout) { c.Revision = "nope"; c.Auto = false }), // refused: no such revision
 		back(func(c *state.UndoRollout) { c.Name = "web"; c.Revision = "nope" }), // refused: no such set, or being deleted
-		put("c", auto), // b is forgotten: nobody runs it, and nothing is to be kept
-		back(func(c *state.UndoRollout) { c.Revision = resolved("b").Hash() }), // refused: not the one that all ran
+		put("c", auto), // deletes revision b, because no member runs it and the history limit is 0
+		back(func(c *state.UndoRollout) { c.Revision = resolved("b").Hash() }), // refused: b is not the last revision that all members ran
 		back(func(c *state.UndoRollout) { c.IfGeneration = 5 }),
-		back(func(c *state.UndoRollout) { c.IfGeneration = 6 }), // there already: nothing changes
+		back(func(c *state.UndoRollout) { c.IfGeneration = 6 }), // nothing changes, because the set already has this revision
 		put("c", nil),
 		back(func(c *state.UndoRollout) { c.Auto = false }),
 	}
 }
 
-// rolloutPrograms undoes to a revision that has images and no Source, as a restore can leave one.
+// rolloutPrograms rolls back to a revision that has images and no Source. A restore can leave such a revision.
 func rolloutPrograms() []state.Command {
 	one := 1
 	put := func(image, command string) *state.PutSet {
@@ -74,12 +74,12 @@ func rolloutPrograms() []state.Command {
 	}
 	return []state.Command{
 		put("img", "/bin/a"), put("", "/bin/b"), put("", "/bin/c"),
-		undo("img", "/bin/a"), // refused: what it was made from is not known
+		undo("img", "/bin/a"), // refused: the original definition is unknown
 		undo("", "/bin/b"),
 	}
 }
 
-// rolloutShape: volumes are added, grown and dropped, and the service is another.
+// rolloutShape adds, grows and drops volumes, and changes the service.
 func rolloutShape(n, epoch uint64) []state.Command {
 	one := 1
 	put := func(service string, volumes ...spec.VolumeSpec) *state.PutSet {
@@ -108,7 +108,7 @@ func rolloutShape(n, epoch uint64) []state.Command {
 		&state.StartMember{Namespace: "default", Set: "form", Revision: first, IfGeneration: n + 2},
 		otherNetwork, // refused: the mode is fixed
 		put("form", volume("logs", ""), volume("data", "2Gi")),
-		put("form", volume("data", "1Gi"), volume("logs", "")), // refused: smaller
+		put("form", volume("data", "1Gi"), volume("logs", "")), // refused: a volume cannot shrink
 		&state.DeleteMember{Namespace: "default", Set: "form"},
 		&state.Report{Node: "n4", Run: "r1", Seq: 2, Members: []state.MemberReport{stopped(epoch + 1)}},
 		&state.StartMember{Namespace: "default", Set: "form", Revision: both, IfEpoch: epoch + 1, IfGeneration: n + 7, Ports: map[string]int{"client": 7000}},
@@ -119,7 +119,7 @@ func rolloutShape(n, epoch uint64) []state.Command {
 		&state.StartMember{Namespace: "default", Set: "form", Revision: shaped("gate", volume("data", "")), IfEpoch: epoch + 2, IfGeneration: n + 12},
 		&state.SetCurrent{Namespace: "default", Name: "form", Revision: shaped("gate", volume("data", "")), IfGeneration: 3},
 		&state.UndoRollout{Namespace: "default", Name: "form", Revision: both, UID: "f2"},
-		&state.ReleaseVolume{Namespace: "default", Name: "logs-form-0"}, // refused: it has it back
+		&state.ReleaseVolume{Namespace: "default", Name: "logs-form-0"}, // refused: the member uses the volume again
 		&state.UndoRollout{Namespace: "default", Name: "form", Revision: first, UID: "f3"},
 	}
 }

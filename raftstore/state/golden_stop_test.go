@@ -2,7 +2,7 @@ package state_test
 
 import "supd/raftstore/state"
 
-// stopStory labels, stops and starts a set whose member has no place yet.
+// stopStory labels, stops and starts a set whose member is not assigned to a node yet.
 func stopStory() []state.Command {
 	set := unnumbered("a")
 	set.Namespace = "rest"
@@ -13,7 +13,7 @@ func stopStory() []state.Command {
 		&state.SetStopped{Namespace: "rest", Set: "many", Stopped: true}, // refused: many-0 is not healthy
 		stop,
 		stop, // again: nothing changes
-		&state.Restart{Namespace: "rest", Set: "many"}, // refused: it is stopped
+		&state.Restart{Namespace: "rest", Set: "many"}, // refused: the set is stopped
 		&state.SetStopped{Namespace: "rest", Set: "many"},
 		stop,
 	}

@@ -31,34 +31,34 @@ func TestCut(t *testing.T) {
 			t.Fatal(err)
 		}
 		if string(got) != c.want || found != c.found {
-			t.Errorf("%s without %s: %s, %v", c.in, c.path, got, found)
+			t.Errorf("cutting %s from %s: got %s, %v, want %s, %v", c.path, c.in, got, found, c.want, c.found)
 		}
 	}
 }
 
-func TestFieldsThatANodeLacks(t *testing.T) {
+func TestUnknownFieldsAreDroppedOrRefused(t *testing.T) {
 	t.Parallel()
 	old := &Node{Name: "b", Version: "1"}
 	added := []addedField{{"RegisterNode node.dns", droppable}, {"ScaleSet silent", required}}
 	c, err := fitFields(&RegisterNode{Node: Node{Name: "a", DNS: "x", API: "y"}}, old, added)
 	if r, ok := c.(*RegisterNode); err != nil || !ok || r.Node.DNS != "" || r.Node.API != "y" {
-		t.Errorf("a registration is cut down: %+v, %v", c, err)
+		t.Errorf("with a droppable field: got %+v, %v, want the registration without DNS", c, err)
 	}
 	if _, err := fitFields(&ScaleSet{Name: "web", Silent: []string{"web-1"}}, old, added); err == nil || !strings.Contains(err.Message, "ScaleSet.silent") {
-		t.Errorf("a field the node lacks: %v", err)
+		t.Errorf("with a required field: got %v, want a refusal that names ScaleSet.silent", err)
 	}
 	if c, err := fitFields(&ScaleSet{Name: "web"}, old, added); err != nil || c == nil {
-		t.Errorf("without the field: %v", err)
+		t.Errorf("without the required field: got %v, want no error", err)
 	}
 }
 
-// A definition is refused, not cut down, if it asks for something that an older node would leave out.
-func TestADefinitionKeepsWhatItAsksFor(t *testing.T) {
+// A definition that uses a field which an older node lacks is refused, and the field is never dropped.
+func TestDefinitionWithANewerFieldIsRefused(t *testing.T) {
 	t.Parallel()
 	p := []spec.Process{{Name: "main", Hooks: spec.Hooks{spec.HookPreStop: {HTTP: &spec.HTTPGet{Port: "80"}}}}}
 	_, err := fitFields(&PutSet{Spec: spec.StatefulSetSpec{Processes: p}}, &Node{Name: "b"}, []addedField{{"PutSet spec.processes.hooks.*.http", required}})
 	if err == nil || err.Reason != spec.ReasonNodeTooOld || !strings.Contains(err.Message, "hooks.*.http") {
-		t.Errorf("a hook that an older node does not know: %v", err)
+		t.Errorf("with a hook that an older node does not know: got %v, want NodeTooOld", err)
 	}
 }
 

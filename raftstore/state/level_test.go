@@ -44,8 +44,8 @@ func pathsOf(t reflect.Type, prefix string, into map[string]bool) {
 	}
 }
 
-// TestNewFieldsAreCounted: a field that a command got after a version without it was
-// released must stand in Fields, or an older node would meet it and stop following.
+// Every field that was added to a released command must be listed in addedFields. Otherwise an older node could
+// receive the field, and would stop applying the log.
 func TestNewFieldsAreCounted(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join("testdata", "fields")
@@ -92,7 +92,7 @@ func TestNewFieldsAreCounted(t *testing.T) {
 	}
 }
 
-// leveled is a View with nodes of these levels.
+// leveled returns a View with nodes of these levels.
 func leveled(t *testing.T, levels map[string]state.Level) *state.View {
 	t.Helper()
 	v := state.New()
@@ -119,7 +119,7 @@ func TestNothingIsProposedThatANodeDoesNotUnderstand(t *testing.T) {
 	before.Commands--
 	v := leveled(t, map[string]state.Level{"a": own, "b": before})
 	if _, err := v.Fit(newest); err == nil || err.Reason != "NodeTooOld" || !strings.Contains(err.Message, "node b (supd vb)") {
-		t.Errorf("the newest command with an older node: %v", err)
+		t.Errorf("the newest command with an older node: got %v, want NodeTooOld for node b", err)
 	}
 	if _, err := v.Fit(&state.SetStopping{}); err != nil {
 		t.Error(err)
@@ -127,28 +127,27 @@ func TestNothingIsProposedThatANodeDoesNotUnderstand(t *testing.T) {
 	if _, err := leveled(t, map[string]state.Level{"a": own, "b": own}).Fit(newest); err != nil {
 		t.Error(err)
 	}
-	// One that registered nothing knows what the first version knew.
+	// A node that registers no level has the level of the first release.
 	if l, who, _ := leveled(t, map[string]state.Level{"a": own, "b": {}}).Level(); l.Commands != state.FirstCommands || who.Name != "b" {
-		t.Errorf("least level %+v of %v", l, who)
+		t.Errorf("got the least level %+v from node %v, want that of the first release from b", l, who)
 	}
 }
 
-// The first release applies a definition by other rules unless the entry names these.
-func TestADefinitionIsCutDownForTheFirstRelease(t *testing.T) {
+// The first release applies a definition by other rules unless the entry sets Rules, so Fit must keep that field.
+func TestDefinitionIsFittedToTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	v := leveled(t, map[string]state.Level{"a": state.OwnLevel(), "b": {Commands: 48, Fields: 49}})
 	p := []spec.Process{{Name: "main", Hooks: spec.Hooks{spec.HookPreStop: {HTTP: &spec.HTTPGet{Port: "80"}}}}}
 	got, err := v.Fit(&state.PutSet{Name: "web", Rules: state.RulesNow, ProbeRevisions: true, Spec: spec.StatefulSetSpec{Processes: p}})
 	if c, ok := got.(*state.PutSet); err != nil || !ok || c.Rules != 1 || c.ProbeRevisions || len(c.Spec.Processes[0].Hooks) != 1 {
-		t.Errorf("got %+v, %v", got, err)
+		t.Errorf("Fit = %+v, %v, want the definition with Rules and its hook, and without ProbeRevisions", got, err)
 	}
 	if least, _, _ := v.Level(); least.Fields != state.FirstFields || v.Supports(state.FlappingStops) {
 		t.Errorf("got the level %+v, want that of the first release, which has no feature", least)
 	}
 }
 
-// TestANodeTooOldForTheLogIsRefused: it would hold the others to what it knows, and
-// can't follow by itself.
+// A node that does not know all commands in use could not follow the log, and would limit the other nodes to its level.
 func TestANodeTooOldForTheLogIsRefused(t *testing.T) {
 	t.Parallel()
 	own := state.OwnLevel()
@@ -156,7 +155,7 @@ func TestANodeTooOldForTheLogIsRefused(t *testing.T) {
 	v.Cluster.Commands = 30
 	_, res := v.Apply(v.Index+1, state.Entry{At: at(9), Cmd: &state.RegisterNode{Node: state.Node{Name: "b", ID: "b.1", Run: "r", Version: "0.1", Level: state.Level{Commands: 29}}}})
 	if res.Err == nil || res.Err.Reason != "NodeTooOld" {
-		t.Errorf("got %v", res.Err)
+		t.Errorf("got %v, want NodeTooOld", res.Err)
 	}
 	_, res = v.Apply(v.Index+1, state.Entry{At: at(9), Cmd: &state.RegisterNode{Node: state.Node{Name: "b", ID: "b.1", Run: "r", Level: state.Level{Commands: 30}}}})
 	if res.Err != nil {

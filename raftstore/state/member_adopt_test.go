@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// orphan is what a node tells of store-0, started with an epoch of the lost part of the log.
+// orphan returns a node's report that store-0 runs with an epoch from the lost part of the log.
 func orphan(epoch uint64, uid string) state.RunningMember {
 	return state.RunningMember{
 		Namespace: "default", Set: "store", Epoch: epoch, UID: "again", Revision: "lost", IP: "127.64.0.31",
@@ -26,9 +26,9 @@ func heard(t *testing.T, v *state.View, node string, seq uint64, r state.Report)
 	return next
 }
 
-// TestRunningMembersAreTakenUp: a member that was restarted since, where it was or on another node, runs on with its
-// directory; nobody else is believed.
-func TestRunningMembersAreTakenUp(t *testing.T) {
+// After a recovery, a member that was restarted in the lost part of the log keeps running with its directory, on its
+// old node or on another one. Reports with any other epoch are ignored.
+func TestRunningMembersAreAdopted(t *testing.T) {
 	t.Parallel()
 	v := lostLog(t)
 	log := v.Cluster.Epoch
@@ -38,32 +38,32 @@ func TestRunningMembersAreTakenUp(t *testing.T) {
 		t.Helper()
 		m, vol := got.Member("default", "store", 0), got.Volume("default", "data-store-0")
 		if m.Node != node || m.Epoch != epoch || vol == nil || vol.UID != uid || vol.Node != node || vol.Phase != spec.VolumeBound {
-			t.Errorf("%s: it is %+v on %+v; want epoch %d on %s, %s", what, m, vol, epoch, node, uid)
+			t.Errorf("%s: got the member %+v on the volume %+v, want epoch %d on node %s with directory %s", what, m, vol, epoch, node, uid)
 		}
 	}
 	same := orphan(log+3, "store-v1")
-	taken("where it was", heard(t, v, "n3", 2, state.Report{Running: []state.RunningMember{same}}), "n3", "store-v1", log+3)
+	taken("on its old node", heard(t, v, "n3", 2, state.Report{Running: []state.RunningMember{same}}), "n3", "store-v1", log+3)
 	moved := heard(t, v, "n4", 1, state.Report{Running: []state.RunningMember{orphan(log+5, "newer-uid")}})
 	taken("on another node", moved, "n4", "newer-uid", log+5)
 	if kept := moved.Volume("default", "data-store-0.store-v1"); kept == nil || kept.Node != "n3" || kept.Phase != spec.VolumeAbandoned || !kept.Marked {
 		t.Errorf("the older directory is %+v, want it kept", kept)
 	}
-	taken("an older life beside it", heard(t, moved, "n3", 2, state.Report{Running: []state.RunningMember{same}}), "n4", "newer-uid", log+5)
+	taken("with an older epoch on the old node", heard(t, moved, "n3", 2, state.Report{Running: []state.RunningMember{same}}), "n4", "newer-uid", log+5)
 	taken("an epoch that the log knows", heard(t, v, "n4", 1, state.Report{Running: []state.RunningMember{orphan(log, "newer-uid")}}), "n3", "store-v1", old.Epoch)
-	taken("an epoch that nobody gave", heard(t, v, "n4", 1, state.Report{Running: []state.RunningMember{orphan(v.Cluster.Epoch+1, "newer-uid")}}), "n3", "store-v1", old.Epoch)
+	taken("an epoch that was never issued", heard(t, v, "n4", 1, state.Report{Running: []state.RunningMember{orphan(v.Cluster.Epoch+1, "newer-uid")}}), "n3", "store-v1", old.Epoch)
 
-	// Down, it goes on where its newest directory is.
+	// A member that is not running is assigned to the node of its newest directory.
 	f := state.FoundVolume{Namespace: "default", Set: "store", Template: "data", UID: "newer-uid", Path: "/x", Epoch: log + 5}
 	down := heard(t, v, "n4", 1, state.Report{Found: []state.FoundVolume{f}, Rules: state.FoundRulesNow})
-	taken("found", down, "n4", "newer-uid", old.Epoch)
+	taken("only the directory was found", down, "n4", "newer-uid", old.Epoch)
 	if m := down.Member("default", "store", 0); !m.MayStart() {
-		t.Errorf("it is %+v, want it down", m)
+		t.Errorf("the member is %+v, want it stopped and ready to start", m)
 	}
 }
 
-// TestTheNewestWins: in whatever order nodes tell of a member's lives and directories, it ends with the newest, and no
-// directory is forgotten.
-func TestTheNewestWins(t *testing.T) {
+// In whatever order the nodes report a member's epochs and directories, the member ends up with the newest directory,
+// and all directories keep their records.
+func TestNewestDirectoryWinsInAnyOrder(t *testing.T) {
 	t.Parallel()
 	base := lostLog(t)
 	log := base.Cluster.Epoch
@@ -86,7 +86,7 @@ func TestTheNewestWins(t *testing.T) {
 			v = heard(t, v, nodes[i], seq[nodes[i]], r)
 		}
 		if vol, m := v.Volume("default", "data-store-0"), v.Member("default", "store", 0); vol.UID != uids[last] || m.Node != nodes[last] {
-			t.Errorf("seed %d, told %v: it is on %s with %s, want %s with %s", seed, order, m.Node, vol.UID, nodes[last], uids[last])
+			t.Errorf("seed %d, order %v: the member is on %s with %s, want %s with %s", seed, order, m.Node, vol.UID, nodes[last], uids[last])
 		}
 		have := 0
 		for vol := range v.Volumes("default") {
@@ -95,7 +95,7 @@ func TestTheNewestWins(t *testing.T) {
 			}
 		}
 		if have != last+1 {
-			t.Errorf("seed %d, told %v: %d directories are known, want %d", seed, order, have, last+1)
+			t.Errorf("seed %d, order %v: %d directories are known, want %d", seed, order, have, last+1)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A stop that was planned for a reason which is gone when it commits would take a
-// member down for nothing: the shutdown was called off, the rollout taken back.
+// A planned stop is refused if its reason no longer applies when it commits, for example because the shutdown was
+// cancelled or the rollout was undone.
 func TestStopIsRefusedWhenItsReasonIsGone(t *testing.T) {
 	t.Parallel()
 	v := running(t)
@@ -19,13 +19,13 @@ func TestStopIsRefusedWhenItsReasonIsGone(t *testing.T) {
 			Namespace: "default", Set: "web", Ordinal: 0, Why: why, IfEpoch: m.Epoch, IfGeneration: m.Generation,
 		}))
 		if res.Err == nil || res.Err.Reason != "Stale" {
-			t.Errorf("a stop for a %s that nobody wants: got %v, want it refused as stale", why, res.Err)
+			t.Errorf("a stop for a %s that is not in progress: got %v, want Stale", why, res.Err)
 		}
 	}
 }
 
-// While members are leaving, a change that takes no more of them away is not gated.
-func TestOnlyFewerReplicasAreGated(t *testing.T) {
+// While members are leaving, a change that removes no further member needs no healthy set.
+func TestOnlyAScaleDownNeedsAHealthySet(t *testing.T) {
 	t.Parallel()
 	v := running(t)
 	v = apply(t, v, &state.ScaleSet{Namespace: "default", Name: "web", Replicas: 0})
@@ -36,7 +36,7 @@ func TestOnlyFewerReplicasAreGated(t *testing.T) {
 	apply(t, v, &state.ScaleSet{Namespace: "default", Name: "web", Replicas: 2})
 }
 
-// An unwanted member that is down is started again, because its removal needs it healthy.
+// A stopped member outside the desired range is started again, because it must be healthy to be removed.
 func TestLeavingMemberMayStart(t *testing.T) {
 	t.Parallel()
 	v := running(t)
@@ -47,7 +47,7 @@ func TestLeavingMemberMayStart(t *testing.T) {
 	apply(t, v, &state.StartMember{Namespace: "default", Set: "web", Ordinal: 0, Revision: m.Revision, IfEpoch: m.Epoch, IfGeneration: m.Generation})
 }
 
-// running is a cluster of one node with one healthy member.
+// running returns a cluster of one node with one healthy member.
 func running(t *testing.T) *state.View {
 	t.Helper()
 	one := 1

@@ -25,7 +25,7 @@ func moveWAL(operation string) *state.BeginRetainedMove {
 func retainedMoveStory(before []state.Command) []state.Command {
 	b := &moveBench{v: state.New(), fatalf: log.Panicf}
 	for _, c := range before {
-		_ = b.try(c) // the results of the story have the refusals
+		_ = b.try(c) // story.results records the refusals
 	}
 	b.report("nb", state.Report{Strays: []state.StrayVolume{{Namespace: "default", Set: "old", Template: "data", UID: "imported", Cluster: spec.FromImport, Path: "/old"}}})
 	b.do(&state.AdoptVolume{Namespace: "default", Name: "data-old-0.imported"})

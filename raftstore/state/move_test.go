@@ -17,7 +17,7 @@ func mountsHostPath(readOnly bool) func(*spec.StatefulSetSpec) {
 	}
 }
 
-func TestWhatAMoveOrRebuildRequires(t *testing.T) {
+func TestPreconditionsOfMovesAndRebuilds(t *testing.T) {
 	t.Parallel()
 	move, rebuild := (*moveBench).move, (*moveBench).rebuild
 	for _, c := range []struct {
@@ -136,7 +136,7 @@ func TestAMoveSwitchesAllVolumesOnceTheyAreCopied(t *testing.T) {
 	b.do(b.switchOf(1))
 
 	if m := b.member(1); m.Node != "nc" || m.IP != was.IP || m.Fresh || m.Move != nil || m.LastMove.Cancelled {
-		t.Errorf("after the move the member is %+v", m)
+		t.Errorf("after the move the member is %+v, want it on nc with its address and its data", m)
 	}
 	for i, vol := range b.volumes(1) {
 		if vol.UID != copies[i].UID || vol.Phase != spec.VolumeBound || !vol.Made || vol.Copy != nil {
@@ -188,7 +188,7 @@ func TestARebuildKeepsThePreviousVolumes(t *testing.T) {
 		b.readyToSwitch(begin)
 		b.do(b.switchOf(1))
 		if m := b.member(1); m.Node != to || !m.Fresh || m.VolumesState != "new" {
-			t.Errorf("after the rebuild on %s the member is %+v", to, m)
+			t.Errorf("after the rebuild on %s the member is %+v, want it there and marked as fresh", to, m)
 		}
 		if empty := b.volumes(1); len(empty) != 2 || slices.ContainsFunc(empty, func(v *state.Volume) bool { return !v.OnlyReserved() || v.Node != to }) {
 			t.Errorf("after the rebuild on %s the volumes are %+v, want two new ones", to, empty)
@@ -202,7 +202,7 @@ func TestARebuildKeepsThePreviousVolumes(t *testing.T) {
 	}
 }
 
-func TestWhatPreventsASwitch(t *testing.T) {
+func TestObstaclesPreventASwitch(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name, obstacle string
@@ -243,7 +243,7 @@ func TestWhatPreventsASwitch(t *testing.T) {
 			b.refuses(b.switchOf(1), "Stale")
 			b.do(b.cancelOf(1))
 			if m := b.member(1); m.Move != nil || !m.LastMove.Cancelled || len(b.copies(1)) > 0 {
-				t.Errorf("after the cancellation the member is %+v with the copies %+v", m, b.copies(1))
+				t.Errorf("after the cancellation the member is %+v with the copies %+v, want a cancelled move and no copies", m, b.copies(1))
 			}
 		})
 	}
@@ -307,7 +307,7 @@ func TestARecoveryKeepsTheDirectoryOfACopy(t *testing.T) {
 	wantKept(t, b.v, previous)
 }
 
-func TestADrainThatMoves(t *testing.T) {
+func TestDrainMovesMembersOneAtATime(t *testing.T) {
 	t.Parallel()
 	b := newMoveBench(t, nil)
 	b.readyToSwitch(b.move(1, "na"))
@@ -318,7 +318,7 @@ func TestADrainThatMoves(t *testing.T) {
 	b.do(drain)
 	b.refuses(b.stop(0, state.WhyDrain), "Stale")
 	b.stopped(0)
-	b.run(0) // it is repaired on the draining node
+	b.run(0) // the member is repaired on the draining node
 
 	b.do(b.byDrain(1, "nb"))
 	b.refuses(b.byDrain(0, "nc"), "Stale")

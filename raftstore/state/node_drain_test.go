@@ -23,25 +23,25 @@ func refusedAs(t *testing.T, v *state.View, c state.Command, reason string) {
 	}
 }
 
-// A stop for a drain needs a node that is being drained and a budget; what was stopped
-// is started there no more before the node is uncordoned.
+// A stop for a drain needs a draining node and a budget. The stopped member does not start on that node again until the
+// node is uncordoned.
 func TestDrain(t *testing.T) {
 	t.Parallel()
 	v := running(t)
 	refusedAs(t, v, drainStop(v, 1), "Stale")
 	v = apply(t, v, &state.DrainNode{Name: "n1"})
 	if n := v.Node("n1"); !n.Cordoned || !n.Draining || v.Drained(n) {
-		t.Fatalf("node after the drain was asked for: %+v", n)
+		t.Fatalf("after DrainNode the node is %+v, want it cordoned, draining and not drained yet", n)
 	}
 	refusedAs(t, v, drainStop(v, 0), "Invalid")
 	refusedAs(t, v, drainStop(v, state.OnlyUnready), "Stale")
 	v = apply(t, v, drainStop(v, 1))
 	if v.Drained(v.Node("n1")) {
-		t.Error("the node is called drained before its keeper has reported the member gone")
+		t.Error("the node counts as drained before its keeper has reported the member stopped")
 	}
 	v = apply(t, v, report(2, 1, state.Observation{Epoch: 1, Phase: spec.MemberStopped}))
 	if !v.Drained(v.Node("n1")) {
-		t.Error("the node is not called drained though all is gone")
+		t.Error("the node does not count as drained although its only member has stopped")
 	}
 	m := v.Member("default", "web", 0)
 	if ok, reason, _ := v.Healthy(m); ok || reason != "Drained" {
@@ -49,18 +49,17 @@ func TestDrain(t *testing.T) {
 	}
 	start := &state.StartMember{Namespace: "default", Set: "web", Revision: m.Revision, IfEpoch: m.Epoch, IfGeneration: m.Generation}
 	refusedAs(t, v, start, "Stale")
-	// Supd's restart on the node takes nothing back.
+	// A restart of supd on the node does not end the drain.
 	v = apply(t, v, &state.RegisterNode{Node: state.Node{Name: "n1", ID: "n1.id", Run: "r2", Machine: "m", HostIP: "127.0.0.1"}})
 	refusedAs(t, v, start, "Stale")
 	v = apply(t, v, &state.CordonNode{Name: "n1"})
 	if n := v.Node("n1"); n.Cordoned || n.Draining || !n.DrainSince.IsZero() || n.DrainWho != "" {
-		t.Errorf("node after uncordon: %+v", n)
+		t.Errorf("after the uncordon the node is %+v, want no cordon and no drain", n)
 	}
 	apply(t, v, start)
 }
 
-// Two members cannot be stopped for drains of two nodes, nor for a drain and a rollout:
-// there is one budget.
+// The drains of two nodes share one budget with each other and with a rollout.
 func TestDrainSharesTheBudget(t *testing.T) {
 	t.Parallel()
 	v := pair(t)
@@ -74,12 +73,12 @@ func TestDrainSharesTheBudget(t *testing.T) {
 	v = apply(t, v, stop(1, 1))
 	refusedAs(t, v, stop(0, 1), "Budget")
 	v = apply(t, v, &state.Report{Node: one.Node, Run: "r", Seq: 2, Members: []state.MemberReport{{Namespace: "default", Set: "web", Ordinal: 1, Seen: state.Observation{Epoch: one.Epoch, Phase: spec.MemberStopped}}}})
-	refusedAs(t, v, stop(0, 1), "Budget") // what is drained away is unavailable, whatever the cause
+	refusedAs(t, v, stop(0, 1), "Budget") // a member that a drain has stopped still counts as unavailable
 	apply(t, v, stop(0, 2))
 }
 
-// A stopped member without directories leaves a node that is drained; one with
-// directories, one that still runs, and one of a node that is not drained don't.
+// A member without volumes can be placed on another node only once its own node is draining and has reported it
+// stopped.
 func TestDrainedMemberMayBePlacedElsewhere(t *testing.T) {
 	t.Parallel()
 	v := pair(t)
@@ -97,21 +96,21 @@ func TestDrainedMemberMayBePlacedElsewhere(t *testing.T) {
 	v = apply(t, v, place())
 	m := v.Member("default", "web", 0)
 	if m.Node != "n2" || m.IP != was.IP || m.UID != was.UID || m.Epoch != was.Epoch || !m.MayStart() {
-		t.Errorf("after its new place: %+v, was %+v", m, was)
+		t.Errorf("after Place the member is %+v, want %+v on n2 and ready to start", m, was)
 	}
 	v = apply(t, v, &state.StartMember{Namespace: "default", Set: "web", Revision: m.Revision, IfEpoch: m.Epoch, IfGeneration: m.Generation})
 	if e := v.Member("default", "web", 0).Epoch; e <= was.Epoch {
-		t.Errorf("epoch %d after its start elsewhere, it was %d", e, was.Epoch)
+		t.Errorf("got epoch %d after the start on n2, want more than %d", e, was.Epoch)
 	}
 }
 
-// pair is a cluster of two nodes with one healthy member on each, without directories.
+// pair returns a cluster of two nodes with one healthy member on each, without volumes.
 func pair(t *testing.T) *state.View {
 	t.Helper()
 	two := 2
 	procs := []spec.Process{{Name: "main", Exec: spec.Exec{Command: []string{"sleep", "inf"}}}}
 	tpl := spec.Template{Processes: procs}
-	well := func(node string, ordinal int, epoch uint64) *state.Report {
+	healthy := func(node string, ordinal int, epoch uint64) *state.Report {
 		return &state.Report{Node: node, Run: "r", Seq: 1, Members: []state.MemberReport{{Namespace: "default", Set: "web", Ordinal: ordinal, Seen: state.Observation{Epoch: epoch, Phase: spec.MemberRunning, Started: true, Ready: true, Steady: true}}}}
 	}
 	v := state.New()
@@ -123,15 +122,15 @@ func pair(t *testing.T) *state.View {
 		&state.Reserve{Namespace: "default", Set: "web", IfGeneration: 1, Slots: []state.Slot{{UID: "m0", Node: "n1", IP: "127.80.0.16"}, {Ordinal: 1, UID: "m1", Node: "n2", IP: "127.80.0.17"}}},
 		&state.StartMember{Namespace: "default", Set: "web", Revision: tpl.Hash(), IfGeneration: 5},
 		&state.StartMember{Namespace: "default", Set: "web", Ordinal: 1, Revision: tpl.Hash(), IfGeneration: 5},
-		well("n1", 0, 1), well("n2", 1, 2),
+		healthy("n1", 0, 1), healthy("n2", 1, 2),
 	} {
 		v = apply(t, v, c)
 	}
 	return v
 }
 
-// Labels by command win over the node's own, for good; one that is set to what the
-// node brings is its own again.
+// Labels that LabelNode sets override those that the node registers, also in later registrations. Setting a label to
+// the registered value ends the override.
 func TestLabelNode(t *testing.T) {
 	t.Parallel()
 	v := running(t)
@@ -156,11 +155,11 @@ func TestLabelNode(t *testing.T) {
 		}
 	}
 	if n := v.Node("n1"); n.Own != nil || n.Given != nil || n.Masked != nil {
-		t.Errorf("nothing is set by command any more: %+v", n)
+		t.Errorf("the node is %+v, want no label overrides", n)
 	}
 }
 
-// While the brake is on nothing that acts passes; wishes do.
+// A frozen cluster refuses commands that act immediately, and accepts changes to the desired state.
 func TestFrozen(t *testing.T) {
 	t.Parallel()
 	v := running(t)
@@ -168,7 +167,7 @@ func TestFrozen(t *testing.T) {
 	next, _ := v.Apply(v.Index+1, state.Entry{At: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), Who: "unix:root", Why: "storage", Cmd: &state.SetFrozen{Frozen: true}})
 	v = next
 	if f := v.Cluster.Frozen; f == nil || f.Who != "unix:root" || f.Why != "storage" || f.Since.IsZero() {
-		t.Fatalf("frozen: %+v", f)
+		t.Fatalf("Cluster.Frozen is %+v, want the user, the reason and the time of the request", f)
 	}
 	refusedAs(t, v, &state.DeleteMember{Namespace: "default", Set: "web"}, "Frozen")
 	refusedAs(t, v, &state.StopMember{Namespace: "default", Set: "web", Why: "Restart", IfEpoch: m.Epoch, IfGeneration: m.Generation}, "Frozen")
@@ -181,6 +180,6 @@ func TestFrozen(t *testing.T) {
 	apply(t, v, &state.StopMember{Namespace: "default", Set: "web", Why: state.WhyShutdown, IfEpoch: m.Epoch, IfGeneration: m.Generation})
 	v = apply(t, v, &state.SetFrozen{})
 	if v.Cluster.Frozen != nil {
-		t.Error("still frozen")
+		t.Error("the cluster is still frozen after SetFrozen cleared the flag")
 	}
 }

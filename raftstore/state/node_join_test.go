@@ -7,7 +7,7 @@ import (
 	"supd/raftstore/state"
 )
 
-// joined applies commands, a second apart from second from on, and gives each one's refusal.
+// joined applies commands one second apart, starting at second from, and returns the reason of each refusal.
 func joined(t *testing.T, v *state.View, from int, cmds ...state.Command) (*state.View, []string) {
 	t.Helper()
 	var out []string
@@ -27,9 +27,9 @@ func TestJoinTokensExpireAndAreBounded(t *testing.T) {
 	t.Parallel()
 	v, _ := joined(t, state.New(), 0, &state.InitCluster{ID: "c1", Incarnation: "i1", Zone: "z"},
 		&state.AddJoinToken{ID: "t", Hash: "h", Uses: 2, Expires: at(10)})
-	v, got := joined(t, v, 9, &state.AdmitNode{Token: "t", Hash: "h", ID: "a.1", Key: "k"}, // in time
-		&state.AdmitNode{Token: "t", Hash: "h", ID: "b.2", Key: "k"}, // at its very end
-		&state.AdmitNode{Token: "t", Hash: "h", ID: "a.1", Key: "k"}, // the answer was lost
+	v, got := joined(t, v, 9, &state.AdmitNode{Token: "t", Hash: "h", ID: "a.1", Key: "k"}, // before the token expires
+		&state.AdmitNode{Token: "t", Hash: "h", ID: "b.2", Key: "k"}, // at the moment of expiry
+		&state.AdmitNode{Token: "t", Hash: "h", ID: "a.1", Key: "k"}, // a retry after a lost response
 		&state.AdmitNode{Token: "t", Hash: "h", ID: "A.1", Key: "k"},
 		&state.AdmitNode{Token: "t", Hash: "h", ID: "a", Key: "k"})
 	if want := fmt.Sprint([]string{"", "TokenExpired", "", "Invalid", "Invalid"}); fmt.Sprint(got) != want {
@@ -41,7 +41,7 @@ func TestJoinTokensExpireAndAreBounded(t *testing.T) {
 		}
 	}
 	if v.Cluster.JoinToken("t") != nil {
-		t.Error("an expired token takes up a place")
+		t.Error("the expired token is still stored")
 	}
 	v, got = joined(t, v, 21, &state.AddJoinToken{ID: "more", Hash: "h", Uses: 1, Expires: at(100)},
 		&state.RevokeJoinToken{ID: "7"}, &state.AddJoinToken{ID: "more", Hash: "h", Uses: 1, Expires: at(100)},
@@ -50,6 +50,6 @@ func TestJoinTokensExpireAndAreBounded(t *testing.T) {
 		t.Errorf("got %q, want %s", got, want)
 	}
 	if n := len(v.Cluster.JoinTokens); n != state.MaxJoinTokens {
-		t.Errorf("%d tokens", n)
+		t.Errorf("got %d tokens, want %d", n, state.MaxJoinTokens)
 	}
 }

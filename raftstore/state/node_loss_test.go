@@ -8,30 +8,29 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestFenceIsReportedOrPromised: what nobody said to be fenced is not taken over.
+// A member counts as fenced only if its node has reported that for the present epoch, or has promised it.
 func TestFenceIsReportedOrPromised(t *testing.T) {
 	t.Parallel()
 	m := state.Member{Epoch: 5, Fence: true}
 	if !m.Fenced() {
-		t.Error("a promise counts before the first report")
+		t.Error("the member is not fenced, although its node has promised it and has not reported yet")
 	}
 	m.Seen = state.Observation{Epoch: 5}
 	if m.Fenced() {
-		t.Error("a report that denies it counts more than the promise")
+		t.Error("the member is fenced, although its node has reported that it is not")
 	}
 	m.Seen.Fenced = true
 	if !m.Fenced() {
-		t.Error("a report counts")
+		t.Error("the member is not fenced, although its node has reported that it is")
 	}
 	m.Epoch, m.Fence = 6, false
 	if m.Fenced() {
-		t.Error("a report of another epoch counts")
+		t.Error("the member is fenced by the report of an earlier epoch")
 	}
 }
 
-// TestOlderAgentTakesThePromiseBack: a node that registers without the promise may run
-// what it was given as it likes.
-func TestOlderAgentTakesThePromiseBack(t *testing.T) {
+// If a node registers without the promise to fence, its members no longer count as fenced.
+func TestOlderAgentWithdrawsTheFence(t *testing.T) {
 	t.Parallel()
 	v := state.New()
 	var res state.Result
@@ -52,8 +51,7 @@ func TestOlderAgentTakesThePromiseBack(t *testing.T) {
 	}
 }
 
-// TestBootEndsReadiness: members of a host that was booted anew do not serve, and a new
-// run of supd in the same boot changes nothing.
+// The members of a rebooted host are no longer ready. A restart of supd within the same boot changes nothing.
 func TestBootEndsReadiness(t *testing.T) {
 	t.Parallel()
 	v := state.New()
@@ -72,15 +70,15 @@ func TestBootEndsReadiness(t *testing.T) {
 		n.Run, n.Boot = c.run, c.boot
 		v, _ = v.Apply(v.Index+1, state.Entry{At: at(99), Cmd: &state.RegisterNode{Node: n}})
 		if got := v.Member("default", "job", 0).Ready(); got != c.ready {
-			t.Errorf("run %s, boot %s: ready=%v", c.run, c.boot, got)
+			t.Errorf("run %s, boot %s: got ready=%v, want %v", c.run, c.boot, got, c.ready)
 		}
 	}
 	if _, reason, _ := v.Healthy(v.Member("default", "job", 0)); reason != "HostRebooted" {
-		t.Errorf("reason %s", reason)
+		t.Errorf("got the reason %s, want HostRebooted", reason)
 	}
 }
 
-// TestForgetAndAbandon: names are free again, and what was given up is kept by another.
+// Forgetting a node and abandoning a volume free their names. The abandoned volume keeps its record under another name.
 func TestForgetAndAbandon(t *testing.T) {
 	t.Parallel()
 	v := state.New()
@@ -90,10 +88,10 @@ func TestForgetAndAbandon(t *testing.T) {
 	}
 	old, vol := v.Volume("default", "data-store-0.store-v1"), v.Volume("default", "data-store-0")
 	if old == nil || old.Phase != spec.VolumeAbandoned || old.Node != "n3.1" || vol == nil || vol.UID != "store-v2" || vol.Node != "n4" {
-		t.Fatalf("abandoned %+v, new %+v", old, vol)
+		t.Fatalf("got the old volume %+v and the new volume %+v, want the old one abandoned on n3.1 and store-v2 on n4", old, vol)
 	}
 	if m := v.Member("default", "store", 0); m.Node != "n4" || !m.MayStart() || !m.Fresh {
-		t.Errorf("store-0: %+v", m)
+		t.Errorf("store-0 is %+v, want it fresh and ready to start on n4", m)
 	}
 	if v.Node("n3") != nil || v.Cluster.Forgot("n3.1") == nil {
 		t.Error("n3 is not forgotten")
@@ -101,18 +99,18 @@ func TestForgetAndAbandon(t *testing.T) {
 	machine := state.Node{Name: "n3", ID: "n3.2", Machine: "m", Run: "r1"}
 	v, res := v.Apply(v.Index+1, state.Entry{At: at(200), Cmd: &state.RegisterNode{Node: machine}})
 	if res.Err != nil {
-		t.Fatalf("another machine under the same name: %v", res.Err)
+		t.Fatalf("cannot register another machine under the same name: %v", res.Err)
 	}
 	for m := range v.NodeMembers("n3") {
-		t.Errorf("the new machine has %s of the old one", m.Name())
+		t.Errorf("the new machine has inherited member %s from the old one", m.Name())
 	}
 	v, res = v.Apply(v.Index+1, state.Entry{At: at(201), Cmd: &state.ReleaseVolume{Namespace: "default", Name: "data-store-0.store-v1"}})
 	if res.Err != nil || v.Volume("default", "data-store-0.store-v1") != nil {
-		t.Errorf("its record stays: %v", res.Err)
+		t.Errorf("releasing the abandoned volume: got %v, want its record removed", res.Err)
 	}
 }
 
-// TestForgottenAreBounded keeps the View small.
+// The list of forgotten nodes is limited, so that the View stays small.
 func TestForgottenAreBounded(t *testing.T) {
 	t.Parallel()
 	v := state.New()
@@ -124,6 +122,6 @@ func TestForgottenAreBounded(t *testing.T) {
 		v, _ = v.Apply(v.Index+1, state.Entry{At: at(0), Cmd: &state.ForgetNode{Name: "n1", ID: id}})
 	}
 	if n := len(v.Cluster.Forgotten); n != state.MaxForgotten {
-		t.Errorf("%d forgotten nodes are remembered", n)
+		t.Errorf("got %d forgotten nodes, want %d", n, state.MaxForgotten)
 	}
 }

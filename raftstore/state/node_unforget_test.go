@@ -9,8 +9,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// lostWithData has the members store-0 and store-1, each with a directory, running on n3, which is labeled, cordoned
-// and Lost. A third directory of theirs is on its way to the trash there.
+// lostWithData returns a View in which store-0 and store-1 run on n3, each with a directory. That node is labeled,
+// cordoned and Lost. A third directory on it has been released.
 func lostWithData(t *testing.T) *state.View {
 	t.Helper()
 	two := 2
@@ -56,12 +56,12 @@ func forget(keep time.Duration) *state.ForgetNode {
 	return &state.ForgetNode{Name: "n3", ID: "n3.1", Keep: spec.Duration(keep)}
 }
 
-func TestAForgottenNodeComesBackAsItWas(t *testing.T) {
+func TestUnforgetRestoresTheNode(t *testing.T) {
 	t.Parallel()
 	lost := lostWithData(t)
 	gone := apply(t, lost, forget(time.Hour))
 	if m := gone.Member("default", "store", 0); m.Node != "n3.1" || m.Seen.Phase != spec.MemberStopped {
-		t.Fatalf("store-0 of a forgotten node is %+v", m)
+		t.Fatalf("store-0 of a forgotten node is %+v, want it stopped on n3.1", m)
 	}
 	var snap bytes.Buffer
 	if err := gone.WriteSnapshot(&snap); err != nil {
@@ -79,23 +79,23 @@ func TestAForgottenNodeComesBackAsItWas(t *testing.T) {
 	for i := range 2 {
 		m, before := back.Member("default", "store", i), lost.Member("default", "store", i)
 		if m.Node != "n3" || m.Epoch != before.Epoch || !m.Ready() || m.Before != nil {
-			t.Errorf("store-%d is %+v, want it to run on", i, m)
+			t.Errorf("store-%d is %+v, want it still running on n3", i, m)
 		}
 		if vol := back.Volume("default", spec.VolumeName("data", "store", i)); vol.Node != "n3" || vol.Phase != spec.VolumeBound || !vol.Revived {
-			t.Errorf("its directory is %+v", vol)
+			t.Errorf("the member's volume is %+v, want it bound and revived on n3", vol)
 		}
 	}
 	if vol := back.Volume("default", "data-old-0.volume-o"); vol == nil || vol.Node != "n3" || vol.Phase != spec.VolumeReleasing {
-		t.Errorf("what was in its trash is %+v", vol)
+		t.Errorf("the released volume is %+v, want it still Releasing on n3", vol)
 	}
 	if res := try(back, &state.UnforgetNode{Node: "n3"}); res.Err != nil || res.Changed {
-		t.Errorf("asked again: %+v", res)
+		t.Errorf("a repeated UnforgetNode gave %+v, want no error and no change", res)
 	}
 }
 
-// TestWhatWasReplacedStaysReplaced: one member was taken over on another node meanwhile; of the other only the
-// directory was given up.
-func TestWhatWasReplacedStaysReplaced(t *testing.T) {
+// While the node was forgotten, store-0 was taken over by another node, and store-1 only had its volume abandoned.
+// UnforgetNode returns only store-1.
+func TestUnforgetKeepsReplacements(t *testing.T) {
 	t.Parallel()
 	v := apply(t, lostWithData(t), forget(time.Hour))
 	for i := range 2 {
@@ -110,16 +110,16 @@ func TestWhatWasReplacedStaysReplaced(t *testing.T) {
 		t.Errorf("store-0 is %+v, want it to stay on n4", m)
 	}
 	if vol := back.Volume("default", "data-store-0"); vol.Node != "n4" || vol.UID != "volume-new" {
-		t.Errorf("its directory is %+v", vol)
+		t.Errorf("the volume of store-0 is %+v, want the new one on n4", vol)
 	}
 	if old := back.Volume("default", "data-store-0.volume-0"); old == nil || old.Node != "n3" || old.Phase != spec.VolumeAbandoned {
-		t.Errorf("its old directory is %+v, want it kept on n3", old)
+		t.Errorf("the old volume of store-0 is %+v, want it kept on n3", old)
 	}
 	if m := back.Member("default", "store", 1); m.Node != "n3" || !m.Ready() {
 		t.Errorf("store-1 is %+v, want it back on n3", m)
 	}
 	if vol := back.Volume("default", "data-store-1"); vol == nil || vol.Node != "n3" || vol.Phase != spec.VolumeBound || !vol.AbandonedAt.IsZero() || !vol.Revived {
-		t.Errorf("its directory is %+v, want it in use again", vol)
+		t.Errorf("the volume of store-1 is %+v, want it in use again", vol)
 	}
 }
 
@@ -133,22 +133,21 @@ func TestUnforgetIsRefused(t *testing.T) {
 		late         time.Duration
 		node         string
 	}{
-		{"nobody was forgotten", "NotFound", lost, 0, "n9"},
-		{"too late", "TooLate", apply(t, lost, forget(time.Hour)), time.Hour, "n3"},
-		{"by an older version", "TooLate", apply(t, lost, forget(0)), 0, "n3"},
-		{"another machine has its name", "NameTaken", apply(t, apply(t, lost, forget(time.Hour)), &state.RegisterNode{Node: other}), 0, "n3"},
-		{"it left", "NodeLeft", apply(t, lost, &state.RemoveNode{Name: "n4", ID: "n4.1"}), 0, "n4"},
+		{"the node was never forgotten", "NotFound", lost, 0, "n9"},
+		{"the deadline has passed", "TooLate", apply(t, lost, forget(time.Hour)), time.Hour, "n3"},
+		{"an older version forgot the node", "TooLate", apply(t, lost, forget(0)), 0, "n3"},
+		{"another machine has the node's name", "NameTaken", apply(t, apply(t, lost, forget(time.Hour)), &state.RegisterNode{Node: other}), 0, "n3"},
+		{"the node left the cluster", "NodeLeft", apply(t, lost, &state.RemoveNode{Name: "n4", ID: "n4.1"}), 0, "n4"},
 	} {
 		_, res := c.v.Apply(c.v.Index+1, state.Entry{At: c.v.Cluster.Now.Add(c.late), Cmd: &state.UnforgetNode{Node: c.node}})
 		if res.Err == nil || res.Err.Reason != c.reason {
-			t.Errorf("%s: %v, want %s", c.name, res.Err, c.reason)
+			t.Errorf("%s: got %v, want %s", c.name, res.Err, c.reason)
 		}
 	}
 }
 
-// TestAStartWithoutAReportMayRunAgain: nobody had heard of it when its node was forgotten, and it may run there all the
-// same.
-func TestAStartWithoutAReportMayRunAgain(t *testing.T) {
+// A member whose start had not been reported when its node was forgotten may still be running there after UnforgetNode.
+func TestUnreportedMemberMayRunAfterUnforget(t *testing.T) {
 	t.Parallel()
 	lost := lostWithData(t)
 	m := *lost.Member("default", "store", 0)
@@ -160,20 +159,20 @@ func TestAStartWithoutAReportMayRunAgain(t *testing.T) {
 	}
 }
 
-// TestOldForgettingKeepsNothing: an entry that an older version wrote does what it always did.
-func TestOldForgettingKeepsNothing(t *testing.T) {
+// A ForgetNode from an older version has no Keep. It must keep its result, so nothing is stored for UnforgetNode.
+func TestForgetWithoutKeepStoresNothing(t *testing.T) {
 	t.Parallel()
 	v := apply(t, lostWithData(t), forget(0))
 	if f := v.Cluster.Forgot("n3.1"); f.Node != nil || f.Released != nil || !f.Until.IsZero() {
-		t.Errorf("kept: %+v", f)
+		t.Errorf("the forgotten node is %+v, want no record, released volumes or deadline", f)
 	}
 	if m := v.Member("default", "store", 0); m.Before != nil {
-		t.Errorf("kept: %+v", m.Before)
+		t.Errorf("Member.Before is %+v, want nil", m.Before)
 	}
 }
 
-// TestAnOlderNodeHoldsNobodyBackWhenItReturns: the log went on without it.
-func TestAnOlderNodeHoldsNobodyBackWhenItReturns(t *testing.T) {
+// An older node that returns does not lower the cluster's level, because the log may already use the newer commands.
+func TestUnforgottenNodeKeepsTheClusterLevel(t *testing.T) {
 	t.Parallel()
 	v := lostWithData(t)
 	gone := apply(t, v, forget(time.Hour))
@@ -182,7 +181,7 @@ func TestAnOlderNodeHoldsNobodyBackWhenItReturns(t *testing.T) {
 	gone.Cluster.Forgotten[0].Node = &older
 	back := apply(t, gone, &state.UnforgetNode{Node: "n3"})
 	if least, _, _ := back.Level(); least != state.OwnLevel() {
-		t.Errorf("the others are held to %+v", least)
+		t.Errorf("the cluster's level is %+v, want that of this version", least)
 	}
 }
 

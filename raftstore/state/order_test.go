@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Ordinals of six digits come after those of five, though their keys don't.
+// Ordinals of six digits come after those of five, although their keys sort differently.
 func TestSetMembersAreInOrder(t *testing.T) {
 	t.Parallel()
 	v, tpl := crowd(t, 1, 1), spec.Template{}
@@ -37,17 +37,17 @@ func TestSetMembersAreInOrder(t *testing.T) {
 	}
 }
 
-// What the planner notes of a set is no change of the wish: a client that read the set
-// before may still write it conditionally.
+// The planner's bookkeeping on a set does not change its desired state, so a client that read the set earlier may still
+// write it conditionally.
 func TestNotesKeepTheVersion(t *testing.T) {
 	t.Parallel()
 	v := crowd(t, 1, 1)
 	before := v.Set("default", "s0").Meta.ResourceVersion
 	next, res := v.Apply(v.Index+1, state.Entry{At: at(2), Cmd: &state.MarkFormed{Namespace: "default", Name: "s0", IfGeneration: 1}})
 	if res.Err != nil || !next.Set("default", "s0").Formed {
-		t.Fatalf("not marked: %v", res.Err)
+		t.Fatalf("MarkFormed did not mark the set: %v", res.Err)
 	}
 	if got := next.Set("default", "s0").Meta.ResourceVersion; got != before {
-		t.Errorf("resourceVersion %d, want %d still", got, before)
+		t.Errorf("got resourceVersion %d, want it to stay %d", got, before)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// The refusal also becomes an event (NotAdopted), so every node must word it the same.
+// The refusal also becomes an event (NotAdopted), so every node must produce the same text.
 func TestTheSameTakenPortIsNamedEveryTime(t *testing.T) {
 	t.Parallel()
 	v := leveled(t, map[string]state.Level{"a": state.OwnLevel()})

@@ -14,7 +14,7 @@ func putSecret(name string, sealed map[string]string) *state.PutSecret {
 	return &state.PutSecret{Namespace: "default", Name: name, UID: "uid-" + name, Sealed: sealed}
 }
 
-// usingSecrets is a set that names a key, an optional key, and a whole secret as a manifest does.
+// usingSecrets returns a set that uses a key, an optional key, and a whole secret in the form that a manifest produces.
 func usingSecrets() *state.PutSet {
 	set := unnumbered("a")
 	set.Name, set.UID, set.Spec.ServiceName = "locked", "l1", "locked"
@@ -26,7 +26,7 @@ func usingSecrets() *state.PutSet {
 	return set
 }
 
-// secretStory is the last part of the golden log.
+// secretStory is the part of the golden log that creates, changes and deletes secrets.
 func secretStory() []state.Command {
 	return []state.Command{
 		putSecret("db", map[string]string{"password": "1", "extra": "2"}),
@@ -34,13 +34,13 @@ func secretStory() []state.Command {
 		usingSecrets(),
 		putSecret("db", map[string]string{"password": "3"}),
 		putSecret("db", map[string]string{"other": "4"}),      // refused: the set requires the key
-		&state.DeleteSecret{Namespace: "default", Name: "db"}, // refused: in use
+		&state.DeleteSecret{Namespace: "default", Name: "db"}, // refused: the secret is in use
 		putSecret("spare", map[string]string{"key": "5"}),
 		&state.DeleteSecret{Namespace: "default", Name: "spare"},
 	}
 }
 
-func TestSecretsInUseStay(t *testing.T) {
+func TestSecretsInUseCannotBeRemoved(t *testing.T) {
 	t.Parallel()
 	v := apply(t, current(t), putSecret("db", map[string]string{"password": "1", "extra": "2"}))
 	v = apply(t, v, putSecret("tls", map[string]string{"cert": "3"}))
@@ -51,12 +51,12 @@ func TestSecretsInUseStay(t *testing.T) {
 		putSecret("db", map[string]string{"extra": "2"}),
 	} {
 		if _, res := v.Apply(v.Index+1, entry(c)); res.Err == nil || res.Err.Reason != "InUse" || !strings.Contains(res.Err.Message, "locked") {
-			t.Errorf("%+v: got %v", c, res.Err)
+			t.Errorf("%+v: got %v, want InUse with the name of the set", c, res.Err)
 		}
 	}
 	next := apply(t, v, putSecret("db", map[string]string{"password": "4"}))
 	if got := next.Secret("default", "db").Values; !maps.Equal(got, map[string]state.SecretValue{"password": {Sealed: "4", Version: 2}}) {
-		t.Errorf("got %v", got)
+		t.Errorf("got the values %v, want only version 2 of the password", got)
 	}
 	if next.Set("default", "locked") != v.Set("default", "locked") {
 		t.Error("a change of the secret has changed the set")
@@ -70,7 +70,7 @@ func TestSecretsCountTowardTheQuota(t *testing.T) {
 		e := entry(putSecret("more", map[string]string{"key": strings.Repeat("x", 1024)}))
 		e.DefaultQuota = &quota
 		if _, res := v.Apply(v.Index+1, e); res.Err == nil || !strings.Contains(res.Err.Message, "quota."+part) {
-			t.Errorf("%s: got %v", part, res.Err)
+			t.Errorf("%s: got %v, want a refusal that names this quota", part, res.Err)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func TestSecretsWaitForAllNodes(t *testing.T) {
 	set.Spec.Processes[0].Env = spec.Env{{Name: "A", FromSecret: "db/password"}}
 	for _, c := range []state.Command{putSecret("db", nil), set} {
 		if _, err := v.Fit(c); err == nil || err.Reason != spec.ReasonNodeTooOld {
-			t.Errorf("%T: got %v", c, err)
+			t.Errorf("%T: got %v, want NodeTooOld", c, err)
 		}
 	}
 }

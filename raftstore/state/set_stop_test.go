@@ -7,8 +7,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestARestoreEndsNoStop: somebody may be working on the directories.
-func TestARestoreEndsNoStop(t *testing.T) {
+// A restore keeps a user's stops, because the user may be working on the directories.
+func TestRestoreKeepsStops(t *testing.T) {
 	t.Parallel()
 	v := storyBefore(t)
 	for _, c := range []state.Command{
@@ -27,8 +27,8 @@ func TestARestoreEndsNoStop(t *testing.T) {
 	}
 }
 
-// TestNoStopBesideAnOldNode: as a leader, it would start the members again.
-func TestNoStopBesideAnOldNode(t *testing.T) {
+// SetStopped is refused while the cluster has an older node, because that node would start the members again if it led.
+func TestStopIsRefusedWithAnOlderNode(t *testing.T) {
 	t.Parallel()
 	if _, err := storyBefore(t).Fit(&state.SetStopped{Namespace: "default", Set: "db", Stopped: true}); err == nil || err.Reason != spec.ReasonNodeTooOld {
 		t.Errorf("Fit = %v, want NodeTooOld", err)

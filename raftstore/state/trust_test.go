@@ -13,17 +13,17 @@ func trustStory() []state.Command {
 		&state.EvictNode{Name: "n5", ID: "n5.2"}, // refused: stale
 		&state.EvictNode{Name: "n5", ID: "n5.1"},
 		&state.EvictNode{Name: "n5", ID: "n5.1"},                          // again: nothing changes
-		&state.RegisterNode{Node: plainNode("n5")},                        // refused: evicted
-		&state.Report{Node: "n5", Run: "r1", Seq: 2000},                   // refused: evicted
-		&state.UnforgetNode{Node: "n5"},                                   // refused: not forgotten
+		&state.RegisterNode{Node: plainNode("n5")},                        // refused: the node was evicted
+		&state.Report{Node: "n5", Run: "r1", Seq: 2000},                   // refused: the node was evicted
+		&state.UnforgetNode{Node: "n5"},                                   // refused: the node was not forgotten
 		&state.BeginRotation{IfCA: "another", CA: "second", Lineage: "l"}, // refused: stale
 		&state.BeginRotation{IfCA: "a certificate", CA: "lost", Lineage: "l"},
 		&state.BeginRotation{IfCA: "a certificate", CA: "second", Lineage: "l"},
-		&state.AdvanceRotation{CA: "lost", Completed: state.RotationPrepare}, // refused: replaced
+		&state.AdvanceRotation{CA: "lost", Completed: state.RotationPrepare}, // refused: that rotation was replaced
 		&state.AdvanceRotation{CA: "second", Completed: state.RotationPrepare},
 		&state.AdvanceRotation{CA: "second", Completed: state.RotationPrepare}, // refused: stale
-		&state.BeginRotation{IfCA: "a certificate", CA: "third", Lineage: "l"}, // refused: too late
-		&state.RegisterNode{Node: plainNode("late")},                           // refused: it would miss a phase
+		&state.BeginRotation{IfCA: "a certificate", CA: "third", Lineage: "l"}, // refused: the rotation is past its first phase
+		&state.RegisterNode{Node: plainNode("late")},                           // refused: the node would miss a phase
 		&state.AdvanceRotation{CA: "second", Completed: state.RotationSwitch},
 		&state.AdvanceRotation{CA: "second", Completed: state.RotationRetire},
 	}
@@ -61,11 +61,11 @@ func TestOldNodeCannotPreventItsEviction(t *testing.T) {
 		t.Errorf("the evicted node is %s; want Suspect until its lease is over", n.State)
 	}
 	if !v.Knows(&state.BeginRotation{}) {
-		t.Error("the evicted node still holds the others to its level")
+		t.Error("the evicted node still limits the other nodes to its level")
 	}
 }
 
-func TestWorkerStaysOneAndChoosesNoLabels(t *testing.T) {
+func TestWorkerCannotChangeItsRoleOrLabels(t *testing.T) {
 	t.Parallel()
 	first, again := plainNode("n1"), plainNode("n1")
 	first.Worker, again.Labels = true, map[string]string{"team": "bank"}

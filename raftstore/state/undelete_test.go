@@ -8,8 +8,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// deletedSet has a set of one member with a directory, whose definition asks for its deletion,
-// deleted and gone.
+// deletedSet returns a View in which a set of one member has been deleted completely. Its retention policy has released
+// the member's directory.
 func deletedSet(t *testing.T, keep state.Retention) *state.View {
 	t.Helper()
 	one := 1
@@ -58,30 +58,30 @@ func TestADeletedSetComesBackWithItsDirectories(t *testing.T) {
 	back := apply(t, v, &state.Undelete{Kind: spec.KindStatefulSet, Namespace: "default", Name: "web"})
 	s := back.Set("default", "web")
 	if s == nil || s.Deleting || s.Replicas() != 1 || back.Revision("default", "web", s.Revision) == nil || back.Service("default", "web") == nil {
-		t.Fatalf("the set is %+v, want it whole", s)
+		t.Fatalf("the set is %+v, want it restored with its revision and its service", s)
 	}
 	if vol := back.Volume("default", "data-web-0"); vol == nil || !vol.Undo {
-		t.Errorf("its directory is %+v, want it on its way back from the trash", vol)
+		t.Errorf("the volume is %+v, want it returning from the trash", vol)
 	}
 	if d := back.LastDeleted(spec.KindStatefulSet, "default", "web", "", at(0)); d != nil {
-		t.Errorf("it is deleted still: %+v", d)
+		t.Errorf("the set is still listed as deleted: %+v", d)
 	}
 	late := &state.Undelete{Kind: spec.KindStatefulSet, Namespace: "default", Name: "web"}
 	if _, res := v.Apply(v.Index+1, state.Entry{At: v.Cluster.Now.Add(time.Hour), Cmd: late}); res.Err == nil || res.Err.Reason != "NotFound" {
-		t.Errorf("brought back too late: %v", res.Err)
+		t.Errorf("Undelete after the deadline: got %v, want NotFound", res.Err)
 	}
 }
 
-// TestOldDeletionsKeepNothing: an entry that an older version wrote does what it always did.
+// A deletion from an older version has no Retention. It must keep its result, so no definition is stored.
 func TestOldDeletionsKeepNothing(t *testing.T) {
 	t.Parallel()
 	v := deletedSet(t, state.Retention{})
 	for d := range v.Deleted("", at(0)) {
-		t.Errorf("%+v is kept", d)
+		t.Errorf("the definition %+v is kept, want none", d)
 	}
 }
 
-// TestDeletedDefinitionsAreBounded by number and size.
+// Deleted definitions are limited by number and by size.
 func TestDeletedDefinitionsAreBounded(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ bytes, want int }{{1, state.MaxDeleted}, {state.MaxDeletedBytes / 4, 4}, {state.MaxDeletedBytes + 1, 0}} {
@@ -98,7 +98,7 @@ func TestDeletedDefinitionsAreBounded(t *testing.T) {
 			n++
 		}
 		if n != c.want {
-			t.Errorf("of %d bytes each %d are kept, want %d", c.bytes, n, c.want)
+			t.Errorf("with %d bytes each, %d definitions are kept, want %d", c.bytes, n, c.want)
 		}
 	}
 }

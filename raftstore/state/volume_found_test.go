@@ -12,14 +12,14 @@ import (
 	"supd/supervisor/spec"
 )
 
-// lostLog is a View out of a file, with set store of two reserved members on n3, of which 0 has run.
+// lostLog returns a View as a snapshot file might hold it. The set store has two members on n3, and only store-0 has run.
 func lostLog(t *testing.T) *state.View {
 	t.Helper()
 	v := state.New()
 	story := append([]state.Command{&state.InitCluster{ID: "c1", Incarnation: "i1", Plan: "loopback", PlanCIDR: "127.64.0.0/20", Zone: "cluster.local"}}, lossStory(1, 0)[:9]...)
 	two, ok := story[6].(*state.Reserve)
 	if !ok {
-		t.Fatalf("%T", story[6])
+		t.Fatalf("entry 6 of the story is a %T, want a Reserve", story[6])
 	}
 	second := two.Slots[0]
 	second.Ordinal, second.IP, second.UID, second.VolumeUIDs = 1, "127.64.0.40", "store-u1", map[string]string{"data": "store-w1"}
@@ -43,24 +43,24 @@ func found(v *state.View, node string, seq uint64, f ...state.FoundVolume) *stat
 	return v
 }
 
-// TestRecoveredFromFileGivesNothingTwice: neither an epoch nor a version nor the use of a token.
-func TestRecoveredFromFileGivesNothingTwice(t *testing.T) {
+// After a recovery from a file, no epoch or resourceVersion is issued twice, and no join token can be used again.
+func TestRecoveryFromFileReusesNothing(t *testing.T) {
 	t.Parallel()
 	v := lostLog(t)
 	r := v.RecoveredFromFile("i2", "test", time.Time{})
 	switch {
 	case r.Cluster.Epoch < v.Cluster.Epoch+state.EpochLeap, r.Index < v.Index+state.IndexLeap:
-		t.Errorf("epoch %d, index %d after %d, %d", r.Cluster.Epoch, r.Index, v.Cluster.Epoch, v.Index)
+		t.Errorf("got epoch %d and index %d, want a leap from %d and %d", r.Cluster.Epoch, r.Index, v.Cluster.Epoch, v.Index)
 	case r.Cluster.Frozen == nil, r.Cluster.Recovered != "i2", r.Cluster.Incarnation != "i2", len(r.Cluster.JoinTokens) != 0:
-		t.Errorf("recovered to %+v", r.Cluster)
+		t.Errorf("the recovered cluster is %+v, want it frozen in incarnation i2 without join tokens", r.Cluster)
 	case len(v.Cluster.JoinTokens) != 1:
-		t.Error("the View itself was changed")
+		t.Error("the recovery modified the original View")
 	}
 }
 
-// TestRecoveredTwiceGivesNothingTwice: a second recovery from one file, or from an older one, goes on above all that
-// was given after the first, by a clock that goes; by one that stands still at least elsewhere.
-func TestRecoveredTwiceGivesNothingTwice(t *testing.T) {
+// A second recovery from the same file, or from an older one, continues above everything that was issued after the
+// first. If the clock stands still, it at least continues from a different number.
+func TestSecondRecoveryReusesNothing(t *testing.T) {
 	t.Parallel()
 	v := lostLog(t)
 	now := time.Date(2026, 12, 19, 20, 0, 0, 0, time.UTC)
@@ -70,26 +70,26 @@ func TestRecoveredTwiceGivesNothingTwice(t *testing.T) {
 	} {
 		first, second := recover("i2", now), recover("i3", now.Add(time.Minute))
 		if given := first.Cluster.Epoch + 1e7; second.Cluster.Epoch <= given {
-			t.Errorf("%s: the second goes on from epoch %d, which may have been given after the first", what, second.Cluster.Epoch)
+			t.Errorf("%s: the second recovery continues from epoch %d, which may have been issued after the first", what, second.Cluster.Epoch)
 		}
 		if first.Cluster.Epoch >= 1<<53 || first.Index >= 1<<53 {
-			t.Errorf("%s: epoch %d or index %d is more than a number of JSON holds", what, first.Cluster.Epoch, first.Index)
+			t.Errorf("%s: epoch %d or index %d is too large for a JSON number", what, first.Cluster.Epoch, first.Index)
 		}
 		if still := recover("i3", now); still.Cluster.Epoch == first.Cluster.Epoch {
-			t.Errorf("%s: both go on from epoch %d", what, still.Cluster.Epoch)
+			t.Errorf("%s: both recoveries continue from epoch %d", what, still.Cluster.Epoch)
 		}
 	}
 	if a, b := v.RecoveredFromFile("i2", "test", now), v.RecoveredFromFile("i3", "test", now.Add(time.Minute)); b.Index < a.Index+1e7 {
-		t.Errorf("versions may be given twice: index %d after %d", b.Index, a.Index)
+		t.Errorf("resourceVersions may be issued twice: got index %d after %d", b.Index, a.Index)
 	}
 }
 
-// TestNodesRaiseTheEpoch: the log gives no epoch that a node knows already, and only counts up.
+// The log never issues an epoch that a node has already seen, and the counter never decreases.
 func TestNodesRaiseTheEpoch(t *testing.T) {
 	t.Parallel()
 	v := lostLog(t)
 	seq := uint64(10)
-	tell := func(epoch uint64) uint64 {
+	report := func(epoch uint64) uint64 {
 		seq++
 		next, res := v.Apply(v.Index+1, state.Entry{At: at(500), Cmd: &state.Report{Node: "n3", Run: "r1", Seq: seq, Epoch: epoch}})
 		if res.Err != nil {
@@ -99,15 +99,15 @@ func TestNodesRaiseTheEpoch(t *testing.T) {
 		return v.Cluster.Epoch
 	}
 	last := v.Cluster.Epoch
-	for _, c := range []struct{ told, want uint64 }{{0, last}, {last + 70, last + 70}, {last + 3, last + 70}, {1<<64 - 1, last + 70}} {
-		if got := tell(c.told); got != c.want {
-			t.Errorf("a node knows epoch %d: the log counts on from %d, want %d", c.told, got, c.want)
+	for _, c := range []struct{ reported, want uint64 }{{0, last}, {last + 70, last + 70}, {last + 3, last + 70}, {1<<64 - 1, last + 70}} {
+		if got := report(c.reported); got != c.want {
+			t.Errorf("after a node reported epoch %d, the counter is %d, want %d", c.reported, got, c.want)
 		}
 	}
 }
 
-// TestFoundDirectoriesAreRetained: what was made in a lost part of the log comes back to its
-// ordinal; a second directory of one is kept, and taken by nobody.
+// A directory that was created in a lost part of the log returns to its ordinal. If the ordinal already has a directory,
+// the found one is kept but not used.
 func TestFoundDirectoriesAreRetained(t *testing.T) {
 	t.Parallel()
 	v := lostLog(t)
@@ -119,7 +119,7 @@ func TestFoundDirectoriesAreRetained(t *testing.T) {
 		state.FoundVolume{Ordinal: 0, UID: "x0"}, state.FoundVolume{Ordinal: 8, UID: "x8", Abandoned: true}, state.FoundVolume{Ordinal: 0, UID: "store-v1"})
 	for _, c := range []struct{ name, uid, node, phase string }{
 		{"data-store-7", "x7", "n4", spec.VolumeRetained},
-		{"data-store-1", "x1", "n4", spec.VolumeRetained}, // the log had only reserved it, elsewhere
+		{"data-store-1", "x1", "n4", spec.VolumeRetained}, // the log had only a reservation, on another node
 		{"data-store-0", "store-v1", "n3", spec.VolumeBound},
 		{"data-store-0.x0", "x0", "n4", spec.VolumeAbandoned},
 		{"data-store-8.x8", "x8", "n4", spec.VolumeAbandoned},
@@ -133,22 +133,22 @@ func TestFoundDirectoriesAreRetained(t *testing.T) {
 		t.Errorf("store-1 is still reserved on %s", m.Node)
 	}
 	if m := v.Member("default", "store", 0); m == nil || m.Node != "n3" {
-		t.Errorf("store-0 is %+v", m)
+		t.Errorf("store-0 is %+v, want it on n3", m)
 	}
 	if again := found(v, "n4", 1, state.FoundVolume{Ordinal: 9, UID: "x9"}); again.Volume("default", "data-store-9") != nil {
 		t.Error("a report that was replayed changed something")
 	}
 	if bad := found(v, "n4", 2, state.FoundVolume{Ordinal: -1, UID: "y"}); bad.Volume("default", "data-store--1") != nil {
-		t.Error("a directory with a bad name was taken up")
+		t.Error("a directory with an invalid name was recorded")
 	}
-	var told []string
+	var reported []string
 	for e := range v.Events() {
 		if e.Reason == "Found" {
-			told = append(told, e.Message)
+			reported = append(reported, e.Message)
 		}
 	}
-	if len(told) != 4 || !strings.Contains(strings.Join(told, "\n"), "may be newer") {
-		t.Errorf("told: %q", told)
+	if len(reported) != 4 || !strings.Contains(strings.Join(reported, "\n"), "may be newer") {
+		t.Errorf("got the events %q, want four, with a warning that a directory may be newer", reported)
 	}
 }
 
@@ -170,9 +170,8 @@ func reshaped(t *testing.T, v *state.View, names ...string) *state.View {
 	return next
 }
 
-// TestFoundWhereVolumesChanged: the lost part of the log had changed the set's volumes. A directory
-// that was added then is retained, and comes back when the definition names it again; one that the
-// definition no longer names is retained as any that is dropped.
+// The lost part of the log had changed the set's volumes. A directory that was added then is retained, and is bound when
+// the definition names it again. A directory that the definition no longer names is retained like any dropped volume.
 func TestFoundWhereVolumesChanged(t *testing.T) {
 	t.Parallel()
 	lost := lostLog(t).RecoveredFromFile("i2", "test", time.Time{})
@@ -189,47 +188,46 @@ func TestFoundWhereVolumesChanged(t *testing.T) {
 		}
 	}
 
-	// Found first, named later: the member, where it is, gets it with its next start.
+	// The directory is found before the definition names it. The member gets it with its next start.
 	v := find(lost, 2, "n3", log)
-	is("found", v, "log-store-0", "log-uid", "n3", spec.VolumeRetained, false)
+	is("found before it is defined", v, "log-store-0", "log-uid", "n3", spec.VolumeRetained, false)
 	v = reshaped(t, v, "data", "log")
-	is("named again", v, "log-store-0", "log-uid", "n3", spec.VolumeBound, true)
+	is("defined after it was found", v, "log-store-0", "log-uid", "n3", spec.VolumeBound, true)
 	if got := v.Volume("default", "log-store-1"); got == nil || got.Made {
-		t.Errorf("of store-1, which had none: %+v", got)
+		t.Errorf("the log volume of store-1 is %+v, want a new one without a directory", got)
 	}
 
-	// Named first, found later: a start may not be given while the cluster is frozen, so the new
-	// record is of nothing; the directory is kept beside it, and told.
+	// The definition names the volume before the directory is found. The frozen cluster starts no member, so the new
+	// record has no directory. The found directory is kept beside it, and an event reports that.
 	v = reshaped(t, lost, "data", "log")
 	before := v.Volume("default", "log-store-0")
 	v = find(v, 2, "n3", log)
-	is("found beside", v, "log-store-0.log-uid", "log-uid", "n3", spec.VolumeAbandoned, false)
+	is("found after it was defined", v, "log-store-0.log-uid", "log-uid", "n3", spec.VolumeAbandoned, false)
 	if got := v.Volume("default", "log-store-0"); got == nil || got.UID != before.UID {
-		t.Errorf("what was named is %+v, want it as it was", got)
+		t.Errorf("the defined volume is %+v, want it unchanged", got)
 	}
 
-	// Of one that was only reserved the reservation goes, with all its volumes.
+	// If the member is only reserved, the reservation is removed together with all its volumes.
 	one := log
 	one.Ordinal = 1
 	v = find(reshaped(t, lost, "data", "log"), 1, "n4", one)
-	is("found elsewhere", v, "log-store-1", "log-uid", "n4", spec.VolumeRetained, false)
+	is("found on another node", v, "log-store-1", "log-uid", "n4", spec.VolumeRetained, false)
 	if m, data := v.Member("default", "store", 1), v.Volume("default", "data-store-1"); m != nil || data != nil {
 		t.Errorf("store-1 is still reserved: %+v, %+v", m, data)
 	}
 
-	// No longer named: retained; named by nobody it keeps its ordinal.
+	// A directory that no definition names is retained, and still belongs to its ordinal.
 	gone := log
 	gone.Template, gone.Ordinal = "scratch", 0
 	v = find(lost, 2, "n3", gone)
 	is("dropped from the definition", v, "scratch-store-0", "log-uid", "n3", spec.VolumeRetained, false)
 	v = reshaped(t, v, "data", "log")
-	is("and after another change", v, "scratch-store-0", "log-uid", "n3", spec.VolumeRetained, false)
+	is("dropped, after another change of the definition", v, "scratch-store-0", "log-uid", "n3", spec.VolumeRetained, false)
 }
 
-// TestFoundTakesNothingAway: whatever nodes say that they have found, in whatever order and
-// however often, no directory that the log knows is touched, each that it did not know is known
-// once, where it is, and no ordinal that ran loses its place.
-func TestFoundTakesNothingAway(t *testing.T) {
+// Nodes report random found directories, in any order and repeatedly. No directory that the log knows may change, each new
+// one must get exactly one record on its node, and no member that has run may lose its assignment.
+func TestFoundDirectoriesDisplaceNothing(t *testing.T) {
 	t.Parallel()
 	base := lostLog(t).RecoveredFromFile("i2", "test", time.Time{})
 	shapes := []*state.View{base, reshaped(t, base, "data", "log")}
@@ -237,7 +235,7 @@ func TestFoundTakesNothingAway(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		v := shapes[rng.IntN(len(shapes))]
 		seqs := map[string]uint64{"n3": 1, "n4": 0}
-		told := map[string]string{} // nodes by uid
+		reported := map[string]string{} // nodes by uid
 		for range 1 + rng.IntN(8) {
 			node := []string{"n3", "n4"}[rng.IntN(2)]
 			seqs[node]++
@@ -247,8 +245,8 @@ func TestFoundTakesNothingAway(t *testing.T) {
 					Namespace: "default", Set: "store", Template: []string{"data", "log", "x"}[rng.IntN(3)], Ordinal: rng.IntN(4),
 					UID: fmt.Sprintf("%08d", rng.IntN(12)), Path: "/x", Abandoned: rng.IntN(4) == 0,
 				}
-				if on := told[f.UID]; on == "" || on == node { // a directory is on one node
-					told[f.UID] = node
+				if on := reported[f.UID]; on == "" || on == node { // a directory is on one node
+					reported[f.UID] = node
 					r.Found = append(r.Found, f)
 				}
 			}
@@ -273,20 +271,20 @@ func TestFoundTakesNothingAway(t *testing.T) {
 		count := map[string]int{}
 		for vol := range v.Volumes("") {
 			count[vol.UID]++
-			if on := told[vol.UID]; on != "" && (vol.Node != on || !vol.Made || (vol.Phase != spec.VolumeRetained && vol.Phase != spec.VolumeAbandoned)) {
-				t.Errorf("seed %d: found on %s, it is %+v", seed, on, vol)
+			if on := reported[vol.UID]; on != "" && (vol.Node != on || !vol.Made || (vol.Phase != spec.VolumeRetained && vol.Phase != spec.VolumeAbandoned)) {
+				t.Errorf("seed %d: the directory that was found on %s is %+v, want it retained or abandoned there", seed, on, vol)
 			}
 		}
-		for uid := range told {
+		for uid := range reported {
 			if count[uid] != 1 {
-				t.Errorf("seed %d: %s is known %d times", seed, uid, count[uid])
+				t.Errorf("seed %d: directory %s has %d records, want 1", seed, uid, count[uid])
 			}
 		}
 	}
 }
 
-// TestSecondFoundDirectory: a retained directory keeps its record, even of a volume that the definition does not name.
-// A second one that is found is kept beside it.
+// A retained directory keeps its record, even if the definition does not name its volume. A second directory that is
+// found for the same volume is kept beside it.
 func TestSecondFoundDirectory(t *testing.T) {
 	t.Parallel()
 	v := lostLog(t).RecoveredFromFile("i2", "test", time.Time{})

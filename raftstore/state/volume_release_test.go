@@ -7,10 +7,10 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestReleasedAgainWhileItComesBack: released, taken back, and released again before
-// the node has told that the directory is back. Where it is, is not known then; it
-// must go to the trash (again) before it may be emptied, or its emptying never ends.
-func TestReleasedAgainWhileItComesBack(t *testing.T) {
+// A volume is released, the release is undone, and the volume is released again before its node has reported it restored.
+// The directory's location is then unknown. It must go to the trash again before it is emptied, or the emptying would
+// never finish.
+func TestReleaseDuringUndoTrashesAgain(t *testing.T) {
 	t.Parallel()
 	one := 1
 	procs := []spec.Process{{Name: "main", Exec: spec.Exec{Command: []string{"sleep", "inf"}}}}
@@ -55,7 +55,7 @@ func TestReleasedAgainWhileItComesBack(t *testing.T) {
 		func() state.Command { return did(state.VolumeTrashed) },
 		func() state.Command { return &state.UndoRelease{Namespace: "default", Name: "data-web-0"} },
 		func() state.Command { return &state.ReleaseVolume{Namespace: "default", Name: "data-web-0"} },
-		func() state.Command { return did(state.VolumeRestored) }, // of the undo that is taken back
+		func() state.Command { return did(state.VolumeRestored) }, // a late report on the undo that the second release cancelled
 	} {
 		v = apply(t, v, c())
 	}
@@ -67,12 +67,12 @@ func TestReleasedAgainWhileItComesBack(t *testing.T) {
 		return &state.EmptyVolume{Namespace: "default", Name: "data-web-0", UID: "v0", IfGeneration: volume(v).Generation}
 	}
 	if _, res := v.Apply(v.Index+1, entry(empty())); res.Err == nil {
-		t.Error("may be emptied although it may be in place")
+		t.Error("EmptyVolume was accepted although the directory may not be in the trash")
 	}
 	v = apply(t, v, did(state.VolumeTrashed))
 	v = apply(t, v, empty())
 	v = apply(t, v, did(state.VolumeEmptied))
 	if volume(v) != nil {
-		t.Error("the volume is still there")
+		t.Error("the volume still has a record after it was emptied")
 	}
 }
