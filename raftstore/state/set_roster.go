@@ -49,8 +49,8 @@ func (b Block) with(ordinal int, m *Member) *Block {
 // from returns the bits of all ordinals from this one on.
 func (b *Block) from(ordinal int) uint64 { return ^uint64(0) << max(0, ordinal-b.First) }
 
-// wanted returns the bits of the desired ordinals of s.
-func (b *Block) wanted(s *Set) uint64 { return b.from(s.Start()) &^ b.from(s.Start()+s.Replicas()) }
+// desired returns the bits of the desired ordinals of s.
+func (b *Block) desired(s *Set) uint64 { return b.from(s.Start()) &^ b.from(s.Start()+s.Replicas()) }
 
 // roster indexes the members of one set, so that a step in a large set need not examine all of them. It is derived from
 // the members' table, and is in no snapshot or digest.
@@ -191,7 +191,7 @@ func (v *View) suspects(s *Set) []*Member {
 
 // aheadOf returns, by ordinal, all members that are being removed or have their turn before m, and perhaps others.
 func (v *View) aheadOf(s *Set, m *Member) []*Member {
-	return v.rosterOf(m.Namespace, m.Set).pick(func(b *Block) uint64 { return b.suspects | (b.from(m.Ordinal+1) &^ b.wanted(s)) })
+	return v.rosterOf(m.Namespace, m.Set).pick(func(b *Block) uint64 { return b.suspects | (b.from(m.Ordinal+1) &^ b.desired(s)) })
 }
 
 // unplaced returns the desired ordinals of s that have no member.
@@ -202,7 +202,7 @@ func (v *View) unplaced(s *Set) (out []int) {
 		if i, found := r.findBlock(first); found {
 			b = r.blocks[i]
 		}
-		for left := b.wanted(s) &^ b.present; left != 0; left &= left - 1 {
+		for left := b.desired(s) &^ b.present; left != 0; left &= left - 1 {
 			out = append(out, first+bits.TrailingZeros64(left))
 		}
 	}
