@@ -29,7 +29,6 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	v, out := old, make([]any, len(logs))
 	var at position
 	for i, l := range logs {
-
 		if l.Type != raft.LogCommand {
 			continue
 		}
