@@ -144,7 +144,7 @@ var otherFields = map[string]string{
 	"they concern the member's own files, out of which no link is followed": `StatefulSetSpec.VolumeRetention VolumeRetention.WhenScaled
 		VolumeRetention.WhenDeleted VolumeSpec.Mode StatefulSetSpec.Scratch ProgramSpec.Scratch Exec.Mounts Mount.Volume Mount.SubPath Mount.SubPathExpr
 		Mount.ReadOnly File.Mode File.Content Process.Output ProgramSpec.Output Network.Resolve`,
-	"the mount is private, and the node checks its point: TestMountPointsOfANamespace": `VolumeSpec.MountPath ScratchDir.MountPath
+	"the mount is private, and the node checks its point: TestRulesRestrictMountPoints": `VolumeSpec.MountPath ScratchDir.MountPath
 		Mount.MountPath File.Path ProgramSpec.Directories`,
 	"they bound the member itself": `Privileges.ReadOnly Privileges.PrivateTmp Limits.Pids Limits.Nofile Limits.Core Privileges.NonRoot VolumeSpec.Single
 		ProgramSpec.PrivateTmp`,
