@@ -238,6 +238,26 @@ receive_backup() {
   [[ $unpacked = true || $outcome = again ]] || outcome=failed
 }
 
+# advance_sequences raises the copy's sequences to the primary's values. The backup's lock does not block NEXTVAL, so the
+# copy's position can include a step of a sequence that its files lack. After a promotion, that sequence would repeat values.
+advance_sequences() {
+  sequence_queries | on_primary mariadb --connect-timeout=3 -NB --raw | load_copy
+}
+
+# sequence_queries prints a query for each sequence of the copy. On the primary, each query returns a statement for the
+# copy. Its handler skips a sequence that has been dropped, or replaced with a table, since the backup.
+sequence_queries() {
+  echo "SET sql_mode = '', max_statement_time = 0, lock_wait_timeout = 60;"
+  echo 'DELIMITER //'
+  load -NB --raw <<'SQL'
+SET sql_mode = '', sql_select_limit = 18446744073709551615;
+SELECT CONCAT('BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1146, 1054 DO 0; SELECT CONCAT(',
+    QUOTE(CONCAT('DO SETVAL(', name, ', ')), ', next_not_cached_value, ", 0, ", cycle_count, ");") FROM ', name, '; END//')
+  FROM (SELECT CONCAT('`', REPLACE(table_schema, '`', '``'), '`.`', REPLACE(table_name, '`', '``'), '`') AS name
+    FROM information_schema.TABLES WHERE table_type = 'SEQUENCE') sequences;
+SQL
+}
+
 # restore_backup DIR turns a received backup into a data directory.
 restore_backup() {
   local info gtids
@@ -254,6 +274,7 @@ restore_backup() {
       --tc-heuristic-recover=ROLLBACK </dev/null || say "MariaDB always exits with an error after this rollback"
   fi
   start_temporary "$1"
+  [ "$outcome" = stalled ] || advance_sequences # a stalled backup is discarded if the position moves
   set_position "$gtids"
   finish TERM
 }
@@ -441,6 +462,10 @@ try_replication() {
     await 60 "this replica to apply the primary's changes" applies "$committed" $((SECONDS + 5))
   fi
   change_primary # discards the relay log
+
+  # A replica does not log a step of a sequence that its copy already has. Such a gap must not look like a skipped transaction.
+  query 'SELECT @@gtid_slave_pos AS applied, @@gtid_binlog_pos AS logged'
+  has_reached "${row[logged]}" "${row[applied]}" || set_position "${row[applied]}"
 }
 
 rejoin() {
