@@ -336,6 +336,30 @@ mark_standby() {
 
 was_primary() { [ ! -e "$PGDATA/backup_label" ] && ! in_state 'shut down in recovery|in archive recovery'; }
 
+# A replica that an administrator has promoted starts as a standby again, but on a timeline of its own. Its position could
+# then win an election although it lacks acknowledged commits. The file supd-replica therefore marks the data of a replica.
+# If the control file shows a primary despite that mark, the next start renames the file to supd-promoted.
+mark_replica() {
+  [[ ! -e $PGDATA/supd-replica && ! -e $PGDATA/supd-promoted ]] || return 0
+  ! was_primary || return 0 # a former primary whose recovery has only just begun
+  touch "$PGDATA/supd-replica"
+  sync "$PGDATA/supd-replica" "$PGDATA"
+}
+
+note_manual_promotion() {
+  [ -e "$PGDATA/supd-replica" ] || return 0
+  mv "$PGDATA/supd-replica" "$PGDATA/supd-promoted"
+  sync "$PGDATA"
+}
+
+was_promoted_manually() { [ -e "$PGDATA/supd-promoted" ]; }
+
+forget_replica() {
+  [[ -e $PGDATA/supd-replica || -e $PGDATA/supd-promoted ]] || return 0
+  rm -f "$PGDATA/supd-replica" "$PGDATA/supd-promoted"
+  sync "$PGDATA"
+}
+
 # single ARG... recovers a former primary and shuts it down, without accepting connections or removing WAL.
 single() {
   rm -f "$PGDATA/standby.signal"
@@ -578,9 +602,11 @@ first_start() {
   configure "$@"
 
   if restores_backup; then
+    forget_replica
     discard_unlogged
     touch "$PGDATA/supd-restoring"
   elif was_primary; then
+    note_manual_promotion
     forget_backup
     discard_unlogged
     find_limits "$@" "${required[@]}"
@@ -702,6 +728,12 @@ knows_received() {
 follow() {
   local slot primary_slots conninfo="$primary application_name=$standby options='-c wal_sender_timeout=5s'"
   ! has_role primary || die "cannot follow the primary: this server has been promoted"
+  if was_promoted_manually; then # the primary's WAL would overwrite that of another timeline
+    assume replica '' "$quorum"
+    return
+  fi
+
+  mark_replica
   forget_backup
   discard_unlogged
   [ ! -e "$run/last-receipt" ] || mv "$run/last-receipt" "$run/stale-receipt"
@@ -760,6 +792,7 @@ checkpoint() { with_progress recovery_work query -c CHECKPOINT; }
 promote() {
   local standbys=
   if synchronous; then standbys=$quorum; else touch "$run/asynchronous"; fi
+  forget_replica
   if [[ -e $PGDATA/standby.signal && ! -e $PGDATA/promote ]]; then reserve_timelines; fi
   assume primary '' "$standbys"
 
@@ -920,6 +953,7 @@ replica_status() {
     return
   fi
 
+  mark_replica
   keys=(role=replica "position=$position" ${refusing:+"refusing=$refusing"})
   if knows_received; then keys+=("received=$((flushed > position ? flushed : position))"); fi
 
@@ -972,6 +1006,8 @@ detached_status() {
 status() {
   if has_role primary; then
     primary_status
+  elif was_promoted_manually; then
+    report streaming=false broken=promoted
   elif has_role replica; then
     replica_status
   else
@@ -1025,12 +1061,23 @@ start_standby() {
   background tool postgres "${options[@]}" "${limits[@]}"
 }
 
+# lacks_wal succeeds if the temporary standby has applied all of its WAL without becoming consistent. Only its log shows that.
+lacks_wal() {
+  local waits
+  waits=$(awk '/waiting for WAL to become available/ { n++ } /consistent recovery state reached/ { done = 1 } END { print done ? 0 : n + 0 }' \
+    "$run/recovery.log") || die "cannot read the log of the temporary server"
+  ((waits >= 5))
+}
+
 # recovered succeeds if the temporary standby has applied its WAL. One that has paused for a higher limit exits when it is
 # released, and the next attempt starts it with that limit.
 recovered() {
   local row
   alive
-  row=$(query -c "$replay" 2>/dev/null) || return 1
+  if ! row=$(query -c "$replay" 2>/dev/null); then
+    ! lacks_wal || rebuild "its WAL is incomplete"
+    return 1
+  fi
   read_replay "$row"
   applied || { release_replay && false; }
 }
@@ -1052,7 +1099,8 @@ find_end() {
     checkpoint=$(control 'Latest checkpoint location')
     end=$(($(number "$checkpoint") + 1))
   else
-    start_standby -c primary_conninfo=
+    : >"$run/recovery.log"
+    start_standby -c primary_conninfo= -c lc_messages=C 2> >(tee "$run/recovery.log" >&2)
     await_progress 3600 "the local WAL to be applied" recovery_work recovered
     query -c CHECKPOINT # makes the shutdown record the exact position
     finish INT
@@ -1140,7 +1188,7 @@ reuse_data() {
   release_timelines
   discard_unlogged
 
-  if was_primary; then former_role=primary; fi
+  if was_primary || was_promoted_manually; then former_role=primary; fi
   find_end
   file=$PGDATA/pg_wal/$(history_name "$timeline")
   [ ! -e "$file" ] || own_history=$(<"$file")
@@ -1185,5 +1233,6 @@ rejoin() {
   writable "$PGDATA"
   chmod 00700 "$PGDATA"
   if [[ -e $PGDATA/PG_VERSION && ! -e $PGDATA/.supd-made ]]; then reuse_data; else copy_data; fi
+  forget_replica
   touch "$run/rejoined"
 }
