@@ -83,6 +83,7 @@ var adminActions = []adminAction{
 	{name: "rebuild", do: (*adminTask).rebuild},
 	{name: "abandon a volume", react: (*adminTask).abandon},
 	{name: "snapshot and restore", do: (*adminTask).snapshotAndRestore},
+	{name: "back up", do: (*adminTask).backUp},
 	{name: "delete and bring back", do: (*adminTask).deleteAndBringBack},
 
 	{name: "copy slowly", do: (*adminTask).copySlowly, harmless: true, slow: true},
@@ -386,6 +387,28 @@ func (a *adminTask) snapshotAndRestore(ctx context.Context) error {
 	}
 	a.books.excuse(snapshotAt)
 	return a.supctl(ctx, "volume restore SET --snapshot before --copy --confirm SET", "start SET")
+}
+
+// backUp adds a backup to the definition, and runs it on a replica.
+func (a *adminTask) backUp(ctx context.Context) error {
+	const backup = `    backup "walk" {
+      every   = "24h"
+      role    = "replica"
+      command = ["sleep", "10"]
+    }
+`
+	plain := a.example
+	a.supctlLater("rollout status SET")
+	a.later(func(ctx context.Context) error {
+		a.example = plain
+		return a.define(ctx, "")
+	})
+
+	a.example = strings.Replace(plain, "    image =", backup+"    image =", 1)
+	if err := a.define(ctx, "--wait"); err != nil {
+		return err
+	}
+	return a.supctl(ctx, "backup SET walk --wait")
 }
 
 func (a *adminTask) deleteAndBringBack(ctx context.Context) error {

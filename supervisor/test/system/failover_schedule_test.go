@@ -33,6 +33,7 @@ var failoverFaults = []failoverFault{
 	{"restarts supd and its keeper", commandFault("systemctl restart supd", "supctl node upgrade-keeper $(hostname)"), false},
 	{"freezes the cluster", commandFault("supctl cluster freeze", "supctl cluster unfreeze"), false},
 	{"rotates the cluster's CA", commandFault("supctl cluster rotate-ca", "true"), false},
+	{"loses power and is forgotten", forgetHost, false},
 }
 
 // commandFault returns a fault that is a command on the host.
@@ -40,6 +41,17 @@ func commandFault(strike, repair string) func(*database, int) func() {
 	return func(d *database, host int) func() {
 		d.until("struck", host, strike)
 		return func() { d.until("repaired", host, repair) }
+	}
+}
+
+// forgetHost removes a dead host's node from the cluster. The host then turns out to be repairable, and its node is restored.
+func forgetHost(d *database, host int) (repair func()) {
+	boot := loseHost(d, host)
+	d.until("forgotten", consoleHost, fmt.Sprintf("supctl node forget h%d --confirm h%[1]d", host))
+
+	return func() {
+		d.until("restored", consoleHost, fmt.Sprintf("supctl node unforget h%d", host))
+		boot()
 	}
 }
 
