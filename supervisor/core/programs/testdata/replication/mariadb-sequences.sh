@@ -6,7 +6,15 @@ count=60
 # sequence N prints the quoted name of a sequence. The names test the quoting, and every second sequence counts down.
 sequence() { echo "\`s'\`\`//\\ é$1\`"; }
 
-for_each_sequence() { for n in $(seq $count); do echo "${1//NAME/"$(sequence "$n")"}" | sed "s/STEP/$((n % 2 ? 1 : -1))/"; done; }
+# for_each_sequence STATEMENT prints the statement for each sequence, and replaces the words NAME and STEP.
+for_each_sequence() {
+  local n statement
+  for n in $(seq $count); do
+    statement=${1//STEP/$((n % 2 ? 1 : -1))}
+    echo "${statement//NAME/"$(sequence "$n")"}"
+  done
+}
+
 values() { as_root "$1" "$(for_each_sequence 'SELECT * FROM NAME;')"; }
 
 start_set
