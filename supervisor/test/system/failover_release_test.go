@@ -40,17 +40,18 @@ func installRelease(t *testing.T, lab *labtest.Lab, commit string) {
 var failoverMutations = []struct {
 	name    string
 	actions []string
-	want    []invariant
+	// want lists for each database the invariants of which the walk must report one. A stuck election violates two.
+	want [][]invariant
 }{
 	{
 		"settings",
 		[]string{"weaken a setting", "maintain the replicas", "weaken a setting"},
-		[]invariant{weakeningIgnored, promiseBroken, weakeningIgnored},
+		[][]invariant{{weakeningIgnored}, {promiseBroken, outageConcealed}, {weakeningIgnored}},
 	},
 	{
 		"sessions",
 		[]string{"run a long query on a replica", "exhaust the connections", "block the replication port"},
-		[]invariant{promiseBroken, primaryHarmed, outageConcealed},
+		[][]invariant{{promiseBroken, outageConcealed}, {primaryHarmed}, {outageConcealed}},
 	},
 }
 
@@ -65,9 +66,11 @@ func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 			w.play(directedRound(t, "loses power", mutation.actions...))
 
 			for i, s := range w.sets {
-				isWanted := func(f walkFinding) bool { return f.database == s.engine.name && f.invariant == mutation.want[i] }
+				isWanted := func(f walkFinding) bool {
+					return f.database == s.engine.name && slices.Contains(mutation.want[i], f.invariant)
+				}
 				if !slices.ContainsFunc(w.findings(), isWanted) {
-					t.Errorf("%s, %s: got the findings %v, want that %s", s.engine.name, mutation.actions[i], w.findings(), mutation.want[i])
+					t.Errorf("%s, %s: got the findings %v, want one of %q", s.engine.name, mutation.actions[i], w.findings(), mutation.want[i])
 				}
 			}
 		})

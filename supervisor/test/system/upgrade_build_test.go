@@ -27,10 +27,7 @@ type earlier struct {
 }
 
 // logOnly lists the source files that decide which log entries and objects a build understands.
-var logOnly = []string{
-	"raftstore/state/level.go", "raftstore/state/command*.go", "raftstore/state/codec.go", "raftstore/state/view.go",
-	"raftstore/state/event.go", "raftstore/state/volume.go", "supervisor/spec", ":(exclude)*_test.go",
-}
+var logOnly = []string{"raftstore/state/*.go", "supervisor/spec", ":(exclude)*_test.go"}
 
 // buildEarlier exports a commit and builds its programs. It skips the test if the repository's history lacks the commit.
 func buildEarlier(t *testing.T, commit string) earlier {
