@@ -3,6 +3,7 @@
 //
 // This package holds the main loop and its per-member state. Package reconcile decides the next step and what to
 // report. A job carries out the step using packages render, storage and hooks. Package uplink talks to the leader.
+// Every background task of a member ends in the same way: it passes a result to inbox.finished, and the loop records it.
 //
 // Goroutines, all started and awaited by Agent.Run:
 //

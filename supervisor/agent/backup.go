@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
@@ -70,16 +71,16 @@ func (a *Agent) beginBackup(ctx context.Context, r *runtime, b state.Backup, set
 	a.log.Info("starting backup", "namespace", r.key.Namespace, "member", r.key.Name(), "backup", b.Name)
 	a.steps.Go(func() {
 		defer cancel(nil)
-		end := &backupEnd{b.Name, state.BackupResult{Run: c.run}}
+		end := backupEnd{b.Name, state.BackupResult{Run: c.run}}
 		if err := j.hooks.Backup(ctx, b); err != nil {
 			end.result.Failure = failure.OneLine(cmp.Or(context.Cause(ctx), err).Error())
 		}
-		a.inbox.finished(outcome{key: j.key, backup: end})
+		a.inbox.finished(j.key, end)
 	})
 }
 
-// backupEnded adds the result of a backup to what is reported.
-func (a *Agent) backupEnded(r *runtime, end backupEnd) {
+// record adds the result of a backup to the member's report.
+func (end backupEnd) record(a *Agent, r *runtime, _ time.Time) {
 	delete(r.backups, end.name)
 	r.results = r.results.WithBackup(end.result, r.part.BackupsRequested(a.lease.RunID()))
 }

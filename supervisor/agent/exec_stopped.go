@@ -29,6 +29,15 @@ func (ss *stoppedSessions) mayPrepare(k reconcile.Key) error {
 	return nil
 }
 
+// sessionEnd is the result of a session on a stopped member.
+type sessionEnd struct{}
+
+// record notes that the session may have created the run directory, and retries a start that was waiting for the session.
+func (sessionEnd) record(_ *Agent, r *runtime, _ time.Time) {
+	r.hasRunDir = true
+	r.retry = time.Time{}
+}
+
 // execStopped runs a command on the volumes of a member that a user has stopped.
 func (a *Agent) execStopped(ctx context.Context, s *Session, k reconcile.Key, process string, o api.ExecOptions, files []*os.File) (err error) {
 	if _, open := a.tools.sessions.members.LoadOrStore(k, nil); open {
@@ -36,7 +45,7 @@ func (a *Agent) execStopped(ctx context.Context, s *Session, k reconcile.Key, pr
 	}
 	release := func() {
 		a.tools.sessions.members.Delete(k)
-		a.inbox.finished(outcome{key: k, session: true})
+		a.inbox.finished(k, sessionEnd{})
 	}
 	defer func() {
 		if err != nil {

@@ -83,33 +83,46 @@ func (a *Agent) callHooks(ctx context.Context, r *runtime, set *render.SetFacts,
 	a.log.Debug("hook", "namespace", r.key.Namespace, "member", r.key.Name(), "hook", c.Hook, "process", c.Process)
 	a.steps.Go(func() {
 		defer cancel()
-		o := outcome{key: j.key, assigned: j.assigned, called: &c}
-		o.results, o.err = j.hooks.Run(cctx, c)
-		a.inbox.finished(o)
+		end := hookEnd{call: c, assigned: j.assigned}
+		end.results, end.err = j.hooks.Run(cctx, c)
+		a.inbox.finished(j.key, end)
 	})
 }
 
-// called records the outcome of a hook.
-func (a *Agent) called(o outcome, now time.Time) {
-	r, c := a.runtime(o.key), *o.called
+// hookEnd is the result of a hook.
+type hookEnd struct {
+	call     hooks.Call
+	assigned assignment // when the hook began
+	results  reconcile.HookResults
+	err      error // why the hook could not be run
+}
+
+// record stores the hook's results, or schedules another attempt if the hook could not be run.
+func (end hookEnd) record(a *Agent, r *runtime, now time.Time) {
+	c := end.call
 	r.calling = nil
-	switch {
-	case o.assigned != r.assigned || r.obsolete(c):
+	if end.assigned != r.assigned || r.obsolete(c) {
 		return
-	case o.err != nil:
+	}
+
+	if end.err != nil {
 		r.callFailures++
 		if spec.MomentOf(c.Hook) == spec.AfterExec {
-			r.procs[c.Process].post.trouble = o.err.Error()
+			r.procs[c.Process].post.trouble = end.err.Error()
 		}
 		r.callRetry = now.Add(retry.Backoff(r.callFailures, 100*time.Millisecond, 5*time.Second))
-		if r.callFailures == 1 && !errors.Is(o.err, context.Canceled) {
-			a.log.Warn("failed to run hook, will retry", "namespace", r.key.Namespace, "member", r.key.Name(), "hook", c.Hook, "err", r.redactor.Apply(o.err.Error()))
+		if r.callFailures == 1 && !errors.Is(end.err, context.Canceled) {
+			a.log.Warn("failed to run hook, will retry",
+				"namespace", r.key.Namespace, "member", r.key.Name(), "hook", c.Hook, "err", r.redactor.Apply(end.err.Error()))
 		}
 		return
 	}
+
 	r.callFailures, r.callRetry = 0, time.Time{}
-	r.results = r.results.With(o.results)
-	switch p, status := r.procs[c.Process], o.results.Status(c.Hook, c.Process); spec.MomentOf(c.Hook) {
+	r.results = r.results.With(end.results)
+
+	p, status := r.procs[c.Process], end.results.Status(c.Hook, c.Process)
+	switch spec.MomentOf(c.Hook) {
 	case spec.AfterExec:
 		p.post.ended(status, now)
 	case spec.OnNewPeers:

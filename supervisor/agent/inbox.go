@@ -25,10 +25,23 @@ func newInbox() *inbox {
 	return &inbox{wake: make(chan struct{}, 1), mail: mail{dirty: map[reconcile.Key]bool{}}}
 }
 
+// result is what a background task, such as a step, a hook or a backup, passes to the loop. A task works on a job and
+// never touches the runtime. It calls inbox.finished when it ends, and a long task also does so when it has made progress.
+type result interface {
+	// record applies the result to the member's runtime. Only the loop calls it, and then visits the member.
+	record(a *Agent, r *runtime, now time.Time)
+}
+
+// memberResult is a result and the member that it is about.
+type memberResult struct {
+	key    reconcile.Key
+	result result
+}
+
 // mail holds the updates that arrived since the last call to take.
 type mail struct {
 	dirty  map[reconcile.Key]bool
-	done   []outcome
+	done   []memberResult
 	tables []keeper.Table // in the order of their versions
 	lost   bool           // the keeper was lost after the last table arrived
 
@@ -54,7 +67,11 @@ func (b *inbox) put(f func()) {
 }
 
 func (b *inbox) poke(k reconcile.Key) { b.put(func() { b.dirty[k] = true }) }
-func (b *inbox) finished(o outcome)   { b.put(func() { b.done = append(b.done, o) }) }
+
+// finished queues the result of a member's background task.
+func (b *inbox) finished(k reconcile.Key, r result) {
+	b.put(func() { b.done = append(b.done, memberResult{k, r}) })
+}
 
 func (b *inbox) newTable(t keeper.Table) {
 	b.put(func() {

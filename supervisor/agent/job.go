@@ -54,7 +54,7 @@ type job struct {
 }
 
 func (j job) do(ctx context.Context) outcome {
-	o := outcome{key: j.key, step: j.step, assigned: j.assigned, exec: reconcile.ExecOf(j.record)}
+	o := outcome{step: j.step, assigned: j.assigned, exec: reconcile.ExecOf(j.record)}
 	switch j.step.Do {
 	case reconcile.DoPrepare, reconcile.DoHeldHooks, reconcile.DoAdopt, reconcile.DoRefresh, reconcile.DoStart:
 		defer j.starts.Take(ctx)()
@@ -165,7 +165,7 @@ func (j job) update(ctx context.Context) (map[string]keeper.Settings, error) {
 // progress notifies the loop that a long step has reached its n-th part, which writes to the named log.
 func (j job) progress(n int, log, format string, args ...any) {
 	p := progress{n, fmt.Sprintf(format, args...), log}
-	j.inbox.finished(outcome{key: j.key, step: j.step, assigned: j.assigned, progress: &p})
+	j.inbox.finished(j.key, stepProgress{j.assigned, p})
 }
 
 // job copies everything that a step needs from the runtime.

@@ -11,7 +11,6 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
-	"supd/supervisor/agent/hooks"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/agent/storage"
@@ -22,21 +21,12 @@ import (
 
 // outcome is the result of a step.
 type outcome struct {
-	key          reconcile.Key
 	step         reconcile.Step
 	assigned     assignment
 	err          error
 	prepared     *prepared
 	sentSettings map[string]keeper.Settings
-	progress     *progress             // set while a long step is still in progress
 	results      reconcile.HookResults // of the hooks that ran
-	called       *hooks.Call           // set for the end of a hook, not of a step
-	access       *accessResult         // set for the end of checkAccess, not of a step
-	secrets      *secretsCheck         // set for the end of checkSecrets, not of a step
-	program      *programCheck         // set for the end of a check of the built-in Programs, not of a step
-	session      bool                  // set for the end of a session on a stopped member, not of a step
-	backup       *backupEnd            // set for the end of a backup, not of a step
-	replicated   *replicationCall      // set for the end of a replication task, not of a step
 	rejoin       reconcile.Rejoin      // of a prepare step
 	checkpoint   checkpointResult      // of a stop step
 	orphan       *state.RunningMember
@@ -48,6 +38,22 @@ type progress struct {
 	count int
 	text  string
 	log   string // of its init step or hook
+}
+
+// stepProgress is the result of reaching the next part of a long step.
+type stepProgress struct {
+	assigned assignment
+	progress progress
+}
+
+func (p stepProgress) record(_ *Agent, r *runtime, _ time.Time) {
+	if p.assigned != r.assigned {
+		return
+	}
+	r.progress = p.progress
+	if r.failure != nil && r.progress.count > r.failedAt {
+		r.failure = nil // the part that failed before has now succeeded
+	}
 }
 
 // loop reads the latest View, acts on it, and sleeps until something changes.
@@ -116,9 +122,9 @@ func (a *Agent) pass(ctx context.Context, v *state.View, now time.Time, post mai
 	if post.outdated != nil {
 		a.takeOutdated(post.outdated, post.dirty)
 	}
-	for _, o := range post.done {
-		a.finish(o, now)
-		post.dirty[o.key] = true
+	for _, done := range post.done {
+		done.result.record(a, a.runtime(done.key), now)
+		post.dirty[done.key] = true
 	}
 	if v.Index != a.lastIndex || a.sets == nil || a.deferredDue(now) {
 		a.takeView(v, now, post.dirty)
@@ -337,51 +343,13 @@ func (a *Agent) begin(ctx context.Context, r *runtime, s reconcile.Step, c *rend
 	a.steps.Go(func() {
 		defer a.reporter.Steps.Add(-1)
 		defer cancel()
-		a.inbox.finished(j.do(sctx))
+		a.inbox.finished(j.key, j.do(sctx))
 	})
 }
 
-// finish records the outcome of a step.
-func (a *Agent) finish(o outcome, now time.Time) {
-	if o.called != nil {
-		a.called(o, now)
-		return
-	}
-	r := a.runtime(o.key)
-	if o.access != nil {
-		r.takeAccess(*o.access)
-		return
-	}
-	if o.secrets != nil {
-		a.takeSecrets(r, *o.secrets)
-		return
-	}
-	if o.program != nil {
-		a.takeProgramCheck(r, *o.program)
-		return
-	}
-	if o.session { // it may have created the run directory, and a start may be waiting for it
-		r.hasRunDir, r.retry = true, time.Time{}
-		return
-	}
-	if o.backup != nil {
-		a.backupEnded(r, *o.backup)
-		return
-	}
-	if o.replicated != nil {
-		r.replicated(*o.replicated, now)
-		return
-	}
+// record ends the member's step, and stores its effect or its failure.
+func (o outcome) record(a *Agent, r *runtime, now time.Time) {
 	current := o.assigned == r.assigned
-	if o.progress != nil {
-		if current {
-			r.progress = *o.progress
-			if r.failure != nil && r.progress.count > r.failedAt {
-				r.failure = nil // the part that failed before has now succeeded
-			}
-		}
-		return
-	}
 	r.busy = nil
 	a.takeCheckpoint(r, o.checkpoint)
 	if o.assigned.epoch == r.assigned.epoch {

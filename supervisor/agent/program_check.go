@@ -74,7 +74,7 @@ func (a *Agent) watchPrograms(ctx context.Context, r *runtime, now time.Time) {
 		check := j.checkPrograms(ctx, running, programTimeout)
 		check.periodic = true
 		check.err = errors.Join(check.err, j.disk.ReleaseKept(member.Ready()))
-		a.inbox.finished(outcome{key: j.key, program: &check})
+		a.inbox.finished(j.key, check)
 	})
 }
 
@@ -86,7 +86,7 @@ func (j job) checkBeforeStop(ctx context.Context) {
 	}
 	check := j.checkPrograms(ctx, []string{j.step.Process}, programStopTimeout)
 	check.epoch = j.record.Epoch
-	j.inbox.finished(outcome{key: j.key, program: &check})
+	j.inbox.finished(j.key, check)
 }
 
 // checkPrograms checks the servers of the named processes, and reads the results of all processes.
@@ -112,8 +112,8 @@ func (j job) checkPrograms(ctx context.Context, processes []string, timeout time
 	return check
 }
 
-// takeProgramCheck stores the result of a check, unless a later one has finished first.
-func (a *Agent) takeProgramCheck(r *runtime, check programCheck) {
+// record stores the result of a check, unless a later one has finished first.
+func (check programCheck) record(a *Agent, r *runtime, _ time.Time) {
 	watch := &r.program
 	if check.periodic {
 		watch.busy = false

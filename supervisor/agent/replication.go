@@ -19,9 +19,6 @@ type replicationCall struct {
 	task   reconcile.Task
 	epoch  uint64
 	cancel context.CancelFunc
-	result reconcile.TaskResult // set when it has finished
-	// progress is set instead of result while a long command is still running.
-	progress *spec.ByteProgress
 }
 
 // replicate follows the member's main process, and begins the replication task that is due. It returns when the member
@@ -44,8 +41,7 @@ func (a *Agent) replicate(ctx context.Context, r *runtime, set *render.SetFacts,
 		return again
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	c := replicationCall{task: task, epoch: m.Epoch, cancel: cancel}
-	r.replicating = new(c)
+	r.replicating = &replicationCall{task: task, epoch: m.Epoch, cancel: cancel}
 	j := a.job(r, reconcile.Step{Process: r.part.Template.Processes[0].Name, Epoch: m.Epoch}, set)
 	if task.Command == task.Order.Command && !task.Survey {
 		a.log.Info("running replication command", "namespace", r.key.Namespace, "member", r.key.Name(), "command", task.Command, "term", task.Order.Term)
@@ -56,8 +52,8 @@ func (a *Agent) replicate(ctx context.Context, r *runtime, set *render.SetFacts,
 	}
 	a.steps.Go(func() {
 		defer cancel()
-		c.result = j.hooks.Replicate(ctx, task, rendered)
-		a.inbox.finished(outcome{key: j.key, replicated: &c})
+		result := j.hooks.Replicate(ctx, task, rendered)
+		a.inbox.finished(j.key, replicationEnd{task: task, epoch: j.step.Epoch, result: result})
 	})
 	return time.Time{}
 }
@@ -76,20 +72,32 @@ func (r *runtime) startedProcess() string {
 
 // advanced notifies the loop that a replication command has reported progress.
 func (j job) advanced(task reconcile.Task, p spec.ByteProgress) {
-	j.inbox.finished(outcome{key: j.key, replicated: &replicationCall{task: task, epoch: j.step.Epoch, progress: &p}})
+	j.inbox.finished(j.key, replicationProgress{task: task, epoch: j.step.Epoch, progress: p})
 }
 
-// replicated records the progress or the outcome of a task.
-func (r *runtime) replicated(c replicationCall, now time.Time) {
-	if c.progress != nil {
-		if c.epoch == r.assigned.epoch {
-			r.replicator.NoteProgress(c.task, *c.progress)
-		}
-		return
-	}
+// replicationProgress is the progress of a replication command that is still running.
+type replicationProgress struct {
+	task     reconcile.Task
+	epoch    uint64
+	progress spec.ByteProgress
+}
 
+func (p replicationProgress) record(_ *Agent, r *runtime, _ time.Time) {
+	if p.epoch == r.assigned.epoch {
+		r.replicator.NoteProgress(p.task, p.progress)
+	}
+}
+
+// replicationEnd is the result of a replication task.
+type replicationEnd struct {
+	task   reconcile.Task
+	epoch  uint64
+	result reconcile.TaskResult
+}
+
+func (end replicationEnd) record(_ *Agent, r *runtime, now time.Time) {
 	r.replicating = nil
-	if c.epoch == r.assigned.epoch {
-		r.replicator.Finish(r.part.Duty, c.task, c.result, now)
+	if end.epoch == r.assigned.epoch {
+		r.replicator.Finish(r.part.Duty, end.task, end.result, now)
 	}
 }

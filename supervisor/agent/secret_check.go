@@ -71,12 +71,12 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 		if c.err == nil {
 			c.stale, c.err = j.renderer.StaleSecrets(ctx, j.keeper, given, execs, c.stale)
 		}
-		a.inbox.finished(outcome{key: j.key, secrets: &c})
+		a.inbox.finished(j.key, c)
 	})
 }
 
-// takeSecrets stores the result of checkSecrets. After a failure, the previous result is kept.
-func (a *Agent) takeSecrets(r *runtime, c secretsCheck) {
+// record stores the result of checkSecrets. After a failure, the previous result is kept.
+func (c secretsCheck) record(a *Agent, r *runtime, _ time.Time) {
 	w := &r.secrets
 	switch {
 	case c.err == nil:

@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"time"
+
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/spec"
 )
@@ -27,13 +29,15 @@ func (a *Agent) checkAccess(r *runtime, proc spec.Process, p *procRuntime) {
 	j := a.job(r, reconcile.Step{Process: proc.Name}, nil)
 	a.steps.Go(func() {
 		found := accessResult{process: proc.Name, of: p, refusal: j.disk.Refusal(proc), volume: j.disk.Unwritable(proc)}
-		a.inbox.finished(outcome{key: j.key, access: &found})
+		a.inbox.finished(j.key, found)
 	})
 }
 
-// takeAccess notes the result of checkAccess.
-func (r *runtime) takeAccess(b accessResult) {
-	if p := r.procs[b.process]; p == b.of {
-		p.checkingAccess, p.unwritable, p.refusal = false, b.volume, b.refusal
+// record stores the result of checkAccess, unless the process's runtime has been replaced since.
+func (found accessResult) record(_ *Agent, r *runtime, _ time.Time) {
+	if p := r.procs[found.process]; p == found.of {
+		p.checkingAccess = false
+		p.unwritable = found.volume
+		p.refusal = found.refusal
 	}
 }
