@@ -170,6 +170,7 @@ func New(o Options) (*Agent, error) {
 	case !filepath.IsAbs(o.DataDir):
 		return nil, fmt.Errorf("cannot create agent: the data directory must be an absolute path, not %q", o.DataDir)
 	}
+
 	if o.Heartbeat <= 0 {
 		o.Heartbeat = 500 * time.Millisecond
 	}
@@ -184,27 +185,41 @@ func New(o Options) (*Agent, error) {
 	if o.OptionalLimits {
 		o.Keeper = optionalLimits{o.Keeper, o.Logger}
 	}
-	a := &Agent{opts: o, log: o.Logger, inbox: newInbox(), members: map[reconcile.Key]*runtime{}, stale: map[reconcile.Key]time.Time{}, unexplained: map[reconcile.Key]bool{}}
-	a.watches = newWatches()
+
+	a := &Agent{
+		opts:        o,
+		log:         o.Logger,
+		inbox:       newInbox(),
+		watches:     newWatches(),
+		members:     map[reconcile.Key]*runtime{},
+		stale:       map[reconcile.Key]time.Time{},
+		unexplained: map[reconcile.Key]bool{},
+	}
+
 	up := uplink.Options{
 		Node: o.Node, Self: o.Self, Start: o.Start, Views: o.Views, Leader: o.Leader, Keeper: o.Keeper, DataDir: o.DataDir,
 		Heartbeat: o.Heartbeat, Clock: o.Clock, Logger: o.Logger, Wake: func() { a.inbox.put(func() {}) },
 	}
+
 	a.contact = uplink.NewKeeperContact(up)
 	a.lease = uplink.NewLease(up, a.contact)
 	a.table = &table{keeper: o.Keeper, log: o.Logger, inbox: a.inbox, contact: a.contact}
 	a.reporter = uplink.NewReporter(up, a.lease)
+
 	a.host = render.Host{
 		Node: o.Node, DataDir: o.DataDir, Privileged: o.Privileged, Hidden: o.HiddenPaths, SecretsPrefix: o.SecretsPrefix,
 		MemberDNS: o.MemberDNS, HostResolv: o.HostResolv, HostNSS: o.HostNSS, LogMax: o.LogMax, OptionalLimits: o.OptionalLimits,
 	}
+
 	a.copier = copier.New(copier.Options{
-		Host: a.host, Pool: o.Pool, Views: o.Views, Keeper: o.Keeper, Dial: o.DialCopy, Fresh: a.lease.Fresh, Report: a.reporter.Volume, Logger: o.Logger,
+		Host: a.host, Pool: o.Pool, Views: o.Views, Keeper: o.Keeper, Dial: o.DialCopy,
+		Fresh: a.lease.Fresh, Report: a.reporter.Volume, Logger: o.Logger,
 	})
 	a.storage = storage.NewNode(storage.Options{
 		Node: o.Node, DataDir: o.DataDir, Pool: o.Pool, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,
 		Copying: a.copier.Busy, EnforceSizes: o.EnforceSizes, FetchSecret: o.FetchSecret,
 	})
+
 	a.tools = &tools{
 		keeper: o.Keeper, log: o.Logger, inbox: a.inbox,
 		starts: make(keeper.Slots, reconcile.MaxConcurrentSteps), stops: make(keeper.Slots, reconcile.MaxConcurrentSteps),
@@ -226,10 +241,13 @@ func (a *Agent) Run(ctx context.Context) error {
 			return fmt.Errorf("cannot use the data directory: %w", err)
 		}
 	}
+
 	if !a.opts.Privileged {
-		a.log.Info("supd is not running as root, so members see the host's /etc/hosts and resolv.conf. To reach other members, use the member.ip variable or query this node's DNS server")
+		a.log.Info("supd is not running as root, so members see the host's /etc/hosts and resolv.conf. " +
+			"To reach other members, use the member.ip variable or query this node's DNS server")
 	}
 	a.lease.Recall()
+
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return a.loop(ctx) })
 	g.Go(func() error { return a.table.run(ctx) })
@@ -286,6 +304,7 @@ func describeFaults(t *keeper.Table) string {
 	if len(shown) < 2 {
 		return strings.Join(shown, "")
 	}
+
 	for i, fault := range shown {
 		shown[i] = fmt.Sprintf("(%d) %s", i+1, fault)
 	}

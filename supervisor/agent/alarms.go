@@ -23,7 +23,8 @@ func (h *alarms) Push(x any)         { *h = append(*h, x.(alarm)) } //nolint:err
 
 func (h *alarms) Pop() any {
 	last := (*h)[len(*h)-1]
-	if *h = (*h)[:len(*h)-1]; len(*h) == 0 {
+	*h = (*h)[:len(*h)-1]
+	if len(*h) == 0 {
 		*h = nil
 	}
 	return last

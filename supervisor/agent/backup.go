@@ -67,6 +67,7 @@ func (a *Agent) beginBackup(ctx context.Context, r *runtime, b state.Backup, set
 		r.backups = map[string]*backupCall{}
 	}
 	r.backups[b.Name] = c
+
 	j := a.job(r, reconcile.Step{Process: r.part.Template.Processes[0].Name, Epoch: r.assigned.epoch}, set)
 	a.log.Info("starting backup", "namespace", r.key.Namespace, "member", r.key.Name(), "backup", b.Name)
 	a.steps.Go(func() {

@@ -13,6 +13,7 @@ import (
 
 // takeTable distributes the keeper's records to the members, and marks those whose records changed as dirty.
 func (a *Agent) takeTable(t keeper.Table, dirty map[reconcile.Key]bool) {
+	// A partial table covers only the members that it names. A covered member without records has no process left.
 	byMember := map[reconcile.Key][]keeper.Status{}
 	for _, member := range t.Only {
 		if k, ok := reconcile.KeyOf(member); ok {
@@ -24,9 +25,11 @@ func (a *Agent) takeTable(t keeper.Table, dirty map[reconcile.Key]bool) {
 			byMember[k] = nil
 		}
 	}
+
 	a.lease.KeeperMounts(!t.NoMounts)
 	a.lease.KeeperGuards(t.Guarded)
 	a.keeperTrouble.Store(new(describeFaults(&t)))
+
 	highest := t.GivenUp
 	for _, s := range t.Processes {
 		s.Fence = s.Fence && t.Guarded // without a guard, the fence works only while the keeper is running
@@ -39,6 +42,7 @@ func (a *Agent) takeTable(t keeper.Table, dirty map[reconcile.Key]bool) {
 		byMember[k] = append(byMember[k], s)
 	}
 	a.reporter.Epoch(highest)
+
 	for k, records := range byMember {
 		if records == nil && a.members[k] == nil {
 			continue
@@ -55,12 +59,14 @@ func (a *Agent) takeView(v *state.View, at time.Time, dirty map[reconcile.Key]bo
 	c := v.Cluster // a copy, so that keeping it does not keep the whole View
 	a.cluster = &c
 	maps.Copy(dirty, a.unexplained) // the log's epoch counter may have reached their epochs by now
+
 	changes, known := v.Since(a.mark)
 	a.mark = v.Mark()
 	if !known {
 		a.takeWholeView(v, dirty)
 		return
 	}
+
 	redefined := map[setKey]bool{} // has a key for every set that changed
 	for _, c := range changes {
 		sk := setKey{c.Namespace, c.Set}
@@ -72,6 +78,7 @@ func (a *Agent) takeView(v *state.View, at time.Time, dirty map[reconcile.Key]bo
 		}
 		a.deferred = nil
 	}
+
 	for sk, reload := range redefined {
 		old, tracked := a.sets[sk]
 		if !tracked {
@@ -79,12 +86,15 @@ func (a *Agent) takeView(v *state.View, at time.Time, dirty map[reconcile.Key]bo
 		}
 		now := a.setViewOf(v, sk, old, reload)
 		if !reload && now.hash != old.hash && (a.deferred[sk] || mayDefer(v, old, now)) {
-			if now.hash = old.hash; a.deferred == nil {
+			now.hash = old.hash
+			if a.deferred == nil {
 				a.deferred, a.deferredUntil = map[setKey]bool{}, at.Add(deferFor)
 			}
 			a.deferred[sk] = true
 		}
-		if a.sets[sk] = now; now.set == nil {
+
+		a.sets[sk] = now
+		if now.set == nil {
 			delete(a.sets, sk)
 		}
 		if reload || now.hash != old.hash || now.roles != old.roles {
@@ -93,9 +103,11 @@ func (a *Agent) takeView(v *state.View, at time.Time, dirty map[reconcile.Key]bo
 			}
 		}
 	}
+
 	for _, c := range changes {
 		if c.Ordinal >= 0 {
-			a.takeMember(v, reconcile.Key{Namespace: c.Namespace, Set: c.Set, Ordinal: c.Ordinal}, v.Member(c.Namespace, c.Set, c.Ordinal), dirty)
+			k := reconcile.Key{Namespace: c.Namespace, Set: c.Set, Ordinal: c.Ordinal}
+			a.takeMember(v, k, v.Member(c.Namespace, c.Set, c.Ordinal), dirty)
 		}
 	}
 }
@@ -109,7 +121,8 @@ const (
 
 // mayDefer reports whether a set has lost members that the others refer to only in their hosts files.
 func mayDefer(v *state.View, old, now setView) bool {
-	return len(now.members) >= deferFrom && len(now.members) < len(old.members) && !v.Mentions(now.set, append([]string{spec.PeersVariable}, aboutOthers...)...)
+	scalesDown := len(now.members) >= deferFrom && len(now.members) < len(old.members)
+	return scalesDown && !v.Mentions(now.set, append([]string{spec.PeersVariable}, aboutOthers...)...)
 }
 
 func (a *Agent) deferredDue(now time.Time) bool {
@@ -135,14 +148,28 @@ func (a *Agent) takeMember(v *state.View, k reconcile.Key, m *state.Member, dirt
 		}
 		return
 	}
+
 	sk := setKey{k.Namespace, k.Set}
 	set, ok := a.sets[sk]
 	if !ok {
 		set = a.setViewOf(v, sk, setView{}, true)
 		a.sets[sk] = set
 	}
-	if r := a.runtime(k); r.part.Member != m || r.hash != set.hashFor(m) || r.roles != set.roles || r.part.Set != set.set ||
-		r.part.Revision != v.Revision(k.Namespace, k.Set, m.Revision) || (r.part.Duty.Standing != 0 && r.part.Duty != v.DutyOf(set.set, m)) {
+
+	if a.runtime(k).partChanged(v, m, set) {
 		dirty[k] = true
 	}
+}
+
+// partChanged reports whether the View differs from the part that the member had at its last visit.
+func (r *runtime) partChanged(v *state.View, m *state.Member, set setView) bool {
+	setChanged := r.part.Set != set.set || r.hash != set.hashFor(m) || r.roles != set.roles
+	if setChanged || r.part.Member != m {
+		return true
+	}
+	if r.part.Revision != v.Revision(r.key.Namespace, r.key.Set, m.Revision) {
+		return true
+	}
+	hasDuty := r.part.Duty.Standing != 0
+	return hasDuty && r.part.Duty != v.DutyOf(set.set, m)
 }

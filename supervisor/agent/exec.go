@@ -45,6 +45,7 @@ func (a *Agent) Exec(ctx context.Context, namespace, member string, o api.ExecOp
 	if err != nil {
 		return nil, err
 	}
+
 	s := &Session{tty: o.TTY, release: func() {}}
 	theirs, err := s.files(o)
 	defer closeFiles(theirs)
@@ -52,12 +53,14 @@ func (a *Agent) Exec(ctx context.Context, namespace, member string, o api.ExecOp
 		s.Close()
 		return nil, spec.Errorf(spec.CodeInternal, "cannot run a command in member %s: %v", member, err)
 	}
+
 	for try, until := 1, time.Now().Add(execPatience); ; try++ {
 		if err = a.openSession(ctx, s, k, o, theirs); err == nil {
 			return s, nil
 		}
 		if t, ok := errors.AsType[transient](err); ok {
-			if err = t.error; time.Now().Before(until) && retry.Pause(ctx, retry.Backoff(try, 20*time.Millisecond, 500*time.Millisecond)) {
+			err = t.error
+			if time.Now().Before(until) && retry.Pause(ctx, retry.Backoff(try, 20*time.Millisecond, 500*time.Millisecond)) {
 				continue
 			}
 		}
@@ -72,6 +75,7 @@ func (a *Agent) openSession(ctx context.Context, s *Session, k reconcile.Key, o 
 	if err != nil {
 		return err
 	}
+
 	v := a.opts.Views.View()
 	switch m := v.Member(k.Namespace, k.Set, k.Ordinal); {
 	case m != nil && m.Node != a.opts.Node:
@@ -79,9 +83,11 @@ func (a *Agent) openSession(ctx context.Context, s *Session, k reconcile.Key, o 
 	case reconcile.StoppedByUser(v, m):
 		return a.execStopped(ctx, s, k, process, o, files)
 	}
+
 	q := keeper.Session{Member: k.String(), Process: process, Argv: o.Command, Env: terminalEnv(o), Self: o.Copy}
 	q.Mounts = a.sessionMounts(v, k, process, o)
-	switch s.open, err = a.opts.Keeper.Exec(ctx, q, files...); {
+	s.open, err = a.opts.Keeper.Exec(ctx, q, files...)
+	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, keeper.ErrBusy), errors.Is(err, keeper.ErrNotFound):
@@ -150,6 +156,7 @@ func (s *Session) files(o api.ExecOptions) (theirs []*os.File, err error) {
 		s.Stdin, s.Stdout = master, master
 		return []*os.File{slave}, s.Resize(o.Rows, o.Cols)
 	}
+
 	in, err := s.input(o.Stdin)
 	if err != nil {
 		return nil, err

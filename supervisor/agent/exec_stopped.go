@@ -24,7 +24,8 @@ type stoppedSessions struct{ members sync.Map } // by reconcile.Key
 // mayPrepare refuses to prepare a start during a session, because that empties scratch directories and writes to volumes.
 func (ss *stoppedSessions) mayPrepare(k reconcile.Key) error {
 	if _, open := ss.members.Load(k); open {
-		return failure.Newf(spec.ReasonStillLocked, "a supctl exec or supctl cp session is using the member's volumes. The member starts when the session ends")
+		return failure.Newf(spec.ReasonStillLocked,
+			"a supctl exec or supctl cp session is using the member's volumes. The member starts when the session ends")
 	}
 	return nil
 }
@@ -52,26 +53,32 @@ func (a *Agent) execStopped(ctx context.Context, s *Session, k reconcile.Key, pr
 			release()
 		}
 	}()
+
 	v := a.opts.Views.View()
 	part := reconcile.SessionPart(v, a.opts.Node, k)
 	switch {
 	case !a.lease.Fresh(v).Start:
-		return transient{cannotRun(k, o, "node "+a.opts.Node+" cannot confirm with the leader that the member is still stopped. For details, run: supctl status")}
+		return transient{cannotRun(k, o,
+			"node "+a.opts.Node+" cannot confirm with the leader that the member is still stopped. For details, run: supctl status")}
 	case !reconcile.StoppedByUser(v, part.Member) || part.Template == nil:
 		return transient{cannotRun(k, o, "the member was started or changed while the session was being opened")}
 	}
 	if why := reconcile.WhyNoSession(v, a.opts.Node, part); why != "" {
 		return cannotRun(k, o, why)
 	}
+
 	t, err := a.sessionTool(ctx, v, part, process, o)
 	if err != nil {
 		return err
 	}
-	if s.open, err = a.runLocked(ctx, part, t, files); errors.Is(err, keeper.ErrLocked) || errors.Is(err, keeper.ErrBusy) {
+	s.open, err = a.runLocked(ctx, part, t, files)
+	if errors.Is(err, keeper.ErrLocked) || errors.Is(err, keeper.ErrBusy) {
 		return transient{cannotRun(k, o, err.Error())}
-	} else if err != nil {
+	}
+	if err != nil {
 		return execError(k.Name(), o, err)
 	}
+
 	over := make(chan struct{})
 	var watch sync.WaitGroup
 	watch.Go(func() { a.watchSession(s, part, over) })
@@ -91,6 +98,7 @@ func (a *Agent) sessionTool(ctx context.Context, v *state.View, part reconcile.P
 	if err := a.tools.artifacts.Check(k.Namespace, part.Template); err != nil {
 		return keeper.Tool{}, cannotRun(k, o, err.Error())
 	}
+
 	r, err := disk.PrepareSession(ctx)
 	if err != nil {
 		return keeper.Tool{}, cannotRun(k, o, rd.Redactor.Apply(err.Error()))
@@ -99,6 +107,7 @@ func (a *Agent) sessionTool(ctx context.Context, v *state.View, part reconcile.P
 	if !ok {
 		return keeper.Tool{}, cannotRun(k, o, process+" is an init step or hook, not a process")
 	}
+
 	t := keeper.Tool{Member: k.String(), Name: "exec", Exec: start.Exec, Self: o.Copy, Locks: disk.Locks(), Limits: start.Limits}
 	t.Argv, t.Env = o.Command, keeper.MergeEnv(t.Env, terminalEnv(o))
 	if !o.Copy {
@@ -135,6 +144,7 @@ func (a *Agent) watchSession(s *Session, was reconcile.Part, over <-chan struct{
 			s.Hangup()
 			return
 		}
+
 		select {
 		case <-changed:
 		case <-time.After(time.Second): // the View of a forgotten node no longer changes

@@ -25,9 +25,14 @@ type calling struct {
 // nextCall returns the member's next due hook, if any.
 func (r *runtime) nextCall(now time.Time) (hooks.Call, bool) {
 	m, t := r.part.Member, r.part.Template
-	if m == nil || t == nil || m.Desired != state.DesiredRun || r.prepared == nil || r.prepared.epoch != m.Epoch || now.Before(r.callRetry) {
+	if m == nil || t == nil || m.Desired != state.DesiredRun {
 		return hooks.Call{}, false
 	}
+	epochPrepared := r.prepared != nil && r.prepared.epoch == m.Epoch
+	if !epochPrepared || now.Before(r.callRetry) {
+		return hooks.Call{}, false
+	}
+
 	for _, proc := range t.Processes {
 		p := r.procs[proc.Name]
 		if p != nil && p.wantsPost() {
@@ -77,6 +82,7 @@ func (a *Agent) callHooks(ctx context.Context, r *runtime, set *render.SetFacts,
 	if !due {
 		return
 	}
+
 	cctx, cancel := context.WithCancel(ctx)
 	r.calling = &calling{c, cancel}
 	j := a.job(r, reconcile.Step{Process: c.Process, Epoch: r.assigned.epoch}, set)

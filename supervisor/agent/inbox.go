@@ -118,6 +118,7 @@ func (t *table) run(ctx context.Context) error {
 			}
 			continue
 		}
+
 		if failures > 0 {
 			t.log.Info("the keeper is responding again")
 			failures = 0

@@ -55,6 +55,7 @@ type job struct {
 
 func (j job) do(ctx context.Context) outcome {
 	o := outcome{step: j.step, assigned: j.assigned, exec: reconcile.ExecOf(j.record)}
+
 	switch j.step.Do {
 	case reconcile.DoPrepare, reconcile.DoHeldHooks, reconcile.DoAdopt, reconcile.DoRefresh, reconcile.DoStart:
 		defer j.starts.Take(ctx)()
@@ -68,7 +69,9 @@ func (j job) do(ctx context.Context) outcome {
 		}
 	case reconcile.DoRestart, reconcile.DoResume, reconcile.DoReportOrphan:
 	}
-	k, member, process := j.keeper, j.key.String(), j.step.Process
+
+	k := j.keeper
+	member, process := j.key.String(), j.step.Process
 	short, cancel := context.WithTimeout(ctx, reconcile.KeeperTimeout)
 	defer cancel()
 	switch j.step.Do {
@@ -116,6 +119,7 @@ func (j job) start(ctx context.Context) (map[string]keeper.Settings, error) {
 	if err := freePorts(ctx, j.part, proc); err != nil {
 		return nil, err
 	}
+
 	sentSettings := map[string]keeper.Settings{proc.Name: s.Settings}
 	// Save before the start, because nothing may fail after it.
 	err = j.disk.Save(func(m *storage.SavedState) {
@@ -128,6 +132,7 @@ func (j job) start(ctx context.Context) (map[string]keeper.Settings, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	sctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	err = j.keeper.Start(sctx, s)
@@ -180,6 +185,7 @@ func (a *Agent) job(r *runtime, s reconcile.Step, c *render.SetFacts) job {
 		Keeper: j.keeper, Part: r.part, Renderer: rd, Disk: j.disk, Step: s, Decided: a.decided, Record: rec,
 		Progress: j.progress, Advanced: j.advanced,
 	}
+
 	if r.prepared != nil {
 		j.peers = r.prepared.peers
 		j.programs = r.prepared.programs

@@ -27,6 +27,7 @@ func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptio
 	if err != nil {
 		return nil, err
 	}
+
 	tail := o.Tail // "all lines" is negative in the API, but 0 for the keeper
 	switch {
 	case tail < 0:
@@ -34,12 +35,14 @@ func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptio
 	case tail == 0:
 		tail = -1
 	}
+
 	r, err := keeper.OpenLog(render.LogDir(a.opts.DataDir, k), name, keeper.LogOptions{
 		Previous: o.Previous, Tail: tail, Follow: o.Follow, Since: o.From(time.Now()), Timestamps: o.Timestamps,
 	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && o.Previous:
-		return nil, spec.Errorf(spec.CodeNotFound, "process %s of member %s has no previous log. Either the process was never restarted or its logs were deleted", name, member)
+		return nil, spec.Errorf(spec.CodeNotFound,
+			"process %s of member %s has no previous log. Either the process was never restarted or its logs were deleted", name, member)
 	case errors.Is(err, fs.ErrNotExist) && a.wasStarted(k, name):
 		e := spec.Errorf(spec.CodeNotFound, "the log file of process %s of member %s was deleted or moved on node %s. "+
 			"Output will be available again after the process restarts", name, member, a.opts.Node)

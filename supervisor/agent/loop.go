@@ -61,6 +61,7 @@ func (a *Agent) loop(ctx context.Context) error {
 	defer a.steps.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	a.findRunDirs()
 	tableKnown := false
 	for {
@@ -69,6 +70,7 @@ func (a *Agent) loop(ctx context.Context) error {
 		post := a.inbox.take()
 		tableKnown = tableKnown || len(post.tables) > 0
 		next := a.pass(ctx, v, now, post, tableKnown)
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -116,6 +118,7 @@ func (a *Agent) pass(ctx context.Context, v *state.View, now time.Time, post mai
 	fresh.Caught = fresh.Caught && tableKnown
 	fresh.Start = fresh.Start && tableKnown
 	fresh.Fence = fresh.Fence && tableKnown
+
 	for _, t := range post.tables {
 		a.takeTable(t, post.dirty)
 	}
@@ -130,23 +133,28 @@ func (a *Agent) pass(ctx context.Context, v *state.View, now time.Time, post mai
 		a.takeView(v, now, post.dirty)
 		a.lastIndex = v.Index
 	}
+
 	const idle = 30 * time.Second
 	sleep := idle
 	if a.deferred != nil {
 		sleep = a.deferredUntil.Sub(now)
 	}
+
+	// Members that no longer belong here must stop before any member starts.
 	a.noteStale(v, now, post.dirty, fresh)
 	if left := a.staleHolds(now); left > 0 {
 		fresh.Start, sleep = false, min(sleep, left)
 	}
+
 	a.takeAlarms(now, post.dirty)
 	if fresh != a.lastFresh {
 		for k := range a.members {
 			post.dirty[k] = true
 		}
 	}
+
 	a.lastFresh = fresh
-	for k := range a.stale { // before anything else
+	for k := range a.stale { // stale members come first
 		a.visit(ctx, a.runtime(k), v, now, fresh)
 		delete(post.dirty, k)
 	}
@@ -155,6 +163,7 @@ func (a *Agent) pass(ctx context.Context, v *state.View, now time.Time, post mai
 			a.visit(ctx, r, v, now, fresh)
 		}
 	}
+
 	if fresh.Caught {
 		a.ended.Store(nil)
 	} else if tableKnown {
@@ -163,10 +172,13 @@ func (a *Agent) pass(ctx context.Context, v *state.View, now time.Time, post mai
 	if len(a.alarms) > 0 {
 		sleep = min(sleep, a.alarms[0].at.Sub(now))
 	}
+
+	// The lease settles once the log has every member that stopped while supd was down.
 	if fresh.Forgotten {
 		a.settled = false // a node that is unforgotten starts over
 	} else if !a.settled && fresh.Caught {
-		if a.settled = a.endsReported(v, now, fresh); a.settled {
+		a.settled = a.endsReported(v, now, fresh)
+		if a.settled {
 			a.lease.Settle()
 		} else {
 			sleep = min(sleep, 50*time.Millisecond)
@@ -198,7 +210,8 @@ func (a *Agent) awaitsKeeperNews(v *state.View, now time.Time, post mail) (waits
 func (a *Agent) endsReported(v *state.View, now time.Time, fresh reconcile.Fresh) bool {
 	for _, r := range a.members {
 		m := r.part.Member
-		if m != nil && m.Epoch != 0 && m.Desired == state.DesiredRun && r.givenUp < m.Epoch && reconcile.WhyLost(r.part, r.facts(now, fresh)) != "" {
+		shouldRun := m != nil && m.Epoch != 0 && m.Desired == state.DesiredRun
+		if shouldRun && r.givenUp < m.Epoch && reconcile.WhyLost(r.part, r.facts(now, fresh)) != "" {
 			return false
 		}
 	}
@@ -231,6 +244,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 	}
 	part := reconcile.PartOf(v, a.cluster, a.opts.Node, r.key, set.set)
 	part.Peers = set.peers
+
 	if fresh.Forgotten {
 		part.Member, part.Volumes = nil, nil
 		r.disowned = math.MaxUint64
@@ -241,6 +255,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 	r.claims, r.roles = set.claims, set.roles
 	r.noteLate(now)
 	r.part.Bound = reconcile.HasFence(r.part.Member, r.records(now))
+
 	var replicateAt time.Time
 	if fresh.Caught {
 		// Wait for a current View. The probes of a process that was found running resume from its last report, which an
@@ -252,6 +267,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		a.checkSecrets(ctx, r, now)
 		a.watchPrograms(ctx, r, now)
 	}
+
 	if r.busy == nil {
 		facts := r.facts(now, fresh)
 		if r.failure != nil && reconcile.Settled(r.part, facts) {
@@ -259,36 +275,17 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		}
 		if steps := reconcile.Diff(r.part, facts); len(steps) > 0 {
 			a.begin(ctx, r, steps[0], set.facts)
-		} else if m := r.part.Member; m == nil && len(facts.Records) == 0 && fresh.Caught && !r.hasRunDir && r.calling == nil {
+		} else if fresh.Caught && r.isGone(facts.Records) {
 			delete(a.members, r.key)
 			delete(a.unexplained, r.key)
 			a.reporter.Forget(r.key)
 			return
 		}
 	}
+
 	defer a.setAlarm(r, r.wakeAt)
-	r.wakeAt = time.Time{}
-	r.wake(now, r.retry)
-	r.wake(now, r.callRetry)
-	r.wake(now, replicateAt)
-	r.wake(now, r.secrets.next)
-	r.wake(now, r.program.next)
-	for _, p := range r.procs {
-		r.wake(now, p.post.restartAt)
-		r.wake(now, p.peers.at)
-	}
-	for _, at := range r.asked {
-		r.wake(now, at.Add(reconcile.StopRetryDelay))
-	}
-	if len(r.asked) > 0 {
-		turns, _ := reconcile.StopTurns(r.part, reconcile.InStopOrder(r.part.Template, r.records(now)))
-		for _, turn := range turns {
-			r.wake(now, r.stopBegan.Add(turn))
-		}
-	}
-	for _, o := range r.overlay {
-		r.wake(now, o.until.Add(time.Millisecond))
-	}
+	r.scheduleVisit(now, replicateAt)
+
 	a.checkOrphan(r, now)
 	if !fresh.Caught {
 		return
@@ -303,6 +300,39 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		a.reporter.Forget(r.key)
 	}
 	a.warnAbove(r, now)
+}
+
+// isGone reports whether nothing is left of the member on this node.
+func (r *runtime) isGone(records []keeper.Status) bool {
+	return r.part.Member == nil && len(records) == 0 && !r.hasRunDir && r.calling == nil
+}
+
+// scheduleVisit sets wakeAt to the earliest of the member's timers. replicateAt is when the next replication task is due.
+func (r *runtime) scheduleVisit(now, replicateAt time.Time) {
+	r.wakeAt = time.Time{}
+	r.wake(now, r.retry)
+	r.wake(now, r.callRetry)
+	r.wake(now, replicateAt)
+	r.wake(now, r.secrets.next)
+	r.wake(now, r.program.next)
+	for _, p := range r.procs {
+		r.wake(now, p.post.restartAt)
+		r.wake(now, p.peers.at)
+	}
+
+	for _, at := range r.asked {
+		r.wake(now, at.Add(reconcile.StopRetryDelay))
+	}
+	if len(r.asked) > 0 {
+		turns, _ := reconcile.StopTurns(r.part, reconcile.InStopOrder(r.part.Template, r.records(now)))
+		for _, turn := range turns {
+			r.wake(now, r.stopBegan.Add(turn))
+		}
+	}
+
+	for _, o := range r.overlay {
+		r.wake(now, o.until.Add(time.Millisecond))
+	}
 }
 
 // wake schedules another visit, if at is in the future.
@@ -322,7 +352,8 @@ func (a *Agent) warnAbove(r *runtime, now time.Time) {
 		return
 	case a.unexplained[r.key]:
 	case reconcile.Orphan(r.part.Cluster, m, r.records(now), r.disowned) != 0:
-		a.log.Info("found a running member whose start is no longer recorded in the Raft log, will report the member to the leader", "namespace", r.key.Namespace, "member", r.key.Name())
+		a.log.Info("found a running member whose start is no longer recorded in the Raft log, will report the member to the leader",
+			"namespace", r.key.Namespace, "member", r.key.Name())
 	default:
 		a.log.Error("member is running with a higher epoch than the cluster state shows, leaving it running",
 			"namespace", r.key.Namespace, "member", r.key.Name(), "epoch", m.Epoch)
@@ -352,19 +383,22 @@ func (o outcome) record(a *Agent, r *runtime, now time.Time) {
 	current := o.assigned == r.assigned
 	r.busy = nil
 	a.takeCheckpoint(r, o.checkpoint)
+
 	if o.assigned.epoch == r.assigned.epoch {
 		r.results = r.results.With(o.results)
 		if o.step.Init {
 			r.replicator.NoteRejoin(o.rejoin)
 		}
 	}
+
 	if o.err != nil {
 		if current && !errors.Is(o.err, context.Canceled) {
 			a.failed(r, o, now)
 		}
 		return
 	}
-	r.failure, r.optionalFailure, r.failures, r.retry = nil, nil, 0, time.Time{}
+
+	r.clearFailures()
 	if o.step.Do == reconcile.DoReportOrphan {
 		a.takeOrphan(r, o.step.Epoch, o.orphan)
 		return
@@ -387,7 +421,8 @@ func (r *runtime) effect(o outcome, current bool, now time.Time) {
 		delete(r.asked, o.step.Process)
 		r.forgot(o.step, now)
 	case reconcile.DoPrepare, reconcile.DoAdopt, reconcile.DoRefresh:
-		r.hasRunDir, r.progress, r.failedAt = true, progress{}, 0
+		r.hasRunDir = true
+		r.clearProgress()
 		if current || r.assigned.epoch == o.assigned.epoch {
 			r.prepared = o.prepared
 			maps.Copy(r.peers, o.prepared.peersKnown)
@@ -411,10 +446,25 @@ func (r *runtime) effect(o outcome, current bool, now time.Time) {
 	case reconcile.DoUpdate:
 		r.recordSentSettings(o.sentSettings)
 	case reconcile.DoHeldHooks:
-		r.hasRunDir, r.progress, r.failedAt = true, progress{}, 0
+		r.hasRunDir = true
+		r.clearProgress()
 	case reconcile.DoClean:
 		r.hasRunDir = false
 	}
+}
+
+// clearFailures forgets the failures of earlier steps, and their backoff.
+func (r *runtime) clearFailures() {
+	r.failure = nil
+	r.optionalFailure = nil
+	r.failures = 0
+	r.retry = time.Time{}
+}
+
+// clearProgress forgets which part of a long step is running, and which part failed last.
+func (r *runtime) clearProgress() {
+	r.progress = progress{}
+	r.failedAt = 0
 }
 
 // forgot records that the keeper has dropped a process's record, before the table shows it.
@@ -427,31 +477,40 @@ func (r *runtime) forgot(s reconcile.Step, now time.Time) {
 // failed records a failure and schedules the next attempt. The agent retries indefinitely, with backoff.
 func (a *Agent) failed(r *runtime, o outcome, now time.Time) {
 	f := failure.Of(o.err)
-	if errors.Is(o.err, keeper.ErrNotFound) && (o.step.Do == reconcile.DoStop || o.step.Do == reconcile.DoForget || o.step.Do == reconcile.DoRestart || o.step.Do == reconcile.DoResume || o.step.Do == reconcile.DoUpdate) {
-		// The table will show that it is gone.
+	do := o.step.Do
+	needsRecord := do == reconcile.DoStop || do == reconcile.DoForget || do == reconcile.DoUpdate
+	restartsProcess := do == reconcile.DoRestart || do == reconcile.DoResume
+	if errors.Is(o.err, keeper.ErrNotFound) && (needsRecord || restartsProcess) {
+		// The table will show that the process is gone.
 		r.retry = now.Add(100 * time.Millisecond)
 		return
 	}
-	if errors.Is(o.err, keeper.ErrStaleEpoch) && (o.step.Do == reconcile.DoStart || o.step.Do == reconcile.DoPrepare || o.step.Do == reconcile.DoHeldHooks) {
+
+	usesEpoch := do == reconcile.DoStart || do == reconcile.DoPrepare || do == reconcile.DoHeldHooks
+	if errors.Is(o.err, keeper.ErrStaleEpoch) && usesEpoch {
 		// An earlier run of the agent abandoned this epoch, or the keeper has seen a higher one.
 		if o.step.Epoch >= r.givenUp {
 			r.givenUp, r.givenUpWhy = o.step.Epoch, spec.ReasonKeeperLost
 		}
 		return
 	}
+
 	if overtaken, ok := errors.AsType[*storage.OvertakenError](o.err); ok {
 		r.overtaken = overtaken.Epoch
 	}
 	if _, ok := errors.AsType[*keeper.ErrExec](o.err); ok && o.step.Do == reconcile.DoStart {
 		r.forgot(o.step, now)
 	}
+
 	r.failures++
 	first, most := time.Second, 30*time.Second
 	switch f.Reason {
-	case spec.ReasonStillLocked, spec.ReasonStillRunning, spec.ReasonKeeperDown, spec.ReasonNoLease, spec.ReasonArtifactDownloading, spec.ReasonArtifactFailed:
+	case spec.ReasonStillLocked, spec.ReasonStillRunning, spec.ReasonKeeperDown, spec.ReasonNoLease,
+		spec.ReasonArtifactDownloading, spec.ReasonArtifactFailed:
 		first, most = 100*time.Millisecond, 5*time.Second
 	}
 	r.retry = now.Add(retry.Backoff(r.failures, first, most))
+
 	before := r.failure
 	if o.step.Optional() {
 		before = r.optionalFailure
@@ -460,6 +519,7 @@ func (a *Agent) failed(r *runtime, o outcome, now time.Time) {
 		a.log.Warn("member operation failed, will retry", "namespace", r.key.Namespace, "set", r.key.Set,
 			"member", r.key.Name(), "step", o.step.String(), "reason", f.Reason, "err", r.redactor.Apply(o.err.Error()))
 	}
+
 	if r.progress.count > 0 {
 		r.failedAt = r.progress.count
 	}

@@ -42,6 +42,7 @@ func (a *Agent) checkOrphan(r *runtime, now time.Time) {
 		a.reporter.Orphan(r.key, nil)
 		return
 	}
+
 	at := a.reporter.OrphanReportedAt(r.key)
 	switch {
 	case at.IsZero():

@@ -46,7 +46,8 @@ func (k optionalLimits) enforceable(ctx context.Context, member string, l *keepe
 	}
 	kept, missing := l.Within(info.Controllers)
 	if len(missing) > 0 {
-		k.log.Warn("starting a program without the limits whose cgroup controllers are unavailable", "member", member, "controllers", strings.Join(missing, ","))
+		k.log.Warn("starting a program without the limits whose cgroup controllers are unavailable",
+			"member", member, "controllers", strings.Join(missing, ","))
 	}
 	return kept, nil
 }

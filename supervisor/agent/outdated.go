@@ -40,9 +40,11 @@ func pollOutdated(ctx context.Context, k Keeper, b *inbox, log *slog.Logger) err
 		if err != nil && !failing && ctx.Err() == nil && !errors.Is(err, keeper.ErrDown) {
 			log.Warn("failed to check whether member executables have changed on disk", "err", err)
 		}
-		if failing = err != nil; failing { // keep the previous response
+		failing = err != nil
+		if failing { // keep the previous response
 			continue
 		}
+
 		now := outdatedProcesses{}
 		for _, p := range all {
 			if key, ok := reconcile.KeyOf(p.Member); ok {
@@ -117,6 +119,7 @@ func (a *Agent) observeChanges(r *runtime, v *state.View, obs *state.Observation
 		r.changed = nil
 		return
 	}
+
 	if c := r.changed; c == nil || !slices.Equal(c.programs, programs) || !slices.Equal(c.secrets, obs.StaleSecrets) {
 		r.changed = &changedFiles{programs: programs, secrets: obs.StaleSecrets, since: now}
 	}

@@ -30,9 +30,14 @@ func (r *runtime) peersCall(t *spec.Template, now time.Time) (hooks.Call, bool) 
 	}
 	for _, proc := range t.Processes {
 		p := r.procs[proc.Name]
-		if !spec.OnNewPeers.In(proc) || p == nil || p.pid == 0 || !p.post.known || p.post.pending || now.Before(p.peers.at) {
+		if !spec.OnNewPeers.In(proc) || p == nil {
 			continue
 		}
+		pastPostStart := p.pid != 0 && p.post.known && !p.post.pending
+		if !pastPostStart || now.Before(p.peers.at) {
+			continue
+		}
+
 		mark, ok := r.peers[proc.Name]
 		if !ok || mark.Epoch != p.epoch { // the list that it was started with is no longer known
 			r.peers[proc.Name] = storage.PeersKnown{Epoch: p.epoch, Start: r.part.Peers}

@@ -18,7 +18,11 @@ type postStart struct {
 }
 
 // reset clears the outcome after the process has exited.
-func (h *postStart) reset() { h.pending, h.failed, h.restartAt = false, "", time.Time{} }
+func (h *postStart) reset() {
+	h.pending = false
+	h.failed = ""
+	h.restartAt = time.Time{}
+}
 
 // restartDue reports whether the hook has failed and the restart delay has passed.
 func (h *postStart) restartDue(now time.Time) bool {

@@ -50,6 +50,7 @@ func freePorts(ctx context.Context, part reconcile.Part, proc spec.Process) erro
 		if n == 0 {
 			continue
 		}
+
 		addr := net.JoinHostPort(part.Member.IP, strconv.Itoa(n))
 		err := tryListen(ctx, port.Protocol, addr)
 		if errors.Is(err, syscall.EADDRINUSE) {
@@ -111,7 +112,8 @@ func (p *prepared) probesCurrent(process string, wanted reconcile.Probes) bool {
 func (j job) prepare(ctx context.Context, o *outcome) error {
 	r, err := j.prepareDisk(ctx)
 	if err == nil && j.step.Init {
-		if o.rejoin, err = j.hooks.Rejoin(ctx, r); err == nil {
+		o.rejoin, err = j.hooks.Rejoin(ctx, r)
+		if err == nil {
 			o.results, err = j.hooks.BeforeStart(ctx, r)
 		}
 	}
@@ -148,7 +150,9 @@ func (j job) adopt(ctx context.Context) (*prepared, map[string]keeper.Settings, 
 	}
 	p := j.prepared(r)
 	p.moved = j.disk.Moved()
-	p.hooked, p.runs, p.peersKnown = saved.Hooked, saved.Runs, saved.Peers
+	p.hooked = saved.Hooked
+	p.runs = saved.Runs
+	p.peersKnown = saved.Peers
 	return p, saved.Settings, nil
 }
 

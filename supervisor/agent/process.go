@@ -98,7 +98,10 @@ func (p *procRuntime) end() {
 	if p.cancel != nil {
 		p.cancel()
 	}
-	p.watch, p.cancel, p.probes, p.invalid = nil, nil, nil, ""
+	p.watch = nil
+	p.cancel = nil
+	p.probes = nil
+	p.invalid = ""
 }
 
 // follow updates each process's runtime from the keeper's records, and its probes from the template.
@@ -125,18 +128,21 @@ func (a *Agent) follow(ctx context.Context, r *runtime, now time.Time) {
 			a.checkAccess(r, proc, p)
 		}
 	}
+
 	for name, p := range r.procs {
 		if !wanted[name] {
 			p.end()
 			delete(r.procs, name)
 		}
 	}
+
 	if m != nil && t != nil {
 		r.followConsent(now)
 	}
 	r.startTimes(now)
 }
 
+// followOne updates the runtime of one process from its record s, and starts or replaces its probes.
 func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p *procRuntime, s keeper.Status, now time.Time) {
 	p.countCrashes(s, now)
 	if s.State != keeper.Running || s.PID == 0 {
@@ -145,10 +151,15 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 		p.post.reset()
 		return
 	}
-	seed := (*probe.Seed)(nil)
+
+	// A new exec starts with fresh probes. Only the first exec that this agent sees may resume an earlier agent's state.
+	var seed *probe.Seed
 	if p.pid != s.PID || !p.since.Equal(s.StartedAt) {
 		p.reset(now)
-		p.pid, p.since, p.exec, p.restarted = s.PID, s.StartedAt, reconcile.ExecOf(s), false
+		p.pid = s.PID
+		p.since = s.StartedAt
+		p.exec = reconcile.ExecOf(s)
+		p.restarted = false
 		p.state.Failed, p.state.Message = nil, ""
 		p.post.reset()
 		if !p.seeded {
@@ -162,6 +173,7 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 	if !p.pastPostStart(proc, r.prepared, now) {
 		return
 	}
+
 	wanted := r.part.ProbesOf(proc)
 	want, known := wanted, true
 	if r.prepared != nil {
@@ -173,13 +185,16 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 		return
 	case len(want) == 0:
 		p.end()
-		p.state.Started, p.state.Message, p.state.Untried = true, "", false
+		p.state.Started = true
+		p.state.Message = ""
+		p.state.Untried = false
 		p.forgetAnswers()
 		p.setReady(true, now)
 		return
 	case r.prepared == nil:
 		return // the addresses and environment are not known yet, so keep the last state
 	}
+
 	if p.watch == nil || !reflect.DeepEqual(p.probes, want) {
 		if p.watch != nil && !reflect.DeepEqual(p.probes[probe.MayStop], want[probe.MayStop]) {
 			p.forgetConsent() // the old answer was for a different probe
@@ -190,17 +205,21 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 		p.end()
 		a.watch(ctx, r, proc, p, want, probe.Options{Started: p.since, Seed: seed, Notify: notifyStatus(s.Notify)})
 	}
+
 	if r.part.Member.Stopping() {
 		p.watch.Stop()
 	}
 	p.watch.Notify(notifyStatus(s.Notify))
 	p.watch.Contest(r.claims.Others(r.part.Member, p.state.Role))
+
 	st := p.watch.State()
 	if !r.prepared.probesCurrent(proc.Name, wanted) {
 		st.Untried, st.WhyUntried = true, ""
 	}
 	if !st.Asked { // keep the answer from before this watch
-		st.Asked, st.MayStop, st.WhyNot = p.state.Asked, p.state.MayStop, p.state.WhyNot
+		st.Asked = p.state.Asked
+		st.MayStop = p.state.MayStop
+		st.WhyNot = p.state.WhyNot
 	}
 	p.setReady(st.Ready, now)
 	p.state = st
@@ -213,7 +232,9 @@ func (p *procRuntime) forgetAnswers() {
 }
 
 func (p *procRuntime) forgetConsent() {
-	p.state.Asked, p.state.MayStop, p.state.WhyNot = false, false, ""
+	p.state.Asked = false
+	p.state.MayStop = false
+	p.state.WhyNot = ""
 }
 
 // reset stops the probes. The process then counts as not started and not ready, and has no mayStop answer.
@@ -232,6 +253,7 @@ func (r *runtime) followConsent(now time.Time) {
 		r.consent = spec.Consent{}
 		return
 	}
+
 	answer, why := spec.Unknown, "the mayStop probe has not run yet"
 	if p := r.procs[name]; p == nil || p.pid == 0 {
 		why = "process " + name + " is not running"
@@ -241,6 +263,7 @@ func (r *runtime) followConsent(now time.Time) {
 			answer = spec.Yes
 		}
 	}
+
 	switch {
 	case r.consent.Answer == answer:
 	case r.consent.Answer == "" && seen.Epoch == r.part.Member.Epoch && seen.MayStop != nil && seen.MayStop.Answer == answer:
@@ -256,17 +279,21 @@ func (p *procRuntime) seed(m *state.Member, proc spec.Process, asked bool, now t
 	if m.Seen.Epoch != m.Epoch {
 		return nil
 	}
+
 	for _, ps := range m.Seen.Processes {
 		if ps.Name == proc.Name && ps.PID == p.pid && ps.PID != 0 {
 			p.state.Started, p.steady = ps.Started, m.Seen.Steady && ps.Ready
 			p.setReady(ps.Ready, now)
+
 			seed := &probe.Seed{Started: ps.Started, Ready: ps.Ready}
 			if proc.Role != nil {
 				p.state.Role, seed.Role = m.Seen.Role, m.Seen.Role
 			}
 			if c := m.Seen.MayStop; asked && c != nil && c.Answer != spec.Unknown {
 				seed.MayStop = c.Answer == spec.Yes
-				p.state.Asked, p.state.MayStop, p.state.WhyNot = true, seed.MayStop, c.Message
+				p.state.Asked = true
+				p.state.MayStop = seed.MayStop
+				p.state.WhyNot = c.Message
 			}
 			return seed
 		}
@@ -317,13 +344,18 @@ func (r *runtime) startTimes(now time.Time) {
 	if m.Seen.Epoch == m.Epoch && r.startedAt.IsZero() {
 		r.startedAt, r.startedOK = m.Seen.StartedAt, m.Seen.StartedOK
 	}
+
 	all := true
 	for _, proc := range t.Processes {
 		p := r.procs[proc.Name]
 		if p == nil || !p.state.Started {
 			all = false
 		}
-		if p != nil && !p.since.IsZero() && (r.startedAt.IsZero() || (p.since.Before(r.startedAt) && m.Seen.Epoch != m.Epoch)) {
+		if p == nil || p.since.IsZero() {
+			continue
+		}
+		earlierAndUnreported := p.since.Before(r.startedAt) && m.Seen.Epoch != m.Epoch
+		if r.startedAt.IsZero() || earlierAndUnreported {
 			r.startedAt = p.since.UTC().Round(0)
 		}
 	}
@@ -357,6 +389,7 @@ func (a *Agent) watch(ctx context.Context, r *runtime, proc spec.Process, p *pro
 		}
 		o.Checks[kind], o.Probes[kind] = check, probe.TimingOf(want[kind])
 	}
+
 	key := r.key
 	o.OnChange = func(probe.State) { a.inbox.poke(key) }
 	w := probe.NewWatch(o)

@@ -24,27 +24,37 @@ type replicationCall struct {
 // replicate follows the member's main process, and begins the replication task that is due. It returns when the member
 // needs another visit, or zero.
 func (a *Agent) replicate(ctx context.Context, r *runtime, set *render.SetFacts, now time.Time, fresh reconcile.Fresh) time.Time {
-	d, m, process := r.part.Duty, r.part.Member, r.startedProcess()
-	if c := r.replicating; c != nil && (c.epoch != r.assigned.epoch || (!c.task.Survey && c.task.Process != process)) {
-		c.cancel()
+	d, m := r.part.Duty, r.part.Member
+	process := r.startedProcess()
+	if c := r.replicating; c != nil {
+		processChanged := !c.task.Survey && c.task.Process != process
+		if c.epoch != r.assigned.epoch || processChanged {
+			c.cancel()
+		}
 	}
 	if d.Standing == 0 || m.Desired != state.DesiredRun || m.Ended() {
 		return time.Time{}
 	}
+
 	r.replicator.Follow(d, process, m.Report())
 	r.replicator.CheckIsolation(a.hasLease, r.part.Set.Spec.Failover.Wait(), now)
-	if r.replicating != nil || r.replicator.Isolated || r.givenUp >= m.Epoch || (process != "" && !r.rendered()) {
+	epochAbandoned := r.givenUp >= m.Epoch
+	awaitsRendering := process != "" && !r.rendered()
+	if r.replicating != nil || r.replicator.Isolated || epochAbandoned || awaitsRendering {
 		return time.Time{}
 	}
+
 	task, due, again := r.replicator.Next(d, fresh.MayStart(r.part), now)
 	if !due {
 		return again
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	r.replicating = &replicationCall{task: task, epoch: m.Epoch, cancel: cancel}
 	j := a.job(r, reconcile.Step{Process: r.part.Template.Processes[0].Name, Epoch: m.Epoch}, set)
 	if task.Command == task.Order.Command && !task.Survey {
-		a.log.Info("running replication command", "namespace", r.key.Namespace, "member", r.key.Name(), "command", task.Command, "term", task.Order.Term)
+		a.log.Info("running replication command",
+			"namespace", r.key.Namespace, "member", r.key.Name(), "command", task.Command, "term", task.Order.Term)
 	}
 	var rendered *render.Rendering
 	if task.Command == spec.CommandStatus && r.prepared != nil && r.prepared.epoch == m.Epoch {

@@ -108,9 +108,11 @@ func (r *runtime) records(now time.Time) []keeper.Status {
 	if len(r.overlay) == 0 {
 		return r.table
 	}
+
 	out := make([]keeper.Status, 0, len(r.table)+1)
 	for _, s := range r.table {
 		o, ok := r.overlay[s.Process]
+		// The table's record counts unless an overlay is newer.
 		switch {
 		case !ok, now.After(o.until), o.gone && o.status.Epoch < s.Epoch, !o.gone && s.Epoch >= o.status.Epoch:
 			out = append(out, s)
@@ -119,6 +121,7 @@ func (r *runtime) records(now time.Time) []keeper.Status {
 			}
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(r.overlay)) {
 		o := r.overlay[name]
 		_, inTable := reconcile.RecordOf(r.table, name)
@@ -159,33 +162,48 @@ func (r *runtime) assign(p reconcile.Part, hash uint64) {
 		r.assigned = assignment{p.Member.Epoch, p.Member.Desired}
 	}
 	if before == r.assigned {
-		if r.busy != nil && r.busy.step.Do == reconcile.DoStop && reconcile.StopTimeout(p, r.busy.step.Process) < reconcile.StopTimeout(old, r.busy.step.Process) {
-			r.busy.cancel() // interrupts the preStop hook, and the stop is retried with the remaining time
-		}
-		deposed := old.Duty.Standing == state.IsPrimary && p.Duty.Standing == state.IsDeposed
-		if deposed && r.busy != nil && r.busy.step.Do == reconcile.DoStop {
-			r.busy.cancel() // a checkpoint or hook must not delay the kill
-		}
-		if r.busy != nil && r.busy.step.Init && old.Duty.Standing == state.MustRejoin && old.Duty.Term != p.Duty.Term {
-			r.busy.cancel() // rejoin may be waiting for a primary that is gone
+		if r.busy != nil && r.stepOvertaken(old) {
+			r.busy.cancel()
 		}
 		return
 	}
+
 	if r.busy != nil && r.busy.step.Do != reconcile.DoClean && !r.stopStillNeeded(before) {
 		r.busy.cancel()
 	}
 	if r.calling != nil {
 		r.calling.cancel()
 	}
-	r.failure, r.optionalFailure, r.failures, r.retry, r.progress, r.failedAt = nil, nil, 0, time.Time{}, progress{}, 0
+	r.clearFailures()
+	r.clearProgress()
 	clear(r.asked)
+
 	if before.epoch != r.assigned.epoch {
 		r.prepared = nil
-		r.startedAt, r.startedOK, r.consent = time.Time{}, time.Time{}, spec.Consent{}
+		r.startedAt, r.startedOK = time.Time{}, time.Time{}
+		r.consent = spec.Consent{}
 		clear(r.sentSettings)
 		clear(r.peers)
 		r.takeHooks()
 	}
+}
+
+// stepOvertaken reports whether the step in progress must be canceled although the assignment is the same as in old.
+func (r *runtime) stepOvertaken(old reconcile.Part) bool {
+	step := r.busy.step
+	if step.Do == reconcile.DoStop {
+		// A shorter timeout interrupts the preStop hook, and the stop is retried with the remaining time.
+		timeoutShortened := reconcile.StopTimeout(r.part, step.Process) < reconcile.StopTimeout(old, step.Process)
+		// A checkpoint or hook must not delay the kill of a deposed primary.
+		deposed := old.Duty.Standing == state.IsPrimary && r.part.Duty.Standing == state.IsDeposed
+		if timeoutShortened || deposed {
+			return true
+		}
+	}
+
+	// In a new term, rejoin may be waiting for a primary that is gone.
+	rejoining := step.Init && old.Duty.Standing == state.MustRejoin
+	return rejoining && old.Duty.Term != r.part.Duty.Term
 }
 
 // stopStillNeeded reports whether the new assignment also requires the stop in progress.
@@ -196,7 +214,8 @@ func (r *runtime) stopStillNeeded(before assignment) bool {
 
 // takeHooks resets the results of hooks and replication commands to what the log has for this epoch.
 func (r *runtime) takeHooks() {
-	r.results, r.callFailures, r.callRetry = reconcile.HookResults{}, 0, time.Time{}
+	r.results = reconcile.HookResults{}
+	r.callFailures, r.callRetry = 0, time.Time{}
 	r.replicator = reconcile.Replicator{}
 	if m := r.part.Member; m != nil && m.Seen.Epoch == m.Epoch {
 		r.results, r.replicator = r.results.With(reconcile.ResultsOf(m.Seen)), reconcile.ResumeReplicator(m.Report())
@@ -206,10 +225,25 @@ func (r *runtime) takeHooks() {
 // facts returns the input of Diff.
 func (r *runtime) facts(now time.Time, fresh reconcile.Fresh) reconcile.Facts {
 	f := reconcile.Facts{
-		Fresh: fresh.Caught, Lease: fresh.MayStart(r.part), Now: now, Records: r.records(now), GivenUp: r.givenUp, Overtaken: r.overtaken, Orphan: r.orphan, Disowned: r.disowned,
-		Retry: r.retry, Asked: r.asked, StopBegan: r.stopBegan, HasRunDir: r.hasRunDir, Positioned: r.results.Position != nil, Passed: map[string]bool{}, ToRestart: map[string]reconcile.RestartRequest{},
-		NeedsRebuild: r.replicator.Report.NeedsRebuild, Isolated: r.replicator.Isolated,
+		Fresh:        fresh.Caught,
+		Lease:        fresh.MayStart(r.part),
+		Now:          now,
+		Records:      r.records(now),
+		GivenUp:      r.givenUp,
+		Overtaken:    r.overtaken,
+		Orphan:       r.orphan,
+		Disowned:     r.disowned,
+		Retry:        r.retry,
+		Asked:        r.asked,
+		StopBegan:    r.stopBegan,
+		HasRunDir:    r.hasRunDir,
+		Positioned:   r.results.Position != nil,
+		Passed:       map[string]bool{},
+		ToRestart:    map[string]reconcile.RestartRequest{},
+		NeedsRebuild: r.replicator.Report.NeedsRebuild,
+		Isolated:     r.replicator.Isolated,
 	}
+
 	for name, p := range r.procs {
 		if p.state.Started {
 			f.Passed[name] = true
@@ -219,6 +253,7 @@ func (r *runtime) facts(now time.Time, fresh reconcile.Fresh) reconcile.Facts {
 			f.ToRestart[name] = d
 		}
 	}
+
 	if r.prepared != nil && r.part.Template != nil && r.part.Set != nil {
 		f.Prepared, f.Moved = r.prepared.epoch, r.prepared.moved
 		f.Stale = r.prepared.hash != r.hash || r.prepared.revision != r.part.Revision || !r.hasNewestProbes()

@@ -44,9 +44,11 @@ type secretsWatch struct {
 // outside the loop.
 func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 	w, t := &r.secrets, r.part.Template
-	if w.busy || r.part.Member == nil || t == nil || len(r.procs) == 0 || !r.rendered() || !render.HasSecrets(t) {
+	isRunning := r.part.Member != nil && t != nil && len(r.procs) > 0
+	if w.busy || !isRunning || !r.rendered() || !render.HasSecrets(t) {
 		return
 	}
+
 	execs := map[string]reconcile.ExecID{}
 	for name, p := range r.procs {
 		if p.pid != 0 {
@@ -56,6 +58,7 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 	if now.Before(w.next) && (w.failing || maps.EqualFunc(execs, w.last.execs, reconcile.ExecID.Equal)) {
 		return
 	}
+
 	w.busy, w.next = true, now.Add(secretsPeriod)
 	j := a.job(r, reconcile.Step{}, nil)
 	fetched := w.last.fetched
@@ -81,7 +84,8 @@ func (c secretsCheck) record(a *Agent, r *runtime, _ time.Time) {
 	switch {
 	case c.err == nil:
 		if c.compareErr != nil && w.last.compareErr == nil {
-			a.log.Warn("failed to compare the node's secret files with the cluster's values", "namespace", r.key.Namespace, "member", r.key.Name(), "err", c.compareErr)
+			a.log.Warn("failed to compare the node's secret files with the cluster's values",
+				"namespace", r.key.Namespace, "member", r.key.Name(), "err", c.compareErr)
 		}
 		w.last = c
 	case errors.Is(c.err, keeper.ErrNotFound): // a process has just exited
@@ -103,6 +107,7 @@ func (r *runtime) observeSecrets(v *state.View, obs *state.Observation) {
 		c.stale, c.overrides = seen.StaleSecrets, seen.SecretOverrides
 		c.comparisons = seen.SecretComparisons
 	}
+
 	obs.StaleSecrets, obs.SecretOverrides = nil, nil
 	if len(c.stale) > 0 && v.Supports(state.StaleSecretReports) {
 		obs.StaleSecrets = c.stale

@@ -49,13 +49,16 @@ func (a *Agent) setViewOf(v *state.View, k setKey, old setView, reload bool) set
 	if !reload && old.alone && v.Large(s.set) {
 		return old
 	}
+
 	unlisted := s.set != nil && !v.ListsPeers(s.set)
 	needsHosts := a.opts.Privileged && a.opts.MemberDNS == "" // see renderEtc
-	if s.alone = unlisted && !needsHosts && !v.Mentions(s.set, aboutOthers...); !s.alone {
+	s.alone = unlisted && !needsHosts && !v.Mentions(s.set, aboutOthers...)
+	if !s.alone {
 		s.members = v.SetMembers(k.namespace, k.set)
 	}
 	s.facts = &render.SetFacts{Set: s.set, Members: s.members, Zone: v.Cluster.Zone, Unlisted: unlisted}
 	s.facts.Ports = portsOf(v, s)
+
 	h, peers := fnv.New64a(), fnv.New64a()
 	put := func(h hash.Hash64, parts ...string) {
 		for _, p := range parts {
@@ -93,6 +96,7 @@ func portsOf(v *state.View, s setView) map[string]int {
 	for _, m := range s.members {
 		revisions = xslices.AppendNew(revisions, m.Revision)
 	}
+
 	out := map[string]int{}
 	for _, hash := range revisions {
 		r := v.Revision(s.set.Meta.Namespace, s.set.Meta.Name, hash)

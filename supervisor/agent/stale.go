@@ -15,6 +15,7 @@ func (a *Agent) noteStale(v *state.View, now time.Time, dirty map[reconcile.Key]
 	if !fresh.Caught {
 		return // an old View lacks members that do belong here
 	}
+
 	check := func(k reconcile.Key) {
 		r := a.members[k]
 		m := v.Member(k.Namespace, k.Set, k.Ordinal)
@@ -31,6 +32,7 @@ func (a *Agent) noteStale(v *state.View, now time.Time, dirty map[reconcile.Key]
 				"namespace", k.Namespace, "member", k.Name())
 		}
 	}
+
 	if !a.lastFresh.Caught || fresh.Forgotten != a.lastFresh.Forgotten {
 		for k := range a.members {
 			check(k)

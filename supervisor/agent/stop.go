@@ -29,7 +29,7 @@ func (j job) stop(ctx context.Context) (reconcile.HookResults, error) {
 
 // requestStop has the keeper stop the process. left is the time that its preStop hook has left, or negative without a hook.
 func (j job) requestStop(ctx context.Context, left time.Duration) error {
-	k, member, process := j.keeper, j.key.String(), j.step.Process
+	member, process := j.key.String(), j.step.Process
 	ctx, cancel := context.WithTimeout(ctx, reconcile.KeeperTimeout)
 	defer cancel()
 
@@ -42,12 +42,12 @@ func (j job) requestStop(ctx context.Context, left time.Duration) error {
 		left = j.capByMemberStop(left)
 		if hooked || left+time.Second <= s.StopTimeout { // a smaller difference is not worth a write
 			s.StopTimeout = left
-			if err := k.Update(ctx, member, process, s); err != nil {
+			if err := j.keeper.Update(ctx, member, process, s); err != nil {
 				return err
 			}
 		}
 	}
-	return k.Stop(ctx, member, process)
+	return j.keeper.Stop(ctx, member, process)
 }
 
 // checkpointResult is the outcome of the checkpoint that precedes the stop of a primary.

@@ -113,7 +113,8 @@ func (a *Agent) MayStop(ctx context.Context, q api.MayStopRequest) (api.MayStop,
 		}
 		return api.MayStop{MayStop: st.MayStop, Took: spec.Duration(time.Since(began))}, nil
 	}
-	return none, spec.Errorf(spec.CodeRefused, "cannot run the mayStop probe of member %s: the member is not running on this node with epoch %d", q.Member, q.Epoch)
+	return none, spec.Errorf(spec.CodeRefused,
+		"cannot run the mayStop probe of member %s: the member is not running on this node with epoch %d", q.Member, q.Epoch)
 }
 
 // localKey returns the key of a member. It fails if the member is assigned to another node.
