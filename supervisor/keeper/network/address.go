@@ -7,6 +7,10 @@
 // A namespace is never pinned by a mount, so it disappears, with its link and route, once the keeper and the member's
 // processes have exited.
 //
+// A link is the veth pair. A claim makes one address lead to a link: the host probes for a conflict, adds a route,
+// answers for the address on the uplink, and announces it. Every link has a claim on its member's own address. A running
+// link can gain and lose extra claims, each with its own expiry. See Host.Claim.
+//
 // Host.Run compares the host's configuration with what the links need, repairs it, and reports what it cannot repair.
 // It starts one goroutine for each netlink subscription. These only mark what has to be checked, and exit with Run.
 package network
@@ -44,11 +48,14 @@ func (a Address) Check() error {
 	return errors.New("a member address requires an IPv4 address, a pool that contains it, and a link-local gateway")
 }
 
-func (a Address) ips() []netip.Addr {
+// ipList is an IPv4 address, followed by its IPv6 counterpart if it has one. They are claimed and withdrawn together.
+type ipList []netip.Addr
+
+func (a Address) ips() ipList {
 	if a.IPv6.IsValid() {
-		return []netip.Addr{a.IP, a.IPv6}
+		return ipList{a.IP, a.IPv6}
 	}
-	return []netip.Addr{a.IP}
+	return ipList{a.IP}
 }
 
 // pools returns the range of the pool in each family. A member's IPv6 address ends like its IPv4 address.

@@ -26,8 +26,8 @@ func (a announcer) close() {
 	}
 }
 
-func (a announcer) announce(l Link) error {
-	for _, ip := range l.ips() {
+func (a announcer) announce(ips ipList) error {
+	for _, ip := range ips {
 		send := a.sendIPv4
 		if ip.Is6() {
 			send = a.sendIPv6

@@ -1,199 +1,172 @@
 package network
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/wake"
+	"supd/supervisor/sys/xslices"
 )
 
-// announcements is how many times an address is announced when it is added, or when clients may have a stale entry for
-// it.
-const announcements = 5
+// claim makes one address lead to a link.
+type claim struct {
+	link *attachment
+	ips  ipList
+	// expires is zero for a link's own claim, which lasts as long as the link. It is guarded like attachment.extra.
+	expires time.Time
 
-// asksPerPatrol is how many links each round checks for address conflicts, in addition to those with a known conflict.
-const asksPerPatrol = 16
-
-// maxBackoff bounds the pause after a failure to restore a link, as a multiple of pace.burst.
-const maxBackoff = 8
-
-// checkUplink finds the links that the host has stopped answering for, and restores the uplink's settings. The kernel
-// sends no event for either.
-func (r *reconciler) checkUplink(links []*attachment) {
-	r.askErr = nil
-	if !r.state.hasCarrier() {
-		r.witnesses.silent = time.Time{}
-		return
-	}
-	fixed := r.newRepairs()
-	if r.state.err == nil {
-		r.state.err, r.state.ipv6 = r.state.forward(fixed), r.state.forwardIPv6(r.pool, fixed)
-	}
-	if len(fixed.done) > 0 {
-		r.log.Info("repaired the host's network configuration", "what", fixed.done)
-	}
-	all, err := proxied()
-	if err == nil {
-		_, err = r.witnesses.remember(r.state.uplink)
-	}
-	if r.askErr = because("cannot check the proxy ARP and NDP entries for members' addresses", err); err != nil {
-		return
-	}
-	answered := make(map[netip.Addr]bool, len(all))
-	for _, n := range all {
-		if n.LinkIndex == r.state.uplink.Index {
-			answered[addrOf(n.IP)] = true
-		}
-	}
-	for _, a := range links {
-		a.unanswered = !answered[a.IP] || (a.IPv6.IsValid() && !answered[a.IPv6])
-	}
+	claimHealth // only Run uses it
 }
 
-// claim recreates missing links and proxy entries, unless another host has taken their address.
-func (r *reconciler) claim(links []*attachment, now time.Time) {
-	hasCarrier := r.state.hasCarrier()
-	var pending []*attachment
-	for _, a := range links {
-		switch needed := a.missing || (a.unanswered && hasCarrier); {
-		case !needed:
-			a.unclaimed, a.backoff, a.retry = nil, 0, time.Time{}
-		case !now.Before(a.retry):
-			pending = append(pending, a)
+// ifHeld calls f with the link's mu held, unless the claim was released or the link was disconnected.
+func (c *claim) ifHeld(f func() error) error {
+	return c.link.ifAttached(func() error {
+		if c != c.link.own && !slices.Contains(c.link.extra, c) {
+			return nil
 		}
-	}
-	if len(pending) == 0 {
-		return
-	}
-	var found conflicts
-	var err error
-	if hasCarrier {
-		if err = r.witnesses.await(r.state.uplink, now); err == nil {
-			found, err = findConflicts(addressesOf(pending), r.state.uplink, probeRounds)
-		}
-	}
-	for _, a := range pending {
-		if a.unclaimed = err; err != nil {
-			continue
-		}
-		if a.conflict = found.of(a.Link, r.state.uplink); a.conflict != nil {
-			continue
-		}
-		if a.unclaimed = r.restoreUnlessFenced(a); a.unclaimed != nil { // the events of a failed attempt must not start the next
-			a.backoff = min(max(2*a.backoff, r.pace.burst), maxBackoff*r.pace.burst)
-			a.retry = now.Add(a.backoff)
-		}
-	}
-}
-
-// restoreUnlessFenced restores a link if its member may have it. Fencing removes links without waiting for Run, and may
-// do so just before the link is restored. So the link is removed again if the lease has expired in the meantime.
-func (r *reconciler) restoreUnlessFenced(a *attachment) error {
-	end := r.owner.LeaseEnd()
-	if !r.owner.MayClaim(a.Member) {
-		return nil
-	}
-	return a.ifAttached(func() error {
-		err := r.restore(a)
-		if r.owner.LeaseEnd() == end {
-			return err
-		}
-		a.missing = true
-		return errors.Join(err, Remove(a.Link))
+		return f()
 	})
 }
 
-// restore takes a link's addresses, which were found to be free. The caller holds a.mu.
-func (r *reconciler) restore(a *attachment) error {
-	if a.missing {
-		if err := a.create(a.netNS, r.state.mtu(), r.newRepairs()); err != nil {
-			return errors.Join(err, Remove(a.Link))
-		}
-		a.missing, a.unanswered = false, !a.Local
-		r.markLinks(func(o *attachment) bool { return o == a })
-		r.log.Info("recreated a member's network link", "member", a.Member)
+// extraClaim returns the link's extra claim on ip, or nil. The caller holds a.mu or Host.mu.
+func (a *attachment) extraClaim(ip netip.Addr) *claim {
+	c, _ := xslices.Find(a.extra, func(c *claim) bool { return c.ips[0] == ip })
+	return c
+}
+
+// holds reports whether the link has a claim on ip. The caller holds a.mu or Host.mu.
+func (a *attachment) holds(ip netip.Addr) bool {
+	return ip == a.IP || ip == a.IPv6 || a.extraClaim(ip) != nil
+}
+
+// extraClaimsOf returns a copy of the link's list of extra claims.
+func (h *Host) extraClaimsOf(a *attachment) []*claim {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(a.extra)
+}
+
+// claimsOf returns all claims of a link.
+func (h *Host) claimsOf(a *attachment) []*claim { return append(h.extraClaimsOf(a), a.own) }
+
+// Claim gives a connected link an extra IPv4 address of its pool until expires, or sets the expiry of a claim that the
+// link already has. The error is EADDRINUSE if the address is taken.
+//
+// Run releases the claim when it expires or when the veth pair is removed. The claim is not part of Link, so neither the
+// guard nor a later keeper knows about it: without Run, the address stays until the link is removed.
+func (h *Host) Claim(l Link, ip netip.Addr, expires time.Time) error {
+	if !l.Pool.Contains(ip) || ip == l.IP {
+		return fmt.Errorf("cannot claim %s: an extra address must be in pool %s and differ from the member's own", ip, l.Pool)
 	}
-	if !r.state.hasCarrier() {
+	a := h.attachmentOf(l)
+	if a == nil {
+		return fmt.Errorf("cannot claim %s: %w", ip, errNoLink)
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	end, err := a.find()
+	if end == nil || a.netNS == nil {
+		return fmt.Errorf("cannot claim %s: %w", ip, cmp.Or(err, errNoLink))
+	}
+	if c := a.extraClaim(ip); c != nil {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if expires.Before(c.expires) { // Run may be asleep until the old expiry
+			wake.Up(h.wake)
+		}
+		c.expires = expires
 		return nil
 	}
-	if err := a.publish(r.state.uplink); err != nil {
+
+	c := &claim{link: a, ips: ipList{ip}, expires: expires, claimHealth: claimHealth{announcements: announcements}}
+	routed := false
+	err = h.acquire(l, c.ips, func(mtu int) error {
+		// The route comes first, because adding it fails if another link on this host has the address.
+		if err := a.addRoutes(end, c.ips); err != nil {
+			return err
+		}
+		routed = true
+		return a.configure(end, a.netNS, c.ips, mtu, h.newRepairs())
+	})
+	if err != nil {
+		if routed { // otherwise the proxy entry, if there is one, belongs to that other link
+			err = errors.Join(err, h.release(c))
+		}
 		return err
 	}
-	a.unanswered, a.adopted, a.announcements = false, false, announcements
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	a.extra = append(a.extra, c)
+	h.changed.host = true
+	wake.Up(h.wake)
 	return nil
 }
 
-// checkConflicts checks the least recently probed addresses for conflicts. Those without a conflict are announced, in
-// case a client has missed the earlier announcements.
-func (r *reconciler) checkConflicts(links []*attachment, now time.Time) {
-	if !r.state.hasCarrier() {
-		return
+// Release ends a link's extra claim on ip, if it has one. The member's own address is not affected.
+func (h *Host) Release(l Link, ip netip.Addr) error {
+	a := h.attachmentOf(l)
+	if a == nil {
+		return nil
 	}
-	var contested, due []*attachment
-	for _, a := range links {
-		switch {
-		case a.missing || a.unanswered: // claim probes these
-		case a.conflict != nil:
-			contested = append(contested, a)
-		case a.adopted:
-			due = append(due, a)
-		case a.asked.IsZero(): // it was probed when it was added
-			a.asked = now
-		case now.Sub(a.asked) >= r.pace.ask:
-			due = append(due, a)
+	return a.ifAttached(func() error {
+		if c := a.extraClaim(ip); c != nil {
+			return h.release(c)
 		}
-	}
-	slices.SortFunc(due, func(a, b *attachment) int { return a.asked.Compare(b.asked) })
-	due = append(contested, due[:min(len(due), asksPerPatrol)]...)
-	broadcasts := 1 // the next round finds a conflict whose reply was lost
-	if len(contested) > 0 {
-		broadcasts = probeRounds
-	}
-	found, err := findConflicts(addressesOf(due), r.state.uplink, broadcasts)
-	if err != nil {
-		r.askErr = err
-		return
-	}
-	for _, a := range due {
-		if a.announcements = max(a.announcements, 1); a.conflict != nil {
-			a.announcements = announcements
-		}
-		a.adopted, a.asked, a.conflict = false, now, found.of(a.Link, r.state.uplink)
-	}
+		return nil
+	})
 }
 
-// announce sends the announcements that are due.
-func (r *reconciler) announce(links []*attachment, now time.Time) {
-	if !r.state.hasCarrier() || now.Sub(r.announced) < r.pace.burst {
-		return
+// acquire takes addresses for a link: it probes for a conflict, calls route with the links' MTU to make the addresses
+// lead to the member, and then answers for them and announces them. The error is EADDRINUSE if an address is taken.
+func (h *Host) acquire(l Link, ips ipList, route func(mtu int) error) error {
+	h.mu.Lock()
+	pool := widest(append(slices.Clone(h.links), &attachment{Link: l}))
+	h.mu.Unlock()
+	pool.IP = ips[0]
+	host := h.prepareOnce(pool)
+	if err := cmp.Or(host.err, host.ipv6); err != nil {
+		return err
 	}
-	out := newAnnouncer(r.state.uplink)
+
+	if slices.Contains(host.own, ips[0]) {
+		return fmt.Errorf("%s is assigned to this host: %w", ips[0], unix.EADDRINUSE)
+	}
+	if !host.hasCarrier() { // Run probes and announces once the carrier is up
+		return route(host.mtu())
+	}
+	if err := ips.mustBeFree(host.uplink); err != nil {
+		return err
+	}
+
+	if err := route(host.mtu()); err != nil {
+		return err
+	}
+	if err := ips.publish(host.uplink); err != nil {
+		return err
+	}
+	out := newAnnouncer(host.uplink)
 	defer out.close()
-	failed, last := 0, error(nil)
-	for _, a := range links {
-		if a.missing || a.unanswered || a.conflict != nil {
-			a.announcements = 0
-		}
-		if a.announcements == 0 {
-			continue
-		}
-		a.announcements--
-		if r.announced = now; !r.owner.MayClaim(a.Member) {
-			continue
-		}
-		if err := a.ifAttached(func() error { return out.announce(a.Link) }); err != nil {
-			failed, last = failed+1, err
-		}
-	}
-	if failed > 0 { // the host still answers ARP and NDP requests
-		r.log.Warn("failed to announce some addresses, will retry", "err", fmt.Errorf("%d of %d failed, last error: %w", failed, len(links), last))
-	}
+	return out.announce(ips)
 }
 
-func addressesOf(links []*attachment) (ips []netip.Addr) {
-	for _, a := range links {
-		ips = append(ips, a.ips()...)
+// release undoes acquire for an extra claim. After a failure, the link keeps the claim. The caller holds the link's mu.
+func (h *Host) release(c *claim) error {
+	a, ip := c.link, c.ips[0]
+	if err := errors.Join(c.ips.withdraw(), a.removeAddress(a.netNS, ip)); err != nil {
+		return fmt.Errorf("cannot release %s: %w", ip, err)
 	}
-	return ips
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	a.extra = slices.DeleteFunc(a.extra, func(o *claim) bool { return o == c })
+	wake.Up(h.wake) // the claim's faults are no longer reported
+	return nil
 }

@@ -83,10 +83,10 @@ func ask(ips []netip.Addr, only conflicts, uplink *netlink.LinkAttrs, rounds int
 	return found, nil
 }
 
-// of returns EADDRINUSE if another host answers for one of the link's addresses.
-func (r conflicts) of(l Link, uplink *netlink.LinkAttrs) error {
-	for _, ip := range l.ips() {
-		if mac := r[ip]; mac != nil {
+// of returns EADDRINUSE if another host answers for one of the addresses.
+func (found conflicts) of(ips ipList, uplink *netlink.LinkAttrs) error {
+	for _, ip := range ips {
+		if mac := found[ip]; mac != nil {
 			err := fmt.Errorf("the device with MAC address %s on %s is using %s and must be given an address outside the pool: %w", mac, uplink.Name, ip, unix.EADDRINUSE)
 			return advise(err, "ip neighbor show | grep "+mac.String())
 		}
@@ -94,25 +94,25 @@ func (r conflicts) of(l Link, uplink *netlink.LinkAttrs) error {
 	return nil
 }
 
-// mustBeFree returns EADDRINUSE if another host answers for one of the link's addresses. The operator can override this
+// mustBeFree returns EADDRINUSE if another host answers for one of the addresses. The operator can override this
 // once, with a neighbor entry that points to this host.
-func (l Link) mustBeFree(uplink *netlink.LinkAttrs) error {
+func (ips ipList) mustBeFree(uplink *netlink.LinkAttrs) error {
 	known, err := neighbors(uplink)
 	if err != nil {
 		return err
 	}
 	for _, n := range known {
-		if addrOf(n.IP) == l.IP && n.State == netlink.NUD_PERMANENT && bytes.Equal(n.HardwareAddr, uplink.HardwareAddr) {
+		if addrOf(n.IP) == ips[0] && n.State == netlink.NUD_PERMANENT && bytes.Equal(n.HardwareAddr, uplink.HardwareAddr) {
 			return deleteNeighbor(&n)
 		}
 	}
-	found, err := findConflicts(l.ips(), uplink, probeRounds)
+	found, err := findConflicts(ips, uplink, probeRounds)
 	if err != nil {
 		return err
 	}
-	if err := found.of(l, uplink); err != nil {
+	if err := found.of(ips, uplink); err != nil {
 		return fmt.Errorf("%w. If you are sure that the reply comes only from a switch answering on the device's behalf, run this on the member's host: ip neighbor replace %s lladdr %s dev %s",
-			err, l.IP, uplink.HardwareAddr, uplink.Name)
+			err, ips[0], uplink.HardwareAddr, uplink.Name)
 	}
 	return nil
 }

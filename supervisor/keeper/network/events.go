@@ -163,7 +163,7 @@ func (h *Host) hostEvent(e event) {
 	case unix.RTM_NEWNEIGH, unix.RTM_DELNEIGH:
 		ip, _ := netip.AddrFromSlice(e.attribute(unix.SizeofNdMsg, unix.NDA_DST)) // an entry of a bridge has none
 		index := int32At(e.Data, indexAt)
-		h.markLinks(func(a *attachment) bool { return a.index == index && (ip == a.IP || ip == a.IPv6) })
+		h.markLinks(func(a *attachment) bool { return a.index == index && a.holds(ip) })
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK, unix.RTM_NEWADDR, unix.RTM_DELADDR:
 		if !onLink(int32At(e.Data, indexAt)) {
 			h.mark(changes{host: true})
@@ -177,7 +177,7 @@ func (h *Host) hostEvent(e event) {
 		via := int32At(e.attribute(unix.SizeofRtMsg, unix.RTA_OIF), 0)
 		h.markLinks(func(a *attachment) bool {
 			restored := e.Header.Type == unix.RTM_NEWROUTE && via == a.index
-			return to.IsValid() && (to == a.IP || to == a.IPv6) && !restored
+			return to.IsValid() && a.holds(to) && !restored
 		})
 	case unix.RTM_NEWRULE, unix.RTM_DELRULE:
 		h.mark(changes{host: true, links: true})

@@ -45,14 +45,17 @@ func (h *Host) newRepairs() *repairs { return &repairs{dirs: &h.dirs} }
 type attachment struct {
 	Link
 
-	mu    sync.Mutex // guards ns, and is held while the link is changed
+	mu    sync.Mutex // guards netNS, and is held while the link or its claims are changed
 	netNS *os.File   // nil after Disconnect
+
+	own   *claim   // on the member's own address
+	extra []*claim // changed with both mu and Host.mu held, so either one is enough to read it
 
 	// Host.mu guards these.
 	index, nsid int  // of the host's end and the member's namespace, as netlink events name them
 	changed     bool // an event has named the link since its last check
 
-	health // only Run uses it
+	linkHealth // only Run uses it
 }
 
 // ifAttached calls f unless the link was disconnected. A Disconnect waits for f, and then undoes what f did.
@@ -92,61 +95,33 @@ func Possible() error {
 // Connect gives ns its link, unless that exists. The error is EADDRINUSE if the address is taken. The caller keeps ns
 // open until Disconnect.
 func (h *Host) Connect(l Link, ns *os.File) error {
-	h.mu.Lock()
-	known := h.findLocked(l.Name) != nil
-	h.mu.Unlock()
+	known := h.attachmentOf(l) != nil
 	if end, err := l.find(); err != nil || (end != nil && known) {
 		return err
 	}
 	h.forget(l) // so that Run does not create it too
-	err := h.connect(l, ns)
+	err := h.acquire(l, l.ips(), func(mtu int) error { return l.create(ns, mtu, h.newRepairs()) })
 	if err != nil {
 		err = errors.Join(err, Remove(l))
 	}
 	if err == nil || known {
-		h.attach(l, ns, health{announcements: announcements})
+		h.attach(l, ns, claimHealth{announcements: announcements})
 	}
 	return err
 }
 
-func (h *Host) connect(l Link, ns *os.File) error {
-	h.mu.Lock()
-	pool := widest(append(slices.Clone(h.links), &attachment{Link: l}))
-	h.mu.Unlock()
-	pool.IP = l.IP
-	host := h.prepareOnce(pool)
-	if err := cmp.Or(host.err, host.ipv6); err != nil {
-		return err
-	}
-	if slices.Contains(host.own, l.IP) {
-		return fmt.Errorf("%s is assigned to this host: %w", l.IP, unix.EADDRINUSE)
-	}
-	if !host.hasCarrier() { // Run probes and announces once the carrier is up
-		return l.create(ns, host.mtu(), h.newRepairs())
-	}
-	if err := l.mustBeFree(host.uplink); err != nil {
-		return err
-	}
-	if err := l.create(ns, host.mtu(), h.newRepairs()); err != nil {
-		return err
-	}
-	if err := l.publish(host.uplink); err != nil {
-		return err
-	}
-	out := newAnnouncer(host.uplink)
-	defer out.close()
-	return out.announce(l)
-}
-
 // Adopt makes Run maintain an earlier keeper's link that leads to ns. The address may have moved since, so Run checks
 // for a conflict before it announces the address. The caller keeps ns open until Disconnect.
-func (h *Host) Adopt(l Link, ns *os.File) { h.attach(l, ns, health{adopted: true}) }
+func (h *Host) Adopt(l Link, ns *os.File) { h.attach(l, ns, claimHealth{adopted: true}) }
 
-func (h *Host) attach(l Link, ns *os.File, state health) {
+func (h *Host) attach(l Link, ns *os.File, health claimHealth) {
 	h.forget(l)
+	a := &attachment{Link: l, netNS: ns, nsid: noNSID, changed: true}
+	a.own = &claim{link: a, ips: l.ips(), claimHealth: health}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.links = append(h.links, &attachment{Link: l, netNS: ns, nsid: noNSID, changed: true, health: state})
+	h.links = append(h.links, a)
 	h.changed.host = true
 	wake.Up(h.wake)
 }
@@ -157,18 +132,32 @@ func (h *Host) Disconnect(l Link) error {
 	return Remove(l)
 }
 
-// forget returns when Run has stopped maintaining a link.
+// forget releases a link's extra claims, and returns when Run has stopped maintaining the link.
 func (h *Host) forget(l Link) {
 	h.mu.Lock()
 	a := h.findLocked(l.Name)
 	h.links = slices.DeleteFunc(h.links, func(o *attachment) bool { return o == a })
 	h.mu.Unlock()
-	if a != nil {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.netNS = nil
-		wake.Up(h.wake)
+	if a == nil {
+		return
 	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, c := range slices.Clone(a.extra) {
+		if err := h.release(c); err != nil { // the address stops working anyway when the link is deleted
+			h.log.Warn("failed to release an extra address of a member", "member", a.Member, "err", err)
+		}
+	}
+	a.netNS = nil
+	wake.Up(h.wake)
+}
+
+// attachmentOf returns the link if Run maintains it, and otherwise nil.
+func (h *Host) attachmentOf(l Link) *attachment {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.findLocked(l.Name)
 }
 
 func (h *Host) findLocked(name string) *attachment {

@@ -44,8 +44,8 @@ func findLink(name string) (netlink.Link, error) {
 // find returns the host's end of the link, or nil if there is none.
 func (l Link) find() (netlink.Link, error) { return findLink(l.Name) }
 
-// create connects ns to the host, replacing any remains of an earlier pair. The route is added last, because it makes
-// the member reachable.
+// create connects ns to the host, replacing any remains of an earlier pair. The routes to the member's own addresses are
+// added last, because they make the member reachable.
 func (l Link) create(ns *os.File, mtu int, r *repairs) error {
 	if err := errors.Join(deleteLink(l.Name), Inside(ns, func() error { return deleteLink(memberEnd) })); err != nil {
 		return fmt.Errorf("cannot remove stale link %s: %w", l.Name, err)
@@ -64,17 +64,10 @@ func (l Link) create(ns *os.File, mtu int, r *repairs) error {
 			return err
 		}
 	}
-	if err := l.configure(end, ns, mtu, r); err != nil {
+	if err := l.configure(end, ns, l.ips(), mtu, r); err != nil {
 		return err
 	}
-	for _, ip := range l.ips() {
-		if err := netlink.RouteAdd(l.route(end, ip)); errors.Is(err, unix.EEXIST) {
-			return advise(fmt.Errorf("this host already has a route to %s: %w", ip, unix.EADDRINUSE), "ip route delete "+ip.String())
-		} else if err != nil {
-			return fmt.Errorf("cannot add a route to %s: %w", ip, err)
-		}
-	}
-	return nil
+	return l.addRoutes(end, l.ips())
 }
 
 func deleteLink(name string) error {
@@ -88,16 +81,42 @@ func deleteLink(name string) error {
 	return err
 }
 
-// configure applies the settings of both ends. Settings that are already correct cause no change and no netlink event.
-func (l Link) configure(end netlink.Link, ns *os.File, mtu int, r *repairs) error {
-	err := errors.Join(l.configureHostEnd(end, mtu, r), Inside(ns, func() error { return l.configureMemberEnd(mtu, r) }))
+// configure applies the settings of both ends, and gives the member the addresses ips. Settings that are already correct
+// cause no change and no netlink event.
+func (l Link) configure(end netlink.Link, ns *os.File, ips ipList, mtu int, r *repairs) error {
+	err := errors.Join(l.configureHostEnd(end, ips, mtu, r), Inside(ns, func() error { return l.configureMemberEnd(ips, mtu, r) }))
 	if err != nil {
 		return fmt.Errorf("cannot set up the link %s: %w", l.Name, err)
 	}
 	return nil
 }
 
-func (l Link) configureHostEnd(end netlink.Link, mtu int, r *repairs) error {
+// removeAddress takes one address away from a link that stays. It skips whatever is already gone.
+func (l Link) removeAddress(ns *os.File, ip netip.Addr) error {
+	end, err := l.find()
+	if end == nil {
+		return err
+	}
+	if err := netlink.RouteDel(l.route(end, ip)); err != nil && !errors.Is(err, unix.ESRCH) {
+		return err
+	}
+	if err := deleteNeighbor(&netlink.Neigh{LinkIndex: end.Attrs().Index, IP: ip.AsSlice()}); err != nil {
+		return err
+	}
+
+	return Inside(ns, func() error {
+		peer, err := findLink(memberEnd)
+		if peer == nil {
+			return err
+		}
+		if err := netlink.AddrDel(peer, &netlink.Addr{IPNet: only(ip)}); !errors.Is(err, unix.EADDRNOTAVAIL) {
+			return err
+		}
+		return nil
+	})
+}
+
+func (l Link) configureHostEnd(end netlink.Link, ips ipList, mtu int, r *repairs) error {
 	// rp_filter drops what the member sends from an address that is not its own. See also sourcesTable.
 	err := errors.Join(r.sysctl("ipv4/conf/"+l.Name+"/forwarding", "1"), r.sysctl("ipv4/conf/"+l.Name+"/rp_filter", "1"))
 	if ra := r.sysctl("ipv6/conf/"+l.Name+"/accept_ra", "0"); !errors.Is(ra, os.ErrNotExist) { // a member is not a router
@@ -107,7 +126,7 @@ func (l Link) configureHostEnd(end netlink.Link, mtu int, r *repairs) error {
 		err = errors.Join(err, r.sysctl("ipv6/conf/"+l.Name+"/disable_ipv6", "0"))
 	}
 	err = errors.Join(err, bringUp(end, l.mac(hostSide), mtu, r))
-	for _, ip := range l.ips() {
+	for _, ip := range ips {
 		err = errors.Join(err, r.note("gateway address", addAddress(end, l.gateway(ip), unix.RT_SCOPE_LINK)), pin(end, ip, l.mac(memberSide)))
 	}
 	return err
@@ -120,7 +139,7 @@ func LoopbackUp() error {
 }
 
 // configureMemberEnd runs inside the member's namespace.
-func (l Link) configureMemberEnd(mtu int, r *repairs) error {
+func (l Link) configureMemberEnd(ips ipList, mtu int, r *repairs) error {
 	end, err := findLink(memberEnd)
 	if err != nil {
 		return err
@@ -129,7 +148,7 @@ func (l Link) configureMemberEnd(mtu int, r *repairs) error {
 		return errNoLink
 	}
 	err = errors.Join(LoopbackUp(), bringUp(end, l.mac(memberSide), mtu, r))
-	for _, ip := range l.ips() {
+	for _, ip := range ips {
 		err = errors.Join(err, r.note("member's address", addAddress(end, ip, unix.RT_SCOPE_UNIVERSE)),
 			pin(end, l.gateway(ip), l.mac(hostSide)), routeByDefault(end, l.gateway(ip), r))
 	}
@@ -192,7 +211,7 @@ func addAddress(to netlink.Link, ip netip.Addr, scope int) error {
 
 // Remove removes the addresses of links from this host, even if their processes are still running. The host first stops
 // answering for all of them, because Linux takes tens of milliseconds to delete each link. Zero links and missing links
-// are skipped.
+// are skipped. An extra claim stops working when its link is deleted, because Linux then has no route to proxy ARP for.
 func Remove(links ...Link) error {
 	var errs []error
 	var ends []netlink.Link // deleted by index, so that a link that is recreated meanwhile survives
@@ -201,7 +220,8 @@ func Remove(links ...Link) error {
 			continue
 		}
 		end, err := l.find()
-		if errs = append(errs, err, l.withdraw()); end != nil {
+		errs = append(errs, err, l.ips().withdraw())
+		if end != nil {
 			ends = append(ends, end)
 		}
 	}

@@ -51,9 +51,9 @@ func proxied() ([]netlink.Neigh, error) {
 	return dump(func() ([]netlink.Neigh, error) { return netlink.NeighProxyList(0, netlink.FAMILY_ALL) })
 }
 
-// publish makes the host answer for the link's addresses.
-func (l Link) publish(uplink *netlink.LinkAttrs) error {
-	for _, ip := range l.ips() {
+// publish makes the host answer for the addresses.
+func (ips ipList) publish(uplink *netlink.LinkAttrs) error {
+	for _, ip := range ips {
 		if err := netlink.NeighSet(&netlink.Neigh{LinkIndex: uplink.Index, IP: ip.AsSlice(), Flags: netlink.NTF_PROXY}); err != nil {
 			return fmt.Errorf("cannot add a proxy neighbor entry for %s on %s: %w", ip, uplink.Name, err)
 		}
@@ -62,15 +62,15 @@ func (l Link) publish(uplink *netlink.LinkAttrs) error {
 }
 
 // withdraw undoes publish.
-func (l Link) withdraw() error {
+func (ips ipList) withdraw() error {
 	all, err := proxied()
 	for _, n := range all {
-		if slices.Contains(l.ips(), addrOf(n.IP)) {
+		if slices.Contains(ips, addrOf(n.IP)) {
 			err = errors.Join(err, deleteNeighbor(&n))
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("cannot remove the proxy neighbor entry for %s: %w", l.IP, err)
+		return fmt.Errorf("cannot remove the proxy neighbor entry for %s: %w", ips[0], err)
 	}
 	return nil
 }

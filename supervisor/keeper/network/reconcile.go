@@ -46,19 +46,11 @@ const linksPerPatrol = 3
 // maxPause bounds the pause after an expensive check.
 const maxPause = 3 * time.Second
 
-// health is what Run knows about a link.
-type health struct {
-	missing       bool          // the veth pair has to be created again
-	broken        error         // why its last repair failed
-	unanswered    bool          // the host does not answer for its addresses
-	unclaimed     error         // why the last attempt to create it or to answer for it failed
-	backoff       time.Duration // the pause after that attempt
-	retry         time.Time     // the end of the pause
-	conflict      error         // another host uses the same address
-	adopted       bool          // an earlier keeper created it, and no conflict check has run since
-	asked         time.Time     // the last conflict check
-	announcements int           // still to send
-	filtered      *verdicts     // nil if the firewall has to be checked
+// linkHealth is what Run knows about a link.
+type linkHealth struct {
+	missing  bool      // the veth pair has to be created again
+	broken   error     // why its last repair failed
+	filtered *verdicts // nil if the firewall has to be checked
 }
 
 // reconciler is the state of Run.
@@ -157,33 +149,34 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 	for _, a := range stale {
 		r.checkLink(a)
 	}
+	claims := r.expireClaims(links, now)
 	if len(links) > 0 {
 		if hostDue || patrol {
-			r.checkUplink(links)
+			r.checkUplink(claims)
 			r.checkRefusals(now)
 		}
-		r.claim(links, now)
+		r.reclaim(claims, now)
 		if patrol {
-			r.checkConflicts(links, now)
+			r.checkConflicts(claims, now)
 		}
-		r.announce(links, now)
+		r.announce(claims, now)
 	}
 	if changed.firewall || now.Sub(r.filterRead) >= r.pace.firewall || (patrol && r.filter.outdated()) {
 		r.filter = nil
 	}
 	r.checkFirewall(links, now)
 	r.report(links, now)
-	return r.untilNextPass(links)
+	return r.untilExpiry(links, r.untilNextPass(claims))
 }
 
-func (r *reconciler) untilNextPass(links []*attachment) time.Duration {
-	hurried := func(a *attachment) bool {
-		return a.missing || (r.state.hasCarrier() && (a.unanswered || a.announcements > 0))
+func (r *reconciler) untilNextPass(claims []*claim) time.Duration {
+	hurried := func(c *claim) bool {
+		return c.link.missing || (r.state.hasCarrier() && (c.unanswered || c.announcements > 0))
 	}
 	switch {
-	case len(r.ages) > len(r.reported), slices.ContainsFunc(links, hurried):
+	case len(r.ages) > len(r.reported), slices.ContainsFunc(claims, hurried):
 		return r.pace.burst
-	case len(links) == 0:
+	case len(claims) == 0:
 		return r.pace.host
 	}
 	return max(time.Until(r.patrolled.Add(r.pace.patrol)), time.Millisecond)
@@ -231,8 +224,11 @@ func (r *reconciler) checkHost(links []*attachment) bool {
 		if was == nil || was.Index != is.Index || was.Name != is.Name {
 			a.filtered = nil
 		}
-		if !a.adopted && (was == nil || !slices.Equal(was.HardwareAddr, is.HardwareAddr)) {
-			a.announcements = announcements
+		macChanged := was == nil || !slices.Equal(was.HardwareAddr, is.HardwareAddr)
+		for _, c := range r.claimsOf(a) {
+			if macChanged && !c.adopted {
+				c.announcements = announcements
+			}
 		}
 	}
 	return was == nil || was.MTU != is.MTU || before.source != r.state.source
@@ -252,10 +248,20 @@ func (r *reconciler) checkLink(a *attachment) {
 		if end == nil {
 			return errNoLink
 		}
-		if err := a.configure(end, a.netNS, r.state.mtu(), fixed); err != nil {
+
+		repair := func(c *claim) error {
+			if err := a.configure(end, a.netNS, c.ips, r.state.mtu(), fixed); err != nil {
+				return err
+			}
+			return a.restoreRoutes(end, c.ips, r.state.source, fixed)
+		}
+		if err := repair(a.own); err != nil {
 			return err
 		}
-		return a.restoreRoutes(end, r.state.source, fixed)
+		for _, c := range a.extra {
+			c.broken = repair(c)
+		}
+		return nil
 	})
 	if a.missing, a.broken = errors.Is(err, errNoLink), err; a.missing {
 		a.broken = nil
@@ -311,8 +317,13 @@ func (r *reconciler) report(links []*attachment, now time.Time) {
 	}
 	for _, a := range links {
 		present.add(r.askErr)
-		for _, err := range []error{shared, a.broken, a.unclaimed, a.conflict} {
+		for _, err := range []error{shared, a.broken, a.own.unclaimed, a.own.conflict} {
 			present.add(err, a.Member)
+		}
+		for _, c := range r.extraClaimsOf(a) { // the member is still reachable at its own address
+			present.add(c.broken)
+			present.add(c.unclaimed)
+			present.add(c.conflict)
 		}
 		if a.filtered != nil {
 			present.add(a.filtered.cutOff, a.Member)

@@ -162,7 +162,7 @@ func TestIntactHostIsLeftAlone(t *testing.T) {
 		if err = errors.Join(err, first.err, pool.err, again.err, errors.Join(pool.flaws...), errors.Join(again.flaws...)); err != nil {
 			return err
 		}
-		err = errors.Join(m.configure(end, m.ns, pool.mtu(), &fixed), m.restoreRoutes(end, pool.source, &fixed))
+		err = errors.Join(m.configure(end, m.ns, m.ips(), pool.mtu(), &fixed), m.restoreRoutes(end, m.ips(), pool.source, &fixed))
 		if len(fixed.done) > 0 {
 			t.Errorf("these were changed: %v", fixed.done)
 		}
@@ -363,7 +363,7 @@ func BenchmarkIdleHost(b *testing.B) {
 					if err != nil {
 						return err
 					}
-					return errors.Join(l.create(ns, 0, new(repairs)), l.publish(uplink.Attrs()))
+					return errors.Join(l.create(ns, 0, new(repairs)), l.ips().publish(uplink.Attrs()))
 				})
 				h.Adopt(l, ns)
 			}
