@@ -42,7 +42,10 @@ func (a Address) IsZero() bool { return a == Address{} }
 
 // Check refuses an address that is neither zero nor complete.
 func (a Address) Check() error {
-	if a.IsZero() || (a.IP.Is4() && a.Pool.Contains(a.IP) && a.Gateway.Is4() && a.Gateway.IsLinkLocalUnicast() && !a.IPv6.Is4()) {
+	inPool := a.IP.Is4() && a.Pool.Contains(a.IP)
+	hasGateway := a.Gateway.Is4() && a.Gateway.IsLinkLocalUnicast()
+	complete := inPool && hasGateway && !a.IPv6.Is4()
+	if a.IsZero() || complete {
 		return nil
 	}
 	return errors.New("a member address requires an IPv4 address, a pool that contains it, and a link-local gateway")

@@ -57,17 +57,21 @@ func ask(ips []netip.Addr, only conflicts, uplink *netlink.LinkAttrs, rounds int
 			err = errors.Join(err, forget(ip))
 		}
 	}()
+
 	found = conflicts{}
 	for round := 0; round < rounds && len(found) < len(ips); round++ {
 		for _, ip := range ips {
 			question := &netlink.Neigh{LinkIndex: uplink.Index, IP: ip.AsSlice(), Flags: netlink.NTF_USE}
 			if mac := only[ip]; mac != nil {
-				question.Flags, question.State, question.HardwareAddr = 0, netlink.NUD_PROBE, mac
+				question.Flags = 0
+				question.State = netlink.NUD_PROBE
+				question.HardwareAddr = mac
 			}
 			if err := errors.Join(forget(ip), netlink.NeighSet(question)); err != nil {
 				return nil, err
 			}
 		}
+
 		time.Sleep(answerWait)
 		known, err := neighbors(uplink)
 		if err != nil {
@@ -87,7 +91,8 @@ func ask(ips []netip.Addr, only conflicts, uplink *netlink.LinkAttrs, rounds int
 func (found conflicts) of(ips ipList, uplink *netlink.LinkAttrs) error {
 	for _, ip := range ips {
 		if mac := found[ip]; mac != nil {
-			err := fmt.Errorf("the device with MAC address %s on %s is using %s and must be given an address outside the pool: %w", mac, uplink.Name, ip, unix.EADDRINUSE)
+			err := fmt.Errorf("the device with MAC address %s on %s is using %s and must be given an address outside the pool: %w",
+				mac, uplink.Name, ip, unix.EADDRINUSE)
 			return advise(err, "ip neighbor show | grep "+mac.String())
 		}
 	}
@@ -106,12 +111,14 @@ func (ips ipList) mustBeFree(uplink *netlink.LinkAttrs) error {
 			return deleteNeighbor(&n)
 		}
 	}
+
 	found, err := findConflicts(ips, uplink, probeRounds)
 	if err != nil {
 		return err
 	}
 	if err := found.of(ips, uplink); err != nil {
-		return fmt.Errorf("%w. If you are sure that the reply comes only from a switch answering on the device's behalf, run this on the member's host: ip neighbor replace %s lladdr %s dev %s",
+		return fmt.Errorf("%w. If you are sure that the reply comes only from a switch answering on the device's behalf, "+
+			"run this on the member's host: ip neighbor replace %s lladdr %s dev %s",
 			err, ips[0], uplink.HardwareAddr, uplink.Name)
 	}
 	return nil
@@ -152,6 +159,7 @@ func (w *witnesses) await(uplink *netlink.LinkAttrs, now time.Time) error {
 	if err != nil || slices.ContainsFunc(known, learned) {
 		return err
 	}
+
 	if w.silent.IsZero() {
 		w.silent = now
 	}
@@ -162,11 +170,13 @@ func (w *witnesses) await(uplink *netlink.LinkAttrs, now time.Time) error {
 		*w = witnesses{}
 		return nil
 	}
+
 	for _, ip := range w.ips {
 		if err := netlink.NeighSet(&netlink.Neigh{LinkIndex: uplink.Index, IP: ip.AsSlice(), Flags: netlink.NTF_USE}); err != nil {
 			return fmt.Errorf("cannot probe %s on %s: %w", ip, uplink.Name, err)
 		}
 	}
-	return advise(fmt.Errorf("no neighbor has responded on %s since the link came back up, so this host is waiting up to %s before reclaiming its members' addresses",
+	return advise(fmt.Errorf("no neighbor has responded on %s since the link came back up, "+
+		"so this host is waiting up to %s before reclaiming its members' addresses",
 		uplink.Name, witnessWait), "ip neighbor show dev "+uplink.Name)
 }

@@ -68,6 +68,7 @@ func (w walk) rules(rules [][]expr.Any) (end fate) {
 		if matches == no {
 			continue
 		}
+
 		var here fate
 		continues := false
 		switch verdict.Kind {
@@ -84,6 +85,7 @@ func (w walk) rules(rules [][]expr.Any) (end fate) {
 		default:
 			here.accepted = true
 		}
+
 		end = fate{here.accepted, end.returns || here.returns}
 		if end.accepted || (matches == yes && !continues) {
 			return end
@@ -102,7 +104,8 @@ type register struct {
 // load the next value.
 func (r *register) take(number uint32) []byte {
 	was := *r
-	if *r = (register{}); was.number != number {
+	*r = register{}
+	if was.number != number {
 		return nil
 	}
 	return was.value
@@ -129,7 +132,8 @@ func (w walk) rule(rule []expr.Any) (truth, expr.Verdict) {
 			matches = min(matches, compare(r.take(e.Register), e.Op, e.Data))
 		case *expr.Range:
 			value := r.take(e.Register)
-			matches = min(matches, negateIf(e.Op == expr.CmpOpNeq, min(compare(value, expr.CmpOpGte, e.FromData), compare(value, expr.CmpOpLte, e.ToData))))
+			inRange := min(compare(value, expr.CmpOpGte, e.FromData), compare(value, expr.CmpOpLte, e.ToData))
+			matches = min(matches, negateIf(e.Op == expr.CmpOpNeq, inRange))
 		case *expr.Lookup:
 			found, element := w.lookup(e.SetName, r.take(e.SourceRegister))
 			matches = min(matches, negateIf(e.Invert, found))
@@ -210,12 +214,15 @@ func (w walk) lookup(name string, key []byte) (found truth, element nftables.Set
 	if s == nil {
 		return maybe, element
 	}
+
 	for _, e := range s.elements {
 		if len(e.Key) != len(key) || e.KeyEnd != nil { // a concatenation, or a catch-all element
 			return maybe, nftables.SetElement{}
 		}
 		order, nearer := bytes.Compare(e.Key, key), bytes.Compare(e.Key, element.Key)
-		if (order == 0 || (order < 0 && s.interval)) && (nearer > 0 || (nearer == 0 && !e.IntervalEnd)) {
+		covers := order == 0 || (order < 0 && s.interval)
+		isNearest := nearer > 0 || (nearer == 0 && !e.IntervalEnd)
+		if covers && isNearest {
 			element = e
 		}
 	}

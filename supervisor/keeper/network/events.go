@@ -91,7 +91,8 @@ func (s *subscriptions) failure() error {
 	if s.err == nil {
 		return nil
 	}
-	return advise(because("repairing the host's network configuration may take minutes because the keeper is not receiving all netlink events", s.err), "systemctl restart supd-keeper")
+	const effect = "repairing the host's network configuration may take minutes because the keeper is not receiving all netlink events"
+	return advise(because(effect, s.err), "systemctl restart supd-keeper")
 }
 
 func (s *subscriptions) close() {
@@ -106,13 +107,15 @@ func (sub subscription) open() (*os.File, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("socket", err)
 	}
+
 	address := &unix.SockaddrNetlink{Family: unix.AF_NETLINK}
 	for _, group := range sub.groups {
 		address.Groups |= 1 << (group - 1)
 	}
 	err = os.NewSyscallError("bind", unix.Bind(fd, address))
 	if err == nil && sub.allNamespaces {
-		err = because("monitoring members' network namespaces requires CAP_NET_BROADCAST", unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_LISTEN_ALL_NSID, 1))
+		err = because("monitoring members' network namespaces requires CAP_NET_BROADCAST",
+			unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_LISTEN_ALL_NSID, 1))
 	}
 	if err != nil {
 		unix.Close(fd)
@@ -138,6 +141,7 @@ func (sub subscription) read(socket *os.File) error {
 		}); err != nil {
 			return err
 		}
+
 		if readErr != nil && !errors.Is(readErr, unix.ENOBUFS) {
 			return os.NewSyscallError("recvmsg", readErr)
 		}
@@ -145,6 +149,7 @@ func (sub subscription) read(socket *os.File) error {
 		if readErr != nil || err != nil { // the socket has overflowed, or a message was cut off
 			sub.lost()
 		}
+
 		nsid := noNSID
 		if controlLen >= unix.CmsgLen(4) {
 			nsid = int(int32(binary.NativeEndian.Uint32(control[unix.CmsgLen(0):])))

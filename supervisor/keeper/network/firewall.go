@@ -55,11 +55,11 @@ func readFirewall() (*firewall, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	f := &firewall{}
 	tables := map[nftables.Table]*ruleTable{}
 	for _, c := range chains {
-		ip := slices.Contains([]nftables.TableFamily{nftables.TableFamilyINet, nftables.TableFamilyIPv4, nftables.TableFamilyIPv6}, c.Table.Family)
-		if !ip || c.Hooknum == nil || c.Type != nftables.ChainTypeFilter || (*c.Hooknum != *nftables.ChainHookForward && *c.Hooknum != *nftables.ChainHookInput) {
+		if !filtersMemberTraffic(c) {
 			continue
 		}
 		if off, err := dormant(c.Table); err != nil {
@@ -72,11 +72,21 @@ func readFirewall() (*firewall, error) {
 		}
 		f.hooked = append(f.hooked, baseChain{tables[*c.Table], c.Name, *c.Hooknum, dropsByDefault(c)})
 	}
+
 	if f.legacy, err = readLegacyTable(); err != nil {
 		return nil, err
 	}
 	f.hooked = append(f.hooked, f.legacy.baseChains()...)
 	return f, nil
+}
+
+// filtersMemberTraffic reports whether c is a base chain that filters forwarded or incoming IP packets.
+func filtersMemberTraffic(c *nftables.Chain) bool {
+	ipFamilies := []nftables.TableFamily{nftables.TableFamilyINet, nftables.TableFamilyIPv4, nftables.TableFamilyIPv6}
+	if !slices.Contains(ipFamilies, c.Table.Family) || c.Hooknum == nil || c.Type != nftables.ChainTypeFilter {
+		return false
+	}
+	return *c.Hooknum == *nftables.ChainHookForward || *c.Hooknum == *nftables.ChainHookInput
 }
 
 func managerOf(t nftables.Table, chains []*nftables.Chain) manager {
@@ -124,12 +134,14 @@ func (f *firewall) check(l Link, index int, uplink *netlink.LinkAttrs) *verdicts
 	if len(f.hooked) == 0 {
 		return v
 	}
+
 	own, forward := device{l.Name, index}, *nftables.ChainHookForward
 	hinder := func(what string, p packet) {
 		if err := f.blocks(what, p); err != nil {
 			v.hindered = append(v.hindered, err)
 		}
 	}
+
 	for _, ip := range l.ips() {
 		if uplink == nil {
 			hinder("connections between members", packet{hook: forward, in: anyLink(), out: own, to: ip})
@@ -149,6 +161,7 @@ func (f *firewall) check(l Link, index int, uplink *netlink.LinkAttrs) *verdicts
 			v.hindered = append(v.hindered, err)
 		}
 	}
+
 	if v.cutOff == nil {
 		hinder("DNS queries from members", packet{hook: *nftables.ChainHookInput, in: own, from: l.IP, to: l.Gateway, protocol: unix.IPPROTO_UDP, port: 53})
 	}

@@ -182,19 +182,24 @@ type hostState struct {
 func (h *Host) prepare(a Address, r *repairs) (s hostState) {
 	h.preparing.Lock()
 	defer h.preparing.Unlock()
-	if s.interfaces, s.err = interfacesFor(a); s.err != nil {
+	s.interfaces, s.err = interfacesFor(a)
+	if s.err != nil {
 		return s
 	}
-	if s.err = restoreRules(a, s.interfaces, r); s.err != nil {
+	s.err = restoreRules(a, s.interfaces, r)
+	if s.err != nil {
 		return s
 	}
 	s.err, s.ipv6 = s.forward(r), s.forwardIPv6(a, r)
+
 	for _, pool := range a.pools() {
 		s.flaws = append(s.flaws, preferMemberRoutes(pool, r))
 	}
 	if a.Local {
-		s.flaws = append(s.flaws, because("if a member is not running, connections to it time out instead of being refused", absentTable(a.Pool).restore(r)))
+		const effect = "if a member is not running, connections to it time out instead of being refused"
+		s.flaws = append(s.flaws, because(effect, absentTable(a.Pool).restore(r)))
 	}
+
 	mode, err := sysctl("ipv4/conf/all/rp_filter")
 	if mode == "2" || a.IPv6.IsValid() {
 		err = sourcesTable().restore(r)

@@ -27,6 +27,7 @@ func interfacesFor(a Address) (interfaces, error) {
 	if err != nil {
 		return in, fmt.Errorf("cannot list the host's addresses: %w", err)
 	}
+
 	for _, have := range all {
 		if have.Scope != unix.RT_SCOPE_UNIVERSE {
 			continue
@@ -39,11 +40,14 @@ func interfacesFor(a Address) (interfaces, error) {
 		switch at := link.Attrs(); {
 		case at.Flags&net.FlagLoopback != 0:
 		case !a.Local && in.uplink == nil && at.EncapType == "ether" && have.Contains(a.IP.AsSlice()):
-			in.uplink, in.subnet, in.source = at, have.IPNet, addrOf(have.IP)
+			in.uplink = at
+			in.subnet = have.IPNet
+			in.source = addrOf(have.IP)
 		case !slices.Contains(in.others, at.Name):
 			in.others = append(in.others, at.Name)
 		}
 	}
+
 	if a.Local {
 		return in, nil
 	}

@@ -63,12 +63,14 @@ func fetchLegacyTable() (t legacyTable, err error) {
 	get := func(option uintptr, b []byte) error {
 		copy(b, "filter")
 		size := uint32(len(b))
-		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.IPPROTO_IP, option, uintptr(unsafe.Pointer(&b[0])), uintptr(unsafe.Pointer(&size)), 0)
+		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.IPPROTO_IP, option,
+			uintptr(unsafe.Pointer(&b[0])), uintptr(unsafe.Pointer(&size)), 0)
 		if errno != 0 {
 			return os.NewSyscallError("getsockopt", errno)
 		}
 		return nil
 	}
+
 	const getInfo, infoSize, hooksAt, sizeAt = 64, 84, 36, 80 // struct ipt_getinfo
 	const getEntries, nameSize, entriesAt = 65, 32, 40        // struct ipt_get_entries
 	info := make([]byte, infoSize)
@@ -78,11 +80,13 @@ func fetchLegacyTable() (t legacyTable, err error) {
 	for i := range t.hooks {
 		t.hooks[i] = binary.NativeEndian.Uint32(info[hooksAt+4*i:])
 	}
+
 	reply := make([]byte, entriesAt+int32At(info, sizeAt))
 	copy(reply[nameSize:], info[sizeAt:])
 	if err := get(getEntries, reply); err != nil {
 		return t, err
 	}
+
 	for all, at := reply[entriesAt:], 0; at < len(all); {
 		e := legacyEntry{offset: at}
 		n, err := binary.Decode(all[at:], binary.NativeEndian, &e.legacyHeader)
@@ -156,6 +160,7 @@ func (e legacyEntry) rule() (rule []expr.Any) {
 	address := func(offset uint32) expr.Any {
 		return &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: 4}
 	}
+
 	test(&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, e.In[:], e.InMask[:], invertIn)
 	test(&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: 1}, e.Out[:], e.OutMask[:], invertOut)
 	test(address(source), e.Source[:], e.SourceMask[:], invertSource)
@@ -166,11 +171,13 @@ func (e legacyEntry) rule() (rule []expr.Any) {
 	if e.Flags&fragments != 0 {
 		rule = append(rule, &expr.Match{})
 	}
+
 	for matches := []byte(e.extensions[:e.matchesSize()]); len(matches) >= extensionHeader; {
 		name, revision, data, rest := cutExtension(matches)
 		info, _ := xt.Unmarshal(name, unix.NFPROTO_IPV4, revision, data) // a match that cannot be read may match
 		rule, matches = append(rule, &expr.Match{Name: name, Rev: revision, Info: info}), rest
 	}
+
 	name, data := e.target()
 	const dropCode, returnCode = -1, -5
 	switch code := int32At(data, 0); {

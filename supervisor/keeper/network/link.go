@@ -50,20 +50,27 @@ func (l Link) create(ns *os.File, mtu int, r *repairs) error {
 	if err := errors.Join(deleteLink(l.Name), Inside(ns, func() error { return deleteLink(memberEnd) })); err != nil {
 		return fmt.Errorf("cannot remove stale link %s: %w", l.Name, err)
 	}
+
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = l.Name, mtu, l.mac(hostSide)
+	attrs.Name = l.Name
+	attrs.MTU = mtu
+	attrs.HardwareAddr = l.mac(hostSide)
 	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1
 	end := netlink.NewVeth(attrs)
-	end.PeerName, end.PeerHardwareAddr, end.PeerNamespace = memberEnd, l.mac(memberSide), netlink.NsFd(ns.Fd())
+	end.PeerName = memberEnd
+	end.PeerHardwareAddr = l.mac(memberSide)
+	end.PeerNamespace = netlink.NsFd(ns.Fd())
 	if err := netlink.LinkAdd(end); err != nil {
 		return fmt.Errorf("cannot create the veth pair %s: %w", l.Name, err)
 	}
+
 	// Otherwise Linux adds IPv6 routes for the link, and walks those of all links for each of the member's multicasts.
 	if !l.IPv6.IsValid() {
 		if err := r.dirs.write("ipv6/conf/"+l.Name+"/disable_ipv6", "1"); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}
+
 	if err := l.configure(end, ns, l.ips(), mtu, r); err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ func neighbors(of *netlink.LinkAttrs) ([]netlink.Neigh, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the neighbor entries on %s: %w", of.Name, err)
 	}
+
 	var all []netlink.Neigh
 	for _, m := range messages {
 		n, err := netlink.NeighDeserialize(m)

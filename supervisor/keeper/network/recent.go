@@ -26,7 +26,8 @@ func (r *recent[T]) get(fits func(T) bool, read func() (T, error)) (T, error) {
 		return r.value, nil
 	}
 	value, err := read()
-	if r.value, r.until = value, now.Add(recentFor); err != nil {
+	r.value, r.until = value, now.Add(recentFor)
+	if err != nil {
 		r.until = time.Time{}
 	}
 	return value, err

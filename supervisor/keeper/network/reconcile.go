@@ -85,6 +85,7 @@ func (h *Host) Run(ctx context.Context, owner Owner) {
 			r.events.close()
 		}
 	}()
+
 	r.recallPool()
 	for {
 		began := time.Now()
@@ -92,6 +93,7 @@ func (h *Host) Run(ctx context.Context, owner Owner) {
 		if wait := r.pass(began); wait > 0 {
 			due = time.After(wait)
 		}
+
 		// A host that changes all the time must not keep the keeper busy.
 		pause := min(max(h.pace.settle, time.Since(began)), maxPause)
 		select {
@@ -133,11 +135,13 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 		}
 		r.events = subscribe(r.Host)
 	}
+
 	patrol := now.Sub(r.patrolled) >= r.pace.patrol
 	if patrol {
 		r.patrolled = now
 	}
 	links, changed, stale := r.takeChanges(patrol)
+
 	failing := r.state.err != nil || errors.Join(r.state.flaws...) != nil || r.events.failure() != nil
 	hostDue := changed.host || (patrol && failing) || now.Sub(r.hostChecked) >= r.pace.host
 	if hostDue {
@@ -149,6 +153,7 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 	for _, a := range stale {
 		r.checkLink(a)
 	}
+
 	claims := r.expireClaims(links, now)
 	if len(links) > 0 {
 		if hostDue || patrol {
@@ -161,6 +166,7 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 		}
 		r.announce(claims, now)
 	}
+
 	if changed.firewall || now.Sub(r.filterRead) >= r.pace.firewall || (patrol && r.filter.outdated()) {
 		r.filter = nil
 	}
@@ -216,6 +222,7 @@ func (r *reconciler) checkHost(links []*attachment) bool {
 	if len(fixed.done) > 0 {
 		r.log.Info("repaired the host's network configuration", "what", fixed.done)
 	}
+
 	was, is := before.uplink, r.state.uplink
 	if is == nil {
 		return false
@@ -263,7 +270,9 @@ func (r *reconciler) checkLink(a *attachment) {
 		}
 		return nil
 	})
-	if a.missing, a.broken = errors.Is(err, errNoLink), err; a.missing {
+
+	a.missing, a.broken = errors.Is(err, errNoLink), err
+	if a.missing {
 		a.broken = nil
 	}
 	if len(fixed.done) > 0 {
@@ -278,7 +287,8 @@ func (r *reconciler) identify(a *attachment, index, nsid int) bool {
 	if a.index == index && a.nsid == nsid {
 		return false
 	}
-	a.index, a.nsid, a.filtered = index, nsid, nil
+	a.index, a.nsid = index, nsid
+	a.filtered = nil
 	return true
 }
 
@@ -291,7 +301,8 @@ func (r *reconciler) checkFirewall(links []*attachment, now time.Time) {
 	reread := r.filter == nil
 	if reread {
 		r.filterRead = now
-		if r.filter, r.filterErr = readFirewall(); r.filterErr != nil {
+		r.filter, r.filterErr = readFirewall()
+		if r.filterErr != nil {
 			return
 		}
 	}
@@ -311,6 +322,7 @@ func (r *reconciler) report(links []*attachment, now time.Time) {
 	if len(links) > 0 {
 		r.addRefusals(present, now)
 	}
+
 	shared := r.state.err
 	if up := r.state.uplink; shared == nil && up != nil && !r.state.hasCarrier() {
 		shared = advise(fmt.Errorf("interface %s is down or has no carrier", up.Name), "ip link show "+up.Name)
@@ -332,10 +344,12 @@ func (r *reconciler) report(links []*attachment, now time.Time) {
 			}
 		}
 	}
+
 	faults := r.ages.lasting(present, now, r.pace.grace)
 	if slices.EqualFunc(faults, r.reported, Fault.equal) {
 		return
 	}
+
 	for _, f := range faults {
 		if !slices.ContainsFunc(r.reported, func(old Fault) bool { return old.Cause == f.Cause }) {
 			r.log.Error("cannot repair the host's network configuration", "err", f.Cause, "command", f.Command)

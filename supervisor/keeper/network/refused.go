@@ -71,7 +71,8 @@ func (r *reconciler) addRefusals(present faultList, now time.Time) {
 			continue
 		}
 		present.add(advise(fmt.Errorf("supd has recently dropped connections to members from clients on %s, because net.ipv4.ip_forward is 0 "+
-			"(nft list table ip %s shows the count). Enabling that setting admits these clients, and makes the host route between its networks", name, poolTable),
+			"(nft list table ip %s shows the count). "+
+			"Enabling that setting admits these clients, and makes the host route between its networks", name, poolTable),
 			"sysctl net.ipv4.ip_forward=1"))
 	}
 }

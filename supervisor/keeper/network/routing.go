@@ -89,6 +89,7 @@ func preferMemberRoutes(pool netip.Prefix, r *repairs) error {
 	} else if err != nil {
 		return fmt.Errorf("cannot list the routing rules: %w", err)
 	}
+
 	add, remove := planRules(pool, all)
 	if add != nil {
 		err = r.note("routing rule for "+pool.String(), netlink.RuleAdd(add))
@@ -116,6 +117,7 @@ func planRules(pool netip.Prefix, all []netlink.Rule) (add *netlink.Rule, remove
 	if needed {
 		add = poolRule(pool, latest)
 	}
+
 	for _, rule := range slices.Backward(all) {
 		switch of, ours := poolOfRule(rule); {
 		case !ours || !pool.Contains(of.Addr()) || of.Bits() < pool.Bits():
@@ -130,7 +132,9 @@ func planRules(pool netip.Prefix, all []netlink.Rule) (add *netlink.Rule, remove
 
 func poolRule(pool netip.Prefix, priority int) *netlink.Rule {
 	rule := netlink.NewRule()
-	rule.Family, rule.Dst, rule.Priority = familyOf(pool.Addr()), ipNet(pool), priority
+	rule.Family = familyOf(pool.Addr())
+	rule.Dst = ipNet(pool)
+	rule.Priority = priority
 	rule.Table, rule.SuppressPrefixlen = unix.RT_TABLE_MAIN, pool.Addr().BitLen()-1
 	return rule
 }

@@ -26,6 +26,7 @@ func defaultSettings() (map[string]string, error) {
 	if cached := cachedDefaults.Load(); cached != nil {
 		return *cached, nil
 	}
+
 	values := map[string]string{}
 	err := inNewNamespace(func() error {
 		for _, dir := range []string{"core", "ipv4"} {

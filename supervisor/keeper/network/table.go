@@ -57,10 +57,12 @@ func (t table) installed() (bool, error) {
 	if len(have) != len(t.chains) || len(have) == 0 {
 		return len(have) == len(t.chains), nil
 	}
+
 	for i, want := range t.chains {
 		c := have[i]
-		if c.Name != want.name || c.Type != want.kind || dropsByDefault(c) ||
-			!reflect.DeepEqual(c.Hooknum, want.hook) || !reflect.DeepEqual(c.Priority, want.priority) {
+		sameChain := c.Name == want.name && c.Type == want.kind && !dropsByDefault(c)
+		sameHook := reflect.DeepEqual(c.Hooknum, want.hook) && reflect.DeepEqual(c.Priority, want.priority)
+		if !sameChain || !sameHook {
 			return false, nil
 		}
 		rules, err := listRules(c.Table, c.Name)
@@ -68,6 +70,7 @@ func (t table) installed() (bool, error) {
 			return false, err
 		}
 	}
+
 	off, err := dormant(t.id())
 	return err == nil && !off, err
 }
