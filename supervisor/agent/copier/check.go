@@ -46,7 +46,8 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 		m = retained.FormerMember()
 	}
 	if m == nil {
-		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "member %s not found on node %s. Try again", spec.MemberName(q.Set, q.Ordinal), c.opts.Host.Node)
+		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "member %s not found on node %s. Try again",
+			spec.MemberName(q.Set, q.Ordinal), c.opts.Host.Node)
 	}
 
 	var out api.CopyCheck
@@ -182,7 +183,8 @@ func (c *Copier) inspect(ctx context.Context, v *state.View, task state.CopyTask
 func (c *Copier) checkFiles(vol *state.Volume, s volumes.Source) error {
 	switch {
 	case s.Foreign.Count > 0:
-		return newFault(permanent, "volume %s is copied as its owner (UID %d), but has files that belong to other users (%s). If the member can work with one owner, run on node %s: chown -hR %d %s",
+		return newFault(permanent, "volume %s is copied as its owner (UID %d), but has files that belong to other users (%s). "+
+			"If the member can work with one owner, run on node %s: chown -hR %d %s",
 			vol.Name(), s.UID, listPaths(s.Foreign), c.opts.Host.Node, s.UID, spec.ShellWord(s.Data))
 	case s.Special.Count > 0:
 		return newFault(permanent, "volume %s contains devices, which cannot be copied (%s). Remove them from %s on node %s",
@@ -211,7 +213,8 @@ func (c *Copier) checkTool(ctx context.Context, program string) error {
 	defer cancel()
 	info, err := c.opts.Keeper.Hello(ctx)
 	if err == nil && info.Protocol < keeper.ToolProtocol {
-		return newFault(permanent, "the keeper on node %s is too old to copy volumes. To upgrade it without restarting members, run: supctl node upgrade-keeper %[1]s", c.opts.Host.Node)
+		return newFault(permanent, "the keeper on node %s is too old to copy volumes. "+
+			"To upgrade it without restarting members, run: supctl node upgrade-keeper %[1]s", c.opts.Host.Node)
 	}
 	return err
 }
@@ -243,9 +246,13 @@ func roomFor(node string, s volumes.Space, bytes int64) error {
 	reserve := reserveOf(s)
 	switch {
 	case s.Free < reserve:
-		return newFault(permanent, "a copy must leave %d%% of the disk on node %s free, but only %s of %s is free. Free up space on that node", keepFree, node, human.Bytes(s.Free), human.Bytes(s.Size))
+		return newFault(permanent,
+			"a copy must leave %d%% of the disk on node %s free, but only %s of %s is free. Free up space on that node",
+			keepFree, node, human.Bytes(s.Free), human.Bytes(s.Size))
 	case s.Free-bytes < reserve:
-		return newFault(permanent, "the copy needs %s on node %s, but only %s is available, because %d%% of the disk must stay free. Free up space on that node", human.Bytes(bytes), node, human.Bytes(s.Free-reserve), keepFree)
+		return newFault(permanent,
+			"the copy needs %s on node %s, but only %s is available, because %d%% of the disk must stay free. Free up space on that node",
+			human.Bytes(bytes), node, human.Bytes(s.Free-reserve), keepFree)
 	}
 	return nil
 }
@@ -273,7 +280,9 @@ func (c *Copier) checkLocal(ctx context.Context, v *state.View, m *state.Member,
 	case clones:
 		bytes = 0
 	case !full:
-		return room{}, newFault(permanent, "the file system on node %s cannot clone files. To copy all data instead, which takes more time and space, add --copy", c.opts.Host.Node)
+		return room{}, newFault(permanent,
+			"the file system on node %s cannot clone files. To copy all data instead, which takes more time and space, add --copy",
+			c.opts.Host.Node)
 	}
 	return c.checkSpace(bytes)
 }
@@ -295,7 +304,8 @@ func (c *Copier) checkOwnDisk(v *state.View, m *state.Member) error {
 		if own, err := c.opts.Pool.HasOwnDisk(storage.ClaimOf(&v.Cluster, vol)); err != nil {
 			return err
 		} else if own {
-			return newFault(permanent, "volume %s has its own disk on node %s, and a second directory on that node would not be on that disk", vol.Name(), vol.Node)
+			return newFault(permanent, "volume %s has its own disk on node %s, and a second directory on that node would not be on that disk",
+				vol.Name(), vol.Node)
 		}
 	}
 	return nil
@@ -312,6 +322,7 @@ func (c *Copier) checkStart(v *state.View, m *state.Member) error {
 	if next != nil {
 		rd.Part.Template = &next.Template
 	}
+
 	err = rd.CheckStart()
 	for _, e := range rd.Part.Template.Execs() {
 		_, missing := rd.FindAccount(e.User, e.Group, e.SupplementaryGroups)
@@ -321,6 +332,7 @@ func (c *Copier) checkStart(v *state.View, m *state.Member) error {
 		_, missing := rd.VolumeOwner(vol)
 		err = cmp.Or(err, missing)
 	}
+
 	if m.Node != c.opts.Host.Node && set.NextRevision(m) == set.Revision { // NeededFiles reads that revision
 		for _, f := range preview.NeededFiles(v, set) {
 			if err == nil && !slices.ContainsFunc(f.Paths, func(path string) bool { return !rd.Root().Lacks(path) }) {
@@ -328,6 +340,7 @@ func (c *Copier) checkStart(v *state.View, m *state.Member) error {
 			}
 		}
 	}
+
 	if err != nil {
 		return newFault(permanent, "member %s could not start on node %s: %v", m.Name(), c.opts.Host.Node, err)
 	}
@@ -337,7 +350,8 @@ func (c *Copier) checkStart(v *state.View, m *state.Member) error {
 // renderer resolves the users of a member's definition on this node, wherever the member is assigned.
 func (c *Copier) renderer(v *state.View, m *state.Member) (render.Renderer, error) {
 	part := reconcile.PartOfMember(v, &v.Cluster, m, v.Set(m.Namespace, m.Set))
-	if part.Template = cmp.Or(part.Template, part.Newest); part.Set == nil || part.Template == nil {
+	part.Template = cmp.Or(part.Template, part.Newest)
+	if part.Set == nil || part.Template == nil {
 		return render.Renderer{}, newFault(permanent, "the set of member %s no longer exists", m.Name())
 	}
 	return render.Renderer{Host: c.opts.Host, Part: part}, nil

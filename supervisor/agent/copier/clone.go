@@ -28,6 +28,7 @@ func (a attempt) clone(ctx context.Context) error {
 	if _, err := a.checkLocal(ctx, a.view, a.Member, a.Target.Copy.Full, max(s.Bytes-copied, 0)); err != nil {
 		return err
 	}
+
 	reflink := "--reflink=always"
 	if a.Target.Copy.Full {
 		reflink = "--reflink=auto"
@@ -36,6 +37,7 @@ func (a attempt) clone(ctx context.Context) error {
 	if len(s.Mounts) > 0 { // the user has agreed to leave them out
 		options += "x"
 	}
+
 	owner := render.Account{UID: s.UID, GID: s.GID, Groups: s.Groups}
 	return a.fill(ctx, owner, true, func(ctx context.Context, dir volumes.Dir) (volumes.History, error) {
 		cp, err := a.start(ctx, tool{

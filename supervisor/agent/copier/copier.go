@@ -82,6 +82,7 @@ func (c *Copier) Run(ctx context.Context) error {
 			due = nil
 		}
 		c.follow(ctx, due, &jobs)
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -136,6 +137,7 @@ func (c *Copier) follow(ctx context.Context, due map[string]api.CopyRequest, job
 			j.cancel()
 		}
 	}
+
 	for uid, pass := range due {
 		if c.jobs[uid] != nil {
 			continue

@@ -17,7 +17,7 @@ type fault struct {
 
 func (f *fault) Error() string { return f.Message }
 
-// faultKind says whether a pass is tried again.
+// faultKind determines whether a pass is retried.
 type faultKind string
 
 const (

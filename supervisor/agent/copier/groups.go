@@ -40,10 +40,11 @@ func otherGroups(s volumes.Source, owner render.Account) (names []string, err er
 // localGroups returns the IDs that the names from otherGroups have on this node.
 func (c *Copier) localGroups(names []string) (ids []uint32, err error) {
 	for _, name := range names {
-		// Without Root, FindAccount would also refuse the groups that supd's own user belongs to.
+		// Without Privileged, FindAccount would also refuse the groups that supd's own user belongs to.
 		account, err := render.Host{Privileged: true}.FindAccount("", name, nil)
 		if err != nil {
-			return nil, newFault(permanent, "some files belong to group %.60q, which does not exist on node %s. Create the group there, or change the group of those files", name, c.opts.Host.Node)
+			return nil, newFault(permanent, "some files belong to group %.60q, which does not exist on node %s. "+
+				"Create the group there, or change the group of those files", name, c.opts.Host.Node)
 		}
 		ids = append(ids, account.GID)
 	}
@@ -62,7 +63,8 @@ func (c *Copier) checkGroups(ids []uint32) error {
 
 	own = append(own, os.Getegid())
 	if id, found := xslices.Find(ids, func(id uint32) bool { return !slices.Contains(own, int(id)) }); found {
-		return newFault(permanent, "some files belong to the group with ID %d, but supd on node %s is neither root nor in that group. Add its user to the group, or change the group of those files", id, c.opts.Host.Node)
+		return newFault(permanent, "some files belong to the group with ID %d, but supd on node %s is neither root nor in that group. "+
+			"Add its user to the group, or change the group of those files", id, c.opts.Host.Node)
 	}
 	return nil
 }

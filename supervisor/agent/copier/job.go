@@ -51,6 +51,7 @@ func (j *job) run(ctx context.Context) {
 		if !ok {
 			return
 		}
+
 		a := attempt{job: j, CopyTask: task, view: v}
 		began := time.Now()
 		err := a.copy(ctx)
@@ -58,6 +59,7 @@ func (j *job) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+
 		if time.Since(began) > troublePeriod {
 			j.failures = 0
 		}
@@ -69,7 +71,7 @@ func (j *job) run(ctx context.Context) {
 	}
 }
 
-// retries reports a fault, and returns whether the pass will be tried again. A single interruption is not reported,
+// retries reports a fault, and returns whether the pass will be retried. A single interruption is not reported,
 // because the source may merely have seen the end of the pass before this node did.
 func (a attempt) retries(f *fault) bool {
 	a.failures++
@@ -93,7 +95,9 @@ func (a attempt) retries(f *fault) bool {
 }
 
 func (a attempt) report(r state.VolumeReport) {
-	r.Namespace, r.Name, r.UID = a.Target.Namespace, a.Target.Name(), a.Target.UID
+	r.Namespace = a.Target.Namespace
+	r.Name = a.Target.Name()
+	r.UID = a.Target.UID
 	a.opts.Report(r)
 }
 
@@ -113,11 +117,13 @@ type fillFunc func(ctx context.Context, dir volumes.Dir) (volumes.History, error
 // fill prepares the copy's container, calls f while it watches the disk, and makes the result durable.
 func (a attempt) fill(ctx context.Context, owner render.Account, empty bool, f fillFunc) error {
 	c := a.claim()
-	c.HasOwner, c.OwnerUID, c.OwnerGID = true, int(owner.UID), int(owner.GID)
+	c.HasOwner = true
+	c.OwnerUID, c.OwnerGID = int(owner.UID), int(owner.GID)
 	dir, complete, err := a.opts.Pool.BeginCopy(ctx, c, volumes.Pass{Epoch: a.Member.Epoch, Empty: empty})
 	if err != nil {
 		return err
 	}
+
 	if !complete {
 		h, err := a.watched(ctx, dir, f)
 		switch {
@@ -131,6 +137,7 @@ func (a attempt) fill(ctx context.Context, owner render.Account, empty bool, f f
 			return err
 		}
 	}
+
 	a.opts.Logger.Info("copied volume", "namespace", a.Target.Namespace, "volume", a.Target.Name(), "final", a.Final, "path", dir.Data)
 	if a.Final {
 		a.report(state.VolumeReport{Event: state.VolumeCopied, Epoch: a.Member.Epoch, Path: dir.Data})
@@ -144,6 +151,7 @@ func (a attempt) fill(ctx context.Context, owner render.Account, empty bool, f f
 func (a attempt) watched(ctx context.Context, dir volumes.Dir, f fillFunc) (volumes.History, error) {
 	a.troubleAt = time.Time{}
 	a.report(state.VolumeReport{Event: state.VolumeCopying})
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() {
@@ -156,6 +164,7 @@ func (a attempt) watched(ctx context.Context, dir volumes.Dir, f fillFunc) (volu
 	h, err := f(ctx, dir)
 	cancel(err)
 	watch.Wait()
+
 	if _, full := a.checkSpace(0); full != nil { // the likely cause of any failure
 		return h, full
 	}

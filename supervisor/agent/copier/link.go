@@ -124,6 +124,7 @@ func (l *link) receive(to io.Writer, message any) error {
 		if kind != frameData || n > maxData {
 			return l.broken(fmt.Errorf("invalid frame of kind %d with %d bytes", kind, n))
 		}
+
 		if _, err := io.ReadFull(l, data[:n]); err != nil {
 			return l.broken(err)
 		}

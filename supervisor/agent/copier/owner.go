@@ -112,7 +112,8 @@ func (c *Copier) ownerName(v *state.View, m *state.Member, vol *state.Volume, s 
 			return name, nil
 		}
 	}
-	return "", newFault(permanent, "%s on node %s belongs to UID %d, but the definition of member %s names no such user. Specify that user in the definition, or change the directory's owner",
+	return "", newFault(permanent, "%s on node %s belongs to UID %d, but the definition of member %s names no such user. "+
+		"Specify that user in the definition, or change the directory's owner",
 		s.Data, c.opts.Host.Node, s.UID, m.Name())
 }
 

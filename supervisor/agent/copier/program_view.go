@@ -253,7 +253,9 @@ func (p *programView) search(ctx context.Context, path string, seen map[string]b
 // may reports whether the mode of a file gives the program an access, which is unix.W_OK or unix.X_OK.
 func (p *programView) may(access uint32, hostPath string, info fs.FileInfo) bool {
 	st := info.Sys().(*syscall.Stat_t)
-	owner, group, other := st.Mode>>6, st.Mode>>3, st.Mode
+	owner := st.Mode >> 6
+	group := st.Mode >> 3
+	other := st.Mode
 	switch {
 	case p.user.UID == 0:
 		return true

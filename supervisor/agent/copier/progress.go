@@ -27,7 +27,9 @@ type sample struct {
 func (p *progress) begin(now time.Time, done, total int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.done, p.total, p.older, p.newer = done, total, sample{now, done}, sample{now, done}
+	p.done, p.total = done, total
+	p.older = sample{now, done}
+	p.newer = p.older
 }
 
 func (p *progress) add(n int64) {

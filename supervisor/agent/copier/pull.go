@@ -21,11 +21,14 @@ func (a attempt) pull(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	l, err := a.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer l.close()
+
+	// The source begins with its offer. Nothing is written unless the copy fits and its owner exists on this node.
 	var o offer
 	var list allocationList
 	if err := l.receive(&list, &o); err != nil {
@@ -45,6 +48,7 @@ func (a attempt) pull(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if a.Final && a.Target.Copy.Retained == nil {
 		a.progress.begin(time.Now(), 0, 0) // the size of the changes is not known in advance
 	} else {
@@ -82,6 +86,7 @@ func (a attempt) receive(l *link, owner receiver, dir volumes.Dir, o offer) (vol
 		return volumes.History{}, err
 	}
 	defer rsync.stream.Close()
+
 	exited := make(chan error, 1)
 	l.tasks.Go(func() { l.relay(rsync.stream) })
 	l.tasks.Go(func() {
@@ -91,11 +96,13 @@ func (a attempt) receive(l *link, owner receiver, dir volumes.Dir, o offer) (vol
 		}
 		exited <- err
 	})
+
 	var end verdict
 	if err := l.receive(io.MultiWriter(rsync.stream, &a.progress), &end); err != nil {
 		return volumes.History{}, cmp.Or(err, <-exited) // waits for rsync, but the link has the first error
 	}
 	_ = rsync.stream.CloseWrite() // fails only if the tool was aborted, which wait reports
+
 	// The client prints the errors of both sides, but cannot know why the source's rsync was stopped.
 	if err := <-exited; end.Fault == nil || (err != nil && end.Fault.Kind != interrupted) {
 		return end.History, err

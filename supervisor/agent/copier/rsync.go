@@ -72,7 +72,10 @@ const remoteShell = `sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' link`
 
 // receiverArgs returns the destination's command line. Files belong to the user that runs it, even if that is root.
 func receiverArgs(dir string, final bool, o offer, user receiver) []string {
-	args := []string{"sh", "-c", receiverScript, dir, rsyncName, "-aHAX", "--no-owner", "--no-super", "--inplace", "--delete", "--blocking-io", "--rsh", remoteShell}
+	args := []string{
+		"sh", "-c", receiverScript, dir,
+		rsyncName, "-aHAX", "--no-owner", "--no-super", "--inplace", "--delete", "--blocking-io", "--rsh", remoteShell,
+	}
 	if final {
 		args = append(args, "--checksum") // a write through mmap may change neither the size nor the times of a file
 	}

@@ -113,6 +113,7 @@ func (c *Copier) send(l *link, v *state.View, task state.CopyTask, req api.CopyR
 		return err
 	}
 	defer rsync.stream.Close()
+
 	relayed := make(chan struct{})
 	l.tasks.Go(func() {
 		defer close(relayed)
@@ -123,6 +124,8 @@ func (c *Copier) send(l *link, v *state.View, task state.CopyTask, req api.CopyR
 	l.tasks.Go(func() { l.fail(l.receive(rsync.stream, new(struct{}))) }) // the peer sends no messages
 	err = rsync.wait()
 	<-relayed
+
+	// The verdict is a success only if the pass is still due after rsync has exited.
 	var h volumes.History
 	if err == nil && task.Final {
 		h, err = c.opts.Pool.History(sourceClaim(v, task.Source))
@@ -149,8 +152,10 @@ func (c *Copier) startSender(l *link, v *state.View, task state.CopyTask) (*proc
 	if err != nil {
 		return nil, offer{}, err
 	}
+
 	o := offer{Bytes: s.Bytes, Length: s.Length}
-	if o.Ownership, err = c.ownership(v, task.Member, task.Source, s); err != nil {
+	o.Ownership, err = c.ownership(v, task.Member, task.Source, s)
+	if err != nil {
 		return nil, o, err
 	}
 	if task.Final {
@@ -158,6 +163,7 @@ func (c *Copier) startSender(l *link, v *state.View, task state.CopyTask) (*proc
 			return nil, o, err
 		}
 	}
+
 	rsync, err := c.start(ctx, tool{
 		program: rsyncName, task: task, user: render.Account{UID: s.UID, GID: s.GID}, source: &s,
 		argv: func(source, _ string) []string {

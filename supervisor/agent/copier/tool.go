@@ -64,6 +64,7 @@ func (c *Copier) start(ctx context.Context, t tool) (*process, error) {
 		return nil, errors.Join(err, stream.Close())
 	}
 	defer toolOutput.Close()
+
 	session, err := c.launch(ctx, t, toolStream, toolStream, toolOutput)
 	if _, ok := errors.AsType[*keeper.ErrExec](err); ok {
 		err = newFault(toolFailed, "cannot run %s on node %s: %v", t.program, c.opts.Host.Node, err)
@@ -71,6 +72,7 @@ func (c *Copier) start(ctx context.Context, t tool) (*process, error) {
 	if err != nil {
 		return nil, errors.Join(err, stream.Close(), output.Close())
 	}
+
 	hangup := sync.OnceFunc(func() { _ = session.Hangup() }) // the connection is discarded
 	abort := func() {
 		hangup()
@@ -102,6 +104,7 @@ func (c *Copier) launch(ctx context.Context, t tool, files ...*os.File) (*keeper
 	if err != nil {
 		return nil, err
 	}
+
 	if t.holdsSource() && t.task.Source.Phase != spec.VolumeRetained { // the member may be running on its other volumes
 		// A stop is reported just before the agent drops the keeper's records, which the keeper refuses while the locks are
 		// held. Dropping them here also fails if a process is still running.
@@ -111,6 +114,7 @@ func (c *Copier) launch(ctx context.Context, t tool, files ...*os.File) (*keeper
 			}
 		}
 	}
+
 	if !c.opts.Host.Privileged {
 		return c.opts.Keeper.RunTool(ctx, plain, files...)
 	}
@@ -142,16 +146,23 @@ func (t tool) holdsSource() bool {
 func (c *Copier) describe(t tool) (keeper.Tool, error) {
 	m := t.task.Member
 	kt := keeper.Tool{Member: m.Namespace + "/" + m.Name(), Name: "copy", Background: true}
-	kt.Env, kt.Umask, kt.NoNewPrivs = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}, 0o077, true
+	kt.Env = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}
+	kt.Umask = 0o077
+	kt.NoNewPrivs = true
 	if c.opts.Host.Privileged {
-		kt.SetUser, kt.UID, kt.GID, kt.Groups, kt.SetCapabilities = true, t.user.UID, t.user.GID, t.user.Groups, true
+		kt.SetUser = true
+		kt.UID, kt.GID = t.user.UID, t.user.GID
+		kt.Groups = t.user.Groups
+		kt.SetCapabilities = true
 	}
+
 	if t.target != nil {
 		kt.Locks = []string{t.target.CopyLock()}
 	}
 	if t.holdsSource() {
 		kt.Locks = append(kt.Locks, xslices.Map(t.source.Processes, t.source.Lock)...)
 	}
+
 	source, target := t.paths()
 	kt.Argv = t.argv(source, target)
 	for _, dir := range []string{source, target} {
@@ -197,6 +208,7 @@ func (c *Copier) sandboxed(t tool, kt keeper.Tool) (keeper.Tool, error) {
 	for _, dir := range hidden {
 		kt.Mounts = append(kt.Mounts, keeper.Mount{Source: cover, Target: dir, ReadOnly: true})
 	}
+
 	source, target := t.paths()
 	sourceInside, targetInside := filepath.Join(base, sourceMount), filepath.Join(base, targetMount)
 	if source != "" && target != "" && !kernelAtLeast(5, 18) { // an older kernel clones files only within one mount
@@ -207,10 +219,13 @@ func (c *Copier) sandboxed(t tool, kt keeper.Tool) (keeper.Tool, error) {
 		mounts := []keeper.Mount{{Source: source, Target: sourceInside, ReadOnly: true}, {Source: target, Target: targetInside}}
 		kt.Mounts = append(kt.Mounts, xslices.Filter(mounts, func(m keeper.Mount) bool { return m.Source != "" })...)
 	}
+
 	if kernelAtLeast(5, 12) { // an older kernel cannot make all mounts read-only
 		kt.ReadOnlyPaths = []string{"/"}
 	}
-	kt.Argv, kt.Isolated, kt.PrivateNetwork = t.argv(sourceInside, targetInside), true, true
+	kt.Argv = t.argv(sourceInside, targetInside)
+	kt.Isolated = true
+	kt.PrivateNetwork = true
 	return kt, nil
 }
 

@@ -40,6 +40,7 @@ func Of(err error) *Error {
 	if ex, ok := errors.AsType[*keeper.ErrExec](err); ok {
 		return execFailure(ex)
 	}
+
 	for _, c := range []struct {
 		err    error
 		reason string

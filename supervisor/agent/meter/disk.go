@@ -52,6 +52,7 @@ func (o Options) measureOwnDisks(context.Context) (map[string]api.VolumeStats, e
 		if unix.Stat(o.VolumesDir, &common) != nil || unix.Lstat(v.Path, &own) != nil || (own.Dev == common.Dev && v.Limit == 0) {
 			continue // measureVolumes reports a directory that is missing
 		}
+
 		d, err := measureDisk(v.Path)
 		if err != nil {
 			d.Reason = err.Error()

@@ -32,6 +32,7 @@ func (m *members) measure(ctx context.Context) (map[string]api.MemberStats, erro
 	if err != nil {
 		return nil, fmt.Errorf("the keeper on the member's node is not responding: %w", err)
 	}
+
 	out, counters := map[string]api.MemberStats{}, map[string]cpuCounter{}
 	for member, pids := range started {
 		u, ok := cgroupUsage(cgroups, member)

@@ -105,12 +105,15 @@ func (m *Meter) Measure(ctx context.Context) api.Measured {
 	for _, w := range m.workers() {
 		w.refresh()
 	}
+
 	var out api.Measured
 	var err error
-	if out.Node, err = m.host.result(ctx); err != nil {
+	out.Node, err = m.host.result(ctx)
+	if err != nil {
 		out.Node.Reason = err.Error()
 	}
-	if out.Members, err = m.members.result(ctx); err != nil {
+	out.Members, err = m.members.result(ctx)
+	if err != nil {
 		out.MembersReason = err.Error()
 	}
 	for _, d := range m.disks {

@@ -50,7 +50,9 @@ func (s *sampler[T]) run(ctx context.Context) {
 		value, err := s.measure(ctx)
 		s.mu.Lock()
 		close(s.done)
-		s.value, s.err, s.ended, s.done = value, err, time.Now(), nil
+		s.done = nil
+		s.value, s.err = value, err
+		s.ended = time.Now()
 		s.mu.Unlock()
 	}
 }

@@ -35,6 +35,7 @@ func (r answerReader) result(what string, answer []byte) Result {
 			found = m[0]
 		}
 	}
+
 	if r.kind != Role {
 		return res
 	}

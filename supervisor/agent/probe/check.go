@@ -84,6 +84,7 @@ func newHTTP(g *spec.HTTPGet, read answerReader, r Resolve) (*httpCheck, error) 
 	if err != nil {
 		return nil, fmt.Errorf("path: %w", err)
 	}
+
 	scheme := cmp.Or(strings.ToLower(g.Scheme), "http")
 	if scheme != "http" && scheme != "https" {
 		return nil, fmt.Errorf("invalid scheme %q: expected HTTP or HTTPS", g.Scheme)
@@ -94,6 +95,7 @@ func newHTTP(g *spec.HTTPGet, read answerReader, r Resolve) (*httpCheck, error) 
 		return nil, fmt.Errorf("invalid URL path %q: write %% as %%25 and remove any control characters", path)
 	}
 	u := &url.URL{Scheme: scheme, Host: hostPort(host, port), Path: ref.Path, RawPath: ref.RawPath, RawQuery: ref.RawQuery}
+
 	c := &httpCheck{url: u.String(), headers: http.Header{}, read: read}
 	for k, v := range g.Headers {
 		text, err := r.Text(v)

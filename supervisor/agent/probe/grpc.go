@@ -64,6 +64,7 @@ func (c *grpcCheck) Check(ctx context.Context) Result {
 		return Result{Message: "cannot create a request for " + c.addr + ": " + firstLine([]byte(err.Error()))}
 	}
 	req.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}, "User-Agent": {"supd-probe"}}
+
 	resp, err := c.client.Do(req)
 	if err != nil {
 		return Result{Message: dialMessage("grpc "+c.addr, err)}
@@ -95,6 +96,7 @@ func (c *grpcCheck) result(resp *http.Response, answer []byte) Result {
 		}
 		return Result{Message: "grpc " + c.addr + " returned " + name}
 	}
+
 	status, err := healthStatus(answer)
 	if err != nil {
 		return Result{Message: "grpc " + c.addr + " returned an invalid health status: " + err.Error()}
@@ -117,6 +119,7 @@ func healthStatus(b []byte) (status uint64, err error) {
 	if len(b) < head || b[0] != 0 || uint64(binary.BigEndian.Uint32(b[1:head])) != uint64(len(b)-head) {
 		return 0, errNoMessage
 	}
+
 	for b = b[head:]; len(b) > 0; {
 		key, n := binary.Uvarint(b)
 		if n <= 0 {

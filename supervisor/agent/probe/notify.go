@@ -64,7 +64,8 @@ func (c *notifyCheck) alive(w NotifyStatus) Result {
 		return Result{Message: withStatus("the process has not sent WATCHDOG=1", w)}
 	case w.Missed > 0:
 		return Result{
-			Message: withStatus(fmt.Sprintf("the process has stopped sending WATCHDOG=1 (missed periods: %d)", w.Missed), w), Sure: w.Missed >= c.failures,
+			Message: withStatus(fmt.Sprintf("the process has stopped sending WATCHDOG=1 (missed periods: %d)", w.Missed), w),
+			Sure:    w.Missed >= c.failures,
 		}
 	}
 	return Result{OK: true}

@@ -74,10 +74,12 @@ func New(p *spec.Probe, r Resolve) (Check, error) {
 	read := answerReader{kind: r.Kind, secret: r.Secret}
 	if p.Expect != "" {
 		var err error
-		if read.expect, err = regexp.Compile(p.Expect); err != nil {
+		read.expect, err = regexp.Compile(p.Expect)
+		if err != nil {
 			return nil, fmt.Errorf("the expect field is not a valid regular expression: %v", err)
 		}
 	}
+
 	switch {
 	case len(p.Exec) > 0:
 		argv := make([]string, len(p.Exec))
@@ -126,7 +128,10 @@ func target(port spec.IntOrString, host string, r Resolve) (int, string, error) 
 	if err != nil {
 		return 0, "", fmt.Errorf("host: %w", err)
 	}
-	if ip := net.ParseIP(h); h == "" || (r.OwnNetwork && (strings.EqualFold(h, "localhost") || ip.IsLoopback() || ip.IsUnspecified())) {
+
+	ip := net.ParseIP(h)
+	isLocalhost := strings.EqualFold(h, "localhost") || ip.IsLoopback() || ip.IsUnspecified()
+	if h == "" || (r.OwnNetwork && isLocalhost) {
 		h = r.Host
 	}
 	return n, h, nil

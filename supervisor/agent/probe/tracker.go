@@ -197,7 +197,9 @@ func (t *Tracker) Last(kind Kind) (l Last, ok bool) {
 		return l, false
 	}
 	l = r.last
-	l.Kind, l.Run, l.Passing = kind, r.run, r.passing
+	l.Kind = kind
+	l.Run = r.run
+	l.Passing = r.passing
 	return l, true
 }
 
@@ -315,12 +317,17 @@ func (t *Tracker) judge(r *counter, now time.Time, res Result) (changed bool) {
 	if t.failed != nil || (kind == Startup && r.passing) {
 		return false
 	}
-	if kind == Role && t.others != 0 && !res.OK && !res.Wait && !res.Void {
+
+	// While other members claim the role, the first failure is decisive. See Contest.
+	roleContested := kind == Role && t.others != 0
+	countsAsFailure := !res.OK && !res.Wait && !res.Void
+	if roleContested && countsAsFailure {
 		res.Sure = true
 	}
 	if !r.count(kind, res) {
 		return false
 	}
+
 	before, role := r.passing, t.role
 	r.passing, r.passed = res.OK, res.OK
 	switch {
@@ -348,6 +355,7 @@ func (r *counter) count(kind Kind, res Result) bool {
 	if res.OK {
 		r.message = ""
 	}
+
 	switch {
 	case res.Wait:
 		r.run = 0
@@ -359,6 +367,7 @@ func (r *counter) count(kind Kind, res Result) bool {
 	default:
 		r.ok, r.run = res.OK, 1
 	}
+
 	need := r.timing.Failure
 	if res.OK {
 		need = r.timing.Success

@@ -143,7 +143,11 @@ func (w *Watch) noteLocked(kind Kind, res Result) {
 	if changed {
 		w.wakeLocked()
 	}
-	if after := w.stateLocked(); w.onChange != nil && (changed || after.Message != before.Message || after.WhyNot != before.WhyNot || after.Untried != before.Untried || after.WhyUntried != before.WhyUntried) {
+
+	after := w.stateLocked()
+	messageChanged := after.Message != before.Message || after.WhyNot != before.WhyNot
+	untriedChanged := after.Untried != before.Untried || after.WhyUntried != before.WhyUntried
+	if w.onChange != nil && (changed || messageChanged || untriedChanged) {
 		w.onChange(after)
 	}
 }
@@ -206,6 +210,7 @@ func (w *Watch) loop(ctx context.Context, c timedCheck) {
 		at, due := w.tracker.Next(c.kind)
 		moved := w.rescheduled
 		w.mu.Unlock()
+
 		if !due {
 			select {
 			case <-ctx.Done():

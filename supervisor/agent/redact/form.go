@@ -49,22 +49,40 @@ type form struct {
 func (f form) match(text string, i int) int {
 	rest := text[i:]
 	if after, whole := strings.CutPrefix(rest, f.text); whole {
-		switch {
-		case f.word && ((i > 0 && isAlphanumeric(text[i-1])) || (after != "" && isAlphanumeric(after[0]))):
-		case f.dir && ((i > 0 && text[i-1] != ' ') || (after != "" && after[0] != ' ' && after[0] != ':')):
-		default:
-			return len(f.text)
+		before := text[:i]
+		if (f.word && !isWholeWord(before, after)) || (f.dir && !isWholePath(before, after)) {
+			return 0
 		}
+		return len(f.text)
+	}
+	if f.word || f.dir {
 		return 0
 	}
+
 	n := 0
 	for n < len(rest) && rest[n] == f.text[n] { // rest does not begin with all of f.text
 		n++
 	}
-	if !f.word && !f.dir && (strings.HasPrefix(rest[n:], "...") || (n == len(rest) && len(text) >= cutLength)) {
+	cutWithMark := strings.HasPrefix(rest[n:], "...")
+	cutWithoutMark := n == len(rest) && len(text) >= cutLength
+	if cutWithMark || cutWithoutMark {
 		return n
 	}
 	return 0
+}
+
+// isWholeWord reports whether a match between the texts before and after is not part of a longer word.
+func isWholeWord(before, after string) bool {
+	begins := before == "" || !isAlphanumeric(before[len(before)-1])
+	ends := after == "" || !isAlphanumeric(after[0])
+	return begins && ends
+}
+
+// isWholePath reports whether a match between the texts before and after is not part of a longer path.
+func isWholePath(before, after string) bool {
+	begins := before == "" || before[len(before)-1] == ' '
+	ends := after == "" || after[0] == ' ' || after[0] == ':'
+	return begins && ends
 }
 
 // formsOf returns the spellings of an item that programs, URLs and error messages use.
@@ -94,6 +112,7 @@ func formsOf(it *Item) []form {
 	if path.IsAbs(s) {
 		texts = append(texts, path.Clean(s))
 	}
+
 	for i := range texts {
 		texts[i] = lower(texts[i])
 	}

@@ -43,7 +43,8 @@ func (r *Redactor) Set(group string, items []Item) {
 	if r.groups == nil {
 		r.groups = map[string][]Item{}
 	}
-	r.groups[group], r.index, r.shown = items, nil, nil
+	r.groups[group] = items
+	r.index, r.shown = nil, nil
 }
 
 // SetPublic sets the text that readers of the messages can see anyway. public is called only when a message
@@ -73,6 +74,7 @@ func (r *Redactor) Apply(message string) string {
 	if len(message) < minLength || r.Empty() {
 		return message
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.indexLocked()
@@ -82,6 +84,7 @@ func (r *Redactor) Apply(message string) string {
 		}
 		return lower(r.public())
 	})
+
 	var out strings.Builder
 	text, done := lower(message), 0
 	for i := 0; i+minLength <= len(text); i++ {

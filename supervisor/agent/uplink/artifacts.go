@@ -30,7 +30,8 @@ func (r *Reporter) Artifacts(outcomes map[string]state.Download) {
 
 // due returns the changes to report now. n is the node's record, or nil.
 func (d *downloadsEntry) due(n *state.Node, run string, now time.Time) []state.ArtifactReport {
-	if n == nil || d.outcomes == nil || (d.sent == d.changes && d.run == run && now.Sub(d.acceptedAt) <= reportAgain) {
+	recentlyAccepted := d.sent == d.changes && d.run == run && now.Sub(d.acceptedAt) <= reportAgain
+	if n == nil || d.outcomes == nil || recentlyAccepted {
 		return nil
 	}
 	changes := n.ArtifactChanges(d.outcomes)

@@ -42,7 +42,8 @@ func (l *Lease) Recall() {
 	l.forgotten = why
 	l.mu.Unlock()
 	if why != "" {
-		l.log.Error("this node was forgotten by the cluster. No members will start from this data directory until you undo this with supctl node unforget", "reason", why)
+		l.log.Error("this node was forgotten by the cluster. "+
+			"No members will start from this data directory until you undo this with supctl node unforget", "reason", why)
 	}
 }
 
@@ -89,13 +90,21 @@ func (l *Lease) forget(why string) error {
 	l.mu.Lock()
 	first := l.forgotten == ""
 	if first {
-		l.forgotten, l.until, l.registered = why, 0, nil
-		l.run, l.heard, l.caught = newRun(l.opts), false, false // a node that is unforgotten starts over
+		l.forgotten = why
+		l.until = 0
+		l.registered = nil
+		// A node that is unforgotten starts over.
+		l.run = newRun(l.opts)
+		l.heard, l.caught = false, false
 	}
 	l.mu.Unlock()
+
 	if first {
-		l.log.Error("the cluster has forgotten this node. Stopping all members and marking their volumes as abandoned. The data is kept, and no members will start here",
-			"reason", why, "next", "to join as a new node, start supd with an empty data directory, and keep the old data directory to preserve its data. If the node was forgotten by mistake, it resumes automatically after you run this on another node: supctl node unforget "+l.opts.Node)
+		next := "to join as a new node, start supd with an empty data directory, and keep the old data directory to preserve its data. " +
+			"If the node was forgotten by mistake, it resumes automatically after you run this on another node: " +
+			"supctl node unforget " + l.opts.Node
+		l.log.Error("the cluster has forgotten this node. Stopping all members and marking their volumes as abandoned. "+
+			"The data is kept, and no members will start here", "reason", why, "next", next)
 		if err := l.noteForgotten(why); err != nil {
 			l.log.Error("failed to record that this node was forgotten, will check with the cluster at the next start", "err", err)
 		}
@@ -116,7 +125,8 @@ func (l *Lease) takenBack() {
 	if was == "" {
 		return
 	}
-	l.log.Warn("the cluster has accepted this node again (supctl node unforget), resuming the members that are still assigned here", "forgotten", was)
+	l.log.Warn("the cluster has accepted this node again (supctl node unforget), resuming the members that are still assigned here",
+		"forgotten", was)
 	if err := os.Remove(filepath.Join(l.opts.DataDir, ForgottenFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.log.Error("failed to remove forgotten.json, will check with the cluster again at the next start", "err", err)
 	}

@@ -106,7 +106,7 @@ func (w *KeeperContact) Away() time.Duration {
 	return now - from
 }
 
-// Observed returns the newest observations; nil before the View has caught up.
+// Observed returns the newest observations, or nil before the View has caught up.
 func (r *Reporter) Observed() map[string]state.Observation {
 	if !r.lease.hasCaught() {
 		return nil

@@ -37,8 +37,7 @@ type Lease struct {
 	background  sync.WaitGroup // the call that registerLife started
 
 	mu sync.Mutex // guards what follows
-	// until, on Options.Clock, is when the lease ends: counted from when the
-	// heartbeat was sent.
+	// until is when the lease ends, on Options.Clock. It is counted from when the heartbeat was sent.
 	until time.Duration
 	// longest is the longest unexpired lease, and longestUntil is when it expires.
 	longest, longestUntil time.Duration
@@ -48,20 +47,20 @@ type Lease struct {
 	caught       bool
 	// forgottenInView is when the node's own View first showed it as forgotten with no leader contradicting that, or 0.
 	forgottenInView time.Duration
-	// settled: the members that stopped while supd was down have been reported.
+	// settled means that the members that stopped while supd was down have been reported.
 	settled    bool
 	run        string
 	seqRun     string
 	seq        uint64
 	registered *state.Node
-	forgotten  string // why the node was forgotten; "": it is not
-	// unguarded: if the keeper dies, it cannot guarantee that fenced processes stop when the lease expires.
+	forgotten  string // why the node was forgotten, or ""
+	// unguarded means that fenced processes would outlive the lease if the keeper died.
 	unguarded bool
 	// noMounts means that the keeper may not create mounts.
 	noMounts bool
 	// level is what all nodes understood when this one registered; newer fields were left out.
 	level   state.Level
-	wake    chan struct{} // holds one: send the next heartbeat now
+	wake    chan struct{} // holds at most one request to send the next heartbeat now
 	lastErr string
 }
 
@@ -187,6 +186,7 @@ func (l *Lease) loop(ctx context.Context) {
 		if ctx.Err() != nil {
 			break
 		}
+
 		wait := time.Until(sent.Add(l.opts.Heartbeat))
 		if l.WhyForgotten() != "" {
 			wait = askForgotten // the reason is logged already
@@ -198,6 +198,7 @@ func (l *Lease) loop(ctx context.Context) {
 			failures = 0
 			l.logChange(nil)
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-l.wake:
@@ -240,6 +241,7 @@ func (l *Lease) renew(ctx context.Context, self state.Node) error {
 	if err := l.register(ctx, self); err != nil {
 		return err
 	}
+
 	h := l.heartbeat(self)
 	cctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -249,6 +251,8 @@ func (l *Lease) renew(ctx context.Context, self state.Node) error {
 		l.heartbeatFailed(err, h.Run)
 		return err
 	}
+
+	// The lease counts from when the heartbeat was sent, so that it ends here no later than on the leader.
 	l.mu.Lock()
 	l.until = max(l.until, sent+ans.Lease)
 	if ans.Lease >= l.longest || sent >= l.longestUntil {
@@ -259,6 +263,7 @@ func (l *Lease) renew(ctx context.Context, self state.Node) error {
 	}
 	l.index = ans.Index
 	l.mu.Unlock()
+
 	l.renewal.put(sent+ans.Lease, ans.Lease)
 	l.opts.Wake() // the loop may be able to start members now
 	return nil
@@ -306,6 +311,7 @@ func (l *Lease) register(ctx context.Context, self state.Node) error {
 		}
 		return nil
 	}
+
 	l.registering.Lock()
 	defer l.registering.Unlock()
 	cctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -316,6 +322,7 @@ func (l *Lease) register(ctx context.Context, self state.Node) error {
 		}
 		return err
 	}
+
 	l.mu.Lock()
 	if l.run == self.Run {
 		l.registered, l.level = &self, level
@@ -337,6 +344,7 @@ func (l *Lease) registerLife(ctx context.Context, known *state.Node, self state.
 	if !l.registering.TryLock() {
 		return
 	}
+
 	l.background.Go(func() {
 		defer l.registering.Unlock()
 		cctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -349,6 +357,7 @@ func (l *Lease) registerLife(ctx context.Context, known *state.Node, self state.
 			}
 			next = nil
 		}
+
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.registered == known {
@@ -380,10 +389,13 @@ func (l *Lease) logChange(err error) {
 
 // sameNode compares two registrations, ignoring Life.
 func sameNode(a, b state.Node) bool {
-	return maps.Equal(a.Labels, b.Labels) &&
-		a.Name == b.Name && a.ID == b.ID && a.API == b.API && a.Raft == b.Raft && a.Gossip == b.Gossip &&
-		a.DNS == b.DNS && a.HostIP == b.HostIP && a.Machine == b.Machine && a.Root == b.Root &&
-		a.Version == b.Version && a.Level == b.Level && a.Run == b.Run && a.Fences == b.Fences && a.NoMounts == b.NoMounts && a.Boot == b.Boot
+	sameIdentity := a.Name == b.Name && a.ID == b.ID && a.Machine == b.Machine
+	sameStart := a.Run == b.Run && a.Boot == b.Boot
+	sameEndpoints := a.API == b.API && a.Raft == b.Raft && a.Gossip == b.Gossip && a.DNS == b.DNS
+	sameHost := a.HostIP == b.HostIP && maps.Equal(a.Labels, b.Labels)
+	sameVersion := a.Version == b.Version && a.Level == b.Level
+	sameAbilities := a.Root == b.Root && a.Fences == b.Fences && a.NoMounts == b.NoMounts
+	return sameIdentity && sameStart && sameEndpoints && sameHost && sameVersion && sameAbilities
 }
 
 // next returns the sequence number for the next report of run.

@@ -17,13 +17,13 @@ type renewal struct {
 	contact *KeeperContact
 	log     *slog.Logger
 	changed func()        // see Options.Wake
-	wake    chan struct{} // holds one: there is a later deadline
+	wake    chan struct{} // holds at most one notice of a new deadline
 
 	mu               sync.Mutex // guards what follows
 	deadline, length time.Duration
 	// kept is the deadline until which the keeper starts fenced processes.
 	kept time.Duration
-	// failed: the keeper did not accept the latest lease. Starts are then allowed, so that their error shows why.
+	// failed means that the keeper did not accept the latest lease. Starts are then allowed, so that their error shows why.
 	failed bool
 }
 
@@ -57,6 +57,7 @@ func (r *renewal) run(ctx context.Context) error {
 		case <-r.wake:
 		case <-again:
 		}
+
 		err := r.renew(ctx)
 		if ctx.Err() != nil {
 			return nil
@@ -65,12 +66,15 @@ func (r *renewal) run(ctx context.Context) error {
 			if failures > 0 {
 				r.log.Info("the keeper is accepting lease renewals again")
 			}
-			failures, lastErr, again = 0, "", nil
+			failures, lastErr = 0, ""
+			again = nil
 			continue
 		}
+
 		if err.Error() != lastErr {
 			lastErr = err.Error()
-			r.log.Warn("failed to renew the keeper's lease, will retry. Members with onNodeLoss: Fence cannot start, and any that are running will stop when the current lease expires", "err", err)
+			r.log.Warn("failed to renew the keeper's lease, will retry. "+
+				"Members with onNodeLoss: Fence cannot start, and any that are running will stop when the current lease expires", "err", err)
 		}
 		failures++
 		again = time.After(retry.Backoff(failures, 100*time.Millisecond, 2*time.Second))
@@ -82,6 +86,7 @@ func (r *renewal) renew(ctx context.Context) error {
 	r.mu.Lock()
 	deadline, length := r.deadline, r.length
 	r.mu.Unlock()
+
 	cctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	asked := r.contact.clock()
@@ -89,6 +94,7 @@ func (r *renewal) renew(ctx context.Context) error {
 	if err == nil {
 		r.contact.noteAnswer(asked)
 	}
+
 	r.mu.Lock()
 	before := r.failed
 	if err == nil {

@@ -94,9 +94,16 @@ const reportFoundAgain = time.Minute
 // NewReporter returns a Reporter that reports under the run of l.
 func NewReporter(o Options, l *Lease) *Reporter {
 	return &Reporter{
-		opts: o, log: o.Logger, lease: l, wake: make(chan struct{}, 1),
-		members: map[reconcile.Key]*memberEntry{}, volumes: map[string]*volumeEntry{}, unknown: map[string]*dirEntry[state.FoundVolume]{}, orphans: map[reconcile.Key]*orphanEntry{},
-		open: map[reconcile.Key]bool{}, strays: map[string]*dirEntry[state.StrayVolume]{},
+		opts:    o,
+		log:     o.Logger,
+		lease:   l,
+		wake:    make(chan struct{}, 1),
+		members: map[reconcile.Key]*memberEntry{},
+		open:    map[reconcile.Key]bool{},
+		volumes: map[string]*volumeEntry{},
+		unknown: map[string]*dirEntry[state.FoundVolume]{},
+		strays:  map[string]*dirEntry[state.StrayVolume]{},
+		orphans: map[reconcile.Key]*orphanEntry{},
 	}
 }
 
@@ -178,7 +185,7 @@ func dueDirs[T any](all map[string]*dirEntry[T], v *state.View, run string, now 
 	return out
 }
 
-// Orphan sets the orphaned start to report for a member; nil: none.
+// Orphan sets the orphaned start to report for a member. If start is nil, none is reported.
 func (r *Reporter) Orphan(k reconcile.Key, start *state.RunningMember) {
 	r.mu.Lock()
 	delete(r.orphans, k)
@@ -189,7 +196,7 @@ func (r *Reporter) Orphan(k reconcile.Key, start *state.RunningMember) {
 	poke(r.wake)
 }
 
-// OrphanReportedAt returns when the orphan's report was accepted; zero: not yet.
+// OrphanReportedAt returns when the orphan's report was accepted, or zero if it has not been accepted yet.
 func (r *Reporter) OrphanReportedAt(k reconcile.Key) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -247,6 +254,7 @@ func (r *Reporter) Run(ctx context.Context) error {
 			}
 			continue
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-r.wake:
@@ -278,17 +286,21 @@ func (r *Reporter) send(ctx context.Context, rep *state.Report) error {
 	if err != nil {
 		return err
 	}
+
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range rep.Members {
 		if s := r.members[reconcile.Key{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal}]; s != nil {
-			if s.accepted.Epoch == m.Seen.Epoch && (s.accepted.Role != m.Seen.Role || reconcile.MayStopAnswer(s.accepted) != reconcile.MayStopAnswer(m.Seen)) {
+			answerChanged := s.accepted.Role != m.Seen.Role || reconcile.MayStopAnswer(s.accepted) != reconcile.MayStopAnswer(m.Seen)
+			if s.accepted.Epoch == m.Seen.Epoch && answerChanged {
 				s.answeredAt = now
 			}
-			s.accepted, s.run, s.acceptedAt = m.Seen, rep.Run, now
+			s.accepted = m.Seen
+			s.run, s.acceptedAt = rep.Run, now
 		}
 	}
+
 	for _, v := range rep.Volumes {
 		if s := r.volumes[volumeKey(v)]; s != nil && s.rep == v {
 			s.run, s.acceptedAt = rep.Run, now
@@ -299,6 +311,7 @@ func (r *Reporter) send(ctx context.Context, rep *state.Report) error {
 			s.run, s.acceptedAt = rep.Run, now
 		}
 	}
+
 	if rep.Epoch > 0 && rep.Epoch == r.highest.epoch {
 		r.highest.run, r.highest.acceptedAt = rep.Run, now
 	}
@@ -325,6 +338,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 	if !ok || !r.lease.Fresh(v).Caught {
 		return nil, 100 * time.Millisecond
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rep := &state.Report{Node: r.opts.Node, Run: run}
@@ -334,6 +348,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 		urgent = urgent || left <= 0
 		wait = min(wait, left)
 	}
+
 	for _, k := range r.openLocked(v) {
 		s := r.members[k]
 		if reworded := s.reworded(v, k, r.opts.Node, now); !reworded && !s.unreported(v, k, r.opts.Node, run, now) {
@@ -349,6 +364,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 			note(s.since, s.hold(v, k))
 		}
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(r.volumes)) {
 		s := r.volumes[key]
 		switch vol := v.Volume(s.rep.Namespace, s.rep.Name); {
@@ -365,17 +381,17 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 			note(s.since, hold)
 		}
 	}
-	if rep.Strays = dueDirs(r.strays, v, run, now); len(rep.Strays) > 0 {
-		urgent = true
-	}
-	if rep.Found = dueDirs(r.unknown, v, run, now); len(rep.Found) > 0 {
+
+	// The remaining kinds of change are never held back.
+	rep.Strays = dueDirs(r.strays, v, run, now)
+	rep.Found = dueDirs(r.unknown, v, run, now)
+	if len(rep.Found) > 0 {
 		rep.Rules = state.FoundRulesNow
-		urgent = true
 	}
-	if rep.Artifacts = r.downloads.due(v.Node(r.opts.Node), run, now); len(rep.Artifacts) > 0 {
-		urgent = true
-	}
-	if rep.Epoch = r.dueEpochLocked(v, run, now); rep.Epoch > 0 {
+	rep.Artifacts = r.downloads.due(v.Node(r.opts.Node), run, now)
+	rep.Epoch = r.dueEpochLocked(v, run, now)
+	hasDirs := len(rep.Strays) > 0 || len(rep.Found) > 0
+	if hasDirs || len(rep.Artifacts) > 0 || rep.Epoch > 0 {
 		urgent = true
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(r.orphans), reconcile.CompareKeys) {
@@ -383,6 +399,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 			rep.Running, urgent = append(rep.Running, *s.start), true
 		}
 	}
+
 	if !urgent {
 		return nil, max(wait, time.Millisecond)
 	}
@@ -399,8 +416,12 @@ func shorten(rep *state.Report) {
 	if len(rep.Volumes) > MaxReportItems || len(rep.Running) > MaxReportItems {
 		rep.Members = nil
 	}
-	rep.Members, rep.Volumes, rep.Running = firstPart(rep.Members), firstPart(rep.Volumes), firstPart(rep.Running)
-	rep.Strays, rep.Found, rep.Artifacts = firstPart(rep.Strays), firstPart(rep.Found), firstPart(rep.Artifacts)
+	rep.Members = firstPart(rep.Members)
+	rep.Volumes = firstPart(rep.Volumes)
+	rep.Running = firstPart(rep.Running)
+	rep.Strays = firstPart(rep.Strays)
+	rep.Found = firstPart(rep.Found)
+	rep.Artifacts = firstPart(rep.Artifacts)
 }
 
 func firstPart[T any](list []T) []T { return list[:min(len(list), MaxReportItems)] }
@@ -419,7 +440,8 @@ func (r *Reporter) openLocked(v *state.View) []reconcile.Key {
 			r.open[k] = true
 		}
 	}
-	open := map[reconcile.Key]bool{} // a new one: walking a map takes as long as at its largest
+
+	open := map[reconcile.Key]bool{} // a new map, because walking an old one takes as long as it did at its largest
 	for k := range r.open {
 		if s := r.members[k]; s.missing(v, k, r.opts.Node) || s.otherCause(v, k, r.opts.Node) {
 			open[k] = true
@@ -467,8 +489,12 @@ func (s *memberEntry) reworded(v *state.View, k reconcile.Key, node string, now 
 // may print the time.
 func (s *memberEntry) otherCause(v *state.View, k reconcile.Key, node string) bool {
 	m := v.Member(k.Namespace, k.Set, k.Ordinal)
-	return m != nil && m.Node == node && m.Epoch == s.obs.Epoch && m.Seen.Epoch == m.Epoch && m.Seen.Phase != spec.MemberStopped &&
-		!s.obs.Ready && s.obs.Message != "" && withoutDigits(m.Seen.Message) != withoutDigits(s.obs.Message)
+	if m == nil || m.Node != node || m.Epoch != s.obs.Epoch {
+		return false
+	}
+	logShowsItUp := m.Seen.Epoch == m.Epoch && m.Seen.Phase != spec.MemberStopped
+	hasCause := !s.obs.Ready && s.obs.Message != ""
+	return logShowsItUp && hasCause && withoutDigits(m.Seen.Message) != withoutDigits(s.obs.Message)
 }
 
 // withoutDigits removes all digits from text.
@@ -509,6 +535,7 @@ func (s *memberEntry) hold(v *state.View, k reconcile.Key) time.Duration {
 			return s.answeredAt.Add(pauseRole).Sub(s.since)
 		}
 	}
+
 	if asked := m != nil && m.Stopping() && s.obs.Phase == spec.MemberStopping; urgency(s.obs) == 0 && !asked {
 		return 0
 	}

@@ -26,7 +26,7 @@ type changes struct {
 // noNSID means that a namespace has no ID in the host's namespace.
 const noNSID = -1
 
-// eventBuffer is how many bytes of events may wait. The kernel expires several neighbor entries of every link at once.
+// eventBuffer is how many bytes of events may wait. The kernel expires several neighbor entries of every link together.
 const eventBuffer = 16 << 20
 
 // subscriptions receives the kernel's reports of changes to the network.
