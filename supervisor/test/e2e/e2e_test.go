@@ -98,7 +98,7 @@ func runScripts(t *testing.T, dir, bin, root string) {
 	if err := os.WriteFile(filepath.Join(examples, "mysql/backup.sh"), []byte(strings.ReplaceAll(backup, "/srv/backup/", "")), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	writeRecipes(t, filepath.Join(examples, "backups"))
+	writeRecipeScript(t, examples)
 	writeSteps(t, examples)
 	manifests, err := filepath.Abs("../../../configs/definition/testdata/manifests")
 	if err != nil {

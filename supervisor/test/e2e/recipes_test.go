@@ -15,15 +15,13 @@ import (
 	"supd/supervisor/test/manualtest"
 )
 
-// writeRecipes writes the blocks of the guide to backups into dir, and the script that inserts them into a definition.
-func writeRecipes(t *testing.T, dir string) {
+// writeRecipeScript copies the script that inserts an example's backup or restore recipe into a definition to dir.
+func writeRecipeScript(t *testing.T, dir string) {
 	t.Helper()
 	script, err := os.ReadFile("testdata/insert_recipe.sh")
-	err = errors.Join(err, os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, "insert.sh"), script, 0o644))
-	if err != nil {
+	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, "insert_recipe.sh"), script, 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	writeBlocks(t, "../../../configs/docs/guides/backups.md", dir)
 }
 
 // writeSteps writes the blocks of each example's README into the example's directory below dir, and those of the guides to

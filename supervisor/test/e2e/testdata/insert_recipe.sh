@@ -1,6 +1,6 @@
-# insert_recipe.sh BLOCK LINE [FILE] prints a definition with a block of the guide to backups before the first line that
+# insert_recipe.sh RECIPE LINE [FILE] prints a definition with the file $EXAMPLES/RECIPE inserted before the first line that
 # begins with LINE. Backups go to the directory $BACKUPS, and a restore loads the newest backup there.
-awk -v at="$2" -v block="$EXAMPLES/backups/$1" '
+awk -v at="$2" -v block="$EXAMPLES/$1" '
   { text = $0; sub(/^ */, "", text) }
   index(text, at) == 1 && !lines { while ((getline line <block) > 0) { print line; lines++ } }
   { print }
