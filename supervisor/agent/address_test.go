@@ -28,13 +28,13 @@ func TestUnreachableMemberIsNotReady(t *testing.T) {
 		w.want(0, spec.MemberRunning, false)
 		w.wantReason(0, spec.ReasonAddressUnreachable, fault)
 		if got := a.KeeperTrouble(); !strings.Contains(got, fault) || !strings.Contains(got, "4 faults") || strings.Contains(got, "fourth") {
-			t.Errorf("the node's trouble is %q", got)
+			t.Errorf("got the node's faults %q, want the first three of 4 faults", got)
 		}
 
 		report("")
 		w.want(0, spec.MemberRunning, true)
 		if got := a.KeeperTrouble(); got != "" || w.keeper.pidOf("default/web-0", "main") != pid {
-			t.Errorf("after the repair the trouble is %q, or the member was restarted", got)
+			t.Errorf("after the repair: got faults %q, want none and no restart of the member", got)
 		}
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-func TestRestartOfTheDaemonTouchesNobody(t *testing.T) {
+func TestDaemonRestartDisturbsNoMember(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		p := sleeper("main")
@@ -30,11 +30,11 @@ func TestRestartOfTheDaemonTouchesNobody(t *testing.T) {
 		settle(3 * time.Second)
 		m := w.want(0, spec.MemberRunning, true)
 		if !m.Seen.Steady {
-			t.Fatal("not steady")
+			t.Fatal("the member is not steady")
 		}
 		end()
 		if last := w.beats[len(w.beats)-1]; !last.Leaving {
-			t.Error("the last heartbeat does not say that the node leaves")
+			t.Error("the last heartbeat does not report that the node is leaving")
 		}
 		conf := filepath.Join(w.View().Volume("default", "data-web-0").Path, "app.conf")
 		if err := os.WriteFile(conf, []byte("changed by the program\n"), 0o600); err != nil {
@@ -63,16 +63,16 @@ func TestRestartOfTheDaemonTouchesNobody(t *testing.T) {
 		settle(10 * time.Second)
 		for _, call := range w.keeper.did() {
 			if !strings.HasPrefix(call, "run ") {
-				t.Errorf("the keeper was asked: %s", call)
+				t.Errorf("got the keeper call %s, want only probes", call)
 			}
 		}
 		if got := w.said(); len(got) != 0 {
-			t.Errorf("reports without any news: %+v", got)
+			t.Errorf("got reports %+v, want none because nothing has changed", got)
 		}
 		if b, err := os.ReadFile(conf); err != nil || string(b) != "changed by the program\n" {
 			t.Errorf("the program's file was written again: %q, %v", b, err)
 		}
-		// Seeded readiness is no licence: it must fail often enough, then it counts.
+		// The readiness that the agent has restored lasts only until the probe reaches its failure threshold.
 		failing.Store(true)
 		settle(5 * time.Second)
 		w.want(0, spec.MemberRunning, false)
@@ -80,7 +80,7 @@ func TestRestartOfTheDaemonTouchesNobody(t *testing.T) {
 	})
 }
 
-func TestOldViewStopsNobody(t *testing.T) {
+func TestOldViewStopsNoMember(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(nil, sleeper("main"))
@@ -91,18 +91,18 @@ func TestOldViewStopsNobody(t *testing.T) {
 		defer w.running(nil)()
 		settle(time.Minute)
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Errorf("on an old View the agent did %v", got)
+			t.Errorf("with an old View: got keeper calls %v, want none", got)
 		}
 		w.setAhead(0)
 		w.setCut(true)
 		settle(time.Minute)
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Errorf("without a leader the agent did %v", got)
+			t.Errorf("without a leader: got keeper calls %v, want none", got)
 		}
 	})
 }
 
-// lagging is a Views that shows an old View until it may catch up.
+// lagging is a Views that returns an old View until catchUp is called.
 type lagging struct {
 	*fixture
 	mu      sync.Mutex // guards old
@@ -135,9 +135,9 @@ func (l *lagging) catchUp() {
 	close(l.changed)
 }
 
-// A daemon killed right after a member turned ready comes back with a View from
-// before that: its probes must not begin from there.
-func TestRestartWithAnOldViewFlapsNobody(t *testing.T) {
+// A daemon that is killed just after a member became ready restarts with an older View. The member's probes must not resume
+// from that View.
+func TestRestartWithOldViewKeepsReadiness(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		p := sleeper("main")

@@ -32,7 +32,7 @@ func TestAMemberSeesItsArtifactReadOnly(t *testing.T) {
 				t.Errorf("isolated=%v: the keeper starts %+v, want the artifact at %s", isolated, s.Exec, dir)
 			}
 			if d, ok := w.View().Node("n1").Artifacts[key]; !ok || d.Failure != "" {
-				t.Errorf("the node reports %v", w.View().Node("n1").Artifacts)
+				t.Errorf("got downloads %v, want a successful one", w.View().Node("n1").Artifacts)
 			}
 		})
 	}
@@ -54,7 +54,7 @@ func TestAMemberDoesNotStartWithoutItsArtifact(t *testing.T) {
 		settle(2 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if got := w.View().Node("n1").Artifacts; got != nil {
-			t.Errorf("the node still reports %v", got)
+			t.Errorf("got downloads %v, want none", got)
 		}
 	})
 }

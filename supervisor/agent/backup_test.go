@@ -66,7 +66,7 @@ func TestBackupResults(t *testing.T) {
 			w.hookRuns(func(_ context.Context, r keeper.Run) (keeper.RunResult, error) {
 				if r.Cgroup != "backup.nightly" || r.Epoch != 0 || r.Limits.MemoryMax != 64<<20 || *r.Nice != 10 || r.OOMScore != nil ||
 					!strings.HasSuffix(r.Log, "/backup-nightly.log") || !slices.Equal(r.Argv, []string{"/hook/backup", "web-0"}) {
-					t.Errorf("the backup is run as %+v", r)
+					t.Errorf("the backup ran with unexpected settings: %+v", r)
 				}
 				return c.result, c.err
 			})
@@ -92,7 +92,7 @@ func TestABackupDelaysNeitherHooksNorStops(t *testing.T) {
 		w.apply(&state.AskHook{Namespace: "default", Set: "web", Hook: spec.HookOnFormed, IfEpoch: m.Epoch, IfGeneration: m.Generation, IfSet: 1})
 		settle(time.Second)
 		if got := w.member(0).Asked.State; got != spec.HookSucceeded || running.Load() != 1 {
-			t.Errorf("the hook is %q beside %d backups", got, running.Load())
+			t.Errorf("got hook state %q with %d running backups, want Succeeded with 1", got, running.Load())
 		}
 		w.stop(0)
 		settle(time.Second)
@@ -113,7 +113,7 @@ func TestABackupFailsWhenItsProcessExits(t *testing.T) {
 		}
 		settle(time.Second)
 		if b := w.backup(); running.Load() != 0 || b.Latest().Failure != errBackupOutlived.Error() {
-			t.Errorf("%d backups are running, and the latest run is %+v", running.Load(), b.Latest())
+			t.Errorf("got %d running backups and latest run %+v, want none running and a failure because the process exited", running.Load(), b.Latest())
 		}
 	})
 }
@@ -128,7 +128,7 @@ func TestTheNextAgentRepeatsNoBackup(t *testing.T) {
 		defer w.running(nil)()
 		settle(time.Minute)
 		if did := w.keeper.did(); running.Load() != 0 || runsOf(did, "/hook/backup") != 1 || w.backup().LastSuccess != nil {
-			t.Errorf("did %v, and the record is %+v", did, w.backup())
+			t.Errorf("got keeper calls %v and record %+v, want one run and no success", did, w.backup())
 		}
 	})
 }

@@ -59,12 +59,12 @@ func TestClusterSecretsChangeOnlyWithAStart(t *testing.T) {
 			t.Helper()
 			got, err := w.keeper.Secrets(t.Context(), "default/web-0", "main")
 			if err != nil || len(got) == 0 || string(got[0].Value) != want || got[0].File != dir+"/test-db/password" {
-				t.Errorf("%s, the process has %+v, %v", when, got, err)
+				t.Errorf("%s, the process has the wrong secrets: %+v (error %v)", when, got, err)
 			}
 		}
 		wantPassword("at the start", "old")
 		if st, err := os.Stat(dir); err != nil || st.Mode().Perm() != 0o700 {
-			t.Errorf("the directory of the copies: %v, %v", st, err)
+			t.Errorf("the directory of the copies: got %v (error %v), want mode 0700", st, err)
 		}
 		if _, err := os.Stat(dir + "/test-db/unused"); err == nil {
 			t.Error("the node has a value that no member uses")
@@ -73,7 +73,7 @@ func TestClusterSecretsChangeOnlyWithAStart(t *testing.T) {
 		argv := w.keeper.starts[row("default/web-0", "main")].Argv
 		w.keeper.mu.Unlock()
 		if !slices.Equal(argv[len(argv)-2:], []string{keeper.SecretArg("PW"), "$(OTHER)"}) {
-			t.Errorf("the arguments are %q", argv)
+			t.Errorf("got arguments %q, want only $(PW) replaced", argv)
 		}
 
 		w.store("test-db", map[string]string{"password": "new", "later": "y"})

@@ -37,13 +37,13 @@ func TestPrivileges(t *testing.T) {
 		tmp := keeper.Mount{Source: run + "/private/tmp", Target: "/tmp"}
 		s, side := w.keeper.startOf("default/web-0", "main"), w.keeper.startOf("default/web-0", "side")
 		if !s.SetCapabilities || !slices.Equal(s.Capabilities, []string{"NET_RAW", "KILL"}) || !slices.Equal(s.ReadOnlyPaths, []string{"/"}) || !s.NoNewPrivs {
-			t.Errorf("main: %+v", s.Exec)
+			t.Errorf("process main has the wrong privileges: %+v", s.Exec)
 		}
 		if len(s.Volumes) != 1 || s.Volumes[0].Path != data || s.Volumes[0].Dev == 0 {
 			t.Errorf("the keeper is asked to check the volumes %+v, want %s", s.Volumes, data)
 		}
 		if s.Rlimits["memlock"] != ^uint64(0) || s.Rlimits["stack"] != 8<<20 {
-			t.Errorf("limits %v", s.Rlimits)
+			t.Errorf("got limits %v, want unlimited memlock and a stack of 8 MiB", s.Rlimits)
 		}
 		for _, want := range []keeper.Mount{
 			tmp,
@@ -56,7 +56,7 @@ func TestPrivileges(t *testing.T) {
 			}
 		}
 		if !side.SetCapabilities || len(side.Capabilities) > 0 || side.NoNewPrivs || slices.Contains(side.Mounts, tmp) || len(side.ReadOnlyPaths) > 0 {
-			t.Errorf("side: %+v", side.Exec)
+			t.Errorf("process side has the wrong privileges: %+v", side.Exec)
 		}
 		for path, want := range map[string]os.FileMode{"private": os.ModeDir | 0o700, "private/tmp": os.ModeDir | os.ModeSticky | 0o777} {
 			if st, err := os.Stat(filepath.Join(run, path)); err != nil || st.Mode() != want {
@@ -71,31 +71,31 @@ func TestPrivileges(t *testing.T) {
 		defer w.running(nil)()
 		settle(time.Second)
 		if _, err := os.Stat(file); err != nil {
-			t.Errorf("a restart of the daemon emptied it: %v", err)
+			t.Errorf("a restart of the daemon emptied the private /tmp: %v", err)
 		}
 		w.stop(0)
 		settle(time.Second)
 		w.start(0)
 		settle(time.Second)
 		if _, err := os.Stat(file); !os.IsNotExist(err) {
-			t.Errorf("it is still there after a new start: %v", err)
+			t.Errorf("the private /tmp still has its file after a new start: %v", err)
 		}
 	})
 }
 
-// TestNamesOfKeeperAndSpec: whatever a definition may name, the keeper knows.
-func TestNamesOfKeeperAndSpec(t *testing.T) {
+// The keeper knows every capability and resource limit that a definition may name.
+func TestKeeperAndSpecAgreeOnNames(t *testing.T) {
 	t.Parallel()
 	if got, want := keeper.CapabilityNames(), spec.CapabilityNames(); !slices.Equal(got, want) {
-		t.Errorf("capabilities: %v, %v", got, want)
+		t.Errorf("the keeper has capabilities %v, want those of spec: %v", got, want)
 	}
 	if got, want := keeper.RlimitNames(), spec.RlimitNames(); !slices.Equal(got, want) {
-		t.Errorf("limits: %v, %v", got, want)
+		t.Errorf("the keeper has limits %v, want those of spec: %v", got, want)
 	}
 }
 
-// TestSecretsInOutput: what a program with secrets prints is in no message of the cluster.
-func TestSecretsInOutput(t *testing.T) {
+// The output of a program with secrets appears in no message of the cluster.
+func TestSecretsInOutputAreHidden(t *testing.T) {
 	t.Parallel()
 	const canary = "c4n4ry"
 	for _, secret := range []bool{true, false} {
@@ -128,23 +128,23 @@ func TestSecretsInOutput(t *testing.T) {
 				settle(time.Second)
 				m := w.want(0, spec.MemberFailed, false)
 				if shown := strings.Contains(m.Seen.Message, canary); shown == secret {
-					t.Errorf("the step's message is %q", m.Seen.Message)
+					t.Errorf("got message %q, want the step's output only if the step has no secrets", m.Seen.Message)
 				}
 				if m.Seen.Log != "init-prepare" {
-					t.Errorf("the report names the log %q", m.Seen.Log)
+					t.Errorf("got log name %q, want init-prepare", m.Seen.Log)
 				}
 				if secret && !strings.Contains(m.Seen.Message, "supctl logs web-0 -c init-prepare") {
-					t.Errorf("the step's message is %q", m.Seen.Message)
+					t.Errorf("got message %q, want the command that shows the step's log", m.Seen.Message)
 				}
 				log, err := os.ReadFile(filepath.Join(w.dir, "logs", "default", "web-0", "init-prepare.log"))
 				if err != nil || !strings.Contains(string(log), canary) {
-					t.Errorf("the step's log is %q, %v", log, err)
+					t.Errorf("got log %q (error %v), want the step's output", log, err)
 				}
 				initOK.Store(true)
 				settle(30 * time.Second)
 				m = w.want(0, spec.MemberRunning, false)
 				if shown := strings.Contains(fmt.Sprintf("%+v", m.Seen), canary); shown == secret {
-					t.Errorf("the probe's message: %+v", m.Seen)
+					t.Errorf("got report %+v, want the probe's output only if the process has no secrets", m.Seen)
 				}
 			})
 		})

@@ -30,7 +30,7 @@ func TestUnfinishedCopyWithoutARecordIsDeleted(t *testing.T) {
 		settle(2 * time.Second)
 		for uid, dir := range dirs {
 			if _, err := os.Stat(dir); os.IsNotExist(err) != (uid == "unfinished") {
-				t.Errorf("the %s copy: %v", uid, err)
+				t.Errorf("the %s copy: got Stat error %v, want only the unfinished copy deleted", uid, err)
 			}
 		}
 		for vol := range w.View().Volumes("") {

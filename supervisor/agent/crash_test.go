@@ -35,13 +35,13 @@ func TestLivenessRestartsInPlace(t *testing.T) {
 			}
 		}
 		if m := w.want(0, spec.MemberRunning, true); restarts != 1 || m.Seen.Restarts != 1 || m.Epoch != 1 {
-			t.Errorf("%d restarts asked, %d reported in epoch %d; want 1, 1, 1", restarts, m.Seen.Restarts, m.Epoch)
+			t.Errorf("got %d requested restarts and %d reported ones in epoch %d, want 1 and 1 in epoch 1", restarts, m.Seen.Restarts, m.Epoch)
 		}
 	})
 }
 
-// A program that dies at once passes a careless probe between two deaths.
-func TestFirstRestartIsNotSteadyAtOnce(t *testing.T) {
+// A program that crashes immediately can pass a superficial probe between two crashes.
+func TestSteadinessIsDelayedAfterACrash(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		p := sleeper("main")
@@ -50,18 +50,18 @@ func TestFirstRestartIsNotSteadyAtOnce(t *testing.T) {
 		defer w.oneStarting(nil, p)()
 		settle(10 * time.Millisecond)
 		if !w.want(0, spec.MemberRunning, true).Seen.Steady {
-			t.Error("with a probe and no crash a member is steady as soon as it is ready")
+			t.Error("a member that has a probe and has not crashed should be steady as soon as it is ready")
 		}
 		if err := w.keeper.crash("default/web-0", "main", 0); err != nil {
 			t.Fatal(err)
 		}
 		settle(300 * time.Millisecond)
 		if w.want(0, spec.MemberRunning, true).Seen.Steady {
-			t.Error("steady at once after a crash")
+			t.Error("the member is steady immediately after a crash")
 		}
 		settle(time.Second)
 		if !w.member(0).Seen.Steady {
-			t.Error("not steady a second after its restart")
+			t.Error("the member is not steady a second after its restart")
 		}
 		for range 2 {
 			if err := w.keeper.crash("default/web-0", "main", 0); err != nil {
@@ -70,11 +70,11 @@ func TestFirstRestartIsNotSteadyAtOnce(t *testing.T) {
 			settle(3 * time.Second)
 		}
 		if m := w.member(0); !m.Seen.ExitedEarly || m.Seen.Steady {
-			t.Errorf("three deaths in its first minute: %+v, want died young", m.Seen)
+			t.Errorf("after three crashes in the first minute: got %+v, want ExitedEarly and not Steady", m.Seen)
 		}
 		settle(time.Minute)
 		if m := w.member(0); m.Seen.ExitedEarly || !m.Seen.Steady {
-			t.Errorf("a minute later: %+v, want steady, no more died young", m.Seen)
+			t.Errorf("a minute later: got %+v, want Steady and not ExitedEarly", m.Seen)
 		}
 		for range 3 {
 			if err := w.keeper.crash("default/web-0", "main", 0); err != nil {
@@ -83,14 +83,14 @@ func TestFirstRestartIsNotSteadyAtOnce(t *testing.T) {
 			settle(3 * time.Second)
 		}
 		if m := w.member(0); m.Seen.ExitedEarly {
-			t.Errorf("it dies after a good minute: %+v, want not died young", m.Seen)
+			t.Errorf("after crashes that follow a healthy minute: got %+v, want ExitedEarly to be false", m.Seen)
 		}
 	})
 }
 
-// TestCrashLoopsAreTold: whatever a program's life is, up to a minute, in each there is a time when the
-// log has its member down or dying, so that a rollout may mend it.
-func TestCrashLoopsAreTold(t *testing.T) {
+// If a program keeps crashing within a minute of its start, the log shows its member as down or flapping at some point of each
+// cycle, so that a rollout may replace the member.
+func TestCrashLoopsAreReported(t *testing.T) {
 	t.Parallel()
 	for _, life := range []time.Duration{0, time.Second, 3 * time.Second, 11 * time.Second, 31 * time.Second, 59 * time.Second} {
 		t.Run(life.String(), func(t *testing.T) {
@@ -104,7 +104,7 @@ func TestCrashLoopsAreTold(t *testing.T) {
 					}
 					settle(300 * time.Millisecond)
 					if m := w.member(0); n > 0 && (!m.Seen.ExitedEarly || !m.Flapping()) {
-						t.Errorf("after death %d: %+v", n+1, m.Seen)
+						t.Errorf("after crash %d: got %+v, want a flapping member that has exited early", n+1, m.Seen)
 					}
 					settle(life)
 				}
@@ -127,21 +127,21 @@ func TestCrashLoopIsNotSteady(t *testing.T) {
 			w.keeper.again("default/web-0", "main")
 			settle(2 * time.Second)
 			if w.want(0, spec.MemberRunning, true).Seen.Steady {
-				t.Error("steady before it was ready for as long as the back-off")
+				t.Error("the member is steady before it has been ready for as long as the backoff")
 			}
 		}
 		settle(7 * time.Second)
 		if w.member(0).Seen.Steady {
-			t.Error("steady nine seconds after a second crash, want ten")
+			t.Error("the member is steady nine seconds after its second crash, want ten")
 		}
 		settle(2 * time.Second)
 		if !w.member(0).Seen.Steady {
-			t.Error("not steady eleven seconds after the last crash")
+			t.Error("the member is not steady eleven seconds after the last crash")
 		}
 	})
 }
 
-func TestExitForGood(t *testing.T) {
+func TestPermanentExitIsNotRestarted(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		defer w.oneRunning(nil, sleeper("main"))()
@@ -154,7 +154,7 @@ func TestExitForGood(t *testing.T) {
 		w.want(0, spec.MemberFailed, false)
 		w.wantReason(0, spec.ReasonExitedForGood, "exited with status 78")
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Errorf("the agent did %v", got)
+			t.Errorf("got keeper calls %v, want none", got)
 		}
 	})
 }

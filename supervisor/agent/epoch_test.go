@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// back has the log be what it was at v: all that came after is lost, and how far it had counted.
+// back resets the log to v. All later entries are lost, including their changes to the epoch counter.
 func (w *fixture) back(v *state.View) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -21,13 +21,13 @@ func (w *fixture) back(v *state.View) {
 	w.changed = make(chan struct{})
 }
 
-// TestEpochsOfALostLog: the log has gone back, and its counter with it. What ended in the lost part
-// is not shown running, and comes up by itself, above the epochs that its keeper and its directory know.
-func TestEpochsOfALostLog(t *testing.T) {
+// The log has lost entries, so its epoch counter is too low. A member that stopped during the lost part is not shown as
+// running. It starts automatically, with a higher epoch than its keeper and its directory have seen.
+func TestEpochsAreNotReusedAfterLogLoss(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		volumes     func(*spec.StatefulSetSpec, *spec.Template)
-		keeperIsNew bool // its epochs are lost too
+		keeperIsNew bool // the keeper's epochs are lost too
 	}{
 		"without a volume":               {},
 		"with a volume":                  {volumes: withVolume},
@@ -47,7 +47,7 @@ func TestEpochsOfALostLog(t *testing.T) {
 				}
 				known := w.want(0, spec.MemberRunning, true).Epoch
 				end()
-				w.keeper.reboot(false) // or its fence has ended it
+				w.keeper.reboot(false) // the keeper's fence would have the same effect
 				if c.keeperIsNew {
 					w.keeper = newFakeKeeper()
 				}
@@ -61,23 +61,23 @@ func TestEpochsOfALostLog(t *testing.T) {
 				}
 				settle(3 * time.Second)
 				if m := w.want(0, spec.MemberRunning, true); m.Epoch <= known || len(w.keeper.rows) != 1 {
-					t.Errorf("it runs with epoch %d, and %d was given before", m.Epoch, known)
+					t.Errorf("the member runs with epoch %d, want an epoch above %d", m.Epoch, known)
 				}
 			})
 		})
 	}
 }
 
-// TestWhatRunsIsTakenUp: members that were restarted in the lost part of the log run on, by the
-// revision that they have, and by a definition that the log has lost too. One that the log does not want is stopped.
-func TestWhatRunsIsTakenUp(t *testing.T) {
+// A member that was restarted in the lost part of the log keeps running with its revision, even if the log has lost that
+// revision too. A member of a set that the log shows as deleted is stopped.
+func TestRunningOrphansAreAdopted(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		volumes func(*spec.StatefulSetSpec, *spec.Template)
 		change  bool
 		delete  bool
-	}{{name: "without a volume"}, {name: "with a volume", volumes: withVolume}, {name: "of a lost revision", change: true}, {name: "not wanted", delete: true}} {
+	}{{name: "without a volume"}, {name: "with a volume", volumes: withVolume}, {name: "of a lost revision", change: true}, {name: "of a deleted set", delete: true}} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			inBubble(t, func(t *testing.T, w *fixture) {
@@ -111,7 +111,7 @@ func TestWhatRunsIsTakenUp(t *testing.T) {
 					t.Errorf("stopped: %v, want %v", stopped, c.delete)
 				}
 				if m := w.member(0); !c.delete && (m.Epoch != epoch || !m.Ready()) {
-					t.Errorf("it is %+v, want it running with epoch %d", m, epoch)
+					t.Errorf("got %+v, want a ready member with epoch %d", m, epoch)
 				}
 			})
 		})

@@ -62,7 +62,7 @@ func TestSessionOnStoppedMemberRunsLikeItsProcess(t *testing.T) {
 		wantExecError(t, exec(), errToolRan.Error())
 		if got.UID != 65534 || got.Dir != "/usr" || !slices.Equal(got.Env, start.Env) || !slices.Equal(got.Argv, []string{"ls"}) ||
 			!slices.Equal(got.Locks, []string{start.Lock, side.Lock}) || got.Background {
-			t.Errorf("got %+v\nthe process had %+v", got, start)
+			t.Errorf("got session %+v\nwant the user, directory, environment and locks of process %+v", got, start)
 		}
 	})
 }
@@ -92,8 +92,8 @@ func TestSessionOnStoppedMemberIsRefused(t *testing.T) {
 		"supctl stop web-0":              func(w *fixture) { w.setStopped(false) },
 		"being removed":                  func(w *fixture) { w.apply(&state.DeleteSet{Namespace: "default", Name: "web"}) },
 		"is now missing": func(w *fixture) {
-			container := filepath.Dir(w.View().Volume("default", "data-web-0").Path)
-			if err := os.Rename(container, filepath.Join(w.dir, "elsewhere")); err != nil {
+			volumeDir := filepath.Dir(w.View().Volume("default", "data-web-0").Path)
+			if err := os.Rename(volumeDir, filepath.Join(w.dir, "elsewhere")); err != nil {
 				w.t.Fatal(err)
 			}
 		},
@@ -121,18 +121,18 @@ func TestSessionOnStoppedMemberEndsWithItsVolumes(t *testing.T) {
 		v := w.View()
 		was := reconcile.SessionPart(v, "n1", reconcile.KeyOfMember(w.member(0)))
 		if why := reconcile.WhyNoSession(v, "n2", was); !strings.Contains(why, "no longer assigned") {
-			t.Errorf("on another node: %q", why)
+			t.Errorf("on another node: got reason %q, want that the member is no longer assigned", why)
 		}
 		replaced := *was.Volumes[0]
 		replaced.UID, was.Volumes = "earlier", []*state.Volume{&replaced}
 		if why := reconcile.WhyNoSession(v, "n1", was); !strings.Contains(why, "volumes have changed") {
-			t.Errorf("after a switch of volumes: %q", why)
+			t.Errorf("after a switch of volumes: got reason %q, want that the volumes have changed", why)
 		}
 		was = reconcile.SessionPart(v, "n1", was.Key)
 		w.apply(&state.SetStopped{Namespace: "default", Set: "web", Stopped: true, AcceptUnhealthy: []string{"web-1", "web-2"}})
 		w.apply(&state.BeginSnapshot{Namespace: "default", Set: "web", Name: "before", Operation: "o1"})
 		if why := reconcile.WhyNoSession(w.View(), "n1", was); !strings.Contains(why, "being copied") {
-			t.Errorf("during a snapshot: %q", why)
+			t.Errorf("during a snapshot: got reason %q, want that the volumes are being copied", why)
 		}
 		if why := reconcile.WhyEndSession(w.View(), "n1", was); why != "" {
 			t.Errorf("a snapshot ends an open session: %q", why)

@@ -12,9 +12,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestTidy: a file that the definition has no more goes with the next start, also of a member that came back; what supd
-// did not write, or somebody has changed, stays.
-func TestTidy(t *testing.T) {
+// A file that the definition no longer has is deleted at the next start, even if the member was deleted and recreated. Files
+// that supd did not write, or that were changed since, are kept.
+func TestDroppedFilesAreDeleted(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		put := func(names ...string) {
@@ -45,7 +45,7 @@ func TestTidy(t *testing.T) {
 				got = append(got, e.Name())
 			}
 			if err != nil || !slices.Equal(got, want) {
-				t.Errorf("%s: %v, %v; want %v", what, got, err, want)
+				t.Errorf("%s: got files %v (error %v), want %v", what, got, err, want)
 			}
 		}
 		write("own", "the member's")
@@ -67,9 +67,8 @@ func TestTidy(t *testing.T) {
 	})
 }
 
-// TestDataMoved: supd's data directory is another when it comes back. A member that knows its own by the old path is
-// started anew.
-func TestDataMoved(t *testing.T) {
+// If supd restarts with another data directory, a member that uses the old path is stopped, and then starts with the new path.
+func TestMovedDataRestartsMember(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		end := w.oneRunning(withVolume, sleeper("main"))
@@ -83,18 +82,18 @@ func TestDataMoved(t *testing.T) {
 		defer w.running(nil)()
 		settle(2 * time.Second)
 		if m := w.want(0, spec.MemberStopped, false); m.Seen.Reason != spec.ReasonDataMoved {
-			t.Fatalf("it ended for %s", m.Seen.Reason)
+			t.Fatalf("got stop reason %s, want DataMoved", m.Seen.Reason)
 		}
 		w.start(0)
 		settle(2 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if path := w.View().Volume("default", "data-web-0").Path; !strings.HasPrefix(path, w.dir) {
-			t.Errorf("the log has it at %s", path)
+			t.Errorf("the log has the volume at %s, want a path in the new directory", path)
 		}
 	})
 }
 
-// TestPrivateTmpHidesNoVolume: a volume below /tmp is where the member was told, though its /tmp is its own.
+// A member with a private /tmp still finds a volume whose path is below /tmp.
 func TestPrivateTmpHidesNoVolume(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {

@@ -21,12 +21,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fixture is a cluster of one log: what is proposed is applied at once.
+// fixture is a cluster with a single log, which applies every proposal immediately.
 type fixture struct {
 	t      *testing.T
 	dir    string
 	keeper *fakeKeeper
-	made   func(*Agent) // sees each agent that running makes
+	made   func(*Agent) // is called with each agent that running creates
 
 	mu      sync.Mutex // guards what follows
 	fault   volumes.Fault
@@ -34,10 +34,10 @@ type fixture struct {
 	changed chan struct{}
 	reports []state.Report
 	cut     bool   // the leader does not answer
-	deaf    bool   // it takes no reports
-	ahead   uint64 // the leader's index is so much higher than this node's
+	deaf    bool   // the leader accepts no reports
+	ahead   uint64 // by how much the leader's index exceeds this node's
 	beats   []api.Heartbeat
-	known   []string // what the log had web-0 doing at each
+	known   []string // the phase of web-0 in the log at each heartbeat
 }
 
 var errCut = &spec.Error{Code: spec.CodeNoLeader, Message: "no leader"}
@@ -76,7 +76,7 @@ func (w *fixture) propose(cmd state.Command) state.Result {
 	return res
 }
 
-// apply proposes what must be accepted.
+// apply proposes a command, and fails the test if it is refused.
 func (w *fixture) apply(cmd state.Command) {
 	w.t.Helper()
 	if res := w.propose(cmd); res.Err != nil {
@@ -152,7 +152,7 @@ func (w *fixture) setAhead(n uint64) {
 	w.ahead = n
 }
 
-// said returns and forgets the reports so far.
+// said returns the reports since its last call.
 func (w *fixture) said() []state.Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -161,7 +161,7 @@ func (w *fixture) said() []state.Report {
 	return out
 }
 
-// put makes or changes the set "web" from processes and whatever f changes.
+// put creates or updates the set "web" with these processes. f, if set, changes the definition first.
 func (w *fixture) put(f func(*spec.StatefulSetSpec, *spec.Template), procs ...spec.Process) {
 	w.t.Helper()
 	n := 3
@@ -177,7 +177,7 @@ func (w *fixture) put(f func(*spec.StatefulSetSpec, *spec.Template), procs ...sp
 	w.apply(&state.PutSet{Namespace: "default", Name: "web", UID: "u1", Spec: s.Spec, Template: tpl})
 }
 
-// reserve makes the records of n members.
+// reserve creates the records of n members.
 func (w *fixture) reserve(n int) {
 	w.t.Helper()
 	s := w.View().Set("default", "web")
@@ -203,7 +203,7 @@ func (w *fixture) reserve(n int) {
 
 func (w *fixture) member(i int) *state.Member { return w.View().Member("default", "web", i) }
 
-// start lets a member be started and returns its epoch.
+// start requests a member's start and returns its epoch.
 func (w *fixture) start(i int) uint64 {
 	w.t.Helper()
 	m := w.member(i)
@@ -212,13 +212,13 @@ func (w *fixture) start(i int) uint64 {
 	return w.member(i).Epoch
 }
 
-// stop asks for a member's stop.
+// stop requests a member's stop.
 func (w *fixture) stop(i int) {
 	w.t.Helper()
 	w.apply(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: i})
 }
 
-// running runs an agent; the function returned ends it and waits.
+// running runs an agent. The returned function stops the agent and waits for it.
 func (w *fixture) running(change func(*Options)) (end func()) {
 	w.t.Helper()
 	pool, err := volumes.Open(volumes.Options{
@@ -251,12 +251,12 @@ func (w *fixture) running(change func(*Options)) (end func()) {
 		w.t.Helper()
 		cancel()
 		if err := <-done; err != nil {
-			w.t.Errorf("the agent ended with %v", err)
+			w.t.Errorf("the agent exited with %v", err)
 		}
 	}
 }
 
-// oneStarting puts the set, runs an agent and lets web-0 start. The function returned ends the agent.
+// oneStarting creates the set, runs an agent and requests the start of web-0. The returned function stops the agent.
 func (w *fixture) oneStarting(f func(*spec.StatefulSetSpec, *spec.Template), procs ...spec.Process) (end func()) {
 	w.t.Helper()
 	w.put(f, procs...)
@@ -266,7 +266,7 @@ func (w *fixture) oneStarting(f func(*spec.StatefulSetSpec, *spec.Template), pro
 	return end
 }
 
-// oneRunning is oneStarting and two seconds, in which a member without probes becomes steady.
+// oneRunning calls oneStarting and waits two seconds, in which a member without probes becomes steady.
 func (w *fixture) oneRunning(f func(*spec.StatefulSetSpec, *spec.Template), procs ...spec.Process) (end func()) {
 	w.t.Helper()
 	end = w.oneStarting(f, procs...)
@@ -297,13 +297,13 @@ func (tw testWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// settle lets everything happen that needs no more time than d.
+// settle advances the fake clock by d, and waits until all goroutines are blocked.
 func settle(d time.Duration) {
 	time.Sleep(d) // the bubble's clock
 	synctest.Wait()
 }
 
-// takes is how long something takes by the bubble's clock.
+// takes simulates work that lasts d on the fake clock.
 func takes(d time.Duration) { time.Sleep(d) }
 
 // inBubble runs a test with a fake clock.
@@ -341,6 +341,6 @@ func (w *fixture) wantReason(i int, reason, message string) {
 	w.t.Helper()
 	m := w.member(i)
 	if m.Seen.Reason != reason || !strings.Contains(m.Seen.Message, message) {
-		w.t.Fatalf("web-%d says %q, %q; want %q and %q", i, m.Seen.Reason, m.Seen.Message, reason, message)
+		w.t.Fatalf("web-%d has reason %q and message %q, want %q and %q", i, m.Seen.Reason, m.Seen.Message, reason, message)
 	}
 }

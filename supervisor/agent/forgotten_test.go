@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// forgetSelf has the cluster give the fixture's node up.
+// forgetSelf makes the cluster forget the fixture's node.
 func (w *fixture) forgetSelf() {
 	w.t.Helper()
 	for _, s := range []string{spec.NodeSuspect, spec.NodeLost} {
@@ -24,7 +24,7 @@ func (w *fixture) forgetSelf() {
 	w.apply(&state.ForgetNode{Name: "n1", ID: "n1.1", Keep: spec.Duration(state.ForgetKeep)})
 }
 
-// takeBack undoes it, and has the node answer.
+// takeBack unforgets the fixture's node, and marks it as ready.
 func (w *fixture) takeBack() {
 	w.t.Helper()
 	w.apply(&state.UnforgetNode{Node: "n1"})
@@ -40,9 +40,9 @@ func (w *fixture) marked() int {
 	return len(found)
 }
 
-// A node that has heard that it was forgotten has ended all and marked all. Taken back it says what has ended, starts
-// nothing by itself, and its members get their directories again, with a new epoch.
-func TestNodeIsTakenBackAfterItHasHeard(t *testing.T) {
+// A node that has learned that it was forgotten has stopped all members and marked all directories. When it is unforgotten, it
+// reports the stops and starts nothing on its own. Its members get their directories back with a new epoch.
+func TestUnforgottenNodeResumes(t *testing.T) {
 	t.Parallel()
 	for _, restarted := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, w *fixture) {
@@ -56,7 +56,7 @@ func TestNodeIsTakenBackAfterItHasHeard(t *testing.T) {
 			w.forgetSelf()
 			settle(10 * time.Second)
 			if left := w.keeper.did(); !slices.ContainsFunc(left, func(s string) bool { return strings.HasPrefix(s, "stop default/web-0") }) || w.marked() != 1 {
-				t.Fatalf("a forgotten node did %v, and has marked %d directories", left, w.marked())
+				t.Fatalf("the forgotten node made keeper calls %v and marked %d directories, want a stop and 1 directory", left, w.marked())
 			}
 			if restarted {
 				end()
@@ -66,48 +66,48 @@ func TestNodeIsTakenBackAfterItHasHeard(t *testing.T) {
 			w.takeBack()
 			settle(10 * time.Second)
 			if got := w.keeper.did(); slices.ContainsFunc(got, func(s string) bool { return strings.HasPrefix(s, "start ") }) {
-				t.Fatalf("it did %v before the log gave a new epoch", got)
+				t.Fatalf("got keeper calls %v, want no start before the log has assigned a new epoch", got)
 			}
 			if m := w.member(0); m.Epoch != first || m.Seen.Phase != spec.MemberStopped || !m.MayStart() {
-				t.Fatalf("the log has %+v of the member that it had ended", m.Seen)
+				t.Fatalf("the log has %+v, want a stopped member that may start", m.Seen)
 			}
 			if _, err := os.Stat(filepath.Join(w.dir, uplink.ForgottenFile)); !errors.Is(err, fs.ErrNotExist) {
-				t.Errorf("the note that it was forgotten: %v, want it gone", err)
+				t.Errorf("the note that the node was forgotten: got Stat error %v, want the file deleted", err)
 			}
 			w.start(0)
 			settle(3 * time.Second)
 			w.want(0, spec.MemberRunning, true)
 			if n := w.marked(); n != 0 {
-				t.Errorf("%d directories are marked still", n)
+				t.Errorf("%d directories are still marked as abandoned, want none", n)
 			}
 			end()
 		})
 	}
 }
 
-// A node that was cut off all the while never hears of it: its member runs on.
-func TestNodeIsTakenBackBeforeItHears(t *testing.T) {
+// A node that is cut off until it is unforgotten never learns that it was forgotten, so its member keeps running.
+func TestBrieflyForgottenNodeKeepsRunning(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		end := w.oneRunning(withVolume, sleeper("main"))
 		w.keeper.did()
 		w.setCut(true)
 		w.forgetSelf()
-		settle(time.Second) // as long as it takes to get the rest of the log
+		settle(time.Second) // the time that the node needs to receive the rest of the log
 		w.takeBack()
 		settle(time.Second)
 		w.setCut(false)
 		settle(10 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if got := w.keeper.did(); slices.ContainsFunc(got, func(s string) bool { return !strings.HasPrefix(s, "update ") }) {
-			t.Errorf("it did %v, want its member left alone", got)
+			t.Errorf("got keeper calls %v, want the member left alone", got)
 		}
 		end()
 	})
 }
 
-// Where nobody answers, a node's own copy of the log is believed after a while.
-func TestOwnLogTellsThatItWasForgotten(t *testing.T) {
+// If no leader answers, a node believes its own copy of the log after a grace period.
+func TestNodeIsForgottenByItsOwnLog(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		end := w.oneRunning(withVolume, sleeper("main"))
@@ -116,7 +116,7 @@ func TestOwnLogTellsThatItWasForgotten(t *testing.T) {
 		w.forgetSelf()
 		settle(2 * uplink.OwnViewGrace)
 		if got := w.keeper.did(); !slices.ContainsFunc(got, func(s string) bool { return strings.HasPrefix(s, "stop default/web-0") }) {
-			t.Errorf("it did %v, want its member ended", got)
+			t.Errorf("got keeper calls %v, want a stop of the member", got)
 		}
 		end()
 	})

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// hooked is a process with hooks of these names, each of which runs /hook/NAME.
+// hooked returns a process with the named hooks, each of which runs /hook/NAME.
 func hooked(name string, hooks ...string) spec.Process {
 	p := sleeper(name)
 	p.Hooks = spec.Hooks{}
@@ -18,7 +18,7 @@ func hooked(name string, hooks ...string) spec.Process {
 	return p
 }
 
-// hookRuns answers hooks by their command; others succeed.
+// hookRuns makes f handle the commands of hooks. All other commands succeed.
 func (w *fixture) hookRuns(f func(ctx context.Context, r keeper.Run) (keeper.RunResult, error)) {
 	w.keeper.runs(func(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
 		if strings.HasPrefix(r.Argv[0], "/hook/") {
@@ -37,15 +37,15 @@ func runsOf(calls []string, command string) (n int) {
 	return n
 }
 
-// told is a hook's status in the log.
-func (w *fixture) told(i int, hook string) spec.HookStatus {
+// hookStatus returns a hook's status in the log.
+func (w *fixture) hookStatus(i int, hook string) spec.HookStatus {
 	w.t.Helper()
 	for _, h := range w.member(i).Seen.Hooks {
 		if h.Name == hook {
 			return h
 		}
 	}
-	w.t.Fatalf("the log knows nothing of hook %s of web-%d: %+v", hook, i, w.member(i).Seen.Hooks)
+	w.t.Fatalf("the log has no status for hook %s of web-%d: %+v", hook, i, w.member(i).Seen.Hooks)
 	return spec.HookStatus{}
 }
 

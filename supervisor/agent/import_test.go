@@ -13,7 +13,7 @@ import (
 	"supd/volumes"
 )
 
-// TestImportedDirectoryIsFound: the log soon has an imported directory, and its member starts on it without its once step.
+// An imported directory soon appears in the log, and its member starts on it without running the once step.
 func TestImportedDirectoryIsFound(t *testing.T) {
 	t.Parallel()
 	for _, when := range []string{"while supd runs", "before supd starts", "in a recovered cluster"} {
@@ -38,7 +38,7 @@ func TestImportedDirectoryIsFound(t *testing.T) {
 				settle(2 * time.Second)
 				const name = "data-web-0.01234567"
 				if vol := w.View().Volume("default", name); vol == nil || vol.Phase != spec.VolumeFound || vol.LastUse() != "imported with supd import" {
-					t.Fatalf("the log has it as %+v", vol)
+					t.Fatalf("the log has volume %+v, want a Found volume that was imported", vol)
 				}
 
 				w.apply(&state.SetFrozen{}) // a recovery freezes the cluster

@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestInitHoldsTheLock: an init step writes to the directory as the member does, so
-// it is fenced as the member is; and once its epoch is given up it is not tried again.
+// An init step writes to the member's directory, so it is fenced like the member. It is not retried after its epoch has been
+// abandoned.
 func TestInitHoldsTheLock(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -31,13 +31,13 @@ func TestInitHoldsTheLock(t *testing.T) {
 		settle(5 * time.Second)
 		w.want(0, spec.MemberStopped, false)
 		if len(got) != 1 {
-			t.Fatalf("the step was tried %d times", len(got))
+			t.Fatalf("the step ran %d times, want once", len(got))
 		}
 		if r := got[0]; r.Epoch != 1 || filepath.Base(r.Lock) != "lock.main" || !filepath.IsAbs(r.Lock) {
-			t.Errorf("epoch %d, lock %q", r.Epoch, r.Lock)
+			t.Errorf("got epoch %d and lock %q, want 1 and the absolute path of lock.main", r.Epoch, r.Lock)
 		}
 		if n := startsOf(w.keeper.did()); len(n) != 0 {
-			t.Errorf("started: %v", n)
+			t.Errorf("got starts %v, want none", n)
 		}
 	})
 }

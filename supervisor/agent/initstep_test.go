@@ -14,15 +14,15 @@ import (
 	"supd/supervisor/spec"
 )
 
-// The keeper writes a step's output as it comes, and asks the step to end before it kills it. One that does not is an
-// older keeper: then the agent writes what it is given.
+// The keeper writes a step's output to the log as it arrives, and sends the step SIGTERM before SIGKILL. An older keeper does
+// not write the log, so the agent writes the output that the keeper returns.
 func TestAnInitStepIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	for _, older := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, w *fixture) {
 			w.keeper.runs(func(_ context.Context, r keeper.Run) (keeper.RunResult, error) {
 				if r.Grace != 7*time.Second || r.Timeout != spec.NoInitTimeout.D() {
-					t.Errorf("it has %v to end, of %v", r.Grace, r.Timeout)
+					t.Errorf("got grace period %v and timeout %v, want 7s and no timeout", r.Grace, r.Timeout)
 				}
 				out := []byte("200000\nFATAL: disk full\n")
 				if !older {
@@ -45,7 +45,7 @@ func TestAnInitStepIsLoggedOnce(t *testing.T) {
 			w.wantReason(0, spec.ReasonInitFailed, "exited with status 1: FATAL: disk full")
 			b, err := os.ReadFile(keeper.LogPath(w.dir+"/logs/default/web-0", "init-restore"))
 			if err != nil || strings.Count(string(b), "FATAL") != 1 || strings.HasPrefix(string(b), "1\n") == older {
-				t.Errorf("older keeper %v: the log is %q, %v", older, b, err)
+				t.Errorf("with older=%v: got log %q (error %v), want the output exactly once", older, b, err)
 			}
 		})
 	}
@@ -92,7 +92,7 @@ func TestInitSteps(t *testing.T) {
 		w.want(0, spec.MemberFailed, false)
 		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with status 4: no luck")
 		if got := startsOf(w.keeper.did()); len(got) != 0 {
-			t.Fatalf("started before init had passed: %v", got)
+			t.Fatalf("got starts %v, want none before the init steps have succeeded", got)
 		}
 		settle(3 * time.Second)
 		w.want(0, spec.MemberRunning, true)
@@ -101,7 +101,7 @@ func TestInitSteps(t *testing.T) {
 		}
 		log, err := os.ReadFile(filepath.Join(w.dir, "logs", "default", "web-0", "init-create.log"))
 		if err != nil || string(log) != "working\nno luck\nworking\nno luck\n" {
-			t.Errorf("the step's log is %q, %v", log, err)
+			t.Errorf("got log %q (error %v), want the output of both failed attempts", log, err)
 		}
 		mu.Lock()
 		ran = nil
@@ -114,13 +114,13 @@ func TestInitSteps(t *testing.T) {
 		settle(time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if !slices.Equal(ran, []string{"check 1"}) {
-			t.Errorf("at the second start %v ran, want check alone", ran)
+			t.Errorf("the second start ran %v, want only check", ran)
 		}
 		end()
 	})
 }
 
-func TestStopCutsInitOff(t *testing.T) {
+func TestStopCancelsInitStep(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(withInit(spec.InitStep{Name: "long", Exec: spec.Exec{Command: []string{"long"}}}), sleeper("main"))
@@ -138,12 +138,12 @@ func TestStopCutsInitOff(t *testing.T) {
 		settle(time.Second)
 		w.want(0, spec.MemberStopped, false)
 		if got := startsOf(w.keeper.did()); len(got) != 0 {
-			t.Errorf("started: %v", got)
+			t.Errorf("got starts %v, want none", got)
 		}
 	})
 }
 
-// A failed step is reported until it has succeeded; after that, the step under way is.
+// A step's failure is reported until that step has succeeded. After that, the running step is reported.
 func TestInitStepAfterAFailedOne(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -152,7 +152,7 @@ func TestInitStepAfterAFailedOne(t *testing.T) {
 			spec.InitStep{Name: "warm", Exec: spec.Exec{Command: []string{"warm"}}},
 		), sleeper("main"))
 		w.reserve(1)
-		ran := map[string]int{} // by one step at a time
+		ran := map[string]int{} // no lock is needed, because one step runs at a time
 		w.keeper.runs(func(_ context.Context, r keeper.Run) (keeper.RunResult, error) {
 			ran[r.Argv[0]]++
 			switch first := ran[r.Argv[0]] == 1; {
@@ -170,7 +170,7 @@ func TestInitStepAfterAFailedOne(t *testing.T) {
 		w.start(0)
 		settle(30 * time.Second)
 		w.want(0, spec.MemberFailed, false)
-		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with status 4: no luck") // and runs again
+		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with status 4: no luck") // while the step runs again
 		settle(time.Minute)
 		w.want(0, spec.MemberStarting, false)
 		w.wantReason(0, "Init", "running init step warm (2 of 2)")
@@ -178,9 +178,9 @@ func TestInitStepAfterAFailedOne(t *testing.T) {
 		w.want(0, spec.MemberFailed, false)
 		w.said()
 		settle(30 * time.Second)
-		w.wantReason(0, spec.ReasonInitFailed, "init step warm exited with status 5: cold") // while create runs anew
+		w.wantReason(0, spec.ReasonInitFailed, "init step warm exited with status 5: cold") // while create runs again
 		if got := w.said(); len(got) > 0 {
-			t.Errorf("the same failure is said again: %+v", got)
+			t.Errorf("the same failure was reported again: %+v", got)
 		}
 		settle(2 * time.Minute)
 		w.want(0, spec.MemberRunning, true)

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// beat is the newest heartbeat, with what the log had web-0 doing.
+// beat returns the keeper's absence in the newest heartbeat, and the phase that web-0 had in the log at that time.
 func (w *fixture) beat() (noKeeper time.Duration, phase string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -22,9 +22,9 @@ func (k *fakeKeeper) goes(down bool) {
 	k.bumpLocked()
 }
 
-// TestKeeperAway: the leader hears that nobody knows what runs here, and hears otherwise no sooner
-// than the log has what happened meanwhile.
-func TestKeeperAway(t *testing.T) {
+// While the keeper is down, heartbeats report that the state of the node's processes is unknown. They keep doing so until the
+// log has the changes that happened in the meantime.
+func TestKeeperAbsenceIsReported(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(nil, sleeper("a"))
@@ -38,11 +38,11 @@ func TestKeeperAway(t *testing.T) {
 		w.keeper.goes(true)
 		settle(900 * time.Millisecond)
 		if away, _ := w.beat(); away != 0 {
-			t.Errorf("a keeper that is away for less than a second is news: %s", away)
+			t.Errorf("got an absence of %s, want none within the first second", away)
 		}
 		settle(10 * time.Second)
 		if away, _ := w.beat(); away < 9*time.Second || away > 11*time.Second {
-			t.Errorf("after 11 seconds without a keeper the leader hears of %s", away)
+			t.Errorf("after 11 seconds without a keeper: got an absence of %s, want 9s to 11s", away)
 		}
 		w.setDeaf(true)
 		if err := w.keeper.crash("default/web-0", "a", time.Minute); err != nil {
@@ -51,21 +51,21 @@ func TestKeeperAway(t *testing.T) {
 		w.keeper.goes(false)
 		settle(5 * time.Second)
 		if away, phase := w.beat(); away < 14*time.Second {
-			t.Errorf("the log has web-0 %s, which has died, and the leader hears that all is known (%s)", phase, away)
+			t.Errorf("the log still shows the crashed web-0 as %s: got an absence of %s, want at least 14s", phase, away)
 		}
 		w.setDeaf(false)
 		settle(5 * time.Second)
 		if away, _ := w.beat(); away != 0 {
-			t.Errorf("the keeper is back and all is told, and the leader hears of %s", away)
+			t.Errorf("after the keeper has returned and the crash was reported: got an absence of %s, want none", away)
 		}
 		if m := w.member(0); m.Seen.Ready {
-			t.Error("the log has a member ready that has died")
+			t.Error("the log shows a crashed member as ready")
 		}
 	})
 }
 
-// TestKeeperHangs: one that holds its connections and answers nothing is away too.
-func TestKeeperHangs(t *testing.T) {
+// A keeper that keeps its connections open but does not answer counts as absent.
+func TestHungKeeperCountsAsAbsent(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(nil, sleeper("a"))
@@ -74,12 +74,12 @@ func TestKeeperHangs(t *testing.T) {
 		w.keeper.helloWith(keeper.ErrDown)
 		settle(10 * time.Second)
 		if away, _ := w.beat(); away < 9*time.Second {
-			t.Errorf("a keeper hangs for 10 seconds, and the leader hears of %s", away)
+			t.Errorf("after the keeper has hung for 10 seconds: got an absence of %s, want at least 9s", away)
 		}
 		w.keeper.helloWith(nil)
 		settle(2 * time.Second)
 		if away, _ := w.beat(); away != 0 {
-			t.Errorf("the keeper answers again, and the leader hears of %s", away)
+			t.Errorf("after the keeper has recovered: got an absence of %s, want none", away)
 		}
 	})
 }

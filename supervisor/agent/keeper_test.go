@@ -20,7 +20,7 @@ type fakeKeeper struct {
 	rows    map[string]*keeper.Status
 	starts  map[string]keeper.Start
 	given   map[string]uint64
-	asked   map[string][]string // locks, by the latest GiveUp
+	asked   map[string][]string // the locks that the latest GiveUp named
 	version uint64
 	changed chan struct{}
 	pid     int
@@ -28,27 +28,27 @@ type fakeKeeper struct {
 	graces  []time.Duration // stop timeouts of restarts
 	// hang keeps processes in Stopping until drop is called.
 	hang bool
-	deaf bool // what is stopped has to be killed
-	// onStart and onRun answer instead, when set.
+	deaf bool // processes ignore their stop signal and have to be killed
+	// onStart and onRun replace the default behavior if they are set.
 	onStart func(keeper.Start) error
 	onRun   func(context.Context, keeper.Run) (keeper.RunResult, error)
 	onTool  func(keeper.Tool) error
 	down    bool
-	// unguarded: an older keeper, whose fence ends with itself.
+	// unguarded simulates an older keeper without a guard, whose fence stops working when the keeper exits.
 	unguarded bool
 	// networkFaults go into every table.
 	networkFaults []string
-	// helloErr is what Hello alone fails with.
+	// helloErr is the error of Hello and Renew.
 	helloErr error
-	// giveUpErr is what GiveUp fails with.
+	// giveUpErr is the error of GiveUp.
 	giveUpErr error
-	// secrets are the values that processes were started with; nil: an older keeper, which keeps none.
+	// secrets are the values that processes were started with. Nil simulates an older keeper, which does not keep them.
 	secrets map[string][]keeper.Secret
 	// outdated is the answer of Outdated.
 	outdated []keeper.OutdatedProcess
-	// unstored: what was started is not remembered.
+	// unstored means that starts are not recorded in starts.
 	unstored bool
-	// renews are the deadlines told; onRenew answers, when set.
+	// renews are the deadlines passed to Renew. If onRenew is set, it provides the result.
 	renews  []time.Duration
 	onRenew func(context.Context) error
 }
@@ -80,7 +80,7 @@ func (k *fakeKeeper) call(format string, args ...any) error {
 	return nil
 }
 
-// did returns and forgets the calls so far, but for List.
+// did returns the calls since the last call of did. Calls that only read are not recorded.
 func (k *fakeKeeper) did() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -97,7 +97,7 @@ func (k *fakeKeeper) Start(_ context.Context, s keeper.Start) error {
 	}
 	if k.onStart != nil {
 		if err := k.onStart(s); err != nil {
-			if _, ok := errors.AsType[*keeper.ErrExec](err); ok { // it was written down before it was tried
+			if _, ok := errors.AsType[*keeper.ErrExec](err); ok { // the real keeper writes the record before the exec
 				k.rows[row(s.Member, s.Process)] = &keeper.Status{Member: s.Member, Process: s.Process, Epoch: s.Epoch, State: keeper.Stopped}
 				k.bumpLocked()
 			}
@@ -145,7 +145,7 @@ func (k *fakeKeeper) Update(_ context.Context, member, process string, s keeper.
 	return nil
 }
 
-// preStop is the hook that was told last.
+// preStop returns the preStop hook that the keeper received last.
 func (k *fakeKeeper) preStop(member, process string) *keeper.PreStop {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -192,7 +192,7 @@ func (k *fakeKeeper) drop() {
 	k.bumpLocked()
 }
 
-// guards makes it one that was upgraded.
+// guards simulates an upgrade to a keeper that has a guard.
 func (k *fakeKeeper) guards() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -210,21 +210,21 @@ func (k *fakeKeeper) Restart(_ context.Context, member, process string, grace ti
 	return k.exitLocked(member, process, keeper.Exit{Code: 1, Why: why}, 0)
 }
 
-// Signal is noted only.
+// Signal only records the call.
 func (k *fakeKeeper) Signal(_ context.Context, member, process, sig string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.call("signal %s %s %s", member, process, sig)
 }
 
-// crash ends a process and starts it again in place after back-off.
+// crash makes a process exit. It restarts in place immediately if pause is 0, and otherwise when again is called.
 func (k *fakeKeeper) crash(member, process string, pause time.Duration) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.exitLocked(member, process, keeper.Exit{Code: 1}, pause)
 }
 
-// exitLocked is an end of a life, and what comes after it.
+// exitLocked records the exit of a process, and then restarts the process or puts it in backoff.
 func (k *fakeKeeper) exitLocked(member, process string, e keeper.Exit, pause time.Duration) error {
 	r := k.rows[row(member, process)]
 	if r == nil || r.State != keeper.Running {
@@ -250,14 +250,14 @@ func (k *fakeKeeper) againLocked(r *keeper.Status) {
 	k.bumpLocked()
 }
 
-// again ends a back-off.
+// again restarts a process that is in backoff.
 func (k *fakeKeeper) again(member, process string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.againLocked(k.rows[row(member, process)])
 }
 
-// set changes a row at will.
+// set replaces a row of the table.
 func (k *fakeKeeper) set(s keeper.Status) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -265,7 +265,7 @@ func (k *fakeKeeper) set(s keeper.Status) {
 	k.bumpLocked()
 }
 
-// reboot is what a keeper shows after its host went down: all is stopped.
+// reboot simulates a reboot of the host, after which all processes are stopped. With forget, their records are lost too.
 func (k *fakeKeeper) reboot(forget bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -297,7 +297,7 @@ func (k *fakeKeeper) GiveUp(_ context.Context, member string, epoch uint64, lock
 	return nil
 }
 
-// givesUpWith sets what GiveUp fails with; nil: it does not.
+// givesUpWith sets the error of GiveUp, which may be nil.
 func (k *fakeKeeper) givesUpWith(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -395,7 +395,7 @@ func (k *fakeKeeper) Hello(context.Context) (keeper.Info, error) {
 	return keeper.Info{}, k.helloErr
 }
 
-// helloWith sets what Hello and Renew fail with, and nothing else; nil: it does not.
+// helloWith sets the error of Hello and Renew, which may be nil. Other calls are not affected.
 func (k *fakeKeeper) helloWith(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -417,14 +417,14 @@ func (k *fakeKeeper) Renew(ctx context.Context, deadline, _ time.Duration) error
 	return hangs
 }
 
-// renewsWith sets what answers Renew; nil: all is well.
+// renewsWith sets the function that handles Renew. With nil, Renew succeeds.
 func (k *fakeKeeper) renewsWith(f func(context.Context) error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.onRenew = f
 }
 
-// renewed returns and forgets the deadlines told.
+// renewed returns the deadlines that Renew has received since the last call.
 func (k *fakeKeeper) renewed() []time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -433,7 +433,7 @@ func (k *fakeKeeper) renewed() []time.Duration {
 	return out
 }
 
-// forgetsStarts makes it remember nothing of what is started, but for the table.
+// forgetsStarts stops recording start requests. The table is still updated.
 func (k *fakeKeeper) forgetsStarts() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -452,14 +452,14 @@ func (k *fakeKeeper) pidOf(member, process string) int {
 	return k.rows[row(member, process)].PID
 }
 
-// runs sets what answers Run.
+// runs sets the function that handles Run.
 func (k *fakeKeeper) runs(f func(context.Context, keeper.Run) (keeper.RunResult, error)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.onRun = f
 }
 
-// startsWith sets what every Start fails with; nil: none does.
+// startsWith sets the error of every Start, which may be nil.
 func (k *fakeKeeper) startsWith(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -473,14 +473,14 @@ func (k *fakeKeeper) hangs() {
 	k.hang = true
 }
 
-// stops makes stops succeed at once again.
+// stops undoes hangs, so that stops succeed immediately.
 func (k *fakeKeeper) stops() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.hang = false
 }
 
-// gaveUp is the highest epoch given up of a member.
+// gaveUp returns the highest abandoned epoch of a member.
 func (k *fakeKeeper) gaveUp(member string) uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()

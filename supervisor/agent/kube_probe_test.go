@@ -19,7 +19,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// container is a process whose probes are answered by its age and by what they ask.
+// container is a process whose probe results depend on its age and on the probe's command.
 type container struct {
 	*fixture
 	t *testing.T
@@ -28,8 +28,7 @@ type container struct {
 	ran map[string][]time.Duration
 }
 
-// reply is what an exec probe gets of a process that is so old. A wait longer than the
-// probe's timeout is a timeout.
+// reply returns the result of an exec probe for a process of that age. The probe times out if wait exceeds its timeout.
 type reply func(age time.Duration) (code int, wait time.Duration)
 
 func after(d time.Duration, then, before int) reply {
@@ -47,7 +46,7 @@ func slow(d time.Duration, code int) reply {
 	return func(time.Duration) (int, time.Duration) { return code, d }
 }
 
-// starts brings up web-0, whose exec probes ask the commands named in says.
+// starts starts web-0. says holds the reply to each command of its exec probes.
 func (c *container) starts(p spec.Process, says map[string]reply) (end func()) {
 	c.keeper.runs(func(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
 		c.keeper.mu.Lock()
@@ -72,7 +71,7 @@ func (c *container) starts(p spec.Process, says map[string]reply) (end func()) {
 	return end
 }
 
-// asked is how old the process was when the command was run.
+// asked returns the age of the process at each run of the command.
 func (c *container) asked(command string) []time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -82,11 +81,11 @@ func (c *container) asked(command string) []time.Duration {
 func (c *container) is(ready bool, restarts int) {
 	c.t.Helper()
 	if m := c.member(0); m.Seen.Ready != ready || m.Seen.Restarts != restarts {
-		c.t.Errorf("ready %v, %d restarts (%s: %s); want %v, %d", m.Seen.Ready, m.Seen.Restarts, m.Seen.Reason, m.Seen.Message, ready, restarts)
+		c.t.Errorf("got ready=%v and %d restarts (%s: %s), want ready=%v and %d restarts", m.Seen.Ready, m.Seen.Restarts, m.Seen.Reason, m.Seen.Message, ready, restarts)
 	}
 }
 
-// execs is an exec probe: every second, thresholds of one.
+// execs returns an exec probe with a period of one second and thresholds of one.
 func execs(command string, change func(*spec.Probe)) *spec.Probe {
 	second := spec.Duration(time.Second)
 	p := &spec.Probe{Exec: []string{command}, Period: &second, Timeout: &second, SuccessThreshold: 1, FailureThreshold: 1}
@@ -100,8 +99,8 @@ func delayed(d time.Duration) func(*spec.Probe) {
 	return func(p *spec.Probe) { p.InitialDelay = spec.Duration(d) }
 }
 
-// TestKubernetesProbes are the cases of Kubernetes' test/e2e/common/node/container_probe.go,
-// by their names there, as far as they are asked by exec; [C] are its conformance cases.
+// TestKubernetesProbes runs the exec cases of Kubernetes' test/e2e/common/node/container_probe.go under their original names.
+// [C] marks the conformance cases.
 func TestKubernetesProbes(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -143,12 +142,12 @@ func TestKubernetesProbes(t *testing.T) {
 				if got := c.member(0).Seen.Restarts; got != 1 {
 					c.t.Errorf("%d restarts, want 1", got)
 				}
-				told := false
+				explained := false
 				for e := range c.View().Events() {
-					told = told || (e.Reason == "Restarted" && strings.Contains(e.Message, "last stopped by supd: liveness probe failed: probe exited with status 1"))
+					explained = explained || (e.Reason == "Restarted" && strings.Contains(e.Message, "last stopped by supd: liveness probe failed: probe exited with status 1"))
 				}
-				if !told {
-					c.t.Error("no event tells why it was restarted")
+				if !explained {
+					c.t.Error("no event reports why the process was restarted")
 				}
 			},
 		},
@@ -176,7 +175,7 @@ func TestKubernetesProbes(t *testing.T) {
 					last = n
 				}
 				if last < 5 {
-					c.t.Errorf("%d restarts in a minute", last)
+					c.t.Errorf("got %d restarts in a minute, want at least 5", last)
 				}
 			},
 		},
@@ -234,7 +233,7 @@ func TestKubernetesProbes(t *testing.T) {
 				settle(55 * time.Second)
 				c.is(false, 0)
 				if got := c.asked("cat"); len(got) > 0 {
-					c.t.Errorf("liveness was asked at %v", got)
+					c.t.Errorf("the liveness probe ran at %v, want no run", got)
 				}
 			},
 		},
@@ -289,7 +288,7 @@ func TestKubernetesProbes(t *testing.T) {
 			func(c *container) { c.restartsWithin(5 * time.Second) },
 		},
 		{
-			"a probe without a grace period of its own has the process's",
+			"a probe without its own grace period uses that of the process",
 			func(p *spec.Process) {
 				long := spec.Duration(500 * time.Second)
 				p.Stop.Timeout = &long
@@ -311,15 +310,15 @@ func TestKubernetesProbes(t *testing.T) {
 				c.keeper.did()
 				c.stop(0)
 				if c.member(0).Ready() {
-					c.t.Error("ready from the very entry that asks for the stop")
+					c.t.Error("the member is still ready after the entry that requests its stop")
 				}
 				settle(20 * time.Second)
 				if got := len(c.asked("cat")); got > 10 {
-					c.t.Errorf("liveness was asked %d times, want no more than before the stop", got)
+					c.t.Errorf("the liveness probe ran %d times, want no run after the stop request", got)
 				}
 				for _, call := range c.keeper.did() {
 					if call == "restart default/web-0 main" {
-						c.t.Error("it was restarted while it is being stopped")
+						c.t.Error("the process was restarted while it was being stopped")
 					}
 				}
 				c.keeper.drop()
@@ -345,7 +344,7 @@ func TestKubernetesProbes(t *testing.T) {
 				got := c.asked("ready")
 				for i, at := range want {
 					if i >= len(got) || got[i] != at {
-						c.t.Fatalf("asked at %v, want %v", got, want)
+						c.t.Fatalf("the probe ran at %v, want %v", got, want)
 					}
 				}
 			},
@@ -374,22 +373,22 @@ func (c *container) restartsWithin(grace time.Duration) {
 	}
 }
 
-// network are servers that a probe may ask: they live outside of a bubble, where time
-// is real, and do not change but by the test's word.
+// network holds the servers for network probes. They run outside the synctest bubble, in real time, and their health changes
+// only when the test sets it.
 type network struct {
 	http, grpc int
 	health     *health.Server
 
-	mu   sync.Mutex // guards sick
-	sick bool
+	mu        sync.Mutex // guards unhealthy
+	unhealthy bool
 }
 
-func (n *network) setSick(sick bool) {
+func (n *network) setUnhealthy(unhealthy bool) {
 	n.mu.Lock()
-	n.sick = sick
+	n.unhealthy = unhealthy
 	n.mu.Unlock()
 	state := healthpb.HealthCheckResponse_SERVING
-	if sick {
+	if unhealthy {
 		state = healthpb.HealthCheckResponse_NOT_SERVING
 	}
 	n.health.SetServingStatus("", state)
@@ -406,7 +405,7 @@ func newNetwork(t *testing.T) *network {
 			http.Redirect(w, r, "/healthz", http.StatusFound)
 		case r.URL.Path == "/elsewhere":
 			http.Redirect(w, r, "http://0.0.0.0/", http.StatusFound)
-		case n.sick:
+		case n.unhealthy:
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	}))
@@ -429,7 +428,7 @@ func newNetwork(t *testing.T) *network {
 	return n
 }
 
-// TestKubernetesNetworkProbes are those cases that are asked over the network.
+// TestKubernetesNetworkProbes runs the HTTP, TCP and gRPC cases of the same file.
 func TestKubernetesNetworkProbes(t *testing.T) {
 	t.Parallel()
 	get := func(path string) func(*spec.Probe, *network) {
@@ -440,10 +439,10 @@ func TestKubernetesNetworkProbes(t *testing.T) {
 	call := func(p *spec.Probe, n *network) { p.GRPC = &spec.GRPCCall{Port: spec.IntOrString(strconv.Itoa(n.grpc))} }
 	dial := func(p *spec.Probe, n *network) { p.TCP = &spec.TCPDial{Port: spec.IntOrString(strconv.Itoa(n.http))} }
 	for _, c := range []struct {
-		name    string
-		probe   func(*spec.Probe, *network)
-		sick    bool
-		restart bool
+		name      string
+		probe     func(*spec.Probe, *network)
+		unhealthy bool
+		restart   bool
 	}{
 		{"should be restarted with a /healthz http liveness probe [C]", get("/healthz"), true, true},
 		{"should *not* be restarted with a /healthz http liveness probe [C]", get("/healthz"), false, false},
@@ -461,17 +460,17 @@ func TestKubernetesNetworkProbes(t *testing.T) {
 				p := sleeper("main")
 				p.Liveness = execs("", func(p *spec.Probe) { p.Exec, p.FailureThreshold = nil, 3 })
 				c.probe(p.Liveness, n)
-				minute := spec.Duration(time.Minute) // the servers' time is another than the bubble's
+				minute := spec.Duration(time.Minute) // the servers run in real time, not on the fake clock
 				p.Liveness.Timeout = &minute
 				defer x.starts(p, nil)()
 				settle(10 * time.Second)
 				x.is(true, 0)
-				n.setSick(c.sick)
+				n.setUnhealthy(c.unhealthy)
 				settle(2500 * time.Millisecond)
-				x.is(true, 0) // twice is not three times
+				x.is(true, 0) // two failures are below the threshold of three
 				settle(time.Second)
 				if m := x.member(0); m.Seen.Restarts > 0 != c.restart {
-					t.Errorf("%d restarts, want some: %v", m.Seen.Restarts, c.restart)
+					t.Errorf("got %d restarts, want a restart: %v", m.Seen.Restarts, c.restart)
 				}
 			})
 		})

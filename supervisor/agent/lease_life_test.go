@@ -20,7 +20,7 @@ type slowLeader struct {
 
 func (s *slowLeader) Register(ctx context.Context, n state.Node) error {
 	if s.open.Add(1) > 1 {
-		s.t.Error("two registrations are in progress at once")
+		s.t.Error("two registrations are in progress at the same time")
 	}
 	defer s.open.Add(-1)
 	if s.calls.Add(1) == 1 {
@@ -29,7 +29,7 @@ func (s *slowLeader) Register(ctx context.Context, n state.Node) error {
 	return s.later(ctx, n)
 }
 
-// raiseLife runs an agent until it is registered, and then raises its life from 1 to 2.
+// raiseLife runs an agent until it is registered, and then raises its Node.Life from 1 to 2.
 func (s *slowLeader) raiseLife() (end func()) {
 	s.life.Store(1)
 	end = s.running(func(o *Options) {
@@ -45,7 +45,7 @@ func (s *slowLeader) raiseLife() (end func()) {
 	return end
 }
 
-// beatsDuring counts the heartbeats of the next d.
+// beatsDuring waits for d, and returns the number of heartbeats in that time.
 func (w *fixture) beatsDuring(d time.Duration) int {
 	w.mu.Lock()
 	before := len(w.beats)

@@ -24,14 +24,14 @@ func TestLifecycle(t *testing.T) {
 		defer end()
 		settle(time.Second)
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Fatalf("a reservation was acted upon: %v", got)
+			t.Fatalf("got keeper calls %v, want none for a member that is only reserved", got)
 		}
 		w.said()
 		w.start(0)
 		settle(time.Millisecond)
 		m := w.want(0, spec.MemberRunning, true)
 		if m.Seen.Steady {
-			t.Error("steady at once, want after a second")
+			t.Error("the member is steady immediately, want it steady after a second")
 		}
 		if got := w.said(); len(got) != 1 || len(got[0].Volumes) != 1 {
 			t.Errorf("the start took %d reports, want 1 with its volume: %+v", len(got), got)
@@ -41,10 +41,10 @@ func TestLifecycle(t *testing.T) {
 		}
 		settle(1200 * time.Millisecond)
 		if !w.member(0).Seen.Steady {
-			t.Error("not steady after a second")
+			t.Error("the member is not steady after a second")
 		}
 		if got := w.said(); len(got) != 1 {
-			t.Errorf("%d reports to be steady, want 1", len(got))
+			t.Errorf("becoming steady took %d reports, want 1", len(got))
 		}
 
 		if err := w.keeper.crash("default/web-0", "main", 0); err != nil {
@@ -57,7 +57,7 @@ func TestLifecycle(t *testing.T) {
 		}
 		settle(2 * time.Second)
 		if !w.member(0).Seen.Steady {
-			t.Error("not steady two seconds after one crash")
+			t.Error("the member is not steady two seconds after its first crash")
 		}
 		w.keeper.did()
 
@@ -69,7 +69,7 @@ func TestLifecycle(t *testing.T) {
 			t.Errorf("the stop was %v, want %v", got, want)
 		}
 		if lock := w.keeper.startOf("default/web-0", "main").Lock; lock == "" || !slices.Equal(w.keeper.asked["default/web-0"], []string{lock}) {
-			t.Errorf("it was given up with the locks %q asked, want %q", w.keeper.asked["default/web-0"], lock)
+			t.Errorf("GiveUp named the locks %q, want %q", w.keeper.asked["default/web-0"], lock)
 		}
 		w.start(0)
 		settle(time.Second)
@@ -81,7 +81,7 @@ func TestLifecycle(t *testing.T) {
 		for _, r := range w.said() {
 			for _, m := range r.Members {
 				if !m.Seen.Steady {
-					t.Errorf("with nothing going on this was reported: %+v", r)
+					t.Errorf("got report %+v, want only reports of steadiness while nothing happens", r)
 				}
 			}
 		}
@@ -127,28 +127,28 @@ func TestNothingStartsWithoutLease(t *testing.T) {
 		defer w.running(nil)()
 		settle(30 * time.Second)
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Fatalf("without a lease the agent did %v", got)
+			t.Fatalf("without a lease: got keeper calls %v, want none", got)
 		}
 		w.setAhead(5)
 		w.setCut(false)
 		settle(5 * time.Second)
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Fatalf("with a View behind the leader's the agent did %v", got)
+			t.Fatalf("with a View behind the leader's: got keeper calls %v, want none", got)
 		}
 		w.setAhead(0)
-		for range 5 { // the entries that it lacked
+		for range 5 { // the entries that the View lacked
 			w.propose(&state.SetStopping{})
 		}
 		settle(time.Second)
 		w.want(0, spec.MemberRunning, true)
-		// The lease runs out: nothing new starts, what runs runs on.
+		// After the lease has expired, no member starts, and running members keep running.
 		w.setCut(true)
 		settle(11 * time.Second)
 		w.keeper.did()
 		w.start(1)
 		settle(time.Minute)
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Errorf("after the lease the agent did %v", got)
+			t.Errorf("after the lease has expired: got keeper calls %v, want none", got)
 		}
 		w.setCut(false)
 		settle(5 * time.Second)
@@ -178,16 +178,16 @@ func TestStraysAreStopped(t *testing.T) {
 		got := w.keeper.did()
 		slices.Sort(got)
 		if want := []string{"stop default/gone-3 main", "stop default/web-0 main"}; !slices.Equal(got, want) {
-			t.Fatalf("the agent did %v, want %v", got, want)
+			t.Fatalf("got keeper calls %v, want %v", got, want)
 		}
 		w.keeper.drop()
 		settle(3 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if w.keeper.gaveUp("default/gone-3") != 1 || w.keeper.gaveUp("default/web-0") != 1 {
-			t.Error("epoch 1 was not given up of both")
+			t.Error("epoch 1 was not abandoned for both members")
 		}
 		if len(w.keeper.rows) != 1 {
-			t.Errorf("records left: %v", w.keeper.rows)
+			t.Errorf("got records %v, want only that of web-0", w.keeper.rows)
 		}
 	})
 }
@@ -214,22 +214,22 @@ func TestProcessesInOrder(t *testing.T) {
 		w.want(0, spec.MemberStarting, false)
 		w.wantReason(0, "StartupPending", "still loading")
 		if got := startsOf(w.keeper.did()); !slices.Equal(got, []string{"start default/web-0 a 1"}) {
-			t.Fatalf("started: %v, want a alone", got)
+			t.Fatalf("got starts %v, want only a", got)
 		}
 		up.Store(true)
 		settle(time.Second)
 		if m := w.want(0, spec.MemberRunning, true); m.Seen.StartedOK.IsZero() || !m.Seen.Started {
-			t.Error("it does not say when its startup had passed")
+			t.Error("the report does not show that startup has completed, or when")
 		}
 		if got := startsOf(w.keeper.did()); !slices.Equal(got, []string{"start default/web-0 b 1", "start default/web-0 c 1"}) {
-			t.Fatalf("started: %v, want b, c", got)
+			t.Fatalf("got starts %v, want b and c", got)
 		}
 		w.keeper.hangs()
 		w.stop(0)
 		for _, name := range []string{"c", "b", "a"} {
 			settle(time.Second)
 			if got := callsOf("stop", w.keeper.did()); !slices.Equal(got, []string{"stop default/web-0 " + name}) {
-				t.Fatalf("stopped: %v, want %s alone", got, name)
+				t.Fatalf("got stops %v, want only %s", got, name)
 			}
 			w.keeper.drop()
 		}
@@ -244,8 +244,8 @@ func callsOf(op string, calls []string) []string {
 	return slices.DeleteFunc(calls, func(s string) bool { return !strings.HasPrefix(s, op+" ") })
 }
 
-// settles forgets the heartbeats so far, or looks at them: a node is not settled before the log has that its
-// member has ended, and then it is.
+// settles discards the heartbeats so far if begin is set. Otherwise it checks that the node became settled, but not before the
+// log showed its member as stopped.
 func (w *fixture) settles(begin bool) {
 	w.t.Helper()
 	w.mu.Lock()
@@ -255,11 +255,11 @@ func (w *fixture) settles(begin bool) {
 		return
 	}
 	if n := len(w.beats); n == 0 || w.beats[n-1].Unsettled {
-		w.t.Errorf("of %d heartbeats the last still says that the node is not settled", n)
+		w.t.Errorf("the last of %d heartbeats still reports that the node is not settled", n)
 	}
 	for i, h := range w.beats {
 		if !h.Unsettled && w.known[i] != spec.MemberStopped {
-			w.t.Errorf("the node is settled, and the log has its member %s", w.known[i])
+			w.t.Errorf("the node is settled while the log shows its member as %s, want Stopped", w.known[i])
 		}
 	}
 }
@@ -292,7 +292,7 @@ func TestHostRebooted(t *testing.T) {
 				t.Errorf("an epoch that ended was started again: %v", got)
 			}
 			if w.keeper.gaveUp("default/web-0") != 1 {
-				t.Error("the epoch was not given up")
+				t.Error("the epoch was not abandoned")
 			}
 			w.start(0)
 			settle(time.Second)
@@ -335,7 +335,7 @@ func TestNeedsRoot(t *testing.T) {
 				t.Errorf("%s: reason %q (%s), want NeedsRoot", name, m.Seen.Reason, m.Seen.Message)
 			}
 			if got := w.keeper.did(); len(got) != 0 {
-				t.Errorf("%s: the agent did %v", name, got)
+				t.Errorf("%s: got keeper calls %v, want none", name, got)
 			}
 			// A revision that needs no root gets a new epoch and runs.
 			w.put(func(s *spec.StatefulSetSpec, tpl *spec.Template) {
@@ -355,8 +355,8 @@ func TestNeedsRoot(t *testing.T) {
 	}
 }
 
-// A program that had to be killed when it was stopped is reported as a warning, and shown as its last exit in its next
-// life too: databases recover after that.
+// A kill after the stop timeout is reported as a warning. It is still shown as the last exit after the next start, because a
+// database has to recover from it.
 func TestKillAfterStopTimeoutIsReported(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -374,14 +374,14 @@ func TestKillAfterStopTimeoutIsReported(t *testing.T) {
 			warned = warned || (e.Warning && strings.Contains(e.Message, spec.ReasonStopTimeout))
 		}
 		if !warned {
-			t.Error("no event warns of it")
+			t.Error("no event warns of the kill")
 		}
 		w.start(0)
 		settle(3 * time.Second)
 		for range 2 {
 			m := w.want(0, spec.MemberRunning, true)
 			if e := m.Seen.Processes[0].LastExit; e == nil || e.Signal != "SIGKILL" || !strings.Contains(e.Message, "the stop timeout expired") {
-				t.Errorf("its last exit is %+v", e)
+				t.Errorf("got last exit %+v, want SIGKILL after the stop timeout", e)
 			}
 			end() // the next agent shows it as well
 			end = w.running(nil)
@@ -398,7 +398,7 @@ func TestKillAfterStopTimeoutIsReported(t *testing.T) {
 }
 
 // Without a leader, a node still knows which of its members went down with the host.
-func TestSightAfterARebootWithoutALeader(t *testing.T) {
+func TestRebootIsObservedWithoutALeader(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.oneRunning(nil, sleeper("main"))()

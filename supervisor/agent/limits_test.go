@@ -18,13 +18,13 @@ func TestFailureOfLimits(t *testing.T) {
 		spec.ReasonNeedsCgroup: errors.New("cannot limit memory"), spec.ReasonNeedsRoot: syscall.EPERM,
 	} {
 		if got := failure.Of(&keeper.ErrExec{Step: "limits", Err: err}); got.Reason != want {
-			t.Errorf("%v: %s, want %s", err, got.Reason, want)
+			t.Errorf("error %v: got reason %s, want %s", err, got.Reason, want)
 		}
 	}
 }
 
-// TestOutOfMemoryIsTold: as the reason of the process's end and, while it waits, of the member.
-func TestOutOfMemoryIsTold(t *testing.T) {
+// An OOM kill is the reason of the process's last exit. During the backoff, it is also the member's reason.
+func TestOutOfMemoryIsReported(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		defer w.oneRunning(nil, sleeper("main"))()
@@ -39,7 +39,7 @@ func TestOutOfMemoryIsTold(t *testing.T) {
 		seen := w.member(0).Seen
 		if seen.Reason != spec.OOMKilled || !strings.Contains(seen.Message, "the memory limit is 5 bytes") ||
 			seen.Processes[0].LastExit == nil || seen.Processes[0].LastExit.Reason != spec.OOMKilled {
-			t.Errorf("got %+v", seen)
+			t.Errorf("got %+v, want OOMKilled as the reason of the member and of its last exit", seen)
 		}
 	})
 }

@@ -14,8 +14,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A log that is missing was removed if its process has run, and was never there if it has not.
-func TestMissingLogSaysWhy(t *testing.T) {
+// A missing log is reported as deleted if its process has run, and otherwise as not written yet.
+func TestMissingLogIsExplained(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		var a *Agent
@@ -28,7 +28,7 @@ func TestMissingLogSaysWhy(t *testing.T) {
 			t.Helper()
 			_, err := a.Logs(t.Context(), "default", "web-0", o)
 			if spec.CodeOf(err) != spec.CodeNotFound || !strings.Contains(err.Error(), want) {
-				t.Errorf("%+v: %v, want %q", o, err, want)
+				t.Errorf("with %+v: got %v, want %q", o, err, want)
 			}
 		}
 		missing(api.LogOptions{}, "has no log on node n1 yet")

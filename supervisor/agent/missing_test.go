@@ -7,10 +7,10 @@ import (
 	"supd/volumes"
 )
 
-// TestMissingIsOneWord: the log knows a missing directory by the word of the package that misses it.
-func TestMissingIsOneWord(t *testing.T) {
+// The state machine recognizes a missing directory by the reason that package volumes returns.
+func TestMissingVolumeReasonsAgree(t *testing.T) {
 	t.Parallel()
 	if string(volumes.ErrMissing) != spec.ReasonVolumeMissing {
-		t.Errorf("volumes say %s, state expects %s", volumes.ErrMissing, spec.ReasonVolumeMissing)
+		t.Errorf("package volumes has the reason %s, want %s", volumes.ErrMissing, spec.ReasonVolumeMissing)
 	}
 }

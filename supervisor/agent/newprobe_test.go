@@ -13,22 +13,22 @@ import (
 	"supd/supervisor/spec"
 )
 
-// lone is a probe without a way to ask yet: each second, thresholds of one, of what is a second old. The servers' time
-// is another than the bubble's.
+// lone returns a probe without a check. It runs every second after a delay of one second, with thresholds of one. Its timeout
+// is long, because the servers do not run on the fake clock.
 func lone() *spec.Probe {
 	minute := spec.Duration(time.Minute)
 	return execs("", func(p *spec.Probe) { p.Exec, p.Timeout, p.InitialDelay = nil, &minute, spec.Duration(time.Second) })
 }
 
-// Every kind of probe is changed, or comes first, while the process runs: it is asked as the new definition has it, and
-// not with an empty text or port 0.
-func TestAChangedProbeIsAskedAsItIs(t *testing.T) {
+// A probe of any kind that is added or changed while the process runs is rendered from the new definition. It never runs with
+// an empty text or port 0.
+func TestChangedProbeUsesNewDefinition(t *testing.T) {
 	t.Parallel()
 	port := func(n int) spec.IntOrString { return spec.IntOrString(strconv.Itoa(n)) }
 	means := []struct {
 		name string
 		set  func(*spec.Probe, *network)
-		deaf bool // it passes whatever the server says of itself
+		deaf bool // the probe passes even if the server is unhealthy
 	}{
 		{"http", func(p *spec.Probe, n *network) { p.HTTP = &spec.HTTPGet{Path: "/healthz", Port: port(n.http)} }, false},
 		{"tcp", func(p *spec.Probe, n *network) { p.TCP = &spec.TCPDial{Port: port(n.http)} }, true},
@@ -40,8 +40,8 @@ func TestAChangedProbeIsAskedAsItIs(t *testing.T) {
 		set  func(*spec.Process)
 	}{
 		{"no probe", func(*spec.Process) {}},
-		{"another", func(p *spec.Process) { p.Readiness, p.Liveness = execs("old", nil), execs("old", nil) }},
-		{"one of another kind", func(p *spec.Process) { p.Startup = execs("old", nil) }},
+		{"a different probe", func(p *spec.Process) { p.Readiness, p.Liveness = execs("old", nil), execs("old", nil) }},
+		{"a startup probe", func(p *spec.Process) { p.Startup = execs("old", nil) }},
 	}
 	kinds := []struct {
 		name string
@@ -60,7 +60,7 @@ func TestAChangedProbeIsAskedAsItIs(t *testing.T) {
 						w.keeper.runs(func(_ context.Context, r keeper.Run) (keeper.RunResult, error) {
 							n.mu.Lock()
 							defer n.mu.Unlock()
-							if len(r.Argv) != 1 || (r.Argv[0] != "old" && (r.Argv[0] != "right" || n.sick)) {
+							if len(r.Argv) != 1 || (r.Argv[0] != "old" && (r.Argv[0] != "right" || n.unhealthy)) {
 								return keeper.RunResult{Code: 1}, nil
 							}
 							return keeper.RunResult{}, nil
@@ -77,15 +77,15 @@ func TestAChangedProbeIsAskedAsItIs(t *testing.T) {
 						w.put(nil, next)
 						settle(20 * time.Second)
 						if got := w.want(0, spec.MemberRunning, true); got.Seen.Restarts > 0 {
-							t.Fatalf("%d restarts by a probe that is right", got.Seen.Restarts)
+							t.Fatalf("got %d restarts, want none from a correct probe", got.Seen.Restarts)
 						}
 						if m.deaf {
 							return
 						}
-						n.setSick(true)
+						n.setUnhealthy(true)
 						settle(2500 * time.Millisecond)
 						if got := w.member(0).Seen; got.Ready && got.Restarts == 0 {
-							t.Error("the new probe is not asked")
+							t.Error("the new probe did not detect the unhealthy server")
 						}
 					})
 				})
@@ -94,7 +94,7 @@ func TestAChangedProbeIsAskedAsItIs(t *testing.T) {
 	}
 }
 
-// A first role probe needs no other change beside it, and a changed one is asked anew.
+// A role probe can be added without any other change, and runs again when it is changed.
 func TestARoleProbeIsAddedAndChanged(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -114,9 +114,9 @@ func TestARoleProbeIsAddedAndChanged(t *testing.T) {
 	})
 }
 
-// What can't be made of a probe's definition says nothing of the process: it stays as the probe before has found it,
-// and the cause is reported.
-func TestAProbeThatCannotBeResolvedCountsForNothing(t *testing.T) {
+// A probe that cannot be rendered gives no result. The process keeps the state that the previous probe found, and the error is
+// reported.
+func TestInvalidProbeKeepsTheState(t *testing.T) {
 	t.Parallel()
 	for _, ready := range []bool{true, false} {
 		t.Run("ready "+strconv.FormatBool(ready), func(t *testing.T) {
@@ -138,7 +138,7 @@ func TestAProbeThatCannotBeResolvedCountsForNothing(t *testing.T) {
 				w.put(nil, next)
 				settle(time.Minute)
 				if got := w.want(0, spec.MemberRunning, ready); got.Seen.Restarts > 0 {
-					t.Errorf("%d restarts", got.Seen.Restarts)
+					t.Errorf("got %d restarts, want none", got.Seen.Restarts)
 				}
 				w.wantReason(0, spec.ReasonProbeInvalid, "invalid liveness probe")
 			})
@@ -155,15 +155,15 @@ func (w *fixture) follows() {
 	})
 }
 
-// A member that was given other probes while it runs is steady when all have passed, and not before: not by what the
-// old ones found, nor because another agent begins.
-func TestOtherProbesAreTriedBeforeTheMemberIsSteady(t *testing.T) {
+// A running member whose probes were replaced is steady only after all new probes have passed. Neither the results of the old
+// probes nor a restart of the agent makes it steady.
+func TestNewProbesMustPassToBeSteady(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
-		var sick atomic.Bool
-		sick.Store(true)
+		var unhealthy atomic.Bool
+		unhealthy.Store(true)
 		w.keeper.runs(func(_ context.Context, r keeper.Run) (keeper.RunResult, error) {
-			if r.Argv[0] == "alive" && sick.Load() {
+			if r.Argv[0] == "alive" && unhealthy.Load() {
 				return keeper.RunResult{Code: 1, Output: []byte("no such page")}, nil
 			}
 			return keeper.RunResult{}, nil
@@ -188,14 +188,14 @@ func TestOtherProbesAreTriedBeforeTheMemberIsSteady(t *testing.T) {
 		put("alive")
 		settle(5 * time.Second)
 		if got := w.want(0, spec.MemberRunning, true); !got.Seen.Steady || got.Revision != first.Revision {
-			t.Fatalf("before its turn: %+v", got)
+			t.Fatalf("before the rollout reaches the member: got %+v, want it steady on its old revision", got)
 		}
 		w.follows()
 		tries := func() {
 			t.Helper()
 			settle(3 * time.Second)
 			if got := w.want(0, spec.MemberRunning, true); got.Seen.Steady || !got.Trying {
-				t.Fatalf("it is steady with a probe that fails: %+v", got.Seen)
+				t.Fatalf("the member is steady although a probe fails: %+v", got.Seen)
 			}
 			w.wantReason(0, spec.ReasonProbesUntried, "of process main have not passed yet: liveness: probe exited with status 1: no such page")
 		}
@@ -203,10 +203,10 @@ func TestOtherProbesAreTriedBeforeTheMemberIsSteady(t *testing.T) {
 		end()
 		end = w.running(nil)
 		tries()
-		sick.Store(false)
+		unhealthy.Store(false)
 		settle(2 * time.Second)
 		if got := w.want(0, spec.MemberRunning, true); !got.Seen.Steady || got.Trying || got.Seen.Restarts > 0 || got.Epoch != first.Epoch || got.Seen.Reason != "" {
-			t.Errorf("its probe has passed: %+v", got)
+			t.Errorf("after the probe has passed: got %+v, want a steady member that was not restarted", got)
 		}
 	})
 }

@@ -21,8 +21,8 @@ func notifier() spec.Process {
 	return p
 }
 
-// tells has the keeper hear something of web-0.
-func (w *fixture) tells(change func(*keeper.NotifyStatus)) {
+// notifies changes the sd_notify status that the keeper has for web-0.
+func (w *fixture) notifies(change func(*keeper.NotifyStatus)) {
 	w.keeper.mu.Lock()
 	defer w.keeper.mu.Unlock()
 	change(&w.keeper.rows[row("default/web-0", "main")].Notify)
@@ -37,51 +37,51 @@ func TestNotify(t *testing.T) {
 		settle(time.Second)
 		w.want(0, spec.MemberStarting, false)
 		if s := w.keeper.startOf("default/web-0", "main"); !s.Notify || s.Watchdog != 10*time.Second {
-			t.Errorf("started with notify %v, watchdog %s", s.Notify, s.Watchdog)
+			t.Errorf("got notify=%v and watchdog %s, want true and 10s", s.Notify, s.Watchdog)
 		}
 
 		w.said()
-		w.tells(func(n *keeper.NotifyStatus) { n.Ready, n.Watched, n.Text = true, true, "ready for you" })
-		settle(100 * time.Millisecond) // no period has gone by
+		w.notifies(func(n *keeper.NotifyStatus) { n.Ready, n.Watched, n.Text = true, true, "ready for you" })
+		settle(100 * time.Millisecond) // less than one period
 		m := w.want(0, spec.MemberRunning, true)
 		if got := m.Seen.Processes[0].Message; got != "ready for you" {
-			t.Errorf("the process's message is %q", got)
+			t.Errorf("got message %q, want the process's status text", got)
 		}
-		w.tells(func(n *keeper.NotifyStatus) { n.Reloading = true })
+		w.notifies(func(n *keeper.NotifyStatus) { n.Reloading = true })
 		settle(100 * time.Millisecond)
 		if m := w.want(0, spec.MemberRunning, false); m.Seen.Reason != "NotReady" || !strings.Contains(m.Seen.Message, "RELOADING=1") {
-			t.Errorf("reloading: %s %s", m.Seen.Reason, m.Seen.Message)
+			t.Errorf("while reloading: got reason %s and message %s, want NotReady because of RELOADING=1", m.Seen.Reason, m.Seen.Message)
 		}
-		w.tells(func(n *keeper.NotifyStatus) { n.Reloading = false })
+		w.notifies(func(n *keeper.NotifyStatus) { n.Reloading = false })
 		settle(time.Minute)
 		w.want(0, spec.MemberRunning, true)
 
-		// Another agent on the same keeper finds it as it is.
+		// A new agent on the same keeper leaves the process as it is.
 		end()
 		w.keeper.did()
 		end = w.running(nil)
 		settle(5 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if got := w.keeper.did(); slices.ContainsFunc(got, func(s string) bool { return strings.HasPrefix(s, "restart") }) {
-			t.Errorf("the next agent did %v", got)
+			t.Errorf("the next agent made keeper calls %v, want no restart", got)
 		}
 
-		// Silence of three periods.
-		w.tells(func(n *keeper.NotifyStatus) { n.Missed = 1 })
+		// The process is restarted after three periods without a ping.
+		w.notifies(func(n *keeper.NotifyStatus) { n.Missed = 1 })
 		settle(time.Second)
 		w.want(0, spec.MemberRunning, true)
-		w.tells(func(n *keeper.NotifyStatus) { n.Missed = 3 })
+		w.notifies(func(n *keeper.NotifyStatus) { n.Missed = 3 })
 		settle(time.Second)
 		if got := w.keeper.did(); !slices.Contains(got, "restart default/web-0 main") {
-			t.Errorf("of a silent one the keeper was asked %v", got)
+			t.Errorf("got keeper calls %v, want a restart of the silent process", got)
 		}
 		if m := w.member(0); m.Seen.Ready {
-			t.Error("ready before the second has said so")
+			t.Error("the member is ready before the restarted process has sent READY=1")
 		}
-		w.tells(func(n *keeper.NotifyStatus) { n.Ready, n.Watched = true, true })
+		w.notifies(func(n *keeper.NotifyStatus) { n.Ready, n.Watched = true, true })
 		settle(100 * time.Millisecond)
 		if m := w.member(0); !m.Seen.Ready {
-			t.Error("the second is not ready")
+			t.Error("the member is not ready after the restarted process has sent READY=1")
 		}
 	})
 }

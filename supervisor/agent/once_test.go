@@ -28,9 +28,9 @@ func (w *fixture) drop() {
 	w.apply(&state.DropSet{Namespace: "default", Name: "web", IfGeneration: w.View().Set("default", "web").Meta.Generation})
 }
 
-// TestOnceNeverOverOldData: the set comes back with a volume more, its step is renamed, a volume is
-// given up, an older supd has written the claim: the step that ran on the data does not run again.
-func TestOnceNeverOverOldData(t *testing.T) {
+// A once step that has run on the data does not run again, even if the set is recreated with another volume, the step is
+// renamed, or an older supd has written the claim file.
+func TestOnceStepNeverRunsOnOldData(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		var mu sync.Mutex // guards ran
@@ -67,7 +67,7 @@ func TestOnceNeverOverOldData(t *testing.T) {
 		only("new", "create")
 		w.drop()
 		put("create", "data", "log")
-		only("with a volume more", "create")
+		only("with another volume", "create")
 		w.drop()
 		put("make", "data", "log")
 		only("renamed", "create")
@@ -83,9 +83,9 @@ func TestOnceNeverOverOldData(t *testing.T) {
 	})
 }
 
-// TestNotEmptyBesideItsData: a cluster was made anew beside the directories of the one before. A member does not start
-// empty there, is reported, and has its data when that is adopted.
-func TestNotEmptyBesideItsData(t *testing.T) {
+// A cluster was recreated next to the directories of its predecessor. A member does not start with an empty volume there. It
+// reports the old directory, and starts on its data once that is adopted.
+func TestOldDataBlocksAnEmptyStart(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		before, err := volumes.Open(volumes.Options{Dir: filepath.Join(w.dir, "volumes"), ClusterID: func() string { return "c0" }})
@@ -108,19 +108,19 @@ func TestNotEmptyBesideItsData(t *testing.T) {
 		}
 		w.put(withVolume, sleeper("main"))
 		w.reserve(1)
-		w.start(0) // before the node has said what it has
+		w.start(0) // before the node has reported its directories
 		defer w.running(nil)()
 		settle(5 * time.Second)
 		w.wantReason(0, spec.VolumeFound, "supctl volume adopt data-web-0.01234567")
 		if vol := w.View().Volume("default", "data-web-0.01234567"); vol == nil || vol.Phase != spec.VolumeFound || vol.LastEpoch != 900 {
-			t.Fatalf("the log has it as %+v", vol)
+			t.Fatalf("the log has volume %+v, want a Found volume with last epoch 900", vol)
 		}
 		w.apply(&state.AdoptVolume{Namespace: "default", Name: "data-web-0.01234567"})
 		settle(time.Minute)
 		w.want(0, spec.MemberRunning, true)
 		vol := w.View().Volume("default", "data-web-0")
 		if _, err := os.Stat(filepath.Join(vol.Path, "row")); err != nil || vol.UID != c.UID || vol.Phase != spec.VolumeBound {
-			t.Errorf("it runs on %+v: %v", vol, err)
+			t.Errorf("the member runs on volume %+v (Stat error %v), want the adopted one with its data", vol, err)
 		}
 	})
 }

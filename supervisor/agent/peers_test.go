@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// reserveMore makes the record of one more member.
+// reserveMore creates the record of one more member.
 func (w *fixture) reserveMore(ordinal int) {
 	w.t.Helper()
 	o := string(rune('0' + ordinal))
@@ -28,7 +28,7 @@ func (w *fixture) reserveMore(ordinal int) {
 func TestPeersChanged(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
-		var all sync.Map // what the hook saw, by its turn
+		var all sync.Map // the file's content at each run of the hook
 		var turns, code atomic.Int64
 		w.hookRuns(func(context.Context, keeper.Run) (keeper.RunResult, error) {
 			b, err := os.ReadFile(filepath.Join(w.View().Volume("default", "data-web-0").Path, "peers"))
@@ -49,21 +49,21 @@ func TestPeersChanged(t *testing.T) {
 		defer func() { end() }()
 		w.want(0, spec.MemberRunning, true)
 		if n, last := seen(); n != 0 {
-			t.Fatalf("told of what it was started with: %q", last)
+			t.Fatalf("the hook ran for the list that the process was started with: %q", last)
 		}
 
 		w.reserveMore(1)
 		settle(time.Second)
 		if n, last := seen(); n != 1 || last != "web-0 web-1 " {
-			t.Errorf("the hook ran %d times and saw %q, want the file as it is now, once", n, last)
+			t.Errorf("the hook ran %d times and saw %q, want one run with the current file", n, last)
 		}
-		end() // a restart of supd tells nothing anew
+		end() // a restart of supd does not repeat the hook
 		end = w.running(nil)
 		settle(2 * time.Second)
 		if n, _ := seen(); n != 1 {
 			t.Errorf("the hook ran %d times, want once", n)
 		}
-		// One of the process does: its command line is that of the start.
+		// A restart in place repeats the hook, because the process has the command line of its first start.
 		if err := w.keeper.crash("default/web-0", "main", 0); err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestPeersChanged(t *testing.T) {
 			t.Errorf("the hook ran %d times after a restart in place, want twice", n)
 		}
 
-		// While supd was away; and a failure is tried again.
+		// A change while supd was down also runs the hook, and a failure is retried.
 		end()
 		w.reserveMore(2)
 		code.Store(1)
@@ -80,28 +80,28 @@ func TestPeersChanged(t *testing.T) {
 		settle(time.Minute)
 		w.want(0, spec.MemberRunning, true)
 		if n, last := seen(); n < 5 || n > 15 || last != "web-0 web-1 web-2 " {
-			t.Errorf("the hook ran %d times, at last with %q", n, last)
+			t.Errorf("the hook ran %d times and last saw %q, want 5 to 15 runs with all three members", n, last)
 		}
-		if h := w.told(0, "onPeersChanged"); h.State != spec.HookFailed {
-			t.Errorf("the hook is told as %+v", h)
+		if h := w.hookStatus(0, "onPeersChanged"); h.State != spec.HookFailed {
+			t.Errorf("got hook status %+v, want Failed", h)
 		}
 		code.Store(0)
-		settle(2 * time.Minute) // the longest pause between two tries, and its spread
+		settle(2 * time.Minute) // the longest backoff, including its jitter
 		n, _ := seen()
 		settle(10 * time.Minute)
 		more, _ := seen()
-		if h := w.told(0, "onPeersChanged"); h.State != spec.HookSucceeded || more != n {
-			t.Errorf("the hook is told as %+v, and ran %d times more", h, more-n)
+		if h := w.hookStatus(0, "onPeersChanged"); h.State != spec.HookSucceeded || more != n {
+			t.Errorf("got hook status %+v and %d more runs, want Succeeded and no more runs", h, more-n)
 		}
 
-		// A new start knows the list.
+		// A new start already has the current list.
 		w.stop(0)
 		settle(time.Second)
 		w.start(0)
 		settle(5 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if more, last := seen(); more != n {
-			t.Errorf("told of what it was started with: %q", last)
+			t.Errorf("the hook ran for the list that the process was started with: %q", last)
 		}
 	})
 }
@@ -116,8 +116,8 @@ func TestPeersChangedByASignal(t *testing.T) {
 		w.reserveMore(1)
 		settle(2 * time.Second)
 		if got := strings.Join(w.keeper.did(), ", "); got != "signal default/web-0 main SIGHUP" {
-			t.Errorf("did %s", got)
+			t.Errorf("got keeper calls %s, want only SIGHUP for process main", got)
 		}
-		w.told(0, "onPeersChanged")
+		w.hookStatus(0, "onPeersChanged")
 	})
 }

@@ -9,8 +9,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A template asks all members for a port that one revision has and another lacks. Each member that is started, of the
-// newer or of the older one, is rendered: a member that has no such port shows the number that it would have, or 0.
+// A template refers to a port of all members, but only one revision has that port. Members of both revisions can still be
+// rendered. A member without the port shows the number that it would have, or 0.
 func TestPeersOfAnotherRevisionHaveAllPorts(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -40,12 +40,12 @@ func TestPeersOfAnotherRevisionHaveAllPorts(t *testing.T) {
 
 		w.stop(1)
 		settle(time.Second)
-		w.put(nil, with("two", spec.Port{Name: "b"})) // to be chosen
+		w.put(nil, with("two", spec.Port{Name: "b"})) // supd chooses the number
 		started(1, map[string]int{"b": 20001}, "web-0=0,web-1=20001")
 
 		w.stop(0)
 		settle(time.Second)
-		w.put(nil, with("one", spec.Port{Name: "a", Port: 7000})) // an older one again, as below a partition
+		w.put(nil, with("one", spec.Port{Name: "a", Port: 7000})) // the older revision again, as for a member below a partition
 		started(0, nil, "web-0=7000,web-1=7000")
 	})
 }

@@ -18,7 +18,7 @@ func TestPostStartComesBeforeStarted(t *testing.T) {
 		release := make(chan struct{})
 		w.hookRuns(func(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
 			if r.Epoch != 0 || r.Lock != "" || !slices.Contains(r.Env, "SUP_ATTEMPT=1") || r.Argv[1] != "web-0" {
-				t.Errorf("the hook is run as %+v", r)
+				t.Errorf("the hook ran with unexpected settings: %+v", r)
 			}
 			select {
 			case <-release:
@@ -31,13 +31,13 @@ func TestPostStartComesBeforeStarted(t *testing.T) {
 		w.want(0, spec.MemberStarting, false)
 		w.wantReason(0, spec.ReasonPostStartPending, "postStart")
 		if n := runsOf(w.keeper.did(), "start default/web-0 side"); n != 0 {
-			t.Error("the next process was started before the hook had ended")
+			t.Error("the next process was started before the hook had finished")
 		}
 		close(release)
 		settle(2 * time.Second)
 		w.want(0, spec.MemberRunning, true)
-		if h := w.told(0, "postStart"); h.State != spec.HookSucceeded || h.Attempts != 1 || h.Process != "main" {
-			t.Errorf("the hook is told as %+v", h)
+		if h := w.hookStatus(0, "postStart"); h.State != spec.HookSucceeded || h.Attempts != 1 || h.Process != "main" {
+			t.Errorf("got hook status %+v, want one successful attempt for process main", h)
 		}
 		if e := w.events("HookSucceeded"); len(e) != 1 {
 			t.Errorf("events %q, want one", e)
@@ -45,7 +45,7 @@ func TestPostStartComesBeforeStarted(t *testing.T) {
 	})
 }
 
-// TestPostStartOncePerExec: a restart of supd repeats nothing, one of the process does.
+// A restart of the process repeats the hook, but a restart of supd does not.
 func TestPostStartOncePerExec(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -54,11 +54,11 @@ func TestPostStartOncePerExec(t *testing.T) {
 		end()
 		w.keeper.did()
 
-		w.setDeaf(true) // nor does it need the log to know
+		w.setDeaf(true) // the agent does not depend on the log for this
 		end = w.running(nil)
 		settle(2 * time.Second)
 		if got := w.keeper.did(); runsOf(got, "/hook/") != 0 {
-			t.Errorf("after a restart of supd: %v", got)
+			t.Errorf("after a restart of supd: got keeper calls %v, want no hook", got)
 		}
 		w.setDeaf(false)
 		if err := w.keeper.crash("default/web-0", "main", 0); err != nil {
@@ -66,19 +66,19 @@ func TestPostStartOncePerExec(t *testing.T) {
 		}
 		settle(2 * time.Second)
 		if got := w.keeper.did(); runsOf(got, "/hook/postStart") != 1 {
-			t.Errorf("after a restart in place: %v", got)
+			t.Errorf("after a restart in place: got keeper calls %v, want one run of the hook", got)
 		}
 		w.want(0, spec.MemberRunning, true)
 		end()
 
-		// In place while supd was away: it is made up for.
+		// After a restart in place while supd was down, the next agent runs the hook.
 		if err := w.keeper.crash("default/web-0", "main", 0); err != nil {
 			t.Fatal(err)
 		}
 		end = w.running(nil)
 		settle(2 * time.Second)
 		if got := w.keeper.did(); runsOf(got, "/hook/postStart") != 1 {
-			t.Errorf("after a restart in place without supd: %v", got)
+			t.Errorf("after a restart in place while supd was down: got keeper calls %v, want one run of the hook", got)
 		}
 		w.want(0, spec.MemberRunning, true)
 		if e := w.events("HookSucceeded"); len(e) != 3 {
@@ -97,14 +97,14 @@ func TestPostStartAddedLaterIsForLaterStarts(t *testing.T) {
 		settle(2 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if got := w.keeper.did(); runsOf(got, "/hook/")+runsOf(got, "restart") != 0 {
-			t.Errorf("a new hook touched what runs: %v", got)
+			t.Errorf("got keeper calls %v, want a new hook to leave the running process alone", got)
 		}
 		if err := w.keeper.crash("default/web-0", "main", 0); err != nil {
 			t.Fatal(err)
 		}
 		settle(2 * time.Second)
 		if got := w.keeper.did(); runsOf(got, "/hook/postStart") != 1 {
-			t.Errorf("after a restart in place: %v", got)
+			t.Errorf("after a restart in place: got keeper calls %v, want one run of the hook", got)
 		}
 	})
 }
@@ -128,27 +128,27 @@ func TestPostStartThatFailsRestarts(t *testing.T) {
 		settle(500 * time.Millisecond)
 		got := w.keeper.did()
 		if runsOf(got, "/hook/postStart") < 3 || runsOf(got, "restart default/web-0 main") < 1 {
-			t.Fatalf("want three attempts and a restart: %v", got)
+			t.Fatalf("got keeper calls %v, want three attempts and a restart", got)
 		}
 		settle(10 * time.Minute)
 		w.want(0, spec.MemberStarting, false)
 		w.wantReason(0, spec.ReasonPostStartFailed, "hook postStart exited with status 3: no way")
 		if n := runsOf(w.keeper.did(), "restart default/web-0 main"); n > 20 {
-			t.Errorf("%d restarts in ten minutes, want pauses that grow to a minute", n)
+			t.Errorf("got %d restarts in ten minutes, want a backoff of up to a minute", n)
 		}
 		fails.Store(false)
 		settle(2 * time.Minute)
 		w.want(0, spec.MemberRunning, true)
 		if e := w.events("HookFailed"); len(e) < 3 || !strings.Contains(e[0], ") exited with status 3: no way") {
-			t.Errorf("events %q", e)
+			t.Errorf("got events %q, want at least three failures with the hook's output", e)
 		}
-		if h := w.told(0, "postStart"); h.State != spec.HookSucceeded || h.Attempts < 4 {
-			t.Errorf("the hook is told as %+v", h)
+		if h := w.hookStatus(0, "postStart"); h.State != spec.HookSucceeded || h.Attempts < 4 {
+			t.Errorf("got hook status %+v, want Succeeded after at least 4 attempts", h)
 		}
 	})
 }
 
-// TestPostStartWaitsForTheKeeper: that a hook cannot be run is no failure of the hook.
+// A hook that the keeper cannot run does not count as failed.
 func TestPostStartWaitsForTheKeeper(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -163,7 +163,7 @@ func TestPostStartWaitsForTheKeeper(t *testing.T) {
 		defer w.oneStarting(nil, hooked("main", "postStart"))()
 		settle(time.Minute)
 		if got := w.keeper.did(); runsOf(got, "restart") != 0 || runsOf(got, "/hook/") < 5 {
-			t.Errorf("did %v", got)
+			t.Errorf("got keeper calls %v, want at least 5 attempts and no restart", got)
 		}
 		away.Store(false)
 		settle(10 * time.Second)

@@ -13,9 +13,9 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// TestKeeperIsToldOfPreStop: as it is rendered now, for it runs the hook at the host's shutdown, when no agent is
-// there.
-func TestKeeperIsToldOfPreStop(t *testing.T) {
+// The keeper always has the current rendering of the preStop hook, because it runs the hook itself when the host shuts down and
+// no agent is running.
+func TestKeeperHasCurrentPreStop(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		timeout := spec.Duration(7 * time.Second)
@@ -24,7 +24,7 @@ func TestKeeperIsToldOfPreStop(t *testing.T) {
 		w.put(nil, main, sleeper("side"))
 		w.reserve(1)
 		defer w.running(nil)()
-		told := func(when, want string) {
+		wantHook := func(when, want string) {
 			t.Helper()
 			h := w.keeper.preStop("default/web-0", "main")
 			if h == nil || !slices.Equal(h.Argv, []string{"/hook/preStop", want}) || h.Timeout != timeout.D() || !slices.Equal(h.Env, []string{"SUP_ATTEMPT=1"}) {
@@ -33,7 +33,7 @@ func TestKeeperIsToldOfPreStop(t *testing.T) {
 		}
 		w.start(0)
 		settle(2 * time.Second)
-		told("at its start", "web-0 of 3")
+		wantHook("at its start", "web-0 of 3")
 		if h := w.keeper.preStop("default/web-0", "side"); h != nil {
 			t.Errorf("a process without the hook has %+v", h)
 		}
@@ -41,9 +41,9 @@ func TestKeeperIsToldOfPreStop(t *testing.T) {
 		w.keeper.did()
 		w.put(func(s *spec.StatefulSetSpec, _ *spec.Template) { *s.Replicas = 4 }, main, sleeper("side"))
 		settle(5 * time.Second)
-		told("after what it names has changed,", "web-0 of 4")
+		wantHook("after the number of replicas has changed,", "web-0 of 4")
 		if got := w.keeper.did(); runsOf(got, "update") != 1 {
-			t.Errorf("it was told by %v, want one update", got)
+			t.Errorf("got keeper calls %v, want one update", got)
 		}
 	})
 }
@@ -53,7 +53,7 @@ func TestPreStopWithinTheStopTimeout(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.hookRuns(func(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
 			if r.Timeout != 30*time.Second {
-				t.Errorf("the hook has %s, want the stop timeout", r.Timeout)
+				t.Errorf("the hook has a timeout of %s, want the stop timeout", r.Timeout)
 			}
 			if !retry.Pause(ctx, 12*time.Second) {
 				return keeper.RunResult{}, ctx.Err()
@@ -65,7 +65,7 @@ func TestPreStopWithinTheStopTimeout(t *testing.T) {
 		w.stop(0)
 		settle(11 * time.Second)
 		if got := w.keeper.did(); runsOf(got, "/hook/preStop") != 1 || runsOf(got, "stop default") != 0 {
-			t.Fatalf("while the hook runs: %v", got)
+			t.Fatalf("while the hook runs: got keeper calls %v, want one run of the hook and no stop", got)
 		}
 		settle(5 * time.Second)
 		want := []string{"update default/web-0 main 18s", "stop default/web-0 main", "giveup default/web-0 1", "forget default/web-0 main"}
@@ -73,8 +73,8 @@ func TestPreStopWithinTheStopTimeout(t *testing.T) {
 			t.Errorf("after the hook: %v, want %v", got, want)
 		}
 		w.want(0, spec.MemberStopped, false)
-		if h := w.told(0, "preStop"); h.State != spec.HookFailed || !strings.Contains(h.Message, "exited with status 1") {
-			t.Errorf("the hook is told as %+v", h)
+		if h := w.hookStatus(0, "preStop"); h.State != spec.HookFailed || !strings.Contains(h.Message, "exited with status 1") {
+			t.Errorf("got hook status %+v, want a failure with status 1", h)
 		}
 		if e := w.events("HookFailed"); len(e) != 1 {
 			t.Errorf("events %q, want one", e)
@@ -82,8 +82,8 @@ func TestPreStopWithinTheStopTimeout(t *testing.T) {
 	})
 }
 
-// TestPreStopThatHangs: it costs no more than the stop timeout and the least grace.
-func TestPreStopThatHangs(t *testing.T) {
+// A hook that hangs delays the stop by at most the stop timeout and the minimum grace period.
+func TestHungPreStopIsCutOff(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.hookRuns(func(ctx context.Context, _ keeper.Run) (keeper.RunResult, error) {
@@ -93,24 +93,24 @@ func TestPreStopThatHangs(t *testing.T) {
 		end := w.oneRunning(nil, hooked("main", "preStop"))
 		w.stop(0)
 		settle(20 * time.Second)
-		end() // supd comes back with ten seconds left
+		end() // supd restarts with ten seconds left
 		w.keeper.did()
 		end = w.running(nil)
 		settle(8 * time.Second)
 		if got := w.keeper.did(); runsOf(got, "/hook/preStop") != 1 || runsOf(got, "stop default") != 0 {
-			t.Errorf("with time left: %v", got)
+			t.Errorf("with time left: got keeper calls %v, want one run of the hook and no stop", got)
 		}
 		settle(4 * time.Second)
 		if got := w.keeper.did(); runsOf(got, "update default/web-0 main 2s") != 1 || runsOf(got, "stop default") != 1 {
-			t.Errorf("with no time left: %v", got)
+			t.Errorf("with no time left: got keeper calls %v, want a stop with a timeout of 2s", got)
 		}
 		w.want(0, spec.MemberStopped, false)
 		end()
 	})
 }
 
-// TestShorterStopTimeoutHoldsAtOnce: also for a stop under way, in its preStop hook or after it.
-func TestShorterStopTimeoutHoldsAtOnce(t *testing.T) {
+// A shorter stop timeout also applies to a stop in progress, during or after its preStop hook.
+func TestShorterStopTimeoutApplies(t *testing.T) {
 	t.Parallel()
 	within := func(p spec.Process, d time.Duration) spec.Process {
 		timeout := spec.Duration(d)
@@ -130,22 +130,22 @@ func TestShorterStopTimeoutHoldsAtOnce(t *testing.T) {
 		w.put(nil, within(hooked("main", "preStop"), 2*time.Hour))
 		settle(time.Second)
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Fatalf("with more time than before: %v", got)
+			t.Fatalf("with a longer timeout: got keeper calls %v, want none", got)
 		}
 		w.put(nil, within(hooked("main", "preStop"), 30*time.Second))
 		settle(7 * time.Second)
 		if got := w.keeper.did(); runsOf(got, "/hook/preStop") != 1 || runsOf(got, "stop default") != 0 {
-			t.Fatalf("with ten seconds left: %v", got)
+			t.Fatalf("with ten seconds left: got keeper calls %v, want one run of the hook and no stop", got)
 		}
 		w.put(nil, within(hooked("main", "preStop"), 10*time.Second))
 		settle(time.Second)
 		if got := w.keeper.did(); runsOf(got, "/hook/preStop") != 0 || runsOf(got, "update default/web-0 main 2s") != 1 || runsOf(got, "stop default") != 1 {
-			t.Fatalf("with no time left: %v", got)
+			t.Fatalf("with no time left: got keeper calls %v, want no hook and a stop with a timeout of 2s", got)
 		}
 		w.put(nil, within(hooked("main", "preStop"), time.Second))
 		settle(time.Second)
 		if got := w.keeper.did(); runsOf(got, "update default/web-0 main 1s") != 1 || len(got) != 1 {
-			t.Fatalf("while the process ends: %v", got)
+			t.Fatalf("while the process is stopping: got keeper calls %v, want only an update to 1s", got)
 		}
 		w.keeper.drop()
 		settle(time.Second)
@@ -153,7 +153,7 @@ func TestShorterStopTimeoutHoldsAtOnce(t *testing.T) {
 	})
 }
 
-// TestPreStopMayEndTheProcess: it is not started again meanwhile, and the hook is not blamed.
+// If the process exits during its preStop hook, it is not restarted and the hook does not count as failed.
 func TestPreStopMayEndTheProcess(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -166,13 +166,13 @@ func TestPreStopMayEndTheProcess(t *testing.T) {
 		w.stop(0)
 		settle(2 * time.Second)
 		w.want(0, spec.MemberStopped, false)
-		if h := w.told(0, "preStop"); h.State != spec.HookSucceeded || !strings.Contains(h.Message, "the process exited while the hook was running") {
-			t.Errorf("the hook is told as %+v", h)
+		if h := w.hookStatus(0, "preStop"); h.State != spec.HookSucceeded || !strings.Contains(h.Message, "the process exited while the hook was running") {
+			t.Errorf("got hook status %+v, want Succeeded with a note that the process exited", h)
 		}
 	})
 }
 
-// mortal has a preStop hook, and is restarted when /alive fails once.
+// mortal returns a process that has a preStop hook, and is restarted when /alive fails once.
 func mortal() spec.Process {
 	p := hooked("main", "preStop")
 	second := spec.Duration(time.Second)
@@ -180,36 +180,35 @@ func mortal() spec.Process {
 	return p
 }
 
-// TestPreStopBeforeALivenessRestart: as before every stop that supd asks for.
+// The preStop hook runs before a liveness restart, as before every stop that supd requests.
 func TestPreStopBeforeALivenessRestart(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
-		var sick atomic.Bool
+		var unhealthy atomic.Bool
 		w.keeper.runs(func(_ context.Context, r keeper.Run) (keeper.RunResult, error) {
-			if sick.Load() && r.Argv[0] == "/alive" {
+			if unhealthy.Load() && r.Argv[0] == "/alive" {
 				return keeper.RunResult{Code: 1}, nil
 			}
 			if r.Argv[0] != "/alive" {
-				sick.Store(false)
+				unhealthy.Store(false)
 			}
 			return keeper.RunResult{}, nil
 		})
 		defer w.oneStarting(nil, mortal())()
 		settle(3 * time.Second)
 		w.keeper.did()
-		sick.Store(true)
+		unhealthy.Store(true)
 		settle(3 * time.Second)
 		got := slices.DeleteFunc(w.keeper.did(), func(c string) bool { return strings.Contains(c, "/alive") })
 		want := []string{"run default/web-0 [/hook/preStop web-0]", "restart default/web-0 main"}
 		if !slices.Equal(got, want) {
-			t.Errorf("did %v, want %v", got, want)
+			t.Errorf("got keeper calls %v, want %v", got, want)
 		}
 	})
 }
 
-// TestWhyAProbeRestarts: as long as a process that a probe has restarted is down, its member says
-// which probe it was, and what that said.
-func TestWhyAProbeRestarts(t *testing.T) {
+// While a process is down after a probe has restarted it, its member reports the probe and the probe's output.
+func TestProbeRestartIsExplained(t *testing.T) {
 	t.Parallel()
 	for reason, set := range map[string]func(*spec.Process, *spec.Probe){
 		spec.ReasonStartupFailed:  func(p *spec.Process, ask *spec.Probe) { p.Startup = ask },
@@ -220,7 +219,7 @@ func TestWhyAProbeRestarts(t *testing.T) {
 				if r.Argv[0] == "/alive" {
 					return keeper.RunResult{Code: 1, Output: []byte("no heart")}, nil
 				}
-				return keeper.RunResult{}, w.keeper.crash("default/web-0", "main", time.Minute) // in the preStop hook: it is down for a while
+				return keeper.RunResult{}, w.keeper.crash("default/web-0", "main", time.Minute) // the preStop hook makes the process exit, and it stays down for a minute
 			})
 			p := hooked("main", "preStop")
 			second := spec.Duration(time.Second)
@@ -229,28 +228,27 @@ func TestWhyAProbeRestarts(t *testing.T) {
 			settle(10 * time.Second)
 			seen := w.member(0).Seen
 			if seen.Reason != reason || !strings.Contains(seen.Message, "process main: restarting because the "+strings.ToLower(strings.TrimSuffix(reason, "Failed"))+" probe failed: ") || !strings.Contains(seen.Message, "no heart") {
-				t.Errorf("it says %s, %s; want %s and what the probe said", seen.Reason, seen.Message, reason)
+				t.Errorf("got reason %s and message %s, want %s and the probe's output", seen.Reason, seen.Message, reason)
 			}
 		})
 	}
 }
 
-// TestPreStopThatRestarts: a process that its preStop hook ends before a restart is started again
-// by that, once, and probed as ever.
+// If the preStop hook of a restart makes the process exit, that exit is the only restart, and the probes continue.
 func TestPreStopThatRestarts(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
-		var sick atomic.Bool
+		var unhealthy atomic.Bool
 		w.keeper.runs(func(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
 			switch {
-			case sick.Load() && r.Argv[0] == "/alive":
+			case unhealthy.Load() && r.Argv[0] == "/alive":
 				return keeper.RunResult{Code: 1}, nil
 			case r.Argv[0] == "/hook/preStop":
-				sick.Store(false)
+				unhealthy.Store(false)
 				if err := w.keeper.crash("default/web-0", "main", 0); err != nil {
 					t.Error(err)
 				}
-				retry.Pause(ctx, 100*time.Millisecond) // the agent has seen the new one before the hook ends
+				retry.Pause(ctx, 100*time.Millisecond) // the agent sees the new process before the hook finishes
 			}
 			return keeper.RunResult{}, nil
 		})
@@ -258,28 +256,28 @@ func TestPreStopThatRestarts(t *testing.T) {
 		settle(3 * time.Second)
 		for range 2 {
 			w.keeper.did()
-			sick.Store(true)
+			unhealthy.Store(true)
 			settle(5 * time.Second)
 			if got := w.keeper.did(); runsOf(got, "/hook/preStop") != 1 || runsOf(got, "restart default") != 0 {
-				t.Errorf("did %v", got)
+				t.Errorf("got keeper calls %v, want one run of the hook and no restart", got)
 			}
 		}
 	})
 }
 
-// TestPreStopWithinTheProbesStopTimeout: a probe's own stop timeout is for the hook too.
+// A probe's own stop timeout also limits the hook.
 func TestPreStopWithinTheProbesStopTimeout(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		var given atomic.Int64
-		var sick atomic.Bool
+		var unhealthy atomic.Bool
 		w.keeper.runs(func(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
 			switch {
 			case r.Argv[0] != "/alive":
 				given.Store(int64(r.Timeout))
 				<-ctx.Done()
 				return keeper.RunResult{}, ctx.Err()
-			case sick.Swap(false):
+			case unhealthy.Swap(false):
 				return keeper.RunResult{Code: 1}, nil
 			}
 			return keeper.RunResult{}, nil
@@ -289,13 +287,13 @@ func TestPreStopWithinTheProbesStopTimeout(t *testing.T) {
 		p.Liveness = &spec.Probe{Exec: []string{"/alive"}, Period: &second, Timeout: &second, SuccessThreshold: 1, FailureThreshold: 1, StopTimeout: &five}
 		defer w.oneStarting(nil, p)()
 		settle(3 * time.Second)
-		sick.Store(true)
+		unhealthy.Store(true)
 		settle(10 * time.Second)
 		w.keeper.mu.Lock()
 		graces := slices.Clone(w.keeper.graces)
 		w.keeper.mu.Unlock()
 		if given := time.Duration(given.Load()); given != 5*time.Second || !slices.Equal(graces, []time.Duration{keeper.LeastGrace}) {
-			t.Errorf("the hook had %v, the process then %v, want 5s and once the least grace %v", given, graces, keeper.LeastGrace)
+			t.Errorf("got timeouts %v for the hook and %v for the process, want 5s and one minimum grace period of %v", given, graces, keeper.LeastGrace)
 		}
 	})
 }

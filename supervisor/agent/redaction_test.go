@@ -127,7 +127,7 @@ func missingBelowOpt(x keeper.Exec) error {
 	return nil
 }
 
-// The keeper's texts are there before the agent has rendered anything, and a secret may be gone from its file by then.
+// The keeper's texts exist before the agent has rendered anything. By then, a secret's file may have another value.
 func TestTextsOfTheKeeperHideValuesAndSecrets(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {

@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// withRedis gives the set a volume, and runs its processes by a Program.
+// withRedis gives the set a volume, and resolves its processes with a Program.
 func withRedis(t *testing.T, prog *spec.ProgramSpec) func(*spec.StatefulSetSpec, *spec.Template) {
 	return func(s *spec.StatefulSetSpec, tpl *spec.Template) {
 		withVolume(s, tpl)

@@ -12,16 +12,15 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestTheKeeperIsToldTheLease: each answer's deadline, and a keeper that hangs
-// delays no heartbeat.
-func TestTheKeeperIsToldTheLease(t *testing.T) {
+// The keeper receives the deadline of each heartbeat's lease, and a keeper that hangs does not delay heartbeats.
+func TestKeeperReceivesTheLease(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		defer w.running(nil)()
 		settle(10*time.Second + time.Millisecond)
-		told := w.keeper.renewed()
-		if len(told) < 20 || !slices.IsSorted(told) || told[len(told)-1] != 20*time.Second {
-			t.Errorf("told %v, want one every 500ms, the last 20s", told)
+		deadlines := w.keeper.renewed()
+		if len(deadlines) < 20 || !slices.IsSorted(deadlines) || deadlines[len(deadlines)-1] != 20*time.Second {
+			t.Errorf("got deadlines %v, want one every 500ms and 20s as the last", deadlines)
 		}
 		w.keeper.renewsWith(func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
 		w.mu.Lock()
@@ -31,12 +30,12 @@ func TestTheKeeperIsToldTheLease(t *testing.T) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if len(w.beats) < 20 {
-			t.Errorf("%d heartbeats in 10s", len(w.beats))
+			t.Errorf("got %d heartbeats in 10s, want at least 20", len(w.beats))
 		}
 	})
 }
 
-// TestFencedStartsWait: until the keeper knows the lease.
+// A fenced member does not start until the keeper has the lease.
 func TestFencedStartsWait(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -45,20 +44,19 @@ func TestFencedStartsWait(t *testing.T) {
 		defer w.oneStarting(nil, sleeper("main"))()
 		settle(3 * time.Second)
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Errorf("the agent did %v", got)
+			t.Errorf("got keeper calls %v, want none", got)
 		}
 		close(release)
 		settle(time.Second)
 		w.want(0, spec.MemberRunning, true)
 		s := w.keeper.startOf("default/web-0", "main")
 		if !s.Fence || s.Decided < 3*time.Second {
-			t.Errorf("fence %v, decided %s", s.Fence, s.Decided)
+			t.Errorf("got fence=%v and decision time %s, want true and at least 3s", s.Fence, s.Decided)
 		}
 	})
 }
 
-// TestFenceFollowsTheSet: a member with volumes isn't fenced, and onNodeLoss of a
-// live set reaches what runs.
+// A member with onNodeLoss: Keep is not fenced, and a change of onNodeLoss reaches running members.
 func TestFenceFollowsTheSet(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -80,23 +78,24 @@ func TestFenceFollowsTheSet(t *testing.T) {
 		w.start(0)
 		settle(2 * time.Second)
 		if s := w.keeper.startOf("default/web-0", "main"); s.Fence || runs[0].Fence {
-			t.Error("a member that is to be kept is fenced")
+			t.Error("a member with onNodeLoss: Keep is fenced")
 		}
 		w.keeper.did()
 		w.put(with(spec.Fence), sleeper("main"))
 		settle(2 * time.Second)
 		if got := w.keeper.did(); !slices.Equal(got, []string{"update default/web-0 main 30s"}) {
-			t.Errorf("the agent did %v, want one update", got)
+			t.Errorf("got keeper calls %v, want one update", got)
 		}
 		w.start(1)
 		settle(2 * time.Second)
 		if s := w.keeper.startOf("default/web-1", "main"); !s.Fence || !runs[1].Fence || runs[1].Decided == 0 {
-			t.Errorf("not fenced: %v, init %+v", s.Fence, runs[1])
+			t.Errorf("got fence=%v and init step %+v, want both fenced", s.Fence, runs[1])
 		}
 	})
 }
 
-// TestNoFenceWithoutAGuard: an older keeper's fence ends with itself, so nobody may count on it; until it is upgraded.
+// The fence of a keeper without a guard stops working when the keeper exits, so the node promises no fence until the keeper is
+// upgraded.
 func TestNoFenceWithoutAGuard(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -116,14 +115,14 @@ func TestNoFenceWithoutAGuard(t *testing.T) {
 		w.keeper.guards()
 		settle(2 * time.Second)
 		if m := w.want(0, spec.MemberRunning, true); !w.View().Node("n1").Fences || !m.Seen.Fenced {
-			t.Errorf("after the upgrade: node %t, member %t", w.View().Node("n1").Fences, m.Seen.Fenced)
+			t.Errorf("after the upgrade: got Node.Fences=%t and Seen.Fenced=%t, want both true", w.View().Node("n1").Fences, m.Seen.Fenced)
 		}
 	})
 }
 
-// TestLeaseEnded: a member that the keeper has fenced is given up, reported, and
-// comes back with a new epoch only.
-func TestLeaseEnded(t *testing.T) {
+// When the keeper has fenced a member, the agent abandons its epoch and reports the stop. The member starts again only with a
+// new epoch.
+func TestFencedMemberNeedsNewEpoch(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(nil, sleeper("main"))
@@ -142,30 +141,30 @@ func TestLeaseEnded(t *testing.T) {
 		}
 		settle(5 * time.Second)
 		if m := w.member(0); m.Seen.Phase != spec.MemberRunning {
-			t.Errorf("reported without a leader: %+v", m.Seen)
+			t.Errorf("the stop was reported without a leader: %+v", m.Seen)
 		}
 		w.setCut(false)
 		settle(3 * time.Second)
 		for i := range 2 {
 			if m := w.want(i, spec.MemberStopped, false); m.Seen.Reason != spec.ReasonLeaseEnded || w.keeper.gaveUp(fmt.Sprintf("default/web-%d", i)) != m.Epoch {
-				t.Errorf("reason %q, given up %d", m.Seen.Reason, w.keeper.gaveUp("default/web-0"))
+				t.Errorf("got reason %q and abandoned epoch %d, want LeaseEnded and the member's epoch", m.Seen.Reason, w.keeper.gaveUp("default/web-0"))
 			}
 		}
 		if got := startsOf(w.keeper.did()); len(got) != 0 {
 			t.Errorf("an epoch that ended was started again: %v", got)
 		}
-		// One comes back; the other one's wish has changed meanwhile.
+		// web-0 starts again, but a stop of web-1 was requested in the meantime.
 		w.stop(1)
 		e := w.start(0)
 		settle(3 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if got := startsOf(w.keeper.did()); !slices.Equal(got, []string{fmt.Sprintf("start default/web-0 main %d", e)}) {
-			t.Errorf("started %v", got)
+			t.Errorf("got starts %v, want only web-0 with its new epoch", got)
 		}
 	})
 }
 
-// TestKeeperThatCannotFence: the reason says to upgrade it.
+// If the keeper is too old to fence, the member's message recommends an upgrade.
 func TestKeeperThatCannotFence(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -179,8 +178,8 @@ func TestKeeperThatCannotFence(t *testing.T) {
 	})
 }
 
-// TestNoLeaseIsTriedAgain: the keeper has just begun and knows none yet.
-func TestNoLeaseIsTriedAgain(t *testing.T) {
+// A start is retried if the keeper has just started and has no lease yet.
+func TestStartWithoutLeaseIsRetried(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.keeper.startsWith(keeper.ErrNoLease)
@@ -190,7 +189,7 @@ func TestNoLeaseIsTriedAgain(t *testing.T) {
 		settle(6 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if w.member(0).Epoch != 1 || w.member(0).Desired != state.DesiredRun {
-			t.Errorf("got %+v", w.member(0))
+			t.Errorf("got %+v, want the member running in epoch 1", w.member(0))
 		}
 	})
 }

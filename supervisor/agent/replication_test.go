@@ -75,7 +75,7 @@ func (w *fixture) inTerm() state.InTerm {
 	return state.InTerm{Namespace: "default", Set: "web", IfTerm: state.ReplicationOf(w.View().Set("default", "web")).Term}
 }
 
-// withPrimary starts web-0 and web-1, and promotes web-0. The function returned ends the agent.
+// withPrimary starts web-0 and web-1, and promotes web-0. The returned function stops the agent.
 func (w *fixture) withPrimary(d *fakeDatabase, changes ...func(*spec.Process)) (end func()) {
 	w.t.Helper()
 	d.last = map[string]keeper.Run{}
@@ -111,7 +111,7 @@ func TestAReplicaRejoinsFollowsAndDetaches(t *testing.T) {
 		var d fakeDatabase
 		defer w.withPrimary(&d)()
 		if a, b := w.want(0, spec.MemberRunning, true).Seen.Role, w.want(1, spec.MemberRunning, true).Seen.Role; a != spec.RolePrimary || b != spec.RoleReplica {
-			t.Errorf("the roles are %q and %q", a, b)
+			t.Errorf("got roles %q and %q, want primary and replica", a, b)
 		}
 		d.wantEnv(t, "promote", "SUP_SYNC=false", "SUP_ROLE=primary")
 		d.wantEnv(t, "rejoin", "SUP_PRIMARY_IP=127.0.0.1", "SUP_INITIALIZE=false")
@@ -191,7 +191,7 @@ func TestAnIsolatedPrimaryIsKilledOnlyIfItCannotCommit(t *testing.T) {
 			w.setCut(true)
 			settle(time.Minute)
 			if did := w.keeper.did(); runsOf(did, "stop default/web-0") != stops {
-				t.Errorf("want %d stops of the primary, got %v", stops, did)
+				t.Errorf("want %d stops of the primary, got keeper calls %v", stops, did)
 			}
 			w.setCut(false)
 			settle(15 * time.Second)
@@ -211,7 +211,7 @@ func TestRejoinCanRequestARebuild(t *testing.T) {
 		settle(time.Minute)
 		w.wantReason(1, spec.ReasonNeedsRebuild, "")
 		if did := w.keeper.did(); !w.member(1).Report().NeedsRebuild || runsOf(did, "/hook/rejoin") != 1 {
-			t.Errorf("reported %+v after %v", w.member(1).Report(), did)
+			t.Errorf("got report %+v after keeper calls %v, want NeedsRebuild after one rejoin", w.member(1).Report(), did)
 		}
 	})
 }

@@ -24,18 +24,18 @@ func TestReportsAreRetried(t *testing.T) {
 		}
 		settle(5 * time.Second)
 		if n := w.member(0).Seen.Restarts; n != 0 {
-			t.Fatalf("%d restarts known without a leader", n)
+			t.Fatalf("the log has %d restarts without a leader, want 0", n)
 		}
 		w.setCut(false)
 		settle(3 * time.Second)
 		if n := w.member(0).Seen.Restarts; n != 1 {
-			t.Errorf("%d restarts known, want 1", n)
+			t.Errorf("the log has %d restarts, want 1", n)
 		}
 	})
 }
 
-// A member whose program dies and is ready again before its node has said a word counts as ready since then, and takes
-// one entry of the log.
+// If a program crashes and is ready again before its node has reported the crash, the member counts as ready since the restart,
+// and the change takes one log entry.
 func TestReadinessCountsFromTheNewestStart(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -49,10 +49,10 @@ func TestReadinessCountsFromTheNewestStart(t *testing.T) {
 			}
 			settle(100 * time.Millisecond)
 			if m := w.want(0, spec.MemberRunning, true); m.ReadySince.Before(died) {
-				t.Errorf("ready since %s, its program died at %s", m.ReadySince, died)
+				t.Errorf("the member is ready since %s, want a time after the crash at %s", m.ReadySince, died)
 			}
 			if n := len(w.said()); n != 1 {
-				t.Errorf("the death took %d reports, want 1", n)
+				t.Errorf("the crash took %d reports, want 1", n)
 			}
 			settle(time.Minute)
 			w.said()
@@ -60,8 +60,8 @@ func TestReadinessCountsFromTheNewestStart(t *testing.T) {
 	})
 }
 
-// What a probe said first may have nothing to do with what is wrong since.
-func TestNewestCauseIsToldAfterAWhile(t *testing.T) {
+// A probe's first message may no longer describe the problem, so a new cause is reported after a delay.
+func TestNewestCauseIsReported(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		proc := sleeper("main")
@@ -82,39 +82,39 @@ func TestNewestCauseIsToldAfterAWhile(t *testing.T) {
 		w.said()
 		settle(time.Minute)
 		if got := w.said(); len(got) != 0 {
-			t.Errorf("numbers alone made %d reports", len(got))
+			t.Errorf("messages that differ only in their numbers caused %d reports, want none", len(got))
 		}
 		says.Store("this host is not allowed")
 		settle(uplink.PauseMessage + 15*time.Second)
 		w.wantReason(0, "NotReady", "this host is not allowed")
 		if got := w.said(); len(got) != 1 {
-			t.Errorf("one other cause made %d reports", len(got))
+			t.Errorf("one new cause took %d reports, want 1", len(got))
 		}
 	})
 }
 
-func TestRefusedReportRegistersAnew(t *testing.T) {
+func TestRefusedReportRegistersAgain(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		defer w.oneRunning(nil, sleeper("main"))()
 		run := w.View().Node("n1").Run
-		// Somebody else took the node's name over for a moment, say a restored log.
+		// Another run briefly takes over the node's name, as after a restore of the log.
 		w.apply(&state.RegisterNode{Node: w.self("another")})
 		if err := w.keeper.crash("default/web-0", "main", 0); err != nil {
 			t.Fatal(err)
 		}
 		settle(3 * time.Second)
 		if got := w.View().Node("n1").Run; got == "another" {
-			t.Errorf("the run is %q, the agent's was %q", got, run)
+			t.Errorf("the node's run is still %q, want the agent (formerly %q) to register again", got, run)
 		}
 		if n := w.member(0).Seen.Restarts; n != 1 {
-			t.Errorf("%d restarts known, want 1", n)
+			t.Errorf("the log has %d restarts, want 1", n)
 		}
 	})
 }
 
-// The daemon ends after a start and before it could tell: the next one tells.
-func TestWhatWasNotSaidIsSaidByTheNextRun(t *testing.T) {
+// If the daemon exits before it has reported a start, the next daemon reports it.
+func TestNextRunReportsEarlierStart(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(withVolume, sleeper("main"))
@@ -125,7 +125,7 @@ func TestWhatWasNotSaidIsSaidByTheNextRun(t *testing.T) {
 		settle(2 * time.Second)
 		end()
 		if w.member(0).Seen.Phase != "" || w.View().Volume("default", "data-web-0").Made {
-			t.Fatal("something was reported")
+			t.Fatal("the start was reported although the leader accepts no reports")
 		}
 		w.setDeaf(false)
 		w.keeper.did()
@@ -133,10 +133,10 @@ func TestWhatWasNotSaidIsSaidByTheNextRun(t *testing.T) {
 		settle(2 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if vol := w.View().Volume("default", "data-web-0"); !vol.Made || vol.Phase != spec.VolumeBound {
-			t.Errorf("the volume is %s, made %v", vol.Phase, vol.Made)
+			t.Errorf("got volume phase %s and made=%v, want Bound and true", vol.Phase, vol.Made)
 		}
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Errorf("the agent did %v", got)
+			t.Errorf("got keeper calls %v, want none", got)
 		}
 	})
 }
@@ -166,16 +166,16 @@ func TestReleasedVolumes(t *testing.T) {
 		settle(time.Second)
 		for i := range 2 {
 			if _, err := os.Stat(path[i]); !os.IsNotExist(err) || !vol(i).Trashed {
-				t.Fatalf("volume %d: trashed %v, directory %v", i, vol(i).Trashed, err)
+				t.Fatalf("volume %d: got trashed=%v and Stat error %v, want the directory moved to the trash", i, vol(i).Trashed, err)
 			}
 		}
 		w.apply(&state.UndoRelease{Namespace: "default", Name: vol(1).Name()})
 		settle(2 * time.Hour)
 		if _, err := os.Stat(path[1]); err != nil || vol(1).Phase != spec.VolumeRetained {
-			t.Errorf("the one taken back is %s, %v", vol(1).Phase, err)
+			t.Errorf("after UndoRelease: got phase %s and Stat error %v, want a Retained volume with its directory", vol(1).Phase, err)
 		}
 		if !vol(0).Trashed || vol(0).Emptying {
-			t.Errorf("emptied although the log has not said so: %+v", vol(0))
+			t.Errorf("the volume was emptied before the log requested it: %+v", vol(0))
 		}
 		w.apply(&state.EmptyVolume{Namespace: "default", Name: vol(0).Name(), UID: vol(0).UID, IfGeneration: vol(0).Generation})
 		settle(time.Second)

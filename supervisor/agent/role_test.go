@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// voices is a member that tells its role, and whether it may be stopped.
+// voices holds the answers of a member's role and mayStop probes.
 type voices struct {
 	role atomic.Value // string
 	may  atomic.Bool
@@ -63,21 +63,21 @@ func TestRoleIsReportedAsItChanges(t *testing.T) {
 		if got := w.said(); len(got) > 0 {
 			t.Errorf("%d reports while nothing changed: %+v", len(got), got)
 		}
-		v.role.Store("LEADER") // databases shout
+		v.role.Store("LEADER") // some databases print their role in upper case
 		settle(1100 * time.Millisecond)
 		role("leader")
 
-		// Another agent finds it as it is, and the log hears nothing.
+		// A new agent keeps the role and reports nothing.
 		end()
 		w.said()
 		end = w.running(nil)
 		settle(5 * time.Second)
 		if got := w.said(); len(got) > 0 {
-			t.Errorf("the next agent said %+v", got)
+			t.Errorf("the next agent reported %+v, want nothing", got)
 		}
 		role("leader")
 
-		// What is no role counts only after three in a row, and a process that ended has none.
+		// An invalid role counts only after three consecutive failures, and a process that has exited has no role.
 		v.role.Store("not a role")
 		settle(1500 * time.Millisecond)
 		role("leader")
@@ -96,8 +96,8 @@ func TestRoleIsReportedAsItChanges(t *testing.T) {
 	})
 }
 
-// Of two leaders the one that hangs has been the leader: it is asked when the other says so, and has no time for three
-// answers.
+// When a second member claims to be the leader, the first is probed immediately. If it hangs, it loses the role after one
+// failure instead of three.
 func TestTheNewestClaimToARoleWins(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -137,12 +137,12 @@ func TestTheNewestClaimToARoleWins(t *testing.T) {
 		roles("", "leader")
 		hangs.Store(false)
 		settle(15 * time.Second)
-		roles("leader", "leader") // it says so, and nobody here knows better
+		roles("leader", "leader") // both members claim the role, and the agent cannot decide between them
 	})
 }
 
-// A probe that answers something else each time costs one report a second, no more.
-func TestAWildRoleDoesNotFillTheLog(t *testing.T) {
+// A probe whose answer changes on every run causes at most one report per second.
+func TestFlappingRoleDoesNotFillTheLog(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		v := &voices{}
@@ -171,7 +171,7 @@ func TestMayStopIsReportedAndAsked(t *testing.T) {
 			t.Helper()
 			c := w.want(0, spec.MemberRunning, true).Seen.MayStop
 			if c == nil || c.Answer != want || !strings.Contains(c.Message, why) || c.Since == nil {
-				t.Fatalf("it says %+v, want %s (%s)", c, want, why)
+				t.Fatalf("got consent %+v, want %s (%s)", c, want, why)
 			}
 			return c
 		}
@@ -186,28 +186,28 @@ func TestMayStopIsReportedAndAsked(t *testing.T) {
 		epoch := w.member(0).Epoch
 		since := says(spec.No, "exited with status 1: rebalancing").Since
 		if ask(epoch) {
-			t.Error("asked, it says yes")
+			t.Error("MayStop returned yes, want no")
 		}
 		end()
 		end = w.running(nil)
 		settle(3 * time.Second)
 		if got := says(spec.No, "rebalancing").Since; !got.Equal(*since) {
-			t.Errorf("with the next agent it says no since %s, not %s", got, since)
+			t.Errorf("with the next agent, the answer is no since %s, want since %s", got, since)
 		}
 
-		// A direct question gets a current answer, which is reported at once.
+		// A direct question gets a current answer, which is reported immediately.
 		v.may.Store(true)
 		settle(1100 * time.Millisecond)
 		says(spec.Yes, "")
 		settle(1200 * time.Millisecond) // the pause between two reports of an answer
 		v.may.Store(false)
 		if ask(epoch) {
-			t.Error("asked, it says what was true a moment ago")
+			t.Error("MayStop returned the earlier answer yes, want the current answer no")
 		}
 		settle(10 * time.Millisecond)
 		says(spec.No, "rebalancing")
 		if _, err := agent.MayStop(t.Context(), api.MayStopRequest{Namespace: "default", Member: "web-0", Epoch: epoch + 1}); err == nil {
-			t.Error("it was asked for another epoch")
+			t.Error("MayStop succeeded for another epoch, want an error")
 		}
 
 		probes, err := agent.Probes("default", "web-0")
@@ -215,35 +215,34 @@ func TestMayStopIsReportedAndAsked(t *testing.T) {
 			t.Fatalf("probes: %+v, %v", probes, err)
 		}
 		if p := probes[0]; p.Probe != "role" || !p.Passing || p.Result != "pass" || p.Output != "follower" || p.At == nil {
-			t.Errorf("the role's result: %+v", p)
+			t.Errorf("the role probe: got %+v, want a pass with the output follower", p)
 		}
 		if p := probes[1]; p.Probe != "mayStop" || p.Passing || p.Result != "fail" || p.Output != "rebalancing" || p.Process != "main" {
-			t.Errorf("the answer's result: %+v", p)
+			t.Errorf("the mayStop probe: got %+v, want a failure with the output rebalancing", p)
 		}
 
-		// A definition without the probe ends the asking, and restarts nobody.
+		// A definition without the probes stops them, and restarts no member.
 		p := sleeper("main")
 		w.put(nil, p)
 		settle(1100 * time.Millisecond)
 		if m := w.want(0, spec.MemberRunning, true); m.Seen.MayStop != nil || m.Seen.Role != "" || m.Epoch != epoch {
-			t.Errorf("without the probes: %+v", m.Seen)
+			t.Errorf("without the probes: got %+v, want no answer, no role and the same epoch", m.Seen)
 		}
 		if _, err := agent.MayStop(t.Context(), api.MayStopRequest{Namespace: "default", Member: "web-0", Epoch: epoch}); err == nil {
-			t.Error("it was asked without a probe")
+			t.Error("MayStop succeeded without a probe, want an error")
 		}
 	})
 }
 
-// The question is the newest definition's: it can be mended while members still run an
-// older revision.
-func TestMayStopIsOfTheNewestDefinition(t *testing.T) {
+// The mayStop probe comes from the newest definition, so that it can be fixed while members still run an older revision.
+func TestMayStopUsesNewestDefinition(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		v := &voices{}
 		defer v.starts(w, nil)()
 		m := w.member(0)
 		if m.Seen.MayStop == nil || m.Seen.MayStop.Answer != spec.No {
-			t.Fatalf("it says %+v", m.Seen.MayStop)
+			t.Fatalf("got consent %+v, want no", m.Seen.MayStop)
 		}
 		next := spec.Process{Name: "main", Exec: spec.Exec{Command: []string{"/bin/other"}}}
 		second := spec.Duration(time.Second)
@@ -252,13 +251,13 @@ func TestMayStopIsOfTheNewestDefinition(t *testing.T) {
 		settle(1500 * time.Millisecond)
 		got := w.want(0, spec.MemberRunning, true)
 		if got.Epoch != m.Epoch || got.Seen.MayStop == nil || got.Seen.MayStop.Answer != spec.Yes {
-			t.Errorf("with another question it says %+v", got.Seen.MayStop)
+			t.Errorf("with the new probe: got consent %+v, want yes in the same epoch", got.Seen.MayStop)
 		}
 	})
 }
 
-// What runs is not judged by a keeper that does not answer.
-func TestAProbeThatCannotBeRunCountsForNothing(t *testing.T) {
+// A probe does not count as failed when the keeper is down and cannot run it.
+func TestUnrunnableProbeIsNotCounted(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		p := sleeper("main")
@@ -269,7 +268,7 @@ func TestAProbeThatCannotBeRunCountsForNothing(t *testing.T) {
 		w.keeper.runs(func(context.Context, keeper.Run) (keeper.RunResult, error) { return keeper.RunResult{}, keeper.ErrDown })
 		settle(time.Minute)
 		if m := w.want(0, spec.MemberRunning, true); m.Seen.Restarts > 0 {
-			t.Errorf("%d restarts", m.Seen.Restarts)
+			t.Errorf("got %d restarts, want none", m.Seen.Restarts)
 		}
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// readSecretsLocked reads the secrets for a new life of a process.
+// readSecretsLocked reads the secrets for a new exec of a process.
 func (k *fakeKeeper) readSecretsLocked(id string) {
 	if k.secrets == nil {
 		return
@@ -186,7 +186,7 @@ func TestChangedVariablesAreReported(t *testing.T) {
 	})
 }
 
-func TestAnOlderKeeperIsJudgedByFileTimes(t *testing.T) {
+func TestOlderKeeperUsesFileTimes(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.keeper.secrets = nil
@@ -206,7 +206,7 @@ func TestAnOlderKeeperIsJudgedByFileTimes(t *testing.T) {
 	})
 }
 
-// An older supd noted the hashes of a member's files, and not their sources.
+// An older supd recorded the hashes of a member's files, but not their sources.
 func TestFilesOfAnOlderSupdAreKept(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {

@@ -17,11 +17,11 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A thousand members of one node come up, and then cost next to nothing.
+// A thousand members start on one node, and their reports fit into log entries.
 func TestManyMembers(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("a thousand members")
+		t.Skip("starts a thousand members")
 	}
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestManyMembers(t *testing.T) {
 			}
 		}
 		if got := len(startsOf(w.keeper.did())); got != n {
-			t.Errorf("%d starts of %d members", got, n)
+			t.Errorf("got %d starts, want %d", got, n)
 		}
 		for _, rep := range w.said() {
 			if len(rep.Members) > uplink.MaxReportItems {
@@ -45,7 +45,7 @@ func TestManyMembers(t *testing.T) {
 	})
 }
 
-// withMembers is a fixture whose node has n members of one set to start.
+// withMembers returns a fixture whose node has n members of one set to start.
 func withMembers(t *testing.T, dir string, n int, p spec.Process) *fixture {
 	w := newFixture(t, dir)
 	w.put(func(_ *spec.StatefulSetSpec, tpl *spec.Template) { tpl.Resolve = "" }, p)
@@ -62,10 +62,10 @@ func withMembers(t *testing.T, dir string, n int, p spec.Process) *fixture {
 	return w
 }
 
-// What is held of a member does not grow with its set. Not parallel: it looks at the heap.
+// The memory for each member does not grow with its set. The test measures the heap, so it does not run in parallel.
 func TestManyMembersMemory(t *testing.T) { //nolint:paralleltest // see above
 	if testing.Short() {
-		t.Skip("hundreds of members")
+		t.Skip("starts hundreds of members")
 	}
 	never := sleeper("main")
 	never.Startup = &spec.Probe{Notify: true}
@@ -78,12 +78,12 @@ func TestManyMembersMemory(t *testing.T) { //nolint:paralleltest // see above
 	}{
 		{"ready", sleeper("main"), spec.MemberRunning},
 		{"never started", never, spec.MemberStarting},
-		{"probed in vain", fails, spec.MemberStarting},
+		{"failing startup probe", fails, spec.MemberStarting},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
-				const n, most = 700, 16 << 10 // bytes for each, what the View says of it included
+				const n, most = 700, 16 << 10 // bytes for each member, including its part of the View
 				w := withMembers(t, dir, n, c.p)
 				w.keeper.forgetsStarts()
 				w.keeper.runs(func(context.Context, keeper.Run) (keeper.RunResult, error) { return keeper.RunResult{Code: 1}, nil })
@@ -96,17 +96,17 @@ func TestManyMembersMemory(t *testing.T) { //nolint:paralleltest // see above
 				each := (heapInUse() - before) / n
 				t.Logf("%d bytes for each member", each)
 				if each > most {
-					t.Errorf("each of %d members costs %d bytes, %d at most are right", n, each, most)
+					t.Errorf("each of %d members uses %d bytes, want at most %d", n, each, most)
 				}
 			})
 		})
 	}
 }
 
-// heapInUse is what is in use.
+// heapInUse returns the size of the live heap.
 func heapInUse() int64 {
 	goruntime.GC()
-	goruntime.GC() // what finalizers and pools held in the first
+	goruntime.GC() // frees what finalizers and pools kept alive in the first collection
 	var m goruntime.MemStats
 	goruntime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
@@ -114,7 +114,7 @@ func heapInUse() int64 {
 
 func quietly(o *Options) { o.Logger = nil }
 
-// The hosts file of a member of a large set does not name the others, unless its definition asks for that.
+// The hosts file of a member of a large set does not list the other members, unless its definition needs them.
 func TestLargeSet(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -138,7 +138,7 @@ func TestLargeSet(t *testing.T) {
 				t.Errorf("%+v: started as %q, with SUP_PEERS: %v", c, start.Argv, listed)
 			}
 			var etc []byte
-			for _, m := range start.Mounts { // without root it has none
+			for _, m := range start.Mounts { // without root, the member has no mounts
 				if m.Target == "/etc/hosts" || m.Target == "/etc/resolv.conf" {
 					text, err := os.ReadFile(m.Source)
 					if err != nil {
@@ -154,7 +154,7 @@ func TestLargeSet(t *testing.T) {
 	}
 }
 
-// Removals in quick succession cost one rendering, which comes although nothing else happens.
+// Removals in quick succession cause one rendering, which happens even if nothing else changes.
 func TestHostsFollowRemovals(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

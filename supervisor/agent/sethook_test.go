@@ -29,7 +29,7 @@ func TestOnJoin(t *testing.T) {
 		fails.Store(true)
 		w.hookRuns(func(_ context.Context, r keeper.Run) (keeper.RunResult, error) {
 			if r.Epoch == 0 || r.Lock == "" {
-				t.Errorf("the hook is run as %+v, want as part of the start", r)
+				t.Errorf("the hook ran as %+v, want the epoch and the lock of the start", r)
 			}
 			if fails.Load() {
 				return keeper.RunResult{Code: 1, Output: []byte("no quorum yet")}, nil
@@ -45,42 +45,42 @@ func TestOnJoin(t *testing.T) {
 		w.want(0, spec.MemberFailed, false)
 		w.wantReason(0, spec.ReasonOnJoinFailed, "hook onJoin exited with status 1: no quorum yet")
 		if got := w.keeper.did(); runsOf(got, "start default") != 0 || runsOf(got, "/hook/onJoin") < 3 {
-			t.Fatalf("did %v", got)
+			t.Fatalf("got keeper calls %v, want at least three attempts and no start", got)
 		}
-		// Started anew before it could join: it still has to.
+		// A member that is restarted before it has joined still has to join.
 		w.stop(0)
 		settle(time.Second)
 		w.start(0)
 		if !w.member(0).Joining {
-			t.Fatal("the next start does not join any more")
+			t.Fatal("the next start is no longer marked as joining")
 		}
 		fails.Store(false)
 		settle(2 * time.Second)
 		w.want(0, spec.MemberRunning, true)
-		if h := w.told(0, "onJoin"); h.State != spec.HookSucceeded || h.Attempts < 4 {
-			t.Errorf("the hook is told as %+v", h)
+		if h := w.hookStatus(0, "onJoin"); h.State != spec.HookSucceeded || h.Attempts < 4 {
+			t.Errorf("got hook status %+v, want Succeeded after at least 4 attempts", h)
 		}
 		if got := w.keeper.did(); runsOf(got, "/hook/onJoin") != 1 {
-			t.Fatalf("did %v", got)
+			t.Fatalf("got keeper calls %v, want one run of the hook", got)
 		}
-		// Once it has joined, no start repeats it.
+		// Once the member has joined, no start repeats the hook.
 		w.stop(0)
 		settle(time.Second)
 		w.start(0)
 		settle(2 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if got := w.keeper.did(); runsOf(got, "/hook/onJoin") != 0 {
-			t.Errorf("did %v", got)
+			t.Errorf("got keeper calls %v, want no run of the hook", got)
 		}
 		end()
 
-		// Nor where the host went down before the log knew of its first process.
+		// The hook is not repeated either if the host rebooted before the log knew of the member's first process.
 		w.setDeaf(true)
 		end = w.running(nil)
 		w.start(1)
 		settle(2 * time.Second)
 		if got := w.keeper.did(); runsOf(got, "/hook/onJoin") != 1 || runsOf(got, "start default/web-1") != 1 {
-			t.Fatalf("did %v", got)
+			t.Fatalf("got keeper calls %v, want one run of the hook and one start of web-1", got)
 		}
 		end()
 		w.keeper.reboot(false)
@@ -92,7 +92,7 @@ func TestOnJoin(t *testing.T) {
 		settle(2 * time.Second)
 		w.want(1, spec.MemberRunning, true)
 		if got := w.keeper.did(); runsOf(got, "/hook/onJoin") != 0 {
-			t.Errorf("did %v", got)
+			t.Errorf("got keeper calls %v, want no run of the hook", got)
 		}
 		end()
 	})
@@ -104,13 +104,13 @@ func TestOnJoinIsForFormedSets(t *testing.T) {
 		defer w.oneRunning(withVolume, hooked("main", "onJoin"))()
 		w.want(0, spec.MemberRunning, true)
 		if got := w.keeper.did(); runsOf(got, "/hook/") != 0 {
-			t.Errorf("did %v", got)
+			t.Errorf("got keeper calls %v, want no hook", got)
 		}
 	})
 }
 
-// TestOnJoinNeedsSomebodyToJoin: the one that goes first has nobody.
-func TestOnJoinNeedsSomebodyToJoin(t *testing.T) {
+// The member that bootstraps the set has no other member to join.
+func TestBootstrapSkipsOnJoin(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(withVolume, hooked("main", "onJoin"))
@@ -121,15 +121,15 @@ func TestOnJoinNeedsSomebodyToJoin(t *testing.T) {
 		w.apply(&state.StartMember{Namespace: "default", Set: "web", Revision: m.Revision, Bootstrap: true, IfGeneration: m.Generation})
 		settle(2 * time.Second)
 		if m := w.want(0, spec.MemberRunning, true); !m.Joining {
-			t.Error("it does not join a formed set")
+			t.Error("the member of a formed set is not marked as joining")
 		}
 		if got := w.keeper.did(); runsOf(got, "/hook/") != 0 {
-			t.Errorf("did %v", got)
+			t.Errorf("got keeper calls %v, want no hook", got)
 		}
 	})
 }
 
-// ask has the log ask web-0 for a hook.
+// ask requests a hook of web-0 through the log.
 func (w *fixture) ask(hook string) state.Result {
 	m := w.member(0)
 	return w.propose(&state.AskHook{
@@ -138,8 +138,8 @@ func (w *fixture) ask(hook string) state.Result {
 	})
 }
 
-// TestAskedHook: one run for each time that it is asked for, whatever becomes of supd.
-func TestAskedHook(t *testing.T) {
+// A hook runs once for each request, even if supd restarts.
+func TestRequestedHookRunsOnce(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		var code atomic.Int64
@@ -155,10 +155,10 @@ func TestAskedHook(t *testing.T) {
 		}
 		settle(time.Minute)
 		if got := w.keeper.did(); runsOf(got, "/hook/onFormed") != 1 {
-			t.Errorf("did %v", got)
+			t.Errorf("got keeper calls %v, want one run of the hook", got)
 		}
 		if a := w.member(0).Asked; a.State != spec.HookFailed || !strings.Contains(a.Message, "exited with status 4") {
-			t.Errorf("the log has %+v", a)
+			t.Errorf("the log has %+v, want a failure with status 4", a)
 		}
 		w.want(0, spec.MemberRunning, true)
 
@@ -168,18 +168,18 @@ func TestAskedHook(t *testing.T) {
 			t.Fatal(res.Err)
 		}
 		settle(2 * time.Second)
-		end() // it has run, and the log does not know
+		end() // the hook has run, but the log does not have its result
 		w.setDeaf(false)
 		end = w.running(nil)
 		settle(2 * time.Second)
 		if got := w.keeper.did(); runsOf(got, "/hook/onFormed") != 1 {
-			t.Errorf("did %v", got)
+			t.Errorf("got keeper calls %v, want one run of the hook", got)
 		}
 		if a := w.member(0).Asked; a.State != spec.HookSucceeded || a.Times != 2 || !w.View().Set("default", "web").HookFormed {
-			t.Errorf("the log has %+v", a)
+			t.Errorf("the log has %+v, want the second request to have succeeded", a)
 		}
 		if res := w.ask("onFormed"); res.Err == nil {
-			t.Error("it was asked for again")
+			t.Error("a request after the hook's success was accepted, want a refusal")
 		}
 	})
 }
@@ -211,7 +211,7 @@ func TestAfterLeaveKnowsWhoLeft(t *testing.T) {
 		settle(time.Second)
 		want := "run default/web-0 [/hook/afterLeave web-2 2 127.0.0.3 web-2.web.default.svc.cluster.local]"
 		if got := w.keeper.did(); !slices.Contains(got, want) {
-			t.Errorf("did %v, want %s", got, want)
+			t.Errorf("got keeper calls %v, want %s", got, want)
 		}
 		if gone := w.View().Set("default", "web").Gone; len(gone) != 0 {
 			t.Errorf("the log still has %+v", gone)
@@ -219,7 +219,7 @@ func TestAfterLeaveKnowsWhoLeft(t *testing.T) {
 	})
 }
 
-// hold gives web-0 an epoch in which it is to tell its position only.
+// hold gives web-0 an epoch in which it only reports its position.
 func (w *fixture) hold() {
 	w.t.Helper()
 	m := w.member(0)
@@ -260,17 +260,17 @@ func TestPosition(t *testing.T) {
 		w.want(0, spec.MemberStarting, false)
 		w.wantReason(0, "Held", "every member")
 		if n, ok := w.member(0).Position(); !ok || n != -1 {
-			t.Errorf("the log has position %d, %v", n, ok)
+			t.Errorf("the log has position %d (known: %v), want -1", n, ok)
 		}
 		if got := w.keeper.did(); runsOf(got, "start default") != 0 {
-			t.Errorf("it was started: %v", got)
+			t.Errorf("got keeper calls %v, want no start of a held member", got)
 		}
-		// A restart of supd asks nobody again.
+		// A restart of supd does not repeat the hook.
 		end()
 		end = w.running(nil)
 		settle(time.Minute)
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Errorf("did %v", got)
+			t.Errorf("got keeper calls %v, want none", got)
 		}
 
 		zero := 0
@@ -278,7 +278,7 @@ func TestPosition(t *testing.T) {
 		settle(500 * time.Millisecond)
 		w.want(0, spec.MemberRunning, true)
 		if got := w.keeper.startOf("default/web-0", "main").Argv; !slices.Equal(got, []string{"/bin/sleep", "true"}) {
-			t.Errorf("it was started as %q", got)
+			t.Errorf("got command %q, want member.bootstrap rendered as true", got)
 		}
 		first := func() string {
 			b, err := os.ReadFile(filepath.Join(w.View().Volume("default", "data-web-0").Path, "first"))
@@ -288,12 +288,12 @@ func TestPosition(t *testing.T) {
 			return string(b)
 		}
 		if got := first(); got != "true" {
-			t.Errorf("the file says %s", got)
+			t.Errorf("the file contains %s, want true", got)
 		}
-		// Once it was available, a restart in place finds that it is not the first any more.
+		// Once the member has been available, the file changes, so that a restart in place does not bootstrap again.
 		settle(5 * time.Second)
 		if got := first(); got != "false" {
-			t.Errorf("the file says %s", got)
+			t.Errorf("the file contains %s, want false", got)
 		}
 	})
 }

@@ -61,11 +61,11 @@ func TestStartFailures(t *testing.T) {
 				w.keeper.did()
 				settle(10 * time.Minute)
 				if m := w.member(0); m.Epoch != 1 {
-					t.Errorf("a start that fails is tried again in its epoch, now there is %d", m.Epoch)
+					t.Errorf("got epoch %d, want a failed start to be retried in epoch 1", m.Epoch)
 				}
 				tries := len(startsOf(w.keeper.did()))
 				if c.onStart != nil && (tries < 5 || tries > 200) {
-					t.Errorf("%d tries in ten minutes: never given up, ever more rarely", tries)
+					t.Errorf("got %d attempts in ten minutes, want 5 to 200 with backoff", tries)
 				}
 				if c.onStart != nil {
 					w.keeper.startsWith(nil)
@@ -77,8 +77,8 @@ func TestStartFailures(t *testing.T) {
 	}
 }
 
-// A start fails since something of the member runs that the keeper does not know; then the keeper adopts it. It is the
-// member, though no step of the agent's has succeeded.
+// A start fails because the member has a process that the keeper does not know, and the keeper then adopts that process. The
+// member counts as running although no step of the agent has succeeded.
 func TestAdoptedAfterAFailedStart(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -93,7 +93,7 @@ func TestAdoptedAfterAFailedStart(t *testing.T) {
 		w.keeper.set(keeper.Status{Member: "default/web-0", Process: "main", Epoch: 1, PID: 7, State: keeper.Running, StartedAt: time.Now(), Adopted: true})
 		settle(2 * time.Second)
 		if m := w.want(0, spec.MemberRunning, true); m.Epoch != 1 || m.Seen.Processes[0].PID != 7 {
-			t.Errorf("it is %+v, want process 7 with epoch 1", m.Seen)
+			t.Errorf("got %+v, want process 7 with epoch 1", m.Seen)
 		}
 	})
 }
@@ -130,12 +130,12 @@ func TestSettingsAreFollowedWithoutRestart(t *testing.T) {
 		w.put(nil, p)
 		settle(2 * time.Second)
 		if got := w.keeper.did(); !slices.Equal(got, []string{"update default/web-0 main 1m17s"}) {
-			t.Errorf("the agent did %v, want one update", got)
+			t.Errorf("got keeper calls %v, want one update", got)
 		}
 	})
 }
 
-func TestWhatAProcessIsGiven(t *testing.T) {
+func TestStartHasTheRenderedDefinition(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		secret := filepath.Join(w.dir, "secret")
@@ -184,10 +184,10 @@ func TestWhatAProcessIsGiven(t *testing.T) {
 			t.Errorf("argv %q, want %q", s.Argv, want)
 		}
 		if !s.SetUser || s.UID == 0 || s.Umask != 0o077 || s.Dir != data || s.Hostname != "web-0" || !s.NoNewPrivs {
-			t.Errorf("user %v %d, umask %o, dir %q, host name %q, noNewPrivs %v", s.SetUser, s.UID, s.Umask, s.Dir, s.Hostname, s.NoNewPrivs)
+			t.Errorf("the start has wrong settings: user %v %d, umask %o, dir %q, host name %q, noNewPrivs %v", s.SetUser, s.UID, s.Umask, s.Dir, s.Hostname, s.NoNewPrivs)
 		}
 		if s.Rlimits["nofile"] != 4096 {
-			t.Errorf("rlimits %v", s.Rlimits)
+			t.Errorf("got rlimits %v, want nofile 4096", s.Rlimits)
 		}
 		for _, want := range []string{
 			"SUP_MEMBER=web-0", "SUP_EPOCH=1", "SUP_VOLUME_DATA=" + data, "SUP_PORT_CLIENT=39017",
@@ -198,7 +198,7 @@ func TestWhatAProcessIsGiven(t *testing.T) {
 			}
 		}
 		if strings.Contains(fmt.Sprint(s), "hidden") || len(s.Secrets) != 1 || s.Secrets[0] != (keeper.SecretEnv{Name: "PW", File: secret, Text: true}) {
-			t.Errorf("secrets %v", s.Secrets)
+			t.Errorf("got secrets %v, want only the path of PW and never its value", s.Secrets)
 		}
 		for _, want := range []keeper.Mount{
 			{Source: data, Target: "/srv/data"},
@@ -216,7 +216,7 @@ func TestWhatAProcessIsGiven(t *testing.T) {
 			}
 		}
 		if s.Lock != filepath.Dir(data)+"/lock.main" || s.LogDir != filepath.Join(w.dir, "logs", "default", "web-0") {
-			t.Errorf("lock %q, logs %q", s.Lock, s.LogDir)
+			t.Errorf("got lock %q and log directory %q, want the member's own", s.Lock, s.LogDir)
 		}
 		for path, want := range map[string]string{data + "/conf/app.conf": "port=39017\n", run + "/files/main.1": "ip=127.0.0.1\n", data + "/seen.conf": "mounted\n", run + "/scratch/tmp/part/one.conf": "one\n"} {
 			b, err := os.ReadFile(path)
@@ -228,16 +228,16 @@ func TestWhatAProcessIsGiven(t *testing.T) {
 			}
 		}
 		if b, err := os.ReadFile(run + "/nsswitch.conf"); err != nil || string(b) != "passwd: files\nhosts: files dns\n" {
-			t.Errorf("nsswitch.conf: %q, %v", b, err)
+			t.Errorf("got nsswitch.conf %q (error %v), want hosts resolved by files and dns", b, err)
 		}
 		if left, err := os.ReadDir(w.dir + "/run/.nscd"); err != nil || len(left) > 0 {
-			t.Errorf("in place of the host's cache: %v, %v", left, err)
+			t.Errorf("the directory that covers the host's nscd: got entries %v (error %v), want none", left, err)
 		}
 		hosts, err := os.ReadFile(run + "/hosts")
 		if err != nil || !strings.Contains(string(hosts), "127.0.0.2\tweb-1.web.default.svc.cluster.local web-1.web web-1") {
-			t.Errorf("hosts: %s, %v", hosts, err)
+			t.Errorf("got hosts file %s (error %v), want an entry for web-1", hosts, err)
 		}
-		// Another member appears: the very same file is written again.
+		// When another member appears, the hosts file is rewritten in place.
 		before, err := os.Stat(run + "/hosts")
 		if err != nil {
 			t.Fatal(err)
@@ -251,10 +251,10 @@ func TestWhatAProcessIsGiven(t *testing.T) {
 		hosts, err = os.ReadFile(run + "/hosts")
 		after, statErr := os.Stat(run + "/hosts")
 		if err != nil || statErr != nil || !strings.Contains(string(hosts), "web-2.web") || !os.SameFile(before, after) {
-			t.Errorf("hosts: %s, %v, the same file: %v", hosts, err, os.SameFile(before, after))
+			t.Errorf("got hosts file %s (error %v, same inode: %v), want web-2 in the same file", hosts, err, os.SameFile(before, after))
 		}
 		if got := w.keeper.did(); len(got) != 0 {
-			t.Errorf("the agent did %v", got)
+			t.Errorf("got keeper calls %v, want none", got)
 		}
 	})
 }
@@ -272,14 +272,14 @@ func TestScratchIsFreshAtEachStart(t *testing.T) {
 		defer w.running(nil)()
 		settle(time.Second)
 		if _, err := os.Stat(file); err != nil {
-			t.Errorf("a restart of the daemon emptied it: %v", err)
+			t.Errorf("a restart of the daemon emptied the scratch directory: %v", err)
 		}
 		w.stop(0)
 		settle(time.Second)
 		w.start(0)
 		settle(time.Second)
 		if _, err := os.Stat(file); !os.IsNotExist(err) {
-			t.Errorf("it is still there after a new start: %v", err)
+			t.Errorf("the scratch directory still has its file after a new start: %v", err)
 		}
 	})
 }

@@ -9,8 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestStartTimeIsTheFirstProcess: also when a report was taken before any process ran, and when one is restarted in
-// place.
+// A member's start time is that of its first process, even if a report preceded that process or the process restarts in place.
 func TestStartTimeIsTheFirstProcess(t *testing.T) {
 	t.Parallel()
 	first := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)

@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestMemberStopsWithinOneStopTimeout: its processes are signalled one after the other, and those that don't stop cost
-// no more than the longest of their stop timeouts, together.
+// A member's processes are signalled one after the other. Together, those that do not stop take no longer than the longest of
+// their stop timeouts.
 func TestMemberStopsWithinOneStopTimeout(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -36,7 +36,7 @@ func TestMemberStopsWithinOneStopTimeout(t *testing.T) {
 		} {
 			settle(step.after)
 			if got := w.keeper.did(); !slices.Equal(got, step.want) {
-				t.Errorf("%s later: %q, want %q", step.after, got, step.want)
+				t.Errorf("%s later: got keeper calls %q, want %q", step.after, got, step.want)
 			}
 		}
 		w.keeper.drop()
@@ -51,12 +51,12 @@ func TestMemberStopsWithinOneStopTimeout(t *testing.T) {
 		settle(time.Second)
 		want := []string{"stop default/web-0 proxy", "stop default/web-0 agent", "stop default/web-0 main"}
 		if got := w.keeper.did(); len(got) < 3 || !slices.Equal(got[:3], want) {
-			t.Errorf("with processes that stop: %q, want %q first", got, want)
+			t.Errorf("with processes that stop: got keeper calls %q, want %q first", got, want)
 		}
 	})
 }
 
-// TestPreStopHooksShareTheStopTimeout: one that hangs leaves the next process half of it.
+// A hook that hangs leaves half of the stop timeout to the next process.
 func TestPreStopHooksShareTheStopTimeout(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -70,11 +70,11 @@ func TestPreStopHooksShareTheStopTimeout(t *testing.T) {
 		for w.member(0).Seen.Phase != spec.MemberStopped {
 			settle(time.Second)
 			if time.Since(began) > time.Minute {
-				t.Fatal("it does not stop")
+				t.Fatal("the member has not stopped after a minute")
 			}
 		}
 		if took := time.Since(began); took > 35*time.Second {
-			t.Errorf("the stop took %s, want one stop timeout, 30s, and the least grace", took)
+			t.Errorf("the stop took %s, want at most the stop timeout of 30s and the minimum grace period", took)
 		}
 	})
 }

@@ -9,9 +9,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestUndead: of a process that the keeper has lost its record of, and can't end, the log hears the number, while the
-// member is wanted and when it is to stop.
-func TestUndead(t *testing.T) {
+// If the keeper has lost the record of a process and cannot stop it, the log shows the process's PID, both before and after a
+// stop is requested.
+func TestUnstoppableProcessIsReported(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(nil, sleeper("a"))
@@ -30,12 +30,12 @@ func TestUndead(t *testing.T) {
 		settle(10 * time.Second)
 		w.wantReason(0, spec.ReasonStillRunning, "process 22426")
 		if m := w.member(0); m.Down() {
-			t.Error("it counts as stopped while it runs")
+			t.Error("the member counts as stopped while its process is running")
 		}
 		w.keeper.givesUpWith(nil)
 		settle(10 * time.Second)
 		if m := w.member(0); !m.Down() {
-			t.Errorf("it has ended, and the log has %+v", m.Seen)
+			t.Errorf("after the process has exited: got %+v, want the member down", m.Seen)
 		}
 	})
 }

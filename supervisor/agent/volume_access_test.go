@@ -12,9 +12,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A member that fails under another user than its directory's says whose that is, and what gives it to the new one,
-// until that was done.
-func TestSaysWhoseTheDirectoryIs(t *testing.T) {
+// If a member crashes and its directory belongs to another user, its message names the owner and the chown command, until the
+// owner has been changed.
+func TestCrashNamesTheVolumeOwner(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(withVolume, sleeper("main"))
@@ -27,14 +27,14 @@ func TestSaysWhoseTheDirectoryIs(t *testing.T) {
 			}
 			settle(time.Second)
 			if m := w.member(0); m.Seen.Reason != "CrashLoop" {
-				t.Fatalf("web-0 says %s: %s", m.Seen.Reason, m.Seen.Message)
+				t.Fatalf("web-0 has reason %s (%s), want CrashLoop", m.Seen.Reason, m.Seen.Message)
 			}
 			return w.member(0).Seen.Message
 		}
 		w.start(0)
 		settle(time.Second)
 		if got := crash(); strings.Contains(got, "is owned by") {
-			t.Errorf("in a directory of its own it says %q", got)
+			t.Errorf("with its own directory: got message %q, want no mention of the owner", got)
 		}
 
 		other := sleeper("main")
@@ -47,7 +47,7 @@ func TestSaysWhoseTheDirectoryIs(t *testing.T) {
 		path := w.View().Volume("default", "data-web-0").Path
 		want := "Volume data-web-0 is owned by 0:0 with mode 0700, but the process runs as 4321:4321 (to fix this, run on node n1: chown -R 4321:4321 " + path + ")"
 		if got := crash(); !strings.Contains(got, want) {
-			t.Errorf("it says %q, want %q", got, want)
+			t.Errorf("got message %q, want %q", got, want)
 		}
 		if err := os.Chown(path, 4321, 4321); err != nil {
 			t.Fatal(err)
@@ -55,13 +55,13 @@ func TestSaysWhoseTheDirectoryIs(t *testing.T) {
 		w.keeper.again("default/web-0", "main")
 		settle(time.Second)
 		if got := crash(); strings.Contains(got, "is owned by") {
-			t.Errorf("after chown it says %q", got)
+			t.Errorf("after chown: got message %q, want no mention of the owner", got)
 		}
 	})
 }
 
-// So does an init step that fails.
-func TestInitStepSaysWhoseTheDirectoryIs(t *testing.T) {
+// The message of a failed init step also names the owner of a directory that the step cannot write to.
+func TestInitFailureNamesTheVolumeOwner(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		step := spec.InitStep{Name: "mk", Exec: spec.Exec{Command: []string{"mkdir", "${volume.data}/x"}, User: "4321"}}
@@ -77,8 +77,8 @@ func TestInitStepSaysWhoseTheDirectoryIs(t *testing.T) {
 	})
 }
 
-// And a program that cannot be executed there.
-func TestRefusedProgramSaysWhoseTheDirectoryIs(t *testing.T) {
+// The message of a program that is denied access to its working directory also has the chown command.
+func TestExecFailureNamesTheVolumeOwner(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		defer w.oneStarting(withVolume, sleeper("main"))()

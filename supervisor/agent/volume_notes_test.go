@@ -11,10 +11,9 @@ import (
 	"supd/volumes"
 )
 
-// TestVolumeMadeUnknownToTheLog: the leader was lost before it could be told that the
-// directory was made, the member went on writing, the host went down, and came back
-// without the volumes' disk. Nothing is made in the directory's place.
-func TestVolumeMadeUnknownToTheLog(t *testing.T) {
+// The leader was lost before the node could report a new directory. The member kept writing, and the host then rebooted without
+// the volumes' disk. The agent must not create an empty directory in its place.
+func TestUnreportedVolumeIsNotRecreated(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(withVolume, sleeper("main"))
@@ -24,10 +23,10 @@ func TestVolumeMadeUnknownToTheLog(t *testing.T) {
 		w.start(0)
 		settle(2 * time.Second)
 		if n := startsOf(w.keeper.did()); len(n) != 1 {
-			t.Fatalf("started: %v", n)
+			t.Fatalf("got starts %v, want one", n)
 		}
 		if w.View().Volume("default", "data-web-0").Made {
-			t.Fatal("the log knows of the directory")
+			t.Fatal("the log already shows the directory as created")
 		}
 		end()
 		found, err := filepath.Glob(filepath.Join(w.dir, "volumes", "default", "*"))
@@ -46,7 +45,7 @@ func TestVolumeMadeUnknownToTheLog(t *testing.T) {
 		settle(2 * time.Second)
 		w.wantReason(0, string(volumes.ErrMissing), "")
 		if n := startsOf(w.keeper.did()); len(n) != 0 {
-			t.Errorf("started: %v", n)
+			t.Errorf("got starts %v, want none", n)
 		}
 		end()
 		if err := os.RemoveAll(filepath.Join(w.dir, "volumes")); err != nil {
@@ -59,7 +58,7 @@ func TestVolumeMadeUnknownToTheLog(t *testing.T) {
 		settle(time.Minute)
 		w.want(0, spec.MemberRunning, true)
 		if vol := w.View().Volume("default", "data-web-0"); !vol.Made || vol.Reason != "" {
-			t.Errorf("made %v, reason %q", vol.Made, vol.Reason)
+			t.Errorf("got made=%v and reason %q, want true and no reason", vol.Made, vol.Reason)
 		}
 	})
 }

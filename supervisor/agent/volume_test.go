@@ -30,9 +30,8 @@ func (w *fixture) reshape(names ...string) {
 	w.apply(&state.PutSet{Namespace: "default", Name: "web", UID: "again", Spec: sp, Template: tpl, Rules: state.RulesNow})
 }
 
-// What was done once for a member's data is not done again for a volume that is added
-// (initialising a database would be the end of it); a dropped directory stays where it is,
-// and comes back with all that is in it.
+// A once step does not run again when a volume is added, because initializing a database again would destroy it. The directory
+// of a dropped volume is retained, and returns with its contents.
 func TestAddedAndDroppedVolumes(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -61,24 +60,24 @@ func TestAddedAndDroppedVolumes(t *testing.T) {
 		w.reshape("logs", "data")
 		settle(time.Second)
 		if v := w.View().Volume("default", "logs-web-0"); v == nil || v.Made {
-			t.Fatalf("before the next start the added volume is %+v", v)
+			t.Fatalf("before the next start: got volume %+v, want it recorded but not created", v)
 		}
 		end()
-		end = w.running(nil) // a daemon that comes back learns how it runs, without the new one
+		end = w.running(nil) // a new daemon adopts the running member, which lacks the new volume
 		settle(2 * time.Second)
 		w.want(0, spec.MemberRunning, true)
 		if got := w.keeper.did(); slices.ContainsFunc(got, func(s string) bool { return s == "stop default/web-0 main" }) {
-			t.Fatalf("the agent did %v", got)
+			t.Fatalf("got keeper calls %v, want no stop", got)
 		}
 		lock := w.keeper.startOf("default/web-0", "main").Lock
 
 		again()
 		logs := w.View().Volume("default", "logs-web-0")
 		if !logs.Made || logs.Phase != spec.VolumeBound {
-			t.Fatalf("after it the volume is %+v", logs)
+			t.Fatalf("after the next start: got volume %+v, want it created and Bound", logs)
 		}
 		if ran != 1 {
-			t.Errorf("the once step ran %d times", ran)
+			t.Errorf("the once step ran %d times, want once", ran)
 		}
 		if got := w.keeper.startOf("default/web-0", "main").Lock; got != lock {
 			t.Errorf("the lock moved from %s to %s", lock, got)
@@ -91,15 +90,15 @@ func TestAddedAndDroppedVolumes(t *testing.T) {
 		settle(time.Second)
 		again()
 		if v := w.View().Volume("default", "logs-web-0"); v.Phase != spec.VolumeRetained {
-			t.Fatalf("dropped, it is %s", v.Phase)
+			t.Fatalf("the dropped volume is %s, want Retained", v.Phase)
 		}
 		w.reshape("data", "logs")
 		again()
 		if _, err := os.Stat(logs.Path + "/kept"); err != nil || w.View().Volume("default", "logs-web-0").UID != logs.UID {
-			t.Errorf("the directory is another: %v", err)
+			t.Errorf("the volume has not got its old directory back (Stat error %v)", err)
 		}
 		if ran != 1 {
-			t.Errorf("the once step ran %d times", ran)
+			t.Errorf("the once step ran %d times, want once", ran)
 		}
 		end()
 	})
@@ -121,24 +120,24 @@ func TestDiskErrorsAreReasons(t *testing.T) {
 			w.want(0, spec.MemberFailed, false)
 			w.wantReason(0, string(c.reason), "data-web-0")
 			if vol := w.View().Volume("default", "data-web-0"); vol.Reason != string(c.reason) || vol.Made {
-				t.Errorf("the volume says %q, want %s", vol.Reason, c.reason)
+				t.Errorf("the volume has reason %q, want %s", vol.Reason, c.reason)
 			}
 			w.said()
 			settle(5 * time.Minute)
 			if n := len(w.said()); n > 2 {
-				t.Errorf("%d reports of one and the same failure", n)
+				t.Errorf("got %d reports of the same failure, want at most 2", n)
 			}
 			w.setFault(nil)
 			settle(time.Minute)
 			w.want(0, spec.MemberRunning, true)
 			if vol := w.View().Volume("default", "data-web-0"); vol.Reason != "" || !vol.Made {
-				t.Errorf("the volume still says %q", vol.Reason)
+				t.Errorf("the volume still has reason %q, want none", vol.Reason)
 			}
 		})
 	}
 }
 
-func TestMissingVolumeIsNeverMadeAnew(t *testing.T) {
+func TestMissingVolumeIsNeverRecreated(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.put(withVolume, sleeper("main"))
@@ -148,15 +147,15 @@ func TestMissingVolumeIsNeverMadeAnew(t *testing.T) {
 		settle(2 * time.Second)
 		w.stop(0)
 		settle(time.Second)
-		container := filepath.Dir(w.View().Volume("default", "data-web-0").Path)
-		if err := os.Rename(container, container+".away"); err != nil {
+		volumeDir := filepath.Dir(w.View().Volume("default", "data-web-0").Path)
+		if err := os.Rename(volumeDir, volumeDir+".away"); err != nil {
 			t.Fatal(err)
 		}
 		w.start(0)
 		settle(2 * time.Second)
 		w.want(0, spec.MemberFailed, false)
 		w.wantReason(0, string(volumes.ErrMissing), "")
-		if err := os.Rename(container+".away", container); err != nil {
+		if err := os.Rename(volumeDir+".away", volumeDir); err != nil {
 			t.Fatal(err)
 		}
 		settle(time.Minute)

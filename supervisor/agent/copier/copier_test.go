@@ -33,7 +33,7 @@ func TestQuietLinkCarriesDataAndMessages(t *testing.T) {
 		var got bytes.Buffer
 		var end verdict
 		if err := target.receive(&got, &end); err != nil || end.History.Epoch != 7 || !bytes.Equal(got.Bytes(), sent) {
-			t.Errorf("got %d of %d bytes and %+v, %v", got.Len(), len(sent), end, err)
+			t.Errorf("got %d of %d bytes and verdict %+v (error %v), want all bytes and epoch 7", got.Len(), len(sent), end, err)
 		}
 	})
 }
@@ -87,7 +87,7 @@ func TestCopyLeavesATenthFree(t *testing.T) {
 		fits        bool
 	}{{300, 200, true}, {300, 201, false}, {100, 0, true}, {99, 0, false}} {
 		if err := roomFor("n1", volumes.Space{Size: 1000, Free: x.free}, x.bytes); (err == nil) != x.fits {
-			t.Errorf("%+v: got %v", x, err)
+			t.Errorf("%+v: got error %v, want an error only if the copy does not fit", x, err)
 		}
 	}
 }
@@ -96,7 +96,7 @@ func TestMissingToolIsRefused(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	c := New(Options{})
 	if f := c.faultOf(c.checkTool(t.Context(), rsyncName)); f == nil || f.Kind != permanent || !strings.Contains(f.Message, "rsync is not installed") {
-		t.Errorf("got %+v", f)
+		t.Errorf("got fault %+v, want a permanent one because rsync is not installed", f)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestRateIgnoresEarlierAttempts(t *testing.T) {
 	p.begin(began, 500, 1000)
 	p.add(600)
 	if got := p.read(began.Add(2 * time.Second)); got.Done != 1000 || got.Total != 1000 || got.Rate != 300 {
-		t.Errorf("got %+v", got)
+		t.Errorf("got %+v, want 1000 of 1000 bytes at a rate of 300", got)
 	}
 }
 
@@ -127,7 +127,7 @@ func (*laggingViews) Changed() <-chan struct{} {
 	return changed
 }
 
-func TestCheckWaitsForWhatTheAskingNodeHasApplied(t *testing.T) {
+func TestCheckWaitsForTheRequestedIndex(t *testing.T) {
 	t.Parallel()
 	views := &laggingViews{}
 	c := &Copier{opts: Options{Views: views}}

@@ -114,7 +114,7 @@ func (a attempt) claim() volumes.Claim { return storage.ClaimOf(&a.view.Cluster,
 // fillFunc runs a tool that copies the source into dir. It returns the source's history if the pass is final.
 type fillFunc func(ctx context.Context, dir volumes.Dir) (volumes.History, error)
 
-// fill prepares the copy's container, calls f while it watches the disk, and makes the result durable.
+// fill prepares the copy's volume directory, calls f while it watches the disk, and makes the result durable.
 func (a attempt) fill(ctx context.Context, owner render.Account, empty bool, f fillFunc) error {
 	c := a.claim()
 	c.HasOwner = true

@@ -43,7 +43,7 @@ func (k fakeKeeper) Outdated(context.Context) ([]keeper.OutdatedProcess, error) 
 	return k.outdated, nil
 }
 
-func TestSlowPartsHoldUpNothing(t *testing.T) {
+func TestSlowMeasurementsDelayNoOthers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -60,17 +60,17 @@ func TestSlowPartsHoldUpNothing(t *testing.T) {
 		began := time.Now()
 		got := m.Measure(t.Context())
 		if time.Since(began) > patience || got.MembersReason == "" || len(got.Volumes) > 0 || got.Node.MemoryBytes <= 0 || got.Node.Disks[0].SizeBytes <= 0 {
-			t.Errorf("after %s: %+v, want the host and its disks alone", time.Since(began), got)
+			t.Errorf("after %s: got %+v, want only the host and its disks", time.Since(began), got)
 		}
 		for _, step := range []struct {
 			after time.Duration
 			want  int64
 			why   string
 		}{
-			{2 * time.Minute, 1, "the first count has ended"},
-			{10 * time.Minute, 1, "a long count earns a long rest"},
-			{time.Hour, 1, "nothing is counted unasked, and the old number stands in"},
-			{2 * time.Minute, 2, "the second count has ended"},
+			{2 * time.Minute, 1, "the first measurement has finished"},
+			{10 * time.Minute, 1, "a long measurement is followed by a long pause"},
+			{time.Hour, 1, "a measurement starts only on request, and the old result is returned meanwhile"},
+			{2 * time.Minute, 2, "the second measurement has finished"},
 		} {
 			time.Sleep(step.after)
 			if got := m.Measure(t.Context()).Volumes["a/data"].UsedBytes; got != step.want {
@@ -87,14 +87,14 @@ func TestHost(t *testing.T) {
 	_, _ = h.parse("cpu  100 0 100 500 7 0 0 0\ncpu0 1\ncpu1 1\n", meminfo, time.Unix(10, 0))
 	got, err := h.parse("cpu  300 0 200 590 17 0 0 0\ncpu0 1\ncpu1 1\n", meminfo, time.Unix(12, 0))
 	if err != nil || got.CPUs != 2 || got.CPUMilli != 1500 || got.MemoryBytes != 600<<10 || got.MemoryTotalBytes != 1000<<10 {
-		t.Errorf("got %+v, %v", got, err)
+		t.Errorf("got %+v (error %v), want 2 CPUs, 1500 millicores, and 600 of 1000 kB", got, err)
 	}
 	if _, err := h.parse("", "", time.Unix(13, 0)); err == nil {
-		t.Error("empty files gave numbers")
+		t.Error("parsing empty files succeeded, want an error")
 	}
 }
 
-func TestProcessorTimeNeverFalls(t *testing.T) {
+func TestCPUTimeNeverDecreases(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	write := func(name, text string) {
@@ -127,10 +127,10 @@ func TestProcessWithoutCgroup(t *testing.T) {
 	_, _ = bufio.NewReader(out).ReadString('\n')
 	m := members{keeper: fakeKeeper{pid: cmd.Process.Pid}}
 	if got, err := m.measure(t.Context()); err != nil || got["a/db-0"].MemoryBytes < 4e6 || got["a/db-0"].ProgramOutdated {
-		t.Errorf("a shell with a variable of 8 MB: %+v, %v", got, err)
+		t.Errorf("a shell with a variable of 8 MB: got %+v (error %v), want at least 4 MB and a current program", got, err)
 	}
 	m.keeper = fakeKeeper{pid: cmd.Process.Pid, outdated: []keeper.OutdatedProcess{{Member: "a/db-0", Files: []keeper.OutdatedFile{{Path: "/bin/sh"}}}}}
 	if got, err := m.measure(t.Context()); err != nil || !got["a/db-0"].ProgramOutdated {
-		t.Errorf("after its file was replaced: %+v, %v", got, err)
+		t.Errorf("after the shell's file was replaced: got %+v (error %v), want an outdated program", got, err)
 	}
 }

@@ -16,7 +16,7 @@ func TestRoleInAnAnswer(t *testing.T) {
 	for _, c := range []struct {
 		expect, output string
 		secret         bool
-		role           string // "": it fails
+		role           string // "" means that the probe fails
 		message        string
 	}{
 		{"", "leader\n", false, "leader", ""},
@@ -52,11 +52,11 @@ func TestRoleAndMayStopTracked(t *testing.T) {
 	t.Parallel()
 	tr := NewTracker(Probes{Role: timing(1, 3), MayStop: timing(1, 1), Startup: timing(1, 3)}, t0, t0, nil, 0)
 	if _, ok := tr.Next(Role); ok || tr.Role() != "" || tr.MayStop() {
-		t.Error("asked before startup has passed")
+		t.Error("the role probe is due, or an answer is known, before startup has passed")
 	}
 	feed(tr, Startup, "+")
 	if at, ok := tr.Next(MayStop); !ok || at.After(t0) {
-		t.Error("not asked when startup has passed")
+		t.Error("the mayStop probe is not due after startup has passed")
 	}
 	say := func(kind Kind, res Result) bool {
 		tr.Begin(kind, t0)
@@ -89,23 +89,22 @@ func TestRoleAndMayStopTracked(t *testing.T) {
 	} {
 		say(MayStop, c.res)
 		if tr.MayStop() != c.may {
-			t.Errorf("after %+v it may be stopped: %v", c.res, tr.MayStop())
+			t.Errorf("after %+v: got MayStop=%v, want the opposite", c.res, tr.MayStop())
 		}
 	}
 	if !tr.Ready() || tr.Failed() != nil {
-		t.Error("role and mayStop say nothing of readiness and life")
+		t.Error("the role and mayStop probes have affected readiness or liveness")
 	}
 	tr.Stop()
 	for _, k := range []Kind{Role, MayStop} {
 		if _, ok := tr.Next(k); ok {
-			t.Errorf("%s is asked of what is being stopped", k)
+			t.Errorf("the %s probe is due while the process is being stopped", k)
 		}
 	}
 }
 
-// As in Kubernetes, a process that can't be asked has not failed: the count goes on as if nothing
-// had been.
-func TestVoidCountsForNothing(t *testing.T) {
+// As in Kubernetes, a probe that cannot run has not failed, and does not interrupt a series of failures.
+func TestVoidResultIsNotCounted(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []Kind{Startup, Readiness, Liveness} {
 		tr := NewTracker(Probes{kind: timing(1, 2)}, t0, t0, &Seed{Ready: true}, 0)
@@ -119,12 +118,12 @@ func TestVoidCountsForNothing(t *testing.T) {
 		note(Result{Message: "no"})
 		note(Result{Void: true, Message: "no keeper"})
 		if l, ok := tr.Last(kind); !ok || !l.Void || l.Run != 1 || l.Message != "no keeper" || l.Took != time.Second || tr.Failed() != nil {
-			t.Errorf("%s: last %+v, failed %v", kind, l, tr.Failed())
+			t.Errorf("%s: got last result %+v and failure %v, want a void result after one counted failure", kind, l, tr.Failed())
 		}
 		before := tr.Ready()
 		note(Result{Message: "no"})
 		if (kind == Readiness && (!before || tr.Ready())) || (kind != Readiness && tr.Failed() == nil) {
-			t.Errorf("%s: two failures in a row do not count", kind)
+			t.Errorf("%s: two failures with a void result between them did not reach the threshold", kind)
 		}
 	}
 }
@@ -146,26 +145,26 @@ func TestAsk(t *testing.T) {
 			})},
 		})
 		if st, err := w.Ask(t.Context()); err != nil || !st.MayStop {
-			t.Errorf("asked: %+v, %v", st, err)
+			t.Errorf("got state %+v and error %v, want yes", st, err)
 		}
 		may = true
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { <-hang; cancel() }()
 		close(hang)
 		if _, err := w.Ask(ctx); !errors.Is(err, context.Canceled) || !w.State().MayStop {
-			t.Errorf("who asks has left: %v, %+v", err, w.State())
+			t.Errorf("after the caller has canceled: got error %v and state %+v, want Canceled and the earlier answer", err, w.State())
 		}
 		if st, err := w.Ask(t.Context()); err != nil || st.MayStop || st.WhyNot != "late" {
-			t.Errorf("too late: %+v, %v", st, err)
+			t.Errorf("after a timeout: got state %+v and error %v, want no", st, err)
 		}
 		w.Stop()
 		if _, err := w.Ask(t.Context()); err == nil {
-			t.Error("asked while it is being stopped")
+			t.Error("Ask succeeded while the process is being stopped, want an error")
 		}
 	})
 }
 
-func TestOutputHasNoCommandsToTerminals(t *testing.T) {
+func TestOutputHasNoTerminalEscapes(t *testing.T) {
 	t.Parallel()
 	for _, code := range []int{0, 1} {
 		r := resolve("h", &fakeRunner{exit: Exit{Code: code, Output: []byte("\x1b[2J\x1b[31mall\x00 red\x1b[0m\n")}})
@@ -174,7 +173,7 @@ func TestOutputHasNoCommandsToTerminals(t *testing.T) {
 			t.Fatal(err)
 		}
 		if res := check.Check(t.Context()); res.Output != "all  red" || strings.ContainsAny(res.Message, "\x00\x1b") {
-			t.Errorf("code %d: %q, %q", code, res.Message, res.Output)
+			t.Errorf("exit status %d: got message %q and output %q, want no control characters", code, res.Message, res.Output)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func check(t *testing.T, p *spec.Probe, r Resolve) Result {
 
 func TestHTTP(t *testing.T) {
 	t.Parallel()
-	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("another host was asked") }))
+	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the probe followed a redirect to another host") }))
 	defer other.Close()
 	elsewhere := strings.Replace(other.URL, "127.0.0.1", "localhost", 1)
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -102,7 +102,7 @@ func TestHTTP(t *testing.T) {
 	}
 }
 
-// What a process with secrets answers is matched, never told.
+// The response of a process with secrets is matched, but never shown.
 func TestHTTPAnswerOfAProcessWithSecrets(t *testing.T) {
 	t.Parallel()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -117,7 +117,7 @@ func TestHTTPAnswerOfAProcessWithSecrets(t *testing.T) {
 	for path, expect := range map[string]string{"/bad": "", "/": "other", "/good": "canary"} {
 		p := &spec.Probe{Expect: expect, HTTP: &spec.HTTPGet{Path: path, Port: portOf(s.Listener.Addr())}}
 		if res := check(t, p, r); res.OK != (path == "/good") || strings.Contains(res.Message+res.Output, "canary") {
-			t.Errorf("%s: %+v", path, res)
+			t.Errorf("%s: got %+v, want only /good to pass and the response hidden", path, res)
 		}
 	}
 }
@@ -137,8 +137,8 @@ func TestTCP(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) { // some servers die of a reset
-		t.Errorf("the server reads %d bytes and %v, want an orderly end", n, err)
+	if n, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) { // some servers crash on a reset
+		t.Errorf("the server read %d bytes and error %v, want EOF", n, err)
 	}
 	if err := errors.Join(conn.Close(), l.Close()); err != nil {
 		t.Fatal(err)
@@ -166,7 +166,7 @@ func TestHTTPDeadline(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	if res := c.Check(ctx); res.OK || !strings.Contains(res.Message, "timed out") {
-		t.Errorf("got %+v", res)
+		t.Errorf("got %+v, want a timeout", res)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestExec(t *testing.T) {
 			t.Errorf("%+v expect %q: %+v, want ok %v %q", c.run, c.expect, res, c.ok, c.message)
 		}
 		if len(c.run.argv) != 2 || c.run.argv[1] != "there" {
-			t.Errorf("argv %v", c.run.argv)
+			t.Errorf("got argv %v, want the rendered command", c.run.argv)
 		}
 	}
 }

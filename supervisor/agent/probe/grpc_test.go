@@ -43,7 +43,7 @@ func portOf(a net.Addr) spec.IntOrString {
 	return spec.IntOrString(strconv.Itoa(a.(*net.TCPAddr).Port))
 }
 
-// odd answers what no good server does.
+// odd is a health server with unusual responses.
 type odd struct {
 	healthpb.UnimplementedHealthServer
 }
@@ -85,13 +85,13 @@ func TestGRPC(t *testing.T) {
 	}{
 		{"the server as a whole", good, "", true, "SERVING"},
 		{"a service", good, "db.${x}", true, "SERVING"},
-		{"a sick service", good, "db.sick", false, "returned NOT_SERVING"},
-		{"a service it does not know", good, "db.other", false, "NotFound"},
+		{"an unhealthy service", good, "db.sick", false, "returned NOT_SERVING"},
+		{"an unknown service", good, "db.other", false, "NotFound"},
 		{"a refusal", strange, "", false, "PermissionDenied: not for you: 100 %"},
 		{"a status of a later version", strange, "later", false, "returned 77"},
 		{"no health service", none, "", false, "Unimplemented (the server has no health service)"},
 		{"no gRPC", portOf(plain.Listener.Addr()), "", false, "grpc 127.0.0.1:"},
-		{"nobody", portOf(closed.Addr()), "", false, "refused"},
+		{"a closed port", portOf(closed.Addr()), "", false, "refused"},
 	} {
 		res := check(t, &spec.Probe{GRPC: &spec.GRPCCall{Port: c.port, Service: c.service}}, resolve("127.0.0.1", nil))
 		said := res.Message
@@ -109,7 +109,7 @@ func TestGRPC(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	if res := slow.Check(ctx); res.OK || !strings.Contains(res.Message, "timed out") {
-		t.Errorf("one that does not answer: %+v", res)
+		t.Errorf("a server that does not answer: got %+v, want a timeout", res)
 	}
 }
 

@@ -8,15 +8,14 @@ import (
 	"time"
 )
 
-// moment is what is known of a process at a time.
+// moment is the expected state of a process at one time.
 type moment struct {
 	at                     time.Duration
 	started, ready, failed bool
 }
 
-// TestKubernetesTiming is what pkg/kubelet/prober/worker.go of Kubernetes makes of answers,
-// second by second. A probe answers with the characters of its string, one each time it is
-// asked: + passes, - fails, ? cannot be asked; the last one goes on for ever.
+// TestKubernetesTiming compares the state over time with what Kubernetes' pkg/kubelet/prober/worker.go would decide. Each run
+// of a probe takes the next character of its string: + passes, - fails, and ? cannot run. The last character repeats.
 func TestKubernetesTiming(t *testing.T) {
 	t.Parallel()
 	const s = time.Second
@@ -28,60 +27,60 @@ func TestKubernetesTiming(t *testing.T) {
 		probes  Probes
 		answers map[Kind]string
 		want    []moment
-		asked   map[Kind][]time.Duration // the first times
+		asked   map[Kind][]time.Duration // the times of the first runs
 	}{
-		{"without probes it is started and ready", Probes{}, nil, []moment{{0, true, true, false}}, nil},
+		{"a process without probes is started and ready", Probes{}, nil, []moment{{0, true, true, false}}, nil},
 		{
-			"readiness is false before its first answer, and so while it is delayed",
+			"readiness is false during the initial delay",
 			Probes{Readiness: every(10*s, 5*s, 1, 3)},
 			map[Kind]string{Readiness: "+"},
 			[]moment{{0, true, false, false}, {5*s - 1, true, false, false}, {5 * s, true, true, false}},
 			map[Kind][]time.Duration{Readiness: {5 * s, 15 * s, 25 * s}},
 		},
 		{
-			"who is not ready is asked between the periods too, ever more seldom; who is ready is not",
+			"a failing readiness probe is retried between periods, but a passing one is not",
 			Probes{Readiness: every(10*s, 0, 1, 2)},
 			map[Kind]string{Readiness: "---+--+"},
 			[]moment{{s / 5, true, false, false}, {3 * s / 10, true, true, false}, {10*s + 3*s/10, true, true, false}, {20*s + 3*s/10, true, false, false}, {20*s + 4*s/10, true, true, false}},
 			map[Kind][]time.Duration{Readiness: {0, s / 10, s / 5, 3 * s / 10, 10*s + 3*s/10, 20*s + 3*s/10, 20*s + 4*s/10, 30*s + 4*s/10}},
 		},
 		{
-			"who does not get ready is soon asked once a period",
+			"the retries of a failing readiness probe back off",
 			Probes{Readiness: every(s, 0, 1, 1)},
 			map[Kind]string{Readiness: "-"},
 			nil,
 			map[Kind][]time.Duration{Readiness: {0, s / 10, s / 5, 3 * s / 10, 4 * s / 10, s / 2, 625 * s / 1000}},
 		},
 		{
-			"liveness is good before its first answer",
+			"a process is alive before its first liveness result",
 			Probes{Liveness: every(10*s, 5*s, 1, 1)},
 			map[Kind]string{Liveness: "-"},
 			[]moment{{0, true, true, false}, {5*s - 1, true, true, false}, {5 * s, true, false, true}},
 			map[Kind][]time.Duration{Liveness: {5 * s}},
 		},
 		{
-			"startup is unknown: neither started nor failed",
+			"a process is neither started nor failed before its startup probe decides",
 			Probes{Startup: every(10*s, 3*s, 1, 3), Readiness: every(10*s, 0, 1, 3), Liveness: every(10*s, 0, 1, 1)},
 			map[Kind]string{Startup: "-+", Readiness: "+", Liveness: "-"},
 			[]moment{{0, false, false, false}, {3 * s, false, false, false}, {13*s - 1, false, false, false}, {13 * s, true, false, true}},
 			map[Kind][]time.Duration{Startup: {3 * s, 13 * s}, Liveness: {13 * s}},
 		},
 		{
-			"failureThreshold failures in a row, no fewer",
+			"readiness is lost after failureThreshold consecutive failures",
 			Probes{Readiness: every(s, 0, 1, 3)},
 			map[Kind]string{Readiness: "+--+---"},
 			[]moment{{0, true, true, false}, {2 * s, true, true, false}, {5 * s, true, true, false}, {6 * s, true, false, false}, {time.Hour, true, false, false}},
 			nil,
 		},
 		{
-			"successThreshold successes in a row, no fewer",
+			"readiness is gained after successThreshold consecutive successes",
 			Probes{Readiness: every(s, 0, 3, 1)},
 			map[Kind]string{Readiness: "++-+++-+"},
 			[]moment{{2 * s, true, false, false}, {4 * s, true, false, false}, {5 * s, true, true, false}, {6 * s, true, false, false}, {9 * s, true, true, false}},
 			nil,
 		},
 		{
-			"who cannot be asked has neither passed nor failed",
+			"a probe that cannot run has neither passed nor failed",
 			Probes{Liveness: every(s, 0, 1, 2)},
 			map[Kind]string{Liveness: "+-?-+"},
 			[]moment{{2 * s, true, true, false}, {3 * s, true, false, true}},
@@ -95,14 +94,14 @@ func TestKubernetesTiming(t *testing.T) {
 			map[Kind][]time.Duration{Liveness: {5 * s, 15 * s}, Readiness: {30 * s, 40 * s}},
 		},
 		{
-			"startup is not asked any more once it has passed",
+			"the startup probe stops once it has passed",
 			Probes{Startup: every(s, 0, 1, 3)},
 			map[Kind]string{Startup: "-+-"},
 			[]moment{{s, true, true, false}, {time.Hour, true, true, false}},
 			map[Kind][]time.Duration{Startup: {0, s}},
 		},
 		{
-			"nobody is asked any more once the process is to be restarted",
+			"all probes stop once the process must be restarted",
 			Probes{Readiness: every(s, 0, 1, 3), Liveness: every(s, 0, 1, 3)},
 			map[Kind]string{Readiness: "+", Liveness: "+---"},
 			[]moment{{2 * s, true, true, false}, {3 * s, true, false, true}, {time.Hour, true, false, true}},
@@ -144,12 +143,12 @@ func TestKubernetesTiming(t *testing.T) {
 				}
 				for kind, want := range c.asked {
 					if len(asked[kind]) < len(want) {
-						t.Errorf("%s was asked at %v, want %v", kind, asked[kind], want)
+						t.Errorf("the %s probe ran at %v, want %v", kind, asked[kind], want)
 						continue
 					}
 					for i := range want {
 						if asked[kind][i] != want[i] {
-							t.Errorf("%s was asked at %v, want %v", kind, asked[kind][:len(want)], want)
+							t.Errorf("the %s probe ran at %v, want %v", kind, asked[kind][:len(want)], want)
 							break
 						}
 					}

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-func TestJudgeAWord(t *testing.T) {
+func TestNotifyStatusIsJudged(t *testing.T) {
 	t.Parallel()
 	sure, wait := Result{OK: true, Sure: true}, Result{Message: "the process has not sent READY=1: 40 %", Wait: true}
 	for _, c := range []struct {
@@ -47,8 +47,8 @@ func TestJudgeAWord(t *testing.T) {
 	}
 }
 
-// told is a Watch of notify probes in a bubble.
-func told(t *testing.T, o Options) *Watch {
+// notifyWatch runs a Watch of notify probes. It must be called in a synctest bubble.
+func notifyWatch(t *testing.T, o Options) *Watch {
 	t.Helper()
 	o.Checks = Checks{}
 	for kind, timing := range o.Probes {
@@ -77,11 +77,11 @@ func (w *Watch) is(t *testing.T, what string, started, ready, failed bool) {
 	}
 }
 
-func TestAWordCountsAtOnce(t *testing.T) {
+func TestNotifyMessageCountsImmediately(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := told(t, Options{Probes: Probes{Startup: timing(1, 3), Readiness: timing(2, 3)}})
-		for range 10 { // texts, which say nothing of it
+		w := notifyWatch(t, Options{Probes: Probes{Startup: timing(1, 3), Readiness: timing(2, 3)}})
+		for range 10 { // status texts do not count as results
 			w.Notify(NotifyStatus{Text: "recovering"})
 		}
 		w.is(t, "before", false, false, false)
@@ -100,7 +100,7 @@ func TestAWordCountsAtOnce(t *testing.T) {
 func TestStartupWithoutReady(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := told(t, Options{Probes: Probes{Startup: timing(1, 3)}})
+		w := notifyWatch(t, Options{Probes: Probes{Startup: timing(1, 3)}})
 		w.Notify(NotifyStatus{Extending: true})
 		time.Sleep(time.Minute)
 		w.is(t, "while it asks for more time", false, false, false)
@@ -116,18 +116,18 @@ func TestWatchdog(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name   string
-		words  []NotifyStatus // one a second, from the first
-		failed int            // when; 0: never
+		words  []NotifyStatus // one status per second
+		failed int            // the second in which the probe fails, or 0 if it never does
 	}{
 		{"pings", []NotifyStatus{{Watched: true}, {Watched: true}, {Watched: true}, {Watched: true}, {Watched: true}}, 0},
-		{"misses one now and then", []NotifyStatus{{Watched: true}, {Watched: true, Missed: 1}, {Watched: true}, {Watched: true, Missed: 1}, {Watched: true}}, 0},
+		{"misses a ping occasionally", []NotifyStatus{{Watched: true}, {Watched: true, Missed: 1}, {Watched: true}, {Watched: true, Missed: 1}, {Watched: true}}, 0},
 		{"never pings", []NotifyStatus{{}, {}, {}, {}, {}}, 3},
 		{"stops pinging", []NotifyStatus{{Watched: true}, {Watched: true, Missed: 1}, {Watched: true, Missed: 2}, {Watched: true, Missed: 3}}, 4},
-		{"was silent while nobody looked", []NotifyStatus{{Watched: true, Missed: 17}}, 1},
+		{"stopped pinging while supd was down", []NotifyStatus{{Watched: true, Missed: 17}}, 1},
 		{"triggers", []NotifyStatus{{Watched: true}, {Watched: true, Trigger: true}}, 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := told(t, Options{Probes: Probes{Liveness: timing(1, 3)}})
+			w := notifyWatch(t, Options{Probes: Probes{Liveness: timing(1, 3)}})
 			failed := 0
 			for i, word := range c.words {
 				w.Notify(word)
@@ -148,11 +148,11 @@ func TestWatchdog(t *testing.T) {
 	}
 }
 
-// A single miss is enough here, but the first ping has a period to come.
+// Even with a failure threshold of one, the first ping has one period to arrive.
 func TestFirstPingHasTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := told(t, Options{Probes: Probes{Liveness: timing(1, 1)}})
+		w := notifyWatch(t, Options{Probes: Probes{Liveness: timing(1, 1)}})
 		w.is(t, "at first", true, true, false)
 		time.Sleep(1500 * time.Millisecond)
 		w.is(t, "after a period", true, false, true)

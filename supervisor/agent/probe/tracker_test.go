@@ -95,15 +95,15 @@ func TestStartupShieldsTheOthers(t *testing.T) {
 		t.Error("startup is due again")
 	}
 	if at, ok := tr.Next(Readiness); !ok || at.After(t0.Add(2*time.Second)) {
-		t.Errorf("readiness is due %v %v, want at once", at, ok)
+		t.Errorf("readiness is due at %v (ok: %v), want immediately", at, ok)
 	}
 	feed(tr, Readiness, "+")
 	if !tr.Ready() {
-		t.Error("not ready")
+		t.Error("the process is not ready after its readiness probe has passed")
 	}
 	feed(tr, Liveness, "-")
 	if f := tr.Failed(); f == nil || f.Kind != Liveness || f.Message != "no" || tr.Ready() {
-		t.Errorf("failed %v, ready %v", f, tr.Ready())
+		t.Errorf("got failure %v and ready=%v, want a liveness failure and not ready", f, tr.Ready())
 	}
 	for _, k := range []Kind{Startup, Readiness, Liveness} {
 		if _, ok := tr.Next(k); ok {
@@ -125,7 +125,7 @@ func TestStartupFailureRestarts(t *testing.T) {
 	}
 }
 
-func TestNothingRestartsWhatIsBeingStopped(t *testing.T) {
+func TestStoppingProcessIsNotRestarted(t *testing.T) {
 	t.Parallel()
 	tr := NewTracker(Probes{Liveness: timing(1, 1), Readiness: timing(1, 1)}, t0, t0, nil, 0)
 	feed(tr, Readiness, "+")
@@ -133,11 +133,11 @@ func TestNothingRestartsWhatIsBeingStopped(t *testing.T) {
 	tr.Stop()
 	tr.Note(Liveness, t0, Result{})
 	if _, ok := tr.Next(Liveness); ok || tr.Failed() != nil {
-		t.Error("liveness is on while stopping")
+		t.Error("the liveness probe still counts while the process is stopping")
 	}
 	feed(tr, Readiness, "-")
 	if tr.Ready() {
-		t.Error("readiness is off while stopping")
+		t.Error("the readiness probe is ignored while the process is stopping")
 	}
 }
 
@@ -154,7 +154,7 @@ func TestTimes(t *testing.T) {
 	due(3 * time.Second)
 	tr.Begin(Readiness, t0.Add(3*time.Second))
 	if _, ok := tr.Next(Readiness); ok {
-		t.Error("due while it runs")
+		t.Error("the probe is due while it is running")
 	}
 	tr.Note(Readiness, t0.Add(4*time.Second), Result{OK: true})
 	due(13 * time.Second)
@@ -178,7 +178,7 @@ func TestTimingOfDefaults(t *testing.T) {
 	}
 }
 
-// TestRandomWalk checks the thresholds against a second account of the results.
+// TestRandomWalk compares the thresholds with an independent model, using random results.
 func TestRandomWalk(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()

@@ -12,7 +12,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// checkFunc answers with the n-th result, or after the deadline.
+// checkFunc adapts a function to Check.
 type checkFunc func(ctx context.Context) Result
 
 func (f checkFunc) Check(ctx context.Context) Result { return f(ctx) }
@@ -46,7 +46,7 @@ func TestWatchRunsProbesOnTime(t *testing.T) {
 		time.Sleep(2*time.Second + 22*time.Millisecond)
 		synctest.Wait()
 		if len(ran) != 5 || ran[0] != 2*time.Second || ran[4] != 2*time.Second+20*time.Millisecond {
-			t.Errorf("ran at %v", ran)
+			t.Errorf("the probe ran at %v, want five runs from 2s to 2.02s", ran)
 		}
 		if len(states) != 1 || !states[0].Ready {
 			t.Errorf("states %+v, want one: ready", states)
@@ -82,7 +82,7 @@ func TestWatchTimesOut(t *testing.T) {
 		time.Sleep(1500 * time.Millisecond)
 		synctest.Wait()
 		if s := w.State(); !s.Ready || s.Failed != nil {
-			t.Errorf("a slow liveness probe holds the others up: %+v", s)
+			t.Errorf("a slow liveness probe delays the other probes: %+v", s)
 		}
 		time.Sleep(2 * time.Second)
 		synctest.Wait()

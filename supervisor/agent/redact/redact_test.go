@@ -43,12 +43,12 @@ func TestApply(t *testing.T) {
 	}
 }
 
-func TestOverlappingValuesLeaveNoRest(t *testing.T) {
+func TestOverlappingValuesAreFullyHidden(t *testing.T) {
 	t.Parallel()
 	var r Redactor
 	r.Set("env", []Item{{"abcd1234", "$A"}, {"1234wxyz", "$B"}, {"abcd12", "$C"}})
 	if got := r.Apply("<abcd1234wxyz> <abcd12>"); got != "<$A> <$C>" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want <$A> <$C>", got)
 	}
 }
 
@@ -60,6 +60,6 @@ func TestSetReplacesOnlyItsGroup(t *testing.T) {
 	r.Apply("builds the index")
 	r.Set("a", []Item{{"third3", "$A"}})
 	if got := r.Apply("first1 other2 third3"); got != "first1 $B $A" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want first1 $B $A", got)
 	}
 }

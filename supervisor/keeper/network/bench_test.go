@@ -59,7 +59,7 @@ func BenchmarkOwnNetwork(b *testing.B) {
 
 const hostIP, memberIP = "10.9.0.1", "10.9.0.129"
 
-// twoHosts makes the namespaces of two hosts on one cable, and of a member on the second.
+// twoHosts creates the namespaces of two hosts on one cable, and of a member on the second.
 func twoHosts(b *testing.B) (client, host, member *os.File) {
 	b.Helper()
 	for _, ns := range []**os.File{&client, &host, &member} {
@@ -85,7 +85,7 @@ func twoHosts(b *testing.B) (client, host, member *os.File) {
 
 const nobody = 65534
 
-// shell makes a script's command, as a user that PostgreSQL accepts and with Debian's path to its programs.
+// shell returns a command that runs a script as a user that PostgreSQL accepts, with Debian's PostgreSQL programs in its PATH.
 func shell(script string, env ...string) *exec.Cmd {
 	dirs, _ := filepath.Glob("/usr/lib/postgresql/*/bin") // the pattern is well-formed
 	c := exec.Command("sh", "-c", script)
@@ -108,7 +108,7 @@ func serve(b *testing.B, ns *os.File, script string) {
 	})
 }
 
-// number runs a command that prints one.
+// number runs a command and returns the number that it prints.
 func number(b *testing.B, ns *os.File, c *exec.Cmd) float64 {
 	b.Helper()
 	var out strings.Builder

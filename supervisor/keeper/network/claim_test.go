@@ -28,7 +28,7 @@ func TestAddressIsAnnouncedAgain(t *testing.T) {
 	h := newLAN(t).host(1)
 	m := h.connect(h.member(129))
 	misled := "ip neighbor replace 10.9.0.129 lladdr 02:11:22:33:44:55 nud stale dev eth0"
-	h.run(h.client, misled) // it has missed the first announcement
+	h.run(h.client, misled) // the client has missed the first announcement
 	stop := h.start(byEvents())
 	h.awaitClientEntry(m, "02:aa:00:00:00:01")
 
@@ -61,7 +61,7 @@ func TestLinkOfFencedMemberStaysRemoved(t *testing.T) {
 		return nil
 	})
 	if got := h.run(h.ns, "ip link; ip neighbor show proxy"); strings.Contains(got, m.Name) || strings.Contains(got, "proxy") {
-		t.Errorf("the address is back:\n%s", got)
+		t.Errorf("the fenced member's link or proxy entry was restored:\n%s", got)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestFencingDuringAClaimRemovesTheLink(t *testing.T) {
 	owner := &stallingOwner{testHost: h, stalls: true}
 	h.stepper(owner)(time.Now())
 	if got := h.run(h.ns, "ip link; ip neighbor show proxy"); owner.claims != 1 || strings.Contains(got, m.Name) || strings.Contains(got, "proxy") {
-		t.Errorf("after %d claims:\n%s", owner.claims, got)
+		t.Errorf("got %d claims, want 1 and no link or proxy entry in:\n%s", owner.claims, got)
 	}
 }
 
@@ -167,14 +167,14 @@ func TestAnswerFromASwitchIsNotAConflict(t *testing.T) {
 	m, moved := first.connect(n.member(129)), n.member(129)
 	err := second.tryConnect(moved)
 	if !errors.Is(err, unix.EADDRINUSE) {
-		t.Fatalf("while the first host has the address: got %v", err)
+		t.Fatalf("while the first host has the address: got %v, want EADDRINUSE", err)
 	}
 
 	_, overrule, _ := strings.Cut(err.Error(), "host: ")
 	n.run(second.ns, overrule)
 	second.disconnect(second.connect(moved))
 	if err := second.tryConnect(moved); !errors.Is(err, unix.EADDRINUSE) {
-		t.Fatalf("the operator's entry was used twice: got %v", err)
+		t.Fatalf("after the operator's entry was used once: got %v, want EADDRINUSE", err)
 	}
 
 	first.disconnect(m)

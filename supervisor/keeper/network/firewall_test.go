@@ -81,7 +81,7 @@ func TestLongFirewallVerdicts(t *testing.T) {
 			}
 			h.run(h.ns, setup+CommandFor(found))
 			if v := check(); v.cutOff != nil || len(v.hindered) > 0 {
-				t.Errorf("%s: after the command: %+v", c.rules, v)
+				t.Errorf("%s: after the recommended command: got %+v, want nothing dropped", c.rules, v)
 			}
 			waittest.Until(t, "the client connects", func() error { return dial(h.client, m.IP) })
 		})

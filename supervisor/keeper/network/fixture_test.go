@@ -20,7 +20,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// lan is a switch in a namespace of its own, and a client at 10.9.0.9.
+// lan is a switch in its own namespace, and a client at 10.9.0.9.
 type lan struct {
 	t           testing.TB
 	hub, client *os.File
@@ -154,7 +154,7 @@ func (h *testHost) MayClaim(string) bool {
 
 func (h *testHost) LeaseEnd() time.Duration { return 0 }
 
-// stepper returns a function that makes one pass of Run at the given time, in place of start.
+// stepper returns a function that runs one pass of Run at the given time. Use it instead of start.
 func (h *testHost) stepper(owner Owner) func(now time.Time) {
 	r := &reconciler{Host: h.Host, owner: owner, ages: faultAges{}, events: &subscriptions{}}
 	return func(now time.Time) {
@@ -204,7 +204,7 @@ func (n *lan) member(number byte) testMember {
 		Gateway: netip.MustParseAddr("169.254.1.1"), Pool: netip.MustParsePrefix("10.9.0.128/25"),
 	})}
 	m.Member = fmt.Sprint("web-", number)
-	n.run(m.ns, "ip link set lo up") // Go finds out once, on lo, whether it can listen on IPv6
+	n.run(m.ns, "ip link set lo up") // Go checks once, on lo, whether it can listen on IPv6
 	n.listen(m.ns)
 	return m
 }
@@ -242,7 +242,7 @@ func (h *testHost) awaitHealthy(members ...testMember) {
 	})
 }
 
-// secondNetwork gives the host an eth1 in 192.0.2.0/24, and returns a neighbor there that routes 10.9.0.0/24 by it.
+// secondNetwork gives the host an eth1 in 192.0.2.0/24, and returns a neighbor there that routes 10.9.0.0/24 through the host.
 func (h *testHost) secondNetwork() *os.File {
 	h.t.Helper()
 	far := h.namespace()

@@ -54,7 +54,7 @@ func TestFirewallThatDropsEveryPortIsFound(t *testing.T) {
 
 			h.run(h.ns, setup+faults["closed"].Command)
 			if faults := check(); len(faults) > 0 {
-				t.Errorf("after the recommended command: got %v", faults)
+				t.Errorf("after the recommended command: got %v, want no fault", faults)
 			}
 			waittest.Until(t, "the client connects", func() error { return dial(h.client, ip) })
 		})

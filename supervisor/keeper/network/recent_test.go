@@ -18,11 +18,11 @@ func TestRecentReadingsAreShared(t *testing.T) {
 			err   error
 			want  int
 		}{
-			{what: "the first", want: 1},
-			{what: "a recent one", after: recentFor - 1, want: 1},
-			{what: "an expired one", after: 1, want: 2},
-			{what: "one that does not fit", unfit: true, err: errors.New("failed"), want: 3},
-			{what: "after a failure", want: 4},
+			{what: "the first reading", want: 1},
+			{what: "a recent reading", after: recentFor - 1, want: 1},
+			{what: "an expired reading", after: 1, want: 2},
+			{what: "a reading that does not fit", unfit: true, err: errors.New("failed"), want: 3},
+			{what: "a reading after a failure", want: 4},
 		} {
 			<-time.After(step.after)
 			got, err := r.get(func(int) bool { return !step.unfit }, func() (int, error) { readings++; return readings, step.err })

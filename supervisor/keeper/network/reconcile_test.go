@@ -22,7 +22,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// damage is something that administrators or other programs do. $V, $IP and $IP6 name a member's link and addresses.
+// damage is a change by an administrator or another program. $V, $IP and $IP6 name a member's link and addresses.
 type damage struct {
 	host, member string
 	nftables     func(*nftables.Conn, *nftables.Table)
@@ -32,7 +32,7 @@ func (h *testHost) inflict(d damage, m testMember) {
 	h.t.Helper()
 	expand := strings.NewReplacer("$V", m.Name, "$IP6", m.IPv6.String(), "$IP", m.IP.String()).Replace
 	h.t.Logf("damage to %s: %+v", m.Member, d)
-	switch { // a command fails if earlier damage has taken its object away
+	switch { // a command fails if earlier damage has removed its object
 	case d.host != "":
 		h.run(h.ns, "set +e; "+expand(d.host)+"; true")
 	case d.member != "":
@@ -46,7 +46,7 @@ func (h *testHost) inflict(d damage, m testMember) {
 	}
 }
 
-// noisyDamage causes a netlink event.
+// noisyDamage returns the changes that cause a netlink event.
 func noisyDamage() []damage {
 	return []damage{
 		{host: "ip link set $V down"},
@@ -85,7 +85,7 @@ func dropForwarded(c *nftables.Conn, t *nftables.Table, name string) {
 	})
 }
 
-// silentDamage causes none.
+// silentDamage returns the changes that cause no netlink event.
 func silentDamage() []damage {
 	return []damage{
 		{host: "ip neighbor delete proxy $IP dev eth0"},
@@ -95,7 +95,7 @@ func silentDamage() []damage {
 	}
 }
 
-// sabotaged returns a host with two networks and two members, and a function that waits until it is as it was at first.
+// sabotaged returns a host with two networks and two members, and a function that waits until its setup is restored.
 func sabotaged(t *testing.T, p pace) (h *testHost, members []testMember, awaitRestored func()) {
 	t.Helper()
 	h = newLAN(t).host(1)
@@ -164,7 +164,7 @@ func TestIntactHostIsLeftAlone(t *testing.T) {
 		}
 		err = errors.Join(m.configure(end, m.ns, m.ips(), pool.mtu(), &fixed), m.restoreRoutes(end, m.ips(), pool.source, &fixed))
 		if len(fixed.done) > 0 {
-			t.Errorf("these were changed: %v", fixed.done)
+			t.Errorf("got repairs %v, want none", fixed.done)
 		}
 		return err
 	})
@@ -186,7 +186,7 @@ func TestLocalPoolsLeaveEachOtherAlone(t *testing.T) {
 	}
 	prepareBoth()
 	if fixed := prepareBoth(); len(fixed.done) > 0 {
-		t.Errorf("these were changed again: %v", fixed.done)
+		t.Errorf("the second round made repairs %v, want none", fixed.done)
 	}
 }
 
@@ -195,7 +195,7 @@ func TestConnectNeedsIPv6Forwarding(t *testing.T) {
 	h := newLAN(t).host(1)
 	h.run(h.ns, "echo 0 >/proc/sys/net/ipv6/conf/all/forwarding")
 	if err := h.tryConnect(h.member(129)); err == nil || !strings.Contains(err.Error(), "IPv6 forwarding is disabled") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error about IPv6 forwarding", err)
 	}
 }
 
@@ -224,7 +224,7 @@ func TestHostSettingsDoNotCutMembersOff(t *testing.T) {
 	})
 }
 
-func TestWhatCannotBeRepairedIsReported(t *testing.T) {
+func TestUnrepairableFaultsAreReported(t *testing.T) {
 	t.Parallel()
 	h := newLAN(t).host(1)
 	m, other := h.connect(h.member(129)), h.connect(h.member(130))
@@ -253,7 +253,7 @@ func TestWhatCannotBeRepairedIsReported(t *testing.T) {
 	dropForwarded(&c, c.AddTable(filter), "FORWARD")
 	h.must(h.ns, c.Flush)
 	if f := h.awaitFault("drops connections to members in chain FORWARD of table ip filter", both...); !strings.HasPrefix(f.Command, "iptables -I FORWARD") {
-		t.Errorf("the command is %q", f.Command)
+		t.Errorf("got command %q, want iptables -I FORWARD", f.Command)
 	}
 	for _, key := range []expr.MetaKey{expr.MetaKeyIIFNAME, expr.MetaKeyOIFNAME} {
 		c.AddRule(&nftables.Rule{Table: filter, Chain: &nftables.Chain{Name: "FORWARD"}, Exprs: []expr.Any{
@@ -273,7 +273,7 @@ func TestShortFaultsAreNotReported(t *testing.T) {
 			present.add(errors.New("broken"), "web-0")
 		}
 		if got := ages.lasting(present, start.Add(time.Duration(second)*time.Second), 2*time.Second); (len(got) > 0) != step.reported {
-			t.Errorf("second %d: got %v", second, got)
+			t.Errorf("second %d: got faults %v, want a fault: %t", second, got, step.reported)
 		}
 	}
 }
@@ -287,7 +287,7 @@ func TestSecondNetworkStaysSeparate(t *testing.T) {
 	m := h.connect(h.member(129))
 	waittest.Until(t, "the member reaches the second network", func() error { return dial(m.ns, netip.MustParseAddr("192.0.2.2")) })
 	if dial(far, m.IP) == nil || dial(far, client) == nil {
-		t.Error("the second network reaches the pool's")
+		t.Error("the second network reaches the pool's network")
 	}
 
 	h.disconnect(m)
@@ -311,7 +311,7 @@ func TestSecondNetworkStaysSeparate(t *testing.T) {
 		})
 	}
 	if dial(far, client) == nil {
-		t.Error("the second network reaches the pool's after the last member has left")
+		t.Error("the second network reaches the pool's network after the last member has left")
 	}
 }
 
@@ -346,7 +346,7 @@ func TestMemberCannotSendFromAnotherAddress(t *testing.T) {
 	}
 }
 
-// BenchmarkIdleHost reports the CPU time that looking after idle links takes, in ms per second.
+// BenchmarkIdleHost reports the CPU time that maintaining idle links takes, in ms per second.
 func BenchmarkIdleHost(b *testing.B) {
 	for _, count := range []int{300, 1000} {
 		b.Run(fmt.Sprint("links=", count), func(b *testing.B) {
