@@ -8,8 +8,8 @@ import (
 	"supd/volumes"
 )
 
-// In a final pass, the source sends its volumes.Allocation list as data before its offer. An older destination discards
-// that data, and an older source sends none. The format is gob, because file names need not be valid UTF-8.
+// In a final pass, the source sends its volumes.Allocation list as data before its offer. A node of release c4f07b1 sends
+// no list, and discards one that it receives. The format is gob, because file names need not be valid UTF-8.
 
 // maxAllocationList bounds the memory that a source can make its destination use. It suffices for millions of files.
 const maxAllocationList = 1 << 30
