@@ -67,3 +67,29 @@ func TestShownOutputIsCompared(t *testing.T) {
 		t.Errorf("missing are %q, want db", got)
 	}
 }
+
+// Each backup or restore recipe of an example is run by a database script, which names either the file or its example.
+func TestEveryRecipeIsRun(t *testing.T) {
+	t.Parallel()
+	examples := filepath.Join(root, "configs/examples")
+	recipes, err := filepath.Glob(filepath.Join(examples, "*/recipes/*"))
+	if err != nil || len(recipes) == 0 {
+		t.Fatalf("got recipes %v and error %v, want some recipes", recipes, err)
+	}
+	paths, err := filepath.Glob(filepath.Join(root, "supervisor/test/e2e/testdata/database/*.txtar"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var scripts strings.Builder
+	for _, path := range paths {
+		scripts.WriteString(Page(t, path))
+	}
+
+	for _, recipe := range recipes {
+		name := strings.TrimPrefix(recipe, examples+"/")
+		example, _, _ := strings.Cut(name, "/")
+		if !strings.Contains(scripts.String(), "insert_recipe.sh "+name) && !strings.Contains(scripts.String(), " recipe.sh "+example+"\n") {
+			t.Errorf("no database script runs %s", recipe)
+		}
+	}
+}
