@@ -33,6 +33,7 @@ func fields(t reflect.Type) []field {
 	if known, ok := knownFields.Load(t); ok {
 		return known.([]field)
 	}
+
 	var out []field
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -49,6 +50,7 @@ func fields(t reflect.Type) []field {
 		}
 		out = append(out, field{name: name, hclName: snake(name), index: []int{i}, typ: f.Type, owner: t})
 	}
+
 	knownFields.Store(t, out)
 	return out
 }
@@ -104,12 +106,15 @@ func (d *decoder) value(n *node, v reflect.Value, path, name string) {
 	if n.kind == null {
 		return
 	}
+
 	errs, failed := len(d.diags), len(d.failed)
 	defer func() {
 		if len(d.diags) > errs && len(d.failed) == failed {
 			d.failed[path] = true
 		}
 	}()
+
+	// Pointers and types with their own syntax are decoded regardless of their kind.
 	switch {
 	case v.Kind() == reflect.Pointer:
 		e := reflect.New(v.Type().Elem())
@@ -126,6 +131,7 @@ func (d *decoder) value(n *node, v reflect.Value, path, name string) {
 		d.unmarshal(n, v)
 		return
 	}
+
 	switch v.Kind() {
 	case reflect.Struct:
 		d.structure(n, v, path)

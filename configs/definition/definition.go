@@ -76,7 +76,9 @@ func (d *Definition) Diagnose(p spec.Problem) Diagnostic {
 	n, rest := d.positions.find(p.Path)
 	out := Diagnostic{File: d.File, Path: p.Path, Message: p.Message, Warning: p.Warning}
 	if n != nil {
-		out.Line, out.Column, out.Path = n.line, n.col, d.positions.spell(n.path, rest)
+		out.Line = n.line
+		out.Column = n.col
+		out.Path = d.positions.spell(n.path, rest)
 	}
 	return out
 }
@@ -116,31 +118,38 @@ func (o Options) namespace(ns string) string { return cmp.Or(ns, o.Namespace, sp
 
 // Parse is like the function Parse, with these options.
 func (o Options) Parse(files []Source) (defs []Definition, diags []Diagnostic) {
-	work, maps, named := template.BudgetFor(Size(files)+Size(o.VarFiles)), &configMaps{byName: map[docName]*configMap{}}, newNamedDocs()
+	work := template.BudgetFor(Size(files) + Size(o.VarFiles))
+	maps := &configMaps{byName: map[docName]*configMap{}}
+	named := newNamedDocs()
 	parsers := make([]*parser, len(files))
 	for i, f := range files {
 		parsers[i] = &parser{file: f.Name, src: f.Data, dir: f.Dir, options: o, maps: maps, named: named, work: work}
 	}
+
 	var current *parser
 	each := func(step func(*parser)) {
 		for _, current = range parsers {
 			step(current)
 		}
 	}
+
 	finished := work.Run(func() {
 		if diags = o.readVariables(parsers, work, func(p *parser) { current = p }); HasErrors(diags) {
 			return
 		}
 		warnings := diags
+
 		each((*parser).read)
 		if o.OnlySets {
 			keepOnlySets(parsers)
 		}
 		each((*parser).usedDocuments) // for all files first, because a set may precede the documents that it uses
 		each((*parser).documents)
+
 		defs, diags = o.combine(parsers, work)
 		diags = append(warnings, diags...)
 	})
+
 	if !finished {
 		return nil, stopped(parsers, current.file)
 	}

@@ -64,6 +64,7 @@ func collection(dec *json.Decoder, open json.Delim) (*yaml.Node, error) {
 	if open == '[' {
 		n.Kind, n.Tag = yaml.SequenceNode, "!!seq"
 	}
+
 	for dec.More() {
 		c, err := toYAML(dec)
 		if err != nil {
@@ -74,6 +75,7 @@ func collection(dec *json.Decoder, open json.Delim) (*yaml.Node, error) {
 	if len(n.Content) == 0 {
 		n.Style = yaml.FlowStyle
 	}
+
 	_, err := dec.Token()
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF

@@ -149,6 +149,7 @@ func (w *hclWriter) blocks(f field, v reflect.Value) {
 	if v.Kind() == reflect.Pointer {
 		v = v.Elem()
 	}
+
 	name, label, _ := blockName(f.name)
 	switch v.Kind() {
 	case reflect.Struct:
@@ -204,6 +205,7 @@ func (w *hclWriter) value(v reflect.Value, tmpl bool) string {
 	if m, ok := v.Interface().(json.Marshaler); ok && v.Kind() != reflect.Struct {
 		return w.marshalled(m)
 	}
+
 	switch v.Kind() {
 	case reflect.String:
 		if tmpl {
@@ -255,6 +257,7 @@ func (w *hclWriter) wrap(open string, items []string, end string) string {
 	if len(items) == 0 {
 		return open + end
 	}
+
 	one := open + " " + strings.Join(items, ", ") + " " + end
 	if open == "[" {
 		one = open + strings.Join(items, ", ") + end
@@ -262,6 +265,7 @@ func (w *hclWriter) wrap(open string, items []string, end string) string {
 	if len(one) <= 100 && !strings.Contains(one, "\n") {
 		return one
 	}
+
 	in := strings.Repeat("  ", w.indent+1)
 	var b strings.Builder
 	b.WriteString(open + "\n")
@@ -302,7 +306,8 @@ func (w *hclWriter) env(env spec.Env) string {
 
 // objectKey returns an object key, unquoted if HCL reads it as an identifier.
 func objectKey(k string) string {
-	if hclsyntax.ValidIdentifier(k) && k != "for" && k != "true" && k != "false" && k != "null" {
+	isKeyword := k == "for" || k == "true" || k == "false" || k == "null"
+	if hclsyntax.ValidIdentifier(k) && !isKeyword {
 		return k
 	}
 	return quote(k)
@@ -332,13 +337,20 @@ func escape(s string) string {
 			b.WriteString(`\r`)
 		case r == '\t':
 			b.WriteString(`\t`)
-		case r < ' ' || (r >= 0x7f && r < 0xa0) || r == 0x2028 || r == 0x2029 || r == 0xfeff:
+		case needsUnicodeEscape(r):
 			fmt.Fprintf(&b, `\u%04x`, r)
 		default:
 			b.WriteRune(r)
 		}
 	}
 	return b.String()
+}
+
+// needsUnicodeEscape reports whether r is a control character, a line or paragraph separator, or a byte order mark.
+func needsUnicodeEscape(r rune) bool {
+	isControl := r < ' ' || (r >= 0x7f && r < 0xa0)
+	isSeparator := r == 0x2028 || r == 0x2029
+	return isControl || isSeparator || r == 0xfeff
 }
 
 // template writes template text as a quoted string: literals escaped, sequences as they are.

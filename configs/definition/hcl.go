@@ -84,7 +84,8 @@ type hclFile struct {
 // blocks reads the top level of a part of the file.
 func (h *hclFile) blocks(body *hclsyntax.Body) {
 	for _, a := range sortedAttributes(body) {
-		h.errorf(h.node(a.NameRange, a.Name), "only blocks are allowed at the top level of a file (valid blocks: %s)%s", rootNames(), spec.DidYouMean(a.Name, rootList()))
+		h.errorf(h.node(a.NameRange, a.Name), "only blocks are allowed at the top level of a file (valid blocks: %s)%s",
+			rootNames(), spec.DidYouMean(a.Name, rootList()))
 	}
 	for _, b := range body.Blocks {
 		h.root(b)
@@ -112,6 +113,7 @@ func (h *hclFile) root(b *hclsyntax.Block) {
 		}
 		return
 	}
+
 	t, ok := rootBlocks[b.Type]
 	if !ok {
 		h.errorf(at, "unknown block %q (valid blocks: %s)%s", b.Type, rootNames(), spec.DidYouMean(b.Type, rootList()))
@@ -121,6 +123,7 @@ func (h *hclFile) root(b *hclsyntax.Block) {
 	if !ok {
 		return
 	}
+
 	doc := at.derive(object)
 	doc.path = b.Type + "." + label.text
 	label.path = doc.path
@@ -130,6 +133,7 @@ func (h *hclFile) root(b *hclsyntax.Block) {
 	doc.set("kind", doc.str(t.kind))
 	doc.set("metadata", meta)
 	doc.set("spec", body)
+
 	h.body(b.Body, t.spec, body, meta)
 	h.defineNative(t.kind, doc)
 }
@@ -224,7 +228,10 @@ func (h *hclFile) unknownName(name string, at *node, t reflect.Type, in *node, w
 	}
 	slices.Sort(names)
 	names = slices.Compact(names) // a block can have the same name as its field
+
 	h.errorf(at, "unknown %s %q%s", what, name, suggestFields(name, names))
+
+	// Mark the field that was probably meant as broken, so that it is not also reported as missing.
 	if f, ok := hclField(t, spec.Nearest(name, names)); ok && in.get(f.name) == nil {
 		meant := at.derive(null)
 		meant.broken = true
@@ -241,6 +248,7 @@ func (h *hclFile) block(b *hclsyntax.Block, t reflect.Type, n *node, top bool) {
 			return
 		}
 	}
+
 	f, ok := hclField(t, b.Type)
 	if !ok || elem(f.typ).Kind() != reflect.Struct {
 		if ok {
@@ -253,6 +261,7 @@ func (h *hclFile) block(b *hclsyntax.Block, t reflect.Type, n *node, top bool) {
 	if len(b.Labels) > 0 {
 		h.errorf(at, "block %q does not accept a name", b.Type)
 	}
+
 	val := at.derive(object)
 	h.body(b.Body, elem(f.typ), val, nil)
 	h.put(n, f.name, at, val)
@@ -274,6 +283,7 @@ func (h *hclFile) item(b *hclsyntax.Block, at *node, f field, labelField string,
 		h.put(all, camel(label.text), at, val)
 		return
 	}
+
 	lf, _ := findField(et, labelField)
 	if len(b.Labels) > 0 || !isTemplated(lf) || b.Body.Attributes[snake(labelField)] == nil {
 		label, ok := h.label(b, at)
@@ -281,12 +291,14 @@ func (h *hclFile) item(b *hclsyntax.Block, at *node, f field, labelField string,
 			return
 		}
 		if isTemplated(lf) && (strings.Contains(label.text, "${") || strings.Contains(label.text, "%{")) {
-			h.errorf(label, "a block name cannot be a template. Put the template in a field of the block instead: %s { %s = \"...\" }", b.Type, snake(labelField))
+			h.errorf(label, "a block name cannot be a template. Put the template in a field of the block instead: %s { %s = \"...\" }",
+				b.Type, snake(labelField))
 		}
 		val.path = at.path + "." + label.text
 		label.path = val.path
 		val.keys = append(val.keys, entry{labelField, label, label})
 	}
+
 	all := n.child(f.name, list, at)
 	if all.kind != list {
 		h.errorf(at, "%s is already specified as an attribute, so it cannot also be a block", snake(f.name))

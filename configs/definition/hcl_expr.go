@@ -21,6 +21,7 @@ func (h *hclFile) expr(e hclsyntax.Expression, t reflect.Type, tmpl bool, at str
 	if par, ok := e.(*hclsyntax.ParenthesesExpr); ok {
 		return h.expr(par.Expression, t, tmpl, at)
 	}
+
 	n := h.node(e.Range(), at)
 	switch x := e.(type) {
 	case *hclsyntax.ObjectConsExpr:
@@ -40,6 +41,7 @@ func (h *hclFile) expr(e hclsyntax.Expression, t reflect.Type, tmpl bool, at str
 	case computed:
 		return h.computedScalar(x.Val, t, tmpl, n)
 	}
+
 	switch {
 	case h.needsInputs(e, tmpl && !isComposite(t)):
 		return h.withInputs(e, t, tmpl, n)
@@ -152,6 +154,7 @@ func (h *hclFile) verbatim(e hclsyntax.Expression) (string, bool) {
 	if len(toks) < 2 || toks[0].Type != hclsyntax.TokenOQuote {
 		return "", false
 	}
+
 	var b strings.Builder
 	for _, t := range toks[1 : len(toks)-1] {
 		if t.Type != hclsyntax.TokenQuotedLit {
@@ -185,11 +188,14 @@ func (h *hclFile) template(e hclsyntax.Expression, n *node) *node {
 	default:
 		text = "${" + string(x.Range().SliceBytes(h.src)) + "}"
 	}
+
 	n.kind, n.text = str, text
 	if !strings.Contains(text, "${") && !strings.Contains(text, "%{") {
 		return n
 	}
-	tokens, _, _ := template.Lex(hclsyntax.LexTemplate, []byte(text), hcl.InitialPos, h.work) // the file already passed the token limit, and the parser reports the errors
+
+	// The file already passed the token limit, and the parser reports the errors.
+	tokens, _, _ := template.Lex(hclsyntax.LexTemplate, []byte(text), hcl.InitialPos, h.work)
 	h.work.SpendOnParsing(tokens)
 	if _, diags := hclsyntax.ParseTemplate([]byte(text), h.file, hcl.InitialPos); diags.HasErrors() {
 		h.errorf(n, "cannot convert the expression to a template (%s). Write it as a single quoted string", diags[0].Summary)
@@ -209,6 +215,7 @@ func (h *hclFile) quoted(r hcl.Range, n *node) (string, bool) {
 		flush := strings.HasPrefix(string(open.Bytes), "<<-")
 		return heredocText(h.src, toks, flush), true
 	}
+
 	var b strings.Builder
 	depth := 0
 	for i, t := range toks {
@@ -262,6 +269,7 @@ func unescape(t hclsyntax.Token) (string, bool) {
 			i++
 			continue
 		}
+
 		size := 2
 		switch {
 		case i+1 < len(raw) && raw[i+1] == 'u':
@@ -270,6 +278,7 @@ func unescape(t hclsyntax.Token) (string, bool) {
 			size = 10
 		}
 		size = min(size, len(raw)-i)
+
 		piece := t
 		piece.Bytes = []byte(raw[i : i+size])
 		val, diags := hclsyntax.ParseStringLiteralToken(piece)

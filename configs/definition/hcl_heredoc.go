@@ -47,6 +47,7 @@ func heredocPieces(src []byte, toks hclsyntax.Tokens) []piece {
 			out = append(out, piece{text: string(t.Bytes), literal: true})
 			continue
 		}
+
 		seq.Write(t.Bytes)
 		if depth > 0 && i+1 < len(toks) {
 			seq.Write(src[t.Range.End.Byte:toks[i+1].Range.Start.Byte])
@@ -94,6 +95,7 @@ func unindent(pieces []piece) {
 	if least == math.MaxInt {
 		return
 	}
+
 	for _, i := range starts {
 		p := &pieces[i]
 		if !p.literal || blank(p.seen) {

@@ -41,6 +41,7 @@ func (h *hclFile) withInputs(e hclsyntax.Expression, t reflect.Type, tmpl bool, 
 	if err := h.inputs().Check(u); err != nil {
 		return h.fail(n, err)
 	}
+
 	isTemplate := tmpl && !isComposite(t)
 	switch x := e.(type) {
 	case *hclsyntax.TemplateExpr, *hclsyntax.TemplateWrapExpr:
@@ -63,6 +64,7 @@ func (h *hclFile) withInputs(e hclsyntax.Expression, t reflect.Type, tmpl bool, 
 			return h.combined(x, object, t, tmpl, n)
 		}
 	}
+
 	switch {
 	case u.Other == "":
 		v, err := h.evaluate(e)
@@ -76,7 +78,8 @@ func (h *hclFile) withInputs(e hclsyntax.Expression, t reflect.Type, tmpl bool, 
 		return h.fail(n, fmt.Errorf("a computed list or object cannot refer to %q. Write the items that use templates in a literal list or object, "+
 			"and add the other items with concat or merge", u.Other))
 	}
-	return h.fail(n, fmt.Errorf("cannot refer to %q, because this field does not support templates. It accepts constants, variables (var.NAME) and functions", u.Other))
+	return h.fail(n, fmt.Errorf("cannot refer to %q, because this field does not support templates. "+
+		"It accepts constants, variables (var.NAME) and functions", u.Other))
 }
 
 func (h *hclFile) fail(n *node, err error) *node {
@@ -167,6 +170,7 @@ func (h *hclFile) computedScalar(v cty.Value, t reflect.Type, tmpl bool, n *node
 	if err != nil {
 		return h.fail(n, errors.New("the value is infinite because of a division by zero"))
 	}
+
 	n.kind, n.text = kindOf(v.Type()), text
 	switch k := t.Kind(); {
 	case k == reflect.String && tmpl:

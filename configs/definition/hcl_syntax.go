@@ -47,10 +47,13 @@ func (p *parser) lexPart(start hcl.Pos, size int) (_ hclsyntax.Tokens, end hcl.P
 		case whole && to == len(p.src):
 			end = hcl.Pos{Byte: to}
 		case n > 0:
-			tokens, end, whole = tokens[:n], tokens[n-1].Range.End, true
+			tokens = tokens[:n]
+			end = tokens[n-1].Range.End
+			whole = true
 		case whole:
 			continue
 		}
+
 		at := func(t hclsyntax.Token) *node { return &node{line: t.Range.Start.Line, col: t.Range.Start.Column} }
 		if t, deep := tooDeep(tokens); deep {
 			p.errorf(at(t), "brackets are nested more than %d levels deep", maxDepth)

@@ -26,6 +26,7 @@ func (p *parser) include(path string) (string, error) {
 	if p.dir == "" {
 		return "", errors.New("file() is available only in definitions that are read from disk")
 	}
+
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(p.dir, path)
 	}
@@ -34,6 +35,7 @@ func (p *parser) include(path string) (string, error) {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		err = e.Err
 	}
+
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("cannot read %s: %w", path, err)
@@ -53,7 +55,8 @@ func readIncluded(path, dir string) ([]byte, error) {
 		return nil, err
 	}
 	if !isBelow(path, dir) && !isBelow(path, ".") {
-		return nil, errors.New("file() reads only files below the definition's directory or the working directory. Copy the file, or run supctl in a directory that contains both files")
+		return nil, errors.New("file() reads only files below the definition's directory or the working directory. " +
+			"Copy the file, or run supctl in a directory that contains both files")
 	}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // opening a pipe would block
 		return nil, errors.New("not a regular file")

@@ -38,6 +38,7 @@ func (p *parser) kubernetes(n, version, kind *node) {
 		return
 	case supported, silent: // a whole document is never ignored silently
 	}
+
 	k := &kube{parser: p, inService: kind.text == spec.KindService}
 	switch kind.text {
 	case spec.KindStatefulSet:
@@ -53,6 +54,7 @@ func (p *parser) kubernetes(n, version, kind *node) {
 	case kindClaim:
 		k.claimDocument(n)
 	}
+
 	if len(k.ignored) > 0 {
 		p.warnf(n, "these Kubernetes-specific fields are ignored: %s", strings.Join(k.ignored, ", "))
 	}
@@ -164,9 +166,17 @@ func (n *node) asBool() (value, ok bool) {
 
 // isFalse reports whether a value is false or empty, which is equivalent to omitting it.
 func isFalse(n *node) bool {
-	value, ok := n.asBool()
-	return n.missing() || (ok && !value) || (n.kind == list && len(n.items) == 0) ||
-		(n.kind == object && len(n.keys) == 0) || (n.kind == str && n.text == "")
+	if n.missing() {
+		return true
+	}
+	if value, ok := n.asBool(); ok && !value {
+		return true
+	}
+
+	emptyList := n.kind == list && len(n.items) == 0
+	emptyObject := n.kind == object && len(n.keys) == 0
+	emptyString := n.kind == str && n.text == ""
+	return emptyList || emptyObject || emptyString
 }
 
 // end ignores or rejects the fields that were not read, according to the table, and reports unknown ones.
@@ -178,7 +188,8 @@ func (f *kubeFields) end() {
 		x := f.of.field(e.key)
 		switch {
 		case x == nil:
-			f.kube.errorf(e.at, "unknown field %q%s Supported fields: %s", e.key, cmp.Or(spec.DidYouMean(e.key, f.of.names()), "."), strings.Join(f.of.supported(), ", "))
+			f.kube.errorf(e.at, "unknown field %q%s Supported fields: %s",
+				e.key, cmp.Or(spec.DidYouMean(e.key, f.of.names()), "."), strings.Join(f.of.supported(), ", "))
 		case x.is == ignored && !e.val.missing():
 			f.kube.ignored = append(f.kube.ignored, e.val.path)
 		case x.is == refused && !isFalse(e.val) && f.kube.inService:
@@ -217,7 +228,9 @@ func (k *kube) document(n *node, kind string) (f *kubeFields, doc, body *node) {
 	doc.set("kind", doc.str(kind))
 	doc.set("metadata", k.meta(n, f.take("metadata")))
 	if s := f.node.get("spec"); s != nil {
-		body.line, body.col, body.path = s.line, s.col, s.path
+		body.line = s.line
+		body.col = s.col
+		body.path = s.path
 	}
 	doc.set("spec", body)
 	return f, doc, body
@@ -242,6 +255,7 @@ func (k *kube) statefulSet(n *node) {
 		k.errorf(n, "spec is required")
 		return
 	}
+
 	for _, name := range []string{"replicas", "serviceName", "podManagementPolicy", "revisionHistoryLimit"} {
 		body.set(name, s.take(name))
 	}
@@ -252,6 +266,7 @@ func (k *kube) statefulSet(n *node) {
 	selector, podTemplate := s.take("selector"), s.take("template")
 	claims := s.items("volumeClaimTemplates")
 	s.end()
+
 	if podTemplate == nil {
 		k.errorf(s.node, "template is required")
 		return
@@ -261,6 +276,7 @@ func (k *kube) statefulSet(n *node) {
 	pod := t.take("spec")
 	t.end()
 	k.selector(s.node, selector, meta.labels)
+
 	w := &workload{
 		kube: k, body: body, labels: meta.labels, annotations: meta.annotations, refused: map[string]bool{}, assumedInArgs: map[string]bool{},
 		name: nameIn(n), namespace: k.namespaceIn(n), podSpec: pod, mountAs: map[string]*node{}, portNumbers: map[string]int{},
@@ -271,9 +287,13 @@ func (k *kube) statefulSet(n *node) {
 	} else {
 		w.pod(pod)
 	}
+
 	k.define(spec.KindStatefulSet, doc)
 	def := &k.defs[len(k.defs)-1]
-	def.podLabels, def.podPorts, def.apart, def.assumedInArgs = meta.labels, w.portNumbers, w.apart, w.assumedInArgs
+	def.podLabels = meta.labels
+	def.podPorts = w.portNumbers
+	def.apart = w.apart
+	def.assumedInArgs = w.assumedInArgs
 	if set, ok := def.Object.(*spec.StatefulSet); ok {
 		set.Metadata.SetMemberLabels(meta.labels)
 	}

@@ -28,8 +28,11 @@ func (k *kube) budget(n *node) {
 	meta := k.meta(n, f.take("metadata"))
 	s := k.in(f.take("spec"), "PodDisruptionBudgetSpec")
 	f.end()
-	least, most, selector := s.take("minAvailable"), s.take("maxUnavailable"), s.take("selector")
+	least := s.take("minAvailable")
+	most := s.take("maxUnavailable")
+	selector := s.take("selector")
 	s.end()
+
 	if (least == nil) == (most == nil) {
 		k.errorf(n, "exactly one of spec.minAvailable and spec.maxUnavailable is required")
 		return
@@ -39,6 +42,7 @@ func (k *kube) budget(n *node) {
 		k.errorf(at, "%v", err)
 		return
 	}
+
 	k.budgets = append(k.budgets, budget{
 		diag:      func(format string, args ...any) Diagnostic { return k.at(at, format, args...) },
 		namespace: meta.get("namespace").word(),
@@ -119,17 +123,23 @@ func (b budget) checkAll(sets []budgeted) (out []Diagnostic) {
 	var names []string
 	for _, s := range sets {
 		if s.replicas > 0 {
-			replicas, down, names = replicas+s.replicas, down+min(s.down, s.replicas), append(names, s.Name)
+			replicas += s.replicas
+			down += min(s.down, s.replicas)
+			names = append(names, s.Name)
 		}
 	}
+
 	allowed, refused := b.allowed(replicas), false
 	for _, s := range sets {
 		diag := b.check(s, allowed)
 		diag.Warning = diag.Warning || namespaceOf(s.Namespace) != namespaceOf(b.namespace)
-		out, refused = append(out, diag), refused || !diag.Warning
+		out = append(out, diag)
+		refused = refused || !diag.Warning
 	}
+
 	if len(names) > 1 && down > allowed && !refused {
-		return []Diagnostic{warning(b.diag("this PodDisruptionBudget is not enforced. It limits unavailable members to %d, but the sets %s each have their own budget, so up to %d can be down at the same time",
+		return []Diagnostic{warning(b.diag("this PodDisruptionBudget is not enforced. It limits unavailable members to %d, "+
+			"but the sets %s each have their own budget, so up to %d can be down at the same time",
 			max(allowed, 0), strings.Join(names, ", "), down))}
 	}
 	return out
@@ -139,13 +149,17 @@ func (b budget) checkAll(sets []budgeted) (out []Diagnostic) {
 func (b budget) check(s budgeted, allowed int) Diagnostic {
 	switch {
 	case !s.sized:
-		return warning(b.diag("cannot check this PodDisruptionBudget against updateStrategy.rollingUpdate.maxUnavailable of %s, because these files do not specify that set's replica count", s.Name))
+		return warning(b.diag("cannot check this PodDisruptionBudget against updateStrategy.rollingUpdate.maxUnavailable of %s, "+
+			"because these files do not specify that set's replica count", s.Name))
 	case s.down <= allowed || s.replicas == 0:
-		return warning(b.diag("this PodDisruptionBudget has no effect because %s already limits unavailable members to %d (updateStrategy.rollingUpdate.maxUnavailable)", s.Name, s.down))
+		return warning(b.diag("this PodDisruptionBudget has no effect because %s already limits unavailable members to %d "+
+			"(updateStrategy.rollingUpdate.maxUnavailable)", s.Name, s.down))
 	case allowed < 1:
-		return warning(b.diag("this PodDisruptionBudget is not enforced. It allows no disruption, but drains and rollouts still stop members of %s, up to %d at a time", s.Name, s.down))
+		return warning(b.diag("this PodDisruptionBudget is not enforced. It allows no disruption, "+
+			"but drains and rollouts still stop members of %s, up to %d at a time", s.Name, s.down))
 	}
-	diag := b.diag("this PodDisruptionBudget limits unavailable members to %d, but %s allows %d. Lower the set's updateStrategy.rollingUpdate.maxUnavailable", allowed, s.Name, s.down)
+	diag := b.diag("this PodDisruptionBudget limits unavailable members to %d, but %s allows %d. "+
+		"Lower the set's updateStrategy.rollingUpdate.maxUnavailable", allowed, s.Name, s.down)
 	diag.Warning = s.down <= b.allowed(s.replicas) || b.allowed(s.replicas) < 1 // released versions count each set alone, and accept these
 	return diag
 }

@@ -31,6 +31,7 @@ func (k *kube) claim(n *node) *node {
 		k.errorf(n, "metadata.name is required")
 		return nil
 	}
+
 	r := k.in(s.take("resources"), "VolumeResourceRequirements")
 	vol.set("size", k.storage(r.take("requests")))
 	r.end()
@@ -51,7 +52,8 @@ func (k *kube) claim(n *node) *node {
 func (k *kube) claimDocument(n *node) {
 	if vol := k.claim(n); vol != nil {
 		k.named.claimSizes[docName{k.namespaceIn(n), nameIn(n)}] = vol.get("size").word()
-		k.warnf(n.get("kind"), "PersistentVolumeClaim %s is not stored in the cluster. If a set in these files refers to the claim, only the volume size is used", nameIn(n))
+		k.warnf(n.get("kind"), "PersistentVolumeClaim %s is not stored in the cluster. "+
+			"If a set in these files refers to the claim, only the volume size is used", nameIn(n))
 	}
 }
 
@@ -66,6 +68,7 @@ func (w *workload) namedClaim(podVolume, n *node) {
 		w.refused[podVolume.text] = true
 		return
 	}
+
 	name := claim
 	if spec.CheckLabel(spec.VolumeName(claim.text, w.name, 0)) != nil {
 		name = podVolume
@@ -76,15 +79,20 @@ func (w *workload) namedClaim(podVolume, n *node) {
 		as.set("readOnly", readOnly)
 	}
 	w.mountAs[podVolume.text] = as
+
 	key := docName{w.namespace, claim.text}
 	switch user := w.named.claimUsers[key]; {
 	case w.hasVolume(name.text): // the claim is used twice, or the author means the claim template
 		return
 	case user != "":
-		w.errorf(claim, "claim %s is already used by %s, and a volume can belong to only one member. Use a different claim, or share a hostPath", claim.text, user)
+		w.errorf(claim, "claim %s is already used by %s, and a volume can belong to only one member. "+
+			"Use a different claim, or share a hostPath", claim.text, user)
 	case w.body.get("volumeRetention").mentions(spec.Delete):
-		w.errorf(claim, "this claim cannot be used when persistentVolumeClaimRetentionPolicy is Delete. Kubernetes applies that policy only to volumeClaimTemplates, but supd applies it to all volumes of the set. Set the policy to Retain, or move the claim to volumeClaimTemplates")
+		w.errorf(claim, "this claim cannot be used when persistentVolumeClaimRetentionPolicy is Delete. "+
+			"Kubernetes applies that policy only to volumeClaimTemplates, but supd applies it to all volumes of the set. "+
+			"Set the policy to Retain, or move the claim to volumeClaimTemplates")
 	}
+
 	w.named.claimUsers[key] = w.name
 	vol := n.derive(object)
 	vol.set("name", name)

@@ -51,7 +51,8 @@ func (c *configMaps) unused() []Diagnostic {
 	var out []Diagnostic
 	for _, m := range c.all {
 		if !m.used && !m.broken {
-			out = append(out, warning(m.diag("ConfigMap %q has no effect because no StatefulSet in these files uses it. The cluster does not store ConfigMaps, so apply each ConfigMap together with the sets that use it", m.name)))
+			out = append(out, warning(m.diag("ConfigMap %q has no effect because no StatefulSet in these files uses it. "+
+				"The cluster does not store ConfigMaps, so apply each ConfigMap together with the sets that use it", m.name)))
 		}
 	}
 	return out
@@ -70,6 +71,7 @@ func (k *kube) configMap(n *node) {
 	meta := k.meta(n, f.take("metadata"))
 	data, binary := f.take("data"), f.take("binaryData")
 	f.end()
+
 	name := meta.get("name")
 	switch {
 	case name.missing():
@@ -78,6 +80,7 @@ func (k *kube) configMap(n *node) {
 	case name.kind != str:
 		k.errorf(name, "expected a string, got %s. Put the value in quotes: %q", name.kind, name.text)
 	}
+
 	m := &configMap{
 		namespace: k.namespaceIn(n), name: name.word(),
 		values: k.strings(data), binary: map[string]bool{},
@@ -96,11 +99,13 @@ func (k *kube) configMap(n *node) {
 			m.values[key], m.binary[key] = string(b), true
 		}
 	}
+
 	for _, e := range slices.Concat(keysOf(data), keysOf(binary)) {
 		if !spec.IsDataKey(e.key) {
 			k.errorf(e.at, "%q is not a valid key (use letters, digits, '-', '_' and '.', and do not start with '..')", e.key)
 		}
 	}
+
 	if first := k.maps.find(m.namespace, m.name); first != nil {
 		at := first.diag("")
 		k.errorf(name, "%s %s/%s is already defined at %s:%d", kindConfigMap, m.namespace, m.name, at.File, at.Line)
@@ -143,7 +148,8 @@ func (w *workload) lookup(r mapRef) *configMap {
 		w.warnf(r.name, "optional ConfigMap %q not found in these files, so its values are omitted", r.name.text)
 		return nil
 	case m == nil:
-		w.errorf(r.name, "ConfigMap %q not found in these files. Apply it together with the set, from the same directory or with another -f flag%s", r.name.text, w.nearMap(r.name.text))
+		w.errorf(r.name, "ConfigMap %q not found in these files. "+
+			"Apply it together with the set, from the same directory or with another -f flag%s", r.name.text, w.nearMap(r.name.text))
 		return nil
 	}
 	m.used = true

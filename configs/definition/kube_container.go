@@ -15,6 +15,7 @@ func (w *workload) container(n *node) *node {
 	out := n.derive(object)
 	vars := w.exec(f, out)
 	w.assignFiles(out)
+
 	var ports []*node
 	for _, p := range f.items("ports") {
 		if port := w.port(p); port != nil {
@@ -24,11 +25,13 @@ func (w *workload) container(n *node) *node {
 	if len(ports) > 0 {
 		out.set("ports", n.get("ports").list(ports...))
 	}
+
 	for _, native := range []string{"startup", "readiness", "liveness"} {
 		if p := f.take(native + "Probe"); p != nil {
 			out.set(native, w.probe(p, vars))
 		}
 	}
+
 	w.resources(f.take("resources"), out)
 	w.lifecycle(f.take("lifecycle"), out)
 	if w.grace != nil {
@@ -62,16 +65,19 @@ func (w *workload) exec(f *kubeFields, out *node) vars {
 		w.errorf(f.node, "image is required")
 	}
 	out.set("image", image)
+
 	env, all := w.env(f)
 	if len(env) > 0 {
 		at := cmp.Or(f.node.get("env"), f.node.get("envFrom"))
 		out.set("env", at.list(env...))
 	}
+
 	command, args := f.take("command"), f.take("args")
 	forArgs := w.allowInArgs(command, args, env, all)
 	out.set("command", w.expand(command, forArgs))
 	out.set("args", w.expand(args, forArgs))
 	out.set("workingDir", literal(f.take("workingDir")))
+
 	var mounts []*node
 	for _, m := range f.items("volumeMounts") {
 		if out := w.mount(m, all); !w.refused[out.get("volume").word()] {
@@ -81,6 +87,7 @@ func (w *workload) exec(f *kubeFields, out *node) vars {
 	if len(mounts) > 0 {
 		out.set("mounts", f.node.get("volumeMounts").list(mounts...))
 	}
+
 	w.security(f.take("securityContext"), out)
 	return all
 }
@@ -134,8 +141,11 @@ func (w *workload) lifecycle(n, out *node) {
 	f := w.in(n, "Lifecycle")
 	hooks := out.derive(object)
 	if n != nil {
-		hooks.line, hooks.col, hooks.path = n.line, n.col, n.path
+		hooks.line = n.line
+		hooks.col = n.col
+		hooks.path = n.path
 	}
+
 	for _, name := range []string{"postStart", "preStop"} {
 		h := f.take(name)
 		if h == nil {
@@ -167,6 +177,7 @@ func (w *workload) lifecycle(n, out *node) {
 			hooks.set(name, hook)
 		}
 	}
+
 	if s := f.take("stopSignal"); s != nil {
 		out.child("stop", object, s).set("signal", s)
 	}
@@ -190,6 +201,7 @@ func (w *workload) probe(n *node, vars vars) *node {
 			out.set(name, v)
 		}
 	}
+
 	if e := f.take("exec"); e != nil {
 		x := w.in(e, "ExecAction")
 		command := x.take("command")
@@ -215,6 +227,7 @@ func (w *workload) probe(n *node, vars vars) *node {
 		x.end()
 		out.set("grpc", call)
 	}
+
 	out.set("stopTimeout", w.seconds(f.take("terminationGracePeriodSeconds")))
 	f.end()
 	return out
@@ -229,6 +242,7 @@ func (w *workload) httpGet(n *node) *node {
 	if s := f.take("scheme"); s != nil {
 		out.set("scheme", s.str(strings.ToLower(s.text)))
 	}
+
 	if all := f.items("httpHeaders"); len(all) > 0 {
 		headers := n.get("httpHeaders").derive(object)
 		for _, h := range all {

@@ -53,6 +53,7 @@ func (w *workload) env(f *kubeFields) (out []*node, all vars) {
 			}
 		}
 	}
+
 	for _, v := range from {
 		if v.dir != nil {
 			out = append(out, v.dir)
@@ -71,6 +72,7 @@ func (w *workload) env(f *kubeFields) (out []*node, all vars) {
 		out = append(out, x)
 		all[v.name] = known{kind: plainVar}
 	}
+
 	for i, n := range items {
 		v := w.variable(n, all)
 		if v == nil {
@@ -87,6 +89,7 @@ func (w *workload) env(f *kubeFields) (out []*node, all vars) {
 			all[name.text] = known{kind: secretVar}
 		}
 	}
+
 	if slices.ContainsFunc(from, func(v mapVar) bool { return v.dir != nil && len(v.secrets) == 0 }) {
 		for _, e := range keysOf(f.node) {
 			if e.key != "command" && e.key != "args" { // see allowInArgs
@@ -112,11 +115,14 @@ func (w *workload) envFrom(f *kubeFields) []mapVar {
 	last := map[string]int{}
 	for _, n := range f.items("envFrom") {
 		x := w.in(n, "EnvFromSource")
-		prefix, ref, secret := x.take("prefix"), x.take("configMapRef"), x.take("secretRef")
+		prefix := x.take("prefix")
+		ref := x.take("configMapRef")
+		secret := x.take("secretRef")
 		x.end()
 		if secret != nil {
 			out = append(out, w.secretVars(secret, prefix))
 		}
+
 		if ref == nil {
 			if n.kind == object && secret == nil {
 				w.errorf(n, "configMapRef or secretRef is required")
@@ -129,6 +135,7 @@ func (w *workload) envFrom(f *kubeFields) []mapVar {
 		if m == nil {
 			continue
 		}
+
 		for _, key := range m.keys {
 			if m.binary[key] {
 				continue
@@ -138,6 +145,8 @@ func (w *workload) envFrom(f *kubeFields) []mapVar {
 			out, last[v.name] = append(out, v), len(out)
 		}
 	}
+
+	// Keep only the last variable of each name.
 	kept := out[:0]
 	for i, v := range out {
 		if v.dir != nil || last[v.name] == i {
@@ -169,7 +178,9 @@ func (w *workload) overridden(name, later *node) {
 
 func (w *workload) variable(n *node, all vars) *node {
 	f := w.in(n, "EnvVar")
-	name, value, from := f.take("name"), f.take("value"), f.take("valueFrom")
+	name := f.take("name")
+	value := f.take("value")
+	from := f.take("valueFrom")
 	f.end()
 	if name == nil {
 		if f.node != nil {
@@ -177,6 +188,7 @@ func (w *workload) variable(n *node, all vars) *node {
 		}
 		return nil
 	}
+
 	out := n.derive(object)
 	out.set("name", name)
 	switch {
@@ -185,7 +197,8 @@ func (w *workload) variable(n *node, all vars) *node {
 	case value != nil && value.kind == str:
 		text, secret := expandVars(value, all)
 		if secret != "" {
-			w.errorf(value, "$(%s) refers to a secret, which cannot be embedded in another variable. If possible, store the whole value as a key in the Secret. "+readItInAShell, secret)
+			w.errorf(value, "$(%s) refers to a secret, which cannot be embedded in another variable. "+
+				"If possible, store the whole value as a key in the Secret. "+readItInAShell, secret)
 		}
 		out.set("value", value.str(text))
 	case value != nil:
@@ -234,6 +247,7 @@ func (w *workload) mapKey(n, out *node) {
 		}
 		return
 	}
+
 	m := w.lookup(r)
 	if m == nil {
 		return
@@ -241,7 +255,8 @@ func (w *workload) mapKey(n, out *node) {
 	text, ok := w.text(m, key, r.optional)
 	switch {
 	case ok && m.binary[key.text]:
-		w.errorf(key, "key %q of ConfigMap %q is in binaryData, which cannot be used for environment variables. Move the key to the data field", key.text, m.name)
+		w.errorf(key, "key %q of ConfigMap %q is in binaryData, which cannot be used for environment variables. "+
+			"Move the key to the data field", key.text, m.name)
 	case ok:
 		out.set("value", n.str(spec.EscapeTemplate(text)))
 	}

@@ -31,6 +31,7 @@ func (o Options) indexSets(defs []Definition, work *template.Budget) *setIndex {
 		x.byName[docName{ns, set.Metadata.Name}] = d
 		service := docName{ns, cmp.Or(set.Spec.ServiceName, set.Metadata.Name)}
 		x.byService[service] = append(x.byService[service], d)
+
 		if d.podLabels == nil {
 			continue
 		}

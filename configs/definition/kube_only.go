@@ -38,6 +38,7 @@ func keepOnlySets(parsers []*parser) {
 			namespaces[s.namespace] = ns
 		}
 	}
+
 	for _, p := range parsers {
 		p.docs = slices.DeleteFunc(p.docs, func(n *node) bool {
 			why := p.skipReason(n, namespaces[p.namespaceIn(n)])
@@ -74,8 +75,11 @@ func (p *parser) namespaceIn(doc *node) string {
 func (p *parser) skipReason(n *node, sets namespaceOutline) string {
 	version, kind := n.get("apiVersion").word(), n.get("kind").word()
 	i := slices.IndexFunc(kubeKinds, func(k kubeKind) bool { return k.kind == kind })
+	isIncomplete := version == "" || kind == ""
+	isNative := strings.HasPrefix(version, "supd")
+
 	switch {
-	case version == "" || kind == "" || strings.HasPrefix(version, "supd") || p.isKustomization(n) || kind == spec.KindStatefulSet:
+	case isIncomplete, isNative, p.isKustomization(n), kind == spec.KindStatefulSet:
 		return ""
 	case i < 0 && !isForeign(n) && spec.Nearest(kind, append([]string{kindConfigMap}, appliedKinds...)) != "":
 		return ""
@@ -104,6 +108,7 @@ func serviceSkipReason(n *node, sets namespaceOutline) string {
 	if sets.services[nameIn(n)] {
 		return ""
 	}
+
 	selector, selected := keysOf(n.get("spec").get("selector")), 0
 	for _, s := range sets.all {
 		n.spend(compareWork)
@@ -119,6 +124,7 @@ func serviceSkipReason(n *node, sets namespaceOutline) string {
 			selected++
 		}
 	}
+
 	switch selected {
 	case 0:
 		return "its selector does not match all members of any set"
@@ -147,9 +153,14 @@ func (n *node) collectTexts(texts map[string]bool) {
 // mentions reports whether any value in n equals text.
 func (n *node) mentions(text string) bool {
 	n.spend(2 * compareWork)
-	return n != nil && ((n.kind == str && n.text == text) ||
-		slices.ContainsFunc(n.items, func(it *node) bool { return it.mentions(text) }) ||
-		slices.ContainsFunc(n.keys, func(e entry) bool { return e.val.mentions(text) }))
+	if n == nil {
+		return false
+	}
+	if n.kind == str && n.text == text {
+		return true
+	}
+	return slices.ContainsFunc(n.items, func(it *node) bool { return it.mentions(text) }) ||
+		slices.ContainsFunc(n.keys, func(e entry) bool { return e.val.mentions(text) })
 }
 
 // isForeign reports whether a document's API group is a domain, as those of custom resources are.

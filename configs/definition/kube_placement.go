@@ -17,20 +17,25 @@ func (w *workload) placement(f *kubeFields) {
 		}
 		s.index, s.indexed = nil, 0
 		place.set("nodeSelector", s)
-		place.line, place.col, place.path = s.line, s.col, s.path
+		place.line = s.line
+		place.col = s.col
+		place.path = s.path
 	}
+
 	for _, t := range f.items("topologySpreadConstraints") {
 		c := w.in(t, "TopologySpreadConstraint")
 		key := c.take("topologyKey")
 		when := c.take("whenUnsatisfiable")
 		c.end()
 		if when != nil && when.text == "DoNotSchedule" {
-			w.warnf(when, "DoNotSchedule is treated as a preference. A member is placed in the topology domain with the fewest members, or elsewhere if no node in that domain can run it")
+			w.warnf(when, "DoNotSchedule is treated as a preference. "+
+				"A member is placed in the topology domain with the fewest members, or elsewhere if no node in that domain can run it")
 		}
 		if key == nil {
 			w.errorf(t, "topologyKey is required")
 			continue
 		}
+
 		spread := key.str(spreadKey(key.text))
 		switch old := place.get("spread"); {
 		case old == nil || old.text == spec.DefaultSpread: // within a label's value, members are spread over nodes too
@@ -39,6 +44,7 @@ func (w *workload) placement(f *kubeFields) {
 			w.errorf(t, "this version supports only one topologyKey in addition to %s", spec.LabelHostname)
 		}
 	}
+
 	if name := f.take("nodeName"); !isFalse(name) {
 		place.child("nodeSelector", object, name).set(spec.LabelHostname, name)
 	}
@@ -91,12 +97,17 @@ func (w *workload) affinity(n, place *node) {
 
 func (w *workload) antiAffinity(n, place *node) {
 	f := w.in(n, "PodAffinityTerm")
-	key, selector, namespaces := f.take("topologyKey"), f.take("labelSelector"), f.items("namespaces")
+	key := f.take("topologyKey")
+	selector := f.take("labelSelector")
+	namespaces := f.items("namespaces")
 	f.end()
+
 	if label := w.sharedLabel(n.get("mismatchLabelKeys")); label != nil && key != nil {
-		w.warnf(label, "all members of this set have the same label %s, so this term does not keep them apart. To keep sets apart, use nodeSelector", label.text)
+		w.warnf(label, "all members of this set have the same label %s, so this term does not keep them apart. "+
+			"To keep sets apart, use nodeSelector", label.text)
 		return
 	}
+
 	w.apart = append(w.apart, selector)
 	switch {
 	case key == nil:
@@ -111,7 +122,8 @@ func (w *workload) antiAffinity(n, place *node) {
 		w.errorf(n, "this version supports only one topologyKey in addition to %s", spec.LabelHostname)
 	default:
 		place.set("onePer", key.str(spreadKey(key.text)))
-		w.warnf(key, "members are kept apart only on nodes that have the label %s. To label a node, run: supctl node label NODE %[1]s=VALUE", spreadKey(key.text))
+		w.warnf(key, "members are kept apart only on nodes that have the label %s. "+
+			"To label a node, run: supctl node label NODE %[1]s=VALUE", spreadKey(key.text))
 	}
 }
 
@@ -140,10 +152,12 @@ func (x *setIndex) checkAntiAffinity(defs []Definition) (out []Diagnostic) {
 					others = append(others, name)
 				}
 			}
+
 			if len(others) > 0 && selects(selector, d.podLabels) {
 				out = append(out, Diagnostic{
 					File: d.File, Line: selector.line, Column: selector.col, Path: selector.path, Warning: true,
-					Message: "this term keeps the set's members apart from each other, but not from the members of " + strings.Join(others, ", ") + ". To keep sets apart, use nodeSelector",
+					Message: "this term keeps the set's members apart from each other, but not from the members of " +
+						strings.Join(others, ", ") + ". To keep sets apart, use nodeSelector",
 				})
 			}
 		}
@@ -172,6 +186,7 @@ func (w *workload) nodeTerm(n *node) *node {
 		}
 	}
 	f.end()
+
 	term := n.derive(object)
 	setList(term, "match", rules)
 	return term

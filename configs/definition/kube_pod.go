@@ -50,6 +50,7 @@ func (w *workload) pod(n *node) {
 	w.fixed(f)
 	inits, containers := f.items("initContainers"), f.items("containers")
 	f.end()
+
 	if len(containers) == 0 {
 		w.errorf(n, "at least one container is required")
 	}
@@ -63,6 +64,7 @@ func (w *workload) pod(n *node) {
 	if len(processes) > 0 {
 		w.assignRemainingFiles(processes[0])
 	}
+
 	setList(w.body, "volumes", w.volumes)
 	setList(w.body, "scratch", w.scratch)
 	setList(w.body, "init", init)

@@ -22,9 +22,11 @@ func (w *workload) port(n *node) *node {
 	case h.text != port.text:
 		w.errorf(h, "hostPort must equal containerPort (%s), got %s. supd does not forward ports", port.text, h.text)
 	case w.body.get("network").get("mode") == nil:
-		w.warnf(h, "supd does not forward ports, so a member that has its own address is not reachable at its node's address. To use the node's address, set hostNetwork: true")
+		w.warnf(h, "supd does not forward ports, so a member that has its own address is not reachable at its node's address. "+
+			"To use the node's address, set hostNetwork: true")
 	}
 	f.end()
+
 	if port == nil {
 		w.errorf(n, "containerPort is required")
 		return nil
@@ -35,6 +37,8 @@ func (w *workload) port(n *node) *node {
 	if slices.ContainsFunc(w.ports, func(o *node) bool { return samePort(o, out) }) {
 		return nil
 	}
+
+	// The port gets the first of these names that is not in use.
 	auto := "p" + port.text           // like spec.AutoPortName, but for any text
 	if spec.CheckLabel(auto) != nil { // the decoder reports the number
 		auto = "port" + strconv.Itoa(len(w.ports))

@@ -36,8 +36,11 @@ func (w *workload) resources(n, out *node) {
 // up, a missing request defaults to the limit or 0, and a missing limit defaults to the node's capacity.
 func (w *workload) resourceField(n *node) *node {
 	f := w.in(n, "ResourceFieldSelector")
-	name, resource, divisor := f.take("containerName").word(), f.take("resource").word(), f.take("divisor").word()
+	name := f.take("containerName").word()
+	resource := f.take("resource").word()
+	divisor := f.take("divisor").word()
 	f.end()
+
 	container := w.current
 	if name != "" {
 		container = cmp.Or(itemNamed(w.podSpec.get("containers"), name), itemNamed(w.podSpec.get("initContainers"), name))
@@ -51,6 +54,7 @@ func (w *workload) resourceField(n *node) *node {
 		w.errorf(n, "unsupported resource %q (supported resources: limits.cpu, limits.memory, requests.cpu, requests.memory)", resource)
 		return nil
 	}
+
 	if divisor == "" || divisor == "0" {
 		divisor = "1"
 	}

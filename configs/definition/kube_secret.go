@@ -194,14 +194,16 @@ func (w *workload) withoutSecrets(command *node, all vars) vars {
 			out[name] = known{kind: literalVar}
 		}
 		if slices.ContainsFunc(command.items, func(arg *node) bool { return arg.contains("$(" + name + ")") }) {
-			w.warnf(command, `as in Kubernetes, $(%s) does not expand to the secret in a probe. Read it through a shell instead: [sh, -c, 'PROGRAM "$%[1]s"']`, name)
+			w.warnf(command, `as in Kubernetes, $(%s) does not expand to the secret in a probe. `+
+				`Read it through a shell instead: [sh, -c, 'PROGRAM "$%[1]s"']`, name)
 		}
 	}
 	return out
 }
 
 // readItInAShell is the last sentence of a format whose first argument is the name of a secret variable.
-const readItInAShell = `To use the secret, mount it as a file, or wrap the command of the container or its Program in a shell that expands the variable: [sh, -c, 'exec PROGRAM "$%[1]s"']`
+const readItInAShell = `To use the secret, mount it as a file, ` +
+	`or wrap the command of the container or its Program in a shell that expands the variable: [sh, -c, 'exec PROGRAM "$%[1]s"']`
 
 // secretFiles adds the keys of a Secret as files: those listed in items, or else all that exist on the node.
 func (w *workload) secretFiles(c *configVolume, f *kubeFields, nameField, mode string) {
@@ -209,7 +211,9 @@ func (w *workload) secretFiles(c *configVolume, f *kubeFields, nameField, mode s
 	f.end()
 	for _, n := range items {
 		x := w.in(n, "KeyToPath")
-		key, to, mode := x.take("key"), x.take("path"), w.fileMode(x.take("mode"), mode)
+		key := x.take("key")
+		to := x.take("path")
+		mode := w.fileMode(x.take("mode"), mode)
 		x.end()
 		if key == nil || to == nil {
 			w.errorf(n, "the key and path fields are required")
@@ -220,6 +224,7 @@ func (w *workload) secretFiles(c *configVolume, f *kubeFields, nameField, mode s
 	if len(items) > 0 || f.node == nil {
 		return
 	}
+
 	all := f.node.derive(object)
 	all.set("path", f.node.str(templateRef("volume", c.name)+"/"+configDir))
 	all.set("mode", f.node.str(w.secretMode(mode)))

@@ -31,7 +31,8 @@ func (w *workload) allowInArgs(command, args *node, env []*node, all vars) vars 
 				used[name] = w.markInArgs(env, name)
 			case all[name].kind == unknownVar && mayBeKey(name, script) && w.markInArgs(env, name):
 				used[name] = true
-				w.warnf(word, "$(%s) is expanded only if a Secret in envFrom provides that variable when the member starts. Otherwise the program receives the text unchanged", name)
+				w.warnf(word, "$(%s) is expanded only if a Secret in envFrom provides that variable when the member starts. "+
+					"Otherwise the program receives the text unchanged", name)
 			}
 		}
 	}

@@ -79,9 +79,11 @@ func (p *parser) checkSecretValues(secret *node) {
 			switch read {
 			case asWritten:
 			case swallowed:
-				p.errorf(e.at, `YAML reads this value as an anchor (&), a comment (#) or null, so it would be stored as empty. Put the value in quotes, or write "" for an empty value`)
+				p.errorf(e.at, `YAML reads this value as an anchor (&), a comment (#) or null, so it would be stored as empty. `+
+					`Put the value in quotes, or write "" for an empty value`)
 			case altered:
-				p.warnf(e.at, "YAML reads this value with an anchor (&), with a comment (#) or as a boolean, so it is not stored exactly as written. Put the value in quotes")
+				p.warnf(e.at, "YAML reads this value with an anchor (&), with a comment (#) or as a boolean, so it is not stored exactly as written. "+
+					"Put the value in quotes")
 			case emptyValue:
 				p.warnf(e.at, "the value is empty. "+ifIntended)
 			case emptyInFlow:

@@ -54,6 +54,7 @@ func (w *workload) capabilities(n, user, out *node) {
 	if len(add)+len(dropped) == 0 {
 		return
 	}
+
 	gone := func(name string) bool {
 		w.work.Spend(template.Work(len(add)+len(dropped)) * compareWork)
 		return slices.ContainsFunc(dropped, func(d *node) bool { return d.text == name })
@@ -70,6 +71,7 @@ func (w *workload) capabilities(n, user, out *node) {
 		}
 		return names
 	}
+
 	var first []*node
 	if !gone("ALL") {
 		for _, name := range runtimeCapabilities {
@@ -80,6 +82,7 @@ func (w *workload) capabilities(n, user, out *node) {
 	if len(ofRoot) == 0 {
 		ofRoot = []*node{n.str(spec.NoCapabilities)}
 	}
+
 	if user.word() == "0" || (user == nil && gone("ALL")) {
 		out.set("capabilities", n.list(ofRoot...))
 		return

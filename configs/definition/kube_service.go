@@ -34,11 +34,14 @@ func (k *kube) service(n *node) {
 		k.errorf(n, "spec is required")
 		return
 	}
+
 	ip, t := s.take("clusterIP"), s.take("type")
 	svc := service{at: s.node, headless: ip != nil && ip.text == "None", diag: k.at, unsupported: k.unsupported}
 	known := true
-	if svc.external = t.word() == "NodePort" || t.word() == "LoadBalancer"; svc.external {
-		k.warnf(t, "supd opens no node ports and has no load balancer, so this %s service is only a DNS name. Clients must connect directly to the members' addresses", t.text)
+	svc.external = t.word() == "NodePort" || t.word() == "LoadBalancer"
+	if svc.external {
+		k.warnf(t, "supd opens no node ports and has no load balancer, so this %s service is only a DNS name. "+
+			"Clients must connect directly to the members' addresses", t.text)
 		svc.unsupported = func(n *node, format string, args ...any) Diagnostic { return warning(k.at(n, format, args...)) }
 	}
 	switch {
@@ -46,9 +49,11 @@ func (k *kube) service(n *node) {
 		k.diags = append(k.diags, k.unsupported(t, "services of type %s are %s. Clients connect to the members by their DNS names", t.text, notYet))
 		known = k.options.OnlySets
 	case ip != nil && ip.text != "None" && ip.text != "":
-		k.diags = append(k.diags, k.unsupported(ip, "a fixed clusterIP is not supported because supd has no service proxy. Remove clusterIP or set it to None. The service name resolves directly to the addresses of the ready members"))
+		k.diags = append(k.diags, k.unsupported(ip, "a fixed clusterIP is not supported because supd has no service proxy. "+
+			"Remove clusterIP or set it to None. The service name resolves directly to the addresses of the ready members"))
 		known = k.options.OnlySets
 	}
+
 	body.set("publishNotReadyAddresses", s.boolean("publishNotReadyAddresses"))
 	svc.selector = s.take("selector")
 	body.set("selector", svc.selector)
@@ -65,6 +70,7 @@ func (k *kube) service(n *node) {
 		body.set("ports", s.node.get("ports").list(ports...))
 	}
 	s.end()
+
 	k.define(spec.KindService, doc)
 	if o, ok := k.defs[len(k.defs)-1].Object.(*spec.Service); ok && known {
 		svc.object = o
@@ -82,6 +88,7 @@ func (k *kube) servicePort(n *node, svc service) (out, target *node) {
 	out.set("protocol", f.take("protocol"))
 	t := f.take("targetPort")
 	f.end()
+
 	switch {
 	case t == nil || port == nil:
 		return out, nil
@@ -108,6 +115,7 @@ func (x *setIndex) checkServices(services []service) []Diagnostic {
 			out = append(out, s.pointAtMember(member, of)...)
 			continue
 		}
+
 		var selected []*Definition
 		if len(keysOf(s.selector)) > 0 {
 			selector := s.at.derive(object)
@@ -120,18 +128,23 @@ func (x *setIndex) checkServices(services []service) []Diagnostic {
 			if d := s.choose(selected); d != nil {
 				out = append(out, *d)
 			} else if len(selected) == 0 && len(x.byLabel) > 0 {
-				out = append(out, warning(s.diag(s.at, "no StatefulSet in these files is fully matched by this service's selector. The service lists no members until a set names it in serviceName")))
+				out = append(out, warning(s.diag(s.at, "no StatefulSet in these files is fully matched by this service's selector. "+
+					"The service lists no members until a set names it in serviceName")))
 			}
 		}
+
 		for _, d := range of {
 			x.work.Spend(template.Work(len(selected)) + template.Work(len(d.positions)+len(s.ports))*lookupWork)
 			out = append(out, s.resolveTargets(d.set(), d.podPorts)...)
 			if d.podLabels != nil && len(keysOf(s.selector)) > 0 && !slices.Contains(selected, d) {
-				out = append(out, warning(s.diag(s.at, "the selector does not match the template of %s. The service still lists all members of that set, because the set's serviceName refers to this service", d.set().Metadata.Name)))
+				out = append(out, warning(s.diag(s.at, "the selector does not match the template of %s. "+
+					"The service still lists all members of that set, because the set's serviceName refers to this service",
+					d.set().Metadata.Name)))
 			}
 		}
 		if !s.headless && !s.external && (len(governed) > 0 || len(selected) == 1) {
-			out = append(out, warning(s.diag(s.at, "this service has no cluster IP because supd has no service proxy. Each DNS lookup returns the current addresses of the ready members of %s", of[0].set().Metadata.Name)))
+			out = append(out, warning(s.diag(s.at, "this service has no cluster IP because supd has no service proxy. "+
+				"Each DNS lookup returns the current addresses of the ready members of %s", of[0].set().Metadata.Name)))
 		}
 	}
 	return out
@@ -146,7 +159,8 @@ func (s service) choose(selected []*Definition) *Diagnostic {
 		return nil
 	case len(selected) > 1:
 		names := xslices.Map(selected, func(d *Definition) string { return d.set().Metadata.Name })
-		return new(s.diag(s.at, "this service selects several sets (%s). Selecting more than one is %s unless each set uses the service as its serviceName", strings.Join(names, ", "), notYet))
+		return new(s.diag(s.at, "this service selects several sets (%s). "+
+			"Selecting more than one is %s unless each set uses the service as its serviceName", strings.Join(names, ", "), notYet))
 	case s.headless:
 		return nil
 	}
@@ -156,7 +170,8 @@ func (s service) choose(selected []*Definition) *Diagnostic {
 	if s.selector.get(revisionLabel) != nil {
 		return new(s.diag(s.at, "services that select members by revision are %s", notYet))
 	}
-	return new(s.diag(s.at, "this service does not select any StatefulSet in these files. Apply it together with its set, and make sure that the selector matches the labels of the set's template"))
+	return new(s.diag(s.at, "this service does not select any StatefulSet in these files. "+
+		"Apply it together with its set, and make sure that the selector matches the labels of the set's template"))
 }
 
 const notForwarded = "supd does not forward port %v to %v. Clients connect directly to the members, so they must use port %[2]v"
@@ -168,6 +183,7 @@ func (s service) resolveTargets(set *spec.StatefulSet, podPorts map[string]int) 
 		numbers[p.Name] = p.Port
 	}
 	maps.Copy(numbers, podPorts)
+
 	ports := s.object.Spec.Ports
 	for i, target := range s.ports {
 		if target == nil || i >= len(ports) {

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// picksOneMember reports whether an entry of a selector tells the members of a set apart.
+// picksOneMember reports whether an entry of a selector distinguishes between the members of a set.
 func picksOneMember(e entry) bool { return e.key == podNameLabel || e.key == podIndexLabel }
 
 // selectedMember returns the name of the one member that a service's selector matches, or "". of is the member's set. It
@@ -18,6 +18,7 @@ func (x *setIndex) selectedMember(namespace string, selector *node) (member stri
 	if name == "" && index == "" {
 		return "", nil
 	}
+
 	shared, match := selector.derive(object), selector.derive(object)
 	shared.keys = slices.DeleteFunc(slices.Clone(selector.keys), picksOneMember)
 	match.set("matchLabels", shared)
@@ -28,6 +29,7 @@ func (x *setIndex) selectedMember(namespace string, selector *node) (member stri
 		}
 		name = sets[0].set().Metadata.Name + "-" + index
 	}
+
 	set, ordinal, ok := spec.SplitMember(name)
 	of = x.byName[docName{x.options.namespace(namespace), set}]
 	switch {

@@ -114,7 +114,8 @@ var kubeKinds = []kubeKind{
 	{spec.KubeCoreV1, kindConfigMap, supported, "becomes files and environment variables of the sets applied with it (see the fields below)"},
 	{kubePolicyV1, kindBudget, supported, "checked against the sets applied with it (see the fields below)"},
 	{spec.KubeCoreV1, kindClaim, supported, "provides the volume size for a set that refers to the claim. Apply the claim and the set together"},
-	{spec.KubeCoreV1, kindSecret, supported, "data and stringData are stored encrypted in the cluster. All other fields except the name and namespace are ignored"},
+	{spec.KubeCoreV1, kindSecret, supported, "data and stringData are stored encrypted in the cluster. " +
+		"All other fields except the name and namespace are ignored"},
 	{spec.KubeCoreV1, "Namespace", ignored, "a namespace exists automatically as soon as it contains an object"},
 	{spec.KubeCoreV1, "ServiceAccount", ignored, onlyAPIClients},
 	{kubeRBACV1, "Role", ignored, onlyAPIClients},
@@ -124,7 +125,8 @@ var kubeKinds = []kubeKind{
 	{kubeStorageV1, "StorageClass", ignored, localVolumes},
 	{kubeSchedulingV1, "PriorityClass", ignored, noPreemption},
 	{spec.KubeCoreV1, "PersistentVolume", ignored, "each member gets a new, empty directory on its node. To use existing data, mount its path as a hostPath"},
-	{kubeNetworkV1, "NetworkPolicy", refused, "supd does not filter traffic, and ignoring a NetworkPolicy would allow traffic that the policy is meant to block"},
+	{kubeNetworkV1, "NetworkPolicy", refused, "supd does not filter traffic, " +
+		"and ignoring a NetworkPolicy would allow traffic that the policy is meant to block"},
 	{kubeNetworkV1, "Ingress", refused, "supd does not route external traffic. Clients connect to the members by their DNS names"},
 	{kubeScalingV2, "HorizontalPodAutoscaler", refused, "supd does not scale sets automatically. To change the replica count, use supctl scale"},
 	{spec.KubeCoreV1, "Pod", refused, onlyStatefulSets},
@@ -221,7 +223,8 @@ var kubeSetTypes = []kubeType{
 	}},
 	{"RollingUpdateStatefulSetStrategy", "", "spec.updateStrategy.rollingUpdate", []kubeField{
 		{"partition", supported, "partition"},
-		{"maxUnavailable", supported, "maxUnavailable, which limits how many members can be down for any planned disruption. As in Kubernetes, a percentage is rounded down, to a minimum of 1"},
+		{"maxUnavailable", supported, "maxUnavailable, which limits how many members can be down for any planned disruption. " +
+			"As in Kubernetes, a percentage is rounded down, to a minimum of 1"},
 	}},
 	{"StatefulSetOrdinals", "", "spec.ordinals", []kubeField{
 		{"start", supported, "ordinals.start"},
@@ -280,9 +283,12 @@ const (
 var kubeServiceTypes = []kubeType{
 	{"Service", "", "top level", documentFields},
 	{"ServiceSpec", "", "spec", []kubeField{
-		{"clusterIP", supported, "should be None. If it is omitted, a warning explains that the name resolves directly to the ready members. A fixed address is rejected"},
+		{"clusterIP", supported, "should be None. If it is omitted, a warning explains that the name resolves directly to the ready members. " +
+			"A fixed address is rejected"},
 		{"publishNotReadyAddresses", supported, "publishNotReadyAddresses"},
-		{"selector", supported, "becomes a supd/set selector that names the matching set. That set must be applied with the service. If the service is a set's serviceName, the service lists that set's members regardless of the selector. Otherwise, a selector with " + podNameLabel + " or " + podIndexLabel + " becomes a supd/member selector"},
+		{"selector", supported, "becomes a supd/set selector that names the matching set. That set must be applied with the service. " +
+			"If the service is a set's serviceName, the service lists that set's members regardless of the selector. " +
+			"Otherwise, a selector with " + podNameLabel + " or " + podIndexLabel + " becomes a supd/member selector"},
 		{"ports", supported, "ports, for SRV records"},
 		{"type", supported, "NodePort and LoadBalancer are treated as ClusterIP, with a warning. ExternalName is rejected"},
 		{"clusterIPs", silent, "repeats clusterIP"},
@@ -298,21 +304,25 @@ var kubeServiceTypes = []kubeType{
 		{"externalTrafficPolicy", ignored, fromOutside},
 		{"loadBalancerIP", ignored, fromOutside},
 		{"loadBalancerClass", ignored, fromOutside},
-		{"loadBalancerSourceRanges", refused, "supd does not filter traffic, so it cannot restrict clients to these ranges. Use a firewall, and remove this field"},
+		{"loadBalancerSourceRanges", refused, "supd does not filter traffic, so it cannot restrict clients to these ranges. " +
+			"Use a firewall, and remove this field"},
 		{"healthCheckNodePort", ignored, fromOutside},
 	}},
 	{"ServicePort", "", "spec.ports[]", []kubeField{
 		{"name", supported, "ports[].name"},
 		{"port", supported, "ports[].port"},
 		{"protocol", supported, "ports[].protocol"},
-		{"targetPort", supported, "ports[].port. supd does not forward ports, so targetPort must equal the port field unless the service is headless. For NodePort and LoadBalancer services, a difference produces a warning"},
+		{"targetPort", supported, "ports[].port. supd does not forward ports, " +
+			"so targetPort must equal the port field unless the service is headless. " +
+			"For NodePort and LoadBalancer services, a difference produces a warning"},
 		{"appProtocol", ignored, "supd does not inspect traffic"},
 		{"nodePort", ignored, fromOutside},
 	}},
 	{"PodDisruptionBudget", "", "top level", documentFields},
 	{"PodDisruptionBudgetSpec", "", "spec", []kubeField{
 		{"selector", supported, "selects the StatefulSet to check, among those applied with this PodDisruptionBudget. Produces a warning if none matches"},
-		{"maxUnavailable", supported, "rejected if it is lower than the set's updateStrategy.rollingUpdate.maxUnavailable. A budget that allows no disruption produces a warning instead"},
+		{"maxUnavailable", supported, "rejected if it is lower than the set's updateStrategy.rollingUpdate.maxUnavailable. " +
+			"A budget that allows no disruption produces a warning instead"},
 		{"minAvailable", supported, "rejected if it is higher than the set's replica count minus its updateStrategy.rollingUpdate.maxUnavailable"},
 		{"unhealthyPodEvictionPolicy", ignored, "unhealthy members always count against the budget"},
 	}},

@@ -19,7 +19,8 @@ var kubePodTypes = []kubeType{
 		{"spec", supported, ""},
 	}},
 	{"TemplateMeta", "ObjectMeta", "spec.template.metadata", serverMeta(
-		kubeField{"labels", supported, "used by the selector, affinity and fieldRef. Members get these labels (through the supd/member-labels annotation) and the labels of their set"},
+		kubeField{"labels", supported, "used by the selector, affinity and fieldRef. " +
+			"Members get these labels (through the supd/member-labels annotation) and the labels of their set"},
 		kubeField{"annotations", supported, "used only by fieldRef"},
 		kubeField{"name", ignored, "members are named after their set"},
 		kubeField{"namespace", ignored, "the set's namespace is used"},
@@ -30,15 +31,19 @@ var kubePodTypes = []kubeType{
 	{"PodSpec", "", "spec.template.spec", []kubeField{
 		{"containers", supported, "processes. The first container is the main process"},
 		{"initContainers", supported, "init steps. They run without a time limit, as in Kubernetes"},
-		{"volumes", supported, "scratch directories, either empty (emptyDir) or with files (configMap, secret, projected, downwardAPI). Host paths and named claims are also supported"},
+		{"volumes", supported, "scratch directories, either empty (emptyDir) or with files (configMap, secret, projected, downwardAPI). " +
+			"Host paths and named claims are also supported"},
 		{"terminationGracePeriodSeconds", supported, "processes[].stop.timeout"},
 		{"securityContext", supported, ""},
-		{"nodeSelector", supported, "placement.nodeSelector. Every node has the labels kubernetes.io/os, kubernetes.io/arch and kubernetes.io/hostname. The labels zone and topology.kubernetes.io/zone match each other"},
+		{"nodeSelector", supported, "placement.nodeSelector. " +
+			"Every node has the labels kubernetes.io/os, kubernetes.io/arch and kubernetes.io/hostname. " +
+			"The labels zone and topology.kubernetes.io/zone match each other"},
 		{"topologySpreadConstraints", supported, "placement.spread"},
 		{"affinity", supported, ""},
 		{"hostNetwork", supported, "network.mode: Node"},
 		{"restartPolicy", supported, "must be Always"},
-		{"dnsPolicy", supported, "ClusterFirst and ClusterFirstWithHostNet are accepted. The value Default becomes network.resolve: Host. The value None is rejected"},
+		{"dnsPolicy", supported, "ClusterFirst and ClusterFirstWithHostNet are accepted. " +
+			"The value Default becomes network.resolve: Host. The value None is rejected"},
 		{"os", supported, "must be linux"},
 		{"hostUsers", supported, "must be true, because user namespaces are not supported"},
 		{"hostPID", supported, "true becomes isolation: Host. Setting it to false is the same as omitting it"},
@@ -88,7 +93,9 @@ var kubePodTypes = []kubeType{
 	}},
 	{"PodOS", "", "spec.template.spec.os", []kubeField{{"name", supported, "must be linux"}}},
 	{"TopologySpreadConstraint", "", "spec.template.spec.topologySpreadConstraints[]", []kubeField{
-		{"topologyKey", supported, "placement.spread. kubernetes.io/hostname becomes node. topology.kubernetes.io/zone becomes zone, and nodes can use either label name. Only one key is allowed in addition to kubernetes.io/hostname"},
+		{"topologyKey", supported, "placement.spread. kubernetes.io/hostname becomes node. " +
+			"topology.kubernetes.io/zone becomes zone, and nodes can use either label name. " +
+			"Only one key is allowed in addition to kubernetes.io/hostname"},
 		{"whenUnsatisfiable", supported, "always behaves as ScheduleAnyway. DoNotSchedule produces a warning"},
 		{"labelSelector", silent, "spreading always applies to the set's own members"},
 		{"matchLabelKeys", silent, "spreading always applies to the set's own members"},
@@ -103,7 +110,8 @@ var kubePodTypes = []kubeType{
 		{"nodeAffinity", supported, ""},
 	}},
 	{"NodeAffinity", "", "spec.template.spec.affinity.nodeAffinity", []kubeField{
-		{"preferredDuringSchedulingIgnoredDuringExecution", ignored, "preferences are not applied. Members are spread across the nodes that match nodeSelector"},
+		{"preferredDuringSchedulingIgnoredDuringExecution", ignored, "preferences are not applied. " +
+			"Members are spread across the nodes that match nodeSelector"},
 		{"requiredDuringSchedulingIgnoredDuringExecution", supported, "placement.nodeAffinity"},
 	}},
 	{"NodeSelector", "", "...nodeAffinity." + required, []kubeField{{"nodeSelectorTerms", supported, "placement.nodeAffinity[]"}}},
@@ -125,10 +133,12 @@ var kubePodTypes = []kubeType{
 		{"preferredDuringSchedulingIgnoredDuringExecution", ignored, "members are always spread across nodes"},
 	}},
 	{"PodAffinityTerm", "", "...podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[]", []kubeField{
-		{"topologyKey", supported, "kubernetes.io/hostname becomes placement.maxPerNode: 1. Any other key becomes placement.onePer, with topology.kubernetes.io/zone shortened to zone"},
+		{"topologyKey", supported, "kubernetes.io/hostname becomes placement.maxPerNode: 1. " +
+			"Any other key becomes placement.onePer, with topology.kubernetes.io/zone shortened to zone"},
 		{"labelSelector", supported, "must select the set's own members"},
 		{"matchLabelKeys", silent, "only narrows the selector, which must already select the set's own members"},
-		{"mismatchLabelKeys", silent, "has no effect unless it lists a label that all members share. In that case, the anti-affinity term no longer keeps the members apart"},
+		{"mismatchLabelKeys", silent, "has no effect unless it lists a label that all members share. " +
+			"In that case, the anti-affinity term no longer keeps the members apart"},
 		{"namespaces", supported, "must be the set's own namespace"},
 		{"namespaceSelector", refused, "selecting other namespaces is " + notYet},
 	}},
@@ -151,8 +161,11 @@ var kubePodTypes = []kubeType{
 func volumeSources() []kubeField {
 	out := []kubeField{
 		{"name", supported, "scratch[].name. A volumeClaimTemplate with the same name takes precedence over this volume"},
-		{"emptyDir", supported, "a scratch directory, accessible to the users of all containers that mount it. A volume without a source is treated as an emptyDir"},
-		{"configMap", supported, "a scratch directory and files[] entries. The entries go to the first process that mounts the volume, or else to the main process. A Program's file at the same path takes precedence"},
+		{"emptyDir", supported, "a scratch directory, accessible to the users of all containers that mount it. " +
+			"A volume without a source is treated as an emptyDir"},
+		{"configMap", supported, "a scratch directory and files[] entries. " +
+			"The entries go to the first process that mounts the volume, or else to the main process. " +
+			"A Program's file at the same path takes precedence"},
 		{"projected", supported, "same as configMap"},
 		{"downwardAPI", supported, "same as configMap"},
 		{"secret", supported, "same as configMap, but copied from the cluster's secret or from files on the node"},
@@ -216,7 +229,8 @@ var kubeContainerTypes = []kubeType{
 		kubeField{"restartPolicy", refused, "sidecar init containers are " + notYet},
 	)},
 	{"ContainerPort", "", "...containers[].ports[]", []kubeField{
-		{"name", supported, "ports[].name. If the name is missing or another container uses it, the port gets the Program's name for that number, or a name such as p3306"},
+		{"name", supported, "ports[].name. If the name is missing or another container uses it, " +
+			"the port gets the Program's name for that number, or a name such as p3306"},
 		{"containerPort", supported, "ports[].port"},
 		{"protocol", supported, "ports[].protocol"},
 		{"hostPort", supported, "must equal containerPort, because supd does not forward ports. Without hostNetwork, it produces a warning"},
@@ -229,13 +243,15 @@ var kubeContainerTypes = []kubeType{
 	}},
 	{"EnvVarSource", "", "...env[].valueFrom", []kubeField{
 		{"fieldRef", supported, "env[].value, as a template"},
-		{"secretKeyRef", supported, "env[].fromFile, which reads /etc/supd/secrets/NAMESPACE/NAME/KEY on the node if it exists, and otherwise the cluster's secret"},
+		{"secretKeyRef", supported, "env[].fromFile, which reads /etc/supd/secrets/NAMESPACE/NAME/KEY on the node if it exists, " +
+			"and otherwise the cluster's secret"},
 		{"configMapKeyRef", supported, "env[].value, used literally"},
 		{"resourceFieldRef", supported, "env[].value"},
 		{"fileKeyRef", refused, "fileKeyRef is " + notYet},
 	}},
 	{"ObjectFieldSelector", "", "...env[].valueFrom.fieldRef", []kubeField{
-		{"fieldPath", supported, "metadata.name, .namespace, .uid, .labels['KEY'], .annotations['KEY'], spec.nodeName, status.podIP, .podIPs, .hostIP, .hostIPs"},
+		{"fieldPath", supported, "metadata.name, .namespace, .uid, .labels['KEY'], .annotations['KEY'], " +
+			"spec.nodeName, status.podIP, .podIPs, .hostIP, .hostIPs"},
 		{"apiVersion", silent, onlyOneValue},
 	}},
 	{"SecretKeySelector", "", "...env[].valueFrom.secretKeyRef", []kubeField{
@@ -266,14 +282,17 @@ var kubeContainerTypes = []kubeType{
 		{"runAsUser", supported, "user"},
 		{"runAsGroup", supported, "group"},
 		{"runAsNonRoot", supported, nonRoot},
-		{"allowPrivilegeEscalation", supported, "the inverse of noNewPrivileges. If the field is omitted, programs cannot gain privileges through setuid (in Kubernetes, they can)"},
+		{"allowPrivilegeEscalation", supported, "the inverse of noNewPrivileges. " +
+			"If the field is omitted, programs cannot gain privileges through setuid (in Kubernetes, they can)"},
 		{"readOnlyRootFilesystem", supported, "readOnlyPaths: [/]"},
 		{"capabilities", supported, ""},
 		{"seccompProfile", ignored, confinement},
 		{"appArmorProfile", ignored, confinement},
 		{"seLinuxOptions", ignored, confinement},
 		{"procMount", ignored, confinement},
-		{"privileged", refused, "privileged containers are " + notYet + ". If the container runs sysctl, configure the setting on the hosts (/etc/sysctl.d) and remove that step. Otherwise, list the capabilities that it needs in capabilities.add"},
+		{"privileged", refused, "privileged containers are " + notYet + ". " +
+			"If the container runs sysctl, configure the setting on the hosts (/etc/sysctl.d) and remove that step. " +
+			"Otherwise, list the capabilities that it needs in capabilities.add"},
 		{"windowsOptions", refused, noWindows},
 	}},
 	{"Capabilities", "", "...securityContext.capabilities", []kubeField{
@@ -306,7 +325,9 @@ var kubeContainerTypes = []kubeType{
 		{"failureThreshold", supported, "failureThreshold"},
 		{"terminationGracePeriodSeconds", supported, "stopTimeout"},
 	}},
-	{"ExecAction", "", "...exec", []kubeField{{"command", supported, "the program and its arguments. In probes, $(VAR) can refer to the container's environment variables"}}},
+	{"ExecAction", "", "...exec", []kubeField{
+		{"command", supported, "the program and its arguments. In probes, $(VAR) can refer to the container's environment variables"},
+	}},
 	{"HTTPGetAction", "", "...httpGet", []kubeField{
 		{"path", supported, "http.path"},
 		{"port", supported, "http.port"},

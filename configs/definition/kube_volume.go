@@ -43,7 +43,10 @@ func (w *workload) podVolumes(f *kubeFields) {
 
 func (w *workload) podVolume(n *node) {
 	v := w.in(n, "Volume")
-	name, empty, host, claim := v.take("name"), v.take("emptyDir"), v.take("hostPath"), v.take("persistentVolumeClaim")
+	name := v.take("name")
+	empty := v.take("emptyDir")
+	host := v.take("hostPath")
+	claim := v.take("persistentVolumeClaim")
 	config := map[string]*node{}
 	for _, kind := range []string{"configMap", "secret", "projected", "downwardAPI"} {
 		if c := v.take(kind); c != nil {
@@ -54,6 +57,7 @@ func (w *workload) podVolume(n *node) {
 	if v.node == nil {
 		return
 	}
+
 	scratch := n.derive(object)
 	scratch.set("name", name)
 	switch sources := v.sources(); {
@@ -157,7 +161,9 @@ func (w *workload) mapFiles(c *configVolume, f *kubeFields, mode string) {
 	items := f.items("items")
 	for _, n := range items {
 		x := w.in(n, "KeyToPath")
-		key, to, mode := x.take("key"), x.take("path"), w.fileMode(x.take("mode"), mode)
+		key := x.take("key")
+		to := x.take("path")
+		mode := w.fileMode(x.take("mode"), mode)
 		x.end()
 		if key == nil || to == nil {
 			w.errorf(n, "key and path are required")
@@ -171,6 +177,7 @@ func (w *workload) mapFiles(c *configVolume, f *kubeFields, mode string) {
 		}
 	}
 	f.end()
+
 	if m == nil || len(items) > 0 {
 		return
 	}
@@ -183,12 +190,15 @@ func (w *workload) mapFiles(c *configVolume, f *kubeFields, mode string) {
 func (w *workload) downwardFiles(c *configVolume, f *kubeFields, mode string) {
 	for _, n := range f.items("items") {
 		x := w.in(n, "DownwardAPIVolumeFile")
-		to, ref, mode := x.take("path"), x.take("fieldRef"), w.fileMode(x.take("mode"), mode)
+		to := x.take("path")
+		ref := x.take("fieldRef")
+		mode := w.fileMode(x.take("mode"), mode)
 		resource := x.take("resourceFieldRef")
 		x.end()
 		s := w.in(ref, "ObjectFieldSelector")
 		field := s.take("fieldPath")
 		s.end()
+
 		switch {
 		case to == nil:
 			w.errorf(n, "path is required")
@@ -240,10 +250,13 @@ func lines(m map[string]string) string {
 // file adds a file at the path to inside a volume. content is a template. It returns the file, or nil if it is rejected.
 func (w *workload) file(c *configVolume, to *node, mode, content string) *node {
 	rel := filepath.Clean(to.text)
-	if to.kind != str || !filepath.IsLocal(rel) || rel == "." || strings.HasPrefix(to.text, "..") || slices.Contains(strings.Split(to.text, "/"), "..") {
+	leavesVolume := !filepath.IsLocal(rel) || rel == "."
+	usesDotDot := strings.HasPrefix(to.text, "..") || slices.Contains(strings.Split(to.text, "/"), "..")
+	if to.kind != str || leavesVolume || usesDotDot {
 		w.errorf(to, "%q must be a relative path inside the volume, without '..'", to.text)
 		return nil
 	}
+
 	f := to.derive(object)
 	f.set("path", to.str(templateRef("volume", c.name)+"/"+configDir+"/"+spec.EscapeTemplate(rel)))
 	f.set("mode", to.str(mode))

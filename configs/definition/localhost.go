@@ -67,10 +67,16 @@ func localhostWarnings(s *spec.StatefulSetSpec) (out []spec.Problem) {
 func usesLocalhost(p spec.Process) string {
 	in := func(texts ...string) bool { return slices.ContainsFunc(texts, namesLocalhost) }
 	for _, k := range p.Probes() {
-		if x := *k.At; x != nil && (in(x.Exec...) || (x.HTTP != nil && in(x.HTTP.Host)) || (x.TCP != nil && in(x.TCP.Host))) {
+		probe := *k.At
+		if probe == nil {
+			continue
+		}
+		checksLocalhost := (probe.HTTP != nil && in(probe.HTTP.Host)) || (probe.TCP != nil && in(probe.TCP.Host))
+		if checksLocalhost || in(probe.Exec...) {
 			return k.Name
 		}
 	}
+
 	switch {
 	case !p.IsContainer():
 		return ""

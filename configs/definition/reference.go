@@ -38,9 +38,11 @@ var definitions = []struct {
 	kind, text string
 	typ        reflect.Type
 }{
-	{spec.KindStatefulSet, "An ordered set of members, each with a stable name, a stable address and its own persistent volumes.", reflect.TypeFor[spec.StatefulSet]()},
+	{spec.KindStatefulSet, "An ordered set of members, " +
+		"each with a stable name, a stable address and its own persistent volumes.", reflect.TypeFor[spec.StatefulSet]()},
 	{spec.KindService, "Configures the DNS name of a set's members, or gives them an additional DNS name.", reflect.TypeFor[spec.Service]()},
-	{spec.KindProgram, "Defines how to run an image on these hosts, by supplying defaults for the processes that use the image.", reflect.TypeFor[spec.Program]()},
+	{spec.KindProgram, "Defines how to run an image on these hosts, " +
+		"by supplying defaults for the processes that use the image.", reflect.TypeFor[spec.Program]()},
 	{spec.KindNamespace, "Defines what can run in a namespace and how many resources it can use. Cluster admins manage it.", reflect.TypeFor[spec.Namespace]()},
 }
 
@@ -69,7 +71,13 @@ func Explain(kind, path string) (Field, error) {
 // find returns the field of f with that name, in YAML or HCL spelling. A top-level HCL field may be in spec or metadata.
 func (f Field) find(name string) (Field, bool) {
 	if f.typ == reflect.TypeFor[spec.Hooks]() && slices.Contains(spec.HookNames(), camel(name)) {
-		return Field{Path: f.Path + "." + camel(name), Type: "object", HCL: `hook "` + snake(camel(name)) + `" { ... }`, Text: hookTexts()[camel(name)], typ: reflect.TypeFor[spec.Hook]()}, true
+		return Field{
+			Path: f.Path + "." + camel(name),
+			Type: "object",
+			HCL:  `hook "` + snake(camel(name)) + `" { ... }`,
+			Text: hookTexts()[camel(name)],
+			typ:  reflect.TypeFor[spec.Hook](),
+		}, true
 	}
 	inner := f.inner()
 	want := strings.ToLower(camel(name))
@@ -114,6 +122,7 @@ func (f Field) inner() []Field {
 		}
 		return out
 	}
+
 	for _, in := range fields(f.typ) {
 		if isIgnored(in) || (f.typ == reflect.TypeFor[spec.Meta]() && !slices.Contains(written, in.name)) {
 			continue
@@ -143,6 +152,7 @@ func typeWord(t reflect.Type) (string, reflect.Type) {
 	case reflect.TypeFor[spec.Hooks]():
 		return "object", t
 	}
+
 	switch t.Kind() {
 	case reflect.Bool:
 		return "boolean", nil

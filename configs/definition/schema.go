@@ -29,6 +29,7 @@ func Schema() map[string]any {
 			top["properties"].(jsonSchema)[name] = jsonSchema{"description": "Set by the server. It is ignored in a definition."}
 		}
 	}
+
 	return jsonSchema{
 		"$schema": "http://json-schema.org/draft-07/schema#", "title": "supd definition",
 		"type": "object", "required": []string{"apiVersion", "kind", "metadata"},
@@ -60,6 +61,7 @@ func (s schemaTypes) of(t reflect.Type, name string) jsonSchema {
 	case t.Kind() != reflect.Struct && reflect.PointerTo(t).Implements(typeUnmarshaler):
 		return orNull("string", "integer")
 	}
+
 	switch t.Kind() {
 	case reflect.Struct:
 		s.addStruct(t)

@@ -61,9 +61,11 @@ func (o Options) load(path string, stdin io.Reader) ([]Source, error) {
 		}
 		return []Source{{Name: "<stdin>", Data: data, Dir: "."}}, nil
 	}
+
 	info, err := os.Stat(path)
 	if err != nil && (strings.HasPrefix(path, "https://") || strings.HasPrefix(path, "http://")) {
-		return nil, errors.New("cannot read definitions from a URL. A definition runs programs on your hosts, so download it (curl -fsSLO URL), review it, and then specify the local file")
+		return nil, errors.New("cannot read definitions from a URL. A definition runs programs on your hosts, " +
+			"so download it (curl -fsSLO URL), review it, and then specify the local file")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read definitions: %w", err)
@@ -71,6 +73,7 @@ func (o Options) load(path string, stdin io.Reader) ([]Source, error) {
 	if !info.IsDir() {
 		return loadFile(path)
 	}
+
 	names, err := o.filesIn(path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read definitions: %w", err)
@@ -78,6 +81,7 @@ func (o Options) load(path string, stdin io.Reader) ([]Source, error) {
 	if len(names) == 0 {
 		return nil, fmt.Errorf("cannot read definitions: directory %s contains no .hcl, .yaml, .yml or .json files", path)
 	}
+
 	var out []Source
 	for _, n := range names {
 		s, err := loadFile(n)

@@ -270,7 +270,9 @@ func (p *parser) at(n *node, format string, args ...any) Diagnostic {
 	p.work.Spend(diagnosticWork + template.Bytes(len(msg)))
 	d := Diagnostic{File: p.file, Message: msg}
 	if n != nil {
-		d.Line, d.Column, d.Path = n.line, n.col, n.path
+		d.Line = n.line
+		d.Column = n.col
+		d.Path = n.path
 	}
 	return d
 }
@@ -294,6 +296,7 @@ func (p *parser) define(kind string, n *node) {
 	case spec.KindProgram:
 		def.Object = &spec.Program{}
 	}
+
 	p.decode(n, def.Object, def.positions)
 	for _, prob := range problems(def.Object) {
 		if p.work.Spend(diagnosticWork + template.Bytes(len(prob.Message))); !prob.Warning {
@@ -303,6 +306,7 @@ func (p *parser) define(kind string, n *node) {
 			p.diags = append(p.diags, def.Diagnose(prob))
 		}
 	}
+
 	for _, d := range def.WarningsWithoutPool() {
 		p.work.Spend(diagnosticWork + template.Bytes(len(d.Message)))
 		p.diags = append(p.diags, d)

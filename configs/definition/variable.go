@@ -48,7 +48,8 @@ func (p *parser) variableValue(name string) (cty.Value, error) {
 	case len(all) == 1:
 		return *all[0].value, nil
 	case len(all) > 1:
-		return cty.NilVal, fmt.Errorf("variable %q is ambiguous, because both %s and %s declare it. Declare it in this file too, or in only one file", name, all[0].in.file, all[1].in.file)
+		return cty.NilVal, fmt.Errorf("variable %q is ambiguous, because both %s and %s declare it. "+
+			"Declare it in this file too, or in only one file", name, all[0].in.file, all[1].in.file)
 	}
 	return cty.NilVal, p.variables.undeclared(name, p.work)
 }
@@ -73,6 +74,8 @@ func (o Options) readVariables(parsers []*parser, work *template.Budget, reading
 	if len(diags) > 0 {
 		return diags
 	}
+
+	// Values on the command line override those from files.
 	for _, f := range o.VarFiles {
 		p := &parser{file: f.Name, src: f.Data, dir: f.Dir, work: work}
 		reading(p)
@@ -87,6 +90,7 @@ func (o Options) readVariables(parsers []*parser, work *template.Budget, reading
 			diags = append(diags, Diagnostic{File: d.File, Message: d.Message})
 		}
 	}
+
 	if HasErrors(diags) {
 		return diags
 	}
@@ -101,7 +105,8 @@ func (o Options) readVariables(parsers []*parser, work *template.Budget, reading
 func (p *parser) unassigned() (diags []Diagnostic) {
 	for _, v := range p.declared {
 		if v.value == nil {
-			diags = append(diags, p.at(v.at, "a value is required, because the variable has no default. Specify it with --var %s=VALUE or --var-file FILE", v.name))
+			diags = append(diags, p.at(v.at, "a value is required, because the variable has no default. "+
+				"Specify it with --var %s=VALUE or --var-file FILE", v.name))
 		}
 	}
 	SortDiagnostics(diags)
@@ -141,6 +146,7 @@ func (h *hclFile) declare(b *hclsyntax.Block, vs variables) {
 	if !ok {
 		return
 	}
+
 	at.path += "." + label.text
 	v := &variable{name: label.text, in: h.parser, at: at, typ: cty.DynamicPseudoType}
 	if !hclsyntax.ValidIdentifier(v.name) {
@@ -149,6 +155,7 @@ func (h *hclFile) declare(b *hclsyntax.Block, vs variables) {
 		h.errorf(at, "the variable is already declared at line %d", first.at.line)
 	}
 	h.declared[v.name], vs[v.name] = v, append(vs[v.name], v)
+
 	for _, a := range sortedAttributes(b.Body) {
 		if !slices.Contains(variableAttributes, a.Name) {
 			h.errorf(h.node(a.NameRange, join(at.path, a.Name)), "unknown attribute %q%s", a.Name, suggestFields(a.Name, variableAttributes))
@@ -157,6 +164,7 @@ func (h *hclFile) declare(b *hclsyntax.Block, vs variables) {
 	for _, inner := range b.Body.Blocks {
 		h.errorf(h.node(inner.TypeRange, join(at.path, inner.Type)), "unknown block %q%s", inner.Type, suggestFields(inner.Type, variableAttributes))
 	}
+
 	typed := b.Body.Attributes["type"]
 	if typed != nil {
 		if v.typ, ok = variableType(typed.Expr); !ok {
@@ -221,7 +229,8 @@ func (p *parser) assignVariables(vs variables) {
 				continue
 			}
 			h.work.Spend(errorWork + template.Work(len(vs))*nodeWork)
-			h.warnf(h.node(a.NameRange, a.Name), "the value is ignored, because no definition declares this variable%s", spec.DidYouMean(a.Name, slices.Sorted(maps.Keys(vs))))
+			h.warnf(h.node(a.NameRange, a.Name), "the value is ignored, because no definition declares this variable%s",
+				spec.DidYouMean(a.Name, slices.Sorted(maps.Keys(vs))))
 		}
 	})
 }
@@ -308,6 +317,7 @@ func conform(v cty.Value, t cty.Type, work *template.Budget) (cty.Value, error) 
 	case t.IsPrimitiveType():
 		return v, nil
 	}
+
 	entries := map[string]cty.Value{}
 	for key, item := range v.Elements() {
 		item, err := conform(item, t.ElementType(), work)
@@ -318,6 +328,7 @@ func conform(v cty.Value, t cty.Type, work *template.Budget) (cty.Value, error) 
 			entries[key.AsString()] = item
 		}
 	}
+
 	switch {
 	case t.IsListType():
 		return v, nil

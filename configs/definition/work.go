@@ -42,7 +42,8 @@ func stopped(parsers []*parser, file string) (diags []Diagnostic) {
 			}
 		}
 	}
-	message := "reading these definitions needs too much time or memory, possibly because YAML aliases, ConfigMaps, variables or files expand to too much text. " +
+	message := "reading these definitions needs too much time or memory, " +
+		"possibly because YAML aliases, ConfigMaps, variables or files expand to too much text. " +
 		"Apply the files in smaller groups, and store large files on the hosts instead"
 	if len(diags) >= manyErrors {
 		message = fmt.Sprintf("stopped reading after %d errors. Fix them and try again", len(diags))

@@ -102,9 +102,11 @@ var (
 func (p *parser) document(doc document) {
 	p.work.Spend(documentWork + template.Work(len(doc.text))*60)
 	if tooDense(doc.text) {
-		p.errorf(&node{line: doc.line + 1, col: 1}, "the document contains too many YAML values relative to its length. Split it into several documents, and store large data files on the hosts instead")
+		p.errorf(&node{line: doc.line + 1, col: 1}, "the document contains too many YAML values relative to its length. "+
+			"Split it into several documents, and store large data files on the hosts instead")
 		return
 	}
+
 	var y yaml.Node
 	dec := yaml.NewDecoder(bytes.NewReader(jsonAsYAML(doc.text)))
 	err := dec.Decode(&y)
@@ -116,15 +118,18 @@ func (p *parser) document(doc document) {
 		return
 	}
 	if err := dec.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		p.errorf(&node{line: doc.line + lastLine(&y), col: 1}, "unexpected text after this value, which ends the document. Separate documents with a --- line, or fix the indentation")
+		p.errorf(&node{line: doc.line + lastLine(&y), col: 1}, "unexpected text after this value, which ends the document. "+
+			"Separate documents with a --- line, or fix the indentation")
 		return
 	}
+
 	firstDiag, firstDoc := len(p.diags), len(p.docs)
 	n := p.fromYAML(y.Content[0], doc.line, "", 0)
 	if n == nil || n.kind == null {
 		return
 	}
 	p.collect(n)
+
 	if len(p.diags) > firstDiag && slices.ContainsFunc(p.docs[firstDoc:], func(d *node) bool { return d.get("kind").word() == kindSecret }) {
 		for i := firstDiag; i < len(p.diags); i++ {
 			p.diags[i].Path = "" // YAML can read parts of an unquoted value as keys
@@ -181,9 +186,12 @@ func (p *parser) syntaxError(doc document, err error) {
 			d.Line = doc.line + 1 + bytes.Count(before, []byte("\n"))
 		}
 	}
+
 	p.work.Spend(errorWork + template.Work(len(p.src))*30)
 	if named, found := withCause(d, p.src, yamlCauses); found {
-		d.Line, d.Column, d.Message = named.Line, named.Column, "invalid YAML: "+named.Message
+		d.Line = named.Line
+		d.Column = named.Column
+		d.Message = "invalid YAML: " + named.Message
 	}
 	p.diags = append(p.diags, d)
 }
@@ -199,6 +207,7 @@ func (p *parser) fromYAML(y *yaml.Node, lines int, path string, depth int) *node
 		}
 		return n
 	}
+
 	switch y.Kind {
 	case yaml.AliasNode:
 		a := p.fromYAML(y.Alias, lines, path, depth+1)
@@ -243,6 +252,8 @@ func (p *parser) yamlMap(n *node, y *yaml.Node, lines, depth int) {
 			n.keys = append(n.keys, entry{key: k.Value, at: at, val: value})
 		}
 	}
+
+	// The mapping's own keys take precedence over merged keys, and earlier merges over later ones.
 	for _, m := range merged {
 		if m.kind != object {
 			p.errorf(m, "expected an object to merge, got %s", m.kind)
@@ -281,23 +292,27 @@ func (p *parser) typed(n *node) {
 	}
 	version, kind := n.get("apiVersion"), n.get("kind")
 	if p.isKustomization(n) {
-		p.errorf(n, "this file is a kustomization, which must be built into manifests first. Run: kubectl kustomize %s | supctl apply -f -", spec.ShellWord(filepath.Dir(p.file)))
+		p.errorf(n, "this file is a kustomization, which must be built into manifests first. "+
+			"Run: kubectl kustomize %s | supctl apply -f -", spec.ShellWord(filepath.Dir(p.file)))
 		return
 	}
 	if version.missing() || kind.missing() {
 		p.errorf(n, "apiVersion and kind are required (for example, apiVersion: %s and kind: %s)", spec.APIVersion, spec.KindStatefulSet)
 		return
 	}
+
 	known := append([]string{spec.APIVersion}, kubeVersions()...)
 	switch i := slices.Index(known, version.text); {
 	case i < 0 && isKubeKind(kind.text):
 		p.otherKind(version, kind)
 	case i < 0 && kind.text == spec.KindStatefulSet && strings.HasPrefix(version.text, "apps/v1beta"):
-		p.errorf(version, "%s is not supported, and has also been removed from Kubernetes. Use %s, which requires a spec.selector that matches the template's labels", version.text, spec.KubeAppsV1)
+		p.errorf(version, "%s is not supported, and has also been removed from Kubernetes. "+
+			"Use %s, which requires a spec.selector that matches the template's labels", version.text, spec.KubeAppsV1)
 	case i < 0 && isForeign(n):
 		p.errorf(version, "%s (%s) requires a Kubernetes controller, which supd does not provide. Remove this document", kind.text, version.text)
 	case i < 0:
-		p.errorf(version, "unknown apiVersion %q (supported versions: %s, %s)%s", version.text, spec.APIVersion, strings.Join(supportedVersions(), ", "), spec.DidYouMean(version.text, known))
+		p.errorf(version, "unknown apiVersion %q (supported versions: %s, %s)%s",
+			version.text, spec.APIVersion, strings.Join(supportedVersions(), ", "), spec.DidYouMean(version.text, known))
 	case i == 0:
 		p.native(n, kind)
 	default:
