@@ -42,21 +42,29 @@ type ApplyItem struct {
 // Object returns the definition with its resource and metadata. meta is nil unless the item holds exactly one.
 func (it ApplyItem) Object() (object any, r Resource, meta *spec.Meta) {
 	n := 0
+	found := func(o any, resource Resource, m *spec.Meta) {
+		object = o
+		r = resource
+		meta = m
+		n++
+	}
+
 	if o := it.Namespace; o != nil {
-		object, r, meta, n = o, Namespaces, &o.Metadata, n+1
+		found(o, Namespaces, &o.Metadata)
 	}
 	if o := it.Program; o != nil {
-		object, r, meta, n = o, Programs, &o.Metadata, n+1
+		found(o, Programs, &o.Metadata)
 	}
 	if o := it.Secret; o != nil {
-		object, r, meta, n = o, Secrets, &o.Metadata, n+1
+		found(o, Secrets, &o.Metadata)
 	}
 	if o := it.Service; o != nil {
-		object, r, meta, n = o, Services, &o.Metadata, n+1
+		found(o, Services, &o.Metadata)
 	}
 	if o := it.StatefulSet; o != nil {
-		object, r, meta, n = o, StatefulSets, &o.Metadata, n+1
+		found(o, StatefulSets, &o.Metadata)
 	}
+
 	if n != 1 {
 		return nil, "", nil
 	}
@@ -102,25 +110,32 @@ func (c *Client) Apply(ctx context.Context, req ApplyRequest, o WriteOptions) ([
 	if err != nil {
 		return nil, err
 	}
+
 	body, err := json.Marshal(req)
 	if err != nil {
 		return nil, spec.Errorf(spec.CodeInternal, "cannot encode the request: %v", err)
 	}
 	if len(req.Items) > MaxApplyObjects || len(body) > MaxApplyBytes {
 		if c.opts.Warn != nil {
-			c.opts.Warn(fmt.Sprintf("the objects will be validated and applied one at a time, because a single request is limited to %d objects and %d MiB", MaxApplyObjects, MaxApplyBytes>>20))
+			c.opts.Warn(fmt.Sprintf("the objects will be validated and applied one at a time, "+
+				"because a single request is limited to %d objects and %d MiB", MaxApplyObjects, MaxApplyBytes>>20))
 		}
 		return c.applyEach(ctx, req, o)
 	}
-	k.body, k.readOnly, k.longer = json.RawMessage(body), o.DryRun, time.Duration(max(0, len(req.Items)-1))*ApplyTimeEach
+
+	k.body = json.RawMessage(body)
+	k.readOnly = o.DryRun
+	k.longer = time.Duration(max(0, len(req.Items)-1)) * ApplyTimeEach
 	for _, it := range req.Items {
 		k.idempotent = k.idempotent && it.IfVersion == nil
 	}
+
 	a, err := c.do(ctx, k, nil)
 	var out ApplyAnswer
 	if json.Unmarshal(a.body, &out) != nil || len(out.Items) != len(req.Items) {
 		if err == nil {
-			err = spec.Errorf(spec.CodeInternal, "invalid response from the daemon: expected one result per object (%d in total). Check what was applied with supctl get", len(req.Items))
+			err = spec.Errorf(spec.CodeInternal, "invalid response from the daemon: expected one result per object (%d in total). "+
+				"Check what was applied with supctl get", len(req.Items))
 		}
 		return nil, err
 	}

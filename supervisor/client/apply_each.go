@@ -18,19 +18,22 @@ func (c *Client) applyEach(ctx context.Context, req ApplyRequest, o WriteOptions
 		out[i] = Applied{Error: e}
 		return out, err
 	}
+
 	versions := make([]uint64, len(req.Items))
 	for i, it := range req.Items {
 		tried, version, err := c.checkItem(ctx, req, it, o)
 		if err != nil {
 			return fail(i, err)
 		}
-		if versions[i] = version; o.DryRun {
+		versions[i] = version
+		if o.DryRun {
 			out[i] = tried
 		}
 	}
 	if o.DryRun {
 		return out, nil
 	}
+
 	for i, it := range req.Items {
 		var err error
 		o.IfVersion = versions[i]
@@ -50,10 +53,12 @@ func (c *Client) checkItem(ctx context.Context, req ApplyRequest, it ApplyItem, 
 		return Applied{}, 0, spec.Errorf(spec.CodeInvalid, "each item must contain exactly one definition")
 	case it.IfVersion == nil:
 	case *it.IfVersion == 0:
-		return Applied{}, 0, spec.Errorf(spec.CodeRefused, "cannot apply %s in create-only mode. This mode requires a newer supd on all nodes, and all objects must fit in one request", m.Name)
+		return Applied{}, 0, spec.Errorf(spec.CodeRefused, "cannot apply %s in create-only mode. "+
+			"This mode requires a newer supd on all nodes, and all objects must fit in one request", m.Name)
 	default:
 		o.IfVersion = *it.IfVersion
 	}
+
 	tried, err := c.tryItem(ctx, req, it, o)
 	if err != nil || o.IfVersion != 0 || tried.Result != Configured {
 		return tried, o.IfVersion, err

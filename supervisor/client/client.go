@@ -118,6 +118,7 @@ func (a answer) index() uint64 {
 func (c *Client) do(ctx context.Context, k call, out any) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout+k.longer)
 	defer cancel()
+
 	var a answer
 	var err, before error
 	for wait := 25 * time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
@@ -132,6 +133,7 @@ func (c *Client) do(ctx context.Context, k call, out any) (answer, error) {
 			err = finalError(k, err, before)
 			break
 		}
+
 		t := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
@@ -141,6 +143,7 @@ func (c *Client) do(ctx context.Context, k call, out any) (answer, error) {
 			before = err
 		}
 	}
+
 	if err != nil || out == nil {
 		return a, err
 	}
@@ -249,6 +252,7 @@ func (c *Client) newRequest(ctx context.Context, k call) (*http.Request, error) 
 		}
 		body = bytes.NewReader(b)
 	}
+
 	u := c.base + k.path
 	if len(k.query) > 0 {
 		u += "?" + k.query.Encode()
@@ -270,15 +274,18 @@ func (c *Client) send(ctx context.Context, k call) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if k.ifVersion != 0 {
 		req.Header.Set("If-Match", strconv.Quote(strconv.FormatUint(k.ifVersion, 10)))
 	}
 	req.Header.Set("User-Agent", UserAgent)
 	c.authorize(req)
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, c.transportError(k, err)
 	}
+
 	if c.opts.Warn != nil && k.method == http.MethodGet {
 		for _, text := range resp.Header.Values(HeaderWarning) {
 			c.opts.Warn(text)
@@ -308,7 +315,9 @@ func (c *Client) transportError(k call, err error) error {
 	case errors.As(err, &op) && op.Op == "remote error" && NotDone(err):
 		return &spec.Error{
 			Code: spec.CodeRefused, Reason: ReasonUntrusted, Cause: causeOf(err),
-			Message: fmt.Sprintf("supd at %s rejected the TLS connection (%v). The client certificate may be from another cluster or may not belong to an account. Also check that you are connecting to the API port (7950 by default)", c.addr, op.Err),
+			Message: fmt.Sprintf("supd at %s rejected the TLS connection (%v). "+
+				"The client certificate may be from another cluster or may not belong to an account. "+
+				"Also check that you are connecting to the API port (7950 by default)", c.addr, op.Err),
 		}
 	}
 	if NotDone(err) && errors.As(err, &op) {
@@ -320,13 +329,15 @@ func (c *Client) transportError(k call, err error) error {
 	if errors.Is(err, context.Canceled) {
 		return err
 	}
+
 	what := "no response from"
 	if errors.Is(err, context.DeadlineExceeded) {
 		what = "timed out waiting for"
 	}
 	e = &spec.Error{
 		Code: spec.CodeNoLeader, Reason: ReasonUnknown, Cause: causeOf(err),
-		Message: fmt.Sprintf("the outcome of %s %s is unknown: %s %s (%v). Check the current state with supctl get before you try again", k.method, k.path, what, c.addr, unwrapURL(err)),
+		Message: fmt.Sprintf("the outcome of %s %s is unknown: %s %s (%v). Check the current state with supctl get before you try again",
+			k.method, k.path, what, c.addr, unwrapURL(err)),
 	}
 	if k.method == http.MethodGet || k.readOnly {
 		e.Reason = ReasonNoDaemon

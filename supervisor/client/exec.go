@@ -28,7 +28,8 @@ type Session struct {
 func (c *Client) Exec(ctx context.Context, ns, member string, o ExecOptions) (*Session, error) {
 	conn, err := c.session(ctx, call{method: http.MethodPost, path: Members.ObjectPath(ns, member) + "/exec", body: o})
 	if err != nil && !o.Command.IsText() && strings.Contains(err.Error(), "cannot unmarshal object") {
-		return nil, spec.Errorf(spec.CodeRefused, "cannot pass an argument that is not valid UTF-8. Upgrade supd on this node and on the node that runs member %s", member)
+		return nil, spec.Errorf(spec.CodeRefused, "cannot pass an argument that is not valid UTF-8. "+
+			"Upgrade supd on this node and on the node that runs member %s", member)
 	}
 	if err != nil {
 		return nil, err
@@ -84,6 +85,7 @@ func (c *Client) upgrade(ctx context.Context, k call) (io.ReadWriteCloser, error
 	req.Header.Set("Connection", "Upgrade")
 	req.Header.Set("Upgrade", ExecProtocol)
 	c.authorize(req)
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, c.transportError(k, err)
@@ -91,6 +93,8 @@ func (c *Client) upgrade(ctx context.Context, k call) (io.ReadWriteCloser, error
 	if conn, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
 		return conn, nil
 	}
+
+	// The daemon did not upgrade the connection, so the body should hold an error.
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err != nil {
@@ -136,6 +140,7 @@ func (s *Session) Copy(stdout, stderr io.Writer) (ExecResult, error) {
 			}
 			return ExecResult{}, spec.Errorf(spec.CodeNoLeader, "the session was interrupted: %v. The command is terminated when its session ends", err)
 		}
+
 		switch f.Kind {
 		case FrameStdout:
 			_, err = stdout.Write(f.Data)

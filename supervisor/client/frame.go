@@ -38,6 +38,7 @@ func ReadFrame(r io.Reader) (Frame, error) {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return Frame{}, err
 	}
+
 	f := Frame{Kind: FrameKind(head[0])}
 	n := binary.BigEndian.Uint32(head[1:])
 	if f.Kind < FrameStdin || f.Kind > FrameError {
@@ -46,6 +47,7 @@ func ReadFrame(r io.Reader) (Frame, error) {
 	if n > MaxFrame {
 		return f, fmt.Errorf("frame of %d bytes exceeds the limit of %d", n, MaxFrame)
 	}
+
 	f.Data = make([]byte, n)
 	if _, err := io.ReadFull(r, f.Data); err != nil {
 		if err == io.EOF {

@@ -29,7 +29,9 @@ func (c *Client) CancelMove(ctx context.Context, ns, name string, o WriteOptions
 // DrainMove is Drain, except that members with volumes move to other nodes, one at a time. Repeating it retries the moves
 // that were cancelled.
 func (c *Client) DrainMove(ctx context.Context, node string, limits MoveLimits, o WriteOptions) (*DrainPlan, Written, error) {
-	return writeObject[DrainPlan](ctx, c, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/drain-move", body: limits, idempotent: true, longer: copyCheckTime}, o)
+	path := Nodes.ObjectPath("", node) + "/drain-move"
+	k := call{method: http.MethodPost, path: path, body: limits, idempotent: true, longer: copyCheckTime}
+	return writeObject[DrainPlan](ctx, c, k, o)
 }
 
 // MoveVolume begins to move a retained volume, and its member's other retained volumes on that node, to another node. The

@@ -32,7 +32,8 @@ func (c *Client) Register(ctx context.Context, node any) error {
 func (c *Client) RenewCertificate(ctx context.Context, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
 	defer cancel()
-	out, err := doOnce[Certificate](ctx, c, call{method: http.MethodPost, path: "/v1/internal/certificate", body: CertificateRequest{Request: string(request)}, readOnly: true})
+	body := CertificateRequest{Request: string(request)}
+	out, err := doOnce[Certificate](ctx, c, call{method: http.MethodPost, path: "/v1/internal/certificate", body: body, readOnly: true})
 	if err != nil {
 		return nil, err
 	}

@@ -131,7 +131,13 @@ func (c *Client) write(ctx context.Context, k call, o WriteOptions, out any) (Wr
 	if a.repeated && !o.DryRun && a.header.Get(HeaderResult) == Unchanged {
 		a.header.Add(HeaderWarning, "the response to an earlier attempt was lost, so that attempt may already have made the change")
 	}
-	return Written{Result: a.header.Get(HeaderResult), Index: a.index(), Warnings: a.header.Values(HeaderWarning), Undo: a.header.Get(HeaderUndo), UndoUntil: a.header.Get(HeaderUndoUntil)}, nil
+	return Written{
+		Result:    a.header.Get(HeaderResult),
+		Index:     a.index(),
+		Warnings:  a.header.Values(HeaderWarning),
+		Undo:      a.header.Get(HeaderUndo),
+		UndoUntil: a.header.Get(HeaderUndoUntil),
+	}, nil
 }
 
 // writeObject sends a write and decodes the object in the response.
@@ -143,24 +149,28 @@ func writeObject[T any](ctx context.Context, c *Client, k call, o WriteOptions) 
 
 // PutStatefulSet creates or updates a set and returns the result.
 func (c *Client) PutStatefulSet(ctx context.Context, s *spec.StatefulSet, o WriteOptions) (*spec.StatefulSet, Written, error) {
-	return writeObject[spec.StatefulSet](ctx, c, call{method: http.MethodPut, path: StatefulSets.ObjectPath(s.Metadata.Namespace, s.Metadata.Name), body: s, idempotent: true}, o)
+	path := StatefulSets.ObjectPath(s.Metadata.Namespace, s.Metadata.Name)
+	return writeObject[spec.StatefulSet](ctx, c, call{method: http.MethodPut, path: path, body: s, idempotent: true}, o)
 }
 
 // PutService creates or updates a service.
 func (c *Client) PutService(ctx context.Context, s *spec.Service, o WriteOptions) (*spec.Service, Written, error) {
-	return writeObject[spec.Service](ctx, c, call{method: http.MethodPut, path: Services.ObjectPath(s.Metadata.Namespace, s.Metadata.Name), body: s, idempotent: true}, o)
+	path := Services.ObjectPath(s.Metadata.Namespace, s.Metadata.Name)
+	return writeObject[spec.Service](ctx, c, call{method: http.MethodPut, path: path, body: s, idempotent: true}, o)
 }
 
 // PutProgram creates or updates a Program.
 func (c *Client) PutProgram(ctx context.Context, p *spec.Program, o WriteOptions) (*spec.Program, Written, error) {
-	return writeObject[spec.Program](ctx, c, call{method: http.MethodPut, path: Programs.ObjectPath(p.Metadata.Namespace, p.Metadata.Name), body: p, idempotent: true}, o)
+	path := Programs.ObjectPath(p.Metadata.Namespace, p.Metadata.Name)
+	return writeObject[spec.Program](ctx, c, call{method: http.MethodPut, path: path, body: p, idempotent: true}, o)
 }
 
 // Preview returns what PutStatefulSet would cause, without changing anything.
 func (c *Client) Preview(ctx context.Context, req PreviewRequest, o WriteOptions) (*Preview, error) {
 	var out Preview
 	m := req.StatefulSet.Metadata
-	_, err := c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(m.Namespace, m.Name) + "/plan", body: req, idempotent: true, readOnly: true}, o, &out)
+	path := StatefulSets.ObjectPath(m.Namespace, m.Name) + "/plan"
+	_, err := c.write(ctx, call{method: http.MethodPost, path: path, body: req, idempotent: true, readOnly: true}, o, &out)
 	return &out, err
 }
 
@@ -172,7 +182,9 @@ func (c *Client) Delete(ctx context.Context, r Resource, ns, name string, o Writ
 
 // Scale changes only the replica count and returns the updated set.
 func (c *Client) Scale(ctx context.Context, ns, name string, req ScaleRequest, o WriteOptions) (*spec.StatefulSet, Written, error) {
-	return writeObject[spec.StatefulSet](ctx, c, call{method: http.MethodPut, path: StatefulSets.ObjectPath(ns, name) + "/scale", body: req, idempotent: req.CurrentReplicas == nil}, o)
+	path := StatefulSets.ObjectPath(ns, name) + "/scale"
+	k := call{method: http.MethodPut, path: path, body: req, idempotent: req.CurrentReplicas == nil}
+	return writeObject[spec.StatefulSet](ctx, c, k, o)
 }
 
 // RestartSet restarts a set's members in order, respecting maxUnavailable and mayStop.

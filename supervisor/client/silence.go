@@ -60,6 +60,8 @@ func (c *Client) watchSilence(ctx context.Context, pings int) *silence {
 				return
 			case <-t.C:
 			}
+
+			// Ping the daemon only if no data has arrived since the last tick.
 			var err error
 			if !s.gotData.Swap(false) {
 				err = c.Ping(s.ctx)

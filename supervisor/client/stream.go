@@ -25,6 +25,7 @@ func (c *Client) stream(ctx context.Context, path string, q url.Values) (io.Read
 	if err := c.Ping(ctx); err != nil {
 		return nil, err
 	}
+
 	quiet := c.watchSilence(ctx, streamPings)
 	resp, err := c.send(quiet.ctx, call{method: http.MethodGet, path: path, query: q})
 	if err != nil {
@@ -32,12 +33,15 @@ func (c *Client) stream(ctx context.Context, path string, q url.Values) (io.Read
 		return nil, quiet.note(0, err)
 	}
 	body := &streamBody{resp: resp, addr: c.addr, quiet: quiet}
-	if resp.StatusCode < 300 && (!q.Has("timestamps") || resp.Header.Get(HeaderTimestamps) != "") {
+	lacksTimestamps := q.Has("timestamps") && resp.Header.Get(HeaderTimestamps) == ""
+	if resp.StatusCode < 300 && !lacksTimestamps {
 		return body, nil
 	}
+
 	defer body.Close()
 	if resp.StatusCode < 300 {
-		return nil, spec.Errorf(spec.CodeRefused, "cannot show timestamps: supd at %s is too old to support them. Upgrade it, or request the log without timestamps", c.addr)
+		return nil, spec.Errorf(spec.CodeRefused, "cannot show timestamps: supd at %s is too old to support them. "+
+			"Upgrade it, or request the log without timestamps", c.addr)
 	}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err != nil {

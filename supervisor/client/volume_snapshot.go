@@ -12,12 +12,14 @@ import (
 // SnapshotVolumes begins a snapshot of a stopped set's volumes. The set's status.copy reports the outcome. The result is
 // Unchanged if that snapshot is already in progress.
 func (c *Client) SnapshotVolumes(ctx context.Context, ns, set string, req SetCopyRequest, o WriteOptions) (*SetCopyBegun, Written, error) {
-	return writeObject[SetCopyBegun](ctx, c, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, set) + "/snapshot", body: req, longer: copyCheckTime}, o)
+	k := call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, set) + "/snapshot", body: req, longer: copyCheckTime}
+	return writeObject[SetCopyBegun](ctx, c, k, o)
 }
 
 // RestoreVolumes begins to replace a stopped set's volumes with copies of a snapshot. It is otherwise like SnapshotVolumes.
 func (c *Client) RestoreVolumes(ctx context.Context, ns, set string, req SetCopyRequest, o WriteOptions) (*SetCopyBegun, Written, error) {
-	return writeObject[SetCopyBegun](ctx, c, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, set) + "/restore", body: req, longer: copyCheckTime}, o)
+	k := call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, set) + "/restore", body: req, longer: copyCheckTime}
+	return writeObject[SetCopyBegun](ctx, c, k, o)
 }
 
 // CancelSetCopy cancels the set's operation in progress, which must be spec.OperationSnapshot or spec.OperationRestore.
@@ -60,6 +62,8 @@ func (c *Client) VolumeSnapshots(ctx context.Context, o ReadOptions) ([]VolumeSn
 	if err != nil {
 		return nil, err
 	}
+
+	// Group the volumes by the snapshot that they belong to.
 	out, place := []VolumeSnapshot{}, map[string]int{}
 	for _, v := range volumes {
 		info := v.Status.Snapshot
@@ -73,6 +77,7 @@ func (c *Client) VolumeSnapshots(ctx context.Context, o ReadOptions) ([]VolumeSn
 		}
 		out[i].Stored = append(out[i].Stored, v)
 	}
+
 	for i := range out {
 		out[i].State = out[i].state()
 	}

@@ -28,7 +28,9 @@ type errorBody struct {
 // MarshalError encodes the body of an error response.
 func MarshalError(e *spec.Error) []byte {
 	var b errorBody
-	b.Error.Code, b.Error.Message, b.Error.Reason = e.Code, e.Message, e.Reason
+	b.Error.Code = e.Code
+	b.Error.Message = e.Message
+	b.Error.Reason = e.Reason
 	b.Error.Details = e.Details
 	if b.Error.Details == nil {
 		b.Error.Details = []string{}

@@ -55,14 +55,16 @@ var actions = map[string]action{
 		verb: client.ActionUndo, conditional: true, write: undoRollout,
 	},
 	"pause": {
-		label: "Pause", resource: client.StatefulSets, title: "Pause the rollout of %s?", command: "rollout pause ", verb: client.ActionPause, conditional: true,
+		label: "Pause", resource: client.StatefulSets, title: "Pause the rollout of %s?",
+		command: "rollout pause ", verb: client.ActionPause, conditional: true,
 		text: "No more members are updated until you resume the rollout. Repairs and scaling continue.",
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return written(c.PauseRollout(ctx, o.namespace, o.name, o.options))
 		},
 	},
 	"resume": {
-		label: "Resume", resource: client.StatefulSets, title: "Resume the rollout of %s?", command: "rollout resume ", verb: client.ActionResume, conditional: true,
+		label: "Resume", resource: client.StatefulSets, title: "Resume the rollout of %s?",
+		command: "rollout resume ", verb: client.ActionResume, conditional: true,
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return written(c.ResumeRollout(ctx, o.namespace, o.name, o.options))
 		},
@@ -87,7 +89,9 @@ var actions = map[string]action{
 	},
 	"release": {
 		label: "Release", resource: client.Volumes, title: "Release %s?", command: "volume release ", conditional: true, destructive: true,
-		text: "A retained volume is the only copy of its data. The volume is moved to the trash on its node and is permanently deleted when the retention period ends (one day by default). You can restore it until then.",
+		text: "A retained volume is the only copy of its data. " +
+			"The volume is moved to the trash on its node and is permanently deleted when the retention period ends (one day by default). " +
+			"You can restore it until then.",
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return written(c.ReleaseVolume(ctx, o.namespace, o.name, client.ReleaseRequest{}, o.options))
 		},

@@ -77,14 +77,20 @@ func nodeBadge(n *spec.Node) badge {
 	}
 }
 
-// Wanted is how many members the set should have.
+// Wanted returns the desired number of members.
 func (s *set) Wanted() int { return *cmp.Or(s.Spec.Replicas, new(1)) }
 
 func (s *set) needs() int { return *cmp.Or(s.Status.Needs, new(1)) }
 
 // Down reports whether a formed set has too few ready members, for a reason other than a requested stop.
 func (s *set) Down() bool {
-	return s.Status.Formed && !s.Status.Deleting && s.Status.Stopped == nil && s.Status.ReadyReplicas < min(s.needs(), s.Wanted()) && s.worst > markOff
+	shouldServe := s.Status.Formed && !s.Status.Deleting && s.Status.Stopped == nil
+	if !shouldServe {
+		return false
+	}
+
+	tooFewReady := s.Status.ReadyReplicas < min(s.needs(), s.Wanted())
+	return tooFewReady && s.worst > markOff
 }
 
 func (s *set) stalled() bool {

@@ -28,6 +28,7 @@ func (s *Server) readDefinition(ctx context.Context, set *set, revisions []revis
 	if len(revisions) < 2 {
 		return definition, nil, nil
 	}
+
 	o := client.ReadOptions{Namespace: set.Metadata.Namespace, Selector: "supd/set=" + set.Metadata.Name}
 	stored, _, err := client.List[spec.Revision](ctx, s.opts.Client, client.Revisions, o)
 	if err != nil {
@@ -40,6 +41,7 @@ func (s *Server) readDefinition(ctx context.Context, set *set, revisions []revis
 		}
 		templates[r.Metadata.Name] = append(text, '\n')
 	}
+
 	for i, newer := range revisions[:len(revisions)-1] {
 		older := revisions[i+1]
 		if templates[older.Name] == nil || templates[newer.Name] == nil { // it was pruned between the two requests

@@ -64,10 +64,12 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-store")
+
 		first, _, below := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 		switch {
 		case !isLoopback(r.Host):
-			http.Error(w, "supctl ui is available only at 127.0.0.1, localhost or [::1]. To connect from another host, forward the port with ssh -L.", http.StatusForbidden)
+			http.Error(w, "supctl ui is available only at 127.0.0.1, localhost or [::1]. "+
+				"To connect from another host, forward the port with ssh -L.", http.StatusForbidden)
 		case !below || !sameSecret(first, s.path):
 			http.Error(w, "Page not found. Open the full URL that supctl ui printed.", http.StatusNotFound)
 		case r.Method != http.MethodGet && !fromOwnPage(r):
@@ -78,7 +80,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		default:
 			s.invite()
-			http.Error(w, "You are not logged in. Each login URL works only once and expires after one minute. Open the latest URL shown in the terminal where supctl ui is running.", http.StatusUnauthorized)
+			http.Error(w, "You are not logged in. Each login URL works only once and expires after one minute. "+
+				"Open the latest URL shown in the terminal where supctl ui is running.", http.StatusUnauthorized)
 		}
 	})
 }
@@ -108,5 +111,7 @@ func (s *Server) welcome(w http.ResponseWriter) {
 // RedirectPage returns an HTML document that redirects a browser to address.
 func RedirectPage(address string) string {
 	a := html.EscapeString(address)
-	return `<!doctype html><meta name="color-scheme" content="light dark"><meta http-equiv="refresh" content="0;url=` + a + `"><title>supd</title><a href="` + a + `">Continue to supd</a>`
+	return `<!doctype html><meta name="color-scheme" content="light dark">` +
+		`<meta http-equiv="refresh" content="0;url=` + a + `">` +
+		`<title>supd</title><a href="` + a + `">Continue to supd</a>`
 }

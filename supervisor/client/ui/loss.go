@@ -31,12 +31,14 @@ func (c *snapshot) lossesWith(n *node) []loss {
 			}
 		}
 	}
+
 	for _, m := range n.Members.ready() {
 		if !seen[m.Set] {
 			seen[m.Set] = true
 			out = append(out, lossOf(m.Set, n))
 		}
 	}
+
 	rank := func(l loss) int {
 		if l.Fatal {
 			return -1
@@ -61,6 +63,7 @@ func lossOf(s *set, n *node) loss {
 	case left < needs:
 		l.Text += fmt.Sprintf(", needs %d", needs)
 	}
+
 	switch r := s.Status.Replication; {
 	case left == 0:
 	case r != nil && r.Node == n.Metadata.Name:
@@ -72,6 +75,7 @@ func lossOf(s *set, n *node) loss {
 			l.Text += ", no " + role
 		}
 	}
+
 	for _, f := range s.Status.Failover {
 		if f.Node != n.Metadata.Name || n.Decisive {
 			continue

@@ -74,6 +74,7 @@ func (s *Server) draw(c *snapshot, p page) (frame, error) {
 	case n > 0:
 		f.Title = human.Count(n, "problem") + " - " + f.Title
 	}
+
 	if c.at.IsZero() { // an empty cluster would appear healthy
 		return f, nil
 	}

@@ -51,6 +51,7 @@ func (s *Server) memberPage(ctx context.Context, c *snapshot, q url.Values) page
 	if m == nil {
 		return missingPage("member", r)
 	}
+
 	own := xslices.Filter(m.Set.Volumes, func(v *volume) bool { return v.Spec.Ordinal == m.Spec.Ordinal })
 	v := memberView{member: m, Log: logView{Err: c.err}, details: details{
 		Causes: c.causesOn(m.Link), Directories: c.volumeTable(own, m.Link),
@@ -58,6 +59,7 @@ func (s *Server) memberPage(ctx context.Context, c *snapshot, q url.Values) page
 	if m.Mark != markOff {
 		v.Buttons = c.buttons(m.Link.Href, "restart-member")
 	}
+
 	if c.err == nil {
 		var reads sync.WaitGroup
 		reads.Go(func() { v.Timeline = s.readTimeline(ctx, c, m.Set, m) })
@@ -66,7 +68,9 @@ func (s *Server) memberPage(ctx context.Context, c *snapshot, q url.Values) page
 		reads.Go(func() { v.Log = s.readLog(ctx, m, q) })
 		reads.Wait()
 	}
-	return page{trail: []link{m.Set.Link, m.Link}, parts: []string{"member-head", "why", "probes", "log", "starts", "timeline", "directories"}, data: v}
+
+	parts := []string{"member-head", "why", "probes", "log", "starts", "timeline", "directories"}
+	return page{trail: []link{m.Set.Link, m.Link}, parts: parts, data: v}
 }
 
 // readLive returns the details that the member list omits.
@@ -93,6 +97,7 @@ func (s *Server) readLog(ctx context.Context, m *member, q url.Values) logView {
 		l.Err = fmt.Errorf("cannot read the log because node %s is unreachable", m.Spec.Node)
 		return l
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	body, err := s.opts.Client.Logs(ctx, r.namespace, r.name, o)

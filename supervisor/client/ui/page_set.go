@@ -53,7 +53,8 @@ func (s *Server) setPage(ctx context.Context, c *snapshot, q url.Values) page {
 		v.Definition, v.Changes, v.RevisionsErr = s.readDefinition(ctx, set, v.Revisions)
 	}
 	v.Reasons = slices.ContainsFunc(v.Revisions, func(rev revision) bool { return rev.Why != "" })
-	return page{trail: []link{set.Link}, parts: []string{"set-head", "why", "set-members", "replication", "backups", "timeline", "revisions", "definition", "directories"}, data: v}
+	parts := []string{"set-head", "why", "set-members", "replication", "backups", "timeline", "revisions", "definition", "directories"}
+	return page{trail: []link{set.Link}, parts: parts, data: v}
 }
 
 // setActions names the actions that currently apply to a set.

@@ -33,6 +33,7 @@ func parseRequest(q url.Values) (a action, o actionRequest, err error) {
 	if !ok {
 		return a, o, fmt.Errorf("unknown action %q. For the available commands, run: supctl --help", q.Get("ask"))
 	}
+
 	o = actionRequest{ref: refIn(q), Action: client.Action{Verb: a.verb}, options: client.WriteOptions{Reason: q.Get("reason")}}
 	if a.resource == client.Volumes { // the name parameter identifies the page, not the volume
 		o.namespace, o.name, _ = strings.Cut(q.Get("volume"), "/")
@@ -40,6 +41,7 @@ func parseRequest(q url.Values) (a action, o actionRequest, err error) {
 	if o.namespace == "" || o.name == "" {
 		return a, o, errors.New("the URL does not specify an object. Use one of the buttons on the page")
 	}
+
 	if a.verb == client.ActionScale {
 		if o.Replicas, err = strconv.Atoi(q.Get("replicas")); err != nil || o.Replicas < 0 {
 			return a, o, fmt.Errorf("invalid member count %q: expected a whole number, 0 or greater", q.Get("replicas"))
@@ -87,6 +89,7 @@ func (s *Server) ask(ctx context.Context, c *snapshot, q url.Values) *question {
 	if err != nil {
 		return &question{Title: "Cannot perform this action", Err: err}
 	}
+
 	k := &question{Title: fmt.Sprintf(a.title, o.ref), Text: a.text, Label: a.label, Command: a.commandFor(o), Fields: map[string]string{}}
 	for _, name := range []string{"ask", "ns", "name", "volume", "revision"} {
 		k.Fields[name] = q.Get(name)
@@ -101,6 +104,7 @@ func (s *Server) ask(ctx context.Context, c *snapshot, q url.Values) *question {
 		k.Err = errors.New("cannot make changes while this node has no contact with a leader")
 		return k
 	}
+
 	// The version is read first and from the node that plans, so the plan is never older than it.
 	version, err := s.readVersion(ctx, a, o, client.ReadOptions{})
 	if err == nil && a.verb != "" {
@@ -152,6 +156,8 @@ func (s *Server) act(ctx context.Context, form url.Values) (outcome, error) {
 	if a.destructive && form.Get("confirm") != o.name {
 		return outcome{}, fmt.Errorf("no changes were made. To confirm that you want to release this volume, type its name (%s)", o.name)
 	}
+
+	// The user confirmed the plan for one version of the object, so any other version is refused.
 	version, err := s.readVersion(ctx, a, o, client.ReadOptions{Consistent: true})
 	if err != nil {
 		return outcome{}, err
@@ -159,6 +165,7 @@ func (s *Server) act(ctx context.Context, form url.Values) (outcome, error) {
 	if form.Get("version") != strconv.FormatUint(version, 10) {
 		return outcome{}, fmt.Errorf("no changes were made because %s was modified after this dialog opened. Review the updated plan and confirm again", o.ref)
 	}
+
 	if a.conditional {
 		o.options.IfVersion = version
 	}

@@ -76,6 +76,7 @@ func (s *Server) Run(ctx context.Context) error {
 			}
 		},
 	}
+
 	s.invite()
 	g.Go(func() error {
 		if err := srv.Serve(s.opts.Listener); !errors.Is(err, http.ErrServerClosed) {

@@ -70,6 +70,7 @@ func newSnapshot(a answers, m *measurement) *snapshot {
 		answers: a, Measured: m,
 		set: map[ref]*set{}, member: map[ref]*member{}, volume: map[ref]*volume{}, node: map[string]*node{},
 	}
+
 	for _, n := range a.Status.Nodes {
 		shown := nodeBadge(&n)
 		if answered := n.Status.Trouble != nil; answered && c.Stale() && shown.Mark == markLost {
@@ -84,6 +85,7 @@ func newSnapshot(a answers, m *measurement) *snapshot {
 	c.addMembers()
 	c.addVolumes()
 	c.addStats()
+
 	for _, s := range c.set {
 		if s.Down() {
 			s.worst = markBad
@@ -94,6 +96,7 @@ func newSnapshot(a answers, m *measurement) *snapshot {
 	c.Sets = slices.SortedFunc(maps.Values(c.set), func(a, b *set) int {
 		return cmp.Or(cmp.Compare(b.worst, a.worst), cmp.Compare(a.Link.Text, b.Link.Text))
 	})
+
 	for _, name := range slices.Sorted(maps.Keys(c.node)) {
 		n := c.node[name]
 		slices.SortStableFunc(n.Members, func(a, b *member) int {
@@ -103,6 +106,7 @@ func newSnapshot(a answers, m *measurement) *snapshot {
 		n.Losses = c.lossesWith(n)
 		c.Nodes = append(c.Nodes, n)
 	}
+
 	c.Causes = c.findCauses()
 	return c
 }

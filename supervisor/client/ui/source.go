@@ -73,12 +73,15 @@ func (s *source) fresh(ctx context.Context) *snapshot {
 	if last.began.After(called) {
 		return last
 	}
+
 	a, err := s.read(ctx)
 	if err != nil {
 		a = last.answers
 	}
 	c := newSnapshot(a, s.measured.Load())
-	c.began, c.err, c.Namespace = began, err, s.opts.Namespace
+	c.began = began
+	c.err = err
+	c.Namespace = s.opts.Namespace
 	if ctx.Err() == nil { // an error caused by a closed tab is not a daemon failure
 		s.last.Store(c)
 	}
@@ -90,6 +93,7 @@ func (s *source) read(ctx context.Context) (a answers, err error) {
 	if a.who, err = api.Whoami(ctx); err != nil {
 		return a, err
 	}
+
 	var g errgroup.Group
 	g.Go(func() (err error) {
 		a.sets, a.index, err = client.List[spec.StatefulSet](ctx, api, client.StatefulSets, client.ReadOptions{Namespace: o.Namespace, Failover: true})
@@ -119,6 +123,7 @@ func (s *source) read(ctx context.Context) (a answers, err error) {
 			return err
 		})
 	}
+
 	err = g.Wait()
 	a.at = s.opts.Now()
 	return a, err

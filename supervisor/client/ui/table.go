@@ -33,7 +33,9 @@ type memberTable struct {
 func (ms members) Table(of string) memberTable {
 	t := memberTable{Rows: ms, Node: of == "set"}
 	for _, m := range ms {
-		t.Role, t.Runs, t.Measure = t.Role || m.Status.Role != "", t.Runs || m.RunsSince() != nil, t.Measure || m.Stats != nil
+		t.Role = t.Role || m.Status.Role != ""
+		t.Runs = t.Runs || m.RunsSince() != nil
+		t.Measure = t.Measure || m.Stats != nil
 	}
 	return t
 }

@@ -95,9 +95,11 @@ func newTimeline(shown members, now time.Time, window time.Duration, events []sp
 	for _, m := range shown {
 		t.Lanes = append(t.Lanes, lane{m, spansOf(m, events, place)})
 	}
+
 	for at := now.Truncate(window / 6); at.After(from); at = at.Add(-window / 6) {
 		t.Ticks = append(t.Ticks, label{place(at), at.UTC().Format("15:04")})
 	}
+
 	done := slices.DeleteFunc(slices.Clone(events), func(e spec.Event) bool { return e.At.Before(from) || !isPerson(e.Who) || e.State != "" })
 	for i, e := range done[max(len(done)-maxUserActions, 0):] {
 		l := label{place(e.At), string(rune('a' + i))}
@@ -119,6 +121,7 @@ func spansOf(m *member, events []spec.Event, place func(time.Time) float64) []sp
 			spans = append(spans, span{Mark: to, X: x})
 		}
 	}
+
 	own, last := markOff, 100.0
 	for _, e := range events {
 		switch {
@@ -136,12 +139,14 @@ func spansOf(m *member, events []spec.Event, place func(time.Time) float64) []sp
 		}
 		last = place(e.At)
 	}
+
 	if unconfirmed := m.Status.Unconfirmed; unconfirmed != nil && (len(spans) == 0 || place(unconfirmed.Since) > last) {
 		last = place(unconfirmed.Since)
 	} else if since := m.RunsSince(); len(spans) == 0 && since != nil {
 		last = place(*since)
 	}
 	turn(m.Mark, last)
+
 	end := 100.0
 	for i := range slices.Backward(spans) {
 		spans[i].Width, end = end-spans[i].X, spans[i].X

@@ -15,7 +15,8 @@ import (
 
 func templateFuncs(now func() time.Time) template.FuncMap {
 	return template.FuncMap{
-		"text": isolated, "visible": visible, "sentence": sentence, "period": withPeriod, "person": person, "bytes": human.RoughBytes, "plural": human.Plural, "list": human.List, "percent": percent,
+		"text": isolated, "visible": visible, "sentence": sentence, "period": withPeriod, "person": person,
+		"bytes": human.RoughBytes, "plural": human.Plural, "list": human.List, "percent": percent,
 		"foldCauses": fold[cause](maxCauses), "foldLosses": fold[loss](maxLosses),
 		"age":   func(t time.Time) template.HTML { return timeElement(t, human.RoughDuration(now().Sub(t))) },
 		"clock": func(t time.Time) template.HTML { return timeElement(t, t.UTC().Format(time.TimeOnly)) },
