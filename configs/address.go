@@ -131,6 +131,7 @@ func hostAddresses() (out []linkAddr, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot list this host's network interfaces: %w", err)
 	}
+
 	for _, l := range links {
 		if l.Flags&net.FlagUp == 0 {
 			continue

@@ -152,12 +152,15 @@ func LoadDaemon(s DaemonSources) (Daemon, error) {
 	if err := v.MergeConfigMap(merged); err != nil {
 		return Daemon{}, fmt.Errorf("cannot read the configuration: %w", err)
 	}
+
+	// The environment overrides the files, and flags override both.
 	for k, val := range envValues(s.Env) {
 		v.Set(k, val)
 	}
-	for k, val := range s.Flags { // viper: what is set last wins
+	for k, val := range s.Flags { // in viper, the last value that is set wins
 		v.Set(k, val)
 	}
+
 	d := DefaultDaemon()
 	err = v.UnmarshalExact(&d, func(c *mapstructure.DecoderConfig) {
 		c.WeaklyTypedInput = false
@@ -169,6 +172,8 @@ func LoadDaemon(s DaemonSources) (Daemon, error) {
 	if err := s.refuseMoreDocuments(files, d.DataDir); err != nil {
 		return Daemon{}, err
 	}
+
+	// Settings that are not configured fall back to the values stored in the data directory.
 	if !v.IsSet("name") && s.StoredName != nil {
 		d.Name = cmp.Or(s.StoredName(d.DataDir), d.Name)
 	}
@@ -297,6 +302,7 @@ func (d Daemon) Check() error {
 	bad := func(key, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s: %s", key, fmt.Sprintf(format, args...)))
 	}
+
 	if err := spec.CheckLabel(d.Name); err != nil {
 		bad("name", "%v", err)
 	}
@@ -307,6 +313,7 @@ func (d Daemon) Check() error {
 	}
 	absolute("data_dir", d.DataDir)
 	absolute("socket", d.Socket)
+
 	if d.Advertise != "" {
 		if ip := net.ParseIP(d.Advertise); ip == nil || ip.IsUnspecified() {
 			bad("advertise", "must be the IP address that other nodes use to reach this node, not %q", d.Advertise)
@@ -323,6 +330,7 @@ func (d Daemon) Check() error {
 	if ip := net.ParseIP(d.HostIP); d.HostIP != "" && (ip == nil || ip.To4() == nil || ip.IsUnspecified()) {
 		bad("host_ip", "must be an IPv4 address of this host, not %q", d.HostIP)
 	}
+
 	if d.BootstrapExpect < 0 || d.BootstrapExpect > 100 {
 		bad("bootstrap_expect", "must be between 0 and 100, not %d", d.BootstrapExpect)
 	}
@@ -338,9 +346,9 @@ func (d Daemon) Check() error {
 	if d.TokenFile != "" {
 		absolute("token_file", d.TokenFile)
 	}
+
 	for _, j := range d.Join {
-		host, port, err := net.SplitHostPort(j)
-		if (err == nil && (host == "" || port == "")) || j == "" || (err != nil && strings.Count(j, ":") == 1) {
+		if !isHostOrHostPort(j) {
 			bad("join", "expected host or host:port, but got %q", j)
 		}
 	}
@@ -349,6 +357,7 @@ func (d Daemon) Check() error {
 			bad("labels", "expected key=value, but got %q", l)
 		}
 	}
+
 	oneOf := func(key, value string, allowed ...string) {
 		if !slices.Contains(allowed, value) {
 			bad(key, "must be one of %s, not %q", strings.Join(allowed, ", "), value)
@@ -365,6 +374,7 @@ func (d Daemon) Check() error {
 			break
 		}
 	}
+
 	atLeast := func(key string, n, least int) {
 		if n < least {
 			bad(key, "must be at least %d, not %d", least, n)
@@ -378,6 +388,7 @@ func (d Daemon) Check() error {
 	} else if least := 3*d.Heartbeat + spec.Duration(2*time.Second); d.Lease < least {
 		bad("lease", "%s is too short. With a heartbeat of %s, the lease must be at least %s (3 heartbeats plus 2s)", d.Lease, d.Heartbeat, least)
 	}
+
 	if n, err := d.LogMaxBytes(); err != nil {
 		bad("log_max", "%v", err)
 	} else if n < MinLogMax {
@@ -401,10 +412,20 @@ func (d Daemon) Check() error {
 	if d.TrashKeep < 0 {
 		bad("trash_keep", "must not be negative")
 	}
+
 	if len(errs) > 0 {
 		return fmt.Errorf("invalid configuration: %w", errors.Join(errs...))
 	}
 	return nil
+}
+
+// isHostOrHostPort reports whether addr has the form host or host:port. An IPv6 address is a host despite its colons.
+func isHostOrHostPort(addr string) bool {
+	host, port, err := net.SplitHostPort(addr)
+	if err == nil {
+		return host != "" && port != ""
+	}
+	return addr != "" && strings.Count(addr, ":") != 1
 }
 
 // ipAddr checks that addr is an IP address with a port.

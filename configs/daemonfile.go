@@ -75,6 +75,7 @@ func decodeHCLMap(b []byte, name string, into *map[string]any) error {
 	if diags.HasErrors() {
 		return diags
 	}
+
 	obj := map[string]cty.Value{}
 	for k, a := range attrs {
 		val, diags := a.Expr.Value(nil)
@@ -83,6 +84,8 @@ func decodeHCLMap(b []byte, name string, into *map[string]any) error {
 		}
 		obj[k] = val
 	}
+
+	// Convert the values to Go types by way of JSON.
 	val := cty.ObjectVal(obj)
 	j, err := ctyjson.Marshal(val, val.Type())
 	if err != nil {
@@ -93,6 +96,7 @@ func decodeHCLMap(b []byte, name string, into *map[string]any) error {
 	if err := d.Decode(into); err != nil {
 		return err
 	}
+
 	for k, v := range *into {
 		if n, ok := v.(json.Number); ok {
 			i, err := n.Int64()
@@ -111,6 +115,7 @@ func flattenLabels(raw map[string]any) error {
 	if !ok {
 		return nil
 	}
+
 	list := []string{}
 	for _, key := range slices.Sorted(maps.Keys(obj)) {
 		switch value := obj[key].(type) {
@@ -131,14 +136,21 @@ func flattenLabels(raw map[string]any) error {
 
 // YAML encodes the configuration as a file that loads back to the same values.
 func (d Daemon) YAML() (string, error) {
+	// An older supd refuses these keys, so they are written only if they are set.
+	omit := map[string]bool{
+		"hidden_paths":    len(d.HiddenPaths) == 0,
+		"enforce_sizes":   !d.EnforceSizes,
+		"optional_limits": !d.OptionalLimits,
+	}
+
 	v := reflect.ValueOf(d)
 	var b strings.Builder
 	for i, k := range DaemonKeys() {
 		x := v.Field(i).Interface()
-		// An older supd refuses these keys.
-		if (k == "hidden_paths" && len(d.HiddenPaths) == 0) || (k == "enforce_sizes" && !d.EnforceSizes) || (k == "optional_limits" && !d.OptionalLimits) {
+		if omit[k] {
 			continue
 		}
+
 		if k == "labels" {
 			x = d.LabelMap()
 		}

@@ -75,6 +75,7 @@ func (s DaemonSources) paths() ([]string, error) {
 	if _, err := os.Stat(main[0]); s.File == "" && errors.Is(err, fs.ErrNotExist) {
 		main = nil
 	}
+
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("cannot read the configuration: %w", err)
@@ -95,6 +96,7 @@ func (s DaemonSources) files() (files []daemonFile, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, path := range paths {
 		text, pending := s.Pending[path]
 		if !pending {
@@ -102,6 +104,7 @@ func (s DaemonSources) files() (files []daemonFile, err error) {
 				return nil, fmt.Errorf("cannot read the configuration: %w", err)
 			}
 		}
+
 		f, err := decodeDaemonFile(path, text)
 		if err != nil {
 			return nil, err

@@ -40,6 +40,7 @@ func (d Daemon) SettingsForAddress(ip netip.Addr, chosen bool) (set []Setting, e
 		here, err := OnThisHost(host)
 		return IsLoopback(host) || !here || (chosen && host != ip.String()), err
 	}
+
 	everywhere := false
 	for _, x := range []struct{ key, addr string }{{"api", d.API}, {"raft", d.Raft}, {"gossip", d.Gossip}} {
 		at, err := netip.ParseAddrPort(x.addr)
@@ -56,10 +57,15 @@ func (d Daemon) SettingsForAddress(ip netip.Addr, chosen bool) (set []Setting, e
 			set = append(set, Setting{x.key, quoted(net.JoinHostPort(ip.String(), strconv.Itoa(int(at.Port()))))})
 		}
 	}
+
 	// A NAT address does not belong to this host, and is kept.
-	if (d.Advertise != "" && ((chosen && d.Advertise != ip.String()) || IsLoopback(d.Advertise))) || (d.Advertise == "" && everywhere) {
+	advertisesOther := chosen && d.Advertise != ip.String()
+	mustReplace := d.Advertise != "" && (advertisesOther || IsLoopback(d.Advertise))
+	mustAdd := d.Advertise == "" && everywhere
+	if mustReplace || mustAdd {
 		set = append(set, Setting{"advertise", quoted(ip.String())})
 	}
+
 	if d.HostIP != "" && ip.Is4() {
 		if change, err := stale(d.HostIP); err != nil {
 			return nil, err

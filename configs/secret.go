@@ -44,6 +44,7 @@ func readSecret(inline Secret, key, file, adviceIfEmpty string) (string, error) 
 	if file == "" {
 		return strings.TrimSpace(string(inline)), nil
 	}
+
 	st, err := os.Stat(file)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", key, err)
@@ -51,6 +52,7 @@ func readSecret(inline Secret, key, file, adviceIfEmpty string) (string, error) 
 	if err := refuseWorldReadable(file, st.Mode()); err != nil {
 		return "", fmt.Errorf("%s: %w", key, err)
 	}
+
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", key, err)

@@ -74,6 +74,7 @@ func (d *Daemon) useStoredAddresses(configured func(key string) bool) error {
 	if err != nil {
 		return err
 	}
+
 	fill := func(key string, value *string, from string) {
 		if !configured(key) {
 			*value = cmp.Or(from, *value)

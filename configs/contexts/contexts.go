@@ -108,19 +108,25 @@ func Update(ctx context.Context, path string, change func(*Config) error) error 
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("cannot save the contexts: %s is not a regular file", path)
 	}
+
 	dir, err := lockDir(ctx, filepath.Dir(path))
 	if err != nil {
 		return fmt.Errorf("cannot save the contexts: %w", err)
 	}
 	defer dir.Close()
+
 	c, err := Load(path)
 	if err != nil {
 		return err
 	}
 	before := Config{c.Current, maps.Clone(c.Contexts)}
-	if err := change(c); err != nil || (c.Current == before.Current && maps.Equal(c.Contexts, before.Contexts)) {
+	if err := change(c); err != nil {
 		return err
 	}
+	if c.Current == before.Current && maps.Equal(c.Contexts, before.Contexts) {
+		return nil
+	}
+
 	var text bytes.Buffer
 	enc := yaml.NewEncoder(&text)
 	enc.SetIndent(2)
