@@ -57,6 +57,7 @@ func eachSocket(table string, visit func(local netip.AddrPort, state string)) er
 	if err != nil {
 		return err
 	}
+
 	s := bufio.NewScanner(file)
 	for s.Scan() {
 		f := strings.Fields(s.Text())
@@ -69,6 +70,7 @@ func eachSocket(table string, visit func(local netip.AddrPort, state string)) er
 		if err != nil || perr != nil {
 			continue // the header
 		}
+
 		for word := b; len(word) >= 4; word = word[4:] {
 			binary.NativeEndian.PutUint32(word, binary.BigEndian.Uint32(word))
 		}
@@ -76,6 +78,7 @@ func eachSocket(table string, visit func(local netip.AddrPort, state string)) er
 			visit(netip.AddrPortFrom(ip.Unmap(), uint16(port)), f[3])
 		}
 	}
+
 	if err := errors.Join(s.Err(), file.Close()); err != nil {
 		return fmt.Errorf("read %s: %w", file.Name(), err)
 	}

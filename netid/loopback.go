@@ -74,6 +74,7 @@ func AllocateLoopback(ctx context.Context, o LoopbackOptions) (*Hold, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot allocate loopback addresses: %w", err)
 	}
+
 	for _, stale := range []bool{false, true} { // unused ones first
 		for _, p := range order {
 			if busy[p] {
@@ -169,6 +170,7 @@ func tryHold(path, id string, takeStale bool) (_ *os.File, err error) {
 			err = errors.Join(err, flock.Release(f))
 		}
 	}()
+
 	owner, err := share(f, path)
 	if err != nil {
 		return nil, err
@@ -179,6 +181,8 @@ func tryHold(path, id string, takeStale bool) (_ *os.File, err error) {
 	case owner != "" && !takeStale:
 		return nil, fmt.Errorf("%w: %s belongs to cluster %s", ErrPlanTaken, path, owner)
 	}
+
+	// Changing the owner requires an exclusive lock, which succeeds only if no other process holds the plan.
 	switch err := tryLock(f, unix.LOCK_EX); {
 	case errors.Is(err, errAgain) && owner != "":
 		return nil, fmt.Errorf("%w: %s is %w by cluster %s (%w)", ErrPlanTaken, path, errHeld, owner, errAgain)
@@ -192,6 +196,7 @@ func tryHold(path, id string, takeStale bool) (_ *os.File, err error) {
 	if !writable {
 		return nil, fmt.Errorf("%w: %s is owned by another user. If cluster %s no longer exists, remove the file", ErrPlanTaken, path, owner)
 	}
+
 	if err := setOwner(f, id); err != nil {
 		return nil, err
 	}

@@ -60,6 +60,7 @@ func MemberDNS(o MemberDNSOptions) (netip.Addr, error) {
 	if o.Unchecked {
 		canBind = func(netip.Addr, uint16) error { return nil }
 	}
+
 	var taken error
 	if kept, ok := previousAddr(o.File); ok {
 		err := canBind(kept, o.Port)
@@ -72,6 +73,7 @@ func MemberDNS(o MemberDNSOptions) (netip.Addr, error) {
 		}
 		taken = err
 	}
+
 	for range dnsTries {
 		if taken != nil && !errors.Is(taken, unix.EADDRINUSE) {
 			break
@@ -87,6 +89,7 @@ func MemberDNS(o MemberDNSOptions) (netip.Addr, error) {
 			return addr, nil
 		}
 	}
+
 	switch {
 	case errors.Is(taken, fs.ErrPermission):
 		taken = ErrNeedsRoot

@@ -89,6 +89,7 @@ func NSSwitch(host string) []byte {
 			written = true
 		}
 	}
+
 	if !written {
 		if s := b.String(); s != "" && !strings.HasSuffix(s, "\n") {
 			b.WriteByte('\n')

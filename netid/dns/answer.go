@@ -54,12 +54,14 @@ func answer(v *state.View, q dns.Question, g governs, doubt inDoubt) (r Reply, o
 		a := query{view: v, governs: g, inDoubt: doubt, name: q.Name, qtype: q.Qtype, zone: zone}
 		return a.reply(a.forward(host), zone), true
 	}
+
 	for _, arpa := range []string{"in-addr.arpa", "ip6.arpa"} {
 		if reverse, ok := under(name, arpa); ok {
 			a := query{view: v, name: q.Name, qtype: q.Qtype, zone: zone}
 			return a.reverse(reverse, arpa)
 		}
 	}
+
 	if strings.Contains(name, ".svc."+strings.ToLower(zone)+".") {
 		// A cluster name with one of the host's search domains after it, which resolvers try first. It is not
 		// forwarded, so that members find each other while the host's DNS server is down.
@@ -143,6 +145,7 @@ func (a query) forward(host string) found {
 	case "ns.dns":
 		return found{exists: true, answer: a.nameServers(a.name)}
 	}
+
 	rest, ok := strings.CutSuffix(host, ".svc")
 	if !ok {
 		return found{}
@@ -158,6 +161,7 @@ func (a query) forward(host string) found {
 	if !strings.HasPrefix(rest, "_") {
 		return a.member(namespace, service, rest)
 	}
+
 	port, proto := cutLast(rest)
 	proto, ok = strings.CutPrefix(proto, "_")
 	if !ok || port == "_" || (port != "" && port[0] != '_') {

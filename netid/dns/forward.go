@@ -61,6 +61,7 @@ func (f *forwarder) ask(ctx context.Context, servers []string, req *dns.Msg, tcp
 	default:
 		return nil, errBusy
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, allTries)
 	defer cancel()
 	var last *dns.Msg
@@ -77,6 +78,7 @@ func (f *forwarder) ask(ctx context.Context, servers []string, req *dns.Msg, tcp
 			return answer, nil
 		}
 	}
+
 	if last != nil {
 		return last, nil
 	}
@@ -98,12 +100,15 @@ func exchange(ctx context.Context, req *dns.Msg, server string, tcp bool) (*dns.
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
+
 	conn := &dns.Conn{Conn: c, UDPSize: dns.MaxMsgSize}
 	ask := req.Copy()
 	ask.Id = dns.Id()
 	if err := conn.WriteMsg(ask); err != nil {
 		return nil, fmt.Errorf("query %s: %w", server, err)
 	}
+
+	// Skip messages that do not answer this query.
 	for {
 		answer, err := conn.ReadMsg()
 		if ctx.Err() != nil {

@@ -45,12 +45,14 @@ func (h handler) respond(req *dns.Msg, from net.Addr) *dns.Msg {
 		m.Rcode = rcode // also for EDNS0 codes, whose upper bits Pack puts into the OPT record
 		return m
 	}
+
 	behind := h.behind() // checked before reading the View, which may catch up in between
 	v := h.views.View()
 	if v == nil {
 		m.Rcode = dns.RcodeServerFailure
 		return m
 	}
+
 	r, ours := answer(v, req.Question[0], h.index(v).governs, h.inDoubt)
 	if !ours {
 		if !isMemberOrHost(v, from) { // an open resolver can be used to flood others
@@ -65,8 +67,11 @@ func (h handler) respond(req *dns.Msg, from net.Addr) *dns.Msg {
 		m.Rcode = dns.RcodeServerFailure
 		return m
 	}
+
 	m.Authoritative = r.Rcode == dns.RcodeSuccess || r.Rcode == dns.RcodeNameError
-	m.Rcode, m.Answer, m.Ns = r.Rcode, r.Answer, r.Ns
+	m.Rcode = r.Rcode
+	m.Answer = r.Answer
+	m.Ns = r.Ns
 	// Most clients use the first record. Rotation would not do: a client that always asks for two types could get the
 	// same record each time.
 	rand.Shuffle(len(m.Answer), func(i, j int) { m.Answer[i], m.Answer[j] = m.Answer[j], m.Answer[i] })

@@ -23,11 +23,13 @@ func (h *hostAddresses) has(ip netip.Addr) bool {
 	if ip.IsLoopback() || ip.IsUnspecified() {
 		return true
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if time.Since(h.read) < hostAddressesAge {
 		return h.addrs[ip]
 	}
+
 	h.read = time.Now()
 	if list, err := net.InterfaceAddrs(); err == nil {
 		h.addrs = map[netip.Addr]bool{}

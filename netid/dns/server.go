@@ -76,6 +76,7 @@ func New(o Options) (*Server, error) {
 	if len(o.Listen) == 0 || o.Views == nil {
 		return nil, errors.New("cannot create a DNS server: a listen address and a View are required")
 	}
+
 	s := &Server{
 		views: o.Views, behind: o.Behind, inDoubt: o.PrimaryInDoubt, patience: o.Patience, log: o.Logger,
 		waiting: make(chan struct{}, maxWaiting), rebound: make(chan struct{}, 1),
@@ -85,6 +86,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	s.forward = newForwarder(o.Upstreams, s.answersAt)
+
 	for _, addr := range o.Listen {
 		l, err := newListener(addr)
 		if err != nil {
@@ -118,12 +120,14 @@ func (s *Server) Run(ctx context.Context) error {
 				l.socket.serve(ctx, s, ended)
 			}
 		}
+
 		var retry <-chan time.Time
 		if len(s.Failures()) > 0 {
 			retry, pause = time.After(pause), min(2*pause, lastRetry)
 		} else {
 			pause = firstRetry
 		}
+
 		select {
 		case <-ctx.Done():
 			return s.Close()

@@ -180,6 +180,7 @@ func (a query) best(members []*state.Member) []*state.Member {
 			suspect = append(suspect, m)
 		}
 	}
+
 	switch {
 	case len(ready) > 0:
 		return ready

@@ -94,8 +94,9 @@ func aliveOK(b []byte) bool {
 }
 
 func nodeOK(name string, addr, meta []byte, vsn []uint8) bool {
-	return name != "" && len(name) <= maxName && (len(addr) == 4 || len(addr) == 16) &&
-		len(meta) <= memberlist.MetaMaxSize && len(vsn) == versions
+	validName := name != "" && len(name) <= maxName
+	validAddr := len(addr) == 4 || len(addr) == 16
+	return validName && validAddr && len(meta) <= memberlist.MetaMaxSize && len(vsn) == versions
 }
 
 type header struct {

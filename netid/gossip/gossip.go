@@ -106,6 +106,7 @@ func (g *Gossip) setUp() error {
 	if g.advertise.Addr().IsUnspecified() {
 		return fmt.Errorf("cannot advertise the wildcard address %v for gossip. Set the advertise key to an address that other nodes can reach", g.advertise)
 	}
+
 	self := g.opts.Meta
 	if self.ID == "" || len(self.ID) > maxName {
 		return fmt.Errorf("cannot start gossip: the node ID has %d characters, but must have 1 to %d", len(self.ID), maxName)
@@ -226,6 +227,7 @@ func (g *Gossip) config(log *lines) *memberlist.Config {
 	c.Transport = g.transport
 	c.BindAddr, c.BindPort = g.transport.addr.Addr().String(), int(g.transport.addr.Port())
 	c.AdvertiseAddr, c.AdvertisePort = g.advertise.Addr().String(), int(g.advertise.Port())
+
 	c.TCPTimeout = streamTimeout
 	c.ProbeInterval, c.ProbeTimeout = probeInterval, probeInterval/2
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = 3, 3
@@ -234,11 +236,18 @@ func (g *Gossip) config(log *lines) *memberlist.Config {
 	c.PushPullInterval = 5 * time.Second
 	// A node that restarts at another address can reclaim its name as soon as the others have marked it dead.
 	c.DeadNodeReclaimTime = time.Millisecond
+
 	// The transport's filter requires uncompressed messages. Packets are small anyway.
 	c.EnableCompression = false
-	c.DelegateProtocolVersion, c.DelegateProtocolMin, c.DelegateProtocolMax = 1, 1, 1
-	c.Keyring, c.GossipVerifyIncoming, c.GossipVerifyOutgoing = g.transport.keys.ring, true, true
-	c.Delegate, c.Events, c.Alive = g.nodes, g.nodes, g.nodes
+	c.DelegateProtocolVersion = 1
+	c.DelegateProtocolMin = 1
+	c.DelegateProtocolMax = 1
+	c.Keyring = g.transport.keys.ring
+	c.GossipVerifyIncoming = true
+	c.GossipVerifyOutgoing = true
+	c.Delegate = g.nodes
+	c.Events = g.nodes
+	c.Alive = g.nodes
 	c.Logger = adapt(log)
 	return c
 }

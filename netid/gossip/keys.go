@@ -50,6 +50,7 @@ func (k *keys) set(all [][]byte) error {
 	if len(all) == 0 {
 		return errors.New("at least one gossip key is required")
 	}
+
 	var aeads []cipher.AEAD
 	for _, key := range all {
 		if len(key) != keySize {
@@ -65,6 +66,8 @@ func (k *keys) set(all [][]byte) error {
 		}
 		aeads = append(aeads, aead)
 	}
+
+	// Add the new keys before removing the old ones, because the ring's primary key cannot be removed.
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, key := range all {
@@ -82,6 +85,7 @@ func (k *keys) set(all [][]byte) error {
 			}
 		}
 	}
+
 	if len(k.aeads) == 0 {
 		close(k.have)
 	}

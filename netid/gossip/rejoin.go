@@ -44,6 +44,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) error 
 			joined[addr] = time.Now()
 			alive, _ = g.nodes.alive()
 		}
+
 		departed := g.awaitDeparture(ctx, gone, pause+rand.N(pause))
 		pause = min(2*pause, lastPause)
 		if departed {
@@ -72,7 +73,9 @@ func missing(want []string, alive map[string]bool, self string, joined map[strin
 	var out []string
 	for _, addr := range want {
 		at, ok := joined[addr]
-		if addr == "" || addr == self || alive[addr] || (ok && now.Sub(at) < rejoinAfter) || slices.Contains(out, addr) {
+		joinedRecently := ok && now.Sub(at) < rejoinAfter
+		isPeer := addr != "" && addr != self
+		if !isPeer || alive[addr] || joinedRecently || slices.Contains(out, addr) {
 			continue
 		}
 		out = append(out, addr)

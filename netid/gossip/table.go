@@ -124,6 +124,7 @@ func (t *table) NotifyAlive(n *memberlist.Node) error {
 	if err != nil {
 		return err
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.ended {
@@ -135,10 +136,12 @@ func (t *table) NotifyAlive(n *memberlist.Node) error {
 	if _, ok := t.known[n.Name]; !ok && len(t.known) >= maxNodes {
 		return errors.New("too many known nodes")
 	}
+
 	mine, theirs := t.self.ClusterID, node.ClusterID
 	sameCluster := final(mine) && mine == theirs // the nodes of a cluster switch to a new CA one at a time
-	if a, b := t.self.Pin, node.Pin; a != b && a != "" && b != "" && !sameCluster {
-		return fmt.Errorf("the node uses a different cluster secret (CA pin %.40q)", b)
+	pinsDiffer := t.self.Pin != "" && node.Pin != "" && t.self.Pin != node.Pin
+	if pinsDiffer && !sameCluster {
+		return fmt.Errorf("the node uses a different cluster secret (CA pin %.40q)", node.Pin)
 	}
 	if mine != theirs && final(mine) && final(theirs) {
 		if !t.foreign[n.Name] && len(t.foreign) < maxNodes {
@@ -167,11 +170,13 @@ func (t *table) note(n *memberlist.Node, alive bool) {
 	if err != nil {
 		return // NotifyAlive has refused it
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.ended || n.Name == t.self.ID { // only setSelf updates this node's entry
 		return
 	}
+
 	node.Alive = alive
 	was, ok := t.known[node.ID]
 	switch {

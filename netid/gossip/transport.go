@@ -55,6 +55,8 @@ func bind(addr string, log *slog.Logger) (*transport, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid gossip listen address %q: expected IP:port: %w", addr, err)
 	}
+
+	// If the kernel chooses the UDP port, the same TCP port may be in use, so several ports are tried.
 	for range 32 {
 		udp, uerr := net.ListenUDP("udp", net.UDPAddrFromAddrPort(at))
 		if uerr != nil {
@@ -120,6 +122,7 @@ func (t *transport) readPackets() {
 			}
 			continue // the kernel is reporting an error from an earlier send
 		}
+
 		plain, err := t.keys.open(buf[:n], nil)
 		if err != nil {
 			t.dropLog.dropped(from, err, now)
@@ -128,6 +131,7 @@ func (t *transport) readPackets() {
 		if !packetOK(plain, 0) {
 			continue
 		}
+
 		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: from, Timestamp: now}
 		select {
 		case t.packets <- p:
@@ -149,6 +153,7 @@ func (t *transport) acceptStreams() {
 			}
 			continue
 		}
+
 		conn, ok := t.track(c)
 		if !ok {
 			continue
