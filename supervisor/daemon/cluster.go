@@ -46,10 +46,10 @@ type cluster struct {
 	refusal atomic.Pointer[string]
 	// abstention keeps this node out of Raft while it may be a clone.
 	abstention abstention
-	// copyRefused receives the reason when the leader reports that another host has this node's identity.
-	copyRefused chan string
-	// copies lists, on the leader, the hosts that were rejected as copies of a node.
-	copies func() []string
+	// cloneRefused receives the reason when the leader reports that another host has this node's identity.
+	cloneRefused chan string
+	// clones lists, on the leader, the hosts that were rejected as clones of a node.
+	clones func() []string
 	// moves lists, on the leader, the nodes whose new address is not confirmed.
 	moves func() []api.Move
 	// forgotten is why the cluster has removed this node, or "".
@@ -97,7 +97,7 @@ func (c *cluster) Status() explain.NodeReport {
 	rs.Trouble, rs.Rejoin = c.trouble()
 	rs.NoVote = c.forgotten() != "" || c.store.DiskTrouble() != ""
 	unsaved := c.snapshots.trouble()
-	rs.Warning, rs.NoSnapshot, rs.Snapshot = joinClauses(slices.Concat(c.copies(), c.store.OlderCopies(), []string{c.digests.warning(), unsaved, c.volumes(), c.names(), c.keeper()})...), unsaved != "", c.snapshots.newest()
+	rs.Warning, rs.NoSnapshot, rs.Snapshot = joinClauses(slices.Concat(c.clones(), c.store.OlderCopies(), []string{c.digests.warning(), unsaved, c.volumes(), c.names(), c.keeper()})...), unsaved != "", c.snapshots.newest()
 	rs.SnapshotEvery = c.snapshots.every
 	if cert := c.certificate(); cert != nil {
 		rs.CertificateUntil = cert.NotAfter

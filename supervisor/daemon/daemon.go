@@ -319,7 +319,7 @@ func (d *Daemon) openGossip() error {
 		keeper:    func() string { return d.agent.KeeperTrouble() },
 		stale:     d.behind,
 		names:     d.dns.trouble,
-		copies:    func() []string { return d.control.Clones() }, copyRefused: make(chan string, 1),
+		clones:    func() []string { return d.control.Clones() }, cloneRefused: make(chan string, 1),
 		moves: func() []api.Move { return d.control.Moves() },
 	}
 	return nil

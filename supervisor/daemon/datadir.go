@@ -103,7 +103,7 @@ func errCopied(id, why string) error {
 // so that the copy cannot take over while the original is briefly away.
 func (d *Daemon) untilCopied(ctx context.Context) error {
 	select {
-	case why := <-d.cluster.copyRefused:
+	case why := <-d.cluster.cloneRefused:
 		d.id.Copy = why
 		return errors.Join(refuse(errCopied(d.id.ID, why)), d.id.Save())
 	case <-ctx.Done():

@@ -82,7 +82,7 @@ func (l *leader) Register(ctx context.Context, n state.Node) error {
 		l.cluster.store.Refuse(refused.Message)
 	case state.NodeCopied:
 		select {
-		case l.cluster.copyRefused <- refused.Message:
+		case l.cluster.cloneRefused <- refused.Message:
 		default:
 		}
 	case spec.ReasonNodeMoved, spec.ReasonAddressInUse:
