@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/lease"
 	"supd/supervisor/core/plan"
 )
 
@@ -29,7 +30,7 @@ func Real() Machine {
 // Timings of the cluster, as the daemon's defaults are.
 const (
 	heartbeat    = 500 * time.Millisecond
-	suspectAfter = 2 * time.Second
+	suspectAfter = lease.SuspectAfter
 	silentAfter  = time.Second
 	resend       = 2 * time.Second
 )
