@@ -15,7 +15,7 @@ func (w *World) abandonTogether() {
 	for _, k := range slices.Sorted(maps.Keys(w.check.volumes)) {
 		if v := w.check.volumes[k]; v.phase == spec.VolumeBound && w.check.away(v.node) && (identity == "" || identity == v.identity) {
 			identity = v.identity
-			w.wish(&state.AbandonVolume{Namespace: namespace, Name: strings.TrimPrefix(k, namespace+"/")})
+			w.submit(&state.AbandonVolume{Namespace: namespace, Name: strings.TrimPrefix(k, namespace+"/")})
 		}
 	}
 }
@@ -29,7 +29,7 @@ func (w *World) adopt() {
 		}
 	}
 	if len(names) > 0 {
-		w.wish(&state.AdoptVolume{Namespace: namespace, Name: names[w.interventions.IntN(len(names))], Together: true})
+		w.submit(&state.AdoptVolume{Namespace: namespace, Name: names[w.interventions.IntN(len(names))], Together: true})
 	}
 }
 
@@ -41,7 +41,7 @@ func (v *volumeRecord) adoptable() bool {
 func (w *World) abandonFound() {
 	for v := range w.check.ref.Volumes(namespace) {
 		if v.Phase == spec.VolumeFound {
-			w.wish(&state.AbandonVolume{Namespace: namespace, Name: v.Name()})
+			w.submit(&state.AbandonVolume{Namespace: namespace, Name: v.Name()})
 		}
 	}
 }
@@ -55,9 +55,12 @@ func (c *checker) takeAdopt(x *state.AdoptVolume) {
 	if !v.adoptable() || c.away(v.node) {
 		c.fail("adoption", "%s is adopted while it is %s on %s", x.Name, v.phase, v.node)
 	}
+
 	c.adopting[v.identity] = v.node
-	if m, now := c.members[v.identity], c.ref.MemberNamed(namespace, strings.TrimPrefix(v.identity, namespace+"/")); m != nil && now != nil && now.Why == state.WhyVolumeAdopted {
-		m.wish = now.Desired
+	m := c.members[v.identity]
+	now := c.ref.MemberNamed(namespace, strings.TrimPrefix(v.identity, namespace+"/"))
+	if m != nil && now != nil && now.Why == state.WhyVolumeAdopted {
+		m.desired = now.Desired
 	}
 	c.followAdoption(v.identity)
 }
@@ -81,6 +84,7 @@ func (c *checker) followAdoption(id string) {
 			now[v.UID] = v
 		}
 	}
+
 	var adopted []*volumeRecord
 	renamed := map[string]*volumeRecord{}
 	for _, k := range slices.Sorted(maps.Keys(c.volumes)) {
@@ -100,6 +104,7 @@ func (c *checker) followAdoption(id string) {
 		renamed[namespace+"/"+now[v.uid].Name()] = v
 	}
 	maps.Copy(c.volumes, renamed)
+
 	if len(adopted) > 0 {
 		c.checkAdopted(id, adopted)
 		c.moveToAdopted(id, c.ref.Member(namespace, set, ordinal), adopted[0])
@@ -108,7 +113,9 @@ func (c *checker) followAdoption(id string) {
 
 // exchange records that a directory was adopted or has made way.
 func (v *volumeRecord) exchange(now *state.Volume, index uint64) {
-	v.given, v.gaveAt, v.aside = now.GivenUp(), index, now.Aside
+	v.given = now.GivenUp()
+	v.gaveAt = index
+	v.aside = now.Aside
 	switch {
 	case v.aside: // it stays in the trash
 	case v.given:
@@ -146,15 +153,26 @@ func (c *checker) checkAdopted(id string, adopted []*volumeRecord) {
 		if v.node != c.adopting[id] {
 			c.fail("adoption", "%s gets the directory %s on %s, although the operator chose one on %s", id, v.uid, v.node, c.adopting[id])
 		}
+
 		d := c.directory(v)
-		if s == nil || d == nil || !d.used || !named(s.spec.Volumes, d.template) || v.phase != spec.VolumeBound {
+		if s == nil || d == nil {
 			continue
 		}
+		bringsData := d.used && named(s.spec.Volumes, d.template) && v.phase == spec.VolumeBound
+		if !bringsData {
+			continue
+		}
+
 		for _, k := range slices.Sorted(maps.Keys(c.volumes)) {
 			other := c.volumes[k]
 			own := c.volumes[claim(k)]
-			if od := c.directory(other); other.identity == id && other.phase == spec.VolumeAbandoned && od != nil && od.claim == d.claim &&
-				named(s.spec.Volumes, od.template) && (own == nil || own.node != v.node) {
+			od := c.directory(other)
+			if other.identity != id || other.phase != spec.VolumeAbandoned || od == nil {
+				continue
+			}
+			writtenTogether := od.claim == d.claim && named(s.spec.Volumes, od.template)
+			leftBehind := own == nil || own.node != v.node
+			if writtenTogether && leftBehind {
 				c.fail("adoption", "%s gets its old %s without the %s that was written with it", id, d.template, od.template)
 			}
 		}

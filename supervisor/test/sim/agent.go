@@ -58,6 +58,7 @@ func (h *host) tickAgent() {
 	if !h.up || h.agent == nil || h.paused {
 		return
 	}
+
 	a, w := h.agent, h.world
 	if h.gone {
 		h.stopAndMarkAll()
@@ -72,7 +73,11 @@ func (h *host) tickAgent() {
 	} else if h.view.Cluster.Forgot(h.id) != nil {
 		return // a later entry takes it back
 	}
-	if n := h.view.Node(h.name); !a.registered || (n != nil && n.Run != a.run && h.view.Index >= a.index && a.index > 0) {
+
+	n := h.view.Node(h.name)
+	caughtUp := a.index > 0 && h.view.Index >= a.index
+	registeredAsOtherRun := caughtUp && n != nil && n.Run != a.run
+	if !a.registered || registeredAsOtherRun {
 		a.register()
 	}
 	if w.now-a.beatAt >= heartbeat || a.beatAt < 0 {
@@ -80,12 +85,14 @@ func (h *host) tickAgent() {
 		sent, run := w.now, a.run
 		w.send(&message{kind: "heartbeat of " + h.name, from: h, arrive: func() { w.hear(h, run, sent) }})
 	}
+
 	if w.now < a.until && h.view.Index >= a.index {
 		a.synced = true
 	}
 	if (!a.synced && !w.planted.ActsOnOldView) || h.orphaned {
 		return
 	}
+
 	leased := w.now < a.until && h.view.Index >= a.index
 	a.fetchArtifacts()
 	a.match(reconcile.Fresh{Caught: true, Start: leased, Fence: leased && w.now < h.until-killBefore})
@@ -104,6 +111,7 @@ func (a *agent) register() {
 		return
 	}
 	a.registerAt = w.now
+
 	c := &state.RegisterNode{Node: state.Node{
 		Name: h.name, ID: h.id, Run: a.run, API: h.name + ":1", Raft: h.name + ":2", HostIP: "127.0.0.1", Machine: "m", Root: true,
 		Fences: !a.old, Boot: fmt.Sprint(h.boots), Level: state.OwnLevel(),
@@ -140,6 +148,7 @@ func (a *agent) report() {
 	if !a.registered || (a.waiting != nil && w.now-a.sentAt < resend) {
 		return
 	}
+
 	a.doubt()
 	say := map[string]any{}
 	r := &state.Report{Node: h.name, Run: a.run, Seq: a.seq + 1}
@@ -153,12 +162,15 @@ func (a *agent) report() {
 			r.Members = append(r.Members, state.MemberReport{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Seen: seen})
 		}
 	}
+
 	for v := range h.view.Volumes("") {
 		if event := h.volumeEvent(v); event != "" && a.acked[v.UID] != any(event+fmt.Sprint(v.Generation)) {
 			say[v.UID] = event + fmt.Sprint(v.Generation)
 			x := state.VolumeReport{Namespace: v.Namespace, Name: v.Name(), UID: v.UID, Event: event, Path: "/" + v.UID}
 			if event == state.VolumeTrouble {
-				x.Path, x.Reason, x.Message = "", spec.ReasonVolumeMissing, "it is not there"
+				x.Path = ""
+				x.Reason = spec.ReasonVolumeMissing
+				x.Message = "it is not there"
 			}
 			r.Volumes = append(r.Volumes, x)
 		}
@@ -166,14 +178,19 @@ func (a *agent) report() {
 			say[v.UID], r.Volumes = x, append(r.Volumes, x)
 		}
 	}
-	if r.Artifacts = a.artifactReports(); len(r.Artifacts) > 0 {
+
+	r.Artifacts = a.artifactReports()
+	if len(r.Artifacts) > 0 {
 		say["artifacts"] = true
 	}
 	if len(say) == 0 {
 		return
 	}
+
 	a.seq++
-	a.waiting, a.said, a.sentAt = r, say, w.now
+	a.waiting = r
+	a.said = say
+	a.sentAt = w.now
 	w.send(&message{kind: fmt.Sprintf("report %d of %s", r.Seq, h.name), from: h, arrive: func() {
 		w.request("agent:"+h.name, r, func(res state.Result) {
 			w.send(&message{kind: "report's answer to " + h.name, to: h, arrive: func() { a.answered(r, say, res) }})
@@ -212,7 +229,7 @@ func (a *agent) answered(r *state.Report, say map[string]any, res state.Result) 
 	}
 	a.waiting = nil
 	if res.Err != nil {
-		a.registered, a.acked = false, map[string]any{} // somebody took the node's name for another run
+		a.registered, a.acked = false, map[string]any{} // another run has registered under the node's name
 		return
 	}
 	for k, v := range say {
@@ -220,7 +237,7 @@ func (a *agent) answered(r *state.Report, say map[string]any, res state.Result) 
 	}
 }
 
-// forgotten is called when the host learns that the cluster has given it up.
+// forgotten is called when the host learns that the cluster has forgotten it.
 func (h *host) forgotten() {
 	h.world.say("%s learns that it was forgotten", h.name)
 	h.gone = true
@@ -234,7 +251,11 @@ func (a *agent) returned() {
 	}
 	a.host.world.say("%s learns that it was taken back", a.host.name)
 	a.host.gone = false
-	a.until, a.index, a.synced, a.waiting, a.acked = -1, 0, false, nil, map[string]any{}
+	a.until = -1
+	a.index = 0
+	a.synced = false
+	a.waiting = nil
+	a.acked = map[string]any{}
 }
 
 // stopAndMarkAll ends all that runs on a host that was forgotten, and marks its directories.

@@ -34,6 +34,7 @@ func (a *agent) fetchArtifacts() {
 	if w.artifacts == nil {
 		return
 	}
+
 	before := a.downloads
 	a.downloads = map[string]state.Download{}
 	for _, s := range h.view.ArtifactSets() {
@@ -47,6 +48,7 @@ func (a *agent) fetchArtifacts() {
 			}
 		}
 	}
+
 	kept, known := h.view.KeptArtifacts(h.name)
 	for _, key := range slices.Sorted(maps.Keys(h.artifacts)) {
 		if known && !kept[key] && h.artifacts[key] {

@@ -39,7 +39,7 @@ func (w *World) backupsOf(version int) []spec.Backup {
 
 func (w *World) requestBackup() {
 	if b := w.backups; b != nil && b.rng.IntN(10) == 0 {
-		w.wish(&state.RequestBackup{Namespace: namespace, Set: w.ops[b.rng.IntN(len(w.ops))].name, Name: backupName})
+		w.submit(&state.RequestBackup{Namespace: namespace, Set: w.ops[b.rng.IntN(len(w.ops))].name, Name: backupName})
 	}
 }
 
@@ -59,8 +59,10 @@ func (a *agent) runBackups(t *tracked) {
 		if w.now < run.until || t.results.HasBackup(id) {
 			continue
 		}
+
 		result := state.BackupResult{Run: id}
-		if run.succeeded = a.host.procs[t.id] != nil && (w.faultsOver || w.backups.rng.IntN(4) > 0); !run.succeeded {
+		run.succeeded = a.host.procs[t.id] != nil && (w.faultsOver || w.backups.rng.IntN(4) > 0)
+		if !run.succeeded {
 			result.Failure = "the command exited with status 1"
 		}
 		w.say("%s: run %d of the backup of %s ends, succeeded: %v", a.host.name, id, t.id, run.succeeded)
@@ -95,7 +97,8 @@ func (c *checker) checkBackups() {
 func (c *checker) unfinishedBackups() (out []string) {
 	for s := range c.ref.Sets("") {
 		for _, b := range s.Backups {
-			if b.Running != nil || (s.Replicas() > 0 && (b.LastSuccess == nil || b.Failures > 0 || !b.Requested.IsZero())) {
+			owesSuccess := b.LastSuccess == nil || b.Failures > 0 || !b.Requested.IsZero()
+			if b.Running != nil || (s.Replicas() > 0 && owesSuccess) {
 				out = append(out, s.Meta.Name+" has an unfinished backup")
 			}
 		}

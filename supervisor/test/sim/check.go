@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// checker judges the world by its own record of it: of wishes accepted and entries
-// committed (take.go), and of what processes and directories did (watch.go). It keeps
+// checker judges the world by its own record of it: of the requests and entries that were
+// accepted (take.go), and of what processes and directories did (watch.go). It keeps
 // a View of its own only to learn whether an entry is accepted, to compare hashes, and to see what an adoption chose.
 type checker struct {
 	world  *World
@@ -116,7 +116,7 @@ type memberRecord struct {
 	set            string
 	ordinal        int
 	node           string
-	wish           state.Desired
+	desired        state.Desired
 	epoch          uint64
 	revision       string
 	restartUpTo    uint64
@@ -137,11 +137,11 @@ type memberRecord struct {
 func (m *memberRecord) name() string { return spec.MemberName(m.set, m.ordinal) }
 
 func (m *memberRecord) stopping() bool {
-	return m.wish == state.DesiredStop || m.wish == state.DesiredGone
+	return m.desired == state.DesiredStop || m.desired == state.DesiredGone
 }
 
 func (m *memberRecord) runs() bool {
-	return m.wish == state.DesiredRun && m.epoch != 0 && m.seen.Epoch == m.epoch && m.seen.Phase == spec.MemberRunning
+	return m.desired == state.DesiredRun && m.epoch != 0 && m.seen.Epoch == m.epoch && m.seen.Phase == spec.MemberRunning
 }
 
 func (m *memberRecord) ready() bool { return m.runs() && m.seen.Ready }
@@ -205,10 +205,12 @@ func (c *checker) commit(b []byte, stray bool) state.Result {
 		c.fail("S14", "an entry just encoded cannot be decoded: %v", err)
 		return state.Result{}
 	}
+
 	i := c.ref.Index + 1
 	next, res := c.world.machine.Apply(c.ref, i, e)
 	c.ref = next
 	c.results = append(c.results, verdict(res))
+
 	k := name(e.Cmd)
 	if res.Err != nil {
 		k += " refused " + res.Err.Reason
@@ -220,13 +222,15 @@ func (c *checker) commit(b []byte, stray bool) state.Result {
 		c.hashes[i] = next.Hash()
 	}
 	c.tell(i, e, res, stray)
+
 	if c.idle {
 		switch e.Cmd.(type) {
-		case *state.RegisterNode, *state.Report, *state.NoteLease, *state.EmptyVolume: // a release runs out by itself
+		case *state.RegisterNode, *state.Report, *state.NoteLease, *state.EmptyVolume: // a release expires without a request
 		default:
 			c.fail("S6", "%s reached the log though there is nothing to do", name(e.Cmd))
 		}
 	}
+
 	if res.Changed {
 		c.checkRecords()
 	}
@@ -262,7 +266,8 @@ func (c *checker) tell(i uint64, e state.Entry, res state.Result, stray bool) {
 func brief(c state.Command) any {
 	switch c := c.(type) {
 	case *state.PutSet:
-		return fmt.Sprintf("%s replicas=%d %s %s min=%s %v hash=%s maxUnav=%v accept=%v silent=%v", c.Name, *c.Spec.Replicas, c.Spec.PodManagementPolicy, c.Spec.UpdateStrategy.Type, c.Spec.ProvenAfter(),
+		return fmt.Sprintf("%s replicas=%d %s %s min=%s %v hash=%s maxUnav=%v accept=%v silent=%v",
+			c.Name, *c.Spec.Replicas, c.Spec.PodManagementPolicy, c.Spec.UpdateStrategy.Type, c.Spec.ProvenAfter(),
 			c.Spec.Processes[0].Command, c.Template.Hash(), *c.Spec.UpdateStrategy.RollingUpdate, c.AcceptUnhealthy, c.Silent)
 	case *state.Report:
 		var out []string
@@ -354,6 +359,7 @@ func (c *checker) names() {
 				running = append(running, ip)
 			}
 		}
+
 		if len(lost) > 0 && len(running) > 0 {
 			lost = running
 		}
@@ -362,6 +368,7 @@ func (c *checker) names() {
 				well = fallback
 			}
 		}
+
 		got := c.world.machine.Resolve(c.ref, service)
 		slices.Sort(got)
 		slices.Sort(well)
@@ -395,16 +402,17 @@ func (c *checker) available(s *setRecord, m *memberRecord, now time.Time) bool {
 // expectIdle makes any further action a violation (S6).
 func (c *checker) expectIdle() { c.idle = true }
 
-// arrived reports whether everything is as wished, in the log and in the world.
+// arrived reports whether the log and the world have both reached the desired state.
 func (c *checker) arrived() bool { return c.missing() == "" }
 
-// missing says what is not as wished, or "".
+// missing describes what differs from the desired state, or returns "".
 func (c *checker) missing() string {
 	out := append(c.unfinishedBackups(), c.unended()...)
 	running := map[string]*process{}
 	for _, h := range c.world.hosts {
 		maps.Copy(running, h.procs)
 	}
+
 	for _, k := range slices.Sorted(maps.Keys(c.sets)) {
 		s := c.sets[k]
 		if s.deleting {
@@ -431,7 +439,7 @@ func (c *checker) missing() string {
 			case p == nil:
 				out = append(out, id+" does not run")
 			case p.epoch != m.epoch || !c.available(s, m, c.now()) || !c.healthy(m):
-				out = append(out, fmt.Sprintf("%s is not well (epoch %d, runs %d, %s, seen %+v)", id, m.epoch, p.epoch, m.wish, m.seen))
+				out = append(out, fmt.Sprintf("%s is not well (epoch %d, runs %d, %s, seen %+v)", id, m.epoch, p.epoch, m.desired, m.seen))
 			case m.revision != s.hash || m.restartUpTo >= m.epoch:
 				out = append(out, id+" is due for a restart")
 			}
@@ -442,6 +450,7 @@ func (c *checker) missing() string {
 			}
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(running)) {
 		out = append(out, id+" runs and is not wanted")
 	}

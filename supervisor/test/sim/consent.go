@@ -27,6 +27,7 @@ func (l *leader) ask(w *World, asks []plan.Ask) {
 		}
 		x := &word{asked: w.now}
 		l.words[q] = x
+
 		for _, h := range w.hosts {
 			if h.name != q.Node {
 				continue
@@ -42,7 +43,7 @@ func (l *leader) ask(w *World, asks []plan.Ask) {
 	}
 }
 
-// said is the leader's fresh word of a member.
+// said returns a function that gives a member's answer to the leader, if that answer is recent.
 func (l *leader) said(w *World) func(*state.Member) plan.Answer {
 	return func(m *state.Member) plan.Answer {
 		x := l.words[plan.Ask{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Node: m.Node, Epoch: m.Epoch}]
@@ -85,9 +86,13 @@ func (a *agent) consent(part reconcile.Part, p *process) spec.Consent {
 // accepted as lost and has not left.
 func (c *checker) asked(x *state.StopMember) (*memberRecord, bool) {
 	s, m := c.sets[x.Namespace+"/"+x.Set], c.members[key(x.Namespace, x.Set, x.Ordinal)]
-	if s == nil || m == nil || s.deleting || x.Why == state.WhyShutdown || s.waivesConsent(m, x) {
+	if s == nil || m == nil {
 		return nil, false
 	}
+	if s.deleting || x.Why == state.WhyShutdown || s.waivesConsent(m, x) {
+		return nil, false
+	}
+
 	lost := slices.Contains(s.accept, m.name()) && !s.wants(m.ordinal)
 	return m, m.ready() && s.spec.Processes[0].MayStop != nil && !lost && !m.left
 }

@@ -24,13 +24,17 @@ func (w *World) populate() bool {
 			Volumes: []spec.VolumeSpec{{Name: "data"}, {Name: "logs"}},
 		}
 		s := *o.fixed
-		s.Replicas, s.PodManagementPolicy, s.MinReady, s.OnNodeLoss = new(2), spec.Parallel, new(spec.Duration), spec.Keep
+		s.Replicas = new(2)
+		s.PodManagementPolicy = spec.Parallel
+		s.MinReady = new(spec.Duration)
+		s.OnNodeLoss = spec.Keep
 		s.VolumeRetention = spec.VolumeRetention{WhenScaled: spec.Retain, WhenDeleted: spec.Retain}
 		s.UpdateStrategy = spec.UpdateStrategy{Type: spec.RollingUpdate, RollingUpdate: &spec.RollingUpdateOptions{MaxUnavailable: "1"}}
 		o.version++
 		return w.put(o, &s, kindGood, o.version)
 	}
-	w.wish(define(w.ops[0]))
+
+	w.submit(define(w.ops[0]))
 	ok := w.reach(define(w.ops[1]))
 	w.say("the faults begin")
 	w.faultsOver = false
@@ -50,6 +54,7 @@ func (w *World) requestCopies() {
 			w.start(v.Member(namespace, vol.Set, vol.Ordinal))
 		}
 	}
+
 	o := w.ops[r.IntN(len(w.ops))]
 	members := v.SetMembers(namespace, o.name)
 	if len(members) == 0 || r.IntN(2) == 0 {
@@ -63,17 +68,17 @@ func (w *World) requestCopies() {
 		w.start(m)
 	case v.BeingCopied(m):
 	case held && n < 19:
-		w.wish(w.snapshotOrRestore(o.name))
+		w.submit(w.snapshotOrRestore(o.name))
 	case o == w.ops[0] && n < 15:
 		stop := w.stop(o.name, r)
 		stop.Ordinal = nil
-		w.wish(stop)
+		w.submit(stop)
 	case n < 6 && m.Stopped == nil:
 		stop := w.stop(o.name, r)
 		stop.Ordinal = &m.Ordinal
-		w.wish(stop)
+		w.submit(stop)
 	default:
-		w.wish(w.relocation(m))
+		w.submit(w.relocation(m))
 	}
 }
 
@@ -112,10 +117,10 @@ func (w *World) snapshotOrRestore(set string) state.Command {
 // cancelCopy cancels the operation that involves m.
 func (w *World) cancelCopy(m *state.Member) {
 	if op := w.check.ref.SetCopyOf(namespace, m.Set); op != nil {
-		w.wish(&state.CancelCopy{Namespace: namespace, Set: m.Set, Operation: op.Operation})
+		w.submit(&state.CancelCopy{Namespace: namespace, Set: m.Set, Operation: op.Operation})
 		return
 	}
-	w.wish(&state.CancelCopy{Namespace: namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation})
+	w.submit(&state.CancelCopy{Namespace: namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation})
 }
 
 // start ends the stop that applies to m, if there is one.
@@ -123,9 +128,9 @@ func (w *World) start(m *state.Member) {
 	switch stop := w.check.ref.StopOf(m); {
 	case stop == nil:
 	case stop == m.Stopped:
-		w.wish(&state.SetStopped{Namespace: namespace, Set: m.Set, Ordinal: &m.Ordinal})
+		w.submit(&state.SetStopped{Namespace: namespace, Set: m.Set, Ordinal: &m.Ordinal})
 	default:
-		w.wish(&state.SetStopped{Namespace: namespace, Set: m.Set})
+		w.submit(&state.SetStopped{Namespace: namespace, Set: m.Set})
 	}
 }
 
@@ -165,7 +170,8 @@ func (a *agent) runCopies() {
 		if p == nil || p.final != task.Final || (p.final && p.epoch != task.Member.Epoch) {
 			p = &pass{final: task.Final, epoch: task.Member.Epoch, report: state.VolumeReport{Namespace: v.Namespace, Name: v.Name(), UID: v.UID}}
 		}
-		if a.passes[v.UID] = p; p.next != passEnded && (h.world.faultsOver || h.world.copies.IntN(3) > 0) {
+		a.passes[v.UID] = p
+		if p.next != passEnded && (h.world.faultsOver || h.world.copies.IntN(3) > 0) {
 			h.advance(p, task)
 		}
 	}
@@ -183,6 +189,7 @@ func (h *host) advance(p *pass, task state.CopyTask) {
 		p.end(passEnded, state.VolumeCopyFailed, spec.ReasonCopyFailed)
 		return
 	}
+
 	step := p.next
 	p.end(step+1, state.VolumeCopying, "")
 	switch {
@@ -192,8 +199,11 @@ func (h *host) advance(p *pass, task state.CopyTask) {
 		target.write, target.unsynced = torn, true
 	case step == endTransfer:
 		target.unsynced = target.unsynced || target.write != source.write
-		target.write, target.claim, target.used = source.write, source.claim, source.used
-		if w.say("%s has copied write %d from %s to %s (final=%v)", h.name, source.write, source.uid, target.uid, p.final); !p.final {
+		target.write = source.write
+		target.claim = source.claim
+		target.used = source.used
+		w.say("%s has copied write %d from %s to %s (final=%v)", h.name, source.write, source.uid, target.uid, p.final)
+		if !p.final {
 			p.end(passEnded, state.VolumePrimed, "")
 		}
 	case step == syncTarget:
@@ -206,7 +216,10 @@ func (h *host) advance(p *pass, task state.CopyTask) {
 
 // end notes the outcome of a step.
 func (p *pass) end(next passStep, event, reason string) {
-	p.next, p.report.Event, p.report.Reason, p.report.Message = next, event, reason, reason
+	p.next = next
+	p.report.Event = event
+	p.report.Reason = reason
+	p.report.Message = reason
 }
 
 // sourceOf returns the directory that a pass reads, or nil if its host does not have it. reachable is false if that host

@@ -8,7 +8,7 @@
 // A World has a log, hosts that apply it at their own speeds and restart from a snapshot, a changing leader,
 // agents, keepers, processes, directories, and operators that send random commands. Messages are lost, doubled, delayed and
 // reordered. Hosts lose power, are cut off or pause. Clocks jump, and commands of deposed leaders arrive late. Then the
-// faults end and every set gets a template that works. The cluster must reach what is wanted, and then stay idle.
+// faults end and every set gets a template that works. The cluster must reach the desired state, and then stay idle.
 //
 // In a quarter of the worlds (keeper.go) keepers go away for longer than a lease, alone or with their supd. Nodes have
 // leases of different lengths there, and operators abandon volumes on lost hosts. In another quarter (probe.go)
@@ -32,7 +32,7 @@
 // copies exist.
 //
 // S1, that no member runs twice, rests on three rules:
-//   - A process may run only while its epoch was neither given up nor taken over, so no other node may start it.
+//   - A process may run only while its epoch was neither abandoned nor taken over, so no other node may start it.
 //   - A fenced member ends with the lease, whether or not supd and the keeper are alive.
 //   - A keeper or supd that comes back restarts nothing before it has a fresh lease and has caught up with the leader.
 //

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// fault does something bad now and then, or takes it back.
+// fault sometimes injects a fault, or ends one.
 func (w *World) fault() {
 	h := w.hosts[w.rng.IntN(len(w.hosts))]
 	type act struct {
@@ -30,6 +30,7 @@ func (w *World) fault() {
 			a.do()
 		}
 	}
+
 	if w.disks != nil && w.disks.Float64() < 0.05*w.faultRate {
 		w.unmount(h)
 	}
@@ -37,6 +38,7 @@ func (w *World) fault() {
 		h.mount()
 	}
 	w.keeperFault(h)
+
 	if w.step < 3 {
 		for _, h := range w.hosts {
 			w.startDaemon(h)
@@ -99,5 +101,5 @@ func (w *World) endFaults() {
 	w.late = nil
 	w.net = slices.DeleteFunc(w.net, func(m *message) bool { return m.to == nil && m.from == nil })
 	w.elect()
-	w.mend()
+	w.repair()
 }

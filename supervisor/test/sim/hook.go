@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// hookRun is a hook that a host was asked to run. What came of it is on its disk.
+// hookRun is a hook that a host was asked to run. Its outcome is on the host's disk.
 type hookRun struct {
 	until  time.Duration
 	fails  bool
@@ -18,10 +18,16 @@ type hookRun struct {
 
 // runRequested runs the hook that the log requests of a running member, and adds its outcome to the member's results.
 func (h *host) runRequested(t *tracked) {
-	m, p, w := t.part.Member, h.procs[t.id], h.world
-	if m == nil || m.Desired != state.DesiredRun || p == nil || p.epoch != m.Epoch || !t.part.HookRequested() {
+	w, m := h.world, t.part.Member
+	p := h.procs[t.id]
+	if m == nil || p == nil {
 		return
 	}
+	runs := m.Desired == state.DesiredRun && p.epoch == m.Epoch
+	if !runs || !t.part.HookRequested() {
+		return
+	}
+
 	r := h.hooks[m.Asked.Run]
 	if r == nil {
 		r = &hookRun{until: w.now + w.among(0, 3*time.Second), fails: !w.faultsOver && w.chance(0.3)}
@@ -31,6 +37,7 @@ func (h *host) runRequested(t *tracked) {
 	if w.now < r.until {
 		return
 	}
+
 	if r.status.State == "" {
 		r.status.State, r.status.At = spec.HookSucceeded, birth.Add(w.now)
 		if r.fails {
@@ -49,7 +56,7 @@ func position(dirs []*dir) *int64 {
 	return new(int64(dirs[len(dirs)-1].claim))
 }
 
-// hooks of sets that have some: those that the log asks for.
+// hooks returns the hooks of a set that has some. They are the ones that the log requests.
 func hooks(data bool) spec.Hooks {
 	out := spec.Hooks{}
 	if data {
@@ -61,7 +68,7 @@ func hooks(data bool) spec.Hooks {
 	return out
 }
 
-// positions reports whether members are to tell theirs when all are down.
+// positions reports whether the members must report their positions when all are down.
 func (s *setRecord) positions() bool {
 	_, ok := s.spec.Processes[0].Hooks[spec.HookPosition]
 	return ok && s.marked
@@ -90,16 +97,19 @@ func (c *checker) mayGoFirst(x *state.LetGo, m *memberRecord, id string, listed 
 			c.fail("position", "%s-%d is to go first while %s runs on %s", x.Set, *x.Bootstrap, id, h.name)
 		}
 	}
+
 	now := c.ref.Member(namespace, m.set, m.ordinal)
 	returns := now != nil && c.ref.ReturnsFromSnapshot(now) && c.ref.Set(namespace, m.set).Wants(m.ordinal)
 	neverRan := m.epoch == 0 && !returns
-	if c.forgotten[m.node] || neverRan || m.wish == state.DesiredGone || m.left || m.fresh {
+	dataIrrelevant := neverRan || m.desired == state.DesiredGone || m.left || m.fresh
+	if c.forgotten[m.node] || dataIrrelevant {
 		return
 	}
 	abandoned := func(vs spec.VolumeSpec) bool { return c.volumes[namespace+"/"+vs.Name+"-"+m.name()] == nil }
 	if c.volumes[namespace+"/data-"+m.name()] == nil || slices.ContainsFunc(c.sets[namespace+"/"+m.set].spec.Volumes, abandoned) {
 		return
 	}
+
 	first := c.members[fmt.Sprintf("%s/%s-%d", namespace, x.Set, *x.Bootstrap)]
 	switch {
 	case !listed || m.seen.Position == nil:
@@ -119,8 +129,11 @@ func (c *checker) takeAsk(x *state.AskHook) {
 	if m.asked != nil && m.asked.open && m.asked.epoch == m.epoch {
 		c.fail("hooks", "%s is asked for %s before it is known how %s went", id, x.Hook, m.asked.hook)
 	}
-	leaving := m.asked != nil && m.asked.hook == spec.HookOnLeave && !m.asked.open && m.asked.epoch == m.epoch && !m.left
+
+	onLeaveEnded := m.asked != nil && m.asked.hook == spec.HookOnLeave && !m.asked.open
+	leaving := onLeaveEnded && m.asked.epoch == m.epoch && !m.left
 	m.asked = &askRecord{hook: x.Hook, run: c.ref.Index, epoch: m.epoch, open: true, leaver: x.Leaver}
+
 	switch x.Hook {
 	case spec.HookOnLeave:
 		if m.left {
@@ -154,6 +167,7 @@ func (c *checker) takeHooks(k string, m *memberRecord) {
 	if m.asked == nil || !m.asked.open || m.asked.epoch != m.epoch {
 		return
 	}
+
 	for _, h := range m.seen.Hooks {
 		if h.Run != m.asked.run {
 			continue
@@ -182,9 +196,10 @@ func (c *checker) takeHooks(k string, m *memberRecord) {
 func (c *checker) leaves(s *setRecord, m *memberRecord) {
 	last := true
 	for _, o := range c.setMembers(namespace + "/" + m.set) {
-		last = last && (o == m || o.wish == state.DesiredGone)
+		last = last && (o == m || o.desired == state.DesiredGone)
 	}
-	if s.hooked() && !s.deleting && m.epoch != 0 && !m.left && !last && !slices.Contains(s.accept, m.name()) {
+	mustLeave := s.hooked() && !s.deleting && m.epoch != 0 && !last
+	if mustLeave && !m.left && !slices.Contains(s.accept, m.name()) {
 		c.fail("hooks", "%s is removed before its onLeave hook has succeeded", m.name())
 	}
 }
@@ -199,7 +214,7 @@ func (c *checker) droppedFrom(k string, s *setRecord, m *memberRecord) {
 	}
 }
 
-// unhooked says what hooks of a set are still to run, or run.
+// unhooked lists the hooks of a set that are due or running.
 func (c *checker) unhooked(k string, s *setRecord) (out []string) {
 	if !s.hooked() {
 		return nil

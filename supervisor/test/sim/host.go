@@ -12,13 +12,13 @@ import (
 )
 
 // host is a machine: what is on its disk, its keeper with the processes, and its
-// daemon, each of which can go away by itself.
+// daemon, each of which can fail independently.
 type host struct {
 	world    *World
 	name, id string
 	up       bool // has power
 	cut      bool // no network
-	paused   bool // the daemon is stopped and will go on
+	paused   bool // the daemon is stopped and will continue
 	skew     time.Duration
 
 	// On disk.
@@ -32,7 +32,7 @@ type host struct {
 
 	// The keeper's, gone with the machine.
 	procs map[string]*process
-	until time.Duration // the lease's end, as supd told it last; -1: none
+	until time.Duration // the lease's end, as supd last reported it; -1: none
 	boots int
 	// orphaned: the host has no keeper; died are those that have ended since then.
 	orphaned bool
@@ -46,7 +46,7 @@ type host struct {
 	agent *agent
 }
 
-// dir is a volume's container on a host's disk.
+// dir is a volume's directory on a host's disk.
 type dir struct {
 	uid, identity, template string
 	claim                   uint64
@@ -98,7 +98,9 @@ func (w *World) killDaemon(h *host) {
 		return
 	}
 	w.say("supd of %s is killed", h.name)
-	h.agent, h.view, h.paused = nil, nil, false
+	h.agent = nil
+	h.view = nil
+	h.paused = false
 	if w.lead != nil && w.lead.host == h {
 		w.depose("its supd was killed")
 	}
@@ -161,7 +163,9 @@ func (w *World) powerOff(h *host) {
 	for _, id := range slices.Sorted(maps.Keys(h.procs)) {
 		h.die(h.procs[id], true)
 	}
-	h.up, h.until, h.orphaned = false, -1, true
+	h.up = false
+	h.until = -1
+	h.orphaned = true
 	h.boots++
 	h.loseUnsynced()
 }

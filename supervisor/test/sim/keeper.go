@@ -13,7 +13,7 @@ import (
 
 // In some worlds keepers go away and come back, alone or with their supd, and nodes have leases of different lengths:
 //   - Members run on without a keeper. The guard beside the keeper still ends fenced members with the lease. If both
-//     go, they end at once.
+//     go, they end immediately.
 //   - A member that dies without a keeper stays dead, because a new keeper cannot know what has become of it. The agent
 //     reports the end, and the member gets a new epoch.
 
@@ -42,6 +42,7 @@ func (w *World) keeperFault(h *host) {
 	if w.keeperFaults == nil {
 		return
 	}
+
 	w.now += time.Duration(w.keeperFaults.Int64N(int64(400 * time.Millisecond)))
 	switch n := w.keeperFaults.Float64(); {
 	case h.orphaned && n < 0.2:
@@ -127,12 +128,14 @@ func (h *host) records(id string) []keeper.Status {
 func (h *host) end(p *process, power bool) {
 	delete(h.procs, p.identity)
 	last := p.record()
-	last.State, last.PID, last.Fenced = keeper.Stopped, 0, p.fence && !p.stopping && !power
+	last.State = keeper.Stopped
+	last.PID = 0
+	last.Fenced = p.fence && !p.stopping && !power
 	h.ended[p.identity] = last
 	h.world.check.stopped(h, p, power)
 }
 
-// die ends a process group that nobody restarts, for no keeper is there.
+// die ends a process group while no keeper is there to restart it.
 func (h *host) die(p *process, power bool) {
 	h.died[p.identity] = p
 	h.end(p, power)

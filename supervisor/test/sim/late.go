@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// lateCommand is that of a program that dies after it has lived for so long, on these ordinals alone; none: on all.
+// lateCommand returns the command of a program that dies after life on the given ordinals, or on all if none is given.
 func lateCommand(version int, life time.Duration, ordinals ...int) []string {
 	out := []string{kindLate, strconv.Itoa(version), life.String()}
 	for _, o := range ordinals {
@@ -19,7 +19,7 @@ func lateCommand(version int, life time.Duration, ordinals ...int) []string {
 	return out
 }
 
-// lifeOf is how long such a program lives on an ordinal; 0: for ever.
+// lifeOf returns how long such a program lives on an ordinal, or 0 if it does not die.
 func lifeOf(command []string, ordinal int) time.Duration {
 	if len(command) > 3 && !slices.Contains(command[3:], strconv.Itoa(ordinal)) {
 		return 0
@@ -36,7 +36,9 @@ func lifeOf(command []string, ordinal int) time.Duration {
 // revision may cost one budget of members, plus one for each trial that passed before the first death.
 func (w *World) Late() *Violation {
 	o := w.ops[0]
-	o.hooked, w.simpleRollouts, w.noVolumes = false, true, w.chance(0.5)
+	o.hooked = false
+	w.simpleRollouts = true
+	w.noVolumes = w.chance(0.5)
 	w.endFaults()
 	s := spec.StatefulSetSpec{
 		ServiceName: o.name, Network: spec.Network{Mode: spec.NetworkMember, Resolve: spec.ResolvePrivate}, OnNodeLoss: spec.Keep,
@@ -70,7 +72,7 @@ func (w *World) Late() *Violation {
 	bad.Spec.Processes[0].Command = lateCommand(o.version, life, where...)
 	bad.Template = spec.Template{Processes: bad.Spec.Processes}
 	w.say("a revision whose program dies after %s on %v (nobody named: on all)", life, where)
-	w.wish(bad)
+	w.submit(bad)
 	set := w.check.sets[namespace+"/"+o.name]
 	before := set.hash
 	cost := map[int]bool{}
@@ -98,9 +100,9 @@ func (w *World) Late() *Violation {
 	return w.check.broken
 }
 
-// reach sends a wish and turns until all is as wished.
+// reach sends a command, and runs turns until the cluster is in the desired state.
 func (w *World) reach(c state.Command) bool {
-	w.wish(c)
+	w.submit(c)
 	for round := 0; round < settling || !w.check.arrived(); round++ {
 		w.turn()
 		if round > recoveryRounds {

@@ -53,6 +53,7 @@ func (w *World) elect() {
 	if w.lead != nil || !w.quorum() || (!w.faultsOver && w.chance(0.5)) {
 		return
 	}
+
 	var can []*host
 	for _, h := range w.hosts {
 		if h.talks() && !w.check.forgotten[h.id] {
@@ -60,6 +61,7 @@ func (w *World) elect() {
 		}
 	}
 	h := can[w.rng.IntN(len(can))]
+
 	w.terms++
 	w.lead = &leader{
 		host: h, term: w.terms, since: w.now, losing: map[string]int{}, answered: map[string]time.Duration{},
@@ -67,7 +69,8 @@ func (w *World) elect() {
 		heard:  map[string]time.Duration{}, judging: map[string]bool{}, words: map[plan.Ask]*word{},
 	}
 	w.say("leader: %s, term %d", h.name, w.terms)
-	h.catchUp(len(w.log)) // its barrier: it answers nobody before
+	h.catchUp(len(w.log)) // the barrier: a leader answers no request before it has caught up
+
 	if !w.booted {
 		w.booted = true
 		w.lead.propose(&proposal{entry: w.entry("boot", &state.InitCluster{
@@ -97,6 +100,7 @@ func (w *World) depose(why string) {
 	if l == nil {
 		return
 	}
+
 	w.say("deposed: %s, %s", l.host.name, why)
 	keep := 0
 	if len(l.queue) > 0 && w.quorum() {
@@ -111,6 +115,7 @@ func (w *World) depose(why string) {
 			w.mayComeLate(p.entry)
 		}
 	}
+
 	w.lead = nil
 	if l.host.view != nil && w.chance(0.5) {
 		// It plans once more before it knows.
@@ -142,25 +147,30 @@ func (w *World) entry(who string, c state.Command) state.Entry {
 
 // commit lets the leader's oldest entries reach the log.
 func (w *World) commit() {
-	for w.lead != nil && len(w.lead.queue) > 0 && w.quorum() && (w.faultsOver || w.chance(0.85)) {
+	for w.lead != nil && len(w.lead.queue) > 0 && w.quorum() {
+		if !w.faultsOver && !w.chance(0.85) {
+			return
+		}
 		p := w.lead.queue[0]
 		w.lead.queue = w.lead.queue[1:]
 		w.append(p)
 	}
 }
 
-// append puts an entry into the log, for good.
+// append commits an entry to the log.
 func (w *World) append(p *proposal) {
 	b, err := state.Encode(p.entry)
 	if err != nil {
 		w.check.fail("S14", "cannot encode %s: %v", name(p.entry.Cmd), err)
 		return
 	}
+
 	w.log = append(w.log, b)
 	res := w.check.commit(b, p.stray)
 	if w.lead != nil {
 		w.lead.host.catchUp(len(w.log))
 	}
+
 	if p.done != nil {
 		p.done(res)
 	}
@@ -178,12 +188,14 @@ func (w *World) tickLeader() {
 	if l == nil || !l.host.talks() {
 		return
 	}
+
 	l.host.catchUp(len(w.log))
 	w.judge(l)
 	w.noteLease(l)
 	if l.planned > 0 || (len(l.queue) > 0 && w.faultsOver) {
 		return
 	}
+
 	out := w.plan(l, l.host.view)
 	w.waits = out.Waits
 	w.check.planned(l.host, out)
@@ -192,6 +204,7 @@ func (w *World) tickLeader() {
 		l.planned++
 		l.propose(&proposal{entry: w.entry("plan", c), settled: func() { l.planned-- }})
 	}
+
 	if len(w.late) > 0 && !w.faultsOver && w.chance(0.15) {
 		c := w.late[w.rng.IntN(len(w.late))]
 		l.propose(&proposal{entry: w.entry("plan", c), stray: true})
@@ -239,6 +252,7 @@ func (w *World) judge(l *leader) {
 		if to == "" || l.judging[n.Name] {
 			continue
 		}
+
 		l.judging[n.Name] = true
 		if to == spec.NodeLost {
 			l.losing[n.Name]++
@@ -287,6 +301,7 @@ func (w *World) hear(from *host, run string, sent time.Duration) {
 		w.send(&message{kind: "bad news to " + from.name, from: l.host, to: from, arrive: func() { from.gone = from.gone || w.check.forgotten[from.id] }})
 		return
 	}
+
 	n := l.host.view.Node(from.name)
 	if n != nil && n.ID != from.id {
 		return
@@ -295,6 +310,7 @@ func (w *World) hear(from *host, run string, sent time.Duration) {
 	if n == nil || n.State == spec.NodeLost || l.losing[from.name] > 0 {
 		return
 	}
+
 	noted := l.host.view.Cluster.Lease.D()
 	if length, from := l.leases.Note(noted); length > 0 && from.IsZero() && !w.planted.LeaderUsesOwnLease {
 		return // it may grant nothing before that is in the log
@@ -303,6 +319,7 @@ func (w *World) hear(from *host, run string, sent time.Duration) {
 	if w.planted.LeaderUsesOwnLease {
 		length = l.leases.Own
 	}
+
 	l.answered[from.name] = w.now
 	index := l.host.view.Index
 	w.send(&message{kind: "answer to " + from.name, from: l.host, to: from, arrive: func() {

@@ -18,16 +18,16 @@ import (
 // mainProcess is the name of each member's only process.
 const mainProcess = "main"
 
-// stepsPerTick is enough for the longest sequence that needs no waiting: give up, forget, prepare and start.
+// stepsPerTick is enough for the longest sequence that needs no waiting: DoGiveUp, DoForget, DoPrepare and DoStart.
 const stepsPerTick = 4
 
 // tracked is what an agent remembers of one member.
 type tracked struct {
 	id   string
 	part reconcile.Part
-	// epoch and wish are those of the member when it was last seen in the View.
-	epoch uint64
-	wish  state.Desired
+	// epoch and desired are those of the member when it was last seen in the View.
+	epoch   uint64
+	desired state.Desired
 
 	givenUp    uint64
 	givenUpWhy string
@@ -45,11 +45,13 @@ func (a *agent) takeView() {
 		return
 	}
 	a.view, a.forgotten = v, h.gone
+
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(h.procs)), maps.Keys(h.ended))
 	for m := range v.NodeMembers(h.name) {
 		ids = append(ids, identity(m))
 	}
 	slices.Sort(ids)
+
 	old := a.members
 	a.members = nil
 	for _, id := range slices.Compact(ids) {
@@ -67,14 +69,14 @@ func (a *agent) takeView() {
 	}
 }
 
-// assign takes a new part of the View, and drops what belonged to an earlier epoch or wish.
+// assign takes a new part of the View, and drops what belonged to an earlier epoch or desired state.
 func (r *tracked) assign(part reconcile.Part) {
 	r.part = part
 	m := part.Member
 	if m == nil {
 		m = &state.Member{}
 	}
-	if m.Epoch != r.epoch || m.Desired != r.wish {
+	if m.Epoch != r.epoch || m.Desired != r.desired {
 		r.failure, r.asked = nil, nil
 	}
 	if m.Epoch != r.epoch {
@@ -83,7 +85,7 @@ func (r *tracked) assign(part reconcile.Part) {
 			r.results = reconcile.ResultsOf(m.Seen)
 		}
 	}
-	r.epoch, r.wish = m.Epoch, m.Desired
+	r.epoch, r.desired = m.Epoch, m.Desired
 }
 
 // match carries out the steps that bring the host's members in line with the View.
@@ -94,6 +96,7 @@ func (a *agent) match(fresh reconcile.Fresh) {
 	if !h.world.planted.StartsBesideStale && slices.ContainsFunc(a.members, stale) {
 		fresh.Start = false
 	}
+
 	for _, r := range a.members {
 		if h.world.planted.StartsBesideStale && !h.gone && stale(r) {
 			continue
@@ -126,7 +129,7 @@ func (a *agent) facts(r *tracked, fresh reconcile.Fresh) reconcile.Facts {
 	return f
 }
 
-// do carries out one step. It returns false if the step has to be tried again later.
+// do carries out one step. It returns false if the step must be retried later.
 func (a *agent) do(r *tracked, s reconcile.Step) bool {
 	h := a.host
 	switch s.Do {
@@ -161,8 +164,10 @@ func (a *agent) bringUp(r *tracked, s reconcile.Step) bool {
 		r.failure = failure.Newf(spec.ReasonArtifactDownloading, "an artifact is missing")
 		return false
 	}
+
 	var dirs []*dir
-	switch dirs, r.failure = h.claim(r.part); {
+	dirs, r.failure = h.claim(r.part)
+	switch {
 	case r.failure != nil:
 		return false
 	case s.Do == reconcile.DoPrepare:
@@ -192,6 +197,7 @@ func (h *host) claim(part reconcile.Part) (dirs []*dir, _ *failure.Error) {
 		if d != nil {
 			d.missed = d.away
 		}
+
 		switch {
 		case d == nil || d.away || d.trashed:
 			return nil, failure.Newf(spec.ReasonVolumeMissing, "the directory of volume %s is missing", v.Name())
@@ -206,16 +212,24 @@ func (h *host) claim(part reconcile.Part) (dirs []*dir, _ *failure.Error) {
 
 // start has the keeper start a member's process on its directories.
 func (a *agent) start(r *tracked, dirs []*dir) {
-	h, w, m, t := a.host, a.host.world, r.part.Member, r.part.Template
+	h, w := a.host, a.host.world
+	m, t := r.part.Member, r.part.Template
 	p := &process{identity: r.id, epoch: m.Epoch, first: w.now, dirs: dirs, fence: a.wantsFence(r), artifacts: t.Artifacts}
 	main := t.Processes[0]
-	p.kind, p.probed, p.hasMayStop, p.willingAt = main.Command[0], main.Readiness != nil, main.MayStop != nil, w.now
+	p.kind = main.Command[0]
+	p.probed = main.Readiness != nil
+	p.hasMayStop = main.MayStop != nil
+	p.willingAt = w.now
 	if p.kind == kindLate {
 		p.life = lifeOf(main.Command, m.Ordinal)
 	}
 	if word, probed := alive(t.Processes); probed {
-		p.watched, p.told, p.asked, p.askedSince = true, word, word, w.now
+		p.watched = true
+		p.defined = word
+		p.asked = word
+		p.askedSince = w.now
 	}
+
 	p.exec(w)
 	h.procs[r.id] = p
 	w.say("%s starts %s (epoch %d, %s)", h.name, r.id, m.Epoch, p.kind)
@@ -257,6 +271,7 @@ func (a *agent) observe(r *tracked) (seen state.Observation, ok bool) {
 	if m.Epoch != 0 && r.part.Template == nil {
 		h.world.check.fail("S7", "%s is to run %s with revision %s, which is not in its View", h.name, r.id, m.Revision)
 	}
+
 	s := reconcile.Observed{
 		Now: birth.Add(h.world.now), Records: h.records(r.id), GivenUp: r.givenUp, GivenUpWhy: r.givenUpWhy, Failure: r.failure, Results: r.results,
 	}
@@ -266,9 +281,13 @@ func (a *agent) observe(r *tracked) (seen state.Observation, ok bool) {
 		sight := p.sight(h.world.now)
 		sight.Untried = !h.world.planted.TrustsUntriedProbe && (r.revision != r.part.Revision || p.untried(h.world.now))
 		s.Processes = map[string]reconcile.ObservedProcess{mainProcess: sight}
-		s.StartedAt, s.StartedOK, s.Consent = birth.Add(p.first), birth.Add(p.first), a.consent(r.part, p)
+		s.StartedAt = birth.Add(p.first)
+		s.StartedOK = birth.Add(p.first)
+		s.Consent = a.consent(r.part, p)
 	}
+
 	seen, _, ok = reconcile.Observe(r.part, s)
-	seen.Fenced = !a.old && (seen.Fenced || (runs && h.world.planted.ReportsFalseFence && a.wantsFence(r)))
+	falseFence := runs && h.world.planted.ReportsFalseFence && a.wantsFence(r)
+	seen.Fenced = !a.old && (seen.Fenced || falseFence)
 	return seen, ok
 }

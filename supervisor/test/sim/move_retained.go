@@ -22,7 +22,7 @@ func (w *World) requestRetainedMoves() {
 	retained := xslices.Filter(slices.Collect(v.Volumes(namespace)), func(vol *state.Volume) bool { return vol.Phase == spec.VolumeRetained })
 	if len(retained) == 0 {
 		if r.IntN(4) == 0 {
-			w.wish(&state.ScaleSet{Namespace: namespace, Name: w.ops[1].name, Replicas: 1})
+			w.submit(&state.ScaleSet{Namespace: namespace, Name: w.ops[1].name, Replicas: 1})
 		}
 		return
 	}
@@ -30,13 +30,13 @@ func (w *World) requestRetainedMoves() {
 	vol := retained[r.IntN(len(retained))]
 	switch n, move := r.IntN(16), v.MoveOf(vol); {
 	case n == 0:
-		w.wish(&state.ScaleSet{Namespace: namespace, Name: vol.Set, Replicas: 2})
+		w.submit(&state.ScaleSet{Namespace: namespace, Name: vol.Set, Replicas: 2})
 	case move == nil:
-		w.wish(&state.BeginRetainedMove{Namespace: namespace, Volume: vol.Name(), Operation: w.uid("op"), To: w.hosts[r.IntN(len(w.hosts))].name})
+		w.submit(&state.BeginRetainedMove{Namespace: namespace, Volume: vol.Name(), Operation: w.uid("op"), To: w.hosts[r.IntN(len(w.hosts))].name})
 	case n == 1:
-		w.wish(&state.CancelRetainedMove{Namespace: namespace, Set: vol.Set, Ordinal: vol.Ordinal, Operation: move.Operation})
+		w.submit(&state.CancelRetainedMove{Namespace: namespace, Set: vol.Set, Ordinal: vol.Ordinal, Operation: move.Operation})
 	case n == 2:
-		w.wish(&state.ReleaseVolume{Namespace: namespace, Name: vol.Name(), At: birth.Add(w.now + trashKeep)})
+		w.submit(&state.ReleaseVolume{Namespace: namespace, Name: vol.Name(), At: birth.Add(w.now + trashKeep)})
 	}
 }
 

@@ -10,7 +10,7 @@ func TestRetainedVolumesMoveWithTheirData(t *testing.T) {
 		w := worldOf(t, seed)
 		w.enableCopies()
 		w.enableRetainedMoves()
-		w.faultRate, w.wishRate = 0.1, 0.05
+		w.faultRate, w.commandRate = 0.1, 0.05
 		if v := w.Walk(walkSteps); v != nil {
 			t.Errorf("seed %d: %v", seed, v)
 		}

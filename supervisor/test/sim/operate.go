@@ -23,27 +23,28 @@ type operated struct {
 
 const namespace = "default"
 
-// operate sends one wish, without looking whether it makes sense.
+// operate sends one random command, without checking that it makes sense.
 func (w *World) operate() {
 	if name := w.missingVolume(); name != "" && w.disks.IntN(3) == 0 {
-		w.wish(&state.AbandonVolume{Namespace: namespace, Name: name, Missing: true})
+		w.submit(&state.AbandonVolume{Namespace: namespace, Name: name, Missing: true})
 		return
 	}
 	if name := w.lostVolume(); name != "" && w.keeperFaults.IntN(3) == 0 {
-		w.wish(&state.AbandonVolume{Namespace: namespace, Name: name})
+		w.submit(&state.AbandonVolume{Namespace: namespace, Name: name})
 		return
 	}
 	if ids := slices.Sorted(maps.Keys(w.check.kept)); len(ids) > 0 && w.returns.IntN(4) == 0 {
-		w.wish(&state.UnforgetNode{Node: ids[w.returns.IntN(len(ids))]})
+		w.submit(&state.UnforgetNode{Node: ids[w.returns.IntN(len(ids))]})
 		return
 	}
 	if w.probing != nil && w.probing.IntN(4) == 0 {
 		o := w.ops[w.probing.IntN(len(w.ops))]
 		if cur := w.check.sets[namespace+"/"+o.name]; cur != nil && !cur.deleting {
-			w.wish(w.reprobe(o, cur))
+			w.submit(w.reprobe(o, cur))
 			return
 		}
 	}
+
 	o := w.ops[w.rng.IntN(len(w.ops))]
 	ordinal := w.rng.IntN(5)
 	var c state.Command
@@ -111,10 +112,10 @@ func (w *World) operate() {
 	default:
 		c = &state.SetStopping{Stopping: false}
 	}
-	w.wish(c)
+	w.submit(c)
 }
 
-// volume picks one, mostly of the phase that the wish is for.
+// volume picks a volume, usually one in the given phase.
 func (w *World) volume(phase string) string {
 	var fit, all []string
 	for _, k := range slices.Sorted(maps.Keys(w.check.volumes)) {
@@ -132,8 +133,8 @@ func (w *World) volume(phase string) string {
 	return "data-none-0"
 }
 
-// wish sends an operator's command.
-func (w *World) wish(c state.Command) {
+// submit sends an operator's command.
+func (w *World) submit(c state.Command) {
 	if put, ok := c.(*state.PutSet); ok {
 		put.ProbeRevisions = w.probing != nil
 		w.addArtifacts(put)
@@ -172,6 +173,7 @@ func (w *World) define(o *operated, kind string) *state.PutSet {
 			}
 		}
 	}
+
 	s := *o.fixed
 	n := w.rng.IntN(6)
 	if cur := w.check.sets[namespace+"/"+o.name]; cur != nil && w.chance(0.7) {
@@ -187,6 +189,7 @@ func (w *World) define(o *operated, kind string) *state.PutSet {
 	if w.chance(0.3) {
 		s.MinReady = new(spec.Duration(w.among(0, 5*time.Second)))
 	}
+
 	if w.chance(0.1) {
 		s.VolumeRetention = spec.VolumeRetention{WhenScaled: spec.Delete, WhenDeleted: spec.Delete}
 	} else {
@@ -200,6 +203,7 @@ func (w *World) define(o *operated, kind string) *state.PutSet {
 		deadline := spec.Duration(w.among(5*time.Second, 30*time.Second))
 		s.AutoRollback, s.ProgressDeadline = true, &deadline
 	}
+
 	version := o.version
 	if w.chance(0.4) {
 		version = max(1, version-1) // back to the last one
@@ -254,35 +258,37 @@ func (w *World) reshape(o *operated, cur *setRecord) state.Command {
 	}
 }
 
-// mend gives every living set a good template, lets all nodes take members and the
-// cluster run: what a human would do, and nothing more.
-func (w *World) mend() {
-	w.wish(&state.SetStopping{Stopping: false})
-	w.wish(&state.SetFrozen{})
+// repair gives every living set a good template, uncordons all nodes and lets the cluster run. It does what an
+// operator would do, and nothing more.
+func (w *World) repair() {
+	w.submit(&state.SetStopping{Stopping: false})
+	w.submit(&state.SetFrozen{})
 	for _, h := range w.hosts {
-		w.wish(&state.CordonNode{Name: h.name, Cordon: false})
+		w.submit(&state.CordonNode{Name: h.name, Cordon: false})
 	}
 	for _, k := range slices.Sorted(maps.Keys(w.check.volumes)) {
 		if v := w.check.volumes[k]; w.check.forgotten[v.node] && v.phase != spec.VolumeAbandoned {
-			w.wish(&state.AbandonVolume{Namespace: namespace, Name: strings.TrimPrefix(k, namespace+"/")})
+			w.submit(&state.AbandonVolume{Namespace: namespace, Name: strings.TrimPrefix(k, namespace+"/")})
 		}
 	}
+
 	for _, start := range w.starts() {
-		w.wish(start)
+		w.submit(start)
 	}
 	w.abandonFound()
 	w.bringBack()
 	w.accept()
+
 	for _, o := range w.ops {
 		set := w.check.sets[namespace+"/"+o.name]
 		if set == nil || set.deleting {
 			continue
 		}
 		if set.positions() && w.withoutData(o.name) {
-			w.wish(&state.Restart{Namespace: namespace, Set: o.name, Reform: true})
+			w.submit(&state.Restart{Namespace: namespace, Set: o.name, Reform: true})
 		}
 		if !w.simpleRollouts {
-			w.wish(&state.PauseRollout{Namespace: namespace, Name: o.name})
+			w.submit(&state.PauseRollout{Namespace: namespace, Name: o.name})
 		}
 		if set.good() && !set.spec.AutoRollback {
 			continue
@@ -293,7 +299,7 @@ func (w *World) mend() {
 		o.version++
 		c := w.put(o, &s, kindGood, o.version)
 		c.Silent = nil
-		w.wish(c)
+		w.submit(c)
 	}
 }
 
@@ -304,8 +310,7 @@ func (w *World) withoutData(set string) bool {
 	})
 }
 
-// forget names a host for an operator to give up, mostly one that is away, as long as
-// most of the cluster is left.
+// forget returns a command that forgets a host, usually one that is away. It always leaves a majority of the hosts.
 func (w *World) forget() state.Command {
 	h := w.hosts[w.rng.IntN(len(w.hosts))]
 	for _, other := range w.hosts {

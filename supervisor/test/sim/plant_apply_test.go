@@ -32,7 +32,7 @@ func plantsInApply() []plant {
 		{name: "what is dropped from a definition is released", wide: true, by: []string{"S3"}, from: 11, apply: releasesDropped},
 		{name: "a dropped directory is made anew when it comes back", wide: true, from: 69, by: []string{"S1", "S4"}, apply: forgetsDropped},
 		{name: "the lowest goes first whatever it has", by: []string{"position"}, from: 23, apply: believesFirst, plan: lowestFirst, hooks: true},
-		{name: "a no in the log is passed over", by: []string{"S15"}, from: 104, apply: asksNobody, world: func(w *World) { w.wishRate, w.faultRate, w.hasMayStop = 0.25, 1, true }},
+		{name: "a no in the log is passed over", by: []string{"S15"}, from: 104, apply: asksNobody, world: func(w *World) { w.commandRate, w.faultRate, w.hasMayStop = 0.25, 1, true }},
 		{name: "the budget is not checked", by: []string{"S8", "S15"}, apply: overspends, plan: restartsAll},
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // plantsInCopies are faults in moves and restores.
 func plantsInCopies() []plant {
-	calm := func(w *World) { w.enableCopies(); w.faultRate, w.wishRate = 0.1, 0.05 }
+	calm := func(w *World) { w.enableCopies(); w.faultRate, w.commandRate = 0.1, 0.05 }
 	return []plant{
 		{name: "a switch ignores the epoch of the copy", by: []string{"D2"}, world: calm, apply: ignoresCopyEpoch},
 		{name: "a switch comes before the sync", by: []string{"D2"}, world: func(w *World) { calm(w); w.faultRate, w.planted.SkipsSync = 1, true }},

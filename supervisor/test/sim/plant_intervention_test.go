@@ -7,7 +7,7 @@ import (
 
 // plantsInInterventions are faults in stop, undelete and volume adopt, and in the repair of a set that waits.
 func plantsInInterventions() []plant {
-	refusing := func(w *World) { w.enableInterventions(); w.hasMayStop, w.wishRate = true, 0.12 }
+	refusing := func(w *World) { w.enableInterventions(); w.hasMayStop, w.commandRate = true, 0.12 }
 	return []plant{
 		{name: "a stop that waits for consent suspends repair", by: []string{"S9"}, from: 25, world: refusing, plan: waitsInstead(func(_ *state.View, c state.Command) bool {
 			x, ok := c.(*state.StartMember)
@@ -28,7 +28,7 @@ func plantsInInterventions() []plant {
 		{name: "a fence does not count after a change to Keep", by: []string{"S9"}, from: 9, plan: without(func(_ *state.View, c state.Command) bool {
 			x, ok := c.(*state.TakeOver)
 			return ok && x.StillFenced
-		}), world: func(w *World) { w.enableKeeperFaults(); w.noVolumes, w.wishRate = true, 0.25 }},
+		}), world: func(w *World) { w.enableKeeperFaults(); w.noVolumes, w.commandRate = true, 0.25 }},
 		{name: "undelete forgets the stop of a member", by: []string{"stop"}, from: 42, world: (*World).enableInterventions, apply: editing(func(c *state.DropMember) { c.KeepStop = false })},
 		{name: "one of two directories is adopted", by: []string{"adoption", "S7"}, from: 47, apply: editing(func(c *state.AdoptVolume) { c.Together = false }), world: func(w *World) {
 			w.enableInterventions()

@@ -44,7 +44,7 @@ func plantsInPlan() []plant {
 		{name: "the service lists who is on a suspect node", by: []string{"S12"}, resolve: listsAllReady},
 		{name: "agents act on an old View after a restart", by: []string{"S13", "S3"}, from: 12, world: func(w *World) { w.planted.ActsOnOldView = true }},
 		{name: "a fence is reported that the keeper does not have", by: []string{"S1"}, world: func(w *World) {
-			w.planted.ReportsFalseFence, w.noVolumes, w.faultRate, w.wishRate = true, true, 1, 0.25
+			w.planted.ReportsFalseFence, w.noVolumes, w.faultRate, w.commandRate = true, true, 1, 0.25
 		}},
 		{name: "a lease counts from its answer", by: []string{"S1"}, from: 300, world: func(w *World) { w.planted.LeaseFromAnswer, w.slow, w.noVolumes, w.faultRate = true, true, true, 1 }},
 		{name: "the keeper does not end what is fenced", by: []string{"S1"}, from: 211, world: func(w *World) { w.planted.KeeperEndsNothing = true }},
@@ -57,7 +57,7 @@ func plantsInPlan() []plant {
 			w.enableKeeperFaults()
 			w.planted.LeaderUsesOwnLease, w.noVolumes, w.faultRate = true, true, 0.1
 		}},
-		{name: "a yes of long ago is enough", by: []string{"S7", "S15"}, from: 166, world: func(w *World) { w.planted.UsesOldConsent, w.hasMayStop, w.wishRate = true, true, 0.25 }},
+		{name: "a yes of long ago is enough", by: []string{"S7", "S15"}, from: 166, world: func(w *World) { w.planted.UsesOldConsent, w.hasMayStop, w.commandRate = true, true, 0.25 }},
 		{name: "a changed probe is asked with nothing", by: []string{"probes"}, world: func(w *World) { w.enableProbeChanges(); w.planted.RunsEmptyProbe = true }},
 		{name: "a changed probe is believed before it is asked", by: []string{"probes"}, from: 74, world: func(w *World) { w.enableProbeChanges(); w.planted.TrustsUntriedProbe, w.faultRate = true, 0.1 }},
 		{name: "changed probes do not wait for each other", by: []string{"S8", "probes"}, plan: followsAll, world: func(w *World) { w.enableProbeChanges(); w.faultRate = 0.1 }},

@@ -52,10 +52,13 @@ func alive(processes []spec.Process) (word string, ok bool) {
 // probes gives a running process the liveness probe of a template.
 func (a *agent) probes(p *process, t *spec.Template) {
 	word, probed := alive(t.Processes)
-	if p.watched == probed && p.told == word {
+	if p.watched == probed && p.defined == word {
 		return
 	}
-	p.watched, p.told, p.asked, p.askedSince = probed, word, word, a.host.world.now
+	p.watched = probed
+	p.defined = word
+	p.asked = word
+	p.askedSince = a.host.world.now
 	if a.host.world.planted.RunsEmptyProbe {
 		p.asked = aliveNothing
 	}
@@ -64,11 +67,16 @@ func (a *agent) probes(p *process, t *spec.Template) {
 // kills reports whether the agent has a process restarted for its liveness probe.
 func (h *host) kills(p *process) bool {
 	w := h.world
-	if !p.watched || p.asked == aliveRight || h.agent == nil || h.paused || h.orphaned || w.now-max(p.askedSince, p.began) < killedAfter {
+	if !p.watched || p.asked == aliveRight {
 		return false
 	}
+	agentProbes := h.agent != nil && !h.paused && !h.orphaned
+	if !agentProbes || w.now-max(p.askedSince, p.began) < killedAfter {
+		return false
+	}
+
 	w.say("%s is killed on %s by its liveness probe", p.identity, h.name)
-	if p.told == aliveRight {
+	if p.defined == aliveRight {
 		w.check.fail("probes", "%s is killed on %s by a liveness probe that is right", p.identity, h.name)
 	}
 	return true
@@ -80,7 +88,7 @@ func (p *process) untried(now time.Duration) bool {
 }
 
 // named returns the name of a definition's revision: start, with a suffix if a revision of that name has another probe.
-// It asks the state, which alone knows the kept revisions, and checks that no running member's probe changes at once.
+// It asks the state, which alone knows the kept revisions, and checks that no running member's probe changes immediately.
 func (c *checker) named(x *state.PutSet, start string) string {
 	k := x.Namespace + "/" + x.Name
 	name := c.ref.Set(x.Namespace, x.Name).Revision
@@ -109,6 +117,7 @@ func (c *checker) takeFollow(x *state.FollowRevision) {
 	case x.Revision != s.wanted(m.ordinal) || s.kept(m.ordinal) || !spec.SameStart(x.Revision, m.revision):
 		c.fail("S10", "%s runs on by revision %s, from %s; %s is wanted", m.name(), x.Revision, m.revision, s.wanted(m.ordinal))
 	}
+
 	c.checkBudget(k, s, m)
 	if m.serves() {
 		ill := 1
@@ -122,7 +131,10 @@ func (c *checker) takeFollow(x *state.FollowRevision) {
 			c.fail("probes", "%s takes up other probes while those of %d members are wrong, %d may be unavailable", m.name(), ill-1, s.budget())
 		}
 	}
-	m.revision, m.probes, m.trying, m.seen.Steady = x.Revision, c.ref.Index, true, false
+	m.revision = x.Revision
+	m.probes = c.ref.Index
+	m.trying = true
+	m.seen.Steady = false
 }
 
 // tried ignores the steadiness that a node reported before it knew the new probes.

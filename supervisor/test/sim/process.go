@@ -12,11 +12,11 @@ import (
 
 // Kinds of programs that templates name.
 const (
-	kindGood  = "good"  // ready at once
+	kindGood  = "good"  // ready immediately
 	kindSlow  = "slow"  // ready after seconds
 	kindNever = "never" // runs, is never ready
 	kindLoop  = "loop"  // dies again and again
-	kindLate  = "late"  // ready at once, and dies after a time that its command names, on ordinals that it names
+	kindLate  = "late"  // ready immediately, then dies; its command gives the time and the ordinals
 
 	kindKilled = "killed" // works, and has a liveness probe that is wrong
 )
@@ -34,28 +34,28 @@ type process struct {
 
 	artifacts []spec.Artifact
 
-	began   time.Duration // the last exec
-	first   time.Duration
-	readyAt time.Duration
-	crashes []time.Duration
-	lasted  bool // one of its lives was as long as a minute
-	sick    bool
+	began     time.Duration // the last exec
+	first     time.Duration
+	readyAt   time.Duration
+	crashes   []time.Duration
+	lasted    bool // one of its lives was as long as a minute
+	unhealthy bool
 	// For a process with a mayStop probe.
 	hasMayStop bool
 	unwilling  bool
 	willingAt  time.Duration // when it last would have said yes
 
-	// For a process with a liveness probe: told is the probe as defined, asked the one that is run.
-	watched     bool
-	told, asked string
-	askedSince  time.Duration
+	// For a process with a liveness probe: defined is the probe as defined, asked the one that is run.
+	watched        bool
+	defined, asked string
+	askedSince     time.Duration
 
 	revived  bool // had ended, and was started again in the same epoch by a keeper that began
 	stopping bool
 	stopAt   time.Duration
 }
 
-// exec starts the program, anew or in place.
+// exec starts the program, for the first time or in place.
 func (p *process) exec(w *World) {
 	p.began = w.now
 	switch p.kind {
@@ -73,9 +73,9 @@ func (p *process) exec(w *World) {
 	}
 }
 
-// ready as its probe (or, without one, its running) says.
+// ready reports whether the readiness probe passes. A process without one is ready while it runs.
 func (p *process) ready(now time.Duration) bool {
-	if p.sick || p.stopping {
+	if p.unhealthy || p.stopping {
 		return false
 	}
 	if !p.probed && p.kind != kindLoop {
@@ -115,13 +115,16 @@ func (h *host) tickProcesses() {
 	if !h.up {
 		return
 	}
+
 	w := h.world
 	for _, id := range slices.Sorted(maps.Keys(h.procs)) {
 		p := h.procs[id]
 		w.write(p)
 		p.changeConsent(w)
+
+		guardActs := !w.planted.KeeperEndsNothing && (!w.planted.FenceNeedsKeeper || !h.orphaned)
 		switch {
-		case p.fence && w.now >= h.until-killBefore && !w.planted.KeeperEndsNothing && !(w.planted.FenceNeedsKeeper && h.orphaned):
+		case p.fence && w.now >= h.until-killBefore && guardActs:
 			w.say("%s ends on %s: its lease is over", id, h.name)
 			h.end(p, false)
 		case p.stopping && w.now >= p.stopAt:
@@ -137,16 +140,16 @@ func (h *host) tickProcesses() {
 		case h.kills(p):
 			p.crash(w)
 		case w.faultsOver:
-			p.sick = false
+			p.unhealthy = false
 		case w.chance(0.004):
 			w.say("%s crashes on %s", id, h.name)
 			p.crash(w)
-		case !p.sick && w.chance(0.006):
+		case !p.unhealthy && w.chance(0.006):
 			w.say("%s turns sick on %s", id, h.name)
-			p.sick = true
-		case p.sick && w.chance(0.05):
+			p.unhealthy = true
+		case p.unhealthy && w.chance(0.05):
 			w.say("%s is well again on %s", id, h.name)
-			p.sick, p.readyAt = false, max(p.readyAt, w.now)
+			p.unhealthy, p.readyAt = false, max(p.readyAt, w.now)
 			if p.kind == kindNever || p.kind == kindLoop {
 				p.readyAt = -1
 			}

@@ -7,19 +7,21 @@ package sim
 //   - S7 needs an operator after a restore has shrunk a set with unhealthy members, which no scale-down may do: the
 //     operator must accept them as lost (World.accept).
 var Properties = map[string]string{
-	"S1":            "a member has at most one live process group at every instant, whatever is cut off, paused, or wrong about the time",
-	"S2":            "a directory has one writer, and epochs only grow",
-	"S3":            "no directory is removed, emptied or given to another member but by a release of that very volume or the cancellation of that very copy",
-	"S4":            "the volume of an ordinal never changes without being told to",
-	"S5":            "a scale-down is accepted only when all members are healthy, or names those that are not",
-	"S6":            "when nothing has changed, nothing is done",
-	"S7":            "with a template that works and hosts that are up, all members become healthy and every move, rebuild, snapshot and restore ends without a human",
-	"S8":            "voluntary restarts make no more members unavailable than the budget allows",
-	"S9":            "the repair of a member never waits for the health of another, nor for a change that waits for consent",
-	"S10":           "undoing a rollout restarts only the members that it had reached",
-	"S11":           "whatever waits says for what",
-	"S12":           "a member's name resolves to its address, and the service lists the ready members whose node answers (or else those on Suspect nodes, and those on Lost nodes only if no other member runs)",
-	"S13":           "the end of supd stops nobody",
+	"S1": "a member has at most one live process group at every instant, whatever is cut off, paused, or wrong about the time",
+	"S2": "a directory has one writer, and epochs only grow",
+	"S3": "no directory is removed, emptied or given to another member but by a release of that very volume or the cancellation of that very copy",
+	"S4": "the volume of an ordinal changes only on request",
+	"S5": "a scale-down is accepted only when all members are healthy, or names those that are not",
+	"S6": "when nothing has changed, nothing is done",
+	"S7": "with a template that works and hosts that are up, all members become healthy " +
+		"and every move, rebuild, snapshot and restore ends without a human",
+	"S8":  "voluntary restarts make no more members unavailable than the budget allows",
+	"S9":  "the repair of a member never waits for the health of another, nor for a change that waits for consent",
+	"S10": "undoing a rollout restarts only the members that it had reached",
+	"S11": "every wait reports its subject and its reason",
+	"S12": "a member's name resolves to its address, and the service lists the ready members whose node answers " +
+		"(or else those on Suspect nodes, and those on Lost nodes only if no other member runs)",
+	"S13":           "the exit of supd stops no member",
 	"S14":           "the same log makes the same View on every node, also by way of a snapshot",
 	"S15":           "a member that serves and has a mayStop probe is stopped for a voluntary reason only if it agreed a moment before",
 	"D1":            "each volume has exactly one live directory at every index of the log, and a switch replaces all of a member's or a set's",
@@ -40,6 +42,6 @@ var Properties = map[string]string{
 	"position":      "after a cold start the member with the newest data goes first",
 	"probes":        "a correct probe kills no member, and a wrong one costs no more than the budget",
 	"restore":       "a restore is accepted only in the incarnation that asked for it",
-	"rollback":      "a set rolls back by itself only if it asks for that, and to the last revision that all members ran",
-	"trial":         "a rollout goes on only past members that have proved themselves",
+	"rollback":      "a set rolls back automatically only if its definition enables that, and to the last revision that all members ran",
+	"trial":         "a rollout continues only past members that have proved themselves",
 }

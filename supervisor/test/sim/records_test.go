@@ -33,7 +33,7 @@ func (w *World) perform(t *testing.T, commands ...state.Command) {
 	t.Helper()
 	for _, c := range commands {
 		before := w.check.accepted[name(c)]
-		w.wish(c)
+		w.submit(c)
 		w.pass(30 * time.Second)
 		if w.check.broken == nil && w.check.accepted[name(c)] == before {
 			t.Fatalf("%s %+v was not accepted", name(c), brief(c))

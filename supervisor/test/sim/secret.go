@@ -26,10 +26,10 @@ func (w *World) changeSecrets() {
 	}
 	name := w.ops[w.secrets.IntN(len(w.ops))].name
 	if w.secrets.IntN(2) == 0 {
-		w.wish(&state.DeleteSecret{Namespace: namespace, Name: name})
+		w.submit(&state.DeleteSecret{Namespace: namespace, Name: name})
 		return
 	}
-	w.wish(&state.PutSecret{Namespace: namespace, Name: name, UID: w.uid("secret"), Sealed: map[string]string{"password": fmt.Sprint(w.step)}})
+	w.submit(&state.PutSecret{Namespace: namespace, Name: name, UID: w.uid("secret"), Sealed: map[string]string{"password": fmt.Sprint(w.step)}})
 }
 
 func (c *checker) takeDeleteSecret(x *state.DeleteSecret) {

@@ -18,16 +18,17 @@ func (w *World) intervene() {
 	if r == nil || r.Float64() > 0.2 {
 		return
 	}
+
 	o := w.ops[r.IntN(len(w.ops))]
 	switch n := r.IntN(20); {
 	case n < 4:
-		w.wish(w.stop(o.name, r))
+		w.submit(w.stop(o.name, r))
 	case n < 6:
 		if starts := w.starts(); len(starts) > 0 {
-			w.wish(starts[r.IntN(len(starts))])
+			w.submit(starts[r.IntN(len(starts))])
 		}
 	case n < 7:
-		w.wish(w.deletion(o.name))
+		w.submit(w.deletion(o.name))
 	case n < 12:
 		w.undelete(o.name)
 	case n < 16:
@@ -127,7 +128,10 @@ func (s *setRecord) takeKeptStop(ordinal int) *stopRecord {
 
 // passesOver reports whether higher ordinals may start for the first time while m stays stopped.
 func (s *setRecord) passesOver(m *memberRecord) bool {
-	return m != nil && m.epoch == 0 && m.stop != nil && m.stop.kept && s.marked
+	if m == nil || m.stop == nil {
+		return false
+	}
+	return m.epoch == 0 && m.stop.kept && s.marked
 }
 
 // stopHolds reports whether the stop of a set keeps its members down: it has begun, or no member is left to refuse it.

@@ -20,6 +20,7 @@ func (c *checker) take(e state.Entry, res state.Result, stray bool) {
 		c.logNow = e.At
 	}
 	c.checkFrozen(e.Cmd)
+
 	switch x := e.Cmd.(type) {
 	case *state.InitCluster:
 		c.incarnation = x.Incarnation
@@ -39,11 +40,14 @@ func (c *checker) take(e state.Entry, res state.Result, stray bool) {
 		c.nodes[x.Name].state = x.State
 	case *state.CordonNode:
 		if n := c.nodes[x.Name]; n.cordoned != x.Cordon {
-			n.cordoned, n.draining, n.drainMoves = x.Cordon, false, false
+			n.cordoned = x.Cordon
+			n.draining = false
+			n.drainMoves = false
 		}
 	case *state.DrainNode:
 		n := c.nodes[x.Name]
-		n.cordoned, n.draining, n.drainMoves = true, true, n.drainMoves || x.Move != nil
+		n.cordoned, n.draining = true, true
+		n.drainMoves = n.drainMoves || x.Move != nil
 	case *state.BeginMove:
 		c.members[key(x.Namespace, x.Set, x.Ordinal)].move = x
 	case *state.SwitchVolumes:
@@ -81,8 +85,8 @@ func (c *checker) take(e state.Entry, res state.Result, stray bool) {
 			}
 		}
 	case *state.DeleteMember:
-		if m := c.members[key(x.Namespace, x.Set, x.Ordinal)]; m.wish == state.DesiredRun {
-			m.wish = state.DesiredStop
+		if m := c.members[key(x.Namespace, x.Set, x.Ordinal)]; m.desired == state.DesiredRun {
+			m.desired = state.DesiredStop
 		}
 	case *state.Reserve:
 		if x.Aside {
@@ -117,9 +121,9 @@ func (c *checker) take(e state.Entry, res state.Result, stray bool) {
 		if m.left {
 			c.fail("hooks", "%s is kept though it has left", m.name())
 		}
-		m.wish = state.DesiredStop
+		m.desired = state.DesiredStop
 		if m.epoch == 0 {
-			m.wish = state.DesiredReserved
+			m.desired = state.DesiredReserved
 		}
 	case *state.DropMember:
 		c.takeDrop(x)
@@ -178,13 +182,23 @@ func (c *checker) takeSet(x *state.PutSet, res state.Result) {
 		start = x.Spec.Ordinals.Start
 	}
 	if s == nil {
-		s = &setRecord{uid: x.UID, replicas: *x.Spec.Replicas, start: start, first: x.Spec.Volumes, current: x.Template.Hash(), kinds: map[string]spec.StatefulSetSpec{}}
+		s = &setRecord{
+			uid:      x.UID,
+			replicas: *x.Spec.Replicas,
+			start:    start,
+			first:    x.Spec.Volumes,
+			current:  x.Template.Hash(),
+			kinds:    map[string]spec.StatefulSetSpec{},
+		}
 		c.sets[k] = s
 	} else if res.Changed {
 		c.resize(k, s, *x.Spec.Replicas, start, x.AcceptUnhealthy, x.Silent)
 	}
+
 	was := s.spec.Volumes
-	s.spec, s.hash, s.kind = x.Spec, s.revision(x), x.Template.Processes[0].Command[0]
+	s.spec = x.Spec
+	s.hash = s.revision(x)
+	s.kind = x.Template.Processes[0].Command[0]
 	if x.ProbeRevisions {
 		s.hash = c.named(x, s.hash)
 	}
@@ -208,7 +222,10 @@ func (c *checker) takeUndo(x *state.UndoRollout) {
 		c.fail("rollback", "%s goes back by itself to %s: current %s, paused %v, asked for %v", x.Name, x.Revision, s.current, s.paused, s.spec.AutoRollback)
 	}
 	volumes := s.spec.Volumes
-	s.hash, s.spec.Processes, s.spec.Volumes, s.kind = x.Revision, was.Processes, was.Volumes, was.Processes[0].Command[0]
+	s.hash = x.Revision
+	s.spec.Processes = was.Processes
+	s.spec.Volumes = was.Volumes
+	s.kind = was.Processes[0].Command[0]
 	if word, _ := alive(was.Processes); word == aliveWrong {
 		s.kind = kindKilled
 	}
@@ -237,11 +254,11 @@ func (c *checker) resize(k string, s *setRecord, replicas, start int, accept, si
 
 func (c *checker) allHealthy(k string, s *setRecord, accept, silent []string, what string) {
 	for _, m := range c.setMembers(k) {
-		if m.wish == state.DesiredGone || m.left || slices.Contains(accept, m.name()) {
+		if m.desired == state.DesiredGone || m.left || slices.Contains(accept, m.name()) {
 			continue
 		}
 		if !c.healthy(m) {
-			c.fail("S5", "%s of %s was accepted while %s is not healthy (%s, %s, seen %+v) and not named", what, k, m.name(), m.node, m.wish, m.seen)
+			c.fail("S5", "%s of %s was accepted while %s is not healthy (%s, %s, seen %+v) and not named", what, k, m.name(), m.node, m.desired, m.seen)
 		}
 		if slices.Contains(silent, m.name()) {
 			c.fail("S5", "%s of %s was accepted while the node of %s is silent", what, k, m.name())
@@ -296,24 +313,30 @@ func (c *checker) takeSlot(ns, set string, slot state.Slot, fresh bool) {
 		}
 	}
 	c.ips[id] = slot.IP
+
 	if n := c.nodes[slot.Node]; n == nil || n.state != spec.NodeReady || n.cordoned {
 		c.fail("placement", "%s is placed on %s, which takes no members", id, slot.Node)
 	}
+
 	m := c.members[id]
+	leavesDrainedNode := m != nil && c.draining(m.node) && len(s.spec.Volumes) == 0
+	stopped := m != nil && m.epoch != 0 && m.desired == state.DesiredStop && m.down()
 	switch {
 	case fresh && m != nil:
 		c.fail("S1", "%s is reserved twice", id)
 	case !fresh && m == nil:
 		c.fail("S4", "%s is placed anew and has no place", id)
-	case !fresh && m.epoch != 0 && m.wish == state.DesiredStop && m.down() && c.draining(m.node) && len(s.spec.Volumes) == 0:
-		c.gone(id, "is placed anew") // it leaves a drained node
-	case !fresh && (m.epoch != 0 || m.wish != state.DesiredReserved):
+	case !fresh && stopped && leavesDrainedNode:
+		c.gone(id, "is placed anew")
+	case !fresh && (m.epoch != 0 || m.desired != state.DesiredReserved):
 		c.fail("S4", "%s is placed anew though it was started", id)
 	}
+
 	if fresh {
-		m = &memberRecord{set: set, ordinal: slot.Ordinal, wish: state.DesiredReserved, revision: s.wanted(slot.Ordinal), stop: s.takeKeptStop(slot.Ordinal)}
+		m = &memberRecord{set: set, ordinal: slot.Ordinal, desired: state.DesiredReserved, revision: s.wanted(slot.Ordinal), stop: s.takeKeptStop(slot.Ordinal)}
 		c.members[id] = m
 	}
+
 	volumes := s.spec.Volumes
 	if fresh {
 		volumes = union(volumes, s.kinds[s.next(m)].Volumes)
@@ -356,11 +379,20 @@ func (c *checker) takeStart(x *state.StartMember) {
 	if c.drainStops(m) {
 		c.fail("drain", "%s may be started on %s, which is being drained", id, m.node)
 	}
-	if !m.down() || m.wish == state.DesiredGone {
+	if !m.down() || m.desired == state.DesiredGone {
 		c.fail("S1", "%s may be started anew though its epoch %d is not known to be over", id, m.epoch)
 	}
-	m.held, m.fresh, m.probes, m.trying, m.requested = false, false, 0, false, false
-	m.epoch, m.revision, m.wish, m.seen, m.readySince = c.lastEp, x.Revision, state.DesiredRun, state.Observation{}, time.Time{}
+
+	m.held = false
+	m.fresh = false
+	m.probes = 0
+	m.trying = false
+	m.requested = false
+	m.epoch = c.lastEp
+	m.revision = x.Revision
+	m.desired = state.DesiredRun
+	m.seen = state.Observation{}
+	m.readySince = time.Time{}
 	if s := c.sets[x.Namespace+"/"+x.Set]; spec.OtherProbes(x.Revision) && x.Revision != s.current {
 		m.probes, m.trying = c.ref.Index, true
 	}
@@ -380,13 +412,15 @@ func (c *checker) takeStop(x *state.StopMember, stray bool) {
 	k, id := x.Namespace+"/"+x.Set, key(x.Namespace, x.Set, x.Ordinal)
 	s, m := c.sets[k], c.members[id]
 	c.lastWord(x)
+
+	restartRequested := m.restartUpTo >= m.epoch
 	switch {
-	case x.Gone && m.wish == state.DesiredGone:
+	case x.Gone && m.desired == state.DesiredGone:
 		return // asked again
 	case x.Gone:
 		c.leaves(s, m)
 		c.takeRemoval(k, s, m, x.Silent, x.Unplaced, false)
-		m.wish = state.DesiredGone
+		m.desired = state.DesiredGone
 		return
 	case c.stopping && x.Why == state.WhyShutdown:
 	case x.Why == state.WhyShutdown:
@@ -401,25 +435,29 @@ func (c *checker) takeStop(x *state.StopMember, stray bool) {
 		}
 		c.checkBudget(k, s, m)
 	case x.Why == state.WhyMove:
-		if m.stoppedForMove = true; m.move == nil {
+		m.stoppedForMove = true
+		if m.move == nil {
 			c.fail("S6", "%s is stopped for a move that is not in progress", id)
 		}
 		c.checkBudget(k, s, m)
 	case s.paused:
 		c.fail("pause", "%s is stopped (%s) while the rollout is paused", id, x.Why)
-	case m.revision == s.wanted(m.ordinal) && m.restartUpTo < m.epoch && !stray:
+	case m.revision == s.wanted(m.ordinal) && !restartRequested && !stray:
 		c.fail("S10", "%s is stopped (%s) though it runs the revision %s that is wanted and nobody asked for a restart", id, x.Why, m.revision)
-	case s.kept(m.ordinal) && m.serves() && !m.seen.Dying() && m.restartUpTo < m.epoch && !stray:
+	case s.kept(m.ordinal) && m.servesStably() && !restartRequested && !stray:
 		c.fail("S10", "%s is stopped (%s) though it serves below the partition and nobody asked for a restart", id, x.Why)
 	case s.spec.UpdateStrategy.Type != spec.Recreate || m.revision == s.wanted(m.ordinal):
 		c.checkBudget(k, s, m)
 	}
-	m.wish = state.DesiredStop
+	m.desired = state.DesiredStop
 }
+
+// servesStably reports whether the member serves and does not keep dying.
+func (m *memberRecord) servesStably() bool { return m.serves() && !m.seen.Dying() }
 
 // checkBudget checks that the stop of a serving member that is not in a crash loop stays within the budget (S8).
 func (c *checker) checkBudget(k string, s *setRecord, m *memberRecord) {
-	if !m.serves() || m.seen.Dying() {
+	if !m.servesStably() {
 		return
 	}
 	down := 1
@@ -427,7 +465,7 @@ func (c *checker) checkBudget(k string, s *setRecord, m *memberRecord) {
 		if o == m || o.epoch == 0 {
 			continue
 		}
-		leaves := o.wish == state.DesiredGone && !o.down() && c.nodeReady(o)
+		leaves := o.desired == state.DesiredGone && !o.down() && c.nodeReady(o)
 		if (s.wants(o.ordinal) && !c.healthy(o)) || leaves {
 			down++
 		}
@@ -444,6 +482,7 @@ func (c *checker) takeRemoval(k string, s *setRecord, m *memberRecord, silent []
 	if s.deleting {
 		return
 	}
+
 	var accept []string
 	for _, a := range s.accept {
 		_, ordinal, _ := spec.SplitMember(a)
@@ -457,12 +496,13 @@ func (c *checker) takeRemoval(k string, s *setRecord, m *memberRecord, silent []
 		}
 	}
 	c.allHealthy(k, s, accept, silent, "the removal of "+m.name())
+
 	for _, o := range c.setMembers(k) {
 		lost := slices.Contains(s.accept, o.name()) && c.away(o.node)
-		if o.wish == state.DesiredGone && o != m && !lost {
+		if o.desired == state.DesiredGone && o != m && !lost {
 			c.fail("removal order", "%s is removed while %s is still going", m.name(), o.name())
 		}
-		if o.ordinal > m.ordinal && o.wish != state.DesiredGone && !s.wants(o.ordinal) {
+		if o.ordinal > m.ordinal && o.desired != state.DesiredGone && !s.wants(o.ordinal) {
 			c.fail("removal order", "%s is removed before %s", m.name(), o.name())
 		}
 	}
@@ -472,17 +512,20 @@ func (c *checker) takeDrop(x *state.DropMember) {
 	id := key(x.Namespace, x.Set, x.Ordinal)
 	m, s := c.members[id], c.sets[x.Namespace+"/"+x.Set]
 	fenced := (s.spec.OnNodeLoss == spec.Fence || x.StillFenced) && len(s.spec.Volumes) == 0 && c.away(m.node)
-	if m.wish != state.DesiredGone || (!m.down() && !fenced) {
+	if m.desired != state.DesiredGone || (!m.down() && !fenced) {
 		c.fail("S1", "the record of %s is dropped though its epoch %d is not known to be over", id, m.epoch)
 	}
+
 	for _, h := range c.world.hosts {
 		if p := h.procs[id]; p != nil && !c.excused(h, p) {
 			c.fail("S1", "the record of %s is dropped while it runs on %s", id, h.name)
 		}
 	}
+
 	delete(c.members, id)
 	s.keepStop(m)
 	c.droppedFrom(x.Namespace+"/"+x.Set, s, m)
+
 	policy := s.spec.VolumeRetention.WhenScaled
 	if s.deleting {
 		policy = s.spec.VolumeRetention.WhenDeleted
@@ -505,7 +548,10 @@ func (c *checker) takeDrop(x *state.DropMember) {
 		}
 		v.phase = spec.VolumeRetained
 		if policy == spec.Delete {
-			v.phase, v.at, v.undo, v.releasedAt = spec.VolumeReleasing, x.ReleaseAt, false, c.ref.Index
+			v.phase = spec.VolumeReleasing
+			v.at = x.ReleaseAt
+			v.undo = false
+			v.releasedAt = c.ref.Index
 			c.nameBack(k)
 		}
 	}
@@ -519,9 +565,14 @@ func (c *checker) takeReport(x *state.Report) {
 		return
 	}
 	n.seq = x.Seq
+
 	for _, r := range x.Members {
 		m := c.members[key(r.Namespace, r.Set, r.Ordinal)]
-		if m == nil || m.node != x.Node || m.epoch != r.Seen.Epoch || m.epoch == 0 || m.seen.Phase == spec.MemberStopped {
+		if m == nil || m.node != x.Node {
+			continue
+		}
+		presentEpoch := m.epoch != 0 && m.epoch == r.Seen.Epoch
+		if !presentEpoch || m.seen.Phase == spec.MemberStopped {
 			continue
 		}
 		was := m.ready() && m.seen.Restarts == r.Seen.Restarts
@@ -532,6 +583,7 @@ func (c *checker) takeReport(x *state.Report) {
 		}
 		c.tried(m)
 	}
+
 	for _, r := range x.Volumes {
 		k := r.Namespace + "/" + r.Name
 		v := c.volumes[k]
@@ -548,7 +600,9 @@ func (c *checker) takeReport(x *state.Report) {
 		case r.Event == state.VolumeTrashed:
 			v.trashed = true
 		case r.Event == state.VolumeRestored && v.undo:
-			v.phase, v.undo, v.trashed = spec.VolumeRetained, false, false
+			v.phase = spec.VolumeRetained
+			v.undo = false
+			v.trashed = false
 			if v.given {
 				v.phase = spec.VolumeAbandoned
 			}

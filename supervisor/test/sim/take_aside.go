@@ -9,12 +9,12 @@ import (
 	"supd/supervisor/spec"
 )
 
-// asideName is what a volume is called whose name another has.
+// asideName returns the name of a volume whose claim name belongs to another volume.
 func (v *volumeRecord) asideName(k string) string { return k + "." + v.uid[:min(8, len(v.uid))] }
 
 func (v *volumeRecord) inTrash() bool { return v.phase == spec.VolumeReleasing && !v.undo }
 
-// takeAside sets aside the released volumes of ordinals that are wanted again.
+// takeAside sets aside the released volumes of ordinals that the set desires again.
 func (c *checker) takeAside(x *state.Reserve) {
 	for _, slot := range x.Slots {
 		for _, name := range templates {
@@ -42,7 +42,8 @@ func (c *checker) nameBack(k string) {
 	var next *volumeRecord
 	for _, name := range slices.Sorted(maps.Keys(c.volumes)) {
 		v := c.volumes[name]
-		if v.aside && !v.given && !v.inTrash() && name == v.asideName(k) && (next == nil || v.at.After(next.at)) {
+		broughtBack := v.aside && !v.given && !v.inTrash() && name == v.asideName(k)
+		if broughtBack && (next == nil || v.at.After(next.at)) {
 			next = v
 		}
 	}

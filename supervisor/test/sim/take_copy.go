@@ -23,6 +23,7 @@ func (c *checker) followCopies(cmd state.Command) {
 			}
 		}
 	}
+
 	cancels := false
 	switch cmd.(type) {
 	case *state.CancelCopy, *state.AdoptVolume, *state.DropMember:
@@ -50,6 +51,7 @@ func (c *checker) followCopies(cmd state.Command) {
 			c.fail("D1", "%s has ended the copy %s, which is now %+v", name(cmd), k, now)
 		}
 	}
+
 	for _, m := range c.members {
 		if now := c.ref.Member(namespace, m.set, m.ordinal); now == nil || now.Move == nil {
 			m.move, m.stoppedForMove = nil, false
@@ -103,7 +105,10 @@ func (c *checker) switchToCopies(m *memberRecord) {
 		v := c.volumes[k]
 		delete(c.volumes, k)
 		c.lastWrite[v.uid] = c.lastWrite[c.volumes[claim(k)].uid]
-		v.phase, v.given, v.made, m.node = spec.VolumeBound, false, true, v.node
+		v.phase = spec.VolumeBound
+		v.given = false
+		v.made = true
+		m.node = v.node
 		c.replace(claim(k), v)
 		uncopied = slices.DeleteFunc(uncopied, func(live string) bool { return live == claim(k) })
 	}
@@ -128,7 +133,9 @@ func (c *checker) replace(k string, v *volumeRecord) {
 	if old := c.volumes[k]; old != nil {
 		c.unhome(old.uid)
 		if old.made {
-			old.phase, old.given, old.gaveAt = spec.VolumeAbandoned, true, c.ref.Index
+			old.phase = spec.VolumeAbandoned
+			old.given = true
+			old.gaveAt = c.ref.Index
 			c.volumes[old.asideName(k)] = old
 		}
 	}

@@ -68,6 +68,7 @@ func (c *checker) takeTakeOver(x *state.TakeOver) {
 	if old := c.ips[id]; old != x.Slot.IP {
 		c.fail("S12", "%s had the address %s and is taken over with %s", id, old, x.Slot.IP)
 	}
+
 	for _, vs := range s.spec.Volumes {
 		name := spec.VolumeName(vs.Name, x.Set, x.Slot.Ordinal)
 		if v := c.volumes[namespace+"/"+name]; v != nil && v.node != x.Slot.Node && c.homes[id+" "+vs.Name].uid != "" {
@@ -78,6 +79,7 @@ func (c *checker) takeTakeOver(x *state.TakeOver) {
 		}
 		c.bind(id, name, x.Slot, vs.Name)
 	}
+
 	c.leave(id, s, x.Slot.Node)
 	m.node, m.seen = x.Slot.Node, state.Observation{Epoch: m.epoch, Phase: spec.MemberStopped}
 }
@@ -86,8 +88,9 @@ func (c *checker) takeTakeOver(x *state.TakeOver) {
 func (c *checker) takeForget(x *state.ForgetNode) {
 	n := c.nodes[x.Name]
 	if n == nil || n.id != x.ID {
-		return // said before
+		return // a repeated command
 	}
+
 	empty := n.cordoned
 	kept := c.keepNode(x, n)
 	for _, id := range slices.Sorted(maps.Keys(c.members)) {
@@ -103,6 +106,7 @@ func (c *checker) takeForget(x *state.ForgetNode) {
 	if n.state != spec.NodeLost && !empty {
 		c.fail("S1", "%s is forgotten while it is %s, cordoned=%v", x.Name, n.state, n.cordoned)
 	}
+
 	for _, k := range slices.Sorted(maps.Keys(c.volumes)) {
 		v := c.volumes[k]
 		switch {
@@ -117,6 +121,7 @@ func (c *checker) takeForget(x *state.ForgetNode) {
 			v.node = x.ID
 		}
 	}
+
 	c.forgotten[x.ID] = true
 	delete(c.nodes, x.Name)
 }
@@ -132,16 +137,22 @@ func (c *checker) takeAbandon(x *state.AbandonVolume) {
 	if c.away(v.node) == x.Missing || (x.Missing && !v.missing) {
 		c.fail("S3", "%s is abandoned while its node %s is %s, missing there: %v", x.Name, v.node, c.nodes[v.node].state, v.missing)
 	}
+
 	m := c.members[v.identity]
 	switch {
 	case m == nil || m.node != v.node || v.phase == spec.VolumeRetained:
 	case !x.Missing:
 		c.over(v.identity, m)
-	case m.wish == state.DesiredRun:
-		m.wish = state.DesiredStop
+	case m.desired == state.DesiredRun:
+		m.desired = state.DesiredStop
 	}
+
 	v.released = v.phase == spec.VolumeReleasing
-	v.phase, v.given, v.gaveAt, v.undo, v.at = spec.VolumeAbandoned, true, c.ref.Index, false, time.Time{}
+	v.phase = spec.VolumeAbandoned
+	v.given = true
+	v.gaveAt = c.ref.Index
+	v.undo = false
+	v.at = time.Time{}
 	delete(c.volumes, k)
 	v.aside = false
 	c.volumes[v.asideName(claim(k))] = v
@@ -149,7 +160,7 @@ func (c *checker) takeAbandon(x *state.AbandonVolume) {
 	c.forgetIP(v.identity)
 }
 
-// unhome forgets that a directory which was given up belongs to an ordinal.
+// unhome forgets that an abandoned directory belongs to an ordinal.
 func (c *checker) unhome(uid string) {
 	for _, k := range slices.Sorted(maps.Keys(c.homes)) {
 		if c.homes[k].uid == uid {
@@ -165,5 +176,6 @@ func (c *checker) awaitsFailover(s *setRecord, m *memberRecord) bool {
 			return false
 		}
 	}
-	return len(s.spec.Volumes) == 0 && c.away(m.node) && m.epoch != 0 && m.seen.Epoch == m.epoch && m.seen.Fenced
+	fenced := m.epoch != 0 && m.seen.Epoch == m.epoch && m.seen.Fenced
+	return len(s.spec.Volumes) == 0 && c.away(m.node) && fenced
 }

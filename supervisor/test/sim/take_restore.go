@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// saved is a snapshot that an operator keeps, and the checker's record of then.
+// saved is a snapshot that an operator keeps, with the checker's record at that time.
 type saved struct {
 	view    *state.View
 	sets    map[string]*setRecord
@@ -22,18 +22,18 @@ type saved struct {
 // keptSnapshots is how many operators keep.
 const keptSnapshots = 3
 
-// snapshots has an operator save one, or restore one, now and then.
+// snapshots sometimes has an operator save or restore a snapshot.
 func (w *World) snapshots() {
 	switch n := w.keep.IntN(50); {
 	case w.seed%3 != 0 || n > 1:
 	case n == 0 && len(w.saved) > 0:
-		w.wish(w.restore())
+		w.submit(w.restore())
 	default:
 		w.save()
 	}
 }
 
-// save keeps a snapshot of what is committed, in place of any.
+// save keeps a snapshot of the committed state. It replaces a random one if operators keep enough.
 func (w *World) save() {
 	s := &saved{view: w.check.ref, sets: map[string]*setRecord{}, volumes: map[string]*volumeRecord{}, ips: maps.Clone(w.check.ips)}
 	for k, x := range w.check.sets {
@@ -78,10 +78,12 @@ func (c *checker) takeRestore(x *state.RestoreCluster) {
 	if x.IfIncarnation != c.incarnation {
 		c.fail("restore", "a restore asked for in incarnation %s was accepted in %s", x.IfIncarnation, c.incarnation)
 	}
+
 	s := c.world.asked[x.Incarnation]
 	c.incarnation = x.Incarnation
 	c.lastEp += state.EpochLeap
-	var left []string // sets that there are and the snapshot does not want
+
+	var left []string // sets that exist now, but not in the snapshot
 	for _, k := range slices.Sorted(maps.Keys(c.sets)) {
 		if was := s.sets[k]; (was == nil || was.deleting) && !c.sets[k].deleting {
 			left = append(left, k)
@@ -96,6 +98,7 @@ func (c *checker) takeRestore(x *state.RestoreCluster) {
 		c.sets[k].deleting = true
 		c.sets[k].keepDirectories()
 	}
+
 	for _, k := range slices.Sorted(maps.Keys(s.volumes)) {
 		c.restoreVolume(k, *s.volumes[k])
 	}
@@ -113,20 +116,27 @@ func (s *setRecord) keepDirectories() {
 
 func (c *checker) restoreSet(k string, old *setRecord) {
 	now := c.sets[k]
-	old.accept, old.gone, old.shrunk = nil, nil, false
+	old.accept = nil
+	old.gone = nil
+	old.shrunk = false
 	if now != nil {
 		if !slices.EqualFunc(now.spec.Volumes, old.spec.Volumes, func(a, b spec.VolumeSpec) bool { return a.Name == b.Name }) {
-			return // made anew since, as another thing
+			return // the set was recreated with other volumes
 		}
 		if !now.deleting && now.hash == old.hash && sameSpec(now, old) {
 			return
 		}
-		old.current, old.accept, old.gone = now.current, now.accept, now.gone
+		old.current = now.current
+		old.accept = now.accept
+		old.gone = now.gone
 		old.formed, old.marked = now.formed, now.marked
-		old.uid, old.stop, old.keptStops = now.uid, now.stop, now.keptStops
+		old.uid = now.uid
+		old.stop = now.stop
+		old.keptStops = now.keptStops
 		old.kinds = maps.Clone(old.kinds)
 		maps.Copy(old.kinds, now.kinds) // it may go back to what it was since
 	}
+
 	for _, m := range c.setMembers(k) {
 		if !old.wants(m.ordinal) {
 			old.shrunk = true
@@ -149,6 +159,7 @@ func (c *checker) restoreVolume(k string, old volumeRecord) {
 	if old.given || old.phase == spec.VolumeReleasing {
 		return
 	}
+
 	now := c.volumes[k]
 	if aside := c.volumes[old.asideName(k)]; aside != nil && aside.aside && !aside.given {
 		now = aside
@@ -156,6 +167,7 @@ func (c *checker) restoreVolume(k string, old volumeRecord) {
 	if holder := c.volumes[claim(k)]; holder != nil && holder.uid == old.uid {
 		now = holder
 	}
+
 	switch {
 	case now != nil && now.uid == old.uid && now.phase == spec.VolumeReleasing && !now.emptying:
 		now.undo = true
@@ -195,7 +207,7 @@ func (w *World) accept() {
 			}
 		}
 		if len(c.AcceptUnhealthy) > 0 {
-			w.wish(c)
+			w.submit(c)
 		}
 	}
 }

@@ -16,7 +16,10 @@ func (c *checker) takeSnapshotRestore(x *state.SwitchVolumes) {
 	nodeOf, restored := c.useRestoredCopies(x.Set)
 
 	s, ordinals := c.sets[setKey], slices.Sorted(maps.Keys(nodeOf))
-	s.start, s.replicas, s.accept, s.gone = ordinals[0], len(ordinals), nil, nil
+	s.start = ordinals[0]
+	s.replicas = len(ordinals)
+	s.accept = nil
+	s.gone = nil
 	s.spec.Replicas, s.spec.Ordinals = &s.replicas, c.ref.Set(x.Namespace, x.Set).Spec.Ordinals
 
 	var snapshotWrites uint64
@@ -45,7 +48,7 @@ func (c *checker) takeSnapshotRestore(x *state.SwitchVolumes) {
 		id := key(namespace, m.set, m.ordinal)
 		c.gone(id, "is restored")
 		m.node, m.fresh = nodeOf[m.ordinal], false
-		if s.wants(m.ordinal) && m.wish != state.DesiredGone && !m.left {
+		if s.wants(m.ordinal) && m.desired != state.DesiredGone && !m.left {
 			continue
 		}
 		delete(c.members, id)
@@ -67,7 +70,9 @@ func (c *checker) useRestoredCopies(set string) (nodeOf map[int]string, restored
 
 	for k, v := range restored {
 		c.lastWrite[v.uid] = c.lastWrite[v.source]
-		v.phase, v.given, v.made = spec.VolumeBound, false, true
+		v.phase = spec.VolumeBound
+		v.given = false
+		v.made = true
 		if c.members[v.identity] == nil {
 			v.phase = spec.VolumeRetained
 		}
@@ -87,7 +92,10 @@ func (c *checker) abandonForRestore(k string) {
 	v := c.volumes[k]
 	delete(c.volumes, k)
 	c.unhome(v.uid)
-	v.phase, v.given, v.gaveAt, v.aside = spec.VolumeAbandoned, true, c.ref.Index, false
+	v.phase = spec.VolumeAbandoned
+	v.given = true
+	v.gaveAt = c.ref.Index
+	v.aside = false
 	c.volumes[v.asideName(claim(k))] = v
 }
 

@@ -34,13 +34,15 @@ func (c *checker) keepNode(x *state.ForgetNode, n *nodeRecord) *keptNode {
 func (c *checker) takeUnforget(x *state.UnforgetNode) {
 	k := c.kept[x.Node]
 	if k == nil {
-		return // said before
+		return // a repeated command
 	}
+
 	delete(c.kept, x.Node)
 	delete(c.forgotten, x.Node)
 	n := k.record
 	n.state = spec.NodeLost
 	c.nodes[k.name] = &n
+
 	for _, id := range slices.Sorted(maps.Keys(c.members)) {
 		m := c.members[id]
 		if m.node != x.Node {
@@ -54,6 +56,7 @@ func (c *checker) takeUnforget(x *state.UnforgetNode) {
 			}
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(c.volumes)) {
 		v := c.volumes[name]
 		if v.node != x.Node {
@@ -61,10 +64,14 @@ func (c *checker) takeUnforget(x *state.UnforgetNode) {
 		}
 		v.node = k.name
 		m := c.members[v.identity]
-		if !v.given || v.gaveAt <= k.at || c.volumes[claim(name)] != nil || (m != nil && m.node != k.name) {
+		abandonedSince := v.given && v.gaveAt > k.at
+		replaced := c.volumes[claim(name)] != nil || (m != nil && m.node != k.name)
+		if !abandonedSince || replaced {
 			continue
 		}
-		v.phase, v.given, v.aside = spec.VolumeRetained, false, false
+		v.phase = spec.VolumeRetained
+		v.given = false
+		v.aside = false
 		if m != nil && c.uses(m, claim(name)) {
 			v.phase = spec.VolumeBound
 		}
@@ -72,6 +79,7 @@ func (c *checker) takeUnforget(x *state.UnforgetNode) {
 		c.volumes[claim(name)] = v
 		c.rehome(x.Node, v)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(k.released)) {
 		v := *k.released[name]
 		if c.volumeOf(&dir{uid: v.uid}) != nil {

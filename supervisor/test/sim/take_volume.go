@@ -37,8 +37,12 @@ func (c *checker) takeVolume(cmd state.Command) {
 		if v.emptying || (v.phase == spec.VolumeReleasing && !v.undo && !x.At.Before(v.at)) {
 			return
 		}
-		v.phase, v.at, v.undo, v.releasedAt = spec.VolumeReleasing, x.At, false, c.ref.Index
+		v.phase = spec.VolumeReleasing
+		v.at = x.At
+		v.undo = false
+		v.releasedAt = c.ref.Index
 		c.nameBack(claim(x.Namespace + "/" + x.Name))
+
 	case *state.UndoRelease:
 		v := c.volumes[x.Namespace+"/"+x.Name]
 		if v == nil {
@@ -58,9 +62,12 @@ func (c *checker) takeVolume(cmd state.Command) {
 		}
 		v.undo = true
 		k := claim(x.Namespace + "/" + x.Name)
-		if holder := c.volumes[k]; v.aside && (holder == nil || holder.inTrash() || (holder.phase == spec.VolumeRetained && !holder.made)) {
+		holder := c.volumes[k]
+		nameIsFree := holder == nil || holder.inTrash() || (holder.phase == spec.VolumeRetained && !holder.made)
+		if v.aside && nameIsFree {
 			c.takeName(k, v)
 		}
+
 	case *state.EmptyVolume:
 		v := c.volumes[x.Namespace+"/"+x.Name]
 		if v == nil {

@@ -13,12 +13,19 @@ import (
 func (c *checker) checkTrial(x *state.StopMember, now time.Time) {
 	k := x.Namespace + "/" + x.Set
 	s, m := c.sets[k], c.members[key(x.Namespace, x.Set, x.Ordinal)]
-	if s == nil || m == nil || x.Gone || x.Flapping || x.Budget <= 0 || x.Why == state.WhyDrain || x.Why == state.WhyMove || !m.ready() {
+	if s == nil || m == nil || !m.ready() {
 		return
 	}
+	relocates := x.Why == state.WhyDrain || x.Why == state.WhyMove
+	exempt := x.Gone || x.Flapping || x.Budget <= 0
+	if relocates || exempt {
+		return
+	}
+
 	var doubted []string
 	for _, o := range c.setMembers(k) {
-		runs := o != m && o.epoch != 0 && s.wants(o.ordinal) && o.revision == s.hash && o.restartUpTo < o.epoch
+		updated := o.epoch != 0 && o.revision == s.hash && o.restartUpTo < o.epoch
+		runs := o != m && s.wants(o.ordinal) && updated
 		if runs && (!c.available(s, o, now) || now.Sub(o.readySince) < c.trial(s, o)) {
 			doubted = append(doubted, o.name())
 		}

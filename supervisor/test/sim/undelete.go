@@ -30,7 +30,7 @@ func (w *World) undelete(set string) {
 		uids = []string{s.uid}
 	}
 	if len(uids) > 0 {
-		w.wish(&state.Undelete{Kind: spec.KindStatefulSet, Namespace: namespace, Name: set, UID: uids[w.interventions.IntN(len(uids))]})
+		w.submit(&state.Undelete{Kind: spec.KindStatefulSet, Namespace: namespace, Name: set, UID: uids[w.interventions.IntN(len(uids))]})
 	}
 }
 
@@ -58,7 +58,9 @@ func (c *checker) takeUndelete(x *state.Undelete) {
 		c.fail("S4", "a deleted set %s is brought back over the present one", k)
 	}
 	for _, v := range c.volumes {
-		if s.deletedAt != 0 && v.releasedAt >= s.deletedAt && strings.HasPrefix(v.identity, k+"-") && v.inTrash() && !v.aside && !v.given && !v.emptying {
+		releasedByDeletion := s.deletedAt != 0 && v.releasedAt >= s.deletedAt && strings.HasPrefix(v.identity, k+"-")
+		recoverable := v.inTrash() && !v.aside && !v.given && !v.emptying
+		if releasedByDeletion && recoverable {
 			v.undo = true
 		}
 	}

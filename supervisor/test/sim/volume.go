@@ -18,11 +18,13 @@ func (h *host) tidy(v *state.Volume) {
 		d.marked = true
 		return
 	}
+
 	for _, p := range h.procs {
 		if slices.Contains(p.dirs, d) && !h.world.planted.IgnoresLocks {
 			return // its locks are held
 		}
 	}
+
 	switch s.Do {
 	case state.VolumeEmptied:
 		h.world.check.emptied(h, d)
@@ -37,7 +39,15 @@ func (h *host) tidy(v *state.Volume) {
 
 // done reports whether a directory that still exists shows the effect of a volume step.
 func (d *dir) done(step string) bool {
-	return (step == state.VolumeMarked && d.marked) || (step == state.VolumeRestored && !d.trashed) || (step == state.VolumeTrashed && d.trashed)
+	switch step {
+	case state.VolumeMarked:
+		return d.marked
+	case state.VolumeRestored:
+		return !d.trashed
+	case state.VolumeTrashed:
+		return d.trashed
+	}
+	return false
 }
 
 // volumeEvent returns what the View does not know yet about a volume of this host, or "".
@@ -45,6 +55,7 @@ func (h *host) volumeEvent(v *state.Volume) string {
 	if v.Node != h.name {
 		return ""
 	}
+	live := v.Phase == spec.VolumePending || v.Phase == spec.VolumeRetained || v.Phase == spec.VolumeBound
 	switch s, d := reconcile.DiffVolume(v), h.dirs[v.UID]; {
 	case d != nil && d.away:
 		if d.missed && v.Reason == "" && v.Phase == spec.VolumeBound {
@@ -54,7 +65,7 @@ func (h *host) volumeEvent(v *state.Volume) string {
 		return state.VolumeMade // it is back
 	case s != nil && (d == nil || d.done(s.Do)):
 		return s.Do
-	case !v.Made && d != nil && (v.Phase == spec.VolumePending || v.Phase == spec.VolumeRetained || v.Phase == spec.VolumeBound):
+	case !v.Made && d != nil && live:
 		return state.VolumeMade
 	}
 	return ""

@@ -20,6 +20,7 @@ func (c *checker) started(h *host, p *process) {
 	if c.forgotten[h.id] {
 		c.fail("S1", "%s is started on %s, which was forgotten", p.identity, h.name)
 	}
+
 	for _, q := range h.procs {
 		if q != p && c.excused(h, q) {
 			c.fail("S1", "%s is started on %s beside %s, which is stale there (epoch %d) and not stopped yet", p.identity, h.name, q.identity, q.epoch)
@@ -30,6 +31,7 @@ func (c *checker) started(h *host, p *process) {
 			c.fail("S1", "%s starts on %s while it runs on %s", p.identity, h.name, other.name)
 		}
 	}
+
 	if m := c.members[p.identity]; m != nil && m.epoch == p.epoch && m.held {
 		c.fail("position", "%s is started on %s though it is held", p.identity, h.name)
 	}
@@ -40,6 +42,7 @@ func (c *checker) started(h *host, p *process) {
 		c.fail("S2", "%s starts with epoch %d after epoch %d", p.identity, p.epoch, c.startedUpTo[p.identity])
 	}
 	c.startedUpTo[p.identity] = p.epoch
+
 	for _, d := range p.dirs {
 		c.use(h, p, d)
 	}
@@ -88,7 +91,8 @@ func (c *checker) stopBegun(h *host, p *process) {
 	if c.idle {
 		c.fail("S6", "%s is stopped on %s though there is nothing to do", p.identity, h.name)
 	}
-	if m != nil && m.node == h.name && m.epoch == p.epoch && !m.stopping() && !c.excused(h, p) {
+	current := m != nil && m.node == h.name && m.epoch == p.epoch
+	if current && !m.stopping() && !c.excused(h, p) {
 		c.fail("S13", "%s is stopped on %s though its epoch %d is wanted to run", p.identity, h.name, p.epoch)
 	}
 }
@@ -143,7 +147,7 @@ func (c *checker) unheard(h *host, uid string) bool {
 	return false
 }
 
-// abandoned reports whether an operator has given a directory up.
+// abandoned reports whether an operator has abandoned a directory.
 func (c *checker) abandoned(uid string) bool {
 	for _, v := range c.volumes {
 		if v.uid == uid {
@@ -163,6 +167,7 @@ func (c *checker) planned(h *host, out plan.Plan) {
 			c.fail("freeze", "%s plans %s while the cluster is frozen", h.name, name(cmd))
 		}
 	}
+
 	now := c.now()
 	acts := map[string]bool{} // sets with a command
 	starts := map[string]bool{}
@@ -211,6 +216,7 @@ func (c *checker) planned(h *host, out plan.Plan) {
 			acts[x.Namespace+"/"+x.Name] = true
 		}
 	}
+
 	waits := map[string]bool{}
 	for _, x := range out.Waits {
 		c.checkWait(x)
@@ -219,6 +225,7 @@ func (c *checker) planned(h *host, out plan.Plan) {
 			starts[x.Namespace+"/"+x.Subject] = true
 		}
 	}
+
 	for _, k := range slices.Sorted(maps.Keys(c.sets)) {
 		if c.needsRepair(k) && !stops[k] {
 			c.repairs(k, starts, keeps)
@@ -248,6 +255,7 @@ func (c *checker) checkStartOrder(x *state.StartMember, now time.Time) {
 	if now := c.ref.Member(namespace, x.Set, x.Ordinal); now != nil && c.ref.ReturnsFromSnapshot(now) {
 		return // it had run before the snapshot
 	}
+
 	for o := s.start; o < x.Ordinal; o++ {
 		lower := c.members[fmt.Sprintf("%s-%d", k, o)]
 		if s.passesOver(lower) {
@@ -255,8 +263,7 @@ func (c *checker) checkStartOrder(x *state.StartMember, now time.Time) {
 		}
 		open := lower != nil && c.available(s, lower, now)
 		if s.spec.PodManagementPolicy == spec.OrderedStarted {
-			open = lower != nil && lower.wish == state.DesiredRun && lower.seen.Epoch == lower.epoch && lower.seen.Started && c.nodeReady(lower) &&
-				(lower.seen.Ready || now.Sub(lower.seen.StartedOK) >= time.Second)
+			open = lower != nil && c.hasStarted(lower, now)
 		}
 		if !open {
 			c.fail("start order", "%s is started for the first time before %s-%d (%s)", m.name(), x.Set, o, s.spec.PodManagementPolicy)
@@ -264,17 +271,26 @@ func (c *checker) checkStartOrder(x *state.StartMember, now time.Time) {
 	}
 }
 
-// repairs checks that a member that has run and is down starts, or is taken over, at once, whatever the others do (S9).
+// hasStarted reports whether a member has started, in the sense of the policy OrderedStarted.
+func (c *checker) hasStarted(m *memberRecord, now time.Time) bool {
+	started := m.desired == state.DesiredRun && m.seen.Epoch == m.epoch && m.seen.Started
+	settled := m.seen.Ready || now.Sub(m.seen.StartedOK) >= time.Second
+	return started && settled && c.nodeReady(m)
+}
+
+// repairs checks that a member that has run and is down starts, or is taken over, immediately, whatever the others do (S9).
 func (c *checker) repairs(k string, starts, keeps map[string]bool) {
 	s := c.sets[k]
 	// A set that is being stopped and was started again waits for its last member, so that one of them bootstraps.
-	lastStops := !slices.ContainsFunc(c.setMembers(k), func(m *memberRecord) bool { return m.wish == state.DesiredRun && !m.down() && !m.held }) &&
+	lastStops := !slices.ContainsFunc(c.setMembers(k), func(m *memberRecord) bool { return m.desired == state.DesiredRun && !m.down() && !m.held }) &&
 		slices.ContainsFunc(c.setMembers(k), func(m *memberRecord) bool { return m.requested && m.stopping() && !m.down() && c.nodeReady(m) })
+
 	for _, m := range c.setMembers(k) {
 		id := key(namespace, m.set, m.ordinal)
+		needsRestart := m.epoch != 0 && m.down() && c.nodeReady(m)
 		switch {
-		case m.wish == state.DesiredGone && !s.wants(m.ordinal), m.left: // a member that ran onLeave is removed
-		case m.wish == state.DesiredGone:
+		case m.desired == state.DesiredGone && !s.wants(m.ordinal), m.left: // a member that ran onLeave is removed
+		case m.desired == state.DesiredGone:
 			if !keeps[id] {
 				c.fail("S9", "%s is wanted again and not kept", id)
 			}
@@ -282,8 +298,8 @@ func (c *checker) repairs(k string, starts, keeps map[string]bool) {
 			c.fail("S9", "%s has ended with the lease of %s, which is Lost, and is not taken over", id, m.node)
 		case m.stop != nil, m.stoppedForMove, lastStops:
 		case s.positions(): // all may have to wait for one
-		case c.unbound(s, m): // what it would start with needs a directory that was given up
-		case m.epoch != 0 && m.down() && c.nodeReady(m) && !c.drainStops(m) && !starts[id]:
+		case c.unbound(s, m): // its next revision needs a directory that was abandoned
+		case needsRestart && !c.drainStops(m) && !starts[id]:
 			c.fail("S9", "%s ran before, is down on a ready node and is not started", id)
 		}
 	}
@@ -302,15 +318,17 @@ func (c *checker) unfinished(k string) string {
 		}
 		return ""
 	}
+
 	if s.deleting {
 		return "it is being deleted"
 	}
 	if s.stop != nil {
-		if i := slices.IndexFunc(members, func(m *memberRecord) bool { return m.wish == state.DesiredRun }); i >= 0 {
+		if i := slices.IndexFunc(members, func(m *memberRecord) bool { return m.desired == state.DesiredRun }); i >= 0 {
 			return members[i].name() + " is to be stopped"
 		}
 		return ""
 	}
+
 	have := 0
 	for _, m := range members {
 		if !s.wants(m.ordinal) {
@@ -322,7 +340,7 @@ func (c *checker) unfinished(k string) string {
 			return m.name() + " is to be moved"
 		case m.epoch == 0:
 			return m.name() + " was never started"
-		case m.wish != state.DesiredRun || m.down():
+		case m.desired != state.DesiredRun || m.down():
 			return m.name() + " is stopped"
 		case m.restartUpTo >= m.epoch:
 			return m.name() + " is to be restarted"

@@ -67,13 +67,13 @@ type World struct {
 	noVolumes      bool // sets have no volumes
 	simpleRollouts bool // operators neither undo, pause nor ask for autoRollback
 	hasMayStop     bool // all sets ask their members before they are stopped
-	// faultRate scales how often faults come. wishRate is how often operators send commands.
-	faultRate, wishRate float64
-	log                 [][]byte
-	hosts               []*host
-	lead                *leader
-	terms               uint64
-	net                 []*message
+	// faultRate scales how often faults come. commandRate is how often operators send commands.
+	faultRate, commandRate float64
+	log                    [][]byte
+	hosts                  []*host
+	lead                   *leader
+	terms                  uint64
+	net                    []*message
 	// late holds old planned commands, which reach the log much later, or twice.
 	late []state.Command
 	ops  []*operated
@@ -115,7 +115,15 @@ var birth = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // NewWorld makes a cluster of one to five hosts.
 func NewWorld(seed uint64, m Machine) *World {
-	w := &World{machine: m, seed: seed, rng: rand.New(rand.NewPCG(seed, 0x5bd1e995)), asked: map[string]*saved{}, keep: rand.New(rand.NewPCG(seed, 1)), returns: rand.New(rand.NewPCG(seed, 4))}
+	w := &World{
+		machine: m,
+		seed:    seed,
+		rng:     rand.New(rand.NewPCG(seed, 0x5bd1e995)),
+		asked:   map[string]*saved{},
+		keep:    rand.New(rand.NewPCG(seed, 1)),
+		returns: rand.New(rand.NewPCG(seed, 4)),
+	}
+
 	if seed%4 == 3 {
 		w.disks = rand.New(rand.NewPCG(seed, 2))
 	}
@@ -134,9 +142,10 @@ func NewWorld(seed uint64, m Machine) *World {
 	if seed%7 == 3 {
 		w.enableRetainedMoves()
 	}
+
 	w.check = newChecker(w)
 	w.faultRate = []float64{0.1, 0.5, 1, 1, 2}[w.rng.IntN(5)]
-	w.wishRate = []float64{0.05, 0.12, 0.25}[w.rng.IntN(3)]
+	w.commandRate = []float64{0.05, 0.12, 0.25}[w.rng.IntN(3)]
 	n := []int{1, 3, 3, 3, 5}[w.rng.IntN(5)]
 	for i := range n {
 		w.hosts = append(w.hosts, newHost(w, fmt.Sprintf("n%d", i+1)))
@@ -162,8 +171,8 @@ func (w *World) uid(prefix string) string {
 
 func (w *World) say(format string, args ...any) { w.trace.add(w, format, args...) }
 
-// Walk runs steps of chaos, then calm until all is as wished, then checks that
-// nothing moves any more. It returns the first violation, or nil.
+// Walk runs steps with faults, then runs without faults until the cluster is in the desired state, and then checks
+// that nothing changes any more. It returns the first violation, or nil.
 func (w *World) Walk(steps int) *Violation {
 	if w.copies != nil && !w.populate() {
 		return w.check.broken
@@ -174,8 +183,9 @@ func (w *World) Walk(steps int) *Violation {
 			return v
 		}
 	}
+
 	w.endFaults()
-	// What is still on its way when the faults end is a wish as well.
+	// Commands that are still in flight when the faults end also change the desired state.
 	least := settling
 	for round := 0; round < least || !w.check.arrived(); round++ {
 		w.turn()
@@ -184,7 +194,7 @@ func (w *World) Walk(steps int) *Violation {
 			w.now += 2 * time.Hour // what was released is now gone, and so is every lease
 			least = round + settling
 		case round%40 == 10:
-			w.mend()
+			w.repair()
 		}
 		if v := w.check.broken; v != nil {
 			return v
@@ -194,6 +204,7 @@ func (w *World) Walk(steps int) *Violation {
 			return w.check.broken
 		}
 	}
+
 	w.idleTurns()
 	return w.check.broken
 }
@@ -229,7 +240,7 @@ func (w *World) idleTurns() {
 	}
 }
 
-// turn lets everything that lives do a little.
+// turn advances the time, and lets every part of the world take a step.
 func (w *World) turn() {
 	w.step++
 	if w.faultsOver {
@@ -240,7 +251,7 @@ func (w *World) turn() {
 			w.now += w.among(time.Second, 20*time.Second)
 		}
 		w.fault()
-		if w.chance(w.wishRate) {
+		if w.chance(w.commandRate) {
 			w.operate()
 		}
 		w.snapshots()
@@ -249,6 +260,7 @@ func (w *World) turn() {
 		w.requestCopies()
 		w.changeSecrets()
 	}
+
 	for _, h := range w.hosts {
 		h.tickProcesses()
 	}
