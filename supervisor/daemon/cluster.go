@@ -94,14 +94,23 @@ func (c *cluster) Status() explain.NodeReport {
 	rs.Applied, rs.Commit, rs.Last = c.store.Indexes()
 	rs.Position = c.store.Position()
 	rs.Voters = c.voters()
+
 	rs.Trouble, rs.Rejoin = c.trouble()
 	rs.NoVote = c.forgotten() != "" || c.store.DiskTrouble() != ""
+
 	unsaved := c.snapshots.trouble()
-	rs.Warning, rs.NoSnapshot, rs.Snapshot = joinClauses(slices.Concat(c.clones(), c.store.OlderCopies(), []string{c.digests.warning(), unsaved, c.volumes(), c.names(), c.keeper()})...), unsaved != "", c.snapshots.newest()
+	rs.Warning = joinClauses(slices.Concat(
+		c.clones(),
+		c.store.OlderCopies(),
+		[]string{c.digests.warning(), unsaved, c.volumes(), c.names(), c.keeper()},
+	)...)
+	rs.NoSnapshot = unsaved != ""
+	rs.Snapshot = c.snapshots.newest()
 	rs.SnapshotEvery = c.snapshots.every
 	if cert := c.certificate(); cert != nil {
 		rs.CertificateUntil = cert.NotAfter
 	}
+
 	rs.State = c.digests.compared()
 	if h := c.lastReport.Load(); h != nil && time.Since(h.at) < leaderReportTTL {
 		rs.Unreachable, rs.Moves = h.unreachable, h.moves
@@ -112,6 +121,7 @@ func (c *cluster) Status() explain.NodeReport {
 			rs.Warning = joinClauses(rs.Warning, trust.NoSecret)
 		}
 	}
+
 	rs.Warning = joinClauses(rs.Warning, c.host.trouble()) // last, because it ends with a command
 	return rs
 }
@@ -178,7 +188,8 @@ const diverged = "this node's Raft log has diverged from another node's log beca
 
 // overwritten is the message of a node that has applied entries which the others have lost.
 func overwritten(index uint64) string {
-	return fmt.Sprintf("the other nodes have lost acknowledged changes, starting at Raft log index %d, possibly because a node voted with an old copy of its data directory. "+
+	return fmt.Sprintf("the other nodes have lost acknowledged changes, starting at Raft log index %d, "+
+		"possibly because a node voted with an old copy of its data directory. "+
 		"This node may have the only copy of those changes. First, save them by running supctl cluster snapshot save FILE against this node. "+
 		"Compare this node's state with the other nodes and reapply the missing changes. "+
 		"Then stop supd on this node (members with onNodeLoss: Keep continue to run), run supd recover --rejoin, and start supd again", index)
@@ -193,7 +204,8 @@ func joinClauses(words ...string) string {
 func (c *cluster) tooOld(why string) string {
 	v := c.store.View()
 	others := xslices.MapSeq(v.Nodes(), func(n *state.Node) string { return n.Name + " " + n.Version })
-	return "supd on this node is too old for the cluster's Raft log and has stopped applying entries (" + why + "). Install the newest version that any node runs (last reported: " +
+	return "supd on this node is too old for the cluster's Raft log and has stopped applying entries (" + why + "). " +
+		"Install the newest version that any node runs (last reported: " +
 		strings.Join(others, ", ") + ") and restart supd. The node will resume with its existing data"
 }
 
@@ -224,6 +236,7 @@ func (c *cluster) Transfer(ctx context.Context, node string) (string, error) {
 			Message: err.Error() + ". For details, run: supctl cluster status",
 		}
 	}
+
 	for {
 		changed := c.store.LeaderChanged()
 		if id, _ := c.store.Leader(); id != "" && id != before {
@@ -232,7 +245,8 @@ func (c *cluster) Transfer(ctx context.Context, node string) (string, error) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return "", spec.Errorf(spec.CodeNoLeader, "leadership was transferred, but no new leader has been elected yet. To check, run: supctl cluster status")
+			return "", spec.Errorf(spec.CodeNoLeader,
+				"leadership was transferred, but no new leader has been elected yet. To check, run: supctl cluster status")
 		}
 	}
 }

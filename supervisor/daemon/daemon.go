@@ -11,7 +11,7 @@
 //	joiner    waits for a certificate, or requests one with a token
 //	formation follows the joiner, and forms or joins the cluster based on gossip and Views
 //	left      watches Views, and stops the daemon when its node has left the cluster
-//	copied    watches registrations, and stops the daemon when another host has this node's identity
+//	clone     watches registrations, and stops the daemon when another host has this node's identity
 //	trust     keeps the certificate, the seed and the gossip keys current
 //	digests   hashes this node's state for heartbeats, at checkpoints and on a ticker
 //	snapshots writes a voter's scheduled snapshots
@@ -201,9 +201,22 @@ func (d *Daemon) openStore() error {
 	if err != nil {
 		return err
 	}
+
 	s, err := raftstore.Open(raftstore.Options{
-		Dir: filepath.Join(d.opts.Config.DataDir, "raft"), ID: d.id.ServerID(), GenerationCount: d.id.Life, GenerationEvery: d.opts.LifeEvery, Stream: stream, TLS: d.raftTLS(), Resolve: d.raftOf, Answers: d.answers,
-		Backend: raftstore.Backend(d.opts.Config.RaftLog), SnapshotThreshold: d.opts.SnapshotThreshold, TrailingLogs: d.opts.TrailingLogs, CheckpointEvery: d.opts.CompareEvery, Observer: d.recorder, Logger: d.log,
+		Dir:               filepath.Join(d.opts.Config.DataDir, "raft"),
+		ID:                d.id.ServerID(),
+		GenerationCount:   d.id.Life,
+		GenerationEvery:   d.opts.LifeEvery,
+		Stream:            stream,
+		TLS:               d.raftTLS(),
+		Resolve:           d.raftOf,
+		Answers:           d.answers,
+		Backend:           raftstore.Backend(d.opts.Config.RaftLog),
+		SnapshotThreshold: d.opts.SnapshotThreshold,
+		TrailingLogs:      d.opts.TrailingLogs,
+		CheckpointEvery:   d.opts.CompareEvery,
+		Observer:          d.recorder,
+		Logger:            d.log,
 	})
 	if errors.Is(err, raftstore.ErrDamaged) || errors.Is(err, raftstore.ErrForeign) {
 		err = refuse(fmt.Errorf("%w. %s", err, howToRejoin))
@@ -214,11 +227,13 @@ func (d *Daemon) openStore() error {
 	if err != nil {
 		return errors.Join(adviseOnCopy(err), stream.Close())
 	}
+
 	d.id.SetLife(s.Generation().Count, d.log)
 	d.store = store{s}
 	d.creds.Attach(d.store, d.otherAPIs)
 	d.onClose(s.Close)
 	d.meta.Raft = stream.Addr().String()
+
 	if d.id.Member && !s.HasState() {
 		return refuse(fmt.Errorf("cannot start: node %s was part of a cluster, but its Raft store is empty, so its votes and acknowledged writes are lost. "+
 			"If you can, restore %s exactly as it was when supd stopped (an older copy is not safe). %s",
@@ -241,7 +256,8 @@ func adviseOnCopy(err error) error {
 }
 
 // howToRejoin is the advice for a node that cannot use its Raft store.
-const howToRejoin = "If a majority of the other voters is running, run supd recover --rejoin to rejoin with an empty Raft store. This node keeps its members and their volume directories. " +
+const howToRejoin = "If a majority of the other voters is running, run supd recover --rejoin to rejoin with an empty Raft store. " +
+	"This node keeps its members and their volume directories. " +
 	"If no voter has an intact store, recover from a snapshot (supd recover --from-snapshot FILE)"
 
 func (d *Daemon) openListeners() error {
@@ -251,6 +267,7 @@ func (d *Daemon) openListeners() error {
 	}
 	d.tcp = tcp
 	d.onClose(tcp.Close)
+
 	if d.meta.API, err = d.advertised(tcp.Addr()); err != nil {
 		return fmt.Errorf("api: %w", err)
 	}
@@ -291,36 +308,57 @@ func (d *Daemon) behind() bool { return !d.agent.CaughtUp() }
 
 func (d *Daemon) openGossip() error {
 	c := d.opts.Config
-	d.meta.ID, d.meta.Name, d.meta.Machine, d.meta.Expect, d.meta.Store = d.id.ID, d.id.Name, d.machine, c.BootstrapExpect, d.id.Store
+	d.meta.ID = d.id.ID
+	d.meta.Name = d.id.Name
+	d.meta.Machine = d.machine
+	d.meta.Expect = c.BootstrapExpect
+	d.meta.Store = d.id.Store
 	d.meta.HostIP = c.MemberIP()
+
 	advertise, err := c.AdvertiseFor(c.Gossip)
 	if err != nil {
 		return fmt.Errorf("gossip: %w", err)
 	}
 	g, err := listenRetry(func() (*gossip.Gossip, error) {
-		return gossip.New(gossip.Options{Bind: c.Gossip, Advertise: net.JoinHostPort(advertise, "0"), Meta: d.metaNow(), Join: d.gossipJoin(), Want: d.gossipPeers, Logger: d.log})
+		return gossip.New(gossip.Options{
+			Bind:      c.Gossip,
+			Advertise: net.JoinHostPort(advertise, "0"),
+			Meta:      d.metaNow(),
+			Join:      d.gossipJoin(),
+			Want:      d.gossipPeers,
+			Logger:    d.log,
+		})
 	})
 	if err != nil {
 		return err
 	}
 	d.gossip = g
 	d.onClose(g.Close)
+
 	d.snapshots = &snapshots{
 		dir: c.SnapshotsDir(), every: c.SnapshotEvery.D(), keep: c.SnapshotKeep, node: d.id.Name, view: d.toSnapshot, log: d.log,
 	}
 	d.digests = &digests{store: d.store, rest: cmp.Or(d.opts.CompareRest, compareRest), log: d.log}
 	d.cluster = &cluster{
-		host:        &hostWatch{node: d.id.Name, dataDir: c.DataDir, view: d.store.View, log: d.log},
-		certificate: d.creds.Files().Certificate, holdsSeed: d.creds.HasSeed,
-		store: d.store, gossip: g, dns: d.meta.DNS, snapshots: d.snapshots, digests: d.digests,
-		confirmations: newConfirmations(filepath.Join(c.DataDir, "heard"), d.store.Now(), d.log), self: d.id.Name, observations: func() map[string]state.Observation { return d.agent.Observed() },
-		forgotten: func() string { return d.agent.Forgotten() },
-		volumes:   func() string { return d.pool.Trouble() },
-		keeper:    func() string { return d.agent.KeeperTrouble() },
-		stale:     d.behind,
-		names:     d.dns.trouble,
-		clones:    func() []string { return d.control.Clones() }, cloneRefused: make(chan string, 1),
-		moves: func() []api.Move { return d.control.Moves() },
+		host:          &hostWatch{node: d.id.Name, dataDir: c.DataDir, view: d.store.View, log: d.log},
+		certificate:   d.creds.Files().Certificate,
+		holdsSeed:     d.creds.HasSeed,
+		store:         d.store,
+		gossip:        g,
+		dns:           d.meta.DNS,
+		snapshots:     d.snapshots,
+		digests:       d.digests,
+		confirmations: newConfirmations(filepath.Join(c.DataDir, "heard"), d.store.Now(), d.log),
+		self:          d.id.Name,
+		observations:  func() map[string]state.Observation { return d.agent.Observed() },
+		forgotten:     func() string { return d.agent.Forgotten() },
+		volumes:       func() string { return d.pool.Trouble() },
+		keeper:        func() string { return d.agent.KeeperTrouble() },
+		stale:         d.behind,
+		names:         d.dns.trouble,
+		clones:        func() []string { return d.control.Clones() },
+		cloneRefused:  make(chan string, 1),
+		moves:         func() []api.Move { return d.control.Moves() },
 	}
 	return nil
 }
@@ -383,25 +421,47 @@ func PoolOptions(dataDir string) volumes.Options {
 func (d *Daemon) openAgent() (err error) {
 	c := d.opts.Config
 	pool := PoolOptions(c.DataDir)
-	pool.ClusterID, pool.Logger = func() string { return d.store.View().Cluster.ID }, d.log
+	pool.ClusterID = func() string { return d.store.View().Cluster.ID }
+	pool.Logger = d.log
 	if d.pool, err = volumes.Open(pool); err != nil {
 		return err
 	}
+
 	kc := keeper.Dial(c.KeeperSocket())
 	d.keepers = append(d.keepers, kc)
 	d.keeper = &keeperWatch{
-		node: d.id.Name, client: keeper.Dial(c.KeeperSocket()), dir: filepath.Join(c.DataDir, "keeper"), binary: c.KeeperBinary, cgroup: d.id.ID,
-		pidFile: filepath.Join(c.DataDir, "keeper.pid"), managed: c.KeeperManaged == configs.KeeperBySystemd, log: d.log,
+		node:    d.id.Name,
+		client:  keeper.Dial(c.KeeperSocket()),
+		dir:     filepath.Join(c.DataDir, "keeper"),
+		binary:  c.KeeperBinary,
+		cgroup:  d.id.ID,
+		pidFile: filepath.Join(c.DataDir, "keeper.pid"),
+		managed: c.KeeperManaged == configs.KeeperBySystemd,
+		log:     d.log,
 	}
 	d.keepers = append(d.keepers, d.keeper.client)
+
 	logMax, err := c.LogMaxBytes()
 	if err != nil {
 		return err
 	}
 	d.agent, err = agent.New(agent.Options{
-		Node: d.id.Name, Start: d.store.Generation().Start, Self: d.self, Views: d.store, Leader: d.leader, Keeper: kc, Pool: d.pool,
-		DataDir: c.DataDir, MemberDNS: d.dns.members, Privileged: os.Geteuid() == 0,
-		Heartbeat: c.Heartbeat.D(), LogMax: logMax, HiddenPaths: c.HiddenPaths, EnforceSizes: c.EnforceSizes, FetchSecret: d.fetchSecret, Logger: d.log,
+		Node:           d.id.Name,
+		Start:          d.store.Generation().Start,
+		Self:           d.self,
+		Views:          d.store,
+		Leader:         d.leader,
+		Keeper:         kc,
+		Pool:           d.pool,
+		DataDir:        c.DataDir,
+		MemberDNS:      d.dns.members,
+		Privileged:     os.Geteuid() == 0,
+		Heartbeat:      c.Heartbeat.D(),
+		LogMax:         logMax,
+		HiddenPaths:    c.HiddenPaths,
+		EnforceSizes:   c.EnforceSizes,
+		FetchSecret:    d.fetchSecret,
+		Logger:         d.log,
 		OptionalLimits: c.OptionalLimits,
 		DialCopy: func(ctx context.Context, node string, req api.CopyRequest) (io.ReadWriteCloser, error) {
 			return d.server.OpenCopy(ctx, node, req) // the server is created after the agent
@@ -446,13 +506,38 @@ func (d *Daemon) openServer() error {
 			Credentials: d.creds, config: d.opts.Config, id: d.id, store: d.store, gossip: d.gossip,
 			cluster: d.cluster, control: d.control, peers: d.gossipPeers, log: d.log,
 		},
-		Node: d.id.Name, Store: d.store, Cluster: d.cluster, Control: d.control, Agent: sessionAgent{d.agent}, Keeper: d.keeper,
-		SocketGroup: d.socketGroup, SocketRead: d.opts.Config.SocketRead, Limits: d.limits(), Hosts: d.opts.Config.APIHosts,
-		Certificates: d.creds, Issue: d.creds.Issue, Authority: d.creds, Rotator: d.creds,
-		Sealer: d.creds, UserIsMissing: render.UserIsMissing, HasSecretFile: render.HasSecretFile, OptionalLimits: d.opts.Config.OptionalLimits,
-		InstalledVersions: software.Host{Root: "/"}.Versions, Installer: string(programs.InstallerOf(os.DirFS("/"))),
-		KeepBefore: d.keepBefore, FileIsMissing: render.IsMissing, Meter: d.meter, Copier: d.agent.Copier(), Recorder: d.recorder,
-		TransportTo: d.creds.TransportTo, TrashKeep: d.opts.Config.TrashKeep.D(), Version: d.opts.Version, Commit: build.Commit(), Now: d.store.Now, HostNow: time.Now, Logger: d.log,
+		Node:              d.id.Name,
+		Store:             d.store,
+		Cluster:           d.cluster,
+		Control:           d.control,
+		Agent:             sessionAgent{d.agent},
+		Keeper:            d.keeper,
+		SocketGroup:       d.socketGroup,
+		SocketRead:        d.opts.Config.SocketRead,
+		Limits:            d.limits(),
+		Hosts:             d.opts.Config.APIHosts,
+		Certificates:      d.creds,
+		Issue:             d.creds.Issue,
+		Authority:         d.creds,
+		Rotator:           d.creds,
+		Sealer:            d.creds,
+		UserIsMissing:     render.UserIsMissing,
+		HasSecretFile:     render.HasSecretFile,
+		OptionalLimits:    d.opts.Config.OptionalLimits,
+		InstalledVersions: software.Host{Root: "/"}.Versions,
+		Installer:         string(programs.InstallerOf(os.DirFS("/"))),
+		KeepBefore:        d.keepBefore,
+		FileIsMissing:     render.IsMissing,
+		Meter:             d.meter,
+		Copier:            d.agent.Copier(),
+		Recorder:          d.recorder,
+		TransportTo:       d.creds.TransportTo,
+		TrashKeep:         d.opts.Config.TrashKeep.D(),
+		Version:           d.opts.Version,
+		Commit:            build.Commit(),
+		Now:               d.store.Now,
+		HostNow:           time.Now,
+		Logger:            d.log,
 	})
 	return nil
 }

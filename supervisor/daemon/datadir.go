@@ -27,6 +27,7 @@ func openDataDir(c configs.Daemon, log *slog.Logger) (*identity.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if id.Copy != "" {
 		return nil, errCopied(id.ID, id.Copy)
 	}
@@ -35,6 +36,7 @@ func openDataDir(c configs.Daemon, log *slog.Logger) (*identity.Node, error) {
 			return nil, err
 		}
 	}
+
 	if !id.Member {
 		if err := checkReach(c, c.Join); err != nil {
 			return nil, err
@@ -49,6 +51,7 @@ func replaceIdentity(c configs.Daemon, old string, log *slog.Logger) (*identity.
 	if !hasToken(c) {
 		return nil, fmt.Errorf("cannot start: %w", errLeft)
 	}
+
 	aside := filepath.Join(c.DataDir, "left-"+old)
 	if err := os.MkdirAll(aside, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot move the old state of node %s aside: %w", old, err)
@@ -59,6 +62,7 @@ func replaceIdentity(c configs.Daemon, old string, log *slog.Logger) (*identity.
 			return nil, fmt.Errorf("cannot move the old state of node %s aside: %w", old, err)
 		}
 	}
+
 	id, err := identity.Open(c.DataDir, c.Name)
 	if err != nil {
 		return nil, err
@@ -94,7 +98,8 @@ func (d *Daemon) untilLeft(ctx context.Context) error {
 // errCopied stops the daemon on the second host that claims a node's identity. That daemon has started no members,
 // because only the registered host gets a lease.
 func errCopied(id, why string) error {
-	return errors.New("the cluster rejected this host, so it will not start any members: " + why + ". To add this host as a separate node, give it a new name and an empty data directory, " +
+	return errors.New("the cluster rejected this host, so it will not start any members: " + why + ". " +
+		"To add this host as a separate node, give it a new name and an empty data directory, " +
 		"then join the cluster. To replace the other host instead, power that host off, run supd recover --moved --confirm " + id + " here, " +
 		"start supd, and follow the instructions in supctl status")
 }

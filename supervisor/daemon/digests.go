@@ -41,6 +41,7 @@ const keptDigests = 4
 func (d *digests) run(ctx context.Context) error {
 	tick := time.NewTicker(max(d.rest/10, time.Millisecond))
 	defer tick.Stop()
+
 	at, since := d.store.View().Index, time.Now()
 	for {
 		select {
@@ -90,10 +91,12 @@ func (d *digests) setCheck(c spec.StateCheck) {
 	was := d.check
 	d.check = c
 	d.mu.Unlock()
+
 	switch {
 	case c.Differs.Same(was.Differs):
 	case c.Differs != nil:
-		d.log.Error("this node's state differs from other nodes", "nodes", c.Differs.Nodes, "majority", c.Differs.Majority, "index", c.Differs.Index, "parts", c.Differs.Parts)
+		d.log.Error("this node's state differs from other nodes",
+			"nodes", c.Differs.Nodes, "majority", c.Differs.Majority, "index", c.Differs.Index, "parts", c.Differs.Parts)
 	default:
 		d.log.Info("this node's state matches the other nodes again", "index", c.Index)
 	}

@@ -45,20 +45,26 @@ func listenDNS(c configs.Daemon, o dns.Options, log *slog.Logger) (*nameServer, 
 		log.Warn("cannot take over the DNS sockets from the standby DNS server (supd-names)", "err", err)
 	}
 	n := &nameServer{standIn: link, tookOver: len(inherited) > 0}
+
 	listen := []string{c.DNS}
 	if os.Geteuid() == 0 {
-		if n.members, n.noMembers = memberDNS(c, n.tookOver || unresponsive); n.noMembers != nil {
+		n.members, n.noMembers = memberDNS(c, n.tookOver || unresponsive)
+		if n.noMembers != nil {
 			log.Warn("cannot set up a DNS server for members, so they will use the host's name servers", "err", n.noMembers)
 		} else {
 			listen = append(listen, net.JoinHostPort(n.members, "53"), net.JoinHostPort(netid.Gateway(n.members).String(), "53"))
 		}
 	}
+
 	host := netid.NewHostDNS("/etc/resolv.conf")
 	if len(host.Upstreams()) == 0 {
 		log.Warn("no name servers in /etc/resolv.conf, so only cluster names will resolve until one is added")
 	}
+
 	o.Listen, o.Inherited = listen, inherited
-	o.Patience, o.Upstreams, o.Logger = queryHoldTimeout, host.Upstreams, log
+	o.Patience = queryHoldTimeout
+	o.Upstreams = host.Upstreams
+	o.Logger = log
 	n.Server, err = dns.New(o)
 	if err != nil {
 		link.Close()
@@ -92,7 +98,8 @@ func (n *nameServer) close() error {
 func (n *nameServer) trouble() string {
 	listeners := dnsTrouble(n.Addr(), n.Failures(), n.noMembers)
 	if err := n.standInErr.Load(); err != nil && *err != nil {
-		return joinClauses(listeners, fmt.Sprintf("DNS will be unavailable whenever supd is stopped (%v). To fix this, run on the node: systemctl restart supd-names", *err))
+		return joinClauses(listeners, fmt.Sprintf("DNS will be unavailable whenever supd is stopped (%v). "+
+			"To fix this, run on the node: systemctl restart supd-names", *err))
 	}
 	return listeners
 }
@@ -101,13 +108,15 @@ func (n *nameServer) trouble() string {
 func dnsTrouble(configured string, failures []dns.Failure, noMembers error) string {
 	var out []string
 	if noMembers != nil {
-		out = append(out, fmt.Sprintf("Members on this node cannot resolve cluster names: %v. Fix the cause and restart supd (systemctl restart supd)", noMembers))
+		out = append(out, fmt.Sprintf("Members on this node cannot resolve cluster names: %v. "+
+			"Fix the cause and restart supd (systemctl restart supd)", noMembers))
 	}
 	reportedMembers := false
 	for _, f := range failures {
 		switch {
 		case f.Addr.String() == configured:
-			out = append(out, fmt.Sprintf("DNS is unavailable at %s: %s, or set the dns key in supd.yaml to another address and restart supd", f.Addr, bindAdvice(f)))
+			out = append(out, fmt.Sprintf("DNS is unavailable at %s: %s, "+
+				"or set the dns key in supd.yaml to another address and restart supd", f.Addr, bindAdvice(f)))
 		case !reportedMembers:
 			reportedMembers = true
 			out = append(out, fmt.Sprintf("Members on this node cannot reach supd's DNS server at %s: %s", f.Addr, bindAdvice(f)))
@@ -123,7 +132,8 @@ func dnsTrouble(configured string, failures []dns.Failure, noMembers error) stri
 func bindAdvice(f dns.Failure) string {
 	switch {
 	case errors.Is(f.Err, syscall.EADDRINUSE):
-		return fmt.Sprintf("another program is using the port (to find it, run ss -lntup sport = :%d). Stop that program or bind it to specific addresses", f.Addr.Port())
+		return fmt.Sprintf("another program is using the port (to find it, run ss -lntup sport = :%d). "+
+			"Stop that program or bind it to specific addresses", f.Addr.Port())
 	case errors.Is(f.Err, syscall.EADDRNOTAVAIL):
 		return "this host does not have that address. Add it to an interface"
 	case errors.Is(f.Err, fs.ErrPermission):
@@ -152,7 +162,9 @@ type catchUp struct {
 
 // viewIsOld reports whether other nodes are expected to have a newer View.
 func (c catchUp) viewIsOld() bool {
-	return c.leader || (c.majority && c.age < electionWait) || (!c.continues && c.age < leaderWait)
+	leaderExpected := c.majority && c.age < electionWait
+	justStarted := !c.continues && c.age < leaderWait
+	return c.leader || leaderExpected || justStarted
 }
 
 // namesBehind reports whether queries for cluster names must wait for a newer View.
@@ -170,6 +182,7 @@ func (d *Daemon) namesBehind() bool {
 			up++
 		}
 	}
+
 	leader, _ := d.store.Leader()
 	return catchUp{
 		age: time.Since(d.dns.started), leader: leader != "" || d.agent.Forgotten() != "",

@@ -29,6 +29,7 @@ func Enter(ctx context.Context, c configs.Daemon) error {
 	if err != nil {
 		return err
 	}
+
 	log := slog.New(slog.DiscardHandler)
 	id, err := openDataDir(c, log)
 	if err := errors.Join(err, ctx.Err()); err != nil {
@@ -38,11 +39,13 @@ func Enter(ctx context.Context, c configs.Daemon) error {
 	if err != nil {
 		return errors.Join(err, undo())
 	}
+
 	j := &joiner{config: c, id: id, creds: creds, log: log}
 	in, err := j.application()
 	if err != nil {
 		return errors.Join(err, undo())
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, enterTimeout)
 	defer cancel()
 	for {

@@ -42,6 +42,7 @@ func (f *formation) run(ctx context.Context) error {
 	if err := f.form(ctx); err != nil {
 		return err
 	}
+
 	for announced := ""; ; {
 		changed, pin := f.store.Changed(), f.creds.Files().Pin()
 		if id := f.store.View().Cluster.ID; id != "" && id+pin != announced {
@@ -52,6 +53,7 @@ func (f *formation) run(ctx context.Context) error {
 				f.log.Info("node is part of a cluster", "cluster", id, "pin", pin)
 			}
 		}
+
 		f.loopback.acquire(ctx, f.store.View().Cluster)
 		select {
 		case <-changed:
@@ -72,6 +74,7 @@ func (f *formation) form(ctx context.Context) error {
 			waits = err.Error()
 		}
 		f.setWaiting(waits)
+
 		if waits != logged {
 			logged = waits
 			if err != nil {
@@ -80,6 +83,7 @@ func (f *formation) form(ctx context.Context) error {
 				f.log.Info("waiting", "reason", waits)
 			}
 		}
+
 		if done {
 			return nil
 		}
@@ -105,6 +109,7 @@ func (f *formation) step(ctx context.Context) (done bool, waits string, err erro
 		}
 		return true, "", nil
 	}
+
 	if f.id.Store > 0 {
 		// The node has been part of a cluster, and must never form another.
 		return false, "to rejoin the cluster with an empty Raft store", nil
@@ -112,6 +117,8 @@ func (f *formation) step(ctx context.Context) (done bool, waits string, err erro
 	if f.id.Alone {
 		return f.bootstrap(ctx, []control.Server{{ID: f.id.ID, Addr: f.meta().Raft, Voter: true}})
 	}
+
+	// The ballot is saved before gossip announces it, so that a restart cannot take it back.
 	next := control.Form(f.id.ID, f.expect, f.id.Ballot, peers{f.gossip}.Peers())
 	if next.Ballot != f.id.Ballot {
 		old := f.id.Ballot
@@ -124,6 +131,7 @@ func (f *formation) step(ctx context.Context) (done bool, waits string, err erro
 			return false, "", err
 		}
 	}
+
 	if next.Found {
 		if why := f.whyNotIn(ctx); why != "" {
 			next.Waits += ", but the cluster has not accepted this node: " + why
@@ -144,6 +152,7 @@ func (f *formation) whyNotIn(ctx context.Context) string {
 	if time.Since(f.refusedAt) < admissionCheckEvery {
 		return f.refusal
 	}
+
 	var why string
 	err := f.creds.AskNodes(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		why, err = c.Admission(ctx)
@@ -156,6 +165,7 @@ func (f *formation) whyNotIn(ctx context.Context) string {
 		f.log.Debug("cannot get this node's admission status from any other node", "err", err)
 		return f.refusal
 	}
+
 	f.refusal = why
 	if why != "" { // without a refusal, ask again at the next step
 		f.refusedAt = time.Now()
@@ -177,7 +187,13 @@ func (f *formation) bootstrap(ctx context.Context, servers []control.Server) (do
 
 // initCluster returns the first command of a new cluster.
 func (d *Daemon) initCluster(ctx context.Context) (*state.InitCluster, error) {
-	c := &state.InitCluster{ID: identity.Random(), Incarnation: identity.Random(), Plan: d.opts.Config.AddressPlan, Zone: d.opts.Config.Zone, CA: string(d.creds.CA())}
+	c := &state.InitCluster{
+		ID:          identity.Random(),
+		Incarnation: identity.Random(),
+		Plan:        d.opts.Config.AddressPlan,
+		Zone:        d.opts.Config.Zone,
+		CA:          string(d.creds.CA()),
+	}
 	c.Restricted = true
 	if c.Plan != spec.PlanLoopback {
 		return c, nil

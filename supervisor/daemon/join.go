@@ -57,6 +57,7 @@ func (j *joiner) awaitCertificate(ctx context.Context) error {
 	if needsToken(j.config, j.creds) {
 		return j.joinByToken(ctx)
 	}
+
 	logged := false
 	for {
 		changed := j.creds.Files().Changed()
@@ -93,6 +94,7 @@ func (j *joiner) joinByToken(ctx context.Context) error {
 	if err != nil {
 		return refuse(err)
 	}
+
 	pause, logged := joinMinBackoff, ""
 	for {
 		w, why, err := j.askEach(ctx, in)
@@ -102,6 +104,7 @@ func (j *joiner) joinByToken(ctx context.Context) error {
 		if w != nil {
 			return j.accept(w)
 		}
+
 		if why != logged {
 			logged = why
 			j.waits("to be admitted to the cluster: " + why)
@@ -135,14 +138,17 @@ func (j *joiner) application() (*application, error) {
 	if t.Kind != pki.JoinToken {
 		return nil, errors.New("cannot join: this is an account token, not a join token. To create a join token, run: supctl cluster join-token")
 	}
+
 	from := j.config.Join // the configuration overrides the token's addresses
 	if len(from) == 0 {
 		from = t.Addresses()
 	}
 	in := &application{tls: pki.Pinned(t.Pin, nil), addrs: xslices.Map(from, APIAddress)}
 	if len(in.addrs) == 0 {
-		return nil, errors.New("cannot join: the token does not include the cluster's address. In the configuration file, set \"join\" to the address of an existing node")
+		return nil, errors.New("cannot join: the token does not include the cluster's address. " +
+			"In the configuration file, set \"join\" to the address of an existing node")
 	}
+
 	if err := checkReach(j.config, in.addrs); err != nil {
 		return nil, err
 	}
@@ -168,6 +174,7 @@ func (j *joiner) askEach(ctx context.Context, in *application) (w *client.Welcom
 		if err == nil {
 			return &w, "", nil
 		}
+
 		var e *spec.Error
 		if errors.As(err, &e) && e.Code != spec.CodeNoLeader && e.Code != spec.CodeInternal && e.Reason != "TooManyRequests" {
 			return nil, "", fmt.Errorf("%s rejected the request: %w", addr, err)
@@ -180,6 +187,7 @@ func (j *joiner) askEach(ctx context.Context, in *application) (w *client.Welcom
 		}
 		whys = append(whys, err.Error())
 	}
+
 	if foreign == len(whys) {
 		return nil, "", fmt.Errorf("the token and the address belong to different clusters: %s", strings.Join(whys, ", "))
 	}

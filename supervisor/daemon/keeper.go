@@ -93,6 +93,7 @@ func (k *keeperWatch) start(ctx context.Context) (keeper.Info, error) {
 	if own {
 		k.log.Warn("supd-keeper not found next to supd or in PATH, using the supd binary as the keeper")
 	}
+
 	if err := os.MkdirAll(k.dir, 0o711); err != nil {
 		return keeper.Info{}, fmt.Errorf("cannot start the keeper: %w", err)
 	}
@@ -107,11 +108,13 @@ func (k *keeperWatch) start(ctx context.Context) (keeper.Info, error) {
 	var stderr capture
 	cmd.Stderr = stderr.file(k.dir)
 	defer stderr.close()
+
 	if err := timerslack.Without(cmd.Start); err != nil {
 		return keeper.Info{}, fmt.Errorf("cannot start the keeper: %w", err)
 	}
 	k.log.Info("keeper started", "pid", cmd.Process.Pid)
 	k.writePID(cmd.Process.Pid) // immediately, because the keeper survives if the daemon exits now
+
 	began := time.Now()
 	for {
 		info, err := k.hello(ctx)
@@ -163,12 +166,14 @@ func (k *keeperWatch) watch(ctx context.Context, info keeper.Info) error {
 	}
 	f := os.NewFile(uintptr(fd), "pidfd")
 	defer f.Close()
+
 	// The PID may have been reused before the pidfd was opened.
 	if again, err := k.hello(ctx); err != nil || again.PID != info.PID {
 		return err
 	}
 	k.writePID(info.PID)
 	k.compare(ctx, info)
+
 	stop := context.AfterFunc(ctx, func() {
 		if err := f.SetReadDeadline(time.Now()); err != nil {
 			k.log.Error("failed to stop watching the keeper", "err", err)
@@ -183,6 +188,7 @@ func (k *keeperWatch) watch(ctx context.Context, info keeper.Info) error {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
 		return err == nil && n == 1
 	})
+
 	if ctx.Err() != nil {
 		return nil
 	}

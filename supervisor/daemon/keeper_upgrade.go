@@ -107,6 +107,7 @@ func (k *keeperWatch) apiError(what string, err error) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		code, next = spec.CodeTimeout, ". To check the result, run: supctl describe node "+k.node
 	}
+
 	e := spec.Errorf(code, "%s: %v%s", what, err, next)
 	if code == spec.CodeRefused {
 		e.Reason = spec.ReasonKeeperRefused
@@ -143,14 +144,18 @@ func (d *onDisk) version(ctx context.Context, path string) (string, error) {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		id.dev, id.ino = st.Dev, st.Ino
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.id == id {
 		return d.cached, d.err
 	}
+
 	version, err := askVersion(ctx, path)
 	if ctx.Err() == nil {
-		d.id, d.cached, d.err = id, version, err
+		d.id = id
+		d.cached = version
+		d.err = err
 	}
 	return version, err
 }

@@ -34,7 +34,10 @@ type leader struct {
 
 // Heartbeat asks the leader for a lease.
 func (l *leader) Heartbeat(ctx context.Context, h api.Heartbeat) (api.HeartbeatAnswer, error) {
-	h.Index, h.Seed, h.Digests = l.cluster.store.View().Index, l.cluster.holdsSeed(), l.cluster.digests.latest()
+	h.Index = l.cluster.store.View().Index
+	h.Seed = l.cluster.holdsSeed()
+	h.Digests = l.cluster.digests.latest()
+
 	var out api.HeartbeatAnswer
 	sent := l.cluster.store.Now()
 	err := l.ask(ctx, func(ctx context.Context, c *client.Client) (err error) {
@@ -48,6 +51,7 @@ func (l *leader) Heartbeat(ctx context.Context, h api.Heartbeat) (api.HeartbeatA
 	if err != nil {
 		return out, err
 	}
+
 	l.cluster.digests.setCheck(out.State)
 	l.cluster.confirmations.record(sent, out, l.cluster.store.View().Index)
 	l.cluster.lastReport.Store(&leaderReport{time.Now(), out.Unreachable, out.Moves})
@@ -69,10 +73,12 @@ func (l *leader) Register(ctx context.Context, n state.Node) error {
 		}
 		return c.Register(ctx, in)
 	})
+
 	if err == nil {
 		l.cluster.refusal.Store(nil)
 		l.cluster.abstention.end()
 	}
+
 	refused, ok := errors.AsType[*spec.Error](err)
 	if !ok {
 		return err
@@ -120,6 +126,7 @@ func (l *leader) ask(ctx context.Context, f func(context.Context, *client.Client
 	if rs.Leading {
 		return f(ctx, nil)
 	}
+
 	id, _ := l.cluster.store.Leader()
 	addr := ""
 	if id != "" {
@@ -135,6 +142,7 @@ func (l *leader) ask(ctx context.Context, f func(context.Context, *client.Client
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -153,6 +161,7 @@ func (l *leader) ask(ctx context.Context, f func(context.Context, *client.Client
 			}
 		}
 	})
+
 	return f(ctx, c)
 }
 
@@ -193,6 +202,7 @@ func (l *leader) askAnotherNode(ctx context.Context, f func(context.Context, *cl
 	if addr == "" {
 		return false, nil
 	}
+
 	c, err := l.client(id, addr)
 	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, anotherNodeTimeout)
@@ -201,6 +211,7 @@ func (l *leader) askAnotherNode(ctx context.Context, f func(context.Context, *cl
 			return true, nil
 		}
 	}
+
 	if control.Judged(err) {
 		l.cluster.abstention.answered(id, time.Now())
 		return true, err
@@ -225,6 +236,7 @@ func (l *leader) nextNodeToAsk(turn int) (id, addr string) {
 			some = append(some, [2]string{n.ID, addr})
 		}
 	}
+
 	if turn%2 == 0 && len(some) > 0 {
 		all = some
 	}
@@ -248,6 +260,7 @@ func (d *Daemon) otherAPIs() []string {
 			out = append(out, addr)
 		}
 	}
+
 	if d.cluster != nil {
 		add(d.cluster.Status().LeaderAPI)
 		for _, n := range d.gossip.Nodes() {

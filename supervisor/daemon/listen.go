@@ -29,6 +29,7 @@ func (d *Daemon) listenSocket(path, group string) (net.Listener, error) {
 	if answers(path) {
 		return nil, fmt.Errorf("cannot listen on %s: another daemon is already using the socket", path)
 	}
+
 	tmp := path + ".new"
 	if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("cannot listen on %s: %w", path, err)
@@ -43,6 +44,7 @@ func (d *Daemon) listenSocket(path, group string) (net.Listener, error) {
 		return nil, fmt.Errorf("cannot listen on %s: %w", path, err)
 	}
 	l.SetUnlinkOnClose(false) // it has another name by then
+
 	mode := os.FileMode(0o660)
 	if d.opts.Config.SocketRead {
 		mode = 0o666 // the server gives other users read access only
@@ -93,6 +95,7 @@ func (d *Daemon) giveToGroup(path, group string) error {
 		}
 		return refuse(fmt.Errorf("socket_group: %w", err))
 	}
+
 	gid, err := strconv.Atoi(g.Gid)
 	if err != nil {
 		return err

@@ -31,12 +31,14 @@ func (l *loopbackLock) acquire(ctx context.Context, c state.Cluster) {
 		l.log.Error("cannot parse the cluster's address plan", "plan", c.PlanCIDR, "err", err)
 		return
 	}
+
 	l.mu.Lock()
 	held := l.hold != nil && l.hold.Prefix == prefix
 	l.mu.Unlock()
 	if held {
 		return
 	}
+
 	hold, err := netid.HoldLoopback(ctx, prefix, netid.LoopbackOptions{ClusterID: c.ID})
 	if err != nil {
 		l.mu.Lock()

@@ -38,6 +38,7 @@ func (m *membership) Init(ctx context.Context) error {
 	if why := m.whyNotInit(); why != "" {
 		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonClusterExists, Message: "cannot create a new cluster: " + why}
 	}
+
 	m.log.Info("creating a new cluster with this node as its first node")
 	m.id.Alone = true
 	if err := m.id.Save(); err != nil {
@@ -46,6 +47,7 @@ func (m *membership) Init(ctx context.Context) error {
 	if err := m.NewCluster(); err != nil {
 		return err
 	}
+
 	for {
 		viewChanged, leaderChanged := m.store.Changed(), m.store.LeaderChanged()
 		if v := m.store.View(); v.Cluster.ID != "" && m.cluster.Status().Leading {
@@ -76,9 +78,11 @@ func (m *membership) whyNotInit() string {
 	case m.Files().Certificate() != nil && !m.HasSeed():
 		return "this node has already been admitted to a cluster and is waiting for a leader"
 	}
+
 	for _, p := range m.gossip.Nodes() {
 		if p.ID != m.id.ID && p.ClusterID != "" && p.Alive {
-			return fmt.Sprintf("found node %s, which belongs to cluster %s. To join that cluster, create a token on one of its nodes: supctl cluster join-token", p.Name, p.ClusterID)
+			return fmt.Sprintf("found node %s, which belongs to cluster %s. "+
+				"To join that cluster, create a token on one of its nodes: supctl cluster join-token", p.Name, p.ClusterID)
 		}
 	}
 	return ""
@@ -132,7 +136,10 @@ func (m *membership) Seed(nodeID string) (string, error) {
 	seed := m.Files().Seed()
 	switch {
 	case !m.store.View().MayHoldSecret(nodeID):
-		return "", &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonForbidden, Message: "node " + nodeID + " cannot receive the cluster's secret because it is a worker or is not registered"}
+		return "", &spec.Error{
+			Code: spec.CodeRefused, Reason: spec.ReasonForbidden,
+			Message: "node " + nodeID + " cannot receive the cluster's secret because it is a worker or is not registered",
+		}
 	case seed.IsZero():
 		return "", &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "the leader does not have the cluster's secret yet"}
 	}

@@ -27,6 +27,7 @@ func freeMemoryWhenIdle(ctx context.Context, view func() *state.View) error {
 	defer runtime.KeepAlive(make([]byte, ballastSize))
 	tick := time.NewTicker(idleCheckEvery)
 	defer tick.Stop()
+
 	var last, freedAt uint64
 	for {
 		select {

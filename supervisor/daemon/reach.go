@@ -22,7 +22,8 @@ func checkReach(c configs.Daemon, join []string) error {
 		}
 		if lines := linesToChange(c, host); len(lines) > 0 {
 			return fmt.Errorf("cannot join the node at %s: it is on another host and cannot reach this node's loopback address. "+
-				"On a host with systemd, supd join TOKEN configures the addresses for you. Otherwise, set these keys in the configuration: %s", host, strings.Join(lines, ", "))
+				"On a host with systemd, supd join TOKEN configures the addresses for you. "+
+				"Otherwise, set these keys in the configuration: %s", host, strings.Join(lines, ", "))
 		}
 	}
 	return nil
@@ -85,11 +86,13 @@ func linesToChange(c configs.Daemon, host string) (lines []string) {
 			ip = own.String()
 		}
 	}
+
 	for _, s := range c.LoopbackListeners() {
 		if _, port, err := net.SplitHostPort(s.Value); err == nil {
 			lines = append(lines, s.Key+": "+net.JoinHostPort(ip, port))
 		}
 	}
+
 	if len(lines) == 0 && configs.IsLoopback(c.MemberIP()) {
 		if advertised, err := c.AdvertiseFor(c.Raft); err == nil && strings.Contains(advertised, ".") {
 			ip = advertised

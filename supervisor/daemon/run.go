@@ -31,12 +31,15 @@ func (d *Daemon) Run(ctx context.Context) error {
 		d.log.Warn("failed to write the PID file", "err", err)
 	}
 	d.abstainIfMoved()
+
+	// The parts do not stop when ctx ends, because the shutdown below still needs them.
 	base, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	g, base := errgroup.WithContext(base)
 	agentCtx, stopAgent := context.WithCancel(base)
 	defer stopAgent()
 	agentDone := make(chan struct{})
+
 	g.Go(func() error { defer close(agentDone); return d.agent.Run(agentCtx) })
 	g.Go(func() error { return adviseOnCopy(d.store.Run(base)) })
 	d.runMembership(g, base)
@@ -56,12 +59,15 @@ func (d *Daemon) Run(ctx context.Context) error {
 	g.Go(func() error { return freeMemoryWhenIdle(base, d.store.View) })
 	g.Go(func() error { return d.watchdog(base) })
 	g.Go(func() error { return d.cluster.host.run(base) })
+
 	d.serve(g, base, d.socket)
 	d.serve(g, base, tls.NewListener(d.tcp, d.creds.Files().APIServer()))
 	d.log.Info("supd started", "version", d.opts.Version, "api", d.meta.API, "socket", d.opts.Config.Socket)
 	if d.opts.Ready != nil {
 		d.opts.Ready()
 	}
+
+	// The agent stops while Raft and gossip still run, so that it can announce the shutdown to the leader.
 	g.Go(func() error {
 		select {
 		case <-base.Done(): // something failed
@@ -75,6 +81,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		stop()
 		return nil
 	})
+
 	err := g.Wait()
 	if cerr := d.closeShared(); cerr != nil {
 		d.log.Debug("failed to close some connections cleanly", "err", cerr)
@@ -100,6 +107,7 @@ func (d *Daemon) runMembership(g *errgroup.Group, ctx context.Context) {
 		id: d.id, expect: d.opts.Config.BootstrapExpect, store: d.store, gossip: d.gossip, creds: d.creds,
 		loopback: &d.loopback, meta: d.metaNow, setWaiting: setWaiting, log: d.log,
 	}
+
 	runKeeper := sync.OnceFunc(func() { g.Go(func() error { return d.keeper.run(ctx) }) })
 	if !needsToken(d.opts.Config, d.creds) {
 		runKeeper()
@@ -123,12 +131,14 @@ func (d *Daemon) handOver(ctx context.Context) {
 	if _, leads := d.store.Leading(); !leads || len(d.cluster.Status().Voters) < 2 {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if err := d.store.Transfer(ctx); err != nil {
 		d.log.Warn("failed to transfer leadership", "err", err)
 		return
 	}
+
 	for {
 		changed := d.store.LeaderChanged()
 		if rs := d.cluster.Status(); !rs.Leading && rs.Leader != "" {
@@ -158,6 +168,7 @@ func (d *Daemon) serve(g *errgroup.Group, ctx context.Context, l net.Listener) {
 	d.server.Watch(hs)
 	hs.BaseContext = func(net.Listener) context.Context { return ctx }
 	hs.ErrorLog = log.New(&httpErrorLog{log: d.log, logged: map[string]time.Time{}}, "", 0)
+
 	g.Go(func() error {
 		if err := hs.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			return fmt.Errorf("the API server failed: %w", err)

@@ -70,7 +70,8 @@ func (s *snapshots) note(err error, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.failed
-	switch s.failed = ""; {
+	s.failed = ""
+	switch {
 	case err != nil:
 		s.failed = err.Error()
 		if was != s.failed {
@@ -112,10 +113,12 @@ func (s *snapshots) round(v *state.View, meta state.SnapshotMeta, now time.Time,
 	s.mu.Lock()
 	s.last = last
 	s.mu.Unlock()
+
 	// A snapshot dated in the future comes from a wrong clock, and delays nothing.
 	if !last.IsZero() && !last.After(now) && now.Before(last.Add(s.every+spread)) {
 		return nil
 	}
+
 	meta.Time = now.UTC().Truncate(time.Millisecond)
 	name := prefix + meta.Time.Format(snapshotTime) + fmt.Sprintf("-%d%s", v.Index, snapshotEnd)
 	if err := s.write(name, v, meta); err != nil {
@@ -182,6 +185,7 @@ func ownSnapshots(dir, prefix string) (out []ownSnapshot, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot list snapshots: %w", err)
 	}
+
 	for _, e := range entries {
 		rest, ok := strings.CutPrefix(e.Name(), prefix)
 		m := snapshotRest.FindStringSubmatch(rest)
@@ -229,10 +233,12 @@ func writeSnapshot(dir, name string, v *state.View, meta state.SnapshotMeta) (er
 			return fmt.Errorf("cannot write a snapshot: %w", err)
 		}
 	}
+
 	var b bytes.Buffer
 	if err := v.WriteFile(&b, meta); err != nil {
 		return err
 	}
+
 	// Not durable.WriteFile: the directory may be shared, and only a fixed name lets this node remove what its own
 	// crash left.
 	tmp := filepath.Join(dir, unfinished+snapshotPrefix(v.Cluster.ID, meta.Node)+"tmp")
@@ -243,6 +249,7 @@ func writeSnapshot(dir, name string, v *state.View, meta state.SnapshotMeta) (er
 	if err != nil {
 		return fmt.Errorf("cannot write a snapshot: %w", err)
 	}
+
 	_, err = f.Write(b.Bytes())
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = os.Rename(tmp, filepath.Join(dir, name))

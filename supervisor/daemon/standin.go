@@ -60,6 +60,7 @@ func ServeDNS(ctx context.Context, c configs.Daemon, log *slog.Logger, ready fun
 	if !inCluster(last.View(), id.ID) {
 		return fmt.Errorf("cannot serve DNS: node %s is not in a cluster", id.ID)
 	}
+
 	s, err := NewStandIn(c, log)
 	if errors.Is(err, standin.ErrRunning) {
 		return primeStandIn(c, last, log, ready)
@@ -67,6 +68,7 @@ func ServeDNS(ctx context.Context, c configs.Daemon, log *slog.Logger, ready fun
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan error, 1)

@@ -23,7 +23,8 @@ func coded(err error) error {
 	case errors.Is(err, raftstore.ErrOutcomeUnknown):
 		return &spec.Error{
 			Code: spec.CodeNoLeader, Reason: api.ReasonUnknown,
-			Message: "contact with the leader was lost, so the change may or may not have been applied (" + err.Error() + "). Check with supctl get before you retry",
+			Message: "contact with the leader was lost, so the change may or may not have been applied (" + err.Error() + "). " +
+				"Check with supctl get before you retry",
 		}
 	case errors.Is(err, raftstore.ErrNotLeader):
 		return &spec.Error{

@@ -15,11 +15,13 @@ func (d *Daemon) watchdog(ctx context.Context) error {
 	if every == 0 {
 		return nil
 	}
+
 	c, err := client.New("unix://"+d.opts.Config.Socket, client.Options{})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
