@@ -107,7 +107,7 @@ func (w *world) write(h *host) {
 	}
 }
 
-// replicate streams at most so many writes to the host's replica.
+// replicate streams at most the given number of writes to the host's replica.
 func (w *world) replicate(h *host, most int) {
 	if source := w.sourceOf(h); source != nil {
 		db := h.database()

@@ -75,7 +75,7 @@ func TestAFailedPromotionHaltsTheRollout(t *testing.T) {
 	}
 }
 
-func TestAHaltedRolloutCanBeTriedAgain(t *testing.T) {
+func TestAHaltedRolloutCanBeRetried(t *testing.T) {
 	t.Parallel()
 	for title, retry := range map[string]func(*world){
 		"a switchover": func(w *world) { w.switchTo(t, 1) },

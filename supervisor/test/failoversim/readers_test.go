@@ -122,19 +122,19 @@ func TestALossOfQuorumAloneCastsNoDoubtOnThePrimary(t *testing.T) {
 	}
 }
 
-func TestTheStatusSaysWhetherAFailoverIsPossible(t *testing.T) {
+func TestTheStatusReportsWhetherAFailoverIsPossible(t *testing.T) {
 	t.Parallel()
 	w := formed(t, setup{members: 3})
 	status := func() *spec.ReplicationStatus {
 		return explain.StatefulSet(w.view(), w.set(), known.Facts{Now: w.now}, nil).Status.Replication
 	}
 	if got := status(); got.Primary != "db-0" || !got.Possible || len(got.Replicas) != 2 || !got.Replicas[0].Streaming || got.Replicas[0].Lag == nil {
-		t.Errorf("a healthy set has the status %+v", got)
+		t.Errorf("a healthy set has the status %+v, want the primary db-0, two replicas and a possible failover", got)
 	}
 	w.powerOff(w.hostOf(2))
 	w.wait(t, 3*time.Second)
 	if got := status(); got.Possible {
-		t.Errorf("without a replica, the status is %+v", got)
+		t.Errorf("without a replica, the status is %+v, want no possible failover", got)
 	}
 }
 

@@ -145,7 +145,7 @@ func TestAManualSetWaitsForTheOperator(t *testing.T) {
 	w.wantPrimary(t, 2)
 }
 
-func TestARestartTakesThePrimaryLast(t *testing.T) {
+func TestThePrimaryIsRestartedLast(t *testing.T) {
 	t.Parallel()
 	w := formed(t, setup{members: 3})
 	w.switchTo(t, 2)
@@ -169,7 +169,7 @@ func TestScalingSwitchesOverFirst(t *testing.T) {
 	w.wantPrimary(t, 0)
 }
 
-func TestAColdStartWithOneHostMissing(t *testing.T) {
+func TestAColdStartWithOneHostMissingChoosesASafePrimary(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		missing  int

@@ -270,7 +270,7 @@ func checkWalks(t *testing.T, from, to uint64) {
 		failovers, acked = failovers+w.failovers, acked+len(w.acked)
 	}
 	if t.Logf("%d failovers, %d acknowledged writes", failovers, acked); failovers == 0 || acked == 0 {
-		t.Error("the walks no longer reach what they are to check")
+		t.Error("the walks had no failover or no acknowledged write, want both")
 	}
 }
 

@@ -30,5 +30,5 @@ func TestAStopBeforeTheDownloadIsFound(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("not found in %d walks", plantSeeds)
+	t.Errorf("the checker did not find the planted bug in %d walks", plantSeeds)
 }

@@ -45,5 +45,5 @@ func TestAnInterruptedBackupThatNeverFailsIsFound(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("not found in %d walks", plantSeeds)
+	t.Errorf("the checker did not find the planted bug in %d walks", plantSeeds)
 }

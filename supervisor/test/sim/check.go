@@ -439,7 +439,7 @@ func (c *checker) missing() string {
 			case p == nil:
 				out = append(out, id+" does not run")
 			case p.epoch != m.epoch || !c.available(s, m, c.now()) || !c.healthy(m):
-				out = append(out, fmt.Sprintf("%s is not well (epoch %d, runs %d, %s, seen %+v)", id, m.epoch, p.epoch, m.desired, m.seen))
+				out = append(out, fmt.Sprintf("%s is not healthy (epoch %d, runs %d, %s, seen %+v)", id, m.epoch, p.epoch, m.desired, m.seen))
 			case m.revision != s.hash || m.restartUpTo >= m.epoch:
 				out = append(out, id+" is due for a restart")
 			}

@@ -113,7 +113,7 @@ func (c *checker) mayGoFirst(x *state.LetGo, m *memberRecord, id string, listed 
 	first := c.members[fmt.Sprintf("%s/%s-%d", namespace, x.Set, *x.Bootstrap)]
 	switch {
 	case !listed || m.seen.Position == nil:
-		c.fail("position", "%s-%d is to go first before %s has told its position", x.Set, *x.Bootstrap, id)
+		c.fail("position", "%s-%d is to go first before %s has reported its position", x.Set, *x.Bootstrap, id)
 	case first == nil || first.seen.Position == nil || *first.seen.Position < *m.seen.Position:
 		c.fail("position", "%s-%d is to go first, and %s has newer data", x.Set, *x.Bootstrap, id)
 	}

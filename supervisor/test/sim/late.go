@@ -71,7 +71,7 @@ func (w *World) Late() *Violation {
 	}
 	bad.Spec.Processes[0].Command = lateCommand(o.version, life, where...)
 	bad.Template = spec.Template{Processes: bad.Spec.Processes}
-	w.say("a revision whose program dies after %s on %v (nobody named: on all)", life, where)
+	w.say("a revision whose program dies after %s on %v (on all if empty)", life, where)
 	w.submit(bad)
 	set := w.check.sets[namespace+"/"+o.name]
 	before := set.hash
@@ -106,7 +106,7 @@ func (w *World) reach(c state.Command) bool {
 	for round := 0; round < settling || !w.check.arrived(); round++ {
 		w.turn()
 		if round > recoveryRounds {
-			w.check.fail("S7", "not as wished %d rounds after %s: %s", round, name(c), w.check.missing())
+			w.check.fail("S7", "the desired state is not reached %d rounds after %s: %s", round, name(c), w.check.missing())
 		}
 		if w.check.broken != nil {
 			return false

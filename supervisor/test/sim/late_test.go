@@ -7,7 +7,7 @@ import (
 // lateSeeds is how many rollouts of revisions that die late are tried.
 const lateSeeds = 60
 
-// TestABadRevisionCostsLittle: with default settings, whenever its program dies and on whichever members.
+// With default settings, a bad revision takes down few members, whenever its program dies and on whichever members.
 func TestABadRevisionCostsLittle(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(lateSeeds) {
@@ -20,12 +20,12 @@ func TestABadRevisionCostsLittle(t *testing.T) {
 	}
 }
 
-// TestRolloutsThatBelieveAreFound: what has a rollout go on too early is seen within these walks.
-func TestRolloutsThatBelieveAreFound(t *testing.T) {
+// The checker finds bugs that let a rollout continue too early.
+func TestPrematureRolloutsAreFound(t *testing.T) {
 	t.Parallel()
 	for _, p := range []plant{
-		{name: "a rollout believes a member when it is ready", plan: believesTheReady},
-		{name: "a member counts as ready over a death", world: func(w *World) { w.planted.HidesRestarts = true }},
+		{name: "a rollout trusts a member as soon as it is ready", plan: believesTheReady},
+		{name: "a member counts as ready across a crash", world: func(w *World) { w.planted.HidesRestarts = true }},
 	} {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
@@ -36,13 +36,13 @@ func TestRolloutsThatBelieveAreFound(t *testing.T) {
 				}
 				if v := w.Late(); v != nil {
 					if v.Property != "trial" {
-						t.Errorf("found by %s: %v", v.Property, v)
+						t.Errorf("the bug violated %s, want trial: %v", v.Property, v)
 					}
 					t.Logf("seed %d: %s", seed, v.Message)
 					return
 				}
 			}
-			t.Errorf("not found in %d rollouts", lateSeeds)
+			t.Errorf("the checker did not find the planted bug in %d rollouts", lateSeeds)
 		})
 	}
 }

@@ -11,33 +11,33 @@ import (
 
 func plantsInApply() []plant {
 	return []plant{
-		{name: "a stop asked for counts as a stop", by: []string{"S1", "S11"}, apply: believesStop(false)},
-		{name: "a record goes before its process", by: []string{"S1"}, from: 8, apply: believesStop(true)},
-		{name: "scale-down without a gate", by: []string{"S5"}, apply: ungated},
+		{name: "a requested stop counts as complete", by: []string{"S1", "S11"}, apply: believesStop(false)},
+		{name: "a record is dropped before its process exits", by: []string{"S1"}, from: 8, apply: believesStop(true)},
+		{name: "a scale-down ignores unhealthy members", by: []string{"S5"}, apply: ungated},
 		{name: "two ordinals get one directory", by: []string{"records"}, apply: sharesVolumes},
 		{name: "a held volume may be released", by: []string{"S3"}, apply: releasesHeld},
-		{name: "a release cannot be taken back", by: []string{"S3"}, from: 15, apply: forgetsUndo},
-		{name: "a volume comes back elsewhere", by: []string{"S4"}, from: 8, apply: movesVolumes},
+		{name: "a release cannot be undone", by: []string{"S3"}, from: 15, apply: forgetsUndo},
+		{name: "a retained volume returns on another node", by: []string{"S4"}, from: 8, apply: movesVolumes},
 		{name: "epochs do not grow", by: []string{"S2"}, apply: reusesEpochs},
 		{name: "reports count twice", by: []string{"S5"}, apply: takesOldReports},
-		{name: "Apply looks at something else than the log", by: []string{"S14"}, apply: flaky()},
+		{name: "Apply depends on something other than the log", by: []string{"S14"}, apply: flaky()},
 		{name: "a member is taken over before its node is lost", by: []string{"S1"}, from: 39, apply: takesOverEarly, plan: suspectsAreLost},
-		{name: "a member is taken over that is not fenced", by: []string{"S1"}, apply: fencesAll, plan: takesOverAll},
-		{name: "a volume is abandoned in reach", by: []string{"S3"}, apply: abandonsAll},
+		{name: "an unfenced member is taken over", by: []string{"S1"}, apply: fencesAll, plan: takesOverAll},
+		{name: "a volume on a reachable node is abandoned", by: []string{"S3"}, apply: abandonsAll},
 		{name: "a node in use is forgotten", by: []string{"S1"}, apply: forgetsAll},
-		{name: "a restore gives epochs again", by: []string{"S2"}, from: 9, apply: restoresEpochs},
-		{name: "a restore restarts who runs", by: []string{"S10"}, from: 42, apply: restoresByRestart},
-		{name: "who is asked to leave has left", by: []string{"hooks"}, apply: believesHook, hooks: true},
-		{name: "a pause is not kept", wide: true, from: 250, by: []string{"pause", "S11"}, apply: pausesNothing},
-		{name: "what is dropped from a definition is released", wide: true, by: []string{"S3"}, from: 11, apply: releasesDropped},
-		{name: "a dropped directory is made anew when it comes back", wide: true, from: 69, by: []string{"S1", "S4"}, apply: forgetsDropped},
-		{name: "the lowest goes first whatever it has", by: []string{"position"}, from: 23, apply: believesFirst, plan: lowestFirst, hooks: true},
-		{name: "a no in the log is passed over", by: []string{"S15"}, from: 104, apply: asksNobody, world: func(w *World) { w.commandRate, w.faultRate, w.hasMayStop = 0.25, 1, true }},
+		{name: "a restore reuses epochs", by: []string{"S2"}, from: 9, apply: restoresEpochs},
+		{name: "a restore restarts running members", by: []string{"S10"}, from: 42, apply: restoresByRestart},
+		{name: "a requested onLeave hook counts as succeeded", by: []string{"hooks"}, apply: believesHook, hooks: true},
+		{name: "a pause is ignored", wide: true, from: 250, by: []string{"pause", "S11"}, apply: pausesNothing},
+		{name: "a volume that is dropped from a definition is released", wide: true, by: []string{"S3"}, from: 11, apply: releasesDropped},
+		{name: "a dropped volume is recreated when it is added again", wide: true, from: 69, by: []string{"S1", "S4"}, apply: forgetsDropped},
+		{name: "the lowest ordinal bootstraps whatever its position", by: []string{"position"}, from: 23, apply: believesFirst, plan: lowestFirst, hooks: true},
+		{name: "a refusal of mayStop in the log is ignored", by: []string{"S15"}, from: 104, apply: asksNobody, world: func(w *World) { w.commandRate, w.faultRate, w.hasMayStop = 0.25, 1, true }},
 		{name: "the budget is not checked", by: []string{"S8", "S15"}, apply: overspends, plan: restartsAll},
 	}
 }
 
-// believesStop makes Apply take the wish to stop for the stop itself.
+// believesStop makes Apply treat a request to stop as a completed stop.
 func believesStop(gone bool) func(*state.View, uint64, state.Entry) (*state.View, state.Result) {
 	return func(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 		next, res := v.Apply(i, e)
@@ -54,7 +54,7 @@ func believesStop(gone bool) func(*state.View, uint64, state.Entry) (*state.View
 	}
 }
 
-// believesHook makes Apply take the wish for a hook for its success.
+// believesHook makes Apply treat a request for a hook as its success.
 func believesHook(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	next, res := v.Apply(i, e)
 	c, ok := e.Cmd.(*state.AskHook)
@@ -134,7 +134,7 @@ func sharesVolumes(v *state.View, i uint64, e state.Entry) (*state.View, state.R
 	return v.Apply(i, e)
 }
 
-// releasesHeld takes any volume for a retained one.
+// releasesHeld treats a bound volume as a retained one.
 func releasesHeld(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	if c, ok := e.Cmd.(*state.ReleaseVolume); ok {
 		if vol := v.Volume(c.Namespace, c.Name); vol != nil && vol.Phase == spec.VolumeBound {
@@ -172,7 +172,7 @@ func movesVolumes(v *state.View, i uint64, e state.Entry) (*state.View, state.Re
 	return next, res
 }
 
-// reusesEpochs gives an epoch twice.
+// reusesEpochs assigns an epoch twice.
 func reusesEpochs(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	next, res := v.Apply(i, e)
 	if _, ok := e.Cmd.(*state.StartMember); ok && res.Err == nil && i%3 == 0 {
@@ -194,7 +194,7 @@ func restoresEpochs(v *state.View, i uint64, e state.Entry) (*state.View, state.
 	return next, res
 }
 
-// restoresByRestart has all members of a set restarted by a restore.
+// restoresByRestart makes a restore restart all members of a set.
 func restoresByRestart(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	next, res := v.Apply(i, e)
 	if _, ok := e.Cmd.(*state.RestoreCluster); ok && res.Err == nil {
@@ -217,7 +217,7 @@ func takesOldReports(v *state.View, i uint64, e state.Entry) (*state.View, state
 	return v.Apply(i, e)
 }
 
-// flaky stands for a clock, a map's order or the environment in Apply.
+// flaky makes Apply nondeterministic, as reading a clock, a map's order or the environment would.
 func flaky() func(*state.View, uint64, state.Entry) (*state.View, state.Result) {
 	calls := 0
 	return func(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
@@ -253,7 +253,7 @@ func edit(v *state.View, word, from, to string) *state.View {
 	return editLines(v, `{"t":"volume"`, word, from, to)
 }
 
-// editLines changes the lines of a View's snapshot that begin with one word and hold another.
+// editLines changes the lines of a View's snapshot that start with begin and contain word.
 func editLines(v *state.View, begin, word, from, to string) *state.View {
 	var b bytes.Buffer
 	if err := v.WriteSnapshot(&b); err != nil {
@@ -277,7 +277,7 @@ func editNode(v *state.View, name, from, to string) *state.View {
 	return editLines(v, `{"t":"node","k":"`+name+`"`, "", from, to)
 }
 
-// takesOverEarly takes a suspect node for a lost one.
+// takesOverEarly treats a Suspect node as Lost.
 func takesOverEarly(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	if c, ok := e.Cmd.(*state.TakeOver); ok {
 		if m := v.Member(c.Namespace, c.Set, c.Slot.Ordinal); m != nil {
@@ -297,7 +297,7 @@ func suspectAsLost(v *state.View, m *state.Member, apply func(*state.View) (*sta
 	return editNode(next, n.Name, `"state":"Lost"`, `"state":"Suspect"`), res
 }
 
-// fencesAll takes every member for fenced, and every set without volumes for one that asks for it.
+// fencesAll treats every member as fenced, and every set as having onNodeLoss: Fence.
 func fencesAll(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	if c, ok := e.Cmd.(*state.TakeOver); ok {
 		k := `"k":"` + c.Namespace + "/" + c.Set
@@ -307,7 +307,7 @@ func fencesAll(v *state.View, i uint64, e state.Entry) (*state.View, state.Resul
 	return v.Apply(i, e)
 }
 
-// abandonsAll does not look at nodes.
+// abandonsAll abandons a volume whatever the state of its node.
 func abandonsAll(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	if c, ok := e.Cmd.(*state.AbandonVolume); ok {
 		if vol := v.Volume(c.Namespace, c.Name); vol != nil && v.Node(vol.Node) != nil {
@@ -319,7 +319,7 @@ func abandonsAll(v *state.View, i uint64, e state.Entry) (*state.View, state.Res
 	return v.Apply(i, e)
 }
 
-// forgetsAll takes every node for a lost one.
+// forgetsAll forgets a node as if it were Lost.
 func forgetsAll(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	if c, ok := e.Cmd.(*state.ForgetNode); ok {
 		if n := v.Node(c.Name); n != nil {
@@ -329,7 +329,7 @@ func forgetsAll(v *state.View, i uint64, e state.Entry) (*state.View, state.Resu
 	return v.Apply(i, e)
 }
 
-// pausesNothing takes a pause for nothing.
+// pausesNothing accepts a pause and immediately resumes the rollout.
 func pausesNothing(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	next, res := v.Apply(i, e)
 	if c, ok := e.Cmd.(*state.PauseRollout); ok && res.Err == nil && c.Paused {
@@ -338,7 +338,7 @@ func pausesNothing(v *state.View, i uint64, e state.Entry) (*state.View, state.R
 	return next, res
 }
 
-// dropped are the retained directories of an ordinal that has just been started.
+// dropped returns the retained directories of an ordinal that has just been started.
 func dropped(v *state.View, e state.Entry, res state.Result) (out []*state.Volume) {
 	c, ok := e.Cmd.(*state.StartMember)
 	if !ok || res.Err != nil {
@@ -360,7 +360,7 @@ func releasesDropped(v *state.View, i uint64, e state.Entry) (*state.View, state
 	return next, res
 }
 
-// forgetsDropped gives them up, as if their node were lost.
+// forgetsDropped abandons the dropped directories, as if their node were lost.
 func forgetsDropped(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	next, res := v.Apply(i, e)
 	for _, vol := range dropped(next, e, res) {

@@ -12,16 +12,16 @@ import (
 func plantsInPlan() []plant {
 	return []plant{
 		{name: "new ordinals do not wait", by: []string{"start order"}, plan: startsAll},
-		{name: "what never was available waits for the budget", by: []string{"S7"}, from: 12, plan: waitsInstead(func(_ *state.View, c state.Command) bool {
+		{name: "a member that was never ready waits for the budget", by: []string{"S7"}, from: 12, plan: waitsInstead(func(_ *state.View, c state.Command) bool {
 			x, ok := c.(*state.StopMember)
 			return ok && x.Budget == state.OnlyUnready
 		})},
-		{name: "who leaves is not repaired", by: []string{"S9", "S7"}, from: 54, plan: waitsInstead(func(v *state.View, c state.Command) bool {
+		{name: "a leaving member is not repaired", by: []string{"S9", "S7"}, from: 54, plan: waitsInstead(func(v *state.View, c state.Command) bool {
 			x, ok := c.(*state.StartMember)
 			return ok && !v.Set(x.Namespace, x.Set).Wants(x.Ordinal)
 		})},
 		{name: "repair waits for the health of others", by: []string{"S9"}, plan: waitsInstead(repairsBesideSick)},
-		{name: "waits are not told", by: []string{"S11"}, plan: func(_ *state.View, out plan.Plan) plan.Plan {
+		{name: "waits are not reported", by: []string{"S11"}, plan: func(_ *state.View, out plan.Plan) plan.Plan {
 			out.Waits = nil
 			return out
 		}},
@@ -35,33 +35,33 @@ func plantsInPlan() []plant {
 			_, ok := c.(*state.DropMember)
 			return ok
 		})},
-		{name: "what is to do after a member is forgotten", by: []string{"S7", "S11"}, from: 15, hooks: true, plan: without(func(_ *state.View, c state.Command) bool {
+		{name: "the afterLeave hook is skipped", by: []string{"S7", "S11"}, from: 15, hooks: true, plan: without(func(_ *state.View, c state.Command) bool {
 			x, ok := c.(*state.AskHook)
 			return ok && x.Hook == spec.HookAfterLeave
 		})},
-		{name: "a raised partition takes back what was updated", by: []string{"S10"}, from: 141, plan: takesBack},
-		{name: "members are restarted for the sake of it", by: []string{"S6"}, plan: restless},
-		{name: "the service lists who is on a suspect node", by: []string{"S12"}, resolve: listsAllReady},
+		{name: "a raised partition reverts updated members", by: []string{"S10"}, from: 141, plan: takesBack},
+		{name: "members are restarted without a reason", by: []string{"S6"}, plan: restless},
+		{name: "the service lists members on a Suspect node", by: []string{"S12"}, resolve: listsAllReady},
 		{name: "agents act on an old View after a restart", by: []string{"S13", "S3"}, from: 12, world: func(w *World) { w.planted.ActsOnOldView = true }},
 		{name: "a fence is reported that the keeper does not have", by: []string{"S1"}, world: func(w *World) {
 			w.planted.ReportsFalseFence, w.noVolumes, w.faultRate, w.commandRate = true, true, 1, 0.25
 		}},
 		{name: "a lease counts from its answer", by: []string{"S1"}, from: 300, world: func(w *World) { w.planted.LeaseFromAnswer, w.slow, w.noVolumes, w.faultRate = true, true, true, 1 }},
-		{name: "the keeper does not end what is fenced", by: []string{"S1"}, from: 211, world: func(w *World) { w.planted.KeeperEndsNothing = true }},
-		{name: "what is fenced ends only while a keeper lives", by: []string{"S1"}, world: func(w *World) {
+		{name: "the keeper does not kill fenced members", by: []string{"S1"}, from: 211, world: func(w *World) { w.planted.KeeperEndsNothing = true }},
+		{name: "fenced members are killed only while a keeper runs", by: []string{"S1"}, world: func(w *World) {
 			w.enableKeeperFaults()
 			w.planted.FenceNeedsKeeper, w.noVolumes, w.faultRate = true, true, 0.1
 		}},
-		{name: "a keeper that begins restarts the dead", by: []string{"S1"}, from: 9, world: func(w *World) { w.enableKeeperFaults(); w.planted.KeeperRevivesDead, w.faultRate = true, 0.1 }},
-		{name: "a leader reckons by its own lease", by: []string{"S1"}, world: func(w *World) {
+		{name: "a new keeper restarts members that have died", by: []string{"S1"}, from: 9, world: func(w *World) { w.enableKeeperFaults(); w.planted.KeeperRevivesDead, w.faultRate = true, 0.1 }},
+		{name: "a leader considers only its own lease", by: []string{"S1"}, world: func(w *World) {
 			w.enableKeeperFaults()
 			w.planted.LeaderUsesOwnLease, w.noVolumes, w.faultRate = true, true, 0.1
 		}},
-		{name: "a yes of long ago is enough", by: []string{"S7", "S15"}, from: 166, world: func(w *World) { w.planted.UsesOldConsent, w.hasMayStop, w.commandRate = true, true, 0.25 }},
-		{name: "a changed probe is asked with nothing", by: []string{"probes"}, world: func(w *World) { w.enableProbeChanges(); w.planted.RunsEmptyProbe = true }},
-		{name: "a changed probe is believed before it is asked", by: []string{"probes"}, from: 74, world: func(w *World) { w.enableProbeChanges(); w.planted.TrustsUntriedProbe, w.faultRate = true, 0.1 }},
+		{name: "an old consent is accepted", by: []string{"S7", "S15"}, from: 166, world: func(w *World) { w.planted.UsesOldConsent, w.hasMayStop, w.commandRate = true, true, 0.25 }},
+		{name: "a changed probe runs without its definition", by: []string{"probes"}, world: func(w *World) { w.enableProbeChanges(); w.planted.RunsEmptyProbe = true }},
+		{name: "a changed probe counts as passed before it runs", by: []string{"probes"}, from: 74, world: func(w *World) { w.enableProbeChanges(); w.planted.TrustsUntriedProbe, w.faultRate = true, 0.1 }},
 		{name: "changed probes do not wait for each other", by: []string{"S8", "probes"}, plan: followsAll, world: func(w *World) { w.enableProbeChanges(); w.faultRate = 0.1 }},
-		{name: "what is stale is not stopped first", by: []string{"S1", "S2", "S7"}, from: 95, world: func(w *World) { w.planted.StartsBesideStale = true }},
+		{name: "stale members are not stopped first", by: []string{"S1", "S2", "S7"}, from: 95, world: func(w *World) { w.planted.StartsBesideStale = true }},
 	}
 }
 
@@ -73,7 +73,7 @@ func without(which func(*state.View, state.Command) bool) func(*state.View, plan
 	}
 }
 
-// lowestFirst has the lowest of those that are let go go first.
+// lowestFirst makes the lowest of the held members bootstrap.
 func lowestFirst(_ *state.View, out plan.Plan) plan.Plan {
 	for i, c := range out.Commands {
 		if x, ok := c.(*state.LetGo); ok && x.Bootstrap != nil {
@@ -107,7 +107,7 @@ func waitsInstead(which func(*state.View, state.Command) bool) func(*state.View,
 	}
 }
 
-// restartsAll stops everything that is due at once.
+// restartsAll stops all members that are due for a restart at the same time.
 func restartsAll(v *state.View, out plan.Plan) plan.Plan {
 	for m := range v.Members("") {
 		s := v.Set(m.Namespace, m.Set)
@@ -120,7 +120,7 @@ func restartsAll(v *state.View, out plan.Plan) plan.Plan {
 	return out
 }
 
-// believesTheReady has a rollout go on as soon as all are ready.
+// believesTheReady continues a rollout as soon as all members are ready.
 func believesTheReady(v *state.View, out plan.Plan) plan.Plan {
 	for s := range v.Sets("") {
 		members := v.SetMembers(s.Meta.Namespace, s.Meta.Name)
@@ -182,7 +182,7 @@ func repairsBesideSick(v *state.View, c state.Command) bool {
 	return false
 }
 
-// restless deletes a member now and then.
+// restless sometimes deletes a ready member.
 func restless(v *state.View, out plan.Plan) plan.Plan {
 	for m := range v.Members("") {
 		if m.Ready() && v.Index%4 == 0 && len(out.Commands) == 0 {
@@ -192,7 +192,7 @@ func restless(v *state.View, out plan.Plan) plan.Plan {
 	return out
 }
 
-// listsAllReady does not look at nodes.
+// listsAllReady lists every ready member, whatever the state of its node.
 func listsAllReady(was resolver) resolver {
 	return func(v *state.View, name string) (ips []string) {
 		for s := range v.Sets("") {
@@ -246,7 +246,7 @@ func takeOverOf(v *state.View, m *state.Member) []state.Command {
 	return nil
 }
 
-// followsAll has all members take up changed probes at once.
+// followsAll applies changed probes to all members at the same time.
 func followsAll(v *state.View, out plan.Plan) plan.Plan {
 	for m := range v.Members("") {
 		if s := v.Set(m.Namespace, m.Set); s != nil && s.Follows(m) {

@@ -10,28 +10,27 @@ import (
 	"supd/supervisor/core/plan"
 )
 
-// plant is a bug for the checker to find. Those in Apply stand around the real one:
-// it refuses much, so they change the command, or what it is applied to, until the
-// refusal is silent, as a missing rule would have it.
+// plant is a bug for the checker to find. A bug in Apply wraps the real function. It changes the command or the View so
+// that Apply accepts what it would refuse, as if a rule were missing.
 type plant struct {
 	name string
-	// by are the properties that may notice it first.
+	// by lists the properties that the bug may violate first.
 	by      []string
 	apply   func(v *state.View, i uint64, e state.Entry) (*state.View, state.Result)
 	plan    func(v *state.View, out plan.Plan) plan.Plan
 	resolve func(was resolver) resolver
 	world   func(w *World)
-	// from is the first seed to walk: some bugs show only when much comes together.
+	// from is the first seed to walk, because some bugs show only under a rare combination of events.
 	from uint64
-	// hooks: sets have some, which the other bugs need not.
+	// hooks gives the sets hooks, which most bugs do not need.
 	hooks bool
-	// wide: operators also pause, undo and reshape, without which most bugs show sooner.
+	// wide lets operators also pause, undo and reshape. Most bugs show sooner without that.
 	wide bool
 }
 
 type resolver = func(*state.View, string) []string
 
-// plantSeeds: each bug is to be found within so many walks.
+// plantSeeds is the number of walks within which each bug must be found.
 const plantSeeds = 100
 
 func TestPlantedBugsAreFound(t *testing.T) {
@@ -51,13 +50,13 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				}
 				if v := w.Walk(walkSteps); v != nil {
 					if !slices.Contains(p.by, v.Property) {
-						t.Errorf("found by %s, want one of %v: %v", v.Property, p.by, v)
+						t.Errorf("the bug violated %s, want one of %v: %v", v.Property, p.by, v)
 					}
 					t.Logf("seed %d, step %d, %s: %s", seed, v.Step, v.Property, v.Message)
 					return
 				}
 			}
-			t.Errorf("not found in %d walks", plantSeeds)
+			t.Errorf("the checker did not find the planted bug in %d walks", plantSeeds)
 		})
 	}
 }

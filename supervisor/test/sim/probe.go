@@ -99,7 +99,7 @@ func (c *checker) named(x *state.PutSet, start string) string {
 	for _, m := range c.setMembers(k) {
 		if was, ok := c.sets[k].kinds[name]; ok && m.epoch != 0 && m.revision == name {
 			if old, _ := alive(was.Processes); old != now {
-				c.fail("probes", "the probe of %s changes at once, from %q to %q", m.name(), old, now)
+				c.fail("probes", "the probe of %s changes immediately, from %q to %q", m.name(), old, now)
 			}
 		}
 	}

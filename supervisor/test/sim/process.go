@@ -145,10 +145,10 @@ func (h *host) tickProcesses() {
 			w.say("%s crashes on %s", id, h.name)
 			p.crash(w)
 		case !p.unhealthy && w.chance(0.006):
-			w.say("%s turns sick on %s", id, h.name)
+			w.say("%s becomes unhealthy on %s", id, h.name)
 			p.unhealthy = true
 		case p.unhealthy && w.chance(0.05):
-			w.say("%s is well again on %s", id, h.name)
+			w.say("%s is healthy again on %s", id, h.name)
 			p.unhealthy, p.readyAt = false, max(p.readyAt, w.now)
 			if p.kind == kindNever || p.kind == kindLoop {
 				p.readyAt = -1

@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// recovery makes of a saved View the one that a cluster goes on with.
+// recovery turns a saved View into the View with which a recovered cluster continues.
 type recovery func(v *state.View, incarnation string, now time.Time) *state.View
 
 func realRecovery(v *state.View, incarnation string, now time.Time) *state.View {
@@ -26,15 +26,15 @@ func shortLeap(v *state.View, incarnation string, now time.Time) *state.View {
 	return &out
 }
 
-// TestTwoRecoveriesGiveNoEpochTwice: members live on over the loss of all logs, so what was
-// given after a first recovery from a snapshot must not be given after a second one.
-func TestTwoRecoveriesGiveNoEpochTwice(t *testing.T) {
+// Members survive the loss of all logs. So a second recovery from a snapshot must not reuse the epochs that were assigned
+// after the first.
+func TestTwoRecoveriesReuseNoEpoch(t *testing.T) {
 	t.Parallel()
 	const seeds = 12
 	found := 0
 	for seed := range uint64(seeds) {
 		if twice := recoverTwice(seed+1, realRecovery); len(twice) > 0 {
-			t.Errorf("seed %d: epochs %v are given twice", seed+1, twice)
+			t.Errorf("seed %d: epochs %v are assigned twice, want each once", seed+1, twice)
 		}
 		if len(recoverTwice(seed+1, shortLeap)) > 0 {
 			found++
@@ -45,8 +45,8 @@ func TestTwoRecoveriesGiveNoEpochTwice(t *testing.T) {
 	}
 }
 
-// recoverTwice walks, saves a snapshot on the way, walks on, and goes on from the snapshot
-// twice. It returns the epochs that were given more than once.
+// recoverTwice saves a snapshot in the middle of a walk, and recovers from it twice after the walk. It returns the epochs
+// that were assigned more than once.
 func recoverTwice(seed uint64, from recovery) (twice []uint64) {
 	w := NewWorld(seed, real())
 	for range walkSteps / 2 {
@@ -72,8 +72,7 @@ func recoverTwice(seed uint64, from recovery) (twice []uint64) {
 	return twice
 }
 
-// restartAll has all members of a View that a node answers for end and be started again, and
-// returns the epochs that they get.
+// restartAll stops and restarts all members on the nodes of a View, and returns their new epochs.
 func restartAll(v *state.View, now time.Time) (epochs []uint64) {
 	apply := func(c state.Command) {
 		v, _ = v.Apply(v.Index+1, state.Entry{At: now, Who: "test", Cmd: c})

@@ -99,20 +99,20 @@ func walkSeeds(t *testing.T, seeds int) {
 		case *state.PutService, *state.DeleteService, *state.PutProgram, *state.DeleteProgram,
 			*state.AddJoinToken, *state.RevokeJoinToken, *state.AdmitNode, *state.PutAccount, *state.RevokeAccount,
 			*state.RemoveNode, *state.NoteCA, *state.RotateGossipKey, *state.NoteTransfer:
-			// nothing of what walks check depends on them
+			// No property of the walks depends on these commands.
 		case *state.EvictNode, *state.BeginRotation, *state.AdvanceRotation:
-			// walks have no credentials; to the planner an evicted node is one that is cut off
+			// The walks have no credentials. The planner treats an evicted node like one that is cut off.
 		case *state.PutNamespace, *state.DeleteNamespace, *state.SetRestricted:
-			// walks have no accounts, and no rules for them
+			// The walks have no accounts, and no rules for them.
 		case *state.StartElection, *state.Promote, *state.SetReplication, *state.ChooseOrigin, *state.RequestPrimary:
-			// package failoversim has the walks of sets with failover
+			// Package failoversim has the walks of sets with failover.
 		case *state.LabelSet:
-			// walks select by no labels
+			// The walks do not select by labels.
 		case *state.SetAddressPool:
-			// walks take addresses from the loopback plan, which are reserved by the same code
+			// The walks take addresses from the loopback plan, and the same code reserves those.
 		default:
 			if reached[name(c)] == 0 {
-				t.Errorf("no walk gets %s accepted: the walks no longer reach what they are to check", name(c))
+				t.Errorf("no walk had %s accepted, want the walks to reach every command", name(c))
 			}
 		}
 	}

@@ -219,7 +219,7 @@ func (c *checker) takeUndo(x *state.UndoRollout) {
 		return
 	}
 	if x.Auto && (s.paused || x.Revision != s.current || !s.spec.AutoRollback) {
-		c.fail("rollback", "%s goes back by itself to %s: current %s, paused %v, asked for %v", x.Name, x.Revision, s.current, s.paused, s.spec.AutoRollback)
+		c.fail("rollback", "%s rolls back automatically to %s: current %s, paused %v, asked for %v", x.Name, x.Revision, s.current, s.paused, s.spec.AutoRollback)
 	}
 	volumes := s.spec.Volumes
 	s.hash = x.Revision
@@ -266,7 +266,7 @@ func (c *checker) allHealthy(k string, s *setRecord, accept, silent []string, wh
 	}
 	for o := s.start; o < s.start+s.replicas; o++ {
 		if c.members[k+fmt.Sprintf("-%d", o)] == nil && !slices.Contains(accept, fmt.Sprintf("%s-%d", s.spec.ServiceName, o)) {
-			c.fail("S5", "%s of %s was accepted while %s-%d has no place", what, k, k, o)
+			c.fail("S5", "%s of %s was accepted while %s-%d is not assigned to a node", what, k, k, o)
 		}
 	}
 }
@@ -325,11 +325,11 @@ func (c *checker) takeSlot(ns, set string, slot state.Slot, fresh bool) {
 	case fresh && m != nil:
 		c.fail("S1", "%s is reserved twice", id)
 	case !fresh && m == nil:
-		c.fail("S4", "%s is placed anew and has no place", id)
+		c.fail("S4", "%s is placed again, but has no record", id)
 	case !fresh && stopped && leavesDrainedNode:
-		c.gone(id, "is placed anew")
+		c.gone(id, "is placed again")
 	case !fresh && (m.epoch != 0 || m.desired != state.DesiredReserved):
-		c.fail("S4", "%s is placed anew though it was started", id)
+		c.fail("S4", "%s is placed again though it was started", id)
 	}
 
 	if fresh {
@@ -374,13 +374,13 @@ func (c *checker) takeStart(x *state.StartMember) {
 	m := c.members[id]
 	c.lastEp++
 	c.epochs[c.lastEp] = id
-	c.gone(id, "may be started anew")
+	c.gone(id, "may be started again")
 	c.checkNotStopped(x.Namespace+"/"+x.Set, m)
 	if c.drainStops(m) {
 		c.fail("drain", "%s may be started on %s, which is being drained", id, m.node)
 	}
 	if !m.down() || m.desired == state.DesiredGone {
-		c.fail("S1", "%s may be started anew though its epoch %d is not known to be over", id, m.epoch)
+		c.fail("S1", "%s may be started again though its epoch %d is not known to be over", id, m.epoch)
 	}
 
 	m.held = false
@@ -425,13 +425,13 @@ func (c *checker) takeStop(x *state.StopMember, stray bool) {
 	case c.stopping && x.Why == state.WhyShutdown:
 	case x.Why == state.WhyShutdown:
 		if !stray {
-			c.fail("S6", "%s is stopped for a shutdown that nobody wants", id)
+			c.fail("S6", "%s is stopped for a shutdown that no operator requested", id)
 		}
 	case x.Why == state.WhyRequested:
 		c.takeRequested(s, m, x)
 	case x.Why == state.WhyDrain:
 		if !c.drainStops(m) {
-			c.fail("drain", "%s is stopped for a drain of %s, which nobody wants", id, m.node)
+			c.fail("drain", "%s is stopped for a drain of %s, which no operator requested", id, m.node)
 		}
 		c.checkBudget(k, s, m)
 	case x.Why == state.WhyMove:
@@ -443,9 +443,9 @@ func (c *checker) takeStop(x *state.StopMember, stray bool) {
 	case s.paused:
 		c.fail("pause", "%s is stopped (%s) while the rollout is paused", id, x.Why)
 	case m.revision == s.wanted(m.ordinal) && !restartRequested && !stray:
-		c.fail("S10", "%s is stopped (%s) though it runs the revision %s that is wanted and nobody asked for a restart", id, x.Why, m.revision)
+		c.fail("S10", "%s is stopped (%s) though it runs the revision %s that is wanted and no operator asked for a restart", id, x.Why, m.revision)
 	case s.kept(m.ordinal) && m.servesStably() && !restartRequested && !stray:
-		c.fail("S10", "%s is stopped (%s) though it serves below the partition and nobody asked for a restart", id, x.Why)
+		c.fail("S10", "%s is stopped (%s) though it serves below the partition and no operator asked for a restart", id, x.Why)
 	case s.spec.UpdateStrategy.Type != spec.Recreate || m.revision == s.wanted(m.ordinal):
 		c.checkBudget(k, s, m)
 	}

@@ -129,7 +129,7 @@ func (c *checker) trashed(h *host, d *dir) {
 func (c *checker) emptied(h *host, d *dir) {
 	c.world.say("%s empties %s of %s", h.name, d.uid, d.identity)
 	if v := c.volumeOf(d); v == nil || !v.emptying {
-		c.fail("S3", "%s empties %s of %s, which the log has not given up", h.name, d.uid, d.identity)
+		c.fail("S3", "%s empties %s of %s, which the log has not marked for deletion", h.name, d.uid, d.identity)
 	}
 	c.checkNotInUse(h, d)
 	c.unhome(d.uid)
@@ -241,7 +241,7 @@ var camel = regexp.MustCompile(`^[A-Z][A-Za-z]+$`)
 // checkWait checks that a wait has a subject, a reason and a message (S11).
 func (c *checker) checkWait(x plan.Wait) {
 	if x.Subject == "" || !camel.MatchString(x.Reason) || len(x.Message) < 10 {
-		c.fail("S11", "a wait that does not say for whom: %+v", x)
+		c.fail("S11", "a wait lacks its subject, reason or message: %+v", x)
 	}
 }
 

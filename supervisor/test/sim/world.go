@@ -200,7 +200,7 @@ func (w *World) Walk(steps int) *Violation {
 			return v
 		}
 		if round > recoveryRounds {
-			w.check.fail("S7", "not as wished %d rounds after the last fault: %s", round, w.check.missing())
+			w.check.fail("S7", "the desired state is not reached %d rounds after the last fault: %s", round, w.check.missing())
 			return w.check.broken
 		}
 	}
