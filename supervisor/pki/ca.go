@@ -24,7 +24,7 @@ import (
 // ServerName is in every node's certificate. Clients expect it when they have the CA but may reach any node.
 const ServerName = "node.supd"
 
-// The organisation in a certificate says what kind of holder it has.
+// The organisation in a certificate shows what kind of holder it has.
 const (
 	orgNode    = "node"
 	orgAccount = "account"
@@ -76,6 +76,7 @@ func newCA(key ed25519.PrivateKey) (*CA, error) {
 		KeyUsage:              x509.KeyUsageCertSign,
 		SubjectKeyId:          sum[:20], // set explicitly, because the default may change between Go versions
 	}
+
 	der, err := x509.CreateCertificate(nil, tmpl, tmpl, pub, key) // ed25519 needs no randomness
 	if err != nil {
 		return nil, fmt.Errorf("cannot create the cluster's CA: %w", err)

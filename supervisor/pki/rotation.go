@@ -51,6 +51,7 @@ func (f rotationFile) parse() (*rotation, error) {
 	if err := errors.Join(err, r.loadCA([]byte(f.CA)), r.loadLineage([]byte(f.Lineage)), r.loadKey([]byte(f.Key))); err != nil {
 		return nil, err
 	}
+
 	if f.Certificate != "" {
 		if err := r.loadCertificate([]byte(f.Certificate)); err != nil {
 			return nil, err
@@ -58,6 +59,7 @@ func (f rotationFile) parse() (*rotation, error) {
 	} else if f.Switched || f.Retired {
 		return nil, ErrNoCertificate
 	}
+
 	if f.Seed == "" {
 		return r, nil
 	}

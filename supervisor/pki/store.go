@@ -62,6 +62,7 @@ func Open(dir string) (*Store, error) {
 	if err := errors.Join(os.Chmod(dir, 0o700), durable.SyncDir(filepath.Dir(dir))); err != nil { // dir must survive a power cut
 		return nil, fmt.Errorf("cannot use %s: %w", dir, err)
 	}
+
 	s := &Store{dir: dir, changed: make(chan struct{})}
 	leftovers, err := filepath.Glob(filepath.Join(dir, ".*.*"))
 	if err != nil {
@@ -75,6 +76,7 @@ func Open(dir string) (*Store, error) {
 	if err := durable.SyncDir(dir); err != nil { // a killed process may have renamed a file without a sync
 		return nil, fmt.Errorf("cannot use %s: %w", dir, err)
 	}
+
 	for _, step := range []struct {
 		name string
 		load func([]byte) error
@@ -109,7 +111,8 @@ func Open(dir string) (*Store, error) {
 
 // HowToRestore explains how to restore damaged or missing credentials. The node keeps its ID and its members.
 func HowToRestore(dir string) string {
-	return "empty " + dir + " and securely copy the files seed, ca.pem, gossip and lineage.pem (if it exists) into it from DATA/pki on a voter, with mode 0600. supd recreates the other files automatically"
+	return "empty " + dir + " and securely copy the files seed, ca.pem, gossip and lineage.pem (if it exists) " +
+		"into it from DATA/pki on a voter, with mode 0600. supd recreates the other files automatically"
 }
 
 func (c *credentials) loadSeed(b []byte) (err error) {
@@ -350,7 +353,8 @@ func (s *Store) read(name string) ([]byte, error) {
 		return nil, err
 	}
 	if st.Mode().Perm()&0o077 != 0 && name != fileCA && name != fileLineage && name != fileCertificate {
-		return nil, fmt.Errorf("cannot use %s: it is accessible to other users (mode %04o). If you are sure that no other user has read it, run: chmod 600 %s", path, st.Mode().Perm(), path)
+		return nil, fmt.Errorf("cannot use %s: it is accessible to other users (mode %04o). "+
+			"If you are sure that no other user has read it, run: chmod 600 %s", path, st.Mode().Perm(), path)
 	}
 	return os.ReadFile(path)
 }

@@ -105,7 +105,8 @@ func (s *Store) node(cs tls.ConnectionState, check Check) error {
 		return fmt.Errorf("expected a node certificate, but the peer presented the certificate of account %s", p.Account)
 	}
 	if now := time.Now(); p.Expired(now) {
-		return fmt.Errorf("the certificate of node %s is valid from %s to %s, but the current time is %s. Renew the certificate, or check the clocks on both hosts",
+		return fmt.Errorf("the certificate of node %s is valid from %s to %s, but the current time is %s. "+
+			"Renew the certificate, or check the clocks on both hosts",
 			p.Node, p.From.UTC().Format(time.RFC3339), p.Until.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	return check(p.Node)
@@ -256,6 +257,7 @@ func externalClient(own *tls.Certificate, find func(tls.ConnectionState) (*x509.
 	if own != nil {
 		c.Certificates = []tls.Certificate{*own}
 	}
+
 	c.VerifyConnection = func(cs tls.ConnectionState) error {
 		ca, err := find(cs)
 		if err != nil {

@@ -85,8 +85,10 @@ func ParseToken(text string) (Token, error) {
 		t.at = string(at)
 		return t, err
 	}
+
 	if len(f) != 4 {
-		return Token{}, fmt.Errorf("invalid token: expected 4 dot-separated parts (supd-join-v1.PIN.ID.SECRET or supd-auth-v1.PIN.ID.SECRET), but found %d", len(f))
+		return Token{}, fmt.Errorf("invalid token: expected 4 dot-separated parts "+
+			"(supd-join-v1.PIN.ID.SECRET or supd-auth-v1.PIN.ID.SECRET), but found %d", len(f))
 	}
 	t := Token{Pin: f[1], ID: f[2]}
 	switch f[0] {
@@ -97,6 +99,7 @@ func ParseToken(text string) (Token, error) {
 	default:
 		return Token{}, fmt.Errorf("invalid token: expected the prefix supd-join-v1 or supd-auth-v1")
 	}
+
 	for i, n := range []int{1: pinBytes, 2: idBytes, 3: secretBytes} {
 		if n > 0 && !lowerHex(f[i], n) {
 			return Token{}, fmt.Errorf("invalid token: part %d must be %d hexadecimal digits. Check that you copied the whole token", i+1, 2*n)

@@ -36,6 +36,7 @@ func JudgeClock(c ClockState, nodes []ProbedNode) []Finding {
 		}
 		return []Finding{found(Clock, OK, "The clock is synchronized.")}
 	})
+
 	for _, n := range nodes {
 		if n.skew.Abs() < skewWarning {
 			continue

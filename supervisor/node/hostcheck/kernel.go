@@ -19,11 +19,13 @@ func (h Host) judgeKernel(release string) []Finding {
 	if slices.Compare([]int{major, minor}, []int{5, 10}) >= 0 {
 		return []Finding{found(Kernel, OK, "Linux %s is supported.", release)}
 	}
+
 	fix := "dnf upgrade kernel && reboot"
 	if h.debian {
 		fix = "apt-get update && apt-get full-upgrade && reboot"
 	}
-	return []Finding{found(Kernel, Error, "Linux %s is too old. supd requires 5.10 or later, so you may need a newer release of your distribution.", release).fixedBy(fix)}
+	return []Finding{found(Kernel, Error,
+		"Linux %s is too old. supd requires 5.10 or later, so you may need a newer release of your distribution.", release).fixedBy(fix)}
 }
 
 // unifiedCgroups is where the units expect cgroup v2.
@@ -53,6 +55,7 @@ func (h Host) judgeCgroups(controllers []string) []Finding {
 	missing := slices.DeleteFunc([]string{"cpu", "memory", "pids"}, func(c string) bool { return slices.Contains(controllers, c) })
 	at := cgroup2Mount(h.mounts.value)
 	unified := h.bootWith("systemd.unified_cgroup_hierarchy=1 cgroup_no_v1=all")
+
 	var f Finding
 	switch {
 	case at != unifiedCgroups && h.systemd:
@@ -62,7 +65,8 @@ func (h Host) judgeCgroups(controllers []string) []Finding {
 	case mountOf(h.mounts.value, at).Has("ro"):
 		f = found(Cgroups, Warning, "cgroup v2 is read-only, so members cannot have resource limits.").fixedBy("mount -o remount,rw " + at)
 	case len(missing) > 0:
-		f = found(Cgroups, Warning, "Members with resource limits may not start, because cgroup v2 lacks these controllers: %s.", human.ShortList(missing)).fixedBy(unified)
+		f = found(Cgroups, Warning, "Members with resource limits may not start, because cgroup v2 lacks these controllers: %s.",
+			human.ShortList(missing)).fixedBy(unified)
 		if at == unifiedCgroups {
 			f.Fix = h.bootWith("cgroup_no_v1=all cgroup_enable=" + strings.Join(missing, " cgroup_enable="))
 		}

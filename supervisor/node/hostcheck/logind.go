@@ -52,6 +52,7 @@ func readLogind(s Subject, mounts []mountinfo.Mount, systemd bool) (l logind, er
 	if target, err := fs.ReadLink(s.Root, "etc/systemd/system/systemd-logind.service"); err == nil && target == "/dev/null" {
 		return l, nil // masked
 	}
+
 	var texts []string
 	for _, name := range logindFiles(s.Root) {
 		text, err := readOptional(s.Root, name)
@@ -60,8 +61,10 @@ func readLogind(s Subject, mounts []mountinfo.Mount, systemd bool) (l logind, er
 		}
 		texts = append(texts, text)
 	}
+
 	runs := systemd && (exists(s.Root, "usr/lib/systemd/systemd-logind") || exists(s.Root, "lib/systemd/systemd-logind"))
-	if l.removesIPC = removesIPC(texts, runs); l.removesIPC && len(s.Members) > 0 {
+	l.removesIPC = removesIPC(texts, runs)
+	if l.removesIPC && len(s.Members) > 0 {
 		if l.objects, err = readIPCObjects(s.Root); err == nil {
 			l.exposed, err = exposedProcesses(s, l.objects, mountOf(mounts, "/dev/shm").Device)
 		}
@@ -137,7 +140,7 @@ func realUID(status string) string {
 	return uid
 }
 
-// logind ignores system users, and the user "nobody" cannot log in.
+// logind ignores system users, and the user `nobody` cannot log in.
 const (
 	lastSystemUID = 999
 	nobodyUID     = 65534
@@ -187,6 +190,7 @@ func readIPCObjects(root fs.FS) (ipcObjects, error) {
 			}
 		}
 	}
+
 	for _, kind := range []string{systemVMemory, "sem", "msg"} {
 		table, err := readOptional(root, "proc/sysvipc/"+kind)
 		if err != nil {

@@ -24,6 +24,7 @@ func (w *LogoutWatch) Judge(h Host) []Finding {
 	if w.harmed == nil {
 		w.harmed = map[process]bool{}
 	}
+
 	if now := h.logind.value; h.logind.err == nil {
 		for _, before := range w.earlier {
 			for p, uid := range before.exposed {
@@ -37,21 +38,25 @@ func (w *LogoutWatch) Judge(h Host) []Finding {
 	if len(w.harmed) == 0 {
 		return nil
 	}
+
 	running := map[process]bool{}
 	for _, m := range h.members {
 		for _, p := range m.Processes {
 			running[process{m.Name, p.PID}] = true
 		}
 	}
-	if maps.DeleteFunc(w.harmed, func(p process, _ bool) bool { return !running[p] }); len(w.harmed) == 0 {
+	maps.DeleteFunc(w.harmed, func(p process, _ bool) bool { return !running[p] })
+	if len(w.harmed) == 0 {
 		return nil
 	}
+
 	names, fix := membersOf(maps.Keys(w.harmed)), []string{keepIPC()}
 	for _, name := range names[:min(len(names), maxRestarts)] {
 		namespace, member, _ := strings.Cut(name, "/")
 		fix = append(fix, "supctl restart "+member+" -n "+namespace)
 	}
-	f := found(RemoveIPC, Error, "systemd-logind deleted the shared memory of the user that runs %s when that user logged out.", human.ShortList(names)).fixedBy(strings.Join(fix, " && "))
+	f := found(RemoveIPC, Error, "systemd-logind deleted the shared memory of the user that runs %s when that user logged out.",
+		human.ShortList(names)).fixedBy(strings.Join(fix, " && "))
 	f.harmsMembers = true
 	return []Finding{f}
 }

@@ -26,6 +26,7 @@ func readNetworkManagers(root fs.FS) (running []networkManager, err error) {
 	const networkdFile, nmFile = "/network/00-supd.network", "/NetworkManager/conf.d/supd.conf"
 	// The package has this file too, and dpkg would ask what to do if a single byte differed.
 	const nmComment = "# The interfaces supd* lead to members. NetworkManager would remove their addresses and routes."
+
 	if exists(root, "run/systemd/netif/state") {
 		m := networkManager{
 			name:     "systemd-networkd",
@@ -33,11 +34,14 @@ func readNetworkManagers(root fs.FS) (running []networkManager, err error) {
 			exclude:  writeFile("/etc/systemd"+networkdFile, "[Match]", "Name=supd*", "[Link]", "Unmanaged=yes"),
 			reload:   "networkctl reload",
 		}
-		if m.manages, err = managedLink(root, "run/systemd/netif/links", "ADMIN_STATE=configuring", "ADMIN_STATE=configured", "ADMIN_STATE=failed"); err != nil {
+		m.manages, err = managedLink(root, "run/systemd/netif/links",
+			"ADMIN_STATE=configuring", "ADMIN_STATE=configured", "ADMIN_STATE=failed")
+		if err != nil {
 			return nil, err
 		}
 		running = append(running, m)
 	}
+
 	if exists(root, "run/NetworkManager/devices") {
 		m := networkManager{
 			name:     "NetworkManager",
@@ -45,7 +49,8 @@ func readNetworkManagers(root fs.FS) (running []networkManager, err error) {
 			exclude:  writeFile("/etc"+nmFile, nmComment, "[keyfile]", "unmanaged-devices+=interface-name:supd*"),
 			reload:   "systemctl reload NetworkManager",
 		}
-		if m.manages, err = managedLink(root, "run/NetworkManager/devices", "managed=true"); err != nil {
+		m.manages, err = managedLink(root, "run/NetworkManager/devices", "managed=true")
+		if err != nil {
 			return nil, err
 		}
 		running = append(running, m)
@@ -78,11 +83,13 @@ func judgeNetworkManagers(running []networkManager) (out []Finding) {
 		fix := m.exclude + " && " + m.reload
 		switch {
 		case m.manages != "":
-			f := found(NetworkManager, Error, "%s manages the member interface %s, and may remove its address and route at any time.", m.name, m.manages).fixedBy(fix)
+			f := found(NetworkManager, Error, "%s manages the member interface %s, and may remove its address and route at any time.",
+				m.name, m.manages).fixedBy(fix)
 			f.harmsMembers = true
 			out = append(out, f)
 		case !m.excluded:
-			out = append(out, found(NetworkManager, Warning, "%s is not configured to ignore supd* interfaces, so it may disconnect members that have a pool address.", m.name).fixedBy(fix))
+			out = append(out, found(NetworkManager, Warning,
+				"%s is not configured to ignore supd* interfaces, so it may disconnect members that have a pool address.", m.name).fixedBy(fix))
 		default:
 			out = append(out, found(NetworkManager, OK, "%s is configured to ignore supd* interfaces.", m.name))
 		}

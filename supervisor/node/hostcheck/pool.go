@@ -83,6 +83,7 @@ func readForwarding(root fs.FS, pool spec.AddressPool) (f forwarding, err error)
 		return f, err
 	}
 	f.ipv6 = ipv6 != "" && ipv6 != "0"
+
 	links, _ := fs.Glob(root, conf+"supd*") // it fails only for a bad pattern
 	if len(links) == 0 {
 		return f, nil
@@ -94,6 +95,7 @@ func readForwarding(root fs.FS, pool spec.AddressPool) (f forwarding, err error)
 	for _, name := range uplinks {
 		links = append(links, conf+name)
 	}
+
 	for _, dir := range links {
 		on, err := readOptional(root, dir+"/forwarding")
 		if err != nil {
@@ -115,6 +117,7 @@ func interfacesIn(pool spec.AddressPool) (names []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	links, err := net.Interfaces()
 	for _, link := range links {
 		if strings.HasPrefix(link.Name, "supd") {

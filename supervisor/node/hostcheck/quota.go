@@ -23,9 +23,11 @@ func (q Quotas) supported() bool { return q.mount.Type == "xfs" || q.mount.Type 
 // ReadQuotas examines the file system that holds dir, which need not exist.
 func ReadQuotas(s Subject, dir string) (q Quotas) {
 	mounts, err := readMounts(s.Root, s.MountsOf)
-	if q.mount, q.err = mountOf(mounts, resolveLinks(dir)), err; err != nil || !q.supported() {
+	q.mount, q.err = mountOf(mounts, resolveLinks(dir)), err
+	if err != nil || !q.supported() {
 		return q
 	}
+
 	var major, minor uint32
 	if _, q.err = fmt.Sscanf(q.mount.Device, "%d:%d", &major, &minor); q.err != nil {
 		return q

@@ -63,6 +63,7 @@ func readSkew(ctx context.Context, addr string) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	// The certificate is not verified: a host that has not joined has no CA, and a wrong clock would fail the
 	// verification. The request has no credentials, and only the Date header of the answer is used.
 	t := &http.Transport{
@@ -75,6 +76,7 @@ func readSkew(ctx context.Context, addr string) (time.Duration, error) {
 		return 0, err
 	}
 	defer resp.Body.Close()
+
 	date, err := http.ParseTime(resp.Header.Get("Date"))
 	if err != nil {
 		return 0, errors.New("the response has no valid Date header")
@@ -131,6 +133,7 @@ func JudgeNodes(nodes []ProbedNode, firewall FirewallKind) (out []Finding) {
 		if n.failed[n.Gossip] != nil {
 			ports = append(ports, portOf(n.Gossip)+"/udp")
 		}
+
 		f := found(Nodes, Error, "Node %s cannot be reached at %s.", n.Name, strings.Join(failures, ", "))
 		f.FixOn = n.Name
 		refused := func(addr string) bool { return addr == "" || errors.Is(n.failed[addr], syscall.ECONNREFUSED) }
@@ -143,6 +146,7 @@ func JudgeNodes(nodes []ProbedNode, firewall FirewallKind) (out []Finding) {
 		}
 		out = append(out, f)
 	}
+
 	if len(out) == 0 {
 		out = append(out, found(Nodes, OK, "All other nodes are reachable (%d checked).", len(nodes)))
 	}
@@ -203,14 +207,18 @@ func JudgeMembers(members []ProbedMember) (out []Finding) {
 		}
 		failed[g] = append(failed[g], m.Member+" at "+m.address+" ("+cause(m.err)+")")
 	}
+
 	for _, g := range groups {
-		f := found(Members, Error, "Members on node %s cannot be reached from this host: %s. The cause is usually that node's firewall or routing.", g.node, human.ShortList(failed[g]))
+		f := found(Members, Error, "Members on node %s cannot be reached from this host: %s. "+
+			"The cause is usually that node's firewall or routing.", g.node, human.ShortList(failed[g]))
 		if g.refused {
-			f = found(Members, Warning, "Members on node %s refuse connections: %s. Either they are not listening on that TCP port, or a firewall is rejecting the connections.", g.node, human.ShortList(failed[g]))
+			f = found(Members, Warning, "Members on node %s refuse connections: %s. "+
+				"Either they are not listening on that TCP port, or a firewall is rejecting the connections.", g.node, human.ShortList(failed[g]))
 		}
 		f.Fix, f.FixOn = "supd check", g.node
 		out = append(out, f)
 	}
+
 	if len(out) == 0 {
 		out = append(out, found(Members, OK, "All ready members on other nodes are reachable (%d checked).", len(members)))
 	}

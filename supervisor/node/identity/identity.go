@@ -60,9 +60,11 @@ func Open(dataDir, name string) (*Node, error) {
 				return nil, fmt.Errorf("cannot use %s: %w", dataDir, err)
 			}
 		}
+
 		id := &Node{ID: name + "." + Random()[:8], Name: name, path: path}
 		return id, id.Save()
 	}
+
 	id, err := Read(dataDir)
 	if err != nil {
 		return nil, err

@@ -69,11 +69,13 @@ func Recover(o Options) (Found, error) {
 	if err := mayRecover(f, o); err != nil {
 		return f, err
 	}
+
 	creds, err := pki.Open(filepath.Join(o.DataDir, "pki"))
 	if err != nil {
 		return f, err
 	}
 	f.NoSecret = creds.Seed().IsZero()
+
 	incarnation := identity.Random()
 	addr := cmp.Or(f.Self.Addr, f.Node+".moved:0") // gossip and the View supply the real address
 	id, err := identity.ReadStopped(o.DataDir)
@@ -89,24 +91,30 @@ func mayRecover(f Found, o Options) error {
 	voters := xslices.Count(f.Servers, func(s raftstore.Server) bool { return s.Voter })
 	switch {
 	case f.Trouble != "":
-		return fmt.Errorf("cannot recover: this version of supd cannot read the whole Raft log (%s). Install the newest version that any node has run", f.Trouble)
+		return fmt.Errorf("cannot recover: this version of supd cannot read the whole Raft log (%s). "+
+			"Install the newest version that any node has run", f.Trouble)
 	case f.Cluster.ID == "":
 		return errors.New("cannot recover: this node's Raft store does not contain a cluster")
 	case slices.Contains(f.Workers, f.Node):
-		return errors.New("cannot recover on a worker, because other nodes do not accept a worker as their leader. Run the recovery on a node that is not a worker")
+		return errors.New("cannot recover on a worker, because other nodes do not accept a worker as their leader. " +
+			"Run the recovery on a node that is not a worker")
 	case voters > 1 && len(o.Seen) == 0 && !o.Alone:
 		return fmt.Errorf("cannot recover yet: the cluster has %d voters, and another voter may have a newer Raft log than this node (position %s). "+
-			"Run supd recover on each remaining voter and pass their positions with --seen TERM:INDEX. If no other voter remains, use --alone", voters, f.Position())
+			"Run supd recover on each remaining voter and pass their positions with --seen TERM:INDEX. "+
+			"If no other voter remains, use --alone", voters, f.Position())
 	}
+
 	for _, seen := range o.Seen {
 		term, index, err := parsePosition(seen)
 		if err != nil {
 			return err
 		}
 		if term > f.LastTerm || (term == f.LastTerm && index > f.LastIndex) {
-			return fmt.Errorf("cannot recover on this node: another node has a newer Raft log (position %s, compared with %s here). Run the recovery on that node instead", seen, f.Position())
+			return fmt.Errorf("cannot recover on this node: another node has a newer Raft log (position %s, compared with %s here). "+
+				"Run the recovery on that node instead", seen, f.Position())
 		}
 	}
+
 	if o.Confirm != f.Node {
 		return fmt.Errorf("confirmation required, nothing was changed. Make sure that you have not already recovered another node, "+
 			"and that the lost voters cannot restart and form a majority. Then run the command again with --confirm %s", f.Node)
@@ -141,7 +149,8 @@ func Rejoin(dataDir, confirm string) (aside string, err error) {
 		return "", err
 	}
 	if confirm != id.ID {
-		return "", fmt.Errorf("confirmation required, nothing was changed. Make sure that a majority of the other voters is running. Then run the command again with --confirm %s", id.ID)
+		return "", fmt.Errorf("confirmation required, nothing was changed. Make sure that a majority of the other voters is running. "+
+			"Then run the command again with --confirm %s", id.ID)
 	}
 	return putAside(id, dir)
 }
@@ -154,6 +163,7 @@ func putAside(id *identity.Node, dir string) (aside string, err error) {
 			return "", err
 		}
 	}
+
 	// This directory may be an older copy, and the node may have used higher numbers since. So Store and Life continue
 	// from the Unix time in milliseconds, which grows faster than a node can start.
 	now := time.Now().UnixMilli()
@@ -165,6 +175,7 @@ func putAside(id *identity.Node, dir string) (aside string, err error) {
 	if err := durable.SyncDir(filepath.Dir(dir)); err != nil {
 		return "", fmt.Errorf("cannot move the Raft store aside: %w", err)
 	}
+
 	// Saved last: if this fails, the node refuses to start, and does not run as the old server with an empty store.
 	id.Store, id.Life = next, max(id.Life, uint64(now))
 	id.Member, id.Ballot = false, ""
@@ -178,7 +189,8 @@ func Moved(dataDir, confirm string) error {
 		return err
 	}
 	if confirm != id.ID {
-		return fmt.Errorf("confirmation required, nothing was changed. If supd has run on the original data directory or on another copy since this copy was made, "+
+		return fmt.Errorf("confirmation required, nothing was changed. "+
+			"If supd has run on the original data directory or on another copy since this copy was made, "+
 			"use supd recover --rejoin instead. Otherwise, run the command again with --confirm %s", id.ID)
 	}
 	if err := raftstore.Accept(raftstore.Options{Dir: filepath.Join(dataDir, "raft"), ID: id.ServerID()}); err != nil || id.Copy == "" {

@@ -18,13 +18,15 @@ func Secrets(path, pkiDir string) ([]spec.Secret, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := []spec.Secret{}
 	for s := range v.Secrets("") {
 		m := spec.Meta{Namespace: s.Meta.Namespace, Name: s.Meta.Name}
 		data := map[string][]byte{}
 		for key, value := range s.Values {
 			if data[key], err = keys.Unseal(state.SecretLabel(m.Namespace, m.Name, key), value.Sealed); err != nil {
-				return nil, fmt.Errorf("cannot decrypt secret %s with the credentials in %s. They must be from the same cluster, include lineage.pem if the CA was rotated, and be at least as new as the snapshot", m.Key(), pkiDir)
+				return nil, fmt.Errorf("cannot decrypt secret %s with the credentials in %s. "+
+					"They must be from the same cluster, include lineage.pem if the CA was rotated, and be at least as new as the snapshot", m.Key(), pkiDir)
 			}
 		}
 		out = append(out, spec.Secret{APIVersion: spec.KubeCoreV1, Kind: spec.KindSecret, Metadata: m, Data: data})

@@ -30,18 +30,22 @@ func FromSnapshot(o Options, path string) (state.SnapshotMeta, error) {
 	if err != nil {
 		return meta, err
 	}
+
 	dir := filepath.Join(o.DataDir, "raft")
 	in, ierr := raftstore.Inspect(raftstore.Options{Dir: dir, ID: id.ServerID()})
 	switch {
 	case errors.Is(ierr, raftstore.ErrInUse):
 		return meta, ierr
 	case ierr == nil && in.Cluster.ID != "":
-		return meta, fmt.Errorf("cannot recover from a snapshot: this node's Raft store is intact (position %s) and includes changes that the snapshot may lack. To recover from the Raft store, run supd recover without --from-snapshot",
+		return meta, fmt.Errorf("cannot recover from a snapshot: this node's Raft store is intact (position %s) "+
+			"and includes changes that the snapshot may lack. "+
+			"To recover from the Raft store, run supd recover without --from-snapshot",
 			Found{Inspection: in}.Position())
 	}
 	if err := mayRecoverFromFile(id.ID, creds, v, o); err != nil {
 		return meta, err
 	}
+
 	recovered := withPresentCA(v, creds).RecoveredFromFile(identity.Random(), "recover:"+id.ID, time.Now())
 	fresh := dir + ".new"
 	if err := os.RemoveAll(fresh); err != nil { // left by an interrupted attempt
@@ -53,6 +57,7 @@ func FromSnapshot(o Options, path string) (state.SnapshotMeta, error) {
 	if err := raftstore.CreateFrom(raftstore.Options{Dir: fresh, ID: id.ServerID()}, v.NodeByID(id.ID).Raft, recovered, meta.Term+1); err != nil {
 		return meta, err
 	}
+
 	// After a crash before the rename the node waits to rejoin, and the recovery can be repeated.
 	if err := errors.Join(os.Rename(fresh, dir), durable.SyncDir(o.DataDir)); err != nil {
 		return meta, fmt.Errorf("cannot install the new Raft store: %w", err)
@@ -68,7 +73,9 @@ func withPresentCA(v *state.View, creds *pki.Store) *state.View {
 		return v
 	}
 	next, keys := *v, creds.GossipKeys()
-	next.Cluster.CA, next.Cluster.Lineage, next.Cluster.Rotation = ca, lineage, nil
+	next.Cluster.CA = ca
+	next.Cluster.Lineage = lineage
+	next.Cluster.Rotation = nil
 	next.Cluster.GossipKey, next.Cluster.GossipKeyAt = keys.Generation, keys.At
 	return &next
 }
@@ -93,6 +100,7 @@ func mayRecoverFromFile(node string, creds *pki.Store, v *state.View, o Options)
 	if v.NodeByID(node) == nil || v.Cluster.Forgot(node) != nil {
 		return refuse("node %s was not part of cluster %s when the snapshot was saved. Use a different node or a newer snapshot", node, v.Cluster.ID)
 	}
+
 	pin := ""
 	if v.Cluster.CA != "" {
 		var err error
@@ -100,6 +108,7 @@ func mayRecoverFromFile(node string, creds *pki.Store, v *state.View, o Options)
 			return refuse("the CA certificate in the snapshot is unreadable: %v", err)
 		}
 	}
+
 	switch {
 	case pin != "" && creds.Pin() != "" && !creds.HasHad(pin):
 		return refuse("the snapshot belongs to a different cluster. This node uses CA %s, but the snapshot uses CA %s", creds.Pin(), pin)
@@ -107,10 +116,12 @@ func mayRecoverFromFile(node string, creds *pki.Store, v *state.View, o Options)
 		return refuse("this node does not have the cluster's secret, which is needed to issue certificates. Use another node that is not a worker, " +
 			"or copy the files seed, ca.pem and gossip from DATA/pki on such a node to DATA/pki on this node (mode 0600)")
 	case !o.Alone:
-		return refuse("another voter may have an intact Raft store, which would be newer than the snapshot. Run supd recover on each voter, and recover the voter with the highest Raft log position. " +
+		return refuse("another voter may have an intact Raft store, which would be newer than the snapshot. " +
+			"Run supd recover on each voter, and recover the voter with the highest Raft log position. " +
 			"If no voter has an intact store, run this command again with --alone")
 	case o.Confirm != node:
-		return fmt.Errorf("confirmation required, nothing was changed. Make sure that you recover only one node from the snapshot. Then run the command again with --confirm %s", node)
+		return fmt.Errorf("confirmation required, nothing was changed. Make sure that you recover only one node from the snapshot. "+
+			"Then run the command again with --confirm %s", node)
 	}
 	return nil
 }

@@ -122,6 +122,7 @@ func (s *StandIn) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	conns := make(chan *net.UnixConn)
 	g.Go(func() error { return s.accept(ctx, conns) })
+
 	var api fs.FileInfo // the last daemon's socket, or nil if it has removed that
 	for conn := s.await(ctx, conns, api); conn != nil; conn = s.await(ctx, conns, api) {
 		err := s.follow(ctx, conn)
@@ -134,6 +135,7 @@ func (s *StandIn) Run(ctx context.Context) error {
 			s.opts.Logger.Error("cannot serve DNS while supd is down", "err", err)
 		}
 	}
+
 	cancel()
 	s.release()
 	return errors.Join(s.listener.Close(), g.Wait())
@@ -190,12 +192,14 @@ func (s *StandIn) await(ctx context.Context, conns <-chan *net.UnixConn, before 
 func (s *StandIn) follow(ctx context.Context, conn *net.UnixConn) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+
 	var err error
 	if s.server != nil {
 		err = sendSockets(conn, s.server)
 	} else {
 		err = send(conn, message{kind: kindSockets})
 	}
+
 	for err == nil {
 		var m message
 		if m, err = receive(conn); err != nil {
@@ -230,6 +234,7 @@ func (s *StandIn) answer(ctx context.Context) error {
 		s.release()
 		return nil
 	}
+
 	v, err := state.ReadSnapshot(bytes.NewReader(s.snapshot))
 	if err != nil {
 		s.release()
@@ -241,6 +246,7 @@ func (s *StandIn) answer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	s.opts.Logger.Info("supd is down, serving DNS from its last known state", "index", v.Index)
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
@@ -257,5 +263,7 @@ func (s *StandIn) release() {
 		}
 	}
 	s.sockets.Close()
-	s.server, s.stopServer, s.sockets = nil, nil, nil
+	s.server = nil
+	s.stopServer = nil
+	s.sockets = nil
 }

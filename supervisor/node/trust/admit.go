@@ -63,14 +63,17 @@ func (c *Credentials) Welcome(in client.JoinRequest) (client.Welcome, error) {
 	if seed.IsZero() {
 		return client.Welcome{}, errNoSecret()
 	}
+
 	shown, err := pki.ParseToken(in.Token)
 	if err != nil {
 		return client.Welcome{}, err
 	}
 	token := v.Cluster.JoinToken(shown.ID)
 	if token == nil {
-		return client.Welcome{}, spec.Errorf(spec.CodeRefused, "join token %s has just been revoked. To create a new token, run: supctl cluster join-token", shown.ID)
+		return client.Welcome{}, spec.Errorf(spec.CodeRefused,
+			"join token %s has just been revoked. To create a new token, run: supctl cluster join-token", shown.ID)
 	}
+
 	cert, err := c.signRequest(seed, &state.Node{ID: in.ID, Worker: token.Worker}, in.Request)
 	if err != nil {
 		return client.Welcome{}, err
@@ -87,7 +90,10 @@ func (c *Credentials) Welcome(in client.JoinRequest) (client.Welcome, error) {
 func (c *Credentials) GossipKeys() (string, error) {
 	keys := c.pki.GossipKeys()
 	if keys.IsZero() {
-		return "", &spec.Error{Code: spec.CodeNoLeader, Reason: client.ReasonNoLeader, Message: "node " + c.opts.Config.Name + " does not have the gossip keys yet. Retry in a moment"}
+		return "", &spec.Error{
+			Code: spec.CodeNoLeader, Reason: client.ReasonNoLeader,
+			Message: "node " + c.opts.Config.Name + " does not have the gossip keys yet. Retry in a moment",
+		}
 	}
 	return keys.Text(), nil
 }

@@ -67,6 +67,7 @@ func (c *Credentials) renew(ctx context.Context, now time.Time) (wait time.Durat
 	if err != nil {
 		return renewRetry, err
 	}
+
 	c.renewedForHosts = true
 	c.renewed()
 	cert = c.pki.Certificate()
@@ -111,7 +112,11 @@ func hostsOf(c configs.Daemon) []string {
 // hostsChanged reports whether the certificate lacks one of the node's current hosts. It reports false after this
 // process's first renewal, because the signer may leave a host out. A node without the seed waits for Run to ask.
 func (c *Credentials) hostsChanged(cert *x509.Certificate) bool {
-	return !c.renewedForHosts && cert != nil && (c.HasSeed() || c.cluster != nil) && !pki.CoversHosts(cert, hostsOf(c.opts.Config))
+	if c.renewedForHosts || cert == nil {
+		return false
+	}
+	canRenew := c.HasSeed() || c.cluster != nil
+	return canRenew && !pki.CoversHosts(cert, hostsOf(c.opts.Config))
 }
 
 // Request returns a certificate request for this node's key, names and addresses.

@@ -28,7 +28,9 @@ func (c *Credentials) keepGossipKeys(ctx context.Context) error {
 	k := gossipKeyLoop{creds: c, heard: time.Now()}
 	var last lastError
 	for {
-		pkiChanged, viewChanged, gossipChanged := c.pki.Changed(), c.store.Changed(), c.cluster.Gossip.Changed()
+		pkiChanged := c.pki.Changed()
+		viewChanged := c.store.Changed()
+		gossipChanged := c.cluster.Gossip.Changed()
 		wait, err := k.step(ctx, time.Now())
 		if last.isNew(ctx, err) {
 			c.log.Warn("failed to update the gossip keys, will retry", "err", err)
@@ -59,6 +61,7 @@ func (k *gossipKeyLoop) step(ctx context.Context, now time.Time) (wait time.Dura
 	c := k.creds
 	held := c.pki.GossipKeys()
 	want, since := c.wantedGeneration()
+
 	wait = gossipKeysCheck
 	switch {
 	case c.HasSeed():
@@ -75,6 +78,7 @@ func (k *gossipKeyLoop) step(ctx context.Context, now time.Time) (wait time.Dura
 		err = c.fetchGossipKeys(ctx)
 		wait = gossipKeysRetry
 	}
+
 	alone := k.askIfAlone(ctx, now)
 	ring, err2 := k.use(now)
 	return min(wait, alone, ring), errors.Join(err, err2, c.rotateIfDue(ctx, now))
@@ -89,9 +93,11 @@ func (k *gossipKeyLoop) use(now time.Time) (wait time.Duration, err error) {
 	if of := held.Text(); of != k.of {
 		k.of, k.seen = of, now
 	}
+
 	ring, wait := held.Ring(k.seen, now, cmp.Or(k.creds.opts.GossipKeyPause, pki.RotationPause))
 	ring = k.creds.pki.WithNextGossipKey(ring)
 	wait = cmp.Or(wait, gossipKeysCheck)
+
 	if used := fmt.Sprintf("%x", ring); used != k.used {
 		if err := k.creds.cluster.Gossip.SetKeys(ring...); err != nil {
 			return gossipKeysRetry, err

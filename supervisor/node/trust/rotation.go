@@ -31,6 +31,7 @@ func (c *Credentials) CAStatus() (client.CAStatus, error) {
 func (c *Credentials) RotateCA(in client.RotateCARequest, propose func(state.Command) error) error {
 	c.beginning.Lock()
 	defer c.beginning.Unlock()
+
 	seed := pki.NewSeed()
 	if in.Secret != "" {
 		var err error
@@ -42,6 +43,7 @@ func (c *Credentials) RotateCA(in client.RotateCARequest, propose func(state.Com
 	if err != nil {
 		return err
 	}
+
 	cluster := c.store.View().Cluster
 	if begin, err := c.mustBegin(&cluster, in, next); err != nil || !begin {
 		return err
@@ -50,6 +52,7 @@ func (c *Credentials) RotateCA(in client.RotateCARequest, propose func(state.Com
 	if err != nil {
 		return err
 	}
+
 	cmd := &state.BeginRotation{IfCA: cluster.CA, CA: string(next.Certificate()), Lineage: string(lineage)}
 	if err := propose(cmd); err != nil {
 		return err
@@ -98,7 +101,8 @@ func (c *Credentials) mustBegin(cluster *state.Cluster, in client.RotateCAReques
 	case underWay, r == nil && next.Pin() == pin, r == nil && in.From != pin && in.Secret == "":
 		return false, nil
 	case c.pki.HasHad(next.Pin()):
-		return false, spec.Errorf(spec.CodeRefused, "cannot switch to this secret because the cluster has used it before. To generate a new secret, run: supd secret")
+		return false, spec.Errorf(spec.CodeRefused,
+			"cannot switch to this secret because the cluster has used it before. To generate a new secret, run: supd secret")
 	case in.From != pin:
 		return false, spec.Errorf(spec.CodeConflict, "cannot rotate the CA: another user has rotated it in the meantime. Run the command again")
 	}
@@ -113,6 +117,7 @@ func (c *Credentials) RotationStep(in client.RotationStep) (client.RotationNeeds
 	var none client.RotationNeeds
 	c.stepping.Lock()
 	defer c.stepping.Unlock()
+
 	r := c.store.View().Cluster.Rotation
 	if r == nil || r.CA != in.CA || r.Phase != in.Phase {
 		return none, spec.Errorf(spec.CodeConflict, "the node's Raft log has not reached this phase of the CA rotation yet")
@@ -120,6 +125,7 @@ func (c *Credentials) RotationStep(in client.RotationStep) (client.RotationNeeds
 	if string(c.pki.CA()) == r.CA {
 		return none, nil
 	}
+
 	err := c.pki.Prepare(pki.Next{CA: r.CA, Lineage: r.Lineage, GossipKeys: in.GossipKeys, Seed: in.Seed, Certificate: in.Certificate})
 	if err != nil {
 		return none, err
@@ -129,6 +135,7 @@ func (c *Credentials) RotationStep(in client.RotationStep) (client.RotationNeeds
 	if err != nil || needs != none {
 		return needs, err
 	}
+
 	switch r.Phase {
 	case state.RotationSwitch:
 		err = c.pki.Switch(r.CA)

@@ -31,6 +31,7 @@ func (c *Credentials) followRotations(ctx context.Context) error {
 			pin, switched = p, s
 			c.renewed()
 		}
+
 		v := c.store.View()
 		var again <-chan time.Time
 		var err error
@@ -42,6 +43,7 @@ func (c *Credentials) followRotations(ctx context.Context) error {
 		if last.isNew(ctx, err) {
 			c.log.Warn("CA rotation is blocked", "err", err)
 		}
+
 		select {
 		case <-pkiChanged:
 		case <-viewChanged:
@@ -60,15 +62,19 @@ func (c *Credentials) drivePhase(ctx context.Context, v *state.View) error {
 		c.rotationWaits.Store(nil)
 		return nil
 	}
+
 	r := v.Cluster.Rotation
 	c.beginning.Lock() // RotateCA saves the seed after its entry
 	seed := c.pki.SeedOf(r.CA)
 	c.beginning.Unlock()
 	if seed.IsZero() {
-		why := fmt.Sprintf("node %s: this node is the leader but did not receive the new secret. Run supctl cluster rotate-ca again, or choose another leader with: supctl cluster transfer-leader", c.opts.Config.Name)
+		why := fmt.Sprintf("node %s: this node is the leader but did not receive the new secret. "+
+			"Run supctl cluster rotate-ca again, or choose another leader with: supctl cluster transfer-leader", c.opts.Config.Name)
 		c.rotationWaits.Store(&[]string{why})
 		return errors.New(why)
 	}
+
+	// The next phase begins only when every node that is not evicted has completed this one.
 	nodes := slices.DeleteFunc(slices.Collect(v.Nodes()), (*state.Node).Evicted)
 	waits := make([]string, len(nodes))
 	var wg sync.WaitGroup
@@ -80,6 +86,7 @@ func (c *Credentials) drivePhase(ctx context.Context, v *state.View) error {
 		})
 	}
 	wg.Wait()
+
 	waits = slices.DeleteFunc(waits, func(w string) bool { return w == "" })
 	c.rotationWaits.Store(&waits)
 	if len(waits) > 0 {
@@ -100,12 +107,14 @@ func (c *Credentials) driveNode(ctx context.Context, n *state.Node, r *state.Rot
 		defer api.Close()
 		send = func(in client.RotationStep) (client.RotationNeeds, error) { return api.NodeRotationStep(ctx, in) }
 	}
+
 	var none client.RotationNeeds
 	step := client.RotationStep{CA: r.CA, Phase: r.Phase, GossipKeys: firstGossipKeys(seed)}
 	needs, err := send(step)
 	if err != nil || needs == none {
 		return err
 	}
+
 	if needs.Seed {
 		if n.Worker {
 			return errors.New("the node requested the cluster's secret, but it is a worker, and workers are not allowed to have the secret")
@@ -117,6 +126,7 @@ func (c *Credentials) driveNode(ctx context.Context, n *state.Node, r *state.Rot
 			return err
 		}
 	}
+
 	if needs, err = send(step); err == nil && needs != none {
 		err = errors.New("the node did not accept its new certificate. Check that its clock is correct")
 	}

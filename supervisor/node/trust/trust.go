@@ -122,7 +122,7 @@ func (c *Credentials) Attach(s Store, otherAPIs func() []string) {
 }
 
 // Prepare checks the credentials against the log, generates the seed of a new single-node cluster, and renews the certificate if
-// that is due. member says whether the node has been part of a cluster. An error means that it cannot start.
+// that is due. member indicates whether the node has been part of a cluster. An error means that it cannot start.
 func (c *Credentials) Prepare(member bool) error {
 	v := c.store.View()
 	if member && c.pki.Pin() == "" {
@@ -130,6 +130,7 @@ func (c *Credentials) Prepare(member bool) error {
 		return fmt.Errorf("cannot start: this node is part of a cluster, but its credentials in %s are missing. Restore that directory from a backup, "+
 			"or set bootstrap_secret_file if the cluster was created with a bootstrap secret. Alternatively, %s", dir, pki.HowToRestore(dir))
 	}
+
 	makes, err := makesSeed(c.pki.Pin() != "", c.opts.Config.BootstrapExpect)
 	if err != nil {
 		return err
@@ -140,6 +141,7 @@ func (c *Credentials) Prepare(member bool) error {
 		}
 		c.log.Info("generated the secret of a new cluster", "pin", c.pki.Pin())
 	}
+
 	if v.Cluster.CA != "" && v.NodeByID(c.opts.ID) != nil { // entries from before the node joined may have an earlier CA
 		pin, err := pki.PinOf([]byte(v.Cluster.CA))
 		if err != nil {
@@ -150,6 +152,7 @@ func (c *Credentials) Prepare(member bool) error {
 				"Restore this node's own pki directory", filepath.Join(c.opts.Config.DataDir, "pki"), own, pin)
 		}
 	}
+
 	if c.pki.Pin() == "" {
 		c.log.Info("node has no credentials yet, waiting to join a cluster")
 		return nil

@@ -120,6 +120,7 @@ func (b *roff) flags(title string, flags *pflag.FlagSet) {
 			b.line(title)
 			title = ""
 		}
+
 		value, usage := pflag.UnquoteUsage(f)
 		name := "--" + f.Name
 		if f.Shorthand != "" {
