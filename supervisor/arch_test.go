@@ -98,8 +98,7 @@ var imports = map[string]string{
 	"test/sim": "/raftstore/state agent/failure agent/reconcile core/lease core/plan keeper spec",
 }
 
-// heavy names the packages that may use a heavy library; each library has one home.
-// The wiring in cmd and daemon is no home.
+// heavy names the packages that may import each heavy library. The wiring in cmd and daemon has no exemption.
 var heavy = map[string][]string{
 	"github.com/hashicorp/raft":                  {"raftstore"},
 	"github.com/hashicorp/raft-boltdb":           {"raftstore"},
@@ -125,7 +124,7 @@ var heavy = map[string][]string{
 	"github.com/hanwen/go-fuse/v2":               {"supervisor/test/powertest"},
 }
 
-// frugal packages use the standard library and these alone.
+// frugal lists the packages that may import only the standard library and the given modules.
 var frugal = map[string][]string{
 	"supervisor/keeper":           {"golang.org/x/sys"},
 	"supervisor/keeper/cgroup":    {"golang.org/x/sys"},
@@ -161,7 +160,7 @@ type pkg struct {
 
 func (p pkg) name() string { return strings.TrimPrefix(p.ImportPath, module) }
 
-// packages lists the module by go list.
+// packages returns the module's packages, from go list.
 func packages(t *testing.T) []pkg {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-json=ImportPath,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports", "supd/...")
@@ -286,14 +285,14 @@ func TestTestsDoNotSleep(t *testing.T) {
 		each(t, p, slices.Concat(p.TestGoFiles, p.XTestGoFiles), func(at token.Position, n ast.Node) {
 			if s, ok := n.(*ast.SelectorExpr); ok && s.Sel.Name == "Sleep" {
 				if x, ok := s.X.(*ast.Ident); ok && x.Name == "time" && !bubbled(at.Filename) {
-					t.Errorf("%s: a test sleeps; wait for what it waits for", at)
+					t.Errorf("%s: a test sleeps; wait for a condition instead", at)
 				}
 			}
 		})
 	}
 }
 
-// bubbled files use testing/synctest, where sleeping takes no time.
+// bubbled reports whether a file uses testing/synctest, where sleeping takes no time.
 func bubbled(file string) bool {
 	f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
 	if err != nil {
@@ -315,7 +314,7 @@ func TestNothingIsLeftToDo(t *testing.T) {
 			for _, g := range file.Comments {
 				for _, w := range words {
 					if strings.Contains(g.Text(), w) {
-						t.Errorf("%s/%s: a comment says %s", p.name(), f, w)
+						t.Errorf("%s/%s: a comment contains %s", p.name(), f, w)
 					}
 				}
 			}
@@ -328,7 +327,7 @@ func TestNothingIsLeftToDo(t *testing.T) {
 			fn, isIdent := call.Fun.(*ast.Ident)
 			text, isLit := call.Args[0].(*ast.BasicLit)
 			if isIdent && isLit && fn.Name == "panic" && strings.Contains(text.Value, words[3]) {
-				t.Errorf("%s: a stub", at)
+				t.Errorf("%s: this panic is a stub", at)
 			}
 		})
 	}

@@ -1,7 +1,7 @@
 //go:build !race
 
 // When a server's address changes, hashicorp/raft rewrites the server's ID with the same value while another goroutine
-// reads it without the lock (updateLastAppended). The race detector cannot be told to ignore that, so it skips this file.
+// reads it without the lock (updateLastAppended). The race detector cannot ignore one race, so it skips this file.
 
 package daemon_test
 
@@ -12,8 +12,7 @@ import (
 	"supd/configs"
 )
 
-// TestAllAddressesChange stops a cluster and starts it with every address another
-// one: no server of Raft's membership is where it was.
+// A cluster restarts although every address has changed, so that no Raft server is at its recorded address.
 func TestAllAddressesChange(t *testing.T) {
 	t.Parallel()
 	nodes := together(t, 3)
@@ -27,7 +26,7 @@ func TestAllAddressesChange(t *testing.T) {
 		c.API, c.Raft, c.Gossip, c.DNS = addrs[0], addrs[1], addrs[2], addrs[3]
 		moved = append(moved, c)
 	}
-	// The first two have exchanged Raft's addresses: what was one's is the other's.
+	// The first two nodes swap their Raft addresses.
 	moved[0].Raft, moved[1].Raft = nodes[1].cfg.Raft, nodes[0].cfg.Raft
 	for i := range moved {
 		moved[i].Join = []string{moved[2].Gossip, moved[0].Gossip}
@@ -41,7 +40,7 @@ func TestAllAddressesChange(t *testing.T) {
 			return n.write(ctx, 10+i)
 		})
 	}
-	// Once more, with no change: Raft's membership is right by itself now.
+	// The nodes restart once more at the same addresses. Raft's membership must have been updated by now.
 	for i, n := range nodes {
 		n.end()
 		nodes[i] = start(t, moved[i])

@@ -30,7 +30,7 @@ func copyNode(t *testing.T, from, to string) {
 	}
 }
 
-// copyDisk leaves to as a block copy of from would be: nothing in the files shows that they were copied.
+// copyDisk imitates a block-level copy of a data directory: nothing in the files shows that they were copied.
 func copyDisk(t *testing.T, from, to string) {
 	t.Helper()
 	if err := os.RemoveAll(filepath.Join(to, "raft")); err != nil {
@@ -51,7 +51,7 @@ func idOf(t *testing.T, dir string) string {
 	return id.ID
 }
 
-// endsWith waits until the daemon ends by itself, with an error that has the words.
+// endsWith waits until the daemon exits without being stopped, with an error that contains words.
 func (n *node) endsWith(t *testing.T, words string) {
 	t.Helper()
 	select {
@@ -60,7 +60,7 @@ func (n *node) endsWith(t *testing.T, words string) {
 			t.Fatal(err)
 		}
 	case <-time.After(waittest.Patience):
-		t.Fatalf("%s still runs", n.cfg.Name)
+		t.Fatalf("%s is still running, want it to exit", n.cfg.Name)
 	}
 }
 
@@ -79,7 +79,7 @@ func (n *node) has(ctx context.Context, i int) error {
 	return err
 }
 
-// threeVoters starts a cluster whose second node has this format of the log, and counts lives every so often.
+// threeVoters starts a cluster whose second node uses the log format raftLog. lifeEvery sets Options.LifeEvery.
 func threeVoters(t *testing.T, raftLog string, lifeEvery time.Duration) []*node {
 	t.Helper()
 	var nodes []*node
@@ -100,8 +100,7 @@ func threeVoters(t *testing.T, raftLog string, lifeEvery time.Duration) []*node 
 	return nodes
 }
 
-// TestLongRestoredNodeLosesNoWrite: node-2 acknowledges a write that node-3 misses, and is then restored from a backup. The
-// two must not elect a leader.
+// node-2 acknowledges a write that node-3 misses, and is then restored from a backup. The two must not elect a leader.
 func TestLongRestoredNodeLosesNoWrite(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
@@ -124,11 +123,11 @@ func TestLongRestoredNodeLosesNoWrite(t *testing.T) {
 				t.Log("this file system keeps no birth times")
 				d.Close()
 			} else if !errors.Is(err, raftstore.ErrCopied) {
-				t.Fatalf("a backup copied in place: %v", err)
+				t.Fatalf("New on a backup that was copied in place returned %v, want ErrCopied", err)
 			}
 
 			copyDisk(t, backup, restored.DataDir)
-			for range 3 { // its count of lives overtakes the one that the others know
+			for range 3 { // its generation count overtakes the one that the others know
 				start(t, restored).end()
 			}
 			if raftLog == "wal" { // a power cut may lose the note of what node-3 has applied
@@ -139,7 +138,7 @@ func TestLongRestoredNodeLosesNoWrite(t *testing.T) {
 			nodes[2] = start(t, nodes[2].cfg)
 			start(t, restored).endsWith(t, "has seen a more recent version of this store")
 			if _, err := daemon.New(daemon.Options{Config: restored}); !errors.Is(err, raftstore.ErrCopied) {
-				t.Fatalf("its next start: %v", err)
+				t.Fatalf("the next start returned %v, want ErrCopied", err)
 			}
 
 			nodes[0] = start(t, nodes[0].cfg)
@@ -157,8 +156,7 @@ func TestLongRestoredNodeLosesNoWrite(t *testing.T) {
 	}
 }
 
-// TestLongRollbackWithinOneStartIsFound: the snapshot of a disk is taken while supd runs, and supd is not restarted before the
-// rollback.
+// The snapshot of a disk is taken while supd runs, and supd is not restarted before the rollback.
 func TestLongRollbackWithinOneStartIsFound(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
@@ -176,7 +174,7 @@ func TestLongRollbackWithinOneStartIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen, writes := map[string]bool{}, 0
-	eventually(t, "node-2 registers further lives", func(ctx context.Context) error {
+	eventually(t, "node-2 registers further generations", func(ctx context.Context) error {
 		writes++
 		v, err := version(ctx)
 		if err := errors.Join(err, nodes[0].write(ctx, writes)); err != nil {
@@ -189,7 +187,7 @@ func TestLongRollbackWithinOneStartIsFound(t *testing.T) {
 	})
 	nodes[0].end()
 	nodes[1].end()
-	// A running store cannot be copied at one instant, so only its history goes back.
+	// A running store cannot be copied atomically, so only its generation file is rolled back.
 	copyNode(t, restored.DataDir, backup)
 	if err := os.WriteFile(filepath.Join(backup, "raft", "life"), life, 0o600); err != nil {
 		t.Fatal(err)

@@ -8,9 +8,9 @@ import (
 	"supd/configs"
 )
 
-// TestTrustedWhileStarting: handshakes come when they like; before the store is open nobody is trusted, and asking is
-// no race.
-func TestTrustedWhileStarting(t *testing.T) {
+// A handshake can arrive at any time. No node is trusted before the store is open, and a check does not race with opening
+// it.
+func TestNoNodeIsTrustedWhileStarting(t *testing.T) {
 	t.Parallel()
 	c := configs.DefaultDaemon()
 	c.Name, c.DataDir, c.Raft = "node-1", t.TempDir(), "127.0.0.1:0"
@@ -27,7 +27,7 @@ func TestTrustedWhileStarting(t *testing.T) {
 		}
 	}
 	if err := d.creds.Check("node-2.00000002"); err == nil || !strings.Contains(err.Error(), "still starting") {
-		t.Errorf("before the store is open: %v, want nobody trusted", err)
+		t.Errorf("before the store is open, Check returned %v, want a refusal", err)
 	}
 	asked, opened := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -47,6 +47,6 @@ func TestTrustedWhileStarting(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := d.creds.Check("node-2.00000002"); err != nil {
-		t.Errorf("after the store is open: %v", err)
+		t.Errorf("after the store is open, Check returned %v, want nil", err)
 	}
 }

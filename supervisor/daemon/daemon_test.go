@@ -38,13 +38,12 @@ type node struct {
 	cfg configs.Daemon
 	api *client.Client
 	end func() // as SIGTERM does
-	// ended has the result of Run, for a test that expects the daemon to end by itself.
+	// ended receives the result of Run, for a test that expects the daemon to exit without being stopped.
 	ended <-chan error
 }
 
-// freeAddrs finds n loopback addresses that are free for TCP and UDP, below the
-// kernel's own range: no outgoing connection takes one before its daemon does. They
-// are released together, so they differ.
+// freeAddrs returns n different loopback addresses that are free for TCP and UDP. Their ports are below the kernel's
+// ephemeral range, so no outgoing connection takes one before the daemon does.
 func freeAddrs(t *testing.T, n int) []string {
 	t.Helper()
 	addrs, err := netid.ClaimPorts(n)
@@ -54,7 +53,7 @@ func freeAddrs(t *testing.T, n int) []string {
 	return addrs
 }
 
-// conf makes the configuration of a node with its own addresses.
+// conf returns the configuration of a node with its own addresses.
 func conf(t *testing.T, name string, expect int) configs.Daemon {
 	t.Helper()
 	dir := t.TempDir()
@@ -72,7 +71,7 @@ func start(t *testing.T, c configs.Daemon) *node {
 	return startWith(t, daemon.Options{Config: c})
 }
 
-// startWith starts a daemon with other options than start's too.
+// startWith starts a daemon with the given options.
 func startWith(t *testing.T, o daemon.Options) *node {
 	t.Helper()
 	c := o.Config
@@ -108,7 +107,7 @@ func startWith(t *testing.T, o daemon.Options) *node {
 	return n
 }
 
-// eventually tries f until it gives nil.
+// eventually retries f until it returns nil.
 func eventually(t *testing.T, what string, f func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Patience)
@@ -207,7 +206,7 @@ func allReady(ctx context.Context, x *node, n int) error {
 	return nil
 }
 
-// program is some write of a size that fills the log.
+// program returns a Program that tests write to fill the log.
 func program(i int) *spec.Program {
 	return &spec.Program{
 		APIVersion: spec.APIVersion, Kind: spec.KindProgram,
@@ -236,8 +235,7 @@ func TestThreeDaemons(t *testing.T) {
 		}
 		return err
 	})
-	// The leading daemon is restarted on purpose: the next write is soon accepted,
-	// and nobody is suspected meanwhile.
+	// The leader's daemon is stopped intentionally. The cluster must accept the next write.
 	var lead int
 	for i, n := range nodes {
 		if n.cfg.Name == st.Leader {
@@ -251,7 +249,7 @@ func TestThreeDaemons(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("first write after the leader ended: %s", time.Since(began))
-	// It is away while the log is compacted, and comes back.
+	// The former leader is down while the log is compacted, and then returns.
 	for i := range 300 {
 		if err := rest[i%2].write(t.Context(), 200+i); err != nil {
 			t.Fatal(err)
@@ -269,7 +267,7 @@ func TestThreeDaemons(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "same hash everywhere", func(ctx context.Context) error {
+	eventually(t, "the nodes have the same hash", func(ctx context.Context) error {
 		if a, err = back.api.Cluster(ctx); err != nil {
 			return err
 		}
@@ -284,7 +282,7 @@ func TestThreeDaemons(t *testing.T) {
 	})
 }
 
-func TestFourthNodeIsTakenIn(t *testing.T) {
+func TestNewNodesAreAdmitted(t *testing.T) {
 	t.Parallel()
 	nodes := together(t, 1)
 	for i := 2; i <= 3; i++ {
@@ -292,7 +290,7 @@ func TestFourthNodeIsTakenIn(t *testing.T) {
 		c.Join = []string{nodes[0].cfg.Gossip}
 		nodes = append(nodes, start(t, c))
 	}
-	eventually(t, "three voters", func(ctx context.Context) error {
+	eventually(t, "the cluster has three voters", func(ctx context.Context) error {
 		st, err := nodes[2].api.Cluster(ctx)
 		if err != nil {
 			return err
@@ -302,14 +300,14 @@ func TestFourthNodeIsTakenIn(t *testing.T) {
 		}
 		return nil
 	})
-	// A new machine with a taken name is refused, and told so.
+	// A new host whose name is in use is refused, and reports why.
 	c := conf(t, "node-2", 0)
 	c.Join = []string{nodes[0].cfg.Gossip}
-	copyRefused := start(t, c)
-	eventually(t, "the new machine knows why it is not taken in", func(ctx context.Context) error {
-		err := copyRefused.api.Ready(ctx)
+	duplicate := start(t, c)
+	eventually(t, "the new host reports why it is not admitted", func(ctx context.Context) error {
+		err := duplicate.api.Ready(ctx)
 		if err == nil || !strings.Contains(err.Error(), "the name node-2 is already used by node ID") || !strings.Contains(err.Error(), "supctl node forget node-2") {
-			return fmt.Errorf("it says %w", err)
+			return fmt.Errorf("the readiness check returned %w", err)
 		}
 		return nil
 	})
@@ -327,20 +325,20 @@ func TestNewRefuses(t *testing.T) {
 	other.DataDir = c.DataDir
 	if d, err := daemon.New(daemon.Options{Config: other}); err == nil {
 		d.Close()
-		t.Error("two daemons on one data directory")
+		t.Error("New accepted a data directory that another daemon uses, want an error")
 	}
 	n.end()
 	renamed := c
 	renamed.Name = "node-9"
 	if d, err := daemon.New(daemon.Options{Config: renamed}); err == nil {
 		d.Close()
-		t.Error("another name for a data directory")
+		t.Error("New accepted a data directory under another node name, want an error")
 	}
 	if err := os.RemoveAll(filepath.Join(c.DataDir, "raft")); err != nil {
 		t.Fatal(err)
 	}
 	if d, err := daemon.New(daemon.Options{Config: c}); err == nil {
 		d.Close()
-		t.Error("a member without its raft store starts")
+		t.Error("New accepted a cluster member without its Raft store, want an error")
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// logged is a store whose newest View tests set, and whose checkpoints they give.
+// logged is a store whose newest View and checkpoints the test sets.
 type logged struct {
 	view  atomic.Pointer[state.View]
 	some  chan struct{}
@@ -56,8 +56,8 @@ func TestDigestsAreMade(t *testing.T) {
 		l.view.Store(viewAt(5))
 		after(9 * time.Second)
 		after(3*time.Second, 5)
-		after(time.Minute, 5) // once
-		for i := range 20 {   // never at rest
+		after(time.Minute, 5) // the same index is not hashed again
+		for i := range 20 {   // the log is never idle
 			l.view.Store(viewAt(uint64(6 + i)))
 			after(3*time.Second, 5)
 		}
@@ -74,8 +74,8 @@ func TestDigestsAreMade(t *testing.T) {
 	})
 }
 
-// TestDifferencesAreTold: trouble accuses the one astray, a warning nobody; each is logged once.
-func TestDifferencesAreTold(t *testing.T) {
+// A node that differs from the majority reports trouble. Without a majority it only warns. Each change is logged once.
+func TestDifferencesAreReported(t *testing.T) {
 	t.Parallel()
 	var said bytes.Buffer
 	d := &digests{log: slog.New(slog.NewTextHandler(&said, nil))}
@@ -102,6 +102,6 @@ func TestDifferencesAreTold(t *testing.T) {
 		}
 	}
 	if got := joinClauses("", "one", "", "two"); got != "one; two" {
-		t.Errorf("all of it is %q", got)
+		t.Errorf("joinClauses returned %q, want the two non-empty clauses", got)
 	}
 }

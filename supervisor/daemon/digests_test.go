@@ -46,8 +46,7 @@ func (s *logBuffer) count(what string) int {
 	return strings.Count(s.b.String(), what)
 }
 
-// compared is what a node's metrics say of its state: the newest entry at which it was
-// compared, and whether it differs.
+// compared reads from a node's metrics the newest index at which its state was compared, and whether it differs.
 func (n *node) compared(ctx context.Context) (index uint64, differs bool, err error) {
 	body, err := n.metrics(ctx)
 	if err != nil {
@@ -102,7 +101,7 @@ func compareSoon(o daemon.Options) daemon.Options {
 	return o
 }
 
-// plantDivergence makes one entry of a stopped node's log say something else.
+// plantDivergence changes one entry in the log of a stopped node.
 func plantDivergence(t *testing.T, dataDir, was, is string) {
 	t.Helper()
 	db, err := raftboltdb.NewBoltStore(filepath.Join(dataDir, "raft", "raft.db"))
@@ -132,7 +131,7 @@ func plantDivergence(t *testing.T, dataDir, was, is string) {
 			return
 		}
 	}
-	t.Fatalf("no entry of %d to %d says %s", first, last, was)
+	t.Fatalf("no entry from %d to %d contains %s", first, last, was)
 }
 
 // updateChecksum gives a changed entry the checksum that raftstore expects, so that it is not found damaged.
@@ -145,9 +144,8 @@ func updateChecksum(l *raft.Log) {
 	l.Extensions = binary.BigEndian.AppendUint32(tag, sum)
 }
 
-// TestStatesAreCompared: a healthy cluster never raises the alarm, through writes and
-// restarts. A node whose state went astray is named, with what to do, by itself and
-// nobody else; when that was done all is well.
+// A healthy cluster reports no difference across writes and restarts. A node whose state has diverged reports that and the
+// remedy, and no other node does. The remedy makes it healthy again.
 func TestStatesAreCompared(t *testing.T) {
 	t.Parallel()
 	nodes := make([]*node, 3)
@@ -181,7 +179,7 @@ func TestStatesAreCompared(t *testing.T) {
 	}
 	everybodyCompared(t, nodes, index(nodes[0]))
 
-	// The same log, read again by the one that leads too.
+	// A node that replays the same log reaches the same state.
 	nodes[0].end()
 	begin(0, nodes[0])
 	eventually(t, "node-1 is back", func(ctx context.Context) error { return allReady(ctx, nodes[0], 3) })
@@ -197,14 +195,14 @@ func TestStatesAreCompared(t *testing.T) {
 		}
 		return st.Term
 	}
-	before := term(nodes[0]) // each leader says what it finds
+	before := term(nodes[0]) // each leader logs a difference once
 
-	// The node astray: one entry of its log says something else than the others'.
+	// Make node-3 diverge by changing one entry of its log.
 	nodes[2].end()
 	plantDivergence(t, nodes[2].cfg.DataDir, "/bin/true", "/bin/tRue")
 	begin(2, nodes[2])
 	handLeadership(t, nodes)
-	eventually(t, "node-3 is troubled", func(ctx context.Context) error {
+	eventually(t, "node-3 reports trouble", func(ctx context.Context) error {
 		st, err := nodes[1].api.Cluster(ctx)
 		if err != nil {
 			return err
@@ -216,12 +214,12 @@ func TestStatesAreCompared(t *testing.T) {
 			}
 			if n.Metadata.Name != "node-3" {
 				if strings.Contains(said, "differ") {
-					t.Fatalf("%s is accused: %s", n.Metadata.Name, said)
+					t.Fatalf("%s reports a difference, want none: %s", n.Metadata.Name, said)
 				}
 				continue
 			}
 			if !strings.Contains(said, "this node's state differs from the state on node-1, node-2 (in program, detected at log index ") || !strings.Contains(said, "supd recover --rejoin") {
-				return fmt.Errorf("it says %q", said)
+				return fmt.Errorf("node-3 reports %q", said)
 			}
 		}
 		return nil
@@ -234,7 +232,7 @@ func TestStatesAreCompared(t *testing.T) {
 		eventually(t, n.cfg.Name+" is ready", n.api.Ready)
 	}
 	if body, err := nodes[2].metrics(t.Context()); err != nil || !strings.Contains(body, "\nsupd_state_differs 1\n") || !strings.Contains(body, "\nsupd_raft_trouble 1\n") {
-		t.Errorf("metrics of the node astray: %v\n%s", err, body)
+		t.Errorf("the metrics of the diverged node do not show the difference and the trouble: %v\n%s", err, body)
 	}
 	for i := range 5 { // more to compare
 		if err := nodes[0].write(t.Context(), i); err != nil {
@@ -243,23 +241,23 @@ func TestStatesAreCompared(t *testing.T) {
 	}
 	everybodyCompared(t, nodes[:2], index(nodes[0]))
 	if n := logs[2].count("state differs from other nodes"); n != 1 {
-		t.Errorf("the node astray says it %d times", n)
+		t.Errorf("the diverged node logged the difference %d times, want 1", n)
 	}
 	said := 0
-	for _, log := range logs { // the node astray may lead too
+	for _, log := range logs { // the diverged node may lead too
 		said += log.count("state differs from the majority")
 	}
 	if terms := 1 + int(term(nodes[0])-before); said < 1 || said > terms {
-		t.Errorf("the leaders of %d terms say it %d times", terms, said)
+		t.Errorf("the leaders of %d terms logged the difference %d times, want at least once and at most once per term", terms, said)
 	}
 
-	// What it said to do.
+	// Apply the remedy that the node named.
 	nodes[2].end()
 	if _, err := recovery.Rejoin(nodes[2].cfg.DataDir, nodeID(t, nodes[0], "node-3")); err != nil {
 		t.Fatal(err)
 	}
 	begin(2, nodes[2])
-	eventually(t, "node-3 is well", func(ctx context.Context) error {
+	eventually(t, "node-3 has the same state again", func(ctx context.Context) error {
 		if err := nodes[0].write(ctx, 30); err != nil {
 			return err
 		}

@@ -8,7 +8,7 @@ import (
 	"supd/configs"
 )
 
-// TestReachedDNS: nobody can ask at an address that stands for all.
+// A wildcard address cannot be queried, so the node advertises a specific one.
 func TestReachedDNS(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -22,7 +22,7 @@ func TestReachedDNS(t *testing.T) {
 		{configs.Daemon{Advertise: "fd00::1"}, "[::]:7953", "[fd00::1]:7953"},
 	} {
 		if got, err := reachedDNS(c.config, c.bound); err != nil || got != c.want {
-			t.Errorf("bound to %s: asked at %s, %v, want %s", c.bound, got, err, c.want)
+			t.Errorf("a server bound to %s is reached at %s, %v, want %s", c.bound, got, err, c.want)
 		}
 	}
 }
@@ -39,7 +39,7 @@ func TestAnOldViewIsUsedOnlyWithoutALeader(t *testing.T) {
 		{age: electionWait, majority: true}: false,
 	} {
 		if got := c.viewIsOld(); got != want {
-			t.Errorf("%+v: questions wait: %v, want %v", c, got, want)
+			t.Errorf("viewIsOld of %+v is %v, want %v", c, got, want)
 		}
 	}
 }

@@ -14,13 +14,13 @@ import (
 	"supd/supervisor/daemon"
 )
 
-// The members of a host are stopped after its daemon, and ask for names until the last has ended.
+// A host stops its members after its daemon, and they query DNS until the last one has exited.
 func TestNamesAreAnsweredForAStoppedDaemon(t *testing.T) {
 	c := conf(t, "node-1", 1)
 	n := start(t, c)
 	eventually(t, "the node is ready", func(ctx context.Context) error { return allReady(ctx, n, 1) })
 	if err := daemon.ServeDNS(t.Context(), c, slog.New(slog.DiscardHandler), nil); !errors.Is(err, raftstore.ErrInUse) {
-		t.Errorf("beside a daemon that runs: %v", err)
+		t.Errorf("while the daemon runs, ServeDNS returned %v, want ErrInUse", err)
 	}
 	n.end()
 
@@ -32,10 +32,10 @@ func TestNamesAreAnsweredForAStoppedDaemon(t *testing.T) {
 	select {
 	case addresses := <-ready:
 		if addresses[0] != c.DNS {
-			t.Errorf("answers at %q, not at %s as the daemon does", addresses, c.DNS)
+			t.Errorf("ServeDNS listens on %q, want the daemon's address %s", addresses, c.DNS)
 		}
 	case err := <-done:
-		t.Fatalf("ended with %v", err)
+		t.Fatalf("ServeDNS returned %v before it was ready", err)
 	}
 	if err := lookUpNameServer(t.Context(), c); err != nil {
 		t.Error(err)

@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestEnter: a host is let in before its supd starts, which then needs no token; one that is refused is left as it was.
+// Enter admits a host before its supd starts, so that supd needs no token. A refused host is left unchanged.
 func TestEnter(t *testing.T) {
 	t.Parallel()
 	first := together(t, 1)[0]
@@ -40,10 +40,10 @@ func TestEnter(t *testing.T) {
 	}
 	c := conf(t, "node-2", 0)
 	if s, err := daemon.ReadMembership(c.DataDir); err != nil || s != (daemon.Standing{}) {
-		t.Errorf("a new directory: %+v, %v", s, err)
+		t.Errorf("ReadMembership of a new directory returned %+v, %v, want the zero value", s, err)
 	}
 	c.Token = configs.Secret(text)
-	for range 2 { // its answer may have been lost
+	for range 2 { // the first response may have been lost
 		if err := daemon.Enter(t.Context(), c); err != nil {
 			t.Fatal(err)
 		}
@@ -53,9 +53,9 @@ func TestEnter(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s, err := daemon.ReadMembership(c.DataDir); err != nil || s != (daemon.Standing{Node: "node-2", Pin: pinned.Pin}) {
-		t.Errorf("one that was let in: %+v, %v", s, err)
+		t.Errorf("ReadMembership of an admitted node returned %+v, %v, want its name and the token's pin", s, err)
 	}
 	c.Token, c.BootstrapSecret = "", ""
 	second := start(t, c)
-	eventually(t, "it is in the cluster", func(ctx context.Context) error { return allReady(ctx, second, 2) })
+	eventually(t, "the admitted node is in the cluster", func(ctx context.Context) error { return allReady(ctx, second, 2) })
 }

@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/daemon"
 )
 
-// keptGeneration reports whether a node keeps the keys of a generation, in a file of its own.
+// keptGeneration checks that a node has saved the gossip keys of a generation, in a private file.
 func keptGeneration(c configs.Daemon, want int) error {
 	path := filepath.Join(c.DataDir, "pki", "gossip")
 	b, err := os.ReadFile(path)
@@ -34,8 +34,7 @@ func keptGeneration(c configs.Daemon, want int) error {
 	return nil
 }
 
-// TestGossipKeyIsRotated: all nodes take the new key and go on hearing each other; one
-// without the secret, as those that don't vote, gets it by TLS.
+// All nodes switch to the new key and stay in contact. A node without the cluster's secret fetches the key over TLS.
 func TestGossipKeyIsRotated(t *testing.T) {
 	t.Parallel()
 	nodes := togetherWith(t, 3, func(o *daemon.Options) { o.GossipKeyPause = 500 * time.Millisecond })
@@ -46,12 +45,12 @@ func TestGossipKeyIsRotated(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := nodes[1].api.RotateGossipKey(t.Context(), client.WriteOptions{}); err == nil {
-		t.Error("rotated again at once")
+		t.Error("a second rotation immediately after the first was accepted, want an error")
 	}
 	for _, n := range nodes {
 		eventually(t, n.cfg.Name+" has the new key", func(context.Context) error { return keptGeneration(n.cfg, 1) })
 	}
-	// What a node gossips from now on is heard: it was away, and is found anew.
+	// A node that restarts without the secret and the keys must fetch the new keys and rejoin.
 	last := nodes[2].cfg
 	nodes[2].end()
 	for _, name := range []string{"seed", "gossip"} {
@@ -61,6 +60,6 @@ func TestGossipKeyIsRotated(t *testing.T) {
 	}
 	last.BootstrapSecret, last.BootstrapExpect = "", 0
 	back := startWith(t, daemon.Options{Config: last, GossipKeyPause: 500 * time.Millisecond})
-	eventually(t, "it gets the keys by TLS", func(context.Context) error { return keptGeneration(last, 1) })
+	eventually(t, "the restarted node fetches the keys over TLS", func(context.Context) error { return keptGeneration(last, 1) })
 	eventually(t, "all are ready again", func(ctx context.Context) error { return allReady(ctx, back, 3) })
 }

@@ -21,7 +21,7 @@ func TestHostTroubleLastsWhileMembersAreHarmed(t *testing.T) {
 		root := fstest.MapFS{"proc/self/mountinfo": {Data: []byte("1 0 8:1 / / " + x.options + " - ext4 /dev/sda1 rw\n")}}
 		w.check(hostcheck.Subject{Root: root, MountsOf: "self", RunDir: "/data/run", Members: x.members})
 		if got := w.trouble(); strings.Contains(got, "mount -o remount") != x.trouble {
-			t.Errorf("%+v: got %q", x, got)
+			t.Errorf("%+v: got the trouble %q, want advice to remount only if trouble is set", x, got)
 		}
 	}
 }

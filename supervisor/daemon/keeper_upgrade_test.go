@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// What is on disk is asked for its version, and again only when it is another file.
+// The installed keeper binary is asked for its version once, and again only after the file is replaced.
 func TestKeeperOnDisk(t *testing.T) {
 	t.Parallel()
 	binary := filepath.Join(t.TempDir(), KeeperName)
@@ -31,21 +31,21 @@ func TestKeeperOnDisk(t *testing.T) {
 		k.compare(t.Context(), keeper.Info{Version: "v1"})
 	}
 	if log.Len() > 0 {
-		t.Errorf("of the same version the log says %s", &log)
+		t.Errorf("with the same version installed, the log has %s, want nothing", &log)
 	}
 	put("v20")
 	k.compare(t.Context(), keeper.Info{Version: "v1"})
 	if u := k.status(t.Context(), keeper.Info{Version: "v1"}).Upgrade; !u.Possible || u.OnDisk == nil || *u.OnDisk != "v20" || u.Binary != binary {
-		t.Errorf("got %+v", u)
+		t.Errorf("the upgrade status is %+v, want a possible upgrade to v20", u)
 	}
 	if got := log.String(); !strings.Contains(got, "To switch to it, run: supctl node upgrade-keeper NODE") || strings.Count(got, " node=n1") != strings.Count(got, "\n") {
-		t.Errorf("the log says %s", got)
+		t.Errorf("the log has %s, want the upgrade command, and the node once on each line", got)
 	}
 	if b, err := os.ReadFile(binary + ".asked"); err != nil || string(b) != "x\nx\n" {
-		t.Errorf("asked %q, %v", b, err)
+		t.Errorf("the binary recorded the runs %q, %v, want two", b, err)
 	}
 	put("") // no version in its answer
 	if u := k.status(t.Context(), keeper.Info{Version: "v1"}).Upgrade; u.Possible || u.OnDisk != nil || u.OnDiskReason == "" {
-		t.Errorf("got %+v", u)
+		t.Errorf("the upgrade status is %+v, want no upgrade and a reason", u)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/pki"
 )
 
-// credentialsFor are those of a node of one cluster.
+// credentialsFor returns the credentials of a node in the tests' cluster.
 func credentialsFor(t *testing.T, id string) *pki.Store {
 	t.Helper()
 	seed, err := pki.SeedFrom("the secret of all daemons in these tests")
@@ -36,9 +36,8 @@ func credentialsFor(t *testing.T, id string) *pki.Store {
 	return s
 }
 
-// TestLeaseIsTheLeadersOnly: whatever gossip says of where the leader is, another node that answers there gives no
-// lease.
-func TestLeaseIsTheLeadersOnly(t *testing.T) {
+// Another node that answers at the leader's gossiped address cannot grant a lease.
+func TestOnlyTheLeaderGrantsALease(t *testing.T) {
 	t.Parallel()
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -71,6 +70,6 @@ func TestLeaseIsTheLeadersOnly(t *testing.T) {
 		}
 	}
 	if n := asked.Load(); n != 2 {
-		t.Errorf("node-3 was asked %d times, want 2: what is meant for another is not even told", n)
+		t.Errorf("node-3 received %d requests, want 2, because a request for another node must not be sent", n)
 	}
 }

@@ -10,15 +10,15 @@ import (
 	"testing"
 )
 
-// TestRemoveOwn: a supd that ends leaves the pid file and socket of one that has taken over.
+// An exiting supd leaves the PID file and the socket alone if another supd has replaced them.
 func TestRemoveOwn(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		pid     int
 		another bool
 	}{
-		"its own":              {os.Getpid(), false},
-		"those of another one": {os.Getpid() + 1, true},
+		"the daemon's own files": {os.Getpid(), false},
+		"another daemon's files": {os.Getpid() + 1, true},
 	} {
 		dir := t.TempDir()
 		pid, socket := filepath.Join(dir, "pid"), filepath.Join(dir, "s")
@@ -61,13 +61,13 @@ func TestListenRetry(t *testing.T) {
 		return net.Listen("tcp", before.Addr().String())
 	})
 	if err != nil || tries < 3 {
-		t.Fatalf("after %d tries: %v", tries, err)
+		t.Fatalf("listenRetry made %d attempts and returned %v, want success after at least 3", tries, err)
 	}
 	defer l.Close()
 	tries = 0
 	other := errors.New("another reason")
 	if _, err := listenRetry(func() (int, error) { tries++; return 0, other }); !errors.Is(err, other) || tries != 1 {
-		t.Errorf("%d tries, %v; want one", tries, err)
+		t.Errorf("listenRetry made %d attempts and returned %v, want one attempt and its error", tries, err)
 	}
 	if !errors.Is(&net.OpError{Err: syscall.EADDRINUSE}, syscall.EADDRINUSE) {
 		t.Error("an address in use is not recognized")

@@ -15,9 +15,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestJoinOneThatListensEverywhere: a node whose gossip and DNS listen on all addresses hands out the one that
-// others reach; and a token that is made as soon as the cluster is there names an address to ask at.
-func TestJoinOneThatListensEverywhere(t *testing.T) {
+// A node whose gossip and DNS listen on a wildcard address advertises an address that others can reach. A token that is
+// created immediately after the cluster contains an API address.
+func TestJoinANodeWithWildcardListeners(t *testing.T) {
 	t.Parallel()
 	c := conf(t, "node-1", 0)
 	dns := c.DNS
@@ -47,14 +47,14 @@ func TestJoinOneThatListensEverywhere(t *testing.T) {
 	other := conf(t, "node-2", 0)
 	other.BootstrapSecret, other.Token, other.Join = "", configs.Secret(token.Token), []string{c.API}
 	second := start(t, other)
-	eventually(t, "the second node is in", func(ctx context.Context) error { return allReady(ctx, second, 2) })
+	eventually(t, "the second node has joined", func(ctx context.Context) error { return allReady(ctx, second, 2) })
 	if err := reads(t.Context(), other, "localhost"); err != nil {
-		t.Errorf("its certificate, which the first signed: %v", err)
+		t.Errorf("the certificate that the first node signed for the second does not work: %v", err)
 	}
 }
 
-// TestLoopbackJoinsNobodyElse: other machines can reach neither a node nor its members by a loopback address.
-func TestLoopbackJoinsNobodyElse(t *testing.T) {
+// Other hosts can reach neither a node nor its members at a loopback address.
+func TestLoopbackNodeCannotJoinOtherHosts(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*configs.Daemon){
 		"host_ip: 10.0.0.2": func(c *configs.Daemon) {
@@ -77,7 +77,7 @@ func TestLoopbackJoinsNobodyElse(t *testing.T) {
 	}
 }
 
-// TestDeadVoterIsReplaced: a node without a vote gets that of one that is lost.
+// A node without a vote takes over the vote of a lost voter.
 func TestDeadVoterIsReplaced(t *testing.T) {
 	t.Parallel()
 	nodes := togetherWith(t, 4, func(o *daemon.Options) {
@@ -89,7 +89,7 @@ func TestDeadVoterIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(st.Voters) != 3 {
-		t.Fatalf("voters of four nodes: %v", st.Voters)
+		t.Fatalf("a cluster of four nodes has the voters %v, want three", st.Voters)
 	}
 	gone := slices.IndexFunc(nodes, func(n *node) bool { return slices.Contains(st.Voters, n.cfg.Name) })
 	spare := slices.IndexFunc(nodes, func(n *node) bool { return !slices.Contains(st.Voters, n.cfg.Name) })
@@ -105,10 +105,10 @@ func TestDeadVoterIsReplaced(t *testing.T) {
 		}
 		return nil
 	})
-	// It comes back without a vote, and stays so.
+	// The lost node returns without a vote.
 	back := start(t, nodes[gone].cfg)
 	eventually(t, "the dead node is back", func(ctx context.Context) error { return allReady(ctx, back, 4) })
 	if st, err = back.api.Cluster(t.Context()); err != nil || len(st.Voters) != 3 {
-		t.Errorf("voters %v: %v", st.Voters, err)
+		t.Errorf("the voters are %v, %v, want three", st.Voters, err)
 	}
 }

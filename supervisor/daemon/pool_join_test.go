@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-func TestHostInThePoolIsRefusedAtOnce(t *testing.T) {
+func TestHostInThePoolIsRefusedEarly(t *testing.T) {
 	t.Parallel()
 	first := conf(t, "node-1", 1)
 	first.AddressPlan = spec.PlanLoopback
@@ -29,6 +29,6 @@ func TestHostInThePoolIsRefusedAtOnce(t *testing.T) {
 	}
 	c.HostIP = ""
 	if err := daemon.Enter(t.Context(), c); err != nil {
-		t.Errorf("the same token with another address: %v", err)
+		t.Errorf("Enter with the same token and another address returned %v, want nil", err)
 	}
 }

@@ -23,7 +23,7 @@ func nodeIn(dir string) (*Daemon, *pki.Store, error) {
 	return d, store, err
 }
 
-// TestPowerChild is what a node writes of itself outside of the log: identity, seed, certificate.
+// TestPowerChild writes the files that a node keeps outside the log: its identity, key and seed.
 func TestPowerChild(t *testing.T) {
 	dir, say := powertest.Child(t)
 	d, store, err := nodeIn(dir)
@@ -52,7 +52,7 @@ func TestPowerChild(t *testing.T) {
 	say("member -")
 }
 
-// TestPowerCut: whatever a node was once known by it is known by for ever, and it opens.
+// After a power cut, a node's data directory opens, and has every identity and key that the node has reported.
 func TestPowerCut(t *testing.T) {
 	t.Parallel()
 	powertest.Lives(t, powertest.Life{
@@ -73,7 +73,7 @@ func TestPowerCut(t *testing.T) {
 				what, v, _ := strings.Cut(line, " ")
 				last[what] = v
 			}
-			delete(last, "ballot") // the next one may be there already; see below
+			delete(last, "ballot") // a newer ballot may be saved already, so only its presence is checked below
 			var errs []error
 			for what, v := range last {
 				if now[what] != v {

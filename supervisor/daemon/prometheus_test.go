@@ -24,7 +24,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// watchedSets fail by files in DIR. Set exporter is a program with metrics of its own.
+// watchedSets fail depending on files in DIR. The set exporter is a program with its own metrics.
 const watchedSets = `
 statefulset "db" {
   replicas          = 2
@@ -50,8 +50,8 @@ statefulset "exporter" {
   }
 }`
 
-// TestLongMonitoringWithPrometheus has Prometheus scrape three daemons with the files of configs/monitoring, in which only addresses and
-// durations are changed. Each alert is provoked, its command is run, and it ends when the fault is mended.
+// Prometheus scrapes three daemons with the files of configs/monitoring, in which only addresses and durations are
+// changed. The test provokes each alert, runs its command, and checks that the alert ends when the fault is fixed.
 func TestLongMonitoringWithPrometheus(t *testing.T) {
 	waittest.Long(t)
 	program, err := exec.LookPath("prometheus")
@@ -101,7 +101,7 @@ func (w *watched) failMembers() {
 	unmount()
 
 	w.sh("rm sleep && cp /bin/sleep . && supctl cluster freeze")
-	w.fires("SupdFrozen", "SupdProgramOutdated") // their commands mend them
+	w.fires("SupdFrozen", "SupdProgramOutdated") // the alerts' commands fix these faults
 	w.sh("supctl cluster transfer-leader")
 	w.holds("supd_leader_changes_total > 0")
 	w.quiet()
@@ -176,10 +176,10 @@ func (w *watched) failNodes() {
 	w.nodes[1].end()
 	w.fires("SupdNoLeader")
 
-	// The second comes back with a short certificate, an old snapshot, and something in the way of the next.
+	// The second node returns with a short-lived certificate, an old snapshot, and a directory that blocks the next snapshot.
 	second.SnapshotEvery, second.SnapshotDir = spec.Duration(time.Minute), filepath.Join(w.dir, "snapshots")
 	w.sh(fmt.Sprintf("mkdir -p snapshots/.unfinished-%[1]s-tmp/x && touch snapshots/%[1]s-20200101T000000Z-1.snapshot", "supd-"+cluster+"-"+second.Name))
-	second.APIHosts = []string{"new-name.test"} // which takes a new certificate
+	second.APIHosts = []string{"new-name.test"} // requires a new certificate
 	w.start(1, daemon.Options{Config: second, CertificateLifetime: 24 * time.Hour})
 	plantDivergence(t, third.DataDir, "/bin/true", "/bin/tRue")
 	w.start(2, daemon.Options{Config: third})

@@ -13,10 +13,10 @@ import (
 func TestFailedSystemCallsAreNoRefusals(t *testing.T) {
 	t.Parallel()
 	if err := errors.Join(refuse(errLeft), syscall.EBADF); !IsRefusal(err) {
-		t.Errorf("%v is not permanent", err)
+		t.Errorf("%v is not a refusal, want one", err)
 	}
 	if err := refuse(fmt.Errorf("cannot save: %w", syscall.ENOSPC)); IsRefusal(err) {
-		t.Errorf("%v is permanent", err)
+		t.Errorf("%v is a refusal, want an ordinary error", err)
 	}
 }
 
@@ -28,9 +28,9 @@ func TestLoopbackIsRefusedBesideOtherMachines(t *testing.T) {
 		t.Errorf("got %v, want a refusal that names supd init", err)
 	}
 	if err := checkNotCutOff(loopback, []string{"127.0.0.1:1"}); err != nil {
-		t.Errorf("a cluster on one machine: %v", err)
+		t.Errorf("a cluster on one host was refused: %v", err)
 	}
 	if err := checkNotCutOff(reachable, []string{"h1.invalid:7951"}); err != nil {
-		t.Errorf("a reachable node: %v", err)
+		t.Errorf("a reachable node was refused: %v", err)
 	}
 }

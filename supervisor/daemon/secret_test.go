@@ -71,7 +71,7 @@ func TestLongNodeThatNeverVotedRecoversTheCluster(t *testing.T) {
 	t.Parallel()
 	n, found := recoverAlone(t, lastOfTwo(t))
 	if found.NoSecret {
-		t.Error("the recovery finds no secret")
+		t.Error("the recovery reports that the secret is missing, want it to find the secret")
 	}
 	joinByToken(t, n, "node-3")
 }
@@ -86,7 +86,7 @@ func TestLongClusterRecoveredWithoutItsSecretGetsANewOne(t *testing.T) {
 	}
 	n, found := recoverAlone(t, n)
 	if !found.NoSecret {
-		t.Error("the recovery does not warn")
+		t.Error("the recovery does not report that the secret is missing")
 	}
 	eventually(t, "status and join-token name the remedy", func(ctx context.Context) error {
 		problems, err := n.api.Problems(ctx, "")

@@ -165,7 +165,7 @@ func TestLongASecretIsOnlyWhereItIsUsed(t *testing.T) {
 		for _, value := range []string{old, next, unused} {
 			for where, text := range texts {
 				if reveals(text, value) {
-					t.Errorf("%s has a value", where)
+					t.Errorf("%s reveals a secret value", where)
 				}
 			}
 			for _, n := range []*node{first, used, idle} {
@@ -244,7 +244,7 @@ func TestLongSecretsSurviveRotationsAndRecoveries(t *testing.T) {
 
 	exported, err := recovery.Secrets(file, filepath.Join(first.cfg.DataDir, "pki"))
 	if err != nil || len(exported) != 1 || string(exported[0].Data["password"]) != "a" {
-		t.Errorf("the export is %+v, %v", exported, err)
+		t.Errorf("the export is %+v, %v, want secret a with its password", exported, err)
 	}
 	must(t, os.RemoveAll(filepath.Join(first.cfg.DataDir, "raft")))
 	_, err = recovery.FromSnapshot(recovery.Options{DataDir: first.cfg.DataDir, Alone: true, Confirm: idOf(t, first.cfg.DataDir)}, file)

@@ -26,7 +26,7 @@ func scheduled(t *testing.T, said *bytes.Buffer) *snapshots {
 	}
 }
 
-// files lists a directory, without what the files are dated.
+// files returns the number of the node's scheduled snapshots, and the names of all files in their directory.
 func files(t *testing.T, s *snapshots) (own int, all []string) {
 	t.Helper()
 	entries, err := os.ReadDir(s.dir)
@@ -61,7 +61,7 @@ func TestSnapshotsAreScheduled(t *testing.T) {
 		after(2*time.Minute, 1)
 		after(23*time.Hour, 1)
 		after(4*time.Hour, 2) // a day and at most a tenth
-		t.Log("a daemon that starts again writes no earlier than is due")
+		t.Log("a restarted daemon writes no snapshot before one is due")
 		cancel()
 		if err := <-ended; err != nil {
 			t.Fatal(err)
@@ -71,7 +71,7 @@ func TestSnapshotsAreScheduled(t *testing.T) {
 		go func() { ended <- s.run(ctx) }()
 		after(18*time.Hour, 2)
 		after(10*time.Hour, 3)
-		t.Log("those too many are removed, others' files never")
+		t.Log("surplus snapshots are removed, and other files are kept")
 		for _, other := range []string{"supd-c1-n-1-x-20000101T000000Z-1.snapshot", "supd-c2-n-1-20000101T000000Z-1.snapshot", "mine.snapshot", "supd-c1-n-1-20000101T000000Z-1.snapshot.bak"} {
 			if err := os.WriteFile(filepath.Join(s.dir, other), nil, 0o600); err != nil {
 				t.Fatal(err)
@@ -79,10 +79,10 @@ func TestSnapshotsAreScheduled(t *testing.T) {
 		}
 		after(10*27*time.Hour, 3)
 		if _, all := files(t, s); len(all) != 7 {
-			t.Errorf("in the directory are %q", all)
+			t.Errorf("the directory has %q, want 3 snapshots and the 4 other files", all)
 		}
 		if age := time.Since(s.newest()); age > 27*time.Hour {
-			t.Errorf("the newest is %s old", age)
+			t.Errorf("the newest snapshot is %s old, want at most 27h", age)
 		}
 		cancel()
 		if err := <-ended; err != nil {
@@ -91,7 +91,7 @@ func TestSnapshotsAreScheduled(t *testing.T) {
 	})
 }
 
-// Each is whole, private, and what a restore reads.
+// A scheduled snapshot is complete, private and readable by a restore.
 func TestScheduledSnapshotIsWhole(t *testing.T) {
 	t.Parallel()
 	s := scheduled(t, new(bytes.Buffer))
@@ -103,7 +103,7 @@ func TestScheduledSnapshotIsWhole(t *testing.T) {
 	path := filepath.Join(s.dir, "supd-c1-n-1-20260301T000000Z-7.snapshot")
 	info, err := os.Stat(path)
 	if err != nil || info.Mode() != 0o600 {
-		t.Fatalf("%v, %v", info, err)
+		t.Fatalf("the snapshot file is %v, %v, want mode 0600", info, err)
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -111,26 +111,26 @@ func TestScheduledSnapshotIsWhole(t *testing.T) {
 	}
 	back, m, err := state.ReadFile(bytes.NewReader(b))
 	if err != nil || back.Hash() != v.Hash() || !m.Time.Equal(now) {
-		t.Errorf("it holds %+v, %v", m, err)
+		t.Errorf("the snapshot has the metadata %+v, %v, want the saved View and its time", m, err)
 	}
-	t.Log("a clock set back writes one more, and what it dated into the future goes first")
+	t.Log("after the clock is set back, snapshots are still written, and those dated in the future are removed first")
 	for i := range 3 {
 		if err := s.round(v, meta, now.Add(time.Duration(i-5)*48*time.Hour), 0); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if n, all := files(t, s); n != 3 || strings.Contains(fmt.Sprint(all), "20260301") {
-		t.Errorf("there are %q", all)
+		t.Errorf("the directory has %q, want 3 snapshots and none from the future", all)
 	}
 }
 
-// A disk that refuses writes is logged once, by name, and again when it recovers.
-func TestSnapshotsThatFailAreTold(t *testing.T) {
+// A failing snapshot is logged once, and is reported with its directory until a snapshot succeeds.
+func TestFailedSnapshotsAreReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		said := new(bytes.Buffer)
 		s := scheduled(t, said)
-		if err := os.WriteFile(s.dir, nil, 0o600); err != nil { // for root too, no directory
+		if err := os.WriteFile(s.dir, nil, 0o600); err != nil { // a file in place of the directory also blocks root
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -139,7 +139,7 @@ func TestSnapshotsThatFailAreTold(t *testing.T) {
 		<-time.After(10 * time.Minute)
 		synctest.Wait()
 		if got := s.trouble(); !strings.Contains(got, s.dir) {
-			t.Errorf("trouble: %q", got)
+			t.Errorf("the trouble is %q, want it to name the directory", got)
 		}
 		if err := os.Remove(s.dir); err != nil {
 			t.Fatal(err)
@@ -147,20 +147,20 @@ func TestSnapshotsThatFailAreTold(t *testing.T) {
 		<-time.After(2 * time.Minute)
 		synctest.Wait()
 		if n, all := files(t, s); n != 1 || s.trouble() != "" {
-			t.Errorf("there are %q, trouble %q", all, s.trouble())
+			t.Errorf("the directory has %q and the trouble is %q, want one snapshot and no trouble", all, s.trouble())
 		}
 		cancel()
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
 		if n := strings.Count(said.String(), "scheduled snapshot failed"); n != 1 {
-			t.Errorf("said %d times: %s", n, said)
+			t.Errorf("the failure was logged %d times, want 1: %s", n, said)
 		}
 	})
 }
 
-// TestStateOfBeforeARestoreIsKept beside the scheduled ones, which don't take its place.
-func TestStateOfBeforeARestoreIsKept(t *testing.T) {
+// The snapshots that are saved before a restore have their own limit, and do not count as scheduled ones.
+func TestStateBeforeARestoreIsKept(t *testing.T) {
 	t.Parallel()
 	s := scheduled(t, new(bytes.Buffer))
 	v, meta := s.view()
@@ -178,14 +178,14 @@ func TestStateOfBeforeARestoreIsKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, _, err := state.ReadFile(bytes.NewReader(b)); err != nil || got.Index != v.Index {
-		t.Errorf("it has %+v, %v", got, err)
+		t.Errorf("the last file has %+v, %v, want the saved View", got, err)
 	}
 	if own, all := files(t, s); own != 0 || len(all) != keepBefore {
-		t.Errorf("%d scheduled, and in all %q", own, all)
+		t.Errorf("the directory has %d scheduled snapshots among %q, want only the kept snapshots from before restores", own, all)
 	}
 }
 
-// The shipped unit makes all but two directories read-only, also the one that supd.yaml has as its example.
+// The shipped unit makes all but two directories read-only, including the example of snapshot_dir in supd.yaml.
 func TestSnapshotsSayWhatTheUnitLacks(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
@@ -204,6 +204,6 @@ func TestSnapshotsSayWhatTheUnitLacks(t *testing.T) {
 	})
 	v, meta := s.view()
 	if err := s.round(v, meta, time.Now(), 0); err == nil || !strings.Contains(err.Error(), "ReadWritePaths. To add "+s.dir) {
-		t.Errorf("got %v", err)
+		t.Errorf("round returned %v, want advice about ReadWritePaths", err)
 	}
 }

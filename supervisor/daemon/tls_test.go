@@ -19,8 +19,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestStrangersDisturbNothing: a client without a certificate of this cluster is refused on every port, and the leader
-// stays.
+// A client without a certificate of this cluster is refused on every port, and causes no election.
 func TestStrangersDisturbNothing(t *testing.T) {
 	t.Parallel()
 	nodes := together(t, 3)
@@ -28,7 +27,7 @@ func TestStrangersDisturbNothing(t *testing.T) {
 	stranger.BootstrapSecret = "the secret of another cluster altogether"
 	stranger.Join = []string{nodes[0].cfg.Gossip, nodes[1].cfg.Gossip}
 	alone := start(t, stranger)
-	// A busy machine causes an election now and then. Strangers who could would cause one in every round.
+	// A busy host occasionally causes an election. If strangers could cause one, it would happen in every round.
 	waittest.Until(t, "a round without an election", func() error {
 		before, err := nodes[0].api.Cluster(t.Context())
 		if err != nil {
@@ -76,8 +75,8 @@ func knock(t *testing.T, nodes []*node) (hangUp func()) {
 	}
 }
 
-// TestSecretIsNeeded: nodes that form a cluster together need a secret. A member that has lost its credentials says
-// what to do, and starts once that is done.
+// Nodes that form a cluster together need a secret. A node that has lost its credentials names the remedy, and starts
+// after it is applied.
 func TestSecretIsNeeded(t *testing.T) {
 	t.Parallel()
 	c := conf(t, "node-1", 3)
@@ -114,7 +113,7 @@ func TestSecretIsNeeded(t *testing.T) {
 	again[0].end()
 	other.BootstrapSecret = "this secret was changed when it meant nothing"
 	back := start(t, other)
-	eventually(t, "a changed secret means nothing", func(ctx context.Context) error { return allReady(ctx, back, 3) })
+	eventually(t, "a changed bootstrap secret is ignored", func(ctx context.Context) error { return allReady(ctx, back, 3) })
 	back.end()
 	if err := errors.Join(os.RemoveAll(filepath.Join(other.DataDir, "pki"))); err != nil {
 		t.Fatal(err)
@@ -122,7 +121,7 @@ func TestSecretIsNeeded(t *testing.T) {
 	refused(other, "but the Raft log belongs to a cluster with CA")
 }
 
-// shown is the serial of the certificate at an address.
+// shown returns the serial number of the certificate at an address.
 func shown(addr string) (string, error) {
 	c, err := tls.DialWithDialer(&net.Dialer{Timeout: 2 * time.Second}, "tcp", addr, &tls.Config{InsecureSkipVerify: true})
 	if err != nil {
@@ -132,8 +131,7 @@ func shown(addr string) (string, error) {
 	return c.ConnectionState().PeerCertificates[0].SerialNumber.String(), nil
 }
 
-// TestCertificatesAreRenewed: with certificates of a few seconds a cluster lives on, and
-// its listeners show the new ones.
+// A cluster whose certificates last a few seconds keeps working, and its listeners present the renewed ones.
 func TestCertificatesAreRenewed(t *testing.T) {
 	t.Parallel()
 	const life = 6 * time.Second
@@ -159,7 +157,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	// Voters that were away for longer than that sign for themselves again.
+	// Voters whose certificates expired while they were down sign new ones themselves.
 	for _, n := range nodes {
 		n.end()
 	}
@@ -170,7 +168,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	eventually(t, "all are ready again", func(ctx context.Context) error { return allReady(ctx, nodes[0], 3) })
 }
 
-// reads gets /healthz as a client does that knows the cluster's CA and nothing else of supd.
+// reads requests /healthz like a generic client that knows only the cluster's CA.
 func reads(ctx context.Context, c configs.Daemon, host string) error {
 	ca, err := os.ReadFile(filepath.Join(c.DataDir, "pki", "ca.pem"))
 	if err != nil {
@@ -200,7 +198,7 @@ func reads(ctx context.Context, c configs.Daemon, host string) error {
 	return nil
 }
 
-// TestCertificateNamesTheNode: curl and Prometheus compare a certificate with the host that they connect to.
+// curl and Prometheus compare a certificate with the host name that they connect to.
 func TestCertificateNamesTheNode(t *testing.T) {
 	t.Parallel()
 	c := conf(t, "node-1", 1)
@@ -209,10 +207,10 @@ func TestCertificateNamesTheNode(t *testing.T) {
 		eventually(t, host, func(ctx context.Context) error { return reads(ctx, c, host) })
 	}
 	if err := reads(t.Context(), c, "supd.example.org"); err == nil {
-		t.Error("a name that the configuration does not have is good")
+		t.Error("the certificate is valid for a name that is not configured, want an error")
 	}
 	n.end()
 	c.APIHosts = []string{"supd.example.org"}
 	start(t, c)
-	eventually(t, "a name that was added", func(ctx context.Context) error { return reads(ctx, c, "supd.example.org") })
+	eventually(t, "the certificate is valid for the added name", func(ctx context.Context) error { return reads(ctx, c, "supd.example.org") })
 }

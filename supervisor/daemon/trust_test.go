@@ -34,7 +34,7 @@ func joinWorker(t *testing.T, n *node, name string) *node {
 	return start(t, c)
 }
 
-// saying returns nil if err has the words.
+// saying returns nil if err contains words.
 func saying(err error, words string) error {
 	if err == nil || !strings.Contains(err.Error(), words) {
 		return fmt.Errorf("got %v; want %q", err, words)
@@ -96,19 +96,19 @@ func TestWorkerHasNoRights(t *testing.T) {
 	t.Parallel()
 	first := together(t, 1)[0]
 	worker := joinWorker(t, first, "worker")
-	eventually(t, "the worker is in", func(ctx context.Context) error { return allReady(ctx, worker, 2) })
+	eventually(t, "the worker has joined", func(ctx context.Context) error { return allReady(ctx, worker, 2) })
 	in := rotationTo(t, first, "")
 	eventually(t, "the CA is changed", func(ctx context.Context) error { return first.rotate(ctx, in) })
 	if err := saying(worker.write(t.Context(), 1), "is a worker"); err != nil {
-		t.Errorf("a write on its socket: %v", err)
+		t.Errorf("a write on the worker's socket: %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(worker.cfg.DataDir, "pki", "seed")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("its seed: %v; want none", err)
+		t.Errorf("stat of the worker's seed returned %v, want no such file", err)
 	}
 	if _, err := tls.Dial("tcp", worker.cfg.API, pki.Pinned(in.From, nil)); !errors.Is(err, pki.ErrWorker) {
-		t.Errorf("a client at its API: %v; want %v", err, pki.ErrWorker)
+		t.Errorf("a client of the worker's API got %v, want %v", err, pki.ErrWorker)
 	}
-	eventually(t, "it cannot call Raft", func(context.Context) error {
+	eventually(t, "the worker cannot connect to Raft", func(context.Context) error {
 		c, err := tls.Dial("tcp", first.cfg.Raft, tlsOf(t, worker, in.From))
 		if err == nil {
 			defer c.Close()
@@ -119,7 +119,7 @@ func TestWorkerHasNoRights(t *testing.T) {
 	worker.end()
 	_, err := recovery.Recover(recovery.Options{DataDir: worker.cfg.DataDir, Alone: true})
 	if err := saying(err, "cannot recover on a worker"); err != nil {
-		t.Errorf("a recovery from its log: %v", err)
+		t.Errorf("a recovery from the worker's log: %v", err)
 	}
 }
 
@@ -129,11 +129,11 @@ func TestLeaderIsEvicted(t *testing.T) {
 	leaderFirst(t, nodes)
 	out, other := nodes[0], nodes[1]
 	name := out.cfg.Name
-	eventually(t, "it is evicted", func(ctx context.Context) error {
+	eventually(t, "the leader is evicted", func(ctx context.Context) error {
 		_, err := other.api.EvictNode(ctx, name, client.ConfirmRequest{Confirm: name}, client.WriteOptions{})
 		return err
 	})
-	eventually(t, "it has no vote", func(ctx context.Context) error {
+	eventually(t, "the evicted node has no vote", func(ctx context.Context) error {
 		st, err := other.api.Cluster(ctx)
 		if err == nil && slices.Contains(st.Voters, name) {
 			err = fmt.Errorf("voters %v", st.Voters)
@@ -145,7 +145,7 @@ func TestLeaderIsEvicted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer impatient.Close()
-	eventually(t, "its root is told why nothing works", func(ctx context.Context) error {
+	eventually(t, "a write on the evicted node reports the eviction", func(ctx context.Context) error {
 		_, _, err := impatient.PutProgram(ctx, program(1), client.WriteOptions{})
 		if err == nil {
 			t.Error("the evicted node has written")
@@ -153,7 +153,7 @@ func TestLeaderIsEvicted(t *testing.T) {
 		return saying(err, "was evicted")
 	})
 	in := rotationTo(t, other, "")
-	eventually(t, "the CA is changed without it", func(ctx context.Context) error { return other.rotate(ctx, in) })
+	eventually(t, "the CA is changed without the evicted node", func(ctx context.Context) error { return other.rotate(ctx, in) })
 	if ca, err := os.ReadFile(filepath.Join(out.cfg.DataDir, "pki", "lineage.pem")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the evicted node has taken part: %s, %v", ca, err)
 	}
@@ -165,7 +165,7 @@ func undoEviction(t *testing.T, out, other *node) {
 	t.Helper()
 	name, dir := out.cfg.Name, filepath.Join(out.cfg.DataDir, "pki")
 	out.end()
-	eventually(t, "it is forgotten", func(ctx context.Context) error {
+	eventually(t, "the evicted node is forgotten", func(ctx context.Context) error {
 		_, err := other.api.ForgetNode(ctx, name, client.ConfirmRequest{Confirm: name}, client.WriteOptions{})
 		return err
 	})
@@ -179,25 +179,25 @@ func undoEviction(t *testing.T, out, other *node) {
 		t.Fatal(err)
 	}
 	back := start(t, out.cfg)
-	eventually(t, "it is back", func(ctx context.Context) error { return errors.Join(allReady(ctx, other, 3), back.write(ctx, 2)) })
+	eventually(t, "the evicted node is back", func(ctx context.Context) error { return errors.Join(allReady(ctx, other, 3), back.write(ctx, 2)) })
 }
 
-// A rotation begins anew if its seed was lost in the first phase.
+// A rotation starts again if its seed was lost in the first phase.
 func TestRotationOutlivesItsSeed(t *testing.T) {
 	t.Parallel()
 	first := together(t, 1)[0]
 	worker := joinWorker(t, first, "worker")
-	eventually(t, "the worker is in", func(ctx context.Context) error { return allReady(ctx, worker, 2) })
+	eventually(t, "the worker has joined", func(ctx context.Context) error { return allReady(ctx, worker, 2) })
 	worker.end()
 	in := rotationTo(t, first, "")
-	eventually(t, "it waits", func(ctx context.Context) error { return saying(first.rotate(ctx, in), "node worker:") })
+	eventually(t, "the rotation waits for the worker", func(ctx context.Context) error { return saying(first.rotate(ctx, in), "node worker:") })
 	first.end()
 	if err := os.Remove(filepath.Join(first.cfg.DataDir, "pki", "rotation")); err != nil {
 		t.Fatal(err)
 	}
 	first = start(t, first.cfg)
 	start(t, worker.cfg)
-	eventually(t, "it is over", func(ctx context.Context) error { return first.rotate(ctx, in) })
+	eventually(t, "the rotation is complete", func(ctx context.Context) error { return first.rotate(ctx, in) })
 	if err := reads(t.Context(), first.cfg, "localhost"); err != nil {
 		t.Errorf("a standard client with the new ca.pem: %v", err)
 	}
@@ -220,19 +220,19 @@ func TestSecretChangeResumes(t *testing.T) {
 	eventually(t, "a node's certificate works", func(ctx context.Context) error { _, err := old.GossipKeys(ctx); return err })
 
 	nodes[2].end()
-	eventually(t, "it waits", func(ctx context.Context) error {
+	eventually(t, "the rotation waits for the stopped node", func(ctx context.Context) error {
 		return saying(nodes[1].rotate(ctx, in), "node "+nodes[2].cfg.Name+":")
 	})
 	nodes[0].end()
 	nodes[2], nodes[0] = start(t, nodes[2].cfg), start(t, nodes[0].cfg)
-	eventually(t, "it is over", func(ctx context.Context) error { return nodes[1].rotate(ctx, in) })
+	eventually(t, "the rotation is complete", func(ctx context.Context) error { return nodes[1].rotate(ctx, in) })
 	for _, connection := range []string{"the open connection", "a new one"} {
 		if _, err := old.GossipKeys(t.Context()); err == nil {
 			t.Errorf("the old certificate works on %s", connection)
 		}
 	}
 	back := rotationTo(t, nodes[1], string(nodes[0].cfg.BootstrapSecret))
-	eventually(t, "the old secret does not come back", func(ctx context.Context) error { return saying(nodes[1].rotate(ctx, back), "has used it before") })
+	eventually(t, "the old secret is refused", func(ctx context.Context) error { return saying(nodes[1].rotate(ctx, back), "has used it before") })
 
 	nodes[0].end()
 	start(t, nodes[0].cfg) // still with the old secret in its configuration
@@ -266,7 +266,7 @@ func TestRecoverFromFileOfEarlierCA(t *testing.T) {
 		t.Fatal(err)
 	}
 	n = start(t, n.cfg)
-	eventually(t, "it is back", func(ctx context.Context) error { return allReady(ctx, n, 1) })
+	eventually(t, "the recovered node is ready", func(ctx context.Context) error { return allReady(ctx, n, 1) })
 	if got := rotationTo(t, n, ""); got != want {
 		t.Errorf("the CA is %s; want %s", got.From, want.From)
 	}

@@ -170,7 +170,7 @@ func (c copyCluster) sameTree(got, want string) {
 	}
 }
 
-// refusesOthers sends requests that the log does not call for, while a first pass is running.
+// refusesOthers checks that copy requests which no move requires are refused while a first pass is running.
 func (c copyCluster) refusesOthers() {
 	ca, err := c.first.api.CA(c.Context())
 	must(c.T, err)
