@@ -11,7 +11,7 @@ func TestSealedValuesNeedTheirKeyAndLabel(t *testing.T) {
 	keys := NewSeed().Keyring()
 	sealed := must(keys.Seal("shop/db/password", []byte("brie")))
 	if got, err := keys.Unseal("shop/db/password", sealed); err != nil || string(got) != "brie" {
-		t.Errorf("got %q, %v", got, err)
+		t.Errorf("got %q, %v, want brie", got, err)
 	}
 	if again := must(keys.Seal("shop/db/password", []byte("brie"))); again == sealed {
 		t.Error("equal values have equal ciphertexts")
@@ -27,7 +27,7 @@ func TestSealedValuesNeedTheirKeyAndLabel(t *testing.T) {
 		"empty":           {keys, "shop/db/password", ""},
 	} {
 		if _, err := c.keys.Unseal(c.label, c.sealed); !errors.Is(err, ErrNoKey) {
-			t.Errorf("%s: got %v", name, err)
+			t.Errorf("%s: got %v, want ErrNoKey", name, err)
 		}
 	}
 	if _, err := (Seed{}).Keyring().Seal("x", nil); err == nil {
@@ -52,7 +52,7 @@ func TestALineagePassesKeysForwardOnly(t *testing.T) {
 		sealed := must(sealer.Keyring().Seal("x", []byte("brie")))
 		for of, holder := range seeds {
 			if _, err := holder.Keyring(string(text)).Unseal("x", sealed); (err == nil) != (of >= by) {
-				t.Errorf("seed %d opens a value of seed %d: %v", of, by, err)
+				t.Errorf("seed %d unsealing a value of seed %d returned %v, want success only for the same or an earlier seed", of, by, err)
 			}
 		}
 	}
@@ -68,6 +68,6 @@ func TestALineagePassesKeysForwardOnly(t *testing.T) {
 		}
 	}
 	if got := string(must(Open(dir)).Lineage()); got != string(text) || strings.Count(got, earlierKeyLine) != 2 {
-		t.Errorf("the saved lineage is %s", got)
+		t.Errorf("the saved lineage is %s, want the original text with two earlier keys", got)
 	}
 }

@@ -42,8 +42,8 @@ const (
 	secretB = "another secret, of 32 characters or more"
 )
 
-// What derives from a seed can never change: nodes of two versions would be of two clusters.
-func TestSeedMakesTheSameForEver(t *testing.T) {
+// The values that derive from a seed must never change, or nodes of two versions would belong to different clusters.
+func TestDerivedValuesNeverChange(t *testing.T) {
 	t.Parallel()
 	s := seedOf(t, secretA)
 	ca := caOf(t, s)
@@ -62,13 +62,13 @@ func TestSeedMakesTheSameForEver(t *testing.T) {
 		t.Errorf("derived:\n%s\nwant:\n%s", got, want)
 	}
 	if again := caOf(t, s); !bytes.Equal(again.Certificate(), ca.Certificate()) {
-		t.Error("the same seed made two CAs")
+		t.Error("the same seed produced two different CAs")
 	}
 	if spaced := seedOf(t, "  "+secretA+"\n"); spaced != s {
-		t.Error("white space around the secret counts")
+		t.Error("white space around the secret changed the seed")
 	}
 	if other := caOf(t, seedOf(t, secretB)); other.Pin() == ca.Pin() {
-		t.Error("two secrets made one CA")
+		t.Error("two secrets produced the same CA")
 	}
 }
 
@@ -81,7 +81,7 @@ func TestSeedNeverPrints(t *testing.T) {
 	}
 	for _, printed := range []string{fmt.Sprint(s), fmt.Sprintf("%v %+v %#v %s", s, s, s, s), string(j), s.LogValue().String()} {
 		if strings.Contains(printed, s.Text()[:8]) {
-			t.Errorf("the seed prints: %s", printed)
+			t.Errorf("the output reveals the seed: %s", printed)
 		}
 	}
 }
@@ -90,10 +90,10 @@ func TestShortSecretsAreRefused(t *testing.T) {
 	t.Parallel()
 	_, err := SeedFrom("hunter2")
 	if err == nil || !strings.Contains(err.Error(), "supd secret") || strings.Contains(err.Error(), "hunter2") {
-		t.Errorf("err = %v; want one that says how to make a secret, and not the secret", err)
+		t.Errorf("err = %v; want one that explains how to generate a secret, without revealing this one", err)
 	}
 	if _, err := ParseSeed("abc"); err == nil {
-		t.Error("a seed of 3 digits was taken")
+		t.Error("ParseSeed accepted a seed of 3 digits, want an error")
 	}
 }
 
@@ -110,7 +110,7 @@ func TestTokenText(t *testing.T) {
 			t.Errorf("ParseToken = %+v, %v; want %+v", read, err, made)
 		}
 		for name, bad := range map[string]string{
-			"cut":            text[:len(text)-1],
+			"truncated":      text[:len(text)-1],
 			"longer":         text + "0",
 			"capitals":       strings.ToUpper(text),
 			"another prefix": strings.Replace(text, "v1", "v2", 1),
@@ -119,11 +119,11 @@ func TestTokenText(t *testing.T) {
 		} {
 			secret := text[strings.LastIndex(text, ".")+1:]
 			if _, err := ParseToken(bad); err == nil || strings.Contains(err.Error(), secret[:16]) {
-				t.Errorf("%s: err = %v; want a refusal that holds nothing of the secret", name, err)
+				t.Errorf("%s: err = %v; want a refusal that does not reveal the secret", name, err)
 			}
 		}
 		if read.Matches("") || (Token{}).Matches("") {
-			t.Error("a token matches no hash at all")
+			t.Error("a token matches the empty hash")
 		}
 	}
 }
@@ -141,13 +141,13 @@ func TestTokenCarriesAddresses(t *testing.T) {
 		t.Errorf("ParseToken = %+v with %q, %v; want %+v with %q", read, read.Addresses(), err, made, addrs)
 	}
 	if got := WithoutAddresses(long); got != text {
-		t.Error("the cluster gets another token than it has made")
+		t.Error("WithoutAddresses does not return the original token")
 	}
 	if WithAddresses(text, nil) != text || WithoutAddresses(text) != text || len(made.Addresses()) != 0 {
-		t.Error("a token without addresses is not as it was")
+		t.Error("a token without addresses was changed, or has addresses")
 	}
 	if _, err := ParseToken(long[:len(long)-1]); err == nil {
-		t.Error("a token that was cut off is taken")
+		t.Error("ParseToken accepted a truncated token, want an error")
 	}
 }
 
@@ -189,7 +189,7 @@ func TestRequestProvesTheKey(t *testing.T) {
 	}
 	der[len(der)-1] ^= 1
 	if _, err := ParseRequest(encode(typeRequest, der)); err == nil {
-		t.Error("a request with a wrong signature was taken")
+		t.Error("ParseRequest accepted a wrong signature, want an error")
 	}
 }
 
@@ -216,10 +216,10 @@ func TestStoreKeepsItsCredentials(t *testing.T) {
 	}
 	if again.Seed() != seed || again.Pin() != caOf(t, seed).Pin() || !again.Public().Equal(s.Public()) ||
 		again.Certificate() == nil || again.Certificate().Subject.CommonName != "n1.00000001" {
-		t.Errorf("opened again: pin %s, certificate %v", again.Pin(), again.Certificate())
+		t.Errorf("the reopened store has the pin %s and the certificate %v, want the saved credentials", again.Pin(), again.Certificate())
 	}
 	if st, err := os.Stat(dir); err != nil || st.Mode().Perm() != 0o700 {
-		t.Errorf("directory: %v %v", st, err)
+		t.Errorf("the directory is %v, %v; want mode 0700", st, err)
 	}
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -234,20 +234,20 @@ func TestStoreKeepsItsCredentials(t *testing.T) {
 		t.Errorf("%d files, want 4", len(files))
 	}
 	if err := again.SaveSeed(seedOf(t, secretB)); !errors.Is(err, ErrOtherCA) {
-		t.Errorf("a seed of another cluster: %v", err)
+		t.Errorf("saving the seed of another cluster returned %v; want ErrOtherCA", err)
 	}
 }
 
-func TestStoreRefusesWhatIsDamagedOrOpen(t *testing.T) {
+func TestStoreRefusesDamagedOrExposedFiles(t *testing.T) {
 	t.Parallel()
 	for name, hurt := range map[string]func(dir string) error{
 		"seed readable":     func(d string) error { return os.Chmod(filepath.Join(d, fileSeed), 0o644) },
 		"key readable":      func(d string) error { return os.Chmod(filepath.Join(d, fileKey), 0o640) },
-		"seed cut":          func(d string) error { return os.Truncate(filepath.Join(d, fileSeed), 10) },
-		"key cut":           func(d string) error { return os.Truncate(filepath.Join(d, fileKey), 10) },
+		"seed truncated":    func(d string) error { return os.Truncate(filepath.Join(d, fileSeed), 10) },
+		"key truncated":     func(d string) error { return os.Truncate(filepath.Join(d, fileKey), 10) },
 		"certificate empty": func(d string) error { return os.Truncate(filepath.Join(d, fileCertificate), 0) },
 		"no CA":             func(d string) error { return os.Remove(filepath.Join(d, fileCA)) },
-		"key gone":          func(d string) error { return os.Remove(filepath.Join(d, fileKey)) },
+		"key missing":       func(d string) error { return os.Remove(filepath.Join(d, fileKey)) },
 		"CA of another seed": func(d string) error {
 			return os.WriteFile(filepath.Join(d, fileCA), caOf(t, seedOf(t, secretB)).Certificate(), 0o600)
 		},
@@ -289,15 +289,15 @@ func TestDue(t *testing.T) {
 		"new":                {"n1.00000001", now, false},
 		"before a third":     {"n1.00000001", RenewAt(c).Add(-time.Second), false},
 		"after a third":      {"n1.00000001", RenewAt(c), true},
-		"run out":            {"n1.00000001", v.Until.Add(time.Hour), true},
+		"expired":            {"n1.00000001", v.Until.Add(time.Hour), true},
 		"clock jumped back":  {"n1.00000001", v.From.Add(-time.Hour), true},
 		"of another node id": {"n1.00000002", now, true},
 	} {
 		if got := Due(c, x.id, x.now); got != x.want {
-			t.Errorf("%s: Due = %t", name, got)
+			t.Errorf("%s: Due = %t, want %t", name, got, x.want)
 		}
 	}
 	if !Due(nil, "n1.00000001", now) {
-		t.Error("no certificate, and none due")
+		t.Error("Due = false without a certificate, want true")
 	}
 }

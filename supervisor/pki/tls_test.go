@@ -25,8 +25,7 @@ func nodeStore(t *testing.T, secret, id string, v Validity) *Store {
 	return s
 }
 
-// handshake connects two sides over loopback, and tells what each made of the other: the
-// client's end, then the server's.
+// handshake connects a client to a server over loopback. It returns the server's connection state and both sides' errors.
 func handshake(t *testing.T, server, client *tls.Config) (cs tls.ConnectionState, clientErr, serverErr error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -107,42 +106,42 @@ func TestWhoMayConnect(t *testing.T) {
 	plain := &tls.Config{InsecureSkipVerify: true}
 	tls12 := n2.Client(AnyNode)
 	tls12.MinVersion, tls12.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
-	// A node of another cluster that shows its own certificate whatever is asked.
+	// This client belongs to another cluster, and presents its certificate whatever the server requests.
 	foreign := &tls.Config{InsecureSkipVerify: true, GetClientCertificate: other.Client(AnyNode).GetClientCertificate}
 	for name, x := range map[string]struct {
 		server, client *tls.Config
-		want           string // of the error of either side; "" both are content
+		want           string // part of either side's error, or "" if both succeed
 	}{
-		"node to node":                     {n1.NodeServer(AnyNode), n2.Client(Is("n1.00000001")), ""},
-		"another node than meant":          {n1.NodeServer(AnyNode), n2.Client(Is("n9.00000009")), "expected node n9.00000009, but connected to n1.00000001"},
-		"a node the server does not want":  {n1.NodeServer(Is("n5.00000005")), n2.Client(AnyNode), "expected node n5.00000005"},
-		"other cluster's client":           {n1.NodeServer(AnyNode), foreign, "not issued by this cluster"},
-		"other cluster's server":           {other.NodeServer(AnyNode), n2.Client(AnyNode), "not issued by this cluster"},
-		"no certificate, nodes only":       {n1.NodeServer(AnyNode), plain, "didn't provide a certificate"},
-		"no certificate, API":              {n1.APIServer(), plain, ""},
-		"other cluster's client, API":      {n1.APIServer(), foreign, "not issued by this cluster"},
-		"run out client, nodes only":       {n1.NodeServer(AnyNode), old.Client(AnyNode), "the certificate of node n3.00000003 is valid from"},
-		"run out client, API":              {n1.APIServer(), old.Client(AnyNode), ""},
-		"run out server":                   {old.APIServer(), n1.Client(AnyNode), "the certificate of node n3.00000003 is valid from"},
-		"run out server, outsider":         {old.APIServer(), trusting, "is valid only from"},
-		"server of the future":             {young.APIServer(), n1.Client(AnyNode), "check the clocks on both hosts"},
-		"server without certificate":       {bare.APIServer(), plain, "no certificate yet"},
-		"client without certificate":       {n1.NodeServer(AnyNode), bare.Client(AnyNode), "does not have the cluster's CA certificate yet"},
-		"account at a node's port":         {n1.NodeServer(AnyNode), withAccount, "expected a node certificate, but the peer presented the certificate of account ann"},
-		"account, API":                     {n1.APIServer(), withAccount, ""},
-		"outsider with the CA":             {n1.APIServer(), trusting, ""},
-		"outsider with the CA, other's":    {other.APIServer(), trusting, "not issued by this cluster"},
-		"outsider with the pin":            {n1.APIServer(), Pinned(ca.Pin(), nil), ""},
-		"outsider with the pin, other's":   {other.APIServer(), Pinned(ca.Pin(), nil), "does not belong to the expected cluster (expected CA pin"},
-		"TLS 1.2":                          {n1.NodeServer(AnyNode), tls12, "protocol version"},
-		"an account's certificate serving": {&tls.Config{Certificates: []tls.Certificate{*ecdsaCert(t, ca, "ann", good)}}, trusting, "not issued by this cluster"},
+		"node to node":                         {n1.NodeServer(AnyNode), n2.Client(Is("n1.00000001")), ""},
+		"an unexpected server node":            {n1.NodeServer(AnyNode), n2.Client(Is("n9.00000009")), "expected node n9.00000009, but connected to n1.00000001"},
+		"a client that the server rejects":     {n1.NodeServer(Is("n5.00000005")), n2.Client(AnyNode), "expected node n5.00000005"},
+		"other cluster's client":               {n1.NodeServer(AnyNode), foreign, "not issued by this cluster"},
+		"other cluster's server":               {other.NodeServer(AnyNode), n2.Client(AnyNode), "not issued by this cluster"},
+		"no certificate, nodes only":           {n1.NodeServer(AnyNode), plain, "didn't provide a certificate"},
+		"no certificate, API":                  {n1.APIServer(), plain, ""},
+		"other cluster's client, API":          {n1.APIServer(), foreign, "not issued by this cluster"},
+		"expired client, nodes only":           {n1.NodeServer(AnyNode), old.Client(AnyNode), "the certificate of node n3.00000003 is valid from"},
+		"expired client, API":                  {n1.APIServer(), old.Client(AnyNode), ""},
+		"expired server":                       {old.APIServer(), n1.Client(AnyNode), "the certificate of node n3.00000003 is valid from"},
+		"expired server, outsider":             {old.APIServer(), trusting, "is valid only from"},
+		"server not valid yet":                 {young.APIServer(), n1.Client(AnyNode), "check the clocks on both hosts"},
+		"server without certificate":           {bare.APIServer(), plain, "no certificate yet"},
+		"client without certificate":           {n1.NodeServer(AnyNode), bare.Client(AnyNode), "does not have the cluster's CA certificate yet"},
+		"account at a node's port":             {n1.NodeServer(AnyNode), withAccount, "expected a node certificate, but the peer presented the certificate of account ann"},
+		"account, API":                         {n1.APIServer(), withAccount, ""},
+		"outsider with the CA":                 {n1.APIServer(), trusting, ""},
+		"outsider with another cluster's CA":   {other.APIServer(), trusting, "not issued by this cluster"},
+		"outsider with the pin":                {n1.APIServer(), Pinned(ca.Pin(), nil), ""},
+		"outsider with another cluster's pin":  {other.APIServer(), Pinned(ca.Pin(), nil), "does not belong to the expected cluster (expected CA pin"},
+		"TLS 1.2":                              {n1.NodeServer(AnyNode), tls12, "protocol version"},
+		"server with an account's certificate": {&tls.Config{Certificates: []tls.Certificate{*ecdsaCert(t, ca, "ann", good)}}, trusting, "not issued by this cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			_, cerr, serr := handshake(t, x.server, x.client)
 			err := errors.Join(cerr, serr)
 			if x.want == "" && err != nil {
-				t.Errorf("client: %v; server: %v", cerr, serr)
+				t.Errorf("client: %v; server: %v; want no errors", cerr, serr)
 			}
 			if x.want != "" && (err == nil || !strings.Contains(err.Error(), x.want)) {
 				t.Errorf("client: %v; server: %v; want %q", cerr, serr, x.want)
@@ -166,7 +165,7 @@ func TestPeerIsWhoTheCertificateNames(t *testing.T) {
 	}
 }
 
-// A listener goes on with the certificate that was renewed.
+// A running listener presents the renewed certificate.
 func TestRenewedCertificateIsShown(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
@@ -183,6 +182,6 @@ func TestRenewedCertificateIsShown(t *testing.T) {
 		t.Fatal(cerr, serr)
 	}
 	if string(shown) != string(n1.Certificate().Raw) || string(shown) == string(before.Raw) {
-		t.Error("the listener shows the certificate it had before")
+		t.Error("the listener presents the old certificate, want the renewed one")
 	}
 }

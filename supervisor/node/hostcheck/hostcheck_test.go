@@ -102,19 +102,19 @@ func TestHost(t *testing.T) {
 		"noexec":               {files{"proc/self/mountinfo": noexec}, "error noexec harms"},
 		"noexec, lifted":       {files{"proc/self/mountinfo": noexec + "6 5 8:3 /x /var/lib/supd/run rw - ext4 /dev/sda3 rw\n"}, ""},
 
-		"logind's default":       {files{logind: ""}, "warning remove-ipc"},
-		"a distribution's":       {files{logind: "", conf: "[Login]\n#RemoveIPC=no\n"}, ""},
-		"masked logind":          {files{logind: "", "etc/systemd/system/systemd-logind.service": "/dev/null"}, ""},
-		"the last drop-in wins":  {files{conf: "RemoveIPC=yes", conf + ".d/a.conf": "RemoveIPC=yes", "usr/lib/systemd/logind.conf.d/b.conf": "RemoveIPC = no"}, ""},
-		"/etc hides /usr":        {files{conf + ".d/a.conf": "RemoveIPC=true", "usr/lib/systemd/logind.conf.d/a.conf": "RemoveIPC=no"}, "warning remove-ipc"},
-		"an exposed member":      {files{logind: "", shm: annsShm}, "error remove-ipc harms"},
-		"a lingering user":       {files{logind: "", shm: annsShm, "var/lib/systemd/linger/ann": ""}, "warning remove-ipc"},
-		"a system user":          {files{logind: "", shm: strings.ReplaceAll(annsShm, "1000", "104"), "proc/7/status": "Name:\tdb\nUid:\t104\t104\n"}, "warning remove-ipc"},
-		"a private /dev/shm":     {files{logind: "", shm: annsShm, "proc/7/mountinfo": healthyMounts + "9 2 0:99 / /dev/shm rw - tmpfs tmpfs rw\n"}, "warning remove-ipc"},
-		"networkd":               {files{networkd: ""}, "warning network-manager"},
-		"networkd, told":         {files{networkd: "", "usr/local/lib/systemd/network/00-supd.network": "", "run/systemd/netif/links/9": "ADMIN_STATE=unmanaged\n"}, ""},
-		"networkd, not reloaded": {files{networkd: "", "usr/lib/systemd/network/00-supd.network": "", "run/systemd/netif/links/9": "#\nADMIN_STATE=configured\n"}, "error network-manager harms"},
-		"NetworkManager":         {files{"run/NetworkManager/devices/9": "[device]\nmanaged=true\n"}, "error network-manager harms"},
+		"logind's default":            {files{logind: ""}, "warning remove-ipc"},
+		"a distribution's default":    {files{logind: "", conf: "[Login]\n#RemoveIPC=no\n"}, ""},
+		"masked logind":               {files{logind: "", "etc/systemd/system/systemd-logind.service": "/dev/null"}, ""},
+		"the last drop-in wins":       {files{conf: "RemoveIPC=yes", conf + ".d/a.conf": "RemoveIPC=yes", "usr/lib/systemd/logind.conf.d/b.conf": "RemoveIPC = no"}, ""},
+		"/etc hides /usr":             {files{conf + ".d/a.conf": "RemoveIPC=true", "usr/lib/systemd/logind.conf.d/a.conf": "RemoveIPC=no"}, "warning remove-ipc"},
+		"an exposed member":           {files{logind: "", shm: annsShm}, "error remove-ipc harms"},
+		"a lingering user":            {files{logind: "", shm: annsShm, "var/lib/systemd/linger/ann": ""}, "warning remove-ipc"},
+		"a system user":               {files{logind: "", shm: strings.ReplaceAll(annsShm, "1000", "104"), "proc/7/status": "Name:\tdb\nUid:\t104\t104\n"}, "warning remove-ipc"},
+		"a private /dev/shm":          {files{logind: "", shm: annsShm, "proc/7/mountinfo": healthyMounts + "9 2 0:99 / /dev/shm rw - tmpfs tmpfs rw\n"}, "warning remove-ipc"},
+		"networkd":                    {files{networkd: ""}, "warning network-manager"},
+		"networkd with the exclusion": {files{networkd: "", "usr/local/lib/systemd/network/00-supd.network": "", "run/systemd/netif/links/9": "ADMIN_STATE=unmanaged\n"}, ""},
+		"networkd, not reloaded":      {files{networkd: "", "usr/lib/systemd/network/00-supd.network": "", "run/systemd/netif/links/9": "#\nADMIN_STATE=configured\n"}, "error network-manager harms"},
+		"NetworkManager":              {files{"run/NetworkManager/devices/9": "[device]\nmanaged=true\n"}, "error network-manager harms"},
 	} {
 		if got := summary(t, JudgeHost(ReadHost(hostWith(x.changed)))); got != x.want {
 			t.Errorf("%s: got %q, want %q", name, got, x.want)
@@ -127,7 +127,7 @@ func TestMissingRsync(t *testing.T) {
 	host := hostWith(nil)
 	delete(host.Root.(fstest.MapFS), "usr/bin/rsync")
 	if got := summary(t, JudgeHost(ReadHost(host))); got != "warning rsync" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want a warning about rsync", got)
 	}
 }
 
@@ -182,7 +182,7 @@ func TestClock(t *testing.T) {
 		{observe(false, nil), 25 * time.Hour, "error clock, warning clock"},
 	} {
 		if got := summary(t, JudgeClock(ClockState{x.synchronized}, []ProbedNode{{Node: Node{Name: "h2"}, skew: x.skew}})); got != x.want {
-			t.Errorf("%+v: got %q", x, got)
+			t.Errorf("%+v: got %q, want %q", x, got, x.want)
 		}
 	}
 }

@@ -20,20 +20,20 @@ func TestLogoutWatch(t *testing.T) {
 	attached := files{"proc/sysvipc/shm": "key shmid perms size cpid lpid nattch uid gid\n1 2 600 56 7 7 1 1000 1000\n"}
 	fixed := files{"etc/systemd/logind.conf": "RemoveIPC=no"}
 	for name, looks := range map[string][]look{
-		"until the restart": {
+		"the harm lasts until the restart": {
 			{files: "a b"},
 			{logins: 2, harmed: true},
 			{logins: 2, harmed: true},
 			{files: "c", logins: 2, changed: fixed, harmed: true},
 			{files: "a b", logins: 2, restarted: true},
 		},
-		"attached memory is spared":       {{files: "a", changed: attached}, {logins: 2, changed: attached, harmed: true}},
-		"new files at once":               {{files: "a"}, {files: "b", logins: 2, harmed: true}},
-		"a look during the logout":        {{files: "a", logins: 1}, {logins: 1}, {logins: 2, harmed: true}},
-		"the member deletes its files":    {{files: "a"}, {}, {}, {logins: 2}},
-		"it deletes some during a login":  {{files: "a b"}, {files: "a", logins: 1}},
-		"it has only attached memory":     {{changed: attached}, {logins: 2, changed: attached}},
-		"an operator turns RemoveIPC off": {{files: "a"}, {files: "a", logins: 1, changed: fixed}},
+		"attached memory is spared":                    {{files: "a", changed: attached}, {logins: 2, changed: attached, harmed: true}},
+		"the member creates new files immediately":     {{files: "a"}, {files: "b", logins: 2, harmed: true}},
+		"a sample falls within the logout":             {{files: "a", logins: 1}, {logins: 1}, {logins: 2, harmed: true}},
+		"the member deletes its files":                 {{files: "a"}, {}, {}, {logins: 2}},
+		"the member deletes some files during a login": {{files: "a b"}, {files: "a", logins: 1}},
+		"the member has only attached memory":          {{changed: attached}, {logins: 2, changed: attached}},
+		"an operator turns RemoveIPC off":              {{files: "a"}, {files: "a", logins: 1, changed: fixed}},
 	} {
 		var w LogoutWatch
 		for i, l := range looks {
@@ -49,7 +49,7 @@ func TestLogoutWatch(t *testing.T) {
 			}
 			got := w.Judge(ReadHost(s))
 			if harmed := summary(t, got) == "error remove-ipc harms"; harmed != l.harmed || (harmed && !strings.HasSuffix(got[0].Fix, "supctl restart db-0 -n default")) {
-				t.Errorf("%s, look %d: got %v, want harmed = %t", name, i, got, l.harmed)
+				t.Errorf("%s, sample %d: got %v, want harmed = %t", name, i, got, l.harmed)
 			}
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestIdentityLost: a data directory that was a node's gets no second identity.
-func TestIdentityLost(t *testing.T) {
+// A data directory that has belonged to a node does not get a second identity.
+func TestLostIdentityIsNotReplaced(t *testing.T) {
 	t.Parallel()
 	for _, left := range []string{"raft/raft.db", "keeper/records/x.json"} {
 		dir := t.TempDir()
@@ -18,7 +18,7 @@ func TestIdentityLost(t *testing.T) {
 		}
 		again, err := Open(dir, "n1")
 		if err != nil || again.ID != first.ID {
-			t.Fatalf("another identity: %v, %v", again, err)
+			t.Fatalf("the second Open returned %v, %v, want the first identity", again, err)
 		}
 		file := filepath.Join(dir, left)
 		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
@@ -31,7 +31,7 @@ func TestIdentityLost(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Open(dir, "n1"); err == nil || !strings.Contains(err.Error(), "node.json") {
-			t.Errorf("with %s: %v, want it refused", left, err)
+			t.Errorf("with %s present, Open returned %v, want a refusal", left, err)
 		}
 	}
 }

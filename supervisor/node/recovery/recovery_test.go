@@ -40,7 +40,7 @@ func TestMayRecover(t *testing.T) {
 	}
 }
 
-// The cluster refuses a node whose counts go back, so they must grow even if the node has lost its record of them.
+// The cluster refuses a node whose counters decrease, so they must grow even if the node has lost its record of them.
 func TestRejoinTwiceInASecond(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -56,7 +56,7 @@ func TestRejoinTwiceInASecond(t *testing.T) {
 		const starts = 3
 		<-time.After(starts * 100 * time.Millisecond)
 		if second := rejoin(); second.Life < first.Life+starts || second.Store <= first.Store {
-			t.Errorf("life %d and store %d follow life %d and store %d", second.Life, second.Store, first.Life+starts, first.Store)
+			t.Errorf("the second rejoin has generation %d and store %d, want at least generation %d and a store above %d", second.Life, second.Store, first.Life+starts, first.Store)
 		}
 	})
 }

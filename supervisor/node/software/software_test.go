@@ -57,7 +57,7 @@ func TestValkeyStandsInForRedis(t *testing.T) {
 
 	waittest.Until(t, "the version of Valkey", func() error {
 		if got := host.Versions(t.Context(), "redis-server"); !slices.Equal(got, []string{"valkey-server 8.1.1"}) {
-			return fmt.Errorf("got %v", got)
+			return fmt.Errorf("got %v, want valkey-server 8.1.1", got)
 		}
 		return nil
 	})

@@ -136,7 +136,7 @@ func TestAnswersFromTheLastViewOfEachDaemon(t *testing.T) {
 		waittest.Until(t, "the stand-in has the last View", func() error {
 			got, err := h.serial()
 			if err != nil {
-				t.Fatalf("after the daemon's end: %v", err)
+				t.Fatalf("after the daemon's exit: %v", err)
 			}
 			if got != index {
 				return errors.New("an older View answers")
@@ -188,10 +188,10 @@ func TestOneStandInForEachDaemon(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)
 	if _, err := standin.New(standin.Options{APISocket: h.socket}); !errors.Is(err, standin.ErrRunning) {
-		t.Errorf("a second stand-in: %v", err)
+		t.Errorf("a second New returned %v, want ErrRunning", err)
 	}
 	if _, _, err := standin.Dial(h.socket + "2"); !errors.Is(err, standin.ErrAbsent) {
-		t.Errorf("another daemon's stand-in: %v", err)
+		t.Errorf("Dial for another daemon returned %v, want ErrAbsent", err)
 	}
 }
 

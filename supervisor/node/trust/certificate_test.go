@@ -11,7 +11,7 @@ import (
 )
 
 // A node that has a new address and no seed must ask until a voter answers.
-func TestRenewalForNewHostsIsTriedAgain(t *testing.T) {
+func TestRenewalForNewHostsIsRetried(t *testing.T) {
 	t.Parallel()
 	check := func(err error) {
 		t.Helper()

@@ -16,12 +16,12 @@ func TestJSON(t *testing.T) {
 		}
 		var got argv.List
 		if err := json.Unmarshal([]byte(text), &got); err != nil || !slices.Equal(got, list) {
-			t.Errorf("%s is read as %q, %v", text, got, err)
+			t.Errorf("%s is read as %q, %v; want %q", text, got, err, list)
 		}
 	}
 	for _, text := range []string{`"ls"`, `[1]`, `[{}]`, `[{"base64":"!"}]`} {
 		if json.Unmarshal([]byte(text), new(argv.List)) == nil {
-			t.Errorf("%s is taken", text)
+			t.Errorf("%s was accepted, want an error", text)
 		}
 	}
 }

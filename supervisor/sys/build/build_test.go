@@ -2,7 +2,7 @@ package build
 
 import "testing"
 
-func TestCommitOfWhatGoNotes(t *testing.T) {
+func TestCommitComesFromBuildSettings(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ revision, modified, want string }{
 		{"0123456789abcdef0123", "false", "0123456789ab"},

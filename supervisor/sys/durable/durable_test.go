@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What survives a power cut is tested with the packages that call this one (make powercut).
+// The packages that call this one test what survives a power cut (make powercut).
 
 func TestWriteFileReplacesContentAndMode(t *testing.T) {
 	t.Parallel()
