@@ -140,7 +140,7 @@ func realUID(status string) string {
 	return uid
 }
 
-// logind ignores system users, and the user `nobody` cannot log in.
+// logind ignores system users, and the user with nobodyUID cannot log in.
 const (
 	lastSystemUID = 999
 	nobodyUID     = 65534

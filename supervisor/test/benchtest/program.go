@@ -9,14 +9,15 @@ import (
 	"testing"
 )
 
-// pause is the instructions that wait for ever.
+// pause is machine code that waits forever.
 var pause = []byte{
 	0xb8, 34, 0, 0, 0, // mov eax, SYS_pause
 	0x0f, 0x05, // syscall
 	0xeb, 0xf7, // jmp to pause
 }
 
-// Waiter returns the path of a program that only waits. With it the supervisor is measured, not a program's start.
+// Waiter returns the path of a program that only waits, so that a benchmark measures the supervisor and not a program's
+// start.
 func Waiter(tb testing.TB) string { return program(tb, pause) }
 
 // Writer is a Waiter that first writes one byte to standard output.
@@ -52,6 +53,7 @@ func program(tb testing.TB, code []byte) string {
 	if runtime.GOARCH != "amd64" {
 		tb.Skip("NOT measured: the program is in amd64's instructions")
 	}
+
 	const base, head = 0x400000, 64 + 56
 	le := binary.LittleEndian
 	b := append([]byte{0x7f, 'E', 'L', 'F', 2, 1, 1}, make([]byte, 9)...)
@@ -65,11 +67,13 @@ func program(tb testing.TB, code []byte) string {
 	for _, v := range []uint16{64, 56, 1, 0, 0, 0} {
 		b = le.AppendUint16(b, v)
 	}
+
 	b = le.AppendUint32(b, 1) // load
 	b = le.AppendUint32(b, 5) // read, execute
 	for _, v := range []uint64{0, base, base, uint64(head + len(code)), uint64(head + len(code)), 0x1000} {
 		b = le.AppendUint64(b, v)
 	}
+
 	path := filepath.Join(tb.TempDir(), "tiny")
 	if err := os.WriteFile(path, append(b, code...), 0o755); err != nil {
 		tb.Fatal(err)

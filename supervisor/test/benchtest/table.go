@@ -1,4 +1,4 @@
-// Package benchtest has what benchmarks share: a program that costs nothing, and the tables that make bench prints.
+// Package benchtest has the helpers that benchmarks share: a minimal program, and the tables that make bench prints.
 package benchtest
 
 import (
@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// Series is what was measured of one contender, a value for each round.
+// Series holds the measurements of one contender, one for each round.
 type Series struct {
 	Name   string
 	Values []float64
@@ -45,7 +45,7 @@ func CompareIn(b *testing.B, table, what, unit string, ours []float64, peers ...
 	Row(b, table, what+", "+unit, spread(ours), strings.Join(beside, "; "))
 }
 
-// spread is the median, with the least and the greatest value.
+// spread formats the median, with the least and the greatest value.
 func spread(values []float64) string {
 	if len(values) == 1 {
 		return Short(values[0])

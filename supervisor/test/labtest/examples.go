@@ -11,11 +11,11 @@ import (
 	"testing"
 )
 
-// limits are those that only root with CAP_SYS_RESOURCE may raise.
+// limits matches the settings that only root with CAP_SYS_RESOURCE may raise.
 var limits = regexp.MustCompile(`\b(nofile|oom_score)\s*=\s*-?\d+`)
 
-// Examples copies configs/examples. In a container whose root may raise no limits, definitions lose theirs: supd would refuse to start
-// their members there, and all else can be tested.
+// Examples copies configs/examples. In a container whose root may not raise limits, it removes them from the definitions,
+// because supd would refuse to start their members. Everything else can still be tested.
 func Examples(t testing.TB, from, to string) {
 	t.Helper()
 	err := os.CopyFS(to, os.DirFS(from))

@@ -1,5 +1,5 @@
-// Package labtest gives tests hosts that boot systemd and have addresses of their own, in network namespaces of this machine:
-// those of configs/lab.sh, with what make install installs.
+// Package labtest gives tests the hosts of configs/lab.sh. They boot systemd in network namespaces of this machine, have
+// their own addresses, and have the files that make install installs.
 package labtest
 
 import (
@@ -12,19 +12,21 @@ import (
 	"testing"
 )
 
-// Lab is a laboratory of hosts, h1 (10.77.0.1) and on. It ends with its test.
+// Lab is a group of hosts, numbered from h1 (10.77.0.1). It is shut down when its test ends.
 type Lab struct {
 	t      testing.TB
 	dir    string // LAB
 	script string
 }
 
-// New installs this source's build into what all hosts have. Where there can be no hosts the test, which would show what, is skipped.
+// New builds this source tree and installs it on all hosts. If this machine cannot run hosts, New skips the test, and
+// reports that what is not tested.
 func New(t testing.TB, what string) *Lab {
 	t.Helper()
 	if why := missing(); why != "" {
 		t.Skip("NOT TESTED: " + what + ": " + why)
 	}
+
 	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
@@ -35,6 +37,7 @@ func New(t testing.TB, what string) *Lab {
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("make install: %v: %s", err, out)
 	}
+
 	t.Cleanup(func() {
 		if err := l.Do("down"); err != nil {
 			t.Error(err)
@@ -43,7 +46,7 @@ func New(t testing.TB, what string) *Lab {
 	return l
 }
 
-// missing tells why there can be no hosts here.
+// missing returns why this machine cannot run hosts, or "".
 func missing() string {
 	if os.Geteuid() != 0 {
 		return "not root"
@@ -63,7 +66,7 @@ func missing() string {
 // Layer is a directory whose files all hosts have.
 func (l *Lab) Layer() string { return filepath.Join(l.dir, "layer") }
 
-// Host is the directory of what a host has on its disk, and lab.sh knows of it.
+// Host returns the directory that holds a host's disk and the state that lab.sh keeps for it.
 func (l *Lab) Host(n int) string { return filepath.Join(l.dir, "h"+strconv.Itoa(n)) }
 
 // Do runs a command of lab.sh.
@@ -74,12 +77,12 @@ func (l *Lab) Do(args ...string) error {
 	return nil
 }
 
-// Command is a program on a host.
+// Command returns a command that runs a program on a host.
 func (l *Lab) Command(n int, args ...string) *exec.Cmd {
 	return l.command(append([]string{"run", strconv.Itoa(n)}, args...)...)
 }
 
-// Script is a shell script on this machine, which reaches the hosts by: sh "$LAB_SH" run N COMMAND.
+// Script returns a shell script that runs on this machine. It reaches the hosts with: sh "$LAB_SH" run N COMMAND.
 func (l *Lab) Script(text string) *exec.Cmd {
 	c := exec.Command("sh", "-c", text)
 	c.Env = append(os.Environ(), "LAB="+l.dir, "LAB_SH="+l.script)

@@ -21,6 +21,7 @@ func (l *Lab) Lend(programs ...string) {
 		if err != nil {
 			l.t.Skipf("NOT TESTED: %v", err)
 		}
+
 		out, err := exec.Command("ldd", path).Output()
 		if err != nil {
 			l.t.Fatalf("ldd %s: %v", path, err)
@@ -31,6 +32,7 @@ func (l *Lab) Lend(programs ...string) {
 				loader = base
 			}
 		}
+
 		if out, err := exec.Command("install", append([]string{"-D", "-t", l.Layer() + dir}, files...)...).CombinedOutput(); err != nil {
 			l.t.Fatalf("cannot copy %s: %v: %s", name, err, out)
 		}

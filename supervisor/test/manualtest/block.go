@@ -17,13 +17,14 @@ type Block struct {
 	Printed bool   // it is in a part that the code prints
 }
 
-// Blocks are the pieces of code of a page, fenced or indented by four blanks.
+// Blocks returns the code blocks of a page, which are fenced or indented by four spaces.
 func Blocks(t *testing.T, page string) []Block {
 	t.Helper()
 	var out []Block
 	var open *Block
 	heading, printed := "", false
 	fence, blank := "", true
+
 	for i, line := range strings.Split(Page(t, page), "\n") {
 		word := strings.TrimSpace(line)
 		switch {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Command is one of a program's, with what its --help prints.
+// Command is a command of a program, with the text that its --help prints.
 type Command struct{ Path, Short, Help string }
 
 var (

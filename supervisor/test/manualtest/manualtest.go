@@ -1,5 +1,5 @@
-// Package manualtest reads the manual's pages for tests: which parts are printed by the code, which commands they show,
-// which definitions, and how those are run (see Play).
+// Package manualtest reads the manual's pages for tests. It finds their generated parts, commands and definitions, and how
+// those are run (see Play).
 package manualtest
 
 import (
@@ -11,20 +11,22 @@ import (
 	"unicode"
 )
 
-// Printed holds a part of a page to what the code prints, and writes it there with update. The part stands between the
-// lines "<!-- printed: PART -->" and "<!-- end -->".
+// Printed checks that a generated part of a page equals want, or rewrites the part if update is set. The part is between
+// the lines "<!-- printed: PART -->" and "<!-- end -->".
 func Printed(t *testing.T, update bool, page, part, want string) {
 	t.Helper()
 	b, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	begin, end := "<!-- printed: "+part+" -->\n", "\n<!-- end -->\n"
 	before, rest, ok := strings.Cut(string(b), begin)
 	is, after, closed := strings.Cut(rest, end)
 	if !ok || !closed || strings.Contains(is, "<!-- end -->") { // the marks need a line between them
 		t.Fatalf("%s has no part %q", page, part)
 	}
+
 	want = "\n" + strings.TrimSpace(want) + "\n"
 	switch {
 	case is == want:
@@ -33,7 +35,8 @@ func Printed(t *testing.T, update bool, page, part, want string) {
 			t.Fatal(err)
 		}
 	default:
-		t.Errorf("%s is not what the code says in its part %q: make golden rewrites it; the first difference is at\n%s", page, part, firstDifference(is, want))
+		t.Errorf("%s differs from the code's output in its part %q; make golden rewrites it. The first difference is:\n%s",
+			page, part, firstDifference(is, want))
 	}
 }
 
@@ -67,12 +70,12 @@ func Pages(t *testing.T, root string) []string {
 		pages = append(pages, found...)
 	}
 	if len(pages) < 10 {
-		t.Fatalf("below %s are only the pages %v", root, pages)
+		t.Fatalf("%s has only the pages %v, want at least 10", root, pages)
 	}
 	return pages
 }
 
-// prose is a page without its pieces of code: their lines are empty.
+// prose returns a page with the lines of its code blocks left empty.
 func prose(t *testing.T, page string) string {
 	t.Helper()
 	b, err := os.ReadFile(page)
@@ -111,7 +114,7 @@ func Section(t *testing.T, page, heading string) string {
 	return text
 }
 
-// Anchor is how a heading is linked to.
+// Anchor returns the link anchor of a heading.
 func Anchor(heading string) string {
 	return strings.Map(func(r rune) rune {
 		switch {

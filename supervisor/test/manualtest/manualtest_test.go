@@ -18,7 +18,7 @@ var (
 	headings = regexp.MustCompile(`(?m)^#+ (.+)$`)
 )
 
-// TestLinks: each link of the manual, and of the DESIGN pages, leads to a file and heading that are there.
+// Each link in the manual and in the DESIGN pages leads to an existing file and heading.
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	pages := Pages(t, root)
@@ -40,7 +40,7 @@ func TestLinks(t *testing.T) {
 				path = filepath.Join(filepath.Dir(page), target)
 			}
 			if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-				t.Errorf("%s: %s is not there", page, m[1])
+				t.Errorf("%s: %s does not exist", page, m[1])
 				continue
 			}
 			if anchor != "" && !hasAnchor(t, path, anchor) {
@@ -60,7 +60,7 @@ func hasAnchor(t *testing.T, page, anchor string) bool {
 	return false
 }
 
-// TestEveryPageIsFound: another page leads to each page of the manual.
+// Each page of the manual is linked from another page.
 func TestEveryPageIsFound(t *testing.T) {
 	t.Parallel()
 	found := map[string]bool{}

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Play says how the blocks of a page are run. It is the file testdata/PAGE.play, which TestLabManual in package system performs
+// Play describes how the blocks of a page are run. It is the file testdata/PAGE.play, which TestLabManual in package system performs
 // as root on the first of three hosts. There the set web runs, and its definition is ./web.hcl.
 //
 // Below "## HEADING", each block of that section has one of these lines, in the page's order:
@@ -25,7 +25,7 @@ import (
 //
 //	COMMAND                  must succeed
 //	@until COMMAND           is repeated until it succeeds
-//	@host N                  go on at that host, until the section ends
+//	@host N                  continue on that host, until the section ends
 //	@lab ARGS                run configs/lab.sh
 //	# TEXT                   is a comment
 type Play struct {
@@ -52,6 +52,7 @@ func Plays(t *testing.T, root string) (plays []Play) {
 		if page == filepath.Join(root, "configs/docs/README.md") {
 			name = "index" // the top README has the same base name
 		}
+
 		file := filepath.Join("supervisor/test/manualtest/testdata", name+".play")
 		text, err := os.ReadFile(filepath.Join(root, file))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -98,6 +99,7 @@ func parsePlay(text string, blocks []Block) (steps []Step, err error) {
 		}
 		steps = append(steps, s)
 	}
+
 	for _, b := range blocks {
 		errs = append(errs, fmt.Errorf("%s:%d: no test runs this block of section %q", b.Page, b.Line, b.Heading))
 	}

@@ -61,10 +61,10 @@ func TestShownOutputIsCompared(t *testing.T) {
 	t.Parallel()
 	all := Block{Text: "$ get  # all\nNAME  AGE\nweb ...\ndb\n# stop\n"}.Typed()
 	if len(all) != 2 || all[0].Command != "get" || all[1].Command != "stop" {
-		t.Fatalf("the commands are %q", all)
+		t.Fatalf("the commands are %q, want get and stop", all)
 	}
 	if got := all[0].Missing("NAME     AGE\nweb      3s\ndb-0\n"); !slices.Equal(got, []string{"db"}) {
-		t.Errorf("missing are %q, want db", got)
+		t.Errorf("the missing lines are %q, want db", got)
 	}
 }
 

@@ -9,29 +9,32 @@ import (
 
 // Shown is a call of a program that a page shows.
 type Shown struct {
-	Block // that it stands in; Lang is "inline" for one in a sentence, which may be cut short
+	Block // that contains the call; Lang is "inline" for a call in a sentence, which may be incomplete
 
 	Args []string
 }
 
 var inlineCode = regexp.MustCompile("`([^`\n]+)`")
 
-// Calls are all calls of a program in the manual below root: in blocks of commands, in the examples of its help,
-// and in sentences.
+// Calls returns all calls of a program in the manual below root: in code blocks, in the examples of its help, and in
+// sentences.
 func Calls(t *testing.T, root, program string) []Shown {
 	t.Helper()
 	var out []Shown
+	// Only sudo and variable assignments may precede the program.
+	isCommandWord := func(w string) bool { return !strings.Contains(w, "=") && w != "sudo" }
 	add := func(b Block, line string) {
 		if strings.Contains(line, "──") { // a picture
 			return
 		}
 		for _, words := range shellCommands(line) {
-			if i := slices.Index(words, program); i >= 0 && !slices.ContainsFunc(words[:i], func(w string) bool { return !strings.Contains(w, "=") && w != "sudo" }) {
+			if i := slices.Index(words, program); i >= 0 && !slices.ContainsFunc(words[:i], isCommandWord) {
 				args := slices.DeleteFunc(slices.Clone(words[i+1:]), func(w string) bool { return w == "--help" })
 				out = append(out, Shown{b, args})
 			}
 		}
 	}
+
 	for _, page := range Pages(t, root) {
 		for _, b := range Blocks(t, page) {
 			if _, examples, ok := strings.Cut(b.Text, "\nExamples:\n"); ok && b.Printed {
@@ -50,13 +53,14 @@ func Calls(t *testing.T, root, program string) []Shown {
 			}
 		}
 	}
+
 	if len(out) < 5 {
 		t.Fatalf("the manual has only %d calls of %s", len(out), program)
 	}
 	return out
 }
 
-// shellCommands splits a line of shell into its commands and their words, those in $(...) too. Quotes are taken off.
+// shellCommands splits a line of shell into its commands and their words, including those in $(...). It removes quotes.
 func shellCommands(line string) (commands [][]string) {
 	var words []string
 	var word strings.Builder
@@ -75,6 +79,7 @@ func shellCommands(line string) (commands [][]string) {
 		}
 		words = nil
 	}
+
 	quote := byte(0)
 	for i := 0; i < len(line); i++ {
 		c := line[i]
@@ -118,7 +123,7 @@ func shellCommands(line string) (commands [][]string) {
 	return commands
 }
 
-// closing is where the bracket closes that was opened before s.
+// closing returns the index in s of the parenthesis that closes the one opened before s.
 func closing(s string) int {
 	depth := 1
 	for i := range len(s) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Record is what was done to a disk, in order, from a state that was safe.
+// Record lists the operations on a disk in order, starting from a durable state.
 type Record struct {
 	start image
 	ops   []op
@@ -15,7 +15,7 @@ type Record struct {
 // Len is the number of operations.
 func (r *Record) Len() int { return len(r.ops) }
 
-// Said lists what had been said before operation at.
+// Said returns what the program had acknowledged before operation at.
 func (r *Record) Said(at int) []string {
 	var said []string
 	for _, o := range r.ops[:at] {
@@ -32,7 +32,7 @@ type Tree struct {
 	how   string
 }
 
-// String says how the cut was drawn.
+// String describes how the cut was drawn.
 func (t *Tree) String() string { return t.how }
 
 // cut draws one state.
@@ -41,7 +41,7 @@ type cut struct {
 
 	ops     []op
 	names   float64 // how likely an unsynced operation on names is kept
-	ordered bool    // ... and with it all before it
+	ordered bool    // a kept operation on names keeps all earlier ones
 	data    float64 // how likely an unsynced operation on data or attributes is kept
 	torn    bool    // sectors differ within a block
 	synced  []bool  // by op
@@ -61,7 +61,7 @@ func (r *Record) Cut(at int, seed uint64) *Tree {
 	return &Tree{im, fmt.Sprintf("cut before operation %d of %d, seed %d: %s", at, len(r.ops), seed, how)}
 }
 
-// draw chooses what kind of cut it is to be.
+// draw chooses the kind of cut, and returns its description.
 func (c *cut) draw() string {
 	switch n := c.IntN(10); {
 	case n == 0:
@@ -73,7 +73,9 @@ func (c *cut) draw() string {
 		c.data = 1
 		return "unsynced names lost, data kept"
 	case n == 3:
-		c.names, c.data, c.torn = 1, c.Float64(), true
+		c.names = 1
+		c.data = c.Float64()
+		c.torn = true
 		return fmt.Sprintf("names kept, data %.2f torn", c.data)
 	default:
 		c.names, c.data = c.Float64(), c.Float64()
@@ -82,12 +84,13 @@ func (c *cut) draw() string {
 	}
 }
 
-// settle finds the operations that a sync has made safe.
+// settle finds the operations that a sync has made durable.
 func (c *cut) settle() {
 	c.synced = make([]bool, len(c.ops))
 	type half struct{ dir, dir2 bool } // of a rename, which directories were synced
 	halves := map[int]half{}
 	byFile, byFolder := map[uint64][]int{}, map[uint64][]int{}
+
 	for i, o := range c.ops {
 		switch {
 		case o.onNames():
@@ -100,7 +103,8 @@ func (c *cut) settle() {
 		case o.kind == opSyncFile, o.kind == opSyncFolder:
 			var rest []int
 			for _, j := range byFile[o.id] {
-				if c.synced[j] = !c.ops[j].onAttrs() || o.size == 0; !c.synced[j] {
+				c.synced[j] = !c.ops[j].onAttrs() || o.size == 0
+				if !c.synced[j] {
 					rest = append(rest, j)
 				}
 			}
@@ -122,10 +126,10 @@ func (c *cut) settle() {
 	}
 }
 
-// two tells whether an operation is on names of two directories.
+// two reports whether an operation changes names in two directories.
 func two(o op) bool { return (o.kind == opRename || o.kind == opExchange) && o.dir != o.dir2 }
 
-// makeAll makes every file, so far without a name.
+// makeAll creates every file, without a name yet.
 func (c *cut) makeAll(im image) {
 	for _, o := range c.ops {
 		if o.kind == opMake {
@@ -157,12 +161,14 @@ func (c *cut) cutNames(im image) {
 		if !o.onNames() {
 			continue
 		}
-		if kept[i] = c.synced[i] || c.Float64() < c.names; kept[i] && (c.synced[i] || c.IntN(8) == 0) {
+		kept[i] = c.synced[i] || c.Float64() < c.names
+		if kept[i] && (c.synced[i] || c.IntN(8) == 0) {
 			last = i
 		}
 	}
+
 	needed := map[nameKey]bool{}
-	emptied := map[uint64]bool{} // directories whose removal is kept: so is that of what was in them
+	emptied := map[uint64]bool{} // directories whose removal is kept, which keeps the removal of their entries too
 	for i := len(c.ops) - 1; i >= 0; i-- {
 		o := c.ops[i]
 		if !o.onNames() {
@@ -183,6 +189,7 @@ func (c *cut) cutNames(im image) {
 			}
 		}
 	}
+
 	for i, o := range c.ops {
 		if kept[i] && o.onNames() {
 			im.name(o)
@@ -206,12 +213,14 @@ func (c *cut) cutFile(id uint64, n *node) {
 			about = append(about, o)
 		}
 	}
+
 	for _, o := range about[:c.version(len(about))] {
 		n.describe(o)
 	}
 	if len(data) == 0 {
 		return
 	}
+
 	length, size := int64(len(n.data)), c.version(len(data))
 	blocks, sectors := map[int64]int{}, map[int64]int{}
 	for i, o := range data {
@@ -225,6 +234,7 @@ func (c *cut) cutFile(id uint64, n *node) {
 			length = lengthAfter(length, o)
 		}
 	}
+
 	for int64(len(n.data)) < length {
 		n.data = append(n.data, 0)
 	}
@@ -242,7 +252,7 @@ func lengthAfter(length int64, o op) int64 {
 	}
 }
 
-// version draws how many of n operations reached the disk, from the first on.
+// version draws how many of the first n operations reached the disk.
 func (c *cut) version(n int) int {
 	switch {
 	case c.data == 0:

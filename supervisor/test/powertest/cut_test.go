@@ -40,7 +40,7 @@ func write(id uint64, off int64, data string) op {
 
 func syncOf(kind opKind, id uint64) op { return op{kind: kind, id: id} }
 
-// TestWhatMayBeLost: of each record, exactly these states are made.
+// The cuts of each record produce exactly the listed states.
 func TestWhatMayBeLost(t *testing.T) {
 	t.Parallel()
 	rename := func(dir uint64, a string, dir2 uint64, b string) op {
@@ -88,7 +88,7 @@ func TestWhatMayBeLost(t *testing.T) {
 	}
 }
 
-// TestBlocksAreTorn: of a large write any mixture of blocks may reach the disk, and of one block any of its sectors.
+// Any mixture of the blocks of a large write may reach the disk, and any mixture of the sectors of a block.
 func TestBlocksAreTorn(t *testing.T) {
 	t.Parallel()
 	r := &Record{start: newImage(), ops: []op{
@@ -99,7 +99,7 @@ func TestBlocksAreTorn(t *testing.T) {
 	for seed := range uint64(500) {
 		data := r.Cut(r.Len(), seed).image[2].data
 		if len(data) != 2*blockSize {
-			t.Fatalf("seed %d: %d bytes", seed, len(data))
+			t.Fatalf("seed %d: the file has %d bytes, want two blocks", seed, len(data))
 		}
 		blocks = blocks || data[0] != data[blockSize]
 		sectors = sectors || data[0] != data[sector]
@@ -108,11 +108,11 @@ func TestBlocksAreTorn(t *testing.T) {
 		}
 	}
 	if !blocks || !sectors {
-		t.Errorf("torn blocks: %v, torn sectors: %v", blocks, sectors)
+		t.Errorf("torn blocks: %v, torn sectors: %v, want both", blocks, sectors)
 	}
 }
 
-// TestPowerChild writes two files, one with all that is needed, and one without the sync of its directory.
+// TestPowerChild writes two files: one durably, and one without syncing its directory.
 func TestPowerChild(t *testing.T) {
 	dir, say := Child(t)
 	for _, name := range []string{"safe", "unsafe"} {
@@ -138,7 +138,7 @@ func TestPowerChild(t *testing.T) {
 	}
 }
 
-// TestPowerCutOfAProgram: the whole way, mount and all, loses what it may and nothing else.
+// A program on a mounted disk loses its unsynced file in some cuts, and never its durable one.
 func TestPowerCutOfAProgram(t *testing.T) {
 	t.Parallel()
 	lost := map[string]int{}

@@ -28,7 +28,7 @@ type Disk struct {
 	unmounted func() error
 }
 
-// Mount mounts an empty disk, or, given a tree, one that begins as it. It skips where that is not possible.
+// Mount mounts a disk with the contents of begin, or an empty one if begin is nil. It skips the test if it cannot mount.
 func Mount(t *testing.T, begin *Tree) *Disk {
 	t.Helper()
 	if os.Getuid() != 0 {
@@ -37,6 +37,7 @@ func Mount(t *testing.T, begin *Tree) *Disk {
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		t.Skipf("a file system that loses what was not synced needs FUSE: %v", err)
 	}
+
 	start := newImage()
 	if begin != nil {
 		start = begin.image
@@ -49,6 +50,7 @@ func Mount(t *testing.T, begin *Tree) *Disk {
 	if err != nil {
 		t.Skipf("a file system that loses what was not synced can't be mounted here: %v", err)
 	}
+
 	served := make(chan struct{})
 	go func() { defer close(served); server.Serve() }() // ends when it is unmounted
 	d.unmounted = sync.OnceValue(func() error {
@@ -65,7 +67,7 @@ func Mount(t *testing.T, begin *Tree) *Disk {
 	return d
 }
 
-// unmount ends the disk.
+// unmount unmounts the disk and waits for its server.
 func (d *Disk) unmount(t *testing.T) {
 	t.Helper()
 	if err := d.unmounted(); err != nil {
@@ -73,10 +75,10 @@ func (d *Disk) unmount(t *testing.T) {
 	}
 }
 
-// childEnv tells the child its disk.
+// childEnv is the variable that passes the disk's directory to the child.
 const childEnv = "SUPD_POWERTEST_DISK"
 
-// Run runs one test of this test's binary in a process of its own. It must call Child.
+// Run runs one test of this test binary in a separate process. That test must call Child.
 func (d *Disk) Run(t *testing.T, test string, env ...string) {
 	t.Helper()
 	if out, err := d.run(t, test, 0, env); err != nil {
@@ -115,8 +117,8 @@ func (d *Disk) run(t *testing.T, test string, ops int, env []string) ([]byte, er
 // Syncfs is what a child must say when it calls syncfs, because the kernel does not pass that call to a FUSE server.
 const Syncfs = "syncfs"
 
-// Child gives a test that Run runs its disk, and the way to say what is acknowledged: it is part of the record when say
-// returns. In any other process the test is skipped.
+// Child returns the disk of a test that Run has started, and a function that records an acknowledgement before it returns.
+// In any other process, Child skips the test.
 func Child(t *testing.T) (dir string, say func(format string, args ...any)) {
 	t.Helper()
 	dir = os.Getenv(childEnv)
@@ -129,21 +131,21 @@ func Child(t *testing.T) (dir string, say func(format string, args ...any)) {
 	}
 	t.Cleanup(func() { f.Close() })
 	return dir, func(format string, args ...any) {
-		// Always at its beginning: what crosses a page may come in two pieces.
+		// Always write at offset 0, because a write that crosses a page may arrive in two pieces.
 		if _, err := f.WriteAt(fmt.Appendf(nil, format, args...), 0); err != nil {
 			t.Errorf("cannot say: %v", err)
 		}
 	}
 }
 
-// Record is what has been done so far.
+// Record returns the operations so far.
 func (d *Disk) Record() *Record {
 	d.fs.mu.Lock()
 	defer d.fs.mu.Unlock()
 	return &Record{start: d.start, ops: slices.Clone(d.fs.ops)}
 }
 
-// number is a number from the environment, or usual.
+// number returns the number in an environment variable, or usual if it is not set.
 func number(t *testing.T, env string, usual int) int {
 	t.Helper()
 	v := os.Getenv(env)

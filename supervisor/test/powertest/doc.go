@@ -1,6 +1,6 @@
-// Package powertest is, for tests only, a disk whose power can be cut: a file system (FUSE) that notes every operation and
-// every sync, and from that record makes the states that a power cut may leave. kill -9 leaves the page cache as it is; this
-// loses what was not synced, thousands of times out of one recorded run.
+// Package powertest gives tests a disk whose power can be cut. It is a FUSE file system that records every operation and
+// every sync, and derives from that record the states that a power cut may leave. Unlike kill -9, which leaves the page
+// cache intact, a cut loses unsynced data. One recorded run yields thousands of cuts.
 //
 //	d := powertest.Mount(t)                  the disk; needs root and /dev/fuse
 //	d.Run(t, "TestPowerChild")               this test binary's test, in a process of its own, works below d.Dir
@@ -14,6 +14,6 @@
 // rename is there wholly or not at all, durable when both directories have been synced. Each cut draws how: all kept
 // (kill -9), all lost, names lost in order (as a journal does), or any mixture.
 //
-// Goroutines: the FUSE server's, in the test's process; ended by Mount's cleanup. The program under test must be another
-// process: one that faults on a page of its own file system stops for its garbage collector.
+// Goroutines: those of the FUSE server, in the test's process, which Mount's cleanup ends. The program under test must be
+// another process, because one that faults on a page of its own file system can deadlock with its garbage collector.
 package powertest

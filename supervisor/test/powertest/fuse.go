@@ -12,13 +12,13 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// said is the file whose writes are what the program under test says; it is on no disk.
+// said is the file to which the program under test writes its acknowledgements. It is not part of the disk.
 const said = ".said"
 
-// remember is how long the kernel may rely on what it was told: nobody else changes anything.
+// remember is how long the kernel may cache entries and attributes. All changes go through the kernel.
 const remember = time.Minute
 
-// recorder is the file system: it serves from an image and notes each operation.
+// recorder is the file system. It serves from an image and records each operation.
 type recorder struct {
 	fuse.RawFileSystem
 
@@ -26,10 +26,10 @@ type recorder struct {
 	image  image
 	links  map[uint64]uint32
 	ops    []op
-	last   uint64 // id given
+	last   uint64 // the highest id so far
 	saidID uint64
-	killAt int         // how many operations there are to be when victim is killed
-	victim *os.Process // nil: nobody
+	killAt int         // the number of operations at which victim is killed
+	victim *os.Process // nil if no process is to be killed
 }
 
 func newRecorder(start image) *recorder {
@@ -47,7 +47,7 @@ func (r *recorder) do(o op) {
 	r.ops = append(r.ops, o)
 	r.image.apply(o)
 	if r.victim != nil && len(r.ops) == r.killAt {
-		_ = r.victim.Kill() // it has ended, if this fails
+		_ = r.victim.Kill() // it fails only if the process has exited
 	}
 }
 
@@ -57,7 +57,7 @@ func (r *recorder) killAfter(ops int, p *os.Process) {
 	r.killAt, r.victim = len(r.ops)+ops, p
 }
 
-// killed tells whether the last victim was.
+// killed reports whether the last victim was killed.
 func (r *recorder) killed() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,6 +105,7 @@ func (r *recorder) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.Attr
 func (r *recorder) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	a := r.image[in.NodeId].attrs
 	if size, ok := in.GetSize(); ok && size != uint64(len(r.image[in.NodeId].data)) {
 		r.do(op{kind: opSize, id: in.NodeId, off: int64(size)})
@@ -124,6 +125,7 @@ func (r *recorder) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.Attr
 	if a != r.image[in.NodeId].attrs {
 		r.do(op{kind: opAttrs, id: in.NodeId, attrs: a})
 	}
+
 	out.SetTimeout(remember)
 	r.fill(in.NodeId, &out.Attr)
 	return fuse.OK
@@ -189,7 +191,7 @@ func (r *recorder) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fu
 	return r.entry(in.Oldnodeid, out)
 }
 
-// remove takes a name away; want is what may be there.
+// remove removes a name. folder is whether it must be a directory.
 func (r *recorder) remove(dir uint64, name string, folder bool) fuse.Status {
 	id, ok := r.image[dir].names[name]
 	switch {
@@ -228,6 +230,7 @@ func (r *recorder) Rename(_ <-chan struct{}, in *fuse.RenameIn, name, as string)
 	if o.id, ok = r.image[o.dir].names[name]; !ok {
 		return fuse.ENOENT
 	}
+
 	over, there := r.image[o.dir2].names[as]
 	switch {
 	case in.Flags&^(noReplace|exchange) != 0:
@@ -325,7 +328,7 @@ func (r *recorder) OpenDir(<-chan struct{}, *fuse.OpenIn, *fuse.OpenOut) fuse.St
 	return fuse.OK
 }
 
-// ReadDir lists names by their file's number, so that a place in the list stays one while others come and go.
+// ReadDir lists names in the order of their files' ids, so that an offset stays valid while names are added and removed.
 func (r *recorder) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -340,6 +343,7 @@ func (r *recorder) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntr
 		}
 	}
 	slices.SortFunc(list, func(a, b entry) int { return int(int64(a.id) - int64(b.id)) })
+
 	for _, e := range list {
 		if !out.AddDirEntry(fuse.DirEntry{Mode: r.image[e.id].mode, Name: e.name, Ino: e.id, Off: e.id + 1}) {
 			break

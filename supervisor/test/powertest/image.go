@@ -12,7 +12,7 @@ const (
 	sector    = 512
 )
 
-// attrs are what a file has beside its contents and names.
+// attrs are a file's attributes, apart from its contents and names.
 type attrs struct {
 	mode     uint32 // with the type
 	uid, gid uint32
@@ -70,7 +70,7 @@ const (
 	opSyncFile                 // fsync of id; size is 1: without attributes
 	opSyncFolder               // fsync of directory id
 	opSyncAll                  // syncfs
-	opSay                      // name was said
+	opSay                      // the program acknowledged name
 )
 
 // op is one operation as the kernel asked for it.
@@ -89,7 +89,7 @@ func (o op) onNames() bool { return o.kind <= opExchange }
 func (o op) onData() bool  { return o.kind >= opWrite && o.kind <= opZero }
 func (o op) onAttrs() bool { return o.kind == opAttrs || o.kind == opXattr }
 
-// apply does one operation, wholly.
+// apply applies one operation completely.
 func (im image) apply(o op) {
 	switch o.kind {
 	case opMake:
@@ -109,7 +109,7 @@ func (im image) apply(o op) {
 	}
 }
 
-// name does what an operation does to names.
+// name applies an operation to the directories' names.
 func (im image) name(o op) {
 	d := im[o.dir].names
 	switch o.kind {
@@ -137,24 +137,29 @@ func (n *node) describe(o op) {
 	if n.xattr == nil {
 		n.xattr = map[string]string{}
 	}
-	if n.xattr[o.name] = string(o.data); o.data == nil {
+	n.xattr[o.name] = string(o.data)
+	if o.data == nil {
 		delete(n.xattr, o.name)
 	}
 }
 
-// changed does an operation on data, in those sectors that took it (nil: in all). The length is what it becomes.
+// changed applies an operation to data, in the sectors for which took is true. If took is nil, it applies to all sectors
+// and also sets the length.
 func changed(data []byte, o op, took func(at int64) bool) []byte {
-	from, to, size := o.off, o.off+int64(len(o.data)), int64(len(data))
+	from, to := o.off, o.off+int64(len(o.data))
+	size := int64(len(data))
 	src := o.data
 	switch o.kind {
 	case opWrite:
 		size = max(size, to)
 	case opSize:
-		from, to, size, src = o.off, int64(len(data)), o.off, nil
+		from, to = o.off, int64(len(data))
+		size, src = o.off, nil
 	case opZero:
 		to, src = min(o.off+o.size, size), nil
 	default: // not about data
 	}
+
 	for int64(len(data)) < size {
 		data = append(data, make([]byte, size-int64(len(data)))...)
 	}
@@ -169,8 +174,9 @@ func changed(data []byte, o op, took func(at int64) bool) []byte {
 		}
 		at = end
 	}
+
 	if took != nil {
-		return data // its length is drawn by itself
+		return data // the caller draws the length separately
 	}
 	return data[:size]
 }

@@ -7,45 +7,48 @@ import (
 	"time"
 )
 
-// Life is a program whose power is cut again and again.
+// Life is a program whose power is cut repeatedly.
 type Life struct {
-	// Child is the test that works on the disk; Env is for it.
+	// Child is the test that works on the disk, and Env is added to its environment.
 	Child string
 	Env   []string
-	// Cuts is how many states are made of it (SUPD_POWER_CUTS instead), PerLife how many of one run: the next run then begins
-	// with one of them.
+	// Cuts is how many states are checked in total; SUPD_POWER_CUTS overrides it. PerLife is how many are checked for one run.
+	// The next run starts from one of them.
 	Cuts, PerLife int
-	// KillWithin is how many operations a run has about; the kill -9 that comes before every other run is within them.
+	// KillWithin is roughly the number of operations in a run. Half of the runs follow one that gets SIGKILL within that many.
 	KillWithin int
-	// Check looks at what a cut has left below dir, where it may write; said is all that was acknowledged, in earlier lives too.
+	// Check examines the state that a cut has left below dir, and may write there. said is everything that was acknowledged,
+	// including in earlier runs.
 	Check func(dir string, said []string) error
 }
 
-// Lives runs l. The seed is printed; SUPD_POWER_SEED repeats the cuts, though not what the program did meanwhile, so what a
-// failing cut has left is kept.
+// Lives runs l and prints the seed. SUPD_POWER_SEED repeats the cuts but not the program's operations, so a failing state
+// can be kept (see keep).
 func Lives(t *testing.T, l Life) {
 	t.Helper()
 	seed := uint64(number(t, "SUPD_POWER_SEED", int(time.Now().UnixNano()>>10)))
 	cuts := number(t, "SUPD_POWER_CUTS", l.Cuts)
 	t.Logf("SUPD_POWER_SEED=%d, %d cuts", seed, cuts)
 	rng := rand.New(rand.NewPCG(seed, 0))
+
 	var begin *Tree
 	var before, next []string // acknowledged
 	for life, done := 1, 0; done < cuts; life++ {
 		d := Mount(t, begin)
-		if rng.IntN(2) == 0 { // a kill -9 loses nothing by itself, but what it has left unsynced nobody may think safe
+		if rng.IntN(2) == 0 { // SIGKILL loses no data, but the next run must not assume that unsynced data is durable
 			d.Kill(t, l.Child, 1+rng.IntN(l.KillWithin), l.Env...)
 		}
 		d.Run(t, l.Child, l.Env...)
 		r := d.Record()
 		d.unmount(t)
+
 		most := l.PerLife
 		if life == 1 {
 			most = max(most, cuts/2)
 		}
 		for n := 0; n < most && done < cuts; n++ {
 			at := rng.IntN(r.Len() + 1)
-			if life == 1 { // the making of things has few operations and many ways to fail: each in turn
+			if life == 1 { // the initial creation has few operations and many ways to fail, so cut after each
 				at = 1 + n%min(r.Len(), making)
 			}
 			tree := r.Cut(at, rng.Uint64())
@@ -85,7 +88,7 @@ func (l Life) look(t *testing.T, tree *Tree, said []string) error {
 	return nil
 }
 
-// memory is where states are looked at: in memory if that can be, since here no sync matters.
+// memory returns the directory in which states are checked. It prefers RAM, because syncs do not matter there.
 func memory() string {
 	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() {
 		return "/dev/shm"
@@ -93,7 +96,7 @@ func memory() string {
 	return ""
 }
 
-// keep leaves a failing state for whoever looks for the cause, if SUPD_POWER_KEEP says where.
+// keep saves a failing state for debugging, in the directory that SUPD_POWER_KEEP names, if it is set.
 func keep(t *testing.T, tree *Tree) {
 	t.Helper()
 	at := os.Getenv("SUPD_POWER_KEEP")

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Write makes the tree below dir, which is there and empty.
+// Write creates the tree below dir, which must exist and be empty.
 func (t *Tree) Write(dir string) error { return t.image.write(rootID, dir) }
 
 func (im image) write(id uint64, path string) error {
@@ -46,6 +46,7 @@ func (im image) make(n *node, at string) error {
 	if err != nil {
 		return err
 	}
+
 	if n.uid != 0 || n.gid != 0 {
 		err = os.Lchown(at, int(n.uid), int(n.gid))
 	}

@@ -1,7 +1,7 @@
-// Package racetest is, for tests only, a member that plays tricks: while root works in a directory of his, he changes one of its
-// directories for a symbolic link to somewhere else and back, as fast as he can.
+// Package racetest simulates a hostile member for tests. While root works in one of the member's directories, the member
+// swaps a directory for a symbolic link and back, as fast as it can.
 //
-// Goroutines: one for each Flip, on a thread of its own with the member's user id; ended by the test's end.
+// Goroutines: one for each Flip, on its own thread with the member's user ID. It ends with the test.
 package racetest
 
 import (
@@ -19,11 +19,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// UID is the member's: nobody's.
+// UID is the member's user, an unprivileged one that owns no files.
 const UID = 65534
 
-// Canary makes a directory of root's that nobody else may change, with files of the given names, and fails the test if
-// anything of it has changed at its end.
+// Canary creates a directory that only root may change, with files of the given names. The test fails if anything in it
+// has changed when the test ends.
 func Canary(t *testing.T, names ...string) (dir string) {
 	t.Helper()
 	if os.Getuid() != 0 {
@@ -44,7 +44,7 @@ func Canary(t *testing.T, names ...string) (dir string) {
 	return dir
 }
 
-// picture is all that can be changed of a tree.
+// picture describes the modes, owners and contents of a tree.
 func picture(t *testing.T, dir string) string {
 	var b strings.Builder
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -73,26 +73,27 @@ func picture(t *testing.T, dir string) string {
 	return b.String()
 }
 
-// Flip changes path, a directory or file in a directory of the member's that is there, for a symbolic link to target and back until stop is
-// called or the test ends. It does so whenever path is there. How often it did is what flips tells.
+// Flip repeatedly swaps path with a symbolic link to target, until stop is called or the test ends. The parent of path
+// must exist and belong to the member. path itself may come and go. flips returns the number of swaps.
 func Flip(t *testing.T, path, target string) (flips func() int64, stop func()) {
 	t.Helper()
-	dir, err := os.Open(filepath.Dir(path)) // he has it open: it may be moved where he could not reach it by name
+	dir, err := os.Open(filepath.Dir(path)) // held open, because it may be moved where the member cannot reach it by name
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	name := filepath.Base(path)
 	link := name + ".link"
 	var n atomic.Int64
 	var end atomic.Bool
 	done := make(chan error, 1)
-	go func() { // ends when told
+	go func() { // ends when stop is called
 		defer dir.Close()
 		fd := int(dir.Fd())
 		runtime.LockOSThread() // and never unlocked: the thread with the other user ends with it
 		done <- asMember(func() error {
 			for !end.Load() {
-				_ = unix.Symlinkat(target, fd, link) // it is there, or what it is in is gone at the moment
+				_ = unix.Symlinkat(target, fd, link) // fails if the link exists, or if its directory is gone
 				if unix.Renameat2(fd, name, fd, link, unix.RENAME_EXCHANGE) == nil {
 					n.Add(1)
 				}
@@ -100,6 +101,7 @@ func Flip(t *testing.T, path, target string) (flips func() int64, stop func()) {
 			return nil
 		})
 	}()
+
 	stopped := false
 	stop = func() {
 		if stopped {

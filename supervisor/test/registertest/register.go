@@ -28,7 +28,7 @@ type input struct {
 type output struct {
 	value   string // of a read
 	done    bool   // the write took effect
-	unknown bool   // nobody knows whether it did
+	unknown bool   // the outcome of the write is unknown
 }
 
 // model is one register; each has a history of its own. A write of unknown outcome may have taken effect or not.
@@ -49,7 +49,8 @@ var model = porcupine.NondeterministicModel{
 	},
 	Init: func() []any { return []any{""} },
 	Step: func(state, in, out any) []any {
-		s, i, o := state.(string), in.(input), out.(output)
+		s := state.(string)
+		i, o := in.(input), out.(output)
 		switch {
 		case i.read && o.value == s:
 			return []any{s}
@@ -70,7 +71,7 @@ var model = porcupine.NondeterministicModel{
 	DescribeOperation: func(in, out any) string { return fmt.Sprintf("%+v -> %+v", in, out) },
 }
 
-// History collects what all clients did and saw. Clients may use it at once.
+// History collects what all clients did and saw. It is safe for concurrent use.
 type History struct {
 	began                time.Time
 	done, stale, unknown atomic.Int64
@@ -80,7 +81,7 @@ type History struct {
 	ops []porcupine.Operation
 }
 
-// NewHistory makes an empty one.
+// NewHistory returns an empty history.
 func NewHistory() *History { return &History{began: time.Now()} }
 
 // Done is how many writes took effect.
@@ -108,7 +109,7 @@ func (h *History) object(register string) (*spec.Service, string) {
 	}, v
 }
 
-// Create makes a register, a service of that name, with its first value. It is tried until it is known to be there.
+// Create creates a register, which is a service of that name, with its first value.
 func (h *History) Create(ctx context.Context, c *client.Client, register string) error {
 	s, v := h.object(register)
 	call := h.now()
@@ -119,12 +120,11 @@ func (h *History) Create(ctx context.Context, c *client.Client, register string)
 	return nil
 }
 
-// Pick gives a client of any node, nil while there is none.
+// Pick returns a client of any node, or nil while there is none.
 type Pick func(r *rand.Rand) *client.Client
 
-// Client reads through one node and writes what it read through another, over and over until ctx ends. Which register
-// it is at the time, register says. Clients made for it must not try again what may have been done
-// (Options.RetryUnknown).
+// Client repeatedly reads through one node and writes conditionally through another, until ctx ends. register returns the
+// register to use in each round. The clients must not retry a request whose outcome is unknown (Options.RetryUnknown).
 func (h *History) Client(ctx context.Context, id int, r *rand.Rand, pick Pick, register func() string) {
 	pause := time.NewTicker(20 * time.Millisecond)
 	defer pause.Stop()
@@ -147,7 +147,7 @@ func (h *History) once(ctx context.Context, reader, writer *client.Client, id in
 	call := h.now()
 	got, _, err := client.Get[spec.Service](ctx, reader, client.Services, spec.DefaultNS, register, client.ReadOptions{Consistent: true})
 	if err != nil {
-		return // a read that failed says nothing
+		return // a failed read constrains nothing
 	}
 	old := got.Metadata.Labels["value"]
 	h.add(id, input{register: register, read: true}, output{value: old}, call, h.now())
@@ -166,7 +166,7 @@ func (h *History) once(ctx context.Context, reader, writer *client.Client, id in
 		h.stale.Add(1)
 		h.add(id, in, output{}, call, ret)
 	case errors.As(err, &e) && e.Code == spec.CodeNoLeader && e.Reason != client.ReasonUnknown:
-		// Nothing was done, it says.
+		// The error guarantees that nothing was written.
 	default:
 		h.unknown.Add(1)
 		h.add(id, in, output{unknown: true}, call, math.MaxInt64)

@@ -219,7 +219,8 @@ func (c *checker) takeUndo(x *state.UndoRollout) {
 		return
 	}
 	if x.Auto && (s.paused || x.Revision != s.current || !s.spec.AutoRollback) {
-		c.fail("rollback", "%s rolls back automatically to %s: current %s, paused %v, asked for %v", x.Name, x.Revision, s.current, s.paused, s.spec.AutoRollback)
+		c.fail("rollback", "%s rolls back automatically to %s: current %s, paused %v, asked for %v",
+			x.Name, x.Revision, s.current, s.paused, s.spec.AutoRollback)
 	}
 	volumes := s.spec.Volumes
 	s.hash = x.Revision

@@ -1,5 +1,5 @@
-// Package waittest says, for tests only, how long they wait, and which of them are left to make test-long. A machine that is busy
-// with other work gets to everything, but late.
+// Package waittest defines how long tests wait, and which tests only make test-long runs. The limits are generous, because
+// a busy machine completes everything, but late.
 package waittest
 
 import (
@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Patience ends the wait for what never comes. It decides nothing: what a test wants to know by time it measures itself.
+// Patience limits how long a test waits for a condition. A test that checks a duration must measure it itself.
 const Patience = 5 * time.Minute
 
-// Context ends with the test, or when its patience does.
+// Context returns a context that ends with the test, or after Patience.
 func Context(t testing.TB) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), Patience)
@@ -19,7 +19,7 @@ func Context(t testing.TB) context.Context {
 	return ctx
 }
 
-// Until tries f until it gives nil.
+// Until retries f until it returns nil, and fails the test after Patience.
 func Until(t testing.TB, what string, f func() error) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
