@@ -161,7 +161,7 @@ func (p *Pool) FinishCopy(c Claim, epoch uint64, h History) (err error) {
 			}
 		}
 
-		// The mark goes last, so that a crash never leaves an unfinished copy without it.
+		// The file that marks the copy as incomplete is removed last, so an unfinished copy still has it after a crash.
 		if err := p.disk.unlink(volumeDir, incompleteName); err != nil {
 			return err
 		}

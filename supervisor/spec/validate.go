@@ -225,8 +225,8 @@ func (v *validator) singleVolumes(s *StatefulSetSpec) {
 	for i, vol := range s.Volumes {
 		if vol.Single && s.Replicas != nil && *s.Replicas > 1 {
 			v.bad(fmt.Sprintf("spec.volumes[%d].single", i), "%d members cannot share the single volume %s. Keep replicas at 1, "+
-				"or give each member its own volume by removing single: "+
-				"true (in a Kubernetes manifest, use a volumeClaimTemplate with that name)", *s.Replicas, vol.Name)
+				"or give each member its own volume by removing single: true "+
+				"(in a Kubernetes manifest, use a volumeClaimTemplate with that name)", *s.Replicas, vol.Name)
 		}
 	}
 }
