@@ -38,7 +38,7 @@ func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 	// Only a directory that no member uses can be released.
 	switch old.Phase {
 	case spec.VolumeReleasing:
-		// A repeated release may bring the deletion forward, or cancel an undo. It never postpones the deletion.
+		// A repeated release can only bring the deletion forward. After an undo, it counts as a new release.
 		bringsForward := c.At.Before(old.ReleaseAt)
 		if old.Emptying || (!old.Undo && !bringsForward) {
 			return nil

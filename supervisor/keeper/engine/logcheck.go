@@ -118,9 +118,9 @@ func (o *output) foldLocked() string {
 		o.warn("truncating the log before it exceeds the file system's maximum file size", err)
 		return o.truncateLocked()
 	}
-	o.size = o.size - memberlog.FoldSize
-	o.seen = o.seen - memberlog.FoldSize
-	o.head = o.head - memberlog.FoldSize
+	o.size -= memberlog.FoldSize
+	o.seen -= memberlog.FoldSize
+	o.head -= memberlog.FoldSize
 	o.forgetTimesLocked()
 	return ""
 }
