@@ -136,7 +136,7 @@ func flattenLabels(raw map[string]any) error {
 
 // YAML encodes the configuration as a file that loads back to the same values.
 func (d Daemon) YAML() (string, error) {
-	// An older supd refuses these keys, so they are written only if they are set.
+	// These keys are written only if they are set, because 58a1537 refuses all three and 9afc05b refuses the last two.
 	omit := map[string]bool{
 		"hidden_paths":    len(d.HiddenPaths) == 0,
 		"enforce_sizes":   !d.EnforceSizes,

@@ -294,7 +294,7 @@ func (c *Client) send(ctx context.Context, k call) (*http.Response, error) {
 	return resp, nil
 }
 
-// UserAgent distinguishes this client from those of earlier releases, which send Go's default.
+// UserAgent distinguishes this client from those of releases before c4f07b1, which send Go's default.
 const UserAgent = "supd-client"
 
 // authorize adds the token to a request, but only over TLS.

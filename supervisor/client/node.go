@@ -99,10 +99,10 @@ func (c *Client) NodeTrouble(ctx context.Context) (Trouble, error) {
 // Paths is a list of files on a node.
 type Paths struct {
 	Paths []string `json:"paths"`
-	// Users are names of users, and Overrides are the files and directories of secrets. An older node ignores both.
+	// Users are names of users, and Overrides are the files and directories of secrets. A node before c4f07b1 ignores both.
 	Users     []string `json:"users,omitempty"`
 	Overrides []string `json:"overrides,omitempty"`
-	// Controllers are cgroup controllers, which an older node ignores too. In a response, OptionalLimits means that the
+	// Controllers are cgroup controllers, which such a node ignores too. In a response, OptionalLimits means that the
 	// node starts members without them.
 	Controllers    []string `json:"controllers,omitempty"`
 	OptionalLimits bool     `json:"optionalLimits,omitempty"`

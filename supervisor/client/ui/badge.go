@@ -77,7 +77,7 @@ func nodeBadge(n *spec.Node) badge {
 	}
 }
 
-// Wanted returns the desired number of members.
+// The desired number of members is spec.replicas, which defaults to 1.
 func (s *set) Wanted() int { return *cmp.Or(s.Spec.Replicas, new(1)) }
 
 func (s *set) needs() int { return *cmp.Or(s.Status.Needs, new(1)) }
