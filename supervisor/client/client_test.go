@@ -38,7 +38,7 @@ func open(t *testing.T, addr string, o client.Options) *client.Client {
 	return c
 }
 
-// TestSocketPathMayBeLong reaches a socket whose path is longer than an address may be.
+// TestSocketPathMayBeLong connects to a socket whose path exceeds the length limit of a Unix socket address.
 func TestSocketPathMayBeLong(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 100), strings.Repeat("e", 100))
@@ -63,7 +63,7 @@ func TestSocketPathMayBeLong(t *testing.T) {
 	t.Cleanup(func() { _ = hs.Close(); <-served })
 	v, err := open(t, "unix://"+path, client.Options{}).ServerVersion(t.Context())
 	if err != nil || v.Node != "n" {
-		t.Errorf("over a path of %d characters: %+v, %v", len(path), v, err)
+		t.Errorf("with a socket path of %d characters: got %+v and %v, want the version of node n", len(path), v, err)
 	}
 }
 
@@ -74,14 +74,14 @@ func TestAddresses(t *testing.T) {
 		"": false, "unix://": false, "https://x:1": true, "nonsense": false,
 	} {
 		if _, err := client.New(addr, client.Options{}); (err == nil) != ok {
-			t.Errorf("New(%q) = %v, want it taken: %t", addr, err, ok)
+			t.Errorf("New(%q) = %v, want success: %t", addr, err, ok)
 		} else if err != nil && spec.CodeOf(err) != spec.CodeInvalid {
-			t.Errorf("New(%q) = %v, want wrong usage", addr, err)
+			t.Errorf("New(%q) = %v, want CodeInvalid", addr, err)
 		}
 	}
 }
 
-// TestRetries: which writes are tried again, and after which failure.
+// TestRetries checks which requests are retried after each kind of failure.
 func TestRetries(t *testing.T) {
 	t.Parallel()
 	one := 1
@@ -109,15 +109,15 @@ func TestRetries(t *testing.T) {
 		write  client.WriteOptions
 		again  bool
 	}{
-		{"nothing was done", put, client.ReasonNoLeader, client.Options{}, client.WriteOptions{}, true},
-		{"a restart, nothing was done", restart, client.ReasonNoLeader, client.Options{}, client.WriteOptions{}, true},
-		{"not wanted", put, client.ReasonNoLeader, client.Options{NoRetry: true}, client.WriteOptions{}, false},
-		{"unknown", put, client.ReasonUnknown, client.Options{}, client.WriteOptions{}, false},
-		{"unknown, and may be repeated", put, client.ReasonUnknown, client.Options{RetryUnknown: true}, client.WriteOptions{}, true},
-		{"unknown, with a condition", put, client.ReasonUnknown, client.Options{RetryUnknown: true}, client.WriteOptions{IfVersion: 7}, false},
-		{"unknown, from a number", scale, client.ReasonUnknown, client.Options{RetryUnknown: true}, client.WriteOptions{}, false},
-		{"a restart, unknown", restart, client.ReasonUnknown, client.Options{RetryUnknown: true}, client.WriteOptions{}, false},
-		{"a read", read, client.ReasonNoLeader, client.Options{RetryUnknown: true}, client.WriteOptions{}, false},
+		{"put without a leader", put, client.ReasonNoLeader, client.Options{}, client.WriteOptions{}, true},
+		{"restart without a leader", restart, client.ReasonNoLeader, client.Options{}, client.WriteOptions{}, true},
+		{"put with NoRetry", put, client.ReasonNoLeader, client.Options{NoRetry: true}, client.WriteOptions{}, false},
+		{"put with an unknown outcome", put, client.ReasonUnknown, client.Options{}, client.WriteOptions{}, false},
+		{"put with RetryUnknown", put, client.ReasonUnknown, client.Options{RetryUnknown: true}, client.WriteOptions{}, true},
+		{"conditional put with RetryUnknown", put, client.ReasonUnknown, client.Options{RetryUnknown: true}, client.WriteOptions{IfVersion: 7}, false},
+		{"conditional scale with RetryUnknown", scale, client.ReasonUnknown, client.Options{RetryUnknown: true}, client.WriteOptions{}, false},
+		{"restart with RetryUnknown", restart, client.ReasonUnknown, client.Options{RetryUnknown: true}, client.WriteOptions{}, false},
+		{"read without a leader", read, client.ReasonNoLeader, client.Options{RetryUnknown: true}, client.WriteOptions{}, false},
 	} {
 		var calls atomic.Int32
 		hs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -129,16 +129,15 @@ func TestRetries(t *testing.T) {
 		}))
 		err := x.do(open(t, hs.URL, x.opts), x.write)
 		if again := calls.Load() > 1; again != x.again || (err == nil) != x.again {
-			t.Errorf("%s: %d calls, %v; want it tried again: %t", x.name, calls.Load(), err, x.again)
+			t.Errorf("%s: got %d calls and %v, want a retry: %t", x.name, calls.Load(), err, x.again)
 		}
 		hs.Close()
 	}
 }
 
-// TestErrors come with code, reason and details as the daemon gave them.
-// The last of several tries may get no answer in time. What the ones before were told
-// is said all the same, and a plan, which changes nothing, has no unknown outcome.
-func TestLastTry(t *testing.T) {
+// If the last attempt times out, the error still includes the response to the earlier attempt. A plan changes nothing, so
+// its outcome is never reported as unknown.
+func TestTimeoutKeepsTheEarlierError(t *testing.T) {
 	t.Parallel()
 	var calls atomic.Int32
 	hs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -146,24 +145,25 @@ func TestLastTry(t *testing.T) {
 			answer(w, http.StatusServiceUnavailable, &spec.Error{Code: spec.CodeNoLeader, Reason: client.ReasonNoLeader, Message: "there is no leader"})
 			return
 		}
-		_, _ = io.Copy(io.Discard, r.Body) // or the end of the connection is not seen
+		_, _ = io.Copy(io.Discard, r.Body) // otherwise the server does not notice that the connection closes
 		<-r.Context().Done()
 	}))
 	defer hs.Close()
 	c := open(t, hs.URL, client.Options{RequestTimeout: 200 * time.Millisecond})
 	_, err := c.Preview(context.Background(), client.PreviewRequest{StatefulSet: &spec.StatefulSet{Metadata: spec.Meta{Namespace: "ns", Name: "web"}}}, client.WriteOptions{})
 	if err == nil || err.Error() != "there is no leader" {
-		t.Errorf("a plan = %v, want what the daemon said", err)
+		t.Errorf("Preview = %v, want the daemon's error", err)
 	}
 	_, err = c.RestartSet(context.Background(), "ns", "web", client.RestartRequest{}, client.WriteOptions{})
 	if err == nil || !strings.Contains(err.Error(), "the outcome of") || !strings.Contains(err.Error(), " is unknown: ") || !strings.Contains(err.Error(), "there is no leader") {
-		t.Errorf("a restart = %v, want both", err)
+		t.Errorf("RestartSet = %v, want both the unknown outcome and the daemon's error", err)
 	}
 	if calls.Load() != 4 {
 		t.Errorf("%d calls, want 4", calls.Load())
 	}
 }
 
+// TestErrors checks that an error keeps the code, reason and details that the daemon sent.
 func TestErrors(t *testing.T) {
 	t.Parallel()
 	hs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -173,7 +173,7 @@ func TestErrors(t *testing.T) {
 			return
 		}
 		if r.Header.Get("If-Match") != `"12"` || r.URL.Query().Get("reason") != "a b" {
-			t.Errorf("If-Match %s, reason %s", r.Header.Get("If-Match"), r.URL.Query().Get("reason"))
+			t.Errorf("got If-Match %s and reason %s, want version 12 and the reason \"a b\"", r.Header.Get("If-Match"), r.URL.Query().Get("reason"))
 		}
 		answer(w, http.StatusConflict, &spec.Error{Code: spec.CodeRefused, Reason: "Unhealthy", Message: "no", Details: []string{"web-1: sick"}})
 	}))
@@ -182,25 +182,26 @@ func TestErrors(t *testing.T) {
 	_, err := c.Delete(t.Context(), client.StatefulSets, "default", "web", client.WriteOptions{IfVersion: 12, Reason: "a b"})
 	var e *spec.Error
 	if !errors.As(err, &e) || e.Code != spec.CodeRefused || e.Reason != "Unhealthy" || len(e.Details) != 1 {
-		t.Errorf("got %+v", err)
+		t.Errorf("got %+v, want the daemon's refusal with its reason and details", err)
 	}
 	if _, err := c.Cluster(t.Context()); spec.CodeOf(err) != spec.CodeNotFound {
-		t.Errorf("an answer of something else = %v, want NotFound", err)
+		t.Errorf("a 404 response from another kind of server: got %v, want NotFound", err)
 	}
 }
 
-// TestPaths escapes what names may hold.
+// TestPaths checks that object paths escape special characters, and omit the namespace for nodes.
 func TestPaths(t *testing.T) {
 	t.Parallel()
 	if got := client.Programs.ObjectPath("default", "registry/mysql:5.7"); got != "/v1/namespaces/default/programs/registry%2Fmysql:5.7" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want a path with the slash escaped", got)
 	}
 	if got := client.Nodes.ObjectPath("default", "node-1"); got != "/v1/nodes/node-1" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want /v1/nodes/node-1", got)
 	}
 }
 
-// TestErrorsKeepTheirCause: errors.Is finds why a request failed, but never takes that for the end of a stream.
+// TestErrorsKeepTheirCause checks that errors.Is finds the cause of a failed request. The exception is io.EOF, which callers
+// would mistake for the end of a stream.
 func TestErrorsKeepTheirCause(t *testing.T) {
 	t.Parallel()
 	for cause, want := range map[error]bool{errors.New("another cluster"): true, io.EOF: false} {

@@ -21,22 +21,22 @@ func FuzzFrame(f *testing.F) {
 			fr, err := client.ReadFrame(r)
 			if err != nil {
 				if errors.Is(err, io.EOF) && again.Len() != len(b) {
-					t.Errorf("it ended at %d of %d bytes", again.Len(), len(b))
+					t.Errorf("got EOF after %d of %d bytes", again.Len(), len(b))
 				}
 				break
 			}
 			if len(fr.Data) > client.MaxFrame {
-				t.Errorf("a frame of %d bytes", len(fr.Data))
+				t.Errorf("got a frame of %d bytes, want at most MaxFrame", len(fr.Data))
 			}
 			if _, _, ok := fr.Size(); ok != (fr.Kind == client.FrameResize && len(fr.Data) == 4) {
-				t.Errorf("size of %+v: %v", fr, ok)
+				t.Errorf("Size of %+v returned ok = %v, want the opposite", fr, ok)
 			}
 			if err := client.WriteFrame(&again, fr); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if !bytes.HasPrefix(b, again.Bytes()) {
-			t.Errorf("%q came back as %q", b, &again)
+			t.Errorf("the frames of %q were encoded again as %q", b, &again)
 		}
 	})
 }

@@ -14,10 +14,10 @@ import (
 	"supd/supervisor/spec"
 )
 
-// hanging is a daemon that hangs on demand: its connections stay open, and nothing comes.
+// hanging is a daemon that hangs on demand. Its connections stay open, but it sends nothing.
 type hanging struct {
 	hangs     atomic.Bool
-	afterPing atomic.Bool  // it hangs after its next answer
+	afterPing atomic.Bool  // the daemon hangs after its next response
 	asked     atomic.Int64 // requests that hang
 }
 
@@ -40,7 +40,7 @@ func (h *hanging) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// silent is an answer that goes on, with nothing in it.
+// silent is a response body that stays open and never delivers data.
 type silent struct{ ctx context.Context }
 
 func (s silent) Read([]byte) (int, error) {
@@ -52,8 +52,8 @@ func (silent) Write(p []byte) (int, error) { return len(p), nil }
 
 func (silent) Close() error { return nil }
 
-// What may take any time is not asked of a daemon that hangs, nor waited for when it begins to; one that is only silent
-// is waited for.
+// A request without a timeout fails if the daemon hangs, whether before or during the response. If the daemon is only idle,
+// the client keeps waiting.
 func TestHangingDaemon(t *testing.T) {
 	t.Parallel()
 	logs := func(ctx context.Context, c *client.Client) (io.Closer, func() error, error) {
@@ -78,15 +78,15 @@ func TestHangingDaemon(t *testing.T) {
 			h.hangs.Store(true)
 			began := time.Now()
 			if _, _, err := open(t.Context(), c); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "did not respond within 5s") {
-				t.Errorf("%s: of a daemon that hangs: %v", what, err)
+				t.Errorf("%s: the daemon hangs from the start: got %v, want a timeout", what, err)
 			}
 			if took := time.Since(began); took != 5*time.Second || h.asked.Load() != 1 {
-				t.Errorf("%s: it took %v and %d requests", what, took, h.asked.Load())
+				t.Errorf("%s: failed after %v and %d requests, want 5s and 1 request", what, took, h.asked.Load())
 			}
 			h.hangs.Store(false)
 			h.afterPing.Store(true)
 			if _, _, err := open(t.Context(), c); spec.CodeOf(err) != spec.CodeNoLeader {
-				t.Errorf("%s: when it hangs before its first answer: %v", what, err)
+				t.Errorf("%s: the daemon hangs after the ping: got %v, want NoLeader", what, err)
 			}
 			h.hangs.Store(false)
 			began = time.Now()
@@ -96,10 +96,10 @@ func TestHangingDaemon(t *testing.T) {
 			}
 			time.AfterFunc(10*time.Minute, func() { h.hangs.Store(true) })
 			if err := read(); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "did not respond within 5s") {
-				t.Errorf("%s: when it hangs later: %v", what, err)
+				t.Errorf("%s: the daemon hangs during the stream: got %v, want a timeout", what, err)
 			}
 			if took := time.Since(began); took < 10*time.Minute || took > 12*time.Minute {
-				t.Errorf("%s: it was given up after %v", what, took)
+				t.Errorf("%s: the stream failed after %v, want 10 to 12 minutes", what, took)
 			}
 			if err := stream.Close(); err != nil {
 				t.Error(err)
@@ -108,7 +108,7 @@ func TestHangingDaemon(t *testing.T) {
 	}
 }
 
-// closer is a Watcher as an io.Closer.
+// closer adapts a Watcher to io.Closer.
 type closer struct{ w *client.Watcher }
 
 func (c closer) Close() error { c.w.Close(); return nil }

@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/client"
 )
 
-// TestConnectionsAreKept has more requests at once than a few, answered together as a leader answers writes, and wants
-// them to use the same connections again.
+// TestConnectionsAreKept checks that bursts of concurrent requests reuse their connections. The server answers each burst
+// together, as a leader answers a batch of writes.
 func TestConnectionsAreKept(t *testing.T) {
 	t.Parallel()
 	const atOnce = 64
@@ -46,7 +46,7 @@ func TestConnectionsAreKept(t *testing.T) {
 				}
 				resp, err := tr.RoundTrip(req)
 				if err != nil {
-					all.Done() // it waits for nobody
+					all.Done() // release the other requests, which would wait for this one
 					t.Error(err)
 					return
 				}
@@ -57,7 +57,7 @@ func TestConnectionsAreKept(t *testing.T) {
 		}
 		asked.Wait()
 	}
-	if n := made.Load(); n > atOnce*5/4 { // on a busy machine a few may have been too slow to be kept
-		t.Errorf("%d connections were made for %d requests at once, three times", n, atOnce)
+	if n := made.Load(); n > atOnce*5/4 { // on a busy machine, a few connections may become idle too late to be reused
+		t.Errorf("got %d connections for three bursts of %d requests, want them to be reused", n, atOnce)
 	}
 }

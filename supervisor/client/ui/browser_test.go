@@ -90,7 +90,7 @@ func eachAction(p tab, n *servertest.Node) {
 		p.shows("#notice:not([hidden])", "Accepted: supctl "+command)
 		p.holds("!document.querySelector('dialog')")
 		if !logged(n, why) {
-			p.t.Errorf("%s has left no event", command)
+			p.t.Errorf("%s recorded no event", command)
 		}
 	}
 	p.open("set?name=web")
@@ -207,7 +207,7 @@ func keyboardOnly(p tab, n *servertest.Node) {
 	p.press(input.Tab, input.Enter)
 	p.shows("#notice", "Accepted")
 	if !logged(n, "no mouse") {
-		p.t.Error("the restart has left no event")
+		p.t.Error("the restart recorded no event")
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// chromium starts a browser that reaches nothing but 127.0.0.1.
+// chromium starts a browser that can connect only to 127.0.0.1.
 func chromium(t testing.TB) *rod.Browser {
 	bin, err := exec.LookPath("chromium")
 	if err != nil {
@@ -34,15 +34,15 @@ func chromium(t testing.TB) *rod.Browser {
 	return rod.New().Context(t.Context()).ControlURL(address).NoDefaultDevice().MustConnect()
 }
 
-// tab is a page of a site. Its methods wait for what they need.
+// tab is a browser tab that shows a site. Its methods wait until their conditions hold.
 type tab struct {
 	*rod.Page
 	t    testing.TB
 	site *site
 }
 
-// observer runs before each page's own script. It notes errors, and keeps the page's watchdog for the test to fire, so that
-// a busy machine does not turn a page grey.
+// observer runs before each page's own script. It records errors, and lets the test fire the page's watchdog, so that a page
+// is not marked as unresponsive just because the machine is busy.
 const observer = `
 	const note = text => { sessionStorage.faults = (sessionStorage.faults ?? '') + text + '\n'; };
 	addEventListener('error', e => note(e.message));
@@ -52,7 +52,7 @@ const observer = `
 	const later = setTimeout;
 	window.setTimeout = (f, ms) => ms === 15000 ? void (window.fireWatchdog = f) : later(f, ms);`
 
-// visit logs in from a file, as supctl ui has a browser do, and runs f on the overview.
+// visit logs in through a redirect file, like the browser that supctl ui opens, and runs f on the overview.
 func visit(t testing.TB, b *rod.Browser, s *site, f func(p tab)) {
 	file := filepath.Join(t.TempDir(), "login.html")
 	if err := os.WriteFile(file, []byte(ui.RedirectPage(s.login)), 0o600); err != nil {
@@ -80,7 +80,7 @@ func (p tab) screen(width int, scheme string) {
 	}
 }
 
-// until waits until the value of a JavaScript expression has all of wants. Navigations do not disturb it.
+// until waits until the value of a JavaScript expression contains all of wants. It keeps waiting across navigations.
 func (p tab) until(expression string, wants ...string) {
 	p.t.Helper()
 	waittest.Until(p.t, expression, func() error {
@@ -115,7 +115,7 @@ func (p tab) open(path string) {
 	p.arrive(path)
 }
 
-// click finds and clicks in one step: a live page may move an element away from a pointer.
+// click finds and clicks an element in one step, because a live update may move the element away from the pointer.
 func (p tab) click(selector, text string) {
 	p.t.Helper()
 	p.holds("!([...document.querySelectorAll('" + selector + "')].find(e => e.innerText === '" + text + "' && !e.disabled).click())")
@@ -129,7 +129,7 @@ func (p tab) fill(name, text string) {
 
 func (p tab) press(keys ...input.Key) { p.Keyboard.MustType(keys...) }
 
-// picture keeps a screenshot in the directory SUPD_UI_PICTURES, if that is set.
+// picture saves a screenshot in the directory SUPD_UI_PICTURES, if that is set.
 func (p tab) picture(name string) {
 	if dir := os.Getenv("SUPD_UI_PICTURES"); dir != "" {
 		p.MustScreenshotFullPage(filepath.Join(dir, name+".png"))

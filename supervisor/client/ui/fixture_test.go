@@ -29,7 +29,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// markup is what a user's text may be.
+// markup is user-supplied text that contains HTML and control characters.
 const markup = `<img src=x onerror=alert(1)>"'</bdi><script>alert(2)</script>` + "\x1b[31m\u202e\nend"
 
 var ann = server.Caller{Who: "unix:ann", Role: spec.RoleAdmin}
@@ -38,10 +38,10 @@ var ann = server.Caller{Who: "unix:ann", Role: spec.RoleAdmin}
 type site struct {
 	t         testing.TB
 	api       *httptest.Server
-	gone      atomic.Bool // the API hangs up on every request
+	gone      atomic.Bool // the API aborts every request
 	login     string      // the first login address
 	home      string
-	addresses chan string // the later ones
+	addresses chan string // the later login addresses
 	http      *http.Client
 	stop      func()
 }
@@ -53,10 +53,10 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// apiOf is the real API of a pretended cluster, as one caller sees it.
+// apiOf serves the real API of a fake cluster to one caller.
 func apiOf(t testing.TB, n *servertest.Node, caller server.Caller) http.Handler {
 	o := n.Options()
-	o.Limits.Rate = 1 << 20 // the pretended clock stands still
+	o.Limits.Rate = 1 << 20 // the fake clock does not advance, so the rate limiter never refills
 	for _, name := range []string{"node-2", "node-3"} {
 		other := o
 		other.Node = name
@@ -95,13 +95,13 @@ func serve(t testing.TB, api http.Handler, now func() time.Time) *site {
 
 func serveCluster(t testing.TB, n *servertest.Node) *site { return serve(t, apiOf(t, n, ann), n.Now) }
 
-// enter logs the site's own client in.
+// enter logs in with the site's HTTP client.
 func (s *site) enter() *site {
 	s.get(strings.TrimPrefix(s.login, s.home))
 	return s
 }
 
-// request is one that the page would make: a POST if it has a form.
+// request builds a request as the page would send it. It is a POST if it has a form.
 func (s *site) request(path string, form url.Values) *http.Request {
 	r := must(http.NewRequestWithContext(waittest.Context(s.t), http.MethodGet, s.home+path, strings.NewReader(form.Encode())))
 	if form != nil {
@@ -126,7 +126,7 @@ func (s *site) get(path string) string {
 	return body
 }
 
-// lacks returns an error unless text has all of wants.
+// lacks returns an error unless text contains all of wants.
 func lacks(text string, wants ...string) error {
 	for _, want := range wants {
 		if !strings.Contains(text, want) {
@@ -136,7 +136,7 @@ func lacks(text string, wants ...string) error {
 	return nil
 }
 
-// healthy has web-0 and web-1 in their second revision, and the retained directory of web-2.
+// healthy returns a cluster with web-0 and web-1 in their second revision, and the retained volume of web-2.
 func healthy() *servertest.Node {
 	n := servertest.New("node-1")
 	n.Form(3)
@@ -162,7 +162,7 @@ func loseLeader(n *servertest.Node) {
 	n.SetKnown(known.Facts{Confirmed: n.Now().Add(-time.Minute)})
 }
 
-// logged reports whether an event of the cluster has the text.
+// logged reports whether any event of the cluster contains the text.
 func logged(n *servertest.Node, text string) bool {
 	for e := range n.View().Events() {
 		if strings.Contains(e.Message, text) {

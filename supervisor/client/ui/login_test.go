@@ -35,18 +35,18 @@ func TestLogin(t *testing.T) {
 	}
 	open(strings.Replace(s.login, secret, "/", 1), http.StatusNotFound)
 	if len(s.addresses) > 0 {
-		t.Error("wrong codes have replaced the valid one")
+		t.Error("an invalid login code replaced the valid one")
 	}
 	if c := open(s.login, http.StatusOK).Cookies()[0]; !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Path != secret {
-		t.Errorf("cookie %s", c)
+		t.Errorf("got the cookie %s, want HttpOnly, SameSite=Strict and the secret path", c)
 	}
-	open(s.login, http.StatusUnauthorized) // used
+	open(s.login, http.StatusUnauthorized) // the code has been used
 	n.Advance(time.Minute)
-	open(<-s.addresses, http.StatusUnauthorized) // too old
+	open(<-s.addresses, http.StatusUnauthorized) // the code has expired
 	open(<-s.addresses, http.StatusOK)
 }
 
-func TestHost(t *testing.T) {
+func TestOnlyLoopbackHostsAreServed(t *testing.T) {
 	t.Parallel()
 	s := serveCluster(t, healthy()).enter()
 	for host, want := range map[string]int{
@@ -56,12 +56,12 @@ func TestHost(t *testing.T) {
 		r.AddCookie(s.http.Jar.Cookies(r.URL)[0])
 		r.Host = host
 		if resp, _ := s.do(r); resp.StatusCode != want {
-			t.Errorf("Host %s: %s, want %d", host, resp.Status, want)
+			t.Errorf("Host %s: got %s, want %d", host, resp.Status, want)
 		}
 	}
 }
 
-func TestOrigin(t *testing.T) {
+func TestOtherOriginsAreRefused(t *testing.T) {
 	t.Parallel()
 	n := healthy()
 	s := serveCluster(t, n).enter()
@@ -72,12 +72,12 @@ func TestOrigin(t *testing.T) {
 		r := s.request("action", form)
 		r.Header.Set(h[0], h[1])
 		if resp, _ := s.do(r); resp.StatusCode != http.StatusForbidden {
-			t.Errorf("%q: %s", h, resp.Status)
+			t.Errorf("header %q: got %s, want 403", h, resp.Status)
 		}
 	}
 	s.get("action?" + form.Encode())
 	if n.View().Index != before {
-		t.Error("the cluster was changed")
+		t.Error("a refused request changed the cluster")
 	}
 	check(t, s.post(form), "Accepted")
 }

@@ -7,10 +7,10 @@ import (
 	"supd/supervisor/spec"
 )
 
-func TestWhoIsLeft(t *testing.T) {
+func TestEffectOfLosingANode(t *testing.T) {
 	t.Parallel()
 	for want, c := range map[string]struct {
-		nodes          string // of the members; a dies
+		nodes          string // one letter for each member's node; node a fails
 		onNodeLoss     string
 		needs, canLose int
 	}{
@@ -66,7 +66,7 @@ func TestLosingThePrimary(t *testing.T) {
 		l := loss{Set: &set{StatefulSet: &spec.StatefulSet{Spec: spec.StatefulSetSpec{Failover: &spec.FailoverSpec{Automatic: &c.automatic}}}}}
 		l.primaryLost(&spec.ReplicationStatus{Possible: c.possible}, &node{Decisive: c.decisive})
 		if got := fmt.Sprint(l.Text, " ", l.Fatal); got != c.want {
-			t.Errorf("%+v: got %q", c, got)
+			t.Errorf("%+v: got %q, want %q", c, got, c.want)
 		}
 	}
 }
@@ -75,8 +75,8 @@ func TestLosingTheReplicaThatCommitsNeed(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		synchronous string
-		nodes       string // of the primary and its streaming replicas
-		want        string // if a fails
+		nodes       string // the nodes of the primary and its streaming replicas
+		want        string // the effect if node a fails
 	}{
 		{"", "abc", "2 of 3 left, a replica takes over from the primary false"},
 		{"", "bac", "2 of 3 left false"},
@@ -101,7 +101,7 @@ func TestLosingTheReplicaThatCommitsNeed(t *testing.T) {
 		}
 		l := newSnapshot(a, &measurement{}).node["a"].Losses[0]
 		if got := fmt.Sprint(l.Text, " ", l.Fatal); got != c.want {
-			t.Errorf("%+v: got %q", c, got)
+			t.Errorf("%+v: got %q, want %q", c, got, c.want)
 		}
 	}
 }

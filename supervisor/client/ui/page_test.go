@@ -26,13 +26,13 @@ func textOf(page string) string {
 	return html.UnescapeString(strings.Join(strings.Fields(tag.ReplaceAllString(page, "")), " "))
 }
 
-// shows reloads a page until it has the words: on a busy machine a log or a node may answer too late.
+// shows reloads a page until it contains all of wants, because a log or a node may respond too late on a busy machine.
 func (s *site) shows(path string, wants ...string) {
 	s.t.Helper()
 	waittest.Until(s.t, path, func() error { return lacks(textOf(s.get(path)), wants...) })
 }
 
-// check looks for words in the text of a page.
+// check fails the test unless the text of a page contains all of wants.
 func check(t *testing.T, page string, wants ...string) {
 	t.Helper()
 	if err := lacks(textOf(page), wants...); err != nil {
@@ -40,7 +40,7 @@ func check(t *testing.T, page string, wants ...string) {
 	}
 }
 
-// form asks a question and returns what its button would send.
+// form opens a confirmation dialog and returns the form that its button would submit.
 func (s *site) form(query string) url.Values {
 	form := must(url.ParseQuery(query))
 	for _, m := range hiddenField.FindAllStringSubmatch(s.get("action?"+query), -1) {
@@ -54,7 +54,7 @@ func (s *site) post(form url.Values) string {
 	return body
 }
 
-// storyPages are the pages of servertest.Story, with words that they have.
+// storyPages maps the pages of servertest.Story to text that they must contain.
 var storyPages = map[string][]string{
 	"":                  {"web-1 is not ready", "exit status 1", "supctl logs web-1", "no members left", "cordoned"},
 	"set?name=db":       {"db: 1 of 2 ready, rollout", "Undo rollout…", "Roll back…", "template changed", "Current definition", "Changes from revision 1 to 2", "SCHEMA"},
@@ -99,7 +99,7 @@ func TestReplicationOfASet(t *testing.T) {
 
 var markupPages = []string{"", "set?name=set000", "node?name=n000", "find?name=", "member?ask=restart-member&name=" + url.QueryEscape(markup)}
 
-func TestTextStaysText(t *testing.T) {
+func TestUserTextIsEscaped(t *testing.T) {
 	t.Parallel()
 	s := serve(t, simulated(3, 2, markup, markup), time.Now).enter()
 	for _, path := range markupPages {
@@ -112,7 +112,7 @@ func TestTextStaysText(t *testing.T) {
 	s.shows(markupPages[4], `supctl restart member/'<img src=x onerror=alert(1)>"'\''</bdi>`, "long…last")
 }
 
-func TestManyWellSetsAreOnlyNamed(t *testing.T) {
+func TestManyHealthySetsAreOnlyNamed(t *testing.T) {
 	t.Parallel()
 	s := serve(t, simulated(9, 70, "set000-0", "ill"), time.Now).enter()
 	for path, want := range map[string]int{"": 3, "?members": 210} {
@@ -124,7 +124,7 @@ func TestManyWellSetsAreOnlyNamed(t *testing.T) {
 	}
 }
 
-func TestStoppedSetIsNotIll(t *testing.T) {
+func TestStoppedSetIsNotUnhealthy(t *testing.T) {
 	t.Parallel()
 	n := healthy()
 	s := serveCluster(t, n).enter()
@@ -135,7 +135,7 @@ func TestStoppedSetIsNotIll(t *testing.T) {
 	page := s.get("set?name=web")
 	check(t, page, "0 of 2 ready, stopped")
 	if strings.Count(page, `class="m off"`) != 2 || strings.Contains(page, "Restart…") {
-		t.Error(page)
+		t.Errorf("want two stopped members and no restart button in:\n%s", page)
 	}
 }
 
@@ -153,12 +153,12 @@ func TestWithoutLeader(t *testing.T) {
 	}
 }
 
-func TestUnreadClusterDoesNotLookWell(t *testing.T) {
+func TestUnreadableClusterShowsAnError(t *testing.T) {
 	t.Parallel()
 	s := serveCluster(t, healthy()).enter()
 	s.gone.Store(true)
 	if page := s.get(""); strings.Contains(page, "<h1>") || !strings.Contains(page, "Cannot read the cluster") {
-		t.Error(page)
+		t.Errorf("want an error and no heading in:\n%s", page)
 	}
 }
 
@@ -171,16 +171,16 @@ func TestLimitedViewer(t *testing.T) {
 	n.Settle()
 	s := serve(t, apiOf(t, n, server.Caller{Who: "unix:bob", Role: spec.RoleViewer, Namespaces: []string{"shop"}}), n.Now).enter()
 	if page := s.get(""); !strings.Contains(page, "shop/cart") || strings.Contains(page, "web") || strings.Contains(page, `href="node`) {
-		t.Error(page)
+		t.Errorf("want only the sets of namespace shop, and no nodes, in:\n%s", page)
 	}
 	const restart = "ask=restart&ns=shop&name=cart&reason=unallowed"
 	check(t, s.get("set?"+restart), "stop cart-0", "Your role (viewer) does not allow this action", "supctl restart cart -n shop")
 	if answer := s.post(s.form(restart)); logged(n, "unallowed") {
-		t.Error(answer)
+		t.Errorf("a viewer restarted the set:\n%s", answer)
 	}
 }
 
-func TestActionOnWhatHasChangedIsRefused(t *testing.T) {
+func TestActionOnChangedObjectIsRefused(t *testing.T) {
 	t.Parallel()
 	n := healthy()
 	s := serveCluster(t, n).enter()
@@ -195,14 +195,14 @@ func TestActionOnWhatHasChangedIsRefused(t *testing.T) {
 	check(t, s.post(s.form("ask=forget&name=node-3")), "Unknown action")
 	check(t, s.post(s.form("ask=scale&name=web&replicas=")), "expected a whole number")
 	if n.View().Index != before {
-		t.Error("the cluster was changed")
+		t.Error("a refused action changed the cluster")
 	}
 	form := s.form("ask=restart-member&name=web-0")
 	n.Sicken(spec.DefaultNS, "web-0", "a report is no change")
 	check(t, s.post(form), "Accepted")
 }
 
-// follow opens a page's stream. Its result waits for a message with a text, and returns that message.
+// follow opens a page's event stream. The returned function waits for a message that contains a text, and returns it.
 func (s *site) follow(path string) func(text string) string {
 	r := s.request(path, nil)
 	r.Header.Set("Accept", "text/event-stream")
@@ -218,7 +218,7 @@ func (s *site) follow(path string) func(text string) string {
 	}
 }
 
-func TestStreamSendsWhatHasChanged(t *testing.T) {
+func TestStreamSendsOnlyChangedParts(t *testing.T) {
 	t.Parallel()
 	n := healthy()
 	await := serveCluster(t, n).enter().follow("set?name=web")

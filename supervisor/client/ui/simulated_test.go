@@ -13,8 +13,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// simulated answers for a cluster with three members a set. The first member is called name and is not ready; text
-// stands wherever a user's words can.
+// simulated serves the API of a cluster with three members per set. The first member has the given name and is not ready.
+// text appears in every field that a user can supply.
 func simulated(nodes, sets int, name, text string) http.Handler {
 	now := time.Now()
 	meta := func(name string) spec.Meta { return spec.Meta{Namespace: spec.DefaultNS, Name: name} }
@@ -75,7 +75,7 @@ func simulated(nodes, sets int, name, text string) http.Handler {
 
 func large() http.Handler { return simulated(100, 1000, "set000-0", "no answer") }
 
-// BenchmarkOverview opens the first page of a new supctl ui: it reads 100 nodes and 1000 sets, and draws them.
+// BenchmarkOverview measures the first page of a new supctl ui, which reads and renders 100 nodes and 1000 sets.
 func BenchmarkOverview(b *testing.B) {
 	api := large()
 	for b.Loop() {
