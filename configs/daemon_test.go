@@ -72,7 +72,7 @@ func TestDaemonFormatsAndPrecedence(t *testing.T) {
 				t.Errorf("(-want +got):\n%s", d)
 			}
 			if got.LabelMap()["Disk"] != "SSD" {
-				t.Errorf("labels %v", got.LabelMap())
+				t.Errorf("got the labels %v, want Disk=SSD", got.LabelMap())
 			}
 		})
 	}
@@ -103,7 +103,7 @@ func TestDaemonRefusals(t *testing.T) {
 		}
 	}
 	if _, err := LoadDaemon(DaemonSources{File: "missing.yaml"}); err == nil {
-		t.Error("a missing file that was named is no error")
+		t.Error("loading a missing file that was named explicitly succeeded, want an error")
 	}
 }
 
@@ -119,7 +119,7 @@ func TestSecretIsKeptSecret(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := d.Secret(); got != secret || err != nil {
-			t.Errorf("Secret = %q, %v", got, err)
+			t.Errorf("Secret = %q, %v; want the configured secret", got, err)
 		}
 		text, err := d.YAML()
 		if err != nil {
@@ -127,7 +127,7 @@ func TestSecretIsKeptSecret(t *testing.T) {
 		}
 		for _, printed := range []string{text, fmt.Sprintf("%v %+v %#v", d, d, d)} {
 			if strings.Contains(printed, secret) {
-				t.Errorf("the secret prints: %s", printed)
+				t.Errorf("the output reveals the secret: %s", printed)
 			}
 		}
 	}
@@ -135,28 +135,28 @@ func TestSecretIsKeptSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := LoadDaemon(DaemonSources{File: inline}); err == nil || !strings.Contains(err.Error(), "chmod 600") || strings.Contains(err.Error(), secret) {
-		t.Errorf("a file with a secret that all may read: %v", err)
+		t.Errorf("a world-readable configuration file with a secret: got %v, want advice to run chmod, without the secret", err)
 	}
 	d, err := LoadDaemon(DaemonSources{File: named})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := d.Secret(); err == nil || !strings.Contains(err.Error(), "chmod 600") {
-		t.Errorf("a secret file that all may read: %v", err)
+		t.Errorf("a world-readable secret file: got %v, want advice to run chmod", err)
 	}
 }
 
 func TestAdvertiseFor(t *testing.T) {
 	t.Parallel()
 	for name, x := range map[string]struct{ advertise, host, addr, want string }{
-		"bound":             {"", "127.0.0.1", "10.0.0.1:7951", "10.0.0.1"},
-		"said":              {"192.0.2.1", "127.0.0.1", "10.0.0.1:7951", "192.0.2.1"},
-		"all, by host_ip":   {"", "10.0.0.1", "0.0.0.0:7951", "10.0.0.1"},
-		"all, nothing said": {"", "127.0.0.1", "0.0.0.0:7951", ""},
+		"specific listen address":             {"", "127.0.0.1", "10.0.0.1:7951", "10.0.0.1"},
+		"advertise is set":                    {"192.0.2.1", "127.0.0.1", "10.0.0.1:7951", "192.0.2.1"},
+		"wildcard address with host_ip":       {"", "10.0.0.1", "0.0.0.0:7951", "10.0.0.1"},
+		"wildcard address without a fallback": {"", "127.0.0.1", "0.0.0.0:7951", ""},
 	} {
 		got, err := Daemon{Advertise: x.advertise, HostIP: x.host}.AdvertiseFor(x.addr)
 		if got != x.want || (err != nil) != (x.want == "") {
-			t.Errorf("%s: %q, %v", name, got, err)
+			t.Errorf("%s: got %q, %v; want %q", name, got, err, x.want)
 		}
 	}
 }

@@ -51,7 +51,7 @@ func TestExistingNodeStartsWithASecondDocument(t *testing.T) {
 		}
 		s.Pending = map[string][]byte{filepath.Join(dir, "supd.d", "a.yaml"): text}
 		if _, err := LoadDaemon(s); !strings.Contains(fmt.Sprint(err), "a.yaml: it contains more than one YAML document") {
-			t.Errorf("%q in a drop-in file: got %v", second, err)
+			t.Errorf("%q in a drop-in file: got %v, want an error about the second document", second, err)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func TestDropInsOverrideInOrder(t *testing.T) {
 	s.Env = []string{"SUPD_LOG_LEVEL=debug"}
 	d, err := LoadDaemon(s)
 	if err != nil || d.APIRate != 3 || d.APIStreams != 2 || d.SnapshotKeep != 1 || d.LogLevel != "debug" || strings.Join(d.Labels, ",") != "Rack=r2" {
-		t.Errorf("got %+v, %v", d, err)
+		t.Errorf("got %+v, %v; want each key from the last source that sets it", d, err)
 	}
 	got, err := s.Overrides()
 	a, b := filepath.Join(dir, "10-a.yaml"), filepath.Join(dir, "20-b.toml")
@@ -58,7 +58,7 @@ func TestPendingDropInIsReadInItsPlace(t *testing.T) {
 		filepath.Join(dir, "50-b.yaml"): []byte("api_rate: 3\napi_streams: 3\n"),
 	}
 	if d, err := LoadDaemon(s); err != nil || d.APIRate != 3 || d.APIStreams != 4 || d.SnapshotKeep != DefaultDaemon().SnapshotKeep {
-		t.Errorf("got %+v, %v", d, err)
+		t.Errorf("got %+v, %v; want the pending files to be read in name order, replacing those on disk", d, err)
 	}
 }
 

@@ -17,12 +17,13 @@ func TestEdit(t *testing.T) {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 	if again := Edit(got, set); again != got {
-		t.Errorf("once more:\n%s", again)
+		t.Errorf("repeating the edit changed the text to:\n%s", again)
 	}
 }
 
-// TestReachedAt: the sample file needs three lines changed, and that of the first release a fourth; after that nothing is lacking.
-func TestReachedAt(t *testing.T) {
+// TestSettingsForAddress checks which settings must change so that other hosts can reach a node. The sample file needs three changes,
+// and that of the first release needs four. After the edit, no further change is needed.
+func TestSettingsForAddress(t *testing.T) {
 	t.Parallel()
 	b, err := os.ReadFile("supd.yaml")
 	if err != nil {
@@ -39,12 +40,12 @@ func TestReachedAt(t *testing.T) {
 	for name, x := range map[string]struct {
 		text, want string
 	}{
-		"the sample":     {string(b), "api: IP:7950, raft: IP:7951, gossip: IP:7952"},
-		"one of before":  {Edit(string(b), []Setting{{"host_ip", "127.0.0.1"}}), "api: IP:7950, raft: IP:7951, gossip: IP:7952, host_ip: IP"},
-		"on all":         {"api: 0.0.0.0:1\nraft: 0.0.0.0:2\ngossip: 0.0.0.0:3\nadvertise: 127.0.0.1\n", "advertise: IP"},
-		"a moved host":   {"api: 192.0.2.77:1\nraft: 192.0.2.77:2\ngossip: 192.0.2.77:3\n", "api: IP:1, raft: IP:2, gossip: IP:3"},
-		"a translation":  {"api: 0.0.0.0:1\nraft: 0.0.0.0:2\ngossip: 0.0.0.0:3\nadvertise: 192.0.2.77\n", ""},
-		"ports are kept": {"api: 127.0.0.1:8950\n", "api: IP:8950, raft: IP:7951, gossip: IP:7952"},
+		"sample file":          {string(b), "api: IP:7950, raft: IP:7951, gossip: IP:7952"},
+		"first release's file": {Edit(string(b), []Setting{{"host_ip", "127.0.0.1"}}), "api: IP:7950, raft: IP:7951, gossip: IP:7952, host_ip: IP"},
+		"wildcard addresses":   {"api: 0.0.0.0:1\nraft: 0.0.0.0:2\ngossip: 0.0.0.0:3\nadvertise: 127.0.0.1\n", "advertise: IP"},
+		"host changed address": {"api: 192.0.2.77:1\nraft: 192.0.2.77:2\ngossip: 192.0.2.77:3\n", "api: IP:1, raft: IP:2, gossip: IP:3"},
+		"behind NAT":           {"api: 0.0.0.0:1\nraft: 0.0.0.0:2\ngossip: 0.0.0.0:3\nadvertise: 192.0.2.77\n", ""},
+		"ports are kept":       {"api: 127.0.0.1:8950\n", "api: IP:8950, raft: IP:7951, gossip: IP:7952"},
 	} {
 		text := x.text
 		for _, want := range []string{x.want, ""} {
@@ -61,7 +62,7 @@ func TestReachedAt(t *testing.T) {
 				words = append(words, s.String())
 			}
 			if got := strings.Join(words, ", "); got != strings.ReplaceAll(want, "IP", ip.String()) && !ip.IsLoopback() {
-				t.Errorf("%s: %s; want %s", name, got, want)
+				t.Errorf("%s: got %s, want %s", name, got, want)
 			}
 			text = Edit(text, set)
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestStoredNameCountsUnlessOneIsConfigured(t *testing.T) {
+func TestStoredNameIsUsedUnlessOneIsConfigured(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct{ text, stored, want string }{
 		{"", "h2", "h2"},
@@ -16,7 +16,7 @@ func TestStoredNameCountsUnlessOneIsConfigured(t *testing.T) {
 		{"", "", DefaultDaemon().Name},
 	} {
 		dir := t.TempDir()
-		d, _ := LoadDaemon(DaemonSources{ // the host's name may be no valid node name
+		d, _ := LoadDaemon(DaemonSources{ // the host name may not be a valid node name
 			File:       writeDaemonFile(t, "x.yaml", x.text+"data_dir: "+dir+"\n"),
 			StoredName: func(asked string) string { return map[string]string{dir: x.stored}[asked] },
 		})

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Volumes with fsGroup have the setgid bit, which RestrictSUIDSGID keeps supd from setting.
-func TestTheUnitAllowsVolumesOfAGroup(t *testing.T) {
+// Volumes with fsGroup need the setgid bit, and RestrictSUIDSGID would prevent supd from setting it.
+func TestUnitAllowsSetgidVolumes(t *testing.T) {
 	t.Parallel()
 	unit, err := os.ReadFile("systemd/supd.service")
 	if err != nil || strings.Contains(string(unit), "\nRestrictSUIDSGID=") {

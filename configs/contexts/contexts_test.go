@@ -45,10 +45,10 @@ func TestConcurrentUpdatesLoseNothing(t *testing.T) {
 	}
 	wg.Wait()
 	if c, err := Load(path); err != nil || len(c.Contexts) != 4 {
-		t.Errorf("got %v, %v", c, err)
+		t.Errorf("got %v, %v; want 4 contexts", c, err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
-		t.Errorf("got %v, %v", info, err)
+		t.Errorf("got %v, %v; want a file with mode 0600", info, err)
 	}
 }
 
@@ -61,16 +61,16 @@ func TestUpdateKeepsLinksAndBrokenFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := os.Lstat(link); err != nil || info.Mode().Type() != fs.ModeSymlink {
-		t.Errorf("the link is now %v, %v", info, err)
+		t.Errorf("got %v, %v; want the path to remain a symbolic link", info, err)
 	}
 	if c, err := Load(target); err != nil || c.Contexts["a"].Namespace != "a" {
-		t.Errorf("got %v, %v", c, err)
+		t.Errorf("got %v, %v; want context a in the link's target", c, err)
 	}
 	if err := Update(t.Context(), broken, add("b")); err == nil {
 		t.Error("an unknown key was accepted")
 	}
 	if text, err := os.ReadFile(broken); err != nil || string(text) != typo {
-		t.Errorf("the broken file is now %q, %v", text, err)
+		t.Errorf("got %q, %v; want the invalid file to be unchanged", text, err)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestDeepFiles: a file whose brackets are nested without end is refused, and does not take the program down.
+// TestDeepFiles checks that a file with very deeply nested brackets is refused and does not crash the parser.
 func TestDeepFiles(t *testing.T) {
 	t.Parallel()
 	for name, pair := range map[string][2]string{"parentheses": {"(", ")"}, "lists": {"[", "]"}, "templates": {`"${`, `}"`}} {
@@ -18,13 +18,13 @@ func TestDeepFiles(t *testing.T) {
 			src := "statefulset \"a\" {\n  replicas = " + strings.Repeat(pair[0], 100_000) + "1" + strings.Repeat(pair[1], 100_000) + "\n}\n"
 			_, diags := definition.Parse([]definition.Source{{Name: "a.hcl", Data: []byte(src)}})
 			if len(diags) != 1 || !strings.Contains(diags[0].Message, "brackets are nested more than") || diags[0].Line != 2 {
-				t.Errorf("%.300v", diags)
+				t.Errorf("got %.300v, want one error about nesting on line 2", diags)
 			}
 		})
 	}
 }
 
-// A long file is parsed in parts. Wherever a part ends, all blocks are read, with their lines.
+// A long file is parsed in parts. Wherever a part ends, every block must be read and keep its line number.
 func TestLargeFilesAreReadWhole(t *testing.T) {
 	t.Parallel()
 	const block = "/* not a block:\n}\n}\nservice \"x\" {}\n*/\nprogram \"p%d\" {\n  command = [<<E\n}\n${member.name}\nE\n  ] /* }\n*/\n} # end\n"
@@ -34,7 +34,7 @@ func TestLargeFilesAreReadWhole(t *testing.T) {
 	}
 	defs, diags := definition.Parse([]definition.Source{{Name: "a.hcl", Data: []byte(src.String())}})
 	if len(defs) != 1200 || len(diags) > 0 {
-		t.Fatalf("%d definitions, %.300v", len(defs), diags)
+		t.Fatalf("got %d definitions and %.300v, want 1200 and no diagnostics", len(defs), diags)
 	}
 	for i, d := range defs {
 		if got := d.Object.(*spec.Program).Spec.Command; d.Line != 6+13*i || len(got) != 1 || got[0] != "}\n${member.name}\n" {
@@ -43,6 +43,6 @@ func TestLargeFilesAreReadWhole(t *testing.T) {
 	}
 	defs, diags = definition.Parse([]definition.Source{{Name: "a.hcl", Data: []byte("nothing {}\n" + src.String() + "service {")}})
 	if len(defs) != 0 || len(diags) != 1 || diags[0].Line != 2+13*1200 {
-		t.Errorf("with a syntax error at the end: %d definitions, %.300v", len(defs), diags)
+		t.Errorf("with a syntax error at the end: got %d definitions and %.300v, want only an error on the last line", len(defs), diags)
 	}
 }

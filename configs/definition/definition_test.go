@@ -31,7 +31,7 @@ spec:
         lifecycle: {preStop: {tcpSocket: null, exec: {command: [drain]}}}
 `
 
-func TestNullIsLikeLeftOut(t *testing.T) {
+func TestNullEqualsAnOmittedField(t *testing.T) {
 	t.Parallel()
 	got, diags := Decode([]Source{{Data: []byte(withNulls)}})
 	want, _ := Decode([]Source{{Data: regexp.MustCompile(`\w+: null, `).ReplaceAll([]byte(withNulls), nil)}})
@@ -40,7 +40,7 @@ func TestNullIsLikeLeftOut(t *testing.T) {
 	}
 }
 
-func TestChecksKnowTheCallersNamespace(t *testing.T) {
+func TestChecksUseTheCallersNamespace(t *testing.T) {
 	t.Parallel()
 	for other, want := range map[string]string{
 		strings.Replace(withNulls, "null", "shop", 1): "shop/x is already defined",
@@ -66,11 +66,11 @@ func TestValidFieldsAreListedOnce(t *testing.T) {
 	}
 }
 
-func TestHCLIsKnownWithoutAFileName(t *testing.T) {
+func TestHCLIsDetectedWithoutAFileName(t *testing.T) {
 	t.Parallel()
 	for _, start := range []string{"\ufeff", "/* rules */\n"} {
 		if _, diags := Parse([]Source{{Data: []byte(start + `namespace "shop" {}`)}}); len(diags) > 0 {
-			t.Errorf("after %q: %v", start, diags)
+			t.Errorf("HCL that starts with %q: got %v, want no diagnostics", start, diags)
 		}
 	}
 }

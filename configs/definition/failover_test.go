@@ -60,11 +60,11 @@ func decodeOnlySet(t *testing.T, name, text string) *spec.StatefulSet {
 	t.Helper()
 	objects, diags := Decode([]Source{{Name: name, Data: []byte(text)}})
 	if HasErrors(diags) || len(objects) != 1 {
-		t.Fatalf("%s: got %d objects and %v", name, len(objects), diags)
+		t.Fatalf("%s: got %d objects and %v, want one object and no errors", name, len(objects), diags)
 	}
 	set, ok := objects[0].(*spec.StatefulSet)
 	if !ok {
-		t.Fatalf("%s: got a %T", name, objects[0])
+		t.Fatalf("%s: got a %T, want a StatefulSet", name, objects[0])
 	}
 	return set
 }
@@ -80,7 +80,7 @@ func TestFailoverIsTheSameInBothFormats(t *testing.T) {
 	for name, text := range map[string]string{"db.hcl": failoverHCL, "db.yaml": failoverYAML} {
 		got := decodeOnlySet(t, name, text).Spec
 		if !reflect.DeepEqual(got.Failover, failover) || !reflect.DeepEqual(got.Processes[0].Replication, commands) {
-			t.Errorf("%s: got %+v and %+v", name, got.Failover, got.Processes[0].Replication)
+			t.Errorf("%s: got %+v and %+v, want %+v and %+v", name, got.Failover, got.Processes[0].Replication, failover, commands)
 		}
 	}
 }

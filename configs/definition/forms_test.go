@@ -14,7 +14,7 @@ func TestEveryDocumentIsRead(t *testing.T) {
 	for _, between := range []string{"", "\n", "\r\n\r\n", "\n...\n", "\n... # end\n---\n"} {
 		objs, diags := Decode([]Source{{Name: "x.yaml", Data: fmt.Appendf(nil, doc+between+doc+between, "a", "b")}})
 		if len(objs) != 2 || len(diags) > 0 {
-			t.Errorf("with %q between two: %d objects, %v", between, len(objs), diags)
+			t.Errorf("with %q between two documents: got %d objects and %v, want 2 and no diagnostics", between, len(objs), diags)
 		}
 	}
 }
@@ -27,11 +27,11 @@ func TestWindowsLineEndsInHeredocs(t *testing.T) {
 		t.Fatal(diags)
 	}
 	if got := objs[0].(*spec.Program).Spec.Command[0]; got != "a\nb\n" {
-		t.Errorf("the command is %q", got)
+		t.Errorf("got the command %q, want Unix line endings", got)
 	}
 }
 
-func TestSlipsAreNamed(t *testing.T) {
+func TestCommonTyposAreExplained(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ text, want string }{
 		{"program \"p\" {\n  command = [<<-EOT \n    it's\n  EOT\n  ]\n}\n", "x.hcl:2:20: found whitespace after"},
@@ -70,13 +70,13 @@ func TestErrorsDoNotQuoteAnUnquotedSecret(t *testing.T) {
 	}
 }
 
-func TestWhatPrecedesADocument(t *testing.T) {
+func TestDocumentPrefixesAreAccepted(t *testing.T) {
 	t.Parallel()
 	const doc = "apiVersion: supd/v1\nkind: Service\nmetadata: {name: %s}\n"
 	for _, before := range []string{"%YAML 1.1\n---\n", "...\n%YAML 1.2 # version\r\n---\n", "\ufeff---\n", "---\n\ufeff", "---\n\ufeff# comment\n"} {
 		text := before + fmt.Sprintf(doc, "a") + before + fmt.Sprintf(doc, "b")
 		if objs, diags := Decode([]Source{{Name: "x.yaml", Data: []byte(text)}}); len(objs) != 2 || len(diags) > 0 {
-			t.Errorf("with %q before each document: %d objects, %v", before, len(objs), diags)
+			t.Errorf("with %q before each document: got %d objects and %v, want 2 and no diagnostics", before, len(objs), diags)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestConfigMapKeyWithoutAValueIsEmpty(t *testing.T) {
 			t.Fatalf("%q: %v", value, diags)
 		}
 		if env := objs[0].(*spec.StatefulSet).Spec.Processes[0].Env; len(env) != 1 || env[0] != (spec.EnvVar{Name: "K"}) {
-			t.Errorf("%q: got %+v", value, env)
+			t.Errorf("%q: got %+v, want one empty variable K", value, env)
 		}
 	}
 }
@@ -99,6 +99,6 @@ func TestInvalidPortNumberIsOneError(t *testing.T) {
 	t.Parallel()
 	_, diags := Decode([]Source{{Name: "x.yaml", Data: []byte(kubePlaces["ContainerPort"]("containerPort: 5432.0"))}})
 	if len(diags) != 1 || !strings.Contains(diags[0].Message, "5432.0 is not a valid integer") {
-		t.Errorf("got %v", diags)
+		t.Errorf("got %v, want one error about the invalid integer", diags)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// seeds are the cases' files with one of the endings.
+// seeds adds the files of the golden cases that have one of the given extensions to the corpus.
 func seeds(f *testing.F, endings ...string) {
 	for _, dir := range []string{"good", "bad", "manifests"} {
 		paths, err := filepath.Glob(filepath.Join("testdata", dir, "*.txtar"))
@@ -34,7 +34,7 @@ func seeds(f *testing.F, endings ...string) {
 	}
 }
 
-// check: no input panics, and what is accepted survives both encoders.
+// check verifies that decoding does not panic, and that accepted objects survive a round trip through both encoders.
 func check(t *testing.T, name, text string) {
 	objs, diags := Decode([]Source{{Name: name, Data: []byte(text)}})
 	if HasErrors(diags) {
@@ -48,7 +48,7 @@ func check(t *testing.T, name, text string) {
 		same(t, o, "x.yaml", y)
 		h, err := EncodeHCL(o)
 		if err != nil {
-			continue // text that is no template: refused when applied
+			continue // the text is not a valid template, which apply would refuse
 		}
 		same(t, bare(o), "x.hcl", h)
 	}
@@ -75,7 +75,7 @@ func FuzzKube(f *testing.F) {
 	f.Add(string(b), "$(A)", "${x} %{y} $$(A) $")
 	f.Fuzz(func(t *testing.T, text, arg, env string) {
 		check(t, "a.yaml", text)
-		// A manifest's strings, whatever they hold.
+		// The strings of a manifest may contain any text.
 		doc, err := EncodeYAML(kubeSet(arg, env))
 		if err != nil {
 			t.Fatal(err)
@@ -108,8 +108,8 @@ func FuzzTemplateEscape(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) { checkEscape(t, s) })
 }
 
-// TestKubeStringsKeepTheirMeaning: what Kubernetes gives a program is what our template
-// renders to.
+// TestKubeStringsKeepTheirMeaning checks that the translated template renders to the text that Kubernetes would pass to the
+// program.
 func TestKubeStringsKeepTheirMeaning(t *testing.T) {
 	t.Parallel()
 	known := vars{"A": {kind: plainVar}, "B.C": {kind: plainVar}, "S": {kind: secretVar}, "L": {kind: literalVar, text: "${l}$"}}
@@ -130,7 +130,7 @@ func TestKubeStringsKeepTheirMeaning(t *testing.T) {
 		"echo ${A:-$(A)} $": "echo $${A:-${env.A}} $",
 	} {
 		got, _ := expandVars(&node{text: in}, known)
-		if in == "$$$(A)" { // a $ right before a sequence
+		if in == "$$$(A)" { // a $ directly before an interpolation must be quoted
 			want = `${"$"}${env.A}`
 		}
 		if d := cmp.Diff(want, got); d != "" {
@@ -138,11 +138,11 @@ func TestKubeStringsKeepTheirMeaning(t *testing.T) {
 		}
 	}
 	if _, secret := expandVars(&node{text: "x$(S)"}, known); secret != "S" {
-		t.Errorf("a secret on a command line is not noticed")
+		t.Errorf("got the secret reference %q, want S", secret)
 	}
 }
 
-// TestAwkwardTextSurvives: texts that fuzzing found to break an encoder once.
+// TestAwkwardTextSurvives covers texts with which fuzzing has broken an encoder.
 func TestAwkwardTextSurvives(t *testing.T) {
 	t.Parallel()
 	for _, s := range []string{

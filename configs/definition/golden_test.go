@@ -16,17 +16,17 @@ import (
 	"supd/supervisor/spec"
 )
 
-var update = flag.Bool("update", false, "rewrite what testdata expects")
+var update = flag.Bool("update", false, "rewrite the golden files in testdata")
 
-// wantName is the last part of every case: objects as JSON, then diagnostics.
+// wantName names the last file of every case, which holds the expected diagnostics and the objects as JSON.
 const wantName = "want"
 
-// golden runs the cases of one folder: all files but the last are the input.
+// golden runs the cases in one directory. All files of a case except the last are its input.
 func golden(t *testing.T, dir string, check func(t *testing.T, objs []Object, diags []Diagnostic)) {
 	goldenOf(t, dir, check, render)
 }
 
-// goldenOf is golden with another way to show what came out.
+// goldenOf is like golden, but renders the result with the given function.
 func goldenOf(t *testing.T, dir string, check func(*testing.T, []Object, []Diagnostic), render func(*testing.T, []Object, []Diagnostic) string) {
 	paths, err := filepath.Glob(filepath.Join("testdata", dir, "*.txtar"))
 	if err != nil || len(paths) == 0 {
@@ -62,7 +62,7 @@ func goldenOf(t *testing.T, dir string, check func(*testing.T, []Object, []Diagn
 	}
 }
 
-// render is the diagnostics, and the objects as JSON.
+// render formats the diagnostics, followed by the objects as JSON.
 func render(t *testing.T, objs []Object, diags []Diagnostic) string {
 	t.Helper()
 	var b strings.Builder
@@ -70,7 +70,7 @@ func render(t *testing.T, objs []Object, diags []Diagnostic) string {
 		b.WriteString(d.String() + "\n")
 	}
 	if HasErrors(diags) {
-		return b.String() // what was read of broken files is nobody's promise
+		return b.String() // the objects that are read from invalid files are unspecified
 	}
 	for _, o := range objs {
 		var js bytes.Buffer
@@ -99,11 +99,11 @@ func rewrite(t *testing.T, path string, ar *txtar.Archive, got string) {
 	}
 }
 
-func TestGood(t *testing.T) {
+func TestValidDefinitions(t *testing.T) {
 	t.Parallel()
 	golden(t, "good", func(t *testing.T, objs []Object, diags []Diagnostic) {
 		if HasErrors(diags) {
-			t.Errorf("refused: %v", diags)
+			t.Errorf("got %v, want no errors", diags)
 		}
 		for _, o := range objs {
 			roundTrip(t, o)
@@ -111,15 +111,15 @@ func TestGood(t *testing.T) {
 	})
 }
 
-func TestBad(t *testing.T) {
+func TestInvalidDefinitions(t *testing.T) {
 	t.Parallel()
 	golden(t, "bad", func(t *testing.T, _ []Object, diags []Diagnostic) {
 		if !HasErrors(diags) {
-			t.Error("no error")
+			t.Error("got no error, want the definition to be refused")
 		}
 		for _, d := range diags {
 			if d.File == "" || d.Message == "" {
-				t.Errorf("%#v says too little", d)
+				t.Errorf("diagnostic %#v lacks a file or a message", d)
 			}
 		}
 	})
@@ -144,14 +144,14 @@ func same(t *testing.T, want Object, name string, text []byte) {
 	t.Helper()
 	got, diags := Decode([]Source{{Name: name, Data: text}})
 	if HasErrors(diags) || len(got) != 1 {
-		t.Fatalf("%s is not read back: %v\n%s", name, diags, text)
+		t.Fatalf("cannot read %s back: %v\n%s", name, diags, text)
 	}
 	if d := cmp.Diff(plain(t, want), plain(t, got[0])); d != "" {
 		t.Fatalf("%s changes the object: -want +got\n%s\n%s", name, d, text)
 	}
 }
 
-// plain is the object as JSON says it: nil and empty are the same.
+// plain returns the object in its generic JSON form, in which nil and empty values are equal.
 func plain(t *testing.T, o Object) any {
 	t.Helper()
 	b, err := json.Marshal(o)
@@ -165,7 +165,7 @@ func plain(t *testing.T, o Object) any {
 	return v
 }
 
-// bare is the object without what HCL has no place for.
+// bare returns the object without the fields that HCL cannot express.
 func bare(o Object) Object {
 	clean := func(m *spec.Meta) {
 		m.UID, m.Generation, m.ResourceVersion, m.CreatedAt = "", 0, 0, nil
@@ -188,7 +188,7 @@ func bare(o Object) Object {
 	return o
 }
 
-// TestTemplatedFieldsExist keeps the tables of the HCL front end true to package spec.
+// TestTemplatedFieldsExist checks that the tables of the HCL front end match package spec.
 func TestTemplatedFieldsExist(t *testing.T) {
 	t.Parallel()
 	for typ, names := range templated {
@@ -200,7 +200,7 @@ func TestTemplatedFieldsExist(t *testing.T) {
 	}
 	for _, f := range fields(reflect.TypeFor[spec.StatefulSetSpec]()) {
 		if camel(snake(f.name)) != f.name {
-			t.Errorf("%q does not survive snake_case", f.name)
+			t.Errorf("%q changes when it is converted to snake_case and back", f.name)
 		}
 	}
 }

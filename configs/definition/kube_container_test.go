@@ -38,7 +38,7 @@ func TestHostPortWithoutHostNetworkIsAWarning(t *testing.T) {
 		text := strings.Replace(kubePlaces["ContainerPort"]("hostPort: 81"), "containers:", "hostNetwork: "+hostNetwork+", containers:", 1)
 		_, diags := Decode([]Source{{Name: "x.yaml", Data: []byte(text)}})
 		if HasErrors(diags) || strings.Contains(fmt.Sprint(diags), "not reachable at its node's address") != warns {
-			t.Errorf("hostNetwork %s: got %v", hostNetwork, diags)
+			t.Errorf("hostNetwork %s: got %v, want no error, and a warning: %t", hostNetwork, diags, warns)
 		}
 	}
 }

@@ -14,7 +14,7 @@ func TestOnlySets(t *testing.T) {
 	for _, c := range []struct {
 		version, kind, rest string
 		objects             int
-		leftOut             string // "": it is refused with the option too
+		leftOut             string // the expected warning, or "" if the document is refused even with OnlySets
 	}{
 		{"apps/v1", "Deployment", "", 1, "skipped Deployment y"},
 		{"extensions/v1beta1", "Ingress", "", 1, "skipped Ingress y"},
@@ -35,11 +35,11 @@ func TestOnlySets(t *testing.T) {
 			{Name: "x.yaml", Data: []byte(kubeBudgeted)},
 		}
 		if _, diags := Parse(files); !HasErrors(diags) {
-			t.Errorf("%v is taken without the option", c)
+			t.Errorf("%v was accepted without OnlySets, want an error", c)
 		}
 		defs, diags := Options{OnlySets: true}.Parse(files)
 		if taken := c.leftOut != ""; len(defs) != c.objects || HasErrors(diags) == taken || strings.Contains(fmt.Sprint(diags), cmp.Or(c.leftOut, "skipped")) != taken {
-			t.Errorf("%v: %d objects, %v", c, len(defs), diags)
+			t.Errorf("%v: got %d objects and %v", c, len(defs), diags)
 		}
 	}
 }
@@ -48,14 +48,14 @@ func TestAHeadlessServiceHasItsTargetPort(t *testing.T) {
 	t.Parallel()
 	objs, diags := Decode([]Source{{Name: "x.yaml", Data: []byte(kubePlaces["ServicePort"]("targetPort: 8080"))}})
 	if len(diags) > 0 || objs[0].(*spec.Service).Spec.Ports[0].Port != 8080 {
-		t.Errorf("%+v, %v", objs[0], diags)
+		t.Errorf("got %+v and %v, want port 8080 and no diagnostics", objs[0], diags)
 	}
 }
 
-func TestSecretsAreOfTheCallersNamespace(t *testing.T) {
+func TestSecretsUseTheCallersNamespace(t *testing.T) {
 	t.Parallel()
 	defs, _ := Options{Namespace: "shop"}.Parse([]Source{{Name: "x.yaml", Data: []byte(kubePlaces["SecretKeySelector"]("key: y"))}})
 	if got := defs[0].Object.(*spec.StatefulSet).Spec.Processes[0].Env[0].FromFile; got != "/etc/supd/secrets/shop/x/y" {
-		t.Errorf("the key is read from %s", got)
+		t.Errorf("the key is read from %s, want a path in namespace shop", got)
 	}
 }

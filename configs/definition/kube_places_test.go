@@ -2,8 +2,8 @@ package definition
 
 import "strings"
 
-// kubeValues are values for fields, by type and name or by name alone, that mean
-// something other than leaving them out.
+// kubeValues holds a sample value for each field, keyed by TYPE.FIELD or by the field name alone. Each value has a different
+// effect from omitting the field.
 var kubeValues = map[string]string{
 	"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "x", "namespace": "x", "generateName": "x", "status": "{replicas: 1}",
 	"labels": "{app: x}", "annotations": "{a: b}",
@@ -63,8 +63,8 @@ var kubeValues = map[string]string{
 	"PersistentVolumeClaim.spec": "{resources: {requests: {storage: 1Gi}}}", "PersistentVolumeClaim.kind": "PersistentVolumeClaim", "PersistentVolumeClaim.apiVersion": "v1",
 }
 
-// fill puts a field, "name: value", into an object in flow style that may have the field
-// already; "-name" takes it out.
+// fill sets a field, given as "name: value", in an object whose fields are separated by "; ", and returns the object in flow
+// style. The field "-name" removes that field instead.
 func fill(object, field string) string {
 	name, gone := strings.CutPrefix(field, "-")
 	name, _, _ = strings.Cut(name, ":")
@@ -80,7 +80,7 @@ func fill(object, field string) string {
 	return "{" + strings.Join(kept, ", ") + "}"
 }
 
-// place is a manifest with an object in which fields are tried: object stands for @ in it.
+// place returns a function that sets a field in object and substitutes the result for the @ in manifest.
 func place(manifest, object string) func(field string) string {
 	return func(field string) string { return strings.Replace(manifest, "@", fill(object, field), 1) }
 }
@@ -94,7 +94,7 @@ const (
 	kubeMain    = "containers: [{name: x, image: x, command: [x], ports: [{containerPort: 80}]"
 )
 
-// inSet, inPod, inContainer: an object somewhere in a set.
+// inSet, inPod and inContainer place an object in the spec of a set, of its pod and of its container.
 func inSet(text, object string) func(string) string {
 	return place(kubeSetHead+"spec: {"+kubeLabels+", template: {"+kubeMeta+", spec: {"+kubeMain+"}]}}, "+text+"}\n", object)
 }
@@ -107,16 +107,16 @@ func inContainer(text, object string) func(string) string {
 	return place(kubeSetHead+kubePod+kubeMain+", "+text+"}]}}}\n", object)
 }
 
-// inVolume is an object in a volume of the pod, which has a scratch directory too.
+// inVolume places an object in a volume of the pod, which also has a scratch directory.
 func inVolume(source, object string) func(string) string {
 	pod := strings.Replace(kubePod, "emptyDir: {}}]", "emptyDir: {}}, {name: c, "+source+"}]", 1)
 	return place(kubeSetHead+pod+kubeMain+", volumeMounts: [{name: c, mountPath: /c}]}]}}}\n", object)
 }
 
-// kubeMap stands behind every manifest, for those that name a ConfigMap.
+// kubeMap is appended to every manifest, because some of them refer to a ConfigMap.
 const kubeMap = "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: x}\ndata: {k: v}\n"
 
-// kubePlaces are manifests to try each type's fields in.
+// kubePlaces holds a manifest for each type, in which the type's fields are tested.
 var kubePlaces = map[string]func(field string) string{
 	"StatefulSet": kubeWhole("apiVersion: apps/v1; kind: StatefulSet; metadata: {name: x}; spec: {" + kubeLabels + ", template: {" + kubeMeta + ", spec: {" + kubeMain + "}]}}}"),
 	"ObjectMeta":  place("apiVersion: apps/v1\nkind: StatefulSet\nmetadata: @\nspec: {"+kubeLabels+", template: {"+kubeMeta+", spec: {"+kubeMain+"}]}}}\n", "name: x"),
@@ -211,10 +211,10 @@ var kubePlaces = map[string]func(field string) string{
 
 const kubeBudgeted = kubeSetHead + "spec: {replicas: 3, " + kubeLabels + ", template: {" + kubeMeta + ", spec: {" + kubeMain + "}]}}}\n"
 
-// kubeWhole tries the fields of a whole document.
+// kubeWhole places a field at the top level of a document.
 func kubeWhole(object string) func(string) string { return place("@\n", object) }
 
-// kubeVolume: a volume has one source.
+// kubeVolume places a field in a volume, which must have exactly one source.
 func kubeVolume(field string) string {
 	object := "name: x"
 	if strings.HasPrefix(field, "name:") {
@@ -223,7 +223,8 @@ func kubeVolume(field string) string {
 	return place(kubeSetHead+"spec: {"+kubeLabels+", template: {"+kubeMeta+", spec: {volumes: [@], "+kubeMain+", volumeMounts: [{name: x, mountPath: /c}]}]}}}\n", object)(field)
 }
 
-// kubeProbe: a probe asks in one way; one of liveness may have a grace period.
+// kubeProbe places a field in a probe, which must have exactly one handler. It uses a liveness probe, because that can have
+// a grace period.
 func kubeProbe(field string) string {
 	object := "tcpSocket: {port: 80}"
 	for _, kind := range []string{"exec", "httpGet", "grpc"} {

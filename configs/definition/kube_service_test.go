@@ -30,12 +30,12 @@ func TestServiceOfOneMember(t *testing.T) {
 		s, diags := decodeService(Options{}, body)
 		if want == "" {
 			if !HasErrors(diags) {
-				t.Errorf("%s: accepted as %v", body, s.Spec.Selector)
+				t.Errorf("%s: got the selector %v, want an error", body, s.Spec.Selector)
 			}
 			continue
 		}
 		if len(diags) > 0 || !maps.Equal(s.Spec.Selector, map[string]string{spec.SelectMember: want}) || s.Spec.PublishNotReadyAddresses == strings.Contains(body, "None") {
-			t.Errorf("%s: got %+v, %v", body, s.Spec, diags)
+			t.Errorf("%s: got %+v and %v, want a service for member %s", body, s.Spec, diags, want)
 		}
 		if s, diags := decodeService(Options{OnlySets: true}, body); s == nil {
 			t.Errorf("%s: skipped by OnlySets: %v", body, diags)
@@ -48,7 +48,7 @@ func TestExternalServicesBecomeNames(t *testing.T) {
 	for _, kind := range []string{"NodePort", "LoadBalancer"} {
 		s, diags := decodeService(Options{}, "type: "+kind+", externalTrafficPolicy: Local, selector: {app: x}, ports: [{name: a, port: 8080, targetPort: 80, nodePort: 30000}]")
 		if HasErrors(diags) || s.Spec.Selector[spec.SelectSet] != "x" || s.Spec.Ports[0].Port != 80 {
-			t.Fatalf("%s: got %+v, %v", kind, s.Spec, diags)
+			t.Fatalf("%s: got %+v and %v, want a service for port 80 of set x", kind, s.Spec, diags)
 		}
 		for _, want := range []string{kind + " service is only a DNS name", "does not forward port 8080 to 80"} {
 			if !strings.Contains(fmt.Sprint(diags), want) {

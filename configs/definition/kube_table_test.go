@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// apiFields are Kubernetes' own: by type, the fields in order, and what type each is of.
+// apiFields returns the fields of the Kubernetes API in order, by type, and the type of each field.
 func apiFields(t *testing.T) (fields map[string][]string, types map[string]string) {
 	t.Helper()
 	b, err := os.ReadFile("testdata/kubernetes/fields.txt")
@@ -27,7 +27,7 @@ func apiFields(t *testing.T) (fields map[string][]string, types map[string]strin
 		path, of, _ := strings.Cut(l, " ")
 		typ, field, ok := strings.Cut(path, ".")
 		if !ok {
-			t.Fatalf("%q is no TYPE.FIELD", l)
+			t.Fatalf("%q does not have the form TYPE.FIELD", l)
 		}
 		fields[typ] = append(fields[typ], field)
 		types[path] = of
@@ -42,8 +42,8 @@ func (t *kubeType) apiName() string {
 	return t.name
 }
 
-// TestKubeTableIsComplete: of each type that is read, every field that Kubernetes has is
-// decided on, and no other; and every type of a field that is taken is read.
+// TestKubeTableIsComplete checks that the table lists exactly the fields that Kubernetes has for each type, and that it
+// includes the type of every supported field.
 func TestKubeTableIsComplete(t *testing.T) {
 	t.Parallel()
 	fields, types := apiFields(t)
@@ -58,24 +58,23 @@ func TestKubeTableIsComplete(t *testing.T) {
 		}
 		for _, f := range typ.fields {
 			if of := types[typ.apiName()+"."+f.name]; f.is == supported && of != "" && !read[of] {
-				t.Errorf("%s.%s is taken, but its type %s is not in the table", typ.name, f.name, of)
+				t.Errorf("%s.%s is supported, but its type %s is not in the table", typ.name, f.name, of)
 			}
 			if f.is != supported && f.note == "" {
-				t.Errorf("%s.%s is %s, and nothing says why", typ.name, f.name, f.is)
+				t.Errorf("%s.%s is %s, but has no note with the reason", typ.name, f.name, f.is)
 			}
 		}
 	}
 }
 
-// TestKubeTableIsTrue feeds every field to the decoder, by name: what the table says of
-// it must happen. What is taken makes another object than leaving it out, but for what is
-// only held against something; what is ignored doesn't.
+// TestKubeTableIsTrue passes every field to the decoder and checks that the outcome matches the table. A supported field
+// must change the decoded object, unless it is listed in kubeChecks. An ignored field must not change it.
 func TestKubeTableIsTrue(t *testing.T) {
 	t.Parallel()
 	for _, typ := range slices.Concat(kubeTypes...) {
 		open, ok := kubePlaces[typ.name]
 		if !ok {
-			t.Errorf("%s: no manifest to try its fields in; add one to kubePlaces", typ.name)
+			t.Errorf("%s has no manifest to test its fields in. Add one to kubePlaces", typ.name)
 			continue
 		}
 		for _, f := range typ.fields {
@@ -84,7 +83,7 @@ func TestKubeTableIsTrue(t *testing.T) {
 				value = kubeValues[f.name]
 			}
 			if value == "" {
-				value = "{x: y}" // not even looked at
+				value = "{x: y}" // the decoder does not read the value
 			}
 			in := open(f.name+": "+value) + kubeMap
 			_, diags := Decode([]Source{{Name: "x.yaml", Data: []byte(in)}})
@@ -95,13 +94,13 @@ func TestKubeTableIsTrue(t *testing.T) {
 				continue
 			}
 			if effect := decoded(t, in) != decoded(t, open("-"+f.name)+kubeMap); effect != (f.is == supported && !kubeChecks[typ.name+"."+f.name]) {
-				t.Errorf("%s.%s (%s): the object is another one with it: %v\n%s", typ.name, f.name, f.is, effect, in)
+				t.Errorf("%s.%s (%s): the field changes the object: got %v, want the opposite\n%s", typ.name, f.name, f.is, effect, in)
 			}
 		}
 	}
 }
 
-// kubeChecks are fields that are taken by holding them against what is so in any case.
+// kubeChecks lists the supported fields that are only validated and do not change the decoded object.
 var kubeChecks = wordSet(`
 	StatefulSetSpec.selector LabelSelector.matchLabels LabelSelector.matchExpressions
 	LabelSelectorRequirement.key LabelSelectorRequirement.operator LabelSelectorRequirement.values
@@ -126,7 +125,7 @@ func wordSet(s string) map[string]bool {
 	return out
 }
 
-// decoded is what becomes of a manifest, places aside.
+// decoded returns the objects of a manifest as JSON, without their source positions.
 func decoded(t *testing.T, text string) string {
 	t.Helper()
 	objs, _ := Decode([]Source{{Name: "x.yaml", Data: []byte(text)}})
@@ -137,13 +136,13 @@ func decoded(t *testing.T, text string) string {
 	return string(b)
 }
 
-// checkOutcome compares what was said with what the table says.
+// checkOutcome compares the diagnostics with the outcome that the table specifies.
 func checkOutcome(f kubeField, diags []Diagnostic) error {
-	var told, refusals, others []string
+	var warnings, refusals, others []string
 	for _, d := range diags {
 		switch {
 		case d.Warning && strings.Contains(d.Message, "ignored") && strings.Contains(d.Message, "."+f.name):
-			told = append(told, d.String())
+			warnings = append(warnings, d.String())
 		case !d.Warning && strings.HasSuffix(d.Path, "."+f.name) && d.Message == f.note:
 			refusals = append(refusals, d.String())
 		case !d.Warning:
@@ -151,21 +150,21 @@ func checkOutcome(f kubeField, diags []Diagnostic) error {
 		}
 	}
 	want := map[outcome][2]int{supported: {0, 0}, silent: {0, 0}, ignored: {1, 0}, refused: {0, 1}}[f.is]
-	if got := [2]int{len(told), len(refusals)}; got != want {
-		return fmt.Errorf("told as ignored %d times, refused %d times, want %v: %v", got[0], got[1], want, diags)
+	if got := [2]int{len(warnings), len(refusals)}; got != want {
+		return fmt.Errorf("got %d warnings that the field is ignored and %d refusals, want %v: %v", got[0], got[1], want, diags)
 	}
 	if len(others) > 0 {
-		return fmt.Errorf("not expected: %v", others)
+		return fmt.Errorf("unexpected errors: %v", others)
 	}
 	return nil
 }
 
-// TestKubeKinds: the documents of the table, as a whole.
+// TestKubeKinds checks that each unsupported kind is ignored or refused as the table specifies.
 func TestKubeKinds(t *testing.T) {
 	t.Parallel()
 	for _, k := range kubeKinds {
 		if k.is == supported {
-			continue // the cases of testdata
+			continue // the golden cases in testdata cover these
 		}
 		in := fmt.Sprintf("apiVersion: %s\nkind: %s\nmetadata: {name: x}\n", k.version, k.kind)
 		objs, diags := Decode([]Source{{Name: "x.yaml", Data: []byte(in)}})
@@ -174,12 +173,12 @@ func TestKubeKinds(t *testing.T) {
 			continue
 		}
 		if want := strings.ReplaceAll(k.note, "%s", k.kind); !strings.Contains(diags[0].Message, want) {
-			t.Errorf("%s: %q does not say %q", k.kind, diags[0].Message, want)
+			t.Errorf("%s: got %q, want it to contain %q", k.kind, diags[0].Message, want)
 		}
 	}
 }
 
-// TestKubeDocument keeps kubernetes.md what the table says.
+// TestKubeDocument checks that kubernetes.md matches the table.
 func TestKubeDocument(t *testing.T) {
 	t.Parallel()
 	const file = "../docs/reference/kubernetes.md"
@@ -195,7 +194,7 @@ func TestKubeDocument(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff(string(want), got); d != "" {
-		t.Errorf("%s is not what the table says (rewrite with -update): -file +table\n%s", file, d)
+		t.Errorf("%s does not match the table (rewrite with -update): -file +table\n%s", file, d)
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestManifests: files in the manner of those that people publish, with the Programs that
-// make them run here; or with the reasons why they don't as they are.
+// TestManifests decodes manifests that resemble published ones. Each case either includes the Programs that it needs, or
+// expects the errors that explain why it cannot run unchanged.
 func TestManifests(t *testing.T) {
 	t.Parallel()
 	goldenOf(t, "manifests", func(*testing.T, []Object, []Diagnostic) {}, func(t *testing.T, objs []Object, diags []Diagnostic) string {

@@ -11,14 +11,14 @@ import (
 	"supd/supervisor/test/manualtest"
 )
 
-// TestDefinitionPage keeps the manual's tables of fields what the types and their comments say.
+// TestDefinitionPage checks that the manual's field tables match the types and their comments.
 func TestDefinitionPage(t *testing.T) {
 	t.Parallel()
 	manualtest.Printed(t, *update, "../docs/reference/definition.md", "fields", printFields())
 	manualtest.Printed(t, *update, "../docs/concepts/hooks.md", "hooks", printHooks())
 }
 
-// part is a type of the definition's, with all places where it stands.
+// part is a type that occurs in definitions, with the names of all fields that have this type.
 type part struct {
 	Field
 
@@ -27,7 +27,7 @@ type part struct {
 
 func (p part) title() string { return strings.Join(p.names, ", ") }
 
-// parts are all types of definitions, in the order in which they are met.
+// parts returns all types that occur in definitions, in the order of their first occurrence.
 func parts() []*part {
 	var out []*part
 	find := func(t reflect.Type) *part {
@@ -91,7 +91,7 @@ func printFields() string {
 	return b.String()
 }
 
-// cell is a text in a table.
+// cell escapes text for a Markdown table.
 func cell(s string) string { return strings.ReplaceAll(s, "|", "\\|") }
 
 func printHooks() string {

@@ -6,7 +6,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// TestEveryFieldIsExplained: each field of each definition has a sentence, and is found by its own path and by HCL's.
+// TestEveryFieldIsExplained checks that every field has a description, and that Explain finds it by its JSON path and by its
+// HCL path.
 func TestEveryFieldIsExplained(t *testing.T) {
 	t.Parallel()
 	for _, d := range definitions {
@@ -14,12 +15,12 @@ func TestEveryFieldIsExplained(t *testing.T) {
 		walk = func(path string, f Field) {
 			for _, in := range f.inner() {
 				if in.Text == "" {
-					t.Errorf("%s has no sentence", in.Path)
+					t.Errorf("%s has no description", in.Path)
 				}
 				at := join(path, in.Name())
 				for _, spelt := range []string{at, snake(at)} {
 					if got, err := Explain(d.kind, spelt); err != nil || got.Text != in.Text || got.Path != in.Path {
-						t.Errorf("%s is explained as %+v, %v", spelt, got, err)
+						t.Errorf("Explain(%s) = %+v, %v; want the description of %s", spelt, got, err, in.Path)
 					}
 				}
 				walk(at, in)
@@ -57,6 +58,6 @@ func TestExplain(t *testing.T) {
 		}
 	}
 	if _, err := Explain(spec.KindMember, "spec"); err == nil {
-		t.Error("a member is explained as a definition")
+		t.Error("Explain accepted the kind Member, which is not a definition")
 	}
 }

@@ -35,12 +35,12 @@ func TestLoad(t *testing.T) {
 	}
 	for _, p := range []string{filepath.Join(dir, "none"), t.TempDir()} {
 		if _, err := Load([]string{p}, nil); err == nil {
-			t.Errorf("%s: no error", p)
+			t.Errorf("Load(%s) succeeded, want an error", p)
 		}
 	}
 }
 
-func TestStdinIsRecognised(t *testing.T) {
+func TestFormatOfStdinIsDetected(t *testing.T) {
 	t.Parallel()
 	for text, hcl := range map[string]bool{
 		"# c\n\nstatefulset \"web\" {\n": true, "program \"a:1\" {}": true, "// c\nservice \"x\" {": true,
@@ -52,7 +52,7 @@ func TestStdinIsRecognised(t *testing.T) {
 	}
 }
 
-// TestExamples: every example is read without an error, and its Programs make it whole.
+// TestExamples checks that every example decodes without diagnostics and resolves against its Programs.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	readmes, err := filepath.Glob("../examples/*/README.md")
@@ -66,7 +66,7 @@ func TestExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, f := range s {
-			if filepath.Base(f.Name) != "web.yaml" { // the same set again
+			if filepath.Base(f.Name) != "web.yaml" { // it defines the same set as web.hcl
 				files = append(files, f)
 			}
 		}
@@ -95,8 +95,8 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// TestWebIsTheSameTwice: web.yaml and web.hcl say the same.
-func TestWebIsTheSameTwice(t *testing.T) {
+// TestWebExamplesAreEquivalent checks that web.yaml and web.hcl define the same set.
+func TestWebExamplesAreEquivalent(t *testing.T) {
 	t.Parallel()
 	var objs []Object
 	for _, n := range []string{"web.hcl", "web.yaml"} {

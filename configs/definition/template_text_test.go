@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// templateSources are expressions whose kept text must mean what HCL means by them.
+// templateSources are expressions whose stored template text must evaluate to the same value as the expression itself.
 var templateSources = []string{
 	`"plain"`, `""`, `"a ${x} b"`, `"${x}"`, `"${ x }"`, `x`, `(x)`, `y[0]`, `"${y[0]}${x}"`,
 	`"quote \" back \\ tab \t nl \n uni \u00e9 \U0001F600"`,
@@ -55,7 +55,7 @@ func TestTemplatesKeepTheirMeaning(t *testing.T) {
 		}
 		text := objs[0].(*spec.StatefulSet).Spec.Processes[0].WorkingDir
 		checkMeaning(t, src, text)
-		// And written again.
+		// The text must also survive being encoded as HCL and decoded again.
 		out, err := EncodeHCL(objs[0])
 		if err != nil {
 			t.Errorf("%s: cannot write %q: %v", src, text, err)
@@ -68,7 +68,7 @@ func TestTemplatesKeepTheirMeaning(t *testing.T) {
 	}
 }
 
-// readOnly decodes HCL without validation's say.
+// readOnly decodes HCL. Its callers use the objects even if validation fails.
 func readOnly(src []byte) ([]Object, []Diagnostic) {
 	return Decode([]Source{{Name: "t.hcl", Data: src}})
 }
@@ -88,12 +88,12 @@ func checkMeaning(t *testing.T, src, text string) {
 	}
 	tmpl, diags := hclsyntax.ParseTemplate([]byte(text), "", hcl.InitialPos)
 	if diags.HasErrors() {
-		t.Errorf("%s: kept as %q, which is no template: %v", src, text, diags)
+		t.Errorf("%s: stored as %q, which is not a valid template: %v", src, text, diags)
 		return
 	}
 	got, diags := tmpl.Value(evalContext())
 	if diags.HasErrors() || fmt.Sprintf("%#v", got) != fmt.Sprintf("%#v", want) {
-		t.Errorf("%s: kept as %q, which means %#v, want %#v (%v)", src, text, got, want, diags)
+		t.Errorf("%s: stored as %q, which evaluates to %#v, want %#v (%v)", src, text, got, want, diags)
 	}
 }
 
@@ -105,7 +105,7 @@ func fromAttribute(src string) (hclsyntax.Expression, hcl.Diagnostics) {
 	return f.Body.(*hclsyntax.Body).Attributes["a"].Expr, nil
 }
 
-// checkEscape: escaped text means the literal.
+// checkEscape checks that the escaped form of s renders as s.
 func checkEscape(t *testing.T, s string) {
 	t.Helper()
 	if !validText([]byte(s)) {
@@ -113,7 +113,7 @@ func checkEscape(t *testing.T, s string) {
 	}
 	text := spec.EscapeTemplate(s)
 	if got, err := template.Render(text, &template.Facts{}); err != nil || got != s {
-		t.Fatalf("%q: %q means %q (%v)", s, text, got, err)
+		t.Fatalf("%q is escaped as %q, which renders as %q (%v)", s, text, got, err)
 	}
 }
 

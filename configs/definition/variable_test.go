@@ -38,7 +38,7 @@ func diagnosticText(diags []Diagnostic) string {
 	return strings.Join(xslices.Map(diags, Diagnostic.String), "\n")
 }
 
-// onlySet returns the set of files that must be valid.
+// onlySet parses files, which must be valid, and returns their only set.
 func onlySet(t *testing.T, o Options, files []Source) *spec.StatefulSet {
 	t.Helper()
 	defs, diags := o.Parse(files)
@@ -97,7 +97,7 @@ func TestLoopVariableNamedVarKeepsItsMeaning(t *testing.T) {
 	t.Parallel()
 	const text = `${ join(",", [for var in peers : var.name]) } /var/file`
 	if got := onlySet(t, Options{}, hclIn("", processWith(`args = ["`+text+`"]`))).Spec.Processes[0].Args[0]; got != text {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want %s", got, text)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestValuesOverrideInOrder(t *testing.T) {
 		t.Error(d)
 	}
 	if _, diags := o.Parse(files); !strings.HasPrefix(diagnosticText(diags), "2.vars:3:1: warning: other: the value is ignored") {
-		t.Errorf("got %s", diagnosticText(diags))
+		t.Errorf("got %s, want a warning that the value of other is ignored", diagnosticText(diags))
 	}
 }
 
@@ -154,11 +154,11 @@ func TestFilesShareVariables(t *testing.T) {
 		}
 	}
 	if _, diags := Parse([]Source{user, b, c}); !strings.Contains(diagnosticText(diags), "both b.hcl and c.hcl declare it") {
-		t.Errorf("got %s", diagnosticText(diags))
+		t.Errorf("got %s, want an error that the variable is ambiguous", diagnosticText(diags))
 	}
 }
 
-func TestWrongVariables(t *testing.T) {
+func TestInvalidVariablesAreRefused(t *testing.T) {
 	t.Parallel()
 	check := func(o Options, text, want string) {
 		if _, diags := o.Parse(hclIn("", text+"\n"+declarations)); !HasErrors(diags) || !strings.Contains(diagnosticText(diags), want) {
