@@ -26,7 +26,7 @@ func closed(t *testing.T, h *netid.Hold) {
 	}
 }
 
-func TestDrawIsAPlanOfItsOwn(t *testing.T) {
+func TestAllocatedPlansAreDistinct(t *testing.T) {
 	t.Parallel()
 	dir, seen := t.TempDir(), map[netip.Prefix]bool{}
 	for i := range 50 {
@@ -37,13 +37,13 @@ func TestDrawIsAPlanOfItsOwn(t *testing.T) {
 		defer h.Close()
 		p := h.Prefix
 		if p.Bits() != 20 || p != p.Masked() || !netid.LoopbackNet.Contains(p.Addr()) || seen[p] {
-			t.Fatalf("drew %v", p)
+			t.Fatalf("got %v, want an unused /20 in the loopback range", p)
 		}
 		seen[p] = true
 	}
 }
 
-func TestDrawFollowsItsSeed(t *testing.T) {
+func TestAllocationFollowsItsSeed(t *testing.T) {
 	t.Parallel()
 	draw := func(dir string) netip.Prefix {
 		o := opts("c", dir)
@@ -56,11 +56,11 @@ func TestDrawFollowsItsSeed(t *testing.T) {
 		return h.Prefix
 	}
 	if a, b := draw(t.TempDir()), draw(t.TempDir()); a != b {
-		t.Errorf("drew %v and %v", a, b)
+		t.Errorf("got %v and %v from the same seed, want equal plans", a, b)
 	}
 }
 
-func TestDaemonsOfOneClusterShareAnotherIsRefused(t *testing.T) {
+func TestPlanIsSharedOnlyWithinACluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	first, err := netid.AllocateLoopback(waittest.Context(t), opts("mine", dir))
@@ -74,25 +74,25 @@ func TestDaemonsOfOneClusterShareAnotherIsRefused(t *testing.T) {
 	refused := func() {
 		t.Helper()
 		if h, err := netid.HoldLoopback(waittest.Context(t), first.Prefix, opts("other", dir)); !errors.Is(err, netid.ErrPlanTaken) {
-			t.Fatalf("got %v, %v", h, err)
+			t.Fatalf("another cluster got %v, %v; want ErrPlanTaken", h, err)
 		}
 	}
 	refused()
 	closed(t, first)
-	refused() // the second still holds it
+	refused() // the second daemon still holds the plan
 	closed(t, second)
-	// Nobody runs; the other cluster has had the same plan for long.
+	// No daemon holds the plan now, so another cluster that was assigned the same plan earlier can take it.
 	other, err := netid.HoldLoopback(waittest.Context(t), first.Prefix, opts("other", dir))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := netid.HoldLoopback(waittest.Context(t), first.Prefix, opts("mine", dir)); !errors.Is(err, netid.ErrPlanTaken) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("the first cluster got %v, want ErrPlanTaken", err)
 	}
 	closed(t, other)
 }
 
-func TestDrawAvoidsPlansOfClustersThatAreDown(t *testing.T) {
+func TestAllocationAvoidsStoppedClusters(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	seeded := func(cluster string) netid.LoopbackOptions {
@@ -111,7 +111,7 @@ func TestDrawAvoidsPlansOfClustersThatAreDown(t *testing.T) {
 	}
 	closed(t, b)
 	if a.Prefix == b.Prefix {
-		t.Error("drew the plan of a cluster that may have members there")
+		t.Error("got the plan of a stopped cluster, whose members may still use it")
 	}
 	again, err := netid.AllocateLoopback(waittest.Context(t), seeded("a"))
 	if err != nil {
@@ -119,11 +119,11 @@ func TestDrawAvoidsPlansOfClustersThatAreDown(t *testing.T) {
 	}
 	closed(t, again)
 	if again.Prefix != a.Prefix {
-		t.Errorf("drew %v, had %v already", again.Prefix, a.Prefix)
+		t.Errorf("got %v, want the cluster's earlier plan %v", again.Prefix, a.Prefix)
 	}
 }
 
-func TestDrawAvoidsAddressesInUse(t *testing.T) {
+func TestAllocationAvoidsAddressesInUse(t *testing.T) {
 	t.Parallel()
 	o := opts("c", t.TempDir())
 	o.Rand = bytes.NewReader([]byte("fedcba9876543210"))
@@ -135,7 +135,7 @@ func TestDrawAvoidsAddressesInUse(t *testing.T) {
 	addr := h.Prefix.Addr().Next().Next()
 	l, err := net.Listen("tcp", netip.AddrPortFrom(addr, 0).String())
 	if err != nil {
-		t.Skipf("no address %v here: %v", addr, err)
+		t.Skipf("cannot listen on %v: %v", addr, err)
 	}
 	defer l.Close()
 	o = opts("c", t.TempDir())
@@ -146,12 +146,12 @@ func TestDrawAvoidsAddressesInUse(t *testing.T) {
 	}
 	closed(t, h2)
 	if h2.Prefix == h.Prefix {
-		t.Errorf("drew %v, where %v listens", h.Prefix, l.Addr())
+		t.Errorf("got %v, although it contains the listener %v", h.Prefix, l.Addr())
 	}
 }
 
-// TestManyWantOneStalePlan: all daemons of one cluster get it, or all of the other.
-func TestManyWantOneStalePlan(t *testing.T) {
+// TestOneClusterWinsAStalePlan checks that at most one cluster gets a stale plan when the daemons of two clusters race for it.
+func TestOneClusterWinsAStalePlan(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	h, err := netid.AllocateLoopback(waittest.Context(t), opts("old", dir))
@@ -183,7 +183,7 @@ func TestManyWantOneStalePlan(t *testing.T) {
 	}
 }
 
-func TestLockFileIsNoLink(t *testing.T) {
+func TestLockFileMustNotBeALink(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	h, err := netid.AllocateLoopback(waittest.Context(t), opts("c", dir))
@@ -193,7 +193,7 @@ func TestLockFileIsNoLink(t *testing.T) {
 	closed(t, h)
 	files, err := filepath.Glob(dir + "/*")
 	if err != nil || len(files) != 1 {
-		t.Fatalf("%q, %v", files, err)
+		t.Fatalf("got the lock files %q and %v, want one file", files, err)
 	}
 	target := filepath.Join(t.TempDir(), "precious")
 	for _, err := range []error{os.WriteFile(target, []byte("1"), 0o600), os.Remove(files[0]), os.Symlink(target, files[0])} {
@@ -202,10 +202,10 @@ func TestLockFileIsNoLink(t *testing.T) {
 		}
 	}
 	if _, err := netid.HoldLoopback(waittest.Context(t), h.Prefix, opts("c", dir)); err == nil {
-		t.Error("followed a link")
+		t.Error("HoldLoopback followed a symbolic link, want an error")
 	}
 	if b, _ := os.ReadFile(target); string(b) != "1" {
-		t.Error("overwrote what was linked to")
+		t.Error("HoldLoopback overwrote the target of a symbolic link")
 	}
 }
 
@@ -213,27 +213,27 @@ func TestOnlyLoopbackPlansAreHeld(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"10.0.0.0/20", "127.64.0.0/16", "127.64.0.1/20", "127.0.0.0/20"} {
 		if _, err := netid.HoldLoopback(waittest.Context(t), netip.MustParsePrefix(p), opts("c", t.TempDir())); err == nil {
-			t.Errorf("held %s", p)
+			t.Errorf("HoldLoopback accepted %s, want an error", p)
 		}
 	}
 	if _, err := netid.AllocateLoopback(waittest.Context(t), opts("", t.TempDir())); err == nil {
-		t.Error("drew for no cluster")
+		t.Error("AllocateLoopback accepted an empty cluster ID, want an error")
 	}
 }
 
-func TestMachine(t *testing.T) {
+func TestMachineIDIsStable(t *testing.T) {
 	t.Parallel()
 	a, err := netid.MachineID()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if b, _ := netid.MachineID(); a != b || len(a) != 32 {
-		t.Errorf("%q, then %q", a, b)
+		t.Errorf("got %q and then %q, want the same ID of 32 characters", a, b)
 	}
 }
 
-// TestDrawReleasesWhatItSkips: a draw keeps no lock on a plan that it passes over.
-func TestDrawReleasesWhatItSkips(t *testing.T) {
+// TestAllocationUnlocksSkippedPlans checks that AllocateLoopback keeps no lock on a plan that it skips.
+func TestAllocationUnlocksSkippedPlans(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	draw := func(cluster string) netip.Prefix {
@@ -250,11 +250,11 @@ func TestDrawReleasesWhatItSkips(t *testing.T) {
 	draw("second")
 	h, err := netid.HoldLoopback(waittest.Context(t), skipped, opts("third", dir))
 	if err != nil {
-		t.Fatalf("no cluster holds %v, and yet: %v", skipped, err)
+		t.Fatalf("cannot hold %v, although no cluster holds it: %v", skipped, err)
 	}
 	defer closed(t, h)
 	_, err = netid.HoldLoopback(waittest.Context(t), skipped, opts("fourth", dir))
 	if !errors.Is(err, netid.ErrPlanTaken) || errors.Is(err, os.ErrInvalid) {
-		t.Errorf("a plan that is held: %v, want ErrPlanTaken alone", err)
+		t.Errorf("holding another cluster's plan: got %v, want only ErrPlanTaken", err)
 	}
 }

@@ -90,21 +90,21 @@ func TestHostResolver(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "resolv.conf")
 	if r, err := netid.HostResolver(path); err != nil || len(r.Servers) != 0 {
-		t.Errorf("missing: %+v, %v", r, err)
+		t.Errorf("a missing file: got %+v, %v; want no servers and no error", r, err)
 	}
 	if err := os.WriteFile(path, []byte("nameserver fe80::1%eth0\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	r, err := netid.HostResolver(path)
 	if err != nil || len(r.Servers) != 1 || r.Upstreams()[0] != "[fe80::1%eth0]:53" {
-		t.Errorf("got %+v, %v", r, err)
+		t.Errorf("got %+v, %v; want the server [fe80::1%%eth0]:53", r, err)
 	}
 	if _, err := netid.HostResolver(filepath.Dir(path)); err == nil {
-		t.Error("read a directory")
+		t.Error("HostResolver accepted a directory, want an error")
 	}
 }
 
-// freePort is a port that nobody listens on now.
+// freePort returns a port that is currently unused.
 func freePort(t *testing.T) uint16 {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -123,37 +123,37 @@ func TestMemberDNSIsKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !netid.MemberDNSNet.Contains(first) || netid.LoopbackNet.Contains(first) || !first.IsLoopback() {
-		t.Errorf("drew %v", first)
+		t.Errorf("got %v, want an address in MemberDNSNet and outside LoopbackNet", first)
 	}
 	if second, err := netid.MemberDNS(o); err != nil || second != first {
-		t.Errorf("got %v, %v; had %v", second, err, first)
+		t.Errorf("got %v, %v; want the previous address %v", second, err, first)
 	}
-	// Somebody has taken it meanwhile.
+	// Another process takes the saved address.
 	l, err := net.Listen("tcp", netip.AddrPortFrom(first, o.Port).String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	other, err := netid.MemberDNS(o)
 	if err != nil || other == first {
-		t.Errorf("got %v, %v; %v is taken", other, err, first)
+		t.Errorf("got %v, %v; want an address other than %v, which is in use", other, err, first)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if again, err := netid.MemberDNS(o); err != nil || again != other {
-		t.Errorf("got %v, %v; had %v", again, err, other)
+		t.Errorf("got %v, %v; want the previous address %v", again, err, other)
 	}
 	for _, bad := range []string{"", "nonsense", "127.0.0.1", "127.64.0.1", "192.0.2.1"} {
 		if err := os.WriteFile(o.File, []byte(bad), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if a, err := netid.MemberDNS(o); err != nil || !netid.MemberDNSNet.Contains(a) {
-			t.Errorf("file %q: got %v, %v", bad, a, err)
+			t.Errorf("with %q in the file: got %v, %v; want a new address in MemberDNSNet", bad, a, err)
 		}
 	}
 }
 
-func TestMemberDNSEverywhereTaken(t *testing.T) {
+func TestMemberDNSReportsWildcardListener(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp4", "0.0.0.0:0")
 	if err != nil {
@@ -165,7 +165,7 @@ func TestMemberDNSEverywhereTaken(t *testing.T) {
 		Port: netip.MustParseAddrPort(l.Addr().String()).Port(),
 	}
 	if a, err := netid.MemberDNS(o); !errors.Is(err, netid.ErrPort53) {
-		t.Errorf("got %v, %v", a, err)
+		t.Errorf("got %v, %v; want ErrPort53", a, err)
 	}
 }
 
@@ -176,6 +176,6 @@ func TestMemberDNSNeedsRoot(t *testing.T) {
 	}
 	o := netid.MemberDNSOptions{File: filepath.Join(t.TempDir(), "member-dns")}
 	if a, err := netid.MemberDNS(o); err != nil && !errors.Is(err, netid.ErrNeedsRoot) && !errors.Is(err, netid.ErrPort53) {
-		t.Errorf("got %v, %v", a, err)
+		t.Errorf("got %v, %v; want success, ErrNeedsRoot or ErrPort53", a, err)
 	}
 }

@@ -20,8 +20,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 const goldenFile = "testdata/answers.txt"
 
-// TestAnswers asks every question of the golden file (lines "? NAME TYPE") and
-// compares what is answered.
+// TestAnswers sends each query in the golden file (the lines "? NAME TYPE") and compares the answers with the file.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
 	v := story(t).view
@@ -79,7 +78,7 @@ func show(t *testing.T, v *state.View, name, qtype string) string {
 
 func checkRecord(rr miekg.RR) error {
 	if rr.Header().Ttl != 5 {
-		return fmt.Errorf("TTL %d", rr.Header().Ttl)
+		return fmt.Errorf("got TTL %d, want 5", rr.Header().Ttl)
 	}
 	buf := make([]byte, 1024)
 	_, err := miekg.PackRR(rr, buf, 0, nil, false)
@@ -90,15 +89,15 @@ func TestBeforeTheClusterIsFormed(t *testing.T) {
 	t.Parallel()
 	q := miekg.Question{Name: "web-0.web.default.svc.cluster.local.", Qtype: miekg.TypeA, Qclass: miekg.ClassINET}
 	if r, ours := dns.Answer(state.New(), q); !ours || r.Rcode != miekg.RcodeServerFailure {
-		t.Errorf("got %+v, %v", r, ours)
+		t.Errorf("got %+v and ours = %v, want SERVFAIL for a cluster name", r, ours)
 	}
 	q.Name = "example.com."
 	if _, ours := dns.Answer(state.New(), q); ours {
-		t.Error("answers for example.com")
+		t.Error("the server treats example.com as a cluster name")
 	}
 }
 
-// TestEveryMembersNameResolves holds in every state that story goes through.
+// TestEveryMembersNameResolves checks the forward and reverse lookups of every member in story, whatever its state.
 func TestEveryMembersNameResolves(t *testing.T) {
 	t.Parallel()
 	v := story(t).view
@@ -108,7 +107,7 @@ func TestEveryMembersNameResolves(t *testing.T) {
 		name := v.FQDN(m) + "."
 		r, ours := dns.Answer(v, miekg.Question{Name: name, Qtype: miekg.TypeA, Qclass: miekg.ClassINET})
 		if !ours || len(r.Answer) != 1 || r.Answer[0].(*miekg.A).A.String() != m.IP {
-			t.Errorf("%s: %v", name, r)
+			t.Errorf("%s: got %v, want the address %s", name, r, m.IP)
 		}
 		rev, err := miekg.ReverseAddr(m.IP)
 		if err != nil {
@@ -116,31 +115,32 @@ func TestEveryMembersNameResolves(t *testing.T) {
 		}
 		r, ours = dns.Answer(v, miekg.Question{Name: rev, Qtype: miekg.TypePTR, Qclass: miekg.ClassINET})
 		if !ours || !strings.Contains(fmt.Sprint(r.Answer), name) {
-			t.Errorf("%s: %v", rev, r)
+			t.Errorf("%s: got %v, want the name %s", rev, r, name)
 		}
 	}
 	if n == 0 {
-		t.Fatal("no members")
+		t.Fatal("the fixture has no members")
 	}
 }
 
-// TestNobodyGetsAnAddressThatAnAnswerMayName: what a node a moment behind has answered is believed for the TTL.
-func TestNobodyGetsAnAddressThatAnAnswerMayName(t *testing.T) {
+// TestAddressRestOutlastsCaches checks that an address is not reassigned while clients may still cache it. A
+// node that lags slightly can give an outdated answer, which clients then keep for the TTL.
+func TestAddressRestOutlastsCaches(t *testing.T) {
 	t.Parallel()
 	if state.AddressRest < 2*dns.TTL*time.Second {
-		t.Errorf("an address rests for %s, and answers hold for %d s", state.AddressRest, dns.TTL)
+		t.Errorf("AddressRest is %s, want at least twice the TTL of %d s", state.AddressRest, dns.TTL)
 	}
 }
 
-// TestNameServersCanBeAsked: a wildcard address would lead a client to its own host.
-func TestNameServersCanBeAsked(t *testing.T) {
+// TestNameServersOmitWildcards checks that NS answers omit wildcard addresses, which would send a client to its own host.
+func TestNameServersOmitWildcards(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	w.node("n1", "[::]:7953")
 	w.node("n2", "127.0.0.2:7953")
 	r, _ := dns.Answer(w.view, miekg.Question{Name: "cluster.local.", Qtype: miekg.TypeNS, Qclass: miekg.ClassINET})
 	if len(r.Extra) != 1 || r.Extra[0].(*miekg.A).A.String() != "127.0.0.2" {
-		t.Errorf("the name servers are at %v", r.Extra)
+		t.Errorf("got the name server addresses %v, want only 127.0.0.2", r.Extra)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestAfterScaleDownTheNameIsGone(t *testing.T) {
 	w.apply(&state.DeleteSet{Namespace: "default", Name: "web"})
 	q := miekg.Question{Name: "web-0.web.default.svc.cluster.local.", Qtype: miekg.TypeA, Qclass: miekg.ClassINET}
 	if r, _ := dns.Answer(w.view, q); len(r.Answer) != 1 {
-		t.Errorf("gone while its record is there: %+v", r)
+		t.Errorf("got %+v, want an answer while the member's record exists", r)
 	}
 	m := w.view.Member("default", "web", 0)
 	w.apply(&state.StopMember{Namespace: "default", Set: "web", Gone: true, Why: "SetDeleted", IfGeneration: m.Generation})
@@ -161,7 +161,7 @@ func TestAfterScaleDownTheNameIsGone(t *testing.T) {
 		w.apply(&state.DropMember{Namespace: "default", Set: "web", IfGeneration: m.Generation})
 	}
 	if r, _ := dns.Answer(w.view, q); r.Rcode != miekg.RcodeNameError || len(r.Ns) != 1 {
-		t.Errorf("got %+v", r)
+		t.Errorf("got %+v, want NXDOMAIN with one authority record", r)
 	}
 }
 
@@ -181,7 +181,7 @@ func FuzzAnswer(f *testing.F) {
 		if !ours {
 			return
 		}
-		// A name with a search domain after it is in no zone of ours, so its refusal names none.
+		// A name that ends in a search domain is outside the cluster's zone, so its NXDOMAIN has no authority record.
 		searched := strings.Contains(strings.ToLower(name), ".svc.cluster.local.") && r.Rcode == miekg.RcodeNameError && len(r.Ns) == 0 &&
 			!strings.HasSuffix(strings.TrimSuffix(strings.ToLower(name), "."), ".cluster.local")
 		if (len(r.Answer) == 0) != (len(r.Ns) == 1) && !searched {
@@ -200,7 +200,7 @@ func FuzzAnswer(f *testing.F) {
 
 var sink int
 
-// BenchmarkAnswer is Answer alone, in a cluster of 1000 sets and 10 000 members.
+// BenchmarkAnswer measures Answer without the network, in a cluster of 1000 sets and 10,000 members.
 func BenchmarkAnswer(b *testing.B) {
 	v := big(b).view
 	for name, q := range map[string]string{
@@ -218,7 +218,7 @@ func BenchmarkAnswer(b *testing.B) {
 	}
 }
 
-// big is a cluster of 1000 sets and 10 000 members, all ready.
+// big returns a cluster of 1000 sets and 10,000 members. The members of set-500 are ready.
 func big(tb testing.TB) *fixture {
 	w := newFixture(tb)
 	w.view = state.New()

@@ -16,7 +16,7 @@ import (
 	"supd/netid/dns"
 )
 
-// upstream is somebody else's server.
+// upstream starts a fake upstream DNS server and returns its address.
 func upstream(t *testing.T, answer func(w miekg.ResponseWriter, m *miekg.Msg)) string {
 	t.Helper()
 	udp, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -55,7 +55,7 @@ func TestOtherNamesGoUpstream(t *testing.T) {
 		answerWith("192.0.2.1", miekg.RcodeSuccess)(w, m)
 	})
 	bad := upstream(t, answerWith("", miekg.RcodeServerFailure))
-	// A port where nobody listens.
+	// Closing this socket leaves a port without a listener.
 	dead, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -68,30 +68,30 @@ func TestOtherNamesGoUpstream(t *testing.T) {
 		m := question("Example.com.", miekg.TypeA)
 		r := ask(t, "udp", s.Addr(), m)
 		if got := addresses(r); len(got) != 1 || got[0] != "192.0.2.1" || r.Authoritative || !r.RecursionAvailable || r.Id != m.Id {
-			t.Errorf("got %v", r)
+			t.Errorf("got %v, want the working upstream's answer with the query's ID", r)
 		}
 	}
 	if r := ask(t, "udp", s.Addr(), question("web-0.web.default.svc.cluster.local.", miekg.TypeA)); len(r.Answer) != 1 {
-		t.Errorf("got %v", r)
+		t.Errorf("a member's name: got %v, want one answer", r)
 	}
 	if r := ask(t, "udp", s.Addr(), question("nosuch.cluster.local.", miekg.TypeA)); r.Rcode != miekg.RcodeNameError {
-		t.Errorf("got %v", r)
+		t.Errorf("an unknown cluster name: got %v, want NXDOMAIN", r)
 	}
 	if n := asked.Load(); n != 2 {
-		t.Errorf("upstream was asked %d times", n)
+		t.Errorf("the upstream received %d queries, want 2", n)
 	}
 	m := question("example.com.", miekg.TypeA)
 	m.RecursionDesired = false
 	if r := ask(t, "udp", s.Addr(), m); r.Rcode != miekg.RcodeRefused {
-		t.Errorf("got %v", r)
+		t.Errorf("a query without recursion: got %v, want REFUSED", r)
 	}
 	failing := start(t, dns.Options{Views: serving(story(t).view), Upstreams: those(bad, dead.LocalAddr().String())})
 	if r := ask(t, "udp", failing.Addr(), question("example.com.", miekg.TypeA)); r.Rcode != miekg.RcodeServerFailure {
-		t.Errorf("got %v", r)
+		t.Errorf("all upstreams fail: got %v, want SERVFAIL", r)
 	}
 }
 
-func TestForgedAnswersArePassedOver(t *testing.T) {
+func TestForgedAnswersAreIgnored(t *testing.T) {
 	t.Parallel()
 	up := upstream(t, func(w miekg.ResponseWriter, m *miekg.Msg) {
 		forged := m.Copy()
@@ -104,27 +104,27 @@ func TestForgedAnswersArePassedOver(t *testing.T) {
 	})
 	s := start(t, dns.Options{Views: serving(story(t).view), Upstreams: those(up)})
 	if got := addresses(ask(t, "udp", s.Addr(), question("example.com.", miekg.TypeA))); len(got) != 1 || got[0] != "192.0.2.1" {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want only the genuine answer 192.0.2.1", got)
 	}
 }
 
-// TestSearchedNamesStayHere: a resolver tries the host's search list before a name of the cluster as it stands, and
-// gets an answer at once also while the host's DNS server is down.
-func TestSearchedNamesStayHere(t *testing.T) {
+// TestSearchedNamesAreNotForwarded covers resolvers that append the host's search domains to a cluster name before they try the
+// name itself. These queries must be answered immediately, even while the host's DNS server is down.
+func TestSearchedNamesAreNotForwarded(t *testing.T) {
 	t.Parallel()
 	s := start(t, dns.Options{Views: serving(story(t).view), Upstreams: those(upstream(t, answerWith("192.0.2.7", miekg.RcodeSuccess)))})
 	for name, want := range map[string]int{
 		"db-0.db.default.svc.cluster.local.example.org.": miekg.RcodeNameError,
 		"DB.default.SVC.Cluster.Local.corp.":             miekg.RcodeNameError,
-		"cluster.local.example.org.":                     miekg.RcodeSuccess, // somebody else's
+		"cluster.local.example.org.":                     miekg.RcodeSuccess, // not a cluster name
 	} {
 		if got := ask(t, "udp", s.Addrs()[0], question(name, miekg.TypeA)); got.Rcode != want {
-			t.Errorf("%s: %s; want %s", name, miekg.RcodeToString[got.Rcode], miekg.RcodeToString[want])
+			t.Errorf("%s: got %s, want %s", name, miekg.RcodeToString[got.Rcode], miekg.RcodeToString[want])
 		}
 	}
 }
 
-// TestStopsWhileAskingUpstream: a server that never answers does not hold up the end.
+// TestStopsWhileAskingUpstream checks that an upstream that never responds does not delay shutdown.
 func TestStopsWhileAskingUpstream(t *testing.T) {
 	t.Parallel()
 	got := make(chan struct{}, 10)
@@ -151,11 +151,11 @@ func TestStopsWhileAskingUpstream(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := time.Since(began); d > time.Second {
-		t.Errorf("took %v to stop", d)
+		t.Errorf("shutdown took %v, want at most 1s", d)
 	}
 }
 
-func TestOwnAddressIsNoUpstream(t *testing.T) {
+func TestServerDoesNotForwardToItself(t *testing.T) {
 	t.Parallel()
 	first, err := dns.New(dns.Options{Listen: []string{"127.0.0.1:0"}, Views: serving(nil)})
 	if err != nil {
@@ -167,7 +167,7 @@ func TestOwnAddressIsNoUpstream(t *testing.T) {
 	}
 	s := start(t, dns.Options{Listen: []string{addr}, Views: serving(story(t).view), Upstreams: those(addr)})
 	if r := ask(t, "udp", s.Addr(), question("example.com.", miekg.TypeA)); r.Rcode != miekg.RcodeRefused {
-		t.Errorf("got %v", r)
+		t.Errorf("got %v, want REFUSED", r)
 	}
 }
 
@@ -175,7 +175,7 @@ func TestStartLogsUpstreams(t *testing.T) {
 	t.Parallel()
 	up := upstream(t, answerWith("192.0.2.1", miekg.RcodeSuccess))
 	var logged bytes.Buffer
-	t.Cleanup(func() { // after the server has ended
+	t.Cleanup(func() { // runs after the server has stopped
 		if !strings.Contains(logged.String(), up) {
 			t.Errorf("the log does not name %s: %s", up, &logged)
 		}

@@ -47,7 +47,7 @@ func wantAnswers(t *testing.T, addrs ...string) {
 	for _, addr := range addrs {
 		for _, network := range []string{"udp", "tcp"} {
 			if r := ask(t, network, addr, question("web-0.web.default.svc.cluster.local.", miekg.TypeA)); len(r.Answer) != 1 {
-				t.Errorf("%s %s: %v", network, addr, r)
+				t.Errorf("%s %s: got %v, want one answer", network, addr, r)
 			}
 		}
 	}
@@ -79,7 +79,7 @@ func TestWildcardOnPort53(t *testing.T) {
 	defer stub.Close()
 	s := start(t, dns.Options{Listen: []string{"0.0.0.0:53", members, gateway}, Views: serving(story(t).view), Upstreams: those("127.0.0.1:53", gateway)})
 	if f := s.Failures(); len(f) != 1 || f[0].Addr.String() != "0.0.0.0:53" || !errors.Is(f[0].Err, syscall.EADDRINUSE) {
-		t.Errorf("beside a stub resolver, the failures are %v", f)
+		t.Errorf("with a stub resolver on port 53: got the failures %v, want only EADDRINUSE for the wildcard address", f)
 	}
 	wantAnswers(t, members, gateway)
 
@@ -102,7 +102,7 @@ func TestAFailedSocketIsBoundAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := unix.Shutdown(fds[1], unix.SHUT_RDWR); err != nil { // what ss --kill does to a listener
+	if err := unix.Shutdown(fds[1], unix.SHUT_RDWR); err != nil { // this is what ss --kill does to a listener
 		t.Fatal(err)
 	}
 	<-s.Rebound()

@@ -22,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// views is the newest View.
+// views holds the latest View.
 type views struct{ atomic.Pointer[state.View] }
 
 func (v *views) View() *state.View { return v.Load() }
@@ -33,10 +33,10 @@ func serving(v *state.View) *views {
 	return s
 }
 
-// those are servers that stay.
+// those returns an Upstreams function for a fixed list of servers.
 func those(servers ...string) func() []string { return func() []string { return servers } }
 
-// start runs a server until the test ends, and checks how it ends.
+// start runs a server until the test ends, and checks that it stops without an error.
 func start(t testing.TB, o dns.Options) *dns.Server {
 	t.Helper()
 	if o.Listen == nil {
@@ -64,7 +64,7 @@ func question(name string, qtype uint16) *miekg.Msg {
 	return m
 }
 
-// ask retries nothing but a lost packet.
+// ask sends one query and returns the response.
 func ask(t testing.TB, network, addr string, m *miekg.Msg) *miekg.Msg {
 	t.Helper()
 	c := &miekg.Client{Net: network, Timeout: 10 * time.Second, UDPSize: 4096}
@@ -89,20 +89,20 @@ func TestServesUDPAndTCPOnEveryAddress(t *testing.T) {
 	t.Parallel()
 	s := start(t, dns.Options{Listen: []string{"127.0.0.1:0", "127.0.0.3:0"}, Views: serving(story(t).view)})
 	if len(s.Addrs()) != 2 || s.Addr() != s.Addrs()[0] {
-		t.Fatalf("addresses %q", s.Addrs())
+		t.Fatalf("got the addresses %q, want two, with Addr returning the first", s.Addrs())
 	}
 	for _, addr := range s.Addrs() {
 		for _, network := range []string{"udp", "tcp"} {
 			r := ask(t, network, addr, question("WEB-0.Web.default.svc.cluster.local.", miekg.TypeA))
 			if got := addresses(r); len(got) != 1 || got[0] != "127.64.0.1" {
-				t.Errorf("%s %s: %v", network, addr, r)
+				t.Errorf("%s %s: got %v, want 127.64.0.1", network, addr, r)
 			}
 			if !r.Authoritative || r.RecursionAvailable || r.Truncated || !r.RecursionDesired {
-				t.Errorf("flags: %v", r.MsgHdr)
+				t.Errorf("got the flags %v, want only AA and RD", r.MsgHdr)
 			}
 			for _, name := range []string{r.Question[0].Name, r.Answer[0].Header().Name} {
 				if name != "WEB-0.Web.default.svc.cluster.local." {
-					t.Errorf("case not echoed: %s", name)
+					t.Errorf("got the name %s, want the letter case of the query", name)
 				}
 			}
 		}
@@ -118,26 +118,26 @@ func TestFollowsTheView(t *testing.T) {
 	s := start(t, dns.Options{Views: v})
 	q := func() *miekg.Msg { return question("web.default.svc.cluster.local.", miekg.TypeA) }
 	if r := ask(t, "udp", s.Addr(), q()); r.Rcode != miekg.RcodeServerFailure {
-		t.Errorf("without a View: %v", r)
+		t.Errorf("without a View: got %v, want SERVFAIL", r)
 	}
 	v.Store(w.view)
 	if r := ask(t, "udp", s.Addr(), q()); r.Rcode != miekg.RcodeNameError || len(r.Answer) != 0 || len(r.Ns) != 1 {
-		t.Errorf("nobody ready: %v", r)
+		t.Errorf("no member is ready: got %v, want NXDOMAIN", r)
 	}
 	w.ready("web", 0, true)
 	v.Store(w.view)
 	if r := ask(t, "udp", s.Addr(), q()); len(r.Answer) != 1 {
-		t.Errorf("ready: %v", r)
+		t.Errorf("one member is ready: got %v, want one answer", r)
 	}
 	w.nodeState("n1", "Suspect")
 	v.Store(w.view)
 	if r := ask(t, "udp", s.Addr(), q()); len(r.Answer) != 1 {
-		t.Errorf("the only ready one is on a suspect node: %v", r)
+		t.Errorf("the only ready member is on a Suspect node: got %v, want one answer", r)
 	}
 }
 
-// TestBehind: what may have changed since is not answered from an old View; other names are.
-func TestBehind(t *testing.T) {
+// TestOutdatedViewIsNotServed checks that a server with an outdated View fails queries for cluster names, and still forwards other names.
+func TestOutdatedViewIsNotServed(t *testing.T) {
 	t.Parallel()
 	var behind atomic.Bool
 	behind.Store(true)
@@ -149,12 +149,12 @@ func TestBehind(t *testing.T) {
 		"1.0.64.127.in-addr.arpa.": miekg.RcodeServerFailure, "example.com.": miekg.RcodeSuccess,
 	} {
 		if r := ask(t, "udp", s.Addr(), question(name, miekg.TypeA)); r.Rcode != want || (want != miekg.RcodeSuccess && len(r.Answer)+len(r.Ns) > 0) {
-			t.Errorf("%s: %v", name, r)
+			t.Errorf("%s: got %v, want %s", name, r, miekg.RcodeToString[want])
 		}
 	}
 	behind.Store(false)
 	if r := ask(t, "udp", s.Addr(), question("web-0.web.default.svc.cluster.local.", miekg.TypeA)); len(r.Answer) != 1 {
-		t.Errorf("after it has caught up: %v", r)
+		t.Errorf("after the View has caught up: got %v, want one answer", r)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestAQuestionWaitsForTheView(t *testing.T) {
 	}
 	s := start(t, dns.Options{Views: views, Behind: behind, Patience: time.Hour})
 	if r := ask(t, "udp", s.Addr(), question("web-0.web.default.svc.cluster.local.", miekg.TypeA)); len(r.Answer) != 1 {
-		t.Errorf("not answered from the View that came meanwhile: %v", r)
+		t.Errorf("got %v, want an answer from the View that arrived while the query waited", r)
 	}
 }
 
@@ -191,7 +191,7 @@ func TestLostMembersAreTheLastResort(t *testing.T) {
 		for _, name := range []string{"db", "reader.db"} {
 			r, _ := dns.Answer(w.view, question(name+".default.svc.cluster.local.", miekg.TypeA).Question[0])
 			if got := strings.Join(addresses(&miekg.Msg{Answer: r.Answer}), " "); got != ip {
-				t.Errorf("%s: %s leads to %q, want %q", when, name, got, ip)
+				t.Errorf("%s: %s resolves to %q, want %q", when, name, got, ip)
 			}
 		}
 	}
@@ -205,7 +205,8 @@ func TestLostMembersAreTheLastResort(t *testing.T) {
 	want("a member on a Suspect node is ready", "127.64.0.3")
 }
 
-// TestEachIsFirstEquallyOften, also for a client that asks for IPv6 after each question, as the C library does.
+// TestEachIsFirstEquallyOften checks that each address comes first equally often, even for a client that follows every A
+// query with an AAAA query, as the C library does.
 func TestEachIsFirstEquallyOften(t *testing.T) {
 	t.Parallel()
 	s := start(t, dns.Options{Views: serving(story(t).view)})
@@ -213,14 +214,14 @@ func TestEachIsFirstEquallyOften(t *testing.T) {
 	for range 200 {
 		got := addresses(ask(t, "udp", s.Addr(), question("web.default.svc.cluster.local.", miekg.TypeA)))
 		if len(got) != 2 {
-			t.Fatalf("got %v", got)
+			t.Fatalf("got %v, want two addresses", got)
 		}
 		first[got[0]]++
 		ask(t, "udp", s.Addr(), question("web.default.svc.cluster.local.", miekg.TypeAAAA))
 	}
 	for ip, n := range first {
-		if n < 50 || n > 150 { // chance does that once in 10^12 times
-			t.Errorf("%s was first %d times of 200", ip, n)
+		if n < 50 || n > 150 { // this happens by chance once in 10^12 runs
+			t.Errorf("%s came first in %d of 200 answers, want about 100", ip, n)
 		}
 	}
 }
@@ -229,11 +230,11 @@ func TestSharedAddressIsGivenOnce(t *testing.T) {
 	t.Parallel()
 	s := start(t, dns.Options{Views: serving(story(t).view)})
 	if r := ask(t, "udp", s.Addr(), question("host.default.svc.cluster.local.", miekg.TypeA)); len(r.Answer) != 1 {
-		t.Errorf("got %v", r.Answer)
+		t.Errorf("got %v, want one record", r.Answer)
 	}
 }
 
-func TestSizes(t *testing.T) {
+func TestResponsesFitTheSizeLimit(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	w.node("n1", "127.0.0.1:7953")
@@ -245,7 +246,7 @@ func TestSizes(t *testing.T) {
 	s := start(t, dns.Options{Views: serving(w.view)})
 	for _, c := range []struct {
 		network   string
-		edns      uint16 // 0: none
+		edns      uint16 // 0 means no EDNS0
 		truncated bool
 		limit     int
 	}{
@@ -271,14 +272,14 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%+v: TC %v, %d bytes (%d unpacked), %d answers", c, r.Truncated, r.Len(), len(b), len(r.Answer))
 		}
 		if !c.truncated && len(r.Answer) != members {
-			t.Errorf("%+v: %d answers", c, len(r.Answer))
+			t.Errorf("%+v: got %d answers, want %d", c, len(r.Answer), members)
 		}
 		opt := r.IsEdns0()
 		if (opt != nil) != (c.edns > 0) {
-			t.Errorf("%+v: OPT %v", c, opt)
+			t.Errorf("%+v: got the OPT record %v, want one only if the query has one", c, opt)
 		}
 		if opt != nil && (opt.UDPSize() != 1232 || !opt.Do() || opt.Version() != 0) {
-			t.Errorf("%+v: OPT %v", c, opt)
+			t.Errorf("%+v: got the OPT record %v, want size 1232, the DO bit and version 0", c, opt)
 		}
 	}
 }
@@ -291,19 +292,19 @@ func TestRefusals(t *testing.T) {
 		change func(*miekg.Msg)
 		rcode  int
 	}{
-		"elsewhere, no upstream": {func(m *miekg.Msg) { m.Question[0].Name = "example.com." }, miekg.RcodeRefused},
-		"class":                  {func(m *miekg.Msg) { m.Question[0].Qclass = miekg.ClassCHAOS }, miekg.RcodeRefused},
-		"transfer":               {func(m *miekg.Msg) { m.Question[0].Qtype = miekg.TypeAXFR }, miekg.RcodeRefused},
-		"opcode":                 {func(m *miekg.Msg) { m.Opcode = miekg.OpcodeNotify }, miekg.RcodeNotImplemented},
-		"update":                 {func(m *miekg.Msg) { m.Opcode = miekg.OpcodeUpdate }, miekg.RcodeNotImplemented},
-		"no question":            {func(m *miekg.Msg) { m.Question = nil }, miekg.RcodeFormatError},
-		"two OPT":                {func(m *miekg.Msg) { m.SetEdns0(512, false); m.SetEdns0(512, false) }, miekg.RcodeFormatError},
-		"EDNS version":           {func(m *miekg.Msg) { m.SetEdns0(512, false); m.IsEdns0().SetVersion(7) }, miekg.RcodeBadVers},
+		"external name without an upstream": {func(m *miekg.Msg) { m.Question[0].Name = "example.com." }, miekg.RcodeRefused},
+		"CHAOS class":                       {func(m *miekg.Msg) { m.Question[0].Qclass = miekg.ClassCHAOS }, miekg.RcodeRefused},
+		"zone transfer":                     {func(m *miekg.Msg) { m.Question[0].Qtype = miekg.TypeAXFR }, miekg.RcodeRefused},
+		"NOTIFY opcode":                     {func(m *miekg.Msg) { m.Opcode = miekg.OpcodeNotify }, miekg.RcodeNotImplemented},
+		"UPDATE opcode":                     {func(m *miekg.Msg) { m.Opcode = miekg.OpcodeUpdate }, miekg.RcodeNotImplemented},
+		"no question":                       {func(m *miekg.Msg) { m.Question = nil }, miekg.RcodeFormatError},
+		"two OPT records":                   {func(m *miekg.Msg) { m.SetEdns0(512, false); m.SetEdns0(512, false) }, miekg.RcodeFormatError},
+		"unknown EDNS version":              {func(m *miekg.Msg) { m.SetEdns0(512, false); m.IsEdns0().SetVersion(7) }, miekg.RcodeBadVers},
 	} {
 		m := question(name, miekg.TypeA)
 		c.change(m)
 		if r := ask(t, "udp", s.Addr(), m); r.Rcode != c.rcode || len(r.Answer) > 0 {
-			t.Errorf("%s: got %v", what, r)
+			t.Errorf("%s: got %v, want rcode %d and no answers", what, r, c.rcode)
 		}
 	}
 }
@@ -311,17 +312,17 @@ func TestRefusals(t *testing.T) {
 func TestBadOptions(t *testing.T) {
 	t.Parallel()
 	for what, o := range map[string]dns.Options{
-		"nothing": {Views: serving(nil)},
-		"no view": {Listen: []string{"127.0.0.1:0"}},
-		"address": {Listen: []string{"127.0.0.1"}, Views: serving(nil)},
+		"no listen address":      {Views: serving(nil)},
+		"no view":                {Listen: []string{"127.0.0.1:0"}},
+		"address without a port": {Listen: []string{"127.0.0.1"}, Views: serving(nil)},
 	} {
 		if _, err := dns.New(o); err == nil {
-			t.Errorf("%s: accepted", what)
+			t.Errorf("%s: New succeeded, want an error", what)
 		}
 	}
 }
 
-// TestGarbage: whatever comes in, the server goes on.
+// TestGarbage checks that the server keeps answering after it receives malformed messages.
 func TestGarbage(t *testing.T) {
 	t.Parallel()
 	s := start(t, dns.Options{Views: serving(story(t).view)})
@@ -356,17 +357,17 @@ func TestGarbage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, _ = tcp.Write(append([]byte{byte(len(b) >> 8), byte(len(b))}, b...)) // it may hang up on us
+			_, _ = tcp.Write(append([]byte{byte(len(b) >> 8), byte(len(b))}, b...)) // the server may close the connection
 			_ = tcp.Close()
 		}
 	}
 	if got := addresses(ask(t, "tcp", s.Addr(), question("web-0.web.default.svc.cluster.local.", miekg.TypeA))); len(got) != 1 {
-		t.Errorf("got %v", got)
+		t.Errorf("after the malformed messages: got %v, want one address", got)
 	}
 }
 
-// BenchmarkServer compares with the library answering from a bare map, by UDP,
-// from as many askers as there are processors.
+// BenchmarkServer compares the server with the DNS library answering from a plain map. It uses UDP and one client per
+// processor.
 func BenchmarkServer(b *testing.B) {
 	v := big(b).view
 	names := make([]string, 10000)
@@ -402,7 +403,7 @@ func BenchmarkServer(b *testing.B) {
 	benchtest.Compare(b, "DNS responses with 10,000 names", "per second", ours, bare)
 }
 
-// load has each asker ask for all names, and returns the answers per second.
+// load makes each client query all names, and returns the number of responses per second.
 func load(b *testing.B, addr string, names []string) float64 {
 	packed := make([][]byte, len(names))
 	for i, n := range names {

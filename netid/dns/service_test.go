@@ -32,12 +32,12 @@ func TestServiceOfOneMember(t *testing.T) {
 		}})
 		answer := show(t, w.view, "one.default.svc.cluster.local.", "A")
 		if got := regexp.MustCompile(`127\.64\.\d+\.\d+`).FindAllString(answer, -1); !slices.Equal(got, c.want) {
-			t.Errorf("%+v: got\n%s", c, answer)
+			t.Errorf("%+v: got\n%swant the addresses %v", c, answer, c.want)
 		}
 	}
 }
 
-func TestANameThatIsEmptyForAWhileDoesNotExist(t *testing.T) {
+func TestNameWithoutReadyMembersIsNXDOMAIN(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	w.node("n1", "127.0.0.1:7953")

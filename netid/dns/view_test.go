@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// fixture builds a View by commands, as the log would.
+// fixture builds a View by applying commands, as the Raft log would.
 type fixture struct {
 	t    testing.TB
 	view *state.View
@@ -39,7 +39,7 @@ func (w *fixture) node(name, dns string) {
 	}})
 }
 
-// nodeState moves a node along the legal moves.
+// nodeState moves a node through the given states, which must be legal transitions.
 func (w *fixture) nodeState(name string, states ...string) {
 	w.t.Helper()
 	for _, s := range states {
@@ -47,7 +47,7 @@ func (w *fixture) nodeState(name string, states ...string) {
 	}
 }
 
-// set makes a set whose member i has ip(i) on nodes[i%len].
+// set creates a set whose member i has the address ip(i) and is assigned to nodes[i%len(nodes)].
 func (w *fixture) set(name, service string, replicas int, ports []spec.Port, ip func(int) string, nodes ...string) {
 	w.t.Helper()
 	tpl := spec.Template{Processes: []spec.Process{{
@@ -71,7 +71,7 @@ func (w *fixture) set(name, service string, replicas int, ports []spec.Port, ip 
 	w.apply(&state.Reserve{Namespace: "default", Set: name, IfGeneration: 1, Slots: slots})
 }
 
-// ready starts a member and reports it ready, or not.
+// ready starts a member and reports the given readiness for it.
 func (w *fixture) ready(set string, ordinal int, ready bool) {
 	w.t.Helper()
 	m := w.view.Member("default", set, ordinal)
@@ -87,7 +87,7 @@ func (w *fixture) ready(set string, ordinal int, ready bool) {
 	}}})
 }
 
-// role reports a member as it was, with a role.
+// role repeats a member's last report with the given role.
 func (w *fixture) role(set string, ordinal int, role string) {
 	w.t.Helper()
 	m := w.view.Member("default", set, ordinal)
@@ -103,31 +103,31 @@ func planIP(from int) func(int) string {
 	return func(i int) string { return fmt.Sprintf("127.64.%d.%d", (from+i)/250, (from+i)%250+1) }
 }
 
-// story is the View of the golden questions: three nodes, and sets in all states.
+// story builds the View for the golden queries. It has three nodes, and sets in many different states.
 func story(t testing.TB) *fixture {
 	w := newFixture(t)
 	w.node("n1", "127.0.0.1:7953")
 	w.node("n2", "127.0.0.2:7953")
 	w.node("n3", "127.0.0.2:7954")
 	client := []spec.Port{{Name: "client", Port: 2379}, {Name: "peer", Port: 0}, {Name: "Dns", Port: 53, Protocol: "UDP"}}
-	// web: 0 and 1 ready, 2 not, 3 reserved only.
+	// In web, members 0 and 1 are ready, member 2 is not, and member 3 is only reserved.
 	w.set("web", "web", 4, client, planIP(0), "n1", "n2")
 	w.ready("web", 0, true)
 	w.ready("web", 1, true)
 	w.ready("web", 2, false)
-	// all: publishes what is not ready.
+	// The service all publishes members that are not ready.
 	w.apply(&state.PutService{Namespace: "default", Name: "all", UID: "s1", Spec: spec.ServiceSpec{
 		PublishNotReadyAddresses: true, Ports: []spec.Port{{Name: "db", Port: 3306}},
 	}})
 	w.set("all", "all", 2, []spec.Port{{Name: "mysql", Port: 3306}}, planIP(10), "n1", "n2")
-	// sus: ready, 0 on a suspect node, 1 not.
+	// Both members of sus are ready, but member 0 is on the Suspect node.
 	w.set("sus", "sus", 2, nil, planIP(20), "n3", "n1")
 	w.ready("sus", 0, true)
 	w.ready("sus", 1, true)
-	// lone: its only ready member is on the suspect node.
+	// The only ready member of lone is on the Suspect node.
 	w.set("lone", "lone", 2, nil, planIP(30), "n3", "n1")
 	w.ready("lone", 0, true)
-	// two: both say that they lead, one on a suspect node; idle's only leader is on it.
+	// Both members of two report the role leader, and one is on the Suspect node. The only leader of idle is on that node too.
 	w.set("two", "two", 2, nil, planIP(70), "n3", "n1")
 	w.set("idle", "idle", 1, nil, planIP(80), "n3")
 	for i, set := range []string{"two", "idle", "two"} {
@@ -135,31 +135,32 @@ func story(t testing.TB) *fixture {
 		w.role(set, i/2, "leader")
 	}
 	w.nodeState("n3", spec.NodeSuspect)
-	// cold: nobody is ready.
+	// No member of cold is ready.
 	w.set("cold", "cold", 1, nil, planIP(40), "n1")
 	// left and right share a service.
 	w.set("left", "both", 1, nil, planIP(50), "n1")
 	w.set("right", "both", 1, nil, planIP(51), "n2")
 	w.ready("left", 0, true)
 	w.ready("right", 0, true)
-	// host: on the host's own address, two ports.
+	// The members of host share the host's address and use different ports.
 	w.set("host", "host", 2, []spec.Port{{Name: "http", Port: 0}}, func(int) string { return "127.0.0.1" }, "n1")
 	w.ready("host", 0, true)
 	w.ready("host", 1, true)
-	// role: 0 leads, 1 follows, 2 would lead but is not ready, 3's role is another's name.
+	// In role, member 0 leads and member 1 follows. Member 2 reports the role leader but is not ready. The role of member 3
+	// equals the name of another member.
 	w.set("role", "role", 4, nil, planIP(60), "n1", "n2")
 	w.apply(&state.PutService{Namespace: "default", Name: "role", UID: "s3", Spec: spec.ServiceSpec{PublishNotReadyAddresses: true}})
 	for i, r := range []string{"leader", "follower", "leader", "role-0"} {
 		w.ready("role", i, i != 2)
 		w.role("role", i, r)
 	}
-	// clients, listed twice: services that name web beside its own; one of its own ports, one with all its members.
+	// Two more services select web. The service clients has its own ports, and all-of-web includes members that are not ready.
 	names := map[string]string{spec.SelectSet: "web"}
 	w.apply(&state.PutService{Namespace: "default", Name: "clients", UID: "s4", Spec: spec.ServiceSpec{Selector: names, Ports: []spec.Port{{Name: "http", Port: 2379}}}})
 	w.apply(&state.PutService{Namespace: "default", Name: "all-of-web", UID: "s5", Spec: spec.ServiceSpec{Selector: names, PublishNotReadyAddresses: true}})
-	// stranger: names a set that is not there, in its namespace.
+	// The service stranger selects a set that does not exist in its namespace.
 	w.apply(&state.PutService{Namespace: "other", Name: "stranger", UID: "s6", Spec: spec.ServiceSpec{Selector: names}})
-	// bare: a service that governs nothing.
+	// The service bare has no set.
 	w.apply(&state.PutService{Namespace: "other", Name: "bare", UID: "s2", Spec: spec.ServiceSpec{Ports: []spec.Port{{Name: "x", Port: 1}}}})
 	return w
 }

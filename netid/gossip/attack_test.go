@@ -21,7 +21,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// message is a message of memberlist's: its kind and msgpack values.
+// message encodes a memberlist message from its kind and its msgpack values.
 func message(t *testing.T, kind byte, values ...any) []byte {
 	t.Helper()
 	b := bytes.NewBuffer([]byte{kind})
@@ -51,8 +51,8 @@ func nodeState(vsn []byte, meta string) map[string]any {
 	return map[string]any{"Name": "evil", "Addr": []byte{127, 0, 0, 1}, "Port": 1, "Meta": []byte(meta), "Incarnation": 1, "State": 0, "Vsn": vsn}
 }
 
-// attacks end the process when memberlist v0.6.0 gets them unfiltered, or make it
-// use memory without bound, or take a stranger for a node.
+// attacks returns malformed messages. Without the filter, they would crash memberlist v0.6.0, make it use unbounded memory,
+// or make it accept an invalid node.
 func attacks(t *testing.T) map[string][]byte {
 	header := func(nodes, user any) map[string]any {
 		return map[string]any{"Nodes": nodes, "UserStateLen": user, "Join": true}
@@ -88,7 +88,7 @@ func nodeStateAsAlive(vsn []byte) map[string]any {
 	return map[string]any{"Node": "evil", "Addr": []byte{127, 0, 0, 1}, "Port": 1, "Incarnation": 1, "Meta": []byte("not json"), "Vsn": vsn}
 }
 
-// nested is n compounds within each other.
+// nested returns n nested compound messages.
 func nested(n int) []byte {
 	b := []byte{0}
 	for range n {
@@ -127,8 +127,8 @@ func sealedStream(t *testing.T, key, b []byte) []byte {
 	return append(head, sealed(t, key, head, b)...)
 }
 
-// ways are how an attacker sends: without a key, with another, and, a node that is out
-// of its mind, with the right one.
+// ways returns the ways to send a message: without a key, with the wrong key, and with the correct key, as a faulty node
+// would.
 func ways(t *testing.T) map[string]struct{ packet, stream func([]byte) []byte } {
 	plain := func(b []byte) []byte { return b }
 	with := func(key []byte, seal func(*testing.T, []byte, []byte) []byte) func([]byte) []byte {
@@ -155,15 +155,14 @@ func TestAttacks(t *testing.T) {
 			}
 			survived(t, a)
 			if n := a.Dropped(); (n > 0) != (way != "the key") {
-				t.Errorf("%d were dropped for want of a key", n)
+				t.Errorf("Dropped = %d, want drops only for messages without the correct key", n)
 			}
 		})
 	}
 }
 
-// TestBadSeals: what is no seal at all, or one of a version or length that the library
-// would fall over.
-func TestBadSeals(t *testing.T) {
+// TestBadEncryptionIsDropped sends messages that are not encrypted, or whose encryption version or length would crash the library.
+func TestBadEncryptionIsDropped(t *testing.T) {
 	t.Parallel()
 	a := start(t, gossip.Options{Meta: meta("a.1")})
 	good := sealedPacket(t, testKey, []byte{0})
@@ -174,7 +173,7 @@ func TestBadSeals(t *testing.T) {
 		head := binary.BigEndian.AppendUint32([]byte{10}, uint32(len(b)))
 		sendStream(t, a.Addr(), append(head, b...))
 	}
-	// A packet's seal is none of a stream's, and the other way round.
+	// An encrypted packet is not valid as a stream, and an encrypted stream is not valid as a packet.
 	ping := message(t, 0, map[string]any{"SeqNo": 1, "Node": "a.1"})
 	stream := sealedStream(t, testKey, ping)
 	sendPacket(t, a.Addr(), stream)
@@ -183,7 +182,7 @@ func TestBadSeals(t *testing.T) {
 	sendStream(t, a.Addr(), append(binary.BigEndian.AppendUint32([]byte{10}, uint32(len(packet))), packet...))
 	survived(t, a)
 	if a.Dropped() == 0 {
-		t.Error("nothing was counted as dropped")
+		t.Error("Dropped = 0, want the invalid messages to be counted")
 	}
 }
 
@@ -217,20 +216,21 @@ func TestGarbage(t *testing.T) {
 	}
 }
 
-// survived: it knows no stranger, and takes a good node in.
+// survived checks that the node still accepts a valid peer and has not added any other node.
 func survived(t *testing.T, a *node) {
 	t.Helper()
 	b := start(t, gossip.Options{Meta: meta("b.2"), Join: []string{a.Addr()}})
-	eventuallyNodes(t, a, "b found", alive("b.2"))
-	eventuallyNodes(t, b, "a found", alive("a.1"))
+	eventuallyNodes(t, a, "a discovers b", alive("b.2"))
+	eventuallyNodes(t, b, "b discovers a", alive("a.1"))
 	for _, n := range a.Nodes() {
 		if n.ID != "a.1" && n.ID != "b.2" {
-			t.Errorf("took in %+v", n)
+			t.Errorf("the node accepted the unknown peer %+v", n)
 		}
 	}
 }
 
-// TestAnswersAreCheckedToo: the one we ask to take us in may be anybody.
+// TestAnswersAreCheckedToo checks that responses to a join are also filtered, because any program may listen at a join
+// address.
 func TestAnswersAreCheckedToo(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -250,7 +250,7 @@ func TestAnswersAreCheckedToo(t *testing.T) {
 			if err != nil {
 				return
 			}
-			_, _ = c.Write(b) // it may have hung up
+			_, _ = c.Write(b) // the node may have closed the connection
 			_ = c.Close()
 			asked <- struct{}{}
 		}
@@ -260,7 +260,7 @@ func TestAnswersAreCheckedToo(t *testing.T) {
 		select {
 		case <-asked:
 		case <-time.After(waittest.Patience):
-			t.Fatal("not asked again")
+			t.Fatal("the node did not retry the join")
 		}
 	}
 	<-ended
@@ -282,7 +282,7 @@ func sendPacket(t *testing.T, addr string, b []byte) {
 	}
 }
 
-// sendStream sends b and reads until the other side has hung up on it.
+// sendStream sends b and reads until the peer closes the connection.
 func sendStream(t *testing.T, addr string, b []byte) {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
@@ -291,7 +291,7 @@ func sendStream(t *testing.T, addr string, b []byte) {
 	}
 	defer c.Close()
 	if _, err := c.Write(b); err != nil {
-		return // it hung up before all was sent
+		return // the peer closed the connection before all data was sent
 	}
 	if err := c.(*net.TCPConn).CloseWrite(); err != nil {
 		return
@@ -301,7 +301,7 @@ func sendStream(t *testing.T, addr string, b []byte) {
 	}
 	if _, err := io.Copy(io.Discard, c); err != nil {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("did not hang up on %d bytes, kind %v", len(b), b[:min(1, len(b))])
+			t.Errorf("the node did not close the connection after %d bytes of kind %v", len(b), b[:min(1, len(b))])
 		}
 	}
 }

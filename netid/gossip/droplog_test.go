@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestStrangersAreToldOfOnceAMinute(t *testing.T) {
+func TestEachSenderIsLoggedOnceAMinute(t *testing.T) {
 	t.Parallel()
 	s := newDropLog(slog.New(slog.DiscardHandler))
 	now := time.Unix(1000, 0)
@@ -26,7 +26,7 @@ func TestStrangersAreToldOfOnceAMinute(t *testing.T) {
 		{"10.0.0.1:1", time.Minute + time.Second, false},
 	} {
 		if got := s.note(from(step.addr), now.Add(step.at)); got != step.want {
-			t.Errorf("%s at %s: told %v", step.addr, step.at, got)
+			t.Errorf("%s at %s: got logged = %v, want %v", step.addr, step.at, got, step.want)
 		}
 	}
 	logged := 0
@@ -36,9 +36,9 @@ func TestStrangersAreToldOfOnceAMinute(t *testing.T) {
 		}
 	}
 	if logged > maxDropSenders || len(s.logged) > maxDropSenders {
-		t.Errorf("told of %d, remembers %d", logged, len(s.logged))
+		t.Errorf("logged %d senders and remembers %d, want at most %d", logged, len(s.logged), maxDropSenders)
 	}
 	if s.total() != 1005 {
-		t.Errorf("counted %d", s.total())
+		t.Errorf("counted %d drops, want 1005", s.total())
 	}
 }

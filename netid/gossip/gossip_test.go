@@ -18,7 +18,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")) // it lasts until its timeout
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")) // a probe runs until its timeout
 }
 
 // node is a running Gossip.
@@ -28,7 +28,7 @@ type node struct {
 	ended  chan error
 }
 
-// testKey is the key of all nodes that start does not give another.
+// testKey is the key of the nodes that start creates.
 var testKey = bytes.Repeat([]byte{7}, 32)
 
 func meta(id string) gossip.Node {
@@ -40,10 +40,10 @@ func meta(id string) gossip.Node {
 
 func start(t *testing.T, o gossip.Options) *node { return startWith(t, o, testKey) }
 
-// startWith is start with other keys.
+// startWith is like start, but uses the given keys.
 func startWith(t *testing.T, o gossip.Options, keys ...[]byte) *node {
 	t.Helper()
-	if o.Bind == "" { // a port that no connection can take while the node is restarted
+	if o.Bind == "" { // claim a port, so that no outgoing connection can take it while the node restarts
 		claimed, err := netid.ClaimPorts(1)
 		if err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func (n *node) stop(t *testing.T) {
 	}
 }
 
-// together stops nodes side by side at the end of the test.
+// together stops the nodes concurrently at the end of the test.
 func together(t *testing.T, nodes ...*node) {
 	t.Cleanup(func() {
 		for _, n := range nodes {
@@ -88,7 +88,7 @@ func together(t *testing.T, nodes ...*node) {
 	})
 }
 
-// eventuallyNodes waits for what a node knows to be so.
+// eventuallyNodes waits until the nodes that n knows satisfy ok, and returns how long that took.
 func eventuallyNodes(t *testing.T, n *node, what string, ok func(map[string]gossip.Node) bool) time.Duration {
 	t.Helper()
 	began := time.Now()
@@ -106,7 +106,7 @@ func eventuallyNodes(t *testing.T, n *node, what string, ok func(map[string]goss
 		select {
 		case <-changed:
 		case <-deadline.C:
-			t.Fatalf("%s: not so yet: %+v", what, n.Nodes())
+			t.Fatalf("timed out waiting until %s. The known nodes are %+v", what, n.Nodes())
 		}
 	}
 }
@@ -126,7 +126,7 @@ func gone(id string) func(map[string]gossip.Node) bool {
 	return func(known map[string]gossip.Node) bool { n, ok := known[id]; return ok && !n.Alive }
 }
 
-// three starts three nodes that know of the first only.
+// three starts three nodes, of which the last two join only the first.
 func three(t *testing.T) (a, b, c *node) {
 	t.Helper()
 	a = start(t, gossip.Options{Meta: meta("a.1")})
@@ -134,7 +134,7 @@ func three(t *testing.T) (a, b, c *node) {
 	c = start(t, gossip.Options{Meta: meta("c.3"), Join: []string{a.Addr()}})
 	together(t, a, b, c)
 	for _, n := range []*node{a, b, c} {
-		eventuallyNodes(t, n, "three nodes", alive("a.1", "b.2", "c.3"))
+		eventuallyNodes(t, n, "all three nodes are alive", alive("a.1", "b.2", "c.3"))
 	}
 	return a, b, c
 }
@@ -145,7 +145,7 @@ func TestNodesFindEachOther(t *testing.T) {
 	for _, n := range []*node{a, b, c} {
 		nodes := n.Nodes()
 		if len(nodes) != 3 || nodes[0].ID != "a.1" || nodes[2].ID != "c.3" {
-			t.Fatalf("got %+v", nodes)
+			t.Fatalf("got %+v, want a.1, b.2 and c.3 in that order", nodes)
 		}
 		want := meta("b.2")
 		want.Gossip, want.Alive = b.Addr(), true
@@ -155,7 +155,7 @@ func TestNodesFindEachOther(t *testing.T) {
 	}
 }
 
-func TestMetadataIsFollowed(t *testing.T) {
+func TestMetadataUpdatesPropagate(t *testing.T) {
 	t.Parallel()
 	a, b, c := three(t)
 	m := meta("b.2")
@@ -164,16 +164,16 @@ func TestMetadataIsFollowed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range []*node{a, b, c} {
-		eventuallyNodes(t, n, "cluster id", func(k map[string]gossip.Node) bool { return k["b.2"].ClusterID == "c1" && k["b.2"].Alive })
+		eventuallyNodes(t, n, "b has the new cluster ID", func(k map[string]gossip.Node) bool { return k["b.2"].ClusterID == "c1" && k["b.2"].Alive })
 	}
 	m.ID = "x.9"
 	if err := b.UpdateMeta(m); err == nil {
-		t.Error("took another id")
+		t.Error("UpdateMeta accepted a different node ID, want an error")
 	}
 	m = meta("b.2")
 	m.API = strings.Repeat("x", 600)
 	if err := b.UpdateMeta(m); err == nil {
-		t.Error("took 600 bytes")
+		t.Error("UpdateMeta accepted 600 bytes of metadata, want an error")
 	}
 }
 
@@ -183,7 +183,7 @@ func TestDeadNodeIsNoticedAndComesBackElsewhere(t *testing.T) {
 	addr := c.Addr()
 	c.stop(t)
 	for _, n := range []*node{a, b} {
-		d := eventuallyNodes(t, n, "c gone", gone("c.3"))
+		d := eventuallyNodes(t, n, "c is dead", gone("c.3"))
 		t.Logf("noticed after %v", d)
 	}
 	c = start(t, gossip.Options{Meta: meta("c.3"), Join: []string{a.Addr()}})
@@ -191,13 +191,12 @@ func TestDeadNodeIsNoticedAndComesBackElsewhere(t *testing.T) {
 		t.Log("same port again")
 	}
 	for _, n := range []*node{a, b} {
-		eventuallyNodes(t, n, "c back", func(k map[string]gossip.Node) bool { return k["c.3"].Alive && k["c.3"].Gossip == c.Addr() })
+		eventuallyNodes(t, n, "c is alive at its new address", func(k map[string]gossip.Node) bool { return k["c.3"].Alive && k["c.3"].Gossip == c.Addr() })
 	}
 }
 
-// TestNobodyElseRemembers: a node that comes back knows nobody, and the others
-// join it, because they want it.
-func TestWantedNodeIsJoined(t *testing.T) {
+// TestExpectedNodeIsJoined checks that a restarted node without join addresses is contacted by the nodes that expect it.
+func TestExpectedNodeIsJoined(t *testing.T) {
 	t.Parallel()
 	b := start(t, gossip.Options{Meta: meta("b.2")})
 	want := make(chan []string, 1)
@@ -209,26 +208,26 @@ func TestWantedNodeIsJoined(t *testing.T) {
 	}})
 	<-want
 	want <- []string{b.Addr(), a.Addr(), "", b.Addr()}
-	eventuallyNodes(t, a, "b joined", alive("b.2"))
+	eventuallyNodes(t, a, "a has joined b", alive("b.2"))
 	addr := b.Addr()
 	b.stop(t)
-	eventuallyNodes(t, a, "b gone", gone("b.2"))
+	eventuallyNodes(t, a, "b is dead", gone("b.2"))
 	b = start(t, gossip.Options{Meta: meta("b.2"), Bind: addr})
-	eventuallyNodes(t, a, "b joined again", alive("b.2"))
-	eventuallyNodes(t, b, "a known", alive("a.1"))
+	eventuallyNodes(t, a, "a has joined b again", alive("b.2"))
+	eventuallyNodes(t, b, "b knows a", alive("a.1"))
 }
 
-func TestLeaveIsHeardAtOnce(t *testing.T) {
+func TestLeaveIsAnnounced(t *testing.T) {
 	t.Parallel()
 	a, b, c := three(t)
 	if err := c.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventuallyNodes(t, a, "c gone", gone("c.3"))
-	eventuallyNodes(t, b, "c gone", gone("c.3"))
+	eventuallyNodes(t, a, "c has left", gone("c.3"))
+	eventuallyNodes(t, b, "c has left", gone("c.3"))
 	c.stop(t)
 	if err := c.Leave(t.Context()); err != nil {
-		t.Errorf("after its end: %v", err)
+		t.Errorf("Leave after the node has stopped = %v, want nil", err)
 	}
 }
 
@@ -239,17 +238,17 @@ func TestOtherClustersAreIgnored(t *testing.T) {
 	other := start(t, gossip.Options{Meta: in("b.2", "blue"), Join: []string{a.Addr()}})
 	forming := start(t, gossip.Options{Meta: in("c.3", "forming:0123"), Join: []string{a.Addr()}})
 	fresh := start(t, gossip.Options{Meta: in("d.4", ""), Join: []string{a.Addr(), other.Addr()}})
-	eventuallyNodes(t, a, "own", alive("a.1", "c.3", "d.4"))
-	eventuallyNodes(t, fresh, "both", alive("a.1", "b.2", "c.3"))
-	eventuallyNodes(t, forming, "all", alive("a.1", "d.4"))
+	eventuallyNodes(t, a, "a knows the nodes that may join its cluster", alive("a.1", "c.3", "d.4"))
+	eventuallyNodes(t, fresh, "the new node knows both clusters", alive("a.1", "b.2", "c.3"))
+	eventuallyNodes(t, forming, "the forming node knows a and d", alive("a.1", "d.4"))
 	for _, n := range a.Nodes() {
 		if n.ID == "b.2" {
-			t.Errorf("took in %+v", n)
+			t.Errorf("a accepted %+v from another cluster", n)
 		}
 	}
 	for _, n := range other.Nodes() {
 		if n.ID == "a.1" {
-			t.Errorf("took in %+v", n)
+			t.Errorf("b accepted %+v from another cluster", n)
 		}
 	}
 }
@@ -264,15 +263,15 @@ func TestBadOptions(t *testing.T) {
 	long := meta("a.1")
 	long.DNS = strings.Repeat("x", 600)
 	for what, o := range map[string]gossip.Options{
-		"name":      {Bind: "localhost:0", Meta: meta("a.1")},
-		"taken":     {Bind: taken.Addr().String(), Meta: meta("a.1")},
-		"no id":     {Bind: "127.0.0.1:0"},
-		"long":      {Bind: "127.0.0.1:0", Meta: long},
-		"anywhere":  {Bind: "0.0.0.0:0", Meta: meta("a.1")},
-		"advertise": {Bind: "127.0.0.1:0", Advertise: "x", Meta: meta("a.1")},
+		"host name instead of an IP address": {Bind: "localhost:0", Meta: meta("a.1")},
+		"port in use":                        {Bind: taken.Addr().String(), Meta: meta("a.1")},
+		"no node ID":                         {Bind: "127.0.0.1:0"},
+		"metadata too long":                  {Bind: "127.0.0.1:0", Meta: long},
+		"wildcard address without advertise": {Bind: "0.0.0.0:0", Meta: meta("a.1")},
+		"invalid advertise address":          {Bind: "127.0.0.1:0", Advertise: "x", Meta: meta("a.1")},
 	} {
 		if _, err := gossip.New(o); err == nil {
-			t.Errorf("%s: accepted", what)
+			t.Errorf("%s: New succeeded, want an error", what)
 		}
 	}
 }
@@ -298,7 +297,7 @@ func TestCloseWithoutRun(t *testing.T) {
 		t.Error(err)
 	}
 	if n := again.Nodes(); len(n) != 1 || !n[0].Alive || n[0].Gossip != again.Addr() {
-		t.Errorf("knows %+v", n)
+		t.Errorf("got the nodes %+v, want only this node", n)
 	}
 }
 
@@ -313,6 +312,6 @@ func TestManyStartTogether(t *testing.T) {
 	}
 	together(t, nodes...)
 	for _, g := range nodes {
-		eventuallyNodes(t, g, "all", alive(ids...))
+		eventuallyNodes(t, g, "all nodes are alive", alive(ids...))
 	}
 }

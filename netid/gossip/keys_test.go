@@ -14,18 +14,18 @@ import (
 
 func key(b byte) []byte { return bytes.Repeat([]byte{b}, 32) }
 
-// TestOtherKeysAreNotHeard: nodes that do not share a key never know of each other.
-func TestOtherKeysAreNotHeard(t *testing.T) {
+// TestNodesWithOtherKeysAreIgnored checks that nodes without a common key never discover each other.
+func TestNodesWithOtherKeysAreIgnored(t *testing.T) {
 	t.Parallel()
 	a := start(t, gossip.Options{Meta: meta("a.1")})
 	other := startWith(t, gossip.Options{Meta: meta("x.9"), Join: []string{a.Addr()}}, key(9))
 	b := start(t, gossip.Options{Meta: meta("b.2"), Join: []string{a.Addr(), other.Addr()}})
 	together(t, a, b, other)
-	eventuallyNodes(t, a, "b found", alive("b.2"))
-	eventually(t, "the other was dropped", func() bool { return a.Dropped() > 1 && other.Dropped() > 0 })
+	eventuallyNodes(t, a, "a discovers b", alive("b.2"))
+	eventually(t, "both sides have dropped messages", func() bool { return a.Dropped() > 1 && other.Dropped() > 0 })
 	for _, n := range append(a.Nodes(), b.Nodes()...) {
 		if n.ID == "x.9" {
-			t.Errorf("%+v is known", n)
+			t.Errorf("the node %+v was accepted despite its different key", n)
 		}
 	}
 }
@@ -39,14 +39,13 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("%s: not so yet", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// TestRotation: three nodes change keys one by one, first to take the new one, then to
-// use it, then without the old one; they never lose each other, and the old key opens
-// nothing any more.
+// TestRotation rotates the key on three nodes, one node at a time. Each node first accepts the new key, then encrypts with
+// it, and finally removes the old one. The nodes must stay in contact, and the old key must stop working.
 func TestRotation(t *testing.T) {
 	t.Parallel()
 	a, b, c := three(t)
@@ -64,16 +63,16 @@ func TestRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range nodes {
-		eventuallyNodes(t, n, "all with the new key", func(known map[string]gossip.Node) bool {
+		eventuallyNodes(t, n, "all nodes communicate with the new key", func(known map[string]gossip.Node) bool {
 			return known["a.1"].ClusterID == "rotated" && known["b.2"].Alive && known["c.3"].Alive
 		})
 	}
 	before := a.Dropped()
 	sendPacket(t, a.Addr(), sealedPacket(t, testKey, []byte{0}))
-	eventually(t, "the old key opens nothing", func() bool { return a.Dropped() > before })
+	eventually(t, "a packet with the old key is dropped", func() bool { return a.Dropped() > before })
 }
 
-func TestNothingWithoutAKey(t *testing.T) {
+func TestNothingIsSentWithoutAKey(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -86,7 +85,7 @@ func TestNothingWithoutAKey(t *testing.T) {
 	}
 	for _, bad := range [][][]byte{{}, {nil}, {make([]byte, 16)}, {testKey, {1}}} {
 		if err := g.SetKeys(bad...); err == nil {
-			t.Errorf("took %d keys", len(bad))
+			t.Errorf("SetKeys accepted an invalid list of %d keys, want an error", len(bad))
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -100,14 +99,14 @@ func TestNothingWithoutAKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := l.Accept(); err == nil {
-		t.Error("it has connected")
+		t.Error("the node connected to its join address without a key")
 	}
 	if _, err := net.Dial("tcp", g.Addr()); err == nil {
-		t.Error("its address is not given back")
+		t.Error("the node still listens after Run has returned")
 	}
 }
 
-// TestNothingIsSentInPlainText looks at a stream and at packets.
+// TestNothingIsSentInPlainText inspects the raw bytes of a stream and of several packets.
 func TestNothingIsSentInPlainText(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -134,9 +133,9 @@ func TestNothingIsSentInPlainText(t *testing.T) {
 		t.Fatal(err)
 	}
 	if head[0] != 10 || bytes.Contains(head, []byte("Nodes")) {
-		t.Errorf("a stream begins with %q", head)
+		t.Errorf("a stream begins with %q, want encrypted data", head)
 	}
-	// A node that is known is sent packets.
+	// Announce a peer, because packets are sent only to known nodes.
 	at := udp.LocalAddr().(*net.UDPAddr)
 	known := nodeState([]byte{1, 5, 5, 1, 1, 1}, `{"n":"e"}`)
 	sendPacket(t, a.Addr(), sealedPacket(t, testKey, message(t, 4, map[string]any{
@@ -152,7 +151,7 @@ func TestNothingIsSentInPlainText(t *testing.T) {
 			t.Fatal(err)
 		}
 		if buf[0] != 1 || bytes.Contains(buf[:n], []byte("e.1")) || bytes.Contains(buf[:n], []byte("a.1")) {
-			t.Errorf("a packet is %q", buf[:n])
+			t.Errorf("got the packet %q, want encrypted data", buf[:n])
 		}
 	}
 }
