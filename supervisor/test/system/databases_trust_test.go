@@ -46,7 +46,7 @@ func (d *database) evict() {
 
 	d.byManual("Evict a node")
 	d.until("the shell reports why it was closed", 3, "grep 'was evicted' shell")
-	d.until("its command has ended", 1, "the shell's command has exited")
+	d.until("the shell's command has exited", 1, "! pgrep -fx 'sleep 7777'")
 	d.until("h3 has stopped its member", 3, "! test -e /proc/"+pid)
 	d.refused(3, "supctl auth create x --role admin --request-timeout 2s", "was evicted")
 	d.until("h3 says why its answers are old", 3, "supctl get members 2>&1 | grep 'may be out of date.*was evicted' | grep -v recover")
