@@ -29,7 +29,7 @@ type edit struct{ file, old, new string }
 var mutations = []mutation{
 	{
 		name:  "the keeper ignores the end of the lease",
-		edits: []edit{{"supervisor/keeper/engine/fence.go", "\tv := k.lease.judge()\n", "\tv := k.lease.judge()\n\tv.kill, v.stop = nil, nil\n"}},
+		edits: []edit{{"supervisor/keeper/engine/fence.go", "\tdue := k.lease.takeDue()\n", "\tdue := k.lease.takeDue()\n\tdue.kill, due.stop = nil, nil\n"}},
 		want:  "found another instance running",
 	},
 	{
@@ -52,13 +52,13 @@ var mutations = []mutation{
 		edits: []edit{
 			{"raftstore/state/volume_phase.go", "case v.Phase != spec.VolumeReleasing:", "case v.Phase != spec.VolumeReleasing && v.Phase != spec.VolumeRetained:"},
 			{"raftstore/state/volume_phase.go", "case v.Emptying:", "case v.Emptying || v.Phase == spec.VolumeRetained:"},
-			{"supervisor/agent/storage/trash.go", "\t\tif err := t.o.Pool.Empty(ctx, c); err != nil {", "\t\t_ = t.o.Pool.Trash(c)\n\t\tif err := t.o.Pool.Empty(ctx, c); err != nil {"},
+			{"supervisor/agent/storage/trash.go", "\t\tif err := t.opts.Pool.Empty(ctx, c); err != nil {", "\t\t_ = t.opts.Pool.Trash(c)\n\t\tif err := t.opts.Pool.Empty(ctx, c); err != nil {"},
 		},
 		want: "although it was never released",
 	},
 	{
 		name:  "a directory in use may be released",
-		edits: []edit{{"raftstore/state/apply_volume.go", "spec.VolumeFound, spec.VolumeSnapshot:", "spec.VolumeFound, spec.VolumeSnapshot, spec.VolumeBound:"}},
+		edits: []edit{{"raftstore/state/volume_release.go", "spec.VolumeFound, spec.VolumeSnapshot:", "spec.VolumeFound, spec.VolumeSnapshot, spec.VolumeBound:"}},
 		want:  "accepted while it was in use",
 	},
 	{
@@ -70,7 +70,7 @@ var mutations = []mutation{
 		name: "a store that was restored in place is used",
 		edits: []edit{
 			{"raftstore/restored.go", "note.Made):", "note.Made*0):"},
-			{"raftstore/generation.go", "{ return s.life.Load().Starts }", "{ return nil }"},
+			{"raftstore/generation.go", "{ return s.generation.Load().Starts }", "{ return nil }"},
 		},
 		want: "runs on a restored store",
 	},
@@ -91,7 +91,7 @@ var mutations = []mutation{
 
 // These bugs are planted for TestLongWalk too.
 var (
-	pendingStopSuspendsRepair = []edit{{"supervisor/core/plan/make.go", "case s.Stopped != nil && !p.v.RepairsDespiteStop(s):", "case s.Stopped != nil:"}}
+	pendingStopSuspendsRepair = []edit{{"supervisor/core/plan/make.go", "case s.Stopped != nil && !p.view.RepairsDespiteStop(s):", "case s.Stopped != nil:"}}
 	undeleteForgetsStop       = []edit{{"supervisor/core/plan/remove.go", "KeepStop: m.Stopped != nil &&", "KeepStop: false &&"}}
 	adoptionTakesOne          = []edit{{"supervisor/server/write_volume.go", "Together: before.Supports(state.GroupAdoption)", "Together: false"}}
 )

@@ -54,8 +54,8 @@ var walkMutations = []walkMutation{
 	{
 		name: "recovery from a snapshot reuses epochs",
 		edits: []edit{
-			{"raftstore/state/recover.go", "return max(n+least, uint64(max(now.UnixMilli(), 0))<<10) + spread", "return n + least + 0*spread"},
-			{"raftstore/state/apply_report.go", "if c.Epoch <= t.Cluster.Epoch || c.Epoch > lastEpoch {", "if c.Epoch > 0 {"},
+			{"raftstore/state/cluster_recover.go", "return max(n+least, uint64(max(now.UnixMilli(), 0))<<10) + spread", "return n + least + 0*spread"},
+			{"raftstore/state/node_report.go", "if c.Epoch <= t.Cluster.Epoch || c.Epoch > lastEpoch {", "if c.Epoch > 0 {"},
 			{"supervisor/agent/reconcile/diff.go", "if f.Overtaken >= m.Epoch && p.Cluster != nil", "if f.Overtaken > 1<<63 && p.Cluster != nil"},
 		},
 		meets: func(s []walkStep) bool { return s[0].is(partStores) && s[1].is(partStores) },
@@ -120,7 +120,7 @@ var walkMutations = []walkMutation{
 	},
 	{
 		name:    "a restore copies the current volumes",
-		edits:   []edit{{"supervisor/agent/copier/clone.go", "\ts, err := a.inspect(", "\tif own := a.v.Volume(a.Target.Namespace, a.Target.ClaimName()); own.Node == a.Target.Node {\n\t\ta.Source = own\n\t}\n\ts, err := a.inspect("}},
+		edits:   []edit{{"supervisor/agent/copier/clone.go", "\ts, err := a.inspect(", "\tif own := a.view.Volume(a.Target.Namespace, a.Target.ClaimName()); own.Node == a.Target.Node {\n\t\ta.Source = own\n\t}\n\ts, err := a.inspect("}},
 		opening: true,
 		want:    "wrong restore",
 	},
@@ -132,7 +132,7 @@ var walkMutations = []walkMutation{
 	},
 	{
 		name:     "a lost route is not restored",
-		edits:    []edit{{"supervisor/keeper/network/reconcile.go", "return a.restoreRoutes(end, r.state.source, fixed)", "return nil"}},
+		edits:    []edit{{"supervisor/keeper/network/reconcile.go", "return a.restoreRoutes(end, c.ips, r.state.source, fixed)", "return nil"}},
 		sabotage: "delete routes",
 		want:     "unexplained failure",
 	},
