@@ -171,11 +171,11 @@ func (s *Set) Follows(m *Member) bool {
 		return false
 	}
 	needsUpdate := s.Outdated(m) && !s.belowPartition(m.Ordinal)
-	return needsUpdate && spec.SameStart(m.Revision, s.Wanted(m.Ordinal))
+	return needsUpdate && spec.SameStart(m.Revision, s.DesiredRevision(m.Ordinal))
 }
 
 // Outdated reports whether the member's revision is not the one its ordinal should have.
-func (s *Set) Outdated(m *Member) bool { return m.Revision != s.Wanted(m.Ordinal) }
+func (s *Set) Outdated(m *Member) bool { return m.Revision != s.DesiredRevision(m.Ordinal) }
 
 // Behind reports whether the rollout still has to restart m. Members below the partition are never behind. One that
 // already runs a later revision (from before the partition was raised, or by OnDelete) keeps it until something else
@@ -190,8 +190,8 @@ func (s *Set) belowPartition(ordinal int) bool {
 	return r != nil && ordinal < r.Partition && s.Current != ""
 }
 
-// Wanted is the revision an ordinal should run.
-func (s *Set) Wanted(ordinal int) string {
+// DesiredRevision returns the revision that an ordinal should run.
+func (s *Set) DesiredRevision(ordinal int) string {
 	if s.belowPartition(ordinal) {
 		return s.Current
 	}

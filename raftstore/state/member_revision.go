@@ -54,7 +54,7 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 	switch {
 	case s == nil || s.Meta.Generation != c.IfSet || s.Deleting || s.Paused != nil:
 		return stale("statefulset %s was modified concurrently", c.Set)
-	case old.Desired != DesiredRun || !s.Follows(old) || s.Wanted(old.Ordinal) != c.Revision || t.Revision(c.Namespace, c.Set, c.Revision) == nil:
+	case old.Desired != DesiredRun || !s.Follows(old) || s.DesiredRevision(old.Ordinal) != c.Revision || t.Revision(c.Namespace, c.Set, c.Revision) == nil:
 		return stale("member %s no longer needs to switch to revision %s", old.Name(), c.Revision)
 	}
 	if !old.Flapping() { // a flapping member does not count against the budget

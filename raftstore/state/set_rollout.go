@@ -105,7 +105,7 @@ func (s *Set) NextRevision(m *Member) string {
 	case s.Paused != nil && s.Current != "":
 		return s.Current
 	}
-	return s.Wanted(m.Ordinal)
+	return s.DesiredRevision(m.Ordinal)
 }
 
 // requestRevision records who requested s.Revision and why, and deletes revisions beyond the history limit.

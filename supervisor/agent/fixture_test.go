@@ -208,7 +208,7 @@ func (w *fixture) start(i int) uint64 {
 	w.t.Helper()
 	m := w.member(i)
 	s := w.View().Set("default", "web")
-	w.apply(&state.StartMember{Namespace: "default", Set: "web", Ordinal: i, Revision: s.Wanted(i), IfEpoch: m.Epoch, IfGeneration: m.Generation})
+	w.apply(&state.StartMember{Namespace: "default", Set: "web", Ordinal: i, Revision: s.DesiredRevision(i), IfEpoch: m.Epoch, IfGeneration: m.Generation})
 	return w.member(i).Epoch
 }
 

@@ -26,7 +26,7 @@ func (p *planner) modeOf(w *setPlan, ordinal int) string {
 	if m := w.member(ordinal); m != nil {
 		return p.modeAt(w.set, w.set.NextRevision(m))
 	}
-	return p.modeAt(w.set, w.set.Wanted(ordinal))
+	return p.modeAt(w.set, w.set.DesiredRevision(ordinal))
 }
 
 func (p *planner) waitForAddress(w *setPlan, member, mode string) {

@@ -77,7 +77,7 @@ func (p *planner) restart(w *setPlan, m *state.Member) {
 func (p *planner) follow(w *setPlan, m *state.Member) {
 	if exemption, ok := p.mayDisrupt(w, m, changeProbes); ok {
 		p.propose(&state.FollowRevision{
-			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: w.set.Wanted(m.Ordinal), Budget: w.spendBudget(m, exemption),
+			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: w.set.DesiredRevision(m.Ordinal), Budget: w.spendBudget(m, exemption),
 			IfEpoch: m.Epoch, IfGeneration: m.Generation, IfSet: w.set.Meta.Generation,
 		})
 	}

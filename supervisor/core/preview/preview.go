@@ -276,7 +276,7 @@ func (p *preview) stopWhy(c *state.StopMember) string {
 	if c.Why != state.WhyRollout || m == nil || set == nil {
 		return why
 	}
-	was, is := p.view.Revision(p.namespace, p.set, m.Revision), p.view.Revision(p.namespace, p.set, set.Wanted(c.Ordinal))
+	was, is := p.view.Revision(p.namespace, p.set, m.Revision), p.view.Revision(p.namespace, p.set, set.DesiredRevision(c.Ordinal))
 	if was == nil || is == nil {
 		return why
 	}

@@ -23,7 +23,7 @@ func plantsInInterventions() []plant {
 				return false
 			}
 			s := v.Set(x.Namespace, x.Set)
-			return s.Spec.UpdateStrategy.Type == spec.Recreate && s.Wants(x.Ordinal) && x.Revision != s.Wanted(x.Ordinal)
+			return s.Spec.UpdateStrategy.Type == spec.Recreate && s.Wants(x.Ordinal) && x.Revision != s.DesiredRevision(x.Ordinal)
 		})},
 		{name: "a fence does not count after a change to Keep", by: []string{"S9"}, from: 9, plan: without(func(_ *state.View, c state.Command) bool {
 			x, ok := c.(*state.TakeOver)

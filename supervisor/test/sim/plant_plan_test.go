@@ -162,7 +162,7 @@ func startsAll(v *state.View, out plan.Plan) plan.Plan {
 	for m := range v.Members("") {
 		if s := v.Set(m.Namespace, m.Set); m.Desired == state.DesiredReserved && s != nil {
 			out.Commands = append(out.Commands, &state.StartMember{
-				Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: s.Wanted(m.Ordinal), IfEpoch: m.Epoch, IfGeneration: m.Generation,
+				Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: s.DesiredRevision(m.Ordinal), IfEpoch: m.Epoch, IfGeneration: m.Generation,
 			})
 		}
 	}
@@ -251,7 +251,7 @@ func followsAll(v *state.View, out plan.Plan) plan.Plan {
 	for m := range v.Members("") {
 		if s := v.Set(m.Namespace, m.Set); s != nil && s.Follows(m) {
 			out.Commands = append(out.Commands, &state.FollowRevision{
-				Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: s.Wanted(m.Ordinal), IfEpoch: m.Epoch, IfGeneration: m.Generation,
+				Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: s.DesiredRevision(m.Ordinal), IfEpoch: m.Epoch, IfGeneration: m.Generation,
 				IfSet: s.Meta.Generation,
 			})
 		}
