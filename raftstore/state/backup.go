@@ -139,7 +139,7 @@ func (b *Backup) OverdueAt() time.Time {
 
 // CanBackUp reports whether m is fit to start a run of b.
 func (v *View) CanBackUp(s *Set, m *Member, b spec.Backup) bool {
-	beingRemoved := !s.Wants(m.Ordinal) || m.Left()
+	beingRemoved := !s.Wants(m.Ordinal) || m.RanOnLeave()
 	hasRole := b.Role == "" || m.Seen.Role == b.Role
 	if v.Cluster.Stopping || beingRemoved || !hasRole {
 		return false

@@ -75,7 +75,7 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	a := Assessment{
 		Primary:        x.primary,
 		WhyUnprotected: x.whyUnprotected(),
-		WhyNoElection:  v.WhyNoFailover(s, c.Unconfirmed),
+		WhyNoElection:  v.WhyNoElection(s, c.Unconfirmed),
 		Writes:         x.writes(),
 	}
 	a.Streaming, a.Lagging = x.streamingReplicas()

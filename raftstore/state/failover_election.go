@@ -110,9 +110,9 @@ func (v *View) whyUnprotected(s *Set) string {
 	return ""
 }
 
-// WhyNoFailover returns a clause that says why no replica could win an election now, or "". unconfirmed reports whether
+// WhyNoElection returns a clause that says why no replica could win an election now, or "". unconfirmed reports whether
 // the log may be out of date about a member.
-func (v *View) WhyNoFailover(s *Set, unconfirmed func(*Member) bool) string {
+func (v *View) WhyNoElection(s *Set, unconfirmed func(*Member) bool) string {
 	if why := v.whyUnprotected(s); why != "" {
 		return why
 	}

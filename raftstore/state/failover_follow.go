@@ -267,7 +267,7 @@ func (t *tx) leaveReplication(s *Set, m *Member) {
 }
 
 // checkFailoverChange refuses to add or remove failover while a set has several members. s must
-// not grow until its member runs with the new setting.
+// not grow until its member runs with the new setting, or run without failover on the retained volumes of replicas.
 func (t *tx) checkFailoverChange(old, s *Set) *spec.Error {
 	ns := s.Meta.Namespace
 	name := s.Meta.Name

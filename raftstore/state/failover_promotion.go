@@ -75,7 +75,7 @@ func (v *View) Fallback(s *Set) *Member {
 	if p == nil || p.Predecessor == nil || v.RoleOf(s, p.Predecessor.Ordinal) != (VolumeRole{Term: p.Predecessor.Term}) {
 		return nil
 	}
-	if m := v.Member(s.Meta.Namespace, s.Meta.Name, p.Predecessor.Ordinal); m != nil && !m.Left() {
+	if m := v.Member(s.Meta.Namespace, s.Meta.Name, p.Predecessor.Ordinal); m != nil && !m.RanOnLeave() {
 		return m
 	}
 	return nil

@@ -104,7 +104,7 @@ func (t *tx) whyNotRequest(s *Set, c *RequestPrimary) string {
 		}
 	}
 
-	if why := t.WhyNoFailover(s, func(m *Member) bool { return slices.Contains(c.Silent, m.Name()) }); why != "" {
+	if why := t.WhyNoElection(s, func(m *Member) bool { return slices.Contains(c.Silent, m.Name()) }); why != "" {
 		return why + explain
 	}
 	return ""

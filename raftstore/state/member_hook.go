@@ -55,9 +55,9 @@ func (m *Member) Runs(hook string) bool {
 	return m.Asked != nil && m.Asked.Hook == hook && m.Asked.State == "" && m.Asked.Epoch == m.Epoch
 }
 
-// Left reports whether the member's onLeave hook has succeeded. Such a member need not be healthy, and is removed even
+// RanOnLeave reports whether the member's onLeave hook has succeeded. Such a member need not be healthy, and is removed even
 // if the set wants its ordinal again.
-func (m *Member) Left() bool {
+func (m *Member) RanOnLeave() bool {
 	return m.Asked != nil && m.Asked.Hook == spec.HookOnLeave && m.Asked.State == spec.HookSucceeded
 }
 
@@ -70,7 +70,7 @@ func (m *Member) Leaving() bool {
 // OwesLeave reports whether the member's onLeave hook must succeed before its removal. The last member of a set never
 // runs it.
 func (v *View) OwesLeave(s *Set, m *Member) bool {
-	if s.Deleting || m.Epoch == 0 || m.Left() || slices.Contains(s.AcceptLost, m.Name()) {
+	if s.Deleting || m.Epoch == 0 || m.RanOnLeave() || slices.Contains(s.AcceptLost, m.Name()) {
 		return false
 	}
 	if _, ok := v.HookOf(m, spec.HookOnLeave); !ok {
@@ -128,7 +128,7 @@ func (c *AskHook) apply(t *tx) *spec.Error {
 		return stale("member %s is not supposed to be running", old.Name())
 	case old.Asked != nil && old.Asked.State == "" && old.Asked.Epoch == old.Epoch:
 		return stale("member %s has not yet reported the result of its %s hook", old.Name(), old.Asked.Hook)
-	case old.Left():
+	case old.RanOnLeave():
 		return stale("member %s has already completed its onLeave hook", old.Name())
 	}
 

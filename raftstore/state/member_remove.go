@@ -10,7 +10,7 @@ import (
 // markGone marks the highest unwanted member for removal. Unless the set is being deleted, every member must be healthy
 // or accepted as lost, this one too.
 func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
-	if s.Wants(m.Ordinal) && !m.Left() {
+	if s.Wants(m.Ordinal) && !m.RanOnLeave() {
 		return stale("member %s is still part of its set", m.Name())
 	}
 	if m.Desired == DesiredGone {
@@ -33,7 +33,7 @@ func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
 // checkRemoval refuses to remove m, or to run its onLeave hook, before its turn or while any member is unhealthy.
 // Members that are accepted as lost or named in leaving need not be healthy.
 func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, leaving ...string) *spec.Error {
-	if s.Wants(m.Ordinal) && !m.Left() {
+	if s.Wants(m.Ordinal) && !m.RanOnLeave() {
 		return stale("member %s is still part of its set", m.Name())
 	}
 
@@ -51,7 +51,7 @@ func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, lea
 
 	// An unhealthy member may need data that only m has, so all members must be healthy, except for the accepted ones.
 	accepted := append(stillAccepted(t, s, s.AcceptLost, unplaced), leaving...)
-	if m.Left() { // m has run onLeave, and members that never ran may be waiting for its return
+	if m.RanOnLeave() { // m has run onLeave, and members that never ran may be waiting for its return
 		for _, other := range t.SetMembers(m.Namespace, m.Set) {
 			if other.Epoch == 0 {
 				accepted = append(accepted, other.Name())
@@ -101,7 +101,7 @@ func (c *KeepMember) apply(t *tx) *spec.Error {
 
 	s := t.Set(c.Namespace, c.Set)
 	inSet := s != nil && !s.Deleting && s.Wants(c.Ordinal)
-	if !inSet || old.Desired != DesiredGone || old.Left() {
+	if !inSet || old.Desired != DesiredGone || old.RanOnLeave() {
 		return stale("the removal of member %s can no longer be cancelled", old.Name())
 	}
 

@@ -198,7 +198,7 @@ func (v *View) MoveObstacle(m *Member) string {
 func (v *View) moveObstacle(m *Member, move *Move) string {
 	s, from := v.Set(m.Namespace, m.Set), v.Node(m.Node)
 	switch {
-	case s == nil || !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.Left():
+	case s == nil || !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.RanOnLeave():
 		return "the member is being removed from its set"
 	case from == nil:
 		return "the member's node is no longer in the cluster"

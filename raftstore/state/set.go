@@ -347,6 +347,8 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 		_, y, _ := spec.SplitMember(b)
 		return x - y
 	})
+
+	// The condition ScaleDownBlocked announces this refusal in advance, with the reason UnhealthyMembers.
 	err := refuse("Unhealthy",
 		"%s statefulset %s: not all members are healthy (%s). "+
 			"Fix the unhealthy members first (supctl explain %s), "+

@@ -132,7 +132,7 @@ func (t *tx) resizeForRestore(op *SetCopy, later []*Volume) *spec.Error {
 		}
 	}
 	for _, m := range t.SetMembers(op.Namespace, op.Set) {
-		if !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.Left() {
+		if !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.RanOnLeave() {
 			t.removeForRestore(m)
 		}
 	}

@@ -91,7 +91,7 @@ func (t *tx) isNewer(f FoundVolume, old *Volume) bool {
 	if m == nil {
 		return true
 	}
-	beingRemoved := m.Desired == DesiredGone || m.Left()
+	beingRemoved := m.Desired == DesiredGone || m.RanOnLeave()
 	return f.Epoch > m.Epoch && !beingRemoved
 }
 

@@ -11,7 +11,7 @@ type Lease struct {
 	Length   time.Duration `json:"length"`
 }
 
-// KillBefore is how long before the lease expires that all fenced processes are killed.
+// KillBefore is how long before the deadline of the lease all fenced processes are killed.
 const KillBefore = time.Second
 
 // StopAt is when the graceful stop of fenced processes begins for a lease that is not renewed: when a third of it is

@@ -92,7 +92,7 @@ func (s *Server) refuseUnconfirmed(ns, name string, start, replicas int, accept 
 	var names, details []string
 	reason := spec.ReasonNodeSilent
 	for _, m := range v.SetMembers(ns, name) {
-		if !set.Wants(m.Ordinal) || m.Left() || slices.Contains(accept, m.Name()) {
+		if !set.Wants(m.Ordinal) || m.RanOnLeave() || slices.Contains(accept, m.Name()) {
 			continue
 		}
 		if ok, _, _ := v.Healthy(m); !ok {

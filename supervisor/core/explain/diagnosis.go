@@ -132,7 +132,7 @@ func (d *diagnosis) countWork(ms memberState) {
 
 	if !s.Wants(m.Ordinal) || m.Desired == state.DesiredGone {
 		d.leaving = append(d.leaving, m.Name())
-		if a := m.Asked; a != nil && a.Hook == spec.HookOnLeave && !m.Left() && a.Message != "" {
+		if a := m.Asked; a != nil && a.Hook == spec.HookOnLeave && !m.RanOnLeave() && a.Message != "" {
 			d.leaver = m
 		}
 	} else if ms.reason == spec.ReasonCrashLoop {

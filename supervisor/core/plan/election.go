@@ -124,7 +124,8 @@ func stoppedOnPurpose(m *state.Member) bool {
 // elect ends an election by promoting a replica or the last primary. If it cannot do so yet, it adds the wait.
 func (p *planner) elect(w *setPlan, r *state.Replication) {
 	// The winners are the replicas that have the newest data and may be promoted. Winners checks them against the floor,
-	// but there is no floor while a node is too old to record one. The commit mark is therefore checked as well.
+	// but there is no floor while a node is too old to record one. The commit mark is therefore checked as well. Apply
+	// cannot repeat that check, because it must accept the same entries as that older node.
 	winners, whyNoWinner := p.view.Winners(w.set)
 	if len(winners) > 0 && r.Mark != nil && !r.Mark.Reached(winners[0].Report().Status) {
 		winners, whyNoWinner = nil, state.WhyReplicasBehind
@@ -184,7 +185,8 @@ func (p *planner) prefersReplica(w *setPlan, r *state.Replication) bool {
 	// The primary went down with its host or its set, so it normally gets its role back. The exception is a volatile
 	// database that begins a new history when it restarts. The floor, which is the highest acknowledged position, then
 	// cannot show whether the primary has lost its latest writes.
-	cannotBeChecked := r.Floor != nil && r.Floor.History != "" && p.view.IsVolatile(w.set)
+	restartChangesHistory := r.Floor != nil && r.Floor.History != "" // only such a database reports a history, as Redis does
+	cannotBeChecked := restartChangesHistory && p.view.IsVolatile(w.set)
 	return cannotBeChecked && w.set.Spec.Failover.IsAutomatic()
 }
 

@@ -76,7 +76,7 @@ func (p *planner) afterLeave(w *setPlan) {
 			break
 		}
 		ok, _, _ := p.view.Healthy(m)
-		if _, hooked := p.view.HookOf(m, spec.HookAfterLeave); by == nil && ok && hooked && !m.Left() {
+		if _, hooked := p.view.HookOf(m, spec.HookAfterLeave); by == nil && ok && hooked && !m.RanOnLeave() {
 			by = m
 		}
 	}

@@ -164,7 +164,7 @@ func TestMemberThatLeftIsRemovedAndRejoins(t *testing.T) {
 	if len(did) != 3 || did[0] != "drop 2" || !strings.HasPrefix(did[1], "reserve 2@") || did[2] != "start 2" {
 		t.Errorf("the plan did %q, want it to drop, reserve and start web-2", did)
 	}
-	if m := b.member(2); !m.Joining || m.VolumesState != "returned" || m.Left() {
+	if m := b.member(2); !m.Joining || m.VolumesState != "returned" || m.RanOnLeave() {
 		t.Errorf("got the member %+v, want it joining with its old volumes", m)
 	}
 }

@@ -77,7 +77,7 @@ func (p *planner) mayStopUnknown(w *setPlan, m *state.Member) string {
 func (p *planner) needsConsent(w *setPlan, m *state.Member) bool {
 	own, newest := p.view.Revision(m.Namespace, m.Set, m.Revision), p.view.Revision(m.Namespace, m.Set, w.set.Revision)
 	lost := acceptedAsLost(w.set, m) && !w.set.Wants(m.Ordinal) // a member that the set needs again is not lost
-	if lost || m.Left() || own == nil || newest == nil {
+	if lost || m.RanOnLeave() || own == nil || newest == nil {
 		return false
 	}
 	_, probe := newest.Template.MayStopFor(own.Template)

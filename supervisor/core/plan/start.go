@@ -28,7 +28,7 @@ func (p *planner) repair(w *setPlan) {
 
 	for _, m := range w.members {
 		ranAndIsDown := m.Epoch != 0 && m.MayStart()
-		beingRemoved := m.Desired == state.DesiredGone || m.Left()
+		beingRemoved := m.Desired == state.DesiredGone || m.RanOnLeave()
 		if !ranAndIsDown || beingRemoved || w.moving[m.Ordinal] {
 			continue
 		}

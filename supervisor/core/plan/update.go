@@ -149,7 +149,7 @@ func (p *planner) down(w *setPlan) map[int]bool {
 	}
 	for _, m := range w.leaving {
 		stoppingForRemoval := m.Desired == state.DesiredGone && !m.Down() && p.nodeReady(m)
-		if m == w.going || m.Left() || stoppingForRemoval {
+		if m == w.going || m.RanOnLeave() || stoppingForRemoval {
 			down[m.Ordinal] = true
 		}
 	}

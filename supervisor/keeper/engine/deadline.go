@@ -17,8 +17,9 @@ const maxLease = 24 * time.Hour
 //   - It lapses at keeper.StopAt. Fenced processes receive their stop signal, and none may start.
 //   - It expires at killAt. Fenced processes are killed.
 //
-// A renewal permits new starts again, but does not rescue a process that was running at the lapse. So the term
-// remembers the latest lapse, and each process remembers which lapse was the latest when it joined the lease.
+// A renewal permits new starts again, but a process that was running at the lapse still stops. If the renewal arrives
+// before killAt, that process is not killed and has its whole stop timeout, because the node still holds the lease.
+// The term therefore remembers the latest lapse, and each process remembers the latest lapse at the time that it joined.
 type leaseTerm struct {
 	deadline time.Duration
 	length   time.Duration

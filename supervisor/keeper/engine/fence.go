@@ -88,7 +88,8 @@ func (p *process) stopForLease() {
 		p.publish()
 	}
 
-	// The record also survives a reboot. It comes last, because the signal must not wait for an fsync.
+	// Unlike the exec record, the process's main record survives a reboot. It comes last,
+	// because the signal must not wait for an fsync.
 	if wasMeantToRun {
 		p.saveWant(wantStop)
 	}

@@ -49,7 +49,7 @@ var handedFields = map[reflect.Type]map[string]string{
 		"isolatedRuns": "- counted again", "keepPID1Until": "- the next step gets a new pid 1",
 	},
 	reflect.TypeFor[fence](): {
-		"lapseAtJoin": "Since", "stopBegun": "- Status.Fenced", "stopSaved": "- Status.Fenced", "killed": "- repeated",
+		"lapseAtJoin": "Since", "stopBegun": "- Status.Fenced", "stopSaved": "- Status.Fenced", "killIssued": "- repeated",
 		"Target": "- computed", "signal": "- taken from the process", "own": "- taken from the process",
 	},
 	reflect.TypeFor[leaseTerm](): {"deadline": "Deadline", "length": "Length", "lastLapse": "Since", "lapsed": "Lapsed", "lastExpiredLapse": "Dead"},

@@ -46,7 +46,7 @@ type fence struct {
 	lapseAtJoin time.Duration // leaseTerm.lastLapse when the process joined; any later lapse stops it
 	stopBegun   bool          // stopForLease has been scheduled or has run
 	stopSaved   bool          // the stop is on disk, so the next keeper would not restart the process
-	killed      bool          // takeDue has handed out the kill
+	killIssued  bool          // takeDue has handed out the kill
 	signal      unix.Signal   // the process's stop signal
 	own         *launch.Child // the live main process, if it is the keeper's child
 }
@@ -226,7 +226,7 @@ func (l *lease) leave(p *process) (killed bool) {
 		return false
 	}
 	l.updateGuardOrLog(guard.Update{Name: p.key.String()})
-	return f.killed
+	return f.killIssued
 }
 
 // killed reports whether the lease has killed the process. That happens without the member's lock, so the process's own
@@ -235,7 +235,7 @@ func (l *lease) killed(p *process) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := l.fences[p]
-	return f != nil && f.killed
+	return f != nil && f.killIssued
 }
 
 // mayFork refuses a fork if the lease has lapsed since the process joined.
@@ -281,7 +281,7 @@ func (l *lease) storeMain(p *process) (update guard.Update, killAgain bool) {
 	if !l.term.expiredSince(f.lapseAtJoin) {
 		return update, false
 	}
-	f.killed = false // makes takeDue hand out the kill again
+	f.killIssued = false // makes takeDue hand out the kill again
 	return update, true
 }
 
@@ -326,7 +326,7 @@ func (l *lease) renew(w keeper.Lease) error {
 	l.mu.Lock()
 	l.term.advance(l.clock())
 	for p, f := range l.fences {
-		fencingDone := f.killed && f.stopSaved
+		fencingDone := f.killIssued && f.stopSaved
 		if l.term.expiredSince(f.lapseAtJoin) && !fencingDone {
 			l.mu.Unlock()
 			return fmt.Errorf("%w: the lease has expired and %s is being killed", keeper.ErrBusy, p.key.label())
@@ -364,8 +364,8 @@ func (l *lease) takeDue() (due dueActions) {
 	l.term.advance(l.clock())
 
 	for p, f := range l.fences {
-		if l.term.expiredSince(f.lapseAtJoin) && !f.killed {
-			f.killed = true
+		if l.term.expiredSince(f.lapseAtJoin) && !f.killIssued {
+			f.killIssued = true
 			f.stopBegun = false // stopForLease must run again, to cut short a graceful stop that is in progress
 			due.kill = append(due.kill, toKill{p, *f})
 		}
