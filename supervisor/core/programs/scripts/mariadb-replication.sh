@@ -601,8 +601,13 @@ keep_ahead() {
 
 jumped() { query 'SELECT @@gtid_binlog_pos AS logged' && (($(number "${row[logged]}") > $1)); }
 
+# disk_full also succeeds while a write sleeps after an error. MariaDB retries only once a minute, even if space has been freed.
 disk_full() {
   local blocks size megabyte=1048576
+  query "SELECT EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE state = 'Waiting for someone to free space'
+    AND IFNULL(info, '') NOT LIKE 'SELECT%') AS sleeps" || die "cannot read the process list"
+  [ "${row[sleeps]}" = 0 ] || return 0
+
   read -r blocks size < <(stat -f -c '%a %S' "$(<"$run/configured")") || die "cannot read the free space of the data directory"
   ((blocks * size < megabyte))
 }
