@@ -215,11 +215,40 @@ check_files() {
 
   if files_intact; then
     saved=true
+    rewrite_after_error
   elif ! rewriting && [[ ${info[aof_last_bgrewrite_status]} = ok && ${info[aof_last_write_status]} = ok ]]; then
     say "the append-only file has lost data, so the server rewrites it"
-    mkdir -p "$log"
-    try 60 BGREWRITEAOF && { ! failed || [[ $reply = *'already in progress'* ]]; } || die "cannot run BGREWRITEAOF: $reply"
+    start_rewrite
   fi
+  [ "${info[aof_last_write_status]}" != err ] || : >"$run/write-failed" || say "cannot record that a write has failed"
+}
+
+start_rewrite() {
+  mkdir -p "$log"
+  try 60 BGREWRITEAOF && { ! failed || [[ $reply = *'already in progress'* ]]; } || die "cannot run BGREWRITEAOF: $reply"
+}
+
+# rewrite_after_error replaces the append-only file once the disk accepts writes again. After a full synchronization, Redis 7.0
+# leaves a hole in that file where a write was cut short, and cannot load it.
+rewrite_after_error() {
+  [[ -e $run/write-failed && ${info[aof_last_write_status]} = ok ]] && ! rewriting || return 0
+  say "a write to the append-only file has failed, so the server rewrites it"
+  start_rewrite
+  rm "$run/write-failed"
+}
+
+# set_damaged_files_aside lets a replica start empty and copy the primary, if its last start could not load its files.
+set_damaged_files_aside() {
+  local checker aside=$log.damaged-$EPOCHSECONDS
+  if [[ -e $run/loading && -e $log/$manifest ]] && ! may_be_primary; then
+    checker=$(system "$software-check-aof")
+    if ! "$checker" "$log/$manifest" </dev/null >&2; then
+      say "the append-only file is damaged, so this replica copies the primary again. You can delete the old files in $aside"
+      mv -T "$log" "$aside"
+      sync "$data"
+    fi
+  fi
+  : >"$run/loading" # status removes this file when the server has loaded its data
 }
 
 manifest_text() { [ ! -e "$log/$manifest" ] || cat "$log/$manifest"; }
@@ -354,6 +383,7 @@ before_load() {
   log=$data/${conf[appenddirname]:-appendonlydir}
   check_commands
   check_outdated
+  set_damaged_files_aside
   find_data
   rm -f "$log/$first_rewrite"
 
@@ -584,6 +614,7 @@ add_observations() {
     return
   fi
 
+  [ ! -e "$run/loading" ] || rm -f "$run/loading"
   case $ordered/$role in
   primary/primary) add_primary ;;
   primary/replica) words+=(replicas=0 blocked=read-only) ;;

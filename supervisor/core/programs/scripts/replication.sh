@@ -6,7 +6,10 @@ account=supd_replication
 
 # save FILE replaces a file with standard input. Only the member's user can read it.
 save() {
-  (umask 077 && cat >"$1.$$" && sync "$1.$$" && mv "$1.$$" "$1") || die "cannot write $1"
+  if ! (umask 077 && cat >"$1.$$" && sync "$1.$$" && mv "$1.$$" "$1"); then
+    rm -f "$1.$$"
+    die "cannot write $1"
+  fi
 }
 
 # has_role ROLE succeeds if the member has that role: detached, replica or primary. Bash ignores errexit in conditions, so
