@@ -170,3 +170,17 @@ func TestScriptsReadTheImagesImplicitFiles(t *testing.T) {
 		}
 	}
 }
+
+// A check that took the starting script for the server would mark the previous server's last writes as checked.
+func TestStartingScriptIsNotTheServer(t *testing.T) {
+	t.Parallel()
+	const commands = `. ${source%/*}/data.sh; server_name=redis-server
+		mkfifo started; printf '%s\n' '#!/bin/bash' 'echo >started' 'read -r' >redis-server; chmod +x redis-server
+		exec 3> >(exec ./redis-server); script=$!; read -r <started
+		if is_server $script; then echo server; else echo script; fi
+		exec 3>&-; wait $script || true`
+
+	if out, _, code := start(t, "redis", commands); strings.TrimSpace(out) != "script" || code != 0 {
+		t.Errorf("got the output %q and status %d, want script and 0", out, code)
+	}
+}

@@ -5,11 +5,12 @@
 #   - locations prints KIND, a tab and PATH for each location that the server uses.
 #   - rescue moves the data of the movable locations into the volume.
 
-# is_server PID succeeds if the process is a server of this kind. The data guard runs the same program to read its settings.
+# is_server PID succeeds if the process is a server of this kind. The script that starts the server has the same name, and
+# its data guard runs the same program to read its settings.
 is_server() {
   local name words
   { read -r name <"/proc/$1/comm" && mapfile -d '' words <"/proc/$1/cmdline"; } 2>/dev/null || return 1 # it has exited
-  [[ $name = "$server_name" && ${#words[@]} != 0 ]] && ! has '-C|--help|--version' "${words[@]}"
+  [[ $name = "$server_name" && ${#words[@]} != 0 && ${words[0]##*/} != bash ]] && ! has '-C|--help|--version' "${words[@]}"
 }
 
 # find_server sets pid to this process's server, or to nothing. Older scripts and pg_ctl do not record the server's ID.
