@@ -37,7 +37,20 @@ statefulset "store" {
     }]
     command = ["/bin/sh", "-euc", <<-EOT
       cd '${volume.data}'
-      leader=$('${volume.bin}/leader' redis.conf)
+      leads() { timeout 2 redis-cli -h "$1" -p ${port.redis} --raw ROLE 2>/dev/null | head -n 1 | grep -qx master; }
+      known() {
+        for at in ${join(" ", [for m in peers : m.ip])}; do
+          timeout 2 redis-cli -h "$at" -p ${port.sentinel} --raw SENTINEL REPLICAS store 2>/dev/null | grep -qxF ${member.ip} && return
+        done
+        return 1
+      }
+      # The Sentinels discover a new or moved server only through a working primary. If that server followed a primary
+      # that is down, such as its own former address, no Sentinel would reconfigure it after the failover.
+      while leader=$('${volume.bin}/leader' redis.conf); [ -n "$leader" ] && [ "$leader" != ${member.ip} ]; do
+        if leads "$leader" || known; then break; fi
+        echo "the primary at $leader is not responding. Waiting for a failover" >&2
+        sleep 1
+      done
       if [ ! -e redis.conf ] && [ -z "$leader" ]; then
         echo "cannot start with an empty volume: no Sentinel has reported the address of the primary" >&2
         exit 1

@@ -17,11 +17,16 @@ write() {
 
 numbers() { timeout 10 redis-cli -e -h "$2" SMEMBERS numbers; }
 
-# After a failover, every server has saved its absolute directory in redis.conf.
+replication_of() { supctl exec "$1" -- redis-cli -h "$1" INFO replication; }
+leader_changed() { replication_of store-1 | grep -q role:master && replication_of store-0 | grep -q master_link_status:up; }
+
+# After a failover, every server has saved its absolute directory in redis.conf. The new leader is store-1, which is moved later.
 change_leader() {
+  leader_changed && return
+  supctl exec store-1 -- redis-cli -e -h store-1 CONFIG SET replica-priority 1 || return
   redis-cli -e -h "$HERE" -p 26379 SENTINEL FAILOVER store || return
-  for _ in $(seq 120); do
-    supctl exec store-0 -- redis-cli -h store-0 INFO replication | grep -q master_link_status:up && return
+  for _ in $(seq 60); do
+    leader_changed && return
     sleep 0.5
   done
   return 1
