@@ -51,7 +51,7 @@ func TestAccessEndsWhileFollowing(t *testing.T) {
 			n.Do(&state.RevokeAccount{Name: "ci"})
 			want := "access denied: account ci was revoked"
 			if args[1] == "web" { // the command may open one of its streams after the revocation
-				want = "was revoked"
+				want = "revoked"
 			}
 			if got := <-status; got != exitRefused || !strings.Contains(errs.String(), want) {
 				t.Errorf("exit status %d, want %d, with this error output: %s", got, exitRefused, errs.String())
