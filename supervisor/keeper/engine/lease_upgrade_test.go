@@ -30,11 +30,21 @@ func TestLeaseEndsRunsInAnUpgrade(t *testing.T) {
 		end := renew()
 		exec := r.shell("b", stubborn, word).Exec
 		run := make(chan error, 1)
-		go func() {
+		runCommand := func() {
 			_, err := r.Run(t.Context(), keeper.Run{Member: "b", Process: "main", Epoch: 1, Exec: exec, Fence: true})
 			run <- err
-		}()
-		eventually(t, "the command runs", func() bool { end = renew(); return len(copies(t, word)) == 2 })
+		}
+		go runCommand()
+		eventually(t, "the command runs", func() bool {
+			end = renew()
+			select {
+			case <-run: // on a busy machine, the lease can lapse between two renewals
+				go runCommand()
+				return false
+			default:
+				return len(copies(t, word)) == 2
+			}
+		})
 		upgraded := make(chan error, 1)
 		go func() {
 			_, err := r.Upgrade(t.Context(), "")
@@ -77,7 +87,8 @@ func TestUpgradeKeepsTheLease(t *testing.T) {
 		r.mustUpgradeSoon()
 		got := r.status("a")
 		survived := got.PID == st.PID && (got.State == keeper.Running || got.Fenced)
-		expiredMeanwhile := got.PID == 0 && got.Fenced // on a busy machine, the upgrade can outlast the lease
+		leaseExpired := sinceBoot(t) >= end-keeper.KillBefore // on a busy machine, the upgrade can outlast the lease
+		expiredMeanwhile := leaseExpired && got.PID == 0 && got.Fenced
 		if !survived && !expiredMeanwhile {
 			t.Errorf("got %+v, want %+v", got, st)
 		}

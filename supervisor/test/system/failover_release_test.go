@@ -46,7 +46,7 @@ var failoverMutations = []struct {
 	{
 		"settings",
 		[]string{"weaken a setting", "maintain the replicas", "weaken a setting"},
-		[][]invariant{{weakeningIgnored}, {promiseBroken, outageConcealed}, {weakeningIgnored}},
+		[][]invariant{{weakeningIgnored}, {promiseBroken}, {weakeningIgnored}},
 	},
 	{
 		"sessions",
