@@ -71,19 +71,22 @@ func TestUpgradeKeepsTheLease(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		word := uniqueWord()
-		end := r.lease(t, 7*time.Second, 9*time.Second) // lapses in 4 s and expires in 6 s
+		renew := func() time.Duration { return r.lease(t, 7*time.Second, 9*time.Second) } // lapses in 4 s and expires in 6 s
+		end := renew()
 		if i := r.mustUpgrade(); i.Lease == nil || i.Lease.Deadline != end {
 			t.Fatalf("the lease is %+v, want one until %s", i.Lease, end)
 		}
 		s := r.fenced("a", stubborn, word)
 		s.StopTimeout = time.Hour
 		run := make(chan error, 1)
+		renew() // on a busy machine, each step can take seconds
 		st := r.mustStart(s)
+		renew()
 		go func() {
 			_, err := r.Run(t.Context(), keeper.Run{Member: "b", Process: "main", Epoch: 1, Exec: r.shell("b", stubborn, word).Exec, Fence: true})
 			run <- err
 		}()
-		eventually(t, "both run", func() bool { return len(copies(t, word)) == 4 })
+		eventually(t, "both run", func() bool { end = renew(); return len(copies(t, word)) == 4 })
 		r.mustUpgradeSoon()
 		got := r.status("a")
 		survived := got.PID == st.PID && (got.State == keeper.Running || got.Fenced)
