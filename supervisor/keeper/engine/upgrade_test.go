@@ -321,7 +321,16 @@ func TestUpgradeLeaksNothing(t *testing.T) {
 		for range 20 {
 			r.mustUpgrade()
 		}
-		if now := r.descriptors(); !slices.Equal(first, now) {
+
+		// The first reading may include a log that was open only for a moment, so only additional descriptors count.
+		now := r.descriptors()
+		leaked := slices.Clone(now)
+		for _, name := range first {
+			if i := slices.Index(leaked, name); i >= 0 {
+				leaked = slices.Delete(leaked, i, i+1)
+			}
+		}
+		if len(leaked) > 0 {
 			t.Errorf("descriptors after one upgrade:\n%s\nafter 21:\n%s", strings.Join(first, "\n"), strings.Join(now, "\n"))
 		}
 		env, err := os.ReadFile("/proc/" + strconv.Itoa(r.status("d/a").PID) + "/environ")
