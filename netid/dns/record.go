@@ -20,8 +20,13 @@ func header(name string, t uint16) dns.RR_Header {
 // addresses appends the A and AAAA records for ip that match the query type.
 func (a query) addresses(to []dns.RR, name, ip string) []dns.RR {
 	if v6 := a.view.Cluster.Pool.IPv6Of(ip); v6 != "" {
-		to = a.addresses(to, name, v6)
+		to = a.ownAddress(to, name, v6)
 	}
+	return a.ownAddress(to, name, ip)
+}
+
+// ownAddress appends the record of exactly this address, if the query asks for its family.
+func (a query) ownAddress(to []dns.RR, name, ip string) []dns.RR {
 	addr, err := netip.ParseAddr(ip)
 	if err != nil {
 		return to // a member without an address has no record

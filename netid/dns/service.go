@@ -9,96 +9,74 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
-// headless is a service and the sets it lists: those that it governs, and the one that its
-// selector names.
-type headless struct {
+// listing is a service and the members that it lists.
+type listing struct {
 	service *state.Service // nil if sets refer to the service but it is not defined
-	sets    []*state.Set
-	// member is the only member of sets that the service lists, or "".
-	member string
+	state.Selection
 }
 
-func (a query) headless(namespace, name string) (headless, bool) {
+func (a query) listing(namespace, name string) (listing, bool) {
 	if spec.CheckLabel(namespace) != nil || spec.CheckLabel(name) != nil {
-		return headless{}, false
+		return listing{}, false
 	}
-	h := headless{service: a.view.Service(namespace, name), sets: a.governs(namespace, name)}
-	if h.service == nil {
-		return h, len(h.sets) > 0
-	}
-	set := h.service.Spec.Selector[spec.SelectSet]
-	if member := h.service.Spec.Selector[spec.SelectMember]; member != "" && len(h.sets) == 0 {
-		h.member = member
-		set, _, _ = spec.SplitMember(member)
-	}
-	if s := a.view.Set(namespace, set); s != nil && !slices.Contains(h.sets, s) {
-		h.sets = append(slices.Clip(h.sets), s)
-	}
-	return h, true
+	service := a.view.Service(namespace, name)
+	l := listing{service, a.view.SelectionOf(service, a.governs(namespace, name))}
+	return l, service != nil || len(l.Sets) > 0
 }
 
-// service looks up a service's own name. It returns the addresses and all ports of the serving members. As in
-// Kubernetes, the name does not exist while no member serves, although the members' own names below it do.
+// address returns the service's own address, or "".
+func (l listing) address() string {
+	if l.service == nil || l.service.Open == nil {
+		return ""
+	}
+	return l.service.Open.Address
+}
+
+// service looks up a service's own name. It returns the service's address, or else those of the serving members, and all
+// ports. As in Kubernetes, a name without an address does not exist while no member serves, although the members' own
+// names below it do.
 func (a query) service(namespace, name string) found {
-	h, ok := a.headless(namespace, name)
+	l, ok := a.listing(namespace, name)
 	if !ok {
 		return found{}
 	}
-	members := a.serving(h)
-	f := a.addressesOf(members)
-	if a.wants(dns.TypeSRV) {
-		a.addPorts(&f, h, members, func(spec.Port) bool { return true })
+
+	var f found
+	if l.address() != "" {
+		f = found{exists: true, answer: a.ownAddress(nil, a.name, l.address())}
+	} else {
+		f = a.serving(l.Selection)
+	}
+	if a.wants(dns.TypeSRV) && !f.unsure {
+		a.addPorts(&f, l, func(spec.Port) bool { return true })
 	}
 	return f
 }
 
-// role answers for a role, such as "leader", below a service. It returns the addresses of the best members with that
-// role. The name exists while there is such a member.
+// role answers for a role, such as "leader", below a service. The name exists while a member serves in that role.
 func (a query) role(namespace, service, role string) found {
-	h, ok := a.headless(namespace, service)
+	l, ok := a.listing(namespace, service)
 	if !ok {
 		return found{}
 	}
-	if slices.ContainsFunc(h.sets, func(s *state.Set) bool { return s.Spec.Failover != nil }) && (role == spec.RolePrimary || role == spec.RoleReplica) {
-		return a.assignedRole(h, role)
-	}
-	holders := slices.DeleteFunc(a.members(h), func(m *state.Member) bool {
-		return m.Seen.Role != role || m.Seen.Epoch != m.Epoch
-	})
-	return a.addressesOf(a.best(holders))
+	l.Role, l.Unready = role, false
+	return a.serving(l.Selection)
 }
 
-// assignedRole answers for the primary or the replicas of sets with failover, whose roles come from the log. The
-// primary's name ignores the state of its node, because the database keeps serving while supd is down.
-func (a query) assignedRole(h headless, role string) found {
-	for _, s := range h.sets {
-		if s.Spec.Failover != nil && a.inDoubt != nil && a.inDoubt(a.view, s) {
-			return found{unsure: true}
-		}
+// serving answers with the addresses of a selection's serving members.
+func (a query) serving(selection state.Selection) found {
+	assigned := selection.HasAssignedRole()
+	inDoubt := func(s *state.Set) bool { return s.Spec.Failover != nil && a.inDoubt(a.view, s) }
+	if assigned && a.inDoubt != nil && slices.ContainsFunc(selection.Sets, inDoubt) {
+		return found{unsure: true}
 	}
 
-	holders := slices.DeleteFunc(a.members(h), func(m *state.Member) bool { return a.roleInLog(m) != role })
-	if role == spec.RoleReplica {
-		holders = a.best(holders)
-	}
-
-	f := a.addressesOf(holders)
-	f.brief = true
+	f := a.addressesOf(a.view.Serving(selection))
+	f.brief = assigned
 	return f
-}
-
-// roleInLog returns the role under which clients may connect to m, or "". A primary is read-only until its promotion has finished.
-func (a query) roleInLog(m *state.Member) string {
-	s := a.view.Set(m.Namespace, m.Set)
-	switch standing := a.view.DutyOf(s, m).Standing; {
-	case standing == state.IsPrimary && state.ReplicationOf(s).Primary.Serving:
-		return spec.RolePrimary
-	case standing == state.IsListed:
-		return spec.RoleReplica
-	}
-	return ""
 }
 
 // addressesOf returns the members' addresses without duplicates, because members in Node mode share their host's address.
@@ -116,7 +94,7 @@ func (a query) addressesOf(members []*state.Member) (f found) {
 
 // ports looks up a name such as "_client._tcp". The name "_tcp" alone exists but has no records.
 func (a query) ports(namespace, service, port, proto string) found {
-	h, ok := a.headless(namespace, service)
+	l, ok := a.listing(namespace, service)
 	if !ok {
 		return found{}
 	}
@@ -124,8 +102,8 @@ func (a query) ports(namespace, service, port, proto string) found {
 		return protocol(p) == proto && (port == "" || strings.ToLower(p.Name) == port)
 	}
 	f := found{}
-	for _, s := range h.sets {
-		for _, p := range a.portsOf(h, s) {
+	for _, s := range l.Sets {
+		for _, p := range a.portsOf(l, s) {
 			f.exists = f.exists || match(p)
 		}
 	}
@@ -134,7 +112,7 @@ func (a query) ports(namespace, service, port, proto string) found {
 	}
 
 	var targets found
-	a.addPorts(&targets, h, a.serving(h), match)
+	a.addPorts(&targets, l, match)
 	if a.wants(dns.TypeSRV) {
 		f = targets
 	}
@@ -142,70 +120,20 @@ func (a query) ports(namespace, service, port, proto string) found {
 	return f
 }
 
-// members returns the members that a service selects, ready or not.
-func (a query) members(h headless) (all []*state.Member) {
-	for _, s := range h.sets {
-		all = append(all, a.view.SetMembers(s.Meta.Namespace, s.Meta.Name)...)
-	}
-	if h.member != "" {
-		return slices.DeleteFunc(all, func(m *state.Member) bool { return m.Name() != h.member })
-	}
-	return all
-}
-
-// serving returns the members that a service's name resolves to: the best ones, or all with publishNotReadyAddresses.
-func (a query) serving(h headless) []*state.Member {
-	if h.service != nil && h.service.Spec.PublishNotReadyAddresses {
-		return a.members(h)
-	}
-	return a.best(a.members(h))
-}
-
-// best chooses the members for a shared name. It returns none if no member is ready. Members on Lost nodes are the last
-// resort. Their readiness is stale, but they still serve if only their supd is down.
-func (a query) best(members []*state.Member) []*state.Member {
-	var ready, suspect, running, lost []*state.Member
-	for _, m := range members {
-		n := a.view.Node(m.Node)
-		switch isLost := n == nil || n.State == spec.NodeLost; {
-		case !m.Ready():
-			if !isLost && runs(m) {
-				running = append(running, m)
-			}
-		case isLost:
-			lost = append(lost, m)
-		case n.State == spec.NodeReady:
-			ready = append(ready, m)
-		default:
-			suspect = append(suspect, m)
-		}
+// addPorts adds an SRV record for each serving member and port that matches, and the addresses of their targets. A service
+// with an address is the only target of the ports that it forwards.
+func (a query) addPorts(f *found, l listing, match func(spec.Port) bool) {
+	hasAddress := l.address() != ""
+	if hasAddress {
+		a.addForwardedPorts(f, l.service, match)
 	}
 
-	switch {
-	case len(ready) > 0:
-		return ready
-	case len(suspect) > 0:
-		return suspect
-	case len(lost) > 0 && len(running) > 0:
-		return running
-	}
-	return lost
-}
-
-// runs reports whether a member was last seen running and has not been asked to stop.
-func runs(m *state.Member) bool {
-	return m.Desired == state.DesiredRun && m.Epoch != 0 && m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberRunning
-}
-
-// addPorts adds an SRV record for each member and port that matches, and the
-// addresses of their targets.
-func (a query) addPorts(f *found, h headless, members []*state.Member, match func(spec.Port) bool) {
-	for _, m := range members {
+	for _, m := range a.view.Serving(l.Selection) {
 		s := a.view.Set(m.Namespace, m.Set)
 		target := a.fqdn(m)
 		any := false
-		for _, p := range a.portsOf(h, s) {
-			if !match(p) {
+		for _, p := range a.portsOf(l, s) {
+			if !match(p) || (hasAddress && p.IsTCP()) {
 				continue
 			}
 			any = true
@@ -220,10 +148,21 @@ func (a query) addPorts(f *found, h headless, members []*state.Member, match fun
 	}
 }
 
+func (a query) addForwardedPorts(f *found, s *state.Service, match func(spec.Port) bool) {
+	target := dns.Fqdn(spec.ServiceFQDN(s.Meta.Name, s.Meta.Namespace, a.view.Cluster.Zone))
+	ports := xslices.Filter(s.ForwardedPorts(), match)
+	for _, p := range ports {
+		f.answer = append(f.answer, &dns.SRV{Hdr: header(a.name, dns.TypeSRV), Weight: 100, Port: uint16(p.Port), Target: target})
+	}
+	if len(ports) > 0 {
+		f.extra = query{view: a.view, qtype: dns.TypeANY}.ownAddress(f.extra, target, s.Open.Address)
+	}
+}
+
 // portsOf returns a service's ports for one set. If the service lists none, it returns the ports of the set's processes.
-func (a query) portsOf(h headless, s *state.Set) []spec.Port {
-	if h.service != nil && len(h.service.Spec.Ports) > 0 {
-		return h.service.Spec.Ports
+func (a query) portsOf(l listing, s *state.Set) []spec.Port {
+	if l.service != nil && len(l.service.Spec.Ports) > 0 {
+		return l.service.Spec.Ports
 	}
 	return a.declared(s)
 }
@@ -241,9 +180,12 @@ func (a query) declared(s *state.Set) []spec.Port {
 	return out
 }
 
-// number returns a member's actual port for p. That is the port chosen under p's name, or else under the name of the
-// process's port with p's number, or else p's number.
+// number returns a member's actual port for p. That is p's target port, or the port chosen under p's name, or else under
+// the name of the process's port with p's number, or else p's number.
 func (a query) number(s *state.Set, m *state.Member, p spec.Port) int {
+	if p.TargetPort != 0 {
+		return p.TargetPort
+	}
 	if n, ok := m.Ports[p.Name]; ok {
 		return n
 	}

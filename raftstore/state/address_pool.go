@@ -48,6 +48,13 @@ func (c *SetAddressPool) apply(t *tx) *spec.Error {
 		}
 	}
 
+	for s := range t.OpenServices("") {
+		if ip := s.Open.Address; ip != "" && !keepsAddress(old, pool, ip) {
+			return refuse(spec.ReasonAddressInUse, "address %s in pool %s is in use. While a pool is in use, its IPv4 range can only grow "+
+				"and its IPv6 range cannot change. Service %s uses the address. To list the services, run: supctl get services -A", ip, old, s.Meta.Key())
+		}
+	}
+
 	t.Cluster.Pool = pool
 	t.event("", "cluster/"+t.Cluster.ID, "AddressPool", "the address pool is now %s", cmp.Or(pool.String(), "none"))
 	return nil
@@ -158,10 +165,13 @@ func (t *tx) checkNewAddress(s *Set, m *Member, c *StartMember) *spec.Error {
 	return stale("member %s cannot be given address %s", m.Name(), c.IP)
 }
 
-// checkOwner refuses an address of the plan that belongs to another ordinal.
+// checkOwner refuses an address of the plan that belongs to another ordinal or to a service.
 func (t *tx) checkOwner(ns, set string, slot Slot) *spec.Error {
 	if !t.inPlan(slot.IP) {
 		return nil
+	}
+	if service := t.ServiceAt(slot.IP); service != nil {
+		return stale("address %s is in use by %s", slot.IP, service.NameFrom(ns))
 	}
 	for id := range t.IdentitiesAt(slot.IP) {
 		if id.Freed.IsZero() && (id.Namespace != ns || id.Set != set || id.Ordinal != slot.Ordinal) {

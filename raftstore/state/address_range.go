@@ -54,6 +54,7 @@ func (v *View) usedAddresses(ns string) (n int64) {
 	if !r.IsValid() {
 		return 0
 	}
+	n, _ = v.usedByServices(ns)
 	drawing := map[string]*Set{}
 	for s := range v.Sets(ns) {
 		if s.Replicas() > 0 && v.drawsAddresses(s) {
@@ -99,6 +100,13 @@ func (v *View) AddressUse(r AddressRange) spec.AddressUse {
 			if h.Next == "" {
 				h.Next = v.commandThatFrees(id)
 			}
+		}
+	}
+
+	for s := range v.OpenServices("") {
+		if ip, err := netip.ParseAddr(s.Open.Address); err == nil && r.Contains(ip) {
+			use.Holders = append(use.Holders, spec.AddressHolder{Namespace: s.Meta.Namespace, Service: s.Meta.Name, Held: 1})
+			use.Held++
 		}
 	}
 

@@ -60,6 +60,7 @@ func (t *tx) apply() *spec.Error {
 		return err
 	}
 	t.settleRetainedMoves()
+	t.settleHolders()
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -309,6 +310,9 @@ func (t *tx) restoreIdentities(s *View) {
 	for id := range t.Identities() {
 		taken[id.IP] = true
 	}
+	for service := range t.OpenServices("") {
+		taken[service.Open.Address] = true
+	}
 	for old := range s.Identities() {
 		k := ordinalKey(old.Namespace, old.Set, old.Ordinal)
 		if t.Identity(old.Namespace, old.Set, old.Ordinal) != nil || t.Set(old.Namespace, old.Set) == nil || (t.inPlan(old.IP) && taken[old.IP]) {
@@ -319,6 +323,7 @@ func (t *tx) restoreIdentities(s *View) {
 }
 
 func (t *tx) restoreServices(s *View) {
+	var restored []*Service
 	for old := range s.Services("") {
 		now := t.Service(old.Meta.Namespace, old.Meta.Name)
 		if now != nil && same(now.Spec, old.Spec) && same(now.Meta.Labels, old.Meta.Labels) {
@@ -328,13 +333,18 @@ func (t *tx) restoreServices(s *View) {
 		next.Meta.ResourceVersion = t.Index
 		if now != nil {
 			next.Meta.UID, next.Meta.Generation = now.Meta.UID, max(now.Meta.Generation, old.Meta.Generation)+1
+			next.Open = cmp.Or(now.Open, old.Open)
 		}
-		put(t, &t.services, old.Meta.Key(), &next)
+		restored = append(restored, &next)
+		del(t, &t.services, old.Meta.Key())
 	}
 	for now := range t.Services("") {
 		if s.Service(now.Meta.Namespace, now.Meta.Name) == nil && len(t.Governs(now.Meta.Namespace, now.Meta.Name)) == 0 {
 			del(t, &t.services, now.Meta.Key())
 		}
+	}
+	for _, next := range restored { // last, because the removed services have freed their addresses and node ports
+		t.reinstate(next)
 	}
 
 	for old := range s.Programs("") {

@@ -82,6 +82,8 @@ const (
 	ProgramReports
 	// DatabaseObservation lets a member report all of Findings and DatabaseStatus.Progress, and enables the rules that use them.
 	DatabaseObservation
+	// ServiceForwarding lets a service have an address and node ports, and select members by role.
+	ServiceForwarding
 
 	featureCount
 )
@@ -138,12 +140,14 @@ var features = [featureCount]struct {
 	BackupRescheduling:      {"Report members.seen.secretComparisons", unreleased},
 	ProgramReports:          {"Report members.seen.program", unreleased},
 	DatabaseObservation:     {"Report members.seen.replication.status.hasReceived", unreleased},
+	ServiceForwarding:       {"PutService mayOpen", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.
 var featureFields = func() (least [featureCount]int) {
+	fields := Fields()
 	for feature, row := range features {
-		position := slices.Index(Fields(), row.field)
+		position := slices.Index(fields, row.field)
 		if position < 0 {
 			panic(fmt.Sprintf("feature %d needs the field %q, which is not in addedFields. Correct the table in feature.go", feature, row.field))
 		}

@@ -22,6 +22,13 @@ func (v *View) index(k string, record any) {
 		if x.Phase == spec.VolumeCopying {
 			v.copies, _, _ = v.copies.Insert(bySet, x)
 		}
+	case *Service:
+		if x.Open != nil {
+			v.openServices, _, _ = v.openServices.Insert([]byte(k), x)
+			for _, port := range x.Open.NodePorts {
+				v.byNodePort, _, _ = v.byNodePort.Insert([]byte(strconv.Itoa(port)), x)
+			}
+		}
 	}
 }
 
@@ -36,6 +43,13 @@ func (v *View) unindex(k string, record any) {
 		v.volumesBySet, _, _ = v.volumesBySet.Delete(bySet)
 		if x.Phase == spec.VolumeCopying {
 			v.copies, _, _ = v.copies.Delete(bySet)
+		}
+	case *Service:
+		if x.Open != nil {
+			v.openServices, _, _ = v.openServices.Delete([]byte(k))
+			for _, port := range x.Open.NodePorts {
+				v.byNodePort, _, _ = v.byNodePort.Delete([]byte(strconv.Itoa(port)))
+			}
 		}
 	}
 }

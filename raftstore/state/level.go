@@ -228,6 +228,18 @@ var addedFields = []addedField{
 	{"Report members.seen.replication.status.progress", droppable},
 	{"Report members.seen.replication.status.received", droppable},
 	{"Report members.seen.replication.status.hasReceived", droppable},
+	{"PutSet spec.processes.ports.nodePort", required},
+	{"PutSet spec.processes.ports.targetPort", required},
+	{"PutSet template.processes.ports.nodePort", required},
+	{"PutSet template.processes.ports.targetPort", required},
+	{"PutProgram spec.ports.nodePort", required},
+	{"PutProgram spec.ports.targetPort", required},
+	{"PutService spec.ports.nodePort", required},
+	{"PutService spec.ports.targetPort", required},
+	{"PutService spec.address", required},
+	{"PutService spec.allow", required},
+	{"PutService spec.type", required},
+	{"PutService mayOpen", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

@@ -95,6 +95,9 @@ func (t *tx) whyNotAdopt(s *Set, node string, r RunningMember) string {
 		return err.Message
 	}
 
+	if service := t.ServiceAt(r.IP); service != nil {
+		return "its address " + r.IP + " belongs to " + service.NameFrom(r.Namespace)
+	}
 	for id := range t.Identities() {
 		own := id.Namespace == r.Namespace && id.Set == r.Set && id.Ordinal == r.Ordinal
 		if t.inPlan(r.IP) && id.IP == r.IP && !own {

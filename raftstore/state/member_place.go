@@ -223,11 +223,14 @@ func (t *tx) checkSlot(s *Set, slot Slot) *spec.Error {
 	return t.checkPorts(ns, set, slot)
 }
 
-// checkPorts refuses ports that another member has at the address.
+// checkPorts refuses ports that another member has at the address, and the node ports of services.
 func (t *tx) checkPorts(ns, set string, slot Slot) *spec.Error {
 	for _, name := range slices.Sorted(maps.Keys(slot.Ports)) {
 		if other := t.PortHolder(slot.IP, slot.Ports[name], ns, set, slot.Ordinal); other != nil {
 			return stale("port %d (%s) on %s is in use by %s", slot.Ports[name], name, slot.IP, other.NameFrom(ns))
+		}
+		if service := t.NodePortAt(slot.IP, slot.Ports[name]); service != nil {
+			return stale("port %d (%s) on %s is in use by %s", slot.Ports[name], name, slot.IP, service.NameFrom(ns))
 		}
 	}
 	return nil

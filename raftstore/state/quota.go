@@ -20,7 +20,7 @@ type resource struct {
 	text  func(int64) string
 	// demand is the text between the limit and the usage in a refusal.
 	demand string
-	// ofSets means that services and Programs do not change the usage. ofRollouts means that every rollout raises it.
+	// ofSets means that only sets and open services change the usage. ofRollouts means that every rollout raises it.
 	ofSets, ofRollouts bool
 }
 
@@ -150,7 +150,7 @@ func (t *tx) checkQuota(before *View) *spec.Error {
 	// The tables are immutable, so equal pointers prove that the entry has not changed them.
 	sameDefinitions := t.sets == before.sets && t.revisions == before.revisions
 	sameAssignments := t.volumes == before.volumes && t.members == before.members && t.ids == before.ids
-	sameSets := sameDefinitions && sameAssignments
+	sameSets := sameDefinitions && sameAssignments && t.openServices == before.openServices
 
 	var over []string
 	advice := ""

@@ -42,8 +42,9 @@ func (v *View) usedMembers(ns string) (n int64) {
 	return n
 }
 
-// usedPorts counts the ports of members that share their node's address, and so its ports, with other namespaces.
+// usedPorts counts the ports on nodes' addresses, which all namespaces share: those of members, and services' node ports.
 func (v *View) usedPorts(ns string) (n int64) {
+	_, n = v.usedByServices(ns)
 	for s := range v.Sets(ns) {
 		if s.Spec.Network.Mode == spec.NetworkMember {
 			continue

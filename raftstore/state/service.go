@@ -16,6 +16,8 @@ type PutService struct {
 	IfVersion uint64            `json:"ifVersion,omitempty"`
 	// IfAbsent refuses the entry if the object exists.
 	IfAbsent bool `json:"ifAbsent,omitempty"`
+	// MayOpen sets Service.MayOpen of a new service.
+	MayOpen bool `json:"mayOpen,omitempty"`
 }
 
 func (c *PutService) traits() Traits {
@@ -29,14 +31,22 @@ func (c *PutService) apply(t *tx) *spec.Error {
 	}
 
 	now := t.now
-	s := &Service{Meta: spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, CreatedAt: &now, Labels: c.Labels}, Spec: c.Spec}
+	s := &Service{
+		Meta: spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, CreatedAt: &now, Labels: c.Labels},
+		Spec: c.Spec, MayOpen: c.MayOpen || c.Spec.Forwards(),
+	}
 	if old != nil {
 		if err := checkVersion("service", c.Name, c.IfVersion, old.Meta.ResourceVersion); err != nil {
 			return err
 		}
-		if !old.Auto && same(old.Spec, c.Spec) && same(old.Meta.Labels, c.Labels) {
+		sameDefinition := same(old.Spec, c.Spec) && same(old.Meta.Labels, c.Labels)
+		if !old.Auto && sameDefinition && !old.FailedToOpen() {
 			return nil
 		}
+		if !old.Auto {
+			s.MayOpen = old.MayOpen || c.Spec.Forwards()
+		}
+		s.Open = old.Open
 		s.Meta.UID = old.Meta.UID
 		s.Meta.CreatedAt = old.Meta.CreatedAt
 		s.Meta.Generation = old.Meta.Generation + 1
@@ -44,12 +54,21 @@ func (c *PutService) apply(t *tx) *spec.Error {
 		return err
 	}
 
+	open, err := t.reserveFor(s)
+	if err != nil {
+		return err
+	}
+	s.Open = open
+
 	t.created = old == nil
 	s.Meta.ResourceVersion = t.Index
 	put(t, &t.services, key(c.Namespace, c.Name), s)
 	t.event(c.Namespace, "service/"+c.Name, createdReason(t.created), "service %s", strings.ToLower(createdReason(t.created)))
 	return nil
 }
+
+// FailedToOpen reports whether a restore or an undelete could not give the service its address or node ports.
+func (s *Service) FailedToOpen() bool { return s.Open == nil && s.Spec.Forwards() }
 
 func createdReason(created bool) string {
 	if created {

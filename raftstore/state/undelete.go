@@ -225,7 +225,7 @@ func (c *Undelete) apply(t *tx) *spec.Error {
 	case d.Service != nil:
 		s := *d.Service
 		s.Meta.ResourceVersion = t.Index
-		put(t, &t.services, s.Meta.Key(), &s)
+		t.reinstate(&s)
 	case d.Program != nil:
 		p := *d.Program
 		p.Meta.ResourceVersion = t.Index
@@ -250,7 +250,7 @@ func (t *tx) undeleteSet(d *Deleted) {
 		put(t, &t.revisions, r.Namespace+"/"+r.Set+"/"+r.Hash, r)
 	}
 	if d.Governing != nil && t.Service(s.Meta.Namespace, s.Spec.ServiceName) == nil {
-		put(t, &t.services, d.Governing.Meta.Key(), d.Governing)
+		t.reinstate(d.Governing)
 	}
 	t.ensureService(&s)
 	t.saveSet(&s)

@@ -41,6 +41,8 @@ type View struct {
 	volumesBySet table[Volume]    // "ns/set/00007/ns/data-set-7"
 	copies       table[Volume]    // the same for volumes in phase Copying
 	stored       table[stored]    // "shop"
+	openServices table[Service]   // "ns/web", for services with an Opening
+	byNodePort   table[Service]   // "30432"
 
 	eventCount int
 	history    history
@@ -406,11 +408,16 @@ type Identity struct {
 	Freed time.Time `json:"freed,omitzero"`
 }
 
-// Service is a governing service. Auto means that it was created automatically for a set.
+// Service is a stored service. Auto means that it was created automatically for a set.
 type Service struct {
 	Meta spec.Meta        `json:"meta"`
 	Spec spec.ServiceSpec `json:"spec"`
 	Auto bool             `json:"auto,omitempty"`
+	// MayOpen means that a manifest may open the service without spec.AnnotationOpen. It is false for a service that was
+	// stored as only a DNS name by a cluster that could not forward connections, as in release c4f07b1.
+	MayOpen bool `json:"mayOpen,omitempty"`
+	// Open is nil unless the service forwards connections.
+	Open *Opening `json:"open,omitempty"`
 }
 
 // Program is a stored Program.

@@ -22,7 +22,9 @@ type AddressUse struct {
 type AddressHolder struct {
 	Namespace string `json:"namespace"`
 	Set       string `json:"set"`
-	Held      int    `json:"held"`
+	// Service takes the place of Set for the address of a service.
+	Service string `json:"service,omitempty"`
+	Held    int    `json:"held"`
 	// Idle counts the addresses of ordinals that have no member.
 	Idle int `json:"idle"`
 	// Next is the command that frees idle addresses, or "" if the set is in use.
@@ -31,6 +33,9 @@ type AddressHolder struct {
 
 // String returns the holder and its counts: "shop/web holds 3 (2 idle)".
 func (h AddressHolder) String() string {
+	if h.Service != "" {
+		return fmt.Sprintf("service %s/%s holds %d", h.Namespace, h.Service, h.Held)
+	}
 	text := fmt.Sprintf("%s/%s holds %d", h.Namespace, h.Set, h.Held)
 	if h.Idle > 0 {
 		text += fmt.Sprintf(" (%d idle)", h.Idle)

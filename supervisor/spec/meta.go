@@ -57,14 +57,6 @@ const (
 // twice: as written, and merged with its Programs.
 const MaxEntry = 1 << 20
 
-// SelectSet is the key with which a Service's selector names a set. The service's name then resolves to that set's ready
-// members, as the set's governing service does. Members do not get individual names under it.
-const SelectSet = "supd/set"
-
-// SelectMember is the key with which a Service's selector names one member, such as db-0. It takes the place of SelectSet,
-// so that a node of an earlier version answers with no address instead of those of the whole set.
-const SelectMember = "supd/member"
-
 // Object kinds, as written in "kind:".
 const (
 	KindStatefulSet = "StatefulSet"

@@ -163,7 +163,7 @@ const (
 	OutputPipe = "pipe"
 )
 
-// Port is a port of a process. If the number is 0, supd picks one and keeps it.
+// Port is a port of a process or a service. If the number of a process's port is 0, supd picks one and keeps it.
 type Port struct {
 	// The name of the port, used in SRV records and as ${port.NAME} in templates. Default: p followed by the port number,
 	// such as p5432.
@@ -172,6 +172,11 @@ type Port struct {
 	Port int `json:"port"`
 	// The protocol: TCP (default) or UDP.
 	Protocol string `json:"protocol,omitempty"`
+	// Only for a service: a TCP port on every node's own addresses that leads to the service's members.
+	NodePort int `json:"nodePort,omitempty"`
+	// Only for a service: the members' port that connections are forwarded to. Default: the members' port with the same
+	// name, or else with the same number.
+	TargetPort int `json:"targetPort,omitempty"`
 }
 
 // File is rendered for one member and private to it. Path and Content are

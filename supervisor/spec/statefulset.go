@@ -199,27 +199,3 @@ type ScratchDir struct {
 	// The path at which the directory is mounted for all processes and init steps. Requires supd to run as root.
 	MountPath string `json:"mountPath,omitempty"`
 }
-
-// Service is the governing headless service of a set, or an additional name for a set's members (see SelectSet).
-type Service struct {
-	// The API version. Must be supd/v1.
-	APIVersion string `json:"apiVersion"`
-	// The kind of object. Must be Service.
-	Kind string `json:"kind"`
-	// The object's name, namespace, labels and annotations.
-	Metadata Meta `json:"metadata"`
-	// The settings of the service.
-	Spec ServiceSpec `json:"spec"`
-}
-
-// ServiceSpec lists the ports for SRV records. If it lists none, the set's ports are used. SelectSet and SelectMember are the
-// only keys of Selector that have an effect.
-type ServiceSpec struct {
-	// If true, the service's DNS name also resolves to members that are not ready. Default: false.
-	PublishNotReadyAddresses bool `json:"publishNotReadyAddresses,omitempty"`
-	// The ports to publish in SRV records. Default: the ports of the set's processes.
-	Ports []Port `json:"ports,omitempty"`
-	// Specify {supd/set: NAME} to make the service an additional name for the ready members of that set, or
-	// {supd/member: NAME} for one member. A selector is not needed if the set's serviceName is this service.
-	Selector map[string]string `json:"selector,omitempty"`
-}

@@ -27,16 +27,6 @@ func Validate(s *StatefulSet) []Problem {
 	return v.problems
 }
 
-// ValidateService returns all problems of a service whose defaults are filled in.
-func ValidateService(s *Service) []Problem {
-	v := &validator{}
-	v.meta(s.Metadata)
-	v.err("metadata.name", CheckLabel(s.Metadata.Name))
-	v.ports("spec.ports", s.Spec.Ports, map[string]string{}, map[string]string{})
-	v.labels("spec.selector", s.Spec.Selector)
-	return v.problems
-}
-
 // ValidateProgram returns all problems of a Program whose defaults are filled in.
 func ValidateProgram(p *Program) []Problem {
 	v := &validator{program: true}

@@ -239,7 +239,17 @@ func (v *validator) fromFile(at, file string, other bool, otherName string) {
 	v.err(at+".fromFile", checkAbsolute(file))
 }
 
+// ports checks the ports of a process. names and numbers hold those of the member's other processes.
 func (v *validator) ports(at string, ports []Port, names, numbers map[string]string) {
+	for i, p := range ports {
+		if p.NodePort != 0 || p.TargetPort != 0 {
+			v.bad(fmt.Sprintf("%s[%d]", at, i), "nodePort and targetPort are only valid in a service. Define a service that selects this set")
+		}
+	}
+	v.portNamesAndNumbers(at, ports, names, numbers)
+}
+
+func (v *validator) portNamesAndNumbers(at string, ports []Port, names, numbers map[string]string) {
 	for i, p := range ports {
 		at := fmt.Sprintf("%s[%d]", at, i)
 		v.oneOf(at+".protocol", p.Protocol, ProtocolTCP, ProtocolUDP)

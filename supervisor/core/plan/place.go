@@ -199,6 +199,9 @@ func (p *planner) indexAddresses() {
 	for id := range p.view.Identities() {
 		p.ips[id.IP] = true
 	}
+	for s := range p.view.OpenServices("") {
+		p.ips[s.Open.Address] = true
+	}
 	for id := range p.view.FreedIdentities() {
 		note := func(at string) {
 			if last := p.freed[at]; last == nil || last.Freed.Before(id.Freed) {

@@ -63,7 +63,7 @@ func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, 
 		switch {
 		case port.Port != 0:
 			ports[port.Name] = port.Port
-		case m.Ports[port.Name] != 0 && (ip == m.IP || p.holder(m, ip, m.Ports[port.Name]) == nil):
+		case m.Ports[port.Name] != 0 && (ip == m.IP || p.userOf(m, ip, m.Ports[port.Name]) == ""):
 			ports[port.Name] = m.Ports[port.Name]
 		}
 	}
@@ -73,8 +73,8 @@ func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, 
 			ports[port.Name] = p.freePort(ip, ports, 0)
 		}
 		at := addrPort(ip, ports[port.Name])
-		if other := p.holder(m, ip, ports[port.Name]); other != nil {
-			return nil, "port " + port.Name + " (" + at + ") of its revision is in use by " + other.NameFrom(m.Namespace)
+		if user := p.userOf(m, ip, ports[port.Name]); user != "" {
+			return nil, "port " + port.Name + " (" + at + ") of its revision is in use by " + user
 		}
 		p.ports[at] = true
 	}
@@ -88,9 +88,15 @@ func hasPorts(m *state.Member, wanted []spec.Port) bool {
 	})
 }
 
-// holder returns a member other than m that has this address and port, or nil.
-func (p *planner) holder(m *state.Member, ip string, port int) *state.Member {
-	return p.view.PortHolder(ip, port, m.Namespace, m.Set, m.Ordinal)
+// userOf names the member other than m, or the service, that has this address and port. It returns "" if there is none.
+func (p *planner) userOf(m *state.Member, ip string, port int) string {
+	if other := p.view.PortHolder(ip, port, m.Namespace, m.Set, m.Ordinal); other != nil {
+		return other.NameFrom(m.Namespace)
+	}
+	if service := p.view.NodePortAt(ip, port); service != nil {
+		return service.NameFrom(m.Namespace)
+	}
+	return ""
 }
 
 // holds reports whether other has a port, and is not m itself.
@@ -125,7 +131,7 @@ func (p *planner) formerPort(was *state.Identity, ip, name string) int {
 // freePort returns preferred if that is free and not 0, else the port that has been free the longest.
 func (p *planner) freePort(ip string, own map[string]int, preferred int) int {
 	taken := func(port int) bool {
-		return p.ports[addrPort(ip, port)] || p.holder(new(state.Member), ip, port) != nil
+		return p.ports[addrPort(ip, port)] || p.userOf(new(state.Member), ip, port) != ""
 	}
 	mine := slices.Collect(maps.Values(own))
 	if preferred != 0 && !taken(preferred) && !slices.Contains(mine, preferred) {
@@ -201,18 +207,18 @@ func (p *planner) portConflict(w *setPlan, ordinal int, n *state.Node) string {
 		}
 
 		own := &state.Member{Namespace: w.set.Meta.Namespace, Set: w.set.Meta.Name, Ordinal: ordinal}
-		other := p.holder(own, n.HostIP, number)
+		user := p.userOf(own, n.HostIP, number)
 		for m := range p.view.NodeMembers(n.Name) { // members with the node's old address will get the new one too
 			s := p.view.Set(m.Namespace, m.Set)
-			if other != nil || m.IP == n.HostIP || s == nil {
+			if user != "" || m.IP == n.HostIP || s == nil {
 				continue
 			}
 			if p.modeAt(s, s.NextRevision(m)) == spec.NetworkNode && holds(m, own, number) {
-				other = m
+				user = m.NameFrom(own.Namespace)
 			}
 		}
-		if other != nil {
-			return "port " + strconv.Itoa(number) + " on " + n.HostIP + " is in use by " + other.NameFrom(own.Namespace)
+		if user != "" {
+			return "port " + strconv.Itoa(number) + " on " + n.HostIP + " is in use by " + user
 		}
 	}
 	return ""
