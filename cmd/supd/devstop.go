@@ -249,6 +249,11 @@ func (c *devCluster) stopKeeper(hurry context.Context, n *devNode, onlyIdle bool
 	if err := c.drainKeeper(hurry, n); err != nil {
 		return fmt.Errorf("the keeper of %s was left running: %w", n.name, err)
 	}
+	closing, cancelClosing := context.WithTimeout(context.Background(), devDaemonStop)
+	defer cancelClosing()
+	if err := n.keeper.CloseServices(closing); err != nil {
+		return fmt.Errorf("cannot close the services of %s: %w", n.name, err)
+	}
 	if err := unix.PidfdSendSignal(fd, unix.SIGTERM, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("keeper of %s: %w", n.name, err)
 	}

@@ -351,6 +351,7 @@ type Request struct {
 	Caller   int           `json:"caller,omitempty"` // the PID that does not count as a user of Dirs
 
 	Endpoints map[string]network.Endpoint `json:"endpoints,omitempty"`
+	Forward   *network.ForwardRequest     `json:"forward,omitempty"`
 }
 
 // needs returns the lowest protocol version that supports the request.

@@ -74,6 +74,10 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 		k.endLingeringPID1Locked(m)
 	}
 
+	if err := k.forwarder.Retire(name, epoch); err != nil {
+		return err
+	}
+
 	// Save the epoch before reporting it, so that no later keeper starts it.
 	if err := k.mustOwnDir(); err != nil {
 		return err

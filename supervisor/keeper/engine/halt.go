@@ -125,7 +125,7 @@ func (h *halt) stopAll(ctx context.Context) error {
 		left := slices.DeleteFunc(slices.Clone(table.Processes), keeper.Status.Gone)
 		if len(left) == 0 {
 			h.log.Info("all members have stopped", "after", time.Since(h.began).Round(time.Millisecond))
-			return nil
+			return h.client.CloseServices(ctx)
 		}
 		if err := h.notify(extend(haltReport+haltMargin) + fmt.Sprintf("\nSTATUS=Stopping members, processes remaining: %d", len(left))); err != nil {
 			h.log.Warn("failed to notify systemd", "err", err)

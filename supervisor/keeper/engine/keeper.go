@@ -85,6 +85,7 @@ type Keeper struct {
 	failed    chan error // fatal errors
 
 	network       *network.Host
+	forwarder     *network.Forwarder
 	networksKnown atomic.Bool // see releaseAddresses
 
 	hup       chan os.Signal
@@ -106,12 +107,14 @@ func New(o Options) (*Keeper, error) {
 	if o.clock == nil {
 		o.clock = boottime.Now
 	}
-	return &Keeper{
+	k := &Keeper{
 		opts: o, log: o.Logger, files: files{o.Dir}, ready: make(chan struct{}), busy: make(chan struct{}, 1), quiescer: newQuiescer(), inherited: o.inherited,
 		fencers: make(chan struct{}, fencers), network: network.NewHost(o.Logger),
 		dirLock: &dirLock{path: o.Dir}, failed: make(chan error, 3), hup: make(chan os.Signal, 1),
 		members: map[string]*member{}, awaitingLeftovers: map[*process]struct{}{}, code: newCodeWatch(),
-	}, nil
+	}
+	k.forwarder = network.NewForwarder(o.Dir, serviceOwner{k}, k.network, o.Logger)
+	return k, nil
 }
 
 // Ready is closed when the keeper has adopted the running processes and is serving its socket.
@@ -145,6 +148,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	loops.Go(func() { k.journal.run(base, k.checkpointed) })
 	loops.Go(func() { k.watchHostMounts(base) })
 	loops.Go(func() { k.network.Run(base, linkOwner{k}) })
+	k.restoreServices()
+	loops.Go(func() { k.forwarder.Run(base) })
 	loops.Go(func() { k.lease.loop(base, k.leaseDue) }) // keeps running during an upgrade
 	k.leaseDue()
 	if k.inherited != nil {

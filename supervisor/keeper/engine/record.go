@@ -105,6 +105,7 @@ func (f files) locks() string           { return filepath.Join(f.dir, "locks") }
 func (f files) notifies() string        { return filepath.Join(f.dir, "notify") }
 func (f files) lease() string           { return filepath.Join(f.dir, "lease.json") }
 func (f files) escaped() string         { return filepath.Join(f.dir, "escaped.json") }
+func (f files) services() string        { return filepath.Join(f.dir, "services.json") }
 func (f files) journal() string         { return filepath.Join(f.dir, "journal") }
 func (f files) socket() string          { return filepath.Join(f.dir, "keeper.sock") }
 func (f files) record(k key) string     { return filepath.Join(f.records(), k.file()+".json") }

@@ -109,6 +109,12 @@ func (k *Keeper) startProcess(s keeper.Start) error {
 		return nil
 	}
 
+	if s.Epoch > 0 { // the new epoch may have another role
+		if err := k.forwarder.Retire(s.Member, s.Epoch-1); err != nil {
+			return err
+		}
+	}
+
 	m.followIPCLocked(&s.Exec)
 	if p == nil {
 		p = k.newProcess(m, s.Process)

@@ -231,6 +231,8 @@ func (k *Keeper) dispatch(ctx context.Context, q *keeper.Request, c *conn) (resp
 		resp.Outdated, err = k.outdated()
 	case "blocked-ports":
 		resp.Blocked, err = network.BlockedPorts(q.Endpoints)
+	case "forward":
+		err = k.forward(q.Forward)
 	case "secrets":
 		resp.Secrets, err = k.compareSecrets(q.Member, q.Process)
 	case "signal":

@@ -24,9 +24,10 @@ type table struct {
 	changed chan struct{}              // closed with the next change
 	givenUp uint64                     // the highest epoch, of all members
 
-	ownFault    string
-	faults      []network.Fault
-	unreachable map[string]string // by member: the first of the faults that cuts it off
+	ownFault      string
+	faults        []network.Fault
+	serviceFaults []network.Fault
+	unreachable   map[string]string // by member: the first of the faults that cuts it off
 }
 
 // keptVersions is how far a client may fall behind and still get only the changes.
@@ -94,6 +95,15 @@ func (t *table) setFaults(faults []network.Fault) {
 	t.recent = nil
 }
 
+// setServiceFaults replaces the faults of the services' forwarding. Clients get the whole table next.
+func (t *table) setServiceFaults(faults []network.Fault) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.serviceFaults = faults
+	t.bumpLocked("")
+	t.recent = nil
+}
+
 // setOwnFault replaces the keeper's own fault. Clients get the whole table next if it has changed.
 func (t *table) setOwnFault(fault string) {
 	t.mu.Lock()
@@ -126,8 +136,8 @@ func (t *table) after(v uint64, changes bool) (*keeper.Table, <-chan struct{}) {
 	}
 
 	out := &keeper.Table{Version: t.version, Hooks: true, Guarded: true, NoMounts: t.noMounts, GivenUp: t.givenUp, Fault: t.ownFault}
-	out.NetworkFaults = xslices.Map(t.faults, network.Fault.String)
-	out.FaultDetails = t.faults
+	out.FaultDetails = slices.Concat(t.faults, t.serviceFaults)
+	out.NetworkFaults = xslices.Map(out.FaultDetails, network.Fault.String)
 	if changes {
 		out.Only = t.changedLocked(v)
 	}

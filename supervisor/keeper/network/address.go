@@ -11,6 +11,8 @@
 // answers for the address on the uplink, and announces it. Every link has a claim on its member's own address. A running
 // link can gain and lose extra claims, each with its own expiry. See Host.Claim.
 //
+// A Forwarder maintains the rules and addresses of the cluster's services, independently of the members' links.
+//
 // Host.Run compares the host's configuration with what the links need, repairs it, and reports what it cannot repair.
 // It starts one goroutine for each netlink subscription. These only mark what has to be checked, and exit with Run.
 package network

@@ -84,15 +84,21 @@ func (s *subscriptions) fail(err error) {
 	s.err = err
 }
 
-// failure returns why some changes are found only by the periodic checks, or nil.
-func (s *subscriptions) failure() error {
+// cause returns why some events do not arrive, or nil.
+func (s *subscriptions) cause() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.err == nil {
+	return s.err
+}
+
+// failure returns why some changes are found only by the periodic checks, or nil.
+func (s *subscriptions) failure() error {
+	err := s.cause()
+	if err == nil {
 		return nil
 	}
 	const effect = "repairing the host's network configuration may take minutes because the keeper is not receiving all netlink events"
-	return advise(because(effect, s.err), "systemctl restart supd-keeper")
+	return advise(because(effect, err), "systemctl restart supd-keeper")
 }
 
 func (s *subscriptions) close() {
@@ -207,8 +213,13 @@ func (h *Host) memberEvent(e event) {
 
 // attribute returns the value of an attribute that follows a header of the given length, or nil.
 func (e event) attribute(header int, kind uint16) []byte {
-	all, _ := nl.ParseRouteAttr(e.Data[min(header, len(e.Data)):]) // a malformed message has none
-	found, _ := xslices.Find(all, func(a syscall.NetlinkRouteAttr) bool { return a.Attr.Type == kind })
+	return attributeOf(e.Data[min(header, len(e.Data)):], kind)
+}
+
+// attributeOf returns the value of an attribute in a list, or nil.
+func attributeOf(list []byte, kind uint16) []byte {
+	all, _ := nl.ParseRouteAttr(list) // a malformed message has none
+	found, _ := xslices.Find(all, func(a syscall.NetlinkRouteAttr) bool { return a.Attr.Type&^unix.NLA_F_NESTED == kind })
 	return found.Value
 }
 

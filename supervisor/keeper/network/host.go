@@ -165,6 +165,13 @@ func (h *Host) findLocked(name string) *attachment {
 	return a
 }
 
+// hasLinks reports whether Run maintains any link.
+func (h *Host) hasLinks() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.links) > 0
+}
+
 // widest returns the address with the widest pool. A pool only grows, so that is the present one.
 func widest(links []*attachment) Address {
 	return slices.MinFunc(links, func(a, b *attachment) int { return a.Pool.Bits() - b.Pool.Bits() }).Address

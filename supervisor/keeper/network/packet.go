@@ -18,6 +18,7 @@ type packet struct {
 	protocol    byte
 	port        uint16 // of the destination
 	established bool   // else it opens a connection
+	translated  bool   // a service has changed its destination
 	untracked   bool   // a notrack rule has exempted it from connection tracking
 }
 
@@ -68,10 +69,13 @@ func (p packet) state() uint32 {
 	return expr.CtStateBitNEW
 }
 
-// iptablesState is state for the conntrack match of iptables, which has another bit for untracked packets.
+// iptablesState is state for the conntrack match of iptables, which has other bits for untracked and translated packets.
 func (p packet) iptablesState() uint32 {
 	if p.untracked {
 		return 1 << 8
+	}
+	if p.translated {
+		return p.state() | 1<<7
 	}
 	return p.state()
 }
@@ -80,6 +84,8 @@ func (p packet) conntrack(key expr.CtKey) []byte {
 	switch {
 	case key == expr.CtKeySTATE:
 		return binary.NativeEndian.AppendUint32(nil, p.state())
+	case key == expr.CtKeySTATUS && p.translated:
+		return binary.NativeEndian.AppendUint32(nil, statusDNAT)
 	case key == expr.CtKeySTATUS && !p.established: // in particular, its destination was not translated
 		return make([]byte, 4)
 	}

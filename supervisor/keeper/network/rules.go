@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 )
 
@@ -55,7 +54,7 @@ func installedPool() (netip.Prefix, error) {
 	if len(all) == 0 || len(all[0]) < 3 {
 		return netip.Prefix{}, err
 	}
-	mask, isMask := all[0][1].(*expr.Bitwise) // see inPool
+	mask, isMask := all[0][1].(*expr.Bitwise) // see inRange
 	base, isBase := all[0][2].(*expr.Cmp)
 	if !isMask || !isBase {
 		return netip.Prefix{}, nil
@@ -67,7 +66,7 @@ func installedPool() (netip.Prefix, error) {
 // masquerade lets members use the host's address in networks that have no route to theirs.
 func (r rules) masquerade() (out [][]expr.Any) {
 	for _, name := range r.in.others {
-		out = append(out, slices.Concat(r.inPool(source), named(expr.MetaKeyOIFNAME, name), []expr.Any{&expr.Masq{}}))
+		out = append(out, slices.Concat(inRange(source, r.address.Pool), named(expr.MetaKeyOIFNAME, name), []expr.Any{&expr.Masq{}}))
 	}
 	return out
 }
@@ -75,22 +74,18 @@ func (r rules) masquerade() (out [][]expr.Any) {
 // filter keeps forwarding to what members need: the host does not become a router between its networks, and members
 // accept no connections from the other networks. Only a local pool keeps that limit on a host that is a router anyway.
 func (r rules) filter() (out [][]expr.Any) {
-	drop := []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
-	replies := binaryutil.NativeEndian.PutUint32(expr.CtStateBitESTABLISHED | expr.CtStateBitRELATED)
-	noReply := []expr.Any{
-		&expr.Ct{Register: 1, Key: expr.CtKeySTATE},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: replies, Xor: make([]byte, 4)},
-		&expr.Cmp{Register: 1, Data: make([]byte, 4)},
-	}
+	drop := verdict(expr.VerdictDrop)
+	noReply := inNoState(expr.CtStateBitESTABLISHED | expr.CtStateBitRELATED)
 	var count []expr.Any // see checkRefusals
 	if !r.address.Local {
 		count = []expr.Any{&expr.Counter{}}
 	}
 
+	out = append(out, slices.Concat(translated(), verdict(expr.VerdictAccept))) // a service has its own list of clients
 	for _, name := range r.in.names() {
 		from := named(expr.MetaKeyIIFNAME, name)
 		if r.address.Local || (!r.router && name != r.in.uplink.Name) {
-			out = append(out, slices.Concat(from, r.inPool(destination), noReply, count, drop))
+			out = append(out, slices.Concat(from, inRange(destination, r.address.Pool), noReply, count, drop))
 		}
 		for _, to := range r.in.names() {
 			if to != name && !r.router {
@@ -101,30 +96,6 @@ func (r rules) filter() (out [][]expr.Any) {
 	return out
 }
 
-// Offsets of the addresses in an IPv4 header.
-const (
-	source      = 12
-	destination = 16
-)
-
-func (r rules) inPool(offset uint32) []expr.Any {
-	pool := r.address.Pool
-	return []expr.Any{
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: 4},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: net.CIDRMask(pool.Bits(), 32), Xor: make([]byte, 4)},
-		&expr.Cmp{Register: 1, Data: pool.Addr().AsSlice()},
-	}
-}
-
-func named(key expr.MetaKey, name string) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Register: 1, Data: []byte(name + "\x00")}}
-}
-
-// fromMember matches packets that arrive on a member's link.
-func fromMember() []expr.Any {
-	return []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, &expr.Cmp{Register: 1, Data: []byte(linkPrefix)}}
-}
-
 // sourcesTable drops what a member sends from an address that is not its own. It is needed where the link's rp_filter
 // does not do that: IPv6 has no such setting, and the loose mode of all.rp_filter=2 overrides the link's strict mode.
 func sourcesTable() table {
@@ -133,7 +104,7 @@ func sourcesTable() table {
 		&expr.Cmp{Register: 1, Data: make([]byte, 4)},
 		&expr.Verdict{Kind: expr.VerdictDrop},
 	})
-	return table{nftables.TableFamilyINet, "supd-sources", []chain{
+	return table{family: nftables.TableFamilyINet, name: "supd-sources", chains: []chain{
 		{"prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw, [][]expr.Any{forged}},
 	}}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/sys/xslices"
@@ -18,10 +19,11 @@ import (
 type table struct {
 	family nftables.TableFamily
 	name   string
+	sets   []nftables.Set
 	chains []chain
 }
 
-// chain is a base chain that accepts by default.
+// chain is a base chain that accepts by default or, without a hook, a chain that rules jump to.
 type chain struct {
 	name     string
 	kind     nftables.ChainType
@@ -77,17 +79,92 @@ func (t table) installed() (bool, error) {
 
 // install replaces the table in one transaction.
 func (t table) install() error {
-	var c nftables.Conn
+	c, err := nftables.New(nftables.WithSockOptions(enlargeBuffers))
+	if err != nil {
+		return err
+	}
 	id := t.id()
 	c.DelTable(c.AddTable(id)) // deleting a table that does not exist would fail
-	for _, want := range t.chains {
-		c.AddTable(id)
+	if len(t.chains) == 0 {
+		return c.Flush()
+	}
+
+	c.AddTable(id)
+	for _, set := range t.sets {
+		set.Table = id
+		if err := c.AddSet(&set, nil); err != nil {
+			return err
+		}
+	}
+	for _, want := range t.chains { // a rule can jump only to an earlier chain
 		added := c.AddChain(&nftables.Chain{Table: id, Name: want.name, Type: want.kind, Hooknum: want.hook, Priority: want.priority})
 		for _, rule := range want.rules {
 			c.AddRule(&nftables.Rule{Table: id, Chain: added, Exprs: rule})
 		}
 	}
 	return c.Flush()
+}
+
+// enlargeBuffers makes room for a transaction with thousands of rules, and for the kernel's reply to each.
+func enlargeBuffers(c *netlink.Conn) error {
+	const size = 64 << 20
+	return errors.Join(c.SetWriteBuffer(size), c.SetReadBuffer(size))
+}
+
+// watchedTable maintains a table whose rules the library cannot read back exactly. It compares the kernel's table with
+// what it read right after writing it.
+type watchedTable struct {
+	want table
+	seen *tableReading // nil before the table was first written
+}
+
+// tableReading is the content of a table in the kernel.
+type tableReading struct {
+	chains  []*nftables.Chain
+	rules   [][]*nftables.Rule
+	dormant bool
+}
+
+func (w *watchedTable) isInstalled() bool { return w.seen != nil && len(w.seen.chains) > 0 }
+
+// restore replaces the table if it is not want, or if another program has changed it.
+func (w *watchedTable) restore(want table) error {
+	now, err := want.read()
+	absentAsWanted := len(want.chains) == 0 && len(now.chains) == 0
+	intact := w.seen != nil && len(now.chains) == len(want.chains) && reflect.DeepEqual(now, *w.seen) && reflect.DeepEqual(want, w.want)
+	if err != nil || (!absentAsWanted && !intact) {
+		if err = want.install(); err == nil {
+			now, err = want.read()
+		}
+	}
+	if err != nil {
+		return advise(fmt.Errorf("cannot write the nftables table %s: %w", want.name, err), "nft list ruleset; journalctl -k")
+	}
+	w.want, w.seen = want, &now
+	return nil
+}
+
+func (t table) read() (r tableReading, err error) {
+	all, err := listChains()
+	r.chains = slices.DeleteFunc(all, func(c *nftables.Chain) bool { return c.Table.Family != t.family || c.Table.Name != t.name })
+	if err != nil || len(r.chains) == 0 {
+		return tableReading{}, err
+	}
+
+	c, err := nftables.New(nftables.AsLasting()) // closing a netfilter socket is slow
+	if err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, c.CloseLasting()) }()
+	for _, chain := range r.chains {
+		rules, err := c.GetRules(chain.Table, chain)
+		if err != nil {
+			return r, err
+		}
+		r.rules = append(r.rules, rules)
+	}
+	r.dormant, err = dormant(t.id())
+	return r, err
 }
 
 // listChains returns the chains of all tables. A kernel without nftables has none.

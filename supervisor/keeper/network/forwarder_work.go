@@ -1,0 +1,309 @@
+package network
+
+import (
+	"errors"
+	"net/netip"
+	"os"
+	"reflect"
+	"slices"
+	"time"
+
+	"supd/supervisor/sys/wake"
+	"supd/supervisor/sys/xslices"
+)
+
+// forwarderWork is what a Forwarder knows about the host, and what it has yet to do there.
+type forwarderWork struct {
+	state, saved ForwarderState
+	// active means that state is known, from a request or from an earlier keeper. clean means that it has no services, and
+	// nothing of earlier ones is left.
+	active, clean bool
+
+	host          interfaces
+	rules, yields watchedTable
+	addresses     floating
+
+	// former are the states whose connections have not been checked against the present one yet.
+	former []Forwarding
+	// returned are the addresses that another host has held in between. Their clients may have been reset there.
+	returned []netip.Addr
+	// lingering are the addresses of deleted services. The host keeps them until it has reset their clients.
+	lingering []netip.Addr
+	batches   []tickleBatch
+
+	failures              []error // of the last converge
+	rulesErr, announceErr error
+	ages                  faultAges
+	reported              []Fault
+}
+
+func (w *forwarderWork) isIdle() bool { return !w.active || w.clean }
+
+// noteChange records the work that follows from a new state.
+func (w *forwarderWork) noteChange(before, next Forwarding) {
+	w.clean = false
+	if len(before.Services) > 0 {
+		w.former = append(w.former[max(0, len(w.former)-maxFormer):], before)
+	}
+
+	for _, was := range before.Services {
+		switch is, exists := next.serviceAt(was.Address); {
+		case !was.Held:
+		case !exists:
+			w.lingering = xslices.AppendNew(w.lingering, was.Address)
+		case is.Held && is.Moves != was.Moves:
+			w.returned = xslices.AppendNew(w.returned, was.Address)
+		}
+	}
+	w.lingering = slices.DeleteFunc(w.lingering, func(ip netip.Addr) bool {
+		_, reused := next.serviceAt(ip)
+		return reused
+	})
+}
+
+// maxFormer bounds forwarderWork.former on a host where connections cannot be deleted.
+const maxFormer = 16
+
+// converge makes the host match the state, and collects the tickles for connections that have ended.
+func (f *Forwarder) converge() {
+	// Without any trace of a service, a failure only means that the keeper lacks the privileges to look for one.
+	neverUsed := len(f.state.Forwarding.Services)+len(f.former)+len(f.state.Guarded) == 0 && !f.rules.isInstalled() && len(f.addresses.held) == 0
+
+	f.failures = f.install()
+	if f.rulesErr == nil { // otherwise a client could reach the same backend again
+		f.failures = append(f.failures, f.sweep())
+	}
+	if len(f.lingering) > 0 && len(f.batches) == 0 {
+		f.lingering = nil
+		f.failures = append(f.failures, f.install()...)
+	}
+
+	if neverUsed {
+		f.failures, f.rulesErr = nil, nil
+	}
+	f.clean = len(f.state.Forwarding.Services)+len(f.lingering) == 0 && errors.Join(f.failures...) == nil
+}
+
+// install writes the rules, addresses and settings. The order ensures that neither an address nor forwarding is ever
+// enabled without the rules that limit it.
+func (f *Forwarder) install() (failures []error) {
+	want := f.state.Forwarding
+	addresses := slices.Concat(want.HeldAddresses(), f.lingering)
+	note := func(err error) bool {
+		failures = append(failures, err)
+		return err == nil
+	}
+
+	note(f.readHost(addresses))
+	note(f.addresses.releaseExcept(addresses))
+	note(f.dropUnusedRoutes(addresses))
+	disabled, err := f.chooseGuarded()
+	note(err)
+	note(f.save())
+
+	f.rulesErr = f.rules.restore(serviceRules{want, addresses, f.state.Guarded}.table(f.name))
+	if !note(f.rulesErr) {
+		return failures
+	}
+	f.retiredMu.Lock()
+	f.installed = want
+	f.retiredMu.Unlock()
+
+	var settings repairs
+	for _, name := range disabled {
+		note(because("cannot forward the services' connections that arrive on "+name, settings.sysctl(forwardingOf(name), "1")))
+	}
+	if len(want.Services) > 0 { // without this, a late retransmission is not translated, and resets its connection
+		note(because("busy connections to services may be reset", settings.sysctl("netfilter/nf_conntrack_tcp_be_liberal", "1")))
+	}
+
+	yields := yieldTable(f.name, nil, nil)
+	if link := f.addresses.link; link != nil && !want.Local {
+		yields = yieldTable(f.name, addresses, link.HardwareAddr)
+	}
+	note(f.yields.restore(yields))
+	if f.addresses.link != nil {
+		note(f.addresses.acquire(want, addresses))
+	}
+	return failures
+}
+
+// readHost reads the host's interfaces, and finds the one for the services' addresses.
+func (f *Forwarder) readHost(addresses []netip.Addr) (err error) {
+	f.addresses.link = nil
+	f.host, err = interfacesFor(Address{Local: true})
+	if err != nil || len(addresses) == 0 {
+		return err
+	}
+
+	f.addresses.link, err = linkFor(addresses[0], f.state.Forwarding.Local)
+	return because("cannot take the service address "+addresses[0].String(), err)
+}
+
+// dropUnusedRoutes removes the source routes of addresses that another program has already removed.
+func (f *Forwarder) dropUnusedRoutes(wanted []netip.Addr) (err error) {
+	for _, earlier := range f.former {
+		for _, ip := range earlier.HeldAddresses() {
+			if !slices.Contains(wanted, ip) {
+				err = errors.Join(err, dropSourceRoute(ip))
+			}
+		}
+	}
+	return err
+}
+
+func forwardingOf(name string) string { return "ipv4/conf/" + name + "/forwarding" }
+
+// chooseGuarded updates the interfaces that forward only for services, and returns those on which forwarding must be enabled.
+func (f *Forwarder) chooseGuarded() (disabled []string, err error) {
+	all, err := sysctl("ipv4/ip_forward")
+	if err != nil {
+		return nil, err
+	}
+	router := all != "0"
+	if router && !f.state.Router { // the operator has enabled forwarding on all interfaces
+		f.state.Guarded = nil
+	}
+	f.state.Router = router
+
+	if want := f.state.Forwarding; len(want.Services) == 0 || !want.Source.IsValid() {
+		return nil, f.disableForwarding()
+	}
+	for _, name := range f.host.others {
+		on, readErr := sysctl(forwardingOf(name))
+		if readErr == nil && on == "0" {
+			disabled = append(disabled, name)
+			f.state.Guarded = xslices.AppendNew(slices.Clone(f.state.Guarded), name)
+		}
+		err = errors.Join(err, readErr)
+	}
+	return disabled, err
+}
+
+// disableForwarding undoes chooseGuarded. If members' links need forwarding too, their own rules limit it from now on.
+func (f *Forwarder) disableForwarding() error {
+	var settings repairs
+	for _, name := range f.state.Guarded {
+		if f.members.hasLinks() {
+			break
+		}
+		if err := settings.sysctl(forwardingOf(name), "0"); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return because("cannot disable forwarding on "+name, err)
+		}
+	}
+	f.state.Guarded = nil
+	return nil
+}
+
+func (f *Forwarder) save() error {
+	unused := len(f.state.Forwarding.Services)+len(f.saved.Forwarding.Services)+len(f.saved.Guarded) == 0
+	if unused || reflect.DeepEqual(f.state, f.saved) {
+		return nil
+	}
+	if err := f.owner.Save(f.state); err != nil {
+		return because("a restarted keeper will not maintain the services until supd has contacted it", err)
+	}
+	f.saved = f.state
+	return nil
+}
+
+// sweep deletes the tracked connections that a former state has forwarded and the present one does not keep.
+func (f *Forwarder) sweep() error {
+	if len(f.former) == 0 {
+		return nil
+	}
+	ended, err := forgetConnections(func(c trackedConnection) bool {
+		wasForwarded := slices.ContainsFunc(f.former, func(earlier Forwarding) bool {
+			_, _, open := earlier.entrance(c.Server, f.host.own)
+			return open
+		})
+		return wasForwarded && !f.state.Forwarding.keeps(c, f.host.own)
+	})
+	if len(ended) > 0 {
+		f.log.Info("resetting the connections that a service no longer forwards", "connections", len(ended))
+	}
+	f.tickleBothEnds(ended)
+	if err != nil {
+		return err
+	}
+
+	if len(f.returned) > 0 {
+		uncertain, err := openConnections(f.returned)
+		if err != nil {
+			return err
+		}
+		f.tickleBothEnds(uncertain)
+	}
+	f.former, f.returned = nil, nil
+	return nil
+}
+
+func (w *forwarderWork) tickleBothEnds(connections []trackedConnection) {
+	var tickles []tickle
+	for _, c := range connections {
+		tickles = append(tickles, tickleClient(c.Connection), tickleBackend(c))
+	}
+	w.queue(tickles)
+}
+
+// inherit queues tickles for the connections of a former holder. The list comes from another node, so only connections
+// that this host's own service would have accepted are trusted.
+func (w *forwarderWork) inherit(connections []Connection) {
+	var tickles []tickle
+	for _, c := range connections {
+		s, _, open := w.state.Forwarding.entrance(c.Server, nil)
+		if open && w.state.Forwarding.admits(s, c.Client.Addr()) {
+			tickles = append(tickles, tickleClient(c))
+		}
+	}
+	w.queue(tickles)
+}
+
+func (w *forwarderWork) queue(tickles []tickle) {
+	if len(tickles) > 0 {
+		w.batches = append(w.batches, tickleBatch{tickles: tickles})
+	}
+}
+
+// tickle sends the rounds that are due, and drops the batches that are complete.
+func (f *Forwarder) tickle(now time.Time) {
+	f.batches = slices.DeleteFunc(f.batches, func(b tickleBatch) bool { return b.sent == tickleRounds && !now.Before(b.due) })
+	for i := range f.batches {
+		b := &f.batches[i]
+		if now.Before(b.due) {
+			continue
+		}
+		if err := sendTickles(b.tickles); err != nil {
+			f.log.Warn("failed to reset some connections of a service", "err", err)
+		}
+		b.sent++
+		b.due = now.Add(ticklePause)
+	}
+}
+
+// announce claims the addresses that the host holds and has.
+func (f *Forwarder) announce() {
+	want := f.state.Forwarding
+	ips := xslices.Filter(want.HeldAddresses(), func(ip netip.Addr) bool { return slices.Contains(f.addresses.held, ip) })
+	failedBefore := f.announceErr != nil
+	f.announceErr = nil
+	if len(ips) > 0 && !want.Local && f.addresses.link != nil {
+		f.announceErr = f.addresses.claim(ips, f.yields.want)
+	}
+	if failedBefore != (f.announceErr != nil) {
+		wake.Up(f.wake)
+	}
+}
+
+// endLingering removes the addresses of deleted services without waiting for their clients, because no keeper may follow.
+func (f *Forwarder) endLingering() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.lingering) == 0 {
+		return
+	}
+	f.lingering = nil
+	if err := errors.Join(f.install()...); err != nil {
+		f.log.Warn("failed to remove the address of a deleted service", "err", err)
+	}
+}

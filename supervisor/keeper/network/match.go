@@ -1,0 +1,129 @@
+package network
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// This file has the parts from which nftables rules are put together.
+
+// Offsets of the addresses in an IPv4 header.
+const (
+	source      = 12
+	destination = 16
+)
+
+// Offsets and flags of a TCP header.
+const (
+	tcpDestinationPort = 2
+	tcpSequence        = 4
+	tcpFlags           = 13
+
+	tcpSYN = 0x02
+	tcpACK = 0x10
+)
+
+// statusDNAT is the bit of a connection's status that says that its destination was translated (IPS_DST_NAT).
+const statusDNAT = 1 << 5
+
+func header(base expr.PayloadBase, offset uint32, op expr.CmpOp, value []byte) []expr.Any {
+	return []expr.Any{
+		&expr.Payload{DestRegister: 1, Base: base, Offset: offset, Len: uint32(len(value))},
+		&expr.Cmp{Register: 1, Op: op, Data: value},
+	}
+}
+
+func hasAddress(offset uint32, ip netip.Addr) []expr.Any {
+	return header(expr.PayloadBaseNetworkHeader, offset, expr.CmpOpEq, ip.AsSlice())
+}
+
+func inRange(offset uint32, r netip.Prefix) []expr.Any { return compareRange(offset, expr.CmpOpEq, r) }
+
+func outsideRange(offset uint32, r netip.Prefix) []expr.Any {
+	return compareRange(offset, expr.CmpOpNeq, r)
+}
+
+func compareRange(offset uint32, op expr.CmpOp, r netip.Prefix) []expr.Any {
+	return []expr.Any{
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: 4},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: net.CIDRMask(r.Bits(), 32), Xor: make([]byte, 4)},
+		&expr.Cmp{Register: 1, Op: op, Data: r.Addr().AsSlice()},
+	}
+}
+
+func hasProtocol(number byte) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, &expr.Cmp{Register: 1, Data: []byte{number}}}
+}
+
+func toTCPPort(port uint16) []expr.Any {
+	number := binaryutil.BigEndian.PutUint16(port)
+	return slices.Concat(hasProtocol(unix.IPPROTO_TCP), header(expr.PayloadBaseTransportHeader, tcpDestinationPort, expr.CmpOpEq, number))
+}
+
+func toEndpoint(at netip.AddrPort) []expr.Any {
+	return slices.Concat(hasAddress(destination, at.Addr()), toTCPPort(at.Port()))
+}
+
+// toThisHost matches packets for any address of the host.
+func toThisHost() []expr.Any {
+	return []expr.Any{
+		&expr.Fib{Register: 1, FlagDADDR: true, ResultADDRTYPE: true},
+		&expr.Cmp{Register: 1, Data: binaryutil.NativeEndian.PutUint32(unix.RTN_LOCAL)},
+	}
+}
+
+// notSYN matches a TCP segment that does not open a connection.
+func notSYN() []expr.Any {
+	return []expr.Any{
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: tcpFlags, Len: 1},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpACK}, Xor: []byte{0}},
+		&expr.Cmp{Register: 1, Op: expr.CmpOpNeq, Data: []byte{tcpSYN}},
+	}
+}
+
+// connectionBits compares some bits of a connection's state or status with zero.
+func connectionBits(key expr.CtKey, bits uint32, op expr.CmpOp) []expr.Any {
+	return []expr.Any{
+		&expr.Ct{Register: 1, Key: key},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: binaryutil.NativeEndian.PutUint32(bits), Xor: make([]byte, 4)},
+		&expr.Cmp{Register: 1, Op: op, Data: make([]byte, 4)},
+	}
+}
+
+// inNoState matches a packet whose connection has none of the states.
+func inNoState(states uint32) []expr.Any {
+	return connectionBits(expr.CtKeySTATE, states, expr.CmpOpEq)
+}
+
+// translated matches both directions of a connection whose destination was translated, as a service's is.
+func translated() []expr.Any { return connectionBits(expr.CtKeySTATUS, statusDNAT, expr.CmpOpNeq) }
+
+func named(key expr.MetaKey, name string) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Register: 1, Data: []byte(name + "\x00")}}
+}
+
+// fromMember matches packets that arrive on a member's link.
+func fromMember() []expr.Any { return onMemberLink(expr.MetaKeyIIFNAME) }
+
+// toMember matches packets that leave on a member's link.
+func toMember() []expr.Any { return onMemberLink(expr.MetaKeyOIFNAME) }
+
+func onMemberLink(key expr.MetaKey) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Register: 1, Data: []byte(linkPrefix)}}
+}
+
+func verdict(kind expr.VerdictKind) []expr.Any { return []expr.Any{&expr.Verdict{Kind: kind}} }
+
+func jump(chain string) []expr.Any {
+	return []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}}
+}
+
+// resetTCP answers a TCP segment with a reset that its sender accepts.
+func resetTCP() []expr.Any {
+	return append(hasProtocol(unix.IPPROTO_TCP), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST})
+}

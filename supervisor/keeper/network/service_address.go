@@ -1,0 +1,191 @@
+package network
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// floating manages the services' addresses on one host. Each is a /32 on the uplink, with a label that identifies its keeper.
+type floating struct {
+	label string
+	// link is the uplink, or the loopback interface if the pool is local. It is nil while there is no address to hold.
+	link *netlink.LinkAttrs
+	// held are the addresses that the host had at the last check.
+	held []netip.Addr
+}
+
+// linkFor returns the interface on which a host holds a service's address.
+func linkFor(ip netip.Addr, local bool) (*netlink.LinkAttrs, error) {
+	if local {
+		lo, err := netlink.LinkByName("lo")
+		if err != nil {
+			return nil, err
+		}
+		return lo.Attrs(), nil
+	}
+	in, err := interfacesFor(Address{IP: ip, Pool: netip.PrefixFrom(ip, ip.BitLen())})
+	return in.uplink, err
+}
+
+// releaseExcept removes this keeper's other addresses.
+func (a *floating) releaseExcept(wanted []netip.Addr) error {
+	all, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V4) })
+	if err != nil {
+		return fmt.Errorf("cannot list the host's addresses: %w", err)
+	}
+
+	a.held = nil
+	for _, have := range all {
+		ip := addrOf(have.IP)
+		switch onUplink := a.link == nil || a.link.Index == have.LinkIndex; {
+		case have.Label != a.label:
+		case slices.Contains(wanted, ip) && onUplink:
+			a.held = append(a.held, ip)
+		default:
+			err = errors.Join(err, because("cannot remove the service address "+ip.String(), netlink.AddrDel(nil, &have)), dropSourceRoute(ip))
+		}
+	}
+	return err
+}
+
+// acquire adds the addresses that the host lacks. An address that a device outside the cluster uses is left out.
+func (a *floating) acquire(f Forwarding, wanted []netip.Addr) error {
+	missing := slices.DeleteFunc(slices.Clone(wanted), func(ip netip.Addr) bool { return slices.Contains(a.held, ip) })
+	strangers, err := a.strangers(f, missing)
+	if err != nil {
+		return err
+	}
+
+	for _, ip := range missing {
+		failure := strangers.of(ipList{ip}, a.link)
+		if failure == nil {
+			failure = netlink.AddrAdd(nil, &netlink.Addr{IPNet: only(ip), Label: a.label, LinkIndex: a.link.Index})
+		}
+		if failure == nil {
+			a.held = append(a.held, ip)
+		}
+		err = errors.Join(err, because("cannot take the service address "+ip.String(), failure))
+	}
+
+	for _, ip := range a.held {
+		err = errors.Join(err, a.addSourceRoute(ip, f.Source))
+	}
+	return err
+}
+
+// strangers returns the devices that answer for the addresses and are not nodes. A node that answers is a former holder
+// that has not heard of the move, and it yields after the first announcement.
+func (a *floating) strangers(f Forwarding, ips []netip.Addr) (conflicts, error) {
+	if f.Local || len(ips) == 0 {
+		return nil, nil
+	}
+	found, err := findConflicts(ips, a.link, probeRounds)
+	if err != nil || len(found) == 0 {
+		return nil, err
+	}
+
+	known, err := neighbors(a.link)
+	for ip, mac := range found {
+		isThatNode := func(n netlink.Neigh) bool {
+			return bytes.Equal(n.HardwareAddr, mac) && slices.Contains(f.Nodes, addrOf(n.IP))
+		}
+		if slices.ContainsFunc(known, isThatNode) {
+			delete(found, ip)
+		}
+	}
+	return found, err
+}
+
+// sourceRoute takes precedence over the kernel's own route to a service's address. With that route, a client on this host
+// would connect from the service's address, and could not even be reset after the address has moved.
+func sourceRoute(ip netip.Addr) *netlink.Route {
+	return &netlink.Route{Dst: only(ip), Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Protocol: unix.RTPROT_STATIC}
+}
+
+func (a *floating) addSourceRoute(ip, source netip.Addr) error {
+	if !source.IsValid() {
+		return nil
+	}
+	route := sourceRoute(ip)
+	route.LinkIndex, route.Src = a.link.Index, source.AsSlice()
+	if err := netlink.RouteAddEcmp(route); err != nil && !errors.Is(err, unix.EEXIST) { // this call puts the route first
+		return fmt.Errorf("cannot add a route to the service address %s: %w", ip, err)
+	}
+	return nil
+}
+
+func dropSourceRoute(ip netip.Addr) error {
+	if err := netlink.RouteDel(sourceRoute(ip)); err != nil && !errors.Is(err, unix.ESRCH) {
+		return fmt.Errorf("cannot remove the route to the service address %s: %w", ip, err)
+	}
+	return nil
+}
+
+// A holder stops answering ARP for an address for yieldTime after another host has used it. The kernel does that by itself,
+// so it also works on a former holder whose processes are frozen. The present holder announces every second.
+const (
+	yieldedSet = "yielded"
+	yieldTime  = 10 * time.Second
+)
+
+// Offsets of the sender's addresses in an ARP packet for Ethernet and IPv4.
+const (
+	arpSenderMAC = 8
+	arpSenderIP  = 14
+)
+
+// yieldTable returns the rules with which a host that has these addresses yields them.
+func yieldTable(name string, addresses []netip.Addr, own net.HardwareAddr) table {
+	t := table{family: nftables.TableFamilyARP, name: name}
+	if len(addresses) == 0 {
+		return t
+	}
+
+	sender := func() expr.Any {
+		return &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: arpSenderIP, Len: 4}
+	}
+	fromOtherHost := header(expr.PayloadBaseNetworkHeader, arpSenderMAC, expr.CmpOpNeq, own) // some switches reflect broadcasts
+	var note [][]expr.Any
+	for _, ip := range addresses {
+		remember := []expr.Any{sender(), &expr.Dynset{SrcRegKey: 1, SetName: yieldedSet, Operation: unix.NFT_DYNSET_OP_UPDATE}}
+		note = append(note, slices.Concat(hasAddress(arpSenderIP, ip), fromOtherHost, remember))
+	}
+	silence := slices.Concat([]expr.Any{sender(), &expr.Lookup{SourceRegister: 1, SetName: yieldedSet}}, verdict(expr.VerdictDrop))
+
+	const arpInput, arpOutput = 0, 1
+	t.sets = []nftables.Set{{Name: yieldedSet, KeyType: nftables.TypeIPAddr, Dynamic: true, HasTimeout: true, Timeout: yieldTime}}
+	t.chains = []chain{
+		{"input", nftables.ChainTypeFilter, nftables.ChainHookRef(arpInput), nftables.ChainPriorityFilter, note},
+		{"output", nftables.ChainTypeFilter, nftables.ChainHookRef(arpOutput), nftables.ChainPriorityFilter, [][]expr.Any{silence}},
+	}
+	return t
+}
+
+// claim announces addresses, and makes the host answer for them again if it has yielded.
+func (a *floating) claim(ips []netip.Addr, yields table) error {
+	out := newAnnouncer(a.link)
+	defer out.close()
+	if err := out.announce(ips); err != nil {
+		return err
+	}
+
+	// The set is emptied only if necessary, because each change makes all programs that watch nftables read their rules.
+	var c nftables.Conn
+	set := &nftables.Set{Table: yields.id(), Name: yieldedSet}
+	yielded, err := c.GetSetElements(set)
+	if err == nil && len(yielded) > 0 {
+		c.FlushSet(set)
+		err = c.Flush()
+	}
+	return because("cannot check whether another host uses a service address", err)
+}

@@ -1,0 +1,146 @@
+package network
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/xslices"
+)
+
+// PortInUse reports whether a program on this host listens on a TCP port of an address that a node port would cover.
+func PortInUse(port uint16) (bool, error) {
+	in, err := interfacesFor(Address{Local: true})
+	if err != nil {
+		return false, err
+	}
+	return listensOn(in.own, port)
+}
+
+func listensOn(own []netip.Addr, port uint16) (bool, error) {
+	for _, ip := range own {
+		switch err := tryBind(netip.AddrPortFrom(ip, port)); {
+		case errors.Is(err, unix.EADDRINUSE):
+			return true, nil
+		case err != nil && !errors.Is(err, unix.EADDRNOTAVAIL): // the address may have been removed just now
+			return false, fmt.Errorf("cannot check whether port %d is in use: %w", port, err)
+		}
+	}
+	return false, nil
+}
+
+// tryBind fails if a socket listens at the address. It does not listen itself, so it cannot disturb a program that starts.
+func tryBind(at netip.AddrPort) error {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return os.NewSyscallError("socket", err)
+	}
+	defer unix.Close(fd)
+	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
+		return os.NewSyscallError("setsockopt", err)
+	}
+	return os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrInet4{Addr: at.Addr().As4(), Port: int(at.Port())}))
+}
+
+// obstacles returns what else on this host conflicts with its services: programs on their node ports, and the firewall.
+func (f Forwarding) obstacles(own []netip.Addr) (found []error) {
+	active := xslices.Filter(f.Services, func(s Service) bool { return !s.Passive })
+	for _, s := range active {
+		for _, p := range s.Ports {
+			if p.NodePort == 0 {
+				continue
+			}
+			inUse, err := listensOn(own, p.NodePort)
+			if inUse {
+				err = advise(fmt.Errorf("another program listens on port %d, but its connections go to service %s. Give one of them another port",
+					p.NodePort, s.Name), fmt.Sprintf("ss -lntp sport = :%d", p.NodePort))
+			}
+			found = append(found, err)
+		}
+	}
+	if len(active) == 0 || !f.Source.IsValid() {
+		return found
+	}
+
+	rules, err := readFirewall()
+	if err != nil {
+		return append(found, err)
+	}
+	uplink, err := deviceWith(f.Source)
+	if err != nil {
+		return append(found, err)
+	}
+	for _, s := range active {
+		found = append(found, rules.blocksService(s, f.Source, uplink))
+	}
+	return append(found, rules.failure())
+}
+
+// deviceWith returns the interface that has one of the host's addresses.
+func deviceWith(ip netip.Addr) (device, error) {
+	all, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V4) })
+	if err != nil {
+		return device{}, fmt.Errorf("cannot list the host's addresses: %w", err)
+	}
+	if a, found := xslices.Find(all, func(a netlink.Addr) bool { return addrOf(a.IP) == ip }); found {
+		if d, ok := deviceAt(a.LinkIndex); ok {
+			return d, nil
+		}
+	}
+	return device{}, advise(fmt.Errorf("services cannot be forwarded, because this host does not have its address %s", ip), "ip address show")
+}
+
+// blocksService returns an error if the firewall drops the connections that this host forwards for a service, whatever their client.
+func (f *firewall) blocksService(s Service, self netip.Addr, uplink device) error {
+	for _, port := range s.Ports {
+		if !s.Held && port.NodePort == 0 {
+			continue
+		}
+		for _, b := range port.targets() {
+			request := packet{
+				hook: *nftables.ChainHookForward, in: uplink, out: uplink,
+				to: b.At.Addr(), protocol: unix.IPPROTO_TCP, port: b.At.Port(), translated: true,
+			}
+			switch {
+			case b.At.Addr() == self:
+				request.hook, request.out = *nftables.ChainHookInput, device{}
+			case !b.Remote:
+				request.out = anyLink()
+			}
+
+			if i := slices.IndexFunc(f.hooked, func(c baseChain) bool { return c.sees(request) && f.drops(c, request) }); i >= 0 {
+				c := f.hooked[i]
+				return advise(fmt.Errorf("the firewall drops connections to service %s in chain %s of table %s %s",
+					s.Name, c.name, c.table.familyName(), c.table.Name), c.allowForwarded(b.At.Port()))
+			}
+		}
+	}
+	return nil
+}
+
+// allowForwarded returns the command that lets a service's connections to a backend's port through the chain.
+func (c baseChain) allowForwarded(port uint16) string {
+	var command string
+	switch t := c.table; t.manager {
+	case byUfw:
+		command = fmt.Sprintf("ufw route allow proto tcp to any port %d", port)
+		if c.hook == *nftables.ChainHookInput {
+			command = c.allow(Port{Number: port})
+		}
+	case byFirewalld: // it accepts these connections unless that setting forbids it
+		command = "sed -i s/^StrictForwardPorts=yes/StrictForwardPorts=no/ /etc/firewalld/firewalld.conf && firewall-cmd --reload"
+	case byIptables, byLegacy:
+		program := strings.Replace(string(t.manager), "ip", t.familyName(), 1)
+		command = fmt.Sprintf("%s -I %s -m conntrack --ctstate DNAT -j ACCEPT", program, c.name)
+	case byNftables:
+		command = fmt.Sprintf("nft 'insert rule %s %s %s ct status dnat accept'", t.familyName(), t.Name, c.name)
+	}
+	return command
+}
