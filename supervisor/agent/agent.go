@@ -24,6 +24,7 @@
 //	sizes     Views.Changed, its timer            the volumes' size limits     with Run
 //	copier    Views.Changed, its timer            the jobs that fill copies    with Run
 //	fetcher   Views.Changed, its timer            artifacts, their downloads   with Run
+//	services  Views.Changed, its timer            the keeper's forwarding      with Run
 package agent
 
 import (
@@ -45,6 +46,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/agent/artifact"
 	"supd/supervisor/agent/copier"
+	"supd/supervisor/agent/forward"
 	"supd/supervisor/agent/hooks"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
@@ -89,6 +91,9 @@ type Options struct {
 	Pool   *volumes.Pool
 	// DialCopy connects to the source of a move. It is required if a member moves to this node.
 	DialCopy copier.Dial
+	// Forwarder and DialConnections are required for the node to forward services.
+	Forwarder       forward.Keeper
+	DialConnections forward.Dial
 	// FetchSecret is required if a member uses a secret that the cluster holds.
 	FetchSecret storage.FetchSecret
 
@@ -131,6 +136,7 @@ type Agent struct {
 	table    *table
 	storage  *storage.Node
 	copier   *copier.Copier
+	services *forward.Services
 	host     render.Host
 	// watches are the running probes, for callers outside the loop.
 	watches *watches
@@ -215,6 +221,9 @@ func New(o Options) (*Agent, error) {
 		Host: a.host, Pool: o.Pool, Views: o.Views, Keeper: o.Keeper, Dial: o.DialCopy,
 		Fresh: a.lease.Fresh, Report: a.reporter.Volume, Logger: o.Logger,
 	})
+	a.services = forward.New(forward.Options{
+		Node: o.Node, Views: o.Views, Keeper: o.Forwarder, Fresh: a.lease.Fresh, Dial: o.DialConnections, Logger: o.Logger,
+	})
 	a.storage = storage.NewNode(storage.Options{
 		Node: o.Node, DataDir: o.DataDir, Pool: o.Pool, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,
 		Copying: a.copier.Busy, EnforceSizes: o.EnforceSizes, FetchSecret: o.FetchSecret,
@@ -260,11 +269,17 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.storage.RunSizes(ctx) })
 	g.Go(func() error { return a.copier.Run(ctx) })
 	g.Go(func() error { return a.tools.artifacts.Run(ctx) })
+	if a.opts.Forwarder != nil && a.opts.Privileged {
+		g.Go(func() error { return a.services.Run(ctx) })
+	}
 	return g.Wait()
 }
 
 // Copier returns the part of the agent that copies volumes.
 func (a *Agent) Copier() *copier.Copier { return a.copier }
+
+// Services returns the part of the agent that forwards services.
+func (a *Agent) Services() *forward.Services { return a.services }
 
 // SizeLimit returns the limit in bytes of this node's volume with that UID, or 0 if it has none.
 func (a *Agent) SizeLimit(uid string) int64 { return a.storage.SizeLimit(uid) }
@@ -292,7 +307,9 @@ func (a *Agent) CaughtUp() bool { return a.lease.CaughtUp() }
 const maxNetworkFaults = 3
 
 // KeeperTrouble describes the faults in the host's network or in the keeper that the keeper cannot repair, or is "".
-func (a *Agent) KeeperTrouble() string { return *cmp.Or(a.keeperTrouble.Load(), new("")) }
+func (a *Agent) KeeperTrouble() string {
+	return cmp.Or(*cmp.Or(a.keeperTrouble.Load(), new("")), a.services.Trouble())
+}
 
 // describeFaults numbers the faults if there are several, because each may end in a command.
 func describeFaults(t *keeper.Table) string {

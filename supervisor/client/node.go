@@ -54,6 +54,11 @@ func (c *Client) NodeLogs(ctx context.Context, ns, member string, o LogOptions) 
 	return c.stream(ctx, "/v1/internal/logs", q)
 }
 
+// NodeConnections opens the called node's stream of the connections to some services' addresses. The caller must close it.
+func (c *Client) NodeConnections(ctx context.Context, addresses []string) (io.ReadCloser, error) {
+	return c.stream(ctx, "/v1/internal/connections", url.Values{"address": addresses})
+}
+
 // NodeUsage returns the disk usage of a volume on the called node, in bytes.
 func (c *Client) NodeUsage(ctx context.Context, ns, volume string) (int64, error) {
 	q := url.Values{"namespace": {ns}, "volume": {volume}}

@@ -463,6 +463,10 @@ func (d *Daemon) openAgent() (err error) {
 		FetchSecret:    d.fetchSecret,
 		Logger:         d.log,
 		OptionalLimits: c.OptionalLimits,
+		Forwarder:      kc,
+		DialConnections: func(ctx context.Context, node string, addresses []string) (io.ReadCloser, error) {
+			return d.server.OpenConnections(ctx, node, addresses)
+		},
 		DialCopy: func(ctx context.Context, node string, req api.CopyRequest) (io.ReadWriteCloser, error) {
 			return d.server.OpenCopy(ctx, node, req) // the server is created after the agent
 		},
@@ -530,6 +534,7 @@ func (d *Daemon) openServer() error {
 		FileIsMissing:     render.IsMissing,
 		Meter:             d.meter,
 		Copier:            d.agent.Copier(),
+		Connections:       d.agent.Services(),
 		Recorder:          d.recorder,
 		TransportTo:       d.creds.TransportTo,
 		TrashKeep:         d.opts.Config.TrashKeep.D(),

@@ -65,7 +65,7 @@ func (s *Server) commandOf(r *http.Request, v *state.View, p *put) (state.Comman
 	}
 	if in := p.Service; in != nil {
 		err := check(in.APIVersion, in.Kind, func() []spec.Problem { spec.DefaultService(in); return spec.ValidateService(in) })
-		return &state.PutService{Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Spec: in.Spec}, err
+		return &state.PutService{Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Spec: in.Spec, MayOpen: true}, err
 	}
 	return s.checkSet(p, r, v, p, resolve.StoredPrograms(v, m.Namespace))
 }

@@ -259,6 +259,7 @@ func Routes() []Route {
 		{"POST", copyPath, NodeOnly, false, needCopier((*Server).nodeCopy), ""},
 		{"POST", "/v1/internal/copy-check", NodeOnly, false, needCopier((*Server).nodeCheckCopy), ""},
 		{"GET", "/v1/internal/copy-progress", NodeOnly, false, needCopier((*Server).nodeCopyProgress), ""},
+		{"GET", connectionsPath, NodeOnly, false, (*Server).nodeConnections, ""},
 		{"GET", "/v1/internal/trouble", NodeOnly, false, (*Server).nodeTrouble, ""},
 		{"GET", "/v1/internal/keeper", NodeOnly, false, (*Server).nodeKeeper, ""},
 		{"POST", "/v1/internal/upgrade-keeper", NodeOnly, false, (*Server).nodeUpgradeKeeper, ""},

@@ -108,6 +108,8 @@ type Options struct {
 	Sealer  Sealer
 	// Copier copies volumes. If it is nil, copies are not checked and show no progress.
 	Copier Copier
+	// Connections is optional.
+	Connections ConnectionSource
 	// Recorder has the metrics that other parts of the daemon record. The default is an empty one.
 	Recorder *metrics.Recorder
 	// Membership adds and removes nodes.
