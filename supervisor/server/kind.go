@@ -129,8 +129,10 @@ func metaObject(m spec.Meta, value any) object {
 	return object{namespace: m.Namespace, name: m.Name, labels: m.Labels, value: value}
 }
 
-func serviceObject(_ explain.Reading, x *state.Service) object {
-	return metaObject(x.Meta, explain.Service(x))
+func serviceObject(rd explain.Reading, x *state.Service) object {
+	o := explain.Service(x)
+	o.Status = explain.ServiceStatus(rd.View, x, rd.Known)
+	return metaObject(x.Meta, o)
 }
 
 func allServices(rd explain.Reading, ns string) []object {

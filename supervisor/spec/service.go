@@ -114,10 +114,14 @@ type ServiceStatus struct {
 	Ports []Port `json:"ports,omitempty"`
 	// The ranges of the clients that may connect in addition to nodes and members.
 	Allow []string `json:"allow,omitempty"`
+	// The names of the sets whose members the service selects.
+	Sets []string `json:"sets,omitempty"`
 	// The members that receive new connections.
 	Targets []ServiceTarget `json:"targets,omitempty"`
 	// Why the service refuses new connections, if it does.
 	Refusal string `json:"refusal,omitempty"`
+	// Set if the targets may be out of date, because the cluster has no leader or a target's node does not report.
+	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
 // ServiceTarget is a member that receives a service's connections.

@@ -178,7 +178,7 @@ func Node(v *state.View, n *state.Node, rs NodeReport, k known.Facts) spec.Node 
 	return out
 }
 
-// Service is the API object of s.
+// Service is the API object of s, without its ServiceStatus.
 func Service(s *state.Service) spec.Service {
 	return spec.Service{APIVersion: spec.APIVersion, Kind: spec.KindService, Metadata: s.Meta, Spec: s.Spec}
 }
