@@ -71,7 +71,7 @@ func TestDroppableFieldsOfDefinitions(t *testing.T) {
 			got = append(got, f.name)
 		}
 	}
-	if want := []string{"PutSet keepReplicas", "PutSet probeRevisions", "PutSet spec.isolation"}; !slices.Equal(got, want) {
+	if want := []string{"PutSet keepReplicas", "PutSet probeRevisions", "PutSet spec.isolation", "PutService mayOpen"}; !slices.Equal(got, want) {
 		t.Errorf("droppable fields of definitions: %q, want %q", got, want)
 	}
 }

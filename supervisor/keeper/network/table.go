@@ -125,13 +125,20 @@ type tableReading struct {
 	dormant bool
 }
 
+// hasShapeOf reports whether the table is active, and each of its chains has the wanted number of rules.
+func (r tableReading) hasShapeOf(want table) bool {
+	sameLength := func(have []*nftables.Rule, c chain) bool { return len(have) == len(c.rules) }
+	return !r.dormant && slices.EqualFunc(r.rules, want.chains, sameLength)
+}
+
 func (w *watchedTable) isInstalled() bool { return w.seen != nil && len(w.seen.chains) > 0 }
 
 // restore replaces the table if it is not want, or if another program has changed it.
 func (w *watchedTable) restore(want table) error {
 	now, err := want.read()
 	absentAsWanted := len(want.chains) == 0 && len(now.chains) == 0
-	intact := w.seen != nil && len(now.chains) == len(want.chains) && reflect.DeepEqual(now, *w.seen) && reflect.DeepEqual(want, w.want)
+	unchanged := w.seen != nil && reflect.DeepEqual(now, *w.seen) && reflect.DeepEqual(want, w.want)
+	intact := unchanged && now.hasShapeOf(want) // another program may have been faster than the first reading
 	if err != nil || (!absentAsWanted && !intact) {
 		if err = want.install(); err == nil {
 			now, err = want.read()
