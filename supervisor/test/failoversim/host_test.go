@@ -8,6 +8,7 @@ import (
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/core/ideal"
 	"supd/supervisor/keeper"
+	"supd/supervisor/keeper/network"
 	"supd/supervisor/spec"
 )
 
@@ -21,6 +22,9 @@ type host struct {
 	heard              time.Time
 	view               int    // index of the agent's View
 	slots              []slot // by ordinal
+	// rules are the keeper's. rulesLag means that the agent does not update them.
+	rules    network.Forwarding
+	rulesLag bool
 }
 
 // slot is what a host has for one member.
@@ -69,7 +73,7 @@ func (w *world) powerOff(h *host) {
 	for i := range h.slots {
 		w.stopProcess(&h.slots[i])
 	}
-	h.off = true
+	h.off, h.rules = true, network.Forwarding{}
 	h.forget()
 }
 
@@ -93,6 +97,10 @@ func (w *world) act(h *host, upTo int) {
 	for ordinal := 0; set != nil && ordinal < len(h.slots); ordinal++ {
 		w.visit(h, &h.slots[ordinal], reconcile.PartOf(v, &v.Cluster, h.name, reconcile.Key{Namespace: ns, Set: name, Ordinal: ordinal}, set))
 	}
+	if h.connected() {
+		w.updateRules(h)
+	}
+	w.checkService()
 }
 
 func (s *slot) records() []keeper.Status {

@@ -161,3 +161,30 @@ func TestTheLossOfThePrimaryAndAReplicaNamesTheForcedFailover(t *testing.T) {
 	w.until(t, "the set waits for an operator", func() bool { return w.waitsFor(spec.ReasonNoPrimary) })
 	w.wantForceAdvice(t)
 }
+
+func TestNamesOfServicesWithARole(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	w.must(t, &state.PutService{Namespace: ns, Name: "plain", UID: "plain", Spec: spec.ServiceSpec{
+		Selector: map[string]string{spec.SelectSet: name, spec.SelectRole: spec.RolePrimary},
+	}})
+	want := func(prefix, service string, qtype uint16, data string) {
+		t.Helper()
+		question := miekg.Question{Name: prefix + spec.ServiceFQDN(service, ns, spec.ClusterZone) + ".", Qtype: qtype, Qclass: miekg.ClassINET}
+		if reply, _ := dns.Answer(w.view(), question); len(reply.Answer) != 1 || !strings.HasSuffix(reply.Answer[0].String(), "\t"+data) {
+			t.Errorf("%s has the records %v, want only %s", question.Name, reply.Answer, data)
+		}
+	}
+
+	want("", "plain", miekg.TypeA, w.hostOf(0).ip)
+	want("_sql._tcp.", primaryService, miekg.TypeSRV, "0 100 5432 "+spec.ServiceFQDN(primaryService, ns, spec.ClusterZone)+".")
+
+	// The name of a service with an address does not change, even while there is no primary.
+	w.powerOff(w.hostOf(0))
+	w.until(t, "an election has begun", func() bool { return w.record().Primary == nil })
+	want("", primaryService, miekg.TypeA, "192.0.2.254")
+
+	w.untilWrites(t)
+	w.until(t, "the new primary is serving", func() bool { return w.record().Primary.Serving })
+	want("", "plain", miekg.TypeA, w.hostOf(w.record().Last).ip)
+}

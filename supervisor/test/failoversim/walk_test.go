@@ -33,11 +33,14 @@ const (
 	compareApplied bug = "an election compares the applied positions"
 	followEarly    bug = "the replicas follow a primary whose promotion can still be reverted"
 	forgetUnsaved  bug = "a primary that has not saved its data keeps its role after a restart"
+
+	forwardDirectly  bug = "a node forwards to the member of another node"
+	forwardToRetired bug = "a node keeps forwarding to a member that starts in another role"
 )
 
 var bugs = []bug{
 	noDetach, forgetDetach, forgetSync, oneMissing, anyCandidate, noRejoin, staleRejoin, followUnlisted, stayProtected, silentLeave,
-	silentRestart, earlyMark, earlyAsync, emptyPrimary, forgetReceived, compareApplied, followEarly, forgetUnsaved,
+	silentRestart, earlyMark, earlyAsync, emptyPrimary, forgetReceived, compareApplied, followEarly, forgetUnsaved, forwardDirectly, forwardToRetired,
 }
 
 // plantInLog changes the record that c has just written, as a bug in Apply would. No other View has that record yet.
@@ -207,7 +210,7 @@ func (w *world) request(r state.PrimaryRequest) *spec.Error {
 // walk returns the world after a random walk, or after its first violation.
 func walk(t *testing.T, seed uint64, b bug) (*world, severity) {
 	t.Helper()
-	r := rand.New(rand.NewPCG(seed, 2))
+	r, lags := rand.New(rand.NewPCG(seed, 2)), rand.New(rand.NewPCG(seed, 3))
 	s := setup{members: []int{1, 2, 2, 3, 3, 3, 3, 3, 4, 5}[r.IntN(10)], volatile: r.IntN(5) < 2}
 	s.failover.Synchronous = []string{"", spec.SyncRequired, spec.SyncPreferred}[r.IntN(3)]
 	s.oldNodes = r.IntN(6) == 0 || b == stayProtected // the floor makes that bug harmless
@@ -223,6 +226,9 @@ func walk(t *testing.T, seed uint64, b bug) (*world, severity) {
 		total += m.weight
 	}
 	for i := 0; i < 2000 && w.failure == ""; i++ {
+		if i%100 == 0 {
+			w.hosts[lags.IntN(len(w.hosts))].rulesLag = lags.IntN(2) == 0
+		}
 		ordinal, h := r.IntN(w.size), w.hosts[r.IntN(len(w.hosts))]
 		if own := w.hostOf(ordinal); own != nil && r.IntN(10) > 0 {
 			h = own

@@ -80,11 +80,14 @@ func newWorld(t *testing.T, seed uint64, b bug, s setup) *world {
 		t.Fatal(problems)
 	}
 	w.must(t, &state.PutSet{Namespace: ns, Name: name, UID: w.uid(), Spec: set.Spec, Template: template, Rules: state.RulesNow})
+	if !s.oldNodes {
+		w.defineServices(t)
+	}
 	return w
 }
 
 func (h *host) registration(level state.Level) *state.RegisterNode {
-	return &state.RegisterNode{Node: state.Node{Name: h.name, ID: h.name + ".1", Run: "r", Machine: h.name, HostIP: h.ip, Level: level}}
+	return &state.RegisterNode{Node: state.Node{Name: h.name, ID: h.name + ".1", Run: "r", Machine: h.name, HostIP: h.ip, Root: true, Level: level}}
 }
 
 func (w *world) uid() string {

@@ -96,7 +96,9 @@ func walkSeeds(t *testing.T, seeds int) {
 	}
 	for _, c := range state.Commands() {
 		switch c.(type) {
-		case *state.PutService, *state.DeleteService, *state.PutProgram, *state.DeleteProgram,
+		case *state.PutService:
+			// The walks of package failoversim have services.
+		case *state.DeleteService, *state.PutProgram, *state.DeleteProgram,
 			*state.AddJoinToken, *state.RevokeJoinToken, *state.AdmitNode, *state.PutAccount, *state.RevokeAccount,
 			*state.RemoveNode, *state.NoteCA, *state.RotateGossipKey, *state.NoteTransfer:
 			// No property of the walks depends on these commands.
