@@ -125,11 +125,16 @@ type linkAddr struct {
 	ip   netip.Addr
 }
 
-// hostAddresses returns the addresses of this host's interfaces that are up.
+// hostAddresses returns the addresses of this host's interfaces that are up, except those of services.
 func hostAddresses() (out []linkAddr, err error) {
 	links, err := net.Interfaces()
 	if err != nil {
 		return nil, fmt.Errorf("cannot list this host's network interfaces: %w", err)
+	}
+
+	ofServices, err := serviceAddresses()
+	if err != nil {
+		return nil, fmt.Errorf("cannot list this host's addresses: %w", err)
 	}
 
 	for _, l := range links {
@@ -141,7 +146,7 @@ func hostAddresses() (out []linkAddr, err error) {
 			return nil, fmt.Errorf("cannot list the addresses of interface %s: %w", l.Name, err)
 		}
 		for _, a := range addrs {
-			if p, err := netip.ParsePrefix(a.String()); err == nil {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && !slices.Contains(ofServices, p.Addr().Unmap()) {
 				out = append(out, linkAddr{l.Name, p.Addr().Unmap()})
 			}
 		}
