@@ -28,7 +28,7 @@ type Problems struct {
 	Unconfirmed *spec.Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
-// Ref names an object. Kind is cluster, node, statefulset, member or volume. The cluster has no name.
+// Ref names an object. Kind is cluster, node, statefulset, member, volume or service. The cluster has no name.
 type Ref struct {
 	Kind      string `json:"kind"`
 	Namespace string `json:"namespace,omitempty"`
@@ -42,6 +42,7 @@ const (
 	RefSet     = "statefulset"
 	RefMember  = "member"
 	RefVolume  = "volume"
+	RefService = "service"
 )
 
 // Problem is one cause of a failure or a delay. Object and Reason together identify it.

@@ -116,6 +116,7 @@ const (
 	RefSet                = api.RefSet
 	RefMember             = api.RefMember
 	RefVolume             = api.RefVolume
+	RefService            = api.RefService
 	DiskVolumes           = api.DiskVolumes
 	DiskState             = api.DiskState
 	StatefulSets          = api.StatefulSets

@@ -49,6 +49,7 @@ func Problems(rd Reading, scope Scope, checkup Checkup) api.Problems {
 		l.addRetainedMoves()
 		l.addOldVolumes()
 		l.addAdvisorySizes()
+		l.addServices()
 	}
 
 	l.addOwnDownMembers()

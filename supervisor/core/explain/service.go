@@ -2,6 +2,7 @@ package explain
 
 import (
 	"net/netip"
+	"strconv"
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/known"
@@ -42,4 +43,23 @@ func ServiceStatus(v *state.View, s *state.Service, k known.Facts) *spec.Service
 		}
 	}
 	return out
+}
+
+// Entrances lists where the clients of a service connect, such as "10.0.0.250:5432" and "node port 30432".
+func Entrances(st *spec.ServiceStatus) []string {
+	var onAddress, onNodes []string
+	for _, p := range st.Ports {
+		if st.Address != "" {
+			onAddress = append(onAddress, st.Address+":"+strconv.Itoa(p.Port))
+		}
+		if p.NodePort != 0 {
+			onNodes = append(onNodes, "node port "+strconv.Itoa(p.NodePort))
+		}
+	}
+	return append(onAddress, onNodes...)
+}
+
+// Targets names the targets of a service with their nodes, such as "db-0 on node-1".
+func Targets(st *spec.ServiceStatus) []string {
+	return xslices.Map(st.Targets, func(t spec.ServiceTarget) string { return t.Member + " on " + t.Node })
 }

@@ -2,6 +2,7 @@ package servertest
 
 import (
 	"fmt"
+	"net/netip"
 	"time"
 
 	"supd/raftstore/state"
@@ -59,6 +60,23 @@ func Protected() *Node {
 	n.Put(Replicated())
 	n.Settle()
 	return n
+}
+
+// Forwarded is Protected with an address pool and the service web-rw, whose address and node port lead to the primary.
+func Forwarded() *Node {
+	n := Protected()
+	n.Do(&state.SetAddressPool{Pool: spec.AddressPool{IPv4: netip.PrefixFrom(spec.LocalPools.Addr(), 24).String()}})
+	n.PutService("web-rw", spec.ServiceSpec{
+		Selector: map[string]string{spec.SelectSet: "web", spec.SelectRole: spec.RolePrimary},
+		Address:  spec.AddressAuto,
+		Ports:    []spec.Port{{Name: "http", Port: 80, Protocol: spec.ProtocolTCP, NodePort: 30080}},
+	})
+	return n
+}
+
+// PutService stores a service in the default namespace.
+func (n *Node) PutService(name string, s spec.ServiceSpec) {
+	n.Do(&state.PutService{Namespace: spec.DefaultNS, Name: name, UID: "uid-" + name + "-svc", Spec: s})
 }
 
 // Put applies a set as the server would.
