@@ -18,7 +18,8 @@ func (a *app) describeCommand() *cobra.Command {
 		Use:   "describe KIND [NAME...] | -f FILE",
 		Short: "Show detailed information about objects",
 		Long: `Show the details of an object: its conditions, what it is waiting for and why, its members,
-its volumes and its recent events.
+its volumes and its recent events. A set with failover also has a connection string, without the
+password. A service that forwards connections has its address, ports and targets.
 
 Exit status: 0 success, 2 usage error, 3 not found, 5 daemon unreachable.`,
 		Example: "  supctl describe sts web\n  supctl describe member web-0\n  supctl describe node node-1",
@@ -55,11 +56,16 @@ func (a *app) describe(ctx context.Context, c *client.Client, k kindOf, name str
 		return d.namespace(ctx, name)
 	case client.Secrets:
 		return d.secret(ctx, name)
-	case client.Services, client.Programs, client.Revisions, client.Events:
+	case client.Services:
+		return d.service(ctx, k, name)
+	case client.Programs, client.Revisions, client.Events:
 	}
+	return d.definition(ctx, k, name)
+}
 
-	// The other kinds have no description of their own, so they are shown as YAML.
-	raw, _, err := c.GetRaw(ctx, k.resource, a.namespace, name, client.ReadOptions{})
+// definition writes an object that has no description of its own as YAML.
+func (d *describer) definition(ctx context.Context, k kindOf, name string) error {
+	raw, _, err := d.client.GetRaw(ctx, k.resource, d.app.namespace, name, client.ReadOptions{})
 	if err != nil {
 		return err
 	}
@@ -67,7 +73,7 @@ func (a *app) describe(ctx context.Context, c *client.Client, k kindOf, name str
 	if err != nil {
 		return err
 	}
-	a.printf("%s", printableLines(text))
+	d.app.printf("%s", printableLines(text))
 	return d.events(ctx, k.word+"/"+name)
 }
 
@@ -177,6 +183,11 @@ func (d *describer) set(ctx context.Context, name string) error {
 		return err
 	}
 
+	services, err := servicesOfSet(ctx, d.client, d.app.namespace, name)
+	if err != nil {
+		return err
+	}
+
 	d.meta(s.Metadata)
 	st := cmp.Or(s.Status, &spec.StatefulSetStatus{})
 	d.field("Replicas", "%d desired, %d started, %d ready, %d available, %d updated",
@@ -188,6 +199,9 @@ func (d *describer) set(ctx context.Context, name string) error {
 	d.field("Volumes kept", "when scaled: %s, when deleted: %s", s.Spec.VolumeRetention.WhenScaled, s.Spec.VolumeRetention.WhenDeleted)
 	d.field("On node loss", "%s", s.Spec.OnNodeLoss)
 	d.primary(st.Replication)
+	if err := d.connection(ctx, s, services); err != nil {
+		return err
+	}
 	for _, a := range s.Spec.Artifacts {
 		d.field("Artifact", "%s from %s (sha256 %s)", a.Name, a.URL, a.SHA256)
 	}
@@ -207,6 +221,9 @@ func (d *describer) set(ctx context.Context, name string) error {
 	}
 	d.section("Waits", waits)
 
+	if len(services) > 0 {
+		d.section("Services", serviceSummary(services, false))
+	}
 	d.replicas(st.Replication)
 	d.backups(st.Backups)
 	return d.setObjects(ctx, name)

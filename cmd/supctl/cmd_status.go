@@ -26,6 +26,7 @@ func (a *app) statusCommand() *cobra.Command {
 cause, with the work that it blocks and suggested commands. The command covers all namespaces
 unless you specify -n, and works even if the cluster has no leader. For each set with failover,
 it also shows the primary, the replicas' lag, and whether writes and a failover are possible.
+For each service that forwards connections, it shows the address and the target.
 
 With a name, show the state of that set, member or node, the problems that affect it, and the
 last lines of the member's log. For a set, the log comes from the first unhealthy member. With
@@ -101,6 +102,11 @@ func (a *app) overallStatus(ctx context.Context, c *client.Client, ns string) ([
 	if err != nil {
 		return nil, err
 	}
+	services, err := openServices(ctx, c, ns)
+	if err != nil {
+		return nil, err
+	}
+
 	ready, desired := 0, 0
 	for _, s := range sets {
 		ready += s.Status.ReadyReplicas
@@ -109,6 +115,7 @@ func (a *app) overallStatus(ctx context.Context, c *client.Client, ns string) ([
 
 	a.printf("%s; %s, %s\n", a.paint(inkBold, headline(problems)), human.Count(len(sets), "set"), readyCount(ready, desired, "member", problems))
 	a.printFailoverSets(sets, ns == "")
+	a.printServices(services, ns == "")
 	a.printProblems(problems.Items)
 	return problems.Items, nil
 }
@@ -141,7 +148,13 @@ func (a *app) objectStatus(ctx context.Context, c *client.Client, args []string,
 	if err != nil {
 		return nil, err
 	}
-	problems.Items = slices.DeleteFunc(problems.Items, func(p client.Problem) bool { return !affects(p, ref, members) })
+	var services []spec.Service
+	if ref.Kind == client.RefSet {
+		if services, err = servicesOfSet(ctx, c, ref.Namespace, ref.Name); err != nil {
+			return nil, err
+		}
+	}
+	problems.Items = slices.DeleteFunc(problems.Items, func(p client.Problem) bool { return !affects(p, ref, members) && !isAboutService(p, services) })
 
 	if a.isData() {
 		return problems.Items, a.writeValue(problems)
@@ -170,6 +183,7 @@ func (a *app) objectStatus(ctx context.Context, c *client.Client, args []string,
 			return nil, err
 		}
 	}
+	a.printServices(services, false)
 	a.printProblems(problems.Items)
 
 	started := slices.DeleteFunc(members, func(m spec.Member) bool { return m.Spec.Epoch == 0 })
@@ -200,6 +214,13 @@ func affects(p client.Problem, ref client.Ref, members []spec.Member) bool {
 	return p.Object.Kind == client.RefCluster || names(ref) ||
 		slices.ContainsFunc(p.HoldsUp, func(w client.Work) bool { return w.Object == ref }) ||
 		slices.ContainsFunc(members, func(m spec.Member) bool { return names(refOfMember(m)) })
+}
+
+// isAboutService reports whether a problem belongs to one of the services.
+func isAboutService(p client.Problem, services []spec.Service) bool {
+	return slices.ContainsFunc(services, func(s spec.Service) bool {
+		return p.Object == client.Ref{Kind: client.RefService, Namespace: s.Metadata.Namespace, Name: s.Metadata.Name}
+	})
 }
 
 func (a *app) printProcesses(m spec.Member) {

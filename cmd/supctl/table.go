@@ -90,8 +90,11 @@ var columnsOf = map[client.Resource]columns{
 		row:  rowOf(volumeRow),
 	},
 	client.Services: {
-		head: []string{"NAME", "NOT READY TOO", "PORTS", "AGE"},
-		row:  rowOf(serviceRow),
+		head: []string{"NAME", "NOT READY TOO", "PORTS", "AGE", "ADDRESS", "NODE", "NODE PORTS", "TARGET"},
+		wide: []string{"ALLOW", "MESSAGE"},
+		// only for services that forward connections
+		sometimes: []string{"ADDRESS", "NODE", "NODE PORTS", "TARGET"},
+		row:       rowOf(serviceRow),
 	},
 	client.Programs: {
 		head: []string{"NAME", "COMMAND", "USER", "AGE"},
@@ -266,15 +269,6 @@ func enforcement(s spec.VolumeStatus) string {
 		return "advisory: " + s.SizeReason
 	}
 	return "advisory"
-}
-
-func serviceRow(s *spec.Service, now time.Time) (words, wide []string) {
-	ports := xslices.Map(s.Spec.Ports, func(p spec.Port) string { return fmt.Sprintf("%s:%d/%s", p.Name, p.Port, p.Protocol) })
-	all := "no"
-	if s.Spec.PublishNotReadyAddresses {
-		all = "yes"
-	}
-	return []string{s.Metadata.Name, all, dash(strings.Join(ports, ",")), age(s.Metadata.CreatedAt, now)}, nil
 }
 
 func programRow(p *spec.Program, now time.Time) (words, wide []string) {
