@@ -15,6 +15,7 @@ import (
 	"supd/configs"
 	"supd/supervisor"
 	"supd/supervisor/client"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/node/hostcheck"
 	"supd/supervisor/spec"
 )
@@ -30,7 +31,8 @@ checks cover the kernel, cgroups, noexec mounts, logind's RemoveIPC setting, net
 rsync, the firewall, IP forwarding and the clock. If supd is running, this command also tests the
 connection to the other nodes and to their ready members. If the host has not joined a cluster
 yet, use --at to specify a node to test. With enforce_sizes, the command also checks that the
-file system of the volumes enforces project quotas.
+file system of the volumes enforces project quotas. If services forward connections, it shows
+their addresses and targets, and warns if a reload of nftables.service would remove their rules.
 
 Each warning and error includes the command that fixes it. Some checks are skipped unless you
 run this command as root. supd init and supd join run the same checks, and supctl status shows
@@ -89,6 +91,10 @@ func checkHost(ctx context.Context, cfg configs.Daemon, at []string) hostcheck.R
 		all = append(all, hostcheck.JudgeQuotas(hostcheck.ReadQuotas(subject, supervisor.PoolOptions(cfg.DataDir).Dir))...)
 	}
 
+	if len(cluster.services) > 0 {
+		all = slices.Concat(all, hostcheck.JudgeServices(cluster.services), hostcheck.JudgeRuleset(hostcheck.ReadRuleset(subject.Root)))
+	}
+
 	if unknown == nil || len(nodes) > 0 {
 		all = append(all, hostcheck.JudgeNodes(nodes, firewall)...)
 	} else {
@@ -107,6 +113,8 @@ type checkedCluster struct {
 	nodes  []hostcheck.Node // the others
 	own    []hostcheck.Member
 	others []hostcheck.Endpoint
+	// services are those that forward connections.
+	services []hostcheck.Service
 }
 
 // askCluster queries the local daemon. An error means that the cluster checks must be skipped.
@@ -147,8 +155,28 @@ func askCluster(ctx context.Context, cfg configs.Daemon) (out checkedCluster, er
 	}
 
 	members, _, err := client.List[spec.Member](ctx, api, client.Members, client.ReadOptions{})
+	if err != nil {
+		return out, err
+	}
 	out.own, out.others = splitMembers(members, self.Node)
+
+	services, _, err := client.List[spec.Service](ctx, api, client.Services, client.ReadOptions{})
+	out.services = forwardingServices(services)
 	return out, err
+}
+
+// forwardingServices omits the services that are only DNS names.
+func forwardingServices(all []spec.Service) (out []hostcheck.Service) {
+	for _, s := range all {
+		if st := s.Status; st != nil {
+			out = append(out, hostcheck.Service{
+				Namespace: s.Metadata.Namespace, Name: s.Metadata.Name,
+				Entrances: explain.Entrances(st), Holder: st.Node,
+				Targets: explain.Targets(st), Refusal: st.Refusal, Unconfirmed: st.Unconfirmed,
+			})
+		}
+	}
+	return out
 }
 
 // splitMembers returns the members of this node, and the ready members of the others.

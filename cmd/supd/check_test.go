@@ -63,6 +63,13 @@ func TestCheckProbesWhatTheDaemonNames(t *testing.T) {
 		"/v1/cluster/addresses": client.ClusterAddresses{Items: []client.NodeAddresses{
 			{Node: "h1", API: down}, {Node: "h2", API: up.Listener.Addr().String()}, {Node: "h3", API: down},
 		}},
+		"/v1/services": spec.List[spec.Service]{Items: []spec.Service{
+			{Metadata: spec.Meta{Namespace: "default", Name: "closed"}},
+			{Metadata: spec.Meta{Namespace: "default", Name: "open"}, Status: &spec.ServiceStatus{
+				Address: "192.0.2.250", Node: "h1", Ports: []spec.Port{{Port: 80, NodePort: 30080}},
+				Targets: []spec.ServiceTarget{{Member: "web-0", Node: "h1"}},
+			}},
+		}},
 		"/v1/members": spec.List[spec.Member]{Items: []spec.Member{member("web-0", "h1", true), member("web-1", "h2", true), member("web-2", "h3", false)}},
 	}
 	socket := filepath.Join(t.TempDir(), "s")
@@ -84,5 +91,10 @@ func TestCheckProbesWhatTheDaemonNames(t *testing.T) {
 		if f := got[c]; len(f) != 1 || fmt.Sprint(f[0].Severity, " on ", f[0].FixOn) != want {
 			t.Errorf("%s: got %v, want one %s", c, f, want)
 		}
+	}
+
+	const routed = "Service default/open at 192.0.2.250:80 and node port 30080 is routed to web-0 on h1."
+	if shown := fmt.Sprint(got[hostcheck.Services]); !strings.Contains(shown, routed) || strings.Contains(shown, "default/closed") {
+		t.Errorf("services: got %s, want only %q", shown, routed)
 	}
 }

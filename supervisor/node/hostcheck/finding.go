@@ -40,6 +40,7 @@ const (
 	Clock          Check = "clock"
 	Nodes          Check = "nodes"
 	Members        Check = "members"
+	Services       Check = "services"
 )
 
 // Finding is one result of a check.

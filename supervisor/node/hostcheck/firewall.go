@@ -24,10 +24,16 @@ func ReadFirewallKind(root fs.FS) FirewallKind {
 		return firewalld
 	case hasLine(ufwConf, "ENABLED=yes"):
 		return ufw
-	case exists(root, "etc/systemd/system/sysinit.target.wants/nftables.service"), exists(root, "etc/systemd/system/multi-user.target.wants/nftables.service"):
+	case nftablesEnabled(root):
 		return nftables
 	}
 	return iptables
+}
+
+// nftablesEnabled reports whether systemd starts nftables.service at boot.
+func nftablesEnabled(root fs.FS) bool {
+	const units = "etc/systemd/system/"
+	return exists(root, units+"sysinit.target.wants/nftables.service") || exists(root, units+"multi-user.target.wants/nftables.service")
 }
 
 // allow returns the command that opens ports, each given as in "7950/tcp".
