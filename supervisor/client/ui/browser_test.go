@@ -19,6 +19,7 @@ import (
 func TestLongUI(t *testing.T) {
 	b := chromium(t)
 	t.Run("pages", func(t *testing.T) { visit(t, b, serveCluster(t, servertest.Story()), eachPage) })
+	t.Run("services", func(t *testing.T) { visit(t, b, serveCluster(t, servertest.Forwarded()), servicesFitTheScreen) })
 	t.Run("markup", func(t *testing.T) { visit(t, b, serve(t, simulated(3, 2, markup, markup), time.Now), markupStaysText) })
 	t.Run("large", func(t *testing.T) { visit(t, b, serve(t, large(), time.Now), largeCluster) })
 	for name, f := range map[string]func(tab, *servertest.Node){
@@ -46,6 +47,15 @@ func eachPage(p tab) {
 				p.picture(fmt.Sprint(scheme, width, strings.ReplaceAll(path, "?name=", "-")))
 			}
 		}
+	}
+}
+
+func servicesFitTheScreen(p tab) {
+	for _, width := range []int{1280, 390} {
+		p.screen(width, "light")
+		p.shows("main", "node port 30080")
+		p.holds(fitsScreen)
+		p.picture(fmt.Sprint("services", width))
 	}
 }
 

@@ -64,6 +64,8 @@ func (c *snapshot) pagesOf(o client.Ref) []link {
 		return []link{c.member[r].Link, c.member[r].Set.Link, c.member[r].Node.Link}
 	case o.Kind == client.RefMember: // not assigned to a node yet
 		return []link{ref{r.namespace, strings.TrimSuffix(strings.TrimRight(r.name, "0123456789"), "-")}.link("set")}
+	case o.Kind == client.RefService && c.service[r] != nil:
+		return slices.Clone(c.service[r].pages)
 	case o.Kind == client.RefVolume && c.volume[r] != nil:
 		return []link{c.volume[r].Node.Link, ref{r.namespace, c.volume[r].Spec.Set}.link("set")}
 	}

@@ -97,6 +97,21 @@ func TestReplicationOfASet(t *testing.T) {
 	serveCluster(t, servertest.Protected()).enter().shows("set?name=web", "The primary is web-0", "A failover is possible", "The set accepts writes")
 }
 
+func TestServicesAppearOnTheOverviewAndOnTheirSet(t *testing.T) {
+	t.Parallel()
+	n := servertest.Forwarded()
+	n.PutService("lost", spec.ServiceSpec{Selector: map[string]string{spec.SelectSet: "gone"}, Ports: []spec.Port{{Name: "http", Port: 80, NodePort: 30001}}})
+	n.PutService("typo", spec.ServiceSpec{Selector: map[string]string{spec.SelectMember: "web-7"}, Ports: []spec.Port{{Name: "http", Port: 80, NodePort: 30002}}})
+	s := serveCluster(t, n).enter()
+
+	open := []string{"web-rw", n.View().Service(spec.DefaultNS, "web-rw").Open.Address + ":80", "node port 30080", "held by node-1", "web-0 on node-1"}
+	s.shows("", append(open, "none: the service selects no existing statefulset")...)
+	s.shows("set?name=web", append(open, "Service typo has no target")...)
+	if page := textOf(s.get("set?name=web")); strings.Contains(page, "30001") {
+		t.Errorf("the page of web shows a service of another set:\n%s", page)
+	}
+}
+
 var markupPages = []string{"", "set?name=set000", "node?name=n000", "find?name=", "member?ask=restart-member&name=" + url.QueryEscape(markup)}
 
 func TestUserTextIsEscaped(t *testing.T) {

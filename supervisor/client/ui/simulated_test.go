@@ -50,7 +50,11 @@ func simulated(nodes, sets int, name, text string) http.Handler {
 	for last, answer := range map[string]any{
 		"whoami": client.Whoami{Who: "unix:ann", Role: spec.RoleAdmin, Node: "n000"}, "cluster": status, "n000": status.Nodes[0],
 		"statefulsets": all, "members": members, "volumes": volumes, "member": ill, "starts": spec.List[client.Start]{},
-		"stats":   client.Stats{Nodes: []client.NodeStats{{Name: "n000", Disks: []client.DiskStats{{Path: "/srv", SizeBytes: 100 << 30, FreeBytes: 2 << 30}}}}},
+		"stats": client.Stats{Nodes: []client.NodeStats{{Name: "n000", Disks: []client.DiskStats{{Path: "/srv", SizeBytes: 100 << 30, FreeBytes: 2 << 30}}}}},
+		"services": spec.List[spec.Service]{Items: []spec.Service{{Metadata: meta("front"), Status: &spec.ServiceStatus{
+			Address: "192.168.100.250", Node: "n001", Ports: []spec.Port{{Port: 5432, NodePort: 30432}},
+			Sets: []string{"set000"}, Targets: []spec.ServiceTarget{{Member: "set000-1", Node: "n001"}},
+		}}}},
 		"rollout": client.Rollout{Revisions: []client.RolloutRevision{{Revision: 1, At: now, Who: text, Why: text, Members: []string{name}}}},
 		"plan":    client.Preview{Steps: []client.Step{{Verb: "stop", Subject: name, Why: text}}, Notes: []string{text}},
 		"events":  spec.List[spec.Event]{Items: []spec.Event{{Metadata: meta("1"), At: now, Object: "member/" + name, Who: "unix:" + text, Message: text}}},

@@ -19,23 +19,26 @@ type snapshot struct {
 	Namespace string // the only one shown, or ""
 	Measured  *measurement
 
-	Sets    []*set  // the worst first
-	Nodes   []*node // by name
-	Volumes volumes
-	Causes  []cause
+	Sets     []*set  // the worst first
+	Nodes    []*node // by name
+	Volumes  volumes
+	Services []*service
+	Causes   []cause
 
-	set    map[ref]*set
-	member map[ref]*member
-	volume map[ref]*volume
-	node   map[string]*node
+	set     map[ref]*set
+	member  map[ref]*member
+	volume  map[ref]*volume
+	service map[ref]*service
+	node    map[string]*node
 }
 
 type set struct {
 	*spec.StatefulSet
-	Link    link
-	Members members // by ordinal
-	Volumes volumes
-	worst   mark
+	Link     link
+	Members  members // by ordinal
+	Volumes  volumes
+	Services []*service
+	worst    mark
 }
 
 type member struct {
@@ -68,7 +71,7 @@ type volume struct {
 func newSnapshot(a answers, m *measurement) *snapshot {
 	c := &snapshot{
 		answers: a, Measured: m,
-		set: map[ref]*set{}, member: map[ref]*member{}, volume: map[ref]*volume{}, node: map[string]*node{},
+		set: map[ref]*set{}, member: map[ref]*member{}, volume: map[ref]*volume{}, service: map[ref]*service{}, node: map[string]*node{},
 	}
 
 	for _, n := range a.Status.Nodes {
@@ -84,6 +87,7 @@ func newSnapshot(a answers, m *measurement) *snapshot {
 	}
 	c.addMembers()
 	c.addVolumes()
+	c.addServices()
 	c.addStats()
 
 	for _, s := range c.set {

@@ -29,6 +29,7 @@ type answers struct {
 	sets     []spec.StatefulSet
 	members  []spec.Member
 	volumes  []spec.Volume
+	services []spec.Service
 	problems client.Problems
 }
 
@@ -105,6 +106,10 @@ func (s *source) read(ctx context.Context) (a answers, err error) {
 	})
 	g.Go(func() (err error) {
 		a.volumes, _, err = client.List[spec.Volume](ctx, api, client.Volumes, o)
+		return err
+	})
+	g.Go(func() (err error) {
+		a.services, _, err = client.List[spec.Service](ctx, api, client.Services, o)
 		return err
 	})
 	g.Go(func() error {
