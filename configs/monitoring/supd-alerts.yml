@@ -83,6 +83,15 @@ groups:
           summary: Replica {{ $labels.member }} is falling further behind its primary.
           command: supctl describe sts {{ $labels.statefulset }} -n {{ $labels.namespace }}
 
+      # Does not fire for a set without a primary or without ready members, which has its own alerts.
+      - alert: SupdServiceMisconfigured
+        expr: max by (job, namespace, service) (last_over_time(supd_service_misconfigured[1m])) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Service {{ $labels.service }} cannot deliver connections.
+          command: supctl status -n {{ $labels.namespace }}
+
       # Does not fire while the set is stopped, or if a retry succeeds within ten minutes.
       - alert: SupdBackupFailing
         expr: |

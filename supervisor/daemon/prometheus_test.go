@@ -66,7 +66,7 @@ func TestLongMonitoringWithPrometheus(t *testing.T) {
 	w.failBackup()
 	w.failPromotion()
 	w.failNodes()
-	w.fillPool()
+	w.replayNetworkFaults()
 	w.holds("count(supd_disk_sync_duration_seconds_sum > 0) == 3")
 	w.holds("max_over_time(supd_raft_commit_duration_seconds_sum[1h]) > 0")
 	w.quiet()
@@ -197,8 +197,9 @@ func (w *watched) failNodes() {
 	w.holds(`time() - supd_backup_last_success_timestamp_seconds{kind="snapshot"} < 3600`)
 }
 
-// poolSeries is a test for promtool: a pool of 100 addresses, of which two teams hold 90, then 91, then 90 again.
-const poolSeries = `
+// networkSeries is a test for promtool: a pool of 100 addresses, of which two teams hold 90, then 91, then 90 again.
+// A service is misconfigured during the same period.
+const networkSeries = `
 rule_files: [shipped-alerts.yml]
 tests:
   - interval: 1m
@@ -206,20 +207,23 @@ tests:
       - {series: 'supd_addresses{job="supd"}', values: 100x90}
       - {series: 'supd_addresses_held{job="supd", namespace="shop"}', values: 50x90}
       - {series: 'supd_addresses_held{job="supd", namespace="blog"}', values: 40x29 41x29 40x29}
+      - {series: 'supd_service_misconfigured{job="supd", namespace="shop", service="db-rw"}', values: 0x29 1x29 0x29}
     promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SupdServiceMisconfigured", alertstate="firing"})', eval_time: 55m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="SupdServiceMisconfigured"})', eval_time: 65m}
       - {expr: 'count(ALERTS{alertname="SupdAddressPoolAlmostFull"})', eval_time: 25m}
       - {expr: 'count(ALERTS{alertname="SupdAddressPoolAlmostFull", alertstate="firing"})', eval_time: 55m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="SupdAddressPoolAlmostFull"})', eval_time: 65m}
 `
 
-// fillPool provokes the pool's alert with recorded series, because a real pool would change this machine's network.
-func (w *watched) fillPool() {
+// replayNetworkFaults provokes alerts with recorded series, because a real pool or service would change this machine's network.
+func (w *watched) replayNetworkFaults() {
 	w.write("shipped-alerts.yml", w.shipped("supd-alerts.yml"))
-	w.write("pool.yml", poolSeries)
+	w.write("pool.yml", networkSeries)
 	if out, err := exec.Command("promtool", "test", "rules", filepath.Join(w.dir, "pool.yml")).CombinedOutput(); err != nil {
 		w.t.Fatalf("promtool: %v: %s", err, out)
 	}
-	w.fired = append(w.fired, "SupdAddressPoolAlmostFull")
+	w.fired = append(w.fired, "SupdAddressPoolAlmostFull", "SupdServiceMisconfigured")
 }
 
 // watched is a cluster with keepers and a Prometheus.

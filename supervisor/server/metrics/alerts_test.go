@@ -164,6 +164,7 @@ var incidents = []struct {
 	{"SupdCannotFailOver", series{`supd_statefulset_condition{type="FailoverPossible"}`: spell("1", "0")}},
 	{"SupdReplicaFallingBehind", series{"supd_replica_lag": "0x19 0+100x139 0x39"}},
 	{"", series{"supd_replica_lag": "0x129 5000x69"}}, // the lag has stopped growing
+	{"SupdServiceMisconfigured", series{"supd_service_misconfigured": spell("0", "1")}},
 	{"SupdMemberRestarting", series{"supd_member_restarts_total": "0x139 1 2 3x57"}},
 	{"", series{"supd_member_restarts_total": "0x139 1 2x58"}},
 	{"SupdProgramOutdated", series{"supd_member_program_outdated": spell("0", "1")}},

@@ -48,7 +48,10 @@ func Named(n Node, namespaces []string) http.Handler {
 		s.volumes(n, namespaces)
 	}))
 	if n.Report.Leading {
-		cluster.MustRegister(collector(func(s sink) { s.sets(n.Reading, namespaces) }))
+		cluster.MustRegister(collector(func(s sink) {
+			s.sets(n.Reading, namespaces)
+			s.services(n.Reading, namespaces)
+		}))
 	}
 	if len(namespaces) == 0 {
 		own.MustRegister(n.Recorder.collectors...)

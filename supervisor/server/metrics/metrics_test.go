@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/server"
@@ -31,7 +32,7 @@ const (
 )
 
 // story is a leader that has every series. Set web is in the namespaces default and blog, with a member on each node.
-// Set db in blog has failover.
+// Set db in blog has failover and the service db-rw. The service lost selects no set.
 type story struct{ *servertest.Node }
 
 func newStory() story {
@@ -48,6 +49,11 @@ func newStory() story {
 	replicated.Metadata.Namespace, replicated.Metadata.Name, replicated.Spec.ServiceName = "blog", "db", "db"
 	n.Put(replicated)
 	n.Settle()
+	n.Do(&state.SetAddressPool{Pool: spec.AddressPool{IPv4: spec.LocalPools.Addr().String() + "/24"}})
+	n.Do(&state.PutService{Namespace: "blog", Name: "db-rw", UID: "db-rw", Spec: spec.ServiceSpec{
+		Selector: map[string]string{spec.SelectSet: "db", spec.SelectRole: spec.RolePrimary}, Address: spec.AddressAuto, Ports: []spec.Port{{Name: "http", Port: 80}},
+	}})
+	n.PutService("lost", spec.ServiceSpec{Selector: map[string]string{spec.SelectSet: "gone"}, Ports: []spec.Port{{Name: "http", Port: 80, NodePort: 30080}}})
 	m := n.View().MemberNamed("default", "web-0")
 	seen := m.Seen
 	seen.Role, seen.Restarts = "primary", 4
@@ -128,6 +134,24 @@ func TestSeriesHaveObjectLabels(t *testing.T) {
 	} {
 		if strings.Contains(got, text) != want {
 			t.Errorf("the response contains %s: got %t, want %t", text, !want, want)
+		}
+	}
+}
+
+func TestServicesHaveSeries(t *testing.T) {
+	t.Parallel()
+	s := newStory()
+	got, open := s.get(t, "/v1/metrics"), s.View().Service("blog", "db-rw").Open
+	for _, want := range []string{
+		fmt.Sprintf(`supd_service_info{address=%q,holder=%q,namespace="blog",service="db-rw"} 1`, open.Address, s.View().MemberNamed("blog", "db-0").Node),
+		`supd_service_target{member="db-0",namespace="blog",service="db-rw"} 1`,
+		`supd_service_targets{namespace="blog",service="db-rw"} 1`,
+		`supd_service_misconfigured{namespace="blog",service="db-rw"} 0`,
+		`supd_service_targets{namespace="default",service="lost"} 0`,
+		`supd_service_misconfigured{namespace="default",service="lost"} 1`,
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the response lacks %s", want)
 		}
 	}
 }

@@ -50,6 +50,26 @@ func (s sink) sets(rd explain.Reading, namespaces []string) {
 	}
 }
 
+// services sends the series of the services that forward connections.
+func (s sink) services(rd explain.Reading, namespaces []string) {
+	for service := range rd.View.Services("") {
+		st := explain.ServiceStatus(rd.View, service, rd.Known)
+		if st == nil || !visible(namespaces, service.Meta.Namespace) {
+			continue
+		}
+
+		s := s.with("namespace", service.Meta.Namespace).with("service", service.Meta.Name)
+		s.with("address", st.Address).with("holder", st.Node).gauge("supd_service_info",
+			"The service's address and the node that holds it, which are empty if it has only node ports. The value is always 1.", 1)
+		s.gauge("supd_service_targets", "Number of members that the service sends new connections to.", float64(len(st.Targets)))
+		for _, t := range st.Targets {
+			s.with("member", t.Member).gauge("supd_service_target", "1 for each member that the service sends new connections to.", 1)
+		}
+		s.gauge("supd_service_misconfigured", "1 if the service cannot deliver connections until its definition or a node's configuration is fixed.",
+			oneIf(explain.IsMisconfigured(rd.View, service)))
+	}
+}
+
 // members sends the series of this node's members. Values that were not measured are omitted.
 func (s sink) members(n Node, namespaces []string) {
 	for m := range n.View.NodeMembers(n.Name) {
