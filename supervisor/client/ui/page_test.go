@@ -100,8 +100,9 @@ func TestReplicationOfASet(t *testing.T) {
 func TestServicesAppearOnTheOverviewAndOnTheirSet(t *testing.T) {
 	t.Parallel()
 	n := servertest.Forwarded()
-	n.PutService("lost", spec.ServiceSpec{Selector: map[string]string{spec.SelectSet: "gone"}, Ports: []spec.Port{{Name: "http", Port: 80, NodePort: 30001}}})
-	n.PutService("typo", spec.ServiceSpec{Selector: map[string]string{spec.SelectMember: "web-7"}, Ports: []spec.Port{{Name: "http", Port: 80, NodePort: 30002}}})
+	onNodePort := func(number int) []spec.Port { return []spec.Port{{Name: "http", Port: 80, NodePort: number}} }
+	n.PutService("lost", spec.ServiceSpec{Selector: map[string]string{spec.SelectSet: "gone"}, Ports: onNodePort(30001)})
+	n.PutService("typo", spec.ServiceSpec{Selector: map[string]string{spec.SelectMember: "web-7"}, Ports: onNodePort(30002)})
 	s := serveCluster(t, n).enter()
 
 	open := []string{"web-rw", n.View().Service(spec.DefaultNS, "web-rw").Open.Address + ":80", "node port 30080", "held by node-1", "web-0 on node-1"}

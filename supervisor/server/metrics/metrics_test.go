@@ -51,7 +51,9 @@ func newStory() story {
 	n.Settle()
 	n.Do(&state.SetAddressPool{Pool: spec.AddressPool{IPv4: spec.LocalPools.Addr().String() + "/24"}})
 	n.Do(&state.PutService{Namespace: "blog", Name: "db-rw", UID: "db-rw", Spec: spec.ServiceSpec{
-		Selector: map[string]string{spec.SelectSet: "db", spec.SelectRole: spec.RolePrimary}, Address: spec.AddressAuto, Ports: []spec.Port{{Name: "http", Port: 80}},
+		Selector: map[string]string{spec.SelectSet: "db", spec.SelectRole: spec.RolePrimary},
+		Address:  spec.AddressAuto,
+		Ports:    []spec.Port{{Name: "http", Port: 80}},
 	}})
 	n.PutService("lost", spec.ServiceSpec{Selector: map[string]string{spec.SelectSet: "gone"}, Ports: []spec.Port{{Name: "http", Port: 80, NodePort: 30080}}})
 	m := n.View().MemberNamed("default", "web-0")
