@@ -77,12 +77,12 @@ func (p planner) service(s *state.Service) network.Service {
 // backend returns the next hop from this node to a port of m. It reports false if there is none.
 func (p planner) backend(route state.Route, m *state.Member, port spec.Port) (network.Backend, bool) {
 	host, number := m.IP, p.view.TargetPort(m, port)
-	b := network.Backend{Remote: m.Node != p.node && !p.shared}
+	b := network.Backend{Remote: m.Node != p.node && !p.shared, Epoch: m.Epoch}
 	switch n := p.view.Node(m.Node); {
 	case number == 0 || n == nil:
 		return b, false
 	case m.Node == p.node:
-		b.Member, b.Epoch = m.Namespace+"/"+m.Name(), m.Epoch
+		b.Member = m.Namespace + "/" + m.Name()
 	case b.Remote && route.ToPrimary:
 		host, number = n.HostIP, port.NodePort
 	}

@@ -3,6 +3,7 @@ package network
 import (
 	"encoding/binary"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -52,15 +53,27 @@ func (a announcer) socket(domain, kind, protocol int) (int, error) {
 
 // sendIPv4 sends a gratuitous ARP request (RFC 5227, section 2.3).
 func (a announcer) sendIPv4(ip netip.Addr) error {
+	return a.sendARP(arpRequest, ip, net.HardwareAddr{255, 255, 255, 255, 255, 255})
+}
+
+// Operations of ARP packets. Hosts ignore arpExperimental (RFC 5494), but nftables rules see it.
+const (
+	arpRequest      = 1
+	arpExperimental = 24
+)
+
+// sendARP sends an ARP packet that has ip as both its sender and its target.
+func (a announcer) sendARP(operation byte, ip netip.Addr, receiver net.HardwareAddr) error {
 	fd, err := a.socket(unix.AF_PACKET, unix.SOCK_DGRAM, 0)
 	if err != nil {
 		return err
 	}
-	header := []byte{0, 1, 8, 0, 6, 4, 0, 1} // Ethernet, IPv4, their lengths, request
+	header := []byte{0, 1, 8, 0, 6, 4, 0, operation} // Ethernet, IPv4 and their lengths come first
 	packet := slices.Concat(header, a.uplink.HardwareAddr, ip.AsSlice(), make([]byte, 6), ip.AsSlice())
 	arp := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP))
-	all := &unix.SockaddrLinklayer{Protocol: arp, Ifindex: a.uplink.Index, Halen: 6, Addr: [8]byte{255, 255, 255, 255, 255, 255}}
-	return os.NewSyscallError("sendto", unix.Sendto(fd, packet, 0, all))
+	to := &unix.SockaddrLinklayer{Protocol: arp, Ifindex: a.uplink.Index, Halen: 6}
+	copy(to.Addr[:], receiver)
+	return os.NewSyscallError("sendto", unix.Sendto(fd, packet, 0, to))
 }
 
 // sendIPv6 sends an unsolicited neighbor advertisement (RFC 4861, section 7.2.6).

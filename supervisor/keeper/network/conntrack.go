@@ -23,6 +23,8 @@ type trackedConnection struct {
 	backend, seenAs netip.AddrPort
 	// open means that neither end is known to have abandoned it.
 	open bool
+	// finished means that both ends have closed it. A new connection with the same ports is then translated afresh.
+	finished bool
 }
 
 // forwardedConnection converts an entry of the kernel's table. It reports false for one that is not a forwarded TCP connection.
@@ -35,13 +37,14 @@ func forwardedConnection(flow *netlink.ConntrackFlow) (trackedConnection, bool) 
 		open:       true,
 	}
 	if tcp, ok := flow.ProtoInfo.(*netlink.ProtoInfoTCP); ok {
-		c.open = tcp.State != nl.TCP_CONNTRACK_TIME_WAIT && tcp.State != nl.TCP_CONNTRACK_CLOSE
+		c.finished = tcp.State == nl.TCP_CONNTRACK_TIME_WAIT
+		c.open = !c.finished && tcp.State != nl.TCP_CONNTRACK_CLOSE
 	}
 	return c, sent.Protocol == unix.IPPROTO_TCP && c.backend != c.Server
 }
 
-// openConnections lists the open forwarded connections to some addresses.
-func openConnections(addresses []netip.Addr) (open []trackedConnection, err error) {
+// openConnections lists the open forwarded connections that match.
+func openConnections(match func(trackedConnection) bool) (open []trackedConnection, err error) {
 	flows, err := dump(func() ([]*netlink.ConntrackFlow, error) {
 		return netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_INET)
 	})
@@ -49,7 +52,7 @@ func openConnections(addresses []netip.Addr) (open []trackedConnection, err erro
 		return nil, fmt.Errorf("cannot list the tracked connections: %w", err)
 	}
 	for _, flow := range flows {
-		if c, forwarded := forwardedConnection(flow); forwarded && c.open && slices.Contains(addresses, c.Server.Addr()) {
+		if c, forwarded := forwardedConnection(flow); forwarded && c.open && match(c) {
 			open = append(open, c)
 		}
 	}
@@ -62,10 +65,17 @@ type flowFilter func(*netlink.ConntrackFlow) bool
 func (f flowFilter) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool { return f(flow) }
 
 // forgetConnections deletes the forwarded connections that are stale, and returns those of them that were open.
+// Finished connections are left to expire. A busy service has tens of thousands, and deleting them would delay a failover.
 func forgetConnections(stale func(trackedConnection) bool) (open []trackedConnection, err error) {
-	_, err = netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, flowFilter(func(flow *netlink.ConntrackFlow) bool {
+	kernel, err := netlink.NewHandle(unix.NETLINK_NETFILTER) // otherwise each deletion opens a socket
+	if err != nil {
+		return nil, fmt.Errorf("cannot list the tracked connections: %w", err)
+	}
+	defer kernel.Close()
+
+	_, err = kernel.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, flowFilter(func(flow *netlink.ConntrackFlow) bool {
 		c, forwarded := forwardedConnection(flow)
-		if !forwarded || !stale(c) {
+		if !forwarded || c.finished || !stale(c) {
 			return false
 		}
 		if c.open {
@@ -103,7 +113,7 @@ func WatchConnections(ctx context.Context, addresses []netip.Addr, send func(Con
 		opened, lost := news.take()
 		update := ConnectionUpdate{Complete: due || lost, Connections: opened}
 		if update.Complete {
-			open, err := openConnections(addresses)
+			open, err := openConnections(func(c trackedConnection) bool { return slices.Contains(addresses, c.Server.Addr()) })
 			if err != nil {
 				return err
 			}

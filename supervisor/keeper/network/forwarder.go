@@ -59,7 +59,7 @@ func NewForwarder(id string, owner ForwarderOwner, members *Host, log *slog.Logg
 	return &Forwarder{
 		log: log, owner: owner, members: members, name: "supd-services-" + tag, grace: faultGrace,
 		wake: make(chan struct{}, 1), retired: map[string]uint64{},
-		forwarderWork: forwarderWork{addresses: floating{label: "svc:" + tag}, ages: faultAges{}},
+		forwarderWork: forwarderWork{addresses: floating{label: serviceLabel + tag}, ages: faultAges{}},
 	}
 }
 
@@ -209,7 +209,7 @@ func (f *Forwarder) pass(now time.Time, events *subscriptions) time.Duration {
 	present := faultList{}
 	if len(f.state.Forwarding.Services) > 0 {
 		present.add(f.announceErr)
-		for _, err := range f.state.Forwarding.obstacles(f.host.own) {
+		for _, err := range f.state.Forwarding.obstacles(f.host) {
 			present.add(err)
 		}
 		if events != nil {

@@ -27,6 +27,8 @@ type forwarderWork struct {
 	former []Forwarding
 	// returned are the addresses that another host has held in between. Their clients may have been reset there.
 	returned []netip.Addr
+	// restarted are the backends whose members have started again. After a reboot, their hosts cannot close the connections.
+	restarted []netip.AddrPort
 	// lingering are the addresses of deleted services. The host keeps them until it has reset their clients.
 	lingering []netip.Addr
 	batches   []tickleBatch
@@ -46,6 +48,9 @@ func (w *forwarderWork) noteChange(before, next Forwarding) {
 		w.former = append(w.former[max(0, len(w.former)-maxFormer):], before)
 	}
 
+	for _, at := range next.restartedSince(before) {
+		w.restarted = xslices.AppendNew(w.restarted, at)
+	}
 	for _, was := range before.Services {
 		switch is, exists := next.serviceAt(was.Address); {
 		case !was.Held:
@@ -101,7 +106,7 @@ func (f *Forwarder) install() (failures []error) {
 	note(err)
 	note(f.save())
 
-	f.rulesErr = f.rules.restore(serviceRules{want, addresses, f.state.Guarded}.table(f.name))
+	f.rulesErr = f.rules.restore(serviceRules{want, addresses, f.state.Guarded, f.host}.table(f.name))
 	if !note(f.rulesErr) {
 		return failures
 	}
@@ -118,8 +123,8 @@ func (f *Forwarder) install() (failures []error) {
 	}
 
 	yields := yieldTable(f.name, nil, nil)
-	if link := f.addresses.link; link != nil && !want.Local {
-		yields = yieldTable(f.name, addresses, link.HardwareAddr)
+	if !want.Local {
+		yields = yieldTable(f.name, addresses, f.host.hardware)
 	}
 	note(f.yields.restore(yields))
 	if f.addresses.link != nil {
@@ -129,11 +134,15 @@ func (f *Forwarder) install() (failures []error) {
 }
 
 // readHost reads the host's interfaces, and finds the one for the services' addresses.
-func (f *Forwarder) readHost(addresses []netip.Addr) (err error) {
+func (f *Forwarder) readHost(addresses []netip.Addr) error {
 	f.addresses.link = nil
-	f.host, err = interfacesFor(Address{Local: true})
-	if err != nil || len(addresses) == 0 {
+	host, err := interfacesFor(Address{Local: true})
+	if err != nil { // the last reading stays, because sweep would overlook connections with a partial one
 		return err
+	}
+	f.host = host
+	if len(addresses) == 0 {
+		return nil
 	}
 
 	f.addresses.link, err = linkFor(addresses[0], f.state.Forwarding.Local)
@@ -217,7 +226,7 @@ func (f *Forwarder) sweep() error {
 			_, _, open := earlier.entrance(c.Server, f.host.own)
 			return open
 		})
-		return wasForwarded && !f.state.Forwarding.keeps(c, f.host.own)
+		return wasForwarded && (!f.state.Forwarding.keeps(c, f.host.own) || f.lostSource(c))
 	})
 	if len(ended) > 0 {
 		f.log.Info("resetting the connections that a service no longer forwards", "connections", len(ended))
@@ -227,15 +236,24 @@ func (f *Forwarder) sweep() error {
 		return err
 	}
 
-	if len(f.returned) > 0 {
-		uncertain, err := openConnections(f.returned)
+	if len(f.returned)+len(f.restarted) > 0 {
+		uncertain, err := openConnections(func(c trackedConnection) bool {
+			return slices.Contains(f.returned, c.Server.Addr()) || slices.Contains(f.restarted, c.backend)
+		})
 		if err != nil {
 			return err
 		}
 		f.tickleBothEnds(uncertain)
 	}
-	f.former, f.returned = nil, nil
+	f.former, f.returned, f.restarted = nil, nil, nil
 	return nil
+}
+
+// lostSource reports whether a connection's backend replies to an address that the node has given up.
+func (w *forwarderWork) lostSource(c trackedConnection) bool {
+	ip := c.seenAs.Addr()
+	wasSource := slices.ContainsFunc(w.former, func(earlier Forwarding) bool { return earlier.Source == ip })
+	return wasSource && ip != w.state.Forwarding.Source && !slices.Contains(w.host.own, ip)
 }
 
 func (w *forwarderWork) tickleBothEnds(connections []trackedConnection) {

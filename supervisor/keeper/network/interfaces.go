@@ -6,9 +6,12 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // interfaces are the host's network interfaces, classified for one pool.
@@ -17,7 +20,11 @@ type interfaces struct {
 	subnet *net.IPNet         // of source
 	source netip.Addr         // the host's address on the uplink
 	others []string           // lead to networks without a route to the pool
-	own    []netip.Addr       // the host's addresses
+	own    []netip.Addr       // the host's addresses, without those of services
+
+	networks []netip.Prefix     // the same addresses, with the lengths of their networks
+	hardware []net.HardwareAddr // of the Ethernet interfaces that have them
+	bridges  []string           // the bridges among those interfaces
 }
 
 // interfacesFor reads the host's current interfaces.
@@ -29,14 +36,24 @@ func interfacesFor(a Address) (interfaces, error) {
 	}
 
 	for _, have := range all {
-		if have.Scope != unix.RT_SCOPE_UNIVERSE {
+		if have.Scope != unix.RT_SCOPE_UNIVERSE || strings.HasPrefix(have.Label, serviceLabel) {
 			continue
 		}
 		link, err := netlink.LinkByIndex(have.LinkIndex)
 		if err != nil {
 			return in, fmt.Errorf("cannot find the interface of %s: %w", have.IP, err)
 		}
+
+		bits, _ := have.Mask.Size()
 		in.own = append(in.own, addrOf(have.IP))
+		in.networks = append(in.networks, netip.PrefixFrom(addrOf(have.IP), bits))
+		if at := link.Attrs(); at.EncapType == "ether" && len(at.HardwareAddr) > 0 {
+			in.hardware = append(in.hardware, at.HardwareAddr)
+		}
+		if link.Type() == "bridge" {
+			in.bridges = append(in.bridges, link.Attrs().Name)
+		}
+
 		switch at := link.Attrs(); {
 		case at.Flags&net.FlagLoopback != 0:
 		case !a.Local && in.uplink == nil && at.EncapType == "ether" && have.Contains(a.IP.AsSlice()):
@@ -56,6 +73,15 @@ func interfacesFor(a Address) (interfaces, error) {
 	}
 	in.others = slices.DeleteFunc(in.others, func(name string) bool { return name == in.uplink.Name })
 	return in, nil
+}
+
+// sourceFor returns the host's address in the network of ip. It returns preferred if that is one, or if the host has none.
+func (in interfaces) sourceFor(ip, preferred netip.Addr) netip.Addr {
+	near := xslices.Map(xslices.Filter(in.networks, func(n netip.Prefix) bool { return n.Contains(ip) }), netip.Prefix.Addr)
+	if len(near) == 0 || slices.Contains(near, preferred) {
+		return preferred
+	}
+	return near[0]
 }
 
 // covers reports whether the classification also holds for another address of the pool.

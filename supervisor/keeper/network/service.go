@@ -48,7 +48,7 @@ type Backend struct {
 	Remote bool `json:"remote,omitempty"`
 	// Draining means that the backend keeps its connections, but gets no new ones.
 	Draining bool `json:"draining,omitempty"`
-	// Member and Epoch are set for a member of this keeper. See Forwarder.Retire.
+	// Member is set for a member of this keeper. See Forwarder.Retire. Epoch is that of the member that the backend leads to.
 	Member string `json:"member,omitempty"`
 	Epoch  uint64 `json:"epoch,omitempty"`
 }
@@ -154,6 +154,31 @@ func (f Forwarding) keeps(c trackedConnection, own []netip.Addr) bool {
 // targets returns the backends that get new connections.
 func (p ServicePort) targets() []Backend {
 	return xslices.Filter(p.Backends, func(b Backend) bool { return !b.Draining })
+}
+
+// restartedSince returns the backends on other hosts that lead to another epoch than in an earlier state.
+func (f Forwarding) restartedSince(earlier Forwarding) (restarted []netip.AddrPort) {
+	epochs := earlier.remoteEpochs()
+	for at, epoch := range f.remoteEpochs() {
+		if before, known := epochs[at]; known && before != epoch {
+			restarted = append(restarted, at)
+		}
+	}
+	return restarted
+}
+
+func (f Forwarding) remoteEpochs() map[netip.AddrPort]uint64 {
+	epochs := map[netip.AddrPort]uint64{}
+	for _, s := range f.Services {
+		for _, p := range s.Ports {
+			for _, b := range p.Backends {
+				if b.Remote {
+					epochs[b.At] = b.Epoch
+				}
+			}
+		}
+	}
+	return epochs
 }
 
 // hasBackend reports whether match is true for a backend of any service.

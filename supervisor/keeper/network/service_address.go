@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -14,6 +15,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
+
+// serviceLabel is how the label of each service's address begins.
+const serviceLabel = "svc:"
 
 // floating manages the services' addresses on one host. Each is a /32 on the uplink, with a label that identifies its keeper.
 type floating struct {
@@ -103,6 +107,33 @@ func (a *floating) strangers(f Forwarding, ips []netip.Addr) (conflicts, error) 
 			delete(found, ip)
 		}
 	}
+	if err != nil {
+		return nil, err
+	}
+	return a.askToYield(f, found)
+}
+
+// askToYield returns the devices that still answer after a packet that silences only a former holder. The neighbor entries
+// do not identify a node that has been forgotten, or whose address in the cluster is in another network. An address that
+// has had no other holder is left alone, because it may belong to another cluster's service.
+func (a *floating) askToYield(f Forwarding, found conflicts) (conflicts, error) {
+	out := newAnnouncer(a.link)
+	defer out.close()
+
+	var asked []netip.Addr
+	for ip, mac := range found {
+		if s, _ := f.serviceAt(ip); s.Moves <= 1 {
+			continue
+		}
+		if err := out.sendARP(arpExperimental, ip, mac); err != nil {
+			return nil, fmt.Errorf("cannot ask the former holder of %s to yield: %w", ip, err)
+		}
+		asked = append(asked, ip)
+		delete(found, ip)
+	}
+
+	remaining, err := findConflicts(asked, a.link, probeRounds)
+	maps.Copy(found, remaining)
 	return found, err
 }
 
@@ -144,8 +175,8 @@ const (
 	arpSenderIP  = 14
 )
 
-// yieldTable returns the rules with which a host that has these addresses yields them.
-func yieldTable(name string, addresses []netip.Addr, own net.HardwareAddr) table {
+// yieldTable returns the rules with which a host that has these addresses yields them. own are its hardware addresses.
+func yieldTable(name string, addresses []netip.Addr, own []net.HardwareAddr) table {
 	t := table{family: nftables.TableFamilyARP, name: name}
 	if len(addresses) == 0 {
 		return t
@@ -154,11 +185,15 @@ func yieldTable(name string, addresses []netip.Addr, own net.HardwareAddr) table
 	sender := func() expr.Any {
 		return &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: arpSenderIP, Len: 4}
 	}
-	fromOtherHost := header(expr.PayloadBaseNetworkHeader, arpSenderMAC, expr.CmpOpNeq, own) // some switches reflect broadcasts
+
+	// The host receives its own broadcasts if a switch reflects them, or if it has two interfaces in one network.
 	var note [][]expr.Any
+	for _, mac := range own {
+		note = append(note, slices.Concat(header(expr.PayloadBaseNetworkHeader, arpSenderMAC, expr.CmpOpEq, mac), verdict(expr.VerdictAccept)))
+	}
 	for _, ip := range addresses {
 		remember := []expr.Any{sender(), &expr.Dynset{SrcRegKey: 1, SetName: yieldedSet, Operation: unix.NFT_DYNSET_OP_UPDATE}}
-		note = append(note, slices.Concat(hasAddress(arpSenderIP, ip), fromOtherHost, remember))
+		note = append(note, slices.Concat(hasAddress(arpSenderIP, ip), remember))
 	}
 	silence := slices.Concat([]expr.Any{sender(), &expr.Lookup{SourceRegister: 1, SetName: yieldedSet}}, verdict(expr.VerdictDrop))
 

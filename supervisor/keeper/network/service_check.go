@@ -50,14 +50,14 @@ func tryBind(at netip.AddrPort) error {
 }
 
 // obstacles returns what else on this host conflicts with its services: programs on their node ports, and the firewall.
-func (f Forwarding) obstacles(own []netip.Addr) (found []error) {
+func (f Forwarding) obstacles(host interfaces) (found []error) {
 	active := xslices.Filter(f.Services, func(s Service) bool { return !s.Passive })
 	for _, s := range active {
 		for _, p := range s.Ports {
 			if p.NodePort == 0 {
 				continue
 			}
-			inUse, err := listensOn(own, p.NodePort)
+			inUse, err := listensOn(host.own, p.NodePort)
 			if inUse {
 				err = advise(fmt.Errorf("another program listens on port %d, but its connections go to service %s. Give one of them another port",
 					p.NodePort, s.Name), fmt.Sprintf("ss -lntp sport = :%d", p.NodePort))
@@ -80,7 +80,30 @@ func (f Forwarding) obstacles(own []netip.Addr) (found []error) {
 	for _, s := range active {
 		found = append(found, rules.blocksService(s, f.Source, uplink))
 	}
+	if slices.Contains(host.bridges, uplink.name) && slices.ContainsFunc(active, Service.leadsToOtherHosts) {
+		found = append(found, checkBridge(uplink.name))
+	}
 	return append(found, rules.failure())
+}
+
+// leadsToOtherHosts reports whether this host accepts connections for the service that it forwards to another host.
+func (s Service) leadsToOtherHosts() bool {
+	return slices.ContainsFunc(s.Ports, func(p ServicePort) bool {
+		return (s.Held || p.NodePort != 0) && slices.ContainsFunc(p.Backends, func(b Backend) bool { return b.Remote })
+	})
+}
+
+// checkBridge returns an error if br_netfilter translates the frames of a bridge. The bridge then forwards a translated
+// connection itself, but never through the port on which the connection has arrived.
+func checkBridge(name string) error {
+	filters, err := sysctl("bridge/bridge-nf-call-iptables")
+	if errors.Is(err, os.ErrNotExist) || filters == "0" {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return advise(fmt.Errorf("bridge %s drops the services' connections from one other host to another, because br_netfilter is enabled. "+
+		"Disable it in /etc/sysctl.d, unless this host's firewall must filter bridged traffic", name), "sysctl net.bridge.bridge-nf-call-iptables=0")
 }
 
 // deviceWith returns the interface that has one of the host's addresses.

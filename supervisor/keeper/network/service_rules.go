@@ -19,6 +19,7 @@ type serviceRules struct {
 	addresses []netip.Addr
 	// guarded are the interfaces that forward packets only because of services.
 	guarded []string
+	host    interfaces
 }
 
 // beforeDNAT is the priority of a chain that sees a tracked packet with its original destination.
@@ -135,23 +136,31 @@ func chooseTarget(targets []Backend) (out [][]expr.Any) {
 // returnPath makes the host the source of connections whose replies would otherwise bypass it: those to another host, and
 // those of a member to itself. A member on this host sees the real address of all other clients.
 func (r serviceRules) returnPath(targets []Backend) (out [][]expr.Any) {
-	fromHost := []expr.Any{&expr.Masq{FullyRandom: true}}
-	if r.Source.IsValid() {
-		fromHost = []expr.Any{
-			&expr.Immediate{Register: 1, Data: r.Source.AsSlice()},
-			&expr.NAT{Type: expr.NATTypeSourceNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1, FullyRandom: true},
-		}
-	}
-
 	for _, b := range targets {
 		switch ip := b.At.Addr(); {
 		case b.Remote:
-			out = append(out, slices.Concat(toEndpoint(b.At), translated(), fromHost))
+			out = append(out, slices.Concat(toEndpoint(b.At), translated(), r.fromHost(ip)))
 		case r.Pool.Contains(ip):
-			out = append(out, slices.Concat(hasAddress(source, ip), toEndpoint(b.At), translated(), fromHost))
+			out = append(out, slices.Concat(hasAddress(source, ip), toEndpoint(b.At), translated(), r.fromHost(ip)))
 		}
 	}
 	return out
+}
+
+// fromHost gives a connection to a backend this host's address as its source. A node admits only the address that the
+// cluster knows. A member's reply must return through the pool's network, which may be another one.
+func (r serviceRules) fromHost(backend netip.Addr) []expr.Any {
+	own := r.Source
+	if !own.IsValid() {
+		return []expr.Any{&expr.Masq{FullyRandom: true}}
+	}
+	if r.Pool.Contains(backend) {
+		own = r.host.sourceFor(backend, own)
+	}
+	return []expr.Any{
+		&expr.Immediate{Register: 1, Data: own.AsSlice()},
+		&expr.NAT{Type: expr.NATTypeSourceNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1, FullyRandom: true},
+	}
 }
 
 // closeOtherPorts keeps the host's own servers from answering on a service's address. Forwarded connections have another
@@ -175,7 +184,11 @@ func (r serviceRules) limitForwarding() [][]expr.Any {
 	}
 	out := [][]expr.Any{slices.Concat(translated(), verdict(expr.VerdictAccept)), slices.Concat(toMember(), verdict(expr.VerdictAccept))}
 	for _, name := range r.guarded {
-		out = append(out, slices.Concat(named(expr.MetaKeyIIFNAME, name), verdict(expr.VerdictDrop)))
+		from := named(expr.MetaKeyIIFNAME, name)
+		if slices.Contains(r.host.bridges, name) { // with br_netfilter, this chain also sees the frames that the bridge passes to its guests
+			out = append(out, slices.Concat(from, named(expr.MetaKeyOIFNAME, name), verdict(expr.VerdictAccept)))
+		}
+		out = append(out, slices.Concat(from, verdict(expr.VerdictDrop)))
 	}
 	return out
 }

@@ -128,6 +128,24 @@ func TestAddressReturnsWithItsPrimary(t *testing.T) {
 	w.wantPrimary(t, 0)
 }
 
+func TestOtherNodesNoticeThatThePrimaryHasRebooted(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 1})
+	primary := w.hostOf(0)
+	spare := w.hosts[slices.IndexFunc(w.hosts, func(h *host) bool { return h != primary })]
+	w.untilAllLeadTo(t, primary)
+	before, _ := spare.rulesOf(primaryService)
+
+	w.powerOff(primary)
+	primary.off = false
+	w.untilWrites(t)
+	w.untilAllLeadTo(t, primary)
+	after, _ := spare.rulesOf(primaryService)
+	if was, is := before.Ports[0].Backends[0], after.Ports[0].Backends[0]; is.Epoch == was.Epoch {
+		t.Errorf("got the backend %+v before and after the reboot, want another epoch, which resets the waiting clients", is)
+	}
+}
+
 func TestStoppedDaemonsDoNotChangeThePrimarysService(t *testing.T) {
 	t.Parallel()
 	for _, members := range []int{1, 2, 3} {
