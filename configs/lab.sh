@@ -30,8 +30,8 @@ die() { printf 'lab.sh: %s\n' "$*" >&2; exit 1; }
 # A lab keeps the variant and the release that it was made with.
 variant=$(cat "$lab/variant" 2>/dev/null || echo "${LAB_VARIANT:-plain}")
 case $variant in
-  plain) extra=${LAB_PACKAGES:-} ;;
-  managed) extra=firewalld,libpam-systemd,netbase,nftables${LAB_PACKAGES:+,$LAB_PACKAGES} ;;
+  plain) variant_packages= ;;
+  managed) variant_packages=firewalld,libpam-systemd,netbase,nftables ;;
   *) die "LAB_VARIANT is $variant, but must be plain or managed" ;;
 esac
 release=$(cat "$lab/release" 2>/dev/null || echo "${LAB_RELEASE:-bookworm}")
@@ -39,7 +39,6 @@ case $release in
   bookworm | trixie) ;;
   *) die "LAB_RELEASE is $release, but must be bookworm or trixie" ;;
 esac
-packages=systemd,systemd-sysv,dbus,iproute2,procps,rsync${extra:+,$extra}
 
 # image names the hosts' common root directory. It is made once and kept for all laboratories. Its name depends
 # on the packages and on the text of this function, so a change to either makes a new one.
@@ -69,6 +68,23 @@ image() {
     mv "$root.new" "$root"
   fi
   exec 9>&-
+}
+
+# add_image appends the image with the additional packages $1 to $images.
+add_image() {
+  extra=$1
+  packages=systemd,systemd-sysv,dbus,iproute2,procps,rsync${extra:+,$extra}
+  image
+  images=$images:$root
+}
+
+# choose_images lists the images of a host, each after a colon. The one with LAB_PACKAGES lies over that of the variant, so
+# that their combination needs no image of its own.
+choose_images() {
+  images=
+  [ -z "${LAB_PACKAGES:-}" ] || add_image "$LAB_PACKAGES"
+  [ -z "$variant_packages" ] || [ "$variant_packages" = "${LAB_PACKAGES:-}" ] || add_image "$variant_packages"
+  [ -n "$images" ] || add_image ""
 }
 
 # pid is that of host $1's first process, as this machine counts; it fails if the host is off, also when another process has
@@ -147,7 +163,7 @@ await_cluster() {
 
 boot() {
   ! pid "$1" >/dev/null || die "h$1 runs"
-  image
+  choose_images
   h=$lab/h$1
   mkdir -p "$lab/layer" "$h/disk/etc/systemd/system/supd.service.d" "$h/work" "$h/root" "$h/disks"
   echo "h$1" >"$h/disk/etc/hostname"
@@ -157,7 +173,7 @@ boot() {
   cgroup=$(cgroups)
   [ -n "$cgroup" ] || die "no cgroup v2 is mounted here"
   mkdir -p "$cgroup/$net/h$1"
-  LAB_H=$h LAB_LOWER=$lab/layer:$root LAB_CGROUP=$cgroup/$net/h$1 LAB_NETNS=$net-$1 \
+  LAB_H=$h LAB_LOWER=$lab/layer$images LAB_CGROUP=$cgroup/$net/h$1 LAB_NETNS=$net-$1 \
     setsid sh "$0" outer >"$h/boot.log" 2>&1 </dev/null 9>&- &
   n=0
   until p=$(cat "$h/pid.new" 2>/dev/null) && grep -qx systemd "/proc/$p/comm" 2>/dev/null; do
@@ -284,7 +300,7 @@ case $verb in
       configure $i
       boot $i
       manage $i
-      start_supd $i
+      start_supd "$i"
       echo "h$i 10.77.0.$i"
     done
     for i in 1 2 3; do await_cluster $i; done
