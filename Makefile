@@ -82,12 +82,14 @@ test-monitoring: ## test configs/monitoring with Prometheus and rsyslog, firing 
 test-packages: ## install, upgrade and remove the packages on three hosts, manually and with Ansible (root, debootstrap)
 test-releases: ## test the clients, API calls, definitions and upgrades of the released commits against this source (root, debootstrap, git history)
 test-sabotage: ## change firewalls, routes, users and packages under running members (root, debootstrap)
+test-services: ## test the addresses and node ports of services through failovers, on both lab variants and in both network modes (root, debootstrap)
 test-ui: ## test the web interface in a browser (chromium)
 test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, debootstrap, qemu-system-x86)
 
 # These topics are not the start of their tests' names.
 TESTS_examples  := 'TestLongReplication.*' TestSoakExamples
 TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade TestSoakFailoverUpgrade
+TESTS_services  := TestLabServices TestSoakServices
 
 # STAGES selects stages, as in STAGES='install|sizes'.
 test-vm: SUBTESTS = $(STAGES)
