@@ -24,6 +24,8 @@ type databaseEngine struct {
 
 	// client is a shell command that sends its input to the server at $HOST, as $ACCOUNT with $PASSWORD.
 	client string
+	// serviceClient, if set, is like client, but connects to the node port in the example's service.hcl.
+	serviceClient string
 	// login precedes the first statement. sayDone makes the client print the line "done".
 	login, sayDone string
 	// errorPrefix begins the lines that report an error, if the client does not exit instead.
@@ -79,6 +81,8 @@ func postgresEngine(t *testing.T) *databaseEngine {
 		return weakening{setting: setting, change: change, query: "SHOW " + setting + ";", unsafe: value}
 	}
 
+	const psql = `PGPASSWORD=$PASSWORD exec /usr/lib/postgresql/*/bin/psql -XAtq -v ON_ERROR_STOP=1 -h "$HOST" -U "$ACCOUNT" postgres`
+
 	return &databaseEngine{
 		name: "postgres-ha",
 		port: 5432,
@@ -89,8 +93,9 @@ func postgresEngine(t *testing.T) *databaseEngine {
 		createAdministrator: []string{"psql", "-c", "CREATE ROLE dba SUPERUSER LOGIN PASSWORD 'dba'"},
 		prepare:             "GRANT ALL ON numbers TO shop_clerk;",
 
-		client:  `PGPASSWORD=$PASSWORD exec /usr/lib/postgresql/*/bin/psql -XAtq -v ON_ERROR_STOP=1 -h "$HOST" -U "$ACCOUNT" postgres`,
-		sayDone: `\echo done`,
+		client:        psql,
+		serviceClient: "PGPORT=30432 " + psql,
+		sayDone:       `\echo done`,
 
 		writerAccount:  "shop_clerk",
 		writerPassword: "clerk",

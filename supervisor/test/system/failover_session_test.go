@@ -115,12 +115,16 @@ func lastLine(lines []string) string {
 	return lines[len(lines)-1]
 }
 
-// write is the application. It connects to the name primary, and keeps that connection until a write fails, so it also finds
-// a replaced primary that still acknowledges commits.
+// write is the application. It connects to the name primary or to the console's node port. It keeps that connection until a write
+// fails, so it also finds a replaced primary that still acknowledges commits.
 func (s *walkedSet) write(ctx context.Context) {
-	name := "primary." + s.name + ".default.svc.cluster.local"
+	client, address := s.engine.client, "primary."+s.name+".default.svc.cluster.local"
+	if s.usesService {
+		client, address = s.engine.serviceClient, hostAddress(consoleHost).String()
+	}
+
 	for ctx.Err() == nil {
-		session, err := s.openSession(s.engine.client, name, s.engine.writerAccount, s.engine.writerPassword)
+		session, err := s.openSession(client, address, s.engine.writerAccount, s.engine.writerPassword)
 		if err != nil {
 			s.report(harnessFailed, err)
 			return

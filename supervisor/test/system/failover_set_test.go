@@ -28,6 +28,8 @@ type walkedSet struct {
 	engine        *databaseEngine
 	name, example string
 	books         failoverBooks
+	// usesService means that the writer connects through the example's service.
+	usesService bool
 
 	// writing is held during a write, and while the members are compared. It guards lastNumber.
 	writing    sync.Mutex
@@ -116,6 +118,11 @@ func (s *walkedSet) create(ctx context.Context) error {
 	}
 	if err := s.sh(ctx, consoleHost, "sh /root/hosts/client.sh "+s.engine.name+" setup"); err != nil {
 		return err
+	}
+	if s.usesService {
+		if err := s.supctl(ctx, "apply -f /root/configs/examples/"+s.engine.name+"/service.hcl"); err != nil {
+			return err
+		}
 	}
 
 	primary, _, err := s.roles(ctx)

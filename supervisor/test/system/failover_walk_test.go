@@ -131,6 +131,9 @@ func newFailoverWalk(t *testing.T, release string) *failoverWalk {
 	addExamples(t, w.lab)
 
 	w.chooseSets()
+	for _, s := range w.sets {
+		s.usesService = release == "" && s.engine.serviceClient != "" // the releases do not forward connections
+	}
 	w.boot()
 	w.eachSet(func(ctx context.Context, s *walkedSet) { s.report(harnessFailed, s.create(ctx)) })
 	w.shell.must(consoleHost, "supctl node uncordon $(hostname)")

@@ -59,6 +59,7 @@ var sabotages = []sabotage{
 
 	{name: "delete routes", do: fmt.Sprintf(eachLink, "ip route flush dev $link")},
 	{name: "delete addresses", do: fmt.Sprintf(eachLink, "ip -4 address flush dev $link")},
+	{name: "delete the services' addresses", do: "ip -4 address flush dev eth0 label 'svc:*'"},
 	{name: "set links down", do: fmt.Sprintf(eachLink, "ip link set $link down")},
 	{name: "delete links", do: fmt.Sprintf(eachLink, "ip link delete $link")},
 	{name: "set the uplink down and up", do: "ip link set eth0 down; ip link set eth0 up"},
@@ -139,7 +140,10 @@ func sabotageSchedule(seed uint64, n int, managed bool) (steps []sabotageStep) {
 func TestShortSabotageWalkIsVaried(t *testing.T) {
 	t.Parallel()
 	schedule := fmt.Sprint(sabotageSchedule(shortSabotageSeed, shortSabotageSteps, false))
-	for _, want := range []string{"drop forwarded", "delete routes", "delete links", "MAC", "rename", "template", "user out", "upgrade"} {
+	for _, want := range []string{
+		"flush the firewall", "drop forwarded", "forwarding off", "delete routes", "delete links", "services' addresses",
+		"MAC", "rename", "template", "user out", "upgrade",
+	} {
 		if !strings.Contains(schedule, want) {
 			t.Errorf("the short walk has no %q, so choose another seed: %s", want, schedule)
 		}

@@ -30,13 +30,14 @@ const (
 	sabotageClient = 4
 
 	// These are the settings without SUPD_WALK_FOR. A slow machine skips the steps that it has not begun in time.
-	shortSabotageSeed   = 1915
+	shortSabotageSeed   = 2227014
 	shortSabotageSteps  = 9
 	shortSabotageLength = 2 * time.Minute
 )
 
 // TestLabSabotage changes the hosts of a cluster as administrators and other software do, while a client on a fourth host calls each
-// member at its pool address. Within 30 s, either the client succeeds, or supctl status names the member or its node and the real cause.
+// member at its pool address, and half of them also through a service. Within 30 s, either the client succeeds, or supctl status names
+// the member or a node on the way, and the real cause.
 // After the operator's repair, the client must succeed and the status must no longer show the cause.
 //
 // SUPD_WALK_FOR makes it a long walk with a random seed. SUPD_WALK_SEED and SUPD_WALK_BIN are as for TestLongWalk.
@@ -78,9 +79,12 @@ func walkSabotage(t *testing.T, managed bool) {
 type sabotageWalk struct {
 	*manualHosts
 	members []calledMember
+	// calls has the members again, and those with a service once more for its address and once for its node port.
+	calls []calledMember
 }
 
-type calledMember struct{ name, node, ip string }
+// calledMember is a member and the address and port at which the client calls it. entry is the node that forwards the call, if any.
+type calledMember struct{ name, node, ip, at, entry string }
 
 func newSabotageWalk(t *testing.T, managed bool) *sabotageWalk {
 	t.Helper()
@@ -123,13 +127,32 @@ func newSabotageWalk(t *testing.T, managed bool) *sabotageWalk {
 		if _, err := fmt.Sscan(line, &m.name, &m.node, &m.ip); err != nil {
 			t.Fatalf("%q: %v", line, err)
 		}
+		m.at = m.ip + ":80"
 		w.members = append(w.members, m)
+		w.calls = append(w.calls, m)
+		if strings.HasPrefix(m.name, "boxed-") {
+			w.calls = append(w.calls, w.throughService(m)...)
+		}
 	}
 	if len(w.members) != 6 {
 		t.Fatalf("got the members %v, want 6", w.members)
 	}
 	w.awaitRecovery(1, "")
 	return w
+}
+
+// throughService returns the calls of a member at its service's address, and at its node port on the next host.
+func (w *sabotageWalk) throughService(m calledMember) []calledMember {
+	var address, nodePort string
+	status := w.must(1, "supctl get service to-"+m.name+" -o 'jsonpath={.status.address} {.status.ports[0].nodePort}'")
+	if _, err := fmt.Sscan(status, &address, &nodePort); err != nil {
+		w.t.Fatalf("%q: %v", status, err)
+	}
+
+	atAddress, atNodePort, next := m, m, hostNumber(m.node)%3+1
+	atAddress.at = address + ":80"
+	atNodePort.at, atNodePort.entry = fmt.Sprintf("%s:%s", hostAddress(next), nodePort), fmt.Sprint("h", next)
+	return []calledMember{atAddress, atNodePort}
 }
 
 func (w *sabotageWalk) awaitNodes() {
@@ -185,7 +208,7 @@ func (w *sabotageWalk) script(n int, text string) string {
 
 // awaitTruth checks the invariant: each member answers the client, or the status names it and the cause.
 func (w *sabotageWalk) awaitTruth(witness int, cause string) {
-	began, pending, looks := time.Now(), slices.Clone(w.members), 0
+	began, pending, looks := time.Now(), slices.Clone(w.calls), 0
 	w.await(witness, "unexplained failure", func(l sabotageLook) error {
 		if looks++; looks <= sabotageIgnoredLooks {
 			return errors.New("too early to tell")
@@ -211,7 +234,7 @@ func (w *sabotageWalk) awaitTruth(witness int, cause string) {
 // awaitRecovery waits until all members answer in the same poll, and the status no longer shows the cause.
 func (w *sabotageWalk) awaitRecovery(witness int, cause string) {
 	w.await(witness, "no recovery", func(l sabotageLook) (err error) {
-		for _, m := range w.members {
+		for _, m := range w.calls {
 			if err = errors.Join(err, l.failure(m)); l.explanation(m, cause) != "" {
 				err = errors.Join(err, fmt.Errorf("the status still blames %s", m.name))
 			}
@@ -249,7 +272,7 @@ func (w *sabotageWalk) await(witness int, verdict string, judge func(sabotageLoo
 
 // sabotageLook is what the client and an operator see at one moment.
 type sabotageLook struct {
-	answers    map[string]string // by address
+	answers    map[string]string // by address and port
 	problems   api.Problems
 	statusErr  error
 	statusTook time.Duration
@@ -258,12 +281,12 @@ type sabotageLook struct {
 // look calls all members, and runs supctl status on the witness.
 func (w *sabotageWalk) look(witness int) sabotageLook {
 	l, call := sabotageLook{answers: map[string]string{}}, "perl /sabotage/call.pl"
-	for _, m := range w.members {
-		call += " " + m.ip
+	for _, m := range w.calls {
+		call += " " + m.at
 	}
 	for line := range strings.Lines(w.script(sabotageClient, call)) {
-		ip, answer, _ := strings.Cut(strings.TrimSpace(line), " ")
-		l.answers[ip] = answer
+		at, answer, _ := strings.Cut(strings.TrimSpace(line), " ")
+		l.answers[at] = answer
 	}
 	began := time.Now()
 	out, err := w.lab.Command(witness, "supctl", "status", "-o", "json").Output()
@@ -278,20 +301,22 @@ func (w *sabotageWalk) look(witness int) sabotageLook {
 
 // failure returns what the client got instead of the member's answer, or nil.
 func (l sabotageLook) failure(m calledMember) error {
-	if answer := l.answers[m.ip]; answer != m.name+" ok" {
-		return fmt.Errorf("%s on %s fails (%s)", m.name, m.node, answer)
+	if answer := l.answers[m.at]; answer != m.name+" ok" {
+		return fmt.Errorf("%s on %s fails at %s (%s)", m.name, m.node, m.at, answer)
 	}
 	return nil
 }
 
-// explanation returns the problem that needs attention, names the member or its node, and gives the cause. It returns ""
-// if there is none.
+// explanation returns the problem that needs attention, names the member, its node or the entry node, and gives the cause.
+// It returns "" if there is none.
 func (l sabotageLook) explanation(m calledMember, cause string) string {
 	if cause == "" {
 		return ""
 	}
 	pattern := regexp.MustCompile(strings.ReplaceAll(cause, "MEMBER", m.name))
-	names := func(r api.Ref) bool { return r.Name == m.name || r.Name == m.node }
+	names := func(r api.Ref) bool {
+		return r.Name != "" && slices.Contains([]string{m.name, m.node, m.entry}, r.Name)
+	}
 	for _, p := range l.problems.Items {
 		if text := p.Title + ": " + p.Message; p.NeedsAttention() && (names(p.Object) || slices.ContainsFunc(p.Members, names)) && pattern.MatchString(text) {
 			return text

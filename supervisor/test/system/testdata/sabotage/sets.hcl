@@ -32,3 +32,31 @@ statefulset "bare" {
     env     = { LD_PRELOAD = "/usr/lib/answer/libanswer.so" }
   }
 }
+
+# Each member of boxed also has a service, so each host holds one address and forwards two node ports to other hosts.
+service "to-boxed-0" {
+  selector = { "supd/member" = "boxed-0" }
+  address  = "auto"
+  port "answer" {
+    port      = 80
+    node_port = 30080
+  }
+}
+
+service "to-boxed-1" {
+  selector = { "supd/member" = "boxed-1" }
+  address  = "auto"
+  port "answer" {
+    port      = 80
+    node_port = 30081
+  }
+}
+
+service "to-boxed-2" {
+  selector = { "supd/member" = "boxed-2" }
+  address  = "auto"
+  port "answer" {
+    port      = 80
+    node_port = 30082
+  }
+}
