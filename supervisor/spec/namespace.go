@@ -70,10 +70,10 @@ type Quota struct {
 	Memory Quantity `json:"memory,omitempty"`
 	// The maximum total size of volumes, including retained ones. If this is set, every volume must have a size.
 	Storage Quantity `json:"storage,omitempty"`
-	// The maximum number of pool addresses, including those still held by scaled-down and deleted sets. Default: half of
-	// the pool.
+	// The maximum number of pool addresses, including those of services and those still held by scaled-down and deleted
+	// sets. Default: half of the pool.
 	Addresses *int `json:"addresses,omitempty"`
-	// The maximum number of ports that members use on the nodes' own addresses. Default: 6000.
+	// The maximum number of ports that members and services use on the nodes' own addresses. Default: 6000.
 	Ports *int `json:"ports,omitempty"`
 	// The maximum number of volumes, including retained and released ones. Default: 10000.
 	Volumes *int `json:"volumes,omitempty"`
