@@ -37,7 +37,7 @@ var imports = map[string]string{
 	"/configs":            "spec",
 	"/configs/contexts":   "",
 	"core/programs":       "spec",
-	"/configs/definition": "spec core/template",
+	"/configs/definition": "spec core/closed core/template",
 
 	"spec":      "",
 	"pki":       "",
@@ -45,6 +45,7 @@ var imports = map[string]string{
 	"client":    "api spec",
 	"client/ui": "client core/human spec",
 
+	"core/closed":   "spec",
 	"core/explain":  "/raftstore/state api core/human core/known core/plan core/policy core/programs spec",
 	"core/human":    "",
 	"core/ideal":    "/raftstore/state spec",
@@ -52,14 +53,14 @@ var imports = map[string]string{
 	"core/lease":    "/raftstore/state",
 	"core/plan":     "/raftstore/state core/human spec",
 	"core/policy":   "/raftstore/state spec",
-	"core/resolve":  "/raftstore/state core/explain core/policy core/preview core/programs spec",
+	"core/resolve":  "/raftstore/state core/closed core/explain core/policy core/preview core/programs spec",
 	"core/preview":  "/raftstore/state api core/explain core/human core/ideal core/known core/plan core/policy core/programs spec",
 	"core/shell":    "spec",
 	"core/template": "spec",
 
 	"control": "/raftstore/state api core/known core/lease core/plan spec",
 
-	"server":         "/raftstore/state api client core/explain core/human core/known core/policy core/preview core/template pki server/metrics server/openapi core/resolve spec",
+	"server":         "/raftstore/state api client core/closed core/explain core/human core/known core/policy core/preview core/template pki server/metrics server/openapi core/resolve spec",
 	"server/metrics": "/raftstore/state api core/explain spec",
 	"server/openapi": "api spec",
 

@@ -118,7 +118,11 @@ func serviceSkipReason(n *node, sets namespaceOutline) string {
 				set, _, _ := spec.SplitMember(e.val.text)
 				return set != s.name
 			}
-			return e.key != podIndexLabel && (labels.get(e.key) == nil || labels.get(e.key).text != e.val.text)
+			label := labels.get(e.key)
+			if label == nil {
+				return e.key != podIndexLabel && (e.key != spec.SelectRole || len(selector) == 1)
+			}
+			return e.key != podIndexLabel && label.text != e.val.text
 		}
 		if len(selector) > 0 && !slices.ContainsFunc(selector, differs) {
 			selected++

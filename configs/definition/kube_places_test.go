@@ -12,6 +12,7 @@ var kubeValues = map[string]string{
 	"whenScaled": "Delete", "whenDeleted": "Delete", "updateStrategy": "{type: OnDelete}", "type": "OnDelete",
 	"rollingUpdate": "{partition: 1}", "partition": "1", "maxUnavailable": "1", "minAvailable": "2",
 	"ServiceSpec.type": "ClusterIP", "clusterIP": "None", "publishNotReadyAddresses": "true", "ServiceSpec.ports": "[{port: 80, name: x}]",
+	"loadBalancerIP": "''", "loadBalancerSourceRanges": "[]", "nodePort": "0",
 	"ServiceSpec.selector": "{app: x}", "targetPort": "80", "ServicePort.port": "80", "protocol": "TCP",
 	"selector": "{matchLabels: {app: x}}", "matchLabels": "{app: x}", "matchExpressions": "[{key: app, operator: Exists}]",
 	"LabelSelectorRequirement.key": "app", "operator": "In", "values": "[x]",

@@ -49,8 +49,9 @@ func (s service) pointAtMember(member string, of *Definition) []Diagnostic {
 		s.object.Spec.PublishNotReadyAddresses = true
 	}
 	if of == nil {
-		return nil
+		return s.open(nil)
 	}
 	s.at.spend(template.Work(len(of.positions)+len(s.ports)) * lookupWork)
-	return s.resolveTargets(of.set(), of.podPorts)
+	unknownNames := s.resolveTargets(of)
+	return append(unknownNames, s.open([]*Definition{of})...)
 }

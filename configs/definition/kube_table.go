@@ -110,7 +110,7 @@ const (
 // kubeKinds lists the kinds that manifests of stateful applications typically contain.
 var kubeKinds = []kubeKind{
 	{spec.KubeAppsV1, spec.KindStatefulSet, supported, "see the fields below"},
-	{spec.KubeCoreV1, spec.KindService, supported, "becomes a DNS name for the ready members (see the fields below)"},
+	{spec.KubeCoreV1, spec.KindService, supported, "becomes a DNS name for the ready members, with node ports and an address if its type asks for them"},
 	{spec.KubeCoreV1, kindConfigMap, supported, "becomes files and environment variables of the sets applied with it (see the fields below)"},
 	{kubePolicyV1, kindBudget, supported, "checked against the sets applied with it (see the fields below)"},
 	{spec.KubeCoreV1, kindClaim, supported, "provides the volume size for a set that refers to the claim. Apply the claim and the set together"},
@@ -276,8 +276,8 @@ var kubeSetTypes = []kubeType{
 }
 
 const (
-	fromOutside = "supd has no node ports, external addresses or load balancers"
-	noProxy     = "there is no service proxy, and DNS returns the members' own addresses"
+	noBalancer = "supd does not configure external load balancers"
+	anyMember  = "each connection goes to any ready member"
 )
 
 var kubeServiceTypes = []kubeType{
@@ -288,35 +288,35 @@ var kubeServiceTypes = []kubeType{
 		{"publishNotReadyAddresses", supported, "publishNotReadyAddresses"},
 		{"selector", supported, "becomes a supd/set selector that names the matching set. That set must be applied with the service. " +
 			"If the service is a set's serviceName, the service lists that set's members regardless of the selector. " +
-			"Otherwise, a selector with " + podNameLabel + " or " + podIndexLabel + " becomes a supd/member selector"},
-		{"ports", supported, "ports, for SRV records"},
-		{"type", supported, "NodePort and LoadBalancer are treated as ClusterIP, with a warning. ExternalName is rejected"},
+			"Otherwise, a selector with " + podNameLabel + " or " + podIndexLabel + " becomes a supd/member selector. " +
+			"The key " + spec.SelectRole + " is kept, and selects the members with that role"},
+		{"ports", supported, "ports"},
+		{"type", supported, "type, if the service forwards ports. LoadBalancer also sets address to auto. ExternalName is rejected"},
 		{"clusterIPs", silent, "repeats clusterIP"},
-		{"internalTrafficPolicy", ignored, noProxy},
+		{"internalTrafficPolicy", ignored, anyMember},
 		{"ipFamilies", ignored, "determined by the cluster's address plan"},
 		{"ipFamilyPolicy", ignored, "determined by the cluster's address plan"},
-		{"sessionAffinity", ignored, noProxy},
-		{"sessionAffinityConfig", ignored, noProxy},
-		{"trafficDistribution", ignored, noProxy},
-		{"allocateLoadBalancerNodePorts", silent, fromOutside},
-		{"externalIPs", ignored, fromOutside},
+		{"sessionAffinity", ignored, anyMember},
+		{"sessionAffinityConfig", ignored, anyMember},
+		{"trafficDistribution", ignored, anyMember},
+		{"allocateLoadBalancerNodePorts", ignored, "a LoadBalancer service always gets node ports"},
+		{"externalIPs", ignored, "a service can only have an address from the cluster's address pool"},
 		{"externalName", refused, "names outside the cluster are " + notYet},
-		{"externalTrafficPolicy", ignored, fromOutside},
-		{"loadBalancerIP", ignored, fromOutside},
-		{"loadBalancerClass", ignored, fromOutside},
-		{"loadBalancerSourceRanges", refused, "supd does not filter traffic, so it cannot restrict clients to these ranges. " +
-			"Use a firewall, and remove this field"},
-		{"healthCheckNodePort", ignored, fromOutside},
+		{"externalTrafficPolicy", ignored, anyMember},
+		{"loadBalancerIP", supported, "address, if it is a free address of the pool. Otherwise supd chooses an address, with a warning"},
+		{"loadBalancerClass", ignored, noBalancer},
+		{"loadBalancerSourceRanges", supported, "allow. An IPv6 range, or a range with host bits such as 10.0.0.1/8, is rejected. " +
+			"If the field is omitted, the annotation " + rangesAnnotation + " is used"},
+		{"healthCheckNodePort", ignored, noBalancer},
 	}},
 	{"ServicePort", "", "spec.ports[]", []kubeField{
 		{"name", supported, "ports[].name"},
 		{"port", supported, "ports[].port"},
 		{"protocol", supported, "ports[].protocol"},
-		{"targetPort", supported, "ports[].port. supd does not forward ports, " +
-			"so targetPort must equal the port field unless the service is headless. " +
-			"For NodePort and LoadBalancer services, a difference produces a warning"},
+		{"targetPort", supported, "ports[].targetPort, or ports[].port if the service is only a DNS name. " +
+			"A ClusterIP service whose targetPort differs from its port requires an address pool"},
 		{"appProtocol", ignored, "supd does not inspect traffic"},
-		{"nodePort", ignored, fromOutside},
+		{"nodePort", supported, "ports[].nodePort. Ignored with a warning unless the type is NodePort or LoadBalancer"},
 	}},
 	{"PodDisruptionBudget", "", "top level", documentFields},
 	{"PodDisruptionBudgetSpec", "", "spec", []kubeField{

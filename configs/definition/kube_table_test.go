@@ -113,6 +113,7 @@ var kubeChecks = wordSet(`
 	ContainerPort.hostPort VolumeMount.mountPropagation
 	ConfigMapVolumeSource.optional ConfigMapProjection.optional ConfigMapEnvSource.optional ConfigMapKeySelector.optional
 	ServiceSpec.clusterIP ServiceSpec.type ServicePort.targetPort
+	ServiceSpec.loadBalancerIP ServiceSpec.loadBalancerSourceRanges ServicePort.nodePort
 	PodDisruptionBudget.apiVersion PodDisruptionBudget.kind PodDisruptionBudget.metadata PodDisruptionBudget.spec
 	PodDisruptionBudgetSpec.selector PodDisruptionBudgetSpec.minAvailable PodDisruptionBudgetSpec.maxUnavailable
 `)
@@ -245,10 +246,27 @@ traffic that a NetworkPolicy would block is allowed. The flag never skips any pa
 
 Bitnami charts include a NetworkPolicy, so they need either this flag or ` + "`--set networkPolicy.enabled=false`" + `. Their commands are scripts inside the image, which a Program must supply.
 
-**Services** are only DNS names, because supd has no service proxy. The service named in a set's serviceName lists the set's members, whether or not it is headless. Any other service lists the members of the one
-set that is applied with it and whose template labels match its selector (` + "`selector: {supd/set: NAME}`" + ` in a native definition). Clients receive the addresses of the ready members,
-so a port that would have to be forwarded to a different port is rejected. A service that selects one pod becomes a name of that member. Unless the service is headless, that name also
-resolves while the member is not ready. NodePort and LoadBalancer services become plain DNS names too, with a warning.
+**Services** give the members a DNS name. The service named in a set's serviceName lists the set's members, whether or not it is headless. Any other service lists the members of the one
+set that is applied with it and whose template labels match its selector (` + "`selector: {supd/set: NAME}`" + ` in a native definition).
+A service that selects one pod becomes a name of that member. Unless the service is headless, that name also resolves while the member is not ready.
+
+| Kubernetes Service | Becomes |
+|---|---|
+| Headless, or ClusterIP with equal ports | a DNS name for the addresses of the ready members |
+| ClusterIP with another targetPort | an address from the pool that only nodes and members can use. It is rejected without a pool, and stays a DNS name with ` + "`--only-sets`" + ` |
+| NodePort | a port on every node, assigned from 30000 to 32767 unless the manifest specifies one |
+| LoadBalancer | node ports, and an address if the cluster has a pool |
+
+Node ports and load balancer addresses accept clients in the private IPv4 ranges, or in loadBalancerSourceRanges. ` + "`plan`" + ` and ` + "`apply`" + ` name each port that they open.
+A node port that another service has is rejected. In the following cases, a NodePort or LoadBalancer service is stored as only a DNS name, and a warning gives the reason:
+
+- A node runs an earlier version of supd, runs without root, or runs in an unprivileged container.
+- The service has a UDP port, or a named targetPort without a fixed number.
+- A program or a member uses the node port, the namespace's rules or quota do not allow it, or the pool has no free address.
+- The service is already stored as only a DNS name for one of these reasons, or was stored by release c4f07b1 or earlier.
+
+To open such a service, remove the cause, add the annotation ` + "`supd/open: \"true\"`" + ` and apply the manifest again. The annotation also overrides the check for nodes without root
+or in containers, and ` + "`--only-sets`" + `. If the cluster cannot make a change to a service that is already open, it refuses the change and leaves the service open.
 
 A field that is not in any of these tables is an error, and the message suggests the closest match. A container's ` + "`image`" + ` is the name of a Program, which defines how to run
 the image on these hosts ([some Programs are built in](images.md)). Without a Program, the container's own ` + "`command`" + ` must be runnable on the host. [Containers](containers.md) describes the shell, files and limits that every container gets. For examples, see [definition/testdata/manifests](../../definition/testdata/manifests).

@@ -27,11 +27,14 @@ type part struct {
 
 func (p part) title() string { return strings.Join(p.names, ", ") }
 
+// describes reports whether f has the part's fields. The port of a service has more of them than that of a process.
+func (p part) describes(f Field) bool { return p.typ == f.typ && len(p.inner()) == len(f.inner()) }
+
 // parts returns all types that occur in definitions, in the order of their first occurrence.
 func parts() []*part {
 	var out []*part
-	find := func(t reflect.Type) *part {
-		if i := slices.IndexFunc(out, func(p *part) bool { return p.typ == t }); i >= 0 {
+	find := func(f Field) *part {
+		if i := slices.IndexFunc(out, func(p *part) bool { return p.describes(f) }); i >= 0 {
 			return out[i]
 		}
 		return nil
@@ -45,7 +48,10 @@ func parts() []*part {
 		if name == "spec" {
 			name = strings.TrimSuffix(f.Path, ".spec")
 		}
-		if p := find(f.typ); p != nil {
+		if f.Path == "service.spec.ports" {
+			name = "ports of a service"
+		}
+		if p := find(f); p != nil {
 			if !slices.Contains(p.names, name) && f.typ != reflect.TypeFor[spec.Hook]() {
 				p.names = append(p.names, name)
 			}
@@ -71,7 +77,7 @@ func printFields() string {
 	var b strings.Builder
 	all := parts()
 	link := func(f Field) string {
-		i := slices.IndexFunc(all, func(p *part) bool { return p.typ == f.typ })
+		i := slices.IndexFunc(all, func(p *part) bool { return p.describes(f) })
 		if f.typ == nil || i < 0 {
 			return f.Type
 		}

@@ -40,7 +40,8 @@ var definitions = []struct {
 }{
 	{spec.KindStatefulSet, "An ordered set of members, " +
 		"each with a stable name, a stable address and its own persistent volumes.", reflect.TypeFor[spec.StatefulSet]()},
-	{spec.KindService, "Configures the DNS name of a set's members, or gives them an additional DNS name.", reflect.TypeFor[spec.Service]()},
+	{spec.KindService, "Gives a set's members a DNS name, " +
+		"and optionally an address and node ports that forward connections to them.", reflect.TypeFor[spec.Service]()},
 	{spec.KindProgram, "Defines how to run an image on these hosts, " +
 		"by supplying defaults for the processes that use the image.", reflect.TypeFor[spec.Program]()},
 	{spec.KindNamespace, "Defines what can run in a namespace and how many resources it can use. Cluster admins manage it.", reflect.TypeFor[spec.Namespace]()},
@@ -127,6 +128,9 @@ func (f Field) inner() []Field {
 		if isIgnored(in) || (f.typ == reflect.TypeFor[spec.Meta]() && !slices.Contains(written, in.name)) {
 			continue
 		}
+		if isOnlyForServices(in) && !strings.HasPrefix(f.Path, "service.") {
+			continue
+		}
 		typ, deep := typeWord(in.typ)
 		if isTemplated(in) {
 			typ = strings.Replace(typ, "string", "template", 1)
@@ -134,6 +138,11 @@ func (f Field) inner() []Field {
 		out = append(out, Field{Path: f.Path + "." + in.name, Type: typ, HCL: f.hcl(in), Text: fieldText(in), typ: deep})
 	}
 	return out
+}
+
+// isOnlyForServices reports whether validation refuses a field of a port in any other definition.
+func isOnlyForServices(f field) bool {
+	return f.owner == reflect.TypeFor[spec.Port]() && (f.name == "nodePort" || f.name == "targetPort")
 }
 
 // written lists the metadata fields that users set.

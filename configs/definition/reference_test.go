@@ -61,3 +61,15 @@ func TestExplain(t *testing.T) {
 		t.Error("Explain accepted the kind Member, which is not a definition")
 	}
 }
+
+func TestOnlyAServiceHasNodePorts(t *testing.T) {
+	t.Parallel()
+	for _, field := range []string{"nodePort", "targetPort"} {
+		if _, err := Explain(spec.KindService, "spec.ports."+field); err != nil {
+			t.Errorf("got %v for a service, want the description of %s", err, field)
+		}
+		if f, err := Explain(spec.KindStatefulSet, "spec.processes.ports."+field); err == nil {
+			t.Errorf("got a description of %s, want an error", f.Path)
+		}
+	}
+}

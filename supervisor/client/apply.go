@@ -78,7 +78,9 @@ type Applied struct {
 	Object   json.RawMessage `json:"object,omitempty"`
 	Plan     *Preview        `json:"plan,omitempty"`
 	Warnings []string        `json:"warnings,omitempty"`
-	Error    *spec.Error     `json:"error,omitempty"`
+	// Notes name the addresses and node ports that a service opens or closes.
+	Notes []string    `json:"notes,omitempty"`
+	Error *spec.Error `json:"error,omitempty"`
 }
 
 // meta returns the metadata of Object. It is empty if the object was deleted immediately after the write.

@@ -294,8 +294,9 @@ func (c *Client) send(ctx context.Context, k call) (*http.Response, error) {
 	return resp, nil
 }
 
-// UserAgent distinguishes this client from those of releases before c4f07b1, which send Go's default.
-const UserAgent = "supd-client"
+// UserAgent distinguishes this client from earlier ones. Release c4f07b1 sends "supd-client", and those before it send
+// Go's default.
+const UserAgent = "supd-client/2"
 
 // authorize adds the token to a request, but only over TLS.
 func (c *Client) authorize(req *http.Request) {

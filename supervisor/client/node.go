@@ -116,6 +116,9 @@ type Paths struct {
 	Servers   []string            `json:"servers,omitempty"`
 	Versions  map[string][]string `json:"versions,omitempty"`
 	Installer string              `json:"installer,omitempty"`
+	// Ports are TCP ports. A response has those on which a program listens, or in PortsError why that is unknown.
+	Ports      []int  `json:"ports,omitempty"`
+	PortsError string `json:"portsError,omitempty"`
 }
 
 // NodeCheckPaths returns the paths, users and controllers that do not exist on the called node, and the overrides that do.

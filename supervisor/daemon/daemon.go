@@ -53,6 +53,7 @@ import (
 	"supd/supervisor/control"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
+	"supd/supervisor/keeper/network"
 	"supd/supervisor/node/identity"
 	"supd/supervisor/node/software"
 	"supd/supervisor/node/trust"
@@ -532,6 +533,7 @@ func (d *Daemon) openServer() error {
 		Installer:         string(programs.InstallerOf(os.DirFS("/"))),
 		KeepBefore:        d.keepBefore,
 		FileIsMissing:     render.IsMissing,
+		PortInUse:         network.PortInUse,
 		Meter:             d.meter,
 		Copier:            d.agent.Copier(),
 		Connections:       d.agent.Services(),

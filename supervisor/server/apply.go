@@ -124,6 +124,7 @@ func (s *Server) putOne(w http.ResponseWriter, r *http.Request, it client.ApplyI
 // answerPut responds with the outcome of storing one definition.
 func answerPut(w http.ResponseWriter, p *put, out client.ApplyAnswer) error {
 	warn(w, out.Items[0].Warnings...)
+	warn(w, out.Items[0].Notes...)
 	switch {
 	case out.Error != nil:
 		return out.Error
@@ -164,7 +165,7 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 
 	s.settleAll(r, puts)
 	before := s.opts.Store.View()
-	after, passed := s.checkAll(r, before, puts, plan)
+	after, passed := s.checkWithServices(r, before, puts, plan)
 	if passed && !dry {
 		if err := s.proposeAll(r, puts); err != nil {
 			return out, err
@@ -191,6 +192,7 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 			one.Result = explain.ResultWord(p.res)
 			one.Index = p.res.Index
 			one.Plan = p.plan
+			one.Notes = p.notes(before, after)
 			if o, ok := p.kind.one(rd, p.meta.Namespace, p.meta.Name); ok {
 				if dry {
 					o.value = withVersion(o.value, p.stored(before).ResourceVersion)
@@ -220,7 +222,8 @@ func (s *Server) checkAll(r *http.Request, before *state.View, puts []*put, plan
 		if err == nil {
 			err = s.checkSecretVariables(r, after, p, puts)
 		}
-		if err == nil && p.entry.Cmd != nil && (len(puts) > 1 || flag(r, "dryRun")) { // the log itself checks a single write
+		needsTrial := len(puts) > 1 || flag(r, "dryRun") || p.forwards() // the log itself checks any other single write
+		if err == nil && p.entry.Cmd != nil && needsTrial {
 			after, err = p.try(after, &claims, plan)
 		}
 		if err != nil {

@@ -25,6 +25,8 @@ type put struct {
 	mayOverwrite bool
 	// checker is shared by the definitions of one request.
 	checker *template.Checker
+	// obstacle is why a service cannot be opened, if an earlier pass over the request has found a reason.
+	obstacle *spec.Error
 
 	entry state.Entry // without a command if there is nothing to write
 	res   state.Result
@@ -63,9 +65,8 @@ func (s *Server) commandOf(r *http.Request, v *state.View, p *put) (state.Comman
 	if p.Secret != nil {
 		return s.secretCommand(r, v, p)
 	}
-	if in := p.Service; in != nil {
-		err := check(in.APIVersion, in.Kind, func() []spec.Problem { spec.DefaultService(in); return spec.ValidateService(in) })
-		return &state.PutService{Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Spec: in.Spec, MayOpen: true}, err
+	if p.Service != nil {
+		return s.serviceCommand(r, v, p)
 	}
 	return s.checkSet(p, r, v, p, resolve.StoredPrograms(v, m.Namespace))
 }
@@ -203,6 +204,8 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 		warn(p, preview.ProgramInUseWarnings(after, ns, name)...)
 	case p.Secret != nil && p.res.Changed && !p.res.Created:
 		warn(p, preview.SecretChangedWarnings(before, after, ns, name)...)
+	case p.Service != nil:
+		warn(p, preview.ServiceWarnings(after, ns, name)...)
 	case p.StatefulSet != nil:
 		if p.plan == nil { // a plan already shows what it waits for
 			warnFrozen(p, after, p.entry.Cmd)

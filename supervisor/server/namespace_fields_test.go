@@ -148,8 +148,9 @@ var otherFields = map[string]string{
 		Mount.MountPath File.Path ProgramSpec.Directories`,
 	"they bound the member itself": `Privileges.ReadOnly Privileges.PrivateTmp Limits.Pids Limits.Nofile Limits.Core Privileges.NonRoot VolumeSpec.Single
 		ProgramSpec.PrivateTmp`,
-	"they only describe what Artifact.URL downloads": `Artifact.Name Artifact.SHA256 Artifact.Format`,
-	"the member binds its ports with its own rights": `Process.Ports ProgramSpec.Ports Port.Port Port.Protocol`,
+	"they only describe what Artifact.URL downloads":                                   `Artifact.Name Artifact.SHA256 Artifact.Format`,
+	"validation refuses them outside a service: TestTeamsAreLimitedToTheNodePortRange": `Port.NodePort Port.TargetPort`,
+	"the member binds its ports with its own rights":                                   `Process.Ports ProgramSpec.Ports Port.Port Port.Protocol`,
 	"the member could make the same request": `HTTPGet.Path HTTPGet.Port HTTPGet.Scheme HTTPGet.Headers TCPDial.Port Probe.GRPC GRPCCall.Port
 		GRPCCall.Service`,
 }

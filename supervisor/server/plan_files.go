@@ -93,7 +93,7 @@ func pathsOf(files []preview.NeededFile) (paths []string) {
 }
 
 func countOf(ask client.Paths) int {
-	return len(ask.Paths) + len(ask.Users) + len(ask.Overrides) + len(ask.Servers)
+	return len(ask.Paths) + len(ask.Users) + len(ask.Overrides) + len(ask.Servers) + len(ask.Ports)
 }
 
 // askMissingFiles queries all ready nodes concurrently. It returns their findings by node, and the nodes that failed.
@@ -120,6 +120,8 @@ func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.
 				OptionalLimits:     got.OptionalLimits,
 				Versions:           got.Versions,
 				Installer:          got.Installer,
+				BusyPorts:          got.Ports,
+				PortsError:         got.PortsError,
 			}
 			if err != nil {
 				unchecked = append(unchecked, n.Name)
@@ -153,6 +155,11 @@ func (s *Server) ownMissingFiles(ctx context.Context, ask client.Paths) client.P
 		Overrides: matching(ask.Overrides, s.opts.HasSecretFile),
 		Versions:  s.ownVersions(ctx, ask.Servers), Installer: s.opts.Installer,
 	}
+	var err error
+	if found.Ports, err = s.ownBusyPorts(ask.Ports); err != nil {
+		found.PortsError = err.Error()
+	}
+
 	if len(ask.Controllers) == 0 {
 		return found
 	}

@@ -139,6 +139,8 @@ type Options struct {
 	Limits Limits
 	// FileIsMissing reports whether a path certainly does not exist on this node. If nil, plans check no files.
 	FileIsMissing func(path string) bool
+	// PortInUse reports whether a program on this node listens on a TCP port. If nil, no node port is checked.
+	PortInUse func(port uint16) (bool, error)
 	// InstalledVersions returns the versions of a built-in Program's server on this node. If nil, they are unknown.
 	InstalledVersions func(ctx context.Context, server string) []string
 	// Installer is the command with which this node installs packages.

@@ -9,6 +9,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/client"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 )
 
@@ -85,6 +86,7 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 	}
 	s.log.Warn("snapshot restored", "snapshot", meta.Index, "of", meta.Time, "dryRun", flag(r, "dryRun"))
 
+	changes = append(changes, preview.AllOpenings(v, after, "")...)
 	done := client.Restored{
 		Index: meta.Index, Time: meta.Time, Incarnation: after.Cluster.Incarnation, Epoch: after.Cluster.Epoch, Changes: changes, Missed: missed,
 		Message: fmt.Sprintf("restored the desired state as of index %d", meta.Index),

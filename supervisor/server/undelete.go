@@ -9,6 +9,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 )
 
@@ -67,12 +68,14 @@ func (s *Server) undelete(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	cmd := &state.Undelete{Kind: kind, Namespace: ns, Name: in.Name, UID: in.UID}
+	before := s.opts.Store.View()
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}
 
 	warnFrozen(w, v, cmd)
+	warn(w, preview.AllOpenings(before, v, ns)...)
 	if kind == spec.KindStatefulSet {
 		return s.answerSet(w, r, v, res, ns, in.Name)
 	}

@@ -45,6 +45,10 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 				"Upgrade supctl or the Go client", in.Metadata.Name)
 	}
 
+	if err := resolve.CheckFixedPorts(v, &in, tpl); err != nil {
+		return nil, err
+	}
+
 	tpl, changed := resolve.ImagesOf(v, &in, programs, authorOf(r)).Settle(tpl)
 	warn(w, changed...)
 	cmd := &state.PutSet{

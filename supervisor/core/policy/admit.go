@@ -37,6 +37,9 @@ func Admit(v *state.View, e *state.Entry, by Author) error {
 	if err := admitReplacement(v, e.Cmd, by); err != nil {
 		return err
 	}
+	if err := admitNodePorts(v, e.Cmd, by); err != nil {
+		return err
+	}
 	return admitRules(v, *e, by)
 }
 

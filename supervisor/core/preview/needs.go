@@ -39,6 +39,9 @@ type Findings struct {
 	// Versions has the installed versions, by server. A server is missing if they are unknown.
 	Versions  map[string][]string
 	Installer string
+	// BusyPorts are the ports on which a program listens. PortsError is why the node could not check them, or "".
+	BusyPorts  []int
+	PortsError string
 }
 
 // SetNeeds returns the needs of a set's newest revision. Programs and users are included only if ofHost is true.

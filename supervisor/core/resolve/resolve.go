@@ -2,6 +2,8 @@
 //
 // supd emulates an image with a Program: the namespace's own if it has one, and otherwise a built-in one. The decision
 // also depends on how the set ran before, because a Program must suit the data that the set already has.
+//
+// It also decides in which form a Kubernetes Service is stored.
 package resolve
 
 import (
