@@ -19,6 +19,7 @@ type applied struct {
 	object  json.RawMessage
 	set     *spec.StatefulSet // sets only
 	preview *client.Preview   // sets of a plan only
+	notes   []string          // services only
 }
 
 // sendMode selects what the cluster does with definitions.
@@ -74,7 +75,7 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 
 	req := a.applyRequest(defs)
 	req.Plan = mode == sendPlan
-	items, err := c.Apply(ctx, req, client.WriteOptions{Reason: a.reason, DryRun: mode != sendWrite})
+	items, err := a.applyWithServices(ctx, c, req, client.WriteOptions{Reason: a.reason, DryRun: mode != sendWrite})
 	if err != nil {
 		done = nil // the output of a failed request lists only what was written
 	}
@@ -87,6 +88,7 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 
 		m, word := metaPtr(defs[i].Object)
 		one := applied{word: word, meta: *m, result: client.Written{Result: it.Result, Index: it.Index}, object: it.Object, preview: it.Plan}
+		one.notes = it.Notes
 		var cerr error
 		if one.object == nil { // a namespace that is not in use, or an object that was deleted immediately
 			object := defs[i].Object
@@ -109,6 +111,11 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 			a.warnWithoutPool(&defs[i])
 		}
 		a.warn(&defs[i], it.Warnings)
+		if mode != sendPlan || a.isData() { // a plan in text shows them with the service
+			for _, note := range it.Notes {
+				a.notef("%s", note)
+			}
+		}
 		done = append(done, one)
 	}
 

@@ -71,6 +71,9 @@ func (a *app) printPlan(p applied) error {
 	}
 
 	a.printf("%s/%s would be %s\n", p.word, p.meta.Name, p.result.Result)
+	for _, note := range p.notes {
+		a.printf("%s\n", note)
+	}
 	if p.preview == nil {
 		return nil
 	}
