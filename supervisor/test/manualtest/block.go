@@ -18,7 +18,7 @@ type Block struct {
 }
 
 // Blocks returns the code blocks of a page, which are fenced or indented by four spaces.
-func Blocks(t *testing.T, page string) []Block {
+func Blocks(t testing.TB, page string) []Block {
 	t.Helper()
 	var out []Block
 	var open *Block

@@ -94,7 +94,7 @@ func prose(t *testing.T, page string) string {
 }
 
 // Page is the text of a page.
-func Page(t *testing.T, page string) string {
+func Page(t testing.TB, page string) string {
 	t.Helper()
 	b, err := os.ReadFile(page)
 	if err != nil {

@@ -1,8 +1,8 @@
 #!/bin/sh
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/size.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
-# Missing systems are skipped. The arguments name the tables to update: peers, growth, move, failover or soak. The default is
-# the first two.
+# Missing systems are skipped. The arguments name the tables to update: peers, growth, move, failover, clients, forwarding
+# or soak. The default is the first two. The table clients also requires npm.
 set -eu
 cd "$(dirname "$0")/../../.."
 page=configs/docs/reference/size.md
@@ -27,6 +27,18 @@ $host
 
 | Event | System | Median gap in writes, s | Longest gap, s |
 |---|---|---|---|
+EOF
+cat >"$tables/clients" <<EOF
+$host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
+
+| Client | Path | Settings | From the promotion to a commit, s | Gap in writes, s |
+|---|---|---|---|---|
+EOF
+cat >"$tables/forwarding" <<EOF
+$host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
+
+| Measurement | Through the service | Ratio to other paths |
+|---|---|---|
 EOF
 cat >"$tables/soak" <<EOF
 | Sum over the three nodes | First quarter | Second | Third | Fourth |
@@ -55,6 +67,8 @@ if selected peers; then
 fi
 if selected move; then measure ./supervisor/test/system Move; fi
 if selected failover; then measure ./supervisor/test/system Failover; fi
+if selected clients; then measure ./supervisor/test/system Clients; fi
+if selected forwarding; then measure ./supervisor/test/system Forwarding; fi
 if selected growth; then measure ./supervisor/test/system Growth; fi
 if selected soak; then measure ./supervisor/test/system Soak; fi
 
