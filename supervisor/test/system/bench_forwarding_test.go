@@ -62,7 +62,7 @@ func (f *failoverBench) measureThroughput(load throughputLoad) {
 		}
 	}
 
-	f.b.Logf("%s at a load average of %s: %.0f", load.name, loadAverage(f.b), rates)
+	f.b.Logf("%s at a load average of %s: %v", load.name, loadAverage(f.b), rates)
 	peers := []benchtest.Series{{Name: direct, Values: rates[direct]}, {Name: byHAProxy, Values: rates[byHAProxy]}}
 	for _, path := range []string{byAddress, byNodePort} {
 		benchtest.CompareIn(f.b, "forwarding", load.name+", "+path, "per second", rates[path], peers...)
