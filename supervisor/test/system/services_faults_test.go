@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"supd/supervisor/test/waittest"
@@ -35,7 +37,8 @@ func (l *serviceLab) inBackground(do func(context.Context)) (stop func()) {
 // open returns a session that lasts until the part ends.
 func (l *serviceLab) open(p servicePath) (session *postgresSession) {
 	l.t.Helper()
-	lifetime := waittest.Context(l.t)
+	lifetime, cancel := context.WithTimeout(l.t.Context(), 3*waittest.Patience) // a part has several waits
+	l.t.Cleanup(cancel)
 	l.await(p.name+" connects", func(context.Context) (err error) {
 		session, err = p.connect(lifetime)
 		return err
@@ -200,6 +203,12 @@ func (l *serviceLab) awaitRelease(clients []*blockedClient) {
 		}
 		return err
 	})
+
+	for _, c := range clients {
+		if errors.Is(c.err, net.ErrClosed) || errors.Is(c.err, syscall.ETIMEDOUT) {
+			l.t.Errorf("%s has timed out while %s, want a reset or a refusal: %v", c.path.name, c.kind, c.err)
+		}
+	}
 }
 
 // retry makes a client reconnect as soon as its call has returned. The channel receives the time of its first commit.
