@@ -31,7 +31,9 @@ type forwarderWork struct {
 	restarted []netip.AddrPort
 	// lingering are the addresses of deleted services. The host keeps them until it has reset their clients.
 	lingering []netip.Addr
-	batches   []tickleBatch
+	// closing are the node ports that services have given up. The host keeps answering their clients until it has reset them.
+	closing []uint16
+	batches []tickleBatch
 
 	failures              []error // of the last converge
 	rulesErr, announceErr error
@@ -40,6 +42,8 @@ type forwarderWork struct {
 }
 
 func (w *forwarderWork) isIdle() bool { return !w.active || w.clean }
+
+func (w *forwarderWork) lingers() bool { return len(w.lingering)+len(w.closing) > 0 }
 
 // noteChange records the work that follows from a new state.
 func (w *forwarderWork) noteChange(before, next Forwarding) {
@@ -50,6 +54,12 @@ func (w *forwarderWork) noteChange(before, next Forwarding) {
 
 	for _, at := range next.restartedSince(before) {
 		w.restarted = xslices.AppendNew(w.restarted, at)
+	}
+	open := next.activeNodePorts()
+	for _, port := range before.activeNodePorts() {
+		if !slices.Contains(open, port) {
+			w.closing = xslices.AppendNew(w.closing, port)
+		}
 	}
 	for _, was := range before.Services {
 		switch is, exists := next.serviceAt(was.Address); {
@@ -78,15 +88,15 @@ func (f *Forwarder) converge() {
 	if f.rulesErr == nil { // otherwise a client could reach the same backend again
 		f.failures = append(f.failures, f.sweep())
 	}
-	if len(f.lingering) > 0 && len(f.batches) == 0 {
-		f.lingering = nil
+	if f.lingers() && len(f.batches) == 0 {
+		f.lingering, f.closing = nil, nil
 		f.failures = append(f.failures, f.install()...)
 	}
 
 	if neverUsed {
 		f.failures, f.rulesErr = nil, nil
 	}
-	f.clean = len(f.state.Forwarding.Services)+len(f.lingering) == 0 && errors.Join(f.failures...) == nil
+	f.clean = len(f.state.Forwarding.Services) == 0 && !f.lingers() && errors.Join(f.failures...) == nil
 }
 
 // install writes the rules, addresses and settings. The order ensures that neither an address nor forwarding is ever
@@ -106,7 +116,7 @@ func (f *Forwarder) install() (failures []error) {
 	note(err)
 	note(f.save())
 
-	f.rulesErr = f.rules.restore(serviceRules{want, addresses, f.state.Guarded, f.host}.table(f.name))
+	f.rulesErr = f.rules.restore(serviceRules{want, addresses, f.closing, f.state.Guarded, f.host}.table(f.name))
 	if !note(f.rulesErr) {
 		return failures
 	}
@@ -317,10 +327,10 @@ func (f *Forwarder) announce() {
 func (f *Forwarder) endLingering() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.lingering) == 0 {
+	if !f.lingers() {
 		return
 	}
-	f.lingering = nil
+	f.lingering, f.closing = nil, nil
 	if err := errors.Join(f.install()...); err != nil {
 		f.log.Warn("failed to remove the address of a deleted service", "err", err)
 	}

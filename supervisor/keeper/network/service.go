@@ -104,6 +104,18 @@ func (f Forwarding) HeldAddresses() (held []netip.Addr) {
 	return held
 }
 
+// activeNodePorts returns the node ports whose rules this keeper installs.
+func (f Forwarding) activeNodePorts() (ports []uint16) {
+	for _, s := range f.Services {
+		for _, p := range s.Ports {
+			if !s.Passive && p.NodePort != 0 {
+				ports = append(ports, p.NodePort)
+			}
+		}
+	}
+	return ports
+}
+
 // serviceAt returns the service with an address, wherever it is held.
 func (f Forwarding) serviceAt(address netip.Addr) (Service, bool) {
 	return xslices.Find(f.Services, func(s Service) bool { return s.Address == address })

@@ -17,6 +17,8 @@ type serviceRules struct {
 	Forwarding
 	// addresses are the services' addresses that the host has or is about to get.
 	addresses []netip.Addr
+	// closing are former node ports whose clients are being reset.
+	closing []uint16
 	// guarded are the interfaces that forward packets only because of services.
 	guarded []string
 	host    interfaces
@@ -31,7 +33,7 @@ const clusterChain = "cluster"
 func (r serviceRules) table(name string) table {
 	t := table{family: nftables.TableFamilyIPv4, name: name}
 	active := slices.DeleteFunc(slices.Clone(r.Services), func(s Service) bool { return s.Passive })
-	if len(active)+len(r.addresses)+len(r.guarded) == 0 {
+	if len(active)+len(r.addresses)+len(r.closing)+len(r.guarded) == 0 {
 		return t
 	}
 
@@ -59,6 +61,11 @@ func (r serviceRules) table(name string) table {
 				translate = append(translate, slices.Concat(entrance, jump(choose.name)))
 			}
 		}
+	}
+
+	// The kernel would send this reset by itself, but a firewall may drop the client's answer to a tickle before that.
+	for _, port := range r.closing {
+		remote = append(remote, slices.Concat(toTCPPort(port), toThisHost(), notSYN(), resetTCP()))
 	}
 
 	const filter, nat = nftables.ChainTypeFilter, nftables.ChainTypeNAT
