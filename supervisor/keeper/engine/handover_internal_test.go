@@ -67,7 +67,7 @@ var handedFields = map[reflect.Type]map[string]string{
 		"watch": "- recreated", "logs": "- recreated", "mountWatch": "- recreated", "table": "Table", "ready": "-",
 		"code": "- read again from /proc", "logGuard": "- another is started", "pid1s": "- found in /proc", "escapes": "- read from its file", "foundLocks": "- read again", "journal": "- emptied before",
 		"sessions": "- an upgrade is refused while one is open",
-		"lease":    "Lease", "fencers": "-", "network": "-", "networksKnown": "-", "quiescer": "Conns", "inherited": "-", "dirLock": "Socket DirLock", "failed": "-", "hup": "- SIGHUP is ignored meanwhile",
+		"lease":    "Lease", "fencers": "-", "network": "-", "forwarder": "- services.json holds its state", "networksKnown": "-", "quiescer": "Conns", "inherited": "-", "dirLock": "Socket DirLock", "failed": "-", "hup": "- SIGHUP is ignored meanwhile",
 		"upgrading": "-", "busy": "- a hint only: memory is freed after the next start", "mu": "-", "members": "Members", "awaitingLeftovers": "- rearm waits again", "aux": "Aux", "upgrades": "Upgrades",
 	},
 }
