@@ -140,7 +140,17 @@ func TestRandomSabotageIsRepaired(t *testing.T) {
 	random, all := rand.New(rand.NewPCG(uint64(waittest.Choose(t, 1_000_000)), 0)), append(noisyDamage(), silentDamage()...)
 	for range 4 {
 		for range 4 {
-			h.inflict(all[random.IntN(len(all))], members[random.IntN(len(members))])
+			d, m := all[random.IntN(len(all))], members[random.IntN(len(members))]
+
+			// A link is not recreated while its address has a foreign route, so a deletion must not overlap other damage.
+			deletesLink := strings.Contains(d.host, "ip link delete $V")
+			if deletesLink {
+				awaitRestored()
+			}
+			h.inflict(d, m)
+			if deletesLink {
+				awaitRestored()
+			}
 		}
 		awaitRestored()
 	}
