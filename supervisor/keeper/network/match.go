@@ -31,15 +31,15 @@ const (
 // statusDNAT is the bit of a connection's status that says that its destination was translated (IPS_DST_NAT).
 const statusDNAT = 1 << 5
 
-func header(base expr.PayloadBase, offset uint32, op expr.CmpOp, value []byte) []expr.Any {
+func header(base expr.PayloadBase, offset uint32, value []byte) []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: base, Offset: offset, Len: uint32(len(value))},
-		&expr.Cmp{Register: 1, Op: op, Data: value},
+		&expr.Cmp{Register: 1, Data: value},
 	}
 }
 
 func hasAddress(offset uint32, ip netip.Addr) []expr.Any {
-	return header(expr.PayloadBaseNetworkHeader, offset, expr.CmpOpEq, ip.AsSlice())
+	return header(expr.PayloadBaseNetworkHeader, offset, ip.AsSlice())
 }
 
 func inRange(offset uint32, r netip.Prefix) []expr.Any { return compareRange(offset, expr.CmpOpEq, r) }
@@ -62,7 +62,7 @@ func hasProtocol(number byte) []expr.Any {
 
 func toTCPPort(port uint16) []expr.Any {
 	number := binaryutil.BigEndian.PutUint16(port)
-	return slices.Concat(hasProtocol(unix.IPPROTO_TCP), header(expr.PayloadBaseTransportHeader, tcpDestinationPort, expr.CmpOpEq, number))
+	return slices.Concat(hasProtocol(unix.IPPROTO_TCP), header(expr.PayloadBaseTransportHeader, tcpDestinationPort, number))
 }
 
 func toEndpoint(at netip.AddrPort) []expr.Any {

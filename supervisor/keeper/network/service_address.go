@@ -189,7 +189,7 @@ func yieldTable(name string, addresses []netip.Addr, own []net.HardwareAddr) tab
 	// The host receives its own broadcasts if a switch reflects them, or if it has two interfaces in one network.
 	var note [][]expr.Any
 	for _, mac := range own {
-		note = append(note, slices.Concat(header(expr.PayloadBaseNetworkHeader, arpSenderMAC, expr.CmpOpEq, mac), verdict(expr.VerdictAccept)))
+		note = append(note, slices.Concat(header(expr.PayloadBaseNetworkHeader, arpSenderMAC, mac), verdict(expr.VerdictAccept)))
 	}
 	for _, ip := range addresses {
 		remember := []expr.Any{sender(), &expr.Dynset{SrcRegKey: 1, SetName: yieldedSet, Operation: unix.NFT_DYNSET_OP_UPDATE}}

@@ -32,7 +32,7 @@ func tickleBackend(c trackedConnection) tickle { return tickle{c.seenAs, c.backe
 const tickleNumbers = "supdsupd"
 
 func isTickle() []expr.Any {
-	return slices.Concat(hasProtocol(unix.IPPROTO_TCP), header(expr.PayloadBaseTransportHeader, tcpSequence, expr.CmpOpEq, []byte(tickleNumbers)))
+	return slices.Concat(hasProtocol(unix.IPPROTO_TCP), header(expr.PayloadBaseTransportHeader, tcpSequence, []byte(tickleNumbers)))
 }
 
 // packet returns the IPv4 packet. The kernel fills in the length and the checksum of the IP header.
