@@ -387,7 +387,8 @@ func heredoc(text string) (string, bool) {
 
 // quoteTemplate quotes valid template text.
 func quoteTemplate(text string) string {
-	toks, _ := hclsyntax.LexTemplate([]byte(text), "", hcl.InitialPos)
+	// HCL's lexer finds no sequence after a lone carriage return. A space has the same length.
+	toks, _ := hclsyntax.LexTemplate([]byte(strings.ReplaceAll(text, "\r", " ")), "", hcl.InitialPos)
 	var b strings.Builder
 	depth, from := 0, 0
 	for _, t := range toks {

@@ -73,6 +73,7 @@ func FuzzKube(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(string(b), "$(A)", "${x} %{y} $$(A) $")
+	f.Add("", "a\rb %%{", "$\r\r} %%{${y})x %{$ $")
 	f.Fuzz(func(t *testing.T, text, arg, env string) {
 		check(t, "a.yaml", text)
 		// The strings of a manifest may contain any text.
