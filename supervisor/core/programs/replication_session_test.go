@@ -71,3 +71,12 @@ func TestReplicationProgress(t *testing.T) {
 		})
 	}
 }
+
+// About one in 300 starts meets the race in bash's wait, so the test simulates its result.
+func TestSessionStartsAfterItsChildWasReaped(t *testing.T) {
+	t.Parallel()
+	const code = `keep_session() { :; }; wait() { builtin wait "$@" || true; return 255; }; start_session; echo started`
+	if got, err := callReplication(t, "redis", code); err != nil || got != "started" {
+		t.Errorf("got %q and error %v, want the server to start", got, err)
+	}
+}

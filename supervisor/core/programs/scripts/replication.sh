@@ -129,7 +129,8 @@ start_session() {
   rm -f "$run"/session.*
   mkfifo -m 0600 "$run/session.requests" "$run/session.replies"
   exec {lifeline}> >(keep_session <&0 >/dev/null &)
-  wait $! # the server must not inherit a child
+  # The server must not inherit a child. That child cannot fail, but bash returns 255 if it has reaped it just before.
+  wait $! || true
 }
 
 keep_session() {
