@@ -93,7 +93,7 @@ start_donor() {
     return
   fi
   exec {lifeline}> >(serve_backups <&0 &)
-  wait $!
+  wait $! || true # see start_session
 }
 
 serve_backups() {
