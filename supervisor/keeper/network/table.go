@@ -90,8 +90,9 @@ func (t table) install() error {
 	}
 
 	c.AddTable(id)
-	for _, set := range t.sets {
+	for i, set := range t.sets {
 		set.Table = id
+		set.ID = uint32(i + 1) // without an ID, the library takes one from a global counter that has no lock
 		if err := c.AddSet(&set, nil); err != nil {
 			return err
 		}
