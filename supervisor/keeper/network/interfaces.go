@@ -27,12 +27,18 @@ type interfaces struct {
 	bridges  []string           // the bridges among those interfaces
 }
 
+// listAddresses returns the addresses of all of the host's interfaces.
+func listAddresses(family int) ([]netlink.Addr, error) {
+	all, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, family) })
+	return all, because("cannot list the host's addresses", err)
+}
+
 // interfacesFor reads the host's current interfaces.
 func interfacesFor(a Address) (interfaces, error) {
 	var in interfaces
-	all, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V4) })
+	all, err := listAddresses(netlink.FAMILY_V4)
 	if err != nil {
-		return in, fmt.Errorf("cannot list the host's addresses: %w", err)
+		return in, err
 	}
 
 	for _, have := range all {

@@ -44,9 +44,9 @@ func BlockedPorts(endpoints map[string]Endpoint) (map[string]Fault, error) {
 	if err != nil || len(rules.hooked) == 0 {
 		return nil, err
 	}
-	addresses, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	addresses, err := listAddresses(netlink.FAMILY_ALL)
 	if err != nil {
-		return nil, fmt.Errorf("cannot list the host's addresses: %w", err)
+		return nil, err
 	}
 
 	faults := map[string]Fault{}

@@ -43,9 +43,9 @@ func linkFor(ip netip.Addr, local bool) (*netlink.LinkAttrs, error) {
 
 // releaseExcept removes this keeper's other addresses.
 func (a *floating) releaseExcept(wanted []netip.Addr) error {
-	all, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V4) })
+	all, err := listAddresses(netlink.FAMILY_V4)
 	if err != nil {
-		return fmt.Errorf("cannot list the host's addresses: %w", err)
+		return err
 	}
 
 	a.held = nil

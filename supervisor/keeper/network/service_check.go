@@ -108,9 +108,9 @@ func checkBridge(name string) error {
 
 // deviceWith returns the interface that has one of the host's addresses.
 func deviceWith(ip netip.Addr) (device, error) {
-	all, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V4) })
+	all, err := listAddresses(netlink.FAMILY_V4)
 	if err != nil {
-		return device{}, fmt.Errorf("cannot list the host's addresses: %w", err)
+		return device{}, err
 	}
 	if a, found := xslices.Find(all, func(a netlink.Addr) bool { return addrOf(a.IP) == ip }); found {
 		if d, ok := deviceAt(a.LinkIndex); ok {

@@ -44,18 +44,21 @@ func (t table) restore(r *repairs) error {
 		err = r.note("nftables table "+t.name, t.install())
 	}
 	if err != nil {
-		return advise(fmt.Errorf("cannot write the nftables table %s: %w", t.name, err), "nft list ruleset; journalctl -k")
+		return t.writeError(err)
 	}
 	return nil
 }
 
+func (t table) writeError(cause error) error {
+	return advise(fmt.Errorf("cannot write the nftables table %s: %w", t.name, cause), "nft list ruleset; journalctl -k")
+}
+
 // installed reports whether the kernel has exactly these chains and rules, and applies them.
 func (t table) installed() (bool, error) {
-	have, err := listChains()
+	have, err := t.installedChains()
 	if err != nil {
 		return false, err
 	}
-	have = slices.DeleteFunc(have, func(c *nftables.Chain) bool { return c.Table.Family != t.family || c.Table.Name != t.name })
 	if len(have) != len(t.chains) || len(have) == 0 {
 		return len(have) == len(t.chains), nil
 	}
@@ -146,15 +149,14 @@ func (w *watchedTable) restore(want table) error {
 		}
 	}
 	if err != nil {
-		return advise(fmt.Errorf("cannot write the nftables table %s: %w", want.name, err), "nft list ruleset; journalctl -k")
+		return want.writeError(err)
 	}
 	w.want, w.seen = want, &now
 	return nil
 }
 
 func (t table) read() (r tableReading, err error) {
-	all, err := listChains()
-	r.chains = slices.DeleteFunc(all, func(c *nftables.Chain) bool { return c.Table.Family != t.family || c.Table.Name != t.name })
+	r.chains, err = t.installedChains()
 	if err != nil || len(r.chains) == 0 {
 		return tableReading{}, err
 	}
@@ -173,6 +175,12 @@ func (t table) read() (r tableReading, err error) {
 	}
 	r.dormant, err = dormant(t.id())
 	return r, err
+}
+
+// installedChains returns the chains that the kernel has in this table.
+func (t table) installedChains() ([]*nftables.Chain, error) {
+	all, err := listChains()
+	return slices.DeleteFunc(all, func(c *nftables.Chain) bool { return c.Table.Family != t.family || c.Table.Name != t.name }), err
 }
 
 // listChains returns the chains of all tables. A kernel without nftables has none.
