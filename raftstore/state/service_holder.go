@@ -1,8 +1,6 @@
 package state
 
 import (
-	"slices"
-
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -58,6 +56,10 @@ func (v *View) mayKeepAddress(node string, s Selection) bool {
 	if n := v.Node(node); n == nil || n.State == spec.NodeLost || n.Draining {
 		return false
 	}
+	return v.hasSelectedMember(node, s)
+}
+
+func (v *View) hasSelectedMember(node string, s Selection) bool {
 	for m := range v.NodeMembers(node) {
 		if s.includes(m) {
 			return true
@@ -74,5 +76,5 @@ func (v *View) mayTakeAddress(m *Member) bool {
 
 // MayHold reports whether a node has a member of the service, and may therefore become its holder.
 func (v *View) MayHold(s *Service, node string) bool {
-	return slices.ContainsFunc(slices.Collect(v.NodeMembers(node)), v.ForwardedTo(s).includes)
+	return v.hasSelectedMember(node, v.ForwardedTo(s))
 }
