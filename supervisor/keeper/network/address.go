@@ -7,9 +7,8 @@
 // A namespace is never pinned by a mount, so it disappears, with its link and route, once the keeper and the member's
 // processes have exited.
 //
-// A link is the veth pair. A claim makes one address lead to a link: the host probes for a conflict, adds a route,
-// answers for the address on the uplink, and announces it. Every link has a claim on its member's own address. A running
-// link can gain and lose extra claims, each with its own expiry. See Host.Claim.
+// A link is the veth pair. A claim makes the member's address lead to its link: the host probes for a conflict, adds a
+// route, answers for the address on the uplink, and announces it.
 //
 // A Forwarder maintains the rules and addresses of the cluster's services, independently of the members' links.
 //

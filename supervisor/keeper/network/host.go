@@ -45,11 +45,10 @@ func (h *Host) newRepairs() *repairs { return &repairs{dirs: &h.dirs} }
 type attachment struct {
 	Link
 
-	mu    sync.Mutex // guards netNS, and is held while the link or its claims are changed
+	mu    sync.Mutex // guards netNS, and is held while the link or its claim is changed
 	netNS *os.File   // nil after Disconnect
 
-	own   *claim   // on the member's own address
-	extra []*claim // changed with both mu and Host.mu held, so either one is enough to read it
+	claim *claim
 
 	// Host.mu guards these.
 	index, nsid int  // of the host's end and the member's namespace, as netlink events name them
@@ -100,7 +99,7 @@ func (h *Host) Connect(l Link, ns *os.File) error {
 		return err
 	}
 	h.forget(l) // so that Run does not create it too
-	err := h.acquire(l, l.ips(), func(mtu int) error { return l.create(ns, mtu, h.newRepairs()) })
+	err := h.acquire(l, ns)
 	if err != nil {
 		err = errors.Join(err, Remove(l))
 	}
@@ -117,7 +116,7 @@ func (h *Host) Adopt(l Link, ns *os.File) { h.attach(l, ns, claimHealth{adopted:
 func (h *Host) attach(l Link, ns *os.File, health claimHealth) {
 	h.forget(l)
 	a := &attachment{Link: l, netNS: ns, nsid: noNSID, changed: true}
-	a.own = &claim{link: a, ips: l.ips(), claimHealth: health}
+	a.claim = &claim{link: a, ips: l.ips(), claimHealth: health}
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -132,7 +131,7 @@ func (h *Host) Disconnect(l Link) error {
 	return Remove(l)
 }
 
-// forget releases a link's extra claims, and returns when Run has stopped maintaining the link.
+// forget returns when Run has stopped maintaining the link.
 func (h *Host) forget(l Link) {
 	h.mu.Lock()
 	a := h.findLocked(l.Name)
@@ -144,11 +143,6 @@ func (h *Host) forget(l Link) {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, c := range slices.Clone(a.extra) {
-		if err := h.release(c); err != nil { // the address stops working anyway when the link is deleted
-			h.log.Warn("failed to release an extra address of a member", "member", a.Member, "err", err)
-		}
-	}
 	a.netNS = nil
 	wake.Up(h.wake)
 }

@@ -71,10 +71,10 @@ func (l Link) create(ns *os.File, mtu int, r *repairs) error {
 		}
 	}
 
-	if err := l.configure(end, ns, l.ips(), mtu, r); err != nil {
+	if err := l.configure(end, ns, mtu, r); err != nil {
 		return err
 	}
-	return l.addRoutes(end, l.ips())
+	return l.addRoutes(end)
 }
 
 func deleteLink(name string) error {
@@ -88,42 +88,17 @@ func deleteLink(name string) error {
 	return err
 }
 
-// configure applies the settings of both ends, and gives the member the addresses ips. Settings that are already correct
+// configure applies the settings of both ends, and gives the member its addresses. Settings that are already correct
 // cause no change and no netlink event.
-func (l Link) configure(end netlink.Link, ns *os.File, ips ipList, mtu int, r *repairs) error {
-	err := errors.Join(l.configureHostEnd(end, ips, mtu, r), Inside(ns, func() error { return l.configureMemberEnd(ips, mtu, r) }))
+func (l Link) configure(end netlink.Link, ns *os.File, mtu int, r *repairs) error {
+	err := errors.Join(l.configureHostEnd(end, mtu, r), Inside(ns, func() error { return l.configureMemberEnd(mtu, r) }))
 	if err != nil {
 		return fmt.Errorf("cannot set up the link %s: %w", l.Name, err)
 	}
 	return nil
 }
 
-// removeAddress takes one address away from a link that stays. It skips whatever is already gone.
-func (l Link) removeAddress(ns *os.File, ip netip.Addr) error {
-	end, err := l.find()
-	if end == nil {
-		return err
-	}
-	if err := netlink.RouteDel(l.route(end, ip)); err != nil && !errors.Is(err, unix.ESRCH) {
-		return err
-	}
-	if err := deleteNeighbor(&netlink.Neigh{LinkIndex: end.Attrs().Index, IP: ip.AsSlice()}); err != nil {
-		return err
-	}
-
-	return Inside(ns, func() error {
-		peer, err := findLink(memberEnd)
-		if peer == nil {
-			return err
-		}
-		if err := netlink.AddrDel(peer, &netlink.Addr{IPNet: only(ip)}); !errors.Is(err, unix.EADDRNOTAVAIL) {
-			return err
-		}
-		return nil
-	})
-}
-
-func (l Link) configureHostEnd(end netlink.Link, ips ipList, mtu int, r *repairs) error {
+func (l Link) configureHostEnd(end netlink.Link, mtu int, r *repairs) error {
 	// rp_filter drops what the member sends from an address that is not its own. See also sourcesTable.
 	err := errors.Join(r.sysctl("ipv4/conf/"+l.Name+"/forwarding", "1"), r.sysctl("ipv4/conf/"+l.Name+"/rp_filter", "1"))
 	if ra := r.sysctl("ipv6/conf/"+l.Name+"/accept_ra", "0"); !errors.Is(ra, os.ErrNotExist) { // a member is not a router
@@ -133,7 +108,7 @@ func (l Link) configureHostEnd(end netlink.Link, ips ipList, mtu int, r *repairs
 		err = errors.Join(err, r.sysctl("ipv6/conf/"+l.Name+"/disable_ipv6", "0"))
 	}
 	err = errors.Join(err, bringUp(end, l.mac(hostSide), mtu, r))
-	for _, ip := range ips {
+	for _, ip := range l.ips() {
 		err = errors.Join(err, r.note("gateway address", addAddress(end, l.gateway(ip), unix.RT_SCOPE_LINK)), pin(end, ip, l.mac(memberSide)))
 	}
 	return err
@@ -146,7 +121,7 @@ func LoopbackUp() error {
 }
 
 // configureMemberEnd runs inside the member's namespace.
-func (l Link) configureMemberEnd(ips ipList, mtu int, r *repairs) error {
+func (l Link) configureMemberEnd(mtu int, r *repairs) error {
 	end, err := findLink(memberEnd)
 	if err != nil {
 		return err
@@ -155,7 +130,7 @@ func (l Link) configureMemberEnd(ips ipList, mtu int, r *repairs) error {
 		return errNoLink
 	}
 	err = errors.Join(LoopbackUp(), bringUp(end, l.mac(memberSide), mtu, r))
-	for _, ip := range ips {
+	for _, ip := range l.ips() {
 		err = errors.Join(err, r.note("member's address", addAddress(end, ip, unix.RT_SCOPE_UNIVERSE)),
 			pin(end, l.gateway(ip), l.mac(hostSide)), routeByDefault(end, l.gateway(ip), r))
 	}
@@ -218,7 +193,7 @@ func addAddress(to netlink.Link, ip netip.Addr, scope int) error {
 
 // Remove removes the addresses of links from this host, even if their processes are still running. The host first stops
 // answering for all of them, because Linux takes tens of milliseconds to delete each link. Zero links and missing links
-// are skipped. An extra claim stops working when its link is deleted, because Linux then has no route to proxy ARP for.
+// are skipped.
 func Remove(links ...Link) error {
 	var errs []error
 	var ends []netlink.Link // deleted by index, so that a link that is recreated meanwhile survives

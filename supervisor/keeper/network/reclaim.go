@@ -28,40 +28,6 @@ type claimHealth struct {
 	adopted       bool          // an earlier keeper made it, and no conflict check has run since
 	asked         time.Time     // the last conflict check
 	announcements int           // still to send
-	broken        error         // why an extra claim could not be repaired or released
-}
-
-// expireClaims releases the extra claims that have expired or whose veth pair is gone. It returns the claims that remain.
-func (r *reconciler) expireClaims(links []*attachment, now time.Time) (held []*claim) {
-	for _, a := range links {
-		held = append(held, a.own)
-		for _, c := range r.extraClaimsOf(a) {
-			err := c.ifHeld(func() error {
-				if !a.missing && now.Before(c.expires) {
-					held = append(held, c)
-					return nil
-				}
-				return r.release(c)
-			})
-			if err != nil { // the next pass retries
-				c.broken = err
-			}
-		}
-	}
-	return held
-}
-
-// untilExpiry shortens wait to the time until the next extra claim expires.
-func (r *reconciler) untilExpiry(links []*attachment, wait time.Duration) time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, a := range links {
-		for _, c := range a.extra {
-			// The lower bound paces the retries of a release that has failed.
-			wait = min(wait, max(time.Until(c.expires), r.pace.settle))
-		}
-	}
-	return wait
 }
 
 // checkUplink finds the claims that the host has stopped answering for, and restores the uplink's settings. The kernel
@@ -152,7 +118,7 @@ func (r *reconciler) restoreUnlessFenced(c *claim) error {
 	if !r.owner.MayClaim(a.Member) {
 		return nil
 	}
-	return c.ifHeld(func() error {
+	return a.ifAttached(func() error {
 		err := r.restore(c)
 		if r.owner.LeaseEnd() == end {
 			return err
@@ -165,9 +131,6 @@ func (r *reconciler) restoreUnlessFenced(c *claim) error {
 // restore takes a claim's addresses, which were found to be free. The caller holds the link's mu.
 func (r *reconciler) restore(c *claim) error {
 	if a := c.link; a.missing {
-		if c != a.own { // an extra claim ends with its veth pair
-			return nil
-		}
 		if err := a.create(a.netNS, r.state.mtu(), r.newRepairs()); err != nil {
 			return errors.Join(err, Remove(a.Link))
 		}
@@ -255,7 +218,7 @@ func (r *reconciler) announce(claims []*claim, now time.Time) {
 		if !r.owner.MayClaim(c.link.Member) {
 			continue
 		}
-		if err := c.ifHeld(func() error { return out.announce(c.ips) }); err != nil {
+		if err := c.link.ifAttached(func() error { return out.announce(c.ips) }); err != nil {
 			failed, last = failed+1, err
 		}
 	}

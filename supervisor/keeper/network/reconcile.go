@@ -7,6 +7,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // Owner is the keeper of the members whose links a Host maintains. Its methods must not block.
@@ -154,7 +156,7 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 		r.checkLink(a)
 	}
 
-	claims := r.expireClaims(links, now)
+	claims := xslices.Map(links, func(a *attachment) *claim { return a.claim })
 	if len(links) > 0 {
 		if hostDue || patrol {
 			r.checkUplink(claims)
@@ -172,7 +174,7 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 	}
 	r.checkFirewall(links, now)
 	r.report(links, now)
-	return r.untilExpiry(links, r.untilNextPass(claims))
+	return r.untilNextPass(claims)
 }
 
 func (r *reconciler) untilNextPass(claims []*claim) time.Duration {
@@ -232,10 +234,8 @@ func (r *reconciler) checkHost(links []*attachment) bool {
 			a.filtered = nil
 		}
 		macChanged := was == nil || !slices.Equal(was.HardwareAddr, is.HardwareAddr)
-		for _, c := range r.claimsOf(a) {
-			if macChanged && !c.adopted {
-				c.announcements = announcements
-			}
+		if macChanged && !a.claim.adopted {
+			a.claim.announcements = announcements
 		}
 	}
 	return was == nil || was.MTU != is.MTU || before.source != r.state.source
@@ -256,19 +256,10 @@ func (r *reconciler) checkLink(a *attachment) {
 			return errNoLink
 		}
 
-		repair := func(c *claim) error {
-			if err := a.configure(end, a.netNS, c.ips, r.state.mtu(), fixed); err != nil {
-				return err
-			}
-			return a.restoreRoutes(end, c.ips, r.state.source, fixed)
-		}
-		if err := repair(a.own); err != nil {
+		if err := a.configure(end, a.netNS, r.state.mtu(), fixed); err != nil {
 			return err
 		}
-		for _, c := range a.extra {
-			c.broken = repair(c)
-		}
-		return nil
+		return a.restoreRoutes(end, r.state.source, fixed)
 	})
 
 	a.missing, a.broken = errors.Is(err, errNoLink), err
@@ -329,13 +320,8 @@ func (r *reconciler) report(links []*attachment, now time.Time) {
 	}
 	for _, a := range links {
 		present.add(r.askErr)
-		for _, err := range []error{shared, a.broken, a.own.unclaimed, a.own.conflict} {
+		for _, err := range []error{shared, a.broken, a.claim.unclaimed, a.claim.conflict} {
 			present.add(err, a.Member)
-		}
-		for _, c := range r.extraClaimsOf(a) { // the member is still reachable at its own address
-			present.add(c.broken)
-			present.add(c.unclaimed)
-			present.add(c.conflict)
 		}
 		if a.filtered != nil {
 			present.add(a.filtered.cutOff, a.Member)

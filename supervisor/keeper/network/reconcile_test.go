@@ -172,7 +172,7 @@ func TestIntactHostIsLeftAlone(t *testing.T) {
 		if err = errors.Join(err, first.err, pool.err, again.err, errors.Join(pool.flaws...), errors.Join(again.flaws...)); err != nil {
 			return err
 		}
-		err = errors.Join(m.configure(end, m.ns, m.ips(), pool.mtu(), &fixed), m.restoreRoutes(end, m.ips(), pool.source, &fixed))
+		err = errors.Join(m.configure(end, m.ns, pool.mtu(), &fixed), m.restoreRoutes(end, pool.source, &fixed))
 		if len(fixed.done) > 0 {
 			t.Errorf("got repairs %v, want none", fixed.done)
 		}

@@ -21,8 +21,8 @@ func (l Link) route(end netlink.Link, ip netip.Addr) *netlink.Route {
 }
 
 // addRoutes makes the host send packets for the addresses to the link. It fails if one of them already has a route.
-func (l Link) addRoutes(end netlink.Link, ips ipList) error {
-	for _, ip := range ips {
+func (l Link) addRoutes(end netlink.Link) error {
+	for _, ip := range l.ips() {
 		if err := netlink.RouteAdd(l.route(end, ip)); errors.Is(err, unix.EEXIST) {
 			return advise(fmt.Errorf("this host already has a route to %s: %w", ip, unix.EADDRINUSE), "ip route delete "+ip.String())
 		} else if err != nil {
@@ -34,8 +34,8 @@ func (l Link) addRoutes(end netlink.Link, ips ipList) error {
 
 // restoreRoutes asks the kernel where it sends packets for the addresses, and writes a route again if that is not the
 // link. source is the host's address in the pool's network, if it has one.
-func (l Link) restoreRoutes(end netlink.Link, ips ipList, source netip.Addr, r *repairs) error {
-	for _, ip := range ips {
+func (l Link) restoreRoutes(end netlink.Link, source netip.Addr, r *repairs) error {
+	for _, ip := range l.ips() {
 		if checkRoute(end, ip, source) == nil {
 			continue
 		}
