@@ -88,14 +88,34 @@ statefulset "store" {
     }
 
     # Fail over before removing the primary. If a Sentinel is reset while its primary is gone, it loses track of the
-    # replicas too.
+    # replicas too. The Sentinels do not stop a working primary, so the hook pauses its writes. Otherwise, the writes
+    # that it accepts during the failover would be lost.
     hook "on_leave" {
       command = ["/bin/sh", "-euc", <<-EOT
-        leads() { redis-cli -e -h ${member.ip} -p ${port.redis} --raw ROLE | head -n 1 | grep -qx master; }
-        while %{ if length(peers) == 0 }false%{ else }leads%{ endif }; do
-          redis-cli -h ${member.ip} -p ${port.sentinel} SENTINEL FAILOVER store
-          sleep 1
+        server() { redis-cli -e -h ${member.ip} -p ${port.redis} --raw "$@"; }
+        sentinel() { redis-cli -h ${member.ip} -p ${port.sentinel} --raw SENTINEL "$@"; }
+        leads() { server ROLE | head -n 1 | grep -qx master; }
+        replicas_caught_up() { server ROLE | awk 'NR == 2 { own = $1 } NR > 2 && NR % 3 == 2 && $1 < own { exit 1 }'; }
+        failover_ended() { [ "$(sentinel MASTER store | sed -n '/^ip$/{n;p}')" != ${member.ip} ]; }
+
+        [ ${length(peers)} -gt 0 ] || exit 0
+        for _ in $(seq 60); do
+          if leads; then
+            server CLIENT PAUSE 5000 WRITE
+            leader=$(sentinel get-master-addr-by-name store | head -n 1)
+            if [ -n "$leader" ] && [ "$leader" != ${member.ip} ]; then
+              server REPLICAOF "$leader" ${port.redis}
+              server CLIENT UNPAUSE
+            elif replicas_caught_up; then
+              sentinel FAILOVER store
+            fi
+          elif failover_ended; then
+            exit 0
+          fi
+          sleep 0.25
         done
+        echo "the Sentinels have not replaced this primary" >&2
+        exit 1
       EOT
       ]
     }

@@ -17,13 +17,29 @@ write() {
 
 numbers() { timeout 10 redis-cli -e -h "$2" SMEMBERS numbers; }
 
-replication_of() { supctl exec "$1" -- redis-cli -h "$1" INFO replication; }
-leader_changed() { replication_of store-1 | grep -q role:master && replication_of store-0 | grep -q master_link_status:up; }
+address_of() { supctl get member "$1" -o 'jsonpath={.spec.ip}'; }
+
+# The old leader accepts writes until it has become a replica, and then discards them. So the change is complete only when
+# all servers and Sentinels agree.
+leader_changed() {
+  new=$(address_of store-1)
+  redis-cli -h "$new" --raw ROLE | head -n 1 | grep -qx master || return
+  for member in store-0 store-2; do
+    redis-cli -h "$(address_of $member)" --raw ROLE | xargs | grep -q "^slave $new 6379 connected" || return
+  done
+  for at in $HOSTS; do
+    redis-cli -h "$at" -p 26379 --raw SENTINEL get-master-addr-by-name store | grep -qxF "$new" || return
+  done
+}
+
+# A Sentinel reads the replicas' priorities only every ten seconds.
+priority_is_known() { redis-cli -h "$HERE" -p 26379 --raw SENTINEL REPLICAS store | xargs | grep -qw 'slave-priority 1'; }
 
 # After a failover, every server has saved its absolute directory in redis.conf. The new leader is store-1, which is moved later.
 change_leader() {
   leader_changed && return
   supctl exec store-1 -- redis-cli -e -h store-1 CONFIG SET replica-priority 1 || return
+  priority_is_known || return
   redis-cli -e -h "$HERE" -p 26379 SENTINEL FAILOVER store || return
   for _ in $(seq 60); do
     leader_changed && return
