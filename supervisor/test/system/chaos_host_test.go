@@ -298,6 +298,10 @@ func (h *host) readyDisk() error {
 
 // plugIn connects the host to the switch, and applies the link faults that are active.
 func (h *host) plugIn() error {
+	// While lab.plug runs, the port must not appear between its failed command and its check.
+	h.lab.mu.Lock()
+	defer h.lab.mu.Unlock()
+
 	port := fmt.Sprintf("p%d", h.n)
 	// The previous boot's veth pair may still exist, because the kernel removes its namespace asynchronously.
 	_ = h.lab.sw("link del " + port)
@@ -308,8 +312,6 @@ func (h *host) plugIn() error {
 		return err
 	}
 	commands := []string{"link set lo up", "link set eth0 up", fmt.Sprintf("addr add %s/24 dev eth0", h.ip)}
-	h.lab.mu.Lock()
-	defer h.lab.mu.Unlock()
 	if !h.lab.down[port] {
 		err = h.lab.sw("link set " + port + " up")
 	}
