@@ -28,9 +28,12 @@ type edit struct{ file, old, new string }
 // mutations are the bugs that TestLabChaos must find. TestSoakChaosFindsMutations tries the one named by SUPD_CHAOS_PLANT, or all.
 var mutations = []mutation{
 	{
-		name:  "the keeper ignores the end of the lease",
-		edits: []edit{{"supervisor/keeper/engine/fence.go", "\tdue := k.lease.takeDue()\n", "\tdue := k.lease.takeDue()\n\tdue.kill, due.stop = nil, nil\n"}},
-		want:  "found another instance running",
+		name: "the keeper ignores the end of the lease",
+		edits: []edit{
+			{"supervisor/keeper/engine/fence.go", "\tdue := k.lease.takeDue()\n", "\tdue := k.lease.takeDue()\n\tdue.kill, due.stop = nil, nil\n"},
+			{"supervisor/keeper/guard/guard.go", "\tcase step.kill:", "\tcase step.kill && g.alone:"}, // the guard would hide the bug
+		},
+		want: "found another instance running",
 	},
 	{
 		name:  "the leader does not wait for the whole lease",
