@@ -25,6 +25,9 @@ func (v *View) index(k string, record any) {
 	case *Service:
 		if x.Open != nil {
 			v.openServices, _, _ = v.openServices.Insert([]byte(k), x)
+			if x.Open.Address != "" {
+				v.byAddress, _, _ = v.byAddress.Insert([]byte(x.Open.Address), x)
+			}
 			for _, port := range x.Open.NodePorts {
 				v.byNodePort, _, _ = v.byNodePort.Insert([]byte(strconv.Itoa(port)), x)
 			}
@@ -47,6 +50,7 @@ func (v *View) unindex(k string, record any) {
 	case *Service:
 		if x.Open != nil {
 			v.openServices, _, _ = v.openServices.Delete([]byte(k))
+			v.byAddress, _, _ = v.byAddress.Delete([]byte(x.Open.Address))
 			for _, port := range x.Open.NodePorts {
 				v.byNodePort, _, _ = v.byNodePort.Delete([]byte(strconv.Itoa(port)))
 			}

@@ -23,7 +23,7 @@ func New() *View {
 		byNode: iradix.New[*string](), byIP: iradix.New[*string](), byPort: iradix.New[*string](),
 		volumesBySet: iradix.New[*Volume](), idsByIP: iradix.New[*Identity](), rosters: iradix.New[*roster](),
 		events: iradix.New[*eventLog](), stored: iradix.New[*stored](), copies: iradix.New[*Volume](),
-		openServices: iradix.New[*Service](), byNodePort: iradix.New[*Service](),
+		openServices: iradix.New[*Service](), byNodePort: iradix.New[*Service](), byAddress: iradix.New[*Service](),
 	}
 }
 

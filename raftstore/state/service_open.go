@@ -28,14 +28,7 @@ type Opening struct {
 func (v *View) OpenServices(ns string) iter.Seq[*Service] { return walk(v.openServices, nsPrefix(ns)) }
 
 // ServiceAt returns the service that has an address, or nil.
-func (v *View) ServiceAt(ip string) *Service {
-	for s := range v.OpenServices("") {
-		if ip != "" && s.Open.Address == ip {
-			return s
-		}
-	}
-	return nil
-}
+func (v *View) ServiceAt(ip string) *Service { return get(v.byAddress, ip) }
 
 // ServiceOnNodePort returns the service that has a node port, or nil.
 func (v *View) ServiceOnNodePort(port int) *Service { return get(v.byNodePort, strconv.Itoa(port)) }

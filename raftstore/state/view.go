@@ -43,6 +43,7 @@ type View struct {
 	stored       table[stored]    // "shop"
 	openServices table[Service]   // "ns/web", for services with an Opening
 	byNodePort   table[Service]   // "30432"
+	byAddress    table[Service]   // "10.0.0.254"
 
 	eventCount int
 	history    history
