@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/google/nftables"
@@ -49,7 +50,8 @@ func tryBind(at netip.AddrPort) error {
 	return os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrInet4{Addr: at.Addr().As4(), Port: int(at.Port())}))
 }
 
-// obstacles returns what else on this host conflicts with its services: programs on their node ports, and the firewall.
+// obstacles returns what else on this host conflicts with its services: programs on their node ports, a full table of
+// connections, and the firewall.
 func (f Forwarding) obstacles(host interfaces) (found []error) {
 	active := xslices.Filter(f.Services, func(s Service) bool { return !s.Passive })
 	for _, s := range active {
@@ -68,6 +70,7 @@ func (f Forwarding) obstacles(host interfaces) (found []error) {
 	if len(active) == 0 || !f.Source.IsValid() {
 		return found
 	}
+	found = append(found, checkTracking(sysctl))
 
 	rules, err := readFirewall()
 	if err != nil {
@@ -86,10 +89,32 @@ func (f Forwarding) obstacles(host interfaces) (found []error) {
 	return append(found, rules.failure())
 }
 
+// checkTracking returns an error if the kernel's table of connections is almost full. A full table drops new connections.
+func checkTracking(read func(name string) (string, error)) error {
+	number := func(name string) (int, error) {
+		text, err := read("netfilter/" + name)
+		if err != nil {
+			return 0, err
+		}
+		return strconv.Atoi(text)
+	}
+	used, usedErr := number("nf_conntrack_count")
+	limit, limitErr := number("nf_conntrack_max")
+	if err := errors.Join(usedErr, limitErr); err != nil {
+		return because("cannot check the size of the connection tracking table", err)
+	}
+
+	if hasRoom := limit == 0 || used < limit/10*9; hasRoom {
+		return nil
+	}
+	return advise(fmt.Errorf("the connection tracking table is over 90%% full. At %d entries, this host drops new connections. "+
+		"Raise the limit, and save it in /etc/sysctl.d", limit), fmt.Sprintf("sysctl net.netfilter.nf_conntrack_max=%d", 2*limit))
+}
+
 // leadsToOtherHosts reports whether this host accepts connections for the service that it forwards to another host.
 func (s Service) leadsToOtherHosts() bool {
 	return slices.ContainsFunc(s.Ports, func(p ServicePort) bool {
-		return (s.Held || p.NodePort != 0) && slices.ContainsFunc(p.Backends, func(b Backend) bool { return b.Remote })
+		return (s.Held || p.NodePort != 0) && slices.ContainsFunc(p.targets(), func(b Backend) bool { return b.Remote })
 	})
 }
 
