@@ -3,6 +3,7 @@ package state_test
 import (
 	"bytes"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +49,28 @@ func wantOpening(t *testing.T, v *state.View, name, address string, nodePorts ma
 	open := v.Service("default", name).Open
 	if open == nil || open.Address != address || !maps.Equal(open.NodePorts, nodePorts) {
 		t.Fatalf("service %s has %+v, want the address %q and the node ports %v", name, open, address, nodePorts)
+	}
+}
+
+func TestServiceGivesUpASilentPrimaryOnceAnotherReportsTheRole(t *testing.T) {
+	t.Parallel()
+	b := newMoveBench(t, nil)
+	service := &state.Service{
+		Meta: spec.Meta{Namespace: "default", Name: "rw"},
+		Spec: spec.ServiceSpec{Selector: map[string]string{spec.SelectSet: "pg", spec.SelectRole: spec.RolePrimary}},
+	}
+	keepsFirst := func() bool { return slices.Contains(b.v.RouteOf(service).Kept, b.member(0)) }
+
+	b.healthy(0, spec.RolePrimary)
+	b.healthy(1, spec.RoleReplica)
+	b.setNode("na", spec.NodeSuspect)
+	if !keepsFirst() {
+		t.Error("the connections to the only primary are reset, although only its supd may be down")
+	}
+
+	b.healthy(1, spec.RolePrimary)
+	if keepsFirst() {
+		t.Error("the connections to the silent former primary are kept, want them reset")
 	}
 }
 

@@ -149,6 +149,9 @@ type Route struct {
 	Refusal string
 	// Kept are the members whose existing connections stay open. They include Targets.
 	Kept []*Member
+	// Relays are nodes whose node ports may still carry connections to the primary. A node whose supd has missed a change
+	// of primary forwards through the former primary's node.
+	Relays []*Node
 	// ToPrimary means that the service follows a primary. Only that member's own node forwards to it, so that a node with
 	// an outdated View never reaches a former primary that has become a replica.
 	ToPrimary bool
@@ -163,6 +166,12 @@ func (v *View) RouteOf(s *Service) Route {
 
 	isLive := func(m *Member) bool { return !m.ended() }
 	route := Route{Targets: xslices.Filter(v.Serving(selection), isLive), Kept: xslices.Filter(v.MembersOf(selection), isLive)}
+	if selection.Role == spec.RolePrimary && len(route.Targets) > 0 {
+		// The database has elected another primary by itself, and a dead host cannot close the former one's connections.
+		isSuperseded := func(m *Member) bool { return !v.responds(m.Node) && !slices.Contains(route.Targets, m) }
+		route.Kept = slices.DeleteFunc(route.Kept, isSuperseded)
+	}
+
 	switch {
 	case len(route.Targets) > 0:
 	case len(selection.Sets) == 0:
@@ -183,6 +192,12 @@ func (v *View) routeToPrimary(s *Set) Route {
 	}
 
 	route.Kept = []*Member{primary}
+	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
+		if m.Node != primary.Node && v.responds(m.Node) { // such a node resets what it can no longer forward
+			route.Relays = xslices.AppendNew(route.Relays, v.Node(m.Node))
+		}
+	}
+
 	switch {
 	case !ReplicationOf(s).Primary.Serving:
 		route.Refusal = fmt.Sprintf("member %s is being promoted", primary.Name())

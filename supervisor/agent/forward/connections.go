@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/netip"
+	"slices"
 
 	"supd/supervisor/keeper/network"
 	"supd/supervisor/spec"
@@ -20,6 +21,10 @@ func (s *Services) Connections(ctx context.Context, peer string, addresses []str
 		address, ok := ipv4(text)
 		if !ok || service == nil || !v.MayHold(service, peer) {
 			return nil, spec.Errorf(spec.CodeNotFound, "node %s has no member of a service with the address %q", peer, text)
+		}
+		// The peer resets the clients that the first update lacks, and their answers must reach this host.
+		if announced := s.announced.Load(); announced == nil || !slices.Contains(*announced, address) {
+			return nil, spec.Errorf(spec.CodeRefused, "node %s has not announced the address %s yet", s.opts.Node, text)
 		}
 		watched = append(watched, address)
 	}

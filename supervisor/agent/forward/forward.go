@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"reflect"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,8 @@ type Options struct {
 type Services struct {
 	opts    Options
 	trouble atomic.Pointer[string]
+	// announced are the addresses that the keeper has announced last.
+	announced atomic.Pointer[[]netip.Addr]
 
 	// Only Run uses the remaining fields.
 	standby *standby
@@ -84,6 +87,7 @@ func (s *Services) Run(ctx context.Context) error {
 			return nil
 		case <-changed:
 		case <-due:
+		case <-s.standby.hasLost:
 		}
 	}
 }
@@ -103,12 +107,13 @@ func (s *Services) step(ctx context.Context, v *state.View) time.Duration {
 	case len(s.want.Services) > 0:
 		period = resendEvery
 	}
-	upToDate := s.sent != nil && reflect.DeepEqual(*s.sent, s.want)
+	lost := s.standby.lostConnections()
+	upToDate := s.sent != nil && reflect.DeepEqual(*s.sent, s.want) && len(lost) == 0
 	if left := period - time.Since(s.sentAt); upToDate && (period == 0 || left > 0) {
 		return max(left, 0)
 	}
 
-	if err := s.send(ctx, fresh); err != nil {
+	if err := s.send(ctx, fresh, lost); err != nil {
 		s.opts.Logger.Debug("failed to update the services' forwarding", "err", err)
 		return announceEvery
 	}
@@ -127,11 +132,13 @@ func (s *Services) plan(ctx context.Context, v *state.View, fresh reconcile.Fres
 	s.standby.follow(ctx, followed(v, s.opts.Node, s.want), s.want.HeldAddresses())
 }
 
-func (s *Services) send(ctx context.Context, fresh reconcile.Fresh) error {
-	request := network.ForwardRequest{Forwarding: s.want, Announce: fresh.Start}
+func (s *Services) send(ctx context.Context, fresh reconcile.Fresh, lost []network.Connection) error {
+	request, held := network.ForwardRequest{Forwarding: s.want, Announce: fresh.Start}, s.want.HeldAddresses()
 	if request.Announce { // without an announcement, the clients would answer to the former holder
-		request.Inherited = s.standby.connections(s.want.HeldAddresses())
+		request.Inherited = s.standby.connections(held)
 	}
+	lost = lost[:min(len(lost), maxConnections-len(request.Inherited))]
+	request.Inherited = append(request.Inherited, lost...)
 
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -152,8 +159,10 @@ func (s *Services) send(ctx context.Context, fresh reconcile.Fresh) error {
 	}
 
 	s.sent, s.sentAt = &request.Forwarding, time.Now()
+	s.standby.dropLost(len(lost))
 	if request.Announce {
-		s.standby.forget(s.want.HeldAddresses())
+		s.standby.forget(held)
+		s.announced.Store(&held)
 	}
 	return nil
 }

@@ -79,6 +79,22 @@ func (b *bench) dial(ctx context.Context, _ string, _ []string) (io.ReadCloser, 
 	return r, nil
 }
 
+// stream sends updates through the next stream that the node opens, and then ends the stream as a dying holder does.
+func (b *bench) stream(updates ...network.ConnectionUpdate) {
+	b.t.Helper()
+	holder := <-b.updates
+	defer holder.Close()
+	for _, update := range updates {
+		if err := json.NewEncoder(holder).Encode(update); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+}
+
+func connection(port uint16, server netip.Addr) network.Connection {
+	return network.Connection{Client: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.9"), port), Server: netip.AddrPortFrom(server, 80)}
+}
+
 // request runs one step after the announcement's period has passed, and returns the request that it sends.
 func (b *bench) request() network.ForwardRequest {
 	b.t.Helper()
@@ -110,19 +126,12 @@ func TestNewHolderPassesOnTheConnectionsOnce(t *testing.T) {
 		t.Fatalf("got the services %+v, want one whose address is elsewhere", got.Services)
 	}
 
-	connection := func(port uint16, server netip.Addr) network.Connection {
-		return network.Connection{Client: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.9"), port), Server: netip.AddrPortFrom(server, 80)}
-	}
 	closed, open, other := connection(1, address), connection(2, address), connection(3, netip.MustParseAddr("192.0.2.200"))
-	holder := <-b.updates
-	for _, update := range []network.ConnectionUpdate{
-		{Connections: []network.Connection{closed}}, {Complete: true}, {Connections: []network.Connection{other, open}},
-	} {
-		if err := json.NewEncoder(holder).Encode(update); err != nil {
-			t.Fatal(err)
-		}
-	}
-	holder.Close() // the holder dies
+	b.stream(
+		network.ConnectionUpdate{Connections: []network.Connection{closed}},
+		network.ConnectionUpdate{Complete: true},
+		network.ConnectionUpdate{Connections: []network.Connection{other, open}},
+	)
 	waittest.Until(t, "the updates are applied", func() error {
 		if got := b.standby.connections([]netip.Addr{address, other.Server.Addr()}); !slices.Equal(got, []network.Connection{open}) {
 			return errors.New("the list differs from the holder's")
@@ -141,6 +150,38 @@ func TestNewHolderPassesOnTheConnectionsOnce(t *testing.T) {
 	}
 	if got := b.request(); !got.Announce || len(got.Inherited) > 0 {
 		t.Errorf("a second later: got %+v, want only an announcement", got)
+	}
+}
+
+func TestFollowerPassesOnTheConnectionsThatARebootedHolderHasLost(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	b.request()
+
+	closed, lost, intact := connection(1, address), connection(2, address), connection(3, address)
+	b.stream(
+		network.ConnectionUpdate{Complete: true, Connections: []network.Connection{closed}},
+		network.ConnectionUpdate{Complete: true, Connections: []network.Connection{lost, intact}},
+	)
+	b.stream(network.ConnectionUpdate{Complete: true, Connections: []network.Connection{intact}})
+	<-b.standby.hasLost
+
+	if got := b.request(); got.Services[0].Held || !slices.Equal(got.Inherited, []network.Connection{lost}) {
+		t.Errorf("got %+v, want only the lost connection, and the address elsewhere", got)
+	}
+	if wait := b.step(t.Context(), b.view); len(b.requests) != 1 {
+		t.Errorf("got the requests %+v and the wait %s, want no second request", b.requests, wait)
+	}
+}
+
+func TestConnectionsAreShownOnlyAfterTheAnnouncement(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	b.do(&state.DrainNode{Name: "a"})
+	b.fresh.Start = false
+	b.request()
+	if _, err := b.Connections(t.Context(), "a", []string{address.String()}); err == nil || !strings.Contains(err.Error(), "not announced") {
+		t.Errorf("got the error %v, want one that says that the address is not announced", err)
 	}
 }
 

@@ -69,9 +69,25 @@ func (p planner) service(s *state.Service) network.Service {
 				forwarded.Backends = append(forwarded.Backends, b)
 			}
 		}
+		forwarded.Backends = append(forwarded.Backends, p.relays(route, port)...)
 		out.Ports = append(out.Ports, forwarded)
 	}
 	return out
+}
+
+// relays returns the node ports through which this node keeps its existing connections to the primary, but opens no new ones.
+func (p planner) relays(route state.Route, port spec.Port) (backends []network.Backend) {
+	if p.shared || port.NodePort == 0 {
+		return nil
+	}
+	for _, n := range route.Relays {
+		if ip, ok := ipv4(n.HostIP); ok && n.Name != p.node {
+			// A new epoch makes the keeper check the connections, in case the relay's host has rebooted.
+			at, primary := netip.AddrPortFrom(ip, uint16(port.NodePort)), route.Kept[0]
+			backends = append(backends, network.Backend{At: at, Remote: true, Draining: true, Epoch: primary.Epoch})
+		}
+	}
+	return backends
 }
 
 // backend returns the next hop from this node to a port of m. It reports false if there is none.

@@ -16,6 +16,7 @@ import (
 
 	"supd/supervisor/keeper/network"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/wake"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -37,8 +38,12 @@ type standby struct {
 	streams map[string]stream // by holder; only follow and stop use it
 	readers sync.WaitGroup
 
-	mu    sync.Mutex // guards known
+	mu    sync.Mutex // guards known and lost
 	known map[network.Connection]bool
+	// lost are connections that a holder no longer had when its stream was opened, as after a reboot. Their clients may still wait.
+	lost []network.Connection
+	// hasLost receives a value when lost has grown.
+	hasLost chan struct{}
 }
 
 type stream struct {
@@ -47,7 +52,10 @@ type stream struct {
 }
 
 func newStandby(dial Dial, log *slog.Logger) *standby {
-	return &standby{dial: dial, log: log, streams: map[string]stream{}, known: map[network.Connection]bool{}}
+	return &standby{
+		dial: dial, log: log,
+		streams: map[string]stream{}, known: map[network.Connection]bool{}, hasLost: make(chan struct{}, 1),
+	}
 }
 
 // follow keeps one stream open to each holder. It forgets the connections of addresses that are neither followed nor held.
@@ -103,14 +111,49 @@ func (s *standby) read(ctx context.Context, holder string, addresses []netip.Add
 
 	lines := bufio.NewScanner(body)
 	lines.Buffer(nil, maxUpdateBytes)
-	for lines.Scan() {
+	for first := true; lines.Scan(); first = false {
 		var update network.ConnectionUpdate
 		if err := json.Unmarshal(lines.Bytes(), &update); err != nil {
 			return err
 		}
+		if first {
+			s.noteLost(update.Connections, addresses)
+		}
 		s.apply(ctx, update, addresses)
 	}
 	return fmt.Errorf("the stream has ended: %w", cmp.Or(lines.Err(), io.EOF))
+}
+
+// noteLost compares what is remembered with the connections that a holder lists at the start of a stream.
+func (s *standby) noteLost(listed []network.Connection, addresses []netip.Addr) {
+	remembered := s.connections(addresses)
+	isListed := make(map[network.Connection]bool, len(listed))
+	for _, c := range listed {
+		isListed[c] = true
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range remembered {
+		if !isListed[c] && len(s.lost) < maxConnections {
+			s.lost = append(s.lost, c)
+			wake.Up(s.hasLost)
+		}
+	}
+}
+
+// lostConnections returns the lost connections that the keeper has not been given yet.
+func (s *standby) lostConnections() []network.Connection {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.lost)
+}
+
+// dropLost forgets the first n lost connections.
+func (s *standby) dropLost(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lost = slices.Clone(s.lost[n:])
 }
 
 // apply records an update. The holder is trusted only about the addresses that it was asked for.

@@ -80,17 +80,22 @@ func (f *Forwarder) Set(request ForwardRequest) error {
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	changed := f.replace(request.Forwarding)
-	if changed {
-		f.converge()
-	}
-	if request.Announce {
-		f.announce()
+	receiveClients := func() {
+		if request.Announce {
+			f.announce()
+		}
+		// The clients are tickled after the announcement, so that their answers come to this host.
+		f.inherit(request.Inherited)
+		f.tickle(time.Now())
 	}
 
-	// The clients are tickled after the announcement, so that their answers come to this host.
-	f.inherit(request.Inherited)
-	f.tickle(time.Now())
+	changed := f.replace(request.Forwarding)
+	if changed {
+		f.convergeWith(receiveClients)
+		f.tickle(time.Now())
+	} else {
+		receiveClients()
+	}
 	if changed || len(f.batches) > 0 {
 		wake.Up(f.wake)
 	}

@@ -106,6 +106,24 @@ func TestBridgeThatDropsForwardedConnectionsIsReported(t *testing.T) {
 	entry.awaitHealthy()
 }
 
+func TestAlmostFullTrackingTableIsReported(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		used, limit string
+		reported    bool
+	}{
+		{"899", "1000", false},
+		{"900", "1000", true},
+		{"900", "0", false}, // the table has no limit
+	} {
+		values := map[string]string{"netfilter/nf_conntrack_count": c.used, "netfilter/nf_conntrack_max": c.limit}
+		err := checkTracking(func(name string) (string, error) { return values[name], nil })
+		if (err != nil) != c.reported {
+			t.Errorf("%s of %s entries: got the error %v, want a report: %t", c.used, c.limit, err, c.reported)
+		}
+	}
+}
+
 func TestClientsOfARebootedBackendAreReset(t *testing.T) {
 	t.Parallel()
 	n := newLAN(t)
@@ -127,6 +145,26 @@ func TestClientsOfARebootedBackendAreReset(t *testing.T) {
 	n.expectReset(remote)
 	n.expectReset(local)
 	n.expect(early, "h1 10.9.0.2")
+}
+
+func TestFollowerResetsTheClientsOfARebootedHolder(t *testing.T) {
+	t.Parallel()
+	n := newLAN(t)
+	old, follower := n.forwardingHost(1), n.forwardingHost(2)
+	old.forward(old.request(true, old.ownServer()))
+	following := follower.request(false, old.asHop())
+	follower.forward(following)
+	await := old.watchConnections()
+	remote, local := n.open(n.client, serviceAddr, "h1 10.9.0.9"), n.open(follower.ns, serviceAddr, "h1 10.9.0.2")
+	following.Inherited = await(2)
+
+	n.run(n.hub, "ip link delete v1")
+	rebooted := n.forwardingHost(1)
+	rebooted.forward(rebooted.request(true, rebooted.ownServer()))
+
+	follower.forward(following)
+	n.expectReset(remote)
+	n.expectReset(local)
 }
 
 func TestClientsAreResetWhenTheHostGetsAnotherAddress(t *testing.T) {

@@ -80,11 +80,15 @@ func (w *forwarderWork) noteChange(before, next Forwarding) {
 const maxFormer = 16
 
 // converge makes the host match the state, and collects the tickles for connections that have ended.
-func (f *Forwarder) converge() {
+func (f *Forwarder) converge() { f.convergeWith(func() {}) }
+
+// convergeWith calls installed as soon as the new rules are written, because deleting thousands of connections takes seconds.
+func (f *Forwarder) convergeWith(installed func()) {
 	// Without any trace of a service, a failure only means that the keeper lacks the privileges to look for one.
 	neverUsed := len(f.state.Forwarding.Services)+len(f.former)+len(f.state.Guarded) == 0 && !f.rules.isInstalled() && len(f.addresses.held) == 0
 
 	f.failures = f.install()
+	installed()
 	if f.rulesErr == nil { // otherwise a client could reach the same backend again
 		f.failures = append(f.failures, f.sweep())
 	}
@@ -274,13 +278,14 @@ func (w *forwarderWork) tickleBothEnds(connections []trackedConnection) {
 	w.queue(tickles)
 }
 
-// inherit queues tickles for the connections of a former holder. The list comes from another node, so only connections
-// that this host's own service would have accepted are trusted.
+// inherit queues tickles for connections that a holder has lost. The list comes from another node, so only connections
+// that a service would have accepted at its address are trusted.
 func (w *forwarderWork) inherit(connections []Connection) {
 	var tickles []tickle
 	for _, c := range connections {
-		s, _, open := w.state.Forwarding.entrance(c.Server, nil)
-		if open && w.state.Forwarding.admits(s, c.Client.Addr()) {
+		s, _ := w.state.Forwarding.serviceAt(c.Server.Addr())
+		open := slices.ContainsFunc(s.Ports, func(p ServicePort) bool { return p.Port == c.Server.Port() })
+		if open && c.Server.IsValid() && w.state.Forwarding.admits(s, c.Client.Addr()) {
 			tickles = append(tickles, tickleClient(c))
 		}
 	}

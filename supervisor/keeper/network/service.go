@@ -65,7 +65,8 @@ type ForwardRequest struct {
 	// Announce makes the host claim its services' addresses on the network once. Only a node with a lease and a current
 	// View may set it, so a former holder stays silent.
 	Announce bool `json:"announce,omitempty"`
-	// Inherited are the connections that the former holders of this host's addresses had. Their clients are reset.
+	// Inherited are connections to services' addresses that were lost with a former holder, or in a reboot of the present one.
+	// Their clients are reset.
 	Inherited []Connection `json:"inherited,omitempty"`
 }
 

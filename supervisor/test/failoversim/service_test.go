@@ -181,6 +181,19 @@ func TestNodeWithoutSupdReachesTheNewPrimary(t *testing.T) {
 	if got := w.connect(spare); got != w.hostOf(1) {
 		t.Errorf("the node with outdated rules leads to %+v, want the new primary", got)
 	}
+
+	// The connections that have taken the detour stay open when supd returns, but only while the relay responds.
+	relay := w.hostOf(0)
+	keepsDetour := func() bool {
+		rules, _ := spare.rulesOf(primaryService)
+		return slices.ContainsFunc(rules.Ports[0].Backends, func(b network.Backend) bool {
+			return b.Draining && b.At.Addr().String() == relay.ip
+		})
+	}
+	spare.supdDown = false
+	w.until(t, "the node keeps the detour for its existing connections", keepsDetour)
+	w.powerOff(relay)
+	w.until(t, "the node gives up the detour", func() bool { return !keepsDetour() })
 }
 
 func TestAddressOfSeveralTargetsMovesOnlyWithItsNode(t *testing.T) {

@@ -139,10 +139,16 @@ func (l *serviceLab) switchOver() {
 	}
 	t.Logf("%d connections were answered", answers.Load())
 
-	// When the console catches up, it resets the connections that took the detour. That must not disturb the next part.
 	primaryNode := strings.TrimSpace(l.must(1, "supctl get service "+primaryService+" -o 'jsonpath={.status.node}'"))
+	detour := l.open(l.nodePortPath(primaryService, outsideHost, consoleHost))
 	l.must(consoleHost, "systemctl start supd")
 	l.until(consoleHost, "nft list ruleset | grep 'dnat to "+l.nodePortPath(primaryService, consoleHost, hostNumber(primaryNode)).server.String()+"'")
+
+	// Nothing shows when the console's keeper has checked its connections.
+	l.clock.sleep(t.Context(), 2*time.Second)
+	if _, err := detour.query(commitStatement); err != nil {
+		t.Errorf("a connection through the former primary's node broke when supd returned: %v", err)
+	}
 }
 
 // blockedClient is in a call that does not return unless its connection is reset or refused.
@@ -306,6 +312,21 @@ func (l *serviceLab) losePrimary() {
 	host := hostNumber(l.target(primaryService).Node)
 	l.failOver(host, "unplug", "cut")
 	l.doInLab("boot", strconv.Itoa(host))
+}
+
+// rebootPrimary boots the primary's host again immediately. Unless the machine is busy, the host keeps the address and the role.
+func (l *serviceLab) rebootPrimary() {
+	before := l.service(primaryService)
+	host := hostNumber(before.Node)
+	clients := l.startWaiting(l.paths(primaryService, host))
+
+	for _, verb := range []string{"unplug", "cut", "boot"} {
+		l.doInLab(verb, strconv.Itoa(host))
+	}
+	bootedAt := time.Now()
+	l.awaitRelease(clients)
+	l.t.Logf("the clients were released %.1f s after h%d had booted. The holder is %s",
+		time.Since(bootedAt).Seconds(), host, l.service(primaryService).Node)
 }
 
 // freezePrimary reconnects a former holder whose processes are frozen, so that only its kernel can yield the address.

@@ -51,6 +51,7 @@ var serviceParts = []struct {
 	{name: "connections survive supd and the keeper", run: (*serviceLab).stopDaemons},
 	{name: "no connection reaches a replica", run: (*serviceLab).switchOver},
 	{name: "the clients of a dead primary are released", run: (*serviceLab).losePrimary, longOnly: true},
+	{name: "the clients of a rebooted holder are released", run: (*serviceLab).rebootPrimary, longOnly: true},
 	{name: "a frozen holder releases its clients and its address", run: (*serviceLab).freezePrimary},
 	{name: "the replicas' address leaves a dead holder", run: (*serviceLab).loseReplica, longOnly: true},
 	{name: "deleted services leave nothing behind", run: (*serviceLab).deleteServices},
