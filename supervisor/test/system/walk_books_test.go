@@ -145,6 +145,16 @@ func (w *walkBooks) look(node int, data string, whole bool) []string {
 	return slices.Concat(wrong, w.restoredLocked(node, now), w.newLocked(node, now, whole))
 }
 
+// hasRows returns an error until rows have been seen.
+func (w *walkBooks) hasRows() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.known) == 0 {
+		return errors.New("no member has written a row")
+	}
+	return nil
+}
+
 // missingLocked reports rows that were seen on the node earlier and are now missing.
 func (w *walkBooks) missingLocked(node int, now map[string]found) []string {
 	var wrong []string

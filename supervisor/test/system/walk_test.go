@@ -113,6 +113,7 @@ func (w *walk) run(hosts bool) {
 
 	w.users = newWalkUsers(w)
 	w.must("the first sets", w.heal())
+	w.must("the first rows", waitFor(waittest.Patience, w.books.hasRows)) // otherwise the first step could destroy them unnoticed
 	w.must("a snapshot", w.users.save(w.first()))
 	began, steps := time.Now(), 0
 	if os.Getenv("SUPD_WALK_FOR") == "" {
