@@ -127,6 +127,7 @@ func (l *serviceLab) switchOver() {
 		})
 	}
 
+	throughConsole := l.nodePortPath(primaryService, outsideHost, consoleHost)
 	switchovers := 1
 	if l.long {
 		switchovers = 2
@@ -140,7 +141,7 @@ func (l *serviceLab) switchOver() {
 	t.Logf("%d connections were answered", answers.Load())
 
 	primaryNode := strings.TrimSpace(l.must(1, "supctl get service "+primaryService+" -o 'jsonpath={.status.node}'"))
-	detour := l.open(l.nodePortPath(primaryService, outsideHost, consoleHost))
+	detour := l.open(throughConsole)
 	l.must(consoleHost, "systemctl start supd")
 	l.until(consoleHost, "nft list ruleset | grep 'dnat to "+l.nodePortPath(primaryService, consoleHost, hostNumber(primaryNode)).server.String()+"'")
 

@@ -54,6 +54,7 @@ var serviceParts = []struct {
 	{name: "the clients of a rebooted holder are released", run: (*serviceLab).rebootPrimary, longOnly: true},
 	{name: "a frozen holder releases its clients and its address", run: (*serviceLab).freezePrimary},
 	{name: "the replicas' address leaves a dead holder", run: (*serviceLab).loseReplica, longOnly: true},
+	{name: "the services follow the set through its life", run: (*serviceLab).followLife, longOnly: true},
 	{name: "deleted services leave nothing behind", run: (*serviceLab).deleteServices},
 }
 
@@ -188,6 +189,44 @@ func (l *serviceLab) fixFirewall() {
 	l.awaitCommits([]servicePath{p})
 	l.until(1, "supctl status >status && ! grep '"+cause+"' status")
 	l.must(consoleHost, "nft delete table inet filter")
+}
+
+// followLife moves the primary, scales the set, restores it, and deletes and reapplies it. The clients keep their settings throughout.
+func (l *serviceLab) followLife() {
+	paths, primary := l.paths(primaryService, noHost), l.target(primaryService)
+	supctl := func(format string, args ...any) {
+		l.until(1, "supctl "+fmt.Sprintf(format, args...)+" --timeout 5m")
+	}
+
+	l.must(1, fmt.Sprintf("supctl node uncordon h%d", consoleHost))
+	for _, node := range []string{fmt.Sprint("h", consoleHost), primary.Node} {
+		supctl("move %s --to %s --wait", primary.Member, node)
+		l.awaitHealth()
+		supctl("switchover pg --to %s --wait", primary.Member)
+		l.awaitCommits(paths)
+	}
+	l.must(1, fmt.Sprintf("supctl node cordon h%d", consoleHost))
+
+	for _, members := range []int{1, 3} {
+		supctl("scale pg --replicas %d --wait", members)
+		l.awaitCommits(paths)
+	}
+
+	supctl("stop pg")
+	l.await("the stopped set refuses connections", func(ctx context.Context) error {
+		if _, err := paths[0].query(ctx, commitStatement); !errors.Is(err, syscall.ECONNREFUSED) {
+			return fmt.Errorf("got the error %w", err)
+		}
+		return nil
+	})
+	supctl("volume snapshot pg --name before --copy")
+	supctl("volume restore pg --snapshot before --copy --confirm pg")
+	supctl("start pg")
+	l.awaitCommits(paths)
+
+	supctl("delete sts pg --wait")
+	l.must(consoleHost, "supctl apply -f pg.hcl --wait --timeout 5m")
+	l.awaitCommits(paths)
 }
 
 func (l *serviceLab) deleteServices() {
