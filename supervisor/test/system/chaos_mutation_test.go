@@ -89,7 +89,7 @@ var mutations = []mutation{
 	},
 	{name: "a pending stop suspends repair", edits: pendingStopSuspendsRepair, want: "not repaired"},
 	{name: "undelete forgets the stop of a member", edits: undeleteForgetsStop, want: "stop is lost"},
-	{name: "only one of two directories is adopted", edits: adoptionTakesOne, want: "does not have its old directories"},
+	{name: "only one of two directories is adopted", edits: adoptionTakesOne, want: "adopted apart"},
 }
 
 // These bugs are planted for TestLongWalk too.
