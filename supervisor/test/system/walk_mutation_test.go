@@ -132,7 +132,7 @@ var walkMutations = []walkMutation{
 	},
 	{
 		name:     "a lost route is not restored",
-		edits:    []edit{{"supervisor/keeper/network/reconcile.go", "return a.restoreRoutes(end, c.ips, r.state.source, fixed)", "return nil"}},
+		edits:    []edit{{"supervisor/keeper/network/reconcile.go", "return a.restoreRoutes(end, r.state.source, fixed)", "return nil"}},
 		sabotage: "delete routes",
 		want:     "unexplained failure",
 	},
