@@ -286,6 +286,9 @@ func (f *failoverBench) reportClients(system string, cases []*clientCase) {
 		if math.IsInf(seconds, 1) {
 			return "hangs"
 		}
+		if math.Abs(seconds) < 0.05 { // a client can commit just before the observers, which would print as -0.0
+			seconds = 0
+		}
 		return fmt.Sprintf("%.1f", seconds)
 	}
 	medianAndMax := func(values []float64) string {
