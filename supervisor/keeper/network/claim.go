@@ -10,14 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// claim makes a member's address lead to its link.
-type claim struct {
-	link *attachment
-	ips  ipList
-
-	claimHealth // only Run uses it
-}
-
 // holds reports whether ip is one of the link's addresses.
 func (l Link) holds(ip netip.Addr) bool { return ip == l.IP || ip == l.IPv6 }
 

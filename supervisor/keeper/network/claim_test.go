@@ -36,7 +36,7 @@ func TestAddressIsAnnouncedAgain(t *testing.T) {
 	h.awaitClientEntry(m, "02:bb:00:00:00:01")
 
 	stop()
-	h.links[0].claim.announcements = 0
+	h.links[0].announcements = 0
 	h.start(byPatrol())
 	for range announcements + 1 { // more often than one burst would correct it
 		h.run(h.client, misled)
@@ -49,7 +49,7 @@ func TestLinkOfFencedMemberStaysRemoved(t *testing.T) {
 	h := newLAN(t).host(1)
 	m := h.connect(h.member(129))
 	h.fenced = true
-	h.links[0].claim.announcements = 0
+	h.links[0].announcements = 0
 	h.must(h.ns, func() error { return Remove(m.Link) }) // as the guard does
 	h.start(byEvents())
 	waittest.Until(t, "the Host has asked twice", func() error {
@@ -124,7 +124,7 @@ func TestAdoptedAddressInConflictIsNotAnnounced(t *testing.T) {
 	h.Adopt(m.Link, m.ns)
 	owner := &stallingOwner{testHost: h}
 	h.stepper(owner)(time.Now())
-	if conflict := h.links[0].claim.conflict; owner.claims > 0 || !errors.Is(conflict, unix.EADDRINUSE) {
+	if conflict := h.links[0].conflict; owner.claims > 0 || !errors.Is(conflict, unix.EADDRINUSE) {
 		t.Errorf("got %d announcements and conflict %v, want no announcement and EADDRINUSE", owner.claims, conflict)
 	}
 }

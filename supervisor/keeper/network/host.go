@@ -48,13 +48,13 @@ type attachment struct {
 	mu    sync.Mutex // guards netNS, and is held while the link or its claim is changed
 	netNS *os.File   // nil after Disconnect
 
-	claim *claim
-
 	// Host.mu guards these.
 	index, nsid int  // of the host's end and the member's namespace, as netlink events name them
 	changed     bool // an event has named the link since its last check
 
-	linkHealth // only Run uses it
+	// Only Run uses these.
+	linkHealth
+	claimHealth
 }
 
 // ifAttached calls f unless the link was disconnected. A Disconnect waits for f, and then undoes what f did.
@@ -115,8 +115,7 @@ func (h *Host) Adopt(l Link, ns *os.File) { h.attach(l, ns, claimHealth{adopted:
 
 func (h *Host) attach(l Link, ns *os.File, health claimHealth) {
 	h.forget(l)
-	a := &attachment{Link: l, netNS: ns, nsid: noNSID, changed: true}
-	a.claim = &claim{link: a, ips: l.ips(), claimHealth: health}
+	a := &attachment{Link: l, netNS: ns, nsid: noNSID, changed: true, claimHealth: health}
 
 	h.mu.Lock()
 	defer h.mu.Unlock()

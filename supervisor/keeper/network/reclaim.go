@@ -32,7 +32,7 @@ type claimHealth struct {
 
 // checkUplink finds the claims that the host has stopped answering for, and restores the uplink's settings. The kernel
 // sends no event for either.
-func (r *reconciler) checkUplink(claims []*claim) {
+func (r *reconciler) checkUplink(links []*attachment) {
 	r.askErr = nil
 	if !r.state.hasCarrier() {
 		r.witnesses.silent = time.Time{}
@@ -62,22 +62,22 @@ func (r *reconciler) checkUplink(claims []*claim) {
 			answered[addrOf(n.IP)] = true
 		}
 	}
-	for _, c := range claims {
-		c.unanswered = slices.ContainsFunc(c.ips, func(ip netip.Addr) bool { return !answered[ip] })
+	for _, a := range links {
+		a.unanswered = slices.ContainsFunc(a.ips(), func(ip netip.Addr) bool { return !answered[ip] })
 	}
 }
 
 // reclaim recreates missing links and proxy entries, unless another host has taken their address.
-func (r *reconciler) reclaim(claims []*claim, now time.Time) {
+func (r *reconciler) reclaim(links []*attachment, now time.Time) {
 	hasCarrier := r.state.hasCarrier()
-	var pending []*claim
-	for _, c := range claims {
-		switch needed := c.link.missing || (c.unanswered && hasCarrier); {
+	var pending []*attachment
+	for _, a := range links {
+		switch needed := a.missing || (a.unanswered && hasCarrier); {
 		case !needed:
-			c.unclaimed = nil
-			c.backoff, c.retry = 0, time.Time{}
-		case !now.Before(c.retry):
-			pending = append(pending, c)
+			a.unclaimed = nil
+			a.backoff, a.retry = 0, time.Time{}
+		case !now.Before(a.retry):
+			pending = append(pending, a)
 		}
 	}
 	if len(pending) == 0 {
@@ -93,33 +93,32 @@ func (r *reconciler) reclaim(claims []*claim, now time.Time) {
 		}
 	}
 
-	for _, c := range pending {
-		c.unclaimed = err
+	for _, a := range pending {
+		a.unclaimed = err
 		if err != nil {
 			continue
 		}
-		c.conflict = found.of(c.ips, r.state.uplink)
-		if c.conflict != nil {
+		a.conflict = found.of(a.ips(), r.state.uplink)
+		if a.conflict != nil {
 			continue
 		}
-		c.unclaimed = r.restoreUnlessFenced(c)
-		if c.unclaimed != nil { // the events of a failed attempt must not start the next
-			c.backoff = min(max(2*c.backoff, r.pace.burst), maxBackoff*r.pace.burst)
-			c.retry = now.Add(c.backoff)
+		a.unclaimed = r.restoreUnlessFenced(a)
+		if a.unclaimed != nil { // the events of a failed attempt must not start the next
+			a.backoff = min(max(2*a.backoff, r.pace.burst), maxBackoff*r.pace.burst)
+			a.retry = now.Add(a.backoff)
 		}
 	}
 }
 
 // restoreUnlessFenced restores a claim if its member may have it. Fencing removes links without waiting for Run, and may
 // do so just before the link is restored. So the link is removed again if the lease has expired in the meantime.
-func (r *reconciler) restoreUnlessFenced(c *claim) error {
-	a := c.link
+func (r *reconciler) restoreUnlessFenced(a *attachment) error {
 	end := r.owner.LeaseEnd()
 	if !r.owner.MayClaim(a.Member) {
 		return nil
 	}
 	return a.ifAttached(func() error {
-		err := r.restore(c)
+		err := r.restore(a)
 		if r.owner.LeaseEnd() == end {
 			return err
 		}
@@ -129,13 +128,13 @@ func (r *reconciler) restoreUnlessFenced(c *claim) error {
 }
 
 // restore takes a claim's addresses, which were found to be free. The caller holds the link's mu.
-func (r *reconciler) restore(c *claim) error {
-	if a := c.link; a.missing {
+func (r *reconciler) restore(a *attachment) error {
+	if a.missing {
 		if err := a.create(a.netNS, r.state.mtu(), r.newRepairs()); err != nil {
 			return errors.Join(err, Remove(a.Link))
 		}
 		a.missing = false
-		c.unanswered = !a.Local
+		a.unanswered = !a.Local
 		r.markLinks(func(o *attachment) bool { return o == a })
 		r.log.Info("recreated a member's network link", "member", a.Member)
 	}
@@ -143,37 +142,37 @@ func (r *reconciler) restore(c *claim) error {
 		return nil
 	}
 
-	if err := c.ips.publish(r.state.uplink); err != nil {
+	if err := a.ips().publish(r.state.uplink); err != nil {
 		return err
 	}
-	c.unanswered = false
-	c.adopted = false
-	c.announcements = announcements
+	a.unanswered = false
+	a.adopted = false
+	a.announcements = announcements
 	return nil
 }
 
 // checkConflicts checks the least recently probed addresses for conflicts. Those without a conflict are announced, in
 // case a client has missed the earlier announcements.
-func (r *reconciler) checkConflicts(claims []*claim, now time.Time) {
+func (r *reconciler) checkConflicts(links []*attachment, now time.Time) {
 	if !r.state.hasCarrier() {
 		return
 	}
 
-	var contested, due []*claim
-	for _, c := range claims {
+	var contested, due []*attachment
+	for _, a := range links {
 		switch {
-		case c.link.missing || c.unanswered: // reclaim probes these
-		case c.conflict != nil:
-			contested = append(contested, c)
-		case c.adopted:
-			due = append(due, c)
-		case c.asked.IsZero(): // it was probed when it was added
-			c.asked = now
-		case now.Sub(c.asked) >= r.pace.ask:
-			due = append(due, c)
+		case a.missing || a.unanswered: // reclaim probes these
+		case a.conflict != nil:
+			contested = append(contested, a)
+		case a.adopted:
+			due = append(due, a)
+		case a.asked.IsZero(): // it was probed when it was added
+			a.asked = now
+		case now.Sub(a.asked) >= r.pace.ask:
+			due = append(due, a)
 		}
 	}
-	slices.SortFunc(due, func(a, b *claim) int { return a.asked.Compare(b.asked) })
+	slices.SortFunc(due, func(a, b *attachment) int { return a.asked.Compare(b.asked) })
 	due = append(contested, due[:min(len(due), asksPerPatrol)]...)
 
 	broadcasts := 1 // the next round finds a conflict whose reply was lost
@@ -186,19 +185,19 @@ func (r *reconciler) checkConflicts(claims []*claim, now time.Time) {
 		return
 	}
 
-	for _, c := range due {
-		c.announcements = max(c.announcements, 1)
-		if c.conflict != nil { // clients may have learned the other host's hardware address
-			c.announcements = announcements
+	for _, a := range due {
+		a.announcements = max(a.announcements, 1)
+		if a.conflict != nil { // clients may have learned the other host's hardware address
+			a.announcements = announcements
 		}
-		c.adopted = false
-		c.asked = now
-		c.conflict = found.of(c.ips, r.state.uplink)
+		a.adopted = false
+		a.asked = now
+		a.conflict = found.of(a.ips(), r.state.uplink)
 	}
 }
 
 // announce sends the announcements that are due.
-func (r *reconciler) announce(claims []*claim, now time.Time) {
+func (r *reconciler) announce(links []*attachment, now time.Time) {
 	if !r.state.hasCarrier() || now.Sub(r.announced) < r.pace.burst {
 		return
 	}
@@ -206,32 +205,32 @@ func (r *reconciler) announce(claims []*claim, now time.Time) {
 	out := newAnnouncer(r.state.uplink)
 	defer out.close()
 	failed, last := 0, error(nil)
-	for _, c := range claims {
-		if c.link.missing || c.unanswered || c.conflict != nil {
-			c.announcements = 0
+	for _, a := range links {
+		if a.missing || a.unanswered || a.conflict != nil {
+			a.announcements = 0
 		}
-		if c.announcements == 0 {
+		if a.announcements == 0 {
 			continue
 		}
-		c.announcements--
+		a.announcements--
 		r.announced = now
-		if !r.owner.MayClaim(c.link.Member) {
+		if !r.owner.MayClaim(a.Member) {
 			continue
 		}
-		if err := c.link.ifAttached(func() error { return out.announce(c.ips) }); err != nil {
+		if err := a.ifAttached(func() error { return out.announce(a.ips()) }); err != nil {
 			failed, last = failed+1, err
 		}
 	}
 
 	if failed > 0 { // the host still answers ARP and NDP requests
 		r.log.Warn("failed to announce some addresses, will retry",
-			"err", fmt.Errorf("%d of %d failed, last error: %w", failed, len(claims), last))
+			"err", fmt.Errorf("%d of %d failed, last error: %w", failed, len(links), last))
 	}
 }
 
-func addressesOf(claims []*claim) (ips []netip.Addr) {
-	for _, c := range claims {
-		ips = append(ips, c.ips...)
+func addressesOf(links []*attachment) (ips []netip.Addr) {
+	for _, a := range links {
+		ips = append(ips, a.ips()...)
 	}
 	return ips
 }

@@ -7,8 +7,6 @@ import (
 	"os"
 	"slices"
 	"time"
-
-	"supd/supervisor/sys/xslices"
 )
 
 // Owner is the keeper of the members whose links a Host maintains. Its methods must not block.
@@ -156,17 +154,16 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 		r.checkLink(a)
 	}
 
-	claims := xslices.Map(links, func(a *attachment) *claim { return a.claim })
 	if len(links) > 0 {
 		if hostDue || patrol {
-			r.checkUplink(claims)
+			r.checkUplink(links)
 			r.checkRefusals(now)
 		}
-		r.reclaim(claims, now)
+		r.reclaim(links, now)
 		if patrol {
-			r.checkConflicts(claims, now)
+			r.checkConflicts(links, now)
 		}
-		r.announce(claims, now)
+		r.announce(links, now)
 	}
 
 	if changed.firewall || now.Sub(r.filterRead) >= r.pace.firewall || (patrol && r.filter.outdated()) {
@@ -174,17 +171,17 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 	}
 	r.checkFirewall(links, now)
 	r.report(links, now)
-	return r.untilNextPass(claims)
+	return r.untilNextPass(links)
 }
 
-func (r *reconciler) untilNextPass(claims []*claim) time.Duration {
-	hurried := func(c *claim) bool {
-		return c.link.missing || (r.state.hasCarrier() && (c.unanswered || c.announcements > 0))
+func (r *reconciler) untilNextPass(links []*attachment) time.Duration {
+	hurried := func(a *attachment) bool {
+		return a.missing || (r.state.hasCarrier() && (a.unanswered || a.announcements > 0))
 	}
 	switch {
-	case len(r.ages) > len(r.reported), slices.ContainsFunc(claims, hurried):
+	case len(r.ages) > len(r.reported), slices.ContainsFunc(links, hurried):
 		return r.pace.burst
-	case len(claims) == 0:
+	case len(links) == 0:
 		return r.pace.host
 	}
 	return max(time.Until(r.patrolled.Add(r.pace.patrol)), time.Millisecond)
@@ -234,8 +231,8 @@ func (r *reconciler) checkHost(links []*attachment) bool {
 			a.filtered = nil
 		}
 		macChanged := was == nil || !slices.Equal(was.HardwareAddr, is.HardwareAddr)
-		if macChanged && !a.claim.adopted {
-			a.claim.announcements = announcements
+		if macChanged && !a.adopted {
+			a.announcements = announcements
 		}
 	}
 	return was == nil || was.MTU != is.MTU || before.source != r.state.source
@@ -320,7 +317,7 @@ func (r *reconciler) report(links []*attachment, now time.Time) {
 	}
 	for _, a := range links {
 		present.add(r.askErr)
-		for _, err := range []error{shared, a.broken, a.claim.unclaimed, a.claim.conflict} {
+		for _, err := range []error{shared, a.broken, a.unclaimed, a.conflict} {
 			present.add(err, a.Member)
 		}
 		if a.filtered != nil {
