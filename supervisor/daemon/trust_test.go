@@ -207,9 +207,10 @@ func TestRotationOutlivesItsSeed(t *testing.T) {
 func TestSecretChangeResumes(t *testing.T) {
 	t.Parallel()
 	nodes := together(t, 3)
-	if _, err := nodes[0].api.RotateGossipKey(t.Context(), client.WriteOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	eventually(t, "the gossip key is rotated", func(ctx context.Context) error {
+		_, err := nodes[0].api.RotateGossipKey(ctx, client.WriteOptions{})
+		return err
+	})
 	leaderFirst(t, nodes)
 	in := rotationTo(t, nodes[1], pki.NewSecret())
 	old, err := client.New(nodes[1].cfg.API, client.Options{TLS: tlsOf(t, nodes[2], in.From), NoRetry: true})
