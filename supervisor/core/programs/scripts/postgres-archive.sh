@@ -4,7 +4,6 @@
 #   version, segment_size   of the database
 #   segment, position       the WAL file and the location of the last check's commit
 #   confirmed               the location up to which no failover can discard the WAL
-#   tablespaces             their directories at the last check, as lines in Base64 with dots for padding
 
 archive_callbacks='push_with_pgbackrest|fetch_segment' # pgBackRest looks for its name in archive_command
 stanza=db
@@ -274,8 +273,6 @@ await_push() {
   die "${#waiting[@]} WAL files are waiting to be archived: $cause"
 }
 
-encode_tablespaces() { find "$PGDATA/pg_tblspc/" -maxdepth 1 -type l -printf '%l\n' | base64 -w 0 | tr '=' .; }
-
 check() {
   local database segment segment_size history history_file until position confirmed backups newest wal judged from gaps hole
   open_lineage
@@ -305,7 +302,6 @@ check() {
   [[ ! $until < $from ]] || die "the clock of node $SUP_NODE is behind the time of the base backup. Correct the clock"
   record+=([from]=$(timestamp "$(awk '{ print $6; exit }' <<<"$judged")") [until]=$until [checked]=$until)
   record+=([segment]=$segment [position]=$position [confirmed]=$confirmed)
-  record[tablespaces]=$(encode_tablespaces)
   store_record
   tell "from=$from" "until=$until" "gaps=$gaps" continuous=true
 }

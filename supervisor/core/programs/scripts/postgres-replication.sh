@@ -112,9 +112,6 @@ number() { echo $((16#${1%/*} << 32 | 16#${1#*/})); } # of an LSN
 configured() { (tool postgres -C "$@") || die "cannot read the setting $1"; }
 history_name() { printf '%08X.history\n' "$1"; }
 
-# control FIELD prints a field of the control file. Assign the output to a variable, so that a failure is not ignored.
-control() { LC_ALL=C "$dir/pg_controldata" "$PGDATA" | sed -n "s/^$1: *//p" | grep . || die "cannot read \"$1\" from the control file in $PGDATA"; }
-
 # in_state PATTERN succeeds if the state in the control file matches the regular expression.
 in_state() {
   local state

@@ -28,7 +28,49 @@ fetch_segment() {
 
   patience=60 tolerated=$not_found backrest archive-get --pg1-path="$PGDATA" "$1" "$2" || status=$?
   has "0|$not_found" $status || exit 255
+  if [[ $status = 0 && $REPLAY_REPOSITORY = RESTORE && $1 != *.history ]]; then
+    (check_new_tablespaces "$1" "$2") || exit 255
+  fi
   exit $status
+}
+
+# dump_tablespace_records NAME PATH prints the records about tablespaces that end in a fetched WAL file. A record can begin
+# on the last page of the previous file, which the server has kept in pg_wal. pg_waldump fails where the valid WAL ends.
+dump_tablespace_records() {
+  local page=8192 segment_size number start position_of_previous kept scan=$REPLAY_WORK/scan
+  segment_size=$(stat -c %s "$2") || return
+  number=$((16#${1:8:8} * ((1 << 32) / segment_size) + 16#${1:16:8}))
+  start=$((number * segment_size))
+  rm -rf "$scan" && mkdir "$scan" && ln -s "$(realpath "$2")" "$scan/$1" || return
+  "$REPLAY_PROGRAMS/pg_waldump" --rmgr=Tablespace "$scan/$1" 2>/dev/null || [ $? = 1 ] || return
+
+  printf -v position_of_previous %08X%08X $(((start - segment_size) >> 32)) $((((start - segment_size) & 0xFFFFFFFF) / segment_size))
+  kept=("$PGDATA"/pg_wal/????????"$position_of_previous")
+  [ ${#kept[@]} != 0 ] || return 0
+
+  ln -s "${kept[-1]}" "$scan/${1:0:8}$position_of_previous" || return
+  "$REPLAY_PROGRAMS/pg_waldump" --rmgr=Tablespace --path="$scan" --timeline=$((16#${1:0:8})) \
+    --start="$(location_of $((start - page)))" --end="$(location_of $((start + page)))" 2>/dev/null || [ $? = 1 ]
+}
+
+location_of() { printf '%X/%X' $(($1 >> 32)) $(($1 & 0xFFFFFFFF)); }
+
+# check_new_tablespaces NAME PATH exits if a fetched WAL file creates a tablespace in a directory that contains one. The server
+# cannot map such a directory. Each directory is checked once, because the replay itself fills it afterward.
+check_new_tablespaces() {
+  local records line path checked=$REPLAY_WORK/checked-locations
+  records=$(dump_tablespace_records "$@") || die "cannot search the WAL file $1 for tablespaces with pg_waldump"
+  touch "$checked" || exit
+
+  while IFS= read -r line; do
+    [[ $line = *'desc: CREATE '* ]] || continue
+    [[ $line =~ desc:\ CREATE\ [0-9]+\ \"(.*)\"$ ]] || die "the WAL file $1 creates a tablespace whose path has a line break"
+    path=${BASH_REMATCH[1]}
+    if [ -z "$path" ] || matches -Fx -e "$path" "$checked"; then continue; fi
+
+    check_locations "$path"
+    printf '%s\n' "$path" >>"$checked" || exit
+  done <<<"$records"
 }
 
 # fetch_history SEGMENT sets history for the timeline of an archived WAL file.
@@ -80,21 +122,19 @@ copy_backup() {
   touch "$PGDATA/recovery.signal"
 }
 
-control_field() { LC_ALL=C "$dir/pg_controldata" "$PGDATA" | sed -n "s/^$1: *//p" | grep . || die "cannot read the control file of the backup"; }
-
 # start_replay ARG... starts the temporary server. It ignores the backup's configuration, which was written for another
 # host, and it neither archives nor connects to anything.
 start_replay() {
   local locks prepared origins timeline=$((16#${last:0:8}))
   origins=$(origin_limit "$PGDATA")
-  locks=$(control_field 'max_locks_per_xact setting')
-  prepared=$(control_field 'max_prepared_xacts setting')
+  locks=$(control 'max_locks_per_xact setting')
+  prepared=$(control 'max_prepared_xacts setting')
   [ "${backup_segment:0:8}" != "${last:0:8}" ] || timeline=current
   echo 'local all all trust' >"$work/hba.conf"
 
   # shellcheck disable=SC2016 # awk expands these
   REPLAY_FORKS=$(with_history "$last" 'BEGIN { for (t in fork) { n = int(fork[t] / size); printf "%08X%s ", t, substr(name_of(n), 9) } }')
-  export REPLAY_FORKS REPLAY_LINEAGE=$lineage
+  export REPLAY_FORKS REPLAY_LINEAGE=$lineage REPLAY_WORK=$work REPLAY_PROGRAMS=$dir REPLAY_VERSION=${record[version]}
   "$dir/postgres" -D "$PGDATA" -c config_file=/dev/null -c "data_directory=$PGDATA" -c "hba_file=$work/hba.conf" -c ident_file=/dev/null \
     -c listen_addresses= -c "unix_socket_directories=$work" -c port=5432 -c ssl=off -c external_pid_file= -c lc_messages=C \
     -c logging_collector=off -c log_destination=stderr -c shared_buffers=128MB -c huge_pages=off -c shared_preload_libraries= \
@@ -205,23 +245,21 @@ discard_tablespaces() {
 check_locations() {
   local path
   for path; do
-    ! holds "$path" "PG_${record[version]}_*" ||
+    ! holds "$path" "PG_${record[version]:-$REPLAY_VERSION}_*" ||
       die "$path on node $SUP_NODE already contains a tablespace, which the restore would overwrite. Mount a volume or an empty directory there"
   done
 }
 
 restore_data() {
-  local last history label size backup_segment listed tablespaces=() checked=()
+  local last history label size backup_segment listed tablespaces=()
   local -x REPLAY_REPOSITORY=RESTORE
   find_programs
   choose_backup "$PROGRAM_RESTORE_TIME"
   listed=$(list_tablespaces)
   [ -z "$listed" ] || mapfile -t tablespaces <<<"$listed"
-  listed=$(base64 -d <<<"${record[tablespaces]//./=}") || die "the file $record_file of lineage $lineage is damaged"
-  [ -z "$listed" ] || mapfile -t checked <<<"$listed"
 
   with_volumes discard_tablespaces
-  check_locations "${tablespaces[@]#*=}" "${checked[@]}"
+  check_locations "${tablespaces[@]#*=}"
 
   writable "$PGDATA"
   chmod 00700 "$PGDATA"
@@ -272,7 +310,7 @@ test_restore() {
   fi
   stop_replay
 
-  checksums=$(control_field 'Data page checksum version')
+  checksums=$(control 'Data page checksum version')
   [ "$checksums" = 0 ] || "$dir/pg_checksums" --check -D "$PGDATA" || suspect_backup "the restored database has pages with wrong checksums"
   say "restored the backup $label and its WAL up to ${record[until]}"
 }

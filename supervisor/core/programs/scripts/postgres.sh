@@ -33,6 +33,9 @@ drop_tls_rules() {
   if [ -w "$PGDATA/pg_hba.conf" ] && matches -F "$tls_mark" "$PGDATA/pg_hba.conf"; then replace_rules print_own_rules; fi
 }
 
+# control FIELD prints a field of the control file. Assign the output to a variable, so that a failure is not ignored.
+control() { LC_ALL=C "$dir/pg_controldata" "$PGDATA" | sed -n "s/^$1: *//p" | grep . || die "cannot read \"$1\" from the control file in $PGDATA"; }
+
 # member_slots is the prefix of the replication slots that a set with failover has for its members.
 member_slots=supd_member_
 
