@@ -19,15 +19,24 @@ import (
 // Session.Mounts and Mount.IfPossible (the keeper of release 58a1537 mounts it or refuses).
 // Any other field needs a new version, and the client must not send it to an older keeper.
 const (
-	Protocol    = 5
+	Protocol    = 6
 	MinProtocol = 2
 )
 
 // Address is a member's own address. It requires protocol 3.
 type Address = network.Address
 
+// ImageProtocol is the lowest protocol version that supports Exec.Root.
+const ImageProtocol = 6
+
+// LayerFiles is the directory in a Root.Layer that holds the files which programs have created or changed.
+const LayerFiles = launch.LayerFiles
+
 // ProtocolOf returns the lowest protocol version that supports everything in e.
 func ProtocolOf(e *Exec) int {
+	if !e.Root.IsZero() {
+		return ImageProtocol
+	}
 	if e.HasSecretArgs() {
 		return SecretArgsProtocol
 	}
@@ -64,6 +73,8 @@ type (
 	Exec = launch.Exec
 	// Mount is a bind mount in a member's private mount namespace.
 	Mount = launch.Mount
+	// Root makes an unpacked image the root file system of a program.
+	Root = launch.Root
 	// Volume identifies a data directory.
 	Volume = launch.Volume
 	// SecretEnv is an environment variable whose value the keeper reads from a file at each start of a process.

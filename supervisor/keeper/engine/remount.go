@@ -253,9 +253,10 @@ func (k *Keeper) awaitMountChange() error {
 	return err
 }
 
-// watchMounts begins to watch and repair the main process's mounts, if it has any. The member's lock is held.
+// watchMounts begins to watch and repair the main process's mounts, if it has any on the host's files. The member's lock is
+// held.
 func (p *process) watchMounts() {
-	if m := p.main; m != nil && launch.NeedsMountNS(&p.start.Exec) {
+	if m := p.main; m != nil && launch.NeedsMountNS(&p.start.Exec) && p.start.Root.IsZero() {
 		p.keeper.task(func() { p.repairMounts(m) })
 	}
 }

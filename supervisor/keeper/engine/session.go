@@ -221,6 +221,7 @@ func sessionFiles(files []int) (stdio [3]int, tty bool, err error) {
 func sessionExec(process *keeper.Exec, q *keeper.Session) keeper.Exec {
 	e := *process
 	e.Mounts = q.Mounts
+	e.Root, e.JoinsImage = keeper.Root{}, !process.Root.IsZero()
 	e.ReadOnlyPaths = nil
 	e.Volumes = nil
 	e.Hostname = ""

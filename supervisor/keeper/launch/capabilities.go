@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -17,6 +18,17 @@ var capabilityNames = strings.Fields(`CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER 
 	SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE
 	AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF
 	CHECKPOINT_RESTORE`)
+
+// imageCapabilities are Docker's defaults without MKNOD, NET_RAW and AUDIT_WRITE.
+var imageCapabilities = strings.Fields("CHOWN DAC_OVERRIDE FOWNER FSETID KILL NET_BIND_SERVICE SETFCAP SETGID SETPCAP SETUID SYS_CHROOT")
+
+// boundingSet returns the capabilities that a program with SetCapabilities or in an image may ever have.
+func boundingSet(e *Exec) (uint64, error) {
+	if e.SetCapabilities {
+		return capabilitySet(e.Capabilities)
+	}
+	return capabilitySet(imageCapabilities)
+}
 
 // CapabilityNames returns the valid names for Exec.Capabilities, in the kernel's order.
 func CapabilityNames() []string { return slices.Clone(capabilityNames) }
@@ -38,10 +50,10 @@ func capabilitySet(names []string) (uint64, error) {
 // before the change of user, which removes the right to do so. For a non-root user it makes the requested capabilities
 // inheritable.
 func stageBounding(e *Exec) error {
-	if !e.SetCapabilities {
+	if !e.SetCapabilities && !inImage(e) {
 		return nil
 	}
-	want, err := capabilitySet(e.Capabilities)
+	want, err := boundingSet(e)
 	if err != nil {
 		return err
 	}
@@ -62,15 +74,28 @@ func stageBounding(e *Exec) error {
 	if err != nil {
 		return err
 	}
-	if lack := want &^ permitted; lack != 0 {
+	if lack := want &^ permitted; lack != 0 && e.SetCapabilities {
 		names := strings.Join(xslices.Map(numbersOf(lack), capabilityName), ", ")
 		return fmt.Errorf("the keeper cannot grant capabilities that it lacks (%s): %w", names, unix.EPERM)
 	}
 	inheritable := uint64(0)
-	if otherUser(e) {
+	if e.SetCapabilities && otherUser(e) {
 		inheritable = want
 	}
 	return setCapabilities(permitted, inheritable)
+}
+
+// stageImageRoot gives up root's other capabilities before the stage resolves the image's working directory and command.
+func stageImageRoot(e *Exec) error {
+	if !inImage(e) || otherUser(e) {
+		return nil
+	}
+	want, wantErr := boundingSet(e)
+	permitted, err := getCapabilities()
+	if err := errors.Join(wantErr, err); err != nil {
+		return err
+	}
+	return setCapabilities(want&permitted, 0)
 }
 
 // otherUser reports whether the program runs as a user other than root. Only root gets the bounding set from exec.

@@ -8,5 +8,5 @@
 //	thread    the same, from a thread that has its own namespaces, umask, priority and capabilities, and that is
 //	          reset or discarded afterwards
 //	stage     the keeper forks its own binary, which applies per-process settings (rlimits, and the cgroup if the
-//	          kernel cannot fork into one) and then execs the program
+//	          kernel cannot fork into one) and then execs the program. A program in an image always uses this method
 package launch

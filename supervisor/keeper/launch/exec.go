@@ -83,13 +83,19 @@ type Exec struct {
 	// Isolated puts the program into pid and IPC namespaces, with a /proc and /dev/shm, that all isolated programs of
 	// its member share. It needs CAP_SYS_ADMIN.
 	Isolated bool `json:"isolated,omitempty"`
+	// Root is the program's root file system, in which Dir, the targets of Mounts and ReadOnlyPaths are resolved. It is
+	// zero for the host's.
+	Root Root `json:"root,omitzero"`
+	// JoinsImage is set by the keeper for a session that enters the mount namespace of a program with a Root.
+	JoinsImage bool `json:"joinsImage,omitempty"`
 	// PrivateIPC is the IPC part of Isolated: the programs of a member share their own IPC namespace, /dev/shm and
 	// /dev/mqueue, but see the host's processes. It is ignored if the keeper lacks CAP_SYS_ADMIN, and by an older
 	// keeper. While a process of the member runs, its setting applies to all other programs of the member.
 	PrivateIPC bool `json:"privateIPC,omitempty"`
 
 	// Capabilities, named without CAP_, apply only if SetCapabilities is set. They form the bounding set, which grants
-	// them to root. Other users get them as ambient capabilities.
+	// them to root. Other users get them as ambient capabilities. Without SetCapabilities, the bounding set of a program
+	// in an image is imageCapabilities.
 	SetCapabilities bool     `json:"setCapabilities,omitempty"`
 	Capabilities    []string `json:"capabilities,omitempty"`
 }

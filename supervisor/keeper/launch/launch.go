@@ -26,6 +26,9 @@ const (
 	stageConfigFD = 3
 	stageErrorFD  = 4
 	stageCgroupFD = 5 // only if it has to be passed
+	// Only for a program in an image: see imageFiles.
+	stageBinaryFD  = 6
+	stageConsoleFD = 7
 )
 
 // Launcher turns an Exec into a child process.
@@ -39,6 +42,7 @@ type Launcher struct {
 	NoCloneInto  atomic.Bool  // the kernel cannot fork into a cgroup: the stage moves itself
 	threads      atomic.Int32 // setup threads that are running or hang
 	pool         *threadPool
+	binary       sealedBinary
 }
 
 // NewLauncher returns a launcher with its reaper (see NewReaper). null is a descriptor of /dev/null.
@@ -74,6 +78,7 @@ func (l *Launcher) ReserveFDs() error {
 // Release ends the launcher's threads and closes its descriptors, including those of ReserveFDs.
 func (l *Launcher) Release() {
 	l.pool.close()
+	l.binary.close()
 	l.priorities.self.Close()
 	if l.reserved {
 		unix.Close(LockFD)
@@ -98,6 +103,7 @@ type Program struct {
 	Held  []int   // descriptors that the program inherits, numbered consecutively from proc.ToolFD
 	// cgroupFD is the cgroup, or 0. It is opened on the host, because it may be read-only in the program's mount namespace.
 	cgroupFD int
+	image    imageFiles
 	MayFork  func() error // called right before the fork, and can refuse it; may be nil
 }
 
@@ -132,6 +138,8 @@ func (l *Launcher) Start(n Program, c *Child) *ErrExec {
 	}
 
 	switch {
+	case inImage(n.Exec):
+		return l.stagedInImage(n, env, c)
 	case l.needsStage(n) && len(n.Join) > 0:
 		return l.onThread(&Exec{Umask: -1}, n.Join, func() *ErrExec { return l.staged(n, env, c) })
 	case l.needsStage(n):
@@ -191,6 +199,17 @@ func (l *Launcher) staged(n Program, env []string, c *Child) *ErrExec {
 		cfg.Cgroup = "/proc/self/fd/" + strconv.Itoa(stageCgroupFD)
 		more = []int{n.cgroupFD}
 	}
+
+	binary, clone := SelfExe, uintptr(namespaceFlags(n.Exec))
+	if inImage(n.Exec) {
+		binary = proc.FDPath(stageBinaryFD)
+		cfg.HasCgroup, cfg.Console = n.Cgroup != "", n.TTY
+		console := l.Null
+		if n.TTY {
+			console, clone = n.image.console, clone|unix.CLONE_NEWNS
+		}
+		more = append(append(more, l.Null)[:1], n.image.binary, console)
+	}
 	config, err := MemoryFile(cfg)
 	if err != nil {
 		return &ErrExec{"stage", err}
@@ -204,9 +223,8 @@ func (l *Launcher) staged(n Program, env []string, c *Child) *ErrExec {
 	r := os.NewFile(uintptr(p[0]), "stage")
 	defer r.Close()
 
-	clone := uintptr(namespaceFlags(n.Exec))
 	attr := &syscall.ProcAttr{Dir: "/", Files: l.files(n, append([]int{config, p[1]}, more...)...), Sys: &syscall.SysProcAttr{Cloneflags: clone}}
-	err = l.fork(n, SelfExe, []string{"supd-keeper", "stage"}, attr, c)
+	err = l.fork(n, binary, []string{"supd-keeper", "stage"}, attr, c)
 	unix.Close(p[1])
 	if err != nil {
 		var ex *ErrExec

@@ -30,7 +30,9 @@ func (s *mountNSStep) close() {
 }
 
 // NeedsMountNS reports whether e needs a mount namespace.
-func NeedsMountNS(e *Exec) bool { return len(e.Mounts) > 0 || len(e.ReadOnlyPaths) > 0 }
+func NeedsMountNS(e *Exec) bool {
+	return len(e.Mounts) > 0 || len(e.ReadOnlyPaths) > 0 || !e.Root.IsZero()
+}
 
 // mountNSSteps orders the changes parents first, so that a mount below a read-only path stays writable and no mount hides
 // an earlier one. A path that is both mounted and read-only ends up read-only.
@@ -63,12 +65,36 @@ func stageMounts(e *Exec) error {
 	}
 
 	steps := mountNSSteps(e)
-	defer func() {
-		for i := range steps {
-			steps[i].close()
+	defer closeSteps(steps)
+	if err := openSources(steps); err != nil { // first, because a mount may hide a later source
+		return err
+	}
+
+	preparePoints := prepareHostPoints
+	if !e.Root.IsZero() {
+		preparePoints = enterImage
+	}
+	if err := preparePoints(e, steps); err != nil {
+		return err
+	}
+
+	for _, s := range steps {
+		if err := s.do(); err != nil {
+			return err
 		}
-	}()
-	for i := range steps { // open all sources first: a mount may hide a later one
+	}
+	return makeWorkDir(e) // it may be inside a mount
+}
+
+func closeSteps(steps []mountNSStep) {
+	for i := range steps {
+		steps[i].close()
+	}
+}
+
+// openSources sets the tree of each step that mounts something.
+func openSources(steps []mountNSStep) error {
+	for i := range steps {
 		if m := steps[i].mount; m != nil {
 			fd, err := openSource(m)
 			if err != nil {
@@ -81,22 +107,17 @@ func stageMounts(e *Exec) error {
 			}
 		}
 	}
+	return nil
+}
 
+// prepareHostPoints creates the mount points that cannot be created when their turn comes.
+func prepareHostPoints(e *Exec, steps []mountNSStep) error {
 	mounts := outermost(steps)
 	mirrors, err := planMirrors(e, mounts)
 	if err == nil && (len(mirrors) > 0 || len(e.ReadOnlyPaths) > 0) { // before anything becomes read-only
 		err = makePrivatePoints(mirrors, mounts)
 	}
-	if err != nil {
-		return err
-	}
-
-	for _, s := range steps {
-		if err := s.do(); err != nil {
-			return err
-		}
-	}
-	return nil
+	return err
 }
 
 // makePoints creates the missing mount points of mounts.

@@ -76,9 +76,7 @@ func (r *Remount) Run() error {
 	err := r.try()
 	if !errors.Is(err, ErrMountHung) { // else the descriptors are still in use
 		CloseNamespaces(r.in)
-		for i := range r.steps {
-			r.steps[i].close()
-		}
+		closeSteps(r.steps)
 	}
 	return err
 }

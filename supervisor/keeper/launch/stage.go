@@ -30,6 +30,9 @@ type stageConfig struct {
 	Cgroup string    `json:"cgroup,omitempty"` // to be entered
 	Self   bool      `json:"self,omitempty"`   // the program is this binary
 	Held   int       `json:"held,omitempty"`   // the length of Program.Held
+	// Only for a program in an image: it runs in a cgroup of the keeper's, and stageConsoleFD is its terminal.
+	HasCgroup bool `json:"hasCgroup,omitempty"`
+	Console   bool `json:"console,omitempty"`
 }
 
 // maxConfig bounds a stageConfig; an environment of that size could not be exec'ed anyway.
@@ -44,6 +47,9 @@ var stageSteps = []struct {
 	{"cgroup", stageCgroup},
 	{"mount", func(*stageConfig) error { return os.Chdir("/proc") }}, // for MountNSFDPath
 	{"mount", onExec(stageMounts)},
+	{"mount", stageOwnCgroup},
+	{"terminal", stageConsole},
+	{"descriptors", stageLeaveHost},
 	{"hostname", onExec(stageHostname)},
 	{"nice", onExec(stageNice)},
 	{"rlimit", stageRlimits},
@@ -51,6 +57,7 @@ var stageSteps = []struct {
 	{"capabilities", onExec(stageKeepCaps)},
 	{"user", onExec(stageUser)},
 	{"capabilities", onExec(stageAmbient)},
+	{"capabilities", onExec(stageImageRoot)},
 	{"umask", onExec(stageUmask)},
 	{"chdir", stageDir},
 	{"no_new_privs", onExec(stageNoNewPrivs)},
@@ -193,7 +200,12 @@ func stageUmask(c *Exec) error {
 
 func stageDir(c *stageConfig) error {
 	dir := workDir(&c.Exec)
-	err := os.Chdir(dir)
+	chdir := os.Chdir
+	if inImage(&c.Exec) {
+		chdir = chdirInImage
+	}
+
+	err := chdir(dir)
 	if errors.Is(err, unix.EACCES) {
 		if why := identityOf(&c.Exec).blockedDir(dir+"/.", 0); why != "" {
 			return fmt.Errorf("%s: %s: %w", dir, why, unix.EACCES)
@@ -254,7 +266,7 @@ func Check(e *Exec) error {
 	if _, err := capabilitySet(e.Capabilities); err != nil {
 		return err
 	}
-	if err := checkMountNS(e); err != nil {
+	if err := errors.Join(checkMountNS(e), checkRoot(e)); err != nil {
 		return err
 	}
 	for _, s := range e.Secrets {
