@@ -59,6 +59,7 @@ type Daemon struct {
 	TrashKeep         spec.Duration `mapstructure:"trash_keep"`
 	EnforceSizes      bool          `mapstructure:"enforce_sizes"`
 	OptionalLimits    bool          `mapstructure:"optional_limits"`
+	Registries        Registries    `mapstructure:"registries"`
 	SnapshotEvery     spec.Duration `mapstructure:"snapshot_every"`
 	SnapshotDir       string        `mapstructure:"snapshot_dir"` // see SnapshotsDir
 	SnapshotKeep      int           `mapstructure:"snapshot_keep"`
@@ -164,7 +165,7 @@ func LoadDaemon(s DaemonSources) (Daemon, error) {
 	d := DefaultDaemon()
 	err = v.UnmarshalExact(&d, func(c *mapstructure.DecoderConfig) {
 		c.WeaklyTypedInput = false
-		c.DecodeHook = mapstructure.ComposeDecodeHookFunc(durationHook, listHook, intHook, boolHook)
+		c.DecodeHook = mapstructure.ComposeDecodeHookFunc(durationHook, listHook, intHook, boolHook, registriesHook)
 	})
 	if err != nil {
 		return Daemon{}, fmt.Errorf("invalid configuration: %w", err)
@@ -407,6 +408,9 @@ func (d Daemon) Check() error {
 		if _, err := filepath.Match(p, ""); err != nil || !filepath.IsAbs(p) || filepath.Clean(p) == "/" {
 			bad("hidden_paths", "each entry must be an absolute path or pattern other than /, but got %q", p)
 		}
+	}
+	for _, problem := range d.Registries.problems() {
+		bad("registries", "%s", problem)
 	}
 	atLeast("snapshot_keep", d.SnapshotKeep, 1)
 	if d.TrashKeep < 0 {

@@ -2,6 +2,7 @@ package configs
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ func decodeDaemonFile(from string, b []byte) (_ daemonFile, err error) {
 		err = fmt.Errorf("the file extension must be .yaml, .json, .toml or .hcl, not %q", ext)
 	}
 	if err == nil {
-		err = flattenLabels(raw)
+		err = cmp.Or(flattenLabels(raw), flattenRegistries(raw))
 	}
 	if err != nil {
 		return daemonFile{}, fmt.Errorf("cannot read configuration file %s: %w", from, err)
@@ -136,11 +137,12 @@ func flattenLabels(raw map[string]any) error {
 
 // YAML encodes the configuration as a file that loads back to the same values.
 func (d Daemon) YAML() (string, error) {
-	// These keys are written only if they are set, because 58a1537 refuses all three and 9afc05b refuses the last two.
+	// These keys are written only if they are set, because earlier releases refuse them.
 	omit := map[string]bool{
 		"hidden_paths":    len(d.HiddenPaths) == 0,
 		"enforce_sizes":   !d.EnforceSizes,
 		"optional_limits": !d.OptionalLimits,
+		"registries":      len(d.Registries) == 0,
 	}
 
 	v := reflect.ValueOf(d)

@@ -64,6 +64,9 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 	if err := a.refuseSkippedUpdates(ctx, c); err != nil {
 		return nil, err
 	}
+	if err := a.fitImages(ctx, c, defs); err != nil {
+		return nil, err
+	}
 	defs, err := a.fitSecrets(ctx, c, defs)
 	if err != nil {
 		return nil, err
@@ -75,7 +78,7 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 
 	req := a.applyRequest(defs)
 	req.Plan = mode == sendPlan
-	items, err := a.applyWithServices(ctx, c, req, client.WriteOptions{Reason: a.reason, DryRun: mode != sendWrite})
+	items, err := a.applyWithServices(ctx, c, req, client.WriteOptions{Reason: a.reason, DryRun: mode != sendWrite, Confirm: a.confirmed})
 	if err != nil {
 		done = nil // the output of a failed request lists only what was written
 	}

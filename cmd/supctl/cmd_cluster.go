@@ -59,6 +59,7 @@ until you unfreeze the cluster. Requests to delete a member or release a volume 
 		a.unrestrictCommand(),
 		a.transferLeaderCommand(),
 		a.addressPoolCommand(),
+		a.clusterImagesCommand(),
 		a.snapshotCommand(),
 	)
 	cmd.AddCommand(a.clusterInitCommand(), a.joinTokenCommand(), a.leaveCommand(), a.rotateGossipKeyCommand(), a.rotateCACommand(), a.rotateSecretCommand())

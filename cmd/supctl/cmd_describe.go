@@ -204,6 +204,7 @@ func (d *describer) set(ctx context.Context, name string) error {
 		return err
 	}
 	d.archive(s, st)
+	d.pulledImages(s)
 	for _, a := range s.Spec.Artifacts {
 		d.field("Artifact", "%s from %s (sha256 %s)", a.Name, a.URL, a.SHA256)
 	}

@@ -16,13 +16,15 @@ func (a *app) imagesCommand() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use:   "images [IMAGE]",
-		Short: "List the built-in images, or print an image's Program",
+		Short: "List the built-in Programs, and manage pulled and loaded images",
 		Long: `List the images that have a built-in Program, and the packages that each one needs on the
 nodes. You can use these images without writing a Program. The last two columns list the
 additional packages for a set with failover, and for a set with an archive or a restore.
 
 With IMAGE, print the built-in Program so that you can customize and apply it. A Program in a
-namespace takes precedence over the built-in one. This command does not need a cluster.
+namespace takes precedence over the built-in one. Neither form needs a cluster.
+
+The subcommands manage the real images that sets with images = Pull run.
 
 Exit status: 0 success, 2 the image has no built-in Program.`,
 		Example:     "  supctl images\n  supctl images postgres --name postgis/postgis",
@@ -30,6 +32,7 @@ Exit status: 0 success, 2 the image has no built-in Program.`,
 		Annotations: map[string]string{outputs: "json yaml"},
 	}
 	cmd.Flags().StringVar(&name, "name", "", "name for the printed Program. The name must match the image that your sets use (default IMAGE)")
+	cmd.AddCommand(a.imagesListCommand(), a.imagesUpdateCommand(), a.imagesLoadCommand(), a.imagesDeleteCommand())
 	cmd.RunE = a.do(func(_ *cobra.Command, args []string) error {
 		switch {
 		case len(args) == 1:

@@ -31,7 +31,7 @@ func (a *app) createCommand() *cobra.Command {
 	generic := a.secretCreateCommand("generic")
 	generic.Example = "  supctl create secret generic db --from-literal user=app --from-file password=./password.txt"
 	secret := group(&cobra.Command{Use: "secret", Short: "Create a secret", Example: generic.Example})
-	secret.AddCommand(generic)
+	secret.AddCommand(generic, a.registrySecretCommand())
 	cmd := &cobra.Command{
 		Use:     "create",
 		Short:   "Create a secret, with the syntax of kubectl",
@@ -39,7 +39,8 @@ func (a *app) createCommand() *cobra.Command {
 		Example: generic.Example,
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("create supports only \"secret generic\". To create or update objects from a definition, run: supctl apply -f FILE")
+			return usagef("create supports only \"secret generic\" and \"secret docker-registry\". " +
+				"To create or update objects from a definition, run: supctl apply -f FILE")
 		},
 		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true}, // such as the -f of kubectl create
 	}
@@ -71,15 +72,19 @@ Exit status: 0 success, 2 usage error, 4 the secret exists or the request was re
 		if len(data) == 0 {
 			return usagef("at least one key is required: specify --from-literal, --from-file or --generate")
 		}
-		return a.changeSecret(cmd.Context(), args[0], func(c *client.Client, name string) (client.Written, error) {
-			_, res, err := c.CreateSecret(cmd.Context(), &spec.Secret{Metadata: spec.Meta{Namespace: a.namespace, Name: name}, Data: data}, a.writeOptions())
-			if e, ok := errors.AsType[*spec.Error](err); ok && e.Code == spec.CodeConflict {
-				e.Message += ". To change its values, use supctl secret update"
-			}
-			return res, err
-		})
+		return a.createSecret(cmd.Context(), args[0], data)
 	})
 	return cmd
+}
+
+func (a *app) createSecret(ctx context.Context, arg string, data map[string][]byte) error {
+	return a.changeSecret(ctx, arg, func(c *client.Client, name string) (client.Written, error) {
+		_, res, err := c.CreateSecret(ctx, &spec.Secret{Metadata: spec.Meta{Namespace: a.namespace, Name: name}, Data: data}, a.writeOptions())
+		if e, ok := errors.AsType[*spec.Error](err); ok && e.Code == spec.CodeConflict {
+			e.Message += ". To change its values, use supctl secret update"
+		}
+		return res, err
+	})
 }
 
 func (a *app) secretUpdateCommand() *cobra.Command {

@@ -68,6 +68,10 @@ func (a *app) upgradeDatabase(ctx context.Context, c *client.Client, name string
 		return err
 	}
 	u.process = programs.UpgradedProcess(&u.set.Spec)
+	if u.process == "" && u.set.Spec.PullsImages() {
+		return spec.Errorf(spec.CodeRefused, "cannot upgrade the database of statefulset %s: with images = Pull, the command needs a set with failover, "+
+			"TLS or an archive, and an image postgres that contains both major versions. Otherwise, dump the database and restore it into a new set", name)
+	}
 	if u.process == "" {
 		return spec.Errorf(spec.CodeRefused, "cannot upgrade the database of statefulset %s: the command supports only processes with the image postgres. "+
 			"For other databases, see the guide \"Upgrade a database\"", name)

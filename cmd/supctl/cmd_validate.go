@@ -69,7 +69,7 @@ func missingPrograms(defs []definition.Definition) (out []definition.Diagnostic)
 	all := programsIn(defs)
 	for _, d := range defs {
 		set, ok := d.Object.(*spec.StatefulSet)
-		if !ok {
+		if !ok || namedImageMode(set) == spec.ImagesPull {
 			continue
 		}
 		own := spec.ByImage(func(name string) *spec.ProgramSpec { return all[set.Metadata.Namespace+"/"+name] })
@@ -78,8 +78,8 @@ func missingPrograms(defs []definition.Definition) (out []definition.Diagnostic)
 				continue
 			}
 			if own(use.Image) == nil && programs.Of(use.Exec) == nil {
-				message := use.Image + " needs a Program, because supd does not pull images and the container has no command. " +
-					"None is built in or defined in these files, so apply will fail unless the cluster already has one"
+				message := use.Image + " needs a Program or --images pull, because the container has no command. " +
+					"No Program is built in or defined in these files, so apply will fail unless the cluster has one or pulls images by default"
 				out = append(out, d.Diagnose(spec.Problem{Path: use.Path, Warning: true, Message: message}))
 			}
 		}
@@ -125,7 +125,7 @@ func checkTemplates(checker *template.Checker, o definition.Object, defined map[
 	ns := set.Metadata.Namespace
 	program := spec.ByImage(func(name string) *spec.ProgramSpec { return defined[ns+"/"+name] })
 	for _, use := range set.Spec.Images() {
-		if program(use.Image) == nil {
+		if program(use.Image) == nil || namedImageMode(in) == spec.ImagesPull {
 			return nil // only the cluster can resolve this image
 		}
 	}

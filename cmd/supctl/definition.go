@@ -15,11 +15,13 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// filesFlag adds -f, which may be given more than once, -R, --only-sets, --var and --var-file.
+// filesFlag adds -f, which may be given more than once, -R, --only-sets, --images, --var and --var-file.
 func (a *app) filesFlag(cmd *cobra.Command, files *[]string) {
 	cmd.Flags().StringArrayVarP(files, "filename", "f", nil, "definition file or directory, or - for standard input")
 	cmd.Flags().BoolVarP(&a.recursive, "recursive", "R", false, "also read the subdirectories of a directory given with -f")
 	cmd.Flags().BoolVar(&a.onlySets, "only-sets", false, "use only the StatefulSets and related objects in Kubernetes manifests, and list what is skipped")
+	cmd.Flags().StringVar(&a.imageMode, "images", "",
+		"`MODE` of the sets: pull runs the real images, and host runs the nodes' own software (default: each set's current mode)")
 	cmd.Flags().StringArrayVar(&a.vars, "var", nil, "set a variable of the HCL definitions, as `NAME=VALUE` (can be repeated, overrides --var-file)")
 	cmd.Flags().StringArrayVar(&a.varFiles, "var-file", nil, "read variables from the NAME = VALUE lines of a `FILE` (can be repeated)")
 }
@@ -84,6 +86,10 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 	if len(files) == 0 {
 		return nil, usagef("a definition is required: specify -f FILE")
 	}
+	mode, err := parseImageMode(a.imageMode)
+	if err != nil {
+		return nil, err
+	}
 	sources, o, err := a.read(files)
 	if err != nil {
 		return nil, err
@@ -93,6 +99,9 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 	diags = slices.DeleteFunc(diags, definition.Diagnostic.OnlyWithoutPool) // see warnWithoutPool
 	for i := range defs {
 		if p := a.setNamespace(&defs[i]); p != nil {
+			diags = append(diags, *p)
+		}
+		if p := a.setImageMode(&defs[i], mode); p != nil {
 			diags = append(diags, *p)
 		}
 	}

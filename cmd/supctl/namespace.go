@@ -187,7 +187,7 @@ func (a *app) checkRules(ctx context.Context, defs []definition.Definition) erro
 		if !ok {
 			continue
 		}
-		_, err := c.Preview(ctx, a.applyRequest(defs).PreviewOf(set), client.WriteOptions{})
+		_, err := c.Preview(ctx, a.applyRequest(defs).PreviewOf(set), client.WriteOptions{Offline: true})
 		if e, ok := errors.AsType[*spec.Error](err); ok && (e.Reason == spec.ReasonNotAllowed || e.Reason == spec.ReasonQuotaExceeded) {
 			return a.locateProblems(&defs[i], err)
 		}

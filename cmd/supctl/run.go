@@ -81,6 +81,8 @@ type app struct {
 	requestTimeout             time.Duration
 	ifVersion                  uint64
 	createOnly, forceConflicts bool
+	imageMode                  string   // --images
+	confirmed                  []string // the sets of apply --confirm
 	onlySets, recursive        bool
 	unusableSecrets            []spec.Meta       // the Secret documents that were skipped because of their values
 	withSecrets                bool              // the command reads the Secret documents in its files

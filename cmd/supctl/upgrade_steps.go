@@ -351,7 +351,7 @@ func (u *upgrader) printResult() {
 		if p.Name != u.process {
 			continue
 		}
-		if tag := programs.Of(p.Exec).TaggedVersion(p.Image); tag != "" && tag != strconv.Itoa(state.To) {
+		if tag := programs.For(p.Image).TaggedVersion(p.Image); tag != "" && tag != strconv.Itoa(state.To) {
 			u.app.printf("The definition still has the image %s. Members run the version of their data, but a new database would get version %s. "+
 				"Change the tag to %d when a rolling restart is convenient\n", p.Image, tag, state.To)
 		}

@@ -197,7 +197,7 @@ func setReady(s *spec.StatefulSet, generation uint64) verdict {
 	}
 
 	v.done = st.Replicas == desired && st.ReadyReplicas == desired && st.UpdatedReplicas >= desiredUpdated(s, desired) && !busy
-	return v
+	return v.withPull(st.Pulls)
 }
 
 // plannerHasWork reports whether a set's Progressing condition is true for a reason other than members that are

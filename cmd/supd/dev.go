@@ -25,6 +25,7 @@ type devOptions struct {
 	detach      bool
 	addressPlan string
 	raftLog     string
+	images      imageMode
 }
 
 // Timeouts of supd dev.
@@ -69,6 +70,9 @@ and supctl apply prints a warning.`,
 			if o.raftLog != configs.RaftLogBolt && o.raftLog != configs.RaftLogWAL {
 				return usageError{fmt.Errorf("invalid value %q for --raft-log: expected bolt or wal", o.raftLog)}
 			}
+			if o.images == spec.ImagesPull && os.Geteuid() != 0 {
+				return usageError{errors.New("--images pull requires root, because running an image needs mounts and namespaces")}
+			}
 			return a.dev(o)
 		},
 	}
@@ -79,6 +83,7 @@ and supctl apply prints a warning.`,
 	f.StringVar(&o.addressPlan, "address-plan", "",
 		"how a new cluster assigns member addresses: pool, loopback or none (default pool for root, otherwise loopback)")
 	f.StringVar(&o.raftLog, "raft-log", configs.RaftLogBolt, "Raft log format for new nodes: bolt or wal")
+	o.images.addFlag(cmd)
 	return cmd
 }
 
@@ -112,6 +117,9 @@ func (a *app) dev(o devOptions) (err error) {
 
 	c := &devCluster{app: a, dir: dir, nodes: nodes, detach: o.detach, pool: pool}
 	err = c.start(ctx)
+	if err == nil {
+		_, err = o.images.set(ctx, nodes[0].api)
+	}
 	if err == nil {
 		fmt.Fprintf(a.stdout, "ready: export SUPCTL_ADDR=%s\n", spec.ShellWord("unix://"+nodes[0].cfg.Socket))
 		c.reportExits(ctx)

@@ -25,6 +25,7 @@ const (
 
 func (a *app) initCommand() *cobra.Command {
 	var ip string
+	var mode imageMode
 	var output outputFormat
 	cmd := &cobra.Command{
 		Use:   "init",
@@ -45,14 +46,15 @@ With -o json, the command reports whether it changed anything, and creates no jo
 Exit status: 0 on success, 1 on failure, 2 for invalid usage or configuration.`,
 		Example: "  supd init\n  supd init --ip 10.0.0.1\n  supd init -o json",
 		Args:    noArgs,
-		RunE:    func(c *cobra.Command, _ []string) error { return a.init(c.Context(), ip, output) },
+		RunE:    func(c *cobra.Command, _ []string) error { return a.init(c.Context(), ip, mode, output) },
 	}
 	cmd.Flags().StringVar(&ip, "ip", "", "address of this host that other nodes connect to (default: detected automatically)")
+	mode.addFlag(cmd)
 	output.addFlag(cmd)
 	return cmd
 }
 
-func (a *app) init(ctx context.Context, ip string, output outputFormat) error {
+func (a *app) init(ctx context.Context, ip string, mode imageMode, output outputFormat) error {
 	h, err := a.thisHost(ctx, ip, output)
 	if err != nil {
 		return err
@@ -91,7 +93,12 @@ func (a *app) init(ctx context.Context, ip string, output outputFormat) error {
 		fmt.Fprintln(h.out, "members on this node will use the new address after their next restart (supctl restart)")
 	}
 
-	h.changed = h.changed || !now.Member
+	modeChanged, err := mode.set(ctx, h.api)
+	if err != nil {
+		return err
+	}
+
+	h.changed = h.changed || !now.Member || modeChanged
 	switch {
 	case output.isJSON():
 		return h.printResult(st.ClusterID)

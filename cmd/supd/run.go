@@ -16,6 +16,7 @@ import (
 	"supd/configs"
 	"supd/supervisor"
 	"supd/supervisor/node/identity"
+	"supd/supervisor/node/images"
 	"supd/supervisor/sys/build"
 	"supd/supervisor/sys/sdnotify"
 	"supd/supervisor/sys/timerslack"
@@ -128,6 +129,7 @@ func (a *app) runDaemon(ctx context.Context, cfg configs.Daemon) error {
 
 	d, err := supervisor.New(supervisor.Options{
 		Config: cfg, Version: build.Version(), Logger: log, Ready: func() { notify("READY=1") },
+		UnpackCommand: []string{fmt.Sprintf("/proc/%d/exe", os.Getpid()), images.UnpackCommand}, // this version, even if the file was replaced
 	})
 	if err != nil {
 		return err

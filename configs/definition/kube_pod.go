@@ -46,6 +46,7 @@ func (w *workload) pod(n *node) {
 	w.podVolumes(f)
 	w.podSecurity(f.take("securityContext"), mainUser(n))
 	w.placement(f)
+	w.pullSecrets(f.take("imagePullSecrets"))
 	w.network(f)
 	w.fixed(f)
 	inits, containers := f.items("initContainers"), f.items("containers")
@@ -154,4 +155,22 @@ func account(n *node) *node {
 		return n.str(n.text)
 	}
 	return n
+}
+
+// pullSecrets translates imagePullSecrets. It ignores invalid entries, because they do not matter with images = Host.
+func (w *workload) pullSecrets(n *node) {
+	if n.missing() {
+		return
+	}
+	var names []*node
+	for _, item := range n.items {
+		if name := item.get("name"); !name.missing() && spec.CheckSecretName(name.text) == nil && len(names) < spec.MaxPullSecrets {
+			names = append(names, name.str(name.text))
+		} else {
+			w.ignored = append(w.ignored, item.path)
+		}
+	}
+	if len(names) > 0 {
+		w.body.set("imagePullSecrets", n.list(names...))
+	}
 }

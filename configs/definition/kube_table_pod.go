@@ -1,7 +1,7 @@
 package definition
 
 const (
-	noImages        = "supd does not use container images or runtimes"
+	noRuntime       = "supd does not use a container runtime"
 	kubernetesOnly  = "used only by the Kubernetes scheduler"
 	confinement     = "applied by container runtimes, and not enforced by supd"
 	hostNamespaces  = "sharing the host's namespaces is " + notYet
@@ -50,7 +50,7 @@ var kubePodTypes = []kubeType{
 		{"serviceAccountName", ignored, onlyAPIClients},
 		{"serviceAccount", ignored, onlyAPIClients},
 		{"automountServiceAccountToken", ignored, onlyAPIClients},
-		{"imagePullSecrets", ignored, noImages},
+		{"imagePullSecrets", supported, "imagePullSecrets. They are used only with images = Pull"},
 		{"schedulerName", ignored, kubernetesOnly},
 		{"schedulingGates", ignored, kubernetesOnly},
 		{"schedulingGroup", ignored, kubernetesOnly},
@@ -59,8 +59,8 @@ var kubePodTypes = []kubeType{
 		{"priorityClassName", ignored, noPreemption},
 		{"preemptionPolicy", ignored, noPreemption},
 		{"readinessGates", ignored, "only Kubernetes controllers set these conditions"},
-		{"runtimeClassName", ignored, noImages},
-		{"overhead", ignored, noImages},
+		{"runtimeClassName", ignored, noRuntime},
+		{"overhead", ignored, noRuntime},
 		{"enableServiceLinks", ignored, "supd never sets environment variables for other services"},
 		{"hostIPC", refused, hostNamespaces},
 		{"shareProcessNamespace", silent, "the processes of a member can always see each other"},
@@ -83,7 +83,7 @@ var kubePodTypes = []kubeType{
 		{"supplementalGroups", supported, "supplementaryGroups"},
 		{"fsGroup", supported, "volumes[].owner with mode 2770, and supplementaryGroups"},
 		{"fsGroupChangePolicy", ignored, "the owner of a directory is set when the directory is created"},
-		{"supplementalGroupsPolicy", ignored, noImages},
+		{"supplementalGroupsPolicy", ignored, noRuntime},
 		{"seccompProfile", ignored, confinement},
 		{"appArmorProfile", ignored, confinement},
 		{"seLinuxOptions", ignored, confinement},
@@ -197,7 +197,7 @@ func containerFields(f ...kubeField) []kubeField {
 		{"volumeMounts", supported, "mounts, private to the process"},
 		{"resources", supported, ""},
 		{"securityContext", supported, ""},
-		{"imagePullPolicy", ignored, noImages},
+		{"imagePullPolicy", ignored, "a pulled image stays pinned to its digest until you run supctl images update"},
 		{"terminationMessagePath", ignored, "use the member's log instead"},
 		{"terminationMessagePolicy", ignored, "use the member's log instead"},
 		{"resizePolicy", refused, "resizing in place is " + notYet},

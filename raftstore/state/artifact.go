@@ -13,6 +13,9 @@ import (
 type Download struct {
 	// Failure is a clause that says why the latest attempt failed. It is "" if the artifact is verified and on disk.
 	Failure string `json:"failure,omitempty"`
+	// Progress and Unpacking are set only under a key with PullSuffix.
+	Progress  spec.ByteProgress `json:"progress,omitzero"`
+	Unpacking bool              `json:"unpacking,omitempty"`
 }
 
 // ArtifactReport changes one entry of Node.Artifacts.
@@ -51,8 +54,13 @@ func withReports(old map[string]Download, reports []ArtifactReport) map[string]D
 // would otherwise skip a set that has no wait, and neither report the failure nor roll back.
 func (t *tx) noteFailedDownloads(before, after *Node) {
 	for s := range t.Sets("") {
-		if slices.ContainsFunc(s.Spec.Artifacts, func(a spec.Artifact) bool {
-			return before.artifactFailure(s, a) != after.artifactFailure(s, a)
+		downloads := s.Spec.Artifacts
+		if s.Spec.ImageMode == spec.ImagesPull {
+			downloads = t.Artifacts(s, s.Revision)
+		}
+		if slices.ContainsFunc(downloads, func(a spec.Artifact) bool {
+			pull := a.Key(s.Meta.Namespace) + PullSuffix
+			return before.artifactFailure(s, a) != after.artifactFailure(s, a) || before.Artifacts[pull] != after.Artifacts[pull]
 		}) {
 			t.noteChange(s)
 		}
@@ -110,18 +118,18 @@ func (n *Node) ArtifactChanges(downloads map[string]Download) (out []ArtifactRep
 	return out
 }
 
-// Artifacts returns the artifacts of one of a set's revisions, or nil if that revision is not kept.
+// Artifacts returns the artifacts and images of one of a set's revisions, or nil if that revision is not kept.
 func (v *View) Artifacts(s *Set, revision string) []spec.Artifact {
 	if r := v.Revision(s.Meta.Namespace, s.Meta.Name, revision); r != nil {
-		return r.Template.Artifacts
+		return r.Template.Downloads()
 	}
 	return nil
 }
 
-// ArtifactSets returns the sets that have a revision with artifacts.
+// ArtifactSets returns the sets that have a revision with artifacts or images.
 func (v *View) ArtifactSets() (out []*Set) {
 	for r := range walk(v.revisions, "") {
-		if len(r.Template.Artifacts) == 0 {
+		if len(r.Template.Artifacts) == 0 && !r.Template.PullsImages() {
 			continue
 		}
 		if s := v.Set(r.Namespace, r.Set); s != nil && (len(out) == 0 || out[len(out)-1] != s) {
@@ -148,6 +156,8 @@ type ArtifactCheck struct {
 	Key      string
 	Artifact spec.Artifact
 	Paths    []spec.ArtifactPath
+	// Template replaces Paths for an image, which must have the users and commands of the revision.
+	Template *spec.Template
 }
 
 // ChecksArtifacts reports whether all nodes perform an ArtifactCheck. Such nodes also unpack all tar formats.
@@ -156,8 +166,15 @@ func (v *View) ChecksArtifacts() bool { return v.Supports(ArtifactChecking) }
 // ArtifactChecks returns the checks that must pass on a node before a member is stopped in order to run a revision there.
 func (v *View) ArtifactChecks(s *Set, revision string) (checks []ArtifactCheck) {
 	r := v.Revision(s.Meta.Namespace, s.Meta.Name, revision)
-	if r == nil || len(r.Template.Artifacts) == 0 || !v.ChecksArtifacts() {
+	if r == nil {
 		return nil
+	}
+	for _, im := range r.Template.Images {
+		a := im.Download()
+		checks = append(checks, ArtifactCheck{Key: a.CheckKey(r.Namespace, revision), Artifact: a, Template: &r.Template})
+	}
+	if len(r.Template.Artifacts) == 0 || !v.ChecksArtifacts() {
+		return checks
 	}
 
 	template := r.Template
@@ -233,7 +250,7 @@ func (v *View) KeptArtifacts(node string) (kept map[string]bool, known bool) {
 		kept[key] = true
 	}
 	for r := range walk(v.revisions, "") {
-		for _, a := range r.Template.Artifacts {
+		for _, a := range r.Template.Downloads() {
 			kept[a.Key(r.Namespace)] = true
 		}
 	}

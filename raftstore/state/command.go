@@ -120,5 +120,8 @@ func Commands() []Command {
 		&BeginRetainedMove{},
 		&CancelRetainedMove{},
 		&UpgradeDatabase{},
+		&SetImageMode{},
+		&PutImage{},
+		&DeleteImage{},
 	}
 }

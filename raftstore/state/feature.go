@@ -84,6 +84,8 @@ const (
 	DatabaseObservation
 	// ServiceForwarding lets a service have an address and node ports, and select members by role.
 	ServiceForwarding
+	// PulledImages lets processes run inside their images.
+	PulledImages
 
 	featureCount
 )
@@ -141,6 +143,7 @@ var features = [featureCount]struct {
 	ProgramReports:          {"Report members.seen.program", unreleased},
 	DatabaseObservation:     {"Report members.seen.replication.status.hasReceived", unreleased},
 	ServiceForwarding:       {"PutService mayOpen", unreleased},
+	PulledImages:            {"PutSet template.images", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -252,6 +252,21 @@ var addedFields = []addedField{
 	{"PutNamespace spec.repositories", required},
 	{"Report members.seen.backups.archive", droppable},
 	{"Report members.seen.program.archive", droppable},
+	{"PutSet spec.images", droppable}, // an older node always uses Host, and Pull is also in the template
+	{"PutSet spec.imagePullSecrets", required},
+	{"PutSet spec.init.imageDigest", required},
+	{"PutSet spec.processes.imageDigest", required},
+	{"PutSet template.init.imageDigest", required},
+	{"PutSet template.processes.imageDigest", required},
+	{"PutProgram spec.init.imageDigest", required},
+	{"RegisterNode node.pulledAt", droppable},
+	{"RegisterNode node.artifacts.*.progress", droppable},
+	{"RegisterNode node.artifacts.*.unpacking", droppable},
+	{"Report artifacts.download.progress", droppable},
+	{"Report artifacts.download.unpacking", droppable},
+	{"Report members.seen.program.inLayer", droppable},
+	{"Report members.seen.program.keptLayer", droppable},
+	{"PutSet template.images", required},
 }
 
 // orFirst raises l to the Level of the first release.

@@ -1,6 +1,6 @@
 package state
 
-// ProgramReport is what a node has observed about a member's built-in Programs. Each path is the first of its kind. A
+// ProgramReport is what a node has observed about a member's built-in Programs and images. Each path is the first of its kind. A
 // stopped member keeps its last report.
 type ProgramReport struct {
 	// OldScripts means that the member runs scripts that its next start will replace.
@@ -17,4 +17,8 @@ type ProgramReport struct {
 	Archive string `json:"archive,omitempty"`
 	// Unchecked means that the node has repeatedly failed to check the server's locations.
 	Unchecked bool `json:"unchecked,omitempty"`
+	// InLayer is the largest directory with data that a process has written into its image's root file system.
+	InLayer string `json:"inLayer,omitempty"`
+	// KeptLayer is the path on the node of such data from an earlier start.
+	KeptLayer string `json:"keptLayer,omitempty"`
 }

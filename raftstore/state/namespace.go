@@ -45,6 +45,9 @@ func (v *View) MissingLabel(s *Set, n *Node) string {
 			return label + " (required by the nodeSelector of namespace " + ns.Meta.Name + ")"
 		}
 	}
+	if label := v.missingArchitecture(s, n); label != "" {
+		return label
+	}
 	return v.UnmatchedLabel(s.Spec.Placement.NodeSelector, n)
 }
 

@@ -70,6 +70,7 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 	n.Index = 0
 	n.EvictedAt = time.Time{}
 	n.Artifacts = nil
+	n.PulledAt = time.Time{}
 
 	if old == nil {
 		if err := t.Cluster.CheckNoRotation("add node " + n.Name); err != nil {
@@ -105,6 +106,7 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 	n.Cordoned = old.Cordoned
 	n.Generation = old.Generation
 	n.Artifacts = old.Artifacts
+	n.PulledAt = old.PulledAt
 	n.Draining = old.Draining
 	n.DrainSince = old.DrainSince
 	n.DrainWho = old.DrainWho

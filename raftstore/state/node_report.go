@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"supd/supervisor/spec"
@@ -93,6 +94,9 @@ func (c *Report) apply(t *tx) *spec.Error {
 
 	n := *old
 	n.Seq, n.Artifacts = c.Seq, withReports(old.Artifacts, c.Artifacts)
+	if slices.ContainsFunc(c.Artifacts, advancesPull) {
+		n.PulledAt = t.now
+	}
 	t.saveNode(&n)
 	if len(c.Artifacts) > 0 {
 		t.noteFailedDownloads(old, &n)

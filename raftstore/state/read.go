@@ -207,7 +207,7 @@ func (v *View) UsersOf(ns, program string) (sets []string) {
 		return false
 	}
 	for s := range v.Sets(ns) {
-		if !s.Deleting && slices.ContainsFunc(s.Spec.Images(), served) {
+		if !s.Deleting && s.Spec.ImageMode != spec.ImagesPull && slices.ContainsFunc(s.Spec.Images(), served) {
 			sets = append(sets, s.Meta.Name)
 		}
 	}

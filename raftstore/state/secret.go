@@ -73,6 +73,9 @@ func (v *View) NodeSecretValues(node, ns, name string) map[string]SecretValue {
 			}
 		}
 	}
+	if slices.Contains(v.nodePullSecrets(node, ns), name) {
+		maps.Copy(out, v.SecretValues(ns, spec.SecretRef{Name: name, Key: spec.RegistryKey}))
+	}
 	return out
 }
 
@@ -100,6 +103,9 @@ func (v *View) SecretUsers(ns string) map[string][]string {
 	for s := range v.Sets(ns) {
 		if v.usesTLS(s) {
 			out[spec.CASecret] = append(out[spec.CASecret], s.Meta.Name)
+		}
+		for _, name := range s.Spec.ImagePullSecrets {
+			out[name] = xslices.AppendNew(out[name], s.Meta.Name)
 		}
 	}
 	return out

@@ -397,6 +397,8 @@ func (c *DeleteSet) apply(t *tx) *spec.Error {
 	s.Meta.Generation++
 	t.saveSet(&s)
 
+	t.markVolumesOfImages(&s)
+
 	fate := "retained"
 	if s.DeletesVolumes() {
 		fate = "moved to the trash, as its retention policy specifies"

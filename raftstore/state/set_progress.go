@@ -9,11 +9,11 @@ import (
 // ProgressDeadline is how long a set may go without progress before it counts as stalled.
 func (s *Set) ProgressDeadline() time.Duration { return s.Spec.StalledAfter() }
 
-// Moved returns when a set last made progress: its definition changed, or a member was reserved, asked to stop,
+// Moved returns when a set last made progress: its definition changed, a pull advanced, or a member was reserved, asked to stop,
 // started, moved, became available or became unhealthy. During a rollout a flapping member is not progress. It counts as newly
 // unhealthy only if it was healthy for a whole deadline, and as available only once it is proven.
 func (v *View) Moved(s *Set, now time.Time) time.Time {
-	at := spec.Later(spec.Later(s.ScaledAt, s.UpdatedAt), s.ResumedAt)
+	at := spec.Later(spec.Later(s.ScaledAt, s.UpdatedAt), spec.Later(s.ResumedAt, v.pulledAt(s)))
 	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
 		at = spec.Later(at, v.memberMoved(s, m, now))
 	}

@@ -79,6 +79,9 @@ type Cluster struct {
 	Frozen *Request `json:"frozen,omitempty"`
 	// Restricted means that accounts that are limited to namespaces get the default rules where there is no Namespace.
 	Restricted bool `json:"restricted,omitempty"`
+	// ImageMode is the mode of new sets, or "" for spec.ImagesHost. Images are the loaded images of all namespaces.
+	ImageMode string        `json:"imageMode,omitempty"`
+	Images    []LoadedImage `json:"images,omitempty"`
 	// Commands is the position in Commands of the newest kind of entry in use, or 0 up to unnotedCommands. A node that
 	// knows fewer kinds cannot follow.
 	Commands int `json:"commands,omitempty"`
@@ -187,6 +190,8 @@ type Node struct {
 	EvictedAt time.Time `json:"evictedAt,omitzero"`
 	// Artifacts has the outcome of each download that the node's members need, by spec.Artifact.Key.
 	Artifacts map[string]Download `json:"artifacts,omitempty"`
+	// PulledAt is when the node last reported progress with an image.
+	PulledAt time.Time `json:"pulledAt,omitzero"`
 }
 
 // Set is the definition of a StatefulSet and its bookkeeping.

@@ -67,6 +67,8 @@ type Volume struct {
 	LastMove *EndedMove `json:"lastMove,omitempty"`
 	// MovedTo is the UID of the volume that has this one's data after one or more moves.
 	MovedTo string `json:"movedTo,omitempty"`
+	// OfImage means that the volume's set ran pulled images when it was last deleted. A new set of that name does too.
+	OfImage bool `json:"ofImage,omitempty"`
 
 	Reason     string    `json:"reason,omitempty"`
 	Message    string    `json:"message,omitempty"`

@@ -32,6 +32,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -53,6 +54,7 @@ import (
 	"supd/supervisor/agent/storage"
 	"supd/supervisor/agent/uplink"
 	"supd/supervisor/keeper"
+	"supd/supervisor/node/images"
 	"supd/supervisor/sys/boottime"
 	"supd/volumes"
 )
@@ -99,7 +101,14 @@ type Options struct {
 	// SignMember is required if a member's set has a tls block.
 	SignMember storage.SignMember
 
-	// DataDir contains run/, logs/, made/ and artifacts/.
+	// Images, OpenBlob and UnpackCommand are required to run images. The keeper runs the command, which must call
+	// images.UnpackMain. Images must be in render.ImagesDir.
+	Images        *images.Store
+	Registries    images.Registries
+	OpenBlob      func(ctx context.Context, node, namespace, digest string) (io.ReadCloser, error)
+	UnpackCommand []string
+
+	// DataDir contains run/, logs/, made/, artifacts/ and images/.
 	DataDir string
 	// MemberDNS is the address of this node's DNS server, for the members' resolv.conf. If it is empty, members use the
 	// host's resolv.conf.
@@ -237,6 +246,7 @@ func New(o Options) (*Agent, error) {
 	}
 	a.tools.artifacts = artifact.New(artifact.Options{
 		Node: o.Node, Dir: render.ArtifactsDir(o.DataDir), Views: o.Views, Report: a.reporter.Artifacts, Logger: o.Logger,
+		Images: artifact.Images{Host: a.host, Store: o.Images, Registries: o.Registries, Login: a.login, OpenBlob: o.OpenBlob, Unpacker: a.unpacker},
 		Current: func(v *state.View) bool {
 			f := a.lease.Fresh(v)
 			return f.Caught && !f.Forgotten

@@ -97,6 +97,7 @@ func (a *Agent) execStopped(ctx context.Context, s *Session, k reconcile.Key, pr
 func (a *Agent) sessionTool(ctx context.Context, v *state.View, part reconcile.Part, process string, o api.ExecOptions) (keeper.Tool, error) {
 	k := part.Key
 	rd := a.sessionRenderer(v, part)
+	rd.Session = true
 	disk := a.storage.Member(rd, reconcile.Step{}, &sync.Mutex{}) // no step saves the state of a stopped member
 	if err := a.tools.artifacts.Check(k.Namespace, part.Template); err != nil {
 		return keeper.Tool{}, cannotRun(k, o, err.Error())

@@ -44,6 +44,8 @@ type Ownership struct {
 	Groups []string `json:"groups,omitempty"`
 	// SetID names some of the setuid and setgid files, or is "" if there are none.
 	SetID string `json:"setID,omitempty"`
+	// Numeric means that all files keep their user and group IDs. The other fields are then empty.
+	Numeric bool `json:"numeric,omitempty"`
 }
 
 // CopyAcceptance lists what a user agrees to leave out of a move, a snapshot or a restore.

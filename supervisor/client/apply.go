@@ -130,6 +130,7 @@ func (c *Client) Apply(ctx context.Context, req ApplyRequest, o WriteOptions) ([
 	k.longer = time.Duration(max(0, len(req.Items)-1)) * ApplyTimeEach
 	for _, it := range req.Items {
 		k.idempotent = k.idempotent && it.IfVersion == nil
+		k.longer += pinTimeOf(it.StatefulSet)
 	}
 
 	a, err := c.do(ctx, k, nil)

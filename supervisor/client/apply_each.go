@@ -87,7 +87,7 @@ func (c *Client) tryItem(ctx context.Context, req ApplyRequest, it ApplyItem, o 
 func (c *Client) putItem(ctx context.Context, it ApplyItem, o WriteOptions) (Applied, error) {
 	object, r, m := it.Object()
 	var stored json.RawMessage
-	w, err := c.write(ctx, call{method: http.MethodPut, path: r.ObjectPath(m.Namespace, m.Name), body: object, idempotent: true}, o, &stored)
+	w, err := c.write(ctx, call{method: http.MethodPut, path: r.ObjectPath(m.Namespace, m.Name), body: object, idempotent: true, longer: pinTimeOf(it.StatefulSet)}, o, &stored)
 	return Applied{Result: w.Result, Index: w.Index, Object: stored, Warnings: w.Warnings}, err
 }
 

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"supd/supervisor/api"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/unixsock"
 )
@@ -86,7 +87,9 @@ type call struct {
 	path   string
 	query  url.Values
 	body   any
-	head   http.Header // additional headers
+	// archive is sent instead of body, unless it is nil.
+	archive io.Reader
+	head    http.Header // additional headers
 	// ifVersion goes into If-Match when not 0.
 	ifVersion uint64
 	// idempotent means that repeating the call has no further effect.
@@ -244,13 +247,13 @@ func (c *Client) once(ctx context.Context, k call) (answer, error) {
 
 // newRequest builds the request of a call, with its own headers and its body.
 func (c *Client) newRequest(ctx context.Context, k call) (*http.Request, error) {
-	var body io.Reader
+	body, mediaType := k.archive, api.ImageArchiveType
 	if k.body != nil {
 		b, err := json.Marshal(k.body)
 		if err != nil {
 			return nil, spec.Errorf(spec.CodeInternal, "cannot encode the request: %v", err)
 		}
-		body = bytes.NewReader(b)
+		body, mediaType = bytes.NewReader(b), "application/json"
 	}
 
 	u := c.base + k.path
@@ -263,7 +266,7 @@ func (c *Client) newRequest(ctx context.Context, k call) (*http.Request, error) 
 	}
 	maps.Copy(req.Header, k.head)
 	if body != nil {
-		req.Header.Set("Content-Type", "application/json")
+		req.Header.Set("Content-Type", mediaType)
 	}
 	return req, nil
 }

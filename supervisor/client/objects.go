@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -44,10 +45,20 @@ type WriteOptions struct {
 	DryRun bool
 	// AcceptUnhealthy names the members that a scale-down may treat as lost.
 	AcceptUnhealthy []string
+	// Confirm names the sets for which a change that could cut them off from their data is confirmed.
+	Confirm []string
+	// Offline keeps a preview from contacting a registry.
+	Offline bool
 }
 
 func (o WriteOptions) query() url.Values {
 	q := url.Values{}
+	if len(o.Confirm) > 0 {
+		q.Set("confirm", strings.Join(o.Confirm, ","))
+	}
+	if o.Offline {
+		q.Set("offline", "1")
+	}
 	if o.Reason != "" {
 		q.Set("reason", o.Reason)
 	}
@@ -123,7 +134,9 @@ func Get[T any](ctx context.Context, c *Client, r Resource, ns, name string, o R
 
 func (c *Client) write(ctx context.Context, k call, o WriteOptions, out any) (Written, error) {
 	k.ifVersion = o.IfVersion
+	more := k.query
 	k.query = o.query()
+	maps.Copy(k.query, more)
 	a, err := c.do(ctx, k, out)
 	if err != nil {
 		return Written{}, err
@@ -150,7 +163,7 @@ func writeObject[T any](ctx context.Context, c *Client, k call, o WriteOptions) 
 // PutStatefulSet creates or updates a set and returns the result.
 func (c *Client) PutStatefulSet(ctx context.Context, s *spec.StatefulSet, o WriteOptions) (*spec.StatefulSet, Written, error) {
 	path := StatefulSets.ObjectPath(s.Metadata.Namespace, s.Metadata.Name)
-	return writeObject[spec.StatefulSet](ctx, c, call{method: http.MethodPut, path: path, body: s, idempotent: true}, o)
+	return writeObject[spec.StatefulSet](ctx, c, call{method: http.MethodPut, path: path, body: s, idempotent: true, longer: pinTimeOf(s)}, o)
 }
 
 // PutService creates or updates a service.
@@ -170,7 +183,7 @@ func (c *Client) Preview(ctx context.Context, req PreviewRequest, o WriteOptions
 	var out Preview
 	m := req.StatefulSet.Metadata
 	path := StatefulSets.ObjectPath(m.Namespace, m.Name) + "/plan"
-	_, err := c.write(ctx, call{method: http.MethodPost, path: path, body: req, idempotent: true, readOnly: true}, o, &out)
+	_, err := c.write(ctx, call{method: http.MethodPost, path: path, body: req, idempotent: true, readOnly: true, longer: pinTimeOf(req.StatefulSet)}, o, &out)
 	return &out, err
 }
 

@@ -55,6 +55,7 @@ import (
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/network"
 	"supd/supervisor/node/identity"
+	"supd/supervisor/node/images"
 	"supd/supervisor/node/software"
 	"supd/supervisor/node/trust"
 	"supd/supervisor/pki"
@@ -72,6 +73,8 @@ type Options struct {
 	Logger  *slog.Logger
 	// Ready is called once the API answers. It may be nil.
 	Ready func()
+	// UnpackCommand is a command line that calls images.UnpackMain. Without it, the node cannot run images.
+	UnpackCommand []string
 	// CertificateLifetime is for tests; 0 means pki.NodeLifetime.
 	CertificateLifetime time.Duration
 	// GossipKeyPause is for tests; 0 means pki.RotationPause.
@@ -109,6 +112,7 @@ type Daemon struct {
 	pool      *volumes.Pool
 	dns       *nameServer
 	agent     *agent.Agent
+	images    *images.Store
 	meter     *meter.Meter
 	recorder  *metrics.Recorder
 	server    *server.Server
@@ -446,6 +450,7 @@ func (d *Daemon) openAgent() (err error) {
 	if err != nil {
 		return err
 	}
+	d.images = images.NewStore(render.ImagesDir(c.DataDir), images.DefaultLimits)
 	d.agent, err = agent.New(agent.Options{
 		Node:           d.id.Name,
 		Start:          d.store.Generation().Start,
@@ -466,6 +471,12 @@ func (d *Daemon) openAgent() (err error) {
 		Logger:         d.log,
 		OptionalLimits: c.OptionalLimits,
 		Forwarder:      kc,
+		Images:         d.images,
+		Registries:     registriesOf(c.Registries),
+		UnpackCommand:  d.opts.UnpackCommand,
+		OpenBlob: func(ctx context.Context, node, namespace, digest string) (io.ReadCloser, error) {
+			return d.server.OpenImageBlob(ctx, node, namespace, digest)
+		},
 		DialConnections: func(ctx context.Context, node string, addresses []string) (io.ReadCloser, error) {
 			return d.server.OpenConnections(ctx, node, addresses)
 		},
@@ -474,6 +485,14 @@ func (d *Daemon) openAgent() (err error) {
 		},
 	})
 	return err
+}
+
+func registriesOf(settings configs.Registries) images.Registries {
+	out := images.Registries{}
+	for host, r := range settings {
+		out[host] = images.Registry(r)
+	}
+	return out
 }
 
 // self returns the record that this node registers.
@@ -537,6 +556,8 @@ func (d *Daemon) openServer() error {
 		PortInUse:         network.PortInUse,
 		Meter:             d.meter,
 		Copier:            d.agent.Copier(),
+		Images:            d.images,
+		Registries:        registriesOf(d.opts.Config.Registries),
 		Connections:       d.agent.Services(),
 		Recorder:          d.recorder,
 		TransportTo:       d.creds.TransportTo,

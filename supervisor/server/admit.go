@@ -191,18 +191,20 @@ type timedBody struct {
 	io.ReadCloser
 	controller *http.ResponseController
 	begun      bool
+	// eachRead gives each read its own deadline, so that only silence ends a long upload.
+	eachRead bool
 }
 
-func newTimedBody(w http.ResponseWriter, body io.ReadCloser) io.ReadCloser {
+func newTimedBody(w http.ResponseWriter, body io.ReadCloser, eachRead bool) io.ReadCloser {
 	if body == nil || body == http.NoBody {
 		return http.NoBody
 	}
-	return &timedBody{ReadCloser: body, controller: http.NewResponseController(w)}
+	return &timedBody{ReadCloser: body, controller: http.NewResponseController(w), eachRead: eachRead}
 }
 
 // Read sets the deadline on the first call and clears it at the body's end. Test recorders have no deadlines.
 func (b *timedBody) Read(p []byte) (int, error) {
-	if !b.begun {
+	if !b.begun || b.eachRead {
 		b.begun = true
 		_ = b.controller.SetReadDeadline(time.Now().Add(bodyTimeout))
 	}

@@ -27,6 +27,9 @@ type put struct {
 	checker *template.Checker
 	// obstacle is why a service cannot be opened, if an earlier pass over the request has found a reason.
 	obstacle *spec.Error
+	// refresh resolves a set's image names again. pinned holds the registries' responses for later passes.
+	refresh bool
+	pinned  map[string]spec.Image
 
 	entry state.Entry // without a command if there is nothing to write
 	res   state.Result
@@ -38,7 +41,7 @@ func newPut(it client.ApplyItem, checker *template.Checker) *put {
 	_, resource, m := it.Object()
 	all := kinds()
 	k := all[slices.IndexFunc(all, func(k kind) bool { return k.resource == resource })]
-	return &put{ApplyItem: it, kind: k, meta: m, checker: checker, head: http.Header{}}
+	return &put{ApplyItem: it, kind: k, meta: m, checker: checker, head: http.Header{}, pinned: map[string]spec.Image{}}
 }
 
 // Header holds the warnings about this definition.

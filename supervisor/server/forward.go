@@ -57,7 +57,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, rs explain.Node
 		timeout += client.MaxApplyObjects * client.ApplyTimeEach
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
-	if flag(r, "watch") {
+	if flag(r, "watch") || isImageUpload(r) {
 		cancel()
 		ctx, cancel = context.WithCancel(r.Context())
 	}

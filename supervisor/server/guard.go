@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"supd/supervisor/api"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
 )
@@ -69,14 +70,17 @@ func (s *Server) knownHost(hostport string) bool {
 	return named("localhost") || named(s.opts.Node) || slices.ContainsFunc(s.opts.Hosts, named) || net.ParseIP(host) != nil
 }
 
-// checkBody accepts only JSON, which a browser cannot send in a CORS simple request.
+// checkBody accepts only JSON or an image archive, which a browser cannot send in a CORS simple request.
 func checkBody(r *http.Request) *spec.Error {
 	if r.ContentLength == 0 || r.Body == nil || r.Body == http.NoBody {
 		return nil
 	}
-	typ, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	if err != nil || typ != "application/json" {
-		return spec.Errorf(spec.CodeInvalid, "unsupported Content-Type %q: the request body must be application/json", r.Header.Get("Content-Type"))
+	want := "application/json"
+	if isImageUpload(r) {
+		want = api.ImageArchiveType
+	}
+	if typ, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || typ != want {
+		return spec.Errorf(spec.CodeInvalid, "unsupported Content-Type %q: the request body must be %s", r.Header.Get("Content-Type"), want)
 	}
 	return nil
 }

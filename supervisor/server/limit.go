@@ -207,6 +207,6 @@ func (ss *streams) enter(key string) (leave func(), ok bool) {
 
 // isStream reports whether a request stays open for as long as its caller likes.
 func isStream(rt Route, r *http.Request) bool {
-	betweenNodes := rt.Pattern == copyPath || rt.Pattern == connectionsPath
+	betweenNodes := rt.Pattern == copyPath || rt.Pattern == connectionsPath || rt.Pattern == imageBlobPath
 	return flag(r, "watch") || strings.HasSuffix(rt.Pattern, "/logs") || strings.HasSuffix(rt.Pattern, "/exec") || betweenNodes
 }

@@ -14,10 +14,10 @@ import (
 
 // The query parameters of the API.
 var (
-	booleanParameters = []string{"consistent", "dryRun", "failover", "follow", "previous", "timestamps", "usage", "watch"}
+	booleanParameters = []string{"consistent", "dryRun", "failover", "follow", "offline", "previous", "timestamps", "usage", "watch"}
 	valueParameters   = []string{
-		"acceptUnhealthy", "action", "after", "for", "labelSelector", "minIndex", "port", "process", "reason", "replicas", "set", "since", "sinceTime",
-		"tail", "toRevision", "untilTime",
+		"acceptUnhealthy", "action", "after", "confirm", "for", "image", "labelSelector", "minIndex", "port", "process", "reason", "replicas",
+		"set", "since", "sinceTime", "tail", "toRevision", "untilTime",
 	}
 )
 

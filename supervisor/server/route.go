@@ -49,6 +49,7 @@ func Routes() []Route {
 		{"POST", "/v1/cluster/restore", Admin, true, (*Server).restoreSnapshot, "restores the desired state from a snapshot file"},
 		{"PUT", "/v1/cluster/address-pool", Admin, true, (*Server).setAddressPool, "reserves address ranges for members. Body fields: `ipv4`, `ipv6`"},
 		{"DELETE", "/v1/cluster/address-pool", Admin, true, (*Server).removeAddressPool, "removes an unused address pool"},
+		{"PUT", "/v1/cluster/images", Admin, true, (*Server).setImageMode, `sets the [image mode](../guides/pull-images.md) of new sets, with body {"mode": "Pull"}`},
 		{"POST", "/v1/cluster/freeze", Admin, true, (*Server).freeze, "freezes the cluster, so that no members are started, stopped or moved"},
 		{"POST", "/v1/cluster/unfreeze", Admin, true, (*Server).unfreeze, "unfreezes the cluster"},
 		{"POST", "/v1/cluster/transfer-leader", Admin, true, (*Server).transferLeader, `transfers leadership, with body {"node": "n2"}`},
@@ -220,6 +221,11 @@ func Routes() []Route {
 			`sets and removes keys of a secret, with body {"set": {"KEY": "BASE64"}, "remove": ["OLD"]}`,
 		},
 		{"DELETE", ns + "/secrets/{name}", Write, true, (*Server).deleteSecret, "deletes a secret that no set uses"},
+		{"GET", "/v1/images", Read, false, (*Server).listImages, "lists the pulled and loaded images of all namespaces"},
+		{"GET", ns + "/images", Read, false, (*Server).listImages, "lists the pulled and loaded images in a namespace"},
+		{"POST", loadImagesPath, Write, true, (*Server).loadImages, "loads the OCI archive in the body, which has the type `application/x-tar`. Query parameter: `image`"},
+		{"DELETE", ns + "/images", Write, true, (*Server).deleteImage, "deletes a loaded image that no set uses. Query parameter: `image`"},
+		{"POST", ns + "/statefulsets/{name}/update-images", Write, true, (*Server).updateImages, "resolves a set's image names again, and rolls out any new digest"},
 		{"GET", ns + "/tls/ca", Read, true, (*Server).namespaceCA, "returns the CA certificate that [verifies the namespace's members](../guides/tls.md)"},
 
 		{"POST", "/v1/nodes/{name}/cordon", Write, true, (*Server).cordon, "prevents new members from being placed on the node"},
@@ -266,6 +272,7 @@ func Routes() []Route {
 		{"POST", "/v1/internal/copy-check", NodeOnly, false, needCopier((*Server).nodeCheckCopy), ""},
 		{"GET", "/v1/internal/copy-progress", NodeOnly, false, needCopier((*Server).nodeCopyProgress), ""},
 		{"GET", connectionsPath, NodeOnly, false, (*Server).nodeConnections, ""},
+		{"GET", imageBlobPath, NodeOnly, false, (*Server).nodeImageBlob, ""},
 		{"GET", "/v1/internal/trouble", NodeOnly, false, (*Server).nodeTrouble, ""},
 		{"GET", "/v1/internal/keeper", NodeOnly, false, (*Server).nodeKeeper, ""},
 		{"POST", "/v1/internal/upgrade-keeper", NodeOnly, false, (*Server).nodeUpgradeKeeper, ""},
@@ -397,7 +404,9 @@ func (s *Server) wrap(h http.Handler) http.Handler {
 		case client.ApplyPath:
 			most = client.MaxApplyBytes
 		}
-		r.Body = http.MaxBytesReader(w, newTimedBody(w, r.Body), most)
+		if r.Body = newTimedBody(w, r.Body, isImageUpload(r)); !isImageUpload(r) {
+			r.Body = http.MaxBytesReader(w, r.Body, most)
+		}
 		h.ServeHTTP(w, r)
 	})
 }

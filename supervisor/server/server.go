@@ -29,6 +29,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/known"
+	"supd/supervisor/node/images"
 	"supd/supervisor/server/metrics"
 	"supd/supervisor/spec"
 )
@@ -108,6 +109,9 @@ type Options struct {
 	Sealer  Sealer
 	// Copier copies volumes. If it is nil, copies are not checked and show no progress.
 	Copier Copier
+	// Images holds this node's blobs. If it is nil, no image can be loaded here.
+	Images     *images.Store
+	Registries images.Registries
 	// Connections is optional.
 	Connections ConnectionSource
 	// Recorder has the metrics that other parts of the daemon record. The default is an empty one.

@@ -12,6 +12,7 @@ import (
 var workerRoutes = []string{
 	"certificate", "heartbeat", "report", "register", "gossip-keys", "admission",
 	"leases", "trouble", "keeper", "usage", "probes", "stats", "copy", "copy-progress", "secret", "connections", "member-certificate",
+	"image-blob",
 }
 
 // onWorker limits a caller whose request is made on a worker or forwarded by one.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -29,7 +30,11 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 	if old := v.Set(in.Metadata.Namespace, in.Metadata.Name); keep && old != nil && !old.Deleting {
 		in.Spec.Replicas = new(old.Replicas())
 	}
-	tpl, problems := prepareSetOf(authorOf(r), p.checker, v, &in, programs)
+	in.Spec = in.Spec.Clone()
+	if err := chooseImageMode(v, &in, programs, authorOf(r)); err != nil {
+		return nil, err
+	}
+	tpl, problems := preparation{by: authorOf(r), checker: p.checker, pin: s.pinner(r, v, p), refresh: p.refresh}.set(v, &in, programs)
 	problems = append(problems, futureRestoreProblems(v.Set(in.Metadata.Namespace, in.Metadata.Name), in.Spec.Restore, s.opts.Now())...)
 	if err := refuseProblems(w, "statefulset "+in.Metadata.Name, problems); err != nil {
 		return nil, err
@@ -44,7 +49,11 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 		return nil, err
 	}
 
-	tpl, changed := resolve.ImagesOf(v, &in, programs, authorOf(r)).Settle(tpl)
+	images := resolve.ImagesOf(v, &in, programs, authorOf(r))
+	if err := confirmRisks(w, r, in.Metadata.Name, images.Risks(tpl)); err != nil {
+		return nil, err
+	}
+	tpl, changed := images.Settle(tpl)
 	warn(w, changed...)
 	warn(w, preview.ArchiveWarnings(v.Set(in.Metadata.Namespace, in.Metadata.Name), &in.Spec)...)
 	cmd := &state.PutSet{
@@ -79,6 +88,8 @@ func droppedByClient(r *http.Request, v *state.View, in *spec.StatefulSet, tpl s
 		return "failover"
 	case old.Spec.TLS != nil && in.Spec.TLS == nil && fromReleasedClient(r):
 		return "TLS"
+	case len(old.Spec.ImagePullSecrets) > 0 && len(in.Spec.ImagePullSecrets) == 0 && fromReleasedClient(r):
+		return "pull secrets"
 	}
 	return ""
 }
@@ -86,13 +97,43 @@ func droppedByClient(r *http.Request, v *state.View, in *spec.StatefulSet, tpl s
 // PrepareSet converts a definition, in place, to the form that the log stores. It returns the template and all errors
 // and warnings. It has no other side effects.
 func PrepareSet(v *state.View, in *spec.StatefulSet, programs func(string) *spec.ProgramSpec) (spec.Template, []spec.Problem) {
-	return prepareSetOf(policy.Admin, template.NewChecker(0), v, in, programs)
+	noRegistry := func(string) (spec.Image, error) {
+		return spec.Image{}, errors.New("only a running server resolves images")
+	}
+	return preparation{by: policy.Admin, checker: template.NewChecker(0), pin: noRegistry}.set(v, in, programs)
 }
 
-// prepareSetOf is PrepareSet for any author, on whom the default user depends.
-func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in *spec.StatefulSet,
-	programs func(string) *spec.ProgramSpec,
-) (spec.Template, []spec.Problem) {
+// chooseImageMode sets a definition's image mode, and clears the fields that only the server or the other mode may have.
+func chooseImageMode(v *state.View, in *spec.StatefulSet, programs func(string) *spec.ProgramSpec, by policy.Author) error {
+	images := resolve.ImagesOf(v, in, programs, by)
+	in.Spec.SetDigests(func(string) string { return "" })
+	in.Spec.ImageMode = images.Mode()
+
+	if !in.Spec.PullsImages() {
+		in.Spec.ImagePullSecrets = nil
+	} else if err := images.CheckPull(); err != nil {
+		return err
+	}
+	return nil
+}
+
+// preparation is the context in which a definition is prepared.
+type preparation struct {
+	// by decides the default user.
+	by      policy.Author
+	checker *template.Checker
+	// pin and refresh are as for resolve.Images.ResolvePulled.
+	pin     resolve.Pinner
+	refresh bool
+}
+
+// set implements PrepareSet.
+func (p preparation) set(v *state.View, in *spec.StatefulSet, programs func(string) *spec.ProgramSpec) (spec.Template, []spec.Problem) {
+	by := p.by
+	if in.Spec.PullsImages() {
+		programs = func(string) *spec.ProgramSpec { return nil } // the images replace them
+	}
+
 	spec.Default(in)
 	keepSecretPaths(v, in)
 	policy.UsersOf(v, in, by).ResolveOwnName(&in.Spec)
@@ -122,14 +163,22 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 	if !namesMode {
 		problems = slices.Concat(problems, preferLoopback(v, in, by, images.Program), hostResolverWarnings(v, in))
 	}
-	tpl, more := images.Resolve()
+
+	var tpl spec.Template
+	var more []spec.Problem
+	if in.Spec.PullsImages() {
+		problems = append(problems, pullSecretWarnings(v, in)...)
+		tpl, more = images.ResolvePulled(p.pin, p.refresh)
+	} else {
+		tpl, more = images.Resolve()
+	}
 	problems = append(problems, more...)
 	if hasErrors(more) {
 		return tpl, problems
 	}
 
 	problems = append(problems, chooseArtifactFormats(v, in, &tpl)...)
-	problems = append(problems, spec.Blame(checker.CheckSet(ns, in.Metadata.Name, in.Spec, tpl, v.Cluster.Zone), in.Spec, tpl, images.Program)...)
+	problems = append(problems, spec.Blame(p.checker.CheckSet(ns, in.Metadata.Name, in.Spec, tpl, v.Cluster.Zone), in.Spec, tpl, images.Program)...)
 	problems = slices.Concat(problems, images.Warnings(tpl), memberUIDProblems(v, tpl))
 	return tpl, append(problems, missingLabels(v, in.Spec.Placement.NodeSelector, tpl)...)
 }
@@ -377,6 +426,7 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	r = asDryRun(r)
 
 	p := newPut(client.ApplyItem{StatefulSet: in.StatefulSet, IfVersion: version}, checker)
 	p.mayOverwrite = fromEarlierClient(r)
@@ -415,6 +465,15 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 	warnStopped(w, after, cmd.Namespace, cmd.Name)
 	out.Warnings = append(out.Warnings, w.Header().Values(api.HeaderWarning)...)
 	return writeJSON(w, http.StatusOK, out)
+}
+
+// asDryRun marks a request that changes nothing as a dry run.
+func asDryRun(r *http.Request) *http.Request {
+	q := r.URL.Query()
+	q.Set("dryRun", "1")
+	r = r.Clone(r.Context())
+	r.URL.RawQuery = q.Encode()
+	return r
 }
 
 // withPrograms finds Programs among those given first, then among those stored.

@@ -75,7 +75,21 @@ func (a Artifact) StoredAs() string {
 // running members use, so it must never change. It includes the namespace, so that knowing a checksum does not give one
 // team the download of another.
 func (a Artifact) Key(namespace string) string {
+	if a.IsImage() { // one image can have several names
+		return namespace + "/image-" + shortHash([]byte(a.SHA256), 26)
+	}
 	return namespace + "/" + a.Name + "-" + shortHash([]byte(a.SHA256+" "+a.StoredAs()+" "+a.URL), 26)
+}
+
+// IsImage reports whether the artifact is the result of Image.Download.
+func (a Artifact) IsImage() bool { return a.Format == FormatImage }
+
+// Title names the artifact in messages, as in "artifact app" or "image mysql:5.7".
+func (a Artifact) Title() string {
+	if a.IsImage() {
+		return "image " + a.Name
+	}
+	return "artifact " + a.Name
 }
 
 // CheckKey identifies a node's check that the artifact has the Template.ArtifactPaths of a revision.

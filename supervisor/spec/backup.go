@@ -145,7 +145,7 @@ func cloneBackups(all []Backup) []Backup {
 // backups checks the backups of all processes. raw is as in processes.
 func (v *validator) backups(at string, ps []Process, raw bool) {
 	hasRoles := slices.ContainsFunc(ps, func(p Process) bool {
-		return p.Role != nil || p.Replication != nil || (raw && p.Runtime() == EmulatedImage)
+		return p.Role != nil || p.Replication != nil || (raw && p.IsContainer())
 	})
 
 	for i, p := range ps {

@@ -76,6 +76,7 @@ func (p Process) liveFields() map[string]json.RawMessage {
 func (t Template) restartFields() Template {
 	c := t
 	c.Archive = t.Archive.location()
+	c.Images = nil
 	c.Processes = make([]Process, len(t.Processes))
 	for i, p := range t.Processes {
 		for _, k := range p.Probes() {

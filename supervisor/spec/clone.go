@@ -21,6 +21,7 @@ func (s StatefulSetSpec) Clone() StatefulSetSpec {
 	s.Volumes = slices.Clone(s.Volumes)
 	s.Scratch = slices.Clone(s.Scratch)
 	s.Artifacts = slices.Clone(s.Artifacts)
+	s.ImagePullSecrets = slices.Clone(s.ImagePullSecrets)
 
 	s.Init = slices.Clone(s.Init)
 	for i := range s.Init {

@@ -105,7 +105,7 @@ func (s *StatefulSetSpec) setDefaults() {
 	for i := range s.Processes {
 		p := &s.Processes[i]
 		defaultPorts(p.Ports)
-		if p.Runtime() != EmulatedImage {
+		if !p.IsContainer() {
 			defaultProcess(p)
 		} else { // the Program does not change the process's own probes, hooks and backups
 			defaultProbes(p)

@@ -15,12 +15,17 @@ const (
 	// EmulatedImage also runs a command of the node, but imitates the container of an image. A Program may supply the
 	// command and other fields, and the node adds what manifests expect of any container.
 	EmulatedImage
+	// PulledImage runs a command of the image, which is the program's root file system.
+	PulledImage
 )
 
 // Runtime returns how e runs. It is derived and not stored, so it is not part of a revision's hash.
 func (e Exec) Runtime() Runtime {
-	if e.Image == "" {
+	switch {
+	case e.Image == "":
 		return Native
+	case e.ImageDigest != "":
+		return PulledImage
 	}
 	return EmulatedImage
 }

@@ -90,12 +90,22 @@ type StatefulSetStatus struct {
 	Copy *SetCopy `json:"copy,omitempty"`
 	// Upgrade is the latest major upgrade of the set's database, unless a snapshot was restored since.
 	Upgrade *DatabaseUpgrade `json:"upgrade,omitempty"`
+	// Pulls lists the images that nodes are downloading or unpacking for the set.
+	Pulls []ImagePull `json:"pulls,omitempty"`
 	// Needs is the number of ready members that the set needs to serve, if AnnotationNeeds specifies it.
 	Needs *int `json:"needs,omitempty"`
 	// Failover is filled in on request. It lists the nodes whose loss would start members elsewhere.
 	Failover []Failover `json:"failover,omitempty"`
 	// Unconfirmed is set if the queried node has no contact with a leader, so the whole status may be stale.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
+}
+
+// ImagePull is the progress of one node with one image. The bytes count the download, and then the unpacking.
+type ImagePull struct {
+	Node      string `json:"node"`
+	Image     string `json:"image"`
+	Unpacking bool   `json:"unpacking,omitempty"`
+	ByteProgress
 }
 
 // Failover predicts what would happen to a set's fenced members if their node were lost now.
@@ -387,6 +397,8 @@ type ClusterStatus struct {
 	AddressPlan string `json:"addressPlan"`
 	// AddressPool is omitted if the cluster has none.
 	AddressPool AddressPool `json:"addressPool,omitzero"`
+	// Images is the image mode of new sets. It is omitted if an admin has not changed it from Host.
+	Images string `json:"images,omitempty"`
 	// Addresses reports how full the pool is, or the loopback plan if there is no pool.
 	Addresses AddressUse `json:"addresses,omitzero"`
 	Hash      string     `json:"hash"`

@@ -43,9 +43,9 @@ func (p Privileges) CapabilityList() (names []string, given bool) {
 func (e Exec) AsRoot() bool { return e.User == "root" || strings.Trim(e.User, "0") == "" }
 
 // resolvePrivileges decides the privileges that depend on the user, after Programs are merged in. A template keeps only the
-// outcome, so RootCapabilities and NonRoot are cleared.
-func (r *resolver) resolvePrivileges(at, user string, p *Privileges) {
-	root := Exec{User: user}.AsRoot()
+// outcome, so RootCapabilities and NonRoot are cleared. Inside an image, NonRoot stays until a node has looked up the user.
+func (r *resolver) resolvePrivileges(at string, e Exec, p *Privileges) {
+	root := e.AsRoot()
 	if root && p.NonRoot {
 		r.problem(at+".nonRoot", "a non-root user is required, but neither the definition nor a Program specifies one. "+
 			"Set the user field (runAsUser in a Kubernetes manifest)")
@@ -53,14 +53,14 @@ func (r *resolver) resolvePrivileges(at, user string, p *Privileges) {
 	if root && len(p.RootCapabilities) > 0 {
 		p.Capabilities = p.RootCapabilities
 	}
-	p.NonRoot, p.RootCapabilities = false, nil
+	p.NonRoot, p.RootCapabilities = p.NonRoot && e.Runtime() == PulledImage, nil
 }
 
 // resolveUsers calls resolvePrivileges for each process and init step of t, after assigning user to those that have none.
 func (r *resolver) resolveUsers(t *Template, user string) {
 	for i := range t.Processes {
 		setZero(&t.Processes[i].User, user)
-		r.resolvePrivileges(fmt.Sprintf("spec.processes[%d]", i), t.Processes[i].User, &t.Processes[i].Privileges)
+		r.resolvePrivileges(fmt.Sprintf("spec.processes[%d]", i), t.Processes[i].Exec, &t.Processes[i].Privileges)
 	}
 	for i := range t.Init {
 		setZero(&t.Init[i].User, user)
@@ -68,7 +68,7 @@ func (r *resolver) resolveUsers(t *Template, user string) {
 		if own := slices.IndexFunc(r.set.Init, func(s InitStep) bool { return s.Name == t.Init[i].Name }); own >= 0 {
 			at = fmt.Sprintf("spec.init[%d]", own)
 		}
-		r.resolvePrivileges(at, t.Init[i].User, &t.Init[i].Privileges)
+		r.resolvePrivileges(at, t.Init[i].Exec, &t.Init[i].Privileges)
 	}
 }
 

@@ -49,9 +49,12 @@ type EnvVar struct {
 // Exec describes how to run a program. Init steps and processes share it.
 // Command, Args, Env values, WorkingDir and Files are templates.
 type Exec struct {
-	// An image name. The matching Program supplies the fields that are omitted here. supd first looks in the namespace
-	// for a Program with this name, with or without the tag and registry, and then for a built-in one (see supctl images).
+	// An image name. With images = Pull, the program runs inside this image. Otherwise the matching Program supplies the
+	// fields that are omitted here. supd first looks in the namespace for a Program with this name, with or without the tag
+	// and registry, and then for a built-in one (see supctl images).
 	Image string `json:"image,omitempty"`
+	// Set by the server. With images = Pull, it is the digest that the image is pinned to.
+	ImageDigest string `json:"imageDigest,omitempty"`
 	// The program to run and its arguments. They are not interpreted by a shell.
 	Command []string `json:"command,omitempty"`
 	// Arguments to append to command. If you specify an image but no command, they replace the Program's args.

@@ -23,6 +23,11 @@ func ResolveAs(user string, set StatefulSetSpec, programs func(name string) *Pro
 	}
 
 	r := resolver{programs: programs, set: &set}
+	return r.resolve(user)
+}
+
+func (r *resolver) resolve(user string) (Template, []Problem) {
+	set := *r.set
 	t := Template{Scratch: slices.Clone(set.Scratch)}
 	for _, f := range setFields {
 		f.save(&t, &set)
@@ -104,15 +109,25 @@ func (t Template) Ports() []Port {
 
 type resolver struct {
 	programs func(string) *ProgramSpec
+	// pulled returns the defaults of the process or init step at a path. It is nil unless the set runs its images.
+	pulled   func(path string, e *Exec) *ProgramSpec
 	set      *StatefulSetSpec
 	problems []Problem
 }
 
 // program returns the Program for e.Image. If there is none, e must have its own command.
 func (r *resolver) program(path string, e *Exec) *ProgramSpec {
-	if e.Runtime() != EmulatedImage {
+	if !e.IsContainer() {
 		return nil
 	}
+	if r.pulled != nil {
+		prog := r.pulled(path, e)
+		if len(prog.Command) == 0 && len(e.Command) == 0 {
+			r.problem(path+".image", "a command is required, because image %s has neither an ENTRYPOINT nor a CMD", e.Image)
+		}
+		return prog
+	}
+
 	var prog *ProgramSpec
 	if r.programs != nil {
 		prog = r.programs(e.Image)
@@ -261,6 +276,9 @@ func programInit(p *Process, prog *ProgramSpec) []InitStep {
 		if e.User == "" {
 			e.User, e.Group = p.User, p.Group
 			e.SupplementaryGroups = slices.Clone(p.SupplementaryGroups)
+		}
+		if p.Runtime() == PulledImage {
+			e.Image, e.ImageDigest = p.Image, p.ImageDigest
 		}
 		e.Env = fillEnv(e.Env, p.Env)
 		setZero(&e.WorkingDir, p.WorkingDir)

@@ -33,6 +33,8 @@ type Template struct {
 	Restore *RestoreSpec `json:"restore,omitempty"`
 	// TLS lacks the certificates' names, because changing them needs no restart.
 	TLS TLSMode `json:"tls,omitempty"`
+	// Images describes the images that processes and init steps run in. It is not hashed, because they name the digests.
+	Images []Image `json:"images,omitempty"`
 }
 
 // setField carries a field of a set's definition into its revisions, and back when a rollout is undone.
@@ -76,6 +78,11 @@ var setFields = map[string]setField{
 		label:   "artifacts",
 		save:    func(t *Template, s *StatefulSetSpec) { t.Artifacts = slices.Clone(s.Artifacts) },
 		restore: func(t *Template, s *StatefulSetSpec) { s.Artifacts = slices.Clone(t.Artifacts) },
+	},
+	"images": {
+		label:   "images",
+		save:    func(*Template, *StatefulSetSpec) {}, // ResolvePulled sets the field
+		restore: restoreImageMode,
 	},
 	"tls": {
 		label:   "tls",

@@ -112,6 +112,13 @@ type StatefulSetSpec struct {
 	Scratch []ScratchDir `json:"scratch,omitempty"`
 	// Files and archives that each node downloads and verifies before it starts or updates a member.
 	Artifacts []Artifact `json:"artifacts,omitempty"`
+	// Controls how processes with an image run. With Pull, nodes download the image, and the process runs inside it. With
+	// Host, a Program runs the node's own software instead. If omitted, a set keeps its mode, and a new set gets the
+	// cluster's default, which is Host unless an admin has changed it.
+	ImageMode string `json:"images,omitempty"`
+	// The names of secrets with credentials for registries, as created by supctl create secret docker-registry. They are
+	// used only with images = Pull.
+	ImagePullSecrets []string `json:"imagePullSecrets,omitempty"`
 	// Steps that run in order before the processes start. Each step must exit with status 0.
 	Init []InitStep `json:"init,omitempty"`
 	// The processes that each member runs. At least one is required. The first is the main process.

@@ -23,6 +23,7 @@ func Validate(s *StatefulSet) []Problem {
 	v.meta(s.Metadata)
 	v.needs(s.Metadata.Annotations)
 	v.restartOnChange(s.Metadata.Annotations)
+	v.imageMode(&s.Spec, s.Metadata.Annotations)
 	v.set(s.Metadata.Name, &s.Spec)
 	return v.problems
 }

@@ -79,7 +79,7 @@ func (v *validator) onlyOne(at string, ps []Process, name string) {
 // roleLast checks that a role probe exists, since otherwise no member ever has the role. A Program may supply the probe.
 func (v *validator) roleLast(at string, s *StatefulSetSpec) {
 	for i := range s.Processes {
-		if s.Processes[i].Role != nil || s.Processes[i].Runtime() == EmulatedImage {
+		if s.Processes[i].Role != nil || s.Processes[i].IsContainer() {
 			return
 		}
 	}

@@ -21,7 +21,7 @@ func (v *validator) processes(at string, ps []Process, raw bool) {
 	for i := range ps {
 		p := fmt.Sprintf("%s[%d]", at, i)
 		v.name(p+".name", "process", ps[i].Name, names)
-		v.process(p, &ps[i], raw && ps[i].Runtime() == EmulatedImage, portNames, portNumbers)
+		v.process(p, &ps[i], raw && ps[i].IsContainer(), portNames, portNumbers)
 		if i > 0 {
 			v.sidecarHooks(p+".hooks", ps[i].Hooks, ps[0].Name)
 		}
@@ -31,7 +31,7 @@ func (v *validator) processes(at string, ps []Process, raw bool) {
 	v.onlyOne(at, ps, ProbeRole)
 	v.onlyOne(at, ps, ProbeMayStop)
 	for i := range ps {
-		if raw && ps[i].Runtime() == EmulatedImage {
+		if raw && ps[i].IsContainer() {
 			continue
 		}
 		v.probePorts(fmt.Sprintf("%s[%d]", at, i), &ps[i], portNames)
@@ -50,7 +50,7 @@ func (v *validator) process(at string, p *Process, open bool, portNames, portNum
 		v.probe(at+"."+k.Name, k.Name, *k.At)
 	}
 	v.hooks(at+".hooks", p)
-	if p.Runtime() == EmulatedImage && p.Replication.onlySetsLimits() {
+	if p.IsContainer() && p.Replication.onlySetsLimits() {
 		v.replicationLimits(at+".replication", p.Replication)
 	} else {
 		v.replication(at+".replication", p.Replication)

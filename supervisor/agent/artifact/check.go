@@ -20,6 +20,9 @@ import (
 
 // addChecks adds the outcome of each state.ArtifactCheck whose artifact has been downloaded.
 func (f *Fetcher) addChecks(v *state.View, sets []*state.Set, outcomes map[string]state.Download) {
+	checked := map[string]error{}
+	defer func() { f.checked = checked }()
+
 	for _, s := range sets {
 		for _, check := range v.NeededArtifactChecks(s, f.opts.Node) {
 			key := check.Artifact.Key(s.Meta.Namespace)
@@ -27,8 +30,15 @@ func (f *Fetcher) addChecks(v *state.View, sets []*state.Set, outcomes map[strin
 				continue
 			}
 
+			var err error
+			if check.Artifact.IsImage() {
+				err = f.checkImage(s.Meta.Namespace, check, checked)
+			} else {
+				err = checkPaths(f.store.path(key), check.Paths)
+			}
+
 			var outcome state.Download
-			if err := checkPaths(f.store.path(key), check.Paths); err != nil {
+			if err != nil {
 				outcome.Failure = failure.OneLine(err.Error())
 			}
 			outcomes[check.Key] = outcome

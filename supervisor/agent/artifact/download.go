@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/core/human"
 	"supd/supervisor/core/policy"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/neterr"
 )
 
 // No error in this file quotes more of a URL than its origin. The target of a redirect is often a signed URL, which is a
@@ -105,7 +106,7 @@ func (f *Fetcher) download(ctx context.Context, a spec.Artifact, rules *policy.R
 		silent.Reset(f.limits.silence)
 		n, err := resp.Body.Read(p)
 		if err != nil && !errors.Is(err, io.EOF) {
-			err = fmt.Errorf("the transfer from %s was interrupted: %w", originOf(resp.Request.URL), networkCause(ctx, err))
+			err = fmt.Errorf("the transfer from %s was interrupted: %w", neterr.Origin(resp.Request.URL), neterr.Cause(ctx, err))
 		}
 		return n, err
 	}))
@@ -134,7 +135,7 @@ func (f *Fetcher) get(ctx context.Context, address string, rules *policy.Rules) 
 		req := &http.Request{Method: http.MethodGet, URL: u, Header: http.Header{"User-Agent": {"supd"}}}
 		resp, err := f.transport.RoundTrip(req.WithContext(ctx))
 		if err != nil {
-			return nil, fmt.Errorf("the request to %s failed: %w", originOf(u), networkCause(ctx, err))
+			return nil, fmt.Errorf("the request to %s failed: %w", neterr.Origin(u), neterr.Cause(ctx, err))
 		}
 		if resp.StatusCode == http.StatusOK {
 			return resp, nil
@@ -144,7 +145,7 @@ func (f *Fetcher) get(ctx context.Context, address string, rules *policy.Rules) 
 		if u, err = redirectOf(resp); err != nil {
 			return nil, err
 		}
-		if err := checkSource(u, rules, "a redirect to a URL at "+originOf(u)); err != nil {
+		if err := checkSource(u, rules, "a redirect to a URL at "+neterr.Origin(u)); err != nil {
 			return nil, err
 		}
 	}
@@ -153,7 +154,7 @@ func (f *Fetcher) get(ctx context.Context, address string, rules *policy.Rules) 
 
 // redirectOf returns the target of a redirect, or the error for any other response.
 func redirectOf(resp *http.Response) (*url.URL, error) {
-	from := originOf(resp.Request.URL)
+	from := neterr.Origin(resp.Request.URL)
 	switch resp.StatusCode {
 	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
 	default:
@@ -173,27 +174,6 @@ func checkSource(u *url.URL, rules *policy.Rules, what string) error {
 	}
 	return fmt.Errorf("%s is not allowed, because %s. %s",
 		what, policy.Allows("artifactSources", rules.ArtifactSources...), human.Capitalize(rules.WhoChanges()))
-}
-
-func originOf(u *url.URL) string { return u.Scheme + "://" + u.Host }
-
-// networkCause returns the reason why ctx has ended, or else err without the local port, which would make each attempt
-// look like a new failure.
-func networkCause(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); cause != nil {
-		return cause
-	}
-	if dns, ok := errors.AsType[*net.DNSError](err); ok {
-		_, why, _ := strings.Cut(dns.Err, ": ")
-		if why == "" {
-			why = dns.Err
-		}
-		return fmt.Errorf("cannot resolve %s: %s", dns.Name, why)
-	}
-	if op, ok := errors.AsType[*net.OpError](err); ok && op.Source != nil {
-		return op.Err
-	}
-	return err
 }
 
 // readFunc makes a function an io.Reader.

@@ -1,5 +1,5 @@
-// Package artifact downloads, verifies and unpacks the artifacts that this node's members need, and deletes those that no
-// kept revision names. An artifact's directory exists only once it is complete, so the disk is the only state.
+// Package artifact downloads, verifies and unpacks the artifacts and images that this node's members need, and deletes
+// those that no kept revision names. Their directories exist only once they are complete, so the disk is the only state.
 //
 // Goroutines: [Fetcher.Run] follows the View and has one job for each missing artifact. It waits for its jobs.
 package artifact
@@ -7,6 +7,7 @@ package artifact
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -14,9 +15,11 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
+	"supd/supervisor/agent/render"
 	"supd/supervisor/agent/uplink"
 	"supd/supervisor/core/policy"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/durable"
 	"supd/supervisor/sys/retry"
 	"supd/supervisor/sys/wake"
 )
@@ -31,6 +34,7 @@ type Options struct {
 	Current func(*state.View) bool
 	// Report is uplink.Reporter.Artifacts.
 	Report func(map[string]state.Download)
+	Images Images
 	Logger *slog.Logger
 }
 
@@ -56,15 +60,18 @@ type Fetcher struct {
 	opts      Options
 	limits    limits
 	store     store
+	unpacked  store // of images
 	transport *http.Transport
 	wake      chan struct{} // holds at most one poke
 	unpacking chan struct{} // holds one element while an archive is unpacked, which bounds the memory
 
 	// Run owns these.
-	slots  map[string]chan struct{} // by namespace
-	unused map[string]bool          // the keys that the previous sweep found unused
+	slots   map[string]chan struct{} // by namespace
+	unused  map[string]bool          // the paths that the previous sweep found unused
+	checked map[string]error         // the outcomes of the images' checks, by key
 
-	mu   sync.Mutex      // guards jobs and their failures
+	mu   sync.Mutex      // guards what follows, and the state of each job
+	held map[string]bool // the keys of the needed images that are complete as blobs
 	jobs map[string]*job // by key, until they have exited
 }
 
@@ -73,6 +80,7 @@ type need struct {
 	spec.Artifact
 	namespace string
 	limited   bool // all sets that need it have state.Set.Limited
+	image     imageNeed
 }
 
 // job downloads one artifact until it succeeds or is cancelled.
@@ -80,12 +88,16 @@ type job struct {
 	need
 	cancel  context.CancelFunc
 	failure string // of the latest attempt
+	// progress is the furthest that the pull of an image has come, and progressAt is when that was noted.
+	progress   state.Download
+	progressAt time.Time
 }
 
 // New returns a Fetcher. It has no side effects.
 func New(o Options) *Fetcher {
 	return &Fetcher{
-		opts: o, limits: defaultLimits, store: store{dir: o.Dir, spare: spareSpace}, transport: newTransport(),
+		opts: o, limits: defaultLimits, store: store{dir: o.Dir, spare: durable.SpareSpace}, transport: newTransport(),
+		unpacked: store{dir: render.ImagesDir(o.Images.Host.DataDir), ofImages: true}, held: map[string]bool{},
 		wake: make(chan struct{}, 1), unpacking: make(chan struct{}, 1), slots: map[string]chan struct{}{}, jobs: map[string]*job{},
 	}
 }
@@ -132,11 +144,12 @@ func needsOf(v *state.View, sets []*state.Set, node string) map[string]need {
 	needs := map[string]need{}
 	for _, s := range sets {
 		for key, a := range v.NeededArtifacts(s, node) {
-			if earlier, ok := needs[key]; !ok || earlier.limited {
-				needs[key] = need{a, s.Meta.Namespace, s.Limited}
+			if earlier, ok := needs[key]; !a.IsImage() && (!ok || earlier.limited) {
+				needs[key] = need{Artifact: a, namespace: s.Meta.Namespace, limited: s.Limited}
 			}
 		}
 	}
+	addImageNeeds(needs, v, sets, node)
 	return needs
 }
 
@@ -150,13 +163,20 @@ func (f *Fetcher) follow(ctx context.Context, needs map[string]need, jobs *sync.
 		}
 	}
 
+	maps.DeleteFunc(f.held, func(key string, _ bool) bool { return !needs[key].IsImage() })
+
 	outcomes := map[string]state.Download{}
 	for key, n := range needs {
-		switch j := f.jobs[key]; {
+		j := f.jobs[key]
+		if j != nil && j.image.unpacked && j.progress.Progress.Done > 0 {
+			outcomes[key+state.PullSuffix] = j.progress
+		}
+
+		switch {
 		case j != nil && j.failure != "":
 			outcomes[key] = state.Download{Failure: j.failure}
 		case j != nil:
-		case f.store.has(key):
+		case f.hasLocked(key, n):
 			outcomes[key] = state.Download{}
 		default:
 			f.beginLocked(ctx, key, n, jobs)
@@ -172,39 +192,51 @@ func (f *Fetcher) beginLocked(ctx context.Context, key string, n need, jobs *syn
 		f.slots[n.namespace] = slots
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	j := &job{need: n, cancel: cancel}
+	j := &job{need: n, cancel: cancel, progressAt: time.Now()}
 	f.jobs[key] = j
 	jobs.Go(func() {
-		f.run(ctx, j, slots)
+		done := f.run(ctx, j, slots)
 		cancel()
 		f.mu.Lock()
 		defer f.mu.Unlock()
+		if done && n.IsImage() && !n.image.unpacked {
+			f.held[key] = true
+		}
 		delete(f.jobs, key)
 		wake.Up(f.wake)
 	})
 }
 
-// run repeats a job's download until it succeeds or ctx ends.
-func (f *Fetcher) run(ctx context.Context, j *job, slots chan struct{}) {
+// run repeats a job's download until it succeeds or ctx ends, and reports whether it has succeeded.
+func (f *Fetcher) run(ctx context.Context, j *job, slots chan struct{}) bool {
+	what := "artifact"
+	if j.IsImage() {
+		what = "image"
+	}
+
 	for failures := 1; ; failures++ {
 		var received int64
 		err := holding(ctx, slots, func() (err error) {
-			received, err = f.fetch(ctx, j.need, policy.Of(f.opts.Views.View(), j.namespace, j.limited))
+			if j.IsImage() {
+				received, err = f.pull(ctx, j)
+			} else {
+				received, err = f.fetch(ctx, j.need, policy.Of(f.opts.Views.View(), j.namespace, j.limited))
+			}
 			return err
 		})
 		switch {
 		case err == nil:
-			f.opts.Logger.Info("downloaded and verified an artifact", "namespace", j.namespace, "artifact", j.Name, "bytes", received)
-			return
+			f.opts.Logger.Info("downloaded and verified an "+what, "namespace", j.namespace, what, j.Name, "bytes", received)
+			return true
 		case ctx.Err() != nil:
-			return
+			return false
 		}
 
 		if message := failure.OneLine(err.Error()); f.noteFailure(j, message) {
-			f.opts.Logger.Warn("failed to download an artifact, will retry", "namespace", j.namespace, "artifact", j.Name, "err", message)
+			f.opts.Logger.Warn("failed to download an "+what+", will retry", "namespace", j.namespace, what, j.Name, "err", message)
 		}
 		if !retry.Pause(ctx, pauseAfter(failures, received)) {
-			return
+			return false
 		}
 	}
 }
@@ -235,17 +267,21 @@ func holding(ctx context.Context, slots chan struct{}, do func() error) error {
 	return do()
 }
 
-// Check returns a failure.Error unless all of a template's artifacts are on disk.
+// Check returns a failure.Error unless all of a template's artifacts and images are on disk.
 func (f *Fetcher) Check(namespace string, t *spec.Template) error {
-	for _, a := range t.Artifacts {
-		key := a.Key(namespace)
+	for _, a := range t.Downloads() {
+		in, key := f.store, a.Key(namespace)
+		if a.IsImage() {
+			in = f.unpacked
+		}
+
 		busy, why := f.jobOf(key)
 		switch {
 		case why != "":
-			return failure.Newf(spec.ReasonArtifactFailed, "failed to download artifact %s: %s", a.Name, why)
-		case busy || !f.store.has(key):
+			return failure.Newf(spec.ReasonArtifactFailed, "failed to download %s: %s", a.Title(), why)
+		case busy || !in.has(key):
 			wake.Up(f.wake) // the directory may have been deleted since the last pass
-			return failure.Newf(spec.ReasonArtifactDownloading, "waiting for the download of artifact %s", a.Name)
+			return failure.Newf(spec.ReasonArtifactDownloading, "waiting for the download of %s", a.Title())
 		}
 	}
 	return nil
@@ -266,31 +302,37 @@ func (f *Fetcher) jobOf(key string) (busy bool, why string) {
 func (f *Fetcher) sweep(v *state.View) {
 	before := f.unused
 	f.unused = map[string]bool{}
-	stored, err := f.store.list()
+	artifacts := sync.OnceValues(func() (map[string]bool, bool) { return v.KeptArtifacts(f.opts.Node) })
+	f.sweepStore(f.store, before, func(key string) bool {
+		kept, known := artifacts()
+		return !known || kept[key]
+	})
+	f.sweepImages(v, before)
+}
+
+// sweepStore is sweep for one store. before holds the paths that the previous sweep found unused.
+func (f *Fetcher) sweepStore(in store, before map[string]bool, keep func(key string) bool) {
+	stored, err := in.list()
 	if err != nil {
 		f.opts.Logger.Warn("failed to list artifacts, will retry", "err", err)
 	}
-	if len(stored) == 0 {
-		return
-	}
 
-	kept, known := v.KeptArtifacts(f.opts.Node)
 	for _, s := range stored {
 		var err error
 		switch busy, _ := f.jobOf(s.key); {
 		case busy:
 		case s.partial:
-			err = f.store.removePartial(s.key)
-		case !known || kept[s.key]:
-		case before[s.key]:
-			if err = f.store.remove(s.key); err == nil {
-				f.opts.Logger.Info("deleted an artifact that no kept revision needs", "path", f.store.path(s.key))
+			err = in.removePartial(s.key)
+		case keep(s.key):
+		case before[in.path(s.key)]:
+			if err = in.remove(s.key); err == nil {
+				f.opts.Logger.Info("deleted an artifact that no kept revision needs", "path", in.path(s.key))
 			}
 		default:
-			f.unused[s.key] = true
+			f.unused[in.path(s.key)] = true
 		}
 		if err != nil {
-			f.opts.Logger.Warn("failed to delete an artifact, will retry", "path", f.store.path(s.key), "err", err)
+			f.opts.Logger.Warn("failed to delete an artifact, will retry", "path", in.path(s.key), "err", err)
 		}
 	}
 }

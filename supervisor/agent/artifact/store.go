@@ -1,15 +1,12 @@
 package artifact
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
-
-	"golang.org/x/sys/unix"
 
 	"supd/supervisor/agent/render"
 	"supd/supervisor/sys/durable"
@@ -21,6 +18,8 @@ type store struct {
 	dir string
 	// spare returns how many more bytes artifacts may use on the file system of a directory.
 	spare func(dir string) (int64, error)
+	// ofImages means that only root may enter the store, and that whoever fills a directory also writes it to disk.
+	ofImages bool
 }
 
 const partialSuffix = ".partial"
@@ -36,8 +35,12 @@ func (s store) has(key string) bool {
 func (s store) add(ctx context.Context, key string, fill func(dir string) error) error {
 	path := s.path(key)
 	parent, partial := filepath.Dir(path), path+partialSuffix
+	mode := fs.FileMode(0o711)
+	if s.ofImages {
+		mode = 0o700
+	}
 	for _, dir := range []string{s.dir, parent} {
-		if err := errors.Join(durable.MkdirAll(dir, 0o711), render.MakeDir(dir, 0o711)); err != nil {
+		if err := errors.Join(durable.MkdirAll(dir, mode), render.MakeDir(dir, mode)); err != nil {
 			return err
 		}
 	}
@@ -51,8 +54,8 @@ func (s store) add(ctx context.Context, key string, fill func(dir string) error)
 
 	// The content reaches the disk before the directory gets its final name.
 	err := fill(partial)
-	if err == nil {
-		err = flush(ctx, partial)
+	if err == nil && !s.ofImages {
+		err = durable.SyncTree(ctx, partial)
 	}
 	if err == nil {
 		err = os.Rename(partial, path)
@@ -64,20 +67,6 @@ func (s store) add(ctx context.Context, key string, fill func(dir string) error)
 		return errors.Join(err, s.remove(key))
 	}
 	return nil
-}
-
-// flush writes dir, and the directories and files below it, to disk.
-func flush(ctx context.Context, dir string) error {
-	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err := cmp.Or(err, context.Cause(ctx)); err != nil || d.Type() == fs.ModeSymlink {
-			return err
-		}
-		f, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		return errors.Join(f.Sync(), f.Close())
-	})
 }
 
 // remove deletes an artifact.
@@ -128,19 +117,6 @@ func (s store) list() (out []stored, err error) {
 		}
 	}
 	return out, err
-}
-
-// maxReserve limits the part of the disk that downloads leave free for the Raft log and the members' data.
-const maxReserve = 512 << 20
-
-// spareSpace returns the free space of a file system, minus a reserve of 5% or maxReserve, whichever is less.
-func spareSpace(dir string) (int64, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, &fs.PathError{Op: "statfs", Path: dir, Err: err}
-	}
-	unit := int64(st.Frsize)
-	return int64(st.Bavail)*unit - min(int64(st.Blocks)*unit/20, maxReserve), nil
 }
 
 // allow returns an allowance for writing up to limit bytes into the store. what names the data in an error.

@@ -132,7 +132,7 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 		} else {
 			out.Owners[name], err = c.ownership(v, m, vol, s)
 		}
-		refusal = cmp.Or(refusal, c.checkFiles(vol, s), err)
+		refusal = cmp.Or(refusal, c.checkFiles(v, m, vol, s), err)
 	}
 
 	if q.From == q.To && !v.RecordsAcceptance() {
@@ -169,20 +169,20 @@ func (c *Copier) inspect(ctx context.Context, v *state.View, task state.CopyTask
 		return s, err
 	}
 	if task.Target.Copy.Purpose != state.ForMove && !v.RecordsAcceptance() {
-		return s, c.checkFiles(task.Source, s)
+		return s, c.checkFiles(v, task.Member, task.Source, s)
 	}
 
 	found, err := c.outsideData(ctx, v, task.Member, task.Source, s)
 	if err != nil {
 		return s, err
 	}
-	return s, cmp.Or(refuseOutside(c.opts.Host.Node, found, task.Target.Copy.AcceptOutside), c.checkFiles(task.Source, s))
+	return s, cmp.Or(refuseOutside(c.opts.Host.Node, found, task.Target.Copy.AcceptOutside), c.checkFiles(v, task.Member, task.Source, s))
 }
 
 // checkFiles refuses a volume that its owner cannot copy completely.
-func (c *Copier) checkFiles(vol *state.Volume, s volumes.Source) error {
+func (c *Copier) checkFiles(v *state.View, m *state.Member, vol *state.Volume, s volumes.Source) error {
 	switch {
-	case s.Foreign.Count > 0:
+	case s.Foreign.Count > 0 && !c.keepsIDs(v, m):
 		return newFault(permanent, "volume %s is copied as its owner (UID %d), but has files that belong to other users (%s). "+
 			"If the member can work with one owner, run on node %s: chown -hR %d %s",
 			vol.Name(), s.UID, listPaths(s.Foreign), c.opts.Host.Node, s.UID, spec.ShellWord(s.Data))
@@ -324,13 +324,18 @@ func (c *Copier) checkStart(v *state.View, m *state.Member) error {
 	}
 
 	err = rd.CheckStart()
-	for _, e := range rd.Part.Template.Execs() {
-		_, missing := rd.FindAccount(e.User, e.Group, e.SupplementaryGroups)
-		err = cmp.Or(err, missing)
+	execs := rd.Part.Template.Execs()
+	for _, e := range execs {
+		if e.Runtime() != spec.PulledImage { // the planner waits for the checks of an image
+			_, missing := rd.FindAccount(e.User, e.Group, e.SupplementaryGroups)
+			err = cmp.Or(err, missing)
+		}
 	}
 	for _, vol := range rd.Part.Volumes {
-		_, missing := rd.VolumeOwner(vol)
-		err = cmp.Or(err, missing)
+		if !rd.Part.Template.PullsImages() {
+			_, missing := rd.VolumeOwner(vol)
+			err = cmp.Or(err, missing)
+		}
 	}
 
 	if m.Node != c.opts.Host.Node && set.NextRevision(m) == set.Revision { // NeededFiles reads that revision

@@ -120,6 +120,9 @@ func (a attempt) fill(ctx context.Context, owner render.Account, empty bool, f f
 	c.HasOwner = true
 	c.OwnerUID, c.OwnerGID = int(owner.UID), int(owner.GID)
 	dir, complete, err := a.opts.Pool.BeginCopy(ctx, c, volumes.Pass{Epoch: a.Member.Epoch, Empty: empty})
+	if err == nil && a.keepsIDs(a.view, a.Member) {
+		err = storage.CloseVolume(dir)
+	}
 	if err != nil {
 		return err
 	}

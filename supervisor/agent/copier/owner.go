@@ -15,6 +15,9 @@ import (
 
 // ownership describes the owner and the groups of a source for the destination of its move.
 func (c *Copier) ownership(v *state.View, m *state.Member, vol *state.Volume, s volumes.Source) (api.Ownership, error) {
+	if c.keepsIDs(v, m) {
+		return api.Ownership{Numeric: true}, nil
+	}
 	name, err := c.ownerName(v, m, vol, s)
 	if err != nil {
 		return api.Ownership{}, err
@@ -26,6 +29,12 @@ func (c *Copier) ownership(v *state.View, m *state.Member, vol *state.Volume, s 
 
 	groups, err := otherGroups(s, owner)
 	return api.Ownership{Owner: name, Groups: groups, SetID: listPaths(s.SetID)}, err
+}
+
+// keepsIDs reports whether a member's files are copied by root with their numeric owners. The users of an image have the same
+// IDs on all nodes, and its entry point may give files to users that the definition never names.
+func (c *Copier) keepsIDs(v *state.View, m *state.Member) bool {
+	return c.opts.Host.Privileged && c.lastRenderer(v, m).Part.Template.PullsImages()
 }
 
 // ownerAccount returns the account that owns a source. It has its supplementary groups if this node knows them.
@@ -48,6 +57,13 @@ type receiver struct {
 
 // receiverFor resolves a source's ownership on this node.
 func (c *Copier) receiverFor(v *state.View, m *state.Member, vol *state.Volume, o api.Ownership) (receiver, error) {
+	switch {
+	case o.Numeric != c.keepsIDs(v, m):
+		return receiver{}, newFault(interrupted, "the two nodes disagree on whether member %s runs images. Both must run supd as root", m.Name())
+	case o.Numeric:
+		return receiver{}, nil
+	}
+
 	owner, err := c.ownerNamed(v, m, vol, o.Owner)
 	if err != nil {
 		return receiver{}, err

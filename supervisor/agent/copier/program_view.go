@@ -54,19 +54,28 @@ func programViews(rd render.Renderer, vol *state.Volume, s volumes.Source) (view
 		views = append(views, &programView{user: user, mounts: mounts, own: own, writable: map[string]bool{}})
 	}
 	for _, process := range rd.Part.Template.Processes {
-		user, err := rd.FindAccount(process.User, process.Group, process.SupplementaryGroups)
+		user, err := rd.AccountOf(process.Exec, process.User, process.Group, process.SupplementaryGroups)
 		if err != nil { // the user has been removed since the process ran
 			user = owner
 		}
-		add(user, mountsOf(rd, process.Exec, process.Privileges, dirs))
+		add(user, append(mountsOf(rd, process.Exec, process.Privileges, dirs), layerMount(rd, process.Exec, process.Name)...))
 	}
 	for _, step := range rd.Part.Template.Init { // many run as root only to prepare the volumes for their owner
-		add(owner, mountsOf(rd, step.Exec, step.Privileges, dirs))
+		add(owner, append(mountsOf(rd, step.Exec, step.Privileges, dirs), layerMount(rd, step.Exec, "")...))
 	}
 	if len(views) == 0 { // a retained volume whose definition is unknown
 		add(owner, mountsOf(rd, spec.Exec{}, spec.Privileges{}, dirs))
 	}
 	return views
+}
+
+// layerMount models the root file system of a program in an image. Only the files that the process has written count,
+// because the image's own are on every node. process is "" for an init step, whose files do not last.
+func layerMount(rd render.Renderer, program spec.Exec, process string) []keeper.Mount {
+	if program.Runtime() != spec.PulledImage {
+		return nil
+	}
+	return []keeper.Mount{{Source: filepath.Join(rd.LayerDir(program, render.ProcessLayer, process), keeper.LayerFiles), Target: "/"}}
 }
 
 // mountsOf returns the mounts of one program that decide where it can write.

@@ -1,6 +1,7 @@
 package copier
 
 import (
+	"slices"
 	"strconv"
 
 	"supd/raftstore/state"
@@ -30,13 +31,16 @@ type verdict struct {
 }
 
 // senderArgs returns the source's command line. bwLimit is in bytes per second, and 0 means no limit.
-func senderArgs(dir string, final bool, s volumes.Source, bwLimit int64) []string {
+func senderArgs(dir string, final bool, s volumes.Source, o offer, bwLimit int64) []string {
 	options := "-lHgDtpAXr"
 	if final {
 		options += "c"
 	}
 	// The letters after "e." are the client's features. These are the ones of rsync 3.2.0, so any later client has them.
 	args := []string{rsyncName, "--server", "--sender", options + "e.iLsfxCIv", "--inplace"}
+	if o.Numeric {
+		args = append(args, "--owner", "--numeric-ids")
+	}
 	if len(s.Mounts) > 0 { // the user has agreed to leave them out
 		args = append(args, "--one-file-system")
 	}
@@ -70,12 +74,17 @@ const receiverScript = `cd "$0" && chmod -R u+rwX . && find . ! -type d -links +
 // remoteShell takes the place of ssh. It ignores its arguments and connects rsync to descriptor 3.
 const remoteShell = `sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' link`
 
-// receiverArgs returns the destination's command line. Files belong to the user that runs it, even if that is root.
+// receiverArgs returns the destination's command line. Unless the offer is numeric, files belong to the user that runs it,
+// even if that is root.
 func receiverArgs(dir string, final bool, o offer, user receiver) []string {
-	args := []string{
-		"sh", "-c", receiverScript, dir,
-		rsyncName, "-aHAX", "--no-owner", "--no-super", "--inplace", "--delete", "--blocking-io", "--rsh", remoteShell,
+	owners := []string{"--no-owner", "--no-super"}
+	if o.Numeric {
+		owners = []string{"--numeric-ids"}
 	}
+	args := slices.Concat(
+		[]string{"sh", "-c", receiverScript, dir, rsyncName, "-aHAX"}, owners,
+		[]string{"--inplace", "--delete", "--blocking-io", "--rsh", remoteShell},
+	)
 	if final {
 		args = append(args, "--checksum") // a write through mmap may change neither the size nor the times of a file
 	}

@@ -167,7 +167,7 @@ func (c *Copier) startSender(l *link, v *state.View, task state.CopyTask) (*proc
 	rsync, err := c.start(ctx, tool{
 		program: rsyncName, task: task, user: render.Account{UID: s.UID, GID: s.GID}, source: &s,
 		argv: func(source, _ string) []string {
-			return senderArgs(source, task.Final, s, bwLimit(v, task))
+			return senderArgs(source, task.Final, s, o, bwLimit(v, task))
 		},
 	})
 	return rsync, o, err

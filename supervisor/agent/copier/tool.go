@@ -134,7 +134,7 @@ func (c *Copier) isolated(m *state.Member) bool {
 	v := c.opts.Views.View()
 	part := c.lastRenderer(v, m).Part
 	rules := v.Rules(m.Namespace, part.Set.Limited)
-	return m.Isolated || part.Template.Isolated || (rules != nil && !rules.Privileged)
+	return m.Isolated || part.Template.Isolated || part.Template.PullsImages() || (rules != nil && !rules.Privileged)
 }
 
 // holdsSource reports whether the tool must keep the member's processes from running on its source.
@@ -154,6 +154,10 @@ func (c *Copier) describe(t tool) (keeper.Tool, error) {
 		kt.UID, kt.GID = t.user.UID, t.user.GID
 		kt.Groups = t.user.Groups
 		kt.SetCapabilities = true
+	}
+	if c.keepsIDs(c.opts.Views.View(), m) {
+		kt.UID, kt.GID, kt.Groups = 0, 0, nil
+		kt.Capabilities = []string{"CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "SETFCAP"}
 	}
 
 	if t.target != nil {

@@ -91,6 +91,9 @@ func (rd Renderer) needsRoot() error {
 	}
 
 	t := rd.Part.Template
+	if t.PullsImages() {
+		return failure.Newf(spec.ReasonNeedsRoot, "running an image requires root. Set images to Host, or run supd as root")
+	}
 	if t.Pool {
 		return failure.Newf(spec.ReasonNeedsRoot, "an address from the pool needs a network namespace, which only root can create. "+
 			"Set network.mode to Node, or run supd as root")

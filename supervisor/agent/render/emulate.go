@@ -149,7 +149,7 @@ func missingPackage(t *spec.Template, root RootFS, lookup func(name string) (Acc
 	all := spec.StatefulSetSpec{Processes: t.Processes, Init: t.Init}
 	for _, use := range all.Images() {
 		b := programs.Of(use.Exec)
-		if b == nil || b.User != use.User {
+		if b == nil || b.User != use.User || use.Runtime() == spec.PulledImage {
 			continue
 		}
 		if _, err := lookup(use.User); err != nil {
@@ -210,7 +210,7 @@ func isProgramDirectory(target string) bool {
 // built-in Program prints none.
 func mayPrintSecrets(p *spec.Probe) bool { return !programs.IsReplicationProbe(p) }
 
-// Program holds what the agent needs to watch a process that runs a built-in Program.
+// Program holds what the agent needs to watch where a process that runs a built-in Program or an image keeps its data.
 type Program struct {
 	Process string
 	// Replaced has the hashes of the scripts that replace those of the revision, by path in spec.ProgramScratch.
@@ -252,7 +252,8 @@ func (rd Renderer) addProgram(r *Rendering, proc spec.Process, files []File, sta
 		program.check = &runner{run: run, env: keeper.PackEnv(start.Env)}
 	}
 
-	if guarded || len(program.Replaced) > 0 {
+	hasWatchedLayer := proc.Runtime() == spec.PulledImage && len(rd.Part.Volumes) > 0
+	if guarded || hasWatchedLayer || len(program.Replaced) > 0 {
 		r.Programs = append(r.Programs, program)
 	}
 }

@@ -19,7 +19,7 @@ const secretsDir = "/etc/supd/secrets"
 
 // isolated reports whether the member is kept from seeing other members.
 func (rd Renderer) isolated() bool {
-	return rd.Privileged && (rd.Part.Template.Isolated || rd.Part.Member.Isolated)
+	return rd.Privileged && (rd.Part.Template.Isolated || rd.Part.Member.Isolated || rd.Part.Template.PullsImages())
 }
 
 // privateIPC reports whether the member gets its own shared memory and message queues, as a pod does. On the host,
@@ -80,7 +80,8 @@ func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount,
 func (h Host) HiddenDirs(more ...string) ([]string, error) {
 	// Parts of the data directory may be links to other disks.
 	paths := append([]string{
-		h.DataDir, filepath.Join(h.DataDir, "volumes"), filepath.Join(h.DataDir, "logs"), RunDir(h.DataDir), ArtifactsDir(h.DataDir), secretsDir,
+		h.DataDir, filepath.Join(h.DataDir, "volumes"), filepath.Join(h.DataDir, "logs"), RunDir(h.DataDir),
+		ArtifactsDir(h.DataDir), ImagesDir(h.DataDir), secretsDir,
 	}, more...)
 	for _, pattern := range h.Hidden {
 		found, err := filepath.Glob(pattern)

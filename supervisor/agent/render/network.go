@@ -2,6 +2,7 @@ package render
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"io/fs"
@@ -63,7 +64,7 @@ func (rd Renderer) renderEtc(r *Rendering) error {
 // running.
 func (rd Renderer) WriteEtc(r *Rendering, start bool) error {
 	if start {
-		if err := rd.writeContainerFiles(); err != nil {
+		if err := cmp.Or(rd.writeContainerFiles(), rd.writeHostname()); err != nil {
 			return err
 		}
 	}
@@ -121,7 +122,17 @@ const nscdDir = "/var/run/nscd"
 func (rd Renderer) emptyNSCD() string { return filepath.Join(RunDir(rd.DataDir), ".nscd") }
 
 // etcMounts returns the mounts for the files of renderEtc, except for targets that others mount already.
-func (rd Renderer) etcMounts(r *Rendering, others []keeper.Mount) []keeper.Mount {
+func (rd Renderer) etcMounts(r *Rendering, e spec.Exec, others []keeper.Mount) []keeper.Mount {
+	all := rd.hostEtcMounts
+	if e.Runtime() == spec.PulledImage {
+		all = rd.imageEtcMounts
+	}
+	return slices.DeleteFunc(all(r), func(m keeper.Mount) bool {
+		return slices.ContainsFunc(others, func(o keeper.Mount) bool { return filepath.Clean(o.Target) == m.Target })
+	})
+}
+
+func (rd Renderer) hostEtcMounts(r *Rendering) []keeper.Mount {
 	if r.hosts == nil {
 		return nil
 	}
@@ -132,10 +143,7 @@ func (rd Renderer) etcMounts(r *Rendering, others []keeper.Mount) []keeper.Mount
 	if r.nss != nil {
 		out = append(out, keeper.Mount{Source: filepath.Join(rd.Dir(), "nsswitch.conf"), Target: "/etc/nsswitch.conf"})
 	}
-	out = append(out, keeper.Mount{Source: rd.emptyNSCD(), Target: nscdDir, ReadOnly: true})
-	return slices.DeleteFunc(out, func(m keeper.Mount) bool {
-		return slices.ContainsFunc(others, func(o keeper.Mount) bool { return filepath.Clean(o.Target) == m.Target })
-	})
+	return append(out, keeper.Mount{Source: rd.emptyNSCD(), Target: nscdDir, ReadOnly: true})
 }
 
 // address returns what the keeper needs to set up the member's network, or zero if the member shares the host's.

@@ -16,6 +16,7 @@ import (
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 	"supd/volumes"
 )
 
@@ -30,6 +31,7 @@ type Rendering struct {
 	base   *template.Facts
 	Init   []InitStep
 	Files  []File
+	Layers []Layer
 	Hiding []keeper.Mount // see isolationMounts and planPaths
 	covers map[string]*pathCover
 	shells map[string]chosenShell // by process
@@ -156,7 +158,8 @@ func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering
 		if err := applyLimits(&x, "init step "+s.Name, s.Limits); err != nil {
 			return nil, err
 		}
-		x.Mounts = slices.Concat(x.Mounts, mainFiles, r.Hiding)
+		x.Mounts = slices.Concat(x.Mounts, mainFiles, rd.nodeMounts(r, s.Exec, dirs))
+		rd.useImage(r, &x, s.Exec, initLayer, s.Name)
 		r.Init = append(r.Init, InitStep{Spec: s, Exec: x})
 	}
 
@@ -186,7 +189,8 @@ func (rd Renderer) addProcess(r *Rendering, index int, epoch uint64, dirs map[st
 		return nil, err
 	}
 	r.Files = append(r.Files, files...)
-	x.Mounts = slices.Concat(x.Mounts, fileMounts, r.Hiding)
+	x.Mounts = slices.Concat(x.Mounts, fileMounts, rd.nodeMounts(r, proc.Exec, dirs))
+	rd.useImage(r, &x, proc.Exec, ProcessLayer, proc.Name)
 
 	if err := applyLimits(&x, "process "+proc.Name, proc.Limits); err != nil {
 		return nil, err
@@ -225,8 +229,12 @@ func (rd Renderer) exec(
 	bad := func(err error) (keeper.Exec, *template.Facts, Account, error) {
 		return keeper.Exec{}, nil, Account{}, err
 	}
-	acc, err := rd.FindAccount(e.User, e.Group, e.SupplementaryGroups)
+	acc, err := rd.AccountOf(e, e.User, e.Group, e.SupplementaryGroups)
 	if err != nil {
+		return bad(err)
+	}
+	imageEnv, err := rd.imageOf(e).environment()
+	if err = cmp.Or(err, checkNonRoot(e, p, acc)); err != nil {
 		return bad(err)
 	}
 
@@ -235,7 +243,10 @@ func (rd Renderer) exec(
 	if e.Env, err = rd.varsOf(what, e, r); err != nil {
 		return bad(failure.Newf(spec.ReasonSecretMissing, "cannot load the secret environment variables of %s: %v", what, err))
 	}
-	base := append(template.BaseEnv(acc.Home, acc.Name), append(r.base.Environment(), more...)...)
+	base := slices.Concat(template.BaseEnv(acc.Home, acc.Name), imageEnv, r.base.Environment(), more)
+	if len(imageEnv) > 0 {
+		base = xslices.LastOfEach(base, func(v template.Var) string { return v.Name })
+	}
 	env, f, err := r.base.RenderEnv(base, e.Env)
 	rd.hideEnv(what, e.Env, f, err)
 	if err != nil {
@@ -290,7 +301,7 @@ func (rd Renderer) exec(
 		return bad(err)
 	}
 	x.Mounts = append(x.Mounts, own...)
-	for _, m := range rd.etcMounts(r, x.Mounts) {
+	for _, m := range rd.etcMounts(r, e, x.Mounts) {
 		m.IfPossible = true // optional, because the definition does not request them
 		x.Mounts = append(x.Mounts, m)
 	}

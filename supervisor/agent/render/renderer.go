@@ -51,6 +51,8 @@ type Renderer struct {
 	running bool
 	// prepared is true if the member's run directory was written earlier, possibly by another version.
 	prepared bool
+	// Session is true for a session on a stopped member, whose programs get temporary layers.
+	Session bool
 	// Redactor collects the values that the member's messages must not show.
 	Redactor *redact.Redactor
 }

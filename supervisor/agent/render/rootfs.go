@@ -13,13 +13,13 @@ import (
 	"supd/supervisor/spec"
 )
 
-// RootFS is the root file system of a process, before its mounts are added. It holds the programs, users and groups that
+// RootFS is the root file system of a process on the host, before its mounts are added. It holds the programs, users and groups that
 // the process can use. The node's own files, such as secrets and run directories, are not read through it.
 type RootFS struct {
 	nsswitch string // the path of nsswitch.conf
 }
 
-// Root returns the root file system of the node's processes, which is the host's.
+// Root returns the host's root file system.
 func (h Host) Root() RootFS { return RootFS{nsswitch: h.HostNSS} }
 
 // Lacks reports whether an absolute path definitely does not exist.

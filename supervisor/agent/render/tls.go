@@ -19,7 +19,7 @@ func (rd Renderer) KeyReaders() (uids []uint32, err error) {
 		bypassesModes := !limited || slices.Contains(capabilities, "DAC_OVERRIDE")
 
 		for _, user := range append([]string{e.User}, more...) {
-			acc, err := rd.FindAccount(user, "", nil)
+			acc, err := rd.AccountOf(e, user, "", nil)
 			if err != nil {
 				return err
 			}
@@ -50,7 +50,7 @@ func (rd Renderer) serverUser(p spec.Process) []string {
 	if user == "" {
 		return nil
 	}
-	if _, err := rd.FindAccount(user, "", nil); err != nil { // the Program's script explains which package is missing
+	if _, err := rd.AccountOf(p.Exec, user, "", nil); err != nil { // the Program's script explains which package is missing
 		return nil
 	}
 	return []string{user}

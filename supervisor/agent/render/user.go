@@ -106,7 +106,7 @@ func MayWrite(x keeper.Exec, st *syscall.Stat_t) bool {
 // MainAccount returns the user and group of the member's main process.
 func (rd Renderer) MainAccount() (Account, error) {
 	main := rd.mainProcess()
-	return rd.FindAccount(main.User, main.Group, nil)
+	return rd.AccountOf(main.Exec, main.User, main.Group, nil)
 }
 
 // VolumeOwner returns the account that would own the volume if it were created now.
@@ -115,7 +115,8 @@ func (rd Renderer) VolumeOwner(vol *state.Volume) (Account, error) {
 		return rd.MainAccount()
 	}
 	name, group, _ := strings.Cut(vol.Owner, ":")
-	return rd.FindAccount(cmp.Or(name, rd.mainProcess().User), group, nil)
+	main := rd.mainProcess()
+	return rd.AccountOf(main.Exec, cmp.Or(name, main.User), group, nil)
 }
 
 func (rd Renderer) mainProcess() spec.Process {

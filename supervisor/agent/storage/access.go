@@ -44,7 +44,7 @@ func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (problem, 
 
 // Unwritable returns a suffix for messages that names a volume that the process cannot write to, or "".
 func (mb *Member) Unwritable(proc spec.Process) string {
-	acc, err := mb.renderer.FindAccount(proc.User, proc.Group, proc.SupplementaryGroups)
+	acc, err := mb.renderer.AccountOf(proc.Exec, proc.User, proc.Group, proc.SupplementaryGroups)
 	if err != nil {
 		return "" // the start of the process reports this error
 	}

@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // writeAll writes what was rendered: at a start every file, otherwise only those that render differently than last
@@ -84,17 +85,8 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 }
 
 // lastOfEachPlace drops the files that a later one replaces.
-func lastOfEachPlace(files []render.File) (out []render.File) {
-	last := map[string]int{}
-	for i, f := range files {
-		last[f.Place()] = i
-	}
-	for i, f := range files {
-		if last[f.Place()] == i {
-			out = append(out, f)
-		}
-	}
-	return out
+func lastOfEachPlace(files []render.File) []render.File {
+	return xslices.LastOfEach(files, render.File.Place)
 }
 
 // SecretSources returns the sources of the member's current epoch. They are empty if 9afc05b or an earlier release

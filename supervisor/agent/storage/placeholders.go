@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"supd/supervisor/agent/render"
+	"supd/supervisor/spec"
 )
 
 // A file outside the member's directories is mounted. Where the host has no file at that path, the keeper creates an
@@ -20,6 +21,9 @@ const placeholderTimeout = 2 * time.Second
 // notePlaceholders records where the member's files are mounted. It runs before the member starts.
 func (mb *Member) notePlaceholders(r *render.Rendering, known []string) error {
 	var added []string
+	if t := mb.part.Template; !slices.ContainsFunc(t.Execs(), func(e spec.Exec) bool { return e.Runtime() != spec.PulledImage }) {
+		return nil // all mount points are in layers
+	}
 	for _, m := range slices.Concat(r.Views()...) {
 		if m.IfPossible || slices.Contains(r.Hiding, m) || slices.Contains(known, m.Target) || slices.Contains(added, m.Target) {
 			continue

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -36,6 +37,11 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err := mb.discardScratch(); err != nil {
 		return nil, err
 	}
+	if mb.step.Init { // otherwise a process may be running on its layer
+		if err := mb.retireLayers(); err != nil {
+			return nil, err
+		}
+	}
 	if err := mb.makeDirs(owner); err != nil {
 		return nil, err
 	}
@@ -64,7 +70,7 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err := mb.renderer.CheckMountPoints(r); err != nil {
 		return nil, err
 	}
-	if err := mb.writeAll(r, true); err != nil {
+	if err := cmp.Or(mb.makeLayers(r), mb.writeAll(r, true)); err != nil {
 		return nil, err
 	}
 	return r, mb.renderer.MakeNestedPoints(r)

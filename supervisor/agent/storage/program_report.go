@@ -52,7 +52,8 @@ func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramR
 		report.Archive = cmp.Or(report.Archive, failure.OneLine(archive[program.Process]))
 		report.OldScripts = report.OldScripts || mb.runsOldScripts(program)
 	}
-	return report, nil
+	err = mb.addLayers(&report)
+	return report, err
 }
 
 // addOutside adds the lines of a process's programs.OutsideFile to a report.
@@ -68,9 +69,9 @@ func addOutside(report *state.ProgramReport, process, lines string) {
 	}
 }
 
-// DataOutsideVolumes returns the paths at which the member's built-in Programs have found data outside its volumes. They
-// are the paths that the member sees, or the host's for data that no check has seen and for kept starts. It reads the
-// disk, because the report of a stopped member does not change.
+// DataOutsideVolumes returns the paths at which the member's built-in Programs and images have data outside its volumes.
+// They are the paths that the member sees, or the host's for data that no check has seen and for what earlier starts have
+// left. It reads the disk, because the report of a stopped member does not change.
 func DataOutsideVolumes(rd render.Renderer) (paths []string, err error) {
 	outside, err := programFiles(rd.Dir(), programs.OutsideFile)
 	if err != nil {
@@ -107,7 +108,10 @@ func DataOutsideVolumes(rd render.Renderer) (paths []string, err error) {
 			paths = append(paths, dir)
 		}
 	}
-	return paths, nil
+
+	inLayers, currentErr := layersAtRisk(rd, 0)
+	kept, keptErr := oldLayers(rd, keptLayers)
+	return slices.Concat(paths, inLayers, kept), errors.Join(currentErr, keptErr)
 }
 
 // HasDataInSharedMemory reports whether the server of a process has stored data in /dev/shm.

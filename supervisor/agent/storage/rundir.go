@@ -34,6 +34,11 @@ func (mb *Member) makeDirs(owner render.Account) error {
 			return err
 		}
 	}
+	if mb.opensDirs() && len(mb.part.Template.Scratch) > 0 {
+		if err := render.MakeDir(mb.renderer.Scratch(""), 0o700); err != nil {
+			return err
+		}
+	}
 	if err := render.MakeDir(mb.renderer.LogDir(), 0o750); err != nil {
 		return err
 	}
@@ -98,7 +103,11 @@ func (mb *Member) Clean(ctx context.Context) error {
 	if saved, err := mb.Load(); err == nil { // without the saved state they stay
 		defer mb.removePlaceholders(ctx, saved.Placeholders)
 	}
-	if err := mb.removeRunDir(); err != nil {
+	err := mb.retireLayers()
+	if err == nil {
+		err = mb.removeRunDir()
+	}
+	if err != nil {
 		return fmt.Errorf("cannot remove the run directory of member %s: %w", mb.part.Key, err)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -44,7 +45,12 @@ func (mb *Member) PrepareSession(ctx context.Context) (*render.Rendering, error)
 		return nil, err
 	}
 
-	if err := mb.writeRunDir(r); err != nil {
+	for _, layer := range mb.renderer.LayersOfKind(render.SessionLayer) {
+		if err := mb.discard(layer); err != nil {
+			return nil, err
+		}
+	}
+	if err := cmp.Or(mb.makeLayers(r), mb.writeRunDir(r)); err != nil {
 		return nil, err
 	}
 	return r, mb.renderer.MakeNestedPoints(r)

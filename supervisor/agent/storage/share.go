@@ -43,7 +43,7 @@ func (mb *Member) mounters(volume, part string) (map[uint32]uint16, error) {
 			}
 
 			for _, user := range append([]string{e.User}, more...) {
-				acc, err := mb.renderer.FindAccount(user, "", nil)
+				acc, err := mb.renderer.AccountOf(e, user, "", nil)
 				switch names, limited := p.CapabilityList(); {
 				case err != nil:
 					failed = err
@@ -68,6 +68,10 @@ func (mb *Member) mounters(volume, part string) (map[uint32]uint16, error) {
 
 // share grants the users that mount it access to a new directory, part under base. The member must not be running.
 func (mb *Member) share(volume, base, part string) error {
+	if mb.opensDirs() {
+		return openDir(base, part)
+	}
+
 	need, err := mb.mounters(volume, part)
 	if err != nil || len(need) == 0 {
 		return err

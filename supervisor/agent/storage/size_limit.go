@@ -244,6 +244,13 @@ func exemptProcess(template *spec.Template) string {
 		if limited && !slices.Contains(names, "SYS_RESOURCE") {
 			continue
 		}
+		if proc.Runtime() == spec.PulledImage { // it has the capability only on request
+			if limited {
+				return proc.Name
+			}
+			continue
+		}
+
 		// A process whose user is not found does not start.
 		if acc, err := (render.Host{Privileged: true}).FindAccount(proc.User, "", nil); err == nil && (limited || acc.UID == 0) {
 			return proc.Name

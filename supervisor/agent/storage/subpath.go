@@ -20,6 +20,10 @@ func (mb *Member) makeSubPaths(r *render.Rendering) error {
 		}
 		dirs[vol.Template] = d
 	}
+	if err := mb.seedImageData(dirs); err != nil {
+		return err
+	}
+
 	for _, e := range r.Execs {
 		if err := mb.makeSubPathsOf(e, dirs, r.Files); err != nil {
 			return err
@@ -41,7 +45,7 @@ func (mb *Member) makeSubPathsOf(e spec.Exec, dirs map[string]volumes.Dir, files
 			continue
 		}
 
-		acc, err := mb.renderer.FindAccount(e.User, e.Group, nil)
+		acc, err := mb.renderer.AccountOf(e, e.User, e.Group, nil)
 		if err != nil {
 			return err
 		}

@@ -21,9 +21,10 @@ type trash struct {
 	busyUntil map[string]time.Time
 	failures  map[string]int
 
-	found   string    // the recovery that findUnknown last ran for
-	findAt  time.Time // earliest retry of findUnknown
-	checkAt time.Time // next check of the pool
+	found    string    // the recovery that findUnknown last ran for
+	findAt   time.Time // earliest retry of findUnknown
+	checkAt  time.Time // next check of the pool
+	layersAt time.Time // next run of emptyLayerTrash
 
 	strayed string    // the cluster and the import that findStrays last ran for
 	strayAt time.Time // earliest retry of findStrays
@@ -56,6 +57,17 @@ func (t *trash) checkPool(now time.Time) time.Duration {
 	return t.checkAt.Sub(now)
 }
 
+// emptyLayers deletes the expired layers once an hour.
+func (t *trash) emptyLayers(now time.Time) {
+	if now.Before(t.layersAt) {
+		return
+	}
+	t.layersAt = now.Add(time.Hour)
+	if err := emptyLayerTrash(t.opts.DataDir, now); err != nil {
+		t.opts.Logger.Warn("failed to delete the old layers of members, will retry", "err", err)
+	}
+}
+
 func (t *trash) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if t.opts.Lease.WhyForgotten() != "" {
@@ -75,6 +87,7 @@ func (t *trash) run(ctx context.Context) error {
 			t.findUnknown(v, now)
 			t.findStrays(ctx, v, now)
 			t.findOldWrites(v, time.Now())
+			t.emptyLayers(now)
 		} else {
 			sleep = 100 * time.Millisecond
 		}

@@ -80,6 +80,9 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 	}
 
 	d, err := mb.opts.Pool.Ensure(ctx, c)
+	if err == nil {
+		err = mb.fitVolume(d)
+	}
 	if err != nil {
 		return d, err
 	}

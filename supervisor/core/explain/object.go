@@ -223,6 +223,7 @@ func ClusterStatus(v *state.View, rs NodeReport, k known.Facts) spec.ClusterStat
 		out.AddressPlan, out.AddressPool = spec.PlanPool+" "+pool.String(), pool
 	}
 	out.Addresses = v.AddressUse(v.SharedRange())
+	out.Images = v.Cluster.ImageMode
 
 	for n := range v.Nodes() {
 		out.Nodes = append(out.Nodes, Node(v, n, rs, k))

@@ -37,9 +37,34 @@ func (t *setTracer) addProgramReports() {
 			})
 		}
 
+		t.addLayerReports(m)
 		if m.Desired == state.DesiredRun {
 			t.addProgramWarnings(m)
 		}
+	}
+}
+
+// addLayerReports lists the data that a member has written into the root file system of an image.
+func (t *setTracer) addLayerReports(m *state.Member) {
+	if dir := m.Seen.Program.InLayer; dir != "" {
+		t.addProgramMember(m, reasonDataAtRisk, func(p *problem) {
+			p.Severity, p.verb = api.SeverityError, verb{"stores data outside its volumes", "store data outside their volumes"}
+			p.Message = m.Name() + " has written data to " + dir + ", which is not in a volume. " +
+				"The member will not see that data after its next start, and moves and snapshots do not include it"
+			p.Next = "export or copy the data, mount a volume at that path, then import the data again. " +
+				"If the data is disposable, mount a scratch directory there"
+			p.offer(t.command("describe member " + m.Name()))
+		})
+	}
+
+	if kept := m.Seen.Program.KeptLayer; kept != "" {
+		t.addProgramMember(m, reasonDataKept, func(p *problem) {
+			p.verb = verb{"has left data outside its volumes", "have left data outside their volumes"}
+			p.Message = "the files that an earlier start of " + m.Name() + " wrote outside its volumes are in " + kept + " on node " + m.Node
+			p.Next = "the member does not use these files, and moves and snapshots do not include them. " +
+				"supd keeps the directory until you delete it on that node"
+			p.offer(t.command("explain " + m.Name()))
+		})
 	}
 }
 

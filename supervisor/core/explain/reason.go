@@ -387,16 +387,16 @@ var reasons = []Reason{
 	{
 		spec.ReasonArtifactDownloading,
 		passing,
-		"a member is started, updated or moved only after its artifacts have been downloaded and verified",
+		"a member is started, updated or moved only after its artifacts and images have been downloaded and verified",
 		"supd continues when the download has finished",
 		"supctl explain {set}",
 	},
 	{
 		spec.ReasonArtifactFailed,
 		lasting,
-		"a member is started, updated or moved only after its artifacts have been downloaded and verified. " +
+		"a member is started, updated or moved only after its artifacts and images have been downloaded and verified. " +
 			"Running members keep their current revision until then",
-		"supd retries the download with backoff. Fix the reported cause, apply a corrected URL, checksum or command, or undo the rollout",
+		"supd retries the download with backoff. Fix the reported cause, apply a corrected URL, checksum, image or command, or undo the rollout",
 		"supctl describe sts {set}",
 	},
 	{

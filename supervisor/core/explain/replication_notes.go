@@ -88,7 +88,11 @@ func activityOf(m *state.Member, isPrimary bool) string {
 
 // programName returns the name of the built-in Program of a set's main process, or "".
 func programName(s *state.Set) string {
-	if program := programs.Of(s.Spec.Processes[0].Exec); program != nil {
+	program := programs.Of(s.Spec.Processes[0].Exec)
+	if s.Spec.ImageMode == spec.ImagesPull {
+		program, _ = programs.InImage(&s.Spec) // a stored set has passed that check
+	}
+	if program != nil {
 		return program.Name()
 	}
 	return ""

@@ -15,6 +15,7 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 		WaitsFor:       append([]spec.Wait{}, waits...),
 		Copy:           SetCopy(v, s),
 		Upgrade:        s.UpgradeStatus(),
+		Pulls:          v.Pulls(s),
 	}
 	if s.Current != "" {
 		st.CurrentRevision = spec.RevisionName(s.Meta.Name, s.Current)

@@ -88,7 +88,7 @@ func CopyEvent(v *state.View, target *state.Volume, path string) (state.VolumeRe
 // Downloads returns the reports of the Ready nodes that have yet to download artifacts for a set. A download that has
 // failed stays failed.
 func Downloads(v *state.View, s *state.Set) (out []*state.Report) {
-	if !slices.ContainsFunc(v.History(s), func(r *state.Revision) bool { return len(r.Template.Artifacts) > 0 }) {
+	if !slices.ContainsFunc(v.History(s), func(r *state.Revision) bool { return len(r.Template.Downloads()) > 0 }) {
 		return nil
 	}
 

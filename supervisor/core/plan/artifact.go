@@ -10,6 +10,7 @@ import (
 
 // missingArtifact is an artifact that a node has not reported as verified and on disk.
 type missingArtifact struct {
+	// name is the artifact's spec.Artifact.Title.
 	name, node string
 	failure    string // "" if the node has no outcome yet
 	// downloaded means that only the artifact's state.ArtifactCheck has failed or is pending.
@@ -19,9 +20,9 @@ type missingArtifact struct {
 // cause describes the failure, as a clause that follows the name of the node.
 func (a *missingArtifact) cause() string {
 	if a.downloaded {
-		return "cannot use artifact " + a.name + ": " + a.failure
+		return "cannot use " + a.name + ": " + a.failure
 	}
-	return "failed to download artifact " + a.name + ": " + a.failure
+	return "failed to download " + a.name + ": " + a.failure
 }
 
 // artifactQuery asks for the artifacts of a revision on a node. A node of "" means all nodes that run the set.
@@ -55,10 +56,10 @@ func (p *planner) missing(s *state.Set, revision, node string) *missingArtifact 
 		}
 	}
 	for _, a := range artifacts {
-		require(a.Key(s.Meta.Namespace), missingArtifact{name: a.Name})
+		require(a.Key(s.Meta.Namespace), missingArtifact{name: a.Title()})
 	}
 	for _, check := range p.view.ArtifactChecks(s, revision) {
-		require(check.Key, missingArtifact{name: check.Artifact.Name, downloaded: true})
+		require(check.Key, missingArtifact{name: check.Artifact.Title(), downloaded: true})
 	}
 
 	if p.artifacts == nil {
@@ -155,7 +156,7 @@ func (p *planner) awaitsArtifacts(w *setPlan, m *state.Member, allNodes bool) bo
 	case a.failure != "":
 		p.wait(w.set, m.Name(), spec.ReasonArtifactFailed, "cannot start because node %s %s", a.node, a.cause())
 	default:
-		p.wait(w.set, m.Name(), spec.ReasonArtifactDownloading, "will start once node %s has downloaded artifact %s", a.node, a.name)
+		p.wait(w.set, m.Name(), spec.ReasonArtifactDownloading, "will start once node %s has downloaded %s", a.node, a.name)
 	}
 	return a != nil
 }

@@ -93,11 +93,11 @@ var gates = []gate{
 		moveMember:     "cannot be stopped to switch volumes because the destination node %[2]s",
 	}},
 	{check: (*disruption).artifactsDownloaded, reason: spec.ReasonArtifactDownloading, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
-		restart:        "will be restarted once node %[2]s has downloaded artifact %[1]s",
-		recreateSet:    "will be stopped together with all other members once node %[2]s has downloaded artifact %[1]s",
-		recreateMember: "will be stopped together with all other members once node %[2]s has downloaded artifact %[1]s",
-		drainNode:      "will be drained once node %[2]s, which could receive it, has downloaded artifact %[1]s",
-		moveMember:     "will be stopped to switch volumes once the destination node has downloaded artifact %[1]s",
+		restart:        "will be restarted once node %[2]s has downloaded %[1]s",
+		recreateSet:    "will be stopped together with all other members once node %[2]s has downloaded %[1]s",
+		recreateMember: "will be stopped together with all other members once node %[2]s has downloaded %[1]s",
+		drainNode:      "will be drained once node %[2]s, which could receive it, has downloaded %[1]s",
+		moveMember:     "will be stopped to switch volumes once the destination node has downloaded %[1]s",
 	}},
 	{check: (*disruption).roleOrder, reason: spec.ReasonRoleLast, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
 		restart:      "will be restarted last because its role is %s (%s is next)",

@@ -18,6 +18,7 @@ func (r Rules) Check(set *spec.StatefulSetSpec, t spec.Template) []spec.Problem 
 
 	c := &checker{Rules: r}
 	c.artifacts(t.Artifacts)
+	c.images(t)
 	c.repositories(t)
 	for i, vol := range set.Volumes {
 		c.at, c.what = fmt.Sprintf("spec.volumes[%d]", i), "volume "+vol.Name

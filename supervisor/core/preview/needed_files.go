@@ -66,7 +66,7 @@ func NeededFiles(v *state.View, s *state.Set) (out []NeededFile) {
 		}
 	}
 
-	for _, p := range r.Template.Processes {
+	for _, p := range hostPrograms(r.Template).Processes {
 		if len(p.Command) > 0 && len(r.Template.Init) == 0 && !policy.Below(p.Command[0], ownPaths(r.Template, p)...) { // an init step may install it
 			add(NeededFile{Program: true, Paths: p.Command[:1]})
 		}

@@ -98,18 +98,12 @@ func pathsIn(dirs []string, name string) []string {
 	return xslices.Map(dirs, func(dir string) string { return path.Join(dir, name) })
 }
 
-// searchPath returns the directories of a program's PATH, or nil if they depend on a template, a secret or the working
-// directory.
-func searchPath(env spec.Env) []string {
-	value := spec.DefaultPath
-	for _, v := range env {
-		if v.Name == "PATH" || (v.Name == "" && strings.HasPrefix("PATH", v.Prefix)) {
-			value = v.Value // empty for a secret
-		}
-	}
-	dirs := strings.Split(value, ":")
-	if strings.Contains(value, "$") || slices.ContainsFunc(dirs, func(dir string) bool { return !path.IsAbs(dir) }) {
-		return nil
-	}
-	return dirs
+// searchPath is spec.Env.SearchPath for a program on the host.
+func searchPath(env spec.Env) []string { return env.SearchPath(spec.DefaultPath) }
+
+// hostPrograms returns a template without the processes and init steps that run inside images.
+func hostPrograms(t spec.Template) spec.Template {
+	t.Processes = xslices.Filter(t.Processes, func(p spec.Process) bool { return p.Runtime() != spec.PulledImage })
+	t.Init = xslices.Filter(t.Init, func(s spec.InitStep) bool { return s.Runtime() != spec.PulledImage })
+	return t
 }

@@ -54,9 +54,11 @@ func SetNeeds(v *state.View, s *state.Set, ofHost bool) Needs {
 	}
 	n.Controllers = controllersOf(r.Template)
 	if ofHost {
-		n.Files, n.Tools = append(n.Files, otherPrograms(r.Template)...), append(toolsOf(&s.Spec), archiveTools(r.Template)...)
-		n.Versions = versionsOf(r.Template)
-		for _, e := range r.Template.Execs() {
+		if !r.Template.PullsImages() { // a step in an image may install any program, and each node checks the images itself
+			n.Files, n.Tools = append(n.Files, otherPrograms(r.Template)...), append(toolsOf(&s.Spec), archiveTools(r.Template)...)
+			n.Versions = versionsOf(r.Template)
+		}
+		for _, e := range hostPrograms(r.Template).Execs() {
 			if _, err := strconv.ParseUint(e.User, 10, 32); err != nil && e.User != "" { // a number needs no entry in passwd
 				n.Users = xslices.AppendNew(n.Users, e.User)
 			}

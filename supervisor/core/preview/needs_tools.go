@@ -92,7 +92,9 @@ func scriptsOf(s *spec.StatefulSetSpec) (scripts []string) {
 	}
 
 	for _, use := range s.Images() {
-		add(slices.Concat(use.Command, use.Args))
+		if use.Runtime() == spec.EmulatedImage {
+			add(slices.Concat(use.Command, use.Args))
+		}
 	}
 
 	for _, p := range s.Processes {

@@ -51,7 +51,7 @@ func (n Needs) versionWarnings(nodes []string, found map[string]Findings) (out [
 				verb = "have"
 			}
 			out = append(out, fmt.Sprintf("the image %s asks for version %s, but %s %s %s. "+
-				"supd runs the installed version, because it does not pull images. Change the tag, or install version %[2]s",
+				"With images = Host, supd runs the installed version. Change the tag, install version %[2]s, or run the real image with --images pull",
 				needed.Image, needed.Series, human.ShortList(differing[installed]), verb, installed))
 		}
 	}

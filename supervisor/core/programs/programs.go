@@ -98,9 +98,11 @@ func For(image string) *BuiltIn {
 	return b // a mirror, whose directories do not identify a vendor
 }
 
-// Of returns the built-in Program for the image that a process or init step emulates, or nil.
+// Of returns the built-in Program for the image that a process or init step emulates, or whose scripts it runs inside that
+// image. Otherwise it returns nil.
 func Of(e spec.Exec) *BuiltIn {
-	if e.Runtime() != spec.EmulatedImage {
+	runsScriptsInImage := e.Runtime() == spec.PulledImage && RefusalFile(e) != ""
+	if e.Runtime() != spec.EmulatedImage && !runsScriptsInImage {
 		return nil
 	}
 	return For(e.Image)

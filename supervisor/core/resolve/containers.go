@@ -82,6 +82,9 @@ func (im Images) serverProbe(s *spec.StatefulSetSpec) *spec.Probe {
 
 // Warnings returns the ways in which the template's containers will behave differently than under a container runtime.
 func (im Images) Warnings(t spec.Template) []spec.Problem {
+	if t.PullsImages() {
+		return slices.Concat(im.openServerWarnings(), tlsWarnings(t))
+	}
 	return slices.Concat(im.lowPortWarnings(t), im.containerWarnings(t), tlsWarnings(t))
 }
 
@@ -134,10 +137,12 @@ func (im Images) hasReachableNode() bool {
 	return false
 }
 
+const howToPull = "To run the real image, apply the set with --images pull"
+
 // withoutProgram describes how a container runs whose image has no Program.
 func (im Images) withoutProgram(e spec.Exec, p spec.Privileges) string {
-	sentences := []string{"no Program applies to " + e.Image + ", and supd does not pull images. " +
-		"The command runs directly on the node, without the image's programs and scripts"}
+	sentences := []string{"no Program applies to " + e.Image + ", so the command runs directly on the node, " +
+		"without the image's programs and scripts. " + howToPull}
 	if e.AsRoot() && !im.rootless() && !slices.Contains(p.ReadOnly, "/") {
 		sentences = append(sentences, "It runs as root, so anything that it writes outside its mounts changes the node's own files. "+
 			"To prevent that, set runAsUser or readOnlyRootFilesystem")

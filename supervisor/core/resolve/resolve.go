@@ -1,7 +1,8 @@
 // Package resolve decides what the image names of a definition mean, and turns the definition into a template.
 //
-// supd emulates an image with a Program: the namespace's own if it has one, and otherwise a built-in one. The decision
-// also depends on how the set ran before, because a Program must suit the data that the set already has.
+// With images = Pull, each name is pinned to a digest, and the image supplies the defaults. Otherwise supd emulates an image
+// with a Program: the namespace's own if it has one, and otherwise a built-in one. Both decisions also depend on how the set
+// ran before, because its programs must suit the data that the set already has.
 //
 // It also decides in which form a Kubernetes Service is stored.
 package resolve
@@ -23,10 +24,11 @@ import (
 
 // Images decides which Program each image of one definition gets: its namespace's own, else a built-in one.
 type Images struct {
-	view  *state.View
-	set   *spec.StatefulSet
-	own   func(image string) *spec.ProgramSpec
-	users policy.Users
+	view   *state.View
+	set    *spec.StatefulSet
+	own    func(image string) *spec.ProgramSpec
+	users  policy.Users
+	author policy.Author
 	// old and revision are the set as it is stored, or both nil.
 	old      *state.Set
 	revision *state.Revision
@@ -36,7 +38,7 @@ type Images struct {
 
 // ImagesOf returns the Images of a definition that an author applies. named finds the namespace's own Programs by name.
 func ImagesOf(v *state.View, in *spec.StatefulSet, named func(string) *spec.ProgramSpec, by policy.Author) Images {
-	im := Images{view: v, set: in, own: spec.ByImage(named), users: policy.UsersOf(v, in, by), builtIns: map[string]*spec.ProgramSpec{}}
+	im := Images{view: v, set: in, own: spec.ByImage(named), users: policy.UsersOf(v, in, by), author: by, builtIns: map[string]*spec.ProgramSpec{}}
 	if old := v.Set(in.Metadata.Namespace, in.Metadata.Name); old != nil && !old.Deleting {
 		if r := v.Revision(old.Meta.Namespace, old.Meta.Name, old.Revision); r != nil {
 			im.old, im.revision = old, r
@@ -199,6 +201,7 @@ func (im Images) rootless() (rootless bool) {
 
 // Resolve is spec.Resolve plus the errors and warnings about each image.
 func (im Images) Resolve() (spec.Template, []spec.Problem) {
+	im.addImageDataVolume(false)
 	tpl, problems := im.template(im.set.Spec)
 	problems = append(problems, im.restoreProblems()...)
 	tolerated := sync.OnceValue(im.tolerated)
@@ -225,6 +228,10 @@ func (im Images) Resolve() (spec.Template, []spec.Problem) {
 				Path: use.Path, Warning: true,
 				Message: "the container will run its own command, as it did before the set was deleted",
 			})
+		}
+
+		if missing >= 0 && strings.HasPrefix(problems[missing].Message, "no Program found") {
+			problems[missing].Message += ". " + howToPull
 		}
 
 		// Other namespaces are not searched, because the caller may not be allowed to see them.
@@ -256,6 +263,13 @@ func (im Images) tolerated() func(message string) bool {
 // Settle returns the template to store, and warnings of Programs that have changed. A set that has only built-in
 // Programs keeps the text that it runs with until its definition changes, so a new supd restarts none of its members.
 func (im Images) Settle(tpl spec.Template) (spec.Template, []string) {
+	switch {
+	case tpl.PullsImages():
+		return im.settlePulled(tpl), nil
+	case im.revision != nil && im.revision.Template.PullsImages():
+		return tpl, nil
+	}
+
 	if im.unchanged(tpl) {
 		kept := im.revision.Template
 		kept.Shape = nil

@@ -3,6 +3,8 @@
 package durable
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -65,4 +67,18 @@ func MkdirAll(path string, mode fs.FileMode) error {
 		}
 	}
 	return err
+}
+
+// SyncTree writes dir, and the directories and files below it, to disk.
+func SyncTree(ctx context.Context, dir string) error {
+	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err := cmp.Or(err, context.Cause(ctx)); err != nil || (!d.IsDir() && !d.Type().IsRegular()) {
+			return err
+		}
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		return errors.Join(f.Sync(), f.Close())
+	})
 }

@@ -57,3 +57,17 @@ func AppendNew[T comparable](s []T, x T) []T {
 	}
 	return append(s, x)
 }
+
+// LastOfEach returns the items that no later item with the same key replaces, in order.
+func LastOfEach[T any, K comparable](s []T, key func(T) K) (out []T) {
+	last := make(map[K]int, len(s))
+	for i, x := range s {
+		last[key(x)] = i
+	}
+	for i, x := range s {
+		if last[key(x)] == i {
+			out = append(out, x)
+		}
+	}
+	return out
+}

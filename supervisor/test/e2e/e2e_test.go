@@ -192,6 +192,7 @@ func scripts(dir, root, bin, examples, manifests string) testscript.Params {
 			"boot":       cmdBoot,
 			"backupdir":  cmdBackupDir,
 			"s3":         cmdS3,
+			"registry":   cmdRegistry,
 		},
 	}
 }

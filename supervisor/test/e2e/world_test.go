@@ -33,6 +33,7 @@ type world struct {
 	uid      uint32   // the user that runs supd, or 0 for the user of the tests
 	witness  *witness // records the set that the script follows
 	s3       *s3test.Server
+	registry *registry
 }
 
 func worldOf(ts *testscript.TestScript) *world {

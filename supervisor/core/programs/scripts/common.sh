@@ -14,7 +14,11 @@ die() { complain "$@"; exit 1; }
 missing() {
   local advice="run: apt-get install ${2:-$PROGRAM_PACKAGES}"
   if [[ ! -e /usr/bin/apt-get && -e /usr/bin/dnf ]]; then advice="install it with dnf. Its Debian package is ${2:-$PROGRAM_PACKAGES}"; fi
-  complain "$1 is not installed on node $SUP_NODE; there, $advice"
+  if [[ ${PROGRAM_IN_IMAGE-} ]]; then
+    complain "$1 is not in the image $PROGRAM_IMAGE. Build an image that adds the Debian package ${2:-$PROGRAM_PACKAGES}"
+  else
+    complain "$1 is not installed on node $SUP_NODE; there, $advice"
+  fi
   exit 127
 }
 

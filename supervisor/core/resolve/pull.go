@@ -1,0 +1,158 @@
+package resolve
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"supd/raftstore/state"
+	"supd/supervisor/core/human"
+	"supd/supervisor/core/policy"
+	"supd/supervisor/core/programs"
+	"supd/supervisor/spec"
+)
+
+// Pinner finds the digest that an image name has now.
+type Pinner func(name string) (spec.Image, error)
+
+// CheckPull refuses a set with images = Pull that the cluster cannot or may not run. It comes before any request to a registry.
+func (im Images) CheckPull() *spec.Error {
+	refuse := func(reason, why string) *spec.Error {
+		e := spec.Errorf(spec.CodeRefused, "statefulset %s cannot use images = Pull: %s", im.set.Metadata.Name, why)
+		e.Reason = reason
+		return e
+	}
+	switch {
+	case !im.view.Supports(state.PulledImages):
+		return refuse(spec.ReasonNodeTooOld, "a node runs a version of supd that cannot run images. Upgrade all nodes first. To see their versions, run: supctl get nodes")
+	case im.rootless():
+		return refuse(spec.ReasonNeedsRoot, "running an image needs mounts and namespaces, but supd does not run as root on any node. Run supd as root, or use images = Host")
+	}
+	return policy.CheckPull(im.view, im.set.Metadata.Namespace, im.author, im.old != nil && im.old.Limited)
+}
+
+// ResolvePulled is Resolve for a set with images = Pull. It adds the digests, and the volume for the images' own data, to the
+// definition. A name that the set already uses keeps its digest, unless refresh is true.
+func (im Images) ResolvePulled(pin Pinner, refresh bool) (spec.Template, []spec.Problem) {
+	s := &im.set.Spec
+	if _, err := programs.InImage(s); err != nil {
+		return spec.Template{}, []spec.Problem{{Path: "spec.processes[0].image", Message: err.Error()}}
+	}
+	pinned, problem := im.pinAll(pin, refresh)
+	if problem != nil {
+		return spec.Template{}, []spec.Problem{*problem}
+	}
+	s.SetDigests(func(name string) string {
+		if image := pinned.Image(name); image != nil {
+			return image.Digest
+		}
+		return ""
+	})
+
+	pulled := im.pulled(s, pinned.Images)
+	im.addImageDataVolume(len(pulled.DataPaths) > 0)
+	t, problems := spec.ResolvePulled(*s, pulled)
+	problems = slices.Concat(problems, im.restoreProblems(), im.architectureProblems(t), im.dataWarnings(pulled), pid1Warnings(t))
+
+	if b, _ := programs.InImage(s); b != nil { // its error was reported above
+		problems = append(problems, b.Check(s, s.Images()[0])...)
+	}
+	return t, problems
+}
+
+// pinAll returns a template that has only the definition's images.
+func (im Images) pinAll(pin Pinner, refresh bool) (pinned spec.Template, _ *spec.Problem) {
+	_, earlier := im.earlier()
+	for _, use := range im.set.Spec.Images() {
+		switch {
+		case pinned.Image(use.Image) != nil:
+		case !refresh && earlier != nil && earlier.Image(use.Image) != nil:
+			pinned.Images = append(pinned.Images, *earlier.Image(use.Image))
+		default:
+			image, err := pin(use.Image)
+			if err != nil {
+				return pinned, &spec.Problem{Path: use.Path, Message: fmt.Sprintf("cannot resolve image %s: %v", use.Image, err)}
+			}
+			pinned.Images = append(pinned.Images, image)
+		}
+	}
+	return pinned, nil
+}
+
+// pulled decides what the images of a definition contribute to its template.
+func (im Images) pulled(s *spec.StatefulSetSpec, images []spec.Image) spec.Pulled {
+	pulled := spec.Pulled{Images: images}
+	if b, _ := programs.InImage(s); b != nil { // ResolvePulled reports the error
+		pulled.Main = b.SpecInImage(*spec.Template{Images: images}.Image(s.Processes[0].Image), s)
+	}
+	pulled.DataPaths = im.dataPaths(s, pulled)
+	return pulled
+}
+
+// settlePulled is Settle for a template with images.
+func (im Images) settlePulled(t spec.Template) spec.Template {
+	if im.revision == nil || !im.revision.Template.PullsImages() {
+		return t
+	}
+	kept := im.revision.Template
+	lacksImage := func(use spec.ImageUse) bool { return kept.Image(use.Image) == nil }
+	if slices.ContainsFunc(im.old.Spec.Images(), lacksImage) {
+		return t
+	}
+
+	if before, _ := spec.ResolvePulled(im.old.Spec, im.pulled(&im.old.Spec, kept.Images)); sameJSON(before, t) {
+		kept.Shape = nil
+		return kept
+	}
+	return programs.KeepStoredScripts(t, kept)
+}
+
+// architectureProblems refuses an image that no node can run, or that a member cannot run on the node that has its volumes.
+func (im Images) architectureProblems(t spec.Template) (problems []spec.Problem) {
+	ns, name := im.set.Metadata.Namespace, im.set.Metadata.Name
+	hasMembers := maps.Collect(im.view.SetNodes(ns, name))
+
+	for _, use := range im.set.Spec.Images() {
+		image := *t.Image(use.Image)
+		var able, unable, stuck []*state.Node
+		for n := range im.view.Nodes() {
+			switch {
+			case n.CanRun(image):
+				able = append(able, n)
+			case hasMembers[n.Name] > 0:
+				stuck = append(stuck, n)
+			default:
+				unable = append(unable, n)
+			}
+		}
+		if len(able) == 0 {
+			stuck = append(stuck, unable...)
+		}
+
+		if len(stuck) > 0 {
+			problems = append(problems, spec.Problem{Path: use.Path, Message: fmt.Sprintf(
+				"image %s was built for %s, but node %s has the architecture %s. Use an image that has a variant for that architecture",
+				use.Image, human.List(image.Architectures), stuck[0].Name, stuck[0].Architecture())})
+		}
+	}
+	return problems
+}
+
+// needsPID1 matches the visible signs that a program expects to be process 1.
+var needsPID1 = regexp.MustCompile(`\bkill(\s+-\S+(\s+[A-Z]+)?)?\s+1(\s|;|$)|/proc/1/fd/[12]\b|^/init$`)
+
+func pid1Warnings(t spec.Template) (warnings []spec.Problem) {
+	for i, p := range t.Processes {
+		texts := []string{strings.Join(slices.Concat(p.Command, p.Args), " "), strings.Join(p.Command, " ")}
+		for _, name := range slices.Sorted(maps.Keys(p.Hooks)) {
+			texts = append(texts, strings.Join(p.Hooks[name].Command, " "))
+		}
+		if p.Runtime() == spec.PulledImage && slices.ContainsFunc(texts, needsPID1.MatchString) {
+			warnings = append(warnings, spec.Problem{Path: fmt.Sprintf("spec.processes[%d]", i), Warning: true, Message: "the process does not run as PID 1, " +
+				"so \"kill 1\" has no effect, /proc/1/fd/1 is not its log, and an init system such as s6-overlay refuses to start"})
+		}
+	}
+	return warnings
+}
