@@ -25,10 +25,11 @@ SLOW     = $(SUITE) -v -subtests '$(SUBTESTS)' slow
 export CGO_ENABLED := 0
 export GOFLAGS := $(sort $(shell go env GOFLAGS) -trimpath)
 
-# The version is the commit's tag: 1.2.0 of v1.2.0. Later commits count on, as 1.2.0+3.0123abc; before the first tag the commit's time does.
+# The version is the constant release in build.go. Once that release has its tag, such as v1.2.0, later commits count on, as 1.2.0+3.0123abc.
 git      = $(shell git $(1) 2>/dev/null)
-tagged   = $(shell git describe --tags --match 'v[0-9]*' 2>/dev/null | sed 's/^v//; s/-\([0-9]*\)-g/+\1./; s/-/~/g')
-VERSION ?= $(or $(tagged),$(call git,log -1 --format=0.0.%ct),0.0.0)
+release := $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' supervisor/sys/build/build.go)
+tagged   = $(shell git describe --tags --match 'v$(release)' --match 'v$(release)-*' 2>/dev/null | sed 's/^v//; s/-\([0-9]*\)-g/+\1./; s/-/~/g')
+VERSION ?= $(or $(tagged),$(release))
 COMMIT  ?= $(or $(call git,describe --always --dirty --abbrev=12 --exclude='*'),unknown)
 EPOCH   ?= $(or $(call git,log -1 --format=%ct),0)
 MAINTAINER ?= $(or $(call git,log -1 --format='%an <%ae>'),supd <root@localhost>)

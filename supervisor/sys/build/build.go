@@ -3,18 +3,18 @@ package build
 
 import "runtime/debug"
 
-// The linker sets these (make build). After a plain go build, Go's own build information is used instead.
+// release is the version of this source. The Makefile reads it, and CHANGELOG.md has a section for it.
+const release = "0.4.0"
+
+// The linker sets these (make build). After a plain go build, they are empty.
 var version, commit string
 
-// Version returns the release number or, if none was set, a single word that identifies the build.
+// Version returns the version that the build was given, or else the version of the source.
 func Version() string {
 	if version != "" {
 		return version
 	}
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
-		return info.Main.Version
-	}
-	return "dev"
+	return release
 }
 
 // Commit returns the source commit, with the suffix -dirty if files were modified. Without a repository it is "unknown".

@@ -1,6 +1,22 @@
 package build
 
-import "testing"
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestChangelogHasSectionForVersion(t *testing.T) {
+	t.Parallel()
+	changelog, err := os.ReadFile("../../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if heading := "## " + Version(); !strings.Contains(string(changelog), "\n"+heading+"\n") {
+		t.Errorf("CHANGELOG.md has no heading %q", heading)
+	}
+}
 
 func TestCommitComesFromBuildSettings(t *testing.T) {
 	t.Parallel()

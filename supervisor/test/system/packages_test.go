@@ -108,7 +108,7 @@ scp() { ssh "${2%:*}" "cat >${2#*:}$1" <"$1"; }
 supctl() { ssh root@n1 "supctl $*"; }
 `
 	loop := strings.Join(manualtest.Commands(h.t, "../../../configs/docs/guides/upgrade.md", "Upgrade all hosts"), "\n")
-	c := h.lab.Script(remote + h.replace(loop, "1.1.0-1_amd64", version+"-1_"+runtime.GOARCH))
+	c := h.lab.Script(remote + h.replace(loop, manualVersion+"-1_amd64", version+"-1_"+runtime.GOARCH))
 	c.Dir = packages
 	if out, err := c.CombinedOutput(); err != nil {
 		h.t.Fatalf("the upgrade to %s: %v: %s", version, err, out)

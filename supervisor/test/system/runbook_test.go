@@ -93,9 +93,12 @@ func (r *runbook) fillIn(command string) string {
 	return strings.Replace(command, "TOKEN", r.printed["TOKEN"], 1)
 }
 
+// manualVersion is the version of supd that the manual shows in file names and output.
+const manualVersion = "0.4.0"
+
 // inRunbook replaces a page's node names and addresses with those of the lab, and accepts any version of supd.
 func inRunbook(text string) string {
-	return strings.NewReplacer("node-", "h", "10.0.0.8", "10.77.0.4", " 1.0.0 ", " ... ").Replace(inLab.Replace(text))
+	return strings.NewReplacer("node-", "h", "10.0.0.8", "10.77.0.4", " "+manualVersion+" ", " ... ").Replace(inLab.Replace(text))
 }
 
 // varyingValue matches the parts of the output that differ between runs. Names, counts and states must match exactly.
