@@ -158,10 +158,10 @@ tidy:
 e2e: build ## run only the end-to-end tests, with real binaries on loopback
 	$(SLOW) TestEndToEnd TestLongEndToEnd TestLongKubernetes
 
-bench: ## compare supd with its peers at three SIZES (1000,3000,10000) and update configs/docs/reference/size.md (50 minutes, root)
+bench: ## compare supd with its peers at three SIZES (1000,3000,10000) and update configs/docs/reference/benchmarks.md (50 minutes, root)
 	@SUPD_BENCH_MEMBERS=$(SIZES) sh supervisor/test/scripts/bench.sh
 
-soak: ## change a typical cluster for SOAK (1h), check that its use of resources levels off, and update configs/docs/reference/size.md (root)
+soak: ## change a typical cluster for SOAK (1h), check that its use of resources levels off, and update configs/docs/reference/benchmarks.md (root)
 	@SUPD_SOAK_FOR=$(SOAK) sh supervisor/test/scripts/bench.sh soak
 
 demo: build ## run a two-minute demonstration (KEEP=1 leaves the cluster running)

@@ -47,7 +47,7 @@ var environment = []Var{
 	{"SUP_NODE", "the name of the member's node"},
 	{"SUP_EPOCH", "the epoch, a number that identifies this start of the member"},
 	{"SUP_REVISION", "the name of the revision that the member runs"},
-	{"SUP_PEERS", "the DNS names of the other members, separated by commas. Restrictions apply in [large sets](size.md#sets-of-more-than-128-members)"},
+	{"SUP_PEERS", "the DNS names of the other members, separated by commas. Restrictions apply in [large sets](limits.md#sets-of-more-than-128-members)"},
 	{"SUP_VOLUME_DATA", "the path of the volume named `data`. Each volume and scratch directory has a variable like this"},
 	{"SUP_ARTIFACT_APP", "the directory of the artifact named `app`. Each artifact has a variable like this"},
 	{"SUP_PORT_CLIENT", "the number of the port named `client`. Each port has a variable like this"},

@@ -1,11 +1,11 @@
 #!/bin/sh
-# bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/size.md.
+# bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/benchmarks.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
 # Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, failover, clients,
 # forwarding or soak. The default is the first two. The table clients also requires npm, and restore requires pgbackrest.
 set -eu
 cd "$(dirname "$0")/../../.."
-page=configs/docs/reference/size.md
+page=configs/docs/reference/benchmarks.md
 tables=$(mktemp -d)
 trap 'rm -rf "$tables"' EXIT
 # Without a journal, ext4 is slow to create files where others were just deleted, so each round uses a new area of the disk.
