@@ -94,7 +94,7 @@ func runScripts(t *testing.T, dir, bin, root string) {
 	t.Helper()
 	examples := filepath.Join(root, "examples")
 	labtest.Examples(t, "../../../configs/examples", examples)
-	backup := strings.Join(manualtest.Commands(t, "../../../configs/docs/guides/production.md", "Backups"), "\n")
+	backup := strings.Join(manualtest.Commands(t, "../../../configs/docs/guides/backups.md", "Take a single dump"), "\n")
 	if err := os.WriteFile(filepath.Join(examples, "mysql/backup.sh"), []byte(strings.ReplaceAll(backup, "/srv/backup/", "")), 0o644); err != nil {
 		t.Fatal(err)
 	}

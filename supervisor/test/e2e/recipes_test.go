@@ -49,7 +49,8 @@ func writeBlocks(t *testing.T, page, dir string) {
 	err := os.MkdirAll(dir, 0o755)
 	count := map[string]int{}
 	for _, b := range manualtest.Blocks(t, page) {
-		err = errors.Join(err, os.WriteFile(filepath.Join(dir, b.Heading+"."+strconv.Itoa(count[b.Heading])), []byte(withSpecialPasswords(b.Heading, b.Text)), 0o644))
+		text := withSpecialPasswords(b.Heading, manualtest.FromRoot(b.Text))
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, b.Heading+"."+strconv.Itoa(count[b.Heading])), []byte(text), 0o644))
 		count[b.Heading]++
 	}
 	if err != nil {

@@ -126,3 +126,8 @@ func Anchor(heading string) string {
 		return -1
 	}, strings.TrimSpace(heading))
 }
+
+// FromRoot rewrites the paths in the commands of an example's README, so that they are relative to the repository's root.
+func FromRoot(commands string) string {
+	return strings.ReplaceAll(commands, " examples/", " configs/examples/")
+}

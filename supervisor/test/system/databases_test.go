@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"supd/supervisor/test/labtest"
+	"supd/supervisor/test/manualtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -184,7 +185,7 @@ func (d *database) readme() (commands []string) {
 		d.t.Fatal(err)
 	}
 	fenced := false
-	for line := range strings.Lines(string(b)) {
+	for line := range strings.Lines(manualtest.FromRoot(string(b))) {
 		fenced = fenced != strings.HasPrefix(line, "```")
 		if command, ok := strings.CutPrefix(line, "    "); ok && !fenced && !strings.HasPrefix(command, "#") {
 			command, _, _ = strings.Cut(command, "  # ")

@@ -44,7 +44,7 @@ func TestLabHostsManual(t *testing.T) {
 	}
 	h.must(1, "cmp /etc/supd/supd.yaml /usr/local/share/supd/supd.yaml")
 	for _, command := range commands[2:] {
-		h.must(3, command)
+		h.must(3, withoutPackage(command))
 	}
 	const address = "10.77.0."
 	for member := range 3 {
@@ -86,6 +86,11 @@ func TestLabHostsManual(t *testing.T) {
 			return
 		}
 	}
+}
+
+// withoutPackage replaces the paths of a package with those of make install, which the lab uses.
+func withoutPackage(command string) string {
+	return strings.ReplaceAll(command, "/usr/share/supd/", "/usr/local/share/supd/")
 }
 
 // upgradeByManual switches one host's keeper and daemon to the installed programs. No member may restart.
