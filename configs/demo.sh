@@ -180,7 +180,7 @@ if command -v rsync >/dev/null 2>&1; then
   [ "$moved" != "$one" ] || die "web-1 still uses its old directory"
   run cat "$moved/row" "$moved/starts"
 else
-  say "Skipping the move of a member, because rsync is not installed"
+  say "Skipping the move of a member. To see it, install rsync (apt-get install rsync, or dnf install rsync) and run the demo again"
 fi
 
 say "To delete a volume, release it explicitly. This works only if no member is using it"
