@@ -61,7 +61,7 @@ dns: 127.0.0.1:7953
 
 # The format of this node's Raft log: bolt (raft-boltdb) or wal (raft-wal). wal syncs
 # the disk once per write, and bolt syncs twice. After you change this setting, stop
-# supd and run supd migrate-raft-log. See guides/cluster.md in the manual.
+# supd and run supd migrate-raft-log. See reference/raft-log.md in the manual.
 raft_log: bolt
 
 # The IP address that other nodes use to reach this node, if it differs from the listen

@@ -38,7 +38,7 @@ block names, as in ` + "`update_strategy { rolling_update { max_unavailable = 2 
 // TestChanges checks that the manual's table of fields matches the plan of each change.
 func TestChanges(t *testing.T) {
 	t.Parallel()
-	const page = "../../configs/docs/concepts/changes.md"
+	const page = "../../configs/docs/reference/changes.md"
 	n := servertest.New("node-1")
 	n.Form(3)
 	c, _ := serve(t, n)

@@ -74,7 +74,7 @@ func Routes() []Route {
 		{"GET", ns + "/problems", Read, false, (*Server).problems, "lists the problems that affect a namespace"},
 		{
 			"GET", ns + "/statefulsets/{name}/plan", Read, false, (*Server).planSetAction,
-			"[previews an action](../guides/status.md#plans) on a set. Query parameter: `action` (restart, undo, scale, pause or resume)",
+			"[previews an action](problems.md#plans) on a set. Query parameter: `action` (restart, undo, scale, pause or resume)",
 		},
 		{
 			"GET", ns + "/members/{name}/plan", Read, false, (*Server).planMemberAction,
