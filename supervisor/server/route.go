@@ -110,7 +110,7 @@ func Routes() []Route {
 
 		{
 			"POST", client.ApplyPath, Write, true, (*Server).apply,
-			"creates or updates [multiple objects](../guides/scripts.md#many-objects-in-one-request). " +
+			"creates or updates [multiple objects](../guides/environments.md#many-objects-in-one-request). " +
 				"Each object requires the same permissions as its own route",
 		},
 		{"PUT", ns + "/statefulsets/{name}", Write, true, (*Server).putSet, "creates or updates a set from the definition in the body"},
@@ -130,7 +130,7 @@ func Routes() []Route {
 		{"POST", ns + "/statefulsets/{name}/start", Write, true, (*Server).startSet, "starts a stopped set"},
 		{
 			"POST", ns + "/statefulsets/{name}/snapshot", Write, true, (*Server).snapshotVolumes,
-			`takes a [snapshot](../guides/snapshots.md) of a stopped set's volumes, with body {"snapshot": "NAME", "copy": false}`,
+			`takes a [snapshot](../guides/upgrade-database.md#undo-a-bad-upgrade-with-a-snapshot) of a stopped set's volumes, with body {"snapshot": "NAME", "copy": false}`,
 		},
 		{
 			"POST", ns + "/statefulsets/{name}/restore", Write, true, (*Server).restoreVolumes,

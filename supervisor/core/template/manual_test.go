@@ -105,7 +105,7 @@ var templateNames = []struct{ name, text string }{
 	{"node.memory", "the node's total memory, in bytes"},
 	{"node.labels", "the node's labels, as in `${node.labels.rack}` or `${lookup(node.labels, \"rack\", \"\")}`"},
 	{"volume", "the paths of volumes and scratch directories by name, as in `${volume.data}`"},
-	{"artifact", "the read-only directories of [artifacts](../guides/artifacts.md) by name, as in `${artifact.app}`"},
+	{"artifact", "the read-only directories of [artifacts](../guides/own-program.md#deploy-from-a-url) by name, as in `${artifact.app}`"},
 	{"port", "the member's port numbers by name, as in `${port.client}`"},
 	{"env", "the environment variables of the process, as in `${env.HOME}`. Inside `env`, only earlier variables are available"},
 	{"members", "a list of all members that are assigned to a node, whether or not they have started, sorted by ordinal. Each has `name`, `ordinal`, `ip`, `fqdn`, `node`, `ready` and `port`"},

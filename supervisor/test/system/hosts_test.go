@@ -106,7 +106,7 @@ func upgradeByManual(h *manualHosts) {
 // patchByManual drains one node, and then runs the script that reboots all hosts. The hosts have no sshd and no package
 // mirror, so a shell function replaces ssh.
 func patchByManual(h *manualHosts) {
-	r := h.runbook("guides/patch-hosts.md")
+	r := h.runbook("guides/maintain-hosts.md")
 	r.follow("Take a node out for maintenance", 1, 1)
 	h.well()
 	const ssh = `ssh() {
@@ -296,12 +296,9 @@ func replaceMajorityByManual(h *manualHosts) {
 
 // retireByManual replaces h3, which has a volume, with h4.
 func retireByManual(h *manualHosts) {
-	r := h.runbook("guides/retire-host.md")
+	r := h.runbook("guides/maintain-hosts.md")
 	h.joinNewHost(4)
-	r.follow("Move the members", 1, 1)
-	r.follow("Release the old volumes", 1)
-	r.follow("Remove the node", 1)
-	r.follow("Verify the result", 1)
+	r.follow("Retire a host", 1, 1, 1, 1, 1)
 	h.until(1, "! supctl get node h3")
 	h.wellOn(1, 2, 4)
 }
