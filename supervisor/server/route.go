@@ -110,7 +110,7 @@ func Routes() []Route {
 
 		{
 			"POST", client.ApplyPath, Write, true, (*Server).apply,
-			"creates or updates [multiple objects](../guides/environments.md#many-objects-in-one-request). " +
+			"creates or updates [multiple objects](#apply-many-objects). " +
 				"Each object requires the same permissions as its own route",
 		},
 		{"PUT", ns + "/statefulsets/{name}", Write, true, (*Server).putSet, "creates or updates a set from the definition in the body"},
