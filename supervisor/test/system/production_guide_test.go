@@ -1,7 +1,7 @@
 package system
 
 import (
-	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -21,7 +21,7 @@ func TestSoakProductionGuide(t *testing.T) {
 	h := &manualHosts{t: t, lab: labtest.New(t, "the production guide")}
 	repository.announce(t, h.lab)
 	h.doInLab("up", "installed")
-	h.doInLab("new", fmt.Sprint(outsideHost), "installed")
+	h.doInLab("new", strconv.Itoa(outsideHost), "installed")
 	repository.connect(t, h.lab)
 
 	disable := h.commands(page, "Install the packages", 2)[1]
