@@ -153,6 +153,11 @@ enforce_sizes: false
 # By default, such members wait with the reason NeedsCgroup. `supd dev` enables this.
 optional_limits: false
 
+# Settings for the hosts from which sets with `images = "Pull"` get their images. Each host can
+# have `mirrors` (tried first, in order), a `ca_file` with additional CAs, and `plain_http`:
+#   {docker.io: {mirrors: [mirror.example.com]}, mirror.example.com: {ca_file: /etc/supd/ca.pem}}
+registries:
+
 # Scheduled snapshots of the cluster state, in the format of `supctl cluster snapshot save`.
 # Each voter writes its own snapshots, at staggered times.
 # - snapshot_every is the interval. 0s disables scheduled snapshots.

@@ -29,8 +29,7 @@ the config.json that docker login has written. supd never runs credential helper
 history and process listings can show --docker-password, so prefer --docker-password-stdin.
 
 Exit status: 0 success, 2 usage error, 4 the secret exists or the request was refused, 5 no leader.`,
-		Example: `  supctl create secret docker-registry pull --docker-server registry.example.com \
-    --docker-username deploy --docker-password-stdin < token.txt
+		Example: `  supctl create secret docker-registry pull --docker-server registry.example.com --docker-username deploy --docker-password-stdin
   supctl create secret docker-registry pull --from-file ~/.docker/config.json`,
 		Args:        oneSecretName,
 		Annotations: map[string]string{writes: "yes"},

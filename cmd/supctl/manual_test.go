@@ -50,13 +50,14 @@ func TestManualCommands(t *testing.T) {
 		if err == nil {
 			err = cmd.ParseFlags(rest)
 		}
+		isGroup := err == nil && cmd.HasSubCommands() && !strings.Contains(cmd.Use, "[IMAGE]")
 		switch {
 		case err != nil:
 		case c.Lang == "inline" && !cmd.HasSubCommands():
 			continue // a command within a sentence may be incomplete
-		case cmd.HasSubCommands() && cmd.Flags().NArg() > 0:
+		case isGroup && cmd.Flags().NArg() > 0:
 			t.Errorf("%s:%d: supctl %s: there is no such command", c.Page, c.Line, strings.Join(c.Args, " "))
-		case !cmd.HasSubCommands():
+		case !isGroup:
 			err = cmd.ValidateArgs(cmd.Flags().Args())
 		}
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 // on one host's processes.
 var asks = strings.Fields(`plan diff validate convert get describe explain logs events wait version completion-bash completion-fish completion-powershell
 	completion-zsh help status top rollout-status rollout-history ps volume-list volume-describe volume-snapshots node-list cluster-status cluster-snapshot-save cluster-snapshot-inspect
-	cluster-join-token-list auth-list auth-whoami ui exec cp node-upgrade-keeper cluster-init man images secret-list schema auth-ca tls-ca
+	cluster-join-token-list auth-list auth-whoami ui exec cp node-upgrade-keeper cluster-init man images images-list secret-list schema auth-ca tls-ca
 	config-set-context config-use-context config-current-context config-get-contexts config-rename-context config-delete-context config-unset config-view`)
 
 // changes has a call of every command that makes a change. The calls run in this order on servertest's story. Those
@@ -27,6 +27,8 @@ var changes = []string{
 	"volume release data-web-2", "volume undo-release data-web-2",
 	"cluster address-pool 198.18.0.0/24", "node cordon node-1", "node uncordon node-1", "node drain node-2", "node label node-1 disk=fast",
 	"secret create db --generate a", "secret update db --generate b", "secret delete db", "create secret generic db --from-literal a=b",
+	"create secret docker-registry login --docker-server registry.example --docker-username a --docker-password b",
+	"cluster images pull", "cluster images host", "images update web !", "images load FILE !", "images delete app:1 !",
 	"cluster freeze", "cluster unfreeze", "cluster rotate-gossip-key",
 	"backup db nightly !", "cluster transfer-leader node-2 !", "cluster join-token !", "cluster join-token revoke 0123456789ab !", "cluster leave node-3 !",
 	"node confirm-move node-3 !", "node evict node-3 !", "cluster rotate-ca !", "cluster rotate-secret FILE !",

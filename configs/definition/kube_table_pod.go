@@ -91,6 +91,7 @@ var kubePodTypes = []kubeType{
 		{"sysctls", refused, "kernel settings apply to the whole host. Configure them on the hosts (/etc/sysctl.d) and remove them from the manifest"},
 		{"windowsOptions", refused, noWindows},
 	}},
+	{"LocalObjectReference", "", "spec.template.spec.imagePullSecrets[]", []kubeField{{"name", supported, "the name of a secret in the set's namespace"}}},
 	{"PodOS", "", "spec.template.spec.os", []kubeField{{"name", supported, "must be linux"}}},
 	{"TopologySpreadConstraint", "", "spec.template.spec.topologySpreadConstraints[]", []kubeField{
 		{"topologyKey", supported, "placement.spread. kubernetes.io/hostname becomes node. " +

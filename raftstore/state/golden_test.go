@@ -221,7 +221,8 @@ func story() []state.Command {
 	all = append(all, secretStory()...)
 	all = append(all, failoverStory(all)...)
 	all = append(all, retainedMoveStory(all)...)
-	return append(all, upgradeStory()...)
+	all = append(all, upgradeStory()...)
+	return append(all, imageStory()...)
 }
 
 // unnumbered returns a definition that omits the number of replicas, and has a minReady of zero.

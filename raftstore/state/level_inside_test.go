@@ -71,7 +71,8 @@ func TestDroppableFieldsOfDefinitions(t *testing.T) {
 			got = append(got, f.name)
 		}
 	}
-	if want := []string{"PutSet keepReplicas", "PutSet probeRevisions", "PutSet spec.isolation", "PutService mayOpen"}; !slices.Equal(got, want) {
+	want := []string{"PutSet keepReplicas", "PutSet probeRevisions", "PutSet spec.isolation", "PutService mayOpen", "PutSet spec.images"}
+	if !slices.Equal(got, want) {
 		t.Errorf("droppable fields of definitions: %q, want %q", got, want)
 	}
 }

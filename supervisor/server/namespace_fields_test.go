@@ -152,9 +152,11 @@ var otherFields = map[string]string{
 		InitStep.Retries Process.Stop ProgramSpec.Stop Stop.Signal Stop.Timeout Process.Restart Restart.Backoff Restart.NeverOn Backoff.First
 		Backoff.Max Hook.Signal Hook.Timeout Hook.Retries Probe.Notify Probe.Expect Probe.InitialDelay Probe.Period Probe.Timeout
 		Probe.SuccessThreshold Probe.FailureThreshold Probe.StopTimeout EnvVar.Optional File.Optional`,
-	"they name a secret of the set's own namespace": `EnvVar.FromSecret File.FromSecret EnvVar.InArgs ArchiveSpec.Secret RestoreSpec.Secret`,
-	"they are checked names within the namespace":   `StatefulSetSpec.ServiceName VolumeSpec.Name ScratchDir.Name InitStep.Name Process.Name Port.Name`,
-	"the quota counts them: TestQuotas":             `StatefulSetSpec.Replicas VolumeSpec.Size Limits.CPU Limits.Memory`,
+	"they name a secret of the set's own namespace": `EnvVar.FromSecret File.FromSecret EnvVar.InArgs ArchiveSpec.Secret RestoreSpec.Secret
+		StatefulSetSpec.ImagePullSecrets`,
+	"rules refuse Pull, and the server sets the digest: TestRulesRefusePulledImages": `StatefulSetSpec.ImageMode Exec.ImageDigest`,
+	"they are checked names within the namespace":                                    `StatefulSetSpec.ServiceName VolumeSpec.Name ScratchDir.Name InitStep.Name Process.Name Port.Name`,
+	"the quota counts them: TestQuotas":                                              `StatefulSetSpec.Replicas VolumeSpec.Size Limits.CPU Limits.Memory`,
 	"they choose among the namespace's nodes: TestANamespaceHasItsNodes": `StatefulSetSpec.Placement Placement.NodeSelector Placement.Spread
 		Placement.MaxPerNode Placement.NodeAffinity Placement.OnePer NodeTerm.Match LabelRule.Key LabelRule.Operator LabelRule.Values`,
 	"they take effect after the change to the member's user": `Exec.Command Exec.Args Exec.WorkingDir Exec.Umask EnvVar.Name EnvVar.Value

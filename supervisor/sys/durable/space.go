@@ -2,8 +2,7 @@ package durable
 
 import (
 	"io/fs"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 )
 
 // maxReserve limits the part of the disk that downloads leave free for the Raft log and the members' data.
@@ -11,8 +10,8 @@ const maxReserve = 512 << 20
 
 // SpareSpace returns the free space of a file system, minus a reserve of 5% or maxReserve, whichever is less.
 func SpareSpace(dir string) (int64, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
+	var st syscall.Statfs_t
+	if err := syscall.Statfs(dir, &st); err != nil {
 		return 0, &fs.PathError{Op: "statfs", Path: dir, Err: err}
 	}
 	unit := int64(st.Bsize)

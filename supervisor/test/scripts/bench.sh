@@ -1,8 +1,9 @@
 #!/bin/sh
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/benchmarks.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
-# Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, failover, clients,
+# Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, images, failover, clients,
 # forwarding or soak. The default is the first two. The table clients also requires npm, and restore requires pgbackrest.
+# The table images requires docker-registry, skopeo, umoci, runc and busybox-static.
 set -eu
 cd "$(dirname "$0")/../../.."
 page=configs/docs/reference/benchmarks.md
@@ -23,6 +24,7 @@ $host
 |---|---|---|
 EOF
 cp "$tables/move" "$tables/restore"
+cp "$tables/move" "$tables/images"
 cat >"$tables/failover" <<EOF
 $host
 
@@ -68,6 +70,7 @@ if selected peers; then
 fi
 if selected move; then measure ./supervisor/test/system Move; fi
 if selected restore; then measure ./supervisor/test/system Restore; fi
+if selected images; then measure ./supervisor/test/system Images; fi
 if selected failover; then measure ./supervisor/test/system Failover; fi
 if selected clients; then measure ./supervisor/test/system Clients; fi
 if selected forwarding; then measure ./supervisor/test/system Forwarding; fi

@@ -118,6 +118,9 @@ func Changes(word, artifactURL string) []Change {
 		{Field: "scratch.mountPath", Was: `"/mnt"`, Is: `"/srv"`, With: scratch},
 		noted("artifacts", ``, fmt.Sprintf(`[{"name": "app", "url": %q, "sha256": "%x"}]`, artifactURL, sha256.Sum256([]byte(ArtifactContent))),
 			"The first member restarts only after the nodes have downloaded and verified the artifacts."),
+		noted("images", ``, `"Host"`, "Applies only to a change that keeps the mode, or to a set without images. Switching between `Host` and `Pull` "+
+			"causes a rolling restart, and needs [`--confirm`](../guides/pull-images.md) if the set has data."),
+		noted("imagePullSecrets", ``, `["login"]`, "Applies to the next pull."),
 		of("init", ``, step),
 		in("init.name", `"prepare"`, `"begin"`),
 		in("init.image", ``, `"prepare:1"`),
@@ -202,6 +205,7 @@ func fieldsOf(t reflect.Type, path string) (out []string) {
 		}
 
 		switch {
+		case f.Name == "ImageDigest": // the server sets this field, and ignores the value in a definition
 		case f.Anonymous:
 			out = append(out, fieldsOf(f.Type, path)...)
 		case inner.Kind() != reflect.Struct || slices.Contains(leaves, inner):

@@ -10,7 +10,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// EnableArtifacts gives most definitions of this world an artifact. Its server is down for a third of the time.
+// EnableArtifacts gives most definitions of this world an artifact, or for an even seed an image. Its server is down for a
+// third of the time.
 func (w *World) EnableArtifacts() { w.artifacts = rand.New(rand.NewPCG(w.seed, 9)) }
 
 // serverPeriod is how long the server of the artifacts stays down. It then stays up for twice as long.
@@ -21,11 +22,16 @@ func (w *World) addArtifacts(put *state.PutSet) {
 	if w.artifacts == nil {
 		return
 	}
-	var artifacts []spec.Artifact
-	if version := put.Spec.Processes[0].Command[1]; version != "4" {
-		artifacts = []spec.Artifact{{Name: "app", URL: "https://files.invalid/app-" + version}}
+	put.Spec.Artifacts, put.Template.Images = nil, nil
+	switch version := put.Spec.Processes[0].Command[1]; {
+	case version == "4":
+	case w.seed%2 == 0:
+		put.Spec.ImageMode = spec.ImagesPull
+		put.Template.Images = []spec.Image{{Name: "app:" + version, Digest: "sha256:" + version, Architectures: []string{"amd64"}}}
+	default:
+		put.Spec.Artifacts = []spec.Artifact{{Name: "app", URL: "https://files.invalid/app-" + version}}
 	}
-	put.Spec.Artifacts, put.Template.Artifacts = artifacts, artifacts
+	put.Template.Artifacts = put.Spec.Artifacts
 }
 
 // fetchArtifacts lets each download that the host needs succeed, fail or continue, and deletes the artifacts that are not kept.
@@ -47,9 +53,18 @@ func (a *agent) fetchArtifacts() {
 				a.downloads[key] = state.Download{Failure: "the server is down"}
 			}
 		}
+		for _, check := range h.view.NeededArtifactChecks(s, h.name) {
+			if h.artifacts[check.Artifact.Key(namespace)] {
+				a.downloads[check.Key] = state.Download{}
+			}
+		}
 	}
 
 	kept, known := h.view.KeptArtifacts(h.name)
+	images, _ := h.view.KeptImages(h.name) // known is the same
+	for key, image := range images {
+		kept[key] = image.Unpacked
+	}
 	for _, key := range slices.Sorted(maps.Keys(h.artifacts)) {
 		if known && !kept[key] && h.artifacts[key] {
 			h.artifacts[key] = false
@@ -98,7 +113,7 @@ func (c *checker) checkDownloaded(v *state.View, x *state.StopMember) {
 	h := c.world.hosts[slices.IndexFunc(c.world.hosts, func(h *host) bool { return h.name == node.Name })]
 	for _, a := range v.Artifacts(s, s.NextRevision(m)) {
 		if _, downloaded := h.artifacts[a.Key(namespace)]; !downloaded {
-			c.fail("artifacts", "%s is stopped (%s) before %s has downloaded %s", m.Name(), x.Why, h.name, a.URL)
+			c.fail("artifacts", "%s is stopped (%s) before %s has downloaded %s", m.Name(), x.Why, h.name, a.Title())
 		}
 	}
 }

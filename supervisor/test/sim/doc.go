@@ -19,7 +19,7 @@
 // A directory holds the number of its last write. Hosts run each pass of a copy in several steps, and lose unsynced data
 // with their power. These worlds begin with two healthy sets.
 //
-// With [World.EnableArtifacts] (artifact.go), revisions have artifacts whose downloads are slow or fail.
+// With [World.EnableArtifacts] (artifact.go), revisions have artifacts or images whose downloads are slow or fail.
 //
 // [World.Late] is a second scenario: with default settings it rolls out a revision whose program dies after up to a
 // minute, on one member or on all.

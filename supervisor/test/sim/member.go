@@ -160,7 +160,7 @@ func (a *agent) do(r *tracked, s reconcile.Step) bool {
 // bringUp carries out a step of a start. Each needs the member's directories, and an epoch that the keeper accepts.
 func (a *agent) bringUp(r *tracked, s reconcile.Step) bool {
 	h := a.host
-	if !h.hasArtifacts(r.part.Template.Artifacts) {
+	if !h.hasArtifacts(r.part.Template.Downloads()) {
 		r.failure = failure.Newf(spec.ReasonArtifactDownloading, "an artifact is missing")
 		return false
 	}
@@ -214,7 +214,7 @@ func (h *host) claim(part reconcile.Part) (dirs []*dir, _ *failure.Error) {
 func (a *agent) start(r *tracked, dirs []*dir) {
 	h, w := a.host, a.host.world
 	m, t := r.part.Member, r.part.Template
-	p := &process{identity: r.id, epoch: m.Epoch, first: w.now, dirs: dirs, fence: a.wantsFence(r), artifacts: t.Artifacts}
+	p := &process{identity: r.id, epoch: m.Epoch, first: w.now, dirs: dirs, fence: a.wantsFence(r), artifacts: t.Downloads()}
 	main := t.Processes[0]
 	p.kind = main.Command[0]
 	p.probed = main.Readiness != nil

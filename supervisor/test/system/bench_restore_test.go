@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -47,43 +46,19 @@ func BenchmarkRestore(b *testing.B) {
 	benchtest.CompareIn(b, "restore", "Peak growth of the daemon's memory", "MiB", growth)
 }
 
-type restoreBench struct {
-	b       *testing.B
-	cluster *cluster
-	// dir is outside the temporary directory of the test, which members cannot enter.
-	dir string
-}
+type restoreBench struct{ shellBench }
 
 func newRestoreBench(b *testing.B) *restoreBench {
 	if _, err := exec.LookPath("pgbackrest"); err != nil || os.Geteuid() != 0 {
 		b.Skip("this benchmark needs root and pgBackRest (apt-get install postgresql pgbackrest)")
 	}
-	dir, err := os.MkdirTemp("/var/tmp", "supd-restore")
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { os.RemoveAll(dir) })
-
-	r := &restoreBench{b: b, cluster: startCluster(b, 1), dir: dir}
-	r.sh(`chmod 755 "$1"`, dir)
+	r := &restoreBench{newShellBench(b)}
 	r.apply("source", "")
 	r.sh(`supctl exec source-0 -- pgbench --initialize --quiet --scale 137`)
-	r.apply("source", fmt.Sprintf("archive { to = %q }", dir+"/repository"))
+	r.apply("source", fmt.Sprintf("archive { to = %q }", r.dir+"/repository"))
 	r.sh(`supctl wait sts/source --for=condition=BackedUp --timeout 30m`)
 	r.remove("source")
 	return r
-}
-
-func (r *restoreBench) sh(script string, args ...string) string {
-	r.b.Helper()
-	cmd := exec.CommandContext(r.b.Context(), "sh", append([]string{"-ec", script, "sh"}, args...)...)
-	cmd.Dir = "/"
-	cmd.Env = append(withoutSupd(os.Environ()), "SUPCTL_ADDR="+r.cluster.addr(1), "PATH="+r.cluster.bin+":"+os.Getenv("PATH"))
-	out, err := cmd.Output()
-	if err != nil {
-		r.b.Errorf("%s: %v: %s", script, err, errorOutput(err))
-	}
-	return strings.TrimSpace(string(out))
 }
 
 func (r *restoreBench) apply(name, block string) {
@@ -108,29 +83,11 @@ func (r *restoreBench) withPgBackRest() time.Duration {
 	return took
 }
 
-// withSupd also returns by how many MiB the daemon's anonymous memory has grown at its peak.
+// withSupd returns the results of withMemory.
 func (r *restoreBench) withSupd(name string) (took time.Duration, growth float64) {
-	daemon, err := strconv.Atoi(r.sh(`cat "$1"`, filepath.Join(r.cluster.dir, nodeName(1), "supd.pid")))
-	if err != nil {
-		r.b.Fatal(err)
-	}
-	before := memoryOf(r.b, daemon).anonymous
-
-	done := make(chan time.Duration)
-	go func() {
-		began := time.Now()
+	defer r.remove(name)
+	return r.withMemory(func() {
 		r.apply(name, fmt.Sprintf("restore {\nfrom = %q\nset = \"source\"\n}", r.dir+"/repository"))
 		r.sh(`supctl exec "$1-0" -- psql -c 'TABLE pgbench_branches'`, name)
-		done <- time.Since(began)
-	}()
-	for took == 0 {
-		select {
-		case took = <-done:
-		case <-time.After(250 * time.Millisecond):
-			growth = max(growth, memoryOf(r.b, daemon).anonymous-before)
-		}
-	}
-
-	r.remove(name)
-	return took, growth
+	})
 }
