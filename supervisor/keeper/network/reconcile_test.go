@@ -143,7 +143,8 @@ func TestRandomSabotageIsRepaired(t *testing.T) {
 			d, m := all[random.IntN(len(all))], members[random.IntN(len(members))]
 
 			// A link is not recreated while its address has a foreign route, so a deletion must not overlap other damage.
-			deletesLink := strings.Contains(d.host, "ip link delete $V")
+			// The repair of a renamed link also deletes it.
+			deletesLink := strings.Contains(d.host, "ip link delete $V") || strings.Contains(d.host, "name renamed")
 			if deletesLink {
 				awaitRestored()
 			}
