@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -79,7 +80,7 @@ func (rs Registries) repositories(named reference.Named, logins Logins) (out []*
 		repo := repository{host: host, path: path.Join(prefix, reference.Path(named)), mirror: i < len(rs[domain].Mirrors), settings: rs[host]}
 		repo.settings.PlainHTTP = repo.settings.PlainHTTP || plain
 
-		known, err := logins.forHost(host)
+		known, err := logins.forRepository(host, repo.path)
 		if err != nil {
 			return nil, err
 		}
@@ -94,27 +95,62 @@ func (rs Registries) repositories(named reference.Named, logins Logins) (out []*
 	return out, nil
 }
 
-// forHost returns the credentials for a host, by the names of their secrets. It never runs a credential helper.
-func (logins Logins) forHost(host string) (map[string]auth.Credential, error) {
-	aliases := []string{host}
-	if host == dockerHub {
-		aliases = append(aliases, "index.docker.io", "registry-1.docker.io")
-	}
-
+// forRepository returns the credentials for a repository, by the names of their secrets. It never runs a credential helper.
+func (logins Logins) forRepository(host, repoPath string) (map[string]auth.Credential, error) {
 	found := map[string]auth.Credential{}
 	for secret, text := range logins {
-		store, err := credentials.NewMemoryStoreFromDockerConfig(text)
+		credential, err := bestLogin(text, host, repoPath)
 		if err != nil { // the error can quote a credential
 			return nil, fmt.Errorf("key %s of secret %s is not in the format of Docker's config.json. "+
 				"To create such a secret, run: supctl create secret docker-registry", spec.RegistryKey, secret)
 		}
-		for _, alias := range aliases {
-			if credential, err := store.Get(context.Background(), alias); err == nil && credential != auth.EmptyCredential {
-				found[secret] = credential
-			}
+		if credential != auth.EmptyCredential {
+			found[secret] = credential
 		}
 	}
 	return found, nil
+}
+
+// bestLogin returns the entry of a config.json that fits a repository best. oras-go ignores the paths in the keys, and
+// would choose among the entries of a host at random, so it decodes each entry separately.
+func bestLogin(text []byte, host, repoPath string) (best auth.Credential, _ error) {
+	var config struct {
+		Auths map[string]json.RawMessage `json:"auths"`
+	}
+	if err := json.Unmarshal(text, &config); err != nil {
+		return best, err
+	}
+
+	bestRank := 0
+	for _, key := range slices.Sorted(maps.Keys(config.Auths)) {
+		store, err := credentials.NewMemoryStoreFromDockerConfig(fmt.Appendf(nil, `{"auths": {"only": %s}}`, config.Auths[key]))
+		if err != nil {
+			return best, err
+		}
+		credential, err := store.Get(context.Background(), "only")
+		if rank := rankLogin(key, host, repoPath); err == nil && credential != auth.EmptyCredential && rank > bestRank {
+			best, bestRank = credential, rank
+		}
+	}
+	return best, nil
+}
+
+// rankLogin rates how well a key of config.json fits a repository. It returns 0 for another host. As in Kubernetes, the
+// longest matching path wins. As in Docker, a key with any other path is better than none.
+func rankLogin(key, host, repoPath string) int {
+	keyHost, keyPath, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(key, "https://"), "http://"), "/")
+	if keyHost != host && (host != dockerHub || (keyHost != "index.docker.io" && keyHost != "registry-1.docker.io")) {
+		return 0
+	}
+
+	prefix := strings.TrimPrefix(path.Clean("/"+keyPath)+"/", "//")
+	for _, api := range []string{"/v1/", "/v2/"} {
+		prefix = strings.TrimPrefix(prefix, api)
+	}
+	if prefix = strings.TrimPrefix(prefix, "/"); !strings.HasPrefix(repoPath+"/", prefix) {
+		return 1
+	}
+	return 2 + len(prefix)
 }
 
 // connect creates the client, unless the repository has one.
@@ -294,7 +330,7 @@ func (r *repository) pin(ctx context.Context, version, arch string) (im spec.Ima
 	if err := r.connect(ctx); err != nil {
 		return im, err
 	}
-	root, err := r.client.Resolve(ctx, version)
+	root, err := r.resolve(ctx, version)
 	if err != nil {
 		return im, err
 	}
@@ -308,6 +344,23 @@ func (r *repository) pin(ctx context.Context, version, arch string) (im spec.Ima
 		return im, err
 	}
 	return open.describe(ctx, spec.Image{Digest: root.Digest.String(), Architectures: slices.Sorted(maps.Keys(manifests))}, arch)
+}
+
+// resolve finds the digest of a tag. It prefers HEAD, which public registries do not count as a pull, but the digest in
+// that response is optional, and some servers and proxies do not support the method.
+func (r *repository) resolve(ctx context.Context, version string) (oci.Descriptor, error) {
+	root, err := r.client.Resolve(ctx, version)
+	response, responded := errors.AsType[*errcode.ErrorResponse](err)
+	unsupported := responded && (response.StatusCode == http.StatusMethodNotAllowed || response.StatusCode == http.StatusNotImplemented)
+	if err == nil || (!unsupported && !strings.Contains(err.Error(), "Docker-Content-Digest")) { // that error has no type
+		return root, err
+	}
+
+	root, content, err := r.client.FetchReference(ctx, version)
+	if err != nil {
+		return root, err
+	}
+	return root, content.Close()
 }
 
 // cached requests each document only once, because public registries limit the number of requests for manifests.
