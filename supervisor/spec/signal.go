@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -10,6 +11,9 @@ var signals = map[string]int{
 	"SIGHUP": 1, "SIGINT": 2, "SIGQUIT": 3, "SIGABRT": 6, "SIGKILL": 9, "SIGUSR1": 10, "SIGUSR2": 12, "SIGALRM": 14,
 	"SIGTERM": 15, "SIGCONT": 18, "SIGURG": 23, "SIGWINCH": 28, "SIGIO": 29, "SIGPWR": 30,
 }
+
+// realTimeSignal matches the real-time signals, which an image may name as its STOPSIGNAL.
+var realTimeSignal = regexp.MustCompile(`^(SIGRTMIN(\+([12]?\d|30))?|3[4-9]|[45]\d|6[0-4])$`)
 
 // SignalName returns the full name ("SIGTERM") of a signal written as "SIGTERM", "TERM", "term" or "15", and whether the
 // signal is supported.

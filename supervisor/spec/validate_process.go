@@ -65,7 +65,9 @@ func (v *validator) process(at string, p *Process, open bool, portNames, portNum
 }
 
 func (v *validator) stop(at string, p *Process) {
-	v.signal(at+".stop.signal", p.Stop.Signal)
+	if p.Runtime() != PulledImage || !realTimeSignal.MatchString(p.Stop.Signal) {
+		v.signal(at+".stop.signal", p.Stop.Signal)
+	}
 	if t := p.Stop.Timeout; t != nil && *t < 0 {
 		v.bad(at+".stop.timeout", "must not be negative")
 	}

@@ -261,5 +261,13 @@ func signalName(signal string) string {
 	if signal == "" {
 		return ""
 	}
-	return "SIG" + strings.TrimPrefix(strings.ToUpper(signal), "SIG")
+
+	name := strings.TrimPrefix(strings.ToUpper(signal), "SIG")
+	if offset, ok := strings.CutPrefix(name, "RTMAX"); ok {
+		const rtmax = 64
+		if n, err := strconv.Atoi(cmp.Or(offset, "0")); err == nil {
+			return strconv.Itoa(rtmax + n)
+		}
+	}
+	return "SIG" + name
 }
