@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -80,13 +81,52 @@ func enterImage(e *Exec, steps []mountNSStep) error {
 	if err := pivot(filepath.Join(e.Root.Layer, layerPoint)); err != nil {
 		return err
 	}
+	imageMount = mountIDAt(unix.AT_FDCWD, "/")
 	if err := fillDev(devices); err != nil {
 		return err
 	}
 	if err := protectKernel(); err != nil {
 		return err
 	}
-	return errors.Join(makePoints(outermost(steps)), makeWorkDir(e)) // the root may become read-only
+	if err := errors.Join(makePoints(outermost(steps)), makeWorkDir(e)); err != nil { // the root may become read-only
+		return err
+	}
+	orderInImage(steps)
+	return nil
+}
+
+// orderInImage orders steps by the places that the image's symbolic links give them. Otherwise a mount on /var/run would
+// hide one on /run/secrets.
+func orderInImage(steps []mountNSStep) {
+	mounts, places := outermost(steps), map[string][]string{}
+	for _, s := range steps {
+		outer := s.path // only the way to the outermost mount leads through the image
+		if i := slices.IndexFunc(mounts, func(m mountNSStep) bool { return covers(m.path, s.path) }); i >= 0 {
+			outer = mounts[i].path
+		}
+		place := s.path
+		if resolved, err := filepath.EvalSymlinks(outer); err == nil {
+			place = filepath.Join(resolved, strings.TrimPrefix(s.path, outer))
+		}
+		places[s.path] = strings.Split(place, "/")
+	}
+	slices.SortStableFunc(steps, func(a, b mountNSStep) int { return slices.Compare(places[a.path], places[b.path]) })
+}
+
+// imageMount is the ID of the mount that holds the image, after this process has entered one. Only a stage sets it.
+var imageMount uint64
+
+// isImageFile reports whether a file belongs to the image that this process has entered, and not to one of its volumes.
+func isImageFile(fd int) bool { return imageMount != 0 && mountIDAt(fd, "") == imageMount }
+
+// mountIDAt returns the ID of the mount that holds a file, or 0 if it is unknown.
+func mountIDAt(dir int, path string) uint64 {
+	var st unix.Statx_t
+	err := unix.Statx(dir, path, unix.AT_EMPTY_PATH|unix.AT_SYMLINK_NOFOLLOW, unix.STATX_MNT_ID, &st)
+	if err != nil || st.Mask&unix.STATX_MNT_ID == 0 {
+		return 0
+	}
+	return st.Mnt_id
 }
 
 // openDevices opens the host's devices, and the member's shared memory.

@@ -129,9 +129,10 @@ func (w *walk) make(name string, dir bool) error {
 	return unix.Close(fd)
 }
 
-// follow follows a link that root or the keeper's user owns. It reads the link by descriptor, so it cannot be swapped.
+// follow follows a link that root or the keeper's user owns, or that is part of an image. It reads the link by descriptor,
+// so it cannot be swapped.
 func (w *walk) follow(fd int, name string, st *unix.Stat_t) error {
-	if st.Uid != 0 && int(st.Uid) != os.Geteuid() {
+	if st.Uid != 0 && int(st.Uid) != os.Geteuid() && !isImageFile(fd) {
 		return fmt.Errorf("refusing to follow symbolic link %s, which is owned by user %d: %w", name, st.Uid, unix.ELOOP)
 	}
 	w.links++
