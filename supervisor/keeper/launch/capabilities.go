@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -96,6 +97,21 @@ func stageImageRoot(e *Exec) error {
 		return err
 	}
 	return setCapabilities(want&permitted, 0)
+}
+
+// lackingFileCapabilities returns the capabilities that setcap has given to a file, and that this thread's bounding set lacks.
+func lackingFileCapabilities(path string) (names []string) {
+	var attr [24]byte // a header, and then the permitted and inheritable sets in two halves
+	if _, err := unix.Getxattr(path, "security.capability", attr[:]); err != nil {
+		return nil
+	}
+	permitted := uint64(binary.LittleEndian.Uint32(attr[4:])) | uint64(binary.LittleEndian.Uint32(attr[12:]))<<32
+	for _, c := range numbersOf(permitted) {
+		if has, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, c, 0, 0, 0); err == nil && has == 0 {
+			names = append(names, capabilityName(c))
+		}
+	}
+	return names
 }
 
 // otherUser reports whether the program runs as a user other than root. Only root gets the bounding set from exec.

@@ -89,6 +89,11 @@ func execWhy(w identity, path string, err error) string {
 			}
 		}
 		return "not executable by " + w.String()
+	case errors.Is(err, unix.EPERM):
+		if lacking := lackingFileCapabilities(path); len(lacking) > 0 {
+			return "the file requires capabilities that the process may not have (" + strings.Join(lacking, ", ") + "), " +
+				"so list them in capabilities (securityContext.capabilities.add in a Kubernetes manifest)"
+		}
 	case errors.Is(err, unix.ENOEXEC):
 		return notAProgram(path)
 	case errors.Is(err, unix.ETXTBSY):
