@@ -123,7 +123,8 @@ func (p *process) openOutput() (fd int, done func()) {
 }
 
 // giveTo makes the user of a program the owner of the file or pipe that it writes to, so that it may open /dev/stdout
-// again.
+// again. In an image, whose entry point may switch to another user, all users may write to a pipe. Only a process that
+// may inspect one of its holders can reach it.
 func giveTo(fd int, e *keeper.Exec) error {
 	uid := os.Geteuid()
 	if e.SetUser {
@@ -132,6 +133,11 @@ func giveTo(fd int, e *keeper.Exec) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return os.NewSyscallError("fstat", err)
+	}
+	if inImage := !e.Root.IsZero() || e.JoinsImage; inImage && st.Mode&unix.S_IFMT == unix.S_IFIFO {
+		if err := unix.Fchmod(fd, 0o622); err != nil {
+			return os.NewSyscallError("fchmod", err)
+		}
 	}
 	if int(st.Uid) == uid {
 		return nil

@@ -199,7 +199,24 @@ func sessionProgram(e *keeper.Exec, self bool, files []int) (launch.Program, err
 			return launch.Program{}, &keeper.ErrExec{Step: "terminal", Err: err}
 		}
 	}
+	if err := givePipes(files, e); err != nil {
+		return launch.Program{}, &keeper.ErrExec{Step: "fork", Err: err}
+	}
 	return launch.Program{Exec: e, Stdio: &stdio, Lock: -1, TTY: tty, Self: self}, nil
+}
+
+// givePipes lets the command of a session open /dev/stdin, /dev/stdout and /dev/stderr if they are anonymous pipes.
+func givePipes(files []int, e *keeper.Exec) error {
+	for _, fd := range files {
+		var st unix.Statfs_t
+		if err := unix.Fstatfs(fd, &st); err != nil || st.Type != unix.PIPEFS_MAGIC {
+			continue
+		}
+		if err := giveTo(fd, e); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // sessionFiles lays out a session's descriptors: a terminal, or input, output and errors.
