@@ -292,7 +292,7 @@ func (rd Renderer) exec(
 
 	// The definition's own mounts precede those that supd adds, which leave out targets that are already taken.
 	x.Mounts = append(x.Mounts, shared...)
-	if e.Mounts, err = withSubPaths(what, e.Mounts, f); err != nil {
+	if e.Mounts, err = withSubPaths(what, rd.withoutAliases(e), f); err != nil {
 		return bad(err)
 	}
 	r.Execs = append(r.Execs, e)

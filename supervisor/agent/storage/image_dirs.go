@@ -1,11 +1,13 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	continuity "github.com/containerd/continuity/fs"
 
@@ -73,7 +75,10 @@ func (mb *Member) seedImageData(dirs map[string]volumes.Dir) error {
 	for _, p := range mb.part.Template.Processes {
 		for _, m := range p.Mounts {
 			base := dirs[spec.ImageDataVolume].Data
-			if !m.IsImageData(p.Name) || p.Runtime() != spec.PulledImage || base == "" || !render.IsMissing(filepath.Join(base, m.SubPath)) {
+			if !m.IsImageData(p.Name) || p.Runtime() != spec.PulledImage || base == "" {
+				continue
+			}
+			if dir := filepath.Join(base, m.SubPath); !render.IsMissing(dir) && !isOnlyParent(dir) {
 				continue
 			}
 			if err := seed(mb.renderer.ImageRoot(p.Exec), m.MountPath, base, m.SubPath); err != nil {
@@ -84,16 +89,51 @@ func (mb *Member) seedImageData(dirs map[string]volumes.Dir) error {
 	return nil
 }
 
-// seed copies a directory of an image to part under base. The copy gets its name only when it is complete.
-func seed(image, dir, base, part string) error {
-	source, err := continuity.RootPath(image, dir)
+// makeDeclaredDirs creates the missing VOLUME directories that are inside other mounts. A failure does not prevent the
+// start, because the member may have put a link or a file on the way.
+func (mb *Member) makeDeclaredDirs(e spec.Exec, dirs map[string]volumes.Dir, files []render.File) {
+	for _, part := range mb.renderer.DeclaredSubPaths(e) {
+		e.Mounts = []spec.Mount{part}
+		if err := mb.makeSubPathsOf(e, dirs, files); err != nil {
+			mb.opts.Logger.Debug("not creating a directory that the image declares", "member", mb.part.Key.String(), "path", part.MountPath, "err", err)
+		}
+	}
+}
+
+// parentMarker is a file in each directory of spec.ImageDataVolume that only leads to others. If a later image declares such
+// a directory, it has yet to be filled.
+const parentMarker = ".supd-parent"
+
+func isOnlyParent(dir string) bool {
+	info, err := os.Lstat(dir)
+	return err == nil && info.IsDir() && !render.IsMissing(filepath.Join(dir, parentMarker))
+}
+
+// makeParents creates the missing directories on the way to part under base.
+func makeParents(base, part string) error {
+	parent := filepath.Dir(part)
+	if parent == "." {
+		return nil
+	}
+	if err := makeParents(base, parent); err != nil {
+		return err
+	}
+
+	dir := filepath.Join(base, parent)
+	isNew := render.IsMissing(dir)
+	if err := render.MakeSubPath(base, parent, -1, -1); err != nil || !isNew {
+		return err
+	}
+	return errors.Join(os.WriteFile(filepath.Join(dir, parentMarker), nil, 0o600), durable.SyncDir(dir))
+}
+
+// seed copies a directory or file of an image to part under base. The copy gets its name only when it is complete.
+func seed(image, path, base, part string) error {
+	source, err := continuity.RootPath(image, path)
 	if err != nil {
 		return err
 	}
-	if info, err := os.Stat(source); err != nil || !info.IsDir() {
-		return nil //nolint:nilerr // the image only declares the directory, which is created empty
-	}
-	if err := render.MakeSubPath(base, filepath.Dir(part), -1, -1); err != nil {
+	if err := makeParents(base, part); err != nil {
 		return err
 	}
 
@@ -102,11 +142,53 @@ func seed(image, dir, base, part string) error {
 	if err := os.RemoveAll(partial); err != nil {
 		return err
 	}
-	if err := continuity.CopyDir(partial, source, continuity.WithXAttrExclude("security.capability", "security.selinux")); err != nil {
+
+	switch info, statErr := os.Stat(source); {
+	case statErr == nil && info.IsDir():
+		err = continuity.CopyDir(partial, source, continuity.WithXAttrExclude("security.capability", "security.selinux"))
+	case statErr == nil && info.Mode().IsRegular():
+		err = cmp.Or(continuity.CopyFile(partial, source), copyOwnerAndMode(partial, info))
+	case render.IsMissing(target):
+		return nil // the image only declares the directory, which is created empty
+	default:
+		err = cmp.Or(os.Mkdir(partial, openMode), os.Chmod(partial, openMode))
+	}
+	if err != nil {
 		return err
 	}
+
 	if err := durable.SyncTree(context.Background(), partial); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(partial, target), durable.SyncDir(filepath.Dir(target)))
+	return cmp.Or(mergeSeed(partial, target), os.RemoveAll(partial), durable.SyncDir(filepath.Dir(target)))
+}
+
+// mergeSeed moves a copy to its target, and keeps the data that the target has.
+func mergeSeed(from, to string) error {
+	if _, err := os.Lstat(to); errors.Is(err, fs.ErrNotExist) {
+		return os.Rename(from, to)
+	}
+	info, err := os.Lstat(from)
+	if err != nil || !info.IsDir() || !isOnlyParent(to) {
+		return err
+	}
+
+	entries, err := os.ReadDir(from)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if err := mergeSeed(filepath.Join(from, entry.Name()), filepath.Join(to, entry.Name())); err != nil {
+			return err
+		}
+	}
+	if err := cmp.Or(copyOwnerAndMode(to, info), durable.SyncDir(to)); err != nil {
+		return err
+	}
+	return cmp.Or(os.Remove(filepath.Join(to, parentMarker)), durable.SyncDir(to))
+}
+
+func copyOwnerAndMode(to string, from fs.FileInfo) error {
+	st := from.Sys().(*syscall.Stat_t)
+	return cmp.Or(os.Chown(to, int(st.Uid), int(st.Gid)), os.Chmod(to, from.Mode()))
 }

@@ -29,6 +29,9 @@ func (mb *Member) makeSubPaths(r *render.Rendering) error {
 			return err
 		}
 	}
+	for _, e := range r.Execs {
+		mb.makeDeclaredDirs(e, dirs, r.Files)
+	}
 	return nil
 }
 
