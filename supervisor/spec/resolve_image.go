@@ -58,6 +58,9 @@ func (c ImageConfig) program(e *Exec) *ProgramSpec {
 	return p
 }
 
+// CanMountOn reports whether a path is allowed as a mount point.
+func CanMountOn(p string) bool { return checkTarget(p) == nil }
+
 // IsImageData reports whether supd has added a mount for a directory that the image of a process declares as VOLUME.
 func (m Mount) IsImageData(process string) bool {
 	return m.Volume == ImageDataVolume && m.SubPath == path.Join(process, m.MountPath)

@@ -42,7 +42,9 @@ func declaredDirs(s *spec.StatefulSetSpec, index int, pulled spec.Pulled) []stri
 	if image == nil || (index == 0 && pulled.Main != nil) {
 		return nil
 	}
-	return xslices.Filter(image.Config.Volumes, func(dir string) bool { return !policy.Below(dir, "/dev", "/proc", "/sys", "/run", "/var/run", "/tmp") })
+	return xslices.Filter(image.Config.Volumes, func(dir string) bool {
+		return spec.CanMountOn(dir) && !policy.Below(dir, "/dev", "/proc", "/sys", "/run", "/var/run", "/tmp")
+	})
 }
 
 // dataPaths returns spec.Pulled.DataPaths. A directory stays in the volume even if a later image no longer declares it.
