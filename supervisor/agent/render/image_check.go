@@ -30,7 +30,7 @@ func (h Host) CheckImage(namespace string, t *spec.Template, digest string) erro
 			err = cmp.Or(checkNonRoot(e, p, acc), image.checkKernelDirs(), image.checkTools(t, e))
 		}
 		if err == nil && mustRun {
-			err = image.checkCommand(t, e, files)
+			err = cmp.Or(image.checkCommand(t, e, files), image.checkDirs(t, e))
 		}
 		return err
 	}
@@ -114,6 +114,29 @@ func (im imageFS) checkCommand(t *spec.Template, e spec.Exec, files []spec.File)
 	}
 	if len(paths) > 0 && !slices.ContainsFunc(paths, mayBeMounted) && im.lacksProgram(paths) {
 		return fmt.Errorf("the command %.100s is not in the image, or is not executable. Correct the command or the image", e.Command[0])
+	}
+	return nil
+}
+
+// checkDirs refuses an image that has a file where a program needs a directory.
+func (im imageFS) checkDirs(t *spec.Template, e spec.Exec) error {
+	isFile := func(p string) bool {
+		info, err := im.stat(p)
+		return errors.Is(err, unix.ENOTDIR) || (err == nil && !info.IsDir())
+	}
+	if path.IsAbs(e.WorkingDir) && !t.IsMounted(e, e.WorkingDir) && isFile(e.WorkingDir) {
+		return fmt.Errorf("the working directory %.100s is not a directory in the image. Correct the working directory or the image", e.WorkingDir)
+	}
+
+	points := t.MountPaths(e)
+	for _, point := range points {
+		mayBeFile := slices.ContainsFunc(e.Mounts, func(m spec.Mount) bool {
+			return m.MountPath == point && (m.HostPath != "" || m.SubPath != "" || m.SubPathExpr != "")
+		})
+		isNested := slices.ContainsFunc(points, func(outer string) bool { return outer != point && spec.Covers(outer, point) })
+		if !mayBeFile && !isNested && isFile(point) {
+			return fmt.Errorf("the mount point %.100s is not a directory in the image. Correct the mount or the image", point)
+		}
 	}
 	return nil
 }
