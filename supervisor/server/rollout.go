@@ -9,6 +9,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/resolve"
 	"supd/supervisor/spec"
 )
 
@@ -66,6 +67,9 @@ func (s *Server) undoRollout(w http.ResponseWriter, r *http.Request) error {
 	}
 	if err := s.checkUndoSecrets(w, r, v, set, rev); err != nil {
 		return err
+	}
+	if latest := v.Revision(set.Meta.Namespace, set.Meta.Name, set.Revision); latest != nil {
+		warn(w, resolve.UndoWarnings(latest.Template, rev.Template)...)
 	}
 
 	if version == 0 && in.ToRevision == 0 {

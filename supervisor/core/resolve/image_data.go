@@ -100,6 +100,22 @@ func (im Images) dataWarnings(pulled spec.Pulled) (warnings []spec.Problem) {
 	return warnings
 }
 
+// UndoWarnings names the data that the processes may not see after a rollback. A rollback is urgent, so it needs no confirmation.
+func UndoWarnings(before, after spec.Template) (warnings []string) {
+	if before.PullsImages() != after.PullsImages() && slices.ContainsFunc(after.Execs(), spec.Exec.IsContainer) {
+		warnings = append(warnings, "the restored revision has another value of images, so its members may be unable to use the data that was written since")
+	}
+	for _, p := range before.Processes {
+		for _, dir := range storedImageData(&before, p.Name) {
+			if !slices.Contains(storedImageData(&after, p.Name), dir) {
+				warnings = append(warnings, fmt.Sprintf("process %s keeps %s in the volume %s, but the restored revision does not mount that directory. "+
+					"The data stays in the volume. To see it again, undo this rollback", p.Name, dir, spec.ImageDataVolume))
+			}
+		}
+	}
+	return warnings
+}
+
 // hiddenImageData reports the directories in spec.ImageDataVolume that a process of before sees, and one of after does not.
 func hiddenImageData(before, after spec.Template) (risks []spec.Problem) {
 	for _, old := range before.Processes {
