@@ -226,14 +226,14 @@ func (f *Fetcher) run(ctx context.Context, j *job, slots chan struct{}) bool {
 		})
 		switch {
 		case err == nil:
-			f.opts.Logger.Info("downloaded and verified an "+what, "namespace", j.namespace, what, j.Name, "bytes", received)
+			f.opts.Logger.Info("finished and verified a download", "namespace", j.namespace, what, j.Name, "bytes", received)
 			return true
 		case ctx.Err() != nil:
 			return false
 		}
 
 		if message := failure.OneLine(err.Error()); f.noteFailure(j, message) {
-			f.opts.Logger.Warn("failed to download an "+what+", will retry", "namespace", j.namespace, what, j.Name, "err", message)
+			f.opts.Logger.Warn("a download failed, will retry", "namespace", j.namespace, what, j.Name, "err", message)
 		}
 		if !retry.Pause(ctx, pauseAfter(failures, received)) {
 			return false

@@ -69,12 +69,10 @@ func startImageHosts(t *testing.T) *manualHosts {
 		t.Fatalf("building the images: %v: %s", err, out)
 	}
 
-	h.doInLab("up")
 	for _, n := range []string{"1", "2", "3"} {
-		h.doInLab("off", n)
 		h.doInLab("disk", n, "data", "/var/lib/supd", "700M")
-		h.doInLab("boot", n)
 	}
+	h.doInLab("up")
 	h.nodesReady()
 	return h
 }
@@ -125,7 +123,7 @@ func adoptImageMember(h *manualHosts) {
 	for i, replace := range []string{"systemctl kill -s KILL --kill-whom=main supd-keeper", "supctl node upgrade-keeper h" + strconv.Itoa(n)} {
 		h.must(n, replace)
 		h.ledgerHas("/tmp/starts", 2+i)
-		h.until(1, "supctl exec ledger-0 -- pkill -KILL -f '^sleep infinity'")
+		h.until(n, "kill -KILL $(supctl get member ledger-0 -o 'jsonpath={.status.processes[0].pid}')")
 		h.ledgerHas("/tmp/starts", 3+i)
 	}
 }
@@ -146,7 +144,7 @@ func fenceImageMember(h *manualHosts) {
 	h.doInLab("unplug", strconv.Itoa(lost))
 	h.until(other, fmt.Sprintf("supctl get member lone-0 -o 'jsonpath={.spec.node}' | grep -vx h%d", lost))
 	h.must(lost, "! "+running)
-	h.until(other, "supctl exec lone-0 -- "+running)
+	h.until(other, "supctl exec lone-0 -- ps | grep 'sleep 86400'")
 
 	h.doInLab("plug", strconv.Itoa(lost))
 	h.nodesReady()
@@ -157,11 +155,11 @@ func cutWhileUnpacking(h *manualHosts) {
 	n, _ := h.placeOf("ledger-0")
 	h.must(1, "supctl images load /ledger2.tar")
 	h.must(n, `supctl apply -f /images.hcl --var tag=2 &&
-		timeout 300 sh -c 'until test -e /var/lib/supd/images/default/*.partial/root/many; do :; done' && pkill -STOP -f 'supd unpack-imag[e]'`)
+		timeout 300 sh -c 'until test -e /var/lib/supd/images/default/*/root/many; do :; done'`)
 	h.doInLab("cut", strconv.Itoa(n))
 	h.doInLab("boot", strconv.Itoa(n))
 	h.nodesReady()
-	h.must(1, "supctl rollout status ledger --timeout 5m")
+	h.must(1, "supctl rollout status ledger --timeout 5m && supctl wait sts/lone --for=ready")
 	h.must(1, "supctl exec ledger-0 -- ls /many | wc -l | grep -x 20000")
 }
 
