@@ -1,6 +1,7 @@
 package system
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,10 +25,11 @@ func newShellBench(b *testing.B) shellBench {
 		b.Cleanup(func() { os.RemoveAll(dir) })
 		err = os.Chmod(dir, 0o755)
 	}
-	if err != nil {
+	bin, buildErr := binariesWithSupctl()
+	if err := errors.Join(err, buildErr); err != nil {
 		b.Fatal(err)
 	}
-	return shellBench{b: b, cluster: startCluster(b, 1), dir: dir}
+	return shellBench{b: b, cluster: startClusterOf(b, bin, 1), dir: dir}
 }
 
 func (r *shellBench) sh(script string, args ...string) string {
