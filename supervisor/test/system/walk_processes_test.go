@@ -201,12 +201,15 @@ func (w *walkProcesses) setLease(n int, lease time.Duration) error {
 	return os.WriteFile(w.config(n), []byte(text), 0o644)
 }
 
+// empty deletes a node's files. It retries, because unlike on a real machine, the children of a killed process may still write.
 func (w *walkProcesses) empty(n int) error {
-	entries, err := os.ReadDir(w.data(n))
-	for _, e := range entries {
-		if e.Name() != "supd.yaml" {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(w.data(n), e.Name())))
+	return waitFor(waittest.Patience, func() error {
+		entries, err := os.ReadDir(w.data(n))
+		for _, e := range entries {
+			if e.Name() != "supd.yaml" {
+				err = errors.Join(err, os.RemoveAll(filepath.Join(w.data(n), e.Name())))
+			}
 		}
-	}
-	return err
+		return err
+	})
 }
