@@ -30,6 +30,9 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 	if old := v.Set(in.Metadata.Namespace, in.Metadata.Name); keep && old != nil && !old.Deleting {
 		in.Spec.Replicas = new(old.Replicas())
 	}
+	if err := refuseProblems(w, "statefulset "+in.Metadata.Name, in.Spec.SizeProblems()); err != nil { // before the copies
+		return nil, err
+	}
 	in.Spec = in.Spec.Clone()
 	if err := chooseImageMode(v, &in, programs, authorOf(r)); err != nil {
 		return nil, err

@@ -21,6 +21,13 @@ func (v *validator) atMost(path string, n, most int) bool {
 	return n <= most
 }
 
+// SizeProblems is the part of Validate that refuses lists which are too long. It allocates almost nothing.
+func (s *StatefulSetSpec) SizeProblems() []Problem {
+	v := &validator{}
+	v.setFits(s)
+	return v.problems
+}
+
 // setFits reports whether the lists of a set are short enough to be checked.
 func (v *validator) setFits(s *StatefulSetSpec) bool {
 	ok := v.atMost("spec.processes", len(s.Processes), maxItems) && v.atMost("spec.init", len(s.Init), maxItems) &&

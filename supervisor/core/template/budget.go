@@ -11,8 +11,9 @@ const (
 	memberWork Work = 600_000_000
 	// nodeWork is what they may cost on the member's node, where names and lists are longer than the placeholders.
 	nodeWork = 3 * memberWork
-	// workPerMiB is the budget for each MiB of input, and for any smaller input.
-	workPerMiB Work = 1_100_000_000
+	// workPerMiB is the budget for each MiB of input, and for any smaller input. Each new field makes every definition a little
+	// more expensive, so the budget has to grow with the fields, or a file that an earlier version accepted is refused.
+	workPerMiB Work = 1_130_000_000
 )
 
 // Bytes returns the cost of allocating n bytes.
