@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"fmt"
+	"io"
 
 	"supd/raftstore/state"
 	"supd/supervisor/pki"
@@ -14,6 +15,19 @@ func Secrets(path, pkiDir string) ([]spec.Secret, error) {
 	if err != nil {
 		return nil, err
 	}
+	return decryptSecrets(v, pkiDir)
+}
+
+// SecretsFrom is like Secrets, but reads the snapshot from r.
+func SecretsFrom(r io.Reader, pkiDir string) ([]spec.Secret, error) {
+	v, _, err := state.ReadFile(r)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the cluster's state: %w", err)
+	}
+	return decryptSecrets(v, pkiDir)
+}
+
+func decryptSecrets(v *state.View, pkiDir string) ([]spec.Secret, error) {
 	keys, err := pki.ReadKeyring(pkiDir, v.Cluster.Lineage)
 	if err != nil {
 		return nil, err
