@@ -98,8 +98,11 @@ func (a *app) secretUpdateCommand() *cobra.Command {
 No members are restarted. supctl status lists the members that are running with an old value,
 and supctl restart gives them the new one. A key that a set requires cannot be removed.
 
+A database keeps its passwords in its data. To change one, change it in the database first, and
+then store the same value in the secret.
+
 Exit status: 0 success, 2 usage error, 3 not found, 4 refused or conflict, 5 no leader.`,
-		Example:     "  supctl secret update db --generate password\n  supctl secret update tls --from-file cert.pem --remove old.pem",
+		Example:     "  supctl secret update db --from-file password\n  supctl secret update tls --from-file cert.pem --remove old.pem",
 		Args:        oneSecretName,
 		Annotations: map[string]string{writes: "yes", versioned: "yes"},
 	}

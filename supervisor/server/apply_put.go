@@ -219,6 +219,7 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 		warn(p, explain.AddedFailoverWarnings(before, after, ns, name)...)
 		warn(p, preview.NodeLossWarnings(before, after, ns, name)...)
 		warn(p, preview.TLSWarnings(before, after, ns, name)...)
+		warn(p, preview.PasswordWarnings(before, after, ns, name)...)
 		warnStopped(p, after, ns, name)
 		if set := after.Set(ns, name); set != nil && p.res.Changed && p.plan == nil {
 			warnPaused(p, after, set)

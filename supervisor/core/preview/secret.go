@@ -47,8 +47,12 @@ func SecretChangedWarnings(before, after *state.View, ns, name string) []string 
 	}
 
 	commands := xslices.Map(sets, func(set string) string { return spec.WithNamespace("supctl restart "+set, ns) })
-	return []string{"running members of " + human.ShortList(sets) + " keep the old values until they are restarted. To roll out the change, run: " +
+	warnings := []string{"running members of " + human.ShortList(sets) + " keep the old values until they are restarted. To roll out the change, run: " +
 		strings.Join(commands, " && ")}
+	for _, set := range sets {
+		warnings = append(warnings, PasswordWarnings(before, after, ns, set)...)
+	}
+	return warnings
 }
 
 // UndoNeeds returns the secrets that revision r of a set requires and that the cluster could hold but does not.

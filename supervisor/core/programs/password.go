@@ -1,0 +1,31 @@
+package programs
+
+import (
+	"regexp"
+
+	"supd/supervisor/spec"
+)
+
+// initialPassword describes the variables from which a server takes a password only when it creates its data.
+type initialPassword struct {
+	variables *regexp.Regexp
+	// changedBy is the server's own command that changes a password.
+	changedBy string
+}
+
+var initialPasswords = map[string]initialPassword{
+	"postgres.sh": {regexp.MustCompile(`^POSTGRES_PASSWORD$`), "ALTER ROLE"},
+	"mariadb.sh":  {regexp.MustCompile(`^(MYSQL|MARIADB)_(ROOT_|REPLICATION_)?PASSWORD(_HASH)?$`), "ALTER USER"},
+	"rabbitmq.sh": {regexp.MustCompile(`^RABBITMQ_DEFAULT_PASS$`), "rabbitmqctl change_password"},
+}
+
+// InitialPassword reports whether the server of a process ignores a new value of a password variable once it has data.
+// If so, it returns the command that changes the password instead.
+func InitialPassword(e spec.Exec, variable string) (changedBy string, ok bool) {
+	b := ByBaseName(e.Image)
+	if b == nil {
+		return "", false
+	}
+	p, known := initialPasswords[b.script]
+	return p.changedBy, known && p.variables.MatchString(variable)
+}
