@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -109,7 +110,31 @@ func (a *app) followDrainMove(ctx context.Context, c *client.Client, name string
 		return err
 	}
 	a.printf("node/%s drained\n", name)
-	return a.printOldVolumes(ctx, c, "", func(v *spec.Volume) bool { return v.Spec.Node == name })
+	if err := a.printOldVolumes(ctx, c, "", func(v *spec.Volume) bool { return v.Spec.Node == name }); err != nil {
+		return err
+	}
+	return a.printTrashAdvice(ctx, c, name)
+}
+
+// printTrashAdvice tells a user who retires a node that volumes in the trash still keep the node from leaving.
+func (a *app) printTrashAdvice(ctx context.Context, c *client.Client, node string) error {
+	volumes, _, err := client.List[spec.Volume](ctx, c, client.Volumes, client.ReadOptions{})
+	if err != nil {
+		return fmt.Errorf("the drain is complete, but the node's volumes could not be listed: %w", err)
+	}
+	volumes = xslices.Filter(volumes, func(v spec.Volume) bool { return v.Spec.Node == node })
+	if len(volumes) == 0 {
+		return nil
+	}
+
+	a.printf("The node cannot leave the cluster until its volumes are deleted. A release moves a volume to the trash, unless you add --now.\n")
+	for _, v := range volumes {
+		if v.Status.Phase == spec.VolumeReleasing && v.Status.ReleaseAt != nil {
+			a.printf("Volume %s is in the trash until %s. To delete it permanently, run: %s\n", v.Metadata.Name, timeWord(v.Status.ReleaseAt),
+				spec.WithNamespace("supctl volume release "+v.Metadata.Name+" --now", v.Metadata.Namespace))
+		}
+	}
+	return nil
 }
 
 // judgeDrainMove is judgeDrained with the progress of the current move. It fails when only members are left whose moves

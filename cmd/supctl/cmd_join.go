@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"net/netip"
 	"slices"
@@ -172,47 +171,4 @@ Exit status: 0 success, 3 token not found, 5 no leader.`,
 			return nil
 		}),
 	}
-}
-
-func (a *app) leaveCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "leave [NODE]",
-		Short: "Permanently remove a running node from the cluster",
-		Long: `Permanently remove NODE from the cluster. The default is the node that supctl connects to.
-Another node takes over its vote. The departing node's record is deleted, and its daemon exits.
-
-The node's data directory is kept, with a record that the node has left. supd does not start
-with that directory again unless you provide a new join token. The host then joins as a new node.
-
-The command is refused while the node has members or volumes. First drain the node, scale down
-the sets that have volumes on it, and release those volumes. The command is also refused for the
-last node, or if the remaining nodes would lose quorum. To remove a dead host, use
-supctl node forget instead.
-
-Exit status: 0 success, 3 node not found, 4 refused, 5 no leader.`,
-		Example: `  supctl cluster leave
-  supctl cluster leave node-4`,
-		Args:        cobra.MaximumNArgs(1),
-		Annotations: map[string]string{writes: "yes"},
-		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			name, err := leavingNode(cmd.Context(), c, args)
-			if err != nil {
-				return err
-			}
-			if _, err := c.Leave(cmd.Context(), name, a.writeOptions()); err != nil {
-				return err
-			}
-			a.printf("node/%s left\n", name)
-			return nil
-		}),
-	}
-}
-
-// leavingNode returns the node that args name, or else the node that c is connected to.
-func leavingNode(ctx context.Context, c *client.Client, args []string) (string, error) {
-	if len(args) == 1 {
-		return nodeKind.parseName(args[0])
-	}
-	v, err := c.ServerVersion(ctx)
-	return v.Node, err
 }
