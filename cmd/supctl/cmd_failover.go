@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,6 +27,7 @@ while the primary shuts down.
 
 The stop respects maxUnavailable and the mayStop probe. If it cannot begin within two minutes,
 the request expires. The member named by --to is promoted unless another replica has newer data.
+If commits need a replica, --wait also waits up to 30 seconds for one to connect.
 
 Exit status: 0 accepted (with --wait, switched over), 1 the request expired or another member was
 promoted (with --wait), 3 not found, 4 refused, 5 no leader, 6 timed out.`,
@@ -113,7 +116,7 @@ func (a *app) primaryCommand(cmd *cobra.Command, to *string, request func(contex
 
 			ctx, cancel := context.WithTimeout(cmd.Context(), w.timeout)
 			defer cancel()
-			return a.follow(ctx, c, follower{
+			err = a.follow(ctx, c, follower{
 				kind:      setKind,
 				namespace: a.namespace,
 				name:      set,
@@ -125,9 +128,40 @@ func (a *app) primaryCommand(cmd *cobra.Command, to *string, request func(contex
 				subject:   setKind.word + "/" + set,
 				judge:     decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) { return primaryChanged(replicationOf(before), s, *to) }),
 			})
+			if err != nil || cmd.Name() != "switchover" { // after a failover, there may be no replica to wait for
+				return err
+			}
+			return a.awaitCommits(ctx, c, set)
 		})
 	})
 	return cmd
+}
+
+// reconnectTimeout is how long a switchover waits for a replica to connect to the new primary.
+const reconnectTimeout = 30 * time.Second
+
+// awaitCommits waits until a new primary can commit. The switchover has succeeded in any case, so a timeout is only a warning.
+func (a *app) awaitCommits(ctx context.Context, c *client.Client, set string) error {
+	ctx, cancel := context.WithTimeout(ctx, reconnectTimeout)
+	defer cancel()
+
+	err := a.follow(ctx, c, follower{
+		kind: setKind, namespace: a.namespace, name: set, what: "writable", timeout: reconnectTimeout, polls: true,
+		judge: decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) {
+			return verdict{done: !needsReplica(replicationOf(s))}, nil
+		}),
+	})
+	if err != nil && spec.CodeOf(err) == spec.CodeTimeout {
+		a.notef("warning: commits are waiting for a replica to connect to the new primary. For details, run: %s", spec.WithNamespace("supctl explain "+set, a.namespace))
+		return nil
+	}
+	return err
+}
+
+// needsReplica reports whether commits wait for a replica, and no replica is streaming.
+func needsReplica(r *spec.ReplicationStatus) bool {
+	synchronous := r.Protection != "" && r.Protection != "Async"
+	return synchronous && !slices.ContainsFunc(r.Replicas, func(replica spec.ReplicaStatus) bool { return replica.Streaming })
 }
 
 // replicationOf returns the replication status of a set, which is empty without failover.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"supd/raftstore/state"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
 )
@@ -69,6 +70,24 @@ func TestWaitingForAnotherPrimary(t *testing.T) {
 		v, err := primaryChanged(before, &spec.StatefulSet{Metadata: spec.Meta{Name: "db"}, Status: &spec.StatefulSetStatus{Replication: &c.now}}, c.to)
 		if got := fmt.Sprintf("%t %s %v", v.done, v.note, err); !strings.Contains(got, c.want) {
 			t.Errorf("%+v with --to %q: got %q, want %q", c.now, c.to, got, c.want)
+		}
+	}
+}
+
+func TestSwitchoverWaitsForAReplicaOnlyIfCommitsNeedOne(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		protection      state.Protection
+		streaming, want bool
+	}{
+		{state.Async, false, false},
+		{state.CatchingUp, false, true},
+		{state.Protected, false, true},
+		{state.Protected, true, false},
+	} {
+		r := &spec.ReplicationStatus{Protection: string(c.protection), Replicas: []spec.ReplicaStatus{{}, {Streaming: c.streaming}}}
+		if got := needsReplica(r); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
 		}
 	}
 }
