@@ -197,7 +197,17 @@ func setReady(s *spec.StatefulSet, generation uint64) verdict {
 	}
 
 	v.done = st.Replicas == desired && st.ReadyReplicas == desired && st.UpdatedReplicas >= desiredUpdated(s, desired) && !busy
-	return v.withPull(st.Pulls)
+	return v.withFailure(st.Failure).withPull(st.Pulls)
+}
+
+// withFailure adds a member's failure to a verdict. It changes the note too, so that the failure is printed immediately.
+func (v verdict) withFailure(f *spec.MemberFailure) verdict {
+	if f == nil || v.done {
+		return v
+	}
+	v.note += ", " + f.Member + " is failing"
+	v.detail = strings.TrimSuffix(f.Message+"; "+v.detail, "; ")
+	return v
 }
 
 // plannerHasWork reports whether a set's Progressing condition is true for a reason other than members that are
@@ -211,7 +221,7 @@ func plannerHasWork(progressing *spec.Condition) bool {
 func setSettled(s *spec.StatefulSet, generation uint64) verdict {
 	v := setReady(s, generation)
 	if desired := desiredReplicas(s); v.done && s.Status.AvailableReplicas < desired {
-		v = verdict{note: fmt.Sprintf("%d of %d available", s.Status.AvailableReplicas, desired)}
+		v = verdict{note: fmt.Sprintf("all ready, %d of %d available", s.Status.AvailableReplicas, desired)}
 		if c := conditionOf(s, spec.ConditionProgressing); c != nil {
 			v.detail = c.Message
 		}

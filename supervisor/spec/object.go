@@ -90,6 +90,8 @@ type StatefulSetStatus struct {
 	Copy *SetCopy `json:"copy,omitempty"`
 	// Upgrade is the latest major upgrade of the set's database, unless a snapshot was restored since.
 	Upgrade *DatabaseUpgrade `json:"upgrade,omitempty"`
+	// Failure names the lowest member that cannot start or keeps crashing, and says why.
+	Failure *MemberFailure `json:"failure,omitempty"`
 	// Pulls lists the images that nodes are downloading or unpacking for the set.
 	Pulls []ImagePull `json:"pulls,omitempty"`
 	// Needs is the number of ready members that the set needs to serve, if AnnotationNeeds specifies it.
@@ -98,6 +100,13 @@ type StatefulSetStatus struct {
 	Failover []Failover `json:"failover,omitempty"`
 	// Unconfirmed is set if the queried node has no contact with a leader, so the whole status may be stale.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
+}
+
+// MemberFailure is why a member is not healthy.
+type MemberFailure struct {
+	Member  string `json:"member"`
+	Reason  string `json:"reason"`
+	Message string `json:"message"`
 }
 
 // ImagePull is the progress of one node with one image. The bytes count the download, and then the unpacking.

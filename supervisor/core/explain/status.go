@@ -1,6 +1,8 @@
 package explain
 
 import (
+	"slices"
+
 	"supd/raftstore/state"
 	"supd/supervisor/core/known"
 	"supd/supervisor/spec"
@@ -36,6 +38,7 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 	st.UpdatedReplicas = d.updated
 	st.Progress = d.progress
 	st.Conditions = d.conditions()
+	st.Failure = d.startFailure()
 	st.Replication = d.replication()
 	st.Archive = d.archive()
 	for _, b := range d.backups() {
@@ -48,6 +51,24 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 	return spec.StatefulSet{
 		APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet, Metadata: s.Meta, Spec: s.Spec, Status: st,
 	}
+}
+
+// startFailures are the reasons that never occur in a successful start, unlike NotReady for example.
+var startFailures = []string{
+	spec.ReasonCannotStart, spec.ReasonCrashLoop, spec.ReasonDataNotInVolume, spec.ReasonDiskFull, spec.ReasonExecFailed,
+	spec.ReasonExitedForGood, spec.ReasonFileFailed, spec.ReasonInitFailed, spec.ReasonOOMKilled, spec.ReasonOnJoinFailed,
+	spec.ReasonPortInUse, spec.ReasonReadOnlyDisk, spec.ReasonRejoinFailed, spec.ReasonSecretInvalid, spec.ReasonSecretMissing,
+	spec.ReasonStartupFailed, spec.ReasonTemplateFailed, spec.ReasonUserUnknown,
+}
+
+// startFailure returns the failure of the lowest desired member that cannot start or keeps crashing, or nil.
+func (d *diagnosis) startFailure() *spec.MemberFailure {
+	for _, ms := range d.members {
+		if d.set.Wants(ms.member.Ordinal) && slices.Contains(startFailures, ms.reason) {
+			return &spec.MemberFailure{Member: ms.member.Name(), Reason: ms.reason, Message: ms.message}
+		}
+	}
+	return nil
 }
 
 // MinReady returns how many ready members a set needs in order to serve. The default is one.
