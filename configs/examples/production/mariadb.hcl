@@ -25,6 +25,7 @@ statefulset "maria" {
 # Port 30306 of every node leads to the primary.
 service "maria-rw" {
   selector = { "supd/set" = "maria", "supd/role" = "primary" }
+  # address = "10.0.0.130" # a free address of the pool, if the cluster has one
   port "mysql" {
     port      = 3306
     node_port = 30306

@@ -20,6 +20,7 @@ statefulset "pg" {
 # Port 30432 of every node leads to the primary.
 service "pg-rw" {
   selector = { "supd/set" = "pg", "supd/role" = "primary" }
+  # address = "10.0.0.130" # a free address of the pool, if the cluster has one
   port "postgres" {
     port      = 5432
     node_port = 30432

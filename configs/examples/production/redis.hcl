@@ -22,6 +22,7 @@ statefulset "cache" {
 # Port 30379 of every node leads to the primary.
 service "cache-rw" {
   selector = { "supd/set" = "cache", "supd/role" = "primary" }
+  # address = "10.0.0.130" # a free address of the pool, if the cluster has one
   port "redis" {
     port      = 6379
     node_port = 30379

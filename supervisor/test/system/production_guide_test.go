@@ -1,6 +1,8 @@
 package system
 
 import (
+	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -34,19 +36,27 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.must(2, join)
 	h.must(3, join)
 
-	placeholders := strings.NewReplacer("s3.example.com", s3test.Host+" --from-file s3/ca", "BUCKET", "backups")
+	placeholders := strings.NewReplacer("s3.example.com", s3test.Host+" --from-file s3/ca", "10.0.0.1", "10.77.0.1")
 	follow := func(commands []string) {
 		for _, command := range commands {
 			h.must(1, withoutPackage(inLab.Replace(placeholders.Replace(command))))
 		}
 	}
-	h.must(1, "cp s3/access-key s3/secret-key . && echo mandrake >passphrase")
+	follow(h.commands(page, "Reserve addresses", 1))
+	h.must(1, "cp s3/access-key s3/secret-key .")
 	follow(h.commands(page, "Store the secrets", 2))
-	follow(h.commands(page, "Start the database", 3))
 
-	connect := h.commands(page, "Connect", 3)
+	start := h.commands(page, "Start the database", 3)
+	follow([]string{start[0], "sed -i 's/# address = \"10.0.0.130\"/address = \"10.0.0.130\"/' postgres.hcl", start[1], start[2]})
+
+	connect := h.commands(page, "Connect", 2)
 	follow(connect)
-	h.until(1, inLab.Replace(connect[1]))
+	h.must(1, "supctl switchover pg --wait")
+	h.until(1, placeholders.Replace(connect[1]))
+	h.until(1, h.replace(connect[1], "host=10.0.0.130", inLab.Replace(nodePortParameters(t, page))))
+
+	follow(h.commands(page, "Prepare for the loss of all hosts", 1))
+	h.must(1, "grep -q passphrase secrets.json && grep -q _tls-ca secrets.json")
 
 	alerts := h.commands(page, "Set up alerts", 3)
 	h.must(1, "systemctl unmask prometheus")
@@ -54,4 +64,18 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.until(1, `test "$(curl -s localhost:9090/api/v1/targets | grep -o '"health":"up"' | wc -l)" = 3`)
 	h.until(1, "curl -s localhost:9090/api/v1/rules | grep -q SupdNoPrimary")
 	h.until(1, "curl -s localhost:9090/api/v1/alertmanagers | grep localhost:9093")
+}
+
+// nodePortParameters returns the connection parameters that the guide gives for a cluster without a pool.
+func nodePortParameters(t *testing.T, page string) string {
+	t.Helper()
+	text, err := os.ReadFile("../../../configs/docs/" + page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	parameters := regexp.MustCompile(`(?m)^host=.* port=30432 .*$`).Find(text)
+	if parameters == nil {
+		t.Fatalf("%s has no connection parameters for the node port", page)
+	}
+	return string(parameters)
 }
