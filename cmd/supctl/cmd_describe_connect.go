@@ -90,7 +90,7 @@ func entranceToPrimary(m spec.MemberSpec, portName string, services []spec.Servi
 			if s.Status.Address != "" {
 				return entrance{s.Status.Address, p.Port, "the address of service " + s.Metadata.Name}
 			}
-			via := "the node port of service " + s.Metadata.Name + ". Any node's address works, but prefer the application's own host"
+			via := "the node port of service " + s.Metadata.Name + ". Any node's address works. A client on another host needs timeouts, or it hangs when that node fails"
 			byNodePort = cmp.Or(byNodePort, entrance{port: p.NodePort, via: via})
 		}
 	}

@@ -152,10 +152,8 @@ func nodeAPIs(ctx context.Context, c *client.Client) ([]string, error) {
 func (a *app) ensurePrometheusToken(ctx context.Context, s prometheusSetup) error {
 	path := filepath.Join(s.dir, monitoring.TokenFile)
 	request := client.AccountRequest{Role: spec.RoleMetrics}
-	_, err := os.Lstat(path)
-	hasToken := err == nil
 
-	if hasToken {
+	if _, err := os.Lstat(path); err == nil {
 		err := a.ensureAccount(ctx, s.account, request, authCreate{out: path})
 		if e, ok := errors.AsType[*spec.Error](err); ok && e.Reason == reasonFileExists {
 			return spec.Errorf(spec.CodeConflict, "%s exists, but the cluster has no account %s. "+

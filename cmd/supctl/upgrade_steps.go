@@ -346,6 +346,7 @@ func (u *upgrader) awaitMembers(ctx context.Context) error {
 func (u *upgrader) printResult() {
 	ns, state := u.app.namespace, u.state
 	u.app.printf("statefulset/%s is upgraded from version %d to %d\n", u.name, state.From, state.To)
+	u.app.printf("From now on, each host that you add needs version %d, and so does a new cluster that restores this database\n", state.To)
 
 	for _, p := range u.set.Spec.Processes {
 		if p.Name != u.process {

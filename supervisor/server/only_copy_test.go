@@ -70,6 +70,30 @@ func TestOldVolumeIsTheOnlyCopyOnceItsSuccessorIsReleased(t *testing.T) {
 	wantText(t, leave(), "is the only copy of its data")
 }
 
+func TestStatusOmitsTheOldVolumesOfAForgottenNode(t *testing.T) {
+	t.Parallel()
+	n, c := movable(t)
+	moveWeb2(t, c, client.MoveRequest{})
+	finishPass(n)
+	finishPass(n)
+	n.Advance(time.Minute)
+	onlyProblem(t, c, client.SeverityHeld, "OldVolumes")
+
+	webShop{Node: n}.lose("node-3")
+	n.Do(&state.ForgetNode{Name: "node-3", ID: n.View().Node("node-3").ID})
+	n.Settle()
+
+	report, err := c.Problems(t.Context(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range report.Items {
+		if p.Reason == "OldVolumes" {
+			t.Errorf("got %+v, want no advice to free space on a forgotten node", p)
+		}
+	}
+}
+
 func TestDrainWaitsForRetainedVolumes(t *testing.T) {
 	t.Parallel()
 	n, c := movable(t)

@@ -66,10 +66,14 @@ func (r *ReplicationStatus) WritesText() string {
 	return "the set accepts no writes, because " + r.WriteProblem
 }
 
-// LagText formats a replica's lag with its unit, such as "42B" or "3tx". It is "-" if the lag is unknown.
+// LagText formats a replica's lag with its unit, such as "42B", "16MiB" or "3tx". It is "-" if the lag is unknown.
 func (r *ReplicationStatus) LagText(replica ReplicaStatus) string {
 	if replica.Lag == nil {
 		return "-"
+	}
+	const mebibyte = 1 << 20
+	if r.LagUnit == LagBytes && *replica.Lag >= mebibyte {
+		return strconv.FormatFloat(float64(*replica.Lag)/mebibyte, 'f', 0, 64) + "MiB"
 	}
 	return strconv.FormatInt(*replica.Lag, 10) + map[string]string{LagBytes: "B", LagTransactions: "tx"}[r.LagUnit]
 }

@@ -162,7 +162,7 @@ func oldVolumes(v *state.View, m *state.Member) []*state.Volume {
 
 // isOldVolume reports whether a move, a rebuild or a restore may have left vol behind.
 func isOldVolume(v *state.View, vol *state.Volume) bool {
-	if vol.Phase != spec.VolumeAbandoned {
+	if vol.Phase != spec.VolumeAbandoned || v.Node(vol.Node) == nil { // a forgotten node's volumes use no space in the cluster
 		return false
 	}
 	m, s := v.Member(vol.Namespace, vol.Set, vol.Ordinal), v.Set(vol.Namespace, vol.Set)

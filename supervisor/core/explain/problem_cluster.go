@@ -177,6 +177,9 @@ func (l *problemList) silentNode(n *state.Node) *problem {
 		default:
 			p.Message += l.votersLeft(n)
 			p.Next += ". Check that the host is powered on and reachable, and that supd is running (systemctl status supd)"
+			if n.State == spec.NodeLost && !l.scope.Limited {
+				p.Next += ". To replace the host, forget the node, join the new host (supctl cluster join-token), and only then abandon the volumes"
+			}
 		}
 		if n.State == spec.NodeLost {
 			p.offer("supctl node forget " + n.Name)

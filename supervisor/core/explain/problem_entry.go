@@ -46,7 +46,8 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 		p.Since = timePtr(ms.troubleSince(t.View))
 		if t.nodeOf(m) == nil {
 			p.Message = "node " + m.Node + " was removed from the cluster (forgotten)"
-			p.Next = "abandon the member's volumes. supd then starts the member on another node with empty volumes"
+			p.Next = "abandon the member's volumes. supd then starts the member on another node with empty volumes. " +
+				"If you replace the host, join the new one first (supctl cluster join-token)"
 			return
 		}
 		x := explainMember(t.View, m, t.Known, nil)

@@ -194,7 +194,7 @@ func (t *setTracer) addNoFailover() {
 		p.Message = "if the primary " + r.Primary + " fails, the set accepts no writes until the primary is back. " + human.Capitalize(r.Message)
 		p.Next = "a failover becomes possible when all replicas are running and one of them has caught up"
 		if r.NeedsPrimaryHost {
-			p.Next = "a failover becomes possible when the missing voters are back"
+			p.Next = "a failover becomes possible when enough other voters are running. supd automatically replaces a voter that has left, if another node can vote"
 		}
 		p.offer(t.command("describe sts " + t.ref.Name))
 	})

@@ -51,7 +51,8 @@ func explainStrandedVolumes(x *api.Explanation, v *state.View, s *state.Set, ord
 			forgotten = true // the command for the first volume abandons the others too
 			x.Rule = "a member with volumes never moves to another node automatically, " +
 				"and the node that holds its volumes was removed from the cluster (forgotten)"
-			x.Next = "a forgotten node does not rejoin automatically. The member starts on another node after you abandon its volumes"
+			x.Next = "a forgotten node does not rejoin automatically. The member starts on another node after you abandon its volumes. " +
+				"If you replace the host, join the new one first (supctl cluster join-token)"
 			x.Command = abandonCommand(vol)
 		}
 	}

@@ -23,7 +23,7 @@ func (p *planner) waitForPrimary(w *setPlan, r *state.Replication, soon bool, wh
 	case soon && neverRan:
 		p.waitBecause(w.set, name, spec.ReasonElecting, "the set is waiting for %s to start and become its primary", last)
 	case soon:
-		p.waitBecause(w.set, name, spec.ReasonElecting, "the set is waiting for its next primary. The last one was %s", last)
+		p.waitBecause(w.set, name, spec.ReasonElecting, "supd is changing the primary, and the members are not ready until that is complete. The last primary was %s", last)
 	case neverRan:
 		p.waitBecause(w.set, name, spec.ReasonNoPrimary, "the set has no primary, because %s cannot start. %s", last, p.waysOut(w, r))
 	case applying != nil && p.isProgressing(r, applying):

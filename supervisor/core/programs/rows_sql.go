@@ -66,7 +66,8 @@ var postgresRows = []Row{
 	{ID: "signal", Effect: Supported, Text: "the stop signal is SIGINT"},
 	{
 		ID: "layout-old-mount", Effect: Warning,
-		Text: "from version 18, the image refuses to start with a volume at /var/lib/postgresql/data. The built-in Program keeps the data in that volume",
+		Text: "the built-in Program keeps the data in the volume at /var/lib/postgresql/data, so this definition works. " +
+			"From version 18, the real image would refuse to start with that volume, unless you set PGDATA",
 		when: func(p *process) bool {
 			return majorVersion(p.exec.Image) >= versionedLayout && !p.sets("PGDATA") && mountsAt(p.set, postgresData)
 		},

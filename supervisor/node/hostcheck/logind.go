@@ -222,7 +222,7 @@ func judgeLogind(l logind) []Finding {
 		return []Finding{f}
 	case l.removesIPC:
 		return []Finding{found(RemoveIPC, Warning, "systemd-logind has RemoveIPC=yes. When a user logs out, members that run as that user "+
-			"and share the host's /dev/shm lose their shared memory.").fixedBy(fix)}
+			"and share the host's /dev/shm lose their shared memory. If supd runs as root, this does not affect members with an image.").fixedBy(fix)}
 	}
 	return []Finding{found(RemoveIPC, OK, "Logging out does not delete shared memory.")}
 }

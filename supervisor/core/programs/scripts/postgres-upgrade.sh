@@ -68,7 +68,7 @@ read_arguments() {
   done
 }
 
-old_setting() { "$old/postgres" -C "$1" "${arguments[@]}" || fail "cannot read the setting $1"; }
+old_setting() { "$old/postgres" -C "$1" "${arguments[@]}" || fail "cannot read the server's configuration. Fix the error above, and try again"; }
 
 # live DATABASE SQL runs SQL on the running server.
 live() {
@@ -344,7 +344,8 @@ load_schema() {
   awk -v last="${line:-0}" 'NR > last { exit } /^-- Database ".*" dump$/ { database = $0; object = "" } /^-- (Name: |User Config )/ { object = $0 }
     END { if (database) print database; if (object) print object }' "$scratch/schema.sql" | sed 's/^-- //; s/" dump$/"/' >&2
   tail -n 1 "$scratch/schema.log" | sed -E 's/^psql:[^:]*:[0-9]+: //' >&2
-  fail "version $to cannot load the schema. Change or drop the object above, and create it again after the upgrade"
+  fail "version $to cannot load the schema. Check that its latest minor release is installed." \
+    "If the error remains, change or drop the object above, and create it again after the upgrade"
 }
 
 # check examines a running member without changing its data.
