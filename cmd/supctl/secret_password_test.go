@@ -14,6 +14,19 @@ const passwordDefinition = `statefulset "store" {
   }
 }`
 
+func TestSecretUpdateDoesNotAskToRestartAStoppedSet(t *testing.T) {
+	t.Parallel()
+	s := script(t, nil)
+	s.do("apply -f -", secretManifest, exitOK, "created")
+	s.do("secret update login --generate password", "", exitOK, "supctl restart cache")
+
+	s.do("stop cache --wait=false --accept-unhealthy cache-0", "", exitOK, "")
+	r := call(t, t.Context(), s.n, "", "--addr", s.addr, "--request-timeout", "5m", "secret", "update", "login", "--generate", "password")
+	if r.status != exitOK || r.stderr != "" {
+		t.Errorf("secret update = %+v, want success without a warning", r)
+	}
+}
+
 func TestNewPasswordWarnsThatTheDatabaseKeepsItsOwn(t *testing.T) {
 	t.Parallel()
 	const fromSecret, warning = `from_secret = "login/password"`, "does not change the password in the database of store"

@@ -42,13 +42,13 @@ func SecretChangedWarnings(before, after *state.View, ns, name string) []string 
 			sets = xslices.AppendNew(sets, use.set.Meta.Name)
 		}
 	}
-	if len(sets) == 0 {
-		return nil
-	}
 
-	commands := xslices.Map(sets, func(set string) string { return spec.WithNamespace("supctl restart "+set, ns) })
-	warnings := []string{"running members of " + human.ShortList(sets) + " keep the old values until they are restarted. To roll out the change, run: " +
-		strings.Join(commands, " && ")}
+	var warnings []string
+	if running := xslices.Filter(sets, func(set string) bool { return before.Set(ns, set).Stopped == nil }); len(running) > 0 {
+		commands := xslices.Map(running, func(set string) string { return spec.WithNamespace("supctl restart "+set, ns) })
+		warnings = append(warnings, "running members of "+human.ShortList(running)+" keep the old values until they are restarted. "+
+			"To roll out the change, run: "+strings.Join(commands, " && "))
+	}
 	for _, set := range sets {
 		warnings = append(warnings, PasswordWarnings(before, after, ns, set)...)
 	}
