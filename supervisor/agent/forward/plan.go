@@ -32,6 +32,7 @@ func Plan(v *state.View, node string) network.Forwarding {
 		return f
 	}
 
+	f.Cluster = v.Cluster.ID
 	f.Pool, f.Local = v.Cluster.Pool.Range(), v.Cluster.Pool.Local()
 	if p.shared {
 		return f

@@ -274,7 +274,6 @@ func TestAddressOfAnotherDeviceIsNotTaken(t *testing.T) {
 		return nil
 	})
 
-	request.Services[0].Moves = 2 // so the device is asked to yield
 	h.set(request)
 	h.awaitFault("cannot take the service address 10.9.0.250: the device with MAC address 02:aa:00:00:00:08")
 	n.open(n.client, h.nodePort(), "h1 10.9.0.9")

@@ -19,9 +19,9 @@ type forwarderWork struct {
 	// nothing of earlier ones is left.
 	active, clean bool
 
-	host          interfaces
-	rules, yields watchedTable
-	addresses     floating
+	host                  interfaces
+	rules, yields, rivals watchedTable
+	addresses             floating
 
 	// former are the states whose connections have not been checked against the present one yet.
 	former []Forwarding
@@ -136,13 +136,16 @@ func (f *Forwarder) install() (failures []error) {
 		note(because("busy connections to services may be reset", settings.sysctl("netfilter/nf_conntrack_tcp_be_liberal", "1")))
 	}
 
-	yields := yieldTable(f.name, nil, nil)
-	if !want.Local {
-		yields = yieldTable(f.name, addresses, f.host.hardware)
+	yielding := addresses
+	if want.Local {
+		yielding = nil
 	}
-	note(f.yields.restore(yields))
+	note(f.yields.restore(yieldTable(f.name, yielding, f.host.hardware, markOf(want.Cluster))))
+	note(f.rivals.restore(rivalTable(f.name, want)))
 	if f.addresses.link != nil {
-		note(f.addresses.acquire(want, addresses))
+		announced, err := contested(f.rivals.want)
+		note(err)
+		note(f.addresses.acquire(want, addresses, announced))
 	}
 	return failures
 }
@@ -321,7 +324,7 @@ func (f *Forwarder) announce() {
 	failedBefore := f.announceErr != nil
 	f.announceErr = nil
 	if len(ips) > 0 && !want.Local && f.addresses.link != nil {
-		f.announceErr = f.addresses.claim(ips, f.yields.want)
+		f.announceErr = f.addresses.claim(want, ips, f.yields.want)
 	}
 	if failedBefore != (f.announceErr != nil) {
 		wake.Up(f.wake)

@@ -28,6 +28,17 @@ const (
 	tcpACK = 0x10
 )
 
+// Offsets in an ARP packet for Ethernet and IPv4.
+const (
+	arpOperation = 6
+	arpSenderMAC = 8
+	arpSenderIP  = 14
+	arpTargetMAC = 18
+)
+
+// Hooks of the ARP family.
+const arpInput, arpOutput = 0, 1
+
 // statusDNAT is the bit of a connection's status that says that its destination was translated (IPS_DST_NAT).
 const statusDNAT = 1 << 5
 
@@ -102,6 +113,19 @@ func inNoState(states uint32) []expr.Any {
 
 // translated matches both directions of a connection whose destination was translated, as a service's is.
 func translated() []expr.Any { return connectionBits(expr.CtKeySTATUS, statusDNAT, expr.CmpOpNeq) }
+
+func loadSender() expr.Any {
+	return &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: arpSenderIP, Len: 4}
+}
+
+// rememberSender adds the IP address of an ARP packet's sender to a set, or renews its timeout.
+func rememberSender(set string) []expr.Any {
+	return []expr.Any{loadSender(), &expr.Dynset{SrcRegKey: 1, SetName: set, Operation: unix.NFT_DYNSET_OP_UPDATE}}
+}
+
+func senderIn(set string) []expr.Any {
+	return []expr.Any{loadSender(), &expr.Lookup{SourceRegister: 1, SetName: set}}
+}
 
 func named(key expr.MetaKey, name string) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Register: 1, Data: []byte(name + "\x00")}}

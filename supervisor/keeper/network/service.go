@@ -11,6 +11,8 @@ import (
 
 // Forwarding is what one host does for the cluster's services. The zero value forwards nothing.
 type Forwarding struct {
+	// Cluster is the cluster's ID, by which hosts tell a former holder from another cluster.
+	Cluster string `json:"cluster,omitempty"`
 	// Source is the host's address in the cluster. It is zero if all nodes share this host.
 	Source netip.Addr `json:"source,omitzero"`
 	// Nodes and the members in Pool may connect to every service.

@@ -62,12 +62,22 @@ func (a *floating) releaseExcept(wanted []netip.Addr) error {
 	return err
 }
 
-// acquire adds the addresses that the host lacks. An address that a device outside the cluster uses is left out.
-func (a *floating) acquire(f Forwarding, wanted []netip.Addr) error {
-	missing := slices.DeleteFunc(slices.Clone(wanted), func(ip netip.Addr) bool { return slices.Contains(a.held, ip) })
-	strangers, err := a.strangers(f, missing)
-	if err != nil {
-		return err
+// acquire adds the addresses that the host lacks. It leaves out the contested ones, and those that a device outside the
+// cluster answers for.
+func (a *floating) acquire(f Forwarding, wanted, contested []netip.Addr) (err error) {
+	var missing []netip.Addr
+	for _, ip := range wanted {
+		switch held := slices.Contains(a.held, ip); {
+		case slices.Contains(contested, ip):
+			err = errors.Join(err, rivalError(ip, held, a.link.Name))
+		case !held:
+			missing = append(missing, ip)
+		}
+	}
+
+	strangers, probeErr := a.strangers(f, missing)
+	if probeErr != nil {
+		return errors.Join(err, probeErr)
 	}
 
 	for _, ip := range missing {
@@ -113,28 +123,25 @@ func (a *floating) strangers(f Forwarding, ips []netip.Addr) (conflicts, error) 
 	return a.askToYield(f, found)
 }
 
-// askToYield returns the devices that still answer after a packet that silences only a former holder. The neighbor entries
-// do not identify a node that has been forgotten, or whose address in the cluster is in another network. An address that
-// has had no other holder is left alone, because it may belong to another cluster's service.
+// askToYield returns the devices that still answer after a packet that silences only a former holder in this cluster. The
+// neighbor entries do not identify a node that has been forgotten, or whose address in the cluster is in another network.
 func (a *floating) askToYield(f Forwarding, found conflicts) (conflicts, error) {
-	out := newAnnouncer(a.link)
+	out := a.announcer(f)
 	defer out.close()
 
-	var asked []netip.Addr
 	for ip, mac := range found {
-		if s, _ := f.serviceAt(ip); s.Moves <= 1 {
-			continue
-		}
 		if err := out.sendARP(arpExperimental, ip, mac); err != nil {
 			return nil, fmt.Errorf("cannot ask the former holder of %s to yield: %w", ip, err)
 		}
-		asked = append(asked, ip)
-		delete(found, ip)
 	}
+	return findConflicts(slices.Collect(maps.Keys(found)), a.link, probeRounds)
+}
 
-	remaining, err := findConflicts(asked, a.link, probeRounds)
-	maps.Copy(found, remaining)
-	return found, err
+// announcer returns an announcer whose packets have the cluster's mark.
+func (a *floating) announcer(f Forwarding) announcer {
+	out := newAnnouncer(a.link)
+	out.mark = markOf(f.Cluster)
+	return out
 }
 
 // sourceRoute takes precedence over the kernel's own route to a service's address. With that route, a client on this host
@@ -169,21 +176,12 @@ const (
 	yieldTime  = 10 * time.Second
 )
 
-// Offsets of the sender's addresses in an ARP packet for Ethernet and IPv4.
-const (
-	arpSenderMAC = 8
-	arpSenderIP  = 14
-)
-
-// yieldTable returns the rules with which a host that has these addresses yields them. own are its hardware addresses.
-func yieldTable(name string, addresses []netip.Addr, own []net.HardwareAddr) table {
+// yieldTable returns the rules with which a host that has these addresses yields them, except to another cluster. own are
+// its hardware addresses.
+func yieldTable(name string, addresses []netip.Addr, own []net.HardwareAddr, mark clusterMark) table {
 	t := table{family: nftables.TableFamilyARP, name: name}
 	if len(addresses) == 0 {
 		return t
-	}
-
-	sender := func() expr.Any {
-		return &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: arpSenderIP, Len: 4}
 	}
 
 	// The host receives its own broadcasts if a switch reflects them, or if it has two interfaces in one network.
@@ -191,13 +189,12 @@ func yieldTable(name string, addresses []netip.Addr, own []net.HardwareAddr) tab
 	for _, mac := range own {
 		note = append(note, slices.Concat(header(expr.PayloadBaseNetworkHeader, arpSenderMAC, mac), verdict(expr.VerdictAccept)))
 	}
+	note = append(note, slices.Concat(fromRival(mark), verdict(expr.VerdictAccept)))
 	for _, ip := range addresses {
-		remember := []expr.Any{sender(), &expr.Dynset{SrcRegKey: 1, SetName: yieldedSet, Operation: unix.NFT_DYNSET_OP_UPDATE}}
-		note = append(note, slices.Concat(hasAddress(arpSenderIP, ip), remember))
+		note = append(note, slices.Concat(hasAddress(arpSenderIP, ip), rememberSender(yieldedSet)))
 	}
-	silence := slices.Concat([]expr.Any{sender(), &expr.Lookup{SourceRegister: 1, SetName: yieldedSet}}, verdict(expr.VerdictDrop))
+	silence := slices.Concat(senderIn(yieldedSet), verdict(expr.VerdictDrop))
 
-	const arpInput, arpOutput = 0, 1
 	t.sets = []nftables.Set{{Name: yieldedSet, KeyType: nftables.TypeIPAddr, Dynamic: true, HasTimeout: true, Timeout: yieldTime}}
 	t.chains = []chain{
 		{"input", nftables.ChainTypeFilter, nftables.ChainHookRef(arpInput), nftables.ChainPriorityFilter, note},
@@ -207,8 +204,8 @@ func yieldTable(name string, addresses []netip.Addr, own []net.HardwareAddr) tab
 }
 
 // claim announces addresses, and makes the host answer for them again if it has yielded.
-func (a *floating) claim(ips []netip.Addr, yields table) error {
-	out := newAnnouncer(a.link)
+func (a *floating) claim(f Forwarding, ips []netip.Addr, yields table) error {
+	out := a.announcer(f)
 	defer out.close()
 	if err := out.announce(ips); err != nil {
 		return err
