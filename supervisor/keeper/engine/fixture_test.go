@@ -213,7 +213,7 @@ func (r *fixture) tearDown() {
 	}
 	tab, err := r.List(ctx, 0)
 	if err != nil {
-		r.t.Errorf("cannot list the processes during teardown: %v\n%s", err, r.out)
+		r.t.Errorf("cannot list the processes during teardown: %v", err)
 	}
 	for _, s := range tab.Processes {
 		fast := keeper.Settings{StopTimeout: 0}
@@ -285,7 +285,7 @@ func (r *fixture) see(member string, what string, ok func(keeper.Status) bool) k
 	for after := uint64(0); ; {
 		tab, err := r.List(ctx, after)
 		if err != nil {
-			r.t.Fatalf("%s: timed out waiting for %s: %v; the last status was %+v\nkeeper's log:\n%s", member, what, err, last, r.out)
+			r.t.Fatalf("%s: timed out waiting for %s: %v; the last status was %+v", member, what, err, last)
 		}
 		after = tab.Version
 		s, found := tab.Find(member, "main")

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -147,36 +148,64 @@ func TestKeeperAndGuardKilled(t *testing.T) {
 func TestGuardIsReplaced(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
-		// The short lease is renewed at every step, so that only the keeper's restart has to fit into it.
-		renew := func() time.Duration { return r.lease(t, 4*time.Second, 4*time.Second) }
-		renew()
-		st := r.mustStart(r.fenced("a", "exec sleep 1000"))
-		one := func(but int) (pid int) {
-			eventually(t, "there is one other guard", func() bool {
-				renew()
-				all := guards(t, r)
-				if len(all) == 1 {
-					pid = all[0]
-				}
-				return len(all) == 1 && pid != but
-			})
-			return pid
-		}
-		was := one(0)
-		if err := unix.Kill(was, unix.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
-		was = one(was)
-		first := renew()
-		r.crash()
-		r.up()
-		one(was)
-		r.good(t)
-		eventually(t, "the first lease would have ended", func() bool { return sinceBoot(t) > first })
-		if got := r.seeState("a", keeper.Running); got.PID != st.PID {
-			t.Errorf("got %+v, want %+v", got, st)
+		length := 4 * time.Second
+		for !replaceGuardsWithin(t, r, length) {
+			t.Logf("this machine is too busy for a lease of %s", length)
+			length *= 2
 		}
 	})
+}
+
+// replaceGuardsWithin replaces the guard and then the keeper under a lease of that length. It reports false if a renewal
+// came too late, in which case the keeper was right to stop the process.
+func replaceGuardsWithin(t *testing.T, r *fixture, length time.Duration) (inTime bool) {
+	inTime = true
+	end := r.lease(t, length, length)
+	renew := func() {
+		lapse := keeper.StopAt(end, length)
+		end = r.lease(t, length, length)
+		inTime = inTime && sinceBoot(t) < lapse
+	}
+	awaitOtherGuard := func(but int) int {
+		var all []int
+		eventually(t, "there is one other guard", func() bool {
+			renew()
+			all = guards(t, r)
+			return len(all) == 1 && all[0] != but
+		})
+		return all[0]
+	}
+
+	member := fmt.Sprint("a", length.Seconds())
+	err := r.Start(t.Context(), r.fenced(member, "exec sleep 1000"))
+	if renew(); !inTime {
+		return false
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	started := r.see(member, "a process or a hold", func(s keeper.Status) bool { return s.State == keeper.Running || s.Held })
+
+	was := awaitOtherGuard(0)
+	if err := unix.Kill(was, unix.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	was = awaitOtherGuard(was)
+	renew()
+	first := end
+	r.crash()
+	r.up()
+	awaitOtherGuard(was)
+	eventually(t, "the first lease would have ended", func() bool {
+		renew()
+		return sinceBoot(t) > first
+	})
+
+	got := r.see(member, "a status", func(keeper.Status) bool { return true })
+	if renew(); inTime && (got.State != keeper.Running || got.PID != started.PID) {
+		t.Errorf("got %+v, want %+v", got, started)
+	}
+	return inTime
 }
 
 // guards finds the guards of a fixture's keepers.

@@ -29,7 +29,7 @@ func (r *fixture) mustUpgrade() keeper.Info {
 	}
 	i, err := r.Upgrade(r.t.Context(), "")
 	if err != nil {
-		r.t.Fatalf("upgrade: %v\nkeeper's log:\n%s", err, r.out)
+		r.t.Fatalf("upgrade: %v", err)
 	}
 	if i.PID != before.PID || i.Upgrades.Done != before.Upgrades.Done+1 {
 		r.t.Fatalf("before the upgrade %+v, after it %+v, want the same PID and one more upgrade", before, i)
