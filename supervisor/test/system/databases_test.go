@@ -323,7 +323,7 @@ func (d *database) lose() {
 	}
 	for _, m := range members[1:] {
 		d.must(witness, "supctl wait member/"+m.name+" --for=ready --timeout 10s")
-		if !slices.Contains(answer, m.ip) || d.must(witness, d.client("numbers", m.name, m.ip)) == "" {
+		if !slices.Contains(answer, m.ip) || len(d.readNumbers(witness, m)) == 0 {
 			d.t.Errorf("%s serves no reads under the set's name, which resolves to %v", m.name, answer)
 		}
 	}
@@ -420,6 +420,20 @@ func (d *database) well() {
 		total += len(w.all())
 	}
 	d.t.Logf("%s has all %d acknowledged numbers", d.set, total)
+}
+
+// readNumbers returns the numbers that a member has. It retries, because the clients' short timeouts can expire on a busy machine.
+func (d *database) readNumbers(host int, m databaseMember) []string {
+	d.t.Helper()
+	var out string
+	err := waitFor(waittest.Patience, func() (err error) {
+		out, err = d.sh(host, d.client("numbers", m.name, m.ip))
+		return err
+	})
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return strings.Fields(out)
 }
 
 // missing returns the acknowledged numbers that a member does not have.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 
 	"supd/supervisor/test/waittest"
@@ -60,7 +59,7 @@ func (l *exampleLife) checkHistory() {
 			l.t.Errorf("%s has the paths %q, want %q", m.name, got, l.paths[m.name])
 		}
 
-		numbers := strings.Fields(l.must(1, l.client("numbers", m.name, m.ip)))
+		numbers := l.readNumbers(1, m)
 		if i := slices.IndexFunc(l.discarded, func(n int) bool { return slices.Contains(numbers, fmt.Sprint(n)) }); i >= 0 {
 			l.t.Errorf("%s has the number %d, which was written between the snapshot and the restore", m.name, l.discarded[i])
 		}
