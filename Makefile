@@ -88,9 +88,10 @@ test-services: ## test the addresses and node ports of services through failover
 test-ui: ## test the web interface in a browser (chromium)
 test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, debootstrap, qemu-system-x86)
 
-# These topics are not the start of their tests' names.
+# These topics are not the start of their tests' names, or include soak tests.
 TESTS_archives  := TestSoakArchiveWalk TestSoakAllHostsLost
 TESTS_examples  := 'TestLongReplication.*' TestSoakExamples TestSoakLogicalSlots
+TESTS_packages  := TestLabPackages TestSoakPackagesWithAnsible
 TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade TestSoakFailoverUpgrade TestSoakReleasedDatabaseUpgrade
 TESTS_services  := TestLabServices TestSoakServices
 

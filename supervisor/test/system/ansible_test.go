@@ -33,9 +33,9 @@ type playbook struct {
 	dir, command string
 }
 
-// TestLabPackagesWithAnsible follows the guide on three empty hosts. The role installs supd and forms the cluster, and later upgrades,
+// TestSoakPackagesWithAnsible follows the guide on three empty hosts. The role installs supd and forms the cluster, and later upgrades,
 // reconfigures and reboots the hosts. The run after that changes nothing.
-func TestLabPackagesWithAnsible(t *testing.T) {
+func TestSoakPackagesWithAnsible(t *testing.T) {
 	waittest.Long(t)
 	if _, err := exec.LookPath("ansible-playbook"); err != nil {
 		t.Skip("NOT TESTED: the Ansible role: ansible-playbook is missing (apt-get install ansible-core)")
