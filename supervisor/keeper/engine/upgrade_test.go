@@ -97,6 +97,11 @@ func TestUpgradeKeepsEverything(t *testing.T) {
 		}
 		for _, was := range before.Processes {
 			now, _ := after.Find(was.Member, was.Process)
+			// On a busy machine, the stop timeout can expire during the upgrade.
+			killedWhenDue := was.State == keeper.Stopping && now.State == keeper.Stopped && !now.LastExit.At.Before(was.KillAt)
+			if killedWhenDue {
+				continue
+			}
 			if now.State != was.State || now.PID != was.PID || now.Epoch != was.Epoch || now.Restarts != was.Restarts ||
 				!now.StartedAt.Equal(was.StartedAt) || now.Adopted != was.Adopted || now.Message != was.Message {
 				t.Errorf("before the upgrade\n%+v, after it\n%+v", was, now)
