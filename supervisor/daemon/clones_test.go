@@ -193,7 +193,8 @@ func TestLongRollbackWithinOneStartIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyDisk(t, backup, restored.DataDir)
-	start(t, restored).endsWith(t, "has seen a more recent version of this store")
+	// If node-3 is still the leader, it may refuse the registration before a Raft connection finds the older copy.
+	start(t, restored).endsWith(t, raftstore.ErrCopied.Error())
 }
 
 // keepMemberOnEach gives each node a member with onNodeLoss Keep.
