@@ -9,6 +9,9 @@ consumed() {
   eventually checked holds $subscriber
 }
 
+# has_received N POSITION succeeds if a replica has the log up to that position.
+has_received() { (($(run "$1" status | sed -E 's/.*received=([0-9]+).*/\1/') >= $2)); }
+
 held_back="SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'WaitForStandbyConfirmation'"
 
 start_set
@@ -45,8 +48,9 @@ eventually checked no_notices 0
 consumed
 
 step "consumers receive no change that only the old primary has"
-run 1 detach
 run 2 detach
+eventually has_received 1 "$(position 2)" # supd promotes only the replica that has the most
+run 1 detach
 refuses 0
 eventually checked awaits supd_member_none
 eventually prints 2 client 0 "$held_back"
@@ -79,6 +83,7 @@ eventually reading checked copied 1 2
 step "a frozen primary does not block the promotion, and the consumers catch up afterward"
 crash $reader
 write
+complete 1
 signal STOP 0
 worker=$(client 1 "SELECT pid FROM pg_stat_activity WHERE backend_type = 'slotsync worker'")
 kill -HUP "$worker"
