@@ -201,7 +201,7 @@ func replaceGuardsWithin(t *testing.T, r *fixture, length time.Duration) (inTime
 		return sinceBoot(t) > first
 	})
 
-	got := r.see(member, "a status", func(keeper.Status) bool { return true })
+	got := r.status(member)
 	if renew(); inTime && (got.State != keeper.Running || got.PID != started.PID) {
 		t.Errorf("got %+v, want %+v", got, started)
 	}
