@@ -28,8 +28,13 @@ const (
 	failoverVariant = "+failover"
 )
 
-// libraries are the scripts that define functions. They call each other, so they are replaced together or not at all.
-var libraries = []string{"common.sh", "program.sh", "replication.sh", "tls.sh"}
+// Libraries are the scripts that define functions. They call each other, so they are replaced together or not at all.
+var (
+	// variantLibraries are in every set of a variant that has them.
+	variantLibraries = []string{"common.sh", "program.sh", "replication.sh"}
+	// optionalLibraries are only in sets with TLS, an archive or a restore.
+	optionalLibraries = []string{"tls.sh", archiveCommand, archiveHooks}
+)
 
 // edition identifies the scripts that one release had for one variant of a Program.
 type edition struct {
@@ -52,7 +57,7 @@ var editions = sync.OnceValue(func() []edition {
 	return all
 })
 
-// currentScripts returns the text of this version's scripts, by variant and name.
+// currentScripts returns the text of every script that this version can store in a revision, by variant and name.
 var currentScripts = sync.OnceValue(func() map[string]map[string]string {
 	byName := func(scripts []spec.Script) map[string]string {
 		texts := map[string]string{}
@@ -64,11 +69,11 @@ var currentScripts = sync.OnceValue(func() map[string]map[string]string {
 
 	variants := map[string]map[string]string{}
 	for _, b := range All() {
-		p := b.SpecFor(b.Name()+":alpine", &spec.StatefulSetSpec{}, nil) // this tag has every script
-		p.Scripts = p.WithArchive().Scripts
+		alpine := b.SpecFor(b.Name()+":alpine", &spec.StatefulSetSpec{}, nil) // only this tag has the script grep
+		p := alpine.WithTLS().WithArchive()
 		variants[b.Name()] = byName(p.Scripts)
 		if p.Replication != nil {
-			variants[b.Name()+failoverVariant] = byName(slices.Concat(p.Scripts, p.Replication.Scripts))
+			variants[b.Name()+failoverVariant] = byName(p.WithFailover().Scripts)
 		}
 	}
 	return variants
@@ -79,6 +84,13 @@ func checksum(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byt
 // replaceable reports whether the current scripts can run every definition that this edition ran. The first nginx Program
 // resolved relative includes from /etc/nginx, even for a configuration file in another directory.
 func (e edition) replaceable() bool { return e.release != uncheckedRelease || e.variant != "nginx" }
+
+// hasLibraries reports whether a process's libraries are those of this edition, given the checksums of its scripts.
+func (e edition) hasLibraries(sums map[string]string) bool {
+	differs := func(name string) bool { return sums[name] != e.sums[name] }
+	edited := func(name string) bool { return sums[name] != "" && differs(name) }
+	return !slices.ContainsFunc(variantLibraries, differs) && !slices.ContainsFunc(optionalLibraries, edited)
+}
 
 // scriptsByDirectory returns the texts of the Programs' scripts among a process's files, by directory and name. Each init
 // step has its own directory.
@@ -106,7 +118,7 @@ func editionOf(scripts map[string]string) (best edition, unedited []string) {
 	}
 
 	for _, e := range editions() {
-		if slices.ContainsFunc(libraries, func(name string) bool { return sums[name] != e.sums[name] }) {
+		if !e.hasLibraries(sums) {
 			continue
 		}
 		var matches []string

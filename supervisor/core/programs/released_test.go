@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,6 +21,9 @@ const (
 	releasedDir = "testdata/released"
 	scriptPath  = "${volume.supd-program}/db/bin/"
 )
+
+// includeLine matches a line in a value of programs.json that stands for the text of files.
+var includeLine = regexp.MustCompile(`(?m)^@.*`)
 
 func mustSucceed(t *testing.T, err error) {
 	t.Helper()
@@ -35,42 +39,51 @@ func releasedScripts(t *testing.T, release string) (variants map[string]map[stri
 	mustSucceed(t, err)
 	mustSucceed(t, json.Unmarshal(index, &variants))
 
+	include := func(line string) string {
+		var parts []string
+		for file := range strings.FieldsSeq(strings.TrimPrefix(line, "@")) {
+			part, err := os.ReadFile(filepath.Join(releasedDir, release, file))
+			mustSucceed(t, err)
+			parts = append(parts, spec.EscapeTemplate(string(part)))
+		}
+		return strings.Join(parts, "\n")
+	}
 	for _, scripts := range variants {
 		for name, value := range scripts {
-			files, joined := strings.CutPrefix(value, "@")
-			if !joined {
-				continue
-			}
-			var parts []string
-			for file := range strings.FieldsSeq(files) {
-				part, err := os.ReadFile(filepath.Join(releasedDir, release, file))
-				mustSucceed(t, err)
-				parts = append(parts, spec.EscapeTemplate(string(part)))
-			}
-			scripts[name] = strings.Join(parts, "\n")
+			scripts[name] = includeLine.ReplaceAllStringFunc(value, include)
 		}
 	}
 	return variants
 }
 
+// saveCurrentScripts saves every script that a revision can store, and the files that those scripts include.
 func saveCurrentScripts(t *testing.T, release string) {
 	t.Helper()
+	dir := filepath.Join(releasedDir, release)
+	mustSucceed(t, os.Mkdir(dir, 0o755))
+	files, err := scripts.ReadDir("scripts")
+	mustSucceed(t, err)
+
 	variants := map[string]map[string]string{}
 	for variant, current := range currentScripts() {
-		name, failover := strings.CutSuffix(variant, failoverVariant)
-		script := For(name).script
-		saved := maps.Clone(current)
-		maps.Copy(saved, map[string]string{"common.sh": "@common.sh", "program.sh": "@" + script, "grep": "@grep.sh"})
-		if failover {
-			saved["replication.sh"] = "@replication.sh " + strings.Join(databases[script].files, " ")
+		variants[variant] = maps.Clone(current)
+	}
+	for _, entry := range files {
+		file := entry.Name()
+		content := text(file)
+		for _, saved := range variants {
+			for name, script := range saved {
+				if strings.Contains(script, content) {
+					saved[name] = strings.ReplaceAll(script, content, "@"+file)
+					mustSucceed(t, os.WriteFile(filepath.Join(dir, file), []byte(source(file)), 0o644))
+				}
+			}
 		}
-		variants[variant] = saved
 	}
 
 	index, err := json.MarshalIndent(variants, "", "  ")
 	mustSucceed(t, err)
-	mustSucceed(t, os.CopyFS(filepath.Join(releasedDir, release), os.DirFS("scripts")))
-	mustSucceed(t, os.WriteFile(filepath.Join(releasedDir, release, "programs.json"), append(index, '\n'), 0o644))
+	mustSucceed(t, os.WriteFile(filepath.Join(dir, "programs.json"), append(index, '\n'), 0o644))
 	if !maps.EqualFunc(releasedScripts(t, release), currentScripts(), maps.Equal) {
 		t.Fatal("the saved scripts differ from those that the Programs install")
 	}
@@ -124,8 +137,11 @@ func TestEveryReleasedScriptIsReplaced(t *testing.T) {
 
 func TestEditedScriptsAreKept(t *testing.T) {
 	t.Parallel()
-	released := releasedScripts(t, "c4f07b1")["postgres+failover"]
-	for edited, want := range map[string]int{"common.sh": 0, "program.sh": 0, "replication.sh": 0, "psql": len(released) - 1, "added": len(released)} {
+	released := releasedScripts(t, "51a01025")["mariadb+failover"]
+	for edited, want := range map[string]int{
+		"common.sh": 0, "program.sh": 0, "replication.sh": 0, "tls.sh": 0, archiveCommand: 0, archiveHooks: 0,
+		"mysql": len(released) - 1, certificateCommand: len(released) - 1, "added": len(released),
+	} {
 		scripts := maps.Clone(released)
 		scripts[edited] += "# edited\n"
 		if got := Replacements(asFiles(scripts)); len(got) != want || got[scriptPath+edited] != "" {
@@ -141,8 +157,9 @@ func TestNewScriptsAloneCauseNoRollout(t *testing.T) {
 	}
 	for variant, scripts := range releasedScripts(t, "c4f07b1") {
 		current := maps.Clone(currentScripts()[variant])
-		delete(current, archiveCommand) // only a set with an archive has these two
-		delete(current, archiveHooks)
+		for _, name := range append([]string{certificateCommand}, optionalLibraries...) { // that release had neither TLS nor archives
+			delete(current, name)
+		}
 		stored, next := template(scripts), template(current)
 		next.Processes[0].Readiness = &spec.Probe{Exec: []string{"true"}}
 		if got := KeepStoredScripts(next, stored); got.Hash() != stored.Hash() || got.Processes[0].Readiness == nil {
@@ -158,17 +175,19 @@ func TestNewScriptsAloneCauseNoRollout(t *testing.T) {
 
 func TestSavedCopyOfAReleaseCountsAsUnedited(t *testing.T) {
 	t.Parallel()
-	released := releasedScripts(t, "c4f07b1")
-	for _, b := range All() {
-		if b.Name() == "valkey" { // it is newer than that release
-			continue
-		}
-		saved := b.Spec()
-		for i, script := range saved.Scripts {
-			saved.Scripts[i].Content = released[b.Name()][script.Name]
-		}
-		if !b.IsBaseOf(saved) {
-			t.Errorf("the copy of %s counts as edited", b.Name())
+	for _, release := range []string{"c4f07b1", "51a01025"} {
+		released := releasedScripts(t, release)
+		for _, b := range All() {
+			if released[b.Name()] == nil { // the Program is newer than the release
+				continue
+			}
+			saved := b.Spec()
+			for i, script := range saved.Scripts {
+				saved.Scripts[i].Content = released[b.Name()][script.Name]
+			}
+			if !b.IsBaseOf(saved) {
+				t.Errorf("the copy of %s from %s counts as edited", b.Name(), release)
+			}
 		}
 	}
 }

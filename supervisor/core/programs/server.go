@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strconv"
@@ -32,17 +33,23 @@ func postgresRPMs() (dirs []string) {
 }
 
 // ServerOf returns the server that a process of a revision starts. It reports false unless the process starts one
-// through the unmodified scripts of a built-in Program.
+// through the unmodified scripts of a built-in Program, which may be those of a release.
 func ServerOf(p spec.Process) (Server, bool) {
 	b := Of(p.Exec)
 	if b == nil || len(p.Command) == 0 || path.Dir(p.Command[0]) != spec.ScriptDir {
 		return Server{}, false
 	}
+
+	replacements := Replacements(p.Files)
 	for _, script := range b.Spec().Scripts {
-		if !slices.ContainsFunc(p.Files, func(f spec.File) bool { return path.Base(f.Path) == script.Name && f.Content == script.Content }) {
+		isScript := func(f spec.File) bool {
+			return path.Base(f.Path) == script.Name && cmp.Or(replacements[f.Path], f.Content) == script.Content
+		}
+		if !slices.ContainsFunc(p.Files, isScript) {
 			return Server{}, false
 		}
 	}
+
 	words := slices.Concat(p.Command, p.Args)
 	if path.Base(words[0]) == entrypoint {
 		words = words[1:]

@@ -1,0 +1,13 @@
+server() {
+  program=$(system memcached)
+  if shared; then
+    set -- "${@//0.0.0.0/$host}"
+    has '-l.*|--listen.*' "$@" || set -- "$@" -l "$PROGRAM_LISTEN"
+  fi
+  exec "$program" "$@"
+}
+
+entrypoint() {
+  enter memcached "$@"
+  server "${args[@]:1}"
+}
