@@ -2,6 +2,7 @@ package system
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -28,16 +29,13 @@ const (
 
 func writeValue(value string) string { return "echo " + value + ` >"$SUP_VOLUME_DATA/value"` }
 
-// makeKeptFeatures saves a directory that the unmodified programs in SUPD_KEPT_BIN, or those of this source, have written.
+// makeKeptFeatures saves a directory that the programs of keptBuild have written.
 func makeKeptFeatures(t *testing.T, name string) {
-	bin := os.Getenv("SUPD_KEPT_BIN")
-	if bin == "" {
-		bin = currentBuild(t)
-	}
+	bin := keptBuild(t)
 	files := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, keptTool) }))
 	defer files.Close()
 
-	makeKeptHome(t)
+	makeKeptHome(t, keptUID)
 	dev := startDevOf(t, bin, keptUID, keptHome, "--nodes", "2", "--address-plan", "none")
 	c := console{t, bin, dev.ready}
 	c.run("cordon node-2")
@@ -62,6 +60,13 @@ func makeKeptFeatures(t *testing.T, name string) {
 	}
 	c.run("cordon node-2")
 	c.insist("cluster leave node-2")
+	waittest.Until(t, "node-2 is no longer a Raft server", func() error { // only a single server opens a copy of its store
+		log, err := os.ReadFile(filepath.Join(keptHome, nodeName(1), "supd.log"))
+		if err == nil && !strings.Contains(string(log), "do=remove") {
+			err = errors.New("the leader has not logged the removal")
+		}
+		return err
+	})
 
 	c.snapshot("app", "kept")
 	c.inMember("app-0", writeValue("latest"))

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,7 +37,7 @@ const keptAccount = "has-account"
 // keptWAL is the suffix of an archive whose node has raft_log: wal.
 const keptWAL = "-wal"
 
-// keptUID owns the kept directories, so that none of them needs root.
+// keptUID owns the kept directories without keptServices, so that they do not need root.
 const keptUID = 65534
 
 // smallSnapshots edits the source so that the build writes a Raft snapshot after 24 entries instead of 8192.
@@ -72,7 +73,17 @@ func buildKept(t *testing.T, source string) string {
 	return bin
 }
 
-// makeKeptData has a build create a data directory for each format of the Raft log, and one with keptFeatures.
+// keptBuild returns the unmodified programs in SUPD_KEPT_BIN, or else those of this source.
+func keptBuild(t *testing.T) string {
+	t.Helper()
+	if bin := os.Getenv("SUPD_KEPT_BIN"); bin != "" {
+		return bin
+	}
+	return currentBuild(t)
+}
+
+// makeKeptData has a build create a data directory for each format of the Raft log, one with keptFeatures, and two with
+// keptServices. One of those has its objects in the log, and the other in a Raft snapshot.
 func makeKeptData(t *testing.T, name string) {
 	source := os.Getenv("SUPD_KEPT_SOURCE")
 	if source == "" {
@@ -82,9 +93,13 @@ func makeKeptData(t *testing.T, name string) {
 	t.Run("create bolt", func(t *testing.T) { makeKeptNode(t, bin, name, configs.RaftLogBolt) })
 	t.Run("create wal", func(t *testing.T) { makeKeptNode(t, bin, name+keptWAL, configs.RaftLogWAL) })
 	t.Run("create features", func(t *testing.T) { makeKeptFeatures(t, name) })
+	t.Run("create services", func(t *testing.T) { makeKeptServices(t, keptBuild(t), name+keptServices, func(*client.Client) {}) })
+	t.Run("create services-snapshot", func(t *testing.T) {
+		makeKeptServices(t, bin, name+keptServices+keptSnapshot, func(api *client.Client) { writeSnapshots(t, api) })
+	})
 }
 
-func makeKeptHome(t *testing.T) {
+func makeKeptHome(t *testing.T, owner int) {
 	// TestKeptData leaves an empty mount point at the former path of the moved volume, because a concurrent run may be using it.
 	for dir := filepath.Join(keptHome, nodeName(1), "volumes", spec.DefaultNS); strings.HasPrefix(dir, keptHome); dir = filepath.Dir(dir) {
 		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -100,24 +115,25 @@ func makeKeptHome(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if err := os.Chown(keptHome, keptUID, keptUID); err != nil {
+	if err := os.Chown(keptHome, owner, owner); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func makeKeptNode(t *testing.T, bin, name, raftLog string) {
-	makeKeptHome(t)
+	makeKeptHome(t, keptUID)
 	dev := startDevOf(t, bin, keptUID, keptHome, "--nodes", "1", "--address-plan", "none", "--raft-log", raftLog)
-	fillKept(t, dial(t, dev.ready), filepath.Join(keptHome, nodeName(1), "raft", "snapshots"))
+	api := dial(t, dev.ready)
+	fillKept(t, api, filepath.Join(keptHome, nodeName(1)))
+	writeSnapshots(t, api)
 	dev.end(t)
 	if err := pack(filepath.Join(keptIn, name+".tar.gz"), filepath.Join(keptHome, nodeName(1))); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// fillKept creates three sets, and deletes one so that its directories are retained. It then writes until there are two Raft snapshots,
-// and some entries after the last one.
-func fillKept(t *testing.T, api *client.Client, snapshots string) {
+// fillKept creates three sets, and deletes one so that its directories are retained.
+func fillKept(t *testing.T, api *client.Client, dir string) {
 	for _, s := range []*spec.StatefulSet{keptSet("web", true), keptSet("plain", false), keptSet("old", true)} {
 		if _, _, err := api.PutStatefulSet(t.Context(), s, client.WriteOptions{}); err != nil {
 			t.Fatal(err)
@@ -126,7 +142,7 @@ func fillKept(t *testing.T, api *client.Client, snapshots string) {
 	memberPids(t, api, 6)
 	if _, err := api.CreateAccount(t.Context(), "kept", client.AccountRequest{Role: spec.RoleViewer}, client.WriteOptions{}); err != nil {
 		t.Logf("this build has no accounts: %v", err)
-	} else if err := os.WriteFile(filepath.Join(snapshots, "..", "..", keptAccount), nil, 0o644); err != nil {
+	} else if err := os.WriteFile(filepath.Join(dir, keptAccount), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := api.Delete(t.Context(), client.StatefulSets, spec.DefaultNS, "old", client.WriteOptions{}); err != nil {
@@ -137,7 +153,18 @@ func fillKept(t *testing.T, api *client.Client, snapshots string) {
 		_, _, err := api.ReleaseVolume(t.Context(), spec.DefaultNS, "data-old-1", client.ReleaseRequest{}, client.WriteOptions{})
 		return err
 	})
-	fillKeptPool(t, api, filepath.Join(snapshots, "..", ".."))
+	fillKeptPool(t, api, dir)
+}
+
+// writeSnapshots writes until the node has taken two more Raft snapshots, and some entries after the last one.
+func writeSnapshots(t *testing.T, api *client.Client) {
+	list := func() []string {
+		metas, err := filepath.Glob(filepath.Join(keptHome, nodeName(1), "raft", "snapshots", "*", "meta.json"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return metas
+	}
 	write := func() {
 		for _, do := range []func() error{
 			func() error { _, err := api.Cordon(t.Context(), nodeName(1), client.WriteOptions{}); return err },
@@ -148,13 +175,15 @@ func fillKept(t *testing.T, api *client.Client, snapshots string) {
 			}
 		}
 	}
+
+	old := list()
 	waittest.Until(t, "two snapshots", func() error {
 		write()
-		metas, err := filepath.Glob(filepath.Join(snapshots, "*", "meta.json"))
-		if err == nil && len(metas) < 2 {
-			err = fmt.Errorf("got %d snapshots, want 2", len(metas))
+		added := slices.DeleteFunc(list(), func(meta string) bool { return slices.Contains(old, meta) })
+		if len(added) < 2 {
+			return fmt.Errorf("got %d new snapshots, want 2", len(added))
 		}
-		return err
+		return nil
 	})
 	for range 3 {
 		write()

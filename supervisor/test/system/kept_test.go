@@ -16,6 +16,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 	"supd/supervisor/test/waittest"
 )
 
@@ -38,24 +39,43 @@ func TestKeptData(t *testing.T) {
 	if *makeKept != "" {
 		makeKeptData(t, *makeKept)
 	}
+	openKept(t, func(archive string) bool { return !isSlowKept(archive) })
+}
+
+// TestLongReleasedData opens the kept directories that TestKeptData leaves out.
+func TestLongReleasedData(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	openKept(t, isSlowKept)
+}
+
+func isSlowKept(archive string) bool {
+	return strings.Contains(archive, keptFeatures) || strings.Contains(archive, keptSnapshot)
+}
+
+// openKept checks each selected archive in a subtest.
+func openKept(t *testing.T, selected func(archive string) bool) {
 	archives, err := filepath.Glob(filepath.Join(keptIn, "*.tar.gz"))
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("no kept directories: %v", err)
 	}
-	for _, a := range archives {
+	for _, a := range xslices.Filter(archives, selected) {
 		t.Run(strings.TrimSuffix(filepath.Base(a), ".tar.gz"), func(t *testing.T) {
 			t.Parallel()
-			k := startKept(t, a)
-			if strings.HasSuffix(a, keptFeatures+".tar.gz") {
-				k.features()
-				return
+			switch {
+			case strings.Contains(a, keptServices):
+				skipWithoutServices(t)
+				startKept(t, a).services()
+			case strings.Contains(a, keptFeatures):
+				startKept(t, a).features()
+			default:
+				k := startKept(t, a)
+				k.objects()
+				k.poolAndRules()
+				k.membersAgain()
+				k.directories()
+				k.writes()
 			}
-
-			k.objects()
-			k.poolAndRules()
-			k.membersAgain()
-			k.directories()
-			k.writes()
 		})
 	}
 }
@@ -67,6 +87,8 @@ type kept struct {
 	dir string
 	api *client.Client
 	log string
+	// network is a process in the node's own network namespace, or 0 if the node uses the test's.
+	network int
 }
 
 func startKept(t *testing.T, archive string) *kept {
@@ -98,6 +120,9 @@ func startKept(t *testing.T, archive string) *kept {
 		t.Fatal(err)
 	}
 	k := &kept{T: t, dir: dir, log: filepath.Join(dir, "test.log")}
+	if strings.Contains(archive, keptServices) {
+		k.isolate()
+	}
 	k.start(filepath.Join(bin, "supd-keeper"), "run", "--dir", filepath.Join(dir, "keeper"), "--log-file", filepath.Join(dir, "keeper", "keeper.log"))
 	k.start(filepath.Join(bin, "supd"), "run", "--config", filepath.Join(dir, "supd.yaml"))
 	k.api = dial(t, "unix://"+cfg.Socket)
@@ -117,6 +142,14 @@ func startKept(t *testing.T, archive string) *kept {
 	return k
 }
 
+// command returns a command that runs in the node's network namespace.
+func (k *kept) command(name string, args ...string) *exec.Cmd {
+	if k.network == 0 {
+		return exec.Command(name, args...)
+	}
+	return exec.Command("nsenter", append([]string{"--net", "--target", strconv.Itoa(k.network), name}, args...)...)
+}
+
 // start starts a program, and stops it when the test ends.
 func (k *kept) start(name string, args ...string) {
 	k.Helper()
@@ -125,7 +158,7 @@ func (k *kept) start(name string, args ...string) {
 		k.Fatal(err)
 	}
 	defer log.Close()
-	c := exec.Command(name, args...)
+	c := k.command(name, args...)
 	c.Stdout, c.Stderr = log, log
 	if err := c.Start(); err != nil {
 		k.Fatal(err)

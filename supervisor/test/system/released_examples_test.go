@@ -97,6 +97,12 @@ func inOwnNetwork(t testing.TB) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return inOwnNetworkOf(t, bin)
+}
+
+// inOwnNetworkOf is inOwnNetwork for the build in bin.
+func inOwnNetworkOf(t testing.TB, bin string) string {
+	t.Helper()
 	dir := t.TempDir()
 	script := `#!/bin/sh
 exec unshare --net --mount sh -ec 'ip link set lo up; exec "$0" "$@"' ` + spec.ShellWord(filepath.Join(bin, "supd")) + ` "$@"`
