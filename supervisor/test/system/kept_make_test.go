@@ -100,10 +100,10 @@ func makeKeptData(t *testing.T, name string) {
 }
 
 func makeKeptHome(t *testing.T, owner int) {
-	// TestKeptData leaves an empty mount point at the former path of the moved volume, because a concurrent run may be using it.
-	for dir := filepath.Join(keptHome, nodeName(1), "volumes", spec.DefaultNS); strings.HasPrefix(dir, keptHome); dir = filepath.Dir(dir) {
-		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			t.Fatalf("%v. Remove %s unless another test is using it", err, keptHome)
+	// Opening a kept directory leaves empty mount points at the former paths of its volumes, because a concurrent run may be using them.
+	if _, err := os.Stat(keptHome); err == nil {
+		if out, err := exec.Command("find", keptHome, "-type", "d", "-empty", "-delete").CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s. Remove %s unless another test is using it", err, out, keptHome)
 		}
 	}
 
