@@ -7,8 +7,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
 // Vacated records ports on a node's address that a member no longer uses: it was removed or moved, or has other ports.
@@ -36,12 +34,11 @@ func (t *tx) vacate(m *Member) {
 	}
 
 	list := &t.Cluster.Vacated
-	for list.notes != nil {
-		k, oldest, ok := list.notes.Root().Minimum()
-		if !ok || t.now.Before(oldest.Until()) {
+	for key, oldest := range entries(list.notes, "") {
+		if t.now.Before(oldest.Until()) {
 			break
 		}
-		list.notes, _, _ = list.notes.Delete(k)
+		list.notes, _, _ = list.notes.Delete(key)
 	}
 
 	list.add(Vacated{m.Namespace, m.Set, m.IP, slices.Sorted(maps.Values(m.Ports)), t.now})
@@ -50,25 +47,17 @@ func (t *tx) vacate(m *Member) {
 // VacatedList is an immutable list of notes, oldest first. It is stored as a JSON array. In memory it is a tree, so that
 // deleting a large set does not copy the list for each member.
 type VacatedList struct {
-	notes table[Vacated] // by the value of added; nil until the first note
+	notes table[Vacated] // by the value of added
 	added uint64
 }
 
 func (l *VacatedList) add(v Vacated) {
-	if l.notes == nil {
-		l.notes = iradix.New[*Vacated]()
-	}
 	l.added++
 	l.notes, _, _ = l.notes.Insert(binary.BigEndian.AppendUint64(nil, l.added), &v)
 }
 
 // All yields the notes, oldest first.
-func (l VacatedList) All() iter.Seq[*Vacated] {
-	if l.notes == nil {
-		return func(func(*Vacated) bool) {}
-	}
-	return walk(l.notes, "")
-}
+func (l VacatedList) All() iter.Seq[*Vacated] { return walk(l.notes, "") }
 
 // MarshalJSON writes the notes as an array.
 func (l VacatedList) MarshalJSON() ([]byte, error) { return json.Marshal(slices.Collect(l.All())) }

@@ -40,22 +40,11 @@ func (v *View) outline() *View {
 	o.services = emptied(v.services)
 	o.programs = emptied(v.programs)
 	o.revisions = emptied(v.revisions)
-	v.members.Root().Walk(func(_ []byte, m *Member) bool {
+	for m := range v.Members("") {
 		o.putMember(&Member{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal})
-		return false
-	})
+	}
 	for e := range v.Events() {
 		o.setEventLog("", o.eventLogOf("").add(&Event{Seq: e.Seq}))
 	}
 	return o
-}
-
-// emptied returns a table with the keys of t, and a zero object under each.
-func emptied[T any](t table[T]) table[T] {
-	txn := t.Txn()
-	t.Root().Walk(func(key []byte, _ *T) bool {
-		txn.Insert(key, new(T))
-		return false
-	})
-	return txn.Commit()
 }

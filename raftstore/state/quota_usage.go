@@ -174,7 +174,11 @@ func (v *View) storedIn(ns string) stored {
 // NamespacesWithObjects yields the namespaces that have a set, a service, a Program or a secret.
 func (v *View) NamespacesWithObjects() iter.Seq[string] {
 	return func(yield func(string) bool) {
-		v.stored.Root().Walk(func(ns []byte, _ *stored) bool { return !yield(string(ns)) })
+		for ns := range entries(v.stored, "") {
+			if !yield(string(ns)) {
+				return
+			}
+		}
 	}
 }
 

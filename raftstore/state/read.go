@@ -6,26 +6,12 @@ import (
 	"slices"
 	"strconv"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
 // New is the View before the first entry.
-func New() *View {
-	return &View{
-		nodes: iradix.New[*Node](), sets: iradix.New[*Set](), members: iradix.New[*Member](),
-		volumes: iradix.New[*Volume](), services: iradix.New[*Service](), programs: iradix.New[*Program](),
-		revisions: iradix.New[*Revision](), ids: iradix.New[*Identity](),
-		deleted: iradix.New[*Deleted](), namespaces: iradix.New[*Namespace](), secrets: iradix.New[*Secret](),
-		accounts: iradix.New[*Account](), byToken: iradix.New[*Account](),
-		byNode: iradix.New[*string](), byIP: iradix.New[*string](), byPort: iradix.New[*string](),
-		volumesBySet: iradix.New[*Volume](), idsByIP: iradix.New[*Identity](), rosters: iradix.New[*roster](),
-		events: iradix.New[*eventLog](), stored: iradix.New[*stored](), copies: iradix.New[*Volume](),
-		openServices: iradix.New[*Service](), byNodePort: iradix.New[*Service](), byAddress: iradix.New[*Service](),
-	}
-}
+func New() *View { return &View{} }
 
 func key(ns, name string) string { return ns + "/" + name }
 
@@ -36,24 +22,6 @@ func ordinalKey(ns, set string, ordinal int) string {
 	}
 	digits := strconv.Itoa(ordinal)
 	return ns + "/" + set + "/" + "00000"[min(len(digits), 5):] + digits
-}
-
-func get[T any](t table[T], k string) *T {
-	v, _ := t.Get([]byte(k))
-	return v
-}
-
-// walk yields the values below prefix in key order.
-func walk[T any](t table[T], prefix string) iter.Seq[*T] {
-	return func(yield func(*T) bool) {
-		it := t.Root().Iterator()
-		it.SeekPrefix([]byte(prefix))
-		for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {
-			if !yield(v) {
-				return
-			}
-		}
-	}
 }
 
 // nsPrefix is "ns/", or "" for all namespaces.

@@ -84,8 +84,7 @@ func (s *snapshotWriter) add(table, key string, value any) {
 }
 
 func eachOf[T any](add func(table, key string, value any), name string, t table[T]) {
-	it := t.Root().Iterator()
-	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
+	for k, v := range entries(t, "") {
 		add(name, string(k), v)
 	}
 }

@@ -6,8 +6,6 @@ package state
 import (
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
 	"supd/supervisor/spec"
 )
 
@@ -48,8 +46,6 @@ type View struct {
 	eventCount int
 	history    history
 }
-
-type table[T any] = *iradix.Tree[*T]
 
 // Cluster holds the cluster-wide settings and counters.
 type Cluster struct {
