@@ -33,6 +33,19 @@ func (l leftBehind) none() bool {
 	return !l.cgroup && len(l.procs) == 0 && len(l.maybe) == 0 && !l.locked
 }
 
+// mayBeMomentary reports whether the keeper itself may have caused the leftovers, so that they are not worth a message
+// yet. poll is the pause that preceded this check.
+func (l leftBehind) mayBeMomentary(poll time.Duration) bool {
+	// At the first check, a cgroup with only Runs in it probably holds a probe that was just killed.
+	onlyRuns := l.cgroup && len(l.procs) == 0 && poll <= 0
+
+	// A child that was forked for another member has a copy of each lock that the keeper had open then. The kernel closes
+	// those copies at the end of the child's exec, which is after the fork has returned.
+	onlyLock := l.locked && len(l.procs) == 0 && poll < leftoverPollLast
+
+	return onlyRuns || onlyLock
+}
+
 func (l leftBehind) String() string {
 	switch {
 	case len(l.procs) > 0:
@@ -137,16 +150,14 @@ func (p *process) clearLeftovers() {
 	if err == nil {
 		err = p.clear(l)
 	}
-	// At the first check, a cgroup with only Runs in it probably holds a probe that was just killed.
-	onlyRuns := p.poll <= 0 && l.cgroup && len(l.procs) == 0
 	if err != nil {
 		p.trouble = err.Error()
-	} else if !onlyRuns {
+	} else if !l.mayBeMomentary(p.poll) {
 		p.trouble = l.String()
 	}
 	p.publish()
 	p.saveExecRecord()
-	p.await()
+	p.await(l)
 }
 
 // clear kills the leftovers. While a stop's timeout is still running, it kills only the aux cgroups.
@@ -167,12 +178,12 @@ func (p *process) cancelLeftoverWaits() {
 	p.poll = poll
 }
 
-// await calls clearLeftovers again when something has changed.
-func (p *process) await() {
+// await calls clearLeftovers again when something has changed. Only leftovers in the cgroup cause an event when they exit.
+func (p *process) await(l leftBehind) {
 	p.poll = min(max(2*p.poll, leftoverPollFirst), leftoverPollLast)
 	wait := p.poll
 	p.keeper.setAwaitsLeftovers(p, true)
-	if dir := p.cgroup(); dir != "" && p.watchCgroup(dir) {
+	if l.cgroup && p.watchCgroup(p.cgroup()) {
 		wait = leftoverPollFallback
 	}
 	if left := time.Until(p.killAt); p.status.State == keeper.Stopping && left > 0 {

@@ -7,10 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/keeper/proc"
+	"supd/supervisor/sys/flock"
 )
 
 // A program that daemonizes does not escape supervision. The exit of its main process counts as an exit, its leftovers
@@ -67,6 +70,48 @@ func TestExit0IsNoDaemon(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// The test holds a copy of the member's lock, as a child of the keeper does until its exec is complete.
+func TestCopyOfALockIsReportedOnlyIfItLasts(t *testing.T) {
+	t.Parallel()
+	needRoot(t)
+	both(t, func(t *testing.T, r *fixture) {
+		started := r.mustStart(r.shell("a", "exec sleep 1000"))
+		lock := copyLock(t, started.PID)
+
+		killed := time.Now()
+		if err := unix.Kill(started.PID, unix.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+		r.see("a", "a message about the lock", func(s keeper.Status) bool { return strings.Contains(s.Message, "lock file") })
+		if got, least := time.Since(killed), 250*time.Millisecond; got < least {
+			t.Errorf("the keeper reported the lock after %s, want at least %s of pauses", got, least)
+		}
+
+		if err := flock.Release(lock); err != nil {
+			t.Fatal(err)
+		}
+		if got := r.seeState("a", keeper.Running); got.Restarts != 1 || strings.Contains(got.Message, "lock file") {
+			t.Errorf("got %+v, want one restart and no message about the lock", got)
+		}
+	})
+}
+
+// copyLock duplicates the descriptor of a process's lock.
+func copyLock(t *testing.T, pid int) *os.File {
+	t.Helper()
+	process, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(process)
+
+	lock, err := unix.PidfdGetfd(process, proc.LockFD, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return os.NewFile(uintptr(lock), "lock")
 }
 
 // Without cgroups, GiveUp finds a running member whose record was lost through its lock.

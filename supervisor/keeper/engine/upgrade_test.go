@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/waittest"
 )
 
 // mustUpgrade upgrades the keeper to its own binary.
@@ -59,9 +60,7 @@ func TestUpgradeKeepsEverything(t *testing.T) {
 		r.up()
 
 		r.mustStart(r.talks("d/running", `trap 'exit 7' USR1; echo up; while :; do sleep 0.01; done`))
-		stubborn := r.talks("d/stopping", `trap '' TERM; echo up; while :; do sleep 0.01; done`)
-		stubborn.StopTimeout = 2 * time.Second
-		r.mustStart(stubborn)
+		r.beginEndlessStop("d/stopping", time.Hour)
 		failing := r.shell("d/backoff", `exit 3`)
 		failing.BackoffFirst, failing.BackoffMax = time.Hour, time.Hour
 		if err := r.Start(t.Context(), failing); err != nil {
@@ -72,13 +71,9 @@ func TestUpgradeKeepsEverything(t *testing.T) {
 		if err := r.Start(t.Context(), never); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "both have set their traps", func() bool { return r.logged("d/running", "up") && r.logged("d/stopping", "up") })
-		if err := r.Stop(t.Context(), "d/stopping", "main"); err != nil {
-			t.Fatal(err)
-		}
-		// The message briefly names the lock if the keeper forks for another process while it opens the lock of this one.
+		eventually(t, "the process has set its trap", func() bool { return r.logged("d/running", "up") })
 		waiting := r.see("d/backoff", "a pause", func(s keeper.Status) bool {
-			return s.State == keeper.Backoff && !s.NextStart.IsZero() && s.Backoff > 0 && s.Message == ""
+			return s.State == keeper.Backoff && !s.NextStart.IsZero() && s.Backoff > 0
 		})
 		r.seeState("d/failed", keeper.Failed)
 		before, err := r.List(t.Context(), 0)
@@ -97,11 +92,6 @@ func TestUpgradeKeepsEverything(t *testing.T) {
 		}
 		for _, was := range before.Processes {
 			now, _ := after.Find(was.Member, was.Process)
-			// On a busy machine, the stop timeout can expire during the upgrade.
-			killedWhenDue := was.State == keeper.Stopping && now.State == keeper.Stopped && !now.LastExit.At.Before(was.KillAt)
-			if killedWhenDue {
-				continue
-			}
 			if now.State != was.State || now.PID != was.PID || now.Epoch != was.Epoch || now.Restarts != was.Restarts ||
 				!now.StartedAt.Equal(was.StartedAt) || now.Adopted != was.Adopted || now.Message != was.Message {
 				t.Errorf("before the upgrade\n%+v, after it\n%+v", was, now)
@@ -109,10 +99,6 @@ func TestUpgradeKeepsEverything(t *testing.T) {
 		}
 		if now := r.status("d/backoff"); now.NextStart.Sub(waiting.NextStart).Abs() > time.Minute {
 			t.Errorf("the restart was due at %s, and after the upgrade at %s", waiting.NextStart, now.NextStart)
-		}
-		s := r.see("d/stopping", "its end", func(s keeper.Status) bool { return s.State == keeper.Stopped })
-		if s.LastExit.Signal != "SIGKILL" {
-			t.Errorf("the stopping process ended with %+v, want SIGKILL", s.LastExit)
 		}
 		for member, code := range map[string]int{"d/running": 7, "d/adopted": 9} {
 			if err := r.Signal(t.Context(), member, "main", "USR1"); err != nil {
@@ -129,6 +115,35 @@ func TestUpgradeKeepsEverything(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestStopTimeoutExpiresAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
+	both(t, func(t *testing.T, r *fixture) {
+		const timeout = 2 * time.Second
+		began := time.Now()
+		r.beginEndlessStop("d/stopping", timeout)
+
+		r.mustUpgrade()
+
+		exit := r.seeState("d/stopping", keeper.Stopped).LastExit
+		if exit.Signal != "SIGKILL" || exit.At.Sub(began) < timeout {
+			t.Errorf("the process ended with %+v, want SIGKILL at least %s after %s", exit, timeout, began)
+		}
+	})
+}
+
+// beginEndlessStop starts a process that ignores SIGTERM, and asks it to stop.
+func (r *fixture) beginEndlessStop(member string, timeout time.Duration) {
+	r.t.Helper()
+	stubborn := r.talks(member, `trap '' TERM; echo up; exec sleep 1000`)
+	stubborn.StopTimeout = timeout
+	r.mustStart(stubborn)
+	eventually(r.t, "the process has set its trap", func() bool { return r.logged(member, "up") })
+
+	if err := r.Stop(r.t.Context(), member, "main"); err != nil {
+		r.t.Fatal(err)
+	}
 }
 
 // talks returns a Start that runs a shell script with its own log directory.
@@ -148,7 +163,8 @@ func (r *fixture) logged(member, text string) bool {
 func TestUpgradeWhileMembersDie(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
-		const members, upgrades = 4, 25
+		const members = 4
+		upgrades := waittest.Rounds(5, 25)
 		mark := strconv.FormatInt(time.Now().UnixNano(), 10) // also the duration of a sleep that never ends
 		seen := copyCount{mark}
 		var killers sync.WaitGroup
@@ -191,7 +207,7 @@ func TestUpgradeWhileMembersDie(t *testing.T) {
 		}
 		cancel()
 		killers.Wait()
-		if n := deaths.Load(); n < upgrades {
+		if n := deaths.Load(); n < int64(upgrades) {
 			t.Errorf("only %d deaths during %d upgrades", n, upgrades)
 		} else {
 			t.Logf("%d upgrades during %d deaths", upgrades, n)
@@ -251,7 +267,7 @@ func (c copyCount) look(t *testing.T) {
 func TestUpgradeManyTimes(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
-		const upgrades = 50
+		upgrades := waittest.Rounds(5, 50)
 		const all = 1 << 40 // on a slow machine, the output of 50 upgrades exceeds the default limit
 		s := r.shell("d/chatty", `i=0; while :; do echo line $i; i=$((i+1)); done`)
 		s.LogMax = all
