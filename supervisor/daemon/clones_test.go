@@ -193,8 +193,16 @@ func TestLongRollbackWithinOneStartIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyDisk(t, backup, restored.DataDir)
-	// If node-3 is still the leader, it may refuse the registration before a Raft connection finds the older copy.
-	start(t, restored).endsWith(t, raftstore.ErrCopied.Error())
+
+	// A leader would refuse the node's registration, and thus hide whether a Raft connection finds the older copy.
+	eventually(t, "node-3 knows no leader", func(ctx context.Context) error {
+		cluster, err := nodes[2].api.Cluster(ctx)
+		if err == nil && cluster.Leader != "" {
+			return fmt.Errorf("the leader is %s", cluster.Leader)
+		}
+		return err
+	})
+	start(t, restored).endsWith(t, "has seen a more recent version of this store")
 }
 
 // keepMemberOnEach gives each node a member with onNodeLoss Keep.
