@@ -6,7 +6,7 @@
 #                           form a cluster, with these settings in /etc/supd/supd.yaml
 #   lab.sh up installed     the same three hosts with supd installed and nothing configured, started or enabled
 #   lab.sh run I CMD...     run a command on host I
-#   lab.sh off I            shut host I down                  lab.sh cut I      take its power
+#   lab.sh off I            shut host I down                  lab.sh cut I      take its power: it sends no further packet
 #   lab.sh boot I           boot it again, with its disk      lab.sh new I     another machine with an empty disk takes its place
 #   lab.sh new I installed  such a machine with nothing configured
 #   lab.sh unplug I         pull its network cable            lab.sh plug I     put it back
@@ -14,6 +14,7 @@
 #   lab.sh disk I NAME DIR [SIZE]  give it a second disk (64M). From its next boot, that disk holds DIR and its current contents
 #   lab.sh hide I NAME      the disk is missing from the next boot on          lab.sh show I NAME      it is back
 #   lab.sh down             end all hosts and remove them
+#   lab.sh images           only build the hosts' common root directory, which the first boot otherwise does
 #
 # LAB is the directory of all this (/tmp/supd-lab); LAB/layer lies over the hosts' common root directory, which has Debian's
 # packages LAB_PACKAGES (a,b) too; their services are not started. Root; packages debootstrap, iproute2 and e2fsprogs; cgroup v2.
@@ -113,6 +114,8 @@ cable() {
   ip -n "$net-$1" link set eth0 up
 }
 
+unplug() { ip -n "$net" link set "v$1" down; }
+
 # configure writes host $1's configuration: three hosts that share a secret find each other.
 configure() {
   from=$lab/layer/etc/supd
@@ -167,6 +170,8 @@ boot() {
   h=$lab/h$1
   mkdir -p "$lab/layer" "$h/disk/etc/systemd/system/supd.service.d" "$h/work" "$h/root" "$h/disks"
   echo "h$1" >"$h/disk/etc/hostname"
+  # Without one, systemd would adopt the ID that D-Bus has left in the common image.
+  [ -s "$h/disk/etc/machine-id" ] || tr -d - </proc/sys/kernel/random/uuid >"$h/disk/etc/machine-id"
   # Each boot has an id of its own. A unit with ProtectKernelTunables= has a /proc of its own, with the machine's.
   printf '[Service]\nBindReadOnlyPaths=/run/boot_id:/proc/sys/kernel/random/boot_id\n' >"$h/disk/etc/systemd/system/supd.service.d/lab.conf"
   cable "$1"
@@ -252,10 +257,21 @@ gone() {
   done
 }
 
+# cut_power takes the link down first. The host's network namespace outlives its processes, and would otherwise close their
+# connections and answer ARP.
 cut_power() {
   if p=$(pid "$1"); then
+    unplug "$1"
     kill -9 "$p"
     gone "$1" 600
+  fi
+}
+
+shut_down() {
+  if p=$(pid "$1"); then
+    kill -s RTMIN+4 "$p"
+    gone "$1" 3000
+    unplug "$1"
   fi
 }
 
@@ -315,14 +331,9 @@ case $verb in
     ;;
   run) run "$@" ;;
   boot) boot "$1" ;;
-  off)
-    if p=$(pid "$1"); then
-      kill -s RTMIN+4 "$p"
-      gone "$1" 3000
-    fi
-    ;;
+  off) shut_down "$1" ;;
   cut) cut_power "$1" ;;
-  unplug) ip -n "$net" link set "v$1" down ;;
+  unplug) unplug "$1" ;;
   plug) ip -n "$net" link set "v$1" up ;;
   freeze) echo 1 >"$(cgroups)/$net/h$1/cgroup.freeze" ;;
   thaw) echo 0 >"$(cgroups)/$net/h$1/cgroup.freeze" ;;
@@ -330,6 +341,7 @@ case $verb in
   hide) mv "$lab/h$1/disks/$2.at" "$lab/h$1/disks/$2.hidden" ;;
   show) mv "$lab/h$1/disks/$2.hidden" "$lab/h$1/disks/$2.at" ;;
   down) down ;;
+  images) choose_images ;;
   outer | inner) "$verb" ;;
   *)
     sed -n '2,/^set/s/^# \{0,1\}//p' "$0"

@@ -233,7 +233,6 @@ func (f *failoverBench) measureFailure(failure hostFailure, cases []*clientCase)
 	pause(f.b.Context(), failure.settle)
 
 	host := strconv.Itoa(failure.host)
-	f.do("unplug", host) // a dead host resets no connection
 	f.do("cut", host)
 	failed := time.Now().Add(time.Second) // the last commits may still be on their way through a pipe, and no failover is this fast
 	if err := awaitCommits(clients, failed, clientPatience); err != nil {

@@ -207,7 +207,6 @@ type failoverEvent struct {
 
 var (
 	hostDies = failoverEvent{"The primary's host dies", func(f *failoverBench, s failoverSystem, host int) func() {
-		f.do("unplug", strconv.Itoa(host)) // a dead host resets no connection
 		f.do("cut", strconv.Itoa(host))
 		return func() {
 			f.do("boot", strconv.Itoa(host))

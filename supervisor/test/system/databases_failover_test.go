@@ -130,9 +130,8 @@ func labFault(repair string, verbs ...string) func(*database, int) func() {
 	}
 }
 
-// loseHost unplugs the host first, because a host that has lost power resets no connection.
 func loseHost(d *database, host int) (repair func()) {
-	return labFault("boot", "unplug", "cut")(d, host)
+	return labFault("boot", "cut")(d, host)
 }
 
 // ownMemberPID is a command that prints the PID of each member on the host where it runs.

@@ -76,7 +76,8 @@ func (d *database) boot(t *testing.T) {
 }
 
 // useDatabaseImage gives the test's hosts the packages of the databases. The lab builds one image for each list of packages,
-// so the list always includes what TestLabFailoverWalk, TestLabMoves and BenchmarkMove need.
+// so the list always includes what TestLabFailoverWalk, TestLabMoves and BenchmarkMove need. The hosts run Debian 13, which new
+// users install, unless LAB_RELEASE names another release.
 func useDatabaseImage(t testing.TB, databases ...*database) {
 	packages := []string{
 		"etcd-client", "etcd-server", "mariadb-backup", "mariadb-server", "openssh-server", "openssl", "pgbackrest", "postgresql", "rclone",
@@ -87,6 +88,7 @@ func useDatabaseImage(t testing.TB, databases ...*database) {
 	}
 	slices.Sort(packages)
 	t.Setenv("LAB_PACKAGES", strings.Join(slices.Compact(packages), ","))
+	t.Setenv("LAB_RELEASE", cmp.Or(os.Getenv("LAB_RELEASE"), "trixie"))
 }
 
 type databaseCell struct {
@@ -422,18 +424,11 @@ func (d *database) well() {
 	d.t.Logf("%s has all %d acknowledged numbers", d.set, total)
 }
 
-// readNumbers returns the numbers that a member has. It retries, because the clients' short timeouts can expire on a busy machine.
+// readNumbers returns the numbers that a member has. A member that is ready must answer the first attempt.
 func (d *database) readNumbers(host int, m databaseMember) []string {
 	d.t.Helper()
-	var out string
-	err := waitFor(waittest.Patience, func() (err error) {
-		out, err = d.sh(host, d.client("numbers", m.name, m.ip))
-		return err
-	})
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	return strings.Fields(out)
+	d.must(host, "supctl wait member/"+m.name+" --for=ready --timeout 5m")
+	return strings.Fields(d.must(host, d.client("numbers", m.name, m.ip)))
 }
 
 // missing returns the acknowledged numbers that a member does not have.

@@ -311,7 +311,7 @@ func (l *serviceLab) failOver(host int, faults ...string) {
 
 func (l *serviceLab) losePrimary() {
 	host := hostNumber(l.target(primaryService).Node)
-	l.failOver(host, "unplug", "cut")
+	l.failOver(host, "cut")
 	l.doInLab("boot", strconv.Itoa(host))
 }
 
@@ -321,7 +321,7 @@ func (l *serviceLab) rebootPrimary() {
 	host := hostNumber(before.Node)
 	clients := l.startWaiting(l.paths(primaryService, host))
 
-	for _, verb := range []string{"unplug", "cut", "boot"} {
+	for _, verb := range []string{"cut", "boot"} {
 		l.doInLab(verb, strconv.Itoa(host))
 	}
 	bootedAt := time.Now()
@@ -378,11 +378,10 @@ func (l *serviceLab) loseReplica() {
 	outside := l.addressPath(replicaService, outsideHost)
 	clients := l.startWaiting([]servicePath{outside, l.behindNAT(outside), l.addressPath(replicaService, consoleHost)})
 
-	l.doInLab("unplug", strconv.Itoa(host))
-	unpluggedAt := time.Now()
+	cutAt := time.Now()
 	l.doInLab("cut", strconv.Itoa(host))
 	l.awaitRelease(clients)
-	l.t.Logf("the clients were released %.1f s after h%d was unplugged", time.Since(unpluggedAt).Seconds(), host)
+	l.t.Logf("the clients were released %.1f s after h%d lost power", time.Since(cutAt).Seconds(), host)
 
 	for _, p := range l.paths(replicaService, host) {
 		l.await(p.name+" reaches only a live replica", func(ctx context.Context) error {

@@ -22,6 +22,9 @@
 # In TestLabMoves the members have addresses from a pool, and both variables list all of them.
 set -u
 
+# A writer abandons a member within seconds, so that it finds the next primary. A reader has no reason to hurry.
+read_timeout=60
+
 setup() { :; }
 
 change_leader() { supctl restart "$set" --wait --timeout 5m; }

@@ -8,4 +8,4 @@ export ETCDCTL_API=3 ETCDCTL_CACERT=/etc/supd/secrets/etcd/ca.pem ETCDCTL_CERT=/
 
 write() { etcdctl --endpoints="$(printf 'https://%s:2379\n' $HERE | paste -sd,)" --command-timeout=3s put "n$1" "$1"; }
 
-numbers() { etcdctl --endpoints="https://$2:2379" --command-timeout=10s --consistency=s get n --prefix --keys-only | sed -n 's/^n//p'; }
+numbers() { etcdctl --endpoints="https://$2:2379" --dial-timeout=${read_timeout}s --command-timeout=${read_timeout}s --consistency=s get n --prefix --keys-only | sed -n 's/^n//p'; }

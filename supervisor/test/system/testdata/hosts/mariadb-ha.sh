@@ -14,4 +14,4 @@ checksums() { supctl exec -i "$1" -- mariadb -NB <$realistic/mariadb-checksum.sq
 
 insert() { limited $mariadb --host="$1" -e "INSERT INTO numbers VALUES ($2)"; }
 
-numbers() { timeout 20 $mariadb --host="$2" -e 'SELECT n FROM numbers'; }
+numbers() { timeout $read_timeout $mariadb --connect-timeout=$read_timeout --host="$2" -e 'SELECT n FROM numbers'; }

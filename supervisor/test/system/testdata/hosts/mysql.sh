@@ -8,7 +8,7 @@ setup() {
   supctl exec mysql-0 -- mariadb -e "CREATE DATABASE IF NOT EXISTS d; CREATE TABLE d.numbers (n BIGINT PRIMARY KEY); CREATE USER app@'%' IDENTIFIED BY 'app'; GRANT ALL ON d.* TO app@'%'"
 }
 
-sql() { timeout 10 mariadb --no-defaults --host="$1" --user=app --password=app --connect-timeout=3 -NBe "$2" d; }
+sql() { timeout "${3:-10}" mariadb --no-defaults --host="$1" --user=app --password=app --connect-timeout="${3:-3}" -NBe "$2" d; }
 
 write() {
   for at in $HOSTS; do
@@ -17,4 +17,4 @@ write() {
   return 1
 }
 
-numbers() { sql "$2" 'SELECT n FROM numbers'; }
+numbers() { sql "$2" 'SELECT n FROM numbers' $read_timeout; }

@@ -15,4 +15,4 @@ checksums() { supctl exec -i "$1" -- psql -XAtq <$realistic/postgres-checksum.sq
 
 insert() { limited $psql -h "$1" -Xqc "INSERT INTO numbers VALUES ($2)"; }
 
-numbers() { timeout 20 $psql -h "$2" -XAtqc 'SELECT n FROM numbers'; }
+numbers() { PGCONNECT_TIMEOUT=$read_timeout timeout $read_timeout $psql -h "$2" -XAtqc 'SELECT n FROM numbers'; }

@@ -11,4 +11,4 @@ psql=$(printf "%s\n" /usr/lib/postgresql/*/bin/psql | tail -n 1)
 
 write() { PGPASSWORD=app PGCONNECT_TIMEOUT=3 $psql -Xqc "INSERT INTO numbers VALUES ($1)" "host=$(echo $HOSTS | tr ' ' ,) user=app dbname=postgres target_session_attrs=read-write tcp_user_timeout=5000"; }
 
-numbers() { PGPASSWORD=app PGCONNECT_TIMEOUT=3 $psql -XAtqc 'SELECT n FROM numbers' "host=$2 user=app dbname=postgres"; }
+numbers() { PGPASSWORD=app PGCONNECT_TIMEOUT=$read_timeout $psql -XAtqc 'SELECT n FROM numbers' "host=$2 user=app dbname=postgres"; }

@@ -20,5 +20,5 @@ write() {
 }
 
 numbers() {
-  timeout 20 redis-cli --cluster call "$(members | sed -n "s/^$1 //p")" KEYS 'n*' --cluster-only-masters | grep -oE '\bn[0-9]+$' | tr -d n
+  timeout $read_timeout redis-cli --cluster call "$(members | sed -n "s/^$1 //p")" KEYS 'n*' --cluster-only-masters | grep -oE '\bn[0-9]+$' | tr -d n
 }

@@ -17,4 +17,4 @@ checksums() { supctl exec "$1" -- redis-cli -e EVAL_RO "$(cat $realistic/redis-c
 
 insert() { limited env "REDISCLI_AUTH=$(cat $password)" redis-cli -e -h "$1" SADD numbers "$2"; }
 
-numbers() { REDISCLI_AUTH=$(cat $password) timeout 20 redis-cli -e -h "$2" SMEMBERS numbers; }
+numbers() { REDISCLI_AUTH=$(cat $password) timeout $read_timeout redis-cli -e -h "$2" SMEMBERS numbers; }

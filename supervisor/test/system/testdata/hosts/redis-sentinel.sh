@@ -15,7 +15,7 @@ write() {
   return 1
 }
 
-numbers() { timeout 10 redis-cli -e -h "$2" SMEMBERS numbers; }
+numbers() { timeout $read_timeout redis-cli -e -h "$2" SMEMBERS numbers; }
 
 address_of() { supctl get member "$1" -o 'jsonpath={.spec.ip}'; }
 

@@ -14,4 +14,4 @@ write() {
   return 1
 }
 
-numbers() { timeout 10 redis-cli -e -h "$2" SMEMBERS numbers; }
+numbers() { timeout $read_timeout redis-cli -e -h "$2" SMEMBERS numbers; }
