@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -16,8 +17,8 @@ import (
 func TestDevStopsAStartingKeeper(t *testing.T) {
 	t.Parallel()
 	bin := t.TempDir()
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", bin, "supd/cmd/supd-keeper").CombinedOutput(); err != nil {
-		t.Fatalf("cannot build the keeper: %v: %s", err, out)
+	if err := buildtest.Copy(bin); err != nil {
+		t.Fatal(err)
 	}
 	n := &devNode{name: nodeName(1), dir: t.TempDir()}
 	n.cfg.DataDir, n.cfg.Socket = n.dir, filepath.Join(n.dir, "supd.sock")

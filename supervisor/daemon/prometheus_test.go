@@ -20,6 +20,7 @@ import (
 	"supd/supervisor/daemon"
 	"supd/supervisor/node/recovery"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/manualtest"
 	"supd/supervisor/test/waittest"
 )
@@ -273,8 +274,8 @@ type watched struct {
 func (w *watched) startCluster() {
 	t := w.t
 	w.mount(t.TempDir(), "1m")() // skips the test before the build
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", w.dir, "supd/cmd/supctl", "supd/cmd/supd-keeper").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v: %s", err, out)
+	if err := buildtest.Copy(w.dir); err != nil {
+		t.Fatal(err)
 	}
 	for i := range w.nodes {
 		c := conf(t, fmt.Sprintf("node-%d", i+1), len(w.nodes))

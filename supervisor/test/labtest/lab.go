@@ -3,6 +3,7 @@
 package labtest
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"supd/supervisor/test/buildtest"
 )
 
 // Lab is a group of hosts, numbered from h1 (10.77.0.1). It is shut down when its test ends.
@@ -27,15 +30,17 @@ func New(t testing.TB, what string) *Lab {
 		t.Skip("NOT TESTED: " + what + ": " + why)
 	}
 
-	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
+	bin := t.TempDir()
+	source, err := buildtest.Source()
+	if err := errors.Join(err, buildtest.Copy(bin)); err != nil {
+		t.Fatal(err)
 	}
-	source := strings.TrimSpace(string(root))
+
 	l := &Lab{t: t, dir: filepath.Join(t.TempDir(), "lab"), script: filepath.Join(source, "configs", "lab.sh")}
-	install := exec.Command("make", "-s", "-C", source, "install", "DESTDIR="+l.Layer(), "BIN="+t.TempDir())
+	install := exec.Command("sh", filepath.Join(source, "configs", "install.sh"))
+	install.Env = append(os.Environ(), "DESTDIR="+l.Layer(), "PREFIX=/usr/local", "BIN="+bin)
 	if out, err := install.CombinedOutput(); err != nil {
-		t.Fatalf("make install: %v: %s", err, out)
+		t.Fatalf("install.sh: %v: %s", err, out)
 	}
 
 	t.Cleanup(func() {

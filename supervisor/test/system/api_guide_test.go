@@ -20,10 +20,7 @@ func TestLongAPIGuide(t *testing.T) {
 			t.Skipf("NOT TESTED: the guide to the API: %v", err)
 		}
 	}
-	bin, work := t.TempDir(), t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", bin, "supd/cmd/supctl").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v: %s", err, out)
-	}
+	bin, work := currentBuild(t), t.TempDir()
 	dev := startDev(t, t.TempDir(), "--nodes", "1")
 	cfg, err := configs.LoadDaemon(configs.DaemonSources{File: filepath.Join(dev.dir, nodeName(1), "supd.yaml")})
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -58,8 +59,8 @@ func startTypical(b *testing.B) typicalCluster {
 		b.Skip("NOT measured: it needs root and the packages postgresql and prometheus")
 	}
 	c := typicalCluster{b: b, tools: b.TempDir(), cluster: startPool(b, typicalNodes)}
-	if out, err := exec.Command("go", "build", "-o", c.tools, "supd/cmd/supctl").CombinedOutput(); err != nil {
-		b.Fatalf("%v: %s", err, out)
+	if err := buildtest.Copy(c.tools); err != nil {
+		b.Fatal(err)
 	}
 	if err := os.Chmod(filepath.Dir(c.dir), 0o711); err != nil { // for the user postgres
 		b.Fatal(err)

@@ -6,28 +6,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"supd/supervisor/test/waittest"
 )
 
-// binariesWithSupctl adds supctl to the directory of binaries, once for all tests.
-var binariesWithSupctl = sync.OnceValues(func() (string, error) {
-	bin, err := binaries()
-	if err != nil {
-		return "", err
-	}
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", bin, "supd/cmd/supctl").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%w: %s", err, out)
-	}
-	return bin, nil
-})
-
 // currentBuild returns the directory with all three programs of this source.
 func currentBuild(t *testing.T) string {
 	t.Helper()
-	bin, err := binariesWithSupctl()
+	bin, err := binaries()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,6 +22,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -36,10 +37,10 @@ func withoutSupd(env []string) []string {
 	return slices.DeleteFunc(env, func(e string) bool { return strings.HasPrefix(e, "SUPD_") || strings.HasPrefix(e, "NOTIFY_SOCKET=") })
 }
 
-// builtIn is the directory into which binaries has built the programs, or "" if no test has needed them.
+// builtIn is the directory into which binaries has copied the programs, or "" if no test has needed them.
 var builtIn string
 
-// binaries builds supd and supd-keeper once for all tests.
+// binaries returns a directory with the programs, which all tests share.
 var binaries = sync.OnceValues(func() (string, error) {
 	dir, err := os.MkdirTemp("", "supd-test-")
 	builtIn = dir
@@ -49,11 +50,7 @@ var binaries = sync.OnceValues(func() (string, error) {
 	if err := os.Chmod(dir, 0o755); err != nil { // other users run them too
 		return dir, err
 	}
-	out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", dir, "supd/cmd/supd", "supd/cmd/supd-keeper").CombinedOutput()
-	if err != nil {
-		return dir, fmt.Errorf("%w: %s", err, out)
-	}
-	return dir, nil
+	return dir, buildtest.Copy(dir)
 })
 
 func TestMain(m *testing.M) {

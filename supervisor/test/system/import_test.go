@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/manualtest"
 	"supd/supervisor/test/waittest"
 )
@@ -85,8 +86,8 @@ func newImportHost(t *testing.T) *importHost {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("go", "build", "-o", root+"/bin/", "supd/cmd/supctl").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v: %s", err, out)
+	if err := buildtest.Copy(root + "/bin"); err != nil {
+		t.Fatal(err)
 	}
 	dev := startDev(t, root+"/dev", "--nodes", "1")
 	return &importHost{

@@ -25,7 +25,7 @@ func newShellBench(b *testing.B) shellBench {
 		b.Cleanup(func() { os.RemoveAll(dir) })
 		err = os.Chmod(dir, 0o755)
 	}
-	bin, buildErr := binariesWithSupctl()
+	bin, buildErr := binaries()
 	if err := errors.Join(err, buildErr); err != nil {
 		b.Fatal(err)
 	}

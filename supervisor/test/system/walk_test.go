@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,6 +15,7 @@ import (
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -49,8 +49,8 @@ func TestLongWalk(t *testing.T) {
 	w := newWalk(t)
 	if w.bin == "" {
 		w.bin = filepath.Join(w.dir, "bin")
-		if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", w.bin+"/", "supd/cmd/supd", "supd/cmd/supd-keeper", "supd/cmd/supctl").CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+		if err := buildtest.Copy(w.bin); err != nil {
+			t.Fatal(err)
 		}
 	}
 	w.world = newWalkProcesses(t, w.bin, w.lease)
