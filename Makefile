@@ -23,7 +23,15 @@ SLOW     = $(SUITE) -v -subtests '$(SUBTESTS)' slow
 
 # Tests, lint and releases compile alike, so that each package is compiled once. go vet is part of lint.
 export CGO_ENABLED := 0
-export GOFLAGS := $(sort $(shell go env GOFLAGS) -trimpath)
+export GOFLAGS := $(shell go env GOFLAGS)
+ifeq ($(findstring -trimpath,$(GOFLAGS)),)
+GOFLAGS += -trimpath
+endif
+
+# The compiler and the linker need a third less time if they collect garbage only when they near this limit.
+ifeq ($(findstring -toolexec,$(GOFLAGS)),)
+GOFLAGS += '-toolexec=env GOGC=off GOMEMLIMIT=700MiB'
+endif
 
 # The version is the constant release in build.go. Once that release has its tag, such as v1.2.0, later commits count on, as 1.2.0+3.0123abc.
 git      = $(shell git $(1) 2>/dev/null)
@@ -36,7 +44,7 @@ MAINTAINER ?= $(or $(call git,log -1 --format='%an <%ae>'),supd <root@localhost>
 LDFLAGS  = -s -w -X supd/supervisor/sys/build.version=$(VERSION) -X supd/supervisor/sys/build.commit=$(COMMIT)
 
 .DEFAULT_GOAL := help
-.PHONY: help build client install packages test test-long chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden kept cover tidy
+.PHONY: help build client install packages test test-ci test-full test-long chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden kept cover tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9%-]+:.*## / { sub("%", "TOPIC", $$1); printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -60,16 +68,21 @@ packages: export SOURCE_DATE_EPOCH := $(EPOCH)
 packages: ## build a deb, an rpm and an archive of supd and of supctl alone, for amd64 and arm64, in bin/packages (VERSION=1.2.0)
 	@NFPM='$(NFPM)' OUT=$(BIN)/packages sh configs/packages/build.sh
 
-# Tests wait more than they work, so more of them run at once than there are cores.
-test: ## run the quick tests, and list those that were skipped (a few minutes)
-	$(SUITE) quick -p 4 -parallel 4 -timeout $(TIMEOUT) $(PKGS)
+# supervisor/test/suite/tiers.go defines the three tiers, and their budgets on two idle cores.
+test: ## run the quick tests, and list those that were skipped (4 minutes after make build)
+	$(SUITE) -packages '$(PKGS)' tier quick
 
-# The emulated machine needs a core for itself, so it runs last, beside tests that need little processor time.
-LAST := TestLabVM|TestLabChaos|TestLabWalkHosts
+test-ci: ## run what CI runs, without installing anything: lint, the quick tests and the essential slow tests (30 minutes, root)
+	$(SUITE) tier ci
 
-test-long: ## run the slow tests: databases, random walks, faults, upgrades and a virtual machine (half an hour, root)
-	$(SUITE) -jobs 2 -except '$(LAST)' slow 'Test(Long|Lab)[A-Z].*'
-	$(SUITE) -jobs 2 slow '$(LAST)'
+PROGRESS := bin/test-full.passed
+
+test-full: ## run lint, all long and lab tests, and the soak tests of the README's promises. CONTINUE=1 leaves out what has passed (2 hours, root)
+	$(if $(CONTINUE),,rm -f $(PROGRESS))
+	$(SUITE) -progress $(PROGRESS) tier full
+
+# The name of test-full in earlier versions.
+test-long: test-full
 
 test-%: ## run the slow tests whose names start with TOPIC after the suite's prefix, as in make test-walk
 	@$(SLOW) $(or $(TESTS_$*),'Test(Long|Lab)(?i:$*).*')
@@ -157,7 +170,7 @@ tidy:
 	go mod tidy -diff
 
 e2e: build ## run only the end-to-end tests, with real binaries on loopback
-	$(SLOW) TestEndToEnd TestLongEndToEnd TestLongKubernetes
+	$(SLOW) TestEndToEnd TestLongScripts TestLongEndToEnd TestLongKubernetes
 
 bench: ## compare supd with its peers at three SIZES (1000,3000,10000) and update configs/docs/reference/benchmarks.md (50 minutes, root)
 	@SUPD_BENCH_MEMBERS=$(SIZES) sh supervisor/test/scripts/bench.sh
@@ -171,8 +184,9 @@ demo: build ## run a two-minute demonstration (KEEP=1 leaves the cluster running
 golden: ## rewrite golden files
 	go test $$(grep -rl --include='*_test.go' 'flag.Bool("update"' . | xargs -n1 dirname | sort -u) -update
 
-kept: ## save a data directory of this build, which every later version must open (root)
+kept: ## save data directories and archives of this build, which every later version must open (root)
 	go test -count=1 $(SYSTEM) -run '^TestKeptData$$' -make-kept $$(git rev-parse --short HEAD)
+	SUPD_TEST_LONG=1 go test -count=1 ./supervisor/test/e2e -run '^TestLongReleasedArchives$$' -make-kept $$(git rev-parse --short HEAD)
 
 cover: ## write the test coverage to coverage.html
 	go test -short -coverprofile coverage.out $(PKGS)

@@ -13,13 +13,14 @@ import (
 	"testing"
 
 	"supd/raftstore"
+	"supd/supervisor/test/waittest"
 )
 
 // damageSeeds returns how many stores are damaged. SUPD_DAMAGE_SEEDS overrides the default.
 func damageSeeds(t *testing.T) uint64 {
 	s := os.Getenv("SUPD_DAMAGE_SEEDS")
 	if s == "" {
-		return 300
+		return uint64(waittest.Rounds(50, 300))
 	}
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {

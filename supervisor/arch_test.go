@@ -7,13 +7,14 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"io"
 	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -167,29 +168,32 @@ type pkg struct {
 
 func (p pkg) name() string { return strings.TrimPrefix(p.ImportPath, module) }
 
-// packages returns the module's packages, from go list.
+// packages returns the module's packages.
 func packages(t *testing.T) []pkg {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-json=ImportPath,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports", "supd/...")
-	out, err := cmd.Output()
+	ps, err := listPackages()
 	if err != nil {
-		var exit *exec.ExitError
-		if errors.As(err, &exit) {
-			t.Fatalf("go list: %v\n%s", err, exit.Stderr)
-		}
 		t.Fatalf("go list: %v", err)
 	}
-	var ps []pkg
-	for dec := json.NewDecoder(bytes.NewReader(out)); ; {
+	return ps
+}
+
+var listPackages = sync.OnceValues(func() (ps []pkg, err error) {
+	cmd := exec.Command("go", "list", "-e", "-json=ImportPath,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports", "supd/...")
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, err
+	}
+	for dec := json.NewDecoder(bytes.NewReader(out)); dec.More(); {
 		var p pkg
-		if err := dec.Decode(&p); errors.Is(err, io.EOF) {
-			return ps
-		} else if err != nil {
-			t.Fatalf("go list's output: %v", err)
+		if err := dec.Decode(&p); err != nil {
+			return nil, err
 		}
 		ps = append(ps, p)
 	}
-}
+	return ps, nil
+})
 
 // short returns the name of one of our packages as the table of imports has it.
 func short(importPath string) string {
@@ -313,7 +317,7 @@ func TestNothingIsLeftToDo(t *testing.T) {
 	words := []string{"TO" + "DO", "FIX" + "ME", "XX" + "X", "being " + "written"}
 	for _, p := range packages(t) {
 		for _, f := range slices.Concat(p.GoFiles, p.TestGoFiles, p.XTestGoFiles) {
-			file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(p.Dir, f), nil, parser.ParseComments)
+			file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(p.Dir, f), nil, parser.ParseComments|parser.SkipObjectResolution)
 			if err != nil {
 				t.Errorf("%s: %v", f, err)
 				continue
@@ -345,7 +349,7 @@ func each(t *testing.T, p pkg, files []string, visit func(token.Position, ast.No
 	t.Helper()
 	fset := token.NewFileSet()
 	for _, f := range files {
-		file, err := parser.ParseFile(fset, filepath.Join(p.Dir, f), nil, 0)
+		file, err := parser.ParseFile(fset, filepath.Join(p.Dir, f), nil, parser.SkipObjectResolution)
 		if err != nil {
 			if !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("%s: %v", f, err)

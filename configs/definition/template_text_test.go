@@ -12,6 +12,7 @@ import (
 
 	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // templateSources are expressions whose stored template text must evaluate to the same value as the expression itself.
@@ -119,9 +120,10 @@ func checkEscape(t *testing.T, s string) {
 
 func TestAllShortTextsAreEscaped(t *testing.T) {
 	t.Parallel()
+	longest := waittest.Rounds(5, 7)
 	var from func(s string)
 	from = func(s string) {
-		if checkEscape(t, s); len(s) == 7 {
+		if checkEscape(t, s); len(s) == longest {
 			return
 		}
 		for _, c := range "$%{a\r" {

@@ -15,14 +15,13 @@ import (
 	"supd/supervisor/agent/uplink"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // A thousand members start on one node, and their reports fit into log entries.
-func TestManyMembers(t *testing.T) {
+func TestLongManyMembers(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts a thousand members")
-	}
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		const n = 1000
@@ -63,10 +62,8 @@ func withMembers(t *testing.T, dir string, n int, p spec.Process) *fixture {
 }
 
 // The memory for each member does not grow with its set. The test measures the heap, so it does not run in parallel.
-func TestManyMembersMemory(t *testing.T) { //nolint:paralleltest // see above
-	if testing.Short() {
-		t.Skip("starts hundreds of members")
-	}
+func TestLongManyMembersMemory(t *testing.T) { //nolint:paralleltest // see above
+	waittest.Long(t)
 	never := sleeper("main")
 	never.Startup = &spec.Probe{Notify: true}
 	fails := sleeper("main")

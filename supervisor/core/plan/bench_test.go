@@ -11,6 +11,7 @@ import (
 	"supd/supervisor/core/plan"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/benchtest"
+	"supd/supervisor/test/waittest"
 )
 
 // BenchmarkMake plans a healthy cluster of 1000 sets and 10,000 members on 100 nodes.
@@ -71,7 +72,8 @@ func loseNode(b *testing.B, v *state.View, now time.Time, f plan.Facts) {
 }
 
 // The reservations of the largest set do not fit into one log entry. All members are assigned to nodes before any starts.
-func TestLargestSetIsReserved(t *testing.T) {
+func TestLongLargestSetIsReserved(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	const members = 10_000
 	v := healthyCluster(t, 100, 1)

@@ -12,6 +12,7 @@ import (
 	"supd/configs/definition"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 func TestFor(t *testing.T) {
@@ -34,7 +35,8 @@ func TestFor(t *testing.T) {
 
 func TestPrintedProgramsAreReadBack(t *testing.T) {
 	t.Parallel()
-	for _, b := range programs.All() {
+	all := programs.All()
+	for _, b := range all[:waittest.Rounds(2, len(all))] {
 		p := &spec.Program{APIVersion: spec.APIVersion, Kind: spec.KindProgram, Metadata: spec.Meta{Name: b.Name()}, Spec: *b.Spec()}
 		for file, encode := range map[string]func() ([]byte, error){
 			"p.yaml": func() ([]byte, error) { return definition.EncodeYAML(p) },

@@ -5,11 +5,13 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
+
+	"supd/supervisor/test/waittest"
 )
 
 func TestEveryCharacterSurvivesNormalization(t *testing.T) {
 	t.Parallel()
-	for r := range rune(utf8.MaxRune + 1) {
+	for r := range rune(waittest.Rounds(0x10000, utf8.MaxRune+1)) {
 		if !utf8.ValidRune(r) {
 			continue
 		}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/waittest"
 )
 
 func (r *fixture) cgroupDir(member string) string {
@@ -470,7 +471,7 @@ func TestKeeperKilledAtAnyMoment(t *testing.T) {
 		s.Argv = []string{"tail", "-f", "/dev/null", word} // no forks: a child would look like a second copy before its exec
 		s.StopTimeout = time.Second
 		given := uint64(0)
-		for i := range 40 {
+		for i := range waittest.Rounds(10, 40) {
 			s.Epoch = epoch
 			ask := map[string]func() error{
 				"start":   func() error { return r.Start(t.Context(), s) },

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/sys/xslices"
+	"supd/supervisor/test/waittest"
 )
 
 // unpack loads and unpacks an image with these layers. It returns the root, and the image as an archive.
@@ -106,7 +107,7 @@ func TestRandomLayersGiveTheTreeOfUmoci(t *testing.T) {
 	if _, err := exec.LookPath("umoci"); err != nil {
 		t.Skip("umoci is not installed")
 	}
-	for seed := range uint64(15) {
+	for seed := range uint64(waittest.Rounds(3, 15)) {
 		root, archive, err := unpack(t, DefaultLimits, randomLayers(rand.New(rand.NewPCG(seed, 1)))...)
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

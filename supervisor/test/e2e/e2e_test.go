@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -26,6 +25,7 @@ import (
 	"supd/netid"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/labtest"
 	"supd/supervisor/test/manualtest"
 	"supd/supervisor/test/waittest"
@@ -52,12 +52,33 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// TestEndToEnd runs the real binaries through the scripts in testdata/script.
+// quickScripts are those in testdata/script that make test runs. They cover the README's promises.
+var quickScripts = []string{"order", "rollout", "scaledown", "volumes", "kill", "quorum", "user"}
+
+// TestEndToEnd runs the real binaries through quickScripts.
 func TestEndToEnd(t *testing.T) {
 	if testing.Short() {
-		t.Skip("end-to-end tests take minutes: skipped by -short")
+		t.Skip("starts daemons and members: skipped by -short")
 	}
-	runScripts(t, "script", build(t), workRoot(t))
+	t.Parallel()
+	runScripts(t, "script", build(t), workRoot(t), quickScripts...)
+}
+
+// TestLongScripts runs the other scripts in testdata/script.
+func TestLongScripts(t *testing.T) {
+	waittest.Long(t)
+	files, err := filepath.Glob("testdata/script/*.txtar")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var others []string
+	for _, file := range files {
+		if name := strings.TrimSuffix(filepath.Base(file), ".txtar"); !slices.Contains(quickScripts, name) {
+			others = append(others, name)
+		}
+	}
+	runScripts(t, "script", build(t), workRoot(t), others...)
 }
 
 // TestLongEndToEnd runs the scripts in testdata/slow, and clients that write while leaders are killed.
@@ -89,8 +110,8 @@ func TestSoakExamples(t *testing.T) {
 	runScripts(t, "examples", build(t), workRoot(t))
 }
 
-// runScripts runs the scripts in testdata/dir as a parallel subtest.
-func runScripts(t *testing.T, dir, bin, root string) {
+// runScripts runs the named scripts in testdata/dir, or all of them, as a parallel subtest.
+func runScripts(t *testing.T, dir, bin, root string, names ...string) {
 	t.Helper()
 	examples := filepath.Join(root, "examples")
 	labtest.Examples(t, "../../../configs/examples", examples)
@@ -105,9 +126,14 @@ func runScripts(t *testing.T, dir, bin, root string) {
 		t.Fatal(err)
 	}
 
+	params := scripts("testdata/"+dir, root, bin, examples, manifests)
+	for _, name := range names {
+		params.Dir = ""
+		params.Files = append(params.Files, filepath.Join("testdata", dir, name+".txtar"))
+	}
 	t.Run(dir, func(t *testing.T) {
 		t.Parallel()
-		testscript.Run(t, scripts("testdata/"+dir, root, bin, examples, manifests))
+		testscript.Run(t, params)
 	})
 }
 
@@ -208,17 +234,14 @@ func TestScriptsHaveTheirOwnCommands(t *testing.T) {
 	}
 }
 
-// build builds the three programs and the programs that scripts run as members. It returns their directory.
+// build returns a new directory with the three programs, and those that scripts run as members.
 func build(t *testing.T) string {
 	t.Helper()
-	dependOnSource(t)
-
 	dir := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", dir+"/", "supd/cmd/supd", "supd/cmd/supctl", "supd/cmd/supd-keeper",
-		"supd/supervisor/test/e2e/testdata/teller", "supd/supervisor/test/e2e/testdata/webserver")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("cannot build the binaries: %v\n%s", err, out)
+	if err := buildtest.Copy(dir, "supd/supervisor/test/e2e/testdata/teller", "supd/supervisor/test/e2e/testdata/webserver"); err != nil {
+		t.Fatal(err)
 	}
+
 	// Members that run as other users must be able to reach the binaries.
 	for d := dir; d != os.TempDir() && d != "/"; d = filepath.Dir(d) {
 		if err := os.Chmod(d, 0o755); err != nil {
@@ -226,18 +249,6 @@ func build(t *testing.T) string {
 		}
 	}
 	return dir
-}
-
-// dependOnSource makes go test discard a cached result when the source of the programs changes. The cache records the
-// directories that the test itself reads, but not those that a child process such as go build reads.
-func dependOnSource(t *testing.T) {
-	t.Helper()
-	for _, dir := range []string{"cmd", "configs", "netid", "raftstore", "supervisor", "volumes"} {
-		err := filepath.WalkDir("../../../"+dir, func(_ string, _ fs.DirEntry, err error) error { return err })
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 // workRoot creates the directory for the clusters. Its path is short, because socket paths are limited to 107 bytes.

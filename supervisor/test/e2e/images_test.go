@@ -60,8 +60,9 @@ func runImageScripts(t *testing.T, dir string) {
 	child := exec.CommandContext(t.Context(), "sh", "-c", `ip link set lo up && exec "$@"`, "sh", os.Args[0], "-test.run="+selected)
 	child.Env = append(os.Environ(), isolatedVariable+"="+bin)
 	child.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET}
-	if out, err := child.CombinedOutput(); err != nil {
-		t.Fatalf("the scripts failed: %v\n%s", err, out)
+	out, err := child.CombinedOutput()
+	if err != nil || strings.Contains(string(out), waittest.NothingRan) {
+		t.Fatalf("the scripts failed or did not run (error: %v):\n%s", err, out)
 	}
 }
 

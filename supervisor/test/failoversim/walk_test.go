@@ -282,7 +282,7 @@ func checkWalks(t *testing.T, from, to uint64) {
 
 func TestWalks(t *testing.T) {
 	t.Parallel()
-	checkWalks(t, 0, 16)
+	checkWalks(t, 0, uint64(waittest.Rounds(6, 16)))
 }
 
 func TestSoakManyWalks(t *testing.T) {

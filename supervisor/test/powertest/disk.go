@@ -54,7 +54,9 @@ func Mount(t *testing.T, begin *Tree) *Disk {
 	served := make(chan struct{})
 	go func() { defer close(served); server.Serve() }() // ends when it is unmounted
 	d.unmounted = sync.OnceValue(func() error {
-		err := server.Unmount()
+		// Each mount namespace that another test has created meanwhile has a copy of the mount. Without force, the server
+		// would run until the last of them has ended.
+		err := syscall.Unmount(d.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH)
 		if err == nil {
 			<-served
 		}

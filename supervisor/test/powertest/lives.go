@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"supd/supervisor/test/waittest"
 )
 
 // Life is a program whose power is cut repeatedly.
@@ -12,7 +14,8 @@ type Life struct {
 	// Child is the test that works on the disk, and Env is added to its environment.
 	Child string
 	Env   []string
-	// Cuts is how many states are checked in total; SUPD_POWER_CUTS overrides it. PerLife is how many are checked for one run.
+	// Cuts is how many states are checked in total. make test checks a fifth, and SUPD_POWER_CUTS overrides both.
+	// PerLife is how many are checked for one run.
 	// The next run starts from one of them.
 	Cuts, PerLife int
 	// KillWithin is roughly the number of operations in a run. Half of the runs follow one that gets SIGKILL within that many.
@@ -27,7 +30,7 @@ type Life struct {
 func Lives(t *testing.T, l Life) {
 	t.Helper()
 	seed := uint64(number(t, "SUPD_POWER_SEED", int(time.Now().UnixNano()>>10)))
-	cuts := number(t, "SUPD_POWER_CUTS", l.Cuts)
+	cuts := number(t, "SUPD_POWER_CUTS", waittest.Rounds(l.Cuts/5, l.Cuts))
 	t.Logf("SUPD_POWER_SEED=%d, %d cuts", seed, cuts)
 	rng := rand.New(rand.NewPCG(seed, 0))
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"supd/raftstore/state"
+	"supd/supervisor/test/waittest"
 )
 
 // archiveSeeds is the number of walks with archives.
@@ -29,6 +30,9 @@ func TestWalkWithArchives(t *testing.T) {
 			t.Fatalf("seed %d: %v", seed+1, v)
 		}
 		restores += w.check.accepted["SwitchVolumes with an archive"]
+		if restores > 0 && int(seed+1) >= waittest.Rounds(2, archiveSeeds) {
+			break
+		}
 	}
 	if restores == 0 {
 		t.Errorf("none of %d walks restored a snapshot of a set with an archive", archiveSeeds)

@@ -2,6 +2,8 @@ package sim
 
 import (
 	"testing"
+
+	"supd/supervisor/test/waittest"
 )
 
 // lateSeeds is how many rollouts of revisions that die late are tried.
@@ -10,7 +12,7 @@ const lateSeeds = 60
 // With default settings, a bad revision takes down few members, whenever its program dies and on whichever members.
 func TestABadRevisionCostsLittle(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(lateSeeds) {
+	for seed := range uint64(waittest.Rounds(6, lateSeeds)) {
 		if *seedFlag != 0 {
 			seed = *seedFlag
 		}

@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"supd/supervisor/test/waittest"
+)
 
 // Few walks of TestWalk are calm enough to complete the move of a retained volume.
 func TestRetainedVolumesMoveWithTheirData(t *testing.T) {
@@ -15,6 +19,9 @@ func TestRetainedVolumesMoveWithTheirData(t *testing.T) {
 			t.Errorf("seed %d: %v", seed, v)
 		}
 		switched += w.check.accepted["the switch of a retained volume"]
+		if switched > 0 && int(seed) >= waittest.Rounds(1, 6) {
+			break
+		}
 	}
 	if switched == 0 {
 		t.Error("no walk has moved a retained volume")

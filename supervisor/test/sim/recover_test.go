@@ -10,6 +10,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/plan"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // recovery turns a saved View into the View with which a recovered cluster continues.
@@ -38,6 +39,9 @@ func TestTwoRecoveriesReuseNoEpoch(t *testing.T) {
 		}
 		if len(recoverTwice(seed+1, shortLeap)) > 0 {
 			found++
+		}
+		if found > 0 && int(seed+1) >= waittest.Rounds(2, seeds) {
+			break
 		}
 	}
 	if found == 0 {

@@ -21,9 +21,8 @@ import (
 var seedFlag = flag.Uint64("seed", 0, "walk this seed only")
 
 const (
-	walkSteps  = 240
-	quickSeeds = 20
-	longSeeds  = 200 // enough to reach every command
+	walkSteps = 240
+	longSeeds = 200 // enough to reach every command
 )
 
 // real is the machine as it ships, with the answers of its DNS server.
@@ -44,7 +43,7 @@ func real() Machine {
 // TestWalk checks the properties of random walks. SUPD_SIM_SEEDS sets how many.
 func TestWalk(t *testing.T) {
 	t.Parallel()
-	walkSeeds(t, quickSeeds)
+	walkSeeds(t, waittest.Rounds(4, 20))
 }
 
 // TestLongSimulation also checks that the walks reach every command.

@@ -43,27 +43,36 @@ func findTests(source fs.FS) ([]test, error) {
 	return tests, err
 }
 
+// selection is a test, or those of its subtests that match a pattern of go test -run.
+type selection struct {
+	test
+	subtests string
+}
+
+func (s selection) String() string { return strings.TrimSuffix(s.test.String()+"/"+s.subtests, "/") }
+
 // selectTests returns the tests that match a pattern, in the order of the patterns. Each pattern must match a test, so that a
 // renamed test cannot silently stop running.
-func selectTests(all []test, patterns []string, except string) ([]test, error) {
+func selectTests(all []test, patterns []string, except string) ([]selection, error) {
 	excluded, err := matching(all, except)
 	if err != nil {
 		return nil, err
 	}
 
-	var selected []test
+	var selected []selection
 	for _, pattern := range patterns {
-		found, err := matching(all, pattern)
+		name, subtests, _ := strings.Cut(pattern, "/")
+		found, err := matching(all, name)
 		if err != nil {
 			return nil, err
 		}
 		if len(found) == 0 {
-			return nil, fmt.Errorf("no test matches %s", pattern)
+			return nil, fmt.Errorf("no test matches %s", name)
 		}
 
 		for _, t := range found {
-			if !slices.Contains(excluded, t) && !slices.Contains(selected, t) {
-				selected = append(selected, t)
+			if next := (selection{t, subtests}); !slices.Contains(excluded, t) && !slices.Contains(selected, next) {
+				selected = append(selected, next)
 			}
 		}
 	}
@@ -80,26 +89,38 @@ func matching(all []test, pattern string) ([]test, error) {
 
 // These lists only tune the schedule. They never decide whether a test runs.
 var (
-	// slowestPackages start first, so that short jobs fill the end of a run.
+	// The jobs that combine tests of slowestPackages start first, so that short jobs fill the end of a run.
 	slowestPackages = []string{"supervisor/test/e2e", "supervisor/test/system"}
 	// mostlyWaiting are the packages and tests that need little processor time, and so run more subtests in parallel.
-	mostlyWaiting = []string{"supervisor/daemon", "TestLongEndToEnd"}
+	mostlyWaiting = []string{"supervisor/daemon", "TestLongEndToEnd", "TestLongScripts"}
 )
 
-// job is one go test command.
+// job is one run of a package's test binary.
 type job struct {
 	dir      string
 	suite    waittest.Suite
 	parallel int
 	names    []string
+	subtests string
+}
+
+func (j job) String() string {
+	return selection{test{j.dir, strings.Join(j.names, " ")}, j.subtests}.String()
+}
+
+func (j job) selections() (all []selection) {
+	for _, name := range j.names {
+		all = append(all, selection{test{j.dir, name}, j.subtests})
+	}
+	return all
 }
 
 // planJobs puts the long tests of a package into one job. Every other test gets its own, because labs are configured through
 // the environment of their process. The number of concurrent jobs therefore limits the number of labs.
-func planJobs(tests []test) []job {
+func planJobs(tests []selection) []job {
 	var jobs []job
 	for _, t := range tests {
-		next := job{dir: t.dir, suite: waittest.SuiteOf(t.name), parallel: 2, names: []string{t.name}}
+		next := job{dir: t.dir, suite: waittest.SuiteOf(t.name), parallel: 2, names: []string{t.name}, subtests: t.subtests}
 		if slices.Contains(mostlyWaiting, t.dir) || slices.Contains(mostlyWaiting, t.name) {
 			next.parallel = 4
 		}
@@ -117,22 +138,24 @@ func planJobs(tests []test) []job {
 
 func (j job) canJoin(other job) bool {
 	bothLong := j.suite == waittest.LongSuite && other.suite == waittest.LongSuite
-	return bothLong && j.dir == other.dir && j.parallel == other.parallel
+	return bothLong && j.dir == other.dir && j.parallel == other.parallel && j.subtests == other.subtests
 }
 
 // weight is greater for a job that probably takes longer.
 func (j job) weight() int {
 	if slices.Contains(slowestPackages, j.dir) {
-		return len(j.names)
+		return len(j.names) - 1
 	}
 	return 0
 }
 
-// arguments returns those of go test. The build tag spares the quick tests the compilation of the browser's driver.
-func (j job) arguments(subtests string) []string {
+// arguments returns those of the test binary.
+func (j job) arguments() []string {
 	pattern := "^(" + strings.Join(j.names, "|") + ")$"
-	if subtests != "" {
-		pattern += "/(" + subtests + ")"
+	for level := range strings.SplitSeq(j.subtests, "/") {
+		if level != "" {
+			pattern += "/(" + level + ")"
+		}
 	}
-	return []string{"-count=1", "-timeout=3h", "-tags=browser", "-parallel=" + strconv.Itoa(j.parallel), "-run=" + pattern, "./" + j.dir}
+	return []string{"-test.v=test2json", "-test.paniconexit0", "-test.timeout=3h", "-test.parallel=" + strconv.Itoa(j.parallel), "-test.run=" + pattern}
 }

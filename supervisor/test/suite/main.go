@@ -1,9 +1,9 @@
 // Suite runs go test for the Makefile. It prints each failure as it happens, the durations of slow tests, and what was skipped.
 //
-//	suite [flags] quick ARGUMENT...   runs go test with the arguments
+//	suite [flags] tier NAME           runs one of the tiers in tiers.go, and compares its time with its budget
 //	suite [flags] slow PATTERN...     runs the tests whose whole names match a pattern, with SUPD_TEST_LONG=1
 //
-// It must run in the root of the module.
+// A pattern of the form TEST/SUBTEST selects subtests, as go test -run does. Suite must run in the root of the module.
 package main
 
 import (
@@ -11,18 +11,15 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"strings"
-
-	"golang.org/x/sync/errgroup"
+	"time"
 )
 
 var (
-	concurrency  = flag.Int("jobs", 1, "the number of go test commands that run at the same time")
-	except       = flag.String("except", "", "leave out the slow tests whose whole names match this `pattern`")
+	packages     = flag.String("packages", "./...", "the packages whose quick tests run")
 	subtests     = flag.String("subtests", "", "run only the subtests of slow tests that match this `pattern`")
 	verbose      = flag.Bool("v", false, "print all output, not only that of failed tests")
 	allowedSkips = flag.String("allowed-skips", "", "fail if a test is skipped that this `file` does not list")
+	progressFile = flag.String("progress", "", "leave out the work that this `file` lists, and add all work that passes")
 )
 
 func main() {
@@ -34,68 +31,42 @@ func main() {
 }
 
 func run(args []string) error {
-	if len(args) < 2 || (args[0] != "quick" && args[0] != "slow") {
-		return errors.New("usage: suite [flags] quick ARGUMENT... or suite [flags] slow PATTERN...")
+	chosen, err := chooseTier(args)
+	if err != nil {
+		return err
 	}
-
 	var allowed []byte
-	var err error
 	if *allowedSkips != "" {
 		if allowed, err = os.ReadFile(*allowedSkips); err != nil {
 			return err
 		}
 	}
-
-	results := &report{out: os.Stdout, verbose: *verbose}
-	if args[0] == "quick" {
-		err = goTest(results, args[1:])
-	} else {
-		err = runSlow(results, args[1:])
+	passed, err := readProgress(*progressFile)
+	if err != nil {
+		return err
 	}
 
+	began := time.Now()
+	results := &report{out: os.Stdout, verbose: *verbose}
+	err = runTier(chosen, results, passed)
+
 	fmt.Print(describeSkips(results.skips))
+	fmt.Print(describeCosts(results.results))
+	fmt.Print(describeTime(chosen, time.Since(began), passed.earlier()))
 	if *allowedSkips != "" {
 		err = errors.Join(err, checkSkips(results.skips, *allowedSkips, string(allowed)))
 	}
 	return err
 }
 
-// runSlow runs all selected tests, even after one has failed.
-func runSlow(results *report, patterns []string) error {
-	all, err := findTests(os.DirFS("."))
-	if err != nil {
-		return err
+func chooseTier(args []string) (tier, error) {
+	if len(args) >= 2 && args[0] == "slow" {
+		return tier{stages: []stage{{jobs: 1, patterns: args[1:]}}}, nil
 	}
-	selected, err := selectTests(all, patterns, *except)
-	if err != nil {
-		return err
+	if len(args) == 2 && args[0] == "tier" {
+		if chosen, exists := tiers[args[1]]; exists {
+			return chosen, nil
+		}
 	}
-
-	var group errgroup.Group
-	group.SetLimit(max(1, *concurrency))
-	for _, job := range planJobs(selected) {
-		group.Go(func() error {
-			results.announce(job)
-			return goTest(results, job.arguments(*subtests), "SUPD_TEST_LONG=1")
-		})
-	}
-	return errors.Join(group.Wait(), results.checkFinished(selected))
-}
-
-func goTest(results *report, args []string, env ...string) error {
-	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off"}, args...)...)
-	cmd.Env = append(os.Environ(), env...)
-	cmd.Stderr = os.Stderr
-	events, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-
-	if err := errors.Join(results.read(events), cmd.Wait()); err != nil {
-		return fmt.Errorf("go test %s: %w", strings.Join(args, " "), err)
-	}
-	return nil
+	return tier{}, errors.New("usage: suite [flags] tier quick|ci|full, or suite [flags] slow PATTERN...")
 }

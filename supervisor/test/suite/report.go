@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"supd/supervisor/test/waittest"
 )
@@ -25,24 +26,57 @@ type event struct {
 	Elapsed                       float64
 }
 
-// report prints the events of concurrent go test commands, and remembers their results.
+// outcome is the action of the event that ends a test.
+type outcome string
+
+const (
+	passed  outcome = "pass"
+	failed  outcome = "fail"
+	skipped outcome = "skip"
+)
+
+// result is how a test or a package has ended.
+type result struct {
+	test
+	outcome outcome
+	seconds float64
+	// ranNothing is set for a package in which the pattern has matched no test or subtest.
+	ranNothing bool
+}
+
+// report prints the events of concurrent test commands, and remembers their results.
 type report struct {
 	verbose bool
 
-	mu       sync.Mutex // guards the fields below
-	out      io.Writer
-	finished []test
-	skips    []skip
+	mu      sync.Mutex // guards the fields below
+	out     io.Writer
+	results []result
+	skips   []skip
 }
 
-func (r *report) announce(j job) {
+func (r *report) printf(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	fmt.Fprintf(r.out, "%s starting %s: %s\n", time.Now().Format(time.TimeOnly), j.dir, strings.Join(j.names, " "))
+	fmt.Fprintf(r.out, format, args...)
+}
+
+// follow runs a command that prints the events of go test -json, and returns its results.
+func (r *report) follow(cmd *exec.Cmd) ([]result, error) {
+	cmd.Stderr = os.Stderr
+	events, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+
+	results, err := r.read(events)
+	return results, errors.Join(err, cmd.Wait(), describeFailures(results))
 }
 
 // read handles the output of one command.
-func (r *report) read(events io.Reader) error {
+func (r *report) read(events io.Reader) (results []result, err error) {
 	logs := map[test][]byte{} // the output of each unfinished test
 	lines := bufio.NewReader(events)
 	for {
@@ -51,20 +85,23 @@ func (r *report) read(events io.Reader) error {
 		if json.Unmarshal(line, &e) != nil {
 			e = event{Action: "build-output", Output: string(line)}
 		}
-		r.handle(e, logs)
+		if ended, ok := r.handle(e, logs); ok {
+			results = append(results, ended)
+		}
 
 		if errors.Is(err, io.EOF) {
-			return nil
+			return results, nil
 		}
 		if err != nil {
-			return err
+			return results, err
 		}
 	}
 }
 
 var progressLine = regexp.MustCompile(`^=== (RUN|PAUSE|CONT|NAME) `)
 
-func (r *report) handle(e event, logs map[test][]byte) {
+// handle returns a result if the event ends a test or a package.
+func (r *report) handle(e event, logs map[test][]byte) (ended result, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	t := test{strings.TrimPrefix(e.Package, "supd/"), e.Test}
@@ -88,9 +125,14 @@ func (r *report) handle(e event, logs map[test][]byte) {
 		if e.Action == "skip" && t.name != "" {
 			r.skips = append(r.skips, skip{t, skipReason(string(logs[t]))})
 		}
-		r.finished = append(r.finished, t)
+
+		ended = result{test: t, outcome: outcome(e.Action), seconds: e.Elapsed}
+		ended.ranNothing = t.name == "" && strings.Contains(string(logs[t]), waittest.NothingRan)
+		r.results = append(r.results, ended)
 		delete(logs, t)
+		return ended, true
 	}
+	return result{}, false
 }
 
 var okLine = regexp.MustCompile(`(?m)^ok .*\n`)
@@ -125,13 +167,32 @@ func describeUnfinished(dir string, logs map[test][]byte) string {
 	return text.String()
 }
 
-// checkFinished returns an error for each test without a result, such as one that a build constraint hides.
-func (r *report) checkFinished(tests []test) error {
-	var missing []error
-	for _, t := range tests {
-		if !slices.Contains(r.finished, t) {
-			missing = append(missing, fmt.Errorf("%s reported no result", t))
+// describeFailures names the tests that have failed, so that the end of a long output lists them.
+func describeFailures(results []result) (err error) {
+	for _, r := range results {
+		if r.outcome == failed && r.name != "" {
+			err = errors.Join(err, fmt.Errorf("--- FAIL: %s", r.test))
 		}
 	}
-	return errors.Join(missing...)
+	return err
+}
+
+// outcomeOf returns how a selected test has ended. It returns an error for one that has not run, because a build constraint
+// hides it or because it lacks the selected subtests.
+func outcomeOf(sel selection, results []result) (outcome, error) {
+	if slices.ContainsFunc(results, func(r result) bool { return r.ranNothing }) {
+		return failed, fmt.Errorf("nothing matches %s", sel)
+	}
+	i := slices.IndexFunc(results, func(r result) bool { return r.test == sel.test })
+	if i < 0 {
+		return failed, fmt.Errorf("%s reported no result", sel)
+	}
+	return results[i].outcome, nil
+}
+
+// explained reports whether the tests' own outcomes account for that of their process. They do not if the process has
+// failed after its last test, for example because a goroutine has leaked.
+func explained(results []result) bool {
+	processFailed := slices.ContainsFunc(results, func(r result) bool { return r.name == "" && r.outcome == failed })
+	return !processFailed || describeFailures(results) != nil
 }

@@ -1,20 +1,34 @@
 package main
 
 import (
+	"fmt"
+	"io"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
+const sampleDir = "supervisor/test/suite/testdata/sample"
+
+// sample returns a command that runs the tests of package sample.
+func sample(args ...string) *exec.Cmd {
+	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "./testdata/sample"}, args...)...)
+	cmd.Env = append(os.Environ(), "SUPD_TEST_LONG=")
+	return cmd
+}
+
 func TestReportShowsFailuresAndSkips(t *testing.T) {
 	t.Parallel()
-	const dir = "supervisor/test/suite/testdata/sample"
+	const dir = sampleDir
 	var out strings.Builder
 	results := &report{out: &out}
-	if err := goTest(results, []string{"./testdata/sample"}, "SUPD_TEST_LONG="); err == nil {
-		t.Error("a run with failures returned no error")
+	ended, err := results.follow(sample())
+	if err == nil || !strings.Contains(err.Error(), "--- FAIL: "+dir+" TestFails") {
+		t.Errorf("got the error %v, want one that names the failed test", err)
 	}
 
 	got := out.String() + describeSkips(results.skips)
@@ -34,7 +48,7 @@ func TestReportShowsFailuresAndSkips(t *testing.T) {
 	if strings.Contains(got, "log of a passing test") {
 		t.Errorf("the report has the log of a passing test:\n%s", got)
 	}
-	if results.checkFinished([]test{{dir, "TestHidden"}}) == nil {
+	if _, err := outcomeOf(selection{test: test{dir, "TestHidden"}}, ended); err == nil {
 		t.Error("a test that never ran counts as finished")
 	}
 
@@ -51,9 +65,67 @@ func TestReportShowsFailuresAndSkips(t *testing.T) {
 func TestReportKeepsTheClosingLine(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	err := goTest(&report{out: &out}, []string{"-run=TestPasses", "./testdata/sample"})
+	_, err := (&report{out: &out}).follow(sample("-run=TestPasses"))
 	if err != nil || !strings.Contains(out.String(), "ok  \tsupd/") {
 		t.Errorf("got %q and error %v, want the ok line of go test", out.String(), err)
+	}
+}
+
+// The test changes the working directory, so it cannot be parallel.
+func TestRunContinuesWhereItStopped(t *testing.T) {
+	t.Chdir("../../..")
+	file := filepath.Join(t.TempDir(), "progress")
+	r := &runner{binaries: t.TempDir(), compiled: map[string]func() (string, error){}}
+	for _, name := range []string{"TestLongPasses", "TestFails", "TestSkips", "TestScript"} {
+		r.all = append(r.all, test{sampleDir, name})
+	}
+	run := func(s stage) (ran []string, err error) {
+		if r.passed, err = readProgress(file); err != nil {
+			t.Fatal(err)
+		}
+		r.results = &report{out: io.Discard}
+		err = r.slow(s)
+		for _, ended := range r.results.results {
+			if ended.name != "" {
+				ran = append(ran, ended.name)
+			}
+		}
+		return ran, err
+	}
+
+	three := stage{jobs: 1, patterns: []string{"TestLongPasses", "TestFails", "TestSkips"}}
+	for _, want := range [][]string{three.patterns, {"TestFails", "TestSkips"}} {
+		if got, err := run(three); err == nil || !slices.Equal(got, want) {
+			t.Errorf("got the tests %q and the error %v, want %q and a failure", got, err, want)
+		}
+	}
+
+	otherRelease := stage{jobs: 1, patterns: []string{"TestLongPasses"}, env: []string{"LAB_RELEASE=bookworm"}}
+	if got, err := run(otherRelease); err != nil || len(got) != 1 {
+		t.Errorf("with another environment: got the tests %q and the error %v, want the test to run again", got, err)
+	}
+	if _, err := run(stage{jobs: 1, patterns: []string{"TestScript/renamed"}}); err == nil {
+		t.Error("a pattern that matches no subtest is not an error")
+	}
+}
+
+func TestCostsListEachExpensiveTestOnce(t *testing.T) {
+	t.Parallel()
+	results := []result{
+		{test: test{"a", ""}, seconds: 900},
+		{test: test{"a", "TestSteps/first"}, seconds: 80},
+		{test: test{"a", "TestSteps"}, seconds: 90},
+		{test: test{"a", "TestScripts/move"}, seconds: 70},
+		{test: test{"a", "TestScripts"}, seconds: 0},
+	}
+	for seconds := range 20 {
+		results = append(results, result{test: test{"b", fmt.Sprint("Test", seconds)}, seconds: float64(seconds)})
+	}
+
+	lines := strings.Split(strings.TrimSpace(describeCosts(results)), "\n")[1:]
+	want := []string{"     90s  a TestSteps", "     70s  a TestScripts/move", "     19s  b Test19"}
+	if len(lines) != costliest || !slices.Equal(lines[:len(want)], want) {
+		t.Errorf("got %q, want %d lines that begin with %q", lines, costliest, want)
 	}
 }
 
@@ -78,7 +150,7 @@ func TestOnlyLongTestsShareAJob(t *testing.T) {
 	for _, j := range planJobs(selected) {
 		got = append(got, strings.Join(j.names, " "))
 	}
-	if want := []string{"TestLongE TestLongF", "TestLabB", "TestLabC", "TestLongA"}; !slices.Equal(got, want) {
+	if want := []string{"TestLongE TestLongF", "TestLongA", "TestLabB", "TestLabC"}; !slices.Equal(got, want) {
 		t.Errorf("got the jobs %q, want %q", got, want)
 	}
 }
@@ -90,8 +162,8 @@ func TestPatternWithoutATestIsAnError(t *testing.T) {
 	}
 }
 
-// CI does not run targets such as make chaos, so it would not otherwise notice that one names a renamed test.
-func TestMakefileNamesExistingTests(t *testing.T) {
+// CI does not run targets such as make chaos or make test-full, so it would not otherwise notice that one names a renamed test.
+func TestTargetsNameExistingTests(t *testing.T) {
 	t.Parallel()
 	all, err := findTests(os.DirFS("../../.."))
 	if err != nil {
@@ -103,7 +175,12 @@ func TestMakefileNamesExistingTests(t *testing.T) {
 	}
 
 	names := regexp.MustCompile(`\bTest(Long|Lab|Soak)[A-Z][\w.*]*`).FindAllString(string(makefile), -1)
+	for _, tier := range tiers {
+		for _, s := range tier.stages {
+			names = append(names, s.patterns...)
+		}
+	}
 	if found, err := selectTests(all, names, ""); err != nil || len(found) == 0 {
-		t.Errorf("the Makefile names %d tests: %v", len(found), err)
+		t.Errorf("the targets name %d tests: %v", len(found), err)
 	}
 }

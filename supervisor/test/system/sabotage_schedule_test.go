@@ -136,7 +136,7 @@ func sabotageSchedule(seed uint64, n int, managed bool) (steps []sabotageStep) {
 	return steps[:n]
 }
 
-// TestShortSabotageWalkIsVaried keeps the walk of make test-long meaningful when the list of sabotages changes.
+// TestShortSabotageWalkIsVaried keeps the walk of make test-full meaningful when the list of sabotages changes.
 func TestShortSabotageWalkIsVaried(t *testing.T) {
 	t.Parallel()
 	schedule := fmt.Sprint(sabotageSchedule(shortSabotageSeed, shortSabotageSteps, false))

@@ -9,18 +9,27 @@ import (
 // Suite is a group of tests that run together. The prefix of a test's name selects its suite.
 type Suite string
 
-// The suites. CI runs all of them except SoakSuite.
+// The suites. supervisor/test/suite/tiers.go says which tier runs which tests.
 const (
 	QuickSuite Suite = ""
 	LongSuite  Suite = "TestLong" // too slow for make test
 	LabSuite   Suite = "TestLab"  // boots hosts
-	SoakSuite  Suite = "TestSoak" // too slow for CI
+	SoakSuite  Suite = "TestSoak" // runs only if a tier or a target names it
 )
 
-// LongReason is the reason that Long gives for skipping a test.
-const LongReason = "slow tests run only with SUPD_TEST_LONG=1, which make test-long sets"
+// LongVariable enables the slow tests, and the full number of rounds in the quick ones.
+const LongVariable = "SUPD_TEST_LONG"
 
-var suitePrefix = regexp.MustCompile(`^(TestLong|TestLab|TestSoak)[A-Z]`)
+// LongReason is the reason that Long gives for skipping a test.
+const LongReason = "slow tests run only with SUPD_TEST_LONG=1, which make test-full sets"
+
+// NothingRan is what a test binary prints if its pattern matches no test or subtest.
+const NothingRan = "testing: warning: no tests to run"
+
+// SlowNames matches the names of the tests that are not in QuickSuite.
+const SlowNames = `^(TestLong|TestLab|TestSoak)[A-Z]`
+
+var suitePrefix = regexp.MustCompile(SlowNames)
 
 // SuiteOf returns the suite of a test or subtest. The prefix must be a whole word, so TestLabels is a quick test.
 func SuiteOf(name string) Suite {
@@ -30,13 +39,21 @@ func SuiteOf(name string) Suite {
 	return QuickSuite
 }
 
+// Rounds returns how often a test repeats its check with other inputs. The full number applies wherever the slow tests run.
+func Rounds(quick, full int) int {
+	if os.Getenv(LongVariable) == "" {
+		return quick
+	}
+	return full
+}
+
 // Long skips a slow test unless SUPD_TEST_LONG is set. It fails a test whose name selects no slow suite, because no target would run it.
 func Long(t testing.TB) {
 	t.Helper()
 	if SuiteOf(t.Name()) == QuickSuite {
 		t.Fatalf("%s calls waittest.Long, so its name must start with %s, %s or %s", t.Name(), LongSuite, LabSuite, SoakSuite)
 	}
-	if os.Getenv("SUPD_TEST_LONG") == "" {
+	if os.Getenv(LongVariable) == "" {
 		t.Skip(LongReason)
 	}
 }

@@ -1,4 +1,4 @@
-// Package waittest defines how long tests wait, and which tests only make test-long runs. The limits are generous, because
+// Package waittest defines how long tests wait, and which tests make test leaves out. The limits are generous, because
 // a busy machine completes everything, but late.
 package waittest
 

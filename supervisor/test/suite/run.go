@@ -1,0 +1,167 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"supd/supervisor/test/waittest"
+)
+
+// runner runs the stages of a tier.
+type runner struct {
+	results  *report
+	passed   *progress
+	all      []test
+	binaries string // the directory of the compiled tests
+
+	mu       sync.Mutex // guards compiled
+	compiled map[string]func() (string, error)
+}
+
+// runTier stops after a stage that fails, unless it contains slow tests: a change that fails lint or a quick test is not
+// worth an hour.
+func runTier(t tier, results *report, passed *progress) (err error) {
+	r := &runner{results: results, passed: passed, compiled: map[string]func() (string, error){}}
+	if r.all, err = findTests(os.DirFS(".")); err != nil {
+		return err
+	}
+	if r.binaries, err = os.MkdirTemp("", "supd-suite"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(r.binaries)) }()
+
+	if t.lint {
+		if err := r.once("make lint", r.lint); err != nil {
+			return err
+		}
+	}
+	if t.quick {
+		if err := r.once("the quick tests", func() error { return r.quick(t) }); err != nil {
+			return err
+		}
+	}
+	for _, s := range t.stages {
+		err = errors.Join(err, r.slow(s))
+	}
+	return err
+}
+
+// once does a piece of work unless it has passed in an earlier run.
+func (r *runner) once(work string, do func() error) error {
+	if r.passed.has(work) {
+		return nil
+	}
+
+	began := time.Now()
+	if err := do(); err != nil {
+		return err
+	}
+	r.results.printf("%s took %s\n", work, time.Since(began).Round(time.Second))
+	return r.passed.add(work)
+}
+
+func (r *runner) lint() error {
+	cmd := exec.Command("make", "--no-print-directory", "lint")
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("make lint: %w", err)
+	}
+	return nil
+}
+
+// quick runs more tests at once than there are cores, because tests wait more than they work.
+func (r *runner) quick(t tier) error {
+	args := []string{"test", "-json", "-vet=off", "-p=6", "-parallel=4", "-timeout=1h"}
+	env := os.Environ()
+	if t.allRounds {
+		args = append(args, "-skip="+waittest.SlowNames)
+		env = append(env, waittest.LongVariable+"=1")
+	}
+
+	cmd := exec.Command("go", append(args, strings.Fields(*packages)...)...)
+	cmd.Env = env
+	_, err := r.results.follow(cmd)
+	return err
+}
+
+// slow runs all tests of a stage, even after one has failed.
+func (r *runner) slow(s stage) error {
+	selected, err := selectTests(r.all, s.patterns, s.except)
+	if err != nil {
+		return err
+	}
+	var remaining []selection
+	for _, sel := range selected {
+		if sel.subtests == "" {
+			sel.subtests = *subtests
+		}
+		if !r.passed.has(s.describe(sel)) {
+			remaining = append(remaining, sel)
+		}
+	}
+
+	jobs := planJobs(remaining)
+	failures := make([]error, len(jobs))
+	var group errgroup.Group
+	group.SetLimit(s.jobs)
+	for i, j := range jobs {
+		group.Go(func() error {
+			failures[i] = r.runJob(s, j)
+			return nil
+		})
+	}
+	return errors.Join(append(failures, group.Wait())...)
+}
+
+func (r *runner) runJob(s stage, j job) error {
+	r.results.printf("%s starting %s\n", time.Now().Format(time.TimeOnly), strings.Join(append([]string{j.String()}, s.env...), " "))
+	binary, err := r.compile(j.dir)
+	if err != nil {
+		return err
+	}
+
+	cmd := exec.Command("go", append([]string{"tool", "test2json", "-t", "-p", "supd/" + j.dir, binary}, j.arguments()...)...)
+	cmd.Dir = j.dir
+	cmd.Env = append(append(os.Environ(), waittest.LongVariable+"=1"), s.env...)
+	results, err := r.results.follow(cmd)
+	if err != nil {
+		err = fmt.Errorf("%s: %w", j, err)
+	}
+
+	for _, sel := range j.selections() {
+		outcome, missing := outcomeOf(sel, results)
+		err = errors.Join(err, missing)
+		if outcome == passed && explained(results) {
+			err = errors.Join(err, r.passed.add(s.describe(sel)))
+		}
+	}
+	return err
+}
+
+// compile links a package's tests once for all of its jobs. The build tag spares the quick tests the compilation of the
+// browser's driver.
+func (r *runner) compile(dir string) (string, error) {
+	r.mu.Lock()
+	if r.compiled[dir] == nil {
+		r.compiled[dir] = sync.OnceValues(func() (string, error) {
+			binary := filepath.Join(r.binaries, dir, filepath.Base(dir)+".test")
+			build := exec.Command("go", "test", "-c", "-vet=off", "-tags=browser", "-ldflags=-s -w", "-o", binary, "./"+dir)
+			if out, err := build.CombinedOutput(); err != nil {
+				return "", fmt.Errorf("cannot compile the tests of %s: %w\n%s", dir, err, out)
+			}
+			return binary, nil
+		})
+	}
+	compiled := r.compiled[dir]
+	r.mu.Unlock()
+
+	return compiled()
+}

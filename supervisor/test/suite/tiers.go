@@ -1,0 +1,64 @@
+package main
+
+import (
+	"strings"
+	"time"
+)
+
+// tier is a command that proves a change within a budget. Exceeding the budget is reported, and never fails a run.
+type tier struct {
+	command     string
+	budget      time.Duration
+	lint, quick bool
+	// allRounds gives the quick tests their full number of rounds. See waittest.Rounds.
+	allRounds bool
+	stages    []stage
+}
+
+// stage is a group of slow tests. The stages of a tier run one after another.
+type stage struct {
+	// jobs is the number of test processes that run at the same time. Two cores carry two clusters.
+	jobs     int
+	patterns []string
+	except   string
+	env      []string
+}
+
+// describe names a test of the stage in the file of a run's progress.
+func (s stage) describe(sel selection) string {
+	return strings.Join(append([]string{sel.String()}, s.env...), " ")
+}
+
+var tiers = map[string]tier{
+	"quick": {command: "make test", budget: 4 * time.Minute, quick: true},
+	"ci":    {command: ".ci/run", budget: 30 * time.Minute, lint: true, quick: true, stages: []stage{essential}},
+	"full": {
+		command: "make test-full", budget: 2 * time.Hour, lint: true, quick: true, allRounds: true,
+		stages: []stage{allSlow, promises, debian12, emulated},
+	},
+}
+
+// essential has one test for each feature that can lose a database's data. The longest come first.
+var essential = stage{jobs: 2, patterns: []string{
+	"TestLongReplicationCommands",
+	"TestLabFailoverWalk",
+}}
+
+// emulatedTests has the virtual machine, which needs a core for itself, and tests that need little processor time beside it.
+const emulatedTests = "TestLabVM|TestLabChaos|TestLabWalkHosts"
+
+var (
+	allSlow  = stage{jobs: 2, patterns: []string{"Test(Long|Lab)[A-Z].*"}, except: emulatedTests}
+	emulated = stage{jobs: 2, patterns: []string{emulatedTests}}
+)
+
+// promises has the soak tests that guard a statement in the README.
+var promises = stage{jobs: 2, patterns: []string{
+	"TestSoakArchiveWalk",     // PostgreSQL can be restored to any point in time
+	"TestSoakAllHostsLost",    // tested backups on S3
+	"TestSoakFailoverUpgrade", // members keep running through an upgrade
+	"TestSoakProductionGuide", // from three empty hosts to PostgreSQL with failover
+}}
+
+// debian12 repeats the failover walk with the older databases. The lab's databases otherwise run on Debian 13.
+var debian12 = stage{jobs: 2, patterns: []string{"TestLabFailoverWalk", "TestLabMoves"}, env: []string{"LAB_RELEASE=bookworm"}}
