@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"supd/supervisor/sys/hostaddr"
 )
 
 // MemberIP returns the address of members that do not have their own: host_ip, or else the node's advertised address.
@@ -132,9 +134,12 @@ func hostAddresses() (out []linkAddr, err error) {
 		return nil, fmt.Errorf("cannot list this host's network interfaces: %w", err)
 	}
 
-	ofServices, err := serviceAddresses()
+	all, err := hostaddr.List()
 	if err != nil {
 		return nil, fmt.Errorf("cannot list this host's addresses: %w", err)
+	}
+	ofService := func(ip netip.Addr) bool {
+		return slices.ContainsFunc(all, func(a hostaddr.Address) bool { return a.Prefix.Addr() == ip && a.OfService() })
 	}
 
 	for _, l := range links {
@@ -146,7 +151,7 @@ func hostAddresses() (out []linkAddr, err error) {
 			return nil, fmt.Errorf("cannot list the addresses of interface %s: %w", l.Name, err)
 		}
 		for _, a := range addrs {
-			if p, err := netip.ParsePrefix(a.String()); err == nil && !slices.Contains(ofServices, p.Addr().Unmap()) {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && !ofService(p.Addr().Unmap()) {
 				out = append(out, linkAddr{l.Name, p.Addr().Unmap()})
 			}
 		}

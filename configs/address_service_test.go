@@ -11,13 +11,15 @@ import (
 // inNamespace is set for a test that runs in the network namespace that rerunWithAddresses has prepared.
 const inNamespace = "SUPD_TEST_IN_NAMESPACE"
 
-// rerunWithAddresses runs the test in a new network namespace, which has a service's address and one of its own.
+// rerunWithAddresses runs the test in a new network namespace, which has an address of its own and two of services.
+// The one with a label is from 0.4.0.
 func rerunWithAddresses(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skip("needs ip, from the package iproute2")
 	}
-	const script = `ip link set lo up && ip address add 192.0.2.250/32 dev lo label svc:0a1b && ip address add 192.0.2.1/32 dev lo && exec "$@"`
+	const script = `ip link set lo up && ip address add 192.0.2.250/32 dev lo label svc:0a1b && ip address add 192.0.2.1/32 dev lo metric 100 &&
+		ip address add 192.0.2.251/32 dev lo metric 0x730a1b2c && exec "$@"`
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), inNamespace+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}

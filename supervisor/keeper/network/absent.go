@@ -16,7 +16,8 @@ func absentTable(pool netip.Prefix) table {
 		&expr.Fib{Register: 1, FlagDADDR: true, ResultOIFNAME: true},
 		&expr.Cmp{Register: 1, Op: expr.CmpOpNeq, Data: []byte(linkPrefix)},
 	}, resetTCP())
+	reply := slices.Concat(isReply(), verdict(expr.VerdictAccept)) // a client on the host connects from a service's address
 	return table{family: nftables.TableFamilyIPv4, name: localTable(pool) + "-absent", chains: []chain{
-		{"prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityFilter, [][]expr.Any{reject}},
+		{"prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityFilter, [][]expr.Any{reply, reject}},
 	}}
 }

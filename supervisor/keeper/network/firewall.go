@@ -68,7 +68,11 @@ func readFirewall() (*firewall, error) {
 			continue
 		}
 		if tables[*c.Table] == nil {
-			tables[*c.Table] = &ruleTable{Table: c.Table, manager: managerOf(*c.Table, chains), chains: map[string][][]expr.Any{}, sets: map[string]*set{}}
+			maintainer, err := managerOf(*c.Table, chains)
+			if err != nil {
+				return nil, fmt.Errorf("cannot read the nftables table %s: %w", c.Table.Name, err)
+			}
+			tables[*c.Table] = &ruleTable{Table: c.Table, manager: maintainer, chains: map[string][][]expr.Any{}, sets: map[string]*set{}}
 		}
 		f.hooked = append(f.hooked, baseChain{tables[*c.Table], c.Name, *c.Hooknum, dropsByDefault(c)})
 	}
@@ -89,19 +93,31 @@ func filtersMemberTraffic(c *nftables.Chain) bool {
 	return *c.Hooknum == *nftables.ChainHookForward || *c.Hooknum == *nftables.ChainHookInput
 }
 
-func managerOf(t nftables.Table, chains []*nftables.Chain) manager {
-	has := func(prefix string) bool {
-		return slices.ContainsFunc(chains, func(c *nftables.Chain) bool { return *c.Table == t && strings.HasPrefix(c.Name, prefix) })
+func managerOf(t nftables.Table, chains []*nftables.Chain) (manager, error) {
+	if t.Name == "firewalld" {
+		return byFirewalld, nil
 	}
-	switch {
-	case t.Name == "firewalld":
-		return byFirewalld
-	case has("ufw"):
-		return byUfw
-	case t.Name == "filter" && t.Family != nftables.TableFamilyINet && (has("FORWARD") || has("INPUT")):
-		return byIptables
+
+	hasBuiltInChain := false
+	for _, c := range chains {
+		if *c.Table != t {
+			continue
+		}
+		hasBuiltInChain = hasBuiltInChain || c.Name == "FORWARD" || c.Name == "INPUT"
+		if !strings.HasPrefix(c.Name, "ufw") {
+			continue
+		}
+
+		// A disabled ufw leaves its chains behind, but empties them.
+		if rules, err := listRules(c.Table, c.Name); err != nil || len(rules) > 0 {
+			return byUfw, err
+		}
 	}
-	return byNftables
+
+	if t.Name == "filter" && t.Family != nftables.TableFamilyINet && hasBuiltInChain {
+		return byIptables, nil
+	}
+	return byNftables, nil
 }
 
 // outdated reports whether the firewall has to be read again even without an event. f may be nil.
@@ -192,10 +208,26 @@ func (f *firewall) blocks(what string, p packet) error {
 	}
 	for _, c := range f.hooked {
 		if c.sees(p) && f.drops(c, tcp) && f.drops(c, udp) {
-			return advise(fmt.Errorf("the firewall drops %s in chain %s of table %s %s", what, c.name, c.table.familyName(), c.table.Name), c.remedy())
+			cause := fmt.Sprintf("the firewall drops %s in %s", what, c)
+			if c.remedyOpensMembers() {
+				cause += admitsEverySource
+			}
+			return advise(errors.New(cause), c.remedy())
 		}
 	}
 	return nil
+}
+
+// admitsEverySource ends the cause of a fault whose command opens the firewall to all clients.
+const admitsEverySource = " (the suggested command admits every source, so add your clients' ranges to it)"
+
+// remedyOpensMembers reports whether the remedy lets any client reach the members. For ufw and firewalld, one remedy covers all chains.
+func (c baseChain) remedyOpensMembers() bool {
+	return c.hook == *nftables.ChainHookForward || c.table.manager == byUfw || c.table.manager == byFirewalld
+}
+
+func (c baseChain) String() string {
+	return fmt.Sprintf("chain %s of table %s %s", c.name, c.table.familyName(), c.table.Name)
 }
 
 // sees reports whether the packet passes through the chain.

@@ -87,3 +87,48 @@ func TestLongFirewallVerdicts(t *testing.T) {
 		})
 	}
 }
+
+func TestAdviceFitsTheFirewallAndAdmitsWhatItOpens(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("nft"); err != nil {
+		t.Skip("needs the program nft")
+	}
+	const (
+		forward = "chain FORWARD { type filter hook forward priority 0; policy drop; jump ufw-before-forward; }"
+		input   = "chain INPUT { type filter hook input priority 0; policy drop; jump ufw-before-forward; }"
+		enabled = "chain ufw-before-forward { ct state established accept; }"
+		emptied = "chain ufw-before-forward { }"
+	)
+	h := newLAN(t).host(1)
+	link := h.member(129).Link
+	link.Address = Address{IP: link.IP, Gateway: link.Gateway, Pool: link.Pool}
+
+	for title, c := range map[string]struct {
+		ufwChain, baseChain, program string
+		everySource                  bool
+	}{
+		"ufw drops forwarded packets":                  {enabled, forward, "ufw ", true},
+		"ufw drops DNS queries":                        {enabled, input, "ufw ", true},
+		"ufw is disabled, and forwarding is dropped":   {emptied, forward, "iptables ", true},
+		"ufw is disabled, and DNS queries are dropped": {emptied, input, "iptables ", false},
+	} {
+		h.run(h.ns, "nft 'flush ruleset; table ip filter {\n"+c.ufwChain+"\n"+c.baseChain+"\n}'")
+		var found error
+		h.must(h.ns, func() error {
+			f, err := readFirewall()
+			if err != nil {
+				return err
+			}
+			v := f.check(link, anyLink().index, &netlink.LinkAttrs{Name: "eth0", Index: 2})
+			found = errors.Join(append(v.hindered, v.cutOff)...)
+			return f.failure()
+		})
+
+		if command := CommandFor(found); !strings.HasPrefix(command, c.program) {
+			t.Fatalf("%s: got the command %q, want one for %s", title, command, c.program)
+		}
+		if got := strings.Contains(found.Error(), "admits every source"); got != c.everySource {
+			t.Errorf("%s: got %q, want a warning about every source: %t", title, found, c.everySource)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"log/slog"
 	"reflect"
@@ -13,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"supd/supervisor/sys/hostaddr"
 	"supd/supervisor/sys/retry"
 	"supd/supervisor/sys/wake"
 )
@@ -59,7 +61,7 @@ func NewForwarder(id string, owner ForwarderOwner, members *Host, log *slog.Logg
 	return &Forwarder{
 		log: log, owner: owner, members: members, name: "supd-services-" + tag, grace: faultGrace,
 		wake: make(chan struct{}, 1), retired: map[string]uint64{},
-		forwarderWork: forwarderWork{addresses: floating{label: serviceLabel + tag}, ages: faultAges{}},
+		forwarderWork: forwarderWork{addresses: floating{keeper: hostaddr.Keeper(binary.BigEndian.Uint32(sum[:]))}, ages: faultAges{}},
 	}
 }
 

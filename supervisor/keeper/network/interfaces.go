@@ -6,18 +6,18 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"supd/supervisor/sys/hostaddr"
 	"supd/supervisor/sys/xslices"
 )
 
 // interfaces are the host's network interfaces, classified for one pool.
 type interfaces struct {
 	uplink *netlink.LinkAttrs // in the pool's network; nil if the pool is local
-	subnet *net.IPNet         // of source
+	subnet netip.Prefix       // of source
 	source netip.Addr         // the host's address on the uplink
 	others []string           // lead to networks without a route to the pool
 	own    []netip.Addr       // the host's addresses, without those of services
@@ -36,23 +36,22 @@ func listAddresses(family int) ([]netlink.Addr, error) {
 // interfacesFor reads the host's current interfaces.
 func interfacesFor(a Address) (interfaces, error) {
 	var in interfaces
-	all, err := listAddresses(netlink.FAMILY_V4)
+	all, err := hostaddr.List()
 	if err != nil {
-		return in, err
+		return in, because("cannot list the host's addresses", err)
 	}
 
 	for _, have := range all {
-		if have.Scope != unix.RT_SCOPE_UNIVERSE || strings.HasPrefix(have.Label, serviceLabel) {
+		if !have.Global || have.OfService() {
 			continue
 		}
 		link, err := netlink.LinkByIndex(have.LinkIndex)
 		if err != nil {
-			return in, fmt.Errorf("cannot find the interface of %s: %w", have.IP, err)
+			return in, fmt.Errorf("cannot find the interface of %s: %w", have.Prefix.Addr(), err)
 		}
 
-		bits, _ := have.Mask.Size()
-		in.own = append(in.own, addrOf(have.IP))
-		in.networks = append(in.networks, netip.PrefixFrom(addrOf(have.IP), bits))
+		in.own = append(in.own, have.Prefix.Addr())
+		in.networks = append(in.networks, have.Prefix)
 		if at := link.Attrs(); at.EncapType == "ether" && len(at.HardwareAddr) > 0 {
 			in.hardware = append(in.hardware, at.HardwareAddr)
 		}
@@ -62,10 +61,10 @@ func interfacesFor(a Address) (interfaces, error) {
 
 		switch at := link.Attrs(); {
 		case at.Flags&net.FlagLoopback != 0:
-		case !a.Local && in.uplink == nil && at.EncapType == "ether" && have.Contains(a.IP.AsSlice()):
+		case !a.Local && in.uplink == nil && at.EncapType == "ether" && have.Prefix.Contains(a.IP):
 			in.uplink = at
-			in.subnet = have.IPNet
-			in.source = addrOf(have.IP)
+			in.subnet = have.Prefix
+			in.source = have.Prefix.Addr()
 		case !slices.Contains(in.others, at.Name):
 			in.others = append(in.others, at.Name)
 		}
@@ -92,7 +91,7 @@ func (in interfaces) sourceFor(ip, preferred netip.Addr) netip.Addr {
 
 // covers reports whether the classification also holds for another address of the pool.
 func (in interfaces) covers(ip netip.Addr) bool {
-	return in.subnet == nil || in.subnet.Contains(ip.AsSlice())
+	return !in.subnet.IsValid() || in.subnet.Contains(ip)
 }
 
 // names returns the uplink and the others.

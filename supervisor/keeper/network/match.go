@@ -114,6 +114,12 @@ func inNoState(states uint32) []expr.Any {
 // translated matches both directions of a connection whose destination was translated, as a service's is.
 func translated() []expr.Any { return connectionBits(expr.CtKeySTATUS, statusDNAT, expr.CmpOpNeq) }
 
+// isReply matches the packets that flow toward the end that has opened a connection.
+func isReply() []expr.Any {
+	const reply = 1
+	return []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeyDIRECTION}, &expr.Cmp{Register: 1, Data: []byte{reply}}}
+}
+
 func loadSender() expr.Any {
 	return &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: arpSenderIP, Len: 4}
 }

@@ -106,12 +106,12 @@ func (f *firewall) blocksAll(p packet, ports []Port) (Fault, bool) {
 			return Fault{}, false
 		}
 		chain := f.hooked[i]
-		chains = xslices.AppendNew(chains, fmt.Sprintf("chain %s of table %s %s", chain.name, chain.table.familyName(), chain.table.Name))
+		chains = xslices.AppendNew(chains, chain.String())
 		commands = xslices.AppendNew(commands, chain.allow(port))
 	}
 
 	cause := "the firewall drops connections to " + strings.Join(xslices.Map(ports, Port.String), ", ") + " in " + strings.Join(chains, " and ")
-	return Fault{Cause: cause, Command: strings.Join(commands, " && ")}, len(ports) > 0
+	return Fault{Cause: cause + admitsEverySource, Command: strings.Join(commands, " && ")}, len(ports) > 0
 }
 
 // allow returns the command that lets connections to a member's port through the chain.

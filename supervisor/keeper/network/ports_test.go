@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -50,6 +51,10 @@ func TestFirewallThatDropsEveryPortIsFound(t *testing.T) {
 			faults := check()
 			if len(faults) != 1 || faults["closed"].Command == "" || dial(h.client, ip) == nil {
 				t.Fatalf("got %v, want a fault only for the closed endpoint, and no connection", faults)
+			}
+
+			if cause := faults["closed"].Cause; !strings.Contains(cause, "admits every source") {
+				t.Errorf("got the cause %q, want a warning about every source", cause)
 			}
 
 			h.run(h.ns, setup+faults["closed"].Command)

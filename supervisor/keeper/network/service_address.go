@@ -13,15 +13,15 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/hostaddr"
 )
 
-// serviceLabel is how the label of each service's address begins.
-const serviceLabel = "svc:"
-
-// floating manages the services' addresses on one host. Each is a /32 on the uplink, with a label that identifies its keeper.
+// floating manages the services' addresses on one host. Each is a /32 on the uplink, with a metric that identifies its keeper.
 type floating struct {
-	label string
+	keeper hostaddr.Keeper
 	// link is the uplink, or the loopback interface if the pool is local. It is nil while there is no address to hold.
 	link *netlink.LinkAttrs
 	// held are the addresses that the host had at the last check.
@@ -43,20 +43,21 @@ func linkFor(ip netip.Addr, local bool) (*netlink.LinkAttrs, error) {
 
 // releaseExcept removes this keeper's other addresses.
 func (a *floating) releaseExcept(wanted []netip.Addr) error {
-	all, err := listAddresses(netlink.FAMILY_V4)
+	all, err := hostaddr.List()
 	if err != nil {
-		return err
+		return because("cannot list the host's addresses", err)
 	}
 
 	a.held = nil
 	for _, have := range all {
-		ip := addrOf(have.IP)
+		ip := have.Prefix.Addr()
 		switch onUplink := a.link == nil || a.link.Index == have.LinkIndex; {
-		case have.Label != a.label:
+		case !a.keeper.Holds(have):
 		case slices.Contains(wanted, ip) && onUplink:
 			a.held = append(a.held, ip)
 		default:
-			err = errors.Join(err, because("cannot remove the service address "+ip.String(), netlink.AddrDel(nil, &have)), dropSourceRoute(ip))
+			failure := netlink.AddrDel(nil, &netlink.Addr{IPNet: only(ip), LinkIndex: have.LinkIndex})
+			err = errors.Join(err, because("cannot remove the service address "+ip.String(), failure), dropSourceRoute(ip))
 		}
 	}
 	return err
@@ -83,7 +84,7 @@ func (a *floating) acquire(f Forwarding, wanted, contested []netip.Addr) (err er
 	for _, ip := range missing {
 		failure := strangers.of(ipList{ip}, a.link)
 		if failure == nil {
-			failure = netlink.AddrAdd(nil, &netlink.Addr{IPNet: only(ip), Label: a.label, LinkIndex: a.link.Index})
+			failure = a.add(ip)
 		}
 		if failure == nil {
 			a.held = append(a.held, ip)
@@ -94,6 +95,20 @@ func (a *floating) acquire(f Forwarding, wanted, contested []netip.Addr) (err er
 	for _, ip := range a.held {
 		err = errors.Join(err, a.addSourceRoute(ip, f.Source))
 	}
+	return err
+}
+
+// add builds its own request, because netlink.AddrAdd cannot set a metric.
+func (a *floating) add(ip netip.Addr) error {
+	header := nl.NewIfAddrmsg(unix.AF_INET)
+	header.Index = uint32(a.link.Index)
+	header.Prefixlen = uint8(ip.BitLen())
+
+	request := nl.NewNetlinkRequest(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_EXCL|unix.NLM_F_ACK)
+	request.AddData(header)
+	request.AddData(nl.NewRtAttr(unix.IFA_LOCAL, ip.AsSlice()))
+	request.AddData(nl.NewRtAttr(unix.IFA_RT_PRIORITY, nl.Uint32Attr(a.keeper.Metric())))
+	_, err := request.Execute(unix.NETLINK_ROUTE, 0)
 	return err
 }
 

@@ -165,8 +165,11 @@ func (f *firewall) blocksService(s Service, self netip.Addr, uplink device) erro
 
 			if i := slices.IndexFunc(f.hooked, func(c baseChain) bool { return c.sees(request) && f.drops(c, request) }); i >= 0 {
 				c := f.hooked[i]
-				return advise(fmt.Errorf("the firewall drops connections to service %s in chain %s of table %s %s",
-					s.Name, c.name, c.table.familyName(), c.table.Name), c.allowForwarded(b.At.Port()))
+				cause := fmt.Sprintf("the firewall drops connections to service %s in %s", s.Name, c)
+				if c.table.manager == byUfw { // the other commands admit only what the service has admitted
+					cause += admitsEverySource
+				}
+				return advise(errors.New(cause), c.allowForwarded(b.At.Port()))
 			}
 		}
 	}

@@ -171,12 +171,15 @@ func (r serviceRules) fromHost(backend netip.Addr) []expr.Any {
 }
 
 // closeOtherPorts keeps the host's own servers from answering on a service's address. Forwarded connections have another
-// destination by now.
+// destination by now. A client on this host connects from that address unless it has a source route, as with supd dev, so
+// replies and tickles must pass. Neither can open a connection.
 func (r serviceRules) closeOtherPorts() (out [][]expr.Any) {
 	for _, address := range r.addresses {
 		to := hasAddress(destination, address)
 		out = append(out,
 			slices.Concat(to, hasProtocol(unix.IPPROTO_ICMP), verdict(expr.VerdictAccept)),
+			slices.Concat(to, isReply(), verdict(expr.VerdictAccept)),
+			slices.Concat(to, isTickle(), notSYN(), verdict(expr.VerdictAccept)),
 			slices.Concat(to, resetTCP()),
 			slices.Concat(to, verdict(expr.VerdictDrop)),
 		)

@@ -59,7 +59,7 @@ var sabotages = []sabotage{
 
 	{name: "delete routes", do: fmt.Sprintf(eachLink, "ip route flush dev $link")},
 	{name: "delete addresses", do: fmt.Sprintf(eachLink, "ip -4 address flush dev $link")},
-	{name: "delete the services' addresses", do: "ip -4 address flush dev eth0 label 'svc:*'"},
+	{name: "delete the services' addresses", do: "ip -4 address flush dev eth0 to 10.77.0.128/25"},
 	{name: "set links down", do: fmt.Sprintf(eachLink, "ip link set $link down")},
 	{name: "delete links", do: fmt.Sprintf(eachLink, "ip link delete $link")},
 	{name: "set the uplink down and up", do: "ip link set eth0 down; ip link set eth0 up"},
