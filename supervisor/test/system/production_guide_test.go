@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"supd/supervisor/test/labtest"
+	"supd/supervisor/test/manualtest"
 	"supd/supervisor/test/s3test"
 	"supd/supervisor/test/waittest"
 )
@@ -55,6 +56,15 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.until(1, placeholders.Replace(connect[1]))
 	h.until(1, h.replace(connect[1], "host=10.0.0.130", inLab.Replace(nodePortParameters(t, page))))
 
+	role := h.commands(page, "Create a role for each application", 3)
+	follow(role)
+
+	h.must(1, "cat >rules.hcl <<'END'\n"+loginRules(t, page)+"\nEND")
+	h.must(1, `sed -i '/image = "postgres"/r rules.hcl' postgres.hcl`)
+	follow(h.commands(page, "Set the login rules", 1))
+	h.until(1, placeholders.Replace(role[2]))
+	h.until(1, placeholders.Replace(connect[1])+" 2>&1 | grep 'no pg_hba.conf entry'")
+
 	follow(h.commands(page, "Prepare for the loss of all hosts", 1))
 	h.must(1, "grep -q passphrase secrets.json && grep -q _tls-ca secrets.json")
 
@@ -64,6 +74,18 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.until(1, `test "$(curl -s localhost:9090/api/v1/targets | grep -o '"health":"up"' | wc -l)" = 3`)
 	h.until(1, "curl -s localhost:9090/api/v1/rules | grep -q SupdNoPrimary")
 	h.until(1, "curl -s localhost:9090/api/v1/alertmanagers | grep localhost:9093")
+}
+
+// loginRules returns the lines that the guide adds to the definition.
+func loginRules(t *testing.T, page string) string {
+	t.Helper()
+	for _, b := range manualtest.Blocks(t, "../../../configs/docs/"+page) {
+		if b.Heading == "Set the login rules" && b.Lang == "hcl" {
+			return b.Text
+		}
+	}
+	t.Fatalf("%s has no definition with login rules", page)
+	return ""
 }
 
 // nodePortParameters returns the connection parameters that the guide gives for a cluster without a pool.
