@@ -35,8 +35,10 @@ type Replication struct {
 	Behind  bool `json:"behind,omitempty"`
 	// Halt is read through Set.Halted.
 	Halt *Halt `json:"halt,omitempty"`
-	// Failovers are the times of the automatic failovers in the hour before the latest one.
+	// Failovers are the times of the automatic failovers in the hour before the latest one, until the planner resets them.
 	Failovers []time.Time `json:"failovers,omitempty"`
+	// ProtectedAt is when the set last became Protected. It is recorded only while there are Failovers.
+	ProtectedAt time.Time `json:"protectedAt,omitzero"`
 	// Request is an operator's request for another primary.
 	Request *PrimaryRequest `json:"request,omitempty"`
 }

@@ -33,6 +33,9 @@ type Assessment struct {
 	WhyNoElection string
 	// WhyNoSuccessor says why a working primary must not be stopped.
 	WhyNoSuccessor string
+	// WhyKept says why a replica that could win an election would do no better than a primary that is down. During an
+	// election, it concerns the last primary.
+	WhyKept string
 	// WhyNoFailover says why writes might not resume after the loss of the primary or its host. OnlyHostLoss means that
 	// they would resume if the host kept running.
 	WhyNoFailover string
@@ -83,12 +86,13 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	a.After = s.Spec.Failover.Wait() << a.Doublings
 	if x.primary == nil {
 		a.WhyNoSuccessor, a.WhyNoFailover = whyNoPrimary, whyNoPrimary
+		a.WhyKept = x.whyKept(a.After)
 		return a
 	}
 
 	whyUnfit := cmp.Or(x.whyWeakened(), a.WhyNoElection, x.whyReplicaUnfit())
-	a.WhyNoSuccessor = cmp.Or(whyUnfit, x.whyNoneStreams(a.Streaming), x.whyTooFarBehind(a), x.whySlotsWouldBeLost(a))
-	a.WhyNoFailover = cmp.Or(whyUnfit, x.whyFrozen(), x.whyNoneStreams(a.Streaming), x.whyCommitsWouldWait(a.Streaming))
+	a.WhyNoSuccessor = cmp.Or(whyUnfit, x.whyNoneStreams(a.Streaming), x.whyReplicaImpaired(), x.whyTooFarBehind(a), x.whySlotsWouldBeLost(a))
+	a.WhyNoFailover = cmp.Or(whyUnfit, x.whyFrozen(), x.whyNoneStreams(a.Streaming), x.whyCommitsWouldWait(a.Streaming), x.whyReplicaImpaired())
 	if a.WhyNoFailover == "" {
 		a.WhyNoFailover = x.whyHostIsNeeded()
 		a.OnlyHostLoss = a.WhyNoFailover != ""
@@ -99,7 +103,16 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	if a.DownSince.IsZero() && automatic && whyUnfit == "" {
 		a.DownSince = x.cutOffSince()
 	}
-	if !a.DownSince.IsZero() && automatic && a.WhyNoElection == "" {
+	if a.DownSince.IsZero() || !automatic || a.WhyNoElection != "" {
+		return a
+	}
+
+	// When a fault that all members share ends, the primary's report may be the last to arrive.
+	if x.mayStillCommit() {
+		a.DownSince = spec.Later(a.DownSince, x.lastReplicaReady())
+	}
+	a.WhyKept = x.whyKept(a.After)
+	if a.WhyKept == "" {
 		a.FailoverAt = a.DownSince.Add(a.After)
 	}
 	return a

@@ -17,6 +17,8 @@ type Writability struct {
 	// Cause is one word, and Message is a clause. Both are "" if writes are accepted. Since is zero if it is unknown.
 	Cause, Message string
 	Since          time.Time
+	// LockedOut means that commits wait for a replica, and that the primary admits neither a replica nor supd.
+	LockedOut bool
 }
 
 // WriteVerdict is the answer of a Writability.
@@ -53,36 +55,54 @@ var blockedPredicates = map[string]string{
 func (x assessor) writes() Writability {
 	m := x.primary
 	if m == nil {
-		return Writability{WritesNo, CauseNoPrimary, whyNoPrimary, x.replication.Since}
+		return noWrites(CauseNoPrimary, whyNoPrimary, x.replication.Since)
 	}
 	p, report := x.replication.Primary, m.Report()
 	found, subject := report.Status.Findings, "the primary "+m.Name()
 	alone := x.replication.Protection != Async && !p.AloneSince.IsZero()
+	waitsInVain := "commits on " + subject + " are waiting for a replica, but no replica is streaming from it"
 
 	switch {
 	case !x.confirmed(m):
 		return x.writesOfSilentPrimary()
 	case !p.Serving:
-		return Writability{WritesNo, CausePromoting, "the promotion of " + m.Name() + " is not complete", x.replication.Since}
+		return noWrites(CausePromoting, "the promotion of "+m.Name()+" is not complete", x.replication.Since)
 	case p.Obstacle == CauseDemoted: // the report has no status just after each new promote command
-		return Writability{WritesNo, CauseDemoted, subject + " was turned into a replica", p.ObstacleSince}
+		return noWrites(CauseDemoted, subject+" was turned into a replica", p.ObstacleSince)
 	case found.Blocked != "":
 		predicate := cmp.Or(blockedPredicates[found.Blocked], "cannot commit ("+found.Blocked+")")
-		return Writability{WritesNo, found.Blocked, subject + " " + predicate, p.ObstacleSince}
+		return noWrites(found.Blocked, subject+" "+predicate, p.ObstacleSince)
 	case alone && m.Ready() && report.HasStatus && !report.Status.Unobserved():
-		return Writability{
-			WritesNo, CauseReplicas,
-			"commits on " + subject + " are waiting for a replica, but no replica is streaming from it",
-			p.AloneSince,
-		}
+		return noWrites(CauseReplicas, waitsInVain, p.AloneSince)
+	case x.lockedOut():
+		w := noWrites(CauseReplicas, waitsInVain+", and supd cannot log in to it", spec.Later(p.ObstacleSince, p.AloneSince))
+		w.LockedOut = true
+		return w
 	case found.Refusing != "": // sessions that are already open may still commit
-		return Writability{WritesUnknown, found.Refusing, subject + " refuses new sessions (" + found.Refusing + ")", p.ObstacleSince}
+		return Writability{
+			Accepted: WritesUnknown,
+			Cause:    found.Refusing,
+			Message:  subject + " refuses new sessions (" + found.Refusing + ")",
+			Since:    p.ObstacleSince,
+		}
 	case !m.Ready():
-		return Writability{WritesNo, CauseNotReady, subject + " is not ready", spec.Later(m.UnreadySince, x.replication.Since)}
+		return noWrites(CauseNotReady, subject+" is not ready", spec.Later(m.UnreadySince, x.replication.Since))
 	case !report.HasStatus:
 		return Writability{Accepted: WritesUnknown, Cause: CauseUnobserved, Message: subject + " has not reported its status"}
 	}
 	return Writability{Accepted: WritesYes}
+}
+
+func noWrites(cause, message string, since time.Time) Writability {
+	return Writability{Accepted: WritesNo, Cause: cause, Message: message, Since: since}
+}
+
+// lockedOut relies on the replicas to show that a running primary cannot commit, because its own status is unknown.
+func (x assessor) lockedOut() bool {
+	report := x.primary.Report()
+	commandFails := !report.HasStatus && x.primary.Seen.Reason == spec.ReasonReplicationFailed
+	unobserved := commandFails || report.Status.Unobserved()
+	return unobserved && report.Done.Sync && !slices.ContainsFunc(x.view.replicasOf(x.set), x.mayAcknowledge)
 }
 
 // writesOfSilentPrimary relies on the replicas. Without them, a primary whose commits wait for a replica cannot commit.
@@ -92,11 +112,7 @@ func (x assessor) writesOfSilentPrimary() Writability {
 		w.Since = x.view.silentSince(n)
 	}
 
-	replicas := x.view.replicasOf(x.set)
-	mayAcknowledge := slices.ContainsFunc(replicas, func(m *Member) bool {
-		return x.replication.Streams(m) || m.Report().Status.Unobserved()
-	})
-	if x.replication.Protection != Async && !mayAcknowledge {
+	if x.replication.Protection != Async && !slices.ContainsFunc(x.view.replicasOf(x.set), x.mayAcknowledge) {
 		w.Accepted, w.Message = WritesNo, w.Message+", and no replica is streaming from it"
 	}
 	return w
@@ -145,9 +161,7 @@ func (x assessor) promotionFails() bool {
 	if commandFails || cannotBeChecked || m.Seen.Phase == spec.MemberFailed || m.Seen.Dying() {
 		return true
 	}
-
-	probeFails := slices.ContainsFunc(m.Seen.Processes, func(p spec.ProcessStatus) bool { return !p.Ready })
-	return probeFails && status.Progress.Done == 0
+	return m.FailsProbe() && status.Progress.Done == 0
 }
 
 // cutOffSince returns since when commits have been blocked because no replica reaches the primary, or zero. It is also zero

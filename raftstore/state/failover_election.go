@@ -140,13 +140,13 @@ func (v *View) WhyNoElection(s *Set, unconfirmed func(*Member) bool) string {
 func (v *View) holdsUpElection(s *Set, m *Member) string {
 	report := m.Report()
 	status, found := report.Status, report.Status.Findings
-	statusFails := report.Done.Command == spec.CommandFollow && !report.HasStatus && m.Seen.Reason == spec.ReasonReplicationFailed
+	onlyStatusFails := statusFails(m) && m.Seen.Reason == spec.ReasonReplicationFailed
 	canWin := status.HasPosition && !found.Unsaved
 
 	switch {
 	case status.Unobserved():
 		return "refuses new sessions (" + found.Refusing + ")"
-	case statusFails && !ReplicationOf(s).Detaches() && v.observesDatabases():
+	case onlyStatusFails && !ReplicationOf(s).Detaches() && v.observesDatabases():
 		return "cannot run its status command"
 	case found.Role == spec.RolePrimary:
 		return found.Predicate()

@@ -7,13 +7,15 @@ import (
 	"supd/supervisor/spec"
 )
 
-// SetReplication turns synchronous commit on or off, or removes a replica from the list. Planned.
+// SetReplication turns synchronous commit on or off, removes a replica from the list, or resets the failover delay. Planned.
 type SetReplication struct {
 	InTerm
-	// Protection is Async, CatchingUp, or "" for Unlist.
+	// Protection is Async, CatchingUp, or "" for the other changes.
 	Protection Protection `json:"protection,omitempty"`
 	// Unlist is a replica that is known to have stopped.
 	Unlist *int `json:"unlist,omitempty"`
+	// ResetDelay forgets the automatic failovers, so that they no longer delay the next one.
+	ResetDelay bool `json:"resetDelay,omitempty"`
 }
 
 func (*SetReplication) traits() Traits {
@@ -41,6 +43,8 @@ func (c *SetReplication) apply(t *tx) *spec.Error {
 	case c.Protection == CatchingUp && mayTurnSync:
 		r.enter(CatchingUp)
 		t.event(c.Namespace, object, "Synchronous", "commits now wait for one replica")
+	case c.ResetDelay && r.Primary != nil && r.Protection == Protected:
+		r.Failovers, r.ProtectedAt = nil, time.Time{}
 	default:
 		return stale("the replication of statefulset %s was modified concurrently", c.Set)
 	}
@@ -112,6 +116,9 @@ func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 	}
 	if r.Primary != nil && r.Protection == CatchingUp && slices.ContainsFunc(r.Replicas, r.reachedMark) {
 		r.Protection = Protected
+		if len(r.Failovers) > 0 && t.Supports(FailoverDelayReset) {
+			r.ProtectedAt = t.now
+		}
 		t.event(m.Namespace, "statefulset/"+m.Set, "Protected", "a replica has caught up with the primary, so a failover is possible")
 	}
 	if !same(old, r.Replication) {

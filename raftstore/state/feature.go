@@ -88,6 +88,8 @@ const (
 	PulledImages
 	// MoveForecasts lets a node report a CopyForecast, and a user send SetMoveDowntime.
 	MoveForecasts
+	// FailoverDelayReset records when a set became Protected, so that the planner can reset its failover delay.
+	FailoverDelayReset
 
 	featureCount
 )
@@ -147,6 +149,7 @@ var features = [featureCount]struct {
 	ServiceForwarding:       {"PutService mayOpen", unreleased},
 	PulledImages:            {"PutSet template.images", unreleased},
 	MoveForecasts:           {"Report volumes.forecast", unreleased},
+	FailoverDelayReset:      {"SetReplication resetDelay", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

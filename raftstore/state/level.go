@@ -269,6 +269,7 @@ var addedFields = []addedField{
 	{"PutSet template.images", required},
 	{"Report volumes.forecast", droppable},
 	{"Report members.seen.failedFor", droppable},
+	{"SetReplication resetDelay", required},
 }
 
 // orFirst raises l to the Level of the first release.

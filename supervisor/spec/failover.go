@@ -10,7 +10,8 @@ import (
 // commands, either its own or those of its Program.
 type FailoverSpec struct {
 	// How long the primary can be down before it is replaced. The time doubles with each automatic failover in the
-	// last hour, up to four times this value. The minimum is 3s. Default: 10s.
+	// last hour, up to four times this value. It returns to this value once the set has been protected for five minutes.
+	// The minimum is 3s. Default: 10s.
 	After *Duration `json:"after,omitempty"`
 	// If false, a failed primary is replaced only by supctl failover. Default: true.
 	Automatic *bool `json:"automatic,omitempty"`

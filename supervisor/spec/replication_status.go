@@ -35,7 +35,8 @@ type ReplicationStatus struct {
 	// NeedsPrimaryHost means that a replica could take over only if the primary's host kept running. Possible is then true
 	// if that is by design, because the cluster has fewer than three voters or a replica shares the primary's node.
 	NeedsPrimaryHost bool `json:"needsPrimaryHost,omitempty"`
-	// FailoverAt is when supd will replace a primary that is down. RecentFailovers counts the automatic failovers of the last hour.
+	// FailoverAt is when supd will replace a primary that is down. RecentFailovers counts the automatic failovers that
+	// delay the next one: those of the last hour, unless the set has since been protected for five minutes.
 	FailoverAt      *time.Time `json:"failoverAt,omitempty"`
 	RecentFailovers int        `json:"recentFailovers,omitempty"`
 	// LagUnit is bytes or transactions. It is empty if the set has its own status command.

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -30,6 +31,18 @@ var blockedAdvice = map[string]string{
 	"disk":              "writes continue when the primary's disk has free space and works",
 	"memory":            "writes continue when you delete data or raise the server's memory limit",
 	"persistence":       "writes continue when the server can save its data. Check the free space on its disk",
+}
+
+// refusesLogin is the word of Findings.Refusing for a server that denies access to supd.
+const refusesLogin = "password"
+
+// ownAccounts names the account with which supd logs in, by built-in Program.
+var ownAccounts = map[string]string{
+	"postgres": "the superuser or the role supd_local",
+	"mariadb":  "the account supd_admin",
+	"mysql":    "the account supd_admin",
+	"redis":    "the user supd_replication",
+	"valkey":   "the user supd_replication",
 }
 
 // noPrimary returns the entry for a primary that is down and will not be replaced, or nil.
@@ -134,6 +147,10 @@ func (t *setTracer) blockedWrites(a state.Assessment) *problem {
 	if advice, known := blockedAdvice[a.Writes.Cause]; known {
 		p.Next = advice
 	}
+	if a.Writes.LockedOut {
+		p.Next = "commits continue when the primary admits supd and the replicas again. A restart of the primary does not wait for the replicas"
+		p.offer(t.command("restart " + a.Primary.Name()))
+	}
 	p.offer(t.command("describe sts "+t.ref.Name), t.command("logs "+a.Primary.Name()))
 	return p
 }
@@ -151,7 +168,12 @@ func (t *setTracer) addFindings(m *state.Member, isPrimary bool) {
 		})
 	}
 
-	if found.Refusing != "" {
+	if found.Refusing == refusesLogin {
+		add(reasonSessionsRefused, api.SeverityError, "refuses supd's own login",
+			"the server is running, and applications may still be able to log in",
+			"this entry ends when "+cmp.Or(ownAccounts[programName(t.set)], "the account of the replication commands")+
+				" has its password and its rights again")
+	} else if found.Refusing != "" {
 		add(reasonSessionsRefused, api.SeverityError, "refuses new sessions ("+found.Refusing+")",
 			"the server is running, and sessions that are already open may still work",
 			"supd does not restart or replace a server that refuses sessions. Close unused connections, or correct the login settings")

@@ -52,7 +52,8 @@ func (d *diagnosis) replicationNotes(a state.Assessment) (notes []string) {
 		notes = append(notes, comingFailover(a))
 	}
 	if n := len(state.ReplicationOf(d.set).RecentFailovers(d.facts.Now)); n > 0 {
-		const format = "the set has had %s in the last hour, so the primary can now be down for %s before it is replaced"
+		const format = "the set has had %s in the last hour, so the primary can now be down for %s before it is replaced. " +
+			"That delay is reset once the set has been protected for five minutes"
 		notes = append(notes, fmt.Sprintf(format, human.Count(n, "automatic failover"), a.After))
 	}
 

@@ -165,7 +165,8 @@ type exemption int
 const (
 	notExempt exemption = iota
 	exemptUnready
-	exemptFlapping // it is ready only for moments, and the other members may be in the same crash loop
+	exemptFlapping  // it is ready only for moments, and the other members may be in the same crash loop
+	exemptLockedOut // it is a primary that cannot commit, and its replicas may be waiting for the restart that a user has requested
 )
 
 // objection is the result of a gate that fails.
@@ -226,6 +227,9 @@ func (d *disruption) passes(g *gate) bool {
 
 // spendBudget returns the Budget for the command that disrupts m. Unless m is exempt, it counts as down from now on.
 func (w *setPlan) spendBudget(m *state.Member, e exemption) int {
+	if e == exemptLockedOut { // it is ready, so Apply would count it against any budget
+		return 0
+	}
 	if e != notExempt {
 		return state.OnlyUnready
 	}
@@ -279,8 +283,14 @@ func (d *disruption) findExemption() *objection {
 		d.exemption = exemptUnready
 	case rollout && d.member.Flapping() && (d.kind == changeProbes || d.planner.view.Supports(state.FlappingStops)):
 		d.exemption = exemptFlapping
+	case d.kind == restart && d.isLockedOutPrimary() && d.member.RestartUpTo >= d.member.Epoch:
+		d.exemption = exemptLockedOut
 	}
 	return nil
+}
+
+func (d *disruption) isLockedOutPrimary() bool {
+	return d.setPlan.set.IsPrimary(d.member) && d.planner.assess(d.setPlan.set).Writes.LockedOut
 }
 
 func (d *disruption) statusConfirmed() *objection {

@@ -97,6 +97,8 @@ func (p *planner) electionCause(w *setPlan, r *state.Replication, a state.Assess
 		why := "automatic failover is disabled. To replace it, run: supctl failover " + w.named()
 		if a.WhyNoElection != "" {
 			why = a.WhyNoElection + ". " + p.waysOut(w, r)
+		} else if a.WhyKept != "" {
+			why = a.WhyKept + ". To replace it anyway, run: supctl failover " + w.named()
 		}
 		p.waitOn(w.set, a.Primary.Name(), a.Primary.Name(), spec.ReasonNoPrimary, "is the primary and is down, but cannot be replaced: %s", why)
 	}
@@ -149,7 +151,8 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 
 	// A replica is expected to win while nothing prevents that, until the election has lasted for the failover wait.
 	// During that time, the member that a user has asked for is not passed over because another one is faster.
-	replicaExpected := p.assess(w.set).WhyNoElection == "" && !p.reached(r.Since.Add(w.set.Spec.Failover.Wait()))
+	a := p.assess(w.set)
+	replicaExpected := a.WhyNoElection == "" && !p.reached(r.Since.Add(w.set.Spec.Failover.Wait()))
 	if replicaExpected && (p.requestedIsApplying(w, r, winners) || p.slotHolderIsApplying(w, r, winner, winners)) {
 		winner = nil
 	}
@@ -159,6 +162,10 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 		p.promote(w, winner)
 	case lastIsBack && (!prefersReplica || !replicaExpected): // it is preferred, or the replicas cannot win in time
 		p.promote(w, last)
+	case winner != nil && automatic && a.WhyKept != "":
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting,
+			"the set is waiting for the last primary %s, because %s. To promote a replica anyway, run: supctl failover %s",
+			spec.MemberName(w.set.Meta.Name, r.Last), a.WhyKept, w.named())
 	case winner != nil && automatic && !p.awaitsLast(w, r, last, winner): // the last primary is preferred, but has not returned
 		p.promote(w, winner)
 	case winner != nil && !automatic:
@@ -263,8 +270,8 @@ func (p *planner) promote(w *setPlan, m *state.Member) {
 }
 
 // bestWinner chooses among the winners, which all have the same data. It returns nil if all are stopping or unreachable.
-// It prefers the requested member, then one that has all replication slots, then one that is not about to be stopped, then
-// the lowest ordinal.
+// It prefers the requested member, then one that passes its probes, then one that has all replication slots, then one that
+// is not about to be stopped, then the lowest ordinal.
 func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.Member) *state.Member {
 	fit := xslices.Filter(winners, func(m *state.Member) bool { return m.Desired == state.DesiredRun && p.nodeReady(m) })
 	if len(fit) == 0 {
@@ -278,7 +285,7 @@ func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.
 	willRestart := func(m *state.Member) bool { return w.set.NeedsRestart(m) || m.Move != nil }
 
 	// Each preference applies only if it leaves a member to promote.
-	for _, avoid := range []func(*state.Member) bool{notRequested, (*state.Member).LacksSlots, willStayDown, willRestart} {
+	for _, avoid := range []func(*state.Member) bool{notRequested, (*state.Member).FailsProbe, (*state.Member).LacksSlots, willStayDown, willRestart} {
 		if xslices.Count(fit, avoid) < len(fit) {
 			fit = slices.DeleteFunc(fit, avoid)
 		}

@@ -17,6 +17,9 @@ const stallLimit = 10 * time.Minute
 // repairInterval is the least time between a rejoin and the next one, for a replica that keeps breaking.
 const repairInterval = 10 * time.Second
 
+// resetDelayAfter is how long a set must be protected before its earlier failovers no longer delay the next one.
+const resetDelayAfter = 5 * time.Minute
+
 // rebuildDowntime is the downtime limit of an automatic rebuild, which copies nothing.
 const rebuildDowntime = spec.Duration(10 * time.Minute)
 
@@ -29,6 +32,9 @@ func (p *planner) replicate(w *setPlan, r *state.Replication, primary *state.Mem
 	}
 	if next := p.nextProtection(w, r, primary); next != "" {
 		p.propose(&state.SetReplication{InTerm: inTerm(w.set), Protection: next})
+	}
+	if p.hasSettled(r) {
+		p.propose(&state.SetReplication{InTerm: inTerm(w.set), ResetDelay: true})
 	}
 
 	repairing := slices.ContainsFunc(w.members, func(m *state.Member) bool { return p.beingRepaired(w, m) })
@@ -44,6 +50,15 @@ func (p *planner) replicate(w *setPlan, r *state.Replication, primary *state.Mem
 		}
 		p.heal(w, r, primary, m)
 	}
+}
+
+// hasSettled reports whether the set has recent failovers, and has been protected for long enough to forget them.
+func (p *planner) hasSettled(r *state.Replication) bool {
+	delayed := len(r.RecentFailovers(p.now)) > 0
+	if !delayed || r.Protection != state.Protected || !p.view.Supports(state.FailoverDelayReset) {
+		return false
+	}
+	return p.reached(spec.Later(r.ProtectedAt, r.Since).Add(resetDelayAfter)) // an older version has not recorded ProtectedAt
 }
 
 // needsRepair reports whether a replica is broken, or its synchronization has stalled. Work without a figure of its

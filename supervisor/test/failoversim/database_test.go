@@ -40,6 +40,11 @@ type database struct {
 	stalled   bool
 	stalledAt int
 	copied    int64 // by the work that found.Syncing names
+	crashes   int   // that crashSlowly has caused
+	// upstream is the server that a replica has last streamed from.
+	upstream *database
+	// Neither of these faults affects replication, or the sessions that are open.
+	failsProbe, failsCommands bool
 }
 
 func (db *database) applied() int {
@@ -66,11 +71,16 @@ func isPrefix(part, whole []int) bool {
 	return len(part) <= len(whole) && slices.Equal(part, whole[:len(part)])
 }
 
-// reach returns the database at an address, if one host can connect to it.
+// reach returns the database at an address, if one host has a connection to it or can open one.
 func (w *world) reach(from *host, ip string) *database {
 	for _, h := range w.hosts {
-		if h.ip == ip && h != from && !h.cut && !from.cut {
-			return h.database()
+		db := h.database()
+		if h.ip != ip || h == from || h.cut || from.cut || db == nil || db.recovering {
+			continue
+		}
+		connected := from.database() != nil && from.database().upstream == db
+		if connected || (!h.firewalled && !from.firewalled) {
+			return db
 		}
 	}
 	return nil
@@ -90,7 +100,7 @@ func (w *world) sourceOf(h *host) *database {
 
 func (w *world) write(h *host) {
 	db := h.database()
-	if db == nil || !db.writable {
+	if db == nil || !db.writable || db.recovering {
 		return
 	}
 	w.writes++
@@ -111,6 +121,7 @@ func (w *world) write(h *host) {
 func (w *world) replicate(h *host, most int) {
 	if source := w.sourceOf(h); source != nil {
 		db := h.database()
+		db.upstream = source
 		db.data = append(db.data, source.data[len(db.data):min(len(db.data)+most, len(source.data))]...)
 		w.acknowledge(source, db.data)
 	}
@@ -184,7 +195,7 @@ func (w *world) rejoin(h *host, d *disk, duty state.Duty) reconcile.Rejoin {
 func (w *world) run(h *host, db *database, m *state.Member, t reconcile.Task, duty state.Duty) reconcile.TaskResult {
 	failsPromote := db.failsPromote || m.Revision == w.badRevision
 	switch {
-	case db.found.Refusing != "" && t.Command != spec.CommandStatus:
+	case db.failsCommands, db.found.Refusing != "" && t.Command != spec.CommandStatus:
 		return reconcile.TaskResult{Failure: "the server refused the session"}
 	case failsPromote && t.Command == spec.CommandPromote:
 		if w.chance(0.5) {

@@ -3,6 +3,7 @@
 //
 // Random walks start elections at any moment, let agents act on old Views, and may never kill a deposed primary. They
 // check that no promotion loses an acknowledged write, that no deposed primary acknowledges one, and that no diverged
-// directory is rewound. Each planted bug breaks one safeguard, and some walk must notice. Scripted tests cover timing
-// and the planned operations.
+// directory is rewound. Other walks leave each fault in place for a while, and check that the planner replaces a working
+// or recovering primary only with a better successor. Each planted bug breaks one safeguard, and some walk must notice.
+// Scripted tests cover timing and the planned operations.
 package failoversim

@@ -116,10 +116,49 @@ func TestBlockedCommitsAreCritical(t *testing.T) {
 	w.wait(t, 15*time.Second)
 
 	w.wantNoFailover(t, "no replica is streaming")
+	w.wantProblem(t, api.SeverityCritical, "cannot commit")
+}
+
+func (w *world) wantProblem(t *testing.T, severity, title string) {
+	t.Helper()
 	got := explain.Problems(explain.Reading{View: w.view(), Now: w.now, Known: known.Facts{Now: w.now}}, explain.Scope{}, explain.Checkup{}).Items
 	if !slices.ContainsFunc(got, func(p api.Problem) bool {
-		return p.Severity == api.SeverityCritical && strings.Contains(p.Title, "cannot commit")
+		return p.Severity == severity && strings.Contains(p.Title, title)
 	}) {
-		t.Errorf("got the problems %+v, want a critical one about commits", got)
+		t.Errorf("got the problems %+v, want %q with the severity %s", got, title, severity)
+	}
+}
+
+func TestAPrimaryThatAdmitsNeitherSupdNorAReplicaCanBeRestarted(t *testing.T) {
+	t.Parallel()
+	for title, c := range map[string]struct {
+		lockOut func(*database)
+		problem string
+	}{
+		"a removed account":       {func(db *database) { db.found.Refusing = "password" }, "db-0 refuses supd's own login"},
+		"a full connection table": {func(db *database) { db.found.Refusing = "connections" }, "db-0 refuses new sessions"},
+		"a failing command":       {func(db *database) { db.failsCommands = true }, ""},
+	} {
+		t.Run(title, func(t *testing.T) {
+			t.Parallel()
+			w := formed(t, setup{members: 3})
+			db := w.hostOf(0).database()
+			c.lockOut(db)
+			w.hostOf(1).database().source, w.hostOf(2).database().source = "", ""
+			w.waitLong(t, 15*time.Second)
+
+			w.wantProblem(t, api.SeverityCritical, "cannot commit")
+			if c.problem != "" {
+				w.wantProblem(t, api.SeverityError, c.problem)
+			}
+			if w.hostOf(0).database() != db {
+				t.Fatalf("the primary was stopped without a request: %s", w.describe())
+			}
+
+			w.must(t, &state.Restart{Namespace: ns, Set: name, Ordinals: []int{0}})
+			if gap := w.untilWrites(t); gap > 5*time.Second {
+				t.Errorf("writes resumed %s after the request, want at most 5s", gap)
+			}
+		})
 	}
 }

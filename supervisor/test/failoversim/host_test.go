@@ -25,6 +25,8 @@ type host struct {
 	// rules are the keeper's. rulesLag means that the agent does not update them.
 	rules    network.Forwarding
 	rulesLag bool
+	// firewalled means that the host's database can neither accept nor open a connection. Those that are open still work.
+	firewalled bool
 }
 
 // slot is what a host has for one member.
@@ -132,10 +134,13 @@ func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 	if m.Desired == state.DesiredRun && !m.Ended() {
 		w.runTask(h, s, p, runs && !s.db.recovering)
 	}
+	if s.record != nil {
+		s.record.Unreachable = map[bool]string{true: "the firewall drops connections to members"}[h.firewalled]
+	}
 	observed := reconcile.Observed{Now: w.now, Records: s.records(), GivenUp: s.givenUp, Replicator: s.replicator}
 	if runs {
 		process := reconcile.ObservedProcess{Steady: true}
-		process.Started, process.Ready = !s.db.recovering, !s.db.recovering
+		process.Started, process.Ready = !s.db.recovering, !s.db.recovering && !s.db.failsProbe
 		observed.Processes, observed.StartedAt, observed.StartedOK = map[string]reconcile.ObservedProcess{mainProcess: process}, s.startedAt, s.startedAt
 		if s.db.recovering {
 			s.db.recoveredAt, observed.StartedOK = w.now, time.Time{}

@@ -293,3 +293,66 @@ func TestTheWaitForAFailoverDoublesAtMostTwice(t *testing.T) {
 		w.until(t, "the old primary has rejoined", func() bool { return w.protected() && len(w.record().Replicas) == 2 })
 	}
 }
+
+// failOver kills the primary's host, and brings it back once a replica has taken over.
+func (w *world) failOver(t *testing.T) {
+	t.Helper()
+	h := w.hostOf(w.record().Last)
+	w.powerOff(h)
+	w.untilWrites(t)
+	h.off = false
+	w.until(t, "the old primary has rejoined", func() bool { return w.protected() && len(w.record().Replicas) == w.size-1 })
+}
+
+// wantDelayAfter checks the failover delay after some time. It uses few rounds.
+func (w *world) wantDelayAfter(t *testing.T, minutes int, want time.Duration) {
+	t.Helper()
+	for range 2 * minutes {
+		w.round(30 * time.Second)
+	}
+	if got := w.assess().After; got != want {
+		t.Fatalf("after %d minutes, the failover delay is %s, want %s: %s", minutes, got, want, w.describe())
+	}
+}
+
+func TestTheWaitForAFailoverIsResetAfterFiveProtectedMinutes(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	w.failOver(t)
+	w.failOver(t)
+	w.wantDelayAfter(t, 4, 40*time.Second)
+	w.wantDelayAfter(t, 1, 10*time.Second)
+
+	w.failOver(t)
+	w.wantDelayAfter(t, 0, 20*time.Second)
+}
+
+func TestALapseOfProtectionPostponesTheResetOfTheWait(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	w.failOver(t)
+	db := w.hostOf(1).database()
+	db.found.Weakened = "fsync"
+	w.wantDelayAfter(t, 6, 20*time.Second)
+
+	db.found.Weakened = ""
+	w.until(t, "the set is protected again", w.protected)
+	w.wantDelayAfter(t, 4, 20*time.Second)
+	w.wantDelayAfter(t, 1, 10*time.Second)
+}
+
+// An older node would compute another state from the same log.
+func TestTheResetOfTheWaitNeedsAllNodesUpgraded(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3, oldNodes: true})
+	w.failOver(t)
+	w.wantDelayAfter(t, 6, 20*time.Second)
+	if at := w.record().ProtectedAt; !at.IsZero() {
+		t.Errorf("the record has ProtectedAt %v, which an older node lacks", at)
+	}
+
+	for _, h := range w.hosts {
+		w.must(t, h.registration(state.OwnLevel()))
+	}
+	w.wantDelayAfter(t, 1, 10*time.Second)
+}

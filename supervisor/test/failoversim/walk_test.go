@@ -236,7 +236,9 @@ func walk(t *testing.T, seed uint64, b bug) (*world, severity) {
 		left := r.Float64() * total
 		for _, m := range allowed {
 			if left -= m.weight; left < 0 {
+				w.disturbedAt = w.now.Add(time.Hour) // until the move has ended
 				m.do(w, h, ordinal)
+				w.disturbedAt = w.now
 				break
 			}
 		}
@@ -247,13 +249,14 @@ func walk(t *testing.T, seed uint64, b bug) (*world, severity) {
 // endFaults repairs everything that the mild moves have broken, except for lost data.
 func (w *world) endFaults() {
 	for _, d := range w.disks {
-		d.failsPromote = false
+		d.failsPromote, d.recovering = false, false
 	}
 	for _, h := range w.hosts {
-		h.off, h.cut, h.supdDown = false, false, false
+		h.off, h.cut, h.supdDown, h.firewalled = false, false, false, false
 		w.attempt(&state.CordonNode{Name: h.name})
 		if db := h.database(); db != nil {
 			db.stalled, db.found.Refusing = false, ""
+			db.failsProbe, db.failsCommands = false, false
 		}
 	}
 }

@@ -33,6 +33,8 @@ type world struct {
 	forced   bool  // an operator has accepted the loss of commits since then
 	// failovers counts the promotions of replicas.
 	failovers int
+	// disturbedAt is the time of the last step of a walk. The log needs a few rounds after that to show the truth.
+	disturbedAt time.Time
 
 	history     string // that every database reports
 	badRevision string // with which the promote command fails
@@ -210,7 +212,8 @@ func (w *world) plan() plan.Plan {
 
 // lead carries out one plan. Refusals are ordinary, because earlier commands of the plan change the View.
 func (w *world) lead() {
-	for _, c := range w.plan().Commands {
+	for _, c := range append(w.plan().Commands, w.plantInPlan()...) {
+		w.checkSuccessor(c)
 		w.attempt(c)
 	}
 }
