@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"supd/configs"
+	"supd/supervisor/test/waittest"
 )
 
 // A cluster restarts although every address has changed, so that no Raft server is at its recorded address.
-func TestAllAddressesChange(t *testing.T) {
+func TestLongAllAddressesChange(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	nodes := together(t, 3)
 	if err := nodes[0].write(t.Context(), 1); err != nil {

@@ -14,6 +14,7 @@ import (
 	"supd/configs/definition"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // versionedScript is a version of a program that writes its version to a file.
@@ -21,7 +22,8 @@ func versionedScript(version string) string {
 	return "#!/bin/sh\necho " + version + " >\"$1\"\nexec sleep 100000\n"
 }
 
-func TestArtifactsAreRolledOutAndBack(t *testing.T) {
+func TestLongArtifactsAreRolledOutAndBack(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	files := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, versionedScript(strings.Split(r.URL.Path, "/")[1]))

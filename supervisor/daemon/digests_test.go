@@ -26,6 +26,7 @@ import (
 	"supd/supervisor/daemon"
 	"supd/supervisor/node/recovery"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // logBuffer is a log that tests read.
@@ -146,7 +147,8 @@ func updateChecksum(l *raft.Log) {
 
 // A healthy cluster reports no difference across writes and restarts. A node whose state has diverged reports that and the
 // remedy, and no other node does. The remedy makes it healthy again.
-func TestStatesAreCompared(t *testing.T) {
+func TestLongStatesAreCompared(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	nodes := make([]*node, 3)
 	logs := make([]*logBuffer, 3)

@@ -13,6 +13,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/daemon"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // A node whose gossip and DNS listen on a wildcard address advertises an address that others can reach. A token that is
@@ -78,7 +79,8 @@ func TestLoopbackNodeCannotJoinOtherHosts(t *testing.T) {
 }
 
 // A node without a vote takes over the vote of a lost voter.
-func TestDeadVoterIsReplaced(t *testing.T) {
+func TestLongDeadVoterIsReplaced(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	nodes := togetherWith(t, 4, func(o *daemon.Options) {
 		shortLease(o)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/test/waittest"
 )
 
 func scheduled(t *testing.T, said *bytes.Buffer) *snapshots {
@@ -43,7 +44,8 @@ func files(t *testing.T, s *snapshots) (own int, all []string) {
 	return len(list), all
 }
 
-func TestSnapshotsAreScheduled(t *testing.T) {
+func TestLongSnapshotsAreScheduled(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := scheduled(t, new(bytes.Buffer))

@@ -132,7 +132,8 @@ func shown(addr string) (string, error) {
 }
 
 // A cluster whose certificates last a few seconds keeps working, and its listeners present the renewed ones.
-func TestCertificatesAreRenewed(t *testing.T) {
+func TestLongCertificatesAreRenewed(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	const life = 6 * time.Second
 	nodes := togetherWith(t, 3, func(o *daemon.Options) { o.CertificateLifetime = life })

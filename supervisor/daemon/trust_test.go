@@ -19,6 +19,7 @@ import (
 	"supd/supervisor/node/recovery"
 	"supd/supervisor/pki"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // joinWorker starts a worker that joins by a token of n.
@@ -204,7 +205,8 @@ func TestRotationOutlivesItsSeed(t *testing.T) {
 }
 
 // A change of the secret waits for a node that is away, and survives the restart of its leader.
-func TestSecretChangeResumes(t *testing.T) {
+func TestLongSecretChangeResumes(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	nodes := together(t, 3)
 	eventually(t, "the gossip key is rotated", func(ctx context.Context) error {

@@ -254,7 +254,8 @@ func TestLongMoveReadsUnchangedFilesOnlyOnce(t *testing.T) {
 	c.sameTree(c.volume(spec.VolumeBound).Status.Path, describeTree(t, old))
 }
 
-func TestVolumeCopies(t *testing.T) {
+func TestLongVolumeCopies(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	if _, err := exec.LookPath("rsync"); err != nil {
 		t.Skip("rsync is not installed")

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"supd/supervisor/test/waittest"
 )
 
 // writeTablespaceWAL is a script that leaves the WAL of a database with two tablespaces in $PGDATA/db. The record that
@@ -22,7 +24,8 @@ CREATE TABLESPACE second LOCATION '$PGDATA/$second'
 SQL
 `
 
-func TestPostgresRestoreFindsTablespacesInTheWAL(t *testing.T) {
+func TestLongPostgresRestoreFindsTablespacesInTheWAL(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_waldump")
 	if len(found) == 0 || os.Geteuid() != 0 {

@@ -84,11 +84,17 @@ type fixture struct {
 
 var fixtures atomic.Int64
 
-// both runs a test without cgroups and, where the host permits it, with cgroups.
+// both runs a test without cgroups and, where the host permits it, with cgroups. make test runs only the variant that this
+// user's keeper would choose.
 func both(t *testing.T, f func(t *testing.T, r *fixture)) {
 	t.Helper()
-	t.Run("groups", func(t *testing.T) { t.Parallel(); f(t, newFixture(t, "")) })
-	t.Run("cgroups", func(t *testing.T) { t.Parallel(); f(t, newCgroupFixture(t)) })
+	isRoot := os.Geteuid() == 0
+	if !isRoot || waittest.Thorough() {
+		t.Run("groups", func(t *testing.T) { t.Parallel(); f(t, newFixture(t, "")) })
+	}
+	if isRoot || waittest.Thorough() {
+		t.Run("cgroups", func(t *testing.T) { t.Parallel(); f(t, newCgroupFixture(t)) })
+	}
 }
 
 func needRoot(t *testing.T) {
@@ -261,15 +267,14 @@ func allGone(tab keeper.Table) bool {
 	return true
 }
 
-// eventually polls until ok is true.
+// eventually polls until ok is true. Some conditions read all of /proc, so it pauses for longer after a slow check.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	tick := time.NewTicker(3 * time.Millisecond)
-	defer tick.Stop()
 	late := time.After(patience)
-	for !ok() {
+	for began := time.Now(); !ok(); began = time.Now() {
+		pause := min(5*time.Millisecond+3*time.Since(began), 50*time.Millisecond)
 		select {
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-late:
 			t.Fatalf("timed out waiting for this condition: %s", what)
 		}

@@ -426,7 +426,8 @@ func TestConnectionsAreSpreadOverTheTargets(t *testing.T) {
 	}
 }
 
-func TestThousandsOfRulesFitInOneTransaction(t *testing.T) {
+func TestLongThousandsOfRulesFitInOneTransaction(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	n := newLAN(t)
 	h := n.forwardingHost(1)

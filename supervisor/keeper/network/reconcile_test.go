@@ -130,7 +130,8 @@ func TestLongEventsLeadToRepairs(t *testing.T) {
 	}
 }
 
-func TestRandomSabotageIsRepaired(t *testing.T) {
+func TestLongRandomSabotageIsRepaired(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	h, members, awaitRestored := sabotaged(t, byPatrol())
 	for _, d := range silentDamage() {

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"supd/supervisor/test/manualtest"
+	"supd/supervisor/test/waittest"
 )
 
 type rule struct {
@@ -198,8 +199,9 @@ var incidents = []struct {
 	{"SupdCertificateExpiring", series{"supd_certificate_expiry_timestamp_seconds": "606000x159 2592000x39"}},
 }
 
-// TestEachAlertFiresAndEnds passes all incidents to one run of promtool, each as a separate cluster.
-func TestEachAlertFiresAndEnds(t *testing.T) {
+// TestLongEachAlertFiresAndEnds passes all incidents to one run of promtool, each as a separate cluster.
+func TestLongEachAlertFiresAndEnds(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	var input, firing []object
 	tested := map[string]bool{}

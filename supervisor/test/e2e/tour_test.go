@@ -12,14 +12,13 @@ import (
 	"time"
 
 	"supd/supervisor/test/manualtest"
+	"supd/supervisor/test/waittest"
 )
 
-// TestTour runs the commands of the manual's tour, and those of the README's first screen, in one shell per page. Each
+// TestLongTour runs the commands of the manual's tour, and those of the README's first screen, in one shell per page. Each
 // command must succeed, and the exit statuses that the page shows must be correct.
-func TestTour(t *testing.T) {
-	if testing.Short() {
-		t.Skip("real daemons take a while: skipped by -short")
-	}
+func TestLongTour(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	bin := build(t)
 	for name, text := range map[string]string{

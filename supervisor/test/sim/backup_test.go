@@ -8,6 +8,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/plan"
+	"supd/supervisor/test/waittest"
 )
 
 // worldOf returns the world that TestWalk checks for a seed. Every fifth one has backups, another fifth has secrets, and
@@ -30,7 +31,8 @@ func worldOf(t *testing.T, seed uint64) *World {
 	return w
 }
 
-func TestAnInterruptedBackupThatNeverFailsIsFound(t *testing.T) {
+func TestLongAnInterruptedBackupThatNeverFailsIsFound(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	m := Real()
 	m.Plan = func(v *state.View, now time.Time, f plan.Facts) plan.Plan {

@@ -8,6 +8,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/plan"
+	"supd/supervisor/test/waittest"
 )
 
 // plant is a bug for the checker to find. A bug in Apply wraps the real function. It changes the command or the View so
@@ -33,7 +34,8 @@ type resolver = func(*state.View, string) []string
 // plantSeeds is the number of walks within which each bug must be found.
 const plantSeeds = 100
 
-func TestPlantedBugsAreFound(t *testing.T) {
+func TestLongPlantedBugsAreFound(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	for _, p := range plants() {
 		t.Run(strings.ReplaceAll(p.name, " ", "-"), func(t *testing.T) {

@@ -38,11 +38,20 @@ var tiers = map[string]tier{
 	},
 }
 
-// essential has one test for each feature that can lose a database's data. The longest come first.
+// essential has a test for each feature on which a database's data depends. The longest come first.
 var essential = stage{jobs: 2, patterns: []string{
 	"TestLongReplicationCommands",
 	"TestLabFailoverWalk",
+	"TestLabServices/frozen_holder",
+	"TestLongArchives/archive/postgres_failover",
+	"TestLongReleasedArchives",
+	"TestLongScripts",
+	"TestLongImages/images/^data$",
+	"TestLongRollingUpgrade/" + lastRelease,
+	"TestLongReleasedData",
 }}
+
+const lastRelease = "51a01025"
 
 // emulatedTests has the virtual machine, which needs a core for itself, and tests that need little processor time beside it.
 const emulatedTests = "TestLabVM|TestLabChaos|TestLabWalkHosts"

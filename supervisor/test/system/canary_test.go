@@ -123,12 +123,10 @@ func (c canaries) look(t *testing.T, dir string, belongs func(path string) bool)
 	return files
 }
 
-// TestNoSecretLeaks puts secrets into a cluster, and uses them both correctly and incorrectly. No secret may appear in the cluster's
+// TestLongNoSecretLeaks puts secrets into a cluster, and uses them both correctly and incorrectly. No secret may appear in the cluster's
 // files, logs or answers.
-func TestNoSecretLeaks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts daemons and members")
-	}
+func TestLongNoSecretLeaks(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	const nodes = 3
 	dir := openDir(t)

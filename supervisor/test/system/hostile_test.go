@@ -155,12 +155,10 @@ func (p *devProcess) logLines(t *testing.T, node, with string) (lines []string) 
 	return lines
 }
 
-// TestGarbageOnEveryPort sends garbage to every listener of a running cluster. Each node must reject it and log that at most once a
+// TestLongGarbageOnEveryPort sends garbage to every listener of a running cluster. Each node must reject it and log that at most once a
 // minute. No daemon, keeper or member may restart, and writes must continue.
-func TestGarbageOnEveryPort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts daemons and members")
-	}
+func TestLongGarbageOnEveryPort(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
 	const nodes = 3
 	p := startDev(t, openDir(t), "--nodes", fmt.Sprint(nodes))

@@ -39,12 +39,15 @@ func SuiteOf(name string) Suite {
 	return QuickSuite
 }
 
-// Rounds returns how often a test repeats its check with other inputs. The full number applies wherever the slow tests run.
-func Rounds(quick, full int) int {
-	if os.Getenv(LongVariable) == "" {
-		return quick
+// Thorough reports whether a quick test should try all of its inputs and variants. It does wherever the slow tests run.
+func Thorough() bool { return os.Getenv(LongVariable) != "" }
+
+// Rounds returns how often a test repeats its check with other inputs.
+func Rounds(quick, thorough int) int {
+	if Thorough() {
+		return thorough
 	}
-	return full
+	return quick
 }
 
 // Long skips a slow test unless SUPD_TEST_LONG is set. It fails a test whose name selects no slow suite, because no target would run it.
@@ -53,7 +56,7 @@ func Long(t testing.TB) {
 	if SuiteOf(t.Name()) == QuickSuite {
 		t.Fatalf("%s calls waittest.Long, so its name must start with %s, %s or %s", t.Name(), LongSuite, LabSuite, SoakSuite)
 	}
-	if os.Getenv(LongVariable) == "" {
+	if !Thorough() {
 		t.Skip(LongReason)
 	}
 }
