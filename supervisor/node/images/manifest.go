@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path"
 	"slices"
 	"strconv"
@@ -129,6 +130,9 @@ func (v variant) size() (bytes int64) {
 	return bytes
 }
 
+// unusableError means that a manifest is intact, but describes nothing that supd can run.
+type unusableError struct{ error }
+
 // readVariant reads the manifest and the configuration of a variant.
 func (open opener) readVariant(ctx context.Context, manifest blob) (v variant, err error) {
 	var m document
@@ -137,16 +141,16 @@ func (open opener) readVariant(ctx context.Context, manifest blob) (v variant, e
 	}
 	switch {
 	case m.SchemaVersion != 2:
-		return v, errors.New("the image has a manifest in an obsolete format. Push it again with a current version of Docker or skopeo")
+		return v, unusableError{errors.New("the image has a manifest in an obsolete format. Push it again with a current version of Docker or skopeo")}
 	case m.Config.MediaType != oci.MediaTypeImageConfig && m.Config.MediaType != dockerConfig:
-		return v, fmt.Errorf("the name refers to an artifact of type %.80q, which is not a container image", m.Config.MediaType)
+		return v, unusableError{fmt.Errorf("the name refers to an artifact of type %.80q, which is not a container image", m.Config.MediaType)}
 	case len(m.Layers) > maxLayers:
-		return v, fmt.Errorf("the image has %d layers, and the limit is %d", len(m.Layers), maxLayers)
+		return v, unusableError{fmt.Errorf("the image has %d layers, and the limit is %d", len(m.Layers), maxLayers)}
 	}
 
 	for _, layer := range m.Layers {
 		if !strings.Contains(layer.MediaType, ".tar") || strings.HasSuffix(layer.MediaType, "+encrypted") {
-			return v, fmt.Errorf("the image has a layer of type %.80q, which supd cannot unpack", layer.MediaType)
+			return v, unusableError{fmt.Errorf("the image has a layer of type %.80q, which supd cannot unpack", layer.MediaType)}
 		}
 		v.layers = append(v.layers, blob{digest: layer.Digest, size: max(layer.Size, 0)})
 	}
@@ -170,6 +174,7 @@ func (open opener) manifests(ctx context.Context, imageDigest string) (map[strin
 	}
 
 	found, exact := map[string]blob{}, map[string]bool{}
+	var skipped error
 	for _, entry := range entries {
 		if !isManifest(entry) {
 			continue
@@ -178,12 +183,17 @@ func (open opener) manifests(ctx context.Context, imageDigest string) (map[strin
 		if entry.Digest == root.digest {
 			manifest = root
 		}
-		if platform == nil {
+		mayBeArtifact := !slices.Contains([]string{"", oci.MediaTypeImageConfig, dockerConfig}, entry.ArtifactType)
+		if platform == nil || mayBeArtifact {
 			v, err := open.readVariant(ctx, manifest)
-			if err != nil {
+			_, unusable := errors.AsType[unusableError](err) // such as an SBOM or a signature
+			if unusable || (mayBeArtifact && errors.Is(err, fs.ErrNotExist)) {
+				skipped = cmp.Or(skipped, err)
+				continue
+			} else if err != nil {
 				return nil, err
 			}
-			platform = &v.config.Platform
+			platform = cmp.Or(platform, &v.config.Platform)
 		}
 
 		arch := platform.Architecture
@@ -193,7 +203,7 @@ func (open opener) manifests(ctx context.Context, imageDigest string) (map[strin
 		}
 	}
 	if len(found) == 0 {
-		return nil, errors.New("the image has no variant for Linux")
+		return nil, cmp.Or(skipped, errors.New("the image has no variant for Linux"))
 	}
 	return found, nil
 }

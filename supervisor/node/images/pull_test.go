@@ -3,6 +3,7 @@ package images
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -247,4 +248,34 @@ func TestLoad(t *testing.T) {
 	if err != nil || got[0].Name != "docker.io/library/app:1" || !got[0].Loaded || !slices.Equal(got[0].Architectures, []string{"amd64"}) {
 		t.Errorf("got %+v, %v", got, err)
 	}
+}
+
+func TestArtifactsInAnIndexAreSkipped(t *testing.T) {
+	t.Parallel()
+	b := blobs{}
+	image := b.image("amd64", tarOf(file("a", "content")))
+	artifact := func(configType, layerType string) oci.Descriptor {
+		manifest := oci.Manifest{Config: b.add(configType, []byte("{}")), Layers: []oci.Descriptor{b.add(layerType, []byte("text"))}}
+		manifest.SchemaVersion = 2
+		return b.add(oci.MediaTypeImageManifest, must(json.Marshal(manifest)))
+	}
+	sbom := artifact(oci.MediaTypeEmptyJSON, "application/spdx+json")
+	withPlatform := sbom
+	withPlatform.Platform, withPlatform.ArtifactType = image.Platform, "application/spdx+json"
+	load := func(entries ...oci.Descriptor) ([]spec.Image, error) {
+		archive := b.archive(b.add(oci.MediaTypeImageIndex, indexOf(entries...)), "app:1")
+		return NewStore(t.TempDir(), DefaultLimits).Load(t.Context(), "default", bytes.NewReader(archive), "", "amd64")
+	}
+
+	for name, other := range map[string]oci.Descriptor{
+		"an SBOM":                 sbom,
+		"an SBOM with a platform": withPlatform,
+		"a signature":             artifact(oci.MediaTypeImageConfig, "application/vnd.dev.cosign.simplesigning.v1+json"),
+	} {
+		if got, err := load(other, image); err != nil || !slices.Equal(got[0].Config.Cmd, []string{"serve-amd64"}) {
+			t.Errorf("%s: got %+v and error %v, want the image", name, got, err)
+		}
+	}
+	_, err := load(sbom)
+	wantError(t, err, "which is not a container image")
 }
