@@ -171,6 +171,7 @@ func (o Options) combine(parsers []*parser, work *template.Budget) (defs []Defin
 		diags = append(diags, parsers[0].maps.unused()...)
 	}
 	sets := o.indexSets(defs, work)
+	sets.isIncomplete = HasErrors(diags) && slices.ContainsFunc(parsers, func(p *parser) bool { return p.lostSet })
 	return defs, slices.Concat(diags, sets.checkServices(services), sets.checkAntiAffinity(defs), sets.checkBudgets(budgets), o.duplicates(defs))
 }
 

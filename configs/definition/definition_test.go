@@ -74,3 +74,24 @@ func TestHCLIsDetectedWithoutAFileName(t *testing.T) {
 		}
 	}
 }
+
+func TestAnErrorPointsToItsCause(t *testing.T) {
+	t.Parallel()
+	const service = "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}\n---\n"
+	const process = "statefulset \"web\" {\n  process \"main\" {\n    command = [<<-EOT\n      true\n"
+	for _, c := range []struct {
+		file, text string
+		line       int
+		want       string
+	}{
+		{"bracket.hcl", process + "    EOT]\n  }\n}\n", 5, "must be alone on its line"},
+		{"comma.hcl", process + "    EOT,\n    \"x\"]\n  }\n}\n", 5, "must be alone on its line"},
+		{"removed.yaml", service + "{apiVersion: apps/v1beta1, kind: StatefulSet}", 3, "apps/v1beta1 is not supported"},
+		{"missing.yaml", service + "{kind: StatefulSet}", 3, "apiVersion and kind are required"},
+	} {
+		_, diags := Parse([]Source{{Name: c.file, Data: []byte(c.text)}})
+		if len(diags) != 1 || diags[0].Line != c.line || !strings.Contains(diags[0].Message, c.want) {
+			t.Errorf("%s: got %v, want only %q on line %d", c.file, diags, c.want, c.line)
+		}
+	}
+}

@@ -24,6 +24,9 @@ func (p *parser) parseHCL(src []byte, size int, read func(*hclFile, *hclsyntax.B
 			file, diags := hclsyntax.ParseConfig(p.src[start.Byte:end.Byte], p.file, start)
 			if ok = !diags.HasErrors(); ok {
 				read(&hclFile{parser: p, tokens: tokens}, file.Body.(*hclsyntax.Body))
+			} else if t, found := crowdedHeredocEnd(tokens); found {
+				p.errorf(&node{line: t.Range.Start.Line, col: t.Range.Start.Column},
+					"this line does not end the heredoc, because the closing marker must be alone on its line. Move the rest to the next line")
 			} else {
 				p.hclDiagnostics(diags)
 			}
@@ -89,6 +92,23 @@ func wholeBlocks(tokens hclsyntax.Tokens) (n int) {
 		}
 	}
 	return n
+}
+
+// crowdedHeredocEnd finds the first line of a heredoc that has its closing marker, followed by a comma, a bracket or a comment.
+func crowdedHeredocEnd(tokens hclsyntax.Tokens) (hclsyntax.Token, bool) {
+	marker := ""
+	for _, t := range tokens {
+		switch t.Type {
+		case hclsyntax.TokenOHeredoc:
+			marker = strings.Trim(string(t.Bytes), "<-\n")
+		case hclsyntax.TokenStringLit:
+			rest, hasMarker := strings.CutPrefix(strings.TrimSpace(string(t.Bytes)), marker)
+			if hasMarker && t.Range.Start.Column == 1 && strings.IndexAny(strings.TrimSpace(rest), ",])}#/") == 0 {
+				return t, true
+			}
+		}
+	}
+	return hclsyntax.Token{}, false
 }
 
 // maxDepth limits the nesting of brackets, because the parser recurses for each one.

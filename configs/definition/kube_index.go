@@ -9,6 +9,9 @@ import (
 
 // setIndex finds the sets that a service or a selector refers to, without comparing it with every set.
 type setIndex struct {
+	// isIncomplete means that a set is missing because of an error that was reported already.
+	isIncomplete bool
+
 	options   Options
 	work      *template.Budget
 	byName    map[docName]*Definition

@@ -124,6 +124,9 @@ func (x *setIndex) checkServices(services []service) []Diagnostic {
 		}
 
 		selected, role := x.selectedBy(s)
+		if x.isIncomplete && len(governed)+len(selected) == 0 {
+			continue
+		}
 		of := governed
 		if len(governed) == 0 {
 			of = selected

@@ -203,6 +203,8 @@ type parser struct {
 	// budgets and services are checked when all files are read.
 	budgets  []budget
 	services []service
+	// lostSet means that a StatefulSet document has produced no definition, so a service may seem to select nothing.
+	lostSet bool
 	// failed holds the native paths in the current document that could not be read.
 	failed map[string]bool
 	// dir is the directory that file() reads from.

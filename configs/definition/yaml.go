@@ -291,6 +291,9 @@ func (p *parser) typed(n *node) {
 		return
 	}
 	version, kind := n.get("apiVersion"), n.get("kind")
+	if earlier := len(p.defs); kind.word() == spec.KindStatefulSet {
+		defer func() { p.lostSet = p.lostSet || len(p.defs) == earlier }()
+	}
 	if p.isKustomization(n) {
 		p.errorf(n, "this file is a kustomization, which must be built into manifests first. "+
 			"Run: kubectl kustomize %s | supctl apply -f -", spec.ShellWord(filepath.Dir(p.file)))
