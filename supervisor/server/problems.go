@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"net/http"
@@ -9,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
@@ -35,7 +35,8 @@ func (s *Server) problems(w http.ResponseWriter, r *http.Request) error {
 // Limits on how much one response reads from the logs of crashed members.
 const (
 	maxLogsRead  = 8
-	maxLogBytes  = 16 << 10
+	maxLogLines  = 20
+	maxLogBytes  = 128 << 10
 	maxLineBytes = 300
 )
 
@@ -58,7 +59,7 @@ func (s *Server) addLastLogLines(ctx context.Context, v *state.View, problems []
 	}
 }
 
-// lastLogLine returns the last line that a member wrote before it exited. It returns "" if the log cannot be read: the
+// lastLogLine returns the last message that a member wrote before it exited. It returns "" if the log cannot be read: the
 // entry offers supctl logs, which reports why.
 func (s *Server) lastLogLine(ctx context.Context, v *state.View, m *state.Member) string {
 	process, err := processOf(v, m, explain.MostRelevantLog(m.Seen.Log, m.Seen.Processes))
@@ -66,7 +67,7 @@ func (s *Server) lastLogLine(ctx context.Context, v *state.View, m *state.Member
 		return ""
 	}
 	restarted := slices.ContainsFunc(m.Seen.Processes, func(p spec.ProcessStatus) bool { return p.Name == process && p.State == spec.ProcessRunning })
-	l, err := s.openLog(ctx, m, api.LogOptions{Process: process, Tail: 3, Previous: restarted})
+	l, err := s.openLog(ctx, m, api.LogOptions{Process: process, Tail: maxLogLines, Previous: restarted})
 	if err != nil {
 		return ""
 	}
@@ -75,9 +76,19 @@ func (s *Server) lastLogLine(ctx context.Context, v *state.View, m *state.Member
 	if err != nil {
 		return ""
 	}
-	text = bytes.TrimSpace(text)
-	line := text[bytes.LastIndexByte(text, '\n')+1:]
-	return strings.ToValidUTF8(string(line[:min(len(line), maxLineBytes)]), "")
+	line := lastMessage(string(text))
+	return strings.ToValidUTF8(line[:min(len(line), maxLineBytes)], "")
+}
+
+// lastMessage returns the first line of a log's last message. Indented lines continue a message, as in a stack trace.
+func lastMessage(log string) string {
+	lines := strings.Split(strings.TrimRightFunc(log, unicode.IsSpace), "\n")
+	for _, line := range slices.Backward(lines) {
+		if strings.IndexFunc(line, unicode.IsSpace) != 0 && line != "" {
+			return line
+		}
+	}
+	return lines[len(lines)-1]
 }
 
 // Web pages poll for problems every few seconds, so the results from nodes are cached and slow nodes are not waited for.

@@ -43,6 +43,21 @@ func (c *snapshot) findCauses() []cause {
 	return out
 }
 
+// mergeOldVolumes replaces the entries about the old volumes of several sets with a short one. Each set's page keeps its own,
+// which says whether a volume is the only copy.
+func mergeOldVolumes(causes []cause) []cause {
+	isOld := func(k cause) bool { return k.Reason == "OldVolumes" }
+	old := xslices.Filter(causes, isOld)
+	if len(old) < 2 {
+		return causes
+	}
+
+	sets := xslices.Map(old, func(k cause) string { return k.Object.Name })
+	merged := cause{Heading: human.Plural(len(old), "set has", "sets have") + " old volumes that can be released", Mark: old[0].Mark}
+	merged.Severity, merged.Message = old[0].Severity, "see the pages of "+human.ShortList(sets)
+	return append(slices.DeleteFunc(slices.Clone(causes), isOld), merged)
+}
+
 func severityMark(severity string) mark {
 	switch severity {
 	case client.SeverityWarning, client.SeverityWaiting:

@@ -21,6 +21,8 @@ const (
 
 type overview struct {
 	*snapshot
+	// Causes are those of the snapshot, with one entry for the old volumes of all sets.
+	Causes             []cause
 	Ready, Wanted      int
 	Unhealthy, Healthy []*set
 	// Named holds the healthy sets if there are too many to show their members.
@@ -28,7 +30,7 @@ type overview struct {
 }
 
 func (*Server) overviewPage(_ context.Context, c *snapshot, q url.Values) page {
-	o := overview{snapshot: c}
+	o := overview{snapshot: c, Causes: mergeOldVolumes(c.Causes)}
 	for _, s := range c.Sets {
 		o.Ready, o.Wanted = o.Ready+s.Status.ReadyReplicas, o.Wanted+s.Wanted()
 		if s.worst == markOK {
