@@ -16,7 +16,7 @@ import (
 //
 // A keeper silently ignores fields that it does not know. Where that is harmless, a field is added within a version:
 // Run.Log, Run.Grace, Settings.Place, Request.Changes, Exec.Confined, Exec.PrivateIPC, Exec.Volumes, SecretEnv.Text,
-// Session.Mounts and Mount.IfPossible (the keeper of release 58a1537 mounts it or refuses).
+// Exec.ImageVolumes, Exec.ImageFiles, Session.Mounts and Mount.IfPossible (the keeper of release 58a1537 mounts it or refuses).
 // Any other field needs a new version, and the client must not send it to an older keeper.
 const (
 	Protocol    = 6
@@ -31,6 +31,14 @@ const ImageProtocol = 6
 
 // LayerFiles is the directory in a Root.Layer that holds the files which programs have created or changed.
 const LayerFiles = launch.LayerFiles
+
+// When a process keeps failing, the keeper renames its LayerFiles and restarts it on new ones.
+const (
+	// ReplacedLayerPrefix begins the name of files on which the process may have worked. supd removes them.
+	ReplacedLayerPrefix = "replaced."
+	// FailedLayerFiles are the latest replacement on which every run has failed too.
+	FailedLayerFiles = "failed"
+)
 
 // ProtocolOf returns the lowest protocol version that supports everything in e.
 func ProtocolOf(e *Exec) int {

@@ -57,6 +57,8 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		return launch.Stage()
 	case "pid1": // holds the namespaces of a member
 		return launch.PID1(args[1:])
+	case launch.SleepCommand: // stands in for a program that an image lacks
+		return launch.Sleep(args[1:], stderr)
 	case "guard": // only a keeper starts it
 		if len(args) > 2 && args[1] == logGuardFlag {
 			return logGuardMain(args[2:], stderr)

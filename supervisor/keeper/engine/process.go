@@ -52,6 +52,7 @@ type process struct {
 
 	main             *mainProc // the live main process, nil if there is none
 	streak           backoff
+	layer            layerTrial
 	remakeCgroup     bool          // recreate the cgroup before the next start; see mustRemakeCgroup
 	restartAfterStop bool          // Stopping ends in a start in place
 	killAt           time.Time     // in Stopping: from then on everything is killed
@@ -318,9 +319,11 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 		return ex
 	}
 	defer release()
+	p.replaceFailingLayer(n)
 	ex = p.keeper.launch.Start(n, c)
 	closePidfd(c)
 	if ex != nil {
+		p.layer.failures++ // an earlier run may have removed the command or a mount point
 		return ex
 	}
 
@@ -416,6 +419,7 @@ func (p *process) ended(e keeper.Exit) {
 	timeoutOver := !e.At.Before(p.killAt)
 	killedByKeeper := !e.OOMKilled && (e.Unknown || e.Signal == proc.SignalName(unix.SIGKILL))
 	e.Late = gracefulStop && timeoutOver && killedByKeeper
+	p.layer = p.layer.after(e, lived)
 	p.status.LastExit = e
 	p.status.PID = 0
 	p.status.Notify = keeper.NotifyStatus{Text: p.status.Notify.Text, Errno: p.status.Notify.Errno} // keep the last STATUS and ERRNO

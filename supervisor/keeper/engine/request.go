@@ -191,6 +191,7 @@ func (p *process) begin(s keeper.Start) error {
 	p.cancelTimers()
 	p.poll = 0
 	p.streak = backoff{}
+	p.layer = layerTrial{}
 	p.last = proc.Stat{}
 	p.lastOwn = false
 	p.why = ""

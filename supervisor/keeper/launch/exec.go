@@ -86,6 +86,10 @@ type Exec struct {
 	// Root is the program's root file system, in which Dir, the targets of Mounts and ReadOnlyPaths are resolved. It is
 	// zero for the host's.
 	Root Root `json:"root,omitzero"`
+	// ImageVolumes are paths in Root that exist, and that stay writable if ReadOnlyPaths has "/". ImageFiles are created in
+	// Root with the given content, unless they exist. The keeper of release 51a01025 ignores both.
+	ImageVolumes []string          `json:"imageVolumes,omitempty"`
+	ImageFiles   map[string]string `json:"imageFiles,omitempty"`
 	// JoinsImage is set by the keeper for a session that enters the mount namespace of a program with a Root.
 	JoinsImage bool `json:"joinsImage,omitempty"`
 	// PrivateIPC is the IPC part of Isolated: the programs of a member share their own IPC namespace, /dev/shm and

@@ -15,11 +15,12 @@ import (
 
 // mountNSStep is one change of a private mount namespace: a mount on a path, or, without one, the path made read-only.
 type mountNSStep struct {
-	path  string
-	mount *Mount
-	tree  int         // the mount's source, as it was before anything was changed; -1 = not open
-	id    proc.FileID // the source's identity, for Remount
-	asIs  bool        // do not create the mount point
+	path   string
+	mount  *Mount
+	tree   int         // the mount's source, as it was before anything was changed; -1 = not open
+	id     proc.FileID // the source's identity, for Remount
+	asIs   bool        // do not create the mount point
+	spared []string    // stay writable, if the step makes an image's root read-only
 }
 
 func (s *mountNSStep) close() {
@@ -139,7 +140,7 @@ func covers(dir, path string) bool {
 
 func (s mountNSStep) do() error {
 	if s.mount == nil {
-		return readOnlyPath(s.path)
+		return readOnlyPath(s.path, s.spared)
 	}
 	fd, err := s.target()
 	if err != nil {
@@ -247,10 +248,11 @@ func remountReadOnly(path string) error {
 // keepWritable are the paths that stay writable under a read-only root, because most programs need them.
 var keepWritable = []string{"/dev", "/proc"}
 
-func readOnlyPath(path string) error {
+// readOnlyPath makes a path read-only. If that is the root, spared stay writable too.
+func readOnlyPath(path string, spared []string) error {
 	err := error(nil)
 	if path == "/" {
-		err = readOnlyRoot()
+		err = readOnlyRoot(slices.Concat(keepWritable, spared))
 	} else {
 		var fd int
 		if fd, err = openTarget(path, nil); err == nil {
@@ -270,14 +272,14 @@ func readOnlyPath(path string) error {
 	return &os.PathError{Op: "make read-only", Path: path, Err: err}
 }
 
-func readOnlyRoot() error {
+func readOnlyRoot(writable []string) error {
 	var trees []int
 	defer func() {
 		for _, fd := range trees {
 			unix.Close(fd)
 		}
 	}()
-	for _, p := range keepWritable {
+	for _, p := range writable {
 		fd, err := unix.OpenTree(unix.AT_FDCWD, p, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE)
 		if err != nil {
 			return &os.PathError{Op: "keep writable", Path: p, Err: err}
@@ -293,7 +295,7 @@ func readOnlyRoot() error {
 		return err
 	}
 
-	for i, p := range keepWritable {
+	for i, p := range writable {
 		if err := unix.MoveMount(trees[i], "", unix.AT_FDCWD, p, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
 			return &os.PathError{Op: "keep writable", Path: p, Err: err}
 		}

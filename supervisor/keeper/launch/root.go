@@ -53,13 +53,47 @@ func mountRoot(r Root) error {
 	if r.IsZero() {
 		return nil
 	}
+	return withLayer(r, func(isMounted bool) error {
+		if isMounted {
+			return nil
+		}
+		return mountOverlay(r)
+	})
+}
+
+// ReplaceLayer unmounts the overlay of n, which has joined its member's pid 1, and renames its LayerFiles to name. The next
+// program then gets a new layer. Earlier files of that name are deleted.
+func (l *Launcher) ReplaceLayer(n Program, name string) *ErrExec {
+	r := n.Exec.Root
+	replace := func(isMounted bool) error {
+		if point := filepath.Join(r.Layer, layerPoint); isMounted {
+			if err := unix.Unmount(point, unix.MNT_DETACH); err != nil {
+				return &os.PathError{Op: "unmount", Path: point, Err: err}
+			}
+		}
+		target := filepath.Join(r.Layer, name)
+		if err := os.RemoveAll(target); err != nil {
+			return err
+		}
+		return os.Rename(filepath.Join(r.Layer, LayerFiles), target)
+	}
+
+	return l.onThread(&Exec{Umask: -1}, n.Join, func() *ErrExec {
+		if err := withLayer(r, replace); err != nil {
+			return &ErrExec{"mount", err}
+		}
+		return nil
+	})
+}
+
+// withLayer calls f under the lock of a layer, because two overlays on one layer would each cache their own view of it.
+func withLayer(r Root, f func(isMounted bool) error) error {
 	layer, err := os.Open(r.Layer)
 	if err != nil {
 		return err
 	}
 	defer layer.Close()
 
-	// Two overlays on one layer would each cache their own view of it.
 	if err := unix.Flock(int(layer.Fd()), unix.LOCK_EX); err != nil {
 		return &os.PathError{Op: "lock", Path: r.Layer, Err: err}
 	}
@@ -69,10 +103,8 @@ func mountRoot(r Root) error {
 	if err != nil {
 		return err
 	}
-	if point, err := proc.FileIDAt(filepath.Join(r.Layer, layerPoint)); err == nil && point.Dev != beneath.Dev {
-		return nil
-	}
-	return mountOverlay(r)
+	point, err := proc.FileIDAt(filepath.Join(r.Layer, layerPoint))
+	return f(err == nil && point.Dev != beneath.Dev)
 }
 
 func mountOverlay(r Root) error {

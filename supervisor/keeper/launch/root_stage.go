@@ -88,8 +88,13 @@ func enterImage(e *Exec, steps []mountNSStep) error {
 	if err := protectKernel(); err != nil {
 		return err
 	}
-	if err := errors.Join(makePoints(outermost(steps)), makeWorkDir(e)); err != nil { // the root may become read-only
+	if err := errors.Join(makePoints(outermost(steps)), makeWorkDir(e), addToImage(e)); err != nil { // the root may become read-only
 		return err
+	}
+	for i := range steps {
+		if steps[i].path == "/" {
+			steps[i].spared = writableVolumes(e)
+		}
 	}
 	orderInImage(steps)
 	return nil
@@ -212,7 +217,7 @@ func protectKernel() error {
 	}
 
 	for _, path := range protectedPaths {
-		if err := readOnlyPath(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := readOnlyPath(path, nil); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -107,6 +107,7 @@ func runStage() (string, error) {
 		}
 	}
 
+	replaceMissingSleep(&c)
 	path, err := lookPath(&c.Exec, c.Env)
 	if c.Self {
 		path, err = SelfExe, nil
