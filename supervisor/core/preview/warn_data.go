@@ -10,6 +10,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -122,6 +123,7 @@ func (c dataChange) ownerChanged(old *state.Revision, is *state.Set) (out []stri
 		return nil
 	}
 
+	_, hasFSGroup := programs.FSGroup(is.Spec.Volumes, &now.Template)
 	volumes := xslices.Map(is.Spec.Volumes, func(v spec.VolumeSpec) string { return v.Name })
 	for i, p := range now.Template.Processes {
 		at := slices.IndexFunc(old.Template.Processes, func(o spec.Process) bool { return o.Name == p.Name })
@@ -129,7 +131,8 @@ func (c dataChange) ownerChanged(old *state.Revision, is *state.Set) (out []stri
 			continue
 		}
 		before := old.Template.Processes[at]
-		if before.User == p.User && before.Group == p.Group {
+		getsAccess := hasFSGroup && i == 0 // the node gives the group access to the existing files
+		if getsAccess || (before.User == p.User && before.Group == p.Group) {
 			continue
 		}
 
@@ -143,11 +146,17 @@ func (c dataChange) ownerChanged(old *state.Revision, is *state.Set) (out []stri
 		if len(names) > 0 {
 			out = append(out, fmt.Sprintf("spec.processes[%d].user: process %s will run as %s, but existing directories keep their current owner. "+
 				"Change the owner of %s by running chown -R on the node, or add an init step that runs this as root: "+
-				"chown -R %s ${volume.%s}",
-				i, p.Name, p.User, human.ShortList(names), p.User, used[0]))
+				"chown -R %s %s",
+				i, p.Name, p.User, human.ShortList(names), p.User, pathOfVolume(&now.Template, p, used[0])))
 		}
 	}
 	return out
+}
+
+// pathOfVolume returns how a command names a volume. It prefers a mount path, because a Kubernetes manifest has no templates.
+func pathOfVolume(t *spec.Template, p spec.Process, volume string) string {
+	mount, _ := xslices.Find(p.Mounts, func(m spec.Mount) bool { return m.Volume == volume })
+	return cmp.Or(t.VolumeMounts[volume], mount.MountPath, "${volume."+volume+"}")
 }
 
 // ownerOf returns the user who owns a directory, as far as the definitions show.

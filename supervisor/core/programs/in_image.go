@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
@@ -63,12 +65,37 @@ func (b *BuiltIn) SpecInImage(image spec.Image, set *spec.StatefulSetSpec) *spec
 	p.Env = append(p.Env, env("PROGRAM_IN_IMAGE=true")...)
 
 	for _, name := range spec.ProgramVariables() {
-		if value, ok := image.Config.Env[name]; ok {
+		if value, ok := image.Config.Env[name]; ok && !(name == "PGDATA" && missesVolume(set, value)) {
 			p.Env = slices.DeleteFunc(p.Env, func(v spec.EnvVar) bool { return v.Name == name })
 			p.Env = append(p.Env, spec.EnvVar{Name: name, Value: spec.EscapeTemplate(value)})
 		}
 	}
 	return p
+}
+
+// missesVolume reports whether an image's data directory is in no mount, while the set has one at the traditional path.
+func missesVolume(set *spec.StatefulSetSpec, data string) bool {
+	mounts := set.MountPaths(set.Processes[0].Exec)
+	isMounted := func(dir string) bool {
+		return slices.ContainsFunc(mounts, func(mount string) bool { return spec.Covers(mount, dir) })
+	}
+	return !isMounted(data) && isMounted(postgresData)
+}
+
+// FSGroup returns the fsGroup of a revision that runs its image's own entry point. A manifest's fsGroup becomes the group of
+// the volumes, with mode 2770, and a supplementary group of the processes. A built-in Program's database may refuse that mode.
+func FSGroup(volumes []spec.VolumeSpec, t *spec.Template) (gid int, ok bool) {
+	if !t.PullsImages() || Of(t.Processes[0].Exec) != nil {
+		return 0, false
+	}
+	for _, v := range volumes {
+		_, group, _ := strings.Cut(v.Owner, ":")
+		gid, err := strconv.Atoi(group)
+		if err == nil && v.Mode == "2770" && slices.Contains(t.Processes[0].SupplementaryGroups, group) {
+			return gid, true
+		}
+	}
+	return 0, false
 }
 
 // ImageTools returns the programs that an image needs for the members of a revision, besides the server's own.

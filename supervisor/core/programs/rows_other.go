@@ -22,7 +22,9 @@ var redisRows = []Row{
 		ID: "modules", Effect: Warning,
 		Text: "the image of Redis 8 includes modules for search, JSON, time series and probabilistic types. " +
 			"The built-in Program loads only the modules that your configuration names",
-		when: func(p *process) bool { return p.serves && majorVersion(p.exec.Image) >= 8 },
+		when: func(p *process) bool {
+			return p.serves && majorVersion(p.exec.Image) >= 8 && p.exec.Runtime() != spec.PulledImage // there it loads the image's too
+		},
 	},
 }
 

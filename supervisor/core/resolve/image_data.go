@@ -43,7 +43,7 @@ func declaredDirs(s *spec.StatefulSetSpec, index int, pulled spec.Pulled) []stri
 		return nil
 	}
 	return xslices.Filter(image.Config.Volumes, func(dir string) bool {
-		return spec.CanMountOn(dir) && !policy.Below(dir, "/dev", "/proc", "/sys", "/run", "/var/run", "/tmp")
+		return spec.CanMountOn(dir) && dir != "/tmp" && !policy.Below(dir, "/dev", "/proc", "/sys", "/run", "/var/run")
 	})
 }
 
@@ -59,12 +59,22 @@ func (im Images) dataPaths(s *spec.StatefulSetSpec, pulled spec.Pulled) map[stri
 		mounts := s.MountPaths(p.Exec)
 		stored := storedImageData(earlier, p.Name)
 		dirs := xslices.Filter(stored, func(dir string) bool { return len(uncoveredDirs([]string{dir}, mounts)) > 0 })
-		dirs = append(dirs, uncoveredDirs(declaredDirs(s, i, pulled), slices.Concat(mounts, dirs))...)
+		declared := declaredDirs(s, i, pulled)
+		if runsSameImage(earlier, p) {
+			// Release 51a01025 left these in the layer. An unchanged definition must not restart the members without that data.
+			declared = xslices.Filter(declared, func(dir string) bool { return !policy.Below(dir, "/tmp") })
+		}
+		dirs = append(dirs, uncoveredDirs(declared, slices.Concat(mounts, dirs))...)
 		if len(dirs) > 0 && p.IsContainer() {
 			paths[p.Name] = slices.Sorted(slices.Values(dirs))
 		}
 	}
 	return paths
+}
+
+// runsSameImage reports whether a template has the process with the same digest. t may be nil.
+func runsSameImage(t *spec.Template, p spec.Process) bool {
+	return t != nil && slices.ContainsFunc(t.Processes, func(old spec.Process) bool { return old.Name == p.Name && old.ImageDigest == p.ImageDigest })
 }
 
 // addImageDataVolume adds the volume to the definition, if it is needed or the stored set has it.
@@ -88,7 +98,8 @@ func (im Images) dataWarnings(pulled spec.Pulled) (warnings []spec.Problem) {
 
 		for _, dir := range pulled.DataPaths[p.Name] {
 			if !slices.Contains(storedImageData(earlier, p.Name), dir) {
-				warn("image %s keeps data in %s, where the definition mounts no volume. supd stores that directory in the volume "+spec.ImageDataVolume, dir)
+				warn("image %s keeps data in %s, where the definition mounts no volume. supd stores that directory in the volume "+spec.ImageDataVolume+
+					", unless it is a symbolic link into another mount", dir)
 			}
 		}
 		if len(s.Volumes) == 0 {

@@ -3,9 +3,7 @@ package resolve
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
@@ -54,7 +52,7 @@ func (im Images) ResolvePulled(pin Pinner, refresh bool) (spec.Template, []spec.
 	pulled := im.pulled(s, pinned.Images)
 	im.addImageDataVolume(len(pulled.DataPaths) > 0)
 	t, problems := spec.ResolvePulled(*s, pulled)
-	problems = slices.Concat(problems, im.restoreProblems(), im.architectureProblems(t), im.dataWarnings(pulled), pid1Warnings(t))
+	problems = slices.Concat(problems, im.restoreProblems(), im.architectureProblems(t), im.dataWarnings(pulled), runtimeWarnings(t))
 
 	if b, _ := programs.InImage(s); b != nil { // its error was reported above
 		problems = append(problems, b.Check(s, s.Images()[0])...)
@@ -138,21 +136,4 @@ func (im Images) architectureProblems(t spec.Template) (problems []spec.Problem)
 		}
 	}
 	return problems
-}
-
-// needsPID1 matches the visible signs that a program expects to be process 1.
-var needsPID1 = regexp.MustCompile(`\bkill(\s+-\S+(\s+[A-Z]+)?)?\s+1(\s|;|$)|/proc/1/fd/[12]\b|^/init$`)
-
-func pid1Warnings(t spec.Template) (warnings []spec.Problem) {
-	for i, p := range t.Processes {
-		texts := []string{strings.Join(slices.Concat(p.Command, p.Args), " "), strings.Join(p.Command, " ")}
-		for _, name := range slices.Sorted(maps.Keys(p.Hooks)) {
-			texts = append(texts, strings.Join(p.Hooks[name].Command, " "))
-		}
-		if p.Runtime() == spec.PulledImage && slices.ContainsFunc(texts, needsPID1.MatchString) {
-			warnings = append(warnings, spec.Problem{Path: fmt.Sprintf("spec.processes[%d]", i), Warning: true, Message: "the process does not run as PID 1, " +
-				"so \"kill 1\" has no effect, /proc/1/fd/1 is not its log, and an init system such as s6-overlay refuses to start"})
-		}
-	}
-	return warnings
 }

@@ -62,6 +62,18 @@ include() {
   if [[ -f $1 && -r $1 && ${#FUNCNAME[@]} -lt 40 ]]; then directives <"$1"; else conf[unread]=1; fi
 }
 
+# add_image_modules DIR loads the modules that an image has in DIR, as its entry point does. The server exits if it gets a
+# module twice, so this leaves out those that the configuration names or may name.
+add_image_modules() {
+  local module
+  [[ -n ${PROGRAM_IN_IMAGE-} && -z ${conf[unread]} ]] || return 0
+  for module in "$1"/*.so; do
+    [[ -f $module && -s $module && -x $module && ${conf[modules]} != *"${module##*/}"* ]] || continue
+    more+=(--loadmodule "$module")
+    conf[modules]+=$'\n'"loadmodule $module"
+  done
+}
+
 # misplaced_files NAME [NAME] prints the paths outside the volume at which a server may have saved data after CONFIG SET dir.
 misplaced_files() {
   local list
@@ -166,6 +178,7 @@ server() {
   directives <<<"$words"
   if ! has --sentinel "$@"; then
     guard check_data
+    add_image_modules /usr/local/lib/redis/modules
     configure_archive
     before_load
   fi
