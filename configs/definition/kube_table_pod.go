@@ -41,7 +41,7 @@ var kubePodTypes = []kubeType{
 		{"topologySpreadConstraints", supported, "placement.spread"},
 		{"affinity", supported, ""},
 		{"hostNetwork", supported, "network.mode: Node"},
-		{"restartPolicy", supported, "must be Always"},
+		{"restartPolicy", supported, "must be Always. A pulled image keeps its changed files across a restart, until the process fails repeatedly"},
 		{"dnsPolicy", supported, "ClusterFirst and ClusterFirstWithHostNet are accepted. " +
 			"The value Default becomes network.resolve: Host. The value None is rejected"},
 		{"os", supported, "must be linux"},
@@ -81,8 +81,8 @@ var kubePodTypes = []kubeType{
 		{"runAsGroup", supported, "the group field of each process that does not set its own"},
 		{"runAsNonRoot", supported, nonRoot},
 		{"supplementalGroups", supported, "supplementaryGroups"},
-		{"fsGroup", supported, "volumes[].owner with mode 2770, and supplementaryGroups"},
-		{"fsGroupChangePolicy", ignored, "the owner of a directory is set when the directory is created"},
+		{"fsGroup", supported, "volumes[].owner with mode 2770, and supplementaryGroups. Existing files get the group only with images = Pull"},
+		{"fsGroupChangePolicy", ignored, "the owner of a directory is set when the directory is created, and with images = Pull when the user or group changes"},
 		{"supplementalGroupsPolicy", ignored, noRuntime},
 		{"seccompProfile", ignored, confinement},
 		{"appArmorProfile", ignored, confinement},
@@ -309,7 +309,7 @@ var kubeContainerTypes = []kubeType{
 		{"exec", supported, "command"},
 		{"httpGet", supported, "http. supd treats a status of 400 or higher as a failure"},
 		{"tcpSocket", refused, "hooks other than exec, httpGet and sleep are " + notYet},
-		{"sleep", supported, "a command hook that runs /bin/sleep"},
+		{"sleep", supported, "a command hook that runs /bin/sleep, which a pulled image need not have"},
 	}},
 	{"SleepAction", "", "...lifecycle.postStart, preStop.sleep", []kubeField{
 		{"seconds", supported, "command"},

@@ -16,6 +16,8 @@ import (
 const (
 	// programPeriod is how often the agent checks where the servers of built-in Programs keep their data.
 	programPeriod = 10 * time.Second
+	// programRest lengthens that period to a multiple of the time for reading the member's files, because a layer can be large.
+	programRest = 20
 	// programTimeout bounds such a check, and programStopTimeout the one that delays a stop.
 	programTimeout     = time.Minute
 	programStopTimeout = 10 * time.Second
@@ -30,7 +32,9 @@ type programCheck struct {
 	// report is nil if the member's directories could not be read. read is when they were.
 	report *state.ProgramReport
 	read   time.Time
-	err    error
+	// readFor is how long that took.
+	readFor time.Duration
+	err     error
 }
 
 // programWatch is the loop's state for those checks.
@@ -105,6 +109,7 @@ func (j job) checkPrograms(ctx context.Context, processes []string, timeout time
 
 	check.read = time.Now()
 	report, err := j.disk.ProgramReport(j.programs)
+	check.readFor = time.Since(check.read)
 	if err == nil {
 		check.report = &report
 	}
@@ -117,6 +122,9 @@ func (check programCheck) record(a *Agent, r *runtime, _ time.Time) {
 	watch := &r.program
 	if check.periodic {
 		watch.busy = false
+		if rested := check.read.Add(programRest * check.readFor); rested.After(watch.next) {
+			watch.next = rested
+		}
 	}
 	if check.report != nil && !check.read.Before(watch.last.read) {
 		watch.last = check

@@ -15,6 +15,8 @@ type CopyCheck struct {
 	Coverage CopyCoverage `json:"coverage,omitempty"`
 	// LeftOut are the accepted paths outside the volumes at which the member has writable data.
 	LeftOut []string `json:"leftOut,omitempty"`
+	// Temporary are the paths in an image's temporary directories that may hold the member's only data. An older node omits them.
+	Temporary []string `json:"temporary,omitempty"`
 	// Owners describes the sources of a move, by their names.
 	Owners map[string]Ownership `json:"owners,omitempty"`
 	// Disk is the destination's disk. An older node omits it.

@@ -69,6 +69,10 @@ func setCopyCheckWarnings(v *state.View, member string, check api.CopyCheck) []s
 
 // checkWarnings names what the check of a member's volumes has not examined, and what the copy leaves out.
 func checkWarnings(member string, check api.CopyCheck) (warnings []string) {
+	if len(check.Temporary) > 0 {
+		warnings = append(warnings, "the volumes of "+member+" are empty, so "+human.ShortList(check.Temporary)+" may hold its only data, which is not copied. "+
+			"After the member's next start or a move, supd keeps those files for 7 days in run/.layers/trash, in the data directory of its current node")
+	}
 	switch check.Coverage {
 	case api.CheckedAll:
 	case api.CheckedSome:

@@ -105,6 +105,12 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 	defer cancelWalk()
 
 	out := api.CopyCheck{Coverage: api.CheckedAll, Tracked: true, Owners: map[string]api.Ownership{}}
+	temporary, err := storage.TemporaryData(c.lastRenderer(v, m))
+	if err != nil {
+		return out, err
+	}
+	out.Temporary = temporary
+
 	var found []finding
 	var refusal error
 	for _, name := range q.Sources {

@@ -119,7 +119,7 @@ func (rd Renderer) writeContainerFiles() error {
 		return WriteFailure(accountDir, err)
 	}
 	if err := overwrite(filepath.Join(rd.accountFiles(), "namespace"), []byte(rd.Part.Key.Namespace), 0o644); err != nil {
-		return WriteFailure(accountDir+"/namespace", err)
+		return WriteFailure(NamespaceFile, err)
 	}
 	if err := writeShell(rd.shellScript(), dashLike); err != nil {
 		return err
@@ -252,8 +252,7 @@ func (rd Renderer) addProgram(r *Rendering, proc spec.Process, files []File, sta
 		program.check = &runner{run: run, env: keeper.PackEnv(start.Env)}
 	}
 
-	hasWatchedLayer := proc.Runtime() == spec.PulledImage && len(rd.Part.Volumes) > 0
-	if guarded || hasWatchedLayer || len(program.Replaced) > 0 {
+	if hasLayer := proc.Runtime() == spec.PulledImage; guarded || hasLayer || len(program.Replaced) > 0 {
 		r.Programs = append(r.Programs, program)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"supd/supervisor/agent/failure"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
@@ -82,6 +83,9 @@ func ImagesWithLayers(dataDir string) (map[string]bool, error) {
 	return dirs, err
 }
 
+// NamespaceFile names the member's namespace, as in a pod.
+const NamespaceFile = accountDir + "/namespace"
+
 // useImage makes x run inside the image of e, if it has one. kind and name identify the program.
 func (rd Renderer) useImage(r *Rendering, x *keeper.Exec, e spec.Exec, kind, name string) {
 	if e.Runtime() != spec.PulledImage {
@@ -95,6 +99,8 @@ func (rd Renderer) useImage(r *Rendering, x *keeper.Exec, e spec.Exec, kind, nam
 	layer := Layer{Dir: rd.LayerDir(e, kind, name), Image: image.dir}
 	r.Layers = append(r.Layers, layer)
 	x.Root = keeper.Root{Image: image.root(), Layer: layer.Dir}
+	x.ImageVolumes = rd.layerVolumes(e)
+	x.ImageFiles = map[string]string{NamespaceFile: rd.Part.Key.Namespace} // a mount would break entry points that empty /run
 }
 
 // LayersOfKind returns the directories of the member's existing layers of one kind.
@@ -137,6 +143,37 @@ func (rd Renderer) imageEtcMounts(r *Rendering) []keeper.Mount {
 	}
 	add("hosts", r.hosts, "/etc/hosts")
 	add("resolv.conf", r.resolv, rd.HostResolv)
+	return mounts
+}
+
+// The files in which Debian and Red Hat keep the trusted certificate authorities, and the one that Debian's OpenSSL reads.
+const (
+	debianAuthorities  = "/etc/ssl/certs/ca-certificates.crt"
+	redHatAuthorities  = "/etc/pki/tls/certs/ca-bundle.crt"
+	opensslAuthorities = "/usr/lib/ssl/cert.pem"
+)
+
+// authorityMounts lends the host's certificate authorities to a built-in Program whose image has none, as the official
+// images of databases do. Its archive could otherwise not verify a public S3 endpoint.
+func (rd Renderer) authorityMounts(e spec.Exec) (mounts []keeper.Mount) {
+	if e.Runtime() != spec.PulledImage || programs.Of(e) == nil {
+		return nil
+	}
+	image := rd.imageOf(e)
+	lacks := func(path string) bool {
+		_, err := image.stat(path)
+		return errors.Is(err, fs.ErrNotExist) && !rd.Part.Template.IsMounted(e, path)
+	}
+	ofHost, found := xslices.Find([]string{debianAuthorities, redHatAuthorities}, func(path string) bool { return !IsMissing(path) })
+	if !found || !lacks(debianAuthorities) || !lacks(redHatAuthorities) {
+		return nil
+	}
+
+	for _, target := range xslices.AppendNew([]string{debianAuthorities}, image.resolve(opensslAuthorities)) {
+		if lacks(target) {
+			mounts = append(mounts, keeper.Mount{Source: ofHost, Target: target, ReadOnly: true})
+		}
+	}
 	return mounts
 }
 

@@ -88,3 +88,15 @@ func (rd Renderer) DeclaredSubPaths(e spec.Exec) (parts []spec.Mount) {
 	}
 	return parts
 }
+
+// layerVolumes returns the VOLUME directories of e's image that no mount covers, so that their files go to the layer.
+func (rd Renderer) layerVolumes(e spec.Exec) []string {
+	declared := rd.Part.Template.Image(e.Image)
+	if declared == nil {
+		return nil
+	}
+	return xslices.Filter(declared.Config.Volumes, func(dir string) bool {
+		isKernels := slices.ContainsFunc([]string{"/dev", "/proc", "/sys"}, func(top string) bool { return spec.Covers(top, dir) })
+		return !isKernels && !rd.Part.Template.IsMounted(e, dir)
+	})
+}

@@ -306,6 +306,7 @@ func (rd Renderer) exec(
 		x.Mounts = append(x.Mounts, m)
 	}
 	x.Mounts = append(x.Mounts, rd.containerMounts(e, x.Mounts)...)
+	x.Mounts = append(x.Mounts, rd.authorityMounts(e)...)
 
 	x.Isolated = rd.isolated()
 	x.PrivateIPC = rd.privateIPC()

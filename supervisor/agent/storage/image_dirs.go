@@ -61,28 +61,34 @@ func (mb *Member) fitVolume(dir volumes.Dir) error {
 	return os.Chmod(dir.VolumeDir, 0o711)
 }
 
-// openDir gives openMode to a new directory, part under base.
-func openDir(base, part string) error {
+// openDir gives openMode and the fsGroup to a new directory, part under base.
+func (mb *Member) openDir(base, part string) error {
 	dir, err := os.OpenInRoot(base, part)
 	if err != nil {
 		return err
 	}
-	return errors.Join(dir.Chmod(openMode), dir.Sync(), dir.Close())
+
+	mode := fs.FileMode(openMode)
+	if gid, ok := mb.fsGroup(); ok {
+		mode, err = mode|fs.ModeSetgid, dir.Chown(-1, gid)
+	}
+	return errors.Join(err, dir.Chmod(mode), dir.Sync(), dir.Close())
 }
 
 // seedImageData fills each missing directory of spec.ImageDataVolume with what the image has at its path, as Docker does.
 func (mb *Member) seedImageData(dirs map[string]volumes.Dir) error {
 	for _, p := range mb.part.Template.Processes {
-		for _, m := range p.Mounts {
-			base := dirs[spec.ImageDataVolume].Data
-			if !m.IsImageData(p.Name) || p.Runtime() != spec.PulledImage || base == "" {
+		image := mb.renderer.ImageRoot(p.Exec)
+		for _, dir := range seededDirs(p, dirs) {
+			if !dir.needsSeed() {
 				continue
 			}
-			if dir := filepath.Join(base, m.SubPath); !render.IsMissing(dir) && !isOnlyParent(dir) {
-				continue
+			_, err := dir.recordImage(image) // first, because only this start knows that the directory is new
+			if err == nil {
+				err = seed(image, dir.mount.MountPath, dir.base, dir.mount.SubPath)
 			}
-			if err := seed(mb.renderer.ImageRoot(p.Exec), m.MountPath, base, m.SubPath); err != nil {
-				return render.WriteFailure(m.MountPath, err)
+			if err != nil {
+				return render.WriteFailure(dir.mount.MountPath, err)
 			}
 		}
 	}

@@ -1,19 +1,21 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/node/images"
 	"supd/supervisor/spec"
@@ -21,32 +23,25 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// A program in an image writes its changes to a layer, which is new at each start of the member. In a set with volumes, the
-// layer of a process is not simply deleted:
+// A program in an image writes its changes to a layer. The layer is new at each start of the member, and after the keeper has
+// replaced it in a crash loop. The old layer of a process is not simply deleted:
 //
-//	RUN/.layers/kept/NAMESPACE/MEMBER/TIME.PROCESS    data at risk, until a user deletes it
-//	RUN/.layers/trash/NAMESPACE/MEMBER/TIME.PROCESS   any other new files, for layerTrashKeep
+//	RUN/.layers/kept/NAMESPACE/MEMBER/TIME.PROCESS         data at risk, until a user deletes it
+//	RUN/.layers/trash/NAMESPACE/MEMBER/TIME.PROCESS.data   files that may be the only data, for possibleDataKeep
+//	RUN/.layers/trash/NAMESPACE/MEMBER/TIME.PROCESS        any other changed files, for layerTrashKeep
 
 const (
-	keptLayers    = "kept"
-	trashedLayers = "trash"
-	layerTime     = "20060102T150405.000"
+	keptLayers         = "kept"
+	trashedLayers      = "trash"
+	layerTime          = "20060102T150405.000"
+	possibleDataSuffix = ".data"
 
-	// maxLayerData is the amount of new files that is at risk even if the volumes are in use.
-	maxLayerData = 100 << 20
-	// layerTrashKeep and maxTrashedLayers bound the trash of each member.
+	// layerTrashKeep and maxTrashedLayers bound the trash of each member, except for the layers with possibleDataSuffix.
 	layerTrashKeep   = 24 * time.Hour
 	maxTrashedLayers = 5
+	possibleDataKeep = 7 * 24 * time.Hour
 	// layerGrace gives a process time to begin writing to its volumes before its layer is reported.
 	layerGrace = 20 * time.Second
-	// maxLayerWalk bounds the files that one check visits. A layer with more counts as data.
-	maxLayerWalk = 100_000
-)
-
-var (
-	// disposableDirs, and directories with one of disposableNames, hold temporary files, caches and logs.
-	disposableDirs  = strings.Fields("/dev /run /tmp /var/cache /var/lib/apt /var/log /var/run /var/tmp")
-	disposableNames = strings.Fields(".cache .npm __pycache__")
 )
 
 func oldLayersDir(dataDir, kind string) string {
@@ -57,58 +52,24 @@ func memberLayersDir(rd render.Renderer, kind string) string {
 	return filepath.Join(oldLayersDir(rd.DataDir, kind), rd.Part.Key.Namespace, rd.Part.Key.Name())
 }
 
-// layerContent describes the files in a layer that are not disposable.
-type layerContent struct {
-	bytes int64
-	// largest is the directory, as the process sees it, that holds most of the bytes.
-	largest string
-	// hasNew means that one of the files is not in the image and is not configuration.
-	hasNew bool
+// readLayer reads a directory with the files of a layer, such as keeper.LayerFiles.
+func readLayer(layer, name string) (layerContent, error) {
+	return layerReader{files: filepath.Join(layer, name), image: filepath.Join(layer, render.LayerImageLink, images.RootDir)}.read()
 }
 
-// atRisk reports whether the content looks like the data that belongs in the member's volumes.
-func (c layerContent) atRisk(volumesAreEmpty func() bool) bool {
-	return c.bytes > maxLayerData || (c.hasNew && volumesAreEmpty())
+func processOfLayer(layer string) string { return strings.Split(filepath.Base(layer), ".")[1] }
+
+// hasPossibleDataSuffix examines the name of a trashed layer, whose process may be named like the suffix.
+func hasPossibleDataSuffix(layer string) bool {
+	name := filepath.Base(layer)
+	return strings.HasSuffix(name[min(len(name), len(layerTime)+1):], possibleDataSuffix)
 }
 
-func readLayer(dir string) (content layerContent, err error) {
-	files, image := filepath.Join(dir, keeper.LayerFiles), filepath.Join(dir, render.LayerImageLink, images.RootDir)
-	byDir, visited := map[string]int64{}, 0
-
-	err = filepath.WalkDir(files, func(path string, entry fs.DirEntry, err error) error {
-		if isAbsent(err) { // the process has removed it
-			return nil
-		} else if err != nil {
-			return err
-		}
-		seen := strings.TrimPrefix(path, files)
-		if entry.IsDir() && (slices.Contains(disposableDirs, seen) || slices.Contains(disposableNames, entry.Name())) {
-			return fs.SkipDir
-		}
-		if visited++; visited > maxLayerWalk {
-			content.bytes += maxLayerData + 1
-			return fs.SkipAll
-		}
-
-		info, err := entry.Info()
-		if isAbsent(err) {
-			return nil
-		} else if err != nil || !info.Mode().IsRegular() || info.Size() == 0 { // mount points are empty
-			return err
-		}
-		content.bytes += info.Size()
-		byDir[filepath.Dir(seen)] += info.Size()
-		content.hasNew = content.hasNew || (!spec.Covers("/etc", seen) && render.IsMissing(image+seen))
-		return nil
+// guardsOwnData reports whether a layer belongs to a built-in Program, which knows where its server keeps data.
+func guardsOwnData(rd render.Renderer, layer string) bool {
+	return rd.Part.Template != nil && slices.ContainsFunc(rd.Part.Template.Processes, func(p spec.Process) bool {
+		return p.Name == processOfLayer(layer) && programs.Of(p.Exec) != nil
 	})
-
-	content.largest = "/"
-	for _, name := range slices.Sorted(maps.Keys(byDir)) {
-		if byDir[name] > byDir[content.largest] {
-			content.largest = name
-		}
-	}
-	return content, err
 }
 
 // volumesAreEmpty reports whether the member's own volumes hold no file with content. In doubt they are, which keeps a layer.
@@ -121,6 +82,9 @@ func volumesAreEmpty(rd render.Renderer) bool {
 	found := errors.New("found a file")
 	return !slices.ContainsFunc(own, func(vol *state.Volume) bool {
 		return errors.Is(filepath.WalkDir(vol.Path, func(_ string, entry fs.DirEntry, err error) error {
+			if err == nil && entry.IsDir() && entry.Name() == seedRecordsDir {
+				return fs.SkipDir
+			}
 			if err != nil || !entry.Type().IsRegular() {
 				return nil //nolint:nilerr // an unreadable part counts as empty
 			}
@@ -132,24 +96,36 @@ func volumesAreEmpty(rd render.Renderer) bool {
 	})
 }
 
-// layersAtRisk returns the largest directory of each process whose current layer holds data. It skips younger layers.
-func layersAtRisk(rd render.Renderer, minAge time.Duration) (dirs []string, err error) {
+// layerData names the data in a member's current layers, with at most one path for each process.
+type layerData struct {
+	atRisk []string
+	// temporary are paths in temporary directories, which may hold the only data because the volumes are empty.
+	temporary []string
+}
+
+// findLayerData examines the member's current layers. It skips those that are younger than minAge.
+func findLayerData(rd render.Renderer, minAge time.Duration) (found layerData, err error) {
 	if len(rd.Part.Volumes) == 0 {
-		return nil, nil
+		return found, nil
 	}
+	noDataInVolumes := sync.OnceValue(func() bool { return volumesAreEmpty(rd) })
+
 	for _, layer := range rd.LayersOfKind(render.ProcessLayer) {
 		if link, err := os.Lstat(filepath.Join(layer, render.LayerImageLink)); err == nil && time.Since(link.ModTime()).Abs() < minAge {
 			continue
 		}
-		content, err := readLayer(layer)
+		content, err := readLayer(layer, keeper.LayerFiles)
 		if err != nil {
-			return nil, err
+			return found, err
 		}
-		if content.atRisk(func() bool { return volumesAreEmpty(rd) }) {
-			dirs = append(dirs, content.largest)
+		if content.atRisk(noDataInVolumes) {
+			found.atRisk = append(found.atRisk, content.largest)
+		}
+		if content.temporary != "" && !guardsOwnData(rd, layer) && noDataInVolumes() {
+			found.temporary = append(found.temporary, content.temporary)
 		}
 	}
-	return dirs, nil
+	return found, nil
 }
 
 // oldLayers returns the member's kept or trashed layers, oldest first.
@@ -167,50 +143,95 @@ func (mb *Member) addLayers(report *state.ProgramReport) error {
 	if !mb.part.Template.PullsImages() {
 		return nil
 	}
-	current, currentErr := layersAtRisk(mb.renderer, layerGrace)
+	replacedErr := mb.setReplacedLayersAside()
+	current, currentErr := findLayerData(mb.renderer, layerGrace)
 	kept, keptErr := oldLayers(mb.renderer, keptLayers)
-	if len(current) > 0 {
-		report.InLayer = failure.OneLine(current[0])
+	trashed, trashedErr := oldLayers(mb.renderer, trashedLayers)
+
+	if len(current.atRisk) > 0 {
+		report.InLayer = failure.OneLine(current.atRisk[0])
 	}
 	if len(kept) > 0 {
 		report.KeptLayer = kept[len(kept)-1]
 	}
-	return errors.Join(currentErr, keptErr)
+
+	var warnings []string
+	if len(current.temporary) > 0 {
+		warnings = append(warnings, fmt.Sprintf("the volumes of %s are empty, so %s may hold its only data, which does not survive a move or the member's next start. "+
+			"Make the server use a volume, or mount a scratch directory if the files are disposable", mb.part.Key.Name(), current.temporary[0]))
+	}
+	if possibleData := xslices.Filter(trashed, hasPossibleDataSuffix); len(possibleData) > 0 && volumesAreEmpty(mb.renderer) {
+		warnings = append(warnings, fmt.Sprintf("the temporary files that %s wrote earlier may be its data, and stay for 7 days in %s on node %s",
+			mb.part.Key.Name(), possibleData[len(possibleData)-1], mb.opts.Node))
+	}
+	stale, staleErr := mb.staleSeedWarning()
+	report.Warning = cmp.Or(report.Warning, failure.OneLine(strings.Join(warnings, ". Also, ")), stale)
+	return errors.Join(replacedErr, currentErr, keptErr, trashedErr, staleErr)
 }
 
-// retireLayers removes the layers of the member's previous start, after setting aside those with files of value.
+// setReplacedLayersAside takes over the layers that the keeper has replaced.
+func (mb *Member) setReplacedLayersAside() error {
+	for _, layer := range mb.renderer.LayersOfKind(render.ProcessLayer) {
+		names, _ := fs.Glob(os.DirFS(layer), keeper.ReplacedLayerPrefix+"*") // the pattern is valid
+		for _, name := range names {
+			if err := mb.setLayerAside(layer, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// retireLayers removes the layers of the member's previous start, after setting aside those with changed files.
 func (mb *Member) retireLayers() error {
 	if render.IsMissing(mb.renderer.LayersDir()) {
 		return nil
 	}
+	mb.saving.Lock() // a report also sets layers aside
+	defer mb.saving.Unlock()
+
+	err := mb.setReplacedLayersAside()
 	for _, layer := range mb.renderer.LayersOfKind(render.ProcessLayer) {
-		if err := mb.setLayerAside(layer); err != nil {
-			return fmt.Errorf("cannot keep the files that the previous start wrote outside its volumes: %w", err)
+		if hadVolumes(layer) {
+			err = errors.Join(err, mb.setLayerAside(layer, keeper.FailedLayerFiles), mb.setLayerAside(layer, keeper.LayerFiles))
 		}
+	}
+	if err != nil {
+		return fmt.Errorf("cannot keep the files that the previous start wrote outside its volumes: %w", err)
 	}
 	return mb.discard(mb.renderer.LayersDir())
 }
 
-func (mb *Member) setLayerAside(layer string) error {
-	if render.IsMissing(filepath.Join(layer, hasVolumesMarker)) {
-		return nil
-	}
-	content, err := readLayer(layer)
-	if err != nil || content.bytes == 0 {
+// setLayerAside moves the directory name of a layer to the kept layers or to the trash, if it has changed files.
+func (mb *Member) setLayerAside(layer, name string) error {
+	content, err := readLayer(layer, name)
+	if err != nil {
 		return err
 	}
-
-	kind := trashedLayers
-	if content.atRisk(func() bool { return len(mb.part.Volumes) > 0 && volumesAreEmpty(mb.renderer) }) {
-		kind = keptLayers
+	if !content.changed {
+		return os.RemoveAll(filepath.Join(layer, name))
 	}
+
+	// After a move the member's volumes are no longer known, and may have been empty.
+	knowsVolumes := len(mb.part.Volumes) > 0
+	mayBeEmpty := sync.OnceValue(func() bool { return volumesAreEmpty(mb.renderer) })
+	mayBeData := content.hasNew || (content.temporary != "" && !guardsOwnData(mb.renderer, layer))
+
+	kind, suffix := trashedLayers, ""
+	switch {
+	case !hadVolumes(layer) || name == keeper.FailedLayerFiles:
+	case content.atRisk(func() bool { return knowsVolumes && mayBeEmpty() }):
+		kind = keptLayers
+	case mayBeData && mayBeEmpty():
+		suffix = possibleDataSuffix
+	}
+
 	dir := memberLayersDir(mb.renderer, kind)
-	process := strings.Split(filepath.Base(layer), ".")[1]
-	target := filepath.Join(dir, time.Now().UTC().Format(layerTime)+"."+process)
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if err := os.Rename(filepath.Join(layer, keeper.LayerFiles), target); err != nil {
+	target := unusedLayerPath(dir, processOfLayer(layer)+suffix)
+	if err := os.Rename(filepath.Join(layer, name), target); err != nil {
 		return err
 	}
 	if err := syncPaths(dir, layer); err != nil {
@@ -221,7 +242,23 @@ func (mb *Member) setLayerAside(layer string) error {
 		mb.opts.Logger.Warn("keeping data that a member stored outside its volumes. Delete it if it is no longer needed", "member", mb.part.Key.String(), "path", target)
 		return nil
 	}
-	trashed, err := oldLayers(mb.renderer, trashedLayers)
+	return trimLayerTrash(mb.renderer)
+}
+
+// unusedLayerPath names a layer in dir by the current time, or by a slightly later one if that name is taken.
+func unusedLayerPath(dir, label string) string {
+	for at := time.Now().UTC(); ; at = at.Add(time.Millisecond) {
+		path := filepath.Join(dir, at.Format(layerTime)+"."+label)
+		if _, err := os.Lstat(path); err != nil {
+			return path
+		}
+	}
+}
+
+// trimLayerTrash applies maxTrashedLayers.
+func trimLayerTrash(rd render.Renderer) error {
+	trashed, err := oldLayers(rd, trashedLayers)
+	trashed = slices.DeleteFunc(trashed, hasPossibleDataSuffix)
 	for _, old := range trashed[:max(0, len(trashed)-maxTrashedLayers)] {
 		err = errors.Join(err, os.RemoveAll(old))
 	}
@@ -231,6 +268,8 @@ func (mb *Member) setLayerAside(layer string) error {
 // hasVolumesMarker is a file in the layer of a member with volumes. The View may no longer have the member when its run
 // directory is removed.
 const hasVolumesMarker = "has-volumes"
+
+func hadVolumes(layer string) bool { return !render.IsMissing(filepath.Join(layer, hasVolumesMarker)) }
 
 // makeLayers creates those of a rendering's layers that are missing.
 func (mb *Member) makeLayers(r *render.Rendering) error {
@@ -252,14 +291,18 @@ func (mb *Member) makeLayers(r *render.Rendering) error {
 	return nil
 }
 
-// emptyLayerTrash deletes the trashed layers that are older than layerTrashKeep.
+// emptyLayerTrash deletes the trashed layers whose time is over.
 func emptyLayerTrash(dataDir string, now time.Time) error {
 	trash := oldLayersDir(dataDir, trashedLayers)
 	layers, err := fs.Glob(os.DirFS(trash), "*/*/*")
 	for _, layer := range layers {
 		name := filepath.Base(layer)
 		trashed, parseErr := time.Parse(layerTime, name[:min(len(name), len(layerTime))])
-		if parseErr == nil && now.Sub(trashed) > layerTrashKeep {
+		keep := layerTrashKeep
+		if hasPossibleDataSuffix(name) {
+			keep = possibleDataKeep
+		}
+		if parseErr == nil && now.Sub(trashed) > keep {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(trash, layer)))
 		}
 	}

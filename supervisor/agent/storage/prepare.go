@@ -37,13 +37,17 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err := mb.discardScratch(); err != nil {
 		return nil, err
 	}
+	if err := mb.makeDirs(owner); err != nil {
+		return nil, err
+	}
 	if mb.step.Init { // otherwise a process may be running on its layer
+		if err := mb.updateSeeds(dirs); err != nil {
+			return nil, err
+		}
+		mb.applyFSGroup(dirs, owner)
 		if err := mb.retireLayers(); err != nil {
 			return nil, err
 		}
-	}
-	if err := mb.makeDirs(owner); err != nil {
-		return nil, err
 	}
 	if err := mb.markUnused(); err != nil {
 		return nil, err

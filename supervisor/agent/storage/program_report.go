@@ -109,9 +109,18 @@ func DataOutsideVolumes(rd render.Renderer) (paths []string, err error) {
 		}
 	}
 
-	inLayers, currentErr := layersAtRisk(rd, 0)
+	inLayers, currentErr := findLayerData(rd, 0)
 	kept, keptErr := oldLayers(rd, keptLayers)
-	return slices.Concat(paths, inLayers, kept), errors.Join(currentErr, keptErr)
+	return slices.Concat(paths, inLayers.atRisk, kept), errors.Join(currentErr, keptErr)
+}
+
+// TemporaryData returns the paths in the temporary directories of the member's images that may hold its only data.
+func TemporaryData(rd render.Renderer) ([]string, error) {
+	if !volumesAreEmpty(rd) { // this is cheaper than reading the layers
+		return nil, nil
+	}
+	found, err := findLayerData(rd, 0)
+	return found.temporary, err
 }
 
 // HasDataInSharedMemory reports whether the server of a process has stored data in /dev/shm.

@@ -69,7 +69,7 @@ func (mb *Member) mounters(volume, part string) (map[uint32]uint16, error) {
 // share grants the users that mount it access to a new directory, part under base. The member must not be running.
 func (mb *Member) share(volume, base, part string) error {
 	if mb.opensDirs() {
-		return openDir(base, part)
+		return mb.openDir(base, part)
 	}
 
 	need, err := mb.mounters(volume, part)
