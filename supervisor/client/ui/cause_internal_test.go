@@ -13,7 +13,7 @@ func TestOverviewHasOneEntryForOldVolumes(t *testing.T) {
 	}
 
 	got := mergeOldVolumes([]cause{about("db", "OldVolumes"), about("web", "CrashLoop"), about("queue", "OldVolumes")})
-	if len(got) != 2 || got[0].Reason != "CrashLoop" || got[1].Message != "see the pages of db and queue" || got[1].Namespace() != "" {
+	if len(got) != 2 || got[0].Reason != "CrashLoop" || got[1].Message != "see the pages of db, queue" || got[1].Namespace() != "" {
 		t.Errorf("got %+v, want the crash and one entry for both sets", got)
 	}
 }
