@@ -100,6 +100,7 @@ type release string
 const (
 	withAddressPool release = "9afc05b"
 	withFailover    release = "c4f07b1"
+	withServices    release = "51a01025"
 	unreleased      release = ""
 )
 
@@ -138,17 +139,17 @@ var features = [featureCount]struct {
 	SizeLimitReports:        {"Report volumes.limit", withFailover},
 	SecretOverrideReports:   {"Report members.seen.secretOverrides", withFailover},
 	MemberUIDInTemplates:    {"PutSet template.processes.mounts.subPathExpr", withFailover},
-	MemberPaths:             {"Report volumes.memberPath", unreleased},
-	OutsideDataAcceptance:   {"BeginRestore acceptOutside", unreleased},
-	StrictVolumeRecords:     {"BeginRestore resize", unreleased},
-	SecretComparisonReports: {"Report members.seen.secretComparisons", unreleased},
-	ArtifactChecking:        {"Report members.seen.secretComparisons", unreleased},
-	BackupRescheduling:      {"Report members.seen.secretComparisons", unreleased},
-	ProgramReports:          {"Report members.seen.program", unreleased},
-	DatabaseObservation:     {"Report members.seen.replication.status.hasReceived", unreleased},
-	ServiceForwarding:       {"PutService mayOpen", unreleased},
-	PulledImages:            {"PutSet template.images", unreleased},
-	MoveForecasts:           {"Report volumes.forecast", unreleased},
+	MemberPaths:             {"Report volumes.memberPath", withServices},
+	OutsideDataAcceptance:   {"BeginRestore acceptOutside", withServices},
+	StrictVolumeRecords:     {"BeginRestore resize", withServices},
+	SecretComparisonReports: {"Report members.seen.secretComparisons", withServices},
+	ArtifactChecking:        {"Report members.seen.secretComparisons", withServices},
+	BackupRescheduling:      {"Report members.seen.secretComparisons", withServices},
+	ProgramReports:          {"Report members.seen.program", withServices},
+	DatabaseObservation:     {"Report members.seen.replication.status.hasReceived", withServices},
+	ServiceForwarding:       {"PutService mayOpen", withServices},
+	PulledImages:            {"PutSet template.images", withServices},
+	MoveForecasts:           {"Report volumes.forecast", withServices},
 	FailoverDelayReset:      {"SetReplication resetDelay", unreleased},
 }
 

@@ -12,6 +12,7 @@ func TestFeaturesNameTheirFirstRelease(t *testing.T) {
 		{"58a1537", FirstFields},
 		{withAddressPool, FirstFields + 100},
 		{withFailover, FirstFields + 160},
+		{withServices, FirstFields + 221},
 		{unreleased, OwnLevel().Fields},
 	}
 
