@@ -60,6 +60,9 @@ func TestStatusNamesWhatADatabaseReports(t *testing.T) {
 	}{
 		{"web-0", state.Findings{Refusing: "connections"}, "Error: web-0 refuses new sessions (connections)"},
 		{"web-0", state.Findings{Weakened: "fsync"}, "Warning: web-0 has an unsafe value for fsync"},
+		{"web-0", state.Findings{Refusing: "error: FATAL: no such file"}, "Error: web-0 refuses new sessions (error: FATAL: no such file)"},
+		{"web-0", state.Findings{Weakened: "outside-replica:10.0.0.4"}, "web-0 accepts acknowledgements from a replica outside the set (10.0.0.4)"},
+		{"web-0", state.Findings{Weakened: "outside-replica:a,b"}, "A replica outside the set (a or b) can acknowledge commits"},
 		{"web-0", state.Findings{Unsaved: true}, "Warning: web-0 has not saved its data"},
 		{"web-0", state.Findings{Notice: "acl"}, "web-0 has users that exist only in its memory"},
 		{"web-1", state.Findings{Role: spec.RolePrimary}, "Error: web-1 cannot replicate"},

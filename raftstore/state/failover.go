@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"supd/supervisor/spec"
@@ -311,6 +312,8 @@ type Duty struct {
 	PrimaryPort int
 	// PrimaryTLSPort is where the primary accepts TLS. It is zero unless the primary runs with a certificate.
 	PrimaryTLSPort int
+	// ReplicaIPs holds the addresses of the listed replicas, separated by spaces. Only the primary's duty has them.
+	ReplicaIPs string
 	// Initialize means that the member may create a database.
 	Initialize bool
 	// Survey means that the node must report the member's claim.
@@ -320,6 +323,17 @@ type Duty struct {
 	// OmitFindings means that a node of release c4f07b1 or earlier keeps Findings, Received and Progress out of the log.
 	// The agent sets it.
 	OmitFindings bool
+}
+
+// replicaIPs includes the listed members without a role, because they may be replicating too.
+func (v *View) replicaIPs(s *Set) string {
+	var ips []string
+	for _, replica := range ReplicationOf(s).Replicas {
+		if m := v.Member(s.Meta.Namespace, s.Meta.Name, replica.Ordinal); m != nil {
+			ips = append(ips, m.IP)
+		}
+	}
+	return strings.Join(ips, " ")
 }
 
 // DutyOf returns the duty of a member. s may be nil.
@@ -337,6 +351,7 @@ func (v *View) DutyOf(s *Set, m *Member) Duty {
 	switch {
 	case s.IsPrimary(m):
 		d.Standing, d.Order = IsPrimary, r.order(spec.CommandPromote)
+		d.ReplicaIPs = v.replicaIPs(s)
 		if r.Unsaved {
 			d.OnlyProcess = r.Primary.Process
 		}

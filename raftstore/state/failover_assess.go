@@ -133,6 +133,9 @@ func (x assessor) whyWeakened() string {
 	if x.primary == nil || x.primary.Report().Status.Findings.Weakened == "" {
 		return ""
 	}
+	if outsider := x.primary.Report().Status.Findings.OutsideReplica(); outsider != "" {
+		return outsider + " can acknowledge commits"
+	}
 	return "the primary has reported an unsafe value for " + x.primary.Report().Status.Findings.Weakened
 }
 

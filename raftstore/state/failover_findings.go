@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"supd/supervisor/spec"
 )
@@ -19,12 +20,25 @@ type Findings struct {
 	Role string `json:"role,omitempty"`
 	// Unsaved means that a restart would not bring back the member's data.
 	Unsaved bool `json:"unsaved,omitempty"`
-	// Refusing says why a running server refuses new sessions.
+	// Refusing says why a running server refuses new sessions. MessageSeparator and the server's message may follow the word.
 	Refusing string `json:"refusing,omitempty"`
 	// Blocked says why applications cannot commit on the primary.
 	Blocked string `json:"blocked,omitempty"`
 	// Notice names a condition that users should know about, and that does not affect the protection of commits.
 	Notice string `json:"notice,omitempty"`
+}
+
+// MessageSeparator stands between the word of a finding and the server's own message.
+const MessageSeparator = ": "
+
+// OutsideReplica describes the client outside the set that can acknowledge the primary's commits, or returns "". Some
+// databases cannot tell which of several clients that is.
+func (f Findings) OutsideReplica() string {
+	hosts, found := strings.CutPrefix(f.Weakened, "outside-replica:")
+	if !found {
+		return ""
+	}
+	return "a replica outside the set (" + strings.ReplaceAll(hosts, ",", " or ") + ")"
 }
 
 // NoticeSlotsPending is the notice of a replica that has no usable copy of one of the primary's replication slots yet.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,8 @@ type fakeDatabase struct {
 	rejoinCode int
 	// slow is the last word of a command that reports progress for an hour.
 	slow string
+	// output, if set, replaces the output of a healthy database.
+	output string
 }
 
 // reportProgressForAnHour appends a figure to the command's log every ten seconds, as the keeper would.
@@ -57,7 +60,7 @@ func (d *fakeDatabase) run(ctx context.Context, r keeper.Run) (keeper.RunResult,
 	if r.Argv[0] == "/hook/rejoin" {
 		return keeper.RunResult{Code: d.rejoinCode}, nil
 	}
-	return keeper.RunResult{Output: []byte("position=7 replicas=0 streaming=true\n")}, nil
+	return keeper.RunResult{Output: []byte(cmp.Or(d.output, "position=7 replicas=0 streaming=true\n"))}, nil
 }
 
 func (d *fakeDatabase) wantEnv(t *testing.T, command string, want ...string) {
@@ -118,7 +121,7 @@ func TestAReplicaRejoinsFollowsAndDetaches(t *testing.T) {
 		d.wantEnv(t, "follow", "SUP_PRIMARY_IP=127.0.0.1", "SUP_ROLE=replica", "SUP_ORDINALS=0 1 2", "SUP_FAILOVER_AFTER=10")
 		w.apply(&state.SetReplication{InTerm: w.inTerm(), Protection: state.CatchingUp})
 		settle(2 * time.Second)
-		d.wantEnv(t, "promote", "SUP_SYNC=true")
+		d.wantEnv(t, "promote", "SUP_SYNC=true", "SUP_REPLICA_IPS="+w.member(1).IP)
 
 		w.keeper.did()
 		w.apply(&state.StartElection{InTerm: w.inTerm(), Cause: state.Requested})
@@ -129,6 +132,19 @@ func TestAReplicaRejoinsFollowsAndDetaches(t *testing.T) {
 			t.Errorf("the deposed primary got time to stop: %v", did)
 		}
 		w.apply(&state.Promote{InTerm: w.inTerm(), Ordinal: 1, IfEpoch: w.member(1).Epoch})
+	})
+}
+
+func TestTheMessageOfARefusingServerIsReported(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		d := fakeDatabase{output: "message=FATAL:  Datenbank »postgres« existiert nicht\nanother line\nrefusing=error\n"}
+		defer w.withPrimary(&d)()
+
+		const want = "error: FATAL: Datenbank »postgres« existiert nicht"
+		if got := w.member(0).Report().Status; got.Findings.Refusing != want || !got.Unobserved() {
+			t.Errorf("got the status %+v, want only the refusal %q", got, want)
+		}
 	})
 }
 

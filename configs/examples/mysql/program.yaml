@@ -130,7 +130,8 @@ spec:
       - -euc
       - |
         state=$(/usr/bin/mariadb --no-defaults --socket=/run/mysqld/mysqld.sock --connect-timeout=2 -NBe \
-          "SELECT IF(@@read_only, VARIABLE_VALUE, 'ON') FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'SLAVE_RUNNING'")
+          "SELECT IF(CAST(@@read_only AS CHAR) IN ('0', 'OFF'), 'ON', VARIABLE_VALUE)
+            FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'SLAVE_RUNNING'")
         [ "$state" != ON ] || exit 0
         if MYSQL_PWD=$REPLICATION_PASSWORD /usr/bin/mariadb-admin --no-defaults --host=${members[0].fqdn} --user=replication \
           --connect-timeout=2 ping >/dev/null 2>&1; then
@@ -139,7 +140,7 @@ spec:
         fi
     period: 1s
     timeout: 6s
-  # Clients write to primary.mysql and can read from replica.mysql.
+  # Clients write to primary.mysql and can read from replica.mysql. read_only is a number before MariaDB 12, and a word since.
   role:
     exec:
       - /usr/bin/mariadb
@@ -148,7 +149,7 @@ spec:
       - --connect-timeout=2
       - --batch
       - --skip-column-names
-      - --execute=SELECT IF(@@read_only, 'replica', 'primary')
+      - --execute=SELECT IF(CAST(@@read_only AS CHAR) IN ('0', 'OFF'), 'primary', 'replica')
     period: 5s
     timeout: 3s
   stop:

@@ -107,6 +107,11 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 	if status, err = reconcile.ParseStatus(lastLine(output), t.Order.Command); err != nil {
 		return status, failure.Newf(spec.ReasonReplicationFailed, "the status command failed: %v", err)
 	}
+	if status.Findings.Refusing == reconcile.RefusedWithMessage {
+		if message := reconcile.ServerMessage(hr.Renderer.Redactor.Apply(string(output))); message != "" {
+			status.Findings.Refusing += state.MessageSeparator + message
+		}
+	}
 	return status, nil
 }
 
@@ -167,6 +172,7 @@ func (hr *Runner) databaseRun(r *render.Rendering, name string, command []string
 	x.Env = keeper.MergeEnv(x.Env, []string{
 		"SUP_PRIMARY_IP=" + d.PrimaryIP, "SUP_PRIMARY_PORT=" + port, "SUP_SYNC=" + strconv.FormatBool(o.Sync), "SUP_ROLE=" + role,
 		"SUP_ORDINALS=" + ordinalsOf(hr.Part.Set),
+		"SUP_REPLICA_IPS=" + d.ReplicaIPs,
 		"SUP_FAILOVER_AFTER=" + strconv.Itoa(int(after.Seconds())),
 		"SUP_INITIALIZE=" + strconv.FormatBool(d.Initialize), // r may be older than the election
 	})

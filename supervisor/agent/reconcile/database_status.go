@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"supd/raftstore/state"
+	"supd/supervisor/agent/failure"
 	"supd/supervisor/spec"
 )
 
@@ -15,7 +16,7 @@ import (
 const maxHistory = 64
 
 // findingWord matches the findings that messages may quote.
-var findingWord = regexp.MustCompile(`^[\w.:%-]{1,64}$`)
+var findingWord = regexp.MustCompile(`^[\w.,:%-]{1,64}$`)
 
 // ParseStatus parses the last line that the status command printed after an order. An error quotes none of it.
 func ParseStatus(line string, after spec.ReplicationCommand) (s state.DatabaseStatus, _ error) {
@@ -37,6 +38,19 @@ func ParseStatus(line string, after spec.ReplicationCommand) (s state.DatabaseSt
 		return state.DatabaseStatus{}, errors.New("the primary did not print replicas=N")
 	}
 	return s, nil
+}
+
+// RefusedWithMessage is the value of the key refusing whose cause is in a line of its own.
+const RefusedWithMessage = "error"
+
+// ServerMessage returns the text of the last line of a status command's output that has the form message=TEXT, or "".
+func ServerMessage(output string) (message string) {
+	for line := range strings.Lines(output) {
+		if text, found := strings.CutPrefix(line, "message="); found {
+			message = failure.OneLine(text)
+		}
+	}
+	return message
 }
 
 // parseRequiredKey stores a key that an election depends on. It returns false if the value is invalid.

@@ -68,6 +68,7 @@ func TestParseStatusFindings(t *testing.T) {
 		"role=replica durable=false refusing=password":    {Role: "replica", Unsaved: true, Refusing: "password"},
 		"role=primary blocked=disk notice=slots":          {Role: "primary", Blocked: "disk", Notice: "slots"},
 		"role=master durable=true received=x progress=/":  {},
+		"weakened=outside-replica:10.0.0.4,fd00::4":       {Weakened: "outside-replica:10.0.0.4,fd00::4"},
 		"broken=\x1b[2J": {Broken: "unknown"},
 	} {
 		if got, err := reconcile.ParseStatus(line, spec.CommandFollow); err != nil || got.Findings != want {

@@ -156,7 +156,11 @@ func (t *setTracer) addFindings(m *state.Member, isPrimary bool) {
 			"the server is running, and sessions that are already open may still work",
 			"supd does not restart or replace a server that refuses sessions. Close unused connections, or correct the login settings")
 	}
-	if found.Weakened != "" {
+	if outsider := found.OutsideReplica(); outsider != "" {
+		add(reasonSettingWeakened, api.SeverityWarning, "accepts acknowledgements from "+outsider,
+			"a failover could lose the commits that only that replica has, so supd does not replace the primary",
+			"this entry ends when you disconnect that replica, or make it asynchronous. With Redis, attach it to a replica instead")
+	} else if found.Weakened != "" {
 		add(reasonSettingWeakened, api.SeverityWarning, "has an unsafe value for "+found.Weakened,
 			"the guarantees of failover depend on this setting", "supd restores the setting if it can. If this entry remains, restore the setting yourself")
 	}

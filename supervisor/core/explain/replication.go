@@ -43,7 +43,8 @@ func (d *diagnosis) replication() *spec.ReplicationStatus {
 	if a.Writes.Accepted != state.WritesUnknown {
 		out.Writable = new(a.Writes.Accepted == state.WritesYes)
 	}
-	out.WriteProblem, out.WriteCause = a.Writes.Message, a.Writes.Cause
+	out.WriteProblem = a.Writes.Message
+	out.WriteCause, _, _ = strings.Cut(a.Writes.Cause, state.MessageSeparator)
 
 	// Clients wait for Possible, so it must be able to become true in a cluster that never survives the loss of a host.
 	byDesign := len(d.facts.Voters) < fewestSafeVoters || sharesNodeWithPrimary(out)

@@ -261,7 +261,8 @@ func (d *disruption) hasSuccessor() *objection {
 	if why == "" {
 		return nil
 	}
-	if d.kind == restart && d.member.Report().Status.Findings.Weakened != "" { // the restart may be what corrects the setting
+	found := d.member.Report().Status.Findings
+	if d.kind == restart && found.Weakened != "" && found.OutsideReplica() == "" { // the restart may be what corrects the setting
 		why += ". To restart it without a switchover, run: supctl delete member " + spec.WithNamespace(d.member.Name(), d.member.Namespace)
 	}
 	return object(why)

@@ -92,3 +92,36 @@ func TestReplicationPredicatesExitWhenTheyCannotAnswer(t *testing.T) {
 		}
 	}
 }
+
+func TestAnyAnswerProvesThatAServerIsAlive(t *testing.T) {
+	t.Parallel()
+	const server = `data=$run; echo "$run" >"$run/configured"; restore_as_root() { :; }
+		ask() { reply=$canned; false; }; load() { echo "$canned"; false; }; `
+	const beforeTLS = "ERROR 2002 (HY000): Received error packet before completion of TLS handshake. It cannot be verified: "
+
+	for _, c := range []struct{ name, database, answer, want string }{
+		{"Redis in protected mode", "redis", "(error) DENIED Redis is protected", "message=DENIED Redis is protected\nrefusing=error"},
+		{"Redis without INFO", "redis", "(error) ERR unknown command", "message=ERR unknown command\nrefusing=error"},
+		{"Redis that is gone", "redis", "connect: Connection refused", ""},
+		{"MariaDB without a thread", "mariadb", "ERROR 1135 (HY000): Kein Thread", "message=ERROR 1135 (HY000): Kein Thread\nrefusing=error"},
+		{"full MariaDB with TLS", "mariadb", beforeTLS + "1040 - Zu viele Verbindungen", "refusing=connections"},
+		{"MariaDB that is gone", "mariadb", "ERROR 2002 (HY000): Can't connect to local server through socket (111)", ""},
+	} {
+		setup := server + `canned="` + c.answer + `"; `
+		alive := c.want != ""
+		if got, err := callReplication(t, c.database, setup+"ready"); (err == nil) != alive {
+			t.Errorf("%s: ready printed %q with error %v, want success to be %t", c.name, got, err, alive)
+		}
+		if got, err := callReplication(t, c.database, setup+"status"); (err == nil) != alive || (alive && got != c.want) {
+			t.Errorf("%s: status printed %q with error %v, want %q", c.name, got, err, c.want)
+		}
+	}
+}
+
+func TestARefusalDoesNotHideAFailedDisk(t *testing.T) {
+	t.Parallel()
+	const server = `data=$run/missing; ask() { reply='(error) IOERR'; }; status`
+	if got, err := callReplication(t, "redis", server); err == nil || !strings.Contains(got, "cannot write to") {
+		t.Errorf("got %q and error %v, want the status to fail", got, err)
+	}
+}

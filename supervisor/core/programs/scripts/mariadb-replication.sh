@@ -1,8 +1,12 @@
 # Replication for MariaDB 10.11 and later, with GTIDs and semi-synchronous commits. mariadb-rejoin.sh has the rest.
 
 diverged_or_purged=1236 # an error of the IO thread
-server_full='ERROR (1040|1203|1226)|Too many connections'
-login_denied='ERROR (1045|1698|1820|1862|4150|4151)'
+full='(ERROR|:) (1040|1203|1226) '
+denied='ERROR (1045|1698|1820|1862|4150|4151)'
+
+# server_error matches any error that the server has sent. The client's own errors have numbers from 2000 to 2999 and from
+# 5000, and it quotes an error that precedes the TLS handshake in one of them.
+server_error='ERROR [134][0-9]{3}|: [134][0-9]{3} - '
 
 # The commands log in as this local account, so they do not depend on root's password.
 admin=supd_admin
@@ -72,16 +76,8 @@ number() {
   echo $sum
 }
 
-# lasted NAME VALUE SECONDS succeeds if each call with this name has had the same value for that long, unless it is empty.
-lasted() {
-  local since earlier=''
-  [ ! -e "$run/since.$1" ] || read -r since earlier <"$run/since.$1" || earlier=''
-  if [ "$2" != "$earlier" ]; then
-    since=$EPOCHSECONDS
-    echo "$since $2" >"$run/since.$1" || die "cannot write $run/since.$1"
-  fi
-  [ -n "$2" ] && ((EPOCHSECONDS - since >= $3))
-}
+# is_read_only is the SQL condition for read_only, which is a number before MariaDB 12, and a word since.
+is_read_only="CAST(@@global.read_only AS CHAR) NOT IN ('0', 'OFF')"
 
 # own_accounts prints the statements that create supd's accounts. Dumping a view that calls a function requires EXECUTE.
 # CONNECTION ADMIN lets a replica connect when applications have used up max_connections.
@@ -96,13 +92,15 @@ GRANT SELECT, SHOW VIEW, EXECUTE, EVENT, TRIGGER, RELOAD, REPLICATION SLAVE, BIN
 SQL
 }
 
+identity_table='CREATE TABLE IF NOT EXISTS mysql.supd_database (id CHAR(36) PRIMARY KEY) ENGINE = InnoDB'
+
 # save_accounts writes the statements that each server runs when it starts. They are not replicated. The table identifies
 # the database, because the GTIDs of unrelated databases can match.
 save_accounts() {
   save "$run/accounts.sql" <<SQL
 SET sql_log_bin = 0, sql_mode = '';
 $(own_accounts)
-CREATE TABLE IF NOT EXISTS mysql.supd_database (id CHAR(36) PRIMARY KEY) ENGINE = InnoDB SELECT CAST(UUID() AS CHAR(36)) id;
+$identity_table SELECT CAST(UUID() AS CHAR(36)) id;
 SQL
 }
 
@@ -174,7 +172,7 @@ before_server() {
     more+=(--skip-slave-start=0 --rpl-semi-sync-slave-enabled=1)
   fi
   rm -f "$run/received" # supd knows that a restart loses the relay log
-  rm -f "$run"/since.* "$run/max-connections" "$run/denied" "$run/verified" "$run/starts"
+  rm -f "$run"/since.* "$run/max-connections" "$run/denied" "$run/verified" "$run/starts" "$run/accounts-digest" "$run/outsiders"
   overrides+=("${required[@]}" "${more[@]}" "--port=$SUP_PORT_MYSQL" "--socket=$socket" "--report-host=$SUP_IP")
 }
 
@@ -497,7 +495,7 @@ waits_for_replicas() { [ "$(<"$run/synchronous")" = 1 ]; }
 
 # restore_settings undoes each SET GLOBAL that suspends a guarantee, unless the member is a primary that commits alone anyway.
 restore_settings() {
-  local setting tests=''
+  local setting holds tests=''
   local settings=(sync_binlog=1 innodb_flush_log_at_trx_commit=1 gtid_strict_mode=1 "binlog_format='ROW'"
     "rpl_semi_sync_master_timeout=$forever" "rpl_semi_sync_master_wait_point='AFTER_SYNC'" rpl_semi_sync_master_wait_no_slave=1)
   if has_role primary; then
@@ -508,7 +506,11 @@ restore_settings() {
   fi
   if has_role replica; then settings+=(rpl_semi_sync_slave_enabled=1); fi
 
-  for setting in "${settings[@]}"; do tests+=", IF(@@global.$setting, NULL, \"$setting\")"; done
+  for setting in "${settings[@]}"; do
+    holds=@@global.$setting
+    [ "$setting" != read_only=1 ] || holds=$is_read_only
+    tests+=", IF($holds, NULL, \"$setting\")"
+  done
   query "SELECT CONCAT_WS(' ' $tests) AS changed"
   for setting in ${row[changed]}; do
     note_weakened "${setting%=*}"
@@ -539,7 +541,30 @@ count_replicas() {
     END { print n + 0 }' /proc/net/tcp*
 }
 
-# replica_has GTIDS succeeds if a replica that acknowledges commits has applied exactly these transactions. It asks all
+# find_outsiders SURPLUS names the clients outside the set that may be acknowledging commits. SURPLUS is how many more clients
+# stream with the members' account than the set has replicas. MariaDB shows only the number of semi-synchronous clients.
+find_outsiders() {
+  local ids hosts own allowed since=0 known=''
+  local address="LEFT(host, LENGTH(host) - LOCATE(':', REVERSE(host)))" addresses=${replica_ips[*]}
+  query "SELECT IFNULL(GROUP_CONCAT(id ORDER BY id), '') AS ids,
+      IFNULL(GROUP_CONCAT(IF(FIND_IN_SET($address, '${addresses// /,}'), NULL, $address)), GROUP_CONCAT($address)) AS hosts
+    FROM information_schema.PROCESSLIST WHERE command = 'Binlog Dump' AND (user != '$account' OR $1 > 0)"
+  ids=${row[ids]} hosts=${row[hosts]//,/ }
+  [ -n "$ids" ] || return 0
+
+  # A member can connect or disconnect between two statements.
+  own="FROM information_schema.PROCESSLIST WHERE user = '$account' AND command IN ('Binlog Dump', 'Killed')"
+  query "SELECT COUNT(*) AS earlier $own; SELECT $(counter RPL_SEMI_SYNC_MASTER_CLIENTS) AS acknowledging; SELECT COUNT(*) AS later $own"
+  allowed=$((row[earlier] > row[later] ? row[earlier] : row[later]))
+  ((allowed - $1 < ${#replica_ips[@]})) || allowed=$((allowed - $1))
+  if ((row[acknowledging] > allowed)); then echo "$EPOCHSECONDS $ids" >"$run/outsiders"; fi
+
+  # A member that rejoins acknowledges nothing, so its connection briefly hides one of the others.
+  [ ! -s "$run/outsiders" ] || read -r since known <"$run/outsiders"
+  if [ "$ids" = "$known" ] && ((EPOCHSECONDS - since < 60)); then name_outsiders $hosts; fi
+}
+
+# replica_has GTIDS succeeds if a member that acknowledges commits has applied exactly these transactions. It asks all
 # replicas at once, and does not wait for slow ones.
 replica_has() {
   local gtid name value host answers condition=@@rpl_semi_sync_slave_enabled
@@ -549,8 +574,9 @@ replica_has() {
   answers=$(while read -r name value; do
     case $name in
     Host:) host=$value ;;
-    Port:) MYSQL_PWD=$REPLICATION_PASSWORD timeout 2 "$(system mariadb)" --no-defaults --protocol=tcp "--host=$host" "--port=$value" \
-      --user=$account "${client_tls[@]}" -NBe "SELECT $condition" </dev/null & ;;
+    Port:) ! knows_replicas || [[ " ${replica_ips[*]} " = *" $host "* ]] || continue
+      MYSQL_PWD=$REPLICATION_PASSWORD timeout 2 "$(system mariadb)" --no-defaults --protocol=tcp "--host=$host" "--port=$value" \
+        --user=$account "${client_tls[@]}" -NBe "SELECT $condition" </dev/null & ;;
     esac
   done <<<"$reply")
   [[ $answers = *1* ]]
@@ -625,8 +651,8 @@ read_locked() {
 }
 
 primary_status() {
-  local position waiting read_only replicas locked
-  query "SELECT @@gtid_binlog_pos AS logged, $waiting_commit AS waiting, @@read_only OR @@global.tx_read_only AS read_only,
+  local position waiting read_only replicas locked surplus=0
+  query "SELECT @@gtid_binlog_pos AS logged, $waiting_commit AS waiting, $is_read_only OR @@global.tx_read_only AS read_only,
     @@rpl_semi_sync_master_enabled AND $(counter RPL_SEMI_SYNC_MASTER_STATUS) = 'OFF' AS timed_out"
   position=$(number "${row[logged]}") waiting=${row[waiting]} read_only=${row[read_only]}
   if [ "${row[timed_out]}" = 1 ]; then # commits have stopped waiting, and a longer timeout alone does not change that
@@ -636,6 +662,12 @@ primary_status() {
   keep_ahead "$position"
 
   replicas=$(count_replicas)
+  if knows_replicas && ((replicas > ${#replica_ips[@]})); then
+    surplus=$((replicas - ${#replica_ips[@]}))
+    replicas=${#replica_ips[@]}
+  fi
+  if waits_for_replicas; then find_outsiders $surplus; fi
+
   if lasted commit "$waiting" 2 && [ "$replicas" != 0 ]; then release_commit "$waiting"; fi
   make_room "$replicas"
   if lasted commit "$waiting" 5; then replicas=0; fi
@@ -646,7 +678,7 @@ primary_status() {
     keys+=(blocked=read-only)
   elif disk_full; then
     keys+=(blocked=disk)
-  elif [ "$replicas" = 0 ] && waits_for_replicas; then
+  elif [[ $replicas = 0 && -z $outsiders ]] && waits_for_replicas; then
     keys+=(blocked=replicas)
   elif $locked; then
     keys+=(blocked=lock)
@@ -762,10 +794,71 @@ add_notice() {
   fi
 }
 
+# read_own_objects sets digest to a value that changes with supd's accounts, and identity to the ID of the database or to
+# "lost". Each is empty while a lock hides it.
+read_own_objects() {
+  local without_waiting='SET STATEMENT lock_wait_timeout = 0, max_statement_time = 0.5 FOR' no_table='ERROR 1146 '
+  digest='' identity=''
+  ask "$patience" "$without_waiting SELECT MD5(IFNULL(GROUP_CONCAT(user, host, priv ORDER BY user, host), '')) AS digest
+      FROM mysql.global_priv WHERE user IN ('$admin', '$account');
+    $without_waiting SELECT IFNULL(MIN(id), 'lost') AS identity FROM mysql.supd_database;" || die "cannot query the server: ${reply:-it does not answer}"
+
+  if [[ $reply =~ digest:\ ([0-9a-f]+) ]]; then digest=${BASH_REMATCH[1]}; fi
+  if [[ $reply =~ identity:\ ([-0-9a-z]+) ]]; then identity=${BASH_REMATCH[1]}; fi
+  if [[ $reply = *"$no_table"*supd_database* ]]; then identity=lost; fi
+}
+
+# restore_accounts uses the monitoring session, which keeps its privileges for as long as it is connected.
+restore_accounts() {
+  local digest identity
+  query "$(own_accounts) DO 0" || (restore_as_root) || return 1
+  read_own_objects
+  save "$run/accounts-digest" <<<"$digest"
+}
+
+# restore_as_root works only while root has the password in the member's variables, or needs none.
+restore_as_root() {
+  local mariadb
+  mariadb=$(system mariadb)
+  from_file MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD
+  MYSQL_PWD=${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD} sql "--socket=$socket" --connect-timeout=2 --binary-mode --loose-skip-print-query-on-error \
+    <<<"SET sql_log_bin = 0, sql_mode = '', tx_read_only = 0, lock_wait_timeout = 1; $(own_accounts)"
+}
+
+cannot_restore_accounts() { say "cannot restore the accounts $account and $admin. To restore them, run: $supctl restart $SUP_MEMBER"; }
+
+# check_own_objects restores supd's accounts and its table. Each member does that for itself, because a lost account also
+# stops replication.
+check_own_objects() {
+  local digest identity known='' lost=''
+  read_own_objects
+
+  [ ! -e "$run/accounts-digest" ] || read -r known <"$run/accounts-digest"
+  [ -n "$known" ] || echo "$digest" >"$run/accounts-digest"
+  [[ -n $known && $digest != "$known" ]] || digest=''
+  if lasted accounts "$digest" $repair_delay; then
+    note_weakened "accounts:$account,$admin"
+    restore_accounts || cannot_restore_accounts
+  fi
+
+  known=''
+  [ ! -e "$run/identity" ] || read -r known <"$run/identity"
+  if [ "$identity" = lost ]; then
+    lost=$known
+  elif [[ -n $identity && $identity != "$known" ]]; then
+    save "$run/identity" <<<"$identity"
+  fi
+  if lasted identity "$lost" $repair_delay; then
+    note_weakened mysql.supd_database
+    query "$identity_table; INSERT IGNORE INTO mysql.supd_database VALUES ('$known')" || say "cannot restore the table mysql.supd_database"
+  fi
+}
+
 # observe_server adds the keys that do not depend on the member's role. It restores supd's accounts if the probe was denied.
 observe_server() {
+  local refusing
   read_link
-  query "SELECT @@read_only AS read_only, $(counter THREADS_CONNECTED) >= @@max_connections AS is_full,
+  query "SELECT $is_read_only AS read_only, $(counter THREADS_CONNECTED) >= @@max_connections AS is_full,
     @@max_connect_errors < $never_block_hosts AS blocks_hosts"
 
   if [ ${#link[@]} != 0 ]; then
@@ -777,7 +870,8 @@ observe_server() {
   fi
 
   if [ -e "$run/denied" ]; then
-    keys+=(refusing=password)
+    name_refusal "$(<"$run/configured")" "$(<"$run/denied")"
+    keys+=("refusing=$refusing")
   elif [ "${row[is_full]}" = 1 ]; then
     keys+=(refusing=connections)
   fi
@@ -786,18 +880,27 @@ observe_server() {
   [ "${row[blocks_hosts]}" = 0 ] || query "SET GLOBAL max_connect_errors = $never_block_hosts"
   if [ -e "$run/denied" ]; then
     rm "$run/denied"
-    query "$(own_accounts) DO 0" || say "cannot restore the account $admin. To restore it, run: $supctl restart $SUP_MEMBER"
+    restore_accounts || cannot_restore_accounts
   fi
+}
+
+# refusal_status reports on a server that has ended the monitoring session, and refuses a new one.
+refusal_status() {
+  local refusing
+  name_refusal "$(<"$run/configured")" "$reply"
+  [ $refusing = connections ] || (restore_as_root) || cannot_restore_accounts
+  print_status "refusing=$refusing"
 }
 
 status() {
   local keys=() patience=4
   if ! ask $patience 'DO 0;'; then
-    if [[ $reply =~ $server_full ]]; then report refusing=connections; return; fi
-    if [[ $reply =~ $login_denied ]]; then report refusing=password; return; fi
-    die "cannot query the server: ${reply:-it does not answer}"
+    [[ $reply =~ $server_error ]] || die "cannot query the server: ${reply:-it does not answer}"
+    refusal_status
+    return
   fi
 
+  check_own_objects
   observe_server
   restore_settings
   if has_role primary; then
@@ -810,17 +913,16 @@ status() {
   report "${keys[@]}"
 }
 
-# log_in opens a new session, and tells the status command if the server denies it.
+# log_in opens a new session, and exits unless the server answers. It tells the status command if the server denies it.
 log_in() {
   local output
   output=$(load -e 'DO 0' 2>&1) && return
-  [[ ! $output =~ $login_denied ]] || : >"$run/denied"
-  echo "$output"
-  return 1
+  [[ $output =~ $server_error ]] || die "$output"
+  [[ $output =~ $full ]] || save "$run/denied" <<<"$output"
 }
 
 ready() {
-  probe_server "$server_full|$login_denied" log_in
+  log_in
   data=$(<"$run/configured")
   probe_disk "$data"
 }

@@ -13,14 +13,21 @@ required=(-c hot_standby=on -c wal_log_hints=on -c wal_retrieve_retry_interval=5
 # stops a primary.
 callbacks='fetch_wal|end_recovery|checkpoint'
 
-# These patterns match the reasons for which a running server refuses a connection.
+# These patterns match common reasons for which a running server refuses a connection, if its messages are in English.
 full='too many (clients|connections)|connection slots|exceeds "?max_wal_senders'
 denied='authentication failed|no password supplied|pg_hba.conf|not permitted to log in|FATAL: +role .* does not exist|not currently accepting'
-starting='the database system is (starting up|not yet accepting|in recovery mode)'
+
+# psql runs in the C locale, so these patterns do not depend on the server's language. The first matches any failure to
+# connect. The second matches one that the server has explained, because libpq puts two spaces after its severity.
+no_session='psql: error: connection to server'
+rejected="$no_session.* failed: [^:]+:  "
+
+# These are the exit statuses of query if the server has answered with an error, and if it accepts no sessions yet.
+refused=4 starting=5
 
 # local_account is a superuser without a password. Only the server's own operating system user can log in as this role.
 local_account=supd_local
-local_rule="local postgres $local_account peer map=$local_account"
+local_rule="local all $local_account peer map=$local_account"
 
 prepare() {
   from_file POSTGRES_USER POSTGRES_PASSWORD
@@ -31,26 +38,54 @@ prepare() {
   unset PGPASSWORD PGHOSTADDR PGOPTIONS PGSERVICE
 }
 
-# connect CONNINFO PSQL_ARG... runs psql for at most time_limit seconds, if that is set. On failure, it sets error to the
-# reason. If the server is full, it connects as a WAL sender, which can run SQL but does not count toward max_connections.
+# run_psql CONNINFO PSQL_ARG... runs psql for at most time_limit seconds, if that is set. On failure, it sets error to the reason.
 # The options override the user's defaults. A standby, for example, refuses every serializable transaction.
-connect() {
-  local replication options='-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog -c role=none'
+run_psql() {
+  local options="-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog -c role=none $more_options"
   options+=' -c default_transaction_isolation=read\\ committed'
-  for replication in false database; do
-    { error=$(${time_limit:+timeout --foreground "$time_limit"} "$dir/psql" -XAtqw -v ON_ERROR_STOP=1 \
-      -d "$1 dbname=postgres application_name=supd options='$options' replication=$replication" "${@:2}" 2>&1 >&3); } 3>&1 && return
-    [[ $error =~ $full ]] || break
-  done
+  { error=$(LC_ALL=C ${time_limit:+timeout --foreground "$time_limit"} "$dir/psql" -XAtqw -v ON_ERROR_STOP=1 \
+    -d "dbname=postgres $1 application_name=supd options='$options'" "${@:2}" 2>&1 >&3); } 3>&1
+}
+
+# connect CONNINFO PSQL_ARG... is run_psql. If the server rejects the session, connect sets refusal to the answer and connects as
+# a WAL sender, which can run SQL but does not count toward max_connections.
+connect() {
+  refusal=''
+  run_psql "$1 replication=false" "${@:2}" && return
+  [[ $error =~ $rejected ]] || return 1
+
+  refusal=$error
+  run_psql "$1 replication=database" "${@:2}" && return
+  [[ $error != *"$no_session"* ]] || error=$refusal
   return 1
 }
 
-# connect_as USER PSQL_ARG... connects to this member's server.
+# read_lock sets lock to the lines of the server's PID file.
+read_lock() { [ -e "$PGDATA/postmaster.pid" ] && mapfile -t lock <"$PGDATA/postmaster.pid"; }
+
+# connect_as USER DATABASE PSQL_ARG... connects to this member's server. Only a superuser may set lc_messages, so the login of
+# a role that has lost that attribute fails.
 connect_as() {
-  local lock
+  local lock more_options='-c lc_messages=C'
   error="the server is not running"
-  [ -e "$PGDATA/postmaster.pid" ] && mapfile -t lock <"$PGDATA/postmaster.pid" || return 1
-  PGUSER=$1 PGPASSWORD=$POSTGRES_PASSWORD PGHOST=${lock[4]:-$run} PGPORT=${lock[3]} connect connect_timeout=5 "${@:2}"
+  read_lock || return 1
+  PGUSER=$1 PGPASSWORD=$POSTGRES_PASSWORD PGHOST=${lock[4]:-$run} PGPORT=${lock[3]} connect "dbname=$2 connect_timeout=5" "${@:3}"
+}
+
+# usual_user prints the role whose login has worked last, so that the server does not log a failure each second.
+usual_user() { if [ -e "$run/use-local-account" ]; then echo $local_account; else echo "${POSTGRES_USER:-postgres}"; fi; }
+
+# classify_failure returns refused if the server answers, starting if it accepts no sessions yet, and otherwise 1.
+classify_failure() {
+  local lock first status=0
+  read_lock && [[ ${lock[7]} != stopping* ]] || return 1
+  "$dir/pg_isready" -q -h "${lock[4]:-$run}" -p "${lock[3]}" -U "$(usual_user)" -d postgres || status=$?
+  [ $status != 0 ] || return $refused
+  [ $status != 1 ] || return $starting
+
+  # A server that cannot start a process sends an error without a code, which pg_isready takes for silence.
+  read -r -n 1 -t 1 first 2>/dev/null <"/dev/tcp/$self/${lock[3]}" && [ "$first" = E ] || return 1
+  return $refused
 }
 
 # put_first FILE LINE makes a line the first of a configuration file. It fails if the file is read-only.
@@ -75,33 +110,45 @@ admit_local_account() {
   [ $changed = true ] || return 0
 
   say "the server refuses the login of ${POSTGRES_USER:-postgres}, so supd has added a rule for $local_account to $(<"$run/hba_file")"
-  "$dir/pg_ctl" -s reload && retry 2 connect_as $local_account -c ''
+  "$dir/pg_ctl" -s reload && retry 1 connect_as $local_account postgres -c ''
 }
 
-# query PSQL_ARG... runs SQL on this member's server, as the superuser or else as local_account. It remembers which login
-# works, so that the server does not log a failure each second.
-query() {
-  local error
-  if [ -e "$run/use-local-account" ]; then
-    connect_as $local_account "$@" && return
-    [[ ! $error =~ $denied ]] || rm -f "$run/use-local-account"
-  fi
-
-  if [[ -z $error || $error =~ $denied ]]; then
-    connect_as "${POSTGRES_USER:-postgres}" "$@" && return
-  fi
-
-  if [[ $error =~ $denied ]] && admit_local_account && connect_as $local_account "$@"; then
-    touch "$run/use-local-account"
+# choose_user DATABASE finds a role that can log in, which usual_user then prints.
+choose_user() {
+  if connect_as "${POSTGRES_USER:-postgres}" "$1" -c ''; then
+    rm -f "$run/use-local-account"
     return
   fi
-  echo "$error" >&2
-  return 1
+  admit_local_account || true # the rules may admit that role already
+  connect_as $local_account "$1" -c '' && touch "$run/use-local-account"
+}
+
+# query PSQL_ARG... runs SQL on this member's server. Whatever the reason for a refusal, it tries the other role and template1.
+# If it could not get an ordinary session in the database postgres, it sets refusal to the server's answer.
+query() {
+  local error answer database status=0
+  connect_as "$(usual_user)" postgres "$@" && return
+  answer=$error
+  classify_failure || status=$?
+
+  if [[ $status = "$refused" && $answer = *"$no_session"* ]]; then
+    for database in postgres template1; do
+      choose_user $database || continue
+      if connect_as "$(usual_user)" $database "$@"; then
+        [ $database = postgres ] || refusal=$answer
+        return 0
+      fi
+      answer=$error
+      break
+    done
+  fi
+  echo "$answer" >&2
+  return $status
 }
 
 # query_primary SQL [SECONDS] runs SQL on the primary.
 query_primary() {
-  local error time_limit=$2
+  local error refusal time_limit=$2
   connect "$primary tcp_user_timeout=10000 keepalives_idle=5" -c "$1" && return
   echo "${error:-the primary did not answer}" >&2
   return 1
@@ -216,8 +263,9 @@ restore_settings() {
 accepts_connections() { answers t 'SELECT true'; }
 
 is_starting() {
-  local output
-  ! output=$(query -c '' 2>&1) && [[ $output =~ $starting ]]
+  local status=0
+  query -c '' 2>/dev/null || status=$?
+  [ $status = $starting ]
 }
 
 # expect SETTING VALUE waits until the server uses a value that assume has written.
@@ -399,10 +447,12 @@ find_limits() {
   done
 }
 
+admits_replicas() { matches "^[^#]*\b$account\b" "$1"; }
+
 # admit_replicas FILE appends the account's rules to pg_hba.conf.
 admit_replicas() {
   [ -r "$1" ] || die "cannot read $1"
-  ! grep -q "^[^#]*\b$account\b" "$1" || return 0
+  ! admits_replicas "$1" || return 0
   [ -w "$1" ] || die "$1 is read-only and has no rule for replicas. Add the line: host replication,postgres $account all scram-sha-256"
   printf '\n%s\n' "host replication,postgres $account all scram-sha-256" >>"$1"
   sync "$1"
@@ -772,11 +822,25 @@ detach() {
   save "$run/last-receipt" <<<"$flushed"
 }
 
+# rewind_functions lists the functions that the account needs for pg_rewind and for the synchronization of slots.
+rewind_functions="SELECT oid FROM pg_proc WHERE oid IN ('pg_ls_dir(text, boolean, boolean)'::regprocedure, 'pg_stat_file(text, boolean)'::regprocedure,
+  'pg_read_binary_file(text)'::regprocedure, 'pg_read_binary_file(text, bigint, bigint, boolean)'::regprocedure,
+  to_regprocedure('pg_log_standby_snapshot()')) AND current_database() = 'postgres' ORDER BY oid"
+
+# accounts_digest is a query for a value that changes with supd's roles and their privileges. It needs the database postgres.
+accounts_digest="SELECT md5(concat(ARRAY(SELECT roles FROM pg_authid roles WHERE rolname IN ('$account', '$local_account') ORDER BY oid),
+    pg_has_role(id, 'pg_checkpoint', 'member'), has_database_privilege(id, current_database(), 'CONNECT'),
+    ARRAY(SELECT has_function_privilege(id, oid, 'EXECUTE') FROM ($rewind_functions) functions)))
+  FROM CAST(to_regrole('$account') AS oid) id WHERE current_database() = 'postgres'"
+
+# unreplicated_writes makes a session commit even if no replica can connect.
+unreplicated_writes="SET synchronous_commit = local; SET default_transaction_read_only = off; SET lock_timeout = '2s';"
+
 # create_accounts runs after each promotion, because the database may be older than the password.
 create_accounts() {
-  query >/dev/null <<SQL
-SET synchronous_commit = local;
-SET default_transaction_read_only = off;
+  local digest
+  digest=$(query <<SQL
+$unreplicated_writes
 SET password_encryption = 'scram-sha-256';
 SET log_statement = none;
 SET log_min_duration_statement = -1;
@@ -785,17 +849,47 @@ SET log_min_error_statement = panic;
 \getenv password REPLICATION_PASSWORD
 BEGIN;
 SELECT 'CREATE ROLE $account' WHERE to_regrole('$account') IS NULL \gexec
-ALTER ROLE $account LOGIN REPLICATION PASSWORD :'password';
+ALTER ROLE $account LOGIN REPLICATION CONNECTION LIMIT -1 PASSWORD :'password' VALID UNTIL 'infinity';
 SELECT 'GRANT pg_checkpoint TO $account' WHERE NOT pg_has_role('$account', 'pg_checkpoint', 'member') \gexec
-GRANT CONNECT ON DATABASE postgres TO $account;
-GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), pg_read_binary_file(text),
-  pg_read_binary_file(text, bigint, bigint, boolean) TO $account;
-SELECT 'GRANT EXECUTE ON FUNCTION pg_log_standby_snapshot() TO $account' WHERE current_setting('server_version_num')::int >= 170000 \gexec
+SELECT 'GRANT CONNECT ON DATABASE postgres TO $account' WHERE current_database() = 'postgres' \gexec
+SELECT format('GRANT EXECUTE ON FUNCTION %s TO $account', oid::regprocedure) FROM ($rewind_functions) functions \gexec
 SELECT 'CREATE ROLE $local_account' WHERE to_regrole('$local_account') IS NULL \gexec
 ALTER ROLE $local_account LOGIN SUPERUSER PASSWORD NULL;
+$accounts_digest;
 COMMIT;
 SQL
-  touch "$run/account"
+  ) || return 1
+  save "$run/account" <<<"$digest"
+}
+
+# lost_database is a query for the statement that makes the database postgres usable again, if it needs one.
+lost_database="SELECT CASE (SELECT datallowconn FROM pg_database WHERE datname = 'postgres') WHEN true THEN NULL
+  WHEN false THEN 'ALTER DATABASE postgres ALLOW_CONNECTIONS true' ELSE 'CREATE DATABASE postgres TEMPLATE template0' END"
+
+# restore_access STATEMENT DIGEST takes the results of lost_database and accounts_digest, and repairs what the other members need.
+restore_access() {
+  local digest=$2
+  [[ ! -e $run/account || $digest != "$(<"$run/account")" ]] || digest=''
+
+  if lasted database "$1" $repair_delay; then
+    note_weakened database:postgres
+    query -c "$unreplicated_writes" -c "$1" && create_accounts || say "cannot restore the database postgres"
+  fi
+  if lasted accounts "$digest" $repair_delay; then
+    note_weakened "accounts:$account,$local_account"
+    create_accounts || say "cannot restore the roles $account and $local_account"
+  fi
+}
+
+# restore_rule adds the replicas' rule again if a user has removed it.
+restore_rule() {
+  local file
+  file=$(<"$run/hba_file")
+  [[ -r $file && -w $file ]] && ! admits_replicas "$file" || return 0
+
+  note_weakened pg_hba.conf
+  admit_replicas "$file"
+  "$dir/pg_ctl" -s reload
 }
 
 checkpoint() { with_progress recovery_work query -c CHECKPOINT; }
@@ -856,25 +950,29 @@ diagnose() {
   save "$run/stalled" <<<"$EPOCHSECONDS $1 $finding"
 }
 
-# observe SQL sets row to the result of a query. If the server cannot answer, observe reports why, and exits.
+# observe SQL sets row to the result of a query, and refusal as query does. If there is no result, observe reports why, and exits.
 observe() {
-  if row=$(query -c "$1" 2>&1); then
-    row=${row##*$'\n'}
+  local output lines refusing status=0
+  output=$(query -c "$1" 2>&1 && echo "${refusal//$'\n'/ }" && echo end) || status=$?
+  if [ $status = 0 ]; then
+    mapfile -t lines <<<"$output"
+    row=${lines[-3]} refusal=${lines[-2]}
     return
   fi
 
-  if [[ $row =~ $full ]]; then
-    report refusing=connections
-  elif [[ $row =~ $denied ]]; then
-    say "$row"
-    report refusing=password
-  elif [[ $row =~ $starting ]] && ! has_role primary; then
+  if [ $status = $refused ]; then
+    name_refusal "$PGDATA" "${output#*"$no_session"* failed: }"
+    print_status "refusing=$refusing"
+  elif [ $status = $starting ] && ! has_role primary; then
     recovery_status
   else
-    die "$row"
+    die "$output"
   fi
   exit
 }
+
+# add_refusal sets refusing if the result of crowded has not, but observe was refused an ordinary session.
+add_refusal() { [[ -n $refusing || -z $refusal ]] || name_refusal "$PGDATA" "${refusal#* failed: }"; }
 
 # recovery_status reports on a standby that does not accept connections yet. It counts as syncing until it has made no
 # progress for a minute.
@@ -899,13 +997,30 @@ crowded="SELECT 'connections' FROM pg_stat_activity WHERE backend_type = 'client
   HAVING count(*) >= current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
     - coalesce(current_setting('reserved_connections', true)::int, 0)"
 
-streaming_replicas="SELECT count(*) FROM pg_stat_replication WHERE application_name = '$standby' AND state = 'streaming'"
+# A member has no slot until it could create one, and never with the scripts of release c4f07b1. may_lack_slot is true for a
+# client that can be such a member: the set has enough replicas, and one of them has that address or has no slot on the primary.
+may_lack_slot=true
+if knows_replicas; then
+  may_lack_slot="count(*) FILTER (WHERE usename = '$account') OVER () <= ${#replica_ips[@]}
+    AND (host(client_addr) = ANY (string_to_array('${replica_ips[*]}', ' '))
+      OR (SELECT count(*) FROM pg_replication_slots WHERE $is_member_slot) < ${#replica_ips[@]})"
+fi
+
+# with_standbys defines the clients whose name lets them acknowledge commits, including logical ones. The server ignores the
+# case of that name. A session that has outlived its role has no usename.
+with_standbys="WITH standbys AS (SELECT state, coalesce(host(client_addr), 'localhost') AS address,
+    (coalesce(usename = '$account', true) AND (slot_name IS NOT NULL OR $may_lack_slot)) IS TRUE AS is_member
+  FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid AND $is_member_slot
+  WHERE lower(application_name) = '$standby' AND state NOT IN ('startup', 'backup'))"
+
+streaming_replicas="SELECT count(*) FROM standbys WHERE is_member AND state = 'streaming'"
+outside_replicas="SELECT string_agg(address, ' ' ORDER BY address) FROM standbys WHERE NOT is_member AND current_setting('synchronous_standby_names') <> ''"
 
 # blocked is a query for the reason why applications cannot commit. A read-only default counts if it applies to the whole
 # server, or to every database that applications would use.
 blocked="SELECT CASE
   WHEN pg_is_in_recovery() THEN 'read-only'
-  WHEN current_setting('synchronous_standby_names') <> '' AND ($streaming_replicas) = 0 THEN 'replicas'
+  WHEN current_setting('synchronous_standby_names') <> '' AND NOT EXISTS (SELECT FROM standbys WHERE state = 'streaming') THEN 'replicas'
   WHEN CASE WHEN current_setting('default_transaction_read_only')::bool
     THEN (SELECT source !~ 'user|database' FROM pg_settings WHERE name = 'default_transaction_read_only') END THEN 'read-only'
   WHEN NOT EXISTS (SELECT FROM pg_database d WHERE datallowconn AND NOT datistemplate
@@ -916,19 +1031,8 @@ blocked="SELECT CASE
   WHEN EXISTS (SELECT FROM pg_locks WHERE mode = 'RowExclusiveLock' AND waitstart < now() - interval '10s') THEN 'lock' END"
 
 # slow_commit is a query that identifies the oldest statement that is waiting for a replica, if it is not a recent one.
+# The server does not record when a wait began.
 slow_commit="SELECT extract(epoch FROM min(query_start)) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '3s'"
-
-# still_waits STATEMENT succeeds if that result of slow_commit has not changed for five seconds. The server does not record
-# when a wait began.
-still_waits() {
-  local earlier since
-  [ ! -s "$run/slow-commit" ] || read -r earlier since <"$run/slow-commit"
-  if [ "$earlier" != "$1" ]; then
-    since=$EPOCHSECONDS
-    echo "$1 $since" >"$run/slow-commit"
-  fi
-  ((EPOCHSECONDS - since >= 5))
-}
 
 notice="SELECT CASE
   WHEN EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) setting
@@ -936,14 +1040,19 @@ notice="SELECT CASE
   WHEN EXISTS (SELECT FROM pg_replication_slots WHERE NOT temporary AND NOT starts_with(slot_name, '$member_slots')) THEN 'slots' END"
 
 primary_status() {
-  local row role position replicas names refusing cause waiter warning obsolete slot_notice=slots
-  observe "SELECT CASE WHEN pg_is_in_recovery() THEN 'replica' ELSE 'primary' END,
+  local row refusal role position replicas names refusing cause waiter warning obsolete hosts repair digest slot_notice=slots
+  observe "$with_standbys SELECT CASE WHEN pg_is_in_recovery() THEN 'replica' ELSE 'primary' END,
     CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END - '0/0', ($streaming_replicas),
-    ($weakened), ($crowded), ($blocked), ($slow_commit), ($notice), EXISTS (SELECT FROM pg_replication_slots WHERE $is_obsolete_slot)"
-  IFS='|' read -r role position replicas names refusing cause waiter warning obsolete <<<"$row"
+    ($weakened), ($crowded), ($blocked), ($slow_commit), ($notice), EXISTS (SELECT FROM pg_replication_slots WHERE $is_obsolete_slot),
+    ($outside_replicas), ($lost_database), ($accounts_digest)"
+  IFS='|' read -r role position replicas names refusing cause waiter warning obsolete hosts repair digest <<<"$row"
+  add_refusal
+  name_outsiders $hosts
 
   restore_settings "$names"
-  if [ -n "$waiter" ] && still_waits "$waiter"; then cause=replicas; fi
+  if [ "$role" = primary ]; then restore_access "$repair" "$digest"; fi
+  if [ "$cause" = replicas ]; then restore_rule; fi
+  if lasted commit "$waiter" 5; then cause=replicas; fi
   if uses_slot_sync; then hold_consumers || say "cannot update synchronized_standby_slots"; fi
   [ "$warning" != slots ] || warning=$slot_notice
   if [ "$obsolete" = t ]; then
@@ -969,10 +1078,11 @@ limit_patience() {
 }
 
 replica_status() {
-  local row recovering position flushed streaming paused names refusing finding keys
+  local row refusal recovering position flushed streaming paused names refusing finding keys
   observe "SELECT pg_is_in_recovery(), pg_last_wal_replay_lsn() - '0/0', pg_last_wal_receive_lsn() - '0/0', $is_streaming,
     CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END, ($weakened), ($crowded)"
   IFS='|' read -r recovering position flushed streaming paused names refusing <<<"$row"
+  add_refusal
   restore_settings "$names"
   if [ "$recovering" = f ]; then
     report role=primary streaming=false broken=promoted
@@ -1008,7 +1118,7 @@ raise_received() {
 }
 
 detached_status() {
-  local row recovering position flushed receiving idle received start
+  local row refusal recovering position flushed receiving idle received start
   observe "$replay"
   read_replay "$row"
   if [ "$recovering" = f ]; then
@@ -1044,7 +1154,9 @@ status() {
 }
 
 ready() {
-  probe_server "$full|$denied" query -c 'SELECT 1'
+  local error refusal status=0
+  connect_as "$(usual_user)" postgres -c 'SELECT 1' >/dev/null || classify_failure || status=$?
+  [[ $status = 0 || $status = "$refused" ]] || die "$error"
   probe_disk "$PGDATA"
 }
 

@@ -6,6 +6,8 @@ nowhere=("$SUP_IP" 0)
 silence=5 # the seconds after which a streaming peer counts as unreachable
 session_patience=1
 probe_key=$account:probe
+full='max number of clients'
+denied='WRONGPASS|NOAUTH|NOPERM'
 
 # prepare also reads what the server's start has learned from the configuration.
 prepare() {
@@ -96,13 +98,13 @@ paused() {
   connect || die "cannot connect to the server"
   printf 'SUPD-PROBE\nAUTH %s %s\n' $account "$(quoted_password)" >&"$outgoing"
   read -r -t 10 -u "$connection" reply || die "the server does not answer"
-  [[ $reply = *'max number of clients'* ]] || read -r -t 1 -u "$connection" _ || status=$?
+  [[ $reply =~ $full ]] || read -r -t 1 -u "$connection" _ || status=$?
   exec {connection}<&- {outgoing}>&-
-  [[ $reply = *'max number of clients'* ]] || ((status > 128))
+  [[ $reply =~ $full ]] || ((status > 128))
 }
 
 # read_info SECTION... fills the array info with the fields of INFO. If the server is alive but does not let supd see it,
-# read_info sets refusal to the reason instead.
+# read_info sets refusal to paused, busy or error instead.
 declare -A info
 read_info() {
   local status=0 line
@@ -112,11 +114,11 @@ read_info() {
     if paused; then refusal=paused; else try 10 INFO persistence "$@" || die "the server does not answer"; fi
   fi
 
-  case $reply in
-  *'max number of clients'*) refusal=connections ;;
-  '(error) WRONGPASS'* | '(error) NOAUTH'* | '(error) NOPERM'*) refusal=password ;;
-  '(error) BUSY'*) refusal=busy ;;
-  esac
+  if [[ $reply = '(error) BUSY'* ]]; then
+    refusal=busy
+  elif failed || [[ $reply =~ $full ]]; then
+    refusal=error
+  fi
   [ -z "$refusal" ] || return 0
 
   while read -r line; do [[ $line != ?*:* ]] || info[${line%%:*}]=${line#*:}; done <<<"$reply"
@@ -126,7 +128,7 @@ read_info() {
 # need_info SECTION... is read_info for a command that cannot do its work otherwise.
 need_info() {
   read_info replication "$@"
-  [ -z "$refusal" ] || die "the server refuses supd's session ($refusal)"
+  [ -z "$refusal" ] || die "the server refuses supd's session (${refusal/error/$reply})"
 }
 
 # read_settings fills the array settings with the current values of those that matter here.
@@ -381,7 +383,7 @@ allow_slow_copies() {
 # print_setup prints the assignments that prepare reads.
 print_setup() {
   local name
-  for name in data log copy_timeout appendfsync known_users; do printf '%s=%q\n' $name "${!name}"; done
+  for name in data log copy_timeout appendfsync known_users default_password; do printf '%s=%q\n' $name "${!name}"; done
   for name in "${!renamed[@]}"; do printf 'renamed[%q]=%q\n' "$name" "${renamed[$name]}"; done
 }
 
@@ -392,8 +394,9 @@ before_load() {
   check_outdated
   set_damaged_files_aside
   find_data
-  rm -f "$log/$first_rewrite"
+  rm -f "$log/$first_rewrite" "$run/account"
 
+  default_password=${PROGRAM_PASSWORD:-${conf[requirepass]}}
   copy_timeout=60 appendfsync=${conf[appendfsync]:-everysec} known_users=" default ${conf[users]} "
   if has '[0-9]+' "${conf[repl-timeout]}" && ((${conf[repl-timeout]} > copy_timeout)); then copy_timeout=${conf[repl-timeout]}; fi
   [ -z "${conf[unread]}" ] || appendfsync=no known_users='' # the configuration may choose anything
@@ -412,15 +415,44 @@ remove_saved_role() {
   sync "$1"
 }
 
+# account_rules prints the account's name and its ACL rules.
+account_rules() {
+  local hash
+  hash=$(printf %s "$REPLICATION_PASSWORD" | sha256sum)
+  echo "$account on #${hash%% *} +sync +psync +replconf +ping +info +replicaof +config|get +config|set +acl|users +acl|getuser +bgrewriteaof +persist ~$probe_key"
+}
+
+# restore_account defines the account again. It works only while the default user has the password that the server started with.
+restore_account() {
+  local request
+  [ -n "${renamed[ACL]-kept}" ] || return 1
+  request="${renamed[ACL]:-ACL} SETUSER $(account_rules)"
+  if ! account=default REPLICATION_PASSWORD=$default_password ask_once 2 "$request" || failed; then
+    say "cannot restore the user $account: $reply"
+    return 1
+  fi
+  note_weakened "accounts:$account"
+  rm -f "$run/account"
+}
+
+# check_account restores the account if it has changed since the last call.
+check_account() {
+  [ -n "${renamed[ACL]-kept}" ] && try 2 ACL GETUSER $account || return 0
+  [[ $reply =~ $denied ]] || ! failed || return 0 # the server has become busy
+
+  if [[ -e $run/account && $(<"$run/account") != "${reply//$'\n'/ }" ]]; then
+    restore_account && try 2 ACL GETUSER $account || return 0
+  fi
+  [ -e "$run/account" ] || save "$run/account" <<<"${reply//$'\n'/ }"
+}
+
 before_server() {
-  local hash rules="+sync +psync +replconf +ping +info +replicaof +config|get +config|set +acl|users +bgrewriteaof +persist ~$probe_key"
   need_password
   remove_saved_role "$1"
   [ -e "$run/role.conf" ] || save_role detached "replicaof ${nowhere[*]}"
-  hash=$(printf %s "$REPLICATION_PASSWORD" | sha256sum)
   printf '%s\n' "port $SUP_PORT_REDIS" 'appendonly yes' 'appendfilename appendonly.aof' 'replica-read-only yes' "replica-announce-ip $SUP_IP" \
     'repl-diskless-sync-delay 0' 'repl-ping-replica-period 1' 'repl-backlog-ttl 0' "min-replicas-max-lag $silence" \
-    "user $account on #${hash%% *} $rules" "masteruser $account" "masterauth $(quoted_password)" \
+    "user $(account_rules)" "masteruser $account" "masterauth $(quoted_password)" \
     "include $run/role.conf" | save "$run/redis.conf"
   overrides+=(--include "$run/redis.conf")
 }
@@ -491,13 +523,24 @@ adjust_timeout() {
   [ "${settings[repl-timeout]}" = "$timeout" ] || query CONFIG SET repl-timeout "$timeout"
 }
 
-# count_replicas sets replicas to the number of those that stream and answer.
+# count_replicas sets replicas to the number of members that stream and answer. Each member announces its own address. Any other
+# replica satisfies WAIT and min-replicas-to-write too, unless it has never acknowledged an offset, as with a backup.
 count_replicas() {
-  local name
+  local name ip offset lag members=" ${replica_ips[*]} " unseen=" ${replica_ips[*]} "
   replicas=0
   for name in "${!info[@]}"; do
-    [[ $name = slave[0-9]* && ${info[$name]} =~ state=online.*lag=([0-9]+) ]] || continue
-    ((BASH_REMATCH[1] > silence)) || replicas=$((replicas + 1))
+    [[ $name = slave[0-9]* && ${info[$name]} =~ ^ip=([^,]*),.*state=online,offset=([0-9]+),lag=([0-9]+) ]] || continue
+    ip=${BASH_REMATCH[1]} offset=${BASH_REMATCH[2]} lag=${BASH_REMATCH[3]}
+    if ! knows_replicas; then members+="$ip " unseen+="$ip "; fi
+
+    if [[ $members = *" $ip "* ]] && ((lag > silence)); then
+      continue
+    elif [[ $unseen = *" $ip "* ]]; then
+      unseen=${unseen/" $ip "/ }
+      replicas=$((replicas + 1))
+    elif ((offset > 0 && required > 0)); then
+      name_outsiders "$ip"
+    fi
   done
 }
 
@@ -640,20 +683,36 @@ add_observations() {
   add_notice
 }
 
+# refusal_status ANSWER reports on a server that does not let supd see it. It must follow read_info.
+refusal_status() {
+  local refusing=$refusal blocked=''
+  if [ "$refusal" = error ]; then
+    name_refusal "$data" "${1#'(error) '}"
+  elif has_role primary; then
+    blocked=blocked=lock
+  fi
+  print_status "refusing=$refusing" $blocked
+}
+
 status() {
-  local words=()
+  local words=() answer
   read_info replication clients stats
+  answer=$reply
+  if [[ $refusal = error && $answer =~ $denied ]] && restore_account; then
+    read_info replication clients stats
+    answer=$reply
+  fi
   echo "$EPOCHSECONDS" >"$run/observed"
 
-  if [ -z "$refusal" ]; then
-    add_observations
-  else
-    words=("refusing=$refusal")
-    if [[ $refusal = busy || $refusal = paused ]] && has_role primary; then words+=(blocked=lock); fi
+  if [ -n "$refusal" ]; then
+    refusal_status "$answer"
+    return
   fi
+  check_account
+  add_observations
 
   # A weakened setting briefly prevents a failover, so its report waits while only a failover could save the data.
-  if [ -e "$log/$outdated" ]; then echo "${words[*]}"; else report "${words[@]}"; fi
+  if [ -e "$log/$outdated" ]; then print_status "${words[@]}"; else report "${words[@]}"; fi
 }
 
 # every_second protects the data and a running copy while supd is down.

@@ -22,22 +22,65 @@ note_weakened() {
   save "$run/weakened" <<<"$1"
 }
 
+# repair_delay is how long the loss of one of supd's accounts or databases must last. Loading a dump drops and recreates them.
+repair_delay=3 # seconds
+
+# replica_ips holds the addresses of the members that may replicate from this primary. Daemons up to 0.4.0 do not provide them.
+read -r -a replica_ips <<<"$SUP_REPLICA_IPS"
+knows_replicas() { [ -n "${SUP_REPLICA_IPS+set}" ]; }
+
+# name_outsiders HOST... adds to the report the hosts of clients that are not members, but can acknowledge commits. They stay
+# connected, because they would return immediately and acknowledge commits between two reports.
+outsiders=''
+name_outsiders() {
+  local host room=47 # supd limits the length of a value
+  for host; do
+    host=${host:0:room}
+    [[ ,$outsiders, != *,"$host",* ]] && ((${#outsiders} + ${#host} <= room)) || continue
+    outsiders+=${outsiders:+,}$host
+  done
+}
+
+# print_status WORD... prints the output of the status command, and leaves a restored setting for a later report.
+print_status() { echo "$*${outsiders:+ weakened=outside-replica:$outsiders}"; }
+
 # report WORD... prints the output of the status command.
 report() {
   local setting
-  if [ -e "$run/weakened" ]; then
+  if [[ -e $run/weakened && -z $outsiders ]]; then
     read -r setting <"$run/weakened"
     set -- "$@" "weakened=$setting"
     rm "$run/weakened"
   fi
-  echo "$*"
+  print_status "$@"
 }
 
-# probe_server REFUSAL COMMAND... runs a client. An error that matches the regular expression counts as success, because a
-# server that refuses a new session still serves its other sessions. The status command reports the refusal.
-probe_server() {
-  local output
-  output=$("${@:2}" 2>&1) || [[ $output =~ $1 ]] || die "$output"
+# Any answer proves that a server is alive, and it may still serve its other sessions. The readiness probe therefore
+# succeeds, and the status command reports the refusal. A database's patterns full and denied only choose the word for it.
+
+# name_refusal DIR ANSWER sets refusing to that word, and prints an answer that has no word of its own. Such an answer may
+# come from a failed disk, which must not keep the primary from being replaced.
+name_refusal() {
+  if [[ $2 =~ $full ]]; then
+    refusing=connections
+  elif [[ $2 =~ $denied ]]; then
+    refusing=password
+  else
+    refusing=error
+    echo "message=${2//$'\n'/ }"
+    probe_disk "$1"
+  fi
+}
+
+# lasted NAME VALUE SECONDS succeeds if each call with this name has had the same value for that long, unless it is empty.
+lasted() {
+  local since earlier=''
+  [ ! -e "$run/since.$1" ] || read -r since earlier <"$run/since.$1" || earlier=''
+  if [ "$2" != "$earlier" ]; then
+    since=$EPOCHSECONDS
+    echo "$since $2" >"$run/since.$1" || die "cannot write $run/since.$1"
+  fi
+  [ -n "$2" ] && ((EPOCHSECONDS - since >= $3))
 }
 
 # await SECONDS WHAT COMMAND... is retry, but exits if the time runs out.

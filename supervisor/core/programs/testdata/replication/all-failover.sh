@@ -25,6 +25,9 @@ write
 identical 1 2
 refuses 1
 
+# shellcheck source=outsiders.sh
+. ./outsiders.sh
+
 step "a restart in place keeps the roles"
 crash 0
 launch 0

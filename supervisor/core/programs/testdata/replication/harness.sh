@@ -48,7 +48,8 @@ become() {
     "SUP_INITIALIZE=${initialize:-false}" "SUP_PRIMARY_IP=$(ip $primary)" "SUP_PRIMARY_PORT=$port" "SUP_SYNC=$sync" "REPLICATION_PASSWORD=$password" \
     "SUP_PORT_POSTGRES=$port" "PGDATA=$m/var/lib/postgresql/data" POSTGRES_PASSWORD=app "POSTGRES_INITDB_ARGS=--no-sync --wal-segsize=1" \
     "SUP_PORT_MYSQL=$port" "MYSQL_HOME=$m/opt/supd-program/run" "MYSQL_UNIX_PORT=$m/run/mysqld/mysqld.sock" MYSQL_ROOT_PASSWORD=root \
-    MYSQL_DATABASE=app MYSQL_USER=app MYSQL_PASSWORD=app MYSQL_INITDB_SKIP_TZINFO=1 "SUP_PORT_REDIS=$port" "${tls[@]}" "${@:2}"
+    MYSQL_DATABASE=app MYSQL_USER=app MYSQL_PASSWORD=app MYSQL_INITDB_SKIP_TZINFO=1 "SUP_PORT_REDIS=$port" "${tls[@]}" \
+    ${listed+"SUP_REPLICA_IPS=$listed"} "${@:2}" # as with an older daemon, it is unset unless a scenario lists the replicas
 }
 run() { (become "$1" program-replication "$2") 2> >(tee -a "$top/$1/log" >&2); }
 quietly() { (become "$1" program-replication "$2") &>>"$top/$1/log"; }

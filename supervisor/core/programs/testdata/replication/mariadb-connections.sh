@@ -58,6 +58,33 @@ lacks 0 refusing
 mariadb --no-defaults -S 0/run/mysqld/mysqld.sock -u root -pnew -e "SET sql_log_bin = 0; ALTER USER root@localhost IDENTIFIED BY 'root'"
 prints 4294967295 as_root 0 'SELECT @@max_connect_errors' || fail "max_connect_errors can still block a replica's host"
 
+step "a server that gives any other answer is ready, and its message is reported in any language"
+as_root 0 "SET sql_log_bin = 0; SET GLOBAL lc_messages = de_DE;
+  UPDATE mysql.global_priv SET priv = JSON_SET(priv, '\$.plugin', 'absent') WHERE user = 'supd_admin'; FLUSH PRIVILEGES"
+run 0 ready
+reports 0 "message=ERROR 1524 .*nicht geladen"
+run 0 ready
+lacks 0 refusing
+
+step "each member restores the replicas' account and the ID of the database"
+identity=$(as_root 0 'SELECT id FROM mysql.supd_database')
+run 1 status
+as_root 0 'DROP USER supd_replication; DROP TABLE mysql.supd_database'
+restored() { run 0 status && run 1 status && prints "$identity" as_root "$1" "SELECT id FROM mysql.supd_database, mysql.user WHERE user = 'supd_replication'"; }
+write
+complete 1
+eventually restored 0
+eventually restored 1
+grep -q 'restoring accounts:supd_replication' 0/log || fail "the primary did not report the loss"
+
+step "root restores the commands' account if its session is gone too"
+as_root 0 'SET sql_log_bin = 0; REVOKE ALL, GRANT OPTION FROM supd_admin@localhost; KILL USER supd_admin'
+run 0 ready
+reports 0 'message=ERROR 1227'
+eventually reports 0 replicas=1
+has_session() { prints 1 as_root 0 "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE user = 'supd_admin'"; }
+eventually has_session
+
 step "a replica connects to a primary whose connections root has used up"
 run 1 detach
 as_root 0 'KILL USER supd_replication'

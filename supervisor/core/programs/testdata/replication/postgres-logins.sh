@@ -11,7 +11,7 @@ fill() {
 is_full() {
   local output
   if ! output=$(client "$1" 'SELECT 1' 2>&1); then
-    [[ $output = *'too many clients'* && $(pgrep -c -P "${pids[$1]}" -f 'SELECT$') = 5 ]]
+    [[ $output =~ too\ many\ clients|zu\ viele\ Verbindungen && $(pgrep -c -P "${pids[$1]}" -f 'SELECT$') = 5 ]]
     return
   fi
   limit=600 client "$1" 'SELECT pg_sleep(600)' &>/dev/null &
@@ -25,10 +25,20 @@ release() {
   wait "${sleepers[@]}" || true
 }
 
-start_set
+# The name of a locale selects the language of the messages, so no German locale has to be installed.
+prepare 0
+mkdir 0/opt/supd-program/run/locale
+ln -s /usr/lib/locale/C.utf8 0/opt/supd-program/run/locale/de_DE.utf8
+options+=(-c lc_messages=de_DE.utf8)
+initialize=true launch 0
+options=("${options[@]:0:${#options[@]}-2}")
+promote 0
+create 0
+write
 
-step "a full primary reports its state, and can be copied"
+step "a full primary reports its state in any language, and can be copied"
 fill 0
+grep -q 'zu viele Verbindungen' 0/log || fail "the server's messages are not in German"
 reports 0 'position=.*refusing=connections'
 run 0 ready
 join 1
@@ -67,6 +77,49 @@ reports 0 streaming=true
 reports 1 replicas=1
 client 1 'SET role = none; ALTER DATABASE postgres RESET ALL'
 complete 0
+
+step "a server that gives any other answer is ready, and its message is reported"
+client 1 'ALTER ROLE ALL SET session_preload_libraries = absent'
+run 1 ready
+reports 1 'message=FATAL: .*absent'
+reports 1 refusing=error
+PGOPTIONS='-c session_preload_libraries=' client 1 'ALTER ROLE ALL RESET ALL'
+prlimit --pid "${pids[1]}" --nproc=1:
+run 1 ready
+reports 1 'message=could not fork'
+prlimit --pid "${pids[1]}" "--nproc=$(ulimit -u):"
+lacks 1 refusing
+
+step "the set keeps working without the database postgres, which the primary creates again"
+PGDATABASE=template1 client 1 'DROP DATABASE postgres WITH (FORCE)'
+eventually reports 0 'message=FATAL: .*"postgres" does not exist'
+reports 0 'position=.*refusing=error.*streaming=true'
+run 0 ready
+run 1 ready
+eventually reports 1 'replicas=1.*weakened=database:postgres'
+lacks 1 'refusing\|weakened'
+acknowledged=0
+create 1
+stop 0
+join 0
+
+step "the primary restores the replicas' account and rule, although no commit can be acknowledged"
+sync=true promote 1
+sed -i /supd_replication/d 1/$data/pg_hba.conf
+client 1 'DROP OWNED BY supd_replication; DROP ROLE supd_replication'
+listed=$(ip 0) reports 1 'replicas=1$'
+client 1 'SELECT pg_reload_conf(), pg_terminate_backend(pid) FROM pg_stat_replication' >/dev/null
+eventually prints 0 client 1 'SELECT count(*) FROM pg_stat_replication'
+reports 1 weakened=pg_hba.conf
+grep -q supd_replication 1/$data/pg_hba.conf || fail "the rule was not restored"
+eventually reports 1 replicas=1
+write
+lacks 1 weakened
+client 1 "ALTER ROLE supd_replication PASSWORD 'other' VALID UNTIL '2000-01-01'"
+eventually reports 1 weakened=accounts:supd_replication
+prints t client 1 "SELECT rolvaliduntil > now() FROM pg_authid WHERE rolname = 'supd_replication'" || fail "the account is still expired"
+lacks 1 weakened
+promote 1
 
 step "the commands need neither the superuser's password nor the user's rules"
 sed -i '/^local/s/trust/scram-sha-256/' {0,1}/$data/pg_hba.conf

@@ -81,7 +81,17 @@ signal STOP 0
 (become 0 timeout 4 program-replication ready) && fail "a frozen server is ready"
 signal CONT 0
 
-step "changes to users"
+step "the account is restored after any change"
+for change in 'DELUSER supd_replication' 'SETUSER supd_replication -psync -sync' 'SETUSER supd_replication reset'; do
+  eventually lacks 0 weakened
+  admin "ACL $change"
+  admin 'CLIENT KILL TYPE replica'
+  reports 0 'position=.*weakened=accounts:supd_replication'
+  eventually reports 0 replicas=1
+done
+write
+
+step "changes to users, and an account that cannot be restored"
 admin 'SETTINGS SET requirepass other'
 eventually lacks 0 'refusing\|notice'
 admin 'ACL SETUSER clerk on nopass'
