@@ -683,19 +683,8 @@ add_observations() {
   add_notice
 }
 
-# refusal_status ANSWER reports on a server that does not let supd see it. It must follow read_info.
-refusal_status() {
-  local refusing=$refusal blocked=''
-  if [ "$refusal" = error ]; then
-    name_refusal "$data" "${1#'(error) '}"
-  elif has_role primary; then
-    blocked=blocked=lock
-  fi
-  print_status "refusing=$refusing" $blocked
-}
-
 status() {
-  local words=() answer
+  local words=() answer refusing
   read_info replication clients stats
   answer=$reply
   if [[ $refusal = error && $answer =~ $denied ]] && restore_account; then
@@ -704,8 +693,10 @@ status() {
   fi
   echo "$EPOCHSECONDS" >"$run/observed"
 
-  if [ -n "$refusal" ]; then
-    refusal_status "$answer"
+  if [ -n "$refusal" ]; then # supd rejects any other key from a primary that does not print replicas
+    refusing=$refusal
+    [ "$refusal" != error ] || name_refusal "$data" "${answer#'(error) '}"
+    print_status "refusing=$refusing"
     return
   fi
   check_account

@@ -38,7 +38,8 @@ write
 
 step "a full primary reports its state in any language, and can be copied"
 fill 0
-grep -q 'zu viele Verbindungen' 0/log || fail "the server's messages are not in German"
+translations=("$("${psql[-1]%/*}/pg_config" --localedir)"/de/LC_MESSAGES/postgres-*.mo) # some builds have none
+[ ! -e "${translations[0]}" ] || grep -q 'zu viele Verbindungen' 0/log || fail "the server's messages are not in German"
 reports 0 'position=.*refusing=connections'
 run 0 ready
 join 1

@@ -74,7 +74,7 @@ shows 'replicas=1 blocked=lock'
 admin 'CLIENT UNPAUSE'
 wait $!
 client 0 'EVAL repeat(function()end)()until(false) 0' &>/dev/null &
-shows 'refusing=busy blocked=lock'
+shows '^refusing=busy$'
 admin 'SCRIPT KILL'
 wait $! || true # the script was killed
 signal STOP 0
