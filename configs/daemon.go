@@ -170,6 +170,9 @@ func LoadDaemon(s DaemonSources) (Daemon, error) {
 	if err != nil {
 		return Daemon{}, fmt.Errorf("invalid configuration: %w", err)
 	}
+	for _, mode := range []*string{&d.RaftLog, &d.AddressPlan, &d.KeeperManaged, &d.LogLevel, &d.LogFormat} {
+		*mode = strings.ToLower(*mode)
+	}
 	if err := s.refuseMoreDocuments(files, d.DataDir); err != nil {
 		return Daemon{}, err
 	}

@@ -34,7 +34,7 @@ const (
 
 func (w *waitFlags) add(cmd *cobra.Command, what string) {
 	cmd.Flags().BoolVar(&w.wait, "wait", false, "wait until "+what)
-	cmd.Flags().DurationVar(&w.timeout, "timeout", cmp.Or(w.timeout, defaultTimeout), "maximum time to wait, with --wait")
+	cmd.Flags().Var(durationValue(&w.timeout, cmp.Or(w.timeout, defaultTimeout)), "timeout", "maximum time to wait, with --wait")
 }
 
 func (w *waitFlags) check(cmd *cobra.Command) error {

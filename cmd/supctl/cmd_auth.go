@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -118,18 +117,11 @@ func lifetime(s string) (time.Duration, error) {
 	if s == "" {
 		return 0, nil
 	}
-	d, err := time.ParseDuration(s)
-	if days, ok := strings.CutSuffix(s, "d"); ok {
-		n, derr := strconv.Atoi(days)
-		d, err = time.Duration(n)*24*time.Hour, derr
-		if n > 36500 {
-			d = 0
-		}
-	}
+	d, err := spec.ParseDuration(s)
 	if err != nil || d <= 0 {
 		return 0, usagef("invalid value %q for --expires: expected a positive duration such as 12h or 90d", s)
 	}
-	return d, nil
+	return d.D(), nil
 }
 
 func (a *app) createAccount(ctx context.Context, name string, in client.AccountRequest, f authCreate) error {

@@ -35,7 +35,7 @@ Exit status: 0 success, 2 invalid archive, 4 refused, 5 no leader, 6 timed out.`
 		Annotations: map[string]string{writes: "yes"},
 	}
 	cmd.Flags().StringVar(&name, "name", "", "name for the image, as `NAME:TAG` (default: the name in the archive)")
-	cmd.Flags().DurationVar(&timeout, "timeout", defaultTimeout, "maximum time to wait for the second node after the upload")
+	cmd.Flags().Var(durationValue(&timeout, defaultTimeout), "timeout", "maximum time to wait for the second node after the upload")
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		loaded, err := a.uploadImages(cmd.Context(), c, args[0], name)
 		if err != nil {

@@ -86,7 +86,7 @@ Exit status: 0 success, 2 usage error, 4 refused, 5 no leader.`,
 	}
 	cmd.Flags().IntVar(&uses, "uses", uses, "number of nodes that can join with the token")
 	cmd.Flags().BoolVar(&worker, "worker", false, "join nodes as workers, which only run members")
-	cmd.Flags().DurationVar(&expires, "expires", expires, "lifetime of the token, at most 168h")
+	cmd.Flags().Var(durationValue(&expires, expires), "expires", "lifetime of the token, at most 168h")
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		t, err := c.CreateJoinToken(cmd.Context(), client.NewJoinToken{Uses: uses, Expires: spec.Duration(expires), Worker: worker}, a.writeOptions())
 		if err != nil {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -47,7 +46,7 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused or access revoked 
 	}
 	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "keep running and print new lines")
 	cmd.Flags().IntVar(&o.Tail, "tail", -1, "number of recent lines to print, or -1 for all")
-	cmd.Flags().DurationVar(&o.Since, "since", 0, "print only lines written within this duration, such as 10m")
+	cmd.Flags().Var(durationValue(&o.Since, 0), "since", "print only lines written within this duration, such as 10m")
 	cmd.Flags().StringVar(&sinceTime, "since-time", "", "print only lines written since this time (RFC 3339)")
 	cmd.Flags().BoolVarP(&o.Previous, "previous", "p", false, "print the log of the previous run")
 	cmd.Flags().StringVarP(&o.Process, "process", "c", "", "print the log of this process (default: the main process)")
@@ -70,7 +69,7 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused or access revoked 
 		}
 		if sinceTime != "" {
 			var err error
-			if o.SinceTime, err = time.Parse(time.RFC3339, sinceTime); err != nil {
+			if o.SinceTime, err = spec.ParseTime(sinceTime); err != nil {
 				return usagef("invalid value %q for --since-time: expected a time such as 2006-01-02T15:04:05Z", sinceTime)
 			}
 		}

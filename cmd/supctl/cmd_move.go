@@ -50,7 +50,7 @@ func (f *moveFlags) addLimits(cmd *cobra.Command, copies bool) {
 		f.outside.add(cmd)
 		cmd.Flags().StringVar(&f.bwLimit, "bwlimit", "", "maximum bytes per second while the member is still running, such as 50Mi")
 	}
-	cmd.Flags().DurationVar(&f.maxDowntime, "max-downtime", spec.DefaultMaxDowntime,
+	cmd.Flags().Var(durationValue(&f.maxDowntime, spec.DefaultMaxDowntime), "max-downtime",
 		"cancel and restart the member on its current node if it has been stopped for this long")
 }
 

@@ -49,7 +49,7 @@ in progress, 3 not found, 5 daemon unreachable, 6 timed out.`,
 	}
 	cmd.Flags().BoolVar(&wait, "wait", true, "wait for the rollout to complete. With --wait=false, print the current status and exit")
 	cmd.Flags().BoolVarP(&wait, "watch", "w", true, "same as --wait")
-	cmd.Flags().DurationVar(&timeout, "timeout", rolloutTimeout, "maximum time to wait")
+	cmd.Flags().Var(durationValue(&timeout, rolloutTimeout), "timeout", "maximum time to wait")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if timeout <= 0 {
 			return usagef("--timeout must be greater than 0")

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"os"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -12,6 +11,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/pki"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/filetext"
 )
 
 // rotationHelp is appended to the help of both commands that rotate the CA.
@@ -57,13 +57,14 @@ Only hosts that will join with the secret need a copy of the file.`,
 func (a *app) rotationCommand(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += rotationHelp
 	cmd.Annotations = map[string]string{writes: "yes", outputs: "json yaml jsonpath"}
-	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "maximum time to wait for all nodes")
+	var timeout time.Duration
+	cmd.Flags().Var(durationValue(&timeout, 5*time.Minute), "timeout", "maximum time to wait for all nodes")
 
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return a.rotate(cmd.Context(), "", *timeout)
+			return a.rotate(cmd.Context(), "", timeout)
 		}
-		secret, err := os.ReadFile(args[0])
+		secret, err := filetext.Read(args[0])
 		if err != nil {
 			return usagef("cannot read the new secret: %v", err)
 		}
@@ -73,7 +74,7 @@ func (a *app) rotationCommand(cmd *cobra.Command) *cobra.Command {
 		if !utf8.Valid(secret) { // JSON encoding would corrupt it
 			return usagef("the secret in %s is not valid UTF-8 text. To generate a secret, run: supd secret", args[0])
 		}
-		return a.rotate(cmd.Context(), string(secret), *timeout)
+		return a.rotate(cmd.Context(), string(secret), timeout)
 	})
 	return cmd
 }

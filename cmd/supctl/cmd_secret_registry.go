@@ -1,16 +1,17 @@
 package main
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"io"
 	"maps"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/filetext"
 )
 
 // registryLogin holds the flags of create secret docker-registry.
@@ -82,10 +83,12 @@ func (l registryLogin) config(stdin io.Reader) ([]byte, error) {
 }
 
 func readDockerConfig(file string) ([]byte, error) {
-	text, err := os.ReadFile(file)
+	text, err := filetext.Read(file)
 	if err != nil {
 		return nil, usagef("cannot read the credentials: %v", err)
 	}
+	text = bytes.TrimPrefix(text, []byte("\ufeff")) // editors on Windows write a byte-order mark
+
 	var config dockerConfig
 	if json.Unmarshal(text, &config) != nil { // the error could quote a credential
 		return nil, usagef("%s is not in the format of Docker's config.json", file)

@@ -62,7 +62,7 @@ Exit status: 0 success, 3 not found, 4 permission denied, 5 daemon unreachable.`
 	f.BoolVarP(&all, "all-namespaces", "A", false, "cover all namespaces, even if -n is given")
 	f.StringVarP(&o.selector, "selector", "l", "", "filter by labels, such as app=web,tier!=cache")
 	f.StringVar(&o.sortBy, "sort-by", "", "sort by cpu, memory, disk or restarts, highest first")
-	f.DurationVar(&o.interval, "interval", 2*time.Second, "time between refreshes")
+	f.Var(durationValue(&o.interval, 2*time.Second), "interval", "time between refreshes")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		o.namespace = a.overviewNamespace(all)
 		if err := o.parse(args); err != nil {

@@ -47,7 +47,7 @@ failed, 5 no leader, 6 timed out, 130 interrupted.`,
 	cmd.Flags().IntVar(&f.to, "to", 0, "the new major version, such as 17")
 	cmd.Flags().BoolVar(&f.copy, "copy", false, "copy all of the data for the snapshot if the file system cannot clone files")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "run the checks and show the steps, without changing anything")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", setCopyTimeout, "maximum time to wait for the stop, the snapshot or the start, each")
+	cmd.Flags().Var(durationValue(&f.timeout, setCopyTimeout), "timeout", "maximum time to wait for the stop, the snapshot or the start, each")
 	f.outside.add(cmd)
 
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {

@@ -45,7 +45,7 @@ unreachable, 6 timed out.`,
   supctl wait pods -l app=web --for=condition=Ready`,
 	}
 	cmd.Flags().StringVar(&what, "for", "", "condition to wait for")
-	cmd.Flags().DurationVar(&timeout, "timeout", defaultTimeout, "maximum time to wait")
+	cmd.Flags().Var(durationValue(&timeout, defaultTimeout), "timeout", "maximum time to wait")
 	a.selectionFlags(cmd, &s)
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if timeout <= 0 {

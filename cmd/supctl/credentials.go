@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/pki"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/filetext"
 )
 
 // useDefaultNamespace makes the context's namespace, or else an account's only namespace, the default one. If the account
@@ -70,7 +71,7 @@ func (a *app) access(conn *connection, addr string, o *client.Options) error {
 	// The daemon is verified with the CA certificate, or else with the pin in the token.
 	switch ca := conn.CA; {
 	case ca != "":
-		b, err := os.ReadFile(ca)
+		b, err := filetext.Read(ca)
 		if err != nil {
 			return usagef("cannot read the CA certificate: %v", err)
 		}
@@ -136,7 +137,7 @@ func (a *app) token(conn *connection) (string, error) {
 	if _, err := pki.ParseToken(conn.TokenFile); err == nil { // an error about the file would print the token
 		return "", usagef("expected the path of a token file, but got a token. Pass the token in SUPCTL_TOKEN instead")
 	}
-	b, err := os.ReadFile(conn.TokenFile)
+	b, err := filetext.Read(conn.TokenFile)
 	if err != nil {
 		return "", usagef("cannot read the token: %v", err)
 	}

@@ -23,6 +23,9 @@ func (d *describer) archive(s *spec.StatefulSet, st *spec.StatefulSetStatus) {
 	}
 	now := d.app.now()
 	d.field("Archive", "%s, lineage %s", a.To, a.Lineage)
+	if archive := s.Spec.Archive; archive != nil {
+		d.field("Encryption", "%s", spec.EncryptionWords(a.Encrypted, archive.Secret))
+	}
 	d.field("Recoverable", "%s", recoverableWords(st, now))
 	if a.GapFoundAt != nil {
 		d.field("Archive gap", "found %s ago. Some of the times before the window cannot be restored", age(a.GapFoundAt, now))

@@ -28,7 +28,8 @@ func TestDescribeShowsTheArchive(t *testing.T) {
 	o.n.FillArchive(shop, "web")
 	first, from := o.n.View().Set(shop, "web").Archive.Lineage, timeWord(new(o.n.Now()))
 	o.n.Advance(40 * time.Second)
-	o.wantText(o.run("describe sts web"), "Archive:        /srv/backups, lineage "+first+"\nRecoverable:    "+from+" to 40s ago; tested 40s ago\n")
+	o.wantText(o.run("describe sts web"), "Archive:        /srv/backups, lineage "+first+"\n"+
+		"Encryption:     not encrypted, because the archive has no secret\nRecoverable:    "+from+" to 40s ago; tested 40s ago\n")
 
 	o.run("backup web archive-check")
 	o.n.EndRun(shop, "web", spec.ArchiveCheck, "another history", state.ArchiveReport{Needs: state.NeedsLineage})

@@ -206,7 +206,7 @@ Exit status:
 	f.StringVarP(&a.namespace, "namespace", "n", spec.DefaultNS,
 		"namespace to use. If your context has a namespace, or your account is limited to one, that namespace is the default")
 	f.StringVarP(&a.output, "output", "o", "", "output format, such as json or yaml, for commands that support several")
-	f.DurationVar(&a.requestTimeout, "request-timeout", 5*time.Second, "timeout for a single request, including retries of a write while there is no leader")
+	f.Var(durationValue(&a.requestTimeout, 5*time.Second), "request-timeout", "timeout for a single request, including retries of a write while there is no leader")
 	f.StringVar(&a.reason, "reason", "", "reason to record in the event, for commands that make a change")
 	f.Uint64Var(&a.ifVersion, "if-version", 0, "change the object only if it still has this resourceVersion, for commands that change one object")
 	a.addCommands(root)

@@ -110,7 +110,7 @@ func (u *upgrader) begin(ctx context.Context) error {
 			continue
 		}
 		if _, err := u.exec(ctx, member, u.app.progress(), "check", strconv.Itoa(u.flags.to)); err != nil {
-			return u.checkFailed(member, err)
+			return u.checkFailed(ctx, member, err)
 		}
 	}
 
@@ -139,7 +139,7 @@ func (u *upgrader) readVersions(ctx context.Context) (versions []int, _ error) {
 	for _, member := range u.members() {
 		output, err := u.exec(ctx, member, nil, "version")
 		if err != nil {
-			return nil, u.checkFailed(member, err)
+			return nil, u.checkFailed(ctx, member, err)
 		}
 		version, err := strconv.Atoi(output)
 		if err != nil {
@@ -150,12 +150,18 @@ func (u *upgrader) readVersions(ctx context.Context) (versions []int, _ error) {
 	return versions, nil
 }
 
-func (u *upgrader) checkFailed(member string, err error) error {
-	failed, ok := errors.AsType[*programFailure](err)
-	if !ok {
+// checkFailed explains why a check in a member has failed. If the check could not run, the likely cause is the member's state.
+func (u *upgrader) checkFailed(ctx context.Context, member string, err error) error {
+	if failed, ok := errors.AsType[*programFailure](err); ok {
+		return spec.Errorf(spec.CodeRefused, "cannot upgrade member %s to version %d: %s", member, u.flags.to, failed.message)
+	}
+
+	m, _, readErr := client.Get[spec.Member](ctx, u.client, client.Members, u.app.namespace, member, client.ReadOptions{})
+	if readErr != nil || m.Status.Ready {
 		return err
 	}
-	return spec.Errorf(spec.CodeRefused, "cannot upgrade member %s to version %d: %s", member, u.flags.to, failed.message)
+	return spec.Errorf(spec.CodeRefused, "cannot upgrade the database of statefulset %s: all members must be healthy, but %s is not. For details, run: %s",
+		u.name, member, spec.WithNamespace("supctl explain "+member, u.app.namespace))
 }
 
 // resume continues an upgrade that has begun.

@@ -258,11 +258,11 @@ A service that selects one pod becomes a name of that member. Unless the service
 | LoadBalancer | node ports, and an address if the cluster has a pool |
 
 Node ports and load balancer addresses accept clients in the private IPv4 ranges, or in loadBalancerSourceRanges. ` + "`plan`" + ` and ` + "`apply`" + ` name each port that they open.
-A node port that another service has is rejected. In the following cases, a NodePort or LoadBalancer service is stored as only a DNS name, and a warning gives the reason:
+In the following cases, a NodePort or LoadBalancer service is stored as only a DNS name, and a warning gives the reason:
 
 - A node runs an earlier version of supd, runs without root, or runs in an unprivileged container.
 - The service has a UDP port, or a named targetPort without a fixed number.
-- A program or a member uses the node port, the namespace's rules or quota do not allow it, or the pool has no free address.
+- Another service, a program or a member uses the node port, the namespace's rules or quota do not allow it, or the pool has no free address.
 - The service is already stored as only a DNS name for one of these reasons, or was stored by version 0.3.0 or earlier.
 
 To open such a service, remove the cause, add the annotation ` + "`supd/open: \"true\"`" + ` and apply the manifest again. The annotation also overrides the check for nodes without root

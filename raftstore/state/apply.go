@@ -29,6 +29,7 @@ func (v *View) Apply(index uint64, e Entry) (*View, Result) {
 		return &refused, Result{Index: index, Err: err}
 	}
 
+	t.restFreedOpenings(v)
 	t.noteCommand()
 	if e.Cmd.traits().Scope != WithinSets {
 		if !v.StrictRecords() && t.StrictRecords() {

@@ -88,6 +88,10 @@ const (
 	PulledImages
 	// MoveForecasts lets a node report a CopyForecast, and a user send SetMoveDowntime.
 	MoveForecasts
+	// ShellRecords lets a node report the Shells of a member, which its set then records.
+	ShellRecords
+	// RestingOpenings withholds what a service has given up for ServiceRest.
+	RestingOpenings
 
 	featureCount
 )
@@ -98,6 +102,7 @@ type release string
 const (
 	withAddressPool release = "9afc05b"
 	withFailover    release = "c4f07b1"
+	withServices    release = "51a01025"
 	unreleased      release = ""
 )
 
@@ -136,17 +141,19 @@ var features = [featureCount]struct {
 	SizeLimitReports:        {"Report volumes.limit", withFailover},
 	SecretOverrideReports:   {"Report members.seen.secretOverrides", withFailover},
 	MemberUIDInTemplates:    {"PutSet template.processes.mounts.subPathExpr", withFailover},
-	MemberPaths:             {"Report volumes.memberPath", unreleased},
-	OutsideDataAcceptance:   {"BeginRestore acceptOutside", unreleased},
-	StrictVolumeRecords:     {"BeginRestore resize", unreleased},
-	SecretComparisonReports: {"Report members.seen.secretComparisons", unreleased},
-	ArtifactChecking:        {"Report members.seen.secretComparisons", unreleased},
-	BackupRescheduling:      {"Report members.seen.secretComparisons", unreleased},
-	ProgramReports:          {"Report members.seen.program", unreleased},
-	DatabaseObservation:     {"Report members.seen.replication.status.hasReceived", unreleased},
-	ServiceForwarding:       {"PutService mayOpen", unreleased},
-	PulledImages:            {"PutSet template.images", unreleased},
-	MoveForecasts:           {"Report volumes.forecast", unreleased},
+	MemberPaths:             {"Report volumes.memberPath", withServices},
+	OutsideDataAcceptance:   {"BeginRestore acceptOutside", withServices},
+	StrictVolumeRecords:     {"BeginRestore resize", withServices},
+	SecretComparisonReports: {"Report members.seen.secretComparisons", withServices},
+	ArtifactChecking:        {"Report members.seen.secretComparisons", withServices},
+	BackupRescheduling:      {"Report members.seen.secretComparisons", withServices},
+	ProgramReports:          {"Report members.seen.program", withServices},
+	DatabaseObservation:     {"Report members.seen.replication.status.hasReceived", withServices},
+	ServiceForwarding:       {"PutService mayOpen", withServices},
+	PulledImages:            {"PutSet template.images", withServices},
+	MoveForecasts:           {"Report volumes.forecast", withServices},
+	ShellRecords:            {"Report members.seen.shells", unreleased},
+	RestingOpenings:         {"Report members.seen.shells", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

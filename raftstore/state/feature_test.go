@@ -10,8 +10,9 @@ func TestFeaturesNameTheirFirstRelease(t *testing.T) {
 		fields int
 	}{
 		{"58a1537", FirstFields},
-		{withAddressPool, FirstFields + 100},
-		{withFailover, FirstFields + 160},
+		{withAddressPool, FieldsWithAddressPool},
+		{withFailover, FieldsWithFailover},
+		{withServices, FieldsWithServices},
 		{unreleased, OwnLevel().Fields},
 	}
 

@@ -269,6 +269,7 @@ var addedFields = []addedField{
 	{"PutSet template.images", required},
 	{"Report volumes.forecast", droppable},
 	{"Report members.seen.failedFor", droppable},
+	{"Report members.seen.shells", droppable},
 }
 
 // orFirst raises l to the Level of the first release.
@@ -353,13 +354,9 @@ func (v *View) Knows(c Command) bool {
 
 // fitFields is Fit for node n, which lacks the added fields.
 func fitFields(c Command, n *Node, added []addedField) (Command, *spec.Error) {
-	raw, err := json.Marshal(c)
-	var tree any
-	if err == nil {
-		err = json.Unmarshal(raw, &tree)
-	}
+	tree, err := treeOf(c)
 	if err != nil {
-		return nil, spec.Errorf(spec.CodeInternal, "cannot inspect the fields of %s: %v", Kind(c), err)
+		return nil, spec.Errorf(spec.CodeInternal, "%v", err)
 	}
 
 	changed := false
@@ -378,7 +375,8 @@ func fitFields(c Command, n *Node, added []addedField) (Command, *spec.Error) {
 	}
 
 	fitted := reflect.New(kinds[Kind(c)]).Interface().(Command)
-	if raw, err = json.Marshal(tree); err == nil {
+	raw, err := json.Marshal(tree)
+	if err == nil {
 		err = json.Unmarshal(raw, fitted)
 	}
 	if err != nil {

@@ -181,6 +181,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 	}
 
 	t.saveMember(&m)
+	t.recordShells(old, &m)
 	t.observationEvents(old, &m)
 	t.trimEvents(old, &m)
 	t.followReplication(&m, old.Report().Status)

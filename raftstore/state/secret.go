@@ -2,6 +2,7 @@ package state
 
 import (
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"iter"
 	"maps"
@@ -29,6 +30,14 @@ type SecretValue struct {
 func (s SecretValue) Stamp() string {
 	sum := sha256.Sum256([]byte(s.Sealed))
 	return hex.EncodeToString(sum[:16])
+}
+
+// sealOverhead is the size of the nonce and the tag that encryption adds to a value.
+const sealOverhead = 28
+
+// IsEmpty reports whether the value has no bytes, which the length of Sealed shows.
+func (s SecretValue) IsEmpty() bool {
+	return len(strings.TrimRight(s.Sealed, "=")) <= base64.RawStdEncoding.EncodedLen(sealOverhead)
 }
 
 // SecretLabel binds an encrypted value to its place. It must never change.

@@ -114,13 +114,16 @@ func (t *tx) reserveAddress(s *Service, preferred string) (string, *spec.Error) 
 	}
 
 	// Members take addresses from the start of the pool, so services take them from the end.
-	for ip := lastOf(pool.Range()); pool.Range().Contains(ip); ip = ip.Prev() {
-		if t.whyNotAddress(s, ip.String()) == "" {
-			return ip.String(), nil
+	for _, allowed := range mayAssign(s) {
+		for ip := lastOf(pool.Range()); pool.Range().Contains(ip); ip = ip.Prev() {
+			if t.whyNotAddress(s, ip.String()) == "" && allowed(t.RestingAddress(ip.String(), t.now)) {
+				return ip.String(), nil
+			}
 		}
 	}
 	return "", refuse(spec.ReasonNoAddress,
-		"cannot give service %s an address: all addresses of pool %s are in use. To list their users, run: supctl cluster status", name, pool.IPv4)
+		"cannot give service %s an address: all addresses of pool %s are in use, or were given up by another namespace within the last hour. "+
+			"To list their users, run: supctl cluster status", name, pool.IPv4)
 }
 
 // whyNotAddress returns why a service cannot have an address, or "".
@@ -186,9 +189,11 @@ func (t *tx) reserveNodePorts(s *Service, preferred map[string]int) (map[string]
 	}
 
 	for _, p := range s.Spec.Ports {
-		for number := spec.LastNodePort; lacksOne(p) && number >= spec.FirstNodePort; number-- {
-			if users[number] == "" {
-				take(p, number)
+		for _, allowed := range mayAssign(s) {
+			for number := spec.LastNodePort; lacksOne(p) && number >= spec.FirstNodePort; number-- {
+				if users[number] == "" && allowed(t.RestingNodePort(number, t.now)) {
+					take(p, number)
+				}
 			}
 		}
 		if lacksOne(p) {

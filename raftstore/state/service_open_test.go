@@ -84,7 +84,8 @@ func TestServiceKeepsItsAddressAndNodePorts(t *testing.T) {
 	// The first choices become free, and a new port is listed before the old one.
 	changed := *put
 	changed.Spec.Ports = append([]spec.Port{{Name: "admin", Port: 80}, {Name: "gossip", Port: 53, Protocol: spec.ProtocolUDP}}, put.Spec.Ports...)
-	v = do(t, v, &state.DeleteService{Namespace: "default", Name: "first"}, &changed)
+	v = do(t, v, &state.DeleteService{Namespace: "default", Name: "first"})
+	v, _ = v.Apply(v.Index+1, state.Entry{At: v.Cluster.Now.Add(state.ServiceRest), Cmd: &changed})
 	wantOpening(t, v, "rw", "10.0.0.133", map[string]int{"sql": 32766, "admin": 32767})
 	if result := try(v, &changed); result.Changed || result.Err != nil {
 		t.Errorf("applying the same definition again returned %+v, want no change", result)
@@ -159,7 +160,7 @@ func TestUndeletedServiceTakesNothingFromItsSuccessor(t *testing.T) {
 		&state.DeleteService{Namespace: "default", Name: "auto", Retention: keep},
 		&state.DeleteService{Namespace: "default", Name: "fixed", Retention: keep},
 		&state.DeleteService{Namespace: "default", Name: "free", Retention: keep},
-		openService("successor", spec.AddressAuto, 30432),
+		openService("successor", "10.0.0.134", 30432),
 		undelete("auto"), undelete("fixed"), undelete("free"),
 	)
 	wantOpening(t, v, "successor", "10.0.0.134", map[string]int{"sql": 30432})

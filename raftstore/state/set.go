@@ -130,6 +130,7 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 			Labels: c.Labels, Annotations: c.Annotations,
 		},
 		Spec: c.Spec, Revision: c.Template.Hash(), ScaledAt: now, UpdatedAt: now, Limited: c.Limited,
+		Shells: t.inheritedShells(c.Namespace, c.Name),
 	}
 	if c.KeepReplicas {
 		s.Spec.Replicas = new(1)

@@ -68,6 +68,8 @@ type Cluster struct {
 	Zone     string `json:"zone"`
 	// Pool holds the addresses of sets with network mode Pool.
 	Pool spec.AddressPool `json:"pool,omitzero"`
+	// Resting lists what services have recently given up, oldest first.
+	Resting []Resting `json:"resting,omitempty"`
 	// Epoch is the last epoch issued to any member. It only grows.
 	Epoch uint64 `json:"epoch"`
 	// Sequence numbers events and UIDs' short forms.
@@ -241,6 +243,8 @@ type Set struct {
 	Limited bool `json:"limited,omitempty"`
 	// Replication is nil until a set with failover has chosen a primary. Read it with ReplicationOf.
 	Replication *Replication `json:"replication,omitempty"`
+	// Shells are those that a member has reported most recently. A member without a record of its own gets them.
+	Shells Shells `json:"shells,omitzero"`
 }
 
 // Replicas returns the desired number of members, or 0 if the set is being deleted.
@@ -406,6 +410,8 @@ type Observation struct {
 	Program ProgramReport `json:"program,omitzero"`
 	// Certificate is set for the running members of a set with TLS.
 	Certificate spec.CertificateStatus `json:"certificate,omitzero"`
+	// Shells is set for the members that emulate an image.
+	Shells Shells `json:"shells,omitzero"`
 }
 
 // Identity is the address and ports that an ordinal keeps even while it does not run. It lives as long as its set or

@@ -295,6 +295,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 	if ok {
 		a.observeChanges(r, v, &obs, now)
 		obs.Program = r.programReport(v, obs.Epoch)
+		obs.Shells = r.shellReport(v, obs.Epoch)
 		obs.Certificate = r.certificateStatus(obs)
 		a.reporter.Member(r.key, render.Redacted(r.redactor, obs), now)
 		r.wake(now, next)

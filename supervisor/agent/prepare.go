@@ -33,6 +33,7 @@ type prepared struct {
 	peersKnown map[string]storage.PeersKnown // the member list that each process was given
 	status     *render.Rendering             // for the status command of a set with failover, which runs every second
 	programs   []render.Program
+	shells     state.Shells
 	moved      bool // see Facts.Moved
 }
 
@@ -158,7 +159,10 @@ func (j job) adopt(ctx context.Context) (*prepared, map[string]keeper.Settings, 
 
 // prepared returns the parts of a rendering that the loop keeps.
 func (j job) prepared(r *render.Rendering) *prepared {
-	p := &prepared{epoch: j.step.Epoch, hash: j.hash, peers: j.part.Peers, revision: j.part.Revision, probes: r.Probes, programs: r.Programs}
+	p := &prepared{
+		epoch: j.step.Epoch, hash: j.hash, peers: j.part.Peers, revision: j.part.Revision,
+		probes: r.Probes, programs: r.Programs, shells: r.Shells,
+	}
 	if j.part.Template.Replication() != nil {
 		p.status = &render.Rendering{Starts: r.Starts, Facts: r.Facts}
 	}
@@ -171,4 +175,19 @@ func (j job) prepared(r *render.Rendering) *prepared {
 		}
 	}
 	return p
+}
+
+// shellReport returns the shells of an epoch. It is empty while the log would drop the field.
+func (r *runtime) shellReport(v *state.View, epoch uint64) state.Shells {
+	var shells state.Shells
+	if r.prepared != nil && r.prepared.epoch == epoch {
+		shells = r.prepared.shells
+	} else if seen := r.part.Member.Seen; seen.Epoch == epoch { // as an earlier agent has reported
+		shells = seen.Shells
+	}
+
+	if !shells.Recorded() || !v.Supports(state.ShellRecords) {
+		return state.Shells{}
+	}
+	return shells
 }

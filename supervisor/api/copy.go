@@ -15,6 +15,8 @@ type CopyCheck struct {
 	Coverage CopyCoverage `json:"coverage,omitempty"`
 	// LeftOut are the accepted paths outside the volumes at which the member has writable data.
 	LeftOut []string `json:"leftOut,omitempty"`
+	// Omitted are other such paths, which a snapshot or a restore leaves out with only a warning.
+	Omitted []string `json:"omitted,omitempty"`
 	// Owners describes the sources of a move, by their names.
 	Owners map[string]Ownership `json:"owners,omitempty"`
 	// Disk is the destination's disk. An older node omits it.

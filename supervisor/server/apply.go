@@ -134,13 +134,6 @@ func answerPut(w http.ResponseWriter, p *put, out client.ApplyAnswer) error {
 	return answer(w, p.res, out.Items[0].Object)
 }
 
-// fromEarlierClient reports whether a PUT or a plan may come from the supctl or Go client of 58a1537. They send the
-// resourceVersion of an export without meaning it as a condition, and have no --force-conflicts. Every later supctl
-// applies through POST /v1/apply.
-func fromEarlierClient(r *http.Request) bool {
-	return strings.HasPrefix(r.UserAgent(), "Go-http-client/")
-}
-
 // condition reads If-Match and If-None-Match as an item's IfVersion.
 func condition(r *http.Request) (*uint64, error) {
 	version, err := ifVersion(r)
@@ -246,6 +239,9 @@ func (s *Server) prepare(r *http.Request, before, v *state.View, p *put) error {
 	}
 	if implied, err := p.implied(before); implied || err != nil {
 		p.res.Index = before.Index
+		return err
+	}
+	if err := p.refuseDroppedFields(r, v, cmd); err != nil {
 		return err
 	}
 	p.entry, err = s.entry(r, cmd)

@@ -205,8 +205,14 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 		warn(p, explain.NamespaceWarnings(after, after.Namespace(name))...)
 	case p.Program != nil && p.res.Changed:
 		warn(p, preview.ProgramInUseWarnings(after, ns, name)...)
-	case p.Secret != nil && p.res.Changed && !p.res.Created:
-		warn(p, preview.SecretChangedWarnings(before, after, ns, name)...)
+	case p.Secret != nil && p.res.Changed:
+		if !p.res.Created {
+			warn(p, preview.SecretChangedWarnings(before, after, ns, name)...)
+		}
+		warn(p, preview.IgnoredKeysOfSecret(after, ns, name)...)
+		for set := range after.Sets(ns) {
+			warn(p, s.endpointWarnings(after, set, name)...)
+		}
 	case p.Service != nil:
 		warn(p, preview.ServiceWarnings(after, ns, name)...)
 	case p.StatefulSet != nil:
@@ -220,6 +226,8 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 		warn(p, preview.NodeLossWarnings(before, after, ns, name)...)
 		warn(p, preview.TLSWarnings(before, after, ns, name)...)
 		warn(p, preview.PasswordWarnings(before, after, ns, name)...)
+		warn(p, preview.IgnoredKeysOfSet(after, ns, name)...)
+		warn(p, s.endpointWarnings(after, after.Set(ns, name), "")...)
 		warnStopped(p, after, ns, name)
 		if set := after.Set(ns, name); set != nil && p.res.Changed && p.plan == nil {
 			warnPaused(p, after, set)

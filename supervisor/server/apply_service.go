@@ -24,6 +24,7 @@ func (s *Server) serviceCommand(r *http.Request, v *state.View, p *put) (state.C
 	}
 
 	// The closed form comes first, because the default names of its ports differ.
+	in.Spec.Respell()
 	fallback := spec.Service{Metadata: *m}
 	if closed.Applies(&in.Spec) {
 		var err error
@@ -38,27 +39,32 @@ func (s *Server) serviceCommand(r *http.Request, v *state.View, p *put) (state.C
 		}
 	}
 
-	e, err := s.entry(r, &state.PutService{
+	// An older supctl turns every Kubernetes Service into its closed form. That must neither close a service, nor let a
+	// later supctl open one by applying the same manifest.
+	clientForwards := clientLevel(r).Supports(state.ServiceForwarding)
+	asked := &state.PutService{
 		Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Spec: in.Spec,
-		MayOpen: v.Supports(state.ServiceForwarding) && !fromReleasedClient(r),
-	})
+		MayOpen: v.Supports(state.ServiceForwarding) && clientForwards,
+	}
+	if old := v.Service(m.Namespace, m.Name); !clientForwards && old != nil && old.Open != nil && closed.Matches(old.Spec, in.Spec) {
+		warn(p, "service "+m.Name+" keeps its address and node ports, because this client cannot specify them. To change them, upgrade supctl")
+		asked.Spec = old.Spec
+		return asked, nil
+	}
+
+	e, err := s.entry(r, asked)
 	if err != nil {
 		return nil, err
 	}
 	cmd, warnings, err := resolve.Service(v, resolve.ServiceRequest{
-		Entry: e, By: authorOf(r), Closed: fallback.Spec, Insists: m.Annotations[spec.AnnotationOpen] == "true", Obstacle: p.obstacle,
+		Entry: e, By: authorOf(r), Closed: fallback.Spec, Insists: strings.EqualFold(m.Annotations[spec.AnnotationOpen], "true"),
+		Obstacle: p.obstacle,
 	})
 	if err != nil {
 		return nil, err
 	}
 	warn(p, warnings...)
 	return cmd, nil
-}
-
-// fromReleasedClient reports whether a request may come from the supctl of c4f07b1 or earlier. That client drops newer
-// fields, and turns every Kubernetes Service into a DNS name, which a later supctl must not open by applying the same manifest.
-func fromReleasedClient(r *http.Request) bool {
-	return r.UserAgent() == "supd-client" || fromEarlierClient(r)
 }
 
 // forwards reports whether the definition is a service that asks for an address or a node port.

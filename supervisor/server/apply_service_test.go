@@ -161,6 +161,15 @@ func TestAManifestThatCannotBeOpenedIsStoredClosed(t *testing.T) {
 		"the rules forbid the node port": {
 			func(g *teams) { g.taken(g.apply(g.admin, shop(""))) }, strings.Replace(loadBalancer, "30080", "22", 1), "from 30000 to 32767",
 		},
+		"a service of the namespace has the node port": {
+			func(g *teams) { g.reports(g.admin, nativeService("a", "", "node_port = 30080")) }, loadBalancer, "in use by service a",
+		},
+		"another namespace has the node port": {
+			func(g *teams) {
+				g.n.Do(&state.PutService{Namespace: "staging", Name: "front", UID: "uid", Spec: spec.ServiceSpec{Ports: []spec.Port{{Port: 80, NodePort: 30080}}}})
+			},
+			loadBalancer, "in use by service front of namespace staging",
+		},
 		"a program listens on the node port": {
 			func(g *teams) { g.listenOn(30080) }, loadBalancer, "a program listens on that port on node-2",
 		},
@@ -234,7 +243,7 @@ func TestTakenPortsAndInvalidAddressesAreRefused(t *testing.T) {
 	g.listenOn(30022)
 	g.reports(g.admin, nativeService("a", "", "node_port = 30080"), "opens port 30080")
 
-	g.refuses(g.admin, frontManifest("", loadBalancer), "in use by service a")
+	g.refuses(g.admin, nativeService("b", "", "node_port = 30080"), "in use by service a")
 	g.refuses(g.admin, nativeService("b", "", "node_port = 30022"), "a program listens on that port on node-2")
 	g.refuses(g.admin, app(`network { mode = "Node" }`, `port "http" { port = 30080 }`), "it is a node port of service a")
 	g.refuses(g.admin, nativeService("b", `address = "auto"`, ""), "no address pool")

@@ -646,7 +646,7 @@ func TestOnlyACurrentClientRemovesTLS(t *testing.T) {
 	s.apply(func(set *spec.StatefulSetSpec) { set.TLS = &spec.TLSSpec{Required: new(false)} })
 
 	_, b := request(t, "PUT", url, map[string]string{"User-Agent": "supd-client"}, string(withoutTLS))
-	if !strings.Contains(string(b), "the set has TLS") || s.set().Spec.TLS == nil {
+	if !strings.Contains(string(b), "it has spec.tls") || s.set().Spec.TLS == nil {
 		t.Errorf("a released client got %s, and the set has the TLS settings %+v", b, s.set().Spec.TLS)
 	}
 }

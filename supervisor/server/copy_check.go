@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"path"
+	"slices"
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
@@ -78,8 +79,13 @@ func checkWarnings(member string, check api.CopyCheck) (warnings []string) {
 		warnings = append(warnings, "the node of "+member+" runs an older supd, which does not look for data outside the volumes. "+
 			"Data behind symbolic links is not copied. To have that checked, upgrade the node first")
 	}
-	if len(check.LeftOut) > 0 {
-		warnings = append(warnings, "the copy of "+member+" does not include "+human.ShortList(check.LeftOut)+". You must copy or restore that data yourself")
+
+	missing := slices.Clone(check.LeftOut)
+	for _, path := range check.Omitted {
+		missing = xslices.AppendNew(missing, path)
+	}
+	if len(missing) > 0 {
+		warnings = append(warnings, "the copy of "+member+" does not include "+human.ShortList(missing)+". You must copy or restore that data yourself")
 	}
 	return warnings
 }

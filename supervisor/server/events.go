@@ -31,7 +31,7 @@ func queryTime(q url.Values, name string) (time.Time, error) {
 	if q.Get(name) == "" {
 		return time.Time{}, nil
 	}
-	t, err := time.Parse(time.RFC3339, q.Get(name))
+	t, err := spec.ParseTime(q.Get(name))
 	if err != nil {
 		return t, spec.Errorf(spec.CodeInvalid, "invalid value for %s: expected a time such as 2026-01-02T15:04:05Z", name)
 	}

@@ -28,14 +28,14 @@ func logOptions(r *http.Request) (api.LogOptions, error) {
 		o.Tail = n
 	}
 	if s := q.Get("since"); s != "" {
-		d, err := time.ParseDuration(s)
+		d, err := spec.ParseDuration(s)
 		if err != nil || d <= 0 {
 			return o, spec.Errorf(spec.CodeInvalid, "invalid value %q for since: expected a positive duration such as 10m", s)
 		}
-		o.Since = d
+		o.Since = d.D()
 	}
 	if s := q.Get("sinceTime"); s != "" {
-		t, err := time.Parse(time.RFC3339, s)
+		t, err := spec.ParseTime(s)
 		if err != nil {
 			return o, spec.Errorf(spec.CodeInvalid, "invalid value %q for sinceTime: expected a time such as 2006-01-02T15:04:05Z", s)
 		}

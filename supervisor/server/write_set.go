@@ -43,11 +43,6 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 		return nil, err
 	}
 
-	if feature := droppedByClient(r, v, &in, tpl); feature != "" {
-		return nil, refused("ClientTooOld", "cannot update statefulset %s: the set has %s, "+
-			"which this client does not support and would remove. Upgrade supctl or the Go client", in.Metadata.Name, feature)
-	}
-
 	if err := resolve.CheckFixedPorts(v, &in, tpl); err != nil {
 		return nil, err
 	}
@@ -71,30 +66,6 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 	}
 	cmd.Silent = s.silentMembers(s.opts.Store.View(), cmd.Namespace, cmd.Name)
 	return cmd, nil
-}
-
-// droppedByClient names a feature of the stored set that the definition lacks because its client is too old, or returns "".
-// An earlier client drops the fields that it does not know, and must not turn features off that way.
-func droppedByClient(r *http.Request, v *state.View, in *spec.StatefulSet, tpl spec.Template) string {
-	old := v.Set(in.Metadata.Namespace, in.Metadata.Name)
-	if old == nil {
-		return ""
-	}
-
-	dropsArchive := (old.Spec.Archive != nil && in.Spec.Archive == nil) || (old.Spec.Restore != nil && in.Spec.Restore == nil)
-	switch {
-	case dropsArchive && fromReleasedClient(r):
-		return "an archive or a restore"
-	case len(v.Backups(old)) > 0 && len(tpl.Backups()) == 0 && fromEarlierClient(r):
-		return "scheduled backups"
-	case state.ReplicationOf(old) != nil && in.Spec.Failover == nil && fromEarlierClient(r):
-		return "failover"
-	case old.Spec.TLS != nil && in.Spec.TLS == nil && fromReleasedClient(r):
-		return "TLS"
-	case len(old.Spec.ImagePullSecrets) > 0 && len(in.Spec.ImagePullSecrets) == 0 && fromReleasedClient(r):
-		return "pull secrets"
-	}
-	return ""
 }
 
 // PrepareSet converts a definition, in place, to the form that the log stores. It returns the template and all errors
@@ -442,6 +413,9 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if err := p.refuseDroppedFields(r, v, cmd); err != nil {
+		return err
+	}
 
 	e, err := s.entry(r, cmd)
 	if err != nil {
@@ -465,6 +439,8 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 	s.warnData(w, v, after, cmd.Namespace, cmd.Name)
 	warn(w, explain.PlacementWarnings(after, cmd.Namespace, cmd.Name)...)
 	warn(w, preview.NodeLossWarnings(v, after, cmd.Namespace, cmd.Name)...)
+	warn(w, preview.IgnoredKeysOfSet(after, cmd.Namespace, cmd.Name)...)
+	warn(w, s.endpointWarnings(after, after.Set(cmd.Namespace, cmd.Name), "")...)
 	warnStopped(w, after, cmd.Namespace, cmd.Name)
 	out.Warnings = append(out.Warnings, w.Header().Values(api.HeaderWarning)...)
 	return writeJSON(w, http.StatusOK, out)

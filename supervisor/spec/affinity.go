@@ -80,7 +80,7 @@ func (v *validator) affinity(at string, p Placement) {
 
 func (v *validator) labelRule(at string, r LabelRule) {
 	v.err(at+".key", CheckKeyValue(r.Key, ""))
-	v.oneOf(at+".operator", r.Operator, "In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt")
+	v.oneOf(at+".operator", r.Operator, labelOperators...)
 	switch _, number := r.bound(); {
 	case (r.Operator == "In" || r.Operator == "NotIn") && len(r.Values) == 0:
 		v.bad(at+".values", "operator %s requires at least one value", r.Operator)

@@ -19,9 +19,9 @@ type ArchiveSpec struct {
 	Every *Duration `json:"every,omitempty"`
 	// The time of day in UTC, such as 02:00, to which later base backups are aligned. The first one runs immediately.
 	At string `json:"at,omitempty"`
-	// How far back the set can be restored. Older backups are deleted. Default: 336h, which is 14 days.
+	// How far back the set can be restored. Older backups are deleted. Default: 14d.
 	Keep *Duration `json:"keep,omitempty"`
-	// The interval between automatic restore tests. Default: 168h, which is 7 days.
+	// The interval between automatic restore tests. Default: 7d.
 	TestEvery *Duration `json:"testEvery,omitempty"`
 	// Resource limits for each base backup, check and restore test. The limits of the process do not apply to them.
 	Limits *Limits `json:"limits,omitempty"`
@@ -35,7 +35,8 @@ type RestoreSpec struct {
 	Secret string `json:"secret,omitempty"`
 	// The set that wrote the archive, as SET or NAMESPACE/SET. It need not exist in this cluster.
 	Set string `json:"set"`
-	// The time to restore to, with its zone, such as 2026-03-01T14:05:00Z. Default: the end of the archive.
+	// The time to restore to, with its zone, such as 2026-03-01T14:05:00Z or 2026-03-01 14:05:00.123 UTC.
+	// Default: the end of the archive.
 	Time string `json:"time,omitempty"`
 	// The ID of the history to restore. It is required only if the archive has several that could be meant.
 	Lineage string `json:"lineage,omitempty"`
@@ -86,6 +87,20 @@ const s3Scheme = "s3://"
 // IsBucket reports whether a repository is on S3. Otherwise it is a directory.
 func IsBucket(repository string) bool { return strings.HasPrefix(repository, s3Scheme) }
 
+// The keys of a repository's secret that need special treatment.
+const (
+	EndpointKey   = "endpoint"
+	PassphraseKey = "passphrase"
+)
+
+// RepositoryKeys returns the keys that supd reads from the secret of a repository.
+func RepositoryKeys(repository string) (required, optional []string) {
+	if IsBucket(repository) {
+		return []string{EndpointKey, "access-key", "secret-key"}, []string{"region", "ca", PassphraseKey}
+	}
+	return []string{PassphraseKey}, nil // a directory has no other use for a secret
+}
+
 // IsArchiveBackup reports whether a set with an archive reserves a backup's name.
 func IsArchiveBackup(name string) bool {
 	return name == ArchiveBase || name == ArchiveCheck || name == ArchiveTest
@@ -131,22 +146,11 @@ func (a *ArchiveSpec) SameLocation(other *ArchiveSpec) bool {
 
 // Target returns the time to restore to. It is zero for the end of the archive, and for an invalid time.
 func (r *RestoreSpec) Target() time.Time {
-	target, err := parseRestoreTime(r.Time)
+	target, err := ParseTime(r.Time)
 	if err != nil {
 		return time.Time{}
 	}
 	return target
-}
-
-// parseRestoreTime accepts RFC 3339, and the form in which PostgreSQL prints a time with its zone.
-func parseRestoreTime(text string) (target time.Time, err error) {
-	text = strings.Replace(text, " ", "T", 1)
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z07", "2006-01-02T15:04Z07:00"} {
-		if target, err = time.Parse(layout, text); err == nil {
-			break
-		}
-	}
-	return target.UTC(), err
 }
 
 func orDefault(d *Duration, fallback Duration) Duration { return *cmp.Or(d, &fallback) }

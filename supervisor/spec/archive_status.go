@@ -8,6 +8,8 @@ type ArchiveStatus struct {
 	To string `json:"to"`
 	// Lineage is the ID of the history that the set writes now.
 	Lineage string `json:"lineage"`
+	// Encrypted says whether the set's secret has a passphrase for the backups. It is null if files on the nodes decide that.
+	Encrypted *bool `json:"encrypted"`
 	// Window is null until a check has found a backup that can be restored.
 	Window *RecoveryWindow `json:"window"`
 	// GapFoundAt is when a check last found that a part of the lineage is missing. It is set while that affects any backup.
@@ -16,6 +18,20 @@ type ArchiveStatus struct {
 	TestedAt *time.Time `json:"testedAt"`
 	// Earlier lists the lineages that the set has ended and not deleted yet, the oldest first.
 	Earlier []EarlierLineage `json:"earlier,omitempty"`
+}
+
+// EncryptionWords describes a value of ArchiveStatus.Encrypted for an archive with that secret.
+func EncryptionWords(encrypted *bool, secret string) string {
+	switch {
+	case secret == "":
+		return "not encrypted, because the archive has no secret"
+	case encrypted == nil:
+		return "encrypted only if the nodes have the key " + PassphraseKey + " of secret " + secret
+	case *encrypted:
+		return "encrypted with the key " + PassphraseKey + " of secret " + secret
+	default:
+		return "not encrypted, because the key " + PassphraseKey + " of secret " + secret + " is missing or empty"
+	}
 }
 
 // RecoveryWindow holds the times to which a set can be restored, as the latest check has found them.

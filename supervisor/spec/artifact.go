@@ -141,7 +141,7 @@ func (v *validator) artifacts(s *StatefulSetSpec) {
 			v.bad(at+".sha256", "a SHA-256 checksum of 64 hexadecimal digits is required. To compute it, run: sha256sum FILE")
 		}
 		if a.Format != "" {
-			v.oneOf(at+".format", a.Format, FormatFile, FormatTar, FormatTarGz, FormatTarBz2, FormatTarXz, FormatTarZst, FormatZip)
+			v.oneOf(at+".format", a.Format, artifactFormats...)
 		}
 	}
 

@@ -31,14 +31,15 @@ const (
 	DefaultSpread          = "node"
 )
 
-// Default fills in the fields that a definition omits, in place. It is idempotent. The server calls it before storing a
-// definition, and supctl calls it before validating or comparing one. An empty Network.Mode stays empty, because it
-// depends on the cluster's address plan (see NetworkMode). In processes with an image, the fields that a Program can
-// supply stay empty until Resolve.
+// Default fills in the fields that a definition omits, and gives the others their canonical spelling, in place. It is
+// idempotent. The server calls it before storing a definition, and supctl calls it before validating or comparing one. An
+// empty Network.Mode stays empty, because it depends on the cluster's address plan (see NetworkMode). In processes with an
+// image, the fields that a Program can supply stay empty until Resolve.
 func Default(s *StatefulSet) {
 	s.APIVersion, s.Kind = APIVersion, KindStatefulSet
 	setZero(&s.Metadata.Namespace, DefaultNS)
 	setZero(&s.Spec.ServiceName, s.Metadata.Name)
+	s.respell()
 	s.Spec.setDefaults()
 	defaultFailover(s)
 	defaultArchive(s)
@@ -49,6 +50,7 @@ func Default(s *StatefulSet) {
 func DefaultService(s *Service) {
 	s.APIVersion, s.Kind = APIVersion, KindService
 	setZero(&s.Metadata.Namespace, DefaultNS)
+	s.Spec.Respell()
 	defaultPorts(s.Spec.Ports)
 }
 
@@ -56,6 +58,7 @@ func DefaultService(s *Service) {
 func DefaultProgram(p *Program) {
 	p.APIVersion, p.Kind = APIVersion, KindProgram
 	setZero(&p.Metadata.Namespace, DefaultNS)
+	p.Spec.respell()
 	defaultPorts(p.Spec.Ports)
 	if r := p.Spec.Replication; r != nil {
 		defaultPorts(r.Ports)

@@ -33,7 +33,6 @@ func (v *validator) hostPath(at string, m Mount) {
 		v.bad(at+".volume", "%q is already the name of a volume or scratch directory. Use a different name for the hostPath mount", m.Volume)
 	}
 	if m.HostPathType != "" {
-		v.oneOf(at+".hostPathType", m.HostPathType,
-			HostDirectory, HostDirectoryOrCreate, HostFile, HostFileOrCreate, HostSocket, HostCharDevice, HostBlockDevice)
+		v.oneOf(at+".hostPathType", m.HostPathType, hostPathTypes...)
 	}
 }

@@ -5,6 +5,9 @@ package spec
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -69,8 +72,8 @@ const (
 	KindEvent       = "Event"
 )
 
-// Duration is a time.Duration written with a unit ("500ms", "1m30s"). A bare number is rejected, since 10 could mean
-// minutes as well as seconds.
+// Duration is a time.Duration written with a unit ("500ms", "1m30s", "14d"). A bare number is rejected, since 10 could
+// mean minutes as well as seconds.
 type Duration time.Duration
 
 // D returns d as a time.Duration.
@@ -99,11 +102,28 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// ParseDuration parses "500ms", "10s", "1h", and "0".
+// daysOrWeeks matches the parts of a duration whose units time.ParseDuration lacks.
+var daysOrWeeks = regexp.MustCompile(`[\d.]+[dw]`)
+
+// ParseDuration parses "500ms", "10s", "1h30m", "14d", "2w" and "0". A day has 24 hours.
 func ParseDuration(s string) (Duration, error) {
-	v, err := time.ParseDuration(s)
+	v, err := time.ParseDuration(daysOrWeeks.ReplaceAllStringFunc(s, inHours))
 	if err != nil {
-		return 0, fmt.Errorf("%q is not a valid duration (expected a number with a unit, such as %q)", s, "10s")
+		return 0, fmt.Errorf("%.60q is not a valid duration (expected a number with one of the units ms, s, m, h, d and w, such as %q)", s, "10s")
 	}
 	return Duration(v), nil
+}
+
+// inHours converts a match of daysOrWeeks. It returns a malformed one unchanged.
+func inHours(part string) string {
+	number, err := strconv.ParseFloat(part[:len(part)-1], 64)
+	if err != nil {
+		return part
+	}
+
+	hours := number * 24
+	if strings.HasSuffix(part, "w") {
+		hours *= 7
+	}
+	return strconv.FormatFloat(hours, 'f', -1, 64) + "h"
 }

@@ -163,6 +163,7 @@ func ValidateNamespace(n *Namespace) []Problem {
 		v.bad("metadata.namespace", "must not be set, because a Namespace is a cluster-wide object")
 	}
 	v.meta(Meta{Namespace: DefaultNS, Labels: n.Metadata.Labels, Annotations: n.Metadata.Annotations})
+	v.ignoredAnnotations(n.Metadata.Annotations, nil)
 
 	v.allowedIDs("spec.users", s.Users)
 	v.allowedIDs("spec.groups", s.Groups)

@@ -19,7 +19,9 @@ const AnnotationImages = "supd/images"
 
 // NamedImageMode returns the image mode that a definition specifies, by its field or its annotation, or "".
 func (s *StatefulSet) NamedImageMode() string {
-	return cmp.Or(s.Spec.ImageMode, s.Metadata.Annotations[AnnotationImages])
+	mode := cmp.Or(s.Spec.ImageMode, s.Metadata.Annotations[AnnotationImages])
+	respell(&mode, imageModes...)
+	return mode
 }
 
 // ImageCopies is how many nodes hold a loaded image, or the image of a member that can start on any node.
@@ -70,7 +72,7 @@ func ProgramVariables() []string { return []string{"LANG", "PATH", "PGDATA"} }
 
 // ParseImageMode returns the mode that a word names, in any case.
 func ParseImageMode(word string) (mode string, ok bool) {
-	for _, mode := range []string{ImagesHost, ImagesPull} {
+	for _, mode := range imageModes {
 		if strings.EqualFold(word, mode) {
 			return mode, true
 		}
@@ -130,10 +132,10 @@ func restoreImageMode(t *Template, s *StatefulSetSpec) {
 
 func (v *validator) imageMode(s *StatefulSetSpec, annotations map[string]string) {
 	if s.ImageMode != "" {
-		v.oneOf("spec.images", s.ImageMode, ImagesHost, ImagesPull)
+		v.oneOf("spec.images", s.ImageMode, imageModes...)
 	}
 	if mode, ok := annotations[AnnotationImages]; ok {
-		v.oneOf("metadata.annotations."+AnnotationImages, mode, ImagesHost, ImagesPull)
+		v.oneOf("metadata.annotations."+AnnotationImages, mode, imageModes...)
 	}
 
 	if !v.atMost("spec.imagePullSecrets", len(s.ImagePullSecrets), MaxPullSecrets) {

@@ -108,17 +108,10 @@ func repositoryEnv(prefix, repository, location, secret string) Env {
 		return env
 	}
 
-	add := func(key string, optional bool) {
+	required, optional := RepositoryKeys(repository)
+	for _, key := range slices.Concat(required, optional) {
 		name := prefix + strings.ToUpper(strings.ReplaceAll(key, "-", "_"))
-		env = append(env, EnvVar{Name: name, FromSecret: secret + "/" + key, Optional: optional})
+		env = append(env, EnvVar{Name: name, FromSecret: secret + "/" + key, Optional: slices.Contains(optional, key)})
 	}
-	if IsBucket(repository) {
-		add("endpoint", false)
-		add("access-key", false)
-		add("secret-key", false)
-		add("region", true)
-		add("ca", true)
-	}
-	add("passphrase", IsBucket(repository)) // a directory has no other use for a secret
 	return env
 }

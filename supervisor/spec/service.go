@@ -36,7 +36,8 @@ type ServiceSpec struct {
 	// The service's DNS name resolves to this address. Default: none.
 	Address string `json:"address,omitempty"`
 	// The IPv4 ranges of the clients that may connect to the address and the node ports, such as 10.0.0.0/16. Nodes and
-	// members may always connect. Default: 10.0.0.0/8, 172.16.0.0/12 and 192.168.0.0/16.
+	// members may always connect. To admit only those, specify ["cluster"].
+	// Default: 10.0.0.0/8, 172.16.0.0/12 and 192.168.0.0/16.
 	Allow []string `json:"allow,omitempty"`
 	// The type of a Kubernetes Service. NodePort and LoadBalancer assign a node port to each TCP port that has none.
 	// ClusterIP allows only nodes and members by default. If the cluster cannot forward connections, a service with a
@@ -58,6 +59,10 @@ const (
 
 // AddressAuto is the ServiceSpec.Address with which supd chooses the address.
 const AddressAuto = "auto"
+
+// AllowCluster is the entry of ServiceSpec.Allow that stands for nodes and members. Earlier versions skip an entry that
+// is not a range, so they admit the same clients.
+const AllowCluster = "cluster"
 
 // The values of ServiceSpec.Type.
 const (
@@ -96,7 +101,7 @@ func (s *ServiceSpec) Clients() (ranges []netip.Prefix) {
 		allow = []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"}
 	}
 	for _, text := range allow {
-		if r, err := parseClientRange(text); err == nil { // validated on input
+		if r, err := parseClientRange(text); err == nil { // the only other valid entry is AllowCluster
 			ranges = append(ranges, r)
 		}
 	}

@@ -19,8 +19,8 @@ func setWithTLS(block *spec.TLSSpec, hooks spec.Hooks) *spec.StatefulSet {
 func TestTLSNamesAreDNSNamesOrAddresses(t *testing.T) {
 	t.Parallel()
 	for name, valid := range map[string]bool{
-		"db": true, "db.example.com": true, "*.example.com": true, "10.0.0.1": true, "2001:db8::1": true,
-		"": false, "*": false, "db.*.com": false, "DB.example.com": false, "db.example.com.": false, "db:5432": false,
+		"db": true, "db.example.com": true, "*.example.com": true, "10.0.0.1": true, "2001:db8::1": true, "DB.example.com": true, "db.example.com.": true,
+		"": false, "*": false, "db.*.com": false, "db.example.com..": false, ".": false, "db:5432": false,
 		"10.0.0.256": false, "fe80::1%eth0": false, "${member.name}": false, strings.Repeat("a.", 127) + "com": false,
 	} {
 		problems := spec.Errors(spec.Validate(setWithTLS(&spec.TLSSpec{Names: []string{name}}, nil)))

@@ -21,7 +21,9 @@ func Validate(s *StatefulSet) []Problem {
 		return v.problems
 	}
 	v.meta(s.Metadata)
+	v.ignoredAnnotations(s.Metadata.Annotations, setAnnotations)
 	v.needs(s.Metadata.Annotations)
+	v.shell(s.Metadata.Annotations)
 	v.restartOnChange(s.Metadata.Annotations)
 	v.imageMode(&s.Spec, s.Metadata.Annotations)
 	v.set(s.Metadata.Name, &s.Spec)
@@ -35,6 +37,7 @@ func ValidateProgram(p *Program) []Problem {
 		return v.problems
 	}
 	v.meta(p.Metadata)
+	v.ignoredAnnotations(p.Metadata.Annotations, nil)
 	v.err("metadata.name", CheckProgramName(p.Metadata.Name))
 
 	s := &p.Spec
@@ -76,15 +79,27 @@ type validator struct {
 
 func (v *validator) bad(path, format string, args ...any) {
 	if len(v.problems)-v.warnings < maxProblems {
-		v.problems = append(v.problems, Problem{Path: path, Message: fmt.Sprintf(format, args...)})
+		v.problems = append(v.problems, Problem{Path: path, Message: abridged(fmt.Sprintf(format, args...))})
 	}
 }
 
 func (v *validator) warn(path, format string, args ...any) {
 	if v.warnings < maxProblems {
 		v.warnings++
-		v.problems = append(v.problems, Problem{Path: path, Message: fmt.Sprintf(format, args...), Warning: true})
+		v.problems = append(v.problems, Problem{Path: path, Message: abridged(fmt.Sprintf(format, args...)), Warning: true})
 	}
+}
+
+// maxMessage is the length above which a message can only consist of a quoted value.
+const maxMessage = 2000
+
+// abridged leaves out the middle of an overlong message, so that an error does not repeat a huge value in full.
+func abridged(message string) string {
+	const kept = 300
+	if len(message) <= maxMessage {
+		return message
+	}
+	return strings.ToValidUTF8(message[:kept]+"..."+message[len(message)-kept:], "")
 }
 
 func (v *validator) err(path string, err error) {
@@ -160,28 +175,28 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 	if s.ServiceName != name {
 		v.err("spec.serviceName", CheckLabel(s.ServiceName))
 	}
-	v.oneOf("spec.podManagementPolicy", s.PodManagementPolicy, OrderedReady, OrderedStarted, Parallel)
+	v.oneOf("spec.podManagementPolicy", s.PodManagementPolicy, podManagementPolicies...)
 	v.updateStrategy(s)
 	v.notNegative("spec.minReady", int64(s.ReadyFor()))
 	v.positive("spec.progressDeadline", s.ProgressDeadline)
 	if s.RevisionHistoryLimit != nil && *s.RevisionHistoryLimit < 0 {
 		v.bad("spec.revisionHistoryLimit", "must not be negative")
 	}
-	v.oneOf("spec.volumeRetention.whenScaled", s.VolumeRetention.WhenScaled, Retain, Delete)
-	v.oneOf("spec.volumeRetention.whenDeleted", s.VolumeRetention.WhenDeleted, Retain, Delete)
-	v.oneOf("spec.onNodeLoss", s.OnNodeLoss, Keep, Fence)
+	v.oneOf("spec.volumeRetention.whenScaled", s.VolumeRetention.WhenScaled, retentionPolicies...)
+	v.oneOf("spec.volumeRetention.whenDeleted", s.VolumeRetention.WhenDeleted, retentionPolicies...)
+	v.oneOf("spec.onNodeLoss", s.OnNodeLoss, nodeLossPolicies...)
 
 	if s.Network.Mode != "" {
-		v.oneOf("spec.network.mode", s.Network.Mode, NetworkMember, NetworkNode, NetworkPool)
+		v.oneOf("spec.network.mode", s.Network.Mode, networkModes...)
 	}
 	if s.Network.Mode == NetworkPool && s.Network.Resolve == ResolveHost {
 		v.bad("spec.network.resolve", "resolve: Host cannot be combined with mode: Pool. "+
 			"In Pool mode, a member has its own localhost and cannot reach the resolver on the host's localhost. "+
 			"Remove the resolve field, or use mode: Node")
 	}
-	v.oneOf("spec.network.resolve", s.Network.Resolve, ResolvePrivate, ResolveHost)
+	v.oneOf("spec.network.resolve", s.Network.Resolve, resolveModes...)
 	if s.Isolation != "" {
-		v.oneOf("spec.isolation", s.Isolation, IsolationPrivate, IsolationHost)
+		v.oneOf("spec.isolation", s.Isolation, isolationModes...)
 	}
 
 	v.labels("spec.placement.nodeSelector", s.Placement.NodeSelector)
@@ -246,7 +261,7 @@ func (v *validator) fence(s *StatefulSetSpec) {
 
 func (v *validator) updateStrategy(s *StatefulSetSpec) {
 	const at = "spec.updateStrategy"
-	v.oneOf(at+".type", s.UpdateStrategy.Type, RollingUpdate, OnDelete, Recreate)
+	v.oneOf(at+".type", s.UpdateStrategy.Type, updateStrategies...)
 	o := s.UpdateStrategy.RollingUpdate
 	if o == nil {
 		return

@@ -2,7 +2,6 @@ package spec
 
 import (
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,7 +18,7 @@ const maxBucketURL = 512
 func checkBucketURL(url string) error {
 	if len(url) > maxBucketURL || !bucketURL.MatchString(url) { // the URL is not quoted, because it may contain credentials
 		return errors.New("expected s3://BUCKET or s3://BUCKET/PREFIX, with letters, digits and the characters - _ . = + @. " +
-			"The endpoint and the credentials belong in the secret")
+			"The bucket's name must be in lowercase. The endpoint and the credentials belong in the secret")
 	}
 	return nil
 }
@@ -67,8 +66,10 @@ func (v *validator) repository(at, secretAt, repository, secret string) {
 		}
 	case strings.HasPrefix(repository, "/"):
 		v.err(at, checkAbsolute(repository))
-	default:
+	case repository == "":
 		v.bad(at, "a repository is required, as s3://BUCKET/PREFIX or as the absolute path of a directory that all nodes share")
+	default: // the value is not quoted, because it may contain credentials
+		v.bad(at, "this kind of repository is not supported. Specify s3://BUCKET/PREFIX, or the absolute path of a directory that all nodes share")
 	}
 	if secret != "" {
 		v.err(secretAt, CheckSecretName(secret))
@@ -95,18 +96,9 @@ func (v *validator) restoreSource(at string, r *RestoreSpec) {
 		v.bad(at+".lineage", "%q is not the ID of a lineage, such as 20260301-140500-1a2b3c. To see the IDs, run: supctl describe sts SET", r.Lineage)
 	}
 	if r.Time != "" {
-		v.err(at+".time", checkRestoreTime(r.Time))
+		_, err := ParseTime(r.Time)
+		v.err(at+".time", err)
 	}
-}
-
-func checkRestoreTime(text string) error {
-	if _, err := parseRestoreTime(text); err == nil {
-		return nil
-	}
-	if _, err := parseRestoreTime(text + "Z"); err == nil {
-		return fmt.Errorf("%q has no time zone. Append Z for UTC, or an offset such as +01:00", text)
-	}
-	return fmt.Errorf("%q is not a valid time. Specify a date, a time and a zone, such as 2026-03-01T14:05:00Z", text)
 }
 
 // repositories checks the rule of a namespace that lists its repositories on S3.

@@ -27,7 +27,7 @@ func (v *validator) failover(s *StatefulSetSpec) {
 		v.bad(at+".after", "must be between %s and %s, got %s", minFailoverAfter, maxFailoverAfter, *f.After)
 	}
 	if f.Synchronous != "" {
-		v.oneOf(at+".synchronous", f.Synchronous, SyncRequired, SyncPreferred)
+		v.oneOf(at+".synchronous", f.Synchronous, synchronousModes...)
 	}
 	if f.PasswordSecret != "" {
 		_, err := parseSecretRef(f.PasswordSecret)

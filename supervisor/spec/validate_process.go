@@ -41,7 +41,7 @@ func (v *validator) processes(at string, ps []Process, raw bool) {
 func (v *validator) process(at string, p *Process, open bool, portNames, portNumbers map[string]string) {
 	v.exec(at, &p.Exec, open)
 	if p.Output != "" {
-		v.oneOf(at+".output", p.Output, OutputFile, OutputPipe)
+		v.oneOf(at+".output", p.Output, outputModes...)
 	}
 	v.ports(at+".ports", p.Ports, portNames, portNumbers)
 	v.files(at+".files", p.Files)
@@ -254,7 +254,7 @@ func (v *validator) ports(at string, ports []Port, names, numbers map[string]str
 func (v *validator) portNamesAndNumbers(at string, ports []Port, names, numbers map[string]string) {
 	for i, p := range ports {
 		at := fmt.Sprintf("%s[%d]", at, i)
-		v.oneOf(at+".protocol", p.Protocol, ProtocolTCP, ProtocolUDP)
+		v.oneOf(at+".protocol", p.Protocol, protocols...)
 		if p.Port < 0 || p.Port > 65535 {
 			v.bad(at+".port", "must be between 1 and 65535, or 0 to assign a port automatically, got %d", p.Port)
 		}

@@ -17,12 +17,13 @@ const (
 func ValidateService(s *Service) []Problem {
 	v := &validator{}
 	v.meta(s.Metadata)
+	v.ignoredAnnotations(s.Metadata.Annotations, serviceAnnotations)
 	v.err("metadata.name", CheckLabel(s.Metadata.Name))
 	v.portNamesAndNumbers("spec.ports", s.Spec.Ports, map[string]string{}, map[string]string{})
 	v.labels("spec.selector", s.Spec.Selector)
 
 	if s.Spec.Type != "" {
-		v.oneOf("spec.type", s.Spec.Type, ServiceClusterIP, ServiceNodePort, ServiceLoadBalancer)
+		v.oneOf("spec.type", s.Spec.Type, serviceTypes...)
 	}
 	v.serviceAddress(&s.Spec)
 	v.forwardedPorts(&s.Spec)
@@ -81,8 +82,9 @@ func (v *validator) clientRanges(s *ServiceSpec) {
 			"It does not restrict connections to the members' own addresses")
 	}
 	for i, text := range s.Allow {
-		_, err := parseClientRange(text)
-		v.err(fmt.Sprintf("spec.allow[%d]", i), err)
+		if _, err := parseClientRange(text); text != AllowCluster {
+			v.err(fmt.Sprintf("spec.allow[%d]", i), err)
+		}
 	}
 }
 
@@ -97,7 +99,8 @@ func parseClientRange(text string) (netip.Prefix, error) {
 	r, err := netip.ParsePrefix(withLength)
 	switch {
 	case err != nil || !r.Addr().Is4():
-		return r, fmt.Errorf("%q is not an IPv4 range. Specify a range such as 10.0.0.0/16, or a single address", text)
+		return r, fmt.Errorf("%q is not an IPv4 range. Specify a range such as 10.0.0.0/16, a single address, or %q for only nodes and members",
+			text, AllowCluster)
 	case r != r.Masked():
 		return r, fmt.Errorf("%q is not the start of a range. Specify %s for the whole range, or %s for one client", text, r.Masked(), r.Addr())
 	}

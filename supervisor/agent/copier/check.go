@@ -137,6 +137,11 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 		refusal = cmp.Or(refusal, c.checkFiles(v, m, vol, s), err)
 	}
 
+	if q.From == q.To {
+		var incidental []finding
+		found, incidental = splitIncidental(found)
+		out.Omitted = pathsOf(incidental)
+	}
 	if q.From == q.To && !v.RecordsAcceptance() {
 		out.LeftOut = pathsOf(found)
 		return out, refusal
@@ -191,6 +196,9 @@ func (c *Copier) checkSource(ctx context.Context, v *state.View, task state.Copy
 	found, err := c.outsideData(ctx, v, task.Member, task.Source, s)
 	if err != nil {
 		return err
+	}
+	if task.Target.Copy.Purpose != state.ForMove {
+		found, _ = splitIncidental(found) // the request has warned about the others
 	}
 	return cmp.Or(refuseOutside(c.opts.Host.Node, found, task.Target.Copy.AcceptOutside), c.checkFiles(v, task.Member, task.Source, s))
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,7 +19,8 @@ import (
 )
 
 // A copy is complete or refused: if a member has writable data that the copy would not include, the user must accept each
-// such path. The request, the beginning of every pass, and the end of a first pass all check that.
+// such path. The request, the beginning of every pass, and the end of a first pass all check that. A snapshot or a restore
+// leaves the member beside that data, so it only warns about the incidental findings.
 
 // finding is writable data that a copy would not include.
 type finding struct {
@@ -26,6 +28,20 @@ type finding struct {
 	path string
 	// clause says how the member reaches the data.
 	clause string
+	// incidental means that the data is in a hostPath or a temporary directory, and is not known to be a database's.
+	incidental bool
+}
+
+// splitIncidental separates the findings that refuse a snapshot or a restore from those that only cause a warning.
+func splitIncidental(found []finding) (essential, incidental []finding) {
+	for _, f := range found {
+		if f.incidental {
+			incidental = append(incidental, f)
+		} else {
+			essential = append(essential, f)
+		}
+	}
+	return essential, incidental
 }
 
 // outsideData returns the findings for one source of member m. If ctx ends first, it returns some of them and ctx's error.
@@ -54,13 +70,18 @@ func (c *Copier) outsideData(ctx context.Context, v *state.View, m *state.Member
 	return slices.Concat(found, links, tables), cmp.Or(err, tablesErr)
 }
 
-// serverFindings returns the paths that a built-in Program has reported, except those that hostPathFindings covers.
+// serverFindings returns the paths that a built-in Program has reported. A path in a hostPath is accepted by that hostPath.
 func serverFindings(t *spec.Template, paths []string) (found []finding) {
 	for _, path := range paths {
-		inHostPath := func(mount spec.Mount) bool { return mount.HostPath != "" && spec.Covers(mount.MountPath, path) }
-		if !slices.ContainsFunc(t.Processes, func(p spec.Process) bool { return slices.ContainsFunc(p.Mounts, inHostPath) }) {
-			found = append(found, finding{path: path, clause: "the server has data in " + path})
+		f := finding{path: path, clause: "the server has data in " + path}
+		for _, process := range t.Processes {
+			for _, mount := range process.Mounts {
+				if mount.HostPath != "" && spec.Covers(mount.MountPath, path) {
+					f.path = mount.HostPath
+				}
+			}
 		}
+		found = append(found, f)
 	}
 	return found
 }
@@ -73,7 +94,8 @@ func hostPathFindings(t *spec.Template) (found []finding) {
 				continue
 			}
 			if info, err := os.Stat(mount.HostPath); err != nil || storesData(info.Mode()) {
-				found = append(found, finding{path: mount.HostPath, clause: "the member can write to the hostPath " + mount.HostPath})
+				clause := "the member can write to the hostPath " + mount.HostPath
+				found = append(found, finding{path: mount.HostPath, clause: clause, incidental: true})
 			}
 		}
 	}
@@ -84,6 +106,10 @@ func hostPathFindings(t *spec.Template) (found []finding) {
 func storesData(mode fs.FileMode) bool {
 	return mode.IsRegular() || mode.IsDir() || mode.Type() == fs.ModeDevice
 }
+
+// databaseLink matches the links by which PostgreSQL and MariaDB reach their tablespaces, logs and tables. It covers a
+// server that no built-in Program watches.
+var databaseLink = regexp.MustCompile(`(^|/)(pg_tblspc/[^/]+|pg_wal|pg_xlog)$|\.(ibd|MYD|MYI|MAD|MAI)$`)
 
 // linkFindings returns the symbolic links of a source through which a program can write outside its volumes.
 func linkFindings(ctx context.Context, views []*programView, vol *state.Volume, s volumes.Source) (found []finding, err error) {
@@ -97,7 +123,8 @@ func linkFindings(ctx context.Context, views []*programView, vol *state.Volume, 
 				}
 				if target != "" {
 					clause := fmt.Sprintf("the symbolic link %q in volume %s leads to %s", link, vol.Name(), target)
-					found = append(found, finding{path: target, clause: clause})
+					incidental := view.incidental.Cover(target) && !databaseLink.MatchString(link)
+					found = append(found, finding{path: target, clause: clause, incidental: incidental})
 				}
 			}
 		}

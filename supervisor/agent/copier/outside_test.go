@@ -12,6 +12,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 	"supd/volumes"
 )
 
@@ -25,6 +26,13 @@ func must(t *testing.T, err error) {
 // findLinkTo puts a link into the volume of an unprivileged member, and returns the paths that the check finds. In the
 // target and the result, @ stands for the test's directory.
 func findLinkTo(ctx context.Context, t *testing.T, target string) ([]string, error) {
+	t.Helper()
+	found, err := findingsOfLink(ctx, t, "link", target)
+	return slices.Compact(xslices.Map(found, func(f finding) string { return f.path })), err
+}
+
+// findingsOfLink is findLinkTo for a link of any name.
+func findingsOfLink(ctx context.Context, t *testing.T, link, target string) ([]finding, error) {
 	t.Helper()
 	root := canonical(t.TempDir())
 	rd := render.Renderer{Host: render.Host{DataDir: root, Privileged: true}}
@@ -54,15 +62,48 @@ func findLinkTo(ctx context.Context, t *testing.T, target string) ([]string, err
 	must(t, os.WriteFile(root+"/shared/file", nil, 0o644))
 	must(t, os.Symlink(".", root+"/shared/self"))
 	must(t, os.Symlink("fast", root+"/alias"))
-	must(t, os.Symlink(strings.ReplaceAll(target, "@", root), data.Path+"/link"))
+	must(t, os.MkdirAll(filepath.Dir(filepath.Join(data.Path, link)), 0o755))
+	must(t, os.Symlink(strings.ReplaceAll(target, "@", root), filepath.Join(data.Path, link)))
 
-	source := volumes.Source{Dir: volumes.Dir{Data: data.Path}, Links: []string{"link"}}
+	source := volumes.Source{Dir: volumes.Dir{Data: data.Path}, Links: []string{link}}
 	found, err := linkFindings(ctx, programViews(rd, data, source), data, source)
-	var paths []string
-	for _, f := range found {
-		paths = append(paths, strings.NewReplacer(rd.Scratch("cache"), "scratch", root, "@").Replace(f.path))
+	for i, f := range found {
+		found[i].path = strings.NewReplacer(rd.Scratch("cache"), "scratch", root, "@").Replace(f.path)
 	}
-	return slices.Compact(paths), err
+	return found, err
+}
+
+func TestOnlyLinksToADatabaseOrToLastingDataRefuseASnapshot(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		link, target string
+		incidental   bool
+	}{
+		"the temporary directory":      {link: "tmp", target: "/tmp", incidental: true},
+		"another temporary directory":  {link: "spool", target: "/var/tmp", incidental: true},
+		"a scratch directory":          {link: "app.pid", target: "/in-member/cache", incidental: true},
+		"a hostPath":                   {link: "dumps", target: "/in-member/fast", incidental: true},
+		"a tablespace in /tmp":         {link: "pgdata/pg_tblspc/16384", target: "/tmp"},
+		"a tablespace in a hostPath":   {link: "pg_tblspc/16384", target: "/in-member/fast"},
+		"a log in a scratch directory": {link: "pg_wal", target: "/in-member/cache"},
+		"a directory of the node":      {link: "node", target: "/var"},
+	} {
+		found, err := findingsOfLink(t.Context(), t, c.link, c.target)
+		if err != nil || len(found) == 0 || found[0].incidental != c.incidental {
+			t.Errorf("%s: got %+v and error %v, want a finding with incidental: %t", name, found, err, c.incidental)
+		}
+	}
+}
+
+func TestOnlyAHostPathWithAServersDataRefusesASnapshot(t *testing.T) {
+	t.Parallel()
+	mounts := []spec.Mount{{HostPath: "/srv/backups", MountPath: "/backups"}, {HostPath: "/srv/fast", MountPath: "/fast"}}
+	template := &spec.Template{Processes: []spec.Process{{Exec: spec.Exec{Mounts: mounts}}}}
+
+	essential, incidental := splitIncidental(slices.Concat(hostPathFindings(template), serverFindings(template, []string{"/fast/shop/t.ibd"})))
+	if len(essential) != 1 || essential[0].path != "/srv/fast" || len(incidental) != 2 {
+		t.Errorf("got the refusals %+v and the warnings %+v, want only a refusal for /srv/fast", essential, incidental)
+	}
 }
 
 func TestLinksAreFollowedAsTheMemberSeesThem(t *testing.T) {

@@ -29,6 +29,8 @@ type programView struct {
 	mounts []keeper.Mount
 	// own matches the present and former host paths of the volumes that are copied, and the files in them.
 	own *regexp.Regexp
+	// incidental are the host's paths of the member's hostPaths, and of its scratch and temporary directories.
+	incidental state.OutsidePaths
 	// writable caches the results of search.
 	writable map[string]bool
 }
@@ -37,6 +39,9 @@ type programView struct {
 var noData = state.OutsidePaths{
 	"/proc", "/sys", "/bin", "/sbin", "/lib", "/lib64", "/usr/bin", "/usr/sbin", "/usr/lib", "/usr/lib64", "/usr/libexec", "/usr/share/zoneinfo",
 }
+
+// temporaryDirs are the directories whose contents no program can expect to last.
+var temporaryDirs = []string{"/tmp", "/var/tmp", "/run", "/dev/shm"}
 
 // programViews returns the views of a member's programs, with s as the directory of vol.
 func programViews(rd render.Renderer, vol *state.Volume, s volumes.Source) (views []*programView) {
@@ -51,7 +56,9 @@ func programViews(rd render.Renderer, vol *state.Volume, s volumes.Source) (view
 
 	owner := ownerAccount(rd.Host, s)
 	add := func(user render.Account, mounts []keeper.Mount) {
-		views = append(views, &programView{user: user, mounts: mounts, own: own, writable: map[string]bool{}})
+		view := &programView{user: user, mounts: mounts, own: own, writable: map[string]bool{}}
+		view.incidental = view.incidentalDirs(rd)
+		views = append(views, view)
 	}
 	for _, process := range rd.Part.Template.Processes {
 		user, err := rd.AccountOf(process.Exec, process.User, process.Group, process.SupplementaryGroups)
@@ -67,6 +74,19 @@ func programViews(rd render.Renderer, vol *state.Volume, s volumes.Source) (view
 		add(owner, mountsOf(rd, spec.Exec{}, spec.Privileges{}, dirs))
 	}
 	return views
+}
+
+// incidentalDirs returns the value of the field incidental.
+func (p *programView) incidentalDirs(rd render.Renderer) state.OutsidePaths {
+	dirs := state.OutsidePaths{canonical(rd.Scratch(""))}
+	for _, f := range hostPathFindings(rd.Part.Template) {
+		dirs = append(dirs, canonical(f.path))
+	}
+	for _, dir := range temporaryDirs {
+		hostPath, _ := p.onHost(canonical(dir))
+		dirs = append(dirs, hostPath)
+	}
+	return dirs
 }
 
 // layerMount models the root file system of a program in an image. Only the files that the process has written count,

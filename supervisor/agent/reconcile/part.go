@@ -36,6 +36,8 @@ type Part struct {
 	Peers uint64
 	// Duty is zero unless both the set and the member's revision have failover.
 	Duty state.Duty
+	// ShellIsUnknown is the result of View.ShellIsUnknown for the set.
+	ShellIsUnknown bool
 }
 
 // PartOf cuts a member's part out of the View. The loop keeps it, so it must not refer to the rest of the View.
@@ -66,6 +68,7 @@ func PartOfMember(v *state.View, c *state.Cluster, m *state.Member, set *state.S
 		p.Service = v.ServiceOf(set, m)
 		p.Rules = policy.Of(v, k.Namespace, set.Limited)
 		p.Duty = dutyOf(v, p)
+		p.ShellIsUnknown = v.ShellIsUnknown(set)
 	}
 
 	if p.Ruled() {

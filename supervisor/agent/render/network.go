@@ -63,6 +63,9 @@ func (rd Renderer) renderEtc(r *Rendering) error {
 // WriteEtc writes what renderEtc has rendered, and the files for containers. start is false for a member that is already
 // running.
 func (rd Renderer) WriteEtc(r *Rendering, start bool) error {
+	if err := rd.writeShellRecord(r.Shells); err != nil {
+		return err
+	}
 	if start {
 		if err := cmp.Or(rd.writeContainerFiles(), rd.writeHostname()); err != nil {
 			return err

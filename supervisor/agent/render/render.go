@@ -24,6 +24,8 @@ import (
 type Rendering struct {
 	// Programs describes the processes that run a built-in Program.
 	Programs []Program
+	// Shells says which shell each container gets as sh.
+	Shells state.Shells
 
 	Starts map[string]keeper.Start
 	Probes map[string]*Probing // by process
@@ -163,7 +165,9 @@ func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering
 		r.Init = append(r.Init, InitStep{Spec: s, Exec: x})
 	}
 
-	rd.chooseShells(r)
+	if err := rd.chooseShells(r); err != nil {
+		return nil, err
+	}
 	return r, nil
 }
 

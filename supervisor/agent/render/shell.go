@@ -9,27 +9,34 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
+	"supd/supervisor/agent/failure"
 	"supd/supervisor/core/shell"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
 
-// chooseShells adapts the sh that containerMounts gave each container to the member's scripts. A member that c4f07b1
-// started lacks the second wrapper, and keeps bash until its next start.
-func (rd Renderer) chooseShells(r *Rendering) {
-	if !rd.Privileged || !EmulatesImage(rd.Part.Template) || (rd.prepared && IsMissing(rd.unreservedShellScript())) {
-		return
+// chooseShells adapts the sh that containerMounts gave each container to the shell that decideShells returns.
+func (rd Renderer) chooseShells(r *Rendering) (err error) {
+	if !rd.Privileged || !EmulatesImage(rd.Part.Template) {
+		return nil
 	}
-	needs := rd.shellNeeds(r)
-	r.shells = map[string]chosenShell{}
+	r.Shells, err = rd.decideShells(sync.OnceValue(func() shell.Needs { return rd.shellNeeds(r) }))
+	if err != nil {
+		return failure.Newf(spec.ReasonCannotStart, "%v", err)
+	}
+	if rd.prepared && IsMissing(rd.unreservedShellScript()) {
+		return nil // c4f07b1 or an earlier version has started the member, and it has the right mounts already
+	}
 
+	r.shells = map[string]chosenShell{}
 	for _, proc := range rd.Part.Template.Processes {
 		start := r.Starts[proc.Name]
-		choice := needs.Choose(proc.Image)
+		choice := shell.Shell(r.Shells.ByContainer[proc.Name])
 		if i := rd.shellMount(start.Mounts); i >= 0 {
 			r.shells[proc.Name] = chosenShell{choice: choice, target: start.Mounts[i].Target}
 		}
@@ -41,8 +48,9 @@ func (rd Renderer) chooseShells(r *Rendering) {
 		}
 	}
 	for i, step := range r.Init {
-		r.Init[i].Exec.Mounts = rd.withShell(step.Exec.Mounts, needs.Choose(step.Spec.Image))
+		r.Init[i].Exec.Mounts = rd.withShell(step.Exec.Mounts, shell.Shell(r.Shells.ByContainer[initContainer(step.Spec.Name)]))
 	}
+	return nil
 }
 
 // chosenShell is the sh of a process. target is the file that a mount must cover to replace it.

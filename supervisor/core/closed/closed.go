@@ -15,7 +15,7 @@ import (
 
 // PortsAnnotation holds the ports of the closed form as JSON, in the rare case that they do not follow from the open form.
 // That happens if a manifest refers to one target port several times, at least once by name.
-const PortsAnnotation = "supd/ports-if-closed"
+const PortsAnnotation = spec.AnnotationClosedPorts
 
 // Applies reports whether a service has a closed form. Other definitions are either opened as written or refused.
 func Applies(s *spec.ServiceSpec) bool {
@@ -38,6 +38,19 @@ func Spec(s *spec.Service) (spec.ServiceSpec, error) {
 		return out, fmt.Errorf("annotation %s must not contain a node port. Remove the annotation", PortsAnnotation)
 	}
 	return out, nil
+}
+
+// Matches reports whether a definition is the closed form of a stored service. Both must have their defaults.
+func Matches(stored, definition spec.ServiceSpec) bool {
+	direct := slices.Clone(stored.Ports)
+	for i, p := range direct {
+		if p.Name == spec.AutoPortName(p.Port) {
+			direct[i].Name = spec.AutoPortName(cmp.Or(p.TargetPort, p.Port))
+		}
+	}
+
+	sameMembers := maps.Equal(stored.Selector, definition.Selector) && stored.PublishNotReadyAddresses == definition.PublishNotReadyAddresses
+	return Applies(&stored) && !definition.Forwards() && sameMembers && slices.Equal(membersPorts(direct), definition.Ports)
 }
 
 // Record makes Spec return these ports for s.

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +27,7 @@ func (d *diagnosis) archive() *spec.ArchiveStatus {
 		return nil
 	}
 
-	out := &spec.ArchiveStatus{To: a.To, Lineage: a.Lineage, Earlier: a.Earlier}
+	out := &spec.ArchiveStatus{To: a.To, Lineage: a.Lineage, Encrypted: ArchiveEncryption(d.view, d.set), Earlier: a.Earlier}
 	if !a.Window.From.IsZero() {
 		out.Window = new(a.Window)
 	}
@@ -37,6 +38,25 @@ func (d *diagnosis) archive() *spec.ArchiveStatus {
 		out.TestedAt = timePtr(test.LastSuccess.EndedAt)
 	}
 	return out
+}
+
+// ArchiveEncryption reports whether a set with an archive encrypts its backups. It returns nil if the View cannot tell,
+// because the secret is in files on the nodes.
+func ArchiveEncryption(v *state.View, s *state.Set) *bool {
+	ns, name := s.Meta.Namespace, s.Spec.Archive.Secret
+	if name == "" {
+		return new(false)
+	}
+
+	file := path.Join(spec.SecretsRoot, ns, name, spec.PassphraseKey)
+	overrides := func(m *state.Member) bool {
+		return slices.ContainsFunc(m.Seen.SecretOverrides, func(override string) bool { return spec.Covers(override, file) })
+	}
+	secret := v.Secret(ns, name)
+	if secret == nil || slices.ContainsFunc(v.SetMembers(ns, s.Meta.Name), overrides) {
+		return nil
+	}
+	return new(!secret.Values[spec.PassphraseKey].IsEmpty())
 }
 
 // HasRecentGap reports whether a check has found a gap in the set's lineage within the last day.

@@ -66,6 +66,7 @@ func (l *problemList) addSet(s *state.Set) {
 
 	t.addOutdated()
 	t.addProgramReports()
+	t.addUnknownShell()
 	t.addBackups()
 	t.addArchive()
 	t.addObstacles()

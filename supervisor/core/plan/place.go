@@ -202,6 +202,9 @@ func (p *planner) indexAddresses() {
 	for s := range p.view.OpenServices("") {
 		p.ips[s.Open.Address] = true
 	}
+	for _, r := range p.view.Cluster.Resting { // like a member's freed address, a service's is reused last
+		p.freed[r.Address] = &state.Identity{IP: r.Address, Freed: r.At}
+	}
 	for id := range p.view.FreedIdentities() {
 		note := func(at string) {
 			if last := p.freed[at]; last == nil || last.Freed.Before(id.Freed) {

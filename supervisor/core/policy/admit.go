@@ -40,6 +40,9 @@ func Admit(v *state.View, e *state.Entry, by Author) error {
 	if err := admitNodePorts(v, e.Cmd, by); err != nil {
 		return err
 	}
+	if err := admitAddress(v, *e, by); err != nil {
+		return err
+	}
 	return admitRules(v, *e, by)
 }
 

@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"reflect"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
@@ -27,6 +28,19 @@ func admitNodePorts(v *state.View, cmd state.Command, by Author) error {
 			return notAllowed("service %s cannot use node port %d: namespace %s is limited to the node ports from %d to %d. Specify a port in that range",
 				name, p.NodePort, ns, spec.FirstNodePort, spec.LastNodePort)
 		}
+	}
+	return nil
+}
+
+// admitAddress keeps a limited account from taking an address to which the clients of another namespace may still connect.
+func admitAddress(v *state.View, e state.Entry, by Author) error {
+	ns, name, service := serviceOf(v, e.Cmd)
+	if service == nil || by != Limited || v.ServiceAt(service.Address) != nil { // Apply decides about an address in use
+		return nil
+	}
+	if rest := v.RestingAddress(service.Address, e.At); rest != nil && rest.Namespace != ns {
+		return notAllowed("service %s cannot use the address %s before %s, because a service of another namespace has just given it up. "+
+			"Specify another address, or auto", name, service.Address, rest.Until().Format(time.RFC3339))
 	}
 	return nil
 }

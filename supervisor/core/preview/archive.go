@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
@@ -55,6 +56,14 @@ func archiveNotes(old, next *state.Set) (notes []string) {
 		notes = append(notes, "the archive keeps its lineage, so its passphrase must not change with the secret")
 	}
 	return notes
+}
+
+// encryptionNotes says whether the archive of a set is encrypted.
+func encryptionNotes(v *state.View, s *state.Set) []string {
+	if s.Spec.Archive == nil {
+		return nil
+	}
+	return []string{"the archive's backups are " + spec.EncryptionWords(explain.ArchiveEncryption(v, s), s.Spec.Archive.Secret)}
 }
 
 // liveArchiveChanges names the changed fields of an archive that need no restart.

@@ -57,6 +57,7 @@ func Set(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.E
 			unreadyNotes(v, set, out),
 			followNotes(v, next, set),
 			archiveNotes(v.Set(cmd.Namespace, cmd.Name), set),
+			encryptionNotes(next, set),
 			restoreNotes(v, set),
 			onceNotes(v, next, set),
 			ownerNotes(v, set),

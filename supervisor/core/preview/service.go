@@ -93,6 +93,8 @@ func ServiceWarnings(v *state.View, ns, name string) (warnings []string) {
 	if s == nil {
 		return nil
 	}
+	warnings = slices.Concat(ignoredSelectorKeys(v, s), restingWarnings(v, s))
+
 	selection := v.ForwardedTo(s)
 	if selection.Role != "" && !v.Supports(state.ServiceForwarding) {
 		warnings = append(warnings, fmt.Sprintf("nodes with an earlier version of supd ignore %s, so they resolve the name of service %s "+
@@ -116,6 +118,25 @@ func ServiceWarnings(v *state.View, ns, name string) (warnings []string) {
 		if s.Open != nil {
 			warnings = append(warnings, portWarnings(v, s, set, r.Template)...)
 		}
+	}
+	return warnings
+}
+
+// restingWarnings warns if the clients of another namespace may still connect to a service's address or node ports.
+func restingWarnings(v *state.View, s *state.Service) (warnings []string) {
+	if s.Open == nil {
+		return nil
+	}
+	check := func(entrance string, rest *state.Resting) {
+		if rest != nil && rest.Namespace != s.Meta.Namespace {
+			warnings = append(warnings, fmt.Sprintf("a service of another namespace had %s within the last hour, so its clients may now reach service %s",
+				entrance, s.Meta.Name))
+		}
+	}
+
+	check("the address "+s.Open.Address, v.RestingAddress(s.Open.Address, v.Cluster.Now))
+	for _, p := range s.ForwardedPorts() {
+		check(fmt.Sprintf("the node port %d", p.NodePort), v.RestingNodePort(p.NodePort, v.Cluster.Now))
 	}
 	return warnings
 }

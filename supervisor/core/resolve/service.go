@@ -40,7 +40,7 @@ func Service(v *state.View, req ServiceRequest) (_ *state.PutService, warnings [
 	}
 	if why == "" {
 		opened, warnings, err := req.open(v, cmd)
-		if err == nil || isOpen || takesAnotherNodePort(v, &cmd) {
+		if err == nil || isOpen {
 			return opened, warnings, err
 		}
 		why = "opening it failed (" + err.Error() + ")"
@@ -140,14 +140,6 @@ func (req ServiceRequest) try(v *state.View, cmd *state.PutService) (refusal *sp
 	}
 	_, res := v.Apply(v.Index+1, e)
 	return res.Err, nil
-}
-
-// takesAnotherNodePort reports whether a service specifies a node port of another service. Kubernetes refuses that too.
-func takesAnotherNodePort(v *state.View, cmd *state.PutService) bool {
-	return slices.ContainsFunc(cmd.Spec.Ports, func(p spec.Port) bool {
-		other := v.ServiceOnNodePort(p.NodePort)
-		return other != nil && (other.Meta.Namespace != cmd.Namespace || other.Meta.Name != cmd.Name)
-	})
 }
 
 // CheckFixedPorts refuses a set whose members could start on no node, because they would listen on a service's node port.

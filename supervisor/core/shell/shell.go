@@ -25,15 +25,15 @@ type Needs struct {
 // Shell is a program that can serve as sh.
 type Shell string
 
-// The shells that Choose selects from.
+// The shells that Choose selects from. Their names are stored, so they never change.
 const (
-	Dash Shell = "dash"
-	Bash Shell = "bash"
+	Dash Shell = spec.ShellDash
+	Bash Shell = spec.ShellBash
 	// UnreservedBash is bash with UID, EUID and GROUPS as ordinary variables.
 	UnreservedBash Shell = "unreserved bash"
 )
 
-// Choose returns the shell for a container with the given image.
+// Choose returns the shell for a container with the given image that has never run.
 func (n Needs) Choose(image string) Shell {
 	switch {
 	case n.Bash && n.Dash:
@@ -44,6 +44,20 @@ func (n Needs) Choose(image string) Shell {
 		return Bash
 	default:
 		return Dash
+	}
+}
+
+// Revise returns the shell for a container that has run with last, and whose scripts may have changed. It never returns
+// from bash to dash, because no inspection can prove that a script gives the same results there.
+func (n Needs) Revise(last Shell) Shell {
+	wantsBash := n.Bash || (n.MaybeBash && !n.Dash)
+	switch {
+	case last == Dash && !wantsBash:
+		return Dash
+	case last == UnreservedBash || n.Dash:
+		return UnreservedBash
+	default:
+		return Bash
 	}
 }
 

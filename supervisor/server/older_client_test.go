@@ -1,0 +1,225 @@
+package server_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"supd/raftstore/state"
+	"supd/supervisor/client"
+	"supd/supervisor/spec"
+	"supd/supervisor/test/servertest"
+)
+
+// releasedClient is how the supctl of a release stores a definition.
+type releasedClient struct {
+	commit, agent string
+	usesPut       bool
+}
+
+var releasedClients = []releasedClient{
+	{commit: "58a1537", agent: "Go-http-client/1.1", usesPut: true},
+	{commit: "9afc05b", agent: "Go-http-client/1.1"},
+	{commit: "c4f07b1", agent: "supd-client"},
+	{commit: "51a01025", agent: "supd-client/2"},
+}
+
+// send stores a definition, and returns the response with its warnings.
+func (c releasedClient) send(t *testing.T, url, query string, item client.ApplyItem) (status int, response string) {
+	t.Helper()
+	method, path, body := "POST", client.ApplyPath, any(client.ApplyRequest{Items: []client.ApplyItem{item}})
+	if object, resource, m := item.Object(); c.usesPut {
+		method, path, body = "PUT", resource.ObjectPath(m.Namespace, m.Name), object
+	}
+	resp, b := request(t, method, url+path+query, map[string]string{"User-Agent": c.agent}, jsonText(t, body))
+	return resp.StatusCode, string(b) + strings.Join(resp.Header.Values(client.HeaderWarning), "\n")
+}
+
+// knownFields returns the kinds and paths in the spec types of a release. testdata/released_fields.txt lists each with
+// the first release that has it. A new release adds its fields there.
+func knownFields(t *testing.T, release int) map[string]bool {
+	t.Helper()
+	text, err := os.ReadFile("testdata/released_fields.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	known := map[string]bool{}
+	for line := range strings.Lines(string(text)) {
+		words := strings.Fields(line)
+		if slices.ContainsFunc(releasedClients[:release+1], func(c releasedClient) bool { return c.commit == words[2] }) {
+			known[words[0]+" "+words[1]] = true
+		}
+	}
+	return known
+}
+
+// newFields returns the outermost paths below a type that are not known. A map's keys are not fields.
+func newFields(t reflect.Type, prefix string, known map[string]bool) (paths []string) {
+	switch {
+	case reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()):
+	case t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice:
+		return newFields(t.Elem(), prefix, known)
+	case t.Kind() == reflect.Map:
+		return newFields(t.Elem(), prefix+".*", known)
+	case t.Kind() == reflect.Struct:
+		for _, f := range reflect.VisibleFields(t) {
+			if path := prefix + "." + jsonName(f); known[path] {
+				paths = append(paths, newFields(f.Type, path, known)...)
+			} else if !f.Anonymous {
+				paths = append(paths, path)
+			}
+		}
+	}
+	return paths
+}
+
+func jsonName(f reflect.StructField) string {
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	return name
+}
+
+// setField gives the field at a path below v a value, in the first item of each list.
+func setField(v reflect.Value, path []string) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		setField(v.Elem(), path)
+	case reflect.Slice:
+		if v.Len() == 0 {
+			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		}
+		setField(v.Index(0), path)
+	case reflect.Struct:
+		for _, f := range reflect.VisibleFields(v.Type()) {
+			if len(path) > 0 && jsonName(f) == path[0] {
+				setField(v.FieldByIndex(f.Index), path[1:])
+			}
+		}
+	case reflect.String:
+		v.SetString("1")
+	case reflect.Bool:
+		v.SetBool(true)
+	default:
+		v.SetInt(1)
+	}
+}
+
+// plainObject returns a definition with only the fields of the first release, and a command that stores a copy of it.
+func plainObject(kind, name string) (client.ApplyItem, state.Command) {
+	m := spec.Meta{Namespace: spec.DefaultNS, Name: name}
+	switch kind {
+	case spec.KindNamespace:
+		return client.ApplyItem{Namespace: &spec.Namespace{Metadata: spec.Meta{Name: name}}}, &state.PutNamespace{Name: name, UID: name}
+	case spec.KindService:
+		return client.ApplyItem{Service: &spec.Service{Metadata: m}}, &state.PutService{Namespace: m.Namespace, Name: name, UID: name}
+	case spec.KindProgram:
+		program := spec.ProgramSpec{Command: []string{"app"}}
+		return client.ApplyItem{Program: &spec.Program{Metadata: m, Spec: program}}, &state.PutProgram{Namespace: m.Namespace, Name: name, UID: name, Spec: program}
+	}
+
+	set := setOfImage(spec.Exec{Command: []string{"app"}})
+	set.Metadata, set.Spec.Network.Mode = m, spec.NetworkMember
+	spec.Default(set)
+	template := spec.Template{Processes: set.Spec.Clone().Processes}
+	return client.ApplyItem{StatefulSet: set}, &state.PutSet{Namespace: m.Namespace, Name: name, UID: name, Spec: set.Spec.Clone(), Template: template}
+}
+
+func TestNoReleasedClientRemovesAFieldThatItDoesNotKnow(t *testing.T) {
+	t.Parallel()
+	// The server keeps the image mode and the digests, and only the ports of a service can have the other two fields.
+	cannotBeLost := func(kind, path string) bool {
+		isServicePort := strings.HasSuffix(path, ".nodePort") || strings.HasSuffix(path, ".targetPort")
+		return path == "spec.images" || strings.HasSuffix(path, ".imageDigest") || (isServicePort && kind != spec.KindService)
+	}
+	n := servertest.New("node-1")
+	n.Form(1)
+	n.Do(&state.SetAddressPool{Pool: spec.AddressPool{IPv4: "198.18.0.0/24"}})
+	_, hs := serve(t, n)
+	current, stored := releasedClient{agent: client.UserAgent}, 0
+
+	for release, old := range releasedClients {
+		known := knownFields(t, release)
+		for _, kind := range []string{spec.KindNamespace, spec.KindProgram, spec.KindService, spec.KindStatefulSet} {
+			if kind == spec.KindNamespace && release == 0 {
+				continue // it has no such kind
+			}
+			_, sample := plainObject(kind, "sample")
+			for _, field := range newFields(reflect.ValueOf(sample).Elem().FieldByName("Spec").Type(), kind+" spec", known) {
+				_, path, _ := strings.Cut(field, " ")
+				if cannotBeLost(kind, path) {
+					continue
+				}
+
+				stored++
+				item, cmd := plainObject(kind, fmt.Sprint("o", stored))
+				setField(reflect.ValueOf(cmd).Elem(), strings.Split(path, "."))
+				if service, ok := cmd.(*state.PutService); ok && service.Spec.Address != "" {
+					service.Spec.Address = spec.AddressAuto
+				} else if ok && service.Spec.Forwards() {
+					service.Spec.Ports[0].NodePort = spec.FirstNodePort + stored
+				}
+				n.Do(cmd)
+
+				if _, got := old.send(t, hs.URL, "?dryRun=1", item); !strings.Contains(got, "ClientTooOld") || !strings.Contains(got, path) {
+					t.Errorf("%s removes %s: got %s, want a refusal that names the field", old.commit, field, got)
+				}
+				if _, got := current.send(t, hs.URL, "?dryRun=1", item); strings.Contains(got, "ClientTooOld") {
+					t.Errorf("this version removes %s: got %s. A client with new fields needs a new client.UserAgent", field, got)
+				}
+			}
+		}
+	}
+}
+
+func TestAnOlderClientRemovesTheFieldsThatItKnows(t *testing.T) {
+	t.Parallel()
+	n := servertest.New("node-1")
+	n.Form(1)
+	_, hs := serve(t, n)
+
+	for name, c := range map[string]struct {
+		client releasedClient
+		keep   func(*spec.StatefulSetSpec)
+	}{
+		"supctl":     {client: releasedClients[1], keep: func(*spec.StatefulSetSpec) {}},
+		"go-program": {client: releasedClients[0], keep: func(s *spec.StatefulSetSpec) { s.Isolation = spec.IsolationHost }},
+	} {
+		item, cmd := plainObject(spec.KindStatefulSet, name)
+		cmd.(*state.PutSet).Spec.Placement.OnePer = "zone"
+		n.Do(cmd)
+
+		c.keep(&item.StatefulSet.Spec)
+		if status, got := c.client.send(t, hs.URL, "", item); status != http.StatusOK || n.View().Set(spec.DefaultNS, name).Spec.Placement.OnePer != "" {
+			t.Errorf("%s: got %d %s, want placement.onePer removed", name, status, got)
+		}
+	}
+}
+
+func TestAnOlderClientLeavesTheServiceOfAManifestOpen(t *testing.T) {
+	t.Parallel()
+	for _, old := range releasedClients[:3] {
+		g := newTeams(t)
+		g.addPool()
+		g.reports(g.admin, frontManifest("", loadBalancer), "opens port 30080")
+		_, hs := serve(t, g.n)
+		open := g.n.View().Service("shop", "front")
+
+		service := &spec.Service{Metadata: spec.Meta{Namespace: "shop", Name: "front"}, Spec: closedFront()}
+		if status, got := old.send(t, hs.URL, "", client.ApplyItem{Service: service}); status != http.StatusOK || !strings.Contains(got, "keeps its address") {
+			t.Errorf("%s applies the same manifest: got %d %s, want a warning", old.commit, status, got)
+		}
+		service.Spec.Ports[0].Port++
+		if _, got := old.send(t, hs.URL, "", client.ApplyItem{Service: service}); !strings.Contains(got, "ClientTooOld") {
+			t.Errorf("%s changes a port: got %s, want a refusal", old.commit, got)
+		}
+		if got := g.n.View().Service("shop", "front"); got != open {
+			t.Errorf("%s: got the service %+v, want it unchanged", old.commit, got)
+		}
+	}
+}
