@@ -90,7 +90,7 @@ const (
 	MoveForecasts
 	// ShellRecords lets a node report the Shells of a member, which its set then records.
 	ShellRecords
-	// RestingOpenings withholds what a service has given up for ServiceRest.
+	// RestingOpenings withholds what a service has freed for ServiceRest.
 	RestingOpenings
 
 	featureCount

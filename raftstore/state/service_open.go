@@ -122,7 +122,7 @@ func (t *tx) reserveAddress(s *Service, preferred string) (string, *spec.Error) 
 		}
 	}
 	return "", refuse(spec.ReasonNoAddress,
-		"cannot give service %s an address: all addresses of pool %s are in use, or were given up by another namespace within the last hour. "+
+		"cannot give service %s an address: all addresses of pool %s are in use, or were freed by another namespace within the last hour. "+
 			"To list their users, run: supctl cluster status", name, pool.IPv4)
 }
 

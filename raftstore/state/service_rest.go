@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// ServiceRest is how long the address and the node ports that a service has given up are withheld from other namespaces.
+// ServiceRest is how long the address and the node ports that a service has freed are withheld from other namespaces.
 // Clients have them in their configuration, so it leaves time to open the service again.
 const ServiceRest = time.Hour
 
 // maxResting bounds the records of one namespace, which could otherwise withhold the whole pool despite its quota.
 const maxResting = 16
 
-// Resting records the address or the node ports that a service has given up.
+// Resting records the address or the node ports that a service has freed.
 type Resting struct {
 	Namespace string    `json:"namespace"`
 	Service   string    `json:"service"`
@@ -52,7 +52,7 @@ func mayAssign(s *Service) []func(*Resting) bool {
 	return []func(*Resting) bool{unusedOrOwn, inNamespace}
 }
 
-// restFreedOpenings records what the services of the View before the entry have given up, whichever command caused that.
+// restFreedOpenings records what the services of the View before the entry have freed, whichever command caused that.
 func (t *tx) restFreedOpenings(before *View) {
 	if t.openServices == before.openServices || !t.Supports(RestingOpenings) {
 		return

@@ -68,7 +68,7 @@ type Cluster struct {
 	Zone     string `json:"zone"`
 	// Pool holds the addresses of sets with network mode Pool.
 	Pool spec.AddressPool `json:"pool,omitzero"`
-	// Resting lists what services have recently given up, oldest first.
+	// Resting lists what services have recently freed, oldest first.
 	Resting []Resting `json:"resting,omitempty"`
 	// Epoch is the last epoch issued to any member. It only grows.
 	Epoch uint64 `json:"epoch"`

@@ -16,7 +16,7 @@ func (g *teams) closeElsewhere(closing state.Command) {
 	g.n.Do(closing)
 }
 
-func TestWhatAServiceGivesUpRests(t *testing.T) {
+func TestWhatAServiceFreesRests(t *testing.T) {
 	t.Parallel()
 	for name, closing := range map[string]state.Command{
 		"closed":  &state.PutService{Namespace: "blog", Name: "db"},
@@ -29,7 +29,7 @@ func TestWhatAServiceGivesUpRests(t *testing.T) {
 			g.closeElsewhere(closing)
 
 			taking := nativeService("taker", `address = "198.18.0.254"`, "")
-			g.refuses(g.team, taking, "another namespace has just given it up")
+			g.refuses(g.team, taking, "another namespace has just freed it")
 			g.reports(g.team, nativeService("auto", "address = \"auto\"\ntype = \"NodePort\"", ""), "opens 198.18.0.253:80", "opens port 32766")
 			g.reports(g.team, nativeService("port", "", "node_port = 32767"), "had the node port 32767 within the last hour")
 

@@ -39,7 +39,7 @@ func admitAddress(v *state.View, e state.Entry, by Author) error {
 		return nil
 	}
 	if rest := v.RestingAddress(service.Address, e.At); rest != nil && rest.Namespace != ns {
-		return notAllowed("service %s cannot use the address %s before %s, because a service of another namespace has just given it up. "+
+		return notAllowed("service %s cannot use the address %s before %s, because a service of another namespace has just freed it. "+
 			"Specify another address, or auto", name, service.Address, rest.Until().Format(time.RFC3339))
 	}
 	return nil
