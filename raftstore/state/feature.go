@@ -90,6 +90,10 @@ const (
 	MoveForecasts
 	// FailoverDelayReset records when a set became Protected, so that the planner can reset its failover delay.
 	FailoverDelayReset
+	// ShellRecords lets a node report the Shells of a member, which its set then records.
+	ShellRecords
+	// RestingOpenings withholds what a service has freed for ServiceRest.
+	RestingOpenings
 
 	featureCount
 )
@@ -151,6 +155,8 @@ var features = [featureCount]struct {
 	PulledImages:            {"PutSet template.images", withServices},
 	MoveForecasts:           {"Report volumes.forecast", withServices},
 	FailoverDelayReset:      {"SetReplication resetDelay", unreleased},
+	ShellRecords:            {"Report members.seen.shells", unreleased},
+	RestingOpenings:         {"Report members.seen.shells", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -10,9 +10,9 @@ func TestFeaturesNameTheirFirstRelease(t *testing.T) {
 		fields int
 	}{
 		{"58a1537", FirstFields},
-		{withAddressPool, FirstFields + 100},
-		{withFailover, FirstFields + 160},
-		{withServices, FirstFields + 221},
+		{withAddressPool, FieldsWithAddressPool},
+		{withFailover, FieldsWithFailover},
+		{withServices, FieldsWithServices},
 		{unreleased, OwnLevel().Fields},
 	}
 
