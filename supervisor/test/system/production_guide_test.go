@@ -60,7 +60,7 @@ func TestSoakProductionGuide(t *testing.T) {
 	follow(role)
 
 	h.must(1, "cat >rules.hcl <<'END'\n"+loginRules(t, page)+"\nEND")
-	h.must(1, `sed -i '/image = "postgres"/r rules.hcl' postgres.hcl`)
+	h.must(1, `sed -i -e '/^  process "postgres"/r rules.hcl' -e '/^  process "postgres"/,/^  }/d' postgres.hcl`)
 	follow(h.commands(page, "Set the login rules", 1))
 	h.until(1, placeholders.Replace(role[2]))
 	h.until(1, placeholders.Replace(connect[1])+" 2>&1 | grep 'no pg_hba.conf entry'")
@@ -76,7 +76,7 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.until(1, "curl -s localhost:9090/api/v1/alertmanagers | grep localhost:9093")
 }
 
-// loginRules returns the lines that the guide adds to the definition.
+// loginRules returns the process block that replaces the one in the example.
 func loginRules(t *testing.T, page string) string {
 	t.Helper()
 	for _, b := range manualtest.Blocks(t, "../../../configs/docs/"+page) {
