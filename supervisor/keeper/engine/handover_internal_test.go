@@ -28,7 +28,7 @@ var handedFields = map[reflect.Type]map[string]string{
 		"last": "PID Ticks", "lastOwn": "LastOwn", "grace": "Grace", "notify": "Notify", "output": "Output",
 		"savedOutput": "Output", "handedPipe": "Output", "endHook": "- an upgrade is refused while one runs",
 		"seq": "- rearm waits again", "timers": "StartIn KillIn", "unwatch": "- rearm watches again", "poll": "- begins again",
-		"knownStrays": "- found again by their environment", "secrets": "Secrets",
+		"knownStrays": "- found again by their environment", "secrets": "Secrets", "layer": "- counted again",
 	},
 	reflect.TypeFor[mainProc](): {"stat": "PID Ticks", "pidfd": "Pidfd", "own": "Own", "mountNS": "- looked at again"},
 	reflect.TypeFor[backoff]():  {"streak": "Streak", "pause": "Pause"},
