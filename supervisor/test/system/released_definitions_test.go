@@ -25,6 +25,7 @@ var upgradeCases = []upgradeCase{
 	{"binary-log", "binary-log.yaml", []string{"9afc05b"}, createTable, checkTable},
 	{"dash", "dash-script.yaml", []string{"9afc05b", "51a01025"}, scriptWrote("ops {a,b}"), scriptWrote("ops {a,b}")},
 	{"bash", "bash-script.yaml", []string{"c4f07b1", "51a01025"}, scriptWrote("primary a b"), scriptWrote("primary a b")},
+	{"silent", "silent-bash.yaml", []string{"c4f07b1"}, scriptWrote("[secret]"), scriptWrote("[secret]")},
 	{"failover", "failover.yaml", []string{"c4f07b1", "51a01025"}, writeKey, checkFailover},
 	{"tls", "tls.yaml", []string{"51a01025"}, writeKey, checkFailover},
 	{"saved", "saved-path.yaml", releases(), savePaths, checkSavedPaths},
