@@ -15,9 +15,10 @@ import (
 )
 
 // A Memory skips parts of a large set, but must produce the same plan as Make, which reads every member.
-func TestLargeSetIsPlannedAsAWhole(t *testing.T) {
+func TestLongLargeSetIsPlannedAsAWhole(t *testing.T) {
+	waittest.Long(t)
 	t.Parallel()
-	for seed := range uint64(waittest.Rounds(3, 6)) {
+	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			w := largeWalk{fixture: newFixtureIn(t, "127.64.0.0/20", "n1", "n2", "n3"), random: rand.New(rand.NewPCG(seed, 1))}
@@ -26,7 +27,7 @@ func TestLargeSetIsPlannedAsAWhole(t *testing.T) {
 			for w.step() {
 				w.checkRoster()
 			}
-			for range waittest.Rounds(4, 25) {
+			for range 25 {
 				w.disturb()
 				for left := w.random.IntN(90); left > 0 && w.step(); left-- {
 				}

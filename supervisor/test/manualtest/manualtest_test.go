@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -29,6 +30,7 @@ func TestLinks(t *testing.T) {
 		}
 		pages = append(pages, found...)
 	}
+	anchors := map[string][]string{} // by page
 	for _, page := range pages {
 		for _, m := range links.FindAllStringSubmatch(prose(t, page), -1) {
 			if strings.Contains(m[1], "://") {
@@ -43,21 +45,25 @@ func TestLinks(t *testing.T) {
 				t.Errorf("%s: %s does not exist", page, m[1])
 				continue
 			}
-			if anchor != "" && !hasAnchor(t, path, anchor) {
+			if anchor == "" {
+				continue
+			}
+			if _, known := anchors[path]; !known {
+				anchors[path] = anchorsOf(t, path)
+			}
+			if !slices.Contains(anchors[path], anchor) {
 				t.Errorf("%s: %s has no heading for #%s", page, path, anchor)
 			}
 		}
 	}
 }
 
-func hasAnchor(t *testing.T, page, anchor string) bool {
+func anchorsOf(t *testing.T, page string) (anchors []string) {
 	t.Helper()
 	for _, m := range headings.FindAllStringSubmatch(prose(t, page), -1) {
-		if Anchor(strings.ReplaceAll(m[1], "`", "")) == anchor {
-			return true
-		}
+		anchors = append(anchors, Anchor(strings.ReplaceAll(m[1], "`", "")))
 	}
-	return false
+	return anchors
 }
 
 // Each page of the manual is linked from another page.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -86,10 +87,23 @@ func (r *runner) quick(t tier) error {
 		env = append(env, waittest.LongVariable+"=1")
 	}
 
-	cmd := exec.Command("go", append(args, strings.Fields(*packages)...)...)
+	cmd := exec.Command("go", append(args, r.quickPackages(t)...)...)
 	cmd.Env = env
 	_, err := r.results.follow(cmd)
 	return err
+}
+
+// quickPackages returns the packages that the flag names, or else those of the tier.
+func (r *runner) quickPackages(t tier) (dirs []string) {
+	if *packages != allPackages {
+		return strings.Fields(*packages)
+	}
+	for _, found := range r.all {
+		if dir := "./" + found.dir; !slices.Contains(t.except, found.dir) && !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
 }
 
 // slow runs all tests of a stage, even after one has failed.

@@ -10,6 +10,8 @@ type tier struct {
 	command     string
 	budget      time.Duration
 	lint, quick bool
+	// except lists the directories whose quick tests the tier leaves out.
+	except []string
 	// allRounds gives the quick tests their full number of rounds. See waittest.Rounds.
 	allRounds bool
 	stages    []stage
@@ -30,12 +32,19 @@ func (s stage) describe(sel selection) string {
 }
 
 var tiers = map[string]tier{
-	"quick": {command: "make test", budget: 4 * time.Minute, quick: true},
+	"quick": {command: "make test", budget: 4 * time.Minute, quick: true, except: costlyPackages},
 	"ci":    {command: ".ci/run", budget: 30 * time.Minute, lint: true, quick: true, stages: []stage{essential}},
 	"full": {
 		command: "make test-full", budget: 2 * time.Hour, lint: true, quick: true, allRounds: true,
 		stages: []stage{allSlow, promises, debian12, emulated},
 	},
+}
+
+// costlyPackages take a quarter of the quick tests' time to compile and run. They simulate or start whole clusters, as the
+// end-to-end scripts do, or they test the tests.
+var costlyPackages = []string{
+	"supervisor/daemon", "supervisor/keeper/network",
+	"supervisor/test/failoversim", "supervisor/test/sim", "supervisor/test/suite", "supervisor/test/system",
 }
 
 // essential has a test for each feature on which a database's data depends. The longest come first.
