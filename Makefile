@@ -69,7 +69,7 @@ packages: ## build a deb, an rpm and an archive of supd and of supctl alone, for
 	@NFPM='$(NFPM)' OUT=$(BIN)/packages sh configs/packages/build.sh
 
 # supervisor/test/suite/tiers.go defines the three tiers, and their budgets on two idle cores.
-test: ## run the quick tests, and list those that were skipped (4 minutes after make build)
+test: ## run the quick tests, and list those that were skipped (a few minutes)
 	$(SUITE) -packages '$(PKGS)' tier quick
 
 test-ci: ## run what CI runs, without installing anything: lint, the quick tests and the essential slow tests (30 minutes, root)
@@ -178,7 +178,7 @@ bench: ## compare supd with its peers at three SIZES (1000,3000,10000) and updat
 soak: ## change a typical cluster for SOAK (1h), check that its use of resources levels off, and update configs/docs/reference/benchmarks.md (root)
 	@SUPD_SOAK_FOR=$(SOAK) sh supervisor/test/scripts/bench.sh soak
 
-demo: build ## run a two-minute demonstration (KEEP=1 leaves the cluster running)
+demo: build ## run a short demonstration on this host (KEEP=1 leaves the cluster running)
 	@sh configs/demo.sh $(if $(KEEP),--keep)
 
 golden: ## rewrite golden files
