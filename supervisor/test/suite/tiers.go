@@ -58,6 +58,9 @@ var essential = stage{jobs: 2, patterns: []string{
 	"TestLongImages/images/^data$",
 	"TestLongRollingUpgrade/" + lastRelease,
 	"TestLongReleasedData",
+	"TestLongVolumeCopies",
+	"TestLongNoSecretLeaks",
+	"TestLongTour",
 }}
 
 const lastRelease = "51a01025"
