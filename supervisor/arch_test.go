@@ -27,6 +27,7 @@ var imports = map[string]string{
 	"/cmd/supd":           "*",
 	"/cmd/supctl":         "*",
 	"/cmd/supd-keeper":    "*",
+	"/cmd/supd-db":        "node/dbmanager",
 	"/supervisor":         "/configs /volumes daemon node/standin",
 	"daemon":              "*",
 	"/raftstore":          "/raftstore/state spec",
@@ -98,6 +99,10 @@ var imports = map[string]string{
 	"node/software":  "",
 	"node/standin":   "/netid/dns /raftstore/state",
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
+
+	"node/dbmanager":         "node/dbmanager/archive",
+	"node/dbmanager/archive": "node/dbmanager/catalog spec",
+	"node/dbmanager/catalog": "spec",
 
 	// The simulation decides with the product's own pure code.
 	"test/sim": "/raftstore/state agent/failure agent/reconcile core/lease core/plan keeper spec",

@@ -3,6 +3,7 @@ set -eo pipefail
 shopt -s nullglob
 bin=/opt/supd-program/bin
 run=/opt/supd-program/run
+supd_db=/opt/supd-program/lib/supd-db
 mountinfo=/proc/self/mountinfo
 init_dir=/docker-entrypoint-initdb.d
 

@@ -1,0 +1,105 @@
+package archive
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"supd/supervisor/spec"
+)
+
+// Need is a repair that a command asks supd to make.
+type Need string
+
+// The repairs.
+const (
+	NeedsBase    Need = "base"
+	NeedsLineage Need = "lineage"
+)
+
+// Report is the result of a check, or the repair that another backup asks for.
+type Report struct {
+	// Window is the latest period that can be restored, or zero.
+	Window spec.RecoveryWindow
+	// Gaps counts the base backups that are damaged, or that a gap separates from the window.
+	Gaps  int
+	Needs Need
+	// Damaged names the backup or log file that a restore test could not read.
+	Damaged string
+}
+
+// Tell prints the report for supd, which uses the last one.
+func (c *Call) Tell(r Report) {
+	words := []string{fmt.Sprintf("gaps=%d", r.Gaps)}
+	if !r.Window.From.IsZero() {
+		words = append(words, "from="+formatTime(r.Window.From), "until="+formatTime(r.Window.Until), fmt.Sprintf("continuous=%t", r.Window.Continuous))
+	}
+	if r.Needs != "" {
+		words = append(words, "needs="+string(r.Needs))
+	}
+	if r.Damaged != "" {
+		words = append(words, "damaged="+r.Damaged)
+	}
+	fmt.Fprintln(c.Stdout, "supd-archive:", strings.Join(words, " "))
+}
+
+// Ask tells supd about a repair, and returns the error that explains why it is needed.
+func (c *Call) Ask(need Need, format string, args ...any) error {
+	c.Tell(Report{Needs: need})
+	return fmt.Errorf(format, args...)
+}
+
+// The limits of a check's contents, which supd stores every minute.
+const (
+	maxReportedBackups = 40
+	maxReportedWindows = 10
+)
+
+// TellContents prints the newest of the backups and windows that a check has found.
+func (c *Call) TellContents(contents spec.ArchiveContents) error {
+	contents.Backups = contents.Backups[max(0, len(contents.Backups)-maxReportedBackups):]
+	contents.Windows = contents.Windows[max(0, len(contents.Windows)-maxReportedWindows):]
+	text, err := json.Marshal(contents)
+	if err != nil {
+		return fmt.Errorf("cannot encode the contents of the archive: %w", err)
+	}
+	fmt.Fprintf(c.Stdout, "supd-contents: %s\n", text)
+	return nil
+}
+
+// Progress prints what a restore is doing now. supctl restore --wait shows the latest line.
+func (c *Call) Progress(format string, args ...any) {
+	fmt.Fprintf(c.Stderr, "supd-progress: %s\n", fmt.Sprintf(format, args...))
+}
+
+// Restored prints where a restore has stopped. supctl restore --wait shows the line at its end.
+func (c *Call) Restored(format string, args ...any) {
+	fmt.Fprintf(c.Stderr, "supd-restored: %s\n", fmt.Sprintf(format, args...))
+}
+
+// Say writes a line to the log.
+func (c *Call) Say(format string, args ...any) {
+	fmt.Fprintf(c.Stderr, "%s: %s\n", c.Getenv("PROGRAM_IMAGE"), fmt.Sprintf(format, args...))
+}
+
+// ExitStatus is the error of a command that answers with its exit status, and has no problem to report.
+type ExitStatus int
+
+func (s ExitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
+
+// Finish reports the error of a command, and returns its exit status. supd shows the error in the set's status, so it
+// must not quote the user's data.
+func (c *Call) Finish(err error) int {
+	if err == nil {
+		return 0
+	}
+	if status, silent := errors.AsType[ExitStatus](err); silent {
+		return int(status)
+	}
+	fmt.Fprintln(c.Stderr, "supd-problem:", strings.ReplaceAll(err.Error(), "\n", ". "))
+	return 1
+}
+
+func formatTime(t time.Time) string { return t.UTC().Format(spec.RestoreTimeLayout) }

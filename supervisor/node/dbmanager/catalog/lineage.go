@@ -1,0 +1,88 @@
+package catalog
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// Lineage is one history of a set's data.
+type Lineage struct {
+	// ID sorts by age, and ends with a digest that identifies the set.
+	ID     string
+	Record Record
+}
+
+var lineageID = regexp.MustCompile(`^[0-9]{8}-[0-9]{6}-[0-9a-f]{6}$`)
+
+// IsLineageID reports whether a name in a repository is that of a lineage.
+func IsLineageID(name string) bool { return lineageID.MatchString(name) }
+
+// ChooseLineage returns the lineage that a restore uses. id may be empty, and a zero target stands for the end of the
+// archive. all is sorted by ID.
+func ChooseLineage(all []Lineage, id string, target time.Time) (Lineage, error) {
+	all = xslices.Filter(all, func(l Lineage) bool { return !l.Record.Until.IsZero() })
+	if len(all) == 0 {
+		return Lineage{}, errors.New("the repository has no backup of that set. Check the fields from and set of the restore block")
+	}
+	if id != "" {
+		named := xslices.Filter(all, func(l Lineage) bool { return l.ID == id })
+		if len(named) == 0 {
+			return Lineage{}, fmt.Errorf("the repository has no backup in lineage %s. It has %s", id, describe(all))
+		}
+		all = named
+	}
+
+	matching := endings(all)
+	if !target.IsZero() {
+		matching = xslices.Filter(all, func(l Lineage) bool { return l.covers(target) })
+	}
+	switch len(matching) {
+	case 0:
+		return Lineage{}, fmt.Errorf("the archive does not cover %s. Choose another time, or remove the time to restore everything. It has lineage %s",
+			target.UTC().Format(spec.RestoreTimeLayout), describe(all))
+	case 1:
+		return matching[0], nil
+	default:
+		return Lineage{}, fmt.Errorf("several histories match, so add lineage = ID to the restore block. They are %s", describe(matching))
+	}
+}
+
+func (l Lineage) covers(t time.Time) bool {
+	return !t.Before(l.Record.From) && !t.After(l.Record.Checked)
+}
+
+// endings returns the lineage with the latest check, and those that it cannot be assumed to continue: a lineage that was
+// written at the same time, or that has another database. The latest may be an empty replacement.
+func endings(all []Lineage) []Lineage {
+	latest := slices.MaxFunc(all, func(a, b Lineage) int { return a.Record.Checked.Compare(b.Record.Checked) })
+	return xslices.Filter(all, func(l Lineage) bool {
+		return l.ID == latest.ID || l.Record.Checked.After(latest.Record.From) || !latest.descendsFrom(l)
+	})
+}
+
+// descendsFrom reports whether l has the database of an earlier lineage. Only an upgrade changes a database's ID.
+func (l Lineage) descendsFrom(earlier Lineage) bool {
+	sameDatabase := l.Record.Database != "" && l.Record.Database == earlier.Record.Database
+	upgraded := l.setDigest() == earlier.setDigest() && l.Record.Version != earlier.Record.Version
+	return sameDatabase || upgraded
+}
+
+func (l Lineage) setDigest() string { return l.ID[strings.LastIndex(l.ID, "-")+1:] }
+
+// describe lists the last few lineages for a message.
+func describe(all []Lineage) string {
+	const shown = 4
+	return strings.Join(xslices.Map(all[max(0, len(all)-shown):], func(l Lineage) string {
+		return fmt.Sprintf("%s from %s to %s", l.ID, Readable(l.Record.From), Readable(l.Record.Checked))
+	}), ", ")
+}
+
+// Readable formats a time for a message, without fractions of a second.
+func Readable(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -1,0 +1,54 @@
+// Package dbmanager is the program supd-db, which the scripts of the built-in Programs call inside a member.
+package dbmanager
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/sys/build"
+)
+
+// Name is the name of the program.
+const Name = "supd-db"
+
+const usage = `supd-db works for the built-in Programs inside a member. It is started by their scripts.
+
+Usage:
+  supd-db GROUP COMMAND [ARG...]
+  supd-db version
+`
+
+// commands returns the commands by their group and name. Users can save a copy of the scripts that call them, so a
+// command keeps its arguments and output in later versions.
+func commands() map[string]archive.Command {
+	return map[string]archive.Command{}
+}
+
+// Main runs the supd-db command and returns its exit status. args does not include the program name.
+func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	if len(args) == 1 && args[0] == "version" {
+		fmt.Fprintln(stdout, Name, build.Words())
+		return 0
+	}
+	if len(args) == 1 && (args[0] == "--help" || args[0] == "-h") {
+		fmt.Fprint(stdout, usage)
+		return 0
+	}
+
+	command := commands()[strings.Join(args[:min(2, len(args))], " ")]
+	if command == nil {
+		fmt.Fprintf(stderr, "%s: unknown command %q\n%s", Name, strings.Join(args, " "), usage)
+		return 2
+	}
+
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
+	call := archive.NewCall(args[2:], os.Environ(), stdin, stdout, stderr)
+	return call.Finish(command(ctx, call))
+}
