@@ -15,6 +15,7 @@ import (
 
 func (a *app) backupCommand() *cobra.Command {
 	w := waitFlags{timeout: spec.DefaultBackupTimeout.D()}
+	var full bool
 	cmd := &cobra.Command{
 		Use:   "backup SET NAME",
 		Short: "Run one of a set's backups now",
@@ -25,21 +26,27 @@ starts after the current one. A failed run is retried with backoff.
 A set with an archive also has the backups archive-base, archive-check and archive-test. To see
 a set's backups and their latest results, run supctl describe sts SET.
 
+A base backup of PostgreSQL usually has only the files that have changed since the last full
+backup. With --full, it has all files.
+
 Exit status: 0 accepted, 1 the run failed (with --wait), 3 not found, 4 refused because no
 member can run the backup, 5 no leader, 6 timed out (the backup continues).`,
-		Example:     "  supctl backup db nightly --wait",
+		Example:     "  supctl backup db nightly --wait\n  supctl backup db archive-base --full --wait",
 		Args:        cobra.ExactArgs(2),
 		Annotations: map[string]string{writes: "yes"},
 	}
 	w.add(cmd, "the run has finished")
+	cmd.Flags().BoolVar(&full, "full", false, "make archive-base a full backup, which depends on no earlier one")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
-		return a.onNamed(setKind, args[0], func(c *client.Client, set string) error { return a.backup(cmd.Context(), c, set, args[1], w) })
+		request := client.BackupRequest{Name: args[1], Full: full}
+		return a.onNamed(setKind, args[0], func(c *client.Client, set string) error { return a.backup(cmd.Context(), c, set, request, w) })
 	})
 	return cmd
 }
 
-func (a *app) backup(ctx context.Context, c *client.Client, set, name string, w waitFlags) error {
-	res, err := c.RequestBackup(ctx, a.namespace, set, client.BackupRequest{Name: name}, a.writeOptions())
+func (a *app) backup(ctx context.Context, c *client.Client, set string, request client.BackupRequest, w waitFlags) error {
+	name := request.Name
+	res, err := c.RequestBackup(ctx, a.namespace, set, request, a.writeOptions())
 	if err != nil {
 		return tooOldTo("run backups", err)
 	}

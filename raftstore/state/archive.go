@@ -24,6 +24,11 @@ type Archive struct {
 	// Gaps is as in ArchiveReport. GapFoundAt is when a check last found a new gap.
 	Gaps       int       `json:"gaps,omitempty"`
 	GapFoundAt time.Time `json:"gapFoundAt,omitzero"`
+	// Contents, Warning and Damaged are the latest values of an ArchiveReport. WarnedAt is when the warnings began.
+	Contents spec.ArchiveContents `json:"contents,omitzero"`
+	Warning  string               `json:"warning,omitempty"`
+	WarnedAt time.Time            `json:"warnedAt,omitzero"`
+	Damaged  string               `json:"damaged,omitempty"`
 	// RepairAskedAt is when a run last requested a base backup. A successful check clears it.
 	RepairAskedAt time.Time `json:"repairAskedAt,omitzero"`
 	// Earlier lists the set's ended lineages that may still be in the repository, the oldest first.
@@ -97,13 +102,34 @@ func (s *Set) ExpiredLineages(started time.Time) (ids []string) {
 	return ids
 }
 
-// isRestoring reports whether a member's node is running the restore step.
-func (v *View) isRestoring(s *Set, m *Member) bool {
+// IsRestoring reports whether a member's node is running the restore step.
+func (v *View) IsRestoring(s *Set, m *Member) bool {
 	if s.Spec.Restore == nil || m.Seen.Epoch != m.Epoch || m.Seen.Reason != spec.ReasonInit {
 		return false
 	}
 	n := v.Node(m.Node)
 	return m.Seen.Log == spec.InitProcess(spec.RestoreStep) && n != nil && n.State == spec.NodeReady
+}
+
+// Restored is the result of the restore that has filled a set.
+type Restored struct {
+	At time.Time `json:"at"`
+	// Result is a clause that says where the restore stopped.
+	Result string `json:"result"`
+}
+
+// recordRestore keeps the result of a member's restore step, which its reports include for only one epoch.
+func (t *tx) recordRestore(old, m *Member) {
+	stored := t.Set(m.Namespace, m.Set)
+	reportedBefore := old.Seen.Restored != nil && old.Seen.Epoch == m.Seen.Epoch
+	if stored == nil || m.Seen.Restored == nil || reportedBefore {
+		return
+	}
+
+	s := *stored
+	s.Restored = &Restored{At: t.now, Result: *m.Seen.Restored}
+	t.noteSet(&s)
+	t.event(m.Namespace, "statefulset/"+m.Set, "RestoredFromArchive", "%s was restored from the archive: %s", m.Name(), s.Restored.Result)
 }
 
 // IsArchiveBackup reports whether the set has a backup of that name because of its archive.

@@ -14,9 +14,34 @@ import (
 type ArchiveReport struct {
 	// Window is zero unless the run has found times that can be restored.
 	Window spec.RecoveryWindow `json:"window,omitzero"`
-	// Gaps counts the base backups that a missing part of the archive separates from the present.
+	// Gaps counts the base backups that are damaged, or that a missing part of the archive separates from the window.
 	Gaps  int         `json:"gaps,omitempty"`
 	Needs ArchiveNeed `json:"needs,omitempty"`
+	// Damaged names the backup or log file that a restore test could not read.
+	Damaged string `json:"damaged,omitempty"`
+	// Warning describes a weakness that a check has found.
+	Warning string `json:"warning,omitempty"`
+	// Contents has the backups and the windows before Window, without a warning. It is nil if they have not changed, which
+	// keeps the entry of each minute's check small.
+	Contents *spec.ArchiveContents `json:"contents,omitempty"`
+}
+
+// Equal reports whether both reports have the same values.
+func (r ArchiveReport) Equal(other ArchiveReport) bool {
+	if r.Contents != nil && other.Contents != nil && r.Contents.Equal(*other.Contents) {
+		r.Contents = other.Contents
+	}
+	return r == other
+}
+
+// WithoutCatalog returns an observation without the fields that need ArchiveCatalogs.
+func (o Observation) WithoutCatalog() Observation {
+	o.Restored = nil
+	o.Backups = slices.Clone(o.Backups)
+	for i, result := range o.Backups {
+		o.Backups[i].Archive = ArchiveReport{Window: result.Archive.Window, Gaps: result.Archive.Gaps, Needs: result.Archive.Needs}
+	}
+	return o
 }
 
 // ArchiveNeed is a repair that a run asks for.
@@ -75,16 +100,19 @@ func (t *tx) followArchiveRun(ns, set, name string, run BackupRun, report Archiv
 		}
 	case name == spec.ArchiveCheck && (succeeded || report.Needs == NeedsBase):
 		hadWindow := !archive.Window.From.IsZero()
-		if report.Gaps > archive.Gaps || (hadWindow && !succeeded) {
+		hasWindow := succeeded || (!report.Window.From.IsZero() && t.Supports(ArchiveCatalogs))
+		if report.Gaps > archive.Gaps || (hadWindow && !hasWindow) {
 			archive.GapFoundAt = t.now
 		}
-		archive.Window, archive.Gaps = report.Window, report.Gaps
+		archive.takeFindings(report, t.now)
 		if succeeded {
 			archive.RepairAskedAt = time.Time{}
 		}
-		if succeeded && !hadWindow { // the test could not run until now, so it has not missed a run
+		if hasWindow && !hadWindow { // the test could not run until now, so it has not missed a run
 			test.RescheduledAt = t.now
 		}
+	case name == spec.ArchiveTest && report.Damaged != "":
+		archive.Damaged = report.Damaged
 	}
 
 	baseIsComing := base.Running != nil || base.Failures > 0
@@ -95,4 +123,20 @@ func (t *tx) followArchiveRun(ns, set, name string, run BackupRun, report Archiv
 
 	s.Archive = &archive
 	t.noteSet(&s)
+}
+
+// takeFindings stores the report of a check that has examined the repository.
+func (a *Archive) takeFindings(report ArchiveReport, now time.Time) {
+	a.Window, a.Gaps = report.Window, report.Gaps
+	if report.Contents != nil {
+		a.Contents = *report.Contents
+	}
+
+	switch {
+	case report.Warning == "":
+		a.WarnedAt = time.Time{}
+	case a.Warning == "":
+		a.WarnedAt = now
+	}
+	a.Warning = report.Warning
 }

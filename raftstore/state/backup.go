@@ -16,7 +16,10 @@ type BackupRecord struct {
 	// RescheduledAt is when the schedule last changed, or zero. The new schedule's earlier times are not missed runs.
 	RescheduledAt time.Time `json:"rescheduledAt,omitzero"`
 	// Requested is when a user requested a run that has not started yet, or zero.
-	Requested   time.Time  `json:"requested,omitzero"`
+	Requested time.Time `json:"requested,omitzero"`
+	// FullRequested means that the next run must be a full base backup.
+	FullRequested bool `json:"fullRequested,omitempty"`
+
 	Running     *BackupRun `json:"running,omitempty"`
 	LastSuccess *BackupRun `json:"lastSuccess,omitempty"`
 	LastFailure *BackupRun `json:"lastFailure,omitempty"`
@@ -35,6 +38,10 @@ type BackupRun struct {
 	Timeout   spec.Duration `json:"timeout"`
 	StartedAt time.Time     `json:"startedAt"`
 	EndedAt   time.Time     `json:"endedAt,omitzero"`
+	// Requested means that the run of an archive's backup does not merely follow from the schedule.
+	Requested bool `json:"requested,omitempty"`
+	// Full means that the run must be a full base backup.
+	Full bool `json:"full,omitempty"`
 	// Failure is as in BackupResult.
 	Failure string `json:"failure,omitempty"`
 }

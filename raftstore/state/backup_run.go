@@ -21,6 +21,11 @@ type BackupResult struct {
 	Archive ArchiveReport `json:"archive,omitzero"`
 }
 
+// Equal reports whether both results have the same values.
+func (r BackupResult) Equal(other BackupResult) bool {
+	return r.Run == other.Run && r.Failure == other.Failure && r.Archive.Equal(other.Archive)
+}
+
 // backupTraits lets backups continue in a frozen cluster: they change no member, and a freeze may last for weeks.
 func backupTraits(kind string) Traits {
 	return Traits{Kind: kind, WhenFrozen: Accepted, Scope: WithinSets}
@@ -31,6 +36,8 @@ type RequestBackup struct {
 	Namespace string `json:"namespace"`
 	Set       string `json:"set"`
 	Name      string `json:"name"`
+	// Full requests a full base backup of an archive. The request lasts until such a backup has succeeded.
+	Full bool `json:"full,omitempty"`
 }
 
 func (*RequestBackup) traits() Traits { return backupTraits("RequestBackup") }
@@ -53,16 +60,21 @@ func (c *RequestBackup) apply(t *tx) *spec.Error {
 			Message: "statefulset " + c.Set + " has no backup named " + c.Name + ". " + advice,
 		}
 	}
+	if isBase := s.IsArchiveBackup(c.Name) && c.Name == spec.ArchiveBase; c.Full && !isBase {
+		return refuse("Invalid", "backup %s of statefulset %s has no full variant. Only an archive's backup %s has one", c.Name, c.Set, spec.ArchiveBase)
+	}
 	if why := t.BackupBlocked(s, b.Definition); why != "" {
 		return refuse("NoBackupMember",
 			"cannot run backup %s of statefulset %s: %s. For details, run: supctl explain %s",
 			c.Name, c.Set, why, spec.WithNamespace(c.Set, c.Namespace))
 	}
-	if !b.Requested.IsZero() {
+	becomesFull := c.Full && !b.FullRequested
+	if !b.Requested.IsZero() && !becomesFull {
 		return nil
 	}
 
 	b.Requested = t.now
+	b.FullRequested = b.FullRequested || c.Full
 	t.saveBackup(s, b.BackupRecord)
 	t.event(c.Namespace, "statefulset/"+c.Set, "BackupRequested", "backup %s requested", c.Name)
 	return nil
@@ -95,7 +107,6 @@ func (c *StartBackup) apply(t *tx) *spec.Error {
 		return stale("member %s can no longer run backup %s", spec.MemberName(c.Set, c.Ordinal), c.Name)
 	}
 
-	b.Requested = time.Time{}
 	b.Running = &BackupRun{
 		ID:        t.Index,
 		Ordinal:   m.Ordinal,
@@ -103,7 +114,10 @@ func (c *StartBackup) apply(t *tx) *spec.Error {
 		NodeRun:   t.Node(m.Node).Run,
 		Timeout:   spec.Duration(b.Definition.TimeLimit()),
 		StartedAt: t.now,
+		Requested: !b.Requested.IsZero() && s.IsArchiveBackup(b.Name) && t.Supports(ArchiveCatalogs),
+		Full:      b.FullRequested,
 	}
+	b.Requested, b.FullRequested = time.Time{}, false
 	t.saveBackup(s, b.BackupRecord)
 	return nil
 }
@@ -159,6 +173,7 @@ func (t *tx) endBackup(ns, set string, result BackupResult, mayEnd func(*BackupR
 		r.LastSuccess, r.Failures = &run, 0
 	} else {
 		r.LastFailure, r.Failures = &run, r.Failures+1
+		r.FullRequested = r.FullRequested || run.Full
 	}
 	if !repeatsCheck {
 		t.announceRun(s, r)

@@ -146,6 +146,7 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		next.HookFormed = now.HookFormed
 		next.Backups = now.Backups
 		next.Archive = now.Archive
+		next.Restored = now.Restored
 		next.Replication = now.Replication
 		next.AcceptLost = now.AcceptLost
 		next.Stopped = now.Stopped

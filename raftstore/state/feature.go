@@ -94,6 +94,8 @@ const (
 	ShellRecords
 	// RestingOpenings withholds what a service has freed for ServiceRest.
 	RestingOpenings
+	// ArchiveCatalogs lets a node report an archive's contents and the result of a restore, and a failed check report a window.
+	ArchiveCatalogs
 
 	featureCount
 )
@@ -157,6 +159,7 @@ var features = [featureCount]struct {
 	FailoverDelayReset:      {"SetReplication resetDelay", unreleased},
 	ShellRecords:            {"Report members.seen.shells", unreleased},
 	RestingOpenings:         {"Report members.seen.shells", unreleased},
+	ArchiveCatalogs:         {"Report members.seen.backups.archive.contents", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

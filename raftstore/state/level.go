@@ -271,6 +271,11 @@ var addedFields = []addedField{
 	{"Report members.seen.failedFor", droppable},
 	{"SetReplication resetDelay", required},
 	{"Report members.seen.shells", droppable},
+	{"RequestBackup full", required},
+	{"Report members.seen.restored", droppable},
+	{"Report members.seen.backups.archive.damaged", droppable},
+	{"Report members.seen.backups.archive.warning", droppable},
+	{"Report members.seen.backups.archive.contents", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

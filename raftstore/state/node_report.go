@@ -168,6 +168,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 	t.tryProbes(&m)
 	t.recordHookResult(&m)
 	t.recordBackupResults(&m)
+	t.recordRestore(old, &m)
 
 	if ready := m.Ready(); ready != wasReady {
 		if ready {

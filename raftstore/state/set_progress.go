@@ -24,7 +24,7 @@ func (v *View) Moved(s *Set, now time.Time) time.Time {
 }
 
 func (v *View) memberMoved(s *Set, m *Member, now time.Time) time.Time {
-	if m.StoppedForMove() || v.isRestoring(s, m) { // both have their own deadlines
+	if m.StoppedForMove() || v.IsRestoring(s, m) { // both have their own deadlines
 		return now
 	}
 

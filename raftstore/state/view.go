@@ -213,6 +213,8 @@ type Set struct {
 	Backups []BackupRecord `json:"backups,omitempty"`
 	// Archive is set if Spec has an archive.
 	Archive *Archive `json:"archive,omitempty"`
+	// Restored is set once a restore has filled the set, and has said where it stopped.
+	Restored *Restored `json:"restored,omitempty"`
 	// LastCopy is the latest snapshot or restore of the set's volumes. It may still be in progress.
 	LastCopy *CopyRecord `json:"lastCopy,omitempty"`
 	// Upgrade is the latest major upgrade of the set's database. It may still be in progress.
@@ -389,6 +391,8 @@ type Observation struct {
 	Hooks []spec.HookStatus `json:"hooks,omitempty"`
 	// Backups has the results of the latest backups that ran in this epoch.
 	Backups []BackupResult `json:"backups,omitempty"`
+	// Restored is where the restore step has stopped, if it has filled the member's volumes in this epoch.
+	Restored *string `json:"restored,omitempty"`
 	// StaleSecrets are the first few secrets that differ from what the member was started with.
 	StaleSecrets []spec.StaleSecret `json:"staleSecrets,omitempty"`
 	// OutdatedFiles are the first few programs and libraries that the member runs, and that have changed on disk.

@@ -297,6 +297,9 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		obs.Program = r.programReport(v, obs.Epoch)
 		obs.Shells = r.shellReport(v, obs.Epoch)
 		obs.Certificate = r.certificateStatus(obs)
+		if mayHaveCatalog := len(obs.Backups) > 0 || obs.Restored != nil; mayHaveCatalog && !v.Supports(state.ArchiveCatalogs) {
+			obs = obs.WithoutCatalog() // the log would drop the fields, so the report would be repeated forever
+		}
 		a.reporter.Member(r.key, render.Redacted(r.redactor, obs), now)
 		r.wake(now, next)
 	} else if r.part.Member == nil || r.part.Member.Epoch == 0 {

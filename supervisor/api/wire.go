@@ -75,6 +75,8 @@ type RestartRequest struct {
 // BackupRequest is the body of POST .../backup. Name is one of the set's backups.
 type BackupRequest struct {
 	Name string `json:"name"`
+	// Full makes an archive's base backup copy all files, so that it depends on no earlier backup.
+	Full bool `json:"full,omitempty"`
 }
 
 // UndoRequest is the body of POST .../rollout/undo. A ToRevision of 0 means the previous revision.

@@ -92,6 +92,25 @@ func (s archivedWeb) bridgeGap() {
 	s.end(spec.ArchiveCheck, "", s.covering(s.Now(), 1))
 }
 
+// listing returns the report of a check that has found one base backup for each state, an hour apart. The window begins
+// with the backup at the index first.
+func (s archivedWeb) listing(first int, states ...spec.ArchivedBackupState) state.ArchiveReport {
+	contents := &spec.ArchiveContents{}
+	for i, st := range states {
+		ended := s.Now().Add(time.Duration(i-len(states)) * time.Hour)
+		contents.Backups = append(contents.Backups, spec.ArchivedBackup{ID: fmt.Sprint(i), Time: ended, Type: spec.FullBackup, State: st})
+	}
+	report := s.covering(contents.Backups[first].Time, len(contents.Damaged()))
+	report.Contents = contents
+	return report
+}
+
+// findDamage lets a check fail because of a damaged backup, and report the window that remains.
+func (s archivedWeb) findDamage(report state.ArchiveReport) {
+	report.Needs = state.NeedsBase
+	s.run(spec.ArchiveCheck, "a base backup is damaged", report)
+}
+
 func (s archivedWeb) loseAccess(member, cause string) {
 	seen := s.member(member).Seen
 	seen.Program.Archive = cause
@@ -218,6 +237,90 @@ func TestABridgedGapIsReportedWhileItAffectsABackup(t *testing.T) {
 	s.run(spec.ArchiveCheck, "", s.covering(found, 0))
 	if got := s.status().GapFoundAt; got != nil {
 		t.Errorf("after the backups before the gap have expired, the status has a gap found at %v", got)
+	}
+}
+
+func TestAFailingCheckKeepsItsWindowAndTheTimeOfTheDamage(t *testing.T) {
+	t.Parallel()
+	s := newFilledWeb(t)
+	report := s.listing(1, spec.BackupDamaged, spec.BackupIntact)
+	s.findDamage(report)
+	found := s.Now()
+	s.Advance(time.Minute)
+	report.Contents = nil
+	s.findDamage(report)
+
+	got := s.status()
+	if got.Window == nil || !slices.Equal(got.Windows, []spec.RecoveryWindow{report.Window}) || len(got.Backups) != 2 {
+		t.Errorf("the status is %+v, want the remaining window and both backups", got)
+	}
+	if got.GapFoundAt == nil || !got.GapFoundAt.Equal(found) {
+		t.Errorf("the gap was found at %v, want %v", got.GapFoundAt, found)
+	}
+}
+
+func TestARequestForAFullBackupLastsUntilOneSucceeds(t *testing.T) {
+	t.Parallel()
+	s := newFilledWeb(t)
+	request := func(name string) error {
+		_, err := s.api.RequestBackup(t.Context(), "shop", "web", client.BackupRequest{Name: name, Full: true}, client.WriteOptions{})
+		return err
+	}
+	if err := request(spec.ArchiveCheck); err == nil || !strings.Contains(err.Error(), "no full variant") {
+		t.Errorf("a full check returned %v, want a refusal", err)
+	}
+
+	s.Do(&state.RequestBackup{Namespace: "shop", Set: "web", Name: spec.ArchiveBase})
+	s.Settle()
+	if err := request(spec.ArchiveBase); err != nil {
+		t.Fatal(err)
+	}
+	for i, step := range []struct {
+		wantFull bool
+		failure  string
+	}{{false, ""}, {true, "no space"}, {true, ""}, {false, ""}} {
+		s.run(spec.ArchiveBase, step.failure, state.ArchiveReport{})
+		if base := s.backup(spec.ArchiveBase); base.Latest().Full != step.wantFull || !base.Latest().Requested {
+			t.Errorf("run %d is %+v, want a requested run with full = %t", i, base.Latest(), step.wantFull)
+		}
+	}
+}
+
+func TestTheLineageKeepsWhatARestoreTestCouldNotRead(t *testing.T) {
+	t.Parallel()
+	s := newFilledWeb(t)
+	s.run(spec.ArchiveTest, "a file is corrupt", state.ArchiveReport{Damaged: "first"})
+	s.run(spec.ArchiveTest, "", state.ArchiveReport{})
+	if got := s.set().Archive.Damaged; got != "first" {
+		t.Errorf("after a successful test, the damaged backup is %q, want first", got)
+	}
+	s.run(spec.ArchiveCheck, "another history", state.ArchiveReport{Needs: state.NeedsLineage})
+	if got := s.set().Archive.Damaged; got != "" {
+		t.Errorf("in a new lineage, the damaged backup is %q, want none", got)
+	}
+}
+
+func TestTheResultOfARestoreOutlastsItsMembersReport(t *testing.T) {
+	t.Parallel()
+	s := newFilledWeb(t)
+	status := func() spec.RestoreStatus {
+		set, _, err := client.Get[spec.StatefulSet](t.Context(), s.api, client.StatefulSets, "shop", "copy", client.ReadOptions{})
+		if err != nil || set.Status.Restore == nil {
+			t.Fatalf("got the set %+v and %v, want the status of a restore", set, err)
+		}
+		return *set.Status.Restore
+	}
+
+	s.restoring(state.Observation{Phase: spec.MemberStarting, Reason: spec.ReasonInit, Message: "replaying"})
+	if got := status(); got.Progress != "replaying" || got.CompletedAt != nil {
+		t.Errorf("during the restore, the status is %+v, want its progress", got)
+	}
+
+	s.See(s.member("copy-0"), state.Observation{Phase: spec.MemberRunning, Restored: new("the last commit was at noon")})
+	s.See(s.member("copy-0"), state.Observation{Phase: spec.MemberRunning})
+	s.Put(restoredCopy(func(r *spec.RestoreSpec) { r.Set = "other" }))
+	if got := status(); got.Result != "the last commit was at noon" || got.CompletedAt == nil {
+		t.Errorf("after the restore, the status is %+v, want its result", got)
 	}
 }
 
@@ -448,6 +551,25 @@ func TestArchiveProblems(t *testing.T) {
 			s.Advance(24 * time.Hour)
 			s.run(spec.ArchiveBase, "", state.ArchiveReport{})
 			s.run(spec.ArchiveCheck, "", s.covering(s.Now(), 1))
+		}},
+		{"the oldest backup is damaged", func(s archivedWeb) {
+			s.FillArchive("shop", "web")
+			s.findDamage(s.listing(1, spec.BackupDamaged, spec.BackupIntact))
+		}},
+		{"a backup within the window is damaged", func(s archivedWeb) {
+			s.FillArchive("shop", "web")
+			s.run(spec.ArchiveCheck, "", s.listing(0, spec.BackupIntact, spec.BackupDamaged, spec.BackupIntact))
+		}},
+		{"a missing file is back", func(s archivedWeb) {
+			s.FillArchive("shop", "web")
+			s.findDamage(s.listing(1, spec.BackupDamaged, spec.BackupIntact))
+			s.run(spec.ArchiveCheck, "", s.listing(0, spec.BackupIntact, spec.BackupIntact))
+		}},
+		{"the check warns", func(s archivedWeb) {
+			s.FillArchive("shop", "web")
+			report := s.listing(0, spec.BackupIntact)
+			report.Warning = "the clock has gone backward"
+			s.run(spec.ArchiveCheck, "", report)
 		}},
 		{"no check has run for minutes", func(s archivedWeb) { s.FillArchive("shop", "web"); s.Advance(7 * time.Minute) }},
 		{"a stopped set", func(s archivedWeb) { s.FillArchive("shop", "web"); s.stop(); s.Advance(8 * 24 * time.Hour) }},

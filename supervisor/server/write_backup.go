@@ -19,7 +19,7 @@ func (s *Server) requestBackup(w http.ResponseWriter, r *http.Request) error {
 	if err := s.refuseIfMatch(r); err != nil {
 		return err
 	}
-	_, res, err := s.propose(r, &state.RequestBackup{Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Name: in.Name})
+	_, res, err := s.propose(r, &state.RequestBackup{Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Name: in.Name, Full: in.Full})
 	if err != nil {
 		return err
 	}

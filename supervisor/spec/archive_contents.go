@@ -1,6 +1,9 @@
 package spec
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // ArchiveContents is what a check has found in one lineage.
 type ArchiveContents struct {
@@ -10,6 +13,22 @@ type ArchiveContents struct {
 	Backups []ArchivedBackup `json:"backups,omitempty"`
 	// Warning describes a weakness that does not fail the check, such as a clock that has gone backward.
 	Warning string `json:"warning,omitempty"`
+}
+
+// The limits of the contents that supd stores for a set. It keeps the newest entries.
+const (
+	MaxArchivedBackups = 40
+	MaxArchiveWindows  = 10
+)
+
+// Equal reports whether both have the same entries. Their times must be in UTC.
+func (c ArchiveContents) Equal(other ArchiveContents) bool {
+	return slices.Equal(c.Windows, other.Windows) && slices.Equal(c.Backups, other.Backups) && c.Warning == other.Warning
+}
+
+// Damaged returns the backups that cannot be restored because of a file.
+func (c ArchiveContents) Damaged() []ArchivedBackup {
+	return slices.DeleteFunc(slices.Clone(c.Backups), func(b ArchivedBackup) bool { return b.State != BackupDamaged })
 }
 
 // ArchivedBackup is one base backup in a repository.

@@ -12,12 +12,26 @@ type ArchiveStatus struct {
 	Encrypted *bool `json:"encrypted"`
 	// Window is null until a check has found a backup that can be restored.
 	Window *RecoveryWindow `json:"window"`
-	// GapFoundAt is when a check last found that a part of the lineage is missing. It is set while that affects any backup.
+	// ArchiveContents is what the latest check has found. Its last window is Window. It has no backups if the set's
+	// Program does not list them.
+	ArchiveContents
+	// GapFoundAt is when a check last found that a part of the lineage is missing. It is set while times before the
+	// window are lost.
 	GapFoundAt *time.Time `json:"gapFoundAt,omitempty"`
 	// TestedAt is when a restore test of the lineage last succeeded. It is null before the first one.
 	TestedAt *time.Time `json:"testedAt"`
 	// Earlier lists the lineages that the set has ended and not deleted yet, the oldest first.
 	Earlier []EarlierLineage `json:"earlier,omitempty"`
+}
+
+// RestoreStatus is the state of the restore that fills a set.
+type RestoreStatus struct {
+	// Progress is what the restore is doing. It is set while the restore runs.
+	Progress string `json:"progress,omitempty"`
+	// CompletedAt is null until the restore has reported its Result.
+	CompletedAt *time.Time `json:"completedAt"`
+	// Result is a clause that says where the restore stopped.
+	Result string `json:"result,omitempty"`
 }
 
 // EncryptionWords describes a value of ArchiveStatus.Encrypted for an archive with that secret.

@@ -84,6 +84,8 @@ type StatefulSetStatus struct {
 	Backups []BackupStatus `json:"backups,omitempty"`
 	// Archive is set if the definition has an archive.
 	Archive *ArchiveStatus `json:"archive,omitempty"`
+	// Restore is set while a restore fills the set, and after it has reported where it stopped.
+	Restore *RestoreStatus `json:"restore,omitempty"`
 	// Replication is set if the definition has failover.
 	Replication *ReplicationStatus `json:"replication,omitempty"`
 	// Copy is the latest snapshot or restore of the set's volumes.

@@ -80,6 +80,14 @@ func restoreStep(v *view, p *Process, r *RestoreSpec) InitStep {
 	step.Mounts = slices.DeleteFunc(step.Mounts, Mount.IsArchive)
 	step.Env = slices.DeleteFunc(step.Env, func(v EnvVar) bool { return strings.HasPrefix(v.Name, "PROGRAM_ARCHIVE_") })
 
+	env, mounts := r.Access()
+	step.Env = fillEnv(step.Env, env)
+	step.Mounts = append(step.Mounts, mounts...)
+	return step
+}
+
+// Access returns the variables and mounts with which a command reads the repository of a restore.
+func (r *RestoreSpec) Access() (env Env, mounts []Mount) {
 	source := r.Set
 	if !strings.Contains(source, "/") {
 		source = "${member.namespace}/" + source
@@ -87,18 +95,17 @@ func restoreStep(v *view, p *Process, r *RestoreSpec) InitStep {
 	location := EscapeTemplate(strings.TrimSuffix(r.From, "/")) + "/" + source
 	if !IsBucket(r.From) {
 		location = RestoreDir + "/" + source
-		step.Mounts = append(step.Mounts, Mount{Volume: restoreMount, HostPath: path.Clean(r.From), MountPath: RestoreDir, ReadOnly: true})
+		mounts = []Mount{{Volume: restoreMount, HostPath: path.Clean(r.From), MountPath: RestoreDir, ReadOnly: true}}
 	}
 
-	env := repositoryEnv("PROGRAM_RESTORE_", r.From, location, r.Secret)
+	env = repositoryEnv("PROGRAM_RESTORE_", r.From, location, r.Secret)
 	if r.Time != "" {
 		env = append(env, EnvVar{Name: "PROGRAM_RESTORE_TIME", Value: r.Target().Format(RestoreTimeLayout)})
 	}
 	if r.Lineage != "" {
 		env = append(env, EnvVar{Name: "PROGRAM_RESTORE_LINEAGE", Value: r.Lineage})
 	}
-	step.Env = fillEnv(step.Env, env)
-	return step
+	return env, mounts
 }
 
 // repositoryEnv returns the variables that describe a repository. location is the template of the set's own part of it.

@@ -93,7 +93,7 @@ func (v *validator) restoreSource(at string, r *RestoreSpec) {
 		v.bad(at+".set", "expected the name of the set that wrote the archive, as SET or NAMESPACE/SET, got %q", r.Set)
 	}
 	if r.Lineage != "" && !lineageID.MatchString(r.Lineage) {
-		v.bad(at+".lineage", "%q is not the ID of a lineage, such as 20260301-140500-1a2b3c. To see the IDs, run: supctl describe sts SET", r.Lineage)
+		v.bad(at+".lineage", "%q is not the ID of a lineage, such as 20260301-140500-1a2b3c. To see the IDs, run: supctl archive list SET", r.Lineage)
 	}
 	if r.Time != "" {
 		_, err := ParseTime(r.Time)

@@ -1,6 +1,7 @@
 package hooks
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -19,8 +20,11 @@ import (
 
 // The commands of an archive report to supd in lines with these prefixes. The rest of their output stays in the log.
 const (
-	reportPrefix  = "supd-archive: "
-	problemPrefix = "supd-problem: "
+	reportPrefix   = "supd-archive: "
+	contentsPrefix = "supd-contents: "
+	progressPrefix = "supd-progress: "
+	restoredPrefix = "supd-restored: "
+	problemPrefix  = "supd-problem: "
 )
 
 // archiveBackup executes a run of one of the archive's backups.
@@ -32,16 +36,51 @@ func (hr *Runner) archiveBackup(ctx context.Context, b state.Backup, c commandRu
 		"SUP_ARCHIVE_KEEP=" + strconv.Itoa(int(set.Spec.Archive.Retention()/time.Second)),
 		"SUP_ARCHIVE_EXPIRED=" + strings.Join(set.ExpiredLineages(b.Running.StartedAt), " "),
 		"SUP_ARCHIVE_SUSPECT=" + strconv.FormatBool(testFails),
+		"SUP_ARCHIVE_FULL=" + strconv.FormatBool(b.Running.Full),
+		"SUP_ARCHIVE_REQUESTED=" + strconv.FormatBool(b.Running.Requested),
+		"SUP_ARCHIVE_DAMAGED=" + set.Archive.Damaged,
 	})
 	var output []byte
 	c.output, c.explains = &output, true
 	err := hr.try(ctx, c)
 
 	report, invalid := parseArchiveReport(lastReport(output, reportPrefix))
-	if err == nil && invalid == nil && b.Name == spec.ArchiveCheck && report.Window.From.IsZero() {
-		invalid = errors.New("the command did not print the times that can be restored")
+	report.Damaged = hr.redactedLine(report.Damaged)
+	if invalid != nil || b.Name != spec.ArchiveCheck {
+		return report, cmp.Or(err, invalid)
 	}
-	return report, cmp.Or(err, invalid)
+	if err == nil && report.Window.From.IsZero() {
+		return report, errors.New("the command did not print the times that can be restored")
+	}
+	if examined := err == nil || report.Needs == state.NeedsBase; !examined {
+		return report, err
+	}
+
+	contents, invalid := parseContents(lastReport(output, contentsPrefix), hr.redactedLine)
+	return withContents(report, contents, set.Archive.Contents), cmp.Or(err, invalid)
+}
+
+// restoreStep runs one attempt of the init step that restores an archive. It returns where the restore has stopped, or
+// nil if the command has not said so.
+func (hr *Runner) restoreStep(ctx context.Context, c commandRun, part int) (*string, error) {
+	var output []byte
+	c.output, c.explains = &output, true
+
+	log := followLog(keeper.LogPath(hr.Renderer.LogDir(), c.log))
+	stop := log.follow(ctx, func(appended []byte) {
+		wholeLines := appended[:bytes.LastIndexByte(appended, '\n')+1] // a partial line may have a part of a secret
+		if text := lastReport(wholeLines, progressPrefix); text != "" {
+			hr.Progress(part, c.log, "%s", hr.redactedLine(text))
+		}
+	})
+	err := hr.try(ctx, c)
+	stop()
+
+	result := hr.redactedLine(lastReport(output, restoredPrefix))
+	if err != nil || result == "" {
+		return nil, err
+	}
+	return &result, nil
 }
 
 // lastReport returns the rest of the last line that has the prefix, or "".
@@ -54,9 +93,9 @@ func lastReport(output []byte, prefix string) (report string) {
 	return report
 }
 
-// problemIn returns the cause of a failure, if the command has printed one. It redacts before it shortens the text.
-func (hr *Runner) problemIn(output []byte) string {
-	return failure.OneLine(hr.Renderer.Redactor.Apply(lastReport(output, problemPrefix)))
+// redactedLine prepares a command's text for the log. It redacts before it shortens the text.
+func (hr *Runner) redactedLine(text string) string {
+	return failure.OneLine(hr.Renderer.Redactor.Apply(text))
 }
 
 // parseArchiveReport reads words of the form KEY=VALUE. It ignores unknown keys, which a later version may define.
@@ -74,6 +113,9 @@ func parseArchiveReport(line string) (report state.ArchiveReport, err error) {
 		case "gaps":
 			report.Gaps, err = strconv.Atoi(value)
 			valid = err == nil && report.Gaps >= 0
+		case "damaged":
+			report.Damaged = value
+			valid = objectName.MatchString(value)
 		case "needs":
 			report.Needs = state.ArchiveNeed(value)
 			valid = report.Needs == state.NeedsBase || report.Needs == state.NeedsLineage
@@ -92,5 +134,8 @@ func parseArchiveReport(line string) (report state.ArchiveReport, err error) {
 func parseReportedTime(text string) (time.Time, bool) {
 	t, err := time.Parse(time.RFC3339, text)
 	t = t.UTC()
-	return t, err == nil && t.Year() >= 1970 && t.Year() <= 9999 // JSON cannot encode every time
+	return t, err == nil && isStorable(t)
 }
+
+// isStorable reports whether the log can hold a time in UTC. JSON cannot encode every time.
+func isStorable(t time.Time) bool { return t.Year() >= 1970 && t.Year() <= 9999 }

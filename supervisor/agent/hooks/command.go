@@ -88,7 +88,7 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 	}
 
 	if failed && t.explains {
-		if problem := hr.problemIn(res.Output); problem != "" {
+		if problem := hr.redactedLine(lastReport(res.Output, problemPrefix)); problem != "" {
 			return t.failf(t.reason, "%s", problem)
 		}
 	}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"io"
 	"os"
+	"sync"
 	"time"
 
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/retry"
 )
 
 // progressPeriod is how often the log of a command is searched for its progress. Each new figure becomes a Raft entry.
@@ -29,29 +31,29 @@ func (hr *Runner) runWithDeadline(ctx context.Context, t commandRun) (keeper.Run
 
 	ctx, cancel := context.WithCancel(ctx)
 	deadline := time.AfterFunc(limit+progressPeriod, cancel)
-	log := followLog(t.run.Log)
-	followed := make(chan struct{})
-	go func() {
-		defer close(followed)
-		log.reportProgress(ctx, func(p spec.ByteProgress) {
+	var scanner keeper.ProgressScanner
+	stop := followLog(t.run.Log).follow(ctx, func(appended []byte) {
+		if !scanner.Scan(appended) {
+			return
+		}
+		if figure, ok := spec.ParseByteProgress(scanner.Figure); ok {
 			deadline.Reset(limit + progressPeriod)
-			t.progress(p)
-		})
-	}()
+			t.progress(figure)
+		}
+	})
 
 	t.run.Renewable = true
 	result, err := hr.Keeper.Run(ctx, t.run)
 	cancel()
-	<-followed
+	stop()
 	deadline.Stop()
 	return result, err
 }
 
 // followedLog reads what a command appends to its log.
 type followedLog struct {
-	path    string
-	offset  int64
-	scanner keeper.ProgressScanner
+	path   string
+	offset int64
 }
 
 // followLog skips the output of earlier commands.
@@ -63,22 +65,20 @@ func followLog(path string) *followedLog {
 	return log
 }
 
-// reportProgress calls report with each new figure until ctx ends.
-func (l *followedLog) reportProgress(ctx context.Context, report func(spec.ByteProgress)) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(progressPeriod):
+// follow periodically passes the new output to use, until ctx ends or stop is called. stop waits for the last call.
+func (l *followedLog) follow(ctx context.Context, use func(appended []byte)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var following sync.WaitGroup
+	following.Go(func() {
+		for retry.Pause(ctx, progressPeriod) {
+			if appended, err := l.read(); err == nil { // the keeper may not have created the log yet
+				use(appended)
+			}
 		}
-
-		output, err := l.read()
-		if err != nil || !l.scanner.Scan(output) { // the keeper may not have created the log yet
-			continue
-		}
-		if progress, ok := spec.ParseByteProgress(l.scanner.Figure); ok {
-			report(progress)
-		}
+	})
+	return func() {
+		cancel()
+		following.Wait()
 	}
 }
 

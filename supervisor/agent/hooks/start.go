@@ -26,7 +26,8 @@ func (hr *Runner) BeforeStart(ctx context.Context, r *render.Rendering) (reconci
 	if err != nil {
 		return results, err
 	}
-	return results, hr.init(ctx, r)
+	err = hr.init(ctx, r, &results)
+	return results, err
 }
 
 // runAll runs the main process's hooks of a moment, up to the first failure. It returns values only if all succeed.
@@ -69,7 +70,7 @@ func (hr *Runner) runForStart(ctx context.Context, name string, r *render.Render
 
 // init runs the init steps in order, after onJoin. A once step runs on new volumes only (see OnceDue), and its success
 // is recorded durably in each volume before the next step. Finally, the volumes are marked as used.
-func (hr *Runner) init(ctx context.Context, r *render.Rendering) error {
+func (hr *Runner) init(ctx context.Context, r *render.Rendering, results *reconcile.HookResults) error {
 	for i, s := range r.Init {
 		if s.Spec.Once {
 			if len(hr.Part.Volumes) == 0 {
@@ -89,8 +90,9 @@ func (hr *Runner) init(ctx context.Context, r *render.Rendering) error {
 			}
 		}
 
-		hr.Progress(i+2, spec.InitProcess(s.Spec.Name), "running init step %s (%d of %d)", s.Spec.Name, i+1, len(r.Init))
-		if err := hr.initStep(ctx, s, r.Starts[hr.Part.Template.Processes[0].Name].Lock); err != nil {
+		call := initCall{InitStep: s, part: i + 2, lock: r.Starts[hr.Part.Template.Processes[0].Name].Lock, results: results}
+		hr.Progress(call.part, spec.InitProcess(s.Spec.Name), "running init step %s (%d of %d)", s.Spec.Name, i+1, len(r.Init))
+		if err := hr.initStep(ctx, call); err != nil {
 			return err
 		}
 		if s.Spec.Once {
@@ -105,8 +107,17 @@ func (hr *Runner) init(ctx context.Context, r *render.Rendering) error {
 	return hr.Disk.MarkUsed()
 }
 
+// initCall is an init step that is due.
+type initCall struct {
+	render.InitStep
+
+	part    int    // of the start, as for Runner.Progress
+	lock    string // the lock file of the main process
+	results *reconcile.HookResults
+}
+
 // initStep runs one step and retries it with a short backoff. If all attempts fail, the whole start is retried later.
-func (hr *Runner) initStep(ctx context.Context, s render.InitStep, lock string) error {
+func (hr *Runner) initStep(ctx context.Context, s initCall) error {
 	var failed error
 	for try := 0; try <= s.Spec.Retries; try++ {
 		if try > 0 && !retry.Pause(ctx, retry.Backoff(try, 100*time.Millisecond, 5*time.Second)) {
@@ -117,7 +128,7 @@ func (hr *Runner) initStep(ctx context.Context, s render.InitStep, lock string) 
 			return err
 		}
 
-		if failed = hr.attempt(ctx, s, lock, attempt); failed == nil {
+		if failed = hr.attempt(ctx, s, attempt); failed == nil {
 			return nil
 		}
 		if ctx.Err() != nil {
@@ -132,21 +143,26 @@ func (hr *Runner) initStep(ctx context.Context, s render.InitStep, lock string) 
 
 // attempt runs a step once. It holds the main process's lock, so that it never overlaps with leftovers from an earlier
 // start.
-func (hr *Runner) attempt(ctx context.Context, s render.InitStep, lock string, attempt int) error {
+func (hr *Runner) attempt(ctx context.Context, s initCall, attempt int) (err error) {
 	x := s.Exec
 	x.Env = withVar(x.Env, "SUP_ATTEMPT", strconv.Itoa(attempt))
 	timeout := spec.DefaultInitTimeout.D()
 	if s.Spec.Timeout != nil && s.Spec.Timeout.D() > 0 {
 		timeout = s.Spec.Timeout.D()
 	}
-	return hr.try(ctx, commandRun{
+	c := commandRun{
 		what: "init step " + s.Spec.Name, log: spec.InitProcess(s.Spec.Name), reason: spec.ReasonInitFailed, attempt: attempt,
 		secret: hr.Part.Template.KnowsSecret(s.Spec.Exec, hr.Part.Template.Processes[0].Files), volumes: hr.Part.VolumesNamed(s.Spec.Exec),
-		explains: hr.Part.Template.Restore != nil && s.Spec.Name == spec.RestoreStep,
 		run: keeper.Run{
 			Member: hr.Part.Key.String(), Process: hr.Part.Template.Processes[0].Name, Epoch: hr.Step.Epoch, Exec: x,
-			Lock: lock, Timeout: timeout, MaxOutput: maxInitOutput, Fence: hr.Part.Fenced(), Decided: hr.Decided,
+			Lock: s.lock, Timeout: timeout, MaxOutput: maxInitOutput, Fence: hr.Part.Fenced(), Decided: hr.Decided,
 			Grace: reconcile.SettingsOf(hr.Part, hr.Part.Template.Processes[0], 0).StopTimeout, Limits: render.LimitsOf(hr.Part.InitLimits(s.Spec)),
 		},
-	})
+	}
+	if hr.Part.Template.Restore == nil || s.Spec.Name != spec.RestoreStep {
+		return hr.try(ctx, c)
+	}
+
+	s.results.Restored, err = hr.restoreStep(ctx, c, s.part)
+	return err
 }

@@ -19,11 +19,13 @@ type HookResults struct {
 	Position *int64
 	// Backups are the results of the backups that ran most recently.
 	Backups []state.BackupResult
+	// Restored is where the restore step has stopped, or nil.
+	Restored *string
 }
 
 // ResultsOf returns the results that an observation shows.
 func ResultsOf(obs state.Observation) HookResults {
-	return HookResults{Statuses: obs.Hooks, Position: obs.Position, Backups: obs.Backups}
+	return HookResults{Statuses: obs.Hooks, Position: obs.Position, Backups: obs.Backups, Restored: obs.Restored}
 }
 
 // addTo is the reverse of ResultsOf.
@@ -31,6 +33,7 @@ func (r HookResults) addTo(obs *state.Observation) {
 	obs.Hooks = slices.Clone(r.Statuses)
 	obs.Position = r.Position
 	obs.Backups = r.Backups
+	obs.Restored = r.Restored
 }
 
 // With returns r updated with the statuses and values that newer has.
@@ -39,6 +42,7 @@ func (r HookResults) With(newer HookResults) HookResults {
 		r = r.WithStatus(s)
 	}
 	r.Position = cmp.Or(newer.Position, r.Position)
+	r.Restored = cmp.Or(newer.Restored, r.Restored)
 	if newer.Backups != nil {
 		r.Backups = newer.Backups
 	}
@@ -46,7 +50,8 @@ func (r HookResults) With(newer HookResults) HookResults {
 }
 
 func (r HookResults) equal(o HookResults) bool {
-	return slices.EqualFunc(r.Statuses, o.Statuses, sameHook) && sameValue(r.Position, o.Position) && slices.Equal(r.Backups, o.Backups)
+	sameValues := sameValue(r.Position, o.Position) && sameValue(r.Restored, o.Restored)
+	return sameValues && slices.EqualFunc(r.Statuses, o.Statuses, sameHook) && slices.EqualFunc(r.Backups, o.Backups, state.BackupResult.Equal)
 }
 
 // WithStatus returns r with s as the latest outcome of its hook. It ignores a status without a name.

@@ -3,6 +3,7 @@ package explain
 import (
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,6 +15,8 @@ import (
 // Reasons of the warnings about an archive. Its failures have the reasons of ordinary backups.
 const (
 	reasonArchiveGap          = "ArchiveGap"
+	reasonArchiveDamaged      = "ArchiveDamaged"
+	reasonArchiveWarning      = "ArchiveWarning"
 	reasonArchiveInaccessible = "ArchiveInaccessible"
 )
 
@@ -28,16 +31,39 @@ func (d *diagnosis) archive() *spec.ArchiveStatus {
 	}
 
 	out := &spec.ArchiveStatus{To: a.To, Lineage: a.Lineage, Encrypted: ArchiveEncryption(d.view, d.set), Earlier: a.Earlier}
+	out.Windows, out.Backups, out.Warning = a.Contents.Windows, a.Contents.Backups, a.Warning
 	if !a.Window.From.IsZero() {
 		out.Window = new(a.Window)
+		out.Windows = append(slices.Clip(out.Windows), a.Window)
 	}
-	if out.Window == nil || a.Gaps > 0 || HasRecentGap(d.set, d.facts.Now) {
+	if isCurrent := a.Gaps > 0 || HasRecentGap(d.set, d.facts.Now); out.Window == nil || (isCurrent && hasLostTimes(a)) {
 		out.GapFoundAt = timePtr(a.GapFoundAt)
 	}
 	if test, _ := d.view.Backup(d.set, spec.ArchiveTest); test.LastSuccess != nil {
 		out.TestedAt = timePtr(test.LastSuccess.EndedAt)
 	}
 	return out
+}
+
+// hasLostTimes reports whether the missing part of an archive precedes its window. Otherwise it has only damaged backups
+// that the window does not need, or has been replaced. Without a list of the backups, every missing part counts.
+func hasLostTimes(a *state.Archive) bool {
+	damaged := a.Contents.Damaged()
+	precedesWindow := func(b spec.ArchivedBackup) bool { return b.Time.Before(a.Window.From) }
+	return len(a.Contents.Backups) == 0 || len(a.Contents.Windows) > 0 || a.Gaps > len(damaged) || slices.ContainsFunc(damaged, precedesWindow)
+}
+
+// restore returns the status of the restore that fills the set or has filled it, or nil.
+func (d *diagnosis) restore() *spec.RestoreStatus {
+	for _, m := range d.view.SetMembers(d.set.Meta.Namespace, d.set.Meta.Name) {
+		if d.view.IsRestoring(d.set, m) && d.set.Restored == nil {
+			return &spec.RestoreStatus{Progress: m.Seen.Message}
+		}
+	}
+	if r := d.set.Restored; r != nil {
+		return &spec.RestoreStatus{CompletedAt: timePtr(r.At), Result: r.Result}
+	}
+	return nil
 }
 
 // ArchiveEncryption reports whether a set with an archive encrypts its backups. It returns nil if the View cannot tell,
@@ -102,6 +128,9 @@ func (t *setTracer) describeArchiveTrouble(p *problem, troubled []backupState) {
 	}
 	window := t.set.Archive.Window
 	switch {
+	case window.From.IsZero() && len(t.set.Archive.Contents.Windows) > 0:
+		earlier := t.set.Archive.Contents.Windows
+		p.Message += ". The latest time that is known to be recoverable is " + FormatTime(earlier[len(earlier)-1].Until)
 	case window.From.IsZero():
 		p.Message += ". No time in the current lineage is known to be recoverable"
 	case includes(spec.ArchiveTest) && p.Reason == spec.ReasonBackupFailed:
@@ -127,7 +156,8 @@ func (t *setTracer) addArchive() {
 		return
 	}
 
-	t.addBridgedGap()
+	t.addMissingPart()
+	t.addCheckWarning()
 	check, _ := t.View.Backup(t.set, spec.ArchiveCheck)
 	for _, m := range WithoutRepository(t.View, t.set) {
 		if !t.repeatsFailure(m, check) {
@@ -136,21 +166,69 @@ func (t *setTracer) addArchive() {
 	}
 }
 
-// addBridgedGap lists a recent gap that precedes the window. While there is no window, the check's failure reports the gap.
-func (t *setTracer) addBridgedGap() {
+// addMissingPart lists a part that a check has recently found missing. While there is no window, the check's failure
+// reports it.
+func (t *setTracer) addMissingPart() {
 	a := t.set.Archive
 	if a.Window.From.IsZero() || !HasRecentGap(t.set, t.Known.Now) {
 		return
 	}
 
-	t.entry(t.ref, reasonArchiveGap, func(p *problem) {
+	reason, title, message := describeMissingPart(a)
+	t.entry(t.ref, reason, func(p *problem) {
 		p.Severity = api.SeverityWarning
-		p.Title = "the archive of " + t.ref.Name + " has a gap"
+		p.Title = "the archive of " + t.ref.Name + " " + title
 		p.Since = timePtr(a.GapFoundAt)
-		p.Message = "a part of the archive is missing, so the times from the start of that gap until " + FormatTime(a.Window.From) +
-			" cannot be restored. The recoverable window now begins with the base backup at that time"
+		p.Message = message
 		p.Next = "find out why the part is missing, such as a long outage of the repository or a deleted file. " +
 			"This warning ends at " + FormatTime(a.GapFoundAt.Add(gapNotice))
+		p.offer(t.command("describe sts " + t.ref.Name))
+	})
+}
+
+// describeMissingPart says what an archive with a window has lost.
+func describeMissingPart(a *state.Archive) (reason, title, message string) {
+	from, damaged := FormatTime(a.Window.From), a.Contents.Damaged()
+	switch {
+	case hasLostTimes(a):
+		start := "the start of that gap"
+		if earlier := a.Contents.Windows; len(earlier) > 0 {
+			start = FormatTime(earlier[len(earlier)-1].Until)
+		}
+		return reasonArchiveGap, "has a gap", "a part of the archive is missing, so the times from " + start + " until " + from +
+			" cannot be restored. The recoverable window now begins with the base backup at that time"
+	case len(damaged) == 0:
+		return reasonArchiveGap, "was incomplete", "a check found that a part of the archive was missing. " +
+			"No remaining base backup is affected, and the recoverable window begins at " + from
+	}
+
+	latest := damaged[len(damaged)-1]
+	message = "the base backup from " + FormatTime(latest.Time) + " cannot be restored"
+	if latest.Problem != "" {
+		message += ": " + latest.Problem
+	}
+	if len(damaged) > 1 {
+		message += ". In total, " + strconv.Itoa(len(damaged)) + " base backups are damaged"
+	}
+	if a.Window.Continuous {
+		message += ". The other backups still restore every time from " + from + " to " + FormatTime(a.Window.Until)
+	}
+	return reasonArchiveDamaged, "has a damaged base backup", message
+}
+
+// addCheckWarning lists a weakness that does not fail the check.
+func (t *setTracer) addCheckWarning() {
+	a := t.set.Archive
+	if a.Warning == "" {
+		return
+	}
+
+	t.entry(t.ref, reasonArchiveWarning, func(p *problem) {
+		p.Severity = api.SeverityWarning
+		p.Title = "the check of the archive of " + t.ref.Name + " has a warning"
+		p.Since = timePtr(a.WarnedAt)
+		p.Message = spec.HintsIn(t.ref.Namespace, a.Warning)
+		p.Next = "this warning ends when a check no longer finds its cause"
 		p.offer(t.command("describe sts " + t.ref.Name))
 	})
 }

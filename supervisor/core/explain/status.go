@@ -41,6 +41,7 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 	st.Failure = d.startFailure()
 	st.Replication = d.replication()
 	st.Archive = d.archive()
+	st.Restore = d.restore()
 	for _, b := range d.backups() {
 		st.Backups = append(st.Backups, b.BackupStatus)
 	}

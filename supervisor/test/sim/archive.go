@@ -12,12 +12,14 @@ import (
 // archiveWorld records what the archives' runs have done.
 type archiveWorld struct {
 	lineages map[uint64]string // the lineage in which each run started, by its ID
+	// fullRequests has the index of the latest request for a full backup, by lineage.
+	fullRequests map[string]uint64
 }
 
 // EnableArchives is EnableBackups, and also gives most sets of one member an archive. Call it before Walk.
 func (w *World) EnableArchives() {
 	w.EnableBackups()
-	w.backups.archives = &archiveWorld{lineages: map[uint64]string{}}
+	w.backups.archives = &archiveWorld{lineages: map[uint64]string{}, fullRequests: map[string]uint64{}}
 }
 
 func (w *World) hasArchives() bool { return w.backups != nil && w.backups.archives != nil }
@@ -61,7 +63,9 @@ func (w *World) requestArchiveRun() {
 		return
 	}
 	r, names := w.backups.rng, []string{spec.ArchiveBase, spec.ArchiveCheck, spec.ArchiveTest}
-	w.submit(&state.RequestBackup{Namespace: namespace, Set: w.ops[r.IntN(len(w.ops))].name, Name: names[r.IntN(len(names))]})
+	request := &state.RequestBackup{Namespace: namespace, Set: w.ops[r.IntN(len(w.ops))].name, Name: names[r.IntN(len(names))]}
+	request.Full = request.Name == spec.ArchiveBase && r.IntN(2) == 0
+	w.submit(request)
 }
 
 // archiveReport draws what a run prints. A window ends at the run's ID in seconds, so that the checker knows its origin.
@@ -72,6 +76,9 @@ func (w *World) archiveReport(backup string, run uint64, succeeded bool) (report
 	case succeeded && backup == spec.ArchiveCheck:
 		report.Window = spec.RecoveryWindow{From: time.Unix(1, 0).UTC(), Until: time.Unix(int64(run), 0).UTC(), Continuous: true}
 		report.Gaps = r.IntN(2)
+		if r.IntN(2) == 0 {
+			report.Contents = &spec.ArchiveContents{Backups: []spec.ArchivedBackup{{ID: fmt.Sprint(run), Time: report.Window.Until}}}
+		}
 	case !succeeded && !w.faultsOver:
 		report.Needs = []state.ArchiveNeed{"", state.NeedsBase, state.NeedsLineage}[r.IntN(3)]
 	}
@@ -85,9 +92,16 @@ func (c *checker) checkArchives(before *state.View, cmd state.Command) {
 	}
 
 	switch cmd := cmd.(type) {
+	case *state.RequestBackup:
+		if cmd.Full {
+			c.world.backups.archives.fullRequests[before.Set(cmd.Namespace, cmd.Set).Archive.Lineage] = c.ref.Index
+		}
 	case *state.StartBackup:
 		if s := before.Set(cmd.Namespace, cmd.Set); s.IsArchiveBackup(cmd.Name) {
 			c.world.backups.archives.lineages[c.ref.Index] = s.Archive.Lineage
+			if cmd.Name == spec.ArchiveBase {
+				c.checkFullRequest(c.ref.Set(cmd.Namespace, cmd.Set))
+			}
 			if cmd.Name == spec.ArchiveTest && s.Archive.Window.From.IsZero() {
 				c.fail("archive", "the restore test of %s starts without a window", cmd.Set)
 			}
@@ -107,6 +121,16 @@ func (c *checker) checkArchives(before *state.View, cmd state.Command) {
 	}
 }
 
+// checkFullRequest checks that a starting base backup is full exactly if none has succeeded since the latest request for one.
+func (c *checker) checkFullRequest(s *state.Set) {
+	base, _ := c.ref.Backup(s, spec.ArchiveBase)
+	requested := c.world.backups.archives.fullRequests[s.Archive.Lineage]
+	isOpen := requested > 0 && (base.LastSuccess == nil || base.LastSuccess.ID < requested)
+	if base.Running.Full != isOpen {
+		c.fail("archive", "the base backup of %s has full = %t, but the latest request for a full one is entry %d", s.Meta.Name, base.Running.Full, requested)
+	}
+}
+
 // checkArchiveOf checks that an archive holds one database, and that all its results come from runs of its own lineage.
 func (c *checker) checkArchiveOf(s *state.Set) {
 	if (s.Archive != nil) != (s.Spec.Archive != nil) {
@@ -122,6 +146,9 @@ func (c *checker) checkArchiveOf(s *state.Set) {
 	var runs []uint64
 	if until := s.Archive.Window.Until; !until.IsZero() {
 		runs = append(runs, uint64(until.Unix()))
+	}
+	for _, b := range s.Archive.Contents.Backups {
+		runs = append(runs, uint64(b.Time.Unix()))
 	}
 	for _, b := range s.Backups {
 		for _, run := range []*state.BackupRun{b.Running, b.LastSuccess, b.LastFailure} {

@@ -51,16 +51,10 @@ func (c *Call) Ask(need Need, format string, args ...any) error {
 	return fmt.Errorf(format, args...)
 }
 
-// The limits of a check's contents, which supd stores every minute.
-const (
-	maxReportedBackups = 40
-	maxReportedWindows = 10
-)
-
 // TellContents prints the newest of the backups and windows that a check has found.
 func (c *Call) TellContents(contents spec.ArchiveContents) error {
-	contents.Backups = contents.Backups[max(0, len(contents.Backups)-maxReportedBackups):]
-	contents.Windows = contents.Windows[max(0, len(contents.Windows)-maxReportedWindows):]
+	contents.Backups = contents.Backups[max(0, len(contents.Backups)-spec.MaxArchivedBackups):]
+	contents.Windows = contents.Windows[max(0, len(contents.Windows)-spec.MaxArchiveWindows):]
 	text, err := json.Marshal(contents)
 	if err != nil {
 		return fmt.Errorf("cannot encode the contents of the archive: %w", err)
