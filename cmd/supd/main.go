@@ -8,6 +8,7 @@ import (
 	"supd/supervisor"
 	"supd/supervisor/keeper/archive"
 	"supd/supervisor/keeper/engine"
+	"supd/supervisor/node/dbmanager"
 	"supd/supervisor/node/images"
 )
 
@@ -17,6 +18,9 @@ func main() {
 			os.Exit(archive.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 		}
 		os.Exit(engine.Main(os.Args[1:], os.Stdout, os.Stderr))
+	}
+	if filepath.Base(os.Args[0]) == dbmanager.Name {
+		os.Exit(dbmanager.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	if len(os.Args) == 2 && os.Args[1] == images.UnpackCommand { // the keeper starts it for the daemon
 		os.Exit(images.UnpackMain(os.Stdin, os.Stderr))

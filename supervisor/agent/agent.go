@@ -100,6 +100,8 @@ type Options struct {
 	FetchSecret storage.FetchSecret
 	// SignMember is required if a member's set has a tls block.
 	SignMember storage.SignMember
+	// OpenDBManager is required if a member runs the built-in Program of a database.
+	OpenDBManager storage.OpenDBManager
 
 	// Images, OpenBlob and UnpackCommand are required to run images. The keeper runs the command, which must call
 	// images.UnpackMain. Images must be in render.ImagesDir.
@@ -238,6 +240,7 @@ func New(o Options) (*Agent, error) {
 	a.storage = storage.NewNode(storage.Options{
 		Node: o.Node, DataDir: o.DataDir, Pool: o.Pool, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,
 		Copying: a.copier.Busy, EnforceSizes: o.EnforceSizes, FetchSecret: o.FetchSecret, SignMember: o.SignMember,
+		OpenDBManager: o.OpenDBManager,
 	})
 
 	a.tools = &tools{

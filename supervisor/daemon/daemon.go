@@ -468,6 +468,7 @@ func (d *Daemon) openAgent() (err error) {
 		EnforceSizes:   c.EnforceSizes,
 		FetchSecret:    d.fetchSecret,
 		SignMember:     d.signMember,
+		OpenDBManager:  d.openDBManager,
 		Logger:         d.log,
 		OptionalLimits: c.OptionalLimits,
 		Forwarder:      kc,

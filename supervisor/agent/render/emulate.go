@@ -193,6 +193,18 @@ func withCurrentScripts(proc spec.Process, files []givenFile) ([]givenFile, map[
 	return files, replaced
 }
 
+// DBManagerFile is the member's own link to the supd-db that belongs to its scripts.
+func (rd Renderer) DBManagerFile() string { return filepath.Join(rd.Dir(), "lib", programs.DBManager) }
+
+// dbManagerMounts shows supd-db to a program whose scripts may call it. A member that 0.4.0 or an earlier release prepared
+// has neither the file nor such scripts.
+func (rd Renderer) dbManagerMounts(e spec.Exec) []keeper.Mount {
+	if !programs.UsesDBManager(e) || IsMissing(rd.DBManagerFile()) {
+		return nil
+	}
+	return []keeper.Mount{{Source: filepath.Dir(rd.DBManagerFile()), Target: programs.DBManagerDir, ReadOnly: true}}
+}
+
 // programDataPaths returns the paths that a built-in Program may name when it refuses to start one of the template's servers.
 func programDataPaths(t *spec.Template) (paths []string) {
 	for _, proc := range t.Processes {
@@ -203,7 +215,8 @@ func programDataPaths(t *spec.Template) (paths []string) {
 
 // isProgramDirectory reports whether a mount point is one of the directories that a built-in Program provides.
 func isProgramDirectory(target string) bool {
-	return slices.ContainsFunc(programs.All(), func(b *programs.BuiltIn) bool { return b.HasDirectory(target) })
+	provides := func(b *programs.BuiltIn) bool { return b.HasDirectory(target) }
+	return target == programs.DBManagerDir || slices.ContainsFunc(programs.All(), provides)
 }
 
 // mayPrintSecrets reports whether a probe may print the secrets that its process knows. The replication script of a

@@ -59,6 +59,9 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err := mb.provideCertificate(ctx); err != nil {
 		return nil, err
 	}
+	if err := mb.provideDBManager(ctx); err != nil {
+		return nil, err
+	}
 	if err := mb.providePaths(dirs); err != nil {
 		return nil, err
 	}

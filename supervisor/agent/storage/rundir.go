@@ -110,5 +110,8 @@ func (mb *Member) Clean(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cannot remove the run directory of member %s: %w", mb.part.Key, err)
 	}
+	if err := mb.dbManagers.removeUnused(); err != nil {
+		return fmt.Errorf("cannot remove an unused copy of supd-db: %w", err)
+	}
 	return nil
 }

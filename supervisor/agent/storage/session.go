@@ -33,6 +33,9 @@ func (mb *Member) PrepareSession(ctx context.Context) (*render.Rendering, error)
 	if _, err := mb.copySecrets(ctx); err != nil { // a missing secret may belong to another process
 		return nil, err
 	}
+	if err := mb.provideDBManager(ctx); err != nil {
+		return nil, err
+	}
 	if mb.renderer.Paths, err = mb.choosePaths(dirs); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ package storage
 import (
 	"context"
 	"log/slog"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -27,7 +28,7 @@ type Keeper interface {
 	RemovePlaceholder(ctx context.Context, path string) error
 }
 
-// Options are all required.
+// Options are required, except where noted.
 type Options struct {
 	Node, DataDir string
 	Pool          *volumes.Pool
@@ -37,6 +38,8 @@ type Options struct {
 	Keeper        Keeper
 	FetchSecret   FetchSecret
 	SignMember    SignMember
+	// OpenDBManager may be nil. Members then get no supd-db.
+	OpenDBManager OpenDBManager
 	// Copying reports whether a copy job may still write to the volume with this UID.
 	Copying func(uid string) bool
 	Logger  *slog.Logger
@@ -51,12 +54,17 @@ const diskTimeout = 5 * time.Minute
 type Node struct {
 	opts         Options
 	sizes        *sizes
+	dbManagers   *dbManagers
 	placeholders sync.RWMutex // keeps a placeholder from being removed while a member begins to use it
 }
 
 // NewNode returns the storage of a node. It does not touch the disk.
 func NewNode(o Options) *Node {
-	return &Node{opts: o, sizes: &sizes{opts: &o, volumes: map[string]*sizeRecord{}}}
+	return &Node{
+		opts:       o,
+		sizes:      &sizes{opts: &o, volumes: map[string]*sizeRecord{}},
+		dbManagers: &dbManagers{dir: filepath.Join(render.RunDir(o.DataDir), ".supd-db"), open: o.OpenDBManager},
+	}
 }
 
 // Run carries out the releases of volumes until ctx ends.
@@ -74,6 +82,7 @@ func (n *Node) Usage(ctx context.Context, c *state.Cluster, vol *state.Volume) (
 type Member struct {
 	opts         *Options
 	sizes        *sizes
+	dbManagers   *dbManagers
 	renderer     render.Renderer
 	part         reconcile.Part
 	step         reconcile.Step
@@ -84,5 +93,8 @@ type Member struct {
 // Member returns the storage of rd's member for one step. saving guards the member's saved state, so it must be the same
 // for all steps and hooks of the member.
 func (n *Node) Member(rd render.Renderer, step reconcile.Step, saving *sync.Mutex) *Member {
-	return &Member{opts: &n.opts, sizes: n.sizes, renderer: rd, part: rd.Part, step: step, placeholders: &n.placeholders, saving: saving}
+	return &Member{
+		opts: &n.opts, sizes: n.sizes, dbManagers: n.dbManagers, placeholders: &n.placeholders,
+		renderer: rd, part: rd.Part, step: step, saving: saving,
+	}
 }

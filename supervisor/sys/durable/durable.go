@@ -3,10 +3,12 @@
 package durable
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,6 +17,11 @@ import (
 // WriteFile replaces path with a file that has this content and mode, whatever the umask. If several callers write one
 // path concurrently, the last one wins. A crash can leave a temporary file next to path.
 func WriteFile(path string, content []byte, mode fs.FileMode) error {
+	return WriteFrom(path, bytes.NewReader(content), mode)
+}
+
+// WriteFrom is WriteFile for content that is too large to hold in memory.
+func WriteFrom(path string, content io.Reader, mode fs.FileMode) error {
 	if err := replace(path, content, mode, (*os.File).Sync); err != nil {
 		return err
 	}
@@ -23,15 +30,15 @@ func WriteFile(path string, content []byte, mode fs.FileMode) error {
 
 // ReplaceUnsynced is WriteFile for a caller that has the content in a journal: a power cut may leave anything at path.
 func ReplaceUnsynced(path string, content []byte, mode fs.FileMode) error {
-	return replace(path, content, mode, func(*os.File) error { return nil })
+	return replace(path, bytes.NewReader(content), mode, func(*os.File) error { return nil })
 }
 
-func replace(path string, content []byte, mode fs.FileMode, sync func(*os.File) error) error {
+func replace(path string, content io.Reader, mode fs.FileMode, sync func(*os.File) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".*.tmp") // without path's name, which may be as long as a name can be
 	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
-	_, err = f.Write(content)
+	_, err = io.Copy(f, content)
 	if err = errors.Join(err, f.Chmod(mode), sync(f), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
