@@ -49,9 +49,9 @@ LDFLAGS  = -s -w -X supd/supervisor/sys/build.version=$(VERSION) -X supd/supervi
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9%-]+:.*## / { sub("%", "TOPIC", $$1); printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: ## build static supd, supctl and supd-keeper binaries in bin/
+build: ## build static supd, supctl, supd-keeper and supd-db binaries in bin/
 	@mkdir -p $(BIN)
-	go build -buildvcs=false -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/supd ./cmd/supctl ./cmd/supd-keeper
+	go build -buildvcs=false -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/supd ./cmd/supctl ./cmd/supd-keeper ./cmd/supd-db
 	@sh configs/packages/licenses.sh >$(BIN)/third-party.txt
 
 client: ## build only supctl in bin/, which also works on macOS

@@ -4,7 +4,7 @@
 #
 #   sh configs/demo.sh [--keep] [--dir DIR]     (or run make demo, which builds the binaries first)
 #
-# --keep leaves the cluster running. The demo requires only a shell and the three binaries in bin/. It does not require
+# --keep leaves the cluster running. The demo requires only a shell and the binaries in bin/. It does not require
 # root. It shows a move only if rsync is installed.
 set -eu
 

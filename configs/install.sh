@@ -20,7 +20,7 @@ bin=${BIN:-$here/bin}
 native=${NATIVE:-$bin}
 to=$dest$prefix
 
-for p in supd supctl supd-keeper; do
+for p in supd supctl supd-keeper supd-db; do
   [ -x "$bin/$p" ] || die "$bin/$p not found. Build it with make build, or specify its directory with BIN=DIR"
 done
 # Units under /usr/local override those of a package, so the package would be installed while another version runs.
@@ -44,7 +44,7 @@ capture() {
   mv -f "$name.new" "$name"
 }
 
-for p in supd supctl supd-keeper; do
+for p in supd supctl supd-keeper supd-db; do
   put 0755 "$bin/$p" "$to/bin/$p"
 done
 for u in "$here"/systemd/*.service; do
@@ -71,7 +71,8 @@ done
 capture "$to/share/man/man1/supctl.1" "$native/supctl" man
 capture "$to/share/man/man8/supd.8" "$native/supd" man
 capture "$to/share/man/man8/supd-keeper.8" "$native/supd" man --keeper
-gzip -9nf "$to/share/man/man1/supctl.1" "$to/share/man/man8/supd.8" "$to/share/man/man8/supd-keeper.8"
+capture "$to/share/man/man8/supd-db.8" "$native/supd" man --db
+gzip -9nf "$to/share/man/man1/supctl.1" "$to/share/man/man8/supd.8" "$to/share/man/man8/supd-keeper.8" "$to/share/man/man8/supd-db.8"
 top=$here
 [ -e "$top/LICENSE" ] || top=$here/.. # in the source
 put 0644 "$top/LICENSE" "$to/share/doc/supd/LICENSE"

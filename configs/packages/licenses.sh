@@ -5,7 +5,7 @@ cd "$(dirname "$0")/../.."
 echo "The programs of supd contain Go's standard library and the modules below, unchanged; each module's name leads to its source."
 printf '\n==== Go %s\n\n' "$(go env GOVERSION)"
 cat "$(go env GOROOT)/LICENSE"
-go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/supd ./cmd/supctl ./cmd/supd-keeper | sort -u |
+go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/supd ./cmd/supctl ./cmd/supd-keeper ./cmd/supd-db | sort -u |
   while read -r module version dir; do
     printf '\n==== %s %s\n' "$module" "$version"
     found=

@@ -27,6 +27,7 @@ contents:
   - {packager: rpm, expand: true, src: "${DOC}/man/man1/supctl.1.gz", dst: /usr/share/man/man1/supctl.1.gz, type: doc}
   - {packager: rpm, expand: true, src: "${DOC}/man/man8/supd.8.gz", dst: /usr/share/man/man8/supd.8.gz, type: doc}
   - {packager: rpm, expand: true, src: "${DOC}/man/man8/supd-keeper.8.gz", dst: /usr/share/man/man8/supd-keeper.8.gz, type: doc}
+  - {packager: rpm, expand: true, src: "${DOC}/man/man8/supd-db.8.gz", dst: /usr/share/man/man8/supd-db.8.gz, type: doc}
 scripts:
   postinstall: postinstall.sh
   preremove: preremove.sh

@@ -40,6 +40,7 @@ if [ -e $units/supd.service.replaced ]; then
     rm -f $old/bin/$p $old/share/bash-completion/completions/$p $old/share/zsh/site-functions/_$p $old/share/fish/vendor_completions.d/$p.fish
   done
   rm -f $old/bin/supd-keeper $old/share/man/man1/supctl.1.gz $old/share/man/man8/supd.8.gz $old/share/man/man8/supd-keeper.8.gz
+  rm -f $old/bin/supd-db $old/share/man/man8/supd-db.8.gz
   rm -rf $old/share/doc/supd $old/share/supd/ansible $old/share/supd/monitoring $old/share/supd/docs $old/share/supd/examples $old/share/supd/supd.yaml
 fi
 

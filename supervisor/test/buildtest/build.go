@@ -36,7 +36,7 @@ func Copy(dir string, extra ...string) (err error) {
 	if err := run(source, "make", "-s", "build", "BIN="+shared); err != nil {
 		return err
 	}
-	files := []string{"supd", "supctl", "supd-keeper", "third-party.txt"}
+	files := []string{"supd", "supctl", "supd-keeper", "supd-db", "third-party.txt"}
 	if len(extra) > 0 {
 		build := []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", shared + "/"}
 		if err := run(source, "go", append(build, extra...)...); err != nil {

@@ -234,7 +234,7 @@ func TestScriptsHaveTheirOwnCommands(t *testing.T) {
 	}
 }
 
-// build returns a new directory with the three programs, and those that scripts run as members.
+// build returns a new directory with the programs of supd, and those that scripts run as members.
 func build(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()

@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// currentBuild returns the directory with all three programs of this source.
+// currentBuild returns the directory with all programs of this source.
 func currentBuild(t *testing.T) string {
 	t.Helper()
 	bin, err := binaries()
