@@ -93,7 +93,7 @@ start_donor() {
     return
   fi
   exec {lifeline}> >(serve_backups <&0 &)
-  wait $! || true # see start_session
+  wait $! || true # see start_beside
 }
 
 serve_backups() {

@@ -172,7 +172,7 @@ before_server() {
     more+=(--skip-slave-start=0 --rpl-semi-sync-slave-enabled=1)
   fi
   rm -f "$run/received" # supd knows that a restart loses the relay log
-  rm -f "$run"/since.* "$run/max-connections" "$run/denied" "$run/verified" "$run/starts" "$run/accounts-digest" "$run/outsiders"
+  rm -f "$run"/since.* "$run/max-connections" "$run/denied" "$run/verified" "$run/starts" "$run/accounts-digest" "$run/outsiders" "$run"/gate.*
   overrides+=("${required[@]}" "${more[@]}" "--port=$SUP_PORT_MYSQL" "--socket=$socket" "--report-host=$SUP_IP")
 }
 
@@ -486,9 +486,11 @@ promote() {
 
   restore_settings
   save "$run/synchronous" <<<$wait
+  begin_grace
   set_role primary
   query "SET GLOBAL rpl_semi_sync_master_enabled = $wait"
   query 'SET GLOBAL read_only = 0'
+  open_gate
 }
 
 waits_for_replicas() { [ "$(<"$run/synchronous")" = 1 ]; }
@@ -531,24 +533,51 @@ reconnect() {
 # commits queue behind that one.
 waiting_commit="(SELECT IFNULL(MIN(query_id), '') FROM information_schema.PROCESSLIST WHERE state LIKE 'Waiting for semi-sync ACK%')"
 
-# count_replicas prints how many replicas stream from this primary. MariaDB keeps the connection of an unreachable replica
-# for many minutes, so one does not count while TCP keeps retransmitting to it.
-count_replicas() {
-  query "SELECT GROUP_CONCAT(LPAD(HEX(0 + SUBSTRING_INDEX(host, ':', -1)), 4, '0') SEPARATOR '|') AS ports FROM information_schema.PROCESSLIST
-    WHERE user = '$account' AND command = 'Binlog Dump'" || return
-  awk -v own="$(printf ':%04X$' "$SUP_PORT_MYSQL")" -v peers=":(${row[ports]})\$" '
-    $2 ~ own && $3 ~ peers && $4 == "01" && $7 ~ /^0000000[0-3]$/ { n++ }
-    END { print n + 0 }' /proc/net/tcp*
+# count_connections sets connected to the number of clients that stream with the members' account, and answering to the number
+# of those that TCP reaches without much delay. MariaDB keeps the connection of an unreachable replica for many minutes, so this
+# function ends one to which TCP keeps retransmitting. The replica abandons that connection after five seconds anyway.
+count_connections() {
+  local counts dead id
+  query "SELECT IFNULL(GROUP_CONCAT(LPAD(HEX(0 + SUBSTRING_INDEX(host, ':', -1)), 4, '0'), '=', id), '') AS ports
+    FROM information_schema.PROCESSLIST WHERE user = '$account' AND command = 'Binlog Dump'"
+  counts=$(awk -v own="$(printf ':%04X$' "$SUP_PORT_MYSQL")" -v ports=",${row[ports]}" '
+    $2 !~ own || $4 != "01" || !match(ports, "," substr($3, length($3) - 3) "=[0-9]+") { next }
+    $7 ~ /^0000000[01]$/ { answering++ }
+    $7 ~ /^0000000[0-3]$/ { connected++; next }
+    { dead = dead " " substr(ports, RSTART + 6, RLENGTH - 6) }
+    END { print connected + 0, answering + 0 dead }' /proc/net/tcp*)
+  read -r connected answering dead <<<"$counts"
+
+  for id in $dead; do
+    query "KILL $id" && retry 1 has_ended "$id" || say "cannot end the connection $id of an unreachable replica"
+  done
 }
 
-# find_outsiders SURPLUS names the clients outside the set that may be acknowledging commits. SURPLUS is how many more clients
-# stream with the members' account than the set has replicas. MariaDB shows only the number of semi-synchronous clients.
+has_ended() { query "SELECT COUNT(*) AS n FROM information_schema.PROCESSLIST WHERE id = $1" && [ "${row[n]}" = 0 ]; }
+
+# count_replicas sets replicas to the number of members that stream from this primary, and registered to the number of members
+# that have announced their addresses. surplus is how many other clients stream with the members' account.
+count_replicas() {
+  local connected ip
+  count_connections
+  registered=$connected
+  if knows_replicas; then
+    registered=0
+    query 'SHOW SLAVE HOSTS'
+    for ip in "${replica_ips[@]}"; do [[ $reply != *" Host: $ip"$'\n'* ]] || registered=$((registered + 1)); done
+  fi
+  replicas=$((connected < registered ? connected : registered))
+  surplus=$((connected - replicas))
+}
+
+# find_outsiders names the clients outside the set that may be acknowledging commits. MariaDB shows only the number of
+# semi-synchronous clients. It must follow count_replicas.
 find_outsiders() {
   local ids hosts own allowed since=0 known=''
   local address="LEFT(host, LENGTH(host) - LOCATE(':', REVERSE(host)))" addresses=${replica_ips[*]}
   query "SELECT IFNULL(GROUP_CONCAT(id ORDER BY id), '') AS ids,
       IFNULL(GROUP_CONCAT(IF(FIND_IN_SET($address, '${addresses// /,}'), NULL, $address)), GROUP_CONCAT($address)) AS hosts
-    FROM information_schema.PROCESSLIST WHERE command = 'Binlog Dump' AND (user != '$account' OR $1 > 0)"
+    FROM information_schema.PROCESSLIST WHERE command = 'Binlog Dump' AND (user != '$account' OR $surplus > 0)"
   ids=${row[ids]} hosts=${row[hosts]//,/ }
   [ -n "$ids" ] || return 0
 
@@ -556,7 +585,7 @@ find_outsiders() {
   own="FROM information_schema.PROCESSLIST WHERE user = '$account' AND command IN ('Binlog Dump', 'Killed')"
   query "SELECT COUNT(*) AS earlier $own; SELECT $(counter RPL_SEMI_SYNC_MASTER_CLIENTS) AS acknowledging; SELECT COUNT(*) AS later $own"
   allowed=$((row[earlier] > row[later] ? row[earlier] : row[later]))
-  ((allowed - $1 < ${#replica_ips[@]})) || allowed=$((allowed - $1))
+  ((allowed - surplus < registered)) || allowed=$((allowed - surplus))
   if ((row[acknowledging] > allowed)); then echo "$EPOCHSECONDS $ids" >"$run/outsiders"; fi
 
   # A member that rejoins acknowledges nothing, so its connection briefly hides one of the others.
@@ -580,6 +609,62 @@ replica_has() {
     esac
   done <<<"$reply")
   [[ $answers = *1* ]]
+}
+
+# closed_gate precedes the user's init_connect, and refuses the new connections of other replicas. The server skips it for
+# accounts with CONNECTION ADMIN or SUPER, which include the members' account.
+closed_gate="IF EXISTS (SELECT 1 FROM information_schema.USER_PRIVILEGES WHERE privilege_type = 'REPLICATION SLAVE'"
+closed_gate+=" AND REPLACE(grantee, CHAR(39), '') = CURRENT_USER()) THEN SIGNAL SQLSTATE '08004'"
+closed_gate+=" SET MESSAGE_TEXT = 'supd admits no other replica until a member acknowledges the commits'; END IF;"
+
+# own_init_connect prints the SQL expression for the user's part of that setting.
+own_init_connect() { echo "REPLACE(IFNULL(@@global.init_connect, ''), $(text "$closed_gate"), '')"; }
+
+# close_gate STALLED also makes the server read-only if another replica is connected nevertheless. That statement would wait
+# behind a stalled commit.
+close_gate() {
+  if [ ! -e "$run/gate.closed" ]; then
+    query "SET GLOBAL init_connect = CONCAT($(text "$closed_gate"), $(own_init_connect))"
+    : >"$run/gate.closed"
+  fi
+  [[ -n $outsiders && $1 = false ]] || return 0
+
+  query "SELECT $is_read_only AS read_only"
+  [ "${row[read_only]}" = 0 ] || return 0
+  say "refusing writes, because only a replica outside the set acknowledges them"
+  : >"$run/gate.read-only"
+  query 'SET STATEMENT lock_wait_timeout = 1 FOR SET GLOBAL read_only = 1' || say "the next check tries again"
+}
+
+open_gate() {
+  [ -e "$run/gate.closed" ] || return 0
+  [ ! -e "$run/gate.read-only" ] || query 'SET GLOBAL read_only = 0'
+  query "SET GLOBAL init_connect = $(own_init_connect)"
+  rm -f "$run"/gate.*
+}
+
+# adjust_gate WAITING takes the value of waiting_commit. It must follow count_replicas.
+adjust_gate() {
+  local stalled=false keeps_up=false
+  waits_for_replicas || { open_gate && return; }
+  find_outsiders
+
+  if lasted commit "$1" 1; then stalled=true; fi
+  if ((replicas > 0 && answering > surplus)) && ! $stalled; then keeps_up=true; fi
+  if [[ $keeps_up = true && -e $run/gate.closed && -n $outsiders ]]; then # the other replica may have ended the stall
+    query 'SELECT @@gtid_binlog_pos AS logged'
+    replica_has "${row[logged]}" || keeps_up=false
+  fi
+  if gate_may_open $keeps_up; then open_gate; else close_gate $stalled; fi
+}
+
+check_gate() {
+  local waiting replicas registered surplus answering patience=4
+  ask $patience 'DO 0;' || return 0 # the server is starting or refuses sessions, which the probes report
+  query "SELECT $waiting_commit AS waiting"
+  waiting=${row[waiting]}
+  count_replicas
+  adjust_gate "$waiting"
 }
 
 # release_commit ID ends the wait of a commit whose acknowledgement was lost with a connection. A replica that reconnects
@@ -651,7 +736,7 @@ read_locked() {
 }
 
 primary_status() {
-  local position waiting read_only replicas locked surplus=0
+  local position waiting read_only replicas registered surplus answering locked
   query "SELECT @@gtid_binlog_pos AS logged, $waiting_commit AS waiting, $is_read_only OR @@global.tx_read_only AS read_only,
     @@rpl_semi_sync_master_enabled AND $(counter RPL_SEMI_SYNC_MASTER_STATUS) = 'OFF' AS timed_out"
   position=$(number "${row[logged]}") waiting=${row[waiting]} read_only=${row[read_only]}
@@ -661,12 +746,9 @@ primary_status() {
   fi
   keep_ahead "$position"
 
-  replicas=$(count_replicas)
-  if knows_replicas && ((replicas > ${#replica_ips[@]})); then
-    surplus=$((replicas - ${#replica_ips[@]}))
-    replicas=${#replica_ips[@]}
-  fi
-  if waits_for_replicas; then find_outsiders $surplus; fi
+  [ ! -e "$run/gate.read-only" ] || read_only=0 # it is not the cause
+  count_replicas
+  adjust_gate "$waiting"
 
   if lasted commit "$waiting" 2 && [ "$replicas" != 0 ]; then release_commit "$waiting"; fi
   make_room "$replicas"
@@ -678,7 +760,7 @@ primary_status() {
     keys+=(blocked=read-only)
   elif disk_full; then
     keys+=(blocked=disk)
-  elif [[ $replicas = 0 && -z $outsiders ]] && waits_for_replicas; then
+  elif [[ $replicas = 0 || -e $run/gate.read-only ]] && waits_for_replicas; then
     keys+=(blocked=replicas)
   elif $locked; then
     keys+=(blocked=lock)

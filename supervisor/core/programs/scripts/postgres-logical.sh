@@ -59,7 +59,7 @@ prepare_slot_sync() {
   level=$(configured wal_level "$@")
   if [ "$level" = logical ]; then
     touch "$run/slot-sync"
-    start_shutdown_watch
+    start_beside watch_shutdown
     return
   fi
 
@@ -73,14 +73,6 @@ prepare_slot_sync() {
 
 # logical_sender matches the title of a WAL sender that has a database, which stands between its user and its client.
 logical_sender='walsender [^ ]+ .+ ([^ ]+\([0-9]+\)|\[local\])'
-
-# start_shutdown_watch must run in the process that becomes the server. As with start_session, the server inherits a pipe,
-# and the watch ends when the pipe closes.
-start_shutdown_watch() {
-  local lifeline
-  exec {lifeline}> >(watch_shutdown <&0 >/dev/null &)
-  wait $! || true # bash returns 255 if it has already reaped the child, which cannot fail
-}
 
 # watch_shutdown disconnects the consumers that delay a shutdown, and thus a switchover. The server would wait until they
 # have confirmed its last record, which some never do. They continue from their slots afterward.

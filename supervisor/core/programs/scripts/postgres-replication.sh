@@ -213,6 +213,7 @@ save_role() {
     printf '%s\n' "primary_conninfo = '${2//\'/\'\'}'" "synchronous_standby_names = '$3'"
     [ "$1" = replica ] || printf '%s\n' 'max_standby_streaming_delay = 0' 'max_standby_archive_delay = 0' # queries must not delay an election
   } | save "$run/role.conf"
+  : >"$run/gate.conf"
   save_logical_role "$@"
   set_role "$1"
 }
@@ -232,7 +233,7 @@ weakened="SELECT string_agg(name || CASE WHEN sourcefile LIKE '%/postgresql.auto
     UNION ALL SELECT name, lower(setting), sourcefile FROM pg_file_settings WHERE name = 'synchronous_commit' AND applied
       AND EXISTS (SELECT FROM pg_settings WHERE name = 'synchronous_commit' AND source ~ 'user|database|global')) settings
   WHERE CASE name
-    WHEN 'synchronous_standby_names' THEN setting <> '$quorum' AND sourcefile <> '$run/role.conf'
+    WHEN 'synchronous_standby_names' THEN setting <> '$quorum' AND sourcefile NOT IN ('$run/role.conf', '$run/gate.conf')
     WHEN 'synchronous_commit' THEN setting NOT IN ('on', 'true', 'yes', '1', 'remote_apply')
     WHEN 'fsync' THEN setting <> 'on'
     WHEN 'primary_conninfo' THEN sourcefile LIKE '%/postgresql.auto.conf'
@@ -643,6 +644,7 @@ include '$logical_conf'
 include '${file//\'/\'\'}'
 supd.slot = '$own_slot'
 include '$run/role.conf'
+include '$run/gate.conf'
 include '$run/slot.conf'
 include '$run/restored.conf'
 include '$run/arguments.conf'
@@ -743,6 +745,12 @@ before_server() {
     overrides+=("${limits[@]}")
   fi
   repeat_arguments "$@" "${overrides[@]}"
+  start_beside watch_gate
+}
+
+watch_gate() {
+  trap '' HUP
+  while input_stays_open 1 && [ -e "/proc/$$" ]; do every_second; done
 }
 
 # replay is a query for the state of a standby that has no primary, which read_replay parses.
@@ -899,6 +907,7 @@ promote() {
   if synchronous; then standbys=$quorum; else touch "$run/asynchronous"; fi
   forget_replica
   if [[ -e $PGDATA/standby.signal && ! -e $PGDATA/promote ]]; then reserve_timelines; fi
+  begin_grace
   assume primary '' "$standbys"
 
   # A former primary may accept no connections until it is promoted. An earlier attempt may finish at any moment.
@@ -961,6 +970,7 @@ observe() {
   fi
 
   if [ $status = $refused ]; then
+    set_gate '' # the members may be streaming
     name_refusal "$PGDATA" "${output#*"$no_session"* failed: }"
     print_status "refusing=$refusing"
   elif [ $status = $starting ] && ! has_role primary; then
@@ -1008,13 +1018,49 @@ fi
 
 # with_standbys defines the clients whose name lets them acknowledge commits, including logical ones. The server ignores the
 # case of that name. A session that has outlived its role has no usename.
-with_standbys="WITH standbys AS (SELECT state, coalesce(host(client_addr), 'localhost') AS address,
+with_standbys="WITH standbys AS (SELECT state, flush_lsn, coalesce(host(client_addr), 'localhost') AS address,
     (coalesce(usename = '$account', true) AND (slot_name IS NOT NULL OR $may_lack_slot)) IS TRUE AS is_member
   FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid AND $is_member_slot
   WHERE lower(application_name) = '$standby' AND state NOT IN ('startup', 'backup'))"
 
 streaming_replicas="SELECT count(*) FROM standbys WHERE is_member AND state = 'streaming'"
+members_position="SELECT max(flush_lsn) - '0/0' FROM standbys WHERE is_member AND state = 'streaming'"
 outside_replicas="SELECT string_agg(address, ' ' ORDER BY address) FROM standbys WHERE NOT is_member AND current_setting('synchronous_standby_names') <> ''"
+
+# closed_gate requires more acknowledgements than the server can get.
+closed_gate="synchronous_standby_names = 'ANY 1000000 ($standby)'"
+
+# set_gate SETTING closes the gate with closed_gate, and opens it with the empty string.
+set_gate() {
+  local error refusal
+  [ "$(<"$run/gate.conf")" != "$1" ] || return 0
+  echo "$1" >"$run/gate.conf"
+  "$dir/pg_ctl" -s reload
+
+  # The server releases waiting commits only when a replica replies, and this empty transaction makes the replicas do so.
+  [ -n "$1" ] || connect_as "$(usual_user)" postgres -c 'SELECT pg_current_xact_id()' >/dev/null || say "$error"
+}
+
+# adjust_gate POSITION CONFIRMED takes the end of the primary's WAL and the result of members_position. The members keep up if
+# they have advanced since the last check, or have all the WAL that existed then.
+adjust_gate() {
+  local earlier_position=0 earlier_confirmed=0 keeps_up=false
+  [ ! -s "$run/positions" ] || read -r earlier_position earlier_confirmed <"$run/positions"
+  echo "$1 ${2:-0}" >"$run/positions"
+  if [ -n "$2" ] && (($2 > earlier_confirmed || $2 >= earlier_position)); then keeps_up=true; fi
+
+  if gate_may_open $keeps_up || [[ $(<"$run/role.conf") != *"$quorum"* ]]; then set_gate ''; else set_gate "$closed_gate"; fi
+}
+
+# check_gate opens the gate if it cannot see the members, because they may be streaming.
+check_gate() {
+  local row error refusal sql="$with_standbys SELECT pg_current_wal_flush_lsn() - '0/0', ($members_position)"
+  if row=$(connect_as "$(usual_user)" postgres -c "$sql" || connect_as "$(usual_user)" template1 -c "$sql"); then
+    adjust_gate "${row%|*}" "${row#*|}"
+  else
+    set_gate ''
+  fi
+}
 
 # blocked is a query for the reason why applications cannot commit. A read-only default counts if it applies to the whole
 # server, or to every database that applications would use.
@@ -1040,12 +1086,13 @@ notice="SELECT CASE
   WHEN EXISTS (SELECT FROM pg_replication_slots WHERE NOT temporary AND NOT starts_with(slot_name, '$member_slots')) THEN 'slots' END"
 
 primary_status() {
-  local row refusal role position replicas names refusing cause waiter warning obsolete hosts repair digest slot_notice=slots
+  local row refusal role position replicas names refusing cause waiter warning obsolete hosts confirmed repair digest slot_notice=slots
   observe "$with_standbys SELECT CASE WHEN pg_is_in_recovery() THEN 'replica' ELSE 'primary' END,
     CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END - '0/0', ($streaming_replicas),
     ($weakened), ($crowded), ($blocked), ($slow_commit), ($notice), EXISTS (SELECT FROM pg_replication_slots WHERE $is_obsolete_slot),
-    ($outside_replicas), ($lost_database), ($accounts_digest)"
-  IFS='|' read -r role position replicas names refusing cause waiter warning obsolete hosts repair digest <<<"$row"
+    ($outside_replicas), ($members_position), ($lost_database), ($accounts_digest)"
+  IFS='|' read -r role position replicas names refusing cause waiter warning obsolete hosts confirmed repair digest <<<"$row"
+  adjust_gate "$position" "$confirmed"
   add_refusal
   name_outsiders $hosts
 

@@ -493,6 +493,7 @@ promote() {
   local replicas=0
   if synchronous; then replicas=1; fi
   await_load
+  begin_grace
   save_role primary "min-replicas-to-write $replicas"
   query CONFIG SET min-replicas-to-write $replicas repl-timeout "$copy_timeout"
   query REPLICAOF NO ONE
@@ -523,11 +524,12 @@ adjust_timeout() {
   [ "${settings[repl-timeout]}" = "$timeout" ] || query CONFIG SET repl-timeout "$timeout"
 }
 
-# count_replicas sets replicas to the number of members that stream and answer. Each member announces its own address. Any other
-# replica satisfies WAIT and min-replicas-to-write too, unless it has never acknowledged an offset, as with a backup.
+# count_replicas sets replicas to the number of members that stream and answer, and least_lag to the seconds since the last answer.
+# Each member announces its own address. Any other replica satisfies WAIT and min-replicas-to-write too, unless it has never
+# acknowledged an offset, as with a backup.
 count_replicas() {
   local name ip offset lag members=" ${replica_ips[*]} " unseen=" ${replica_ips[*]} "
-  replicas=0
+  replicas=0 least_lag=$silence
   for name in "${!info[@]}"; do
     [[ $name = slave[0-9]* && ${info[$name]} =~ ^ip=([^,]*),.*state=online,offset=([0-9]+),lag=([0-9]+) ]] || continue
     ip=${BASH_REMATCH[1]} offset=${BASH_REMATCH[2]} lag=${BASH_REMATCH[3]}
@@ -537,11 +539,39 @@ count_replicas() {
       continue
     elif [[ $unseen = *" $ip "* ]]; then
       unseen=${unseen/" $ip "/ }
-      replicas=$((replicas + 1))
+      replicas=$((replicas + 1)) least_lag=$((lag < least_lag ? lag : least_lag))
     elif ((offset > 0 && required > 0)); then
       name_outsiders "$ip"
     fi
   done
+}
+
+# gate_surcharge is what a closed gate adds to min-replicas-to-write, so that a user's higher value returns when the gate opens.
+gate_surcharge=1000000
+
+# adjust_gate must follow count_replicas and read_settings. A replica answers once a second, so the members get less time than
+# usual while another replica could answer for them.
+adjust_gate() {
+  local keeps_up=false current=${settings[min-replicas-to-write]} wanted
+  if ((replicas > 0)) && [[ -z $outsiders || $least_lag -le 2 ]]; then keeps_up=true; fi
+
+  wanted=$((current % gate_surcharge))
+  gate_may_open $keeps_up || [ "$required" = 0 ] || wanted=$((wanted + gate_surcharge))
+  [ "$wanted" != "$current" ] || return 0
+  query CONFIG SET min-replicas-to-write "$wanted"
+  settings[min-replicas-to-write]=$wanted
+}
+
+check_gate() {
+  local required replicas least_lag
+  try 1 INFO persistence && ! failed || return 0 # the server is starting or busy, which the probes report
+  need_info
+  ! loading || return 0
+
+  read -r _ required <"$run/role.conf"
+  read_settings
+  count_replicas
+  adjust_gate
 }
 
 lacks_replicas() { [ -n "${info[min_slaves_good_slaves]}" ] && ((info[min_slaves_good_slaves] < ${settings[min-replicas-to-write]})); }
@@ -612,15 +642,19 @@ add_syncing() {
 }
 
 add_primary() {
-  local required replicas saved
+  local required replicas least_lag saved
   guard_replicas
   count_replicas
+  if ((${settings[min-replicas-to-write]} % gate_surcharge < required)); then
+    restore min-replicas-to-write "$required"
+    settings[min-replicas-to-write]=$required
+  fi
+  adjust_gate
   words+=("position=${info[master_repl_offset]}" "history=${info[master_replid]}" "replicas=$replicas")
   [ ! -e "$log/$outdated" ] || words+=(durable=false)
   add_blocked
 
   [ "$required" != 0 ] || return 0
-  ((${settings[min-replicas-to-write]} >= required)) || restore min-replicas-to-write "$required"
   keep min-replicas-max-lag $silence
   keep repl-ping-replica-period 1
   keep_appendfsync
@@ -709,6 +743,7 @@ status() {
 # every_second protects the data and a running copy while supd is down.
 every_second() {
   local observed=0
+  tend_gate
   (sync_extent) || say "cannot record the size of the append-only file"
   [ ! -s "$run/observed" ] || read -r observed <"$run/observed" || return 0 # status is writing it
   ((EPOCHSECONDS < observed || EPOCHSECONDS > observed + 1)) || return 0

@@ -41,6 +41,44 @@ name_outsiders() {
   done
 }
 
+# A primary that is cut off cannot report such a client, and no server can tell its acknowledgements from a member's. The
+# primary therefore has a gate, which it closes while no member keeps up. Commits cannot complete then anyway, so a closed gate
+# only keeps other clients from completing them. Each database defines the callback check_gate, which status includes.
+
+# hold_gate COMMAND precedes the commands that can move a primary's gate. Those of supd leave their addresses for tend_gate.
+hold_gate() {
+  local lock
+  has_role primary || return 0
+  [ "$1" = check_gate ] || echo "$EPOCHSECONDS ${SUP_REPLICA_IPS-unknown}" >"$run/attended"
+  exec {lock}<"$run/attended"
+  flock -w 2 "$lock" || say "an earlier check of the replicas is still running"
+}
+
+# begin_grace keeps the gate of a new primary open until its first replica connects, so that commits resume without a delay.
+begin_grace() { has_role primary || echo "$EPOCHSECONDS" >"$run/grace"; }
+
+# gate_may_open KEEPS_UP succeeds if the argument is true, or during the first seconds of a primary that has not had a replica.
+gate_may_open() {
+  local since
+  if [ "$1" = true ]; then
+    [ ! -e "$run/grace" ] || rm -f "$run/grace"
+    return 0
+  fi
+  read -r since 2>/dev/null <"$run/grace" && is_recent "$since" 5
+}
+
+is_recent() { ((EPOCHSECONDS >= $1 && EPOCHSECONDS - $1 < $2)); } # TIME SECONDS
+
+# tend_gate checks the gate while the status command does not, as when supd is down.
+tend_gate() {
+  local since ips
+  read -r since ips 2>/dev/null <"$run/attended" && ! is_recent "$since" 3 || return 0
+  (
+    [ "$ips" = unknown ] || export SUP_REPLICA_IPS=$ips
+    exec timeout 10 "$bin/program-replication" check_gate
+  ) </dev/null || say "cannot check whether a member acknowledges the commits"
+}
+
 # print_status WORD... prints the output of the status command, and leaves a restored setting for a later report.
 print_status() { echo "$*${outsiders:+ weakened=outside-replica:$outsiders}"; }
 
@@ -136,19 +174,23 @@ watch_progress() {
 #                        failed request, and exits when it has lost the connection. It must exec any program that it runs.
 #   session_marker WORD  prints a request that makes the client print WORD on a line of its own.
 
-every_second() { :; } # a hook that runs beside the session, even while supd is down
+every_second() { tend_gate; } # a hook that runs beside the server, even while supd is down
 no_answer=124 # the status of ask if the server is silent
 session_patience=2 # seconds
 
-# start_session must run in the process that becomes the server, or waits for it. That process inherits a pipe, and the
-# session ends when the pipe closes.
-start_session() {
+# start_beside FUNCTION must run in the process that becomes the server, or waits for it. That process inherits a pipe, which
+# is the function's standard input, and closes when the server has exited.
+start_beside() {
   local lifeline
-  rm -f "$run"/session.*
-  mkfifo -m 0600 "$run/session.requests" "$run/session.replies"
-  exec {lifeline}> >(keep_session <&0 >/dev/null &)
+  exec {lifeline}> >("$1" <&0 >/dev/null &)
   # The server must not inherit a child. That child cannot fail, but bash returns 255 if it has reaped it just before.
   wait $! || true
+}
+
+start_session() {
+  rm -f "$run"/session.*
+  mkfifo -m 0600 "$run/session.requests" "$run/session.replies"
+  start_beside keep_session
 }
 
 keep_session() {
@@ -282,9 +324,10 @@ need_password() {
 
 # replication COMMAND ARG... runs one of the five commands, the readiness probe, or one of the server's callbacks.
 replication() {
-  has "rejoin|follow|detach|promote|status|ready${callbacks:+|$callbacks}" "$1" || die "unknown replication command: $1"
+  has "rejoin|follow|detach|promote|status|ready|check_gate${callbacks:+|$callbacks}" "$1" || die "unknown replication command: $1"
   need_password
   prepare "$@"
   note_lineage
+  if has 'status|promote|check_gate' "$1"; then hold_gate "$1"; fi
   "$@"
 }
