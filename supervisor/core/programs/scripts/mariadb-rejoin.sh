@@ -58,7 +58,7 @@ prepare_outbox() {
   local prefix define="CREATE OR REPLACE DEFINER = $admin@localhost"
   prefix=$(text "$outbox/")
   # In an init file, each statement ends with the first line that ends with a semicolon.
-  sed -z 's/;\n  /; /g' >>"$run/accounts.sql" <<SQL
+  sed -z 's/;\n  /; /g' >"$run/routines.sql" <<SQL
 $define FUNCTION mysql.supd_backup_size() RETURNS BIGINT READS SQL DATA
   RETURN IF(LOAD_FILE(CONCAT($prefix, 'offer')) IS NULL, 0, (SELECT SUM(file_size) FROM information_schema.INNODB_SYS_TABLESPACES));
 $define PROCEDURE mysql.supd_backup() BEGIN
@@ -82,6 +82,7 @@ $define PROCEDURE mysql.supd_backup() BEGIN
     SELECT outcome;
   END;
 SQL
+  cat "$run/routines.sql" >>"$run/accounts.sql"
 }
 
 # start_donor must run in the process that waits for the server. The donor ends when that process and the server have exited.

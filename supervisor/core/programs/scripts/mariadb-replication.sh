@@ -172,7 +172,7 @@ before_server() {
     more+=(--skip-slave-start=0 --rpl-semi-sync-slave-enabled=1)
   fi
   rm -f "$run/received" # supd knows that a restart loses the relay log
-  rm -f "$run"/since.* "$run/max-connections" "$run/denied" "$run/verified" "$run/starts" "$run/accounts-digest" "$run/outsiders" "$run"/gate.*
+  rm -f "$run"/since.* "$run/max-connections" "$run/denied" "$run/verified" "$run/starts" "$run"/*-digest "$run/outsiders" "$run"/gate.*
   overrides+=("${required[@]}" "${more[@]}" "--port=$SUP_PORT_MYSQL" "--socket=$socket" "--report-host=$SUP_IP")
 }
 
@@ -876,23 +876,30 @@ add_notice() {
   fi
 }
 
-# read_own_objects sets digest to a value that changes with supd's accounts, and identity to the ID of the database or to
-# "lost". Each is empty while a lock hides it.
+# extra_accounts matches the accounts of a set with TLS or an archive. Failover does not depend on them.
+extra_accounts='supd_(tls|archive)'
+
+# read_own_objects sets digest to a value that changes with the accounts for replication, and identity to the ID of the database
+# or to "lost". extras changes with supd's other accounts and its routines. Each is empty while a lock hides it.
 read_own_objects() {
   local without_waiting='SET STATEMENT lock_wait_timeout = 0, max_statement_time = 0.5 FOR' no_table='ERROR 1146 '
-  digest='' identity=''
+  digest='' extras='' identity=''
   ask "$patience" "$without_waiting SELECT MD5(IFNULL(GROUP_CONCAT(user, host, priv ORDER BY user, host), '')) AS digest
       FROM mysql.global_priv WHERE user IN ('$admin', '$account');
+    $without_waiting SELECT MD5(IFNULL(GROUP_CONCAT(item ORDER BY item), '')) AS extras FROM (
+      SELECT MD5(CONCAT(user, host, priv)) item FROM mysql.global_priv WHERE user RLIKE '^$extra_accounts\$'
+      UNION SELECT MD5(body) FROM mysql.proc WHERE db = 'mysql' AND name IN ('supd_backup', 'supd_backup_size')) items;
     $without_waiting SELECT IFNULL(MIN(id), 'lost') AS identity FROM mysql.supd_database;" || die "cannot query the server: ${reply:-it does not answer}"
 
   if [[ $reply =~ digest:\ ([0-9a-f]+) ]]; then digest=${BASH_REMATCH[1]}; fi
+  if [[ $reply =~ extras:\ ([0-9a-f]+) ]]; then extras=${BASH_REMATCH[1]}; fi
   if [[ $reply =~ identity:\ ([-0-9a-z]+) ]]; then identity=${BASH_REMATCH[1]}; fi
   if [[ $reply = *"$no_table"*supd_database* ]]; then identity=lost; fi
 }
 
 # restore_accounts uses the monitoring session, which keeps its privileges for as long as it is connected.
 restore_accounts() {
-  local digest identity
+  local digest extras identity
   query "$(own_accounts) DO 0" || (restore_as_root) || return 1
   read_own_objects
   save "$run/accounts-digest" <<<"$digest"
@@ -909,21 +916,40 @@ restore_as_root() {
 
 cannot_restore_accounts() { say "cannot restore the accounts $account and $admin. To restore them, run: $supctl restart $SUP_MEMBER"; }
 
+# restore_extras repeats the statements with which the server's start has created the routines and extra_accounts.
+restore_extras() {
+  local digest extras identity
+  say "restoring the routines for copies, and the accounts for TLS and the archive"
+  {
+    cat "$run/routines.sql"
+    sed -nE "/^(CREATE OR REPLACE USER |CREATE TABLE IF NOT EXISTS mysql\.|GRANT .* TO )$extra_accounts\b/p" "$run"/{archive,tls}.sq[l] </dev/null
+  } | sed 's|;$|//|' | load --delimiter=// "--init-command=SET sql_log_bin = 0, sql_mode = '', tx_read_only = 0, lock_wait_timeout = 1" || return 1
+
+  read_own_objects
+  save "$run/extras-digest" <<<"$extras"
+}
+
+# has_changed NAME DIGEST succeeds if a digest has differed from the recorded one for repair_delay. It records the first one.
+has_changed() {
+  local known='' digest=$2
+  [ ! -e "$run/$1-digest" ] || read -r known <"$run/$1-digest"
+  [ -n "$known" ] || echo "$digest" >"$run/$1-digest"
+  [[ -n $known && $digest != "$known" ]] || digest=''
+  lasted "$1" "$digest" $repair_delay
+}
+
 # check_own_objects restores supd's accounts and its table. Each member does that for itself, because a lost account also
 # stops replication.
 check_own_objects() {
-  local digest identity known='' lost=''
+  local digest extras identity known='' lost=''
   read_own_objects
 
-  [ ! -e "$run/accounts-digest" ] || read -r known <"$run/accounts-digest"
-  [ -n "$known" ] || echo "$digest" >"$run/accounts-digest"
-  [[ -n $known && $digest != "$known" ]] || digest=''
-  if lasted accounts "$digest" $repair_delay; then
+  if has_changed accounts "$digest"; then
     note_weakened "accounts:$account,$admin"
     restore_accounts || cannot_restore_accounts
   fi
+  if has_changed extras "$extras"; then restore_extras || say "cannot restore them yet"; fi
 
-  known=''
   [ ! -e "$run/identity" ] || read -r known <"$run/identity"
   if [ "$identity" = lost ]; then
     lost=$known

@@ -65,6 +65,20 @@ write
 complete 1
 [ "$(senders 2)" = "$before" ] || fail "the replica has reconnected"
 
+if [ "$image" = mariadb ]; then
+  step "each member restores the account for renewals, and the routines for copies"
+  run 1 status
+  as_root 2 'DROP USER supd_tls@localhost; DROP FUNCTION mysql.supd_backup_size; DROP PROCEDURE mysql.supd_backup'
+  write
+  complete 1
+  restored() { run "$1" status && as_root "$1" 'SHOW GRANTS FOR supd_tls@localhost; SHOW CREATE PROCEDURE mysql.supd_backup; DO mysql.supd_backup_size()'; }
+  for n in 1 2; do
+    eventually restored $n
+    (become $n MYSQL_ROOT_PASSWORD=unknown program-certificate)
+  done
+  reports 1 streaming=true
+fi
+
 step "a replica that requires TLS refuses a primary from another CA"
 crash 1
 modes[1]=required
