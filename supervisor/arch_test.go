@@ -100,9 +100,12 @@ var imports = map[string]string{
 	"node/standin":   "/netid/dns /raftstore/state",
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
 
-	"node/dbmanager":         "node/dbmanager/archive",
+	"node/dbmanager":         "node/dbmanager/archive node/dbmanager/listing node/dbmanager/rclone node/dbmanager/redis",
 	"node/dbmanager/archive": "node/dbmanager/catalog spec",
 	"node/dbmanager/catalog": "spec",
+	"node/dbmanager/listing": "node/dbmanager/archive node/dbmanager/catalog node/dbmanager/rclone spec",
+	"node/dbmanager/rclone":  "node/dbmanager/archive node/dbmanager/catalog spec",
+	"node/dbmanager/redis":   "node/dbmanager/archive",
 
 	// The simulation decides with the product's own pure code.
 	"test/sim": "/raftstore/state agent/failure agent/reconcile core/lease core/plan keeper spec",

@@ -11,6 +11,9 @@ import (
 	"syscall"
 
 	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/listing"
+	"supd/supervisor/node/dbmanager/rclone"
+	"supd/supervisor/node/dbmanager/redis"
 	"supd/supervisor/sys/build"
 )
 
@@ -27,7 +30,14 @@ Usage:
 // commands returns the commands by their group and name. Users can save a copy of the scripts that call them, so a
 // command keeps its arguments and output in later versions.
 func commands() map[string]archive.Command {
-	return map[string]archive.Command{}
+	return map[string]archive.Command{
+		"archive list":   listing.List,
+		"rclone base":    rclone.Base,
+		"rclone check":   rclone.Check,
+		"rclone restore": rclone.Restore,
+		"rclone test":    rclone.Test,
+		"redis snapshot": redis.Snapshot,
+	}
 }
 
 // Main runs the supd-db command and returns its exit status. args does not include the program name.

@@ -1,0 +1,170 @@
+package rclone
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/catalog"
+)
+
+// Restore is the command that fills a directory as the restore block says. If it had to fall back to an older backup, it
+// prints a warning for the member's status on standard output.
+func Restore(ctx context.Context, call *archive.Call) error {
+	if err := call.NeedArgs("SCRIPT", "DIRECTORY"); err != nil {
+		return err
+	}
+	remote, err := Open(ctx, call, archive.ForRestore)
+	if err != nil {
+		return err
+	}
+	chosen, target, err := call.ChooseLineage(ctx, remote)
+	if err != nil {
+		return err
+	}
+
+	now := time.Now()
+	if target.After(now) { // this node's clock is behind, and must not make the backups look misdated
+		now = target
+	}
+	l, err := remote.listLineage(ctx, chosen, now)
+	if err != nil {
+		return err
+	}
+	return withScript(call, call.Args[0], filepath.Join(call.RunDir, "restore"), func(s script) error {
+		return l.restoreFirstIntact(ctx, s, l.snapshots.Candidates(target), call.Args[1])
+	})
+}
+
+func (l *lineage) restoreFirstIntact(ctx context.Context, s script, candidates []*catalog.Snapshot, dir string) error {
+	var skipped *damage
+	for _, snapshot := range candidates {
+		_, err := l.restore(ctx, s, snapshot, dir, "the restore")
+		if err == nil {
+			l.reportRestored(snapshot, skipped)
+			return nil
+		}
+
+		// Older data is never the answer to a problem of this node.
+		found, isDamage := errors.AsType[*damage](err)
+		if !isDamage {
+			return err
+		}
+		if !found.certain && !snapshot.Corrupt() {
+			return fmt.Errorf("%w. To restore an earlier one, put an earlier time into the restore block", err)
+		}
+		s.call.Say("%v", found)
+		skipped = cmp.Or(skipped, found)
+	}
+
+	if skipped == nil {
+		return fmt.Errorf("lineage %s no longer has a backup from before that time. Choose a later time", l.ID)
+	}
+	return fmt.Errorf("%w. Lineage %s has no earlier backup that is intact", skipped, l.ID)
+}
+
+func (l *lineage) reportRestored(snapshot *catalog.Snapshot, skipped *damage) {
+	when := catalog.Readable(snapshot.End)
+	if snapshot.Misdated {
+		when = "a time before " + catalog.Readable(l.snapshots.TimeOf(snapshot))
+	}
+	result := fmt.Sprintf("the data is that of %s, from backup %s of lineage %s", when, snapshot.ID(), l.ID)
+
+	call := l.remote.call
+	if skipped != nil {
+		result = fmt.Sprintf("the restore fell back to an older backup, so the data is that of %s (backup %s of lineage %s): %v", when, snapshot.ID(), l.ID, skipped)
+		fmt.Fprintln(call.Stdout, result)
+	}
+	call.Restored("%s", result)
+}
+
+// restore turns one backup into a database in dir, for a restore and for its test.
+func (l *lineage) restore(ctx context.Context, s script, snapshot *catalog.Snapshot, dir, purpose string) (d details, err error) {
+	if snapshot.Complete() {
+		if !snapshot.Sealed() && l.remote.sealing() != "" {
+			return nil, fmt.Errorf("lineage %s is not encrypted. Restore it with a secret that has no passphrase", l.ID)
+		}
+		if d, err = l.describe(ctx, snapshot); err != nil {
+			return nil, err
+		}
+	}
+	if d == nil {
+		return nil, &damage{snapshot: snapshot, cause: cmp.Or(snapshot.Problem(), "its description is corrupt"), certain: true}
+	}
+
+	if err := cmp.Or(emptyDirectory(dir), s.call.NeedSpace(dir, d.number("size"), purpose)); err != nil {
+		return nil, err
+	}
+	s.call.Say("restoring the backup of %s, which has %d MiB", catalog.Readable(snapshot.End), d.number("size")>>20)
+	if err := l.extract(ctx, s, snapshot, step{name: stepExtract, dir: dir, details: d}); err != nil {
+		return nil, err
+	}
+
+	began := time.Now()
+	stop := reportProgress(s.call, func() string {
+		return fmt.Sprintf("preparing the backup of %s, for %s so far", catalog.Readable(snapshot.End), time.Since(began).Round(time.Second))
+	})
+	defer stop()
+	err = s.run(ctx, step{name: stepPrepare, dir: dir, details: d})
+	if isSuspect(err) {
+		return nil, &damage{snapshot: snapshot, cause: err.Error()}
+	}
+	return d, err
+}
+
+// Test is the command that restores the newest backup below a directory, and checks the data.
+func Test(ctx context.Context, call *archive.Call) error {
+	if err := call.NeedArgs("SCRIPT", "DIRECTORY"); err != nil {
+		return err
+	}
+	run, err := call.Run()
+	if err != nil {
+		return err
+	}
+	remote, err := Open(ctx, call, archive.ForArchive)
+	if err != nil {
+		return err
+	}
+	l, err := remote.loadLineage(ctx, run.Lineage)
+	if err != nil {
+		return err
+	}
+	if l.Record.Until.IsZero() {
+		return fmt.Errorf("node %s cannot see the backups of lineage %s. A directory must be shared by all nodes", call.Node(), l.ID)
+	}
+
+	snapshot, _, err := l.newest(ctx)
+	if err != nil {
+		return err
+	}
+	if snapshot == nil {
+		return call.Ask(archive.NeedsBase, "node %s finds no complete backup in lineage %s", call.Node(), l.ID)
+	}
+
+	err = withScript(call, call.Args[0], call.Args[1], func(s script) error {
+		return call.KeepReserve(ctx, s.work, func(ctx context.Context) error { return l.test(ctx, s, snapshot) })
+	})
+	if _, isDamage := errors.AsType[*damage](err); isDamage {
+		call.Tell(archive.Report{Needs: archive.NeedsBase, Damaged: snapshot.ID()})
+	} else if isSuspect(err) { // the backup can be restored, and may be a true copy of a damaged database
+		call.Tell(archive.Report{Needs: archive.NeedsBase})
+	}
+	return err
+}
+
+func (l *lineage) test(ctx context.Context, s script, snapshot *catalog.Snapshot) error {
+	dir := filepath.Join(s.work, "data")
+	d, err := l.restore(ctx, s, snapshot, dir, "the restore test")
+	if err != nil {
+		return err
+	}
+	if err := s.run(ctx, step{name: stepVerify, dir: dir, details: d}); err != nil {
+		return err
+	}
+	s.call.Say("restored and verified the backup of %s", catalog.Readable(snapshot.End))
+	return nil
+}
