@@ -370,8 +370,18 @@ run_as() {
   become "$user" "${@:3}"
 }
 
+# raise_file_limit allows as many open files as container runtimes do, instead of the usual 1024. It starts no process.
+raise_file_limit() {
+  local limits pattern='Max open files +([0-9]+)'
+  mapfile limits </proc/self/limits
+  [[ ${limits[*]} =~ $pattern ]] || return 0
+  ((BASH_REMATCH[1] >= 65536)) || ulimit -Sn 65536 2>/dev/null || ulimit -Sn hard
+}
+
 # leave_root USER DIR... -- COMMAND...: root hands over those directories that are its own, and runs the command as USER.
+# Every command that runs a database's tools begins with it, so those can open as many files as the server.
 leave_root() {
+  raise_file_limit
   [ "$EUID" = 0 ] || return 0
   local user=${PROGRAM_OWNER:-$1} top access
   [ -n "$PROGRAM_OWNER" ] || id "$user" &>/dev/null || missing "the package with user $user"
@@ -453,8 +463,7 @@ init_files() {
 # enter SERVERS ARG... sets args as an image's entry point does: options go to the first of the servers (a|b), and
 # any other command is run at once.
 enter() {
-  # Container runtimes allow far more open files than the usual soft limit of 1024.
-  [ "$(ulimit -Sn)" -ge 65536 ] || ulimit -Sn 65536 2>/dev/null || ulimit -Sn hard
+  raise_file_limit
   args=("${@:2}")
   [[ $# -gt 1 && $2 != -* ]] || args=("${1%%|*}" "${args[@]}")
   if ! has "$1" "${args[0]##*/}"; then
