@@ -44,9 +44,10 @@ type Mode int32
 
 // The modes.
 const (
-	Serving  Mode = iota
-	Refusing      // it closes each connection
-	Hanging       // it never answers
+	Serving    Mode = iota
+	Refusing        // it closes each connection
+	Hanging         // it never answers
+	Encrypting      // as in a bucket that encrypts with KMS, the ETag of an object is not its MD5 sum
 )
 
 // Server is a running S3 server.
@@ -161,10 +162,11 @@ func (s *Server) startProxy(s3 string) error {
 		r.SetURL(&url.URL{Scheme: "http", Host: s3})
 		r.Out.Host = r.In.Host // it is part of the signature
 	}}
+	forward.ModifyResponse = s.imitateKMS
 
 	s.proxy = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch Mode(s.mode.Load()) {
-		case Serving:
+		case Serving, Encrypting:
 			forward.ServeHTTP(w, r)
 			return
 		case Hanging:
@@ -189,6 +191,16 @@ func (s *Server) startProxy(s3 string) error {
 	// pgBackRest 2.45 tries only the first address of a name. On a host without IPv6, that is the other one.
 	if listener, err := net.Listen("tcp", "[::1]:"+port); err == nil {
 		s.Serve(listener)
+	}
+	return nil
+}
+
+// imitateKMS leaves the ETags of parts alone, because the client sends those back to the server.
+func (s *Server) imitateKMS(res *http.Response) error {
+	const digits = 32
+	tag := strings.Trim(res.Header.Get("ETag"), `"`)
+	if Mode(s.mode.Load()) == Encrypting && len(tag) >= digits && !res.Request.URL.Query().Has("partNumber") {
+		res.Header.Set("ETag", `"`+strings.Repeat("5", digits)+tag[digits:]+`"`)
 	}
 	return nil
 }

@@ -21,6 +21,7 @@
 
 record_file=supd-record
 declare -A record=()
+extension=''         # rclone-archive.sh describes it
 archive_callbacks='' # commands that the server runs
 
 # supd shows the last problem in the set's status, and the rest of the output only in the log.
@@ -167,6 +168,11 @@ restore() {
   use_repository RESTORE
   [[ -n $bucket || ! -e $location || -r $location ]] || die "user $USER cannot read the repository. Give its files to that user on all nodes"
 
+  if [ -n "$extension" ]; then # supd-db selects the backup
+    restore_data
+    return
+  fi
+
   make_work_directory "$run/restore"
   choose_lineage
   say "restoring lineage $lineage to ${PROGRAM_RESTORE_TIME:-its end}"
@@ -177,7 +183,8 @@ restore() {
 # archive COMMAND ARG... runs one of the four commands, or one of the server's callbacks.
 archive() {
   local storage=/opt/supd-program/test
-  has "base|check|test|restore${archive_callbacks:+|$archive_callbacks}" "$1" || die "usage: program-archive base|check|test|restore"
+  [ "$1" != list ] || exec "$supd_db" archive list
+  has "base|check|test|restore${archive_callbacks:+|$archive_callbacks}" "$1" || die "usage: program-archive base|check|test|restore|list"
   prepare_archive "$@"
   if ! has 'base|check|test' "$1"; then
     "$@"
@@ -196,6 +203,7 @@ archive() {
     ;;
   check) check ;;
   test)
+    [ -z "$extension" ] || test_restore
     mounted $storage || storage=$run
     make_work_directory "$storage/test-$SUP_NAMESPACE-$SUP_MEMBER"
     load_record "$lineage"

@@ -83,45 +83,44 @@ stream_backup() {
 # first_error FILE prints the line of a log that explains a failure.
 first_error() { awk '{ line = $0 } tolower($0) ~ /error|failed/ && !/log scanned|opying|treaming/ { exit } END { print line }' "$1"; }
 
+# observe FILE COMMAND... copies standard input to a pipe, and saves what the command prints for the same input.
+observe() { { tee /dev/fd/3 | "${@:2}" >"$1"; } 3>&1; }
+
 take_backup() {
-  local row bytes datadir data_files statuses=(0)
+  local row version page_size lower_case bytes datadir data_files statuses=(0)
   need_tools
+  find_login
   row=$(ask_server "SELECT SUBSTRING_INDEX(@@version, '.', 2), @@innodb_page_size, @@lower_case_table_names, @@innodb_data_file_path,
     (SELECT SUM(file_size) FROM information_schema.INNODB_SYS_TABLESPACES), @@datadir")
-  IFS=$'\t' read -r 'details[version]' 'details[innodb_page_size]' 'details[lower_case_table_names]' data_files bytes datadir <<<"$row"
-  details[data_files]=$(sed -E 's#[^;]*/##g' <<<"$data_files") # the backup has them in its top directory
+  IFS=$'\t' read -r version page_size lower_case data_files bytes datadir <<<"$row"
+  data_files=$(sed -E 's#[^;]*/##g' <<<"$data_files")                 # the backup has them in its top directory
   bytes=$((bytes + $(du -sb "$datadir" 2>/dev/null | cut -f1 || true))) # files may disappear, and an estimate is enough
+  describe "version=$version" "innodb_page_size=$page_size" "lower_case_table_names=$lower_case" "data_files=$data_files" "estimate=$bytes"
 
   : >"$work/backup.log"
-  stream_backup "$datadir" | observe "$work/size" wc -c | "$(system zstd)" -q -T2 | buffer_stream | upload "$bytes" || statuses=("${PIPESTATUS[@]}")
+  stream_backup "$datadir" | observe "$work/size" wc -c | "$(system zstd)" -q -T2 | buffer_stream || statuses=("${PIPESTATUS[@]}")
   if has '[1-9][0-9]*' "${statuses[@]}"; then
     tail -n 20 "$work/backup.log" >&2
-    [ "${statuses[-1]}" = 0 ] || exit 1 # upload has named the problem
-    [ "${statuses[-2]}" = 0 ] || die "cannot buffer the backup on node $SUP_NODE. Check the free space in supd's directory"
+    [ "${statuses[-1]}" = 0 ] || die "cannot buffer the backup on node $SUP_NODE. Check the free space in supd's directory"
     die "mariadb-backup has failed: $(first_error "$work/backup.log")"
   fi
-  details[size]=$(<"$work/size")
+  describe "size=$(<"$work/size")"
 }
 
-extract() { "$(system zstd)" -dq | "$(system mbstream)" -x -C "$1"; }
-
-# unpack DIR turns the selected backup into a data directory. It sets alone to the command of a server for that directory,
-# which ignores the member's configuration, and has no network.
-unpack() {
+extract_backup() {
   local own
   need_tools
   own=$("$(system mariadb-backup)" --version 2>&1)
   [[ $own = *" ${details[version]}."* ]] ||
     die "MariaDB ${details[version]} wrote the backup, and node $SUP_NODE has another version of mariadb-backup. Install MariaDB ${details[version]} there"
 
-  download extract "$1"
-  rm -f "$1"/*/*.isl # the backup has all tables in the data directory
-  local layout=("--defaults-file=$1/backup-my.cnf" "--innodb-data-file-path=${details[data_files]}" "--innodb-undo-directory=$1")
-  if ! "$(system mariadb-backup)" "${layout[@]}" --prepare "--target-dir=$1" </dev/null &>"$work/prepare.log"; then
-    tail -n 20 "$work/prepare.log" >&2
-    suspect_backup "mariadb-backup cannot prepare the backup: $(first_error "$work/prepare.log")"
-  fi
+  "$(system zstd)" -dq | "$(system mbstream)" -x -C "$1" || suspect_backup "cannot unpack the backup on node $SUP_NODE. Check the free space, and see the log"
+}
 
+# use_copy DIR sets layout to the options that describe a restored data directory. It sets alone to the command of a server for
+# that directory, which ignores the member's configuration, and has no network.
+use_copy() {
+  layout=("--defaults-file=$1/backup-my.cnf" "--innodb-data-file-path=${details[data_files]}" "--innodb-undo-directory=$1")
   alone=("$(system mariadbd)" "${layout[@]}" "--datadir=$1" "--lower-case-table-names=${details[lower_case_table_names]}" "--tmpdir=$work"
     --skip-networking --skip-grant-tables --skip-log-bin --skip-slave-start --innodb-log-file-size=32M --innodb-buffer-pool-load-at-startup=0
     --innodb-buffer-pool-dump-at-shutdown=0)
@@ -140,15 +139,24 @@ DROP TABLE IF EXISTS mysql.supd_database;
 SQL
 }
 
-# restore_into DIR is the function for seed.
-restore_into() {
-  local alone
-  unpack "$1"
-  forget_old_set | "${alone[@]}" --bootstrap >&2 || die "MariaDB cannot open the restored database. See the log"
+prepare_backup() {
+  local layout alone
+  use_copy "$1"
+  rm -f "$1"/*/*.isl # the backup has all tables in the data directory
+  if ! "$(system mariadb-backup)" "${layout[@]}" --prepare "--target-dir=$1" </dev/null &>"$work/prepare.log"; then
+    tail -n 20 "$work/prepare.log" >&2
+    suspect_backup "mariadb-backup cannot prepare it: $(first_error "$work/prepare.log")"
+  fi
 
-  rm -f "$1"/{xtrabackup,mariadb_backup}_* "$1/backup-my.cnf"
+  forget_old_set | "${alone[@]}" --bootstrap >&2 || suspect_backup "MariaDB cannot open the restored database. See the log"
   printf '%s %s\n' innodb-page-size "${details[innodb_page_size]}" lower-case-table-names "${details[lower_case_table_names]}" \
     innodb-data-file-path "${details[data_files]}" >"$1/$needed_options"
+}
+
+# restore_into DIR is the function for seed.
+restore_into() {
+  restore_backup "$1"
+  rm -f "$1"/{xtrabackup,mariadb_backup}_* "$1/backup-my.cnf"
 }
 
 has_data() {
@@ -159,14 +167,7 @@ has_data() {
   [[ -e $data/mysql || -e $data/ibdata1 ]]
 }
 
-restore_data() {
-  local files backups end state info_file data_file
-  choose_backup
-  writable "$data"
-  rm -rf --one-file-system "$data/.supd-new"
-  need_space "$data" "${details[size]}" "the restore"
-  seed "$data" mysql restore_into
-}
+restore_data() { seed "$data" mysql restore_into; }
 
 # check_statements prints a statement for each table whose rows are in the backup, or that the server cannot open.
 check_statements() {
@@ -180,11 +181,11 @@ SQL
 ask_copy() { MYSQL_PWD='' sql "--socket=$private/socket" --skip-ssl --binary-mode -NB "$@"; }
 
 verify_backup() {
-  local alone bad private=$run/archive-test # the path of $work can be too long for a socket
+  local layout alone bad private=$run/archive-test # the path of $work can be too long for a socket
   mariadb=$(system mariadb)
   rm -rf "$private"
-  mkdir -m 0700 "$private" "$work/data"
-  unpack "$work/data"
+  mkdir -m 0700 "$private"
+  use_copy "$1"
   start_server "${alone[@]}" "--socket=$private/socket" "--pid-file=$private/pid"
   await_server ask_copy -e 'DO 0'
 
