@@ -2,6 +2,7 @@ package ui_test
 
 import (
 	"testing"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
@@ -30,4 +31,29 @@ func TestArchiveOfASet(t *testing.T) {
 
 	check("another history", state.NeedsLineage)
 	serveCluster(t, n).enter().shows("set?name=web", "Earlier lineage", "no longer continues the archived history", "No restore test has succeeded yet")
+}
+
+func TestTheTimeAxisShowsWindowsGapsAndBackups(t *testing.T) {
+	t.Parallel()
+	n := servertest.New("node-1")
+	n.Form(3)
+	n.PutArchiveProgram(spec.DefaultNS, true)
+	n.Put(servertest.Archived(3))
+	n.FillArchive(spec.DefaultNS, "web")
+	n.Do(&state.RequestBackup{Namespace: spec.DefaultNS, Set: "web", Name: spec.ArchiveCheck})
+	n.Settle()
+
+	daysAgo := func(days time.Duration) time.Time { return n.Now().Add(-days * 24 * time.Hour) }
+	n.EndRun(spec.DefaultNS, "web", spec.ArchiveCheck, "", state.ArchiveReport{
+		Window: spec.RecoveryWindow{From: daysAgo(2), Until: daysAgo(0), Continuous: true},
+		Contents: &spec.ArchiveContents{
+			Windows: []spec.RecoveryWindow{{From: daysAgo(4), Until: daysAgo(3), Continuous: true}},
+			Backups: []spec.ArchivedBackup{
+				{ID: "a", Time: daysAgo(4), Type: spec.FullBackup, State: spec.BackupIntact},
+				{ID: "b", Time: daysAgo(2), Type: spec.DifferentialBackup, State: spec.BackupIntact},
+				{ID: "c", Time: daysAgo(1), Type: spec.DifferentialBackup, State: spec.BackupDamaged, Problem: "a file is missing"},
+			},
+		},
+	})
+	serveCluster(t, n).enter().shows("set?name=web", "A gap from "+daysAgo(3).Format(time.RFC3339), "Full backup of", "a file is missing")
 }

@@ -17,7 +17,7 @@ func templateFuncs(now func() time.Time) template.FuncMap {
 	return template.FuncMap{
 		"text": isolated, "visible": visible, "sentence": sentence, "period": withPeriod, "person": person,
 		"bytes": human.RoughBytes, "plural": human.Plural, "list": human.List, "percent": percent,
-		"foldCauses": fold[cause](maxCauses), "foldLosses": fold[loss](maxLosses), "windowStart": windowStart,
+		"foldCauses": fold[cause](maxCauses), "foldLosses": fold[loss](maxLosses), "windowStart": windowStart, "drawArchive": drawArchive,
 		"age":   func(t time.Time) template.HTML { return timeElement(t, human.RoughDuration(now().Sub(t))) },
 		"clock": func(t time.Time) template.HTML { return timeElement(t, t.UTC().Format(time.TimeOnly)) },
 		"ms":    func(d spec.Duration) int64 { return time.Duration(d).Milliseconds() },
