@@ -3,6 +3,7 @@ package main
 import (
 	"time"
 
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -15,6 +16,13 @@ func (d *describer) archive(s *spec.StatefulSet, st *spec.StatefulSetStatus) {
 			target = r.Time
 		}
 		d.field("Restore", "set %s in %s, up to %s", r.Set, r.From, target)
+	}
+	switch r := st.Restore; {
+	case r == nil:
+	case r.CompletedAt == nil:
+		d.field("Restoring", "%s", r.Progress)
+	default:
+		d.field("Restored", "%s ago: %s", age(r.CompletedAt, d.app.now()), r.Result)
 	}
 
 	a := st.Archive
@@ -29,6 +37,13 @@ func (d *describer) archive(s *spec.StatefulSet, st *spec.StatefulSetStatus) {
 	d.field("Recoverable", "%s", recoverableWords(st, now))
 	if a.GapFoundAt != nil {
 		d.field("Archive gap", "found %s ago. Some of the times before the window cannot be restored", age(a.GapFoundAt, now))
+	}
+	if damaged := a.Damaged(); len(damaged) > 0 {
+		d.field("Damaged", "%s. To see them, run: supctl archive list %s", human.Count(len(damaged), "base backup"),
+			spec.WithNamespace(s.Metadata.Name, s.Metadata.Namespace))
+	}
+	if a.Warning != "" {
+		d.field("Check warning", "%s", a.Warning)
 	}
 }
 

@@ -232,7 +232,7 @@ func (a *app) addCommands(root *cobra.Command) {
 	addGroup("operate", "Operate sets, members and volumes:",
 		a.scaleCommand(), a.rolloutCommand(), a.restartCommand(), a.startCommand(), a.stopCommand(),
 		a.moveCommand(), a.rebuildCommand(), a.switchoverCommand(), a.failoverCommand(), a.upgradeDatabaseCommand(),
-		a.backupCommand(), a.waitCommand(), a.labelCommand(), a.volumeCommand())
+		a.backupCommand(), a.archiveRestoreCommand(), a.archiveCommand(), a.waitCommand(), a.labelCommand(), a.volumeCommand())
 	addGroup("administer", "Manage nodes, the cluster and access:",
 		append(a.cordonCommands(), a.waitingDrainCommand(), a.nodeCommand(), a.clusterCommand(), a.authCommand(), a.configCommand())...)
 

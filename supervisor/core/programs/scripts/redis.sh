@@ -18,7 +18,7 @@ before_load() { :; }   # runs when conf holds the complete configuration
 
 # In a set with TLS, tls.sh replaces these hooks, and names a Unix socket for local clients.
 configure_tls() { :; } # gets the server's arguments, and may add to more, which follow them
-client_target() { target=(-h "$self"); }
+client_target() { target=(-h "$self" ${PROGRAM_CLIENT_PORT:+-p "$PROGRAM_CLIENT_PORT"}); } # supctl restore sets the port
 local_socket=''
 
 # In a set with an archive or a restore, archive-hooks.sh replaces this hook, which precedes before_load and may add to more.

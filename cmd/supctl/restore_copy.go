@@ -1,0 +1,161 @@
+package main
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"supd/supervisor/core/programs"
+	"supd/supervisor/spec"
+)
+
+// A restored copy runs beside its original, so it gets only the parts of the definition that its database needs.
+
+// copyPort is the port of a copy's server. supd picks its number.
+const (
+	copyPort         = "restored"
+	copyPortTemplate = "${port." + copyPort + "}"
+)
+
+// isolation is how the server of a built-in Program is kept from acting like the original.
+type isolation struct {
+	// servers are the commands that pass args to the server.
+	servers []string
+	// args follow the original's arguments, and so override them.
+	args []string
+	// portVariable tells the clients in supctl exec the server's port.
+	portVariable string
+}
+
+// isolationOf returns the isolation for an image, if it has a built-in Program that supports archives.
+func isolationOf(image string) (_ isolation, known bool) {
+	builtIn := programs.For(image)
+	if builtIn == nil {
+		return isolation{}, false
+	}
+
+	switch builtIn.Name() {
+	case "postgres":
+		return isolation{
+			servers: []string{"postgres"},
+			args: []string{
+				"-c", "port=" + copyPortTemplate, "-c", "max_logical_replication_workers=0", "-c", "cron.launch_active_jobs=off",
+				"-c", "archive_mode=off", "-c", "synchronous_standby_names=",
+			},
+			portVariable: "PGPORT",
+		}, true
+	case "mariadb", "mysql":
+		return isolation{
+			servers:      []string{"mariadbd", "mysqld"},
+			args:         []string{"--port=" + copyPortTemplate, "--skip-slave-start", "--event-scheduler=OFF", "--loose-wsrep-on=OFF"},
+			portVariable: "MYSQL_TCP_PORT",
+		}, true
+	case "redis", "valkey":
+		return isolation{
+			servers:      []string{"redis-server", "valkey-server"},
+			args:         []string{"--port", copyPortTemplate},
+			portVariable: "PROGRAM_CLIENT_PORT",
+		}, true
+	}
+	return isolation{}, false
+}
+
+// reaches reports whether the server gets the arguments that are appended to a command line.
+func (i isolation) reaches(e spec.Exec) bool {
+	words := slices.Concat(e.Command, e.Args)
+	if len(words) > 0 && strings.HasSuffix(words[0], "entrypoint.sh") {
+		words = words[1:]
+	}
+	if len(words) == 0 {
+		return true
+	}
+	return strings.HasPrefix(words[0], "-") || strings.HasSuffix(words[0], ".conf") || slices.Contains(i.servers, path.Base(words[0]))
+}
+
+// copyOf returns a set that restores the archive of original, and notes on the parts that it leaves out.
+func copyOf(original *spec.StatefulSet, name string, restore *spec.RestoreSpec) (_ *spec.StatefulSet, notes []string, _ error) {
+	from := original.Spec.Clone()
+	main := from.Processes[0]
+	isolate, known := isolationOf(main.Image)
+	if !known || !isolate.reaches(main.Exec) {
+		return nil, nil, usagef("cannot derive a copy of statefulset %s: supctl can change the port and turn off replication only if the main "+
+			"process starts the server of a built-in Program directly. Pass such a definition with -f, or apply a set with a restore block",
+			original.Metadata.Name)
+	}
+
+	for _, step := range from.Init {
+		notes = append(notes, "the copy does not run the init step "+step.Name)
+	}
+	for _, p := range from.Processes[1:] {
+		notes = append(notes, "the copy does not run the process "+p.Name)
+	}
+
+	copied := spec.StatefulSetSpec{
+		Replicas:         new(1),
+		MinReady:         new(spec.Duration(0)),
+		VolumeRetention:  spec.VolumeRetention{WhenDeleted: spec.Delete},
+		Restore:          restore,
+		Network:          from.Network,
+		Isolation:        from.Isolation,
+		Placement:        spec.Placement{NodeSelector: from.Placement.NodeSelector, NodeAffinity: from.Placement.NodeAffinity},
+		Volumes:          from.Volumes,
+		Scratch:          from.Scratch,
+		Artifacts:        from.Artifacts,
+		ImageMode:        from.ImageMode,
+		ImagePullSecrets: from.ImagePullSecrets,
+		Processes:        []spec.Process{isolate.process(main)},
+	}
+	if from.TLS != nil { // the original's additional names would let the copy pass for it
+		copied.TLS = &spec.TLSSpec{Required: from.TLS.Required}
+	}
+	notes = append(notes, unshareHostPaths(&copied)...)
+
+	annotations := maps.Clone(original.Metadata.Annotations)
+	maps.DeleteFunc(annotations, func(key, _ string) bool { return key != spec.AnnotationImages && key != spec.AnnotationShell })
+	meta := spec.Meta{Namespace: original.Metadata.Namespace, Name: name, Annotations: annotations}
+	return &spec.StatefulSet{APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet, Metadata: meta, Spec: copied}, notes, nil
+}
+
+// process returns the main process of a copy. It has no probes, hooks or backups, which may address the original.
+func (i isolation) process(original spec.Process) spec.Process {
+	p := spec.Process{
+		Name: original.Name, Exec: original.Exec, Output: original.Output, Files: original.Files, Stop: original.Stop,
+		MountUsers: original.MountUsers, Limits: original.Limits, Privileges: original.Privileges,
+	}
+	p.Args = append(p.Args, i.args...)
+
+	addressVariables := []string{i.portVariable, "PGHOST", "PGHOSTADDR", "MYSQL_HOST", "MARIADB_HOST"}
+	p.Env = slices.DeleteFunc(p.Env, func(v spec.EnvVar) bool { return slices.Contains(addressVariables, v.Name) })
+	p.Env = append(p.Env, spec.EnvVar{Name: i.portVariable, Value: copyPortTemplate})
+
+	p.Ports = []spec.Port{{Name: copyPort}}
+	for _, port := range original.Ports { // templates may refer to their names
+		if port.Name != "" && port.Name != copyPort {
+			p.Ports = append(p.Ports, spec.Port{Name: port.Name, Protocol: port.Protocol})
+		}
+	}
+	return p
+}
+
+// unshareHostPaths keeps a copy from writing to the original's host paths. A directory becomes a volume.
+func unshareHostPaths(s *spec.StatefulSetSpec) (notes []string) {
+	main := &s.Processes[0]
+	main.Mounts = slices.DeleteFunc(main.Mounts, func(m spec.Mount) bool { return m.MountPath == spec.ArchiveTestDir })
+	for i, m := range main.Mounts {
+		isDirectory := m.HostPathType == "" || m.HostPathType == spec.HostDirectory || m.HostPathType == spec.HostDirectoryOrCreate
+		switch {
+		case !m.MayHoldData():
+		case isDirectory:
+			main.Mounts[i] = spec.Mount{Volume: m.Volume, MountPath: m.MountPath, SubPath: m.SubPath, SubPathExpr: m.SubPathExpr}
+			if !slices.ContainsFunc(s.Volumes, func(v spec.VolumeSpec) bool { return v.Name == m.Volume }) {
+				s.Volumes = append(s.Volumes, spec.VolumeSpec{Name: m.Volume})
+			}
+			notes = append(notes, "the copy has a new volume in place of the host path "+m.HostPath)
+		default:
+			main.Mounts[i].ReadOnly = true
+			notes = append(notes, "the copy cannot write to the host path "+m.HostPath)
+		}
+	}
+	return notes
+}
