@@ -55,7 +55,8 @@ func ChooseLineage(all []Lineage, id string, target time.Time) (Lineage, error) 
 }
 
 func (l Lineage) covers(t time.Time) bool {
-	return !t.Before(l.Record.From) && !t.After(l.Record.Checked)
+	inRecord := !t.Before(l.Record.From) && !t.After(l.Record.Checked)
+	return inRecord || (IsPostgres(l.Record) && hasTime(l.Record, t))
 }
 
 // endings returns the lineage with the latest check, and those that it cannot be assumed to continue: a lineage that was
