@@ -100,12 +100,14 @@ var imports = map[string]string{
 	"node/standin":   "/netid/dns /raftstore/state",
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
 
-	"node/dbmanager":         "node/dbmanager/archive node/dbmanager/listing node/dbmanager/rclone node/dbmanager/redis",
-	"node/dbmanager/archive": "node/dbmanager/catalog spec",
-	"node/dbmanager/catalog": "spec",
-	"node/dbmanager/listing": "node/dbmanager/archive node/dbmanager/catalog node/dbmanager/rclone spec",
-	"node/dbmanager/rclone":  "node/dbmanager/archive node/dbmanager/catalog spec",
-	"node/dbmanager/redis":   "node/dbmanager/archive",
+	"node/dbmanager":           "node/dbmanager/archive node/dbmanager/listing node/dbmanager/pgarchive node/dbmanager/rclone node/dbmanager/redis",
+	"node/dbmanager/archive":   "node/dbmanager/catalog spec",
+	"node/dbmanager/catalog":   "spec",
+	"node/dbmanager/listing":   "node/dbmanager/archive node/dbmanager/catalog node/dbmanager/pgarchive node/dbmanager/rclone spec",
+	"node/dbmanager/pgarchive": "core/human node/dbmanager/archive node/dbmanager/catalog node/dbmanager/pgwal spec",
+	"node/dbmanager/pgwal":     "node/dbmanager/catalog",
+	"node/dbmanager/rclone":    "node/dbmanager/archive node/dbmanager/catalog spec",
+	"node/dbmanager/redis":     "node/dbmanager/archive",
 
 	// The simulation decides with the product's own pure code.
 	"test/sim": "/raftstore/state agent/failure agent/reconcile core/lease core/plan keeper spec",
@@ -122,6 +124,7 @@ var heavy = map[string][]string{
 	"oras.land/oras-go/v2":                       {"supervisor/node/images"},
 	"github.com/containerd/containerd/v2":        {"supervisor/node/images"},
 	"github.com/mikelolasagasti/xz":              {"supervisor/agent/artifact"},
+	"github.com/jackc/pgx/v5":                    {"supervisor/node/dbmanager/pgarchive"},
 	"github.com/miekg/dns":                       {"netid/dns"},
 	"github.com/spf13/viper":                     {"configs"},
 	"github.com/spf13/cobra":                     {"cmd/supd", "cmd/supctl", "supervisor/sys/manpage"},

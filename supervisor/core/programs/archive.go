@@ -23,7 +23,7 @@ type archiver struct {
 
 // archivers lists the software that supports archives, by script file.
 var archivers = map[string]archiver{
-	"postgres.sh": {files: []string{"postgres-archive.sh", "postgres-push.sh", "postgres-restore.sh"}, continuous: true},
+	"postgres.sh": {files: []string{"postgres-archive.sh", "postgres-push.sh"}, continuous: true},
 	"mariadb.sh":  {files: []string{"rclone-archive.sh", "mariadb-archive.sh"}, hooks: "mariadb-archive-hooks.sh"},
 	"redis.sh":    {files: []string{"rclone-archive.sh", "redis-archive.sh"}, hooks: "redis-archive-hooks.sh"},
 }

@@ -12,6 +12,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/listing"
+	"supd/supervisor/node/dbmanager/pgarchive"
 	"supd/supervisor/node/dbmanager/rclone"
 	"supd/supervisor/node/dbmanager/redis"
 	"supd/supervisor/sys/build"
@@ -31,12 +32,19 @@ Usage:
 // command keeps its arguments and output in later versions.
 func commands() map[string]archive.Command {
 	return map[string]archive.Command{
-		"archive list":   listing.List,
-		"rclone base":    rclone.Base,
-		"rclone check":   rclone.Check,
-		"rclone restore": rclone.Restore,
-		"rclone test":    rclone.Test,
-		"redis snapshot": redis.Snapshot,
+		"archive list":     listing.List,
+		"postgres base":    pgarchive.Base,
+		"postgres check":   pgarchive.Check,
+		"postgres choose":  pgarchive.Choose,
+		"postgres find":    pgarchive.Find,
+		"postgres restore": pgarchive.Restore,
+		"postgres store":   pgarchive.Store,
+		"postgres test":    pgarchive.Test,
+		"rclone base":      rclone.Base,
+		"rclone check":     rclone.Check,
+		"rclone restore":   rclone.Restore,
+		"rclone test":      rclone.Test,
+		"redis snapshot":   redis.Snapshot,
 	}
 }
 

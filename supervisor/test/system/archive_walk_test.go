@@ -75,7 +75,7 @@ var archiveMutations = []struct {
 	},
 	{
 		"a restore ignores the fraction of a second",
-		[]edit{{"supervisor/core/programs/scripts/postgres-restore.sh", "${PROGRAM_RESTORE_TIME%Z}+00", "${PROGRAM_RESTORE_TIME%.*}+00"}},
+		[]edit{{"supervisor/node/dbmanager/catalog/stop.go", "target := f.target.Time\n", "target := f.target.Time.Truncate(time.Second)\n"}},
 		restoreWrong,
 	},
 }

@@ -78,9 +78,15 @@ is_from_earlier_timeline() {
   [[ ${#histories[@]} != 0 && ${name:0:8}.history < ${histories[-1]##*/} ]]
 }
 
+# unless_urgent COMMAND ARG runs one of supd-db's commands for the lineage.
+unless_urgent() {
+  "$supd_db" postgres "$1" "$lineage" "$2" &
+  wait_unless_urgent $!
+}
+
 store_file() {
   local status=0
-  tolerated=$different_checksum backrest archive-push --pg1-path="$PGDATA" "$path" || status=$?
+  unless_urgent store "$path" || status=$?
   [ $status = $different_checksum ] || return $status
   ! is_from_earlier_timeline || return 0
 
@@ -88,32 +94,13 @@ store_file() {
   die "the repository has another version of the WAL file $name"
 }
 
-# is_covered SEGMENT succeeds if a check that has reached that WAL file has also covered this one.
-is_covered() { [[ -n $1 && ! ${name:0:24} > $1 ]] || [[ $name = "${1:0:8}".history ]]; }
-
 # find_file fails without a problem if the primary has not stored the file yet.
-find_file() {
-  local known_lineage known_version known_segment found
-  [ ! -s "$run/archive-known" ] || read -r known_lineage known_version known_segment <"$run/archive-known"
-  if [ "$known_lineage" = "$lineage" ]; then
-    ! is_covered "$known_segment" || return 0
-    record[version]=$known_version
-    if has '[0-9A-F]{24}' "$name"; then
-      found=$(backrest repo-ls "--filter=^$name-" "$(wal_directory)/${name:0:16}" | wal_names) || exit
-      [ -z "$found" ] || return 0
-    fi
-  fi
-
-  load_record "$lineage"
-  [ -n "${record[segment]}" ] || die "node $SUP_NODE cannot see lineage $lineage in the repository. A directory must be shared by all nodes"
-  echo "$lineage ${record[version]} ${record[segment]}" >"$run/archive-known"
-  is_covered "${record[segment]}"
-}
+find_file() { unless_urgent find "$name"; }
 
 # attempt FUNCTION runs store_file or find_file, and sets problem to the cause of a failure.
 attempt() {
   local output status=0
-  output=$({ follow_lineage && use_repository ARCHIVE && "$1"; } 2>&1) || status=$?
+  output=$({ follow_lineage && "$1"; } 2>&1) || status=$?
   problem=$(sed -n 's/^supd-problem: //p' <<<"$output" | tail -n 1)
   return $status
 }
@@ -147,8 +134,6 @@ try_as_replica() {
 
 push_with_pgbackrest() {
   local path=$PGDATA/$1 name=${1##*/} problem='' backlog pause=1
-  # shellcheck disable=SC2317 # call_pgbackrest calls it
-  while_running() { wait_unless_urgent "$1"; }
 
   until disk_is_below 5; do # a repository that works can still be too slow
     count_backlog

@@ -25,11 +25,7 @@ check() {
   exec "$supd_db" rclone check "$database" "$scope"
 }
 
-test_restore() {
-  local storage=/opt/supd-program/test
-  mounted $storage || storage=$run
-  exec "$supd_db" rclone test "$0" "$storage/test-$SUP_NAMESPACE-$SUP_MEMBER"
-}
+test_restore() { exec "$supd_db" rclone test "$0" "$1"; }
 
 # restore_backup DIR fills an empty directory as the restore block says.
 restore_backup() {

@@ -112,14 +112,21 @@ func Lineages(ctx context.Context, repo Repository) ([]catalog.Lineage, error) {
 	return all, nil
 }
 
-// ChooseLineage returns the lineage that the restore block selects, and the block's time. A zero time stands for the end.
-func (c *Call) ChooseLineage(ctx context.Context, repo Repository) (lineage catalog.Lineage, target time.Time, err error) {
+// RestoreTime returns the time of the restore block, or zero for the end of the archive.
+func (c *Call) RestoreTime() (target time.Time, err error) {
 	if text := c.Getenv("PROGRAM_RESTORE_TIME"); text != "" {
 		if target, err = time.Parse(spec.RestoreTimeLayout, text); err != nil {
-			return lineage, target, fmt.Errorf("cannot read the time of the restore: %w", err)
+			return target, fmt.Errorf("cannot read the time of the restore: %w", err)
 		}
 	}
+	return target, nil
+}
 
+// ChooseLineage returns the lineage that the restore block selects, and the block's time. A zero time stands for the end.
+func (c *Call) ChooseLineage(ctx context.Context, repo Repository) (lineage catalog.Lineage, target time.Time, err error) {
+	if target, err = c.RestoreTime(); err != nil {
+		return lineage, target, err
+	}
 	all, err := Lineages(ctx, repo)
 	if err != nil {
 		return lineage, target, err

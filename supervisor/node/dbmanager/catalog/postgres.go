@@ -105,6 +105,11 @@ func (p PostgresRecord) Format() (string, error) {
 // Libraries returns the value of shared_preload_libraries at the last check.
 func (p PostgresRecord) Libraries() string { return p.findings.Libraries }
 
+// Covers reports whether the last check has seen a file that the server archives, or the lineage has begun after it.
+func (p PostgresRecord) Covers(name string) bool {
+	return name[:min(len(name), len(p.Segment))] <= p.Segment || name == TimelineOf(p.Segment).HistoryFile()
+}
+
 // IsContinuedBy reports whether a history that has reached a position includes everything that the record has confirmed.
 func (p PostgresRecord) IsContinuedBy(h History, reached LSN) bool {
 	timeline := TimelineOf(p.Segment)
@@ -209,14 +214,25 @@ func (p *Postgres) Observe(c Check) {
 		if !slices.ContainsFunc(p.Marks, func(m Mark) bool { return m.Position >= newest.Stop }) {
 			p.Marks = append(slices.Clone(p.Marks), mark)
 		}
-		if first := max(p.Listed+1, p.firstSegment(own[0])); first <= mark.Segment {
-			p.Gaps = addGap(p.Gaps, gap{First: first, Last: mark.Segment, Kind: gapUnexamined})
-		}
-		p.Listed = mark.Segment
 	}
 
 	p.record.Until, p.record.Checked = c.Time, c.Time
 	p.record.Segment, p.record.Position, p.record.Confirmed = c.Segment, c.Position, c.Confirmed
+	p.ExpectRecordedWAL()
+}
+
+// ExpectRecordedWAL adds the WAL up to the record's check to the findings, as unexamined.
+func (p *Postgres) ExpectRecordedWAL() {
+	own := p.ownBackups()
+	if len(own) == 0 || p.record.Until.IsZero() {
+		return
+	}
+
+	last := p.history.Number(p.record.Segment)
+	if first := max(p.Listed+1, p.firstSegment(own[0])); first <= last {
+		p.Gaps = addGap(p.Gaps, gap{First: first, Last: last, Kind: gapUnexamined})
+	}
+	p.Listed = last
 }
 
 // Record returns the record that a check stores.

@@ -4,10 +4,12 @@ package listing
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/pgarchive"
 	"supd/supervisor/node/dbmanager/rclone"
 	"supd/supervisor/spec"
 )
@@ -22,18 +24,39 @@ func List(ctx context.Context, call *archive.Call) error {
 		purpose = archive.ForArchive
 	}
 
-	remote, err := rclone.Open(ctx, call, purpose)
-	if err != nil {
-		return err
+	// Either tool can read the records, and a node needs only the one for its database.
+	remote, remoteErr := rclone.Open(ctx, call, purpose)
+	postgres, postgresErr := pgarchive.Open(call, purpose)
+	var repo archive.Repository = remote
+	if remoteErr != nil && postgresErr != nil {
+		return errors.Join(postgresErr, remoteErr)
+	} else if remoteErr != nil {
+		repo = postgres
 	}
-	lineages, err := archive.Lineages(ctx, remote)
+	describe := func(lineage catalog.Lineage) (spec.ListedLineage, error) {
+		switch isPostgres := catalog.IsPostgres(lineage.Record); {
+		case isPostgres && postgresErr != nil:
+			return spec.ListedLineage{}, postgresErr
+		case isPostgres:
+			contents, err := postgres.Contents(ctx, lineage)
+			return spec.ListedLineage{ID: lineage.ID, Software: "postgres", Version: lineage.Record.Version, ArchiveContents: contents}, err
+		case remoteErr == nil:
+			return remote.List(ctx, lineage)
+		case lineage.Record.Database == "": // its first backup has not finished
+			return spec.ListedLineage{ID: lineage.ID}, nil
+		default:
+			return spec.ListedLineage{}, remoteErr
+		}
+	}
+
+	lineages, err := archive.Lineages(ctx, repo)
 	if err != nil {
 		return err
 	}
 
 	listing := spec.ArchiveListing{Lineages: []spec.ListedLineage{}}
 	for _, lineage := range lineages {
-		listed, err := describe(ctx, remote, lineage)
+		listed, err := describe(lineage)
 		if err != nil {
 			return err
 		}
@@ -49,18 +72,4 @@ func List(ctx context.Context, call *archive.Call) error {
 	}
 	_, err = fmt.Fprintf(call.Stdout, "supd-listing: %s\n", text)
 	return err
-}
-
-func describe(ctx context.Context, remote *rclone.Remote, lineage catalog.Lineage) (spec.ListedLineage, error) {
-	record := lineage.Record
-	if record.Own["segment"] == "" {
-		return remote.List(ctx, lineage)
-	}
-
-	listed := spec.ListedLineage{ID: lineage.ID, Software: "postgres", Version: record.Version}
-	listed.Warning = "the backups were not examined, so the times are those of the last check"
-	if !record.Until.IsZero() {
-		listed.Windows = []spec.RecoveryWindow{{From: record.From, Until: record.Until, Continuous: true}}
-	}
-	return listed, nil
 }

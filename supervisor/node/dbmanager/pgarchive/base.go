@@ -1,0 +1,119 @@
+package pgarchive
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/catalog"
+)
+
+// Base is the command that takes a base backup, and deletes what has expired.
+func Base(ctx context.Context, call *archive.Call) error {
+	return withPrimary(ctx, call, func(p *primary) error {
+		if err := p.create(ctx); err != nil {
+			return err
+		}
+		full, err := p.isFullDue(ctx)
+		if err != nil {
+			return err
+		}
+		if err := p.backUp(ctx, full); err != nil {
+			return err
+		}
+		if err := p.expire(ctx); err != nil {
+			return err
+		}
+		return call.ExpireLineages(ctx, p.Repository, p.run)
+	})
+}
+
+// online returns a request for a command that connects to the server.
+func (p *primary) online(args ...string) request {
+	args = append(args, "--pg1-path="+p.data, "--pg1-socket-path="+p.login.socketDir, "--pg1-port="+strconv.Itoa(p.login.port), "--pg1-user="+p.login.user)
+	return request{lineage: p.id, args: args, env: p.login.env()}
+}
+
+// create prepares a new lineage.
+func (p *primary) create(ctx context.Context) error {
+	if p.record.Database != "" {
+		return nil
+	}
+	if err := p.Repository.run(ctx, p.online("stanza-create")); err != nil {
+		return err
+	}
+
+	p.record = catalog.PostgresRecord{
+		Record:      catalog.Record{Database: p.database, Version: strconv.Itoa(p.login.version)},
+		SegmentSize: p.timeline.SegmentSize,
+		Segment:     p.segment, // replicas need not keep the WAL up to this file
+	}
+	return p.storeRecord(ctx, p.record)
+}
+
+// isFullDue examines the latest full backup too, because a differential one is useless without it.
+func (p *primary) isFullDue(ctx context.Context) (bool, error) {
+	c, backups, err := p.loadCatalog(ctx)
+	if err != nil {
+		return false, err
+	}
+
+	const behind = "the clock of node %s is behind the time of the last backup"
+	switch c.CompareClock(p.now) {
+	case catalog.ClockIsBehind:
+		return false, fmt.Errorf(behind+". Correct the clock if it is wrong", p.call.Node())
+	case catalog.ClockStaysBehind:
+		return false, p.call.Ask(archive.NeedsLineage, behind, p.call.Node())
+	case catalog.ClockIsAhead:
+	}
+
+	if p.run.Full || p.run.Suspect || c.IsFullDue(p.now, p.run.Keep) {
+		return true, nil
+	}
+	latest, _ := c.LatestFull()
+	if err := p.examineBackup(ctx, c, latest, backups); err != nil {
+		return false, err
+	}
+	return c.IsFullDue(p.now, p.run.Keep), nil
+}
+
+func (p *primary) backUp(ctx context.Context, full bool) error {
+	if err := p.storeHistory(ctx); err != nil {
+		return err
+	}
+	kind := "diff"
+	if full {
+		kind = "full"
+	}
+
+	q := p.online("backup", "--type="+kind, "--start-fast", "--process-max=2", "--repo1-bundle", "--no-archive-mode-check",
+		"--archive-timeout=120", "--exclude=lost+found", "--exclude=.supd-probe", "--no-expire-auto", "--repo1-retention-full=9999999",
+		"--log-level-console=info")
+	q.patience, q.stdout = transferPatience, p.call.Stdout
+	return p.Repository.run(ctx, q)
+}
+
+func (p *primary) expire(ctx context.Context) error {
+	unlock, err := awaitExpiryLock(ctx, p.call)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	if p.lineage, err = p.openLineage(ctx, p.id); err != nil { // the checks have continued during the backup
+		return err
+	}
+	if _, err := p.describe(ctx); err != nil {
+		return err
+	}
+	c, _, err := p.loadCatalog(ctx)
+	if err != nil {
+		return err
+	}
+
+	keep := fmt.Sprintf("--repo1-retention-full=%d", c.FullsToKeep(p.now, p.run.Keep))
+	return p.Repository.run(ctx, request{
+		lineage: p.id, args: []string{"expire", keep, "--log-level-console=info"}, patience: transferPatience, stdout: p.call.Stdout,
+	})
+}

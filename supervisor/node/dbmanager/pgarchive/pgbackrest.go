@@ -1,0 +1,208 @@
+// Package pgarchive archives and restores PostgreSQL. The catalog decides, and pgBackRest moves the data. Each lineage is
+// a repository of pgBackRest.
+package pgarchive
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"supd/supervisor/node/dbmanager/archive"
+)
+
+const stanza = "db"
+
+// The exit statuses of pgBackRest.
+const (
+	statusNotFound  = 1 // of a command that may find nothing
+	statusChecksum  = 26
+	statusFormat    = 29
+	statusDuplicate = 45 // the repository has another WAL file of that name
+	statusMissing   = 55
+	statusCrypto    = 95
+)
+
+// The times for which pgBackRest retries a request.
+const (
+	firstPatience    = 5 * time.Second
+	usualPatience    = 15 * time.Second
+	transferPatience = time.Minute
+	// firstLimit ends the first request of a command, because pgBackRest's retries can take minutes.
+	firstLimit = 25 * time.Second
+)
+
+// Repository is a set's part of a repository.
+type Repository struct {
+	call     *archive.Call
+	location archive.Location
+	program  string
+}
+
+var _ archive.Repository = (*Repository)(nil)
+
+// Open prepares the use of a repository, without contacting it.
+func Open(call *archive.Call, purpose archive.Purpose) (*Repository, error) {
+	location, err := call.Location(purpose)
+	if err != nil {
+		return nil, err
+	}
+	program, err := exec.LookPath("pgbackrest")
+	if err != nil {
+		return nil, call.Missing("pgBackRest", "pgbackrest")
+	}
+	if strings.HasPrefix(location.Endpoint, "http://") {
+		return nil, errors.New("pgBackRest requires HTTPS. Change the key endpoint of the secret")
+	}
+	return &Repository{call: call, location: location, program: program}, nil
+}
+
+// request is one run of pgBackRest.
+type request struct {
+	// lineage selects a repository of pgBackRest. Without one, paths begin at the set's part, and nothing is encrypted.
+	lineage  string
+	args     []string
+	env      []string
+	patience time.Duration
+	stdin    io.Reader
+	stdout   io.Writer
+	// quiet keeps pgBackRest's warnings and errors out of the log.
+	quiet bool
+}
+
+// toolError is a failure of pgBackRest.
+type toolError struct {
+	status  int
+	problem string
+}
+
+func (e *toolError) Error() string { return e.problem }
+
+func hasStatus(err error, statuses ...int) bool {
+	failure, fromTool := errors.AsType[*toolError](err)
+	return fromTool && slices.Contains(statuses, failure.status)
+}
+
+// isDamage reports whether pgBackRest has reached the repository, and found a file missing or unreadable.
+func isDamage(err error) bool {
+	return hasStatus(err, statusChecksum, statusFormat, statusMissing, statusCrypto)
+}
+
+func (r *Repository) run(ctx context.Context, q request) error {
+	var messages bytes.Buffer
+	cmd := exec.CommandContext(ctx, r.program, append([]string{"--no-config"}, q.args...)...)
+	cmd.Env = slices.Concat(r.call.Env, r.settings(q), q.env)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = q.stdin, q.stdout, &messages
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.WaitDelay = time.Second
+
+	err := cmd.Run()
+	if !q.quiet {
+		fmt.Fprint(r.call.Stderr, messages.String())
+	}
+	switch exit, exited := errors.AsType[*exec.ExitError](err); {
+	case err == nil, errors.Is(err, exec.ErrWaitDelay):
+		return nil
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return errors.New(r.unreachable())
+	case ctx.Err() != nil:
+		return errors.New("pgBackRest was interrupted")
+	case exited:
+		return &toolError{status: exit.ExitCode(), problem: r.explain(exit.ExitCode(), messages.String())}
+	default:
+		return fmt.Errorf("cannot run pgBackRest: %w", err)
+	}
+}
+
+// settings returns pgBackRest's options as variables, because other users can see arguments.
+func (r *Repository) settings(q request) (env []string) {
+	set := func(name, value string) { env = append(env, "PGBACKREST_"+name+"="+value) }
+	set("LOG_LEVEL_FILE", "off")
+	set("LOG_LEVEL_CONSOLE", "off")
+	set("LOG_LEVEL_STDERR", "warn")
+	set("LOG_TIMESTAMP", "n")
+	set("LOCK_PATH", filepath.Join(r.call.RunDir, "pgbackrest"))
+	set("SPOOL_PATH", filepath.Join(r.call.RunDir, "pgbackrest"))
+	set("COMPRESS_TYPE", "zst")
+	set("REPO1_PATH", filepath.Join(r.location.Path, q.lineage))
+	if q.patience == 0 {
+		q.patience = usualPatience
+	}
+	set("IO_TIMEOUT", fmt.Sprint(q.patience.Seconds()))
+
+	l := r.location
+	if q.lineage != "" {
+		set("STANZA", stanza)
+	}
+	if q.lineage != "" && l.Passphrase != "" {
+		set("REPO1_CIPHER_TYPE", "aes-256-cbc")
+		set("REPO1_CIPHER_PASS", l.Passphrase)
+	}
+	if l.Bucket == "" {
+		return env
+	}
+
+	address := strings.TrimPrefix(l.Endpoint, "https://")
+	style := "path"
+	if strings.HasSuffix(address, ".amazonaws.com") && !strings.Contains(l.Bucket, ".") {
+		style = "host"
+	}
+	set("REPO1_TYPE", "s3")
+	set("REPO1_S3_BUCKET", l.Bucket)
+	set("REPO1_S3_REGION", l.Region)
+	set("REPO1_S3_ENDPOINT", address)
+	set("REPO1_S3_URI_STYLE", style)
+	set("REPO1_S3_KEY", l.AccessKey)
+	set("REPO1_S3_KEY_SECRET", l.SecretKey)
+	if l.CAFile != "" {
+		set("REPO1_STORAGE_CA_FILE", l.CAFile)
+	}
+	return env
+}
+
+func (r *Repository) unreachable() string {
+	advice := "Check its mount"
+	if r.location.Bucket != "" {
+		advice = "Check the network, and the key endpoint of the secret"
+	}
+	return fmt.Sprintf("node %s cannot reach the repository. %s", r.call.Node(), advice)
+}
+
+// explain returns the cause of a failure. pgBackRest has one status for many causes, and does not translate its messages.
+func (r *Repository) explain(status int, output string) string {
+	_, messages, _ := strings.Cut(output, "ERROR: ")
+	first, _, _ := strings.Cut(messages, "\n")
+	if _, text, numbered := strings.Cut(first, "]: "); numbered {
+		first = text
+	}
+	mentions := func(texts ...string) bool {
+		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(messages, text) })
+	}
+
+	switch {
+	case mentions("NoSuchBucket"):
+		return "the bucket " + r.location.Bucket + " does not exist. Create it"
+	case mentions("failed with 403", "failed with 401"):
+		return "S3 has refused access. Check the keys access-key, secret-key and region of the secret"
+	case mentions("certificate", "unable to find hostname"):
+		return "the certificate of S3 is not valid for the endpoint. Use a host name as the key endpoint of the secret, and put a private CA into its key ca"
+	case mentions("unable to connect to '", "unable to get address", "timeout connecting", "timeout after"),
+		mentions("unexpected eof") && status != statusFormat:
+		return r.unreachable()
+	case status == statusCrypto || mentions("CryptoError", "is or was the repo encrypted"):
+		return "a file of the archive cannot be decrypted. It is damaged, or the key passphrase of the secret differs from the one that wrote it"
+	case mentions("Permission denied"):
+		return fmt.Sprintf("user %s on node %s lacks a permission, and must have the same ID on all nodes: %s", r.call.User(), r.call.Node(), first)
+	case first == "":
+		return fmt.Sprintf("pgBackRest has failed with status %d", status)
+	default:
+		return "pgBackRest has failed: " + first
+	}
+}

@@ -1,0 +1,145 @@
+package pgarchive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/catalog"
+)
+
+// primary is the running server, and the lineage that it continues.
+type primary struct {
+	*lineage
+	run     archive.Run
+	data    string
+	login   login
+	session *session
+
+	// The server has reported these fields.
+	database    string
+	now         time.Time
+	segment     string
+	timeline    catalog.History
+	historyText []byte
+}
+
+// sqlNow is the database's clock in Unix microseconds.
+const sqlNow = "(extract(epoch FROM clock_timestamp()) * 1000000)::bigint"
+
+func parseMicros(text string) (time.Time, error) {
+	micros, err := strconv.ParseInt(text, 10, 64)
+	return time.UnixMicro(micros).UTC(), err
+}
+
+// withPrimary connects to the server and opens its lineage. It asks for a new lineage if the database does not continue that one.
+func withPrimary(ctx context.Context, call *archive.Call, work func(*primary) error) error {
+	run, err := call.Run()
+	if err != nil {
+		return err
+	}
+	repo, err := Open(call, archive.ForArchive)
+	if err != nil {
+		return err
+	}
+
+	p := &primary{run: run, data: call.Getenv("PGDATA")}
+	if p.login, err = findLogin(call, p.data); err != nil {
+		return err
+	}
+	if p.lineage, err = repo.openLineage(ctx, run.Lineage); err != nil {
+		return err
+	}
+	if p.session, err = p.login.connect(ctx, "postgres"); err != nil {
+		return err
+	}
+	defer p.session.close(ctx)
+
+	position, err := p.describe(ctx)
+	if err != nil {
+		return err
+	}
+	conflict, err := readOptional(filepath.Join(call.RunDir, "archive-conflict"))
+	if err != nil {
+		return err
+	}
+
+	continues := p.database == p.record.Database && p.record.IsContinuedBy(p.timeline, position) && strings.TrimSpace(string(conflict)) != p.id
+	if p.record.Database != "" && !continues {
+		return call.Ask(archive.NeedsLineage, "the database does not continue the history in lineage %s", p.id)
+	}
+	return work(p)
+}
+
+// describe reads the server's identity, clock and history, and returns its position.
+func (p *primary) describe(ctx context.Context) (catalog.LSN, error) {
+	row, err := p.session.row(ctx, 5, `SELECT system_identifier, pg_walfile_name(pg_current_wal_insert_lsn()), pg_current_wal_insert_lsn(),
+		pg_size_bytes(current_setting('wal_segment_size')), `+sqlNow+` FROM pg_control_system()`)
+	if err != nil {
+		return 0, err
+	}
+	p.database, p.segment = row[0], row[1]
+	position, positionErr := catalog.ParseLSN(row[2])
+	size, sizeErr := strconv.ParseUint(row[3], 10, 64)
+	now, nowErr := parseMicros(row[4])
+	if err := errors.Join(positionErr, sizeErr, nowErr); err != nil {
+		return 0, fmt.Errorf("cannot read the server's position: %w", err)
+	}
+	p.now = now
+
+	timeline := catalog.TimelineOf(p.segment)
+	if p.historyText, err = readOptional(p.historyPath(timeline)); err != nil {
+		return 0, err
+	}
+	p.timeline, err = catalog.ParseHistory(timeline, size, string(p.historyText))
+	return position, err
+}
+
+func (p *primary) historyPath(t catalog.Timeline) string {
+	return filepath.Join(p.data, "pg_wal", t.HistoryFile())
+}
+
+// storeHistory makes sure that the repository has the history file of the server's timeline.
+func (p *primary) storeHistory(ctx context.Context) error {
+	if len(p.historyText) == 0 {
+		return nil
+	}
+	stored, err := p.lineage.historyText(ctx, p.timeline.Timeline)
+	if (err != nil && !isDamage(err)) || string(stored) == string(p.historyText) {
+		return err
+	}
+	return p.push(ctx, p.data, p.historyPath(p.timeline.Timeline))
+}
+
+// loadCatalog asks for a new lineage if pgBackRest can no longer use this one.
+func (p *primary) loadCatalog(ctx context.Context) (*catalog.Postgres, []catalog.Backup, error) {
+	backups, hasList, err := p.backups(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	hasIndex, err := p.hasWALIndex(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !hasList || !hasIndex {
+		return nil, nil, p.call.Ask(archive.NeedsLineage,
+			"pgBackRest's file backup.info or archive.info in lineage %s is missing or truncated, so that lineage cannot be restored", p.id)
+	}
+	return catalog.NewPostgres(p.record, p.timeline, backups), backups, nil
+}
+
+// readOptional returns nothing for a file that does not exist.
+func readOptional(path string) ([]byte, error) {
+	content, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return content, err
+}

@@ -1,0 +1,81 @@
+package pgarchive
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/sys/durable"
+)
+
+// The server's archive_command calls the two commands of this file.
+
+// Store is the command with which a primary archives a file. It exits with pgBackRest's status if the repository has
+// another file of that name.
+func Store(ctx context.Context, call *archive.Call) error {
+	if err := call.NeedArgs("LINEAGE", "PATH"); err != nil {
+		return err
+	}
+	repo, err := Open(call, archive.ForArchive)
+	if err != nil {
+		return err
+	}
+
+	l := &lineage{Repository: repo, id: call.Args[0]}
+	err = l.push(ctx, call.Getenv("PGDATA"), call.Args[1])
+	if hasStatus(err, statusDuplicate) {
+		return archive.ExitStatus(statusDuplicate)
+	}
+	return err
+}
+
+// Find is the command with which a replica looks for a file. It fails without a problem if the primary has not stored it yet.
+func Find(ctx context.Context, call *archive.Call) error {
+	if err := call.NeedArgs("LINEAGE", "NAME"); err != nil {
+		return err
+	}
+	id, name := call.Args[0], call.Args[1]
+	repo, err := Open(call, archive.ForArchive)
+	if err != nil {
+		return err
+	}
+
+	knownPath := filepath.Join(call.RunDir, "archive-known")
+	text, err := readOptional(knownPath)
+	if err != nil {
+		return err
+	}
+	if known := strings.Fields(string(text)); len(known) == 3 && known[0] == id {
+		l := &lineage{Repository: repo, id: id}
+		l.record.Version, l.record.Segment = known[1], known[2]
+		if found, err := l.holds(ctx, name); found || err != nil {
+			return err
+		}
+	}
+
+	l, err := repo.openLineage(ctx, id)
+	if err != nil {
+		return err
+	}
+	if l.record.Segment == "" {
+		return fmt.Errorf("node %s cannot see lineage %s in the repository. A directory must be shared by all nodes", call.Node(), id)
+	}
+	if err := durable.ReplaceUnsynced(knownPath, fmt.Appendln(nil, id, l.record.Version, l.record.Segment), 0o600); err != nil {
+		return err
+	}
+	if !l.record.Covers(name) {
+		return archive.ExitStatus(1)
+	}
+	return nil
+}
+
+func (l *lineage) holds(ctx context.Context, name string) (bool, error) {
+	if l.record.Covers(name) || !catalog.IsSegmentName(name) {
+		return l.record.Covers(name), nil
+	}
+	listed, err := l.list(ctx, request{args: []string{"--filter=^" + name + "-"}}, l.id+"/"+l.walDir()+"/"+catalog.DirectoryOf(name))
+	return catalog.WALIn(listed)[name] > 0, err
+}

@@ -1,0 +1,310 @@
+package pgarchive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/spec"
+)
+
+// staging is the subdirectory in which a restore completes the data directory and each tablespace.
+const staging = ".supd-new"
+
+// Choose is the command that prints the lineage that the restore block selects, and its version of PostgreSQL.
+func Choose(ctx context.Context, call *archive.Call) error {
+	repo, err := Open(call, archive.ForRestore)
+	if err != nil {
+		return err
+	}
+	chosen, _, err := call.ChooseLineage(ctx, repo)
+	if err != nil {
+		return err
+	}
+	if _, err := repo.lineageOf(chosen); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(call.Stdout, chosen.ID, chosen.Record.Version)
+	return err
+}
+
+// restore is the recovery of a new set.
+type restore struct {
+	recovery
+	// admitted has the directories of tablespaces that the restore has checked. It fills them itself afterward.
+	admitted map[string]bool
+}
+
+// Restore is the command that recovers a lineage into the subdirectory .supd-new of PGDATA and of each tablespace.
+func Restore(ctx context.Context, call *archive.Call) error {
+	if err := call.NeedArgs("SCRIPT", "PROGRAMS", "LINEAGE"); err != nil {
+		return err
+	}
+	when, err := call.RestoreTime()
+	if err != nil {
+		return err
+	}
+	repo, err := Open(call, archive.ForRestore)
+	if err != nil {
+		return err
+	}
+
+	r := &restore{admitted: map[string]bool{}}
+	r.script, r.admit = call.Args[0], r.admitTablespace
+	r.tools = tools{call: call, dir: call.Args[1], data: filepath.Join(call.Getenv("PGDATA"), staging)}
+	if r.lineage, err = repo.openLineage(ctx, call.Args[2]); err != nil {
+		return err
+	}
+
+	err = r.recover(ctx, when)
+	if _, isGap := errors.AsType[*lostWAL](err); isGap && when.IsZero() {
+		return fmt.Errorf("%w. To restore the part before the gap, add a time to the restore block", err)
+	} else if isGap {
+		return fmt.Errorf("%w. Choose an earlier time", err)
+	}
+	return err
+}
+
+func (r *restore) recover(ctx context.Context, when time.Time) error {
+	if err := r.findEnd(ctx, when.IsZero()); err != nil {
+		return err
+	}
+	backups, _, err := r.backups(ctx)
+	if err != nil {
+		return err
+	}
+	target, candidates, err := catalog.NewPostgres(r.record, r.history, backups).PlanRestore(when)
+	if err != nil {
+		return fmt.Errorf("cannot restore lineage %s: %w", r.id, err)
+	}
+
+	backup, skipped, err := r.copyFirstIntact(ctx, candidates, backups, when.IsZero())
+	if err != nil {
+		return err
+	}
+	stop, err := r.replay(ctx, backup, target, nil)
+	if err != nil {
+		return err
+	}
+	if err := r.finish(ctx); err != nil {
+		return err
+	}
+
+	result := "no transaction has committed since " + catalog.Readable(backup.Time)
+	if !stop.LastCommit.IsZero() {
+		result = "the last commit was at " + stop.LastCommit.Format(spec.RestoreTimeLayout)
+	}
+	r.call.Restored("%s, from backup %s of lineage %s%s", result, backup.Label, r.id, skipped)
+	return nil
+}
+
+// findEnd sets the history and the last WAL file. The end of the archive can be later than the last check, and on a
+// later timeline. A server that was rolled back can also have left a timeline there, which does not continue the record.
+func (r *restore) findEnd(ctx context.Context, toEnd bool) (err error) {
+	recorded := catalog.TimelineOf(r.record.Segment)
+	if r.history, err = r.lineage.history(ctx, recorded); err != nil {
+		return err
+	}
+	r.last = r.history.Number(r.record.Segment)
+	if !toEnd {
+		return nil
+	}
+
+	top, err := r.listWAL(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, directory := range slices.Backward(slices.Sorted(maps.Keys(top))) {
+		timeline := catalog.TimelineOf(directory + "00000000")
+		if timeline == 0 || directory < catalog.DirectoryOf(r.record.Segment) {
+			continue
+		}
+		listed, err := r.listWAL(ctx, directory)
+		if err != nil {
+			return err
+		}
+		history, err := r.lineage.history(ctx, timeline)
+		if err != nil {
+			return err
+		}
+
+		names := slices.Sorted(maps.Keys(catalog.WALIn(listed)))
+		if len(names) == 0 || !history.Contains(recorded, r.record.Confirmed) {
+			continue
+		}
+		if last := history.Number(names[len(names)-1]); timeline != recorded || last > r.last {
+			r.history, r.last = history, last
+		}
+		break
+	}
+	return nil
+}
+
+// copyFirstIntact copies the first candidate that is intact. All lead to the same data. skipped is a clause about the others.
+func (r *restore) copyFirstIntact(ctx context.Context, candidates, all []catalog.Backup, toEnd bool) (b catalog.Backup, skipped string, err error) {
+	var firstProblem string
+	for _, b := range candidates {
+		if toEnd {
+			if err := r.needWAL(ctx, b); err != nil {
+				return b, "", err
+			}
+		}
+		problem, err := r.tryCopy(ctx, b, all)
+		if err != nil || problem == "" {
+			return b, skipped, err
+		}
+
+		r.call.Say("the backup %s is damaged: %s", b.Label, problem)
+		if firstProblem == "" {
+			firstProblem = fmt.Sprintf("the backup %s is damaged: %s", b.Label, problem)
+			skipped = ", because the later backup " + b.Label + " is damaged"
+		}
+	}
+	return b, "", fmt.Errorf("%s. No earlier backup is intact", firstProblem)
+}
+
+// needWAL finds a gap before the copy, which can take hours.
+func (r *restore) needWAL(ctx context.Context, b catalog.Backup) error {
+	for _, d := range r.history.Directories(r.history.Number(b.FirstWAL), r.last) {
+		listed, err := r.listWAL(ctx, d.Name)
+		if err != nil {
+			return err
+		}
+		sizes := catalog.WALIn(listed)
+		for n := d.First; n <= d.Last; n++ {
+			if name := r.history.Name(n); sizes[name] == 0 {
+				return &lostWAL{name: name, state: "missing"}
+			}
+		}
+	}
+	return nil
+}
+
+// tryCopy returns a clause if the backup is damaged.
+func (r *restore) tryCopy(ctx context.Context, b catalog.Backup, all []catalog.Backup) (problem string, err error) {
+	listed, err := r.listBackup(ctx, b, all)
+	if err != nil {
+		return "", err
+	}
+	manifest, problem, err := r.inspect(ctx, b, listed)
+	if problem != "" || err != nil {
+		return problem, err
+	}
+
+	var mappings []string
+	dirs := []string{r.tools.data}
+	for _, oid := range slices.Sorted(maps.Keys(manifest.Tablespaces)) {
+		path := manifest.Tablespaces[oid]
+		if err := r.checkLocation(path); err != nil {
+			return "", err
+		}
+		dirs = append(dirs, filepath.Join(path, staging))
+		mappings = append(mappings, "--tablespace-map="+oid+"="+filepath.Join(path, staging))
+	}
+	for _, dir := range dirs {
+		if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+			return "", fmt.Errorf("user %s cannot write to %s. Name its owner in runAsUser: %w", r.call.User(), filepath.Dir(dir), err)
+		}
+	}
+	if len(mappings) == 0 {
+		if err := r.call.NeedSpace(r.tools.data, b.Size, "the restore"); err != nil {
+			return "", err
+		}
+	}
+
+	if err = r.copyBackup(ctx, b, mappings); !isDamage(err) {
+		return "", err
+	}
+	problem, err = err.Error(), nil
+	for _, dir := range dirs {
+		err = errors.Join(err, os.RemoveAll(dir))
+	}
+	return problem, err
+}
+
+// admitTablespace checks a directory once, because the replay can drop a tablespace and create another one there.
+func (r *restore) admitTablespace(path string) error {
+	if r.admitted[path] {
+		return nil
+	}
+	return r.checkLocation(path)
+}
+
+// checkLocation creates the directory of a tablespace, and fails if a database has one there. A host path can hold that
+// of the archived set itself, and the replay would overwrite its tables.
+func (r *restore) checkLocation(path string) error {
+	if err := os.MkdirAll(path, 0o700); err != nil {
+		return fmt.Errorf("cannot make %s as user %s: mount a volume there", path, r.call.User())
+	}
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), "PG_"+r.record.Version+"_") }) {
+		return fmt.Errorf("%s on node %s already contains a tablespace, which the restore would overwrite. Mount a volume or an empty directory there",
+			path, r.call.Node())
+	}
+	r.admitted[path] = true
+	return nil
+}
+
+// finish gives the copy its settings back, and points its links at the final locations of the tablespaces.
+func (r *restore) finish(ctx context.Context) error {
+	data := r.tools.data
+	path := filepath.Join(data, autoConf)
+	err := errors.Join(os.RemoveAll(filepath.Join(data, "postmaster.opts")), os.RemoveAll(filepath.Join(data, "backup_label.old")),
+		os.WriteFile(path, r.settings, 0o600))
+	if err != nil {
+		return err
+	}
+
+	// The copy must not run an archive_command that the original's files have from before its archive block. A configuration
+	// that the server cannot read here may have one too.
+	if mode, err := r.tools.command(ctx, "postgres", "-D", data, "-C", "archive_mode").Output(); err != nil || strings.TrimSpace(string(mode)) != "off" {
+		r.call.Say("turning off the archive_mode of the backup's configuration")
+		if err := os.WriteFile(path, append(r.settings, "\narchive_mode = 'off'\n"...), 0o600); err != nil {
+			return err
+		}
+	}
+	return r.relinkTablespaces()
+}
+
+func (r *restore) relinkTablespaces() error {
+	dir := filepath.Join(r.tools.data, "pg_tblspc")
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+
+	unused := maps.Clone(r.admitted)
+	for _, entry := range entries {
+		if entry.Type() != fs.ModeSymlink {
+			continue
+		}
+		link := filepath.Join(dir, entry.Name())
+		location, err := os.Readlink(link)
+		if err != nil {
+			return err
+		}
+		if final, isStaged := strings.CutSuffix(location, "/"+staging); isStaged {
+			delete(unused, final)
+			if err := errors.Join(os.Remove(link), os.Symlink(final, link)); err != nil {
+				return err
+			}
+		}
+	}
+
+	for path := range unused { // the replay has dropped the tablespace, or has created it again in its final location
+		err = errors.Join(err, os.RemoveAll(filepath.Join(path, staging)))
+	}
+	return err
+}

@@ -1,0 +1,138 @@
+package pgarchive
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/catalog"
+)
+
+const (
+	maxBatchBytes  = 256 << 20
+	maxBatchFiles  = 128
+	fetchProcesses = 8
+	// spoolShare is the part of the free space that a batch may take. The spool holds up to four.
+	spoolShare = 32
+)
+
+// spool fetches WAL files ahead of their use. At most one goroutine runs pgBackRest for it, and close waits for that.
+type spool struct {
+	*lineage
+	history catalog.History
+	// data is the data directory. The spool is on its file system, so that the server gets a file without a copy.
+	data, dir string
+	last      catalog.Segment
+	batch     catalog.Segment
+
+	// The files from first up to next were requested. The latest batch begins at pending, and closes done when it ends.
+	first, pending, next catalog.Segment
+	done                 chan struct{}
+	cancel               context.CancelFunc
+}
+
+func newSpool(l *lineage, history catalog.History, data string, last catalog.Segment) (*spool, error) {
+	s := &spool{lineage: l, history: history, data: data, dir: filepath.Join(data, "pg_wal", "supd-spool"), last: last}
+	space, err := archive.SpaceOf(data)
+	if err != nil {
+		return nil, err
+	}
+	bytes := uint64(min(maxBatchBytes, space.Free/spoolShare))
+	s.batch = catalog.Segment(max(1, min(maxBatchFiles, bytes/history.SegmentSize)))
+	return s, os.MkdirAll(s.inbox(), 0o700)
+}
+
+// inbox is where pgBackRest puts the files that it has prefetched.
+func (s *spool) inbox() string { return filepath.Join(s.dir, "archive", stanza, "in") }
+
+func (s *spool) path(n catalog.Segment) string { return filepath.Join(s.inbox(), s.history.Name(n)) }
+
+// lostWAL is the error for a WAL file that is missing or damaged.
+type lostWAL struct{ name, state string }
+
+func (e *lostWAL) Error() string {
+	return fmt.Sprintf("the archive has a gap: the WAL file %s is %s", e.name, e.state)
+}
+
+// get returns the path of a WAL file.
+func (s *spool) get(ctx context.Context, n catalog.Segment) (string, error) {
+	if n < s.first || n >= s.next {
+		if archive.Exists(s.path(n)) {
+			return s.path(n), nil
+		}
+		s.await()
+		s.first = n
+		s.prefetch(ctx, n)
+	}
+	if n >= s.pending {
+		s.await()
+		s.prefetch(ctx, s.next)
+	}
+	if archive.Exists(s.path(n)) {
+		return s.path(n), nil
+	}
+
+	// Only a request for a single file says why it is not there.
+	name := s.history.Name(n)
+	err := s.run(ctx, request{lineage: s.id, args: []string{"archive-get", "--pg1-path=" + s.data, name, s.path(n)}, patience: transferPatience})
+	switch {
+	case hasStatus(err, statusNotFound):
+		return "", &lostWAL{name: name, state: "missing"}
+	case isDamage(err):
+		return "", &lostWAL{name: name, state: "damaged"}
+	default:
+		return s.path(n), err
+	}
+}
+
+// prefetch starts the batch that begins with a file. It runs the worker of pgBackRest's asynchronous archive-get, which
+// shares its connections and listings between the files.
+func (s *spool) prefetch(ctx context.Context, first catalog.Segment) {
+	s.pending, s.next = first, min(first+s.batch, max(first, s.last+1))
+	args := []string{"archive-get:async", "--archive-async", "--spool-path=" + s.dir, "--pg1-path=" + s.data, fmt.Sprint("--process-max=", min(fetchProcesses, s.batch))}
+	wanted := false
+	for n := first; n < s.next; n++ {
+		if !archive.Exists(s.path(n)) {
+			args, wanted = append(args, s.history.Name(n)), true
+		}
+	}
+	if !wanted {
+		return
+	}
+
+	ctx, s.cancel = context.WithCancel(ctx)
+	done := make(chan struct{})
+	s.done = done
+	go func() {
+		defer close(done)
+		if err := s.run(ctx, request{lineage: s.id, args: args, patience: transferPatience, quiet: true}); err != nil && ctx.Err() == nil {
+			s.call.Say("cannot prefetch WAL files, so they are fetched one by one: %v", err)
+		}
+	}()
+}
+
+func (s *spool) await() {
+	if s.done != nil {
+		<-s.done
+		s.cancel()
+		s.done = nil
+	}
+}
+
+// discard removes a file. A later get fetches it again.
+func (s *spool) discard(n catalog.Segment) error {
+	if n >= s.first && n < s.pending {
+		s.first = n + 1
+	}
+	return os.RemoveAll(s.path(n))
+}
+
+func (s *spool) close() error {
+	if s.done != nil {
+		s.cancel()
+	}
+	s.await()
+	return os.RemoveAll(s.dir)
+}

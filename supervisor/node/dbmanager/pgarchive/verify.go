@@ -1,0 +1,173 @@
+package pgarchive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/sys/xslices"
+)
+
+// Test is the command that restores the latest backup and its WAL below a temporary directory, and verifies the result.
+func Test(ctx context.Context, call *archive.Call) error {
+	if err := call.NeedArgs("SCRIPT", "PROGRAMS", "DIRECTORY"); err != nil {
+		return err
+	}
+	run, err := call.Run()
+	if err != nil {
+		return err
+	}
+	repo, err := Open(call, archive.ForArchive)
+	if err != nil {
+		return err
+	}
+
+	work := call.Args[2]
+	r := &recovery{script: call.Args[0], tools: tools{call: call, dir: call.Args[1], data: filepath.Join(work, "data")}}
+	r.admit = func(string) error { // the server would write to the directory of the live tablespace
+		return call.Ask(archive.NeedsBase, "the test cannot replay a tablespace that is newer than the backup. supd takes a new backup, and tests that")
+	}
+	if r.lineage, err = repo.openLineage(ctx, run.Lineage); err != nil {
+		return err
+	}
+	if r.record.Until.IsZero() {
+		return fmt.Errorf("node %s cannot see the backups of lineage %s. A directory must be shared by all nodes", call.Node(), run.Lineage)
+	}
+
+	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700)); err != nil {
+		return fmt.Errorf("cannot create the directory %s: %w", work, err)
+	}
+	err = call.KeepReserve(ctx, work, func(ctx context.Context) error { return r.test(ctx, work) })
+	return errors.Join(err, os.RemoveAll(work))
+}
+
+func (r *recovery) test(ctx context.Context, work string) (err error) {
+	if r.history, err = r.lineage.history(ctx, catalog.TimelineOf(r.record.Segment)); err != nil {
+		return err
+	}
+	r.last = r.history.Number(r.record.Segment)
+	backups, _, err := r.backups(ctx)
+	if err != nil {
+		return err
+	}
+	checked := xslices.Filter(backups, func(b catalog.Backup) bool { return b.Stop <= r.record.Position })
+	target, candidates, err := catalog.NewPostgres(r.record, r.history, checked).PlanRestore(time.Time{})
+	if err != nil {
+		return r.call.Ask(archive.NeedsBase, "%w", err)
+	}
+
+	b := candidates[0]
+	if err := r.call.NeedSpace(work, b.Size, "the restore test"); err != nil {
+		return err
+	}
+	if err := r.copyBackup(ctx, b, []string{"--tablespace-map-all=" + filepath.Join(work, "tablespaces")}); err != nil {
+		if isDamage(err) {
+			r.call.Tell(archive.Report{Needs: archive.NeedsBase, Damaged: b.Label})
+		}
+		return err
+	}
+
+	stop, err := r.replay(ctx, b, target, func(l login) error { return r.checkTables(ctx, l) })
+	if lost, isGap := errors.AsType[*lostWAL](err); isGap {
+		r.call.Tell(archive.Report{Needs: archive.NeedsBase, Damaged: lost.name})
+	} else if errors.Is(err, errServerExited) {
+		r.call.Tell(archive.Report{Needs: archive.NeedsBase})
+	}
+	if err != nil {
+		return err
+	}
+
+	if err := r.checkPages(ctx); err != nil {
+		return err
+	}
+	r.call.Say("restored the backup %s and its WAL up to %s", b.Label, catalog.Readable(stop.LastCommit))
+	return nil
+}
+
+// verifyWith runs one of PostgreSQL's checkers, and asks for a new backup if it finds damage.
+func (r *recovery) verifyWith(ctx context.Context, problem string, env []string, program string, args ...string) error {
+	cmd := r.tools.command(ctx, program, args...)
+	cmd.Env = append(cmd.Env, env...)
+	cmd.Stdout, cmd.Stderr = r.call.Stderr, r.call.Stderr
+	if err := cmd.Run(); err != nil {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		return r.call.Ask(archive.NeedsBase, "%s", problem)
+	}
+	return nil
+}
+
+func (r *recovery) checkTables(ctx context.Context, l login) error {
+	const firstWithAmcheck = 14
+	if l.version < firstWithAmcheck {
+		return nil
+	}
+	if !archive.Exists(filepath.Join(r.tools.dir, "pg_amcheck")) {
+		return r.call.Missing("pg_amcheck", fmt.Sprint("postgresql-client-", l.version))
+	}
+
+	s, err := l.connect(ctx, "postgres")
+	if err != nil {
+		l.user = localAccount
+		if s, err = l.connect(ctx, "postgres"); err != nil {
+			return err
+		}
+	}
+	defer s.close(ctx)
+	if err := disarm(ctx, s, l); err != nil {
+		return err
+	}
+	return r.verifyWith(ctx, "pg_amcheck cannot verify the tables and indexes of the restored database", l.env(),
+		"pg_amcheck", "--all", "--install-missing", "--no-password")
+}
+
+// disarm removes from the copy what could block or fail the test's own statements: the locks of prepared transactions, the
+// settings of roles and databases, and event triggers.
+func disarm(ctx context.Context, s *session, l login) error {
+	prepared, err := s.rows(ctx, "SELECT database, format('ROLLBACK PREPARED %L', gid) FROM pg_prepared_xacts")
+	if err != nil {
+		return err
+	}
+	if err := runInDatabases(ctx, l, prepared); err != nil {
+		return err
+	}
+	if _, err := s.rows(ctx, "DELETE FROM pg_db_role_setting"); err != nil {
+		return err
+	}
+
+	triggers, err := s.rows(ctx, `SELECT datname, 'UPDATE pg_event_trigger SET evtenabled = ''D''' FROM pg_database WHERE datallowconn AND datconnlimit <> -2`)
+	if err != nil {
+		return err
+	}
+	return runInDatabases(ctx, l, triggers)
+}
+
+// runInDatabases takes rows with the name of a database and a statement.
+func runInDatabases(ctx context.Context, l login, rows [][]string) error {
+	for _, row := range rows {
+		s, err := l.connect(ctx, row[0])
+		if err != nil {
+			return err
+		}
+		_, err = s.rows(ctx, row[1])
+		s.close(ctx)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *recovery) checkPages(ctx context.Context) error {
+	checksums, err := r.tools.control(ctx, "Data page checksum version")
+	if err != nil || checksums == 0 {
+		return err
+	}
+	return r.verifyWith(ctx, "the restored database has pages with wrong checksums", nil, "pg_checksums", "--check", "-D", r.tools.data)
+}
