@@ -43,6 +43,9 @@ func (rd Renderer) allowPublic(f *template.Facts) {
 		facts = append(facts, v.Value)
 	}
 	facts = append(facts, programDataPaths(t)...)
+	if t.Restore != nil { // the restore step gets the definition's time in this form
+		facts = append(facts, t.Restore.Target().Format(spec.RestoreTimeLayout))
+	}
 	rd.Redactor.SetPublic(func() string { return strings.Join(append(publicTexts(*t), facts...), "\n") })
 }
 
