@@ -10,6 +10,7 @@ import (
 	"io"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -25,6 +26,7 @@ const (
 	statusNotFound  = 1 // of a command that may find nothing
 	statusChecksum  = 26
 	statusFormat    = 29
+	statusRead      = 42
 	statusDuplicate = 45 // the repository has another WAL file of that name
 	statusMissing   = 55
 	statusCrypto    = 95
@@ -115,11 +117,24 @@ func (r *Repository) run(ctx context.Context, q request) error {
 	case ctx.Err() != nil:
 		return errors.New("pgBackRest was interrupted")
 	case exited:
-		return &toolError{status: exit.ExitCode(), problem: r.explain(exit.ExitCode(), messages.String())}
+		status := innerStatus(exit.ExitCode(), messages.String())
+		return &toolError{status: status, problem: r.explain(status, messages.String())}
 	default:
 		return fmt.Errorf("cannot run pgBackRest: %w", err)
 	}
 }
+
+// innerStatus returns the status of the cause. archive-get reports every failure as one to read, and names the cause's class.
+func innerStatus(status int, messages string) int {
+	classes := map[string]int{"Checksum": statusChecksum, "Format": statusFormat, "FileMissing": statusMissing, "Crypto": statusCrypto}
+	match := errorClass.FindStringSubmatch(messages)
+	if status == statusRead && match != nil && classes[match[1]] != 0 {
+		return classes[match[1]]
+	}
+	return status
+}
+
+var errorClass = regexp.MustCompile(`\[([A-Za-z]+)Error\]`)
 
 // settings returns pgBackRest's options as variables, because other users can see arguments.
 func (r *Repository) settings(q request) (env []string) {
