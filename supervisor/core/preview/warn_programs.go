@@ -7,6 +7,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 
@@ -23,12 +24,12 @@ func ProgramInUseWarnings(v *state.View, ns, program string) []string {
 
 // ChangedProgramWarnings names the Programs that have changed since the set was last applied. They change its members
 // even if the definition is the same.
-func ChangedProgramWarnings(v *state.View, ns, set string, programs func(string) *spec.ProgramSpec) []string {
+func ChangedProgramWarnings(v *state.View, ns, set string, named func(string) *spec.ProgramSpec) []string {
 	s := v.Set(ns, set)
 	if s == nil || s.Deleting {
 		return nil
 	}
-	if changed := changedPrograms(v, s, programs); len(changed) > 0 {
+	if changed := changedPrograms(v, s, named); len(changed) > 0 {
 		return []string{"spec.processes: the members will also pick up the changes made to Program " +
 			human.ShortList(changed) + " since the set was last applied"}
 	}
@@ -36,16 +37,17 @@ func ChangedProgramWarnings(v *state.View, ns, set string, programs func(string)
 }
 
 // changedPrograms lists the Programs that would now give the set a different template.
-func changedPrograms(v *state.View, s *state.Set, programs func(string) *spec.ProgramSpec) (names []string) {
+func changedPrograms(v *state.View, s *state.Set, named func(string) *spec.ProgramSpec) (names []string) {
 	r := v.Revision(s.Meta.Namespace, s.Meta.Name, s.Revision)
 	if r == nil {
 		return nil
 	}
 
-	now, _ := spec.Resolve(s.Spec, programs)
+	now, _ := spec.Resolve(s.Spec, named)
+	now = programs.ForNewRevision(now)
 	all := !sameJSON(spec.Template{Init: now.Init, Scratch: now.Scratch}, spec.Template{Init: r.Template.Init, Scratch: r.Template.Scratch})
 	for i, p := range s.Spec.Processes {
-		if p.Runtime() != spec.EmulatedImage || programs(p.Image) == nil || slices.Contains(names, p.Image) {
+		if p.Runtime() != spec.EmulatedImage || named(p.Image) == nil || slices.Contains(names, p.Image) {
 			continue
 		}
 		if len(p.Command) > 0 && p.Startup == nil && i < len(r.Template.Processes) { // the server may have added this probe
@@ -57,7 +59,7 @@ func changedPrograms(v *state.View, s *state.Set, programs func(string) *spec.Pr
 	}
 
 	for _, step := range s.Spec.Init {
-		if all && step.Runtime() == spec.EmulatedImage && programs(step.Image) != nil && !slices.Contains(names, step.Image) {
+		if all && step.Runtime() == spec.EmulatedImage && named(step.Image) != nil && !slices.Contains(names, step.Image) {
 			names = append(names, step.Image)
 		}
 	}

@@ -139,14 +139,24 @@ func editionOf(scripts map[string]string) (best edition, unedited []string) {
 func Replacements(files []spec.File) map[string]string {
 	replacements := map[string]string{}
 	for dir, scripts := range scriptsByDirectory(files) {
-		e, unedited := editionOf(scripts)
-		if !e.replaceable() {
-			continue
+		for name, text := range replacementsOf(scripts) {
+			replacements[dir+name] = text
 		}
-		for _, name := range unedited {
-			if text, exists := currentScripts()[e.variant][name]; exists {
-				replacements[dir+name] = text
-			}
+	}
+	return replacements
+}
+
+// replacementsOf is Replacements for the scripts of one directory, by name.
+func replacementsOf(scripts map[string]string) map[string]string {
+	e, unedited := editionOf(scripts)
+	if !e.replaceable() {
+		return nil
+	}
+
+	replacements := map[string]string{}
+	for _, name := range unedited {
+		if text, exists := currentScripts()[e.variant][name]; exists {
+			replacements[name] = text
 		}
 	}
 	return replacements

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -22,9 +21,6 @@ const (
 	scriptPath  = "${volume.supd-program}/db/bin/"
 )
 
-// includeLine matches a line in a value of programs.json that stands for the text of files.
-var includeLine = regexp.MustCompile(`(?m)^@.*`)
-
 func mustSucceed(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -33,26 +29,10 @@ func mustSucceed(t *testing.T, err error) {
 }
 
 // releasedScripts returns the scripts of a release as a revision stores them, by variant and name.
-func releasedScripts(t *testing.T, release string) (variants map[string]map[string]string) {
+func releasedScripts(t *testing.T, release string) map[string]map[string]string {
 	t.Helper()
-	index, err := os.ReadFile(filepath.Join(releasedDir, release, "programs.json"))
+	variants, err := readRelease(os.DirFS(releasedDir), release)
 	mustSucceed(t, err)
-	mustSucceed(t, json.Unmarshal(index, &variants))
-
-	include := func(line string) string {
-		var parts []string
-		for file := range strings.FieldsSeq(strings.TrimPrefix(line, "@")) {
-			part, err := os.ReadFile(filepath.Join(releasedDir, release, file))
-			mustSucceed(t, err)
-			parts = append(parts, spec.EscapeTemplate(string(part)))
-		}
-		return strings.Join(parts, "\n")
-	}
-	for _, scripts := range variants {
-		for name, value := range scripts {
-			scripts[name] = includeLine.ReplaceAllStringFunc(value, include)
-		}
-	}
 	return variants
 }
 
@@ -188,6 +168,32 @@ func TestSavedCopyOfAReleaseCountsAsUnedited(t *testing.T) {
 			if !b.IsBaseOf(saved) {
 				t.Errorf("the copy of %s from %s counts as edited", b.Name(), release)
 			}
+		}
+	}
+}
+
+func TestNewRevisionsStoreTheScriptsOfTheLastRelease(t *testing.T) {
+	t.Parallel()
+	stored := func(scripts map[string]string) []spec.File {
+		return ForNewRevision(spec.Template{Processes: []spec.Process{{Name: "db", Files: asFiles(scripts)}}}).Processes[0].Files
+	}
+	released := releasedScripts(t, "51a01025")
+	for variant, current := range currentScripts() {
+		if !slices.Equal(stored(current), asFiles(released[variant])) {
+			t.Errorf("%s: a new revision does not store the released scripts", variant)
+		}
+	}
+
+	for name, keepsOthers := range map[string]bool{"common.sh": true, "replication.sh": true, archiveCommand: true, "psql": false} {
+		edited := maps.Clone(currentScripts()["postgres+failover"])
+		edited[name] += "# edited\n"
+		want := maps.Clone(released["postgres+failover"])
+		want[name] = edited[name]
+		if keepsOthers {
+			want = edited
+		}
+		if !slices.Equal(stored(edited), asFiles(want)) {
+			t.Errorf("after an edit of %s, the revision has the wrong scripts (want the current ones: %t)", name, keepsOthers)
 		}
 	}
 }

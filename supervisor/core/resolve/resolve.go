@@ -263,6 +263,15 @@ func (im Images) tolerated() func(message string) bool {
 // Settle returns the template to store, and warnings of Programs that have changed. A set that has only built-in
 // Programs keeps the text that it runs with until its definition changes, so a new supd restarts none of its members.
 func (im Images) Settle(tpl spec.Template) (spec.Template, []string) {
+	tpl, warnings := im.keepStored(tpl)
+	if im.revision != nil && tpl.Hash() == im.revision.Template.Hash() {
+		return tpl, warnings
+	}
+	return programs.ForNewRevision(tpl), warnings
+}
+
+// keepStored is Settle without the choice of a new revision's scripts.
+func (im Images) keepStored(tpl spec.Template) (spec.Template, []string) {
 	switch {
 	case tpl.PullsImages():
 		return im.settlePulled(tpl), nil
