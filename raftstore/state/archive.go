@@ -111,6 +111,12 @@ func (v *View) IsRestoring(s *Set, m *Member) bool {
 	return m.Seen.Log == spec.InitProcess(spec.RestoreStep) && n != nil && n.State == spec.NodeReady
 }
 
+// HasServed reports whether an empty volume means that the set has lost its data, so that its restore must not run again.
+// With failover, Duty.Initialize decides that. A definition that deletes its only volume at a scale to 0 asks for a new start.
+func (s *Set) HasServed() bool {
+	return s.Formed && s.Spec.Failover == nil && s.Spec.VolumeRetention.WhenScaled != spec.Delete
+}
+
 // Restored is the result of the restore that has filled a set.
 type Restored struct {
 	At time.Time `json:"at"`

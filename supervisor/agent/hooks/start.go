@@ -163,6 +163,7 @@ func (hr *Runner) attempt(ctx context.Context, s initCall, attempt int) (err err
 		return hr.try(ctx, c)
 	}
 
+	c.run.Env = withVar(c.run.Env, "SUP_SERVED", strconv.FormatBool(hr.Part.Set.HasServed()))
 	s.results.Restored, err = hr.restoreStep(ctx, c, s.part)
 	return err
 }

@@ -258,6 +258,8 @@ func (t *setTracer) describeRestore(p *problem, ms memberState) {
 	atRestoreStep := t.set.Spec.Restore != nil && ms.member.Seen.Log == spec.InitProcess(spec.RestoreStep)
 	switch {
 	case !atRestoreStep:
+	case ms.reason == spec.ReasonInitFailed && t.set.HasServed():
+		t.describeLostData(p)
 	case ms.reason == spec.ReasonInitFailed:
 		p.verb = verb{"cannot be restored from the archive", "cannot be restored from the archive"}
 		p.Next = "supd retries the restore with backoff, and never starts an empty database instead. " +
@@ -266,4 +268,17 @@ func (t *setTracer) describeRestore(p *problem, ms memberState) {
 		p.verb = verb{"is being restored from the archive", "are being restored from the archive"}
 		p.Next = "the member starts when the restore is complete. A restore has no time limit, and its log shows the progress"
 	}
+}
+
+// describeLostData rewords the entry of a restored set whose restore step no longer finds its data.
+func (t *setTracer) describeLostData(p *problem) {
+	p.verb = verb{"cannot find its data", "cannot find their data"}
+	p.Next = "the set stays down, because a set that has served never repeats its first restore. If its disk is not mounted, mount it. "
+	if t.set.Archive == nil {
+		p.Next += "To restore the old data again, delete the set, release its volumes, and apply the definition"
+		return
+	}
+
+	p.Next += "If the data is lost, restore the set's own archive into a new set"
+	p.offer(t.command("restore " + t.ref.Name + " --as " + t.ref.Name + "-restored --wait"))
 }

@@ -15,6 +15,7 @@ complain() { echo "supd-problem: $*" >&2; }
 restore() {
   local location=$PROGRAM_RESTORE_LOCATION
   if [ "$SUP_INITIALIZE" = false ] || has_data; then return 0; fi
+  [ "$SUP_SERVED" != true ] || die "the volume has no database, although the set has served. Repeating its first restore would bring back old data"
   [[ $location = s3://* || ! -e $location || -r $location ]] || die "user $USER cannot read the repository. Give its files to that user on all nodes"
   restore_data
 }
