@@ -14,6 +14,7 @@ import (
 
 // Reasons of the warnings about an archive. Its failures have the reasons of ordinary backups.
 const (
+	reasonArchiveEmpty        = "ArchiveEmpty"
 	reasonArchiveGap          = "ArchiveGap"
 	reasonArchiveDamaged      = "ArchiveDamaged"
 	reasonArchiveWarning      = "ArchiveWarning"
@@ -156,6 +157,7 @@ func (t *setTracer) addArchive() {
 		return
 	}
 
+	t.addNothingRecoverable()
 	t.addMissingPart()
 	t.addCheckWarning()
 	check, _ := t.View.Backup(t.set, spec.ArchiveCheck)
@@ -164,6 +166,25 @@ func (t *setTracer) addArchive() {
 			t.addProgramMember(m, reasonArchiveInaccessible, func(p *problem) { t.describeInaccessible(p, m) })
 		}
 	}
+}
+
+// addNothingRecoverable lists a set that serves while its lineage has no window, as after its first start or an upgrade. A
+// failed backup has its own entry, which says the same.
+func (t *setTracer) addNothingRecoverable() {
+	a := t.set.Archive
+	base, _ := t.View.Backup(t.set, spec.ArchiveBase)
+	check, _ := t.View.Backup(t.set, spec.ArchiveCheck)
+	if !a.Window.From.IsZero() || t.ready == 0 || base.Failures > 0 || check.Failures > 0 {
+		return
+	}
+
+	t.entry(t.ref, reasonArchiveEmpty, func(p *problem) {
+		p.Severity = api.SeverityWaiting
+		p.Title = "the current data of " + t.ref.Name + " cannot be restored yet"
+		p.Message = "lineage " + a.Lineage + " of the archive has no checked base backup"
+		p.Next = "the set is recoverable as soon as a base backup and its check have succeeded"
+		p.offer(t.command("wait sts/" + t.ref.Name + " --for=condition=BackedUp"))
+	})
 }
 
 // addMissingPart lists a part that a check has recently found missing. While there is no window, the check's failure
