@@ -61,3 +61,22 @@ func (b *BuiltIn) archive() *spec.ProgramArchive {
 		Scripts:    scripts,
 	}
 }
+
+// bucketProblems warns of a bucket whose name the distributions' pgBackRest refuses.
+func (b *BuiltIn) bucketProblems(set *spec.StatefulSetSpec) (problems []spec.Problem) {
+	check := func(path, repository string) {
+		bucket, _, _ := strings.Cut(strings.TrimPrefix(repository, "s3://"), "/")
+		if b.script == "postgres.sh" && spec.IsBucket(repository) && strings.Contains(bucket, ".") {
+			problems = append(problems, spec.Problem{Path: path, Warning: true, Message: "pgBackRest before version 2.58 refuses a bucket with a dot in its name, " +
+				"and Debian 12 and 13 have such versions. Use another bucket, or install a newer pgBackRest"})
+		}
+	}
+
+	if set.Archive != nil {
+		check("spec.archive.to", set.Archive.To)
+	}
+	if set.Restore != nil {
+		check("spec.restore.from", set.Restore.From)
+	}
+	return problems
+}

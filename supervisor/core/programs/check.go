@@ -53,6 +53,7 @@ func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Pro
 
 	if index == 0 {
 		out = append(out, b.tlsProblems(set)...)
+		out = append(out, b.bucketProblems(set)...)
 	}
 	if index >= 0 {
 		for _, r := range b.differences(use.Env, texts, p) {

@@ -180,3 +180,31 @@ func TestMirrorsOfBitnamiAreRefusedByTheirTag(t *testing.T) {
 		}
 	}
 }
+
+func TestApplyWarnsOfABucketThatPgBackRestRefuses(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		image, repository string
+		want              []string
+	}{
+		{"postgres", "s3://backups.example.com/prod", []string{"spec.archive.to", "spec.restore.from"}},
+		{"postgres", "s3://backups/v1.0", nil},
+		{"postgres", "/srv/backups.d", nil},
+		{"redis", "s3://backups.example.com/prod", nil},
+	} {
+		set := &spec.StatefulSetSpec{
+			Processes: []spec.Process{{Name: "db", Exec: spec.Exec{Image: c.image}}},
+			Archive:   &spec.ArchiveSpec{To: c.repository},
+			Restore:   &spec.RestoreSpec{From: c.repository},
+		}
+		var got []string
+		for _, p := range programs.For(c.image).Check(set, set.Images()[0]) {
+			if p.Warning && strings.Contains(p.Message, "a dot in its name") {
+				got = append(got, p.Path)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s in %s: got warnings at %v, want %v", c.image, c.repository, got, c.want)
+		}
+	}
+}
