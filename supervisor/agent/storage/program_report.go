@@ -35,9 +35,10 @@ func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramR
 	outside, outsideErr := programFiles(mb.renderer.Dir(), programs.OutsideFile)
 	warnings, warningsErr := programFiles(mb.renderer.Dir(), programs.WarningFile)
 	archive, archiveErr := programFiles(mb.renderer.Dir(), programs.ArchiveFile)
+	collations, collationsErr := programFiles(mb.renderer.Dir(), programs.CollationsFile)
 	starts, keptErr := mb.keptStarts()
 	left, leftErr := mb.leftByEarlierServer()
-	if err := errors.Join(outsideErr, warningsErr, archiveErr, keptErr, leftErr); err != nil {
+	if err := errors.Join(outsideErr, warningsErr, archiveErr, collationsErr, keptErr, leftErr); err != nil {
 		return report, err
 	}
 
@@ -48,6 +49,9 @@ func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramR
 	for _, program := range watched {
 		addOutside(&report, program.Process, outside[program.Process])
 		warning, _, _ := strings.Cut(warnings[program.Process], "\n")
+		if names := collations[program.Process]; names != "" { // it takes precedence, because queries can return wrong results
+			warning = programs.CollationWarning + names
+		}
 		report.Warning = cmp.Or(report.Warning, failure.OneLine(warning))
 		report.Archive = cmp.Or(report.Archive, failure.OneLine(archive[program.Process]))
 		report.OldScripts = report.OldScripts || mb.runsOldScripts(program)

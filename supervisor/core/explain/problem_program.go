@@ -15,6 +15,7 @@ const (
 	reasonDataKept        = "DataKept"
 	reasonDataUnchecked   = "DataUnchecked"
 	reasonFilesNotKept    = "FilesNotInVolume"
+	reasonCollation       = "CollationChanged"
 )
 
 // addProgramReports lists the members that run outdated scripts, or have data outside their volumes.
@@ -91,7 +92,15 @@ func (t *setTracer) describeDataAtRisk(p *problem, m *state.Member) {
 
 func (t *setTracer) addProgramWarnings(m *state.Member) {
 	report := m.Seen.Program
-	if report.Warning != "" {
+	if strings.HasPrefix(report.Warning, programs.CollationWarning) {
+		t.addProgramMember(m, reasonCollation, func(p *problem) {
+			p.verb = verb{"may sort text differently than its indexes", "may sort text differently than their indexes"}
+			p.Message = report.Warning + ". Indexes on text can return wrong results, and can accept duplicates"
+			p.Next = "give all members the same libraries. Then run REINDEX DATABASE NAME and ALTER DATABASE NAME REFRESH COLLATION VERSION " +
+				"in each of those databases on the primary"
+			p.offer(t.command("describe member " + m.Name()))
+		})
+	} else if report.Warning != "" {
 		t.addProgramMember(m, reasonFilesNotKept, func(p *problem) {
 			p.verb = verb{"uses files that do not survive a restart", "use files that do not survive a restart"}
 			p.Message = report.Warning

@@ -28,9 +28,15 @@ const (
 	OutsideFile = "supd-outside"
 	// WarningFile has one line for each problem that did not prevent the start.
 	WarningFile = "supd-warning"
+	// CollationsFile exists while the collations of some databases have another version than they have recorded. It has
+	// one line with their names.
+	CollationsFile = "supd-collations"
 	// ArchiveFile exists while the server cannot use the repository of the set's archive. It has one line with the cause.
 	ArchiveFile = "supd-archive-problem"
 )
+
+// CollationWarning precedes the content of CollationsFile in the warning of a member.
+const CollationWarning = "the C library or ICU has another collation version than these databases have recorded: "
 
 // KeptSharedMemory is part of each path in ProtectedFile that stands for data in /dev/shm. DataCommand's "keep" copies
 // the data to that path.

@@ -4,6 +4,9 @@
 # NAME-data.sh sets server_name to the name of the server's process, and defines two functions:
 #   - locations prints KIND, a tab and PATH for each location that the server uses.
 #   - rescue moves the data of the movable locations into the volume.
+# It may replace inspect_server, which each check runs.
+
+inspect_server() { :; }
 
 # is_server PID succeeds if the process is a server of this kind. The script that starts the server has the same name, and
 # its data guard runs the same program to read its settings.
@@ -76,6 +79,7 @@ check() {
     [ -e "$run/supd-checked" ] || record_start "$pid"
     echo "$pid $list" >"$run/locations"
   fi
+  inspect_server
 
   # The list is incomplete if the server has exited meanwhile. In a misplaced directory, it may write files of any name.
   [ -e "$run/supd-checked-until" ] || return 0

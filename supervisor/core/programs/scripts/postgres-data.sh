@@ -21,6 +21,38 @@ locations() {
   done
 }
 
+# mismatched_databases prints the databases whose collation has changed since they recorded its version.
+mismatched_databases() {
+  local dir query="SELECT string_agg(quote_ident(datname), ', ' ORDER BY datname) FROM pg_catalog.pg_database
+    WHERE datallowconn AND datcollversion <> pg_catalog.pg_database_collation_actual_version(oid)"
+  dir=$(tools) || return
+  from_file POSTGRES_USER POSTGRES_PASSWORD
+  env -u PGHOSTADDR -u PGSERVICE PGPASSWORD="$POSTGRES_PASSWORD" PGCONNECT_TIMEOUT=3 PGOPTIONS='-c statement_timeout=3s' \
+    "$dir/psql" -XAtqw -h "${lock[4]}" -p "${lock[3]}" -U "${POSTGRES_USER:-postgres}" -d postgres -c "$query"
+}
+
+# inspect_server compares the collation versions after each start, so it covers restores, moves, upgrades and new images or
+# libraries alike. It repeats that while they differ, or while the query fails. Versions before 15 do not record them.
+inspect_server() {
+  local lock names checked_pid='' due=0 report=$run/supd-collations
+  mapfile -t lock 2>/dev/null <"$working/postmaster.pid" || return 0 # the server has exited
+  [[ ${lock[7]} = ready* && -n ${lock[4]} ]] && (($(<"$working/PG_VERSION") >= 15)) || return 0
+  [ ! -s "$run/collations-due" ] || read -r checked_pid due <"$run/collations-due"
+  if [[ $checked_pid = "$pid" ]] && [[ $due = never || $EPOCHSECONDS -lt $due ]]; then return 0; fi
+
+  if ! names=$(mismatched_databases); then
+    say "cannot compare the collation versions"
+    due=$((EPOCHSECONDS + 600))
+  elif [ -n "$names" ]; then
+    save "$report" <<<"$names"
+    due=$((EPOCHSECONDS + 20))
+  else
+    rm -f "$report"
+    due=never
+  fi
+  echo "$pid $due" >"$run/collations-due"
+}
+
 rescue() {
   local link location target version
   for link in "$data"/pg_tblspc/*; do

@@ -87,11 +87,14 @@ use_server() {
   export PGHOST=${lock[4]} PGPORT=${lock[3]} PGUSER=${POSTGRES_USER:-postgres} PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=30
 }
 
+statements=''
+
 # alone PROGRAMS DIR QUERY ARG... prints the result of a query on a stopped database. The server first recovers from a crash.
+# It runs the lines of the variable statements before the query.
 alone() {
   rm -f "$scratch/result"
   "$1/postgres" --single -D "$2" "${private_server[@]}" -c exit_on_error=on "${@:4}" template1 \
-    <<<"COPY (${3//$'\n'/ }) TO '$scratch/result'" &>"$scratch/single.log" || fail_with "$scratch/single.log" "cannot read the database in $2"
+    <<<"$statements"$'\n'"COPY (${3//$'\n'/ }) TO '$scratch/result'" &>"$scratch/single.log" || fail_with "$scratch/single.log" "cannot read the database in $2"
   cat "$scratch/result"
 }
 
@@ -139,7 +142,7 @@ write_settings() {
   echo 'local all all trust' >"$scratch/hba.conf"
   {
     echo "hba_file = '$scratch/hba.conf'"
-    echo "max_replication_slots = $((${#slots[@]} + 1000))" # it also limits the origins of subscriptions
+    echo "max_replication_slots = $((${#slots[@]} + 1000))"
     for pair in wal_level max_wal_senders max_connections max_worker_processes max_prepared_transactions:max_prepared_xacts; do
       value=$(old_control "${pair#*:} setting")
       echo "${pair%:*} = $value"
@@ -153,10 +156,12 @@ write_settings() {
 
 # run_pg_upgrade DIR ARG... runs pg_upgrade for the new database in a directory. If it fails, this prints its reports and exits.
 run_pg_upgrade() {
-  local file settings="${private_server[*]} -c config_file=$scratch/server.conf"
+  local file old_origins new_origins settings="${private_server[*]} -c config_file=$scratch/server.conf"
+  old_origins=$(origin_limit "$PGDATA")
+  new_origins=$(origin_limit "$1")
   cd "$scratch" || exit
   if named "$new/pg_upgrade" -b "$old" -B "$new" -d "$PGDATA" -D "$1" -U "$superuser" -s "$scratch" -P $temporary_port \
-    -o "$settings" -O "$settings" "${@:2}" 2>&1 | tee "$scratch/pg_upgrade.log" | sed -unE 's/^([A-Z].*[^ ]) +ok$/pg_upgrade: \1/p'; then
+    -o "$settings -c $old_origins" -O "$settings -c $new_origins" "${@:2}" 2>&1 | tee "$scratch/pg_upgrade.log" | sed -unE 's/^([A-Z].*[^ ]) +ok$/pg_upgrade: \1/p'; then
     return
   fi
 
@@ -249,6 +254,31 @@ check_extensions() {
     [[ -z $name ]] || matches -xF -- "$name" <<<"$available" ||
       fail "database $database uses the extension $name, which PostgreSQL $to on node $SUP_NODE does not have. Install it for version $to, or drop it"
   done <<<"$used"
+}
+
+# collation_probes is a query for statements that repeat each versioned collation of a database or of its indexes, and note
+# those whose version differs. The columns for the locale depend on the version of PostgreSQL.
+collation_probes="SELECT translate(format('CREATE COLLATION probe (provider = %s, locale = %L);
+    INSERT INTO changed SELECT %L FROM pg_collation WHERE collname = ''probe'' AND collversion <> %L; DROP COLLATION probe;',
+    CASE provider WHEN 'i' THEN 'icu' ELSE 'libc' END, locale, name, version), E'\n', ' ')
+  FROM (
+    SELECT d ->> 'datlocprovider', coalesce(d ->> 'datlocale', d ->> 'daticulocale', d ->> 'datcollate'), d ->> 'datcollversion', 'database ' || datname
+      FROM pg_catalog.pg_database t, to_jsonb(t) d WHERE datname = current_database()
+    UNION SELECT collprovider::text, coalesce(c ->> 'colllocale', c ->> 'colliculocale', c ->> 'collcollate'), collversion,
+        format('collation %I in database %s', collname, current_database())
+      FROM pg_catalog.pg_collation t, to_jsonb(t) c WHERE t.oid IN (SELECT unnest(indcollation::oid[]) FROM pg_catalog.pg_index)
+  ) used (provider, locale, version, name) WHERE provider IN ('c', 'i') AND version IS NOT NULL"
+
+# check_collations warns if the new version's libraries may sort text differently. A locale that the trial database's
+# encoding does not support cannot be compared.
+check_collations() {
+  local statements changed
+  echo "comparing the collations"
+  statements=$(each_database "$collation_probes")
+  statements=$'CREATE TEMPORARY TABLE changed (name text)\n'$statements
+  changed=$(alone "$new" "$scratch/trial" 'SELECT name FROM changed' -c exit_on_error=off)
+  [ -z "$changed" ] || caution "PostgreSQL $to has another version of the sort order of ${changed//$'\n'/, }." \
+    "Indexes on text can return wrong results after the upgrade, until you rebuild them with REINDEX DATABASE"
 }
 
 # check_archiver has pgBackRest read the trial database. Its version number would not show which versions a distribution's build supports.
@@ -365,6 +395,7 @@ check() {
   check_archiver
   check_settings
   check_extensions
+  check_collations
   [ "$standby" = f ] || return 0
 
   check_slots
@@ -412,7 +443,7 @@ undo_attempt() {
 
 # build_new runs pg_upgrade, which links the old tables into the new database.
 build_new() {
-  local arguments superuser properties state
+  local arguments superuser properties state origins
   mkdir -p "$work"
   if [ ! -e "$work/arguments" ]; then
     save "$work/arguments" <"$PGDATA/postmaster.opts"
@@ -427,7 +458,8 @@ build_new() {
   if [[ $state = 'shut down' && ! -e $work/unlogged ]]; then link_unlogged; fi
   [ "$state" = 'shut down' ] || echo "recovering the old database"
   write_settings
-  properties=$(alone "$old" "$PGDATA" "$identity" -c "config_file=$scratch/server.conf")
+  origins=$(origin_limit "$PGDATA")
+  properties=$(alone "$old" "$PGDATA" "$identity" -c "config_file=$scratch/server.conf" -c "$origins")
   [ ! -e "$work/unlogged" ] || return_unlogged
 
   create_new "$work/new" "$properties"
