@@ -39,8 +39,8 @@ type adminAction struct {
 	forks bool
 	// slow actions take more than a minute, and are left to long walks.
 	slow bool
-	// only names the database of an action that does not apply to all.
-	only string
+	// only names the databases of an action that does not apply to all.
+	only []string
 }
 
 // adminTask is one execution of an action.
@@ -69,6 +69,13 @@ var adminActions = []adminAction{
 	{name: "exhaust the connections", do: (*adminTask).exhaustConnections, harmless: true},
 	{name: "promote a replica manually", do: (*adminTask).promoteManually, harmless: true},
 	{name: "block the replication port", do: (*adminTask).blockReplication, obstructs: true},
+	{name: "attach an asynchronous replica", do: (*adminTask).attachAsynchronous, harmless: true},
+	{name: "attach a replica that acknowledges", do: (*adminTask).attachAcknowledging, harmless: true, forks: true},
+	{name: "attach a replica in a partition", do: (*adminTask).attachInPartition, obstructs: true},
+	{name: "remove supd's accounts", do: (*adminTask).removeAccounts, harmless: true},
+	{name: "break new sessions", do: (*adminTask).breakSessions, harmless: true},
+	{name: "change the language", do: (*adminTask).changeLanguage, harmless: true, only: []string{"postgres-ha", "mariadb-ha"}},
+	{name: "apply one firewall to all hosts", do: (*adminTask).applyFirewall, harmless: true, obstructs: true},
 
 	{name: "switch over", do: supctlAction("switchover SET --wait")},
 	{name: "fail over", do: supctlAction("failover SET --wait")},
@@ -89,8 +96,8 @@ var adminActions = []adminAction{
 	{name: "delete and bring back", do: (*adminTask).deleteAndBringBack, forks: true},
 
 	{name: "copy slowly", do: (*adminTask).copySlowly, harmless: true, slow: true},
-	{name: "load slowly", do: slowRedis("key-load-delay"), harmless: true, slow: true, only: "redis-ha"},
-	{name: "save slowly", do: slowRedis("rdb-key-save-delay"), harmless: true, slow: true, only: "redis-ha"},
+	{name: "load slowly", do: slowRedis("key-load-delay"), harmless: true, slow: true, only: []string{"redis-ha"}},
+	{name: "save slowly", do: slowRedis("rdb-key-save-delay"), harmless: true, slow: true, only: []string{"redis-ha"}},
 }
 
 func supctlAction(command string) func(*adminTask, context.Context) error {
@@ -229,15 +236,18 @@ func (a *adminTask) exhaustConnections(ctx context.Context) error {
 
 // blockReplication drops what the primary's port sends to the other nodes. Clients and supd still reach the host.
 func (a *adminTask) blockReplication(ctx context.Context) error {
+	err := a.dropReplies(ctx, "10.77.0.0/29")
+	a.clock.sleep(ctx, nuisanceTime) // outageLimit is measured on this clock
+	return err
+}
+
+// dropReplies drops what the primary's port sends to a range of addresses.
+func (a *adminTask) dropReplies(ctx context.Context, addresses string) error {
 	host := hostNumber(a.primary.Spec.Node)
-	rule := fmt.Sprintf("priority %d to 10.77.0.0/29 ipproto tcp sport %[1]d blackhole", a.engine.port)
 	a.later(func(ctx context.Context) error {
 		return a.sh(ctx, host, fmt.Sprintf("ip rule flush priority %d", a.engine.port))
 	})
-
-	err := a.sh(ctx, host, "ip rule add "+rule)
-	a.clock.sleep(ctx, nuisanceTime) // outageLimit is measured on this clock
-	return err
+	return a.sh(ctx, host, fmt.Sprintf("ip rule add priority %d to %s ipproto tcp sport %[1]d blackhole", a.engine.port, addresses))
 }
 
 // forceFailover promotes a replica without waiting for an election, and later rebuilds the members that this skips.

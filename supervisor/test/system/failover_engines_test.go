@@ -51,7 +51,29 @@ type databaseEngine struct {
 	lowerLimit, raiseLimit string
 	sessionsToExhaust      int
 
+	// removeAccounts also ends the replicas' connections. showAccounts fails while one of supd's accounts is missing.
+	removeAccounts, showAccounts string
+	// Each of breakSessions makes the primary refuse supd's new sessions with an error that the scripts do not name.
+	breakSessions []string
+	// repairSessions is a shell command for the host of the server at $HOST. It is empty if supd can repair the sessions.
+	repairSessions string
+	// speakGerman and speakEnglish change the language of the server's messages.
+	speakGerman, speakEnglish string
+
+	outsider   outsideReplica
 	weakenings []weakening
+}
+
+// outsideReplica describes a replica that is not a member.
+type outsideReplica struct {
+	// prepare runs on the primary.
+	prepare string
+	// run is a shell command that replicates from $HOST. $PASSWORD is that of supd_replication, and $ACKNOWLEDGES is 0 or 1.
+	run string
+	// list makes a server print the addresses of the clients that replicate from it.
+	list string
+	// alwaysAcknowledges means that only the replica of a replica is asynchronous.
+	alwaysAcknowledges bool
 }
 
 // weakening is a change of a setting that a guarantee depends on.
@@ -114,9 +136,43 @@ func postgresEngine(t *testing.T) *databaseEngine {
 		setPassword:       "ALTER ROLE postgres PASSWORD 'NEW';",
 		sessionsToExhaust: 105,
 
+		removeAccounts: `DROP OWNED BY supd_replication; DROP ROLE supd_replication, supd_local;
+			SELECT pg_terminate_backend(pid) FROM pg_stat_replication;`,
+		showAccounts: "SELECT 'supd_replication'::regrole, 'supd_local'::regrole;",
+		breakSessions: []string{
+			"ALTER ROLE ALL SET session_preload_libraries = absent;", "ALTER DATABASE postgres SET local_preload_libraries = absent;",
+		},
+		repairSessions: `ACCOUNT=dba PASSWORD=dba
+			export PGOPTIONS='-c session_preload_libraries= -c local_preload_libraries= -c synchronous_commit=local'
+			echo 'ALTER ROLE ALL RESET session_preload_libraries; ALTER DATABASE postgres RESET local_preload_libraries' | (` + psql + `)`,
+		speakGerman:  "ALTER SYSTEM SET lc_messages = 'de_DE.utf8'; SELECT pg_reload_conf();",
+		speakEnglish: "ALTER SYSTEM RESET lc_messages; SELECT pg_reload_conf();",
+
+		outsider: outsideReplica{
+			run: `rm -rf /root/wal && mkdir /root/wal
+				[ "$ACKNOWLEDGES" = 0 ] || export PGAPPNAME=supd_replica
+				PGPASSWORD=$PASSWORD exec /usr/lib/postgresql/*/bin/pg_receivewal --synchronous -D /root/wal -h "$HOST" -U supd_replication`,
+			list: "SELECT client_addr FROM pg_stat_replication WHERE state = 'streaming';",
+		},
+
 		weakenings: []weakening{alterSystem("synchronous_standby_names", ""), alterSystem("synchronous_commit", "off"), alterSystem("fsync", "off")},
 	}
 }
+
+// outsideMariaDB is a server that only stores the primary's new transactions in its relay log.
+const outsideMariaDB = `set -e
+	small='--datadir=/root/report --user=root --innodb-log-file-size=4M --innodb-buffer-pool-size=16M'
+	[ -e /root/report ] || mariadb-install-db --no-defaults $small --skip-test-db >/dev/null
+	rm -f /root/report/*.info /root/report/relay.*
+	position=$(mariadb --no-defaults --skip-ssl -h "$HOST" -u dba -pdba -NBe 'SELECT @@gtid_binlog_pos')
+	mariadbd --no-defaults $small --skip-networking --socket=/root/report.sock --server-id=4000000000 --relay-log=relay \
+		"--rpl-semi-sync-slave-enabled=$ACKNOWLEDGES" &
+	until mariadb --no-defaults -S /root/report.sock -e 'DO 0' 2>/dev/null; do sleep 0.2; done
+	mariadb --no-defaults -S /root/report.sock -e "SET GLOBAL gtid_slave_pos = '$position';
+		CHANGE MASTER TO master_host = '$HOST', master_user = 'report', master_password = 'report', master_ssl = 0,
+			master_use_gtid = slave_pos, master_connect_retry = 1;
+		START SLAVE IO_THREAD"
+	wait`
 
 func mariaDBEngine(t *testing.T) *databaseEngine {
 	setGlobal := func(setting, value string) weakening {
@@ -153,6 +209,22 @@ func mariaDBEngine(t *testing.T) *databaseEngine {
 		lowerLimit:        "SET GLOBAL max_connections = 20;",
 		raiseLimit:        "SET GLOBAL max_connections = DEFAULT;",
 		sessionsToExhaust: 25,
+
+		removeAccounts: "DROP USER supd_replication, supd_admin@localhost; KILL USER supd_replication;",
+		showAccounts:   "SHOW GRANTS FOR supd_replication; SHOW GRANTS FOR supd_admin@localhost;",
+		breakSessions: []string{
+			`SET sql_log_bin = 0; UPDATE mysql.global_priv SET priv = JSON_SET(priv, '$.plugin', 'absent') WHERE user = 'supd_admin';
+				FLUSH PRIVILEGES; KILL USER supd_admin;`,
+			"SET sql_log_bin = 0; REVOKE ALL, GRANT OPTION FROM supd_admin@localhost; KILL USER supd_admin;",
+		},
+		speakGerman:  "SET GLOBAL lc_messages = de_DE;",
+		speakEnglish: "SET GLOBAL lc_messages = DEFAULT;",
+
+		outsider: outsideReplica{
+			prepare: "CREATE USER IF NOT EXISTS report IDENTIFIED BY 'report'; GRANT REPLICATION SLAVE ON *.* TO report;",
+			run:     outsideMariaDB,
+			list:    "SELECT host FROM information_schema.PROCESSLIST WHERE command = 'Binlog Dump';",
+		},
 
 		weakenings: []weakening{
 			setGlobal("rpl_semi_sync_master_enabled", "0"), setGlobal("rpl_semi_sync_master_timeout", "100"), setGlobal("sync_binlog", "0"), writableReplica,
@@ -198,6 +270,19 @@ func redisEngine(t *testing.T) *databaseEngine {
 		lowerLimit:        "CONFIG SET maxclients 20",
 		raiseLimit:        "CONFIG SET maxclients 1000",
 		sessionsToExhaust: 25,
+
+		removeAccounts: "ACL DELUSER supd_replication",
+		showAccounts:   "ACL DRYRUN supd_replication PING",
+		breakSessions:  []string{"ACL SETUSER default nopass\nCONFIG SET protected-mode yes\nCLIENT KILL USER supd_replication TYPE normal"},
+		repairSessions: `printf '%s\n' 'AUTH dba dba' 'CONFIG SET protected-mode no' 'ACL SETUSER default resetpass >` + superuserPassword + `' QUIT |
+			socat -t 10 - "TCP:$HOST:6379,bind=127.0.0.1" | grep -c OK | grep -x 4`,
+
+		outsider: outsideReplica{
+			run: `exec redis-server --port 7000 --dir /root --dbfilename outside.rdb --save '' --replicaof "$HOST" 6379 \
+				--masteruser supd_replication --masterauth "$PASSWORD" --logfile /root/outside.log`,
+			list:               "ROLE",
+			alwaysAcknowledges: true,
+		},
 
 		weakenings: []weakening{configSet("appendonly", "no"), configSet("min-replicas-to-write", "0"), writableReplica},
 	}

@@ -15,6 +15,8 @@ import (
 const (
 	// firstFailoverRelease trusted its last orders, instead of observing the databases.
 	firstFailoverRelease = "c4f07b1"
+	// trustingRelease took every replica for a member, and recognized a server's errors by their text.
+	trustingRelease = "51a01025"
 	// currentInstallation is where hosts that run a release keep the current build, which make install would put into /usr/local.
 	currentInstallation = "/opt/current"
 )
@@ -36,13 +38,30 @@ func installRelease(t *testing.T, lab *labtest.Lab, commit string) {
 	}
 }
 
-// failoverMutations are rounds in which firstFailoverRelease violates an invariant with each database.
-var failoverMutations = []struct {
+// failoverMutation is a round in which a release violates an invariant with each database.
+type failoverMutation struct {
 	name    string
 	actions []string
 	// want lists for each database the invariants of which the walk must report one. A stuck election violates two.
 	want [][]invariant
-}{
+}
+
+// interferenceMutations are those of trustingRelease.
+var interferenceMutations = []failoverMutation{
+	{
+		"outsiders",
+		slices.Repeat([]string{"attach a replica in a partition"}, 3),
+		[][]invariant{{outsiderIgnored}, {outsiderIgnored}, {outsiderIgnored}},
+	},
+	{
+		"logins",
+		[]string{"change the language", "break new sessions", "remove supd's accounts"},
+		[][]invariant{{primaryHarmed}, {refusalIgnored}, {accountsLost}},
+	},
+}
+
+// failoverMutations are those of firstFailoverRelease.
+var failoverMutations = []failoverMutation{
 	{
 		"settings",
 		[]string{"weaken a setting", "maintain the replicas", "weaken a setting"},
@@ -55,14 +74,20 @@ var failoverMutations = []struct {
 	},
 }
 
-// TestSoakFailoverWalkFindsMutations shows that the failover walk finds the bugs of firstFailoverRelease.
+// TestSoakFailoverWalkFindsMutations shows that the failover walk finds the bugs of earlier releases.
 func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 	waittest.Long(t)
 	t.Setenv("SUPD_DATABASES", "all")
 
-	for _, mutation := range failoverMutations {
+	expectMutations(t, firstFailoverRelease, failoverMutations)
+	expectMutations(t, trustingRelease, interferenceMutations)
+}
+
+func expectMutations(t *testing.T, release string, mutations []failoverMutation) {
+	t.Helper()
+	for _, mutation := range mutations {
 		t.Run(mutation.name, func(t *testing.T) {
-			w := newFailoverWalk(t, failoverWalkOptions{release: firstFailoverRelease})
+			w := newFailoverWalk(t, failoverWalkOptions{release: release})
 			w.play(directedRound(t, "loses power", mutation.actions...))
 
 			for i, s := range w.sets {
@@ -75,6 +100,34 @@ func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 			}
 		})
 	}
+}
+
+// interferenceRounds has each action of failover_interference_test.go once for each database.
+func interferenceRounds(t *testing.T) []failoverRound {
+	t.Helper()
+	forAll := func(fault, action string) failoverRound { return directedRound(t, fault, action, action, action) }
+	return []failoverRound{
+		forAll("is cut off from the other nodes", "attach an asynchronous replica"),
+		forAll("is unplugged", "attach a replica that acknowledges"),
+		forAll("is frozen", "attach a replica in a partition"),
+		forAll("loses power", "remove supd's accounts"),
+		forAll("is unplugged", "break new sessions"),
+		directedRound(t, "loses power", "change the language", "change the language", "exhaust the connections"),
+		forAll("is unplugged", "apply one firewall to all hosts"),
+	}
+}
+
+// TestSoakFailoverInterference plays the actions that a random walk of moderate length may not reach.
+func TestSoakFailoverInterference(t *testing.T) {
+	waittest.Long(t)
+	t.Setenv("SUPD_DATABASES", "all")
+	w := newFailoverWalk(t, failoverWalkOptions{})
+
+	for _, round := range interferenceRounds(t) {
+		w.play(round)
+	}
+	w.eachSet(func(ctx context.Context, s *walkedSet) { s.settle(ctx) })
+	w.expectNoFindings()
 }
 
 // TestSoakFailoverUpgrade lets an earlier release create the sets. After an upgrade and one rolling restart under writes, they

@@ -201,7 +201,7 @@ func (s *failoverSchedule) next() failoverRound {
 // shuffleActions returns a database's actions in random order. In a long walk, the slow ones take the third, fifth and seventh
 // place. The sets then wait for them together, and no fault cuts them short the first time.
 func (s *failoverSchedule) shuffleActions(database string) []adminAction {
-	actions := xslices.Filter(adminActions, func(action adminAction) bool { return action.only == "" || action.only == database })
+	actions := xslices.Filter(adminActions, func(action adminAction) bool { return action.only == nil || slices.Contains(action.only, database) })
 	slow := xslices.Filter(actions, func(action adminAction) bool { return action.slow && s.long })
 	actions = slices.DeleteFunc(actions, func(action adminAction) bool { return action.slow })
 
@@ -225,7 +225,7 @@ func dealFault(random *rand.Rand, remaining *[]failoverFault, fits func(failover
 func TestFailoverScheduleIsCompleteAndRepeatable(t *testing.T) {
 	t.Parallel()
 	deal := func(seed uint64) (rounds string) {
-		schedule := newFailoverSchedule(seed, []string{"redis-ha"}, true)
+		schedule := newFailoverSchedule(seed, []string{"mariadb-ha", "redis-ha"}, true)
 		for range max(len(adminActions), 2*len(failoverFaults)) {
 			rounds += schedule.next().String() + "\n"
 		}

@@ -85,6 +85,10 @@ type invariant string
 const (
 	writesLost       invariant = "acknowledged writes are lost"
 	weakeningIgnored invariant = "a weakened setting is ignored"
+	outsiderIgnored  invariant = "an outside replica can acknowledge commits unnoticed"
+	outsiderHindered invariant = "an asynchronous outside replica is not tolerated"
+	accountsLost     invariant = "supd does not restore its accounts"
+	refusalIgnored   invariant = "the status does not report refused sessions"
 	membersDiffer    invariant = "the members differ"
 	promiseBroken    invariant = "writes do not resume although a failover was possible"
 	outageConcealed  invariant = "the status conceals an outage"
@@ -150,6 +154,7 @@ func newFailoverWalk(t *testing.T, options failoverWalkOptions) *failoverWalk {
 		w.plant(options.edits)
 	}
 	addExamples(t, w.lab)
+	w.lab.Lend("nft")
 
 	w.chooseSets()
 	for _, s := range w.sets {
