@@ -66,8 +66,8 @@ type databaseEngine struct {
 
 // outsideReplica describes a replica that is not a member.
 type outsideReplica struct {
-	// prepare runs on the primary.
-	prepare string
+	// prepare runs on the primary, and install is a shell command for the outside host.
+	prepare, install string
 	// run is a shell command that replicates from $HOST. $PASSWORD is that of supd_replication, and $ACKNOWLEDGES is 0 or 1.
 	run string
 	// list makes a server print the addresses of the clients that replicate from it.
@@ -159,13 +159,14 @@ func postgresEngine(t *testing.T) *databaseEngine {
 	}
 }
 
+// outsideMariaDBOptions are for the server on the outside host.
+const outsideMariaDBOptions = "--no-defaults --datadir=/root/report --user=root --innodb-log-file-size=4M --innodb-buffer-pool-size=16M"
+
 // outsideMariaDB is a server that only stores the primary's new transactions in its relay log.
 const outsideMariaDB = `set -e
-	small='--datadir=/root/report --user=root --innodb-log-file-size=4M --innodb-buffer-pool-size=16M'
-	[ -e /root/report ] || mariadb-install-db --no-defaults $small --skip-test-db >/dev/null
 	rm -f /root/report/*.info /root/report/relay.*
 	position=$(mariadb --no-defaults --skip-ssl -h "$HOST" -u dba -pdba -NBe 'SELECT @@gtid_binlog_pos')
-	mariadbd --no-defaults $small --skip-networking --socket=/root/report.sock --server-id=4000000000 --relay-log=relay \
+	mariadbd ` + outsideMariaDBOptions + ` --skip-networking --socket=/root/report.sock --server-id=4000000000 --relay-log=relay \
 		"--rpl-semi-sync-slave-enabled=$ACKNOWLEDGES" &
 	until mariadb --no-defaults -S /root/report.sock -e 'DO 0' 2>/dev/null; do sleep 0.2; done
 	mariadb --no-defaults -S /root/report.sock -e "SET GLOBAL gtid_slave_pos = '$position';
@@ -222,6 +223,7 @@ func mariaDBEngine(t *testing.T) *databaseEngine {
 
 		outsider: outsideReplica{
 			prepare: "CREATE USER IF NOT EXISTS report IDENTIFIED BY 'report'; GRANT REPLICATION SLAVE ON *.* TO report;",
+			install: "[ -e /root/report ] || mariadb-install-db " + outsideMariaDBOptions + " --skip-test-db",
 			run:     outsideMariaDB,
 			list:    "SELECT host FROM information_schema.PROCESSLIST WHERE command = 'Binlog Dump';",
 		},
@@ -280,7 +282,7 @@ func redisEngine(t *testing.T) *databaseEngine {
 		outsider: outsideReplica{
 			run: `exec redis-server --port 7000 --dir /root --dbfilename outside.rdb --save '' --replicaof "$HOST" 6379 \
 				--masteruser supd_replication --masterauth "$PASSWORD" --logfile /root/outside.log`,
-			list:               "ROLE",
+			list:               "INFO replication",
 			alwaysAcknowledges: true,
 		},
 

@@ -35,6 +35,12 @@ func (a *adminTask) prepareOutsider(ctx context.Context) (start func(source spec
 		return nil, fmt.Errorf("cannot read the replication password: %w", err)
 	}
 
+	if install := a.engine.outsider.install; install != "" {
+		if err := a.sh(ctx, outsideHost, install); err != nil {
+			return nil, err
+		}
+	}
+
 	start = func(source spec.Member, acknowledges int) error {
 		a.logf("%s: an outside replica attaches to %s", a.name, source.Metadata.Name)
 		command := fmt.Sprintf("ACKNOWLEDGES=%d\n%s", acknowledges, a.engine.outsider.run)
