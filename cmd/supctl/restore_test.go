@@ -73,10 +73,10 @@ func TestRestoreFailsWithTheFirstProblem(t *testing.T) {
 func TestRestoreChecksItsArguments(t *testing.T) {
 	t.Parallel()
 	o := withArchive(t)
-	for line, want := range map[string]string{
-		"restore web":                   "--as NEW",
-		"restore web --as copy --time=": "--time",
-		"restore web --as copy --time 2999-01-01T00:00:00Z": "in the future",
+	for want, line := range map[string]string{
+		"--as NEW":      "restore web",
+		"--time":        "restore web --as copy --time=",
+		"in the future": "restore web --as copy --time 2999-01-01T00:00:00Z",
 	} {
 		o.wantText(o.exec(line+" -n "+shop, exitUsage), want)
 	}

@@ -191,8 +191,10 @@ func TestSnapshotRecordKeepsTheKeysOfEarlierReleases(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := []catalog.SnapshotFile{
-		{Name: "20260301T000000Z.rdb", Bytes: 7}, {Name: "20260301T000001Z-20260301T000000Z-7.info", Bytes: 100},
-		{Name: "20260303T000000Z.rdb", Bytes: 7}, {Name: "20260303T000001Z-20260303T000000Z-7.info", Bytes: 100},
+		{Name: "20260301T000000Z.rdb", Bytes: 7},
+		{Name: "20260301T000001Z-20260301T000000Z-7.info", Bytes: 100},
+		{Name: "20260303T000000Z.rdb", Bytes: 7},
+		{Name: "20260303T000001Z-20260303T000000Z-7.info", Bytes: 100},
 	}
 
 	check := catalog.ReadSnapshots(files, record, record.Checked.Add(time.Minute)).Check(100 * time.Hour)
