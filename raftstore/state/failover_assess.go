@@ -36,6 +36,8 @@ type Assessment struct {
 	// WhyKept says why a replica that could win an election would do no better than a primary that is down. During an
 	// election, it concerns the last primary.
 	WhyKept string
+	// WhyNoneBetter says why no replica would do better than a primary whose open sessions may still commit.
+	WhyNoneBetter string
 	// WhyNoFailover says why writes might not resume after the loss of the primary or its host. OnlyHostLoss means that
 	// they would resume if the host kept running.
 	WhyNoFailover string
@@ -96,6 +98,10 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	if a.WhyNoFailover == "" {
 		a.WhyNoFailover = x.whyHostIsNeeded()
 		a.OnlyHostLoss = a.WhyNoFailover != ""
+	}
+
+	if x.mayStillCommit() {
+		a.WhyNoneBetter = x.whyReplicaImpaired()
 	}
 
 	automatic := s.Spec.Failover.IsAutomatic()

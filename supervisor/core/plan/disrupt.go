@@ -127,7 +127,7 @@ var gates = []gate{
 	{check: (*disruption).earlierStopDone, reason: spec.ReasonStopping, servingOnly: true, waits: map[disruptionKind]string{
 		stopOneMember: "is waiting for %s to stop. This member's mayStop probe is checked after that",
 	}},
-	{check: (*disruption).hasSuccessor, reason: spec.ReasonNoFailover, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
+	{check: (*disruption).hasSuccessor, reason: spec.ReasonNoFailover, holdsRollout: true, waits: map[disruptionKind]string{
 		restart:       "is the primary, and will be restarted once a replica can take over (%s)",
 		drainNode:     "is the primary, and will be drained once a replica can take over (%s)",
 		moveMember:    "is the primary, and will be stopped to switch volumes once a replica can take over (%s)",

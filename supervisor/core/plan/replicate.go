@@ -271,6 +271,9 @@ func (d *disruption) hasSuccessor() *objection {
 	if !d.setPlan.set.IsPrimary(d.member) || waived || len(d.setPlan.members) == 1 {
 		return nil
 	}
+	if d.exemption != notExempt {
+		return d.hasBetterSuccessor()
+	}
 
 	why := d.planner.assess(d.setPlan.set).WhyNoSuccessor
 	if why == "" {
@@ -281,4 +284,14 @@ func (d *disruption) hasSuccessor() *objection {
 		why += ". To restart it without a switchover, run: supctl delete member " + spec.WithNamespace(d.member.Name(), d.member.Namespace)
 	}
 	return object(why)
+}
+
+// hasBetterSuccessor protects the open sessions of a primary that is not ready, unless a user has requested its stop or restart.
+func (d *disruption) hasBetterSuccessor() *objection {
+	requested := d.kind == stopOneMember || d.member.RestartUpTo >= d.member.Epoch
+	why := d.planner.assess(d.setPlan.set).WhyNoneBetter
+	if why == "" || requested || d.exemption != exemptUnready {
+		return nil
+	}
+	return object(why + ". To stop it anyway, run: supctl delete member " + spec.WithNamespace(d.member.Name(), d.member.Namespace))
 }

@@ -132,6 +132,9 @@ func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
 	if m.Ready() {
 		return false // it only lacks minReady
 	}
+	if m.Seen.Reason == spec.ReasonAddressUnreachable && w.set.Spec.Failover != nil && p.assess(w.set).WhyNoneBetter != "" {
+		return false // the primary's commits depend on connections that a new process could not open
+	}
 	return p.reached(m.UnreadySince.Add(brokenAfter))
 }
 

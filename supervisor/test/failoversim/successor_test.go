@@ -242,6 +242,35 @@ func TestACommittingPrimaryIsKeptWhileAReplicaSharesItsFault(t *testing.T) {
 	}
 }
 
+func TestPlannedWorkSparesACommittingPrimaryWhoseFaultIsShared(t *testing.T) {
+	t.Parallel()
+	for title, begin := range map[string]func(*testing.T, *world){
+		"a drain":   func(t *testing.T, w *world) { w.must(t, &state.DrainNode{Name: w.hostOf(0).name}) },
+		"a rollout": func(t *testing.T, w *world) { w.rollOut(t, "/bin/next", false) },
+	} {
+		t.Run(title, func(t *testing.T) {
+			t.Parallel()
+			w := formed(t, setup{members: 3})
+			epoch := w.member(0).Epoch
+			for _, h := range w.hosts {
+				enableFirewall(w, h)
+			}
+			w.waitLong(t, 10*time.Second)
+
+			begin(t, w)
+			w.waitLong(t, 3*time.Minute)
+			if m := w.member(0); m.Epoch != epoch || m.Desired != state.DesiredRun {
+				t.Fatalf("the primary was stopped: %s", w.describe())
+			}
+
+			for _, h := range w.hosts {
+				h.firewalled = false
+			}
+			w.until(t, "the work continues", func() bool { return w.record().Last != 0 })
+		})
+	}
+}
+
 func TestAPrimaryWhoseReplicasAreFitIsReplacedInTime(t *testing.T) {
 	t.Parallel()
 	for title, fault := range map[string]func(*world, *host){
