@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -93,9 +94,18 @@ func checkAbsolute(p string) error {
 
 // reservedTargets are the paths that cannot be used as mount points.
 var reservedTargets = map[string]bool{
-	"/": true, "/proc": true, "/sys": true, "/dev": true, "/etc": true, "/bin": true, "/sbin": true,
-	"/lib": true, "/lib64": true, "/usr": true, "/usr/bin": true, "/usr/lib": true, "/usr/sbin": true,
-	"/etc/hosts": true, "/etc/resolv.conf": true,
+	"/": true, "/proc": true, "/sys": true, "/dev": true, "/etc": true, "/etc/hosts": true, "/etc/resolv.conf": true,
+}
+
+// programDirectories can be used as mount points only inside an image, where they are not the node's.
+var programDirectories = []string{"/bin", "/sbin", "/lib", "/lib64", "/usr", "/usr/bin", "/usr/lib", "/usr/sbin"}
+
+// mountPoint checks a mount point of a definition.
+func (v *validator) mountPoint(at, p string) {
+	belongsToImage := v.inImages && checkAbsolute(p) == nil && slices.Contains(programDirectories, path.Clean(p))
+	if !belongsToImage {
+		v.err(at, checkTarget(p))
+	}
 }
 
 // checkTarget checks a mount point inside a member.
@@ -106,6 +116,9 @@ func checkTarget(p string) error {
 	clean := path.Clean(p)
 	if reservedTargets[clean] || strings.HasPrefix(clean, "/proc/") || strings.HasPrefix(clean, "/sys/") {
 		return fmt.Errorf("cannot mount over the system path %s", clean)
+	}
+	if slices.Contains(programDirectories, clean) {
+		return fmt.Errorf("cannot mount over the system path %s, unless the definition has images = Pull and each process has an image", clean)
 	}
 	return nil
 }

@@ -113,6 +113,10 @@ func (t Template) Image(name string) *Image {
 // PullsImages reports whether the definition names an image, and has the mode ImagesPull.
 func (s *StatefulSetSpec) PullsImages() bool { return s.ImageMode == ImagesPull && len(s.Images()) > 0 }
 
+func (s *StatefulSetSpec) hasOnlyImages() bool {
+	return len(s.Images()) == len(s.Processes)+len(s.Init)
+}
+
 // SetDigests sets the ImageDigest of each process and init step to what digestOf returns for its image.
 func (s *StatefulSetSpec) SetDigests(digestOf func(image string) string) {
 	for i := range s.Processes {

@@ -159,7 +159,7 @@ func (r *resolver) check(t Template) {
 		}
 	}
 
-	v := &validator{volumes: volumeNames(r.set.Volumes, t.Scratch)}
+	v := &validator{volumes: volumeNames(r.set.Volumes, t.Scratch), inImages: r.set.PullsImages() && r.set.hasOnlyImages()}
 	v.scratch("spec.scratch", t.Scratch, r.set.Volumes)
 	v.processes("spec.processes", t.Processes, false)
 	v.mountTargets("spec", t, r.set.Volumes)

@@ -20,6 +20,7 @@ func Validate(s *StatefulSet) []Problem {
 	if !v.setFits(&s.Spec) {
 		return v.problems
 	}
+	v.inImages = s.NamedImageMode() == ImagesPull && s.Spec.hasOnlyImages()
 	v.meta(s.Metadata)
 	v.ignoredAnnotations(s.Metadata.Annotations, setAnnotations)
 	v.needs(s.Metadata.Annotations)
@@ -75,6 +76,7 @@ type validator struct {
 	warnings int             // how many of the problems are warnings
 	volumes  map[string]bool // names that mounts may use
 	program  bool            // validating a Program, so the volumes that mounts refer to are unknown
+	inImages bool            // no process or init step sees the node's files
 }
 
 func (v *validator) bad(path, format string, args ...any) {
@@ -346,7 +348,7 @@ func (v *validator) volumeSpecs(at string, vols []VolumeSpec) {
 		}
 		v.octal(p+".mode", vol.Mode, 0o7777)
 		if vol.MountPath != "" {
-			v.err(p+".mountPath", checkTarget(vol.MountPath))
+			v.mountPoint(p+".mountPath", vol.MountPath)
 		}
 
 		if vol.Owner != "" {
@@ -370,7 +372,7 @@ func (v *validator) scratch(at string, dirs []ScratchDir, vols []VolumeSpec) {
 		p := fmt.Sprintf("%s[%d]", at, i)
 		v.name(p+".name", "volume or scratch directory", d.Name, seen)
 		if d.MountPath != "" {
-			v.err(p+".mountPath", checkTarget(d.MountPath))
+			v.mountPoint(p+".mountPath", d.MountPath)
 		}
 	}
 }

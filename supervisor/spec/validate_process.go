@@ -170,7 +170,7 @@ func (v *validator) exec(at string, e *Exec, open bool) {
 		} else if !v.program && !v.volumes[m.Volume] {
 			v.bad(p+".volume", "the set has no volume named %q%s", m.Volume, DidYouMean(m.Volume, slices.Sorted(maps.Keys(v.volumes))))
 		}
-		v.err(p+".mountPath", checkTarget(m.MountPath))
+		v.mountPoint(p+".mountPath", m.MountPath)
 		if m.SubPath != "" {
 			v.err(p+".subPath", checkSubPath(m.SubPath))
 		}

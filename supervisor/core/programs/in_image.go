@@ -88,6 +88,10 @@ func FSGroup(volumes []spec.VolumeSpec, t *spec.Template) (gid int, ok bool) {
 	if !t.PullsImages() || Of(t.Processes[0].Exec) != nil {
 		return 0, false
 	}
+	if groups := t.Processes[0].SupplementaryGroups; len(volumes) == 0 && len(groups) > 0 { // the fsGroup comes last
+		gid, err := strconv.Atoi(groups[len(groups)-1])
+		return gid, err == nil
+	}
 	for _, v := range volumes {
 		_, group, _ := strings.Cut(v.Owner, ":")
 		gid, err := strconv.Atoi(group)
