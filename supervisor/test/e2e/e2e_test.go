@@ -147,13 +147,13 @@ func scripts(dir, root, bin, examples, manifests string) testscript.Params {
 			env.Setenv("EXAMPLES", examples)
 			env.Setenv("PASSWORD", "mandrake"+specialCharacters)
 			env.Setenv("MANIFESTS", manifests)
-			env.Setenv("REALISTIC", filepath.Join(manifests, "../../../../supervisor/core/programs/testdata/realistic"))
 			env.Setenv("BIN", bin)
-			realistic, err := filepath.Abs("../../core/programs/testdata/realistic")
+			testdata, err := filepath.Abs("testdata")
 			if err != nil {
 				return err
 			}
-			env.Setenv("REALISTIC", realistic)
+			env.Setenv("TESTDATA", testdata)
+			env.Setenv("REALISTIC", filepath.Join(testdata, "../../../core/programs/testdata/realistic"))
 			t, ok := env.T().(interface {
 				Errorf(format string, args ...any)
 			})

@@ -58,6 +58,7 @@ type Server struct {
 	CA []byte
 
 	mode    atomic.Int32
+	latency atomic.Int64
 	proxy   *httptest.Server
 	backend *http.Transport
 	weed    *exec.Cmd
@@ -167,6 +168,7 @@ func (s *Server) startProxy(s3 string) error {
 	s.proxy = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch Mode(s.mode.Load()) {
 		case Serving, Encrypting:
+			retry.Pause(r.Context(), time.Duration(s.latency.Load()))
 			forward.ServeHTTP(w, r)
 			return
 		case Hanging:
@@ -215,6 +217,9 @@ func (s *Server) Set(mode Mode) {
 	s.mode.Store(int32(mode))
 	s.proxy.CloseClientConnections()
 }
+
+// Delay makes each later request wait, as a distant server does.
+func (s *Server) Delay(latency time.Duration) { s.latency.Store(int64(latency)) }
 
 // Close stops the server.
 func (s *Server) Close() {

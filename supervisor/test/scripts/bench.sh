@@ -1,8 +1,8 @@
 #!/bin/sh
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/benchmarks.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
-# Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, images, failover, primary,
-# steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, and restore requires pgbackrest.
+# Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, replay, images, failover, primary,
+# steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
 # The table images requires docker-registry, skopeo, umoci, runc and busybox-static.
 set -eu
 cd "$(dirname "$0")/../../.."
@@ -24,6 +24,7 @@ $host
 |---|---|---|
 EOF
 cp "$tables/move" "$tables/restore"
+cp "$tables/move" "$tables/replay"
 cp "$tables/move" "$tables/images"
 cat >"$tables/primary" <<EOF
 $host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
@@ -77,6 +78,7 @@ if selected peers; then
 fi
 if selected move; then measure ./supervisor/test/system Move; fi
 if selected restore; then measure ./supervisor/test/system Restore; fi
+if selected replay; then measure ./supervisor/test/system Replay; fi
 if selected images; then measure ./supervisor/test/system Images; fi
 if selected failover; then measure ./supervisor/test/system Failover; fi
 if selected primary; then measure ./supervisor/test/system Primary; fi

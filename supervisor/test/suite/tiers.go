@@ -81,5 +81,5 @@ var promises = stage{jobs: 2, patterns: []string{
 	"TestSoakProductionGuide", // from three empty hosts to PostgreSQL with failover
 }}
 
-// debian12 repeats the failover walk with the older databases. The lab's databases otherwise run on Debian 13.
-var debian12 = stage{jobs: 2, patterns: []string{"TestLabFailoverWalk", "TestLabMoves"}, env: []string{"LAB_RELEASE=bookworm"}}
+// debian12 repeats the walks with the older databases and pgBackRest. The lab's databases otherwise run on Debian 13.
+var debian12 = stage{jobs: 2, patterns: []string{"TestSoakArchiveWalk", "TestLabFailoverWalk", "TestLabMoves"}, env: []string{"LAB_RELEASE=bookworm"}}

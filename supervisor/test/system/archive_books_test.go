@@ -21,8 +21,10 @@ type commitSpan struct {
 
 // auditedLineage is the window that the status last reported for a lineage, and the numbers that the database then had.
 type auditedLineage struct {
-	id      string
-	window  spec.RecoveryWindow
+	id     string
+	window spec.RecoveryWindow
+	// windows adds those before a gap, and leaves out the times that only a stepped clock has shown.
+	windows []spec.RecoveryWindow
 	numbers map[int]bool
 }
 
@@ -32,6 +34,9 @@ type archiveBooks struct {
 	lineages []auditedLineage
 	// mayBreak means that something has happened since the last audit that may begin a lineage or leave a gap.
 	mayBreak bool
+	// witnessed has points with a witness that have not been restored yet. Only the ID of their lineages is set.
+	witnessed []restorePoint
+	restores  int
 }
 
 // audit records the state of a healthy set. It returns an error if the window has lost its beginning without a cause.
@@ -65,16 +70,28 @@ func (b *archiveBooks) audit(now time.Time, present auditedLineage) error {
 type restorePoint struct {
 	lineage auditedLineage
 	at      time.Time
+	// witness has statements that must succeed at that time, or is "".
+	witness string
+}
+
+func (b *archiveBooks) takeWitnessedPoints() (points []restorePoint) {
+	points, b.witnessed = b.witnessed, nil
+	for i, point := range points {
+		points[i].lineage = b.lineages[slices.IndexFunc(b.lineages, func(l auditedLineage) bool { return l.id == point.lineage.id })]
+	}
+	return points
 }
 
 // randomPoint returns a time in one of the windows. All their microseconds are equally likely.
 func (b *archiveBooks) randomPoint(random *rand.Rand) (point restorePoint) {
 	var total int64
 	for _, lineage := range b.lineages {
-		length := lineage.window.Until.Sub(lineage.window.From).Microseconds() + 1
-		total += length
-		if offset := random.Int64N(total); offset < length {
-			point = restorePoint{lineage, lineage.window.From.Add(time.Duration(offset) * time.Microsecond)}
+		for _, window := range lineage.windows {
+			length := window.Until.Sub(window.From).Microseconds() + 1
+			total += length
+			if offset := random.Int64N(total); offset < length {
+				point = restorePoint{lineage: lineage, at: window.From.Add(time.Duration(offset) * time.Microsecond)}
+			}
 		}
 	}
 	return point
@@ -139,7 +156,7 @@ func TestArchiveBooksFindWrongRestores(t *testing.T) {
 		{"a number in flight is missing", 41, []int{1, 3}, false},
 		{"an unacknowledged number is missing after its audit", 51, []int{1, 4}, true},
 	} {
-		if err := books.judge(restorePoint{lineage, second(c.at)}, numberSet(c.restored...)); (err != nil) != c.wantError {
+		if err := books.judge(restorePoint{lineage: lineage, at: second(c.at)}, numberSet(c.restored...)); (err != nil) != c.wantError {
 			t.Errorf("%s: got %v, want an error: %v", c.name, err, c.wantError)
 		}
 	}

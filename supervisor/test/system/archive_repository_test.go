@@ -1,10 +1,13 @@
 package system
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -21,9 +24,13 @@ const createRepositorySecret = "supctl secret create s3 --from-literal passphras
 	"--from-file /root/s3/endpoint --from-file /root/s3/access-key --from-file /root/s3/secret-key --from-file /root/s3/ca"
 
 // labRepository is an S3 server that outlives the labs that use it. Their hosts reach it at the outside host's address.
-type labRepository struct{ *s3test.Server }
+type labRepository struct {
+	*s3test.Server
+	// caFile has the server's certificate.
+	caFile string
+}
 
-func startLabRepository(t *testing.T) *labRepository {
+func startLabRepository(t testing.TB) *labRepository {
 	t.Helper()
 	if _, err := os.Stat(s3test.Program); err != nil {
 		t.Skipf("NOT TESTED: archives on S3: SeaweedFS is not installed (see .ci/run): %v", err)
@@ -34,7 +41,40 @@ func startLabRepository(t *testing.T) *labRepository {
 		t.Fatal(err)
 	}
 	t.Cleanup(server.Close)
-	return &labRepository{server}
+
+	r := &labRepository{Server: server, caFile: filepath.Join(t.TempDir(), "ca.pem")}
+	if err := os.WriteFile(r.caFile, server.CA, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// rclone runs a command for a path in the bucket, and returns its output.
+func (r *labRepository) rclone(ctx context.Context, input []byte, command, path string, flags ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, "rclone", append([]string{
+		command, ":s3:" + s3test.Bucket + "/" + path, "--config=/dev/null", "--ca-cert=" + r.caFile, "--s3-provider=Other", "--s3-no-check-bucket",
+		"--s3-endpoint=" + r.Endpoint, "--s3-access-key-id=" + s3test.AccessKey, "--s3-secret-access-key=" + s3test.SecretKey,
+	}, flags...)...)
+	cmd.Env, cmd.Stdin = []string{}, bytes.NewReader(input)
+	output, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("rclone %s %s: %w: %s", command, path, err, errorOutput(err))
+	}
+	return output, nil
+}
+
+func (r *labRepository) remove(ctx context.Context, path string) error {
+	_, err := r.rclone(ctx, nil, "deletefile", path)
+	return err
+}
+
+// truncate keeps the first half of a file.
+func (r *labRepository) truncate(ctx context.Context, path string) error {
+	content, err := r.rclone(ctx, nil, "cat", path)
+	if err == nil {
+		_, err = r.rclone(ctx, content[:len(content)/2], "rcat", path)
+	}
+	return err
 }
 
 // announce gives a lab that has not booted yet the secret's values, and the outside host as its name server. Members do not

@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 	"supd/supervisor/test/s3test"
 	"supd/supervisor/test/waittest"
 )
@@ -20,7 +20,9 @@ const (
 	// archivedDatabase is the example that has an archive in the failover walk. The others cannot be restored to any time.
 	archivedDatabase = "postgres-ha"
 	// randomRestores is the number of random times that a walk restores.
-	randomRestores = 10
+	randomRestores = 6
+	// archivedVolume has room for a tablespace beside the data directory.
+	archivedVolume = "/var/lib/postgresql"
 
 	archiveBlock = `  archive {
     to     = "s3://` + s3test.Bucket + `/walk"
@@ -37,7 +39,7 @@ const (
     set    = %q
     time   = %q
   }
-  volume "data" { mount_path = "/var/lib/postgresql/data" }
+  volume "data" { mount_path = "` + archivedVolume + `" }
   process "postgres" { image = "postgres" }
 }
 `
@@ -49,7 +51,8 @@ var archiveActions = []adminAction{
 	{name: "replace the primary without the repository", do: (*adminTask).replaceWithoutRepository},
 }
 
-// TestSoakArchiveWalk plays fixed rounds of the failover walk on PostgreSQL with an archive, and then restores random times.
+// TestSoakArchiveWalk plays fixed rounds of the failover walk on PostgreSQL with an archive, and restores random times.
+// Damage shrinks the window, so each is followed by restores of its own.
 func TestSoakArchiveWalk(t *testing.T) {
 	waittest.Long(t)
 	t.Setenv("SUPD_DATABASES", archivedDatabase)
@@ -58,23 +61,38 @@ func TestSoakArchiveWalk(t *testing.T) {
 	w.play(directedRound(t, "loses power", "lose the repository"))
 	w.play(directedRound(t, "is unplugged", "snapshot and restore"))
 	w.play(directedRound(t, "is cut off from the other nodes", "replace the primary without the repository"))
-	w.restoreAtRandom()
+	w.play(directedRound(t, "loses power", "step the clock ahead"))
+	w.play(directedRound(t, "is unplugged", "drop a database and a tablespace"))
+	w.play(directedRound(t, "loses power", "step the clock back"))
+	w.restoreAtRandom(randomRestores)
+
+	for _, damage := range []string{"truncate a WAL file", "delete a file of a backup", "truncate a file of a backup"} {
+		round := directedRound(t, "loses power", damage)
+		round.choice = w.restoreRandom.IntN(1000)
+		w.play(round)
+		w.restoreAtRandom(1)
+	}
 	w.expectNoFindings()
 }
 
-// archiveMutations are bugs that one round with an outage and the restores after it must find.
+// archiveMutations are bugs that one round and the restores after it must find.
 var archiveMutations = []struct {
-	name  string
-	edits []edit
-	want  invariant
+	name, action string
+	edits        []edit
+	want         invariant
 }{
 	{
-		"a replica reports WAL as archived without looking",
+		"a check ignores the size of a backup's files", "truncate a file of a backup",
+		[]edit{{"supervisor/node/dbmanager/catalog/manifest.go", "size < m.Needs[path]", "size < 0"}},
+		restoreFailed,
+	},
+	{
+		"a replica reports WAL as archived without looking", "lose the repository",
 		[]edit{{"supervisor/core/programs/scripts/postgres-push.sh", "try_as_replica && return", "return 0"}},
 		windowShrunk,
 	},
 	{
-		"a restore ignores the fraction of a second",
+		"a restore ignores the fraction of a second", "lose the repository",
 		[]edit{{"supervisor/node/dbmanager/catalog/stop.go", "target := f.target.Time\n", "target := f.target.Time.Truncate(time.Second)\n"}},
 		restoreWrong,
 	},
@@ -97,8 +115,8 @@ func TestSoakArchiveWalkFindsMutations(t *testing.T) {
 	for _, mutation := range archiveMutations {
 		t.Run(mutation.name, func(t *testing.T) {
 			w := newFailoverWalk(t, failoverWalkOptions{repository: startLabRepository(t), edits: mutation.edits})
-			w.play(directedRound(t, "loses power", "lose the repository"))
-			w.restoreAtRandom()
+			w.play(directedRound(t, "loses power", mutation.action))
+			w.restoreAtRandom(randomRestores)
 
 			if found := w.findings(); len(found) != 1 || found[0].invariant != mutation.want {
 				t.Errorf("got the findings %v, want %q", found, mutation.want)
@@ -113,7 +131,7 @@ func (w *failoverWalk) plant(edits []edit) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	for _, daemon := range []string{"supd", "supd-keeper"} {
+	for _, daemon := range []string{"supd", "supd-keeper", "supd-db"} {
 		if err := os.Rename(filepath.Join(bin, daemon), filepath.Join(w.lab.Layer(), "usr/local/bin", daemon)); err != nil {
 			w.t.Fatal(err)
 		}
@@ -124,6 +142,8 @@ func (w *failoverWalk) plant(edits []edit) {
 func (s *walkedSet) addArchive() {
 	s.archive = &archiveBooks{commits: map[int]commitSpan{}}
 	s.example = strings.Replace(s.example, "  volume ", archiveBlock+"  volume ", 1)
+	s.example = strings.Replace(s.example, archivedVolume+"/data", archivedVolume, 1)
+	s.addSteppableClock()
 }
 
 // allowArchiveBreak excuses a new lineage or a gap at the next audit.
@@ -167,6 +187,7 @@ func (s *walkedSet) auditArchive(ctx context.Context, numbers map[int]bool) {
 			return fmt.Errorf("the window does not include the present: %+v", status.Archive)
 		}
 		present.id, present.window = status.Archive.Lineage, *status.Archive.Window
+		present.windows = xslices.Filter(status.Archive.Windows, func(w spec.RecoveryWindow) bool { return time.Since(w.From).Abs() < clockStep/2 })
 		return nil
 	})
 	if err != nil {
@@ -174,16 +195,13 @@ func (s *walkedSet) auditArchive(ctx context.Context, numbers map[int]bool) {
 		return
 	}
 
-	s.logf("%s: lineage %s covers %v to %v", s.name, present.id, present.window.From, present.window.Until)
+	s.logf("%s: lineage %s covers %v", s.name, present.id, present.windows)
 	s.report(windowShrunk, s.archive.audit(since, present))
 }
 
-// restoreAtRandom ends the writes to each archived set. It then restores random times in the reported windows, and both ends
-// of the last window.
-func (w *failoverWalk) restoreAtRandom() {
-	seed := seedFrom(w.t, "SUPD_DATABASES_SEED", "SUPD_DATABASES_FOR", 1)
-	w.t.Logf("the restores use SUPD_DATABASES_SEED=%d", seed)
-
+// restoreAtRandom pauses the writes to each archived set. It then restores random times in the reported windows, the moments
+// before statements that destroy files, and both ends of the last lineage's oldest window.
+func (w *failoverWalk) restoreAtRandom(count int) {
 	w.eachSet(func(ctx context.Context, s *walkedSet) {
 		if s.archive == nil {
 			return
@@ -191,14 +209,17 @@ func (w *failoverWalk) restoreAtRandom() {
 		s.writing.Lock()
 		defer s.writing.Unlock()
 
-		var points []restorePoint
-		random, last := rand.New(rand.NewPCG(seed, 2)), s.archive.lineages[len(s.archive.lineages)-1]
-		for range randomRestores {
-			points = append(points, s.archive.randomPoint(random))
+		points := s.archive.takeWitnessedPoints()
+		for range count {
+			points = append(points, s.archive.randomPoint(w.restoreRandom))
 		}
-		for i, point := range slices.Concat(points, []restorePoint{{last, last.window.From}, {last, last.window.Until}}) {
+		last := s.archive.lineages[len(s.archive.lineages)-1]
+		points = append(points, restorePoint{lineage: last, at: last.windows[0].From}, restorePoint{lineage: last, at: last.windows[0].Until})
+
+		for _, point := range points {
 			if ctx.Err() == nil {
-				s.checkRestore(ctx, fmt.Sprint("restored", i), point)
+				s.archive.restores++
+				s.checkRestore(ctx, fmt.Sprint("restored", s.archive.restores), point)
 			}
 		}
 	})
@@ -209,7 +230,7 @@ func (s *walkedSet) checkRestore(ctx context.Context, name string, point restore
 	restored := &walkedSet{failoverWalk: s.failoverWalk, engine: s.engine, name: name}
 	restored.example = fmt.Sprintf(walkRestoreDefinition, name, fmt.Sprint("h", consoleHost), s.name, point.at.Format(time.RFC3339Nano))
 
-	numbers, err := restored.createAndRead(ctx)
+	numbers, err := restored.createAndRead(ctx, point.witness)
 	if err != nil {
 		s.t.Log(restored.diagnosis())
 		s.report(restoreFailed, err)
@@ -221,13 +242,16 @@ func (s *walkedSet) checkRestore(ctx context.Context, name string, point restore
 	s.report(harnessFailed, restored.supctl(ctx, "delete sts SET --wait", "volume release data-SET-0 --now --confirm data-SET-0"))
 }
 
-// createAndRead creates a set of one member, and returns its numbers.
-func (s *walkedSet) createAndRead(ctx context.Context) (map[int]bool, error) {
-	if err := s.define(ctx, "--wait --timeout 30m"); err != nil {
+// createAndRead creates a set of one member, and returns its numbers. The statements of witness must succeed there.
+func (s *walkedSet) createAndRead(ctx context.Context, witness string) (map[int]bool, error) {
+	if err := s.define(ctx, "--wait --timeout 10m"); err != nil {
 		return nil, err
 	}
 	member, err := s.member(ctx, s.name+"-0")
 	if err != nil {
+		return nil, err
+	}
+	if _, err := s.query(ctx, member.Spec.IP, witness); err != nil {
 		return nil, err
 	}
 	lines, err := s.query(ctx, member.Spec.IP, s.engine.numbers)

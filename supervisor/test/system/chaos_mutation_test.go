@@ -236,7 +236,7 @@ func buildDaemons(dir string, clocks bool, edits []edit) (string, error) {
 	if err := errors.Join(os.WriteFile(overlay, b, 0o644), os.Mkdir(bin, 0o755)); err != nil {
 		return "", err
 	}
-	if out, err := exec.Command("go", "build", "-overlay", overlay, "-o", bin, "supd/cmd/supd", "supd/cmd/supd-keeper").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-overlay", overlay, "-o", bin, "supd/cmd/supd", "supd/cmd/supd-keeper", "supd/cmd/supd-db").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w: %s", err, out)
 	}
 	return bin, nil

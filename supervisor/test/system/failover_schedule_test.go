@@ -132,7 +132,7 @@ func directedRound(t *testing.T, fault string, actions ...string) failoverRound 
 		t.Fatalf("there is no fault %q", fault)
 	}
 	for _, name := range actions {
-		action, found := xslices.Find(slices.Concat(adminActions, archiveActions), func(d adminAction) bool { return d.name == name })
+		action, found := xslices.Find(slices.Concat(adminActions, archiveActions, archiveHazards), func(d adminAction) bool { return d.name == name })
 		if !found {
 			t.Fatalf("there is no action %q", name)
 		}

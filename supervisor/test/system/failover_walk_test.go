@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -60,7 +61,7 @@ func TestLabFailoverWalk(t *testing.T) {
 		w.play(directedRound(t, "loses power", "maintain the replicas", "maintain the replicas", "maintain the replicas"))
 	}
 
-	w.restoreAtRandom()
+	w.restoreAtRandom(randomRestores)
 	w.expectNoFindings()
 	if w.promisesKept.Load() == 0 {
 		t.Error("the status never promised a failover when a primary's host failed")
@@ -119,6 +120,8 @@ type failoverWalk struct {
 	sets  []*walkedSet
 	// repository is nil in a walk without an archive.
 	repository *labRepository
+	// restoreRandom chooses the times to restore, and the files to damage.
+	restoreRandom *rand.Rand
 	// contexts has the context of each set, which ends with the set's first finding.
 	contexts map[*walkedSet]context.Context
 
@@ -139,6 +142,8 @@ type failoverWalkOptions struct {
 	edits []edit
 	// repository, if set, holds an archive of archivedDatabase.
 	repository *labRepository
+	// inImages makes the members run in pulled images.
+	inImages bool
 }
 
 // newFailoverWalk creates the sets and starts their writers.
@@ -147,6 +152,11 @@ func newFailoverWalk(t *testing.T, options failoverWalkOptions) *failoverWalk {
 	useDatabaseImage(t)
 	w := &failoverWalk{t: t, lab: labtest.New(t, "failover with an administrator"), contexts: map[*walkedSet]context.Context{}}
 	w.shell, w.repository = &database{t: t, lab: w.lab}, options.repository
+	if options.repository != nil {
+		seed := seedFrom(t, "SUPD_DATABASES_SEED", "SUPD_DATABASES_FOR", 1)
+		t.Logf("the restores use SUPD_DATABASES_SEED=%d", seed)
+		w.restoreRandom = rand.New(rand.NewPCG(seed, 2))
+	}
 	if options.release != "" {
 		installRelease(t, w.lab, options.release)
 	}
@@ -160,7 +170,7 @@ func newFailoverWalk(t *testing.T, options failoverWalkOptions) *failoverWalk {
 	for _, s := range w.sets {
 		s.usesService = options.release == "" && s.engine.serviceClient != "" // the releases do not forward connections
 	}
-	w.boot()
+	w.boot(options.inImages)
 	w.eachSet(func(ctx context.Context, s *walkedSet) { s.report(harnessFailed, s.create(ctx)) })
 	w.shell.must(consoleHost, "supctl node uncordon $(hostname)")
 
@@ -201,7 +211,11 @@ func (w *failoverWalk) chooseSets() {
 }
 
 // boot starts the hosts. The console is cordoned, so that the members start on the other three.
-func (w *failoverWalk) boot() {
+func (w *failoverWalk) boot(inImages bool) {
+	if inImages {
+		w.buildImages()
+		defer w.loadImages()
+	}
 	for host := 1; host < consoleHost; host++ { // disks that the test can fill
 		w.shell.do(fmt.Sprintf("disk %d volumes %s 12G", host, poolDir))
 	}
