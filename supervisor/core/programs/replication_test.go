@@ -64,11 +64,6 @@ const scenarios = "testdata/replication"
 func TestLongReplicationCommands(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
-	files, err := os.ReadDir(scenarios)
-	if err != nil {
-		t.Fatal(err)
-	}
-
 	for image, servers := range map[string][]string{
 		"postgres": {"/usr/lib/postgresql/*/bin/postgres"}, "mariadb": {"/usr/sbin/mariadbd"}, "redis": {"/usr/bin/redis-server", "/usr/bin/valkey-server"},
 	} {
@@ -77,15 +72,40 @@ func TestLongReplicationCommands(t *testing.T) {
 			if !slices.ContainsFunc(servers, isInstalled) {
 				t.Skipf("%s is not installed", image)
 			}
-			for _, file := range files {
-				if prefix, subject, _ := strings.Cut(file.Name(), "-"); prefix == image || prefix == "all" {
-					t.Run(strings.TrimSuffix(subject, ".sh"), func(t *testing.T) {
-						t.Parallel()
-						runScenario(t, image, file.Name())
-					})
-				}
-			}
+			runScenarios(t, image, "")
 		})
+	}
+}
+
+// TestSoakNewestDatabases runs the same scenarios with versions that Debian does not have.
+func TestSoakNewestDatabases(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	for image, installation := range map[string]string{"postgres": "/opt/supd-test/postgresql-18", "redis": "/opt/supd-test/valkey-9"} {
+		t.Run(image, func(t *testing.T) {
+			t.Parallel()
+			if !isInstalled(installation) {
+				t.Skipf("%s is not installed (see .ci/run)", installation)
+			}
+			runScenarios(t, image, installation)
+		})
+	}
+}
+
+func runScenarios(t *testing.T, image, installation string) {
+	t.Helper()
+	files, err := os.ReadDir(scenarios)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, file := range files {
+		if prefix, subject, _ := strings.Cut(file.Name(), "-"); prefix == image || prefix == "all" {
+			t.Run(strings.TrimSuffix(subject, ".sh"), func(t *testing.T) {
+				t.Parallel()
+				runScenario(t, image, file.Name(), installation)
+			})
+		}
 	}
 }
 
@@ -100,7 +120,7 @@ func TestLongLogicalSlots(t *testing.T) {
 	for _, subject := range []string{"failover", "members"} {
 		t.Run(subject, func(t *testing.T) {
 			t.Parallel()
-			runScenario(t, "postgres", "logical-"+subject+".sh")
+			runScenario(t, "postgres", "logical-"+subject+".sh", "")
 		})
 	}
 }
@@ -110,7 +130,7 @@ func isInstalled(pattern string) bool {
 	return err == nil && len(found) > 0
 }
 
-func runScenario(t *testing.T, image, scenario string) {
+func runScenario(t *testing.T, image, scenario, installation string) {
 	t.Helper()
 	// The servers' socket paths would be too long in t.TempDir.
 	dir, err := os.MkdirTemp("", "repl")
@@ -126,7 +146,7 @@ func runScenario(t *testing.T, image, scenario string) {
 	network := fmt.Sprintf("127.%d.%d", 200+rand.IntN(50), rand.IntN(256))
 	ctx, cancel := context.WithTimeout(t.Context(), 3*waittest.Patience) // each step has a shorter deadline
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "harness.sh", image, freePort(t, network+".1"), network)
+	cmd := exec.CommandContext(ctx, "bash", "harness.sh", image, freePort(t, network+".1"), network, installation)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"PATH=/usr/bin:/bin"}, t.Output(), t.Output()
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, waittest.Patience
 	if os.Geteuid() == 0 { // PostgreSQL refuses root, and other users cannot touch the host's databases

@@ -1,5 +1,5 @@
 #!/bin/bash
-# harness.sh IMAGE PORT NETWORK runs scenario.sh.
+# harness.sh IMAGE PORT NETWORK [INSTALLATION] runs scenario.sh, with the host's servers or with those below INSTALLATION.
 # It takes supd's place for three members of a built-in Program, on the addresses NETWORK.1
 # to NETWORK.3. It runs as an ordinary user, in a directory whose subdirectory bin holds the Program's scripts. Each member
 # gets a copy of them in which the image's paths lead into the member's own directory.
@@ -9,6 +9,14 @@ password="it's a \\ \"secret\": #1"
 primary=0 sync=false acknowledged=0
 pids=() epochs=() epoch=0 arguments=()
 versions=/usr/lib/postgresql # where the members find PostgreSQL
+path=/usr/sbin:/usr/bin
+if [[ -n ${4-} && $image = postgres ]]; then
+  versions=$top/versions
+  mkdir "$versions"
+  ln -s "$4" "$versions/${4##*-}"
+elif [ -n "${4-}" ]; then
+  path=$4/bin:$path
+fi
 modes=() tls_port=$port # a member's mode of TLS is empty, offered or required
 
 fail() { echo "FAIL: $*" >&2; exit 1; }
@@ -43,7 +51,7 @@ become() {
   fi
 
   cd "$m/data"
-  exec env -i "PATH=$m/opt/supd-program/bin:/usr/sbin:/usr/bin" LANG=C.UTF-8 "USER=$(id -un)" "HOME=$m" "TMPDIR=$m" "PROGRAM_IMAGE=$image" \
+  exec env -i "PATH=$m/opt/supd-program/bin:$path" LANG=C.UTF-8 "USER=$(id -un)" "HOME=$m" "TMPDIR=$m" "PROGRAM_IMAGE=$image" \
     "PROGRAM_LISTEN=$(ip "$1")" "SUP_IP=$(ip "$1")" SUP_SET=db "SUP_MEMBER=db-$1" "SUP_ORDINAL=$1" "SUP_EPOCH=${epochs[$1]}" \
     "SUP_INITIALIZE=${initialize:-false}" "SUP_PRIMARY_IP=$(ip $primary)" "SUP_PRIMARY_PORT=$port" "SUP_SYNC=$sync" "REPLICATION_PASSWORD=$password" \
     "SUP_PORT_POSTGRES=$port" "PGDATA=$m/var/lib/postgresql/data" POSTGRES_PASSWORD=app "POSTGRES_INITDB_ARGS=--no-sync --wal-segsize=1" \
