@@ -54,7 +54,7 @@ func isolationOf(image string) (_ isolation, known bool) {
 	case "redis", "valkey":
 		return isolation{
 			servers:      []string{"redis-server", "valkey-server"},
-			args:         []string{"--port", copyPortTemplate},
+			args:         []string{"--port", copyPortTemplate, "--replicaof", "no", "one"},
 			portVariable: "PROGRAM_CLIENT_PORT",
 		}, true
 	}
