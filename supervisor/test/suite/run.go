@@ -98,10 +98,32 @@ func (r *runner) quickPackages(t tier) (dirs []string) {
 	if *packages != allPackages {
 		return strings.Fields(*packages)
 	}
+
+	// Outside a Git repository, the command fails, and nothing counts as changed.
+	changed, _ := exec.Command("git", "status", "--porcelain", "--no-renames", "--untracked-files=all").Output()
+	omitted := untouched(t.except, string(changed), r.all)
+	if len(omitted) > 0 {
+		r.results.printf("Only make test-ci and make test PKGS=./PACKAGE test these unchanged packages: %s\n", strings.Join(omitted, " "))
+	}
+
 	for _, found := range r.all {
-		if dir := "./" + found.dir; !slices.Contains(t.except, found.dir) && !slices.Contains(dirs, dir) {
+		if dir := "./" + found.dir; !slices.Contains(omitted, found.dir) && !slices.Contains(dirs, dir) {
 			dirs = append(dirs, dir)
 		}
+	}
+	return dirs
+}
+
+// untouched returns the directories that own none of the files in the output of git status. A file belongs to the nearest
+// directory above it that has tests.
+func untouched(dirs []string, status string, all []test) []string {
+	dirs = slices.Clone(dirs)
+	for line := range strings.Lines(status) {
+		owner := strings.Trim(line[len("XY "):], "\"\n")
+		for owner != "." && !slices.ContainsFunc(all, func(t test) bool { return t.dir == owner }) {
+			owner = filepath.Dir(owner)
+		}
+		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return dir == owner })
 	}
 	return dirs
 }

@@ -129,6 +129,15 @@ func TestCostsListEachExpensiveTestOnce(t *testing.T) {
 	}
 }
 
+func TestAChangeAddsItsCostlyPackage(t *testing.T) {
+	t.Parallel()
+	all := []test{{dir: "store"}, {dir: "store/state"}, {dir: "agent"}, {dir: "engine"}}
+	status := " M store/state/set.go\n?? agent/testdata/new/file\n M README.md\n"
+	if got, want := untouched([]string{"store", "agent", "engine"}, status, all), []string{"store", "engine"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestOnlyLongTestsShareAJob(t *testing.T) {
 	t.Parallel()
 	const system = "supervisor/test/system"

@@ -10,7 +10,7 @@ type tier struct {
 	command     string
 	budget      time.Duration
 	lint, quick bool
-	// except lists the directories whose quick tests the tier leaves out.
+	// except lists the directories whose quick tests the tier leaves out, unless they have uncommitted changes.
 	except []string
 	// allRounds gives the quick tests their full number of rounds. See waittest.Rounds.
 	allRounds bool
@@ -40,11 +40,12 @@ var tiers = map[string]tier{
 	},
 }
 
-// costlyPackages take a quarter of the quick tests' time to compile and run. They simulate or start whole clusters, as the
-// end-to-end scripts do, or they test the tests.
+// costlyPackages take more than half of the quick tests' time to compile and run. They start processes, simulate whole
+// clusters or failing disks, or test the tests.
 var costlyPackages = []string{
-	"supervisor/daemon", "supervisor/keeper/network",
-	"supervisor/test/failoversim", "supervisor/test/sim", "supervisor/test/suite", "supervisor/test/system",
+	"cmd/supd", "raftstore", "volumes", "supervisor/agent", "supervisor/core/programs", "supervisor/daemon",
+	"supervisor/keeper/engine", "supervisor/keeper/network",
+	"supervisor/test/e2e", "supervisor/test/failoversim", "supervisor/test/sim", "supervisor/test/suite", "supervisor/test/system",
 }
 
 // essential has a test for each feature on which a database's data depends. The longest come first.
@@ -53,6 +54,8 @@ var essential = stage{jobs: 2, patterns: []string{
 	"TestLabFailoverWalk",
 	"TestLabServices/frozen_holder",
 	"TestLongArchives/archive/postgres_failover",
+	"TestLongArchives/archive/postgres_damage",
+	"TestLongArchives/archive/restore_command",
 	"TestLongReleasedArchives",
 	"TestLongScripts",
 	"TestLongImages/images/^data$",
