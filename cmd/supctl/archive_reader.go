@@ -39,6 +39,9 @@ func (a *app) readRepository(ctx context.Context, c *client.Client, source *spec
 
 	process.Command = []string{"/bin/sh", "-c", readerScript}
 	process.Env, process.Mounts = source.Access()
+	for i := range process.Mounts {
+		process.Mounts[i].HostPathType = spec.HostDirectory // a mistyped one must not be created
+	}
 	reader.Spec = spec.StatefulSetSpec{ImageMode: spec.ImagesHost, Processes: []spec.Process{process}}
 	defer func() { err = errors.Join(err, a.deleteReader(ctx, c, meta)) }() // an interrupted request may have created it
 	if _, _, err := c.PutStatefulSet(ctx, reader, client.WriteOptions{Reason: "supctl archive list"}); err != nil {
@@ -82,7 +85,7 @@ func awaitReader(ctx context.Context, c *client.Client, meta spec.Meta) (string,
 		case err != nil:
 			pending = err.Error()
 		case s.Status != nil && s.Status.Failure != nil:
-			return "", fmt.Errorf("cannot read the repository: %s. Check --secret and --image", s.Status.Failure.Message)
+			return "", fmt.Errorf("cannot read the repository: %s. Check --from, --secret and --image", s.Status.Failure.Message)
 		}
 	}
 
@@ -116,6 +119,9 @@ func parseListing(output string) (listing spec.ArchiveListing, _ error) {
 		if line != "" && line != readerEnd {
 			problem = strings.TrimPrefix(line, "supd-problem: ")
 		}
+	}
+	if strings.Contains(strings.ToLower(problem), "permission") {
+		problem += ". For another database than PostgreSQL, add --image mariadb or --image redis"
 	}
 	return listing, errors.New("cannot read the repository: " + problem)
 }

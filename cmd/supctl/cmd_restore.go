@@ -118,7 +118,7 @@ func (a *app) restoreArchive(ctx context.Context, c *client.Client, set string, 
 		for _, note := range notes {
 			a.notef("%s", note)
 		}
-		defs, a.createOnly = []definition.Definition{{Object: restored}}, true
+		defs, a.createOnly = []definition.Definition{{Object: restored, File: "the copy " + f.as}}, true
 	}
 	if f.dryRun {
 		return a.printDefinition(restored)

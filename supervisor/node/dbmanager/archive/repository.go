@@ -122,17 +122,13 @@ func (c *Call) RestoreTime() (target time.Time, err error) {
 	return target, nil
 }
 
-// ChooseLineage returns the lineage that the restore block selects, and the block's time. A zero time stands for the end.
-func (c *Call) ChooseLineage(ctx context.Context, repo Repository) (lineage catalog.Lineage, target time.Time, err error) {
-	if target, err = c.RestoreTime(); err != nil {
-		return lineage, target, err
-	}
-	all, err := Lineages(ctx, repo)
+// ChooseLineage returns the lineage that the restore block selects.
+func (c *Call) ChooseLineage(all []catalog.Lineage) (catalog.Lineage, error) {
+	target, err := c.RestoreTime()
 	if err != nil {
-		return lineage, target, err
+		return catalog.Lineage{}, err
 	}
-	lineage, err = catalog.ChooseLineage(all, c.Getenv("PROGRAM_RESTORE_LINEAGE"), target)
-	return lineage, target, err
+	return catalog.ChooseLineage(all, c.Getenv("PROGRAM_RESTORE_LINEAGE"), target)
 }
 
 // ExpireLineages deletes the set's earlier lineages that ended before the retention period.

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -113,4 +114,18 @@ func (p *Postgres) CompareClock(now time.Time) ClockState {
 	default:
 		return ClockIsBehind
 	}
+}
+
+// LabelZone returns the value of TZ for the next backup. pgBackRest's labels are local times, so they must not depend on
+// the member's zone. The result is UTC, unless an existing label needs a zone further east.
+func LabelZone(backups []Backup, now time.Time) string {
+	const layout, easternmost = "20060102-150405", 14
+	for hours := range easternmost {
+		next := now.UTC().Add(time.Duration(hours) * time.Hour).Format(layout)
+		isLater := func(b Backup) bool { return b.Label[len(b.Label)-len(layout)-1:len(b.Label)-1] > next }
+		if !slices.ContainsFunc(backups, isLater) {
+			return fmt.Sprint("UTC-", hours)
+		}
+	}
+	return fmt.Sprint("UTC-", easternmost)
 }

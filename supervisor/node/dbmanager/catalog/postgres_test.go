@@ -176,3 +176,17 @@ func TestReplayEndsAtTheLastCommitUpToTheTime(t *testing.T) {
 		}
 	}
 }
+
+func TestANewLabelFollowsThoseOfAnyZone(t *testing.T) {
+	t.Parallel()
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.FixedZone("west", -5*3600))
+	for label, want := range map[string]string{
+		"20260301-120000F":                  "UTC-0",
+		"20260301-222000F":                  "UTC-6",
+		"20260228-010000F_20260301-173000D": "UTC-1",
+	} {
+		if got := catalog.LabelZone([]catalog.Backup{{Label: label}}, now); got != want {
+			t.Errorf("after %s: got %s, want %s", label, got, want)
+		}
+	}
+}

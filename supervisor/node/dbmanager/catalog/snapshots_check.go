@@ -128,6 +128,21 @@ func (c *Snapshots) repairCause() string {
 	}
 }
 
+// ExtendedRecord returns the lineage's record, with the times of the backups that no check has seen yet.
+func (c *Snapshots) ExtendedRecord() Record {
+	record, windows := c.record, c.Contents().Windows
+	if len(windows) == 0 {
+		return record
+	}
+
+	if record.Until.IsZero() {
+		record.From = windows[0].From
+	}
+	record.Until = later(record.Until, windows[len(windows)-1].Until)
+	record.Checked = later(record.Checked, record.Until)
+	return record
+}
+
 // nextRecord keeps the earlier times if nothing can be restored. A restore would otherwise select an older lineage.
 func (c *Snapshots) nextRecord(windows []spec.RecoveryWindow) Record {
 	record := c.record

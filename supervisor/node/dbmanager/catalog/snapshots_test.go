@@ -210,3 +210,20 @@ func TestSnapshotRecordKeepsTheKeysOfEarlierReleases(t *testing.T) {
 		}
 	}
 }
+
+func TestAListedBackupCanBeChosenBeforeItsFirstCheck(t *testing.T) {
+	t.Parallel()
+	files := []catalog.SnapshotFile{
+		{Name: "20260303T000000Z.rdb", Bytes: 7},
+		{Name: "20260303T000001Z-20260303T000000Z-7.info", Bytes: 100},
+	}
+	end := time.Date(2026, 3, 3, 0, 0, 1, 0, time.UTC)
+	earlier := end.Add(-time.Minute)
+
+	for _, record := range []catalog.Record{{}, {From: earlier, Until: earlier, Checked: earlier}} {
+		extended := catalog.ReadSnapshots(files, record, end.Add(time.Hour)).ExtendedRecord()
+		if _, err := catalog.ChooseLineage([]catalog.Lineage{{ID: "20260301-000000-abcdef", Record: extended}}, "", end); err != nil {
+			t.Errorf("with the record %+v: %v", record, err)
+		}
+	}
+}

@@ -15,11 +15,15 @@ func Base(ctx context.Context, call *archive.Call) error {
 		if err := p.create(ctx); err != nil {
 			return err
 		}
-		full, err := p.isFullDue(ctx)
+		c, backups, err := p.loadCatalog(ctx)
 		if err != nil {
 			return err
 		}
-		if err := p.backUp(ctx, full); err != nil {
+		full, err := p.isFullDue(ctx, c, backups)
+		if err != nil {
+			return err
+		}
+		if err := p.backUp(ctx, full, catalog.LabelZone(backups, p.now)); err != nil {
 			return err
 		}
 		if err := p.expire(ctx); err != nil {
@@ -53,12 +57,7 @@ func (p *primary) create(ctx context.Context) error {
 }
 
 // isFullDue examines the latest full backup too, because a differential one is useless without it.
-func (p *primary) isFullDue(ctx context.Context) (bool, error) {
-	c, backups, err := p.loadCatalog(ctx)
-	if err != nil {
-		return false, err
-	}
-
+func (p *primary) isFullDue(ctx context.Context, c *catalog.Postgres, backups []catalog.Backup) (bool, error) {
 	const behind = "the clock of node %s is behind the time of the last backup"
 	switch c.CompareClock(p.now) {
 	case catalog.ClockIsBehind:
@@ -78,7 +77,7 @@ func (p *primary) isFullDue(ctx context.Context) (bool, error) {
 	return c.IsFullDue(p.now, p.run.Keep), nil
 }
 
-func (p *primary) backUp(ctx context.Context, full bool) error {
+func (p *primary) backUp(ctx context.Context, full bool, zone string) error {
 	if err := p.storeHistory(ctx); err != nil {
 		return err
 	}
@@ -90,6 +89,7 @@ func (p *primary) backUp(ctx context.Context, full bool) error {
 	q := p.online("backup", "--type="+kind, "--start-fast", "--process-max=2", "--repo1-bundle", "--no-archive-mode-check",
 		"--archive-timeout=120", "--exclude=lost+found", "--exclude=.supd-probe", "--no-expire-auto", "--repo1-retention-full=9999999",
 		"--log-level-console=info")
+	q.env = append(q.env, "TZ="+zone)
 	q.patience, q.stdout = transferPatience, p.call.Stdout
 	return p.Repository.run(ctx, q)
 }

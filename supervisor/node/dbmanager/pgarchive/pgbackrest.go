@@ -211,7 +211,8 @@ func (r *Repository) explain(status int, output string) string {
 	case mentions("unable to connect to '", "unable to get address", "timeout connecting", "timeout after"),
 		mentions("unexpected eof") && status != statusFormat:
 		return r.unreachable()
-	case status == statusCrypto || mentions("CryptoError", "is or was the repo encrypted"):
+	case status == statusCrypto || mentions("CryptoError", "is or was the repo encrypted"),
+		r.location.Passphrase != "" && mentions("FormatError"): // a wrong passphrase can also yield garbage
 		return "a file of the archive cannot be decrypted. It is damaged, or the key passphrase of the secret differs from the one that wrote it"
 	case mentions("Permission denied"):
 		return fmt.Sprintf("user %s on node %s lacks a permission, and must have the same ID on all nodes: %s", r.call.User(), r.call.Node(), first)

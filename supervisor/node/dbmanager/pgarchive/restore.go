@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -26,7 +27,11 @@ func Choose(ctx context.Context, call *archive.Call) error {
 	if err != nil {
 		return err
 	}
-	chosen, _, err := call.ChooseLineage(ctx, repo)
+	all, err := archive.Lineages(ctx, repo)
+	if err != nil {
+		return err
+	}
+	chosen, err := call.ChooseLineage(all)
 	if err != nil {
 		return err
 	}
@@ -267,15 +272,38 @@ func (r *restore) finish(ctx context.Context) error {
 		return err
 	}
 
-	// The copy must not run an archive_command that the original's files have from before its archive block. A configuration
-	// that the server cannot read here may have one too.
-	if mode, err := r.tools.command(ctx, "postgres", "-D", data, "-C", "archive_mode").Output(); err != nil || strings.TrimSpace(string(mode)) != "off" {
-		r.call.Say("turning off the archive_mode of the backup's configuration")
-		if err := os.WriteFile(path, append(r.settings, "\narchive_mode = 'off'\n"...), 0o600); err != nil {
-			return err
-		}
+	overrides, err := r.neededOverrides(ctx)
+	if err != nil {
+		return err
+	}
+	for _, line := range overrides {
+		r.call.Say("adding %s to the backup's configuration", line)
+		r.settings = fmt.Appendf(r.settings, "\n%s\n", line)
+	}
+	if err := os.WriteFile(path, r.settings, 0o600); err != nil {
+		return err
 	}
 	return r.relinkTablespaces()
+}
+
+// neededOverrides returns the settings in which the copy must differ from the backup's files.
+func (r *restore) neededOverrides(ctx context.Context) (lines []string, err error) {
+	configured := func(name string) string {
+		value, _ := r.tools.command(ctx, "postgres", "-D", r.tools.data, "-C", name).Output() // an unknown value is overridden
+		return strings.TrimSpace(string(value))
+	}
+
+	// The original's files can have an archive_command from before its archive block.
+	if configured("archive_mode") != "off" {
+		lines = append(lines, "archive_mode = 'off'")
+	}
+
+	// The original may have raised this limit after the backup, and the server does not start unless all transactions fit.
+	prepared, err := os.ReadDir(filepath.Join(r.tools.data, "pg_twophase"))
+	if limit, _ := strconv.Atoi(configured("max_prepared_transactions")); limit < len(prepared) {
+		lines = append(lines, fmt.Sprint("max_prepared_transactions = ", len(prepared)))
+	}
+	return lines, err
 }
 
 func (r *restore) relinkTablespaces() error {

@@ -22,7 +22,7 @@ func Restore(ctx context.Context, call *archive.Call) error {
 	if err != nil {
 		return err
 	}
-	chosen, target, err := call.ChooseLineage(ctx, remote)
+	target, err := call.RestoreTime()
 	if err != nil {
 		return err
 	}
@@ -31,13 +31,31 @@ func Restore(ctx context.Context, call *archive.Call) error {
 	if target.After(now) { // this node's clock is behind, and must not make the backups look misdated
 		now = target
 	}
-	l, err := remote.listLineage(ctx, chosen, now)
+	l, err := remote.chooseLineage(ctx, now)
 	if err != nil {
 		return err
 	}
 	return withScript(call, call.Args[0], filepath.Join(call.RunDir, "restore"), func(s script) error {
 		return l.restoreFirstIntact(ctx, s, l.snapshots.Candidates(target), call.Args[1])
 	})
+}
+
+// chooseLineage also considers the backups that have ended since a lineage's last check, because a listing shows them.
+func (r *Remote) chooseLineage(ctx context.Context, now time.Time) (*lineage, error) {
+	all, err := archive.Lineages(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+
+	listed := map[string]*lineage{}
+	for i, l := range all {
+		if listed[l.ID], err = r.listLineage(ctx, l, now); err != nil {
+			return nil, err
+		}
+		all[i].Record = listed[l.ID].snapshots.ExtendedRecord()
+	}
+	chosen, err := r.call.ChooseLineage(all)
+	return listed[chosen.ID], err
 }
 
 func (l *lineage) restoreFirstIntact(ctx context.Context, s script, candidates []*catalog.Snapshot, dir string) error {
