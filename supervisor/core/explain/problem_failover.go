@@ -173,6 +173,10 @@ func (t *setTracer) addFindings(m *state.Member, isPrimary bool) {
 			"the server is running, and applications may still be able to log in",
 			"this entry ends when "+cmp.Or(ownAccounts[programName(t.set)], "the account of the replication commands")+
 				" has its password and its rights again")
+	} else if found.Refusing == "busy" {
+		add(reasonSessionsRefused, api.SeverityError, "refuses new sessions (busy)",
+			"the server is running a script, and answers no other command until the script ends",
+			"supd does not restart or replace a busy server. Wait for the script, or end it with SCRIPT KILL or FUNCTION KILL")
 	} else if found.Refusing != "" {
 		add(reasonSessionsRefused, api.SeverityError, "refuses new sessions ("+found.Refusing+")",
 			"the server is running, and sessions that are already open may still work",

@@ -13,7 +13,15 @@ query_primary() { on_primary mariadb --connect-timeout=3 -NBe "$1"; }
 # temporary_bytes prints how much the temporary process has read and written.
 temporary_bytes() { awk '/^(rchar|wchar|read_bytes|write_bytes):/ { n += $2 } END { printf "%.0f\n", n }' "/proc/$temporary/io" 2>/dev/null || true; }
 
-responds() { alive && load -e 'DO 0' &>/dev/null; }
+# responds exits after a refusal, because the server's work for each further login would count as progress.
+responds() {
+  local answer
+  alive || return 1
+  answer=$(load -e 'DO 0' 2>&1) && return
+  [[ ! $answer =~ $server_error ]] || die "the temporary server refuses supd's login: $answer"
+  return 1
+}
+
 has_exited() { ! kill -0 "$temporary" 2>/dev/null; }
 
 # run_temporary WHAT COMMAND... runs a program for as long as it makes progress, and returns its status.

@@ -80,14 +80,18 @@ number() {
 is_read_only="CAST(@@global.read_only AS CHAR) NOT IN ('0', 'OFF')"
 
 # own_accounts prints the statements that create supd's accounts. Dumping a view that calls a function requires EXECUTE.
-# CONNECTION ADMIN lets a replica connect when applications have used up max_connections.
+# CONNECTION ADMIN lets a replica connect when applications have used up max_connections. A password policy would reject
+# the password after the old account has been dropped, but cannot judge a hash.
 own_accounts() {
-  local password
-  password=$(text "$REPLICATION_PASSWORD")
+  local login
+  login="'IDENTIFIED BY PASSWORD ''*', UPPER(SHA1(UNHEX(SHA1($(text "$REPLICATION_PASSWORD"))))), ''' PASSWORD EXPIRE NEVER'"
   cat <<SQL
-CREATE OR REPLACE USER $admin@localhost IDENTIFIED BY $password;
+SET @supd_strict = @@global.strict_password_validation, @supd_login = CONCAT($login);
+SET GLOBAL strict_password_validation = 0;
+EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE USER $admin@localhost ', @supd_login);
+EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE USER $account@''%'' ', @supd_login);
+SET GLOBAL strict_password_validation = @supd_strict;
 GRANT ALL ON *.* TO $admin@localhost WITH GRANT OPTION;
-CREATE OR REPLACE USER $account@'%' IDENTIFIED BY $password;
 GRANT SELECT, SHOW VIEW, EXECUTE, EVENT, TRIGGER, RELOAD, REPLICATION SLAVE, BINLOG MONITOR, CONNECTION ADMIN ON *.* TO $account@'%';
 SQL
 }
@@ -907,11 +911,14 @@ restore_accounts() {
 
 # restore_as_root works only while root has the password in the member's variables, or needs none.
 restore_as_root() {
-  local mariadb
+  local mariadb answer
   mariadb=$(system mariadb)
   from_file MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD
-  MYSQL_PWD=${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD} sql "--socket=$socket" --connect-timeout=2 --binary-mode --loose-skip-print-query-on-error \
-    <<<"SET sql_log_bin = 0, sql_mode = '', tx_read_only = 0, lock_wait_timeout = 1; $(own_accounts)"
+  answer=$(MYSQL_PWD=${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD} sql "--socket=$socket" --connect-timeout=2 --binary-mode --force \
+    --loose-skip-print-query-on-error <<<"SET sql_log_bin = 0, sql_mode = '', tx_read_only = 0, lock_wait_timeout = 1; $(own_accounts)" 2>&1) &&
+    [[ $answer != *ERROR* ]] && return
+  say "$answer"
+  return 1
 }
 
 cannot_restore_accounts() { say "cannot restore the accounts $account and $admin. To restore them, run: $supctl restart $SUP_MEMBER"; }

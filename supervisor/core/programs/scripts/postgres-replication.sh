@@ -448,14 +448,16 @@ find_limits() {
   done
 }
 
+replicas_rule="host replication,postgres $account all scram-sha-256"
+
 admits_replicas() { matches "^[^#]*\b$account\b" "$1"; }
 
 # admit_replicas FILE appends the account's rules to pg_hba.conf.
 admit_replicas() {
   [ -r "$1" ] || die "cannot read $1"
   ! admits_replicas "$1" || return 0
-  [ -w "$1" ] || die "$1 is read-only and has no rule for replicas. Add the line: host replication,postgres $account all scram-sha-256"
-  printf '\n%s\n' "host replication,postgres $account all scram-sha-256" >>"$1"
+  [ -w "$1" ] || die "$1 is read-only and has no rule for replicas. Add the line: $replicas_rule"
+  printf '\n%s\n' "$replicas_rule" >>"$1"
   sync "$1"
 }
 
@@ -900,6 +902,31 @@ restore_rule() {
   "$dir/pg_ctl" -s reload
 }
 
+# rules_reject_replicas tries both kinds of login that a replica needs. The file's name is in the message in every language.
+rules_reject_replicas() {
+  local error time_limit=2
+  run_psql "$primary replication=false" -c '' && run_psql "$primary replication=true" -c '' && return 1
+  [[ $error = *pg_hba.conf* ]]
+}
+
+# raise_rule puts supd's rule for the replicas first if an earlier rule rejects them. The replicas that are connected would
+# hide that until the next change of primary. A rule that the user has written for the account stays in force.
+raise_rule() {
+  local file tried='' period=$((EPOCHSECONDS / 15)) rule=$replicas_rule changed=false
+  [ ! -s "$run/rule-tried" ] || read -r tried <"$run/rule-tried"
+  [ "$tried" != $period ] || return 0
+  echo $period >"$run/rule-tried"
+
+  file=$(<"$run/hba_file")
+  matches -xE "host(ssl)?${rule#host}" "$file" && rules_reject_replicas || return 0
+  if matches -F "$tls_mark" "$file"; then rule=hostssl${rule#host}; fi
+  put_first "$file" "$rule" || warn "a rule in $file rejects the replicas, and the file is read-only. Make this line the first: $rule"
+  [ $changed = true ] || return 0
+
+  note_weakened pg_hba.conf
+  "$dir/pg_ctl" -s reload
+}
+
 checkpoint() { with_progress recovery_work query -c CHECKPOINT; }
 
 promote() {
@@ -1099,6 +1126,7 @@ primary_status() {
   restore_settings "$names"
   if [ "$role" = primary ]; then restore_access "$repair" "$digest"; fi
   if [ "$cause" = replicas ]; then restore_rule; fi
+  if [ "$role" = primary ] && knows_replicas; then raise_rule; fi
   if lasted commit "$waiter" 5; then cause=replicas; fi
   if uses_slot_sync; then hold_consumers || say "cannot update synchronized_standby_slots"; fi
   [ "$warning" != slots ] || warning=$slot_notice

@@ -111,3 +111,10 @@ crash 0
 crash 1
 launch 1
 promote 1
+
+step "a password policy does not lock supd out"
+stop 1
+options+=(--plugin-load-add=simple_password_check --simple-password-check-digits=20)
+start_primary 1
+reports 1 role=primary
+prints 1 as_root 1 'SELECT @@strict_password_validation' || fail "the policy has stayed weakened"

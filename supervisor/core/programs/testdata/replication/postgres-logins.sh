@@ -116,6 +116,13 @@ grep -q supd_replication 1/$data/pg_hba.conf || fail "the rule was not restored"
 eventually reports 1 replicas=1
 write
 lacks 1 weakened
+for database in postgres replication; do # the connected replica hides the rule that would reject the next one
+  sed -i "1i host $database supd_replication,absent all reject" 1/$data/pg_hba.conf
+  client 1 'SELECT pg_reload_conf()' >/dev/null
+  listed=$(ip 0) eventually reports 1 'replicas=1.*weakened=pg_hba.conf'
+  client 1 'SELECT pg_terminate_backend(pid) FROM pg_stat_replication' >/dev/null
+  write
+done
 client 1 "ALTER ROLE supd_replication PASSWORD 'other' VALID UNTIL '2000-01-01'"
 eventually reports 1 weakened=accounts:supd_replication
 prints t client 1 "SELECT rolvaliduntil > now() FROM pg_authid WHERE rolname = 'supd_replication'" || fail "the account is still expired"
