@@ -23,7 +23,7 @@ type commitSpan struct {
 type auditedLineage struct {
 	id     string
 	window spec.RecoveryWindow
-	// windows adds those before a gap, and leaves out the times that only a stepped clock has shown.
+	// windows also has those before a gap, as far as the books can judge them.
 	windows []spec.RecoveryWindow
 	numbers map[int]bool
 }
@@ -32,6 +32,8 @@ type auditedLineage struct {
 type archiveBooks struct {
 	commits  map[int]commitSpan
 	lineages []auditedLineage
+	// loadedAt is when the database first had the tables and accounts with which the walk reads a restore.
+	loadedAt time.Time
 	// mayBreak means that something has happened since the last audit that may begin a lineage or leave a gap.
 	mayBreak bool
 	// witnessed has points with a witness that have not been restored yet. Only the ID of their lineages is set.
@@ -64,6 +66,17 @@ func (b *archiveBooks) audit(now time.Time, present auditedLineage) error {
 		return fmt.Errorf("the window began at %v, and now begins at %v", previous.window.From, present.window.From)
 	}
 	return nil
+}
+
+// judgeable leaves out the times before loadedAt, and those that only a stepped clock has shown.
+func (b *archiveBooks) judgeable(windows []spec.RecoveryWindow) (kept []spec.RecoveryWindow) {
+	for _, w := range windows {
+		w.From = spec.Later(w.From, b.loadedAt)
+		if !w.Until.Before(w.From) && w.From.Before(time.Now()) {
+			kept = append(kept, w)
+		}
+	}
+	return kept
 }
 
 // restorePoint is a time in the window of a lineage.

@@ -31,11 +31,8 @@ var (
 	walFile        = regexp.MustCompile(`/[0-9A-F]{24}-[0-9a-f]{40}`)
 )
 
-const (
-	// clockLibrary steps the clock of a member by clockStep while its directory has the file ahead or behind.
-	clockLibrary = "/usr/local/lib/clock/clock.so"
-	clockStep    = 30 * 24 * time.Hour
-)
+// clockLibrary steps the clock of a member by 30 days while its directory has the file ahead or behind.
+const clockLibrary = "/usr/local/lib/clock/clock.so"
 
 // addSteppableClock preloads clockLibrary in the members of a lab that has not booted yet. The hosts share one kernel, and thus one clock.
 func (s *walkedSet) addSteppableClock() {

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"supd/supervisor/spec"
-	"supd/supervisor/sys/xslices"
 	"supd/supervisor/test/s3test"
 	"supd/supervisor/test/waittest"
 )
@@ -177,6 +175,9 @@ func (a *adminTask) replaceWithoutRepository(ctx context.Context) error {
 // auditArchive waits until the window includes the present, and records it with the database's numbers. The caller holds writing.
 func (s *walkedSet) auditArchive(ctx context.Context, numbers map[int]bool) {
 	present, since := auditedLineage{numbers: numbers}, time.Now()
+	if s.archive.loadedAt.IsZero() {
+		s.archive.loadedAt = since.Truncate(time.Microsecond)
+	}
 	err := s.clock.await(ctx, waittest.Patience, func() error {
 		checkErr := s.supctl(ctx, "backup SET archive-check --wait --timeout 1m")
 		status, err := s.status(ctx)
@@ -187,7 +188,7 @@ func (s *walkedSet) auditArchive(ctx context.Context, numbers map[int]bool) {
 			return fmt.Errorf("the window does not include the present: %+v", status.Archive)
 		}
 		present.id, present.window = status.Archive.Lineage, *status.Archive.Window
-		present.windows = xslices.Filter(status.Archive.Windows, func(w spec.RecoveryWindow) bool { return time.Since(w.From).Abs() < clockStep/2 })
+		present.windows = s.archive.judgeable(status.Archive.Windows)
 		return nil
 	})
 	if err != nil {
