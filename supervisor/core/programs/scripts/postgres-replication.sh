@@ -905,7 +905,7 @@ restore_rule() {
 # rules_reject_replicas tries both kinds of login that a replica needs. The file's name is in the message in every language.
 rules_reject_replicas() {
   local error time_limit=2
-  run_psql "$primary replication=false" -c '' && run_psql "$primary replication=true" -c '' && return 1
+  run_psql "$primary replication=false" -c '' && run_psql "$primary replication=true" -c IDENTIFY_SYSTEM >/dev/null && return 1
   [[ $error = *pg_hba.conf* ]]
 }
 

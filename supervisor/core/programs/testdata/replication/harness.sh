@@ -162,7 +162,7 @@ needs_rebuild() {
 case $image in
 postgres)
   options=(-k MEMBER/run/postgresql -c shared_buffers=16MB) stop_signal=INT
-  psql=(/usr/lib/postgresql/*/bin/psql)
+  psql=("$versions"/*/bin/psql)
   client() {
     local mode=prefer
     if requires_tls "$1"; then mode='verify-full'; fi

@@ -3,7 +3,8 @@
 arguments=(-c wal_keep_size=0 -c wal_level=logical)
 data=var/lib/postgresql/data
 
-slots() { client "$1" "SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots"; }
+# slots N leaves out the slot with which PostgreSQL 17 and later holds back the consumers of logical slots.
+slots() { client "$1" "SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots WHERE slot_name <> 'supd_member_none'"; }
 
 # later N COMMAND... skips a replica's intervals between two checks.
 later() {
