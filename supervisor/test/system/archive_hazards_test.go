@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -104,6 +105,9 @@ func damageArchive(kind *regexp.Regexp, damage func(*labRepository, context.Cont
 			return err
 		}
 		files := xslices.Filter(strings.Fields(string(listing)), kind.MatchString)
+		for _, damaged := range status.Archive.Damaged() {
+			files = slices.DeleteFunc(files, func(file string) bool { return strings.Contains(file, damaged.ID) })
+		}
 		if len(files) == 0 {
 			return fmt.Errorf("no file matches %v in: %s", kind, listing)
 		}
