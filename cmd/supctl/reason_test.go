@@ -14,7 +14,7 @@ import (
 // on one host's processes.
 var asks = strings.Fields(`plan diff validate convert get describe explain logs events wait version completion-bash completion-fish completion-powershell
 	completion-zsh help status top rollout-status rollout-history ps volume-list volume-describe volume-snapshots node-list cluster-status cluster-snapshot-save cluster-snapshot-inspect
-	cluster-join-token-list auth-list auth-whoami ui exec cp node-upgrade-keeper cluster-init man images images-list secret-list schema auth-ca tls-ca
+	cluster-join-token-list auth-list auth-whoami ui exec cp node-upgrade-keeper cluster-init man images images-list secret-list schema auth-ca tls-ca archive-list
 	config-set-context config-use-context config-current-context config-get-contexts config-rename-context config-delete-context config-unset config-view`)
 
 // changes has a call of every command that makes a change. The calls run in this order on servertest's story. Those
@@ -32,7 +32,7 @@ var changes = []string{
 	"cluster freeze", "cluster unfreeze", "cluster rotate-gossip-key",
 	"backup db nightly !", "cluster transfer-leader node-2 !", "cluster join-token !", "cluster join-token revoke 0123456789ab !", "cluster leave node-3 !",
 	"node confirm-move node-3 !", "node evict node-3 !", "cluster rotate-ca !", "cluster rotate-secret FILE !",
-	"move web-9 !", "rebuild web-9 !", "switchover db !", "failover db !", "upgrade-database db --to 17 !",
+	"move web-9 !", "rebuild web-9 !", "switchover db !", "failover db !", "upgrade-database db --to 17 !", "restore db --as copy !",
 	"cluster snapshot restore FILE !", "node forget node-3 !", "node unforget node-3 !", "volume abandon data-web-2 !", "volume adopt data-web-2 !",
 	"volume snapshot web --name before !", "volume restore web --snapshot before !",
 }

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -609,7 +610,8 @@ func TestArchiveProblems(t *testing.T) {
 			}
 		}
 	}
-	golden(t, "archive_problems.txt", []byte(out.String()))
+	randomDigest := regexp.MustCompile(`(lineage [0-9]{8}-[0-9]{6})-[0-9a-f]{6} of`)
+	golden(t, "archive_problems.txt", []byte(randomDigest.ReplaceAllString(out.String(), "$1-DIGEST of")))
 }
 
 func restoredCopy(change func(*spec.RestoreSpec)) *spec.StatefulSet {
