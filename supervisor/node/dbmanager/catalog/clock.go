@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"supd/supervisor/spec"
 )
 
 // PostgreSQL stamps each commit with its host's clock, which can jump in either direction. Each check therefore commits
@@ -128,7 +130,7 @@ func (c Clock) unrepeated(i int) []period {
 		for _, part := range parts {
 			head, tail := part, part
 			head.until = earlier(part.until, other.First.Time.Add(-time.Microsecond))
-			tail.from = later(part.from, other.Last.Time.Add(time.Microsecond))
+			tail.from = spec.Later(part.from, other.Last.Time.Add(time.Microsecond))
 			rest = append(rest, head, tail)
 		}
 		parts = slices.DeleteFunc(rest, func(p period) bool { return p.until.Before(p.from) })
@@ -170,7 +172,7 @@ func (c Clock) locate(t time.Time) (period, error) {
 
 	if len(repeats) > 1 {
 		return period{}, fmt.Errorf("%w. Choose a time before %s or after %s", errRepeatedTime,
-			Readable(later(repeats[0].First.Time, repeats[1].First.Time)), Readable(earlier(repeats[0].Last.Time, repeats[1].Last.Time).Add(time.Second)))
+			Readable(spec.Later(repeats[0].First.Time, repeats[1].First.Time)), Readable(earlier(repeats[0].Last.Time, repeats[1].Last.Time).Add(time.Second)))
 	}
 	if before.Time.IsZero() || after.Time.IsZero() || after.Position <= before.Position {
 		return period{}, errors.New("the archive has no commits from around that time. Choose a time in the recoverable window")
@@ -207,13 +209,6 @@ func (c Clock) trusted(now time.Time) time.Time {
 
 func earlier(a, b time.Time) time.Time {
 	if b.Before(a) {
-		return b
-	}
-	return a
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
 		return b
 	}
 	return a

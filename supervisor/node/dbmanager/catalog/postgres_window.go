@@ -182,7 +182,7 @@ func (p period) earliestFrom(backups []Backup) (from time.Time, found bool) {
 		case b.Stop <= p.first.Position:
 			return p.from, true
 		case p.isReachedFrom(b, p.until):
-			return later(p.from, b.Time), true
+			return spec.Later(p.from, b.Time), true
 		}
 	}
 	return time.Time{}, false

@@ -138,8 +138,8 @@ func (c *Snapshots) ExtendedRecord() Record {
 	if record.Until.IsZero() {
 		record.From = windows[0].From
 	}
-	record.Until = later(record.Until, windows[len(windows)-1].Until)
-	record.Checked = later(record.Checked, record.Until)
+	record.Until = spec.Later(record.Until, windows[len(windows)-1].Until)
+	record.Checked = spec.Later(record.Checked, record.Until)
 	return record
 }
 

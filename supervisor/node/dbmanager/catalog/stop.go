@@ -91,7 +91,7 @@ func (f *StopFinder) Add(c Commit) {
 
 	f.previous = c
 	f.clock = c.Time
-	f.peak = later(f.peak, c.Time)
+	f.peak = spec.Later(f.peak, c.Time)
 
 	periodHasEnded := c.End > f.target.period.last.Position
 	isWellPast := f.hasSteadyCrossing() && c.Time.Sub(target) > maxSilence
