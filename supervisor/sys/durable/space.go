@@ -8,12 +8,21 @@ import (
 // maxReserve limits the part of the disk that downloads leave free for the Raft log and the members' data.
 const maxReserve = 512 << 20
 
-// SpareSpace returns the free space of a file system, minus a reserve of 5% or maxReserve, whichever is less.
-func SpareSpace(dir string) (int64, error) {
+// Space describes a file system in bytes. Free excludes the blocks that only root may use.
+type Space struct{ Total, Free int64 }
+
+// SpaceOf measures the file system that holds a directory.
+func SpaceOf(dir string) (Space, error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
-		return 0, &fs.PathError{Op: "statfs", Path: dir, Err: err}
+		return Space{}, &fs.PathError{Op: "statfs", Path: dir, Err: err}
 	}
 	unit := blockUnit(&st)
-	return int64(st.Bavail)*unit - min(int64(st.Blocks)*unit/20, maxReserve), nil
+	return Space{Total: int64(st.Blocks) * unit, Free: int64(st.Bavail) * unit}, nil
+}
+
+// SpareSpace returns the free space of a file system, minus a reserve of 5% or maxReserve, whichever is less.
+func SpareSpace(dir string) (int64, error) {
+	space, err := SpaceOf(dir)
+	return space.Free - min(space.Total/20, maxReserve), err
 }

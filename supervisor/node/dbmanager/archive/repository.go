@@ -90,7 +90,7 @@ func LoadRecord(ctx context.Context, repo Repository, lineage string) (catalog.R
 	return record, nil
 }
 
-// Lineages returns the lineages in a repository, the oldest first.
+// Lineages returns the lineages in a repository, the oldest first. It includes those whose records are unreadable.
 func Lineages(ctx context.Context, repo Repository) ([]catalog.Lineage, error) {
 	names, err := repo.Names(ctx)
 	if err != nil {
@@ -104,10 +104,7 @@ func Lineages(ctx context.Context, repo Repository) ([]catalog.Lineage, error) {
 			continue
 		}
 		record, err := LoadRecord(ctx, repo, name)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, catalog.Lineage{ID: name, Record: record})
+		all = append(all, catalog.Lineage{ID: name, Record: record, Unreadable: err})
 	}
 	return all, nil
 }

@@ -4,35 +4,24 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"syscall"
 	"time"
+
+	"supd/supervisor/sys/durable"
 )
 
 // maxReserve bounds the space that a command leaves free for the live databases, which is otherwise a tenth of the disk.
 const maxReserve = 2 << 30
 
-// Space describes a file system in bytes.
-type Space struct{ Total, Free int64 }
-
-// SpaceOf measures the file system that holds a directory.
-func SpaceOf(dir string) (Space, error) {
-	var stat syscall.Statfs_t
-	if err := syscall.Statfs(dir, &stat); err != nil {
-		return Space{}, fmt.Errorf("cannot read the free space in %s: %w", dir, err)
-	}
-	return Space{Total: int64(stat.Blocks) * stat.Bsize, Free: int64(stat.Bavail) * stat.Bsize}, nil
-}
-
-// Reserve returns the bytes that must stay free.
-func (s Space) Reserve() int64 { return min(s.Total/10, maxReserve) }
+// reserveOf returns the bytes that must stay free.
+func reserveOf(s durable.Space) int64 { return min(s.Total/10, maxReserve) }
 
 // NeedSpace fails unless a file system keeps its reserve after what has written that many bytes to it.
 func (c *Call) NeedSpace(dir string, bytes int64, what string) error {
-	space, err := SpaceOf(dir)
+	space, err := durable.SpaceOf(dir)
 	if err != nil {
 		return err
 	}
-	if needed := bytes + space.Reserve(); space.Free < needed {
+	if needed := bytes + reserveOf(space); space.Free < needed {
 		return fmt.Errorf("%s needs %d MiB on node %s, but %s has only %d MiB free", what, needed>>20, c.Node(), dir, space.Free>>20)
 	}
 	return nil
@@ -63,11 +52,11 @@ func (c *Call) awaitShortage(ctx context.Context, dir string) error {
 	defer tick.Stop()
 
 	for {
-		space, err := SpaceOf(dir)
+		space, err := durable.SpaceOf(dir)
 		if err != nil {
 			return err
 		}
-		if space.Free < space.Reserve() {
+		if space.Free < reserveOf(space) {
 			return fmt.Errorf("the restore test was stopped, because it left only %d MiB free on the disk of node %s. "+
 				"Make room, or mount another disk at /opt/supd-program/test", space.Free>>20, c.Node())
 		}

@@ -17,6 +17,8 @@ type Lineage struct {
 	// ID sorts by age, and ends with a digest that identifies the set.
 	ID     string
 	Record Record
+	// Unreadable is the reason why the lineage's record or files are unknown, or nil.
+	Unreadable error
 }
 
 var lineageID = regexp.MustCompile(`^[0-9]{8}-[0-9]{6}-[0-9a-f]{6}$`)
@@ -27,7 +29,17 @@ func IsLineageID(name string) bool { return lineageID.MatchString(name) }
 // ChooseLineage returns the lineage that a restore uses. id may be empty, and a zero target stands for the end of the
 // archive. all is sorted by ID.
 func ChooseLineage(all []Lineage, id string, target time.Time) (Lineage, error) {
-	all = xslices.Filter(all, func(l Lineage) bool { return !l.Record.Until.IsZero() })
+	unreadable := slices.IndexFunc(all, func(l Lineage) bool { return l.Unreadable != nil && (id == "" || id == l.ID) })
+	withBackups := xslices.Filter(all, func(l Lineage) bool { return l.Unreadable == nil && !l.Record.Until.IsZero() })
+	switch {
+	case unreadable >= 0 && len(withBackups) == 0:
+		return Lineage{}, all[unreadable].Unreadable
+	case unreadable >= 0: // it may be the one that has the time
+		return Lineage{}, fmt.Errorf("%w. To restore another lineage, add lineage = ID to the restore block. The repository also has %s",
+			all[unreadable].Unreadable, describe(withBackups))
+	}
+
+	all = withBackups
 	if len(all) == 0 {
 		return Lineage{}, errors.New("the repository has no backup of that set. Check the fields from and set of the restore block")
 	}

@@ -1,6 +1,7 @@
 package catalog_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -51,6 +52,22 @@ func TestRestoreSelectsLineages(t *testing.T) {
 		}
 		if got != c.want && (err == nil || catalog.IsLineageID(c.want) || !strings.Contains(got, c.want)) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestAnUnreadableLineageDoesNotBlockANamedOne(t *testing.T) {
+	t.Parallel()
+	damaged := catalog.Lineage{ID: "20260101-000000-000001", Unreadable: errors.New("its record is damaged")}
+	intact := catalog.Lineage{ID: "20260102-000000-000001", Record: catalog.Record{From: hour(1), Until: hour(3), Checked: hour(3)}}
+	all := []catalog.Lineage{damaged, intact}
+
+	if got, err := catalog.ChooseLineage(all, intact.ID, hour(2)); err != nil || got.ID != intact.ID {
+		t.Errorf("got lineage %q and error %v, want %s", got.ID, err, intact.ID)
+	}
+	for _, id := range []string{"", damaged.ID} {
+		if _, err := catalog.ChooseLineage(all, id, hour(2)); !errors.Is(err, damaged.Unreadable) || !strings.Contains(err.Error(), intact.ID) {
+			t.Errorf("lineage = %q: got error %v, want the damage and the name of the intact lineage", id, err)
 		}
 	}
 }

@@ -35,6 +35,8 @@ func List(ctx context.Context, call *archive.Call) error {
 	}
 	describe := func(lineage catalog.Lineage) (spec.ListedLineage, error) {
 		switch isPostgres := catalog.IsPostgres(lineage.Record); {
+		case lineage.Unreadable != nil:
+			return spec.ListedLineage{}, lineage.Unreadable
 		case isPostgres && postgresErr != nil:
 			return spec.ListedLineage{}, postgresErr
 		case isPostgres:
@@ -54,16 +56,9 @@ func List(ctx context.Context, call *archive.Call) error {
 		return err
 	}
 
-	listing := spec.ArchiveListing{Lineages: []spec.ListedLineage{}}
-	for _, lineage := range lineages {
-		listed, err := describe(lineage)
-		if err != nil {
-			return err
-		}
-		if checked := lineage.Record.Checked; !checked.IsZero() {
-			listed.CheckedAt = &checked
-		}
-		listing.Lineages = append(listing.Lineages, listed)
+	listing, err := describeAll(lineages, describe)
+	if err != nil {
+		return err
 	}
 
 	text, err := json.Marshal(listing)
@@ -72,4 +67,27 @@ func List(ctx context.Context, call *archive.Call) error {
 	}
 	_, err = fmt.Fprintf(call.Stdout, "supd-listing: %s\n", text)
 	return err
+}
+
+// describeAll gives an unreadable lineage a warning, and fails only if no lineage can be read.
+func describeAll(lineages []catalog.Lineage, describe func(catalog.Lineage) (spec.ListedLineage, error)) (spec.ArchiveListing, error) {
+	listing := spec.ArchiveListing{Lineages: []spec.ListedLineage{}}
+	var failures []error
+	for _, lineage := range lineages {
+		listed, err := describe(lineage)
+		if err != nil {
+			failures = append(failures, err)
+			listed = spec.ListedLineage{ID: lineage.ID}
+			listed.Warning = "the lineage cannot be read: " + err.Error()
+		}
+		if checked := lineage.Record.Checked; !checked.IsZero() {
+			listed.CheckedAt = &checked
+		}
+		listing.Lineages = append(listing.Lineages, listed)
+	}
+
+	if len(failures) > 0 && len(failures) == len(lineages) {
+		return spec.ArchiveListing{}, failures[0]
+	}
+	return listing, nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/sys/flock"
 	"supd/supervisor/sys/retry"
 )
 
@@ -29,7 +30,11 @@ func tryExpiryLock(call *archive.Call) (unlock func(), err error) {
 		}
 		return nil, fmt.Errorf("cannot lock %s: %w", file.Name(), err)
 	}
-	return func() { file.Close() }, nil
+	return func() {
+		if err := flock.Release(file); err != nil {
+			call.Say("cannot unlock %s: %v", file.Name(), err)
+		}
+	}, nil
 }
 
 // awaitExpiryLock waits for a check, which has a time limit.

@@ -8,6 +8,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/sys/durable"
 )
 
 const (
@@ -35,7 +36,7 @@ type spool struct {
 
 func newSpool(l *lineage, history catalog.History, data string, last catalog.Segment) (*spool, error) {
 	s := &spool{lineage: l, history: history, data: data, dir: filepath.Join(data, "pg_wal", "supd-spool"), last: last}
-	space, err := archive.SpaceOf(data)
+	space, err := durable.SpaceOf(data)
 	if err != nil {
 		return nil, err
 	}

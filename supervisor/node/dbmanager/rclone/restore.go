@@ -49,10 +49,16 @@ func (r *Remote) chooseLineage(ctx context.Context, now time.Time) (*lineage, er
 
 	listed := map[string]*lineage{}
 	for i, l := range all {
-		if listed[l.ID], err = r.listLineage(ctx, l, now); err != nil {
-			return nil, err
+		if l.Unreadable != nil {
+			continue
 		}
-		all[i].Record = listed[l.ID].snapshots.ExtendedRecord()
+		found, err := r.listLineage(ctx, l, now)
+		if err != nil {
+			all[i].Unreadable = err
+			continue
+		}
+		listed[l.ID] = found
+		all[i].Record = found.snapshots.ExtendedRecord()
 	}
 	chosen, err := r.call.ChooseLineage(all)
 	return listed[chosen.ID], err
