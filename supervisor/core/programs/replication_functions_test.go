@@ -34,6 +34,8 @@ func TestPostgresRejoinAction(t *testing.T) {
 		{"same number with another history", "timeline=2 end=0x400 own_history=a shared_history=b", "rebuild its timeline 2 differs"},
 		{"history that the primary lacks", "timeline=2 end=0x400 own_history=a", "keep"},
 		{"end at the oldest WAL", "timeline=2 end=0x200", "keep"},
+		{"primary that had an outside replica", "timeline=2 end=0x501 former_role=primary had_outsider=true", "rebuild it has changes that the primary lacks, and"},
+		{"primary that had one, but ends at the fork", "timeline=2 end=0x500 former_role=primary had_outsider=true", "keep"},
 		{"end before the oldest WAL", "timeline=2 end=0x1ff", "rebuild the primary no longer has"},
 		{"fork before the oldest WAL", "timeline=1 end=0x300", "rebuild the primary no longer has"},
 	} {

@@ -712,8 +712,16 @@ keep_ahead() {
     client=$!
     retry 2 jumped "$highest" || say "the position will jump forward when the waiting commits have completed"
     kill $client 2>/dev/null || say "a replica has acknowledged the jump"
+    end_streams
   fi
   echo "$1" >"$run/highest"
+}
+
+# end_streams makes the replicas reconnect. A connection that reads a deleted binary log looks healthy, but sends nothing.
+end_streams() {
+  query "SELECT IFNULL(GROUP_CONCAT('KILL ', id, ';' SEPARATOR ' '), '') AS statements FROM information_schema.PROCESSLIST
+    WHERE user = '$account' AND command = 'Binlog Dump'" || die "cannot list the replicas"
+  ask "$patience" "${row[statements]}" || die "cannot disconnect the replicas: $reply" # a KILL fails if its session has just ended
 }
 
 jumped() { query 'SELECT @@gtid_binlog_pos AS logged' && (($(number "${row[logged]}") > $1)); }

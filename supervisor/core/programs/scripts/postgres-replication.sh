@@ -1068,22 +1068,40 @@ set_gate() {
   [ -n "$1" ] || connect_as "$(usual_user)" postgres -c 'SELECT pg_current_xact_id()' >/dev/null || say "$error"
 }
 
-# adjust_gate POSITION CONFIRMED takes the end of the primary's WAL and the result of members_position. The members keep up if
-# they have advanced since the last check, or have all the WAL that existed then.
+# An outside replica can acknowledge commits until the gate has closed. The file outside_mark exists from its first sighting
+# until the members have that WAL too, so that rejoin never rewinds such commits.
+outside_mark=supd-outside-replica
+
+# track_outsiders HOSTS CAUGHT_UP takes the result of outside_replicas, and whether the members have the WAL of the last check.
+track_outsiders() {
+  local mark=$PGDATA/$outside_mark
+  if [[ -n $1 && ! -e $mark ]]; then
+    touch "$mark" && sync "$mark" "$PGDATA" || say "cannot record that an outside replica acknowledges commits"
+  elif [[ -z $1 && $2 = true && -e $mark ]]; then
+    rm -f "$mark"
+  fi
+}
+
+# adjust_gate POSITION CONFIRMED HOSTS takes the end of the primary's WAL, and the results of members_position and
+# outside_replicas. The members keep up if they have advanced since the last check, or have all the WAL that existed then.
 adjust_gate() {
-  local earlier_position=0 earlier_confirmed=0 keeps_up=false
+  local earlier_position=0 earlier_confirmed=0 keeps_up=false caught_up=false
   [ ! -s "$run/positions" ] || read -r earlier_position earlier_confirmed <"$run/positions"
   echo "$1 ${2:-0}" >"$run/positions"
-  if [ -n "$2" ] && (($2 > earlier_confirmed || $2 >= earlier_position)); then keeps_up=true; fi
+  if [ -n "$2" ] && (($2 >= earlier_position)); then caught_up=true; fi
+  if $caught_up || ((${2:-0} > earlier_confirmed)); then keeps_up=true; fi
 
   if gate_may_open $keeps_up || [[ $(<"$run/role.conf") != *"$quorum"* ]]; then set_gate ''; else set_gate "$closed_gate"; fi
+  track_outsiders "$3" $caught_up
 }
 
 # check_gate opens the gate if it cannot see the members, because they may be streaming.
 check_gate() {
-  local row error refusal sql="$with_standbys SELECT pg_current_wal_flush_lsn() - '0/0', ($members_position)"
+  local row error refusal position confirmed hosts
+  local sql="$with_standbys SELECT pg_current_wal_flush_lsn() - '0/0', ($members_position), ($outside_replicas)"
   if row=$(connect_as "$(usual_user)" postgres -c "$sql" || connect_as "$(usual_user)" template1 -c "$sql"); then
-    adjust_gate "${row%|*}" "${row#*|}"
+    IFS='|' read -r position confirmed hosts <<<"$row"
+    adjust_gate "$position" "$confirmed" "$hosts"
   else
     set_gate ''
   fi
@@ -1119,7 +1137,7 @@ primary_status() {
     ($weakened), ($crowded), ($blocked), ($slow_commit), ($notice), EXISTS (SELECT FROM pg_replication_slots WHERE $is_obsolete_slot),
     ($outside_replicas), ($members_position), ($lost_database), ($accounts_digest)"
   IFS='|' read -r role position replicas names refusing cause waiter warning obsolete hosts confirmed repair digest <<<"$row"
-  adjust_gate "$position" "$confirmed"
+  adjust_gate "$position" "$confirmed" "$hosts"
   add_refusal
   name_outsiders $hosts
 
@@ -1359,6 +1377,7 @@ rewind() {
 # rejoin_action prints keep, rewind, or rebuild and a reason. It depends only on these variables:
 #
 #   former_role, timeline, end    the member's last role, and where its WAL ends
+#   had_outsider                  true if an outside replica may have acknowledged its last commits
 #   own_history, shared_history   the history file of that timeline on the member, and on the primary if it has one
 #   primary_timeline, primary_history, primary_start, primary_end
 rejoin_action() {
@@ -1382,6 +1401,8 @@ rejoin_action() {
     echo "rebuild its timeline $timeline differs from the primary's"
   elif ((end < primary_start || fork < primary_start)); then
     echo "rebuild the primary no longer has the WAL that it needs. To keep more WAL, raise max_slot_wal_keep_size"
+  elif ((end > fork)) && [[ $former_role = primary && $had_outsider = true ]]; then
+    echo "rebuild it has changes that the primary lacks, and a replica outside the set may have acknowledged them"
   elif ((end > fork)); then
     echo rewind
   else
@@ -1391,7 +1412,7 @@ rejoin_action() {
 
 # reuse_data brings an existing database into the primary's history.
 reuse_data() {
-  local id file action primary_history shared_history own_history='' former_role=replica
+  local id file action primary_history shared_history own_history='' former_role=replica had_outsider=false
   ! rewinding || rebuild "an earlier rewind was interrupted"
   [ -s "$PGDATA/global/pg_control" ] || rebuild "its control file is missing or empty"
   id=$(control 'Database system identifier')
@@ -1404,6 +1425,7 @@ reuse_data() {
   discard_unlogged
 
   if was_primary || was_promoted_manually; then former_role=primary; fi
+  [ ! -e "$PGDATA/$outside_mark" ] || had_outsider=true
   drop_original_slots
   find_end
   file=$PGDATA/pg_wal/$(history_name "$timeline")
@@ -1463,5 +1485,6 @@ rejoin() {
   chmod 00700 "$PGDATA"
   if [[ -e $PGDATA/PG_VERSION && ! -e $PGDATA/.supd-made ]]; then reuse_data; else copy_data; fi
   forget_replica
+  rm -f "$PGDATA/$outside_mark" # a copy has the primary's
   touch "$run/rejoined"
 }

@@ -34,3 +34,9 @@ lacks 1 notice
 insert 0 $((++acknowledged))
 eventually complete 1
 diff <(values 0) <(values 1)
+
+step "a replica does not count as streaming from a binary log that is gone"
+run "$primary" status
+as_root "$primary" 'RESET MASTER'
+reports "$primary" weakened=gtid_binlog_state
+eventually reports 1 broken=io-error-1236

@@ -73,3 +73,14 @@ eventually reports 0 'replicas=1 blocked=replicas'
 client 1 'SELECT pg_wal_replay_resume()' >/dev/null
 wait $!
 lacks 0 blocked
+
+step "a former primary keeps the changes that an outside replica may have acknowledged"
+PGPASSWORD=app PGAPPNAME=supd_replica "${psql[-1]%/*}/pg_receivewal" --no-loop --synchronous -D "$(mktemp -d -p "$top")" -h "$(ip 0)" -p "$port" -U postgres &
+receiver=$!
+eventually reports 0 weakened=outside-replica
+run 1 detach
+PGOPTIONS='-c synchronous_commit=local' insert 0 1000 # whether or not the gate has closed
+crash 0
+fails wait "$receiver"
+promote 1
+needs_rebuild 0 'a replica outside the set may have acknowledged'
