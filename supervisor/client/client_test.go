@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -139,17 +140,25 @@ func TestRetries(t *testing.T) {
 // its outcome is never reported as unknown.
 func TestTimeoutKeepsTheEarlierError(t *testing.T) {
 	t.Parallel()
-	var calls atomic.Int32
-	hs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if calls.Add(1)%2 == 1 {
-			answer(w, http.StatusServiceUnavailable, &spec.Error{Code: spec.CodeNoLeader, Reason: client.ReasonNoLeader, Message: "there is no leader"})
-			return
-		}
-		_, _ = io.Copy(io.Discard, r.Body) // otherwise the server does not notice that the connection closes
+	synctest.Test(t, testTimeoutKeepsTheEarlierError)
+}
+
+// leaderless answers every second request, and lets the others time out.
+type leaderless struct{ calls atomic.Int32 }
+
+func (l *leaderless) RoundTrip(r *http.Request) (*http.Response, error) {
+	if l.calls.Add(1)%2 == 0 {
 		<-r.Context().Done()
-	}))
-	defer hs.Close()
-	c := open(t, hs.URL, client.Options{RequestTimeout: 200 * time.Millisecond})
+		return nil, r.Context().Err()
+	}
+	w := httptest.NewRecorder()
+	answer(w, http.StatusServiceUnavailable, &spec.Error{Code: spec.CodeNoLeader, Reason: client.ReasonNoLeader, Message: "there is no leader"})
+	return w.Result(), nil
+}
+
+func testTimeoutKeepsTheEarlierError(t *testing.T) {
+	daemon := &leaderless{}
+	c := open(t, "http://127.0.0.1:1", client.Options{RequestTimeout: time.Minute, Transport: daemon})
 	_, err := c.Preview(context.Background(), client.PreviewRequest{StatefulSet: &spec.StatefulSet{Metadata: spec.Meta{Namespace: "ns", Name: "web"}}}, client.WriteOptions{})
 	if err == nil || err.Error() != "there is no leader" {
 		t.Errorf("Preview = %v, want the daemon's error", err)
@@ -158,8 +167,8 @@ func TestTimeoutKeepsTheEarlierError(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "the outcome of") || !strings.Contains(err.Error(), " is unknown: ") || !strings.Contains(err.Error(), "there is no leader") {
 		t.Errorf("RestartSet = %v, want both the unknown outcome and the daemon's error", err)
 	}
-	if calls.Load() != 4 {
-		t.Errorf("%d calls, want 4", calls.Load())
+	if calls := daemon.calls.Load(); calls != 4 {
+		t.Errorf("%d calls, want 4", calls)
 	}
 }
 

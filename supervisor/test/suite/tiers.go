@@ -41,11 +41,12 @@ var tiers = map[string]tier{
 }
 
 // costlyPackages take more than half of the quick tests' time to compile and run. They start processes, simulate whole
-// clusters or failing disks, or test the tests.
+// clusters or failing disks, compile gRPC, or test the tests.
 var costlyPackages = []string{
-	"cmd/supd", "raftstore", "volumes", "supervisor/agent", "supervisor/core/programs", "supervisor/daemon",
-	"supervisor/keeper/engine", "supervisor/keeper/network",
-	"supervisor/test/e2e", "supervisor/test/failoversim", "supervisor/test/sim", "supervisor/test/suite", "supervisor/test/system",
+	"cmd/supd", "raftstore", "volumes", "supervisor/agent", "supervisor/agent/probe", "supervisor/core/programs", "supervisor/daemon",
+	"supervisor/keeper/engine", "supervisor/keeper/network", "supervisor/node/images",
+	"supervisor/test/e2e", "supervisor/test/failoversim", "supervisor/test/powertest", "supervisor/test/sim", "supervisor/test/suite",
+	"supervisor/test/system",
 }
 
 // essential has a test for each feature on which a database's data depends. The longest come first.
