@@ -151,8 +151,8 @@ powercut: ## simulate CUTS power cuts (5000) for each component that writes to d
 
 # The default is a count, because Go's fuzzer sometimes reports the end of a duration as a failure ("context deadline exceeded").
 fuzz: ## run every fuzz target with FUZZ inputs (10000x), or for a duration such as FUZZ=1m
-	@set -eu; for pkg in $$(go list $(PKGS)); do \
-		for target in $$(go test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
+	@set -eu; for pkg in $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(PKGS)); do \
+		for target in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p' $$pkg/*_test.go); do \
 			echo "fuzz $$pkg $$target"; \
 			go test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZ) -fuzzminimizetime 5x $$pkg; \
 		done; \
