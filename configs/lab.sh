@@ -323,7 +323,7 @@ case $verb in
     ;;
   new)
     cut_power "$1"
-    rm -rf "$lab/h$1"
+    [ ! -d "$lab/h$1/work" ] || rm -rf "$lab/h$1" # a host that has never booted keeps the disks that it was given
     [ "${2:-}" = installed ] || configure "$1"
     boot "$1"
     manage "$1"
