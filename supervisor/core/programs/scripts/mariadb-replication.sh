@@ -712,16 +712,8 @@ keep_ahead() {
     client=$!
     retry 2 jumped "$highest" || say "the position will jump forward when the waiting commits have completed"
     kill $client 2>/dev/null || say "a replica has acknowledged the jump"
-    end_streams
   fi
   echo "$1" >"$run/highest"
-}
-
-# end_streams makes the replicas reconnect. A connection that reads a deleted binary log looks healthy, but sends nothing.
-end_streams() {
-  query "SELECT IFNULL(GROUP_CONCAT('KILL ', id, ';' SEPARATOR ' '), '') AS statements FROM information_schema.PROCESSLIST
-    WHERE user = '$account' AND command = 'Binlog Dump'" || die "cannot list the replicas"
-  ask "$patience" "${row[statements]}" || die "cannot disconnect the replicas: $reply" # a KILL fails if its session has just ended
 }
 
 jumped() { query 'SELECT @@gtid_binlog_pos AS logged' && (($(number "${row[logged]}") > $1)); }
@@ -779,6 +771,31 @@ primary_status() {
   fi
 }
 
+# primary_lacks FILE POSITION succeeds if the primary answers, and its binary log does not reach that position.
+primary_lacks() {
+  local logs
+  logs=$(MYSQL_PWD=$REPLICATION_PASSWORD timeout 1 "$(system mariadb)" --no-defaults --protocol=tcp "--host=${link[Master_Host]}" \
+    "--port=${link[Master_Port]}" --user=$account "${client_tls[@]}" -NBe 'SHOW BINARY LOGS' </dev/null) || return 1
+  awk -v file="$1" -v position="$2" '$1 == file && $2 >= position + 0 { found = 1 } END { exit found }' <<<"$logs"
+}
+
+# reads_deleted_log succeeds if two checks in a row have found that the link stays at a position that the primary no longer
+# has. After RESET MASTER, such a link gets heartbeats but no changes. A link that advances needs no check.
+reads_deleted_log() {
+  local since=0 earlier='' misses=0 file=${link[Master_Log_File]} position=${link[Read_Master_Log_Pos]}
+  local place=${link[Master_Host]}/$file/$position
+  [ ! -s "$run/since.log" ] || read -r since earlier misses <"$run/since.log"
+
+  if [[ $place != "$earlier" || -z $file ]]; then
+    since=$EPOCHSECONDS misses=0
+  elif ((misses < 2)) && streaming && ! is_recent "$since" 10; then
+    since=$EPOCHSECONDS
+    if primary_lacks "$file" "$position"; then misses=$((misses + 1)); else misses=0; fi
+  fi
+  echo "$since $place $misses" >"$run/since.log"
+  ((misses >= 2))
+}
+
 # why_broken prints why a following replica needs a rejoin, if it does.
 why_broken() {
   if [ ${#link[@]} = 0 ]; then
@@ -795,6 +812,8 @@ why_broken() {
     echo "sql-error-${link[Last_SQL_Errno]}"
   elif [[ ${link[Slave_IO_Running]} = No && ${link[Last_IO_Errno]} = "$diverged_or_purged" ]]; then
     echo "io-error-$diverged_or_purged"
+  elif reads_deleted_log; then
+    echo primary-log-reset
   fi
 }
 

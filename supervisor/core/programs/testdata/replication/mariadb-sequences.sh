@@ -39,4 +39,4 @@ step "a replica does not count as streaming from a binary log that is gone"
 run "$primary" status
 as_root "$primary" 'RESET MASTER'
 reports "$primary" weakened=gtid_binlog_state
-eventually reports 1 broken=io-error-1236
+eventually reports 1 broken=primary-log-reset
