@@ -597,6 +597,12 @@ find_outsiders() {
   if [ "$ids" = "$known" ] && ((EPOCHSECONDS - since < 60)); then name_outsiders $hosts; fi
 }
 
+# query_member SECONDS HOST PORT SQL prints the result from another member, and waits for at most that long.
+query_member() {
+  MYSQL_PWD=$REPLICATION_PASSWORD timeout "$1" "$(system mariadb)" --no-defaults --protocol=tcp "--host=$2" "--port=$3" \
+    --user=$account "${client_tls[@]}" -NBe "$4" </dev/null
+}
+
 # replica_has GTIDS succeeds if a member that acknowledges commits has applied exactly these transactions. It asks all
 # replicas at once, and does not wait for slow ones.
 replica_has() {
@@ -608,8 +614,7 @@ replica_has() {
     case $name in
     Host:) host=$value ;;
     Port:) ! knows_replicas || [[ " ${replica_ips[*]} " = *" $host "* ]] || continue
-      MYSQL_PWD=$REPLICATION_PASSWORD timeout 2 "$(system mariadb)" --no-defaults --protocol=tcp "--host=$host" "--port=$value" \
-        --user=$account "${client_tls[@]}" -NBe "SELECT $condition" </dev/null & ;;
+      query_member 2 "$host" "$value" "SELECT $condition" & ;;
     esac
   done <<<"$reply")
   [[ $answers = *1* ]]
@@ -774,8 +779,7 @@ primary_status() {
 # primary_lacks FILE POSITION succeeds if the primary answers, and its binary log does not reach that position.
 primary_lacks() {
   local logs
-  logs=$(MYSQL_PWD=$REPLICATION_PASSWORD timeout 1 "$(system mariadb)" --no-defaults --protocol=tcp "--host=${link[Master_Host]}" \
-    "--port=${link[Master_Port]}" --user=$account "${client_tls[@]}" -NBe 'SHOW BINARY LOGS' </dev/null) || return 1
+  logs=$(query_member 1 "${link[Master_Host]}" "${link[Master_Port]}" 'SHOW BINARY LOGS') || return 1
   awk -v file="$1" -v position="$2" '$1 == file && $2 >= position + 0 { found = 1 } END { exit found }' <<<"$logs"
 }
 
