@@ -1,0 +1,134 @@
+package manager
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+)
+
+// Account is the database account with which the members replicate.
+const Account = "supd_replication"
+
+// Env holds variables as NAME=VALUE.
+type Env []string
+
+// Lookup returns the last value of a variable.
+func (e Env) Lookup(name string) (value string, found bool) {
+	for _, entry := range slices.Backward(e) {
+		if rest, matches := strings.CutPrefix(entry, name); matches && strings.HasPrefix(rest, "=") {
+			return rest[1:], true
+		}
+	}
+	return "", false
+}
+
+// Get returns the last value of a variable, or "".
+func (e Env) Get(name string) string {
+	value, _ := e.Lookup(name)
+	return value
+}
+
+// Secret returns a variable, or the content of the file that NAME_FILE names.
+func (e Env) Secret(name string) (string, error) {
+	path := e.Get(name + "_FILE")
+	if path == "" {
+		return e.Get(name), nil
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("cannot read %s_FILE: %w", name, err)
+	}
+	return strings.TrimRight(string(content), "\n"), nil
+}
+
+// Call is one run of a command.
+type Call struct {
+	Env            Env
+	Input          []byte
+	Stdout, Stderr io.Writer
+	// RunDir is the Program's scratch directory. A restart in place preserves it, and every other start empties it.
+	RunDir   string
+	Replicas Replicas
+
+	resident bool
+	// shared and store are nil in a concurrent command.
+	shared *sharedState
+	store  *store
+	// outsiders has the hosts for the report.
+	outsiders []string
+	progress  progressPrinter
+}
+
+// isFromDaemon is false if a user runs the command in the member.
+func (c *Call) isFromDaemon() bool {
+	_, found := c.Env.Lookup("SUP_SYNC")
+	return found
+}
+
+// Synchronous reports whether supd has ordered commits to wait for a replica.
+func (c *Call) Synchronous() bool { return c.Env.Get("SUP_SYNC") == "true" }
+
+// Primary returns the address of the primary.
+func (c *Call) Primary() (ip, port string) {
+	return c.Env.Get("SUP_PRIMARY_IP"), c.Env.Get("SUP_PRIMARY_PORT")
+}
+
+// Password returns the password of Account.
+func (c *Call) Password() (string, error) {
+	password, err := c.Env.Secret("REPLICATION_PASSWORD")
+	if err == nil && (password == "" || strings.ContainsAny(password, "\r\n")) {
+		err = errors.New("REPLICATION_PASSWORD must be one line of text")
+	}
+	return password, err
+}
+
+// OffersTLS reports whether the Program configures TLS for the server.
+func (c *Call) OffersTLS() bool { return Exists(c.Path("../bin/tls.sh")) }
+
+// RequiresTLS reports whether connections to other members must be encrypted and verified.
+func (c *Call) RequiresTLS() bool { return c.Env.Get("SUP_TLS_REQUIRED") == "true" && c.OffersTLS() }
+
+// Supctl returns the words that begin a command for the member's namespace.
+func (c *Call) Supctl() string {
+	if namespace := c.Env.Get("SUP_NAMESPACE"); namespace != "" && namespace != "default" {
+		return "supctl -n " + namespace
+	}
+	return "supctl"
+}
+
+// Say writes a line to the log.
+func (c *Call) Say(format string, args ...any) {
+	fmt.Fprintf(c.Stderr, "%s: %s\n", c.Env.Get("PROGRAM_IMAGE"), fmt.Sprintf(format, args...))
+}
+
+// Tolerate logs an error, if there is one, after the text that says what has failed.
+func (c *Call) Tolerate(err error, failure string) {
+	if err != nil {
+		c.Say("%s: %v", failure, err)
+	}
+}
+
+// Warn writes a line to the log and to the member's status.
+func (c *Call) Warn(format string, args ...any) {
+	c.Say(format, args...)
+	c.Tolerate(AddLine(c.Path("supd-warning"), fmt.Sprintf(format, args...)), "cannot record that warning")
+}
+
+// Save writes the saved state now. A serial command needs it only before an action that a later command must know about.
+func (c *Call) Save() error { return c.store.save() }
+
+// noteLineage passes a new lineage of the set's archive to the running server. Lineages sort by age.
+func (c *Call) noteLineage() error {
+	lineage := c.Env.Get("SUP_ARCHIVE_LINEAGE")
+	if lineage == "" {
+		return nil
+	}
+	known, err := ReadText(c.Path("archive-lineage"))
+	if err != nil || lineage <= known {
+		return err
+	}
+	return WriteText(c.Path("archive-lineage"), lineage)
+}

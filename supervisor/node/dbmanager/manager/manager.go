@@ -1,0 +1,193 @@
+// Package manager runs the replication commands of a member's database, either in the resident process beside the server or
+// once. It has what all databases share: the lock, the saved state, the report and the gate.
+//
+// Goroutines of the resident process: one accepts connections, and starts one for each request. One prints the pulse for the
+// shell that restarts the process. One calls Database.Watch, and one Database.Tend. All end with the server.
+package manager
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"supd/supervisor/node/dbmanager/wire"
+	"supd/supervisor/sys/boottime"
+	"supd/supervisor/sys/flock"
+	"supd/supervisor/sys/retry"
+)
+
+// Command is one operation on a database.
+type Command func(context.Context, *Call) error
+
+// Database is the manager's part for one kind of server.
+type Database struct {
+	// Serial has the commands that run one at a time, and may use the saved state.
+	Serial map[string]Command
+	// Concurrent has the commands that never wait for another one.
+	Concurrent map[string]Command
+
+	// Tend runs like a serial command, each second while supd runs none.
+	Tend Command
+	// Watch runs like a concurrent command, each second. It may be nil.
+	Watch Command
+
+	// MemberState and ServerState point to the structs that are saved as JSON. Both survive a crash of the manager. A restart of
+	// the server in place clears ServerState.
+	MemberState, ServerState any
+
+	// Close ends the kept connection.
+	Close func()
+}
+
+const (
+	// commandLock is the file that a serial command locks, so that a command without the manager cannot overlap with it.
+	commandLock = "command.lock"
+	// lockPause is the time between two attempts to lock a file.
+	lockPause = 10 * time.Millisecond
+)
+
+// manager runs the commands of one process.
+type manager struct {
+	database Database
+	runDir   string
+	resident bool
+
+	// turn holds a token while a serial command runs. It guards store.
+	turn  chan struct{}
+	store store
+	// cancelledAt is when the running serial command was cancelled, on the boot clock, or 0.
+	cancelledAt atomic.Int64
+}
+
+func newManager(database Database, runDir string) *manager {
+	return &manager{
+		database: database,
+		runDir:   runDir,
+		turn:     make(chan struct{}, 1),
+		store:    newStore(runDir, database),
+	}
+}
+
+// caller is whoever waits for a command.
+type caller struct {
+	stdout, stderr io.Writer
+	// confirm fails if the caller has gone. It may be nil.
+	confirm func() error
+}
+
+func (m *manager) newCall(env Env, from caller) *Call {
+	return &Call{
+		Env:      env,
+		Stdout:   from.stdout,
+		Stderr:   from.stderr,
+		RunDir:   m.runDir,
+		Replicas: parseReplicas(env),
+		resident: m.resident,
+	}
+}
+
+// run runs a command, and returns its exit status.
+func (m *manager) run(ctx context.Context, request wire.Request, from caller) int {
+	call := m.newCall(request.Env, from)
+	call.Input = request.Input
+
+	var err error
+	if command := m.database.Concurrent[request.Command]; command != nil {
+		err = command(ctx, call)
+	} else if command := m.database.Serial[request.Command]; command != nil {
+		err = m.serialize(ctx, call, from, func() error { return runForCaller(ctx, call, command) })
+	} else {
+		err = fmt.Errorf("unknown replication command: %s", request.Command)
+	}
+
+	if err != nil {
+		call.Say("%v", err)
+		return 1
+	}
+	return 0
+}
+
+// runForCaller first records what a call from supd says about the set.
+func runForCaller(ctx context.Context, call *Call, command Command) error {
+	if call.isFromDaemon() {
+		call.shared.Replicas = call.Replicas
+		call.shared.Weakened.acknowledge(call.Env)
+	}
+	if err := call.noteLineage(); err != nil {
+		return err
+	}
+	return command(ctx, call)
+}
+
+// serialize runs work with the lock and the saved state.
+func (m *manager) serialize(ctx context.Context, call *Call, from caller, work func() error) error {
+	select {
+	case m.turn <- struct{}{}:
+		defer func() { <-m.turn }()
+	case <-ctx.Done():
+		return errors.New("an earlier replication command is still running")
+	}
+
+	lock, err := lockFile(ctx, filepath.Join(m.runDir, commandLock))
+	if err != nil {
+		return err
+	}
+	defer func() { call.Tolerate(flock.Release(lock), "cannot release the lock") }()
+
+	// A caller that abandons a silent manager runs its command itself. That command must not run again after a later one.
+	if from.confirm != nil {
+		if err := from.confirm(); err != nil {
+			return err
+		}
+	}
+
+	if err := m.store.load(); err != nil {
+		return err
+	}
+	call.shared, call.store = &m.store.state.Shared, &m.store
+	defer m.watchCancellation(ctx)()
+
+	err = work()
+	call.Tolerate(m.store.save(), "cannot save the manager's state") // a full disk must not hide the server's status
+	return err
+}
+
+// watchCancellation maintains cancelledAt until stop is called.
+func (m *manager) watchCancellation(ctx context.Context) (stop func()) {
+	noted := make(chan struct{})
+	prevent := context.AfterFunc(ctx, func() {
+		m.cancelledAt.Store(int64(boottime.Now()))
+		close(noted)
+	})
+
+	return func() {
+		if !prevent() {
+			<-noted
+		}
+		m.cancelledAt.Store(0)
+	}
+}
+
+// lockFile waits for an exclusive lock.
+func lockFile(ctx context.Context, path string) (*os.File, error) {
+	file, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+
+	for {
+		err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		if err == nil {
+			return file, nil
+		}
+		if !errors.Is(err, syscall.EWOULDBLOCK) || !retry.Pause(ctx, lockPause) {
+			return nil, errors.Join(fmt.Errorf("cannot lock %s: %w", path, err), file.Close())
+		}
+	}
+}
