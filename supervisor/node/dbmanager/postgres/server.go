@@ -1,0 +1,159 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/sys/boottime"
+)
+
+// serverLock is the content of postmaster.pid.
+type serverLock struct {
+	pid      int
+	socket   string
+	stopping bool
+}
+
+// readLock returns the lines that the server has written so far.
+func (m *member) readLock() (serverLock, error) {
+	text, err := os.ReadFile(m.dataPath("postmaster.pid"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return serverLock{}, manager.ErrNotRunning
+	} else if err != nil {
+		return serverLock{}, err
+	}
+
+	lines := append(strings.Split(string(text), "\n"), make([]string, 8)...)
+	pid, err := strconv.Atoi(lines[0])
+	if err != nil || pid <= 0 { // a negative ID belongs to single-user mode
+		return serverLock{}, manager.ErrNotRunning
+	}
+
+	directory := lines[4]
+	if isRelative := !filepath.IsAbs(directory) && !strings.HasPrefix(directory, "@"); isRelative {
+		directory = m.dataPath(directory)
+	}
+	return serverLock{pid: pid, socket: directory + "/.s.PGSQL." + lines[3], stopping: strings.HasPrefix(lines[7], "stopping")}, nil
+}
+
+// reload makes the server read its configuration. The next query uses a new session, which never has the old values.
+func (m *member) reload() error {
+	defer m.kept.drop()
+	lock, err := m.readLock()
+	if err == nil {
+		err = syscall.Kill(lock.pid, syscall.SIGHUP)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot reload the server's configuration: %w", err)
+	}
+	return nil
+}
+
+// configure gives one of the included files that text, and reloads the server if the file had another.
+func (m *member) configure(file, text string) error {
+	if current, err := manager.ReadText(m.Path(file)); err != nil || current == text {
+		return err
+	}
+	if err := manager.WriteText(m.Path(file), text); err != nil {
+		return err
+	}
+	return m.reload()
+}
+
+// runTool runs one of PostgreSQL's programs in the version that the entry point has chosen, and returns its output.
+func (m *member) runTool(ctx context.Context, name string, args ...string) (string, error) {
+	dir, err := manager.ReadText(m.Path("tools"))
+	if err != nil {
+		return "", err
+	}
+
+	command := exec.CommandContext(ctx, filepath.Join(dir, name), append([]string{"-D", m.data}, args...)...)
+	command.Env = append([]string(nil), m.Env...)
+	command.Env = append(command.Env, "LC_ALL=C")
+	output, err := command.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s failed: %w: %s", name, err, strings.TrimSpace(string(output)))
+	}
+	return string(output), nil
+}
+
+// control returns fields of the control file.
+func (m *member) control(ctx context.Context, fields ...string) (values []string, err error) {
+	output, err := m.runTool(ctx, "pg_controldata")
+	if err != nil {
+		return nil, err
+	}
+
+	for _, field := range fields {
+		_, rest, found := strings.Cut(output, "\n"+field+":")
+		if !found {
+			return nil, fmt.Errorf("cannot read %q from the control file in %s", field, m.data)
+		}
+		value, _, _ := strings.Cut(rest, "\n")
+		values = append(values, strings.TrimSpace(value))
+	}
+	return values, nil
+}
+
+// childrenTitled returns the IDs of the server's processes whose titles match. It skips those that exit meanwhile.
+func childrenTitled(server int, title *regexp.Regexp) (pids []int) {
+	processes, _ := os.ReadDir("/proc") // without that directory, no process can be found
+	for _, process := range processes {
+		pid, err := strconv.Atoi(process.Name())
+		if err != nil || readProcess(pid, "status", "PPid:") != int64(server) {
+			continue
+		}
+		if command, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); err == nil && title.Match(command) {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// readProcess adds up fields of a file in /proc/PID. It returns 0 if the process has exited.
+func readProcess(pid int, file string, fields ...string) (sum int64) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+	if err != nil {
+		return 0
+	}
+	for line := range strings.Lines(string(text)) {
+		for _, field := range fields {
+			if value, found := strings.CutPrefix(line, field); found {
+				n, _ := strconv.ParseInt(strings.TrimSpace(value), 10, 64) // the kernel prints a number
+				sum += n
+			}
+		}
+	}
+	return sum
+}
+
+var recoveryTitle = regexp.MustCompile(`^postgres: ([^\x00]*: )?(startup|checkpointer)`)
+
+// recoveryWork returns a figure that grows while the server recovers the database or writes a checkpoint.
+func (m *member) recoveryWork(meter *workMeter) manager.Progress {
+	if now := boottime.Now(); meter.isDue(now) {
+		var bytes int64
+		if lock, err := m.readLock(); err == nil {
+			for _, pid := range childrenTitled(lock.pid, recoveryTitle) {
+				bytes += readProcess(pid, "io", "rchar:", "wchar:")
+			}
+		}
+		meter.record(bytes, now)
+	}
+	return manager.Progress{Done: meter.Work}
+}
+
+// measureRecovery is recoveryWork for a wait.
+func (m *member) measureRecovery(context.Context) (manager.Progress, bool) {
+	return m.recoveryWork(&m.server.Work), true
+}

@@ -1,0 +1,204 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/sys/boottime"
+)
+
+// row holds the columns of a result by name. NULL is the empty string.
+type row map[string]string
+
+func (r row) is(column string) bool { return r[column] == "t" }
+
+// number returns 0 for NULL.
+func (r row) number(column string) int64 {
+	n, _ := strconv.ParseInt(r[column], 10, 64) // the server prints every other value of these columns as an integer
+	return n
+}
+
+// sole returns the value of a result with one column.
+func (r row) sole() string {
+	for _, value := range r {
+		return value
+	}
+	return ""
+}
+
+// session is a connection to a server.
+type session struct {
+	conn *pgconn.PgConn
+	// refusal is set if the server has refused an ordinary session in the database postgres. This one is a substitute.
+	refusal manager.Refusal
+	// prepared has the names of the prepared statements by their text.
+	prepared map[string]string
+}
+
+// run runs statements in one transaction, and returns the last row of the last one. It uses the simple protocol, which WAL
+// senders require.
+func (s *session) run(ctx context.Context, statements string) (last row, err error) {
+	results := s.conn.Exec(ctx, statements)
+	for results.NextResult() {
+		last, _ = readLastRow(results.ResultReader()) // Close returns the same error
+	}
+	return last, results.Close()
+}
+
+// runPrepared is run for one statement that the session repeats. Planning would take longer than the execution.
+func (s *session) runPrepared(ctx context.Context, statement string) (row, error) {
+	if s.refusal.Word != "" {
+		return s.run(ctx, statement)
+	}
+
+	name := s.prepared[statement]
+	if name == "" {
+		name = "supd" + strconv.Itoa(len(s.prepared))
+		if _, err := s.conn.Prepare(ctx, name, statement, nil); err != nil {
+			return nil, err
+		}
+		s.prepared[statement] = name
+	}
+	return readLastRow(s.conn.ExecPrepared(ctx, name, nil, nil, nil))
+}
+
+func readLastRow(result *pgconn.ResultReader) (row, error) {
+	last := row{}
+	for result.NextRow() {
+		for i, value := range result.Values() {
+			last[result.FieldDescriptions()[i].Name] = string(value)
+		}
+	}
+	_, err := result.Close()
+	return last, err
+}
+
+func (s *session) close() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = s.conn.Close(ctx) // the session has no open transaction, so a failure loses nothing
+}
+
+// keptSession holds a session between two commands, because a new one takes much longer for the same query. mayKeep says for how
+// long. It is safe for concurrent use.
+type keptSession struct {
+	mu      sync.Mutex // guards all fields
+	session *session
+	facts   keepingFacts
+}
+
+// take returns the session for the caller alone, or nil.
+func (k *keptSession) take() *session {
+	k.update(func(*keepingFacts) {})
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s := k.session
+	k.session = nil
+	return s
+}
+
+// put keeps or closes a session.
+func (k *keptSession) put(s *session) {
+	k.mu.Lock()
+	if k.session == nil && s.refusal.Word == "" && k.facts.mayKeep(boottime.Now()) {
+		k.session, s = s, nil
+	}
+	k.mu.Unlock()
+
+	if s != nil {
+		s.close()
+	}
+}
+
+// update changes the facts, and closes the session if they no longer allow it.
+func (k *keptSession) update(change func(*keepingFacts)) {
+	var expired *session
+	k.mu.Lock()
+	change(&k.facts)
+	if !k.facts.mayKeep(boottime.Now()) {
+		expired, k.session = k.session, nil
+	}
+	k.mu.Unlock()
+
+	if expired != nil {
+		expired.close()
+	}
+}
+
+func (k *keptSession) noteLogin() { k.update(func(f *keepingFacts) { f.loginAt = boottime.Now() }) }
+
+func (k *keptSession) noteFree(connections int64) {
+	k.update(func(f *keepingFacts) { f.hasRoom = connections > spareConnections })
+}
+
+// drop makes the next query log in again.
+func (k *keptSession) drop() { k.update(func(f *keepingFacts) { f.loginAt = 0 }) }
+
+// query runs statements that change nothing in their session, and are safe to repeat.
+func (m *member) query(ctx context.Context, statements string) (row, error) {
+	result, _, err := m.useSession(ctx, func(s *session) (row, error) { return s.run(ctx, statements) })
+	return result, err
+}
+
+// observe runs the query of a periodic check. It also returns the refusal that a substitute for the session has bypassed.
+func (m *member) observe(ctx context.Context, query string) (row, manager.Refusal, error) {
+	return m.useSession(ctx, func(s *session) (row, error) { return s.runPrepared(ctx, query) })
+}
+
+func (m *member) useSession(ctx context.Context, use func(*session) (row, error)) (row, manager.Refusal, error) {
+	if s := m.kept.take(); s != nil {
+		if result, err := use(s); err == nil {
+			m.kept.put(s)
+			return result, manager.Refusal{}, nil
+		}
+		s.close() // a new session decides whether the server has failed
+	}
+
+	s, err := m.login(ctx)
+	if err != nil {
+		return nil, manager.Refusal{}, err
+	}
+	result, err := use(s)
+	if err != nil {
+		s.close()
+		return nil, s.refusal, err
+	}
+	defer m.kept.put(s)
+	return result, s.refusal, nil
+}
+
+// runAlone runs each of the statements in a transaction of its own, in a new session.
+func (m *member) runAlone(ctx context.Context, statements ...string) error {
+	s, err := m.login(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+
+	for _, statement := range statements {
+		if _, err := s.run(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// answers returns a condition that holds if a query has that result. A failure counts as another result.
+func (m *member) answers(want, query string) manager.Condition {
+	return func(ctx context.Context) (bool, error) {
+		result, err := m.query(ctx, query)
+		return err == nil && result.sole() == want, nil
+	}
+}
+
+// serverError returns the server's own part of an error, or nil.
+func serverError(err error) *pgconn.PgError {
+	answer, _ := errors.AsType[*pgconn.PgError](err)
+	return answer
+}
