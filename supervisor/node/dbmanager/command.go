@@ -12,7 +12,10 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/listing"
+	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/node/dbmanager/mariadb"
 	"supd/supervisor/node/dbmanager/pgarchive"
+	"supd/supervisor/node/dbmanager/postgres"
 	"supd/supervisor/node/dbmanager/rclone"
 	"supd/supervisor/node/dbmanager/redis"
 	"supd/supervisor/sys/build"
@@ -48,6 +51,11 @@ func commands() map[string]archive.Command {
 	}
 }
 
+// databases returns the groups whose other commands control a running server. Each takes the Program's run directory.
+func databases() map[string]func() manager.Database {
+	return map[string]func() manager.Database{"mariadb": mariadb.New, "postgres": postgres.New, "redis": redis.New}
+}
+
 // Main runs the supd-db command and returns its exit status. args does not include the program name.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	if len(args) == 1 && args[0] == "version" {
@@ -59,14 +67,21 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		return 0
 	}
 
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
+
+	if len(args) == 3 && databases()[args[0]] != nil {
+		if database := databases()[args[0]](); database.Has(args[1]) {
+			return manager.Main(ctx, database, args[1], args[2], manager.Process{Env: os.Environ(), Stdin: stdin, Stdout: stdout, Stderr: stderr})
+		}
+	}
+
 	command := commands()[strings.Join(args[:min(2, len(args))], " ")]
 	if command == nil {
 		fmt.Fprintf(stderr, "%s: unknown command %q\n%s", Name, strings.Join(args, " "), usage)
 		return 2
 	}
 
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
-	defer stop()
 	call := archive.NewCall(args[2:], os.Environ(), stdin, stdout, stderr)
 	return call.Finish(command(ctx, call))
 }

@@ -1,4 +1,3 @@
-// Package redis talks to a running server of Redis or Valkey.
 package redis
 
 import (

@@ -1,0 +1,133 @@
+// Package redis talks to a running server of Redis 7 or later, or of Valkey. Its replication is asynchronous, so a failover can lose
+// the latest writes.
+//
+// The files whose names begin with decide hold the decisions, as pure functions. The others observe and act.
+package redis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"time"
+
+	"supd/supervisor/node/dbmanager/manager"
+)
+
+// memberState survives a restart of the server in place.
+type memberState struct {
+	// WriteFailed means that the append-only file needs a rewrite, because a write to it has failed.
+	WriteFailed bool `json:"writeFailed"`
+}
+
+// serverState belongs to one run of the server.
+type serverState struct {
+	// Account is a digest of the definition of supd's account.
+	Account string `json:"account"`
+}
+
+// driver holds what outlives a command. Only serial commands use state and server.
+type driver struct {
+	state   memberState
+	server  serverState
+	session *manager.Session[request, reply]
+	disk    manager.Disk
+}
+
+// member is one command's view of the member.
+type member struct {
+	*manager.Call
+	*driver
+	setup setup
+}
+
+// New returns the commands for Redis and Valkey.
+func New() manager.Database {
+	d := &driver{session: manager.NewSession[request, reply](time.Second), disk: manager.NewDisk()}
+	command := func(run func(*member, context.Context) error) manager.Command {
+		return func(ctx context.Context, call *manager.Call) error {
+			setup, err := readSetup(call.Path("setup"))
+			if err != nil {
+				return err
+			}
+			return run(&member{Call: call, driver: d, setup: setup}, ctx)
+		}
+	}
+
+	return manager.Database{
+		Serial: map[string]manager.Command{
+			"status":      command((*member).status),
+			"follow":      command((*member).follow),
+			"detach":      command((*member).detach),
+			"promote":     command((*member).promote),
+			"check-files": command((*member).checkOutdated),
+		},
+		Concurrent:  map[string]manager.Command{"ready": command((*member).ready)},
+		Tend:        command((*member).tend),
+		Watch:       command((*member).syncExtent),
+		MemberState: &d.state,
+		ServerState: &d.server,
+		Close:       d.session.Close,
+	}
+}
+
+// setup is what the server's start has learned from the configuration.
+type setup struct {
+	// data is the server's directory, and log the directory of its append-only file.
+	data, log string
+	// network and address lead to the server.
+	network, address string
+	// copyTimeout is the value of repl-timeout during a copy.
+	copyTimeout string
+	appendfsync string
+	// knownUsers lists the users that the configuration defines. It is empty if a part of the configuration is unknown.
+	knownUsers      []string
+	defaultPassword string
+	// accountRules are the arguments of ACL SETUSER for supd's account.
+	accountRules []string
+	// renamed has the new names of commands, which are empty for those that the configuration removes.
+	renamed map[string]string
+}
+
+// readSetup reads records of the form NAME=VALUE, each of which ends with a zero byte.
+func readSetup(path string) (setup, error) {
+	content, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return setup{}, manager.ErrNotRunning
+	} else if err != nil {
+		return setup{}, fmt.Errorf("cannot read the server's settings: %w", err)
+	}
+
+	values := manager.Env(strings.Split(string(content), "\x00"))
+	s := setup{
+		data:            values.Get("data"),
+		log:             values.Get("log"),
+		network:         "tcp",
+		address:         values.Get("address"),
+		copyTimeout:     values.Get("copy_timeout"),
+		appendfsync:     strings.ToLower(values.Get("appendfsync")),
+		knownUsers:      strings.Fields(values.Get("known_users")),
+		defaultPassword: values.Get("default_password"),
+		accountRules:    strings.Fields(values.Get("account_rules")),
+		renamed:         map[string]string{},
+	}
+	if socket := values.Get("local_socket"); socket != "" {
+		s.network, s.address = "unix", socket
+	}
+
+	for _, record := range values {
+		if pair, found := strings.CutPrefix(record, "renamed."); found {
+			command, name, _ := strings.Cut(pair, "=")
+			s.renamed[command] = name
+		}
+	}
+	return s, nil
+}
+
+// has is false if the configuration removes a command.
+func (s setup) has(command string) bool {
+	name, isRenamed := s.renamed[command]
+	return !isRenamed || name != ""
+}
