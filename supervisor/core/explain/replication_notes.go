@@ -42,6 +42,8 @@ var noticePredicates = map[string]string{
 		"Remove the option, and rebuild the replicas",
 	"memory-tables": "has MEMORY tables, which are empty on a new or restarted replica. " +
 		"An update of an older row breaks that replica, and can block all commits. Empty the tables, and convert them to InnoDB",
+	"no-manager": "runs its checks without the database manager, which is slower, and leaves the server unattended while supd is down. " +
+		"The member's log has the reason. To start a new manager, restart the member",
 	"session-commits": "has a role or database with a weakened synchronous_commit, whose commits a failover can lose",
 	"acl":             "has users that exist only in its memory, which a restart or a change of primary drops. Define them with user directives",
 }

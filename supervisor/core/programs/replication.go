@@ -1,6 +1,8 @@
 package programs
 
 import (
+	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +16,35 @@ const replicationCommand = "program-replication"
 // IsReplicationProbe reports whether p is the resolved readiness probe of a built-in Program in a set with failover.
 func IsReplicationProbe(p *spec.Probe) bool {
 	return p != nil && slices.Equal(p.Exec, []string{spec.ScriptDir + "/" + replicationCommand, "ready"})
+}
+
+// ManagedCheck returns the name under which supd-db runs a resolved status command or readiness probe, or "" for any other command.
+func ManagedCheck(argv []string) string {
+	isScript := len(argv) == 2 && argv[0] == spec.ScriptDir+"/"+replicationCommand
+	if !isScript || (argv[1] != "status" && argv[1] != "ready") {
+		return ""
+	}
+	return argv[1]
+}
+
+// ManagedRunDir returns the run directory of a process, relative to the scratch directory spec.ProgramScratch, if the replication
+// command only forwards the checks to supd-db. It returns "" if a user has edited that command or a library.
+func ManagedRunDir(proc spec.Process) string {
+	if proc.Replication == nil || RefusalFile(proc.Exec) == "" {
+		return ""
+	}
+	scripts := scriptsByDirectory(proc.Files)["${volume."+spec.ProgramScratch+"}/"+ScriptsPath(proc.Exec)+"/"]
+	maps.Copy(scripts, replacementsOf(scripts))
+
+	for _, current := range currentScripts() {
+		isEdited := func(name string) bool { return scripts[name] != current[name] }
+		isAddedAndEdited := func(name string) bool { return scripts[name] != "" && isEdited(name) }
+		if current[replicationCommand] != "" && !isEdited(replicationCommand) &&
+			!slices.ContainsFunc(variantLibraries, isEdited) && !slices.ContainsFunc(optionalLibraries, isAddedAndEdited) {
+			return path.Dir(RefusalFile(proc.Exec))
+		}
+	}
+	return ""
 }
 
 // database describes how the software of a script file replicates.

@@ -60,70 +60,17 @@ func TestPostgresNamesAnInvalidSettingInItsLastLine(t *testing.T) {
 	}
 }
 
-func TestPostgresConsumersWaitForStreamingReplicas(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct{ name, primary, want string }{
-		{"two replicas", "waits=t streaming_slots=supd_member_1,supd_member_2", "supd_member_1,supd_member_2"},
-		{"no replica", "waits=t slotless_seconds=0", "supd_member_none"},
-		{"replica that is about to get a slot", "waits=t slotless_seconds=29", "supd_member_none"},
-		{"replica that gets no slot", "waits=t slotless_seconds=30", ""},
-		{"one replica with a slot and one without", "waits=t streaming_slots=supd_member_1 slotless_seconds=30", "supd_member_1"},
-		{"asynchronous commits", "waits=f streaming_slots=supd_member_1", ""},
-	} {
-		got, err := callReplication(t, "postgres", ". scripts/postgres-logical.sh; "+c.primary+"; awaited_slots")
-		if err != nil || got != c.want {
-			t.Errorf("%s: got %q and error %v, want %q", c.name, got, err, c.want)
-		}
-	}
-}
-
 func TestReplicationPredicatesExitWhenTheyCannotAnswer(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, database, setup, predicate string }{
 		{"pg_controldata fails", "postgres", `dir=$run`, "was_primary"},
 		{"pg_controldata prints nothing", "postgres", `dir=$run; ln -s /bin/true "$dir/pg_controldata"`, "was_primary"},
 		{"the role is unreadable", "postgres", `mkdir "$run/role"`, "has_role primary"},
-		{"a file cannot be written", "postgres", `run=$run/missing`, "set_role primary"},
-		{"the link is unknown", "mariadb", `query() { false; }`, "settled"},
-		{"the applied position is unknown", "mariadb", `query() { [[ $1 = SHOW* ]]; }`, "settled"},
-		{"INFO prints an error", "redis", `ask() { reply=ERR; }`, "loaded"},
+		{"a file cannot be written", "postgres", `run=$run/missing`, "save_password"},
 	} {
 		got, err := callReplication(t, c.database, c.setup+"; if "+c.predicate+"; then echo yes; else echo no; fi")
 		if err == nil || !strings.Contains(got, ": cannot ") {
 			t.Errorf("%s: got %q and error %v, want an exit with the reason", c.name, got, err)
 		}
-	}
-}
-
-func TestAnyAnswerProvesThatAServerIsAlive(t *testing.T) {
-	t.Parallel()
-	const server = `data=$run; echo "$run" >"$run/configured"; restore_as_root() { :; }
-		ask() { reply=$canned; false; }; load() { echo "$canned"; false; }; `
-	const beforeTLS = "ERROR 2002 (HY000): Received error packet before completion of TLS handshake. It cannot be verified: "
-
-	for _, c := range []struct{ name, database, answer, want string }{
-		{"Redis in protected mode", "redis", "(error) DENIED Redis is protected", "message=DENIED Redis is protected\nrefusing=error"},
-		{"Redis without INFO", "redis", "(error) ERR unknown command", "message=ERR unknown command\nrefusing=error"},
-		{"Redis that is gone", "redis", "connect: Connection refused", ""},
-		{"MariaDB without a thread", "mariadb", "ERROR 1135 (HY000): Kein Thread", "message=ERROR 1135 (HY000): Kein Thread\nrefusing=error"},
-		{"full MariaDB with TLS", "mariadb", beforeTLS + "1040 - Zu viele Verbindungen", "refusing=connections"},
-		{"MariaDB that is gone", "mariadb", "ERROR 2002 (HY000): Can't connect to local server through socket (111)", ""},
-	} {
-		setup := server + `canned="` + c.answer + `"; `
-		alive := c.want != ""
-		if got, err := callReplication(t, c.database, setup+"ready"); (err == nil) != alive {
-			t.Errorf("%s: ready printed %q with error %v, want success to be %t", c.name, got, err, alive)
-		}
-		if got, err := callReplication(t, c.database, setup+"status"); (err == nil) != alive || (alive && got != c.want) {
-			t.Errorf("%s: status printed %q with error %v, want %q", c.name, got, err, c.want)
-		}
-	}
-}
-
-func TestARefusalDoesNotHideAFailedDisk(t *testing.T) {
-	t.Parallel()
-	const server = `data=$run/missing; ask() { reply='(error) IOERR'; }; status`
-	if got, err := callReplication(t, "redis", server); err == nil || !strings.Contains(got, "cannot write to") {
-		t.Errorf("got %q and error %v, want the status to fail", got, err)
 	}
 }

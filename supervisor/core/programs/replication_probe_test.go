@@ -1,6 +1,8 @@
 package programs_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"supd/supervisor/core/programs"
@@ -17,5 +19,31 @@ func TestOnlyTheBuiltInProbeCountsAsTheReplicationProbe(t *testing.T) {
 	}
 	if programs.IsReplicationProbe(&spec.Probe{Exec: []string{"env"}}) {
 		t.Error("a user's probe is recognized, so its output would be shown")
+	}
+}
+
+func TestOnlyUneditedScriptsLetTheAgentAskTheManager(t *testing.T) {
+	t.Parallel()
+	for _, image := range []string{"postgres", "mariadb", "redis"} {
+		current := resolve(t, image, programs.For(image).Spec(), &spec.FailoverSpec{})
+		for form, template := range map[string]spec.Template{"current": current, "stored": programs.ForNewRevision(current)} {
+			for edited, want := range map[string]bool{"nothing": true, "program-started": true, "program-replication": false, "replication.sh": false} {
+				main := template.Processes[0]
+				main.Files = slices.Clone(main.Files)
+				for i, file := range main.Files {
+					if strings.HasSuffix(file.Path, "/"+edited) {
+						main.Files[i].Content += "# edited\n"
+					}
+				}
+				if got := programs.ManagedRunDir(main); (got != "") != want {
+					t.Errorf("%s, %s scripts, %s edited: got the directory %q, want one: %t", image, form, edited, got, want)
+				}
+			}
+		}
+
+		commands := current.Replication()
+		if status, promote := programs.ManagedCheck(commands.Status), programs.ManagedCheck(commands.Promote); status != "status" || promote != "" {
+			t.Errorf("%s: got the checks %q and %q, want only status, because an order must go through the keeper", image, status, promote)
+		}
 	}
 }

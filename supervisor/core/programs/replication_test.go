@@ -21,6 +21,7 @@ import (
 
 	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -60,13 +61,15 @@ var escaped = regexp.MustCompile(`\$(\$\{)|%(%\{)|\$\{"([$%]+)"\}`)
 // scenarios holds the harness, and scripts named IMAGE-SUBJECT.sh or all-SUBJECT.sh.
 const scenarios = "testdata/replication"
 
+var serverPrograms = map[string][]string{
+	"postgres": {"/usr/lib/postgresql/*/bin/postgres"}, "mariadb": {"/usr/sbin/mariadbd"}, "redis": {"/usr/bin/redis-server", "/usr/bin/valkey-server"},
+}
+
 // TestLongReplicationCommands runs the scripts of a set with failover against the installed servers.
 func TestLongReplicationCommands(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
-	for image, servers := range map[string][]string{
-		"postgres": {"/usr/lib/postgresql/*/bin/postgres"}, "mariadb": {"/usr/sbin/mariadbd"}, "redis": {"/usr/bin/redis-server", "/usr/bin/valkey-server"},
-	} {
+	for image, servers := range serverPrograms {
 		t.Run(image, func(t *testing.T) {
 			t.Parallel()
 			if !slices.ContainsFunc(servers, isInstalled) {
@@ -94,6 +97,7 @@ func TestSoakNewestDatabases(t *testing.T) {
 
 func runScenarios(t *testing.T, image, installation string) {
 	t.Helper()
+	programDir := buildPrograms(t)
 	files, err := os.ReadDir(scenarios)
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +107,7 @@ func runScenarios(t *testing.T, image, installation string) {
 		if prefix, subject, _ := strings.Cut(file.Name(), "-"); prefix == image || prefix == "all" {
 			t.Run(strings.TrimSuffix(subject, ".sh"), func(t *testing.T) {
 				t.Parallel()
-				runScenario(t, image, file.Name(), installation)
+				scenario{image: image, file: file.Name(), installation: installation}.run(t, programDir)
 			})
 		}
 	}
@@ -117,11 +121,31 @@ func TestLongLogicalSlots(t *testing.T) {
 		t.Skip("PostgreSQL 17 is not installed in /opt/supd-test")
 	}
 
+	programDir := buildPrograms(t)
 	for _, subject := range []string{"failover", "members"} {
 		t.Run(subject, func(t *testing.T) {
 			t.Parallel()
-			runScenario(t, "postgres", "logical-"+subject+".sh", "")
+			scenario{image: "postgres", file: "logical-" + subject + ".sh"}.run(t, programDir)
 		})
+	}
+}
+
+// TestLongMixedReplication runs scenarios in sets whose second member has the scripts of 0.4.0, as during a rolling restart. That
+// member is a replica first, and the primary later.
+func TestLongMixedReplication(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	programDir := buildPrograms(t)
+	for image, servers := range serverPrograms {
+		for _, subject := range []string{"failover", "tls"} {
+			t.Run(image+"/"+subject, func(t *testing.T) {
+				t.Parallel()
+				if !slices.ContainsFunc(servers, isInstalled) {
+					t.Skipf("%s is not installed", image)
+				}
+				scenario{image: image, file: "all-" + subject + ".sh", releasedMembers: "1"}.run(t, programDir)
+			})
+		}
 	}
 }
 
@@ -130,24 +154,65 @@ func isInstalled(pattern string) bool {
 	return err == nil && len(found) > 0
 }
 
-func runScenario(t *testing.T, image, scenario, installation string) {
+// sharedTempDir is t.TempDir with a short path, which the servers' sockets need, and which other users can enter.
+func sharedTempDir(t *testing.T) string {
 	t.Helper()
-	// The servers' socket paths would be too long in t.TempDir.
 	dir, err := os.MkdirTemp("", "repl")
+	if err == nil {
+		t.Cleanup(func() { os.RemoveAll(dir) })
+		err = os.Chmod(dir, 0o755)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	err = errors.Join(os.Mkdir(dir+"/bin", 0o755), os.CopyFS(dir, os.DirFS(scenarios)), os.Symlink(scenario, dir+"/scenario.sh"))
-	err = errors.Join(err, os.CopyFS(dir+"/realistic", os.DirFS("testdata/realistic")))
-	for _, s := range programs.For(image).Spec().WithFailover().WithTLS().Scripts {
-		err = errors.Join(err, os.WriteFile(dir+"/bin/"+s.Name, []byte(escaped.ReplaceAllString(s.Content, "$1$2$3")), 0o644))
+	return dir
+}
+
+// buildPrograms returns a directory with supd-db.
+func buildPrograms(t *testing.T) string {
+	t.Helper()
+	dir := sharedTempDir(t)
+	if err := buildtest.Copy(dir); err != nil {
+		t.Fatal(err)
 	}
+	return dir
+}
+
+// scenario is one run of the harness.
+type scenario struct {
+	image, file string
+	// installation replaces the host's servers, unless it is empty.
+	installation string
+	// releasedMembers lists the ordinals that have the scripts of 0.4.0.
+	releasedMembers string
+}
+
+func (s scenario) writeScripts(dir string) (err error) {
+	current := map[string]string{}
+	for _, script := range programs.For(s.image).Spec().WithFailover().WithTLS().Scripts {
+		current[script.Name] = script.Content
+	}
+
+	for subdirectory, scripts := range map[string]map[string]string{"bin": current, "released": programs.StoredScripts(s.image + "+failover")} {
+		err = errors.Join(err, os.Mkdir(filepath.Join(dir, subdirectory), 0o755))
+		for name := range current {
+			err = errors.Join(err, os.WriteFile(filepath.Join(dir, subdirectory, name), []byte(escaped.ReplaceAllString(scripts[name], "$1$2$3")), 0o644))
+		}
+	}
+	return err
+}
+
+func (s scenario) run(t *testing.T, programDir string) {
+	t.Helper()
+	dir := sharedTempDir(t)
+	err := errors.Join(os.CopyFS(dir, os.DirFS(scenarios)), os.CopyFS(dir+"/realistic", os.DirFS("testdata/realistic")), s.writeScripts(dir),
+		os.Symlink(s.file, dir+"/scenario.sh"), os.Symlink(programDir+"/supd-db", dir+"/supd-db"))
+
 	network := fmt.Sprintf("127.%d.%d", 200+rand.IntN(50), rand.IntN(256))
 	ctx, cancel := context.WithTimeout(t.Context(), 3*waittest.Patience) // each step has a shorter deadline
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "harness.sh", image, freePort(t, network+".1"), network, installation)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"PATH=/usr/bin:/bin"}, t.Output(), t.Output()
+	cmd := exec.CommandContext(ctx, "bash", "harness.sh", s.image, freePort(t, network+".1"), network, s.installation)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"PATH=/usr/bin:/bin", "released_members=" + s.releasedMembers}, t.Output(), t.Output()
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, waittest.Patience
 	if os.Geteuid() == 0 { // PostgreSQL refuses root, and other users cannot touch the host's databases
 		const nobody = 65534

@@ -96,7 +96,7 @@ func TestLongRedisRequiresAnyPassword(t *testing.T) {
 		"sentinel": `up sentinel r.conf; down; PROGRAM_PASSWORD=new; up sentinel r.conf`,
 		"sentinel with a primary": `echo 'sentinel monitor a b 1 1' | { directives; write_password p; }
 			grep -q '^sentinel auth-pass a "' p; exit`,
-		"failover": `. ${source%/*}/replication.sh; . ${source%.sh}-replication.sh; touch $run/role.conf
+		"failover": `. ${source%/*}/replication.sh; . ${source%.sh}-replication.sh; touch $run/role.conf; supd_db=true; keep_manager() { :; }
 			up server r.conf; [[ $(cli CONFIG GET masterauth) = *other ]]`,
 	} {
 		if out, _, code := start(t, "redis", prelude+commands+"; down"); code != 0 {

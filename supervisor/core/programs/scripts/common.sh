@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with the Program's other scripts
 # What all built-in Programs share. Each command on the PATH reads this file and program.sh, and calls one function.
 set -eo pipefail
 shopt -s nullglob
@@ -43,7 +44,7 @@ has() {
 
 # option PATTERN ARG... prints the last value of an option that is written as NAME=VALUE or as NAME VALUE.
 option() {
-  local word last= value=
+  local word last='' value=
   for word in "${@:2}"; do
     if has "$1" "$last"; then value=$word; elif has "($1)=.*" "$word"; then value=${word#*=}; fi
     last=$word
@@ -200,7 +201,7 @@ record_checked() {
 
 # with_volumes FUNCTION ARG... calls a function that uses classify. It does nothing if the set has no volumes, or if the data is disposable.
 with_volumes() {
-  local name place places=() names=() points= sidecar member_dir process
+  local name place places=() names=() points='' sidecar member_dir process
   local protected=$run/supd-protected kept_dirs=${SUP_VOLUME_SUPD_PROGRAM%/scratch/*}/kept
   local -A directories=()
   [ "$PROGRAM_EPHEMERAL_DATA" != true ] || return 0
@@ -257,6 +258,7 @@ protect() { ! is_transient || note "$protected" "$below"$'\t'"$1"; }
 
 # holds PATH [PATTERN] succeeds if the path exists. With a pattern, it must be a directory with a matching entry.
 holds() {
+  # shellcheck disable=SC2206 # the pattern is expanded on purpose
   local found=("$1"${2:+/}$2)
   [ -e "${found[0]}" ]
 }
@@ -432,6 +434,7 @@ move_up() {
 # init_files runs the files of init_dir in one subshell, in which init_helpers defines what the image gives its scripts.
 # The subshell is in the background, so that a stop signal does not have to wait for it. The scripts of older sets
 # each get a further subshell, because they may end with exit 0.
+# shellcheck disable=SC1090,SC2317 # the init files belong to the user, and call these functions
 init_files() {
   local files=("$init_dir"/*) worker
   (
@@ -455,6 +458,7 @@ init_files() {
     docker_process_init_files "${files[@]}"
   ) &
   worker=$!
+  # shellcheck disable=SC2064 # the variable is local
   trap "kill $worker; exit 143" INT TERM
   wait $worker || die "an init file failed with status $?. Unlike the image, the Program does not serve a partly initialized database. Fix the file and apply the set again"
   trap 'exit 143' INT TERM

@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
 # urls LIST prints URLs to listen on for a shared network. The member's address stands for 0.0.0.0, and a loopback
 # address made of it for localhost, so that what was closed to other hosts stays closed.
 urls() {
@@ -13,7 +14,7 @@ listen() {
   for i in "${!args[@]}"; do
     case ${args[i]} in
     --$1=* | -$1=*) value=$(urls "${args[i]#*=}") args[i]=--$1=$value ;;
-    --$1 | -$1) value=$(urls "${args[i + 1]}") args[i + 1]=$value ;;
+    "--$1" | "-$1") value=$(urls "${args[i + 1]}") args[i + 1]=$value ;;
     esac
   done
   if [[ -z $value && -n ${!2:-$3} ]]; then

@@ -6,10 +6,10 @@ for rest; do
   if [[ $rest =~ ^(-[A-Za-df-z]*[FP]|--fixed-strings|--perl-regexp) ]]; then args=("$@") && break; fi
   word=
   while [[ $rest = *\\[dD]* && $rest =~ $token ]]; do
-    case $BASH_REMATCH in
+    case ${BASH_REMATCH[0]} in
     '\d') word+='[0-9]' ;;
     '\D') word+='[^0-9]' ;;
-    *) word+=$BASH_REMATCH ;;
+    *) word+=${BASH_REMATCH[0]} ;;
     esac
     rest=${rest:${#BASH_REMATCH}}
   done

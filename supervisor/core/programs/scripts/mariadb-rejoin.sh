@@ -5,6 +5,11 @@
 logical_mark=.supd-logical-copy
 skipped_mark=.supd-skipped-changes
 
+diverged_or_purged=1236 # an error of the IO thread
+
+# server_error matches any error that the server has sent. The client's own errors have numbers from 2000 to 2999 and from 5000.
+server_error='ERROR [134][0-9]{3}'
+
 on_primary() {
   (become_client "$1" --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" "--user=$account" "${client_tls[@]}" --max-allowed-packet=1G "${@:2}")
 }
@@ -129,8 +134,9 @@ end_backup() {
   rm -rf "$1"*
 }
 
+# read_backup_state PREFIX also reads the query ID of the commit that waits for a replica.
 read_backup_state() {
-  local id=${1##*/}
+  local id=${1##*/} waiting_commit="(SELECT MIN(query_id) FROM information_schema.PROCESSLIST WHERE state LIKE 'Waiting for semi-sync ACK%')"
   query "SELECT IS_USED_LOCK('supd_backup') <=> ${id%.} AS wanted, $waiting_commit AS waiting, @@max_allowed_packet AS packet,
     CONCAT($(counter BINLOG_SNAPSHOT_FILE), ' ', $(counter BINLOG_SNAPSHOT_POSITION)) AS committed,
     EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE user = '$admin' AND command = 'Query' AND time >= 5) AS held_up"
@@ -140,7 +146,7 @@ read_backup_state() {
 # may be waiting for this very replica. Nothing can commit during such a stall, so the backup then needs no lock. If a stall
 # begins or ends at the wrong time, the caller must ask again.
 send_backup() {
-  local stall='' committed outcome=complete options=()
+  local stall='' committed outcome=complete options=() waiting='' waiting_since
   read_backup_state "$1"
   if [ -n "${row[waiting]}" ]; then
     stall=${row[waiting]}
@@ -182,9 +188,11 @@ send_backup() {
 backup_is_spoiled() {
   if [ -n "$stall" ]; then
     [[ ${row[waiting]} != "$stall" || ${row[committed]} != "$committed" ]]
-  else
-    lasted backup "${row[waiting]}" 5 && [ "${row[held_up]}" = 1 ]
+    return
   fi
+
+  [ "${row[waiting]}" = "$waiting" ] || waiting=${row[waiting]} waiting_since=$SECONDS
+  [[ -n $waiting && ${row[held_up]} = 1 ]] && ((SECONDS - waiting_since >= 5))
 }
 
 # split_backup PREFIX SIZE turns standard input into parts. It gets further ahead once the backup blocks statements, so that
@@ -435,13 +443,25 @@ clone() {
   copy_rows "$1"
 }
 
+# read_link fills the array row with the columns of SHOW SLAVE STATUS.
+read_link() { query 'SHOW SLAVE STATUS' || die "cannot read the replication status"; }
+
+change_primary() { MYSQL_UNIX_PORT=$socket manage change-primary; }
+
+# number GTIDS adds up the sequence numbers of all domains.
+number() {
+  local gtid sum=0
+  for gtid in ${1//,/ }; do sum=$((sum + ${gtid##*-})); done
+  echo $sum
+}
+
 # accepted TARGET DEADLINE succeeds when the primary has accepted this member's position, and has sent everything up to the
 # target or has sent its log without an error until the deadline.
 accepted() {
   read_link
-  [ "${link[Last_IO_Errno]}" != "$diverged_or_purged" ] || rebuild "it has transactions that the primary lacks, or needs binary logs that the primary has purged"
-  [[ ${link[Slave_IO_Running]} = Yes && -n ${link[Master_Log_File]} ]] || return 1
-  ((SECONDS > $2)) || has_reached "${link[Gtid_IO_Pos]}" "$1"
+  [ "${row[Last_IO_Errno]}" != "$diverged_or_purged" ] || rebuild "it has transactions that the primary lacks, or needs binary logs that the primary has purged"
+  [[ ${row[Slave_IO_Running]} = Yes && -n ${row[Master_Log_File]} ]] || return 1
+  ((SECONDS > $2)) || has_reached "${row[Gtid_IO_Pos]}" "$1"
 }
 
 has_reached() { (($(number "$1") >= $(number "$2"))); }
@@ -449,7 +469,7 @@ has_reached() { (($(number "$1") >= $(number "$2"))); }
 # applies TARGET DEADLINE succeeds when this member has reached the target, or has applied changes without an error until the deadline.
 applies() {
   read_link
-  [ "${link[Last_SQL_Errno]}" = 0 ] || rebuild "a transaction of the primary failed with error ${link[Last_SQL_Errno]}"
+  [ "${row[Last_SQL_Errno]}" = 0 ] || rebuild "a transaction of the primary failed with error ${row[Last_SQL_Errno]}"
   query 'SELECT @@gtid_slave_pos AS gtids' || die "cannot read the applied position"
   ((SECONDS > $2)) || has_reached "${row[gtids]}" "$1"
 }
@@ -479,7 +499,7 @@ try_replication() {
 }
 
 rejoin() {
-  local answer id page files lower patience=86400
+  local answer id page files lower
   answer=$(query_primary "SELECT CONCAT_WS('|', id, @@innodb_page_size, @@innodb_data_file_path, @@lower_case_table_names) FROM mysql.supd_database")
   IFS='|' read -r id page files lower <<<"$answer"
   layout=("--innodb-page-size=$page" "--innodb-data-file-path=$files" "--lower-case-table-names=$lower")

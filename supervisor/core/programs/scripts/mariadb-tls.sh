@@ -1,13 +1,11 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with mariadb.sh
 # TLS for MariaDB. Only sets with a tls block have this file.
 
-# A replica that does not verify the primary uses TLS if the primary offers it.
+# A client that does not verify the primary uses TLS if the primary offers it.
 if [ "$SUP_TLS_REQUIRED" = true ]; then
   client_tls=("--ssl-ca=$SUP_TLS_DIR/ca.crt" --ssl-verify-server-cert)
-  link_tls=", master_ssl = 1, master_ssl_ca = $(text "$SUP_TLS_DIR/ca.crt"), master_ssl_verify_server_cert = 1"
 else
   client_tls=(--skip-ssl-verify-server-cert)
-  link_tls=$unverified_link
 fi
 
 # tls_account can only reload. Each start gives it a new password, so renewal does not depend on any user's password.

@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
 place_options=(innodb-data-home-dir innodb-log-group-home-dir innodb-undo-directory aria-log-dir-path rocksdb-datadir rocksdb-wal-dir)
 
 # In a set with failover, replication.sh replaces these hooks.
@@ -7,8 +8,7 @@ run_server() { exec "$@"; } # gets the complete command, and does not return
 
 # In a set with TLS, tls.sh replaces this hook, which may add to mariadbd, and the options for connections to other members.
 configure_tls() { :; }
-client_tls=() link_tls=''
-unverified_link=", master_ssl = 1, master_ssl_ca = '', master_ssl_verify_server_cert = 0"
+client_tls=()
 
 # In a set with an archive or a restore, archive-hooks.sh replaces these hooks.
 check_restored() { :; }    # runs when data is known, before a database is created
@@ -86,7 +86,7 @@ check_data() {
   durable data "$data" datadir
   record_data "$data"
   for key in "${place_options[@]}" log-bin; do
-    path=$(setting $key)
+    path=$(setting "$key")
     [[ $path = /* ]] || path=$data/$path
     # Only a new database in a new set is refused for these logs.
     if has 'log-bin|aria-log-dir-path' "$key" && [[ -e $data/mysql || $PROGRAM_INIT != as-image ]]; then
@@ -129,7 +129,7 @@ client() {
   exec "$program" "${args[@]}"
 }
 
-sql() { MYSQL_HOST= "$mariadb" --no-defaults --protocol=socket --user=root --default-character-set=utf8mb4 "$@"; }
+sql() { MYSQL_HOST='' "$mariadb" --no-defaults --protocol=socket --user=root --default-character-set=utf8mb4 "$@"; }
 
 # text and name quote a string and an identifier of SQL.
 text() { local s=${1//\\/\\\\}; echo "'${s//\'/\'\'}'"; }
@@ -165,13 +165,14 @@ accounts() {
 }
 
 # init_helpers defines the images' names for init scripts, which may overwrite any variable or function of this file.
+# shellcheck disable=SC2119,SC2120,SC2317 # the init scripts call these functions
 init_helpers() {
   declare -g init_client=$mariadb DATADIR=$data SOCKET=$MYSQL_UNIX_PORT mysql=(docker_process_sql)
   docker_exec_client() {
-    MYSQL_HOST= "$init_client" --no-defaults --protocol=socket --user=root --default-character-set=utf8mb4 ${MYSQL_DATABASE:+"--database=$MYSQL_DATABASE"} "$@"
+    MYSQL_HOST='' "$init_client" --no-defaults --protocol=socket --user=root --default-character-set=utf8mb4 ${MYSQL_DATABASE:+"--database=$MYSQL_DATABASE"} "$@"
   }
   docker_process_sql() {
-    if [ "${1:-}" = --dont-use-mysql-root-password ]; then MYSQL_PWD= docker_exec_client "${@:2}"; else docker_exec_client "$@"; fi
+    if [ "${1:-}" = --dont-use-mysql-root-password ]; then MYSQL_PWD='' docker_exec_client "${@:2}"; else docker_exec_client "$@"; fi
   }
   init_sql_file() { docker_process_sql <"$1"; }
   docker_sql_escape_string_literal() { local s=${1//\\/\\\\}; echo "${s//\'/\'\'}"; }
@@ -245,9 +246,10 @@ create() {
   mariadb-install-db --no-defaults "--datadir=$1" --skip-test-db --skip-name-resolve --auth-root-authentication-method=normal "${shape[@]}"
   "${mariadbd[@]}" "${alone[@]}" --skip-networking "--socket=$MYSQL_UNIX_PORT" &
   pid=$!
+  # shellcheck disable=SC2064 # the variable is local
   trap "kill $pid; wait" EXIT
   until sql -e 'SELECT 1' &>/dev/null; do
-    kill -0 $pid && ((SECONDS < deadline)) || die "the server did not start on the new database: see the lines above"
+    if ! kill -0 $pid || ((SECONDS >= deadline)); then die "the server did not start on the new database: see the lines above"; fi
     sleep 0.2
   done
   if [[ -z $MYSQL_INITDB_SKIP_TZINFO && -d /usr/share/zoneinfo ]]; then mariadb-tzinfo-to-sql /usr/share/zoneinfo | sql '--init-command=SET sql_log_bin = 0' mysql; fi
@@ -306,9 +308,9 @@ healthcheck() {
   [ ! -r "$datadir/.my-healthcheck.cnf" ] || logins+=("--defaults-file=$datadir/.my-healthcheck.cnf") # the image wrote this data
   for login in "${logins[@]}" '' root; do
     case $login in
-    '') answer=$(MYSQL_PWD= sql --user=healthcheck -NBe "$query" 2>&1) ;;
+    '') answer=$(MYSQL_PWD='' sql --user=healthcheck -NBe "$query" 2>&1) ;;
     root) answer=$(MYSQL_PWD=${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD} sql -NBe "$query" 2>&1) ;;
-    *) answer=$(MYSQL_HOST= "$mariadb" "$login" --protocol=socket "--socket=$MYSQL_UNIX_PORT" -NBe "$query" 2>&1) ;;
+    *) answer=$(MYSQL_HOST='' "$mariadb" "$login" --protocol=socket "--socket=$MYSQL_UNIX_PORT" -NBe "$query" 2>&1) ;;
     esac || continue
     [ "${answer##*$'\n'}" = 1 ]
     return
@@ -318,5 +320,7 @@ healthcheck() {
   [ ! -e "$run/server" ] || started
 }
 
+# shellcheck source=/dev/null
 [ ! -e "$bin/tls.sh" ] || . "$bin/tls.sh"
+# shellcheck source=/dev/null
 [ ! -e "$bin/archive-hooks.sh" ] || . "$bin/archive-hooks.sh"

@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
 server() {
   program=$(system memcached)
   if shared; then

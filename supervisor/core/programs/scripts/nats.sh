@@ -1,9 +1,11 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
 # conf has the configuration's values by their paths, such as .jetstream.store_dir, and by their names as variables.
 declare -A conf
 
 # read_config FILE BLOCK reads a configuration file with its includes. The value of a block is "{".
+# shellcheck disable=SC2094 # an include only reads the file
 read_config() {
-  local line word key= block=$2 bare quoted=$'"([^"\\]|\\\\.)*"|\'[^\']*\''
+  local line word key='' block=$2 bare quoted=$'"([^"\\]|\\\\.)*"|\'[^\']*\''
   if [[ ! -f $1 || ! -r $1 || ${#FUNCNAME[@]} -gt 20 ]]; then conf[unread]=1; return; fi
   while IFS= read -r line || [ -n "$line" ]; do
     while true; do

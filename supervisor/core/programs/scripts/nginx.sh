@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
 etc=/etc/nginx
 modules=/usr/lib/nginx/modules
 
@@ -7,6 +8,7 @@ modules=/usr/lib/nginx/modules
 #   - include, if it matches a file that has changed or one of the node's own sites
 # A changed file is written to a copy, with the same line numbers. It prints the path of the main file, then "daemon off",
 # "stream" and "mail" if the configuration has them.
+# shellcheck disable=SC2016 # the variables are those of awk
 adapter='
 function shell_quote(s) { gsub(/\047/, "\047\"\047\"\047", s); return "\047" s "\047" }
 function quote(s) { gsub(/["\\]/, "\\\\&", s); return "\"" s "\"" }
@@ -116,7 +118,7 @@ http {
   include $etc/conf.d/*.conf;
 }
 END
-  [ -z "$streams" ] || echo "stream { include ${streams%/*}/*.conf; }" >>"$run/nginx.conf.$$"
+  [ -z "${streams[0]}" ] || echo "stream { include ${streams[0]%/*}/*.conf; }" >>"$run/nginx.conf.$$"
   mv "$run/nginx.conf.$$" "$run/nginx.conf"
 }
 
@@ -140,7 +142,7 @@ default_site() {
 # configure FILE writes wrapper, a configuration that includes the file. nginx resolves relative paths from the wrapper's
 # directory, so that directory has links to the file's neighbors. It sets facts to the adapter's output.
 configure() {
-  local file=$1 conf new output fact address= neighbors=("${1%/*}"/*)
+  local file=$1 conf new output fact address='' neighbors=("${1%/*}"/*)
   conf=$run/nginx-$(cksum <<<"$1" | cut -d' ' -f1)
   wrapper=$conf/.wrapper.conf new=$conf/.new.$$
   mkdir -p "$new" "$conf/.copies"
@@ -179,14 +181,16 @@ supervise() {
   (trap - INT QUIT; exec "${@:2}") &
   pid=$!
   [ "$(cat "$run/server" 2>/dev/null)" != $$ ] || echo $pid >"$run/server"
+  # shellcheck disable=SC2064 # each trap needs the present values
   for signal in INT QUIT TERM USR1 USR2 WINCH; do trap "kill -$signal $pid || true" $signal; done
+  # shellcheck disable=SC2064
   trap "reload ${1@Q} $pid" HUP
   while kill -0 $pid 2>/dev/null; do wait $pid || true; done
   wait $pid
 }
 
 server() {
-  local file=$etc/nginx.conf global= more=() wrapper facts
+  local file=$etc/nginx.conf global='' more=() wrapper facts
   program=$(system nginx)
   if has -s "$@" && [ -s "$run/nginx.file" ]; then file=$(<"$run/nginx.file"); fi
   while [ $# != 0 ]; do
@@ -239,7 +243,9 @@ prepare_nginx() {
     20-envsubst)
       templates "${NGINX_ENVSUBST_TEMPLATE_SUFFIX:-.template}" "${NGINX_ENVSUBST_OUTPUT_DIR:-$etc/conf.d}"
       templates "${NGINX_ENVSUBST_STREAM_TEMPLATE_SUFFIX:-.stream-template}" "${NGINX_ENVSUBST_STREAM_OUTPUT_DIR:-$etc/stream-conf.d}" ;;
-    *.envsh) [ ! -x "$1/$step" ] || . "$1/$step" ;;
+    *.envsh)
+      # shellcheck source=/dev/null
+      [ ! -x "$1/$step" ] || . "$1/$step" ;;
     *.sh) [ ! -x "$1/$step" ] || "$1/$step" ;;
     esac
   done

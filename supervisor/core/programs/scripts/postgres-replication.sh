@@ -1,160 +1,68 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with postgres.sh, replication.sh and postgres-logical.sh
 # Replication for PostgreSQL 15 and later. The server reads a generated configuration that includes the user's.
 
-# All replicas connect under this name, so scaling changes no setting, and a backup never counts as a replica.
-standby=supd_replica
-quorum="ANY 1 ($standby)"
+manager_group=postgres # of the commands of supd-db
+
+# quorum names the replicas as supd-db does.
+quorum='ANY 1 (supd_replica)'
 
 # required lists the settings that override the user's arguments and ALTER SYSTEM. With a longer retry interval, for example,
-# the function applied could report a position too early, and a replica with fewer commits could win the election.
+# a replica could report a position too early, and one with fewer commits could win the election.
 required=(-c hot_standby=on -c wal_log_hints=on -c wal_retrieve_retry_interval=500ms -c recovery_min_apply_delay=0
   -c recovery_target_timeline=latest -c "config_file=$run/postgresql.conf")
 
-# The server runs the first two functions as its restore_command and recovery_end_command. supd runs the third before it
-# stops a primary.
-callbacks='fetch_wal|end_recovery|checkpoint'
+# The server runs these functions as its restore_command and recovery_end_command.
+callbacks='fetch_wal|end_recovery'
 
-# These patterns match common reasons for which a running server refuses a connection, if its messages are in English.
-full='too many (clients|connections)|connection slots|exceeds "?max_wal_senders'
-denied='authentication failed|no password supplied|pg_hba.conf|not permitted to log in|FATAL: +role .* does not exist|not currently accepting'
+# supd runs this command before it stops a primary.
+more_managed=checkpoint
 
-# psql runs in the C locale, so these patterns do not depend on the server's language. The first matches any failure to
-# connect. The second matches one that the server has explained, because libpq puts two spaces after its severity.
-no_session='psql: error: connection to server'
-rejected="$no_session.* failed: [^:]+:  "
-
-# These are the exit statuses of query if the server has answered with an error, and if it accepts no sessions yet.
-refused=4 starting=5
-
-# local_account is a superuser without a password. Only the server's own operating system user can log in as this role.
-local_account=supd_local
-local_rule="local all $local_account peer map=$local_account"
+# psql runs in the C locale, and libpq puts two spaces after the server's severity. This pattern therefore matches each
+# connection that the server has rejected, in any language.
+rejected='psql: error: connection to server.* failed: [^:]+:  '
 
 prepare() {
   from_file POSTGRES_USER POSTGRES_PASSWORD
   leave_root postgres /var/lib/postgresql "$PGDATA" -- "$0" "$@"
-  # The version that wrote the data may be gone, so rejoin asks the primary for its version first.
-  if [ "$1" = rejoin ]; then dir=$(PGDATA=/nonexistent tools); else dir=$(tools); fi
-  primary="host=$SUP_PRIMARY_IP port=$SUP_PRIMARY_PORT user=$account passfile=$run/pgpass connect_timeout=3$primary_tls"
   unset PGPASSWORD PGHOSTADDR PGOPTIONS PGSERVICE
+  [ "$1" = rejoin ] || return 0
+
+  dir=$(PGDATA=/nonexistent tools) # the version that wrote the data may be gone, so rejoin asks the primary for its version first
+  primary="host=$SUP_PRIMARY_IP port=$SUP_PRIMARY_PORT user=$account passfile=$run/pgpass connect_timeout=3$primary_tls"
 }
 
-# run_psql CONNINFO PSQL_ARG... runs psql for at most time_limit seconds, if that is set. On failure, it sets error to the reason.
-# The options override the user's defaults. A standby, for example, refuses every serializable transaction.
+# run_psql CONNINFO SQL sets error to the reason for a failure. The options override the user's defaults. A standby, for
+# example, refuses every serializable transaction.
 run_psql() {
-  local options="-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog -c role=none $more_options"
+  local options='-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog -c role=none'
   options+=' -c default_transaction_isolation=read\\ committed'
-  { error=$(LC_ALL=C ${time_limit:+timeout --foreground "$time_limit"} "$dir/psql" -XAtqw -v ON_ERROR_STOP=1 \
-    -d "dbname=postgres $1 application_name=supd options='$options'" "${@:2}" 2>&1 >&3); } 3>&1
+  { error=$(LC_ALL=C "$dir/psql" -XAtqw -v ON_ERROR_STOP=1 -d "dbname=postgres $1 application_name=supd options='$options'" -c "$2" 2>&1 >&3); } 3>&1
 }
 
-# connect CONNINFO PSQL_ARG... is run_psql. If the server rejects the session, connect sets refusal to the answer and connects as
-# a WAL sender, which can run SQL but does not count toward max_connections.
-connect() {
-  refusal=''
-  run_psql "$1 replication=false" "${@:2}" && return
-  [[ $error =~ $rejected ]] || return 1
-
-  refusal=$error
-  run_psql "$1 replication=database" "${@:2}" && return
-  [[ $error != *"$no_session"* ]] || error=$refusal
-  return 1
-}
-
-# read_lock sets lock to the lines of the server's PID file.
-read_lock() { [ -e "$PGDATA/postmaster.pid" ] && mapfile -t lock <"$PGDATA/postmaster.pid"; }
-
-# connect_as USER DATABASE PSQL_ARG... connects to this member's server. Only a superuser may set lc_messages, so the login of
-# a role that has lost that attribute fails.
-connect_as() {
-  local lock more_options='-c lc_messages=C'
-  error="the server is not running"
-  read_lock || return 1
-  PGUSER=$1 PGPASSWORD=$POSTGRES_PASSWORD PGHOST=${lock[4]:-$run} PGPORT=${lock[3]} connect "dbname=$2 connect_timeout=5" "${@:3}"
-}
-
-# usual_user prints the role whose login has worked last, so that the server does not log a failure each second.
-usual_user() { if [ -e "$run/use-local-account" ]; then echo $local_account; else echo "${POSTGRES_USER:-postgres}"; fi; }
-
-# classify_failure returns refused if the server answers, starting if it accepts no sessions yet, and otherwise 1.
-classify_failure() {
-  local lock first status=0
-  read_lock && [[ ${lock[7]} != stopping* ]] || return 1
-  "$dir/pg_isready" -q -h "${lock[4]:-$run}" -p "${lock[3]}" -U "$(usual_user)" -d postgres || status=$?
-  [ $status != 0 ] || return $refused
-  [ $status != 1 ] || return $starting
-
-  # A server that cannot start a process sends an error without a code, which pg_isready takes for silence.
-  read -r -n 1 -t 1 first 2>/dev/null <"/dev/tcp/$self/${lock[3]}" && [ "$first" = E ] || return 1
-  return $refused
-}
-
-# put_first FILE LINE makes a line the first of a configuration file. It fails if the file is read-only.
-put_first() {
-  local file rest
-  file=$(realpath -e "$1") || return 1
-  [ "$(head -n 1 "$file")" != "$2" ] || return 0
-  [[ -w $file && -w ${file%/*} ]] && ! mounted "$file" || return 1
-
-  rest=$(line=$2 awk '$0 != ENVIRON["line"]' "$file") || return 1
-  printf '%s\n' "$2" "$rest" | save "$file" || return 1
-  sync "${file%/*}"
-  changed=true
-}
-
-# admit_local_account adds the rules that let local_account log in, and waits until the server has read them.
-admit_local_account() {
-  local user changed=false
-  [ -e "$run/hba_file" ] && user=$(id -un 2>/dev/null) || return 1
-  put_first "$(<"$run/ident_file")" "$local_account \"$user\" $local_account" || return 1
-  put_first "$(<"$run/hba_file")" "$local_rule" || return 1
-  [ $changed = true ] || return 0
-
-  say "the server refuses the login of ${POSTGRES_USER:-postgres}, so supd has added a rule for $local_account to $(<"$run/hba_file")"
-  "$dir/pg_ctl" -s reload && retry 1 connect_as $local_account postgres -c ''
-}
-
-# choose_user DATABASE finds a role that can log in, which usual_user then prints.
-choose_user() {
-  if connect_as "${POSTGRES_USER:-postgres}" "$1" -c ''; then
-    rm -f "$run/use-local-account"
-    return
-  fi
-  admit_local_account || true # the rules may admit that role already
-  connect_as $local_account "$1" -c '' && touch "$run/use-local-account"
-}
-
-# query PSQL_ARG... runs SQL on this member's server. Whatever the reason for a refusal, it tries the other role and template1.
-# If it could not get an ordinary session in the database postgres, it sets refusal to the server's answer.
+# query SQL runs SQL on the temporary server. Whatever the reason for a refusal, it tries supd's own role and template1.
 query() {
-  local error answer database status=0
-  connect_as "$(usual_user)" postgres "$@" && return
-  answer=$error
-  classify_failure || status=$?
-
-  if [[ $status = "$refused" && $answer = *"$no_session"* ]]; then
-    for database in postgres template1; do
-      choose_user $database || continue
-      if connect_as "$(usual_user)" $database "$@"; then
-        [ $database = postgres ] || refusal=$answer
-        return 0
-      fi
-      answer=$error
-      break
-    done
-  fi
-  echo "$answer" >&2
-  return $status
-}
-
-# query_primary SQL [SECONDS] runs SQL on the primary.
-query_primary() {
-  local error refusal time_limit=$2
-  connect "$primary tcp_user_timeout=10000 keepalives_idle=5" -c "$1" && return
-  echo "${error:-the primary did not answer}" >&2
+  local lock login error user=${POSTGRES_USER:-postgres}
+  mapfile -t lock <"$PGDATA/postmaster.pid" || return 1
+  for login in {postgres,template1}/{"$user",supd_local}; do
+    # Only a superuser may set lc_messages, so a role that has lost that attribute fails.
+    PGUSER=${login#*/} PGHOST=$run PGPORT=${lock[3]} run_psql "dbname=${login%%/*} connect_timeout=5" "SET lc_messages = 'C'; $1" && return
+    [[ ${lock[7]} = standby* || ${lock[7]} = ready* ]] || break
+  done
+  echo "$error" >&2
   return 1
 }
 
-answers() { [ "$(query -c "$2" 2>/dev/null)" = "$1" ]; }
+# query_primary SQL runs SQL on the primary. If that rejects the session, it connects as a WAL sender, which can run SQL but
+# does not count toward max_connections.
+query_primary() {
+  local error refusal conninfo="$primary tcp_user_timeout=10000 keepalives_idle=5"
+  run_psql "$conninfo replication=false" "$1" && return
+  refusal=$error
+  [[ $refusal =~ $rejected ]] && run_psql "$conninfo replication=database" "$1" && return
+  echo "$refusal" >&2
+  return 1
+}
+
 number() { echo $((16#${1%/*} << 32 | 16#${1#*/})); } # of an LSN
 history_name() { printf '%08X.history\n' "$1"; }
 
@@ -206,152 +114,6 @@ save_password() {
   save "$run/pgpass" <<<"*:*:*:$account:${password//:/\\:}"
 }
 
-# save_role ROLE CONNINFO STANDBYS writes the settings of a role. Replicas have synchronous commit on, so that it is
-# already in effect when one is promoted.
-save_role() {
-  {
-    printf '%s\n' "primary_conninfo = '${2//\'/\'\'}'" "synchronous_standby_names = '$3'"
-    [ "$1" = replica ] || printf '%s\n' 'max_standby_streaming_delay = 0' 'max_standby_archive_delay = 0' # queries must not delay an election
-  } | save "$run/role.conf"
-  : >"$run/gate.conf"
-  save_logical_role "$@"
-  set_role "$1"
-}
-
-# assume ROLE CONNINFO STANDBYS gives the running server a role.
-assume() {
-  rm -f "$run/timeline" "$run/stalled" "$run/recovering"
-  has_role "$1" || rm -f "$run/idle" "$run/received" "$run/replay-start"
-  save_role "$@"
-  "$dir/pg_ctl" -s reload
-}
-
-# weakened is a query for the settings that suspend a guarantee, as NAME:system if ALTER SYSTEM has set them, and otherwise
-# as NAME:file. A value for this session's role or database hides the server's, which then comes from the files.
-weakened="SELECT string_agg(name || CASE WHEN sourcefile LIKE '%/postgresql.auto.conf' THEN ':system' ELSE ':file' END, ' ')
-  FROM (SELECT name, setting, sourcefile FROM pg_settings WHERE source IN ('configuration file', 'command line')
-    UNION ALL SELECT name, lower(setting), sourcefile FROM pg_file_settings WHERE name = 'synchronous_commit' AND applied
-      AND EXISTS (SELECT FROM pg_settings WHERE name = 'synchronous_commit' AND source ~ 'user|database|global')) settings
-  WHERE CASE name
-    WHEN 'synchronous_standby_names' THEN setting <> '$quorum' AND sourcefile NOT IN ('$run/role.conf', '$run/gate.conf')
-    WHEN 'synchronous_commit' THEN setting NOT IN ('on', 'true', 'yes', '1', 'remote_apply')
-    WHEN 'fsync' THEN setting <> 'on'
-    WHEN 'primary_conninfo' THEN sourcefile LIKE '%/postgresql.auto.conf'
-    WHEN 'primary_slot_name' THEN sourcefile LIKE '%/postgresql.auto.conf' END"
-
-# restore_settings LIST takes the result of weakened. It undoes ALTER SYSTEM and overrides the user's files, unless the
-# member is a primary that commits alone anyway. A setting that it cannot restore is reported again by each status.
-restore_settings() {
-  local entry name role_settings
-  role_settings=$(<"$run/role.conf")
-  [[ $role_settings = *"$quorum"* ]] || return 0
-
-  for entry in $1; do
-    name=${entry%:*}
-    note_weakened "$name"
-    if has_role primary; then touch "$run/asynchronous"; fi
-
-    if [[ $entry = *:system ]]; then
-      query -c "ALTER SYSTEM RESET $name" || say "cannot restore $name. Remove it from $PGDATA/postgresql.auto.conf"
-    elif has 'synchronous_commit|fsync' "$name"; then
-      note "$run/restored.conf" "$name = on"
-      warn "failover depends on $name = on, so supd overrides the value in the configuration files. Remove that value"
-    fi
-    "$dir/pg_ctl" -s reload
-  done
-}
-
-accepts_connections() { answers t 'SELECT true'; }
-
-is_starting() {
-  local status=0
-  query -c '' 2>/dev/null || status=$?
-  [ $status = $starting ]
-}
-
-# expect SETTING VALUE waits until the server uses a value that assume has written.
-expect() {
-  local names
-  await_progress 40 "the server to accept connections" recovery_work accepts_connections
-  names=$(query -c "$weakened")
-  restore_settings "$names"
-  await 10 "$1 to change. If ALTER SYSTEM or an argument sets it, remove that setting" answers "$2" "SHOW $1"
-}
-
-# Each member has a physical replication slot on the primary, which keeps the WAL that the member still needs, up to
-# max_slot_wal_keep_size. Replicas hold copies of the other members' slots, so that a promotion keeps that WAL too.
-#
-# A replica creates its own slot, and only on a primary that has the setting supd.slot. The scripts of release c4f07b1 would
-# neither use, limit nor drop a slot.
-own_slot=$member_slots$SUP_ORDINAL
-is_member_slot="slot_name ~ '^${member_slots}[0-9]+\$'"
-
-# is_obsolete_slot is true for a slot that has exceeded the limit, or whose member the set no longer has.
-is_obsolete_slot="$is_member_slot AND NOT active AND (wal_status = 'lost' OR slot_name = '$own_slot'
-  ${SUP_ORDINALS:+OR substr(slot_name, ${#member_slots} + 1) NOT IN ('${SUP_ORDINALS// /"', '"}')})"
-
-has_free_slot="(SELECT count(*) FROM pg_replication_slots) < current_setting('max_replication_slots')::int"
-
-# claim_slot [SECONDS] creates the member's slot on the primary. It sets slot to its name, or to nothing if the member must
-# do without. It sets primary_slots to a JSON object with the position of each member's slot, and null for the primary.
-claim_slot() {
-  local output
-  slot='' primary_slots='{}'
-  output=$(query_primary "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
-      WHERE slot_name = '$own_slot' AND NOT active AND wal_status = 'lost';
-    SELECT pg_create_physical_replication_slot('$own_slot', true) WHERE current_setting('supd.slot', true) <> ''
-      AND $has_free_slot AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = '$own_slot');
-    SELECT json_object_agg(slot_name, restart_lsn) FROM (SELECT slot_name::text, restart_lsn FROM pg_replication_slots
-      WHERE $is_member_slot AND wal_status <> 'lost' UNION ALL SELECT current_setting('supd.slot', true), NULL) slots
-      WHERE current_setting('supd.slot', true) <> ''" "$1") || return 1
-
-  output=${output##*$'\n'}
-  primary_slots=${output:-$primary_slots}
-  if [[ $output = *"\"$own_slot\""* ]]; then
-    slot=$own_slot
-  elif [ -n "$output" ]; then
-    warn "the primary has no free replication slot, so it may remove WAL that this replica needs. Raise max_replication_slots"
-  fi
-}
-
-save_slot() { save "$run/slot.conf" <<<"primary_slot_name = '$slot'"; }
-
-# copy_slots makes this replica's slots match primary_slots. If the primary fails, it will need the WAL since the last checkpoint.
-copy_slots() {
-  query -v "slots=$primary_slots" >/dev/null <<SQL
-SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
-  WHERE ($is_obsolete_slot) OR ($is_member_slot AND NOT active AND NOT :'slots'::jsonb ? slot_name);
-SELECT pg_create_physical_replication_slot(key, true) FROM json_each_text(:'slots')
-  WHERE key <> '$own_slot' AND key NOT IN (SELECT slot_name FROM pg_replication_slots)
-  LIMIT current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots);
-SELECT pg_replication_slot_advance(slot_name, target) FROM pg_replication_slots JOIN json_each_text(:'slots') ON key = slot_name,
-  least(coalesce(value::pg_lsn, (SELECT redo_lsn FROM pg_control_checkpoint())), pg_last_wal_replay_lsn()) target
-  WHERE $is_member_slot AND NOT active AND target > restart_lsn;
-SQL
-}
-
-follows_primary() { [[ $(<"$run/role.conf") = *"'host=$SUP_PRIMARY_IP port=$SUP_PRIMARY_PORT "* ]]; }
-
-# maintain_slots brings a replica's slots up to date. The variables may already name a primary that it does not follow yet.
-maintain_slots() {
-  local slot primary_slots
-  follows_primary || return 0
-  echo "$EPOCHSECONDS" >"$run/slots-checked"
-  claim_slot 2 || return 1
-
-  if [ "$(<"$run/slot.conf")" != "primary_slot_name = '$slot'" ]; then
-    save_slot
-    "$dir/pg_ctl" -s reload || return 1
-  fi
-  copy_slots
-}
-
-slots_are_due() {
-  local since=0
-  [ ! -s "$run/slots-checked" ] || read -r since <"$run/slots-checked"
-  ((EPOCHSECONDS - since >= 15))
-}
-
 # drop_slots removes a former primary's slots. Nothing would advance them, so they would keep all WAL from now on.
 drop_slots() {
   local slot
@@ -392,15 +154,8 @@ mark_standby() {
 was_primary() { [ ! -e "$PGDATA/backup_label" ] && ! in_state 'shut down in recovery|in archive recovery'; }
 
 # A replica that an administrator has promoted starts as a standby again, but on a timeline of its own. Its position could
-# then win an election although it lacks acknowledged commits. The file supd-replica therefore marks the data of a replica.
-# If the control file shows a primary despite that mark, the next start renames the file to supd-promoted.
-mark_replica() {
-  [[ ! -e $PGDATA/supd-replica && ! -e $PGDATA/supd-promoted ]] || return 0
-  ! was_primary || return 0 # a former primary whose recovery has only just begun
-  touch "$PGDATA/supd-replica"
-  sync "$PGDATA/supd-replica" "$PGDATA"
-}
-
+# then win an election although it lacks acknowledged commits. supd-db therefore marks the data of a replica with the file
+# supd-replica. If the control file shows a primary despite that mark, the next start renames the file to supd-promoted.
 note_manual_promotion() {
   [ -e "$PGDATA/supd-replica" ] || return 0
   mv "$PGDATA/supd-replica" "$PGDATA/supd-promoted"
@@ -425,17 +180,6 @@ single() {
 shared_limits=(max_connections max_worker_processes max_wal_senders max_prepared_transactions:max_prepared_xacts
   max_locks_per_transaction:max_locks_per_xact)
 
-# limits_were_raised succeeds if the primary has restarted with a higher limit than this standby has. Replay then pauses
-# until the standby restarts.
-limits_were_raised() {
-  local pair needed condition=false
-  for pair in "${shared_limits[@]}"; do
-    needed=$(control "${pair#*:} setting") || exit 1
-    condition+=" OR current_setting('${pair%:*}')::int < $needed"
-  done
-  answers t "SELECT $condition"
-}
-
 # find_limits ARG... sets limits to the arguments without which a standby cannot start, because the primary had higher
 # values than these arguments give.
 find_limits() {
@@ -450,12 +194,10 @@ find_limits() {
 
 replicas_rule="host replication,postgres $account all scram-sha-256"
 
-admits_replicas() { matches "^[^#]*\b$account\b" "$1"; }
-
 # admit_replicas FILE appends the account's rules to pg_hba.conf.
 admit_replicas() {
   [ -r "$1" ] || die "cannot read $1"
-  ! admits_replicas "$1" || return 0
+  ! matches "^[^#]*\b$account\b" "$1" || return 0
   [ -w "$1" ] || die "$1 is read-only and has no rule for replicas. Add the line: $replicas_rule"
   printf '\n%s\n' "$replicas_rule" >>"$1"
   sync "$1"
@@ -476,7 +218,7 @@ restores_backup() {
 forget_backup() { rm -f "$PGDATA/recovery.signal" "$PGDATA/supd-restoring"; }
 
 # no_targets keeps a standby from ending its recovery, and from promoting itself.
-no_targets=(--recovery_target{,_lsn,_name,_time,_xid}=)
+no_targets=(--recovery_target{,_lsn,_name,_time,_xid}'=')
 
 # restrict_recovery ARG... adds the overrides for a server that is not restoring a backup.
 restrict_recovery() {
@@ -514,46 +256,12 @@ fetch_wal() {
   has "${timeline}[0-9A-F]{16}" "$1" && run_command restore_command "$@"
 }
 
-# reserved is the content of a history file that only occupies its number. A standby would follow the real file.
-reserved='# reserved by supd'
-
-# reserve_timelines makes the next promotion choose a timeline that the archive does not have.
-reserve_timelines() {
-  local timeline name code fetched=pg_wal/SUPDHISTORY
-  [[ -s $run/restore_command && ! -e $PGDATA/supd-restoring ]] || return 0
-  timeline=$(control "Latest checkpoint's TimeLineID")
-
-  while true; do
-    timeline=$((timeline + 1))
-    name=$(history_name $timeline)
-    [ ! -e "$PGDATA/pg_wal/$name" ] || continue
-
-    code=0
-    rm -f "$PGDATA/$fetched"
-    run_command restore_command "$name" $fetched 000000000000000000000000 >&2 || code=$?
-    ((code <= 125)) || die "restore_command failed with status $code" # as in PostgreSQL, other failures mean "not found"
-    [[ $code = 0 && -e $PGDATA/$fetched ]] || return 0
-
-    mv "$PGDATA/$fetched" "$run/$name"
-    save "$PGDATA/pg_wal/$name" <<<"$reserved"
-  done
-}
-
-# complete_timelines replaces the reserved history files after a promotion. Replicas fetch them from the primary.
-complete_timelines() {
-  local file
-  for file in "$run"/*.history; do
-    save "$PGDATA/pg_wal/${file##*/}" <"$file"
-    rm "$file"
-  done
-}
-
-# release_timelines removes the reservations of a promotion that did not finish. A standby cannot start with them.
+# release_timelines removes the history files with which an unfinished promotion has reserved their numbers. A standby cannot start with them.
 release_timelines() {
   local i content files=("$PGDATA"/pg_wal/*.history)
   for ((i = ${#files[@]} - 1; i >= 0; i--)); do
     content=$(<"${files[i]}")
-    [ "$content" = "$reserved" ] || break
+    [ "$content" = '# reserved by supd' ] || break
     rm -f "${files[i]}" "$run/${files[i]##*/}"
   done
 }
@@ -623,18 +331,20 @@ check_database() {
 
 # configure ARG... writes the configuration of a read-only, detached server.
 configure() {
-  local file conninfo standbys wal_limit slot=''
+  local file conninfo standbys wal_limit
   save_setting hba_file "$@"
   save_setting ident_file "$@"
   admit_replicas "$(<"$run/hba_file")"
   save_password
-  save_role detached '' "$quorum"
-  save_slot
   save_setting restore_command "$@"
+
+  # supd-db replaces these files. Queries must not delay an election.
+  printf '%s\n' "primary_conninfo = ''" "synchronous_standby_names = '$quorum'" max_standby_{streaming,archive}_delay' = 0' | save "$run/role.conf"
+  save "$run/slot.conf" <<<"primary_slot_name = ''"
+  touch "$run"/{gate,restored,patience,logical}.conf
 
   file=$(configured config_file "$@")
   wal_limit=$(slot_limit)
-  touch "$run/restored.conf" "$run/patience.conf"
   save "$run/postgresql.conf" <<CONF
 listen_addresses = '*'
 wal_keep_size = 1GB
@@ -642,9 +352,9 @@ max_slot_wal_keep_size = $wal_limit
 max_replication_slots = 20
 wal_receiver_timeout = 5s
 include '$run/patience.conf'
-include '$logical_conf'
+include '$run/logical.conf'
 include '${file//\'/\'\'}'
-supd.slot = '$own_slot'
+supd.slot = '$member_slots$SUP_ORDINAL'
 include '$run/role.conf'
 include '$run/gate.conf'
 include '$run/slot.conf'
@@ -677,7 +387,7 @@ first_start() {
   fi
 
   mark_standby
-  touch "$run/configured"
+  echo "$PGDATA" >"$run/configured"
 }
 
 before_create() {
@@ -747,510 +457,19 @@ before_server() {
     overrides+=("${limits[@]}")
   fi
   repeat_arguments "$@" "${overrides[@]}"
-  start_beside watch_gate
+  echo "$dir" >"$run/tools"
+  start_manager "$PGDATA"
 }
 
-watch_gate() {
-  trap '' HUP
-  while input_stays_open 1 && [ -e "/proc/$$" ]; do every_second; done
-}
-
-# replay is a query for the state of a standby that has no primary, which read_replay parses.
-replay="SELECT pg_is_in_recovery(), pg_last_wal_replay_lsn() - '0/0', pg_last_wal_receive_lsn() - '0/0', bool_or(backend_type = 'walreceiver'),
-  bool_or(backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval') FROM pg_stat_activity"
-
-read_replay() { IFS='|' read -r recovering position flushed receiving idle <<<"$1"; }
-
-# applied succeeds if read_replay has found that the standby has applied all of its WAL. Recovery also pauses briefly when
-# the receiver exits, and the last record may be incomplete. If received WAL remains, the position must therefore stay the
-# same for two retry intervals.
-applied() {
-  local earlier since now=${EPOCHREALTIME/[.,]/}
-  [ ! -s "$run/idle" ] || read -r earlier since <"$run/idle"
-  [ "$earlier $since" != "$position final" ] || return 0
-  [[ $receiving = f && $idle = t ]] || return 1
-
-  [ "$earlier" = "$position" ] || since=$now
-  if ((position >= ${flushed:-0} || now - since > 1200000)); then since=final; fi
-  echo "$position $since" >"$run/idle"
-  [ $since = final ]
-}
-
-# release_replay resumes a paused replay, and ends the transactions that it may be waiting for. A reload does not shorten
-# a wait that has begun, and the server does not say which session causes it.
-release_replay() {
-  query >/dev/null -c "SELECT pg_wal_replay_resume();
-    SELECT pg_terminate_backend(pid) FROM pg_stat_activity
-    WHERE backend_type IN ('client backend', 'walsender') AND xact_start IS NOT NULL AND application_name <> 'supd'
-      AND EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
-        AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event LIKE 'RecoveryConflict%'))"
-}
-
-# knows_received succeeds if flushed is the end of this standby's WAL. The server does not know that position until its
-# receiver has run. After a change of primary, it keeps reporting a position that the new timeline may not contain.
-knows_received() {
-  local stale=''
-  [ ! -s "$run/stale-receipt" ] || read -r stale <"$run/stale-receipt"
-  [[ -n $flushed && $flushed != "$stale" ]]
-}
-
-follow() {
-  local slot primary_slots conninfo="$primary dbname=postgres application_name=$standby options='-c wal_sender_timeout=5s'"
-  ! has_role primary || die "cannot follow the primary: this server has been promoted"
-  if was_promoted_manually; then # the primary's WAL would overwrite that of another timeline
-    assume replica '' "$quorum"
-    return
-  fi
-
-  mark_replica
-  forget_backup
-  discard_unlogged
-  [ ! -e "$run/last-receipt" ] || mv "$run/last-receipt" "$run/stale-receipt"
-
-  claim_slot 2 || say "cannot create a replication slot yet, so the replica connects without one"
-  save_slot
-  rm -f "$run/slots-checked"
-  assume replica "$conninfo" "$quorum"
-  is_starting || expect primary_conninfo "$conninfo" # status reports the progress of a recovery
-}
-
-# receiver_exited also releases the startup process, which is the one that stops the receiver.
-receiver_exited() {
-  local row
-  release_replay && row=$(query -c "$replay") || return 1
-  read_replay "$row"
-  [ "$receiving" = f ]
-}
-
-detach() {
-  local recovering position flushed receiving idle
-  [ -e "$PGDATA/standby.signal" ] || die "cannot detach: this server has been promoted"
-  assume detached '' "$quorum"
-  expect primary_conninfo ''
-  end_slot_sync
-  await_progress 10 "the WAL receiver to exit" recovery_work receiver_exited
-  save "$run/last-receipt" <<<"$flushed"
-}
-
-# rewind_functions lists the functions that the account needs for pg_rewind and for the synchronization of slots.
-rewind_functions="SELECT oid FROM pg_proc WHERE oid IN ('pg_ls_dir(text, boolean, boolean)'::regprocedure, 'pg_stat_file(text, boolean)'::regprocedure,
-  'pg_read_binary_file(text)'::regprocedure, 'pg_read_binary_file(text, bigint, bigint, boolean)'::regprocedure,
-  to_regprocedure('pg_log_standby_snapshot()')) AND current_database() = 'postgres' ORDER BY oid"
-
-# accounts_digest is a query for a value that changes with supd's roles and their privileges. It needs the database postgres.
-accounts_digest="SELECT md5(concat(ARRAY(SELECT roles FROM pg_authid roles WHERE rolname IN ('$account', '$local_account') ORDER BY oid),
-    pg_has_role(id, 'pg_checkpoint', 'member'), has_database_privilege(id, current_database(), 'CONNECT'),
-    ARRAY(SELECT has_function_privilege(id, oid, 'EXECUTE') FROM ($rewind_functions) functions)))
-  FROM CAST(to_regrole('$account') AS oid) id WHERE current_database() = 'postgres'"
-
-# unreplicated_writes makes a session commit even if no replica can connect.
-unreplicated_writes="SET synchronous_commit = local; SET default_transaction_read_only = off; SET lock_timeout = '2s';"
-
-# create_accounts runs after each promotion, because the database may be older than the password.
-create_accounts() {
-  local digest
-  digest=$(query <<SQL
-$unreplicated_writes
-SET password_encryption = 'scram-sha-256';
-SET log_statement = none;
-SET log_min_duration_statement = -1;
-SET log_min_error_statement = panic;
-\set VERBOSITY terse
-\getenv password REPLICATION_PASSWORD
-BEGIN;
-SELECT 'CREATE ROLE $account' WHERE to_regrole('$account') IS NULL \gexec
-ALTER ROLE $account LOGIN REPLICATION CONNECTION LIMIT -1 PASSWORD :'password' VALID UNTIL 'infinity';
-SELECT 'GRANT pg_checkpoint TO $account' WHERE NOT pg_has_role('$account', 'pg_checkpoint', 'member') \gexec
-SELECT 'GRANT CONNECT ON DATABASE postgres TO $account' WHERE current_database() = 'postgres' \gexec
-SELECT format('GRANT EXECUTE ON FUNCTION %s TO $account', oid::regprocedure) FROM ($rewind_functions) functions \gexec
-SELECT 'CREATE ROLE $local_account' WHERE to_regrole('$local_account') IS NULL \gexec
-ALTER ROLE $local_account LOGIN SUPERUSER PASSWORD NULL;
-$accounts_digest;
-COMMIT;
-SQL
-  ) || return 1
-  save "$run/account" <<<"$digest"
-}
-
-# lost_database is a query for the statement that makes the database postgres usable again, if it needs one.
-lost_database="SELECT CASE (SELECT datallowconn FROM pg_database WHERE datname = 'postgres') WHEN true THEN NULL
-  WHEN false THEN 'ALTER DATABASE postgres ALLOW_CONNECTIONS true' ELSE 'CREATE DATABASE postgres TEMPLATE template0' END"
-
-# restore_access STATEMENT DIGEST takes the results of lost_database and accounts_digest, and repairs what the other members need.
-restore_access() {
-  local digest=$2
-  [[ ! -e $run/account || $digest != "$(<"$run/account")" ]] || digest=''
-
-  if lasted database "$1" $repair_delay; then
-    note_weakened database:postgres
-    query -c "$unreplicated_writes" -c "$1" && create_accounts || say "cannot restore the database postgres"
-  fi
-  if lasted accounts "$digest" $repair_delay; then
-    note_weakened "accounts:$account,$local_account"
-    create_accounts || say "cannot restore the roles $account and $local_account"
-  fi
-}
-
-# restore_rule adds the replicas' rule again if a user has removed it.
-restore_rule() {
-  local file
-  file=$(<"$run/hba_file")
-  [[ -r $file && -w $file ]] && ! admits_replicas "$file" || return 0
-
-  note_weakened pg_hba.conf
-  admit_replicas "$file"
-  "$dir/pg_ctl" -s reload
-}
-
-# rules_reject_replicas tries both kinds of login that a replica needs. The file's name is in the message in every language.
-rules_reject_replicas() {
-  local error time_limit=2
-  run_psql "$primary replication=false" -c '' && run_psql "$primary replication=true" -c IDENTIFY_SYSTEM >/dev/null && return 1
-  [[ $error = *pg_hba.conf* ]]
-}
-
-# raise_rule puts supd's rule for the replicas first if an earlier rule rejects them. The replicas that are connected would
-# hide that until the next change of primary. A rule that the user has written for the account stays in force.
-raise_rule() {
-  local file tried='' period=$((EPOCHSECONDS / 15)) rule=$replicas_rule changed=false
-  [ ! -s "$run/rule-tried" ] || read -r tried <"$run/rule-tried"
-  [ "$tried" != $period ] || return 0
-  echo $period >"$run/rule-tried"
-
-  file=$(<"$run/hba_file")
-  matches -xE "host(ssl)?${rule#host}" "$file" && rules_reject_replicas || return 0
-  if matches -F "$tls_mark" "$file"; then rule=hostssl${rule#host}; fi
-  put_first "$file" "$rule" || warn "a rule in $file rejects the replicas, and the file is read-only. Make this line the first: $rule"
-  [ $changed = true ] || return 0
-
-  note_weakened pg_hba.conf
-  "$dir/pg_ctl" -s reload
-}
-
-checkpoint() { with_progress recovery_work query -c CHECKPOINT; }
-
-promote() {
-  local slot_notice standbys=
-  if synchronous; then standbys=$quorum; else touch "$run/asynchronous"; fi
-  forget_replica
-  if [[ -e $PGDATA/standby.signal && ! -e $PGDATA/promote ]]; then reserve_timelines; fi
-  begin_grace
-  assume primary '' "$standbys"
-
-  # A former primary may accept no connections until it is promoted. An earlier attempt may finish at any moment.
-  [ ! -e "$PGDATA/standby.signal" ] || "$dir/pg_ctl" -s -W promote || [ ! -e "$PGDATA/standby.signal" ]
-  await_progress 50 "the promotion to finish" recovery_work answers f 'SELECT pg_is_in_recovery()'
-  complete_timelines
-  forget_backup
-
-  expect synchronous_standby_names "$standbys"
-  if synchronous && [ -e "$run/asynchronous" ]; then
-    checkpoint # commits wait only after the checkpointer has read the setting
-    rm "$run/asynchronous"
-  fi
-  [ -e "$run/account" ] || create_accounts
-  if uses_slot_sync; then hold_consumers; fi
-}
-
-# read_primary [SECONDS] sets primary_id and primary_timeline, and the range of the primary's WAL from primary_start to primary_end.
+# read_primary sets primary_id and primary_timeline, and the range of the primary's WAL from primary_start to primary_end.
 read_primary() {
   local row segment size oldest
   row=$(query_primary "SELECT system_identifier, pg_walfile_name(pg_current_wal_lsn()), pg_current_wal_lsn() - '0/0',
     pg_size_bytes(current_setting('wal_segment_size')),
-    (SELECT min(substr(f, 9)) FROM pg_ls_dir('pg_wal', false, false) f WHERE f ~ '^[0-9A-F]{24}\$') FROM pg_control_system()" "$1") || return 1
+    (SELECT min(substr(f, 9)) FROM pg_ls_dir('pg_wal', false, false) f WHERE f ~ '^[0-9A-F]{24}\$') FROM pg_control_system()") || return 1
   IFS='|' read -r primary_id segment primary_end size oldest <<<"$row"
   primary_timeline=$((16#${segment:0:8}))
   primary_start=$(((16#${oldest:0:8} << 32) + 16#${oldest:8} * size))
-}
-
-# diagnose POSITION sets finding for a replica that is not streaming. It looks only every 15 seconds, so that an
-# unreachable primary does not delay an election.
-diagnose() {
-  local since earlier
-  [ -e "$run/stalled" ] || save "$run/stalled" <<<"$EPOCHSECONDS $1"
-  read -r since earlier finding <"$run/stalled"
-  ((EPOCHSECONDS - since >= 15)) || return 0
-
-  finding=
-  if (($1 > earlier)); then
-    finding=syncing=replaying
-  elif ! read_primary 2; then
-    say "cannot ask the primary why this replica is not streaming"
-  elif (($1 >= primary_start)); then
-    maintain_slots || say "cannot update the replication slots" # the replica's slot may be missing
-  elif [[ -s $run/restore_command && ! -e $run/timeline ]]; then
-    printf '%08X\n' $primary_timeline | save "$run/timeline" # lets fetch_wal try the archive
-  else
-    finding=broken=wal-removed
-  fi
-  save "$run/stalled" <<<"$EPOCHSECONDS $1 $finding"
-}
-
-# observe SQL sets row to the result of a query, and refusal as query does. If there is no result, observe reports why, and exits.
-observe() {
-  local output lines refusing status=0
-  output=$(query -c "$1" 2>&1 && echo "${refusal//$'\n'/ }" && echo end) || status=$?
-  if [ $status = 0 ]; then
-    mapfile -t lines <<<"$output"
-    row=${lines[-3]} refusal=${lines[-2]}
-    return
-  fi
-
-  if [ $status = $refused ]; then
-    set_gate '' # the members may be streaming
-    name_refusal "$PGDATA" "${output#*"$no_session"* failed: }"
-    print_status "refusing=$refusing"
-  elif [ $status = $starting ] && ! has_role primary; then
-    recovery_status
-  else
-    die "$output"
-  fi
-  exit
-}
-
-# add_refusal sets refusing if the result of crowded has not, but observe was refused an ordinary session.
-add_refusal() { [[ -n $refusing || -z $refusal ]] || name_refusal "$PGDATA" "${refusal#* failed: }"; }
-
-# recovery_status reports on a standby that does not accept connections yet. It counts as syncing until it has made no
-# progress for a minute.
-recovery_status() {
-  local work since earlier
-  work=$(recovery_work)
-  [ ! -s "$run/recovering" ] || read -r since earlier <"$run/recovering"
-  if [[ -z $since || $work != "$earlier" ]]; then
-    since=$EPOCHSECONDS
-    echo "$since $work" >"$run/recovering"
-  fi
-
-  if ((EPOCHSECONDS - since < 60)); then
-    report streaming=false syncing=recovering "$(figure "${work:-0}")"
-  else
-    report streaming=false
-  fi
-}
-
-# crowded is a query for "connections" if the server has room only for privileged users, or for nobody.
-crowded="SELECT 'connections' FROM pg_stat_activity WHERE backend_type = 'client backend' AND application_name <> 'supd'
-  HAVING count(*) >= current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
-    - coalesce(current_setting('reserved_connections', true)::int, 0)"
-
-# A member has no slot until it could create one, and never with the scripts of release c4f07b1. may_lack_slot is true for a
-# client that can be such a member: the set has enough replicas, and one of them has that address or has no slot on the primary.
-may_lack_slot=true
-if knows_replicas; then
-  may_lack_slot="count(*) FILTER (WHERE usename = '$account') OVER () <= ${#replica_ips[@]}
-    AND (host(client_addr) = ANY (string_to_array('${replica_ips[*]}', ' '))
-      OR (SELECT count(*) FROM pg_replication_slots WHERE $is_member_slot) < ${#replica_ips[@]})"
-fi
-
-# with_standbys defines the clients whose name lets them acknowledge commits, including logical ones. The server ignores the
-# case of that name. A session that has outlived its role has no usename.
-with_standbys="WITH standbys AS (SELECT state, flush_lsn, coalesce(host(client_addr), 'localhost') AS address,
-    (coalesce(usename = '$account', true) AND (slot_name IS NOT NULL OR $may_lack_slot)) IS TRUE AS is_member
-  FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid AND $is_member_slot
-  WHERE lower(application_name) = '$standby' AND state NOT IN ('startup', 'backup'))"
-
-streaming_replicas="SELECT count(*) FROM standbys WHERE is_member AND state = 'streaming'"
-members_position="SELECT max(flush_lsn) - '0/0' FROM standbys WHERE is_member AND state = 'streaming'"
-outside_replicas="SELECT string_agg(address, ' ' ORDER BY address) FROM standbys WHERE NOT is_member AND current_setting('synchronous_standby_names') <> ''"
-
-# closed_gate requires more acknowledgements than the server can get.
-closed_gate="synchronous_standby_names = 'ANY 1000000 ($standby)'"
-
-# set_gate SETTING closes the gate with closed_gate, and opens it with the empty string.
-set_gate() {
-  local error refusal
-  [ "$(<"$run/gate.conf")" != "$1" ] || return 0
-  echo "$1" >"$run/gate.conf"
-  "$dir/pg_ctl" -s reload
-
-  # The server releases waiting commits only when a replica replies, and this empty transaction makes the replicas do so.
-  [ -n "$1" ] || connect_as "$(usual_user)" postgres -c 'SELECT pg_current_xact_id()' >/dev/null || say "$error"
-}
-
-# An outside replica can acknowledge commits until the gate has closed. The file outside_mark exists from its first sighting
-# until the members have that WAL too, so that rejoin never rewinds such commits.
-outside_mark=supd-outside-replica
-
-# track_outsiders HOSTS CAUGHT_UP takes the result of outside_replicas, and whether the members have the WAL of the last check.
-track_outsiders() {
-  local mark=$PGDATA/$outside_mark
-  if [[ -n $1 && ! -e $mark ]]; then
-    touch "$mark" && sync "$mark" "$PGDATA" || say "cannot record that an outside replica acknowledges commits"
-  elif [[ -z $1 && $2 = true && -e $mark ]]; then
-    rm -f "$mark"
-  fi
-}
-
-# adjust_gate POSITION CONFIRMED HOSTS takes the end of the primary's WAL, and the results of members_position and
-# outside_replicas. The members keep up if they have advanced since the last check, or have all the WAL that existed then.
-adjust_gate() {
-  local earlier_position=0 earlier_confirmed=0 keeps_up=false caught_up=false
-  [ ! -s "$run/positions" ] || read -r earlier_position earlier_confirmed <"$run/positions"
-  echo "$1 ${2:-0}" >"$run/positions"
-  if [ -n "$2" ] && (($2 >= earlier_position)); then caught_up=true; fi
-  if $caught_up || ((${2:-0} > earlier_confirmed)); then keeps_up=true; fi
-
-  if gate_may_open $keeps_up || [[ $(<"$run/role.conf") != *"$quorum"* ]]; then set_gate ''; else set_gate "$closed_gate"; fi
-  track_outsiders "$3" $caught_up
-}
-
-# check_gate opens the gate if it cannot see the members, because they may be streaming.
-check_gate() {
-  local row error refusal position confirmed hosts
-  local sql="$with_standbys SELECT pg_current_wal_flush_lsn() - '0/0', ($members_position), ($outside_replicas)"
-  if row=$(connect_as "$(usual_user)" postgres -c "$sql" || connect_as "$(usual_user)" template1 -c "$sql"); then
-    IFS='|' read -r position confirmed hosts <<<"$row"
-    adjust_gate "$position" "$confirmed" "$hosts"
-  else
-    set_gate ''
-  fi
-}
-
-# blocked is a query for the reason why applications cannot commit. A read-only default counts if it applies to the whole
-# server, or to every database that applications would use.
-blocked="SELECT CASE
-  WHEN pg_is_in_recovery() THEN 'read-only'
-  WHEN current_setting('synchronous_standby_names') <> '' AND NOT EXISTS (SELECT FROM standbys WHERE state = 'streaming') THEN 'replicas'
-  WHEN CASE WHEN current_setting('default_transaction_read_only')::bool
-    THEN (SELECT source !~ 'user|database' FROM pg_settings WHERE name = 'default_transaction_read_only') END THEN 'read-only'
-  WHEN NOT EXISTS (SELECT FROM pg_database d WHERE datallowconn AND NOT datistemplate
-    AND (datname <> 'postgres' OR NOT EXISTS (SELECT FROM pg_database WHERE datname <> 'postgres' AND NOT datistemplate))
-    AND NOT EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) setting
-      WHERE setdatabase = d.oid AND setrole = 0 AND setting ~* '^default_transaction_read_only=(on|true|yes|1)')) THEN 'read-only'
-  WHEN NOT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'relation') THEN NULL
-  WHEN EXISTS (SELECT FROM pg_locks WHERE mode = 'RowExclusiveLock' AND waitstart < now() - interval '10s') THEN 'lock' END"
-
-# slow_commit is a query that identifies the oldest statement that is waiting for a replica, if it is not a recent one.
-# The server does not record when a wait began.
-slow_commit="SELECT extract(epoch FROM min(query_start)) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '3s'"
-
-notice="SELECT CASE
-  WHEN EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) setting
-    WHERE setting ~* '^synchronous_commit=(?!on|true|yes|1|remote_apply)') THEN 'session-commits'
-  WHEN EXISTS (SELECT FROM pg_replication_slots WHERE NOT temporary AND NOT starts_with(slot_name, '$member_slots')) THEN 'slots' END"
-
-primary_status() {
-  local row refusal role position replicas names refusing cause waiter warning obsolete hosts confirmed repair digest slot_notice=slots
-  observe "$with_standbys SELECT CASE WHEN pg_is_in_recovery() THEN 'replica' ELSE 'primary' END,
-    CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END - '0/0', ($streaming_replicas),
-    ($weakened), ($crowded), ($blocked), ($slow_commit), ($notice), EXISTS (SELECT FROM pg_replication_slots WHERE $is_obsolete_slot),
-    ($outside_replicas), ($members_position), ($lost_database), ($accounts_digest)"
-  IFS='|' read -r role position replicas names refusing cause waiter warning obsolete hosts confirmed repair digest <<<"$row"
-  adjust_gate "$position" "$confirmed" "$hosts"
-  add_refusal
-  name_outsiders $hosts
-
-  restore_settings "$names"
-  if [ "$role" = primary ]; then restore_access "$repair" "$digest"; fi
-  if [ "$cause" = replicas ]; then restore_rule; fi
-  if [ "$role" = primary ] && knows_replicas; then raise_rule; fi
-  if lasted commit "$waiter" 5; then cause=replicas; fi
-  if uses_slot_sync; then hold_consumers || say "cannot update synchronized_standby_slots"; fi
-  [ "$warning" != slots ] || warning=$slot_notice
-  if [ "$obsolete" = t ]; then
-    query -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE $is_obsolete_slot" >/dev/null ||
-      say "cannot drop an obsolete replication slot"
-  fi
-  report "role=$role" "position=$position" "replicas=$replicas" ${refusing:+"refusing=$refusing"} ${cause:+"blocked=$cause"} ${warning:+"notice=$warning"}
-}
-
-# A receiver shows as streaming even while the primary refuses its request. Its two times are equal until the first message.
-is_streaming="EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND last_msg_send_time <> last_msg_receipt_time)"
-
-# limit_patience makes the replica notice a silent primary before a short failover wait is over. A failover cannot begin while
-# a replica counts as streaming.
-limit_patience() {
-  local current='' wanted=''
-  if ((${SUP_FAILOVER_AFTER:-10} < 7)); then wanted="wal_receiver_timeout = $((SUP_FAILOVER_AFTER - 1))s"; fi
-  [ ! -s "$run/patience.conf" ] || read -r current <"$run/patience.conf"
-  [ "$current" != "$wanted" ] || return 0
-
-  save "$run/patience.conf" <<<"$wanted"
-  "$dir/pg_ctl" -s reload
-}
-
-replica_status() {
-  local row refusal recovering position flushed streaming paused names refusing finding keys
-  observe "SELECT pg_is_in_recovery(), pg_last_wal_replay_lsn() - '0/0', pg_last_wal_receive_lsn() - '0/0', $is_streaming,
-    CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END, ($weakened), ($crowded)"
-  IFS='|' read -r recovering position flushed streaming paused names refusing <<<"$row"
-  add_refusal
-  restore_settings "$names"
-  if [ "$recovering" = f ]; then
-    report role=primary streaming=false broken=promoted
-    return
-  fi
-
-  mark_replica
-  limit_patience
-  keys=(role=replica "position=$position" ${refusing:+"refusing=$refusing"})
-  if knows_received; then keys+=("received=$((flushed > position ? flushed : position))"); fi
-
-  if [ "$paused" = t ] && limits_were_raised; then
-    report "${keys[@]}" streaming=false broken=limits-raised
-  elif [ "$streaming" = t ]; then
-    [ ! -e "$run/stalled" ] || rm "$run/stalled"
-    if slots_are_due; then maintain_slots || say "cannot update the replication slots"; fi
-    if copies_are_due; then check_copies || say "cannot check the copies of the logical replication slots"; fi
-    report_replica "${keys[@]}" streaming=true
-  else
-    diagnose "$position"
-    [[ $finding != syncing=* ]] || keys+=("$(figure "$(recovery_work)")")
-    report_replica "${keys[@]}" streaming=false ${finding:+"$finding"}
-  fi
-}
-
-# raise_received POSITION... sets received to the highest position since detach. A restart in place forgets an incomplete record.
-raise_received() {
-  local candidate earlier=0
-  [ ! -s "$run/received" ] || read -r earlier <"$run/received"
-  received=$earlier
-  for candidate; do received=$((candidate > received ? candidate : received)); done
-  [ "$received" = "$earlier" ] || save "$run/received" <<<"$received"
-}
-
-detached_status() {
-  local row refusal recovering position flushed receiving idle received start
-  observe "$replay"
-  read_replay "$row"
-  if [ "$recovering" = f ]; then
-    report role=primary streaming=false broken=promoted
-    return
-  fi
-
-  if [ "$receiving" = f ] && knows_received; then raise_received "$flushed" "$position"; fi
-  if applied; then
-    raise_received "$position"
-    report_replica role=replica "position=$position" "received=$received" streaming=false
-    return
-  fi
-
-  release_replay
-  [ ! -e "$run/received" ] || raise_received "$position"
-  [ -s "$run/replay-start" ] || echo "$position" >"$run/replay-start"
-  read -r start <"$run/replay-start"
-  ((start <= position)) || start=$position # after a restart in place
-  report_replica role=replica ${received:+"received=$received"} streaming=false "$(figure $((position - start)) ${received:+$((received - start))})"
-}
-
-status() {
-  if has_role primary; then
-    primary_status
-  elif was_promoted_manually; then
-    report streaming=false broken=promoted
-  elif has_role replica; then
-    replica_status
-  else
-    detached_status
-  fi
-}
-
-ready() {
-  local error refusal status=0
-  connect_as "$(usual_user)" postgres -c 'SELECT 1' >/dev/null || classify_failure || status=$?
-  [[ $status = 0 || $status = "$refused" ]] || die "$error"
-  probe_disk "$PGDATA"
 }
 
 # copy_files TOOL ARG... runs pg_basebackup or pg_rewind, and shows its progress. Its other output also goes to $run/messages.
@@ -1288,7 +507,6 @@ start_standby() {
     -c hot_standby=on -c recovery_min_apply_delay=0 -c primary_slot_name= -c wal_level=logical -c "max_replication_slots=$((${#slots[@]} + 20))"
     -c "$(origin_limit "$PGDATA")" "${no_targets[@]}" "$@")
   echo 'local all all trust' >"$run/rejoin.hba"
-  rm -f "$run/idle"
   find_limits "${options[@]}"
   mark_standby
   background tool postgres "${options[@]}" "${limits[@]}"
@@ -1302,29 +520,33 @@ lacks_wal() {
   ((waits >= 5))
 }
 
-# recovered succeeds if the temporary standby has applied its WAL. One that has paused for a higher limit exits when it is
-# released, and the next attempt starts it with that limit.
+# replay is a query for whether the temporary standby waits for more WAL, and then for its position. It also resumes a paused replay.
+replay="SELECT bool_or(backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval'), pg_last_wal_replay_lsn() - '0/0',
+  pg_wal_replay_resume() FROM pg_stat_activity"
+
+# recovered sets position, and succeeds if the temporary standby has applied its WAL. One that has paused for a higher limit exits
+# when it is released, and the next attempt starts it with that limit.
 recovered() {
-  local row
+  local row idle
   alive
-  if ! row=$(query -c "$replay" 2>/dev/null); then
+  if ! row=$(query "$replay" 2>/dev/null); then
     ! lacks_wal || rebuild "its WAL is incomplete"
     return 1
   fi
-  read_replay "$row"
-  applied || { release_replay && false; }
+  IFS='|' read -r idle position _ <<<"$row"
+  [ "$idle" = t ]
 }
 
 consistent() {
   alive
-  accepts_connections && return
+  query 'SELECT 1' &>/dev/null && return
   query_primary 'SELECT 1' >/dev/null || die "lost the connection to the primary before the rewind was complete"
   return 1
 }
 
 # find_end shuts the database down cleanly, as pg_rewind requires. It sets timeline and end to where its WAL ends.
 find_end() {
-  local recovering checkpoint position flushed receiving idle
+  local recovering checkpoint position
   if was_primary; then
     drop_slots
     find_limits -c config_file=/dev/null
@@ -1335,9 +557,8 @@ find_end() {
     : >"$run/recovery.log"
     start_standby -c primary_conninfo= -c lc_messages=C 2> >(tee "$run/recovery.log" >&2)
     await_progress 3600 "the local WAL to be applied" recovery_work recovered
-    query -c CHECKPOINT # makes the shutdown record the exact position
+    query CHECKPOINT # makes the shutdown record the exact position
     finish INT
-    rm "$run/idle"
     end=$position
   fi
   timeline=$(control "Latest checkpoint's TimeLineID")
@@ -1350,7 +571,7 @@ ancestry() { query_primary "SELECT encode(pg_read_binary_file('pg_wal/$(history_
 
 # abandon_rewind exits after pg_rewind has failed. If it could not connect, it has changed nothing.
 abandon_rewind() {
-  local messages
+  local messages full='too many (clients|connections)|connection slots' # the pattern only chooses the message
   messages=$(<"$run/messages")
   [[ $messages = 'pg_rewind: error: connection to server'* ]] || rebuild "pg_rewind failed"
 
@@ -1409,6 +630,9 @@ rejoin_action() {
     echo keep
   fi
 }
+
+# outside_mark is a file with which supd-db records that an outside replica may have acknowledged commits.
+outside_mark=supd-outside-replica
 
 # reuse_data brings an existing database into the primary's history.
 reuse_data() {
@@ -1476,10 +700,10 @@ match_version() {
 }
 
 rejoin() {
-  local slot primary_slots
+  local slot
   save_password
   match_version
-  claim_slot
+  slot=$(manage claim-slot)
   read_primary
   writable "$PGDATA"
   chmod 00700 "$PGDATA"

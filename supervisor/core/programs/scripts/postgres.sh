@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
 sockets=/run/postgresql
 # unfinished is a file in PGDATA until the init files have run. It holds the database's ID, and the entries that were there before.
 unfinished=supd-first-start
@@ -69,7 +70,7 @@ find_data /var/lib/postgresql
 dump_needs_locale() {
   local file reader
   for file in "$init_dir"/*; do
-    case $file in *.gz) reader='gzip -dc' ;; *.xz) reader='xz -dc' ;; *.zst) reader='zstd -dc' ;; *) reader=cat ;; esac
+    case $file in *.gz) reader='gzip -dc' ;; *.xz) reader='xz -dc' ;; *.zst) reader='zstd -dc' ;; *) reader='cat' ;; esac
     [ ! -f "$file" ] || ! grep -qaiE 'en_US\.utf-?8' < <($reader "$file") || return 0
   done
   return 1
@@ -88,6 +89,7 @@ supply_locale() {
   localedef -i en_US -f UTF-8 "$new/en_US.utf8" ||
     die "cannot compile the locale en_US.utf8, which takes 150 MiB of memory. To install the locale, run on node $SUP_NODE: apt-get install locales-all"
   for name in $(localedef --list-archive 2>/dev/null); do
+    # shellcheck disable=SC2001 # the character set ends at a modifier
     localedef -i "$(sed 's/\.[^@]*//' <<<"$name")" -f "$(LC_ALL=$name locale charmap)" "$new/$name" || say "cannot compile the node's locale $name"
   done
   mv -T "$new" "$run/locale"
@@ -113,7 +115,7 @@ installed() {
 
 # tools prints the directory of the version that wrote the data, else that of the image's tag, else the newest.
 tools() {
-  local version= directory all unversioned
+  local version='' directory all unversioned
   if [ -s "$PGDATA/PG_VERSION" ]; then
     version=$(<"$PGDATA/PG_VERSION") || die "cannot read $PGDATA/PG_VERSION"
   elif [[ ${PROGRAM_IMAGE##*/} =~ ^[^:@]*:([0-9]+) ]]; then
@@ -165,7 +167,7 @@ serves() { ! has '--single|--boot|--check|--version|-V|--help|--describe-config|
 # data_directory ARG... prints the data directory of a server with these arguments. PostgreSQL can answer only when its
 # configuration file exists.
 data_directory() {
-  local word last= data=$PGDATA set=
+  local word last='' data=$PGDATA set=
   "$dir/postgres" -C data_directory "$@" 2>/dev/null && return
   for word; do
     if [ "$last" = -D ]; then data=$word; elif [[ $word = -D?* ]]; then data=${word#-D}; fi
@@ -321,14 +323,16 @@ named() {
   fi
 }
 
-sql() { PGHOST=$sockets PGHOSTADDR= "$dir/psql" -X -v ON_ERROR_STOP=1 --no-password -U "$POSTGRES_USER" -d "$POSTGRES_DB" "$@"; }
+sql() { PGHOST=$sockets PGHOSTADDR='' "$dir/psql" -X -v ON_ERROR_STOP=1 --no-password -U "$POSTGRES_USER" -d "$POSTGRES_DB" "$@"; }
 
 # init_helpers defines the image's names for init scripts, which may overwrite any variable or function of this file.
+# shellcheck disable=SC2317 # the init scripts call these functions
 init_helpers() {
   declare -g init_sockets=$sockets init_options=${options[*]@Q} psql=(docker_process_sql)
-  export PATH=$PATH:$dir PG_MAJOR=$(<"$PGDATA/PG_VERSION")
+  PG_MAJOR=$(<"$PGDATA/PG_VERSION")
+  export PATH=$PATH:$dir PG_MAJOR
   docker_process_sql() {
-    PGHOST=$init_sockets PGHOSTADDR= command psql -X -v ON_ERROR_STOP=1 --no-password -U "$POSTGRES_USER" ${POSTGRES_DB:+-d "$POSTGRES_DB"} "$@"
+    PGHOST=$init_sockets PGHOSTADDR='' command psql -X -v ON_ERROR_STOP=1 --no-password -U "$POSTGRES_USER" ${POSTGRES_DB:+-d "$POSTGRES_DB"} "$@"
   }
   init_sql_file() { docker_process_sql -f "$1"; }
   docker_temp_server_start() { pg_ctl -w -t 600 -o "$init_options" start; }
@@ -375,7 +379,7 @@ create() {
 
 # populate ARG... creates POSTGRES_DB and runs the init files, with the database at its final path.
 populate() {
-  local options=("$@" -c listen_addresses= -c "data_directory=$PGDATA" -k $sockets -p "${PGPORT:-5432}")
+  local options=("$@" -c listen_addresses= -c "data_directory=$PGDATA" -k "$sockets" -p "${PGPORT:-5432}")
   local -x PGPASSWORD=${PGPASSWORD:-$POSTGRES_PASSWORD}
   trap '"$dir/pg_ctl" -s -m immediate stop || true; rm -f "$PGDATA/postmaster.opts"' EXIT
   "$dir/pg_ctl" -w -t 600 -o "${options[*]@Q}" start
@@ -438,4 +442,5 @@ entrypoint() {
   server "${args[@]:1}"
 }
 
+# shellcheck source=/dev/null
 [ ! -e "$bin/tls.sh" ] || . "$bin/tls.sh"

@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
 tools=/usr/lib/rabbitmq/bin
 
 # from_env_file NAME... sets each empty RABBITMQ_NAME as rabbitmq-env.conf does, where the prefix is optional. Otherwise
@@ -11,6 +12,7 @@ from_env_file() {
   done < <(
     keys=("$@")
     set +e
+    # shellcheck source=/dev/null
     . "$file" >/dev/null
     for key in "${keys[@]}"; do name=RABBITMQ_$key; echo "$key=${!name:-${!key}}"; done
   )
@@ -69,6 +71,7 @@ configure() {
   [[ ${PROGRAM_IMAGE##*/} != *management* ]] || plugins+=,rabbitmq_management
   [[ -z $RABBITMQ_ENABLED_PLUGINS_FILE || -e $RABBITMQ_ENABLED_PLUGINS_FILE ]] || echo "[$plugins]." >"$RABBITMQ_ENABLED_PLUGINS_FILE"
   own=("$from"/*.conf)
+  # shellcheck disable=SC2206 # the variable can be a pattern
   [[ -d $from || -z $RABBITMQ_CONFIG_FILES ]] || own=($from)
   export RABBITMQ_CONFIG_FILES=$run/conf.d
   mkdir -p "$run/conf.d"

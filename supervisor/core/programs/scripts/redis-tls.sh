@@ -62,38 +62,6 @@ client_target() {
   fi
 }
 
-# relay_socket prints an empty line when it has connected, and then copies between the socket and its standard input and
-# output. Bash cannot open a Unix socket.
-relay_socket() {
-  local perl
-  perl=$(PROGRAM_PACKAGES=perl-base system perl)
-  # shellcheck disable=SC2016 # the variables are Perl's
-  LC_ALL=C exec "$perl" -MSocket -e '
-    socket(SERVER, AF_UNIX, SOCK_STREAM, 0) and connect(SERVER, pack_sockaddr_un($ARGV[0])) or die "cannot connect to $ARGV[0]: $!\n";
-    for (\*SERVER, \*STDOUT) { select $_; $| = 1 }
-    print "\n";
-    vec($both, $_, 1) = 1 for 0, fileno SERVER;
-    while (select($ready = $both, undef, undef, undef) > 0) {
-      ($from, $to) = vec($ready, fileno SERVER, 1) ? (\*SERVER, \*STDOUT) : (\*STDIN, \*SERVER);
-      sysread($from, $data, 65536) and print $to $data or exit;
-    }' "$local_socket"
-}
-
-# connect_to_socket sets connection and outgoing to the two directions of a connection to this member's server.
-connect_to_socket() {
-  local fifo=$run/relay.$BASHPID both
-  rm -f "$fifo"
-  mkfifo -m 0600 "$fifo" || return
-
-  # The temporary descriptor keeps the other two from blocking. The input then ends as soon as the relay exits.
-  # shellcheck disable=SC2094 # both ends of the FIFO are opened on purpose
-  exec {both}<>"$fifo" {connection}<"$fifo"
-  exec {outgoing}> >(relay_socket >&"$both" {both}>&- {connection}<&-)
-  exec {both}>&-
-  rm "$fifo"
-  read -r -t 10 -u "$connection" _
-}
-
 # load_certificate keeps the server's connections. Setting one file makes the server read all of them again.
 load_certificate() {
   local login user=() program answer

@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
 declare -A conf # the last value of each directive that matters here; unread is set if a file could not be read ahead
 declare -A monitored # the primaries that a Sentinel monitors as the default user
 declare -A renamed # the new names of commands, which are empty for those that the configuration removes
@@ -156,7 +157,7 @@ write_password() {
 }
 
 server() {
-  local bind version input word words= more=() overrides=()
+  local bind version input word words='' more=() overrides=()
   program=$(system $software-server)
   if has '-v|--version|-h|--help|--test-memory|--check-system' "$1"; then exec "$program" "$@"; fi
   before_server "$@"
@@ -223,5 +224,7 @@ entrypoint() {
   exec "${args[@]}"
 }
 
+# shellcheck source=/dev/null
 [ ! -e "$bin/tls.sh" ] || . "$bin/tls.sh"
+# shellcheck source=/dev/null
 [ ! -e "$bin/archive-hooks.sh" ] || . "$bin/archive-hooks.sh"

@@ -1,4 +1,7 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh and the database's scripts
 # What the replication commands of all built-in Programs share. Only sets with failover have this file.
+#
+# supd-db controls the running server. These scripts prepare its start, and rejoin a stopped member.
 #
 # A member's role is kept in $run, which a restart in place preserves and every other start empties. A member therefore
 # starts read-only and detached, and a server that crashes resumes its role without supd.
@@ -12,120 +15,8 @@ has_role() {
   [ "$role" = "$1" ]
 }
 
-set_role() { save "$run/role" <<<"$1"; }
-
-synchronous() { [ "$SUP_SYNC" = true ]; }
-
-# note_weakened SETTING precedes the repair of a setting that a guarantee depends on. The next report names the setting.
-note_weakened() {
-  say "restoring $1, which failover depends on"
-  save "$run/weakened" <<<"$1"
-}
-
-# repair_delay is how long the loss of one of supd's accounts or databases must last. Loading a dump drops and recreates them.
-repair_delay=3 # seconds
-
-# replica_ips holds the addresses of the members that may replicate from this primary. Daemons up to 0.4.0 do not provide them.
-read -r -a replica_ips <<<"$SUP_REPLICA_IPS"
-knows_replicas() { [ -n "${SUP_REPLICA_IPS+set}" ]; }
-
-# name_outsiders HOST... adds to the report the hosts of clients that are not members, but can acknowledge commits. They stay
-# connected, because they would return immediately and acknowledge commits between two reports.
-outsiders=''
-name_outsiders() {
-  local host room=47 # supd limits the length of a value
-  for host; do
-    host=${host:0:room}
-    [[ ,$outsiders, != *,"$host",* ]] && ((${#outsiders} + ${#host} <= room)) || continue
-    outsiders+=${outsiders:+,}$host
-  done
-}
-
-# A primary that is cut off cannot report such a client, and no server can tell its acknowledgements from a member's. The
-# primary therefore has a gate, which it closes while no member keeps up. Commits cannot complete then anyway, so a closed gate
-# only keeps other clients from completing them. Each database defines the callback check_gate, which status includes.
-
-# hold_gate COMMAND precedes the commands that can move a primary's gate. Those of supd leave their addresses for tend_gate.
-hold_gate() {
-  local lock
-  has_role primary || return 0
-  [ "$1" = check_gate ] || echo "$EPOCHSECONDS ${SUP_REPLICA_IPS-unknown}" >"$run/attended"
-  exec {lock}<"$run/attended"
-  flock -w 2 "$lock" || say "an earlier check of the replicas is still running"
-}
-
-# begin_grace keeps the gate of a new primary open until its first replica connects, so that commits resume without a delay.
-begin_grace() { has_role primary || echo "$EPOCHSECONDS" >"$run/grace"; }
-
-# gate_may_open KEEPS_UP succeeds if the argument is true, or during the first seconds of a primary that has not had a replica.
-gate_may_open() {
-  local since
-  if [ "$1" = true ]; then
-    [ ! -e "$run/grace" ] || rm -f "$run/grace"
-    return 0
-  fi
-  read -r since 2>/dev/null <"$run/grace" && is_recent "$since" 5
-}
-
-is_recent() { ((EPOCHSECONDS >= $1 && EPOCHSECONDS - $1 < $2)); } # TIME SECONDS
-
-# tend_gate checks the gate while the status command does not, as when supd is down.
-tend_gate() {
-  local since ips
-  read -r since ips 2>/dev/null <"$run/attended" && ! is_recent "$since" 3 || return 0
-  (
-    [ "$ips" = unknown ] || export SUP_REPLICA_IPS=$ips
-    exec timeout 10 "$bin/program-replication" check_gate
-  ) </dev/null || say "cannot check whether a member acknowledges the commits"
-}
-
-# print_status WORD... prints the output of the status command, and leaves a restored setting for a later report.
-print_status() { echo "$*${outsiders:+ weakened=outside-replica:$outsiders}"; }
-
-# report WORD... prints the output of the status command.
-report() {
-  local setting
-  if [[ -e $run/weakened && -z $outsiders ]]; then
-    read -r setting <"$run/weakened"
-    set -- "$@" "weakened=$setting"
-    rm "$run/weakened"
-  fi
-  print_status "$@"
-}
-
-# Any answer proves that a server is alive, and it may still serve its other sessions. The readiness probe therefore
-# succeeds, and the status command reports the refusal. A database's patterns full and denied only choose the word for it.
-
-# name_refusal DIR ANSWER sets refusing to that word, and prints an answer that has no word of its own. Such an answer may
-# come from a failed disk, which must not keep the primary from being replaced.
-name_refusal() {
-  if [[ $2 =~ $full ]]; then
-    refusing=connections
-  elif [[ $2 =~ $denied ]]; then
-    refusing=password
-  else
-    refusing=error
-    echo "message=${2//$'\n'/ }"
-    probe_disk "$1"
-  fi
-}
-
-# lasted NAME VALUE SECONDS succeeds if each call with this name has had the same value for that long, unless it is empty.
-lasted() {
-  local since earlier=''
-  [ ! -e "$run/since.$1" ] || read -r since earlier <"$run/since.$1" || earlier=''
-  if [ "$2" != "$earlier" ]; then
-    since=$EPOCHSECONDS
-    echo "$since $2" >"$run/since.$1" || die "cannot write $run/since.$1"
-  fi
-  [ -n "$2" ] && ((EPOCHSECONDS - since >= $3))
-}
-
 # await SECONDS WHAT COMMAND... is retry, but exits if the time runs out.
 await() { retry "$1" "${@:3}" || die "timed out after $1s waiting for $2"; }
-
-# figure DONE [TOTAL] prints the key progress, for report or on a line of its own.
-figure() { echo "progress=$1${2:+/$2}"; }
 
 # show_progress DONE [TOTAL] tells supd how many bytes a command has processed, which restarts the command's time limit. It
 # prints only figures that have changed, and at most one every two seconds.
@@ -133,7 +24,7 @@ progress_shown='' progress_due=0
 show_progress() {
   [[ -n $1 && $1 != "$progress_shown" ]] && ((SECONDS >= progress_due)) || return 0
   progress_shown=$1 progress_due=$((SECONDS + 2))
-  figure "$@"
+  echo "progress=$1${2:+/$2}"
 }
 
 # await_progress SECONDS WHAT MEASURE COMMAND... is await, but the time starts again whenever the output of the function
@@ -166,18 +57,6 @@ watch_progress() {
   done
 }
 
-# The monitoring session is a client that stays connected for as long as the server runs, so that the commands can see a
-# server that refuses new connections. It reads requests from one FIFO, and writes its output to another. A database that
-# uses it defines two functions:
-#
-#   session_client       connects, and runs the requests on standard input without buffering its output. It continues after a
-#                        failed request, and exits when it has lost the connection. It must exec any program that it runs.
-#   session_marker WORD  prints a request that makes the client print WORD on a line of its own.
-
-every_second() { tend_gate; } # a hook that runs beside the server, even while supd is down
-no_answer=124 # the status of ask if the server is silent
-session_patience=2 # seconds
-
 # start_beside FUNCTION must run in the process that becomes the server, or waits for it. That process inherits a pipe, which
 # is the function's standard input, and closes when the server has exited.
 start_beside() {
@@ -187,99 +66,37 @@ start_beside() {
   wait $! || true
 }
 
-start_session() {
-  rm -f "$run"/session.*
-  mkfifo -m 0600 "$run/session.requests" "$run/session.replies"
-  start_beside keep_session
+# manage COMMAND runs a command of supd-db, which forwards it to the manager if that is running.
+manage() { "$supd_db" "$manager_group" "$1" "$run"; }
+
+# start_manager DATA records the data directory and this start, and keeps the manager running for as long as the server does.
+start_manager() {
+  echo "$1" >"$run/configured"
+  echo "$EPOCHREALTIME" >"$run/start"
+  start_beside keep_manager
 }
 
-keep_session() {
-  local client=''
-  trap '[ -z "$client" ] || kill -KILL "$client" 2>/dev/null' EXIT
+# keep_manager replaces a manager that has exited, or has not printed its line for four seconds. It counts the seconds, so that a
+# frozen host does not look like a hung manager.
+keep_manager() {
+  local pulse manager missed status
   trap '' HUP
-  while input_stays_open 1; do
-    if [[ -z $client || ! -e /proc/$client ]]; then
-      session_client <>"$run/session.requests" 1<>"$run/session.replies" 2>&1 &
-      client=$!
-    elif [ -e "$run/session.stuck" ]; then
-      kill -KILL "$client" || say "the monitoring session has already ended"
-      rm "$run/session.stuck"
-    else
-      every_second
-    fi
+  unset PGHOSTADDR PGOPTIONS PGSERVICE
+  while true; do
+    exec {pulse}< <(exec "$supd_db" "$manager_group" serve "$run" <&0)
+    manager=$! missed=0
+    while ((missed < 4)) && [ -e "/proc/$$" ]; do # the server's children can keep standard input open
+      status=0
+      read -r -t 1.2 -u "$pulse" _ || status=$?
+      ((status != 1)) || break
+      missed=$((status == 0 ? 0 : missed + 1))
+    done
+
+    if ((status != 1)); then kill -KILL "$manager" || say "the database manager has just exited"; fi
+    exec {pulse}<&-
+    input_stays_open 0.5 && [ -e "/proc/$$" ] || return 0
+    say "restarting the database manager"
   done
-}
-
-# read_until MARKER SECONDS sets reply to the lines of standard input that precede the marker. It fails with status 1 at the
-# end of the input, and with no_answer if a line does not arrive in time.
-read_until() {
-  local line status=0
-  reply=''
-  while IFS= read -r -t "$2" line || { status=$? && false; }; do
-    [ "$line" != "$1" ] || return 0
-    reply+=$line$'\n'
-  done
-  ((status > 128)) || return 1
-  return $no_answer
-}
-
-# exchange SECONDS REQUEST uses the session, whose FIFOs are standard input and output. The first marker skips the replies
-# to callers that gave up. It also proves that the client is idle, so that no request waits in the FIFO and runs much later.
-exchange() {
-  local marker=supd-$BASHPID-$EPOCHREALTIME
-  session_marker "$marker-begin"
-  read_until "$marker-begin" $session_patience || return
-
-  sent=true
-  printf '%s\n' "$2"
-  session_marker "$marker-end"
-  read_until "$marker-end" "$1"
-}
-
-# ask_session SECONDS REQUEST fails with status 1 if there is no session.
-ask_session() {
-  local requests replies writer status=0
-  [ -p "$run/session.replies" ] || return 1
-
-  # The temporary writer keeps the open from blocking. Once it is closed, the replies end as soon as the client is gone.
-  exec {requests}<>"$run/session.requests" {writer}<>"$run/session.replies" {replies}<"$run/session.replies" || return 1
-  exec {writer}>&-
-
-  if flock -w $session_patience "$requests"; then
-    exchange "$@" <&"$replies" >&"$requests" || status=$?
-  else
-    status=$no_answer
-  fi
-  exec {requests}>&- {replies}<&-
-  return $status
-}
-
-# ask_once SECONDS REQUEST uses a new connection.
-ask_once() {
-  local output client status=0 marker=supd-$BASHPID-$EPOCHREALTIME
-  exec {output}< <(session_client <<<"$2"$'\n'"$(session_marker "$marker")" 2>&1)
-  client=$!
-  read_until "$marker" "$1" <&"$output" || status=$?
-  [ $status != $no_answer ] || kill -KILL "$client"
-  exec {output}<&-
-  return $status
-}
-
-# ask SECONDS REQUEST sets reply to the client's output, including its errors. It uses the session if possible, and a new
-# connection otherwise. The request must be short and safe to repeat. The status is 1 if the client could not connect or
-# lost the connection, and no_answer if the server was silent.
-ask() {
-  local sent=false status=0
-  ask_session "$@" || status=$?
-  if [ $status = 1 ]; then
-    ask_once "$@"
-  elif [[ $status = 0 || $sent = true ]]; then
-    return $status
-  else
-    # A server that is silent in the session may be hung, even if it still refuses connections.
-    ask_once "$@" || return $no_answer
-    : >"$run/session.stuck"
-  fi
 }
 
 # rebuild REASON exits rejoin with the status that asks supd for an empty volume.
@@ -292,11 +109,6 @@ rebuild() {
 may_create() {
   [ "$SUP_INITIALIZE" = true ] ||
     die "$1 contains no database, and only the first member of a new set may create one. For details, run: supctl explain $SUP_SET"
-}
-
-# probe_disk DIR fails or hangs if the disk does. A server can still answer queries in that state.
-probe_disk() {
-  dd if=/dev/zero of="$1/.supd-probe" bs=4096 count=1 conv=fsync status=none || die "cannot write to $1"
 }
 
 # background COMMAND... starts a temporary server, which is killed when the script exits.
@@ -324,10 +136,12 @@ need_password() {
 
 # replication COMMAND ARG... runs one of the five commands, the readiness probe, or one of the server's callbacks.
 replication() {
-  has "rejoin|follow|detach|promote|status|ready|check_gate${callbacks:+|$callbacks}" "$1" || die "unknown replication command: $1"
+  local managed="follow|detach|promote|status|ready${more_managed:+|$more_managed}"
+  has "$managed|rejoin${callbacks:+|$callbacks}" "$1" || die "unknown replication command: $1"
   need_password
   prepare "$@"
+  if has "$managed" "$1"; then exec "$supd_db" "$manager_group" "$1" "$run"; fi
+
   note_lineage
-  if has 'status|promote|check_gate' "$1"; then hold_gate "$1"; fi
   "$@"
 }

@@ -1,3 +1,5 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
+# shellcheck disable=SC2046,SC2086 # as in the image, the variables with options are split into words
 jars=/usr/share/java
 
 # zookeeper LEVEL ARG... runs Java with ZooKeeper's classes, and a log of that level on standard error.
@@ -11,6 +13,7 @@ zookeeper() {
 java_env() {
   local file
   set +e -a
+  # shellcheck source=/dev/null
   for file in "$ZOO_CONF_DIR"/{zookeeper-env.sh,java.env}; do [ ! -f "$file" ] || . "$file"; done
   set -e +a
 }
@@ -31,6 +34,7 @@ check_data() {
 # own_addresses FILE prints the keys whose values must name the member's address on a shared network.
 own_addresses() {
   local key value
+  # shellcheck disable=SC2013 # each key is one word
   for key in $(sed -nE 's/^\s*(server\.[0-9]+)[=:[:space:]].*/\1/p' "$1"); do
     value=$(property "$key" "$1")
     [[ $value != 0.0.0.0:* ]] || value=$host:${value#*:}

@@ -15,7 +15,7 @@ checked() {
   local n
   for n in "${!pids[@]}"; do
     ((n < reader)) || continue
-    rm -f "$n"/opt/supd-program/run/{slots,copies}-checked
+    expire "$n" slots copies
     run "$n" status >"$n/status"
   done
   "$@"

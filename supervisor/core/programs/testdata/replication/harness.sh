@@ -2,7 +2,8 @@
 # harness.sh IMAGE PORT NETWORK [INSTALLATION] runs scenario.sh, with the host's servers or with those below INSTALLATION.
 # It takes supd's place for three members of a built-in Program, on the addresses NETWORK.1
 # to NETWORK.3. It runs as an ordinary user, in a directory whose subdirectory bin holds the Program's scripts. Each member
-# gets a copy of them in which the image's paths lead into the member's own directory.
+# gets a copy of them in which the image's paths lead into the member's own directory. The members in released_members get the
+# scripts in the subdirectory released instead.
 set -euo pipefail
 image=$1 port=$2 network=$3 top=$PWD
 password="it's a \\ \"secret\": #1"
@@ -67,6 +68,15 @@ position() {
   sed -E 's/.*position=([0-9]+).*/\1/' "$top/last"
 }
 
+# expire N TIMER... makes timers in the state of a member's manager seem to have begun long ago.
+expire() {
+  local run=$top/$1/opt/supd-program/run timers=${*:2}
+  flock "$run/command.lock" sed -i -E "s/(\"(${timers// /|})\":\{\"since\":)[1-9][0-9]*/\11/g" "$run/manager.json"
+}
+
+# manager_of N prints the ID of the member's manager.
+manager_of() { pgrep -f "supd-db $image serve $top/$1/"; }
+
 has_tls() { [ -n "${modes[$1]:-}" ]; }
 requires_tls() { [ "${modes[$1]:-}" = required ]; }
 
@@ -87,14 +97,16 @@ certify() {
 
 # prepare N empties the member's scratch directories, as supd does before each start.
 prepare() {
-  local m=$top/$1 file
+  local m=$top/$1 file scripts=bin
   epochs[$1]=$((++epoch))
   rm -rf "${m:?}/opt" "$m/run"
-  mkdir -p "$m"/{opt/supd-program/{bin,run},run/{postgresql,mysqld},var/lib/{postgresql/data,mysql},etc/mysql/conf.d,data}
-  for file in bin/*; do
+  mkdir -p "$m"/{opt/supd-program/{bin,lib,run},run/{postgresql,mysqld},var/lib/{postgresql/data,mysql},etc/mysql/conf.d,data}
+  ln -s "$top/supd-db" "$m/opt/supd-program/lib"
+  [[ " ${released_members-} " != *" $1 "* ]] || scripts=released
+  for file in "$scripts"/*; do
     sed -E "s#(/opt/supd-program|/var/lib/(postgresql|mysql)|/run/(postgresql|mysqld)|/etc/(mysql|my\.cnf)|/docker-entrypoint-initdb)#$m&#g
       s#/usr/lib/postgresql#$versions#g
-      s#^(  )?(.*leave_root [^ ]*package_user[^ ]* )/data#\1\2$m/data#" "$file" >"$m/opt/supd-program/$file"
+      s#^(  )?(.*leave_root [^ ]*package_user[^ ]* )/data#\1\2$m/data#" "$file" >"$m/opt/supd-program/bin/${file##*/}"
   done
   if has_tls "$1"; then certify "$1"; else rm "$m/opt/supd-program/bin/tls.sh"; fi
   chmod +x "$m"/opt/supd-program/bin/*

@@ -66,7 +66,7 @@ step "consumers wait only for a limited time for a replica that has no slot, as 
 override 1 primary_slot_name ''
 eventually reports 0 notice=slots-unsynchronized
 awaits supd_member_none
-echo 0 >0/opt/supd-program/run/slotless-since
+expire 0 slotless
 reports 0 notice=slots-unprotected
 write
 eventually read_all

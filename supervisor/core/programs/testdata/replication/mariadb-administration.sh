@@ -18,9 +18,6 @@ survives_election() {
 
 start_set
 protect 1
-
-# From here on, the commands read read_only as a word, as MariaDB 12 returns it.
-sed -i -E "s/@@(global\.)?read_only/ELT(@@global.read_only + 1, 'OFF', 'ON')/g" {0,1}/opt/supd-program/bin/replication.sh
 reports 0 role=primary
 reports 1 role=replica
 

@@ -14,7 +14,7 @@ lacks 0 notice
 
 step "a MEMORY table is reported"
 as_root 0 'CREATE TABLE sessions (n INT PRIMARY KEY) ENGINE = MEMORY'
-rm 0/opt/supd-program/run/since.memory # the next check would be a minute later
+expire 0 engines # the next check would be a minute later
 reports 0 notice=memory-tables
 
 step "a filter is reported, from an argument or a file"

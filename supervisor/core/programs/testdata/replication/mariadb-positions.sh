@@ -16,11 +16,12 @@ fall_behind() {
 
 # repair adds the rows that member 1 has skipped, which is faster than a rebuild.
 repair() {
-  local gtid
+  local gtid files=1/opt/supd-program/run
   gtid=$(as_root 0 'SELECT @@gtid_binlog_pos')
   as_root 1 "STOP SLAVE; SET sql_log_bin = 0; INSERT IGNORE INTO t SELECT seq FROM seq_1_to_$acknowledged;
     RESET MASTER; SET GLOBAL gtid_binlog_state = '$gtid', gtid_slave_pos = '$gtid'"
-  rm 1/var/lib/mysql/.supd-skipped-changes 1/opt/supd-program/run/verified
+  rm 1/var/lib/mysql/.supd-skipped-changes
+  flock "$files/command.lock" sed -i -E 's/"from":\{"file":"[^"]*"/"from":{"file":""/' "$files/manager.json" # forgets the last check for gaps
   follow 1
 }
 

@@ -71,7 +71,7 @@ fall_behind() {
 
 # later COMMAND... skips the interval between two diagnoses of member 1.
 later() {
-  sed -i 's/^[0-9]*/0/' 1/opt/supd-program/run/stalled || true
+  expire 1 stalled
   "$@"
 }
 caught_up() { reports 1 streaming=true && holds 1; }

@@ -8,8 +8,7 @@ slots() { client "$1" "SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM
 
 # later N COMMAND... skips a replica's intervals between two checks.
 later() {
-  rm -f "$1/opt/supd-program/run/slots-checked"
-  [ ! -e "$1/opt/supd-program/run/stalled" ] || sed -i 's/^[0-9]*/0/' "$1/opt/supd-program/run/stalled"
+  expire "$1" slots stalled
   run "$1" status >/dev/null
   "${@:2}"
 }
