@@ -164,7 +164,7 @@ func (j job) prepared(r *render.Rendering) *prepared {
 		probes: r.Probes, programs: r.Programs, shells: r.Shells,
 	}
 	if j.part.Template.Replication() != nil {
-		p.status = &render.Rendering{Starts: r.Starts, Facts: r.Facts}
+		p.status = &render.Rendering{Starts: r.Starts, Facts: r.Facts, Manager: r.Manager}
 	}
 	for name, s := range r.Starts {
 		if s.PreStop != nil {

@@ -42,6 +42,8 @@ type commandRun struct {
 	output   *[]byte // also receives the output, if not nil
 	code     *int    // receives the exit status, if not nil
 	quiet    bool    // its output goes to the log only if it fails
+	// manager may answer in place of the keeper.
+	manager render.Manager
 	// progress receives the figures that the command prints. If it is set, the time limit applies only while the figure
 	// does not change.
 	progress func(spec.ByteProgress)

@@ -22,6 +22,10 @@ const maxProgressRead = 64 << 10
 // runWithDeadline sends a command to the keeper, which enforces its time limit. The deadline here only protects against a
 // keeper that hangs. Like the keeper's limit, it starts again whenever the command reports progress.
 func (hr *Runner) runWithDeadline(ctx context.Context, t commandRun) (keeper.RunResult, error) {
+	if result, answered := t.manager.Check(ctx, t.run); answered {
+		return result, nil
+	}
+
 	limit := t.run.Timeout + t.run.Grace + reconcile.KeeperTimeout
 	if t.progress == nil {
 		ctx, cancel := context.WithTimeout(ctx, limit)

@@ -86,6 +86,7 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 		c.run.Timeout = statusTimeout
 		c.output = &output
 		c.quiet = true
+		c.manager = r.Manager
 	} else {
 		c.progress = func(p spec.ByteProgress) { hr.Advanced(t, p) }
 	}
@@ -172,6 +173,7 @@ func (hr *Runner) databaseRun(r *render.Rendering, name string, command []string
 	x.Env = keeper.MergeEnv(x.Env, []string{
 		"SUP_PRIMARY_IP=" + d.PrimaryIP, "SUP_PRIMARY_PORT=" + port, "SUP_SYNC=" + strconv.FormatBool(o.Sync), "SUP_ROLE=" + role,
 		"SUP_ORDINALS=" + ordinalsOf(hr.Part.Set),
+		"SUP_RECORDED_WEAKENED=" + hr.Part.Member.Report().Status.Findings.Weakened,
 		"SUP_REPLICA_IPS=" + d.ReplicaIPs,
 		"SUP_FAILOVER_AFTER=" + strconv.Itoa(int(after.Seconds())),
 		"SUP_INITIALIZE=" + strconv.FormatBool(d.Initialize), // r may be older than the election

@@ -27,14 +27,14 @@ type Probing struct {
 }
 
 // probing renders the templates of a process's probes. It returns nil if the process has no probes.
-func (rd Renderer) probing(proc spec.Process, f *template.Facts, s keeper.Start) *Probing {
+func (rd Renderer) probing(proc spec.Process, f *template.Facts, s keeper.Start, manager Manager) *Probing {
 	p := &Probing{
 		texts:      map[string]string{},
 		ports:      map[spec.IntOrString]int{},
 		errs:       map[probe.Kind]error{},
 		host:       f.Member.IP,
 		secret:     rd.Part.Template.KnowsSecret(proc.Exec, proc.Files),
-		runner:     runner{run: keeper.Run{Member: s.Member, Process: s.Process, MaxOutput: probe.MaxBody, Fence: s.Fence}},
+		runner:     runner{run: keeper.Run{Member: s.Member, Process: s.Process, MaxOutput: probe.MaxBody, Fence: s.Fence}, manager: manager},
 		ownNetwork: f.Member.OwnNetwork,
 	}
 
@@ -87,9 +87,10 @@ func (p *Probing) Check(kind probe.Kind, k Keeper) (probe.Check, error) {
 
 // runner runs exec probes with the same user, mounts and environment as the process.
 type runner struct {
-	keeper Keeper
-	run    keeper.Run
-	env    keeper.PackedEnv // of run
+	keeper  Keeper
+	manager Manager
+	run     keeper.Run
+	env     keeper.PackedEnv // of run
 }
 
 var _ probe.Runner = runner{}
@@ -99,7 +100,12 @@ func (r runner) RunProbe(ctx context.Context, argv []string, timeout time.Durati
 	run.Argv = argv
 	run.Timeout = timeout
 	run.Env = r.env.Unpack()
-	res, err := r.keeper.Run(ctx, run)
+
+	var err error
+	res, answered := r.manager.Check(ctx, run)
+	if !answered {
+		res, err = r.keeper.Run(ctx, run)
+	}
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {
 			return probe.Exit{TimedOut: true}, nil

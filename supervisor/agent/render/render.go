@@ -29,14 +29,16 @@ type Rendering struct {
 
 	Starts map[string]keeper.Start
 	Probes map[string]*Probing // by process
-	Facts  map[string]*template.Facts
-	base   *template.Facts
-	Init   []InitStep
-	Files  []File
-	Layers []Layer
-	Hiding []keeper.Mount // see isolationMounts and planPaths
-	covers map[string]*pathCover
-	shells map[string]chosenShell // by process
+	// Manager is that of the main process.
+	Manager Manager
+	Facts   map[string]*template.Facts
+	base    *template.Facts
+	Init    []InitStep
+	Files   []File
+	Layers  []Layer
+	Hiding  []keeper.Mount // see isolationMounts and planPaths
+	covers  map[string]*pathCover
+	shells  map[string]chosenShell // by process
 	// Execs are the template's, with each subPathExpr turned into a subPath.
 	Execs []spec.Exec
 	// dataDirs are the paths of the volumes on the host.
@@ -221,7 +223,11 @@ func (rd Renderer) addProcess(r *Rendering, index int, epoch uint64, dirs map[st
 	r.Starts[proc.Name] = start
 	start.Exec = withoutRepository(start.Exec)
 	rd.addProgram(r, proc, files, start)
-	r.Probes[proc.Name] = rd.probing(proc, f, start)
+	manager := rd.managerOf(proc)
+	if manager != (Manager{}) {
+		r.Manager = manager
+	}
+	r.Probes[proc.Name] = rd.probing(proc, f, start, manager)
 	r.Facts[proc.Name] = f
 	return fileMounts, nil
 }

@@ -1,0 +1,95 @@
+package render
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/core/programs"
+	"supd/supervisor/keeper"
+	"supd/supervisor/node/dbmanager/wire"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/unixsock"
+)
+
+// Manager is the socket of a member's database manager. The checks that run each second use it instead of starting a process. The
+// zero value has no socket.
+type Manager struct {
+	// base is a directory that the member controls, and socket is relative to it.
+	base, socket string
+}
+
+// managerOf returns the zero value unless the process has the unedited scripts of a set with failover.
+func (rd Renderer) managerOf(proc spec.Process) Manager {
+	runDir := programs.ManagedRunDir(proc)
+	if runDir == "" {
+		return Manager{}
+	}
+	return Manager{base: rd.Scratch(spec.ProgramScratch), socket: filepath.Join(runDir, wire.Socket)}
+}
+
+// Check asks the manager for the result of a built-in check. If answered is false, the keeper must run the command: it is another
+// one, the member still runs older scripts, or its manager has failed. The command then works without the manager, and logs that.
+func (m Manager) Check(ctx context.Context, run keeper.Run) (result keeper.RunResult, answered bool) {
+	command := programs.ManagedCheck(run.Argv)
+	if m.socket == "" || command == "" {
+		return result, false
+	}
+
+	limited, cancel := context.WithTimeout(ctx, run.Timeout)
+	defer cancel()
+	conn, err := m.dial(limited)
+	if err != nil {
+		return result, false
+	}
+
+	output := &firstBytes{limit: run.MaxOutput}
+	code, err := wire.Ask(limited, conn, wire.Request{Command: command, Env: run.Env}, output, output)
+	if timedOut := err != nil && errors.Is(limited.Err(), context.DeadlineExceeded); timedOut {
+		return keeper.RunResult{Code: -1, TimedOut: true, Output: output.kept}, true
+	}
+	return keeper.RunResult{Code: code, Output: output.kept}, err == nil
+}
+
+// dial follows no link out of base, because the member could otherwise make the daemon connect to any socket on the host.
+func (m Manager) dial(ctx context.Context) (net.Conn, error) {
+	root, err := os.OpenRoot(m.base)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+
+	file, err := root.OpenFile(m.socket, unix.O_PATH|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if stat, ok := info.Sys().(*syscall.Stat_t); !ok || info.Mode().Type() != fs.ModeSocket || stat.Nlink > 1 {
+		return nil, fmt.Errorf("%s is not a socket, or has more than one hard link", m.socket)
+	}
+	return unixsock.Dial(ctx, "/proc/self/fd/"+strconv.Itoa(int(file.Fd())))
+}
+
+// firstBytes is a writer that discards everything beyond its limit.
+type firstBytes struct {
+	limit int
+	kept  []byte
+}
+
+func (w *firstBytes) Write(p []byte) (int, error) {
+	w.kept = append(w.kept, p[:min(len(p), w.limit-len(w.kept))]...)
+	return len(p), nil
+}

@@ -1,0 +1,70 @@
+package render
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"supd/supervisor/keeper"
+	"supd/supervisor/node/dbmanager/wire"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/unixsock"
+	"supd/supervisor/test/waittest"
+)
+
+// listenAsManager answers each request with a long output and the exit status 3.
+func listenAsManager(t *testing.T, path string) {
+	t.Helper()
+	short, done, err := unixsock.ShortPath(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer done()
+	listener, err := net.Listen("unix", short)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var serving sync.WaitGroup
+	t.Cleanup(func() {
+		listener.Close()
+		serving.Wait()
+	})
+	serving.Go(func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			wire.Answer(t.Context(), conn, func(_ context.Context, request wire.Request, caller *wire.Caller) int {
+				caller.Stdout().Write([]byte(request.Command + request.Env[0] + strings.Repeat("x", 1<<20)))
+				return 3
+			})
+		}
+	})
+}
+
+func TestTheAgentAsksOnlyTheMembersOwnSocket(t *testing.T) {
+	t.Parallel()
+	base, outside := t.TempDir(), t.TempDir()
+	listenAsManager(t, filepath.Join(base, "own"))
+	listenAsManager(t, filepath.Join(outside, "host"))
+	listenAsManager(t, filepath.Join(outside, "shared"))
+	err := errors.Join(os.Symlink(filepath.Join(outside, "host"), filepath.Join(base, "link")), os.Symlink(outside, filepath.Join(base, "dir")),
+		os.Link(filepath.Join(outside, "shared"), filepath.Join(base, "hard")), os.WriteFile(filepath.Join(base, "file"), nil, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	run := keeper.Run{Timeout: waittest.Patience, MaxOutput: 10}
+	run.Argv, run.Env = []string{spec.ScriptDir + "/program-replication", "ready"}, []string{"A=\xff"}
+	if result, answered := (Manager{base: base, socket: "own"}).Check(t.Context(), run); !answered || result.Code != 3 || string(result.Output) != "readyA=\xffxx" {
+		t.Errorf("got status %d and output %.20q (answered: %t), want the manager's status and ten bytes", result.Code, result.Output, answered)
+	}
+	for _, socket := range []string{"link", "dir/host", "hard", "file", "missing"} {
+		if _, answered := (Manager{base: base, socket: socket}).Check(t.Context(), run); answered {
+			t.Errorf("%s: got an answer, want the keeper to run the command", socket)
+		}
+	}
+}
