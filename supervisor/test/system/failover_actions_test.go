@@ -76,6 +76,7 @@ var adminActions = []adminAction{
 	{name: "break new sessions", do: (*adminTask).breakSessions, harmless: true},
 	{name: "change the language", do: (*adminTask).changeLanguage, harmless: true, only: []string{"postgres-ha", "mariadb-ha"}},
 	{name: "apply one firewall to all hosts", do: (*adminTask).applyFirewall, harmless: true, obstructs: true},
+	{name: "disturb the managers", do: (*adminTask).disturbManagers, harmless: true},
 
 	{name: "switch over", do: supctlAction("switchover SET --wait")},
 	{name: "fail over", do: supctlAction("failover SET --wait")},

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // The bounds that the failover walk checks, on its stallClock.
@@ -110,14 +112,15 @@ func (b *failoverBooks) checkWriting(since time.Duration) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	count := 0
+	count, all := 0, xslices.Count(b.writes, func(write acknowledgement) bool { return write.at > since })
 	for _, write := range b.writes {
 		if write.replicated && write.at > since {
 			count++
 		}
 	}
 	if count < enough || b.failing {
-		return fmt.Errorf("the writer is not writing. Its last error was: %w", b.lastError)
+		const format = "the writer is not writing: %d of its %d writes since %v were replicated. Its last failure was at %v: %w"
+		return fmt.Errorf(format, count, all, since, b.lastAttempt, b.lastError)
 	}
 	return nil
 }

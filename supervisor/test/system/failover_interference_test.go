@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"supd/supervisor/api"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 
@@ -257,4 +258,32 @@ func (a *adminTask) applyFirewall(ctx context.Context) error {
 	since := a.clock.now()
 	a.expect(primaryHarmed, a.clock.await(ctx, noticeLimit, func() error { return a.books.checkWriting(since) }))
 	return nil
+}
+
+// signalManagers sends a signal to the set's managers on a host. It fails if there is none.
+func (s *walkedSet) signalManagers(ctx context.Context, host int, signal string) error {
+	group := strings.TrimSuffix(s.engine.name, "-ha")
+	return s.sh(ctx, host, fmt.Sprintf("pkill -%s -f '^%s/supd-db %s serve '", signal, programs.DBManagerDir, group))
+}
+
+// disturbManagers keeps killing and freezing the managers of all members for nuisanceTime. Writes must continue, and each member
+// must have a new manager afterward.
+func (a *adminTask) disturbManagers(ctx context.Context) error {
+	members := append([]spec.Member{a.primary}, a.replicas...)
+	signalAll := func(signal string) (err error) {
+		for _, member := range members {
+			err = errors.Join(err, a.signalManagers(ctx, hostNumber(member.Spec.Node), signal))
+		}
+		return err
+	}
+
+	for n, end := a.choice, a.clock.now()+nuisanceTime; a.clock.now() < end && ctx.Err() == nil; n++ {
+		since := a.clock.now()
+		if err := a.clock.await(ctx, statementLimit, func() error { return signalAll([]string{"KILL", "STOP"}[n%2]) }); err != nil {
+			return err
+		}
+		a.clock.sleep(ctx, noticeLimit)
+		a.expect(primaryHarmed, a.clock.await(ctx, noticeLimit, func() error { return a.books.checkWriting(since) }))
+	}
+	return a.clock.await(ctx, statementLimit, func() error { return errors.Join(signalAll("0 -r R,S"), a.checkHealthy(ctx)) })
 }

@@ -113,6 +113,7 @@ func interferenceRounds(t *testing.T) []failoverRound {
 		forAll("loses power", "remove supd's accounts"),
 		forAll("is unplugged", "break new sessions"),
 		directedRound(t, "loses power", "change the language", "change the language", "exhaust the connections"),
+		forAll("loses power", "disturb the managers"),
 		forAll("is unplugged", "apply one firewall to all hosts"),
 	}
 }
@@ -131,11 +132,17 @@ func TestSoakFailoverInterference(t *testing.T) {
 }
 
 // TestSoakFailoverUpgrade lets an earlier release create the sets. After an upgrade and one rolling restart under writes, they
-// must pass the rounds in which that release fails.
+// must pass rounds in which that release fails.
 func TestSoakFailoverUpgrade(t *testing.T) {
 	waittest.Long(t)
 	t.Setenv("SUPD_DATABASES", "all")
-	w := newFailoverWalk(t, failoverWalkOptions{release: firstFailoverRelease})
+	for _, release := range []string{firstFailoverRelease, trustingRelease} {
+		t.Run(release, func(t *testing.T) { upgradeSetsOf(t, release) })
+	}
+}
+
+func upgradeSetsOf(t *testing.T, release string) {
+	w := newFailoverWalk(t, failoverWalkOptions{release: release})
 
 	before := w.assign(directedRound(t, "loses power", "restart", "restart", "restart"))
 	for host := 1; host <= consoleHost; host++ {
@@ -150,7 +157,11 @@ func TestSoakFailoverUpgrade(t *testing.T) {
 	})
 	w.expectNoFindings()
 
-	for _, mutation := range failoverMutations {
+	rounds := failoverMutations
+	if release == trustingRelease {
+		rounds = interferenceMutations[:1]
+	}
+	for _, mutation := range rounds {
 		w.play(directedRound(t, "loses power", mutation.actions...))
 		w.expectNoFindings()
 	}

@@ -108,6 +108,8 @@ type failoverRound struct {
 	// strike after delay, and repair the host after duration.
 	promise         bool
 	delay, duration time.Duration
+	// managerSignal, if set, goes to the managers on the other hosts just before the fault.
+	managerSignal string
 }
 
 func (r failoverRound) String() string {
@@ -115,6 +117,9 @@ func (r failoverRound) String() string {
 	host := fmt.Sprintf("the host of primary %d", r.focus)
 	if r.sparesPrimary {
 		host = "the host after " + host
+	}
+	if r.managerSignal != "" {
+		host = "the other managers get SIG" + r.managerSignal + ", and " + host
 	}
 	if r.promise {
 		return fmt.Sprintf("%s (choice %d). Then %s %s until writes resume", actions, r.choice, host, r.fault.name)
@@ -151,6 +156,7 @@ func shortFailoverWalk(t *testing.T) (rounds []failoverRound) {
 	for _, mutation := range failoverMutations {
 		rounds = append(rounds, directedRound(t, "loses power", mutation.actions...))
 	}
+	rounds[0].managerSignal, rounds[1].managerSignal = "STOP", "KILL"
 	return append(rounds, overlapping)
 }
 
@@ -173,6 +179,7 @@ func newFailoverSchedule(seed uint64, databases []string, long bool) *failoverSc
 func (s *failoverSchedule) next() failoverRound {
 	round := failoverRound{choice: s.random.IntN(1000), focus: s.random.IntN(len(s.databases)), promise: s.dealt%2 == 0}
 	hasOutage := s.dealt%3 == 0
+	round.managerSignal = []string{"", "KILL", "STOP", "STOP", "KILL"}[s.dealt%5]
 	s.dealt++
 
 	for i, database := range s.databases {

@@ -41,6 +41,8 @@ type walkedSet struct {
 	failovers int
 	// unprotectedAt is when the status last showed that the set is not protected.
 	unprotectedAt atomic.Int64
+	// lastStatus holds the latest result of describeReplication.
+	lastStatus atomic.Value
 	// abort ends the set's part in the walk.
 	abort context.CancelFunc
 }
@@ -207,6 +209,7 @@ func (s *walkedSet) watch(ctx context.Context) {
 
 		if description != previous {
 			s.logf("%s: status: %s", s.name, description)
+			s.lastStatus.Store(description)
 			previous = description
 		}
 		if !protected {
@@ -253,7 +256,7 @@ func (s *walkedSet) settle(ctx context.Context) {
 		return errors.Join(s.releaseOldVolumes(ctx), s.checkHealthy(ctx), s.books.checkWriting(since))
 	})
 	if err != nil {
-		s.report(notHealed, err)
+		s.report(notHealed, fmt.Errorf("%w\nThe last status was: %v", err, s.lastStatus.Load()))
 		return
 	}
 

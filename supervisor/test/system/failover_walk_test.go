@@ -409,6 +409,10 @@ func (w *failoverWalk) strike(round failoverRound, tasks map[*walkedSet]*adminTa
 	}
 	w.eachSet(func(ctx context.Context, s *walkedSet) { tasks[s].noteStatus(ctx) })
 
+	if round.managerSignal != "" {
+		w.eachSet(func(ctx context.Context, s *walkedSet) { s.disturbReplicas(ctx, round.managerSignal) })
+	}
+
 	w.logf("FAULT: h%d %s", w.victim, round.fault.name)
 	w.struck.Store(true)
 	repair := round.fault.strike(w.shell, w.victim)
@@ -425,6 +429,15 @@ func (w *failoverWalk) strike(round failoverRound, tasks map[*walkedSet]*adminTa
 		}
 		pause(ctx, time.Until(repairAt))
 	})
+}
+
+// disturbReplicas kills or freezes the managers on the hosts that the fault spares, so that an election must do without them.
+func (s *walkedSet) disturbReplicas(ctx context.Context, signal string) {
+	for host := 1; host <= consoleHost; host++ {
+		if host != s.victim {
+			_ = s.signalManagers(ctx, host, signal) // the host may have no member, and the log has the result
+		}
+	}
 }
 
 // noteStatus records what the status says just before the fault.
