@@ -7,8 +7,9 @@ skipped_mark=.supd-skipped-changes
 
 diverged_or_purged=1236 # an error of the IO thread
 
-# server_error matches any error that the server has sent. The client's own errors have numbers from 2000 to 2999 and from 5000.
-server_error='ERROR [134][0-9]{3}'
+# server_error matches any error that the server has sent. The client's own errors have numbers from 2000 to 2999 and from
+# 5000, and it quotes an error that precedes the TLS handshake in one of them.
+server_error='ERROR [134][0-9]{3}|: [134][0-9]{3} - '
 
 on_primary() {
   (become_client "$1" --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" "--user=$account" "${client_tls[@]}" --max-allowed-packet=1G "${@:2}")
@@ -499,7 +500,7 @@ try_replication() {
 }
 
 rejoin() {
-  local answer id page files lower
+  local answer id page files lower patience=86400
   answer=$(query_primary "SELECT CONCAT_WS('|', id, @@innodb_page_size, @@innodb_data_file_path, @@lower_case_table_names) FROM mysql.supd_database")
   IFS='|' read -r id page files lower <<<"$answer"
   layout=("--innodb-page-size=$page" "--innodb-data-file-path=$files" "--lower-case-table-names=$lower")

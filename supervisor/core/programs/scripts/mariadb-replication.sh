@@ -24,12 +24,13 @@ load() {
 # query SQL runs statements until one fails, and stores the columns of their results in the array row. It uses the manager's
 # session if there is one, so it also works on a server that refuses new connections.
 declare -A row
+patience=50 # seconds, which a caller can change
 query() {
   local name value complete=false
   row=()
   while IFS= read -r -d '' name && IFS= read -r -d '' value; do
     if [ -n "$name" ]; then row[$name]=$value; else complete=true; fi
-  done < <(MYSQL_UNIX_PORT=$socket manage query <<<"$1" && printf '\0\0')
+  done < <(MYSQL_UNIX_PORT=$socket timeout --foreground "$patience" "$supd_db" mariadb query "$run" <<<"$1" && printf '\0\0')
   $complete
 }
 
@@ -120,7 +121,7 @@ first_start() {
 before_server() {
   local more wait
   need_password
-  [ -e "$run/configured" ] || first_start "$@"
+  [ -s "$run/configured" ] || first_start "$@"
   mapfile -t more <"$run/defaults"
   # Crash recovery can truncate acknowledged commits if the server starts as a semi-synchronous replica. The role selects that,
   # and in earlier 10.11 releases the second option does. Any server but a following replica may have the only copy.

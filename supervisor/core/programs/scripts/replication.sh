@@ -71,7 +71,7 @@ manage() { "$supd_db" "$manager_group" "$1" "$run"; }
 
 # start_manager DATA records the data directory and this start, and keeps the manager running for as long as the server does.
 start_manager() {
-  echo "$1" >"$run/configured"
+  [ -s "$run/configured" ] || echo "$1" >"$run/configured"
   echo "$EPOCHREALTIME" >"$run/start"
   start_beside keep_manager
 }
@@ -81,7 +81,7 @@ start_manager() {
 keep_manager() {
   local pulse manager missed status
   trap '' HUP
-  unset PGHOSTADDR PGOPTIONS PGSERVICE
+  unset PGSERVICE # the driver would look for that service
   while true; do
     exec {pulse}< <(exec "$supd_db" "$manager_group" serve "$run" <&0)
     manager=$! missed=0

@@ -7,6 +7,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // Account is the database account with which the members replicate.
@@ -31,17 +33,28 @@ func (e Env) Get(name string) string {
 	return value
 }
 
-// Secret returns a variable, or the content of the file that NAME_FILE names.
+// Secret returns the content of the file that NAME_FILE names, or else the last value of the variable that is not empty. The entry
+// point has put the file's content there, because it may be readable only by root.
 func (e Env) Secret(name string) (string, error) {
-	path := e.Get(name + "_FILE")
-	if path == "" {
-		return e.Get(name), nil
+	var err error
+	if path := e.Get(name + "_FILE"); path != "" {
+		var content []byte
+		if content, err = os.ReadFile(path); err == nil {
+			return strings.TrimRight(string(content), "\n"), nil
+		}
+		err = fmt.Errorf("cannot read %s_FILE: %w", name, err)
 	}
-	content, err := os.ReadFile(path)
-	if err != nil {
-		return "", fmt.Errorf("cannot read %s_FILE: %w", name, err)
+
+	if value := Env(xslices.Filter(e, func(entry string) bool { return entry != name+"=" })).Get(name); value != "" {
+		return value, nil
 	}
-	return strings.TrimRight(string(content), "\n"), nil
+	return "", err
+}
+
+// over returns a request's variables on top of the manager's own. The agent's requests lack the secrets, which only the keeper reads.
+// supd's own variables describe one call, so their absence counts too.
+func (e Env) over(own Env) Env {
+	return append(xslices.Filter(own, func(entry string) bool { return !strings.HasPrefix(entry, "SUP_") }), e...)
 }
 
 // Call is one run of a command.
@@ -59,6 +72,8 @@ type Call struct {
 	store  *store
 	// outsiders has the hosts for the report.
 	outsiders []string
+	// published means that the report has been printed. supd reads it from the last line of the output.
+	published bool
 	progress  progressPrinter
 }
 
@@ -119,6 +134,9 @@ func (c *Call) Warn(format string, args ...any) {
 
 // Save writes the saved state now. A serial command needs it only before an action that a later command must know about.
 func (c *Call) Save() error { return c.store.save() }
+
+// TrySave is Save before an action that must also take place on a full disk. The resident process remembers the state anyway.
+func (c *Call) TrySave() { c.Tolerate(c.Save(), cannotSave) }
 
 // noteLineage passes a new lineage of the set's archive to the running server. Lineages sort by age.
 func (c *Call) noteLineage() error {

@@ -154,7 +154,9 @@ func (m *manager) serialize(ctx context.Context, call *Call, from caller, work f
 	defer m.watchCancellation(ctx)()
 
 	err = work()
-	call.Tolerate(m.store.save(), "cannot save the manager's state") // a full disk must not hide the server's status
+	if saveErr := m.store.save(); !call.published { // a report has said so before its last line
+		call.Tolerate(saveErr, cannotSave)
+	}
 	return err
 }
 

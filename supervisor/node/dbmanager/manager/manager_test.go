@@ -157,7 +157,7 @@ func TestARestoredSettingIsReportedUntilSupdHasIt(t *testing.T) {
 
 func TestARefusalDoesNotHideAFailedDisk(t *testing.T) {
 	t.Parallel()
-	call := &Call{RunDir: t.TempDir(), Stdout: io.Discard, shared: &sharedState{}}
+	call := &Call{RunDir: t.TempDir(), Stdout: io.Discard, Stderr: io.Discard, shared: &sharedState{}, store: &store{runDir: t.TempDir()}}
 	expect(t, "setup", WriteText(call.Path("configured"), call.Path("missing")), nil)
 	expect(t, "named refusal", call.PublishRefusal(t.Context(), Refusal{Word: RefusedLogin}, NewDisk()), nil)
 	err := call.PublishRefusal(t.Context(), Refusal{Word: RefusedOtherwise, Message: "IOERR"}, NewDisk())
@@ -167,11 +167,34 @@ func TestARefusalDoesNotHideAFailedDisk(t *testing.T) {
 func TestStatusSaysWhenItKeepsRunningWithoutTheManager(t *testing.T) {
 	t.Parallel()
 	var output strings.Builder
-	call := &Call{Stdout: &output, shared: &sharedState{Unmanaged: Timer{Since: -time.Hour, Value: "true"}}}
+	call := &Call{Stdout: &output, store: &store{runDir: t.TempDir()}, shared: &sharedState{Unmanaged: Timer{Since: -time.Hour, Value: "true"}}}
 	err := errors.Join(call.Publish(Report{"a=1", "b=2"}), call.Publish(Report{"a=1", "notice=own"}), call.Publish(Report{"refusing=busy"}))
 	call.resident = true
 	expect(t, "error", errors.Join(err, call.Publish(Report{"a=1", "b=2"})), nil)
 	expect(t, "reports", output.String(), "a=1 b=2 notice=no-manager\na=1 notice=own\nrefusing=busy\na=1 b=2\n")
+}
+
+func TestTheReportStaysTheLastLineIfTheStateCannotBeSaved(t *testing.T) {
+	t.Parallel()
+	m := newManager(fakeDatabase(map[string]Command{"status": func(_ context.Context, call *Call) error {
+		call.store.runDir = call.Path("missing")
+		return call.Publish(Report{"a=1"})
+	}}), t.TempDir())
+
+	var output strings.Builder
+	expect(t, "status", m.run(t.Context(), wire.Request{Command: "status"}, caller{stdout: &output, stderr: &output}), 0)
+	expect(t, output.String(), strings.Contains(output.String(), cannotSave) && strings.HasSuffix(output.String(), "\na=1\n"), true)
+}
+
+func TestARequestUsesTheSecretsOfTheManager(t *testing.T) {
+	t.Parallel()
+	own := Env{"A=own", "B=own", "C=own", "SUP_REPLICA_IPS=x"}
+	env := Env{"B=", "B_FILE=" + filepath.Join(t.TempDir(), "unreadable"), "C=new"}.over(own)
+	for name, want := range map[string]string{"A": "own", "B": "own", "C": "new"} {
+		got, err := env.Secret(name)
+		expect(t, name, fmt.Sprint(got, err), want+"<nil>")
+	}
+	expect(t, "replicas", parseReplicas(env).Known, false)
 }
 
 func TestTimers(t *testing.T) {

@@ -29,7 +29,7 @@ func (r Report) String() string { return strings.Join(r, " ") }
 func (c *Call) NoteWeakened(setting string) {
 	c.Say("restoring %s, which failover depends on", setting)
 	c.shared.Weakened = weakening{Setting: setting}
-	c.Tolerate(c.Save(), "cannot record the weakened setting")
+	c.TrySave()
 }
 
 // NameOutsiders adds to the report the hosts of clients that are not members, but can acknowledge commits. They stay
@@ -41,7 +41,10 @@ func (c *Call) NameOutsiders(hosts ...string) {
 }
 
 // BeginGrace must precede the promotion of a member that is not the primary yet.
-func (c *Call) BeginGrace() { c.shared.PromotedAt = boottime.Now() }
+func (c *Call) BeginGrace() {
+	c.shared.PromotedAt = boottime.Now()
+	c.TrySave()
+}
 
 // GateMayOpen reports whether the members keep up, or the primary is new and has not had a replica.
 func (c *Call) GateMayOpen(membersKeepUp bool) bool {
@@ -74,6 +77,9 @@ func (c *Call) PublishWithoutRepairs(report Report) error {
 	if len(c.outsiders) > 0 {
 		report.Add("weakened", "outside-replica:"+strings.Join(c.outsiders, ","))
 	}
+
+	c.TrySave() // a full disk must not hide the server's status
+	c.published = true
 	_, err := fmt.Fprintln(c.Stdout, report)
 	return err
 }

@@ -127,6 +127,7 @@ func (r *resident) handle(ctx context.Context, request wire.Request, from *wire.
 	if r.database.Serial[request.Command] != nil {
 		defer r.attend()()
 	}
+	request.Env = Env(request.Env).over(r.process.Env)
 	return r.run(ctx, request, caller{stdout: from.Stdout(), stderr: from.Stderr(), confirm: from.Confirm})
 }
 

@@ -19,6 +19,8 @@ const (
 	stateFile = "manager.json"
 	// startFile has a value that the entry point changes at each start of the server.
 	startFile = "start"
+
+	cannotSave = "cannot save the manager's state"
 )
 
 // savedState is the content of stateFile.

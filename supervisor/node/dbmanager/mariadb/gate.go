@@ -118,7 +118,7 @@ func (m *member) closeGate(ctx context.Context) error {
 	}
 
 	gate.Closing = true
-	m.Tolerate(m.Save(), "cannot record that the gate is closed")
+	m.TrySave()
 	err := m.run(ctx, "SET GLOBAL init_connect = CONCAT("+literal(closedGate)+", "+ownInitConnect()+")")
 	gate.Closed = err == nil
 	return err
@@ -133,9 +133,7 @@ func (m *member) refuseWrites(ctx context.Context) error {
 
 	m.Say("refusing writes, because only a replica outside the set acknowledges them")
 	m.server.Gate.ReadOnly = true
-	if err := m.Save(); err != nil {
-		return err
-	}
+	m.TrySave()
 	m.Tolerate(m.run(ctx, "SET STATEMENT lock_wait_timeout = 1 FOR SET GLOBAL read_only = 1"), "the next check tries again")
 	return nil
 }
@@ -145,6 +143,7 @@ func (m *member) openGate(ctx context.Context) error {
 		return nil
 	}
 	m.server.Gate.Closed = false
+	m.TrySave()
 
 	statements := []string{"SET GLOBAL init_connect = " + ownInitConnect()}
 	if m.server.Gate.ReadOnly {

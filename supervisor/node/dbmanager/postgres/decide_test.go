@@ -3,6 +3,8 @@ package postgres
 import (
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -316,4 +318,24 @@ func TestAReplicaSynchronizesOnlyWhileThereAreFailoverSlots(t *testing.T) {
 		expect(t, c.name, c.seen.needsSync(), c.sync)
 		expect(t, c.name, copiesNotice(c.seen), c.notice)
 	}
+}
+
+func TestWithoutAPrimaryNoServerIsAsked(t *testing.T) {
+	t.Parallel()
+	_, err := primaryConfig(&manager.Call{Env: manager.Env{"SUP_PRIMARY_IP=", "SUP_PRIMARY_PORT=", "REPLICATION_PASSWORD=x"}})
+	expect(t, "error", fmt.Sprint(err), "the set has no primary")
+}
+
+func TestAMissingCertificateInAVariableIsIgnored(t *testing.T) {
+	t.Setenv("PGSSLROOTCERT", t.TempDir()+"/ca.crt")
+	t.Setenv("PGSSLCERT", t.TempDir()+"/tls.crt")
+	_, err := primaryConfig(&manager.Call{Env: manager.Env{"SUP_PRIMARY_IP=127.0.0.1", "SUP_PRIMARY_PORT=1", "REPLICATION_PASSWORD=x"}})
+	expect(t, "error", err, nil)
+}
+
+func TestAnUnsupportedAuthenticationIsARefusal(t *testing.T) {
+	t.Parallel()
+	expect(t, "unknown mechanism", availabilityOf(asRefusal(errors.New("server does not support SCRAM"))), refused)
+	expect(t, "lost connection", availabilityOf(asRefusal(fmt.Errorf("login: %w", io.ErrUnexpectedEOF))), down)
+	expect(t, "no listener", availabilityOf(asRefusal(&net.OpError{Err: io.ErrClosedPipe})), down)
 }

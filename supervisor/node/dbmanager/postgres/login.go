@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"strings"
 	"time"
@@ -83,7 +84,7 @@ func (m *member) connectAs(ctx context.Context, user, database string) (*session
 	if err != nil {
 		return nil, err
 	}
-	config, err := newConfig("host=/ port=1 user=supd password=none sslmode=disable channel_binding=disable", superuserOptions)
+	config, err := newConfig("host=/ port=1 user=supd password=none sslmode=disable sslcertmode=disable channel_binding=disable require_auth=''", superuserOptions)
 	if err != nil {
 		return nil, err
 	}
@@ -99,9 +100,19 @@ func (m *member) connectAs(ctx context.Context, user, database string) (*session
 	case err == nil && s.refusal.Word == "" && database == "postgres":
 		m.kept.noteLogin()
 	case err != nil && serverError(err) == nil && ctx.Err() == nil:
-		err = cmp.Or(readEarlyError(ctx, lock.socket), err)
+		err = cmp.Or(readEarlyError(ctx, lock.socket), asRefusal(err))
 	}
 	return s, err
+}
+
+// asRefusal counts a failed login as a refusal if the connection has not failed. The server then demands an authentication that
+// the driver cannot provide.
+func asRefusal(err error) error {
+	_, isNetwork := errors.AsType[net.Error](err)
+	if isNetwork || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, fs.ErrNotExist) || pgconn.Timeout(err) {
+		return err
+	}
+	return &pgconn.PgError{Code: invalidAuthorization, Message: err.Error()}
 }
 
 // readEarlyError returns the error of a server that cannot start a process, or nil. That error precedes the client's first
@@ -229,11 +240,18 @@ func describe(err error) error {
 // primaryConfig returns the settings with which this member reaches the primary.
 func primaryConfig(call *manager.Call) (*pgconn.Config, error) {
 	ip, port := call.Primary()
+	if ip == "" {
+		return nil, errors.New("the set has no primary")
+	}
+
 	conninfo := "host=" + quoteConninfo(ip) + " port=" + quoteConninfo(port) + " password=none user=" + manager.Account
 	if call.RequiresTLS() {
-		conninfo += " sslmode=verify-full sslrootcert=" + quoteConninfo(call.Env.Get("SUP_TLS_DIR")+"/ca.crt")
+		conninfo += " sslmode=verify-full sslcertmode=disable sslrootcert=" + quoteConninfo(call.Env.Get("SUP_TLS_DIR")+"/ca.crt")
 	}
 	config, err := newConfig(conninfo, sessionOptions)
+	if err != nil && !call.RequiresTLS() { // like libpq, this ignores variables that name a missing certificate
+		config, err = newConfig(conninfo+" sslcertmode=disable sslrootcert=''", sessionOptions)
+	}
 	if err != nil {
 		return nil, err
 	}

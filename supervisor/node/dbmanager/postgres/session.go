@@ -39,6 +39,9 @@ type session struct {
 	refusal manager.Refusal
 	// prepared has the names of the prepared statements by their text.
 	prepared map[string]string
+	// defaults is the result of defaultsDigest when the session was first kept, and keptAt is when that was.
+	defaults string
+	keptAt   time.Duration
 }
 
 // run runs statements in one transaction, and returns the last row of the last one. It uses the simple protocol, which WAL
@@ -79,6 +82,19 @@ func readLastRow(result *pgconn.ResultReader) (row, error) {
 	return last, err
 }
 
+// defaultsDigest is a query for a value that changes with the settings of roles and databases, which a session reads only at its login.
+const defaultsDigest = "SELECT md5(string_agg(setting::text, ',' ORDER BY setdatabase, setrole)) FROM pg_db_role_setting setting"
+
+// isCurrent reports whether the session works, and has the settings that a new one would have. Its first call records them.
+func (s *session) isCurrent(ctx context.Context) bool {
+	const maxAge = time.Minute
+	digest, err := s.runPrepared(ctx, defaultsDigest)
+	if s.keptAt == 0 {
+		s.defaults, s.keptAt = digest.sole(), boottime.Now()
+	}
+	return err == nil && digest.sole() == s.defaults && boottime.Now()-s.keptAt < maxAge
+}
+
 func (s *session) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -106,7 +122,7 @@ func (k *keptSession) take() *session {
 // put keeps or closes a session.
 func (k *keptSession) put(s *session) {
 	k.mu.Lock()
-	if k.session == nil && s.refusal.Word == "" && k.facts.mayKeep(boottime.Now()) {
+	if k.session == nil && k.facts.mayKeep(boottime.Now()) {
 		k.session, s = s, nil
 	}
 	k.mu.Unlock()
@@ -153,9 +169,11 @@ func (m *member) observe(ctx context.Context, query string) (row, manager.Refusa
 
 func (m *member) useSession(ctx context.Context, use func(*session) (row, error)) (row, manager.Refusal, error) {
 	if s := m.kept.take(); s != nil {
-		if result, err := use(s); err == nil {
-			m.kept.put(s)
-			return result, manager.Refusal{}, nil
+		if s.isCurrent(ctx) {
+			if result, err := use(s); err == nil {
+				m.kept.put(s)
+				return result, manager.Refusal{}, nil
+			}
 		}
 		s.close() // a new session decides whether the server has failed
 	}
@@ -164,10 +182,11 @@ func (m *member) useSession(ctx context.Context, use func(*session) (row, error)
 	if err != nil {
 		return nil, manager.Refusal{}, err
 	}
+	isReusable := s.refusal.Word == "" && s.isCurrent(ctx)
 	result, err := use(s)
-	if err != nil {
+	if err != nil || !isReusable {
 		s.close()
-		return nil, s.refusal, err
+		return result, s.refusal, err
 	}
 	defer m.kept.put(s)
 	return result, s.refusal, nil

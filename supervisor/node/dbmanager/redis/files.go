@@ -39,6 +39,8 @@ const (
 	syncedExtentFile = "supd-extent"
 	// replicatedFile exists in the run directory while the primary has, or requires, a replica that it could overwrite.
 	replicatedFile = "replicated"
+	// writeFailedFile exists there from a failed write until the next rewrite. It is empty, so it needs no space on a full disk.
+	writeFailedFile = "write-failed"
 )
 
 func (m *member) logPath(name string) string { return filepath.Join(m.setup.log, name) }
@@ -145,15 +147,17 @@ func (m *member) checkFiles(ctx context.Context, seen info) (saved bool, err err
 	if saved, err = m.filesIntact(seen); err != nil {
 		return false, err
 	}
-	if reason := reasonToRewrite(seen, saved, m.state.WriteFailed); reason != "" {
+	if reason := reasonToRewrite(seen, saved, manager.Exists(m.Path(writeFailedFile))); reason != "" {
 		m.Say("%s, so the server rewrites it", reason)
 		if err := m.startRewrite(ctx); err != nil {
 			return false, err
 		}
-		m.state.WriteFailed = false
+		return saved, manager.Remove(m.Path(writeFailedFile))
 	}
 
-	m.state.WriteFailed = m.state.WriteFailed || seen.lastWriteFailed()
+	if seen.lastWriteFailed() {
+		m.Tolerate(manager.Touch(m.Path(writeFailedFile)), "cannot record that a write has failed")
+	}
 	return saved, nil
 }
 

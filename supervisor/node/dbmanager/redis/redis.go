@@ -16,21 +16,14 @@ import (
 	"supd/supervisor/node/dbmanager/manager"
 )
 
-// memberState survives a restart of the server in place.
-type memberState struct {
-	// WriteFailed means that the append-only file needs a rewrite, because a write to it has failed.
-	WriteFailed bool `json:"writeFailed"`
-}
-
 // serverState belongs to one run of the server.
 type serverState struct {
 	// Account is a digest of the definition of supd's account.
 	Account string `json:"account"`
 }
 
-// driver holds what outlives a command. Only serial commands use state and server.
+// driver holds what outlives a command. Only serial commands use server.
 type driver struct {
-	state   memberState
 	server  serverState
 	session *manager.Session[request, reply]
 	disk    manager.Disk
@@ -67,7 +60,7 @@ func New() manager.Database {
 		Concurrent:  map[string]manager.Command{"ready": command((*member).ready)},
 		Tend:        command((*member).tend),
 		Watch:       command((*member).syncExtent),
-		MemberState: &d.state,
+		MemberState: &struct{}{},
 		ServerState: &d.server,
 		Close:       d.session.Close,
 	}

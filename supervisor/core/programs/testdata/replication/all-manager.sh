@@ -72,14 +72,37 @@ postgres)
   }
   keeps_session() { run 0 ready && run 0 status && prints idle client 0 "SELECT state FROM pg_stat_activity WHERE application_name = 'supd'"; }
 
+  step "promote writes a checkpoint when it turns synchronous commit on"
+  sync=false promote 0
+  before=$(client 0 'SELECT pg_current_wal_lsn()')
+  promote 0
+  prints t client 0 "SELECT redo_lsn >= '$before' FROM pg_control_checkpoint()" || fail "commits may not be waiting yet"
+
+  step "the rule for supd_local is added only after a refused login"
+  fails grep supd_local 0/var/lib/postgresql/data/pg_hba.conf
+
+  step "the gate opens if the primary refuses supd's session"
+  run 1 detach
+  eventually reports 0 replicas=0
+  eventually gate_is_closed
+  client 0 'SET synchronous_commit = local; ALTER ROLE ALL SET session_preload_libraries = absent'
+  reports 0 refusing=error
+  without_library() { PGOPTIONS='-c session_preload_libraries= -c synchronous_commit=local' "$@"; }
+  without_library eventually prints 'ANY 1 (supd_replica)' client 0 'SHOW synchronous_standby_names'
+  without_library client 0 'ALTER ROLE ALL RESET ALL'
+  follow 1
+
   step "the kept session blocks no statement that needs the database postgres for itself"
   PGDATABASE=template1 checking client 0 'CREATE DATABASE copy TEMPLATE postgres'
 
-  step "nor does it take the last connection of an application, or hide a refusal"
-  eventually keeps_session
-  client 0 'ALTER ROLE ALL SET session_preload_libraries = absent'
-  eventually reports 0 refusing=error
-  PGOPTIONS='-c session_preload_libraries=' client 0 'ALTER ROLE ALL RESET ALL'
+  step "nor does it hide a changed default, or a refusal"
+  for change in default_transaction_read_only=on:blocked=read-only session_preload_libraries=absent:refusing=error; do
+    eventually keeps_session
+    client 0 "ALTER ROLE ALL SET ${change%%:*}"
+    reports 0 "${change#*:}"
+    PGOPTIONS='-c session_preload_libraries= -c default_transaction_read_only=off' client 0 'ALTER ROLE ALL RESET ALL'
+    lacks 0 "${change#*:}"
+  done
 
   step "nor does it hold up a shutdown that waits for all sessions"
   stop_signal=TERM checking stop 0
