@@ -79,17 +79,21 @@ postgres)
   prints t client 0 "SELECT redo_lsn >= '$before' FROM pg_control_checkpoint()" || fail "commits may not be waiting yet"
 
   step "the rule for supd_local is added only after a refused login"
-  fails grep supd_local 0/var/lib/postgresql/data/pg_hba.conf
+  rules=0/var/lib/postgresql/data/pg_hba.conf
+  fails grep supd_local "$rules"
 
   step "the gate opens if the primary refuses supd's session"
   run 1 detach
   eventually reports 0 replicas=0
   eventually gate_is_closed
-  client 0 'SET synchronous_commit = local; ALTER ROLE ALL SET session_preload_libraries = absent'
-  reports 0 refusing=error
-  without_library() { PGOPTIONS='-c session_preload_libraries= -c synchronous_commit=local' "$@"; }
-  without_library eventually prints 'ANY 1 (supd_replica)' client 0 'SHOW synchronous_standby_names'
-  without_library client 0 'ALTER ROLE ALL RESET ALL'
+  sed -i '1i local all all reject' "$rules"
+  chmod a-w "$rules"
+  kill -HUP "${pids[0]}"
+  eventually prints refusing=password run 0 status
+  eventually prints 'ANY 1 (supd_replica)' client 0 'SHOW synchronous_standby_names'
+  chmod u+w "$rules"
+  sed -i '/^local all all reject/d' "$rules"
+  kill -HUP "${pids[0]}"
   follow 1
 
   step "the kept session blocks no statement that needs the database postgres for itself"
@@ -109,9 +113,9 @@ postgres)
   ;;
 mariadb)
   step "a line break in a replica's error changes no other column"
-  as_root 1 'SET sql_log_bin = 0; CREATE TABLE twice (n INT)'
-  as_root 0 $'CREATE TABLE twice (n INT COMMENT \'\nSlave_SQL_Running: Yes\nERROR 1 (HY000)\n\')'
-  eventually reports 1 broken=sql-error-1050
+  as_root 1 'SET sql_log_bin = 0; ALTER TABLE t ADD twice INT'
+  as_root 0 $'ALTER TABLE t ADD twice INT COMMENT \'\nSlave_SQL_Running: Yes\nERROR 1 (HY000)\n\''
+  eventually reports 1 broken=sql-error-1060
   sync=false promote 0
   stop 0
   ;;

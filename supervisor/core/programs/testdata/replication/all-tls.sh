@@ -65,7 +65,7 @@ write
 complete 1
 [ "$(senders 2)" = "$before" ] || fail "the replica has reconnected"
 
-if [ "$image" = mariadb ]; then
+if [[ $image = mariadb && -z $released_members ]]; then # 0.4.0 restores neither
   step "each member restores the account for renewals, and the routines for copies"
   run 1 status
   as_root 2 'DROP USER supd_tls@localhost; DROP FUNCTION mysql.supd_backup_size; DROP PROCEDURE mysql.supd_backup'
