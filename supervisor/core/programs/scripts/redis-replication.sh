@@ -140,11 +140,12 @@ remove_saved_role() {
   sync "$1"
 }
 
-# account_rules prints the account's name and its ACL rules.
+# account_rules prints the account's name and its ACL rules. They omit SYNC, to which a replica falls back if a busy primary refuses
+# PSYNC. Such a replica would look healthy, but would have a wrong offset and never acknowledge a write.
 account_rules() {
   local hash
   hash=$(printf %s "$REPLICATION_PASSWORD" | sha256sum)
-  echo "$account on #${hash%% *} +sync +psync +replconf +ping +info +replicaof +config|get +config|set +acl|users +acl|getuser +bgrewriteaof +persist ~$account:probe"
+  echo "$account on #${hash%% *} +psync +replconf +ping +info +replicaof +config|get +config|set +acl|users +acl|getuser +bgrewriteaof +persist ~$account:probe"
 }
 
 before_server() {

@@ -27,7 +27,7 @@ const (
 
 	// sessionOptions override the user's defaults. A standby, for example, refuses every serializable transaction.
 	sessionOptions = `-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog -c role=none -c jit=off` +
-		` -c default_transaction_isolation=read\ committed`
+		` -c idle_session_timeout=0 -c default_transaction_isolation=read\ committed`
 	// superuserOptions make the login of a role fail if it is no longer a superuser.
 	superuserOptions = sessionOptions + " -c lc_messages=C"
 

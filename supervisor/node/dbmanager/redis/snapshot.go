@@ -80,7 +80,11 @@ func (s session) ask(words ...string) (line string, err error) {
 	if _, err := s.conn.Write(request); err != nil {
 		return "", err
 	}
+	return s.readLine()
+}
 
+// readLine skips the empty lines with which the server shows that it is alive.
+func (s session) readLine() (line string, err error) {
 	for line == "" && err == nil {
 		line, err = s.replies.ReadString('\n')
 		line = strings.TrimRight(line, "\r\n")
@@ -121,7 +125,7 @@ func (s session) introduce(user, password, info string) (memory int64, err error
 
 // sync copies a snapshot, which either follows its size or is enclosed in a random mark.
 func (s session) sync(file io.Writer) error {
-	line, err := s.ask("SYNC")
+	line, err := s.requestSnapshot()
 	mark, marked := strings.CutPrefix(line, "$EOF:")
 	size, sized := bulkSize(line)
 	code, _, _ := strings.Cut(line, " ")
@@ -141,6 +145,20 @@ func (s session) sync(file io.Writer) error {
 		return fmt.Errorf("cannot receive a snapshot from the server: %w. See the server's log", err)
 	}
 	return nil
+}
+
+// requestSnapshot returns the line that precedes the snapshot. supd's own account may only run PSYNC.
+func (s session) requestSnapshot() (string, error) {
+	line, err := s.ask("SYNC")
+	if err != nil || !strings.HasPrefix(line, "-NOPERM ") {
+		return line, err
+	}
+
+	line, err = s.ask("PSYNC", "?", "-1")
+	if err != nil || !strings.HasPrefix(line, "+FULLRESYNC ") {
+		return line, err
+	}
+	return s.readLine()
 }
 
 func bulkSize(line string) (size int64, ok bool) {

@@ -50,6 +50,18 @@ eventually reports 1 streaming=true
 end_rewrite 1
 eventually reports 1 streaming=true
 
+step "a replica whose PSYNC is refused, as by a busy primary, does not fall back to a link without acknowledgements"
+client 0 'ACL SETUSER supd_replication -psync' >/dev/null
+client 0 'CLIENT KILL TYPE replica' >/dev/null
+eventually grep 'Retrying with SYNC' 1/log
+has_answered() { client 0 'INFO commandstats' | grep '^cmdstat_sync:'; }
+eventually has_answered
+client 0 'ACL SETUSER supd_replication +psync' >/dev/null
+client 0 'INFO commandstats' | grep '^cmdstat_sync:calls=0,' || fail "the primary has accepted SYNC"
+acknowledges() { run 1 status && client 0 'INFO replication' | grep 'state=online,offset=[1-9]'; }
+eventually acknowledges
+eventually reports 1 streaming=true
+
 step "weakened settings are reported and restored"
 for change in 0:appendonly=no 0:min-replicas-to-write=0 1:appendonly=no 1:replica-read-only=no \
   0:min-replicas-max-lag=600 0:appendfsync=no 1:masterauth=other; do
