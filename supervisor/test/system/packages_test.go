@@ -194,6 +194,7 @@ func installCommit(t *testing.T, commit, layer string) {
 	t.Helper()
 	source := t.TempDir()
 	c := exec.Command("sh", "-ec", `rm -rf "$3"; git -C ../../.. archive "$1" | tar -x -C "$2"; make -s -C "$2" install DESTDIR="$3"`, "sh", commit, source, layer)
+	c.Env = append(os.Environ(), "GOFLAGS=-trimpath") // a release's Makefile would break the quotes in the current flags
 	if out, err := c.CombinedOutput(); err != nil {
 		t.Fatalf("make install of %s: %v: %s", commit, err, out)
 	}
