@@ -3,6 +3,7 @@ package pgarchive
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -25,11 +26,36 @@ func Store(ctx context.Context, call *archive.Call) error {
 	}
 
 	l := &lineage{Repository: repo, id: call.Args[0]}
+	if err := l.pushUnmarked(ctx, call.Getenv("PGDATA"), call.Args[1]); err != nil {
+		return err
+	}
 	err = l.push(ctx, call.Getenv("PGDATA"), call.Args[1])
 	if hasStatus(err, statusDuplicate) {
 		return archive.ExitStatus(statusDuplicate)
 	}
 	return err
+}
+
+// pushUnmarked stores the segment that precedes a file, if the server has not marked it for its archiver. A crash just after the
+// end of a segment causes that, and the server would archive the segment only when it is about to remove it.
+func (l *lineage) pushUnmarked(ctx context.Context, data, next string) error {
+	dir, name := filepath.Split(next)
+	info, err := os.Stat(next)
+	if err != nil || info.Size() == 0 || !catalog.IsSegmentName(name) {
+		return nil // pgBackRest reports a missing or empty file
+	}
+
+	timeline := catalog.History{Timeline: catalog.TimelineOf(name), SegmentSize: uint64(info.Size())}
+	previous := timeline.Name(timeline.Number(name) - 1)
+	status := filepath.Join(dir, "archive_status", previous)
+	if !archive.Exists(dir+previous) || archive.Exists(status+".ready") || archive.Exists(status+".done") {
+		return nil
+	}
+
+	if err := l.push(ctx, data, dir+previous); err != nil && !hasStatus(err, statusDuplicate) {
+		return err
+	}
+	return durable.WriteFile(status+".done", nil, 0o600)
 }
 
 // Find is the command with which a replica looks for a file. It fails without a problem if the primary has not stored it yet.
