@@ -36,26 +36,46 @@ func Store(ctx context.Context, call *archive.Call) error {
 	return err
 }
 
-// pushUnmarked stores the segment that precedes a file, if the server has not marked it for its archiver. A crash just after the
-// end of a segment causes that, and the server would archive the segment only when it is about to remove it.
+// pushUnmarked stores the segment that precedes a file, if the server has not marked it for its archiver.
 func (l *lineage) pushUnmarked(ctx context.Context, data, next string) error {
-	dir, name := filepath.Split(next)
-	info, err := os.Stat(next)
-	if err != nil || info.Size() == 0 || !catalog.IsSegmentName(name) {
-		return nil // pgBackRest reports a missing or empty file
-	}
-
-	timeline := catalog.History{Timeline: catalog.TimelineOf(name), SegmentSize: uint64(info.Size())}
-	previous := timeline.Name(timeline.Number(name) - 1)
-	status := filepath.Join(dir, "archive_status", previous)
-	if !archive.Exists(dir+previous) || archive.Exists(status+".ready") || archive.Exists(status+".done") {
-		return nil
-	}
-
-	if err := l.push(ctx, data, dir+previous); err != nil && !hasStatus(err, statusDuplicate) {
+	previous, err := unmarkedBefore(next)
+	if err != nil || previous == "" {
 		return err
 	}
-	return durable.WriteFile(status+".done", nil, 0o600)
+
+	dir := filepath.Dir(next)
+	if err := l.push(ctx, data, filepath.Join(dir, previous)); err != nil && !hasStatus(err, statusDuplicate) {
+		return err
+	}
+	return durable.WriteFile(filepath.Join(dir, "archive_status", previous+".done"), nil, 0o600)
+}
+
+// unmarkedBefore returns the name of the segment that precedes a file in its history, if that segment has no archive status, and
+// otherwise "". A switch completes a segment before the server marks it. After a crash at that moment, or after the promotion of a
+// replica that has not received the segment's padding, the server would archive it only when it is about to remove it.
+func unmarkedBefore(next string) (string, error) {
+	dir, name := filepath.Split(next)
+	info, err := os.Stat(next)
+	if err != nil || !catalog.IsSegmentName(name) {
+		return "", nil // pgBackRest reports a missing file
+	}
+
+	timeline := catalog.TimelineOf(name)
+	text, err := readOptional(dir + timeline.HistoryFile())
+	if err != nil {
+		return "", err
+	}
+	history, err := catalog.ParseHistory(timeline, uint64(info.Size()), string(text))
+	if err != nil {
+		return "", nil // the check reports a damaged file or history, which must not hold up the later files
+	}
+
+	previous := history.Name(history.Number(name) - 1)
+	status := filepath.Join(dir, "archive_status", previous)
+	if !archive.Exists(dir+previous) || archive.Exists(status+".ready") || archive.Exists(status+".done") {
+		return "", nil
+	}
+	return previous, nil
 }
 
 // Find is the command with which a replica looks for a file. It fails without a problem if the primary has not stored it yet.
