@@ -3,6 +3,7 @@ package render
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -37,10 +38,10 @@ func listenAsManager(t *testing.T, path string) {
 	})
 	serving.Go(func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			wire.Answer(t.Context(), conn, func(_ context.Context, request wire.Request, caller *wire.Caller) int {
-				caller.Stdout().Write([]byte(request.Command + request.Env[0] + strings.Repeat("x", 1<<20)))
+			_ = wire.Answer(t.Context(), conn, func(_ context.Context, request wire.Request, caller *wire.Caller) int {
+				fmt.Fprint(caller.Stdout(), request.Command+request.Env[0]+strings.Repeat("x", 1<<20))
 				return 3
-			})
+			}) // the caller's result shows a failure
 		}
 	})
 }

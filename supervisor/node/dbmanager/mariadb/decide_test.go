@@ -215,8 +215,13 @@ func TestTheLogIsComparedAfterAUserHasStoppedOrStartedTheReplica(t *testing.T) {
 	gaps := newGapCounter("0-1-4,0-5-9,0-2-3", "0-1-7,1-1-1", "5")
 	expect(t, "before the events", gaps.missing, 4)
 	for _, e := range []event{
-		{"Gtid", "1", "BEGIN GTID 0-1-4"}, {"Gtid", "1", "BEGIN GTID 0-1-5 cid=3"}, {"Gtid", "5", "GTID 0-5-6"}, {"Query", "1", "GTID 0-1-6"},
-		{"Gtid", "1", "GTID 0-1-7"}, {"Gtid", "1", "GTID 1-1-1"}, {"Gtid", "1", "GTID 0-1-8"},
+		{"Gtid", "1", "BEGIN GTID 0-1-4"},
+		{"Gtid", "1", "BEGIN GTID 0-1-5 cid=3"},
+		{"Gtid", "5", "GTID 0-5-6"},
+		{"Query", "1", "GTID 0-1-6"},
+		{"Gtid", "1", "GTID 0-1-7"},
+		{"Gtid", "1", "GTID 1-1-1"},
+		{"Gtid", "1", "GTID 0-1-8"},
 	} {
 		gaps.add(e)
 	}
