@@ -25,26 +25,33 @@ func BenchmarkChecks(b *testing.B) {
 		benchtest.CompareIn(b, "checks", what, unit, ours, benchtest.Series{Name: "Patroni", Values: theirs})
 	}
 	compare("Manager, commands and server", "ms of CPU time each second", ours.checks, theirs.checks)
-	compare("The same with daemon and keeper, or with etcd", "ms of CPU time each second", ours.all, theirs.all)
-	compare("Processes started", "each second", ours.started, theirs.started)
+	compare("Of that, the manager", "ms of CPU time each second", ours.manager, theirs.manager)
+	benchtest.CompareIn(b, "checks", "Of that, the check for data outside the volume", "ms of CPU time each second", ours.commands)
+	compare("The first row with daemon and keeper, or with etcd", "ms of CPU time each second", ours.all, theirs.all)
+	benchtest.CompareIn(b, "checks", "Processes started", "each second", ours.started)
 	compare("Private memory of the manager", "MiB", ours.memory, theirs.memory)
 }
 
 // idleHosts has a measurement for each host.
-type idleHosts struct{ checks, all, started, memory []float64 }
+type idleHosts struct{ checks, all, manager, commands, started, memory []float64 }
 
-// idleScript prints the ticks of CPU time that a host's processes use in $2 seconds, first without and then with the coordinator's
-// own. It also prints the IDs that the kernel has assigned meanwhile, and the private KiB of the process named $1.
-const idleScript = `ticks() {
-	cat /proc/[0-9]*/stat 2>/dev/null | awk '{ name = $2; sub(/.*\) /, ""); own = $12 + $13; all += own + $14 + $15 }
-		name ~ /^\((supd|supd-keeper|etcd)\)$/ { coordinator += own } END { print all - coordinator, all }'
+// idleScript prints the ticks of CPU time that a host's processes use in $2 seconds: without the coordinator's own, with them, those of
+// the process named $1, and those of the keeper's commands. It then prints the IDs that the kernel has assigned meanwhile, and the private
+// KiB of that process.
+const idleScript = `manager=$1
+ticks() {
+	cat /proc/[0-9]*/stat 2>/dev/null | awk -v manager="($manager)" '
+		{ name = $2; sub(/.*\) /, ""); own = $12 + $13; children = $14 + $15; all += own + children }
+		name ~ /^\((supd|supd-keeper|etcd)\)$/ { coordinator += own; commands += children }
+		name == manager { managing += own }
+		END { print all - coordinator, all, managing + 0, commands + 0 }'
 }
 before=$(ticks)
-read -r first </proc/sys/kernel/ns_last_pid
+first=$(cat /proc/sys/kernel/ns_last_pid)
 sleep "$2"
-read -r last </proc/sys/kernel/ns_last_pid
-echo "$before $(ticks)" | awk -v started=$((last - first - 1)) '{ print $3 - $1, $4 - $2, started }'
-awk '/^Anonymous:/ { print $2 }' "/proc/$(pgrep -ox "$1")/smaps_rollup"`
+last=$(cat /proc/sys/kernel/ns_last_pid)
+echo "$before $(ticks)" | awk -v started=$((last - first - 2)) '{ print $5 - $1, $6 - $2, $7 - $3, $8 - $4, started }'
+awk '/^Anonymous:/ { print $2 }' "/proc/$(pgrep -ox "$manager")/smaps_rollup"`
 
 func (f *failoverBench) measureIdle(manager string) (costs idleHosts) {
 	const settle, seconds, msPerTick = 20 * time.Second, 30.0, 10
@@ -52,9 +59,9 @@ func (f *failoverBench) measureIdle(manager string) (costs idleHosts) {
 
 	for host := 1; host <= 3; host++ {
 		output, err := f.sh(host, fmt.Sprintf("set -- %s %.0f\n%s", manager, seconds, idleScript))
-		var checks, all, started, kib float64
+		var checks, all, managing, commands, started, kib float64
 		if err == nil {
-			_, err = fmt.Fscan(strings.NewReader(string(output)), &checks, &all, &started, &kib)
+			_, err = fmt.Fscan(strings.NewReader(string(output)), &checks, &all, &managing, &commands, &started, &kib)
 		}
 		if err != nil {
 			f.b.Fatal(err)
@@ -62,6 +69,8 @@ func (f *failoverBench) measureIdle(manager string) (costs idleHosts) {
 
 		costs.checks = append(costs.checks, checks*msPerTick/seconds)
 		costs.all = append(costs.all, all*msPerTick/seconds)
+		costs.manager = append(costs.manager, managing*msPerTick/seconds)
+		costs.commands = append(costs.commands, commands*msPerTick/seconds)
 		costs.started = append(costs.started, started/seconds)
 		costs.memory = append(costs.memory, kib/1024)
 	}
