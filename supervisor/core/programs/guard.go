@@ -68,7 +68,7 @@ func Guard(proc spec.Process) (guarded bool, command string) {
 	if RefusalFile(proc.Exec) == "" {
 		return false, ""
 	}
-	scripts := scriptsByDirectory(proc.Files)["${volume."+spec.ProgramScratch+"}/"+ScriptsPath(proc.Exec)+"/"]
+	scripts := scriptsOf(proc)
 	if e, unedited := editionOf(scripts); len(unedited) > 0 {
 		scripts = currentScripts()[e.variant]
 	}

@@ -85,11 +85,16 @@ func checksum(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byt
 // resolved relative includes from /etc/nginx, even for a configuration file in another directory.
 func (e edition) replaceable() bool { return e.release != uncheckedRelease || e.variant != "nginx" }
 
-// hasLibraries reports whether a process's libraries are those of this edition, given the checksums of its scripts.
-func (e edition) hasLibraries(sums map[string]string) bool {
-	differs := func(name string) bool { return sums[name] != e.sums[name] }
-	edited := func(name string) bool { return sums[name] != "" && differs(name) }
+// haveSameLibraries reports whether a process's libraries are those of a variant. Both maps have texts, or both have checksums.
+func haveSameLibraries(own, variant map[string]string) bool {
+	differs := func(name string) bool { return own[name] != variant[name] }
+	edited := func(name string) bool { return own[name] != "" && differs(name) }
 	return !slices.ContainsFunc(variantLibraries, differs) && !slices.ContainsFunc(optionalLibraries, edited)
+}
+
+// scriptsOf returns the texts of a process's own scripts, by name.
+func scriptsOf(proc spec.Process) map[string]string {
+	return scriptsByDirectory(proc.Files)["${volume."+spec.ProgramScratch+"}/"+ScriptsPath(proc.Exec)+"/"]
 }
 
 // scriptsByDirectory returns the texts of the Programs' scripts among a process's files, by directory and name. Each init
@@ -118,7 +123,7 @@ func editionOf(scripts map[string]string) (best edition, unedited []string) {
 	}
 
 	for _, e := range editions() {
-		if !e.hasLibraries(sums) {
+		if !haveSameLibraries(sums, e.sums) {
 			continue
 		}
 		var matches []string

@@ -15,7 +15,7 @@ const replicationCommand = "program-replication"
 
 // IsReplicationProbe reports whether p is the resolved readiness probe of a built-in Program in a set with failover.
 func IsReplicationProbe(p *spec.Probe) bool {
-	return p != nil && slices.Equal(p.Exec, []string{spec.ScriptDir + "/" + replicationCommand, "ready"})
+	return p != nil && ManagedCheck(p.Exec) == "ready"
 }
 
 // ManagedCheck returns the name under which supd-db runs a resolved status command or readiness probe, or "" for any other command.
@@ -33,14 +33,12 @@ func ManagedRunDir(proc spec.Process) string {
 	if proc.Replication == nil || RefusalFile(proc.Exec) == "" {
 		return ""
 	}
-	scripts := scriptsByDirectory(proc.Files)["${volume."+spec.ProgramScratch+"}/"+ScriptsPath(proc.Exec)+"/"]
+	scripts := scriptsOf(proc)
 	maps.Copy(scripts, replacementsOf(scripts))
 
 	for _, current := range currentScripts() {
-		isEdited := func(name string) bool { return scripts[name] != current[name] }
-		isAddedAndEdited := func(name string) bool { return scripts[name] != "" && isEdited(name) }
-		if current[replicationCommand] != "" && !isEdited(replicationCommand) &&
-			!slices.ContainsFunc(variantLibraries, isEdited) && !slices.ContainsFunc(optionalLibraries, isAddedAndEdited) {
+		hasCommand := current[replicationCommand] != "" && scripts[replicationCommand] == current[replicationCommand]
+		if hasCommand && haveSameLibraries(scripts, current) {
 			return path.Dir(RefusalFile(proc.Exec))
 		}
 	}
