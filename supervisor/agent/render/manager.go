@@ -36,8 +36,8 @@ func (rd Renderer) managerOf(proc spec.Process) Manager {
 	return Manager{base: rd.Scratch(spec.ProgramScratch), socket: filepath.Join(runDir, wire.Socket)}
 }
 
-// Check asks the manager for the result of a built-in check. The manager has the process's secrets already. If answered is false, the keeper must run the command: it is another
-// one, the member still runs older scripts, or its manager has failed. The command then works without the manager, and logs that.
+// Check asks the manager for the result of a built-in check. The manager has the process's secrets already. If answered is false, the
+// keeper must run the command: it is another one, the member still runs older scripts, or its manager has failed.
 func (m Manager) Check(ctx context.Context, run keeper.Run) (result keeper.RunResult, answered bool) {
 	command := programs.ManagedCheck(run.Argv)
 	if m.socket == "" || command == "" {

@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/node/dbmanager/manager"
 )
 
-// nobody is an account that does not exist.
-const nobody = "supd_disconnected"
+// absentAccount is an account that does not exist.
+const absentAccount = "supd_disconnected"
 
 // position adds up the sequence numbers of all domains in a list of GTIDs.
 func position(gtids string) (sum int64) {
@@ -49,7 +49,9 @@ func (l link) isStreaming() bool {
 }
 
 // isStopped reports whether the link needs a statement before it can stream.
-func (l link) isStopped() bool { return l.ioStopped() || l.sqlStopped() || l["Master_User"] == nobody }
+func (l link) isStopped() bool {
+	return l.ioStopped() || l.sqlStopped() || l["Master_User"] == absentAccount
+}
 
 func (l link) source() string { return l["Master_Host"] + ":" + l["Master_Port"] }
 
@@ -60,7 +62,9 @@ func (l link) readPosition() logPosition {
 }
 
 // usesFilePositions reports whether a user has turned GTIDs off. Each new connection then sets gtid_slave_pos to what was received.
-func (l link) usesFilePositions() bool { return l["Using_Gtid"] == "No" && l["Master_User"] != nobody }
+func (l link) usesFilePositions() bool {
+	return l["Using_Gtid"] == "No" && l["Master_User"] != absentAccount
+}
 
 // filters returns the settings that make a replica leave out changes.
 func (l link) filters() (text string) {

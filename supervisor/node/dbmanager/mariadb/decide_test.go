@@ -125,7 +125,7 @@ func TestWhyAReplicaIsBroken(t *testing.T) {
 		link   link
 		faults replicaFaults
 	}{
-		"":                  {link: streaming("Using_Gtid=No Master_User=" + nobody)},
+		"":                  {link: streaming("Using_Gtid=No Master_User=" + absentAccount)},
 		"replication-reset": {},
 		"skipped-changes":   {link: streaming(""), faults: replicaFaults{skipped: true}},
 		"other-primary":     {link: streaming("Master_Port=2")},

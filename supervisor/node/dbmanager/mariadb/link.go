@@ -86,7 +86,7 @@ func (m *member) applyBacklog(ctx context.Context) (link, error) {
 
 	if l.ioStopped() {
 		err := m.run(ctx, fmt.Sprintf("CHANGE MASTER TO master_use_gtid = no, master_user = '%s', master_delay = 0, relay_log_file = %s, relay_log_pos = %d",
-			nobody, literal(l["Relay_Log_File"]), row(l).number("Relay_Log_Pos")))
+			absentAccount, literal(l["Relay_Log_File"]), row(l).number("Relay_Log_Pos")))
 		if errorNumber(err) != 0 {
 			m.Say("the relay log is gone: %v", err)
 			return l, nil

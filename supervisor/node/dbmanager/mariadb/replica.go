@@ -73,7 +73,7 @@ func (m *member) readsDeletedLog(ctx context.Context, l link) bool {
 // resume undoes STOP SLAVE and RESET SLAVE. START SLAVE would discard the relay log, so the replica applies that log first.
 func (m *member) resume(ctx context.Context, l link) error {
 	m.NoteWeakened("replication")
-	if l["Master_User"] == nobody { // a user may have started the thread since the last call
+	if l["Master_User"] == absentAccount { // a user may have started the thread since the last call
 		if err := m.run(ctx, "STOP SLAVE IO_THREAD"); err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ const (
 	deniedFile = "denied"
 )
 
-// ready logs in anew, because the session would hide a server that accepts no new connections.
+// ready opens a new session, because the kept one would hide a server that accepts no new connections.
 func (m *member) ready(ctx context.Context) error {
 	data, err := m.DataDir()
 	if err != nil {

@@ -120,7 +120,7 @@ type stallRemedy int
 const (
 	renewSlot stallRemedy = iota
 	tryArchive
-	giveUp
+	reportBroken
 )
 
 // decideStalled takes the position of the primary's oldest WAL.
@@ -131,7 +131,7 @@ func decideStalled(position, primaryStart int64, hasUntriedArchive bool) stallRe
 	case hasUntriedArchive:
 		return tryArchive
 	}
-	return giveUp
+	return reportBroken
 }
 
 // replayFacts is the result of replayQuery.

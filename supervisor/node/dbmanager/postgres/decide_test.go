@@ -233,7 +233,7 @@ func TestAStalledReplicaIsDiagnosedEveryFifteenSeconds(t *testing.T) {
 
 	expect(t, "primary with the WAL", decideStalled(20, 20, true), renewSlot)
 	expect(t, "archive", decideStalled(20, 21, true), tryArchive)
-	expect(t, "no source", decideStalled(20, 21, false), giveUp)
+	expect(t, "no source", decideStalled(20, 21, false), reportBroken)
 
 	start, err := segmentStart("0000000100000002", 16<<20)
 	expect(t, "error", err, nil)

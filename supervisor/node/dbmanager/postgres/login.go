@@ -204,7 +204,7 @@ func (m *member) availability(err error) availability {
 	return availabilityOf(err)
 }
 
-// ready logs in anew, because a kept session would hide a server that accepts no new ones.
+// ready opens a new session, because a kept session would hide a server that accepts no new ones.
 func (m *member) ready(ctx context.Context) error {
 	// DROP DATABASE blocks new logins while it waits for the kept session.
 	const slowLogin = 500 * time.Millisecond

@@ -218,7 +218,7 @@ func (m *member) diagnose(ctx context.Context, position int64) string {
 		}
 	case tryArchive:
 		m.Tolerate(manager.WriteText(m.Path(timelineFile), wal["timeline"]), "cannot use the archive")
-	case giveUp:
+	case reportBroken:
 		stalled.Finding = walRemoved
 	}
 	return stalled.Finding
