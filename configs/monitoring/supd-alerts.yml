@@ -165,6 +165,23 @@ groups:
           summary: The TLS certificate of member {{ $labels.member }} has not been renewed.
           command: supctl describe member {{ $labels.member }} -n {{ $labels.namespace }}
 
+      # The delay ignores a burst of connections that one check has seen.
+      - alert: SupdDatabaseNearLimit
+        expr: supd_member_notice{notice=~"connections|memory|transaction-age|multixact-age"} == 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: The database of member {{ $labels.member }} is close to a limit at which it refuses clients or writes.
+          command: supctl status -n {{ $labels.namespace }}
+
+      - alert: SupdVacuumHeldBack
+        expr: supd_member_notice{notice=~"old-transaction|old-prepared-transaction"} == 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: A transaction on member {{ $labels.member }} has held back vacuum for more than an hour.
+          command: supctl status -n {{ $labels.namespace }}
+
       - alert: SupdProgramOutdated
         expr: supd_member_program_outdated == 1
         for: 1h

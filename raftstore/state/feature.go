@@ -96,6 +96,8 @@ const (
 	RestingOpenings
 	// ArchiveCatalogs lets a node report an archive's contents and the result of a restore, and a failed check report a window.
 	ArchiveCatalogs
+	// DatabaseNotices lets a node report ProgramReport.Notices.
+	DatabaseNotices
 
 	featureCount
 )
@@ -160,6 +162,7 @@ var features = [featureCount]struct {
 	ShellRecords:            {"Report members.seen.shells", unreleased},
 	RestingOpenings:         {"Report members.seen.shells", unreleased},
 	ArchiveCatalogs:         {"Report members.seen.backups.archive.contents", unreleased},
+	DatabaseNotices:         {"Report members.seen.program.notices", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -276,6 +276,7 @@ var addedFields = []addedField{
 	{"Report members.seen.backups.archive.damaged", droppable},
 	{"Report members.seen.backups.archive.warning", droppable},
 	{"Report members.seen.backups.archive.contents", droppable},
+	{"Report members.seen.program.notices", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

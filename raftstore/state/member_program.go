@@ -1,5 +1,10 @@
 package state
 
+import (
+	"iter"
+	"strings"
+)
+
 // ProgramReport is what a node has observed about a member's built-in Programs and images. Each path is the first of its kind. A
 // stopped member keeps its last report.
 type ProgramReport struct {
@@ -21,4 +26,45 @@ type ProgramReport struct {
 	InLayer string `json:"inLayer,omitempty"`
 	// KeptLayer is the path on the node of such data from an earlier start.
 	KeptLayer string `json:"keptLayer,omitempty"`
+	// Notices has a line for each condition of a running database that users should know about. No decision depends on them.
+	Notices NoticeList `json:"notices,omitempty"`
+}
+
+// NoticeList has one line for each notice: a word, and optionally a space and a detail. Every change is written to the log, so a
+// detail must not contain a figure that keeps changing.
+type NoticeList string
+
+// All returns the words and their details.
+func (l NoticeList) All() iter.Seq2[string, string] {
+	return func(yield func(word, detail string) bool) {
+		for line := range strings.Lines(string(l)) {
+			word, detail, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+			if !yield(word, detail) {
+				return
+			}
+		}
+	}
+}
+
+// With returns the list with another notice. detail must be one line, and may be empty.
+func (l NoticeList) With(word, detail string) NoticeList {
+	return l + NoticeList(strings.TrimSpace(word+" "+detail)+"\n")
+}
+
+// Has reports whether the list has a notice.
+func (l NoticeList) Has(word string) bool {
+	for listed := range l.All() {
+		if listed == word {
+			return true
+		}
+	}
+	return false
+}
+
+// Notices returns the notices of a member that is meant to run, from its current epoch.
+func (m *Member) Notices() NoticeList {
+	if m.Desired != DesiredRun || m.Seen.Epoch != m.Epoch {
+		return ""
+	}
+	return m.Seen.Program.Notices
 }

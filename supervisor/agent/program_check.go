@@ -151,6 +151,9 @@ func (r *runtime) programReport(v *state.View, epoch uint64) (report state.Progr
 		report = seen.Program
 	}
 	report.Unchecked = r.program.failures >= maxProgramFailures && r.prepared != nil && len(r.prepared.programs) > 0
+	if !v.Supports(state.DatabaseNotices) {
+		report.Notices = ""
+	}
 
 	if report == (state.ProgramReport{}) || !v.Supports(state.ProgramReports) {
 		return state.ProgramReport{}

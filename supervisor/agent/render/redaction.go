@@ -249,6 +249,13 @@ func Redacted(r *redact.Redactor, obs state.Observation) state.Observation {
 	for _, text := range []*string{&obs.Program.AtRisk, &obs.Program.Kept, &obs.Program.Warning, &obs.Program.Archive} {
 		*text = RedactMessage(r, *text)
 	}
+
+	var notices state.NoticeList
+	for word, detail := range obs.Program.Notices.All() {
+		notices = notices.With(word, RedactMessage(r, detail))
+	}
+	obs.Program.Notices = notices
+
 	if obs.MayStop != nil {
 		consent := *obs.MayStop
 		consent.Message = RedactMessage(r, consent.Message)

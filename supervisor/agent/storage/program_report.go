@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -36,9 +37,10 @@ func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramR
 	warnings, warningsErr := programFiles(mb.renderer.Dir(), programs.WarningFile)
 	archive, archiveErr := programFiles(mb.renderer.Dir(), programs.ArchiveFile)
 	collations, collationsErr := programFiles(mb.renderer.Dir(), programs.CollationsFile)
+	notices, noticesErr := programFiles(mb.renderer.Dir(), programs.NoticesFile)
 	starts, keptErr := mb.keptStarts()
 	left, leftErr := mb.leftByEarlierServer()
-	if err := errors.Join(outsideErr, warningsErr, archiveErr, collationsErr, keptErr, leftErr); err != nil {
+	if err := errors.Join(outsideErr, warningsErr, archiveErr, collationsErr, noticesErr, keptErr, leftErr); err != nil {
 		return report, err
 	}
 
@@ -54,10 +56,27 @@ func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramR
 		}
 		report.Warning = cmp.Or(report.Warning, failure.OneLine(warning))
 		report.Archive = cmp.Or(report.Archive, failure.OneLine(archive[program.Process]))
+		report.Notices = addNotices(report.Notices, notices[program.Process])
 		report.OldScripts = report.OldScripts || mb.runsOldScripts(program)
 	}
 	err = mb.addLayers(&report)
 	return report, err
+}
+
+// maxNotices bounds the notices of a member, which can write anything to their file.
+const maxNotices = 16
+
+var noticeWord = regexp.MustCompile(`^[a-z][a-z-]{0,39}$`)
+
+// addNotices returns a list with the valid lines of a process's programs.NoticesFile that it lacks.
+func addNotices(list state.NoticeList, lines string) state.NoticeList {
+	for word, detail := range state.NoticeList(lines).All() {
+		hasRoom := strings.Count(string(list), "\n") < maxNotices
+		if hasRoom && noticeWord.MatchString(word) && !list.Has(word) {
+			list = list.With(word, failure.OneLine(detail))
+		}
+	}
+	return list
 }
 
 // addOutside adds the lines of a process's programs.OutsideFile to a report.

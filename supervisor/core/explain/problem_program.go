@@ -39,6 +39,7 @@ func (t *setTracer) addProgramReports() {
 		}
 
 		t.addLayerReports(m)
+		t.addNotices(m)
 		if m.Desired == state.DesiredRun {
 			t.addProgramWarnings(m)
 		}

@@ -33,6 +33,8 @@ const (
 	CollationsFile = "supd-collations"
 	// ArchiveFile exists while the server cannot use the repository of the set's archive. It has one line with the cause.
 	ArchiveFile = "supd-archive-problem"
+	// NoticesFile has the notices that supd-db has recorded about the running server, in the form of state.NoticeList.
+	NoticesFile = "supd-notices"
 )
 
 // CollationWarning precedes the content of CollationsFile in the warning of a member.

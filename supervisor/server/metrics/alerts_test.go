@@ -176,6 +176,8 @@ var incidents = []struct {
 	{"SupdMemberCertificateNotRenewed", series{"supd_member_certificate_failing": spell("0", "1")}},
 	{"SupdMemberCertificateNotRenewed", series{"supd_member_certificate_expiry_timestamp_seconds": "7776000x19 4000000x139 7776000x39"}},
 	{"", series{"supd_member_certificate_expiry_timestamp_seconds": "5184000x199"}}, // the renewal has just become due
+	{"SupdDatabaseNearLimit", series{`supd_member_notice{notice="connections"}`: spell("0", "1")}},
+	{"SupdVacuumHeldBack", series{`supd_member_notice{notice="old-transaction"}`: spell("0", "1")}},
 	{"SupdProgramOutdated", series{"supd_member_program_outdated": spell("0", "1")}},
 	{"SupdVolumeAlmostFull", series{"supd_volume_used_bytes": spell("89", "91"), "supd_volume_size_bytes": "100x199"}},
 	{"SupdDiskAlmostFull", series{"supd_pool_free_bytes": "4x199", "supd_pool_size_bytes": spell("50", "100")}},

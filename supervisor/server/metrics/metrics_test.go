@@ -61,6 +61,7 @@ func newStory() story {
 	seen := m.Seen
 	seen.Role, seen.Restarts = "primary", 4
 	seen.Certificate.ExpiresAt = servertest.Epoch.Add(spec.CertificateLifetime)
+	seen.Program.Notices = "connections\n"
 	n.See(m, seen)
 	n.Sicken("default", "web-1", "exit status 1")
 	n.SetStatus(func(r *explain.NodeReport) {

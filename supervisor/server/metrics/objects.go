@@ -98,6 +98,10 @@ func (s sink) members(n Node, namespaces []string) {
 			s.with("role", st.Role).gauge("supd_member_role", "1 for the member's current role, which comes from its role probe or from failover.", 1)
 		}
 
+		for word := range m.Notices().All() {
+			s.with("notice", word).gauge("supd_member_notice", "1 for each condition that the member's database reports, such as a limit that is near.", 1)
+		}
+
 		used := explain.MemberStats(n.View, m, n.Measured)
 		if used.Reason != "" {
 			continue

@@ -1,0 +1,100 @@
+package explain
+
+import (
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+)
+
+// notice describes a word that supd-db reports about a running database.
+type notice struct {
+	reason string
+	verb   verb
+	// message precedes the notice's detail, if it has one.
+	message, next string
+	// inspect is a command for the member's environment, or "". inspection says what it shows.
+	inspect, inspection string
+}
+
+func psql(query string) string {
+	return `sh -c 'psql -U "${POSTGRES_USER:-postgres}" postgres -c "` + query + `"'`
+}
+
+const (
+	endOldTransactions = "end old transactions and prepared transactions, and drop unused replication slots. Then run VACUUM in the oldest databases on the primary"
+	holdsBackVacuum    = ". Vacuum cannot remove the rows that have changed since it began, so tables and indexes grow and queries slow down"
+)
+
+// notices has the words that this version knows.
+var notices = map[string]notice{
+	"connections": {
+		reason:  "ConnectionsNearLimit",
+		verb:    verb{"has few connections left", "have few connections left"},
+		message: "clients have reached 90% of the server's limit for connections. At that limit, the server refuses new clients",
+		next: "make the applications' pools smaller, or raise max_connections (maxclients in Redis). " +
+			"This warning ends when less than 80% are in use",
+	},
+	"transaction-age": {
+		reason: "TransactionIDsNearLimit",
+		verb:   verb{"is running out of transaction IDs", "are running out of transaction IDs"},
+		message: "vacuum has not frozen the rows of a database for about a billion transactions or more. " +
+			"At about two billion, PostgreSQL refuses all writes",
+		next:       endOldTransactions,
+		inspect:    psql("SELECT datname, age(datfrozenxid) FROM pg_database ORDER BY 2 DESC"),
+		inspection: "shows the age of each database",
+	},
+	"multixact-age": {
+		reason: "MultixactIDsNearLimit",
+		verb:   verb{"is running out of multixact IDs", "are running out of multixact IDs"},
+		message: "vacuum has not frozen the rows of a database for about a billion multixacts or more. " +
+			"At about two billion, PostgreSQL refuses the statements that share a row lock, such as checks of foreign keys",
+		next:       endOldTransactions,
+		inspect:    psql("SELECT datname, mxid_age(datminmxid) FROM pg_database ORDER BY 2 DESC"),
+		inspection: "shows the multixact age of each database",
+	},
+	"old-transaction": {
+		reason:     "OldTransaction",
+		verb:       verb{"has a transaction that holds back vacuum", "have transactions that hold back vacuum"},
+		message:    "a transaction has been open for more than an hour" + holdsBackVacuum,
+		next:       "let the transaction finish, or end it with SELECT pg_terminate_backend(PID). To prevent this, set idle_in_transaction_session_timeout",
+		inspect:    psql("SELECT pid, datname, usename, state, xact_start FROM pg_stat_activity ORDER BY xact_start LIMIT 5"),
+		inspection: "shows the oldest transactions",
+	},
+	"old-prepared-transaction": {
+		reason:  "OldPreparedTransaction",
+		verb:    verb{"has a prepared transaction that holds back vacuum", "have prepared transactions that hold back vacuum"},
+		message: "a transaction was prepared more than an hour ago, and still holds its locks" + holdsBackVacuum,
+		next: "a restart does not end it. Find out what its transaction manager has decided, " +
+			"then run COMMIT PREPARED or ROLLBACK PREPARED with its ID in its database",
+		inspect:    psql("SELECT gid, database, owner, prepared FROM pg_prepared_xacts ORDER BY prepared"),
+		inspection: "shows the prepared transactions",
+	},
+	"memory": {
+		reason:  "MemoryNearLimit",
+		verb:    verb{"is close to maxmemory", "are close to maxmemory"},
+		message: "the server has reached 90% of maxmemory, and its maxmemory-policy lets it evict no key. At that limit, it refuses writes",
+		next: "raise maxmemory, or delete keys. If the data is a cache, choose a policy such as allkeys-lru. " +
+			"This warning ends when less than 80% is in use",
+	},
+}
+
+// addNotices lists the notices of a member's database. It skips the words of later versions.
+func (t *setTracer) addNotices(m *state.Member) {
+	for word, detail := range m.Notices().All() {
+		n, known := notices[word]
+		if !known {
+			continue
+		}
+
+		t.addProgramMember(m, n.reason, func(p *problem) {
+			p.verb, p.Message, p.Next = n.verb, n.message, n.next
+			if detail != "" {
+				p.Message += ": " + detail
+			}
+			if n.inspect == "" {
+				p.offer(t.command("describe member " + m.Name()))
+				return
+			}
+			p.Remedies = append(p.Remedies, api.Remedy{Command: t.command("exec "+m.Name()) + " -- " + n.inspect, Effect: n.inspection})
+		})
+	}
+}
