@@ -124,5 +124,7 @@ func Commands() []Command {
 		&PutImage{},
 		&DeleteImage{},
 		&SetMoveDowntime{},
+		&RequestReload{},
+		&UndoReload{},
 	}
 }

@@ -98,6 +98,8 @@ const (
 	ArchiveCatalogs
 	// DatabaseNotices lets a node report ProgramReport.Notices.
 	DatabaseNotices
+	// Reloads lets running members load new files, secrets and settings.
+	Reloads
 
 	featureCount
 )
@@ -163,6 +165,7 @@ var features = [featureCount]struct {
 	RestingOpenings:         {"Report members.seen.shells", unreleased},
 	ArchiveCatalogs:         {"Report members.seen.backups.archive.contents", unreleased},
 	DatabaseNotices:         {"Report members.seen.program.notices", unreleased},
+	Reloads:                 {"Report members.seen.reload", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

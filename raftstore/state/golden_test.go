@@ -223,7 +223,8 @@ func story() []state.Command {
 	all = append(all, retainedMoveStory(all)...)
 	all = append(all, upgradeStory()...)
 	all = append(all, imageStory()...)
-	return append(all, slowMoveStory(all)...)
+	all = append(all, slowMoveStory(all)...)
+	return append(all, reloadStory(all)...)
 }
 
 // unnumbered returns a definition that omits the number of replicas, and has a minReady of zero.

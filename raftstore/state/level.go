@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strings"
 
 	"supd/supervisor/spec"
@@ -277,6 +278,12 @@ var addedFields = []addedField{
 	{"Report members.seen.backups.archive.warning", droppable},
 	{"Report members.seen.backups.archive.contents", droppable},
 	{"Report members.seen.program.notices", droppable},
+	{"PutSet spec.settings", required},
+	{"PutSet spec.access", required},
+	{"PutSet spec.logins", required},
+	{"PutSet spec.databases", required},
+	{"PutSet template.configuration", required},
+	{"Report members.seen.reload", droppable},
 }
 
 // orFirst raises l to the Level of the first release.
@@ -334,6 +341,9 @@ func (v *View) Fit(c Command) (Command, *spec.Error) {
 	}
 	if a, ok := c.(*PutAccount); ok && a.Role == spec.RoleMetrics && !v.Supports(MetricsRole) {
 		return nil, tooOld(fields, c, "role=metrics") // an older node would refuse the entry, and lack the account
+	}
+	if p, ok := c.(*PutSet); ok && slices.ContainsFunc(p.Template.Processes, spec.OnReload.In) && !v.Supports(Reloads) {
+		return nil, tooOld(fields, c, "spec.processes.hooks."+spec.HookOnReload) // an older node would name the revision differently
 	}
 
 	if p, ok := c.(*PutSet); ok && !v.Supports(ZeroMinReady) && p.Spec.MinReady != nil && *p.Spec.MinReady == 0 {

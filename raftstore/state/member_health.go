@@ -82,6 +82,8 @@ func (v *View) Healthy(m *Member) (ok bool, reason, message string) {
 		return false, cmp.Or(m.Seen.Reason, spec.ReasonNotReady), cmp.Or(m.Seen.Message, "the readiness probe is failing")
 	case m.Seen.Dying():
 		return false, spec.ReasonCrashLoop, fmt.Sprintf("the member keeps crashing (restart count %d%s)", m.Seen.Restarts, describeLastExit(m))
+	case m.IsReloading() && m.Seen.Reason == "":
+		return false, spec.ReasonReloading, "the member is reloading"
 	case m.Trying && m.Seen.Reason == "":
 		return false, spec.ReasonProbesUntried, "the updated probes have not passed yet"
 	case !m.Seen.Steady:
@@ -165,7 +167,7 @@ func (s *Set) RestartsForChange(m *Member) bool {
 }
 
 // Follows reports whether the rollout still has to update m and can do so without a restart, because the revisions
-// differ only in probes and other settings that can be applied to a running member.
+// differ only in probes, reloaded files and other settings that can be applied to a running member.
 func (s *Set) Follows(m *Member) bool {
 	if m.Epoch == 0 || s.RestartDue(m) {
 		return false

@@ -3,14 +3,35 @@ package state
 import "supd/supervisor/spec"
 
 // nameRevision returns the name of the set's revision with this template. A revision that differs from another only in
-// startup, readiness or liveness probes gets that one's name plus five characters.
-func (t *tx) nameRevision(ns, set string, tpl spec.Template) string {
-	start, tried := t.startName(ns, set, tpl), tpl.ProbesHash()
-	first := t.Revision(ns, set, start)
-	if t.Revision(ns, set, start+tried) != nil || (first != nil && first.Template.ProbesHash() != tried) {
-		return start + tried
+// startup, readiness or liveness probes, or in what a reload delivers, gets that one's name plus five characters.
+func (t *tx) nameRevision(s *Set, tpl spec.Template) string {
+	ns, set := s.Meta.Namespace, s.Meta.Name
+	start := t.reloadedStart(s, tpl)
+	isReloaded := start != ""
+	if !isReloaded {
+		start = t.startName(ns, set, tpl)
+	}
+
+	live, first := tpl.LiveHash(start), t.Revision(ns, set, start)
+	if isReloaded || t.Revision(ns, set, start+live) != nil || (first != nil && first.Template.LiveHash(start) != live) {
+		return start + live
 	}
 	return start
+}
+
+// reloadedStart returns the prefix of the newest revision from which a member can reach the template without a restart, if
+// that prefix comes from files with other contents. Otherwise it returns "".
+func (t *tx) reloadedStart(s *Set, tpl spec.Template) string {
+	for _, r := range t.History(s) {
+		if _, ok := tpl.ReloadFrom(r.Template); !ok || r.Template.Notified() != tpl.Notified() {
+			continue
+		}
+		if start := spec.StartOf(r.Hash); start != tpl.Hash() && start != tpl.NotifiedHash() {
+			return start
+		}
+		break
+	}
+	return ""
 }
 
 // startName returns the prefix shared by all revisions that a member can move between without a restart. It is the
@@ -27,8 +48,9 @@ func (t *tx) startName(ns, set string, tpl spec.Template) string {
 	return start
 }
 
-// FollowRevision moves a running member to another revision that needs no restart. The member is not steady until all
-// probes of that revision have passed, so the next member waits. Planned.
+// FollowRevision moves a running member to another revision that needs no restart, and orders the reload that this
+// takes. If a reload is due anyway, Revision may be the member's own. The member is not steady until the reload and all probes
+// of that revision have passed, so the next member waits. Planned.
 type FollowRevision struct {
 	Namespace    string `json:"namespace"`
 	Set          string `json:"set"`
@@ -41,7 +63,7 @@ type FollowRevision struct {
 }
 
 func (c *FollowRevision) traits() Traits {
-	return Traits{Kind: "FollowRevision", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will switch to the updated probes"}
+	return Traits{Kind: "FollowRevision", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will be updated without a restart"}
 }
 
 func (c *FollowRevision) apply(t *tx) *spec.Error {
@@ -51,10 +73,15 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 	}
 
 	s := t.Set(c.Namespace, c.Set)
-	switch {
-	case s == nil || s.Meta.Generation != c.IfSet || s.Deleting || s.Paused != nil:
+	if s == nil || s.Meta.Generation != c.IfSet || s.Deleting || s.Paused != nil || s.FailedReload != nil {
 		return stale("statefulset %s was modified concurrently", c.Set)
-	case old.Desired != DesiredRun || !s.Follows(old) || s.DesiredRevision(old.Ordinal) != c.Revision || t.Revision(c.Namespace, c.Set, c.Revision) == nil:
+	}
+
+	switches := s.Follows(old) && s.DesiredRevision(old.Ordinal) == c.Revision
+	reloadsOnly := old.ReloadDue() && old.Revision == c.Revision
+	work, needsNoRestart := t.ReloadTo(old, c.Revision)
+	isPossible := old.Desired == DesiredRun && needsNoRestart && t.Revision(c.Namespace, c.Set, c.Revision) != nil
+	if !isPossible || !(switches || reloadsOnly) {
 		return stale("member %s no longer needs to switch to revision %s", old.Name(), c.Revision)
 	}
 	if !old.Flapping() { // a flapping member does not count against the budget
@@ -64,13 +91,23 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 	}
 
 	m := *old
-	m.Revision, m.Generation = c.Revision, t.Index
-	m.Probes = t.Index
-	m.Trying = true
-	m.Seen.Steady = false
+	m.Revision = c.Revision
+	m.Reload, m.ReloadRequested = t.newReload(old, work), false
+	t.beginTrial(&m)
 	t.saveMember(&m)
+	if m.Reload != nil {
+		t.event(m.Namespace, "member/"+m.Name(), spec.ReasonReloading, "reloading with revision %s", m.Revision)
+		return nil
+	}
 	t.event(m.Namespace, "member/"+m.Name(), "Followed", "switched to the probes of revision %s without a restart", m.Revision)
 	return nil
+}
+
+// beginTrial makes a running member prove its new probes or files.
+func (t *tx) beginTrial(m *Member) {
+	m.Generation, m.Probes = t.Index, t.Index
+	m.Trying = true
+	m.Seen.Steady = false
 }
 
 // tryProbes evaluates the report of a member whose probes have changed. The member becomes steady once all of them have
@@ -82,5 +119,10 @@ func (t *tx) tryProbes(m *Member) {
 		m.Seen.Steady = false
 	default:
 		m.Trying, m.ReadySince = false, t.now
+		if m.Reload != nil {
+			passed := *m.Reload
+			passed.PassedAt = t.now
+			m.Reload = &passed
+		}
 	}
 }

@@ -102,7 +102,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 	case c.Why == WhyMove: // stopForMove checks the move
 	case c.Why == WhySwitchover && s.IsPrimary(old):
 	case c.Why == WhyRejoin && s.Spec.Failover != nil && !s.IsPrimary(old):
-	case !s.NeedsRestart(old):
+	case !s.NeedsRestart(old) && !t.cannotFollow(s, old):
 		return stale("member %s no longer needs a restart", old.Name())
 	}
 

@@ -183,6 +183,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 
 	t.saveMember(&m)
 	t.recordShells(old, &m)
+	t.retryWithNewSecrets(&m)
 	t.observationEvents(old, &m)
 	t.trimEvents(old, &m)
 	t.followReplication(&m, old.Report().Status)

@@ -76,7 +76,7 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 	tpl := s.shape(old, c.Template)
 	s.Revision = tpl.Hash()
 	if c.ProbeRevisions {
-		s.Revision = t.nameRevision(c.Namespace, c.Name, tpl)
+		s.Revision = t.nameRevision(old, tpl)
 	}
 
 	rev := t.Revision(c.Namespace, c.Name, s.Revision)
@@ -105,6 +105,7 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 	}
 	if s.Revision != old.Revision {
 		s.UpdatedAt, s.Rollback = t.now, nil
+		s.FailedReload = nil
 		t.event(c.Namespace, "statefulset/"+c.Name, "Updated", "template changed. Updating members from revision %s to %s", old.Revision, s.Revision)
 	} else {
 		t.event(c.Namespace, "statefulset/"+c.Name, "Configured", "definition changed. No member needs a restart")

@@ -67,5 +67,8 @@ func (v *View) Stalls(s *Set, now time.Time) (at time.Time, ever bool) {
 	if halt := s.Halted(); halt != nil && !s.Deleting {
 		return halt.At, true
 	}
+	if s.FailedReload != nil && !s.Deleting {
+		return s.FailedReload.At, true
+	}
 	return v.Moved(s, now).Add(s.ProgressDeadline()), true
 }

@@ -95,15 +95,16 @@ func (v *View) Previous(s *Set) *Revision {
 	return nil
 }
 
-// NextRevision returns the revision of a member's next start. A member keeps its revision while the rollout is paused,
-// if it is leaving, or if it is the primary of a halted rollout.
+// NextRevision returns the revision of a member's next start. A member keeps its revision while the rollout is paused
+// or a reload has failed, if it is leaving, or if it is the primary of a halted rollout.
 func (s *Set) NextRevision(m *Member) string {
+	isHeld := s.Paused != nil || s.FailedReload != nil
 	switch {
-	case m.Epoch != 0 && (s.Paused != nil || !s.Wants(m.Ordinal)):
+	case m.Epoch != 0 && (isHeld || !s.Wants(m.Ordinal)):
 		return m.Revision
 	case s.Halted() != nil && m.Epoch != 0 && m.Ordinal == s.Replication.Last:
 		return m.Revision
-	case s.Paused != nil && s.Current != "":
+	case isHeld && s.Current != "":
 		return s.Current
 	}
 	return s.DesiredRevision(m.Ordinal)
@@ -133,6 +134,9 @@ func (t *tx) requestRevision(s *Set, changed bool, why string) {
 	used := map[string]bool{s.Revision: true, s.Current: true}
 	for _, m := range t.SetMembers(s.Meta.Namespace, s.Meta.Name) {
 		used[m.Revision] = true
+		if m.Reload != nil {
+			used[m.Reload.From] = true
+		}
 	}
 	t.trimRevisions(s, used)
 }
@@ -237,6 +241,7 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	s.Spec = definition
 	s.Revision = r.Hash
 	s.UpdatedAt = t.now
+	s.FailedReload = nil
 	keepLongerRetention(old, &s)
 	if err := cmp.Or(t.checkFailoverChange(old, &s), checkArchiveSize(&s)); err != nil {
 		return err

@@ -38,7 +38,7 @@ func TestCommandsThatAFrozenClusterRefuses(t *testing.T) {
 	want := []string{
 		"AskHook", "BeginMove", "BeginRestore", "BeginRetainedMove", "BeginSnapshot", "CancelCopy", "ChooseOrigin", "DeleteMember", "DropMember", "DropSet", "EmptyVolume",
 		"FollowRevision", "KeepMember", "LetGo", "MarkFormed", "Place", "Promote", "ReleaseVolume", "RequestPrimary", "Reserve", "SetCurrent",
-		"SetReplication", "StartElection", "StartHeld", "StartMember", "StopMember", "SwitchVolumes", "TakeOver", "UndoRollout", "UpgradeDatabase",
+		"SetReplication", "StartElection", "StartHeld", "StartMember", "StopMember", "SwitchVolumes", "TakeOver", "UndoReload", "UndoRollout", "UpgradeDatabase",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("a frozen cluster refuses %q, want %q", got, want)

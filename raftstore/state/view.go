@@ -243,6 +243,8 @@ type Set struct {
 	Replication *Replication `json:"replication,omitempty"`
 	// Shells are those that a member has reported most recently. A member without a record of its own gets them.
 	Shells Shells `json:"shells,omitzero"`
+	// FailedReload is set while the reloads of the set are halted.
+	FailedReload *FailedReload `json:"failedReload,omitempty"`
 }
 
 // Replicas returns the desired number of members, or 0 if the set is being deleted.
@@ -324,6 +326,9 @@ type Member struct {
 	// or 0. Trying means that they have not all passed yet.
 	Probes uint64 `json:"probes,omitempty"`
 	Trying bool   `json:"trying,omitempty"`
+	// Reload is set if that entry also ordered a reload. ReloadRequested means that a user has requested another.
+	Reload          *Reload `json:"reload,omitempty"`
+	ReloadRequested bool    `json:"reloadRequested,omitempty"`
 	// WasAvailable means that the member has been healthy in its current epoch.
 	WasAvailable bool        `json:"wasAvailable,omitempty"`
 	Seen         Observation `json:"seen"`
@@ -412,6 +417,8 @@ type Observation struct {
 	Certificate spec.CertificateStatus `json:"certificate,omitzero"`
 	// Shells is set for the members that emulate an image.
 	Shells Shells `json:"shells,omitzero"`
+	// Reload is set for the running members that can reload.
+	Reload ReloadReport `json:"reload,omitzero"`
 }
 
 // Identity is the address and ports that an ordinal keeps even while it does not run. It lives as long as its set or

@@ -77,6 +77,7 @@ func (t Template) restartFields() Template {
 	c := t
 	c.Archive = t.Archive.location()
 	c.Images = nil
+	c.Configuration = nil
 	c.Processes = make([]Process, len(t.Processes))
 	for i, p := range t.Processes {
 		for _, k := range p.Probes() {

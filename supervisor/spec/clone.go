@@ -13,6 +13,7 @@ func (s StatefulSetSpec) Clone() StatefulSetSpec {
 	s.Archive = cloneArchive(s.Archive)
 	s.Restore = clonePtr(s.Restore)
 	s.TLS = cloneTLS(s.TLS)
+	s.setConfiguration(s.Configuration())
 	s.ProgressDeadline = clonePtr(s.ProgressDeadline)
 	s.RevisionHistoryLimit = clonePtr(s.RevisionHistoryLimit)
 	s.UpdateStrategy.RollingUpdate = clonePtr(s.UpdateStrategy.RollingUpdate)

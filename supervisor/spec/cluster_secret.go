@@ -169,7 +169,7 @@ func (s SecretSource) Ref(namespace string) (ref SecretRef, ok bool) {
 	return ref, err == nil
 }
 
-// SecretSources returns the sources of all secret variables and files in the template.
+// SecretSources returns the sources of all secret variables, files and passwords in the template.
 func (t Template) SecretSources() (out []SecretSource) {
 	for _, e := range t.Execs() {
 		for _, v := range e.Env {
@@ -185,7 +185,7 @@ func (t Template) SecretSources() (out []SecretSource) {
 			}
 		}
 	}
-	return out
+	return append(out, t.Configuration.passwordSources()...)
 }
 
 // SecretUse is a source that the cluster's secrets can satisfy.

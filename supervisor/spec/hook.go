@@ -19,7 +19,8 @@ type Hook struct {
 	// An HTTP request for supd to send instead of running a command. It succeeds if the response status is between 200
 	// and 399. Not supported for onJoin and position.
 	HTTP *HTTPGet `json:"http,omitempty"`
-	// A signal, such as SIGHUP, to send to the process instead of running a command. Supported only for onPeersChanged and onCertificate.
+	// A signal, such as SIGHUP, to send to the process instead of running a command. Supported only for onPeersChanged,
+	// onCertificate and onReload.
 	Signal string `json:"signal,omitempty"`
 	// The time limit for one attempt. Default: 10m, except for preStop, which uses the stop timeout of the process.
 	Timeout *Duration `json:"timeout,omitempty"`
@@ -41,6 +42,9 @@ const (
 	// Runs when supd has replaced the certificate in SUP_TLS_DIR of a running member, so that the process can load it. The
 	// hook waits until the process has started, and is retried until it succeeds.
 	HookOnCertificate = "onCertificate"
+	// Runs after supd has replaced the files of a running process. With this hook, a change to the contents of those files, or
+	// to the secrets that they come from, needs no restart. If the hook fails, supd restores the files and runs the hook again.
+	HookOnReload = "onReload"
 
 	// Runs before the first start of a member that joins a formed set, whether its volumes are new or reused. The hook is
 	// retried until it succeeds, and then the member starts.
@@ -80,6 +84,8 @@ const (
 	BeforeStop
 	// OnNewCertificate is when a running process has not loaded the member's current certificate.
 	OnNewCertificate
+	// OnReload is when the log has ordered a reload, and the files of a running process have been replaced.
+	OnReload
 )
 
 // hookTable lists the hooks in lifecycle order. Hooks of the same moment run in this order.
@@ -90,6 +96,7 @@ var hookTable = []hookRow{
 	{HookOnFormed, OnRequest},
 	{HookPeersChanged, OnNewPeers},
 	{HookOnCertificate, OnNewCertificate},
+	{HookOnReload, OnReload},
 	{HookPreStop, BeforeStop},
 	{HookOnLeave, OnRequest},
 	{HookAfterLeave, OnRequest},
@@ -195,6 +202,9 @@ func (t Template) LogNames() []string {
 				names = append(names, t.HookLog(p.Name, hook))
 			}
 		}
+	}
+	if t.Configuration != nil && len(t.Processes) > 0 {
+		names = append(names, t.HookLog(t.Processes[0].Name, ConfigureStep))
 	}
 	for _, b := range t.Backups() {
 		names = append(names, BackupLog(b.Name))

@@ -35,6 +35,8 @@ type Template struct {
 	TLS TLSMode `json:"tls,omitempty"`
 	// Images describes the images that processes and init steps run in. It is not hashed, because they name the digests.
 	Images []Image `json:"images,omitempty"`
+	// Configuration is not hashed, because a running server loads it.
+	Configuration *Configuration `json:"configuration,omitempty"`
 }
 
 // setField carries a field of a set's definition into its revisions, and back when a rollout is undone.
@@ -89,6 +91,11 @@ var setFields = map[string]setField{
 		save:    func(t *Template, s *StatefulSetSpec) { t.TLS = s.TLS.Mode() },
 		restore: restoreTLS,
 	},
+	"configuration": {
+		label:   "database configuration",
+		save:    func(t *Template, s *StatefulSetSpec) { t.Configuration = s.Configuration() },
+		restore: func(t *Template, s *StatefulSetSpec) { s.setConfiguration(t.Configuration) },
+	},
 	"volumeMounts": {
 		label: "mount paths of volumes",
 		save: func(t *Template, s *StatefulSetSpec) {
@@ -127,7 +134,8 @@ func (t Template) RestoreFields(s *StatefulSetSpec) {
 }
 
 // Hash identifies the template with ten characters, which change whenever members must be restarted to apply it. Probes,
-// hooks, backups, and stop and restart settings take effect without a restart, so they are not hashed.
+// hooks, backups, and stop and restart settings take effect without a restart, so they are not hashed. The contents of all files
+// are hashed, because adding an onReload hook must not change the result. ReloadFrom allows for that hook.
 func (t Template) Hash() string { return shortHash(mustMarshal(t.restartFields()), hashLength) }
 
 func shortHash(b []byte, length int) string {
@@ -177,9 +185,10 @@ func (t Template) NotifiedHash() string { return shortHash([]byte(t.Hash()+t.Not
 const hashLength = 10
 
 // SameStart reports whether revisions of these names differ in nothing that needs a restart.
-func SameStart(a, b string) bool { return a[:min(hashLength, len(a))] == b[:min(hashLength, len(b))] }
+func SameStart(a, b string) bool { return StartOf(a) == StartOf(b) }
 
-// OtherProbes reports whether a revision's name marks it as differing from another revision only in its probes.
+// OtherProbes reports whether a revision's name marks it as differing from another revision only in its probes, or in what
+// a reload delivers.
 func OtherProbes(revision string) bool { return len(revision) > hashLength }
 
 // Shape holds the settings outside the template proper whose change requires a restart.

@@ -97,6 +97,15 @@ type StatefulSetSpec struct {
 	Archive *ArchiveSpec `json:"archive,omitempty"`
 	// Fills a new set from an archive.
 	Restore *RestoreSpec `json:"restore,omitempty"`
+	// Settings of the database server, by name, for the built-in Programs of PostgreSQL, MariaDB, Redis and Valkey. Running
+	// members load a change without a restart, and supctl status lists the settings that need one.
+	Settings map[string]string `json:"settings,omitempty"`
+	// Lines of PostgreSQL's pg_hba.conf. If there are any, only these rules admit network clients, after supd's own.
+	Access []string `json:"access,omitempty"`
+	// PostgreSQL roles that can log in with a password.
+	Logins []Login `json:"logins,omitempty"`
+	// PostgreSQL databases to create.
+	Databases []Database `json:"databases,omitempty"`
 	// Controls how members get their addresses and resolve names.
 	Network Network `json:"network,omitzero"`
 	// Controls how members are isolated from each other. With Private, each member has its own PIDs and shared memory,

@@ -23,13 +23,13 @@ func (v *validator) hooks(at string, p *Process) {
 		if allowsHTTP {
 			needed = "either command or http"
 		}
-		allowsSignal := name == HookPeersChanged || name == HookOnCertificate
+		allowsSignal := name == HookPeersChanged || name == HookOnCertificate || name == HookOnReload
 		if allowsSignal {
 			needed = "one of command, http or signal"
 		}
 		switch {
 		case h.Signal != "" && !allowsSignal:
-			v.bad(at+".signal", "the signal field is valid only for the %s and %s hooks", HookPeersChanged, HookOnCertificate)
+			v.bad(at+".signal", "the signal field is valid only for the %s, %s and %s hooks", HookPeersChanged, HookOnCertificate, HookOnReload)
 		case h.Signal != "" && (len(h.Command) > 0 || h.HTTP != nil):
 			v.bad(at+".signal", "the command, http and signal fields are mutually exclusive")
 		case h.Signal != "":

@@ -105,7 +105,7 @@ func TestValidate(t *testing.T) {
 			side.Name, side.Ports, side.Hooks = "side", nil, Hooks{"onLeave": {Command: []string{"x"}}}
 			s.Spec.Processes = append(s.Spec.Processes, side)
 		}, false},
-		{"signal in a preStop hook", "spec.processes[0].hooks.preStop.signal", "only for the onPeersChanged and", func(s *StatefulSet) { main(s).Hooks = Hooks{"preStop": {Signal: "SIGHUP"}} }, false},
+		{"signal in a preStop hook", "spec.processes[0].hooks.preStop.signal", "only for the onPeersChanged, onCertificate and onReload hooks", func(s *StatefulSet) { main(s).Hooks = Hooks{"preStop": {Signal: "SIGHUP"}} }, false},
 		{"hook with an unknown signal", "spec.processes[0].hooks.onPeersChanged.signal", "unknown or unsupported signal", func(s *StatefulSet) { main(s).Hooks = Hooks{"onPeersChanged": {Signal: "SIGHPU"}} }, false},
 		{"hook with a signal and a command", "spec.processes[0].hooks.onPeersChanged.signal", "mutually exclusive", func(s *StatefulSet) {
 			main(s).Hooks = Hooks{"onPeersChanged": {Signal: "SIGHUP", Command: []string{"x"}}}

@@ -49,7 +49,8 @@ func sameInputs(a, b state.Observation) bool {
 		slices.Equal(a.SecretOverrides, b.SecretOverrides) &&
 		slices.Equal(a.SecretComparisons, b.SecretComparisons)
 	sameCertificate := a.Certificate.Error == b.Certificate.Error && sameTime(a.Certificate.ExpiresAt, b.Certificate.ExpiresAt)
-	return sameSecrets && sameCertificate && slices.Equal(a.OutdatedFiles, b.OutdatedFiles) && a.ChangesSettled == b.ChangesSettled
+	sameChanges := slices.Equal(a.OutdatedFiles, b.OutdatedFiles) && a.ChangesSettled == b.ChangesSettled
+	return sameSecrets && sameCertificate && sameChanges && a.Reload.Equal(b.Reload)
 }
 
 // MayStopAnswer returns the result of the mayStop probe, or "" if there is none.

@@ -742,6 +742,18 @@ var reasons = []Reason{
 		"supctl describe member {member}",
 	},
 	{
+		spec.ReasonReloading, passing, "members reload new files, secrets and settings one at a time, without restarts",
+		"the next member reloads after the hooks and probes of this one have passed", "supctl rollout status {set}",
+	},
+	{
+		spec.ReasonReloadFailed, lasting, "if a member fails to reload, supd restores its previous files and reloads no further member",
+		"the change continues when you apply another definition, undo the change, update the secret or run supctl reload", "supctl describe sts {set}",
+	},
+	{
+		spec.ReasonConfiguring, passing, "a database server loads the set's settings, access rules, logins and databases after each start and promotion",
+		"supd retries with backoff. The server keeps running with the last settings that were valid", "supctl describe sts {set}",
+	},
+	{
 		spec.ReasonProbesUntried,
 		passing,
 		"ProbesUntried: changes to readiness and liveness probes roll out one member at a time, without restarts. " +

@@ -40,6 +40,9 @@ func (a Agent) Next(m *state.Member) (state.Observation, bool) {
 		seen.Reason = ""
 		seen.Message = ""
 		seen.Probes = m.Probes
+		if m.IsReloading() {
+			seen.Reload.Secrets, seen.Reload.Failure = "", ""
+		}
 		return seen, true
 	}
 	return state.Observation{}, false

@@ -15,7 +15,7 @@ type disruptionKind int
 
 const (
 	restart        disruptionKind = iota + 1 // a rolling update or a requested restart
-	changeProbes                             // a running member gets new probes, which can make it unready or kill it
+	updateInPlace                            // a running member gets new probes or files, which can make it unready or kill it
 	drainNode                                // the member's node is being drained
 	scaleDown                                // the set no longer needs the member
 	recreateSet                              // the Recreate strategy begins to stop all old members
@@ -47,13 +47,13 @@ type gate struct {
 //
 // A gate that reads another field of a member must also be reflected in isQuiet, or large sets skip that member.
 var gates = []gate{
-	{check: (*disruption).nodesCanChangeProbes, reason: spec.ReasonNodeTooOld, waits: map[disruptionKind]string{
-		changeProbes: "will switch to the updated probes once supd is upgraded on all nodes",
+	{check: (*disruption).nodesCanUpdateInPlace, reason: spec.ReasonNodeTooOld, waits: map[disruptionKind]string{
+		updateInPlace: "will be updated without a restart once supd is upgraded on all nodes",
 	}},
 	{check: (*disruption).nodeReachable, reason: spec.ReasonNodeLost, waits: map[disruptionKind]string{
-		restart:      "will be restarted once node %s is reachable again%s",
-		changeProbes: "will switch to the updated probes once node %[1]s is reachable again",
-		drainNode:    "will be drained once node %s is reachable again%s",
+		restart:       "will be restarted once node %s is reachable again%s",
+		updateInPlace: "will be updated without a restart once node %[1]s is reachable again",
+		drainNode:     "will be drained once node %s is reachable again%s",
 	}},
 	{check: (*disruption).volumesExist, reason: spec.ReasonVolumeDropped, waits: map[disruptionKind]string{
 		restart:    "cannot be restarted with revision %s: %s",
@@ -65,7 +65,7 @@ var gates = []gate{
 	}},
 	{
 		check: (*disruption).findExemption,
-		waits: map[disruptionKind]string{restart: "", changeProbes: "", drainNode: "", stopOneMember: "", moveMember: ""},
+		waits: map[disruptionKind]string{restart: "", updateInPlace: "", drainNode: "", stopOneMember: "", moveMember: ""},
 	},
 	{check: (*disruption).rolesSettled, reason: spec.ReasonElecting, waits: map[disruptionKind]string{
 		restart:       "will be restarted once the change of primary is complete",
@@ -76,15 +76,15 @@ var gates = []gate{
 	{
 		check: (*disruption).statusConfirmed, reason: spec.ReasonUnconfirmed, servingOnly: true, holdsRollout: true, firstOnly: true,
 		waits: map[disruptionKind]string{
-			restart:      "will be restarted once its status is confirmed (%s)",
-			changeProbes: "will switch to the updated probes once its status is confirmed (%s)",
-			drainNode:    "will be drained once its status is confirmed (%s)",
-			moveMember:   "will be stopped to switch volumes once its status is confirmed (%s)",
-			switchover:   "will be stopped for the switchover once its status is confirmed (%s)",
-			recreateSet:  "will be stopped together with all other members once its status is confirmed (%s)",
+			restart:       "will be restarted once its status is confirmed (%s)",
+			updateInPlace: "will be updated without a restart once its status is confirmed (%s)",
+			drainNode:     "will be drained once its status is confirmed (%s)",
+			moveMember:    "will be stopped to switch volumes once its status is confirmed (%s)",
+			switchover:    "will be stopped for the switchover once its status is confirmed (%s)",
+			recreateSet:   "will be stopped together with all other members once its status is confirmed (%s)",
 		},
 	},
-	{check: (*disruption).nextInRollout, servingOnly: true, waits: map[disruptionKind]string{restart: "", changeProbes: ""}},
+	{check: (*disruption).nextInRollout, servingOnly: true, waits: map[disruptionKind]string{restart: "", updateInPlace: ""}},
 	{check: (*disruption).noDownloadFailed, reason: spec.ReasonArtifactFailed, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
 		restart:        "cannot be restarted because node %[1]s %[2]s",
 		recreateSet:    "cannot be restarted because node %[1]s %[2]s",
@@ -100,14 +100,14 @@ var gates = []gate{
 		moveMember:     "will be stopped to switch volumes once the destination node has downloaded %[1]s",
 	}},
 	{check: (*disruption).roleOrder, reason: spec.ReasonRoleLast, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
-		restart:      "will be restarted last because its role is %s (%s is next)",
-		changeProbes: "will be the last to get the updated probes, because its role is %s (%s is next)",
+		restart:       "will be restarted last because its role is %s (%s is next)",
+		updateInPlace: "will be updated last, because its role is %s (%s is next)",
 	}},
 	{check: (*disruption).withinBudget, reason: spec.ReasonBudget, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
-		restart:      "will be restarted once %[1]s (%[2]s)",
-		changeProbes: "will switch to the updated probes once %[1]s (%[2]s)",
-		moveMember:   "will be stopped to switch volumes once %[1]s (%[2]s)",
-		switchover:   "will be stopped for the switchover once %[1]s (%[2]s)",
+		restart:       "will be restarted once %[1]s (%[2]s)",
+		updateInPlace: "will be updated without a restart once %[1]s (%[2]s)",
+		moveMember:    "will be stopped to switch volumes once %[1]s (%[2]s)",
+		switchover:    "will be stopped for the switchover once %[1]s (%[2]s)",
 	}},
 	{check: (*disruption).withinBudget, reason: spec.ReasonDrainBudget, servingOnly: true, waits: map[disruptionKind]string{
 		drainNode: "will be drained from node %[3]s once %[1]s (%[2]s). To allow more members to be down at the same time, raise maxUnavailable",
@@ -219,7 +219,7 @@ func (d *disruption) passes(g *gate) bool {
 	if format != "" {
 		d.planner.waitOn(d.setPlan.set, d.member.Name(), o.on, g.reason, format, o.args...)
 	}
-	if g.holdsRollout && d.exemption == notExempt && (d.kind == restart || d.kind == changeProbes) {
+	if g.holdsRollout && d.exemption == notExempt && (d.kind == restart || d.kind == updateInPlace) {
 		d.setPlan.rolloutHeld = true
 	}
 	return false
@@ -237,7 +237,7 @@ func (w *setPlan) spendBudget(m *state.Member, e exemption) int {
 	return MaxUnavailable(w.set)
 }
 
-func (d *disruption) nodesCanChangeProbes() *objection {
+func (d *disruption) nodesCanUpdateInPlace() *objection {
 	if !d.planner.view.Knows(new(state.FollowRevision)) {
 		return object()
 	}
@@ -276,12 +276,12 @@ func (d *disruption) portsFree() *objection {
 // findExemption never fails. It exempts a member that serves no clients from the gates that protect availability, so
 // that a broken member cannot block the change that would fix it.
 func (d *disruption) findExemption() *objection {
-	switch rollout := d.kind == restart || d.kind == changeProbes; {
+	switch rollout := d.kind == restart || d.kind == updateInPlace; {
 	case rollout && d.planner.mayReplace(d.setPlan, d.member):
 		d.exemption = exemptUnready
 	case !rollout && !d.member.Ready():
 		d.exemption = exemptUnready
-	case rollout && d.member.Flapping() && (d.kind == changeProbes || d.planner.view.Supports(state.FlappingStops)):
+	case rollout && d.member.Flapping() && (d.kind == updateInPlace || d.planner.view.Supports(state.FlappingStops)):
 		d.exemption = exemptFlapping
 	case d.kind == restart && d.isLockedOutPrimary() && d.member.RestartUpTo >= d.member.Epoch:
 		d.exemption = exemptLockedOut

@@ -124,7 +124,7 @@ func (p *planner) steps(w *setPlan) {
 		p.afterLeave(w)
 		p.remove(w)
 		p.drain(w)
-		if p.rollBack(w) || p.stopForMove(w) {
+		if p.undoFailedReloads(w) || p.rollBack(w) || p.stopForMove(w) {
 			return // the next plan does the rest
 		}
 		p.update(w)
@@ -149,6 +149,8 @@ type setPlan struct {
 	first   *int            // the ordinal that bootstraps if no member runs; nil until needed
 	moving  map[int]bool    // ordinals that are being reassigned, or are waiting for a node
 	onNode  map[string]int  // members by node; nil until needed
+
+	canFollow map[[2]string]bool // by the pair of revisions; nil until needed
 
 	rollout     []*state.Member // the members that a rolling update has yet to reach, in its order
 	rolloutHeld bool            // one of them waits, so the serving members after it wait too
@@ -260,8 +262,8 @@ func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 	case p.now.Sub(m.ReadySince) < need:
 	case p.onTrial(w, m) && p.now.Sub(m.ReadySince) < w.set.Trial(m):
 		need = w.set.Trial(m)
-	case w.set.Follows(m):
-		return "the member is switching to the updated probes"
+	case w.set.Follows(m) || m.ReloadDue():
+		return "the member is being updated without a restart"
 	default:
 		return "the member is being restarted"
 	}
@@ -297,7 +299,7 @@ func (p *planner) noteProgress(w *setPlan) {
 	if formed && !w.set.Formed {
 		p.propose(&state.MarkFormed{Namespace: w.set.Meta.Namespace, Name: w.set.Meta.Name, IfGeneration: w.set.Meta.Generation, IfSetUID: w.set.Meta.UID})
 	}
-	if current && w.set.Current != w.set.Revision {
+	if current && w.set.FailedReload == nil && w.set.Current != w.set.Revision {
 		p.propose(&state.SetCurrent{
 			Namespace: w.set.Meta.Namespace, Name: w.set.Meta.Name, Revision: w.set.Revision,
 			IfGeneration: w.set.Meta.Generation, IfSetUID: w.set.Meta.UID,

@@ -8,8 +8,8 @@ import (
 )
 
 // rollBack proposes the last revision that all members ran if a rollout has stalled and the set has autoRollback. It
-// reports whether it did. Only an unhealthy member, a failed download or a failed promotion is a reason: a rollout that
-// waits for a lost node or an old member would do no better with the old revision.
+// reports whether it did. Only an unhealthy member or a failed download, promotion or reload is a reason: a rollout
+// that waits for a lost node or an old member would do no better with the old revision.
 func (p *planner) rollBack(w *setPlan) bool {
 	s := w.set
 	if !s.Spec.AutoRollback || !s.Formed || s.Current == s.Revision || p.view.Revision(s.Meta.Namespace, s.Meta.Name, s.Current) == nil {
@@ -17,8 +17,11 @@ func (p *planner) rollBack(w *setPlan) bool {
 	}
 
 	bad, cause := p.broken(w), p.failedDownload(s)
+	isHalted := s.Halted() != nil || s.FailedReload != nil
 	if s.Halted() != nil {
 		bad, cause = nil, describeHalt(s)
+	} else if s.FailedReload != nil {
+		bad, cause = nil, describeFailedReload(s)
 	}
 	if (bad == nil && cause == "") || p.view.ArchivePreventsRollback(s) {
 		return false
@@ -28,7 +31,7 @@ func (p *planner) rollBack(w *setPlan) bool {
 	if !ever {
 		return false
 	}
-	if !p.observed.Since.IsZero() && s.Halted() == nil {
+	if !p.observed.Since.IsZero() && !isHalted {
 		at = spec.Later(at, p.observed.Since.Add(s.ProgressDeadline()))
 	}
 	if p.now.Before(at) {
@@ -39,7 +42,7 @@ func (p *planner) rollBack(w *setPlan) bool {
 	if bad != nil {
 		cause = p.why(w, bad)
 	}
-	if s.Halted() == nil {
+	if !isHalted {
 		cause = fmt.Sprintf("no progress for %s (%s)", s.ProgressDeadline(), cause)
 	}
 	p.propose(&state.UndoRollout{

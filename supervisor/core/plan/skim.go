@@ -46,7 +46,7 @@ func (p *planner) maySkim(s *state.Set) bool {
 	}
 
 	stopPending := s.Stopped != nil && !s.Stopped.Begun
-	suspended := p.view.Cluster.Frozen != nil || s.Paused != nil || stopPending
+	suspended := p.view.Cluster.Frozen != nil || s.Paused != nil || s.FailedReload != nil || stopPending
 	limitsPlacement := s.Spec.Placement.MaxPerNode != 0 || s.Spec.Placement.OnePer != ""
 	actsOnAllMembers := s.Spec.UpdateStrategy.Type == spec.Recreate || s.Spec.Failover != nil
 	return !suspended && !limitsPlacement && !actsOnAllMembers
@@ -162,14 +162,14 @@ func (p *planner) classOf(w *setPlan, m *state.Member) memberClass {
 func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
 	n := p.view.Node(m.Node)
 	nodeQuiet := n != nil && n.State == spec.NodeReady && !n.Draining && p.factsOf(m.Node) == nodeFacts{}
-	hasOperation := m.Stopped != nil || m.Move != nil || m.Held || m.Asked != nil
+	hasOperation := m.Stopped != nil || m.Move != nil || m.Held || m.Asked != nil || m.ReloadDue()
 	if !nodeQuiet || hasOperation || acceptedAsLost(w.set, m) {
 		return false
 	}
 
 	switch m.Desired {
 	case state.DesiredRun:
-		return p.view.Available(w.set, m, p.now) && m.Seen.Started && m.Seen.Steady && !m.Trying
+		return p.whyReloadFailed(w, m) == "" && p.view.Available(w.set, m, p.now) && m.Seen.Started && m.Seen.Steady && !m.Trying
 	case state.DesiredReserved:
 		return m.Epoch == 0 && !n.Cordoned && p.view.Misplaced(w.set, m) == "" && p.view.AbandonedVolume(w.set, m) == ""
 	case state.DesiredStop:

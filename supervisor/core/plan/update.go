@@ -17,14 +17,18 @@ import (
 const brokenAfter = 10 * time.Second
 
 // update restarts members that run an old revision or were asked to restart. It goes from the highest down, within the
-// budget, in which every unavailable member counts. A member whose revision differs only in probes is updated without a
-// restart.
+// budget, in which every unavailable member counts. A member whose revision differs only in probes or reloaded files is
+// updated without a restart.
 func (p *planner) update(w *setPlan) {
 	var due []*state.Member
 	for _, m := range slices.Backward(w.wanted) {
 		if meantToRun(m) && !w.moving[m.Ordinal] && p.due(w, m) {
 			due = append(due, m)
 		}
+	}
+	if w.set.FailedReload != nil { // a requested restart continues, with the member's own revision
+		p.waitFailedReload(w)
+		due = xslices.Filter(due, w.set.RestartDue)
 	}
 	if len(due) == 0 {
 		p.waitFailedDownload(w)
@@ -51,10 +55,10 @@ func (p *planner) update(w *setPlan) {
 	p.countUnproven(w)
 	w.rollout = roleLast(w.set, due)
 	for _, m := range w.rollout {
-		switch {
+		switch revision := p.inPlaceRevision(w, m); {
 		case p.draining(m): // the drain stops it, and its next start has the desired revision
-		case w.set.Follows(m):
-			p.follow(w, m)
+		case revision != "":
+			p.follow(w, m, revision)
 		default:
 			p.restart(w, m)
 		}
@@ -73,11 +77,11 @@ func (p *planner) restart(w *setPlan, m *state.Member) {
 	p.propose(c)
 }
 
-// follow moves a running member to a revision that differs only in probes.
-func (p *planner) follow(w *setPlan, m *state.Member) {
-	if exemption, ok := p.mayDisrupt(w, m, changeProbes); ok {
+// follow moves a running member to a revision that needs no restart, or reloads it with its own.
+func (p *planner) follow(w *setPlan, m *state.Member, revision string) {
+	if exemption, ok := p.mayDisrupt(w, m, updateInPlace); ok {
 		p.propose(&state.FollowRevision{
-			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: w.set.DesiredRevision(m.Ordinal), Budget: w.spendBudget(m, exemption),
+			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: revision, Budget: w.spendBudget(m, exemption),
 			IfEpoch: m.Epoch, IfGeneration: m.Generation, IfSet: w.set.Meta.Generation,
 		})
 	}
@@ -98,10 +102,15 @@ func (p *planner) recreate(w *setPlan, due []*state.Member) {
 	}
 }
 
-// due reports whether update has to restart or update m. With OnDelete, and below the partition, a member gets a new
+// due reports whether update has to restart, update or reload m.
+func (p *planner) due(w *setPlan, m *state.Member) bool {
+	return m.ReloadDue() || p.dueForRevisionOrRestart(w, m)
+}
+
+// dueForRevisionOrRestart is due without regard to reloads. With OnDelete, and below the partition, a member gets a new
 // template only when it is deleted. The exception is a member that was never available on its revision, so that a
 // broken revision heals without an operator.
-func (p *planner) due(w *setPlan, m *state.Member) bool {
+func (p *planner) dueForRevisionOrRestart(w *setPlan, m *state.Member) bool {
 	switch {
 	case w.set.RestartDue(m):
 		return true

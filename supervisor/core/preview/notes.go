@@ -88,7 +88,7 @@ func replicaNotes(was, is *state.Set) []string {
 		was.Replicas(), is.Replicas())}
 }
 
-// restartNotes describes how many members restart at a time and which ones are restarted or get new probes only later,
+// restartNotes describes how many members restart at a time and which ones are restarted or updated only later,
 // or notes that the change restarts none. nodeLoss holds the warnings about members to which onNodeLoss does not apply
 // yet.
 func restartNotes(s *state.Set, out *api.Preview, behind, probed, nodeLoss []string) []string {
@@ -110,7 +110,7 @@ func restartNotes(s *state.Set, out *api.Preview, behind, probed, nodeLoss []str
 		behind, probed = append(behind, probed...), nil
 	}
 	if len(probed) > 0 {
-		notes = append(notes, "these members will get the updated probes later, once they are no longer blocked: "+strings.Join(probed, ", "))
+		notes = append(notes, "these members will be updated without a restart later, once they are no longer blocked: "+strings.Join(probed, ", "))
 	}
 	switch {
 	case len(behind) == 0:

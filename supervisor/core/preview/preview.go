@@ -232,7 +232,7 @@ func (p *preview) describe(c state.Command) []api.Step {
 	case *state.StopMember:
 		return []api.Step{{Verb: "stop", Subject: name(c.Ordinal), Why: p.stopWhy(c)}}
 	case *state.FollowRevision:
-		return []api.Step{{Verb: "probe", Subject: name(c.Ordinal), Why: "uses the updated probes, no restart"}}
+		return []api.Step{p.describeFollow(c)}
 	case *state.Promote:
 		return []api.Step{{Verb: "promote", Subject: name(c.Ordinal), Why: "becomes the primary"}}
 	case *state.KeepMember:
@@ -257,6 +257,21 @@ func (p *preview) describe(c state.Command) []api.Step {
 		return []api.Step{{Verb: "run", Subject: name(c.Ordinal), Node: node(c.Ordinal), Why: why}}
 	}
 	return nil // bookkeeping: nothing that users would call a step
+}
+
+// describeFollow describes an update without a restart.
+func (p *preview) describeFollow(c *state.FollowRevision) api.Step {
+	m := p.view.Member(p.namespace, p.set, c.Ordinal)
+	reload, _ := p.view.ReloadTo(m, c.Revision)
+	if reload.IsEmpty() {
+		return api.Step{Verb: "probe", Subject: m.Name(), Why: "uses the updated probes, no restart"}
+	}
+
+	parts := xslices.Map(reload.Processes, func(name string) string { return "the files of process " + name })
+	if reload.Configure {
+		parts = append(parts, "the database's configuration")
+	}
+	return api.Step{Verb: "reload", Subject: m.Name(), Why: strings.Join(parts, ", ") + ", no restart"}
 }
 
 // describeSwitch describes the end of a move, a rebuild or a restore.

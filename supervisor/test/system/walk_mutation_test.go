@@ -84,7 +84,7 @@ var walkMutations = []walkMutation{
 	{
 		name: "a changed probe reaches all members together",
 		edits: []edit{
-			{"supervisor/core/plan/disrupt.go", "\t\tchangeProbes: \"will switch to the updated probes once %[1]s (%[2]s)\",\n", ""},
+			{"supervisor/core/plan/disrupt.go", "\t\tupdateInPlace: \"will be updated without a restart once %[1]s (%[2]s)\",\n", ""},
 			{"supervisor/core/plan/update.go", "Budget: w.spendBudget(m, exemption),", "Budget: max(1000*w.spendBudget(m, exemption), state.OnlyUnready),"},
 		},
 		want: "a wrong liveness probe: it reached",

@@ -1,0 +1,253 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"supd/supervisor/spec"
+)
+
+// A reload is a FollowRevision that also replaces files, secrets or a database's configuration. Member.Probes numbers it,
+// and the member is Trying until its hooks and then its probes have passed.
+
+// Reload is a member's latest reload in its present epoch.
+type Reload struct {
+	spec.Reload
+	// From is the revision that the member returns to if the reload fails.
+	From string `json:"from"`
+	// Began is the index at which the member still had the secrets that it returns to. A reload that replaces an unfinished
+	// one keeps From and Began.
+	Began uint64 `json:"began"`
+	// Secrets is ReloadReport.Secrets at the time of the order.
+	Secrets string `json:"secrets,omitempty"`
+	// WasReady and Restarts describe the member before the reload.
+	WasReady bool `json:"wasReady,omitempty"`
+	Restarts int  `json:"restarts,omitempty"`
+	// PassedAt is when the member's hooks and probes had passed, or zero.
+	PassedAt time.Time `json:"passedAt,omitzero"`
+	// Undone means that the reload has failed, and that the member loads its previous files instead.
+	Undone bool `json:"undone,omitempty"`
+}
+
+// ReloadReport is a node's report on what a running member has loaded.
+type ReloadReport struct {
+	// Secrets identifies the current values of the template's ReloadedSecrets, if the member has other values. It reveals
+	// nothing about them.
+	Secrets string `json:"secrets,omitempty"`
+	// Failure is why the reload with the number Observation.Probes has failed.
+	Failure string `json:"failure,omitempty"`
+	// Configured says in which role the running database server has loaded its configuration.
+	Configured ConfiguredAs `json:"configured,omitempty"`
+	// PendingRestart lists the settings that the server applies only at its next start.
+	PendingRestart []string `json:"pendingRestart,omitempty"`
+}
+
+// Equal reports whether two reports are the same.
+func (r ReloadReport) Equal(other ReloadReport) bool {
+	sameOutcome := r.Failure == other.Failure && r.Configured == other.Configured
+	return r.Secrets == other.Secrets && sameOutcome && slices.Equal(r.PendingRestart, other.PendingRestart)
+}
+
+// ConfiguredAs is the role in which a server has loaded its configuration. Only a primary creates logins and databases.
+type ConfiguredAs string
+
+// The values of ConfiguredAs. The server of a set without failover counts as a primary.
+const (
+	NotConfigured       ConfiguredAs = ""
+	ConfiguredAsReplica ConfiguredAs = "replica"
+	ConfiguredAsPrimary ConfiguredAs = "primary"
+)
+
+// FailedReload halts the reloads of a set. Another revision, another value of a secret or a request to reload ends the halt.
+type FailedReload struct {
+	Ordinal int       `json:"ordinal"`
+	Cause   string    `json:"cause"`
+	At      time.Time `json:"at"`
+	// Secrets is that of the member's Reload.
+	Secrets string `json:"secrets,omitempty"`
+}
+
+// ReloadDue reports whether m must reload regardless of its revision, at a user's request or because secrets have changed.
+func (m *Member) ReloadDue() bool { return m.ReloadRequested || m.hasOldSecrets() }
+
+func (m *Member) hasOldSecrets() bool { return m.hasReportedOnReload() && m.Seen.Reload.Secrets != "" }
+
+func (m *Member) hasReportedOnReload() bool {
+	return m.Epoch != 0 && m.Seen.Epoch == m.Epoch && m.Seen.Probes == m.Probes
+}
+
+// IsReloading reports whether the member's hooks and probes have yet to pass after a reload.
+func (m *Member) IsReloading() bool { return m.Trying && m.Reload != nil }
+
+// ReloadFailure returns the failure that the node has reported for the member's reload in progress, or "".
+func (m *Member) ReloadFailure() string {
+	if !m.IsReloading() || !m.hasReportedOnReload() {
+		return ""
+	}
+	return m.Seen.Reload.Failure
+}
+
+// AwaitsConfiguration reports whether m runs a database server that has not loaded the configuration of its revision.
+func (v *View) AwaitsConfiguration(s *Set, m *Member) bool {
+	r := v.Revision(m.Namespace, m.Set, m.Revision)
+	if r == nil || r.Template.Configuration == nil || !m.Ready() {
+		return false
+	}
+	configured := m.Seen.Reload.Configured
+	return configured == NotConfigured || (s.IsPrimary(m) && configured != ConfiguredAsPrimary)
+}
+
+// ReloadTo returns what m must reload to run a revision, including the reloads that are due anyway. ok is false if m needs a restart.
+func (v *View) ReloadTo(m *Member, revision string) (reload spec.Reload, ok bool) {
+	from, to := v.Revision(m.Namespace, m.Set, m.Revision), v.Revision(m.Namespace, m.Set, revision)
+	if from == nil || to == nil {
+		return reload, true // only the probes can follow
+	}
+
+	if from != to {
+		if reload, ok = to.Template.ReloadFrom(from.Template); !ok {
+			return reload, false
+		}
+	}
+	if m.ReloadRequested {
+		reload = reload.With(to.Template.ReloadOfAll())
+	}
+	if m.hasOldSecrets() {
+		reload = reload.With(to.Template.ReloadOfSecrets())
+	}
+	if m.IsReloading() {
+		reload = reload.With(m.Reload.Reload)
+	}
+	return reload, true
+}
+
+// cannotFollow reports whether m needs a restart although the name of its desired revision allows it to follow. That happens
+// when files change and the onReload hook is gone.
+func (v *View) cannotFollow(s *Set, m *Member) bool {
+	_, ok := v.ReloadTo(m, s.DesiredRevision(m.Ordinal))
+	return s.Follows(m) && !ok
+}
+
+// newReload returns the record of a reload that begins now, or nil if there is no work.
+func (t *tx) newReload(m *Member, work spec.Reload) *Reload {
+	if work.IsEmpty() {
+		return nil
+	}
+
+	reload := Reload{From: m.Revision, Began: t.Index, WasReady: m.Ready(), Restarts: m.Seen.Restarts}
+	if m.IsReloading() && !m.Reload.Undone {
+		reload = *m.Reload
+	}
+	reload.Reload = work
+	if m.hasOldSecrets() {
+		reload.Secrets = m.Seen.Reload.Secrets
+	}
+	return &reload
+}
+
+// retryWithNewSecrets ends the halt of a set once the member whose reload failed reports other values than it failed with.
+func (t *tx) retryWithNewSecrets(m *Member) {
+	if !m.hasOldSecrets() {
+		return
+	}
+	s := t.Set(m.Namespace, m.Set)
+	if s == nil || s.FailedReload == nil {
+		return
+	}
+
+	failed := s.FailedReload
+	isWitness := failed.Ordinal == m.Ordinal
+	if isWitness && failed.Secrets != m.Seen.Reload.Secrets {
+		resumed := *s
+		resumed.FailedReload, resumed.ResumedAt = nil, t.now
+		t.noteSet(&resumed)
+	}
+}
+
+// RequestReload makes the running members of a set reload, in order and under the same conditions as a rollout. It also
+// retries a reload that has failed.
+type RequestReload struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+}
+
+func (*RequestReload) traits() Traits {
+	return Traits{Kind: "RequestReload", WhenFrozen: Accepted, Scope: WithinSets, AffectsRollout: true}
+}
+
+func (c *RequestReload) apply(t *tx) *spec.Error {
+	old := t.Set(c.Namespace, c.Set)
+	if err := t.checkRollout(old, c.Namespace, c.Set, 0); err != nil {
+		return err
+	}
+	if old.Stopped != nil {
+		return refuse(spec.ReasonStoppedByUser, "cannot reload: %s is %s", old.Stopped.Name, old.Stopped.Sentence(c.Namespace))
+	}
+	canReload := func(r *Revision) bool { return r != nil && r.Template.CanReload() }
+	if !slices.ContainsFunc(t.RevisionsInUse(old), canReload) {
+		return refuse("NothingToReload", "cannot reload statefulset %s, because it has neither an onReload hook nor settings. "+
+			"Add the hook to a process, or run: supctl restart %s", c.Set, spec.WithNamespace(c.Set, c.Namespace))
+	}
+
+	for _, member := range t.SetMembers(c.Namespace, c.Set) {
+		isRunning := member.Epoch != 0 && member.Desired == DesiredRun
+		if isRunning && canReload(t.Revision(c.Namespace, c.Set, member.Revision)) {
+			m := *member
+			m.ReloadRequested = true
+			t.saveMember(&m)
+		}
+	}
+
+	s := *old
+	s.FailedReload, s.ResumedAt = nil, t.now
+	t.noteSet(&s)
+	t.event(c.Namespace, "statefulset/"+c.Set, "ReloadRequested", "rolling reload requested")
+	return nil
+}
+
+// UndoReload returns a member whose reload has failed to its previous revision and secrets, and halts the set's reloads.
+// Planned.
+type UndoReload struct {
+	Namespace    string `json:"namespace"`
+	Set          string `json:"set"`
+	Ordinal      int    `json:"ordinal"`
+	Cause        string `json:"cause"`
+	IfEpoch      uint64 `json:"ifEpoch"`
+	IfGeneration uint64 `json:"ifGeneration"` // the member's
+}
+
+func (c *UndoReload) traits() Traits {
+	return Traits{Kind: "UndoReload", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will return to its previous files"}
+}
+
+func (c *UndoReload) apply(t *tx) *spec.Error {
+	old, err := t.assignment(c.Namespace, c.Set, c.Ordinal, c.IfEpoch, c.IfGeneration)
+	if err != nil {
+		return err
+	}
+	s := t.Set(c.Namespace, c.Set)
+	if s == nil || old.Desired != DesiredRun || old.Reload == nil || old.Reload.Undone {
+		return stale("member %s has no reload to undo", old.Name())
+	}
+
+	undone := *old.Reload
+	undone.Undone = true
+	m := *old
+	m.Reload = &undone
+	if t.Revision(c.Namespace, c.Set, undone.From) != nil {
+		m.Revision = undone.From
+	}
+	t.beginTrial(&m)
+	t.saveMember(&m)
+	t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonReloadFailed, "the reload failed, so the member returns to its previous files: %s", c.Cause)
+
+	// A definition that was applied in the meantime may already be the correction.
+	if isSuperseded := old.Revision != undone.From && s.Outdated(old); isSuperseded {
+		return nil
+	}
+	halted := *s
+	halted.FailedReload = &FailedReload{Ordinal: m.Ordinal, Cause: c.Cause, At: t.now, Secrets: undone.Secrets}
+	halted.Meta.Generation++ // so that reloads planned earlier are refused
+	t.saveSet(&halted)
+	return nil
+}
