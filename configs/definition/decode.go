@@ -70,6 +70,9 @@ var numeric = map[string]bool{
 	"mode": true, "umask": true, "user": true, "group": true, "supplementaryGroups": true,
 }
 
+// settingsField is the map whose values may also be numbers or booleans. The database gets their text.
+const settingsField = "settings"
+
 // acceptsNumber reports whether a string field of this type and name may be written as a number.
 func acceptsNumber(t reflect.Type, name string) bool {
 	return t == typeQuantity || name == "cpu" || numeric[name]
@@ -136,7 +139,7 @@ func (d *decoder) value(n *node, v reflect.Value, path, name string) {
 	case reflect.Struct:
 		d.structure(n, v, path)
 	case reflect.Map:
-		d.mapping(n, v, path)
+		d.mapping(n, v, path, name)
 	case reflect.Slice:
 		d.slice(n, v, path, name)
 	default:
@@ -182,15 +185,17 @@ func join(path, key string) string {
 	return path + "." + key
 }
 
-func (d *decoder) mapping(n *node, v reflect.Value, path string) {
+func (d *decoder) mapping(n *node, v reflect.Value, path, name string) {
 	if !d.want(n, object) {
 		return
 	}
 	m := reflect.MakeMap(v.Type())
 	for _, e := range n.keys {
 		val := reflect.New(v.Type().Elem()).Elem()
-		d.value(e.val, val, join(path, e.key), "")
-		m.SetMapIndex(reflect.ValueOf(e.key), val)
+		d.value(e.val, val, join(path, e.key), name)
+		if isOmitted := name == settingsField && e.val.kind == null; !isOmitted { // an empty string is a value for a setting
+			m.SetMapIndex(reflect.ValueOf(e.key), val)
+		}
 	}
 	if m.Len() > 0 {
 		v.Set(m)
@@ -266,7 +271,7 @@ func quoteJSON(s string) []byte {
 func (d *decoder) scalar(n *node, v reflect.Value, name string) {
 	switch v.Kind() {
 	case reflect.String:
-		ok := n.kind == str
+		ok := n.kind == str || (name == settingsField && (n.kind == number || n.kind == boolean))
 		if n.kind == number && acceptsNumber(v.Type(), name) && (!numeric[name] || octalText.MatchString(n.text)) {
 			ok = true
 		}

@@ -40,6 +40,8 @@ var labelled = map[string]struct{ field, label string }{
 	"hook":    {"hooks", ""},
 
 	"artifact": {"artifacts", "name"},
+	"login":    {"logins", "name"},
+	"database": {"databases", "name"},
 }
 
 // hclAliases are shorthands for fields that are nested more deeply in the native form.

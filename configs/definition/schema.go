@@ -68,13 +68,16 @@ func (s schemaTypes) of(t reflect.Type, name string) jsonSchema {
 		return jsonSchema{"allOf": []jsonSchema{{"$ref": "#/definitions/" + t.Name()}}} // siblings of $ref are ignored
 	case reflect.Map:
 		out := orNull("object")
-		out["additionalProperties"] = s.of(t.Elem(), "")
+		out["additionalProperties"] = s.of(t.Elem(), name)
 		return out
 	case reflect.Slice:
 		out := orNull("array")
 		out["items"] = s.of(t.Elem(), name)
 		return out
 	case reflect.String:
+		if name == settingsField {
+			return orNull("string", "number", "boolean")
+		}
 		if acceptsNumber(t, name) {
 			return orNull("string", "number")
 		}

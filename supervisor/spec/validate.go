@@ -230,6 +230,7 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 	v.failover(s)
 	v.archive(s)
 	v.tls(s)
+	v.configuration(s)
 }
 
 // singleVolumes rejects more than one replica if a volume is marked as single.
