@@ -93,7 +93,7 @@ func activityOf(m *state.Member, isPrimary bool) string {
 func programName(s *state.Set) string {
 	program := programs.Of(s.Spec.Processes[0].Exec)
 	if s.Spec.ImageMode == spec.ImagesPull {
-		program, _ = programs.InImage(&s.Spec) // a stored set has passed that check
+		program, _ = programs.InImage(&s.Spec, false) // a stored set has passed that check
 	}
 	if program != nil {
 		return program.Name()

@@ -21,6 +21,9 @@ const (
 	// initAsImage makes the SQL servers run their init files in one shell, and MariaDB write them to the binary log.
 	initAsImage = "PROGRAM_INIT=as-image"
 
+	// buffersVariable has the default size of the server's buffers, in MiB.
+	buffersVariable = "PROGRAM_BUFFERS"
+
 	postgresData = "/var/lib/postgresql/data"
 	// versionedLayout is the first version of the postgres image that keeps its data in a directory named after the version.
 	versionedLayout = 18
@@ -32,6 +35,36 @@ var lasting = regexp.MustCompile(`^(LANG=en_US\.utf8|PERL_BADLANG=0|PGDATA=/var/
 // SpecFor returns the Program's definition for an image in a set. earlier is the template that wrote the set's data. It
 // is nil if the set has no data, and empty if that template is no longer known.
 func (b *BuiltIn) SpecFor(image string, set *spec.StatefulSetSpec, earlier *spec.Template) *spec.ProgramSpec {
+	p := b.specFor(image, set, earlier)
+	p.Env = append(p.Env, b.bufferEnv(set, earlier)...)
+	return p
+}
+
+// bufferEnv returns buffersVariable for a server with a memory limit, unless the set has run without that variable.
+func (b *BuiltIn) bufferEnv(set *spec.StatefulSetSpec, earlier *spec.Template) spec.Env {
+	if !databases[b.script].hasBuffers || len(set.Processes) == 0 {
+		return nil
+	}
+	main := set.Processes[0]
+	if program := For(main.Image); program == nil || program.Name() != b.Name() || main.Limits == nil {
+		return nil
+	}
+
+	isVariable := func(v spec.EnvVar) bool { return v.Name == buffersVariable }
+	if earlier != nil && (len(earlier.Processes) == 0 || !slices.ContainsFunc(earlier.Processes[0].Env, isVariable)) {
+		return nil
+	}
+
+	limit, err := main.Limits.Memory.Bytes()
+	if err != nil || limit == 0 { // validation reports the error
+		return nil
+	}
+	const leastMiB = 8
+	return env(fmt.Sprintf("%s=%d", buffersVariable, max(limit/4>>20, leastMiB)))
+}
+
+// specFor is SpecFor without the size of the buffers.
+func (b *BuiltIn) specFor(image string, set *spec.StatefulSetSpec, earlier *spec.Template) *spec.ProgramSpec {
 	p := b.Spec()
 	if isAlpine(image) {
 		p.Scripts = append(p.Scripts, spec.Script{Name: "grep", Content: text("grep.sh")})

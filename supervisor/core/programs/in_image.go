@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// An official image's entry point knows nothing of replication, certificates or archives. A set that runs such an image and
-// uses one of those features gets the built-in Program's scripts inside the image instead.
+// An official image's entry point knows nothing of replication, certificates, archives or declared settings. A set that runs
+// such an image and uses one of those features gets the built-in Program's scripts inside the image instead.
 
 // featureOf returns the first block of a definition that needs the Program of its main process, or "". A process with its
 // own replication commands needs none for failover.
@@ -30,28 +30,41 @@ func featureOf(set *spec.StatefulSetSpec) string {
 	return ""
 }
 
+// StaysInImage reports whether a set has its Program for the sake of its configuration, now or earlier. Such a set keeps the
+// Program, so that removing the last setting neither restarts the members nor changes where they look for their data.
+func StaysInImage(set *spec.StatefulSetSpec, t *spec.Template) bool {
+	runsInImage := len(t.Processes) > 0 && t.PullsImages() && Of(t.Processes[0].Exec) != nil
+	return runsInImage && (featureOf(set) == "" || set.Configuration() != nil)
+}
+
 // InImage returns the built-in Program that runs inside the image of a set's main process, or nil if the image's own entry
-// point runs. The error explains why the set needs a Program that does not suit its image.
-func InImage(set *spec.StatefulSetSpec) (*BuiltIn, error) {
-	image, feature := set.Processes[0].Image, featureOf(set)
+// point runs. stays is the result of StaysInImage for the set's earlier definition. The error explains why the set needs a
+// Program that does not suit its image.
+func InImage(set *spec.StatefulSetSpec, stays bool) (*BuiltIn, error) {
+	image, feature, fields := set.Processes[0].Image, featureOf(set), configurationFields(set)
 	b := For(image)
-	if feature == "" || b == nil || databases[b.script].files == nil {
+	isNeeded := feature != "" || len(fields) > 0 || stays
+	if !isNeeded || b == nil || databases[b.script].files == nil {
 		return nil, nil
 	}
 
-	var unsuited error
+	var needs string
 	switch {
-	case b.Name() == "mysql":
-		unsuited = fmt.Errorf("the %s block supports MariaDB, but not MySQL, whose replication and tools differ. Use the image mariadb, or remove the block", feature)
-	case isAlpine(image):
-		unsuited = fmt.Errorf("the %s block needs bash and GNU coreutils, which Alpine variants lack. Use the image %s", feature, debianVariant(image))
-	default:
+	case feature != "" && feature != "tls": // any process can use the certificate's files
+		needs = "the " + feature + " block"
+	case len(fields) > 0:
+		needs = "the field " + fields[0]
+	}
+
+	switch isSuited := b.Name() != "mysql" && !isAlpine(image); {
+	case isSuited:
 		return b, nil
-	}
-	if feature == "tls" { // any process can use the certificate's files
+	case needs == "":
 		return nil, nil
+	case b.Name() == "mysql":
+		return nil, fmt.Errorf("%s supports MariaDB, but not MySQL, whose replication and tools differ. Use the image mariadb, or remove it", needs)
 	}
-	return nil, unsuited
+	return nil, fmt.Errorf("%s needs bash and GNU coreutils, which Alpine variants lack. Use the image %s", needs, debianVariant(image))
 }
 
 var alpineSuffix = regexp.MustCompile(`[-:]alpine[\d.]*(@.*)?$`)
@@ -59,8 +72,9 @@ var alpineSuffix = regexp.MustCompile(`[-:]alpine[\d.]*(@.*)?$`)
 func debianVariant(image string) string { return alpineSuffix.ReplaceAllString(image, "") }
 
 // SpecInImage is SpecFor for a Program that runs inside an image. The image decides where its programs and data are.
-func (b *BuiltIn) SpecInImage(image spec.Image, set *spec.StatefulSetSpec) *spec.ProgramSpec {
-	p := b.SpecFor(image.Name, set, nil)
+func (b *BuiltIn) SpecInImage(image spec.Image, set *spec.StatefulSetSpec, earlier *spec.Template) *spec.ProgramSpec {
+	p := b.specFor(image.Name, set, nil)
+	p.Env = append(p.Env, b.bufferEnv(set, earlier)...)
 	p.Directories = slices.DeleteFunc(p.Directories, func(dir string) bool { return dir == initDir }) // the image may have init scripts
 	p.Env = append(p.Env, env("PROGRAM_IN_IMAGE=true")...)
 

@@ -26,7 +26,7 @@ func TestPostgresInAnImageKeepsItsDataInTheVolume(t *testing.T) {
 		}
 		image := spec.Image{Name: c.image, Config: spec.ImageConfig{Env: map[string]string{"PGDATA": versioned}}}
 
-		env := programs.For(c.image).SpecInImage(image, set).Env
+		env := programs.For(c.image).SpecInImage(image, set, nil).Env
 		if got := env[slices.IndexFunc(env, func(v spec.EnvVar) bool { return v.Name == "PGDATA" })].Value; got != c.want {
 			t.Errorf("%s with a volume at %s: got PGDATA=%s, want %s", c.image, c.mount, got, c.want)
 		}

@@ -56,7 +56,7 @@ func resolveWith(t *testing.T, b *BuiltIn, features string) spec.Template {
 	var template spec.Template
 	var problems []spec.Problem
 	if has("pulled") {
-		template, problems = spec.ResolvePulled(set.Spec, spec.Pulled{Images: []spec.Image{image}, Main: b.SpecInImage(image, &set.Spec)})
+		template, problems = spec.ResolvePulled(set.Spec, spec.Pulled{Images: []spec.Image{image}, Main: b.SpecInImage(image, &set.Spec, nil)})
 	} else {
 		program := b.SpecFor(image.Name, &set.Spec, nil)
 		template, problems = spec.Resolve(set.Spec, func(string) *spec.ProgramSpec { return program })

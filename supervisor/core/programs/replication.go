@@ -52,15 +52,23 @@ type database struct {
 	volatile bool
 	// checkpoints is true if the scripts can write the server's dirty buffers before a stop.
 	checkpoints bool
+	// hasBuffers is true if the server's cache has a fixed size, which the scripts can derive from the memory limit.
+	hasBuffers bool
 	// files hold the database's functions, which are appended to replication.sh.
 	files []string
 }
 
 // databases lists the software that supports failover, by script file.
 var databases = map[string]database{
-	"postgres.sh": {port: spec.Port{Name: "postgres", Port: 5432}, checkpoints: true, files: []string{"postgres-replication.sh", "postgres-logical.sh"}},
-	"mariadb.sh":  {port: spec.Port{Name: "mysql", Port: 3306}, volatile: true, files: []string{"mariadb-replication.sh", "mariadb-rejoin.sh"}},
-	"redis.sh":    {port: spec.Port{Name: "redis", Port: 6379}, volatile: true, files: []string{"redis-replication.sh"}},
+	"postgres.sh": {
+		port: spec.Port{Name: "postgres", Port: 5432}, checkpoints: true, hasBuffers: true,
+		files: []string{"postgres-replication.sh", "postgres-logical.sh"},
+	},
+	"mariadb.sh": {
+		port: spec.Port{Name: "mysql", Port: 3306}, volatile: true, hasBuffers: true,
+		files: []string{"mariadb-replication.sh", "mariadb-rejoin.sh"},
+	},
+	"redis.sh": {port: spec.Port{Name: "redis", Port: 6379}, volatile: true, files: []string{"redis-replication.sh"}},
 }
 
 // CheckpointCommand returns the command that shortens the shutdown of a primary, or nil if the process has none. A

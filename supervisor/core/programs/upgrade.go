@@ -36,7 +36,7 @@ func UpgradedProcess(set *spec.StatefulSetSpec) string {
 	if i := slices.IndexFunc(set.Processes, upgrades); i >= 0 {
 		return set.Processes[i].Name
 	}
-	if b, _ := InImage(set); b != nil && b.script == "postgres.sh" && set.Processes[0].Runtime() == spec.PulledImage { // an error means no Program
+	if b, _ := InImage(set, false); b != nil && b.script == "postgres.sh" && set.Processes[0].Runtime() == spec.PulledImage { // an error means no Program
 		return set.Processes[0].Name
 	}
 	return ""

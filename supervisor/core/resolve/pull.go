@@ -35,7 +35,7 @@ func (im Images) CheckPull() *spec.Error {
 // definition. A name that the set already uses keeps its digest, unless refresh is true.
 func (im Images) ResolvePulled(pin Pinner, refresh bool) (spec.Template, []spec.Problem) {
 	s := &im.set.Spec
-	if _, err := programs.InImage(s); err != nil {
+	if _, err := im.inImage(s); err != nil {
 		return spec.Template{}, []spec.Problem{{Path: "spec.processes[0].image", Message: err.Error()}}
 	}
 	pinned, problem := im.pinAll(pin, refresh)
@@ -53,11 +53,18 @@ func (im Images) ResolvePulled(pin Pinner, refresh bool) (spec.Template, []spec.
 	im.addImageDataVolume(len(pulled.DataPaths) > 0)
 	t, problems := spec.ResolvePulled(*s, pulled)
 	problems = slices.Concat(problems, im.restoreProblems(), im.architectureProblems(t), im.dataWarnings(pulled), runtimeWarnings(t))
+	problems = append(problems, configurationProblems(s, t, problems)...)
 
-	if b, _ := programs.InImage(s); b != nil { // its error was reported above
+	if b, _ := im.inImage(s); b != nil { // its error was reported above
 		problems = append(problems, b.Check(s, s.Images()[0])...)
 	}
 	return t, problems
+}
+
+// inImage returns the built-in Program that runs inside the image of a definition's main process, or nil.
+func (im Images) inImage(s *spec.StatefulSetSpec) (*programs.BuiltIn, error) {
+	before, template := im.earlier()
+	return programs.InImage(s, before != nil && programs.StaysInImage(before, template))
 }
 
 // pinAll returns a template that has only the definition's images.
@@ -82,8 +89,9 @@ func (im Images) pinAll(pin Pinner, refresh bool) (pinned spec.Template, _ *spec
 // pulled decides what the images of a definition contribute to its template.
 func (im Images) pulled(s *spec.StatefulSetSpec, images []spec.Image) spec.Pulled {
 	pulled := spec.Pulled{Images: images}
-	if b, _ := programs.InImage(s); b != nil { // ResolvePulled reports the error
-		pulled.Main = b.SpecInImage(*spec.Template{Images: images}.Image(s.Processes[0].Image), s)
+	if b, _ := im.inImage(s); b != nil { // ResolvePulled reports the error
+		_, earlier := im.earlier()
+		pulled.Main = b.SpecInImage(*spec.Template{Images: images}.Image(s.Processes[0].Image), s, earlier)
 	}
 	pulled.DataPaths = im.dataPaths(s, pulled)
 	return pulled

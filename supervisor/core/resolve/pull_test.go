@@ -51,3 +51,44 @@ func TestWarningsAboutContainerDifferences(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingsKeepTheProgramInAnImage(t *testing.T) {
+	t.Parallel()
+	image := spec.Image{Name: "postgres:18", Digest: "sha256:a", Config: spec.ImageConfig{
+		Entrypoint: []string{"docker-entrypoint.sh"},
+		Env:        map[string]string{"PGDATA": "/var/lib/postgresql/18/docker"},
+		Volumes:    []string{"/var/lib/postgresql"},
+	}}
+
+	im := Images{view: state.New()}
+	apply := func(settings map[string]string) spec.Template {
+		im.set = &spec.StatefulSet{Spec: spec.StatefulSetSpec{
+			ImageMode: spec.ImagesPull,
+			Settings:  settings,
+			Volumes:   []spec.VolumeSpec{{Name: "other", MountPath: "/other"}},
+			Processes: []spec.Process{{Name: "main", Exec: spec.Exec{Image: image.Name}}},
+		}}
+		spec.Default(im.set)
+		template, problems := im.ResolvePulled(func(string) (spec.Image, error) { return image, nil }, false)
+		if len(spec.Errors(problems)) > 0 {
+			t.Fatalf("with the settings %v: %v", settings, problems)
+		}
+
+		template, _ = im.Settle(template)
+		if got := storedImageData(&template, "main"); !slices.Equal(got, image.Config.Volumes) {
+			t.Errorf("with the settings %v: got the stored directories %q, want %q", settings, got, image.Config.Volumes)
+		}
+		im.old, im.revision = &state.Set{Spec: im.set.Spec}, &state.Revision{Template: template}
+		return template
+	}
+
+	plain, configured := apply(nil), apply(map[string]string{"work_mem": "8MB"})
+	if plain.Hash() == configured.Hash() {
+		t.Error("the first setting restarts nothing, although the image's own entry point cannot load it")
+	}
+	for _, settings := range []map[string]string{{"work_mem": "16MB"}, nil, nil} {
+		if got := apply(settings); got.Hash() != configured.Hash() || len(settings) > 0 != (got.Configuration != nil) {
+			t.Errorf("with the settings %v: got revision %s and %v, want revision %s", settings, got.Hash(), got.Configuration, configured.Hash())
+		}
+	}
+}

@@ -203,6 +203,7 @@ func (im Images) rootless() (rootless bool) {
 func (im Images) Resolve() (spec.Template, []spec.Problem) {
 	im.addImageDataVolume(false)
 	tpl, problems := im.template(im.set.Spec)
+	problems = append(problems, configurationProblems(&im.set.Spec, tpl, problems)...)
 	problems = append(problems, im.restoreProblems()...)
 	tolerated := sync.OnceValue(im.tolerated)
 	for _, use := range im.set.Spec.Images() {
@@ -240,6 +241,14 @@ func (im Images) Resolve() (spec.Template, []spec.Problem) {
 		}
 	}
 	return tpl, problems
+}
+
+// configurationProblems checks a set's settings, access rules, logins and databases, unless its template is incomplete.
+func configurationProblems(s *spec.StatefulSetSpec, t spec.Template, ofTemplate []spec.Problem) []spec.Problem {
+	if len(spec.Errors(ofTemplate)) > 0 {
+		return nil
+	}
+	return programs.CheckConfiguration(s, t)
 }
 
 // tolerated returns a function that reports whether a refusal may already have applied to the definition that wrote the

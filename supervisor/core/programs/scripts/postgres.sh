@@ -296,6 +296,7 @@ archive_wal() {
 
 server() {
   local overrides=()
+  [[ -z $PROGRAM_BUFFERS || $PROGRAM_SIDECAR = true || ! -w $run ]] || echo "shared_buffers = ${PROGRAM_BUFFERS}MB" >"$run/buffers.conf"
   check_converted
   if serves "$@"; then
     before_server "$@"
@@ -370,6 +371,8 @@ create() {
   [ -z "$wal" ] || ln -sfT "$wal" "$1/pg_wal"
   echo "host all all all $method" >>"$1/pg_hba.conf" # md5 means SCRAM for passwords that are stored so
   echo "listen_addresses = '*'" >>"$1/postgresql.conf"
+  # The default follows later changes of the memory limit, and any other value overrides it.
+  [ -z "$PROGRAM_BUFFERS" ] || sed -i "s|^shared_buffers = 128MB|include_if_exists '$run/buffers.conf'\n#&|" "$1/postgresql.conf"
   for file in /usr/{,local/}share/postgresql/postgresql.conf.sample; do # the image's initdb copies this file
     if mounted "$file"; then cat "$file" >>"$1/postgresql.conf"; fi
   done
