@@ -110,7 +110,7 @@ var imports = map[string]string{
 	"node/dbmanager/redis":     "node/dbmanager/archive node/dbmanager/manager",
 	"node/dbmanager/manager":   "node/dbmanager/wire",
 	"node/dbmanager/mariadb":   "node/dbmanager/manager",
-	"node/dbmanager/postgres":  "node/dbmanager/manager",
+	"node/dbmanager/postgres":  "node/dbmanager/manager node/dbmanager/wire",
 	"node/dbmanager/wire":      "",
 
 	// The simulation decides with the product's own pure code.

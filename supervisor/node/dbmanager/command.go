@@ -35,20 +35,41 @@ Usage:
 // command keeps its arguments and output in later versions.
 func commands() map[string]archive.Command {
 	return map[string]archive.Command{
-		"archive list":     listing.List,
-		"postgres base":    pgarchive.Base,
-		"postgres check":   pgarchive.Check,
-		"postgres choose":  pgarchive.Choose,
-		"postgres find":    pgarchive.Find,
-		"postgres restore": pgarchive.Restore,
-		"postgres store":   pgarchive.Store,
-		"postgres test":    pgarchive.Test,
-		"rclone base":      rclone.Base,
-		"rclone check":     rclone.Check,
-		"rclone restore":   rclone.Restore,
-		"rclone test":      rclone.Test,
-		"redis snapshot":   redis.Snapshot,
+		"archive list":       listing.List,
+		"postgres configure": configurePostgres,
+		"postgres prepare":   preparePostgres,
+		"postgres base":      pgarchive.Base,
+		"postgres check":     pgarchive.Check,
+		"postgres choose":    pgarchive.Choose,
+		"postgres find":      pgarchive.Find,
+		"postgres restore":   pgarchive.Restore,
+		"postgres store":     pgarchive.Store,
+		"postgres test":      pgarchive.Test,
+		"rclone base":        rclone.Base,
+		"rclone check":       rclone.Check,
+		"rclone restore":     rclone.Restore,
+		"rclone test":        rclone.Test,
+		"redis snapshot":     redis.Snapshot,
 	}
+}
+
+// inMember returns the call of a command whose first argument is the Program's run directory.
+func inMember(call *archive.Call) *manager.Call {
+	return &manager.Call{Env: call.Env, Stdout: call.Stdout, Stderr: call.Stderr, RunDir: call.Args[0]}
+}
+
+func configurePostgres(ctx context.Context, call *archive.Call) error {
+	if err := call.NeedArgs("RUN", "TOOLS"); err != nil {
+		return err
+	}
+	return postgres.Configure(ctx, inMember(call), call.Args[1])
+}
+
+func preparePostgres(ctx context.Context, call *archive.Call) error {
+	if len(call.Args) < 2 { // the server's arguments follow
+		return call.NeedArgs("RUN", "TOOLS")
+	}
+	return postgres.Prepare(ctx, inMember(call), call.Args[1], call.Args[2:])
 }
 
 // databases returns the groups whose other commands control a running server. Each takes the Program's run directory.

@@ -341,9 +341,9 @@ configure() {
   # supd-db replaces these files. Queries must not delay an election.
   printf '%s\n' "primary_conninfo = ''" "synchronous_standby_names = '$quorum'" max_standby_{streaming,archive}_delay' = 0' | save "$run/role.conf"
   save "$run/slot.conf" <<<"primary_slot_name = ''"
-  touch "$run"/{gate,restored,patience,logical}.conf
+  touch "$run"/{gate,restored,patience,logical,settings}.conf
 
-  file=$(configured config_file "$@")
+  file=${own_config:-$(configured config_file "$@")}
   wal_limit=$(slot_limit)
   save "$run/postgresql.conf" <<CONF
 listen_addresses = '*'
@@ -354,6 +354,7 @@ wal_receiver_timeout = 5s
 include '$run/patience.conf'
 include '$run/logical.conf'
 include '${file//\'/\'\'}'
+include_if_exists '$run/settings.conf'
 supd.slot = '$member_slots$SUP_ORDINAL'
 include '$run/role.conf'
 include '$run/gate.conf'

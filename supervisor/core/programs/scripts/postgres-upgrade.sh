@@ -54,7 +54,7 @@ server_of() {
   [ ! "/proc/${pid#-}/cwd" -ef "$1" ] || echo "${pid#-}"
 }
 
-# read_arguments FILE sets arguments to those in a postmaster.opts, without the configuration file of a set with failover.
+# read_arguments FILE sets arguments to those in a postmaster.opts, without the configuration files that the Program has generated.
 read_arguments() {
   local line i words
   read -r line <"$1" || fail "cannot read the server's arguments from $1"
@@ -66,6 +66,15 @@ read_arguments() {
   for ((i = 0; i < ${#words[@]}; i++)); do
     if [[ ${words[i]} = -c && ${words[i + 1]} = "config_file=$run/"* ]]; then i=$((i + 1)); else arguments+=("${words[i]}"); fi
   done
+}
+
+# include_settings FILE adds the arguments that include a file with the set's declared settings, if it exists.
+include_settings() {
+  local own
+  [ -s "$1" ] || return 0
+  own=$(old_setting config_file)
+  printf "include '%s'\n" "${own//\'/\'\'}" "${1//\'/\'\'}" >"$scratch/declared.conf"
+  arguments+=(-c "config_file=$scratch/declared.conf")
 }
 
 old_setting() { "$old/postgres" -C "$1" "${arguments[@]}" || fail "cannot read the server's configuration. Fix the error above, and try again"; }
@@ -390,6 +399,7 @@ check() {
 
   claim_scratch
   trap 'stop_server "$scratch/trial" QUIT; rm -rf "$scratch"' EXIT
+  include_settings "$run/settings.conf"
   properties=$(live postgres "$identity")
   create_new "$scratch/trial" "$properties"
   check_archiver
@@ -451,6 +461,7 @@ build_new() {
   fi
   read_arguments "$work/arguments"
   supply_locale "${arguments[@]}"
+  include_settings "$PGDATA/supd-settings.conf" # those of the last start
   undo_attempt
   [[ ! -e $PGDATA/standby.signal && ! -e $PGDATA/recovery.signal ]] || fail "$PGDATA belongs to a standby, which pg_upgrade cannot convert"
 

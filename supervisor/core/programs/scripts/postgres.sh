@@ -294,11 +294,45 @@ archive_wal() {
   (($(<"$PGDATA/PG_VERSION") < 15)) || overrides+=(-c archive_library=)
 }
 
+# declared holds the arguments with which a server reads the set's settings and access rules. own_config is then the user's
+# configuration file.
+declared=() own_config=''
+
+# is_declared succeeds if the set declares anything, or if the data may have what an earlier definition or another set has declared.
+is_declared() {
+  [[ -e ${supd_db%/*}/configuration.json || -s $run/settings.conf || -e $PGDATA/supd-settings.conf ]] ||
+    { [ -r "$PGDATA/pg_hba.conf" ] && matches -F '# added by supd while the set declares access' "$PGDATA/pg_hba.conf"; }
+}
+
+# prepare_declared ARG... writes the files for a server with these arguments, once for each start.
+prepare_declared() {
+  local output line
+  [ -z "$own_config" ] && is_declared || return 0
+  dir=$(tools)
+  supply_locale "$@"
+  output=$("$supd_db" postgres prepare "$run" "$dir" "$@") || exit
+
+  while IFS= read -r line; do
+    if [ -z "$own_config" ]; then own_config=$line; else declared+=(-c "$line"); fi
+  done <<<"$output"
+}
+
+# configure_server makes the running server load what the set declares.
+configure_server() {
+  from_file POSTGRES_USER POSTGRES_PASSWORD
+  leave_root postgres /var/lib/postgresql -- "$0" "$@"
+  unset PGSERVICE # the driver would look for that service
+  dir=$(tools)
+  exec "$supd_db" postgres configure "$run" "$dir"
+}
+
 server() {
   local overrides=()
   [[ -z $PROGRAM_BUFFERS || $PROGRAM_SIDECAR = true || ! -w $run ]] || echo "shared_buffers = ${PROGRAM_BUFFERS}MB" >"$run/buffers.conf"
   check_converted
   if serves "$@"; then
+    prepare_declared "$@"
+    set -- "$@" "${declared[@]}"
     before_server "$@"
     archive_wal "$@"
     configure_tls "$@"
@@ -382,7 +416,8 @@ create() {
 
 # populate ARG... creates POSTGRES_DB and runs the init files, with the database at its final path.
 populate() {
-  local options=("$@" -c listen_addresses= -c "data_directory=$PGDATA" -k "$sockets" -p "${PGPORT:-5432}")
+  prepare_declared "$@"
+  local options=("$@" "${declared[@]}" -c listen_addresses= -c "data_directory=$PGDATA" -k "$sockets" -p "${PGPORT:-5432}")
   local -x PGPASSWORD=${PGPASSWORD:-$POSTGRES_PASSWORD}
   trap '"$dir/pg_ctl" -s -m immediate stop || true; rm -f "$PGDATA/postmaster.opts"' EXIT
   "$dir/pg_ctl" -w -t 600 -o "${options[*]@Q}" start

@@ -134,7 +134,7 @@ func (m *manager) serialize(ctx context.Context, call *Call, from caller, work f
 		return errors.New("an earlier replication command is still running")
 	}
 
-	lock, err := lockFile(ctx, filepath.Join(m.runDir, commandLock))
+	lock, err := LockFile(ctx, filepath.Join(m.runDir, commandLock))
 	if err != nil {
 		return err
 	}
@@ -176,8 +176,8 @@ func (m *manager) watchCancellation(ctx context.Context) (stop func()) {
 	}
 }
 
-// lockFile waits for an exclusive lock.
-func lockFile(ctx context.Context, path string) (*os.File, error) {
+// LockFile waits for an exclusive lock.
+func LockFile(ctx context.Context, path string) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err

@@ -56,7 +56,7 @@ func (n Notices) String() string {
 
 // UpdateNotices lets a function change the server's notices. Any command may call it.
 func (c *Call) UpdateNotices(ctx context.Context, change func(Notices)) (err error) {
-	lock, err := lockFile(ctx, c.Path(noticesLock))
+	lock, err := LockFile(ctx, c.Path(noticesLock))
 	if err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func (m *manager) serve(ctx context.Context, process Process) int {
 
 // listen serves requests until it fails or ctx ends.
 func (r *resident) listen(ctx context.Context, tasks *sync.WaitGroup) error {
-	lock, err := lockFile(ctx, filepath.Join(r.runDir, managerLock))
+	lock, err := LockFile(ctx, filepath.Join(r.runDir, managerLock))
 	if err != nil {
 		return err
 	}

@@ -96,6 +96,7 @@ func (f keepingFacts) mayKeep(now time.Duration) bool {
 
 const (
 	replicasRule = "host replication,postgres " + manager.Account + " all scram-sha-256"
+	localRule    = "local all " + localAccount + " peer map=" + localAccount
 	// tlsMark ends the rules that the entry point adds while the set requires TLS.
 	tlsMark = "# added by supd while the set requires TLS"
 )

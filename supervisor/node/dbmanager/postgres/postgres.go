@@ -1,6 +1,8 @@
 // Package postgres controls a running server of PostgreSQL 15 or later in a set with failover. The entry point has generated a
 // configuration that includes the user's, and then the files in the run directory that this package writes.
 //
+// Prepare and Configure apply a set's settings, access rules, logins and databases, also without failover (see declared.go).
+//
 // The files whose names begin with decide hold the decisions, as pure functions. The others observe and act.
 package postgres
 

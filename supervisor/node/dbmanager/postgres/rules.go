@@ -34,24 +34,33 @@ func (m *member) rulesFile() (path, rules string, err error) {
 
 func isWritable(path string) bool { return unix.Access(path, unix.W_OK) == nil }
 
+// resolveReplaceable returns a file's path without links, or errReadOnly if the member cannot replace that file.
+func resolveReplaceable(path string) (string, error) {
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return "", err
+	}
+	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	if err != nil {
+		return "", err
+	}
+
+	isMounted := slices.ContainsFunc(mountinfo.Parse(string(mounts)), func(mount mountinfo.Mount) bool { return mount.Point == path })
+	if isMounted || !isWritable(path) || !isWritable(filepath.Dir(path)) {
+		return "", errReadOnly
+	}
+	return path, nil
+}
+
 // putFirst makes a line the first of a configuration file, and reports whether that has changed the file.
 func putFirst(path, line string) (changed bool, err error) {
-	if path, err = filepath.EvalSymlinks(path); err != nil {
-		return false, err
-	}
 	text, err := manager.ReadText(path)
 	lines := strings.Split(text, "\n")
 	if err != nil || lines[0] == line {
 		return false, err
 	}
-
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
-	if err != nil {
+	if path, err = resolveReplaceable(path); err != nil {
 		return false, err
-	}
-	isMounted := slices.ContainsFunc(mountinfo.Parse(string(mounts)), func(mount mountinfo.Mount) bool { return mount.Point == path })
-	if isMounted || !isWritable(path) || !isWritable(filepath.Dir(path)) {
-		return false, errReadOnly
 	}
 
 	others := slices.DeleteFunc(lines, func(other string) bool { return other == line })
@@ -72,7 +81,7 @@ func (m *member) admitLocalAccount(refusedUser string) (changed bool) {
 	if err != nil {
 		return false
 	}
-	rulesChanged, err := putFirst(rules, fmt.Sprintf("local all %s peer map=%[1]s", localAccount))
+	rulesChanged, err := putFirst(rules, localRule)
 	if err != nil || !(namesChanged || rulesChanged) {
 		return false
 	}

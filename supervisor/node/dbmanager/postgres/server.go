@@ -121,15 +121,20 @@ func childrenTitled(server int, title *regexp.Regexp) (pids []int) {
 }
 
 // readProcess adds up fields of a file in /proc/PID. It returns 0 if the process has exited.
-func readProcess(pid int, file string, fields ...string) (sum int64) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+func readProcess(pid int, file string, fields ...string) int64 {
+	return readFields(fmt.Sprintf("/proc/%d/%s", pid, file), fields...)
+}
+
+// readFields adds up fields of a file in /proc, without their unit. It returns 0 if the file cannot be read.
+func readFields(path string, fields ...string) (sum int64) {
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return 0
 	}
 	for line := range strings.Lines(string(text)) {
 		for _, field := range fields {
 			if value, found := strings.CutPrefix(line, field); found {
-				n, _ := strconv.ParseInt(strings.TrimSpace(value), 10, 64) // the kernel prints a number
+				n, _ := strconv.ParseInt(strings.Trim(value, " \t\nkB"), 10, 64) // the kernel prints a number
 				sum += n
 			}
 		}

@@ -102,6 +102,7 @@ prepare() {
   rm -rf "${m:?}/opt" "$m/run"
   mkdir -p "$m"/{opt/supd-program/{bin,lib,run},run/{postgresql,mysqld},var/lib/{postgresql/data,mysql},etc/mysql/conf.d,data}
   ln -s "$top/supd-db" "$m/opt/supd-program/lib"
+  deliver "$1"
   [[ " ${released_members-} " != *" $1 "* ]] || scripts=released
   for file in "$scripts"/*; do
     sed -E "s#(/opt/supd-program|/var/lib/(postgresql|mysql)|/run/(postgresql|mysqld)|/etc/(mysql|my\.cnf)|/docker-entrypoint-initdb)#$m&#g
@@ -111,6 +112,33 @@ prepare() {
   if has_tls "$1"; then certify "$1"; else rm "$m/opt/supd-program/bin/tls.sh"; fi
   chmod +x "$m"/opt/supd-program/bin/*
   printf '%s\n' '[mysqld]' innodb-log-file-size=4M innodb-buffer-pool-size=16M >"$m/etc/mysql/conf.d/small.cnf"
+}
+
+# declare_set JSON replaces the set's configuration. An empty text declares nothing.
+declare_set() { echo "$1" >"$top/configuration.json"; }
+
+# deliver N gives a member the set's configuration.
+deliver() {
+  local file=$top/$1/opt/supd-program/lib/configuration.json
+  if grep -qs . "$top/configuration.json"; then cp "$top/configuration.json" "$file"; else rm -f "$file"; fi
+}
+
+# configure N makes a running member load the set's configuration.
+configure() {
+  local bin=$top/$1/opt/supd-program/bin
+  deliver "$1"
+  (become "$1" bash -c ". $bin/common.sh; . $bin/program.sh; configure_server")
+}
+
+# rejects N JSON TEXT expects a member to refuse a configuration for that reason. The set keeps its configuration.
+rejects() {
+  local output earlier
+  earlier=$(cat "$top/configuration.json" 2>/dev/null) || earlier=''
+  declare_set "$2"
+  ! output=$(configure "$1" 2>&1) || fail "member $1 has accepted $2"
+  [[ $output = *"supd-problem: "*"$3"* ]] || fail "member $1 has refused $2 with: $output"
+  declare_set "$earlier"
+  deliver "$1"
 }
 
 # launch N starts the server, or restarts it in place.
