@@ -70,7 +70,7 @@ func (w *stall) judge(s *spec.StatefulSet, now time.Time) error {
 		w.seen = now
 	}
 
-	predatesChange := w.old.Equal(since)
+	predatesChange := w.old.Equal(since) && c.Reason != spec.ReasonReloadFailed // a change that can help ends that stall immediately
 	// autoRollback acts shortly after the stall, and a new leader restarts the rollout's deadline.
 	rollsBack := s.Spec.AutoRollback && s.Status.CurrentRevision != s.Status.UpdateRevision
 	if (predatesChange || rollsBack) && now.Before(w.seen.Add(s.Spec.StalledAfter())) {

@@ -33,8 +33,11 @@ func (v *View) Proven(s *Set, m *Member, now time.Time) bool {
 	return v.Available(s, m, now) && m.Seen.Steady && now.Sub(m.ReadySince) >= s.Trial(m)
 }
 
-// Rolling reports whether the member runs a revision that is being rolled out.
-func (s *Set) Rolling(m *Member) bool { return s.Current != s.Revision && m.Revision == s.Revision }
+// Rolling reports whether the member runs a revision that is being rolled out, or has been ready since a reload.
+func (s *Set) Rolling(m *Member) bool {
+	isReloaded := m.Reload != nil && !m.Reload.Undone && (m.Trying || m.ReadySince.Equal(m.Reload.PassedAt))
+	return isReloaded || (s.Current != s.Revision && m.Revision == s.Revision)
+}
 
 // SettlesAfter is how long a member has to be ready to count as settled.
 func (s *Set) SettlesAfter(m *Member) time.Duration {

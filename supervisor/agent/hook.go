@@ -45,6 +45,9 @@ func (r *runtime) nextCall(now time.Time) (hooks.Call, bool) {
 	if c, ok := r.certificateCall(now); ok {
 		return c, true
 	}
+	if c, ok := r.reloadCall(now); ok {
+		return c, true
+	}
 	return r.peersCall(t, now)
 }
 
@@ -65,12 +68,13 @@ func (r *runtime) requestedCall(m *state.Member, t *spec.Template) (hooks.Call, 
 
 // obsolete reports whether the call's process has exited, or the log no longer requests the call.
 func (r *runtime) obsolete(c hooks.Call) bool {
-	if c.Run != 0 {
+	if spec.MomentOf(c.Hook) == spec.OnRequest {
 		m := r.part.Member
 		return m == nil || m.Asked == nil || m.Asked.Run != c.Run
 	}
 	p := r.procs[c.Process]
-	return p == nil || !p.exec.Equal(c.Exec)
+	isReplacedReload := c.Run != 0 && c.Run != r.part.ReloadRun()
+	return p == nil || !p.exec.Equal(c.Exec) || isReplacedReload
 }
 
 // callHooks starts the hook that is due, or cancels an obsolete one.
@@ -131,6 +135,9 @@ func (end hookEnd) record(a *Agent, r *runtime, now time.Time) {
 	r.results = r.results.With(end.results)
 
 	p, status := r.procs[c.Process], end.results.Status(c.Hook, c.Process)
+	if c.Hook == spec.HookOnReload || c.Hook == spec.ConfigureStep {
+		p.reloadHookDone(c, end.results, now)
+	}
 	switch spec.MomentOf(c.Hook) {
 	case spec.AfterExec:
 		p.post.ended(status, now)

@@ -297,6 +297,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		obs.Program = r.programReport(v, obs.Epoch)
 		obs.Shells = r.shellReport(v, obs.Epoch)
 		obs.Certificate = r.certificateStatus(obs)
+		obs.Reload = r.reloadReport(v, obs)
 		if mayHaveCatalog := len(obs.Backups) > 0 || obs.Restored != nil; mayHaveCatalog && !v.Supports(state.ArchiveCatalogs) {
 			obs = obs.WithoutCatalog() // the log would drop the fields, so the report would be repeated forever
 		}
@@ -326,6 +327,7 @@ func (r *runtime) scheduleVisit(now, replicateAt time.Time) {
 		r.wake(now, p.post.restartAt)
 		r.wake(now, p.peers.at)
 		r.wake(now, p.certificate.at)
+		r.wake(now, p.configuration.retry.at)
 	}
 
 	for _, at := range r.asked {

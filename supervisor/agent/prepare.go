@@ -25,6 +25,7 @@ type prepared struct {
 	epoch      uint64
 	hash       uint64
 	revision   *state.Revision
+	reload     uint64                        // see Part.ReloadRun
 	probes     map[string]*render.Probing    // by process
 	preStop    map[string]*keeper.PreStop    // of the processes that have one
 	peers      uint64                        // hash of the member list used for rendering
@@ -160,7 +161,7 @@ func (j job) adopt(ctx context.Context) (*prepared, map[string]keeper.Settings, 
 // prepared returns the parts of a rendering that the loop keeps.
 func (j job) prepared(r *render.Rendering) *prepared {
 	p := &prepared{
-		epoch: j.step.Epoch, hash: j.hash, peers: j.part.Peers, revision: j.part.Revision,
+		epoch: j.step.Epoch, hash: j.hash, peers: j.part.Peers, revision: j.part.Revision, reload: j.part.ReloadRun(),
 		probes: r.Probes, programs: r.Programs, shells: r.Shells,
 	}
 	if j.part.Template.Replication() != nil {

@@ -28,9 +28,10 @@ type procRuntime struct {
 
 	exec reconcile.ExecID // the current exec, as stored in agent.json
 
-	post        postStart
-	peers       hookRetry
-	certificate hookRetry
+	post          postStart
+	peers         hookRetry
+	certificate   hookRetry
+	configuration configuration
 
 	// state holds the probe results. It outlives a watch, and is also filled in for a process without probes.
 	state      probe.State
@@ -168,6 +169,10 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 			seed = p.seed(r.part.Member, proc, name == proc.Name, now)
 		}
 		p.post.known = seed != nil && seed.Started
+		p.configuration = configuration{}
+		if reported := r.part.Member.Seen.Reload; seed != nil {
+			p.configuration = configuration{as: reported.Configured, pendingRestart: reported.PendingRestart}
+		}
 		p.lasted = p.lasted || (!p.seeded && s.Restarts > 0 && r.lasted(now))
 		p.seeded = true
 	}

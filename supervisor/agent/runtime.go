@@ -257,7 +257,7 @@ func (r *runtime) facts(now time.Time, fresh reconcile.Fresh) reconcile.Facts {
 
 	if r.prepared != nil && r.part.Template != nil && r.part.Set != nil {
 		f.Prepared, f.Moved = r.prepared.epoch, r.prepared.moved
-		f.Stale = r.prepared.hash != r.hash || r.prepared.revision != r.part.Revision || !r.hasNewestProbes()
+		f.Stale = r.prepared.hash != r.hash || !r.hasReloadedFiles() || !r.hasNewestProbes()
 		for _, proc := range r.part.Template.Processes {
 			if sentSettings, ok := r.sentSettings[proc.Name]; ok && !reconcile.SameSettings(*sentSettings, r.settings(proc)) {
 				f.Outdated = append(f.Outdated, proc.Name)
@@ -287,7 +287,7 @@ func (r *runtime) observed(now time.Time) reconcile.Observed {
 	s := reconcile.Observed{
 		Now: now, GivenUp: r.givenUp, GivenUpWhy: r.givenUpWhy, Failure: r.failure, Failures: r.failures, OptionalFailure: r.optionalFailure,
 		Results: r.results, Progress: r.progress.text, ProgressLog: r.progress.log, StartedAt: r.startedAt, StartedOK: r.startedOK, Consent: r.consent,
-		Processes: make(map[string]reconcile.ObservedProcess, len(r.procs)), Late: r.late, Replicator: r.replicator,
+		Processes: make(map[string]reconcile.ObservedProcess, len(r.procs)), Late: r.late, Replicator: r.replicator, Reloading: r.isReloading(),
 	}
 	s.Records = xslices.Map(r.records(now), r.withheld)
 	for name, p := range r.procs {

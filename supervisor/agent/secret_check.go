@@ -29,6 +29,12 @@ type secretsCheck struct {
 	fetched     storage.FetchedSecrets
 	compareErr  error
 
+	// reload is the latest reload that had been delivered when the check began.
+	reload uint64
+	// newSecrets are the values that another reload would deliver. settledSecrets is their stamp, once no file is changing.
+	newSecrets     storage.NewSecrets
+	settledSecrets string
+
 	err error
 }
 
@@ -62,8 +68,13 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 	w.busy, w.next = true, now.Add(secretsPeriod)
 	j := a.job(r, reconcile.Step{}, nil)
 	fetched := w.last.fetched
+	c := secretsCheck{epoch: j.part.Member.Epoch, execs: execs}
+	if r.prepared != nil {
+		c.reload = r.prepared.reload
+	}
+
 	a.steps.Go(func() {
-		c := secretsCheck{epoch: j.part.Member.Epoch, execs: execs, overrides: j.disk.SecretOverrides()}
+		c.overrides = j.disk.SecretOverrides()
 		if len(c.overrides) > 0 {
 			c.comparisons, c.fetched, c.compareErr = j.disk.CompareSecrets(ctx, fetched)
 		}
@@ -73,6 +84,9 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 		}
 		if c.err == nil {
 			c.stale, c.err = j.renderer.StaleSecrets(ctx, j.keeper, given, execs, c.stale)
+		}
+		if c.err == nil {
+			c.newSecrets, c.err = j.disk.NewSecrets()
 		}
 		a.inbox.finished(j.key, c)
 	})
@@ -86,6 +100,9 @@ func (c secretsCheck) record(a *Agent, r *runtime, _ time.Time) {
 		if c.compareErr != nil && w.last.compareErr == nil {
 			a.log.Warn("failed to compare the node's secret files with the cluster's values",
 				"namespace", r.key.Namespace, "member", r.key.Name(), "err", c.compareErr)
+		}
+		if !c.newSecrets.OnNode || c.newSecrets == w.last.newSecrets {
+			c.settledSecrets = c.newSecrets.Stamp
 		}
 		w.last = c
 	case errors.Is(c.err, keeper.ErrNotFound): // a process has just exited

@@ -205,6 +205,11 @@ func (c *Client) RestartSet(ctx context.Context, ns, name string, req RestartReq
 	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, name) + "/restart", body: req}, o, nil)
 }
 
+// ReloadSet makes a set's members reload in order, and retries a reload that has failed.
+func (c *Client) ReloadSet(ctx context.Context, ns, name string, o WriteOptions) (Written, error) {
+	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, name) + "/reload", idempotent: true}, o, nil)
+}
+
 // RequestBackup runs one of a set's backups now. The run gets an ID that is greater than the returned index.
 func (c *Client) RequestBackup(ctx context.Context, ns, set string, req BackupRequest, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, set) + "/backup", body: req, idempotent: true}, o, nil)

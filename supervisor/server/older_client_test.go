@@ -101,6 +101,8 @@ func setField(v reflect.Value, path []string) {
 				setField(v.FieldByIndex(f.Index), path[1:])
 			}
 		}
+	case reflect.Map:
+		v.Set(reflect.ValueOf(map[string]string{"1": "1"}))
 	case reflect.String:
 		v.SetString("1")
 	case reflect.Bool:

@@ -101,7 +101,7 @@ func warnPaused(w warningSink, v *state.View, set *state.Set) {
 		return
 	}
 	members := v.SetMembers(set.Meta.Namespace, set.Meta.Name)
-	if set.Revision != set.Current || slices.ContainsFunc(members, set.NeedsRestart) {
+	if set.Revision != set.Current || slices.ContainsFunc(members, set.NeedsRestart) || slices.ContainsFunc(members, (*state.Member).ReloadDue) {
 		warn(w, fmt.Sprintf("the rollout of statefulset %s is paused %s. Members stay on their current revisions until you run: %s",
 			set.Meta.Name, set.Paused.Sentence(), spec.WithNamespace("supctl rollout resume "+set.Meta.Name, set.Meta.Namespace)))
 	}
@@ -151,4 +151,21 @@ func checkUndone(v *state.View, s *state.Set, r *state.Revision) error {
 		r.Number, s.Meta.Name, strings.Join(details, "; "))
 	e.Details = details
 	return e
+}
+
+func (s *Server) reloadSet(w http.ResponseWriter, r *http.Request) error {
+	if err := s.refuseIfMatch(r); err != nil {
+		return err
+	}
+	cmd := &state.RequestReload{Namespace: r.PathValue("ns"), Set: r.PathValue("name")}
+	v, res, err := s.propose(r, cmd)
+	if err != nil {
+		return err
+	}
+
+	warnFrozen(w, v, cmd)
+	if set := v.Set(cmd.Namespace, cmd.Set); set != nil {
+		warnPaused(w, v, set)
+	}
+	return answer(w, res, nil)
 }

@@ -125,6 +125,10 @@ func Routes() []Route {
 			`restarts members in order, with body {"ordinals": [2]}, or {} for all members`,
 		},
 		{
+			"POST", ns + "/statefulsets/{name}/reload", Write, true, (*Server).reloadSet,
+			"runs the onReload hooks and loads the database's configuration, member by member",
+		},
+		{
 			"POST", ns + "/statefulsets/{name}/stop", Write, true, (*Server).stopSet,
 			"stops all members and keeps them stopped. Query parameter: `acceptUnhealthy`",
 		},

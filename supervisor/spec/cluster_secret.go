@@ -185,7 +185,7 @@ func (t Template) SecretSources() (out []SecretSource) {
 			}
 		}
 	}
-	return append(out, t.Configuration.passwordSources()...)
+	return append(out, t.Configuration.PasswordSources()...)
 }
 
 // SecretUse is a source that the cluster's secrets can satisfy.

@@ -63,8 +63,8 @@ func (c Configuration) clone() Configuration {
 // Source returns the source of the login's password.
 func (l Login) Source() SecretSource { return SecretSource{Secret: l.PasswordSecret} }
 
-// passwordSources returns the sources of all logins' passwords. c may be nil.
-func (c *Configuration) passwordSources() (sources []SecretSource) {
+// PasswordSources returns the sources of all logins' passwords. c may be nil.
+func (c *Configuration) PasswordSources() (sources []SecretSource) {
 	if c == nil {
 		return nil
 	}

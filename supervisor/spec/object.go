@@ -222,6 +222,8 @@ type MemberStatus struct {
 	Hooks []HookStatus `json:"hooks,omitempty"`
 	// Certificate is set for a running member of a set with TLS.
 	Certificate *CertificateStatus `json:"certificate,omitempty"`
+	// PendingRestart lists the set's settings that the member's database server applies only at its next start.
+	PendingRestart []string `json:"pendingRestart,omitempty"`
 	// StaleSecrets lists up to eight secrets that differ from what the member was started with.
 	StaleSecrets []StaleSecret `json:"staleSecrets,omitempty"`
 	// SecretOverrides lists up to eight paths on the node that take precedence over the cluster's secrets.

@@ -6,6 +6,7 @@ const (
 	WorkStop      = "stop"
 	WorkRollout   = "rollout"
 	WorkRestart   = "restart"
+	WorkReload    = "reload"
 	WorkScaleDown = "scale-down"
 	WorkDeletion  = "deletion"
 	WorkDrain     = "drain"

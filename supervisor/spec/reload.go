@@ -28,7 +28,7 @@ func (t Template) CanReload() bool {
 
 // ReloadedSecrets returns the sources whose new values a running member gets through a reload.
 func (t Template) ReloadedSecrets() []SecretSource {
-	sources := t.Configuration.passwordSources()
+	sources := t.Configuration.PasswordSources()
 	for _, p := range t.Processes {
 		for _, f := range p.Files {
 			if f.IsSecret() && p.Reloads(f) {
@@ -62,7 +62,7 @@ func (t Template) ReloadOfAll() Reload { return t.reloadOf(OnReload.In, t.Config
 
 // ReloadOfSecrets returns a reload of everything in the template that uses one of its ReloadedSecrets.
 func (t Template) ReloadOfSecrets() Reload {
-	return t.reloadOf(Process.ReloadsSecrets, len(t.Configuration.passwordSources()) > 0)
+	return t.reloadOf(Process.ReloadsSecrets, len(t.Configuration.PasswordSources()) > 0)
 }
 
 func (t Template) reloadOf(chosen func(Process) bool, configure bool) Reload {

@@ -15,6 +15,7 @@ import (
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/keeper"
+	"supd/supervisor/node/dbmanager/wire"
 	"supd/supervisor/spec"
 )
 
@@ -24,7 +25,7 @@ const (
 	contentsPrefix = "supd-contents: "
 	progressPrefix = "supd-progress: "
 	restoredPrefix = "supd-restored: "
-	problemPrefix  = "supd-problem: "
+	problemPrefix  = wire.ProblemPrefix
 )
 
 // archiveBackup executes a run of one of the archive's backups.

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"supd/raftstore/state"
@@ -17,6 +18,7 @@ import (
 	"supd/supervisor/agent/render"
 	"supd/supervisor/agent/storage"
 	"supd/supervisor/keeper"
+	"supd/supervisor/node/dbmanager/wire"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
 )
@@ -51,7 +53,7 @@ type Call struct {
 	Hook, Process string
 	// Exec is the exec that a process lifecycle hook applies to.
 	Exec reconcile.ExecID
-	// Run is the log's number for a requested run, or 0.
+	// Run is the log's number for a requested run or a reload, or 0.
 	Run uint64
 	// Leaver is the removed member that a request is about, or nil.
 	Leaver *state.Leaver
@@ -59,6 +61,10 @@ type Call struct {
 	Peers uint64
 	// Certificate is the new certificate, for OnNewCertificate.
 	Certificate storage.CertificateID
+	// Definition replaces the process's hook of this name, if it is not nil.
+	Definition *spec.Hook
+	// ConfiguresAs is the server's role, for spec.ConfigureStep.
+	ConfiguresAs state.ConfiguredAs
 }
 
 // Run runs a hook of a running member to completion, including retries. An error means that the hook could not be run or
@@ -75,6 +81,10 @@ func (hr *Runner) Run(ctx context.Context, c Call) (reconcile.HookResults, error
 func (hr *Runner) run(ctx context.Context, c Call, r *render.Rendering) (results reconcile.HookResults, err error) {
 	var output []byte
 	status, err := hr.runAndSave(ctx, c, r, &output)
+	if c.Hook == spec.ConfigureStep {
+		results.PendingRestart = strings.Fields(hr.redactedLine(lastReport(output, wire.PendingRestartPrefix)))
+	}
+
 	v := table[c.Hook].value
 	if err != nil || v == nil || status.State != spec.HookSucceeded {
 		return results.WithStatus(status), err
@@ -93,6 +103,9 @@ func (hr *Runner) run(ctx context.Context, c Call, r *render.Rendering) (results
 func (hr *Runner) runAndSave(ctx context.Context, c Call, r *render.Rendering, output *[]byte) (spec.HookStatus, error) {
 	proc, _ := hr.Part.Process(c.Process)
 	h, row := proc.Hooks[c.Hook], table[c.Hook]
+	if c.Definition != nil {
+		h = *c.Definition
+	}
 	if h.Signal != "" {
 		return hr.sendSignal(ctx, c, h.Signal)
 	}
@@ -181,6 +194,7 @@ func (hr *Runner) runWithRetries(ctx context.Context, c Call, h spec.Hook, do ac
 		err = hr.try(ctx, commandRun{
 			what: "hook " + c.Hook, log: hr.Part.Template.HookLog(c.Process, c.Hook), reason: spec.ReasonHookFailed, attempt: attempts,
 			secret: secretProcess(hr.Part.Template, c.Process), run: run, output: do.output, volumes: hr.Part.VolumesWritten(proc),
+			explains: c.Hook == spec.ConfigureStep,
 		})
 		if err == nil || !failedHook(err) {
 			return attempts, err

@@ -42,6 +42,8 @@ type Observed struct {
 	Consent spec.Consent
 	// Replicator has the results of the replication commands.
 	Replicator Replicator
+	// Reloading means that the files or hooks of a reload are outstanding, or that one of those hooks has failed.
+	Reloading bool
 }
 
 // ObservedProcess is the observed state of one process, from its probes and the keeper's history.
@@ -108,8 +110,10 @@ func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool
 	phase(p.Template, s, &obs)
 	obs.Crashing = obs.Crashing && !obs.Steady
 	obs.ExitedEarly = diedYoung(m, s, obs)
-	if m.Trying {
-		tryProbes(p.Template, s, &obs)
+	if s.Reloading {
+		obs.Steady = false
+	} else if m.Trying {
+		tryProbes(p, s, &obs)
 	}
 
 	observeReplication(p.Duty, s, &obs)
@@ -139,18 +143,22 @@ func keepLate(m *state.Member, s Observed, obs *state.Observation) {
 	}
 }
 
-// tryProbes keeps a member whose probes were changed while it runs from being steady until all have passed.
-func tryProbes(t *spec.Template, s Observed, obs *state.Observation) {
-	for _, proc := range t.Processes {
+// tryProbes keeps a member whose probes or files were changed while it runs from being steady until all probes have passed.
+func tryProbes(p Part, s Observed, obs *state.Observation) {
+	reason, format := spec.ReasonProbesUntried, "the updated probes of process %s have not passed yet%s"
+	if p.Member.Reload != nil {
+		reason, format = spec.ReasonReloading, "the probes of process %s have not passed since the reload%s"
+	}
+
+	for _, proc := range p.Template.Processes {
 		observed := s.Processes[proc.Name]
 		if !observed.Untried {
 			continue
 		}
 		obs.Steady = false
 		if obs.Ready && obs.Reason == "" {
-			obs.Reason, obs.HasCause = spec.ReasonProbesUntried, observed.WhyUntried != ""
-			obs.Message = failure.OneLine(fmt.Sprintf("the updated probes of process %s have not passed yet%s",
-				proc.Name, failure.Because(observed.WhyUntried)))
+			obs.Reason, obs.HasCause = reason, observed.WhyUntried != ""
+			obs.Message = failure.OneLine(fmt.Sprintf(format, proc.Name, failure.Because(observed.WhyUntried)))
 		}
 		return
 	}

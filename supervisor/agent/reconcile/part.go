@@ -161,3 +161,22 @@ func (p Part) HookRequested() bool {
 	a := p.Member.Asked
 	return a != nil && p.Member.Runs(a.Hook) && p.Template.Hooked(a.Hook)
 }
+
+// ReloadRun returns the number of the member's latest reload in its epoch, or 0.
+func (p Part) ReloadRun() uint64 {
+	if p.Member == nil || p.Member.Reload == nil {
+		return 0
+	}
+	return p.Member.Probes
+}
+
+// ReloadHook returns the onReload hook of a process. The revision to which a failed reload returns may not have it yet.
+func (p Part) ReloadHook(process string) (hook spec.Hook, exists bool) {
+	for _, t := range []*spec.Template{p.Template, p.Newest} {
+		proc, _ := Part{Template: t}.Process(process)
+		if hook, exists = proc.Hooks[spec.HookOnReload]; exists {
+			break
+		}
+	}
+	return hook, exists
+}

@@ -21,6 +21,8 @@ type HookResults struct {
 	Backups []state.BackupResult
 	// Restored is where the restore step has stopped, or nil.
 	Restored *string
+	// PendingRestart is what the configure step has printed. It applies to one exec, so With does not keep it.
+	PendingRestart []string
 }
 
 // ResultsOf returns the results that an observation shows.

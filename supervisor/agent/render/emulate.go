@@ -257,6 +257,9 @@ func (rd Renderer) addProgram(r *Rendering, proc spec.Process, files []File, sta
 	if upgrade := programs.UpgradeScript(proc); guarded && upgrade != "" {
 		addCommand(programs.UpgradeCommand, upgrade)
 	}
+	if configure := programs.ConfigureScript(proc); configure != "" {
+		addCommand(programs.ConfigureCommand, configure)
+	}
 	if guarded && command != "" {
 		addCommand(programs.DataCommand, command)
 		run := keeper.Run{Member: start.Member, Process: start.Process, Exec: start.Exec, MaxOutput: probe.MaxBody, Fence: start.Fence}

@@ -45,9 +45,10 @@ type File struct {
 func (f File) Place() string { return f.Base + "//" + f.Rel }
 
 // Sum returns the hash of the file's content.
-func (f File) Sum() string { return sumOf(f.Content) }
+func (f File) Sum() string { return SumOf(f.Content) }
 
-func sumOf(content []byte) string {
+// SumOf returns the hash that File.Sum returns for this content.
+func SumOf(content []byte) string {
 	h := sha256.Sum256(content)
 	return hex.EncodeToString(h[:])
 }

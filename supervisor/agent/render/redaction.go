@@ -246,6 +246,7 @@ func Redacted(r *redact.Redactor, obs state.Observation) state.Observation {
 	}
 
 	obs.Message = RedactMessage(r, obs.Message)
+	obs.Reload.Failure = RedactMessage(r, obs.Reload.Failure)
 	for _, text := range []*string{&obs.Program.AtRisk, &obs.Program.Kept, &obs.Program.Warning, &obs.Program.Archive} {
 		*text = RedactMessage(r, *text)
 	}

@@ -1,11 +1,14 @@
 package render
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // The values that the cluster holds reach a member as files in its run directory, which package storage writes at each
@@ -76,4 +79,39 @@ func (rd Renderer) locateFiles(files []spec.File) []spec.File {
 		files[i] = f
 	}
 	return files
+}
+
+// SecretFile returns the file from which a source with one value is read.
+func (rd Renderer) SecretFile(s spec.SecretSource) string {
+	file, _ := rd.locate(s)
+	return file
+}
+
+// CopiedSecret returns the "NAME/KEY" of the cluster's value that a file holds, if the file is in SecretsDir.
+func (rd Renderer) CopiedSecret(path string) (ref string, isCopy bool) {
+	return strings.CutPrefix(path, rd.SecretsDir()+"/")
+}
+
+// ReadSecretFile reads a secret for a running member, and keeps the value out of the member's messages.
+func (rd Renderer) ReadSecretFile(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // reading a pipe would block
+		return nil, fmt.Errorf("%s is not a regular file", path)
+	}
+	content, err := readSecretFile(path)
+	if err == nil {
+		rd.hideSecretFile(path, content)
+	}
+	return content, err
+}
+
+// ReloadedSecretFiles returns the files on the node whose new contents a reload delivers to the member.
+func (rd Renderer) ReloadedSecretFiles(given SecretSources) (paths []string) {
+	for _, proc := range rd.Part.Template.Processes {
+		for _, f := range given.Files[proc.Name] {
+			if proc.Reloads(f.File) {
+				paths = append(paths, f.FromFile)
+			}
+		}
+	}
+	return append(paths, xslices.Map(rd.Part.Template.Configuration.PasswordSources(), rd.SecretFile)...)
 }

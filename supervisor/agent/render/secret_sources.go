@@ -34,9 +34,9 @@ func ProcessHasSecrets(p spec.Process) bool {
 	return slices.ContainsFunc(p.Env, spec.EnvVar.IsSecret) || slices.ContainsFunc(p.Files, spec.File.IsSecret)
 }
 
-// HasSecrets reports whether any process or init step has secrets.
+// HasSecrets reports whether any process, init step or login has secrets.
 func HasSecrets(t *spec.Template) bool {
-	return slices.ContainsFunc(t.Processes, ProcessHasSecrets) ||
+	return slices.ContainsFunc(t.Processes, ProcessHasSecrets) || len(t.Configuration.PasswordSources()) > 0 ||
 		slices.ContainsFunc(t.Init, func(s spec.InitStep) bool { return slices.ContainsFunc(s.Env, spec.EnvVar.IsSecret) })
 }
 

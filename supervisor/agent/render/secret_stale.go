@@ -35,6 +35,12 @@ func (rd Renderer) StaleSecrets(
 		stale = append(stale, files...)
 	}
 
+	for i, s := range stale { // a reload has replaced a copy that something else uses too
+		if ref, isCopy := rd.CopiedSecret(s.Path); isCopy && s.State == spec.SecretChanged {
+			stale[i].Path = "secret/" + ref
+		}
+	}
+
 	slices.SortFunc(stale, func(a, b spec.StaleSecret) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.State, b.State))
 	})
@@ -135,7 +141,7 @@ func (rd Renderer) staleFiles(proc spec.Process, given SecretSources) ([]spec.St
 		switch content, err := readSecretFile(f.FromFile); {
 		case err != nil:
 			stale = append(stale, spec.StaleSecret{Path: f.FromFile, State: spec.SecretMissing})
-		case sumOf(content) != given.Sums[f.FromFile]:
+		case SumOf(content) != given.Sums[f.FromFile] && !proc.Reloads(f.File):
 			stale = append(stale, spec.StaleSecret{Path: f.FromFile, State: spec.SecretChanged})
 		default:
 			rd.hideSecretFile(f.FromFile, content)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -179,51 +180,55 @@ func (mb *Member) requestCertificate(ctx context.Context, keyPEM []byte) (held h
 			return held, err
 		}
 	}
-	if err := mb.writeTLSFile(caFile, []byte(signed.CA), 0o644, -1); err != nil {
+	if err := replaceFile(filepath.Join(mb.renderer.TLSDir(), caFile), []byte(signed.CA), 0o644, -1); err != nil {
 		return held, err
 	}
-	if err := mb.writeTLSFile(certificateFile, []byte(signed.Certificate), 0o644, -1); err != nil {
+	if err := replaceFile(filepath.Join(mb.renderer.TLSDir(), certificateFile), []byte(signed.Certificate), 0o644, -1); err != nil {
 		return held, err
 	}
 	return held, mb.Save(func(m *SavedState) { m.CAStamp = signed.CAStamp })
 }
 
-// writeKey makes the key readable for the member's users only. PostgreSQL accepts only a key that belongs to its own user
-// or to root, so a key with several readers belongs to root and has an access control list.
 func (mb *Member) writeKey(key []byte) error {
+	return mb.writePrivateFile(filepath.Join(mb.renderer.TLSDir(), keyFile), key)
+}
+
+// writePrivateFile makes a file readable for the member's users only. PostgreSQL accepts only a key that belongs to its own
+// user or to root, so a file with several readers belongs to root and has an access control list.
+func (mb *Member) writePrivateFile(path string, content []byte) error {
 	readers, err := mb.renderer.KeyReaders()
 	switch {
 	case err != nil:
 		return err
 	case !mb.renderer.Privileged:
-		return mb.writeTLSFile(keyFile, key, 0o600, -1)
+		return replaceFile(path, content, 0o600, -1)
 	case len(readers) == 1:
-		return mb.writeTLSFile(keyFile, key, 0o600, int(readers[0]))
+		return replaceFile(path, content, 0o600, int(readers[0]))
 	}
 
-	if err := mb.writeTLSFile(keyFile, key, 0o600, os.Geteuid()); err != nil {
+	if err := replaceFile(path, content, 0o600, os.Geteuid()); err != nil {
 		return err
 	}
 	need := map[uint32]uint16{}
 	for _, uid := range readers {
 		need[uid] = aclReadFile
 	}
-	file, err := os.OpenInRoot(mb.renderer.TLSDir(), keyFile)
+	file, err := os.OpenInRoot(filepath.Split(path))
 	if err == nil {
 		err = errors.Join(grant(file, need), file.Close())
 	}
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		return failure.Newf(spec.ReasonFileFailed, "cannot share the member's TLS key among its users, because the file system of %s "+
-			"does not support access control lists. Run all processes and init steps as one user", mb.opts.DataDir)
+		return failure.Newf(spec.ReasonFileFailed, "cannot share the file %s among the member's users, because the file system of %s "+
+			"does not support access control lists. Run all processes and init steps as one user", filepath.Base(path), mb.opts.DataDir)
 	}
 	return err
 }
 
-// writeTLSFile replaces a file by renaming. An owner of -1 leaves the file to supd's user.
-func (mb *Member) writeTLSFile(name string, content []byte, mode fs.FileMode, owner int) error {
-	f := render.File{Base: mb.renderer.TLSDir(), Rel: name, Content: content, Mode: mode, UID: owner, GID: -1}
+// replaceFile replaces a file by renaming. An owner of -1 leaves the file to supd's user.
+func replaceFile(path string, content []byte, mode fs.FileMode, owner int) error {
+	f := render.File{Base: filepath.Dir(path), Rel: filepath.Base(path), Content: content, Mode: mode, UID: owner, GID: -1}
 	if err := f.Write(); err != nil {
-		return render.WriteFailure(name, err)
+		return render.WriteFailure(f.Rel, err)
 	}
 	return nil
 }

@@ -62,6 +62,9 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err := mb.provideDBManager(ctx); err != nil {
 		return nil, err
 	}
+	if err := mb.provideReloadable(); err != nil {
+		return nil, err
+	}
 	if err := mb.providePaths(dirs); err != nil {
 		return nil, err
 	}
@@ -103,6 +106,9 @@ func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, er
 		return nil, nil, err
 	}
 	if err := mb.writeAll(r, false); err != nil {
+		return nil, nil, err
+	}
+	if err := mb.deliverReload(ctx, r); err != nil {
 		return nil, nil, err
 	}
 

@@ -202,17 +202,18 @@ func (mb *Member) StaleCopies() (stale []spec.StaleSecret, err error) {
 		return nil, err
 	}
 
-	v := mb.opts.Views.View()
+	v, reloaded := mb.opts.Views.View(), mb.part.Template.ReloadedSecrets()
 	note := func(ref, how string) { stale = append(stale, spec.StaleSecret{Path: "secret/" + ref, State: how}) }
 	for _, use := range uses {
 		if _, onNode := mb.renderer.NodeSecret(use.Source); onNode {
 			continue
 		}
 		now := mb.clusterStamps(v, use)
+		isReloaded := slices.Contains(reloaded, use.Source) // StaleSecrets finds the other users of the copy after the reload
 		for ref, stamp := range now {
 			if was, ok := have[ref]; !ok {
 				note(ref, spec.SecretAdded)
-			} else if was != stamp {
+			} else if was != stamp && !isReloaded {
 				note(ref, spec.SecretChanged)
 			}
 		}

@@ -92,7 +92,7 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 	if s.Rollback != nil {
 		rolling = spec.ReasonRollingBack
 	}
-	held, onHold := slices.Concat(d.outdated, d.due), ""
+	held, onHold := slices.Concat(d.outdated, d.due, d.reloading), ""
 	if s.Paused != nil {
 		onHold = "the rollout is paused" + requested(*s.Paused)
 	}
@@ -107,9 +107,12 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 		{onHold != "" && len(held) > 0, spec.ReasonPaused, onHold + ". Resuming it will restart " + strings.Join(held, ", ")},
 		{len(d.outdated) > 0, rolling, "not updated yet: " + strings.Join(d.outdated, ", ")},
 		{len(d.due) > 0, spec.ReasonRestarting, "not restarted yet: " + strings.Join(d.due, ", ")},
+		{s.FailedReload != nil, spec.ReasonReloadFailed, "a reload has failed"},
+		{len(d.reloading) > 0, spec.ReasonReloading, "not reloaded yet: " + strings.Join(d.reloading, ", ")},
 		{len(d.crashing) > 0, spec.ReasonMembersCrashing, "crashing repeatedly: " + strings.Join(d.crashing, ", ")},
 		{len(d.unready) == 0 && len(d.unknown) > 0, spec.ReasonMembersUnknown, "the status of " + strings.Join(d.unknown, ", ") + " is unknown"},
 		{len(d.unready) > 0, spec.ReasonMembersNotReady, "not ready: " + strings.Join(d.unready, ", ")},
+		{len(d.unconfigured) > 0, spec.ReasonConfiguring, d.describeUnconfigured()},
 		{
 			s.Current != s.Revision && len(d.unsteady) > 0 && d.updated >= d.wanted,
 			spec.ReasonMembersNotSteady,
@@ -185,7 +188,10 @@ func (d *diagnosis) stalledCondition(progressing spec.Condition) spec.Condition 
 		if len(d.waits) > 0 {
 			out.Reason = d.waits[0].Reason
 		}
-		if halt, ok := xslices.Find(d.waits, func(w spec.Wait) bool { return w.Reason == spec.ReasonPromotionFailed }); ok {
+		isHalt := func(w spec.Wait) bool {
+			return w.Reason == spec.ReasonPromotionFailed || w.Reason == spec.ReasonReloadFailed
+		}
+		if halt, ok := xslices.Find(d.waits, isHalt); ok {
 			out.Reason, out.Message = halt.Reason, halt.Sentence()
 		}
 		return out

@@ -42,6 +42,8 @@ type memberCounts struct {
 	running                                    []string      // of a stopped set: not known to have stopped
 	stops                                      []*state.Stop // of the desired members that were stopped individually
 	crashing                                   []string
+	reloading                                  []string          // a reload is due or in progress
+	unconfigured                               []string          // their database has not loaded its configuration
 	settles                                    time.Duration     // how long the unavailable members must be ready
 	unavailableSince                           time.Time         // earliest
 	availableSince                             time.Time         // latest
@@ -128,6 +130,10 @@ func (d *diagnosis) countWork(ms memberState) {
 		d.outdated = append(d.outdated, m.Name())
 	case s.RestartDue(m):
 		d.due = append(d.due, m.Name())
+	case m.ReloadDue() || m.IsReloading():
+		d.reloading = append(d.reloading, m.Name())
+	case d.view.AwaitsConfiguration(s, m):
+		d.unconfigured = append(d.unconfigured, m.Name())
 	}
 
 	if !s.Wants(m.Ordinal) || m.Desired == state.DesiredGone {

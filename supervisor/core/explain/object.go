@@ -82,6 +82,7 @@ func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 		out.Status.Processes = seen.processes()
 		out.Status.Hooks = m.Seen.Hooks
 		out.Status.Certificate = certificateOf(m)
+		out.Status.PendingRestart = pendingRestartOf(m)
 		out.Status.StaleSecrets = m.Seen.StaleSecrets
 		out.Status.OutdatedFiles = m.Seen.OutdatedFiles
 		out.Status.SecretOverrides = m.Seen.SecretOverrides

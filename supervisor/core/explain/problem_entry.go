@@ -162,7 +162,7 @@ func (t *setTracer) waiting(w spec.Wait, args map[string]string) *problem {
 		}
 		p.advise(w.Reason, args)
 		p.offer(t.command("explain " + w.Subject))
-		if w.Reason == spec.ReasonArtifactFailed && t.canUndo() {
+		if isUndoable := w.Reason == spec.ReasonArtifactFailed || w.Reason == spec.ReasonReloadFailed; isUndoable && t.canUndo() {
 			p.offer(t.command("rollout undo " + t.ref.Name))
 		}
 		if w.Reason == spec.ReasonFound && args["volume"] != "" {
@@ -173,7 +173,7 @@ func (t *setTracer) waiting(w spec.Wait, args map[string]string) *problem {
 
 var workTitles = map[string]string{
 	spec.WorkStart: "is starting", spec.WorkRollout: "is being rolled out", spec.WorkRestart: "is being restarted",
-	spec.WorkScaleDown: "is being scaled down", spec.WorkDeletion: "is being deleted",
+	spec.WorkReload: "is being reloaded", spec.WorkScaleDown: "is being scaled down", spec.WorkDeletion: "is being deleted",
 }
 
 // workTitle names the operation in progress. A set that already serves is not starting, even if some of its members are.

@@ -21,6 +21,7 @@ const maxFilesNamed = 2
 func (t *setTracer) addOutdated() {
 	t.addOverrides()
 	t.addCertificates()
+	t.addConfiguration()
 	for _, m := range t.View.SetMembers(t.ref.Namespace, t.ref.Name) {
 		if m.Desired != state.DesiredRun || m.Seen.Epoch != m.Epoch {
 			continue

@@ -24,7 +24,7 @@ func (d *diagnosis) measureProgress() *spec.Progress {
 
 	p := &spec.Progress{Total: d.wanted}
 	pending := map[string]bool{}
-	for _, name := range slices.Concat(d.outdated, d.due) {
+	for _, name := range slices.Concat(d.outdated, d.due, d.reloading) {
 		pending[name] = true
 	}
 
@@ -54,6 +54,8 @@ func (d *diagnosis) measureProgress() *spec.Progress {
 		p.What = spec.WorkRollout
 	case len(d.due) > 0 || restarting:
 		p.What = spec.WorkRestart
+	case len(d.reloading) > 0:
+		p.What = spec.WorkReload
 	case len(d.missing) > 0 || starting:
 		p.What = spec.WorkStart
 	default:

@@ -743,11 +743,11 @@ var reasons = []Reason{
 	},
 	{
 		spec.ReasonReloading, passing, "members reload new files, secrets and settings one at a time, without restarts",
-		"the next member reloads after the hooks and probes of this one have passed", "supctl rollout status {set}",
+		"the next member reloads after the hooks and probes of this one have passed", "supctl describe sts {set}",
 	},
 	{
 		spec.ReasonReloadFailed, lasting, "if a member fails to reload, supd restores its previous files and reloads no further member",
-		"the change continues when you apply another definition, undo the change, update the secret or run supctl reload", "supctl describe sts {set}",
+		"the change continues when you apply another definition, undo the change, update the secret or run supctl reload", "supctl reload {set}",
 	},
 	{
 		spec.ReasonConfiguring, passing, "a database server loads the set's settings, access rules, logins and databases after each start and promotion",

@@ -33,6 +33,7 @@ var remedies = []struct{ prefix, effect, risk string }{
 	{"supd check", "checks the host and shows how to fix its problems. Run the command on the affected node", ""},
 	{"supd init", "reconfigures the node's addresses. Run the command on the affected node", ""},
 	{"supctl cluster join-token", "creates a token that lets another host join the cluster", ""},
+	{"supctl reload", "reloads the members one at a time, and tries a failed reload again", ""},
 	{"supctl rollout history", "lists the revisions and who applied each one", ""},
 	{"supctl rollout pause", "pauses the rollout, so that no more members are updated until you resume it", ""},
 	{"supctl rollout resume", "resumes the rollout", ""},

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
@@ -70,8 +71,9 @@ func (p *planner) whyReloadFailed(w *setPlan, m *state.Member) string {
 	if m.Seen.Restarts > reload.Restarts {
 		return "a process exited after the reload"
 	}
-	// A process may report that it is not ready while it reloads.
-	if !m.Ready() && p.reached(m.UnreadySince.Add(brokenAfter)) {
+	// A process may report that it is not ready while it reloads. A replica whose primary has failed has ready processes.
+	hasUnreadyProcess := slices.ContainsFunc(m.Seen.Processes, func(ps spec.ProcessStatus) bool { return !ps.Ready })
+	if !m.Ready() && hasUnreadyProcess && p.reached(m.UnreadySince.Add(brokenAfter)) {
 		_, _, message := p.view.Healthy(m)
 		return "the member became unready (" + message + ")"
 	}
