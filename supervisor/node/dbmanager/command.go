@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/node/dbmanager/postgres"
 	"supd/supervisor/node/dbmanager/rclone"
 	"supd/supervisor/node/dbmanager/redis"
+	"supd/supervisor/node/dbmanager/settings"
 	"supd/supervisor/sys/build"
 )
 
@@ -50,6 +51,11 @@ func commands() map[string]archive.Command {
 		"rclone restore":     rclone.Restore,
 		"rclone test":        rclone.Test,
 		"redis snapshot":     redis.Snapshot,
+
+		"mariadb choose-settings": settings.Open(mariadb.OpenSettings).Choose,
+		"mariadb configure":       settings.Open(mariadb.OpenSettings).Configure,
+		"redis choose-settings":   settings.Open(redis.OpenSettings).Choose,
+		"redis configure":         settings.Open(redis.OpenSettings).Configure,
 	}
 }
 

@@ -85,6 +85,23 @@ save() {
   fi
 }
 
+# choose_settings GROUP WORD... sets chosen to the arguments that give a server the set's settings. The words describe that
+# server to supd-db. The server of an init step or hook gets none.
+choose_settings() {
+  local lines
+  chosen=()
+  [[ -z $SUP_ATTEMPT && -w $run && -x $supd_db ]] || return 0
+  lines=$(printf '%s\0' "${@:2}" | "$supd_db" "$1" choose-settings "$run") || warn "the server has started without the set's settings. See its log"
+  [ -z "$lines" ] || mapfile -t chosen <<<"$lines"
+}
+
+# load_settings GROUP USER makes the running server load the set's settings, as the user that has started it.
+load_settings() {
+  raise_file_limit
+  [ -O "$run/settings.json" ] || leave_root "$2" -- "$0"
+  exec "$supd_db" "$1" configure "$run"
+}
+
 # retry SECONDS COMMAND... repeats a command until it succeeds. Bash ignores errexit inside that command.
 retry() {
   local deadline=$((SECONDS + $1)) pause=0.02 tries=0

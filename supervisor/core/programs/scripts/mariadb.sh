@@ -20,6 +20,7 @@ configure() {
   {
     printf '%s\n' '[client]' user=root '[mysqld]' datadir=/var/lib/mysql pid-file=/run/mysqld/mysqld.pid \
       skip-name-resolve character-set-server=utf8mb4
+    [[ -z $PROGRAM_BUFFERS || $PROGRAM_SIDECAR = true ]] || echo "innodb-buffer-pool-size=${PROGRAM_BUFFERS}M"
     path=$(realpath -m /etc/my.cnf)
     if mounted "$path"; then echo '!include /etc/my.cnf'; fi
     if [ -f /etc/mysql/my.cnf ]; then
@@ -106,6 +107,19 @@ check_data() {
   check_tables "$data"
 }
 
+# add_settings appends the set's settings to mariadbd.
+add_settings() {
+  local chosen
+  [ -n "$settings" ] || read_settings
+  choose_settings mariadb "$(setting datadir)" "$(setting socket)" "${mariadbd[@]}"
+  mariadbd+=("${chosen[@]}")
+}
+
+configure_server() {
+  from_file MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD REPLICATION_PASSWORD
+  load_settings mariadb mysql
+}
+
 server() {
   local overrides=()
   if has '--version|-V|--help|-\?|--print-defaults|--bootstrap' "$@"; then
@@ -118,6 +132,7 @@ server() {
   guard check_data
   configure_archive
   configure_tls
+  add_settings
   if shared; then mariadbd+=("--bind-address=$PROGRAM_LISTEN"); fi
   run_server "${mariadbd[@]}"
 }
@@ -244,6 +259,7 @@ create() {
   mariadb=$(system mariadb)
   # Only what shapes the files is passed on: the script splits arguments at spaces, and wants root for a user.
   mariadb-install-db --no-defaults "--datadir=$1" --skip-test-db --skip-name-resolve --auth-root-authentication-method=normal "${shape[@]}"
+  add_settings
   "${mariadbd[@]}" "${alone[@]}" --skip-networking "--socket=$MYSQL_UNIX_PORT" &
   pid=$!
   # shellcheck disable=SC2064 # the variable is local
@@ -252,6 +268,7 @@ create() {
     if ! kill -0 $pid || ((SECONDS >= deadline)); then die "the server did not start on the new database: see the lines above"; fi
     sleep 0.2
   done
+  rm -f "$run/settings.json" # this start has succeeded
   if [[ -z $MYSQL_INITDB_SKIP_TZINFO && -d /usr/share/zoneinfo ]]; then mariadb-tzinfo-to-sql /usr/share/zoneinfo | sql '--init-command=SET sql_log_bin = 0' mysql; fi
   accounts | sql --binary-mode --loose-skip-print-query-on-error
   MYSQL_PWD=$MYSQL_ROOT_PASSWORD

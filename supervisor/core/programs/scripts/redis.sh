@@ -30,6 +30,7 @@ directives() {
   local name value file IFS=$' \t\r\n'
   while read -r name value || [ -n "$name" ]; do
     name=${name,,}
+    [[ $name = '#'* ]] || conf[all]+="$name $value"$'\n'
     if [[ $value =~ ^\"(.*)\"$ || $value =~ ^\'(.*)\'$ ]]; then value=${BASH_REMATCH[1]}; fi
     case $name in
     dir | include) [[ $value = /* ]] || value=${conf[dir]:-$PWD}/$value ;;&
@@ -71,7 +72,7 @@ add_image_modules() {
   for module in "$1"/*.so; do
     [[ -f $module && -s $module && -x $module && ${conf[modules]} != *"${module##*/}"* ]] || continue
     more+=(--loadmodule "$module")
-    conf[modules]+=$'\n'"loadmodule $module"
+    directives <<<"loadmodule $module"
   done
 }
 
@@ -156,6 +157,20 @@ write_password() {
   } | (umask 077 && cat >"$1")
 }
 
+# add_settings makes the server read the set's settings after all other directives.
+add_settings() {
+  local chosen data=${conf[dir]:-$PWD} socket=${local_socket:-${conf[unixsocket]}}
+  [[ -z $socket || $socket = /* ]] || socket=$data/$socket
+  choose_settings redis "program=$program" "data=$data" "socket=$socket" "self=$self" "bind=${conf[bind]}" "port=${conf[port]:-6379}" \
+    "password=${PROGRAM_PASSWORD:-${conf[requirepass]}}" "config=${renamed[CONFIG]-CONFIG}" "directives=${conf[all]}"
+  more+=("${chosen[@]}")
+}
+
+configure_server() {
+  from_file REPLICATION_PASSWORD
+  load_settings redis "$package_user"
+}
+
 server() {
   local bind version input word words='' more=() overrides=()
   program=$(system $software-server)
@@ -182,6 +197,7 @@ server() {
     add_image_modules /usr/local/lib/redis/modules
     configure_archive
     before_load
+    add_settings
   fi
 
   if [ -n "$PROGRAM_PASSWORD" ]; then

@@ -25,6 +25,7 @@ const (
 	cannotReadLog          = 1220
 	userLimitReached       = 1226
 	divergedOrPurged       = 1236
+	truncatedValue         = 1292
 	deniedWithoutPassword  = 1698
 	mustSetPassword        = 1820
 	passwordExpired        = 1862

@@ -42,6 +42,9 @@ func New() manager.Database {
 	command := func(run func(*member, context.Context) error) manager.Command {
 		return func(ctx context.Context, call *manager.Call) error {
 			setup, err := readSetup(call.Path("setup"))
+			if err == nil {
+				setup, err = withDeclaredSync(call, setup)
+			}
 			if err != nil {
 				return err
 			}

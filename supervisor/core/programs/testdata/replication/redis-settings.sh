@@ -1,0 +1,82 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # harness.sh shares its variables
+# Declared settings reach a running server and each start, and a wrong one stops neither.
+# shellcheck source=/dev/null
+. ./settings.sh
+value() { cli "$1" CONFIG GET "$2" | sed -n 2p; }
+
+options=(MEMBER/data/redis.conf --requirepass app)
+for n in 0 1 2; do
+  mkdir -p $n/data
+  printf '%s\n' "port $port" 'hz 20' 'save 900 1' 'appendfsync always' 'hash-max-ziplist-entries 64' >$n/data/redis.conf
+done
+
+step "a running server without failover loads its first settings"
+prepare_alone 2 ''
+launch 2
+good='"maxmemory": "64mb", "hz": "30", "save": "60 5 30 100", "Lazyfree_Lazy_Expire": "true", "hash-max-listpack-entries": "32"'
+loads 2 "$good"
+has_value 2 maxmemory 67108864 hz 30 save '60 5 30 100' lazyfree-lazy-expire yes
+
+step "a value stays text, and a fixed setting waits for a restart"
+good+=', "proc-title-template": "{title} \"a\" \\n # é"'
+loads 2 "$good"', "tcp-backlog": "100", "io-threads": "1"' tcp-backlog
+has_value 2 proc-title-template '{title} "a" \n # é'
+loads 2 "$good"
+
+step "one setting can have the limits of several classes"
+loads 2 "$good"', "client-output-buffer-limit": "replica 2gb 1gb 60 pubsub 1kb 0 0"'
+has_value 2 client-output-buffer-limit 'normal 0 0 0 slave 2147483648 1073741824 60 pubsub 1024 0 0'
+
+step "a wrong name or value changes nothing"
+rejects_settings 2 '"hz": "40", "maxmemroy": "1gb"' maxmemroy
+rejects_settings 2 '"hz": "40", "maxmemory-policy": "lru"' 'must be one of'
+has_value 2 hz 30 maxmemory 67108864
+
+step "a start with a wrong value uses the last ones that worked"
+restart_alone 2 '"hz": "40", "maxmemory": "1gx"'
+has_value 2 hz 30 maxmemory 67108864 save '60 5 30 100'
+rejects_settings 2 '"hz": "40", "maxmemory": "1gx"' 'memory value'
+
+step "a restart loads the fixed setting"
+restart_alone 2 "$good"', "tcp-backlog": "100"'
+has_value 2 tcp-backlog 100
+loads 2 "$good"', "tcp-backlog": "100"'
+
+step "removed settings return to the file's value or the default"
+loads 2 '' tcp-backlog
+has_value 2 maxmemory 0 hz 20 save '900 1' hash-max-listpack-entries 64
+
+step "without a login, a change waits for a restart"
+restart_alone 2 '"hz": "30"'
+cli 2 ACL SETUSER default -config
+loads 2 '"hz": "30", "timeout": "100"' timeout
+stop 2
+
+step "failover leaves a declared appendfsync alone, and keeps its limit for replicas"
+declare_settings ''
+start_set
+protect 1
+limits=$(value 0 client-output-buffer-limit)
+loads 0 '"appendfsync": "everysec", "client-output-buffer-limit": "pubsub 1024 0 0"'
+lacks 0 weakened
+has_value 0 appendfsync everysec client-output-buffer-limit "${limits% pubsub *} pubsub 1024 0 0"
+has_value 1 appendfsync always
+
+cli 0 CONFIG SET appendfsync no
+run 0 status
+has_value 0 appendfsync everysec
+loads 0 ''
+has_value 0 appendfsync always client-output-buffer-limit "$limits"
+
+step "a replica starts with the settings"
+stop 1
+declare_settings '"hz": "50"'
+prepare 1
+quietly 1 rejoin
+launch 1
+follow 1
+has_value 1 hz 50
+loads 1 '"hz": "60"'
+has_value 1 hz 60
+write
+complete 1

@@ -1,0 +1,84 @@
+package settings
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestStepForOneSetting(t *testing.T) {
+	t.Parallel()
+	wanted := Values{"a": "2"}
+	for name, c := range map[string]struct {
+		wanted   Values
+		current  State
+		isLoaded bool
+		want     step
+	}{
+		"the server has the value":             {wanted, State{Value: "2", IsKnown: true}, false, keep},
+		"a dynamic setting differs":            {wanted, State{Value: "1", IsKnown: true, IsDynamic: true}, false, change},
+		"a user has changed a loaded setting":  {wanted, State{Value: "1", IsKnown: true, IsDynamic: true}, true, change},
+		"a fixed setting differs":              {wanted, State{Value: "1", IsKnown: true}, false, awaitRestart},
+		"the start has adjusted a fixed value": {wanted, State{Value: "1", IsKnown: true}, true, keep},
+		"an empty value cannot be observed":    {Values{"a": ""}, State{}, false, awaitRestart},
+		"the trial does not show the value":    {nil, State{IsKnown: true, IsDynamic: true}, false, awaitRestart},
+	} {
+		if got := decide("a", c.wanted, c.current, c.isLoaded); got != c.want {
+			t.Errorf("%s: got step %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestFailedStartsTryEachCandidateInTurn(t *testing.T) {
+	t.Parallel()
+	declared, loaded, started := Values{"a": "3"}, Values{"a": "2"}, Values{"a": "1"}
+	for name, c := range map[string]struct {
+		earlier history
+		want    string
+	}{
+		"a new member":                        {history{}, "3--3--3--"},
+		"values that waited for this restart": {history{Loaded: loaded, Started: started}, "3-2-1-3-2-1-"},
+		"values that were loaded":             {history{Loaded: declared, Started: started}, "3-1-3-1-3-1-"},
+		"values that have started before":     {history{Loaded: declared, Started: declared}, "3-3-3-3-3-3-"},
+	} {
+		var previous record
+		var got string
+		for range 6 {
+			next := record{Setup: []byte{0}, Declared: declared, Failures: previous.failuresBefore(declared)}
+			next.Started = candidates(declared, c.earlier, next.Failures)[0]
+			if want := next.Started["a"] != "3"; next.fellBack(declared) != want {
+				t.Errorf("%s: got fellBack = %t for %+v, want %t", name, !want, next, want)
+			}
+			got, previous = got+next.Started["a"]+"-", next
+		}
+		if got != c.want {
+			t.Errorf("%s: got the starts %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyAFailedStartWithTheSameValuesCounts(t *testing.T) {
+	t.Parallel()
+	declared := Values{"a": "1"}
+	for name, previous := range map[string]record{
+		"the server was seen running": {Setup: []byte{0}, Declared: declared, Failures: 1, Confirmed: true},
+		"the values have changed":     {Setup: []byte{0}, Declared: Values{"a": "2"}, Failures: 1},
+	} {
+		if got := previous.failuresBefore(declared); got != 0 {
+			t.Errorf("%s: got %d failures, want 0", name, got)
+		}
+	}
+}
+
+func TestReloadExaminesRemovedAndInterruptedSettings(t *testing.T) {
+	t.Parallel()
+	r := record{Loaded: Values{"kept": "1", "removed": "", "retried": "1"}, Uncertain: []string{"abandoned", "retried"}}
+	declared := Values{"added": "", "kept": "1", "retried": "1"}
+
+	var got string
+	for _, name := range r.names(declared) {
+		got += fmt.Sprintf("%s=%t ", name, r.isLoaded(declared, name))
+	}
+	if want := "abandoned=false added=false kept=true removed=false retried=false "; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

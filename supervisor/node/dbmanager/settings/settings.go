@@ -1,0 +1,204 @@
+// Package settings delivers a set's declared settings to a server that has no reload of its own, such as MariaDB or Redis. A
+// start gets them as options, and a running server one by one.
+//
+// The server's own program checks the values first, and computes those that a restart would give. That includes the value
+// to which a removed setting returns. decide.go holds the decisions, as pure functions.
+package settings
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/node/dbmanager/wire"
+)
+
+const (
+	// recordFile is in the run directory, and historyFile in the data directory.
+	recordFile  = "settings.json"
+	historyFile = ".supd-settings.json"
+)
+
+// ErrNoAccess means that the server is running but does not let supd change its settings.
+var ErrNoAccess = errors.New("supd cannot log in to the server")
+
+// Server is the server of one member.
+type Server interface {
+	// DataDir returns the server's data directory.
+	DataDir() string
+	// Normalize returns the declared values in the server's own spelling.
+	Normalize(Values) Values
+	// Try returns what the named settings would be after a start with these values, as far as that is known. It fails with the
+	// server's own message if a name or value is wrong, and affects no running server.
+	Try(ctx context.Context, values Values, names []string) (Values, error)
+	// Options returns the arguments that give a starting server the values.
+	Options(Values) ([]string, error)
+
+	// Connect logs in to the running server. The error may wrap ErrNoAccess.
+	Connect(context.Context) error
+	// Read must follow Connect and Try.
+	Read(ctx context.Context, name string) (State, error)
+	// Change sets a result of Try on this server only. isExact is false if the server has used another value.
+	Change(ctx context.Context, name, value string) (isExact bool, err error)
+	// Close ends the connection, if there is one.
+	Close()
+}
+
+// Open returns the server that the entry point has described in setup.
+type Open func(call *manager.Call, setup []string) (Server, error)
+
+// newCall takes a command whose only argument is the run directory.
+func newCall(from *archive.Call) (*manager.Call, error) {
+	if err := from.NeedArgs("RUN-DIRECTORY"); err != nil {
+		return nil, err
+	}
+	return &manager.Call{Env: from.Env, Stdout: from.Stdout, Stderr: from.Stderr, RunDir: from.Args[0]}, nil
+}
+
+func (open Open) describedBy(call *manager.Call, setup []byte) (Server, error) {
+	return open(call, strings.Split(strings.TrimSuffix(string(setup), "\x00"), "\x00"))
+}
+
+// Choose is the command that runs before each start. It reads the server's description, whose words each end with a zero byte,
+// and prints one argument for the server on each line.
+func (open Open) Choose(ctx context.Context, from *archive.Call) error {
+	call, err := newCall(from)
+	if err != nil {
+		return err
+	}
+	setup, err := io.ReadAll(from.Stdin)
+	if err != nil {
+		return fmt.Errorf("cannot read the server's description: %w", err)
+	}
+	server, err := open.describedBy(call, setup)
+	if err != nil {
+		return err
+	}
+
+	next := choose(ctx, call, server)
+	next.Setup = setup
+	options, err := server.Options(next.Started)
+	if err != nil {
+		return err
+	}
+
+	call.Tolerate(writeJSON(call.Path(recordFile), next), "cannot record the server's settings")
+	_, err = io.WriteString(call.Stdout, strings.Join(options, "\n"))
+	return err
+}
+
+// choose returns the record of the next start. No failure prevents that start.
+func choose(ctx context.Context, call *manager.Call, server Server) record {
+	var previous record
+	var earlier history
+	call.Tolerate(readJSON(call.Path(recordFile), &previous), "ignoring the record of the previous start")
+	call.Tolerate(readJSON(filepath.Join(server.DataDir(), historyFile), &earlier), "ignoring the last settings that worked")
+
+	declared, err := readDeclared(call, server)
+	if err != nil {
+		call.Say("using the last settings that worked: %v", err)
+		declared = earlier.Loaded
+	}
+
+	next := record{Declared: declared, Failures: previous.failuresBefore(declared)}
+	for _, values := range candidates(declared, earlier, next.Failures) {
+		if len(values) > 0 {
+			if _, err := server.Try(ctx, values, nil); err != nil {
+				call.Say("starting with earlier settings: %v", err)
+				continue
+			}
+		}
+		next.Started, next.Loaded = values, values
+		break
+	}
+
+	if next.fellBack(declared) {
+		call.Say("starting with earlier settings, because the previous start has failed")
+	}
+	return next
+}
+
+// Configure is the command that makes a running server load the declared settings.
+func (open Open) Configure(ctx context.Context, from *archive.Call) error {
+	call, err := newCall(from)
+	if err != nil {
+		return err
+	}
+	r := reload{Call: call}
+	if err := readJSON(call.Path(recordFile), &r.record); err != nil {
+		return err
+	}
+	if r.record.Setup == nil {
+		return fmt.Errorf("the server was not started by a Program that can change its settings. To restart it, run: %s restart %s",
+			call.Supctl(), call.Env.Get("SUP_MEMBER"))
+	}
+
+	if r.server, err = open.describedBy(call, r.record.Setup); err != nil {
+		return err
+	}
+	defer r.server.Close()
+	if r.declared, err = readDeclared(call, r.server); err != nil {
+		return err
+	}
+
+	pending, err := r.run(ctx)
+	if err != nil || len(pending) == 0 {
+		return err
+	}
+	if r.record.fellBack(r.declared) {
+		return fmt.Errorf("the server did not start with the new values of %s, so it runs with the earlier ones. Correct them, or try again with: %s restart %s",
+			strings.Join(pending, ", "), call.Supctl(), call.Env.Get("SUP_MEMBER"))
+	}
+	_, err = fmt.Fprintln(call.Stdout, wire.PendingRestartPrefix+strings.Join(pending, " "))
+	return err
+}
+
+func readDeclared(call *manager.Call, server Server) (Values, error) {
+	declared, err := wire.ReadConfiguration(call.Path("../lib/" + wire.ConfigurationFile))
+	return server.Normalize(declared.Settings), err
+}
+
+// Loaded returns the value that supd has given a setting of the running server. found is false if it has given none. While
+// supd is changing the setting, the value is empty.
+func Loaded(call *manager.Call, name string) (value string, found bool, _ error) {
+	var r record
+	if err := readJSON(call.Path(recordFile), &r); err != nil {
+		return "", false, err
+	}
+	if slices.Contains(r.Uncertain, name) {
+		return "", true, nil
+	}
+	value, found = r.Loaded[name]
+	return value, found, nil
+}
+
+// readJSON leaves the value unchanged if the file does not exist.
+func readJSON(path string, value any) error {
+	text, err := manager.ReadText(path)
+	if err == nil && text != "" {
+		err = json.Unmarshal([]byte(text), value)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot read %s: %w", path, err)
+	}
+	return nil
+}
+
+// writeJSON needs no space if the file is current.
+func writeJSON(path string, value any) error {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	if current, err := manager.ReadText(path); err == nil && current == string(text) {
+		return nil
+	}
+	return manager.WriteText(path, string(text))
+}
