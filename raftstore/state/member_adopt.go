@@ -81,7 +81,7 @@ func (t *tx) adopt(node string, r RunningMember) {
 	m.WasAvailable = false
 	m.Probes = 0
 	m.Trying = false
-	m.Reload, m.ReloadRequested = nil, false
+	m.setReload(nil)
 
 	t.keepIdentity(&m)
 	t.saveMember(&m)

@@ -68,7 +68,13 @@ type FailedReload struct {
 }
 
 // ReloadDue reports whether m must reload regardless of its revision, at a user's request or because secrets have changed.
-func (m *Member) ReloadDue() bool { return m.ReloadRequested || m.hasOldSecrets() }
+func (m *Member) ReloadDue() bool { return m.ReloadRequested || m.SecretsChanged || m.hasOldSecrets() }
+
+// setReload records a reload or a start, which satisfies all requests.
+func (m *Member) setReload(reload *Reload) {
+	m.Reload = reload
+	m.ReloadRequested, m.SecretsChanged = false, false
+}
 
 func (m *Member) hasOldSecrets() bool { return m.hasReportedOnReload() && m.Seen.Reload.Secrets != "" }
 
@@ -112,7 +118,7 @@ func (v *View) ReloadTo(m *Member, revision string) (reload spec.Reload, ok bool
 	if m.ReloadRequested {
 		reload = reload.With(to.Template.ReloadOfAll())
 	}
-	if m.hasOldSecrets() {
+	if m.SecretsChanged || m.hasOldSecrets() {
 		reload = reload.With(to.Template.ReloadOfSecrets())
 	}
 	if m.IsReloading() {
@@ -145,7 +151,48 @@ func (t *tx) newReload(m *Member, work spec.Reload) *Reload {
 	return &reload
 }
 
+// reloadUsersOf makes the running members that reload one of a secret's keys due, all at once so that they reload in order.
+func (t *tx) reloadUsersOf(ns, secret string, keys []string) {
+	isChanged := func(source spec.SecretSource) bool {
+		ref, ok := source.Ref(ns)
+		return ok && ref.Name == secret && (ref.Key == "" || slices.Contains(keys, ref.Key))
+	}
+
+	for _, s := range slices.Collect(t.Sets(ns)) {
+		affected := map[string]bool{} // by revision
+		for _, r := range t.RevisionsInUse(s) {
+			if slices.ContainsFunc(r.Template.ReloadedSecrets(), isChanged) {
+				affected[r.Hash] = true
+			}
+		}
+		if len(affected) == 0 {
+			continue
+		}
+
+		t.changeRunningMembers(s, func(m *Member) { m.SecretsChanged = m.SecretsChanged || affected[m.Revision] })
+		t.resumeReloads(s)
+	}
+}
+
+func (t *tx) changeRunningMembers(s *Set, change func(*Member)) {
+	for _, old := range t.SetMembers(s.Meta.Namespace, s.Meta.Name) {
+		if old.Epoch != 0 && old.Desired == DesiredRun {
+			m := *old
+			change(&m)
+			t.saveMember(&m)
+		}
+	}
+}
+
+// resumeReloads ends any halt, and starts the set's progress deadline again.
+func (t *tx) resumeReloads(old *Set) {
+	s := *old
+	s.FailedReload, s.ResumedAt = nil, t.now
+	t.noteSet(&s)
+}
+
 // retryWithNewSecrets ends the halt of a set once the member whose reload failed reports other values than it failed with.
+// Only its node knows when a secret file has changed.
 func (t *tx) retryWithNewSecrets(m *Member) {
 	if !m.hasOldSecrets() {
 		return
@@ -156,11 +203,9 @@ func (t *tx) retryWithNewSecrets(m *Member) {
 	}
 
 	failed := s.FailedReload
-	isWitness := failed.Ordinal == m.Ordinal
+	isWitness := failed.Ordinal == m.Ordinal && failed.Secrets != ""
 	if isWitness && failed.Secrets != m.Seen.Reload.Secrets {
-		resumed := *s
-		resumed.FailedReload, resumed.ResumedAt = nil, t.now
-		t.noteSet(&resumed)
+		t.resumeReloads(s)
 	}
 }
 
@@ -189,18 +234,8 @@ func (c *RequestReload) apply(t *tx) *spec.Error {
 			"Add the hook to a process, or run: supctl restart %s", c.Set, spec.WithNamespace(c.Set, c.Namespace))
 	}
 
-	for _, member := range t.SetMembers(c.Namespace, c.Set) {
-		isRunning := member.Epoch != 0 && member.Desired == DesiredRun
-		if isRunning && canReload(t.Revision(c.Namespace, c.Set, member.Revision)) {
-			m := *member
-			m.ReloadRequested = true
-			t.saveMember(&m)
-		}
-	}
-
-	s := *old
-	s.FailedReload, s.ResumedAt = nil, t.now
-	t.noteSet(&s)
+	t.changeRunningMembers(old, func(m *Member) { m.ReloadRequested = canReload(t.Revision(c.Namespace, c.Set, m.Revision)) })
+	t.resumeReloads(old)
 	t.event(c.Namespace, "statefulset/"+c.Set, "ReloadRequested", "rolling reload requested")
 	return nil
 }
@@ -241,8 +276,8 @@ func (c *UndoReload) apply(t *tx) *spec.Error {
 	t.saveMember(&m)
 	t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonReloadFailed, "the reload failed, so the member returns to its previous files: %s", c.Cause)
 
-	// A definition that was applied in the meantime may already be the correction.
-	if isSuperseded := old.Revision != undone.From && s.Outdated(old); isSuperseded {
+	// A definition or a secret that has changed in the meantime may already be the correction.
+	if isSuperseded := old.SecretsChanged || (old.Revision != undone.From && s.Outdated(old)); isSuperseded {
 		return nil
 	}
 	halted := *s

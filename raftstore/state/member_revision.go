@@ -92,7 +92,7 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 
 	m := *old
 	m.Revision = c.Revision
-	m.Reload, m.ReloadRequested = t.newReload(old, work), false
+	m.setReload(t.newReload(old, work))
 	t.beginTrial(&m)
 	t.saveMember(&m)
 	if m.Reload != nil {

@@ -123,7 +123,7 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	m.Held = held
 	m.Probes = 0
 	m.Trying = false
-	m.Reload, m.ReloadRequested = nil, false
+	m.setReload(nil)
 	m.Isolated = t.isolates(s)
 	m.Promoted = false
 	if spec.OtherProbes(c.Revision) && c.Revision != s.Current { // a restart does not skip the trial of new probes

@@ -131,7 +131,7 @@ func (v *View) RequiredSecretKeys(ns, name string) map[string]string {
 	return out
 }
 
-// PutSecret creates a secret or replaces all its values. It changes no set and no member.
+// PutSecret creates a secret or replaces all its values. It affects only the members that reload a changed value.
 type PutSecret struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -187,6 +187,7 @@ func (c *PutSecret) apply(t *tx) *spec.Error {
 
 	put(t, &t.secrets, next.Meta.Key(), next)
 	t.event(c.Namespace, "secret/"+c.Name, createdReason(t.created), "secret saved (keys set: %s, keys removed: %s)", listKeys(changed), listKeys(removed))
+	t.reloadUsersOf(c.Namespace, c.Name, changed)
 	return nil
 }
 

@@ -326,9 +326,11 @@ type Member struct {
 	// or 0. Trying means that they have not all passed yet.
 	Probes uint64 `json:"probes,omitempty"`
 	Trying bool   `json:"trying,omitempty"`
-	// Reload is set if that entry also ordered a reload. ReloadRequested means that a user has requested another.
+	// Reload is set if that entry also ordered a reload. ReloadRequested means that a user has requested another, and
+	// SecretsChanged that the cluster has a new value for one of the revision's ReloadedSecrets.
 	Reload          *Reload `json:"reload,omitempty"`
 	ReloadRequested bool    `json:"reloadRequested,omitempty"`
+	SecretsChanged  bool    `json:"secretsChanged,omitempty"`
 	// WasAvailable means that the member has been healthy in its current epoch.
 	WasAvailable bool        `json:"wasAvailable,omitempty"`
 	Seen         Observation `json:"seen"`

@@ -61,6 +61,8 @@ type nodeRecord struct {
 }
 
 type setRecord struct {
+	halted          bool // by a failed reload
+	reloadRequested bool // ever
 	spec            spec.StatefulSetSpec
 	hash, current   string
 	replicas, start int
@@ -99,7 +101,7 @@ func (s *setRecord) kept(o int) bool {
 
 // good reports whether all members are to get a template that works.
 func (s *setRecord) good() bool {
-	return s.kind == kindGood && !s.paused && s.spec.UpdateStrategy.Type == spec.RollingUpdate &&
+	return s.kind == kindGood && !s.paused && !s.halted && s.spec.UpdateStrategy.Type == spec.RollingUpdate &&
 		s.spec.UpdateStrategy.RollingUpdate.Partition == 0
 }
 
@@ -113,6 +115,7 @@ func (s *setRecord) budget() int {
 }
 
 type memberRecord struct {
+	reloadedFrom   string // the revision before its latest reload, unless that was undone
 	set            string
 	ordinal        int
 	node           string

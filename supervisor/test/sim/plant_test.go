@@ -45,7 +45,7 @@ func TestLongPlantedBugsAreFound(t *testing.T) {
 				for _, o := range w.ops {
 					o.hooked = p.hooks
 				}
-				w.retainedMoves = nil
+				w.retainedMoves, w.reloads = nil, false
 				w.simpleRollouts, w.probing, w.interventions, w.copies = !p.wide, nil, nil, nil // bugs of probes, stops and copies have their own worlds
 				if p.world != nil {
 					p.world(w)

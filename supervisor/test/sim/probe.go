@@ -31,9 +31,16 @@ func (w *World) reprobe(o *operated, cur *setRecord) state.Command {
 	s := cur.spec
 	replicas := cur.replicas
 	s.Replicas = &replicas
+	if w.reloads && w.probing.IntN(5) == 0 {
+		return &state.RequestReload{Namespace: namespace, Set: o.name}
+	}
+
 	alive := []string{aliveRight, aliveRight, aliveWrong}[w.probing.IntN(3)]
 	main := s.Processes[0]
 	main.Liveness = &spec.Probe{Exec: []string{alive}}
+	if w.reloads {
+		main = withReloadedWord(main, alive)
+	}
 	s.Processes = []spec.Process{main}
 	return &state.PutSet{
 		Namespace: namespace, Name: o.name, UID: w.uid("set"), Spec: s, Template: spec.Template{Processes: s.Processes},
@@ -43,6 +50,9 @@ func (w *World) reprobe(o *operated, cur *setRecord) state.Command {
 
 // alive is what the liveness probe of a definition asks; ok is false if it has none.
 func alive(processes []spec.Process) (word string, ok bool) {
+	if files := processes[0].Files; len(files) > 0 {
+		return files[0].Content, true
+	}
 	if p := processes[0].Liveness; p != nil {
 		return p.Exec[0], true
 	}
@@ -93,7 +103,7 @@ func (c *checker) named(x *state.PutSet, start string) string {
 	k := x.Namespace + "/" + x.Name
 	name := c.ref.Set(x.Namespace, x.Name).Revision
 	now, _ := alive(x.Spec.Processes)
-	if !spec.SameStart(name, start) {
+	if !spec.SameStart(name, start) && !reloads(x.Spec) { // a file that is reloaded keeps the start of an earlier revision
 		c.fail("S10", "%s has the revision %s, not %s", k, name, start)
 	}
 	for _, m := range c.setMembers(k) {
@@ -114,6 +124,9 @@ func (c *checker) takeFollow(x *state.FollowRevision) {
 	switch {
 	case s.paused:
 		c.fail("pause", "%s takes up other probes while the rollout is paused", m.name())
+	case s.halted:
+		c.fail("reload", "%s reloads although a reload has failed", m.name())
+	case x.Revision == m.revision && s.reloadRequested:
 	case x.Revision != s.wanted(m.ordinal) || s.kept(m.ordinal) || !spec.SameStart(x.Revision, m.revision):
 		c.fail("S10", "%s runs on by revision %s, from %s; %s is wanted", m.name(), x.Revision, m.revision, s.wanted(m.ordinal))
 	}
@@ -131,6 +144,7 @@ func (c *checker) takeFollow(x *state.FollowRevision) {
 			c.fail("probes", "%s takes up other probes while those of %d members are wrong, %d may be unavailable", m.name(), ill-1, s.budget())
 		}
 	}
+	m.noteReload()
 	m.revision = x.Revision
 	m.probes = c.ref.Index
 	m.trying = true

@@ -42,7 +42,7 @@ func (s *setRecord) revision(x *state.PutSet) string {
 
 // next is what a member that was never started starts with.
 func (s *setRecord) next(m *memberRecord) string {
-	if s.paused && s.current != "" {
+	if (s.paused || s.halted) && s.current != "" {
 		return s.current
 	}
 	return s.wanted(m.ordinal)
@@ -125,7 +125,7 @@ func (c *checker) complete(p *process, m *memberRecord) {
 // revision names is gone.
 func (c *checker) unbound(s *setRecord, m *memberRecord) bool {
 	next := s.next(m)
-	if m.epoch != 0 && (s.paused || !s.wants(m.ordinal) || s.spec.UpdateStrategy.Type == spec.Recreate) { // Recreate repairs only while it waits
+	if m.epoch != 0 && (s.paused || s.halted || !s.wants(m.ordinal) || s.spec.UpdateStrategy.Type == spec.Recreate) { // Recreate repairs only while it waits
 		next = m.revision
 	}
 	for _, vs := range union(s.spec.Volumes, s.kinds[next].Volumes) {

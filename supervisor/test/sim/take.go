@@ -107,6 +107,11 @@ func (c *checker) take(e state.Entry, res state.Result, stray bool) {
 		c.takeStop(x, stray)
 	case *state.FollowRevision:
 		c.takeFollow(x)
+	case *state.UndoReload:
+		c.takeUndoReload(x)
+	case *state.RequestReload:
+		s := c.sets[x.Namespace+"/"+x.Set]
+		s.halted, s.reloadRequested = false, true
 	case *state.AskHook:
 		c.takeAsk(x)
 	case *state.StartHeld:
@@ -171,7 +176,7 @@ func (c *checker) checkFrozen(cmd state.Command) {
 		}
 	case *state.StartMember, *state.Reserve, *state.Place, *state.KeepMember, *state.DropMember, *state.DropSet,
 		*state.EmptyVolume, *state.DeleteMember, *state.ReleaseVolume, *state.AskHook, *state.StartHeld, *state.LetGo, *state.FollowRevision,
-		*state.BeginMove, *state.BeginRetainedMove, *state.BeginSnapshot, *state.BeginRestore, *state.SwitchVolumes:
+		*state.UndoReload, *state.BeginMove, *state.BeginRetainedMove, *state.BeginSnapshot, *state.BeginRestore, *state.SwitchVolumes:
 	default:
 		return
 	}
@@ -201,11 +206,12 @@ func (c *checker) takeSet(x *state.PutSet, res state.Result) {
 
 	was := s.spec.Volumes
 	s.spec = x.Spec
-	s.hash = s.revision(x)
+	hash := s.revision(x)
 	s.kind = x.Template.Processes[0].Command[0]
 	if x.ProbeRevisions {
-		s.hash = c.named(x, s.hash)
+		hash = c.named(x, hash)
 	}
+	s.setRevision(hash)
 	if word, _ := alive(x.Spec.Processes); word == aliveWrong {
 		s.kind = kindKilled
 	}
@@ -227,7 +233,7 @@ func (c *checker) takeUndo(x *state.UndoRollout) {
 			x.Name, x.Revision, s.current, s.paused, s.spec.AutoRollback)
 	}
 	volumes := s.spec.Volumes
-	s.hash = x.Revision
+	s.setRevision(x.Revision)
 	s.spec.Processes = was.Processes
 	s.spec.Volumes = was.Volumes
 	s.kind = was.Processes[0].Command[0]
@@ -392,6 +398,7 @@ func (c *checker) takeStart(x *state.StartMember) {
 	m.fresh = false
 	m.probes = 0
 	m.trying = false
+	m.reloadedFrom = ""
 	m.requested = false
 	m.epoch = c.lastEp
 	m.revision = x.Revision

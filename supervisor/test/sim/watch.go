@@ -198,6 +198,8 @@ func (c *checker) planned(h *host, out plan.Plan) {
 			c.agreedToLeave(x)
 		case *state.FollowRevision:
 			acts[x.Namespace+"/"+x.Set] = true
+		case *state.UndoReload:
+			acts[x.Namespace+"/"+x.Set] = true
 		case *state.StartHeld:
 			acts[x.Namespace+"/"+x.Set] = true
 		case *state.LetGo:

@@ -88,6 +88,8 @@ type World struct {
 	returns *rand.Rand
 	// probing draws changes of liveness probes, in another quarter.
 	probing *rand.Rand
+	// reloads makes those changes through a file, in half of these worlds.
+	reloads bool
 	// interventions draws stops, starts, undeletes and adoptions, in three of seven worlds.
 	interventions *rand.Rand
 	// copies draws moves, rebuilds, snapshots and restores, in two of seven worlds.
@@ -134,6 +136,7 @@ func NewWorld(seed uint64, m Machine) *World {
 	}
 	if seed%4 == 2 {
 		w.enableProbeChanges()
+		w.reloads = seed%8 == 6
 	}
 	if seed%7 < 3 {
 		w.enableInterventions()
