@@ -170,8 +170,8 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 		}
 		p.post.known = seed != nil && seed.Started
 		p.configuration = configuration{}
-		if reported := r.part.Member.Seen.Reload; seed != nil {
-			p.configuration = configuration{as: reported.Configured, pendingRestart: reported.PendingRestart}
+		if seed != nil {
+			p.configuration.as = r.part.Member.Seen.Reload.Configured
 		}
 		p.lasted = p.lasted || (!p.seeded && s.Restarts > 0 && r.lasted(now))
 		p.seeded = true

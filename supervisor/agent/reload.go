@@ -1,13 +1,11 @@
 package agent
 
 import (
-	"slices"
 	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/hooks"
 	"supd/supervisor/agent/reconcile"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 
@@ -16,9 +14,8 @@ const maxDeliveryFailures = 5
 
 // configuration is what the current exec of a database server has loaded.
 type configuration struct {
-	as             state.ConfiguredAs
-	pendingRestart []string
-	retry          hookRetry
+	as    state.ConfiguredAs
+	retry hookRetry
 }
 
 // reloadStep is one hook of a reload, with its outcome so far.
@@ -82,10 +79,7 @@ func (r *runtime) isReloading() bool {
 }
 
 func (r *runtime) configureCall() hooks.Call {
-	return hooks.Call{
-		Hook: spec.ConfigureStep, Process: r.part.Template.Processes[0].Name, ConfiguresAs: r.serverRole(),
-		Definition: &spec.Hook{Command: []string{spec.ScriptDir + "/" + programs.ConfigureCommand}},
-	}
+	return hooks.ConfigureCall(r.part.Template.Processes[0].Name, r.serverRole())
 }
 
 // serverRole returns the role in which the member's database would load its configuration now.
@@ -134,7 +128,7 @@ func (p *procRuntime) reloadHookDone(c hooks.Call, results reconcile.HookResults
 	switch {
 	case c.Hook != spec.ConfigureStep:
 	case results.Status(c.Hook, c.Process).State == spec.HookSucceeded:
-		p.configuration = configuration{as: c.ConfiguresAs, pendingRestart: results.PendingRestart}
+		p.configuration = configuration{as: c.ConfiguresAs}
 	default:
 		p.configuration.as = state.NotConfigured
 		p.configuration.retry.failed(now)
@@ -151,8 +145,8 @@ func (r *runtime) reloadReport(v *state.View, obs state.Observation) (report sta
 	if check := r.secrets.last; check.epoch == obs.Epoch && check.reload == r.part.ReloadRun() && !r.isReloading() {
 		report.Secrets = check.settledSecrets
 	}
-	if p := r.procs[t.Processes[0].Name]; p != nil && p.pid != 0 {
-		report.Configured, report.PendingRestart = p.configuration.as, slices.Clone(p.configuration.pendingRestart)
+	if p := r.procs[t.Processes[0].Name]; p != nil && p.pid != 0 && p.configuration.as != state.NotConfigured {
+		report.Configured, report.PendingRestart = p.configuration.as, obs.Reload.PendingRestart
 	}
 
 	cannotDeliver := r.isReloading() && !r.hasReloadedFiles() && r.optionalFailure != nil && r.failures >= maxDeliveryFailures

@@ -17,6 +17,7 @@ import (
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/agent/storage"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/node/dbmanager/wire"
 	"supd/supervisor/spec"
@@ -67,6 +68,12 @@ type Call struct {
 	ConfiguresAs state.ConfiguredAs
 }
 
+// ConfigureCall returns the step with which the database server of a process loads its configuration.
+func ConfigureCall(process string, as state.ConfiguredAs) Call {
+	command := spec.Hook{Command: []string{spec.ScriptDir + "/" + programs.ConfigureCommand}}
+	return Call{Hook: spec.ConfigureStep, Process: process, Definition: &command, ConfiguresAs: as}
+}
+
 // Run runs a hook of a running member to completion, including retries. An error means that the hook could not be run or
 // that its outcome could not be saved. A failure of the hook itself is in the results.
 func (hr *Runner) Run(ctx context.Context, c Call) (reconcile.HookResults, error) {
@@ -81,8 +88,9 @@ func (hr *Runner) Run(ctx context.Context, c Call) (reconcile.HookResults, error
 func (hr *Runner) run(ctx context.Context, c Call, r *render.Rendering) (results reconcile.HookResults, err error) {
 	var output []byte
 	status, err := hr.runAndSave(ctx, c, r, &output)
-	if c.Hook == spec.ConfigureStep {
-		results.PendingRestart = strings.Fields(hr.redactedLine(lastReport(output, wire.PendingRestartPrefix)))
+	if c.Hook == spec.ConfigureStep && status.State == spec.HookSucceeded {
+		names := strings.Fields(hr.redactedLine(lastReport(output, wire.PendingRestartPrefix)))
+		results.PendingRestart = append([]string{}, names...) // an empty list replaces an earlier one
 	}
 
 	v := table[c.Hook].value

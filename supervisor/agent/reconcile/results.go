@@ -21,13 +21,15 @@ type HookResults struct {
 	Backups []state.BackupResult
 	// Restored is where the restore step has stopped, or nil.
 	Restored *string
-	// PendingRestart is what the configure step has printed. It applies to one exec, so With does not keep it.
+	// PendingRestart is what the configure step printed when it last succeeded, or nil.
 	PendingRestart []string
 }
 
 // ResultsOf returns the results that an observation shows.
 func ResultsOf(obs state.Observation) HookResults {
-	return HookResults{Statuses: obs.Hooks, Position: obs.Position, Backups: obs.Backups, Restored: obs.Restored}
+	return HookResults{
+		Statuses: obs.Hooks, Position: obs.Position, Backups: obs.Backups, Restored: obs.Restored, PendingRestart: obs.Reload.PendingRestart,
+	}
 }
 
 // addTo is the reverse of ResultsOf.
@@ -36,6 +38,7 @@ func (r HookResults) addTo(obs *state.Observation) {
 	obs.Position = r.Position
 	obs.Backups = r.Backups
 	obs.Restored = r.Restored
+	obs.Reload.PendingRestart = r.PendingRestart
 }
 
 // With returns r updated with the statuses and values that newer has.
@@ -45,6 +48,9 @@ func (r HookResults) With(newer HookResults) HookResults {
 	}
 	r.Position = cmp.Or(newer.Position, r.Position)
 	r.Restored = cmp.Or(newer.Restored, r.Restored)
+	if newer.PendingRestart != nil {
+		r.PendingRestart = newer.PendingRestart
+	}
 	if newer.Backups != nil {
 		r.Backups = newer.Backups
 	}
@@ -52,7 +58,7 @@ func (r HookResults) With(newer HookResults) HookResults {
 }
 
 func (r HookResults) equal(o HookResults) bool {
-	sameValues := sameValue(r.Position, o.Position) && sameValue(r.Restored, o.Restored)
+	sameValues := sameValue(r.Position, o.Position) && sameValue(r.Restored, o.Restored) && slices.Equal(r.PendingRestart, o.PendingRestart)
 	return sameValues && slices.EqualFunc(r.Statuses, o.Statuses, sameHook) && slices.EqualFunc(r.Backups, o.Backups, state.BackupResult.Equal)
 }
 

@@ -119,7 +119,9 @@ func (c *checker) mayGoFirst(x *state.LetGo, m *memberRecord, id string, listed 
 	}
 }
 
-func (s *setRecord) hooked() bool { return len(s.spec.Processes[0].Hooks) > 0 }
+func (s *setRecord) hooked() bool {
+	return spec.Template{Processes: s.spec.Processes}.Hooked(spec.HookOnFormed)
+}
 
 // takeAsk checks that a member is asked to leave only in its turn, while all are healthy or accepted as lost, and that
 // no member is asked again before its last result.
