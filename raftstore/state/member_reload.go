@@ -95,12 +95,15 @@ func (m *Member) ReloadFailure() string {
 
 // AwaitsConfiguration reports whether m runs a database server that has not loaded the configuration of its revision.
 func (v *View) AwaitsConfiguration(s *Set, m *Member) bool {
-	r := v.Revision(m.Namespace, m.Set, m.Revision)
-	if r == nil || r.Template.Configuration == nil || !m.Ready() {
+	if !m.Ready() || s.Spec.Configuration() == nil {
 		return false
 	}
 	configured := m.Seen.Reload.Configured
-	return configured == NotConfigured || (s.IsPrimary(m) && configured != ConfiguredAsPrimary)
+	if configured == ConfiguredAsPrimary || (configured == ConfiguredAsReplica && !s.IsPrimary(m)) {
+		return false
+	}
+	r := v.Revision(m.Namespace, m.Set, m.Revision)
+	return r != nil && r.Template.Configuration != nil
 }
 
 // ReloadTo returns what m must reload to run a revision, including the reloads that are due anyway. ok is false if m needs a restart.

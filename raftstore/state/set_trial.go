@@ -30,7 +30,8 @@ func (m *Member) diedAgain(trial time.Duration) bool {
 
 // Proven reports whether a rollout may continue past a member that it has restarted.
 func (v *View) Proven(s *Set, m *Member, now time.Time) bool {
-	return v.Available(s, m, now) && m.Seen.Steady && now.Sub(m.ReadySince) >= s.Trial(m)
+	hasPassedTrial := m.Seen.Steady && now.Sub(m.ReadySince) >= s.Trial(m)
+	return v.Available(s, m, now) && hasPassedTrial && !v.AwaitsConfiguration(s, m)
 }
 
 // Rolling reports whether the member runs a revision that is being rolled out, or has been ready since a reload.

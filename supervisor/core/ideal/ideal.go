@@ -41,7 +41,7 @@ func (a Agent) Next(m *state.Member) (state.Observation, bool) {
 		seen.Message = ""
 		seen.Probes = m.Probes
 		if m.IsReloading() {
-			seen.Reload.Secrets, seen.Reload.Failure = "", ""
+			seen.Reload = state.ReloadReport{Configured: state.ConfiguredAsPrimary}
 		}
 		return seen, true
 	}
@@ -52,6 +52,7 @@ func (a Agent) Next(m *state.Member) (state.Observation, bool) {
 func (a Agent) Running(m *state.Member) state.Observation {
 	seen := state.Observation{Epoch: m.Epoch, Phase: spec.MemberRunning, Started: true, Ready: true, Steady: true, StartedAt: a.Now, StartedOK: a.Now}
 	if !a.Manual {
+		seen.Reload.Configured = state.ConfiguredAsPrimary
 		seen.MayStop = &spec.Consent{Answer: spec.Yes}
 	}
 	return seen

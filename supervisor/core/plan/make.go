@@ -262,6 +262,8 @@ func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 	case p.now.Sub(m.ReadySince) < need:
 	case p.onTrial(w, m) && p.now.Sub(m.ReadySince) < w.set.Trial(m):
 		need = w.set.Trial(m)
+	case p.view.AwaitsConfiguration(w.set, m):
+		return "the database has not loaded the set's configuration"
 	case w.set.Follows(m) || m.ReloadDue():
 		return "the member is being updated without a restart"
 	default:

@@ -139,7 +139,7 @@ func (b *fixture) set(replicas int, program string, change func(*spec.StatefulSe
 	if change != nil {
 		change(&s)
 	}
-	tpl := spec.Template{Init: s.Init, Processes: s.Processes, Pool: s.Network.Mode == spec.NetworkPool, Artifacts: s.Artifacts}
+	tpl := spec.Template{Init: s.Init, Processes: s.Processes, Pool: s.Network.Mode == spec.NetworkPool, Artifacts: s.Artifacts, Configuration: s.Configuration()}
 	return b.apply(&state.PutSet{Namespace: "default", Name: "web", UID: "w" + b.setUIDSuffix, Spec: s, Template: tpl, Rules: state.RulesNow, ProbeRevisions: true})
 }
 

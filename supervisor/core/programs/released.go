@@ -190,7 +190,7 @@ func KeepStoredScripts(next, stored spec.Template) spec.Template {
 		kept.Processes[i].Files = files
 	}
 
-	if kept.Hash() != stored.Hash() {
+	if _, needsNoRestart := kept.ReloadFrom(stored); !needsNoRestart {
 		return next
 	}
 	return kept
