@@ -198,6 +198,7 @@ func (d *describer) set(ctx context.Context, name string) error {
 	d.field("Revision", "current %s, update %s", dash(st.CurrentRevision), st.UpdateRevision)
 	d.field("Volumes kept", "when scaled: %s, when deleted: %s", s.Spec.VolumeRetention.WhenScaled, s.Spec.VolumeRetention.WhenDeleted)
 	d.field("On node loss", "%s", s.Spec.OnNodeLoss)
+	d.allowedClients(s.Spec.Network)
 	d.tls(s)
 	d.primary(st.Replication)
 	if err := d.connection(ctx, s, services); err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -133,4 +134,12 @@ func portWord(number int) string {
 		return "-"
 	}
 	return strconv.Itoa(number)
+}
+
+// allowedClients shows a set's network.allow, if it has one.
+func (d *describer) allowedClients(network spec.Network) {
+	if network.Restricts() {
+		ranges := xslices.Map(network.Clients(), netip.Prefix.String)
+		d.field("Allow", "%s", strings.Join(append(ranges, "all nodes and members"), ", "))
+	}
 }

@@ -10,6 +10,10 @@ var emptyMeanings = []struct{ kind, path, meaning string }{
 		meaning: `the service gets the default, which admits all private addresses. To admit only nodes and members, specify ["` + spec.AllowCluster + `"]`,
 	},
 	{
+		kind: spec.KindStatefulSet, path: "spec.network.allow",
+		meaning: `the members accept all clients. To admit only nodes and members, specify ["` + spec.AllowCluster + `"]`,
+	},
+	{
 		kind: spec.KindStatefulSet, path: "spec.restore.time",
 		meaning: "the restore continues to the end of the archive, including any mistake that you want to undo. Specify a time, or remove the field",
 	},

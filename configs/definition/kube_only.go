@@ -94,7 +94,7 @@ func (p *parser) skipReason(n *node, sets namespaceOutline) string {
 	case kind == kindBudget && version != kubePolicyV1:
 		return version + " has been removed from Kubernetes. Each set has its own budget in updateStrategy.rollingUpdate.maxUnavailable"
 	case kind == "NetworkPolicy":
-		return "supd does not filter traffic, so the traffic that this policy would block is ALLOWED"
+		return "supd does not translate network policies, so the traffic that this policy would block is ALLOWED"
 	case kubeKinds[i].is != supported:
 		return strings.ReplaceAll(kubeKinds[i].note, "%s", kind)
 	}

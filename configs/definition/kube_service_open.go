@@ -45,8 +45,8 @@ func (k *kube) forwardingOf(s *kubeFields, kind *node, external bool) *forwardin
 		f.ranges = ranges
 	}
 	if f.ranges != nil && !external {
-		k.diags = append(k.diags, k.unsupported(f.ranges, "supd does not filter traffic to the members' own addresses, "+
-			"so these ranges require the type LoadBalancer or NodePort. Use a firewall, and remove this field"))
+		k.diags = append(k.diags, k.unsupported(f.ranges, "a service does not filter traffic to the members' own addresses, "+
+			"so these ranges require the type LoadBalancer or NodePort. Use network.allow in a supd statefulset or a firewall, and remove this field"))
 	}
 
 	address := s.take("loadBalancerIP")

@@ -125,7 +125,7 @@ var kubeKinds = []kubeKind{
 	{kubeStorageV1, "StorageClass", ignored, localVolumes},
 	{kubeSchedulingV1, "PriorityClass", ignored, noPreemption},
 	{spec.KubeCoreV1, "PersistentVolume", ignored, "each member gets a new, empty directory on its node. To use existing data, mount its path as a hostPath"},
-	{kubeNetworkV1, "NetworkPolicy", refused, "supd does not filter traffic, " +
+	{kubeNetworkV1, "NetworkPolicy", refused, "supd does not translate network policies, " +
 		"and ignoring a NetworkPolicy would allow traffic that the policy is meant to block"},
 	{kubeNetworkV1, "Ingress", refused, "supd does not route external traffic. Clients connect to the members by their DNS names"},
 	{kubeScalingV2, "HorizontalPodAutoscaler", refused, "supd does not scale sets automatically. To change the replica count, use supctl scale"},

@@ -284,6 +284,8 @@ var addedFields = []addedField{
 	{"PutSet spec.databases", required},
 	{"PutSet template.configuration", required},
 	{"Report members.seen.reload", droppable},
+	{"PutSet spec.network.allow", required},
+	{"RegisterNode node.poolIPs", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

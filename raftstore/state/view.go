@@ -176,6 +176,8 @@ type Node struct {
 	Fences bool `json:"fences,omitempty"`
 	// NoMounts means that the node's keeper may not create mounts, as in most containers.
 	NoMounts bool `json:"noMounts,omitempty"`
+	// PoolIPs are the host's addresses in the pool's networks, other than HostIP. It connects to members from those.
+	PoolIPs []string `json:"poolIPs,omitempty"`
 	// Boot is the host's boot id.
 	Boot string `json:"boot,omitempty"`
 	// Life is the Count of the node's StoreGeneration. It grows with each start of the node's supd, and on voters while

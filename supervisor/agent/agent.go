@@ -236,6 +236,7 @@ func New(o Options) (*Agent, error) {
 	})
 	a.services = forward.New(forward.Options{
 		Node: o.Node, Views: o.Views, Keeper: o.Forwarder, Fresh: a.lease.Fresh, Dial: o.DialConnections, Logger: o.Logger,
+		Privileged: o.Privileged,
 	})
 	a.storage = storage.NewNode(storage.Options{
 		Node: o.Node, DataDir: o.DataDir, Pool: o.Pool, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,
@@ -244,7 +245,7 @@ func New(o Options) (*Agent, error) {
 	})
 
 	a.tools = &tools{
-		keeper: o.Keeper, log: o.Logger, inbox: a.inbox,
+		keeper: o.Keeper, log: o.Logger, inbox: a.inbox, services: a.services,
 		starts: make(keeper.Slots, reconcile.MaxConcurrentSteps), stops: make(keeper.Slots, reconcile.MaxConcurrentSteps),
 	}
 	a.tools.artifacts = artifact.New(artifact.Options{
@@ -323,7 +324,8 @@ const maxNetworkFaults = 3
 
 // KeeperTrouble describes the faults in the host's network or in the keeper that the keeper cannot repair, or is "".
 func (a *Agent) KeeperTrouble() string {
-	return cmp.Or(*cmp.Or(a.keeperTrouble.Load(), new("")), a.services.Trouble())
+	troubles := []string{a.services.Trouble(), *cmp.Or(a.keeperTrouble.Load(), new(""))}
+	return strings.Join(slices.DeleteFunc(troubles, func(text string) bool { return text == "" }), ". Also, ")
 }
 
 // describeFaults numbers the faults if there are several, because each may end in a command.

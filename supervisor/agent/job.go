@@ -10,6 +10,7 @@ import (
 
 	"supd/supervisor/agent/artifact"
 	"supd/supervisor/agent/failure"
+	"supd/supervisor/agent/forward"
 	"supd/supervisor/agent/hooks"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
@@ -31,6 +32,7 @@ type tools struct {
 
 	sessions  stoppedSessions
 	artifacts *artifact.Fetcher
+	services  *forward.Services
 }
 
 // job carries out one step. It works on copies, because the loop owns the runtime.
@@ -117,6 +119,9 @@ func (j job) start(ctx context.Context) (map[string]keeper.Settings, error) {
 	proc, _ := j.part.Process(j.step.Process)
 	s.Decided = j.decided
 	if err := freePorts(ctx, j.part, proc); err != nil {
+		return nil, err
+	}
+	if err := j.restrictClients(ctx, proc); err != nil {
 		return nil, err
 	}
 

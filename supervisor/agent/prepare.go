@@ -132,6 +132,9 @@ func (j job) prepareDisk(ctx context.Context) (*render.Rendering, error) {
 	if err := j.artifacts.Check(j.key.Namespace, j.part.Template); err != nil {
 		return nil, err
 	}
+	if err := j.restrictInitSteps(ctx); err != nil {
+		return nil, err
+	}
 	return j.disk.Prepare(ctx)
 }
 

@@ -422,6 +422,8 @@ type Response struct {
 	Users    map[string]DirUser `json:"users,omitempty"`
 
 	Blocked map[string]network.Fault `json:"blocked,omitempty"`
+	// Restricted answers a forward request. A keeper that ignores its Restrictions omits this.
+	Restricted *RestrictResult `json:"restricted,omitempty"`
 }
 
 // MaxLine bounds a request; an environment of that size could not be exec'ed anyway.

@@ -183,6 +183,7 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 			one.Error, out.Error = p.res.Err, cmp.Or(out.Error, p.res.Err)
 		case passed || (dry && out.Error == nil):
 			s.warnEffects(p, before, after)
+			p.warnOfClients(before, after, puts)
 			one.Result = explain.ResultWord(p.res)
 			one.Index = p.res.Index
 			one.Plan = p.plan

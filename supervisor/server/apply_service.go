@@ -70,12 +70,28 @@ func (s *Server) serviceCommand(r *http.Request, v *state.View, p *put) (state.C
 // forwards reports whether the definition is a service that asks for an address or a node port.
 func (p *put) forwards() bool { return p.Service != nil && p.Service.Spec.Forwards() }
 
-// notes names the ports that the definition opens and closes.
+// notes names the ports that the definition opens and closes, and their clients.
 func (p *put) notes(before, after *state.View) []string {
-	if p.Service == nil {
-		return nil
+	switch {
+	case p.Service != nil:
+		return preview.Openings(before, after, p.meta.Namespace, p.meta.Name)
+	case p.StatefulSet != nil:
+		return preview.ClientNotes(before, after, p.meta.Namespace, p.meta.Name)
 	}
-	return preview.Openings(before, after, p.meta.Namespace, p.meta.Name)
+	return nil
+}
+
+// warnOfClients adds the warnings about a set's network.allow. The services among all get their own.
+func (p *put) warnOfClients(before, after *state.View, all []*put) {
+	if p.StatefulSet == nil {
+		return
+	}
+	isApplied := func(service string) bool {
+		return slices.ContainsFunc(all, func(other *put) bool {
+			return other.Service != nil && other.meta.Namespace == p.meta.Namespace && other.meta.Name == service
+		})
+	}
+	warn(p, preview.ClientWarnings(before, after, p.meta.Namespace, p.meta.Name, isApplied)...)
 }
 
 // checkWithServices is checkAll for a request that may open services. Some obstacles to opening one appear only after a

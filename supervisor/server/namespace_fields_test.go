@@ -155,6 +155,7 @@ var otherFields = map[string]string{
 	"they name a secret of the set's own namespace": `EnvVar.FromSecret File.FromSecret EnvVar.InArgs ArchiveSpec.Secret RestoreSpec.Secret
 		StatefulSetSpec.ImagePullSecrets`,
 	"rules refuse Pull, and the server sets the digest: TestRulesRefusePulledImages": `StatefulSetSpec.ImageMode Exec.ImageDigest`,
+	"it limits only the addresses and ports that the set's own members have":         `Network.Allow`,
 	"they are checked names within the namespace":                                    `StatefulSetSpec.ServiceName VolumeSpec.Name ScratchDir.Name InitStep.Name Process.Name Port.Name`,
 	"the quota counts them: TestQuotas":                                              `StatefulSetSpec.Replicas VolumeSpec.Size Limits.CPU Limits.Memory`,
 	"they choose among the namespace's nodes: TestANamespaceHasItsNodes": `StatefulSetSpec.Placement Placement.NodeSelector Placement.Spread

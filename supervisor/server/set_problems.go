@@ -25,3 +25,23 @@ func memberUIDProblems(v *state.View, t spec.Template) []spec.Problem {
 			"To check their versions, run: supctl get nodes",
 	}}
 }
+
+// allowProblems refuses a network.allow that no node could enforce.
+func allowProblems(v *state.View, network spec.Network, t spec.Template) []spec.Problem {
+	var why string
+	switch {
+	case !network.Restricts():
+		return nil
+	case network.Mode == spec.NetworkMember:
+		why = "cannot be enforced in mode Member, in which members have loopback addresses that every program on their host can reach. " +
+			"Remove the field, or use mode Pool or Node"
+	case !v.CanForward():
+		why = "cannot be enforced, because supd does not run as root on any node. Run supd as root, or remove the field"
+	case network.Mode == spec.NetworkNode && len(t.Ports()) == 0:
+		why = "cannot be enforced, because it covers only the declared ports in mode Node, and the set declares none. " +
+			"Add the ports to their processes, or use mode Pool"
+	default:
+		return nil
+	}
+	return []spec.Problem{{Path: "spec.network.allow", Message: why}}
+}

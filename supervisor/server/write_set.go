@@ -153,7 +153,7 @@ func (p preparation) set(v *state.View, in *spec.StatefulSet, programs func(stri
 
 	problems = append(problems, chooseArtifactFormats(v, in, &tpl)...)
 	problems = append(problems, spec.Blame(p.checker.CheckSet(ns, in.Metadata.Name, in.Spec, tpl, v.Cluster.Zone), in.Spec, tpl, images.Program)...)
-	problems = slices.Concat(problems, images.Warnings(tpl), memberUIDProblems(v, tpl))
+	problems = slices.Concat(problems, images.Warnings(tpl), memberUIDProblems(v, tpl), allowProblems(v, in.Spec.Network, tpl))
 	return tpl, append(problems, missingLabels(v, in.Spec.Placement.NodeSelector, tpl)...)
 }
 

@@ -3,6 +3,8 @@ package spec
 import (
 	"fmt"
 	"net/netip"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // LocalPools contains the address pools that exist on a single host only. RFC 2544 keeps the range off the Internet.
@@ -63,6 +65,11 @@ func (p AddressPool) Contains(ip string) bool {
 
 // Local reports whether the pool exists on a single host only.
 func (p AddressPool) Local() bool { return LocalPools.Contains(p.Range().Addr()) }
+
+// Ranges returns the IPv4 range and the IPv6 range, as far as the pool has them.
+func (p AddressPool) Ranges() []netip.Prefix {
+	return xslices.Filter([]netip.Prefix{rangeOf(p.IPv4), rangeOf(p.IPv6)}, netip.Prefix.IsValid)
+}
 
 // IPv6Of returns the IPv6 address of the member that has ip, or "".
 func (p AddressPool) IPv6Of(ip string) string {

@@ -60,8 +60,8 @@ const (
 // AddressAuto is the ServiceSpec.Address with which supd chooses the address.
 const AddressAuto = "auto"
 
-// AllowCluster is the entry of ServiceSpec.Allow that stands for nodes and members. Earlier versions skip an entry that
-// is not a range, so they admit the same clients.
+// AllowCluster is the entry of ServiceSpec.Allow and Network.Allow that stands for nodes and members. Earlier versions
+// skip an entry that is not a range, so they admit the same clients to a service.
 const AllowCluster = "cluster"
 
 // The values of ServiceSpec.Type.
@@ -95,17 +95,12 @@ func (s *ServiceSpec) HasNodePort(p Port) bool {
 func (p Port) IsTCP() bool { return p.Protocol != ProtocolUDP }
 
 // Clients returns the ranges that may connect in addition to nodes and members.
-func (s *ServiceSpec) Clients() (ranges []netip.Prefix) {
+func (s *ServiceSpec) Clients() []netip.Prefix {
 	allow := s.Allow
 	if len(allow) == 0 && s.Type != ServiceClusterIP {
 		allow = []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"}
 	}
-	for _, text := range allow {
-		if r, err := parseClientRange(text); err == nil { // the only other valid entry is AllowCluster
-			ranges = append(ranges, r)
-		}
-	}
-	return ranges
+	return clientsOf(allow, parseServiceClients)
 }
 
 // ServiceStatus shows where a service accepts connections, and where the cluster has decided to send them. A node that

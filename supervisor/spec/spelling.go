@@ -77,6 +77,7 @@ func (s *StatefulSetSpec) respellModes() {
 }
 
 func (s *StatefulSetSpec) respellBlocks() {
+	s.Network.Allow = respelledClients(s.Network.Allow)
 	if s.Failover != nil {
 		respell(&s.Failover.Synchronous, synchronousModes...)
 	}
@@ -120,11 +121,7 @@ func (s *ServiceSpec) Respell() {
 	respell(&s.Type, serviceTypes...)
 	respell(&s.Address, AddressAuto)
 	respellPorts(s.Ports)
-
-	s.Allow = slices.Clone(s.Allow)
-	for i := range s.Allow {
-		respell(&s.Allow[i], AllowCluster)
-	}
+	s.Allow = respelledClients(s.Allow)
 }
 
 func respellInit(steps []InitStep) {

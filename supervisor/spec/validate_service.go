@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 )
 
 // These limits bound the size of each node's firewall rules.
@@ -27,7 +26,7 @@ func ValidateService(s *Service) []Problem {
 	}
 	v.serviceAddress(&s.Spec)
 	v.forwardedPorts(&s.Spec)
-	v.clientRanges(&s.Spec)
+	v.serviceClients(&s.Spec)
 	return v.problems
 }
 
@@ -72,37 +71,10 @@ func (v *validator) forwardedPorts(s *ServiceSpec) {
 	}
 }
 
-func (v *validator) clientRanges(s *ServiceSpec) {
-	if len(s.Allow) > MaxClientRanges {
-		v.bad("spec.allow", "can have at most %d ranges, got %d", MaxClientRanges, len(s.Allow))
-		return
-	}
+func (v *validator) serviceClients(s *ServiceSpec) {
 	if len(s.Allow) > 0 && !s.Forwards() {
 		v.bad("spec.allow", "applies only to an address or a node port, and this service has neither. "+
-			"It does not restrict connections to the members' own addresses")
+			"To restrict connections to the members' own addresses, set network.allow in the statefulset")
 	}
-	for i, text := range s.Allow {
-		if _, err := parseClientRange(text); text != AllowCluster {
-			v.err(fmt.Sprintf("spec.allow[%d]", i), err)
-		}
-	}
-}
-
-// parseClientRange accepts an IPv4 range or a single address. It refuses a range with host bits, because a typing
-// mistake in the length would admit more clients than intended.
-func parseClientRange(text string) (netip.Prefix, error) {
-	withLength := text
-	if !strings.Contains(text, "/") {
-		withLength += "/32"
-	}
-
-	r, err := netip.ParsePrefix(withLength)
-	switch {
-	case err != nil || !r.Addr().Is4():
-		return r, fmt.Errorf("%q is not an IPv4 range. Specify a range such as 10.0.0.0/16, a single address, or %q for only nodes and members",
-			text, AllowCluster)
-	case r != r.Masked():
-		return r, fmt.Errorf("%q is not the start of a range. Specify %s for the whole range, or %s for one client", text, r.Masked(), r.Addr())
-	}
-	return r, nil
+	v.clientRanges("spec.allow", s.Allow, parseServiceClients)
 }

@@ -3,6 +3,7 @@ statefulset "maria" {
   replicas = 3
   failover {}
   tls {}
+  network { allow = ["cluster"] } # applications connect through the service
 
   archive {
     to     = "s3://backups/prod"
@@ -25,6 +26,7 @@ statefulset "maria" {
 # Port 30306 of every node leads to the primary.
 service "maria-rw" {
   selector = { "supd/set" = "maria", "supd/role" = "primary" }
+  allow    = ["10.0.1.0/24"] # the addresses of your applications
   # address = "10.0.0.130" # a free address of the pool, if the cluster has one
   port "mysql" {
     port      = 3306

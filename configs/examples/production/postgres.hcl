@@ -3,6 +3,7 @@ statefulset "pg" {
   replicas = 3
   failover {}
   tls {}
+  network { allow = ["cluster"] } # applications connect through the service
 
   archive {
     to     = "s3://backups/prod"
@@ -20,6 +21,7 @@ statefulset "pg" {
 # Port 30432 of every node leads to the primary.
 service "pg-rw" {
   selector = { "supd/set" = "pg", "supd/role" = "primary" }
+  allow    = ["10.0.1.0/24"] # the addresses of your applications
   # address = "10.0.0.130" # a free address of the pool, if the cluster has one
   port "postgres" {
     port      = 5432

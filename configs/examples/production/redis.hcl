@@ -3,6 +3,7 @@ statefulset "cache" {
   replicas = 3
   failover {}
   tls {}
+  network { allow = ["cluster"] } # applications connect through the service
 
   archive {
     to     = "s3://backups/prod"
@@ -22,6 +23,7 @@ statefulset "cache" {
 # Port 30379 of every node leads to the primary.
 service "cache-rw" {
   selector = { "supd/set" = "cache", "supd/role" = "primary" }
+  allow    = ["10.0.1.0/24"] # the addresses of your applications
   # address = "10.0.0.130" # a free address of the pool, if the cluster has one
   port "redis" {
     port      = 6379

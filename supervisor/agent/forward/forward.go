@@ -1,5 +1,5 @@
-// Package forward gives the keeper this node's part of the cluster's services, and follows the connections of the
-// addresses that the node may have to take over.
+// Package forward gives the keeper this node's part of the cluster's services and of the sets' network.allow, and follows
+// the connections of the addresses that the node may have to take over.
 //
 // Run starts one goroutine for each holder that it follows, and waits for them. Each stream that the node serves has one
 // goroutine, which ends when the stream is closed.
@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"reflect"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +39,8 @@ type Options struct {
 	Fresh  func(*state.View) reconcile.Fresh
 	Dial   Dial
 	Logger *slog.Logger
+	// Privileged means that the node can have rules. Otherwise Run must not be called.
+	Privileged bool
 }
 
 // Services keeps the keeper's forwarding up to date.
@@ -46,6 +49,7 @@ type Services struct {
 	trouble atomic.Pointer[string]
 	// announced are the addresses that the keeper has announced last.
 	announced atomic.Pointer[[]netip.Addr]
+	starting  chan startRequest
 
 	// Only Run uses the remaining fields.
 	standby *standby
@@ -53,10 +57,21 @@ type Services struct {
 	want    network.Forwarding
 	sent    *network.Forwarding // what the keeper has accepted last; nil if that is unknown
 	sentAt  time.Time
+
+	hasPlanned bool
+	starts     starts
+	waiting    []startRequest
+	// restrictErr is why the keeper has not confirmed the restrictions in want, or nil.
+	restrictErr error
 }
 
 // New returns Services. It has no side effects.
-func New(o Options) *Services { return &Services{opts: o, standby: newStandby(o.Dial, o.Logger)} }
+func New(o Options) *Services {
+	return &Services{
+		opts: o, starting: make(chan startRequest),
+		standby: newStandby(o.Dial, o.Logger), starts: starts{asked: map[processStart]bool{}},
+	}
+}
 
 const (
 	// announceEvery is how often a holder claims its addresses, which is what makes a former holder yield.
@@ -77,9 +92,10 @@ func (s *Services) Run(ctx context.Context) error {
 		if wait := s.step(ctx, s.opts.Views.View()); wait > 0 {
 			due = time.After(wait)
 		}
+		s.answer()
 
 		// A View that changes all the time must not keep the daemon busy.
-		if len(s.want.Services) > 0 && !retry.Pause(ctx, min(time.Since(began), recheckEvery)) {
+		if s.want.NeedsRules() && !retry.Pause(ctx, min(time.Since(began), recheckEvery)) {
 			return nil
 		}
 		select {
@@ -88,6 +104,8 @@ func (s *Services) Run(ctx context.Context) error {
 		case <-changed:
 		case <-due:
 		case <-s.standby.hasLost:
+		case request := <-s.starting:
+			s.accept(request)
 		}
 	}
 }
@@ -102,9 +120,9 @@ func (s *Services) step(ctx context.Context, v *state.View) time.Duration {
 
 	var period time.Duration
 	switch {
-	case len(s.want.HeldAddresses()) > 0:
+	case len(s.want.HeldAddresses()) > 0, s.restrictErr != nil:
 		period = announceEvery
-	case len(s.want.Services) > 0:
+	case s.want.NeedsRules():
 		period = resendEvery
 	}
 	lost := s.standby.lostConnections()
@@ -117,15 +135,24 @@ func (s *Services) step(ctx context.Context, v *state.View) time.Duration {
 		s.opts.Logger.Debug("failed to update the services' forwarding", "err", err)
 		return announceEvery
 	}
+	if s.restrictErr != nil {
+		return announceEvery
+	}
 	return period
 }
 
 func (s *Services) plan(ctx context.Context, v *state.View, fresh reconcile.Fresh) {
+	if !s.hasPlanned {
+		s.hasPlanned, s.starts.earlier = true, v.Cluster.Epoch
+	}
+
 	switch {
-	case fresh.Forgotten:
-		s.planned, s.want = nil, network.Forwarding{}
+	case fresh.Forgotten: // the restrictions stay, because the members may still be running
+		s.planned, s.want = nil, network.Forwarding{Restrictions: s.want.Restrictions}
 	case v != s.planned:
 		s.planned, s.want = v, Plan(v, s.opts.Node)
+		s.want.Restrictions = planRestrictions(v, s.opts.Node, s.starts)
+		s.starts.prune(v, s.opts.Node)
 	default:
 		return
 	}
@@ -143,17 +170,16 @@ func (s *Services) send(ctx context.Context, fresh reconcile.Fresh, lost []netwo
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	err := s.opts.Keeper.Forward(call, request)
+	s.trouble.Store(new(troubleOf(s.want, err)))
 
-	trouble := ""
-	switch {
-	case !errors.Is(err, keeper.ErrInvalid):
-	case len(s.want.Services) == 0: // a keeper that is too old has nothing to remove
-		err = nil
-	default:
-		trouble = fmt.Sprintf("this node does not forward services (%v). To upgrade the keeper without restarting members, run on that host: supd upgrade", err)
+	s.restrictErr = nil
+	if len(s.want.Restrictions.Sets) > 0 {
+		s.restrictErr = restrictionError(err)
 	}
-	s.trouble.Store(&trouble)
-	if err != nil {
+
+	hasNothingToRemove := errors.Is(err, keeper.ErrInvalid) && len(s.want.Services) == 0 // the keeper is too old for services
+	servicesInForce := err == nil || errors.Is(err, keeper.ErrUnrestricted) || hasNothingToRemove
+	if !servicesInForce {
 		s.sent = nil
 		return err
 	}
@@ -167,5 +193,25 @@ func (s *Services) send(ctx context.Context, fresh reconcile.Fresh, lost []netwo
 	return nil
 }
 
-// Trouble describes why the keeper refuses to forward services, or is "".
-func (s *Services) Trouble() string { return *cmp.Or(s.trouble.Load(), new("")) }
+// troubleOf describes what a keeper is too old for, given the result of Keeper.Forward. A current keeper reports its own faults.
+func troubleOf(want network.Forwarding, err error) string {
+	var lacks []string
+	if errors.Is(err, keeper.ErrInvalid) && len(want.Services) > 0 {
+		lacks = append(lacks, fmt.Sprintf("this node does not forward services (%v). ", err))
+	}
+	if isTooOld(err) && len(want.Restrictions.Sets) > 0 {
+		lacks = append(lacks, want.Restrictions.Describe()+" is not enforced, because the keeper on this node is too old. ")
+	}
+	if len(lacks) == 0 {
+		return ""
+	}
+	return strings.Join(lacks, "Also, ") + upgradeKeeper
+}
+
+// Trouble describes why the node cannot ask its keeper to forward services or to restrict members, or is "".
+func (s *Services) Trouble() string {
+	if !s.opts.Privileged {
+		return s.troubleWithoutRoot()
+	}
+	return *cmp.Or(s.trouble.Load(), new(""))
+}

@@ -49,7 +49,7 @@ func newBench(t *testing.T) *bench {
 	}})
 
 	b.Services = New(Options{
-		Node: "b", Views: b, Keeper: b, Dial: b.dial, Logger: slog.New(slog.DiscardHandler),
+		Node: "b", Privileged: true, Views: b, Keeper: b, Dial: b.dial, Logger: slog.New(slog.DiscardHandler),
 		Fresh: func(*state.View) reconcile.Fresh { return b.fresh },
 	})
 	t.Cleanup(b.standby.stop)

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -62,6 +63,8 @@ type Lease struct {
 	level   state.Level
 	wake    chan struct{} // holds at most one request to send the next heartbeat now
 	lastErr string
+
+	addresses addressReading // owned by the goroutine that sends heartbeats
 }
 
 // NewLease returns a Lease that has not been granted yet.
@@ -241,6 +244,7 @@ func (l *Lease) Run(ctx context.Context) error {
 func (l *Lease) beat(ctx context.Context) error {
 	self := l.opts.Self()
 	self.Boot = cmp.Or(self.Boot, l.boot)
+	self.PoolIPs = l.poolIPs(self.HostIP)
 	l.mu.Lock()
 	self.Fences, self.NoMounts = !l.unguarded, l.noMounts
 	l.mu.Unlock()
@@ -403,7 +407,7 @@ func sameNode(a, b state.Node) bool {
 	sameIdentity := a.Name == b.Name && a.ID == b.ID && a.Machine == b.Machine
 	sameStart := a.Run == b.Run && a.Boot == b.Boot
 	sameEndpoints := a.API == b.API && a.Raft == b.Raft && a.Gossip == b.Gossip && a.DNS == b.DNS
-	sameHost := a.HostIP == b.HostIP && maps.Equal(a.Labels, b.Labels)
+	sameHost := a.HostIP == b.HostIP && slices.Equal(a.PoolIPs, b.PoolIPs) && maps.Equal(a.Labels, b.Labels)
 	sameVersion := a.Version == b.Version && a.Level == b.Level
 	sameAbilities := a.Root == b.Root && a.Fences == b.Fences && a.NoMounts == b.NoMounts
 	return sameIdentity && sameStart && sameEndpoints && sameHost && sameVersion && sameAbilities

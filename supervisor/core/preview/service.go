@@ -3,13 +3,10 @@ package preview
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
-	"supd/supervisor/sys/xslices"
 )
 
 // Openings names each address and node port that a change of a service opens, and for whom, and those that it closes. If
@@ -69,25 +66,8 @@ func entrancesOf(s *state.Service) (entrances []string) {
 	return entrances
 }
 
-// admitsMore reports whether a new range lies in none of the old ones.
-func admitsMore(old, now []netip.Prefix) bool {
-	return slices.ContainsFunc(now, func(r netip.Prefix) bool {
-		return !slices.ContainsFunc(old, func(o netip.Prefix) bool { return o.Bits() <= r.Bits() && o.Contains(r.Addr()) })
-	})
-}
-
-func describeClients(ranges []netip.Prefix) string {
-	switch {
-	case len(ranges) == 0:
-		return "nodes and members only"
-	case slices.ContainsFunc(ranges, func(r netip.Prefix) bool { return r.Bits() == 0 }):
-		return "all clients (0.0.0.0/0)"
-	}
-	return "nodes, members and clients in " + human.List(xslices.Map(ranges, netip.Prefix.String))
-}
-
-// ServiceWarnings warns if a service's ports or its selector lead to no member. v must include the sets that are applied
-// with the service.
+// ServiceWarnings warns if a service's ports or its selector lead to no member, or if its clients differ from the
+// members'. v must include the sets that are applied with the service.
 func ServiceWarnings(v *state.View, ns, name string) (warnings []string) {
 	s := v.Service(ns, name)
 	if s == nil {
@@ -116,7 +96,7 @@ func ServiceWarnings(v *state.View, ns, name string) (warnings []string) {
 				"gives its members the role %s. Add one of them to the set, or remove %s from the selector", name, set.Meta.Name, selection.Role, spec.SelectRole))
 		}
 		if s.Open != nil {
-			warnings = append(warnings, portWarnings(v, s, set, r.Template)...)
+			warnings = slices.Concat(warnings, portWarnings(v, s, set, r.Template), compareClients(s, set))
 		}
 	}
 	return warnings

@@ -232,7 +232,7 @@ func (k *Keeper) dispatch(ctx context.Context, q *keeper.Request, c *conn) (resp
 	case "blocked-ports":
 		resp.Blocked, err = network.BlockedPorts(q.Endpoints)
 	case "forward":
-		err = k.forward(q.Forward)
+		resp.Restricted, err = k.forward(q.Forward)
 	case "secrets":
 		resp.Secrets, err = k.compareSecrets(q.Member, q.Process)
 	case "signal":

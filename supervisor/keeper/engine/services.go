@@ -44,12 +44,17 @@ func (k *Keeper) restoreServices() {
 }
 
 // forward is Client.Forward.
-func (k *Keeper) forward(request *network.ForwardRequest) error {
+func (k *Keeper) forward(request *network.ForwardRequest) (*keeper.RestrictResult, error) {
 	if request == nil {
-		return keeper.Invalid("no services were specified")
+		return nil, keeper.Invalid("no services were specified")
 	}
 	if err := k.forwarder.Set(*request); err != nil {
-		return keeper.Invalid("%v", err)
+		return nil, keeper.Invalid("%v", err)
 	}
-	return nil
+
+	result := &keeper.RestrictResult{}
+	if err := k.forwarder.RestrictionError(); err != nil {
+		result.Failure = err.Error()
+	}
+	return result, nil
 }

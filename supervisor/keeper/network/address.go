@@ -10,7 +10,8 @@
 // A link is the veth pair. A claim makes the member's address lead to its link: the host probes for a conflict, adds a
 // route, answers for the address on the uplink, and announces it.
 //
-// A Forwarder maintains the rules and addresses of the cluster's services, independently of the members' links.
+// A Forwarder maintains the rules and addresses of the cluster's services, and the rules that limit the members' clients,
+// independently of the members' links.
 //
 // Host.Run compares the host's configuration with what the links need, repairs it, and reports what it cannot repair.
 // It starts one goroutine for each netlink subscription. These only mark what has to be checked, and exit with Run.

@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/sys/wake"
 )
 
-// trackedConnection is a forwarded TCP connection in the kernel's table.
+// trackedConnection is a TCP connection in the kernel's table.
 type trackedConnection struct {
 	Connection
 	// backend is where it was forwarded to, and seenAs is the client's address there.
@@ -27,8 +27,10 @@ type trackedConnection struct {
 	finished bool
 }
 
-// forwardedConnection converts an entry of the kernel's table. It reports false for one that is not a forwarded TCP connection.
-func forwardedConnection(flow *netlink.ConntrackFlow) (trackedConnection, bool) {
+func (c trackedConnection) isForwarded() bool { return c.backend != c.Server }
+
+// tcpConnection converts an entry of the kernel's table. It reports false for one of another protocol.
+func tcpConnection(flow *netlink.ConntrackFlow) (trackedConnection, bool) {
 	sent, returned := flow.Forward, flow.Reverse
 	c := trackedConnection{
 		Connection: Connection{netip.AddrPortFrom(addrOf(sent.SrcIP), sent.SrcPort), netip.AddrPortFrom(addrOf(sent.DstIP), sent.DstPort)},
@@ -40,11 +42,20 @@ func forwardedConnection(flow *netlink.ConntrackFlow) (trackedConnection, bool) 
 		c.finished = tcp.State == nl.TCP_CONNTRACK_TIME_WAIT
 		c.open = !c.finished && tcp.State != nl.TCP_CONNTRACK_CLOSE
 	}
-	return c, sent.Protocol == unix.IPPROTO_TCP && c.backend != c.Server
+	return c, sent.Protocol == unix.IPPROTO_TCP
 }
 
 // openConnections lists the open forwarded connections that match.
-func openConnections(match func(trackedConnection) bool) (open []trackedConnection, err error) {
+func openConnections(match func(trackedConnection) bool) ([]trackedConnection, error) {
+	return listConnections(func(c trackedConnection) bool { return c.isForwarded() && match(c) })
+}
+
+// directConnections lists the other open connections that match.
+func directConnections(match func(trackedConnection) bool) ([]trackedConnection, error) {
+	return listConnections(func(c trackedConnection) bool { return !c.isForwarded() && match(c) })
+}
+
+func listConnections(match func(trackedConnection) bool) (open []trackedConnection, err error) {
 	flows, err := dump(func() ([]*netlink.ConntrackFlow, error) {
 		return netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_INET)
 	})
@@ -52,7 +63,7 @@ func openConnections(match func(trackedConnection) bool) (open []trackedConnecti
 		return nil, fmt.Errorf("cannot list the tracked connections: %w", err)
 	}
 	for _, flow := range flows {
-		if c, forwarded := forwardedConnection(flow); forwarded && c.open && match(c) {
+		if c, isTCP := tcpConnection(flow); isTCP && c.open && match(c) {
 			open = append(open, c)
 		}
 	}
@@ -74,8 +85,8 @@ func forgetConnections(stale func(trackedConnection) bool) (open []trackedConnec
 	defer kernel.Close()
 
 	_, err = kernel.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, flowFilter(func(flow *netlink.ConntrackFlow) bool {
-		c, forwarded := forwardedConnection(flow)
-		if !forwarded || c.finished || !stale(c) {
+		c, isTCP := tcpConnection(flow)
+		if !isTCP || !c.isForwarded() || c.finished || !stale(c) {
 			return false
 		}
 		if c.open {

@@ -219,7 +219,7 @@ func (f *firewall) blocks(what string, p packet) error {
 }
 
 // admitsEverySource ends the cause of a fault whose command opens the firewall to all clients.
-const admitsEverySource = " (the suggested command admits every source, so add your clients' ranges to it)"
+const admitsEverySource = " (the suggested command admits every source, so add your clients' ranges to it, or set network.allow in the statefulset)"
 
 // remedyOpensMembers reports whether the remedy lets any client reach the members. For ufw and firewalld, one remedy covers all chains.
 func (c baseChain) remedyOpensMembers() bool {

@@ -35,8 +35,8 @@ type ForwarderOwner interface {
 	Report([]Fault)
 }
 
-// Forwarder makes the kernel forward a host's services. No process is involved in a connection, so the services keep
-// working without a keeper. Its methods may be called concurrently.
+// Forwarder makes the kernel forward a host's services, and restrict the clients of its members. No process is involved in
+// a connection, so both keep working without a keeper. Its methods may be called concurrently.
 type Forwarder struct {
 	log     *slog.Logger
 	owner   ForwarderOwner
@@ -104,6 +104,13 @@ func (f *Forwarder) Set(request ForwardRequest) error {
 	return nil
 }
 
+// RestrictionError returns why the latest Restrictions are not in force, or nil.
+func (f *Forwarder) RestrictionError() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.restrictErr
+}
+
 // Retire ends the forwarding to a member's epoch and all earlier ones, whatever later requests say. The keeper calls it
 // before the member can start again, possibly in another role.
 func (f *Forwarder) Retire(member string, epoch uint64) error {
@@ -153,7 +160,7 @@ const (
 	retryServicesEvery = 2 * time.Second
 )
 
-// Run repairs the rules and addresses, and repeats the tickles, until ctx ends. It sleeps while there is no service.
+// Run repairs the rules and addresses, and repeats the tickles, until ctx ends. It sleeps while no rules are needed.
 func (f *Forwarder) Run(ctx context.Context) {
 	var events *subscriptions
 	defer func() {
@@ -173,7 +180,7 @@ func (f *Forwarder) Run(ctx context.Context) {
 		}
 
 		began := time.Now()
-		if events == nil && f.hasServices() {
+		if events == nil && f.needsRules() {
 			events = f.subscribe()
 		}
 		due = nil
@@ -188,10 +195,10 @@ func (f *Forwarder) Run(ctx context.Context) {
 	}
 }
 
-func (f *Forwarder) hasServices() bool {
+func (f *Forwarder) needsRules() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.state.Forwarding.Services) > 0
+	return f.state.Forwarding.NeedsRules()
 }
 
 func (f *Forwarder) subscribe() *subscriptions {
@@ -214,7 +221,7 @@ func (f *Forwarder) pass(now time.Time, events *subscriptions) time.Duration {
 	}
 
 	present := faultList{}
-	if len(f.state.Forwarding.Services) > 0 {
+	if f.state.Forwarding.NeedsRules() {
 		present.add(f.announceErr)
 		for _, err := range f.state.Forwarding.obstacles(f.host) {
 			present.add(err)
@@ -247,7 +254,7 @@ func (f *Forwarder) report(present faultList, now time.Time) {
 		return
 	}
 	for _, fault := range faults {
-		f.log.Error("cannot forward a service", "err", fault.Cause, "command", fault.Command)
+		f.log.Error("cannot maintain the rules for services and members' clients", "err", fault.Cause, "command", fault.Command)
 	}
 	f.reported = faults
 	f.owner.Report(faults)

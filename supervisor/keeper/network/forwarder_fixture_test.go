@@ -141,7 +141,7 @@ func (n *lan) serve(ns *os.File, name string) *testServer {
 	var l net.Listener
 	config := net.ListenConfig{KeepAlive: -1}
 	n.must(ns, func() (err error) {
-		l, err = config.Listen(n.t.Context(), "tcp4", fmt.Sprint(":", serverPort))
+		l, err = config.Listen(n.t.Context(), "tcp", fmt.Sprint(":", serverPort))
 		return err
 	})
 

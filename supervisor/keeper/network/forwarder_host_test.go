@@ -225,7 +225,7 @@ func TestFinishedConnectionsAreLeftToExpire(t *testing.T) {
 	hasFinished := func() error {
 		return Inside(h.ns, func() error {
 			flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_INET)
-			finished := func(flow *netlink.ConntrackFlow) bool { c, _ := forwardedConnection(flow); return c.finished }
+			finished := func(flow *netlink.ConntrackFlow) bool { c, _ := tcpConnection(flow); return c.finished }
 			if err == nil && !slices.ContainsFunc(flows, finished) {
 				err = fmt.Errorf("got the entries %v, want a finished connection", flows)
 			}

@@ -15,12 +15,13 @@ import (
 // forwarderWork is what a Forwarder knows about the host, and what it has yet to do there.
 type forwarderWork struct {
 	state, saved ForwarderState
-	// active means that state is known, from a request or from an earlier keeper. clean means that it has no services, and
+	// active means that state is known, from a request or from an earlier keeper. clean means that it needs no rules, and
 	// nothing of earlier ones is left.
 	active, clean bool
 
 	host                  interfaces
 	rules, yields, rivals watchedTable
+	restrictions          watchedTable
 	addresses             floating
 
 	// former are the states whose connections have not been checked against the present one yet.
@@ -33,10 +34,13 @@ type forwarderWork struct {
 	lingering []netip.Addr
 	// closing are the node ports that services have given up. The host keeps answering their clients until it has reset them.
 	closing []uint16
+	// unswept means that the restrictions' rules were written after the open connections were last checked against them.
+	unswept bool
 	batches []tickleBatch
 
 	failures              []error // of the last converge
 	rulesErr, announceErr error
+	restrictErr           error
 	ages                  faultAges
 	reported              []Fault
 }
@@ -84,11 +88,12 @@ func (f *Forwarder) converge() { f.convergeWith(func() {}) }
 
 // convergeWith calls installed as soon as the new rules are written, because deleting thousands of connections takes seconds.
 func (f *Forwarder) convergeWith(installed func()) {
-	// Without any trace of a service, a failure only means that the keeper lacks the privileges to look for one.
-	neverUsed := len(f.state.Forwarding.Services)+len(f.former)+len(f.state.Guarded) == 0 && !f.rules.isInstalled() && len(f.addresses.held) == 0
+	// Without any trace of rules, a failure only means that the keeper lacks the privileges to look for one.
+	neverUsed := !f.hasTraceOfRules()
 
 	f.failures = f.install()
 	installed()
+	f.failures = append(f.failures, f.tickleRefused())
 	if f.rulesErr == nil { // otherwise a client could reach the same backend again
 		f.failures = append(f.failures, f.sweep())
 	}
@@ -98,9 +103,15 @@ func (f *Forwarder) convergeWith(installed func()) {
 	}
 
 	if neverUsed {
-		f.failures, f.rulesErr = nil, nil
+		f.failures, f.rulesErr, f.restrictErr = nil, nil, nil
 	}
-	f.clean = len(f.state.Forwarding.Services) == 0 && !f.lingers() && errors.Join(f.failures...) == nil
+	f.clean = !f.state.Forwarding.NeedsRules() && !f.lingers() && errors.Join(f.failures...) == nil
+}
+
+func (w *forwarderWork) hasTraceOfRules() bool {
+	hasWork := w.state.Forwarding.NeedsRules() || len(w.former) > 0
+	hasChangedHost := len(w.state.Guarded)+len(w.addresses.held) > 0 || w.rules.isInstalled() || w.restrictions.isInstalled()
+	return hasWork || hasChangedHost
 }
 
 // install writes the rules, addresses and settings. The order ensures that neither an address nor forwarding is ever
@@ -113,6 +124,7 @@ func (f *Forwarder) install() (failures []error) {
 		return err == nil
 	}
 
+	note(f.restrict())
 	note(f.readHost(addresses))
 	note(f.addresses.releaseExcept(addresses))
 	note(f.dropUnusedRoutes(addresses))
@@ -148,6 +160,40 @@ func (f *Forwarder) install() (failures []error) {
 		note(f.addresses.acquire(want, addresses, announced))
 	}
 	return failures
+}
+
+// restrict writes the rules that limit the members' clients.
+func (f *Forwarder) restrict() error {
+	want, before := f.state.Forwarding, f.restrictions.seen
+	f.restrictErr = f.restrictions.restore(restrictionRules{want.Restrictions, want.Pool}.table(f.name + "-members"))
+	if !reflect.DeepEqual(before, f.restrictions.seen) {
+		f.unswept = f.restrictions.isInstalled()
+	}
+
+	if len(want.Restrictions.Sets) == 0 {
+		return f.restrictErr
+	}
+	return because(want.Restrictions.Describe()+" is not enforced on this node", f.restrictErr)
+}
+
+// tickleRefused makes the idle connections that the restrictions refuse send a segment, which the rules then reset.
+func (f *Forwarder) tickleRefused() error {
+	if !f.unswept {
+		return nil
+	}
+	refused, err := directConnections(func(c trackedConnection) bool {
+		return f.state.Forwarding.Restrictions.refuses(c.Connection, f.host.own)
+	})
+	if err != nil {
+		return because("idle connections that network.allow refuses may stay open", err)
+	}
+
+	if len(refused) > 0 {
+		f.log.Info("resetting the connections that network.allow refuses", "connections", len(refused))
+	}
+	f.tickleBothEnds(refused)
+	f.unswept = false
+	return nil
 }
 
 // readHost reads the host's interfaces, and finds the one for the services' addresses.
@@ -222,12 +268,12 @@ func (f *Forwarder) disableForwarding() error {
 }
 
 func (f *Forwarder) save() error {
-	unused := len(f.state.Forwarding.Services)+len(f.saved.Forwarding.Services)+len(f.saved.Guarded) == 0
+	unused := !f.state.Forwarding.NeedsRules() && !f.saved.Forwarding.NeedsRules() && len(f.saved.Guarded) == 0
 	if unused || reflect.DeepEqual(f.state, f.saved) {
 		return nil
 	}
 	if err := f.owner.Save(f.state); err != nil {
-		return because("a restarted keeper will not maintain the services until supd has contacted it", err)
+		return because("a restarted keeper will not maintain the services and network.allow until supd has contacted it", err)
 	}
 	f.saved = f.state
 	return nil

@@ -18,13 +18,25 @@ const (
 	destination = 16
 )
 
+// Offsets of the addresses in an IPv6 header.
+const (
+	ipv6Source      = 8
+	ipv6Destination = 24
+)
+
+// Offsets of the ports in a TCP or UDP header.
+const (
+	sourcePort      = 0
+	destinationPort = 2
+)
+
 // Offsets and flags of a TCP header.
 const (
-	tcpDestinationPort = 2
-	tcpSequence        = 4
-	tcpFlags           = 13
+	tcpSequence = 4
+	tcpFlags    = 13
 
 	tcpSYN = 0x02
+	tcpRST = 0x04
 	tcpACK = 0x10
 )
 
@@ -60,21 +72,40 @@ func outsideRange(offset uint32, r netip.Prefix) []expr.Any {
 }
 
 func compareRange(offset uint32, op expr.CmpOp, r netip.Prefix) []expr.Any {
+	mask := net.CIDRMask(r.Bits(), r.Addr().BitLen())
+	size := uint32(len(mask))
 	return []expr.Any{
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: 4},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: net.CIDRMask(r.Bits(), 32), Xor: make([]byte, 4)},
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: size},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: size, Mask: mask, Xor: make([]byte, size)},
 		&expr.Cmp{Register: 1, Op: op, Data: r.Addr().AsSlice()},
 	}
+}
+
+// inRangeOfFamily is inRange for a table of the family inet. In other tables, such a rule makes nft list crash. end is source
+// or destination.
+func inRangeOfFamily(end uint32, r netip.Prefix) []expr.Any {
+	family, offset := byte(unix.NFPROTO_IPV6), uint32(ipv6Destination)
+	switch {
+	case r.Addr().Is4():
+		family, offset = unix.NFPROTO_IPV4, end
+	case end == source:
+		offset = ipv6Source
+	}
+	hasFamily := []expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, &expr.Cmp{Register: 1, Data: []byte{family}}}
+	return append(hasFamily, inRange(offset, r)...)
 }
 
 func hasProtocol(number byte) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, &expr.Cmp{Register: 1, Data: []byte{number}}}
 }
 
-func toTCPPort(port uint16) []expr.Any {
-	number := binaryutil.BigEndian.PutUint16(port)
-	return slices.Concat(hasProtocol(unix.IPPROTO_TCP), header(expr.PayloadBaseTransportHeader, tcpDestinationPort, number))
+// atPort matches the packets that have p as their sourcePort or destinationPort.
+func atPort(offset uint32, p Port) []expr.Any {
+	_, protocol := p.protocol()
+	return slices.Concat(hasProtocol(protocol), header(expr.PayloadBaseTransportHeader, offset, binaryutil.BigEndian.PutUint16(p.Number)))
 }
+
+func toTCPPort(port uint16) []expr.Any { return atPort(destinationPort, Port{Number: port}) }
 
 func toEndpoint(at netip.AddrPort) []expr.Any {
 	return slices.Concat(hasAddress(destination, at.Addr()), toTCPPort(at.Port()))
@@ -89,11 +120,17 @@ func toThisHost() []expr.Any {
 }
 
 // notSYN matches a TCP segment that does not open a connection.
-func notSYN() []expr.Any {
+func notSYN() []expr.Any { return compareFlags(tcpSYN|tcpACK, expr.CmpOpNeq, tcpSYN) }
+
+func isReset() []expr.Any {
+	return slices.Concat(hasProtocol(unix.IPPROTO_TCP), compareFlags(tcpRST, expr.CmpOpEq, tcpRST))
+}
+
+func compareFlags(mask byte, op expr.CmpOp, flags byte) []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: tcpFlags, Len: 1},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpACK}, Xor: []byte{0}},
-		&expr.Cmp{Register: 1, Op: expr.CmpOpNeq, Data: []byte{tcpSYN}},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{mask}, Xor: []byte{0}},
+		&expr.Cmp{Register: 1, Op: op, Data: []byte{flags}},
 	}
 }
 
@@ -113,6 +150,9 @@ func inNoState(states uint32) []expr.Any {
 
 // translated matches both directions of a connection whose destination was translated, as a service's is.
 func translated() []expr.Any { return connectionBits(expr.CtKeySTATUS, statusDNAT, expr.CmpOpNeq) }
+
+// untranslated matches the other tracked connections.
+func untranslated() []expr.Any { return connectionBits(expr.CtKeySTATUS, statusDNAT, expr.CmpOpEq) }
 
 // isReply matches the packets that flow toward the end that has opened a connection.
 func isReply() []expr.Any {
@@ -148,6 +188,11 @@ func onMemberLink(key expr.MetaKey) []expr.Any {
 }
 
 func verdict(kind expr.VerdictKind) []expr.Any { return []expr.Any{&expr.Verdict{Kind: kind}} }
+
+// accepting returns a rule that accepts the packets which pass all the matches.
+func accepting(matches ...[]expr.Any) []expr.Any {
+	return append(slices.Concat(matches...), verdict(expr.VerdictAccept)...)
+}
 
 func jump(chain string) []expr.Any {
 	return []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}}

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// Forwarding is what one host does for the cluster's services. The zero value forwards nothing.
+// Forwarding is what one host does for the cluster's services, and for the clients of its members. The zero value does nothing.
 type Forwarding struct {
 	// Cluster is the cluster's ID, by which hosts tell a former holder from another cluster.
 	Cluster string `json:"cluster,omitempty"`
@@ -21,7 +21,12 @@ type Forwarding struct {
 	// Local means that the pool exists only on this host, so addresses are not announced.
 	Local    bool      `json:"local,omitempty"`
 	Services []Service `json:"services,omitempty"`
+
+	Restrictions Restrictions `json:"restrictions,omitzero"`
 }
+
+// NeedsRules reports whether the host has a service or a restricted member.
+func (f Forwarding) NeedsRules() bool { return len(f.Services)+len(f.Restrictions.Sets) > 0 }
 
 // Service is this host's part of one service.
 type Service struct {
@@ -72,7 +77,7 @@ type ForwardRequest struct {
 	Inherited []Connection `json:"inherited,omitempty"`
 }
 
-// Check refuses addresses that cannot be written into IPv4 rules.
+// Check refuses addresses that cannot be written into the rules.
 func (f Forwarding) Check() error {
 	addresses := slices.Clone(f.Nodes)
 	if f.Source.IsValid() {
@@ -94,7 +99,7 @@ func (f Forwarding) Check() error {
 	if slices.ContainsFunc(addresses, func(ip netip.Addr) bool { return !ip.Is4() }) {
 		return errors.New("services support only IPv4 addresses")
 	}
-	return nil
+	return f.Restrictions.check()
 }
 
 // HeldAddresses returns the addresses that this host holds.
@@ -154,7 +159,7 @@ func (f Forwarding) entrance(server netip.AddrPort, own []netip.Addr) (Service, 
 // admits reports whether a client on another host may connect to s.
 func (f Forwarding) admits(s Service, client netip.Addr) bool {
 	inCluster := slices.Contains(f.Nodes, client) || f.Pool.Contains(client)
-	return inCluster || slices.ContainsFunc(s.Allow, func(r netip.Prefix) bool { return r.Contains(client) })
+	return inCluster || inAny(s.Allow, client)
 }
 
 // keeps reports whether a forwarded connection may stay open.

@@ -67,10 +67,13 @@ func (f Forwarding) obstacles(host interfaces) (found []error) {
 			found = append(found, err)
 		}
 	}
-	if len(active) == 0 || !f.Source.IsValid() {
+	forwards := len(active) > 0 && f.Source.IsValid()
+	if forwards || len(f.Restrictions.Sets) > 0 {
+		found = append(found, checkTracking(sysctl))
+	}
+	if !forwards {
 		return found
 	}
-	found = append(found, checkTracking(sysctl))
 
 	rules, err := readFirewall()
 	if err != nil {

@@ -114,11 +114,8 @@ func (r serviceRules) acceptCluster() (out [][]expr.Any) {
 }
 
 // acceptClients enforces Service.Allow. The host's own input rules never see a connection that is forwarded.
-func acceptClients(s Service) (out [][]expr.Any) {
-	for _, clients := range s.Allow {
-		out = append(out, slices.Concat(inRange(source, clients), verdict(expr.VerdictAccept)))
-	}
-	return append(out, jump(clusterChain), resetTCP())
+func acceptClients(s Service) [][]expr.Any {
+	return append(acceptRanges(inRange, source, s.Allow), jump(clusterChain), resetTCP())
 }
 
 // chooseTarget gives each target the same chance: the first of n rules matches one in n connections, the next one in n-1.

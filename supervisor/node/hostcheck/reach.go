@@ -213,7 +213,7 @@ func JudgeMembers(members []ProbedMember) (out []Finding) {
 			"The cause is usually that node's firewall or routing.", g.node, human.ShortList(failed[g]))
 		if g.refused {
 			f = found(Members, Warning, "Members on node %s refuse connections: %s. "+
-				"Either they are not listening on that TCP port, or a firewall is rejecting the connections.", g.node, human.ShortList(failed[g]))
+				"Either they are not listening on that TCP port, or a firewall or network.allow rejects this host.", g.node, human.ShortList(failed[g]))
 		}
 		f.Fix, f.FixOn = "supd check", g.node
 		out = append(out, f)

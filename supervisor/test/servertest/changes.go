@@ -95,6 +95,8 @@ func Changes(word, artifactURL string) []Change {
 		noted("network.mode", `"Member"`, `"Node"`, "This applies to switching to or from the `Member` mode. "+
 			"Switching between the `Node` and `Pool` modes is allowed, and causes a rolling restart."),
 		of("network.resolve", `"Private"`, `"Host"`),
+		noted("network.allow", ``, `["cluster"]`, "Refused only where it [cannot be enforced](../concepts/network.md#restrict-the-clients), "+
+			"such as in the `Member` mode. Otherwise, the change takes effect immediately and needs no restart."),
 		of("isolation", `"Host"`, `"Private"`),
 		noted("placement.nodeSelector", ``, `{"zone": "elsewhere"}`, placed),
 		noted("placement.nodeAffinity", ``, `[{"match": [{"key": "zone", "operator": "Exists"}]}]`, placed),

@@ -1,10 +1,16 @@
 package system
 
 import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"supd/supervisor/test/labtest"
@@ -18,7 +24,7 @@ import (
 func TestSoakProductionGuide(t *testing.T) {
 	waittest.Long(t)
 	const page = "guides/production.md"
-	t.Setenv("LAB_PACKAGES", "curl,pgbackrest,postgresql,prometheus")
+	t.Setenv("LAB_PACKAGES", "curl,pgbackrest,postgresql,prometheus,ufw")
 
 	repository := startLabRepository(t)
 	h := &manualHosts{t: t, lab: labtest.New(t, "the production guide")}
@@ -26,6 +32,15 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.doInLab("up", "installed")
 	h.doInLab("new", strconv.Itoa(outsideHost), "installed")
 	repository.connect(t, h.lab)
+
+	// The outside host is the application, and has a second address for a stranger.
+	placeholders := strings.NewReplacer("s3.example.com", s3test.Host+" --from-file s3/ca", "10.0.0.1", "10.77.0.1", "10.0.1.0/24", "10.77.0.9/32")
+	h.must(outsideHost, "ip address add 10.77.0.10/24 dev eth0")
+
+	firewall := h.replace(textBlock(t, page, "Open the ports", "text"), "ufw enable", "ufw --force enable")
+	for n := 1; n <= 3; n++ {
+		h.must(n, "set -e\n"+inLab.Replace(placeholders.Replace(firewall)))
+	}
 
 	disable := h.commands(page, "Install the packages", 2)[1]
 	for n := 1; n <= 3; n++ {
@@ -37,7 +52,6 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.must(2, join)
 	h.must(3, join)
 
-	placeholders := strings.NewReplacer("s3.example.com", s3test.Host+" --from-file s3/ca", "10.0.0.1", "10.77.0.1")
 	follow := func(commands []string) {
 		for _, command := range commands {
 			h.must(1, withoutPackage(inLab.Replace(placeholders.Replace(command))))
@@ -48,7 +62,10 @@ func TestSoakProductionGuide(t *testing.T) {
 	follow(h.commands(page, "Store the secrets", 2))
 
 	start := h.commands(page, "Start the database", 3)
-	follow([]string{start[0], "sed -i 's/# address = \"10.0.0.130\"/address = \"10.0.0.130\"/' postgres.hcl", start[1], start[2]})
+	follow([]string{start[0], "sed -i 's/# address = \"10.0.0.130\"/address = \"10.0.0.130\"/' postgres.hcl"})
+	h.must(1, `sed -i 's|10\.0\.1\.0/24|10.77.0.9/32|' postgres.hcl`)
+	follow(start[1:])
+	checkOnlyTheApplicationConnects(h)
 
 	connect := h.commands(page, "Connect", 2)
 	follow(connect)
@@ -59,7 +76,7 @@ func TestSoakProductionGuide(t *testing.T) {
 	role := h.commands(page, "Create a role for each application", 3)
 	follow(role)
 
-	h.must(1, "cat >rules.hcl <<'END'\n"+loginRules(t, page)+"\nEND")
+	h.must(1, "cat >rules.hcl <<'END'\n"+textBlock(t, page, "Set the login rules", "hcl")+"\nEND")
 	h.must(1, `sed -i -e '/^  process "postgres"/r rules.hcl' -e '/^  process "postgres"/,/^  }/d' postgres.hcl`)
 	follow(h.commands(page, "Set the login rules", 1))
 	h.until(1, placeholders.Replace(role[2]))
@@ -76,15 +93,51 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.until(1, "curl -s localhost:9090/api/v1/alertmanagers | grep localhost:9093")
 }
 
-// loginRules returns the process block that replaces the one in the example.
-func loginRules(t *testing.T, page string) string {
+// checkOnlyTheApplicationConnects tries both database ports at every address of the hosts and the pool that is in use.
+func checkOnlyTheApplicationConnects(h *manualHosts) {
+	dial := func(source net.IP, server netip.AddrPort) error {
+		p := servicePath{network: (&walkHosts{hosts: h.lab}).at(outsideHost, "/proc/1/ns/net"), source: source, server: server}
+		conn, err := p.dial(waittest.Context(h.t))
+		if err == nil {
+			conn.Close()
+		}
+		return err
+	}
+
+	// The firewall now admits every source, so only the definition protects the database.
+	for n := 1; n <= 3; n++ {
+		h.must(n, "ufw route allow proto tcp to any port 5432,30432 && ufw allow proto tcp to any port 5432,30432")
+	}
+
+	service := netip.MustParseAddrPort("10.77.0.130:5432")
+	addresses, entrances := []netip.Addr{service.Addr()}, []netip.AddrPort{service}
+	for n := 1; n <= 3; n++ {
+		member := h.must(1, fmt.Sprintf("supctl exec pg-%d -- hostname -I", n-1))
+		addresses = append(addresses, hostAddress(n), netip.MustParseAddr(strings.Fields(member)[0]))
+		entrances = append(entrances, netip.AddrPortFrom(hostAddress(n), 30432))
+	}
+
+	for _, ip := range addresses {
+		for _, server := range []netip.AddrPort{netip.AddrPortFrom(ip, 5432), netip.AddrPortFrom(ip, 30432)} {
+			if err := dial(net.IPv4(10, 77, 0, 10), server); !errors.Is(err, syscall.ECONNREFUSED) {
+				h.t.Errorf("a stranger connects to %s: got the error %v, want a refusal", server, err)
+			}
+			if err, want := dial(nil, server), slices.Contains(entrances, server); (err == nil) != want {
+				h.t.Errorf("the application connects to %s: got the error %v, want success: %t", server, err, want)
+			}
+		}
+	}
+}
+
+// textBlock returns the first block in a language below a heading.
+func textBlock(t *testing.T, page, heading, language string) string {
 	t.Helper()
 	for _, b := range manualtest.Blocks(t, "../../../configs/docs/"+page) {
-		if b.Heading == "Set the login rules" && b.Lang == "hcl" {
+		if b.Heading == heading && b.Lang == language {
 			return b.Text
 		}
 	}
-	t.Fatalf("%s has no definition with login rules", page)
+	t.Fatalf("%s has no %s block below %q", page, language, heading)
 	return ""
 }
 

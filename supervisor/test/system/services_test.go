@@ -47,6 +47,7 @@ var serviceParts = []struct {
 	{name: "the primary sees its clients and its members", run: (*serviceLab).reachPrimary},
 	{name: "connections are spread over the replicas", run: (*serviceLab).reachReplicas},
 	{name: "nothing else is reachable", run: (*serviceLab).refuseStrangers},
+	{name: "the members admit only their clients", run: (*serviceLab).restrictMembers},
 	{name: "the status shows how to fix a firewall", run: (*serviceLab).fixFirewall},
 	{name: "connections survive supd and the keeper", run: (*serviceLab).stopDaemons},
 	{name: "no connection reaches a replica", run: (*serviceLab).switchOver},
