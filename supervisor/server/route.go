@@ -135,7 +135,7 @@ func Routes() []Route {
 		{"POST", ns + "/statefulsets/{name}/start", Write, true, (*Server).startSet, "starts a stopped set"},
 		{
 			"POST", ns + "/statefulsets/{name}/snapshot", Write, true, (*Server).snapshotVolumes,
-			`takes a [snapshot](../guides/upgrade-database.md#undo-a-bad-upgrade-with-a-snapshot) of a stopped set's volumes, with body {"snapshot": "NAME", "copy": false}`,
+			`takes a [snapshot](../guides/snapshots.md) of a stopped set's volumes, with body {"snapshot": "NAME", "copy": false}`,
 		},
 		{
 			"POST", ns + "/statefulsets/{name}/restore", Write, true, (*Server).restoreVolumes,
