@@ -13,8 +13,8 @@ import (
 // all that a lost log issued.
 const EpochLeap = 1 << 32
 
-// A restore brings back the desired state: sets, their templates, services, Programs and deleted secrets. It leaves the facts alone:
-// nodes, the assignments and epochs of members, directories, and accounts (a revoked one stays revoked). So it starts
+// A restore brings back the desired state: sets, their templates, services, Programs, and deleted secrets and webhooks.
+// It leaves the facts alone: nodes, the assignments and epochs of members, directories, and accounts (a revoked one stays revoked). So it starts
 // no member twice, moves none, and deletes no directory. The planner then works towards the restored definitions, as
 // after any other change.
 
@@ -69,6 +69,7 @@ func (c *RestoreCluster) apply(t *tx) *spec.Error {
 
 	t.restoreServices(s)
 	t.restoreSecrets(s)
+	t.restoreWebhooks(s)
 	t.restoreSets(s)
 	t.restoreVolumes(s)
 	t.restoreIdentities(s)
@@ -390,6 +391,9 @@ func (v *View) RestoreChanges(s *View) []string {
 	}
 	for _, secret := range v.restoredSecrets(s) {
 		out = append(out, "the deleted keys of secret "+secret.Meta.Key()+" are restored")
+	}
+	for _, w := range v.restoredWebhooks(s) {
+		out = append(out, "webhook "+w.Meta.Key()+" is recreated")
 	}
 
 	slices.Sort(out)

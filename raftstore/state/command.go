@@ -126,5 +126,9 @@ func Commands() []Command {
 		&SetMoveDowntime{},
 		&RequestReload{},
 		&UndoReload{},
+		&PutWebhook{},
+		&DeleteWebhook{},
+		&AddNotice{},
+		&NoteDelivery{},
 	}
 }

@@ -102,7 +102,7 @@ var form = sync.OnceValue(func() string {
 		reflect.TypeFor[header](), reflect.TypeFor[Node](), reflect.TypeFor[Set](), reflect.TypeFor[Member](), reflect.TypeFor[Volume](),
 		reflect.TypeFor[Service](), reflect.TypeFor[Program](), reflect.TypeFor[Revision](), reflect.TypeFor[Identity](),
 		reflect.TypeFor[Event](), reflect.TypeFor[Account](), reflect.TypeFor[Deleted](), reflect.TypeFor[Namespace](), reflect.TypeFor[Vacated](),
-		reflect.TypeFor[Secret](),
+		reflect.TypeFor[Secret](), reflect.TypeFor[Webhook](),
 	} {
 		describe(h, t, map[reflect.Type]bool{})
 	}

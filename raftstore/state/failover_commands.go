@@ -321,6 +321,7 @@ func (r replicated) force(ordinal int) *spec.Error {
 	r.unprotect()
 	r.save()
 	t.forkArchive(r.set.Meta.Namespace, r.set.Meta.Name, "a failover was forced")
+	r.recordFailover(r.member(ordinal), FailoverRecord{Requested: true, Forced: true})
 
 	kept := "none"
 	if len(diverged) > 0 {

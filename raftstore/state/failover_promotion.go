@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"time"
 
 	"supd/supervisor/spec"
@@ -64,6 +65,11 @@ func (r replicated) confirmPromotion(m *Member) {
 	if r.Halt != nil && r.Halt.Removal == nil && m.Revision == r.Halt.Revision {
 		r.Halt = nil
 	}
+	isAutomatic := slices.ContainsFunc(r.Failovers, r.Since.Equal) && r.Cause != PromotionFailed
+	if r.Primary.Tentative && (isAutomatic || r.Cause == Requested) {
+		r.recordFailover(m, FailoverRecord{Requested: !isAutomatic})
+	}
+
 	r.Primary.Serving = true
 	r.Primary.Tentative = false
 	r.Primary.Predecessor = nil

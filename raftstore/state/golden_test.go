@@ -224,7 +224,8 @@ func story() []state.Command {
 	all = append(all, upgradeStory()...)
 	all = append(all, imageStory()...)
 	all = append(all, slowMoveStory(all)...)
-	return append(all, reloadStory(all)...)
+	all = append(all, reloadStory(all)...)
+	return append(all, webhookStory()...)
 }
 
 // unnumbered returns a definition that omits the number of replicas, and has a minReady of zero.

@@ -219,7 +219,7 @@ func (t *tx) checkKeysUnused(ns, name string, keys []string) *spec.Error {
 	return nil
 }
 
-// DeleteSecret deletes a secret that no set uses.
+// DeleteSecret deletes a secret that no set or webhook uses.
 type DeleteSecret struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -243,6 +243,9 @@ func (c *DeleteSecret) apply(t *tx) *spec.Error {
 			"cannot delete secret %s: it is in use by statefulset %s. "+
 				"Remove the references and wait for the rollout to finish, or delete the sets first",
 			c.Name, strings.Join(sets, ", "))
+	}
+	if webhooks := t.WebhooksWithSecret(c.Namespace, c.Name); len(webhooks) > 0 {
+		return refuse("InUse", "cannot delete secret %s: it is in use by webhook %s. Delete the webhook first", c.Name, strings.Join(webhooks, ", "))
 	}
 	del(t, &t.secrets, old.Meta.Key())
 	t.event(c.Namespace, "secret/"+c.Name, "Deleted", "secret deleted")

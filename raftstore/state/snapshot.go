@@ -62,6 +62,7 @@ func (v *View) each(add func(table, key string, value any)) {
 	eachOf(add, "deleted", v.deleted)
 	eachOf(add, "namespace", v.namespaces)
 	eachOf(add, "secret", v.secrets)
+	eachOf(add, "webhook", v.webhooks)
 }
 
 type snapshotWriter struct {
@@ -171,6 +172,8 @@ func (v *View) load(l line) error {
 		return read(v, l, &v.namespaces)
 	case "secret":
 		return read(v, l, &v.secrets)
+	case "webhook":
+		return read(v, l, &v.webhooks)
 	case "account":
 		var a Account
 		if err := strict(l.Value, &a); err != nil {

@@ -35,6 +35,7 @@ type View struct {
 
 	namespaces   table[Namespace] // "shop"
 	secrets      table[Secret]    // "ns/db"
+	webhooks     table[Webhook]   // "ns/team"
 	idsByIP      table[Identity]  // "127.64.0.1/ns/set/00007"
 	volumesBySet table[Volume]    // "ns/set/00007/ns/data-set-7"
 	copies       table[Volume]    // the same for volumes in phase Copying

@@ -45,7 +45,7 @@ type SecretKey struct {
 
 // SecretStatus is computed when read.
 type SecretStatus struct {
-	// UsedBy names the sets that refer to the Secret in a revision that is in use.
+	// UsedBy names the sets that refer to the Secret in a revision that is in use, and its webhooks as webhook/NAME.
 	UsedBy []string `json:"usedBy"`
 }
 
