@@ -48,6 +48,7 @@ var imports = map[string]string{
 	"client":    "api spec",
 	"client/ui": "client core/human spec",
 
+	"core/alert":    "/raftstore/state api core/explain core/human spec",
 	"core/closed":   "spec",
 	"core/explain":  "/raftstore/state api core/human core/known core/plan core/policy core/programs spec",
 	"core/human":    "",
@@ -63,7 +64,7 @@ var imports = map[string]string{
 
 	"control": "/raftstore/state api core/known core/lease core/plan spec",
 
-	"server":         "/raftstore/state api client core/closed core/explain core/human core/known core/policy core/preview core/template pki server/metrics server/openapi core/resolve node/images spec",
+	"server":         "/raftstore/state api client core/alert core/closed core/explain core/human core/known core/policy core/preview core/template pki server/metrics server/openapi core/resolve node/images node/webhook spec",
 	"server/metrics": "/raftstore/state api core/explain spec",
 	"server/openapi": "api spec",
 
@@ -98,6 +99,7 @@ var imports = map[string]string{
 	"node/recovery":  "/raftstore /raftstore/state control node/identity pki spec",
 	"node/software":  "",
 	"node/standin":   "/netid/dns /raftstore/state",
+	"node/webhook":   "/raftstore/state api core/alert core/explain spec",
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
 
 	"node/dbmanager":           "node/dbmanager/archive node/dbmanager/listing node/dbmanager/manager node/dbmanager/mariadb node/dbmanager/pgarchive node/dbmanager/postgres node/dbmanager/rclone node/dbmanager/redis node/dbmanager/settings",

@@ -46,6 +46,8 @@ func (a *app) applyRequest(defs []definition.Definition) client.ApplyRequest {
 			items[i].Service = o
 		case *spec.StatefulSet:
 			items[i].StatefulSet = o
+		case *spec.Webhook:
+			items[i].Webhook = o
 		}
 
 		if a.ifVersion != 0 || a.createOnly {

@@ -21,7 +21,7 @@ func (a *app) deleteCommand() *cobra.Command {
 	var ignoreMissing bool
 	cmd := &cobra.Command{
 		Use:   "delete KIND NAME... | -f FILE",
-		Short: "Delete a set, service, Program, secret or namespace, or recreate a member",
+		Short: "Delete a set, service, Program, secret, webhook or namespace, or recreate a member",
 		Long: `Delete objects by name, or the objects that a file defines.
 
 Deleting a set stops its members, from the highest ordinal down, and retains their volumes. If
@@ -37,8 +37,8 @@ rules, and is refused while it contains sets. To delete a volume, use supctl vol
 When you delete several objects, sets are deleted first. Services, Programs and namespaces
 follow once the sets are gone.
 
-A secret cannot be deleted while a set uses it. With -f, Secret documents are skipped, because
-the retained volumes may still need their values.
+A secret cannot be deleted while a set or a webhook uses it. With -f, Secret documents are
+skipped, because the retained volumes may still need their values.
 
 Deleted sets, services and Programs are kept for 30 days. During that time, supctl undelete
 restores them, including a set's volumes.
@@ -67,7 +67,7 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader, 6 timed out.`,
 }
 
 // deletionOrder lists the resources that can be deleted, each before the ones that it depends on.
-var deletionOrder = []client.Resource{client.Members, client.StatefulSets, client.Services, client.Programs, client.Secrets, client.Namespaces}
+var deletionOrder = []client.Resource{client.Members, client.StatefulSets, client.Services, client.Programs, client.Webhooks, client.Secrets, client.Namespaces}
 
 // deleteAll deletes objects in deletionOrder. A missing object does not block the rest, so that an interrupted delete
 // can be run again.

@@ -56,6 +56,8 @@ func (a *app) describe(ctx context.Context, c *client.Client, k kindOf, name str
 		return d.namespace(ctx, name)
 	case client.Secrets:
 		return d.secret(ctx, name)
+	case client.Webhooks:
+		return d.webhook(ctx, name)
 	case client.Services:
 		return d.service(ctx, k, name)
 	case client.Programs, client.Revisions, client.Events:

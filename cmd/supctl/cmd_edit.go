@@ -157,7 +157,7 @@ func (a *app) applyEdited(ctx context.Context, c *client.Client, t target, file 
 }
 
 func noDefinition(k kindOf) error {
-	return usagef("%s have no definition. Only statefulsets, services, programs and namespaces are created from definitions", k.resource)
+	return usagef("%s have no definition. Only statefulsets, services, programs, webhooks and namespaces are created from definitions", k.resource)
 }
 
 // definitionIn writes an object as the file that would define it. form is "hcl" or "yaml".

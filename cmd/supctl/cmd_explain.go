@@ -64,7 +64,7 @@ Exit status: 0 success, 3 not found, 5 daemon unreachable.`,
 // defined maps the resources that users define to the kind in their definitions.
 var defined = map[client.Resource]string{
 	client.StatefulSets: spec.KindStatefulSet, client.Services: spec.KindService, client.Programs: spec.KindProgram,
-	client.Namespaces: spec.KindNamespace,
+	client.Namespaces: spec.KindNamespace, client.Webhooks: spec.KindWebhook,
 }
 
 // fieldOf parses "KIND.FIELD.FIELD", or "KIND" alone. This is unambiguous: no explainable object is named "KIND.x".

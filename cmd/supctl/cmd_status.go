@@ -106,6 +106,10 @@ func (a *app) overallStatus(ctx context.Context, c *client.Client, ns string) ([
 	if err != nil {
 		return nil, err
 	}
+	webhooks, err := c.ListWebhooks(ctx, ns)
+	if err != nil {
+		return nil, err
+	}
 
 	ready, desired := 0, 0
 	for _, s := range sets {
@@ -116,6 +120,7 @@ func (a *app) overallStatus(ctx context.Context, c *client.Client, ns string) ([
 	a.printf("%s; %s, %s\n", a.paint(inkBold, headline(problems)), human.Count(len(sets), "set"), readyCount(ready, desired, "member", problems))
 	a.printFailoverSets(sets, ns == "")
 	a.printServices(services, ns == "")
+	a.printWebhooks(webhooks, ns == "")
 	a.printProblems(problems.Items)
 	return problems.Items, nil
 }

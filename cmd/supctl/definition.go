@@ -166,7 +166,7 @@ func applyRank(o definition.Object) int {
 		return -1
 	case *spec.Program, *spec.Secret:
 		return 0
-	case *spec.Service:
+	case *spec.Service, *spec.Webhook:
 		return 1
 	}
 	return 2
@@ -185,6 +185,8 @@ func metaPtr(o definition.Object) (*spec.Meta, string) {
 		return &o.Metadata, "secret"
 	case *spec.Namespace:
 		return &o.Metadata, "namespace"
+	case *spec.Webhook:
+		return &o.Metadata, "webhook"
 	}
 	panic(fmt.Sprintf("supctl: unexpected definition type %T", o))
 }

@@ -22,6 +22,7 @@ var objectTypes = map[client.Resource]reflect.Type{
 	client.Programs: reflect.TypeFor[spec.Program](), client.Revisions: reflect.TypeFor[spec.Revision](),
 	client.Nodes: reflect.TypeFor[spec.Node](), client.Namespaces: reflect.TypeFor[spec.Namespace](),
 	client.Events: reflect.TypeFor[spec.Event](), client.Secrets: reflect.TypeFor[spec.Secret](),
+	client.Webhooks: reflect.TypeFor[spec.Webhook](),
 }
 
 // kubernetesFields maps well-known Kubernetes fields to their names in supd.

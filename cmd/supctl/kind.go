@@ -16,12 +16,13 @@ type kindOf struct {
 
 // The kinds that individual commands refer to.
 var (
-	setKind    = kindOf{client.StatefulSets, "statefulset", []string{"statefulset", "statefulsets", "sts", "sets", "statefulset.apps", "statefulsets.apps"}}
-	memberKind = kindOf{client.Members, "member", []string{"member", "members", "m", "pod", "pods", "po"}}
-	volumeKind = kindOf{client.Volumes, "volume", []string{"volume", "volumes", "vol", "vols", "pvc", "pv", "persistentvolumeclaim", "persistentvolumeclaims"}}
-	nodeKind   = kindOf{client.Nodes, "node", []string{"node", "nodes", "no"}}
-	secretKind = kindOf{client.Secrets, "secret", []string{"secret", "secrets"}}
-	eventKind  = kindOf{client.Events, "event", []string{"event", "events", "ev"}}
+	setKind     = kindOf{client.StatefulSets, "statefulset", []string{"statefulset", "statefulsets", "sts", "sets", "statefulset.apps", "statefulsets.apps"}}
+	memberKind  = kindOf{client.Members, "member", []string{"member", "members", "m", "pod", "pods", "po"}}
+	volumeKind  = kindOf{client.Volumes, "volume", []string{"volume", "volumes", "vol", "vols", "pvc", "pv", "persistentvolumeclaim", "persistentvolumeclaims"}}
+	nodeKind    = kindOf{client.Nodes, "node", []string{"node", "nodes", "no"}}
+	secretKind  = kindOf{client.Secrets, "secret", []string{"secret", "secrets"}}
+	webhookKind = kindOf{client.Webhooks, "webhook", []string{"webhook", "webhooks"}}
+	eventKind   = kindOf{client.Events, "event", []string{"event", "events", "ev"}}
 )
 
 var kindTable = []kindOf{
@@ -31,6 +32,7 @@ var kindTable = []kindOf{
 	{client.Services, "service", []string{"service", "services", "svc"}},
 	{client.Programs, "program", []string{"program", "programs", "prog"}},
 	secretKind,
+	webhookKind,
 	{client.Revisions, "revision", []string{"revision", "revisions", "rev"}},
 	nodeKind,
 	{client.Namespaces, "namespace", []string{"namespace", "namespaces", "ns"}},

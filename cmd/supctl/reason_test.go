@@ -14,7 +14,7 @@ import (
 // on one host's processes.
 var asks = strings.Fields(`plan diff validate convert get describe explain logs events wait version completion-bash completion-fish completion-powershell
 	completion-zsh help status top rollout-status rollout-history ps volume-list volume-describe volume-snapshots node-list cluster-status cluster-snapshot-save cluster-snapshot-inspect
-	cluster-join-token-list auth-list auth-whoami ui exec cp node-upgrade-keeper cluster-init man images images-list secret-list schema auth-ca tls-ca archive-list
+	cluster-join-token-list auth-list auth-whoami ui exec cp node-upgrade-keeper cluster-init man images images-list secret-list schema auth-ca tls-ca archive-list webhook-test
 	config-set-context config-use-context config-current-context config-get-contexts config-rename-context config-delete-context config-unset config-view`)
 
 // changes has a call of every command that makes a change. The calls run in this order on servertest's story. Those

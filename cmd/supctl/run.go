@@ -157,8 +157,8 @@ by default to the local socket ` + strings.TrimPrefix(defaultAddr, "unix://") + 
 Unix user. An https:// address requires an account's token or certificate (see supctl auth --help).
 
 You can write a kind of object in its singular, plural or short form: statefulset (sts),
-member (m, pod), volume (vol, pvc), service (svc), program (prog), secret, revision (rev), node (no),
-namespace (ns) and event (ev). A StatefulSet is called a set for short.
+member (m, pod), volume (vol, pvc), service (svc), program (prog), secret, webhook, revision (rev),
+node (no), namespace (ns) and event (ev). A StatefulSet is called a set for short.
 
 Besides the commands below, the shortcuts ps, create, cordon, drain and uncordon are available.
 
@@ -228,7 +228,7 @@ func (a *app) addCommands(root *cobra.Command) {
 		a.deleteCommand(), a.undeleteCommand(), a.convertCommand(), a.schemaCommand(), a.imagesCommand(), a.secretCommand(), a.tlsCommand(), a.createCommand())
 	addGroup("inspect", "Inspect and troubleshoot:",
 		a.statusCommand(), a.getCommand(), a.psCommand(), a.describeCommand(), a.explainCommand(), a.eventsCommand(),
-		a.logsCommand(), a.topCommand(), a.uiCommand(), a.execCommand(), a.cpCommand())
+		a.logsCommand(), a.topCommand(), a.uiCommand(), a.webhookCommand(), a.execCommand(), a.cpCommand())
 	addGroup("operate", "Operate sets, members and volumes:",
 		a.scaleCommand(), a.rolloutCommand(), a.restartCommand(), a.reloadCommand(), a.startCommand(), a.stopCommand(),
 		a.moveCommand(), a.rebuildCommand(), a.switchoverCommand(), a.failoverCommand(), a.upgradeDatabaseCommand(),

@@ -104,6 +104,11 @@ var columnsOf = map[client.Resource]columns{
 		head: []string{"NAME", "KEYS", "USED BY", "AGE"},
 		row:  rowOf(secretRow),
 	},
+	client.Webhooks: {
+		head: []string{"NAME", "FORMAT", "SEVERITY", "STATUS", "FIRING", "QUEUED", "AGE"},
+		wide: []string{"SECRET", "MESSAGE"},
+		row:  rowOf(webhookRow),
+	},
 	client.Namespaces: {
 		head: []string{"NAME", "RULES", "MEMBERS", "CPU", "MEMORY", "STORAGE", "ADDRESSES", "POOL FREE"},
 		wide: []string{"OWN USER", "USERS", "NODES", "PORTS", "VOLUMES", "OBJECTS", "REVISIONS", "DEFINITIONS"},

@@ -12,8 +12,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Object is a *spec.StatefulSet, *spec.Service, *spec.Program, *spec.Namespace or *spec.Secret, as the user
-// wrote it, before defaults.
+// Object is a *spec.StatefulSet, *spec.Service, *spec.Program, *spec.Namespace, *spec.Webhook or *spec.Secret, as
+// the user wrote it, before defaults.
 type Object any
 
 // Diagnostic is one error or warning about a file. Line and Column start at 1, and 0 means the whole file. Path is the
@@ -212,6 +212,8 @@ func identity(o Object) (kind string, m spec.Meta) {
 		return spec.KindService, o.Metadata
 	case *spec.Namespace:
 		return spec.KindNamespace, o.Metadata
+	case *spec.Webhook:
+		return spec.KindWebhook, o.Metadata
 	case *spec.Secret:
 		return spec.KindSecret, o.Metadata
 	case *spec.Program:

@@ -27,6 +27,8 @@ func EncodeHCL(o Object) ([]byte, error) {
 		w.root("service", o.Metadata, o.Spec)
 	case *spec.Namespace:
 		w.root("namespace", o.Metadata, o.Spec)
+	case *spec.Webhook:
+		w.root("webhook", o.Metadata, o.Spec)
 	case *spec.Program:
 		w.root("program", o.Metadata, o.Spec)
 	default:

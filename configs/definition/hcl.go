@@ -23,6 +23,7 @@ var rootBlocks = map[string]struct {
 	"service":     {spec.KindService, reflect.TypeFor[spec.ServiceSpec]()},
 	"program":     {spec.KindProgram, reflect.TypeFor[spec.ProgramSpec]()},
 	"namespace":   {spec.KindNamespace, reflect.TypeFor[spec.NamespaceSpec]()},
+	"webhook":     {spec.KindWebhook, reflect.TypeFor[spec.WebhookSpec]()},
 }
 
 // labelled maps each block type that has a label to the list or map field that holds its items, and to the item field
@@ -97,7 +98,7 @@ func (h *hclFile) blocks(body *hclsyntax.Body) {
 }
 
 func rootList() []string {
-	return []string{"statefulset", "service", "program", "namespace", variableBlock}
+	return []string{"statefulset", "service", "program", "namespace", "webhook", variableBlock}
 }
 
 func rootNames() string { return strings.Join(rootList(), ", ") }

@@ -45,6 +45,7 @@ var definitions = []struct {
 	{spec.KindProgram, "Defines how to run an image on these hosts, " +
 		"by supplying defaults for the processes that use the image.", reflect.TypeFor[spec.Program]()},
 	{spec.KindNamespace, "Defines what can run in a namespace and how many resources it can use. Cluster admins manage it.", reflect.TypeFor[spec.Namespace]()},
+	{spec.KindWebhook, "Sends the problems of the whole cluster to a chat or a pager. Cluster admins manage it.", reflect.TypeFor[spec.Webhook]()},
 }
 
 // Explain describes a field of a definition and its nested fields. path is spelled as in YAML ("spec.updateStrategy") or

@@ -297,6 +297,8 @@ func (p *parser) define(kind string, n *node) {
 		def.Object = o
 	case spec.KindProgram:
 		def.Object = &spec.Program{}
+	case spec.KindWebhook:
+		def.Object = &spec.Webhook{}
 	}
 
 	p.decode(n, def.Object, def.positions)
@@ -347,6 +349,10 @@ func problems(o Object) []spec.Problem {
 		c.Spec = o.Spec.Clone()
 		spec.DefaultProgram(&c)
 		return spec.ValidateProgram(&c)
+	case *spec.Webhook:
+		c := *o
+		spec.DefaultWebhook(&c)
+		return spec.ValidateWebhook(&c)
 	}
 	return nil
 }

@@ -324,7 +324,7 @@ func (p *parser) typed(n *node) {
 }
 
 var (
-	appliedKinds   = []string{spec.KindStatefulSet, spec.KindService, spec.KindProgram, spec.KindNamespace}
+	appliedKinds   = []string{spec.KindStatefulSet, spec.KindService, spec.KindProgram, spec.KindNamespace, spec.KindWebhook}
 	generatedKinds = []string{spec.KindMember, spec.KindVolume, spec.KindRevision, spec.KindNode, spec.KindEvent}
 )
 

@@ -28,7 +28,7 @@ type Problems struct {
 	Unconfirmed *spec.Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
-// Ref names an object. Kind is cluster, node, statefulset, member, volume or service. The cluster has no name.
+// Ref names an object. Kind is cluster, node, statefulset, member, volume, service or webhook. The cluster has no name.
 type Ref struct {
 	Kind      string `json:"kind"`
 	Namespace string `json:"namespace,omitempty"`
@@ -43,6 +43,7 @@ const (
 	RefMember  = "member"
 	RefVolume  = "volume"
 	RefService = "service"
+	RefWebhook = "webhook"
 )
 
 // Problem is one cause of a failure or a delay. Object and Reason together identify it.

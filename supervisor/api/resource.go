@@ -14,6 +14,7 @@ const (
 	Programs     Resource = "programs"
 	Secrets      Resource = "secrets"
 	Revisions    Resource = "revisions"
+	Webhooks     Resource = "webhooks"
 	Namespaces   Resource = "namespaces"
 	Nodes        Resource = "nodes"
 	Events       Resource = "events"

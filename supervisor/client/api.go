@@ -52,6 +52,8 @@ type (
 	Doubt              = api.Doubt
 	Unreachable        = api.Unreachable
 	Problems           = api.Problems
+	WebhookAnswer      = api.WebhookAnswer
+	WebhookMessage     = api.WebhookMessage
 	Ref                = api.Ref
 	Problem            = api.Problem
 	Work               = api.Work
@@ -122,6 +124,7 @@ const (
 	RefMember             = api.RefMember
 	RefVolume             = api.RefVolume
 	RefService            = api.RefService
+	RefWebhook            = api.RefWebhook
 	DiskVolumes           = api.DiskVolumes
 	DiskState             = api.DiskState
 	StatefulSets          = api.StatefulSets
@@ -130,6 +133,7 @@ const (
 	Services              = api.Services
 	Programs              = api.Programs
 	Secrets               = api.Secrets
+	Webhooks              = api.Webhooks
 	Revisions             = api.Revisions
 	Namespaces            = api.Namespaces
 	Nodes                 = api.Nodes

@@ -34,6 +34,7 @@ type ApplyItem struct {
 	Secret      *spec.Secret      `json:"secret,omitempty"`
 	Service     *spec.Service     `json:"service,omitempty"`
 	StatefulSet *spec.StatefulSet `json:"statefulSet,omitempty"`
+	Webhook     *spec.Webhook     `json:"webhook,omitempty"`
 	// IfVersion is the resourceVersion that the stored object must have, or 0 if the object must not exist. It
 	// overrides the one in the definition.
 	IfVersion *uint64 `json:"ifVersion,omitempty"`
@@ -63,6 +64,9 @@ func (it ApplyItem) Object() (object any, r Resource, meta *spec.Meta) {
 	}
 	if o := it.StatefulSet; o != nil {
 		found(o, StatefulSets, &o.Metadata)
+	}
+	if o := it.Webhook; o != nil {
+		found(o, Webhooks, &o.Metadata)
 	}
 
 	if n != 1 {

@@ -19,6 +19,7 @@
 //	dns       serves DNS
 //	stand-in  sends Views and DNS sockets to supd names, which serves DNS when this daemon is down
 //	server    serves the API's watch streams, with one more goroutine per listener
+//	webhooks  sends the messages of webhooks, with one more goroutine per request
 //	host      periodically repeats the checks of supd check
 //	memory    returns memory to the system after a burst of work
 //	watchdog  checks the API and pings systemd's watchdog, if that is enabled
@@ -58,6 +59,7 @@ import (
 	"supd/supervisor/node/images"
 	"supd/supervisor/node/software"
 	"supd/supervisor/node/trust"
+	"supd/supervisor/node/webhook"
 	"supd/supervisor/pki"
 	"supd/supervisor/server"
 	"supd/supervisor/server/metrics"
@@ -116,6 +118,7 @@ type Daemon struct {
 	meter     *meter.Meter
 	recorder  *metrics.Recorder
 	server    *server.Server
+	webhooks  *webhook.Sender
 
 	socket, tcp net.Listener
 	socketGroup uint32
@@ -568,6 +571,9 @@ func (d *Daemon) openServer() error {
 		Now:               d.store.Now,
 		HostNow:           time.Now,
 		Logger:            d.log,
+	})
+	d.webhooks = webhook.NewSender(webhook.Options{
+		Store: d.store, Cluster: d.server, File: filepath.Join(d.opts.Config.DataDir, "webhooks.json"), Logger: d.log,
 	})
 	return nil
 }

@@ -56,6 +56,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	g.Go(func() error { return d.feedStandIn(base) })
 	g.Go(func() error { return d.meter.Run(base) })
 	g.Go(func() error { return d.server.Run(base) })
+	g.Go(func() error { return d.webhooks.Run(base) })
 	g.Go(func() error { return freeMemoryWhenIdle(base, d.store.View) })
 	g.Go(func() error { return d.watchdog(base) })
 	g.Go(func() error { return d.cluster.host.run(base) })

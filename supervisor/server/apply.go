@@ -57,7 +57,7 @@ func admitItems(r *http.Request, items []client.ApplyItem, checker *template.Che
 	for i, it := range items {
 		_, resource, m := it.Object()
 		if m == nil {
-			return nil, spec.Errorf(spec.CodeInvalid, "cannot apply item %d: exactly one of namespace, program, secret, service or statefulSet is required", i)
+			return nil, spec.Errorf(spec.CodeInvalid, "cannot apply item %d: exactly one of namespace, program, secret, service, statefulSet or webhook is required", i)
 		}
 
 		rt := Route{Method: http.MethodPut, Pattern: "/v1/namespaces/{name}", Access: Admin}
@@ -67,6 +67,9 @@ func admitItems(r *http.Request, items []client.ApplyItem, checker *template.Che
 			if err := spec.CheckLabel(m.Namespace); err != nil {
 				return nil, spec.Errorf(spec.CodeInvalid, "invalid namespace: %v", err)
 			}
+		}
+		if resource == api.Webhooks {
+			rt.Access = Admin
 		}
 		if err := cmp.Or(checkPath("/"+m.Name), mayUse(callerOf(r), rt, m.Namespace)); err != nil {
 			return nil, err

@@ -65,6 +65,10 @@ func (s *Server) commandOf(r *http.Request, v *state.View, p *put) (state.Comman
 		err := check(in.APIVersion, in.Kind, func() []spec.Problem { spec.DefaultProgram(in); return spec.ValidateProgram(in) })
 		return &state.PutProgram{Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Spec: in.Spec}, err
 	}
+	if in := p.Webhook; in != nil {
+		err := check(in.APIVersion, in.Kind, func() []spec.Problem { spec.DefaultWebhook(in); return spec.ValidateWebhook(in) })
+		return &state.PutWebhook{Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Annotations: m.Annotations, Spec: in.Spec}, err
+	}
 	if p.Secret != nil {
 		return s.secretCommand(r, v, p)
 	}
@@ -88,6 +92,8 @@ func (p *put) stored(v *state.View) spec.Meta {
 		return v.Service(ns, name).Meta
 	case p.StatefulSet != nil && v.Set(ns, name) != nil:
 		return v.Set(ns, name).Meta
+	case p.Webhook != nil && v.Webhook(ns, name) != nil:
+		return v.Webhook(ns, name).Meta
 	}
 	return spec.Meta{}
 }
@@ -162,6 +168,8 @@ func setCondition(cmd state.Command, version uint64) {
 		c.IfVersion, c.IfAbsent = version, version == 0
 	case *state.PutService:
 		c.IfVersion, c.IfAbsent = version, version == 0
+	case *state.PutWebhook:
+		c.IfVersion, c.IfAbsent = version, version == 0
 	case *state.PutSet:
 		c.IfVersion, c.IfAbsent = version, version == 0
 	}
@@ -213,6 +221,11 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 		for set := range after.Sets(ns) {
 			warn(p, s.endpointWarnings(after, set, name)...)
 		}
+		for _, webhook := range after.WebhooksWithSecret(ns, name) {
+			s.warnAboutWebhook(p, after, after.Webhook(ns, webhook))
+		}
+	case p.Webhook != nil && after.Webhook(ns, name) != nil:
+		s.warnAboutWebhook(p, after, after.Webhook(ns, name))
 	case p.Service != nil:
 		warn(p, preview.ServiceWarnings(after, ns, name)...)
 	case p.StatefulSet != nil:
@@ -249,6 +262,9 @@ func withVersion(value any, version uint64) any {
 		o.Metadata.ResourceVersion = version
 		return o
 	case spec.Service:
+		o.Metadata.ResourceVersion = version
+		return o
+	case spec.Webhook:
 		o.Metadata.ResourceVersion = version
 		return o
 	case spec.StatefulSet:

@@ -70,6 +70,8 @@ func scopeOf(rt Route) scope {
 	switch {
 	case rt.Pattern == movePath, rt.Pattern == moveVolumePath, rt.Pattern == cancelVolumeMovePath:
 		return clusterWide
+	case strings.HasPrefix(rt.Pattern, webhookPath) && rt.Method != http.MethodGet: // a webhook reports on all namespaces
+		return clusterWide
 	case strings.Contains(rt.Pattern, "{ns}"):
 		return inNamespace
 	case rt.Pattern == "/v1/problems", rt.Pattern == "/v1/stats", rt.Pattern == "/v1/metrics", rt.Pattern == "/v1/prometheus/targets":

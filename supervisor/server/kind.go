@@ -58,6 +58,7 @@ func kinds() []kind {
 		{api.Services, spec.KindService, "service", allServices, oneService, nil, nil},
 		{api.Programs, spec.KindProgram, "program", allPrograms, oneProgram, nil, nil},
 		{api.Secrets, spec.KindSecret, "secret", allSecrets, oneSecret, nil, nil},
+		{api.Webhooks, spec.KindWebhook, "webhook", allWebhooks, oneWebhook, nil, nil},
 		{api.Revisions, spec.KindRevision, "revision", allRevisions, oneRevision, nil, nil},
 		{api.Namespaces, spec.KindNamespace, "namespace", allNamespaceObjects, oneNamespace, nil, nil},
 		{api.Nodes, spec.KindNode, "node", allNodes, oneNode, askNodes, explain.WhyNode},

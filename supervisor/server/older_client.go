@@ -90,6 +90,10 @@ func storedDefinition(v *state.View, cmd state.Command) state.Command {
 		if old := v.Service(c.Namespace, c.Name); old != nil {
 			return &state.PutService{Spec: old.Spec}
 		}
+	case *state.PutWebhook:
+		if old := v.Webhook(c.Namespace, c.Name); old != nil {
+			return &state.PutWebhook{Spec: old.Spec}
+		}
 	case *state.PutSet:
 		if old := v.Set(c.Namespace, c.Name); old != nil {
 			return &state.PutSet{Spec: old.Spec}

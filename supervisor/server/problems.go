@@ -105,10 +105,15 @@ type checkupCache struct {
 }
 
 func (s *Server) recentCheckup(ctx context.Context) explain.Checkup {
+	return s.Checkup(ctx, checkupKeep)
+}
+
+// Checkup returns the nodes' responses to a health query that was made at most maxAge ago.
+func (s *Server) Checkup(ctx context.Context, maxAge time.Duration) explain.Checkup {
 	c := &s.checkups
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now := s.opts.Now(); now.Sub(c.at).Abs() >= checkupKeep {
+	if now := s.opts.Now(); now.Sub(c.at).Abs() >= maxAge {
 		c.at, c.last = now, s.checkUp(context.WithoutCancel(ctx), c.last)
 	}
 	return c.last

@@ -98,6 +98,10 @@ func routeShapes() map[string]shape {
 		"DELETE " + ns + "/images":       {parameters: "image"},
 		"POST " + set + "/update-images": {out: returnsStored[spec.StatefulSet](), parameters: "If-Match"},
 
+		"PUT " + webhookPath:            putShape[spec.Webhook](""),
+		"DELETE " + webhookPath:         {parameters: "If-Match"},
+		"POST " + webhookPath + "/test": {out: returns[api.WebhookAnswer]()},
+
 		"PUT " + secret:            putShape[spec.Secret](""),
 		"POST " + secret + "/keys": {in: typeOf[api.SecretChange](), out: returnsStored[spec.Secret](), parameters: "If-Match"},
 		"DELETE " + secret:         {parameters: "If-Match"},
@@ -159,6 +163,7 @@ func routeShapes() map[string]shape {
 	addCollection[spec.Service](shapes, api.Services, "")
 	addCollection[spec.Program](shapes, api.Programs, "")
 	addCollection[spec.Secret](shapes, api.Secrets, "")
+	addCollection[spec.Webhook](shapes, api.Webhooks, "")
 	addCollection[spec.Revision](shapes, api.Revisions, "")
 	addCollection[spec.Namespace](shapes, api.Namespaces, "")
 	addCollection[spec.Node](shapes, api.Nodes, "")

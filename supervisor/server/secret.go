@@ -10,6 +10,7 @@ import (
 	"supd/supervisor/api"
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/policy"
 	"supd/supervisor/spec"
 )
 
@@ -26,13 +27,13 @@ func allSecrets(rd explain.Reading, ns string) []object {
 		if users[own] == nil {
 			users[own] = rd.View.SecretUsers(own)
 		}
-		return metaObject(x.Meta, explain.Secret(x, users[own][x.Meta.Name]))
+		return metaObject(x.Meta, explain.Secret(rd.View, x, users[own][x.Meta.Name]))
 	})
 }
 
 func oneSecret(rd explain.Reading, ns, name string) (object, bool) {
 	return objectOf(rd, rd.View.Secret(ns, name), func(_ explain.Reading, x *state.Secret) object {
-		return metaObject(x.Meta, explain.Secret(x, rd.View.SecretUsers(ns)[name]))
+		return metaObject(x.Meta, explain.Secret(rd.View, x, rd.View.SecretUsers(ns)[name]))
 	})
 }
 
@@ -123,6 +124,9 @@ func (s *Server) secretCommand(r *http.Request, v *state.View, p *put) (state.Co
 		return nil, err
 	}
 
+	if webhooks := v.WebhooksWithSecret(m.Namespace, m.Name); len(webhooks) > 0 && authorOf(r) != policy.Admin {
+		return nil, forbidden("cannot change secret %s: it holds the destination of webhook %s, which only a cluster admin can change", m.Name, webhooks[0])
+	}
 	if err := s.checkCASecret(in); err != nil {
 		return nil, err
 	}

@@ -42,7 +42,7 @@ func (*Server) overviewPage(_ context.Context, c *snapshot, q url.Values) page {
 	if len(o.Healthy) > maxHealthy && !q.Has("members") {
 		o.Named, o.Healthy = o.Healthy, nil
 	}
-	return page{parts: []string{"summary", "why", "where", "services", "nodes", "well"}, data: o}
+	return page{parts: []string{"summary", "why", "where", "services", "webhooks", "nodes", "well"}, data: o}
 }
 
 // Rows are the sets that are shown with their members.

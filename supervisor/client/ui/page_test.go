@@ -97,6 +97,15 @@ func TestReplicationOfASet(t *testing.T) {
 	serveCluster(t, servertest.Protected()).enter().shows("set?name=web", "The primary is web-0", "A failover is possible", "The set accepts writes")
 }
 
+func TestTheOverviewShowsAFailingWebhook(t *testing.T) {
+	n := servertest.Protected()
+	n.Do(&state.PutWebhook{Namespace: spec.DefaultNS, Name: "team", UID: "w"})
+	n.Do(&state.NoteDelivery{OfWebhook: state.OfWebhook{Namespace: spec.DefaultNS, Name: "team", IfUID: "w"}, Delivered: 1})
+	n.Do(&state.PutWebhook{Namespace: spec.DefaultNS, Name: "pager", UID: "p"})
+	n.Do(&state.NoteDelivery{OfWebhook: state.OfWebhook{Namespace: spec.DefaultNS, Name: "pager", IfUID: "p"}, Failure: "the receiver answered 404"})
+	serveCluster(t, n).enter().shows("", "Webhook pager cannot deliver messages", "failing: the receiver answered 404", "last message")
+}
+
 func TestServicesAppearOnTheOverviewAndOnTheirSet(t *testing.T) {
 	t.Parallel()
 	n := servertest.Forwarded()

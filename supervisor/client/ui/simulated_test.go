@@ -49,7 +49,7 @@ func simulated(nodes, sets int, name, text string) http.Handler {
 	answers := map[string][]byte{"logs": []byte(text + "\n" + strings.Repeat("long", 5000) + "\nlast")}
 	for last, answer := range map[string]any{
 		"whoami": client.Whoami{Who: "unix:ann", Role: spec.RoleAdmin, Node: "n000"}, "cluster": status, "n000": status.Nodes[0],
-		"statefulsets": all, "members": members, "volumes": volumes, "member": ill, "starts": spec.List[client.Start]{},
+		"statefulsets": all, "members": members, "volumes": volumes, "member": ill, "starts": spec.List[client.Start]{}, "webhooks": spec.List[spec.Webhook]{},
 		"stats": client.Stats{Nodes: []client.NodeStats{{Name: "n000", Disks: []client.DiskStats{{Path: "/srv", SizeBytes: 100 << 30, FreeBytes: 2 << 30}}}}},
 		"services": spec.List[spec.Service]{Items: []spec.Service{{Metadata: meta("front"), Status: &spec.ServiceStatus{
 			Address: "192.168.100.250", Node: "n001", Ports: []spec.Port{{Port: 5432, NodePort: 30432}},

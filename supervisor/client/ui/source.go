@@ -30,6 +30,7 @@ type answers struct {
 	members  []spec.Member
 	volumes  []spec.Volume
 	services []spec.Service
+	Webhooks []spec.Webhook
 	problems client.Problems
 }
 
@@ -110,6 +111,10 @@ func (s *source) read(ctx context.Context) (a answers, err error) {
 	})
 	g.Go(func() (err error) {
 		a.services, _, err = client.List[spec.Service](ctx, api, client.Services, o)
+		return err
+	})
+	g.Go(func() (err error) {
+		a.Webhooks, err = api.ListWebhooks(ctx, o.Namespace)
 		return err
 	})
 	g.Go(func() error {

@@ -50,6 +50,7 @@ func Problems(rd Reading, scope Scope, checkup Checkup) api.Problems {
 		l.addOldVolumes()
 		l.addAdvisorySizes()
 		l.addServices()
+		l.addWebhooks()
 	}
 
 	l.addOwnDownMembers()

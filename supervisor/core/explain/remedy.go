@@ -25,6 +25,7 @@ var remedies = []struct{ prefix, effect, risk string }{
 	{"supctl volume restore --cancel", "cancels the restore, so that the members keep their current volumes", ""},
 	{"supctl volume list", "lists the volumes and their nodes", ""},
 	{"supctl get volumes", "lists all volumes, including unused ones, and their disk usage", ""},
+	{"supctl webhook test", "sends a test message and shows the receiver's answer", ""},
 	{"supctl top", "shows resource usage", ""},
 	{"supctl cluster status", "shows the voters and which of them are reachable", ""},
 	{"supd recover --help", "explains how to recover if a majority of the voters is permanently lost", ""},
@@ -99,7 +100,7 @@ func isClusterCommand(command string) bool {
 
 // needsAllNamespaces reports whether an account that is limited to namespaces cannot run a command.
 func needsAllNamespaces(command string) bool {
-	return isClusterCommand(command) || strings.HasPrefix(command, "supctl move ")
+	return isClusterCommand(command) || strings.HasPrefix(command, "supctl move ") || strings.HasPrefix(command, "supctl webhook ")
 }
 
 // askAdmin returns the text that replaces advice which a limited account cannot follow.

@@ -219,6 +219,7 @@ func scripts(dir, root, bin, examples, manifests string) testscript.Params {
 			"backupdir":  cmdBackupDir,
 			"s3":         cmdS3,
 			"registry":   cmdRegistry,
+			"receiver":   cmdReceiver,
 		},
 	}
 }

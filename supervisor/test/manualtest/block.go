@@ -97,7 +97,7 @@ func (c Typed) Missing(out string) (lines []string) {
 	return lines
 }
 
-var wholeHCL = regexp.MustCompile(`(?m)^(statefulset|service|program|namespace) "`)
+var wholeHCL = regexp.MustCompile(`(?m)^(statefulset|service|program|namespace|webhook) "`)
 
 // File returns the block as a file. A piece of HCL is put into a set of that name, which has a volume "data". Unless the
 // piece has a process, the set runs PostgreSQL.

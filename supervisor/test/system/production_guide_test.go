@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"supd/supervisor/test/labtest"
 	"supd/supervisor/test/manualtest"
@@ -85,9 +86,12 @@ func TestSoakProductionGuide(t *testing.T) {
 	follow(h.commands(page, "Prepare for the loss of all hosts", 1))
 	h.must(1, "grep -q passphrase secrets.json && grep -q _tls-ca secrets.json")
 
-	alerts := h.commands(page, "Set up alerts", 3)
-	h.must(1, "systemctl unmask prometheus")
-	follow(alerts[1:])
+	receiver := startLabReceiver(t, h.lab, func() time.Duration { return 0 })
+	h.must(1, "echo "+receiver.url+" >url && echo "+receiver.url+" >heartbeat-url")
+	h.must(1, "cat >webhook.hcl <<'END'\n"+textBlock(t, page, "Set up alerts", "hcl")+"\nEND")
+	follow(h.commands(page, "Set up alerts", 3))
+
+	h.must(1, "systemctl unmask prometheus && supctl cluster prometheus /etc/prometheus --write-config prometheus.yml && systemctl restart prometheus")
 	h.until(1, `test "$(curl -s localhost:9090/api/v1/targets | grep -o '"health":"up"' | wc -l)" = 3`)
 	h.until(1, "curl -s localhost:9090/api/v1/rules | grep -q SupdNoPrimary")
 	h.until(1, "curl -s localhost:9090/api/v1/alertmanagers | grep localhost:9093")

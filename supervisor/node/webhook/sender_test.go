@@ -1,0 +1,300 @@
+package webhook_test
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
+	"supd/supervisor/core/known"
+	"supd/supervisor/node/webhook"
+	"supd/supervisor/server"
+	"supd/supervisor/spec"
+	"supd/supervisor/test/servertest"
+)
+
+// inbox is a receiver on loopback. It runs outside the test's bubble, whose clock stands still during a request.
+type inbox struct {
+	*httptest.Server
+
+	mu sync.Mutex // guards the fields below
+	// status is the answer to all messages, or 0 for a success.
+	status               int
+	attempts, heartbeats int
+	messages             []string
+}
+
+func (b *inbox) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if r.URL.Path == "/heartbeat" && r.Header.Get("Authorization") == "" {
+		b.heartbeats++
+		return
+	}
+
+	b.attempts++
+	var m api.WebhookMessage
+	switch err := json.NewDecoder(r.Body).Decode(&m); {
+	case err != nil || r.Header.Get("Authorization") != "Bearer token" || r.URL.Path != "/mandrake":
+		w.WriteHeader(http.StatusNotFound)
+	case b.status == http.StatusTooManyRequests:
+		w.Header().Set("Retry-After", "300")
+		fallthrough
+	case b.status != 0:
+		w.WriteHeader(b.status)
+	default:
+		b.messages = append(b.messages, m.Status+" "+m.Key)
+	}
+}
+
+// cluster is a fake cluster with a protected set, the webhook team and a running Sender.
+type cluster struct {
+	*servertest.Node
+	t      *testing.T
+	server *server.Server
+	inbox  *inbox
+	file   string
+	stop   func()
+}
+
+// withCluster runs a test on a fake clock.
+func withCluster(t *testing.T, after time.Duration, test func(*cluster)) {
+	t.Parallel()
+	b := &inbox{}
+	b.Server = httptest.NewServer(b)
+	defer b.Close()
+
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{Node: servertest.Protected(), t: t, inbox: b, file: filepath.Join(t.TempDir(), "webhooks.json")}
+		c.server = server.New(c.Options())
+		c.putSecret("/mandrake")
+		w := &spec.Webhook{Spec: spec.WebhookSpec{Secret: "alerts", After: new(spec.Duration(after))}}
+		spec.DefaultWebhook(w)
+		c.Do(&state.PutWebhook{Namespace: spec.DefaultNS, Name: "team", UID: "w", Spec: w.Spec})
+
+		c.start()
+		defer func() { c.stop() }()
+		test(c)
+	})
+}
+
+func (c *cluster) putSecret(path string) {
+	sealed := map[string]string{}
+	for key, value := range map[string]string{"url": c.inbox.URL + path, "heartbeat-url": c.inbox.URL + "/heartbeat", "authorization": "Bearer token"} {
+		var err error
+		if sealed[key], err = c.Options().Sealer.Seal(state.SecretLabel(spec.DefaultNS, "alerts", key), []byte(value)); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	c.Do(&state.PutSecret{Namespace: spec.DefaultNS, Name: "alerts", UID: "s", Sealed: sealed})
+}
+
+func (c *cluster) start() {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	var running sync.WaitGroup
+	sender := webhook.NewSender(webhook.Options{Store: c, Cluster: c, File: c.file, Logger: slog.New(slog.DiscardHandler)})
+	running.Go(func() { sender.Run(ctx) })
+	c.stop = func() { cancel(); running.Wait() }
+}
+
+// restart replaces the Sender by one without any memory, as on a new leader.
+func (c *cluster) restart() {
+	c.stop()
+	c.start()
+}
+
+func (c *cluster) LeaderChanged() <-chan struct{} { return nil }
+func (c *cluster) Reading() explain.Reading       { return c.server.Reading() }
+
+func (c *cluster) Receiver(v *state.View, w *state.Webhook) (*webhook.Receiver, error) {
+	return c.server.Receiver(v, w)
+}
+
+func (c *cluster) Checkup(ctx context.Context, _ time.Duration) explain.Checkup {
+	healthy := explain.NodeCheckup{Measured: c.Measure(ctx)}
+	return explain.Checkup{"node-1": healthy, "node-2": healthy, "node-3": healthy}
+}
+
+// pass lets time pass without the planner and the agents.
+func (c *cluster) pass(d time.Duration) {
+	for range d / time.Second {
+		c.Advance(time.Second)
+		<-time.After(time.Second)
+		synctest.Wait()
+	}
+}
+
+func (c *cluster) answerWith(status int) {
+	c.inbox.mu.Lock()
+	defer c.inbox.mu.Unlock()
+	c.inbox.status = status
+}
+
+// expect checks the messages since the last call, and returns the numbers of requests in that time.
+func (c *cluster) expect(want ...string) (attempts, heartbeats int) {
+	c.t.Helper()
+	b := c.inbox
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !slices.EqualFunc(b.messages, want, strings.HasPrefix) {
+		c.t.Fatalf("got the messages %q, want %q", b.messages, want)
+	}
+	attempts, heartbeats = b.attempts, b.heartbeats
+	b.messages, b.attempts, b.heartbeats = nil, 0, 0
+	return attempts, heartbeats
+}
+
+func (c *cluster) expectFailure(want string) {
+	c.t.Helper()
+	got := ""
+	for _, p := range explain.Problems(c.Reading(), explain.Scope{}, nil).Items {
+		if p.Reason == explain.ReasonDeliveryFailed {
+			got = p.Message
+		}
+	}
+	if got != want {
+		c.t.Fatalf("status shows the failure %q, want %q", got, want)
+	}
+}
+
+// putPlain adds a set without failover, so that its unready member has no other consequence.
+func (c *cluster) putPlain() {
+	set := servertest.Web(3)
+	set.Metadata.Name = "plain"
+	c.Put(set)
+	c.Settle()
+	c.pass(time.Minute)
+	c.Settle()
+}
+
+const plainKey = "statefulset/default/plain/Unhealthy"
+
+func TestAnIdleClusterOnlySendsHeartbeats(t *testing.T) {
+	withCluster(t, time.Minute, func(c *cluster) {
+		before := c.View().Index
+		c.pass(10*time.Minute - 10*time.Second)
+		if attempts, heartbeats := c.expect(); attempts != 0 || heartbeats != 10 || c.View().Index != before {
+			c.t.Errorf("got %d messages, %d heartbeats and %d log entries, want 0, 10 and 0", attempts, heartbeats, c.View().Index-before)
+		}
+	})
+}
+
+func TestMessagesSurviveTheReceiversOutageAndANewLeader(t *testing.T) {
+	withCluster(t, time.Minute, func(c *cluster) {
+		c.putPlain()
+		c.answerWith(http.StatusBadGateway)
+		c.Sicken(spec.DefaultNS, "plain-1", "no answer")
+		c.pass(2 * time.Minute)
+		c.expectFailure("the receiver answered 502 Bad Gateway")
+		c.expect()
+
+		before := c.View().Index
+		c.pass(5 * time.Minute)
+		if attempts, heartbeats := c.expect(); attempts < 3 || attempts > 9 || heartbeats != 0 || c.View().Index != before {
+			c.t.Errorf("got %d attempts, %d heartbeats and %d log entries, want about 5, 0 and 0", attempts, heartbeats, c.View().Index-before)
+		}
+
+		c.Heal(spec.DefaultNS, "plain-1")
+		c.pass(2 * time.Minute)
+		c.answerWith(0)
+		c.restart()
+		c.pass(time.Minute)
+		if _, heartbeats := c.expect("firing "+plainKey, "resolved "+plainKey); heartbeats != 1 {
+			c.t.Errorf("got %d heartbeats after the recovery, want 1", heartbeats)
+		}
+		c.expectFailure("")
+	})
+}
+
+func TestRetryAfterIsObeyedUntilTheSecretChanges(t *testing.T) {
+	withCluster(t, 0, func(c *cluster) {
+		c.putPlain()
+		c.answerWith(http.StatusTooManyRequests)
+		c.Sicken(spec.DefaultNS, "plain-1", "no answer")
+		c.pass(6 * time.Minute)
+		if attempts, _ := c.expect(); attempts != 2 {
+			c.t.Errorf("got %d attempts in six minutes, want 2", attempts)
+		}
+
+		c.answerWith(0)
+		c.putSecret("/revoked")
+		c.pass(5 * time.Second)
+		c.expectFailure("the receiver answered 404 Not Found")
+		c.putSecret("/mandrake")
+		c.pass(5 * time.Second)
+		c.expect("firing " + plainKey)
+	})
+}
+
+func TestAFailoverIsSentButNoPlannedWork(t *testing.T) {
+	withCluster(t, 0, func(c *cluster) {
+		primary := func() string { return c.View().PrimaryOf(c.View().Set(spec.DefaultNS, "web")).Name() }
+		work := func(d time.Duration) {
+			for range d / time.Second {
+				c.pass(time.Second)
+				c.Settle()
+			}
+		}
+
+		first := primary()
+		c.Do(&state.RequestPrimary{Namespace: spec.DefaultNS, Set: "web", PrimaryRequest: state.PrimaryRequest{Switchover: true}})
+		work(time.Minute)
+		if primary() == first {
+			c.t.Fatal("the switchover did not take place")
+		}
+		next := servertest.Replicated()
+		next.Spec.Processes[0].Args = []string{"new"}
+		c.Put(next)
+		work(time.Minute)
+		c.expect()
+
+		c.Do(&state.RequestPrimary{Namespace: spec.DefaultNS, Set: "web"})
+		work(time.Minute)
+		c.expect("firing statefulset/default/web/FailedOver/", "resolved statefulset/default/web/FailedOver/")
+	})
+}
+
+func TestAnAutomaticFailoverIsSentHoweverShort(t *testing.T) {
+	withCluster(t, time.Hour, func(c *cluster) {
+		c.Sicken(spec.DefaultNS, "web-0", "no answer")
+		for range 60 {
+			c.pass(time.Second)
+			c.Settle()
+		}
+		c.restart()
+		c.pass(time.Minute)
+		c.expect("firing statefulset/default/web/FailedOver/")
+	})
+}
+
+func TestASurvivorReportsTheMissingLeaderAndResolvesThatAfterARestart(t *testing.T) {
+	withCluster(t, time.Minute, func(c *cluster) {
+		c.SetStatus(func(r *explain.NodeReport) { r.Leader, r.Leading = "", false })
+		c.SetKnown(known.Facts{Confirmed: c.Now()})
+		c.pass(time.Minute)
+		c.expect()
+		c.pass(time.Minute)
+		c.restart()
+		c.pass(5 * time.Minute)
+		if _, heartbeats := c.expect("firing node/node-1/NoLeader"); heartbeats != 0 {
+			c.t.Errorf("got %d heartbeats without a leader, want none", heartbeats)
+		}
+
+		c.SetStatus(func(r *explain.NodeReport) { r.Leader = "node-2" })
+		c.SetKnown(known.Facts{})
+		c.restart()
+		c.pass(2 * time.Minute)
+		c.expect("resolved node/node-1/NoLeader")
+	})
+}
