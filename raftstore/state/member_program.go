@@ -34,6 +34,10 @@ type ProgramReport struct {
 // detail must not contain a figure that keeps changing.
 type NoticeList string
 
+// FilesNotice is not a condition. Its detail has a digest of a database's access rules, and one of the settings that SQL has
+// stored in that member alone. It matters only if it differs between members.
+const FilesNotice = "files"
+
 // All returns the words and their details.
 func (l NoticeList) All() iter.Seq2[string, string] {
 	return func(yield func(word, detail string) bool) {

@@ -71,6 +71,8 @@ func (t *setTracer) addFailover() {
 		}
 	}
 
+	t.addDrift()
+
 	irreplaceable := t.noPrimary() != nil // adds the planner's advice
 	switch {
 	case a.Writes.Accepted == state.WritesNo:

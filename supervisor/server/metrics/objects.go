@@ -99,7 +99,9 @@ func (s sink) members(n Node, namespaces []string) {
 		}
 
 		for word := range m.Notices().All() {
-			s.with("notice", word).gauge("supd_member_notice", "1 for each condition that the member's database reports, such as a limit that is near.", 1)
+			if word != state.FilesNotice {
+				s.with("notice", word).gauge("supd_member_notice", "1 for each condition that the member's database reports, such as a limit that is near.", 1)
+			}
 		}
 
 		used := explain.MemberStats(n.View, m, n.Measured)

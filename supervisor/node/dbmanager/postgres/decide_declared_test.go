@@ -170,3 +170,33 @@ func TestDatabaseStatement(t *testing.T) {
 		}
 	}
 }
+
+func TestFilesDigest(t *testing.T) {
+	const rules = "local all all trust\nhost all all all md5\n"
+	usual := memberFiles{rules: rules, system: "a = '1'\nb = '2'"}
+	access := []string{"host a b all md5"}
+	block := accessBlock(access, true)
+	own := localRule + "\nhostnossl all all all reject " + tlsMark + "\nhostssl" + strings.TrimPrefix(replicasRule, "host") + "\n"
+
+	tests := map[string]struct {
+		files                     memberFiles
+		access                    []string
+		rulesDiffer, valuesDiffer bool
+	}{
+		"comments and spacing":    {files: memberFiles{rules: "# a\n\nlocal  all\tall trust\nhost all all all md5", system: "# a\nb = '2'\na = '1'\n"}},
+		"supd's own lines":        {files: memberFiles{rules: own + rules + replicasRule, names: `supd_local "x" supd_local`, system: usual.system}},
+		"the declared rules":      {files: memberFiles{rules: block + rules, system: usual.system}, access: access},
+		"missing declared rules":  {files: usual, access: access, rulesDiffer: true},
+		"another order of rules":  {files: memberFiles{rules: "host all all all md5\nlocal all all trust", system: usual.system}, rulesDiffer: true},
+		"a map of user names":     {files: memberFiles{rules: rules, names: "map a b", system: usual.system}, rulesDiffer: true},
+		"another value":           {files: memberFiles{rules: rules, system: "a = '1'\nb = '3'"}, valuesDiffer: true},
+		"an overridden old value": {files: memberFiles{rules: rules, system: "b = '3'\na = '1'\nb = '2'"}},
+	}
+	want := strings.Fields(filesDigest(usual, nil))
+	for name, test := range tests {
+		got := strings.Fields(filesDigest(test.files, test.access))
+		if (got[0] != want[0]) != test.rulesDiffer || (got[1] != want[1]) != test.valuesDiffer {
+			t.Errorf("%s: got %q beside %q, want other rules: %t, other values: %t", name, got, want, test.rulesDiffer, test.valuesDiffer)
+		}
+	}
+}

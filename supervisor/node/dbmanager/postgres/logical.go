@@ -181,9 +181,12 @@ func (m *member) endSlotSync(ctx context.Context) error {
 // logicalSenderTitle matches a WAL sender that has a database, which stands between its user and its client.
 var logicalSenderTitle = regexp.MustCompile(`^postgres: ([^\x00]*: )?walsender [^ \x00]+ [^\x00]+ ([^ \x00]+\([0-9]+\)|\[local\])`)
 
-// watch ends the sessions that would delay a shutdown, and thus a switchover. The server accepts no SQL by then. It would wait until
-// each logical consumer has confirmed its last record, which some never do. They continue from their slots afterward.
-func (m *member) watch(context.Context) error {
+// watch reports the member's files. It also ends the sessions that would delay a shutdown, and thus a switchover. The server accepts
+// no SQL by then. It would wait until each logical consumer has confirmed its last record, which some never do.
+// They continue from their slots afterward.
+func (m *member) watch(ctx context.Context) error {
+	m.Tolerate(m.reportFiles(ctx), "cannot compare the configuration files with those of the other members")
+
 	lock, err := m.readLock()
 	isStopping := err == nil && lock.stopping
 	m.kept.update(func(facts *keepingFacts) {

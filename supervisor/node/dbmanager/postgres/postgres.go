@@ -48,6 +48,8 @@ type driver struct {
 	disk   manager.Disk
 	// stopping measures how long a shutdown has taken. Only watch uses it.
 	stopping manager.Timer
+	// files belongs to watch too.
+	files filesWatch
 }
 
 // member is one command's view of the member.
