@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"supd/supervisor/spec"
@@ -40,6 +41,15 @@ type ReloadReport struct {
 	Configured ConfiguredAs `json:"configured,omitempty"`
 	// PendingRestart lists the settings that the server applies only at its next start.
 	PendingRestart []string `json:"pendingRestart,omitempty"`
+}
+
+// LoweredMark follows a name in PendingRestart if that limit is lowered, and no replica can have less than its primary.
+const LoweredMark = ":lowered"
+
+// LowersLimits reports whether the running member has a setting with the LoweredMark.
+func (m *Member) LowersLimits() bool {
+	isLowered := func(name string) bool { return strings.HasSuffix(name, LoweredMark) }
+	return m.Seen.Epoch == m.Epoch && slices.ContainsFunc(m.Seen.Reload.PendingRestart, isLowered)
 }
 
 // Equal reports whether two reports are the same.

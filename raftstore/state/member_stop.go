@@ -7,16 +7,17 @@ type StopReason string
 
 // Reasons that the planner gives in a StopMember.
 const (
-	WhyRollout    StopReason = "Rollout"    // the member runs an old revision
-	WhyRestart    StopReason = "Restart"    // a user asked for a restart
-	WhyDrain      StopReason = "Drain"      // the member's node is being drained; the command must have a Budget
-	WhyMove       StopReason = "Move"       // the member is being moved or rebuilt
-	WhyScaleDown  StopReason = "ScaleDown"  // the set no longer needs the member
-	WhySetDeleted StopReason = "SetDeleted" // the set is being deleted
-	WhyRequested  StopReason = "Requested"  // a user stopped the member or its set with SetStopped
-	WhyShutdown   StopReason = "Shutdown"   // the whole cluster is being shut down
-	WhySwitchover StopReason = "Switchover" // a user asked for another primary
-	WhyRejoin     StopReason = "Rejoin"     // the member cannot replicate until it has run rejoin
+	WhyRollout     StopReason = "Rollout"     // the member runs an old revision
+	WhyRestart     StopReason = "Restart"     // a user asked for a restart
+	WhyLowerLimits StopReason = "LowerLimits" // a user asked for a restart, and the member must start as the primary again
+	WhyDrain       StopReason = "Drain"       // the member's node is being drained; the command must have a Budget
+	WhyMove        StopReason = "Move"        // the member is being moved or rebuilt
+	WhyScaleDown   StopReason = "ScaleDown"   // the set no longer needs the member
+	WhySetDeleted  StopReason = "SetDeleted"  // the set is being deleted
+	WhyRequested   StopReason = "Requested"   // a user stopped the member or its set with SetStopped
+	WhyShutdown    StopReason = "Shutdown"    // the whole cluster is being shut down
+	WhySwitchover  StopReason = "Switchover"  // a user asked for another primary
+	WhyRejoin      StopReason = "Rejoin"      // the member cannot replicate until it has run rejoin
 )
 
 // Reasons that Apply gives when another command stops a member.

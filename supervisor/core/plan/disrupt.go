@@ -312,7 +312,7 @@ func (d *disruption) nextInRollout() *objection {
 // do not delay it.
 func (d *disruption) roleOrder() *objection {
 	role := lastRole(d.setPlan.set)
-	if role == "" || !hasRole(d.member, role) {
+	if role == "" || !hasRole(d.member, role) || restartsFirst(d.setPlan.set, d.member) {
 		return nil
 	}
 	for _, other := range d.setPlan.rollout {

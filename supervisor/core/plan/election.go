@@ -120,7 +120,7 @@ func (p *planner) isFreeToStart(m *state.Member) bool {
 func stoppedOnPurpose(m *state.Member) bool {
 	withCluster := m.Why == state.WhyShutdown
 	withSet := m.Why == state.WhyRequested && m.Stopped == nil // m.Stopped records a request for this member alone
-	return m.Stopping() && !withCluster && !withSet
+	return m.Stopping() && !withCluster && !withSet && m.Why != state.WhyLowerLimits
 }
 
 // elect ends an election by promoting a replica or the last primary. If it cannot do so yet, it adds the wait.

@@ -54,6 +54,9 @@ func (p *planner) update(w *setPlan) {
 	}
 	p.countUnproven(w)
 	w.rollout = roleLast(w.set, due)
+	if last := len(w.rollout) - 1; restartsFirst(w.set, w.rollout[last]) {
+		w.rollout = slices.Concat(w.rollout[last:], w.rollout[:last])
+	}
 	for _, m := range w.rollout {
 		switch revision := p.inPlaceRevision(w, m); {
 		case p.draining(m): // the drain stops it, and its next start has the desired revision
@@ -209,9 +212,18 @@ func describeBudget(budget int) string {
 	return fmt.Sprintf("fewer than %d members are unavailable", budget)
 }
 
+// restartsFirst reports whether m is a primary that restarts before its replicas, and keeps its role. A replica would start with the
+// old limits again, and keep them after a switchover. A new revision is still tried on the replicas first.
+func restartsFirst(s *state.Set, m *state.Member) bool {
+	return s.IsPrimary(m) && m.RestartUpTo >= m.Epoch && !s.Outdated(m) && m.LowersLimits()
+}
+
 func whyStop(s *state.Set, m *state.Member) state.StopReason {
-	if s.Outdated(m) {
+	switch {
+	case s.Outdated(m):
 		return state.WhyRollout
+	case restartsFirst(s, m):
+		return state.WhyLowerLimits
 	}
 	return state.WhyRestart
 }

@@ -313,14 +313,15 @@ func (p *preview) templateWithShape(s *state.Set, r *state.Revision) spec.Templa
 }
 
 var stopReasons = map[state.StopReason]string{
-	state.WhyRollout:    "template changed",
-	state.WhyRestart:    "restart requested",
-	state.WhyScaleDown:  "scale-down",
-	state.WhyDrain:      "node drain",
-	state.WhyMove:       "move or rebuild",
-	state.WhySetDeleted: "set deleted",
-	state.WhySwitchover: "switchover",
-	state.WhyRejoin:     "must rejoin the primary",
+	state.WhyRollout:     "template changed",
+	state.WhyRestart:     "restart requested",
+	state.WhyLowerLimits: "restart as the primary, to lower its limits",
+	state.WhyScaleDown:   "scale-down",
+	state.WhyDrain:       "node drain",
+	state.WhyMove:        "move or rebuild",
+	state.WhySetDeleted:  "set deleted",
+	state.WhySwitchover:  "switchover",
+	state.WhyRejoin:      "must rejoin the primary",
 }
 
 // describeVolumes describes the volumes that a reservation creates or reuses.

@@ -41,6 +41,9 @@ type database struct {
 	stalledAt int
 	copied    int64 // by the work that found.Syncing names
 	crashes   int   // that crashSlowly has caused
+	// pendingRestart and notices are what the member reports about its configuration.
+	pendingRestart []string
+	notices        state.NoticeList
 	// upstream is the server that a replica has last streamed from.
 	upstream *database
 	// Neither of these faults affects replication, or the sessions that are open.

@@ -149,6 +149,9 @@ func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 		}
 	}
 	if seen, _, ok := reconcile.Observe(p, observed); ok {
+		if runs {
+			seen.Reload.PendingRestart, seen.Program.Notices = s.db.pendingRestart, s.db.notices
+		}
 		if s.seen = seen; w.bug == staleRejoin && seen.Replication.Rejoined != 0 {
 			s.seen.Replication.Rejoined = p.Duty.Term
 		}

@@ -139,8 +139,8 @@ func (d *declaration) load(ctx context.Context) (pending []string, err error) {
 	if pending, err = d.install(ctx, s, edits); err != nil {
 		return nil, errors.Join(describe(err), d.revert(edits))
 	}
-	lowered, err := d.loweredLimits(ctx, s, server, settings)
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(pending, unloadable, lowered)))), err
+	pending, err = d.addLimits(ctx, s, server, settings, append(pending, unloadable...))
+	return slices.Compact(slices.Sorted(slices.Values(pending))), err
 }
 
 // confirmStart records the settings with which the running server has started.
@@ -314,20 +314,29 @@ func (d *declaration) revert(edits []edit) (err error) {
 	return errors.Join(err, d.reload())
 }
 
-// loweredLimits returns those of the raised limits that the configuration gives another value.
-func (d *declaration) loweredLimits(ctx context.Context, s *session, server runningServer, settings string) (names []string, err error) {
-	for _, name := range server.raised {
-		configured, err := d.settingUnder(ctx, server.serverSetup, settings, name)
+// addLimits corrects the pending settings for the limits that a standby shares with its primary. The server cannot know whether
+// one that the entry point has raised differs from the configuration.
+func (d *declaration) addLimits(ctx context.Context, s *session, server runningServer, settings string, pending []string) ([]string, error) {
+	for _, name := range sharedLimits {
+		if !slices.Contains(pending, name) && !slices.Contains(server.raised, name) {
+			continue
+		}
+		text, err := d.settingUnder(ctx, server.serverSetup, settings, name)
 		if err != nil {
 			return nil, err
 		}
-		current, err := s.run(ctx, "SHOW "+name)
+		result, err := s.run(ctx, "SELECT current_setting("+literal(name)+") AS current, "+literal(text)+" AS configured")
 		if err != nil {
 			return nil, err
 		}
-		if current.sole() != configured {
-			names = append(names, name)
+
+		pending = slices.DeleteFunc(pending, func(other string) bool { return other == name })
+		switch current, configured := result.number("current"), result.number("configured"); {
+		case configured < current && d.hasFailover():
+			pending = append(pending, name+wire.LoweredMark)
+		case configured != current:
+			pending = append(pending, name)
 		}
 	}
-	return names, nil
+	return pending, nil
 }

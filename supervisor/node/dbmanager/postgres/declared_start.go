@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -50,9 +51,10 @@ func (d *declaration) isRunning() bool {
 	if err != nil {
 		return false
 	}
+	program, programErr := os.Readlink(fmt.Sprintf("/proc/%d/exe", lock.pid)) // after a crash, the entry point itself can have that ID
 	working, workingErr := os.Stat(fmt.Sprintf("/proc/%d/cwd", lock.pid))
 	data, dataErr := os.Stat(d.data)
-	return workingErr == nil && dataErr == nil && os.SameFile(working, data)
+	return errors.Join(programErr, workingErr, dataErr) == nil && strings.HasPrefix(filepath.Base(program), "postgres") && os.SameFile(working, data)
 }
 
 // prepareSettings returns the line that Prepare prints for the settings, or "".

@@ -18,6 +18,8 @@ const (
 	ProblemPrefix = "supd-problem: "
 	// PendingRestartPrefix precedes the names of the settings that wait for a restart, separated by spaces.
 	PendingRestartPrefix = "pending-restart: "
+	// LoweredMark follows such a name if the setting is a limit that the primary must lower before its replicas can.
+	LoweredMark = ":lowered"
 )
 
 // Configuration is what a set's definition declares for its database server.

@@ -83,10 +83,11 @@ complete 1
 
 step "a lowered limit waits until the primary has restarted with it"
 declare_set '{"settings": {"max_connections": "80"}}'
+loads 0 max_connections:lowered
 stop 1
 join 1
 shows 1 max_connections 120
-loads 1 max_connections
+loads 1 max_connections:lowered
 stop 0
 start_primary 0
 loads 0
