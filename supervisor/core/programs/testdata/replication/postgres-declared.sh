@@ -9,6 +9,11 @@ loads() { prints "${2:+pending-restart: $2}" configure "$1" || fail "member $1 h
 # as_login N USER PASSWORD DATABASE [SQL]
 as_login() { PGPASSWORD=$3 PGUSER=$2 PGDATABASE=$4 "${psql[-1]}" -XAtqw -h "$(ip "$1")" -p "$port" -c "${5:-SELECT 1}"; }
 
+# digests N prints what the member's manager reports about its files.
+digests() { grep '^files ' "$1/opt/supd-program/run/supd-notices"; }
+agree() { digests "$1" && prints "$(digests "$1")" digests "$2"; }
+
+modes=(required required required)
 start_set
 protect 1
 cp 0/$data/pg_hba.conf rules.before
@@ -20,6 +25,9 @@ declare_set '{"settings": {"work_mem": "32MB", "search_path": "\"$user\", public
 for n in 1 0 0; do loads $n; done
 for n in 0 1; do shows $n work_mem 32MB; done
 shows 0 temp_buffers 9MB
+eventually fails agree 0 1
+client 0 'ALTER SYSTEM RESET temp_buffers'
+eventually agree 0 1
 shows 0 search_path '"$user", public, "a b"'
 shows 0 app.note $'it\'s \\ #ü\nfsync = off'
 
@@ -52,6 +60,7 @@ for n in 0 1; do
   shows $n work_mem 4MB
 done
 as_login 0 "$login" first 'shöp x' 'CREATE TABLE owned ()'
+PGSSLMODE=disable fails as_login 0 "$login" first 'shöp x' 2>/dev/null
 declare_objects "$second"
 loads 0
 as_login 0 "$login" second 'shöp x' >/dev/null
@@ -61,6 +70,7 @@ fails as_login 0 "$login" first 'shöp x' 2>/dev/null
 step "a new replica has the rules, and withdrawing them restores the user's file but drops nothing"
 join 2
 fails as_login 2 "$login" second postgres 2>/dev/null
+eventually agree 0 2
 declare_set ''
 for n in 2 1 0; do
   loads $n
