@@ -24,7 +24,7 @@ func pendingRestartOf(m *state.Member) []string {
 	if m.Desired != state.DesiredRun || m.Seen.Epoch != m.Epoch {
 		return nil
 	}
-	return m.Seen.Reload.PendingRestart
+	return xslices.Map(m.Seen.Reload.PendingRestart, func(name string) string { return strings.TrimSuffix(name, state.LoweredMark) })
 }
 
 // configureFailure returns why the member's database keeps failing to load its configuration, or "".
@@ -65,6 +65,9 @@ func (t *setTracer) addConfiguration() {
 				p.verb = verb{"has settings that wait for a restart", "have settings that wait for a restart"}
 				p.Message = "the server applies these settings only when it starts: " + strings.Join(settings, ", ")
 				p.Next = "the members keep their previous values until you restart the set"
+				if m.LowersLimits() {
+					p.Next += ". To lower a limit, that restart begins with the primary, and writes pause until it has started again"
+				}
 			})
 		}
 	}
