@@ -162,14 +162,19 @@ func postgresEngine(t *testing.T) *databaseEngine {
 // outsideMariaDBOptions are for the server on the outside host.
 const outsideMariaDBOptions = "--no-defaults --datadir=/root/report --user=root --innodb-log-file-size=4M --innodb-buffer-pool-size=16M"
 
+// installOutsideMariaDB also records the position from which the replica starts. A replica that started at the end of a blocked
+// primary's log would not receive the commits that are waiting there, and could not acknowledge them.
+const installOutsideMariaDB = `set -e
+	[ -e /root/report ] || mariadb-install-db ` + outsideMariaDBOptions + ` --skip-test-db
+	mariadb --no-defaults --skip-ssl -h "$HOST" -u dba -pdba -NBe 'SELECT @@gtid_binlog_pos' >/root/report.position`
+
 // outsideMariaDB is a server that only stores the primary's new transactions in its relay log.
 const outsideMariaDB = `set -e
 	rm -f /root/report/*.info /root/report/relay.*
-	position=$(mariadb --no-defaults --skip-ssl -h "$HOST" -u dba -pdba -NBe 'SELECT @@gtid_binlog_pos')
 	mariadbd ` + outsideMariaDBOptions + ` --skip-networking --socket=/root/report.sock --server-id=4000000000 --relay-log=relay \
 		"--rpl-semi-sync-slave-enabled=$ACKNOWLEDGES" &
 	until mariadb --no-defaults -S /root/report.sock -e 'DO 0' 2>/dev/null; do sleep 0.2; done
-	mariadb --no-defaults -S /root/report.sock -e "SET GLOBAL gtid_slave_pos = '$position';
+	mariadb --no-defaults -S /root/report.sock -e "SET GLOBAL gtid_slave_pos = '$(cat /root/report.position)';
 		CHANGE MASTER TO master_host = '$HOST', master_user = 'report', master_password = 'report', master_ssl = 0,
 			master_use_gtid = slave_pos, master_connect_retry = 1;
 		START SLAVE IO_THREAD"
@@ -223,7 +228,7 @@ func mariaDBEngine(t *testing.T) *databaseEngine {
 
 		outsider: outsideReplica{
 			prepare: "CREATE USER IF NOT EXISTS report IDENTIFIED BY 'report'; GRANT REPLICATION SLAVE ON *.* TO report;",
-			install: "[ -e /root/report ] || mariadb-install-db " + outsideMariaDBOptions + " --skip-test-db",
+			install: installOutsideMariaDB,
 			run:     outsideMariaDB,
 			list:    "SELECT host FROM information_schema.PROCESSLIST WHERE command = 'Binlog Dump';",
 		},

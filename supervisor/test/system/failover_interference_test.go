@@ -37,7 +37,7 @@ func (a *adminTask) prepareOutsider(ctx context.Context) (start func(source spec
 	}
 
 	if install := a.engine.outsider.install; install != "" {
-		if err := a.sh(ctx, outsideHost, install); err != nil {
+		if err := a.sh(ctx, outsideHost, "HOST="+a.primary.Spec.IP+"\n"+install); err != nil {
 			return nil, err
 		}
 	}
@@ -174,16 +174,20 @@ func (a *adminTask) breakSessions(ctx context.Context) error {
 
 	statements := a.engine.breakSessions[a.choice%len(a.engine.breakSessions)]
 	a.logf("%s: %s> %.90q", a.name, a.primary.Metadata.Name, statements)
+	var refusedFor time.Duration
 	reported := false
-	for end := a.clock.now() + nuisanceTime; a.clock.now() < end && pause(ctx, 500*time.Millisecond); {
-		if _, err := session.run(ctx, statementLimit, statements); err != nil {
-			return err
+	for began := a.clock.now(); refusedFor < nuisanceTime && pause(ctx, 500*time.Millisecond); refusedFor = a.clock.now() - began {
+		if _, err = session.run(ctx, statementLimit, statements); err != nil {
+			break // supd may have stopped the primary instead of reporting the refusal
 		}
 		reported = reported || a.reportsRefusal(ctx)
 	}
 
-	if !reported {
-		a.expect(refusalIgnored, fmt.Errorf("%s has refused supd's sessions for %v", a.primary.Metadata.Name, nuisanceTime))
+	if !reported && refusedFor > noticeLimit {
+		a.expect(refusalIgnored, fmt.Errorf("%s has refused supd's sessions for %v", a.primary.Metadata.Name, refusedFor))
+	}
+	if err != nil {
+		return err
 	}
 	if err := a.repairSessions(ctx); err != nil {
 		return err
