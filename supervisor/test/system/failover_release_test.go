@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"supd/supervisor/test/labtest"
 	"supd/supervisor/test/waittest"
@@ -79,15 +80,19 @@ func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 	waittest.Long(t)
 	t.Setenv("SUPD_DATABASES", "all")
 
-	expectMutations(t, firstFailoverRelease, failoverMutations)
-	expectMutations(t, trustingRelease, interferenceMutations)
+	expectMutations(t, failoverWalkOptions{release: firstFailoverRelease}, failoverMutations)
+
+	// supd counts the time in which the machine is stalled, and the walk does not. With the default delay, a failover on a busy
+	// machine would end a partition before the outside replica has attached.
+	expectMutations(t, failoverWalkOptions{release: trustingRelease, after: time.Minute}, interferenceMutations[:1])
+	expectMutations(t, failoverWalkOptions{release: trustingRelease}, interferenceMutations[1:])
 }
 
-func expectMutations(t *testing.T, release string, mutations []failoverMutation) {
+func expectMutations(t *testing.T, options failoverWalkOptions, mutations []failoverMutation) {
 	t.Helper()
 	for _, mutation := range mutations {
 		t.Run(mutation.name, func(t *testing.T) {
-			w := newFailoverWalk(t, failoverWalkOptions{release: release})
+			w := newFailoverWalk(t, options)
 			w.play(directedRound(t, "loses power", mutation.actions...))
 
 			for i, s := range w.sets {

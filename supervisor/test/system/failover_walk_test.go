@@ -118,6 +118,8 @@ type failoverWalk struct {
 	api   *client.Client
 	clock *stallClock
 	sets  []*walkedSet
+	// after is the sets' failover delay.
+	after time.Duration
 	// repository is nil in a walk without an archive.
 	repository *labRepository
 	// restoreRandom chooses the times to restore, and the files to damage.
@@ -144,6 +146,8 @@ type failoverWalkOptions struct {
 	repository *labRepository
 	// inImages makes the members run in pulled images.
 	inImages bool
+	// after, if set, replaces the examples' failover delay.
+	after time.Duration
 }
 
 // newFailoverWalk creates the sets and starts their writers.
@@ -166,8 +170,12 @@ func newFailoverWalk(t *testing.T, options failoverWalkOptions) *failoverWalk {
 	addExamples(t, w.lab)
 	w.lab.Lend("nft")
 
+	w.after = cmp.Or(options.after, spec.DefaultFailoverAfter.D())
 	w.chooseSets()
 	for _, s := range w.sets {
+		if options.after != 0 {
+			s.example = strings.Replace(s.example, "failover {}", fmt.Sprintf("failover { after = %q }", options.after), 1)
+		}
 		s.usesService = options.release == "" && s.engine.serviceClient != "" // the releases do not forward connections
 	}
 	w.boot(options.inImages)
@@ -458,7 +466,7 @@ func (a *adminTask) noteStatus(ctx context.Context) {
 func (a *adminTask) awaitFailover(ctx context.Context) {
 	struckAt := a.clock.now()
 	since := struckAt
-	err := a.clock.await(ctx, spec.DefaultFailoverAfter.D()<<a.failovers+resumeLimit, func() error {
+	err := a.clock.await(ctx, a.after<<a.failovers+resumeLimit, func() error {
 		primary, _, err := a.roles(ctx)
 		if err == nil && hostNumber(primary.Spec.Node) == a.victim {
 			err = errors.New("the failed host still has the primary")
