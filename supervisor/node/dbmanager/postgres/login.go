@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -51,6 +52,11 @@ func newConfig(conninfo, options string) (*pgconn.Config, error) {
 	return config, nil
 }
 
+// localConfig returns the settings that all sessions with this member's server share. The driver reads several files for them.
+var localConfig = sync.OnceValues(func() (*pgconn.Config, error) {
+	return newConfig("host=/ port=1 user=supd password=none sslmode=disable sslcertmode=disable channel_binding=disable require_auth=''", superuserOptions)
+})
+
 // connectIn opens a session with a value for the parameter replication.
 func connectIn(ctx context.Context, config *pgconn.Config, replication string) (*session, error) {
 	config = config.Copy()
@@ -84,11 +90,12 @@ func (m *member) connectAs(ctx context.Context, user, database string) (*session
 	if err != nil {
 		return nil, err
 	}
-	config, err := newConfig("host=/ port=1 user=supd password=none sslmode=disable sslcertmode=disable channel_binding=disable require_auth=''", superuserOptions)
+	shared, err := localConfig()
 	if err != nil {
 		return nil, err
 	}
 
+	config := shared.Copy()
 	config.User, config.Database, config.ConnectTimeout = user, database, loginLimit
 	config.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return unixsock.Dial(ctx, lock.socket) }
 	if config.Password, err = m.Env.Secret("POSTGRES_PASSWORD"); err != nil {

@@ -60,9 +60,19 @@ func (m *member) weakenedSettings() string {
     WHEN 'primary_slot_name' THEN sourcefile LIKE '%/postgresql.auto.conf' END`
 }
 
-// freeConnections is a query for the number of further sessions that users without privileges could open without supd's.
-const freeConnections = `SELECT current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
-    - coalesce(current_setting('reserved_connections', true)::int, 0) - count(*)
+// newlyWeakenedSettings is an expression for weakenedSettings. That query takes longer than all others together, and only a reload
+// can change its result. A session that has found nothing therefore remembers when it last read the configuration.
+func (m *member) newlyWeakenedSettings() string {
+	return `CASE WHEN current_setting('supd.settings_checked', true) IS DISTINCT FROM pg_conf_load_time()::text
+  THEN coalesce((` + m.weakenedSettings() + `), left(set_config('supd.settings_checked', pg_conf_load_time()::text, false), 0)) END`
+}
+
+// allowedConnections is an expression for the number of sessions that users without privileges can have.
+const allowedConnections = `current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+    - coalesce(current_setting('reserved_connections', true)::int, 0)`
+
+// freeConnections is a query for the number of further sessions that those users could open without supd's.
+const freeConnections = `SELECT ` + allowedConnections + ` - count(*)
   FROM pg_stat_activity WHERE backend_type = 'client backend' AND application_name <> 'supd'`
 
 // withStandbys defines the clients whose name lets them acknowledge commits, including logical ones. The server ignores the
@@ -138,7 +148,7 @@ func (m *member) primaryQuery() string {
 	return withStandbys(m.Replicas) + ` SELECT pg_is_in_recovery() AS recovering,
   CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END - '0/0' AS position,
   (SELECT count(*) FROM standbys WHERE is_member AND state = 'streaming') AS replicas,
-  (` + m.weakenedSettings() + `) AS weakened, (` + freeConnections + `) AS free, (` + blockedCommits + `) AS blocked,
+  ` + m.newlyWeakenedSettings() + ` AS weakened, (` + freeConnections + `) AS free, (` + blockedCommits + `) AS blocked,
   (` + slowCommit + `) AS slow_commit, (` + primaryNotice + `) AS notice,
   EXISTS (SELECT FROM pg_replication_slots WHERE ` + m.isObsoleteSlot() + `) AS has_obsolete_slot,
   (` + lostDatabase + `) AS database_repair, (` + accountsDigest + `) AS accounts, ` + gateColumns
@@ -150,7 +160,7 @@ func (m *member) replicaQuery() string {
 	return `SELECT pg_is_in_recovery() AS recovering, pg_last_wal_replay_lsn() - '0/0' AS position, pg_last_wal_receive_lsn() - '0/0' AS flushed,
   EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND last_msg_send_time <> last_msg_receipt_time) AS streaming,
   CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END AS paused,
-  (` + m.weakenedSettings() + `) AS weakened, (` + freeConnections + `) AS free`
+  ` + m.newlyWeakenedSettings() + ` AS weakened, (` + freeConnections + `) AS free`
 }
 
 // replayQuery has the columns of parseReplay.

@@ -108,6 +108,13 @@ postgres)
     lacks 0 "${change#*:}"
   done
 
+  step "nor does it hide a setting that is weakened after it has checked them all"
+  eventually keeps_session
+  weaken
+  eventually prints off client 0 'SHOW fsync'
+  run 0 ready
+  reports 0 weakened=fsync
+
   step "nor does it hold up a shutdown that waits for all sessions"
   stop_signal=TERM checking stop 0
   ;;
