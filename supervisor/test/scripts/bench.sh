@@ -83,7 +83,7 @@ if selected replay; then measure ./supervisor/test/system Replay; fi
 if selected images; then measure ./supervisor/test/system Images; fi
 if selected failover; then measure ./supervisor/test/system Failover; fi
 if selected primary; then measure ./supervisor/test/system Primary; fi
-if selected checks; then measure ./supervisor/test/system Checks; fi
+if selected checks; then measure ./supervisor/test/system 'Checks|ChecksOfOthers'; fi
 if selected steady; then measure ./supervisor/test/system SteadyPrimary; fi
 if selected boot; then measure ./supervisor/test/system Boot; fi
 if selected clients; then measure ./supervisor/test/system Clients; fi

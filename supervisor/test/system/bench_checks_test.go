@@ -2,9 +2,10 @@ package system
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"supd/supervisor/test/benchtest"
 )
@@ -32,6 +33,22 @@ func BenchmarkChecks(b *testing.B) {
 	compare("Private memory of the manager", "MiB", ours.memory, theirs.memory)
 }
 
+// BenchmarkChecksOfOthers measures the first row of BenchmarkChecks for MariaDB and Redis.
+func BenchmarkChecksOfOthers(b *testing.B) {
+	useDatabaseImage(b)
+	f := &failoverBench{b: b, lab: newDatabaseLab(b, "idle sets with failover")}
+	f.do("up")
+
+	measure := func(name string, e servedExample) {
+		f.must(1, "supctl secret create "+e.set+" --from-literal password=bench")
+		f.must(1, "supctl apply -f /root/configs/examples/"+e.definition()+" --wait --timeout 10m")
+		benchtest.CompareIn(b, "checks", "The first row for "+name, "ms of CPU time each second", f.measureIdle("supd-db").checks)
+		f.must(1, "supctl stop "+e.set+" --wait")
+	}
+	measure("MariaDB", servedMariaDB)
+	measure("Redis", servedRedis)
+}
+
 // idleHosts has a measurement for each host.
 type idleHosts struct{ checks, all, manager, commands, started, memory []float64 }
 
@@ -54,16 +71,24 @@ echo "$before $(ticks)" | awk -v started=$((last - first - 2)) '{ print $5 - $1,
 awk '/^Anonymous:/ { print $2 }' "/proc/$(pgrep -ox "$manager")/smaps_rollup"`
 
 func (f *failoverBench) measureIdle(manager string) (costs idleHosts) {
-	const settle, seconds, msPerTick = 20 * time.Second, 30.0, 10
+	const settle, seconds, msPerTick = 20 * time.Second, 60.0, 10 // the slowest check runs once a minute
 	pause(f.b.Context(), settle)
 
-	for host := 1; host <= 3; host++ {
-		output, err := f.sh(host, fmt.Sprintf("set -- %s %.0f\n%s", manager, seconds, idleScript))
+	var outputs [3][]byte
+	var hosts errgroup.Group
+	for i := range outputs {
+		hosts.Go(func() (err error) {
+			outputs[i], err = f.sh(i+1, fmt.Sprintf("set -- %s %.0f\n%s", manager, seconds, idleScript))
+			return err
+		})
+	}
+	if err := hosts.Wait(); err != nil {
+		f.b.Fatal(err)
+	}
+
+	for _, output := range outputs {
 		var checks, all, managing, commands, started, kib float64
-		if err == nil {
-			_, err = fmt.Fscan(strings.NewReader(string(output)), &checks, &all, &managing, &commands, &started, &kib)
-		}
-		if err != nil {
+		if _, err := fmt.Sscan(string(output), &checks, &all, &managing, &commands, &started, &kib); err != nil {
 			f.b.Fatal(err)
 		}
 
