@@ -110,9 +110,9 @@ var imports = map[string]string{
 	"node/dbmanager/settings":  "node/dbmanager/archive node/dbmanager/manager node/dbmanager/wire",
 	"node/dbmanager/pgwal":     "node/dbmanager/catalog",
 	"node/dbmanager/rclone":    "node/dbmanager/archive node/dbmanager/catalog spec",
-	"node/dbmanager/redis":     "node/dbmanager/archive node/dbmanager/manager node/dbmanager/settings spec",
+	"node/dbmanager/redis":     "node/dbmanager/archive node/dbmanager/manager node/dbmanager/settings node/dbmanager/wire spec",
 	"node/dbmanager/manager":   "node/dbmanager/wire",
-	"node/dbmanager/mariadb":   "node/dbmanager/manager node/dbmanager/settings spec",
+	"node/dbmanager/mariadb":   "node/dbmanager/manager node/dbmanager/settings node/dbmanager/wire spec",
 	"node/dbmanager/postgres":  "node/dbmanager/manager node/dbmanager/wire",
 	"node/dbmanager/wire":      "",
 

@@ -23,6 +23,12 @@ const (
 	programStopTimeout = 10 * time.Second
 	// maxProgramFailures is the number of consecutive failed checks from which the member's status reports them.
 	maxProgramFailures = 3
+	// managerTimeout bounds the checks that a database manager can run, so that a hung server does not delay the next one.
+	managerTimeout = 5 * time.Second
+	// limitsPeriod is how often the agent checks the limits of a database. Each consecutive failure adds another period, up to
+	// maxLimitsPeriod, because the server logs each refused login.
+	limitsPeriod    = time.Minute
+	maxLimitsPeriod = 10 * time.Minute
 )
 
 // programCheck is the result of checking a member's built-in Programs.
@@ -35,6 +41,16 @@ type programCheck struct {
 	// readFor is how long that took.
 	readFor time.Duration
 	err     error
+	// limits is nil unless the check has included the limits of the servers.
+	limits *limitsCheck
+}
+
+type limitsCheck struct{ err error }
+
+// limitsWatch schedules the check of the limits.
+type limitsWatch struct {
+	next     time.Time
+	failures int
 }
 
 // programWatch is the loop's state for those checks.
@@ -46,6 +62,7 @@ type programWatch struct {
 	// cycles and ready describe the member when the latest periodic check began.
 	cycles map[string]execCycle
 	ready  bool
+	limits limitsWatch
 }
 
 // watchPrograms begins a check every programPeriod, and when a process starts or exits or the member's readiness changes.
@@ -67,18 +84,49 @@ func (a *Agent) watchPrograms(ctx context.Context, r *runtime, now time.Time) {
 			running = append(running, name)
 		}
 	}
-	if now.Before(watch.next) && maps.Equal(cycles, watch.cycles) && member.Ready() == watch.ready {
+	isSteady := maps.Equal(cycles, watch.cycles) && member.Ready() == watch.ready
+	if isSteady && now.Before(watch.next) {
 		return
 	}
+	limitsAreDue := isSteady && !now.Before(watch.limits.next)
 
 	watch.busy, watch.next = true, now.Add(programPeriod)
 	watch.cycles, watch.ready = cycles, member.Ready()
 	j := a.job(r, reconcile.Step{}, nil)
 	a.steps.Go(func() {
+		var limits *limitsCheck
+		if limitsAreDue {
+			limits = j.checkLimits(ctx, running)
+		}
+		if isSteady {
+			running = j.withoutConfirmed(ctx, running)
+		}
+
 		check := j.checkPrograms(ctx, running, programTimeout)
-		check.periodic = true
+		check.periodic, check.limits = true, limits
 		check.err = errors.Join(check.err, j.disk.ReleaseKept(member.Ready()))
 		a.inbox.finished(j.key, check)
+	})
+}
+
+// checkLimits updates the notices of the named processes, which checkPrograms then reads.
+func (j job) checkLimits(ctx context.Context, processes []string) *limitsCheck {
+	var check limitsCheck
+	for _, program := range j.programs {
+		if !slices.Contains(processes, program.Process) {
+			continue
+		}
+		if err := program.CheckLimits(ctx, j.keeper, managerTimeout); !errors.Is(err, keeper.ErrNotFound) { // the process may have exited
+			check.err = errors.Join(check.err, err)
+		}
+	}
+	return &check
+}
+
+// withoutConfirmed leaves out the processes whose database managers confirm the result of the last check.
+func (j job) withoutConfirmed(ctx context.Context, processes []string) []string {
+	return slices.DeleteFunc(processes, func(name string) bool {
+		return slices.ContainsFunc(j.programs, func(p render.Program) bool { return p.Process == name && p.ConfirmData(ctx, managerTimeout) })
 	})
 }
 
@@ -118,8 +166,11 @@ func (j job) checkPrograms(ctx context.Context, processes []string, timeout time
 }
 
 // record stores the result of a check, unless a later one has finished first.
-func (check programCheck) record(a *Agent, r *runtime, _ time.Time) {
+func (check programCheck) record(a *Agent, r *runtime, now time.Time) {
 	watch := &r.program
+	if check.limits != nil {
+		check.limits.record(a, r, now)
+	}
 	if check.periodic {
 		watch.busy = false
 		if rested := check.read.Add(programRest * check.readFor); rested.After(watch.next) {
@@ -141,6 +192,25 @@ func (check programCheck) record(a *Agent, r *runtime, _ time.Time) {
 				"namespace", r.key.Namespace, "member", r.key.Name(), "err", r.redactor.Apply(check.err.Error()))
 		}
 	}
+}
+
+// record schedules the next check of the limits. A failure leaves the member's notices as they are, and affects nothing else.
+func (check limitsCheck) record(a *Agent, r *runtime, now time.Time) {
+	watch := &r.program.limits
+	switch {
+	case check.err == nil:
+		watch.failures = 0
+	case errors.Is(check.err, keeper.ErrDown), errors.Is(check.err, context.Canceled):
+	default:
+		watch.failures++
+		if watch.failures == maxProgramFailures {
+			a.log.Warn("failed to check the limits of the member's database",
+				"namespace", r.key.Namespace, "member", r.key.Name(), "err", r.redactor.Apply(check.err.Error()))
+		}
+	}
+
+	period := min(time.Duration(watch.failures+1)*limitsPeriod, maxLimitsPeriod)
+	watch.next = now.Add(period - programPeriod/2) // it runs with the first check of the Programs after that time
 }
 
 // programReport returns the latest result for an epoch. It is empty while the log would drop the field.

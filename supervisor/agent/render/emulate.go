@@ -19,6 +19,7 @@ import (
 	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
+	"supd/supervisor/node/dbmanager/wire"
 	"supd/supervisor/spec"
 )
 
@@ -265,7 +266,7 @@ func (rd Renderer) addProgram(r *Rendering, proc spec.Process, files []File, sta
 		run := keeper.Run{Member: start.Member, Process: start.Process, Exec: start.Exec, MaxOutput: probe.MaxBody, Fence: start.Fence}
 		run.Env = nil
 		run.Mounts = slices.Clone(run.Mounts) // the choice of a shell edits the original
-		program.check = &runner{run: run, env: keeper.PackEnv(start.Env)}
+		program.check = &runner{run: run, env: keeper.PackEnv(start.Env), manager: rd.managerOf(proc)}
 	}
 
 	if hasLayer := proc.Runtime() == spec.PulledImage; guarded || hasLayer || len(program.Replaced) > 0 {
@@ -279,6 +280,26 @@ func (p Program) CheckData(ctx context.Context, k Keeper, timeout time.Duration)
 		return nil
 	}
 	return p.check.runDataCommand(ctx, k, timeout, "check")
+}
+
+// ConfirmData asks the database manager whether the result of the last CheckData still holds, which starts no process.
+func (p Program) ConfirmData(ctx context.Context, timeout time.Duration) bool {
+	return p.check != nil && p.check.managerSucceeds(ctx, wire.LocationsCommand, timeout)
+}
+
+// CheckLimits has supd-db record which limits of the running server are near.
+func (p Program) CheckLimits(ctx context.Context, k Keeper, timeout time.Duration) error {
+	if p.check == nil || p.check.managerSucceeds(ctx, wire.LimitsCommand, timeout) {
+		return nil
+	}
+	return p.check.runDataCommand(ctx, k, timeout, "limits")
+}
+
+func (r runner) managerSucceeds(ctx context.Context, command string, timeout time.Duration) bool {
+	run := r.run
+	run.Env, run.Timeout = r.env.Unpack(), timeout
+	result, answered := r.manager.ask(ctx, command, run)
+	return answered && result.Code == 0
 }
 
 // HasOwnSharedMemory reports whether the server can choose a location in a /dev/shm that disappears when the member stops.

@@ -39,7 +39,11 @@ func (rd Renderer) managerOf(proc spec.Process) Manager {
 // Check asks the manager for the result of a built-in check. The manager has the process's secrets already. If answered is false, the
 // keeper must run the command: it is another one, the member still runs older scripts, or its manager has failed.
 func (m Manager) Check(ctx context.Context, run keeper.Run) (result keeper.RunResult, answered bool) {
-	command := programs.ManagedCheck(run.Argv)
+	return m.ask(ctx, programs.ManagedCheck(run.Argv), run)
+}
+
+// ask runs a command of the manager with the variables and limits of run.
+func (m Manager) ask(ctx context.Context, command string, run keeper.Run) (result keeper.RunResult, answered bool) {
 	if m.socket == "" || command == "" {
 		return result, false
 	}

@@ -1,7 +1,8 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh and program.sh
 # The command program-data finds the data that a running server has placed outside its volumes, and moves it back.
 #
-# NAME-data.sh sets server_name to the name of the server's process, and defines two functions:
+# NAME-data.sh sets server_name to the name of the server's process, manager_group to the group of its commands in supd-db, and
+# login_variables to the variables with which those log in. It defines two functions:
 #   - locations prints KIND, a tab and PATH for each location that the server uses.
 #   - rescue moves the data of the movable locations into the volume.
 # It may replace inspect_server, which each check runs.
@@ -63,7 +64,8 @@ as_server() {
   if [[ $EUID = 0 && ! -O $run ]]; then become "$(stat -c %u "$run")" bash "$0" "$@"; fi
 }
 
-# check runs every few seconds, so it reads the mount table only when the locations have changed.
+# check runs every few seconds, so it reads the mount table only when the locations have changed. In a set with failover,
+# it runs only if the manager cannot confirm its last result (locations.go in supd-db).
 check() {
   local pid working list began=${EPOCHREALTIME//[!0-9]/}
   as_server check
@@ -85,6 +87,15 @@ check() {
   [ -e "$run/supd-checked-until" ] || return 0
   if [ -s "$run/supd-outside" ] && matches '^movable ' "$run/supd-outside"; then return 0; fi
   if is_server "$pid"; then record_checked "$began"; fi
+}
+
+# limits lets supd-db record which limits of the server are near. A member that a release has started lacks that program.
+limits() {
+  from_file "${login_variables[@]}"
+  as_server limits
+  find_server
+  [[ -n $pid && -x $supd_db ]] || return 0
+  exec "$supd_db" "$manager_group" limits "$run"
 }
 
 # keep TOKEN waits until the server has exited, and then copies its data from /dev/shm to disk. The member's /dev/shm exists
@@ -145,6 +156,7 @@ program_data() {
 
   case $* in
   check) check ;;
+  limits) limits ;;
   keep\ *) keep "$2" ;;
   rescue)
     find_server
@@ -154,6 +166,6 @@ program_data() {
     [ "$moved" = true ] || say "found no data to move into $data"
     [ ! -e "$run/supd-outside" ] || sed -i '/^movable /d' "$run/supd-outside"
     ;;
-  *) die "usage: program-data check|rescue" ;;
+  *) die "usage: program-data check|limits|rescue" ;;
   esac
 }

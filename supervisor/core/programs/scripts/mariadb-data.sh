@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with data.sh
-server_name=mariadbd
+server_name=mariadbd manager_group=mariadb login_variables=(REPLICATION_PASSWORD {MARIADB,MYSQL}_ROOT_PASSWORD)
 
 locations() {
   [ -d "$working/mysql" ] || return 0 # the server has not entered its data directory yet

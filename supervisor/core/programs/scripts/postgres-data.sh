@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with data.sh
-server_name=postgres
+server_name=postgres manager_group=postgres login_variables=(POSTGRES_USER POSTGRES_PASSWORD)
 
 # is_temporary LINK succeeds if the server has temporary tablespaces, and this one holds no logged table or index.
 is_temporary() {

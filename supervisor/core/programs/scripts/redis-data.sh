@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with data.sh
-server_name=$software-server
+server_name=$software-server manager_group=redis login_variables=(REPLICATION_PASSWORD)
 
 # locations relies on CONFIG SET dir changing the server's working directory. The server may write a future file when it stops.
 locations() {

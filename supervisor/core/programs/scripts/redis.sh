@@ -162,7 +162,8 @@ add_settings() {
   local chosen data=${conf[dir]:-$PWD} socket=${local_socket:-${conf[unixsocket]}}
   [[ -z $socket || $socket = /* ]] || socket=$data/$socket
   choose_settings redis "program=$program" "data=$data" "socket=$socket" "self=$self" "bind=${conf[bind]}" "port=${conf[port]:-6379}" \
-    "password=${PROGRAM_PASSWORD:-${conf[requirepass]}}" "config=${renamed[CONFIG]-CONFIG}" "directives=${conf[all]}"
+    "password=${PROGRAM_PASSWORD:-${conf[requirepass]}}" "config=${renamed[CONFIG]-CONFIG}" "info=${renamed[INFO]-INFO}" \
+    "unread=${conf[unread]}" "directives=${conf[all]}"
   more+=("${chosen[@]}")
 }
 

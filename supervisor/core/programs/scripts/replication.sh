@@ -73,6 +73,7 @@ manage() { "$supd_db" "$manager_group" "$1" "$run"; }
 start_manager() {
   [ -s "$run/configured" ] || echo "$1" >"$run/configured"
   echo "$EPOCHREALTIME" >"$run/start"
+  rm -f "$run/locations" # the manager may confirm only what program-data has found for this server
   start_beside keep_manager
 }
 

@@ -93,13 +93,12 @@ func (m *member) restoreAccounts(ctx context.Context) error {
 // restoreAsRoot works only while root has the password in the member's variables, or needs none.
 func (m *member) restoreAsRoot(ctx context.Context) error {
 	statements, statementsErr := m.readStatements(accountsFile)
-	password, passwordErr := m.Env.Secret("MARIADB_ROOT_PASSWORD")
-	olderPassword, olderErr := m.Env.Secret("MYSQL_ROOT_PASSWORD")
-	if err := errors.Join(statementsErr, passwordErr, olderErr); err != nil {
+	password, passwordErr := m.rootPassword()
+	if err := errors.Join(statementsErr, passwordErr); err != nil {
 		return err
 	}
 
-	root := login{user: "root", password: cmp.Or(password, olderPassword), settings: repairSettings}
+	root := login{user: "root", password: password, settings: repairSettings}
 	dial := func(ctx context.Context) (manager.Conn[[]string, reply], error) { return m.connect(ctx, root) }
 	return runOnce(ctx, dial, repairLimit, statements...)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/node/dbmanager/wire"
 )
 
 // memberState survives a restart of the server in place.
@@ -101,6 +102,9 @@ func New() manager.Database {
 			"ready":              command((*member).ready, checkPatience),
 			"change-primary":     command((*member).changePrimary, scriptPatience),
 			manager.QueryCommand: command((*member).printColumns, scriptPatience),
+
+			wire.LimitsCommand:    command((*member).watchLimits, checkPatience),
+			wire.LocationsCommand: manager.ConfirmLocations(needsDataScript),
 		},
 		Tend:        command((*member).tend, checkPatience),
 		MemberState: &d.state,

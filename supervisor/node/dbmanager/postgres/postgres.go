@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/node/dbmanager/wire"
 )
 
 // memberState survives a restart of the server in place.
@@ -84,6 +85,9 @@ func New() manager.Database {
 			"ready":      command((*member).ready),
 			"checkpoint": command((*member).checkpoint),
 			"claim-slot": printClaimedSlot,
+
+			wire.LimitsCommand:    d.watchLimits,
+			wire.LocationsCommand: manager.ConfirmLocations(needsDataScript),
 		},
 		Tend:        command((*member).tend),
 		Watch:       command((*member).watch),

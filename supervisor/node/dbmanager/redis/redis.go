@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/node/dbmanager/wire"
 )
 
 // serverState belongs to one run of the server.
@@ -60,7 +61,11 @@ func New() manager.Database {
 			"promote":     command((*member).promote),
 			"check-files": command((*member).checkOutdated),
 		},
-		Concurrent:  map[string]manager.Command{"ready": command((*member).ready)},
+		Concurrent: map[string]manager.Command{
+			"ready":               command((*member).ready),
+			wire.LimitsCommand:    d.watchLimits,
+			wire.LocationsCommand: manager.ConfirmLocations(needsDataScript),
+		},
 		Tend:        command((*member).tend),
 		Watch:       command((*member).syncExtent),
 		MemberState: &struct{}{},

@@ -29,19 +29,24 @@ type configurable struct {
 	fixed map[string]bool
 }
 
-// OpenSettings is the Open of package settings. Each word of described has the form NAME=VALUE.
-func OpenSettings(call *manager.Call, described []string) (declared.Server, error) {
-	values := manager.Env(described)
+// describedSetup returns the part of the setup that every server has, with or without failover.
+func describedSetup(values manager.Env) setup {
 	own := setup{
 		data:            values.Get("data"),
 		network:         "tcp",
 		address:         net.JoinHostPort(listeningHost(values.Get("bind"), values.Get("self")), values.Get("port")),
 		defaultPassword: values.Get("password"),
-		renamed:         map[string]string{"CONFIG": values.Get("config")},
+		renamed:         map[string]string{"CONFIG": values.Get("config"), "INFO": values.Get("info")},
 	}
 	if socket := values.Get("socket"); socket != "" {
 		own.network, own.address = "unix", socket
 	}
+	return own
+}
+
+// OpenSettings is the Open of package settings. Each word of described has the form NAME=VALUE.
+func OpenSettings(call *manager.Call, described []string) (declared.Server, error) {
+	values := manager.Env(described)
 
 	// Failover extends its file after the entry point has read the configuration.
 	ofFailover, err := manager.ReadText(call.Path("redis.conf"))
@@ -51,7 +56,7 @@ func OpenSettings(call *manager.Call, described []string) (declared.Server, erro
 
 	session := manager.NewSession[request, reply](orderLimit)
 	return &configurable{
-		member:     member{Call: call, driver: &driver{session: session}, setup: own},
+		member:     member{Call: call, driver: &driver{session: session}, setup: describedSetup(values)},
 		program:    values.Get("program"),
 		directives: values.Get("directives") + "\n" + ofFailover,
 	}, nil

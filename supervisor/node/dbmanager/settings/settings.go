@@ -63,7 +63,20 @@ func newCall(from *archive.Call) (*manager.Call, error) {
 }
 
 func (open Open) describedBy(call *manager.Call, setup []byte) (Server, error) {
-	return open(call, strings.Split(strings.TrimSuffix(string(setup), "\x00"), "\x00"))
+	return open(call, splitDescription(setup))
+}
+
+func splitDescription(setup []byte) []string {
+	return strings.Split(strings.TrimSuffix(string(setup), "\x00"), "\x00")
+}
+
+// Description returns the words with which the last start has described the server, or nil.
+func Description(call *manager.Call) ([]string, error) {
+	var r record
+	if err := readJSON(call.Path(recordFile), &r); err != nil || r.Setup == nil {
+		return nil, err
+	}
+	return splitDescription(r.Setup), nil
 }
 
 // Choose is the command that runs before each start. It reads the server's description, whose words each end with a zero byte,

@@ -22,6 +22,14 @@ import (
 // Socket is the name of the socket in the Program's run directory.
 const Socket = "manager.sock"
 
+// The commands that all databases have for the node's periodic check of a Program.
+const (
+	// LocationsCommand succeeds if the server has all its data in its data directory, as program-data has last found.
+	LocationsCommand = "confirm-locations"
+	// LimitsCommand records which limits of the server are near. It also works in a set without failover.
+	LimitsCommand = "limits"
+)
+
 const (
 	// pulsePeriod is how often a manager shows a waiting caller that it is alive.
 	pulsePeriod = 200 * time.Millisecond
