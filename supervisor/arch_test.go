@@ -103,10 +103,10 @@ var imports = map[string]string{
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
 
 	"node/dbmanager":           "node/dbmanager/archive node/dbmanager/listing node/dbmanager/manager node/dbmanager/mariadb node/dbmanager/pgarchive node/dbmanager/postgres node/dbmanager/rclone node/dbmanager/redis node/dbmanager/settings",
-	"node/dbmanager/archive":   "node/dbmanager/catalog spec",
+	"node/dbmanager/archive":   "node/dbmanager/catalog node/dbmanager/manager spec",
 	"node/dbmanager/catalog":   "spec",
 	"node/dbmanager/listing":   "node/dbmanager/archive node/dbmanager/catalog node/dbmanager/pgarchive node/dbmanager/rclone spec",
-	"node/dbmanager/pgarchive": "core/human node/dbmanager/archive node/dbmanager/catalog node/dbmanager/pgwal spec",
+	"node/dbmanager/pgarchive": "core/human node/dbmanager/archive node/dbmanager/catalog node/dbmanager/pgwal node/dbmanager/postgres spec",
 	"node/dbmanager/settings":  "node/dbmanager/archive node/dbmanager/manager node/dbmanager/wire",
 	"node/dbmanager/pgwal":     "node/dbmanager/catalog",
 	"node/dbmanager/rclone":    "node/dbmanager/archive node/dbmanager/catalog spec",

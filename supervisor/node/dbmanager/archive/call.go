@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"supd/supervisor/node/dbmanager/manager"
 )
 
 // RunDir is the scratch directory that a process shares with its backups.
@@ -36,14 +38,7 @@ func NewCall(args, env []string, stdin io.Reader, stdout, stderr io.Writer) *Cal
 }
 
 // Getenv returns the last value of a variable, or "".
-func (c *Call) Getenv(name string) (value string) {
-	for _, entry := range c.Env {
-		if rest, found := strings.CutPrefix(entry, name+"="); found {
-			value = rest
-		}
-	}
-	return value
-}
+func (c *Call) Getenv(name string) string { return manager.Env(c.Env).Get(name) }
 
 // Node returns the name of the member's node.
 func (c *Call) Node() string { return c.Getenv("SUP_NODE") }

@@ -19,6 +19,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/postgres"
 )
 
 // tools runs PostgreSQL's programs for a copy of the database.
@@ -201,8 +202,8 @@ func (s *server) replay(ctx context.Context, requests <-chan string, f *feed) er
 				return err
 			}
 		case <-tick.C:
-			lock, _ := readServerLock(s.data) // the server may not have written it yet
-			if lock.status == "ready" && !archive.Exists(filepath.Join(s.data, "recovery.signal")) {
+			lock, _ := postgres.ReadLockFile(s.data) // the server may not have written it yet
+			if lock.Status == "ready" && !archive.Exists(filepath.Join(s.data, "recovery.signal")) {
 				return nil
 			}
 		}

@@ -16,12 +16,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/postgres"
 )
 
 const connectTimeout = 10 * time.Second
-
-// localAccount is the superuser that a set with failover has for supd.
-const localAccount = "supd_local"
 
 // login says how to reach a server through its Unix socket.
 type login struct {
@@ -29,21 +27,6 @@ type login struct {
 	port           int
 	user, password string
 	version        int
-}
-
-// serverLock is the content of postmaster.pid.
-type serverLock struct {
-	port      int
-	socketDir string
-	status    string
-}
-
-// readServerLock returns the lines that the server has written so far.
-func readServerLock(data string) (serverLock, error) {
-	text, err := os.ReadFile(filepath.Join(data, "postmaster.pid"))
-	lines := append(strings.Split(string(text), "\n"), make([]string, 8)...)
-	port, _ := strconv.Atoi(lines[3]) // a missing line gives 0
-	return serverLock{port: port, socketDir: lines[4], status: strings.TrimSpace(lines[7])}, err
 }
 
 func readVersion(data string) (int, error) {
@@ -58,18 +41,16 @@ func superuser(call *archive.Call) string { return cmp.Or(call.Getenv("POSTGRES_
 
 // findLogin returns the login of the member's server.
 func findLogin(call *archive.Call, data string) (login, error) {
-	lock, err := readServerLock(data)
+	lock, err := postgres.ReadLockFile(data)
 	if err != nil {
 		return login{}, errors.New("the server is not running")
 	}
-	if lock.socketDir == "" {
+	if lock.SocketDir == "" {
 		return login{}, errors.New("an archive requires a Unix socket. Remove the setting unix_socket_directories")
 	}
 
-	l := login{socketDir: lock.socketDir, port: lock.port, user: superuser(call), password: call.Getenv("POSTGRES_PASSWORD")}
-	if archive.Exists(filepath.Join(call.RunDir, "use-local-account")) {
-		l.user = localAccount
-	}
+	user := postgres.UsualRole(call.RunDir, superuser(call))
+	l := login{socketDir: lock.SocketDir, port: lock.Port, user: user, password: call.Getenv("POSTGRES_PASSWORD")}
 	l.version, err = readVersion(data)
 	return l, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/postgres"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -114,7 +115,7 @@ func (r *recovery) checkTables(ctx context.Context, l login) error {
 
 	s, err := l.connect(ctx, "postgres")
 	if err != nil {
-		l.user = localAccount
+		l.user = postgres.LocalAccount
 		if s, err = l.connect(ctx, "postgres"); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -151,10 +152,18 @@ func (m *member) connectAsUsual(ctx context.Context) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	if manager.Exists(m.Path(useLocalAccount)) {
-		user = localAccount
+	return m.connectAs(ctx, UsualRole(m.RunDir, user), "postgres")
+}
+
+// LocalAccount is the superuser that a set with failover has for supd.
+const LocalAccount = localAccount
+
+// UsualRole returns LocalAccount if that is the role whose login has worked last, and otherwise the user's superuser.
+func UsualRole(runDir, superuser string) string {
+	if manager.Exists(filepath.Join(runDir, useLocalAccount)) {
+		return LocalAccount
 	}
-	return m.connectAs(ctx, user, "postgres")
+	return superuser
 }
 
 // login opens a new session. Whatever the reason for a refusal, it tries the other role and template1.

@@ -17,33 +17,42 @@ import (
 	"supd/supervisor/sys/boottime"
 )
 
-// serverLock is the content of postmaster.pid.
+// LockFile is the content of postmaster.pid. A line that the server has not written yet leaves its field empty.
+type LockFile struct {
+	PID, Port         int
+	SocketDir, Status string
+}
+
+// ReadLockFile reads the file in a data directory.
+func ReadLockFile(data string) (LockFile, error) {
+	text, err := os.ReadFile(filepath.Join(data, "postmaster.pid"))
+	lines := append(strings.Split(string(text), "\n"), make([]string, 8)...)
+	pid, _ := strconv.Atoi(lines[0]) // a missing line gives 0
+	port, _ := strconv.Atoi(lines[3])
+	return LockFile{PID: pid, Port: port, SocketDir: lines[4], Status: strings.TrimSpace(lines[7])}, err
+}
+
+// serverLock describes a running server.
 type serverLock struct {
 	pid      int
 	socket   string
 	stopping bool
 }
 
-// readLock returns the lines that the server has written so far.
 func (m *member) readLock() (serverLock, error) {
-	text, err := os.ReadFile(m.dataPath("postmaster.pid"))
-	if errors.Is(err, fs.ErrNotExist) {
-		return serverLock{}, manager.ErrNotRunning
-	} else if err != nil {
+	file, err := ReadLockFile(m.data)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return serverLock{}, err
 	}
-
-	lines := append(strings.Split(string(text), "\n"), make([]string, 8)...)
-	pid, err := strconv.Atoi(lines[0])
-	if err != nil || pid <= 0 { // a negative ID belongs to single-user mode
+	if file.PID <= 0 { // a negative ID belongs to single-user mode
 		return serverLock{}, manager.ErrNotRunning
 	}
 
-	directory := lines[4]
+	directory := file.SocketDir
 	if isRelative := !filepath.IsAbs(directory) && !strings.HasPrefix(directory, "@"); isRelative {
 		directory = m.dataPath(directory)
 	}
-	return serverLock{pid: pid, socket: directory + "/.s.PGSQL." + lines[3], stopping: strings.HasPrefix(lines[7], "stopping")}, nil
+	return serverLock{pid: file.PID, socket: directory + "/.s.PGSQL." + strconv.Itoa(file.Port), stopping: file.Status == "stopping"}, nil
 }
 
 // reload makes the server read its configuration. The next query uses a new session, which never has the old values.
