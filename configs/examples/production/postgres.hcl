@@ -10,6 +10,11 @@ statefulset "pg" {
     secret = "s3"
   }
 
+  # Only the application can log in over the network. Administrators use supctl exec.
+  access = ["hostssl app app all scram-sha-256"]
+  login "app" { password_secret = "app/password" }
+  database "app" { owner = "app" }
+
   volume "data" { mount_path = "/var/lib/postgresql/data" }
 
   process "postgres" {

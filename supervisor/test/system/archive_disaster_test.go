@@ -79,7 +79,7 @@ func (d *database) productionDefinition() string {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	return string(text)
+	return regexp.MustCompile(`(?m)^  (access|login|database) .*\n`).ReplaceAllString(string(text), "") // the test has its own roles
 }
 
 // addRestore adds a restore block for the definition's own archive.

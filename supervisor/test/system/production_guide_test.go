@@ -60,7 +60,7 @@ func TestSoakProductionGuide(t *testing.T) {
 	}
 	follow(h.commands(page, "Reserve addresses", 1))
 	h.must(1, "cp s3/access-key s3/secret-key .")
-	follow(h.commands(page, "Store the secrets", 2))
+	follow(h.commands(page, "Store the secrets", 4))
 
 	start := h.commands(page, "Start the database", 3)
 	follow([]string{start[0], "sed -i 's/# address = \"10.0.0.130\"/address = \"10.0.0.130\"/' postgres.hcl"})
@@ -74,14 +74,10 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.until(1, placeholders.Replace(connect[1]))
 	h.until(1, h.replace(connect[1], "host=10.0.0.130", inLab.Replace(nodePortParameters(t, page))))
 
-	role := h.commands(page, "Create a role for each application", 3)
-	follow(role)
-
-	h.must(1, "cat >rules.hcl <<'END'\n"+textBlock(t, page, "Set the login rules", "hcl")+"\nEND")
-	h.must(1, `sed -i -e '/^  process "postgres"/r rules.hcl' -e '/^  process "postgres"/,/^  }/d' postgres.hcl`)
-	follow(h.commands(page, "Set the login rules", 1))
-	h.until(1, placeholders.Replace(role[2]))
-	h.until(1, placeholders.Replace(connect[1])+" 2>&1 | grep 'no pg_hba.conf entry'")
+	superuser := h.replace(placeholders.Replace(connect[1]), "user=app", "user=postgres")
+	h.must(1, superuser+" 2>&1 | grep 'pg_hba.conf rejects connection'")
+	follow(h.commands(page, "Change logins and passwords", 2))
+	h.until(1, placeholders.Replace(connect[1]))
 
 	follow(h.commands(page, "Prepare for the loss of all hosts", 1))
 	h.must(1, "grep -q passphrase secrets.json && grep -q _tls-ca secrets.json")
