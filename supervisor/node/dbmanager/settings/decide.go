@@ -62,6 +62,10 @@ func (r record) failuresBefore(declared Values) int {
 // candidates returns the values that a start considers, in order. Some values pass every check and still stop the server, so
 // each failed start moves on to the next candidate. The cause may lie elsewhere, so the declared values get another turn.
 func candidates(declared Values, earlier history, failures int) []Values {
+	if len(declared) == 0 { // supd confirms no such start, and would never withdraw the earlier values
+		return nil
+	}
+
 	var distinct []Values
 	for _, values := range []Values{declared, earlier.Loaded, earlier.Started} {
 		if !slices.ContainsFunc(distinct, func(other Values) bool { return maps.Equal(other, values) }) {

@@ -56,6 +56,13 @@ func TestFailedStartsTryEachCandidateInTurn(t *testing.T) {
 	}
 }
 
+func TestASetWithoutSettingsGetsNoEarlierOnes(t *testing.T) {
+	t.Parallel()
+	if got := candidates(nil, history{Loaded: Values{"a": "1"}}, 1); len(got) != 0 {
+		t.Errorf("got the candidates %v, want none", got)
+	}
+}
+
 func TestOnlyAFailedStartWithTheSameValuesCounts(t *testing.T) {
 	t.Parallel()
 	declared := Values{"a": "1"}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"supd/supervisor/node/dbmanager/manager"
@@ -110,11 +109,7 @@ func (r *reload) save() error {
 
 // finish saves the record and the history. A server without persistence may be unable to write to its directory.
 func (r *reload) finish() error {
-	path := filepath.Join(r.server.DataDir(), historyFile)
-	if len(r.record.Loaded)+len(r.record.Started) == 0 {
-		r.Tolerate(manager.Remove(path), "cannot remove the earlier settings")
-	} else {
-		r.Tolerate(writeJSON(path, history{Loaded: r.record.Loaded, Started: r.record.Started}), "cannot keep the last settings that worked")
-	}
+	worked := history{Loaded: r.record.Loaded, Started: r.record.Started}
+	r.Tolerate(writeJSON(historyPath(r.server), worked), "cannot keep the last settings that worked")
 	return r.save()
 }

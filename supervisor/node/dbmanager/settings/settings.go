@@ -112,12 +112,14 @@ func choose(ctx context.Context, call *manager.Call, server Server) record {
 	var previous record
 	var earlier history
 	call.Tolerate(readJSON(call.Path(recordFile), &previous), "ignoring the record of the previous start")
-	call.Tolerate(readJSON(filepath.Join(server.DataDir(), historyFile), &earlier), "ignoring the last settings that worked")
+	call.Tolerate(readJSON(historyPath(server), &earlier), "ignoring the last settings that worked")
 
 	declared, err := readDeclared(call, server)
 	if err != nil {
 		call.Say("using the last settings that worked: %v", err)
 		declared = earlier.Loaded
+	} else if len(declared) == 0 {
+		call.Tolerate(manager.Remove(historyPath(server)), "cannot remove the earlier settings")
 	}
 
 	next := record{Declared: declared, Failures: previous.failuresBefore(declared)}
@@ -172,6 +174,8 @@ func (open Open) Configure(ctx context.Context, from *archive.Call) error {
 	_, err = fmt.Fprintln(call.Stdout, wire.PendingRestartPrefix+strings.Join(pending, " "))
 	return err
 }
+
+func historyPath(server Server) string { return filepath.Join(server.DataDir(), historyFile) }
 
 func readDeclared(call *manager.Call, server Server) (Values, error) {
 	declared, err := wire.ReadConfiguration(call.Path("../lib/" + wire.ConfigurationFile))
