@@ -85,8 +85,11 @@ type describer struct {
 	client *client.Client
 }
 
+// fieldWidth is the column at which the value of a field begins.
+const fieldWidth = 16
+
 func (d *describer) field(name, format string, args ...any) {
-	d.app.printf("%-16s"+format+"\n", append([]any{name + ":"}, args...)...)
+	d.app.printf("%-*s"+format+"\n", append([]any{fieldWidth, name + ":"}, args...)...)
 }
 
 func (d *describer) meta(m spec.Meta) {
@@ -202,6 +205,7 @@ func (d *describer) set(ctx context.Context, name string) error {
 	d.field("On node loss", "%s", s.Spec.OnNodeLoss)
 	d.allowedClients(s.Spec.Network)
 	d.tls(s)
+	d.configuration(&s.Spec)
 	d.primary(st.Replication)
 	if err := d.connection(ctx, s, services); err != nil {
 		return err
