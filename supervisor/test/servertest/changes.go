@@ -56,6 +56,8 @@ func Changes(word, artifactURL string) []Change {
 		placed  = "Applies only to members that are assigned to a node after the change."
 		asRoot  = "Refused only if the command is configured to run as root. Otherwise, the change needs no restart."
 		fresh   = "Applies only to directories that are created after the change."
+
+		forPostgres = "Refused only if the set does not run PostgreSQL. Otherwise, the members reload as for `settings`."
 	)
 
 	of := func(field, was, is string) Change { return Change{Field: field, Was: was, Is: is} }
@@ -92,6 +94,12 @@ func Changes(word, artifactURL string) []Change {
 			"removing the block, or changing `to` or `secret`, causes a rolling restart. The block's other fields need no restart."),
 		noted("restore", ``, `{"from": "/srv/backups", "set": "db"}`, "Only a new set can have the block added. "+
 			"It can stay in the definition, and removing it causes a rolling restart."),
+		noted("settings", ``, `{"work_mem": "32MB"}`, "Refused only if the set runs no supported database, or for [some settings](settings.md#refused-settings). "+
+			"Otherwise, the members reload one at a time, and `supctl status` lists the settings that wait for a restart. "+
+			"A set with [pulled images](settings.md#pulled-images) may restart once."),
+		noted("access", ``, `["host all all all scram-sha-256"]`, forPostgres),
+		noted("logins", ``, `[{"name": "app", "passwordSecret": "app/password"}]`, forPostgres),
+		noted("databases", ``, `[{"name": "app"}]`, forPostgres),
 		noted("network.mode", `"Member"`, `"Node"`, "This applies to switching to or from the `Member` mode. "+
 			"Switching between the `Node` and `Pool` modes is allowed, and causes a rolling restart."),
 		of("network.resolve", `"Private"`, `"Host"`),
@@ -193,6 +201,7 @@ var leaves = []reflect.Type{
 	reflect.TypeFor[spec.Mount](), reflect.TypeFor[spec.EnvVar](), reflect.TypeFor[spec.NodeTerm](), reflect.TypeFor[spec.Backup](),
 	reflect.TypeFor[spec.TLSSpec](), reflect.TypeFor[spec.ArchiveSpec](), reflect.TypeFor[spec.RestoreSpec](),
 	reflect.TypeFor[spec.Artifact](), reflect.TypeFor[spec.FailoverSpec](), reflect.TypeFor[spec.Replication](),
+	reflect.TypeFor[spec.Login](), reflect.TypeFor[spec.Database](),
 }
 
 // ChangedFields are the fields of a set's definition in the order of their declaration.
