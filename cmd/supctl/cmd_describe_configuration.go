@@ -20,7 +20,9 @@ func (d *describer) configuration(s *spec.StatefulSetSpec) {
 
 	list("Settings", xslices.Map(slices.Sorted(maps.Keys(s.Settings)), func(name string) string { return fmt.Sprintf("%s = %q", name, s.Settings[name]) }))
 	list("Access", s.Access)
-	list("Logins", xslices.Map(s.Logins, func(login spec.Login) string { return login.Name + ", with the password in secret " + login.PasswordSecret }))
+	list("Logins", xslices.Map(s.Logins, func(login spec.Login) string {
+		return login.Name + ", with the password in secret " + login.PasswordSecret
+	}))
 	list("Databases", xslices.Map(s.Databases, databaseWords))
 }
 
