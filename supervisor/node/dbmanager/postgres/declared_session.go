@@ -25,11 +25,13 @@ func (d *declaration) dial(ctx context.Context, database string, settings map[st
 	if err != nil {
 		return nil, err
 	}
-	config, err := newConfig(socketConninfo, declaredOptions)
+	shared, err := localConfig()
 	if err != nil {
 		return nil, err
 	}
 
+	config := shared.Copy()
+	config.RuntimeParams["options"] = declaredOptions
 	maps.Copy(config.RuntimeParams, settings)
 	config.Database, config.ConnectTimeout = database, startLimit
 	config.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return unixsock.Dial(ctx, lock.socket) }
@@ -81,5 +83,3 @@ func (d *declaration) awaitSession(ctx context.Context) (s *session, err error) 
 	})
 	return s, cmp.Or(err, waitErr)
 }
-
-const socketConninfo = "host=/ port=1 user=supd password=none sslmode=disable sslcertmode=disable channel_binding=disable require_auth=''"
