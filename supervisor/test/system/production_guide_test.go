@@ -86,6 +86,9 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.must(1, "echo "+receiver.url+" >url && echo "+receiver.url+" >heartbeat-url")
 	h.must(1, "cat >webhook.hcl <<'END'\n"+textBlock(t, page, "Set up alerts", "hcl")+"\nEND")
 	follow(h.commands(page, "Set up alerts", 3))
+	if len(receiver.received()) == 0 {
+		t.Error("the receiver has not got the test message")
+	}
 
 	h.must(1, "systemctl unmask prometheus && supctl cluster prometheus /etc/prometheus --write-config prometheus.yml && systemctl restart prometheus")
 	h.until(1, `test "$(curl -s localhost:9090/api/v1/targets | grep -o '"health":"up"' | wc -l)" = 3`)
