@@ -84,6 +84,7 @@ var adminActions = []adminAction{
 	{name: "restart", do: supctlAction("restart SET --wait")},
 	{name: "delete the primary member", do: (*adminTask).deletePrimary},
 	{name: "change the replication password", do: (*adminTask).changeReplicationPassword},
+	{name: "declare settings, rules and passwords", do: (*adminTask).declare, harmless: true, only: []string{"postgres-ha"}},
 	{name: "roll out and undo", do: (*adminTask).rollOut},
 	{name: "roll out a harmful setting", do: (*adminTask).rollOutHarm, obstructs: true},
 	{name: "scale", do: (*adminTask).scale},

@@ -232,8 +232,8 @@ func dealFault(random *rand.Rand, remaining *[]failoverFault, fits func(failover
 func TestFailoverScheduleIsCompleteAndRepeatable(t *testing.T) {
 	t.Parallel()
 	deal := func(seed uint64) (rounds string) {
-		schedule := newFailoverSchedule(seed, []string{"mariadb-ha", "redis-ha"}, true)
-		for range max(len(adminActions), 2*len(failoverFaults)) {
+		schedule := newFailoverSchedule(seed, []string{"postgres-ha", "mariadb-ha", "redis-ha"}, true)
+		for range 2 * max(len(adminActions), len(failoverFaults)) {
 			rounds += schedule.next().String() + "\n"
 		}
 		return rounds

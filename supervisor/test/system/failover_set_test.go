@@ -96,8 +96,12 @@ func exitedWith(err error, statuses ...int) bool {
 
 // define writes the example to the console, with more arguments for the server, and applies it.
 func (s *walkedSet) define(ctx context.Context, flags string, more ...string) error {
+	return s.defineFrom(ctx, s.example, flags, more...)
+}
+
+// defineFrom is define for a variant of the example.
+func (s *walkedSet) defineFrom(ctx context.Context, text, flags string, more ...string) error {
 	file := "/root/" + s.name + ".hcl"
-	text := s.example
 	if arguments := slices.Concat(s.engine.arguments, more); len(arguments) > 0 {
 		list, err := json.Marshal(arguments)
 		if err != nil {
