@@ -17,7 +17,7 @@ type fakeRules struct {
 	mu      sync.Mutex // guards what follows
 	refusal error
 	ports   []keepernet.Port // are restricted now
-	asked   bool           // a request has had a port
+	asked   bool             // a request has had a port
 }
 
 func (r *fakeRules) Forward(_ context.Context, request keepernet.ForwardRequest) error {
@@ -51,7 +51,7 @@ func TestMemberStartsOnlyWhenItsOwnPortIsRestricted(t *testing.T) {
 
 	inBubble(t, func(t *testing.T, w *fixture) {
 		rules := &fakeRules{refusal: keeper.ErrUnrestricted}
-		w.put(func(s *spec.StatefulSetSpec, _ *spec.Template) { s.Network.Allow = []string{spec.AllowCluster} }, server)
+		w.put(func(s *spec.StatefulSetSpec, _ *spec.Template) { s.Network.Allow = &[]string{spec.AllowCluster} }, server)
 		w.reserve(1)
 		defer w.running(func(o *Options) { o.Forwarder = rules })()
 		settle(2 * time.Second)

@@ -8,11 +8,27 @@ import (
 	"strings"
 )
 
+// Allowed returns the entries of Allow. That field is a pointer so that programs can still compare a Network with ==.
+func (n Network) Allowed() []string {
+	if n.Allow == nil {
+		return nil
+	}
+	return *n.Allow
+}
+
+// setAllowed gives the network its own list, or none if the list is empty.
+func (n *Network) setAllowed(allow []string) {
+	n.Allow = nil
+	if len(allow) > 0 {
+		n.Allow = new(slices.Clone(allow))
+	}
+}
+
 // Restricts reports whether only some clients may connect to the members.
-func (n Network) Restricts() bool { return len(n.Allow) > 0 }
+func (n Network) Restricts() bool { return len(n.Allowed()) > 0 }
 
 // Clients returns the ranges that may connect to restricted members in addition to nodes and members.
-func (n Network) Clients() []netip.Prefix { return clientsOf(n.Allow, parseClientRange) }
+func (n Network) Clients() []netip.Prefix { return clientsOf(n.Allowed(), parseClientRange) }
 
 // rangeParser converts one entry of an allow list.
 type rangeParser func(text string) (netip.Prefix, error)

@@ -27,7 +27,7 @@ func TestSpellingsOfAllowedClients(t *testing.T) {
 		{written: "", problem: "is not an IP range"},
 	} {
 		s := &StatefulSet{Metadata: Meta{Name: "db"}, Spec: StatefulSetSpec{
-			Network: Network{Allow: []string{c.written}}, Processes: []Process{{Name: "main", Exec: Exec{Command: []string{"db"}}}},
+			Network: Network{Allow: &[]string{c.written}}, Processes: []Process{{Name: "main", Exec: Exec{Command: []string{"db"}}}},
 		}}
 		Default(s)
 		problems, clients := Errors(Validate(s)), fmt.Sprint(s.Spec.Network.Clients())

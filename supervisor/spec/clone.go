@@ -17,7 +17,7 @@ func (s StatefulSetSpec) Clone() StatefulSetSpec {
 	s.ProgressDeadline = clonePtr(s.ProgressDeadline)
 	s.RevisionHistoryLimit = clonePtr(s.RevisionHistoryLimit)
 	s.UpdateStrategy.RollingUpdate = clonePtr(s.UpdateStrategy.RollingUpdate)
-	s.Network.Allow = slices.Clone(s.Network.Allow)
+	s.Network.setAllowed(s.Network.Allowed())
 	s.Placement.NodeSelector = maps.Clone(s.Placement.NodeSelector)
 	s.Placement.NodeAffinity = cloneTerms(s.Placement.NodeAffinity)
 	s.Volumes = slices.Clone(s.Volumes)

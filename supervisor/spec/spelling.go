@@ -77,7 +77,7 @@ func (s *StatefulSetSpec) respellModes() {
 }
 
 func (s *StatefulSetSpec) respellBlocks() {
-	s.Network.Allow = respelledClients(s.Network.Allow)
+	s.Network.setAllowed(respelledClients(s.Network.Allowed()))
 	if s.Failover != nil {
 		respell(&s.Failover.Synchronous, synchronousModes...)
 	}

@@ -185,7 +185,7 @@ type Network struct {
 	// The IPv4 and IPv6 ranges of the clients that may connect to the members' own addresses, such as 10.0.0.0/24. Nodes
 	// and members may always connect. To admit only those, specify ["cluster"]. This covers all ports in mode Pool, and the
 	// declared ports in mode Node. A service that forwards connections has its own allow. Default: all clients.
-	Allow []string `json:"allow,omitempty"`
+	Allow *[]string `json:"allow,omitempty"`
 }
 
 // Placement restricts the nodes that a member can be assigned to.

@@ -197,7 +197,7 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 			"Remove the resolve field, or use mode: Node")
 	}
 	v.oneOf("spec.network.resolve", s.Network.Resolve, resolveModes...)
-	v.clientRanges("spec.network.allow", s.Network.Allow, parseClientRange)
+	v.clientRanges("spec.network.allow", s.Network.Allowed(), parseClientRange)
 	if s.Isolation != "" {
 		v.oneOf("spec.isolation", s.Isolation, isolationModes...)
 	}

@@ -19,7 +19,7 @@ func (b *bench) addRestricted(ip string) {
 	b.t.Helper()
 	b.do(&state.PutSet{
 		Namespace: "default", Name: "db", UID: "d",
-		Spec: spec.StatefulSetSpec{Replicas: new(1), ServiceName: "db", Network: spec.Network{Allow: []string{"10.0.0.0/24"}}},
+		Spec: spec.StatefulSetSpec{Replicas: new(1), ServiceName: "db", Network: spec.Network{Allow: &[]string{"10.0.0.0/24"}}},
 		Template: spec.Template{
 			Pool:      b.view.Cluster.Pool.Contains(ip),
 			Processes: []spec.Process{{Name: "main", Ports: []spec.Port{{Name: "sql"}}}},

@@ -197,6 +197,21 @@ func withCurrentScripts(proc spec.Process, files []givenFile) ([]givenFile, map[
 // DBManagerFile is the member's own link to the supd-db that belongs to its scripts.
 func (rd Renderer) DBManagerFile() string { return filepath.Join(rd.Dir(), "lib", programs.DBManager) }
 
+// SidecarDBManagerFile is a second link, for the processes after the main one. Their directory lacks the set's
+// configuration, which is meant for the main server alone.
+func (rd Renderer) SidecarDBManagerFile() string {
+	return filepath.Join(rd.Dir(), "sidecar-lib", programs.DBManager)
+}
+
+// hideConfiguration makes the mounts of a sidecar show SidecarDBManagerFile.
+func (rd Renderer) hideConfiguration(mounts []keeper.Mount) {
+	for i, m := range mounts {
+		if m.Source == filepath.Dir(rd.DBManagerFile()) {
+			mounts[i].Source = filepath.Dir(rd.SidecarDBManagerFile())
+		}
+	}
+}
+
 // dbManagerMounts shows supd-db to a program whose scripts may call it. A member that 0.4.0 or an earlier release prepared
 // has neither the file nor such scripts.
 func (rd Renderer) dbManagerMounts(e spec.Exec) []keeper.Mount {

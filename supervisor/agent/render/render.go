@@ -185,6 +185,9 @@ func (rd Renderer) addProcess(r *Rendering, index int, epoch uint64, dirs map[st
 		return nil, err
 	}
 	rd.hideProcessTemplates(proc, f)
+	if index > 0 {
+		rd.hideConfiguration(x.Mounts)
+	}
 
 	defs, err := rd.filesOf(proc, r)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"supd/supervisor/agent/render"
 	"supd/supervisor/core/programs"
+	"supd/supervisor/spec"
 	"supd/supervisor/sys/durable"
 )
 
@@ -37,8 +38,15 @@ func (mb *Member) provideDBManager(ctx context.Context) error {
 	if mb.dbManagers.open == nil || !slices.ContainsFunc(mb.part.Template.Execs(), programs.UsesDBManager) {
 		return nil
 	}
-	if err := mb.dbManagers.link(ctx, mb.renderer.DBManagerFile()); err != nil {
-		return render.WriteFailure(filepath.Join(programs.DBManagerDir, programs.DBManager), err)
+
+	links := []string{mb.renderer.DBManagerFile()}
+	if slices.ContainsFunc(mb.part.Template.Processes[1:], func(p spec.Process) bool { return programs.UsesDBManager(p.Exec) }) {
+		links = append(links, mb.renderer.SidecarDBManagerFile())
+	}
+	for _, path := range links {
+		if err := mb.dbManagers.link(ctx, path); err != nil {
+			return render.WriteFailure(filepath.Join(programs.DBManagerDir, programs.DBManager), err)
+		}
 	}
 	return nil
 }

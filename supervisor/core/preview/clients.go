@@ -40,7 +40,7 @@ func changesClients(old, set *state.Set) bool {
 	if old == nil {
 		return set.Spec.Network.Restricts()
 	}
-	return !slices.Equal(old.Spec.Network.Allow, set.Spec.Network.Allow)
+	return !slices.Equal(old.Spec.Network.Allowed(), set.Spec.Network.Allowed())
 }
 
 // ClientWarnings warns about a change of network.allow that does not have the effect which it suggests. It leaves out the

@@ -139,7 +139,9 @@ func TestRestrictedMemberGetsOnlyTheDatagramsOfItsClients(t *testing.T) {
 		listen := func(ns *os.File) (c *net.UDPConn) {
 			s.must(ns, func() (err error) { c, err = net.ListenUDP("udp4", &net.UDPAddr{Port: serverPort}); return err })
 			t.Cleanup(func() { c.Close() })
-			c.SetDeadline(time.Now().Add(waittest.Patience))
+			if err := c.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
+				t.Fatal(err)
+			}
 			return c
 		}
 		send := func(c *net.UDPConn, to netip.AddrPort) {
@@ -293,7 +295,7 @@ func TestRestrictionsThatCannotBeWrittenAreReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.must(h.ns, owner.Start)
-	release := sync.OnceFunc(func() { commands.Close(); owner.Wait() })
+	release := sync.OnceFunc(func() { commands.Close(); _ = owner.Wait() }) // only its exit matters
 	defer release()
 	table := h.forwarder.name + "-members"
 	fmt.Fprintf(commands, "add table inet %s { flags owner; }\n", table)

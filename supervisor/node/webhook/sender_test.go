@@ -104,7 +104,11 @@ func (c *cluster) start() {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
 	sender := webhook.NewSender(webhook.Options{Store: c, Cluster: c, File: c.file, Logger: slog.New(slog.DiscardHandler)})
-	running.Go(func() { sender.Run(ctx) })
+	running.Go(func() {
+		if err := sender.Run(ctx); err != nil && ctx.Err() == nil {
+			t.Errorf("the sender has stopped: %v", err)
+		}
+	})
 	c.stop = func() { cancel(); running.Wait() }
 }
 

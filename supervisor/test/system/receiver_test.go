@@ -46,7 +46,7 @@ func startLabReceiver(t *testing.T, lab *labtest.Lab, now func() time.Duration) 
 		}
 	})}
 	var serving sync.WaitGroup
-	serving.Go(func() { server.Serve(listener) })
+	serving.Go(func() { _ = server.Serve(listener) }) // it always returns an error, at the latest when it is closed
 	t.Cleanup(func() {
 		server.Close()
 		serving.Wait()
