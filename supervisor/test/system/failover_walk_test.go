@@ -48,6 +48,7 @@ func TestLabFailoverWalk(t *testing.T) {
 	}
 
 	w := newFailoverWalk(t, options)
+	alerts := w.followAlerts()
 	if length == 0 {
 		for _, round := range shortFailoverWalk(t) {
 			w.play(round)
@@ -63,6 +64,7 @@ func TestLabFailoverWalk(t *testing.T) {
 
 	w.restoreAtRandom(randomRestores)
 	w.expectNoFindings()
+	alerts.audit()
 	if w.promisesKept.Load() == 0 {
 		t.Error("the status never promised a failover when a primary's host failed")
 	}
