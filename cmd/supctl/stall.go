@@ -86,6 +86,9 @@ func setArg(s *spec.StatefulSet) string {
 
 func stalledError(s *spec.StatefulSet, c *spec.Condition) error {
 	name := s.Metadata.Name
+	if c.Reason == spec.ReasonReloadFailed { // the message has the advice
+		return spec.Errorf(spec.CodeInternal, "%s", c.Message)
+	}
 	if s.Status.CurrentRevision != s.Status.UpdateRevision && s.Status.CurrentRevision != "" {
 		return spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s has stalled: %s. "+
 			"Apply a corrected definition, or roll back (supctl rollout undo %s). For details, run: supctl explain %s",

@@ -24,6 +24,9 @@ func (m *Member) diedAgain(trial time.Duration) bool {
 	if m.Seen.Epoch != m.Epoch || m.Seen.Restarts == 0 {
 		return false
 	}
+	if m.Reload != nil && m.Seen.Restarts == m.Reload.Restarts { // earlier crashes say nothing about a reload
+		return false
+	}
 	last := latestExit(m)
 	return m.Seen.Restarts > 1 || last == nil || last.At.Sub(m.Seen.StartedAt) >= trial
 }

@@ -435,6 +435,9 @@ func (r *runtime) effect(o outcome, current bool, now time.Time) {
 		r.clearProgress()
 		if current || r.assigned.epoch == o.assigned.epoch {
 			r.prepared = o.prepared
+			if o.prepared.hasDeliveredPasswords || o.step.Do == reconcile.DoAdopt { // an earlier agent may have delivered some
+				r.passwordChanges++
+			}
 			maps.Copy(r.peers, o.prepared.peersKnown)
 			r.recordSentSettings(o.sentSettings)
 		}

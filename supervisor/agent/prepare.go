@@ -36,6 +36,8 @@ type prepared struct {
 	programs   []render.Program
 	shells     state.Shells
 	moved      bool // see Facts.Moved
+	// hasOldPasswords asks for a refresh. hasDeliveredPasswords means that this refresh has brought new ones.
+	hasOldPasswords, hasDeliveredPasswords bool
 }
 
 // freePorts fails if another program is listening on one of the process's ports. The status then names the port instead
@@ -154,6 +156,11 @@ func (j job) adopt(ctx context.Context) (*prepared, map[string]keeper.Settings, 
 		return nil, nil, err
 	}
 	p := j.prepared(r)
+	if j.step.Do == reconcile.DoRefresh {
+		if p.hasDeliveredPasswords, err = j.disk.DeliverPasswords(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
 	p.moved = j.disk.Moved()
 	p.hooked = saved.Hooked
 	p.runs = saved.Runs

@@ -14,8 +14,9 @@ const maxDeliveryFailures = 5
 
 // configuration is what the current exec of a database server has loaded.
 type configuration struct {
-	as    state.ConfiguredAs
-	retry hookRetry
+	as        state.ConfiguredAs
+	passwords int // runtime.passwordChanges at that time
+	retry     hookRetry
 }
 
 // reloadStep is one hook of a reload, with its outcome so far.
@@ -79,7 +80,9 @@ func (r *runtime) isReloading() bool {
 }
 
 func (r *runtime) configureCall() hooks.Call {
-	return hooks.ConfigureCall(r.part.Template.Processes[0].Name, r.serverRole())
+	c := hooks.ConfigureCall(r.part.Template.Processes[0].Name, r.serverRole())
+	c.Passwords = r.passwordChanges
+	return c
 }
 
 // serverRole returns the role in which the member's database would load its configuration now.
@@ -92,7 +95,7 @@ func (r *runtime) serverRole() state.ConfiguredAs {
 }
 
 // reloadCall returns the hook of a reload that is due, if any. Outside a reload, a database loads its configuration after
-// each start and promotion, because only a primary can create logins.
+// each start and new password, and after a promotion because only a primary can create logins.
 func (r *runtime) reloadCall(now time.Time) (hooks.Call, bool) {
 	if !r.hasReloadedFiles() {
 		return hooks.Call{}, false
@@ -112,11 +115,11 @@ func (r *runtime) reloadCall(now time.Time) (hooks.Call, bool) {
 	}
 	c := r.configureCall()
 	p := r.procs[c.Process]
-	if p == nil || !p.state.Ready || p.configuration.as == c.ConfiguresAs || now.Before(p.configuration.retry.at) {
+	if p == nil || !p.state.Ready || now.Before(p.configuration.retry.at) {
 		return hooks.Call{}, false
 	}
 	c.Exec = p.exec
-	return c, true
+	return c, p.configuration.as != c.ConfiguresAs || p.configuration.passwords != c.Passwords
 }
 
 // reloadHookDone records the result of onReload or of the configure step.
@@ -128,7 +131,7 @@ func (p *procRuntime) reloadHookDone(c hooks.Call, results reconcile.HookResults
 	switch {
 	case c.Hook != spec.ConfigureStep:
 	case results.Status(c.Hook, c.Process).State == spec.HookSucceeded:
-		p.configuration = configuration{as: c.ConfiguresAs}
+		p.configuration = configuration{as: c.ConfiguresAs, passwords: c.Passwords}
 	default:
 		p.configuration.as = state.NotConfigured
 		p.configuration.retry.failed(now)

@@ -62,6 +62,9 @@ type runtime struct {
 	stopBegan    time.Time // when the first of the current stops began
 	hasRunDir    bool
 
+	// passwordChanges counts the deliveries of new passwords to the member's database.
+	passwordChanges int
+
 	secrets     secretsWatch
 	program     programWatch
 	certificate certificateWatch
@@ -257,7 +260,7 @@ func (r *runtime) facts(now time.Time, fresh reconcile.Fresh) reconcile.Facts {
 
 	if r.prepared != nil && r.part.Template != nil && r.part.Set != nil {
 		f.Prepared, f.Moved = r.prepared.epoch, r.prepared.moved
-		f.Stale = r.prepared.hash != r.hash || !r.hasReloadedFiles() || !r.hasNewestProbes()
+		f.Stale = r.prepared.hash != r.hash || !r.hasReloadedFiles() || r.prepared.hasOldPasswords || !r.hasNewestProbes()
 		for _, proc := range r.part.Template.Processes {
 			if sentSettings, ok := r.sentSettings[proc.Name]; ok && !reconcile.SameSettings(*sentSettings, r.settings(proc)) {
 				f.Outdated = append(f.Outdated, proc.Name)

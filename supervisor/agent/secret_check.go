@@ -32,8 +32,9 @@ type secretsCheck struct {
 	// reload is the latest reload that had been delivered when the check began.
 	reload uint64
 	// newSecrets are the values that another reload would deliver. settledSecrets is their stamp, once no file is changing.
-	newSecrets     storage.NewSecrets
-	settledSecrets string
+	newSecrets      storage.NewSecrets
+	settledSecrets  string
+	hasNewPasswords bool
 
 	err error
 }
@@ -88,6 +89,9 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 		if c.err == nil {
 			c.newSecrets, c.err = j.disk.NewSecrets()
 		}
+		if c.err == nil {
+			c.hasNewPasswords, c.err = j.disk.HasNewPasswords()
+		}
 		a.inbox.finished(j.key, c)
 	})
 }
@@ -103,6 +107,9 @@ func (c secretsCheck) record(a *Agent, r *runtime, _ time.Time) {
 		}
 		if !c.newSecrets.OnNode || c.newSecrets == w.last.newSecrets {
 			c.settledSecrets = c.newSecrets.Stamp
+		}
+		if c.hasNewPasswords && r.prepared != nil {
+			r.prepared.hasOldPasswords = true
 		}
 		w.last = c
 	case errors.Is(c.err, keeper.ErrNotFound): // a process has just exited

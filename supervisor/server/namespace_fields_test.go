@@ -153,7 +153,9 @@ var otherFields = map[string]string{
 		Backoff.Max Hook.Signal Hook.Timeout Hook.Retries Probe.Notify Probe.Expect Probe.InitialDelay Probe.Period Probe.Timeout
 		Probe.SuccessThreshold Probe.FailureThreshold Probe.StopTimeout EnvVar.Optional File.Optional`,
 	"they name a secret of the set's own namespace": `EnvVar.FromSecret File.FromSecret EnvVar.InArgs ArchiveSpec.Secret RestoreSpec.Secret
-		StatefulSetSpec.ImagePullSecrets`,
+		StatefulSetSpec.ImagePullSecrets Login.PasswordSecret`,
+	"only the member's own server reads them, as its own user": `StatefulSetSpec.Settings StatefulSetSpec.Access StatefulSetSpec.Logins
+		StatefulSetSpec.Databases Login.Name Database.Name Database.Owner Database.Extensions`,
 	"rules refuse Pull, and the server sets the digest: TestRulesRefusePulledImages": `StatefulSetSpec.ImageMode Exec.ImageDigest`,
 	"it limits only the addresses and ports that the set's own members have":         `Network.Allow`,
 	"they are checked names within the namespace":                                    `StatefulSetSpec.ServiceName VolumeSpec.Name ScratchDir.Name InitStep.Name Process.Name Port.Name`,

@@ -26,9 +26,9 @@ func (t Template) CanReload() bool {
 	return t.Configuration != nil || slices.ContainsFunc(t.Processes, OnReload.In)
 }
 
-// ReloadedSecrets returns the sources whose new values a running member gets through a reload.
-func (t Template) ReloadedSecrets() []SecretSource {
-	sources := t.Configuration.PasswordSources()
+// ReloadedSecrets returns the sources whose new values a running member gets through a reload. Passwords are not
+// among them, because each node delivers those immediately, whatever a rollout waits for.
+func (t Template) ReloadedSecrets() (sources []SecretSource) {
 	for _, p := range t.Processes {
 		for _, f := range p.Files {
 			if f.IsSecret() && p.Reloads(f) {
@@ -61,9 +61,7 @@ func (r Reload) With(other Reload) Reload {
 func (t Template) ReloadOfAll() Reload { return t.reloadOf(OnReload.In, t.Configuration != nil) }
 
 // ReloadOfSecrets returns a reload of everything in the template that uses one of its ReloadedSecrets.
-func (t Template) ReloadOfSecrets() Reload {
-	return t.reloadOf(Process.ReloadsSecrets, len(t.Configuration.PasswordSources()) > 0)
-}
+func (t Template) ReloadOfSecrets() Reload { return t.reloadOf(Process.ReloadsSecrets, false) }
 
 func (t Template) reloadOf(chosen func(Process) bool, configure bool) Reload {
 	reload := Reload{Configure: configure}

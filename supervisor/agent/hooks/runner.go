@@ -64,8 +64,9 @@ type Call struct {
 	Certificate storage.CertificateID
 	// Definition replaces the process's hook of this name, if it is not nil.
 	Definition *spec.Hook
-	// ConfiguresAs is the server's role, for spec.ConfigureStep.
+	// ConfiguresAs is the server's role, and Passwords counts the changes of its passwords, for spec.ConfigureStep.
 	ConfiguresAs state.ConfiguredAs
+	Passwords    int
 }
 
 // ConfigureCall returns the step with which the database server of a process loads its configuration.

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"supd/supervisor/spec"
-	"supd/supervisor/sys/xslices"
 )
 
 // The values that the cluster holds reach a member as files in its run directory, which package storage writes at each
@@ -113,5 +112,5 @@ func (rd Renderer) ReloadedSecretFiles(given SecretSources) (paths []string) {
 			}
 		}
 	}
-	return append(paths, xslices.Map(rd.Part.Template.Configuration.PasswordSources(), rd.SecretFile)...)
+	return paths
 }

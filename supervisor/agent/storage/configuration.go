@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/pbkdf2"
 	"crypto/sha256"
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/xdg-go/stringprep"
 
@@ -16,6 +18,7 @@ import (
 	"supd/supervisor/agent/render"
 	"supd/supervisor/node/dbmanager/wire"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // PostgreSQL's defaults for a SCRAM verifier.
@@ -29,14 +32,14 @@ func (mb *Member) configurationFile() string {
 	return filepath.Join(filepath.Dir(mb.renderer.DBManagerFile()), wire.ConfigurationFile)
 }
 
-// provideConfiguration writes what the member's revision declares for its database. It adds the hash of each password's
-// file to sums.
-func (mb *Member) provideConfiguration(sums map[string]string) error {
+// provideConfiguration writes what the member's revision declares for its database.
+func (mb *Member) provideConfiguration() error {
 	declared := mb.part.Template.Configuration
 	if declared == nil {
 		return mb.writeConfiguration(nil)
 	}
 
+	sums := map[string]string{}
 	out := wire.Configuration{Settings: declared.Settings, Access: declared.Access}
 	for _, database := range declared.Databases {
 		out.Databases = append(out.Databases, wire.Database(database))
@@ -53,7 +56,52 @@ func (mb *Member) provideConfiguration(sums map[string]string) error {
 	if err != nil {
 		return fmt.Errorf("cannot encode the database's configuration: %w", err)
 	}
-	return mb.writeConfiguration(content)
+	if err := mb.writeConfiguration(content); err != nil {
+		return err
+	}
+	return mb.Save(func(m *SavedState) { m.Passwords = sums })
+}
+
+// HasNewPasswords reports whether the secret of a login differs from what the member's configuration has.
+func (mb *Member) HasNewPasswords() (bool, error) {
+	sources := mb.part.Template.Configuration.PasswordSources()
+	if len(sources) == 0 {
+		return false, nil
+	}
+	saved, err := mb.Load()
+	if err != nil {
+		return false, err
+	}
+
+	// The hashes also show a copy that is newer than the configuration.
+	paths := xslices.Map(sources, mb.renderer.SecretFile)
+	differs := func(path string) bool {
+		content, err := mb.renderer.ReadSecretFile(path)
+		return err == nil && render.SumOf(content) != saved.Passwords[path]
+	}
+	found, err := mb.newValuesOf(xslices.Filter(paths, mb.isCopy), saved)
+	return found.Stamp != "" || slices.ContainsFunc(paths, differs), err
+}
+
+func (mb *Member) isCopy(path string) bool {
+	_, isCopy := mb.renderer.CopiedSecret(path)
+	return isCopy
+}
+
+// DeliverPasswords writes the configuration again if HasNewPasswords, and reports whether it has.
+func (mb *Member) DeliverPasswords(ctx context.Context) (bool, error) {
+	if isDue, err := mb.HasNewPasswords(); !isDue || err != nil {
+		return false, err
+	}
+	return true, mb.updateConfiguration(ctx)
+}
+
+// updateConfiguration is provideConfiguration for a running member, whose copies of the passwords may be outdated.
+func (mb *Member) updateConfiguration(ctx context.Context) error {
+	if err := mb.updateCopies(ctx, mb.passwordRefs()); err != nil {
+		return err
+	}
+	return mb.provideConfiguration()
 }
 
 // writeConfiguration removes the file if content is nil.
@@ -70,6 +118,7 @@ func (mb *Member) writeConfiguration(content []byte) error {
 	return mb.writePrivateFile(path, content)
 }
 
+// verifierOf adds the hash of the password's file to sums.
 func (mb *Member) verifierOf(login spec.Login, sums map[string]string) (string, error) {
 	path := mb.renderer.SecretFile(login.Source())
 	content, err := mb.renderer.ReadSecretFile(path)
@@ -79,8 +128,8 @@ func (mb *Member) verifierOf(login spec.Login, sums map[string]string) (string, 
 	sums[path] = render.SumOf(content)
 
 	password := string(spec.VariableValue(content))
-	if password == "" {
-		return "", failure.Newf(spec.ReasonSecretInvalid, "secret %s, the password of login %s, is empty", login.PasswordSecret, login.Name)
+	if password == "" { // PostgreSQL then accepts no password for the login
+		return "", nil
 	}
 	// All members derive the same salt, so a new primary finds nothing to change.
 	salt := sha256.Sum256([]byte(mb.part.Set.Meta.UID + "/" + login.Name))

@@ -20,25 +20,23 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// A member's other files follow its revision. This file delivers what no revision holds: the values of secrets, and the
-// database's configuration with its passwords.
+// A member's other files follow its revision. This file delivers what no revision holds, which is the values of secrets.
 
 // Delivered records the latest reload whose files are in place.
 type Delivered struct {
 	// Run is reconcile.Part.ReloadRun.
 	Run uint64 `json:"run,omitempty"`
-	// Sums are the hashes of the passwords and of the secret files that reloads have copied, by their path on the node.
+	// Sums are the hashes of the secret files that reloads have copied, by their path on the node.
 	Sums map[string]string `json:"sums,omitempty"`
 }
 
 // beforeReload holds what a reload replaces, so that a failed reload can be undone.
 type beforeReload struct {
 	// Began is that of the state.Reload.
-	Began         uint64                     `json:"began"`
-	Sums          map[string]string          `json:"sums,omitempty"`
-	Copies        map[string]api.SecretValue `json:"copies,omitempty"` // by "NAME/KEY"
-	Files         map[string][]byte          `json:"files,omitempty"`  // by File.Place
-	Configuration []byte                     `json:"configuration,omitempty"`
+	Began  uint64                     `json:"began"`
+	Sums   map[string]string          `json:"sums,omitempty"`
+	Copies map[string]api.SecretValue `json:"copies,omitempty"` // by "NAME/KEY"
+	Files  map[string][]byte          `json:"files,omitempty"`  // by File.Place
 }
 
 // beforeReloadFile contains secrets. Only supd can read it, and the next start removes it.
@@ -48,16 +46,15 @@ func (mb *Member) beforeReloadFile() string {
 
 // provideReloadable prepares a start, which gets the current values of everything.
 func (mb *Member) provideReloadable() error {
-	delivered := Delivered{Run: mb.part.ReloadRun(), Sums: map[string]string{}}
-	if err := errors.Join(os.RemoveAll(mb.beforeReloadFile()), mb.provideConfiguration(delivered.Sums)); err != nil {
+	if err := errors.Join(os.RemoveAll(mb.beforeReloadFile()), mb.provideConfiguration()); err != nil {
 		return err
 	}
 
 	saved, err := mb.Load()
-	if err != nil || (saved.Delivered.Run == delivered.Run && maps.Equal(saved.Delivered.Sums, delivered.Sums)) {
+	if err != nil || saved.Delivered.Run+mb.part.ReloadRun() == 0 { // most members never reload
 		return err
 	}
-	return mb.Save(func(m *SavedState) { m.Delivered = delivered })
+	return mb.Save(func(m *SavedState) { m.Delivered = Delivered{Run: mb.part.ReloadRun()} })
 }
 
 // deliverReload carries out the reload that the log has ordered, or its undoing, unless that has happened.
@@ -84,7 +81,6 @@ func (mb *Member) deliverReload(ctx context.Context, r *render.Rendering) error 
 	case isUndone && hasRecord:
 		sums, err = before.Sums, mb.restore(before, files)
 	case isUndone: // only the revision has changed
-		err = mb.provideConfiguration(sums)
 	default:
 		files = slices.DeleteFunc(files, func(f render.File) bool { return !slices.Contains(mb.part.Member.Reload.Processes, f.Process) })
 		if !hasRecord {
@@ -94,20 +90,18 @@ func (mb *Member) deliverReload(ctx context.Context, r *render.Rendering) error 
 			err = mb.replaceSecrets(ctx, files, sums)
 		}
 	}
+	if err == nil && mb.part.Member.Reload.Configure {
+		err = mb.updateConfiguration(ctx)
+	}
 	if err != nil {
 		return err
 	}
 	return mb.Save(func(m *SavedState) { m.Delivered = Delivered{Run: run, Sums: sums} })
 }
 
-// replaceSecrets gives the files, and the database if the reload includes it, the current values of their secrets.
+// replaceSecrets gives the files the current values of their secrets.
 func (mb *Member) replaceSecrets(ctx context.Context, files []render.File, sums map[string]string) error {
-	configures := mb.part.Member.Reload.Configure
-	refs := mb.copiesAmong(files)
-	if configures {
-		refs = append(refs, mb.passwordRefs()...)
-	}
-	if err := mb.updateCopies(ctx, refs); err != nil {
+	if err := mb.updateCopies(ctx, mb.copiesAmong(files)); err != nil {
 		return err
 	}
 
@@ -121,11 +115,7 @@ func (mb *Member) replaceSecrets(ctx context.Context, files []render.File, sums 
 		}
 		sums[f.From] = f.Sum()
 	}
-
-	if !configures {
-		return nil
-	}
-	return mb.provideConfiguration(sums)
+	return nil
 }
 
 // copiesAmong returns the values of the cluster that the files come from, as "NAME/KEY".
@@ -183,19 +173,19 @@ func (mb *Member) replaceCopies(values map[string]api.SecretValue) error {
 	return nil
 }
 
-// recordBeforeReload saves the files, and all copies of secrets, before a reload replaces any of them.
+// recordBeforeReload saves the files, and the copies that they come from, before a reload replaces any of them.
 func (mb *Member) recordBeforeReload(files []render.File, sums map[string]string) error {
 	before := beforeReload{Began: mb.part.Member.Reload.Began, Sums: sums, Copies: map[string]api.SecretValue{}, Files: map[string][]byte{}}
 	have, err := mb.copiedStamps()
 	if err != nil {
 		return err
 	}
-	for ref, stamp := range have {
+	for _, ref := range mb.copiesAmong(files) {
 		value, err := os.ReadFile(filepath.Join(mb.renderer.SecretsDir(), ref))
 		if err != nil {
 			return err
 		}
-		before.Copies[ref] = api.SecretValue{Value: value, Stamp: stamp}
+		before.Copies[ref] = api.SecretValue{Value: value, Stamp: have[ref]}
 	}
 
 	for _, f := range files {
@@ -204,9 +194,6 @@ func (mb *Member) recordBeforeReload(files []render.File, sums map[string]string
 			return fmt.Errorf("cannot keep the previous content of file %s: %w", f.Name, err)
 		}
 		before.Files[f.Place()] = []byte(content)
-	}
-	if before.Configuration, err = os.ReadFile(mb.configurationFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
 	}
 
 	encoded, err := json.Marshal(before)
@@ -251,7 +238,7 @@ func (mb *Member) restore(before beforeReload, files []render.File) error {
 			return render.WriteFailure(f.Name, err)
 		}
 	}
-	return mb.writeConfiguration(before.Configuration)
+	return nil
 }
 
 // NewSecrets describes the values that a reload would deliver to a running member.
@@ -264,14 +251,19 @@ type NewSecrets struct {
 
 // NewSecrets compares the secrets that the member reloads with the cluster's values and the node's files. A secret that
 // has disappeared has no new value.
-func (mb *Member) NewSecrets() (found NewSecrets, err error) {
+func (mb *Member) NewSecrets() (NewSecrets, error) {
 	if len(mb.part.Template.ReloadedSecrets()) == 0 {
-		return found, nil
+		return NewSecrets{}, nil
 	}
 	saved, err := mb.Load()
 	if err != nil {
-		return found, err
+		return NewSecrets{}, err
 	}
+	return mb.newValuesOf(mb.renderer.ReloadedSecretFiles(saved.givenSecrets(mb.part.Member.Epoch)), saved)
+}
+
+// newValuesOf is NewSecrets for these files on the node.
+func (mb *Member) newValuesOf(paths []string, saved *SavedState) (found NewSecrets, err error) {
 	have, err := mb.copiedStamps()
 	if err != nil {
 		return found, err
@@ -279,7 +271,7 @@ func (mb *Member) NewSecrets() (found NewSecrets, err error) {
 
 	var changes []string
 	given := saved.givenSecrets(mb.part.Member.Epoch)
-	for _, path := range mb.renderer.ReloadedSecretFiles(given) {
+	for _, path := range paths {
 		if ref, isCopy := mb.renderer.CopiedSecret(path); isCopy {
 			if stamp := mb.stampOf(ref); stamp != "" && stamp != have[ref] {
 				changes = append(changes, ref+" "+stamp)

@@ -46,6 +46,8 @@ type SavedState struct {
 	Stops map[string]StopMark `json:"stops,omitempty"`
 	// Secrets are the node's secret files that the newest start was given.
 	Secrets render.SecretSources `json:"secrets,omitzero"`
+	// Passwords are the hashes of the passwords in the database's configuration, by their path on the node.
+	Passwords map[string]string `json:"passwords,omitempty"`
 	// Delivered is what reloads have changed since the newest start.
 	Delivered Delivered `json:"delivered,omitzero"`
 	// Paths are where the newest start sees its volumes, if not only at the host's paths.

@@ -21,7 +21,8 @@ func PasswordWarnings(before, after *state.View, ns, name string) (warnings []st
 	was := passwordsOf(before, old)
 	for _, p := range passwordsOf(after, set) {
 		i := slices.IndexFunc(was, func(w password) bool { return w.process == p.process && w.variable == p.variable })
-		if i >= 0 && p.differsFrom(was[i]) && hasDirectories(before, old) {
+		isManaged := slices.ContainsFunc(set.Spec.Logins, func(l spec.Login) bool { return l.PasswordSecret == p.source.Secret })
+		if i >= 0 && p.differsFrom(was[i]) && !isManaged && hasDirectories(before, old) {
 			warnings = xslices.AppendNew(warnings, "the new value of "+p.variable+" does not change the password in the database of "+name+
 				", because the server reads that variable only when it creates the database. Unless you have already done so, change the password with "+p.changedBy)
 		}

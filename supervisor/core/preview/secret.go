@@ -2,6 +2,7 @@ package preview
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"supd/raftstore/state"
@@ -14,15 +15,18 @@ import (
 type setSecretUse struct {
 	spec.SecretUse
 	set *state.Set
+	// isReloaded means that running members get a new value without a restart.
+	isReloaded bool
 }
 
 // usesOfSecret returns the uses of a secret in all revisions that are in use.
 func usesOfSecret(v *state.View, ns, name string) (uses []setSecretUse) {
 	for set := range v.Sets(ns) {
 		for _, r := range v.RevisionsInUse(set) {
+			reloaded := append(r.Template.ReloadedSecrets(), r.Template.Configuration.PasswordSources()...)
 			for _, use := range r.Template.SecretUses(ns) {
 				if use.Name == name {
-					uses = append(uses, setSecretUse{use, set})
+					uses = append(uses, setSecretUse{SecretUse: use, set: set, isReloaded: slices.Contains(reloaded, use.Source)})
 				}
 			}
 		}
@@ -38,7 +42,7 @@ func SecretChangedWarnings(before, after *state.View, ns, name string) []string 
 
 	var sets []string
 	for _, use := range usesOfSecret(before, ns, name) {
-		if !maps.Equal(before.SecretValues(ns, use.SecretRef), after.SecretValues(ns, use.SecretRef)) {
+		if !use.isReloaded && !maps.Equal(before.SecretValues(ns, use.SecretRef), after.SecretValues(ns, use.SecretRef)) {
 			sets = xslices.AppendNew(sets, use.set.Meta.Name)
 		}
 	}

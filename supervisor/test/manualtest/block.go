@@ -100,7 +100,7 @@ func (c Typed) Missing(out string) (lines []string) {
 var wholeHCL = regexp.MustCompile(`(?m)^(statefulset|service|program|namespace|webhook) "`)
 
 // File returns the block as a file. A piece of HCL is put into a set of that name, which has a volume "data". Unless the
-// piece has a process, the set runs PostgreSQL.
+// piece has a process, the set runs PostgreSQL. A piece with an access rule for TLS gets TLS.
 func (b Block) File(set string) string {
 	if b.Lang != "hcl" || wholeHCL.MatchString(b.Text) {
 		return b.Text
@@ -108,6 +108,9 @@ func (b Block) File(set string) string {
 	text := b.Text
 	if !strings.Contains(text, `process "`) {
 		text += "process \"postgres\" { image = \"postgres\" }\n"
+	}
+	if strings.Contains(text, `"hostssl `) && !strings.Contains(text, "tls {") {
+		text += "tls {}\n"
 	}
 	return "statefulset \"" + set + "\" {\nvolume \"data\" {}\n" + text + "}\n"
 }

@@ -63,7 +63,7 @@ func TestSoakProductionGuide(t *testing.T) {
 	follow(h.commands(page, "Store the secrets", 4))
 
 	start := h.commands(page, "Start the database", 3)
-	follow([]string{start[0], "sed -i 's/# address = \"10.0.0.130\"/address = \"10.0.0.130\"/' postgres.hcl"})
+	follow([]string{start[0], `sed -i 's/# address = "[0-9.]*"/address = "10.0.0.130"/' postgres.hcl`})
 	h.must(1, `sed -i 's|10\.0\.1\.0/24|10.77.0.9/32|' postgres.hcl`)
 	follow(start[1:])
 	checkOnlyTheApplicationConnects(h)
@@ -72,7 +72,7 @@ func TestSoakProductionGuide(t *testing.T) {
 	follow(connect)
 	h.must(1, "supctl switchover pg --wait")
 	h.until(1, placeholders.Replace(connect[1]))
-	h.until(1, h.replace(connect[1], "host=10.0.0.130", inLab.Replace(nodePortParameters(t, page))))
+	h.until(1, h.replace(connect[1], "host=10.0.0.130 port=5432", inLab.Replace(nodePortParameters(t, page))))
 
 	superuser := h.replace(placeholders.Replace(connect[1]), "user=app", "user=postgres")
 	h.must(1, superuser+" 2>&1 | grep 'pg_hba.conf rejects connection'")

@@ -382,9 +382,11 @@ first_start() {
     note_manual_promotion
     forget_backup
     discard_unlogged
-    find_limits "$@" "${required[@]}"
-    [ ${#limits[@]} = 0 ] || single "$@" "${required[@]}" # only a primary can lower the limits
-    if [ ! -e "$run/rejoined" ] && in_state 'shut down'; then keep_unlogged; fi
+    if [ ! -e "$run/rejoined" ]; then # a member that has rejoined must not write WAL of its own
+      find_limits "$@" "${required[@]}"
+      [ ${#limits[@]} = 0 ] || single "$@" "${required[@]}" # only a primary can lower the limits
+      if in_state 'shut down'; then keep_unlogged; fi
+    fi
   fi
 
   mark_standby

@@ -98,6 +98,17 @@ stop 1
 join 1
 shows 1 max_connections 120
 loads 1 max_connections:lowered
+
+step "a former primary rejoins while a lowered limit waits"
+for next in 1 0; do
+  stop $((1 - next))
+  eventually run $next detach
+  promote $next
+  join $((1 - next))
+  write
+  complete $((1 - next))
+done
+
 stop 0
 start_primary 0
 loads 0
