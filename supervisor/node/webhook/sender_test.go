@@ -106,7 +106,7 @@ func (c *cluster) start() {
 	sender := webhook.NewSender(webhook.Options{Store: c, Cluster: c, File: c.file, Logger: slog.New(slog.DiscardHandler)})
 	running.Go(func() {
 		if err := sender.Run(ctx); err != nil && ctx.Err() == nil {
-			t.Errorf("the sender has stopped: %v", err)
+			c.t.Errorf("the sender has stopped: %v", err)
 		}
 	})
 	c.stop = func() { cancel(); running.Wait() }
