@@ -239,6 +239,8 @@ func (l *serviceLab) deleteServices() {
 	}
 	paths := l.paths(primaryService, noHost)
 
+	// An earlier part may have restricted the members' clients. Those rules must disappear too.
+	l.must(consoleHost, "sed -i '/^allow = /d' pg.hcl && supctl apply -f pg.hcl")
 	l.must(consoleHost, "supctl delete service "+primaryService+" && supctl delete service "+replicaService)
 	l.awaitRelease(clients)
 
