@@ -109,6 +109,8 @@ func walkSeeds(t *testing.T, seeds int) {
 			// Package failoversim has the walks of sets with failover.
 		case *state.UpgradeDatabase:
 			// Package failoversim has the walks of upgrades.
+		case *state.PutWebhook, *state.DeleteWebhook, *state.AddNotice, *state.NoteDelivery:
+			// The walks have no sender, and the planner reads no webhook. The failover walk of package system checks the messages.
 		case *state.LabelSet:
 			// The walks do not select by labels.
 		case *state.SetAddressPool:
