@@ -35,7 +35,7 @@ func enforceSizes(t *testing.T, m *machine) {
 	}()
 	guide := map[string]manualtest.Typed{}
 	for _, b := range manualtest.Blocks(t, sizesGuide) {
-		for _, c := range b.Typed() {
+		for _, c := range b.ForSet("db").Typed() {
 			guide[c.Command] = c
 		}
 	}

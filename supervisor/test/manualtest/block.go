@@ -58,6 +58,15 @@ func Blocks(t testing.TB, page string) []Block {
 	return out
 }
 
+var productionSet = regexp.MustCompile(`\bpg\b`)
+
+// ForSet returns the block for a test in which another set, defined in SET.hcl, stands in for the production guide's.
+func (b Block) ForSet(set string) Block {
+	b.Text = strings.ReplaceAll(b.Text, "postgres.hcl", set+".hcl")
+	b.Text = productionSet.ReplaceAllLiteralString(b.Text, set)
+	return b
+}
+
 // Typed is a command of a block, and the lines that the page shows below it.
 type Typed struct {
 	Command string

@@ -12,7 +12,8 @@ import (
 )
 
 // Play describes how the blocks of a page are run. It is the file testdata/PAGE.play, which TestLabManual in package system performs
-// as root on the first of three hosts. There the set web runs, and its definition is ./web.hcl.
+// as root on the first of three hosts. There the set web runs, and its definition is ./web.hcl. In typed commands,
+// web stands in for the production guide's set pg.
 //
 // Below "## HEADING", each block of that section has one of these lines, in the page's order:
 //

@@ -109,7 +109,7 @@ func (h *manualHosts) typeBlock(at *terminal, b manualtest.Block, placeholders s
 		b.Text = h.replace(b.Text, is, here)
 	}
 	printed := ""
-	for _, c := range b.Typed() {
+	for _, c := range b.ForSet("web").Typed() {
 		if strings.HasPrefix(c.Command, "export ") {
 			at.exports += c.Command + " && "
 			continue

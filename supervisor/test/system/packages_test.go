@@ -103,9 +103,9 @@ func TestLabPackages(t *testing.T) {
 // functions take the place of ssh and scp.
 func (h *manualHosts) upgradeAll(packages, version string) {
 	h.t.Helper()
-	const remote = `ssh() { sh "$LAB_SH" run "${1#root@n}" sh -c "$2"; }
+	const remote = `ssh() { sh "$LAB_SH" run "${1#root@node-}" sh -c "$2"; }
 scp() { ssh "${2%:*}" "cat >${2#*:}$1" <"$1"; }
-supctl() { ssh root@n1 "supctl $*"; }
+supctl() { ssh root@node-1 "supctl $*"; }
 `
 	loop := strings.Join(manualtest.Commands(h.t, "../../../configs/docs/guides/upgrade.md", "Upgrade all hosts"), "\n")
 	c := h.lab.Script(remote + h.replace(loop, manualVersion+"-1_amd64", version+"-1_"+runtime.GOARCH))

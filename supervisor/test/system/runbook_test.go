@@ -43,11 +43,11 @@ func (r *runbook) follow(heading string, hosts ...int) {
 // readOnlyCommand matches the commands that a reader repeats until the cluster reaches the state that the page shows.
 var readOnlyCommand = regexp.MustCompile(`^(supctl (status|get|explain|volume list|cluster status)\b|journalctl |supd recover$)`)
 
-// enter types a block on host n, after replacing the given pairs of old and new text.
+// enter types a block on host n, after replacing the given pairs of old and new text. The set web stands in for pg.
 func (r *runbook) enter(n int, b manualtest.Block, replacements ...string) {
 	r.h.t.Helper()
 	b.Text = inRunbook(strings.NewReplacer(replacements...).Replace(b.Text))
-	for _, c := range b.Typed() {
+	for _, c := range b.ForSet("web").Typed() {
 		command := r.fillIn(c.Command)
 		if readOnlyCommand.MatchString(command) {
 			waittest.Until(r.h.t, fmt.Sprintf("%s:%d: %s", b.Page, b.Line, command), func() error {
