@@ -19,7 +19,7 @@ import (
 func TestLabManual(t *testing.T) {
 	waittest.Long(t)
 	lab := labtest.New(t, "the manual's commands and definitions")
-	lab.Lend("curl", "dig", "redis-server", "redis-cli")
+	lab.Lend("curl", "dig", "etcd", "etcdctl", "redis-server", "redis-cli")
 	installStandIns(t, lab.Layer()+"/usr/bin")
 	if err := os.Symlink("/usr/local/bin/redis-server", lab.Layer()+"/usr/bin/redis-server"); err != nil { // the example uses this path
 		t.Fatal(err)
