@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"path/filepath"
@@ -70,3 +71,8 @@ func ReportsBirthTime(dir string) bool { return birthTime(filepath.Join(dir, "ra
 
 // BeginBootstrap writes what a bootstrap writes before its entry. The store must not run yet.
 func (s *Store) BeginBootstrap() error { return s.stableDB.SetUint64([]byte(keyTerm), bootstrapTerm) }
+
+// Settle is settle.
+func (s *Store) Settle(ctx context.Context, index uint64, data []byte) (state.Result, error) {
+	return s.settle(ctx, index, data)
+}

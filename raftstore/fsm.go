@@ -46,6 +46,11 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	if v != old {
 		f.store.publish(v, at)
 	}
+	for i, l := range logs { // after the View, which a caller with a result expects to be current
+		if res, isCommand := out[i].(state.Result); isCommand {
+			f.store.recent.record(l.Index, res)
+		}
+	}
 	return out
 }
 

@@ -16,8 +16,8 @@ import (
 // log, and can be proposed again on this or another node.
 var ErrNotLeader = errors.New("this node is not the leader")
 
-// ErrOutcomeUnknown is returned when leadership was lost or the context ended after an entry was submitted. The entry may
-// be committed already, later or never. Check the View before proposing it again.
+// ErrOutcomeUnknown is returned when the context ended or this node lost contact with the cluster after an entry was submitted.
+// The entry may be committed already, later or never. Check the View before proposing it again.
 var ErrOutcomeUnknown = errors.New("the Raft commit was not confirmed")
 
 // ErrTooLarge is returned for an entry of more than MaxEntry bytes.
@@ -95,7 +95,7 @@ func (s *Store) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.
 		}
 	})()
 
-	results, err := s.collect(ctx, futures)
+	results, err := s.collect(ctx, futures, encoded)
 	if len(results) > 0 {
 		s.opts.Observer.Committed(time.Since(began))
 	}
@@ -120,7 +120,7 @@ func interleave(results []state.Result, refused []*spec.Error) []state.Result {
 }
 
 // collect waits for futures in order. It calls s.waits.Done for the caller's enter.
-func (s *Store) collect(ctx context.Context, futures []raft.ApplyFuture) ([]state.Result, error) {
+func (s *Store) collect(ctx context.Context, futures []raft.ApplyFuture, encoded [][]byte) ([]state.Result, error) {
 	answers := make(chan error, len(futures))
 	go func() { // exits when all futures have completed
 		defer s.waits.Done()
@@ -130,16 +130,13 @@ func (s *Store) collect(ctx context.Context, futures []raft.ApplyFuture) ([]stat
 	}()
 
 	var out []state.Result
-	for _, f := range futures {
+	for i, f := range futures {
 		select {
 		case err := <-answers:
 			s.transfers.answered(err, time.Now())
+			res, err := s.resultOf(ctx, f, encoded[i])
 			if err != nil {
-				return out, proposeError(err)
-			}
-			res, ok := f.Response().(state.Result)
-			if !ok {
-				return out, fmt.Errorf("unexpected result of type %T for a Raft log entry", f.Response())
+				return out, err
 			}
 			out = append(out, res)
 		case <-ctx.Done():
@@ -149,6 +146,22 @@ func (s *Store) collect(ctx context.Context, futures []raft.ApplyFuture) ([]stat
 		}
 	}
 	return out, nil
+}
+
+// resultOf interprets the completed future of an entry.
+func (s *Store) resultOf(ctx context.Context, f raft.ApplyFuture, data []byte) (state.Result, error) {
+	switch err := f.Error(); {
+	case errors.Is(err, raft.ErrLeadershipLost) && f.Index() != 0:
+		return s.settle(ctx, f.Index(), data)
+	case err != nil:
+		return state.Result{}, proposeError(err)
+	}
+
+	res, ok := f.Response().(state.Result)
+	if !ok {
+		return res, fmt.Errorf("unexpected result of type %T for a Raft log entry", f.Response())
+	}
+	return res, nil
 }
 
 // enter registers a call that waits for Raft, and reports whether Raft is running. If so, the caller must call

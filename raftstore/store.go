@@ -140,6 +140,7 @@ type Store struct {
 	overwritten atomic.Uint64 // see Overwritten
 	transfers   transfers
 	batcher     batcher
+	recent      recentResults
 	acks        acks
 	verifying   verifications
 	opening     time.Time // when the Store was created
