@@ -507,12 +507,10 @@ func (c *SetCurrent) apply(t *tx) *spec.Error {
 		return stale("statefulset %s was modified concurrently", c.Name)
 	}
 
-	used := map[string]bool{old.Revision: true}
 	for _, m := range t.SetMembers(c.Namespace, c.Name) {
 		if m.Revision != c.Revision && old.Wants(m.Ordinal) {
 			return stale("member %s is not running revision %s", m.Name(), c.Revision)
 		}
-		used[m.Revision] = true
 	}
 	if old.Current == c.Revision {
 		return nil
@@ -520,7 +518,7 @@ func (c *SetCurrent) apply(t *tx) *spec.Error {
 
 	s := *old
 	s.Current = c.Revision
-	t.trimRevisions(&s, used)
+	t.trimRevisions(&s, old.Revision)
 	t.noteSet(&s)
 	if s.OriginalShape != nil {
 		t.dropServices(&s)
@@ -529,8 +527,19 @@ func (c *SetCurrent) apply(t *tx) *spec.Error {
 	return nil
 }
 
-// trimRevisions deletes the oldest revisions beyond the history limit.
-func (t *tx) trimRevisions(s *Set, used map[string]bool) {
+// trimRevisions deletes the oldest revisions beyond the history limit, except for kept and those that a member needs.
+func (t *tx) trimRevisions(s *Set, kept ...string) {
+	used := map[string]bool{}
+	for _, hash := range kept {
+		used[hash] = true
+	}
+	for _, m := range t.SetMembers(s.Meta.Namespace, s.Meta.Name) {
+		used[m.Revision] = true
+		if m.Reload != nil { // a failed reload returns to that revision
+			used[m.Reload.From] = true
+		}
+	}
+
 	limit := *cmp.Or(s.Spec.RevisionHistoryLimit, new(10))
 	var old []*Revision
 	for r := range t.Revisions(s.Meta.Namespace, s.Meta.Name) {

@@ -130,15 +130,7 @@ func (t *tx) requestRevision(s *Set, changed bool, why string) {
 		}
 	}
 	put(t, &t.revisions, r.Namespace+"/"+r.Set+"/"+r.Hash, &r)
-
-	used := map[string]bool{s.Revision: true, s.Current: true}
-	for _, m := range t.SetMembers(s.Meta.Namespace, s.Meta.Name) {
-		used[m.Revision] = true
-		if m.Reload != nil {
-			used[m.Reload.From] = true
-		}
-	}
-	t.trimRevisions(s, used)
+	t.trimRevisions(s, s.Revision, s.Current)
 }
 
 // PauseRollout pauses or resumes rollouts and requested restarts. Repair, scaling and first starts are not affected.
