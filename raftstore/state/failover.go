@@ -26,6 +26,10 @@ type Replication struct {
 	// Replicas are the members that may replicate from the primary, by ordinal. They share its history.
 	Replicas   []Replica  `json:"replicas,omitempty"`
 	Protection Protection `json:"protection,omitempty"`
+	// Excluded are the members whose acknowledgements must not count. ExcludingRevision is the last one with which a primary has
+	// confirmed that.
+	Excluded          []Exclusion `json:"excluded,omitempty"`
+	ExcludingRevision string      `json:"excludingRevision,omitempty"`
 	// Round grows whenever the primary must apply its settings again. Mark belongs to the present round.
 	Round uint64      `json:"round,omitempty"`
 	Mark  *CommitMark `json:"mark,omitempty"`
@@ -55,6 +59,8 @@ type Primary struct {
 	Predecessor *Predecessor `json:"predecessor,omitempty"`
 	// Process is its last process that is known not to be behind the floor.
 	Process string `json:"process,omitempty"`
+	// Excludes means that it can tell the replicas apart, and refuse the acknowledgements of some.
+	Excludes bool `json:"excludes,omitempty"`
 	// Followed means that a replica has streamed from it in this term.
 	Followed bool `json:"followed,omitempty"`
 	// Obstacle is the finding that has kept applications from writing since ObstacleSince, or "".
@@ -121,6 +127,8 @@ type Order struct {
 	// Round and Sync are set for promote.
 	Round uint64 `json:"round,omitempty"`
 	Sync  bool   `json:"sync,omitempty"`
+	// OwnIdentity is set for follow. It means that the primary knows each replica by a name or an account of its own.
+	OwnIdentity bool `json:"ownIdentity,omitempty"`
 }
 
 // DatabaseStatus is the output of the status command.
@@ -134,6 +142,9 @@ type DatabaseStatus struct {
 	// Received is the highest position that a replica has stored, whether or not it has applied it.
 	Received    int64 `json:"received,omitempty"`
 	HasReceived bool  `json:"hasReceived,omitempty"`
+
+	// Excludes means that the member's commands carry out Duty.Excluded and Order.OwnIdentity.
+	Excludes bool `json:"excludes,omitempty"`
 
 	Findings Findings `json:"findings,omitzero"`
 	// Progress belongs to the work that Findings.Syncing names, or to the log that a detached replica is applying.
@@ -177,10 +188,10 @@ func (r *Replication) Replica(ordinal int) (Replica, bool) {
 	return xslices.Find(r.Replicas, func(x Replica) bool { return x.Ordinal == ordinal })
 }
 
-// Streams reports whether m was last reported as streaming from the present primary.
+// Streams reports whether m was last reported as streaming from the present primary, and is not excluded.
 func (r *Replication) Streams(m *Member) bool {
 	report := m.Report()
-	following := report.Done == r.order(spec.CommandFollow)
+	following := report.Done == r.order(spec.CommandFollow) && !r.Excludes(m.Ordinal)
 	return following && report.Status.Streaming && report.Status.Findings.Role != spec.RolePrimary
 }
 
@@ -194,6 +205,7 @@ func (r *Replication) order(command spec.ReplicationCommand) Order {
 	if command == spec.CommandPromote {
 		o.Round, o.Sync = r.Round, r.Protection != Async
 	}
+	o.OwnIdentity = command == spec.CommandFollow && r.Primary != nil && r.Primary.Excludes
 	return o
 }
 
@@ -316,6 +328,12 @@ type Duty struct {
 	PrimaryTLSPort int
 	// ReplicaIPs holds the addresses of the listed replicas, separated by spaces. Only the primary's duty has them.
 	ReplicaIPs string
+	// Members holds the ordinals of all members of the set, separated by spaces. The agent sets it.
+	Members string
+	// Excluded holds the ordinals whose acknowledgements must not count, separated by spaces. Only the primary's duty has them.
+	Excluded string
+	// Rejoin is the order of a member that must rejoin. It has no command, because rejoin precedes the main process.
+	Rejoin Order
 	// Initialize means that the member may create a database.
 	Initialize bool
 	// Survey means that the node must report the member's claim.
@@ -325,6 +343,8 @@ type Duty struct {
 	// OmitFindings means that a node of release c4f07b1 or earlier keeps Findings, Received and Progress out of the log.
 	// The agent sets it.
 	OmitFindings bool
+	// OmitExcludes is the same for DatabaseStatus.Excludes, and a node of release 51a01025 or earlier.
+	OmitExcludes bool
 }
 
 // replicaIPs includes the listed members without a role, because they may be replicating too.
@@ -353,7 +373,7 @@ func (v *View) DutyOf(s *Set, m *Member) Duty {
 	switch {
 	case s.IsPrimary(m):
 		d.Standing, d.Order = IsPrimary, r.order(spec.CommandPromote)
-		d.ReplicaIPs = v.replicaIPs(s)
+		d.ReplicaIPs, d.Excluded = v.replicaIPs(s), r.excludedOrdinals()
 		if r.Unsaved {
 			d.OnlyProcess = r.Primary.Process
 		}
@@ -369,7 +389,7 @@ func (v *View) DutyOf(s *Set, m *Member) Duty {
 	case v.RoleOf(s, m.Ordinal).Diverged:
 		d.Standing = HasDiverged
 	case r.Primary != nil && r.Primary.Serving && m.Ordinal != r.Last:
-		d.Standing = MustRejoin
+		d.Standing, d.Rejoin = MustRejoin, Order{OwnIdentity: r.Primary.Excludes}
 	default:
 		d.Standing = AwaitsPrimary
 		d.Survey = r.Primary == nil && v.HasData(s, m.Ordinal)

@@ -46,6 +46,10 @@ type Assessment struct {
 	// Streaming names the replicas that are confirmed to stream, and Lagging those of them that are far behind in applying.
 	Streaming, Lagging []string
 
+	// Lost are the replicas that must be excluded before an election can finish. CanExclude means that all nodes and members support that.
+	Lost       []LostReplica
+	CanExclude bool
+
 	Writes Writability
 
 	// After is how long the primary may be down. Recent failovers have doubled it Doublings times.
@@ -70,17 +74,22 @@ type assessor struct {
 	primary     *Member
 }
 
-// Assess judges a set with failover. The planner acts on the result, and the status shows it.
-func (v *View) Assess(s *Set, c Circumstances) Assessment {
+func (v *View) newAssessor(s *Set, c Circumstances) assessor {
 	if c.Unconfirmed == nil {
 		c.Unconfirmed = func(*Member) bool { return false }
 	}
-	x := assessor{Circumstances: c, view: v, set: s, replication: ReplicationOf(s), primary: v.PrimaryOf(s)}
+	return assessor{Circumstances: c, view: v, set: s, replication: ReplicationOf(s), primary: v.PrimaryOf(s)}
+}
 
+// Assess judges a set with failover. The planner acts on the result, and the status shows it.
+func (v *View) Assess(s *Set, c Circumstances) Assessment {
+	x := v.newAssessor(s, c)
 	a := Assessment{
 		Primary:        x.primary,
 		WhyUnprotected: x.whyUnprotected(),
-		WhyNoElection:  v.WhyNoElection(s, c.Unconfirmed),
+		WhyNoElection:  v.WhyNoElection(s, x.Unconfirmed),
+		Lost:           x.lostReplicas(),
+		CanExclude:     x.primary != nil && x.whyExclusionIsUnsupported() == "",
 		Writes:         x.writes(),
 	}
 	a.Streaming, a.Lagging = x.streamingReplicas()

@@ -84,6 +84,7 @@ func (r replicated) makeLast(ordinal int) {
 	r.tx.setRole(r.set, ordinal, VolumeRole{Term: r.Term, Primary: true})
 	r.Last, r.LastTerm = ordinal, r.Term
 	r.unlist(ordinal)
+	r.readmit(func(x Exclusion) bool { return x.Ordinal == ordinal })
 }
 
 func (t *tx) setRole(s *Set, ordinal int, role VolumeRole) {
@@ -188,9 +189,12 @@ func (c *Promote) apply(t *tx) *spec.Error {
 		primary = r.tentativePrimary(old, returns)
 	}
 	primary.IP, primary.Port = old.IP, old.Ports[revision.Template.Replication().Port]
+	primary.Excludes = old.Report().Status.Excludes
 
-	// The detached replicas can still replace a returning primary that turns out to be behind.
-	staysProtected := primary.Tentative && returns && r.Protection == Protected
+	// The detached replicas can still replace a returning primary that turns out to be behind. With another revision, that
+	// primary might accept the acknowledgements of an excluded member before it has reported.
+	keepsExcluding := !r.reliesOnExclusion() || old.Revision == r.ExcludingRevision
+	staysProtected := primary.Tentative && returns && r.Protection == Protected && keepsExcluding
 	if !staysProtected {
 		r.unprotect()
 	}

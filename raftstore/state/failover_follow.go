@@ -7,13 +7,15 @@ import (
 	"supd/supervisor/spec"
 )
 
-// SetReplication turns synchronous commit on or off, removes a replica from the list, or resets the failover delay. Planned.
+// SetReplication turns synchronous commit on or off, removes or excludes a replica, or resets the failover delay. Planned.
 type SetReplication struct {
 	InTerm
 	// Protection is Async, CatchingUp, or "" for the other changes.
 	Protection Protection `json:"protection,omitempty"`
 	// Unlist is a replica that is known to have stopped.
 	Unlist *int `json:"unlist,omitempty"`
+	// Exclude is a replica that may still be running. It leaves the list when the primary has confirmed its exclusion.
+	Exclude *int `json:"exclude,omitempty"`
 	// ResetDelay forgets the automatic failovers, so that they no longer delay the next one.
 	ResetDelay bool `json:"resetDelay,omitempty"`
 }
@@ -36,6 +38,8 @@ func (c *SetReplication) apply(t *tx) *spec.Error {
 		r.unlist(*c.Unlist)
 		r.unprotect()
 		t.event(c.Namespace, object, "ReplicaRemoved", "member %s is no longer a replica", r.name(*c.Unlist))
+	case c.Exclude != nil && t.mayExclude(r.set, *c.Exclude):
+		r.exclude(r.member(*c.Exclude))
 	case c.Protection == Async && mayTurnAsync && r.set.Spec.Failover.AllowsAsync(r.set.Replicas()):
 		r.enter(Async)
 		t.note(r.set.Replicas() > 1, c.Namespace, object, "Asynchronous",
@@ -83,11 +87,16 @@ func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 	if t.DutyOf(s, m).Survey && claimIsNewer {
 		t.setRole(s, m.Ordinal, VolumeRole{Term: claim.Term, Primary: claim.Primary})
 	}
+
+	r := t.editReplication(s)
+	readmitted := r.readmit(r.hasStopped)
 	if report.Process == "" {
+		if readmitted {
+			r.save()
+		}
 		return
 	}
 
-	r := t.editReplication(s)
 	keepsFloor := r.keepsFloor()
 	if !keepsFloor {
 		r.forgetFloor()
@@ -104,7 +113,7 @@ func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 		r.followPrimary(m, before)
 	case standing == IsListed:
 		r.followReplica(m, report)
-	case standing == MustRejoin && report.Rejoined == r.Term && m.Desired == DesiredRun:
+	case standing == MustRejoin && report.Rejoined == r.Term && m.Desired == DesiredRun && !r.Excludes(m.Ordinal):
 		r.list(m, report)
 	}
 
@@ -155,6 +164,7 @@ func (r replicated) followPrimary(m *Member, before DatabaseStatus) {
 
 	if observed {
 		r.followPrimaryData(status)
+		r.followExclusions(m)
 		r.followPrimaryStatus(report)
 	}
 }
@@ -181,6 +191,10 @@ func (r replicated) followPrimaryStatus(report ReplicationReport) {
 	switch {
 	case r.Mark != nil && status.History != r.Mark.History:
 		r.unprotect()
+	case r.reliesOnExclusion() && !status.Excludes: // its commands may accept any acknowledgement
+		if r.Mark != nil {
+			r.unprotect()
+		}
 	case status.Findings.Weakened != "": // later commits may not wait either, so this position cannot be the mark
 	case needsMark && report.Done == r.order(spec.CommandPromote) && status.HasPosition:
 		r.Mark = &CommitMark{Position: status.Position, History: status.History}

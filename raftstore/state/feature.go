@@ -100,6 +100,8 @@ const (
 	DatabaseNotices
 	// Reloads lets running members load new files, secrets and settings.
 	Reloads
+	// ReplicaExclusion lets a primary refuse the acknowledgements of an unreachable replica, which then leaves the list.
+	ReplicaExclusion
 
 	featureCount
 )
@@ -166,6 +168,7 @@ var features = [featureCount]struct {
 	ArchiveCatalogs:         {"Report members.seen.backups.archive.contents", unreleased},
 	DatabaseNotices:         {"Report members.seen.program.notices", unreleased},
 	Reloads:                 {"Report members.seen.reload", unreleased},
+	ReplicaExclusion:        {"SetReplication exclude", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

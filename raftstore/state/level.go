@@ -286,6 +286,9 @@ var addedFields = []addedField{
 	{"Report members.seen.reload", droppable},
 	{"PutSet spec.network.allow", required},
 	{"RegisterNode node.poolIPs", droppable},
+	{"Report members.seen.replication.status.excludes", droppable},
+	{"Report members.seen.replication.done.ownIdentity", droppable},
+	{"SetReplication exclude", required},
 }
 
 // orFirst raises l to the Level of the first release.

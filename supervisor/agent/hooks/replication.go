@@ -31,7 +31,7 @@ func (hr *Runner) Rejoin(ctx context.Context, r *render.Rendering) (reconcile.Re
 		return reconcile.Rejoin{}, nil
 	}
 	hr.Progress(1, spec.ReplicationLog, "running the rejoin command, which copies data from the primary")
-	c, err := hr.replicationRun(r, spec.CommandRejoin, state.Order{})
+	c, err := hr.replicationRun(r, spec.CommandRejoin, d.Rejoin)
 	if err != nil {
 		return reconcile.Rejoin{}, err
 	}
@@ -175,6 +175,9 @@ func (hr *Runner) databaseRun(r *render.Rendering, name string, command []string
 		"SUP_ORDINALS=" + ordinalsOf(hr.Part.Set),
 		"SUP_RECORDED_WEAKENED=" + hr.Part.Member.Report().Status.Findings.Weakened,
 		"SUP_REPLICA_IPS=" + d.ReplicaIPs,
+		"SUP_MEMBER_ORDINALS=" + d.Members,
+		"SUP_EXCLUDED=" + d.Excluded,
+		"SUP_OWN_IDENTITY=" + strconv.FormatBool(o.OwnIdentity),
 		"SUP_FAILOVER_AFTER=" + strconv.Itoa(int(after.Seconds())),
 		"SUP_INITIALIZE=" + strconv.FormatBool(d.Initialize), // r may be older than the election
 	})

@@ -84,6 +84,8 @@ func parseOptionalKey(s *state.DatabaseStatus, key, value string) {
 		if value == spec.RolePrimary || value == spec.RoleReplica {
 			s.Findings.Role = value
 		}
+	case "excludes":
+		s.Excludes = value == "true"
 	case "durable":
 		s.Findings.Unsaved = value == "false"
 	case "weakened":

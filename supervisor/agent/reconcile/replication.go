@@ -2,11 +2,14 @@ package reconcile
 
 import (
 	"cmp"
+	"strconv"
+	"strings"
 	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // dutyOf returns the duty of a member whose revision has replication commands.
@@ -15,7 +18,10 @@ func dutyOf(v *state.View, p Part) state.Duty {
 		return state.Duty{}
 	}
 	d := v.DutyOf(p.Set, p.Member)
+	ordinals := xslices.Map(v.SetMembers(p.Key.Namespace, p.Key.Set), func(m *state.Member) string { return strconv.Itoa(m.Ordinal) })
+	d.Members = strings.Join(ordinals, " ")
 	d.OmitFindings = !v.Supports(state.DatabaseObservation)
+	d.OmitExcludes = !v.Supports(state.ReplicaExclusion)
 	return d
 }
 
@@ -60,6 +66,9 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 	obs.Replication = r.Report
 	if d.OmitFindings {
 		obs.Replication.Status = releasedFields(r.Report.Status)
+	}
+	if d.OmitExcludes {
+		obs.Replication.Status.Excludes = false
 	}
 
 	found := r.Report.Status.Findings

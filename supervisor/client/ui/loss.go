@@ -74,6 +74,9 @@ func lossOf(s *set, n *node) loss {
 		for _, role := range rolesOnlyIn(here, ready) {
 			l.Text += ", no " + role
 		}
+		if r != nil && r.Possible {
+			l.replicaLost(r, n)
+		}
 	}
 
 	for _, f := range s.Status.Failover {
@@ -101,6 +104,20 @@ func (l *loss) primaryLost(r *spec.ReplicationStatus, n *node) {
 		l.Text, l.Fatal = l.Text+", a replica takes over, but commits wait because no other replica is left", true
 	default:
 		l.Text += ", a replica takes over from the primary"
+	}
+}
+
+// replicaLost adds whether a set that can fail over now could also do so without n.
+func (l *loss) replicaLost(r *spec.ReplicationStatus, n *node) {
+	isHere := func(x spec.ReplicaStatus) bool { return x.Node == n.Metadata.Name }
+	streamsElsewhere := func(x spec.ReplicaStatus) bool { return x.Streaming && !isHere(x) }
+
+	switch {
+	case !slices.ContainsFunc(r.Replicas, isHere):
+	case r.CanExclude && !n.Decisive && slices.ContainsFunc(r.Replicas, streamsElsewhere) && !l.lacksReplicas(r, n, 2):
+		l.Text += ", a failover is possible again once the replica is excluded"
+	default:
+		l.Text += ", no failover until the node is back"
 	}
 }
 

@@ -79,17 +79,18 @@ func TestLosingTheReplicaThatCommitsNeed(t *testing.T) {
 		want        string // the effect if node a fails
 	}{
 		{"", "abc", "2 of 3 left, a replica takes over from the primary false"},
-		{"", "bac", "2 of 3 left false"},
+		{"", "bac", "2 of 3 left, no failover until the node is back false"},
+		{"", "bacde", "4 of 5 left, a failover is possible again once the replica is excluded false"},
 		{"", "ab", "1 of 3 left, a replica takes over, but commits wait because no other replica is left true"},
 		{"", "ba", "1 of 3 left, commits wait because no replica is left true"},
 		{spec.SyncPreferred, "ab", "1 of 3 left, a replica takes over from the primary false"},
-		{spec.SyncPreferred, "ba", "1 of 3 left false"},
+		{spec.SyncPreferred, "ba", "1 of 3 left, no failover until the node is back false"},
 	} {
-		r := &spec.ReplicationStatus{Primary: "db-0", Node: c.nodes[:1], Possible: true}
+		r := &spec.ReplicationStatus{Primary: "db-0", Node: c.nodes[:1], Possible: true, CanExclude: true}
 		a := answers{
 			Status: spec.ClusterStatus{CanLose: 1, Nodes: []spec.Node{{Metadata: spec.Meta{Name: "a"}}}},
 			sets: []spec.StatefulSet{{
-				Spec:   spec.StatefulSetSpec{Replicas: new(3), Failover: &spec.FailoverSpec{Synchronous: c.synchronous}},
+				Spec:   spec.StatefulSetSpec{Replicas: new(max(3, len(c.nodes))), Failover: &spec.FailoverSpec{Synchronous: c.synchronous}},
 				Status: &spec.StatefulSetStatus{Replication: r},
 			}},
 		}

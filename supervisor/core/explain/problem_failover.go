@@ -78,7 +78,7 @@ func (t *setTracer) addFailover() {
 	case a.Writes.Accepted == state.WritesNo:
 		t.addOutage(a)
 	case !irreplaceable:
-		t.addNoFailover()
+		t.addNoFailover(a)
 	}
 }
 
@@ -212,7 +212,7 @@ func (t *setTracer) addBrokenReplica(m *state.Member) {
 }
 
 // addNoFailover warns of a primary that could not be replaced.
-func (t *setTracer) addNoFailover() {
+func (t *setTracer) addNoFailover(a state.Assessment) {
 	if t.wanted == 1 || t.progress != nil {
 		return
 	}
@@ -225,6 +225,9 @@ func (t *setTracer) addNoFailover() {
 		p.Severity, p.Title = api.SeverityWarning, t.ref.Name+" cannot fail over"
 		p.Message = "if the primary " + r.Primary + " fails, the set accepts no writes until the primary is back. " + human.Capitalize(r.Message)
 		p.Next = "a failover becomes possible when all replicas are running and one of them has caught up"
+		if len(a.Lost) > 0 && a.Lost[0].WhyKept == "" {
+			p.Next = comingExclusion(a.Lost[0]) + ". A failover then no longer waits for that replica"
+		}
 		if r.NeedsPrimaryHost {
 			p.Next = "a failover becomes possible when enough other voters are running. supd automatically replaces a voter that has left, if another node can vote"
 		}

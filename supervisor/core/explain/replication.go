@@ -26,6 +26,12 @@ func (d *diagnosis) replication() *spec.ReplicationStatus {
 	out := &spec.ReplicationStatus{
 		Term: r.Term, Protection: string(r.Protection), Requested: r.Request.Open(d.facts.Now),
 		RecentFailovers: len(r.RecentFailovers(d.facts.Now)), LagUnit: lagUnit(d.set), Replicas: d.replicaStatuses(a),
+		CanExclude: a.CanExclude,
+	}
+	for _, x := range r.Excluded {
+		if _, listed := r.Replica(x.Ordinal); !listed {
+			out.Excluded = append(out.Excluded, spec.MemberName(d.set.Meta.Name, x.Ordinal))
+		}
 	}
 	if a.Primary != nil {
 		out.Primary, out.Node = a.Primary.Name(), a.Primary.Node

@@ -58,6 +58,7 @@ func (d *diagnosis) replicationNotes(a state.Assessment) (notes []string) {
 			"That delay is reset once the set has been protected for five minutes"
 		notes = append(notes, fmt.Sprintf(format, human.Count(n, "automatic failover"), a.After))
 	}
+	notes = append(notes, d.exclusionNotes(a)...)
 
 	for _, ms := range d.members {
 		if ms.unconfirmed != nil {
@@ -71,6 +72,33 @@ func (d *diagnosis) replicationNotes(a state.Assessment) (notes []string) {
 		}
 	}
 	return notes
+}
+
+// exclusionNotes describes the replicas that are unreachable or excluded.
+func (d *diagnosis) exclusionNotes(a state.Assessment) (notes []string) {
+	r := state.ReplicationOf(d.set)
+	for _, x := range r.Excluded {
+		name := spec.MemberName(d.set.Meta.Name, x.Ordinal)
+		if _, listed := r.Replica(x.Ordinal); listed {
+			notes = append(notes, "supd is waiting for the primary to confirm the exclusion of "+name)
+		} else {
+			notes = append(notes, name+" is excluded, so it acknowledges no commits, and a failover does not wait for it. It rejoins when its node is back")
+		}
+	}
+
+	for _, lost := range a.Lost {
+		switch {
+		case lost.WhyKept == "":
+			notes = append(notes, comingExclusion(lost))
+		case len(r.Replicas) > 1: // the only replica is never excluded
+			notes = append(notes, "supd cannot exclude the unreachable replica "+lost.Member.Name()+", because "+lost.WhyKept)
+		}
+	}
+	return notes
+}
+
+func comingExclusion(lost state.LostReplica) string {
+	return "supd excludes replica " + lost.Member.Name() + " at " + lost.ExcludeAt.UTC().Format(time.TimeOnly) + " UTC, unless its node responds before then"
 }
 
 func comingFailover(a state.Assessment) string {

@@ -39,6 +39,7 @@ func (p *planner) failover(w *setPlan) {
 			p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting, "the set is waiting for the promotion of %s to complete", primary.Name())
 		}
 	case p.confirmedReady(primary):
+		p.excludeLost(w, a.Lost)
 		p.replicate(w, r, primary)
 	}
 }

@@ -52,6 +52,15 @@ func (p *planner) replicate(w *setPlan, r *state.Replication, primary *state.Mem
 	}
 }
 
+// excludeLost excludes the replicas that have been unreachable for too long, so that a failover becomes possible again.
+func (p *planner) excludeLost(w *setPlan, replicas []state.LostReplica) {
+	for _, lost := range replicas {
+		if lost.WhyKept == "" && p.reached(lost.ExcludeAt) {
+			p.propose(&state.SetReplication{InTerm: inTerm(w.set), Exclude: new(lost.Member.Ordinal)})
+		}
+	}
+}
+
 // hasSettled reports whether the set has recent failovers, and has been protected for long enough to forget them.
 func (p *planner) hasSettled(r *state.Replication) bool {
 	delayed := len(r.RecentFailovers(p.now)) > 0
@@ -164,7 +173,7 @@ func (p *planner) heal(w *setPlan, r *state.Replication, primary, m *state.Membe
 	unlisted := standing == state.MustRejoin || standing == state.HasDiverged
 	runsWithoutRejoin := unlisted && report.Process != "" && report.Rejoined != r.Term
 	switch {
-	case runsWithoutRejoin, standing == state.IsListed && p.stuck(w, r, primary, m):
+	case runsWithoutRejoin, r.Excludes(m.Ordinal), standing == state.IsListed && p.stuck(w, r, primary, m):
 		p.propose(stop(w.set, m, state.WhyRejoin, 0))
 	case standing == state.MustRejoin && report.NeedsRebuild && m.Move == nil:
 		p.rebuild(w, m)

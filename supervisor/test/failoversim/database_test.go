@@ -3,6 +3,8 @@ package failoversim
 import (
 	"math"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"supd/raftstore/state"
@@ -46,6 +48,12 @@ type database struct {
 	notices        state.NoticeList
 	// upstream is the server that a replica has last streamed from.
 	upstream *database
+	// ordinal is the member's. An outdated server runs commands that know neither identities nor exclusions.
+	ordinal  int
+	outdated bool
+	// ownIdentity means that a replica does not connect with the shared one. excluded has the ordinals that a primary refuses.
+	ownIdentity bool
+	excluded    []string
 	// Neither of these faults affects replication, or the sessions that are open.
 	failsProbe, failsCommands bool
 }
@@ -55,6 +63,14 @@ func (db *database) applied() int {
 		return min(db.stalledAt, len(db.data))
 	}
 	return len(db.data)
+}
+
+// accepts reports whether a primary counts the acknowledgements of a replica. It refuses the shared identity during any exclusion.
+func (db *database) accepts(replica *database) bool {
+	if !replica.ownIdentity {
+		return len(db.excluded) == 0
+	}
+	return !db.outdated && !slices.Contains(db.excluded, strconv.Itoa(replica.ordinal))
 }
 
 func (db *database) stall() { db.stalled, db.stalledAt = true, db.applied() }
@@ -126,7 +142,9 @@ func (w *world) replicate(h *host, most int) {
 		db := h.database()
 		db.upstream = source
 		db.data = append(db.data, source.data[len(db.data):min(len(db.data)+most, len(source.data))]...)
-		w.acknowledge(source, db.data)
+		if source.accepts(db) {
+			w.acknowledge(source, db.data)
+		}
 	}
 }
 
@@ -173,6 +191,9 @@ func (w *world) restartInPlace(db *database) {
 	if w.bug == forgetSync {
 		db.sync = false
 	}
+	if w.bug == restartReadmits {
+		db.excluded = nil
+	}
 }
 
 // rejoin clones the primary into an empty directory, or rewinds existing data to the common history.
@@ -214,11 +235,15 @@ func (w *world) command(h *host, db *database, t reconcile.Task, duty state.Duty
 	switch t.Command {
 	case spec.CommandFollow:
 		db.claim, db.source, db.lastSource = state.VolumeRole{Term: t.Order.Term}, duty.PrimaryIP, duty.PrimaryIP
+		db.ownIdentity = t.Order.OwnIdentity && !db.outdated
 	case spec.CommandDetach:
 		if db.durable = len(db.data); w.bug != noDetach {
 			db.source = ""
 		}
 	case spec.CommandPromote:
+		if !db.outdated {
+			db.excluded = strings.Fields(duty.Excluded)
+		}
 		db.claim, db.source, db.writable, db.durable = state.VolumeRole{Term: t.Order.Term, Primary: true}, "", true, len(db.data)
 		db.stalled = false
 		db.lateSync = w.bug == earlyMark && t.Order.Sync && !db.sync
@@ -236,7 +261,7 @@ func (w *world) status(h *host, db *database, after state.Order) state.DatabaseS
 		return state.DatabaseStatus{Findings: state.Findings{Refusing: db.found.Refusing}}
 	}
 
-	s := state.DatabaseStatus{Findings: db.found, History: w.history, Streaming: w.sourceOf(h) != nil}
+	s := state.DatabaseStatus{Findings: db.found, History: w.history, Streaming: w.sourceOf(h) != nil, Excludes: !db.outdated}
 	s.Progress.Done = db.copied
 	if db.discarded > 0 {
 		s.Findings.Broken = "discarded"
@@ -253,7 +278,7 @@ func (w *world) status(h *host, db *database, after state.Order) state.DatabaseS
 	}
 
 	for _, other := range w.hosts {
-		if w.sourceOf(other) == db {
+		if w.sourceOf(other) == db && db.accepts(other.database()) {
 			s.Replicas++
 		}
 	}

@@ -169,7 +169,7 @@ func (w *world) step(h *host, s *slot, p reconcile.Part, step reconcile.Step) {
 			return
 		}
 		s.record = &keeper.Status{Member: p.Key.String(), Process: mainProcess, Epoch: step.Epoch, State: keeper.Running, PID: 100, StartedAt: w.now}
-		s.db, s.startedAt = &database{disk: s.disk}, w.now
+		s.db, s.startedAt = &database{disk: s.disk, ordinal: p.Key.Ordinal, outdated: w.outdated}, w.now
 		if w.bug == followUnlisted && p.Duty.Standing == state.MustRejoin {
 			s.db.source = p.Duty.PrimaryIP
 		}

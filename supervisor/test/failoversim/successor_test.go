@@ -49,7 +49,7 @@ func (w *world) checkSuccessor(c state.Command) {
 	commits, unfit := false, ""
 	for _, x := range w.record().Replicas {
 		replica := w.hostOf(x.Ordinal)
-		commits = commits || w.sourceOf(replica) == primary
+		commits = commits || (w.sourceOf(replica) == primary && primary.accepts(replica.database()))
 		if db := replica.database(); db == nil || db.failsProbe || db.failsCommands || replica.firewalled {
 			unfit = spec.MemberName(name, x.Ordinal)
 		}

@@ -34,6 +34,11 @@ const (
 	followEarly    bug = "the replicas follow a primary whose promotion can still be reverted"
 	forgetUnsaved  bug = "a primary that has not saved its data keeps its role after a restart"
 
+	unlistEarly      bug = "an excluded replica leaves the list before the primary has confirmed"
+	promotionForgets bug = "a promotion forgets the exclusions"
+	keepOldMark      bug = "an excluded replica leaves the list and the set is Protected without a new mark"
+	restartReadmits  bug = "a restart in place forgets the exclusions"
+
 	forwardDirectly  bug = "a node forwards to the member of another node"
 	forwardToRetired bug = "a node keeps forwarding to a member that starts in another role"
 )
@@ -57,13 +62,22 @@ func (w *world) plantInLog(c state.Command, was *state.Replication) {
 		if w.bug == followEarly {
 			w.record().Primary.Tentative = false
 		}
+		if w.bug == promotionForgets {
+			w.record().Excluded = nil
+		}
 	case *state.Report:
 		if w.bug == forgetUnsaved {
 			w.record().Unsaved = false
 		}
+		if r := w.record(); w.bug == keepOldMark && listedExclusions(r) < listedExclusions(was) {
+			r.Protection, r.Mark = was.Protection, was.Mark
+		}
 	case *state.SetReplication:
 		if r := w.record(); w.bug == silentLeave && c.Unlist != nil {
 			r.Protection = was.Protection
+		}
+		if r := w.record(); w.bug == unlistEarly && c.Exclude != nil {
+			r.Replicas = slices.DeleteFunc(slices.Clone(r.Replicas), func(x state.Replica) bool { return x.Ordinal == *c.Exclude })
 		}
 	case *state.StartMember:
 		if d := w.diskOf(c.Ordinal); w.bug == emptyPrimary && d != nil && c.Ordinal == was.Last && was.Primary == nil {
@@ -135,6 +149,9 @@ var moves = []move{
 	{2, mild, func(w *world, _ *host, ordinal int) {
 		w.attempt(&state.SetReplication{InTerm: w.inTerm(), Unlist: &ordinal})
 	}},
+	{0.2, mild, func(w *world, _ *host, ordinal int) {
+		w.attempt(&state.SetReplication{InTerm: w.inTerm(), Exclude: &ordinal})
+	}},
 	{0.2, mild, func(w *world, _ *host, _ int) {
 		w.attempt(&state.SetReplication{InTerm: w.inTerm(), Protection: state.Async})
 	}},
@@ -146,6 +163,7 @@ var moves = []move{
 	{0.5, mild, func(w *world, h *host, _ int) {
 		if h.connected() && w.view().Node(h.name).Level != state.OwnLevel() {
 			w.attempt(h.registration(state.OwnLevel()))
+			w.outdated = !w.view().Supports(state.ReplicaExclusion)
 		}
 	}},
 	{0.5, mild, func(w *world, _ *host, ordinal int) {

@@ -38,6 +38,10 @@ type world struct {
 
 	history     string // that every database reports
 	badRevision string // with which the promote command fails
+	// outdated means that the servers which start now do not support exclusions.
+	outdated bool
+	// exclusions counts the replicas that have left the list that way, and laterFailovers the failovers that did without one.
+	exclusions, laterFailovers int
 }
 
 type setup struct {
@@ -47,6 +51,8 @@ type setup struct {
 	history  string
 	// oldNodes means that the nodes have a version without the floor and tentative promotions, until they are upgraded.
 	oldNodes bool
+	// outdated is the first value of world.outdated.
+	outdated bool
 }
 
 func newWorld(t *testing.T, seed uint64, b bug, s setup) *world {
@@ -54,6 +60,7 @@ func newWorld(t *testing.T, seed uint64, b bug, s setup) *world {
 	w := &world{
 		rand: rand.New(rand.NewPCG(seed, 1)), bug: b, now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), views: []*state.View{state.New()},
 		size: s.members, volatile: s.volatile, history: s.history, disks: map[string]*disk{}, acked: map[int]bool{},
+		outdated: s.outdated || s.oldNodes,
 	}
 	w.must(t, &state.InitCluster{ID: "c", Incarnation: "i", Plan: "none", Zone: spec.ClusterZone})
 
@@ -157,7 +164,10 @@ func (w *world) propose(c state.Command) *spec.Error {
 		w.checkPromotion(c.Ordinal)
 		if c.Ordinal != was.Last {
 			w.failovers++
+			w.laterFailovers += min(len(was.Excluded), 1)
 		}
+	case *state.Report:
+		w.exclusions += max(listedExclusions(was)-listedExclusions(w.record()), 0)
 	}
 	w.checkHistories()
 	return nil

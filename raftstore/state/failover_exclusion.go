@@ -1,0 +1,149 @@
+package state
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// An election needs every listed replica, so one that is unreachable prevents a failover. It may still be replicating, and
+// can therefore leave the list only after the primary has stopped accepting its acknowledgements.
+
+// Exclusion is a member whose acknowledgements every primary must refuse, until that epoch has ended.
+type Exclusion struct {
+	Ordinal int    `json:"ordinal"`
+	Epoch   uint64 `json:"epoch"`
+}
+
+// Excludes reports whether an ordinal is excluded. It stays listed until the primary has confirmed that.
+func (r *Replication) Excludes(ordinal int) bool {
+	return slices.ContainsFunc(r.Excluded, func(x Exclusion) bool { return x.Ordinal == ordinal })
+}
+
+// excludedOrdinals separates them by spaces.
+func (r *Replication) excludedOrdinals() string {
+	return strings.Join(xslices.Map(r.Excluded, func(x Exclusion) string { return strconv.Itoa(x.Ordinal) }), " ")
+}
+
+// reliesOnExclusion reports whether a member that no election waits for may still be running.
+func (r *Replication) reliesOnExclusion() bool {
+	return slices.ContainsFunc(r.Excluded, func(x Exclusion) bool {
+		_, listed := r.Replica(x.Ordinal)
+		return !listed
+	})
+}
+
+// LostReplica is a listed member whose node does not respond.
+type LostReplica struct {
+	Member *Member
+	// ExcludeAt is when it will have been unreachable for long enough. WhyKept is a clause that says why it cannot be excluded, or "".
+	ExcludeAt time.Time
+	WhyKept   string
+}
+
+// lostReplicas leaves out those that are already excluded.
+func (x assessor) lostReplicas() (lost []LostReplica) {
+	for _, entry := range x.replication.Replicas {
+		m := x.view.Member(x.set.Meta.Namespace, x.set.Meta.Name, entry.Ordinal)
+		if m == nil || m.ended() || x.replication.Excludes(m.Ordinal) {
+			continue
+		}
+		if n := x.view.Node(m.Node); n != nil && n.State != spec.NodeReady {
+			at := x.view.silentSince(n).Add(x.set.Spec.Failover.Wait())
+			lost = append(lost, LostReplica{Member: m, ExcludeAt: at, WhyKept: x.whyNotExclude(m)})
+		}
+	}
+	return lost
+}
+
+// whyNotExclude says why the primary must keep accepting the acknowledgements of m.
+func (x assessor) whyNotExclude(m *Member) string {
+	isHealthy := x.primary != nil && x.replication.Primary.Serving && x.primary.Ready() && x.confirmed(x.primary)
+	takesOver := func(other *Member) bool { return other != m && x.confirmed(other) && x.replication.Streams(other) }
+
+	switch {
+	case x.whyFrozen() != "":
+		return x.whyFrozen()
+	case !isHealthy:
+		return "the set has no healthy primary"
+	case !slices.ContainsFunc(x.view.replicasOf(x.set), takesOver):
+		return "no other replica is streaming"
+	}
+	return x.whyExclusionIsUnsupported()
+}
+
+// whyExclusionIsUnsupported names the first node or member that cannot take part in an exclusion.
+func (x assessor) whyExclusionIsUnsupported() string {
+	const predicate = " does not support that. A built-in Program needs one restart after the upgrade from supd 0.4.0"
+	if !x.view.Supports(ReplicaExclusion) {
+		return "a node runs an earlier version of supd"
+	}
+	if !x.replication.Primary.Excludes {
+		return "the primary " + x.primary.Name() + predicate
+	}
+
+	for _, m := range x.view.replicasOf(x.set) {
+		if report := m.Report(); report.HasStatus && !report.Status.Unobserved() && !report.Status.Excludes {
+			return "replica " + m.Name() + predicate
+		}
+	}
+	return ""
+}
+
+// mayExclude reports whether Apply accepts the exclusion of an ordinal. The planner alone decides whether it is unreachable.
+func (v *View) mayExclude(s *Set, ordinal int) bool {
+	r, m := ReplicationOf(s), v.Member(s.Meta.Namespace, s.Meta.Name, ordinal)
+	if _, listed := r.Replica(ordinal); !listed || m == nil || m.ended() || r.Excludes(ordinal) {
+		return false
+	}
+	return v.newAssessor(s, Circumstances{}).whyNotExclude(m) == ""
+}
+
+// setExcluded also makes the primary run its promote command again.
+func (r replicated) setExcluded(excluded []Exclusion) {
+	r.Excluded = excluded
+	r.Round++
+}
+
+func (r replicated) exclude(m *Member) {
+	r.setExcluded(append(slices.Clone(r.Excluded), Exclusion{Ordinal: m.Ordinal, Epoch: m.Epoch}))
+}
+
+// readmit ends the exclusions that have the given property, and reports whether there was one.
+func (r replicated) readmit(isOver func(Exclusion) bool) bool {
+	if !slices.ContainsFunc(r.Excluded, isOver) {
+		return false
+	}
+	r.setExcluded(slices.DeleteFunc(slices.Clone(r.Excluded), isOver))
+	return true
+}
+
+// hasStopped reports whether the excluded epoch is over. A later one replicates only while it is listed.
+func (r replicated) hasStopped(x Exclusion) bool {
+	m := r.member(x.Ordinal)
+	return m == nil || m.ended() || m.Epoch != x.Epoch
+}
+
+// followExclusions takes the report of a primary whose status was observed.
+func (r replicated) followExclusions(primary *Member) {
+	report := primary.Report()
+	r.Primary.Excludes = report.Status.Excludes
+	if !report.Status.Excludes || report.Done != r.order(spec.CommandPromote) {
+		return
+	}
+
+	for _, x := range r.Excluded {
+		r.ExcludingRevision = primary.Revision
+		if _, listed := r.Replica(x.Ordinal); !listed {
+			continue
+		}
+		r.unlist(x.Ordinal)
+		r.unprotect()
+		r.tx.warn(primary.Namespace, "statefulset/"+primary.Set, "ReplicaExcluded",
+			"member %s is unreachable, so the primary no longer accepts its acknowledgements, and a failover does not wait for it", r.name(x.Ordinal))
+	}
+}
