@@ -129,7 +129,7 @@ use_copy() {
 # forget_old_set prints the statements that remove what belongs to the archived set: supd's accounts, the identity by which
 # replicas recognize their primary, and the position of a former replica. The new set's binary log starts empty.
 forget_old_set() {
-  local accounts="user IN ('supd_admin', 'supd_replication', 'supd_tls', '$archive_account')"
+  local accounts="user IN ('supd_admin', 'supd_tls', '$archive_account') OR user RLIKE '^supd_replication(_[0-9]+)?\$'"
   cat <<SQL
 DELETE FROM mysql.global_priv WHERE $accounts;
 DELETE FROM mysql.tables_priv WHERE $accounts;

@@ -50,7 +50,8 @@ EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE USER $admin@localhost ', @supd_login
 EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE USER $account@''%'' ', @supd_login);
 SET GLOBAL strict_password_validation = @supd_strict;
 GRANT ALL ON *.* TO $admin@localhost WITH GRANT OPTION;
-GRANT SELECT, SHOW VIEW, EXECUTE, EVENT, TRIGGER, RELOAD, REPLICATION SLAVE, BINLOG MONITOR, CONNECTION ADMIN ON *.* TO $account@'%';
+GRANT SELECT, SHOW VIEW, EXECUTE, EVENT, TRIGGER, RELOAD, BINLOG MONITOR, CONNECTION ADMIN ON *.* TO $account@'%';
+EXECUTE IMMEDIATE IF(@supd_excluding, 'DO 0', 'GRANT REPLICATION SLAVE ON *.* TO $account@''%''');
 SQL
 }
 
@@ -131,6 +132,10 @@ before_server() {
     more+=(--read-only=0 "--rpl-semi-sync-master-enabled=$wait")
   elif has_role replica; then
     more+=(--skip-slave-start=0 --rpl-semi-sync-slave-enabled=1)
+  fi
+  if is_excluding; then
+    { echo 'SET @supd_excluding = 1;' && cat "$run/accounts.sql"; } | save "$run/excluding.sql"
+    more+=("--init-file=$run/excluding.sql")
   fi
   rm -f "$run/denied"
   overrides+=("${required[@]}" "${more[@]}" "--port=$SUP_PORT_MYSQL" "--socket=$socket" "--report-host=$SUP_IP")

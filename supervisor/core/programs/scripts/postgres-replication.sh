@@ -3,7 +3,7 @@
 
 manager_group=postgres # of the commands of supd-db
 
-# quorum names the replicas as supd-db does.
+# quorum is the value with which a standby starts. supd-db adds the members' own names at a promotion.
 quorum='ANY 1 (supd_replica)'
 
 # required lists the settings that override the user's arguments and ALTER SYSTEM. With a longer retry interval, for example,
@@ -415,6 +415,7 @@ override_arguments() {
   local -A settings=()
   read_settings "$@"
   [ -z "${settings[primary_slot_name]}" ] || overrides+=(-c primary_slot_name=)
+  [ -z "${settings[synchronous_standby_names]}" ] || : >"$run/fixed-standbys" # so supd-db cannot add the members' own names
 
   for name in synchronous_commit fsync; do
     if has '|on|true|yes|1|remote_apply' "${settings[$name],,}"; then continue; fi
@@ -547,9 +548,41 @@ consistent() {
   return 1
 }
 
+# fork_of TIMELINE HISTORY prints where a timeline ends according to the text of a history file, or nothing.
+fork_of() {
+  local ancestor switch
+  while read -r ancestor switch _; do
+    [ "$ancestor" != "$1" ] || number "$switch"
+  done <<<"$2"
+}
+
+# control_timeline prints the latest timeline in the control file.
+control_timeline() {
+  local checkpoint recovering
+  checkpoint=$(control "Latest checkpoint's TimeLineID")
+  recovering=$(control "Min recovery ending loc's timeline")
+  echo $((recovering > checkpoint ? recovering : checkpoint))
+}
+
+# drop_missed_timelines removes the history files of the later timelines that fork before the standby's position. The standby
+# may have fetched them from a server that it could not follow, and would refuse to start.
+drop_missed_timelines() {
+  local own checkpoint applied file name fork
+  own=$(control_timeline)
+  checkpoint=$(control 'Latest checkpoint location')
+  applied=$(control 'Minimum recovery ending location')
+
+  for file in "$PGDATA"/pg_wal/*.history; do
+    name=${file##*/}
+    ((16#${name%.history} > own)) || continue
+    fork=$(fork_of "$own" "$(<"$file")")
+    ((${fork:-0} > $(number "$checkpoint") && ${fork:-0} >= $(number "$applied"))) || rm "$file"
+  done
+}
+
 # find_end shuts the database down cleanly, as pg_rewind requires. It sets timeline and end to where its WAL ends.
 find_end() {
-  local recovering checkpoint position
+  local checkpoint position
   if was_primary; then
     drop_slots
     find_limits -c config_file=/dev/null
@@ -557,6 +590,7 @@ find_end() {
     checkpoint=$(control 'Latest checkpoint location')
     end=$(($(number "$checkpoint") + 1))
   else
+    drop_missed_timelines
     : >"$run/recovery.log"
     start_standby -c primary_conninfo= -c lc_messages=C 2> >(tee "$run/recovery.log" >&2)
     await_progress 3600 "the local WAL to be applied" recovery_work recovered
@@ -564,9 +598,7 @@ find_end() {
     finish INT
     end=$position
   fi
-  timeline=$(control "Latest checkpoint's TimeLineID")
-  recovering=$(control "Min recovery ending loc's timeline")
-  ((recovering <= timeline)) || timeline=$recovering
+  timeline=$(control_timeline)
 }
 
 # ancestry TIMELINE prints the primary's list of the timelines that precede one, and where each ended.
@@ -605,10 +637,8 @@ rewind() {
 #   own_history, shared_history   the history file of that timeline on the member, and on the primary if it has one
 #   primary_timeline, primary_history, primary_start, primary_end
 rejoin_action() {
-  local ancestor switch fork=
-  while read -r ancestor switch _; do
-    [ "$ancestor" != "$timeline" ] || fork=$(number "$switch")
-  done <<<"$primary_history"
+  local fork
+  fork=$(fork_of "$timeline" "$primary_history")
 
   if ((timeline == primary_timeline)); then
     fork=$primary_end

@@ -15,6 +15,9 @@ has_role() {
   [ "$role" = "$1" ]
 }
 
+# is_excluding succeeds on a primary that must refuse some members, and therefore also the account that they all share.
+is_excluding() { [ -e "$run/excluded" ]; }
+
 # await SECONDS WHAT COMMAND... is retry, but exits if the time runs out.
 await() { retry "$1" "${@:3}" || die "timed out after $1s waiting for $2"; }
 

@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// Account is the database account with which the members replicate.
+// Account is the database account that all members share.
 const Account = "supd_replication"
 
 // Env holds variables as NAME=VALUE.
@@ -65,8 +65,11 @@ type Call struct {
 	// RunDir is the Program's scratch directory. A restart in place preserves it, and every other start empties it.
 	RunDir   string
 	Replicas Replicas
+	// Admission is empty in a concurrent command.
+	Admission Admission
 
-	resident bool
+	resident      bool
+	cannotExclude bool
 	// shared and store are nil in a concurrent command.
 	shared *sharedState
 	store  *store

@@ -117,6 +117,8 @@ func (m *manager) run(ctx context.Context, request wire.Request, from caller) in
 func runForCaller(ctx context.Context, call *Call, command Command) error {
 	if call.isFromDaemon() {
 		call.shared.Replicas = call.Replicas
+		call.shared.Members = addMembers(call.shared.Members, call.Env.Get("SUP_MEMBER_ORDINALS"))
+		call.Admission.Members = call.shared.Members
 		call.shared.Weakened.acknowledge(call.Env)
 	}
 	if err := call.noteLineage(); err != nil {
@@ -151,6 +153,9 @@ func (m *manager) serialize(ctx context.Context, call *Call, from caller, work f
 		return err
 	}
 	call.shared, call.store = &m.store.state.Shared, &m.store
+	if err := call.loadAdmission(); err != nil {
+		return err
+	}
 	defer m.watchCancellation(ctx)()
 
 	err = work()

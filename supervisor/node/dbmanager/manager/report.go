@@ -74,6 +74,12 @@ func (c *Call) PublishWithoutRepairs(report Report) error {
 		report.Add("notice", "no-manager")
 	}
 
+	_, daemonExcludes := c.Env.Lookup("SUP_EXCLUDED")
+	onlyRefuses := len(report) == 1 && strings.HasPrefix(report[0], "refusing=")
+	if daemonExcludes && !onlyRefuses && !c.cannotExclude {
+		report = slices.Insert(report, 0, "excludes=true")
+	}
+
 	if len(c.outsiders) > 0 {
 		report.Add("weakened", "outside-replica:"+strings.Join(c.outsiders, ","))
 	}

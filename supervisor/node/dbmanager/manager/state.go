@@ -39,6 +39,8 @@ type sharedState struct {
 	PromotedAt time.Duration `json:"promotedAt"`
 	// Replicas is what supd's last command has said.
 	Replicas Replicas `json:"replicas"`
+	// Members is Admission.Members.
+	Members []string `json:"members"`
 	// Unmanaged measures how long the status command has been running without the resident process.
 	Unmanaged Timer `json:"unmanaged"`
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"supd/supervisor/node/dbmanager/manager"
@@ -23,7 +24,7 @@ func (m *member) readOwnObjects(ctx context.Context) (ownObjects, error) {
 	const withoutWaiting = "SET STATEMENT lock_wait_timeout = 0, max_statement_time = 0.5 FOR "
 	results, err := m.ask(ctx,
 		withoutWaiting+`SELECT MD5(IFNULL(GROUP_CONCAT(user, host, priv ORDER BY user, host), '')) AS accounts
-  FROM mysql.global_priv WHERE user IN ('`+adminAccount+`', '`+manager.Account+`')`,
+  FROM mysql.global_priv WHERE user IN ('`+adminAccount+`', '`+manager.Account+`') OR user RLIKE '`+manager.OwnAccountPattern+`'`,
 		withoutWaiting+`SELECT MD5(IFNULL(GROUP_CONCAT(item ORDER BY item), '')) AS extras FROM (
   SELECT MD5(CONCAT(user, host, priv)) item FROM mysql.global_priv WHERE user RLIKE '^`+extraAccounts+`$'
   UNION SELECT MD5(body) FROM mysql.proc WHERE db = 'mysql' AND name IN ('supd_backup', 'supd_backup_size')) items`,
@@ -73,9 +74,16 @@ func (m *member) readStatements(name string) ([]string, error) {
 // accountsFile has the statements that create supd's accounts.
 const accountsFile = "own-accounts.sql"
 
+// accountStatements returns the statements of accountsFile. The next admit completes them.
+func (m *member) accountStatements() ([]string, error) {
+	m.server.Admitted = nil
+	statements, err := m.readStatements(accountsFile)
+	return append([]string{fmt.Sprint("SET @supd_excluding = ", !m.Admission.AdmitsShared())}, statements...), err
+}
+
 // restoreAccounts uses the session, which keeps its privileges for as long as it is connected.
 func (m *member) restoreAccounts(ctx context.Context) error {
-	statements, err := m.readStatements(accountsFile)
+	statements, err := m.accountStatements()
 	if err != nil {
 		return err
 	}
@@ -92,7 +100,7 @@ func (m *member) restoreAccounts(ctx context.Context) error {
 
 // restoreAsRoot works only while root has the password in the member's variables, or needs none.
 func (m *member) restoreAsRoot(ctx context.Context) error {
-	statements, statementsErr := m.readStatements(accountsFile)
+	statements, statementsErr := m.accountStatements()
 	password, passwordErr := m.rootPassword()
 	if err := errors.Join(statementsErr, passwordErr); err != nil {
 		return err

@@ -30,8 +30,10 @@ const (
 
 // dump is a connection through which a client replicates.
 type dump struct {
-	id, user, host string
-	port           int64
+	id, host string
+	port     int64
+	// isAdmitted means that the client has the account of a member that may acknowledge commits.
+	isAdmitted bool
 }
 
 // sessions describes the sessions of a primary.
@@ -42,11 +44,11 @@ type sessions struct {
 	awaitsLock, awaitsSpace bool
 }
 
-func parseSessions(rows []row) (s sessions) {
+func parseSessions(rows []row, admitted []string) (s sessions) {
 	for _, session := range rows {
 		switch state := session["state"]; {
 		case session["command"] == dumpCommand:
-			d := dump{id: session["id"], user: session["user"], host: session["host"]}
+			d := dump{id: session["id"], host: session["host"], isAdmitted: slices.Contains(admitted, session["user"])}
 			if colon := strings.LastIndex(d.host, ":"); colon >= 0 {
 				d.host, d.port = d.host[:colon], number(d.host[colon+1:])
 			}
@@ -66,7 +68,7 @@ func parseSessions(rows []row) (s sessions) {
 	return s
 }
 
-// dumpLinks describes the TCP connections of the clients that stream with the members' account.
+// dumpLinks describes the TCP connections of the clients that stream with the members' accounts.
 type dumpLinks struct {
 	// answering counts those of the connected clients that TCP reaches without much delay.
 	connected, answering int
@@ -88,7 +90,7 @@ func classifyDumps(dumps []dump, sockets string, port int64) (links dumpLinks) {
 		if len(fields) < 7 || !strings.HasSuffix(fields[1], ownPort) || fields[3] != established {
 			continue
 		}
-		client, found := xslices.Find(dumps, func(d dump) bool { return d.user == manager.Account && strings.HasSuffix(fields[2], suffix(d.port)) })
+		client, found := xslices.Find(dumps, func(d dump) bool { return d.isAdmitted && strings.HasSuffix(fields[2], suffix(d.port)) })
 		retries, err := strconv.ParseUint(fields[6], 16, 32)
 
 		switch {
@@ -105,7 +107,7 @@ func classifyDumps(dumps []dump, sockets string, port int64) (links dumpLinks) {
 	return links
 }
 
-// replicaCount describes the clients that stream with the members' account.
+// replicaCount describes the clients that stream with the members' accounts.
 type replicaCount struct {
 	// streaming counts the members that stream, and registered those that have announced their addresses.
 	streaming, registered int
@@ -141,7 +143,7 @@ func (c replicaCount) mayAcknowledge(connections int64) int64 {
 // suspects returns the IDs and the hosts of the connections that may belong to clients outside the set. It names a member's address
 // only if there is no other.
 func suspects(dumps []dump, count replicaCount, members manager.Replicas) (ids string, hosts []string) {
-	dumps = xslices.Filter(dumps, func(d dump) bool { return d.user != manager.Account || count.surplus > 0 })
+	dumps = xslices.Filter(dumps, func(d dump) bool { return !d.isAdmitted || count.surplus > 0 })
 	ids = strings.Join(xslices.Map(dumps, func(d dump) string { return d.id }), ",")
 
 	hosts = xslices.Map(dumps, func(d dump) string { return d.host })

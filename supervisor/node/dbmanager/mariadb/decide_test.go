@@ -236,7 +236,7 @@ func TestUnreachableReplicasAreFoundInTheKernelsTable(t *testing.T) {
 		columns("command=Binlog~Dump user=report id=12 host=x:19"),
 		columns("state=Waiting~for~semi-sync~ACK~from~slave query_id=100"), columns("state=Waiting~for~semi-sync~ACK query_id=99"),
 		columns("state=Waiting~for~backup~lock user=supd_admin"), columns("state=Waiting~for~someone~to~free~space is_select=0"),
-	})
+	}, []string{manager.Account})
 	expect(t, "sessions", fmt.Sprint(active.waitingCommit, " ", active.awaitsLock, active.awaitsSpace), "99 false true")
 
 	const sockets = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt

@@ -12,7 +12,7 @@ import (
 // last resort, because it makes commits fail instead of wait, and cannot be set behind a waiting commit.
 
 // closedGate precedes the user's init_connect. The server skips it for accounts with CONNECTION ADMIN or SUPER, which include the
-// members' account.
+// members' accounts.
 const closedGate = "IF EXISTS (SELECT 1 FROM information_schema.USER_PRIVILEGES WHERE privilege_type = 'REPLICATION SLAVE'" +
 	" AND REPLACE(grantee, CHAR(39), '') = CURRENT_USER()) THEN SIGNAL SQLSTATE '08004'" +
 	" SET MESSAGE_TEXT = 'supd admits no other replica until a member acknowledges the commits'; END IF;"
@@ -93,7 +93,7 @@ func (m *member) findOutsiders(ctx context.Context, active sessions, members rep
 	}
 
 	// A member can connect or disconnect between two statements.
-	const own = " FROM information_schema.PROCESSLIST WHERE user = '" + manager.Account + "' AND command IN ('" + dumpCommand + "', 'Killed')"
+	own := " FROM information_schema.PROCESSLIST WHERE " + isOneOf(m.Admission.All(manager.Account)) + " AND command IN ('" + dumpCommand + "', 'Killed')"
 	counts, err := m.query(ctx, "SELECT COUNT(*) AS earlier"+own, counters("rpl_semi_sync_master_clients"), "SELECT COUNT(*) AS later"+own)
 	if err != nil {
 		return nil, err

@@ -47,6 +47,9 @@ type serverState struct {
 	// MaxConnections is the user's value while supd has raised it, or 0.
 	MaxConnections int64 `json:"maxConnections"`
 
+	// Admitted lists the accounts that admit has last left able to replicate.
+	Admitted []string `json:"admitted"`
+
 	Accounts     watchedDigest `json:"accounts"`
 	Extras       watchedDigest `json:"extras"`
 	LostIdentity manager.Timer `json:"identity"`

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"supd/supervisor/node/dbmanager/manager"
 )
@@ -21,7 +22,8 @@ func (m *member) follow(ctx context.Context) error {
 	ip, port := m.Primary()
 	primary := ip + ":" + port
 	l, err := m.readLink(ctx)
-	if err != nil || (role == manager.Replica && l.source() == primary && l.isStreaming()) {
+	hasSameLink := l.source() == primary && l["Master_User"] == m.Identity(manager.Account)
+	if err != nil || (role == manager.Replica && hasSameLink && l.isStreaming()) {
 		return err
 	}
 
@@ -52,6 +54,9 @@ func (m *member) detach(ctx context.Context) error {
 }
 
 func (m *member) promote(ctx context.Context) error {
+	if err := m.SaveExclusions(); err != nil {
+		return err
+	}
 	role, err := m.Role()
 	if err != nil {
 		return err
@@ -75,6 +80,9 @@ func (m *member) promote(ctx context.Context) error {
 		return err
 	}
 	if err := m.restoreSettings(ctx, role, variables); err != nil {
+		return err
+	}
+	if err := m.admit(ctx, 2*time.Second); err != nil {
 		return err
 	}
 	return m.acceptWrites(ctx, role)

@@ -23,7 +23,7 @@ const sessionsQuery = `SELECT id, user, host, command, state, query_id, IFNULL(i
 
 func (m *member) readSessions(ctx context.Context) (sessions, error) {
 	rows, err := m.rows(ctx, sessionsQuery)
-	return parseSessions(rows), err
+	return parseSessions(rows, m.Admission.All(manager.Account)), err
 }
 
 func (m *member) loggedGTIDs(ctx context.Context) (string, error) {

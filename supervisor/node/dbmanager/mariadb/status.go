@@ -84,6 +84,7 @@ func (m *member) status(ctx context.Context) error {
 	if err := m.restoreSettings(ctx, role, variables); err != nil {
 		return err
 	}
+	m.Tolerate(m.admit(ctx, time.Second/2), "the next check tries again")
 
 	var details manager.Report
 	switch role {

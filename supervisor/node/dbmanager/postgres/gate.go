@@ -14,7 +14,7 @@ func (m *member) tend(ctx context.Context) error {
 		return err
 	}
 
-	result, _, err := m.observe(ctx, withStandbys(m.Replicas)+" SELECT pg_current_wal_flush_lsn() - '0/0' AS position, "+gateColumns)
+	result, _, err := m.observe(ctx, withStandbys(m.Replicas, m.Admission)+" SELECT pg_current_wal_flush_lsn() - '0/0' AS position, "+gateColumns)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -40,7 +40,7 @@ func (m *member) adjustGate(ctx context.Context, seen gateFacts) error {
 	case m.GateMayOpen(pace != stalled) || !waits:
 		err = m.setGate(ctx, "")
 	default:
-		err = m.setGate(ctx, closedGate)
+		err = m.setGate(ctx, closedGateOf(m.Admission))
 	}
 
 	isMarked := m.has(outsideMark)
@@ -53,7 +53,7 @@ func (m *member) adjustGate(ctx context.Context, seen gateFacts) error {
 	return err
 }
 
-// setGate closes the gate with closedGate, and opens it with the empty string.
+// setGate closes the gate with closedGateOf, and opens it with the empty string.
 func (m *member) setGate(ctx context.Context, setting string) error {
 	if current, err := manager.ReadText(m.Path(gateConf)); err != nil || current == setting {
 		return err

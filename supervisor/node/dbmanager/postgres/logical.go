@@ -78,7 +78,7 @@ const createBarrier = "SELECT pg_create_physical_replication_slot('" + barrierSl
 func (m *member) consumersQuery() string {
 	return `WITH replicas AS (
     SELECT slot_name, xmin FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid AND ` + isMemberSlot + `
-    WHERE application_name = '` + standbyName + `' AND state = 'streaming'
+    WHERE ` + hasAdmittedName(m.Admission) + ` AND state = 'streaming'
   ), slots AS (SELECT * FROM pg_replication_slots WHERE NOT temporary AND NOT starts_with(slot_name, '` + slotPrefix + `'))
   SELECT (SELECT string_agg(slot_name, ',' ORDER BY slot_name) FROM replicas) AS streaming_slots,
     EXISTS (SELECT FROM replicas WHERE slot_name IS NULL) AS has_slotless,

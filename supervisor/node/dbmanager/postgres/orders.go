@@ -127,7 +127,7 @@ func (m *member) conninfo() string {
 		text += fmt.Sprintf(" hostaddr=%s host=%s sslmode=verify-full sslrootcert=%s/ca.crt sslcert=%s",
 			ip, primaryName(m.Env), certificates, m.Path("no-certificate"))
 	}
-	return text + " dbname=postgres application_name=" + standbyName + " options='-c wal_sender_timeout=5s'"
+	return text + " dbname=postgres application_name=" + m.Identity(standbyName) + " options='-c wal_sender_timeout=5s'"
 }
 
 // followsPrimary is false if the variables name a primary that the replica does not follow yet.
@@ -203,7 +203,10 @@ func (m *member) detach(ctx context.Context) error {
 }
 
 func (m *member) promote(ctx context.Context) error {
-	standbys := quorum
+	if err := m.SaveExclusions(); err != nil {
+		return err
+	}
+	standbys := quorumOf(m.Admission)
 	if !m.Synchronous() {
 		standbys, m.state.Asynchronous = "", true
 	}
@@ -211,6 +214,9 @@ func (m *member) promote(ctx context.Context) error {
 		return err
 	}
 	if err := m.expect(ctx, manager.Primary, "synchronous_standby_names", standbys); err != nil {
+		return err
+	}
+	if err := m.awaitExclusions(ctx); err != nil {
 		return err
 	}
 

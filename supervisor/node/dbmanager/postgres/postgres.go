@@ -70,6 +70,9 @@ func New() manager.Database {
 			if err != nil {
 				return err
 			}
+			if manager.Exists(call.Path(fixedStandbys)) {
+				call.AdmitOnlyShared()
+			}
 			return run(&member{Call: call, driver: d, data: data}, ctx)
 		}
 	}

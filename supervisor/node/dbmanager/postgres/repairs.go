@@ -11,7 +11,7 @@ import (
 // waitsForReplicas is false only for a primary that commits alone.
 func (m *member) waitsForReplicas() (bool, error) {
 	settings, err := manager.ReadText(m.Path(roleConf))
-	return strings.Contains(settings, quorum), err
+	return strings.Contains(settings, anyOne), err
 }
 
 // restoreSettings takes the result of weakenedSettings. It undoes ALTER SYSTEM and overrides the user's files, unless the

@@ -9,12 +9,11 @@ import (
 )
 
 const (
-	// standbyName is the name under which all replicas connect, so scaling changes no setting. A backup or a rejoining member has
-	// another name, and never acknowledges a commit.
+	// standbyName is the replicas' shared identity. A backup or a rejoining member has another name, and never acknowledges a commit.
 	standbyName = "supd_replica"
-	quorum      = "ANY 1 (" + standbyName + ")"
-	// closedGate requires more acknowledgements than the server can get.
-	closedGate = "synchronous_standby_names = 'ANY 1000000 (" + standbyName + ")'"
+	anyOne      = "ANY 1 "
+	// quorum is the value of synchronous_standby_names on a standby.
+	quorum = anyOne + "(" + standbyName + ")"
 
 	// localAccount is a superuser without a password. Only the server's own operating system user can log in as this role.
 	localAccount = "supd_local"
@@ -52,8 +51,7 @@ func (m *member) weakenedSettings() string {
     UNION ALL SELECT name, lower(setting), sourcefile FROM pg_file_settings WHERE name = 'synchronous_commit' AND applied
       AND EXISTS (SELECT FROM pg_settings WHERE name = 'synchronous_commit' AND source ~ 'user|database|global')) settings
   WHERE CASE name
-    WHEN 'synchronous_standby_names' THEN setting <> '` + quorum + `'
-      AND sourcefile NOT IN (` + literal(m.Path(roleConf)) + `, ` + literal(m.Path(gateConf)) + `)
+    WHEN 'synchronous_standby_names' THEN sourcefile NOT IN (` + literal(m.Path(roleConf)) + `, ` + literal(m.Path(gateConf)) + `)
     WHEN 'synchronous_commit' THEN setting NOT IN ('on', 'true', 'yes', '1', 'remote_apply')
     WHEN 'fsync' THEN setting <> 'on'
     WHEN 'primary_conninfo' THEN sourcefile LIKE '%/postgresql.auto.conf'
@@ -75,9 +73,9 @@ const allowedConnections = `current_setting('max_connections')::int - current_se
 const freeConnections = `SELECT ` + allowedConnections + ` - count(*)
   FROM pg_stat_activity WHERE backend_type = 'client backend' AND application_name <> 'supd'`
 
-// withStandbys defines the clients whose name lets them acknowledge commits, including logical ones. The server ignores the
-// case of that name. A session that has outlived its role has no usename.
-func withStandbys(replicas manager.Replicas) string {
+// withStandbys defines the clients whose name lets them acknowledge commits, including logical ones. A session that has
+// outlived its role has no usename. A connection that lingers has the same identity as the one that has replaced it.
+func withStandbys(replicas manager.Replicas, admitted manager.Admission) string {
 	// A member has no slot until it could create one, and never with the scripts of release c4f07b1. mayLackSlot is true for a
 	// client that can be such a member: the set has enough replicas, and one of them has that address or has no slot on the primary.
 	mayLackSlot := "true"
@@ -89,9 +87,10 @@ func withStandbys(replicas manager.Replicas) string {
 	}
 
 	return `WITH standbys AS (SELECT state, flush_lsn, coalesce(host(client_addr), 'localhost') AS address,
+    coalesce(nullif(lower(application_name), '` + standbyName + `'), pid::text) AS identity,
     (coalesce(usename = '` + manager.Account + `', true) AND (slot_name IS NOT NULL OR ` + mayLackSlot + `)) IS TRUE AS is_member
   FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid AND ` + isMemberSlot + `
-  WHERE lower(application_name) = '` + standbyName + `' AND state NOT IN ('startup', 'backup'))`
+  WHERE ` + hasAdmittedName(admitted) + ` AND state NOT IN ('startup', 'backup'))`
 }
 
 // gateColumns are the columns of parseGate, except for the position. They require withStandbys.
@@ -145,9 +144,9 @@ const unreplicatedWrites = "SET synchronous_commit = local; SET default_transact
 
 // primaryQuery has the columns of parsePrimary.
 func (m *member) primaryQuery() string {
-	return withStandbys(m.Replicas) + ` SELECT pg_is_in_recovery() AS recovering,
+	return withStandbys(m.Replicas, m.Admission) + ` SELECT pg_is_in_recovery() AS recovering,
   CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END - '0/0' AS position,
-  (SELECT count(*) FROM standbys WHERE is_member AND state = 'streaming') AS replicas,
+  (SELECT count(DISTINCT identity) FROM standbys WHERE is_member AND state = 'streaming') AS replicas,
   ` + m.newlyWeakenedSettings() + ` AS weakened, (` + freeConnections + `) AS free, (` + blockedCommits + `) AS blocked,
   (` + slowCommit + `) AS slow_commit, (` + primaryNotice + `) AS notice,
   EXISTS (SELECT FROM pg_replication_slots WHERE ` + m.isObsoleteSlot() + `) AS has_obsolete_slot,

@@ -77,6 +77,7 @@ func (m *member) repairPrimary(ctx context.Context, seen primaryFacts, plan prim
 	if err := m.restoreSettings(ctx, manager.Primary, seen.weakened); err != nil {
 		return err
 	}
+	m.Tolerate(m.admitNewMembers(), "cannot add a new member to synchronous_standby_names")
 	if plan.restoreDatabase {
 		m.restoreDatabase(ctx, seen.databaseRepair)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"time"
 
 	"supd/supervisor/node/dbmanager/manager"
@@ -19,7 +20,7 @@ func (m *member) restoreAccount(ctx context.Context) bool {
 		return false
 	}
 
-	define := m.named("ACL", append([]string{"SETUSER"}, m.setup.accountRules...)...)
+	define := m.named("ACL", slices.Concat([]string{"SETUSER"}, m.setup.accountRules, sharedRules(m.Admission))...)
 	answer, err := manager.AskOnce(ctx, m.dialAs("default", m.setup.defaultPassword), accountLimit, define)
 	if err = cmp.Or(err, answer.err); err != nil {
 		m.Say("cannot restore the user %s: %v", manager.Account, err)

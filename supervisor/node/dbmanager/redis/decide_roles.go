@@ -135,8 +135,8 @@ func primaryRepairs(current settings, required int64, appendfsync string) []sett
 	return append(repairs, current.appendfsyncRepair(appendfsync)...)
 }
 
-func replicaRepairs(current settings, password, appendfsync string) []setting {
-	repairs := current.differing(setting{"replica-read-only", "yes"}, setting{"masteruser", manager.Account}, setting{"masterauth", password})
+func replicaRepairs(current settings, user, password, appendfsync string) []setting {
+	repairs := current.differing(setting{"replica-read-only", "yes"}, setting{"masteruser", user}, setting{"masterauth", password})
 	return append(repairs, current.appendfsyncRepair(appendfsync)...)
 }
 
@@ -167,7 +167,7 @@ func describeSavedReplica(seen info) (report manager.Report) {
 }
 
 func usersNotice(users, known []string) string {
-	if slices.ContainsFunc(users, func(user string) bool { return !slices.Contains(known, user) }) {
+	if slices.ContainsFunc(users, func(user string) bool { return !slices.Contains(known, user) && !manager.IsOwnAccount(user) }) {
 		return "acl"
 	}
 	return ""

@@ -130,7 +130,7 @@ func TestWeakenedSettingsAreRestored(t *testing.T) {
 	expect(t, "primary that commits alone", len(primaryRepairs(primary, 0, "always")), 0)
 
 	replica := settings{"replica-read-only": "no", "masteruser": manager.Account, "masterauth": "other", "appendfsync": "always"}
-	expect(t, "replica", fmt.Sprint(replicaRepairs(replica, "own", "everysec")), "[{replica-read-only yes} {masterauth own}]")
+	expect(t, "replica", fmt.Sprint(replicaRepairs(replica, manager.Account, "own", "everysec")), "[{replica-read-only yes} {masterauth own}]")
 }
 
 func TestAReplicaHasNoPositionUntilItHasSavedItsData(t *testing.T) {

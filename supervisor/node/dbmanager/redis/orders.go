@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,7 +88,10 @@ func (m *member) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := m.saveRole(manager.Replica, directives...); err != nil {
+	if err := m.changeUser(ctx); err != nil {
+		return err
+	}
+	if err := m.saveRole(manager.Replica, append(directives, "masteruser "+m.Identity(manager.Account))...); err != nil {
 		return err
 	}
 
@@ -99,20 +103,49 @@ func (m *member) follow(ctx context.Context) error {
 	return err
 }
 
+// changeUser gives the server the user for its next connection. It detaches a server that is connected as another one.
+func (m *member) changeUser(ctx context.Context) error {
+	user := m.Identity(manager.Account)
+	earlier, userErr := m.replicationUser()
+	role, roleErr := m.Role()
+	if err := errors.Join(userErr, roleErr); err != nil {
+		return err
+	}
+	if role == manager.Replica && earlier != user {
+		if err := m.detach(ctx); err != nil {
+			return err
+		}
+	}
+	return m.configure(ctx, "masteruser", user)
+}
+
+// replicationUser returns the user that follow has chosen.
+func (m *member) replicationUser() (string, error) {
+	user, err := m.directive("masteruser")
+	return cmp.Or(strings.Join(user, ""), manager.Account), err
+}
+
 // detach makes the server replicate from a port that cannot exist. That keeps it read-only, and preserves its offset.
 func (m *member) detach(ctx context.Context) error {
 	nowhere := []string{m.Env.Get("SUP_IP"), "0"}
-	if err := m.saveRole(manager.Detached, "replicaof "+strings.Join(nowhere, " ")); err != nil {
+	user, err := m.replicationUser()
+	if err != nil {
+		return err
+	}
+	if err := m.saveRole(manager.Detached, "replicaof "+strings.Join(nowhere, " "), "masteruser "+user); err != nil {
 		return err
 	}
 	if err := m.awaitLoad(ctx); err != nil {
 		return err
 	}
-	_, err := m.run(ctx, "REPLICAOF", nowhere...)
+	_, err = m.run(ctx, "REPLICAOF", nowhere...)
 	return err
 }
 
 func (m *member) promote(ctx context.Context) error {
+	if err := m.SaveExclusions(); err != nil {
+		return err
+	}
 	var required int64
 	if m.Synchronous() {
 		required = 1
@@ -126,7 +159,10 @@ func (m *member) promote(ctx context.Context) error {
 	} else if role != manager.Primary {
 		m.BeginGrace()
 	}
-	if err := m.saveRole(manager.Primary, fmt.Sprint(minReplicas, " ", required)); err != nil {
+	if err := m.savePrimaryRole(required); err != nil {
+		return err
+	}
+	if err := m.admit(ctx, required); err != nil {
 		return err
 	}
 	if err := m.configure(ctx, minReplicas, fmt.Sprint(required), "repl-timeout", m.setup.copyTimeout); err != nil {

@@ -21,6 +21,9 @@ import (
 type serverState struct {
 	// Account is a digest of the definition of supd's account.
 	Account string `json:"account"`
+	// Admitted lists the users that admit has last left able to replicate, and OwnUsers is the digest of ownUsers after that.
+	Admitted []string `json:"admitted"`
+	OwnUsers string   `json:"ownUsers"`
 }
 
 // driver holds what outlives a command. Only serial commands use server.
@@ -48,6 +51,9 @@ func New() manager.Database {
 			}
 			if err != nil {
 				return err
+			}
+			if !setup.has("ACL") {
+				call.AdmitOnlyShared()
 			}
 			return run(&member{Call: call, driver: d, setup: setup}, ctx)
 		}

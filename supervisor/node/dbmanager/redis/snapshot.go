@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/manager"
 )
 
 // patience limits each silence of the server. While it prepares a snapshot, it sends a line break every second.
@@ -43,7 +44,7 @@ func Snapshot(ctx context.Context, call *archive.Call) error {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 
 	s := session{conn: conn, replies: bufio.NewReaderSize(patientReader{conn}, 256<<10)}
-	memory, err := s.introduce(user, call.Getenv("REDISCLI_AUTH"), info)
+	memory, err := s.introduce(user, call.Getenv("REDISCLI_AUTH"), call.Getenv("SUP_ORDINAL"), info)
 	if err != nil {
 		return fmt.Errorf("cannot query the server: %w", err)
 	}
@@ -94,18 +95,41 @@ func (s session) readLine() (line string, err error) {
 
 // introduce logs in as a replica that needs only a snapshot. It returns the size of the data in memory, or 0 if that is unknown.
 // The server may refuse any of these commands, because only its reply to SYNC decides.
-func (s session) introduce(user, password, info string) (memory int64, err error) {
-	commands := [][]string{{"REPLCONF", "capa", "eof"}, {"REPLCONF", "rdb-only", "1"}, {"REPLCONF", "version", anyVersion}}
-	if password != "" && user != "" {
-		commands = append([][]string{{"AUTH", user, password}}, commands...)
-	} else if password != "" {
-		commands = append([][]string{{"AUTH", password}}, commands...)
+func (s session) introduce(user, password, ordinal, info string) (memory int64, err error) {
+	if err := s.login(user, password); err != nil {
+		return 0, err
 	}
-	for _, command := range commands {
-		if _, err := s.ask(command...); err != nil {
+	if memory, err = s.datasetSize(info); err != nil {
+		return 0, err
+	}
+
+	// During an exclusion, the shared user may not replicate. It stays logged in if the member has no user of its own.
+	if user == manager.Account {
+		if err := s.login(manager.OwnIdentity(user, ordinal), password); err != nil {
 			return 0, err
 		}
 	}
+	for _, option := range [][2]string{{"capa", "eof"}, {"rdb-only", "1"}, {"version", anyVersion}} {
+		if _, err := s.ask("REPLCONF", option[0], option[1]); err != nil {
+			return 0, err
+		}
+	}
+	return memory, nil
+}
+
+// login ignores a refusal.
+func (s session) login(user, password string) (err error) {
+	switch {
+	case password == "":
+	case user == "":
+		_, err = s.ask("AUTH", password)
+	default:
+		_, err = s.ask("AUTH", user, password)
+	}
+	return err
+}
+
+func (s session) datasetSize(info string) (int64, error) {
 	if info == "" {
 		return 0, nil
 	}

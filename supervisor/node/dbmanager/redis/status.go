@@ -115,6 +115,7 @@ func (m *member) describePrimary(ctx context.Context, seen info, current setting
 	if err := m.guardReplicas(ctx, seen, required); err != nil {
 		return nil, err
 	}
+	m.Tolerate(m.admit(ctx, required), "cannot update the users of the replicas")
 
 	if current.minReplicas()%gateSurcharge < required {
 		current[minReplicas] = strconv.FormatInt(required, 10)
@@ -169,13 +170,17 @@ func (m *member) describeReplica(ctx context.Context, seen info, current setting
 	if err != nil {
 		return nil, err
 	}
+	user, err := m.replicationUser()
+	if err != nil {
+		return nil, err
+	}
 	if seen, err = m.connectToPrimary(ctx, seen); err != nil {
 		return nil, err
 	}
 	if err := m.adjustTimeout(ctx, seen, current); err != nil {
 		return nil, err
 	}
-	if err := m.restore(ctx, replicaRepairs(current, password, m.setup.appendfsync)...); err != nil {
+	if err := m.restore(ctx, replicaRepairs(current, user, password, m.setup.appendfsync)...); err != nil {
 		return nil, err
 	}
 	if seen.isCopying() {

@@ -90,7 +90,7 @@ postgres)
   chmod a-w "$rules"
   kill -HUP "${pids[0]}"
   eventually prints refusing=password run 0 status
-  eventually prints 'ANY 1 (supd_replica)' client 0 'SHOW synchronous_standby_names'
+  eventually prints 'ANY 1 (supd_replica, supd_replica_0, supd_replica_1, supd_replica_2)' client 0 'SHOW synchronous_standby_names'
   chmod u+w "$rules"
   sed -i '/^local all all reject/d' "$rules"
   kill -HUP "${pids[0]}"

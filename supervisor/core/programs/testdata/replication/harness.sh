@@ -7,7 +7,7 @@
 set -euo pipefail
 image=$1 port=$2 network=$3 top=$PWD
 password="it's a \\ \"secret\": #1"
-primary=0 sync=false acknowledged=0
+primary=0 sync=false acknowledged=0 members='0 1 2' excluded='' own_identity=true
 pids=() epochs=() epoch=0 arguments=()
 versions=/usr/lib/postgresql # where the members find PostgreSQL
 path=/usr/sbin:/usr/bin
@@ -44,7 +44,8 @@ eventually() {
 
 # become N COMMAND... replaces the shell with a command that has the member's environment.
 become() {
-  local m=$top/$1 tls=()
+  local m=$top/$1 tls=() identity=$own_identity
+  if has_old_scripts "$primary"; then identity=false; fi
   if has_tls "$1"; then
     tls=("SUP_TLS_DIR=$m/tls" SUP_TLS_REQUIRED=false SUP_SERVICE_FQDN=db "SUP_PORT_REDIS_TLS=$tls_port")
     if requires_tls "$1"; then tls[1]=SUP_TLS_REQUIRED=true; fi
@@ -58,6 +59,7 @@ become() {
     "SUP_PORT_POSTGRES=$port" "PGDATA=$m/var/lib/postgresql/data" POSTGRES_PASSWORD=app "POSTGRES_INITDB_ARGS=--no-sync --wal-segsize=1" \
     "SUP_PORT_MYSQL=$port" "MYSQL_HOME=$m/opt/supd-program/run" "MYSQL_UNIX_PORT=$m/run/mysqld/mysqld.sock" MYSQL_ROOT_PASSWORD=root \
     MYSQL_DATABASE=app MYSQL_USER=app MYSQL_PASSWORD=app MYSQL_INITDB_SKIP_TZINFO=1 "SUP_PORT_REDIS=$port" "${tls[@]}" \
+    "SUP_MEMBER_ORDINALS=$members" "SUP_EXCLUDED=$excluded" "SUP_OWN_IDENTITY=$identity" \
     ${listed+"SUP_REPLICA_IPS=$listed"} "${@:2}" # as with an older daemon, it is unset unless a scenario lists the replicas
 }
 run() { (become "$1" program-replication "$2") 2> >(tee -a "$top/$1/log" >&2); }
@@ -77,6 +79,7 @@ expire() {
 # manager_of N prints the ID of the member's manager.
 manager_of() { pgrep -f "supd-db $image serve $top/$1/"; }
 
+has_old_scripts() { [[ " ${released_members-} " = *" $1 "* ]]; }
 has_tls() { [ -n "${modes[$1]:-}" ]; }
 requires_tls() { [ "${modes[$1]:-}" = required ]; }
 
@@ -103,7 +106,7 @@ prepare() {
   mkdir -p "$m"/{opt/supd-program/{bin,lib,run},run/{postgresql,mysqld},var/lib/{postgresql/data,mysql},etc/mysql/conf.d,data}
   ln -s "$top/supd-db" "$m/opt/supd-program/lib"
   deliver "$1"
-  [[ " ${released_members-} " != *" $1 "* ]] || scripts=released
+  if has_old_scripts "$1"; then scripts=released; fi
   for file in "$scripts"/*; do
     sed -E "s#(/opt/supd-program|/var/lib/(postgresql|mysql)|/run/(postgresql|mysqld)|/etc/(mysql|my\.cnf)|/docker-entrypoint-initdb)#$m&#g
       s#/usr/lib/postgresql#$versions#g

@@ -87,7 +87,7 @@ eventually has_session
 
 step "a replica connects to a primary whose connections root has used up"
 run 1 detach
-as_root 0 'KILL USER supd_replication'
+as_root 0 'KILL USER supd_replication_1'
 fill 0
 run 0 ready
 reports 0 'refusing=connections.*position'

@@ -75,7 +75,7 @@ postgres)
   step "nor does one with the members' account while they are silent, and that needs no status command"
   signal STOP 1
   start_commit
-  eventually fails prints 'ANY 1 (supd_replica)' client 0 'SHOW synchronous_standby_names'
+  eventually prints t client 0 "SELECT current_setting('synchronous_standby_names') !~ '^ANY 1 '"
   receive supd_replication "$password" supd_replica
   commit_waits || fail "an outside replica has acknowledged a commit"
   signal CONT 1
@@ -184,6 +184,7 @@ redis)
 
   step "an outside replica of a replica is welcome"
   listed=$(ip 1)
+  client 2 'CONFIG SET masteruser supd_replication' >/dev/null # only a primary has the members' own users
   client 2 "REPLICAOF $(ip 1) $port" >/dev/null
   write
   complete 2

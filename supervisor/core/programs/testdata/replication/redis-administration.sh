@@ -82,11 +82,12 @@ signal STOP 0
 signal CONT 0
 
 step "the account is restored after any change"
-for change in 'DELUSER supd_replication' 'SETUSER supd_replication -psync -sync' 'SETUSER supd_replication reset'; do
+for change in 'DELUSER supd_replication' 'SETUSER supd_replication -psync -sync' 'SETUSER supd_replication reset' \
+  'DELUSER supd_replication_1' 'SETUSER supd_replication_1 off'; do
   eventually lacks 0 weakened
   admin "ACL $change"
   admin 'CLIENT KILL TYPE replica'
-  reports 0 'position=.*weakened=accounts:supd_replication'
+  reports 0 'position=.*weakened=accounts:supd_replication[_N]*'
   eventually reports 0 replicas=1
 done
 write

@@ -51,12 +51,12 @@ end_rewrite 1
 eventually reports 1 streaming=true
 
 step "a replica whose PSYNC is refused, as by a busy primary, does not fall back to a link without acknowledgements"
-client 0 'ACL SETUSER supd_replication -psync' >/dev/null
+client 0 'ACL SETUSER supd_replication_1 -psync' >/dev/null
 client 0 'CLIENT KILL TYPE replica' >/dev/null
 eventually grep 'Retrying with SYNC' 1/log
 has_answered() { client 0 'INFO commandstats' | grep '^cmdstat_sync:'; }
 eventually has_answered
-client 0 'ACL SETUSER supd_replication +psync' >/dev/null
+client 0 'ACL SETUSER supd_replication_1 +psync' >/dev/null
 client 0 'INFO commandstats' | grep '^cmdstat_sync:calls=0,' || fail "the primary has accepted SYNC"
 acknowledges() { run 1 status && client 0 'INFO replication' | grep 'state=online,offset=[1-9]'; }
 eventually acknowledges
