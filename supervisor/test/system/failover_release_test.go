@@ -150,7 +150,12 @@ func upgradeSetsOf(t *testing.T, release string) {
 	w := newFailoverWalk(t, failoverWalkOptions{release: release})
 
 	before := w.assign(directedRound(t, "loses power", "restart", "restart", "restart"))
-	for host := 1; host <= consoleHost; host++ {
+	hosts := consoleHost
+	if release == trustingRelease {
+		w.addFifthHost()
+		hosts = fifthHost
+	}
+	for host := 1; host <= hosts; host++ {
 		w.shell.must(host, "cp -a --remove-destination "+currentInstallation+"/. /usr/local && supd upgrade")
 	}
 
@@ -169,5 +174,9 @@ func upgradeSetsOf(t *testing.T, release string) {
 	for _, mutation := range rounds {
 		w.play(directedRound(t, "loses power", mutation.actions...))
 		w.expectNoFindings()
+	}
+	if release == trustingRelease {
+		w.growToFive()
+		w.loseTwoHosts("loses power", loseHost)
 	}
 }

@@ -279,14 +279,14 @@ func (s *walkedSet) checkHealthy(ctx context.Context) error {
 		return err
 	}
 
-	complete := status.Replicas == 3 && status.ReadyReplicas == 3 && status.UpdatedReplicas == 3
+	complete := status.Replicas == s.size && status.ReadyReplicas == s.size && status.UpdatedReplicas == s.size
 	if !complete || len(status.WaitsFor) > 0 {
 		return fmt.Errorf("%d of %d members are ready, and the set waits for %v", status.ReadyReplicas, status.Replicas, status.WaitsFor)
 	}
 
 	r := status.Replication
 	streaming := xslices.Count(r.Replicas, func(replica spec.ReplicaStatus) bool { return replica.Streaming })
-	if !r.Possible || streaming < 2 || r.Requested {
+	if !r.Possible || streaming < s.size-1 || r.Requested {
 		return errors.New(describeReplication(r))
 	}
 	return nil

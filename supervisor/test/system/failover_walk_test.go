@@ -120,6 +120,8 @@ type failoverWalk struct {
 	api   *client.Client
 	clock *stallClock
 	sets  []*walkedSet
+	// size is the number of members of a healthy set.
+	size int
 	// after is the sets' failover delay.
 	after time.Duration
 	// repository is nil in a walk without an archive.
@@ -156,7 +158,7 @@ type failoverWalkOptions struct {
 func newFailoverWalk(t *testing.T, options failoverWalkOptions) *failoverWalk {
 	t.Helper()
 	useDatabaseImage(t)
-	w := &failoverWalk{t: t, lab: labtest.New(t, "failover with an administrator"), contexts: map[*walkedSet]context.Context{}}
+	w := &failoverWalk{t: t, lab: labtest.New(t, "failover with an administrator"), contexts: map[*walkedSet]context.Context{}, size: 3}
 	w.shell, w.repository = &database{t: t, lab: w.lab}, options.repository
 	if options.repository != nil {
 		seed := seedFrom(t, "SUPD_DATABASES_SEED", "SUPD_DATABASES_FOR", 1)
