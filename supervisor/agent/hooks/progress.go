@@ -19,10 +19,10 @@ const progressPeriod = 5 * time.Second
 // maxProgressRead is how many of the newest bytes of the log are searched each time.
 const maxProgressRead = 64 << 10
 
-// runWithDeadline sends a command to the keeper, which enforces its time limit. The deadline here only protects against a
-// keeper that hangs. Like the keeper's limit, it starts again whenever the command reports progress.
+// runWithDeadline sends a command to the database manager, or else to the keeper, which enforces its time limit. The deadline here only
+// protects against a keeper that hangs. Like the keeper's limit, it starts again whenever the command reports progress.
 func (hr *Runner) runWithDeadline(ctx context.Context, t commandRun) (keeper.RunResult, error) {
-	if result, answered := t.manager.Check(ctx, t.run); answered {
+	if result, answered := t.manager.Run(ctx, t.run, progressWatcher(t.progress)); answered {
 		return result, nil
 	}
 
@@ -52,6 +52,27 @@ func (hr *Runner) runWithDeadline(ctx context.Context, t commandRun) (keeper.Run
 	stop()
 	deadline.Stop()
 	return result, err
+}
+
+// progressWatcher returns a function that finds the figures in a command's output, and reports whether they have changed. It passes
+// at most one figure in each progressPeriod to use. It returns nil if use is nil.
+func progressWatcher(use func(spec.ByteProgress)) func(output []byte) bool {
+	if use == nil {
+		return nil
+	}
+
+	var scanner keeper.ProgressScanner
+	passedAt := time.Now()
+	return func(output []byte) bool {
+		if !scanner.Scan(output) {
+			return false
+		}
+		if figure, ok := spec.ParseByteProgress(scanner.Figure); ok && time.Since(passedAt) >= progressPeriod {
+			passedAt = time.Now()
+			use(figure)
+		}
+		return true
+	}
 }
 
 // followedLog reads what a command appends to its log.

@@ -86,7 +86,6 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 		c.run.Timeout = statusTimeout
 		c.output = &output
 		c.quiet = true
-		c.manager = r.Manager
 	} else {
 		c.progress = func(p spec.ByteProgress) { hr.Advanced(t, p) }
 	}
@@ -190,7 +189,7 @@ func (hr *Runner) databaseRun(r *render.Rendering, name string, command []string
 	}
 
 	return commandRun{
-		what: "the " + name + " command", log: spec.ReplicationLog, reason: spec.ReasonReplicationFailed, attempt: 1,
+		what: "the " + name + " command", log: spec.ReplicationLog, reason: spec.ReasonReplicationFailed, attempt: 1, manager: r.Manager,
 		secret: secretProcess(t, main.Name), volumes: hr.Part.VolumesWritten(main),
 		run: keeper.Run{
 			Member: hr.Part.Key.String(), Process: main.Name, Exec: x,

@@ -313,7 +313,7 @@ func (p Program) CheckLimits(ctx context.Context, k Keeper, timeout time.Duratio
 func (r runner) managerSucceeds(ctx context.Context, command string, timeout time.Duration) bool {
 	run := r.run
 	run.Env, run.Timeout = r.env.Unpack(), timeout
-	result, answered := r.manager.ask(ctx, command, run)
+	result, answered := r.manager.ask(ctx, command, run, nil)
 	return answered && result.Code == 0
 }
 

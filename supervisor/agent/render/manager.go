@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -20,8 +21,8 @@ import (
 	"supd/supervisor/sys/unixsock"
 )
 
-// Manager is the socket of a member's database manager. The checks that run each second use it instead of starting a process. The
-// zero value has no socket.
+// Manager is the socket of a member's database manager. Checks and orders use it instead of starting a shell, which would lengthen the
+// gap in a switchover. The zero value has no socket.
 type Manager struct {
 	// base is a directory that the member controls, and socket is relative to it.
 	base, socket string
@@ -36,28 +37,42 @@ func (rd Renderer) managerOf(proc spec.Process) Manager {
 	return Manager{base: rd.Scratch(spec.ProgramScratch), socket: filepath.Join(runDir, wire.Socket)}
 }
 
-// Check asks the manager for the result of a built-in check. The manager has the process's secrets already. If answered is false, the
-// keeper must run the command: it is another one, the member still runs older scripts, or its manager has failed.
-func (m Manager) Check(ctx context.Context, run keeper.Run) (result keeper.RunResult, answered bool) {
-	return m.ask(ctx, programs.ManagedCheck(run.Argv), run)
+// Run asks the manager for the result of a built-in command. The manager has the process's secrets already. If answered is false, the
+// keeper must run the command: it is another one, the member still runs older scripts, or its manager has failed. advances gets the
+// output as it arrives, and reports whether the time limit starts again. It may be nil.
+func (m Manager) Run(ctx context.Context, run keeper.Run, advances func(output []byte) bool) (result keeper.RunResult, answered bool) {
+	return m.ask(ctx, programs.ManagedCommand(run.Argv), run, advances)
 }
 
 // ask runs a command of the manager with the variables and limits of run.
-func (m Manager) ask(ctx context.Context, command string, run keeper.Run) (result keeper.RunResult, answered bool) {
+func (m Manager) ask(ctx context.Context, command string, run keeper.Run, advances func([]byte) bool) (result keeper.RunResult, answered bool) {
 	if m.socket == "" || command == "" {
 		return result, false
 	}
 
-	limited, cancel := context.WithTimeout(ctx, run.Timeout)
+	dialing, cancel := context.WithTimeout(ctx, run.Timeout)
 	defer cancel()
-	conn, err := m.dial(limited)
+	conn, err := m.dial(dialing)
 	if err != nil {
 		return result, false
 	}
+	return askOn(ctx, conn, command, run, advances)
+}
 
-	output := &firstBytes{limit: run.MaxOutput}
+// askOn closes the connection, which also cancels a command that is still running.
+func askOn(ctx context.Context, conn net.Conn, command string, run keeper.Run, advances func([]byte) bool) (result keeper.RunResult, answered bool) {
+	limited, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	deadline := time.AfterFunc(run.Timeout, func() { cancel(context.DeadlineExceeded) })
+	defer deadline.Stop()
+
+	output := &lastBytes{limit: run.MaxOutput, watch: func(output []byte) {
+		if advances != nil && advances(output) {
+			deadline.Reset(run.Timeout)
+		}
+	}}
 	code, err := wire.Ask(limited, conn, wire.Request{Command: command, Env: run.Env}, output, output)
-	if timedOut := err != nil && errors.Is(limited.Err(), context.DeadlineExceeded); timedOut {
+	if timedOut := err != nil && errors.Is(context.Cause(limited), context.DeadlineExceeded); timedOut {
 		return keeper.RunResult{Code: -1, TimedOut: true, Output: output.kept}, true
 	}
 	return keeper.RunResult{Code: code, Output: output.kept}, err == nil
@@ -87,13 +102,16 @@ func (m Manager) dial(ctx context.Context) (net.Conn, error) {
 	return unixsock.Dial(ctx, "/proc/self/fd/"+strconv.Itoa(int(file.Fd())))
 }
 
-// firstBytes is a writer that discards everything beyond its limit.
-type firstBytes struct {
+// lastBytes is a writer that keeps only the end of the output, as the keeper does. watch sees all of it.
+type lastBytes struct {
 	limit int
+	watch func([]byte)
 	kept  []byte
 }
 
-func (w *firstBytes) Write(p []byte) (int, error) {
-	w.kept = append(w.kept, p[:min(len(p), w.limit-len(w.kept))]...)
+func (w *lastBytes) Write(p []byte) (int, error) {
+	w.watch(p)
+	w.kept = append(w.kept, p...)
+	w.kept = w.kept[max(len(w.kept)-w.limit, 0):]
 	return len(p), nil
 }

@@ -10,10 +10,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"supd/supervisor/keeper"
 	"supd/supervisor/node/dbmanager/wire"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/retry"
 	"supd/supervisor/sys/unixsock"
 	"supd/supervisor/test/waittest"
 )
@@ -39,7 +42,7 @@ func listenAsManager(t *testing.T, path string) {
 	serving.Go(func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
 			_ = wire.Answer(t.Context(), conn, func(_ context.Context, request wire.Request, caller *wire.Caller) int {
-				fmt.Fprint(caller.Stdout(), request.Command+request.Env[0]+strings.Repeat("x", 1<<20))
+				fmt.Fprint(caller.Stdout(), strings.Repeat("x", 1<<20)+request.Command+request.Env[0])
 				return 3
 			}) // the caller's result shows a failure
 		}
@@ -60,12 +63,34 @@ func TestTheAgentAsksOnlyTheMembersOwnSocket(t *testing.T) {
 
 	run := keeper.Run{Timeout: waittest.Patience, MaxOutput: 10}
 	run.Argv, run.Env = []string{spec.ScriptDir + "/program-replication", "ready"}, []string{"A=\xff"}
-	if result, answered := (Manager{base: base, socket: "own"}).Check(t.Context(), run); !answered || result.Code != 3 || string(result.Output) != "readyA=\xffxx" {
-		t.Errorf("got status %d and output %.20q (answered: %t), want the manager's status and ten bytes", result.Code, result.Output, answered)
+	if result, answered := (Manager{base: base, socket: "own"}).Run(t.Context(), run, nil); !answered || result.Code != 3 || string(result.Output) != "xxreadyA=\xff" {
+		t.Errorf("got status %d and output %.20q (answered: %t), want the manager's status and its last ten bytes", result.Code, result.Output, answered)
 	}
 	for _, socket := range []string{"link", "dir/host", "hard", "file", "missing"} {
-		if _, answered := (Manager{base: base, socket: socket}).Check(t.Context(), run); answered {
+		if _, answered := (Manager{base: base, socket: socket}).Run(t.Context(), run, nil); answered {
 			t.Errorf("%s: got an answer, want the keeper to run the command", socket)
 		}
+	}
+}
+
+func TestProgressRestartsTheTimeLimitOfAnOrder(t *testing.T) {
+	t.Parallel()
+	for advances, wantTimeout := range map[bool]bool{true: false, false: true} {
+		synctest.Test(t, func(t *testing.T) {
+			agent, manager := net.Pipe()
+			go wire.Answer(t.Context(), manager, func(ctx context.Context, _ wire.Request, caller *wire.Caller) int { //nolint:errcheck // the result shows a failure
+				for range 5 {
+					retry.Pause(ctx, time.Second)
+					fmt.Fprintln(caller.Stdout(), "working")
+				}
+				return 0
+			})
+
+			limited := keeper.Run{Timeout: 2500 * time.Millisecond}
+			result, answered := askOn(t.Context(), agent, "promote", limited, func([]byte) bool { return advances })
+			if !answered || result.TimedOut != wantTimeout {
+				t.Errorf("with progress %t: got %+v (answered: %t), want a timeout: %t", advances, result, answered, wantTimeout)
+			}
+		})
 	}
 }

@@ -102,7 +102,7 @@ func (r runner) RunProbe(ctx context.Context, argv []string, timeout time.Durati
 	run.Env = r.env.Unpack()
 
 	var err error
-	res, answered := r.manager.Check(ctx, run)
+	res, answered := r.manager.Run(ctx, run, nil)
 	if !answered {
 		res, err = r.keeper.Run(ctx, run)
 	}

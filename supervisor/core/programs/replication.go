@@ -15,20 +15,23 @@ const replicationCommand = "program-replication"
 
 // IsReplicationProbe reports whether p is the resolved readiness probe of a built-in Program in a set with failover.
 func IsReplicationProbe(p *spec.Probe) bool {
-	return p != nil && ManagedCheck(p.Exec) == "ready"
+	return p != nil && ManagedCommand(p.Exec) == "ready"
 }
 
-// ManagedCheck returns the name under which supd-db runs a resolved status command or readiness probe, or "" for any other command.
-func ManagedCheck(argv []string) string {
+// managedCommands are those that the replication command only forwards to supd-db.
+var managedCommands = []string{"status", "ready", "follow", "detach", "promote", "checkpoint"}
+
+// ManagedCommand returns the name under which supd-db runs a resolved replication command or readiness probe, or "" for any other command.
+func ManagedCommand(argv []string) string {
 	isScript := len(argv) == 2 && argv[0] == spec.ScriptDir+"/"+replicationCommand
-	if !isScript || (argv[1] != "status" && argv[1] != "ready") {
+	if !isScript || !slices.Contains(managedCommands, argv[1]) {
 		return ""
 	}
 	return argv[1]
 }
 
 // ManagedRunDir returns the run directory of a process, relative to the scratch directory spec.ProgramScratch, if the replication
-// command only forwards the checks to supd-db. It returns "" if a user has edited that command or a library.
+// command only forwards managedCommands to supd-db. It returns "" if a user has edited that command or a library.
 func ManagedRunDir(proc spec.Process) string {
 	if proc.Replication == nil || RefusalFile(proc.Exec) == "" {
 		return ""

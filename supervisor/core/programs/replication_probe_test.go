@@ -42,8 +42,8 @@ func TestOnlyUneditedScriptsLetTheAgentAskTheManager(t *testing.T) {
 		}
 
 		commands := current.Replication()
-		if status, promote := programs.ManagedCheck(commands.Status), programs.ManagedCheck(commands.Promote); status != "status" || promote != "" {
-			t.Errorf("%s: got the checks %q and %q, want only status, because an order must go through the keeper", image, status, promote)
+		if promote, rejoin := programs.ManagedCommand(commands.Promote), programs.ManagedCommand(commands.Rejoin); promote != "promote" || rejoin != "" {
+			t.Errorf("%s: got the commands %q and %q, want only promote, because rejoin runs without a manager", image, promote, rejoin)
 		}
 	}
 }

@@ -88,5 +88,5 @@ func (c *Call) SaveExclusions() error {
 	if c.Admission.AdmitsShared() {
 		return Remove(c.Path(excludedFile))
 	}
-	return WriteText(c.Path(excludedFile), strings.Join(c.Admission.Excluded, " "))
+	return c.Store(excludedFile, strings.Join(c.Admission.Excluded, " "))
 }

@@ -151,5 +151,5 @@ func (c *Call) noteLineage() error {
 	if err != nil || lineage <= known {
 		return err
 	}
-	return WriteText(c.Path("archive-lineage"), lineage)
+	return c.Store("archive-lineage", lineage)
 }

@@ -42,7 +42,7 @@ func (c *Call) Role() (Role, error) {
 }
 
 // SetRole records the member's role.
-func (c *Call) SetRole(role Role) error { return WriteText(c.Path("role"), string(role)) }
+func (c *Call) SetRole(role Role) error { return c.Store("role", string(role)) }
 
 // DataDir returns the server's data directory, which its first start has recorded.
 func (c *Call) DataDir() (string, error) {
@@ -71,6 +71,11 @@ func ReadText(path string) (string, error) {
 // WriteText replaces a file with lines that only the member's user can read.
 func WriteText(path string, lines ...string) error {
 	return durable.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600)
+}
+
+// Store is WriteText for a file in the run directory. That directory does not outlive a boot, so Store does not wait for the disk.
+func (c *Call) Store(name string, lines ...string) error {
+	return durable.ReplaceUnsynced(c.Path(name), []byte(strings.Join(lines, "\n")+"\n"), 0o600)
 }
 
 // AddLine appends a line to a file, unless the file has it.

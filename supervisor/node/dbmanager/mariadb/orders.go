@@ -103,7 +103,7 @@ func (m *member) acceptWrites(ctx context.Context, role manager.Role) error {
 	if m.Synchronous() {
 		wait = "1"
 	}
-	if err := manager.WriteText(m.Path(synchronousFile), wait); err != nil {
+	if err := m.Store(synchronousFile, wait); err != nil {
 		return err
 	}
 	if role != manager.Primary {

@@ -38,7 +38,7 @@ func (m *member) ready(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := manager.WriteText(m.Path(deniedFile), string(text)); err != nil {
+		if err := m.Store(deniedFile, string(text)); err != nil {
 			return err
 		}
 	}

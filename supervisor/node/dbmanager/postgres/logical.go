@@ -67,7 +67,7 @@ func (m *member) saveLogicalRole(role manager.Role, conninfo, standbys string) e
 			settings = syncSettings
 		}
 	}
-	return manager.WriteText(m.Path(logicalConf), settings)
+	return m.Store(logicalConf, settings)
 }
 
 // createBarrier must precede the setting. Before PostgreSQL 17.7, parallel queries fail if it names a slot that does not exist.

@@ -28,7 +28,7 @@ func (m *member) assume(role manager.Role, conninfo, standbys string) error {
 		return err
 	}
 
-	if err := manager.WriteText(m.Path(roleConf), roleSettings(role, conninfo, standbys)...); err != nil {
+	if err := m.Store(roleConf, roleSettings(role, conninfo, standbys)...); err != nil {
 		return err
 	}
 	if err := os.WriteFile(m.Path(gateConf), nil, 0o600); err != nil {
@@ -156,9 +156,12 @@ func (m *member) follow(ctx context.Context) error {
 	}
 	m.state.Receipts.changePrimary()
 
+	if err := m.connectWithCopiedSlot(); err != nil {
+		return err
+	}
 	claimed, err := claimSlot(ctx, m.Call, primaryLimit)
 	m.Tolerate(err, "cannot create a replication slot yet, so the replica connects without one")
-	if err := manager.WriteText(m.Path(slotConf), slotSetting(claimed.own)); err != nil {
+	if err := m.Store(slotConf, slotSetting(claimed.own)); err != nil {
 		return err
 	}
 	m.server.SlotsChecked = manager.Timer{}
@@ -170,6 +173,15 @@ func (m *member) follow(ctx context.Context) error {
 		return nil // status reports the progress of a recovery
 	}
 	return m.expect(ctx, manager.Replica, "primary_conninfo", m.conninfo())
+}
+
+// connectWithCopiedSlot lets a replica that had a slot connect before it claims one, because commits are waiting. A promoted replica
+// usually has a copy of that slot. Otherwise the reload after the claim makes the server try again.
+func (m *member) connectWithCopiedSlot() error {
+	if setting, err := manager.ReadText(m.Path(slotConf)); err != nil || setting != slotSetting(ownSlot(m.Env)) {
+		return err
+	}
+	return m.assume(manager.Replica, m.conninfo(), quorum)
 }
 
 func (m *member) detach(ctx context.Context) error {

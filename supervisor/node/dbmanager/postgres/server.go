@@ -73,7 +73,7 @@ func (m *member) configure(file, text string) error {
 	if current, err := manager.ReadText(m.Path(file)); err != nil || current == text {
 		return err
 	}
-	if err := manager.WriteText(m.Path(file), text); err != nil {
+	if err := m.Store(file, text); err != nil {
 		return err
 	}
 	return m.reload()

@@ -218,7 +218,7 @@ func (m *member) diagnose(ctx context.Context, position int64) string {
 			m.Tolerate(m.maintainSlots(ctx), "cannot update the replication slots")
 		}
 	case tryArchive:
-		m.Tolerate(manager.WriteText(m.Path(timelineFile), wal["timeline"]), "cannot use the archive")
+		m.Tolerate(m.Store(timelineFile, wal["timeline"]), "cannot use the archive")
 	case reportBroken:
 		stalled.Finding = walRemoved
 	}

@@ -16,7 +16,7 @@ import (
 const roleConf = "role.conf"
 
 func (m *member) saveRole(role manager.Role, directives ...string) error {
-	if err := manager.WriteText(m.Path(roleConf), directives...); err != nil {
+	if err := m.Store(roleConf, directives...); err != nil {
 		return err
 	}
 	return m.SetRole(role)
