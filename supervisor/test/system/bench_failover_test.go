@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// BenchmarkFailover measures the gap in writes when a PostgreSQL primary fails or is switched over. supd runs first, and then
+// BenchmarkFailover measures the gap in writes when a PostgreSQL primary fails. supd runs first, and then
 // Patroni with etcd on the same hosts. Each has its default timing first, and then its fastest.
 func BenchmarkFailover(b *testing.B) {
 	f := newPatroniBench(b)
@@ -24,7 +24,7 @@ func BenchmarkFailover(b *testing.B) {
 	w := startDatabaseWriter(&database{lab: f.lab, name: "shared/gaps"}, outsideHost)
 	defer func() { w.stop() }() // each start replaces that function
 	supd := f.supd()
-	f.measure(w, supd, hostDies, processKilled, processesHang, switchedOver)
+	f.measure(w, supd, hostDies, processKilled, processesHang)
 
 	f.must(1, "supctl apply -f /root/configs/examples/postgres-ha/service.hcl")
 	f.applyPostgres(`after = "3s"`, "")
@@ -37,7 +37,7 @@ func BenchmarkFailover(b *testing.B) {
 	f.startPatroni("")
 	w.start(&database{lab: f.lab, name: "shared/gaps"})
 	patroni := f.patroni()
-	f.measure(w, patroni, hostDies, processKilled, switchedOver)
+	f.measure(w, patroni, hostDies, processKilled)
 	f.must(1, patronictl+" edit-config bench --force -s ttl=20 -s loop_wait=1 -s retry_timeout=3")
 	patroni.name, patroni.period = "Patroni, fastest timing", time.Second
 	f.measure(w, patroni, hostDies)

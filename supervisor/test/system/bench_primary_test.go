@@ -33,7 +33,7 @@ var pgbenchLoad = throughputLoad{
 }
 
 // BenchmarkPrimary compares the write rate of a PostgreSQL set with that of the same replication under Patroni, and the gap
-// in a switchover with 1 GiB of dirty buffers. The two systems take turns on the same hosts.
+// in a switchover, both idle and with 1 GiB of dirty buffers. The two systems take turns on the same hosts.
 func BenchmarkPrimary(b *testing.B) {
 	f := newPatroniBench(b)
 	f.createPostgres("", `args = ["--`+strings.Join(largeBuffers, `", "--`)+`"]`)
@@ -42,13 +42,14 @@ func BenchmarkPrimary(b *testing.B) {
 	f.startPatroni(strings.ReplaceAll(strings.Join(largeBuffers, ", "), "=", ": "))
 	f.loadPages(patroni)
 
-	rates, gaps := map[string][]float64{}, map[string][]float64{}
+	rates, gaps, idleGaps := map[string][]float64{}, map[string][]float64{}, map[string][]float64{}
 	measure := func(s failoverSystem) {
 		f.sql(s, "CHECKPOINT")
+		idleGaps[s.name] = append(idleGaps[s.name], f.switchoverAfter(s, func(failoverSystem) {}))
 		primary := endpoint{addressOfHost(f.await(s)), 5432}
 		f.runOnce(pgbenchLoad, primary) // fills the buffers of a system that has just started
 		rates[s.name] = append(rates[s.name], f.runOnce(pgbenchLoad, primary), f.runOnce(pgbenchLoad, primary))
-		gaps[s.name] = append(gaps[s.name], f.dirtySwitchover(s))
+		gaps[s.name] = append(gaps[s.name], f.switchoverAfter(s, f.dirtyBuffers))
 		f.await(s)
 	}
 	// Each round begins with the system that ended the previous one, so that a drift in the machine's speed favors neither.
@@ -66,11 +67,12 @@ func BenchmarkPrimary(b *testing.B) {
 		}
 	}
 
-	b.Logf("rates %v, gaps %v", rates, gaps)
+	b.Logf("rates %v, gaps %v, idle gaps %v", rates, gaps, idleGaps)
 	beside := func(values map[string][]float64) benchtest.Series {
 		return benchtest.Series{Name: "Patroni", Values: values[patroni.name]}
 	}
 	benchtest.CompareIn(b, "primary", "pgbench with 8 clients", "transactions per second", rates[supd.name], beside(rates))
+	benchtest.CompareIn(b, "primary", "Gap in an idle switchover", "s", idleGaps[supd.name], beside(idleGaps))
 	benchtest.CompareIn(b, "primary", "Gap in a switchover with 1 GiB of dirty buffers", "s", gaps[supd.name], beside(gaps))
 }
 
@@ -102,12 +104,19 @@ func (f *failoverBench) initializePgbench(s failoverSystem) {
 	f.must(outsideHost, "PGPASSWORD=bench pgbench -h "+addressOfHost(f.await(s))+" -U postgres --initialize --scale 10 --quiet postgres")
 }
 
-// dirtySwitchover returns the gap of a switchover after the primary has dirtied its buffers, and its replicas have caught up.
-func (f *failoverBench) dirtySwitchover(s failoverSystem) float64 {
+// switchoverAfter returns the gap of a switchover that follows some work.
+func (f *failoverBench) switchoverAfter(s failoverSystem, work func(failoverSystem)) float64 {
 	f.sql(s, "TRUNCATE numbers")
 	w := startDatabaseWriter(&database{lab: f.lab, name: "shared/gaps"}, outsideHost)
 	defer w.stop()
 
+	work(s)
+	pause(f.b.Context(), s.settle)
+	return f.gap(w, s, switchedOver)
+}
+
+// dirtyBuffers changes 1 GiB of the primary's buffers, and waits until its replicas have caught up.
+func (f *failoverBench) dirtyBuffers(s failoverSystem) {
 	if dirty, err := strconv.Atoi(f.sql(s, dirtyPages)); err != nil || dirty < 1<<30/8192 {
 		f.b.Fatalf("%s has %d dirty buffers (error %v), want 1 GiB", s.name, dirty, err)
 	}
@@ -118,8 +127,6 @@ func (f *failoverBench) dirtySwitchover(s failoverSystem) float64 {
 		}
 		return nil
 	})
-	pause(f.b.Context(), s.settle)
-	return f.gap(w, s, switchedOver)
 }
 
 // BenchmarkSteadyPrimary runs pgbench against a set with the shortest failover wait, for SUPD_BENCH_FOR (30m). It fails if the
