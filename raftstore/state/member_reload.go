@@ -105,7 +105,7 @@ func (m *Member) ReloadFailure() string {
 
 // AwaitsConfiguration reports whether m runs a database server that has not loaded the configuration of its revision.
 func (v *View) AwaitsConfiguration(s *Set, m *Member) bool {
-	if !m.Ready() || s.Spec.Configuration() == nil {
+	if !m.Ready() || !s.Spec.HasConfiguration() {
 		return false
 	}
 	configured := m.Seen.Reload.Configured
@@ -143,8 +143,11 @@ func (v *View) ReloadTo(m *Member, revision string) (reload spec.Reload, ok bool
 // cannotFollow reports whether m needs a restart although the name of its desired revision allows it to follow. That happens
 // when files change and the onReload hook is gone.
 func (v *View) cannotFollow(s *Set, m *Member) bool {
+	if !s.Follows(m) {
+		return false
+	}
 	_, ok := v.ReloadTo(m, s.DesiredRevision(m.Ordinal))
-	return s.Follows(m) && !ok
+	return !ok
 }
 
 // newReload returns the record of a reload that begins now, or nil if there is no work.

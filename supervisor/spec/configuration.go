@@ -33,10 +33,15 @@ type Configuration struct {
 
 // Configuration returns a copy of the definition's settings, access rules, logins and databases, or nil if it has none.
 func (s *StatefulSetSpec) Configuration() *Configuration {
-	if len(s.Settings)+len(s.Access)+len(s.Logins)+len(s.Databases) == 0 {
+	if !s.HasConfiguration() {
 		return nil
 	}
 	return new(Configuration{Settings: s.Settings, Access: s.Access, Logins: s.Logins, Databases: s.Databases}.clone())
+}
+
+// HasConfiguration reports whether Configuration is not nil, without copying it.
+func (s *StatefulSetSpec) HasConfiguration() bool {
+	return len(s.Settings)+len(s.Access)+len(s.Logins)+len(s.Databases) > 0
 }
 
 // setConfiguration is the reverse of Configuration.

@@ -34,7 +34,7 @@ func featureOf(set *spec.StatefulSetSpec) string {
 // Program, so that removing the last setting neither restarts the members nor changes where they look for their data.
 func StaysInImage(set *spec.StatefulSetSpec, t *spec.Template) bool {
 	runsInImage := len(t.Processes) > 0 && t.PullsImages() && Of(t.Processes[0].Exec) != nil
-	return runsInImage && (featureOf(set) == "" || set.Configuration() != nil)
+	return runsInImage && (featureOf(set) == "" || set.HasConfiguration())
 }
 
 // InImage returns the built-in Program that runs inside the image of a set's main process, or nil if the image's own entry
