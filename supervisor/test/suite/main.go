@@ -63,7 +63,7 @@ func run(args []string) error {
 
 func chooseTier(args []string) (tier, error) {
 	if len(args) >= 2 && args[0] == "slow" {
-		return tier{stages: []stage{{jobs: 1, patterns: args[1:]}}}, nil
+		return tier{lanes: []lane{{stage{jobs: 1, patterns: args[1:]}}}}, nil
 	}
 	if len(args) == 2 && args[0] == "tier" {
 		if chosen, exists := tiers[args[1]]; exists {

@@ -49,10 +49,23 @@ func runTier(t tier, results *report, passed *progress) (err error) {
 			return err
 		}
 	}
-	for _, s := range t.stages {
-		err = errors.Join(err, r.slow(s))
+	return r.runLanes(t.lanes)
+}
+
+// runLanes runs all stages, even after one has failed.
+func (r *runner) runLanes(lanes []lane) error {
+	failures := make([]error, len(lanes))
+	var running sync.WaitGroup
+	for i, stages := range lanes {
+		running.Go(func() {
+			for _, s := range stages {
+				failures[i] = errors.Join(failures[i], r.slow(s))
+			}
+		})
 	}
-	return err
+
+	running.Wait()
+	return errors.Join(failures...)
 }
 
 // once does a piece of work unless it has passed in an earlier run.

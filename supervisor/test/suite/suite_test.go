@@ -109,6 +109,27 @@ func TestRunContinuesWhereItStopped(t *testing.T) {
 	}
 }
 
+// The test changes the working directory, so it cannot be parallel.
+func TestAFailureInOneLaneFailsTheRunAndStopsNoStage(t *testing.T) {
+	t.Chdir("../../..")
+	r := &runner{
+		results:  &report{out: io.Discard},
+		passed:   &progress{},
+		all:      []test{{sampleDir, "TestLongPasses"}, {sampleDir, "TestFails"}},
+		binaries: t.TempDir(),
+		compiled: map[string]func() (string, error){},
+	}
+	passes := stage{jobs: 1, patterns: []string{"TestLongPasses"}}
+	fails := stage{jobs: 1, patterns: []string{"TestFails"}}
+
+	err := r.runLanes([]lane{{passes}, {fails, passes}})
+
+	passedTests := slices.DeleteFunc(r.results.results, func(ended result) bool { return ended.name == "" || ended.outcome != passed })
+	if err == nil || len(passedTests) != 2 {
+		t.Errorf("got the error %v and the passed tests %v, want a failure and two runs of TestLongPasses", err, passedTests)
+	}
+}
+
 func TestCostsListEachExpensiveTestOnce(t *testing.T) {
 	t.Parallel()
 	results := []result{
@@ -185,7 +206,7 @@ func TestTargetsNameExistingTests(t *testing.T) {
 
 	names := regexp.MustCompile(`\bTest(Long|Lab|Soak)[A-Z][\w.*]*`).FindAllString(string(makefile), -1)
 	for _, tier := range tiers {
-		for _, s := range tier.stages {
+		for _, s := range slices.Concat(tier.lanes...) {
 			names = append(names, s.patterns...)
 		}
 	}

@@ -14,12 +14,16 @@ type tier struct {
 	except []string
 	// allRounds gives the quick tests their full number of rounds. See waittest.Rounds.
 	allRounds bool
-	stages    []stage
+	// lanes run at the same time, after the quick tests.
+	lanes []lane
 }
 
-// stage is a group of slow tests. The stages of a tier run one after another.
+// lane is a list of stages that run one after another.
+type lane []stage
+
+// stage is a group of slow tests.
 type stage struct {
-	// jobs is the number of test processes that run at the same time. Two cores carry two clusters.
+	// jobs is the number of test processes that run at the same time. Two cores carry two busy clusters.
 	jobs     int
 	patterns []string
 	except   string
@@ -33,10 +37,10 @@ func (s stage) describe(sel selection) string {
 
 var tiers = map[string]tier{
 	"quick": {command: "make test", budget: 4 * time.Minute, quick: true, except: costlyPackages},
-	"ci":    {command: ".ci/run", budget: 30 * time.Minute, lint: true, quick: true, stages: []stage{essential}},
+	"ci":    {command: ".ci/run", budget: 30 * time.Minute, lint: true, quick: true, lanes: []lane{{essential}}},
 	"full": {
 		command: "make test-full", budget: 2 * time.Hour, lint: true, quick: true, allRounds: true,
-		stages: []stage{allSlow, promises, debian12, emulated},
+		lanes: []lane{{allSlow, emulated}, {promises, debian12}},
 	},
 }
 
@@ -77,8 +81,9 @@ var (
 	emulated = stage{jobs: 2, patterns: []string{emulatedTests}}
 )
 
-// promises has the soak tests that guard a statement in the README.
-var promises = stage{jobs: 2, patterns: []string{
+// promises has the soak tests that guard a statement in the README. They mostly wait for timers, as do the walks on
+// Debian 12, so one at a time fits beside two other jobs.
+var promises = stage{jobs: 1, patterns: []string{
 	"TestSoakArchiveWalk",     // PostgreSQL can be restored to any point in time
 	"TestSoakAllHostsLost",    // tested backups on S3
 	"TestSoakFailoverUpgrade", // members keep running through an upgrade
@@ -86,4 +91,4 @@ var promises = stage{jobs: 2, patterns: []string{
 }}
 
 // debian12 repeats the walks with the older databases and pgBackRest. The lab's databases otherwise run on Debian 13.
-var debian12 = stage{jobs: 2, patterns: []string{"TestSoakArchiveWalk", "TestLabFailoverWalk", "TestLabMoves"}, env: []string{"LAB_RELEASE=bookworm"}}
+var debian12 = stage{jobs: 1, patterns: []string{"TestSoakArchiveWalk", "TestLabFailoverWalk", "TestLabMoves"}, env: []string{"LAB_RELEASE=bookworm"}}
