@@ -28,14 +28,22 @@ func (m *member) admit(ctx context.Context, timeout time.Duration) error {
 
 	// Statements about accounts ignore lock_wait_timeout.
 	limit := fmt.Sprintf("SET STATEMENT max_statement_time = %g FOR ", timeout.Seconds())
+	before, err := m.query(ctx, limit+accountsDigestQuery)
+	if err != nil {
+		return err
+	}
 	rows, err := m.rows(ctx, limit+"SELECT user FROM mysql.global_priv WHERE host = '%' AND user RLIKE '"+manager.OwnAccountPattern+"'")
 	if err != nil {
 		return err
 	}
 	changes := admissionStatements(m.Admission, xslices.Map(rows, func(r row) string { return r["user"] }), password)
 
-	// A failure can leave some of the changes in effect.
-	m.server.Admitted, m.server.Accounts = nil, watchedDigest{}
+	// A failure can leave some of the changes in effect. If a user has changed the accounts, the old digest stays until they are restored.
+	m.server.Admitted = nil
+	wereIntact := m.server.Accounts.accepts(before["accounts"])
+	if wereIntact {
+		m.server.Accounts = watchedDigest{}
+	}
 
 	// A password policy cannot judge a hash, and would reject it. The changes are one request, so the first failure ends them.
 	err = m.run(ctx,
@@ -50,7 +58,10 @@ func (m *member) admit(ctx context.Context, timeout time.Duration) error {
 	}
 
 	seen, err := m.readOwnObjects(ctx)
-	m.server.Accounts.Known, m.server.Admitted = seen.accounts, admitted
+	if wereIntact {
+		m.server.Accounts.Known = seen.accounts
+	}
+	m.server.Admitted = admitted
 	return err
 }
 
@@ -94,14 +105,7 @@ func (m *member) disconnectRefused(ctx context.Context, admitted []string) error
 		return err
 	}
 
-	ids := xslices.Map(rows, func(r row) string { return r["id"] })
-	if _, err := m.ask(ctx, xslices.Map(ids, func(id string) string { return "KILL " + id })...); err != nil { // a KILL fails if its session has just ended
-		return err
-	}
-	return manager.Await(ctx, 10*time.Second, "the excluded replicas to disconnect", func(ctx context.Context) (bool, error) {
-		rows, err := m.rows(ctx, "SELECT 1 FROM information_schema.PROCESSLIST WHERE id IN ("+strings.Join(ids, ", ")+")")
-		return len(rows) == 0, err
-	})
+	return m.endConnections(ctx, 10*time.Second, xslices.Map(rows, func(r row) string { return r["id"] })...)
 }
 
 // isOneOf is true for a row of the process list that has one of the users.

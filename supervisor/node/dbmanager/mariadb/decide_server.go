@@ -206,6 +206,9 @@ type watchedDigest struct {
 	Changed manager.Timer `json:"changed"`
 }
 
+// accepts reports whether the digest is the known one, or the first.
+func (w *watchedDigest) accepts(digest string) bool { return w.Known == "" || w.Known == digest }
+
 // hasChanged reports whether the digest has had the same other value for manager.RepairDelay. It records the first digest.
 func (w *watchedDigest) hasChanged(digest string, now time.Duration) bool {
 	w.Known = cmp.Or(w.Known, digest)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/sys/boottime"
 	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/xslices"
 )
 
 // sessionsQuery has the columns of parseSessions.
@@ -80,7 +82,7 @@ func (m *member) countReplicas(ctx context.Context, active *sessions) (replicaCo
 	links := classifyDumps(active.dumps, table, number(m.Env.Get("SUP_PORT_MYSQL")))
 
 	for _, id := range links.dead {
-		if err := m.endConnection(ctx, id); err != nil {
+		if err := m.endConnections(ctx, time.Second, id); err != nil {
 			m.Say("cannot end the connection %s of an unreachable replica: %v", id, err)
 			continue
 		}
@@ -109,12 +111,14 @@ func readSockets(connections int) (table string, _ error) {
 	return table, nil
 }
 
-func (m *member) endConnection(ctx context.Context, id string) error {
-	if err := m.run(ctx, "KILL "+id); err != nil {
+// endConnections ends connections of replicas, and waits until they are gone. It ignores the result of each KILL, which fails if
+// its connection has just ended.
+func (m *member) endConnections(ctx context.Context, limit time.Duration, ids ...string) error {
+	if _, err := m.ask(ctx, xslices.Map(ids, func(id string) string { return "KILL " + id })...); err != nil {
 		return err
 	}
-	return manager.Await(ctx, time.Second, "its end", func(ctx context.Context) (bool, error) {
-		rows, err := m.rows(ctx, "SELECT 1 FROM information_schema.PROCESSLIST WHERE id = "+id)
+	return manager.Await(ctx, limit, "replicas to disconnect", func(ctx context.Context) (bool, error) {
+		rows, err := m.rows(ctx, "SELECT 1 FROM information_schema.PROCESSLIST WHERE id IN ("+strings.Join(ids, ", ")+")")
 		return len(rows) == 0, err
 	})
 }

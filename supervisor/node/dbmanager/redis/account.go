@@ -41,6 +41,11 @@ func (m *member) accountDigest(ctx context.Context) string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, definition, err)))
 }
 
+// accountDiffers reports whether a result of accountDigest proves that a user has changed the account.
+func (m *member) accountDiffers(digest string) bool {
+	return digest != "" && m.server.Account != "" && digest != m.server.Account
+}
+
 // checkAccount restores the account if it has changed since the last call.
 func (m *member) checkAccount(ctx context.Context) {
 	if !m.setup.has("ACL") {
@@ -48,7 +53,7 @@ func (m *member) checkAccount(ctx context.Context) {
 	}
 
 	digest := m.accountDigest(ctx)
-	if hasChanged := digest != "" && m.server.Account != "" && digest != m.server.Account; hasChanged && m.restoreAccount(ctx) {
+	if m.accountDiffers(digest) && m.restoreAccount(ctx) {
 		digest = m.accountDigest(ctx)
 	}
 	m.server.Account = cmp.Or(m.server.Account, digest)

@@ -101,11 +101,15 @@ func (m *member) defineUsers(ctx context.Context, existing []string) error {
 		changes = append(changes, append([]string{"SETUSER", user, "reset"}, ownRules(password)...))
 	}
 
+	// If a user has changed the shared user, the old digest stays until checkAccount has restored it.
+	wasIntact := !m.accountDiffers(m.accountDigest(ctx))
 	for _, change := range changes {
 		if _, err := m.run(ctx, "ACL", change...); err != nil {
 			return err
 		}
 	}
-	m.server.Account = m.accountDigest(ctx)
+	if wasIntact {
+		m.server.Account = m.accountDigest(ctx)
+	}
 	return nil
 }

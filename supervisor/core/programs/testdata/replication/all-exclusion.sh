@@ -25,9 +25,16 @@ reports 0 excludes=true
 join 2
 eventually reports 0 replicas=2
 
-step "the primary ignores an excluded member"
+step "an exclusion does not hide an administrator's earlier change of the shared account"
+case $image in
+mariadb) as_root 0 'SET sql_log_bin = 0; REVOKE TRIGGER ON *.* FROM supd_replication' ;;
+redis) client 0 'ACL SETUSER supd_replication +flushall' ;;
+esac
 excluded=2
 promote 0
+[ "$image" = postgres ] || eventually reports 0 weakened=accounts:supd_replication
+
+step "the primary ignores an excluded member"
 reports 0 replicas=1
 is_ignored
 
