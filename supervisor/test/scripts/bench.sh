@@ -2,7 +2,7 @@
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/benchmarks.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
 # Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, replay, images, failover, primary,
-# checks, steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
+# switchover, checks, steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
 # The table images requires docker-registry, skopeo, umoci, runc and busybox-static.
 set -eu
 cd "$(dirname "$0")/../../.."
@@ -46,6 +46,12 @@ $host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
 | Client | Path | Settings | From the promotion to a commit, s | Gap in writes, s |
 |---|---|---|---|---|
 EOF
+cat >"$tables/switchover" <<EOF
+$host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
+
+| Client | Path | Settings | Gap in writes, s |
+|---|---|---|---|
+EOF
 cat >"$tables/forwarding" <<EOF
 $host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
 
@@ -83,6 +89,7 @@ if selected replay; then measure ./supervisor/test/system Replay; fi
 if selected images; then measure ./supervisor/test/system Images; fi
 if selected failover; then measure ./supervisor/test/system Failover; fi
 if selected primary; then measure ./supervisor/test/system Primary; fi
+if selected switchover; then measure ./supervisor/test/system Switchover; fi
 if selected checks; then measure ./supervisor/test/system 'Checks|ChecksOfOthers'; fi
 if selected steady; then measure ./supervisor/test/system SteadyPrimary; fi
 if selected boot; then measure ./supervisor/test/system Boot; fi

@@ -83,6 +83,16 @@ func (c *driverClient) commitsAround(t time.Time) (before, after time.Time) {
 	return before, after
 }
 
+// longestGap returns the longest time between two commits.
+func (c *driverClient) longestGap() (longest time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := 1; i < len(c.commits); i++ {
+		longest = max(longest, c.commits[i].Sub(c.commits[i-1]))
+	}
+	return longest
+}
+
 // awaitCommits waits until each client has committed after a time.
 func awaitCommits(clients []*driverClient, since time.Time, patience time.Duration) error {
 	return waitFor(patience, func() error {

@@ -74,12 +74,16 @@ func (f *failoverBench) serve(examples ...servedExample) {
 	config, listen, _ := strings.Cut(recipe, "\n\n")
 
 	for _, e := range examples {
-		f.must(1, fmt.Sprintf(`cd /root/configs/examples && supctl secret create %s --from-literal password=bench && supctl apply -f %s &&
-			sed '/selector/a address = "auto"' %s/service.hcl >/root/service.hcl && supctl apply -f /root/service.hcl`, e.set, e.definition(), e.dir))
+		f.createWithAddress(e)
 		config += "\n" + strings.NewReplacer("pg", e.set, "5432", strconv.Itoa(e.port)).Replace(listen)
 	}
 	f.awaitExamples(examples)
 	f.startHAProxy("supd", config)
+}
+
+func (f *failoverBench) createWithAddress(e servedExample) {
+	f.must(1, fmt.Sprintf(`cd /root/configs/examples && supctl secret create %s --from-literal password=bench && supctl apply -f %s &&
+		sed '/selector/a address = "auto"' %s/service.hcl >/root/service.hcl && supctl apply -f /root/service.hcl`, e.set, e.definition(), e.dir))
 }
 
 func (f *failoverBench) awaitExamples(examples []servedExample) {

@@ -281,22 +281,23 @@ func (f *failoverBench) awaitPromotion(observers []*driverClient, failed time.Ti
 }
 
 func (f *failoverBench) reportClients(system string, cases []*clientCase) {
-	format := func(seconds float64) string {
-		if math.IsInf(seconds, 1) {
-			return "hangs"
-		}
-		if math.Abs(seconds) < 0.05 { // a client can commit just before the observers, which would print as -0.0
-			seconds = 0
-		}
-		return fmt.Sprintf("%.1f", seconds)
-	}
-	medianAndMax := func(values []float64) string {
-		return fmt.Sprintf("%s (%s)", format(benchtest.Median(values)), format(slices.Max(values)))
-	}
-
 	for _, c := range cases {
 		benchtest.Row(f.b, "clients", c.name, system+", "+c.path, c.label, medianAndMax(c.delays), medianAndMax(c.gaps))
 	}
+}
+
+func medianAndMax(seconds []float64) string {
+	return fmt.Sprintf("%s (%s)", formatSeconds(benchtest.Median(seconds)), formatSeconds(slices.Max(seconds)))
+}
+
+func formatSeconds(seconds float64) string {
+	if math.IsInf(seconds, 1) {
+		return "hangs"
+	}
+	if math.Abs(seconds) < 0.05 { // a client can commit just before the observers, which would print as -0.0
+		seconds = 0
+	}
+	return fmt.Sprintf("%.1f", seconds)
 }
 
 // loadAverage returns this machine's load over the last minute.

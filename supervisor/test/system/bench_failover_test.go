@@ -46,7 +46,7 @@ func BenchmarkFailover(b *testing.B) {
 // newPatroniBench boots a cluster and an outside host with Debian 13.
 func newPatroniBench(b *testing.B) *failoverBench {
 	b.Setenv("LAB_RELEASE", "trixie")
-	b.Setenv("LAB_PACKAGES", "etcd-server,patroni,postgresql,python3-etcd")
+	b.Setenv("LAB_PACKAGES", "etcd-server,patroni,pgbouncer,postgresql,python3-etcd")
 	f := &failoverBench{b: b, lab: newDatabaseLab(b, "PostgreSQL beside Patroni")}
 	f.do("up")
 	f.do("new", strconv.Itoa(outsideHost), "installed")

@@ -1,8 +1,11 @@
 package system
 
 import (
+	"bytes"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -35,8 +38,8 @@ func BenchmarkTypical(b *testing.B) {
 	}
 	const row = "Idle node in a typical cluster: "
 	etcd := func(values []float64) benchtest.Series { return benchtest.Series{Name: "etcd", Values: values} }
-	benchtest.Compare(b, row+"daemon and keeper", "ms of CPU time each second", ours.own, etcd(theirs.own))
-	benchtest.Compare(b, row+"the processes of probes and replication commands", "ms of CPU time each second", ours.children, etcd(theirs.own))
+	benchtest.Compare(b, row+"all processes, with the probes and the database", "ms of CPU time each second", ours.all, etcd(theirs.own))
+	benchtest.Compare(b, row+"of that, daemon and keeper", "ms of CPU time each second", ours.own, etcd(theirs.own))
 	benchtest.Compare(b, row+"memory of daemon and keeper", "MiB", ours.memory, etcd(theirs.memory))
 	benchtest.Compare(b, row+"disk writes", "KiB each second", ours.written)
 	benchtest.Compare(b, "Raft entries of the idle typical cluster", "per minute", entries)
@@ -44,8 +47,8 @@ func BenchmarkTypical(b *testing.B) {
 
 // idleCosts are the measurements of the processes of three nodes, per node. Without processes they stay empty.
 type idleCosts struct {
-	pids                           []int
-	own, children, memory, written []float64
+	pids                      []int
+	own, all, memory, written []float64
 }
 
 // begin starts a measurement, and end records it.
@@ -56,29 +59,62 @@ func (c *idleCosts) begin(b *testing.B) (end func()) {
 			return
 		}
 		after, nodeSeconds := usageOf(b, c.pids), typicalNodes*time.Since(began).Seconds()
-		c.own, c.children = append(c.own, ms(after.own-before.own)/nodeSeconds), append(c.children, ms(after.children-before.children)/nodeSeconds)
-		c.memory, c.written = append(c.memory, after.mib/typicalNodes), append(c.written, (after.written-before.written)/1024/nodeSeconds)
+		own := ms(after.own-before.own) / nodeSeconds
+		c.own = append(c.own, own)
+		c.all = append(c.all, own+ms(after.descendants-before.descendants)/nodeSeconds)
+		c.memory = append(c.memory, after.mib/typicalNodes)
+		c.written = append(c.written, (after.written-before.written)/1024/nodeSeconds)
 	}
 }
 
 // processUsage is a sum over processes.
 type processUsage struct {
-	own      time.Duration
-	children time.Duration // CPU time of the children that have exited
-	written  float64       // bytes, including those of the same children
-	mib      float64
+	own         time.Duration
+	descendants time.Duration // CPU time, whether they run or have exited
+	written     float64       // bytes, including those of the children that have exited
+	mib         float64
 }
 
 func usageOf(b *testing.B, pids []int) processUsage {
 	b.Helper()
-	const clockTick, cutime, cstime, writeBytes = 10 * time.Millisecond, 15, 16, 11
+	const writeBytes = 11
 	u := processUsage{own: cpuOf(b, pids)}
 	for _, pid := range pids {
 		u.mib += memoryOf(b, pid).pss
-		u.children += time.Duration(procField(b, pid, "stat", cutime)+procField(b, pid, "stat", cstime)) * clockTick
+		u.descendants += cpuBelow(pid, pids)
 		u.written += procField(b, pid, "io", writeBytes)
 	}
 	return u
+}
+
+// cpuBelow returns the CPU time of a process's descendants. It does not descend into the processes in except.
+func cpuBelow(pid int, except []int) time.Duration {
+	const utime, cutime = 14, 16
+	sum := statTime(pid, cutime)
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is valid
+	for _, list := range lists {
+		children, _ := os.ReadFile(list) // the thread may have exited
+		for word := range strings.FieldsSeq(string(children)) {
+			if child, err := strconv.Atoi(word); err == nil && !slices.Contains(except, child) {
+				sum += statTime(child, utime) + cpuBelow(child, except)
+			}
+		}
+	}
+	return sum
+}
+
+// statTime adds a user time in /proc/PID/stat, numbered as in proc(5), and the system time after it. It returns 0 for a process that has exited.
+func statTime(pid, field int) time.Duration {
+	const clockTick, firstAfterName = 10 * time.Millisecond, 3
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return 0
+	}
+
+	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+	user, _ := strconv.Atoi(fields[field-firstAfterName]) // the kernel prints numbers
+	system, _ := strconv.Atoi(fields[field+1-firstAfterName])
+	return time.Duration(user+system) * clockTick
 }
 
 // procField returns the number at an index among the words of /proc/PID/FILE.
