@@ -46,6 +46,28 @@ func TestPostgresRejoinAction(t *testing.T) {
 	}
 }
 
+func TestMariaDBClientsSkipVerificationOnlyForTheirOwnServer(t *testing.T) {
+	t.Parallel()
+	const skip = "--skip-ssl-verify-server-cert"
+	const load = `. scripts/mariadb-tls.sh; print_defaults() { echo "$defaults"; }; program=print_defaults; `
+	for _, c := range []struct{ name, setup, args, want string }{
+		{name: "no arguments", want: skip},
+		{name: "a user's options come later, and so win", args: "-uhans --ssl-verify-server-cert", want: skip + " -uhans --ssl-verify-server-cert"},
+		{name: "option files stay first", args: "--no-defaults ping", want: "--no-defaults " + skip + " ping"},
+		{name: "localhost", args: "-h localhost", want: skip + " -h localhost"},
+		{name: "loopback overrides a file", setup: "defaults=--host=other", args: "-h127.0.0.1", want: skip + " -h127.0.0.1"},
+		{name: "another host", args: "--host other", want: "--host other"},
+		{name: "another host after a combined option", args: "-NBhother", want: "-NBhother"},
+		{name: "another host in a file", setup: "defaults='--user=root --host=other'"},
+		{name: "another host in the environment", setup: "MYSQL_HOST=other"},
+	} {
+		got, err := callReplication(t, "mariadb", load+c.setup+"\nargs=("+c.args+`); trust_own_server; printf '%s ' "${args[@]}"`)
+		if err != nil || got != c.want {
+			t.Errorf("%s: got the arguments %q and error %v, want %q", c.name, got, err, c.want)
+		}
+	}
+}
+
 func TestPostgresNamesAnInvalidSettingInItsLastLine(t *testing.T) {
 	t.Parallel()
 	const server = `tool() {

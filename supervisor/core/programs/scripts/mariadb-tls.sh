@@ -8,6 +8,32 @@ else
   client_tls=(--skip-ssl-verify-server-cert)
 fi
 
+# host_in OPTION... prints the host to which a client connects, or nothing for the socket.
+host_in() {
+  local word host=${MYSQL_HOST-} is_host=false
+  for word; do
+    if $is_host; then
+      host=$word is_host=false
+    elif [[ $word =~ ^(--host=?|-[^-hupeDPS]*h)(.*)$ ]]; then # short options can be combined, unless they take a value
+      host=${BASH_REMATCH[2]}
+      [ -n "$host" ] || is_host=true
+    fi
+  done
+  echo "$host"
+}
+
+# Since 11.4, a client verifies the certificate even on the socket, and without a password it needs the CA for that. The CA cannot
+# be a default, because the client would then refuse servers outside the set.
+trust_own_server() {
+  local first=0 configured
+  while has '--(no-|print-)?defaults.*' "${args[first]-}"; do first=$((first + 1)); done # these must precede all others
+  read -ra configured -d '' < <("$program" "${args[@]::first}" --print-defaults) || true # it reads up to the end
+
+  case $(host_in "${configured[@]}" "${args[@]}") in
+  '' | localhost | 127.0.0.1) args=("${args[@]::first}" --skip-ssl-verify-server-cert "${args[@]:first}") ;;
+  esac
+}
+
 # tls_account can only reload. Each start gives it a new password, so renewal does not depend on any user's password.
 tls_account=supd_tls
 

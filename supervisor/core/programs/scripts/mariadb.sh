@@ -6,8 +6,9 @@ before_create() { :; }
 before_server() { :; }      # gets the user's arguments, and may add to overrides, which follow them
 run_server() { exec "$@"; } # gets the complete command, and does not return
 
-# In a set with TLS, tls.sh replaces this hook, which may add to mariadbd, and the options for connections to other members.
-configure_tls() { :; }
+# In a set with TLS, tls.sh replaces these hooks, and the options for connections to other members.
+configure_tls() { :; }    # may add to mariadbd
+trust_own_server() { :; } # may add to args, which are those of a client
 client_tls=()
 
 # In a set with an archive or a restore, archive-hooks.sh replaces these hooks.
@@ -141,6 +142,7 @@ client() {
   program=$(system "$1")
   [ -e "$run/my.cnf" ] || configure
   redirect localhost "${@:2}"
+  trust_own_server
   exec "$program" "${args[@]}"
 }
 

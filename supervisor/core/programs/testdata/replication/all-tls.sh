@@ -12,7 +12,7 @@ postgres)
 mariadb)
   plain() { mariadb --no-defaults --skip-ssl -h "$(ip "$1")" -P "$port" -u app -papp -e 'SELECT 1'; }
   senders() { as_root "$1" "SELECT id FROM information_schema.PROCESSLIST WHERE command = 'Binlog Dump'"; }
-  locally() { (become "$1" mariadb -S "$top/$1/run/mysqld/mysqld.sock" --skip-ssl -proot -e 'SELECT 1'); }
+  locally() { (become "$1" mariadb -S "$top/$1/run/mysqld/mysqld.sock" -proot -e 'SELECT 1'); }
   protocol=(-starttls mysql)
   ;;
 redis)
