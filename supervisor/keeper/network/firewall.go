@@ -184,13 +184,16 @@ func (f *firewall) check(l Link, index int, uplink *netlink.LinkAttrs) *verdicts
 	return v
 }
 
-// checkLocalPool returns an error if the firewall drops an ordinary connection between two members on this host.
-func (f *firewall) checkLocalPool() error {
+// checkPool returns an error if the firewall drops an ordinary connection between two members on this host. Without a pool,
+// the firewall must drop it whatever the addresses are.
+func (f *firewall) checkPool(pool netip.Prefix) error {
 	const postgres = 5432
-	return errors.Join(f.blocks("connections between members", packet{
-		hook: *nftables.ChainHookForward, in: anyLink(), out: anyLink(), protocol: unix.IPPROTO_TCP, port: postgres,
-		from: netip.AddrFrom4([4]byte{198, 18, 0, 1}), to: netip.AddrFrom4([4]byte{198, 18, 0, 2}),
-	}), f.failure())
+	p := packet{hook: *nftables.ChainHookForward, in: anyLink(), out: anyLink(), protocol: unix.IPPROTO_TCP, port: postgres}
+	if pool.IsValid() {
+		p.from = pool.Addr().Next()
+		p.to = p.from.Next()
+	}
+	return errors.Join(f.blocks("connections between members", p), f.failure())
 }
 
 // anyLink stands for the link of some member.

@@ -2,6 +2,7 @@ package network
 
 import (
 	"errors"
+	"net/netip"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,36 @@ import (
 
 	"supd/supervisor/test/waittest"
 )
+
+func TestFirewallNeedsToAdmitOnlyThePool(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("nft"); err != nil {
+		t.Skip("needs nft")
+	}
+	h := newLAN(t).host(1)
+	expect := func(pool netip.Prefix, wantBlocked bool) {
+		t.Helper()
+		var obstacle error
+		h.must(h.ns, func() error {
+			f, err := readFirewall()
+			if err == nil {
+				obstacle = f.checkPool(pool)
+			}
+			return err
+		})
+		if (obstacle != nil) != wantBlocked {
+			t.Errorf("pool %v: got the obstacle %v, want one: %t", pool, obstacle, wantBlocked)
+		}
+	}
+
+	h.run(h.ns, "nft 'table inet fw { chain c { type filter hook forward priority 0; policy drop; }; }'")
+	expect(netip.Prefix{}, true)
+
+	h.run(h.ns, "nft add rule inet fw c ip saddr 10.9.0.128/28 accept")
+	expect(netip.Prefix{}, false)
+	expect(netip.MustParsePrefix("10.9.0.128/28"), false)
+	expect(netip.MustParsePrefix("10.9.0.192/28"), true)
+}
 
 // TestLongFirewallVerdicts loads rules with the real programs. It compares each verdict with a real connection, and runs
 // the command that a fault recommends.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"slices"
 	"sync"
@@ -72,8 +73,12 @@ func NewHost(log *slog.Logger) *Host {
 	return &Host{log: log, pace: defaultPace(), wake: make(chan struct{}, 1)}
 }
 
-// Possible returns the reason why members on this host could not reach each other at their own addresses, or nil.
-func Possible() error {
+// Possible is PossibleIn for a pool that exists only on this host.
+func Possible() error { return PossibleIn(netip.MustParsePrefix("198.18.0.0/15")) }
+
+// PossibleIn returns the reason why members on this host could not reach each other at addresses of a pool, or nil. The zero
+// prefix stands for a pool that is not chosen yet.
+func PossibleIn(pool netip.Prefix) error {
 	ns, err := NewNamespace()
 	if err != nil {
 		return err
@@ -88,7 +93,7 @@ func Possible() error {
 	if err != nil {
 		return err
 	}
-	return rules.checkLocalPool()
+	return rules.checkPool(pool)
 }
 
 // Connect gives ns its link, unless that exists. The error is EADDRINUSE if the address is taken. The caller keeps ns

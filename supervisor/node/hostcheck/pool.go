@@ -46,7 +46,7 @@ func ReadPoolSupport(ctx context.Context, root fs.FS, pool spec.AddressPool, kee
 		s.forwarding.err, s.faults.err = s.obstacle.err, s.obstacle.err
 		return s
 	}
-	s.obstacle.value = network.Possible()
+	s.obstacle.value = network.PossibleIn(pool.Range())
 	s.forwarding = observe(readForwarding(root, pool))
 	s.faults = observe(readFaults(ctx, keeperSocket))
 	return s

@@ -59,6 +59,7 @@ func TestSoakProductionGuide(t *testing.T) {
 		}
 	}
 	follow(h.commands(page, "Reserve addresses", 1))
+	h.must(1, "supd check | grep '^ok  *firewall'")
 	h.must(1, "cp s3/access-key s3/secret-key .")
 	follow(h.commands(page, "Store the secrets", 4))
 
