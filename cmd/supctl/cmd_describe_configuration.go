@@ -13,8 +13,12 @@ import (
 // configuration prints what a set declares for its database server, with one item on each line.
 func (d *describer) configuration(s *spec.StatefulSetSpec) {
 	list := func(name string, items []string) {
-		if len(items) > 0 {
-			d.field(name, "%s", strings.Join(items, "\n"+strings.Repeat(" ", fieldWidth)))
+		for i, item := range items {
+			if i == 0 {
+				d.field(name, "%s", item)
+			} else {
+				d.app.printf("%*s%s\n", fieldWidth, "", item)
+			}
 		}
 	}
 

@@ -64,7 +64,7 @@ func (d *describer) connection(ctx context.Context, s *spec.StatefulSet, service
 			return err
 		}
 	}
-	url := programs.ConnectionURL(revision.Template.Processes[0].Exec, net.JoinHostPort(at.host, strconv.Itoa(at.port)))
+	url := programs.ConnectionURL(revision.Template.Processes[0].Exec, s.Spec.Configuration(), net.JoinHostPort(at.host, strconv.Itoa(at.port)))
 	if hasTLS {
 		url = programs.SecureURL(url)
 	}

@@ -148,20 +148,22 @@ func (a *app) awaitCommits(ctx context.Context, c *client.Client, set string) er
 	err := a.follow(ctx, c, follower{
 		kind: setKind, namespace: a.namespace, name: set, what: "writable", timeout: reconnectTimeout, polls: true,
 		judge: decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) {
-			return verdict{done: !needsReplica(replicationOf(s))}, nil
+			return verdict{done: canCommit(replicationOf(s))}, nil
 		}),
 	})
 	if err != nil && spec.CodeOf(err) == spec.CodeTimeout {
-		a.notef("warning: commits are waiting for a replica to connect to the new primary. For details, run: %s", spec.WithNamespace("supctl explain "+set, a.namespace))
+		a.notef("warning: the new primary cannot commit yet. For details, run: %s", spec.WithNamespace("supctl explain "+set, a.namespace))
 		return nil
 	}
 	return err
 }
 
-// needsReplica reports whether commits wait for a replica, and no replica is streaming.
-func needsReplica(r *spec.ReplicationStatus) bool {
+// canCommit reports whether a replica is streaming if commits wait for one, and whether the status no longer reports blocked writes.
+func canCommit(r *spec.ReplicationStatus) bool {
 	synchronous := r.Protection != "" && r.Protection != "Async"
-	return synchronous && !slices.ContainsFunc(r.Replicas, func(replica spec.ReplicaStatus) bool { return replica.Streaming })
+	hasReplica := slices.ContainsFunc(r.Replicas, func(replica spec.ReplicaStatus) bool { return replica.Streaming })
+	isBlocked := r.Writable != nil && !*r.Writable
+	return (hasReplica || !synchronous) && !isBlocked
 }
 
 // replicationOf returns the replication status of a set, which is empty without failover.

@@ -86,9 +86,17 @@ func TestSwitchoverWaitsForAReplicaOnlyIfCommitsNeedOne(t *testing.T) {
 		{state.Protected, true, false},
 	} {
 		r := &spec.ReplicationStatus{Protection: string(c.protection), Replicas: []spec.ReplicaStatus{{}, {Streaming: c.streaming}}}
-		if got := needsReplica(r); got != c.want {
-			t.Errorf("%+v: got %t", c, got)
+		if waits := !canCommit(r); waits != c.want {
+			t.Errorf("%+v: got %t", c, waits)
 		}
+	}
+}
+
+func TestSwitchoverWaitsUntilTheStatusAgrees(t *testing.T) {
+	t.Parallel()
+	r := &spec.ReplicationStatus{Protection: string(state.CatchingUp), Replicas: []spec.ReplicaStatus{{Streaming: true}}, Writable: new(false)}
+	if canCommit(r) {
+		t.Error("the switchover ends while the status reports blocked writes")
 	}
 }
 

@@ -178,7 +178,8 @@ func (l *problemList) silentNode(n *state.Node) *problem {
 			p.Message += l.votersLeft(n)
 			p.Next += ". Check that the host is powered on and reachable, and that supd is running (systemctl status supd)"
 			if n.State == spec.NodeLost && !l.scope.Limited {
-				p.Next += ". To replace the host, forget the node, join the new host (supctl cluster join-token), and only then abandon the volumes"
+				p.Next += ". To replace the host, forget the node, prepare the packages and the firewalls, " +
+					"join the new host (supctl cluster join-token), and only then abandon the volumes"
 			}
 		}
 		if n.State == spec.NodeLost {

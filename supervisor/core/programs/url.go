@@ -7,11 +7,12 @@ import (
 	"strings"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // ConnectionURL returns the URL at which clients reach the database of a process through hostPort. It never contains a
-// password. It returns hostPort itself for software other than PostgreSQL, MariaDB and Redis.
-func ConnectionURL(e spec.Exec, hostPort string) string {
+// password. It returns hostPort itself for software other than PostgreSQL, MariaDB and Redis. declared may be nil.
+func ConnectionURL(e spec.Exec, declared *spec.Configuration, hostPort string) string {
 	b := ByBaseName(e.Image)
 	if b == nil {
 		return hostPort
@@ -23,6 +24,11 @@ func ConnectionURL(e spec.Exec, hostPort string) string {
 	case "postgres.sh":
 		user := cmp.Or(publicValue(e.Env, "USER", "POSTGRES_USER"), "postgres")
 		database = cmp.Or(publicValue(e.Env, "DATABASE", "POSTGRES_DB"), user)
+		if declared != nil && len(declared.Logins) > 0 { // the declared access rules may reject the superuser
+			user = declared.Logins[0].Name
+			owned, _ := xslices.Find(declared.Databases, func(d spec.Database) bool { return d.Owner == user })
+			database = cmp.Or(owned.Name, database)
+		}
 		u.Scheme, u.User = "postgresql", url.User(user)
 	case "mariadb.sh":
 		user := cmp.Or(publicValue(e.Env, "USER", "MARIADB_USER", "MYSQL_USER"), "root")

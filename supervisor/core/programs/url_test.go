@@ -26,8 +26,20 @@ func TestConnectionURLHasNoPassword(t *testing.T) {
 		{"nats", nil, "db:1"},
 		{"", nil, "db:1"},
 	} {
-		if got := programs.ConnectionURL(spec.Exec{Image: c.image, Env: c.env}, "db:1"); got != c.want {
+		if got := programs.ConnectionURL(spec.Exec{Image: c.image, Env: c.env}, nil, "db:1"); got != c.want {
 			t.Errorf("image %q with %v: got %s, want %s", c.image, c.env, got, c.want)
 		}
+	}
+}
+
+func TestConnectionURLNamesTheFirstDeclaredLoginAndItsDatabase(t *testing.T) {
+	t.Parallel()
+	declared := &spec.Configuration{
+		Logins:    []spec.Login{{Name: "shop"}, {Name: "app"}},
+		Databases: []spec.Database{{Name: "app", Owner: "app"}, {Name: "orders", Owner: "shop"}},
+	}
+	const want = "postgresql://shop@db:1/orders"
+	if got := programs.ConnectionURL(spec.Exec{Image: "postgres"}, declared, "db:1"); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
