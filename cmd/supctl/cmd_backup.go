@@ -17,14 +17,15 @@ func (a *app) backupCommand() *cobra.Command {
 	w := waitFlags{timeout: spec.DefaultBackupTimeout.D()}
 	var full bool
 	cmd := &cobra.Command{
-		Use:   "backup SET NAME",
+		Use:   "backup SET [NAME]",
 		Short: "Run one of a set's backups now",
 		Long: `Run a backup from the set's definition now, regardless of its schedule. supd chooses a healthy
 member and runs the backup's command there. If the backup is already running, another run
 starts after the current one. A failed run is retried with backoff.
 
-A set with an archive also has the backups archive-base, archive-check and archive-test. To see
-a set's backups and their latest results, run supctl describe sts SET.
+A set with an archive also has the backups archive-base, archive-check and archive-test. The
+default NAME is archive-base. To see a set's backups and their latest results, run
+supctl describe sts SET.
 
 A base backup of PostgreSQL usually has only the files that have changed since the last full
 backup. With --full, it has all files.
@@ -32,13 +33,16 @@ backup. With --full, it has all files.
 Exit status: 0 accepted, 1 the run failed (with --wait), 3 not found, 4 refused because no
 member can run the backup, 5 no leader, 6 timed out (the backup continues).`,
 		Example:     "  supctl backup db nightly --wait\n  supctl backup db archive-base --full --wait",
-		Args:        cobra.ExactArgs(2),
+		Args:        cobra.RangeArgs(1, 2),
 		Annotations: map[string]string{writes: "yes"},
 	}
 	w.add(cmd, "the run has finished")
 	cmd.Flags().BoolVar(&full, "full", false, "make archive-base a full backup, which depends on no earlier one")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
-		request := client.BackupRequest{Name: args[1], Full: full}
+		request := client.BackupRequest{Name: spec.ArchiveBase, Full: full}
+		if len(args) == 2 {
+			request.Name = args[1]
+		}
 		return a.onNamed(setKind, args[0], func(c *client.Client, set string) error { return a.backup(cmd.Context(), c, set, request, w) })
 	})
 	return cmd

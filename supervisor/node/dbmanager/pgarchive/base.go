@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"time"
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
@@ -77,7 +78,27 @@ func (p *primary) isFullDue(ctx context.Context, c *catalog.Postgres, backups []
 	return c.IsFullDue(p.now, p.run.Keep), nil
 }
 
+// checkpointLimit is as long as pgBackRest waits for its own checkpoint.
+const checkpointLimit = 30 * time.Minute
+
+// recordTimeline completes the first checkpoint after a promotion, which the server spreads over minutes. Until then, pg_control
+// has the former timeline, and pgBackRest fails.
+func (p *primary) recordTimeline(ctx context.Context) error {
+	row, err := p.session.row(ctx, 1, "SELECT timeline_id FROM pg_control_checkpoint()")
+	if err != nil || row[0] == strconv.FormatUint(uint64(p.timeline.Timeline), 10) {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, checkpointLimit)
+	defer cancel()
+	_, err = p.session.rows(ctx, "CHECKPOINT")
+	return err
+}
+
 func (p *primary) backUp(ctx context.Context, full bool, zone string) error {
+	if err := p.recordTimeline(ctx); err != nil {
+		return err
+	}
 	if err := p.storeHistory(ctx); err != nil {
 		return err
 	}
