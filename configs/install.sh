@@ -76,7 +76,7 @@ gzip -9nf "$to/share/man/man1/supctl.1" "$to/share/man/man8/supd.8" "$to/share/m
 top=$here
 [ -e "$top/LICENSE" ] || top=$here/.. # in the source
 put 0644 "$top/LICENSE" "$to/share/doc/supd/LICENSE"
-put 0644 "$top/CHANGELOG.md" "$to/share/doc/supd/CHANGELOG.md"
+capture "$to/share/doc/supd/CHANGELOG.md" sed 's|](configs/docs/|](manual/|g; s|](configs/examples|](examples|g' "$top/CHANGELOG.md"
 put 0644 "$bin/third-party.txt" "$to/share/doc/supd/third-party.txt"
 rm -f "$to/share/doc/supd/upgrade.md" # from earlier versions
 ln -sfn ../../supd/docs "$to/share/doc/supd/manual"
