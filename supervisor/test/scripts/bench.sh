@@ -2,7 +2,7 @@
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/benchmarks.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
 # Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, replay, images, failover, primary,
-# switchover, checks, steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
+# switchover, typical, checks, steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
 # The table images requires docker-registry, skopeo, umoci, runc and busybox-static.
 set -eu
 cd "$(dirname "$0")/../../.."
@@ -27,6 +27,7 @@ cp "$tables/move" "$tables/restore"
 cp "$tables/move" "$tables/replay"
 cp "$tables/move" "$tables/images"
 cp "$tables/move" "$tables/checks"
+cp "$tables/move" "$tables/typical"
 cat >"$tables/primary" <<EOF
 $host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
 
@@ -79,7 +80,7 @@ chosen=" ${*:-peers growth} "
 selected() { case $chosen in *" $1 "*) ;; *) return 1 ;; esac; }
 if selected peers; then
   measure ./supervisor/test/system 'Thousand|PoolGrowth|Crash'
-  measure ./supervisor/test/system 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle|Probe|Typical|Fifty'
+  measure ./supervisor/test/system 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle|Probe|Fifty'
   measure ./netid/dns Server
   measure ./supervisor/core/plan Make 1s
 fi
@@ -90,6 +91,7 @@ if selected images; then measure ./supervisor/test/system Images; fi
 if selected failover; then measure ./supervisor/test/system Failover; fi
 if selected primary; then measure ./supervisor/test/system Primary; fi
 if selected switchover; then measure ./supervisor/test/system Switchover; fi
+if selected typical; then measure ./supervisor/test/system Typical; fi
 if selected checks; then measure ./supervisor/test/system 'Checks|ChecksOfOthers'; fi
 if selected steady; then measure ./supervisor/test/system SteadyPrimary; fi
 if selected boot; then measure ./supervisor/test/system Boot; fi

@@ -36,13 +36,12 @@ func BenchmarkTypical(b *testing.B) {
 		theirEnd()
 		entries = append(entries, float64(c.logIndex()-index)/span.Minutes())
 	}
-	const row = "Idle node in a typical cluster: "
 	etcd := func(values []float64) benchtest.Series { return benchtest.Series{Name: "etcd", Values: values} }
-	benchtest.Compare(b, row+"all processes, with the probes and the database", "ms of CPU time each second", ours.all, etcd(theirs.own))
-	benchtest.Compare(b, row+"of that, daemon and keeper", "ms of CPU time each second", ours.own, etcd(theirs.own))
-	benchtest.Compare(b, row+"memory of daemon and keeper", "MiB", ours.memory, etcd(theirs.memory))
-	benchtest.Compare(b, row+"disk writes", "KiB each second", ours.written)
-	benchtest.Compare(b, "Raft entries of the idle typical cluster", "per minute", entries)
+	benchtest.CompareIn(b, "typical", "All processes, with the probes and the database", "ms of CPU time each second", ours.all, etcd(theirs.own))
+	benchtest.CompareIn(b, "typical", "Of that, daemon and keeper", "ms of CPU time each second", ours.own, etcd(theirs.own))
+	benchtest.CompareIn(b, "typical", "Memory of daemon and keeper", "MiB", ours.memory, etcd(theirs.memory))
+	benchtest.CompareIn(b, "typical", "Disk writes", "KiB each second", ours.written)
+	benchtest.CompareIn(b, "typical", "Raft entries of the cluster", "per minute", entries)
 }
 
 // idleCosts are the measurements of the processes of three nodes, per node. Without processes they stay empty.
