@@ -84,13 +84,10 @@ func (c *driverClient) commitsAround(t time.Time) (before, after time.Time) {
 }
 
 // longestGap returns the longest time between two commits.
-func (c *driverClient) longestGap() (longest time.Duration) {
+func (c *driverClient) longestGap() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := 1; i < len(c.commits); i++ {
-		longest = max(longest, c.commits[i].Sub(c.commits[i-1]))
-	}
-	return longest
+	return longestGapIn(c.commits, time.Time{})
 }
 
 // awaitCommits waits until each client has committed after a time.

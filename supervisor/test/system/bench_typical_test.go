@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"supd/supervisor/keeper/proc"
 	"supd/supervisor/test/benchtest"
 )
 
@@ -80,23 +80,25 @@ func usageOf(b *testing.B, pids []int) processUsage {
 	u := processUsage{own: cpuOf(b, pids)}
 	for _, pid := range pids {
 		u.mib += memoryOf(b, pid).pss
-		u.descendants += cpuBelow(pid, pids)
+		u.descendants += cpuBelow(b, pid, pids)
 		u.written += procField(b, pid, "io", writeBytes)
 	}
 	return u
 }
 
 // cpuBelow returns the CPU time of a process's descendants. It does not descend into the processes in except.
-func cpuBelow(pid int, except []int) time.Duration {
+func cpuBelow(b *testing.B, pid int, except []int) time.Duration {
+	b.Helper()
 	const utime, cutime = 14, 16
 	sum := statTime(pid, cutime)
-	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is valid
-	for _, list := range lists {
-		children, _ := os.ReadFile(list) // the thread may have exited
-		for word := range strings.FieldsSeq(string(children)) {
-			if child, err := strconv.Atoi(word); err == nil && !slices.Contains(except, child) {
-				sum += statTime(child, utime) + cpuBelow(child, except)
-			}
+
+	children, err := proc.Children(pid)
+	if err != nil {
+		b.Fatal(err)
+	}
+	for _, child := range children {
+		if !slices.Contains(except, child.PID) {
+			sum += statTime(child.PID, utime) + cpuBelow(b, child.PID, except)
 		}
 	}
 	return sum

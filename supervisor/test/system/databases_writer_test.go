@@ -111,12 +111,16 @@ func (w *databaseWriter) all() []int {
 	return slices.Clone(w.acked)
 }
 
-// longestGap returns the longest pause between two acknowledgements that ended after a time.
-func (w *databaseWriter) longestGap(since time.Time) (longest time.Duration) {
+func (w *databaseWriter) longestGap(since time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for i := len(w.times) - 1; i > 0 && w.times[i].After(since); i-- {
-		longest = max(longest, w.times[i].Sub(w.times[i-1]))
+	return longestGapIn(w.times, since)
+}
+
+// longestGapIn returns the longest pause between two acknowledgements that ended after a time.
+func longestGapIn(times []time.Time, since time.Time) (longest time.Duration) {
+	for i := len(times) - 1; i > 0 && times[i].After(since); i-- {
+		longest = max(longest, times[i].Sub(times[i-1]))
 	}
 	return longest
 }
