@@ -76,20 +76,24 @@ type dumpLinks struct {
 	dead []string
 }
 
-// classifyDumps takes the text of /proc/net/tcp, and the server's port.
+// classifyDumps takes the text of /proc/net/tcp, and the server's port. The kernel repeats lines of that file if other programs open
+// sockets while it is being read.
 func classifyDumps(dumps []dump, sockets string, port int64) (links dumpLinks) {
 	const established, answeringRetries, connectedRetries = "01", 1, 3
 	suffix := func(port int64) string { return fmt.Sprintf(":%04X", port) }
 	ownPort := suffix(port)
+	counted := map[string]bool{} // by remote address
 
 	for line := range strings.Lines(sockets) {
 		if !strings.Contains(line, ownPort) {
 			continue
 		}
 		fields := strings.Fields(line) // number, local and remote address, state, queues, timer, retransmissions
-		if len(fields) < 7 || !strings.HasSuffix(fields[1], ownPort) || fields[3] != established {
+		if len(fields) < 7 || !strings.HasSuffix(fields[1], ownPort) || fields[3] != established || counted[fields[2]] {
 			continue
 		}
+		counted[fields[2]] = true
+
 		client, found := xslices.Find(dumps, func(d dump) bool { return d.isAdmitted && strings.HasSuffix(fields[2], suffix(d.port)) })
 		retries, err := strconv.ParseUint(fields[6], 16, 32)
 

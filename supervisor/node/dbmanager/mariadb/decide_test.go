@@ -248,6 +248,7 @@ func TestUnreachableReplicasAreFoundInTheKernelsTable(t *testing.T) {
 `
 	links := classifyDumps(active.dumps, sockets, 3306)
 	expect(t, "links", fmt.Sprint(links), "{2 1 [11]}")
+	expect(t, "links that the kernel lists twice", fmt.Sprint(classifyDumps(active.dumps, sockets+sockets, 3306)), "{2 1 [11]}")
 
 	hosts := []row{{"Host": "a"}, {"Host": "b"}}
 	both, one := manager.Replicas{Known: true, IPs: []string{"a", "b"}}, manager.Replicas{Known: true, IPs: []string{"b"}}

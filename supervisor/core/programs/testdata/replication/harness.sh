@@ -20,17 +20,18 @@ elif [ -n "${4-}" ]; then
 fi
 modes=() tls_port=$port # a member's mode of TLS is empty, offered or required
 
-fail() { echo "FAIL: $*" >&2; exit 1; }
+report_failure() { echo "FAIL: $*" | tee -a "$top/failures" >&2; }
+fail() { report_failure "$*"; exit 1; }
 step() { echo "${SECONDS}s: $*"; }
 ip() { echo "$network.$(($1 + 1))"; }
 
 cleanup() {
   local status=$? n
   for n in "${!pids[@]}"; do crash "$n"; done
-  [ $status = 0 ] || tail -n 30 "$top"/*/log
+  [ $status = 0 ] || tail -n 30 "$top"/*/log "$top/failures" # last, because a report may show only the end
 }
 trap cleanup EXIT
-trap 'echo "FAIL: line $LINENO: $BASH_COMMAND" >&2' ERR
+trap 'report_failure "line $LINENO: $BASH_COMMAND"' ERR
 trap 'exit 143' TERM INT
 
 eventually() {
