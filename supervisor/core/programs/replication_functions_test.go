@@ -49,13 +49,18 @@ func TestPostgresRejoinAction(t *testing.T) {
 func TestMariaDBClientsSkipVerificationOnlyForTheirOwnServer(t *testing.T) {
 	t.Parallel()
 	const skip = "--skip-ssl-verify-server-cert"
-	const load = `. scripts/mariadb-tls.sh; print_defaults() { echo "$defaults"; }; program=print_defaults; `
+	const load = `. scripts/mariadb-tls.sh; print_defaults() { echo "$defaults"; }; program=print_defaults SUP_PORT_MYSQL=3306; `
 	for _, c := range []struct{ name, setup, args, want string }{
 		{name: "no arguments", want: skip},
 		{name: "a user's options come later, and so win", args: "-uhans --ssl-verify-server-cert", want: skip + " -uhans --ssl-verify-server-cert"},
 		{name: "option files stay first", args: "--no-defaults ping", want: "--no-defaults " + skip + " ping"},
 		{name: "localhost", args: "-h localhost", want: skip + " -h localhost"},
-		{name: "loopback overrides a file", setup: "defaults=--host=other", args: "-h127.0.0.1", want: skip + " -h127.0.0.1"},
+		{name: "the member's port", args: "-h127.0.0.1 --port 3306", want: skip + " -h127.0.0.1 --port 3306"},
+		{name: "a socket in a file", setup: "defaults=--socket=/run/mysqld/mysqld.sock", want: skip},
+		{name: "a tunnel", args: "-h127.0.0.1 -P3307", want: "-h127.0.0.1 -P3307"},
+		{name: "a tunnel in the environment", setup: "MYSQL_TCP_PORT=3307", args: "-h127.0.0.1", want: "-h127.0.0.1"},
+		{name: "an option with a prefix", args: "--loose-host=other", want: "--loose-host=other"},
+		{name: "an abbreviated option", args: "--HOS other", want: "--HOS other"},
 		{name: "another host", args: "--host other", want: "--host other"},
 		{name: "another host after a combined option", args: "-NBhother", want: "-NBhother"},
 		{name: "another host in a file", setup: "defaults='--user=root --host=other'"},

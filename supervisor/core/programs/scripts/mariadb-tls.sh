@@ -8,18 +8,28 @@ else
   client_tls=(--skip-ssl-verify-server-cert)
 fi
 
-# host_in OPTION... prints the host to which a client connects, or nothing for the socket.
-host_in() {
-  local word host=${MYSQL_HOST-} is_host=false
-  for word; do
-    if $is_host; then
-      host=$word is_host=false
-    elif [[ $word =~ ^(--host=?|-[^-hupeDPS]*h)(.*)$ ]]; then # short options can be combined, unless they take a value
-      host=${BASH_REMATCH[2]}
-      [ -n "$host" ] || is_host=true
+# names_only_own_server OPTION... fails if a client's options or variables give another host or port than the member's.
+names_only_own_server() {
+  local word kind='' value own
+  # A long option can have prefixes, and can be abbreviated. Short options can be combined, unless they take a value.
+  local long='^--([a-z]+[-_])*(ho|por)[a-z]*=?(.*)$' short='^-[^-hPSupeD]*([hP])(.*)$'
+  for word in "-h${MYSQL_HOST:-localhost}" ${MYSQL_TCP_PORT:+"-P$MYSQL_TCP_PORT"} "$@"; do
+    if [ -n "$kind" ]; then
+      value=$word
+    elif [[ $word =~ $short ]]; then
+      kind=${BASH_REMATCH[1]} value=${BASH_REMATCH[2]}
+    elif [[ ${word,,} =~ $long ]]; then
+      kind=${BASH_REMATCH[2]} value=${BASH_REMATCH[3]}
     fi
+    [[ -n $kind && -n $value ]] || continue
+
+    case $kind in
+    h | ho) own='localhost|127\.0\.0\.1' ;;
+    P | por) own=${SUP_PORT_MYSQL:-3306} ;;
+    esac
+    has "$own" "$value" || return 1
+    kind='' value=''
   done
-  echo "$host"
 }
 
 # Since 11.4, a client verifies the certificate even on the socket, and without a password it needs the CA for that. The CA cannot
@@ -29,9 +39,8 @@ trust_own_server() {
   while has '--(no-|print-)?defaults.*' "${args[first]-}"; do first=$((first + 1)); done # these must precede all others
   read -ra configured -d '' < <("$program" "${args[@]::first}" --print-defaults) || true # it reads up to the end
 
-  case $(host_in "${configured[@]}" "${args[@]}") in
-  '' | localhost | 127.0.0.1) args=("${args[@]::first}" --skip-ssl-verify-server-cert "${args[@]:first}") ;;
-  esac
+  names_only_own_server "${configured[@]}" "${args[@]}" || return 0
+  args=("${args[@]::first}" --skip-ssl-verify-server-cert "${args[@]:first}")
 }
 
 # tls_account can only reload. Each start gives it a new password, so renewal does not depend on any user's password.
