@@ -113,11 +113,13 @@ func (a *app) deleteAll(ctx context.Context, c *client.Client, targets []target,
 
 func (a *app) delete(ctx context.Context, c *client.Client, k kindOf, name string, w waitFlags) (_ awaited, err error) {
 	var epoch uint64
-	fate := ""
+	var set spec.StatefulSetSpec
 	if k.resource == client.StatefulSets {
-		if fate, err = a.retentionNote(ctx, c, name); err != nil {
+		s, _, err := client.Get[spec.StatefulSet](ctx, c, client.StatefulSets, a.namespace, name, client.ReadOptions{})
+		if err != nil {
 			return nil, err
 		}
+		set = s.Spec
 	}
 	if k.resource == client.Members && w.wait {
 		if epoch, err = a.epochOf(ctx, c, name); err != nil {
@@ -133,13 +135,16 @@ func (a *app) delete(ctx context.Context, c *client.Client, k kindOf, name strin
 	a.warnings(res)
 	switch k.resource {
 	case client.StatefulSets:
-		a.printf("statefulset/%s is being deleted (%s)\n", name, fate)
+		a.printf("statefulset/%s is being deleted (%s)\n", name, retentionNote(set))
 	case client.Members:
 		a.printf("member/%s is stopping and will be recreated\n", name)
 	default:
 		a.printf("%s/%s deleted\n", k.word, name)
 	}
 	a.printUndo(res)
+	if res.Undo != "" && trashesVolumes(set) {
+		a.notef("That command restores the data only while the volumes are in the trash. Afterward, it restores only the definition.")
+	}
 
 	f := follower{
 		kind:      k,
@@ -159,20 +164,19 @@ func (a *app) delete(ctx context.Context, c *client.Client, k kindOf, name strin
 }
 
 // retentionNote describes what happens to a set's volumes and archive when the set is deleted.
-func (a *app) retentionNote(ctx context.Context, c *client.Client, set string) (string, error) {
-	s, _, err := client.Get[spec.StatefulSet](ctx, c, client.StatefulSets, a.namespace, set, client.ReadOptions{})
-	if err != nil {
-		return "", err
-	}
-
+func retentionNote(set spec.StatefulSetSpec) string {
 	note := "its volumes are retained"
-	if len(s.Spec.Volumes) > 0 && s.Spec.VolumeRetention.WhenDeleted == spec.Delete {
+	if trashesVolumes(set) {
 		note = "its volumes are moved to the trash, because volumeRetention.whenDeleted is Delete"
 	}
-	if s.Spec.Archive != nil {
-		note += "; its archive stays in " + s.Spec.Archive.To + " until you delete it there"
+	if set.Archive != nil {
+		note += "; its archive stays in " + set.Archive.To + " until you delete it there"
 	}
-	return note, nil
+	return note
+}
+
+func trashesVolumes(set spec.StatefulSetSpec) bool {
+	return len(set.Volumes) > 0 && set.VolumeRetention.WhenDeleted == spec.Delete
 }
 
 func (a *app) epochOf(ctx context.Context, c *client.Client, member string) (uint64, error) {
