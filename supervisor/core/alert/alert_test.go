@@ -33,6 +33,7 @@ func newTimeline(t *testing.T) *timeline {
 	spec.DefaultWebhook(w)
 	l := &timeline{t: t, memory: alert.Memory{}}
 	l.round = alert.Round{Spec: w.Spec, Elapsed: step, IsObserved: func(api.Problem) bool { return !l.unobserved }}
+	l.round.HasNode = func(name string) bool { return name != "forgotten" }
 	return l
 }
 
@@ -111,6 +112,19 @@ func TestAProblemBeginsWorsensRepeatsAndEnds(t *testing.T) {
 	l.expect()
 	l.pass(step)
 	l.expect("resolved Critical " + dbKey)
+}
+
+func TestAForgottenNodeIsNotReportedAsRecovered(t *testing.T) {
+	l := newTimeline(t)
+	for name, want := range map[string]string{"forgotten": "forgotten was removed from the cluster", "h1": "h1 is not responding"} {
+		node := api.Ref{Kind: api.RefNode, Name: name}
+		l.pass(2*time.Minute, api.Problem{Object: node, Reason: spec.ReasonNodeLost, Severity: api.SeverityError, Title: name + " is not responding"})
+		l.pass(2 * time.Minute)
+
+		if last := l.received[len(l.received)-1]; last.Status != api.StatusResolved || last.Title != want {
+			t.Errorf("got the %s message %q, want the resolved message %q", last.Status, last.Title, want)
+		}
+	}
 }
 
 func TestShortPlannedAndMildProblemsAreNotSent(t *testing.T) {

@@ -38,6 +38,8 @@ type Round struct {
 	Problems []api.Problem
 	// IsObserved reports whether the lack of an entry means that its problem has ended.
 	IsObserved func(api.Problem) bool
+	// HasNode reports whether a node belongs to the cluster.
+	HasNode func(name string) bool
 }
 
 // Memory holds a clock for each key and each part of a problem. It is not replicated, so the clocks of a new leader
@@ -188,8 +190,18 @@ func (d *decision) considerGroup(g *group) {
 func (d *decision) considerEnd(told state.Notice) {
 	if d.hasRoom() && d.isOver(told.Key) {
 		d.memory[told.Key].endings++
-		d.notices = append(d.notices, state.Notice{Kind: state.NoticeResolved, Key: told.Key, At: d.Now, Body: told.Body})
+		d.notices = append(d.notices, state.Notice{Kind: state.NoticeResolved, Key: told.Key, At: d.Now, Body: d.lastBody(told)})
 	}
+}
+
+// lastBody returns the Body that resolves a notice. The problem of a forgotten node has ended, but the node has not recovered.
+func (d *decision) lastBody(told state.Notice) string {
+	p := MessageOf(told, "").Problem
+	if p.Object.Kind != api.RefNode || d.HasNode(p.Object.Name) {
+		return told.Body
+	}
+	p.Title = p.Object.Name + " was removed from the cluster"
+	return bodyOf([]api.Problem{p})
 }
 
 // ProblemsFor returns the entries that the leader may send to a webhook. A receiver gains nothing from learning later that

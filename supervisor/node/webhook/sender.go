@@ -125,6 +125,7 @@ func (r *round) againWithin(d time.Duration) { r.nextIn = min(r.nextIn, d) }
 // decide advances a channel's clocks, and returns the notices that are due.
 func (r *round) decide(c *channel, w *state.Webhook, outbox state.Outbox, problems []api.Problem, isObserved func(api.Problem) bool) []state.Notice {
 	in := alert.Round{Spec: w.Spec, Outbox: outbox, Now: r.Now, Elapsed: r.elapsed, Problems: problems, IsObserved: isObserved}
+	in.HasNode = func(name string) bool { return r.View.Node(name) != nil }
 	notices, unsettled := alert.Decide(in, c.memory)
 	if unsettled || len(notices) > 0 {
 		r.unsettled = true
