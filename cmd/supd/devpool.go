@@ -24,7 +24,7 @@ func (a *app) wantsPool(dir, plan string) bool {
 		return false
 	}
 
-	switch err := network.Possible(); {
+	switch err := network.PossibleIn(spec.LocalPools); {
 	case err != nil && plan == "":
 		fmt.Fprintf(a.stderr, "supd dev: cannot use an address pool, so members get loopback addresses and share this host's network: %v\n", err)
 		return false

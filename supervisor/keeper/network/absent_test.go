@@ -14,7 +14,8 @@ import (
 
 func TestAbsentMemberRefusesConnections(t *testing.T) {
 	t.Parallel()
-	if err := Possible(); err != nil {
+	pool := netip.MustParsePrefix("198.18.0.0/20")
+	if err := PossibleIn(pool); err != nil {
 		t.Skipf("needs network namespaces: %v", err)
 	}
 	var host, first, second *os.File
@@ -28,7 +29,7 @@ func TestAbsentMemberRefusesConnections(t *testing.T) {
 	h := NewHost(slog.Default())
 	link := func(ip string) Link {
 		return NewLink("test", Address{
-			IP: netip.MustParseAddr(ip), Gateway: netip.MustParseAddr("169.254.1.1"), Pool: netip.MustParsePrefix("198.18.0.0/20"), Local: true,
+			IP: netip.MustParseAddr(ip), Gateway: netip.MustParseAddr("169.254.1.1"), Pool: pool, Local: true,
 		})
 	}
 	dial := func() error {

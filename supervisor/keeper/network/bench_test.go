@@ -32,7 +32,7 @@ func BenchmarkOwnNetwork(b *testing.B) {
 		},
 	} {
 		b.Run(db.name, func(b *testing.B) {
-			if err := errors.Join(Possible(), shell("command -v ip && command -v "+db.needs).Run()); err != nil {
+			if err := errors.Join(PossibleIn(netip.Prefix{}), shell("command -v ip && command -v "+db.needs).Run()); err != nil {
 				b.Skipf("NOT MEASURED: it needs root, ip and %s: %v", db.needs, err)
 			}
 			client, host, member := twoHosts(b)

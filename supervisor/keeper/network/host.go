@@ -73,9 +73,6 @@ func NewHost(log *slog.Logger) *Host {
 	return &Host{log: log, pace: defaultPace(), wake: make(chan struct{}, 1)}
 }
 
-// Possible is PossibleIn for a pool that exists only on this host.
-func Possible() error { return PossibleIn(netip.MustParsePrefix("198.18.0.0/15")) }
-
 // PossibleIn returns the reason why members on this host could not reach each other at addresses of a pool, or nil. The zero
 // prefix stands for a pool that is not chosen yet.
 func PossibleIn(pool netip.Prefix) error {

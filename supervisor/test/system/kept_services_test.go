@@ -88,7 +88,7 @@ func makeKeptServices(t *testing.T, bin, name string, before func(*client.Client
 // skipWithoutServices skips a test that cannot run the members of makeKeptServices.
 func skipWithoutServices(t *testing.T) {
 	t.Helper()
-	if err := network.Possible(); err != nil {
+	if err := network.PossibleIn(spec.LocalPools); err != nil {
 		t.Skipf("NOT TESTED: services and images need root and network namespaces: %v", err)
 	}
 	if runtime.GOARCH != "amd64" {

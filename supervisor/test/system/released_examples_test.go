@@ -47,7 +47,7 @@ var quickExamples = map[string]string{
 func TestLongReleasedExamples(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
-	if err := network.Possible(); err != nil {
+	if err := network.PossibleIn(spec.LocalPools); err != nil {
 		t.Skipf("NOT TESTED: the examples need root and network namespaces: %v", err)
 	}
 	for _, commit := range releases() {
