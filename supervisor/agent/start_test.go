@@ -153,7 +153,7 @@ func TestStartHasTheRenderedDefinition(t *testing.T) {
 			{Path: "/srv/data/seen.conf", Content: "mounted\n"},
 			{Path: "${volume.tmp}/part/one.conf", Content: "one\n"},
 		}
-		p.Ports = []spec.Port{{Name: "client", Port: 39017, Protocol: "TCP"}}
+		p.Ports = []spec.Port{{Name: "client", Port: 29017, Protocol: "TCP"}} // the agent tries it, so it is not an ephemeral port
 		core := spec.Bytes(0)
 		p.Limits = &spec.Limits{Nofile: 4096, Core: &core}
 		w.put(func(s *spec.StatefulSetSpec, tpl *spec.Template) {
@@ -190,7 +190,7 @@ func TestStartHasTheRenderedDefinition(t *testing.T) {
 			t.Errorf("got rlimits %v, want nofile 4096", s.Rlimits)
 		}
 		for _, want := range []string{
-			"SUP_MEMBER=web-0", "SUP_EPOCH=1", "SUP_VOLUME_DATA=" + data, "SUP_PORT_CLIENT=39017",
+			"SUP_MEMBER=web-0", "SUP_EPOCH=1", "SUP_VOLUME_DATA=" + data, "SUP_PORT_CLIENT=29017",
 			"SUP_VOLUME_TMP=" + run + "/scratch/tmp", "HOSTNAME=web-0", "WHERE=" + data + "/sub", "USER=daemon",
 		} {
 			if !slices.Contains(s.Env, want) {
@@ -218,7 +218,7 @@ func TestStartHasTheRenderedDefinition(t *testing.T) {
 		if s.Lock != filepath.Dir(data)+"/lock.main" || s.LogDir != filepath.Join(w.dir, "logs", "default", "web-0") {
 			t.Errorf("got lock %q and log directory %q, want the member's own", s.Lock, s.LogDir)
 		}
-		for path, want := range map[string]string{data + "/conf/app.conf": "port=39017\n", run + "/files/main.1": "ip=127.0.0.1\n", data + "/seen.conf": "mounted\n", run + "/scratch/tmp/part/one.conf": "one\n"} {
+		for path, want := range map[string]string{data + "/conf/app.conf": "port=29017\n", run + "/files/main.1": "ip=127.0.0.1\n", data + "/seen.conf": "mounted\n", run + "/scratch/tmp/part/one.conf": "one\n"} {
 			b, err := os.ReadFile(path)
 			st, statErr := os.Stat(path)
 			if err != nil || statErr != nil || string(b) != want {
@@ -245,7 +245,7 @@ func TestStartHasTheRenderedDefinition(t *testing.T) {
 		w.keeper.did()
 		set := w.View().Set("default", "web")
 		w.apply(&state.Reserve{Namespace: "default", Set: "web", IfGeneration: set.Meta.Generation, Slots: []state.Slot{
-			{Ordinal: 2, UID: "m2", Node: "n1", IP: "127.0.0.3", Ports: map[string]int{"client": 39017}, VolumeUIDs: map[string]string{"data": "bbbbbbbb-2"}},
+			{Ordinal: 2, UID: "m2", Node: "n1", IP: "127.0.0.3", Ports: map[string]int{"client": 29017}, VolumeUIDs: map[string]string{"data": "bbbbbbbb-2"}},
 		}})
 		settle(time.Second)
 		hosts, err = os.ReadFile(run + "/hosts")
