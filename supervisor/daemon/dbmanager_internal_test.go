@@ -2,11 +2,11 @@ package daemon
 
 import (
 	"io"
-	"os"
 	"path/filepath"
 	"testing"
 
 	"supd/supervisor/sys/build"
+	"supd/supervisor/test/buildtest"
 )
 
 // The test is not parallel, because a file cannot be executed while a child that another test forks has it open.
@@ -22,7 +22,7 @@ func TestOnlyTheDBManagerOfTheSameBuildIsUsed(t *testing.T) {
 	} {
 		script := "#!/bin/sh\n" + c.command + "\n"
 		path := filepath.Join(t.TempDir(), "supd-db")
-		if err := os.WriteFile(path, []byte(script), 0o700); err != nil {
+		if err := buildtest.WriteProgram(path, []byte(script)); err != nil {
 			t.Fatal(err)
 		}
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/buildtest"
 )
 
 // The installed keeper binary is asked for its version once, and again only after the file is replaced.
@@ -17,7 +18,7 @@ func TestKeeperOnDisk(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), KeeperName)
 	put := func(version string) {
 		script := "#!/bin/sh\necho x >> " + binary + ".asked\necho supd-keeper " + version + " protocol 2\n"
-		if err := os.WriteFile(binary+".new", []byte(script), 0o755); err != nil {
+		if err := buildtest.WriteProgram(binary+".new", []byte(script)); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.Rename(binary+".new", binary); err != nil {

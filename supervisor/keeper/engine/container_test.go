@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/buildtest"
 )
 
 // contained starts a keeper with only the capabilities that root has in a Docker container.
@@ -27,7 +28,7 @@ func contained(t *testing.T) *fixture {
 	binary := filepath.Join(t.TempDir(), "keeper")
 	script := "#!/bin/sh\nexec setpriv --inh-caps -all --bounding-set -all,+chown,+dac_override,+fowner,+fsetid,+kill,+setgid,+setuid,+setpcap," +
 		"+net_bind_service,+net_raw,+sys_chroot,+mknod,+audit_write,+setfcap '" + self + "' \"$@\"\n"
-	if err := os.WriteFile(binary, []byte(script), 0o755); err != nil {
+	if err := buildtest.WriteProgram(binary, []byte(script)); err != nil {
 		t.Fatal(err)
 	}
 	return startedAs(t, binary)

@@ -1,20 +1,20 @@
 package engine_test
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/buildtest"
 )
 
 // Arguments works for a process in the middle of an exec, although /proc then shows no command line.
 func TestArgumentsOfAProcessThatExecs(t *testing.T) {
 	t.Parallel()
 	script := filepath.Join(t.TempDir(), "again")
-	if err := os.WriteFile(script, []byte("#!/bin/sh\nexec \"$0\" it-is-me\n"), 0o755); err != nil {
+	if err := buildtest.WriteProgram(script, []byte("#!/bin/sh\nexec \"$0\" it-is-me\n")); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), script, "it-is-me")

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/buildtest"
 )
 
 // teller is a program that sends sd_notify messages. It executes commands from the FIFO in its first argument:
@@ -391,7 +392,7 @@ func TestNotifyOfAnotherUser(t *testing.T) {
 	self := filepath.Join(filepath.Dir(r.dir), "teller")
 	b, err := os.ReadFile("/proc/self/exe")
 	if err == nil {
-		err = os.WriteFile(self, b, 0o755)
+		err = buildtest.WriteProgram(self, b)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/buildtest"
 )
 
 func ptr[T any](v T) *T { return &v }
@@ -147,7 +148,7 @@ func TestStartErrorsNameTheStep(t *testing.T) {
 	dir := t.TempDir()
 	script := filepath.Join(dir, "script")
 	plain := filepath.Join(dir, "plain")
-	err := errors.Join(os.WriteFile(script, []byte("#!/no/such/shell -x\n"), 0o755), os.WriteFile(plain, nil, 0o644))
+	err := errors.Join(buildtest.WriteProgram(script, []byte("#!/no/such/shell -x\n")), os.WriteFile(plain, nil, 0o644))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -430,7 +431,7 @@ func TestUpgradeRefused(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(filepath.Join(dir, "sh"), sh, 0o755); err != nil {
+			if err := buildtest.WriteProgram(filepath.Join(dir, "sh"), sh); err != nil {
 				t.Fatal(err)
 			}
 			binary := filepath.Join(dir, "supd-keeper")
@@ -608,7 +609,7 @@ func TestUpgradeFollowsLinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(os.WriteFile(other, b, 0o755), os.Remove(link), os.Symlink(other, link)); err != nil {
+	if err := errors.Join(buildtest.WriteProgram(other, b), os.Remove(link), os.Symlink(other, link)); err != nil {
 		t.Fatal(err)
 	}
 	if i := r.mustUpgrade(); i.Binary != link {

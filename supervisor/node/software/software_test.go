@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"supd/supervisor/node/software"
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -27,7 +28,7 @@ func TestVersions(t *testing.T) {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
+		if err := buildtest.WriteProgram(path, []byte("#!/bin/sh\n"+script+"\n")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -51,7 +52,7 @@ func TestValkeyStandsInForRedis(t *testing.T) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(dir+"/valkey-server", []byte("#!/bin/sh\necho Valkey server v=8.1.1\n"), 0o755); err != nil {
+	if err := buildtest.WriteProgram(dir+"/valkey-server", []byte("#!/bin/sh\necho Valkey server v=8.1.1\n")); err != nil {
 		t.Fatal(err)
 	}
 

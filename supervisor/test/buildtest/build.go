@@ -51,6 +51,14 @@ func Copy(dir string, extra ...string) (err error) {
 	return run(shared, "install", append([]string{"-D", "-t", dir}, files...)...)
 }
 
+// WriteProgram writes an executable file. No fork overlaps with that, because a child that has inherited the open file would make
+// its execution fail.
+func WriteProgram(path string, content []byte) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(path, content, 0o755)
+}
+
 // Source returns the root of the module, which contains the working directory of every test.
 func Source() (string, error) {
 	dir, err := os.Getwd()

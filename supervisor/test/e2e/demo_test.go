@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -20,7 +21,7 @@ func TestLongDemo(t *testing.T) {
 	if err := os.Rename(supctl, supctl+".real"); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(supctl, []byte("#!/bin/sh\necho \"supctl $*\" >>"+calls+"\nexec \"$0.real\" \"$@\"\n"), 0o755); err != nil {
+	if err := buildtest.WriteProgram(supctl, []byte("#!/bin/sh\necho \"supctl $*\" >>"+calls+"\nexec \"$0.real\" \"$@\"\n")); err != nil {
 		t.Fatal(err)
 	}
 	demo := exec.Command("sh", "../../../configs/demo.sh", "--dir", filepath.Join(root, "c"))

@@ -305,7 +305,7 @@ func cmdBinaries(ts *testscript.TestScript, neg bool, args []string) {
 	for _, name := range []string{"supd", "supd-keeper"} {
 		b, err := os.ReadFile(filepath.Join(w.bin, name))
 		ts.Check(err)
-		ts.Check(os.WriteFile(filepath.Join(args[0], name), b, 0o755))
+		ts.Check(buildtest.WriteProgram(filepath.Join(args[0], name), b))
 	}
 	w.bin = args[0]
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/labtest"
 	"supd/supervisor/test/manualtest"
 	"supd/supervisor/test/waittest"
@@ -85,7 +86,7 @@ func newPlaybook(h *manualHosts, inventory, command string) playbook {
 	if err := errors.Join(
 		os.CopyFS(p.dir, os.DirFS(repository+"/configs/ansible")),
 		os.WriteFile(filepath.Join(p.dir, "hosts.yml"), []byte(h.replace(inventory, manualVersion+"-1_amd64", "1.0.0-1_"+runtime.GOARCH)), 0o644),
-		os.WriteFile(filepath.Join(p.dir, "lab-ssh"), []byte(labSSH), 0o755),
+		buildtest.WriteProgram(filepath.Join(p.dir, "lab-ssh"), []byte(labSSH)),
 	); err != nil {
 		h.t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/labtest"
 	"supd/supervisor/test/waittest"
 )
@@ -19,7 +20,7 @@ func TestLabAddressPool(t *testing.T) {
 	set, err := os.ReadFile("testdata/hosts/pool.hcl")
 	const call = "#!/bin/sh\nexec timeout 10 bash -c 'cat </dev/tcp/$0/80' \"$1\"\n"
 	if err := errors.Join(err, os.WriteFile(h.lab.Layer()+"/pool.hcl", set, 0o644),
-		os.WriteFile(h.lab.Layer()+"/usr/local/bin/call", []byte(call), 0o755), h.lab.Do("up")); err != nil {
+		buildtest.WriteProgram(h.lab.Layer()+"/usr/local/bin/call", []byte(call)), h.lab.Do("up")); err != nil {
 		t.Fatal(err)
 	}
 	for n := 1; n <= 3; n++ {

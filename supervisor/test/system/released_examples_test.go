@@ -14,6 +14,7 @@ import (
 
 	"supd/supervisor/keeper/network"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -106,7 +107,7 @@ func inOwnNetworkOf(t testing.TB, bin string) string {
 	dir := t.TempDir()
 	script := `#!/bin/sh
 exec unshare --net --mount sh -ec 'ip link set lo up; exec "$0" "$@"' ` + spec.ShellWord(filepath.Join(bin, "supd")) + ` "$@"`
-	if err := os.WriteFile(filepath.Join(dir, "supd"), []byte(script), 0o755); err != nil {
+	if err := buildtest.WriteProgram(filepath.Join(dir, "supd"), []byte(script)); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -16,6 +16,7 @@ import (
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -134,7 +135,7 @@ func (u *rolling) install(from string) {
 	for _, name := range []string{"supd", "supd-keeper"} {
 		b, err := os.ReadFile(filepath.Join(from, name))
 		if err == nil {
-			err = os.WriteFile(filepath.Join(u.bin, name+".new"), b, 0o755)
+			err = buildtest.WriteProgram(filepath.Join(u.bin, name+".new"), b)
 		}
 		if err == nil {
 			err = os.Rename(filepath.Join(u.bin, name+".new"), filepath.Join(u.bin, name))
