@@ -49,13 +49,15 @@ func TestPostgresRejoinAction(t *testing.T) {
 func TestMariaDBClientsSkipVerificationOnlyForTheirOwnServer(t *testing.T) {
 	t.Parallel()
 	const skip = "--skip-ssl-verify-server-cert"
-	const load = `. scripts/mariadb-tls.sh; print_defaults() { echo "$defaults"; }; program=print_defaults SUP_PORT_MYSQL=3306; `
+	const load = `. scripts/mariadb-tls.sh; print_defaults() { echo "$defaults"; }; program=print_defaults; `
 	for _, c := range []struct{ name, setup, args, want string }{
 		{name: "no arguments", want: skip},
 		{name: "a user's options come later, and so win", args: "-uhans --ssl-verify-server-cert", want: skip + " -uhans --ssl-verify-server-cert"},
 		{name: "option files stay first", args: "--no-defaults ping", want: "--no-defaults " + skip + " ping"},
 		{name: "localhost", args: "-h localhost", want: skip + " -h localhost"},
-		{name: "the member's port", args: "-h127.0.0.1 --port 3306", want: skip + " -h127.0.0.1 --port 3306"},
+		{name: "the default port", args: "-h127.0.0.1 --port 3306", want: skip + " -h127.0.0.1 --port 3306"},
+		{name: "the member's port", setup: "SUP_PORT_MYSQL=3307", args: "-h127.0.0.1 -P3307", want: skip + " -h127.0.0.1 -P3307"},
+		{name: "loopback after another host in a file", setup: "defaults=--host=other", args: "-h127.0.0.1", want: "-h127.0.0.1"},
 		{name: "a socket in a file", setup: "defaults=--socket=/run/mysqld/mysqld.sock", want: skip},
 		{name: "a tunnel", args: "-h127.0.0.1 -P3307", want: "-h127.0.0.1 -P3307"},
 		{name: "a tunnel in the environment", setup: "MYSQL_TCP_PORT=3307", args: "-h127.0.0.1", want: "-h127.0.0.1"},
