@@ -113,6 +113,7 @@ const (
 	withAddressPool release = "9afc05b"
 	withFailover    release = "c4f07b1"
 	withServices    release = "51a01025"
+	withReloads     release = "ceedfa67"
 	unreleased      release = ""
 )
 
@@ -162,13 +163,13 @@ var features = [featureCount]struct {
 	ServiceForwarding:       {"PutService mayOpen", withServices},
 	PulledImages:            {"PutSet template.images", withServices},
 	MoveForecasts:           {"Report volumes.forecast", withServices},
-	FailoverDelayReset:      {"SetReplication resetDelay", unreleased},
-	ShellRecords:            {"Report members.seen.shells", unreleased},
-	RestingOpenings:         {"Report members.seen.shells", unreleased},
-	ArchiveCatalogs:         {"Report members.seen.backups.archive.contents", unreleased},
-	DatabaseNotices:         {"Report members.seen.program.notices", unreleased},
-	Reloads:                 {"Report members.seen.reload", unreleased},
-	ReplicaExclusion:        {"SetReplication exclude", unreleased},
+	FailoverDelayReset:      {"SetReplication resetDelay", withReloads},
+	ShellRecords:            {"Report members.seen.shells", withReloads},
+	RestingOpenings:         {"Report members.seen.shells", withReloads},
+	ArchiveCatalogs:         {"Report members.seen.backups.archive.contents", withReloads},
+	DatabaseNotices:         {"Report members.seen.program.notices", withReloads},
+	Reloads:                 {"Report members.seen.reload", withReloads},
+	ReplicaExclusion:        {"SetReplication exclude", withReloads},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -13,6 +13,7 @@ func TestFeaturesNameTheirFirstRelease(t *testing.T) {
 		{withAddressPool, FieldsWithAddressPool},
 		{withFailover, FieldsWithFailover},
 		{withServices, FieldsWithServices},
+		{withReloads, FieldsWithReloads},
 		{unreleased, OwnLevel().Fields},
 	}
 

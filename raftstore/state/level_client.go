@@ -17,6 +17,7 @@ const (
 	FieldsWithAddressPool = FirstFields + 100 // 9afc05b
 	FieldsWithFailover    = FirstFields + 160 // c4f07b1
 	FieldsWithServices    = FirstFields + 221 // 51a01025
+	FieldsWithReloads     = FirstFields + 240 // ceedfa67
 )
 
 // DefinitionFields returns the paths in the spec of a command that a version with that Level.Fields does not know.

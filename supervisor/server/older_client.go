@@ -1,8 +1,10 @@
 package server
 
 import (
+	"maps"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 
 	"supd/raftstore/state"
@@ -14,6 +16,7 @@ import (
 var releasedClients = map[string]int{
 	"supd-client":   state.FieldsWithFailover,
 	"supd-client/2": state.FieldsWithServices,
+	"supd-client/3": state.FieldsWithReloads,
 }
 
 // fromEarlierClient reports whether a PUT or a plan may come from the supctl or Go client of 58a1537. They send the
@@ -65,7 +68,8 @@ func unknownToClient(r *http.Request, cmd state.Command) ([]string, error) {
 
 	// Any Go program may send that User-Agent. One that uses a field knows the release that added it.
 	blank := reflect.New(reflect.TypeOf(cmd).Elem()).Interface().(state.Command)
-	for _, release := range []int{state.FieldsWithAddressPool, state.FieldsWithFailover, state.FieldsWithServices, state.OwnLevel().Fields} {
+	releases := slices.Concat([]int{state.FieldsWithAddressPool}, slices.Sorted(maps.Values(releasedClients)), []int{state.OwnLevel().Fields})
+	for _, release := range releases {
 		used, err := state.LostFields(asWritten(cmd), blank, unknown)
 		if err != nil || len(used) == 0 {
 			return unknown, err

@@ -27,6 +27,7 @@ var releasedClients = []releasedClient{
 	{commit: "9afc05b", agent: "Go-http-client/1.1"},
 	{commit: "c4f07b1", agent: "supd-client"},
 	{commit: "51a01025", agent: "supd-client/2"},
+	{commit: "ceedfa67", agent: "supd-client/3"},
 }
 
 // send stores a definition, and returns the response with its warnings.

@@ -155,7 +155,7 @@ func TestNewScriptsAloneCauseNoRollout(t *testing.T) {
 
 func TestSavedCopyOfAReleaseCountsAsUnedited(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"c4f07b1", "51a01025"} {
+	for _, release := range []string{"c4f07b1", "51a01025", "ceedfa67"} {
 		released := releasedScripts(t, release)
 		for _, b := range All() {
 			if released[b.Name()] == nil { // the Program is newer than the release
@@ -172,7 +172,7 @@ func TestSavedCopyOfAReleaseCountsAsUnedited(t *testing.T) {
 	}
 }
 
-func TestNewRevisionsStoreTheScriptsOfTheLastRelease(t *testing.T) {
+func TestNewRevisionsStoreTheScriptsThatEveryNodeCanRun(t *testing.T) {
 	t.Parallel()
 	stored := func(scripts map[string]string) []spec.File {
 		return ForNewRevision(spec.Template{Processes: []spec.Process{{Name: "db", Files: asFiles(scripts)}}}).Processes[0].Files
