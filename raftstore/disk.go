@@ -318,7 +318,7 @@ func (p *retryingStore) SetUint64(k []byte, v uint64) error {
 
 func (p *retryingStore) retry(write func() error) error {
 	err := p.retrier.retry("term or vote", func() error {
-		err := write()
+		err := p.disk.timed(write)
 		p.disk.wrote(&p.disk.votes, err)
 		return err
 	})

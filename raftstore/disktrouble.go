@@ -1,14 +1,18 @@
 package raftstore
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 
 	"github.com/hashicorp/raft"
 )
 
-// diskTrouble records whether the last write of the log, or of the term and vote, failed.
+var errHung = errors.New("the disk is not responding")
+
+// diskTrouble records whether the last write of the log, or of the term and vote, failed, and whether a write hangs.
 type diskTrouble struct {
+	writeTimer
 	dir string
 
 	mu    sync.Mutex // guards the fields below
@@ -23,13 +27,16 @@ func (d *diskTrouble) wrote(what *error, err error) {
 	*what = err
 }
 
-// text describes the failed write, or returns "".
+// text describes the failed or hung write, or returns "".
 func (d *diskTrouble) text() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	err := d.log
 	if err == nil {
 		err = d.votes
+	}
+	if waiting, _ := d.delays(); waiting >= hungAfter {
+		err = errHung
 	}
 	if err == nil {
 		return ""
@@ -40,8 +47,8 @@ func (d *diskTrouble) text() string {
 		d.dir, err)
 }
 
-// DiskTrouble returns why the last write of this node's log, term or vote failed, or "". Such a node cannot lead,
-// because Raft deposes a leader that cannot write, and a candidate must store its own vote.
+// DiskTrouble returns why this node cannot write its log, term or vote, or "". Such a node cannot be elected, because a
+// candidate must store its own vote. Raft deposes a leader whose write fails. A leader whose write hangs must Resign.
 func (s *Store) DiskTrouble() string { return s.disk.text() }
 
 // watchedLog records the result of each log write.
@@ -55,7 +62,7 @@ func (w watchedLog) StoreLog(l *raft.Log) error { return w.StoreLogs([]*raft.Log
 
 // StoreLogs stores entries.
 func (w watchedLog) StoreLogs(logs []*raft.Log) error {
-	err := w.LogStore.StoreLogs(logs)
+	err := w.disk.timed(func() error { return w.LogStore.StoreLogs(logs) })
 	if err != nil {
 		err = fmt.Errorf("cannot write the Raft log in %s: %w", w.disk.dir, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"path/filepath"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -75,4 +76,11 @@ func (s *Store) BeginBootstrap() error { return s.stableDB.SetUint64([]byte(keyT
 // Settle is settle.
 func (s *Store) Settle(ctx context.Context, index uint64, data []byte) (state.Result, error) {
 	return s.settle(ctx, index, data)
+}
+
+// Freeze blocks the writes of entries, terms, votes and probes until thaw is called.
+func (s *Store) Freeze() (thaw func()) {
+	thawed := make(chan struct{})
+	s.disk.before.Store(new(func() { <-thawed }))
+	return sync.OnceFunc(func() { close(thawed) })
 }

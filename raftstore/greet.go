@@ -103,6 +103,10 @@ func (g greeter) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
+		if waiting, _ := g.store.disk.delays(); waiting >= refuseAfter {
+			_ = c.Close() // nothing was written to it
+			continue
+		}
 		leave, ok := g.limiter.enter(c.RemoteAddr())
 		if !ok {
 			g.limiter.refused(c.RemoteAddr(), errors.New("too many unauthenticated connections"))

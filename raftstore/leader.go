@@ -15,6 +15,9 @@ func (s *Store) Leader() (id, addr string) {
 		return "", ""
 	}
 	a, i := s.raft.LeaderWithID()
+	if string(i) == s.opts.ID && s.hasResigned(s.Term()) {
+		return "", ""
+	}
 	return string(i), string(a)
 }
 
@@ -29,10 +32,20 @@ func (s *Store) Leading() (term uint64, ok bool) {
 		term = s.raft.CurrentTerm()
 		leads := s.raft.State() == raft.Leader
 		if s.raft.CurrentTerm() == term {
-			return term, leads && s.Trouble() == ""
+			return term, leads && s.Trouble() == "" && !s.hasResigned(term)
 		}
 	}
 }
+
+// Resign ends the leadership of a term without the help of Raft's main loop, which may be blocked on the disk. The
+// node sends no more entries or heartbeats in that term, so the others elect a leader as if it had died. There must be
+// another voter.
+func (s *Store) Resign(term uint64) {
+	s.resigned.Store(term)
+	wake.Up(s.troubled)
+}
+
+func (s *Store) hasResigned(term uint64) bool { return term <= s.resigned.Load() }
 
 // Term returns the current Raft term.
 func (s *Store) Term() uint64 {

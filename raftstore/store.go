@@ -11,6 +11,7 @@
 //	watchLeader     driven by closed connections. It starts an election when the leader's process is dead
 //	persistApplied  driven by the FSM. It records on disk how far the log was applied
 //	keepGeneration  driven by a ticker and Refuse. It increments the generation counter, and stops Run for an older copy
+//	probeDisk       driven by a timer. It writes to the disk, so that a hang shows while the log is idle
 //	await           one for each call that waits for Raft. It exits when Raft responds
 package raftstore
 
@@ -126,7 +127,7 @@ type Store struct {
 
 	view     atomic.Pointer[state.View]
 	trouble  atomic.Pointer[string]
-	troubled chan struct{} // signal: trouble was set or cleared
+	troubled chan struct{} // signal: trouble was set or cleared, or this node has resigned
 	nudges   chan struct{} // signal: something was applied
 	hangups  chan struct{} // signal: an incoming connection was closed
 
@@ -137,6 +138,7 @@ type Store struct {
 	unapplied   map[string]loggedGeneration // by node ID. Written only by Open
 	founded     string                      // the cluster that an unapplied entry forms. Written only by Open
 
+	resigned    atomic.Uint64 // the last term that was passed to Resign
 	overwritten atomic.Uint64 // see Overwritten
 	transfers   transfers
 	batcher     batcher
@@ -265,6 +267,7 @@ func (s *Store) Run(ctx context.Context) error {
 	g.Go(func() error { return s.persistApplied(runCtx) })
 	g.Go(func() error { return s.watchLeader(runCtx) })
 	g.Go(func() error { return s.keepGeneration(runCtx) })
+	g.Go(func() error { return s.probeDisk(runCtx) })
 
 	<-runCtx.Done()
 	r.DeregisterObserver(obs)

@@ -17,12 +17,16 @@ type transport struct {
 }
 
 // AppendEntries delays a heartbeat before sending it, so the delay does not age the response. It records heartbeat
-// responses for Verify and LastResponse.
+// responses for Verify and LastResponse. It sends nothing after Resign.
 func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0
 	if heartbeat {
 		t.store.awaitHeartbeat(id, req.Term)
 	}
+	if t.store.hasResigned(req.Term) {
+		return ErrNotLeader
+	}
+
 	sent := time.Now()
 	err := t.NetworkTransport.AppendEntries(id, to, req, resp)
 	if heartbeat && err == nil && resp.Success {

@@ -29,6 +29,10 @@ type Heartbeat struct {
 	Digests []spec.Digest `json:"digests,omitempty"`
 	// Granted is the longest unexpired lease that the node has been granted. Release 58a1537 does not send it.
 	Granted time.Duration `json:"granted,omitempty"`
+	// DiskDelay is how long a write to the node's Raft store currently takes, and DiskHung means that one is overdue.
+	// Releases up to ceedfa67 send neither.
+	DiskDelay time.Duration `json:"diskDelay,omitempty"`
+	DiskHung  bool          `json:"diskHung,omitempty"`
 }
 
 // HeartbeatAnswer renews the node's lease. The node counts the lease from the time it sent the heartbeat.
@@ -54,6 +58,8 @@ type Doubt struct {
 	Node   string    `json:"node"`
 	Reason string    `json:"reason"` // one of the reasons used by package known
 	Since  time.Time `json:"since"`  // in cluster time
+	// DiskHung means that the node counts as silent only because it reports a hung disk.
+	DiskHung bool `json:"diskHung,omitempty"`
 }
 
 // Unreachable is a member whose mayStop check could not be run, which counts as a refusal.

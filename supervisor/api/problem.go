@@ -8,7 +8,7 @@ import (
 
 // Severities of a Problem.
 const (
-	SeverityCritical = "Critical" // a set has fewer ready members than it needs, or the cluster has no leader
+	SeverityCritical = "Critical" // a set has fewer ready members than it needs, or the node has no leader
 	SeverityError    = "Error"    // something has failed and needs investigation
 	SeverityWarning  = "Warning"  // nothing has failed, but redundancy is lost or a decision is needed
 	SeverityWaiting  = "Waiting"  // work is in progress or waiting

@@ -5,6 +5,7 @@
 // leads. They all exit with the term, before Run returns:
 //
 //	pauses    driven by a timer, detects pauses of this process
+//	disk      driven by a timer, resigns if this node's disk hangs
 //	verifier  driven by heartbeats, verifies leadership in shared rounds
 //	planner   driven by new Views, Plan.Next and mayStop results, backs off from rejected commands
 //	asker     started by the planner, one for each mayStop request
@@ -55,6 +56,10 @@ type Store interface {
 	Demote(ctx context.Context, id string) error
 	Remove(ctx context.Context, id string) error
 	Transfer(ctx context.Context) error
+	// DiskDelay returns how long a write to this node's disk currently takes, and whether one is overdue.
+	DiskDelay() (delay time.Duration, hung bool)
+	// Resign ends the leadership of a term. Unlike Transfer, it works while the disk hangs.
+	Resign(term uint64)
 }
 
 // Peer is a node as reported by gossip.
@@ -201,6 +206,7 @@ func (c *Control) lead(ctx context.Context, number uint64) error {
 
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.untilDeposed(ctx, number) })
+	g.Go(func() error { return c.resignIfHung(ctx, number) })
 	c.pauses.resume()
 	g.Go(func() error { return c.pauses.run(ctx) })
 	g.Go(func() error {

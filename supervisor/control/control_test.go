@@ -29,13 +29,30 @@ type fakeStore struct {
 	entries []state.Entry
 	// others are the Raft servers besides this node.
 	others []Server
+	dead   string // the server that does not respond to Raft
+	disk   fakeDisk
 }
 
 func newFakeStore() *fakeStore {
 	return &fakeStore{view: state.New(), changed: make(chan struct{}), leaderCh: make(chan struct{})}
 }
 
-func (f *fakeStore) LastResponse(string) time.Time { return time.Now() }
+func (f *fakeStore) LastResponse(id string) time.Time {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if id == f.dead {
+		return time.Time{}
+	}
+	return time.Now()
+}
+
+func (f *fakeStore) DiskDelay() (time.Duration, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.disk.delay, f.disk.hung
+}
+
+func (f *fakeStore) Resign(uint64) { f.lead(false) }
 
 func (f *fakeStore) Now() time.Time { return time.Now() }
 

@@ -101,6 +101,7 @@ func (c *Control) doubt(node string) (api.Doubt, bool) {
 	}
 
 	d.Reason = reason
+	d.DiskHung = t.leases.node(node).disk.explainsSilence(now)
 	t.doubts[node] = d
 	return d, true
 }

@@ -24,6 +24,7 @@ const roundPause = 50 * time.Millisecond
 //   - A quorum has verified that after the heartbeat arrived.
 //   - This process was not paused recently.
 //   - The sender is not Lost and is not being marked Lost.
+//   - The sender's disk does not hang, unless the cluster cannot work without it.
 func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.HeartbeatAnswer, error) {
 	var none api.HeartbeatAnswer
 	t := c.current()
@@ -32,6 +33,9 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	}
 	if err := c.known(h); err != nil {
 		return none, err
+	}
+	if c.rejectsDisk(t, h) {
+		return none, noLease(h.Node, "the disk that holds its data directory is not responding")
 	}
 
 	// The heartbeat is recorded before the lease is granted, so the leader never counts from too early a time.

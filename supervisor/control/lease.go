@@ -43,6 +43,7 @@ type nodeLease struct {
 	leaving bool
 	// losing means that Lost was proposed and the outcome is unknown. Heartbeats are rejected meanwhile.
 	losing bool
+	disk   diskReport
 }
 
 // newLeases begins a term whose barrier was passed now, by a leader that is configured to

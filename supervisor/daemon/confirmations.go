@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -10,17 +11,19 @@ import (
 
 	"supd/supervisor/api"
 	"supd/supervisor/core/known"
+	"supd/supervisor/sys/wake"
 )
 
 // confirmations records when a leader last confirmed this node's View, and which nodes it has doubts about. The
 // leader's node sends heartbeats too, and gets answers only while it has a majority.
 type confirmations struct {
-	file string // its modification time keeps confirmed across restarts
-	log  *slog.Logger
+	file    string // its modification time keeps confirmed across restarts
+	log     *slog.Logger
+	unsaved chan struct{} // signal: touched has changed
 
 	mu sync.Mutex // guards what follows
 	// confirmed is the send time of the newest heartbeat whose response showed the View to be up to date. Before the first
-	// response it is the file's time, or else the daemon's start. touched is the time last written to the file.
+	// response it is the file's time, or else the daemon's start. touched is the time that the file should have.
 	confirmed, touched time.Time
 	last               timedAnswer
 }
@@ -36,7 +39,7 @@ const touchEvery = time.Second
 
 // newConfirmations starts from the file's time, if the file exists.
 func newConfirmations(file string, now time.Time, log *slog.Logger) *confirmations {
-	h := &confirmations{file: file, log: log, confirmed: now}
+	h := &confirmations{file: file, log: log, unsaved: make(chan struct{}, 1), confirmed: now}
 	switch info, err := os.Stat(file); {
 	case err == nil && info.ModTime().Before(now):
 		h.confirmed = info.ModTime().UTC()
@@ -53,11 +56,31 @@ func (h *confirmations) record(sent time.Time, a api.HeartbeatAnswer, applied ui
 	h.confirmLocked(applied)
 	h.last = timedAnswer{a, sent}
 	h.confirmLocked(applied)
-	if h.confirmed.Sub(h.touched) < touchEvery {
-		return
+	if h.confirmed.Sub(h.touched) >= touchEvery {
+		h.touched = h.confirmed
+		wake.Up(h.unsaved)
 	}
-	h.touched = h.confirmed
-	if err := touch(h.file, h.confirmed); err != nil {
+}
+
+// run keeps the file's time current until ctx ends. It has its own goroutine, so that a hung disk blocks neither
+// heartbeats nor reads.
+func (h *confirmations) run(ctx context.Context) error {
+	for {
+		select {
+		case <-h.unsaved:
+			h.save()
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (h *confirmations) save() {
+	h.mu.Lock()
+	at := h.touched
+	h.mu.Unlock()
+
+	if err := touch(h.file, at); err != nil {
 		h.log.Debug("failed to record the time of the last contact with a leader", "err", err)
 	}
 }

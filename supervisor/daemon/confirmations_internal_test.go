@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"log/slog"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -41,6 +42,10 @@ func TestConfirmations(t *testing.T) {
 	if a, b := h.of("n1"), h.of("n2"); !a.Equal(at(30)) || !b.Equal(at(22)) {
 		t.Errorf("n1 was last confirmed at %v and n2 at %v, want %v and %v", a, b, at(30), at(22))
 	}
+	if _, err := os.Stat(file); err == nil {
+		t.Error("recording a response wrote the file, so a hung disk would block heartbeats")
+	}
+	h.save()
 	h = newConfirmations(file, at(50), slog.New(slog.DiscardHandler))
 	expect("after a restart", 50, 8, spec.ReasonNoLeader, 30)
 }

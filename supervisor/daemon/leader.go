@@ -37,6 +37,7 @@ func (l *leader) Heartbeat(ctx context.Context, h api.Heartbeat) (api.HeartbeatA
 	h.Index = l.cluster.store.View().Index
 	h.Seed = l.cluster.holdsSeed()
 	h.Digests = l.cluster.digests.latest()
+	h.DiskDelay, h.DiskHung = l.cluster.store.DiskDelay()
 
 	var out api.HeartbeatAnswer
 	sent := l.cluster.store.Now()
@@ -194,8 +195,8 @@ func (l *leader) close() {
 // askAnotherNode is used when no leader is known. It tries one other node per call, because one of them may be the
 // leader. A node that cannot write its log never learns of a new leader, and keeps its lease this way.
 //
-// After a success the same node is asked again. Only two errors count as answers: the leader's decision about this
-// host, and that this node was forgotten, which any node may report.
+// After a success the same node is asked again. Only these errors count as answers: the leader's decision about this
+// host or its lease, and that this node was forgotten, which any node may report.
 func (l *leader) askAnotherNode(ctx context.Context, f func(context.Context, *client.Client) error) (answered bool, err error) {
 	turn := int(l.turn.Load())
 	id, addr := l.nextNodeToAsk(turn)
@@ -216,8 +217,11 @@ func (l *leader) askAnotherNode(ctx context.Context, f func(context.Context, *cl
 		l.cluster.abstention.answered(id, time.Now())
 		return true, err
 	}
-	l.turn.CompareAndSwap(int64(turn), int64(turn+1))
 	refused, ok := errors.AsType[*spec.Error](err)
+	if ok && refused.Reason == spec.ReasonNoLease {
+		return true, err
+	}
+	l.turn.CompareAndSwap(int64(turn), int64(turn+1))
 	return ok && refused.Reason == state.NodeForgotten, err
 }
 

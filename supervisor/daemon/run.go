@@ -49,6 +49,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	g.Go(func() error {
 		return d.creds.Run(base, trust.Cluster{Gossip: d.gossip, AskLeader: d.leader.ask, Renewed: d.leader.close})
 	})
+	g.Go(func() error { return d.cluster.confirmations.run(base) })
 	g.Go(func() error { return d.digests.run(base) })
 	g.Go(func() error { return d.snapshots.run(base) })
 	d.dns.started = time.Now()

@@ -183,6 +183,14 @@ var problemStories = []struct {
 	{"a node in trouble", func(s webShop) {
 		s.SetStatus(func(r *explain.NodeReport) { r.Trouble = "its log cannot be written" })
 	}},
+	{"another node's disk hangs", func(s webShop) {
+		s.lose("node-2")
+		s.SetKnown(known.Facts{Doubts: []client.Doubt{{Node: "node-2", Reason: spec.ReasonNodeSilent, Since: s.Now(), DiskHung: true}}})
+	}},
+	{"this node's disk hangs", func(s webShop) {
+		s.SetStatus(func(r *explain.NodeReport) { r.Trouble, r.NoVote = "its log cannot be written", true })
+		s.SetKnown(known.Facts{Confirmed: s.Now().Add(-time.Minute)})
+	}},
 	{"a node has just restarted", func(s webShop) { s.unreported("node-3", 10*time.Second) }},
 	{"a node never reports", func(s webShop) {
 		s.unreported("node-3", time.Minute)

@@ -62,7 +62,7 @@ func (s memberState) processes() []spec.ProcessStatus {
 // recovery, because that would create a second cluster.
 func noLeaderHint(k known.Facts) string {
 	return cmp.Or(k.Refused, "either a majority of the voters is down or this node cannot reach them. "+
-		"Bring the voters back online. If they are permanently lost, see: supd recover --help")
+		"Query another node. Only if no node has a leader and those voters are permanently lost, see: supd recover --help")
 }
 
 // StaleWarning is the warning on every read while the whole View may be out of date, that is, k.View() is not nil.

@@ -70,9 +70,7 @@ func (l *problemList) staleView(stale *spec.Unconfirmed) {
 
 		p.advise(stale.Reason, nil)
 		if stale.Reason == spec.ReasonNoLeader {
-			p.Title = "the cluster has no leader"
-			p.Message = stale.Message + " because " + l.whyNoLeader() + ". Without a leader, supd cannot start, stop or move members"
-			p.offer("supd recover --help")
+			l.describeNoLeader(p, stale)
 		}
 
 		if own := l.View.Node(l.Known.Self); own != nil && !l.scope.Limited {
@@ -85,16 +83,35 @@ func (l *problemList) staleView(stale *spec.Unconfirmed) {
 	})
 }
 
-// whyNoLeader names the voters that did not respond to the checkup.
-func (l *problemList) whyNoLeader() string {
-	silent := slices.DeleteFunc(slices.Clone(l.Report.Voters), func(name string) bool { return l.checkup[name].Unreachable == "" })
+// describeNoLeader says only what this node knows. The other nodes may well have a leader.
+func (l *problemList) describeNoLeader(p *problem, stale *spec.Unconfirmed) {
+	self := "node " + l.Known.Self
+	if l.Report.NoVote && !l.scope.Limited {
+		p.Title = self + " cannot write to its disk"
+		p.Message = l.Report.Trouble
+		p.Next = checkDisk + ". For the state of the cluster, run supctl status on another node"
+		return
+	}
+
+	p.Title = self + " has no contact with a leader"
+	p.Message = stale.Message + l.unreachableVoters() + ". Without a leader, it cannot start, stop or move members"
+	p.Next = "run supctl status on another node. If that node has a leader, check the network of " + self + ". " +
+		"Otherwise, " + p.Next + ". If they never will, follow the runbook \"Recover from a lost quorum\""
+}
+
+const checkDisk = "check the disk that holds supd's data directory, and the kernel's log on that host (journalctl -k). " +
+	"The node recovers automatically when the disk works again"
+
+// unreachableVoters returns a clause that names the voters that did not respond to the checkup, or "".
+func (l *problemList) unreachableVoters() string {
+	silent := xslices.Filter(l.Report.Voters, func(name string) bool { return l.checkup[name].Unreachable != "" })
 	if len(silent) == 0 || l.scope.Limited {
-		return "either a majority of the voters is down or this node cannot reach them"
+		return ""
 	}
 	if len(silent) == 1 {
-		return "voter " + silent[0] + " is unreachable"
+		return ", and cannot reach voter " + silent[0]
 	}
-	return "voters " + human.List(silent) + " are unreachable"
+	return ", and cannot reach voters " + human.List(silent)
 }
 
 // addOwnDownMembers adds the state of this node's own members to the entry about the missing leader.
@@ -170,6 +187,11 @@ func (l *problemList) silentNode(n *state.Node) *problem {
 		switch {
 		case n.Evicted():
 			p.Title, p.Next = n.Name+" was evicted", "an evicted node does not rejoin automatically. Power off the host, then forget the node"
+		case l.Known.DiskHung(n.Name):
+			p.Title = "the disk of " + n.Name + " is not responding"
+			p.Message += l.votersLeft(n)
+			p.Next = checkDisk
+			return // the host is running, so it must not be forgotten
 		case unconfirmed.Reason == spec.ReasonKeeperDown:
 			p.Title = "the keeper on " + n.Name + " is not responding"
 		case unconfirmed.Reason == spec.ReasonNotReported:

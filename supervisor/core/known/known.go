@@ -106,6 +106,12 @@ func (f Facts) Impaired(node string) bool {
 	return doubted && d.Reason != spec.ReasonNodeSilent && f.pastGrace(d.Since)
 }
 
+// DiskHung reports whether a node counts as silent because it reports a hung disk.
+func (f Facts) DiskHung(node string) bool {
+	d, _ := f.doubt(node)
+	return d.DiskHung && f.View() == nil
+}
+
 func (f Facts) doubt(node string) (api.Doubt, bool) {
 	return xslices.Find(f.Doubts, func(d api.Doubt) bool { return d.Node == node })
 }
@@ -134,6 +140,9 @@ func (f Facts) Member(v *state.View, m *state.Member) (*state.Member, *spec.Unco
 
 // Clause describes what is unknown about a node, and since when.
 func Clause(d api.Doubt) string {
+	if d.DiskHung {
+		return fmt.Sprintf("node %s has been unable to write to its data directory since %s", d.Node, clock(d.Since))
+	}
 	switch d.Reason {
 	case spec.ReasonKeeperDown:
 		return fmt.Sprintf("the keeper on node %s has not responded since %s", d.Node, clock(d.Since))
