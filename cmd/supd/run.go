@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/node/identity"
 	"supd/supervisor/node/images"
 	"supd/supervisor/sys/build"
+	"supd/supervisor/sys/logqueue"
 	"supd/supervisor/sys/sdnotify"
 	"supd/supervisor/sys/timerslack"
 )
@@ -147,11 +148,12 @@ func (a *app) logger(cfg configs.Daemon) *slog.Logger {
 	if err := level.UnmarshalText([]byte(cfg.LogLevel)); err != nil {
 		level = slog.LevelInfo // unreachable, because Check rejects invalid levels
 	}
+	out := logqueue.New(a.stderr)
 	o := &slog.HandlerOptions{Level: level}
 	if cfg.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(a.stderr, o))
+		return slog.New(slog.NewJSONHandler(out, o))
 	}
-	return slog.New(slog.NewTextHandler(a.stderr, o))
+	return slog.New(slog.NewTextHandler(out, o))
 }
 
 func (a *app) configCommand() *cobra.Command {

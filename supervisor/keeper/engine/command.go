@@ -20,6 +20,7 @@ import (
 	"supd/supervisor/keeper/guard"
 	"supd/supervisor/keeper/launch"
 	"supd/supervisor/sys/build"
+	"supd/supervisor/sys/logqueue"
 	"supd/supervisor/sys/sdnotify"
 )
 
@@ -207,7 +208,7 @@ func (o *Options) prepare(log io.Writer) (err error) {
 		return err
 	}
 	o.Version = build.Version()
-	o.Logger = slog.New(slog.NewTextHandler(log, nil))
+	o.Logger = slog.New(slog.NewTextHandler(logqueue.New(log), nil))
 	return nil
 }
 

@@ -74,9 +74,10 @@ type fixture struct {
 	t      testing.TB
 	dir    string // the keeper's directory
 	logs   string
-	cgroup string // name, "" = none
-	soft   int    // the keeper's soft limit of descriptors; 0 = the test's own
-	binary string // the path that the keeper is started from
+	cgroup string   // name, "" = none
+	soft   int      // the keeper's soft limit of descriptors; 0 = the test's own
+	binary string   // the path that the keeper is started from
+	flags  []string // added to the keeper's arguments
 	cmd    *exec.Cmd
 	out    *bytes.Buffer
 	*keeper.Client
@@ -159,7 +160,7 @@ func (r *fixture) up() {
 // spawn starts a keeper, or this binary in a mode of testChild that gets the keeper's arguments.
 func (r *fixture) spawn(mode string) {
 	r.t.Helper()
-	args := []string{"run", "--dir", r.dir}
+	args := append([]string{"run", "--dir", r.dir}, r.flags...)
 	switch root := os.Getenv("KEEPER_TEST_CGROUP_ROOT"); {
 	case r.cgroup != "" && root != "":
 		root = filepath.Join(root, r.cgroup)

@@ -323,6 +323,37 @@ func TestDamagedRecordNotFenced(t *testing.T) {
 	})
 }
 
+// The keeper and the guard both log a kill. A full pipe stands in for a log on a hung disk.
+func TestKillWaitsForNoLog(t *testing.T) {
+	t.Parallel()
+	both(t, func(t *testing.T, r *fixture) {
+		path := filepath.Join(t.TempDir(), "log")
+		if err := unix.Mkfifo(path, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		pipe, err := unix.Open(path, unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unix.Close(pipe)
+		r.crash()
+		r.flags = []string{"--log-file", path}
+		r.up()
+		r.flags = nil
+
+		word := uniqueWord()
+		end := r.lease(t, short+startTime, shortLength)
+		s := r.fenced("a", stubborn, word)
+		s.StopTimeout = time.Hour
+		r.mustStart(s)
+		for err == nil {
+			_, err = unix.Write(pipe, []byte{0})
+		}
+		killedBy(t, word, end)
+		r.seeFenced(t, "a")
+	})
+}
+
 // A keeper that was stopped until after the deadline completes the fencing as soon as it continues. A renewal that has
 // waited in its socket does not rescue the process.
 func TestKeeperStoppedPastTheLease(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"supd/supervisor/keeper/launch"
 	"supd/supervisor/keeper/memberlog"
 	"supd/supervisor/keeper/proc"
+	"supd/supervisor/sys/logqueue"
 )
 
 // Setup describes how the guard and the log guard are started.
@@ -62,7 +63,7 @@ func Logger(args []string, stderr io.Writer) *slog.Logger {
 			stderr = f
 		}
 	}
-	return slog.New(slog.NewTextHandler(stderr, nil)).With("guard", args[0])
+	return slog.New(slog.NewTextHandler(logqueue.New(stderr), nil)).With("guard", args[0])
 }
 
 // Others finds the guards whose command line begins with name, excluding the PID but.
