@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -234,7 +235,11 @@ func restoreVerdict(s *spec.StatefulSet) (verdict, error) {
 
 	if failure := st.Failure; failure != nil && st.ReadyReplicas == 0 {
 		remove := spec.WithNamespace("supctl delete sts "+s.Metadata.Name, s.Metadata.Namespace)
-		return verdict{}, errors.New("the restore into " + failure.Member + " failed: " + failure.Message + ". supd retries it until you run: " + remove)
+		cause := failure.Message
+		if strings.HasPrefix(cause, spec.NotEnoughSpace) {
+			cause += ". To see how to make room, run: " + spec.WithNamespace("supctl status", s.Metadata.Namespace)
+		}
+		return verdict{}, errors.New("the restore into " + failure.Member + " failed: " + cause + ". supd retries it until you run: " + remove)
 	}
 	if r := st.Restore; r != nil && r.Progress != "" {
 		return verdict{note: "restoring", detail: r.Progress}, nil

@@ -30,8 +30,6 @@ const (
 	// checkLinks is the additional time for following the symbolic links that the walk has found.
 	checkLinks    = 500 * time.Millisecond
 	keeperTimeout = 10 * time.Second
-	// keepFree is the percentage of the destination's disk that a copy must leave free.
-	keepFree = 10
 )
 
 // Check checks this node's part of a copy or a rebuild.
@@ -258,10 +256,8 @@ type room struct {
 // disk describes the room on node n. The nodes of a development cluster share one disk.
 func (r room) disk(n *state.Node) api.CopyDisk {
 	id := fmt.Sprintf("%s/%d", cmp.Or(n.Boot, n.Name), r.Device)
-	return api.CopyDisk{ID: id, Needed: r.needed, Available: r.Free - reserveOf(r.Space)}
+	return api.CopyDisk{ID: id, Needed: r.needed, Available: r.Free - spec.DiskReserve(r.Size)}
 }
-
-func reserveOf(s volumes.Space) int64 { return s.Size / 100 * keepFree }
 
 // checkSpace checks that the disk has room for bytes more.
 func (c *Copier) checkSpace(bytes int64) (room, error) {
@@ -273,16 +269,16 @@ func (c *Copier) checkSpace(bytes int64) (room, error) {
 }
 
 func roomFor(node string, s volumes.Space, bytes int64) error {
-	reserve := reserveOf(s)
+	reserve := spec.DiskReserve(s.Size)
 	switch {
 	case s.Free < reserve:
 		return newFault(permanent,
-			"a copy must leave %d%% of the disk on node %s free, but only %s of %s is free. Free up space on that node",
-			keepFree, node, human.Bytes(s.Free), human.Bytes(s.Size))
+			"a copy must leave %s of the disk on node %s free, but only %s of %s is free. Free up space on that node",
+			human.Bytes(reserve), node, human.Bytes(s.Free), human.Bytes(s.Size))
 	case s.Free-bytes < reserve:
 		return newFault(permanent,
-			"the copy needs %s on node %s, but only %s is available, because %d%% of the disk must stay free. Free up space on that node",
-			human.Bytes(bytes), node, human.Bytes(s.Free-reserve), keepFree)
+			"the copy needs %s on node %s, but only %s is available, because %s of the disk must stay free. Free up space on that node",
+			human.Bytes(bytes), node, human.Bytes(s.Free-reserve), human.Bytes(reserve))
 	}
 	return nil
 }

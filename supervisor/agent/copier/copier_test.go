@@ -99,12 +99,12 @@ func TestOnlyAPassBesideTheMemberToleratesChangingFiles(t *testing.T) {
 	}
 }
 
-func TestCopyLeavesATenthFree(t *testing.T) {
+func TestCopyLeavesTheReserveFree(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {
 		free, bytes int64
 		fits        bool
-	}{{300, 200, true}, {300, 201, false}, {100, 0, true}, {99, 0, false}} {
+	}{{300, 250, true}, {300, 251, false}, {50, 0, true}, {49, 0, false}} {
 		if err := roomFor("n1", volumes.Space{Size: 1000, Free: x.free}, x.bytes); (err == nil) != x.fits {
 			t.Errorf("%+v: got error %v, want an error only if the copy does not fit", x, err)
 		}

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	maxToolFailures = 3                      // before the operation is cancelled
-	troublePeriod   = time.Minute            // between two reports of one outage
-	spacePeriod     = 250 * time.Millisecond // between two checks of the destination's disk
-	toolExitWait    = 5 * time.Second        // for a tool that the keeper is killing
+	maxToolFailures = 3                     // before the operation is cancelled
+	troublePeriod   = time.Minute           // between two reports of one outage
+	spacePeriod     = 50 * time.Millisecond // between two checks of the destination's disk
+	toolExitWait    = 5 * time.Second       // for a tool that the keeper is killing
 )
 
 // job runs one pass until it has succeeded or is no longer due.

@@ -190,7 +190,7 @@ func (hr *Runner) databaseRun(r *render.Rendering, name string, command []string
 
 	return commandRun{
 		what: "the " + name + " command", log: spec.ReplicationLog, reason: spec.ReasonReplicationFailed, attempt: 1, manager: r.Manager,
-		secret: secretProcess(t, main.Name), volumes: hr.Part.VolumesWritten(main),
+		secret: secretProcess(t, main.Name), volumes: hr.Part.VolumesWritten(main), explains: true,
 		run: keeper.Run{
 			Member: hr.Part.Key.String(), Process: main.Name, Exec: x,
 			Timeout: main.Replication.Timeout.D(), MaxOutput: maxInitOutput, Fence: hr.Part.Fenced(),

@@ -190,6 +190,7 @@ func (t *setTracer) addBackupEntry(all []backupState, v verb) {
 
 		for _, b := range all {
 			p.offer(b.commands(t.set)...)
+			t.describeTestShortage(p, b)
 		}
 	})
 }

@@ -22,14 +22,11 @@ type NodeCheckup struct {
 	Unreachable string
 }
 
-// A disk is nearly full if its free space is below both 5% and nearlyFull. It is full below diskFull.
-const (
-	nearlyFull = 2 << 30
-	diskFull   = 4 << 20
-)
+// diskFull is the free space below which a disk is full.
+const diskFull = 4 << 20
 
 func isNearlyFull(d api.DiskStats) bool {
-	return d.Reason == "" && d.FreeBytes < min(d.SizeBytes/20, nearlyFull)
+	return d.Reason == "" && d.FreeBytes < spec.DiskReserve(d.SizeBytes)
 }
 
 func isFull(d api.DiskStats) bool { return isNearlyFull(d) && d.FreeBytes < diskFull }
@@ -111,6 +108,9 @@ func (l *problemList) disk(owner api.Ref, node string, d api.DiskStats) *problem
 		p.Next = "writes fail when the disk is full. Delete files, release unused volumes or enlarge the disk. " +
 			"Before you release a volume, check in its explanation whether it is the only copy"
 		p.offer("supctl top members "+node+" --sort-by disk", "supctl get volumes -A -o wide")
+		if owner.Kind == api.RefNode && d.Name == api.DiskVolumes {
+			l.offerSpace(p, node)
+		}
 	})
 }
 

@@ -53,6 +53,7 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 		x := explainMember(t.View, m, t.Known, nil)
 		p.Next = x.Next
 		t.describeRestore(p, ms)
+		t.describeShortage(p, ms)
 		t.offerHostFix(p, ms)
 		p.offer(x.Command, t.command("describe member "+m.Name()))
 	})

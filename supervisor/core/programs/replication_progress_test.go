@@ -32,3 +32,11 @@ func TestManagerStartsAfterItsChildWasReaped(t *testing.T) {
 		t.Errorf("got %q and error %v, want the server to start", got, err)
 	}
 }
+
+func TestFailedStepEndsTheRejoin(t *testing.T) {
+	t.Parallel()
+	const code = `background tail -f /dev/null; with_progress true rebuild "a reason"`
+	if got, err := callReplication(t, "redis", code); err == nil || err.Error() != "exit status 3" {
+		t.Errorf("got %q and error %v, want the step's exit status 3", got, err)
+	}
+}

@@ -19,6 +19,7 @@ import (
 	"supd/supervisor/node/dbmanager/rclone"
 	"supd/supervisor/node/dbmanager/redis"
 	"supd/supervisor/node/dbmanager/settings"
+	"supd/supervisor/node/dbmanager/space"
 	"supd/supervisor/sys/build"
 )
 
@@ -51,6 +52,8 @@ func commands() map[string]archive.Command {
 		"rclone restore":     rclone.Restore,
 		"rclone test":        rclone.Test,
 		"redis snapshot":     redis.Snapshot,
+		"space copy":         space.Copy,
+		"space rewind":       space.Rewind,
 
 		"mariadb choose-settings": settings.Open(mariadb.OpenSettings).Choose,
 		"mariadb configure":       settings.Open(mariadb.OpenSettings).Configure,

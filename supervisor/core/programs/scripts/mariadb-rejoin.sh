@@ -74,7 +74,8 @@ prepare_outbox() {
   # In an init file, each statement ends with the first line that ends with a semicolon.
   sed -z 's/;\n  /; /g' >"$run/routines.sql" <<SQL
 $define FUNCTION mysql.supd_backup_size() RETURNS BIGINT READS SQL DATA
-  RETURN IF(LOAD_FILE(CONCAT($prefix, 'offer')) IS NULL, 0, (SELECT SUM(file_size) FROM information_schema.INNODB_SYS_TABLESPACES));
+  RETURN IF(LOAD_FILE(CONCAT($prefix, 'offer')) IS NULL, 0,
+    (SELECT SUM(LEAST(file_size, allocated_size)) FROM information_schema.INNODB_SYS_TABLESPACES WHERE name <> 'innodb_temporary'));
 $define PROCEDURE mysql.supd_backup() BEGIN
     DECLARE name TEXT DEFAULT CONCAT($prefix, CONNECTION_ID(), '.');
     DECLARE n BIGINT DEFAULT 0;
@@ -180,7 +181,7 @@ send_backup() {
     say "mariadb-backup failed to copy this server for a new replica: $(tail -n 5 "$1log")"
     outcome=failed
   fi
-  wait
+  wait $backup $splitter || true # the outcome is known
   trap - EXIT
   end_backup "$1" "$outcome"
 }
@@ -434,9 +435,16 @@ copy_rows() {
   touch "$1/$logical_mark"
 }
 
+# clone DIR copies the primary for seed. The size of a copy through SQL is unknown.
 clone() {
-  local size obstacle='' copied=false
+  local size obstacle='' sizes=("0:$data")
   read_offer
+  [ -n "$obstacle" ] || sizes=("$size:$data")
+  within_reserve copy copy_primary "$1"
+}
+
+copy_primary() {
+  local copied=false
   [ -n "$obstacle" ] || copy_files "$1" "$size"
   ! $copied || return 0
 

@@ -489,12 +489,31 @@ copy_files() {
   done
 }
 
+# read_sizes DIR sets sizes for within_reserve, from the tables and indexes in each of the primary's tablespaces. DIR stands for
+# the default one. Unlogged and temporary tables are not copied.
+read_sizes() {
+  local rows
+  rows=$(query_primary "WITH roots(location, root) AS (
+      SELECT '', 'base' UNION ALL
+      SELECT location, concat('pg_tblspc/', oid, '/PG_', current_setting('server_version_num')::int / 10000, '_', catalog_version_no)
+      FROM pg_control_system(), pg_tablespace, pg_tablespace_location(oid) location WHERE location LIKE '/%'
+    ), databases AS MATERIALIZED (
+      SELECT location, concat(root, '/', oid) path FROM roots, pg_database
+    ), relations AS (
+      SELECT location, sum((pg_stat_file(path || '/' || file, true)).size) bytes FROM databases, pg_ls_dir(path, true, false) file
+      WHERE file ~ '^[0-9]' GROUP BY location, path, substring(file, '^[0-9]+') HAVING NOT bool_or(file LIKE '%init')
+    ) SELECT coalesce(sum(bytes), 0) || ':' || location FROM roots LEFT JOIN relations USING (location) GROUP BY location ORDER BY location")
+  mapfile -t sizes <<<"$rows"
+  sizes[0]+=$1
+}
+
 # clone DIR copies the primary for seed. Each tablespace goes to the subdirectory .supd-new of its location.
 clone() {
-  local location link mappings=()
+  local location link sizes mappings=()
   for location in "${tablespaces[@]//=/\\=}"; do mappings+=("--tablespace-mapping=$location=$location/.supd-new"); done
-  copy_files pg_basebackup -w -d "$primary tcp_user_timeout=30000 keepalives_idle=5" -D "$1" --wal-method=stream ${slot:+"--slot=$slot"} \
-    --checkpoint=fast --no-manifest "${mappings[@]}"
+  read_sizes "$PGDATA"
+  within_reserve copy copy_files pg_basebackup -w -d "$primary tcp_user_timeout=30000 keepalives_idle=5" -D "$1" --wal-method=stream \
+    ${slot:+"--slot=$slot"} --checkpoint=fast --no-manifest --no-clean "${mappings[@]}"
 
   for link in "$1"/pg_tblspc/*; do
     [ -L "$link" ] || continue
@@ -616,6 +635,13 @@ abandon_rewind() {
 }
 
 rewind() {
+  local sizes
+  read_sizes "$PGDATA/base"
+  sizes+=("$((primary_end - primary_start)):$PGDATA/pg_wal")
+  within_reserve rewind rewind_files
+}
+
+rewind_files() {
   # pg_rewind reads the primary's timeline from its last checkpoint.
   if [ "$(query_primary 'SELECT timeline_id FROM pg_control_checkpoint()')" != "$primary_timeline" ]; then query_primary CHECKPOINT; fi
   mark_rewind +t

@@ -109,6 +109,10 @@ rebuild() {
   exit 3
 }
 
+# within_reserve KIND COMMAND... runs a copy or a rewind in a subshell. supd-db lets it begin if the disks have room, and kills it
+# if they run short. The array sizes has BYTES:DIRECTORY for each directory that the command writes to.
+within_reserve() { "$supd_db" space "$1" $$ "${sizes[@]}" | (read -r _ || exit; "${@:2}" </dev/null); }
+
 # may_create DIR exits unless this member is the one that creates the set's database.
 may_create() {
   [ "$SUP_INITIALIZE" = true ] ||
@@ -119,7 +123,7 @@ may_create() {
 background() {
   "$@" >&2 &
   temporary=$!
-  trap 'kill -KILL $temporary 2>/dev/null || true; wait' EXIT
+  trap 'kill -KILL $temporary 2>/dev/null || true; wait $temporary || true' EXIT
   trap 'exit 143' TERM INT
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/user"
 	"strconv"
 	"strings"
@@ -104,4 +105,10 @@ func (c *Call) Missing(what, packages string) error {
 		advice = "install it with dnf. Its Debian package is " + packages
 	}
 	return fmt.Errorf("%s is not installed on node %s; there, %s", what, c.Node(), advice)
+}
+
+// Exists reports whether a path exists.
+func Exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
 }

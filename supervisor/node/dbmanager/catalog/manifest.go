@@ -102,11 +102,13 @@ type Manifest struct {
 	Needs Objects
 	// Tablespaces holds their directories by OID.
 	Tablespaces map[string]string
+	// TablespaceBytes holds the size of their restored files by OID.
+	TablespaceBytes map[string]int64
 }
 
 // ParseManifest reads the file backup.manifest of a backup.
 func ParseManifest(label string, text io.Reader) (Manifest, error) {
-	m := Manifest{Needs: Objects{}, Tablespaces: map[string]string{}}
+	m := Manifest{Needs: Objects{}, Tablespaces: map[string]string{}, TablespaceBytes: map[string]int64{}}
 	suffix := ""
 	err := readSections(text, func(section, key string, value []byte) error {
 		switch {
@@ -149,6 +151,11 @@ func (m Manifest) addFile(label, name string, value []byte) error {
 	}
 	if file.Size == 0 { // pgBackRest creates an empty file without reading the repository
 		return nil
+	}
+
+	if below, inTablespace := strings.CutPrefix(name, "pg_tblspc/"); inTablespace {
+		oid, _, _ := strings.Cut(below, "/")
+		m.TablespaceBytes[oid] += file.Size
 	}
 
 	if file.Bundle != 0 {

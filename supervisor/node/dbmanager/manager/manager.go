@@ -198,3 +198,12 @@ func LockFile(ctx context.Context, path string) (*os.File, error) {
 		}
 	}
 }
+
+// Exclusively runs a part of Database.Watch that must not overlap with a serial command.
+func (c *Call) Exclusively(ctx context.Context, work func() error) error {
+	lock, err := LockFile(ctx, c.Path(commandLock))
+	if err != nil {
+		return err
+	}
+	return errors.Join(work(), flock.Release(lock))
+}

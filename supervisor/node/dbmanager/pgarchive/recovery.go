@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/core/human"
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/space"
 )
 
 const (
@@ -31,6 +32,7 @@ const (
 type recovery struct {
 	*lineage
 	tools tools
+	guard *space.Guard
 	// script is program-archive, which supplies the database's locale.
 	script  string
 	history catalog.History

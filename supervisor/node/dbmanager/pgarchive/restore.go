@@ -15,11 +15,9 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/space"
 	"supd/supervisor/spec"
 )
-
-// staging is the subdirectory in which a restore completes the data directory and each tablespace.
-const staging = ".supd-new"
 
 // Choose is the command that prints the lineage that the restore block selects, and its version of PostgreSQL.
 func Choose(ctx context.Context, call *archive.Call) error {
@@ -65,12 +63,13 @@ func Restore(ctx context.Context, call *archive.Call) error {
 
 	r := &restore{admitted: map[string]bool{}}
 	r.script, r.admit = call.Args[0], r.admitTablespace
-	r.tools = tools{call: call, dir: call.Args[1], data: filepath.Join(call.Getenv("PGDATA"), staging)}
+	r.tools = tools{call: call, dir: call.Args[1], data: filepath.Join(call.Getenv("PGDATA"), space.Staging)}
 	if r.lineage, err = repo.openLineage(ctx, call.Args[2]); err != nil {
 		return err
 	}
 
-	err = r.recover(ctx, when)
+	r.guard = &space.Guard{Work: "the restore", Node: call.Node(), Record: filepath.Join(call.Getenv("PGDATA"), space.RecordFile)}
+	err = r.guard.Run(ctx, func(ctx context.Context) error { return r.recover(ctx, when) }, r.discard)
 	if _, isGap := errors.AsType[*lostWAL](err); isGap && when.IsZero() {
 		return fmt.Errorf("%w. To restore the part before the gap, add a time to the restore block", err)
 	} else if isGap {
@@ -92,7 +91,7 @@ func (r *restore) recover(ctx context.Context, when time.Time) error {
 		return fmt.Errorf("cannot restore lineage %s: %w", r.id, err)
 	}
 
-	backup, skipped, err := r.copyFirstIntact(ctx, candidates, backups, when.IsZero())
+	backup, skipped, err := r.copyFirstIntact(ctx, candidates, backups, when)
 	if err != nil {
 		return err
 	}
@@ -155,15 +154,15 @@ func (r *restore) findEnd(ctx context.Context, toEnd bool) (err error) {
 }
 
 // copyFirstIntact copies the first candidate that is intact. All lead to the same data. skipped is a clause about the others.
-func (r *restore) copyFirstIntact(ctx context.Context, candidates, all []catalog.Backup, toEnd bool) (b catalog.Backup, skipped string, err error) {
+func (r *restore) copyFirstIntact(ctx context.Context, candidates, all []catalog.Backup, when time.Time) (b catalog.Backup, skipped string, err error) {
 	var firstProblem string
 	for _, b := range candidates {
-		if toEnd {
+		if when.IsZero() {
 			if err := r.needWAL(ctx, b); err != nil {
 				return b, "", err
 			}
 		}
-		problem, err := r.tryCopy(ctx, b, all)
+		problem, err := r.tryCopy(ctx, b, all, when)
 		if err != nil || problem == "" {
 			return b, skipped, err
 		}
@@ -195,7 +194,7 @@ func (r *restore) needWAL(ctx context.Context, b catalog.Backup) error {
 }
 
 // tryCopy returns a clause if the backup is damaged.
-func (r *restore) tryCopy(ctx context.Context, b catalog.Backup, all []catalog.Backup) (problem string, err error) {
+func (r *restore) tryCopy(ctx context.Context, b catalog.Backup, all []catalog.Backup, when time.Time) (problem string, err error) {
 	listed, err := r.listBackup(ctx, b, all)
 	if err != nil {
 		return "", err
@@ -207,33 +206,47 @@ func (r *restore) tryCopy(ctx context.Context, b catalog.Backup, all []catalog.B
 
 	var mappings []string
 	dirs := []string{r.tools.data}
+	needs := []space.Need{{Dir: r.tools.data, Bytes: b.Size}}
 	for _, oid := range slices.Sorted(maps.Keys(manifest.Tablespaces)) {
 		path := manifest.Tablespaces[oid]
 		if err := r.checkLocation(path); err != nil {
 			return "", err
 		}
-		dirs = append(dirs, filepath.Join(path, staging))
-		mappings = append(mappings, "--tablespace-map="+oid+"="+filepath.Join(path, staging))
+		dirs = append(dirs, filepath.Join(path, space.Staging))
+		needs = append(needs, space.Need{Dir: path, Bytes: manifest.TablespaceBytes[oid]})
+		needs[0].Bytes -= manifest.TablespaceBytes[oid]
+		mappings = append(mappings, "--tablespace-map="+oid+"="+filepath.Join(path, space.Staging))
 	}
 	for _, dir := range dirs {
 		if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
 			return "", fmt.Errorf("user %s cannot write to %s. Name its owner in runAsUser: %w", r.call.User(), filepath.Dir(dir), err)
 		}
 	}
-	if len(mappings) == 0 {
-		if err := r.call.NeedSpace(r.tools.data, b.Size, "the restore"); err != nil {
-			return "", err
-		}
+	if err := r.guard.Admit(r.id+" "+when.UTC().String(), needs...); err != nil {
+		return "", err
 	}
 
 	if err = r.copyBackup(ctx, b, mappings); !isDamage(err) {
 		return "", err
 	}
-	problem, err = err.Error(), nil
-	for _, dir := range dirs {
-		err = errors.Join(err, os.RemoveAll(dir))
+	return err.Error(), r.discard()
+}
+
+// discard removes the partial copy. The replay creates a tablespace that is newer than the backup directly in its location.
+func (r *restore) discard() error {
+	data := r.tools.data
+	replayed, err := fs.Glob(os.DirFS(data), "pg_tblspc/*/PG_"+r.record.Version+"_*")
+	for _, dir := range replayed {
+		dir = filepath.Join(data, dir)
+		if location, notLink := os.Readlink(filepath.Dir(dir)); notLink == nil && r.admitted[location] {
+			err = errors.Join(err, os.RemoveAll(dir))
+		}
 	}
-	return problem, err
+
+	for location := range r.admitted {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(location, space.Staging)))
+	}
+	return errors.Join(err, os.RemoveAll(data))
 }
 
 // admitTablespace checks a directory once, because the replay can drop a tablespace and create another one there.
@@ -241,7 +254,10 @@ func (r *restore) admitTablespace(path string) error {
 	if r.admitted[path] {
 		return nil
 	}
-	return r.checkLocation(path)
+	if err := r.checkLocation(path); err != nil {
+		return err
+	}
+	return r.guard.Watch(path)
 }
 
 // checkLocation creates the directory of a tablespace, and fails if a database has one there. A host path can hold that
@@ -323,7 +339,7 @@ func (r *restore) relinkTablespaces() error {
 		if err != nil {
 			return err
 		}
-		if final, isStaged := strings.CutSuffix(location, "/"+staging); isStaged {
+		if final, isStaged := strings.CutSuffix(location, "/"+space.Staging); isStaged {
 			delete(unused, final)
 			if err := errors.Join(os.Remove(link), os.Symlink(final, link)); err != nil {
 				return err
@@ -332,7 +348,7 @@ func (r *restore) relinkTablespaces() error {
 	}
 
 	for path := range unused { // the replay has dropped the tablespace, or has created it again in its final location
-		err = errors.Join(err, os.RemoveAll(filepath.Join(path, staging)))
+		err = errors.Join(err, os.RemoveAll(filepath.Join(path, space.Staging)))
 	}
 	return err
 }

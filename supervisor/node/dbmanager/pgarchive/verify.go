@@ -11,6 +11,7 @@ import (
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
 	"supd/supervisor/node/dbmanager/postgres"
+	"supd/supervisor/node/dbmanager/space"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -43,8 +44,10 @@ func Test(ctx context.Context, call *archive.Call) error {
 	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700)); err != nil {
 		return fmt.Errorf("cannot create the directory %s: %w", work, err)
 	}
-	err = call.KeepReserve(ctx, work, func(ctx context.Context) error { return r.test(ctx, work) })
-	return errors.Join(err, os.RemoveAll(work))
+	r.guard = &space.Guard{Work: "the restore test", Node: call.Node(), Record: work + space.RecordFile}
+	discard := func() error { return os.RemoveAll(work) }
+	err = r.guard.Run(ctx, func(ctx context.Context) error { return r.test(ctx, work) }, discard)
+	return errors.Join(err, discard())
 }
 
 func (r *recovery) test(ctx context.Context, work string) (err error) {
@@ -63,7 +66,7 @@ func (r *recovery) test(ctx context.Context, work string) (err error) {
 	}
 
 	b := candidates[0]
-	if err := r.call.NeedSpace(work, b.Size, "the restore test"); err != nil {
+	if err := r.guard.Admit(b.Label, space.Need{Dir: work, Bytes: b.Size}); err != nil {
 		return err
 	}
 	if err := r.copyBackup(ctx, b, []string{"--tablespace-map-all=" + filepath.Join(work, "tablespaces")}); err != nil {

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/space"
 )
 
 // Restore is the command that fills a directory as the restore block says. If it had to fall back to an older backup, it
@@ -35,8 +37,14 @@ func Restore(ctx context.Context, call *archive.Call) error {
 	if err != nil {
 		return err
 	}
+
+	dir := call.Args[1]
+	guard := &space.Guard{Work: "the restore", Node: call.Node(), Record: filepath.Join(filepath.Dir(dir), space.RecordFile)}
 	return withScript(call, call.Args[0], filepath.Join(call.RunDir, "restore"), func(s script) error {
-		return l.restoreFirstIntact(ctx, s, l.snapshots.Candidates(target), call.Args[1])
+		work := func(ctx context.Context) error {
+			return l.restoreFirstIntact(ctx, s, l.snapshots.Candidates(target), dir, guard)
+		}
+		return guard.Run(ctx, work, func() error { return os.RemoveAll(dir) })
 	})
 }
 
@@ -64,10 +72,10 @@ func (r *Remote) chooseLineage(ctx context.Context, now time.Time) (*lineage, er
 	return listed[chosen.ID], err
 }
 
-func (l *lineage) restoreFirstIntact(ctx context.Context, s script, candidates []*catalog.Snapshot, dir string) error {
+func (l *lineage) restoreFirstIntact(ctx context.Context, s script, candidates []*catalog.Snapshot, dir string, guard *space.Guard) error {
 	var skipped *damage
 	for _, snapshot := range candidates {
-		_, err := l.restore(ctx, s, snapshot, dir, "the restore")
+		_, err := l.restore(ctx, s, snapshot, dir, guard)
 		if err == nil {
 			l.reportRestored(snapshot, skipped)
 			return nil
@@ -107,7 +115,7 @@ func (l *lineage) reportRestored(snapshot *catalog.Snapshot, skipped *damage) {
 }
 
 // restore turns one backup into a database in dir, for a restore and for its test.
-func (l *lineage) restore(ctx context.Context, s script, snapshot *catalog.Snapshot, dir, purpose string) (d details, err error) {
+func (l *lineage) restore(ctx context.Context, s script, snapshot *catalog.Snapshot, dir string, guard *space.Guard) (d details, err error) {
 	if snapshot.Complete() {
 		if !snapshot.Sealed() && l.remote.sealing() != "" {
 			return nil, fmt.Errorf("lineage %s is not encrypted. Restore it with a secret that has no passphrase", l.ID)
@@ -120,7 +128,7 @@ func (l *lineage) restore(ctx context.Context, s script, snapshot *catalog.Snaps
 		return nil, &damage{snapshot: snapshot, cause: cmp.Or(snapshot.Problem(), "its description is corrupt"), certain: true}
 	}
 
-	if err := cmp.Or(emptyDirectory(dir), s.call.NeedSpace(dir, d.number("size"), purpose)); err != nil {
+	if err := cmp.Or(emptyDirectory(dir), guard.Admit(snapshot.ID(), space.Need{Dir: dir, Bytes: d.number("size")})); err != nil {
 		return nil, err
 	}
 	s.call.Say("restoring the backup of %s, which has %d MiB", catalog.Readable(snapshot.End), d.number("size")>>20)
@@ -170,7 +178,9 @@ func Test(ctx context.Context, call *archive.Call) error {
 	}
 
 	err = withScript(call, call.Args[0], call.Args[1], func(s script) error {
-		return call.KeepReserve(ctx, s.work, func(ctx context.Context) error { return l.test(ctx, s, snapshot) })
+		guard := &space.Guard{Work: "the restore test", Node: call.Node(), Record: s.work + space.RecordFile}
+		work := func(ctx context.Context) error { return l.test(ctx, s, snapshot, guard) }
+		return guard.Run(ctx, work, func() error { return os.RemoveAll(s.work) })
 	})
 	if _, isDamage := errors.AsType[*damage](err); isDamage {
 		call.Tell(archive.Report{Needs: archive.NeedsBase, Damaged: snapshot.ID()})
@@ -180,9 +190,9 @@ func Test(ctx context.Context, call *archive.Call) error {
 	return err
 }
 
-func (l *lineage) test(ctx context.Context, s script, snapshot *catalog.Snapshot) error {
+func (l *lineage) test(ctx context.Context, s script, snapshot *catalog.Snapshot, guard *space.Guard) error {
 	dir := filepath.Join(s.work, "data")
-	d, err := l.restore(ctx, s, snapshot, dir, "the restore test")
+	d, err := l.restore(ctx, s, snapshot, dir, guard)
 	if err != nil {
 		return err
 	}

@@ -60,6 +60,9 @@ func (m *member) connectToPrimary(ctx context.Context, seen info) (info, error) 
 		return seen, nil
 	}
 
+	if err := m.admitCopy(); err != nil {
+		return nil, err
+	}
 	if len(tls) == 1 {
 		if err := m.configure(ctx, "tls-replication", tls[0]); err != nil {
 			return nil, err

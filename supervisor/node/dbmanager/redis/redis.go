@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"supd/supervisor/node/dbmanager/manager"
@@ -31,6 +32,8 @@ type driver struct {
 	server  serverState
 	session *manager.Session[request, reply]
 	disk    manager.Disk
+	// needsNoCopy is true if the server was last seen as a primary, or connected to one.
+	needsNoCopy atomic.Bool
 }
 
 // member is one command's view of the member.
@@ -73,7 +76,7 @@ func New() manager.Database {
 			wire.LocationsCommand: manager.ConfirmLocations(needsDataScript),
 		},
 		Tend:        command((*member).tend),
-		Watch:       command((*member).syncExtent),
+		Watch:       command((*member).watch),
 		MemberState: &struct{}{},
 		ServerState: &d.server,
 		Close:       d.session.Close,

@@ -18,6 +18,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/node/dbmanager/space"
 )
 
 // patience limits each silence of the server. While it prepares a snapshot, it sends a line break every second.
@@ -48,7 +49,8 @@ func Snapshot(ctx context.Context, call *archive.Call) error {
 	if err != nil {
 		return fmt.Errorf("cannot query the server: %w", err)
 	}
-	if err := call.NeedSpace(filepath.Dir(path), memory, "the snapshot"); err != nil {
+	guard := &space.Guard{Work: "the snapshot", Node: call.Node()}
+	if err := guard.Admit("", space.Need{Dir: filepath.Dir(path), Bytes: memory}); err != nil {
 		return err
 	}
 
@@ -56,7 +58,11 @@ func Snapshot(ctx context.Context, call *archive.Call) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(s.sync(file), file.Close())
+	receive := func(ctx context.Context) error {
+		defer context.AfterFunc(ctx, func() { conn.Close() })()
+		return cmp.Or(s.sync(file), file.Close())
+	}
+	return guard.Run(ctx, receive, func() error { return os.Remove(path) })
 }
 
 type patientReader struct{ conn net.Conn }

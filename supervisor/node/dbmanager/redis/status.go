@@ -35,6 +35,7 @@ func (m *member) status(ctx context.Context) error {
 		return m.PublishRefusal(ctx, refusal, m.disk)
 	}
 
+	m.noteLink(seen)
 	m.checkAccount(ctx)
 	report, err := m.describe(ctx, seen)
 	if err != nil {
@@ -217,6 +218,7 @@ func (m *member) tend(ctx context.Context) error {
 		return nil // the server is starting or busy, which the probes report
 	}
 	seen := parseInfo(text)
+	m.noteLink(seen)
 
 	role, err := m.Role()
 	if err != nil {

@@ -34,8 +34,15 @@ contents="CHECKSUM TABLE strings, times, prices, Prices, periods, \`o'd\`\`d é\
 contents() { as_root "$1" "$contents" && checksums "$1"; }
 is_exact() { diff <(contents 0) <(contents "$1"); }
 
-step "without a donor on the primary, a new replica copies the rows and says so"
+step "a copy of the rows exits if it cannot dump a view"
 as_root 0 'SET sql_log_bin = 0; DROP FUNCTION mysql.supd_backup_size'
+as_root 0 'CREATE TABLE dropped (n INT); CREATE VIEW invalid AS SELECT n FROM dropped; DROP TABLE dropped'
+prepare 1
+fails quietly 1 rejoin
+grep -q 'failed to dump the primary' 1/log
+as_root 0 'DROP VIEW invalid'
+
+step "without a donor on the primary, a new replica copies the rows and says so"
 join 1
 reports 1 notice=logical-copy
 contents 0 >contents0
