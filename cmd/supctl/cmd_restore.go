@@ -42,7 +42,7 @@ func (a *app) archiveRestoreCommand() *cobra.Command {
 		Long: `Create the set NEW, and fill it from the archive of SET. The original keeps running. If the
 time has not been archived yet, the command first runs the archive's check.
 
-The copy has the original's volumes, arguments, files and secrets. It has one member, a port
+The copy has the original's definition, with its settings and logins. It has one member, a port
 that supd picks, and no archive, service, labels, init steps, hooks, probes or other processes.
 It runs no subscriptions, replication or scheduled events. A writable host directory becomes a
 volume. Deleting the copy moves its volumes to the trash.

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A restored copy runs beside its original, so it gets only the parts of the definition that its database needs.
+// A restored copy runs beside its original, and has its definition, except for the fields that this file names.
 
 // copyPort is the port of a copy's server. supd picks its number.
 const (
@@ -75,8 +75,8 @@ func (i isolation) reaches(e spec.Exec) bool {
 
 // copyOf returns a set that restores the archive of original, and notes on the parts that it leaves out.
 func copyOf(original *spec.StatefulSet, name string, restore *spec.RestoreSpec) (_ *spec.StatefulSet, notes []string, _ error) {
-	from := original.Spec.Clone()
-	main := from.Processes[0]
+	copied := original.Spec.Clone()
+	main := copied.Processes[0]
 	isolate, known := isolationOf(main.Image)
 	if !known || !isolate.reaches(main.Exec) {
 		return nil, nil, usagef("cannot derive a copy of statefulset %s: supctl can change the port and turn off replication only if the main "+
@@ -84,30 +84,36 @@ func copyOf(original *spec.StatefulSet, name string, restore *spec.RestoreSpec) 
 			original.Metadata.Name)
 	}
 
-	for _, step := range from.Init {
+	for _, step := range copied.Init {
 		notes = append(notes, "the copy does not run the init step "+step.Name)
 	}
-	for _, p := range from.Processes[1:] {
+	for _, p := range copied.Processes[1:] {
 		notes = append(notes, "the copy does not run the process "+p.Name)
 	}
+	copied.Init = nil
+	copied.Processes = []spec.Process{isolate.process(main)}
 
-	copied := spec.StatefulSetSpec{
-		Replicas:         new(1),
-		MinReady:         new(spec.Duration(0)),
-		VolumeRetention:  spec.VolumeRetention{WhenDeleted: spec.Delete},
-		Restore:          restore,
-		Network:          from.Network,
-		Isolation:        from.Isolation,
-		Placement:        spec.Placement{NodeSelector: from.Placement.NodeSelector, NodeAffinity: from.Placement.NodeAffinity},
-		Volumes:          from.Volumes,
-		Scratch:          from.Scratch,
-		Artifacts:        from.Artifacts,
-		ImageMode:        from.ImageMode,
-		ImagePullSecrets: from.ImagePullSecrets,
-		Processes:        []spec.Process{isolate.process(main)},
+	// The copy has one member, and is temporary.
+	copied.Replicas = new(1)
+	copied.Ordinals = nil
+	copied.Failover = nil
+	copied.OnNodeLoss = ""
+	copied.UpdateStrategy = spec.UpdateStrategy{}
+	copied.MinReady = new(spec.Duration(0))
+	copied.VolumeRetention = spec.VolumeRetention{WhenDeleted: spec.Delete}
+	copied.Restore = restore
+
+	// It must not pass for the original, or write where the original does.
+	copied.ServiceName = ""
+	copied.Archive = nil
+	if copied.TLS != nil {
+		copied.TLS.Names = nil
 	}
-	if from.TLS != nil { // the original's additional names would let the copy pass for it
-		copied.TLS = &spec.TLSSpec{Required: from.TLS.Required}
+	for _, setting := range slices.Sorted(maps.Keys(copied.Settings)) {
+		if programs.For(main.Image).ArgumentsSet(isolate.args, setting) {
+			delete(copied.Settings, setting)
+			notes = append(notes, "the copy overrides the setting "+setting)
+		}
 	}
 	notes = append(notes, unshareHostPaths(&copied)...)
 
@@ -119,10 +125,9 @@ func copyOf(original *spec.StatefulSet, name string, restore *spec.RestoreSpec) 
 
 // process returns the main process of a copy. It has no probes, hooks or backups, which may address the original.
 func (i isolation) process(original spec.Process) spec.Process {
-	p := spec.Process{
-		Name: original.Name, Exec: original.Exec, Output: original.Output, Files: original.Files, Stop: original.Stop,
-		MountUsers: original.MountUsers, Limits: original.Limits, Privileges: original.Privileges,
-	}
+	p := original
+	p.Startup, p.Readiness, p.Liveness, p.Role, p.MayStop = nil, nil, nil, nil, nil
+	p.Hooks, p.Backups, p.Replication = nil, nil, nil
 	p.Args = append(p.Args, i.args...)
 
 	addressVariables := []string{i.portVariable, "PGHOST", "PGHOSTADDR", "MYSQL_HOST", "MARIADB_HOST"}

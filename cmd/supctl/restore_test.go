@@ -48,6 +48,25 @@ func TestACopySharesNothingThatCouldHarmItsOriginal(t *testing.T) {
 	}
 }
 
+func TestACopyKeepsTheConfigurationThatItsIsolationAllows(t *testing.T) {
+	t.Parallel()
+	for image, overridden := range map[string]string{"postgres": "Cron.Launch_Active_Jobs", "mariadb": "event_scheduler"} {
+		original := productionDatabase()
+		original.Spec.Processes[0].Image = image
+		original.Spec.Settings = map[string]string{"max_connections": "7", overridden: "on"}
+		original.Spec.Access = []string{"host all postgres all reject"}
+		original.Spec.Logins = []spec.Login{{Name: "app"}}
+
+		copied, _, err := copyOf(original, "copy", &spec.RestoreSpec{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := copied.Spec; len(got.Settings) != 1 || got.Settings["max_connections"] != "7" || len(got.Access) != 1 || len(got.Logins) != 1 {
+			t.Errorf("%s: got %v, %q and %v, want everything except %s", image, got.Settings, got.Access, got.Logins, overridden)
+		}
+	}
+}
+
 func TestACopyIsRefusedIfItsServerWouldMissTheArguments(t *testing.T) {
 	t.Parallel()
 	original := productionDatabase()

@@ -774,3 +774,21 @@ func TestOnlyACurrentClientRemovesTLS(t *testing.T) {
 		t.Errorf("a released client got %s, and the set has the TLS settings %+v", b, s.set().Spec.TLS)
 	}
 }
+
+func TestACopyAvoidsTheNodeOfThePrimary(t *testing.T) {
+	t.Parallel()
+	s := newFilledWeb(t)
+	copied := archivedDefinition(func(set *spec.StatefulSetSpec) {
+		set.Restore = &spec.RestoreSpec{From: set.Archive.To, Secret: set.Archive.Secret, Set: "web"}
+		set.Replicas, set.Archive, set.ServiceName = new(1), nil, ""
+	})
+	copied.Metadata.Name = "copy"
+	if _, _, err := s.api.PutStatefulSet(t.Context(), copied, client.WriteOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	s.Settle()
+
+	if got := s.member("copy-0").Node; got == s.View().PrimaryOf(s.set()).Node {
+		t.Errorf("got the primary's node %s, want another one", got)
+	}
+}

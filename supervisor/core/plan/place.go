@@ -312,8 +312,8 @@ func (p *planner) disallowed(w *setPlan, ordinal int, n *state.Node, sofar place
 	return p.portConflict(w, ordinal, n)
 }
 
-// best returns the node with the fewest members of this set in its spread domain, then on the node itself, then with
-// the fewest members of all sets. The first node wins a tie.
+// best returns the node with the fewest members of this set in its spread domain, then on the node itself, then without
+// the primary that it is a copy of, then with the fewest members of all sets. The first node wins a tie.
 func (p *planner) best(w *setPlan, fit []*state.Node, sofar placed) *state.Node {
 	label, inDomain := w.set.Spec.Placement.Spread, map[string]int{}
 	if label != "" && label != "node" {
@@ -321,9 +321,38 @@ func (p *planner) best(w *setPlan, fit []*state.Node, sofar placed) *state.Node 
 			inDomain[n.Domain(label)] += p.membersOn(w, n.Name, sofar)
 		}
 	}
+	originals := p.originalsOf(w.set)
 	return slices.MinFunc(fit, func(a, b *state.Node) int {
-		return cmp.Or(inDomain[a.Domain(label)]-inDomain[b.Domain(label)], p.membersOn(w, a.Name, sofar)-p.membersOn(w, b.Name, sofar), p.load(a)-p.load(b))
+		return cmp.Or(
+			inDomain[a.Domain(label)]-inDomain[b.Domain(label)],
+			p.membersOn(w, a.Name, sofar)-p.membersOn(w, b.Name, sofar),
+			originals[a.Name]-originals[b.Name],
+			p.load(a)-p.load(b),
+		)
 	})
+}
+
+// originalsOf counts, by node, the members that take the writes of the set whose archive s restores.
+func (p *planner) originalsOf(s *state.Set) map[string]int {
+	if s.Spec.Restore == nil {
+		return nil
+	}
+	ns, name, isQualified := strings.Cut(s.Spec.Restore.Set, "/")
+	if !isQualified {
+		ns, name = s.Meta.Namespace, s.Spec.Restore.Set
+	}
+	original := p.view.Set(ns, name)
+	if original == nil {
+		return nil
+	}
+
+	count := map[string]int{}
+	for _, m := range p.view.SetMembers(ns, name) {
+		if original.Spec.Failover == nil || original.IsPrimary(m) {
+			count[m.Node]++
+		}
+	}
+	return count
 }
 
 // membersOn counts the set's members on a node.

@@ -3,6 +3,7 @@ package programs
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"supd/supervisor/spec"
@@ -93,6 +94,12 @@ func settingRulesOf(script string) settingRules {
 		{reason: ofProgram, keys: `port tls_port bind bind_source_addr protected_mode unixsocket.* daemonize supervised pidfile logfile
 			user aclfile rename_command replicaof sentinel`},
 	}}
+}
+
+// ArgumentsSet reports whether the arguments of a database server give a setting a value, in any spelling.
+func (b *BuiltIn) ArgumentsSet(args []string, setting string) bool {
+	rules := settingRulesOf(b.script)
+	return slices.Contains(rules.inArguments(args), rules.key(setting))
 }
 
 // refusal explains why a set cannot have a setting, or returns "".
