@@ -99,6 +99,11 @@ func (p *process) stopForLease() {
 func (p *process) unfence() {
 	if killed := p.keeper.lease.leave(p); killed {
 		p.remakeCgroup = true // see mustRemakeCgroup
+
+		// stopForLease skips a process with a damaged record, so only this kill shows that it was fenced.
+		if p.recordErr != nil {
+			p.status.Fenced = true
+		}
 	}
 }
 
