@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -309,9 +308,6 @@ func takes(d time.Duration) { time.Sleep(d) }
 // inBubble runs a test with a fake clock.
 func inBubble(t *testing.T, f func(t *testing.T, w *fixture)) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("the keeper is a fake, but mounts and users are asked of root only")
-	}
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) { f(t, newFixture(t, dir)) })
 }

@@ -304,7 +304,7 @@ func TestHostRebooted(t *testing.T) {
 func TestNeedsRoot(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*spec.StatefulSetSpec, *spec.Template){
-		"user": func(_ *spec.StatefulSetSpec, tpl *spec.Template) { tpl.Processes[0].User = "nobody" },
+		"user": func(_ *spec.StatefulSetSpec, tpl *spec.Template) { tpl.Processes[0].User = "daemon" },
 		"file": func(_ *spec.StatefulSetSpec, tpl *spec.Template) {
 			tpl.Processes[0].Files = []spec.File{{Path: "/etc/x"}}
 		},

@@ -128,14 +128,14 @@ func TestLargeSet(t *testing.T) {
 		p.Command = []string{"/bin/echo", c.arg}
 		synctest.Test(t, func(t *testing.T) {
 			w := withMembers(t, dir, c.members, p)
-			defer w.running(func(o *Options) { o.Logger, o.Privileged, o.MemberDNS = nil, os.Geteuid() == 0, "127.0.0.53" })()
+			defer w.running(func(o *Options) { o.Logger, o.MemberDNS = nil, "127.0.0.53" })()
 			settle(5 * time.Second)
 			start := w.keeper.startOf("default/web-0", "main")
 			if listed := strings.Contains(strings.Join(start.Env, " "), "SUP_PEERS=web-1."); !listed || start.Argv[1] != c.want {
 				t.Errorf("%+v: started as %q, with SUP_PEERS: %v", c, start.Argv, listed)
 			}
 			var etc []byte
-			for _, m := range start.Mounts { // without root, the member has no mounts
+			for _, m := range start.Mounts {
 				if m.Target == "/etc/hosts" || m.Target == "/etc/resolv.conf" {
 					text, err := os.ReadFile(m.Source)
 					if err != nil {
@@ -144,7 +144,7 @@ func TestLargeSet(t *testing.T) {
 					etc = append(etc, text...)
 				}
 			}
-			if os.Geteuid() == 0 && (bytes.Contains(etc, []byte("web-77")) != c.listed || bytes.Contains(etc, []byte(" web.default.svc.")) == c.listed) {
+			if bytes.Contains(etc, []byte("web-77")) != c.listed || bytes.Contains(etc, []byte(" web.default.svc.")) == c.listed {
 				t.Errorf("%+v: its hosts and resolv.conf are\n%s", c, etc)
 			}
 		})
@@ -154,9 +154,6 @@ func TestLargeSet(t *testing.T) {
 // Removals in quick succession cause one rendering, which happens even if nothing else changes.
 func TestHostsFollowRemovals(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("NOT TESTED: only root gives members a hosts file")
-	}
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		w := withMembers(t, dir, deferFrom+2, sleeper("main"))

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/agent/render"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
@@ -145,7 +147,14 @@ func TestStartHasTheRenderedDefinition(t *testing.T) {
 		p := sleeper("main")
 		p.Command = []string{"prog", "--name=${member.name}", "--peers=${join(\",\", peers[*].fqdn)}"}
 		p.Args = []string{"${env.WHERE}"}
-		p.User, p.Umask, p.WorkingDir = "daemon", "0077", "${volume.data}"
+		p.Umask, p.WorkingDir = "0077", "${volume.data}"
+		if os.Geteuid() == 0 { // only root can give the files to another user
+			p.User = "daemon"
+		}
+		account, err := render.Host{Privileged: true}.FindAccount(p.User, "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
 		p.Env = spec.Env{{Name: "WHERE", Value: "${volume.data}/sub"}, {Name: "PW", FromFile: secret}}
 		p.Files = []spec.File{
 			{Path: "${volume.data}/conf/app.conf", Content: "port=${port.client}\n", Mode: "0640"},
@@ -183,7 +192,7 @@ func TestStartHasTheRenderedDefinition(t *testing.T) {
 		if want := []string{"prog", "--name=web-0", "--peers=web-1.web.default.svc.cluster.local", data + "/sub"}; !slices.Equal(s.Argv, want) {
 			t.Errorf("argv %q, want %q", s.Argv, want)
 		}
-		if !s.SetUser || s.UID == 0 || s.Umask != 0o077 || s.Dir != data || s.Hostname != "web-0" || !s.NoNewPrivs {
+		if s.SetUser != (p.User != "") || s.UID == 0 || s.Umask != 0o077 || s.Dir != data || s.Hostname != "web-0" || !s.NoNewPrivs {
 			t.Errorf("the start has wrong settings: user %v %d, umask %o, dir %q, host name %q, noNewPrivs %v", s.SetUser, s.UID, s.Umask, s.Dir, s.Hostname, s.NoNewPrivs)
 		}
 		if s.Rlimits["nofile"] != 4096 {
@@ -191,7 +200,7 @@ func TestStartHasTheRenderedDefinition(t *testing.T) {
 		}
 		for _, want := range []string{
 			"SUP_MEMBER=web-0", "SUP_EPOCH=1", "SUP_VOLUME_DATA=" + data, "SUP_PORT_CLIENT=29017",
-			"SUP_VOLUME_TMP=" + run + "/scratch/tmp", "HOSTNAME=web-0", "WHERE=" + data + "/sub", "USER=daemon",
+			"SUP_VOLUME_TMP=" + run + "/scratch/tmp", "HOSTNAME=web-0", "WHERE=" + data + "/sub", "USER=" + cmp.Or(p.User, account.Name),
 		} {
 			if !slices.Contains(s.Env, want) {
 				t.Errorf("the environment lacks %s: %v", want, s.Env)

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"strings"
 	"syscall"
@@ -12,8 +13,11 @@ import (
 	"supd/supervisor/spec"
 )
 
+// ownIDs is the owner of the directories that the tests create.
+var ownIDs = fmt.Sprintf("%d:%d", os.Geteuid(), os.Getegid())
+
 // If a member crashes and its directory belongs to another user, its message names the owner and the chown command, until the
-// owner has been changed.
+// member can write to the directory.
 func TestCrashNamesTheVolumeOwner(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
@@ -45,19 +49,27 @@ func TestCrashNamesTheVolumeOwner(t *testing.T) {
 		w.start(0)
 		settle(time.Second)
 		path := w.View().Volume("default", "data-web-0").Path
-		want := "Volume data-web-0 is owned by 0:0 with mode 0700, but the process runs as 4321:4321 (to fix this, run on node n1: chown -R 4321:4321 " + path + ")"
+		want := "Volume data-web-0 is owned by " + ownIDs + " with mode 0700, but the process runs as 4321:4321 (to fix this, run on node n1: chown -R 4321:4321 " + path + ")"
 		if got := crash(); !strings.Contains(got, want) {
 			t.Errorf("got message %q, want %q", got, want)
 		}
-		if err := os.Chown(path, 4321, 4321); err != nil {
+		if err := grantAccess(path, 4321); err != nil {
 			t.Fatal(err)
 		}
 		w.keeper.again("default/web-0", "main")
 		settle(time.Second)
 		if got := crash(); strings.Contains(got, "is owned by") {
-			t.Errorf("after chown: got message %q, want no mention of the owner", got)
+			t.Errorf("with access: got message %q, want no mention of the owner", got)
 		}
 	})
+}
+
+// grantAccess lets a user write to a directory. Only root can give it away.
+func grantAccess(dir string, id int) error {
+	if os.Geteuid() != 0 {
+		return os.Chmod(dir, 0o777)
+	}
+	return os.Chown(dir, id, id)
 }
 
 // The message of a failed init step also names the owner of a directory that the step cannot write to.
@@ -73,7 +85,7 @@ func TestInitFailureNamesTheVolumeOwner(t *testing.T) {
 		defer w.running(nil)()
 		w.start(0)
 		settle(time.Second)
-		w.wantReason(0, spec.ReasonInitFailed, "init step mk exited with status 1. Volume data-web-0 is owned by 0:0 with mode 0700, but the process runs as 4321:4321. Details: Permission denied")
+		w.wantReason(0, spec.ReasonInitFailed, "init step mk exited with status 1. Volume data-web-0 is owned by "+ownIDs+" with mode 0700, but the process runs as 4321:4321. Details: Permission denied")
 	})
 }
 

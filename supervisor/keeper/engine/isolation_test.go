@@ -52,7 +52,7 @@ func (r *fixture) mustStop(member string) keeper.Status {
 }
 
 // sleepers lists the arguments of the sleep programs that a script can see, except pid 1.
-const sleepers = `ps -eo args | sed -n 's/^sleep //p' | sort | xargs`
+const sleepers = `for p in /proc/[0-9]*; do xargs -0 <$p/cmdline; done 2>/dev/null | sed -n 's/^sleep //p' | sort | xargs`
 
 func TestIsolatedMemberSeesItselfOnly(t *testing.T) {
 	t.Parallel()

@@ -74,7 +74,7 @@ func TestWhatAProgramIsGiven(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
 	script := `id -u; id -g; id -G; umask; pwd; grep NoNewPrivs /proc/self/status | cut -f2
-		echo $SECRET; grep -E "^Sig(Blk|Ign)" /proc/self/status | cut -f2; ps -o pid=,sid= -p $$ | awk '{print $1 == $2}'`
+		echo $SECRET; grep -E "^Sig(Blk|Ign)" /proc/self/status | cut -f2; awk '{print $1 == $6}' /proc/$$/stat`
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("hush hush\n"), 0o600); err != nil {
 		t.Fatal(err)
