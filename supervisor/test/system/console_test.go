@@ -60,6 +60,18 @@ func (c console) insist(command string, args ...string) {
 	})
 }
 
+// awaitOutput repeats a command until it succeeds and its output contains want.
+func (c console) awaitOutput(want, command string, args ...string) {
+	c.Helper()
+	waittest.Until(c, command, func() error {
+		got, err := c.try(command, args...)
+		if err == nil && !strings.Contains(got, want) {
+			err = fmt.Errorf("got %q, want %q in it", got, want)
+		}
+		return err
+	})
+}
+
 // inMember runs a bash script in a member.
 func (c console) inMember(member, script string) string {
 	c.Helper()

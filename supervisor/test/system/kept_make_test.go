@@ -37,7 +37,7 @@ const keptAccount = "has-account"
 // keptWAL is the suffix of an archive whose node has raft_log: wal.
 const keptWAL = "-wal"
 
-// keptUID owns the kept directories without keptServices, so that they do not need root.
+// keptUID owns the kept directories without keptServices or keptReloads, so that they do not need root.
 const keptUID = 65534
 
 // smallSnapshots edits the source so that the build writes a Raft snapshot after 24 entries instead of 8192.
@@ -82,8 +82,8 @@ func keptBuild(t *testing.T) string {
 	return currentBuild(t)
 }
 
-// makeKeptData has a build create a data directory for each format of the Raft log, one with keptFeatures, and two with
-// keptServices. One of those has its objects in the log, and the other in a Raft snapshot.
+// makeKeptData has a build create a data directory for each format of the Raft log, one with keptFeatures, and two each with
+// keptServices and keptReloads. One of the two has its objects in the log, and the other in a Raft snapshot.
 func makeKeptData(t *testing.T, name string) {
 	source := os.Getenv("SUPD_KEPT_SOURCE")
 	if source == "" {
@@ -93,10 +93,12 @@ func makeKeptData(t *testing.T, name string) {
 	t.Run("create bolt", func(t *testing.T) { makeKeptNode(t, bin, name, configs.RaftLogBolt) })
 	t.Run("create wal", func(t *testing.T) { makeKeptNode(t, bin, name+keptWAL, configs.RaftLogWAL) })
 	t.Run("create features", func(t *testing.T) { makeKeptFeatures(t, name) })
-	t.Run("create services", func(t *testing.T) { makeKeptServices(t, keptBuild(t), name+keptServices, func(*client.Client) {}) })
-	t.Run("create services-snapshot", func(t *testing.T) {
-		makeKeptServices(t, bin, name+keptServices+keptSnapshot, func(api *client.Client) { writeSnapshots(t, api) })
-	})
+	for suffix, create := range map[string]func(*testing.T, string, string, func(*client.Client)){keptServices: makeKeptServices, keptReloads: makeKeptReloads} {
+		t.Run("create"+suffix, func(t *testing.T) { create(t, keptBuild(t), name+suffix, func(*client.Client) {}) })
+		t.Run("create"+suffix+keptSnapshot, func(t *testing.T) {
+			create(t, bin, name+suffix+keptSnapshot, func(api *client.Client) { writeSnapshots(t, api) })
+		})
+	}
 }
 
 func makeKeptHome(t *testing.T, owner int) {
@@ -221,6 +223,9 @@ func pack(archive, dir string) (err error) {
 		info, err := d.Info()
 		if err != nil || (!info.Mode().IsRegular() && !info.IsDir()) {
 			return err // skip sockets
+		}
+		if isProgram := info.Mode()&0o111 != 0 && info.Size() > 1<<20; isProgram {
+			return nil // a node copies its supd-db again when it starts a member
 		}
 		rel, err := filepath.Rel(dir, path)
 		if err != nil {

@@ -25,7 +25,7 @@ import (
 // keptServices is part of the name of an archive with an open service, TLS, a set's archive and loaded images.
 const keptServices = "-services"
 
-// keptSnapshot follows keptServices if the objects are in a Raft snapshot.
+// keptSnapshot follows keptServices or keptReloads if the objects are in a Raft snapshot.
 const keptSnapshot = "-snapshot"
 
 const (

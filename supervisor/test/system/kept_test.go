@@ -10,11 +10,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"supd/configs"
 	"supd/netid"
 	"supd/supervisor/client"
 	"supd/supervisor/keeper"
+	"supd/supervisor/node/identity"
+	"supd/supervisor/node/recovery"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 	"supd/supervisor/test/waittest"
@@ -50,7 +53,7 @@ func TestLongReleasedData(t *testing.T) {
 }
 
 func isSlowKept(archive string) bool {
-	return strings.Contains(archive, keptFeatures) || strings.Contains(archive, keptSnapshot)
+	return strings.Contains(archive, keptFeatures) || strings.Contains(archive, keptServices) || strings.Contains(archive, keptReloads)
 }
 
 // openKept checks each selected archive in a subtest.
@@ -66,6 +69,9 @@ func openKept(t *testing.T, selected func(archive string) bool) {
 			case strings.Contains(a, keptServices):
 				skipWithoutServices(t)
 				startKept(t, a).services()
+			case strings.Contains(a, keptReloads):
+				skipWithoutDatabases(t)
+				startKept(t, a).reloads()
 			case strings.Contains(a, keptFeatures):
 				startKept(t, a).features()
 			default:
@@ -89,6 +95,7 @@ type kept struct {
 	log string
 	// network is a process in the node's own network namespace, or 0 if the node uses the test's.
 	network int
+	started time.Time
 }
 
 func startKept(t *testing.T, archive string) *kept {
@@ -119,9 +126,18 @@ func startKept(t *testing.T, archive string) *kept {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &kept{T: t, dir: dir, log: filepath.Join(dir, "test.log")}
-	if strings.Contains(archive, keptServices) {
+	k := &kept{T: t, dir: dir, log: filepath.Join(dir, "test.log"), started: time.Now()}
+	if strings.Contains(archive, keptServices) || strings.Contains(archive, keptReloads) {
 		k.isolate()
+	}
+	if strings.Contains(archive, keptReloads) { // only a single server opens a copy of its store without supd recover --moved
+		id, err := identity.ReadStopped(dir)
+		if err == nil {
+			err = recovery.Moved(dir, id.ID)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 	k.start(filepath.Join(bin, "supd-keeper"), "run", "--dir", filepath.Join(dir, "keeper"), "--log-file", filepath.Join(dir, "keeper", "keeper.log"))
 	k.start(filepath.Join(bin, "supd"), "run", "--config", filepath.Join(dir, "supd.yaml"))

@@ -44,7 +44,7 @@ var quickExamples = map[string]string{
 }
 
 // TestLongReleasedExamples applies the quick examples of each release with its supctl to today's supd dev, which gives
-// members an address pool, and waits until they are ready. TestLongReleasedClients plans all examples.
+// members an address pool, and waits until they are ready. TestLongReleasedClients also plans the others.
 func TestLongReleasedExamples(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()

@@ -97,6 +97,9 @@ func sessionOf(t *testing.T, old earlier) (steps []sessionStep) {
 		}
 	}
 	for _, example := range examplesOf(t, old) {
+		if filepath.Base(filepath.Dir(example[1])) == "production" {
+			continue // its network.allow is refused in the session's cluster, whose members have loopback addresses
+		}
 		steps = append(steps, sessionStep{command: "supctl plan -o json -n examples " + strings.Join(example, " ")})
 	}
 	return steps

@@ -22,7 +22,7 @@ func releases() []string {
 	if commit := os.Getenv("SUPD_UPGRADE_FROM"); commit != "" {
 		return []string{commit}
 	}
-	return []string{firstRelease, "9afc05b", "c4f07b1", "51a01025"}
+	return []string{firstRelease, "9afc05b", "c4f07b1", "51a01025", "ceedfa67"}
 }
 
 // earlier is a build of the programs from an earlier commit.
@@ -94,7 +94,7 @@ func cachedBuild(hash, source string) (dir string, err error) {
 	// The variable's package depends on the commit. The linker ignores names that do not exist.
 	const version = "-ldflags=-s -w -X main.version=earlier -X supd/supervisor/build.version=earlier -X supd/supervisor/sys/build.version=earlier"
 	// With -trimpath the build cache serves the same source in any directory.
-	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", version, "-o", partial+"/", "./cmd/supd", "./cmd/supd-keeper", "./cmd/supctl")
+	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", version, "-o", partial+"/", "./cmd/...")
 	build.Dir = source
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w: %s", err, out)
