@@ -69,10 +69,10 @@ packages: ## build a deb, an rpm and an archive of supd and of supctl alone, for
 	@NFPM='$(NFPM)' OUT=$(BIN)/packages sh configs/packages/build.sh
 
 # supervisor/test/suite/tiers.go defines the three tiers, and their budgets on two idle cores.
-test: ## run the quick tests, and list those that were skipped (a few minutes)
+test: ## run the quick tests of every package, and list those that were skipped (6 minutes)
 	$(SUITE) -packages '$(PKGS)' tier quick
 
-test-ci: ## run what CI runs, without installing anything: lint, the quick tests and the essential slow tests (30 minutes, root)
+test-ci: ## run what CI runs, without installing anything: lint, the quick tests with and without root, and the essential slow tests (30 minutes, root)
 	$(SUITE) tier ci
 
 PROGRESS := bin/test-full.passed
@@ -119,7 +119,7 @@ chaos: export SUPD_DATABASES_FOR := $(CHAOS)
 chaos: ## inject faults into five hosts for CHAOS (1h), then run the random walks and the host sabotage for as long (root)
 	$(SLOW) TestLabChaos 'TestLongWalk.*' TestLabWalkHosts TestLabFailoverWalk TestSoakFailoverInterference TestLabSabotage TestSoakSabotageManaged TestSoakManyWalks
 
-plants: ## plant known bugs in the daemons, and check that the walks and fault tests find each (hours, root, debootstrap)
+plants: ## plant known bugs in the daemons, and check that make test, the walks and the fault tests find each (hours, root, debootstrap)
 	$(SLOW) 'TestSoak.*FindsMutations'
 
 databases: ## run DATABASES (a,b or all) through reboots, partitions, power cuts, restores and moves, and check their data (root)

@@ -60,7 +60,7 @@ func TestMain(m *testing.M) {
 }
 
 // quickScripts are those in testdata/script that make test runs. They cover the README's promises.
-var quickScripts = []string{"order", "rollout", "scaledown", "volumes", "kill", "quorum", "user"}
+var quickScripts = []string{"order", "dns", "rollout", "scaledown", "volumes", "kill", "quorum", "user"}
 
 // TestEndToEnd runs the real binaries through quickScripts.
 func TestEndToEnd(t *testing.T) {

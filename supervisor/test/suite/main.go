@@ -14,10 +14,8 @@ import (
 	"time"
 )
 
-const allPackages = "./..."
-
 var (
-	packages     = flag.String("packages", allPackages, "the packages whose quick tests run")
+	packages     = flag.String("packages", "./...", "the packages whose quick tests run")
 	subtests     = flag.String("subtests", "", "run only the subtests of slow tests that match this `pattern`")
 	verbose      = flag.Bool("v", false, "print all output, not only that of failed tests")
 	allowedSkips = flag.String("allowed-skips", "", "fail if a test is skipped that this `file` does not list")

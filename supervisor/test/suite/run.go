@@ -3,10 +3,10 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -92,7 +92,14 @@ func (r *runner) lint() error {
 }
 
 // quick runs more tests at once than there are cores, because tests wait more than they work.
-func (r *runner) quick(t tier) error {
+func (r *runner) quick(t tier) (err error) {
+	dirs := strings.Fields(*packages)
+	if t.unprivileged {
+		if dirs, err = r.quickWithoutRoot(); err != nil {
+			return err
+		}
+	}
+
 	args := []string{"test", "-json", "-vet=off", "-p=6", "-parallel=4", "-timeout=1h"}
 	env := os.Environ()
 	if t.allRounds {
@@ -100,45 +107,28 @@ func (r *runner) quick(t tier) error {
 		env = append(env, waittest.LongVariable+"=1")
 	}
 
-	cmd := exec.Command("go", append(args, r.quickPackages(t)...)...)
+	cmd := exec.Command("go", append(args, dirs...)...)
 	cmd.Env = env
-	_, err := r.results.follow(cmd)
+	_, err = r.results.follow(cmd)
 	return err
 }
 
-// quickPackages returns the packages that the flag names, or else those of the tier.
-func (r *runner) quickPackages(t tier) (dirs []string) {
-	if *packages != allPackages {
-		return strings.Fields(*packages)
+// quickWithoutRoot runs make test as an ordinary user, and returns the packages with skipped tests. Root repeats whole packages,
+// because their other tests also do more as root. For example, the keeper then uses cgroups.
+func (r *runner) quickWithoutRoot() (dirs []string, _ error) {
+	var output strings.Builder
+	cmd := exec.Command(".ci/unprivileged", "make", "test")
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &output), os.Stderr
+	if err := cmd.Run(); err != nil {
+		return nil, fmt.Errorf("%s: %w", cmd, err)
 	}
 
-	// Outside a Git repository, the command fails, and nothing counts as changed.
-	changed, _ := exec.Command("git", "status", "--porcelain", "--no-renames", "--untracked-files=all").Output()
-	omitted := untouched(t.except, string(changed), r.all)
-	if len(omitted) > 0 {
-		r.results.printf("Only make test-ci and make test PKGS=./PACKAGE test these unchanged packages: %s\n", strings.Join(omitted, " "))
+	if dirs = packagesWithSkips(output.String()); len(dirs) == 0 {
+		return nil, fmt.Errorf("%s listed no skipped test, although some tests need root", cmd)
 	}
-
-	for _, found := range r.all {
-		if dir := "./" + found.dir; !slices.Contains(omitted, found.dir) && !slices.Contains(dirs, dir) {
-			dirs = append(dirs, dir)
-		}
-	}
-	return dirs
-}
-
-// untouched returns the directories that own none of the files in the output of git status. A file belongs to the nearest
-// directory above it that has tests.
-func untouched(dirs []string, status string, all []test) []string {
-	dirs = slices.Clone(dirs)
-	for line := range strings.Lines(status) {
-		owner := strings.Trim(line[len("XY "):], "\"\n")
-		for owner != "." && !slices.ContainsFunc(all, func(t test) bool { return t.dir == owner }) {
-			owner = filepath.Dir(owner)
-		}
-		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return dir == owner })
-	}
-	return dirs
+	dirs = append(dirs, "./supervisor/agent") // it skips nothing, but only root can check the owners of its files
+	r.results.printf("Repeating as root: %s\n", strings.Join(dirs, " "))
+	return dirs, nil
 }
 
 // slow runs all tests of a stage, even after one has failed.

@@ -46,6 +46,17 @@ func describeSkips(skips []skip) string {
 	return text.String()
 }
 
+var listedSkip = regexp.MustCompile(`(?m)^    (\S+) (?:Test|Fuzz)\S*$`)
+
+// packagesWithSkips returns the packages of the tests that describeSkips has listed in the output of a run.
+func packagesWithSkips(output string) (dirs []string) {
+	for _, match := range listedSkip.FindAllStringSubmatch(output, -1) {
+		dirs = append(dirs, "./"+match[1])
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
 // checkSkips returns an error with the lines that the list of allowed skips lacks.
 func checkSkips(skips []skip, file, list string) error {
 	allowed := parseAllowed(list)

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"supd/supervisor/test/waittest"
 )
 
 const sampleDir = "supervisor/test/suite/testdata/sample"
@@ -72,7 +74,8 @@ func TestReportKeepsTheClosingLine(t *testing.T) {
 }
 
 // The test changes the working directory, so it cannot be parallel.
-func TestRunContinuesWhereItStopped(t *testing.T) {
+func TestLongSuiteContinuesWhereItStopped(t *testing.T) {
+	waittest.Long(t) // the first job compiles test2json
 	t.Chdir("../../..")
 	file := filepath.Join(t.TempDir(), "progress")
 	r := &runner{binaries: t.TempDir(), compiled: map[string]func() (string, error){}}
@@ -110,7 +113,8 @@ func TestRunContinuesWhereItStopped(t *testing.T) {
 }
 
 // The test changes the working directory, so it cannot be parallel.
-func TestAFailureInOneLaneFailsTheRunAndStopsNoStage(t *testing.T) {
+func TestLongSuiteFailsWithOneLaneAndStopsNoStage(t *testing.T) {
+	waittest.Long(t) // the first job compiles test2json
 	t.Chdir("../../..")
 	r := &runner{
 		results:  &report{out: io.Discard},
@@ -150,11 +154,17 @@ func TestCostsListEachExpensiveTestOnce(t *testing.T) {
 	}
 }
 
-func TestAChangeAddsItsCostlyPackage(t *testing.T) {
+func TestRootRepeatsOnlyThePackagesWithSkips(t *testing.T) {
 	t.Parallel()
-	all := []test{{dir: "store"}, {dir: "store/state"}, {dir: "agent"}, {dir: "engine"}}
-	status := " M store/state/set.go\n?? agent/testdata/new/file\n M README.md\n"
-	if got, want := untouched([]string{"store", "agent", "engine"}, status, all), []string{"store", "engine"}; !slices.Equal(got, want) {
+	output := describeSkips([]skip{
+		{test{"volumes", "TestMount"}, "needs root"},
+		{test{"volumes", "TestQuota"}, "needs root and XFS"},
+		{test{"keeper/engine", "TestStop/cgroups"}, "needs root"},
+		{test{"server", "TestLongWatch"}, waittest.LongReason},
+	})
+	output += describeCosts([]result{{test: test{"plan", "TestWalk"}, seconds: 100}})
+
+	if got, want := packagesWithSkips(output), []string{"./keeper/engine", "./volumes"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -10,8 +10,8 @@ type tier struct {
 	command     string
 	budget      time.Duration
 	lint, quick bool
-	// except lists the directories whose quick tests the tier leaves out, unless they have uncommitted changes.
-	except []string
+	// unprivileged runs the quick tests as an ordinary user. Root then repeats the packages in which that user had to skip a test.
+	unprivileged bool
 	// allRounds gives the quick tests their full number of rounds. See waittest.Rounds.
 	allRounds bool
 	// lanes run at the same time, after the quick tests.
@@ -36,21 +36,12 @@ func (s stage) describe(sel selection) string {
 }
 
 var tiers = map[string]tier{
-	"quick": {command: "make test", budget: 4 * time.Minute, quick: true, except: costlyPackages},
-	"ci":    {command: ".ci/run", budget: 30 * time.Minute, lint: true, quick: true, lanes: []lane{{essential}}},
+	"quick": {command: "make test", budget: 6 * time.Minute, quick: true},
+	"ci":    {command: ".ci/run", budget: 30 * time.Minute, lint: true, quick: true, unprivileged: true, lanes: []lane{{essential}}},
 	"full": {
 		command: "make test-full", budget: 2 * time.Hour, lint: true, quick: true, allRounds: true,
 		lanes: []lane{{allSlow, emulated}, {promises, debian12}},
 	},
-}
-
-// costlyPackages take more than half of the quick tests' time to compile and run. They start processes, simulate whole
-// clusters or failing disks, compile gRPC, or test the tests.
-var costlyPackages = []string{
-	"cmd/supd", "raftstore", "volumes", "supervisor/agent", "supervisor/agent/probe", "supervisor/core/programs", "supervisor/daemon",
-	"supervisor/keeper/engine", "supervisor/keeper/network", "supervisor/node/images",
-	"supervisor/test/e2e", "supervisor/test/failoversim", "supervisor/test/powertest", "supervisor/test/sim", "supervisor/test/suite",
-	"supervisor/test/system",
 }
 
 // essential has a test for each feature on which a database's data depends. The longest come first.
@@ -69,9 +60,10 @@ var essential = stage{jobs: 2, patterns: []string{
 	"TestLongVolumeCopies",
 	"TestLongNoSecretLeaks",
 	"TestLongTour",
+	"TestLongSuite.*",
 }}
 
-const lastRelease = "51a01025"
+const lastRelease = "ceedfa67"
 
 // emulatedTests has the virtual machine, which needs a core for itself, and tests that need little processor time beside it.
 const emulatedTests = "TestLabVM|TestLabChaos|TestLabWalkHosts"

@@ -15,11 +15,11 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// mutation is a bug that is built into the daemons to prove that TestLabChaos finds it.
+// mutation is a bug that is built into the daemons to prove that a test finds it.
 type mutation struct {
 	name  string
 	edits []edit
-	want  string // text that the failure of TestLabChaos must contain
+	want  string // text that the failure must contain
 }
 
 // edit replaces text in a file of this module for one build, through an overlay.
@@ -99,10 +99,10 @@ var (
 	adoptionTakesOne          = []edit{{"supervisor/server/write_volume.go", "Together: before.Supports(state.GroupAdoption)", "Together: false"}}
 )
 
-// TestChaosMutationsFit checks that each mutation still applies to the source.
-func TestChaosMutationsFit(t *testing.T) {
+// TestMutationsFit checks that each mutation still applies to the source.
+func TestMutationsFit(t *testing.T) {
 	t.Parallel()
-	for _, p := range mutations {
+	for _, p := range slices.Concat(mutations, quickMutations) {
 		if _, err := changedFiles(p.edits); err != nil {
 			t.Errorf("%s: %v", p.name, err)
 		}
@@ -193,6 +193,19 @@ func mapWrongBy() *int64 {
 
 // buildDaemons builds supd and supd-keeper into dir/bin with the edits applied. If clocks is set, their clock is adjustable.
 func buildDaemons(dir string, clocks bool, edits []edit) (string, error) {
+	overlay, err := writeOverlay(dir, clocks, edits)
+	bin := filepath.Join(dir, "bin")
+	if err := errors.Join(err, os.Mkdir(bin, 0o755)); err != nil {
+		return "", err
+	}
+	if out, err := exec.Command("go", "build", "-overlay", overlay, "-o", bin, "supd/cmd/supd", "supd/cmd/supd-keeper", "supd/cmd/supd-db").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%w: %s", err, out)
+	}
+	return bin, nil
+}
+
+// writeOverlay writes the changed files into dir, and returns the file for the go command's flag -overlay.
+func writeOverlay(dir string, clocks bool, edits []edit) (string, error) {
 	replace := map[string]string{}
 	put := func(path string, text []byte) error {
 		at := filepath.Join(dir, fmt.Sprintf("%d.go", len(replace)))
@@ -232,12 +245,6 @@ func buildDaemons(dir string, clocks bool, edits []edit) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	overlay, bin := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "bin")
-	if err := errors.Join(os.WriteFile(overlay, b, 0o644), os.Mkdir(bin, 0o755)); err != nil {
-		return "", err
-	}
-	if out, err := exec.Command("go", "build", "-overlay", overlay, "-o", bin, "supd/cmd/supd", "supd/cmd/supd-keeper", "supd/cmd/supd-db").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%w: %s", err, out)
-	}
-	return bin, nil
+	overlay := filepath.Join(dir, "overlay.json")
+	return overlay, os.WriteFile(overlay, b, 0o644)
 }
