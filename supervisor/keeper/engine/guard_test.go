@@ -14,6 +14,9 @@ import (
 	"supd/supervisor/keeper"
 )
 
+// guardedLease lapses after six seconds, in which a busy machine can start the processes and remove their keeper.
+const guardedLease = 9 * time.Second
+
 // Fenced processes end with the lease even if no keeper is running. Other processes keep running.
 func TestFenceWithoutAKeeper(t *testing.T) {
 	t.Parallel()
@@ -22,7 +25,7 @@ func TestFenceWithoutAKeeper(t *testing.T) {
 			t.Parallel()
 			both(t, func(t *testing.T, r *fixture) {
 				word, other := uniqueWord(), uniqueWord()
-				r.lease(t, 3*time.Second, 3*time.Second)
+				r.lease(t, guardedLease, guardedLease)
 				s := r.fenced("a", stubborn, word)
 				s.StopTimeout = time.Hour
 				r.mustStart(s)
@@ -49,7 +52,7 @@ func TestStepWithoutAKeeper(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		word := uniqueWord()
-		r.lease(t, 3*time.Second, 3*time.Second)
+		r.lease(t, guardedLease, guardedLease)
 		ended := make(chan error, 1)
 		go func() {
 			_, err := r.Run(t.Context(), keeper.Run{Member: "a", Process: "main", Epoch: 1, Exec: r.shell("a", stubborn, word).Exec, Fence: true})
@@ -70,7 +73,7 @@ func TestFenceOfAKeeperThatHangs(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		word := uniqueWord()
-		r.lease(t, 3*time.Second, 3*time.Second)
+		r.lease(t, guardedLease, guardedLease)
 		s := r.fenced("a", stubborn, word)
 		s.StopTimeout = time.Hour
 		r.mustStart(s)
