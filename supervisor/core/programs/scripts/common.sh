@@ -212,7 +212,10 @@ record_data() {
 
 # record_checked TIME records that supd knows every location that the server had chosen by that time.
 record_checked() {
-  echo "$1" >"$run/checked-until.$$"
+  if ! echo "$1" >"$run/checked-until.$$"; then
+    rm -f "$run/checked-until.$$"
+    return 1
+  fi
   mv -f "$run/checked-until.$$" "$run/supd-checked-until"
 }
 

@@ -86,7 +86,10 @@ check() {
   # The list is incomplete if the server has exited meanwhile. In a misplaced directory, it may write files of any name.
   [ -e "$run/supd-checked-until" ] || return 0
   if [ -s "$run/supd-outside" ] && matches '^movable ' "$run/supd-outside"; then return 0; fi
-  if is_server "$pid"; then record_checked "$began"; fi
+  is_server "$pid" || return 0
+
+  # The result holds on a full disk too. An older time only makes supd search more files after the server has exited.
+  record_checked "$began" || say "cannot record the time of this check"
 }
 
 # limits lets supd-db record which limits of the server are near. A member that a release has started lacks that program.
