@@ -18,6 +18,8 @@ type Replication struct {
 	// Cause says why the latest election began. Since is when it began or, once there is a primary, when it ended.
 	Cause ElectionCause `json:"cause,omitempty"`
 	Since time.Time     `json:"since,omitzero"`
+	// Why is a clause that says what had happened to the primary when the latest election began, or "".
+	Why string `json:"why,omitempty"`
 	// Last is the ordinal of the present or last primary, and LastTerm the term in which it was chosen.
 	Last     int    `json:"last"`
 	LastTerm uint64 `json:"lastTerm,omitempty"`
@@ -170,6 +172,8 @@ type ReplicationReport struct {
 	Done      Order          `json:"done,omitzero"`
 	Status    DatabaseStatus `json:"status,omitzero"`
 	HasStatus bool           `json:"hasStatus,omitempty"`
+	// Checks come from the last status command, even if that has failed.
+	Checks Checks `json:"checks,omitzero"`
 }
 
 // Report returns what the member's node reported about replication for the present epoch, unless that has ended.
@@ -345,6 +349,8 @@ type Duty struct {
 	OmitFindings bool
 	// OmitExcludes is the same for DatabaseStatus.Excludes, and a node of release 51a01025 or earlier.
 	OmitExcludes bool
+	// OmitChecks is the same for Checks, and a node of release ceedfa67 or earlier.
+	OmitChecks bool
 }
 
 // replicaIPs includes the listed members without a role, because they may be replicating too.

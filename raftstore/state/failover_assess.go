@@ -12,6 +12,10 @@ import (
 // maxDoublings bounds how often automatic failovers double the time that a primary may be down.
 const maxDoublings = 2
 
+// returnGrace is how long a running primary is kept after its node has returned. The node's first report can describe a hang that
+// has just ended.
+const returnGrace = 5 * time.Second
+
 // Circumstances are the facts that an assessment needs beyond the log.
 type Circumstances struct {
 	Now time.Time
@@ -103,7 +107,8 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 
 	whyUnfit := cmp.Or(x.whyWeakened(), a.WhyNoElection, x.whyReplicaUnfit())
 	a.WhyNoSuccessor = cmp.Or(whyUnfit, x.whyNoneStreams(a.Streaming), x.whyReplicaImpaired(), x.whyTooFarBehind(a), x.whySlotsWouldBeLost(a))
-	a.WhyNoFailover = cmp.Or(whyUnfit, x.whyFrozen(), x.whyNoneStreams(a.Streaming), x.whyCommitsWouldWait(a.Streaming), x.whyReplicaImpaired())
+	a.WhyNoFailover = cmp.Or(whyUnfit, x.whyFrozen(), x.whyNoneStreams(a.Streaming), x.whyCommitsWouldWait(a.Streaming),
+		x.whyReplicaImpaired(), x.whyAllAreFull())
 	if a.WhyNoFailover == "" {
 		a.WhyNoFailover = x.whyHostIsNeeded()
 		a.OnlyHostLoss = a.WhyNoFailover != ""
@@ -125,6 +130,9 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	// When a fault that all members share ends, the primary's report may be the last to arrive.
 	if x.mayStillCommit() {
 		a.DownSince = spec.Later(a.DownSince, x.lastReplicaReady())
+	}
+	if n := x.view.Node(x.primary.Node); n != nil && n.State == spec.NodeReady && x.primary.Report().Process != "" {
+		a.DownSince = spec.Later(a.DownSince, n.Since.Add(returnGrace-a.After))
 	}
 	a.WhyKept = x.whyKept(a.After)
 	if a.WhyKept == "" {

@@ -40,6 +40,7 @@ const (
 	CauseUnobserved  = "unobserved"
 	CauseDemoted     = "demoted"
 	CauseReplicas    = "replicas"
+	CauseDisk        = "disk"
 )
 
 // blockedPredicates explains the known words of Findings.Blocked.
@@ -47,7 +48,7 @@ var blockedPredicates = map[string]string{
 	CauseReplicas: "is waiting for a replica to acknowledge its commits",
 	"read-only":   "is read-only",
 	"lock":        "is blocked by a lock",
-	"disk":        "cannot write to its disk",
+	CauseDisk:     "cannot write to its disk",
 	"memory":      "has reached its memory limit",
 	"persistence": "refuses writes because it cannot save its data",
 }
@@ -55,10 +56,10 @@ var blockedPredicates = map[string]string{
 func (x assessor) writes() Writability {
 	m := x.primary
 	if m == nil {
-		return noWrites(CauseNoPrimary, whyNoPrimary, x.replication.Since)
+		return noWrites(CauseNoPrimary, whyNoPrimary+detail(x.replication.Why), x.replication.Since)
 	}
 	p, report := x.replication.Primary, m.Report()
-	found, subject := report.Status.Findings, "the primary "+m.Name()
+	found, subject := report.Status.Findings, "the primary "+m.Name()+" on node "+m.Node
 	alone := x.replication.Protection != Async && !p.AloneSince.IsZero()
 	waitsInVain := "commits on " + subject + " are waiting for a replica, but no replica is streaming from it"
 
@@ -69,6 +70,8 @@ func (x assessor) writes() Writability {
 		return noWrites(CausePromoting, "the promotion of "+m.Name()+" is not complete", x.replication.Since)
 	case p.Obstacle == CauseDemoted: // the report has no status just after each new promote command
 		return noWrites(CauseDemoted, subject+" was turned into a replica", p.ObstacleSince)
+	case report.Checks.hasFault():
+		return noWrites(CauseDisk, subject+" "+report.Checks.Predicate(), m.Checked.Fault)
 	case found.Blocked != "":
 		predicate := cmp.Or(blockedPredicates[found.Blocked], "cannot commit ("+found.Blocked+")")
 		return noWrites(found.Blocked, subject+" "+predicate, p.ObstacleSince)
@@ -107,19 +110,33 @@ func (x assessor) lockedOut() bool {
 
 // writesOfSilentPrimary relies on the replicas. Without them, a primary whose commits wait for a replica cannot commit.
 func (x assessor) writesOfSilentPrimary() Writability {
-	w := Writability{Accepted: WritesUnknown, Cause: CauseUnreachable, Message: "the node of the primary " + x.primary.Name() + " is not responding"}
+	w := Writability{Accepted: WritesUnknown, Cause: CauseUnreachable}
+	w.Message = "the node " + x.primary.Node + " of the primary " + x.primary.Name() + " is not responding"
 	if n := x.view.Node(x.primary.Node); n != nil && n.State != spec.NodeReady {
 		w.Since = x.view.silentSince(n)
 	}
 
 	if x.replication.Protection != Async && !slices.ContainsFunc(x.view.replicasOf(x.set), x.mayAcknowledge) {
 		w.Accepted, w.Message = WritesNo, w.Message+", and no replica is streaming from it"
+	} else if since := x.stalledSince(); !since.IsZero() {
+		w = noWrites(CauseUnreachable, w.Message+", and the primary completes no commit. Its disk may be hung or full", since)
 	}
 	return w
 }
 
-// downSince returns since when the primary has been down, or zero. While the log may be out of date about it, one
-// streaming replica proves that it is up, so a failure of supd alone causes no failover.
+// stalledSince returns since when a streaming replica has seen no commit of the silent primary although it has tried one, or zero.
+// One replica is enough, because a hung server soon refuses the connections of the others.
+func (x assessor) stalledSince() (since time.Time) {
+	for _, m := range x.view.replicasOf(x.set) {
+		if x.confirmed(m) && x.replication.Streams(m) && listsOrdinal(m.Report().Checks.Stalled, x.primary) {
+			since = spec.Earlier(since, m.Checked.Peers.Add(-stalledAfter))
+		}
+	}
+	return since
+}
+
+// downSince returns since when the primary has been down, or zero. While the log may be out of date about it, the
+// replicas show whether it commits, so a failure of supd alone causes no failover.
 func (x assessor) downSince() time.Time {
 	m, n := x.primary, x.view.Node(x.primary.Node)
 	found := m.Report().Status.Findings
@@ -129,7 +146,7 @@ func (x assessor) downSince() time.Time {
 	case n == nil:
 		return x.replication.Since
 	case !x.confirmed(m) && slices.ContainsFunc(x.witnesses(), x.replication.Streams):
-		return time.Time{}
+		return x.stalledSince()
 	case n.State != spec.NodeReady:
 		return spec.Later(x.view.silentSince(n), x.lastReplicaStart())
 	case m.Stopping():
@@ -140,10 +157,26 @@ func (x assessor) downSince() time.Time {
 		return time.Time{}
 	case x.replication.Primary.Obstacle == CauseDemoted:
 		return x.replication.Primary.ObstacleSince
-	case m.Ready() || onlyRefuses:
-		return time.Time{}
+	case !x.confirmed(m) && m.Ready(): // its node responds, but has lost its keeper or is restarting supd
+		return x.abandonedSince()
 	}
-	return spec.Later(m.UnreadySince, x.replication.Since)
+
+	var since time.Time
+	if m.Report().Checks.hasFault() {
+		since = spec.Later(m.Checked.Fault, x.replication.Since)
+	}
+	if m.Ready() || onlyRefuses {
+		return since
+	}
+	return spec.Earlier(since, spec.Later(m.UnreadySince, x.replication.Since))
+}
+
+// abandonedSince returns when the last replica stopped streaming, or zero if the set has none.
+func (x assessor) abandonedSince() (since time.Time) {
+	for _, m := range x.view.replicasOf(x.set) {
+		since = slices.MaxFunc([]time.Time{since, m.UnreadySince, m.Seen.StartedOK, x.primary.ReadySince}, time.Time.Compare)
+	}
+	return since
 }
 
 // promotionGrace is how long the promote command may fail before the primary counts as down.

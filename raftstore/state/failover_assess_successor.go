@@ -16,6 +16,8 @@ func (x assessor) whyKept(after time.Duration) string {
 	switch {
 	case x.primary == nil:
 		return x.whyRecoveryIsAwaited(x.view.Member(x.set.Meta.Namespace, x.set.Meta.Name, x.replication.Last), after)
+	case x.confirmed(x.primary) && x.primary.Report().Checks.Full != "":
+		return cmp.Or(x.whyNoneHasRoom(), x.whyFaultIsShared(), x.whySuccessorCannotCommit())
 	case x.mayStillCommit(): // any replica can win the election, so all of them must be fit
 		return cmp.Or(x.whyReplicaImpaired(), x.whySuccessorCannotCommit())
 	case x.confirmed(x.primary) && x.primary.Report().Process != "":
@@ -35,7 +37,7 @@ func (x assessor) mayStillCommit() bool {
 	}
 
 	report := m.Report()
-	refusesCommits := report.Status.Findings.Blocked != "" || x.replication.Primary.Obstacle == CauseDemoted
+	refusesCommits := report.Status.Findings.Blocked != "" || report.Checks.hasFault() || x.replication.Primary.Obstacle == CauseDemoted
 	return report.Process != "" && !refusesCommits && slices.ContainsFunc(replicas, x.mayAcknowledge)
 }
 
@@ -85,6 +87,22 @@ func (x assessor) whyFaultIsShared() string {
 		return ""
 	}
 	return x.whyReplicaImpaired()
+}
+
+// whyNoneHasRoom objects if a successor would soon be as full as the primary.
+func (x assessor) whyNoneHasRoom() string {
+	if slices.ContainsFunc(x.view.replicasOf(x.set), func(m *Member) bool { return !m.LacksRoom() }) {
+		return ""
+	}
+	return "no replica has clearly more free space"
+}
+
+// whyAllAreFull objects if no replica could store a new row.
+func (x assessor) whyAllAreFull() string {
+	if slices.ContainsFunc(x.view.replicasOf(x.set), func(m *Member) bool { return m.Report().Checks.Full == "" }) {
+		return ""
+	}
+	return "every replica has a full disk"
 }
 
 // whySuccessorCannotCommit objects if the commits of a promoted replica would wait until another member has rejoined.

@@ -68,7 +68,7 @@ func (r replicated) beginElection(cause ElectionCause) {
 	r.tx.Cluster.Epoch++
 	r.Term = r.tx.Cluster.Epoch
 	r.Primary = nil
-	r.Cause = cause
+	r.Cause, r.Why = cause, ""
 	r.Since = r.tx.now
 }
 
@@ -102,6 +102,8 @@ func (t *tx) setRole(s *Set, ordinal int, role VolumeRole) {
 type StartElection struct {
 	InTerm
 	Cause ElectionCause `json:"cause"`
+	// Why becomes Replication.Why.
+	Why string `json:"why,omitempty"`
 }
 
 func (*StartElection) traits() Traits {
@@ -128,9 +130,11 @@ func (c *StartElection) apply(t *tx) *spec.Error {
 	}
 
 	r.beginElection(c.Cause)
+	r.Why = c.Why
 	r.save()
 	if c.Cause == PrimaryFailed {
-		t.warn(c.Namespace, "statefulset/"+c.Set, "PrimaryFailed", "primary %s has failed. Electing a new primary in term %d", r.name(r.Last), r.Term)
+		t.warn(c.Namespace, "statefulset/"+c.Set, "PrimaryFailed",
+			"primary %s has failed%s. Electing a new primary in term %d", r.name(r.Last), detail(c.Why), r.Term)
 		return nil
 	}
 	t.event(c.Namespace, "statefulset/"+c.Set, "Election", "%s is no longer the primary. Electing a new primary in term %d", r.name(r.Last), r.Term)

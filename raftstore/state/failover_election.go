@@ -83,10 +83,10 @@ func (v *View) Winners(s *Set) (winners []*Member, why string) {
 	}
 
 	// In a set with fencing, the old primary must have stopped first. It has stopped once its node is Lost or forgotten,
-	// because a fenced member does not outlive its node's lease.
+	// because a fenced member does not outlive its node's lease. A kill is enough too, because a hung disk can prevent the exit.
 	last := v.Member(s.Meta.Namespace, s.Meta.Name, r.Last)
 	stillPromoted := last != nil && last.Promoted && !last.ended()
-	if stillPromoted && last.Fenced() {
+	if stillPromoted && last.Fenced() && last.Seen.Reason != spec.ReasonDeposed {
 		if n := v.Node(last.Node); n != nil && n.State != spec.NodeLost {
 			return nil, fmt.Sprintf("the set has onNodeLoss: Fence, and the last primary %s may still be running", last.Name())
 		}
@@ -144,6 +144,8 @@ func (v *View) holdsUpElection(s *Set, m *Member) string {
 	canWin := status.HasPosition && !found.Unsaved
 
 	switch {
+	case report.Checks.Hangs != "":
+		return report.Checks.Predicate()
 	case status.Unobserved():
 		return "refuses new sessions (" + found.Refusing + ")"
 	case onlyStatusFails && !ReplicationOf(s).Detaches() && v.observesDatabases():

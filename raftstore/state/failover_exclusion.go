@@ -4,13 +4,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
-// An election needs every listed replica, so one that is unreachable prevents a failover. It may still be replicating, and
+// An election needs every listed replica, so one that is unreachable or hangs prevents a failover. It may still be replicating, and
 // can therefore leave the list only after the primary has stopped accepting its acknowledgements.
 
 // Exclusion is a member whose acknowledgements every primary must refuse, until that epoch has ended.
@@ -35,29 +34,6 @@ func (r *Replication) reliesOnExclusion() bool {
 		_, listed := r.Replica(x.Ordinal)
 		return !listed
 	})
-}
-
-// LostReplica is a listed member whose node does not respond.
-type LostReplica struct {
-	Member *Member
-	// ExcludeAt is when it will have been unreachable for long enough. WhyKept is a clause that says why it cannot be excluded, or "".
-	ExcludeAt time.Time
-	WhyKept   string
-}
-
-// lostReplicas leaves out those that are already excluded.
-func (x assessor) lostReplicas() (lost []LostReplica) {
-	for _, entry := range x.replication.Replicas {
-		m := x.view.Member(x.set.Meta.Namespace, x.set.Meta.Name, entry.Ordinal)
-		if m == nil || m.ended() || x.replication.Excludes(m.Ordinal) {
-			continue
-		}
-		if n := x.view.Node(m.Node); n != nil && n.State != spec.NodeReady {
-			at := x.view.silentSince(n).Add(x.set.Spec.Failover.Wait())
-			lost = append(lost, LostReplica{Member: m, ExcludeAt: at, WhyKept: x.whyNotExclude(m)})
-		}
-	}
-	return lost
 }
 
 // whyNotExclude says why the primary must keep accepting the acknowledgements of m.
@@ -94,7 +70,7 @@ func (x assessor) whyExclusionIsUnsupported() string {
 	return ""
 }
 
-// mayExclude reports whether Apply accepts the exclusion of an ordinal. The planner alone decides whether it is unreachable.
+// mayExclude reports whether Apply accepts the exclusion of an ordinal. The planner alone decides whether it is lost.
 func (v *View) mayExclude(s *Set, ordinal int) bool {
 	r, m := ReplicationOf(s), v.Member(s.Meta.Namespace, s.Meta.Name, ordinal)
 	if _, listed := r.Replica(ordinal); !listed || m == nil || m.ended() || r.Excludes(ordinal) {
@@ -143,7 +119,12 @@ func (r replicated) followExclusions(primary *Member) {
 		}
 		r.unlist(x.Ordinal)
 		r.unprotect()
+
+		predicate := "is unreachable"
+		if r.tx.Supports(ProgressChecks) { // all nodes must record the same event
+			predicate = "cannot take part in an election"
+		}
 		r.tx.warn(primary.Namespace, "statefulset/"+primary.Set, "ReplicaExcluded",
-			"member %s is unreachable, so the primary no longer accepts its acknowledgements, and a failover does not wait for it", r.name(x.Ordinal))
+			"member %s %s, so the primary no longer accepts its acknowledgements, and a failover does not wait for it", r.name(x.Ordinal), predicate)
 	}
 }

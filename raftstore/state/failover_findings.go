@@ -33,8 +33,13 @@ const MessageSeparator = ": "
 
 // OutsideReplica describes the client outside the set that can acknowledge the primary's commits, or returns "". Some
 // databases cannot tell which of several clients that is.
-func (f Findings) OutsideReplica() string {
-	hosts, found := strings.CutPrefix(f.Weakened, "outside-replica:")
+func (f Findings) OutsideReplica() string { return describeOutsider(f.Weakened) }
+
+// ToleratedReplica is OutsideReplica for a database that does not promise to keep every write, and therefore still fails over.
+func (f Findings) ToleratedReplica() string { return describeOutsider(f.Notice) }
+
+func describeOutsider(finding string) string {
+	hosts, found := strings.CutPrefix(finding, "outside-replica:")
 	if !found {
 		return ""
 	}

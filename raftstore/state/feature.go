@@ -102,6 +102,8 @@ const (
 	Reloads
 	// ReplicaExclusion lets a primary refuse the acknowledgements of an unreachable replica, which then leaves the list.
 	ReplicaExclusion
+	// ProgressChecks lets a member report Checks, and a failover record its cause.
+	ProgressChecks
 
 	featureCount
 )
@@ -170,6 +172,7 @@ var features = [featureCount]struct {
 	DatabaseNotices:         {"Report members.seen.program.notices", withReloads},
 	Reloads:                 {"Report members.seen.reload", withReloads},
 	ReplicaExclusion:        {"SetReplication exclude", withReloads},
+	ProgressChecks:          {"Report members.seen.replication.checks", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

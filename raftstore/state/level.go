@@ -289,6 +289,8 @@ var addedFields = []addedField{
 	{"Report members.seen.replication.status.excludes", droppable},
 	{"Report members.seen.replication.done.ownIdentity", droppable},
 	{"SetReplication exclude", required},
+	{"StartElection why", droppable},
+	{"Report members.seen.replication.checks", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

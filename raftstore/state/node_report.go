@@ -165,6 +165,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 	m := *old
 	wasReady := old.Ready()
 	m.Seen = seen
+	m.Checked = old.Checked.next(old.Report().Checks, seen.Replication.Checks, t.now)
 	t.tryProbes(&m)
 	t.recordHookResult(&m)
 	t.recordBackupResults(&m)

@@ -342,7 +342,9 @@ type Member struct {
 	// ReadySince is when the member last became ready. UnreadySince is when it last became unready or was asked to stop.
 	ReadySince   time.Time `json:"readySince,omitzero"`
 	UnreadySince time.Time `json:"unreadySince,omitzero"`
-	CreatedAt    time.Time `json:"createdAt"`
+	// Checked belongs to the Checks in Seen.
+	Checked   CheckTimes `json:"checked,omitzero"`
+	CreatedAt time.Time  `json:"createdAt"`
 	// Index of the last change, Generation of the last change of the assignment.
 	Index      uint64 `json:"index"`
 	Generation uint64 `json:"generation"`

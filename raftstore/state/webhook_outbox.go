@@ -158,6 +158,8 @@ type FailoverRecord struct {
 	// Requested means that a user asked for it, and Forced that the user also accepted a loss of data.
 	Requested bool `json:"requested,omitempty"`
 	Forced    bool `json:"forced,omitempty"`
+	// Why is Replication.Why.
+	Why string `json:"why,omitempty"`
 }
 
 // maxFailoverRecords bounds Webhook.Failovers, which grows only while the queue is full.
@@ -168,6 +170,7 @@ func (r replicated) recordFailover(m *Member, record FailoverRecord) {
 	record.Namespace, record.Set = m.Namespace, m.Set
 	record.Primary, record.Node = m.Name(), m.Node
 	record.Term, record.At = r.Term, r.tx.now
+	record.Why = r.Why
 
 	for old := range r.tx.Webhooks("") {
 		if len(old.Failovers) < maxFailoverRecords {

@@ -91,6 +91,8 @@ type Options struct {
 	Leader uplink.Leader
 	Keeper Keeper
 	Pool   *volumes.Pool
+	// Doubted reports whether the leader has doubts about another node's reports. It may be nil.
+	Doubted func(node string) bool
 	// DialCopy connects to the source of a move. It is required if a member moves to this node.
 	DialCopy copier.Dial
 	// Forwarder and DialConnections are required for the node to forward services.

@@ -292,6 +292,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		return
 	}
 	obs, next, ok := reconcile.Observe(r.part, r.observed(now))
+	r.wake(now, next)
 	if ok {
 		a.observeChanges(r, v, &obs, now)
 		obs.Program = r.programReport(v, obs.Epoch)
@@ -302,7 +303,6 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 			obs = obs.WithoutCatalog() // the log would drop the fields, so the report would be repeated forever
 		}
 		a.reporter.Member(r.key, render.Redacted(r.redactor, obs), now)
-		r.wake(now, next)
 	} else if r.part.Member == nil || r.part.Member.Epoch == 0 {
 		a.reporter.Forget(r.key)
 	}

@@ -3,12 +3,14 @@ package agent
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // A member's replication commands run one at a time, in their own queue, so that no hook or step delays an
@@ -19,7 +21,13 @@ type replicationCall struct {
 	task   reconcile.Task
 	epoch  uint64
 	cancel context.CancelFunc
+	// overdueAt is when a status command counts as failed even if it has not returned, or zero.
+	overdueAt time.Time
 }
+
+// statusPatience is longer than the time limit of the status command. A hung disk can keep a command from exiting, and the
+// previous result must not stand in for it.
+const statusPatience = 8 * time.Second
 
 // replicate follows the member's main process, and begins the replication task that is due. It returns when the member
 // needs another visit, or zero.
@@ -40,7 +48,14 @@ func (a *Agent) replicate(ctx context.Context, r *runtime, set *render.SetFacts,
 	r.replicator.CheckIsolation(a.hasLease, r.part.Set.Spec.Failover.Wait(), now)
 	epochAbandoned := r.givenUp >= m.Epoch
 	awaitsRendering := process != "" && !r.rendered()
-	if r.replicating != nil || r.replicator.Isolated || epochAbandoned || awaitsRendering {
+	if c := r.replicating; c != nil {
+		if !c.overdueAt.IsZero() && !now.Before(c.overdueAt) {
+			c.overdueAt = time.Time{}
+			r.replicator.Finish(d, c.task, reconcile.TaskResult{Checks: r.replicator.Report.Checks, Failure: "the status command does not return"}, now)
+		}
+		return c.overdueAt
+	}
+	if r.replicator.Isolated || epochAbandoned || awaitsRendering {
 		return time.Time{}
 	}
 
@@ -51,6 +66,10 @@ func (a *Agent) replicate(ctx context.Context, r *runtime, set *render.SetFacts,
 
 	ctx, cancel := context.WithCancel(ctx)
 	r.replicating = &replicationCall{task: task, epoch: m.Epoch, cancel: cancel}
+	if task.Command == spec.CommandStatus {
+		r.replicating.overdueAt = now.Add(statusPatience)
+		task.SilentPeers = a.silentPeers(r.part)
+	}
 	j := a.job(r, reconcile.Step{Process: r.part.Template.Processes[0].Name, Epoch: m.Epoch}, set)
 	if task.Command == task.Order.Command && !task.Survey {
 		a.log.Info("running replication command",
@@ -65,7 +84,13 @@ func (a *Agent) replicate(ctx context.Context, r *runtime, set *render.SetFacts,
 		result := j.hooks.Replicate(ctx, task, rendered)
 		a.inbox.finished(j.key, replicationEnd{task: task, epoch: j.step.Epoch, result: result})
 	})
-	return time.Time{}
+	return r.replicating.overdueAt
+}
+
+func (a *Agent) silentPeers(p reconcile.Part) string {
+	doubted := func(node string) bool { return a.opts.Doubted != nil && a.opts.Doubted(node) }
+	peers := reconcile.SilentPeers(a.opts.Views.View(), p, doubted)
+	return strings.Join(xslices.Map(peers, func(m *state.Member) string { return fmt.Sprint(m.Ordinal, "=", m.IP) }), " ")
 }
 
 // startedProcess identifies the exec of the main process of a member with a duty, once that has passed its startup.

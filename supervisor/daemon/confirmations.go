@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -125,4 +126,11 @@ func (h *confirmations) of(node string) time.Time {
 		}
 	}
 	return h.confirmed
+}
+
+// doubts reports whether the leader's last reply had doubts about a node.
+func (h *confirmations) doubts(node string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.ContainsFunc(h.last.Doubts, func(d api.Doubt) bool { return d.Node == node })
 }

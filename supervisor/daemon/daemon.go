@@ -460,6 +460,7 @@ func (d *Daemon) openAgent() (err error) {
 		Self:           d.self,
 		Views:          d.store,
 		Leader:         d.leader,
+		Doubted:        d.cluster.confirmations.doubts,
 		Keeper:         kc,
 		Pool:           d.pool,
 		DataDir:        c.DataDir,

@@ -46,7 +46,7 @@ type ReplicationStatus struct {
 	// Requested means that a switchover or failover was requested, and has neither completed nor expired.
 	Requested bool            `json:"requested,omitempty"`
 	Replicas  []ReplicaStatus `json:"replicas"`
-	// Excluded names the members that are no longer replicas because they were unreachable. CanExclude means that all nodes and
+	// Excluded names the members that are no longer replicas because they were unreachable or hung. CanExclude means that all nodes and
 	// members support that.
 	Excluded   []string `json:"excluded,omitempty"`
 	CanExclude bool     `json:"canExclude,omitempty"`

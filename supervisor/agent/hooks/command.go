@@ -77,10 +77,12 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 	}
 
 	failed := res.TimedOut || res.Signal != "" || res.Code != 0
+	var unsaved error
 	if !res.Logged && (failed || !t.quiet) {
-		if err := hr.keepOutput(t, res); err != nil {
-			return fmt.Errorf("cannot save the output of %s: %w", t.what, err)
-		}
+		unsaved = hr.keepOutput(t, res)
+	}
+	if unsaved != nil && !t.quiet { // a full disk must not hide that a check has failed
+		return fmt.Errorf("cannot save the output of %s: %w", t.what, unsaved)
 	}
 	if t.output != nil {
 		*t.output = res.Output
@@ -99,6 +101,9 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 	if failed {
 		problem, fix := hr.Disk.UnwritableVolume(t.run.Exec, t.volumes)
 		note = problem + fix
+	}
+	if unsaved != nil {
+		note += ". Its output was not saved: " + unsaved.Error()
 	}
 	hasMemoryLimit := t.run.Limits != nil && t.run.Limits.MemoryMax > 0
 	if res.Signal == "SIGKILL" && !res.TimedOut && hasMemoryLimit {

@@ -55,16 +55,19 @@ func (hr *Runner) Replicate(ctx context.Context, t reconcile.Task, r *render.Ren
 	if t.Survey {
 		result.Claim, err = hr.Disk.Role(ctx)
 	} else {
-		result.Status, err = hr.runTask(ctx, t, r)
+		var output []byte
+		result.Status, err = hr.runTask(ctx, t, r, &output)
+		result.Checks = reconcile.ParseChecks(string(output))
 	}
 	if err != nil {
 		f, ok := errors.AsType[*failure.Error](err)
-		return reconcile.TaskResult{Failure: failure.OneLine(err.Error()), Inconclusive: !ok || f.Reason != spec.ReasonReplicationFailed}
+		return reconcile.TaskResult{Checks: result.Checks, Failure: failure.OneLine(err.Error()), Inconclusive: !ok || f.Reason != spec.ReasonReplicationFailed}
 	}
 	return result
 }
 
-func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rendering) (status state.DatabaseStatus, err error) {
+// runTask stores the output of a status command, even if that fails.
+func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rendering, output *[]byte) (status state.DatabaseStatus, err error) {
 	if t.Command == spec.CommandPromote || t.Command == spec.CommandFollow {
 		if err := hr.Disk.NoteRole(t.Order.Term, t.Command == spec.CommandPromote); err != nil {
 			return status, err
@@ -81,10 +84,10 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 		return status, err
 	}
 
-	var output []byte
 	if t.Command == spec.CommandStatus {
 		c.run.Timeout = statusTimeout
-		c.output = &output
+		c.run.Exec.Env = withVar(c.run.Exec.Env, "SUP_SILENT_PEERS", t.SilentPeers)
+		c.output = output
 		c.quiet = true
 	} else {
 		c.progress = func(p spec.ByteProgress) { hr.Advanced(t, p) }
@@ -104,11 +107,11 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 	if t.Command != spec.CommandStatus {
 		return status, nil
 	}
-	if status, err = reconcile.ParseStatus(lastLine(output), t.Order.Command); err != nil {
+	if status, err = reconcile.ParseStatus(lastLine(*output), t.Order.Command); err != nil {
 		return status, failure.Newf(spec.ReasonReplicationFailed, "the status command failed: %v", err)
 	}
 	if status.Findings.Refusing == reconcile.RefusedWithMessage {
-		if message := reconcile.ServerMessage(hr.Renderer.Redactor.Apply(string(output))); message != "" {
+		if message := reconcile.ServerMessage(hr.Renderer.Redactor.Apply(string(*output))); message != "" {
 			status.Findings.Refusing += state.MessageSeparator + message
 		}
 	}

@@ -82,6 +82,9 @@ func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool
 	if s.GivenUp >= m.Epoch && AllGone(s.Records) {
 		return ObserveStopped(p, s), next, true
 	}
+	if at := killConfirmedAt(p, s.Records); !at.IsZero() {
+		return observeKilled(m, at, s.Now)
+	}
 	if m.Desired != state.DesiredRun || s.GivenUp >= m.Epoch {
 		obs, ok = stuck(m, s)
 		return obs, next, ok

@@ -8,6 +8,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
+	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -22,6 +23,7 @@ func dutyOf(v *state.View, p Part) state.Duty {
 	d.Members = strings.Join(ordinals, " ")
 	d.OmitFindings = !v.Supports(state.DatabaseObservation)
 	d.OmitExcludes = !v.Supports(state.ReplicaExclusion)
+	d.OmitChecks = !v.Supports(state.ProgressChecks)
 	return d
 }
 
@@ -39,6 +41,38 @@ func whyKilled(p Part, f Facts) string {
 // Kills reports whether a stop must not give the process any time, because a former primary could serve stale reads.
 func (s Step) Kills() bool {
 	return s.Do == DoStop && (s.Why == spec.ReasonDeposed || s.Why == spec.ReasonIsolated)
+}
+
+// killConfirmedAt returns from when the remaining processes of a deposed primary count as killed, or zero. A hung disk can keep them
+// from exiting, but they never run again.
+func killConfirmedAt(p Part, records []keeper.Status) (at time.Time) {
+	const margin = 2 * time.Second
+	if p.Duty.Standing != state.IsDeposed || p.Duty.OmitChecks || p.Member.Seen.Epoch != p.Member.Epoch {
+		return at
+	}
+
+	for _, r := range records {
+		switch {
+		case r.Gone():
+		case r.State != keeper.Stopping || r.KillAt.IsZero():
+			return time.Time{}
+		default:
+			at = spec.Later(at, r.KillAt.Add(margin))
+		}
+	}
+	return at
+}
+
+// observeKilled is Observe for such a member.
+func observeKilled(m *state.Member, confirmedAt, now time.Time) (obs state.Observation, next time.Time, ok bool) {
+	if now.Before(confirmedAt) {
+		return obs, confirmedAt, false
+	}
+	obs = m.Seen
+	obs.Ready, obs.Steady = false, false
+	obs.Reason = spec.ReasonDeposed
+	obs.Message = "the member was killed because it is no longer the primary, but its processes have not exited. Check whether its disk hangs"
+	return obs, next, true
 }
 
 // whyNotStarted returns why the member's first process may not start yet, or "".
@@ -64,6 +98,9 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 	r := s.Replicator
 	done, serves := r.Report.Done, false
 	obs.Replication = r.Report
+	if d.OmitChecks {
+		obs.Replication = withoutChecks(r.Report)
+	}
 	if d.OmitFindings {
 		obs.Replication.Status = releasedFields(r.Report.Status)
 	}
@@ -117,6 +154,15 @@ func failedFor(s Observed) (longest spec.Duration) {
 		longest = max(longest, spec.Duration(p.FailedFor.Truncate(time.Millisecond)))
 	}
 	return longest
+}
+
+// withoutChecks returns a report for release ceedfa67, which knows a full disk only as a cause of blocked writes.
+func withoutChecks(r state.ReplicationReport) state.ReplicationReport {
+	if r.Checks.Full != "" && r.Status.Findings.Role == spec.RolePrimary {
+		r.Status.Findings.Blocked = state.CauseDisk
+	}
+	r.Checks = state.Checks{}
+	return r
 }
 
 // releasedFields returns the part of a status that release c4f07b1 knows.

@@ -34,6 +34,8 @@ type Replicator struct {
 	aloneSince                           time.Time
 	// loggedWeakened is the weakened setting in the log's copy of the report.
 	loggedWeakened string
+	// position is that of the last status, which may not have been reported.
+	position int64
 }
 
 // Task is the next job of a member's replication queue.
@@ -44,12 +46,15 @@ type Task struct {
 	Process string
 	// Order is the one to carry out or, for the status command, the last one that succeeded.
 	Order state.Order
+	// SilentPeers is the result of that function for the status command, as ORDINAL=ADDRESS separated by spaces. The agent sets it.
+	SilentPeers string
 }
 
 // TaskResult is the outcome of a Task.
 type TaskResult struct {
 	Claim  state.VolumeRole
 	Status state.DatabaseStatus
+	Checks state.Checks
 	// Failure is "" on success. Inconclusive means that the failure says nothing about the database.
 	Failure      string
 	Inconclusive bool
@@ -95,6 +100,7 @@ func (r *Replicator) Follow(d state.Duty, process string, logged state.Replicati
 	report.Done = logged.Done
 	report.Status = logged.Status
 	report.HasStatus = logged.HasStatus
+	report.Checks = logged.Checks
 	*r = Replicator{Report: report, Isolated: r.Isolated}
 }
 
@@ -181,6 +187,14 @@ func (r *Replicator) finishStatus(d state.Duty, result TaskResult, now time.Time
 	}
 	if result.Inconclusive {
 		return
+	}
+
+	r.Report.Checks = result.Checks
+	if status.Position > r.position { // a member that advances is merely slow
+		r.Report.Checks.Hangs = ""
+	}
+	if status.HasPosition {
+		r.position = status.Position
 	}
 
 	// A command that restores a setting names it only once, and the log must not miss that.

@@ -301,3 +301,15 @@ func TestChatMessagesAreShortPlainText(t *testing.T) {
 		t.Errorf("got %d bytes for ntfy, want at most 4096 of valid UTF-8", len(body))
 	}
 }
+
+func TestAnOutageKeepsItsAdviceInTheMessageAboutItsHost(t *testing.T) {
+	t.Parallel()
+	outage := api.Problem{
+		Severity: api.SeverityCritical, Title: "db accepts no writes", Message: "db-0 completes no commit",
+		Remedies: []api.Remedy{{Command: "supctl failover db"}, {Command: "supctl rebuild db-0", Risk: "a copy"}},
+	}
+	_, body := alert.Render(api.WebhookMessage{Related: []api.Problem{outage}}, spec.WebhookText)
+	if want := "also: Critical: db accepts no writes\n  why: db-0 completes no commit\n  $ supctl failover db"; !strings.HasSuffix(string(body), want) {
+		t.Errorf("got %q, want it to end with %q", body, want)
+	}
+}

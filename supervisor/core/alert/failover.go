@@ -52,5 +52,8 @@ func failoverEntry(f state.FailoverRecord) api.Problem {
 	default:
 		p.Message = "the primary failed, and " + primary + " has replaced it"
 	}
+	if f.Why != "" {
+		p.Message += ". The cause: " + f.Why
+	}
 	return p
 }

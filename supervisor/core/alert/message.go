@@ -131,20 +131,29 @@ func textOf(m api.WebhookMessage) string {
 	if m.Since != nil {
 		add("since: ", m.Since.UTC().Format("2006-01-02 15:04:05 MST"))
 	}
-	add("why: ", m.Message)
-	add("affects: ", human.ShortList(xslices.Map(m.Members, func(member api.Ref) string { return member.Name })))
-	add("next: ", m.Next)
+	addDetails(m.Problem, "", add)
 
-	// A command that risks data needs the whole status before it, and must not be one click away in a chat.
-	for _, r := range m.Remedies {
-		if r.Risk == "" {
-			add("$ ", r.Command)
-		}
-	}
+	// The advice about a host does not bring back a database, so an outage keeps its own.
 	for _, p := range m.Related {
 		add("also: ", p.Severity+": "+titleOf(p))
+		if p.Severity == api.SeverityCritical {
+			addDetails(p, "  ", add)
+		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+func addDetails(p api.Problem, indent string, add func(label, value string)) {
+	add(indent+"why: ", p.Message)
+	add(indent+"affects: ", human.ShortList(xslices.Map(p.Members, func(member api.Ref) string { return member.Name })))
+	add(indent+"next: ", p.Next)
+
+	// A command that risks data needs the whole status before it, and must not be one click away in a chat.
+	for _, r := range p.Remedies {
+		if r.Risk == "" {
+			add(indent+"$ ", r.Command)
+		}
+	}
 }
 
 func titleOf(p api.Problem) string {

@@ -3,6 +3,7 @@ package explain
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"supd/raftstore/state"
@@ -28,13 +29,16 @@ var blockedAdvice = map[string]string{
 	state.CauseDemoted:  "writes continue when the set has a working primary again",
 	"read-only":         "writes continue when you make the server writable again",
 	"lock":              "writes continue when the session that holds the lock releases it or ends",
-	"disk":              "writes continue when the primary's disk has free space and works",
+	state.CauseDisk:     "writes continue when the primary's disk has free space and works",
 	"memory":            "writes continue when you delete data or raise the server's memory limit",
 	"persistence":       "writes continue when the server can save its data. Check the free space on its disk",
 }
 
-// refusesLogin is the word of Findings.Refusing for a server that denies access to supd.
-const refusesLogin = "password"
+// The words of Findings.Refusing for a server that denies access to supd, and for one whose error has no word of its own.
+const (
+	refusesLogin     = "password"
+	refusesWithError = "error"
+)
 
 // ownAccounts names the account with which supd logs in, by built-in Program.
 var ownAccounts = map[string]string{
@@ -67,7 +71,7 @@ func (t *setTracer) addFailover() {
 	a := t.assess()
 	for _, ms := range t.members {
 		if ms.unconfirmed == nil {
-			t.addFindings(ms.member, ms.member == a.Primary)
+			t.addFindings(ms.member, a)
 		}
 	}
 
@@ -102,6 +106,9 @@ func (t *setTracer) addOutage(a state.Assessment) {
 	if !a.FailoverAt.IsZero() {
 		p.Next = comingFailover(a)
 	}
+	if !a.DownSince.IsZero() && !t.pausesBriefly(a) {
+		t.offerFailover(p, a)
+	}
 	if p.Severity == api.SeverityError || !t.pausesBriefly(a) {
 		p.Severity = api.SeverityCritical
 	}
@@ -132,6 +139,9 @@ func (t *setTracer) missingPrimary(a state.Assessment) *problem {
 		p.offer(t.command("explain " + t.ref.Name))
 	})
 	p.Title = t.ref.Name + " accepts no writes"
+	if hasCause := a.Primary != nil || state.ReplicationOf(t.set).Why != ""; hasCause && p.Severity == api.SeverityError {
+		p.Message = a.Writes.Message + ". " + p.Message
+	}
 	return p
 }
 
@@ -149,6 +159,9 @@ func (t *setTracer) blockedWrites(a state.Assessment) *problem {
 	if advice, known := blockedAdvice[a.Writes.Cause]; known {
 		p.Next = advice
 	}
+	if a.Primary.Report().Checks.Full != "" {
+		t.describeFullPrimary(p, a)
+	}
 	if a.Writes.LockedOut {
 		p.Next = "commits continue when the primary admits supd and the replicas again. A restart of the primary does not wait for the replicas"
 		p.offer(t.command("restart " + a.Primary.Name()))
@@ -157,11 +170,30 @@ func (t *setTracer) blockedWrites(a state.Assessment) *problem {
 	return p
 }
 
+// describeFullPrimary adds the disk, and what can be freed on it.
+func (t *setTracer) describeFullPrimary(p *problem, a state.Assessment) {
+	m := a.Primary
+	p.Next = "writes continue when the volume has room. Delete other files on its disk, enlarge the disk, or raise the volume's size or quota. " +
+		"Do not delete the database's own logs"
+	if why := cmp.Or(a.WhyNoElection, a.WhyKept); why != "" {
+		p.Next = "supd keeps the primary, because " + why + ". " + human.Capitalize(p.Next)
+	}
+	if t.scope.Limited {
+		return
+	}
+
+	template, _ := m.Report().Checks.FullVolume()
+	if vol := t.View.Volume(m.Namespace, spec.VolumeName(template, m.Set, m.Ordinal)); vol != nil {
+		p.Message += " (" + vol.Path + ")"
+	}
+	p.offer("supctl top members " + m.Node + " --sort-by disk")
+}
+
 // addFindings lists what a member has observed in its database.
-func (t *setTracer) addFindings(m *state.Member, isPrimary bool) {
-	found := m.Report().Status.Findings
-	add := func(reason, severity, predicate, message, next string) {
-		t.entry(memberRef(m.Namespace, m.Name()), reason, func(p *problem) {
+func (t *setTracer) addFindings(m *state.Member, a state.Assessment) {
+	found, isPrimary := m.Report().Status.Findings, m == a.Primary
+	add := func(reason, severity, predicate, message, next string) *problem {
+		return t.entry(memberRef(m.Namespace, m.Name()), reason, func(p *problem) {
 			p.Severity = severity
 			p.Title = m.Name() + " " + predicate
 			p.Message = message
@@ -180,9 +212,18 @@ func (t *setTracer) addFindings(m *state.Member, isPrimary bool) {
 			"the server is running a script, and answers no other command until the script ends",
 			"supd does not restart or replace a busy server. Wait for the script, or end it with SCRIPT KILL or FUNCTION KILL")
 	} else if found.Refusing != "" {
-		add(reasonSessionsRefused, api.SeverityError, "refuses new sessions ("+found.Refusing+")",
+		p := add(reasonSessionsRefused, api.SeverityError, "refuses new sessions ("+found.Refusing+")",
 			"the server is running, and sessions that are already open may still work",
 			"supd does not restart or replace a server that refuses sessions. Close unused connections, or correct the login settings")
+		if isPrimary && strings.HasPrefix(found.Refusing, refusesWithError) && t.onlyPrimaryRefuses(a) {
+			p.Next = "the replicas accept sessions, so the primary's files may be damaged. If you cannot correct the error, fail over to a replica"
+			t.offerFailover(p, a)
+		}
+	}
+	if outsider := found.ToleratedReplica(); outsider != "" {
+		add(reasonSettingWeakened, api.SeverityWarning, "counts "+outsider,
+			"a failover is still possible, but can lose a write that only that replica has confirmed for WAIT",
+			"this entry ends when you disconnect that replica, or attach it to a replica of the set")
 	}
 	if outsider := found.OutsideReplica(); outsider != "" {
 		add(reasonSettingWeakened, api.SeverityWarning, "accepts acknowledgements from "+outsider,
@@ -198,6 +239,21 @@ func (t *setTracer) addFindings(m *state.Member, isPrimary bool) {
 	}
 	if !isPrimary && state.ReplicationOf(t.set).Broken(m) {
 		t.addBrokenReplica(m)
+	}
+}
+
+// onlyPrimaryRefuses reports whether a replica that accepts sessions could take over.
+func (t *setTracer) onlyPrimaryRefuses(a state.Assessment) bool {
+	refuses := func(ms memberState) bool {
+		return ms.member != a.Primary && ms.member.Report().Status.Findings.Refusing != ""
+	}
+	return a.WhyNoElection == "" && !slices.ContainsFunc(t.members, refuses)
+}
+
+// offerFailover suggests the command if supd would accept it, and knows no reason why it would not help.
+func (t *setTracer) offerFailover(p *problem, a state.Assessment) {
+	if a.Primary != nil && a.WhyNoElection == "" && a.WhyKept == "" {
+		p.offer(t.command("failover " + t.ref.Name))
 	}
 }
 

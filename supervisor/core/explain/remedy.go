@@ -52,6 +52,7 @@ var remedies = []struct{ prefix, effect, risk string }{
 		"supctl move", "moves the member and its volumes to another node, and keeps the old volumes",
 		"the member is unavailable while it is stopped for the move",
 	},
+	{"supctl failover", "replaces the primary with the replica that has the newest data. Clients must reconnect", ""},
 	{"supctl backup", "runs the backup now and waits for the result", ""},
 	{"supctl cluster unfreeze", "resumes normal operation", "all changes that were requested during the freeze take effect"},
 	{

@@ -130,8 +130,11 @@ func (d *diagnosis) failoverConditions() []spec.Condition {
 	return []spec.Condition{has, possible}
 }
 
-// primaryIsCutOff reports whether neither its node nor a replica confirms that the primary is running.
+// primaryIsCutOff reports whether neither its node nor a replica confirms that the primary is working.
 func (d *diagnosis) primaryIsCutOff(r *spec.ReplicationStatus) bool {
+	if r.WriteCause == state.CauseUnreachable && r.Writable != nil {
+		return true
+	}
 	for _, replica := range r.Replicas {
 		if replica.Streaming {
 			return false

@@ -67,14 +67,14 @@ func (d *diagnosis) replicationNotes(a state.Assessment) (notes []string) {
 		if activity := activityOf(ms.member, ms.member == a.Primary || ms.member.Promoted); activity != "" {
 			notes = append(notes, ms.member.Name()+" "+activity)
 		}
-		if word := ms.member.Report().Status.Findings.Notice; word != "" {
+		if word := ms.member.Report().Status.Findings.Notice; word != "" && ms.member.Report().Status.Findings.ToleratedReplica() == "" {
 			notes = append(notes, ms.member.Name()+" "+cmp.Or(noticePredicates[word], "reports a notice ("+word+")"))
 		}
 	}
 	return notes
 }
 
-// exclusionNotes describes the replicas that are unreachable or excluded.
+// exclusionNotes describes the replicas that are lost or excluded.
 func (d *diagnosis) exclusionNotes(a state.Assessment) (notes []string) {
 	r := state.ReplicationOf(d.set)
 	for _, x := range r.Excluded {
@@ -82,23 +82,23 @@ func (d *diagnosis) exclusionNotes(a state.Assessment) (notes []string) {
 		if _, listed := r.Replica(x.Ordinal); listed {
 			notes = append(notes, "supd is waiting for the primary to confirm the exclusion of "+name)
 		} else {
-			notes = append(notes, name+" is excluded, so it acknowledges no commits, and a failover does not wait for it. It rejoins when its node is back")
+			notes = append(notes, name+" is excluded, so it acknowledges no commits, and a failover does not wait for it. It rejoins when its node can restart it")
 		}
 	}
 
 	for _, lost := range a.Lost {
 		switch {
 		case lost.WhyKept == "":
-			notes = append(notes, comingExclusion(lost))
+			notes = append(notes, lost.Member.Name()+" "+lost.Predicate+", so a failover would have to wait. "+comingExclusion(lost))
 		case len(r.Replicas) > 1: // the only replica is never excluded
-			notes = append(notes, "supd cannot exclude the unreachable replica "+lost.Member.Name()+", because "+lost.WhyKept)
+			notes = append(notes, lost.Member.Name()+" "+lost.Predicate+". supd cannot exclude that replica, because "+lost.WhyKept)
 		}
 	}
 	return notes
 }
 
 func comingExclusion(lost state.LostReplica) string {
-	return "supd excludes replica " + lost.Member.Name() + " at " + lost.ExcludeAt.UTC().Format(time.TimeOnly) + " UTC, unless its node responds before then"
+	return "supd excludes replica " + lost.Member.Name() + " at " + lost.ExcludeAt.UTC().Format(time.TimeOnly) + " UTC, unless the cause ends before then"
 }
 
 func comingFailover(a state.Assessment) string {
@@ -109,7 +109,7 @@ func comingFailover(a state.Assessment) string {
 func activityOf(m *state.Member, isPrimary bool) string {
 	status, activity := m.Report().Status, ""
 	if !isPrimary {
-		activity = status.Findings.Predicate()
+		activity = cmp.Or(status.Findings.Predicate(), m.Report().Checks.Predicate())
 	}
 	if status.Progress.Done == 0 {
 		return activity

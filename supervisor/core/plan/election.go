@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -32,7 +33,7 @@ func (p *planner) failover(w *setPlan) {
 	primary := a.Primary
 	switch cause := p.electionCause(w, r, a); {
 	case cause != "":
-		p.propose(&state.StartElection{InTerm: inTerm(w.set), Cause: cause})
+		p.propose(&state.StartElection{InTerm: inTerm(w.set), Cause: cause, Why: p.describeFailure(w, r, a)})
 	case r.Primary.Tentative: // it has been chosen, but its promote command has not succeeded yet
 		overdue := !a.DownSince.IsZero() && !p.now.Before(a.DownSince.Add(a.After))
 		if !overdue {
@@ -106,6 +107,18 @@ func (p *planner) electionCause(w *setPlan, r *state.Replication, a state.Assess
 	return ""
 }
 
+// describeFailure returns a clause that says what has happened to the primary, or "" if it works or was stopped on purpose.
+func (p *planner) describeFailure(w *setPlan, r *state.Replication, a state.Assessment) string {
+	if a.Primary != nil {
+		return a.Writes.Message
+	}
+	last := w.member(r.Last)
+	if last == nil || last.Stopping() {
+		return ""
+	}
+	return "the primary " + last.Name() + " on node " + last.Node + " has stopped (" + cmp.Or(last.Seen.Reason, "its node was lost") + ")"
+}
+
 // canFallBack reports whether the former primary could start again, if the promotion of its successor fails.
 func (p *planner) canFallBack(w *setPlan) bool {
 	former := p.view.Fallback(w.set)
@@ -154,7 +167,7 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 	// During that time, the member that a user has asked for is not passed over because another one is faster.
 	a := p.assess(w.set)
 	replicaExpected := a.WhyNoElection == "" && !p.reached(r.Since.Add(w.set.Spec.Failover.Wait()))
-	if replicaExpected && (p.requestedIsApplying(w, r, winners) || p.slotHolderIsApplying(w, r, winner, winners)) {
+	if replicaExpected && (p.requestedIsApplying(w, r, winners) || p.betterIsApplying(w, r, winner, winners)) {
 		winner = nil
 	}
 
@@ -205,14 +218,17 @@ func (p *planner) requestedIsApplying(w *setPlan, r *state.Replication, winners 
 	return slices.ContainsFunc(candidates, requested) && !slices.ContainsFunc(winners, requested)
 }
 
-// slotHolderIsApplying reports whether the winner lacks a replication slot, while a replica that has all slots will be a
+// betterIsApplying reports whether the winner lacks a replication slot or free space, while a replica that does not will be a
 // winner once it has applied its log.
-func (p *planner) slotHolderIsApplying(w *setPlan, r *state.Replication, winner *state.Member, winners []*state.Member) bool {
-	if winner == nil || !winner.LacksSlots() || r.Request.Names(winner.Ordinal) {
+func (p *planner) betterIsApplying(w *setPlan, r *state.Replication, winner *state.Member, winners []*state.Member) bool {
+	if winner == nil || r.Request.Names(winner.Ordinal) {
 		return false
 	}
 	candidates, _ := p.view.Candidates(w.set)
-	return slices.ContainsFunc(candidates, func(m *state.Member) bool { return !m.LacksSlots() && !slices.Contains(winners, m) })
+	return slices.ContainsFunc(candidates, func(m *state.Member) bool {
+		isBetter := (winner.LacksSlots() && !m.LacksSlots()) || (winner.LacksRoom() && !m.LacksRoom())
+		return isBetter && !slices.Contains(winners, m)
+	})
 }
 
 // startLimit is how long a cold start waits for the last primary while none of its processes is starting up.
@@ -271,8 +287,8 @@ func (p *planner) promote(w *setPlan, m *state.Member) {
 }
 
 // bestWinner chooses among the winners, which all have the same data. It returns nil if all are stopping or unreachable.
-// It prefers the requested member, then one that passes its probes, then one that has all replication slots, then one that
-// is not about to be stopped, then the lowest ordinal.
+// It prefers the requested member, then one that passes its probes, then one with free space, then one that has all
+// replication slots, then one that is not about to be stopped, then the lowest ordinal.
 func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.Member) *state.Member {
 	fit := xslices.Filter(winners, func(m *state.Member) bool { return m.Desired == state.DesiredRun && p.nodeReady(m) })
 	if len(fit) == 0 {
@@ -286,7 +302,9 @@ func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.
 	willRestart := func(m *state.Member) bool { return w.set.NeedsRestart(m) || m.Move != nil }
 
 	// Each preference applies only if it leaves a member to promote.
-	for _, avoid := range []func(*state.Member) bool{notRequested, (*state.Member).FailsProbe, (*state.Member).LacksSlots, willStayDown, willRestart} {
+	for _, avoid := range []func(*state.Member) bool{
+		notRequested, (*state.Member).FailsProbe, (*state.Member).LacksRoom, (*state.Member).LacksSlots, willStayDown, willRestart,
+	} {
 		if xslices.Count(fit, avoid) < len(fit) {
 			fit = slices.DeleteFunc(fit, avoid)
 		}

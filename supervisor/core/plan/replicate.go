@@ -52,7 +52,7 @@ func (p *planner) replicate(w *setPlan, r *state.Replication, primary *state.Mem
 	}
 }
 
-// excludeLost excludes the replicas that have been unreachable for too long, so that a failover becomes possible again.
+// excludeLost excludes the replicas that could not take part in an election for too long, so that a failover becomes possible again.
 func (p *planner) excludeLost(w *setPlan, replicas []state.LostReplica) {
 	for _, lost := range replicas {
 		if lost.WhyKept == "" && p.reached(lost.ExcludeAt) {
@@ -92,6 +92,8 @@ func (p *planner) needsRepair(r *state.Replication, m *state.Member) bool {
 func (p *planner) beingRepaired(w *setPlan, m *state.Member) bool {
 	switch {
 	case !p.nodeReady(m) || p.draining(m) || m.Stopped != nil:
+		return false
+	case state.ReplicationOf(w.set).Excludes(m.Ordinal): // a hung disk can keep it from stopping
 		return false
 	case m.Move != nil && m.Move.Rebuild:
 		return true
@@ -173,7 +175,7 @@ func (p *planner) heal(w *setPlan, r *state.Replication, primary, m *state.Membe
 	unlisted := standing == state.MustRejoin || standing == state.HasDiverged
 	runsWithoutRejoin := unlisted && report.Process != "" && report.Rejoined != r.Term
 	switch {
-	case runsWithoutRejoin, r.Excludes(m.Ordinal), standing == state.IsListed && p.stuck(w, r, primary, m):
+	case runsWithoutRejoin, r.Excludes(m.Ordinal) && !startingUp(m), standing == state.IsListed && p.stuck(w, r, primary, m):
 		p.propose(stop(w.set, m, state.WhyRejoin, 0))
 	case standing == state.MustRejoin && report.NeedsRebuild && m.Move == nil:
 		p.rebuild(w, m)

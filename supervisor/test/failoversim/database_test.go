@@ -56,6 +56,8 @@ type database struct {
 	excluded    []string
 	// Neither of these faults affects replication, or the sessions that are open.
 	failsProbe, failsCommands bool
+	// hangs concerns the whole server. The commands run without a manager that hangs, but test no peer then.
+	hangs, senderHangs, receiverHangs, managerHangs bool
 }
 
 func (db *database) applied() int {
@@ -94,7 +96,7 @@ func isPrefix(part, whole []int) bool {
 func (w *world) reach(from *host, ip string) *database {
 	for _, h := range w.hosts {
 		db := h.database()
-		if h.ip != ip || h == from || h.cut || from.cut || db == nil || db.recovering {
+		if h.ip != ip || h == from || h.cut || from.cut || db == nil || db.recovering || db.hangs || db.senderHangs {
 			continue
 		}
 		connected := from.database() != nil && from.database().upstream == db
@@ -108,7 +110,7 @@ func (w *world) reach(from *host, ip string) *database {
 // sourceOf returns the database that the host's replica streams from, or nil.
 func (w *world) sourceOf(h *host) *database {
 	db := h.database()
-	if db == nil || db.found.Predicate() != "" || db.discarded > 0 {
+	if !h.commits() || db.receiverHangs || db.found.Predicate() != "" || db.discarded > 0 {
 		return nil
 	}
 	if source := w.reach(h, db.source); source != nil && isPrefix(db.data, source.data) {
@@ -119,7 +121,7 @@ func (w *world) sourceOf(h *host) *database {
 
 func (w *world) write(h *host) {
 	db := h.database()
-	if db == nil || !db.writable || db.recovering {
+	if !h.commits() || !db.writable || db.recovering {
 		return
 	}
 	w.writes++
@@ -200,7 +202,7 @@ func (w *world) restartInPlace(db *database) {
 func (w *world) rejoin(h *host, d *disk, duty state.Duty) reconcile.Rejoin {
 	primary := w.reach(h, duty.PrimaryIP)
 	switch {
-	case primary == nil || !primary.writable:
+	case primary == nil || !primary.writable || h.frozen || h.full:
 		return reconcile.Rejoin{}
 	case d.broken:
 		return reconcile.Rejoin{NeedsRebuild: true}
@@ -221,6 +223,8 @@ func (w *world) run(h *host, db *database, m *state.Member, t reconcile.Task, du
 	switch {
 	case db.failsCommands, db.found.Refusing != "" && t.Command != spec.CommandStatus:
 		return reconcile.TaskResult{Failure: "the server refused the session"}
+	case db.hangs, (h.frozen || db.receiverHangs) && t.Command != spec.CommandStatus:
+		return reconcile.TaskResult{Failure: "the command timed out"}
 	case failsPromote && t.Command == spec.CommandPromote:
 		if w.chance(0.5) {
 			w.command(h, db, t, duty)
@@ -263,6 +267,7 @@ func (w *world) status(h *host, db *database, after state.Order) state.DatabaseS
 
 	s := state.DatabaseStatus{Findings: db.found, History: w.history, Streaming: w.sourceOf(h) != nil, Excludes: !db.outdated}
 	s.Progress.Done = db.copied
+	s.Streaming = s.Streaming || (db.receiverHangs && w.bug == hideHangs)
 	if db.discarded > 0 {
 		s.Findings.Broken = "discarded"
 	}

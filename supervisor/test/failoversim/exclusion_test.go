@@ -21,7 +21,7 @@ func listedExclusions(r *state.Replication) int {
 
 // successiveFaults get the primary's host and that of a random member.
 var successiveFaults = []func(w *world, primary, other *host){
-	func(w *world, _, other *host) { stopSupd(w, other) },
+	func(w *world, _, other *host) { stopSupd(w, other); w.excludeEarly(other) },
 	func(w *world, _, other *host) { w.powerOff(other) },
 	func(_ *world, _, other *host) { other.cut = true },
 	func(_ *world, _, other *host) { other.off, other.cut, other.supdDown = false, false, false },
@@ -34,6 +34,13 @@ var successiveFaults = []func(w *world, primary, other *host){
 	func(w *world, _, _ *host) {
 		w.attempt(&state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: state.PrimaryRequest{Switchover: w.chance(0.5)}})
 	},
+}
+
+// excludeEarly proposes what the planner would after five minutes, for a replica that keeps up.
+func (w *world) excludeEarly(h *host) {
+	if db := h.database(); db != nil {
+		w.attempt(&state.SetReplication{InTerm: w.inTerm(), Exclude: new(db.ordinal)})
+	}
 }
 
 // unevenRound is a round in which each agent may be late. If lags is set, only the replicas that supd cannot see receive anything.
@@ -118,16 +125,7 @@ func TestSoakExclusionFindsMutations(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	for _, b := range []bug{unlistEarly, promotionForgets, keepOldMark, restartReadmits} {
-		t.Run(string(b), func(t *testing.T) {
-			t.Parallel()
-			for seed := range uint64(20_000) {
-				if w := successiveWalk(t, seed, b); w.failure != "" {
-					t.Logf("seed %d: %s", seed, w.failure)
-					return
-				}
-			}
-			t.Error("no walk noticed the bug")
-		})
+		wantNoticed(t, b, 20_000, successiveWalk)
 	}
 }
 
@@ -153,7 +151,7 @@ func (w *world) untilExcluded(t *testing.T, member string) time.Duration {
 
 func TestFiveMembersSurviveTwoSuccessiveFailures(t *testing.T) {
 	t.Parallel()
-	for title, fault := range map[string]func(*world, *host){"a dead host": (*world).powerOff, "a host that only supd has lost": stopSupd} {
+	for title, fault := range map[string]func(*world, *host){"a dead host": (*world).powerOff, "a frozen host": freezeHost, "frozen volumes": freezeVolumes} {
 		t.Run(title, func(t *testing.T) {
 			t.Parallel()
 			w := formed(t, setup{members: 5})
@@ -196,10 +194,10 @@ func TestAReplicaIsNotExcludedWithoutTheConditions(t *testing.T) {
 			t.Parallel()
 			w := formed(t, setup{members: 3})
 			prepare(t, w)
-			stopSupd(w, w.hostOf(2))
+			freezeHost(w, w.hostOf(2))
 			w.waitLong(t, 30*time.Second)
 
-			w.wantNote(t, "supd cannot exclude the unreachable replica db-2, because "+why)
+			w.wantNote(t, "supd cannot exclude that replica, because "+why)
 			if err := w.propose(&state.SetReplication{InTerm: w.inTerm(), Exclude: new(2)}); err == nil || len(w.record().Excluded) > 0 {
 				t.Errorf("the replica was excluded, want a refusal: %s", w.describe())
 			}
@@ -211,6 +209,7 @@ func TestAPrimaryThatCannotExcludeIsNotProtectedBesideAnExcludedMember(t *testin
 	t.Parallel()
 	w := formed(t, setup{members: 5})
 	stopSupd(w, w.hostOf(4))
+	w.waitLong(t, 5*time.Minute)
 	w.untilExcluded(t, "db-4")
 
 	w.outdated = true

@@ -27,6 +27,8 @@ type host struct {
 	rulesLag bool
 	// firewalled means that the host's database can neither accept nor open a connection. Those that are open still work.
 	firewalled bool
+	// These describe the disk of the volumes. A process cannot exit while it is frozen.
+	frozen, full, low bool
 }
 
 // slot is what a host has for one member.
@@ -140,7 +142,7 @@ func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 	observed := reconcile.Observed{Now: w.now, Records: s.records(), GivenUp: s.givenUp, Replicator: s.replicator}
 	if runs {
 		process := reconcile.ObservedProcess{Steady: true}
-		process.Started, process.Ready = !s.db.recovering, !s.db.recovering && !s.db.failsProbe
+		process.Started, process.Ready = !s.db.recovering, !s.db.recovering && !s.db.failsProbe && !s.db.hangs && !h.frozen
 		observed.Processes, observed.StartedAt, observed.StartedOK = map[string]reconcile.ObservedProcess{mainProcess: process}, s.startedAt, s.startedAt
 		if s.db.recovering {
 			s.db.recoveredAt, observed.StartedOK = w.now, time.Time{}
@@ -174,7 +176,7 @@ func (w *world) step(h *host, s *slot, p reconcile.Part, step reconcile.Step) {
 			s.db.source = p.Duty.PrimaryIP
 		}
 	case reconcile.DoStop:
-		if s.db == nil || !s.db.stopsSlowly || step.Kills() {
+		if s.db == nil || (!h.frozen && (!s.db.stopsSlowly || step.Kills())) {
 			w.stopProcess(s)
 		}
 	case reconcile.DoGiveUp:
@@ -226,7 +228,9 @@ func (w *world) runTask(h *host, s *slot, p reconcile.Part, runs bool) {
 	case task.Command == spec.CommandPromote && s.db.promotesSlowly:
 		r.NoteProgress(task, spec.ByteProgress{Done: w.now.Unix()})
 	default:
-		r.Finish(p.Duty, task, w.run(h, s.db, p.Member, task, p.Duty), w.now)
+		result := w.run(h, s.db, p.Member, task, p.Duty)
+		result.Checks = w.checks(h, s.db, p)
+		r.Finish(p.Duty, task, result, w.now)
 	}
 }
 

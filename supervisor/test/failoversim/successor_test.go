@@ -54,7 +54,7 @@ func (w *world) checkSuccessor(c state.Command) {
 			unfit = spec.MemberName(name, x.Ordinal)
 		}
 	}
-	commits = commits && primary.writable && primary.found.Blocked == ""
+	commits = commits && h.commits() && primary.writable && primary.found.Blocked == ""
 	successorCommits := len(w.record().Replicas) > 1 || w.set().Spec.Failover.AllowsAsync(w.set().Replicas())
 
 	switch {
@@ -171,16 +171,7 @@ func TestSoakSimulationFindsWorseSuccessors(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	for b := range overruled {
-		t.Run(string(b), func(t *testing.T) {
-			t.Parallel()
-			for seed := range uint64(1000) {
-				if w := lastingWalk(t, seed, b); w.failure != "" {
-					t.Logf("seed %d: %s", seed, w.failure)
-					return
-				}
-			}
-			t.Error("no walk noticed the bug")
-		})
+		wantNoticed(t, b, 1000, lastingWalk)
 	}
 }
 

@@ -123,6 +123,8 @@ var moves = []move{
 	{2, mild, (*world).overtakeRejoin},
 
 	// Faults of the database.
+	{0.3, mild, func(w *world, h *host, _ int) { hangs[hangNames[w.rand.IntN(len(hangNames))]](w, h) }},
+	{1.5, mild, func(_ *world, h *host, _ int) { h.endHangs() }},
 	{0.5, mild, onDatabase(func(_ *world, db *database) {
 		if !db.writable {
 			db.stall()
@@ -271,6 +273,7 @@ func (w *world) endFaults() {
 	}
 	for _, h := range w.hosts {
 		h.off, h.cut, h.supdDown, h.firewalled = false, false, false, false
+		h.endHangs()
 		w.attempt(&state.CordonNode{Name: h.name})
 		if db := h.database(); db != nil {
 			db.stalled, db.found.Refusing = false, ""

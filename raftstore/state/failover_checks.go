@@ -1,0 +1,78 @@
+package state
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Checks are the results of a member's tests of its disks and its peers. Unlike a DatabaseStatus, they need no answer from the
+// member's own server. The zero value is that of a healthy set, and of commands that make no such tests.
+type Checks struct {
+	// Full names a volume without space. A colon and what it lacks follow: blocks, inodes or quota.
+	Full string `json:"full,omitempty"`
+	// Low means that a volume has little or no space.
+	Low bool `json:"low,omitempty"`
+	// Hangs names a part of the member that has stopped making progress, such as its disk.
+	Hangs string `json:"hangs,omitempty"`
+	// Advancing and Stalled hold the ordinals of the peers on silent nodes that do and do not make progress, separated by
+	// spaces. A replica tests the primary, and the primary tests the replicas.
+	Advancing string `json:"advancing,omitempty"`
+	Stalled   string `json:"stalled,omitempty"`
+}
+
+// stalledAfter is how long a peer has made no progress when a member first reports it as stalled.
+const stalledAfter = 5 * time.Second
+
+// FullVolume returns the parts of Full.
+func (c Checks) FullVolume() (template, lacks string) {
+	template, lacks, _ = strings.Cut(c.Full, ":")
+	return template, lacks
+}
+
+// Predicate describes the member's own fault in words that follow its name, or returns "".
+func (c Checks) Predicate() string {
+	switch volume, lacks := c.FullVolume(); {
+	case c.Hangs != "":
+		return "has a " + c.Hangs + " that does not respond"
+	case volume == "":
+		return ""
+	case lacks == "inodes":
+		return "has no inodes left on its volume " + volume
+	case lacks == "quota":
+		return "has used up its disk quota on its volume " + volume
+	default:
+		return "has no space left on its volume " + volume
+	}
+}
+
+func (c Checks) hasFault() bool { return c.Full != "" || c.Hangs != "" }
+
+func listsOrdinal(list string, m *Member) bool {
+	return slices.Contains(strings.Fields(list), strconv.Itoa(m.Ordinal))
+}
+
+// CheckTimes says since when a member's Checks have had a fault, and their present result for the peers. Each is zero without one.
+type CheckTimes struct {
+	Fault time.Time `json:"fault,omitzero"`
+	Peers time.Time `json:"peers,omitzero"`
+}
+
+func (t CheckTimes) next(before, after Checks, now time.Time) CheckTimes {
+	if !after.hasFault() {
+		t.Fault = time.Time{}
+	} else if !before.hasFault() {
+		t.Fault = now
+	}
+
+	if after.Advancing == "" && after.Stalled == "" {
+		t.Peers = time.Time{}
+	} else if after.Advancing != before.Advancing || after.Stalled != before.Stalled {
+		t.Peers = now
+	}
+	return t
+}
+
+// LacksRoom reports whether one of m's volumes is full or nearly so.
+func (m *Member) LacksRoom() bool { return m.Report().Checks.Low || m.Report().Checks.Full != "" }
