@@ -1,6 +1,8 @@
 package manager
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -73,6 +75,8 @@ type Call struct {
 	// shared and store are nil in a concurrent command.
 	shared *sharedState
 	store  *store
+	// peers is nil unless the resident process runs a serial command for supd.
+	peers peerWatches
 	// outsiders has the hosts for the report.
 	outsiders []string
 	// published means that the report has been printed. supd reads it from the last line of the output.
@@ -108,6 +112,17 @@ func (c *Call) OffersTLS() bool { return Exists(c.Path("../bin/tls.sh")) }
 
 // RequiresTLS reports whether connections to other members must be encrypted and verified.
 func (c *Call) RequiresTLS() bool { return c.Env.Get("SUP_TLS_REQUIRED") == "true" && c.OffersTLS() }
+
+// CAFile returns the certificate of the authority that signs those of the members.
+func (c *Call) CAFile() string { return c.Env.Get("SUP_TLS_DIR") + "/ca.crt" }
+
+// VerifyingTLS returns the settings that verify another member's certificate.
+func (c *Call) VerifyingTLS(host string) (*tls.Config, error) {
+	authority, err := os.ReadFile(c.CAFile())
+	config := &tls.Config{ServerName: host, RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(authority) // without a certificate, the verification fails
+	return config, err
+}
 
 // Supctl returns the words that begin a command for the member's namespace.
 func (c *Call) Supctl() string {

@@ -2,7 +2,8 @@
 // once. It has what all databases share: the lock, the saved state, the report and the gate.
 //
 // Goroutines of the resident process: one accepts connections, and starts one for each request. One prints the pulse for the
-// shell that restarts the process. One calls Database.Watch, and one Database.Tend. All end with the server.
+// shell that restarts the process. One calls Database.Watch, and one Database.Tend. The status command starts at most one
+// test for each volume and each silent peer. All end with the server.
 package manager
 
 import (
@@ -58,9 +59,11 @@ type manager struct {
 	runDir   string
 	resident bool
 
-	// turn holds a token while a serial command runs. It guards store.
-	turn  chan struct{}
-	store store
+	// turn holds a token while a serial command runs. It guards store and peers.
+	turn    chan struct{}
+	store   store
+	peers   peerWatches
+	volumes volumeChecks
 	// cancelledAt is when the running serial command was cancelled, on the boot clock, or 0.
 	cancelledAt atomic.Int64
 }
@@ -71,6 +74,8 @@ func newManager(database Database, runDir string) *manager {
 		runDir:   runDir,
 		turn:     make(chan struct{}, 1),
 		store:    newStore(runDir, database),
+		peers:    peerWatches{},
+		volumes:  volumeChecks{allocations: map[string]*allocation{}},
 	}
 }
 
@@ -96,12 +101,15 @@ func (m *manager) newCall(env Env, from caller) *Call {
 func (m *manager) run(ctx context.Context, request wire.Request, from caller) int {
 	call := m.newCall(request.Env, from)
 	call.Input = request.Input
+	if request.Command == "status" {
+		m.volumes.report(ctx, call)
+	}
 
 	var err error
 	if command := m.database.Concurrent[request.Command]; command != nil {
 		err = command(ctx, call)
 	} else if command := m.database.Serial[request.Command]; command != nil {
-		err = m.serialize(ctx, call, from, func() error { return runForCaller(ctx, call, command) })
+		err = m.serialize(ctx, call, from, func() error { return m.runForCaller(ctx, call, command) })
 	} else {
 		err = fmt.Errorf("unknown replication command: %s", request.Command)
 	}
@@ -114,7 +122,11 @@ func (m *manager) run(ctx context.Context, request wire.Request, from caller) in
 }
 
 // runForCaller first records what a call from supd says about the set.
-func runForCaller(ctx context.Context, call *Call, command Command) error {
+func (m *manager) runForCaller(ctx context.Context, call *Call, command Command) error {
+	if call.isFromDaemon() && m.resident {
+		call.peers = m.peers
+		defer m.peers.endUnused()
+	}
 	if call.isFromDaemon() {
 		call.shared.Replicas = call.Replicas
 		call.shared.Members = addMembers(call.shared.Members, call.Env.Get("SUP_MEMBER_ORDINALS"))

@@ -34,10 +34,18 @@ func (c *Call) NoteWeakened(setting string) {
 
 // NameOutsiders adds to the report the hosts of clients that are not members, but can acknowledge commits. They stay
 // connected, because they would return immediately and acknowledge commits between two reports.
-func (c *Call) NameOutsiders(hosts ...string) {
-	for _, host := range hosts {
-		c.outsiders = addOutsider(c.outsiders, host)
+func (c *Call) NameOutsiders(hosts ...string) { c.outsiders = append(c.outsiders, hosts...) }
+
+// OutsideReplicas returns the value that names such hosts in a report, or "" if there is none.
+func OutsideReplicas(hosts []string) string {
+	if len(hosts) == 0 {
+		return ""
 	}
+	var named []string
+	for _, host := range hosts {
+		named = addOutsider(named, host)
+	}
+	return "outside-replica:" + strings.Join(named, ",")
 }
 
 // BeginGrace must precede the promotion of a member that is not the primary yet.
@@ -81,7 +89,7 @@ func (c *Call) PublishWithoutRepairs(report Report) error {
 	}
 
 	if len(c.outsiders) > 0 {
-		report.Add("weakened", "outside-replica:"+strings.Join(c.outsiders, ","))
+		report.Add("weakened", OutsideReplicas(c.outsiders))
 	}
 
 	c.TrySave() // a full disk must not hide the server's status

@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -234,12 +232,10 @@ func (m *member) queryMember(ctx context.Context, limit time.Duration, host, por
 	// Like a replica, a member that does not verify the other one uses TLS if that is offered.
 	l := login{user: manager.Account, address: net.JoinHostPort(host, port), tls: &tls.Config{InsecureSkipVerify: true}}
 	if m.RequiresTLS() {
-		authority, err := os.ReadFile(m.caFile())
-		if err != nil {
+		var err error
+		if l.tls, err = m.VerifyingTLS(host); err != nil {
 			return nil, err
 		}
-		l.tls = &tls.Config{ServerName: host, RootCAs: x509.NewCertPool()}
-		l.tls.RootCAs.AppendCertsFromPEM(authority) // without a certificate, the verification fails
 	}
 
 	results, err := manager.AskOnce(ctx, m.dial(l), limit, []string{query})
@@ -248,8 +244,6 @@ func (m *member) queryMember(ctx context.Context, limit time.Duration, host, por
 	}
 	return results[0].rows, describe(results[0].err)
 }
-
-func (m *member) caFile() string { return m.Env.Get("SUP_TLS_DIR") + "/ca.crt" }
 
 // printColumns is the command with which the scripts query the server. It runs the statements on standard input until one fails,
 // and prints the name and the value of each column, each followed by a zero byte.

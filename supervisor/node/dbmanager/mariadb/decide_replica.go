@@ -134,9 +134,9 @@ func describeBroken(reason string, received int64) manager.Report {
 	return manager.Report{"streaming=false", "broken=" + reason, fmt.Sprint("received=", received)}
 }
 
-func describeFollowing(r relay) (report manager.Report) {
+func describeFollowing(r relay, streaming bool) (report manager.Report) {
 	report.Add("position", r.applied)
-	report.Add("streaming", r.link.isStreaming())
+	report.Add("streaming", streaming)
 	report.Add("received", max(r.applied, r.received))
 	return report
 }

@@ -145,7 +145,7 @@ func TestWhyAReplicaIsBroken(t *testing.T) {
 func TestADetachedReplicaHasAPositionOnlyWithEverythingItReceived(t *testing.T) {
 	t.Parallel()
 	behind := relay{link: streaming(""), applied: 8, received: 9}
-	expect(t, "following", describeFollowing(behind).String(), "position=8 streaming=true received=9")
+	expect(t, "following", describeFollowing(behind, true).String(), "position=8 streaming=true received=9")
 	expect(t, "backlog", behind.isSettled(), false)
 	expect(t, "draining", describeDraining(behind, manager.Progress{Done: 5}).String(), "streaming=false progress=5 received=9")
 

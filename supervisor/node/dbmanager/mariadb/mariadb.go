@@ -67,6 +67,8 @@ type driver struct {
 	server  serverState
 	session *manager.Session[[]string, reply]
 	disk    manager.Disk
+	// silence belongs to the status command. It is not saved, because each heartbeat changes it.
+	silence manager.Timer
 }
 
 // member is one command's view of the member.

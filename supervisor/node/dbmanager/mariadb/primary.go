@@ -14,7 +14,6 @@ import (
 
 	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/sys/boottime"
-	"supd/supervisor/sys/durable"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -66,10 +65,8 @@ func (m *member) describePrimary(ctx context.Context, variables row) (manager.Re
 	if seen.locked, err = m.isLockedForLong(ctx, active); err != nil {
 		return nil, err
 	}
-	if seen.diskFull, err = m.isDiskFull(active); err != nil {
-		return nil, err
-	}
-	return seen.report(), nil
+	seen.diskFull = active.awaitsSpace // MariaDB retries only once a minute, even if space has been freed
+	return seen.report(), m.testSilentReplicas(ctx, seen.position)
 }
 
 // countReplicas also ends the connections of unreachable replicas. MariaDB keeps those until TCP times out, and their entries in
@@ -216,14 +213,4 @@ func (m *member) isLockedForLong(ctx context.Context, active sessions) (locked b
 		locked, err = m.writesAreLocked(ctx)
 	}
 	return m.server.GlobalLock.Held(locked, boottime.Now(), 2*time.Second), err
-}
-
-// isDiskFull is also true while a write sleeps after an error. MariaDB retries only once a minute, even if space has been freed.
-func (m *member) isDiskFull(active sessions) (bool, error) {
-	data, err := m.DataDir()
-	if err != nil {
-		return false, err
-	}
-	space, err := durable.SpaceOf(data)
-	return active.awaitsSpace || space.Free < 1<<20, err
 }

@@ -46,7 +46,12 @@ func (m *member) describeReplica(ctx context.Context, l link) (manager.Report, e
 			return nil, err
 		}
 	}
-	return describeFollowing(seen), nil
+
+	streaming, err := m.receives(ctx, seen.link)
+	if streaming {
+		m.testSilentPrimary(ctx, seen.link)
+	}
+	return describeFollowing(seen, streaming), err
 }
 
 // hasSkipped reports whether a user has ever made this replica leave out changes.

@@ -10,7 +10,7 @@ import (
 // primaryFacts is the result of primaryQuery.
 type primaryFacts struct {
 	recovering bool
-	replicas   int64
+	replies    []string
 	gate       gateFacts
 	free       int64
 	refusal    manager.Refusal
@@ -23,7 +23,7 @@ type primaryFacts struct {
 func parsePrimary(r row, bypassed manager.Refusal) primaryFacts {
 	return primaryFacts{
 		recovering: r.is("recovering"),
-		replicas:   r.number("replicas"),
+		replies:    strings.Fields(r["replies"]),
 		gate:       parseGate(r),
 		free:       r.number("free"),
 		refusal:    chooseRefusal(r.number("free"), bypassed),
@@ -53,6 +53,8 @@ const slowCommitLimit = 5 * time.Second
 type primaryPlan struct {
 	report                                        manager.Report
 	restoreDatabase, restoreAccounts, restoreRule bool
+	// answering has the identities of the replicas that stream.
+	answering []string
 }
 
 // decidePrimary takes the digest that supd's roles should have, which is nil until they were created.
@@ -75,9 +77,10 @@ func decidePrimary(seen primaryFacts, accounts *string, timers *serverState, now
 		blocked = byReplicas
 	}
 
+	plan.answering = timers.replies.answering(seen.replies, now)
 	plan.report.Add("role", role)
 	plan.report.Add("position", seen.gate.position)
-	plan.report.Add("replicas", seen.replicas)
+	plan.report.Add("replicas", len(plan.answering))
 	plan.report.Add("refusing", seen.refusal.Word)
 	plan.report.Add("blocked", blocked)
 	return plan

@@ -21,6 +21,8 @@ func isStandbyState(state string) bool {
 // replicaFacts is the result of replicaQuery.
 type replicaFacts struct {
 	recovering, streaming, paused bool
+	// receiverIsOverdue means that the receiver has outlived its time limit. awaitsWAL means that nothing else holds up the replay.
+	receiverIsOverdue, awaitsWAL bool
 	// position is how much WAL the standby has applied, and flushed how much its receiver has stored.
 	position, flushed int64
 	weakened          string
@@ -31,13 +33,16 @@ type replicaFacts struct {
 func parseReplica(r row, bypassed manager.Refusal) replicaFacts {
 	return replicaFacts{
 		recovering: r.is("recovering"),
-		streaming:  r.is("streaming"),
+		streaming:  r["is_overdue"] == "f",
 		paused:     r.is("paused"),
 		position:   r.number("position"),
 		flushed:    r.number("flushed"),
 		weakened:   r["weakened"],
 		free:       r.number("free"),
 		refusal:    chooseRefusal(r.number("free"), bypassed),
+
+		receiverIsOverdue: r.is("is_overdue"),
+		awaitsWAL:         r.is("awaits_wal"),
 	}
 }
 

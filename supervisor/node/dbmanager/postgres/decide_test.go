@@ -102,7 +102,7 @@ func TestAccountStatementsCreateOnlyWhatIsMissing(t *testing.T) {
 func TestPrimaryReport(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, columns, bypassed, want string }{
-		{"healthy", "position=9 replicas=2 free=50", "", "role=primary position=9 replicas=2"},
+		{"healthy", "position=9 replies=a@1 free=50", "", "role=primary position=9 replicas=1"},
 		{"room only for superusers", "position=9 free=0", "error", "role=primary position=9 replicas=0 refusing=connections"},
 		{"seen through a WAL sender", "position=9 free=50", "password", "role=primary position=9 replicas=0 refusing=password"},
 		{"still a standby", "recovering=t position=9 free=50 blocked=read-only", "", "role=replica position=9 replicas=0 blocked=read-only"},
@@ -135,7 +135,7 @@ func TestALostDatabaseOrRoleIsCreatedOnlyAfterThreeSeconds(t *testing.T) {
 func TestACommitThatWaitsTooLongBlocksThePrimary(t *testing.T) {
 	t.Parallel()
 	var timers serverState
-	seen := parsePrimary(columns("position=9 replicas=1 free=50 slow_commit=77"), manager.Refusal{})
+	seen := parsePrimary(columns("position=9 replies=a@1 free=50 slow_commit=77"), manager.Refusal{})
 	expect(t, "at first", decidePrimary(seen, nil, &timers, boot).report.String(), "role=primary position=9 replicas=1")
 	expect(t, "later", decidePrimary(seen, nil, &timers, boot+slowCommitLimit).report.String(), "role=primary position=9 replicas=1 blocked=replicas")
 }

@@ -262,7 +262,7 @@ func primaryConfig(call *manager.Call) (*pgconn.Config, error) {
 
 	conninfo := "host=" + quoteConninfo(ip) + " port=" + quoteConninfo(port) + " password=none user=" + manager.Account
 	if call.RequiresTLS() {
-		conninfo += " sslmode=verify-full sslcertmode=disable sslrootcert=" + quoteConninfo(call.Env.Get("SUP_TLS_DIR")+"/ca.crt")
+		conninfo += " sslmode=verify-full sslcertmode=disable sslrootcert=" + quoteConninfo(call.CAFile())
 	}
 	config, err := newConfig(conninfo, sessionOptions)
 	if err != nil && !call.RequiresTLS() { // like libpq, this ignores variables that name a missing certificate
@@ -285,16 +285,19 @@ func quoteConninfo(value string) string {
 
 func primaryName(env manager.Env) string { return "primary." + env.Get("SUP_SERVICE_FQDN") }
 
-// queryPrimary runs statements on the primary, for at most that long.
-func queryPrimary(ctx context.Context, call *manager.Call, limit time.Duration, statements string) (row, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
+func connectToPrimary(ctx context.Context, call *manager.Call) (*session, error) {
 	config, err := primaryConfig(call)
 	if err != nil {
 		return nil, err
 	}
+	return connect(ctx, config)
+}
 
-	s, err := connect(ctx, config)
+// queryPrimary runs statements on the primary, for at most that long.
+func queryPrimary(ctx context.Context, call *manager.Call, limit time.Duration, statements string) (row, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	s, err := connectToPrimary(ctx, call)
 	if err != nil {
 		return nil, describe(err)
 	}

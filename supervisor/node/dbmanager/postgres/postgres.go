@@ -39,6 +39,10 @@ type serverState struct {
 	SlowCommit      manager.Timer `json:"commit"`
 	Recovering      manager.Timer `json:"recovering"`
 	Work            workMeter     `json:"work"`
+
+	// These are not saved, because they change all the time.
+	replies replyWatch
+	replay  replayStall
 }
 
 // driver holds what outlives a command. Only serial commands use state and server.

@@ -86,7 +86,7 @@ func withStandbys(replicas manager.Replicas, admitted manager.Admission) string 
 			manager.Account, len(replicas.IPs), literal(strings.Join(replicas.IPs, " ")), isMemberSlot)
 	}
 
-	return `WITH standbys AS (SELECT state, flush_lsn, coalesce(host(client_addr), 'localhost') AS address,
+	return `WITH standbys AS (SELECT state, flush_lsn, reply_time, coalesce(host(client_addr), 'localhost') AS address,
     coalesce(nullif(lower(application_name), '` + standbyName + `'), pid::text) AS identity,
     (coalesce(usename = '` + manager.Account + `', true) AND (slot_name IS NOT NULL OR ` + mayLackSlot + `)) IS TRUE AS is_member
   FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid AND ` + isMemberSlot + `
@@ -146,7 +146,7 @@ const unreplicatedWrites = "SET synchronous_commit = local; SET default_transact
 func (m *member) primaryQuery() string {
 	return withStandbys(m.Replicas, m.Admission) + ` SELECT pg_is_in_recovery() AS recovering,
   CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END - '0/0' AS position,
-  (SELECT count(DISTINCT identity) FROM standbys WHERE is_member AND state = 'streaming') AS replicas,
+  (SELECT string_agg(concat(identity, '@', extract(epoch FROM reply_time)), ' ') FROM standbys WHERE is_member AND state = 'streaming') AS replies,
   ` + m.newlyWeakenedSettings() + ` AS weakened, (` + freeConnections + `) AS free, (` + blockedCommits + `) AS blocked,
   (` + slowCommit + `) AS slow_commit, (` + primaryNotice + `) AS notice,
   EXISTS (SELECT FROM pg_replication_slots WHERE ` + m.isObsoleteSlot() + `) AS has_obsolete_slot,
@@ -154,10 +154,12 @@ func (m *member) primaryQuery() string {
 }
 
 // replicaQuery has the columns of parseReplica. A receiver shows as streaming even while the primary refuses its request. Its
-// two times are equal until the first message.
+// two times are equal until the first message. A receiver that works exits when it has had no message for wal_receiver_timeout.
 func (m *member) replicaQuery() string {
 	return `SELECT pg_is_in_recovery() AS recovering, pg_last_wal_replay_lsn() - '0/0' AS position, pg_last_wal_receive_lsn() - '0/0' AS flushed,
-  EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND last_msg_send_time <> last_msg_receipt_time) AS streaming,
+  (SELECT (now() - last_msg_receipt_time > nullif(current_setting('wal_receiver_timeout')::interval, '0') + '2s') IS TRUE
+    FROM pg_stat_wal_receiver WHERE status = 'streaming' AND last_msg_send_time <> last_msg_receipt_time) AS is_overdue,
+  EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND coalesce(wait_event = 'RecoveryWalStream', true)) AS awaits_wal,
   CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END AS paused,
   ` + m.newlyWeakenedSettings() + ` AS weakened, (` + freeConnections + `) AS free`
 }

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -53,6 +54,9 @@ func (m *member) reportPrimary(ctx context.Context, result row, refusal manager.
 	m.NameOutsiders(seen.gate.outsiders...)
 
 	plan := decidePrimary(seen, m.state.Accounts, &m.server, boottime.Now())
+	for _, peer := range m.SilentPeers() {
+		m.ReportPeer(peer, slices.Contains(plan.answering, manager.OwnIdentity(standbyName, peer.Ordinal)))
+	}
 	if err := m.repairPrimary(ctx, seen, plan); err != nil {
 		return err
 	}
@@ -125,9 +129,14 @@ func (m *member) reportReplica(ctx context.Context, result row, refusal manager.
 		}
 	}
 
+	if part := m.server.replay.hungPart(seen, boottime.Now()); part != "" {
+		m.ReportHang(part)
+	}
+
 	var finding string
 	if seen.streaming {
 		m.state.Stall = stall{}
+		m.testSilentPrimary(ctx, seen.flushed)
 		m.maintainStreaming(ctx)
 	} else {
 		finding = m.diagnose(ctx, seen.position)

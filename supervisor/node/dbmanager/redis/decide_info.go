@@ -74,6 +74,10 @@ func (i info) isLoading() bool { return i["loading"] != "0" }
 
 func (i info) isCopying() bool { return i.is("master_sync_in_progress") }
 
+func (i info) isStreaming() bool {
+	return i["master_link_status"] == "up" && i.number("master_last_io_seconds_ago") <= silence
+}
+
 func (i info) isFull() bool {
 	return i.number("connected_clients")+i.number("connected_slaves") >= i.number("maxclients")
 }

@@ -41,6 +41,8 @@ type replicaCount struct {
 	streaming int
 	leastLag  int64
 	outsiders []string
+	// missing has the addresses of the other members.
+	missing []string
 }
 
 // countReplicas tells members from other replicas by the address that each announces. Any other replica satisfies WAIT and
@@ -68,6 +70,7 @@ func countReplicas(seen info, members manager.Replicas, required int64) replicaC
 			count.outsiders = append(count.outsiders, ip)
 		}
 	}
+	count.missing = unseen
 	return count
 }
 
@@ -162,7 +165,7 @@ func describeSavedReplica(seen info) (report manager.Report) {
 	report.Add("position", seen["master_repl_offset"])
 	report.Add("received", seen["master_repl_offset"])
 	report.Add("history", seen["master_replid"])
-	report.Add("streaming", seen["master_link_status"] == "up" && seen.number("master_last_io_seconds_ago") <= silence)
+	report.Add("streaming", seen.isStreaming())
 	return report
 }
 

@@ -41,6 +41,8 @@ type member struct {
 	*manager.Call
 	*driver
 	setup setup
+	// outsiders has the hosts of the replicas outside the set. They only get a notice, because any failover can lose the latest writes.
+	outsiders []string
 }
 
 // New returns the commands for Redis and Valkey.

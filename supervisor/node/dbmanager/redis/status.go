@@ -1,9 +1,11 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -86,7 +88,7 @@ func (m *member) describe(ctx context.Context, seen info) (manager.Report, error
 	report.Add("refusing", refusal.Word)
 
 	notice, err := m.findNotice(ctx)
-	report.Add("notice", notice)
+	report.Add("notice", cmp.Or(manager.OutsideReplicas(m.outsiders), notice))
 	return report, err
 }
 
@@ -129,6 +131,10 @@ func (m *member) describePrimary(ctx context.Context, seen info, current setting
 		return nil, err
 	}
 
+	for _, peer := range m.SilentPeers() {
+		m.ReportPeer(peer, !slices.Contains(members.missing, peer.IP))
+	}
+
 	report.Add("position", seen["master_repl_offset"])
 	report.Add("history", seen["master_replid"])
 	report.Add("replicas", members.streaming)
@@ -147,7 +153,7 @@ func (m *member) describePrimary(ctx context.Context, seen info, current setting
 // adjustGate also updates current.
 func (m *member) adjustGate(ctx context.Context, seen info, current settings, required int64) (replicaCount, error) {
 	members := countReplicas(seen, m.Replicas, required)
-	m.NameOutsiders(members.outsiders...)
+	m.outsiders = members.outsiders
 
 	wanted := gateSetting(current.minReplicas(), m.GateMayOpen(members.keepUp()) || required == 0)
 	if wanted == current.minReplicas() {
@@ -186,6 +192,10 @@ func (m *member) describeReplica(ctx context.Context, seen info, current setting
 	}
 	if seen.isCopying() {
 		return describeCopy(seen), nil
+	}
+
+	if seen.isStreaming() {
+		m.testSilentPrimary(ctx, seen)
 	}
 
 	saved, err := m.checkFiles(ctx, seen)

@@ -20,6 +20,8 @@ esac
 
 start_set
 protect 1
+# shellcheck source=/dev/null
+. ./progress.sh
 
 for fault in KILL STOP; do
   step "the commands work after SIG$fault, and the manager is replaced"

@@ -53,6 +53,7 @@ write
 complete 1 2
 ! plain 2 &>/dev/null || fail "a member that requires TLS accepts a plain connection"
 locally 2 >/dev/null
+has_old_scripts 1 || tests_primary 1
 
 step "a renewal drops no connection"
 eventually reports 2 replicas=1

@@ -271,6 +271,20 @@ prints() { [ "$("${@:2}")" = "$1" ]; }
 lacks() { run "$1" status >"$top/status" && ! grep -w "$2" "$top/status"; }
 as_root() { timeout "${limit:-120}" mariadb --no-defaults --default-character-set=utf8mb4 -S "$top/$1/run/mysqld/mysqld.sock" -u root -proot -NBe "$2" app; }
 
+# checks N PEER RESULT expects that result from member N, while the node of member PEER is silent.
+checks() { (become "$1" "SUP_SILENT_PEERS=$2=$(ip "$2")" program-replication status) | grep -x "supd-check $3"; }
+
+# tests_primary N expects a replica to write to its silent primary.
+tests_primary() { eventually has_tested "$1" "$(test_writes)"; }
+has_tested() { checks "$1" "$primary" "advancing=$primary" && fails prints "$2" test_writes; }
+test_writes() {
+  case $image in
+  postgres) client "$primary" "SELECT n_tup_del FROM pg_stat_sys_tables WHERE relname = 'pg_largeobject_metadata'" ;;
+  mariadb) client "$primary" "SHOW GLOBAL STATUS LIKE 'Com_rollback'" ;;
+  redis) client "$primary" 'INFO stats' | grep ^expired_keys: ;;
+  esac
+}
+
 # start_set creates the database on member 0.
 start_set() {
   prepare 0

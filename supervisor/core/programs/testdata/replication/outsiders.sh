@@ -2,11 +2,13 @@
 # The primary names each client outside the set that can acknowledge a commit, and does not count it once the members have
 # stopped acknowledging. These steps begin and end with member 0 as the primary, which waits for member 1 or 2.
 both="$(ip 1) $(ip 2)"
+outsider_key=weakened
+if [ "$image" = redis ]; then outsider_key=notice; fi # Redis still fails over
 
 # names REPLICAS and trusts REPLICAS expect that number of streaming members, with and without an outside client.
-names() { eventually reports 0 "replicas=$1 .*weakened=outside-replica:127[.0-9]*"; }
+names() { eventually reports 0 "replicas=$1 .*$outsider_key=outside-replica:127[.0-9]*"; }
 trusts() { eventually has_only_members "$1"; }
-has_only_members() { lacks 0 weakened && grep -w "replicas=$1" "$top/status"; }
+has_only_members() { lacks 0 'weakened\|outside-replica' && grep -w "replicas=$1" "$top/status"; }
 
 # start_commit returns when a commit waits for a replica, which commit_waits shows. The client's ID is in commit.
 start_commit() {

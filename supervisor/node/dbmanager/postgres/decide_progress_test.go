@@ -1,0 +1,35 @@
+package postgres
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestOnlyANewReplyCountsAReplica(t *testing.T) {
+	t.Parallel()
+	var w replyWatch
+	w.answering([]string{"a@1", "b@1"}, time.Second)
+	if got := w.answering([]string{"a@1", "b@1", "b@2", "b@3"}, time.Second+replyLimit); !slices.Equal(got, []string{"b"}) {
+		t.Errorf("got %v, want only b", got)
+	}
+}
+
+func TestAReplayHangsOnlyIfItIgnoresNewWAL(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		later replicaFacts
+		want  string
+	}{
+		"new WAL":              {replicaFacts{streaming: true, awaitsWAL: true, position: 1, flushed: 9}, "replay"},
+		"an incomplete record": {replicaFacts{streaming: true, awaitsWAL: true, position: 1, flushed: 5}, ""},
+		"a slow replay":        {replicaFacts{streaming: true, awaitsWAL: true, position: 2, flushed: 9}, ""},
+		"a conflicting query":  {replicaFacts{streaming: true, position: 1, flushed: 9}, ""},
+	} {
+		var s replayStall
+		s.hungPart(replicaFacts{streaming: true, awaitsWAL: true, position: 1, flushed: 5}, time.Second)
+		if got := s.hungPart(c.later, time.Second+replayLimit); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
