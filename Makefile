@@ -117,7 +117,7 @@ chaos: export SUPD_CHAOS_FOR := $(CHAOS)
 chaos: export SUPD_WALK_FOR := $(CHAOS)
 chaos: export SUPD_DATABASES_FOR := $(CHAOS)
 chaos: ## inject faults into five hosts for CHAOS (1h), then run the random walks and the host sabotage for as long (root)
-	$(SLOW) TestLabChaos 'TestLongWalk.*' TestLabWalkHosts TestLabFailoverWalk TestSoakFailoverInterference TestLabSabotage TestSoakSabotageManaged TestSoakManyWalks
+	$(SLOW) TestLabChaos 'TestLongWalk.*' TestLabWalkHosts TestLabFailoverWalk TestSoakFailoverInterference TestSoakFailoverSchedules TestLabSabotage TestSoakSabotageManaged TestSoakManyWalks
 
 plants: ## plant known bugs in the daemons, and check that make test, the walks and the fault tests find each (hours, root, debootstrap)
 	$(SLOW) 'TestSoak.*FindsMutations'

@@ -13,6 +13,7 @@
 #   lab.sh freeze I         suspend all of its processes      lab.sh thaw I     resume them
 #   lab.sh disk I NAME DIR [SIZE]  give it a second disk (64M). From its next boot, that disk holds DIR and its current contents
 #   lab.sh hide I NAME      the disk is missing from the next boot on          lab.sh show I NAME      it is back
+#   lab.sh hang I NAME      all writes to the disk wait       lab.sh resume I   its disks work again
 #   lab.sh down             end all hosts and remove them
 #   lab.sh images           only build the hosts' common root directory, which the first boot otherwise does
 #
@@ -257,11 +258,29 @@ gone() {
   done
 }
 
+# hang freezes the file system on disk $2 of host $1. On a plain directory, fsfreeze would freeze the file system around it.
+hang() {
+  at=$(cat "$lab/h$1/disks/$2.at")
+  run "$1" mountpoint -q "$at" || die "the disk $2 is not mounted on h$1: boot the host with it first"
+  echo "$at" >"$lab/h$1/disks/$2.hung"
+  run "$1" fsfreeze --freeze "$at"
+}
+
+# resume thaws the disks of host $1. No signal ends a process that waits for a frozen disk, so a host cannot end before that.
+resume() {
+  for hung in "$lab/h$1"/disks/*.hung; do
+    [ -e "$hung" ] || continue
+    run "$1" fsfreeze --unfreeze "$(cat "$hung")" || echo "lab.sh: cannot thaw $(cat "$hung") on h$1, which may not be frozen" >&2
+    rm "$hung"
+  done
+}
+
 # cut_power takes the link down first. The host's network namespace outlives its processes, and would otherwise close their
 # connections and answer ARP.
 cut_power() {
   if p=$(pid "$1"); then
     unplug "$1"
+    resume "$1"
     kill -9 "$p"
     gone "$1" 600
   fi
@@ -269,6 +288,7 @@ cut_power() {
 
 shut_down() {
   if p=$(pid "$1"); then
+    resume "$1"
     kill -s RTMIN+4 "$p"
     gone "$1" 3000
     unplug "$1"
@@ -338,6 +358,8 @@ case $verb in
   freeze) echo 1 >"$(cgroups)/$net/h$1/cgroup.freeze" ;;
   thaw) echo 0 >"$(cgroups)/$net/h$1/cgroup.freeze" ;;
   disk) disk "$@" ;;
+  hang) hang "$1" "$2" ;;
+  resume) resume "$1" ;;
   hide) mv "$lab/h$1/disks/$2.at" "$lab/h$1/disks/$2.hidden" ;;
   show) mv "$lab/h$1/disks/$2.hidden" "$lab/h$1/disks/$2.at" ;;
   down) down ;;

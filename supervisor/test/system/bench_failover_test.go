@@ -3,7 +3,9 @@ package system
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,13 +20,16 @@ import (
 
 // BenchmarkFailover measures the gap in writes when a PostgreSQL primary fails. supd runs first, and then
 // Patroni with etcd on the same hosts. Each has its default timing first, and then its fastest.
+//
+// SUPD_BENCH_ROWS is a regular expression that selects rows by "EVENT: SYSTEM", such as "frozen: supd".
 func BenchmarkFailover(b *testing.B) {
-	f := newPatroniBench(b)
+	f := newPatroniBench(b, supdDisk, patroniDisk)
 	f.createPostgres("", "")
 	w := startDatabaseWriter(&database{lab: f.lab, name: "shared/gaps"}, outsideHost)
 	defer func() { w.stop() }() // each start replaces that function
 	supd := f.supd()
-	f.measure(w, supd, hostDies, processKilled, processesHang)
+	f.sql(supd, padNumbers)
+	f.measure(w, supd, hostDies, processKilled, processesHang, diskFreezes, diskFills)
 
 	f.must(1, "supctl apply -f /root/configs/examples/postgres-ha/service.hcl")
 	f.applyPostgres(`after = "3s"`, "")
@@ -37,17 +42,32 @@ func BenchmarkFailover(b *testing.B) {
 	f.startPatroni("")
 	w.start(&database{lab: f.lab, name: "shared/gaps"})
 	patroni := f.patroni()
-	f.measure(w, patroni, hostDies, processKilled)
+	f.sql(patroni, padNumbers)
+	f.measure(w, patroni, hostDies, processKilled, diskFreezes, diskFills)
 	f.must(1, patronictl+" edit-config bench --force -s ttl=20 -s loop_wait=1 -s retry_timeout=3")
 	patroni.name, patroni.period = "Patroni, fastest timing", time.Second
 	f.measure(w, patroni, hostDies)
 }
 
+// benchDisk holds both a system's database and its Raft log.
+type benchDisk struct{ name, dir string }
+
+var (
+	supdDisk    = benchDisk{"supd", stateDir}
+	patroniDisk = benchDisk{"patroni", "/var/lib/bench-patroni"}
+)
+
 // newPatroniBench boots a cluster and an outside host with Debian 13.
-func newPatroniBench(b *testing.B) *failoverBench {
+func newPatroniBench(b *testing.B, disks ...benchDisk) *failoverBench {
 	b.Setenv("LAB_RELEASE", "trixie")
 	b.Setenv("LAB_PACKAGES", "etcd-server,patroni,pgbouncer,postgresql,python3-etcd")
 	f := &failoverBench{b: b, lab: newDatabaseLab(b, "PostgreSQL beside Patroni")}
+	for _, disk := range disks {
+		for host := 1; host <= 3; host++ {
+			f.do("disk", strconv.Itoa(host), disk.name, disk.dir, "12G")
+		}
+	}
+
 	f.do("up")
 	f.do("new", strconv.Itoa(outsideHost), "installed")
 	return f
@@ -57,6 +77,11 @@ const (
 	// benchExample is the example with failover, after applyPostgres has changed it.
 	benchExample  = "postgres-ha/bench.hcl"
 	createNumbers = `psql -c "CREATE TABLE numbers (n bigint PRIMARY KEY); CREATE ROLE app LOGIN PASSWORD 'app'; GRANT ALL ON numbers TO app"`
+	// padNumbers makes every fifth row need a new block.
+	padNumbers = "ALTER TABLE numbers ADD filler text DEFAULT repeat('x', 1500)"
+
+	// gapLimit is how long the benchmark waits for a system that may never fail over.
+	gapLimit = time.Minute
 )
 
 func (f *failoverBench) createPostgres(failover, process string) {
@@ -79,7 +104,7 @@ func (f *failoverBench) applyPostgres(failover, process string) {
 func (f *failoverBench) supd() failoverSystem {
 	return failoverSystem{
 		name: "supd", primary: f.supdPrimary, pid: ownMemberPID, reset: recreateSet("pg", benchExample),
-		settle: 10 * time.Second, period: time.Second,
+		settle: 10 * time.Second, period: time.Second, disk: supdDisk,
 		switchover: func(int) string { return "supctl switchover pg --wait" },
 	}
 }
@@ -96,7 +121,7 @@ func (f *failoverBench) startPatroni(parameters string) {
 func (f *failoverBench) patroni() failoverSystem {
 	return failoverSystem{
 		name: "Patroni, default timing", primary: f.patroniPrimary, pid: "head -n 1 /var/lib/bench-patroni/data/postmaster.pid",
-		settle: 2 * time.Second, period: 10 * time.Second,
+		settle: 2 * time.Second, period: 10 * time.Second, disk: patroniDisk,
 		switchover: func(from int) string {
 			return fmt.Sprintf("%s switchover bench --leader h%d --force", patronictl, from)
 		},
@@ -113,6 +138,7 @@ type failoverBench struct {
 // failoverSystem manages PostgreSQL on three hosts.
 type failoverSystem struct {
 	name string
+	disk benchDisk
 	// primary returns the primary's node, or an error unless all members are up and a failover is possible.
 	primary    func() (string, error)
 	switchover func(from int) string
@@ -221,6 +247,24 @@ var (
 		f.must(host, `server=$(`+s.pid+`) && kill -STOP "$server" && for child in $(cat /proc/"$server"/task/*/children); do kill -STOP "$child" || true; done`)
 		return func() { f.reset(s) } // the system kills the former primary
 	}}
+	diskFreezes = failoverEvent{"The primary's disk is frozen", func(f *failoverBench, s failoverSystem, host int) func() {
+		f.do("hang", strconv.Itoa(host), s.disk.name)
+		return func() {
+			f.do("resume", strconv.Itoa(host))
+			f.reset(s)
+		}
+	}}
+	diskFills = failoverEvent{"The primary's disk is full", func(f *failoverBench, s failoverSystem, host int) func() {
+		f.sql(s, "TRUNCATE numbers") // an earlier outage can leave empty blocks in the table
+		filler := s.disk.dir + "/.filler"
+		for range 2 { // a sync frees the blocks of deleted files, and those that were only reserved
+			f.must(host, "sync -f "+s.disk.dir+"; "+strings.ReplaceAll(fillPool, poolFiller, filler))
+		}
+		return func() {
+			f.must(host, "rm "+filler)
+			f.reset(s)
+		}
+	}}
 	switchedOver = failoverEvent{"Switchover", func(f *failoverBench, s failoverSystem, host int) func() {
 		f.must(host, s.switchover(host))
 		return func() {}
@@ -236,27 +280,52 @@ func (f *failoverBench) reset(s failoverSystem) {
 // measure adds a row for each event to the table "failover".
 func (f *failoverBench) measure(w *databaseWriter, s failoverSystem, events ...failoverEvent) {
 	rounds := benchRounds(f.b)
+	selected, err := regexp.Compile(os.Getenv("SUPD_BENCH_ROWS"))
+	if err != nil {
+		f.b.Fatalf("SUPD_BENCH_ROWS must be a regular expression: %v", err)
+	}
+
 	for _, event := range events {
+		if !selected.MatchString(event.name + ": " + s.name) {
+			continue
+		}
+
 		var gaps []float64
 		for round := range rounds {
 			f.await(s)
 			pause(f.b.Context(), s.settle+s.period*time.Duration(round)/time.Duration(rounds))
 			gaps = append(gaps, f.gap(w, s, event))
 		}
-		benchtest.Row(f.b, "failover", event.name, s.name, fmt.Sprintf("%.1f", benchtest.Median(gaps)), fmt.Sprintf("%.1f", slices.Max(gaps)))
+		benchtest.Row(f.b, "failover", event.name, s.name, formatGap(benchtest.Median(gaps)), formatGap(slices.Max(gaps)))
 	}
 	f.await(s)
 }
 
-// gap causes an event, and returns the longest pause between two commits in seconds.
+func formatGap(seconds float64) string {
+	if math.IsInf(seconds, 1) {
+		return fmt.Sprintf("over %.0f", gapLimit.Seconds())
+	}
+	return fmt.Sprintf("%.1f", seconds)
+}
+
+// gap causes an event, and returns the longest pause between two commits in seconds. The gap is infinite if writes do not resume within gapLimit.
 func (f *failoverBench) gap(w *databaseWriter, s failoverSystem, event failoverEvent) float64 {
 	host := f.await(s)
 	w.awaitMore(f.b)
 	began := time.Now()
 	repair := event.cause(f, s, host)
-	w.awaitMore(f.b)
-	gap := w.longestGap(began).Seconds()
-	f.b.Logf("%s, %s (h%d): %.1f s", s.name, event.name, host, gap)
+
+	// On a full disk, a few more rows fit into the table's last block.
+	enough := len(w.all()) + 20
+	gap := math.Inf(1)
+	for end := time.Now().Add(gapLimit); time.Now().Before(end) && pause(f.b.Context(), 100*time.Millisecond); {
+		if len(w.all()) >= enough {
+			gap = w.longestGap(began).Seconds()
+			break
+		}
+	}
+
+	f.b.Logf("%s, %s (h%d): %s s", s.name, event.name, host, formatGap(gap))
 	repair()
 	return gap
 }

@@ -43,6 +43,10 @@ type adminAction struct {
 	only []string
 }
 
+func (a adminAction) appliesTo(database string) bool {
+	return a.only == nil || slices.Contains(a.only, database)
+}
+
 // adminTask is one execution of an action.
 type adminTask struct {
 	*walkedSet
@@ -77,6 +81,10 @@ var adminActions = []adminAction{
 	{name: "change the language", do: (*adminTask).changeLanguage, harmless: true, only: []string{"postgres-ha", "mariadb-ha"}},
 	{name: "apply one firewall to all hosts", do: (*adminTask).applyFirewall, harmless: true, obstructs: true},
 	{name: "disturb the managers", do: (*adminTask).disturbManagers, harmless: true},
+	{name: "run a long checkpoint", do: (*adminTask).checkpointSlowly, harmless: true, only: []string{"postgres-ha"}},
+	{name: "hold a backup's lock", do: (*adminTask).occupyPrimary, harmless: true, only: []string{"mariadb-ha"}},
+	{name: "run a long script", do: (*adminTask).occupyPrimary, harmless: true, only: []string{"redis-ha"}},
+	{name: "restart a replica", do: (*adminTask).restartReplica, harmless: true},
 
 	{name: "switch over", do: supctlAction("switchover SET --wait")},
 	{name: "fail over", do: supctlAction("failover SET --wait")},
@@ -101,6 +109,11 @@ var adminActions = []adminAction{
 	{name: "load slowly", do: slowRedis("key-load-delay"), harmless: true, slow: true, only: []string{"redis-ha"}},
 	{name: "save slowly", do: slowRedis("rdb-key-save-delay"), harmless: true, slow: true, only: []string{"redis-ha"}},
 }
+
+const doNothing = "do nothing"
+
+// fixedActions occur only in fixed schedules.
+var fixedActions = []adminAction{{name: doNothing}, {name: "pause the writer", do: (*adminTask).pauseWriter}}
 
 func supctlAction(command string) func(*adminTask, context.Context) error {
 	return func(a *adminTask, ctx context.Context) error { return a.supctl(ctx, command) }

@@ -106,6 +106,15 @@ func (b *failoverBooks) excuse(since time.Duration) {
 	}
 }
 
+// discountConfirmations treats the writes since a time as unconfirmed, because an outside replica may have confirmed them.
+func (b *failoverBooks) discountConfirmations(since time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i, write := range b.writes {
+		b.writes[i].replicated = write.replicated && write.at < since
+	}
+}
+
 // checkWriting returns an error unless several writes have been replicated since a time.
 func (b *failoverBooks) checkWriting(since time.Duration) error {
 	const enough = 3

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -33,11 +34,14 @@ type databaseEngine struct {
 
 	writerAccount, writerPassword string
 	// write stores the number that replaces NUMBER. If unreplicated is its last line of output, no replica has confirmed it.
+	// It also stores 1,500 bytes of padding, so that it soon fails on a full disk.
 	write, unreplicated string
 	numbers, checksum   string
 
 	// maintain runs on replicas, and bulkLoad on the primary.
 	maintain, bulkLoad string
+	// longWork occupies the primary for the time that replaces SECONDS, with a checkpoint, a backup's lock or a script.
+	longWork string
 	// promote makes a replica writable without supd.
 	promote string
 	// startReport begins something on a replica that delays replication for as long as its session lasts. conflict then runs on
@@ -72,7 +76,8 @@ type outsideReplica struct {
 	run string
 	// list makes a server print the addresses of the clients that replicate from it.
 	list string
-	// alwaysAcknowledges means that only the replica of a replica is asynchronous.
+	// alwaysAcknowledges means that only the replica of a replica is asynchronous. Such a database never promises to keep
+	// every write, so an outside replica only causes a warning.
 	alwaysAcknowledges bool
 }
 
@@ -113,7 +118,7 @@ func postgresEngine(t *testing.T) *databaseEngine {
 		harmlessArguments:   []string{"-c", "work_mem=8MB"},
 		harmfulArguments:    []string{"-c", "shared_preload_libraries=missing"},
 		createAdministrator: []string{"psql", "-c", "CREATE ROLE dba SUPERUSER LOGIN PASSWORD 'dba'"},
-		prepare:             "GRANT ALL ON numbers TO shop_clerk;",
+		prepare:             "CREATE TABLE padding (filler text); GRANT ALL ON numbers, padding TO shop_clerk;",
 
 		client:        psql,
 		serviceClient: "PGPORT=30432 " + psql,
@@ -122,6 +127,7 @@ func postgresEngine(t *testing.T) *databaseEngine {
 		writerAccount:  "shop_clerk",
 		writerPassword: "clerk",
 		write: `BEGIN; INSERT INTO public.numbers VALUES (NUMBER); INSERT INTO invoice (customer, total) VALUES (NUMBER % 200 + 1, 9.99);
+			INSERT INTO public.padding VALUES (repeat('x', 1500));
 			UPDATE reading SET value = value + 1 WHERE at = NUMBER % 1000; COMMIT;`,
 		numbers:  "SELECT n FROM numbers;",
 		checksum: readRealistic(t, "postgres-checksum.sql"),
@@ -129,6 +135,9 @@ func postgresEngine(t *testing.T) *databaseEngine {
 		maintain: "CHECKPOINT; SELECT pg_stat_reset(), pg_reload_conf(), pg_wal_replay_pause(); SELECT pg_sleep(3); SELECT pg_wal_replay_resume();",
 		bulkLoad: `DROP TABLE IF EXISTS bulk; CREATE TABLE bulk AS SELECT n, md5(n::text) FROM generate_series(1, 300000) n;
 			CREATE INDEX ON bulk (n);`,
+		longWork: `SET statement_timeout = 'SECONDSs';
+			DO $$ BEGIN PERFORM pg_backup_start('walk', fast => false); EXCEPTION WHEN query_canceled THEN NULL; END $$;
+			CHECKPOINT;`,
 		promote:           "SELECT pg_promote();",
 		startReport:       "BEGIN; SELECT count(*) FROM shop.invoice;",
 		conflict:          "VACUUM FULL shop.invoice;",
@@ -194,7 +203,7 @@ func mariaDBEngine(t *testing.T) *databaseEngine {
 		harmlessArguments:   []string{"--sort-buffer-size=4M"},
 		harmfulArguments:    []string{"--default-storage-engine=missing"},
 		createAdministrator: []string{"mariadb", "-e", "CREATE USER dba IDENTIFIED BY 'dba'; GRANT ALL ON *.* TO dba WITH GRANT OPTION"},
-		prepare:             "GRANT INSERT ON app.* TO shop_clerk;",
+		prepare:             "CREATE TABLE app.padding (n BIGINT PRIMARY KEY, filler TEXT); GRANT INSERT ON app.* TO shop_clerk;",
 
 		client:  `MYSQL_PWD=$PASSWORD exec mariadb --no-defaults --skip-ssl --skip-reconnect --unbuffered -NB -h "$HOST" -u "$ACCOUNT" shop`,
 		sayDone: "SELECT 'done';",
@@ -202,12 +211,14 @@ func mariaDBEngine(t *testing.T) *databaseEngine {
 		writerAccount:  "shop_clerk",
 		writerPassword: "clerk",
 		write: `BEGIN; INSERT INTO app.numbers VALUES (NUMBER); CALL bill(NUMBER % 200 + 1, 9.99);
+			INSERT INTO app.padding VALUES (NUMBER, REPEAT('x', 1500));
 			UPDATE reading SET value = value + 1 WHERE at = NUMBER % 1000; COMMIT;`,
 		numbers:  "SELECT n FROM app.numbers;",
 		checksum: readRealistic(t, "mariadb-checksum.sql"),
 
 		maintain:          "FLUSH PRIVILEGES; ANALYZE TABLE customer;",
 		bulkLoad:          "CREATE OR REPLACE TABLE bulk (n INT PRIMARY KEY, digest CHAR(32)); INSERT INTO bulk SELECT seq, MD5(seq) FROM seq_1_to_200000;",
+		longWork:          "FLUSH TABLES WITH READ LOCK; DO SLEEP(SECONDS); UNLOCK TABLES;",
 		promote:           "STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = 0;",
 		startReport:       "BEGIN; SELECT COUNT(*) FROM audit;",
 		conflict:          "ALTER TABLE audit FORCE;",
@@ -263,13 +274,14 @@ func redisEngine(t *testing.T) *databaseEngine {
 		sayDone:     "ECHO done",
 		errorPrefix: "-",
 
-		write:        "SADD numbers NUMBER\nWAIT 1 1000",
+		write:        "SET padding " + strings.Repeat("x", 1500) + "\nSADD numbers NUMBER\nWAIT 1 1000",
 		unreplicated: ":0",
 		numbers:      "SMEMBERS numbers",
 		checksum:     "EVAL_RO " + strconv.Quote(readRealistic(t, "redis-checksum.lua")) + " 0",
 
 		maintain:          "MEMORY PURGE\nCONFIG RESETSTAT\nSCRIPT FLUSH\nCLIENT KILL TYPE master\nBGREWRITEAOF",
 		bulkLoad:          `EVAL "redis.call('DEL', KEYS[1]) for n = 1, 100000 do redis.call('RPUSH', KEYS[1], redis.sha1hex(n)) end" 1 bulk`,
+		longWork:          `EVAL "local began = redis.call('TIME')[1] repeat until redis.call('TIME')[1] - began >= SECONDS" 0`,
 		promote:           "REPLICAOF NO ONE",
 		startReport:       "CLIENT PAUSE 30000 WRITE",
 		endReport:         "CLIENT UNPAUSE",

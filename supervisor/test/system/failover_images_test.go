@@ -49,9 +49,7 @@ func (w *failoverWalk) buildImages() {
 		w.t.Fatalf("building the images: %v: %s", err, out)
 	}
 
-	for host := 1; host <= consoleHost; host++ {
-		w.shell.do(fmt.Sprintf("disk %d data /var/lib/supd 12G", host))
-	}
+	w.shell.do(fmt.Sprintf("disk %d state %s 12G", consoleHost, stateDir))
 	for _, s := range w.sets {
 		s.example = strings.Replace(s.example, "  failover {}\n", "  failover {}\n  images = \"Pull\"\n", 1)
 	}

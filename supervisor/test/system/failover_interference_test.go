@@ -98,11 +98,20 @@ func (a *adminTask) attachAsynchronous(ctx context.Context) error {
 }
 
 // attachAcknowledging checks that the set leaves Protected and names the replica. If the primary is cut off before it has reported
-// the replica, the guarantees allow the loss of some commits.
+// the replica, the guarantees allow the loss of some commits. Redis must only warn.
 func (a *adminTask) attachAcknowledging(ctx context.Context) error {
+	check := a.checkOutsiderNamed
+	if a.engine.outsider.alwaysAcknowledges {
+		check = a.checkOutsiderTolerated
+		a.later(func(context.Context) error {
+			a.books.discountConfirmations(a.began)
+			return nil
+		})
+	}
+
 	err := a.attach(ctx, a.primary, 1)
 	if err == nil {
-		a.expect(outsiderIgnored, a.clock.await(ctx, noticeLimit, func() error { return a.checkOutsiderNamed(ctx) }))
+		a.expect(outsiderIgnored, a.clock.await(ctx, noticeLimit, func() error { return check(ctx) }))
 	}
 	if a.struck.Load() {
 		a.clock.sleep(ctx, noticeLimit)
@@ -120,6 +129,21 @@ func (a *adminTask) checkOutsiderNamed(ctx context.Context) error {
 		return errors.New(describeReplication(r))
 	}
 	return nil
+}
+
+func (a *adminTask) checkOutsiderTolerated(ctx context.Context) error {
+	problems, err := a.api.Problems(ctx, spec.DefaultNS)
+	if err != nil {
+		return err
+	}
+
+	warns := slices.ContainsFunc(problems.Items, func(p api.Problem) bool {
+		return p.Severity == api.SeverityWarning && concerns(p, a.name) && strings.Contains(p.Title+p.Message, hostAddress(outsideHost).String())
+	})
+	if !warns {
+		return errors.New("no warning names the outside replica")
+	}
+	return a.checkHealthy(ctx)
 }
 
 // attachInPartition cuts the primary off from its replicas, but not from the writer. A replica that attaches afterward must not make

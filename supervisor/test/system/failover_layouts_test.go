@@ -21,6 +21,10 @@ const (
 	fifthHost = consoleHost + 1
 	// exclusionLimit is how long a failover may stay impossible after a replica's host has failed.
 	exclusionLimit = time.Minute
+	// silenceGrace is how long supd keeps a replica that streams on a silent node.
+	silenceGrace = 5 * time.Minute
+	// primariesHost has the primaries when loseTwoHosts begins.
+	primariesHost = oneDiskHost
 )
 
 // cutFromSupd drops the traffic of supd's own ports on a host. Its members still reach the others.
@@ -34,8 +38,10 @@ func TestLabFiveHosts(t *testing.T) {
 	w := newFailoverWalk(t, failoverWalkOptions{})
 	w.addFifthHost()
 	w.growToFive()
-	w.loseTwoHosts("loses power", loseHost)
-	w.loseTwoHosts("is cut off from supd's ports", cutFromSupd)
+	w.loseTwoHosts("loses power", loseHost, (*walkedSet).awaitExclusion)
+	w.expectNoFindings()
+	w.loseTwoHosts("is cut off from supd's ports", cutFromSupd, (*walkedSet).awaitLateExclusion)
+	w.expectNoFindings()
 }
 
 func (w *failoverWalk) addFifthHost() {
@@ -52,22 +58,20 @@ func (w *failoverWalk) growToFive() {
 	w.expectNoFindings()
 }
 
-// loseTwoHosts lets a fault strike a replica's host. Once a failover is possible again, the primary's host loses power.
-func (w *failoverWalk) loseTwoHosts(fault string, strike func(*database, int) (repair func())) {
-	const replicaHost, primaryHost = 2, 1
-	for attempt := 0; attempt < 3; attempt++ { // another replica may win a switchover
-		w.gatherPrimaries(primaryHost)
-	}
+// loseTwoHosts lets a fault strike a replica's host. Once await finds a failover possible again, the primary's host loses power.
+func (w *failoverWalk) loseTwoHosts(fault string, strike func(*database, int) (repair func()), await func(*walkedSet, context.Context) error) {
+	const replicaHost = twoDiskHost
+	w.placePrimaries(primariesHost)
 	volumes := w.volumesOn(replicaHost)
 
 	w.logf("FAULT: h%d %s", replicaHost, fault)
 	w.struck.Store(true)
 	repair := strike(w.shell, replicaHost)
-	w.eachSet(func(ctx context.Context, s *walkedSet) { s.report(promiseBroken, s.awaitExclusion(ctx, primaryHost)) })
+	w.eachSet(func(ctx context.Context, s *walkedSet) { s.report(failoverDisabled, await(s, ctx)) })
 
-	w.logf("FAULT: h%d loses power", primaryHost)
-	w.victim = primaryHost
-	boot := loseHost(w.shell, primaryHost)
+	w.logf("FAULT: h%d loses power", primariesHost)
+	w.victim = primariesHost
+	boot := loseHost(w.shell, primariesHost)
 	w.eachSet(func(ctx context.Context, s *walkedSet) {
 		(&adminTask{walkedSet: s}).awaitFailover(ctx)
 		s.failovers++
@@ -79,18 +83,17 @@ func (w *failoverWalk) loseTwoHosts(fault string, strike func(*database, int) (r
 	if got := w.volumesOn(replicaHost); !slices.Equal(got, volumes) || len(got) != len(w.sets) {
 		w.t.Errorf("the excluded members have the volumes %q, want one each, and the same as before: %q", got, volumes)
 	}
-	w.expectNoFindings()
 }
 
 // awaitExclusion checks that a failover becomes possible without one member, and that a scale-down is still refused.
-func (s *walkedSet) awaitExclusion(ctx context.Context, primaryHost int) error {
+func (s *walkedSet) awaitExclusion(ctx context.Context) error {
 	began := s.clock.now()
 	err := s.clock.await(ctx, exclusionLimit, func() error {
 		status, err := s.status(ctx)
 		if err != nil {
 			return err
 		}
-		if r := status.Replication; len(r.Excluded) != 1 || !r.Possible || hostNumber(r.Node) != primaryHost {
+		if r := status.Replication; len(r.Excluded) != 1 || !r.Possible || hostNumber(r.Node) != primariesHost {
 			return fmt.Errorf("%s, excluding %q", describeReplication(r), r.Excluded)
 		}
 		return nil
@@ -106,13 +109,50 @@ func (s *walkedSet) awaitExclusion(ctx context.Context, primaryHost int) error {
 	return nil
 }
 
-// volumesOn returns the UIDs of a host's volumes.
-func (w *failoverWalk) volumesOn(host int) []string {
+// awaitLateExclusion checks that a replica on a silent node is kept for silenceGrace, and that no failover is promised meanwhile.
+func (s *walkedSet) awaitLateExclusion(ctx context.Context) error {
+	end := time.Now().Add(silenceGrace - outageLimit) // the node's last report is older than the fault
+	s.clock.sleep(ctx, hangTime)
+
+	for time.Now().Before(end) && pause(ctx, time.Second) {
+		status, err := s.status(ctx)
+		if err != nil {
+			return err
+		}
+
+		switch r := status.Replication; {
+		case len(r.Excluded) > 0:
+			s.report(excludedEarly, fmt.Errorf("the set excludes %q before %v have passed", r.Excluded, silenceGrace))
+		case r.Possible:
+			return errors.New("an election would wait for the silent node, but the status is: " + describeReplication(r))
+		}
+	}
+	return s.awaitExclusion(ctx)
+}
+
+// awaitRepairOrExclusion gives supd the time to notice a hung replica, and checks that a failover is then possible.
+func (s *walkedSet) awaitRepairOrExclusion(ctx context.Context) error {
+	s.clock.sleep(ctx, hangTime)
+	return s.clock.await(ctx, exclusionLimit-hangTime, func() error {
+		status, err := s.status(ctx)
+		if err == nil && !status.Replication.Possible {
+			err = errors.New(describeReplication(status.Replication))
+		}
+		return err
+	})
+}
+
+func (w *failoverWalk) volumes() []spec.Volume {
 	volumes, _, err := client.List[spec.Volume](w.t.Context(), w.api, client.Volumes, client.ReadOptions{})
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	volumes = xslices.Filter(volumes, func(v spec.Volume) bool { return hostNumber(v.Spec.Node) == host })
+	return volumes
+}
+
+// volumesOn returns the UIDs of a host's volumes.
+func (w *failoverWalk) volumesOn(host int) []string {
+	volumes := xslices.Filter(w.volumes(), func(v spec.Volume) bool { return hostNumber(v.Spec.Node) == host })
 	return xslices.Map(volumes, func(v spec.Volume) string { return v.Metadata.UID })
 }
 

@@ -18,6 +18,8 @@ const (
 	firstFailoverRelease = "c4f07b1"
 	// trustingRelease took every replica for a member, and recognized a server's errors by their text.
 	trustingRelease = "51a01025"
+	// hangingRelease took an open connection for progress, and overlooked a full disk.
+	hangingRelease = "ceedfa67"
 	// currentInstallation is where hosts that run a release keep the current build, which make install would put into /usr/local.
 	currentInstallation = "/opt/current"
 )
@@ -86,6 +88,20 @@ func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 	// machine would end a partition before the outside replica has attached.
 	expectMutations(t, failoverWalkOptions{release: trustingRelease, after: time.Minute}, interferenceMutations[:1])
 	expectMutations(t, failoverWalkOptions{release: trustingRelease}, interferenceMutations[1:])
+
+	t.Setenv("SUPD_DATABASES", "postgres-ha")
+	for _, schedule := range fixedSchedules {
+		if schedule.inRelease == nil {
+			continue
+		}
+		t.Run(schedule.name, func(t *testing.T) {
+			w := newFailoverWalk(t, failoverWalkOptions{release: hangingRelease})
+			schedule.play(w)
+			if found := w.findings(); len(found) == 0 || !slices.Contains(schedule.inRelease, found[0].invariant) {
+				t.Errorf("got the findings %v, want one of %q", found, schedule.inRelease)
+			}
+		})
+	}
 }
 
 func expectMutations(t *testing.T, options failoverWalkOptions, mutations []failoverMutation) {
@@ -177,6 +193,7 @@ func upgradeSetsOf(t *testing.T, release string) {
 	}
 	if release == trustingRelease {
 		w.growToFive()
-		w.loseTwoHosts("loses power", loseHost)
+		w.loseTwoHosts("loses power", loseHost, (*walkedSet).awaitExclusion)
+		w.expectNoFindings()
 	}
 }

@@ -15,12 +15,18 @@ import (
 type failoverFault struct {
 	name   string
 	strike func(d *database, host int) (repair func())
-	// fatal means that the primary's host is gone, so that writes resume only through a failover.
+	// fatal means that the host can no longer run a primary, so that writes resume only through a failover.
 	fatal bool
 }
 
-// fullDisk names the fault after which a member may drop WAL that is not archived.
-const fullDisk = "has a full disk"
+// These faults strike the disk that holds the volumes. On a full one, a member may drop WAL that is not archived.
+const (
+	frozenDisk = "has a frozen disk"
+	fullDisk   = "has a full disk"
+	slowDisk   = "has a slow disk"
+)
+
+var supdOutage = commandFault("systemctl stop supd", "systemctl start --no-block supd")
 
 var failoverFaults = []failoverFault{
 	{"loses power", loseHost, true},
@@ -29,7 +35,13 @@ var failoverFaults = []failoverFault{
 	{"is frozen", labFault("thaw", "freeze"), true},
 	{"shuts down", labFault("boot", "off"), true},
 	{"leads the cluster and loses power", loseLeader, true},
-	{fullDisk, commandFault(fillPool, "rm "+poolFiller), false},
+	{fullDisk, commandFault(fillPool, "rm "+poolFiller), true},
+	{frozenDisk, freezeVolumes, true},
+	{"has stopped servers", stopProcesses(serverPIDs), true},
+	{"has a frozen disk under supd's state", freezeState, false},
+	{slowDisk, slowVolumes, false},
+	{"has a stopped sender", stopProcesses(oneSenderPID), false},
+	{"has stopped receivers", stopProcesses(receiverPIDs), false},
 	{"loses supd", commandFault("systemctl kill -s KILL supd", "systemctl start supd"), false},
 	{"loses its databases' processes", commandFault("for pid in $("+ownMemberPID+"); do kill -KILL $pid; done; true", "true"), false},
 	{"is drained", commandFault("supctl node drain $(hostname)", "supctl node uncordon $(hostname)"), false},
@@ -37,6 +49,15 @@ var failoverFaults = []failoverFault{
 	{"freezes the cluster", commandFault("supctl cluster freeze", "supctl cluster unfreeze"), false},
 	{"rotates the cluster's CA", commandFault("supctl cluster rotate-ca", "true"), false},
 	{"loses power and is forgotten", forgetHost, false},
+}
+
+// fixedFaults occur only in fixed schedules. They keep the status from seeing an outage that an action might cause, or do nothing.
+var fixedFaults = []failoverFault{
+	{"stops supd", supdOutage, false},
+	{"stops supd, as do the others", onMemberHosts(supdOutage), false},
+	{"has stopped managers", stopManagers, false},
+	{"has stopped managers, as do the others", onMemberHosts(stopManagers), false},
+	{"stays up", commandFault("true", "true"), false},
 }
 
 // commandFault returns a fault that is a command on the host.
@@ -90,10 +111,14 @@ func useNameServers(d *database, hosts ...int) {
 }
 
 func loseLeader(d *database, host int) (repair func()) {
+	makeLeader(d, host)
+	return loseHost(d, host)
+}
+
+func makeLeader(d *database, host int) {
 	if _, err := d.sh(host, fmt.Sprintf("supctl cluster transfer-leader h%d", host)); err != nil {
 		d.t.Logf("h%d does not lead, for example because it is no voter: %v", host, err)
 	}
-	return loseHost(d, host)
 }
 
 // failoverRound is one host fault, and one action for each set.
@@ -104,6 +129,10 @@ type failoverRound struct {
 	// The fault strikes the host of the primary of the set with the index focus, or the next host if sparesPrimary is set.
 	focus         int
 	sparesPrimary bool
+	// host, if set, is where the primaries are when the round begins.
+	host int
+	// harmless means that the actions must succeed, that each primary must keep its role and its process, and that no member may be rebuilt.
+	harmless bool
 	// A round with a promise strikes when the actions are done, and repairs the host only when writes have resumed. Other rounds
 	// strike after delay, and repair the host after duration.
 	promise         bool
@@ -133,11 +162,11 @@ func directedRound(t *testing.T, fault string, actions ...string) failoverRound 
 	round := failoverRound{promise: true}
 
 	var found bool
-	if round.fault, found = xslices.Find(failoverFaults, func(f failoverFault) bool { return f.name == fault }); !found {
+	if round.fault, found = xslices.Find(slices.Concat(failoverFaults, fixedFaults), func(f failoverFault) bool { return f.name == fault }); !found {
 		t.Fatalf("there is no fault %q", fault)
 	}
 	for _, name := range actions {
-		action, found := xslices.Find(slices.Concat(adminActions, archiveActions, archiveHazards), func(d adminAction) bool { return d.name == name })
+		action, found := xslices.Find(slices.Concat(adminActions, fixedActions, archiveActions, archiveHazards), func(d adminAction) bool { return d.name == name })
 		if !found {
 			t.Fatalf("there is no action %q", name)
 		}
@@ -146,18 +175,21 @@ func directedRound(t *testing.T, fault string, actions ...string) failoverRound 
 	return round
 }
 
-// shortFailoverWalk returns the rounds that CI plays: two in which an earlier release fails, and one in which a host fails
-// during changes of primary.
+// shortFailoverWalk returns the rounds that CI plays: two in which an earlier release fails, one in which a host fails
+// during changes of primary, and one with a frozen disk.
 func shortFailoverWalk(t *testing.T) (rounds []failoverRound) {
 	t.Helper()
 	overlapping := directedRound(t, "is unplugged", "switch over", "restart", "fail over")
 	overlapping.promise, overlapping.delay, overlapping.duration = false, time.Second, 5*time.Second
 
-	for _, mutation := range failoverMutations {
-		rounds = append(rounds, directedRound(t, "loses power", mutation.actions...))
+	frozen := directedRound(t, frozenDisk, doNothing, doNothing, doNothing)
+	frozen.host = oneDiskHost
+
+	for i, fault := range []string{fullDisk, "loses power"} {
+		rounds = append(rounds, directedRound(t, fault, failoverMutations[i].actions...))
 	}
 	rounds[0].managerSignal, rounds[1].managerSignal = "STOP", "KILL"
-	return append(rounds, overlapping)
+	return append(rounds, overlapping, frozen)
 }
 
 // failoverSchedule shuffles the actions and the faults, so that each occurs once before any is repeated.
@@ -201,14 +233,14 @@ func (s *failoverSchedule) next() failoverRound {
 	round.fault = dealFault(s.random, &s.others, func(failoverFault) bool { return true })
 	round.sparesPrimary = s.random.IntN(3) == 0
 	round.delay = time.Duration(s.random.IntN(80)) * 100 * time.Millisecond
-	round.duration = time.Duration(1+s.random.IntN(25)) * time.Second
+	round.duration = time.Duration(1+s.random.IntN(int(hangTime.Seconds()))) * time.Second
 	return round
 }
 
 // shuffleActions returns a database's actions in random order. In a long walk, the slow ones take the third, fifth and seventh
 // place. The sets then wait for them together, and no fault cuts them short the first time.
 func (s *failoverSchedule) shuffleActions(database string) []adminAction {
-	actions := xslices.Filter(adminActions, func(action adminAction) bool { return action.only == nil || slices.Contains(action.only, database) })
+	actions := xslices.Filter(adminActions, func(action adminAction) bool { return action.appliesTo(database) })
 	slow := xslices.Filter(actions, func(action adminAction) bool { return action.slow && s.long })
 	actions = slices.DeleteFunc(actions, func(action adminAction) bool { return action.slow })
 

@@ -94,8 +94,12 @@ const (
 	refusalIgnored   invariant = "the status does not report refused sessions"
 	membersDiffer    invariant = "the members differ"
 	promiseBroken    invariant = "writes do not resume although a failover was possible"
+	failoverDisabled invariant = "one failed replica disables the failover"
+	writesBlocked    invariant = "a harmless fault blocks writes"
 	outageConcealed  invariant = "the status conceals an outage"
 	primaryHarmed    invariant = "a working primary was replaced or restarted"
+	needlessRebuild  invariant = "a member with intact data was rebuilt"
+	excludedEarly    invariant = "a replica that keeps up was excluded"
 	actionFailed     invariant = "an action failed although no host did"
 	notHealed        invariant = "the set does not heal"
 	archiveStuck     invariant = "the archive does not catch up"
@@ -131,7 +135,7 @@ type failoverWalk struct {
 	// contexts has the context of each set, which ends with the set's first finding.
 	contexts map[*walkedSet]context.Context
 
-	// struck means that the round's fault has begun. victim is its host.
+	// struck means that the round's fault has begun, and may make an action fail. victim is its host.
 	struck       atomic.Bool
 	victim       int
 	promisesKept atomic.Int64
@@ -228,9 +232,7 @@ func (w *failoverWalk) boot(inImages bool) {
 		w.buildImages()
 		defer w.loadImages()
 	}
-	for host := 1; host < consoleHost; host++ { // disks that the test can fill
-		w.shell.do(fmt.Sprintf("disk %d volumes %s 12G", host, poolDir))
-	}
+	w.addDisks()
 	if w.repository != nil {
 		w.repository.announce(w.t, w.lab)
 	}
@@ -308,15 +310,25 @@ func (w *failoverWalk) eachSet(do func(context.Context, *walkedSet)) {
 
 // play runs one round, which begins and ends with healthy sets.
 func (w *failoverWalk) play(round failoverRound) {
+	if len(w.findings()) == len(w.sets) {
+		return
+	}
+
 	w.rounds = append(w.rounds, fmt.Sprintf("%d: %v", len(w.rounds)+1, round))
 	w.logf("ROUND %s", lastLine(w.rounds))
 	w.struck.Store(false)
 	w.eachSet(func(ctx context.Context, s *walkedSet) { s.resetBackoff(ctx) })
-	if round.promise {
+	if round.host != 0 {
+		w.placePrimaries(round.host)
+	} else if round.promise {
 		w.gatherPrimaries(w.primaryHost(round.focus))
 	}
 
 	tasks := w.assign(round)
+	if round.harmless {
+		defer w.checkHarmless(round, tasks, w.volumes())
+	}
+
 	var actions sync.WaitGroup
 	defer actions.Wait()
 	actions.Go(func() { w.eachSet(func(ctx context.Context, s *walkedSet) { tasks[s].perform(ctx) }) })
@@ -336,6 +348,21 @@ func (w *failoverWalk) play(round failoverRound) {
 	actions.Wait()
 	for s, task := range tasks {
 		actions.Go(func() { task.finish(w.contexts[s]) })
+	}
+}
+
+// checkHarmless compares the sets with their primaries and volumes from before a round.
+func (w *failoverWalk) checkHarmless(round failoverRound, tasks map[*walkedSet]*adminTask, before []spec.Volume) {
+	w.eachSet(func(ctx context.Context, s *walkedSet) { tasks[s].checkUnharmed(ctx) })
+	if round.fault.name == fullDisk { // a failed write can damage a replica's files
+		return
+	}
+
+	for _, volume := range w.volumes() {
+		isOld := slices.ContainsFunc(before, func(old spec.Volume) bool { return old.Metadata.UID == volume.Metadata.UID })
+		if s, found := xslices.Find(w.sets, func(s *walkedSet) bool { return s.name == volume.Spec.Set }); found && !isOld {
+			s.report(needlessRebuild, fmt.Errorf("the volume %s is new", volume.Metadata.Name))
+		}
 	}
 }
 
@@ -369,6 +396,13 @@ func (w *failoverWalk) gatherPrimaries(host int) {
 			s.settle(ctx)
 		}
 	})
+}
+
+// placePrimaries repeats gatherPrimaries, because another replica may win a switchover.
+func (w *failoverWalk) placePrimaries(host int) {
+	for range 3 {
+		w.gatherPrimaries(host)
+	}
 }
 
 func (w *failoverWalk) assign(round failoverRound) map[*walkedSet]*adminTask {
@@ -415,7 +449,7 @@ func (a *adminTask) checkUnharmed(ctx context.Context) {
 
 // strike makes a host fail, and repairs it.
 func (w *failoverWalk) strike(round failoverRound, tasks map[*walkedSet]*adminTask) {
-	w.victim = w.primaryHost(round.focus)
+	w.victim = cmp.Or(round.host, w.primaryHost(round.focus))
 	if round.sparesPrimary {
 		w.victim = w.victim%3 + 1
 	}
@@ -426,7 +460,7 @@ func (w *failoverWalk) strike(round failoverRound, tasks map[*walkedSet]*adminTa
 	}
 
 	w.logf("FAULT: h%d %s", w.victim, round.fault.name)
-	w.struck.Store(true)
+	w.struck.Store(!round.harmless)
 	repair := round.fault.strike(w.shell, w.victim)
 	defer repair()
 	defer w.logf("REPAIR: h%d", w.victim)
@@ -440,6 +474,11 @@ func (w *failoverWalk) strike(round failoverRound, tasks map[*walkedSet]*adminTa
 			s.logf("%s: the action %q has ended with the error %v", s.name, task.action.name, task.action.react(task, ctx))
 		}
 		pause(ctx, time.Until(repairAt))
+
+		if round.harmless && task.action.name == doNothing {
+			since := s.clock.now()
+			s.report(writesBlocked, s.clock.await(ctx, outageLimit, func() error { return s.books.checkWriting(since) }))
+		}
 	})
 }
 
@@ -462,7 +501,8 @@ func (a *adminTask) noteStatus(ctx context.Context) {
 
 	r := status.Replication
 	losesPrimary := r.Node == fmt.Sprint("h", a.victim)
-	a.promised = losesPrimary && r.Possible && !a.action.obstructs
+	isUntouched := a.action.name == doNothing // the set was healthy when the round began
+	a.promised = losesPrimary && (r.Possible || isUntouched) && !a.action.obstructs
 	a.term = r.Term
 }
 

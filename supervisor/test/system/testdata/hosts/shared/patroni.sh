@@ -35,7 +35,7 @@ unit() {
   systemctl -q enable --now "$1"
 }
 
-unit bench-etcd root "/usr/bin/etcd --name h$1 --data-dir /var/lib/bench-etcd --listen-client-urls http://$ip:2379 --advertise-client-urls http://$ip:2379 \
+unit bench-etcd root "/usr/bin/etcd --name h$1 --data-dir /var/lib/bench-patroni/etcd --listen-client-urls http://$ip:2379 --advertise-client-urls http://$ip:2379 \
 --listen-peer-urls http://$ip:2380 --initial-advertise-peer-urls http://$ip:2380 \
 --initial-cluster h1=http://10.77.0.1:2380,h2=http://10.77.0.2:2380,h3=http://10.77.0.3:2380"
 unit bench-patroni postgres "/usr/bin/patroni /etc/bench-patroni.yml"
