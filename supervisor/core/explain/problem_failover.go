@@ -183,10 +183,15 @@ func (t *setTracer) describeFullPrimary(p *problem, a state.Assessment) {
 	}
 
 	template, _ := m.Report().Checks.FullVolume()
-	if vol := t.View.Volume(m.Namespace, spec.VolumeName(template, m.Set, m.Ordinal)); vol != nil {
-		p.Message += " (" + vol.Path + ")"
+	vol := t.View.Volume(m.Namespace, spec.VolumeName(template, m.Set, m.Ordinal))
+	if vol == nil {
+		return
 	}
+	p.Message += " (" + vol.Path + ")"
 	p.offer("supctl top members " + m.Node + " --sort-by disk")
+	if sharesDisk := VolumeStats(vol, t.checkup[m.Node].Measured).Disk == nil; sharesDisk {
+		t.offerSpace(p, m.Node)
+	}
 }
 
 // addFindings lists what a member has observed in its database.
