@@ -2,7 +2,6 @@ package mariadb
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -194,7 +193,10 @@ func (d *deletedLog) record(missing bool) {
 
 func (d *deletedLog) isConfirmed() bool { return d.Misses >= 2 }
 
-// reaches takes the result of SHOW BINARY LOGS.
-func reaches(logs []row, at logPosition) bool {
-	return slices.ContainsFunc(logs, func(log row) bool { return log["Log_name"] == at.File && log.number("File_size") >= at.Offset })
+// lacksPlaceQuery asks the primary whether it lacks the link's place. SHOW BINARY LOGS would need the log's lock, which commits hold
+// while they wait for this very replica. BINLOG_GTID_POS reads the file instead, so the query skips it if the link has everything.
+func lacksPlaceQuery(l link) string {
+	at := l.readPosition()
+	return fmt.Sprintf("SELECT IF(@@gtid_binlog_pos = %s, 0, BINLOG_GTID_POS(%s, %d) IS NULL) AS missing",
+		literal(l["Gtid_IO_Pos"]), literal(at.File), at.Offset)
 }

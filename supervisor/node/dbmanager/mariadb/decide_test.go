@@ -167,11 +167,11 @@ func TestAReplicaVerifiesThePrimaryOnlyIfTLSIsRequired(t *testing.T) {
 
 func TestALinkAtADeletedLogIsBrokenAfterTwoMisses(t *testing.T) {
 	t.Parallel()
-	l, logs := streaming(""), []row{columns("Log_name=binlog.000002 File_size=49")}
+	l := streaming("")
 	var watch deletedLog
 	for second, want := range []bool{false, false, true, true} {
 		if watch.isDue(l, boot+time.Duration(second)*10*time.Second) {
-			watch.record(!reaches(logs, l.readPosition()))
+			watch.record(true)
 		}
 		expect(t, fmt.Sprint("check ", second), watch.isConfirmed(), want)
 	}

@@ -69,8 +69,8 @@ func (m *member) hasSkipped(l link) (bool, error) {
 func (m *member) readsDeletedLog(ctx context.Context, l link) bool {
 	watch := &m.server.Deleted
 	if watch.isDue(l, boottime.Now()) {
-		logs, err := m.queryMember(ctx, time.Second, l["Master_Host"], l["Master_Port"], "SHOW BINARY LOGS")
-		watch.record(err == nil && !reaches(logs, l.readPosition())) // only an answer counts
+		rows, err := m.queryMember(ctx, time.Second, l["Master_Host"], l["Master_Port"], lacksPlaceQuery(l))
+		watch.record(err == nil && len(rows) == 1 && rows[0].is("missing")) // only an answer counts
 	}
 	return watch.isConfirmed()
 }
