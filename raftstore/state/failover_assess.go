@@ -12,8 +12,8 @@ import (
 // maxDoublings bounds how often automatic failovers double the time that a primary may be down.
 const maxDoublings = 2
 
-// returnGrace is how long a running primary is kept after its node has returned. The node's first report can describe a hang that
-// has just ended.
+// returnGrace is how long a running primary is kept after its node has returned, or a disk of the set has been repaired. Its next
+// report can still describe the fault that has just ended.
 const returnGrace = 5 * time.Second
 
 // Circumstances are the facts that an assessment needs beyond the log.
@@ -131,8 +131,8 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	if x.mayStillCommit() {
 		a.DownSince = spec.Later(a.DownSince, x.lastReplicaReady())
 	}
-	if n := x.view.Node(x.primary.Node); n != nil && n.State == spec.NodeReady && x.primary.Report().Process != "" {
-		a.DownSince = spec.Later(a.DownSince, n.Since.Add(returnGrace-a.After))
+	if x.confirmed(x.primary) && x.primary.Report().Process != "" {
+		a.DownSince = spec.Later(a.DownSince, x.lastRepair().Add(returnGrace-a.After))
 	}
 	a.WhyKept = x.whyKept(a.After)
 	if a.WhyKept == "" {

@@ -18,6 +18,8 @@ func (x assessor) whyKept(after time.Duration) string {
 		return x.whyRecoveryIsAwaited(x.view.Member(x.set.Meta.Namespace, x.set.Meta.Name, x.replication.Last), after)
 	case x.confirmed(x.primary) && x.primary.Report().Checks.Full != "":
 		return cmp.Or(x.whyNoneHasRoom(), x.whyFaultIsShared(), x.whySuccessorCannotCommit())
+	case x.confirmed(x.primary) && x.whyAllAreFull() != "": // a full disk may have crashed it, and it then reports no checks
+		return x.whyAllAreFull()
 	case x.mayStillCommit(): // any replica can win the election, so all of them must be fit
 		return cmp.Or(x.whyReplicaImpaired(), x.whySuccessorCannotCommit())
 	case x.confirmed(x.primary) && x.primary.Report().Process != "":
@@ -91,7 +93,7 @@ func (x assessor) whyFaultIsShared() string {
 
 // whyNoneHasRoom objects if a successor would soon be as full as the primary.
 func (x assessor) whyNoneHasRoom() string {
-	if slices.ContainsFunc(x.view.replicasOf(x.set), func(m *Member) bool { return !m.LacksRoom() }) {
+	if slices.ContainsFunc(x.view.replicasOf(x.set), func(m *Member) bool { return m.Report().HasStatus && !m.LacksRoom() }) {
 		return ""
 	}
 	return "no replica has clearly more free space"
@@ -99,10 +101,13 @@ func (x assessor) whyNoneHasRoom() string {
 
 // whyAllAreFull objects if no replica could store a new row.
 func (x assessor) whyAllAreFull() string {
-	if slices.ContainsFunc(x.view.replicasOf(x.set), func(m *Member) bool { return m.Report().Checks.Full == "" }) {
+	replicas := x.view.replicasOf(x.set)
+	isFull := func(m *Member) bool { return m.Report().Checks.Full != "" }
+	hasSpace := func(m *Member) bool { return m.Report().HasStatus && !isFull(m) }
+	if !slices.ContainsFunc(replicas, isFull) || slices.ContainsFunc(replicas, hasSpace) {
 		return ""
 	}
-	return "every replica has a full disk"
+	return "no replica has space left on its disk"
 }
 
 // whySuccessorCannotCommit objects if the commits of a promoted replica would wait until another member has rejoined.
@@ -147,6 +152,15 @@ func recovers(m *Member, within time.Duration) bool {
 func (x assessor) lastReplicaReady() (at time.Time) {
 	for _, m := range x.view.replicasOf(x.set) {
 		at = spec.Later(at, m.ReadySince)
+	}
+	return at
+}
+
+// lastRepair returns when the node of the confirmed primary returned, or a member's disk recovered.
+func (x assessor) lastRepair() time.Time {
+	at := spec.Later(x.view.Node(x.primary.Node).Since, x.primary.Checked.Eased)
+	for _, m := range x.view.replicasOf(x.set) {
+		at = spec.Later(at, m.Checked.Eased)
 	}
 	return at
 }

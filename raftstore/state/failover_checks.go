@@ -49,6 +49,8 @@ func (c Checks) Predicate() string {
 
 func (c Checks) hasFault() bool { return c.Full != "" || c.Hangs != "" }
 
+func (c Checks) lacksRoom() bool { return c.Low || c.Full != "" }
+
 func listsOrdinal(list string, m *Member) bool {
 	return slices.Contains(strings.Fields(list), strconv.Itoa(m.Ordinal))
 }
@@ -57,6 +59,8 @@ func listsOrdinal(list string, m *Member) bool {
 type CheckTimes struct {
 	Fault time.Time `json:"fault,omitzero"`
 	Peers time.Time `json:"peers,omitzero"`
+	// Eased is when a fault or a lack of room last ended.
+	Eased time.Time `json:"eased,omitzero"`
 }
 
 func (t CheckTimes) next(before, after Checks, now time.Time) CheckTimes {
@@ -64,6 +68,10 @@ func (t CheckTimes) next(before, after Checks, now time.Time) CheckTimes {
 		t.Fault = time.Time{}
 	} else if !before.hasFault() {
 		t.Fault = now
+	}
+
+	if (before.hasFault() && !after.hasFault()) || (before.lacksRoom() && !after.lacksRoom()) {
+		t.Eased = now
 	}
 
 	if after.Advancing == "" && after.Stalled == "" {
@@ -75,4 +83,4 @@ func (t CheckTimes) next(before, after Checks, now time.Time) CheckTimes {
 }
 
 // LacksRoom reports whether one of m's volumes is full or nearly so.
-func (m *Member) LacksRoom() bool { return m.Report().Checks.Low || m.Report().Checks.Full != "" }
+func (m *Member) LacksRoom() bool { return m.Report().Checks.lacksRoom() }

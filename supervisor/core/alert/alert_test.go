@@ -313,3 +313,13 @@ func TestAnOutageKeepsItsAdviceInTheMessageAboutItsHost(t *testing.T) {
 		t.Errorf("got %q, want it to end with %q", body, want)
 	}
 }
+
+func TestTheFullDiskOfTheNextPrimaryIsNews(t *testing.T) {
+	l := newTimeline(t)
+	for _, primary := range []string{"db-0", "db-1"} {
+		l.pass(2*time.Minute, api.Problem{
+			Object: api.Ref{Kind: api.RefSet, Name: "db"}, Reason: "WritesBlocked", Severity: api.SeverityCritical, Members: []api.Ref{{Name: primary}},
+		})
+		l.expect("firing Critical " + api.RefSet + "/db/NoWrites")
+	}
+}

@@ -60,7 +60,7 @@ func (g *group) parts(lowest string) (parts []string) {
 		}
 
 		aspects := api.Severities()[rank(p.Severity) : rank(lowest)+1]
-		if p.Object.Kind == api.RefMember {
+		if explain.ConcernsEachMember(p) {
 			aspects = slices.Concat(aspects, xslices.Map(p.Members, func(m api.Ref) string { return m.Name }))
 		}
 		key := explain.KeyOf(p)

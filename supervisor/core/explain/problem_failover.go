@@ -17,6 +17,7 @@ const (
 	reasonWritesBlocked   = "WritesBlocked"
 	reasonSessionsRefused = "SessionsRefused"
 	reasonSettingWeakened = "SettingWeakened"
+	reasonReplicaImpaired = "ReplicaImpaired"
 	reasonDataUnsaved     = "DataUnsaved"
 )
 
@@ -159,6 +160,9 @@ func (t *setTracer) blockedWrites(a state.Assessment) *problem {
 	if advice, known := blockedAdvice[a.Writes.Cause]; known {
 		p.Next = advice
 	}
+	if a.Writes.Cause == state.CauseDisk {
+		p.Members = []api.Ref{memberRef(a.Primary.Namespace, a.Primary.Name())}
+	}
 	if a.Primary.Report().Checks.Full != "" {
 		t.describeFullPrimary(p, a)
 	}
@@ -237,6 +241,10 @@ func (t *setTracer) addFindings(m *state.Member, a state.Assessment) {
 	} else if found.Weakened != "" {
 		add(reasonSettingWeakened, api.SeverityWarning, "has an unsafe value for "+found.Weakened,
 			"the guarantees of failover depend on this setting", "supd restores the setting if it can. If this entry remains, restore the setting yourself")
+	}
+	if fault := m.Report().Checks.Predicate(); fault != "" && !isPrimary {
+		add(reasonReplicaImpaired, api.SeverityError, "on node "+m.Node+" "+fault, "the member cannot protect the primary's commits",
+			"check the disks and the kernel's log on node "+m.Node+" (df, df -i, journalctl -k). The member returns automatically after the repair")
 	}
 	if found.Unsaved && isPrimary {
 		add(reasonDataUnsaved, api.SeverityWarning, "has not saved its data",

@@ -26,6 +26,11 @@ func KeyOf(p api.Problem) string {
 	return path.Join(object.Kind, object.Namespace, object.Name, topic)
 }
 
+// ConcernsEachMember reports whether another member in an entry is news, although the entry keeps its key.
+func ConcernsEachMember(p api.Problem) bool {
+	return p.Object.Kind == api.RefMember || p.Reason == reasonWritesBlocked
+}
+
 // isSilentNode reports whether an entry is about a node whose members' status is unknown.
 func isSilentNode(p api.Problem) bool {
 	reasons := []string{spec.ReasonNodeSilent, spec.ReasonNodeSuspect, spec.ReasonNodeLost, spec.ReasonNotReported, spec.ReasonKeeperDown}

@@ -782,7 +782,7 @@ var reasons = []Reason{
 		spec.ReasonDiskFull,
 		lasting,
 		"DiskFull: a member starts only if its directories and files can be written",
-		"supd retries with backoff. Free up disk space on the node",
+		"supd retries with backoff. Free up disk space on the node, and check its inodes (df -i)",
 		"supctl describe node {node}",
 	},
 	{

@@ -109,7 +109,7 @@ func comingFailover(a state.Assessment) string {
 func activityOf(m *state.Member, isPrimary bool) string {
 	status, activity := m.Report().Status, ""
 	if !isPrimary {
-		activity = cmp.Or(status.Findings.Predicate(), m.Report().Checks.Predicate())
+		activity = status.Findings.Predicate()
 	}
 	if status.Progress.Done == 0 {
 		return activity

@@ -91,6 +91,12 @@ func (p *planner) safeWayOut(w *setPlan, r *state.Replication) string {
 		return "Wait until replica " + m.Name() + " has applied its log"
 	}
 
+	for _, m := range w.members {
+		if fault := m.Report().Checks.Predicate(); fault != "" && p.nodeReady(m) {
+			return "Repair node " + m.Node + ", where " + m.Name() + " " + fault
+		}
+	}
+
 	// Either the last primary or the missing replicas would end the wait.
 	var needed []int
 	if p.view.LastHasData(w.set) && !r.LastIsBehind() {
@@ -172,6 +178,9 @@ func (p *planner) forceCommand(w *setPlan, r *state.Replication) string {
 		return position
 	}
 	best := slices.MaxFunc(fit, func(a, b *state.Member) int { return cmp.Compare(rank(a), rank(b)) })
+	if best.Report().Checks.Predicate() != "" { // its promotion would fail
+		return ""
+	}
 	return "supctl failover " + w.named() + " --to " + best.Name() + " --accept-data-loss"
 }
 

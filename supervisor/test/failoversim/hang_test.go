@@ -303,3 +303,38 @@ func TestAToleratedOutsideReplicaLeavesFailoverPossible(t *testing.T) {
 	w.powerOff(w.hostOf(0))
 	w.untilWrites(t)
 }
+
+func TestAPrimaryIsKeptWhileAllDisksAreFull(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	term := w.record().Term
+	for _, h := range w.hosts {
+		fillDisk(w, h)
+	}
+	crashSlowly(w, w.hostOf(0))
+	w.waitLong(t, 30*time.Second)
+	w.wantEntry(t, api.SeverityError, "db-1 on node n1 has no space left")
+
+	// The primary's report of the repair is the last to arrive.
+	w.diskOf(0).recovering = false
+	w.waitLong(t, 30*time.Second)
+	w.hostOf(1).full, w.hostOf(2).full = false, false
+	w.waitLong(t, 3*time.Second)
+	w.endFaults()
+	if w.waitLong(t, 30*time.Second); w.record().Term != term {
+		t.Errorf("the primary was replaced: %s", w.describe())
+	}
+}
+
+func TestNoFailoverIsAdvisedWhileAllDisksHang(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	for _, h := range w.hosts {
+		freezeVolumes(w, h)
+	}
+	w.waitLong(t, 30*time.Second)
+	w.wantWait(t, "Repair node n0")
+	if text := w.describe(); strings.Contains(text, "--accept-data-loss") {
+		t.Errorf("a forced failover to a hung member is advised: %s", text)
+	}
+}
