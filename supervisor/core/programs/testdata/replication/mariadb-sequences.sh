@@ -49,7 +49,8 @@ place=$(as_root 1 'SHOW SLAVE STATUS' | awk -F '\t' '{ for (i = 1; i < NF; i++) 
 prints 0 as_root 0 "SELECT BINLOG_GTID_POS($place) IS NULL" || fail "the primary does not know the place $place of a healthy replica"
 before=$(position 0)
 as_root "$primary" 'RESET MASTER'
-limit=600 insert 0 $((++acknowledged)) &
+acknowledged=$((acknowledged + 1))
+limit=600 insert 0 $acknowledged &
 waiting=$!
 eventually has_sessions 1 "state LIKE 'Waiting for semi-sync ACK%'"
 reports "$primary" weakened=gtid_binlog_state # the jump of the position queues behind the commit, and locks the log
