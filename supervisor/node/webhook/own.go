@@ -13,11 +13,13 @@ import (
 )
 
 // ownOutboxes holds this node's reports of a missing leader. They are sent even if the file cannot be read or written,
-// because a failing disk may be the reason for the report.
+// because a failing or hung disk may be the reason for the report.
 type ownOutboxes struct {
-	file  string
-	log   *slog.Logger
-	byUID map[string]state.Outbox
+	write func(content []byte) error
+	// unsaved holds the newest state that save has not taken yet.
+	unsaved chan map[string]state.Outbox
+	log     *slog.Logger
+	byUID   map[string]state.Outbox
 }
 
 func loadOwnOutboxes(file string, log *slog.Logger) *ownOutboxes {
@@ -30,7 +32,8 @@ func loadOwnOutboxes(file string, log *slog.Logger) *ownOutboxes {
 		log.Warn("failed to read this node's earlier reports of a missing leader, which will not be resolved", "err", err)
 	}
 
-	o := &ownOutboxes{file: file, log: log, byUID: map[string]state.Outbox{}}
+	o := &ownOutboxes{log: log, unsaved: make(chan map[string]state.Outbox, 1), byUID: map[string]state.Outbox{}}
+	o.write = func(content []byte) error { return durable.WriteFile(file, content, 0o600) }
 	maps.Copy(o.byUID, stored)
 	return o
 }
@@ -43,11 +46,22 @@ func (o *ownOutboxes) set(uid string, next state.Outbox, webhooks []*state.Webho
 	o.byUID[uid] = next
 	maps.DeleteFunc(o.byUID, func(uid string, _ state.Outbox) bool { return !hasUID(webhooks, uid) })
 
-	content, err := json.Marshal(o.byUID)
-	if err == nil {
-		err = durable.WriteFile(o.file, content, 0o600)
+	select {
+	case <-o.unsaved:
+	default:
 	}
-	if err != nil {
-		o.log.Warn("failed to save this node's report of a missing leader", "err", err)
+	o.unsaved <- maps.Clone(o.byUID)
+}
+
+// save writes the file after each change, until unsaved is closed.
+func (o *ownOutboxes) save() {
+	for outboxes := range o.unsaved {
+		content, err := json.Marshal(outboxes)
+		if err == nil {
+			err = o.write(content)
+		}
+		if err != nil {
+			o.log.Warn("failed to save this node's report of a missing leader", "err", err)
+		}
 	}
 }

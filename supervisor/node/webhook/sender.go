@@ -3,6 +3,7 @@
 //
 // Goroutines, all awaited by Sender.Run:
 //   - Run itself looks at the cluster in rounds, and owns all state. It never waits for a receiver.
+//   - One writes that file, so that a hung disk delays no message.
 //   - Each request has one, which ends within requestTimeout. A webhook has at most one message and one heartbeat under way.
 package webhook
 
@@ -84,9 +85,12 @@ func NewSender(o Options) *Sender {
 	return &Sender{Options: o, own: loadOwnOutboxes(o.File, o.Logger), leaderChannels: map[string]*channel{}, ownChannels: map[string]*channel{}}
 }
 
-// Run works until ctx ends.
+// Run works until ctx ends. It may be called only once.
 func (s *Sender) Run(ctx context.Context) error {
 	defer s.requests.Wait()
+	s.requests.Go(s.own.save)
+	defer close(s.own.unsaved)
+
 	for {
 		changed, leaderChanged := s.Store.Changed(), s.Store.LeaderChanged()
 		var next <-chan time.Time // stays nil while there is no webhook
