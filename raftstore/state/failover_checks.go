@@ -22,7 +22,7 @@ type Checks struct {
 	Stalled   string `json:"stalled,omitempty"`
 }
 
-// stalledAfter is how long a peer has made no progress when a member first reports it as stalled.
+// stalledAfter is how long a peer or a part has at least made no progress when a member first reports that.
 const stalledAfter = 5 * time.Second
 
 // FullVolume returns the parts of Full.
@@ -68,6 +68,9 @@ func (t CheckTimes) next(before, after Checks, now time.Time) CheckTimes {
 		t.Fault = time.Time{}
 	} else if !before.hasFault() {
 		t.Fault = now
+		if after.Hangs != "" {
+			t.Fault = now.Add(-stalledAfter)
+		}
 	}
 
 	if (before.hasFault() && !after.hasFault()) || (before.lacksRoom() && !after.lacksRoom()) {

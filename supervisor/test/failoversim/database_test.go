@@ -58,6 +58,7 @@ type database struct {
 	failsProbe, failsCommands bool
 	// hangs concerns the whole server. The commands run without a manager that hangs, but test no peer then.
 	hangs, senderHangs, receiverHangs, managerHangs bool
+	progressedAt                                    time.Time
 }
 
 func (db *database) applied() int {

@@ -32,14 +32,17 @@ func (h *host) commits() bool {
 	return db != nil && !db.hangs && !h.frozen && !h.full
 }
 
-// checks returns what the status command finds out without its own server. A real one reports a stall after five seconds.
+// checks returns what the status command finds out without its own server. It finds a stalled peer sooner than a real one.
 func (w *world) checks(h *host, db *database, p reconcile.Part) (c state.Checks) {
 	c.Low = h.low
 	if h.full && w.bug != ignoreSpace {
 		c.Full = "data:blocks"
 	}
+	if !h.frozen && !db.receiverHangs {
+		db.progressedAt = w.now
+	}
 	switch {
-	case w.bug == hideHangs:
+	case w.bug == hideHangs, w.now.Sub(db.progressedAt) < 5*time.Second:
 	case h.frozen:
 		c.Hangs = "disk"
 	case db.receiverHangs:
