@@ -171,7 +171,7 @@ func TestWithoutLeader(t *testing.T) {
 	s := serveCluster(t, n).enter()
 	for _, path := range []string{"", "set?name=web&ask=restart", "member?name=web-0", "node?name=node-1"} {
 		page := s.get(path)
-		check(t, page, "no leader")
+		check(t, page, "node-1 has no contact with a leader")
 		if strings.Contains(page, `class="ask"`) || strings.Contains(page, `class="go"`) {
 			t.Errorf("%q offers an action", path)
 		}
