@@ -183,7 +183,7 @@ func goneAndBack(p tab, n *servertest.Node) {
 	p.holds("stream.readyState === EventSource.CLOSED")
 	loseLeader(n)
 	p.holds("delete document.hidden && document.dispatchEvent(new Event('visibilitychange'))")
-	p.shows("#why", "no leader")
+	p.shows("#why", "has no contact with a leader")
 	p.holds("!document.querySelector('.ask')")
 
 	p.site.stop()
