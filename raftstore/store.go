@@ -219,11 +219,16 @@ func Open(o Options) (*Store, error) {
 // HasState reports whether this node has ever been part of a cluster: it has a term, a log or a snapshot. Only a node
 // without state may be bootstrapped.
 func (s *Store) HasState() bool {
-	if !s.running() {
-		return s.hadRaft
-	}
-	ok, err := raft.HasExistingState(s.entries(), unfinishedBootstrap{s.stableDB, s.entries()}, s.snaps)
+	ok, err := s.CheckState()
 	return ok || err != nil
+}
+
+// CheckState is HasState, but fails if the store cannot be read, as after Run has closed it. HasState is true then.
+func (s *Store) CheckState() (bool, error) {
+	if !s.running() {
+		return s.hadRaft, nil
+	}
+	return raft.HasExistingState(s.entries(), unfinishedBootstrap{s.stableDB, s.entries()}, s.snaps)
 }
 
 // Run participates in Raft until ctx ends, then closes the files. It returns nil after a clean shutdown, and ErrCopied

@@ -99,7 +99,11 @@ func (f *formation) form(ctx context.Context) error {
 
 // step performs the next step. done means that this node has Raft state and that node.json records this.
 func (f *formation) step(ctx context.Context) (done bool, waits string, err error) {
-	if f.store.HasState() {
+	hasState, err := f.store.CheckState()
+	if err != nil { // a node that is recorded as a member cannot start with an empty store
+		return false, "", err
+	}
+	if hasState {
 		if !f.id.Member {
 			f.id.Member = true
 			if err := f.id.Save(); err != nil {
