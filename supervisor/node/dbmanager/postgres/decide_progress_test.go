@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"supd/supervisor/node/dbmanager/manager"
 )
 
 func TestOnlyANewReplyCountsAReplica(t *testing.T) {
@@ -32,4 +34,10 @@ func TestAReplayHangsOnlyIfItIgnoresNewWAL(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
+}
+
+func TestAPrimaryCountsEachReplicaThatReplies(t *testing.T) {
+	t.Parallel()
+	seen := parsePrimary(row{"position": "9", "free": "50", "replies": "a@1 b@1"}, manager.Refusal{})
+	expect(t, "two replicas", decidePrimary(seen, nil, new(serverState), boot).report.String(), "role=primary position=9 replicas=2")
 }
