@@ -16,7 +16,7 @@ func (x assessor) whyKept(after time.Duration) string {
 	switch {
 	case x.primary == nil:
 		return x.whyRecoveryIsAwaited(x.view.Member(x.set.Meta.Namespace, x.set.Meta.Name, x.replication.Last), after)
-	case x.confirmed(x.primary) && x.primary.Report().Checks.Full != "":
+	case x.confirmed(x.primary) && x.primary.IsFull():
 		return cmp.Or(x.whyNoneHasRoom(), x.whyFaultIsShared(), x.whySuccessorCannotCommit())
 	case x.confirmed(x.primary) && x.whyAllAreFull() != "": // a full disk may have crashed it, and it then reports no checks
 		return x.whyAllAreFull()
@@ -102,9 +102,8 @@ func (x assessor) whyNoneHasRoom() string {
 // whyAllAreFull objects if no replica could store a new row.
 func (x assessor) whyAllAreFull() string {
 	replicas := x.view.replicasOf(x.set)
-	isFull := func(m *Member) bool { return m.Report().Checks.Full != "" }
-	hasSpace := func(m *Member) bool { return m.Report().HasStatus && !isFull(m) }
-	if !slices.ContainsFunc(replicas, isFull) || slices.ContainsFunc(replicas, hasSpace) {
+	hasSpace := func(m *Member) bool { return m.Report().HasStatus && !m.IsFull() }
+	if !slices.ContainsFunc(replicas, (*Member).IsFull) || slices.ContainsFunc(replicas, hasSpace) {
 		return ""
 	}
 	return "no replica has space left on its disk"

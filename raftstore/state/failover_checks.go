@@ -87,3 +87,6 @@ func (t CheckTimes) next(before, after Checks, now time.Time) CheckTimes {
 
 // LacksRoom reports whether one of m's volumes is full or nearly so.
 func (m *Member) LacksRoom() bool { return m.Report().Checks.lacksRoom() }
+
+// IsFull reports whether one of m's volumes can store nothing more.
+func (m *Member) IsFull() bool { return m.Report().Checks.Full != "" }

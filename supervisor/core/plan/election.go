@@ -226,9 +226,22 @@ func (p *planner) betterIsApplying(w *setPlan, r *state.Replication, winner *sta
 	}
 	candidates, _ := p.view.Candidates(w.set)
 	return slices.ContainsFunc(candidates, func(m *state.Member) bool {
-		isBetter := (winner.LacksSlots() && !m.LacksSlots()) || (winner.LacksRoom() && !m.LacksRoom())
-		return isBetter && !slices.Contains(winners, m)
+		for _, lacks := range handicaps(r) {
+			if lacks(m) != lacks(winner) {
+				return lacks(winner) && !slices.Contains(winners, m)
+			}
+		}
+		return false
 	})
+}
+
+// handicaps returns what a successor may lack, the worst first. A lost slot cannot be repaired, so it outweighs a disk that is
+// merely low on space.
+func handicaps(r *state.Replication) []func(*state.Member) bool {
+	if r.Cause == state.PrimaryStopped { // the switchover was allowed because a replica has all slots
+		return []func(*state.Member) bool{(*state.Member).LacksSlots, (*state.Member).LacksRoom}
+	}
+	return []func(*state.Member) bool{(*state.Member).IsFull, (*state.Member).LacksSlots, (*state.Member).LacksRoom}
 }
 
 // startLimit is how long a cold start waits for the last primary while none of its processes is starting up.
@@ -287,8 +300,8 @@ func (p *planner) promote(w *setPlan, m *state.Member) {
 }
 
 // bestWinner chooses among the winners, which all have the same data. It returns nil if all are stopping or unreachable.
-// It prefers the requested member, then one that passes its probes, then one with free space, then one that has all
-// replication slots, then one that is not about to be stopped, then the lowest ordinal.
+// It prefers the requested member, then one that passes its probes, then one without handicaps, then one
+// that is not about to be stopped, then the lowest ordinal.
 func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.Member) *state.Member {
 	fit := xslices.Filter(winners, func(m *state.Member) bool { return m.Desired == state.DesiredRun && p.nodeReady(m) })
 	if len(fit) == 0 {
@@ -302,9 +315,9 @@ func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.
 	willRestart := func(m *state.Member) bool { return w.set.NeedsRestart(m) || m.Move != nil }
 
 	// Each preference applies only if it leaves a member to promote.
-	for _, avoid := range []func(*state.Member) bool{
-		notRequested, (*state.Member).FailsProbe, (*state.Member).LacksRoom, (*state.Member).LacksSlots, willStayDown, willRestart,
-	} {
+	preferences := []func(*state.Member) bool{notRequested, (*state.Member).FailsProbe}
+	preferences = append(preferences, handicaps(r)...)
+	for _, avoid := range append(preferences, willStayDown, willRestart) {
 		if xslices.Count(fit, avoid) < len(fit) {
 			fit = slices.DeleteFunc(fit, avoid)
 		}

@@ -85,3 +85,21 @@ func TestMissingSlotsDoNotPreventAFailover(t *testing.T) {
 	w.powerOff(w.hostOf(0))
 	w.wantSuccessor(t, 1)
 }
+
+func TestSlotsOutweighADiskThatIsLowOnSpace(t *testing.T) {
+	t.Parallel()
+	for name, endTerm := range map[string]func(*testing.T, *world){
+		"drain":    func(t *testing.T, w *world) { t.Helper(); w.must(t, &state.DrainNode{Name: w.hostOf(0).name}) },
+		"failover": func(_ *testing.T, w *world) { w.powerOff(w.hostOf(0)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := lackingSlots(t, 1)
+			w.hostOf(2).low = true
+			w.wait(t, 3*time.Second)
+
+			endTerm(t, w)
+			w.wantSuccessor(t, 2)
+		})
+	}
+}
