@@ -61,7 +61,20 @@ func (p *parser) secretDocument(n *node) {
 	case !p.options.Secrets:
 		p.warnf(at, "Secret %s is skipped by this command. To store it, use supctl apply. To manage it, use supctl secret", name.name)
 	default:
+		p.secretAnnotations(s, n.get("metadata").get("annotations"))
 		p.defs = append(p.defs, Definition{Object: s, File: p.file, Line: n.line, positions: positions{}})
+	}
+}
+
+// secretAnnotations gives a Secret those of its annotations that are safe to print and to store unencrypted.
+func (p *parser) secretAnnotations(s *spec.Secret, n *node) {
+	s.Metadata.Annotations = map[string]string{}
+	for _, e := range keysOf(n) {
+		p.work.Spend(nodeWork)
+		s.Metadata.Annotations[e.key] = e.val.word()
+	}
+	for _, text := range s.DropUnfitAnnotations() {
+		p.warnf(n, "%s", text)
 	}
 }
 

@@ -131,7 +131,7 @@ func (t *tx) restoreSet(s *View, old *Set) {
 			return
 		}
 
-		sameMeta := same(now.Meta.Labels, old.Meta.Labels) && same(now.Meta.Annotations, old.Meta.Annotations)
+		sameMeta := sameMetadata(now.Meta, old.Meta)
 		if !now.Deleting && now.Revision == old.Revision && same(now.Spec, old.Spec) && sameMeta {
 			return
 		}
@@ -331,7 +331,7 @@ func (t *tx) restoreServices(s *View) {
 	var restored []*Service
 	for old := range s.Services("") {
 		now := t.Service(old.Meta.Namespace, old.Meta.Name)
-		if now != nil && same(now.Spec, old.Spec) && same(now.Meta.Labels, old.Meta.Labels) {
+		if now != nil && same(now.Spec, old.Spec) && sameMetadata(now.Meta, old.Meta) {
 			continue
 		}
 		next := *old
@@ -354,7 +354,7 @@ func (t *tx) restoreServices(s *View) {
 
 	for old := range s.Programs("") {
 		now := t.Program(old.Meta.Namespace, old.Meta.Name)
-		if now != nil && same(now.Spec, old.Spec) && same(now.Meta.Labels, old.Meta.Labels) {
+		if now != nil && same(now.Spec, old.Spec) && sameMetadata(now.Meta, old.Meta) {
 			continue
 		}
 		next := *old

@@ -291,6 +291,9 @@ var addedFields = []addedField{
 	{"SetReplication exclude", required},
 	{"StartElection why", droppable},
 	{"Report members.seen.replication.checks", droppable},
+	{"PutService annotations", droppable},
+	{"PutProgram annotations", droppable},
+	{"PutSecret annotations", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

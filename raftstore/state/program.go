@@ -8,13 +8,14 @@ import (
 
 // PutProgram creates or changes a Program. Sets that use it pick up the change when they are applied again.
 type PutProgram struct {
-	Namespace string            `json:"namespace"`
-	Name      string            `json:"name"`
-	UID       string            `json:"uid"`
-	Labels    map[string]string `json:"labels,omitempty"`
-	Spec      spec.ProgramSpec  `json:"spec"`
-	Limited   bool              `json:"limited,omitempty"` // see Program.Limited
-	IfVersion uint64            `json:"ifVersion,omitempty"`
+	Namespace   string            `json:"namespace"`
+	Name        string            `json:"name"`
+	UID         string            `json:"uid"`
+	Labels      map[string]string `json:"labels,omitempty"`
+	Annotations map[string]string `json:"annotations,omitempty"`
+	Spec        spec.ProgramSpec  `json:"spec"`
+	Limited     bool              `json:"limited,omitempty"` // see Program.Limited
+	IfVersion   uint64            `json:"ifVersion,omitempty"`
 	// IfAbsent refuses the entry if the object exists.
 	IfAbsent bool `json:"ifAbsent,omitempty"`
 }
@@ -30,12 +31,15 @@ func (c *PutProgram) apply(t *tx) *spec.Error {
 	}
 
 	now := t.now
-	p := &Program{Meta: spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, CreatedAt: &now, Labels: c.Labels}, Spec: c.Spec}
+	p := &Program{
+		Meta: spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, CreatedAt: &now, Labels: c.Labels, Annotations: c.Annotations},
+		Spec: c.Spec,
+	}
 	if old != nil {
 		if err := checkVersion("program", c.Name, c.IfVersion, old.Meta.ResourceVersion); err != nil {
 			return err
 		}
-		if same(old.Spec, c.Spec) && same(old.Meta.Labels, c.Labels) {
+		if same(old.Spec, c.Spec) && sameMetadata(old.Meta, p.Meta) {
 			return nil
 		}
 		p.Meta.UID = old.Meta.UID

@@ -223,11 +223,11 @@ func definitionBytes(record any) int64 {
 		rest.Scratch = nil
 		parts = []any{x.Meta.Labels, x.Meta.Annotations, &rest}
 	case *Service:
-		parts = []any{x.Meta.Labels, &x.Spec}
+		parts = []any{x.Meta.Labels, x.Meta.Annotations, &x.Spec}
 	case *Program:
-		parts = []any{x.Meta.Labels, &x.Spec}
+		parts = []any{x.Meta.Labels, x.Meta.Annotations, &x.Spec}
 	case *Secret:
-		parts = []any{x.Values}
+		parts = []any{x.Meta.Annotations, x.Values}
 	case *Revision:
 		parts = []any{&x.Template, x.Source}
 	}

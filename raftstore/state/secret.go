@@ -133,9 +133,10 @@ func (v *View) RequiredSecretKeys(ns, name string) map[string]string {
 
 // PutSecret creates a secret or replaces all its values. It affects only the members that reload a changed value.
 type PutSecret struct {
-	Namespace string `json:"namespace"`
-	Name      string `json:"name"`
-	UID       string `json:"uid"`
+	Namespace   string            `json:"namespace"`
+	Name        string            `json:"name"`
+	UID         string            `json:"uid"`
+	Annotations map[string]string `json:"annotations,omitempty"`
 	// Sealed holds the encrypted values by key.
 	Sealed    map[string]string `json:"sealed"`
 	IfVersion uint64            `json:"ifVersion,omitempty"`
@@ -149,7 +150,7 @@ func (c *PutSecret) traits() Traits {
 func (c *PutSecret) apply(t *tx) *spec.Error {
 	now := t.now
 	next := &Secret{
-		Meta:   spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, ResourceVersion: t.Index, CreatedAt: &now},
+		Meta:   spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, ResourceVersion: t.Index, CreatedAt: &now, Annotations: c.Annotations},
 		Values: map[string]SecretValue{},
 	}
 
@@ -181,7 +182,7 @@ func (c *PutSecret) apply(t *tx) *spec.Error {
 	if err := t.checkKeysUnused(c.Namespace, c.Name, removed); err != nil {
 		return err
 	}
-	if len(changed)+len(removed) == 0 && !t.created {
+	if len(changed)+len(removed) == 0 && !t.created && sameMetadata(old.Meta, next.Meta) {
 		return nil
 	}
 

@@ -8,12 +8,13 @@ import (
 
 // PutService creates or changes a service.
 type PutService struct {
-	Namespace string            `json:"namespace"`
-	Name      string            `json:"name"`
-	UID       string            `json:"uid"`
-	Labels    map[string]string `json:"labels,omitempty"`
-	Spec      spec.ServiceSpec  `json:"spec"`
-	IfVersion uint64            `json:"ifVersion,omitempty"`
+	Namespace   string            `json:"namespace"`
+	Name        string            `json:"name"`
+	UID         string            `json:"uid"`
+	Labels      map[string]string `json:"labels,omitempty"`
+	Annotations map[string]string `json:"annotations,omitempty"`
+	Spec        spec.ServiceSpec  `json:"spec"`
+	IfVersion   uint64            `json:"ifVersion,omitempty"`
 	// IfAbsent refuses the entry if the object exists.
 	IfAbsent bool `json:"ifAbsent,omitempty"`
 	// MayOpen sets Service.MayOpen of a new service.
@@ -32,14 +33,14 @@ func (c *PutService) apply(t *tx) *spec.Error {
 
 	now := t.now
 	s := &Service{
-		Meta: spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, CreatedAt: &now, Labels: c.Labels},
+		Meta: spec.Meta{Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: 1, CreatedAt: &now, Labels: c.Labels, Annotations: c.Annotations},
 		Spec: c.Spec, MayOpen: c.MayOpen || c.Spec.Forwards(),
 	}
 	if old != nil {
 		if err := checkVersion("service", c.Name, c.IfVersion, old.Meta.ResourceVersion); err != nil {
 			return err
 		}
-		sameDefinition := same(old.Spec, c.Spec) && same(old.Meta.Labels, c.Labels)
+		sameDefinition := same(old.Spec, c.Spec) && sameMetadata(old.Meta, s.Meta)
 		if !old.Auto && sameDefinition && !old.FailedToOpen() {
 			return nil
 		}
@@ -69,6 +70,11 @@ func (c *PutService) apply(t *tx) *spec.Error {
 
 // FailedToOpen reports whether a restore or an undelete could not give the service its address or node ports.
 func (s *Service) FailedToOpen() bool { return s.Open == nil && s.Spec.Forwards() }
+
+// sameMetadata compares the parts of the metadata that users write.
+func sameMetadata(a, b spec.Meta) bool {
+	return same(a.Labels, b.Labels) && same(a.Annotations, b.Annotations)
+}
 
 func createdReason(created bool) string {
 	if created {

@@ -63,7 +63,7 @@ func (s *Server) commandOf(r *http.Request, v *state.View, p *put) (state.Comman
 	}
 	if in := p.Program; in != nil {
 		err := check(in.APIVersion, in.Kind, func() []spec.Problem { spec.DefaultProgram(in); return spec.ValidateProgram(in) })
-		return &state.PutProgram{Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Spec: in.Spec}, err
+		return &state.PutProgram{Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Annotations: m.Annotations, Spec: in.Spec}, err
 	}
 	if in := p.Webhook; in != nil {
 		err := check(in.APIVersion, in.Kind, func() []spec.Problem { spec.DefaultWebhook(in); return spec.ValidateWebhook(in) })

@@ -43,7 +43,7 @@ func (s *Server) serviceCommand(r *http.Request, v *state.View, p *put) (state.C
 	// later supctl open one by applying the same manifest.
 	clientForwards := clientLevel(r).Supports(state.ServiceForwarding)
 	asked := &state.PutService{
-		Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Spec: in.Spec,
+		Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Annotations: closed.WithoutRecord(m.Annotations), Spec: in.Spec,
 		MayOpen: v.Supports(state.ServiceForwarding) && clientForwards,
 	}
 	if old := v.Service(m.Namespace, m.Name); !clientForwards && old != nil && old.Open != nil && closed.Matches(old.Spec, in.Spec) {

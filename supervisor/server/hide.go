@@ -15,16 +15,14 @@ func withoutEnvValues(value any) any {
 	switch o := value.(type) {
 	case spec.StatefulSet:
 		o.Spec.Init, o.Spec.Processes = hideInSteps(o.Spec.Init), hideInProcesses(o.Spec.Processes)
-		if o.Metadata.Annotations[lastApplied] != "" {
-			o.Metadata.Annotations = maps.Clone(o.Metadata.Annotations)
-			o.Metadata.Annotations[lastApplied] = spec.HiddenValue
-		}
+		o.Metadata = hideManifest(o.Metadata)
 		return o
 	case spec.Revision:
 		o.Template.Init, o.Template.Processes = hideInSteps(o.Template.Init), hideInProcesses(o.Template.Processes)
 		return o
 	case spec.Program:
 		o.Spec.Init, o.Spec.Env = hideInSteps(o.Spec.Init), hideValues(o.Spec.Env)
+		o.Metadata = hideManifest(o.Metadata)
 		if o.Spec.Replication != nil {
 			o.Spec.Replication = new(*o.Spec.Replication)
 			o.Spec.Replication.Env = hideValues(o.Spec.Replication.Env)
@@ -32,6 +30,14 @@ func withoutEnvValues(value any) any {
 		return o
 	}
 	return value
+}
+
+func hideManifest(m spec.Meta) spec.Meta {
+	if m.Annotations[lastApplied] != "" {
+		m.Annotations = maps.Clone(m.Annotations)
+		m.Annotations[lastApplied] = spec.HiddenValue
+	}
+	return m
 }
 
 func hideInSteps(steps []spec.InitStep) []spec.InitStep {

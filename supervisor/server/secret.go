@@ -87,7 +87,7 @@ func (s *Server) changedSecret(r *http.Request, in api.SecretChange, version uin
 		version = old.Meta.ResourceVersion
 	}
 
-	next := &spec.Secret{Metadata: spec.Meta{Namespace: ns, Name: name}, Data: map[string][]byte{}}
+	next := &spec.Secret{Metadata: spec.Meta{Namespace: ns, Name: name, Annotations: old.Meta.Annotations}, Data: map[string][]byte{}}
 	p := newPut(client.ApplyItem{Secret: next, IfVersion: &version}, nil)
 	kept := maps.Clone(old.Values)
 	for _, key := range in.Remove {
@@ -123,6 +123,9 @@ func (s *Server) secretCommand(r *http.Request, v *state.View, p *put) (state.Co
 	if err := refuseProblems(p, "secret "+m.Name, spec.ValidateSecret(in)); err != nil {
 		return nil, err
 	}
+
+	warn(p, in.DropUnfitAnnotations()...)
+	cmd.Annotations = m.Annotations
 
 	if webhooks := v.WebhooksWithSecret(m.Namespace, m.Name); len(webhooks) > 0 && authorOf(r) != policy.Admin {
 		return nil, forbidden("cannot change secret %s: it holds the destination of webhook %s, which only a cluster admin can change", m.Name, webhooks[0])

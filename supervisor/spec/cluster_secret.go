@@ -23,7 +23,7 @@ const (
 type Secret struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
-	// Metadata has no labels or annotations.
+	// Metadata has no labels. Its annotations are not encrypted.
 	Metadata Meta `json:"metadata"`
 	// Data holds the values by key. It is set only in requests.
 	Data map[string][]byte `json:"data,omitempty"`
@@ -74,8 +74,8 @@ func ValidateSecret(s *Secret) []Problem {
 	if s.Metadata.Name != CASecret {
 		v.err("metadata.name", CheckSecretName(s.Metadata.Name))
 	}
-	if len(s.Metadata.Labels)+len(s.Metadata.Annotations) > 0 {
-		v.bad("metadata", "a secret cannot have labels or annotations")
+	if len(s.Metadata.Labels) > 0 {
+		v.bad("metadata", "a secret cannot have labels")
 	}
 	if slices.ContainsFunc(slices.Collect(maps.Keys(s.Data)), func(key string) bool { return !IsDataKey(key) }) {
 		v.bad("data", "a key is invalid (use letters, digits, '-', '_' and '.', and do not start with '..')")

@@ -70,6 +70,16 @@ func Record(s *spec.Service, ports []spec.Port) error {
 	return nil
 }
 
+// WithoutRecord returns the annotations to store. PortsAnnotation would be outdated as soon as a user edits the ports.
+func WithoutRecord(annotations map[string]string) map[string]string {
+	kept := maps.Clone(annotations)
+	delete(kept, PortsAnnotation)
+	if len(kept) == 0 {
+		return nil
+	}
+	return kept
+}
+
 // membersPorts returns the distinct ports that clients use if they connect directly to the members.
 func membersPorts(forwarded []spec.Port) (ports []spec.Port) {
 	seen := map[spec.Port]bool{}

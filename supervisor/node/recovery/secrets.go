@@ -35,7 +35,7 @@ func decryptSecrets(v *state.View, pkiDir string) ([]spec.Secret, error) {
 
 	out := []spec.Secret{}
 	for s := range v.Secrets("") {
-		m := spec.Meta{Namespace: s.Meta.Namespace, Name: s.Meta.Name}
+		m := spec.Meta{Namespace: s.Meta.Namespace, Name: s.Meta.Name, Annotations: s.Meta.Annotations}
 		data := map[string][]byte{}
 		for key, value := range s.Values {
 			if data[key], err = keys.Unseal(state.SecretLabel(m.Namespace, m.Name, key), value.Sealed); err != nil {
