@@ -46,7 +46,8 @@ func (s *Server) serviceCommand(r *http.Request, v *state.View, p *put) (state.C
 		Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Annotations: closed.WithoutRecord(m.Annotations), Spec: in.Spec,
 		MayOpen: v.Supports(state.ServiceForwarding) && clientForwards,
 	}
-	if old := v.Service(m.Namespace, m.Name); !clientForwards && old != nil && old.Open != nil && closed.Matches(old.Spec, in.Spec) {
+	isSurelyOlder := !clientForwards && !fromEarlierClient(r)
+	if old := v.Service(m.Namespace, m.Name); isSurelyOlder && old != nil && old.Open != nil && closed.Matches(old.Spec, in.Spec) {
 		warn(p, "service "+m.Name+" keeps its address and node ports, because this client cannot specify them. To change them, upgrade supctl")
 		asked.Spec = old.Spec
 		return asked, nil

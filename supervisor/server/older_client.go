@@ -40,7 +40,11 @@ func clientLevel(r *http.Request) state.Level {
 	}
 }
 
-// refuseDroppedFields refuses a definition that lacks fields of the stored object which its client does not know.
+// refusedOnAGuess are the fields of a set that release 51a01025 already kept from a client with Go's default User-Agent.
+var refusedOnAGuess = []string{"spec.archive", "spec.restore", "spec.processes.backups", "spec.failover", "spec.tls", "spec.imagePullSecrets"}
+
+// refuseDroppedFields refuses a definition that lacks fields of the stored object which its client does not know. Any Go
+// program may look like an old client, so such a request mostly gets a warning instead.
 func (p *put) refuseDroppedFields(r *http.Request, v *state.View, cmd state.Command) error {
 	unknown, err := unknownToClient(r, cmd)
 	if err != nil || len(unknown) == 0 {
@@ -54,6 +58,13 @@ func (p *put) refuseDroppedFields(r *http.Request, v *state.View, cmd state.Comm
 	lost, err := state.LostFields(asWritten(stored), asWritten(cmd), unknown)
 	if err != nil || len(lost) == 0 {
 		return err
+	}
+
+	wasAlwaysRefused := p.StatefulSet != nil && slices.ContainsFunc(lost, func(path string) bool { return slices.Contains(refusedOnAGuess, path) })
+	if fromEarlierClient(r) && !wasAlwaysRefused {
+		warn(p, "this definition removes "+human.List(lost)+" from "+p.kind.word+" "+p.meta.Name+". "+
+			"If that is unintended, the client is too old to keep it. Upgrade supctl or the Go client, and apply the definition again")
+		return nil
 	}
 	return refused("ClientTooOld", "cannot update %s %s: it has %s, which this client does not support and would remove. "+
 		"Upgrade supctl or the Go client", p.kind.word, p.meta.Name, human.List(lost))

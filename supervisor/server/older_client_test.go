@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -133,7 +134,10 @@ func plainObject(kind, name string) (client.ApplyItem, state.Command) {
 	return client.ApplyItem{StatefulSet: set}, &state.PutSet{Namespace: m.Namespace, Name: name, UID: name, Spec: set.Spec.Clone(), Template: template}
 }
 
-func TestNoReleasedClientRemovesAFieldThatItDoesNotKnow(t *testing.T) {
+// refusedBy040 matches the fields that 51a01025 did not let a client with Go's default User-Agent remove.
+var refusedBy040 = regexp.MustCompile(`^StatefulSet spec\.(archive|restore|processes\.backups|failover|tls|imagePullSecrets)$`)
+
+func TestNoReleasedClientSilentlyRemovesAFieldThatItDoesNotKnow(t *testing.T) {
 	t.Parallel()
 	// The server keeps the image mode and the digests, and only the ports of a service can have the other two fields.
 	cannotBeLost := func(kind, path string) bool {
@@ -169,8 +173,12 @@ func TestNoReleasedClientRemovesAFieldThatItDoesNotKnow(t *testing.T) {
 				}
 				n.Do(cmd)
 
-				if _, got := old.send(t, hs.URL, "?dryRun=1", item); !strings.Contains(got, "ClientTooOld") || !strings.Contains(got, path) {
-					t.Errorf("%s removes %s: got %s, want a refusal that names the field", old.commit, field, got)
+				want := "ClientTooOld"
+				if strings.HasPrefix(old.agent, "Go-http-client/") && !refusedBy040.MatchString(field) {
+					want = "this definition removes"
+				}
+				if _, got := old.send(t, hs.URL, "?dryRun=1", item); !strings.Contains(got, want) || !strings.Contains(got, path) {
+					t.Errorf("%s removes %s: got %s, want %q and the field's name", old.commit, field, got, want)
 				}
 				if _, got := current.send(t, hs.URL, "?dryRun=1", item); strings.Contains(got, "ClientTooOld") {
 					t.Errorf("this version removes %s: got %s. A client with new fields needs a new client.UserAgent", field, got)
@@ -214,6 +222,12 @@ func TestAnOlderClientLeavesTheServiceOfAManifestOpen(t *testing.T) {
 		open := g.n.View().Service("shop", "front")
 
 		service := &spec.Service{Metadata: spec.Meta{Namespace: "shop", Name: "front"}, Spec: closedFront()}
+		if strings.HasPrefix(old.agent, "Go-http-client/") { // any Go program may mean to close it
+			if status, got := old.send(t, hs.URL, "", client.ApplyItem{Service: service}); status != http.StatusOK || !strings.Contains(got, "this definition removes") {
+				t.Errorf("%s closes the service: got %d %s, want a success with a warning", old.commit, status, got)
+			}
+			continue
+		}
 		if status, got := old.send(t, hs.URL, "", client.ApplyItem{Service: service}); status != http.StatusOK || !strings.Contains(got, "keeps its address") {
 			t.Errorf("%s applies the same manifest: got %d %s, want a warning", old.commit, status, got)
 		}
