@@ -42,7 +42,7 @@ func TestAnInitStepIsLoggedOnce(t *testing.T) {
 			defer w.running(nil)()
 			w.start(0)
 			settle(500 * time.Millisecond)
-			w.wantReason(0, spec.ReasonInitFailed, "exited with status 1: FATAL: disk full")
+			w.wantReason(0, spec.ReasonInitFailed, "exited with status 1. Output: FATAL: disk full")
 			b, err := os.ReadFile(keeper.LogPath(w.dir+"/logs/default/web-0", "init-restore"))
 			if err != nil || strings.Count(string(b), "FATAL") != 1 || strings.HasPrefix(string(b), "1\n") == older {
 				t.Errorf("with older=%v: got log %q (error %v), want the output exactly once", older, b, err)
@@ -90,7 +90,7 @@ func TestInitSteps(t *testing.T) {
 		w.start(0)
 		settle(500 * time.Millisecond)
 		w.want(0, spec.MemberFailed, false)
-		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with status 4: no luck")
+		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with status 4. Output: no luck")
 		if got := startsOf(w.keeper.did()); len(got) != 0 {
 			t.Fatalf("got starts %v, want none before the init steps have succeeded", got)
 		}
@@ -170,7 +170,7 @@ func TestInitStepAfterAFailedOne(t *testing.T) {
 		w.start(0)
 		settle(30 * time.Second)
 		w.want(0, spec.MemberFailed, false)
-		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with status 4: no luck") // while the step runs again
+		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with status 4. Output: no luck") // while the step runs again
 		settle(time.Minute)
 		w.want(0, spec.MemberStarting, false)
 		w.wantReason(0, "Init", "running init step warm (2 of 2)")
@@ -178,7 +178,7 @@ func TestInitStepAfterAFailedOne(t *testing.T) {
 		w.want(0, spec.MemberFailed, false)
 		w.said()
 		settle(30 * time.Second)
-		w.wantReason(0, spec.ReasonInitFailed, "init step warm exited with status 5: cold") // while create runs again
+		w.wantReason(0, spec.ReasonInitFailed, "init step warm exited with status 5. Output: cold") // while create runs again
 		if got := w.said(); len(got) > 0 {
 			t.Errorf("the same failure was reported again: %+v", got)
 		}

@@ -197,7 +197,7 @@ func TestNewProbesMustPassToBeSteady(t *testing.T) {
 			if got := w.want(0, spec.MemberRunning, true); got.Seen.Steady || !got.Trying {
 				t.Fatalf("the member is steady although a probe fails: %+v", got.Seen)
 			}
-			w.wantReason(0, spec.ReasonProbesUntried, "of process main have not passed yet: liveness: probe exited with status 1: no such page")
+			w.wantReason(0, spec.ReasonProbesUntried, "of process main have not passed yet: liveness: probe exited with status 1. Output: no such page")
 		}
 		tries()
 		end()

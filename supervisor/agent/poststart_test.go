@@ -139,14 +139,14 @@ func TestPostStartThatFailsRestarts(t *testing.T) {
 		}
 		settle(5 * time.Second)
 		w.want(0, spec.MemberStarting, false)
-		w.wantReason(0, spec.ReasonPostStartFailed, "hook postStart exited with status 3: no way")
+		w.wantReason(0, spec.ReasonPostStartFailed, "hook postStart exited with status 3. Output: no way")
 		if n := runsOf(w.keeper.did(), "restart default/web-0 main"); n > 20 {
 			t.Errorf("got %d restarts in ten minutes, want a backoff of up to a minute", n)
 		}
 		fails.Store(false)
 		settle(2 * time.Minute)
 		w.want(0, spec.MemberRunning, true)
-		if e := w.events("HookFailed"); len(e) < 3 || !strings.Contains(e[0], ") exited with status 3: no way") {
+		if e := w.events("HookFailed"); len(e) < 3 || !strings.Contains(e[0], ") exited with status 3. Output: no way") {
 			t.Errorf("got events %q, want at least three failures with the hook's output", e)
 		}
 		if h := w.hookStatus(0, "postStart"); h.State != spec.HookSucceeded || h.Attempts < 4 {

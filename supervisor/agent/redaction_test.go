@@ -67,19 +67,19 @@ func TestMessagesHideTheValuesOfEnv(t *testing.T) {
 		{"short value in a URL", "zq7", "zq7", readiness(spec.Probe{HTTP: get("/?pin=${env.TOKEN}")}), "/?pin=${env.TOKEN}: connect"},
 		{"function in a URL", "s3cretvalue", "s3cr", readiness(spec.Probe{HTTP: get("/${substr(env.TOKEN, 0, 6)}")}), "/${substr(env.TOKEN, 0, 6)}: connect"},
 		{"invalid URL", "s3%zqcret", "%zq", readiness(spec.Probe{HTTP: get("/${env.TOKEN}")}), "invalid URL path"},
-		{"probe output", "s3cret", "s3cret", readiness(spec.Probe{Exec: prints}), "exited with status 1: denied for ${env.TOKEN}"},
+		{"probe output", "s3cret", "s3cret", readiness(spec.Probe{Exec: prints}), "exited with status 1. Output: denied for ${env.TOKEN}"},
 		{"cut probe output", strings.Repeat("s3cret", 90), "s3cret", readiness(spec.Probe{Exec: prints}), "denied for ${env.TOKEN}"},
 		{"probe command", "s3cret", "s3cret", readiness(spec.Probe{Exec: []string{"/opt/${env.TOKEN}/ready"}}), "/opt/${env.TOKEN}/ready: no such file"},
 		{"liveness", "s3cret", "s3cret", func(p *spec.Process, _ *spec.Template) {
 			p.Liveness = &spec.Probe{Exec: prints, FailureThreshold: 1, InitialDelay: spec.Duration(5 * time.Second)}
-		}, "liveness probe failed: probe exited with status 1: denied for ${env.TOKEN}"},
+		}, "liveness probe failed: probe exited with status 1. Output: denied for ${env.TOKEN}"},
 		{"mayStop", "s3cret", "s3cret", func(p *spec.Process, _ *spec.Template) { p.MayStop = &spec.Probe{Exec: prints} }, "denied for ${env.TOKEN}"},
 		{"hook output", strings.Repeat("s3cret", 90), "s3cret", hook(spec.HookPostStart, spec.Hook{Command: prints}), "denied for ${env.TOKEN}"},
 		{"hook URL", "s3cret", "s3cret", hook(spec.HookPostStart, spec.Hook{HTTP: get("/up/${env.TOKEN}")}), "/up/${env.TOKEN}: connect"},
 		{"init step", "s3cret", "s3cret", func(p *spec.Process, t *spec.Template) {
 			t.Init = []spec.InitStep{{Name: "load", Exec: spec.Exec{Command: prints, Env: p.Env}}}
 			p.Env = nil
-		}, "init step load exited with status 1: denied for ${env.TOKEN}"},
+		}, "init step load exited with status 1. Output: denied for ${env.TOKEN}"},
 		{"command", "s3cret", "s3cret", func(p *spec.Process, _ *spec.Template) { p.Command = []string{"/opt/${env.TOKEN}/run"} }, "/opt/${env.TOKEN}/run: no such file"},
 		{"working directory", "zq7", "zq7", func(p *spec.Process, _ *spec.Template) { p.WorkingDir = "/opt/${env.TOKEN}" }, "/opt/${env.TOKEN}: no such file"},
 		{"file path", `s3"cret`, "cret", func(p *spec.Process, _ *spec.Template) {

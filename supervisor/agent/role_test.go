@@ -184,7 +184,7 @@ func TestMayStopIsReportedAndAsked(t *testing.T) {
 			return said.MayStop
 		}
 		epoch := w.member(0).Epoch
-		since := says(spec.No, "exited with status 1: rebalancing").Since
+		since := says(spec.No, "exited with status 1. Output: rebalancing").Since
 		if ask(epoch) {
 			t.Error("MayStop returned yes, want no")
 		}

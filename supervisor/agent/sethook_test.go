@@ -43,7 +43,7 @@ func TestOnJoin(t *testing.T) {
 		w.start(0)
 		settle(time.Minute)
 		w.want(0, spec.MemberFailed, false)
-		w.wantReason(0, spec.ReasonOnJoinFailed, "hook onJoin exited with status 1: no quorum yet")
+		w.wantReason(0, spec.ReasonOnJoinFailed, "hook onJoin exited with status 1. Output: no quorum yet")
 		if got := w.keeper.did(); runsOf(got, "start default") != 0 || runsOf(got, "/hook/onJoin") < 3 {
 			t.Fatalf("got keeper calls %v, want at least three attempts and no start", got)
 		}

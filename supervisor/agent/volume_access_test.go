@@ -85,7 +85,7 @@ func TestInitFailureNamesTheVolumeOwner(t *testing.T) {
 		defer w.running(nil)()
 		w.start(0)
 		settle(time.Second)
-		w.wantReason(0, spec.ReasonInitFailed, "init step mk exited with status 1. Volume data-web-0 is owned by "+ownIDs+" with mode 0700, but the process runs as 4321:4321. Details: Permission denied")
+		w.wantReason(0, spec.ReasonInitFailed, "init step mk exited with status 1. Volume data-web-0 is owned by "+ownIDs+" with mode 0700, but the process runs as 4321:4321. Output: Permission denied")
 	})
 }
 

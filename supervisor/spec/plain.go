@@ -19,3 +19,20 @@ func Plain(s string) string {
 		return r
 	}, escapes.ReplaceAllString(strings.ToValidUTF8(s, "?"), ""))
 }
+
+// outputMark separates supd's own words from the output of a user's program, which can contain data.
+const outputMark = ". Output: "
+
+// QuoteOutput returns the end of a message that quotes what a user's program has printed or answered, or "" if that is nothing.
+func QuoteOutput(output string) string {
+	if output == "" {
+		return ""
+	}
+	return outputMark + output
+}
+
+// WithoutOutput returns a message up to its first QuoteOutput.
+func WithoutOutput(message string) string {
+	own, _, _ := strings.Cut(message, outputMark)
+	return own
+}

@@ -117,7 +117,7 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 		lastOutput = ""
 	}
 
-	tail := failure.Details(note, lastOutput)
+	tail := note + spec.QuoteOutput(lastOutput)
 	switch {
 	case res.TimedOut:
 		return t.failf(t.reason, "%s timed out after %v%s", t.what, t.run.Timeout, tail)

@@ -45,7 +45,7 @@ func TestHTTPHookReportsItsOutcome(t *testing.T) {
 		says string // a part of the error, or "" if the hook succeeds
 	}{
 		{"the server accepts the request", hook("/bye?who=${member.name}", "admin"), ""},
-		{"the server refuses the request", hook("/no", "admin"), "returned status 409: not now"},
+		{"the server refuses the request", hook("/no", "admin"), "returned status 409. Output: not now"},
 		{"the server does not respond in time", hook("/hang", "admin"), "timed out"},
 		{"no server listens on the port", hook("/", "1"), "connection refused"},
 		{"the port's name is unknown", hook("/", "admim"), `Did you mean "admin"`},

@@ -102,7 +102,7 @@ func (hr *Runner) run(ctx context.Context, c Call, r *render.Rendering) (results
 		return value.WithStatus(status), nil
 	}
 	status.State = spec.HookFailed
-	status.Message = failure.OneLine("hook " + c.Hook + " must print a " + v.kind + " on its last line, but printed " + strconv.Quote(hr.quotedLine(output)))
+	status.Message = failure.OneLine("hook " + c.Hook + " must print a " + v.kind + " on its last line" + spec.QuoteOutput(strconv.Quote(hr.quotedLine(output))))
 	if secretProcess(hr.Part.Template, c.Process) {
 		status.Message = "hook " + c.Hook + " did not print a " + v.kind + " on its last line. Its output is in the log"
 	}

@@ -54,7 +54,7 @@ func (r answerReader) failed(why string, answer []byte) Result {
 	case r.secret:
 		res.Message += " (output hidden because the process has secrets)"
 	default:
-		res.Message += ": " + b
+		res.Message += spec.QuoteOutput(b)
 	}
 	return res
 }

@@ -28,7 +28,7 @@ func TestRoleInAnAnswer(t *testing.T) {
 		{"", "canary_1", true, "", "(output hidden because the process has secrets)"},
 		{"role:(master|slave)", "a:1\nrole:master\nb:2", false, "master", ""},
 		{"leader|follower", "I am a follower now", false, "follower", ""},
-		{"role:(master|slave)", "LOADING", false, "", "does not match the expect pattern: LOADING"},
+		{"role:(master|slave)", "LOADING", false, "", "does not match the expect pattern. Output: LOADING"},
 	} {
 		r := resolve("h", &fakeRunner{exit: Exit{Output: []byte(c.output)}})
 		r.Kind, r.Secret = Role, c.secret

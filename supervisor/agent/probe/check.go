@@ -64,7 +64,12 @@ func dialMessage(addr string, err error) string {
 	if errors.As(err, &oe) && oe.Err != nil {
 		err = oe.Err
 	}
-	return addr + ": " + firstLine([]byte(err.Error()))
+
+	cause := firstLine([]byte(err.Error()))
+	if i := strings.Index(cause, ` "`); i >= 0 { // net/http quotes an answer that it cannot parse
+		cause = cause[:i] + spec.QuoteOutput(cause[i+1:])
+	}
+	return addr + ": " + cause
 }
 
 type httpCheck struct {

@@ -80,10 +80,10 @@ func TestHTTP(t *testing.T) {
 		{"/loop", "", false, "stopped after 10 redirects"},
 		{"/away", "", true, ""},
 		{"/399", "", true, ""},
-		{"/503", "", false, "returned status 503: starting"},
+		{"/503", "", false, "returned status 503. Output: starting"},
 		{"/missing", "", false, "returned status 404"},
 		{"/body", "^state: leader", true, ""},
-		{"/body", "follower", false, "does not match the expect pattern: state: leader"},
+		{"/body", "follower", false, "does not match the expect pattern. Output: state: leader"},
 		{"/503", "starting", false, "returned status 503"},
 	} {
 		for _, s := range []*httptest.Server{plain, secure} {
@@ -191,8 +191,8 @@ func TestExec(t *testing.T) {
 		message string
 	}{
 		{fakeRunner{}, false, "", true, ""},
-		{fakeRunner{exit: Exit{Code: 3, Output: []byte("  LOADING x\nmore")}}, false, "", false, "exited with status 3: LOADING x"},
-		{fakeRunner{exit: Exit{Output: []byte("LOADING")}}, false, "^PONG", false, "does not match the expect pattern: LOADING"},
+		{fakeRunner{exit: Exit{Code: 3, Output: []byte("  LOADING x\nmore")}}, false, "", false, "exited with status 3. Output: LOADING x"},
+		{fakeRunner{exit: Exit{Output: []byte("LOADING")}}, false, "^PONG", false, "does not match the expect pattern. Output: LOADING"},
 		{fakeRunner{exit: Exit{Output: []byte("PONG\n")}}, false, "^PONG", true, ""},
 		{fakeRunner{exit: Exit{Output: []byte("PONG\n")}}, true, "^PONG", true, ""},
 		{fakeRunner{exit: Exit{Code: 1, Output: []byte("canary")}}, true, "", false, "exited with status 1 (output hidden because the process has secrets)"},

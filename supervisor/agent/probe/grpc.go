@@ -91,10 +91,7 @@ func (c *grpcCheck) result(resp *http.Response, answer []byte) Result {
 		if t, err := url.PathUnescape(text); err == nil {
 			text = t
 		}
-		if text != "" {
-			name += ": " + firstLine([]byte(text))
-		}
-		return Result{Message: "grpc " + c.addr + " returned " + name}
+		return Result{Message: "grpc " + c.addr + " returned " + name + spec.QuoteOutput(firstLine([]byte(text)))}
 	}
 
 	status, err := healthStatus(answer)

@@ -3,6 +3,8 @@ package probe
 import (
 	"context"
 	"fmt"
+
+	"supd/supervisor/spec"
 )
 
 // NotifyStatus is what a process has sent by sd_notify since its exec.
@@ -72,8 +74,5 @@ func (c *notifyCheck) alive(w NotifyStatus) Result {
 }
 
 func withStatus(what string, w NotifyStatus) string {
-	if w.Text == "" {
-		return what
-	}
-	return what + ": " + w.Text
+	return what + spec.QuoteOutput(w.Text)
 }

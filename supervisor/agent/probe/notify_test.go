@@ -11,7 +11,7 @@ import (
 
 func TestNotifyStatusIsJudged(t *testing.T) {
 	t.Parallel()
-	sure, wait := Result{OK: true, Sure: true}, Result{Message: "the process has not sent READY=1: 40 %", Wait: true}
+	sure, wait := Result{OK: true, Sure: true}, Result{Message: "the process has not sent READY=1. Output: 40 %", Wait: true}
 	for _, c := range []struct {
 		kind Kind
 		word NotifyStatus
@@ -23,7 +23,7 @@ func TestNotifyStatusIsJudged(t *testing.T) {
 		{Startup, NotifyStatus{Ready: true}, sure},
 		{Startup, NotifyStatus{Ready: true, Reloading: true}, sure},
 		{Readiness, NotifyStatus{}, Result{Message: "the process has not sent READY=1"}},
-		{Readiness, NotifyStatus{Extending: true, Text: "40 %"}, Result{Message: "the process has not sent READY=1: 40 %"}},
+		{Readiness, NotifyStatus{Extending: true, Text: "40 %"}, Result{Message: "the process has not sent READY=1. Output: 40 %"}},
 		{Readiness, NotifyStatus{Ready: true, Text: "fine"}, sure},
 		{Readiness, NotifyStatus{Ready: true, Reloading: true}, Result{Message: "the process sent RELOADING=1", Sure: true}},
 		{Readiness, NotifyStatus{Ready: true, Stopping: true}, Result{Message: "the process sent STOPPING=1", Sure: true}},

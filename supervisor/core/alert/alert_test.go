@@ -265,6 +265,9 @@ func TestMessagesOmitTheOutputOfCommands(t *testing.T) {
 		"backup nightly was killed by signal SIGKILL. The command may have exceeded its memory limit. Details: mandrake",
 		"the readiness probe of process db is not passing: probe exited with status 2: mandrake",
 		`hook position must print a number on its last line, but printed "mandrake"`,
+		"GET http://db-0/health returned status 503: mandrake",
+		"probe output does not match the expect pattern: mandrake",
+		"any other sentence about a program" + spec.QuoteOutput("mandrake"),
 	} {
 		t.Run(message[:12], func(t *testing.T) {
 			l, p := newTimeline(t), crashing

@@ -55,15 +55,25 @@ func bodyOf(entries []api.Problem) string {
 	return string(encode(m))
 }
 
-// quotedOutput matches the end of a message from where it quotes the output of a command. The groups are supd's own words.
-var quotedOutput = regexp.MustCompile(`(?s)((?:exited with status|timed out after|killed by signal) [\w.µ]+)(?:: |.*?\. Details: ).*|(on its last line), but printed .*`)
+// unmarkedOutput matches the output that nodes before 0.6.0 quote without spec.QuoteOutput. The groups are supd's own words.
+var unmarkedOutput = regexp.MustCompile(`(?s)((?:exited with status|returned status|timed out after|killed by signal|the expect) [\w.µ]+)(?:: |.*?\. Details: ).*` +
+	`|(on its last line), but printed .*`)
+
+// ownWords returns a text without the output of programs, which can contain data.
+func ownWords(text string) string {
+	own := unmarkedOutput.ReplaceAllString(spec.WithoutOutput(text), "$1$2")
+	if own != text {
+		own += " (supctl status shows its output)"
+	}
+	return cut(own, maxField)
+}
 
 // abridged returns an entry without lines from logs, which can contain data, and with lists of at most that length.
 func abridged(p api.Problem, most int) api.Problem {
 	p.LastLogLine = ""
-	p.Title = cut(p.Title, maxField)
-	p.Message = cut(quotedOutput.ReplaceAllString(p.Message, "$1$2 (supctl status shows its output)"), maxField)
-	p.Next = cut(p.Next, maxField)
+	p.Title = ownWords(p.Title)
+	p.Message = ownWords(p.Message)
+	p.Next = ownWords(p.Next)
 
 	p.Subjects = p.Subjects[:min(len(p.Subjects), most)]
 	p.Members = p.Members[:min(len(p.Members), most)]
