@@ -67,63 +67,15 @@ func (rd Renderer) ownDirs(dirs map[string]volumes.Dir) []string {
 // TmpDir holds the member's private /tmp. Only root may enter it; the member reaches its contents through mounts.
 func (rd Renderer) TmpDir() string { return filepath.Join(rd.Dir(), "private") }
 
-// programNeedsRoot returns a Failure that names the first setting of a process or init step that requires root, or nil.
-func (rd Renderer) programNeedsRoot(what string, mounts []spec.Mount, limits *spec.Limits, p spec.Privileges) error {
-	switch {
-	case len(mounts) > 0:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s uses mounts, so supd must run as root", what)
-	case LimitsOf(limits) != nil && !rd.OptionalLimits:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s uses a CPU, memory, PID or I/O limit, so supd must run as root", what)
-	case len(p.ReadOnly) > 0:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s uses readOnlyPaths, so supd must run as root", what)
-	case len(p.Capabilities) > 0:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s uses capabilities, so supd must run as root", what)
-	case p.PrivateTmp:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s uses a private /tmp, so supd must run as root", what)
-	}
-	return nil
-}
-
 // needsRoot returns a Failure if the template needs root and the daemon is not root.
 func (rd Renderer) needsRoot() error {
 	if rd.Privileged {
 		return nil
 	}
 
-	t := rd.Part.Template
-	if t.PullsImages() {
-		return failure.Newf(spec.ReasonNeedsRoot, "running an image requires root. Set images to Host, or run supd as root")
-	}
-	if t.Pool {
-		return failure.Newf(spec.ReasonNeedsRoot, "an address from the pool needs a network namespace, which only root can create. "+
-			"Set network.mode to Node, or run supd as root")
-	}
-	if t.Isolated {
-		return failure.Newf(spec.ReasonNeedsRoot, "the set uses isolation: Private, which requires root. Remove that setting, or run supd as root")
-	}
-
-	for _, name := range slices.Sorted(maps.Keys(t.VolumeMounts)) {
-		if t.VolumeMounts[name] != "" {
-			return failure.Newf(spec.ReasonNeedsRoot,
-				"mounting volume %s at %s requires root. Use ${volume.%s} instead of a mount path, or run supd as root",
-				name, t.VolumeMounts[name], name)
-		}
-	}
-	for _, s := range t.Scratch {
-		if s.MountPath != "" {
-			return failure.Newf(spec.ReasonNeedsRoot, "mounting scratch directory %s at %s requires supd to run as root", s.Name, s.MountPath)
-		}
-	}
-
-	for _, s := range t.Init {
-		if err := rd.programNeedsRoot("init step "+s.Name, s.Mounts, s.Limits, s.Privileges); err != nil {
-			return err
-		}
-	}
-	for _, proc := range t.Processes {
-		if err := rd.programNeedsRoot("process "+proc.Name, proc.Mounts, proc.Limits, proc.Privileges); err != nil {
-			return err
-		}
+	needsCgroup := func(limits *spec.Limits) bool { return LimitsOf(limits) != nil && !rd.OptionalLimits }
+	if why := rd.Part.Template.WhyNeedsRoot(needsCgroup); why != "" {
+		return failure.Newf(spec.ReasonNeedsRoot, "%s", why)
 	}
 	return nil
 }

@@ -129,6 +129,8 @@ func (im Images) lowPortWarnings(t spec.Template) (out []spec.Problem) {
 	return out
 }
 
+const needsRoot = "The built-in Program requires a node on which supd runs as root"
+
 // withheld returns sentences that explain why an image does not get the built-in Program of the same name, or "".
 func (im Images) withheld(image string) string {
 	b := programs.ByBaseName(image)
@@ -141,7 +143,7 @@ func (im Images) withheld(image string) string {
 	case im.ranWithout(b), im.ranWithoutBeforeDeletion(b):
 		return "The set has previously run without the built-in Program, and the Program may be incompatible with the set's existing data. " + b.Adapt(image)
 	case im.rootless():
-		return "The built-in Program requires a node on which supd runs as root"
+		return needsRoot
 	case !im.view.Supports(state.ListenInTemplates):
 		return "The built-in Program requires this version of supd on every node (supctl get nodes)"
 	}
@@ -199,12 +201,22 @@ func (im Images) rootless() (rootless bool) {
 	return rootless
 }
 
+// rootWarnings warns of a template that no node can start. A node with root may still join, so this is no error.
+func (im Images) rootWarnings(t *spec.Template) []spec.Problem {
+	why := t.WhyNeedsRoot(func(*spec.Limits) bool { return false }) // a node may treat limits as optional
+	if why == "" || !im.rootless() {
+		return nil
+	}
+	return []spec.Problem{{Path: "spec", Warning: true, Message: "supd runs as root on no node, so no member can start: " + why}}
+}
+
 // Resolve is spec.Resolve plus the errors and warnings about each image.
 func (im Images) Resolve() (spec.Template, []spec.Problem) {
 	im.addImageDataVolume(false)
 	tpl, problems := im.template(im.set.Spec)
 	problems = append(problems, configurationProblems(&im.set.Spec, tpl, problems)...)
 	problems = append(problems, im.restoreProblems()...)
+	problems = append(problems, im.rootWarnings(&tpl)...)
 	tolerated := sync.OnceValue(im.tolerated)
 	for _, use := range im.set.Spec.Images() {
 		if im.own(use.Image) != nil {
@@ -222,7 +234,10 @@ func (im Images) Resolve() (spec.Template, []spec.Problem) {
 		}
 
 		missing := slices.IndexFunc(problems, func(p spec.Problem) bool { return p.Path == use.Path && !p.Warning })
-		if why := im.withheld(use.Image); why != "" && missing >= 0 {
+		lacksProgram := missing >= 0 && strings.HasPrefix(problems[missing].Message, "no Program found")
+		if why := im.withheld(use.Image); why == needsRoot && lacksProgram {
+			problems[missing].Message = fmt.Sprintf("run supd as root to use image %q. %s. Without root, specify a command, or apply your own Program", use.Image, why)
+		} else if why != "" && missing >= 0 {
 			problems[missing].Message += ". " + why
 		} else if b := programs.Of(use.Exec); b != nil && im.ranWithoutBeforeDeletion(b) {
 			problems = append(problems, spec.Problem{
@@ -231,7 +246,7 @@ func (im Images) Resolve() (spec.Template, []spec.Problem) {
 			})
 		}
 
-		if missing >= 0 && strings.HasPrefix(problems[missing].Message, "no Program found") {
+		if lacksProgram && !im.rootless() {
 			problems[missing].Message += ". " + howToPull
 		}
 
