@@ -50,11 +50,24 @@ func (v *View) ShellIsUnknown(s *Set) bool {
 	}
 	ran := v.Revision(s.Meta.Namespace, s.Meta.Name, s.Current)
 	isEmulated := func(e spec.Exec) bool { return e.Runtime() == spec.EmulatedImage }
-	if ran == nil || !slices.ContainsFunc(ran.Template.Execs(), isEmulated) {
+	if ran == nil || !slices.ContainsFunc(ran.Template.Execs(), isEmulated) || v.wasCreatedAfterAlwaysBash(s) {
 		return false
 	}
 
 	// No set has a record while a node runs an earlier version. Of those versions, only c4f07b1 always uses bash.
 	least, _, _ := v.Level()
 	return least.Supports(ShellRecords) || least.Fields == FieldsWithFailover
+}
+
+// wasCreatedAfterAlwaysBash reports whether the set is known to be newer than release c4f07b1, so that its scripts have chosen
+// its shell. A set does not record its release, but only later releases create a service with MayOpen.
+func (v *View) wasCreatedAfterAlwaysBash(s *Set) bool {
+	for service := range v.Services(s.Meta.Namespace) {
+		created := service.Meta.CreatedAt
+		isAsCreated := service.Meta.Generation == 1
+		if service.MayOpen && isAsCreated && created != nil && s.Meta.CreatedAt != nil && !created.After(*s.Meta.CreatedAt) {
+			return true
+		}
+	}
+	return false
 }

@@ -47,3 +47,14 @@ func TestSetKeepsItsShellWithItsVolumes(t *testing.T) {
 		t.Errorf("the recreated set has the shells %+v, want %+v", set.Shells, seen.Shells)
 	}
 }
+
+func TestASetThatIsNewerThanAlwaysBashGetsTheShellOfItsScripts(t *testing.T) {
+	t.Parallel()
+	g := newTeams(t)
+	g.reports(g.admin, "service \"app\" {}\n")
+	g.taken(g.apply(g.admin, containerApp("")))
+	g.taken(g.scale(g.admin, 0))
+	if v := g.n.View(); v.ShellIsUnknown(v.Set("shop", "app")) {
+		t.Error("the set gets bash, although it was created after a service that release c4f07b1 cannot have stored")
+	}
+}
