@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"supd/supervisor/spec"
@@ -107,6 +109,25 @@ type ApplyAnswer struct {
 // an error, unless the request failed as a whole. If the daemon lacks the route or the request exceeds its limits, the
 // objects are applied one at a time.
 func (c *Client) Apply(ctx context.Context, req ApplyRequest, o WriteOptions) ([]Applied, error) {
+	out, err := c.applyAsGiven(ctx, req, o)
+	if err == nil || !strings.Contains(err.Error(), refusedAnnotations) {
+		return out, err
+	}
+
+	req.Items = slices.Clone(req.Items)
+	for i, it := range req.Items {
+		if it.Secret != nil {
+			req.Items[i].Secret = new(*it.Secret)
+			req.Items[i].Secret.Metadata.Annotations = nil
+		}
+	}
+	return c.applyAsGiven(ctx, req, o)
+}
+
+// refusedAnnotations is the answer of a daemon before 0.6.0, whose own client removes those annotations.
+const refusedAnnotations = "a secret cannot have labels or annotations"
+
+func (c *Client) applyAsGiven(ctx context.Context, req ApplyRequest, o WriteOptions) ([]Applied, error) {
 	// An empty request checks that the route exists and returns the index before our changes.
 	k := call{method: http.MethodPost, path: ApplyPath, query: o.query(), body: ApplyRequest{}, idempotent: true, readOnly: true}
 	before, err := c.do(ctx, k, nil)
