@@ -47,6 +47,9 @@ Exit status: 0 the receiver accepted the message, 3 not found, 4 not delivered o
 			}
 
 			a.printf("%s\n", printableLines(strings.TrimSpace("the receiver answered "+answer.Status+"\n"+answer.Body)))
+			if answer.Heartbeat != "" {
+				a.printf("the result of a heartbeat: %s\n", printableLines(answer.Heartbeat))
+			}
 			if !answer.Accepted {
 				return spec.Errorf(spec.CodeRefused, "the receiver of webhook %s did not accept the message. "+
 					"Check the webhook's format, and the URL in its secret. supd follows no redirects", name)

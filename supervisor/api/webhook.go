@@ -28,4 +28,6 @@ type WebhookAnswer struct {
 	Accepted bool   `json:"accepted"`
 	// Body is the beginning of the answer, without the values of the webhook's secret.
 	Body string `json:"body"`
+	// Heartbeat is the status and the beginning of the answer of the heartbeat-url, or why there is none.
+	Heartbeat string `json:"heartbeat,omitempty"`
 }

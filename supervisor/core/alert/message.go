@@ -17,9 +17,10 @@ import (
 // These limits keep a message small enough for the Raft log and for receivers. ntfy turns a text of more than 4,096 bytes
 // into an attachment, and Slack recommends at most 4,000 characters.
 const (
-	maxListed = 100
-	maxField  = 1000
-	maxText   = 3800
+	maxListed     = 100
+	maxField      = 1000
+	maxText       = 3800
+	maxShortTitle = 200
 )
 
 // entry returns a warning that status does not list.
@@ -100,6 +101,15 @@ func MessageOf(n state.Notice, cluster string) (m api.WebhookMessage) {
 	if n.Kind == state.NoticeResolved {
 		m.Status = api.StatusResolved
 	}
+	return m
+}
+
+// ShortForm returns what remains of a message for a receiver that refuses its length or its words.
+func ShortForm(m api.WebhookMessage) api.WebhookMessage {
+	m.Problem, m.Related = abridged(m.Problem, 0), nil
+	m.Title = cut(m.Title, maxShortTitle)
+	m.Message = "the receiver refused the full message"
+	m.Next = "supctl status shows the details"
 	return m
 }
 

@@ -17,6 +17,8 @@ const (
 	// The pause after a failure grows to longestBackoff. A receiver can ask for up to longestRetryAfter.
 	longestBackoff    = time.Minute
 	longestRetryAfter = 15 * time.Minute
+	// After this many rejections, a rejected message is followed by its short form.
+	rejectionsBeforeShortForm = 2
 )
 
 // channel is what one sender remembers about one webhook.
@@ -108,10 +110,14 @@ func (s *Sender) sendNext(ctx context.Context, r *round, c *channel, w *state.We
 
 	n := alert.NextToSend(queue, c.messages.rejections)
 	message := alert.MessageOf(n, w.ClusterName(r.View))
+	mayShorten := c.messages.rejections >= rejectionsBeforeShortForm
 	receiver, err := s.Cluster.Receiver(r.View, w)
 	s.start(&c.messages, func() result {
 		if err == nil {
 			err = receiver.post(ctx, message, w.Spec.Format, checkStatus)
+		}
+		if status, ok := errors.AsType[*statusError](err); ok && status.rejectsContent() && mayShorten {
+			err = receiver.post(ctx, alert.ShortForm(message), w.Spec.Format, checkStatus)
 		}
 		return result{noticeID: n.ID, err: err}
 	})
@@ -123,6 +129,6 @@ func (s *Sender) sendHeartbeat(ctx context.Context, r *round, c *channel, w *sta
 	deliveryWorks := err == nil && w.Delivery.Failure == (spec.DeliveryFailure{})
 	if deliveryWorks && receiver.heartbeatURL != "" && c.heartbeats.isFree(r) {
 		c.heartbeats.notBefore = time.Now().Add(heartbeatEvery)
-		s.start(&c.heartbeats, func() result { return result{err: receiver.heartbeat(ctx)} })
+		s.start(&c.heartbeats, func() result { return result{err: receiver.heartbeat(ctx, checkStatus)} })
 	}
 }

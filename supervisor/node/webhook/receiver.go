@@ -42,10 +42,12 @@ type Receiver struct {
 
 // NewReceiver checks the values of a webhook's secret.
 func NewReceiver(values api.SecretValues) (*Receiver, error) {
-	text := func(key string) string { return strings.TrimSpace(string(values[key].Value)) }
+	text := func(key string) string {
+		return strings.TrimSpace(strings.TrimPrefix(string(values[key].Value), "\ufeff")) // editors on Windows add the byte-order mark
+	}
 	r := &Receiver{
 		url: text(spec.WebhookURLKey), heartbeatURL: text(spec.WebhookHeartbeatKey),
-		authorization: text(spec.WebhookAuthorizationKey), ca: values[spec.WebhookCAKey].Value,
+		authorization: text(spec.WebhookAuthorizationKey), ca: []byte(text(spec.WebhookCAKey)),
 	}
 
 	switch {
@@ -110,7 +112,8 @@ func (e *statusError) Error() string {
 
 // rejectsContent reports whether another message might be accepted.
 func (e *statusError) rejectsContent() bool {
-	return e.code == http.StatusBadRequest || e.code == http.StatusRequestEntityTooLarge || e.code == http.StatusUnprocessableEntity
+	isBusy := e.code == http.StatusTooManyRequests || e.code == http.StatusRequestTimeout
+	return e.code/100 == 4 && !isBusy
 }
 
 // statusText does not use the receiver's own words, which may quote the URL.
@@ -134,17 +137,37 @@ func checkStatus(response *http.Response) error {
 	return err
 }
 
-// Test sends a message and returns the answer, whatever its status.
-func (r *Receiver) Test(ctx context.Context, m api.WebhookMessage, format string) (answer api.WebhookAnswer, err error) {
-	err = r.post(ctx, m, format, func(response *http.Response) error {
+// testHeartbeatTimeout keeps a test within the time that released clients wait for it.
+const testHeartbeatTimeout = 3 * time.Second
+
+// Test sends a message and a heartbeat, and returns the answers, whatever their status.
+func (r *Receiver) Test(ctx context.Context, m api.WebhookMessage, format string) (answer api.WebhookAnswer, _ error) {
+	if err := r.post(ctx, m, format, r.readInto(&answer)); err != nil || r.heartbeatURL == "" {
+		return answer, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, testHeartbeatTimeout)
+	defer cancel()
+	var heartbeat api.WebhookAnswer
+	if err := r.heartbeat(ctx, r.readInto(&heartbeat)); err != nil {
+		heartbeat.Body = err.Error()
+		if ctx.Err() != nil {
+			heartbeat.Body = "no answer within " + testHeartbeatTimeout.String()
+		}
+	}
+	answer.Heartbeat = strings.TrimSpace(heartbeat.Status + "\n" + heartbeat.Body)
+	return answer, nil
+}
+
+func (r *Receiver) readInto(answer *api.WebhookAnswer) func(*http.Response) error {
+	return func(response *http.Response) error {
 		body, err := io.ReadAll(io.LimitReader(response.Body, maxRead))
-		answer = api.WebhookAnswer{Status: statusText(response.StatusCode), Accepted: checkStatus(response) == nil, Body: r.shown(string(body))}
+		*answer = api.WebhookAnswer{Status: statusText(response.StatusCode), Accepted: checkStatus(response) == nil, Body: r.shown(string(body))}
 		if err != nil { // the text may end within a secret
 			answer.Body = "(the answer is incomplete: " + r.describe(err).Error() + ")"
 		}
 		return nil
-	})
-	return answer, err
+	}
 }
 
 func (r *Receiver) post(ctx context.Context, m api.WebhookMessage, format string, read func(*http.Response) error) error {
@@ -162,12 +185,12 @@ func (r *Receiver) post(ctx context.Context, m api.WebhookMessage, format string
 }
 
 // heartbeat sends no authorization, because its URL usually belongs to another service.
-func (r *Receiver) heartbeat(ctx context.Context) error {
+func (r *Receiver) heartbeat(ctx context.Context, read func(*http.Response) error) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.heartbeatURL, nil)
 	if err != nil || !isHTTP(r.heartbeatURL) {
 		return errors.New("the secret's key heartbeat-url is not a URL that begins with https:// or http://")
 	}
-	return r.do(request, checkStatus)
+	return r.do(request, read)
 }
 
 func (r *Receiver) do(request *http.Request, read func(*http.Response) error) error {

@@ -33,7 +33,7 @@ func try(ctx context.Context, keysAndValues ...string) string {
 	if err != nil {
 		return err.Error()
 	}
-	return fmt.Sprintf("%s, accepted: %t, %s", answer.Status, answer.Accepted, answer.Body)
+	return fmt.Sprintf("%s, accepted: %t, %s", answer.Status, answer.Accepted, answer.Body+answer.Heartbeat)
 }
 
 func TestNoAnswerRevealsTheSecret(t *testing.T) {
@@ -120,6 +120,20 @@ func TestASilentReceiverTimesOut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if got, want := try(ctx, "url", server.URL), "the receiver did not answer within 10s"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestATestShowsTheHeartbeatsAnswerDespiteByteOrderMarks(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			http.Error(w, "OK (not found)", http.StatusOK)
+		}
+	}))
+	defer server.Close()
+
+	url := "\ufeff" + server.URL + "\r\n"
+	if got, want := try(t.Context(), "url", url, "heartbeat-url", url), "200 OK, accepted: true, 200 OK\nOK (not found)"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

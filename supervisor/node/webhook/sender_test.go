@@ -35,6 +35,9 @@ type inbox struct {
 	messages             []string
 }
 
+// filteredWord makes an inbox refuse a message, as a content filter would.
+const filteredWord = "DROP TABLE"
+
 func (b *inbox) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -48,6 +51,8 @@ func (b *inbox) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch err := json.NewDecoder(r.Body).Decode(&m); {
 	case err != nil || r.Header.Get("Authorization") != "Bearer token" || r.URL.Path != "/mandrake":
 		w.WriteHeader(http.StatusNotFound)
+	case strings.Contains(m.Message, filteredWord):
+		w.WriteHeader(http.StatusForbidden)
 	case b.status == http.StatusTooManyRequests:
 		w.Header().Set("Retry-After", "300")
 		fallthrough
@@ -300,5 +305,17 @@ func TestASurvivorReportsTheMissingLeaderAndResolvesThatAfterARestart(t *testing
 		c.restart()
 		c.pass(2 * time.Minute)
 		c.expect("resolved node/node-1/NoLeader")
+	})
+}
+
+func TestARefusedMessageArrivesInItsShortForm(t *testing.T) {
+	withCluster(t, 0, func(c *cluster) {
+		c.putPlain()
+		c.Sicken(spec.DefaultNS, "plain-1", filteredWord)
+		c.pass(2 * time.Minute)
+		if attempts, _ := c.expect("firing " + plainKey); attempts != 4 {
+			c.t.Errorf("got %d attempts, want three with the full message and one with the short form", attempts)
+		}
+		c.expectFailure("")
 	})
 }
