@@ -25,10 +25,21 @@ func (v *View) detachedStatus(s *Set, ordinal int) DatabaseStatus {
 	detached := report.Done == r.order(spec.CommandDetach)
 	inMarkedHistory := r.Mark == nil || report.Status.History == r.Mark.History
 	actsAsPrimary := report.Status.Findings.Role == spec.RolePrimary
-	if !detached || !inMarkedHistory || actsAsPrimary {
+	switch {
+	case !detached || actsAsPrimary:
 		return DatabaseStatus{}
+	case inMarkedHistory:
+		return report.Status
+	case v.hasAcknowledgedNothing(s, report.Status):
+		return DatabaseStatus{HasReceived: true}
 	}
-	return report.Status
+	return DatabaseStatus{}
+}
+
+// hasAcknowledgedNothing reports whether no commit depends on a replica whose process has never reached the primary. The
+// restart of a volatile replica requires a new mark, which covers what its earlier processes have acknowledged.
+func (v *View) hasAcknowledgedNothing(s *Set, status DatabaseStatus) bool {
+	return status.HasReceived && status.Received == 0 && v.IsVolatile(s) && v.Supports(ProgressChecks)
 }
 
 // DetachedAt returns the position of a listed replica that has applied its whole log in the present election.

@@ -276,6 +276,10 @@ func (w *world) status(h *host, db *database, after state.Order) state.DatabaseS
 		s.Received, s.HasReceived = int64(max(len(db.data), db.discarded)), true
 	}
 
+	if neverLinked := db.upstream == nil && !s.Streaming; neverLinked && s.HasReceived && w.volatile && w.history != "" { // as Redis does
+		s.History, s.Received = "its own", 0
+	}
+
 	applying := after.Command == spec.CommandDetach && db.applied() < len(db.data)
 	if applying {
 		s.Progress.Done = int64(db.applied())

@@ -220,3 +220,20 @@ func TestAPrimaryThatCannotExcludeIsNotProtectedBesideAnExcludedMember(t *testin
 		t.Errorf("got %s, want %s", w.record().Protection, state.CatchingUp)
 	}
 }
+
+func TestAReturningReplicaThatNeverReachedThePrimaryHoldsUpNoElection(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 5, volatile: true, history: "first"})
+	isListed := func() bool { _, listed := w.record().Replica(1); return listed }
+	returning := w.hostOf(1)
+	w.powerOff(returning)
+	w.until(t, "the set is protected without db-1", func() bool { return !isListed() && w.record().Protection == state.Protected })
+
+	returning.off = false
+	w.until(t, "db-1 is a replica again", isListed)
+	if returning.database().upstream != nil {
+		t.Fatal("db-1 has already streamed")
+	}
+	w.powerOff(w.hostOf(0))
+	w.wantSuccessor(t, 2)
+}

@@ -163,10 +163,19 @@ func describeUnsavedReplica(rewritten int64) manager.Report {
 
 func describeSavedReplica(seen info) (report manager.Report) {
 	report.Add("position", seen["master_repl_offset"])
-	report.Add("received", seen["master_repl_offset"])
+	report.Add("received", receivedOffset(seen))
 	report.Add("history", seen["master_replid"])
 	report.Add("streaming", seen.isStreaming())
 	return report
+}
+
+// receivedOffset is 0 for a server that has not completed a synchronization since its start. REPLICAOF NO ONE also resets
+// the time of the last link, but leaves a second replication ID.
+func receivedOffset(seen info) string {
+	if seen["master_link_down_since_seconds"] == "-1" && seen["second_repl_offset"] == "-1" {
+		return "0"
+	}
+	return seen["master_repl_offset"]
 }
 
 func usersNotice(users, known []string) string {

@@ -205,3 +205,13 @@ func TestADamagedAppendOnlyFileIsRewritten(t *testing.T) {
 	expect(t, "same rewrite", rewriteWasInterrupted(healthy("aof_rewrites:1"), healthy("aof_rewrites:1")), false)
 	expect(t, "another rewrite", rewriteWasInterrupted(healthy("aof_rewrites:1"), healthy("aof_rewrites:2")), true)
 }
+
+func TestAReplicaThatNeverReachedThePrimaryHasReceivedNothing(t *testing.T) {
+	t.Parallel()
+	received := func(downSince, second string) string {
+		return receivedOffset(info{"master_repl_offset": "9", "master_link_down_since_seconds": downSince, "second_repl_offset": second})
+	}
+	expect(t, "never connected", received("-1", "-1"), "0")
+	expect(t, "disconnected", received("0", "-1"), "9")
+	expect(t, "promoted by a user in between", received("-1", "5"), "9")
+}
