@@ -71,7 +71,7 @@ func TestDroppableFieldsOfDefinitions(t *testing.T) {
 			got = append(got, f.name)
 		}
 	}
-	want := []string{"PutSet keepReplicas", "PutSet probeRevisions", "PutSet spec.isolation", "PutService mayOpen", "PutSet spec.images"}
+	want := []string{"PutSet keepReplicas", "PutSet probeRevisions", "PutSet spec.isolation", "PutService mayOpen", "PutSet spec.images", "PutService annotations", "PutProgram annotations", "PutSecret annotations"}
 	if !slices.Equal(got, want) {
 		t.Errorf("droppable fields of definitions: %q, want %q", got, want)
 	}

@@ -254,7 +254,7 @@ func TestPosition(t *testing.T) {
 		w.hold()
 		settle(time.Minute)
 		w.want(0, spec.MemberFailed, false)
-		w.wantReason(0, spec.ReasonPositionFailed, `printed "no idea"`)
+		w.wantReason(0, spec.ReasonPositionFailed, `last line. Output: "no idea"`)
 		output.Store("recovering\n -1 \n")
 		settle(time.Minute)
 		w.want(0, spec.MemberStarting, false)

@@ -23,7 +23,7 @@ func TestRoleInAnAnswer(t *testing.T) {
 		{"", "  PRIMARY ", false, "primary", ""},
 		{"", "leader\n", true, "leader", ""},
 		{"", "", false, "", "is not a valid role"},
-		{"", "the leader", false, "", "is not a valid role (expected one word of letters, digits and '-'): the leader"},
+		{"", "the leader", false, "", "is not a valid role (expected one word of letters, digits and '-'). Output: the leader"},
 		{"", strings.Repeat("a", 64), false, "", "is not a valid role"},
 		{"", "canary_1", true, "", "(output hidden because the process has secrets)"},
 		{"role:(master|slave)", "a:1\nrole:master\nb:2", false, "master", ""},

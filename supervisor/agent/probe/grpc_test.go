@@ -87,7 +87,7 @@ func TestGRPC(t *testing.T) {
 		{"a service", good, "db.${x}", true, "SERVING"},
 		{"an unhealthy service", good, "db.sick", false, "returned NOT_SERVING"},
 		{"an unknown service", good, "db.other", false, "NotFound"},
-		{"a refusal", strange, "", false, "PermissionDenied: not for you: 100 %"},
+		{"a refusal", strange, "", false, "PermissionDenied. Output: not for you: 100 %"},
 		{"a status of a later version", strange, "later", false, "returned 77"},
 		{"no health service", none, "", false, "Unimplemented (the server has no health service)"},
 		{"no gRPC", portOf(plain.Listener.Addr()), "", false, "grpc 127.0.0.1:"},
