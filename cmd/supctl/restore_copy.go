@@ -12,54 +12,7 @@ import (
 
 // A restored copy runs beside its original, and has its definition, except for the fields that this file names.
 
-// copyPort is the port of a copy's server. supd picks its number.
-const (
-	copyPort         = "restored"
-	copyPortTemplate = "${port." + copyPort + "}"
-)
-
-// isolation is how the server of a built-in Program is kept from acting like the original.
-type isolation struct {
-	// servers are the commands that pass args to the server.
-	servers []string
-	// args follow the original's arguments, and so override them.
-	args []string
-	// portVariable tells the clients in supctl exec the server's port.
-	portVariable string
-}
-
-// isolationOf returns the isolation for an image, if it has a built-in Program that supports archives.
-func isolationOf(image string) (_ isolation, known bool) {
-	builtIn := programs.For(image)
-	if builtIn == nil {
-		return isolation{}, false
-	}
-
-	switch builtIn.Name() {
-	case "postgres":
-		return isolation{
-			servers: []string{"postgres"},
-			args: []string{
-				"-c", "port=" + copyPortTemplate, "-c", "max_logical_replication_workers=0", "-c", "cron.launch_active_jobs=off",
-				"-c", "archive_mode=off", "-c", "synchronous_standby_names=",
-			},
-			portVariable: "PGPORT",
-		}, true
-	case "mariadb", "mysql":
-		return isolation{
-			servers:      []string{"mariadbd", "mysqld"},
-			args:         []string{"--port=" + copyPortTemplate, "--skip-slave-start", "--event-scheduler=OFF", "--loose-wsrep-on=OFF"},
-			portVariable: "MYSQL_TCP_PORT",
-		}, true
-	case "redis", "valkey":
-		return isolation{
-			servers:      []string{"redis-server", "valkey-server"},
-			args:         []string{"--port", copyPortTemplate, "--replicaof", "no", "one"},
-			portVariable: "PROGRAM_CLIENT_PORT",
-		}, true
-	}
-	return isolation{}, false
-}
+type isolation programs.Isolation
 
 // reaches reports whether the server gets the arguments that are appended to a command line.
 func (i isolation) reaches(e spec.Exec) bool {
@@ -70,15 +23,15 @@ func (i isolation) reaches(e spec.Exec) bool {
 	if len(words) == 0 {
 		return true
 	}
-	return strings.HasPrefix(words[0], "-") || strings.HasSuffix(words[0], ".conf") || slices.Contains(i.servers, path.Base(words[0]))
+	return strings.HasPrefix(words[0], "-") || strings.HasSuffix(words[0], ".conf") || slices.Contains(i.Servers, path.Base(words[0]))
 }
 
 // copyOf returns a set that restores the archive of original, and notes on the parts that it leaves out.
 func copyOf(original *spec.StatefulSet, name string, restore *spec.RestoreSpec) (_ *spec.StatefulSet, notes []string, _ error) {
 	copied := original.Spec.Clone()
 	main := copied.Processes[0]
-	isolate, known := isolationOf(main.Image)
-	if !known || !isolate.reaches(main.Exec) {
+	isolate := isolation(programs.For(main.Image).Facts().Isolation)
+	if isolate.Args == nil || !isolate.reaches(main.Exec) {
 		return nil, nil, usagef("cannot derive a copy of statefulset %s: supctl can change the port and turn off replication only if the main "+
 			"process starts the server of a built-in Program directly. Pass such a definition with -f, or apply a set with a restore block",
 			original.Metadata.Name)
@@ -110,7 +63,7 @@ func copyOf(original *spec.StatefulSet, name string, restore *spec.RestoreSpec) 
 		copied.TLS.Names = nil
 	}
 	for _, setting := range slices.Sorted(maps.Keys(copied.Settings)) {
-		if programs.For(main.Image).ArgumentsSet(isolate.args, setting) {
+		if programs.For(main.Image).ArgumentsSet(isolate.Args, setting) {
 			delete(copied.Settings, setting)
 			notes = append(notes, "the copy overrides the setting "+setting)
 		}
@@ -128,15 +81,15 @@ func (i isolation) process(original spec.Process) spec.Process {
 	p := original
 	p.Startup, p.Readiness, p.Liveness, p.Role, p.MayStop = nil, nil, nil, nil, nil
 	p.Hooks, p.Backups, p.Replication = nil, nil, nil
-	p.Args = append(p.Args, i.args...)
+	p.Args = append(p.Args, i.Args...)
 
-	addressVariables := []string{i.portVariable, "PGHOST", "PGHOSTADDR", "MYSQL_HOST", "MARIADB_HOST"}
+	addressVariables := []string{i.PortVariable, "PGHOST", "PGHOSTADDR", "MYSQL_HOST", "MARIADB_HOST"}
 	p.Env = slices.DeleteFunc(p.Env, func(v spec.EnvVar) bool { return slices.Contains(addressVariables, v.Name) })
-	p.Env = append(p.Env, spec.EnvVar{Name: i.portVariable, Value: copyPortTemplate})
+	p.Env = append(p.Env, spec.EnvVar{Name: i.PortVariable, Value: programs.CopyPortTemplate})
 
-	p.Ports = []spec.Port{{Name: copyPort}}
+	p.Ports = []spec.Port{{Name: programs.CopyPort}}
 	for _, port := range original.Ports { // templates may refer to their names
-		if port.Name != "" && port.Name != copyPort {
+		if port.Name != "" && port.Name != programs.CopyPort {
 			p.Ports = append(p.Ports, spec.Port{Name: port.Name, Protocol: port.Protocol})
 		}
 	}

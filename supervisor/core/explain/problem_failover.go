@@ -41,15 +41,6 @@ const (
 	refusesWithError = "error"
 )
 
-// ownAccounts names the account with which supd logs in, by built-in Program.
-var ownAccounts = map[string]string{
-	"postgres": "the superuser or the role supd_local",
-	"mariadb":  "the account supd_admin",
-	"mysql":    "the account supd_admin",
-	"redis":    "the user supd_replication",
-	"valkey":   "the user supd_replication",
-}
-
 // noPrimary returns the entry for a primary that is down and will not be replaced, or nil.
 func (t *setTracer) noPrimary() *problem {
 	i := slices.IndexFunc(t.waits, func(w spec.Wait) bool { return w.Reason == spec.ReasonNoPrimary && w.On != "" })
@@ -214,7 +205,7 @@ func (t *setTracer) addFindings(m *state.Member, a state.Assessment) {
 	if found.Refusing == refusesLogin {
 		add(reasonSessionsRefused, api.SeverityError, "refuses supd's own login",
 			"the server is running, and applications may still be able to log in",
-			"this entry ends when "+cmp.Or(ownAccounts[programName(t.set)], "the account of the replication commands")+
+			"this entry ends when "+cmp.Or(mainProgram(t.set).Facts().OwnAccount, "the account of the replication commands")+
 				" has its password and its rights again")
 	} else if found.Refusing == "busy" {
 		add(reasonSessionsRefused, api.SeverityError, "refuses new sessions (busy)",

@@ -202,7 +202,7 @@ func AddedFailoverWarnings(before, after *state.View, ns, name string) []string 
 	if old == nil || old.Spec.Failover != nil || state.ReplicationOf(s) == nil {
 		return nil
 	}
-	if programName(s) != "postgres" {
+	if !mainProgram(s).IsPostgres() {
 		return nil
 	}
 	return []string{"spec.failover: PostgreSQL does not replicate unlogged tables, so each change of primary empties them. " +

@@ -117,16 +117,13 @@ func activityOf(m *state.Member, isPrimary bool) string {
 	return cmp.Or(activity, "is copying data or applying its log") + ": " + human.Progress(status.Progress.Done, status.Progress.Total)
 }
 
-// programName returns the name of the built-in Program of a set's main process, or "".
-func programName(s *state.Set) string {
+// mainProgram returns the built-in Program of a set's main process, or nil.
+func mainProgram(s *state.Set) *programs.BuiltIn {
 	program := programs.Of(s.Spec.Processes[0].Exec)
 	if s.Spec.ImageMode == spec.ImagesPull {
 		program, _ = programs.InImage(&s.Spec, false) // a stored set has passed that check
 	}
-	if program != nil {
-		return program.Name()
-	}
-	return ""
+	return program
 }
 
 // lagUnit returns the unit of a set's positions, or "" if they come from the user's own commands.
@@ -134,13 +131,7 @@ func lagUnit(s *state.Set) string {
 	if own := s.Spec.Processes[0].Replication; own != nil && len(own.Status) > 0 {
 		return ""
 	}
-	switch programName(s) {
-	case "postgres", "redis", "valkey":
-		return spec.LagBytes
-	case "mariadb", "mysql":
-		return spec.LagTransactions
-	}
-	return ""
+	return mainProgram(s).Facts().LagUnit
 }
 
 // SlotWarnings warns of the replication slots that a change of a set's primary could lose.

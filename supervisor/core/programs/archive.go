@@ -12,22 +12,6 @@ const archiveCommand = "program-archive"
 // archiveHooks is the script that program.sh reads if it exists.
 const archiveHooks = "archive-hooks.sh"
 
-// archiver describes how the software of a script file is archived.
-type archiver struct {
-	// files hold the database's functions, which are appended to archive.sh.
-	files []string
-	// hooks is the file that replaces hooks of the server's start, or "".
-	hooks      string
-	continuous bool
-}
-
-// archivers lists the software that supports archives, by script file.
-var archivers = map[string]archiver{
-	"postgres.sh": {files: []string{"postgres-archive.sh", "postgres-push.sh"}, continuous: true},
-	"mariadb.sh":  {files: []string{"rclone-archive.sh", "mariadb-archive.sh"}, hooks: "mariadb-archive-hooks.sh"},
-	"redis.sh":    {files: []string{"rclone-archive.sh", "redis-archive.sh"}, hooks: "redis-archive-hooks.sh"},
-}
-
 // ToolsFor returns the ArchivePackages if the members of a revision need them.
 func (b *BuiltIn) ToolsFor(t *spec.Template) []string {
 	if t.Archive == nil && t.Restore == nil {
@@ -38,26 +22,26 @@ func (b *BuiltIn) ToolsFor(t *spec.Template) []string {
 
 // archive returns what the Program adds to sets with an archive or a restore, or nil.
 func (b *BuiltIn) archive() *spec.ProgramArchive {
-	db, ok := archivers[b.script]
-	if !ok {
+	db := b.database
+	if db == nil {
 		return nil
 	}
 
 	parts := []string{"#!/bin/bash\n. " + spec.ScriptDir + "/common.sh\n. $bin/program.sh\n", text("archive.sh")}
-	for _, file := range db.files {
+	for _, file := range db.archiveFiles {
 		parts = append(parts, text(file))
 	}
 	parts = append(parts, "archive \"$@\"\n")
 
 	scripts := []spec.Script{{Name: archiveCommand, Content: strings.Join(parts, "\n")}}
-	if db.hooks != "" {
-		scripts = append(scripts, spec.Script{Name: archiveHooks, Content: text(db.hooks)})
+	if db.archiveHooks != "" {
+		scripts = append(scripts, spec.Script{Name: archiveHooks, Content: text(db.archiveHooks)})
 	}
 
 	command := func(name string) []string { return []string{archiveCommand, name} }
 	return &spec.ProgramArchive{
 		Base: command("base"), Check: command("check"), Test: command("test"), Restore: command("restore"),
-		Continuous: db.continuous,
+		Continuous: db.archivesContinuously,
 		Scripts:    scripts,
 	}
 }
@@ -66,7 +50,7 @@ func (b *BuiltIn) archive() *spec.ProgramArchive {
 func (b *BuiltIn) bucketProblems(set *spec.StatefulSetSpec) (problems []spec.Problem) {
 	check := func(path, repository string) {
 		bucket, _, _ := strings.Cut(strings.TrimPrefix(repository, "s3://"), "/")
-		if b.script == "postgres.sh" && spec.IsBucket(repository) && strings.Contains(bucket, ".") {
+		if b.IsPostgres() && spec.IsBucket(repository) && strings.Contains(bucket, ".") {
 			problems = append(problems, spec.Problem{Path: path, Warning: true, Message: "pgBackRest before version 2.58 refuses a bucket with a dot in its name, " +
 				"and Debian 12 and 13 have such versions. Use another bucket, or install a newer pgBackRest"})
 		}

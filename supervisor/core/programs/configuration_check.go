@@ -61,10 +61,10 @@ func CheckConfiguration(set *spec.StatefulSetSpec, t spec.Template) []spec.Probl
 func whyUnsupported(field string, main spec.Process) string {
 	b := Of(main.Exec)
 	supported := "the built-in Program of PostgreSQL"
-	isSupported := b != nil && b.script == "postgres.sh"
+	isSupported := b.IsPostgres()
 	if field == "settings" {
 		supported = "the built-in Programs of PostgreSQL, MariaDB, Redis and Valkey"
-		isSupported = b != nil && databases[b.script].files != nil
+		isSupported = b.isDatabase()
 	}
 
 	switch {
@@ -80,7 +80,7 @@ func whyUnsupported(field string, main spec.Process) string {
 
 // settingProblems refuses the settings that supd manages, and those that the server's arguments also set.
 func (b *BuiltIn) settingProblems(set *spec.StatefulSetSpec, args []string) (problems []spec.Problem) {
-	rules := settingRulesOf(b.script)
+	rules := settingRulesOf(b.database)
 	inArguments := rules.inArguments(args)
 	spellings := map[string]string{}
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // ConfigureCommand makes a running server load the set's settings, access rules, logins and databases. The node adds it to
@@ -14,9 +15,9 @@ const ConfigureCommand = "program-configure"
 // configureCommands holds the text of ConfigureCommand, by script file.
 var configureCommands = sync.OnceValue(func() map[string]string {
 	commands := map[string]string{}
-	for script := range databases {
-		parts := []string{"#!/bin/bash", source("common.sh"), source(script), `configure_server "$@"`}
-		commands[script] = strings.Join(parts, "\n") + "\n"
+	for _, b := range xslices.Filter(All(), (*BuiltIn).isDatabase) {
+		parts := []string{"#!/bin/bash", source("common.sh"), source(b.script), `configure_server "$@"`}
+		commands[b.script] = strings.Join(parts, "\n") + "\n"
 	}
 	return commands
 })

@@ -25,5 +25,5 @@ func UsesDBManager(e spec.Exec) bool {
 	}
 
 	b := For(e.Image)
-	return b == nil || databases[b.script].files != nil
+	return b == nil || b.isDatabase()
 }

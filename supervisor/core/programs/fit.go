@@ -42,7 +42,7 @@ func (b *BuiltIn) SpecFor(image string, set *spec.StatefulSetSpec, earlier *spec
 
 // bufferEnv returns buffersVariable for a server with a memory limit, unless the set has run without that variable.
 func (b *BuiltIn) bufferEnv(set *spec.StatefulSetSpec, earlier *spec.Template) spec.Env {
-	if !databases[b.script].hasBuffers || len(set.Processes) == 0 {
+	if !b.isDatabase() || !b.database.hasBuffers || len(set.Processes) == 0 {
 		return nil
 	}
 	main := set.Processes[0]

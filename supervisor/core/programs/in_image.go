@@ -44,7 +44,7 @@ func InImage(set *spec.StatefulSetSpec, stays bool) (*BuiltIn, error) {
 	image, feature, fields := set.Processes[0].Image, featureOf(set), configurationFields(set)
 	b := For(image)
 	isNeeded := feature != "" || len(fields) > 0 || stays
-	if !isNeeded || b == nil || databases[b.script].files == nil {
+	if !isNeeded || !b.isDatabase() {
 		return nil, nil
 	}
 

@@ -56,9 +56,9 @@ var (
 // postgresOff matches PostgreSQL's spellings of false, which include unique prefixes.
 const postgresOff = `off?|f|fa|fal|fals|false|no?|0`
 
-func settingRulesOf(script string) settingRules {
-	switch script {
-	case "postgres.sh":
+func settingRulesOf(db *database) settingRules {
+	switch db {
+	case postgresDatabase:
 		return settingRules{key: spec.SettingKey, inArguments: postgresArguments, managed: []managedSettings{
 			{reason: ofProgram, keys: `data_directory config_file hba_file ident_file listen_addresses port unix_socket_directories supd\..*`},
 			{reason: ofFailover, keys: `hot_standby wal_log_hints wal_retrieve_retry_interval recovery_min_apply_delay recovery_target.*
@@ -71,7 +71,7 @@ func settingRulesOf(script string) settingRules {
 			{reason: breaksArchive, keys: `wal_level`, values: `minimal`},
 		}}
 
-	case "mariadb.sh":
+	case mariadbDatabase:
 		return settingRules{key: mariadbKey, inArguments: longOptions(mariadbKey), managed: []managedSettings{
 			{reason: ofFailover, keys: `server_id log_bin relay_log(_index|_recovery|_purge)? log_slave_updates binlog_format gtid_(strict_mode|domain_id)
 				sync_binlog innodb_flush_log_at_trx_commit slave_net_timeout rpl_semi_sync_.* max_connect_errors init_rpl_role slave_start
@@ -98,7 +98,7 @@ func settingRulesOf(script string) settingRules {
 
 // ArgumentsSet reports whether the arguments of a database server give a setting a value, in any spelling.
 func (b *BuiltIn) ArgumentsSet(args []string, setting string) bool {
-	rules := settingRulesOf(b.script)
+	rules := settingRulesOf(b.database)
 	return slices.Contains(rules.inArguments(args), rules.key(setting))
 }
 

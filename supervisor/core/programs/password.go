@@ -13,19 +13,18 @@ type initialPassword struct {
 	changedBy string
 }
 
-var initialPasswords = map[string]initialPassword{
-	"postgres.sh": {regexp.MustCompile(`^POSTGRES_PASSWORD$`), "ALTER ROLE"},
-	"mariadb.sh":  {regexp.MustCompile(`^(MYSQL|MARIADB)_(ROOT_|REPLICATION_)?PASSWORD(_HASH)?$`), "ALTER USER"},
-	"rabbitmq.sh": {regexp.MustCompile(`^RABBITMQ_DEFAULT_PASS$`), "rabbitmqctl change_password"},
-}
+var (
+	postgresPasswords = regexp.MustCompile(`^POSTGRES_PASSWORD$`)
+	mariadbPasswords  = regexp.MustCompile(`^(MYSQL|MARIADB)_(ROOT_|REPLICATION_)?PASSWORD(_HASH)?$`)
+	rabbitmqPasswords = regexp.MustCompile(`^RABBITMQ_DEFAULT_PASS$`)
+)
 
 // InitialPassword reports whether the server of a process ignores a new value of a password variable once it has data.
 // If so, it returns the command that changes the password instead.
 func InitialPassword(e spec.Exec, variable string) (changedBy string, ok bool) {
 	b := ByBaseName(e.Image)
-	if b == nil {
+	if b == nil || b.password.variables == nil {
 		return "", false
 	}
-	p, known := initialPasswords[b.script]
-	return p.changedBy, known && p.variables.MatchString(variable)
+	return b.password.changedBy, b.password.variables.MatchString(variable)
 }

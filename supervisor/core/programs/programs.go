@@ -42,6 +42,9 @@ type BuiltIn struct {
 	script   string
 	commands map[string]string
 	server   Server
+	// database is nil for software without failover.
+	database *database
+	password initialPassword
 	// rows compare it with the image. Variables that match family are meant for this software, and have no effect unless a
 	// row lists them.
 	rows   []Row

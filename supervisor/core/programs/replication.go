@@ -48,37 +48,11 @@ func ManagedRunDir(proc spec.Process) string {
 	return ""
 }
 
-// database describes how the software of a script file replicates.
-type database struct {
-	// port is the port for clients and replicas. The scripts read its number from SUP_PORT_NAME.
-	port     spec.Port
-	volatile bool
-	// checkpoints is true if the scripts can write the server's dirty buffers before a stop.
-	checkpoints bool
-	// hasBuffers is true if the server's cache has a fixed size, which the scripts can derive from the memory limit.
-	hasBuffers bool
-	// files hold the database's functions, which are appended to replication.sh.
-	files []string
-}
-
-// databases lists the software that supports failover, by script file.
-var databases = map[string]database{
-	"postgres.sh": {
-		port: spec.Port{Name: "postgres", Port: 5432}, checkpoints: true, hasBuffers: true,
-		files: []string{"postgres-replication.sh", "postgres-logical.sh"},
-	},
-	"mariadb.sh": {
-		port: spec.Port{Name: "mysql", Port: 3306}, volatile: true, hasBuffers: true,
-		files: []string{"mariadb-replication.sh", "mariadb-rejoin.sh"},
-	},
-	"redis.sh": {port: spec.Port{Name: "redis", Port: 6379}, volatile: true, files: []string{"redis-replication.sh"}},
-}
-
 // CheckpointCommand returns the command that shortens the shutdown of a primary, or nil if the process has none. A
 // revision does not list this command, so that sets from older releases get it too.
 func CheckpointCommand(proc spec.Process) []string {
 	b := Of(proc.Exec)
-	if b == nil || !databases[b.script].checkpoints || proc.Replication == nil {
+	if !b.isDatabase() || !b.database.checkpoints || proc.Replication == nil {
 		return nil
 	}
 
@@ -92,8 +66,8 @@ func CheckpointCommand(proc spec.Process) []string {
 // replication returns what the Program adds to sets with failover, or nil. The commands that start the server also read
 // replication.sh, which replaces the hooks of program.sh.
 func (b *BuiltIn) replication() *spec.ProgramReplication {
-	db, ok := databases[b.script]
-	if !ok {
+	db := b.database
+	if db == nil {
 		return nil
 	}
 	command := func(name string) []string { return []string{replicationCommand, name} }
@@ -105,7 +79,7 @@ func (b *BuiltIn) replication() *spec.ProgramReplication {
 	}
 
 	library := text("replication.sh")
-	for _, file := range db.files {
+	for _, file := range db.replicationFiles {
 		library += "\n" + text(file)
 	}
 	scripts := []spec.Script{

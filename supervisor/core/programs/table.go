@@ -18,7 +18,7 @@ func All() []*BuiltIn {
 func postgres() *BuiltIn {
 	return &BuiltIn{
 		Images: []string{"postgres"}, Packages: "postgresql", User: "postgres", Data: postgresData, ArchivePackages: "pgbackrest",
-		script: "postgres.sh",
+		script: "postgres.sh", database: postgresDatabase, password: initialPassword{postgresPasswords, "ALTER ROLE"},
 		server: Server{Name: "postgres", OnPath: true, Path: "/usr/lib/postgresql", OtherPaths: postgresRPMs()},
 		commands: map[string]string{
 			"postgres": "server", "psql": "client psql", "pg_isready": "client pg_isready", "pg_dump": "client pg_dump",
@@ -40,8 +40,9 @@ func mariadb(image string, rows []Row) *BuiltIn {
 	return &BuiltIn{
 		Images: []string{image}, Packages: "mariadb-server", User: "mysql", Data: "/var/lib/mysql",
 		FailoverPackages: "mariadb-backup", ArchivePackages: "mariadb-backup rclone zstd",
-		script: "mariadb.sh",
-		server: Server{Name: "mariadbd", OnPath: true},
+		script: "mariadb.sh", database: mariadbDatabase,
+		password: initialPassword{mariadbPasswords, "ALTER USER"},
+		server:   Server{Name: "mariadbd", OnPath: true},
 		commands: map[string]string{
 			"mysqld": "server", "mysql": "client mariadb", "mysqladmin": "client mariadb-admin", "mysqldump": "client mariadb-dump",
 			"mariadbd": "server", "mariadb": "client mariadb", "mariadb-admin": "client mariadb-admin", "mariadb-dump": "client mariadb-dump",
@@ -61,7 +62,7 @@ func mariadb(image string, rows []Row) *BuiltIn {
 func redis() *BuiltIn {
 	return &BuiltIn{
 		Images: []string{"redis"}, Packages: "redis-server", User: "redis", Data: "/data", ArchivePackages: "rclone",
-		script:   "redis.sh",
+		script: "redis.sh", database: redisDatabase,
 		server:   Server{Name: "redis-server", Substitute: "valkey-server", OnPath: true},
 		commands: map[string]string{"redis-server": "server", "redis-sentinel": "sentinel", "redis-cli": "client"},
 		family:   "REDIS_.*", rows: redisRows, ids: []string{"999"},
@@ -107,7 +108,7 @@ func etcd() *BuiltIn {
 func rabbitmq() *BuiltIn {
 	return &BuiltIn{
 		Images: []string{"rabbitmq"}, Packages: "rabbitmq-server", User: "rabbitmq", Data: "/var/lib/rabbitmq/mnesia",
-		script: "rabbitmq.sh",
+		script: "rabbitmq.sh", password: initialPassword{rabbitmqPasswords, "rabbitmqctl change_password"},
 		server: Server{Name: "rabbitmq-server", Path: "/usr/lib/rabbitmq/bin/rabbitmq-server"},
 		commands: map[string]string{
 			"rabbitmq-server": "server", "rabbitmqctl": "tool rabbitmqctl", "rabbitmq-diagnostics": "tool rabbitmq-diagnostics",

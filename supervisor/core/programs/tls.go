@@ -13,7 +13,7 @@ const certificateCommand = "program-certificate"
 
 // tls returns what the Program adds to sets with TLS, or nil. program.sh reads tls.sh if it exists.
 func (b *BuiltIn) tls() *spec.ProgramTLS {
-	if _, ok := databases[b.script]; !ok {
+	if !b.isDatabase() {
 		return nil
 	}
 	return &spec.ProgramTLS{
@@ -27,11 +27,11 @@ func (b *BuiltIn) tls() *spec.ProgramTLS {
 
 // tlsProblems refuses a definition in which Redis would need one port for both kinds of connections.
 func (b *BuiltIn) tlsProblems(set *spec.StatefulSetSpec) []spec.Problem {
-	if b.script != "redis.sh" || set.TLS.Mode() != spec.TLSOffered {
+	if b.database != redisDatabase || set.TLS.Mode() != spec.TLSOffered {
 		return nil
 	}
 
-	name := databases[b.script].port.Name + spec.TLSPortSuffix
+	name := b.database.port.Name + spec.TLSPortSuffix
 	if slices.ContainsFunc(set.Processes[0].Ports, func(p spec.Port) bool { return p.Name == name }) {
 		return nil
 	}

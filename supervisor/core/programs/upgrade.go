@@ -13,14 +13,11 @@ import (
 const UpgradeCommand = "program-upgrade"
 
 var postgresUpgrade = sync.OnceValue(func() string {
-	parts := []string{"#!/bin/bash", source("common.sh"), source("postgres.sh"), source("postgres-upgrade.sh"), `program_upgrade "$@"`}
+	parts := []string{"#!/bin/bash", source("common.sh"), source(postgres().script), source("postgres-upgrade.sh"), `program_upgrade "$@"`}
 	return strings.Join(parts, "\n") + "\n"
 })
 
-func upgrades(proc spec.Process) bool {
-	b := Of(proc.Exec)
-	return b != nil && b.script == "postgres.sh"
-}
+func upgrades(proc spec.Process) bool { return Of(proc.Exec).IsPostgres() }
 
 // UpgradeScript returns the text of UpgradeCommand for a process that Guard accepts, or "" if its Program has none.
 func UpgradeScript(proc spec.Process) string {
@@ -36,7 +33,7 @@ func UpgradedProcess(set *spec.StatefulSetSpec) string {
 	if i := slices.IndexFunc(set.Processes, upgrades); i >= 0 {
 		return set.Processes[i].Name
 	}
-	if b, _ := InImage(set, false); b != nil && b.script == "postgres.sh" && set.Processes[0].Runtime() == spec.PulledImage { // an error means no Program
+	if b, _ := InImage(set, false); b.IsPostgres() && set.Processes[0].Runtime() == spec.PulledImage { // an error means no Program
 		return set.Processes[0].Name
 	}
 	return ""

@@ -20,8 +20,8 @@ func ConnectionURL(e spec.Exec, declared *spec.Configuration, hostPort string) s
 
 	u := url.URL{Host: hostPort}
 	var database string
-	switch b.script {
-	case "postgres.sh":
+	switch b.database {
+	case postgresDatabase:
 		user := cmp.Or(publicValue(e.Env, "USER", "POSTGRES_USER"), "postgres")
 		database = cmp.Or(publicValue(e.Env, "DATABASE", "POSTGRES_DB"), user)
 		if declared != nil && len(declared.Logins) > 0 { // the declared access rules may reject the superuser
@@ -30,11 +30,11 @@ func ConnectionURL(e spec.Exec, declared *spec.Configuration, hostPort string) s
 			database = cmp.Or(owned.Name, database)
 		}
 		u.Scheme, u.User = "postgresql", url.User(user)
-	case "mariadb.sh":
+	case mariadbDatabase:
 		user := cmp.Or(publicValue(e.Env, "USER", "MARIADB_USER", "MYSQL_USER"), "root")
 		database = publicValue(e.Env, "DATABASE", "MARIADB_DATABASE", "MYSQL_DATABASE")
 		u.Scheme, u.User = "mysql", url.User(user)
-	case "redis.sh":
+	case redisDatabase:
 		u.Scheme = "redis"
 	default:
 		return hostPort
