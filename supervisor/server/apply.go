@@ -220,6 +220,9 @@ func (s *Server) checkAll(r *http.Request, before *state.View, puts []*put, plan
 		if err == nil {
 			err = s.checkSecretVariables(r, after, p, puts)
 		}
+		if err == nil {
+			err = s.refuseOldVersions(r, after, p)
+		}
 		needsTrial := len(puts) > 1 || flag(r, "dryRun") || p.forwards() // the log itself checks any other single write
 		if err == nil && p.entry.Cmd != nil && needsTrial {
 			after, err = p.try(after, &claims, plan)

@@ -43,7 +43,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 	var first *put
 	for _, p := range puts {
 		needs := needsOf(r, p, after)
-		if len(needs.Files)+len(needs.Users)+len(needs.Overrides)+len(needs.Controllers)+len(needs.Tools)+len(needs.Versions) == 0 {
+		if len(needs.Files)+len(needs.Users)+len(needs.Overrides)+len(needs.Controllers)+len(needs.Tools)+len(needs.Versions)+len(needs.Minimums) == 0 {
 			continue
 		}
 
@@ -55,6 +55,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 		ask.Overrides = append(ask.Overrides, pathsOf(needs.Overrides)...)
 		ask.Controllers = append(ask.Controllers, needs.Controllers...)
 		ask.Paths = append(ask.Paths, pathsOf(needs.Tools)...)
+		ask.Servers = append(ask.Servers, needs.Minimums.Programs()...)
 		for _, version := range needs.Versions {
 			ask.Servers = append(ask.Servers, version.Server)
 		}
@@ -83,6 +84,28 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 		warn(first, "could not check that secrets and programs exist on these nodes, because they did not respond or their supd is too old: "+
 			strings.Join(unchecked, ", "))
 	}
+}
+
+// refuseOldVersions refuses a definition that would restart ready members into a feature that their server is too old for.
+func (s *Server) refuseOldVersions(r *http.Request, v *state.View, p *put) error {
+	cmd, isSet := p.entry.Cmd.(*state.PutSet)
+	if !isSet {
+		return nil
+	}
+	added, nodes := preview.MinimumsForRestart(v, cmd)
+	if len(added) == 0 {
+		return nil
+	}
+
+	found, _ := s.askMissingFiles(r.Context(), v, client.Paths{Servers: added.Programs()}) // a plan names the nodes that do not answer
+	unmet := added.Unmet(nodes, found)
+	if len(unmet) == 0 {
+		return nil
+	}
+	if len(callerOf(r).Namespaces) > 0 {
+		unmet = []string{"a node's server is too old for the definition. Ask an admin to run supctl plan with it"}
+	}
+	return refused("ServerTooOld", "cannot update statefulset %s, because its members would not start again: %s", cmd.Name, strings.Join(unmet, ". "))
 }
 
 func pathsOf(files []preview.NeededFile) (paths []string) {

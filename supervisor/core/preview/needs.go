@@ -29,6 +29,7 @@ type Needs struct {
 	Tools []NeededFile
 	// Versions are the release series that the tags of built-in images ask for.
 	Versions []NeededVersion
+	Minimums Minimums
 }
 
 // Findings are the results of checking Needs on one node.
@@ -57,6 +58,7 @@ func SetNeeds(v *state.View, s *state.Set, ofHost bool) Needs {
 		if !r.Template.PullsImages() { // a step in an image may install any program, and each node checks the images itself
 			n.Files, n.Tools = append(n.Files, otherPrograms(r.Template)...), append(toolsOf(&s.Spec), archiveTools(r.Template)...)
 			n.Versions = versionsOf(r.Template)
+			n.Minimums = minimumsOf(r.Template)
 		}
 		for _, e := range hostPrograms(r.Template).Execs() {
 			if _, err := strconv.ParseUint(e.User, 10, 32); err != nil && e.User != "" { // a number needs no entry in passwd
@@ -154,7 +156,7 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 		out[len(out)-1] += advice
 	}
 
-	return slices.Concat(out, n.limitWarnings(nodes, found), n.toolWarnings(nodes, found), n.versionWarnings(nodes, found))
+	return slices.Concat(out, n.limitWarnings(nodes, found), n.toolWarnings(nodes, found), n.versionWarnings(nodes, found), n.Minimums.Unmet(nodes, found))
 }
 
 func addNode(groups map[string][]string, things []string, node string) {

@@ -18,9 +18,8 @@ type NeededVersion struct {
 // versionsOf lists the tagged servers that a revision starts through built-in Programs.
 func versionsOf(t spec.Template) (out []NeededVersion) {
 	for _, p := range t.Processes {
-		server, builtIn := programs.ServerOf(p)
-		usesDefaultPath := slices.Equal(withoutScriptDir(searchPath(p.Env)), searchPath(nil))
-		if !builtIn || !usesDefaultPath {
+		server, isInstalled := installedServer(p)
+		if !isInstalled {
 			continue
 		}
 		needed := NeededVersion{Image: p.Image, Server: server.Name, Series: programs.Of(p.Exec).TaggedVersion(p.Image)}
@@ -29,6 +28,12 @@ func versionsOf(t spec.Template) (out []NeededVersion) {
 		}
 	}
 	return out
+}
+
+// installedServer returns the server of a process, if that is the one whose version a node reports.
+func installedServer(p spec.Process) (programs.Server, bool) {
+	server, builtIn := programs.ServerOf(p)
+	return server, builtIn && slices.Equal(withoutScriptDir(searchPath(p.Env)), searchPath(nil))
 }
 
 func withoutScriptDir(dirs []string) []string {

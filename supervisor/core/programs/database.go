@@ -16,6 +16,7 @@ type database struct {
 	// archiveHooks is the file that replaces hooks of the server's start, or "".
 	archiveHooks         string
 	archivesContinuously bool
+	minimums             []Minimum
 	Facts
 }
 
@@ -48,6 +49,10 @@ var postgresDatabase = &database{
 	port: spec.Port{Name: "postgres", Port: 5432}, checkpoints: true, hasBuffers: true,
 	replicationFiles: []string{"postgres-replication.sh", "postgres-logical.sh"},
 	archiveFiles:     []string{"postgres-archive.sh", "postgres-push.sh"}, archivesContinuously: true,
+	minimums: []Minimum{
+		{Field: failoverField, Software: "PostgreSQL", Version: "15", PreventsStart: true},
+		{Field: archiveField, Software: "pgBackRest", Version: "2.39", Tool: "pgbackrest"}, // for file bundles
+	},
 	Facts: Facts{LagUnit: spec.LagBytes, OwnAccount: "the superuser or the role supd_local", Isolation: Isolation{
 		Servers: []string{"postgres"}, PortVariable: "PGPORT",
 		Args: []string{
@@ -61,6 +66,10 @@ var mariadbDatabase = &database{
 	port: spec.Port{Name: "mysql", Port: 3306}, volatile: true, hasBuffers: true,
 	replicationFiles: []string{"mariadb-replication.sh", "mariadb-rejoin.sh"},
 	archiveFiles:     []string{"rclone-archive.sh", "mariadb-archive.sh"}, archiveHooks: "mariadb-archive-hooks.sh",
+	minimums: []Minimum{
+		{Field: failoverField, Software: "MariaDB", Version: "10.11"}, // for copies of system-versioned tables
+		{Field: tlsField, Software: "MariaDB", Version: "10.5.2"},     // for require_secure_transport
+	},
 	Facts: Facts{LagUnit: spec.LagTransactions, OwnAccount: "the account supd_admin", Isolation: Isolation{
 		Servers: []string{"mariadbd", "mysqld"}, PortVariable: "MYSQL_TCP_PORT",
 		Args: []string{"--port=" + CopyPortTemplate, "--skip-slave-start", "--event-scheduler=OFF", "--loose-wsrep-on=OFF"},
@@ -71,6 +80,10 @@ var redisDatabase = &database{
 	port: spec.Port{Name: "redis", Port: 6379}, volatile: true,
 	replicationFiles: []string{"redis-replication.sh"},
 	archiveFiles:     []string{"rclone-archive.sh", "redis-archive.sh"}, archiveHooks: "redis-archive-hooks.sh",
+	minimums: []Minimum{
+		{Field: failoverField, Software: "Redis", Version: "7.0", PreventsStart: true}, // for the manifest of the append-only files
+		{Field: tlsField, Software: "Redis", Version: "6.0", PreventsStart: true},
+	},
 	Facts: Facts{LagUnit: spec.LagBytes, OwnAccount: "the user supd_replication", Isolation: Isolation{
 		Servers: []string{"redis-server", "valkey-server"}, PortVariable: "PROGRAM_CLIENT_PORT",
 		Args: []string{"--port", CopyPortTemplate, "--replicaof", "no", "one"},

@@ -324,3 +324,19 @@ func TestGrepOfAlpineImages(t *testing.T) {
 		}
 	}
 }
+
+func TestManualListsTheMinimumVersions(t *testing.T) {
+	t.Parallel()
+	everything := &spec.Template{Processes: []spec.Process{{Replication: &spec.Replication{}}}, TLS: spec.TLSOffered, Archive: &spec.ArchiveSpec{}}
+	table := "| Image | Field | Minimum | With an older version |\n|---|---|---|---|\n"
+	for _, image := range []string{"postgres", "mariadb", "redis"} {
+		for _, m := range programs.For(image).Minimums(everything) {
+			effect := "The feature can fail."
+			if m.PreventsStart {
+				effect = "Members do not start."
+			}
+			table += fmt.Sprintf("| `%s` | `%s` | %s %s | %s |\n", image, m.Field, m.Software, m.Version, effect)
+		}
+	}
+	manualtest.Printed(t, *update, "../../../configs/docs/reference/platforms.md", "minimums", table)
+}

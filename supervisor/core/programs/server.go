@@ -41,9 +41,15 @@ func ServerOf(p spec.Process) (Server, bool) {
 	}
 
 	replacements := Replacements(p.Files)
-	for _, script := range b.Spec().Scripts {
+	program := b.Spec()
+	variants := program.Scripts
+	if program.Replication != nil { // failover replaces the commands that start the server
+		variants = slices.Concat(variants, program.Replication.Scripts)
+	}
+	for _, script := range program.Scripts {
 		isScript := func(f spec.File) bool {
-			return path.Base(f.Path) == script.Name && cmp.Or(replacements[f.Path], f.Content) == script.Content
+			found := spec.Script{Name: path.Base(f.Path), Content: cmp.Or(replacements[f.Path], f.Content)}
+			return found.Name == script.Name && slices.Contains(variants, found)
 		}
 		if !slices.ContainsFunc(p.Files, isScript) {
 			return Server{}, false

@@ -29,6 +29,7 @@ type source struct {
 // sources lists the servers by name. No other program is ever run, whatever a request names.
 var sources = map[string]source{
 	"postgres":        {patterns: []string{"usr/lib/postgresql/*/bin/postgres", "usr/pgsql-*/bin/postgres"}, flag: "--version"},
+	"pgbackrest":      {flag: "version"},
 	"mariadbd":        {flag: "--version"},
 	"redis-server":    {flag: "--version", substitute: "valkey-server"},
 	"valkey-server":   {flag: "--version"},
