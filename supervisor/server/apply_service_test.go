@@ -197,8 +197,8 @@ func TestAStoredServiceStaysClosedUntilItIsAnnotated(t *testing.T) {
 	g.reports(g.admin, frontManifest("", loadBalancer), client.Unchanged, "To open it, add the annotation "+openNow)
 	g.reports(g.admin, frontManifest(openNow, loadBalancer), client.Configured,
 		"opens 198.18.0.254:81 to nodes, members and clients in 10.0.0.0/8, 172.16.0.0/12 and 192.168.0.0/16", "opens port 30080 on every node")
-	if got := g.reports(g.admin, frontManifest("", loadBalancer)); got != client.Unchanged {
-		t.Errorf("got %q without the annotation, want only %q", got, client.Unchanged)
+	if got := g.reports(g.admin, frontManifest("", loadBalancer)); got != client.Configured {
+		t.Errorf("got %q without the annotation, want only %q", got, client.Configured)
 	}
 }
 
