@@ -46,6 +46,7 @@ func (a *app) applyRequest(defs []definition.Definition) client.ApplyRequest {
 			items[i].Service = o
 		case *spec.StatefulSet:
 			items[i].StatefulSet = o
+			items[i].Restore = a.restoreActions[o]
 		case *spec.Webhook:
 			items[i].Webhook = o
 		}

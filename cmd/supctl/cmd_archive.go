@@ -95,7 +95,7 @@ func (a *app) checkedListing(ctx context.Context, c *client.Client, set string) 
 		}
 		listing.Lineages = append(listing.Lineages, lineage)
 	}
-	if len(archive.Earlier) > 0 || len(archive.Backups) == spec.MaxArchivedBackups {
+	if len(archive.Earlier) > 0 || s.Spec.Restore != nil || len(archive.Backups) == spec.MaxArchivedBackups {
 		a.notef("the repository may have older backups. To list them, pass --from %s and the archive's --secret, if it has one", archive.To)
 	}
 

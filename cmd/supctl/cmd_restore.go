@@ -3,10 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,15 +27,16 @@ type restoreFlags struct {
 	waitFlags
 
 	as, time, lineage string
+	confirm           string
 	files             []string
-	dryRun            bool
+	dryRun, abandon   bool
 }
 
 func (a *app) archiveRestoreCommand() *cobra.Command {
 	f := restoreFlags{waitFlags: waitFlags{timeout: restoreTimeout}}
 	cmd := &cobra.Command{
-		Use:   "restore SET --as NEW",
-		Short: "Restore a database from its archive into a new set",
+		Use:   "restore SET [--as NEW]",
+		Short: "Restore a database from its archive",
 		Long: `Create the set NEW, and fill it from the archive of SET. The original keeps running. If the
 time has not been archived yet, the command first runs the archive's check.
 
@@ -48,16 +46,24 @@ It runs no subscriptions, replication or scheduled events. A writable host direc
 volume. Deleting the copy moves its volumes to the trash.
 
 With -f, the command reads the definition of SET from a file, so the set need not exist. With
--f and without --as, it applies the whole file, and restores SET under its own name. Use that
-after the loss of all hosts.
+-f and without --as, it applies the file, and restores SET under its own name. Use that after
+the loss of all hosts. It skips any other new set with an archive, which would start empty.
+
+With --confirm SET and without --as, the restore replaces the data of a stopped or deleted set.
+The previous volumes are kept until you release them. Try the time with a copy first.
+
+An unfinished restore survives an apply, and the deletion of its set. To correct or repeat it,
+run the command again. Only --abandon lets the set start empty.
 
 To restore a volume snapshot, see supctl volume restore.
 
-Exit status: 0 accepted, 1 the restore failed (with --wait), 2 invalid arguments, 3 not found,
-4 refused or the new set exists, 5 no leader, 6 timed out (the restore continues).`,
+Exit status: 0 accepted, 1 the restore failed or restored nothing (with --wait), 2 invalid
+arguments, 3 not found, 4 refused or the set has data, 5 no leader, 6 timed out (the restore
+continues).`,
 		Example: `  supctl restore pg --as copy --time '2026-03-01 14:05:00 UTC' --wait
   supctl restore pg --as copy --dry-run
-  supctl restore pg -f postgres.hcl --wait`,
+  supctl restore pg -f postgres.hcl --wait
+  supctl restore pg --time 2026-03-01T14:05:00Z --confirm pg --wait`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes"},
 	}
@@ -65,21 +71,30 @@ Exit status: 0 accepted, 1 the restore failed (with --wait), 2 invalid arguments
 	cmd.Flags().StringVar(&f.time, "time", "", "`TIME` to restore to, with its zone (default: the end of the archive)")
 	cmd.Flags().StringVar(&f.lineage, "lineage", "", "`ID` of the history to restore, if several could be meant")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the definition of the new set without changing anything")
+	cmd.Flags().StringVar(&f.confirm, "confirm", "", "name of the `SET`, to confirm that its data is replaced or its restore abandoned")
+	cmd.Flags().BoolVar(&f.abandon, "abandon", false, "remove the set's restore, so that it starts empty if it has no data")
 	a.filesFlag(cmd, &f.files)
 	f.add(cmd, "the restored set is ready")
 	cmd.RunE = a.doWithWait(&f.waitFlags, func(cmd *cobra.Command, args []string) error {
 		if err := f.validate(cmd, a.now()); err != nil {
 			return err
 		}
-		return a.onNamed(setKind, args[0], func(c *client.Client, set string) error { return a.restoreArchive(cmd.Context(), c, set, f) })
+		return a.onNamed(setKind, args[0], func(c *client.Client, set string) error {
+			if f.abandon {
+				return a.abandonRestore(cmd.Context(), c, set, f)
+			}
+			return a.restoreArchive(cmd.Context(), c, set, f)
+		})
 	})
 	return cmd
 }
 
 func (f *restoreFlags) validate(cmd *cobra.Command, now time.Time) error {
 	switch {
-	case f.as == "" && len(f.files) == 0:
-		return usagef("a restore fills a new set: specify its name with --as NEW, or the definition of a lost set with -f FILE")
+	case f.abandon && (f.as != "" || f.time != "" || f.lineage != "" || f.dryRun):
+		return usagef("--abandon cannot be combined with --as, --time, --lineage or --dry-run")
+	case f.as != "" && f.confirm != "":
+		return usagef("--confirm cannot be combined with --as, because a copy never replaces data")
 	case f.dryRun && f.wait:
 		return usagef("--dry-run cannot be combined with --wait")
 	case !cmd.Flags().Changed("time"):
@@ -102,12 +117,11 @@ func (a *app) restoreArchive(ctx context.Context, c *client.Client, set string, 
 		return err
 	}
 	original, _ := defs[index].Object.(*spec.StatefulSet)
-	archive := original.Spec.Archive
-	if archive == nil {
-		return usagef("statefulset %s has no archive block, so supctl does not know its repository", set)
+	restore, err := f.restoreOf(original)
+	if err != nil {
+		return err
 	}
 
-	restore := &spec.RestoreSpec{From: archive.To, Secret: archive.Secret, Set: set, Time: f.time, Lineage: f.lineage}
 	restored := original
 	if f.as == "" {
 		restored.Spec.Restore = restore
@@ -119,21 +133,71 @@ func (a *app) restoreArchive(ctx context.Context, c *client.Client, set string, 
 		for _, note := range notes {
 			a.notef("%s", note)
 		}
-		defs, a.createOnly = []definition.Definition{{Object: restored, File: "the copy " + f.as}}, true
+		defs = []definition.Definition{{Object: restored, File: "the copy " + f.as}}
 	}
 	if f.dryRun {
 		return a.printDefinition(restored)
 	}
 
-	if err := refuseExistingSet(ctx, c, restored.Metadata); err != nil {
+	if err := a.checkRestoreTarget(ctx, c, restored, f); err != nil {
 		return err
 	}
-	if len(f.files) == 0 {
+	if f.as != "" && len(f.files) == 0 {
 		if err := a.archiveFirst(ctx, c, original, restore); err != nil {
 			return err
 		}
 	}
-	return a.applyRestore(ctx, c, defs, restored.Metadata.Name, f.waitFlags)
+	return a.applyRestore(ctx, c, defs, restored, f)
+}
+
+// restoreOf returns the restore block that the flags ask for.
+func (f *restoreFlags) restoreOf(original *spec.StatefulSet) (*spec.RestoreSpec, error) {
+	name, archive := original.Metadata.Name, original.Spec.Archive
+	intoStoredSet := f.as == "" && len(f.files) == 0
+
+	switch {
+	case f.confirm != "" && f.confirm != name:
+		return nil, usagef("--confirm must be the name of the set, %s", name)
+	case intoStoredSet && (isUnfilled(original) || (f.confirm != "" && archive == nil && original.Spec.Restore != nil)):
+		corrected := *original.Spec.Restore
+		corrected.Time, corrected.Lineage = f.time, f.lineage
+		return &corrected, nil
+	case intoStoredSet && f.confirm == "":
+		return nil, usagef("statefulset %s has no unfinished restore. Specify the name of a copy with --as NEW. "+
+			"To replace the set's own data instead, stop it and add --confirm %[1]s", name)
+	case archive == nil:
+		return nil, usagef("statefulset %s has no archive block, so supctl does not know its repository", name)
+	}
+	return &spec.RestoreSpec{From: archive.To, Secret: archive.Secret, Set: name, Time: f.time, Lineage: f.lineage}, nil
+}
+
+// isUnfilled reports whether a stored set is waiting for the data of a restore.
+func isUnfilled(s *spec.StatefulSet) bool {
+	return s.Spec.Restore != nil && s.Status != nil && !s.Status.Formed && (s.Status.Restore == nil || s.Status.Restore.CompletedAt == nil)
+}
+
+func (a *app) abandonRestore(ctx context.Context, c *client.Client, set string, f restoreFlags) error {
+	defs, index, err := a.originalDefinition(ctx, c, set, f.files)
+	if err != nil {
+		return err
+	}
+	if f.confirm == "" {
+		a.notef("Without its restore, %s starts with an empty database unless it has data. Its members restart.", set)
+		if f.confirm, err = a.typeName("abandon the restore of statefulset "+set, "set", set); err != nil {
+			return err
+		}
+	}
+	if f.confirm != set {
+		return usagef("the confirmation must be the name of the set, %s", set)
+	}
+
+	s, _ := defs[index].Object.(*spec.StatefulSet)
+	s.Spec.Restore = nil
+	done, err := a.sendRestore(ctx, c, defs, s, spec.AbandonRestore)
+	if err != nil || !f.wait {
+		return err
+	}
+	return a.followApplied(ctx, c, done, f.timeout)
 }
 
 // originalDefinition returns the definitions in the files, or else the stored set, and the position of the set among them.
@@ -143,7 +207,7 @@ func (a *app) originalDefinition(ctx context.Context, c *client.Client, set stri
 		if spec.CodeOf(err) == spec.CodeNotFound {
 			err = spec.Errorf(spec.CodeNotFound, "statefulset %s does not exist. To restore its archive, pass its definition with -f FILE", set)
 		}
-		return []definition.Definition{{Object: stored}}, 0, err
+		return []definition.Definition{{Object: stored, File: "statefulset " + set}}, 0, err
 	}
 
 	a.withSecrets = true
@@ -170,15 +234,28 @@ func (a *app) printDefinition(s *spec.StatefulSet) error {
 	return a.written()
 }
 
-func refuseExistingSet(ctx context.Context, c *client.Client, meta spec.Meta) error {
-	_, _, err := c.GetRaw(ctx, client.StatefulSets, meta.Namespace, meta.Name, client.ReadOptions{})
-	switch {
-	case err == nil:
-		return spec.Errorf(spec.CodeRefused, "statefulset %s already exists, and a restore fills only a new set. Choose another name with --as", meta.Name)
-	case spec.CodeOf(err) == spec.CodeNotFound:
+// checkRestoreTarget refuses to restore into an existing set, except as a correction or a confirmed replacement.
+func (a *app) checkRestoreTarget(ctx context.Context, c *client.Client, restored *spec.StatefulSet, f restoreFlags) error {
+	meta, restore := restored.Metadata, restored.Spec.Restore
+	stored, _, err := client.Get[spec.StatefulSet](ctx, c, client.StatefulSets, meta.Namespace, meta.Name, client.ReadOptions{})
+	if spec.CodeOf(err) == spec.CodeNotFound {
+		a.createOnly = f.as != ""
 		return nil
+	} else if err != nil {
+		return err
 	}
-	return err
+
+	isUnfilledCopy := isUnfilled(stored) && stored.Spec.Archive == nil && stored.Spec.Restore.Set == restore.Set
+	switch {
+	case f.as != "" && !isUnfilledCopy:
+		return spec.Errorf(spec.CodeRefused, "statefulset %s already exists. Delete it, or choose another name with --as", meta.Name)
+	case !isUnfilled(stored) && f.confirm == "":
+		return spec.Errorf(spec.CodeRefused, "statefulset %s already exists, and has no unfinished restore. Choose another name with --as. "+
+			"To replace its data instead, stop it and add --confirm %[1]s", meta.Name)
+	case isUnfilled(stored) && stored.Spec.Restore.Time != "" && restore.Time == "":
+		a.notef("warning: without --time, the restore now continues to the end of the archive instead of %s", stored.Spec.Restore.Time)
+	}
+	return nil
 }
 
 // archiveFirst runs the archive's check unless the window already reaches the target. A failure is only a warning, because
@@ -199,60 +276,4 @@ func (a *app) archiveFirst(ctx context.Context, c *client.Client, original *spec
 		return nil
 	}
 	return err
-}
-
-// applyRestore applies the definitions, of which the named set has the restore block.
-func (a *app) applyRestore(ctx context.Context, c *client.Client, defs []definition.Definition, name string, w waitFlags) error {
-	done, err := a.send(ctx, c, defs, sendWrite)
-	for _, one := range done {
-		a.printf("%s/%s %s\n", one.word, one.meta.Name, one.result.Result)
-	}
-	index := slices.IndexFunc(done, func(one applied) bool { return one.set != nil && one.meta.Name == name })
-	if err != nil || !w.wait || index < 0 {
-		return err
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, w.timeout)
-	defer cancel()
-	var last *spec.StatefulSet
-	err = a.followWrite(ctx, c, done[index].set, done[index].result, w.timeout, func(now *spec.StatefulSet) (verdict, error) {
-		last = now
-		return restoreVerdict(now)
-	})
-	if err == nil {
-		a.printf("%s\n", restoreOutcome(last))
-	}
-	return err
-}
-
-// restoreVerdict follows a new set until it is ready. It does not wait for the retries of a first member that has failed.
-func restoreVerdict(s *spec.StatefulSet) (verdict, error) {
-	v := setReady(s, s.Metadata.Generation)
-	st := s.Status
-	if st == nil || v.done {
-		return v, nil
-	}
-
-	if failure := st.Failure; failure != nil && st.ReadyReplicas == 0 {
-		remove := spec.WithNamespace("supctl delete sts "+s.Metadata.Name, s.Metadata.Namespace)
-		cause := failure.Message
-		if strings.HasPrefix(cause, spec.NotEnoughSpace) {
-			cause += ". To see how to make room, run: " + spec.WithNamespace("supctl status", s.Metadata.Namespace)
-		}
-		return verdict{}, errors.New("the restore into " + failure.Member + " failed: " + cause + ". supd retries it until you run: " + remove)
-	}
-	if r := st.Restore; r != nil && r.Progress != "" {
-		return verdict{note: "restoring", detail: r.Progress}, nil
-	}
-	return v, nil
-}
-
-// restoreOutcome says where the restore of a ready set has stopped.
-func restoreOutcome(s *spec.StatefulSet) string {
-	if r := s.Status.Restore; r != nil && r.Result != "" {
-		return fmt.Sprintf("statefulset/%s restored: %s", s.Metadata.Name, r.Result)
-	}
-	logs := spec.WithNamespace("supctl logs sts/"+s.Metadata.Name+" -c "+spec.InitProcess(spec.RestoreStep), s.Metadata.Namespace)
-	return fmt.Sprintf("statefulset/%s is ready, but no restore has reported where it stopped. "+
-		"A set that finds data in its volumes restores nothing. To check, run: %s", s.Metadata.Name, logs)
 }

@@ -81,7 +81,8 @@ type app struct {
 	requestTimeout             time.Duration
 	ifVersion                  uint64
 	createOnly, forceConflicts bool
-	imageMode                  string   // --images
+	imageMode                  string // --images
+	restoreActions             map[*spec.StatefulSet]spec.RestoreAction
 	confirmed                  []string // the sets of apply --confirm
 	onlySets, recursive        bool
 	unusableSecrets            []spec.Meta       // the Secret documents that were skipped because of their values

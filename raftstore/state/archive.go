@@ -112,9 +112,9 @@ func (v *View) IsRestoring(s *Set, m *Member) bool {
 }
 
 // HasServed reports whether an empty volume means that the set has lost its data, so that its restore must not run again.
-// With failover, Duty.Initialize decides that. A definition that deletes its only volume at a scale to 0 asks for a new start.
+// A definition that deletes its only volume at a scale to 0 asks for a new start.
 func (s *Set) HasServed() bool {
-	return s.Formed && s.Spec.Failover == nil && s.Spec.VolumeRetention.WhenScaled != spec.Delete
+	return s.Formed && s.Spec.VolumeRetention.WhenScaled != spec.Delete
 }
 
 // Restored is the result of the restore that has filled a set.
@@ -129,6 +129,10 @@ func (t *tx) recordRestore(old, m *Member) {
 	stored := t.Set(m.Namespace, m.Set)
 	reportedBefore := old.Seen.Restored != nil && old.Seen.Epoch == m.Seen.Epoch
 	if stored == nil || m.Seen.Restored == nil || reportedBefore {
+		return
+	}
+	if t.ranEarlierRestore(stored, m) {
+		t.warn(m.Namespace, "statefulset/"+m.Set, "RestoredFromArchive", "%s was restored before the correction took effect: %s", m.Name(), *m.Seen.Restored)
 		return
 	}
 

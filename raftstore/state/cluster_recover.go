@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"supd/supervisor/spec"
@@ -52,7 +53,8 @@ func (v *View) recovered(incarnation, who string, now time.Time, what string) *V
 	t.Cluster.Frozen = &Request{Who: who, Why: "manual recovery", Since: t.now}
 	t.warn("", "cluster/"+t.Cluster.ID, "Recovered", "%s. The cluster stays frozen until you run: supctl cluster unfreeze", what)
 	t.forgetCopies()
-	for s := range v.Sets("") { // the lost part of the log may have another primary
+	t.assumeFilled(slices.Collect(t.Volumes(""))) // a restore may have finished in the lost part of the log
+	for s := range v.Sets("") {                   // the lost part of the log may have another primary
 		t.forgetPrimary(t.Set(s.Meta.Namespace, s.Meta.Name))
 		t.forkArchive(s.Meta.Namespace, s.Meta.Name, "the cluster was recovered")
 	}

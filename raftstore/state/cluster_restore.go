@@ -111,6 +111,10 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		t.warn(ns, "statefulset/"+name, "NotRestored", "not restored because revision %s is missing from the snapshot", old.Revision)
 		return
 	}
+	if err := t.checkRestoreKept(old); err != nil {
+		t.warn(ns, "statefulset/"+name, "NotRestored", "not restored: %s", err.Message)
+		return
+	}
 
 	next := *old
 	next.AcceptLost = nil
@@ -148,6 +152,7 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		next.Backups = now.Backups
 		next.Archive = now.Archive
 		next.Restored = now.Restored
+		next.RestoredInPlace = now.RestoredInPlace
 		next.Replication = now.Replication
 		next.AcceptLost = now.AcceptLost
 		next.Stopped = now.Stopped
@@ -233,6 +238,7 @@ func (t *tx) restoreVolumes(s *View) {
 		case fateDeleted:
 			v := t.revise(old)
 			v.Reason, v.Message = "", ""
+			v.Unfilled = false
 			t.moveVolume(v, spec.VolumeRetained)
 			t.warn(ns, "volume/"+name, "Restored",
 				"the directory on node %s was deleted after the snapshot was taken. "+

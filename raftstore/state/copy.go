@@ -253,6 +253,7 @@ func (t *tx) useCopies(old *Member) {
 			v.Size = own.Size
 			if v.Copy.Purpose == ForMove {
 				v.Role = own.Role
+				v.Unfilled = own.Unfilled
 			}
 		}
 		v.Copy = nil

@@ -243,9 +243,9 @@ func (v *View) dataOf(s *Set, ordinal int) []*Volume {
 	return slices.DeleteFunc(v.MemberVolumes(s.Meta.Namespace, s.Meta.Name, ordinal), (*Volume).InTrash)
 }
 
-// HasData reports whether a directory was ever created for one of the ordinal's volumes.
+// HasData reports whether a directory was ever created for one of the ordinal's volumes, and no longer awaits a restore.
 func (v *View) HasData(s *Set, ordinal int) bool {
-	return slices.ContainsFunc(v.dataOf(s, ordinal), func(vol *Volume) bool { return vol.Made })
+	return slices.ContainsFunc(v.dataOf(s, ordinal), (*Volume).mayHaveData)
 }
 
 // RoleOf returns the role that all of an ordinal's directories have. It has no term if one of them is new or missing,

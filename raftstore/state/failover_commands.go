@@ -249,7 +249,8 @@ func (c *ChooseOrigin) apply(t *tx) *spec.Error {
 	}
 
 	// A directory without a term has never replicated in this set, so no other directory shares its history.
-	foreign := t.RoleOf(r.set, c.Ordinal).Term == 0
+	// The same holds for one that a restore has yet to fill.
+	foreign := t.RoleOf(r.set, c.Ordinal).Term == 0 || anyUnfilled(t.dataOf(r.set, c.Ordinal))
 	r.continueFrom(c.Ordinal, func(o int) bool { return !foreign && t.RoleOf(r.set, o).Term != 0 })
 	r.listStragglers()
 	if foreign || r.set.Spec.Failover.AllowsAsync(r.set.Replicas()) {

@@ -104,6 +104,8 @@ const (
 	ReplicaExclusion
 	// ProgressChecks lets a member report Checks, and a failover record its cause.
 	ProgressChecks
+	// LastingRestores protects a pending restore from other changes, and records which volumes it has not filled yet.
+	LastingRestores
 
 	featureCount
 )
@@ -173,6 +175,7 @@ var features = [featureCount]struct {
 	Reloads:                 {"Report members.seen.reload", withReloads},
 	ReplicaExclusion:        {"SetReplication exclude", withReloads},
 	ProgressChecks:          {"Report members.seen.replication.checks", unreleased},
+	LastingRestores:         {"PutSet restore", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

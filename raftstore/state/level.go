@@ -294,6 +294,7 @@ var addedFields = []addedField{
 	{"PutService annotations", droppable},
 	{"PutProgram annotations", droppable},
 	{"PutSecret annotations", droppable},
+	{"PutSet restore", required},
 }
 
 // orFirst raises l to the Level of the first release.

@@ -265,6 +265,7 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 		t.moveVolume(&Volume{
 			Namespace: ns, Set: set, Template: vs.Name, Ordinal: slot.Ordinal, UID: uid, Node: slot.Node,
 			Size: vs.Size, Mode: vs.Mode, Owner: vs.Owner, CreatedAt: t.now, Generation: t.Index,
+			Unfilled: t.awaitsData(s) && t.Supports(LastingRestores),
 		}, spec.VolumePending)
 		return false, nil
 	}

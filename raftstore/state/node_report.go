@@ -170,6 +170,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 	t.recordHookResult(&m)
 	t.recordBackupResults(&m)
 	t.recordRestore(old, &m)
+	t.noteFilled(old, &m)
 
 	if ready := m.Ready(); ready != wasReady {
 		if ready {

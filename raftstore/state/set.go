@@ -39,13 +39,30 @@ type PutSet struct {
 	Limited bool `json:"limited,omitempty"`
 	// IfAbsent refuses the entry if the object exists.
 	IfAbsent bool `json:"ifAbsent,omitempty"`
+	// Restore says what the entry does about the set's restore.
+	Restore spec.RestoreAction `json:"restore,omitempty"`
 }
 
 func (c *PutSet) traits() Traits {
-	return Traits{Kind: "PutSet", WhenFrozen: Accepted, Scope: WithinSets, Set: c.Name, Redefines: true}
+	return Traits{Kind: "PutSet", WhenFrozen: refusedIf(c.Restore == spec.ReplaceData), Scope: WithinSets, Set: c.Name, Redefines: true}
 }
 
 func (c *PutSet) apply(t *tx) *spec.Error {
+	switch c.Restore {
+	case spec.RunRestore, spec.ReplaceData:
+		return t.beginRestore(c)
+	case spec.AbandonRestore:
+		return t.abandonRestore(c)
+	case "", spec.KeepRestore:
+		if err := t.checkRestoreSeen(c); err != nil {
+			return err
+		}
+		return c.store(t)
+	}
+	return refuse("Invalid", "invalid restore action %.40q: expected Run, Replace or Abandon", c.Restore)
+}
+
+func (c *PutSet) store(t *tx) *spec.Error {
 	old := t.Set(c.Namespace, c.Name)
 	if old != nil && c.IfAbsent {
 		return notAbsent("statefulset", old.Meta)
@@ -135,6 +152,9 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	}
 	if c.KeepReplicas {
 		s.Spec.Replicas = new(1)
+	}
+	if previous := t.predecessor(c.Namespace, c.Name); previous != nil && c.Restore != "" {
+		s.RestoredInPlace = previous.RestoredInPlace || c.Restore == spec.ReplaceData
 	}
 	if err := t.checkRetainedRoles(s); err != nil {
 		return err

@@ -235,7 +235,7 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	s.UpdatedAt = t.now
 	s.FailedReload = nil
 	keepLongerRetention(old, &s)
-	if err := cmp.Or(t.checkFailoverChange(old, &s), checkArchiveSize(&s)); err != nil {
+	if err := cmp.Or(t.checkFailoverChange(old, &s), checkArchiveSize(&s), t.checkRestoreKept(&s)); err != nil {
 		return err
 	}
 

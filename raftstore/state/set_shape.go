@@ -247,6 +247,7 @@ func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.
 		t.moveVolume(&Volume{
 			Namespace: m.Namespace, Set: m.Set, Template: vs.Name, Ordinal: m.Ordinal, UID: derivedUID(uid, name), Node: m.Node,
 			Size: vs.Size, Mode: vs.Mode, Owner: vs.Owner, Added: m.Epoch != 0, CreatedAt: t.now, Generation: t.Index,
+			Unfilled: t.awaitsData(s) && t.Supports(LastingRestores),
 		}, spec.VolumePending)
 		t.event(m.Namespace, "volume/"+name, "Added", "volume added. Member %s will use it from its next start", m.Name())
 		return nil

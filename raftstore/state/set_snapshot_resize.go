@@ -158,7 +158,7 @@ func (t *tx) retainRestored(target *Volume) {
 	vol := t.revise(target)
 	if own := t.Volume(target.Namespace, target.ClaimName()); own != nil && own.Phase == spec.VolumeRetained {
 		t.inheritPath(vol, own, switched)
-		t.abandonUnused(own)
+		t.abandonUnused(own, "the restore of a snapshot")
 	}
 	vol.Copy = nil
 	vol.Reason = ""
@@ -173,7 +173,7 @@ func (t *tx) retainRestored(target *Volume) {
 // when the volume was added.
 func (t *tx) abandonLater(s *Set, vol *Volume, operation string) *spec.Error {
 	if !vol.inUse() || !s.Wants(vol.Ordinal) {
-		t.abandonUnused(vol)
+		t.abandonUnused(vol, "the restore of a snapshot")
 		return nil
 	}
 	empty, err := t.successor(vol, operation, t.Member(vol.Namespace, vol.Set, vol.Ordinal).Node)
@@ -186,12 +186,12 @@ func (t *tx) abandonLater(s *Set, vol *Volume, operation string) *spec.Error {
 }
 
 // abandonUnused abandons a directory on which no member is running.
-func (t *tx) abandonUnused(old *Volume) {
+func (t *tx) abandonUnused(old *Volume, cause string) {
 	vol := t.revise(old)
 	vol.Marked, vol.Revived = false, false
 	t.moveVolume(vol, spec.VolumeAbandoned)
 	t.event(vol.Namespace, "volume/"+old.Name(), spec.VolumeAbandoned,
-		"abandoned by the restore of a snapshot. The directory is kept on node %s as %s", vol.Node, vol.Name())
+		"abandoned by %s. The directory is kept on node %s as %s", cause, vol.Node, vol.Name())
 }
 
 // removeForRestore removes a stopped member without hooks and without regard to the retention policy. A member that is

@@ -214,7 +214,7 @@ func (c *Undelete) apply(t *tx) *spec.Error {
 	if d.Set != nil && d.Set != t.predecessor(c.Namespace, c.Name) { // a later set has used the volumes
 		earlier := *d.Set
 		earlier.Deleting = false
-		if err := t.checkRetainedRoles(&earlier); err != nil {
+		if err := cmp.Or(t.checkRetainedRoles(&earlier), t.checkRestoreKept(&earlier)); err != nil {
 			return err
 		}
 	}

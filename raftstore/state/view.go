@@ -218,6 +218,8 @@ type Set struct {
 	Archive *Archive `json:"archive,omitempty"`
 	// Restored is set once a restore has filled the set, and has said where it stopped.
 	Restored *Restored `json:"restored,omitempty"`
+	// RestoredInPlace means that a restore has replaced the set's data. A restore block in the set's file predates that.
+	RestoredInPlace bool `json:"restoredInPlace,omitempty"`
 	// LastCopy is the latest snapshot or restore of the set's volumes. It may still be in progress.
 	LastCopy *CopyRecord `json:"lastCopy,omitempty"`
 	// Upgrade is the latest major upgrade of the set's database. It may still be in progress.

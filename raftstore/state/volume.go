@@ -59,6 +59,8 @@ type Volume struct {
 	Snapshot *Snapshot `json:"snapshot,omitempty"`
 	// Restored means that a restore created the volume for an ordinal without a member (see View.ReturnsFromSnapshot).
 	Restored bool `json:"restored,omitempty"`
+	// Unfilled means that the volume was created for a restore from an archive, and that no member has had a database since.
+	Unfilled bool `json:"unfilled,omitempty"`
 	// Limit is the node's last report on the enforcement of Size.
 	Limit SizeLimit `json:"limit,omitzero"`
 	// Role is set for the directories of a set with failover.

@@ -40,6 +40,8 @@ type ApplyItem struct {
 	// IfVersion is the resourceVersion that the stored object must have, or 0 if the object must not exist. It
 	// overrides the one in the definition.
 	IfVersion *uint64 `json:"ifVersion,omitempty"`
+	// Restore says what the write of a StatefulSet does about its restore: Run, Replace or Abandon.
+	Restore spec.RestoreAction `json:"restore,omitempty"`
 }
 
 // Object returns the definition with its resource and metadata. meta is nil unless the item holds exactly one.

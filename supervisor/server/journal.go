@@ -15,7 +15,7 @@ import (
 var journaledFields = []string{
 	"Namespace", "Kind", "Name", "Node", "ID", "Set", "Remove", "Ordinal", "Ordinals", "Replicas", "Revision", "Role", "Namespaces",
 	"Stopped", "Stopping", "Paused", "Cordon", "Frozen", "Restricted", "Worker", "Pool", "To", "Rebuild", "Move", "Snapshot",
-	"Switchover", "AcceptDataLoss", "Phase", "Mode",
+	"Switchover", "AcceptDataLoss", "Phase", "Mode", "Restore",
 }
 
 // journal logs the change that a user's entry made. err is the error from proposing it. An unknown outcome is

@@ -172,6 +172,9 @@ func TestNoReleasedClientSilentlyRemovesAFieldThatItDoesNotKnow(t *testing.T) {
 					service.Spec.Ports[0].NodePort = spec.FirstNodePort + stored
 				}
 				n.Do(cmd)
+				if set, ok := cmd.(*state.PutSet); ok && set.Spec.Restore != nil { // no client can remove an unfinished restore
+					n.Do(&state.MarkFormed{Namespace: set.Namespace, Name: set.Name, IfGeneration: 1})
+				}
 
 				want := "ClientTooOld"
 				if strings.HasPrefix(old.agent, "Go-http-client/") && !refusedBy040.MatchString(field) {

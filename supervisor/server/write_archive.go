@@ -5,6 +5,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/resolve"
 	"supd/supervisor/spec"
 )
 
@@ -21,4 +22,24 @@ func futureRestoreProblems(old *state.Set, r *spec.RestoreSpec, now time.Time) [
 		Message: r.Time + " is in the future: the cluster's time is " + explain.FormatTime(now) +
 			". Check the time and its zone, or remove the time to restore to the end of the archive",
 	}}
+}
+
+// chooseRestore gives a definition the restore block to store, and returns the action for its log entry.
+func chooseRestore(w warningSink, v *state.View, in *spec.StatefulSet, images resolve.Images, action spec.RestoreAction) (spec.RestoreAction, []spec.Problem) {
+	if action == spec.AbandonRestore {
+		in.Spec.Restore = nil
+	}
+	if kept, warnings := images.KeptRestore(); kept != nil && action == "" {
+		in.Spec.Restore, action = kept, spec.KeepRestore
+		warn(w, warnings...)
+	}
+
+	// With an older node, all actions except a replacement work as ordinary changes of the block.
+	if action != spec.ReplaceData && !v.Supports(state.LastingRestores) {
+		action = ""
+	}
+	if problem, found := images.IgnoredRestore(); found && action == "" {
+		return "", []spec.Problem{problem}
+	}
+	return action, nil
 }

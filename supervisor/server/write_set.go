@@ -34,10 +34,12 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 		return nil, err
 	}
 	in.Spec = in.Spec.Clone()
+	restore, restoreProblems := chooseRestore(w, v, &in, resolve.ImagesOf(v, &in, programs, authorOf(r)), p.Restore)
 	if err := chooseImageMode(v, &in, programs, authorOf(r)); err != nil {
 		return nil, err
 	}
 	tpl, problems := preparation{by: authorOf(r), checker: p.checker, pin: s.pinner(r, v, p), refresh: p.refresh}.set(v, &in, programs)
+	problems = append(problems, restoreProblems...)
 	problems = append(problems, futureRestoreProblems(v.Set(in.Metadata.Namespace, in.Metadata.Name), in.Spec.Restore, s.opts.Now())...)
 	if err := refuseProblems(w, "statefulset "+in.Metadata.Name, problems); err != nil {
 		return nil, err
@@ -58,7 +60,7 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 		Namespace: in.Metadata.Namespace, Name: in.Metadata.Name, UID: newUID(),
 		Labels: in.Metadata.Labels, Annotations: in.Metadata.Annotations,
 		Spec: in.Spec, Template: tpl, AcceptUnhealthy: acceptUnhealthy(r), Rules: state.RulesNow, KeepReplicas: keep,
-		ProbeRevisions: v.Supports(state.ProbeRevisions),
+		ProbeRevisions: v.Supports(state.ProbeRevisions), Restore: restore,
 	}
 
 	if err := s.refuseUnconfirmed(cmd.Namespace, cmd.Name, (&state.Set{Spec: cmd.Spec}).Start(), *cmd.Spec.Replicas, cmd.AcceptUnhealthy); err != nil {

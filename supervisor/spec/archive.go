@@ -42,6 +42,26 @@ type RestoreSpec struct {
 	Lineage string `json:"lineage,omitempty"`
 }
 
+// SelectsSameData reports whether other, which may be nil, names the same set, lineage and time.
+func (r *RestoreSpec) SelectsSameData(other *RestoreSpec) bool {
+	return other != nil && r.Set == other.Set && r.Lineage == other.Lineage && r.Target().Equal(other.Target())
+}
+
+// RestoreAction says what the write of a definition does about the set's restore.
+type RestoreAction string
+
+// The actions. Without one, a definition that has no restore block leaves the set's restore as it is.
+const (
+	// RunRestore begins, corrects or repeats a restore. It is refused if the set has data.
+	RunRestore RestoreAction = "Run"
+	// ReplaceData is RunRestore, except that a stopped or deleted set may have data. Its volumes are kept as Abandoned.
+	ReplaceData RestoreAction = "Replace"
+	// AbandonRestore removes the restore block, so that a set without data starts empty.
+	AbandonRestore RestoreAction = "Abandon"
+	// KeepRestore is refused unless the block is the stored one. The server sets it when it has added that block.
+	KeepRestore RestoreAction = "Keep"
+)
+
 // ProgramArchive is the part of a Program that applies only to the main process of a set with an archive or a restore.
 // Each command is a template.
 type ProgramArchive struct {

@@ -284,7 +284,7 @@ func (t *setTracer) describeRestore(p *problem, ms memberState) {
 	case ms.reason == spec.ReasonInitFailed:
 		p.verb = verb{"cannot be restored from the archive", "cannot be restored from the archive"}
 		p.Next = "supd retries the restore with backoff, and never starts an empty database instead. " +
-			"A corrected restore block takes effect as soon as you apply it"
+			"To correct the restore, run supctl restore again, or apply a corrected restore block"
 	case ms.reason == spec.ReasonInit && !t.set.Formed:
 		p.verb = verb{"is being restored from the archive", "are being restored from the archive"}
 		p.Next = "the member starts when the restore is complete. A restore has no time limit, and its log shows the progress"
@@ -300,6 +300,6 @@ func (t *setTracer) describeLostData(p *problem) {
 		return
 	}
 
-	p.Next += "If the data is lost, restore the set's own archive into a new set"
+	p.Next += "If the data is lost, restore the set's own archive into a new set, or start it empty with supctl restore --abandon"
 	p.offer(t.command("restore " + t.ref.Name + " --as " + t.ref.Name + "-restored --wait"))
 }

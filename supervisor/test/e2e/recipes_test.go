@@ -36,7 +36,7 @@ func writeSteps(t *testing.T, dir string) {
 		writeBlocks(t, readme, filepath.Dir(readme))
 	}
 	for _, guide := range []string{
-		"guides/high-availability.md", "guides/own-database.md", "guides/tls.md", "runbooks/dropped-table.md",
+		"guides/high-availability.md", "guides/own-database.md", "guides/tls.md", "runbooks/dropped-table.md", "runbooks/earlier-time.md",
 		"guides/archives.md", "runbooks/all-hosts-lost.md", "guides/alerts.md", "guides/configure-database.md",
 	} {
 		writeBlocks(t, "../../../configs/docs/"+guide, filepath.Join(dir, strings.TrimSuffix(filepath.Base(guide), ".md")))

@@ -70,6 +70,7 @@ func TestSoakArchiveWalk(t *testing.T) {
 		w.play(round)
 		w.restoreAtRandom(1)
 	}
+	w.interruptRestores(restoreInterruptions)
 	w.expectNoFindings()
 }
 
@@ -98,6 +99,9 @@ var archiveMutations = []struct {
 
 func TestArchiveMutationsFit(t *testing.T) {
 	t.Parallel()
+	if _, err := changedFiles(forgetsDeletedRestore); err != nil {
+		t.Error(err)
+	}
 	for _, mutation := range archiveMutations {
 		if _, err := changedFiles(mutation.edits); err != nil {
 			t.Errorf("%s: %v", mutation.name, err)
