@@ -103,7 +103,7 @@ test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian
 
 # These topics are not the start of their tests' names, or include soak tests.
 TESTS_archives  := TestSoakArchiveWalk TestSoakAllHostsLost
-TESTS_examples  := 'TestLongReplication.*' TestSoakNewestDatabases TestSoakExamples TestSoakLogicalSlots
+TESTS_examples  := 'TestLongReplication.*' TestSoakNewestDatabases TestSoakSettingsSweep TestSoakExamples TestSoakLogicalSlots
 TESTS_images    := TestLongImages TestLabImages TestSoakImages TestSoakFailoverInImages
 TESTS_packages  := TestLabPackages TestSoakPackagesWithAnsible
 TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade TestSoakFailoverUpgrade TestSoakReleasedDatabaseUpgrade

@@ -14,6 +14,10 @@ var emptyMeanings = []struct{ kind, path, meaning string }{
 		meaning: `the members accept all clients. To admit only nodes and members, specify ["` + spec.AllowCluster + `"]`,
 	},
 	{
+		kind: spec.KindStatefulSet, path: "spec.access",
+		meaning: `the server's own pg_hba.conf applies, which by default admits every role that has a password. To admit no client, specify ["host all all all reject"]`,
+	},
+	{
 		kind: spec.KindStatefulSet, path: "spec.restore.time",
 		meaning: "the restore continues to the end of the archive, including any mistake that you want to undo. Specify a time, or remove the field",
 	},

@@ -19,6 +19,7 @@ func TestEmptyValuesThatSelectTheWidestBehaviorGetAWarning(t *testing.T) {
 		{"a.hcl", fmt.Sprintf(service, `["cluster"]`), ""},
 		{"a.hcl", fmt.Sprintf(service, "null"), ""},
 		{"a.hcl", fmt.Sprintf(set, "network { allow = [] }"), "the members accept all clients"},
+		{"a.hcl", fmt.Sprintf(set, "access = []"), "admits every role that has a password"},
 		{"a.hcl", fmt.Sprintf(set, `network { allow = ["cluster"] }`), ""},
 		{"a.hcl", fmt.Sprintf(set, fmt.Sprintf(restore, `""`)), "the end of the archive"},
 		{"a.hcl", fmt.Sprintf(set, fmt.Sprintf(restore, "null")), ""},

@@ -238,6 +238,7 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 		warn(p, explain.AddedFailoverWarnings(before, after, ns, name)...)
 		warn(p, preview.NodeLossWarnings(before, after, ns, name)...)
 		warn(p, preview.TLSWarnings(before, after, ns, name)...)
+		warn(p, preview.AccessWarnings(before, after, ns, name)...)
 		warn(p, preview.PasswordWarnings(before, after, ns, name)...)
 		warn(p, preview.IgnoredKeysOfSet(after, ns, name)...)
 		warn(p, s.endpointWarnings(after, after.Set(ns, name), "")...)

@@ -9,6 +9,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/core/resolve"
 	"supd/supervisor/spec"
 )
@@ -80,6 +81,7 @@ func (s *Server) undoRollout(w http.ResponseWriter, r *http.Request) error {
 
 // proposeRollout proposes cmd and responds with the set's rollout.
 func (s *Server) proposeRollout(w http.ResponseWriter, r *http.Request, cmd state.Command) error {
+	before := s.opts.Store.View()
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
@@ -89,6 +91,7 @@ func (s *Server) proposeRollout(w http.ResponseWriter, r *http.Request, cmd stat
 	if set == nil {
 		return answer(w, res, nil)
 	}
+	warn(w, preview.AccessWarnings(before, v, set.Meta.Namespace, set.Meta.Name)...)
 	warnPaused(w, v, set)
 	warnStopped(w, v, set.Meta.Namespace, set.Meta.Name)
 	rd := s.readingOf(v)

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 
 	"github.com/xdg-go/stringprep"
@@ -26,6 +27,9 @@ const (
 	scramIterations = 4096
 	scramSaltSize   = 16
 )
+
+// storedVerifier matches a password that is already in the form of scramVerifier.
+var storedVerifier = regexp.MustCompile(`^SCRAM-SHA-256\$\d+:[A-Za-z0-9+/]+=*\$[A-Za-z0-9+/]{43}=:[A-Za-z0-9+/]{43}=$`)
 
 // configurationFile is beside supd-db, in a directory that the member can only read.
 func (mb *Member) configurationFile() string {
@@ -138,6 +142,10 @@ func (mb *Member) verifierOf(login spec.Login, sums map[string]string) (string, 
 
 // scramVerifier returns a password in the form that PostgreSQL stores (RFC 5803).
 func scramVerifier(password string, salt []byte) (string, error) {
+	if storedVerifier.MatchString(password) { // as in ALTER ROLE
+		return password, nil
+	}
+
 	if prepared, err := stringprep.SASLprep.Prepare(password); err == nil && prepared != "" { // otherwise PostgreSQL uses the bytes too
 		password = prepared
 	}

@@ -14,7 +14,7 @@ func TestVerifiersMatchTheExampleOfRFC7677(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, password := range []string{"pencil", "pen\u00adcil", "\uff50encil"} { // SASLprep removes a soft hyphen, and folds a wide letter
+	for _, password := range []string{want, "pencil", "pen\u00adcil", "\uff50encil"} { // SASLprep removes a soft hyphen, and folds a wide letter
 		if got, err := scramVerifier(password, rawSalt); got != want || err != nil {
 			t.Errorf("scramVerifier(%q) = %q, %v, want %q", password, got, err, want)
 		}

@@ -68,6 +68,18 @@ var notices = map[string]notice{
 		inspect:    psql("SELECT gid, database, owner, prepared FROM pg_prepared_xacts ORDER BY prepared"),
 		inspection: "shows the prepared transactions",
 	},
+	"settings-reduced": {
+		reason:  "SettingsReduced",
+		verb:    verb{"has lower settings than the set declares", "have lower settings than the set declares"},
+		message: "the server has reduced these values",
+		next:    "declare values that the server can use. For more connections, raise the process's limit on open files",
+	},
+	"databases-incomplete": {
+		reason:  "DatabaseIncomplete",
+		verb:    verb{"cannot set up a declared database", "cannot set up a declared database"},
+		message: "the rest of the configuration is in effect, but these databases differ from the definition",
+		next:    "repair the database and reload the set, or correct the definition",
+	},
 	"memory": {
 		reason:  "MemoryNearLimit",
 		verb:    verb{"is close to maxmemory", "are close to maxmemory"},

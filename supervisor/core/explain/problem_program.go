@@ -15,6 +15,7 @@ const (
 	reasonDataKept        = "DataKept"
 	reasonDataUnchecked   = "DataUnchecked"
 	reasonFilesNotKept    = "FilesNotInVolume"
+	reasonFellBack        = "ConfigurationFallback"
 	reasonCollation       = "CollationChanged"
 )
 
@@ -100,6 +101,14 @@ func (t *setTracer) addProgramWarnings(m *state.Member) {
 			p.Next = "give all members the same libraries. Then run REINDEX DATABASE NAME and ALTER DATABASE NAME REFRESH COLLATION VERSION " +
 				"in each of those databases on the primary"
 			p.offer(t.command("describe member " + m.Name()))
+		})
+	} else if strings.HasPrefix(report.Warning, programs.FallbackWarning) {
+		t.addProgramMember(m, reasonFellBack, func(p *problem) {
+			p.Severity = api.SeverityError
+			p.verb = verb{"could not start with the database's configuration", "could not start with the database's configuration"}
+			p.Message = report.Warning
+			p.Next = "the server runs with the last values that worked. Correct the definition, or undo the change"
+			p.offer(t.command("rollout undo " + t.ref.Name))
 		})
 	} else if report.Warning != "" {
 		t.addProgramMember(m, reasonFilesNotKept, func(p *problem) {

@@ -78,7 +78,7 @@ func whyUnsupported(field string, main spec.Process) string {
 	return ""
 }
 
-// settingProblems refuses the settings that supd manages, and those that the server's arguments also set.
+// settingProblems refuses the settings that supd manages, and those that the server's arguments also set. It warns of doubtful values.
 func (b *BuiltIn) settingProblems(set *spec.StatefulSetSpec, args []string) (problems []spec.Problem) {
 	rules := settingRulesOf(b.database)
 	inArguments := rules.inArguments(args)
@@ -98,6 +98,8 @@ func (b *BuiltIn) settingProblems(set *spec.StatefulSetSpec, args []string) (pro
 		spellings[key] = name
 		if message != "" {
 			problems = append(problems, spec.Problem{Path: "spec.settings." + name, Message: message})
+		} else if doubt := doubtAbout(set, key, set.Settings[name]); doubt != "" {
+			problems = append(problems, spec.Problem{Path: "spec.settings." + name, Message: doubt, Warning: true})
 		}
 	}
 	return problems

@@ -91,6 +91,31 @@ func TestManagedSettingsAreRefused(t *testing.T) {
 	}
 }
 
+func TestDoubtfulSettingsGetAWarning(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ image, setting, want string }{
+		{"postgres", "search_path='shop, public'", "outer quotes"},
+		{"postgres", `search_path="shop, public"`, "outer quotes"},
+		{"postgres", `search_path="$user"`, ""},
+		{"postgres", `search_path="$user", "a b"`, ""},
+		{"redis", `save=""`, "outer quotes"},
+		{"postgres", "shared_buffers=4GB", "memory limit of 1Gi"},
+		{"postgres", "shared_buffers=200000", "memory limit"},
+		{"postgres", "shared_buffers=256MB", ""},
+		{"mariadb", "innodb-buffer-pool-size=1G", "memory limit"},
+		{"redis", "maxmemory=2gb", "memory limit"},
+		{"postgres", "max_wal_senders=2", "at least 3"},
+		{"postgres", "max_replication_slots=3", ""},
+		{"valkey", "dual-channel-replication-enabled=yes", "keeps this setting off"},
+	} {
+		set := configured(c.image, "failover", c.setting)
+		set.Replicas, set.Processes[0].Limits = new(3), &spec.Limits{Memory: "1Gi"}
+		problems := checkConfiguration(t, set)
+		expectProblem(t, c.setting, problems, c.want)
+		expectProblem(t, "the errors for "+c.setting, spec.Errors(problems), "")
+	}
+}
+
 // The patterns find the settings in the parts of the scripts that override the user's.
 func TestSettingsThatTheScriptsOverrideAreRefused(t *testing.T) {
 	t.Parallel()

@@ -185,6 +185,8 @@ type scenario struct {
 	installation string
 	// releasedMembers lists the ordinals that have the scripts of 0.4.0.
 	releasedMembers string
+	// env has further variables for the scenario.
+	env []string
 }
 
 func (s scenario) writeScripts(dir string) (err error) {
@@ -204,6 +206,14 @@ func (s scenario) writeScripts(dir string) (err error) {
 
 func (s scenario) run(t *testing.T, programDir string) {
 	t.Helper()
+	if _, err := s.try(t, programDir); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// try returns the scenario's directory and its outcome.
+func (s scenario) try(t *testing.T, programDir string) (string, error) {
+	t.Helper()
 	dir := sharedTempDir(t)
 	err := errors.Join(os.CopyFS(dir, os.DirFS(scenarios)), os.CopyFS(dir+"/realistic", os.DirFS("testdata/realistic")), s.writeScripts(dir),
 		os.Symlink(s.file, dir+"/scenario.sh"), os.Symlink(programDir+"/supd-db", dir+"/supd-db"))
@@ -213,6 +223,7 @@ func (s scenario) run(t *testing.T, programDir string) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "harness.sh", s.image, freePort(t, network+".1"), network, s.installation)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"PATH=/usr/bin:/bin", "released_members=" + s.releasedMembers}, t.Output(), t.Output()
+	cmd.Env = append(cmd.Env, s.env...)
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, waittest.Patience
 	if os.Geteuid() == 0 { // PostgreSQL refuses root, and other users cannot touch the host's databases
 		const nobody = 65534
@@ -222,9 +233,7 @@ func (s scenario) run(t *testing.T, programDir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Run(); err != nil {
-		t.Fatal(err)
-	}
+	return dir, cmd.Run()
 }
 
 func freePort(t *testing.T, ip string) string {

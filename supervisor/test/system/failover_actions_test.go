@@ -95,6 +95,7 @@ var adminActions = []adminAction{
 	{name: "declare settings, rules and passwords", do: (*adminTask).declare, harmless: true, only: []string{"postgres-ha"}},
 	{name: "roll out and undo", do: (*adminTask).rollOut},
 	{name: "roll out a harmful setting", do: (*adminTask).rollOutHarm, obstructs: true},
+	mistakeAction,
 	{name: "scale", do: (*adminTask).scale},
 	{name: "stop and start", do: (*adminTask).stopAndStart},
 	{name: "stop the primary", do: (*adminTask).stopPrimary},

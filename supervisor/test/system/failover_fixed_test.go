@@ -58,6 +58,11 @@ var fixedSchedules = []fixedSchedule{
 			w.play(w.harmlessRound(oneDiskHost, fault, doNothing))
 		}
 	}},
+	{name: "mistakes", play: func(w *failoverWalk) {
+		for _, choice := range []int{20, 0, 3, 41} {
+			w.play(w.mistakeRound(choice))
+		}
+	}},
 	{name: "slow_work", play: func(w *failoverWalk) {
 		w.play(w.harmlessRound(oneDiskHost, slowDisk, doNothing))
 		w.play(w.harmlessRound(twoDiskHost, slowDisk, doNothing))

@@ -89,6 +89,15 @@ func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 	expectMutations(t, failoverWalkOptions{release: trustingRelease, after: time.Minute}, interferenceMutations[:1])
 	expectMutations(t, failoverWalkOptions{release: trustingRelease}, interferenceMutations[1:])
 
+	t.Run("mistakes", func(t *testing.T) {
+		t.Setenv("SUPD_DATABASES", "mariadb-ha")
+		w := newFailoverWalk(t, failoverWalkOptions{release: hangingRelease})
+		w.play(w.mistakeRound(0))
+		if found, want := w.findings(), []invariant{notHealed, outageConcealed}; len(found) == 0 || !slices.Contains(want, found[0].invariant) {
+			t.Errorf("got the findings %v, want one of %q", found, want)
+		}
+	})
+
 	t.Setenv("SUPD_DATABASES", "postgres-ha")
 	for _, schedule := range fixedSchedules {
 		if schedule.inRelease == nil {

@@ -238,13 +238,17 @@ func (s *failoverSchedule) next() failoverRound {
 }
 
 // shuffleActions returns a database's actions in random order. In a long walk, the slow ones take the third, fifth and seventh
-// place. The sets then wait for them together, and no fault cuts them short the first time.
+// place. The sets then wait for them together, and no fault cuts them short the first time. Mistakes recur, because there are many.
 func (s *failoverSchedule) shuffleActions(database string) []adminAction {
 	actions := xslices.Filter(adminActions, func(action adminAction) bool { return action.appliesTo(database) })
 	slow := xslices.Filter(actions, func(action adminAction) bool { return action.slow && s.long })
 	actions = slices.DeleteFunc(actions, func(action adminAction) bool { return action.slow })
 
 	s.random.Shuffle(len(actions), func(i, j int) { actions[i], actions[j] = actions[j], actions[i] })
+	const mistakePeriod = 5 // odd, so that they occur in both kinds of round
+	for i := 1; i < len(actions); i += mistakePeriod {
+		actions = slices.Insert(actions, i, mistakeAction)
+	}
 	for i, action := range slow {
 		actions = slices.Insert(actions, 2+2*i, action)
 	}

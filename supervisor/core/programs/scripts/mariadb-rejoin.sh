@@ -7,10 +7,6 @@ skipped_mark=.supd-skipped-changes
 
 diverged_or_purged=1236 # an error of the IO thread
 
-# server_error matches any error that the server has sent. The client's own errors have numbers from 2000 to 2999 and from
-# 5000, and it quotes an error that precedes the TLS handshake in one of them.
-server_error='ERROR [134][0-9]{3}|: [134][0-9]{3} - '
-
 on_primary() {
   (become_client "$1" --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" "--user=$account" "${client_tls[@]}" --max-allowed-packet=1G "${@:2}")
 }
@@ -59,18 +55,15 @@ set_position() { query "RESET MASTER; SET GLOBAL gtid_slave_pos = '$1'; SET GLOB
 #   ID.N.sent   The procedure has sent that part.
 #   ID.end      The donor has provided all parts. The file contains "complete", "stalled FILE POSITION", "again" or "failed".
 
+outbox_name=.supd-outbox-$SUP_MEMBER # in the directory that secure_file_priv names, or else in the run directory
+
 can_back_up() { PATH=$PATH:/usr/sbin:/usr/bin type -P mariadb-backup >/dev/null; }
 
 # prepare_outbox adds the routines to the statements that the server runs when it starts. They run with the privileges of
-# the local account, so that the replication account needs no access to files. It must follow read_settings.
+# the local account, so that the replication account needs no access to files.
 prepare_outbox() {
-  local allowed outbox
-  allowed=$(setting secure-file-priv)
-  outbox=${allowed:-$run}/.supd-outbox-$SUP_MEMBER
-  echo "$outbox" >"$run/outbox"
-
   local prefix define="CREATE OR REPLACE DEFINER = $admin@localhost"
-  prefix=$(text "$outbox/")
+  prefix="IF(LENGTH(@@secure_file_priv), @@secure_file_priv, $(text "$run/")), $(text "$outbox_name/")"
   # In an init file, each statement ends with the first line that ends with a semicolon.
   sed -z 's/;\n  /; /g' >"$run/routines.sql" <<SQL
 $define FUNCTION mysql.supd_backup_size() RETURNS BIGINT READS SQL DATA
@@ -102,8 +95,9 @@ SQL
 
 # start_donor must run in the process that waits for the server. The donor ends when that process and the server have exited.
 start_donor() {
-  local lifeline
-  outbox=$(<"$run/outbox")
+  local lifeline allowed
+  allowed=$(setting secure-file-priv)
+  outbox=${allowed:-$run}/$outbox_name
   if ! { rm -rf "$outbox" && mkdir -m 0700 "$outbox"; }; then
     say "new replicas will copy this server through SQL, because it cannot write to the directory that secure_file_priv names"
     return

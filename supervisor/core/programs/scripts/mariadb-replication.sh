@@ -62,7 +62,7 @@ SQL
 save_accounts() {
   own_accounts | save "$run/own-accounts.sql"
   save "$run/accounts.sql" <<SQL
-SET sql_log_bin = 0, sql_mode = '';
+$own_session;
 $(<"$run/own-accounts.sql")
 CREATE TABLE IF NOT EXISTS mysql.supd_database (id CHAR(36) PRIMARY KEY) ENGINE = InnoDB SELECT CAST(UUID() AS CHAR(36)) id;
 SQL

@@ -1,6 +1,14 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
 place_options=(innodb-data-home-dir innodb-log-group-home-dir innodb-undo-directory aria-log-dir-path rocksdb-datadir rocksdb-wal-dir)
 
+# own_session shields supd's statements from the user's defaults, and keeps them out of the binary log.
+own_session="SET sql_log_bin = 0, sql_mode = '', autocommit = 1, tx_read_only = 0, sql_safe_updates = 0, sql_big_selects = 1"
+own_session+=', max_statement_time = 0, enforce_storage_engine = NULL'
+
+# server_error matches any error that the server has sent. The client's own errors have numbers from 2000 to 2999 and from
+# 5000, and it quotes an error that precedes the TLS handshake in one of them.
+server_error='ERROR [134][0-9]{3}|: [134][0-9]{3} - '
+
 # In a set with failover, replication.sh replaces these hooks.
 before_create() { :; }
 before_server() { :; }      # gets the user's arguments, and may add to overrides, which follow them
@@ -108,12 +116,13 @@ check_data() {
   check_tables "$data"
 }
 
-# add_settings appends the set's settings to mariadbd.
+# add_settings appends the set's settings to mariadbd. The function setting then includes them.
 add_settings() {
   local chosen
   [ -n "$settings" ] || read_settings
   choose_settings mariadb "$(setting datadir)" "$(setting socket)" "${mariadbd[@]}"
   mariadbd+=("${chosen[@]}")
+  [ ${#chosen[@]} = 0 ] || read_settings
 }
 
 configure_server() {
@@ -131,9 +140,9 @@ server() {
   before_server "$@"
   options "$@" "${overrides[@]}"
   guard check_data
+  add_settings
   configure_archive
   configure_tls
-  add_settings
   if shared; then mariadbd+=("--bind-address=$PROGRAM_LISTEN"); fi
   run_server "${mariadbd[@]}"
 }
@@ -159,9 +168,9 @@ accounts() {
   local root user
   user=$(text "$MYSQL_USER")@$(text "${MARIADB_USER_HOST:-%}")
   root=$(identified "$MYSQL_ROOT_PASSWORD" "$MYSQL_ROOT_PASSWORD_HASH")
-  echo "SET sql_log_bin = 0, sql_mode = '';"
+  echo "$own_session;"
   echo "DELETE FROM mysql.global_priv WHERE user = '' OR user = 'root' AND host != 'localhost'; FLUSH PRIVILEGES;"
-  echo "CREATE USER healthcheck@localhost;"
+  echo "CREATE USER healthcheck@localhost PASSWORD EXPIRE NEVER;"
   if [ -z "$MYSQL_ROOT_PASSWORD$MYSQL_ROOT_PASSWORD_HASH$MYSQL_ALLOW_EMPTY_PASSWORD$MYSQL_ALLOW_EMPTY_ROOT_PASSWORD" ]; then
     say "MYSQL_ROOT_PASSWORD is not set, so root cannot log in from the network; use: supctl exec -it $SUP_MEMBER -- mysql"
   elif [ "$MYSQL_ROOT_HOST" != localhost ]; then
@@ -243,10 +252,11 @@ first_log() {
 }
 
 create() {
-  local pid file place log deadline=$((SECONDS + 600))
+  local pid file place log answer deadline=$((SECONDS + 600))
   before_create
   log=$(first_log)
   local alone=("--datadir=$1" "${shape[@]}" ${log:+"$log"} --loose-rpl-semi-sync-master-enabled=OFF --skip-slave-start --loose-wsrep-on=OFF --default-time-zone=SYSTEM)
+  alone+=(--default-password-lifetime=0) # until accounts has set root's password, it would count as expired
   local -x MYSQL_PWD=
   [ ! -e "$data/ibdata1" ] || die "$data holds tables but no database mysql: restore it, or use a new volume"
   [ "$MYSQL_USER" != root ] || die "MYSQL_USER names a user beside root: take it out, and set MYSQL_ROOT_PASSWORD"
@@ -266,12 +276,13 @@ create() {
   pid=$!
   # shellcheck disable=SC2064 # the variable is local
   trap "kill $pid; wait" EXIT
-  until sql -e 'SELECT 1' &>/dev/null; do
+  until answer=$(sql -e 'SELECT 1' 2>&1); do
+    [[ ! $answer =~ $server_error ]] || die "the server of the new database refuses root's login: $answer"
     if ! kill -0 $pid || ((SECONDS >= deadline)); then die "the server did not start on the new database: see the lines above"; fi
     sleep 0.2
   done
   rm -f "$run/settings.json" # this start has succeeded
-  if [[ -z $MYSQL_INITDB_SKIP_TZINFO && -d /usr/share/zoneinfo ]]; then mariadb-tzinfo-to-sql /usr/share/zoneinfo | sql '--init-command=SET sql_log_bin = 0' mysql; fi
+  if [[ -z $MYSQL_INITDB_SKIP_TZINFO && -d /usr/share/zoneinfo ]]; then mariadb-tzinfo-to-sql /usr/share/zoneinfo | sql "--init-command=$own_session" mysql; fi
   accounts | sql --binary-mode --loose-skip-print-query-on-error
   MYSQL_PWD=$MYSQL_ROOT_PASSWORD
   init_files

@@ -319,7 +319,7 @@ prepare_declared() {
 
 # configure_server makes the running server load what the set declares.
 configure_server() {
-  from_file POSTGRES_USER POSTGRES_PASSWORD
+  from_file POSTGRES_USER POSTGRES_PASSWORD REPLICATION_PASSWORD
   leave_root postgres /var/lib/postgresql -- "$0" "$@"
   unset PGSERVICE # the driver would look for that service
   dir=$(tools)

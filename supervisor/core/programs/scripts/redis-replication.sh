@@ -122,6 +122,8 @@ before_load() {
   if has '[0-9]+' "${conf[repl-timeout]}" && ((${conf[repl-timeout]} > copy_timeout)); then copy_timeout=${conf[repl-timeout]}; fi
   [ -z "${conf[unread]}" ] || appendfsync=no known_users='' # the configuration may choose anything
   allow_slow_copies >>"$run/redis.conf"
+  # Valkey's second channel sends SYNC, which account_rules omits. Redis does not know this directive.
+  [ -z "${conf[dual-channel-replication-enabled]}" ] || echo 'dual-channel-replication-enabled no' >>"$run/redis.conf"
   print_setup | save "$run/setup"
 
   manage check-files

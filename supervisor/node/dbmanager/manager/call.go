@@ -147,7 +147,7 @@ func (c *Call) Tolerate(err error, failure string) {
 // Warn writes a line to the log and to the member's status.
 func (c *Call) Warn(format string, args ...any) {
 	c.Say(format, args...)
-	c.Tolerate(AddLine(c.Path("supd-warning"), fmt.Sprintf(format, args...)), "cannot record that warning")
+	c.Tolerate(AddLine(c.Path(warningFile), fmt.Sprintf(format, args...)), "cannot record that warning")
 }
 
 // Save writes the saved state now. A serial command needs it only before an action that a later command must know about.

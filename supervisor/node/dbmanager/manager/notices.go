@@ -37,6 +37,14 @@ func (n Notices) Set(word string, applies bool) {
 	}
 }
 
+// SetDetail adds a notice, or removes it if the detail is empty.
+func (n Notices) SetDetail(word, detail string) {
+	n[word] = detail
+	if detail == "" {
+		delete(n, word)
+	}
+}
+
 func parseNotices(text string) Notices {
 	notices := Notices{}
 	for line := range strings.Lines(text) {

@@ -24,7 +24,7 @@ import (
 const adminAccount = "supd_admin"
 
 // sessionSettings override the user's defaults, and keep supd's statements out of the binary log.
-const sessionSettings = `SET NAMES utf8mb4, sql_mode = '', sql_log_bin = 0, autocommit = 1, tx_read_only = 0, sql_safe_updates = 0,
+const sessionSettings = `SET NAMES utf8mb4, sql_mode = '', sql_log_bin = 0, autocommit = 1, tx_read_only = 0, sql_safe_updates = 0, sql_big_selects = 1,
   sql_select_limit = 18446744073709551615, max_statement_time = 0, lock_wait_timeout = 2, wait_timeout = 86400, group_concat_max_len = 1048576`
 
 // result is the outcome of one statement. err is the server's error.
@@ -227,15 +227,21 @@ func runOnce(ctx context.Context, dial manager.Dial[[]string, reply], limit time
 	return describe(err)
 }
 
+// memberLogin describes a connection to a member over the network.
+func (m *member) memberLogin(host, port string) (l login, err error) {
+	// Like a replica, a member that does not verify the other one uses TLS if that is offered.
+	l = login{user: manager.Account, address: net.JoinHostPort(host, port), tls: &tls.Config{InsecureSkipVerify: true}}
+	if m.RequiresTLS() {
+		l.tls, err = m.VerifyingTLS(host)
+	}
+	return l, err
+}
+
 // queryMember returns the result of a query on another member, and waits for at most that long.
 func (m *member) queryMember(ctx context.Context, limit time.Duration, host, port, query string) ([]row, error) {
-	// Like a replica, a member that does not verify the other one uses TLS if that is offered.
-	l := login{user: manager.Account, address: net.JoinHostPort(host, port), tls: &tls.Config{InsecureSkipVerify: true}}
-	if m.RequiresTLS() {
-		var err error
-		if l.tls, err = m.VerifyingTLS(host); err != nil {
-			return nil, err
-		}
+	l, err := m.memberLogin(host, port)
+	if err != nil {
+		return nil, err
 	}
 
 	results, err := manager.AskOnce(ctx, m.dial(l), limit, []string{query})

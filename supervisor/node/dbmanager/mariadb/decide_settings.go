@@ -2,6 +2,8 @@ package mariadb
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -10,6 +12,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/settings"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // noValue is what the help text shows for an option that is NULL.
@@ -112,4 +115,52 @@ func assignment(variable row, value string) string {
 		value = literal(value)
 	}
 	return "SET GLOBAL `" + variable["name"] + "` = " + value
+}
+
+// completeFlags adds the last flags of a value, which the help text omits if they are off. current has all flags.
+func completeFlags(shown, current string) string {
+	flags := strings.Split(strings.ReplaceAll(current, "=on", "=off"), ",")
+	if shown != "" {
+		copy(flags, strings.Split(shown, ","))
+	}
+	return strings.Join(flags, ",")
+}
+
+// mayBeUnset reports whether a value in the help text may be that of a variable which only a real start initializes.
+func mayBeUnset(shown string, variable row) bool {
+	isChoice := variable["type"] == "ENUM" || variable["type"] == "SET"
+	return (isChoice || shown == "0") && variable["initial"] != "" && shown != plainValue(variable["initial"])
+}
+
+// lastOption returns the value that a list of options gives a setting, or "".
+func lastOption(options []string, name string) string {
+	for _, option := range slices.Backward(options) {
+		key, value, _ := strings.Cut(strings.TrimPrefix(option, "--"), "=")
+		if strings.TrimPrefix(spec.SettingKey(key), "loose_") == name {
+			return value
+		}
+	}
+	return ""
+}
+
+// refusalOfValue takes the outcome of SET GLOBAL. The trial cannot look up names, so only an unknown one proves a value wrong.
+func refusalOfValue(err error, warnings []row) error {
+	switch errorNumber(err) {
+	case unknownCharacterSet, unknownCollation, unknownEngine, unknownTimeZone, unknownLocale:
+		return fmt.Errorf("%w: %w", settings.ErrWrongValue, err)
+	}
+	if warning, isAdjusted := xslices.Find(warnings, func(w row) bool { return w.number("Code") == truncatedValue }); isAdjusted {
+		return errors.New(warning["Message"])
+	}
+	return err
+}
+
+// hasIgnored reports whether a variable lacks the value that the server has just accepted. The server rewrites lists and text, and
+// resizes buffers in the background, so those prove nothing.
+func hasIgnored(variable row, value string) bool {
+	if value == noValue { // DEFAULT does not clear every variable
+		return variable["value"] != noValue && variable["value"] != ""
+	}
+	isComparable := slices.Contains([]string{"BOOLEAN", "ENUM", "FLAGSET"}, variable["type"])
+	return isComparable && !strings.EqualFold(plainValue(variable["value"]), value)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/node/dbmanager/settings"
 )
 
 // limitsQuery needs no privileges.
@@ -15,6 +16,10 @@ func limitsQuery() []string {
 
 func (m *member) watchLimits(ctx context.Context) error {
 	results, err := m.askForLimits(ctx)
+	if hasAnswered := err == nil || errorNumber(err) != 0; hasAnswered {
+		settings.ConfirmEmptyStart(m.Call)
+	}
+
 	switch word := refusalOf(err).Word; {
 	case word == manager.RefusedWhenFull:
 		return m.UpdateNotices(ctx, manager.Notices.NoteFull)

@@ -39,11 +39,13 @@ type configurable struct {
 	login     manager.Dial[[]string, reply]
 	// plugins are the options that load the plugins which the running server has installed.
 	plugins []string
+	// variables has the running server's global variables, by their lowercase names.
+	variables map[string]row
 }
 
 // OpenSettings is a settings.Open. setup has the data directory, the socket and the server's command.
 func OpenSettings(call *manager.Call, setup []string) (settings.Server, error) {
-	if len(setup) < 3 {
+	if len(setup) < 4 {
 		return nil, errors.New("the server's description lacks its command")
 	}
 
@@ -64,7 +66,7 @@ func (c *configurable) Options(values settings.Values) ([]string, error) {
 
 func (c *configurable) Close() { c.session.Close() }
 
-func (c *configurable) Try(ctx context.Context, values settings.Values, _ []string) (settings.Values, error) {
+func (c *configurable) Try(ctx context.Context, values settings.Values, names []string) (settings.Values, error) {
 	scratch, err := os.MkdirTemp("", "supd-settings")
 	if err != nil {
 		return nil, err
@@ -89,12 +91,17 @@ func (c *configurable) Try(ctx context.Context, values settings.Values, _ []stri
 			return nil, fmt.Errorf("MariaDB has no option named %s. Write the full name, without a prefix such as loose or skip", name)
 		}
 	}
-	return help.values, nil
+	return help.values, c.correctHelp(ctx, scratch, help.values, values, names)
 }
 
-// readOptions runs the server for its help text. That run must not open the files of a running server.
+// readOptions is readHelp for the member's configuration with these settings.
 func (c *configurable) readOptions(ctx context.Context, scratch string, values settings.Values) (helpText, []string, error) {
-	args := slices.Concat(c.command[1:], c.plugins, optionsFor(values), []string{"--verbose", "--help", "--log-bin-index=" + scratch + "/index"})
+	return c.readHelp(ctx, scratch, slices.Concat(c.command[1:], c.plugins, optionsFor(values)))
+}
+
+// readHelp runs the server for its help text. That run must not open the files of a running server.
+func (c *configurable) readHelp(ctx context.Context, scratch string, args []string) (helpText, []string, error) {
+	args = append(args, "--verbose", "--help", "--log-bin-index="+scratch+"/index")
 	if c.isRunning {
 		args = append(args, "--datadir="+scratch, "--aria-log-dir-path="+scratch)
 	}
@@ -131,7 +138,7 @@ func (c *configurable) Connect(ctx context.Context) error {
 		return fmt.Errorf("cannot connect to the server: %w", err)
 	}
 	c.plugins = xslices.Map(libraries, func(library row) string { return "--plugin-load-add=" + library["dl"] })
-	return nil
+	return c.readVariables(ctx)
 }
 
 func (c *configurable) dialAsRoot(ctx context.Context) (manager.Conn[[]string, reply], error) {
@@ -149,39 +156,74 @@ func (c *configurable) request(ctx context.Context, limit time.Duration, stateme
 	return results[len(results)-1].rows, describe(err)
 }
 
-// variable returns the global variable of an option, or nil if it has none.
-func (c *configurable) variable(ctx context.Context, option string) (row, error) {
-	for _, name := range variablesFor(option) {
-		rows, err := c.request(ctx, orderPatience, `SELECT variable_name AS name, variable_type AS type, read_only = 'NO' AS dynamic,
-  IFNULL(global_value, `+literal(noValue)+`) AS value FROM information_schema.SYSTEM_VARIABLES
-  WHERE variable_scope <> 'SESSION ONLY' AND variable_name = `+literal(strings.ToUpper(name)))
-		if err != nil {
-			return nil, fmt.Errorf("cannot read %s: %w", name, err)
-		}
-		if len(rows) > 0 {
-			return rows[0], nil
-		}
-	}
-	return nil, nil
-}
-
-func (c *configurable) Read(ctx context.Context, name string) (settings.State, error) {
-	variable, err := c.variable(ctx, name)
-	return settings.State{Value: plainValue(variable["value"]), IsKnown: variable != nil, IsDynamic: variable.is("dynamic")}, err
-}
-
-func (c *configurable) Change(ctx context.Context, name, value string) (isExact bool, _ error) {
-	variable, err := c.variable(ctx, name)
+func (c *configurable) readVariables(ctx context.Context) error {
+	rows, err := c.request(ctx, orderPatience, `SELECT variable_name AS name, variable_type AS type, read_only = 'NO' AS dynamic,
+  IFNULL(global_value, `+literal(noValue)+`) AS value, default_value AS initial
+  FROM information_schema.SYSTEM_VARIABLES WHERE variable_scope <> 'SESSION ONLY'`)
 	if err != nil {
-		return false, err
+		return fmt.Errorf("cannot read the server's variables: %w", err)
 	}
 
-	warnings, err := c.request(ctx, changePatience, assignment(variable, value), "SHOW WARNINGS")
-	if err == nil && value == noValue { // DEFAULT does not clear every variable
-		current, err := c.Read(ctx, name)
-		return current.Value == noValue || current.Value == "", err
+	c.variables = map[string]row{}
+	for _, variable := range rows {
+		c.variables[strings.ToLower(variable["name"])] = variable
+	}
+	return nil
+}
+
+// variable returns the global variable of an option, or nil if it has none.
+func (c *configurable) variable(option string) row {
+	name, _ := xslices.Find(variablesFor(option), func(name string) bool { return c.variables[name] != nil })
+	return c.variables[name]
+}
+
+func (c *configurable) Read(ctx context.Context, names []string) (map[string]settings.State, error) {
+	if err := c.readVariables(ctx); err != nil {
+		return nil, err
 	}
 
-	isAdjusted := func(warning row) bool { return warning.number("Code") == truncatedValue }
-	return !slices.ContainsFunc(warnings, isAdjusted), err
+	states := map[string]settings.State{}
+	for _, name := range names {
+		variable := c.variable(name)
+		states[name] = settings.State{Value: plainValue(variable["value"]), IsKnown: variable != nil, IsDynamic: variable.is("dynamic")}
+	}
+	return states, nil
+}
+
+func (c *configurable) Change(ctx context.Context, values settings.Values) (settings.Refusals, error) {
+	refusals := settings.Refusals{}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		warnings, err := c.request(ctx, changePatience, assignment(c.variable(name), values[name]), "SHOW WARNINGS")
+		if err != nil && errorNumber(err) == 0 {
+			return nil, fmt.Errorf("cannot set %s: %w", name, err)
+		}
+		refusals[name] = refusalOfValue(err, warnings)
+	}
+
+	if err := c.readVariables(ctx); err != nil {
+		return nil, err
+	}
+	for name, value := range values {
+		if variable := c.variable(name); refusals[name] == nil && hasIgnored(variable, value) {
+			refusals[name] = fmt.Errorf("the server has kept the value %s", variable["value"])
+		}
+	}
+	return refusals, nil
+}
+
+func (c *configurable) LogInAsReplica(ctx context.Context) (manager.Refusal, error) {
+	links, linkErr := c.request(ctx, orderPatience, "SHOW SLAVE STATUS")
+	l, loginErr := c.memberLogin(c.Env.Get("SUP_IP"), c.Env.Get("SUP_PORT_MYSQL"))
+	if err := errors.Join(linkErr, loginErr); err != nil {
+		return manager.Refusal{}, err
+	}
+	if !c.OffersTLS() && len(links) > 0 && links[0]["Master_SSL_Allowed"] == "No" { // the replicas ignore a user's own certificate
+		l.tls = nil
+	}
+
+	err := runOnce(ctx, c.dial(l), manager.ReplicaLoginLimit, "SELECT 1")
+	if errorNumber(err) == tooManyConnections { // a primary raises that limit for its replicas
+		return manager.Refusal{}, nil
+	}
+	return refusalOf(err), err
 }

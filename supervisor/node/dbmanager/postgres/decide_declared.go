@@ -1,8 +1,10 @@
 package postgres
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,6 +20,9 @@ var (
 	// assignment matches a line of a configuration file, and captures the setting's name.
 	assignment = regexp.MustCompile(`^\s*([\w.]+)`)
 )
+
+// noSettings stands for the lack of settings where an empty file would mean that nothing is known.
+const noSettings = "# The set no longer declares settings.\n"
 
 // quoteSetting quotes a value for a configuration file.
 func quoteSetting(value string) string {
@@ -87,14 +92,14 @@ type startHistory struct {
 	lastGood string
 	// unconfirmed has the settings of the previous start in this run directory, unless supd has seen that server running.
 	unconfirmed string
-	// wasKilled means that the previous server has left a lock file in which it accepts connections.
-	wasKilled bool
+	// hasAccepted means that the latest server accepts connections, or did so until it was killed.
+	hasAccepted bool
 }
 
 // failedWith reports whether these settings may be why the previous start has failed. No trial finds every such value, because the
 // running server holds the memory and the ports. If the cause is another, the last good settings fail too, and these get another turn.
 func (h startHistory) failedWith(settings string) bool {
-	return settings != "" && settings == h.unconfirmed && settings != h.lastGood && !h.wasKilled
+	return settings == h.unconfirmed && settings != h.lastGood && !h.hasAccepted
 }
 
 // splitRaisedLimits separates a server's arguments from the limits that the entry point has raised to those of the primary.
@@ -224,4 +229,25 @@ func databaseStatement(database wire.Database, existing row) string {
 		return "ALTER DATABASE " + name + " OWNER TO " + identifier(database.Owner)
 	}
 	return ""
+}
+
+// databaseHistory tells the databases that a change of the configuration declares or alters from those that it leaves alone.
+type databaseHistory struct {
+	// Digest identifies the latest configuration. Latest has its databases, and Previous those of the one before.
+	Digest   string          `json:"digest"`
+	Latest   []wire.Database `json:"latest"`
+	Previous []wire.Database `json:"previous"`
+}
+
+// after returns the history of a server that has been given a configuration.
+func (h databaseHistory) after(declared wire.Configuration) databaseHistory {
+	digest := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", declared)))
+	if digest == h.Digest {
+		return h
+	}
+	return databaseHistory{Digest: digest, Latest: declared.Databases, Previous: h.Latest}
+}
+
+func (h databaseHistory) isUnchanged(database wire.Database) bool {
+	return slices.ContainsFunc(h.Previous, func(other wire.Database) bool { return reflect.DeepEqual(other, database) })
 }

@@ -48,10 +48,11 @@ func TestFailedWith(t *testing.T) {
 	}{
 		"the first start":                  {settings: "new"},
 		"an unconfirmed start with them":   {history: startHistory{lastGood: "old", unconfirmed: "new"}, settings: "new", want: true},
-		"a server that was killed later":   {history: startHistory{unconfirmed: "new", wasKilled: true}, settings: "new"},
+		"a server that was killed later":   {history: startHistory{unconfirmed: "new", hasAccepted: true}, settings: "new"},
 		"a fallback that has failed too":   {history: startHistory{lastGood: "old", unconfirmed: "old"}, settings: "new"},
 		"settings that have worked before": {history: startHistory{lastGood: "old", unconfirmed: "old"}, settings: "old"},
-		"no settings":                      {history: startHistory{lastGood: "old"}},
+		"the first start without settings": {history: startHistory{lastGood: "old"}, settings: noSettings},
+		"a failed start without settings":  {history: startHistory{lastGood: "old", unconfirmed: noSettings}, settings: noSettings, want: true},
 	}
 	for name, test := range tests {
 		if got := test.history.failedWith(test.settings); got != test.want {

@@ -28,6 +28,10 @@ const (
 	argumentsConf = "arguments.conf"
 	// unconfirmedConf has the settings of the last start, until Configure has seen the server running.
 	unconfirmedConf = "unconfirmed.conf"
+	// failedConf has the settings that the last start has given up for earlier ones.
+	failedConf = "failed.conf"
+	// databasesFile holds a databaseHistory.
+	databasesFile = "databases.json"
 	// accessCopy replaces a pg_hba.conf that is read-only.
 	accessCopy = "access.hba"
 )
@@ -39,15 +43,15 @@ const (
 	lastGoodConf = "supd-settings.conf"
 )
 
-// fallbackWarning begins the warning of a member that has started without a part of the declaration.
-const fallbackWarning = "the server has started without the current "
-
 // declaration is one command's view of what the set declares for this member.
 type declaration struct {
 	*member
 	wire.Configuration
 	// tools is the directory of the server's programs.
 	tools string
+	// history and damaged belong to Configure. damaged describes the unchanged databases that it could not set up.
+	history databaseHistory
+	damaged []string
 }
 
 func readDeclaration(call *manager.Call, tools string) (*declaration, error) {
@@ -63,8 +67,6 @@ func readDeclaration(call *manager.Call, tools string) (*declaration, error) {
 	return &declaration{member: &member{Call: call, driver: &driver{}, data: data}, Configuration: declared, tools: tools}, err
 }
 
-func (d *declaration) hasFailover() bool { return manager.Exists(d.Path("../bin/replication.sh")) }
-
 // includeLine makes a configuration file include the declared settings.
 func (d *declaration) includeLine() string {
 	return "include_if_exists " + quoteSetting(d.Path(settingsConf))
@@ -75,7 +77,7 @@ func (d *declaration) block() string {
 	if len(d.Access) == 0 {
 		return ""
 	}
-	return accessBlock(d.Access, d.hasFailover())
+	return accessBlock(d.Access, d.HasFailover())
 }
 
 // readFile returns the exact content of a file. A missing file is empty.
@@ -138,10 +140,4 @@ func (d *declaration) planSystemReset(settings string) (edit, error) {
 		d.Say("removing the values of ALTER SYSTEM for settings that the set declares: %s", strings.Join(slices.Compact(names), ", "))
 	}
 	return e, err
-}
-
-func (d *declaration) forgetFallback() error {
-	return editFile(d.Path("supd-warning"), func(text string) string {
-		return withoutLines(text, func(line string) bool { return strings.HasPrefix(line, fallbackWarning) })
-	})
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -20,6 +21,21 @@ func loginQuery(login wire.Login) string {
 func databaseQuery(database wire.Database) string {
 	return "SELECT pg_get_userbyid(datdba) = " + literal(database.Owner) + "::name AS has_owner FROM pg_database" +
 		" WHERE datname = " + literal(database.Name) + "::name"
+}
+
+// noticeDamaged lists declaration.damaged.
+const noticeDamaged = "databases-incomplete"
+
+// recordDatabases updates history and its file.
+func (d *declaration) recordDatabases() error {
+	return editFile(d.Path(databasesFile), func(text string) string {
+		if text != "" {
+			d.Tolerate(json.Unmarshal([]byte(text), &d.history), "ignoring the earlier databases")
+		}
+		d.history = d.history.after(d.Configuration)
+		encoded, _ := json.Marshal(d.history) // it consists of strings
+		return string(encoded)
+	})
 }
 
 // checkExtensions fails if this member lacks the files of an extension. A replica needs them too.
@@ -56,7 +72,11 @@ func (d *declaration) createObjects(ctx context.Context, s *session, pending []s
 		if err == nil {
 			err = d.createExtensions(ctx, database, pending)
 		}
-		if err != nil {
+
+		// A database's owner can break it, which must not block changes to anything else.
+		if serverError(err) != nil && d.history.isUnchanged(database) {
+			d.damaged = append(d.damaged, fmt.Sprintf("%s (%v)", database.Name, describe(err)))
+		} else if err != nil {
 			return fmt.Errorf("cannot set up the database %q: %w", database.Name, describe(err))
 		}
 	}

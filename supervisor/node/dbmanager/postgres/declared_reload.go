@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/node/dbmanager/wire"
 	"supd/supervisor/sys/flock"
+	"supd/supervisor/sys/xslices"
 )
 
 // reloadLimit is how long the server may take to read its files.
@@ -31,18 +33,32 @@ func Configure(ctx context.Context, call *manager.Call, tools string) error {
 	if err != nil {
 		return err
 	}
-	if isIdle, err := d.hasNothingToLoad(); err != nil {
-		return err
-	} else if isIdle { // such a server need not admit supd's session
-		return errors.Join(d.reload(), d.forgetFallback())
-	}
+	d.Tolerate(d.recordDatabases(), "cannot record the declared databases")
+	d.Tolerate(d.confirmEmptyStart(), "cannot forget the earlier settings")
 
 	pending, err := d.load(ctx)
 	if err != nil {
 		return describe(err)
 	}
-	if len(pending) == 0 {
-		return d.forgetFallback()
+	return d.report(ctx, pending)
+}
+
+// report fails if the pending settings are those with which the server could not start.
+func (d *declaration) report(ctx context.Context, pending []string) error {
+	damaged := strings.Join(d.damaged, ", ")
+	d.Tolerate(d.UpdateNotices(ctx, func(n manager.Notices) { n.SetDetail(noticeDamaged, damaged) }), "cannot report the state of the databases")
+
+	settings, settingsErr := renderSettings(d.Settings)
+	failed, err := readFile(d.Path(failedConf))
+	if err := errors.Join(settingsErr, err); err != nil {
+		return err
+	}
+	if len(pending) > 0 && failed == cmp.Or(settings, noSettings) {
+		return d.FellBack(xslices.Map(pending, func(name string) string { return strings.TrimSuffix(name, wire.LoweredMark) }))
+	}
+
+	if err := d.ForgetFallback(); err != nil || len(pending) == 0 {
+		return err
 	}
 	_, err = fmt.Fprintln(d.Stdout, wire.PendingRestartPrefix+strings.Join(pending, " "))
 	return err
@@ -110,6 +126,12 @@ func (d *declaration) observeServer(ctx context.Context, s *session) (server run
 
 // load returns the settings that wait for a restart.
 func (d *declaration) load(ctx context.Context) (pending []string, err error) {
+	if isIdle, err := d.hasNothingToLoad(); err != nil {
+		return nil, err
+	} else if isIdle { // such a server need not admit supd's session
+		return nil, d.reload()
+	}
+
 	s, err := d.awaitSession(ctx)
 	if err != nil {
 		return nil, err
@@ -136,9 +158,16 @@ func (d *declaration) load(ctx context.Context) (pending []string, err error) {
 		return nil, err
 	}
 
+	test := d.BeginLoginTest(ctx, d.logInAsReplica)
 	if pending, err = d.install(ctx, s, edits); err != nil {
 		return nil, errors.Join(describe(err), d.revert(edits))
 	}
+	if err := test.Finish(ctx); err != nil && test.WorkedBefore {
+		return nil, errors.Join(err, d.revert(edits))
+	} else if err != nil { // the former files are no better
+		return nil, err
+	}
+
 	pending, err = d.addLimits(ctx, s, server, settings, append(pending, unloadable...))
 	return slices.Compact(slices.Sorted(slices.Values(pending))), err
 }
@@ -212,7 +241,7 @@ func (d *declaration) trySession(ctx context.Context, s *session, database strin
 // planEdits returns the changes of the server's files. unloadable lists the settings that only a start can give to the server,
 // because its configuration file is read-only and does not include them.
 func (d *declaration) planEdits(server runningServer, settings string) (edits []edit, unloadable []string, err error) {
-	rules, err := planEdit(server.rulesFile, func(text string) string { return withAccess(text, d.block(), d.hasFailover()) })
+	rules, err := planEdit(server.rulesFile, func(text string) string { return withAccess(text, d.block(), d.HasFailover()) })
 	if errors.Is(err, errReadOnly) {
 		return nil, nil, fmt.Errorf("cannot load the access rules, because the server reads the read-only file %s. Remove that file from the definition", server.rulesFile)
 	} else if err != nil {
@@ -236,7 +265,7 @@ func (d *declaration) planEdits(server runningServer, settings string) (edits []
 
 	values, valuesErr := planEdit(d.Path(settingsConf), func(text string) string {
 		if settings == "" && text != "" { // a withdrawn setting may wait for a restart, so hasNothingToLoad must not find an empty file
-			return "# The set no longer declares settings.\n"
+			return noSettings
 		}
 		return settings
 	})
@@ -332,7 +361,7 @@ func (d *declaration) addLimits(ctx context.Context, s *session, server runningS
 
 		pending = slices.DeleteFunc(pending, func(other string) bool { return other == name })
 		switch current, configured := result.number("current"), result.number("configured"); {
-		case configured < current && d.hasFailover():
+		case configured < current && d.HasFailover():
 			pending = append(pending, name+wire.LoweredMark)
 		case configured != current:
 			pending = append(pending, name)

@@ -83,3 +83,25 @@ func (d *declaration) awaitSession(ctx context.Context) (s *session, err error) 
 	})
 	return s, cmp.Or(err, waitErr)
 }
+
+// logInAsReplica is a manager.ReplicaLogin. A replica streams through a WAL sender, and rejoins through an ordinary session.
+func (d *declaration) logInAsReplica(ctx context.Context) (manager.Refusal, error) {
+	config, err := memberConfig(d.Call, d.Env.Get("SUP_IP"), d.Env.Get("SUP_PORT_POSTGRES"))
+	if err != nil {
+		return manager.Refusal{}, err
+	}
+	config.ConnectTimeout = manager.ReplicaLoginLimit
+
+	for _, replication := range []string{"true", "false"} {
+		s, err := connectIn(ctx, config, replication)
+		switch {
+		case err == nil:
+			s.close()
+		case availabilityOf(err) != refused:
+			return manager.Refusal{}, describe(err)
+		case refusalOf(err).Word != manager.RefusedWhenFull: // no reload changes those limits
+			return refusalOf(err), describe(err)
+		}
+	}
+	return manager.Refusal{}, nil
+}

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ func Prepare(ctx context.Context, call *manager.Call, tools string, args []strin
 			return fmt.Errorf("cannot read the configuration: %w", err)
 		}
 	}
-	if err := d.forgetFallback(); err != nil {
+	if err := errors.Join(d.ForgetFallback(), manager.Remove(d.Path(failedConf))); err != nil {
 		return err
 	}
 
@@ -64,13 +65,12 @@ func (d *declaration) prepareSettings(ctx context.Context, setup serverSetup) (s
 		return "", err
 	}
 
-	if len(d.Settings) == 0 {
-		return "", errors.Join(editFile(d.Path(settingsConf), replaceWith("")), manager.Remove(d.Path(unconfirmedConf), d.dataPath(lastGoodConf)))
-	}
-
 	settings, err := d.chooseSettings(ctx, setup)
 	if err != nil {
 		return "", err
+	}
+	if len(d.Settings) == 0 && len(namesIn(settings)) == 0 {
+		return "", errors.Join(editFile(d.Path(settingsConf), replaceWith("")), editFile(d.Path(unconfirmedConf), replaceWith(noSettings)))
 	}
 	reset, err := d.planSystemReset(settings)
 	if err != nil {
@@ -87,13 +87,22 @@ func (d *declaration) prepareSettings(ctx context.Context, setup serverSetup) (s
 // acceptingStatus matches the lock file of a server that accepts connections.
 var acceptingStatus = regexp.MustCompile(`(?m)^(ready|standby) *$`)
 
-func (d *declaration) readStartHistory() (startHistory, error) {
-	lastGood, lastGoodErr := readFile(d.dataPath(lastGoodConf))
-	unconfirmed, unconfirmedErr := readFile(d.Path(unconfirmedConf))
-	lock, lockErr := readFile(d.dataPath("postmaster.pid"))
+func (m *member) readStartHistory() (startHistory, error) {
+	lastGood, lastGoodErr := readFile(m.dataPath(lastGoodConf))
+	unconfirmed, unconfirmedErr := readFile(m.Path(unconfirmedConf))
+	lock, lockErr := readFile(m.dataPath("postmaster.pid"))
 
-	history := startHistory{lastGood: lastGood, unconfirmed: unconfirmed, wasKilled: acceptingStatus.MatchString(lock)}
+	history := startHistory{lastGood: lastGood, unconfirmed: unconfirmed, hasAccepted: acceptingStatus.MatchString(lock)}
 	return history, errors.Join(lastGoodErr, unconfirmedErr, lockErr)
+}
+
+// confirmEmptyStart forgets the last good settings once a server runs without any. supd may never call Configure for that server.
+func (m *member) confirmEmptyStart() error {
+	history, err := m.readStartHistory()
+	if err != nil || history.unconfirmed != noSettings || !history.hasAccepted {
+		return err
+	}
+	return manager.Remove(m.dataPath(lastGoodConf), m.Path(unconfirmedConf))
 }
 
 // chooseSettings returns the declared settings if the server can start with them, else the last good ones, else none.
@@ -104,10 +113,12 @@ func (d *declaration) chooseSettings(ctx context.Context, setup serverSetup) (st
 	}
 
 	settings, refusal := renderSettings(d.Settings)
+	settings = cmp.Or(settings, noSettings)
 	switch {
 	case refusal != nil:
+	case settings == noSettings && history.lastGood == "": // there is nothing to fall back on
 	case history.failedWith(settings):
-		refusal = fmt.Errorf("its start with them has failed. For the cause, run: %s logs %s", d.Supctl(), d.Env.Get("SUP_MEMBER"))
+		refusal = d.FailedStart()
 	default:
 		refusal = d.trySettings(ctx, setup, settings)
 	}
@@ -115,7 +126,10 @@ func (d *declaration) chooseSettings(ctx context.Context, setup serverSetup) (st
 		return settings, ctx.Err()
 	}
 
-	d.Warn("%ssettings: %v", fallbackWarning, refusal)
+	d.WarnOfFallback("settings", refusal)
+	if err := editFile(d.Path(failedConf), replaceWith(settings)); err != nil {
+		return "", err
+	}
 	if d.trySettings(ctx, setup, history.lastGood) != nil {
 		return "", ctx.Err()
 	}
@@ -124,17 +138,17 @@ func (d *declaration) chooseSettings(ctx context.Context, setup serverSetup) (st
 
 // prepareRules returns the line that Prepare prints for the rules, or "".
 func (d *declaration) prepareRules(ctx context.Context, file string) (string, error) {
-	change := func(text string) string { return withAccess(text, d.block(), d.hasFailover()) }
+	change := func(text string) string { return withAccess(text, d.block(), d.HasFailover()) }
 
 	if refusal := d.tryRules(ctx); ctx.Err() != nil {
 		return "", ctx.Err()
 	} else if refusal != nil {
-		d.Warn("%saccess rules: %v", fallbackWarning, refusal)
+		d.WarnOfFallback("access rules", refusal)
 		change = func(text string) string {
 			if strings.Contains(text, accessMark) {
 				return text
 			}
-			return withAccess(text, accessBlock(nil, d.hasFailover()), d.hasFailover()) // the user's file may admit every client
+			return withAccess(text, accessBlock(nil, d.HasFailover()), d.HasFailover()) // the user's file may admit every client
 		}
 	}
 

@@ -28,6 +28,8 @@ func (d *driver) watchLimits(ctx context.Context, call *manager.Call) error {
 		return err
 	}
 	m := &member{Call: call, driver: d, data: data}
+	m.Tolerate(m.confirmEmptyStart(), "cannot forget the earlier settings")
+
 	version, err := manager.ReadText(m.dataPath("PG_VERSION"))
 	if major, parseErr := strconv.Atoi(version); err != nil || parseErr != nil || major < oldestWatchedVersion {
 		return err

@@ -259,7 +259,11 @@ func primaryConfig(call *manager.Call) (*pgconn.Config, error) {
 	if ip == "" {
 		return nil, errors.New("the set has no primary")
 	}
+	return memberConfig(call, ip, port)
+}
 
+// memberConfig returns the settings for a member that is or may become the primary.
+func memberConfig(call *manager.Call, ip, port string) (*pgconn.Config, error) {
 	conninfo := "host=" + quoteConninfo(ip) + " port=" + quoteConninfo(port) + " password=none user=" + manager.Account
 	if call.RequiresTLS() {
 		conninfo += " sslmode=verify-full sslcertmode=disable sslrootcert=" + quoteConninfo(call.CAFile())

@@ -3,6 +3,7 @@ package redis
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -95,6 +96,27 @@ func (m *member) dial(ctx context.Context) (manager.Conn[request, reply], error)
 		return nil, err
 	}
 	return m.dialAs(manager.Account, password)(ctx)
+}
+
+// dialMember logs in to a member over the network. Like a replica, it presents its certificate if the server asks for one.
+func (m *member) dialMember(ctx context.Context, to primaryAddress) (redigo.Conn, error) {
+	password, err := m.Password()
+	if err != nil {
+		return nil, err
+	}
+
+	options := []redigo.DialOption{redigo.DialUsername(manager.Account), redigo.DialPassword(password)}
+	if m.OffersTLS() && to.port == to.tlsPort {
+		dir := m.Env.Get("SUP_TLS_DIR")
+		own, ownErr := tls.LoadX509KeyPair(dir+"/tls.crt", dir+"/tls.key")
+		config, err := m.VerifyingTLS(to.ip)
+		if err := errors.Join(ownErr, err); err != nil {
+			return nil, err
+		}
+		config.Certificates = []tls.Certificate{own}
+		options = append(options, redigo.DialUseTLS(true), redigo.DialTLSConfig(config))
+	}
+	return redigo.DialContext(ctx, "tcp", net.JoinHostPort(to.ip, to.port), options...)
 }
 
 // named returns a request with the name that the configuration gives the command.

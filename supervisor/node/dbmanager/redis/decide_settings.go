@@ -95,3 +95,17 @@ func listeningHost(bind, self string) string {
 	}
 	return strings.TrimPrefix(addresses[0], "-")
 }
+
+// singleChanges orders the values so that no limit on memory applies under a policy for which it was not meant.
+func singleChanges(values declared.Values) (changes []setting) {
+	const limit = "maxmemory"
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if name != limit {
+			changes = append(changes, setting{name: name, value: values[name]})
+		}
+	}
+	if value, changesLimit := values[limit]; changesLimit {
+		return slices.Concat([]setting{{name: limit, value: "0"}}, changes, []setting{{name: limit, value: value}})
+	}
+	return changes
+}

@@ -36,3 +36,14 @@ func TestListeningHostFollowsBind(t *testing.T) {
 		expect(t, bind, listeningHost(bind, "10.0.0.1"), want)
 	}
 }
+
+func TestNoMemoryLimitAppliesBetweenSingleChanges(t *testing.T) {
+	t.Parallel()
+	var got string
+	for _, change := range singleChanges(map[string]string{"maxmemory": "10", "maxmemory-policy": "noeviction"}) {
+		got += change.name + "=" + change.value + " "
+	}
+	if want := "maxmemory=0 maxmemory-policy=noeviction maxmemory=10 "; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

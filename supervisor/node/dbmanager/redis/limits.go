@@ -17,6 +17,8 @@ import (
 const limitsPatience = 4 * time.Second
 
 func (d *driver) watchLimits(ctx context.Context, call *manager.Call) error {
+	declared.ConfirmEmptyStart(call) // the node checks only a server that has kept running
+
 	setup, isKnown, err := findSetup(call)
 	if err != nil || !isKnown || !setup.has("INFO") {
 		return err

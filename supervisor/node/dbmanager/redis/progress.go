@@ -2,7 +2,6 @@ package redis
 
 import (
 	"context"
-	"net"
 	"strings"
 	"time"
 
@@ -26,21 +25,8 @@ func (m *member) testSilentPrimary(ctx context.Context, seen info) {
 func (m *member) writeOnPrimary(ctx context.Context, host, port string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	password, err := m.Password()
-	if err != nil {
-		return err
-	}
 
-	options := []redigo.DialOption{redigo.DialUsername(manager.Account), redigo.DialPassword(password)}
-	if m.OffersTLS() && port == m.Env.Get("SUP_PRIMARY_TLS_PORT") {
-		config, err := m.VerifyingTLS(host)
-		if err != nil {
-			return err
-		}
-		options = append(options, redigo.DialUseTLS(true), redigo.DialTLSConfig(config))
-	}
-
-	conn, err := redigo.DialContext(ctx, "tcp", net.JoinHostPort(host, port), options...)
+	conn, err := m.dialMember(ctx, primaryAddress{ip: host, port: port, tlsPort: m.Env.Get("SUP_PRIMARY_TLS_PORT")})
 	if err != nil {
 		return err
 	}

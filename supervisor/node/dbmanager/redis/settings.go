@@ -19,6 +19,9 @@ import (
 // settingsFile is in the run directory. The server reads it after all other directives.
 const settingsFile = "settings.conf"
 
+// dualChannel makes a replica of Valkey send SYNC, which the members' accounts must not have.
+const dualChannel = "dual-channel-replication-enabled"
+
 // configurable implements the Server of package settings, with or without failover.
 type configurable struct {
 	member
@@ -65,7 +68,11 @@ func OpenSettings(call *manager.Call, described []string) (declared.Server, erro
 func (c *configurable) DataDir() string { return c.setup.data }
 
 func (c *configurable) Normalize(values declared.Values) declared.Values {
-	return normalizeSettings(values)
+	values = normalizeSettings(values)
+	if _, isDeclared := values[dualChannel]; isDeclared && c.HasFailover() {
+		values[dualChannel] = "no"
+	}
+	return values
 }
 
 func (c *configurable) Options(values declared.Values) ([]string, error) {
@@ -133,18 +140,56 @@ func (c *configurable) Connect(ctx context.Context) error {
 	return err
 }
 
-func (c *configurable) Read(ctx context.Context, name string) (declared.State, error) {
-	shown, err := redigo.StringMap(c.config(ctx, orderLimit, "GET", name))
-	if err != nil {
-		return declared.State{}, fmt.Errorf("cannot read %s: %w", name, err)
+func (c *configurable) Read(ctx context.Context, names []string) (map[string]declared.State, error) {
+	states := map[string]declared.State{}
+	for _, name := range names {
+		shown, err := redigo.StringMap(c.config(ctx, orderLimit, "GET", name))
+		if err != nil {
+			return nil, fmt.Errorf("cannot read %s: %w", name, err)
+		}
+		value, isShown := shown[name]
+		states[name] = declared.State{Value: value, IsKnown: isShown, IsDynamic: isShown && !c.fixed[name]}
 	}
-	value, isShown := shown[name]
-	return declared.State{Value: value, IsKnown: isShown, IsDynamic: isShown && !c.fixed[name]}, nil
+	return states, nil
 }
 
-func (c *configurable) Change(ctx context.Context, name, value string) (isExact bool, err error) {
-	_, err = c.config(ctx, orderLimit, "SET", name, value)
-	return err == nil, err
+// Change sends one command, because a mix of old and new values can evict keys. If the server refuses that, as it always does
+// before version 7, each value gets a command of its own.
+func (c *configurable) Change(ctx context.Context, values declared.Values) (declared.Refusals, error) {
+	all := []string{"SET"}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		all = append(all, name, values[name])
+	}
+	if _, err := c.config(ctx, orderLimit, all...); refusalOf(err).Word != manager.RefusedOtherwise {
+		return nil, err
+	}
+
+	refusals := declared.Refusals{}
+	for _, change := range singleChanges(values) {
+		_, err := c.config(ctx, orderLimit, "SET", change.name, change.value)
+		if err != nil && refusalOf(err).Word != manager.RefusedOtherwise {
+			return nil, fmt.Errorf("cannot set %s: %w", change.name, err)
+		}
+		refusals[change.name] = err
+	}
+	return refusals, nil
+}
+
+func (c *configurable) LogInAsReplica(ctx context.Context) (manager.Refusal, error) {
+	ctx, cancel := context.WithTimeout(ctx, manager.ReplicaLoginLimit)
+	defer cancel()
+
+	address := primaryAddress{ip: c.Env.Get("SUP_IP"), port: c.Env.Get("SUP_PORT_REDIS")}
+	if c.OffersTLS() {
+		address.port = cmp.Or(c.Env.Get("SUP_PORT_REDIS_TLS"), address.port)
+		address.tlsPort = address.port
+	}
+	conn, err := c.dialMember(ctx, address)
+	if err != nil {
+		return refusalOf(err), err
+	}
+	conn.Close()
+	return manager.Refusal{}, nil
 }
 
 // withDeclaredSync returns the setup with the appendfsync that the set declares, so that the repairs do not undo it.

@@ -1,8 +1,13 @@
 package settings
 
 import (
+	"fmt"
 	"maps"
+	"math"
+	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // Values has the values of settings by name.
@@ -38,6 +43,8 @@ type history struct {
 type record struct {
 	// Setup is the input of Choose.
 	Setup []byte `json:"setup"`
+	// History is the path of the history.
+	History string `json:"history,omitempty"`
 	// Declared has the values that the set declared at the server's start, and Started those that the server got.
 	Declared Values `json:"declared,omitempty"`
 	Started  Values `json:"started,omitempty"`
@@ -62,8 +69,8 @@ func (r record) failuresBefore(declared Values) int {
 // candidates returns the values that a start considers, in order. Some values pass every check and still stop the server, so
 // each failed start moves on to the next candidate. The cause may lie elsewhere, so the declared values get another turn.
 func candidates(declared Values, earlier history, failures int) []Values {
-	if len(declared) == 0 { // supd confirms no such start, and would never withdraw the earlier values
-		return nil
+	if len(declared) == 0 { // the server has already run without the values that a reload could withdraw
+		earlier.Started = nil
 	}
 
 	var distinct []Values
@@ -123,4 +130,26 @@ func decide(name string, wanted Values, current State, isLoaded bool) step {
 		return keep
 	}
 	return awaitRestart
+}
+
+var amount = regexp.MustCompile(`^(\d+)([kmgt]?)b?$`)
+
+// reductions describes the declared amounts of which the server has less, for example because it cannot open enough files.
+func reductions(declared Values, current map[string]State, pending []string) (found []string) {
+	const rounding = 0.99 // servers round sizes to whole blocks
+
+	for _, name := range slices.Sorted(maps.Keys(declared)) {
+		match := amount.FindStringSubmatch(strings.ToLower(declared[name]))
+		actual, err := strconv.ParseFloat(current[name].Value, 64)
+		if match == nil || err != nil || slices.Contains(pending, name) {
+			continue
+		}
+
+		number, _ := strconv.ParseFloat(match[1], 64) // too many digits give infinity
+		smallestUnit := math.Pow10(3 * strings.Index(" kmgt", match[2]))
+		if actual < number*smallestUnit*rounding {
+			found = append(found, fmt.Sprintf("%s is %s instead of %s", name, current[name].Value, declared[name]))
+		}
+	}
+	return found
 }

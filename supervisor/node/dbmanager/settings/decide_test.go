@@ -56,10 +56,26 @@ func TestFailedStartsTryEachCandidateInTurn(t *testing.T) {
 	}
 }
 
-func TestASetWithoutSettingsGetsNoEarlierOnes(t *testing.T) {
+func TestASetWithoutSettingsFallsBackOnThoseThatItStillHad(t *testing.T) {
 	t.Parallel()
-	if got := candidates(nil, history{Loaded: Values{"a": "1"}}, 1); len(got) != 0 {
-		t.Errorf("got the candidates %v, want none", got)
+	earlier := history{Loaded: Values{"fixed": "1"}, Started: Values{"fixed": "1", "withdrawn": "1"}}
+	for failures, want := range []string{"map[]", "map[fixed:1]", "map[]"} {
+		if got := fmt.Sprint(candidates(nil, earlier, failures)[0]); got != want {
+			t.Errorf("got %s after %d failures, want %s", got, failures, want)
+		}
+	}
+}
+
+func TestOnlyLowerAmountsCountAsReduced(t *testing.T) {
+	t.Parallel()
+	declared := Values{"count": "30000", "size": "2G", "decimal": "1k", "rounded": "1000000", "automatic": "0", "word": "1", "pending": "9"}
+	current := map[string]State{
+		"count": {Value: "16770"}, "size": {Value: "1073741824"}, "decimal": {Value: "1000"}, "rounded": {Value: "999424"},
+		"automatic": {Value: "80"}, "word": {Value: "ON"}, "pending": {Value: "1"},
+	}
+	got := fmt.Sprint(reductions(declared, current, []string{"pending"}))
+	if want := "[count is 16770 instead of 30000 size is 1073741824 instead of 2G]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

@@ -5,10 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/sys/xslices"
 )
+
+// noticeReduced has the result of reductions.
+const noticeReduced = "settings-reduced"
 
 // reload is one run of Configure.
 type reload struct {
@@ -20,6 +26,10 @@ type reload struct {
 	// wanted is the result of Server.Try.
 	wanted    Values
 	hasAccess bool
+	// current is the last result of Server.Read.
+	current map[string]State
+	// replaced has the server's earlier values of the settings that this run has changed.
+	replaced Values
 }
 
 // run returns the settings that wait for a restart.
@@ -44,60 +54,92 @@ func (r *reload) run(ctx context.Context) (pending []string, err error) {
 		return nil, err
 	}
 
-	// A value can depend on a setting that comes later, such as its own upper limit.
-	if pending, err = r.loadEach(ctx, names); err != nil || len(pending) > 0 {
-		pending, err = r.loadEach(ctx, names)
+	if r.hasAccess {
+		pending, err = r.loadAndTest(ctx, names)
+	} else {
+		pending, err = r.load(ctx, names)
 	}
 	if err != nil {
 		return nil, err
 	}
+
+	reduced := strings.Join(reductions(r.declared, r.current, pending), ", ")
+	r.Tolerate(r.UpdateNotices(ctx, func(n manager.Notices) { n.SetDetail(noticeReduced, reduced) }), "cannot report the reduced settings")
 	return pending, r.finish()
 }
 
-// loadEach continues after a failure, and returns the first one.
-func (r *reload) loadEach(ctx context.Context, names []string) (pending []string, firstErr error) {
-	for _, name := range names {
-		isLoaded, err := r.load(ctx, name)
-		firstErr = cmp.Or(firstErr, err)
-		if !isLoaded {
-			pending = append(pending, name)
-			continue
-		}
+// loadAndTest takes back a change that locks the replicas out, because the next run might be locked out too.
+func (r *reload) loadAndTest(ctx context.Context, names []string) (pending []string, err error) {
+	test, before := r.BeginLoginTest(ctx, r.server.LogInAsReplica), r.record
 
-		r.record.Loaded = r.record.Loaded.with(r.declared, name)
-		r.record.Uncertain = slices.DeleteFunc(r.record.Uncertain, func(other string) bool { return other == name })
+	// One setting can limit or reset another, so a change needs a second pass.
+	if pending, err = r.load(ctx, names); len(r.replaced) > 0 {
+		pending, err = r.load(ctx, names)
 	}
-	return pending, firstErr
+	lockout := test.Finish(ctx)
+	if lockout == nil || !test.WorkedBefore {
+		return pending, cmp.Or(err, lockout)
+	}
+
+	r.record = before
+	_, err = r.change(ctx, r.replaced) // the settings stay uncertain, so the next run repeats what the server refuses
+	return nil, errors.Join(lockout, err)
 }
 
-// load reports whether a restart would leave a setting as it is now.
-func (r *reload) load(ctx context.Context, name string) (isLoaded bool, err error) {
-	var current State
+// load returns the settings that a restart would change.
+func (r *reload) load(ctx context.Context, names []string) (pending []string, err error) {
 	if r.hasAccess {
-		if current, err = r.server.Read(ctx, name); err != nil {
-			return false, err
+		if r.current, err = r.server.Read(ctx, names); err != nil {
+			return nil, err
 		}
 	}
 
-	wasLoaded := r.record.isLoaded(r.declared, name)
-	if next := decide(name, r.wanted, current, wasLoaded); next != change {
-		return next == keep, nil
+	before, steps, changes := r.record, map[string]step{}, Values{}
+	for _, name := range names {
+		steps[name] = decide(name, r.wanted, r.current[name], before.isLoaded(r.declared, name))
+		if steps[name] != change {
+			continue
+		}
+		changes[name] = r.wanted[name]
+		if _, isKnown := r.replaced[name]; !isKnown {
+			r.replaced[name] = r.current[name].Value
+		}
+	}
+	refusals, err := r.change(ctx, changes)
+	if err != nil {
+		return nil, err
 	}
 
-	// The record comes first, so that the next run can withdraw the change whatever happens to this one.
-	if !slices.Contains(r.record.Uncertain, name) {
-		r.record.Uncertain = append(r.record.Uncertain, name)
+	for _, name := range names {
+		_, isDeclared := r.declared[name]
+		isRefused := refusals[name] != nil && !before.isLoaded(r.declared, name)
+		switch {
+		case isRefused && isDeclared && errors.Is(refusals[name], ErrWrongValue):
+			err = cmp.Or(err, fmt.Errorf("cannot set %s: %w", name, refusals[name]))
+		case isRefused || steps[name] == awaitRestart:
+			r.Tolerate(refusals[name], "only a restart can change "+name)
+			pending = append(pending, name)
+		default:
+			r.record.Loaded = r.record.Loaded.with(r.declared, name)
+			r.record.Uncertain = xslices.Filter(r.record.Uncertain, func(other string) bool { return other != name })
+		}
 	}
+	return pending, err
+}
+
+// change saves the record first, so that the next run can withdraw the values whatever happens to this one.
+func (r *reload) change(ctx context.Context, values Values) (Refusals, error) {
+	if len(values) == 0 {
+		return nil, nil
+	}
+
+	uncertain := slices.AppendSeq(slices.Clone(r.record.Uncertain), maps.Keys(values))
+	slices.Sort(uncertain)
+	r.record.Uncertain = slices.Compact(uncertain)
 	if err := r.save(); err != nil {
-		return false, err
+		return nil, err
 	}
-
-	isExact, err := r.server.Change(ctx, name, r.wanted[name])
-	if _, isDeclared := r.declared[name]; err != nil && isDeclared && !wasLoaded {
-		return false, fmt.Errorf("cannot set %s: %w", name, err)
-	}
-	r.Tolerate(err, "only a restart can reset "+name)
-	return wasLoaded || (isExact && err == nil), nil
+	return r.server.Change(ctx, values)
 }
 
 func (r *reload) save() error {

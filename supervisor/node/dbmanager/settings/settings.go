@@ -1,16 +1,18 @@
 // Package settings delivers a set's declared settings to a server that has no reload of its own, such as MariaDB or Redis. A
-// start gets them as options, and a running server one by one.
+// start gets them as options, and a running server through its commands.
 //
 // The server's own program checks the values first, and computes those that a restart would give. That includes the value
 // to which a removed setting returns. decide.go holds the decisions, as pure functions.
 package settings
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -29,6 +31,13 @@ const (
 // ErrNoAccess means that the server is running but does not let supd change its settings.
 var ErrNoAccess = errors.New("supd cannot log in to the server")
 
+// ErrWrongValue marks a refusal that a start would repeat. After any other refusal, the value waits for a restart, because the
+// trial has accepted it.
+var ErrWrongValue = errors.New("the value is wrong")
+
+// Refusals has the reasons why a running server has not taken some values, by name.
+type Refusals map[string]error
+
 // Server is the server of one member.
 type Server interface {
 	// DataDir returns the server's data directory.
@@ -44,9 +53,11 @@ type Server interface {
 	// Connect logs in to the running server. The error may wrap ErrNoAccess.
 	Connect(context.Context) error
 	// Read must follow Connect and Try.
-	Read(ctx context.Context, name string) (State, error)
-	// Change sets a result of Try on this server only. isExact is false if the server has used another value.
-	Change(ctx context.Context, name, value string) (isExact bool, err error)
+	Read(ctx context.Context, names []string) (map[string]State, error)
+	// Change sets results of Try or Read on this server only.
+	Change(context.Context, Values) (Refusals, error)
+	// LogInAsReplica is a manager.ReplicaLogin.
+	LogInAsReplica(context.Context) (manager.Refusal, error)
 	// Close ends the connection, if there is one.
 	Close()
 }
@@ -96,7 +107,7 @@ func (open Open) Choose(ctx context.Context, from *archive.Call) error {
 	}
 
 	next := choose(ctx, call, server)
-	next.Setup = setup
+	next.Setup, next.History = setup, historyPath(server)
 	options, err := server.Options(next.Started)
 	if err != nil {
 		return err
@@ -114,19 +125,20 @@ func choose(ctx context.Context, call *manager.Call, server Server) record {
 	call.Tolerate(readJSON(call.Path(recordFile), &previous), "ignoring the record of the previous start")
 	call.Tolerate(readJSON(historyPath(server), &earlier), "ignoring the last settings that worked")
 
+	call.Tolerate(call.ForgetFallback(), "cannot withdraw the warning of the previous start")
+
 	declared, err := readDeclared(call, server)
 	if err != nil {
-		call.Say("using the last settings that worked: %v", err)
+		call.WarnOfFallback("settings", err)
 		declared = earlier.Loaded
-	} else if len(declared) == 0 {
-		call.Tolerate(manager.Remove(historyPath(server)), "cannot remove the earlier settings")
 	}
 
+	var refusal error
 	next := record{Declared: declared, Failures: previous.failuresBefore(declared)}
 	for _, values := range candidates(declared, earlier, next.Failures) {
 		if len(values) > 0 {
 			if _, err := server.Try(ctx, values, nil); err != nil {
-				call.Say("starting with earlier settings: %v", err)
+				refusal = cmp.Or(refusal, err)
 				continue
 			}
 		}
@@ -134,10 +146,20 @@ func choose(ctx context.Context, call *manager.Call, server Server) record {
 		break
 	}
 
-	if next.fellBack(declared) {
-		call.Say("starting with earlier settings, because the previous start has failed")
+	if !maps.Equal(next.Started, declared) {
+		call.WarnOfFallback("settings", cmp.Or(refusal, call.FailedStart()))
 	}
 	return next
+}
+
+// ConfirmEmptyStart forgets the earlier values once a server runs without any. supd does not call Configure for such a server.
+func ConfirmEmptyStart(call *manager.Call) {
+	var r record
+	err := readJSON(call.Path(recordFile), &r)
+	if err == nil && !r.Confirmed && len(r.Declared)+len(r.Started) == 0 && manager.Exists(r.History) {
+		err = manager.Remove(r.History)
+	}
+	call.Tolerate(err, "cannot forget the earlier settings")
 }
 
 // Configure is the command that makes a running server load the declared settings.
@@ -146,7 +168,7 @@ func (open Open) Configure(ctx context.Context, from *archive.Call) error {
 	if err != nil {
 		return err
 	}
-	r := reload{Call: call}
+	r := reload{Call: call, replaced: Values{}}
 	if err := readJSON(call.Path(recordFile), &r.record); err != nil {
 		return err
 	}
@@ -164,12 +186,14 @@ func (open Open) Configure(ctx context.Context, from *archive.Call) error {
 	}
 
 	pending, err := r.run(ctx)
-	if err != nil || len(pending) == 0 {
+	if err != nil {
 		return err
 	}
-	if r.record.fellBack(r.declared) {
-		return fmt.Errorf("the server did not start with the new values of %s, so it runs with the earlier ones. Correct them, or try again with: %s restart %s",
-			strings.Join(pending, ", "), call.Supctl(), call.Env.Get("SUP_MEMBER"))
+	if len(pending) > 0 && r.record.fellBack(r.declared) {
+		return call.FellBack(pending)
+	}
+	if err := call.ForgetFallback(); err != nil || len(pending) == 0 {
+		return err
 	}
 	_, err = fmt.Fprintln(call.Stdout, wire.PendingRestartPrefix+strings.Join(pending, " "))
 	return err

@@ -35,7 +35,7 @@ trap 'report_failure "line $LINENO: $BASH_COMMAND"' ERR
 trap 'exit 143' TERM INT
 
 eventually() {
-  local deadline=$((SECONDS + 300)) tries=0 pause=0.1
+  local deadline=$((SECONDS + ${step_limit:-300})) tries=0 pause=0.1
   until "$@" >"$top/last" 2>&1; do
     ((SECONDS < deadline)) || fail "$*: $(<"$top/last")"
     ((++tries < 10)) || pause=0.5 # polling must not starve the servers on a busy machine
@@ -147,9 +147,12 @@ rejects() {
 
 # launch N starts the server, or restarts it in place.
 launch() {
+  spawn "$1"
+  eventually listens "$1"
+}
+spawn() {
   become "$1" docker-entrypoint.sh "${options[@]//MEMBER/$top/$1}" "${arguments[@]}" &>>"$top/$1/log" &
   pids[$1]=$!
-  eventually listens "$1"
 }
 listens() { (become "$1" program-started); }
 

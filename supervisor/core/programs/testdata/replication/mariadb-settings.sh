@@ -7,7 +7,7 @@ value() { as_root "$1" "SELECT @@global.$2"; }
 step "a new database without failover is created with the settings"
 options=("--port=$port")
 good='"character_set_server": "latin1", "collation-server": "latin1_bin"'
-prepare_alone 2 "$good"
+prepare_alone 2 "$good"', "default_password_lifetime": "90", "sql_safe_updates": "ON", "autocommit": "OFF", "max_join_size": "1"'
 launch 2
 prints latin1_bin as_root 2 'SELECT @@collation_database'
 loads 2 "$good"
@@ -24,6 +24,21 @@ has_value 2 max_connections 80 slow_query_log 1 long_query_time 0.500000 time_zo
 step "a fixed setting waits for a restart, unless the server has that value"
 loads 2 "$good"', "back_log": "33", "performance_schema": "OFF"' back_log
 loads 2 "$good"
+
+step "values that the help text misreports are loaded and withdrawn"
+flags=$(value 2 optimizer_switch)
+loads 2 "${good/index_merge=off/condition_pushdown_from_having=off}"', "aria_checkpoint_interval": "60", "slave_parallel_mode": "conservative"'
+[[ $(value 2 optimizer_switch) = *from_having=off* ]] || fail "the last flag is still on"
+has_value 2 aria_checkpoint_interval 60 slave_parallel_mode conservative
+loads 2 "${good/index_merge=off/not_null_range_scan=on}"', "optimizer_trace": "enabled=on", "aria_recover_options": "FORCE"'
+loads 2 "$good"
+has_value 2 optimizer_switch "$flags" optimizer_trace enabled=off aria_checkpoint_interval 30 slave_parallel_mode optimistic aria_recover_options BACKUP,QUICK
+
+step "a value that the server reduces is reported"
+(ulimit -n 4000 && loads 2 "${good/\"80\"/\"30000\"}")
+has_notice 2 'max_connections is [0-9]* instead of 30000'
+loads 2 "$good"
+fails has_notice 2 reduced
 
 step "a wrong name or value is refused"
 rejects_settings 2 "$good"', "max_conections": "50"' "unknown variable 'max_conections=50'"
@@ -63,6 +78,19 @@ loads 2 '' back_log
 eventually prints 16777216 value 2 innodb_buffer_pool_size
 has_value 2 max_connections 151 slow_query_log 0 time_zone SYSTEM collation_server utf8mb4_general_ci
 
+step "the last settings remain the fallback until a server has started without them"
+stop 2
+prepare_alone 2 ''
+if (become 2 docker-entrypoint.sh "${options[@]}" --default-storage-engine=none) &>>2/log; then fail "the server has started"; fi
+launch 2
+has_value 2 back_log 33 max_connections 151
+grep -q 'started without the current settings' 2/opt/supd-program/run/supd-warning
+restart_alone 2 ''
+(become 2 "$top/supd-db" mariadb limits "$top/2/opt/supd-program/run")
+crash 2
+launch 2
+has_value 2 back_log 80
+
 step "the memory limit sizes the buffers, unless a file does"
 for want in 16777216 25165824; do
   stop 2
@@ -95,9 +123,33 @@ has_value 0 binlog_expire_logs_seconds 864000
 write
 complete 1
 
+step "a value that locks the replicas out is taken back"
+for n in 1 0; do
+  rejects_settings $n '"require_secure_transport": "true"' 'replicas cannot log in'
+  has_value $n require_secure_transport 0
+  loads $n ''
+done
+
+step "a value that a replicating server refuses waits for a restart"
+loads 1 '"slave_parallel_threads": "2", "gtid_ignore_duplicates": "ON"' 'gtid_ignore_duplicates slave_parallel_threads'
+stop 1
+join 1
+has_value 1 slave_parallel_threads 2
+
+step "a physical copy uses the declared secure_file_priv"
+mkdir files
+declare_settings "\"secure_file_priv\": \"$top/files\""
+stop 0
+start_primary 0
+eventually fails prints 0 as_root 0 'SELECT mysql.supd_backup_size()'
+stop 1
+rm -r 1/var
+join 1
+[ ! -e 1/var/lib/mysql/.supd-logical-copy ] || fail "the replica has copied the primary through SQL"
+
 step "supd's own statements work with unusual values, also after a restart"
 unusual='"max_prepared_stmt_count": "0", "autocommit": "false", "sql_safe_updates": "true", "expire_logs_days": "7", "secure_timestamp": "REPLICATION"'
-loads 1 "$unusual" secure_timestamp
+loads 1 "$unusual" 'secure_file_priv secure_timestamp'
 stop 1
 declare_settings "$unusual"
 prepare 1

@@ -41,6 +41,7 @@ rejects 1 '{"settings": {"shared_buffers": "32MB"}}' 'command line overrides the
 rejects 1 '{"access": ["host all all all md5", "host all all all scram"]}' 'invalid authentication method "scram" in access rule 2'
 rejects 1 '{"databases": [{"name": "shop", "extensions": ["pg_trigram"]}]}' 'extension "pg_trigram" is not available'
 rejects 0 '{"settings": {"work_mem": "2MB"}, "databases": [{"name": "shop", "owner": "absent"}]}' 'role "absent" does not exist'
+rejects 1 '{"settings": {"pre_auth_delay": "3"}}' 'replicas cannot log in'
 for n in 0 1; do eventually prints 32MB client $n 'SHOW work_mem'; done
 
 step "the primary creates logins and databases without a replica, and only the declared rules admit clients"
@@ -66,6 +67,17 @@ loads 0
 as_login 0 "$login" second 'shöp x' >/dev/null
 fails as_login 0 "$login" first 'shöp x' 2>/dev/null
 ! grep -F 'SCRAM-SHA-256$' 0/log || fail "the log contains a verifier"
+
+step "a database that its owner has broken is reported, and holds back no other change"
+as_login 0 "$login" second 'shöp x' 'DROP SCHEMA public CASCADE' 2>/dev/null
+sed -i 's/"access": \[/&"host template1 all all scram-sha-256", /' configuration.json
+for _ in 1 2; do loads 0; done
+as_login 0 "$login" second template1 >/dev/null
+grep -q 'databases-incomplete shöp x' 0/opt/supd-program/run/supd-notices
+as_login 0 "$login" second 'shöp x' 'CREATE SCHEMA public'
+declare_objects "$second"
+loads 0
+fails grep databases-incomplete 0/opt/supd-program/run/supd-notices
 
 step "a new replica has the rules, and withdrawing them restores the user's file but drops nothing"
 join 2

@@ -77,6 +77,26 @@ prepare_alone
 launch_alone
 warns 'its start with them has failed'
 shows shared_buffers 20MB
+rejects 0 "$(<configuration.json)" 'did not start with the new values of logging_collector'
+
+step "the last settings remain the fallback until a server has started without them"
+declare_set '{"settings": {"wal_level": "logical"}}'
+restart
+loads
+client 0 "SELECT pg_create_logical_replication_slot('feed', 'pgoutput')" >/dev/null
+declare_set ''
+loads wal_level
+stop 0
+prepare_alone
+! (become 0 docker-entrypoint.sh "${options[@]//MEMBER/$top/0}" &>>0/log) || fail "the server has exited without an error"
+launch_alone
+warns 'its start with them has failed'
+rejects 0 '' 'did not start with the new values of wal_level'
+client 0 "SELECT pg_drop_replication_slot('feed')"
+restart
+shows wal_level replica
+loads
+[ ! -e $data/supd-settings.conf ] || fail "the fallback has outlived a successful start"
 
 step "a start in a set that declares nothing withdraws what the data has"
 declare_set '{"settings": {"work_mem": "8MB"}, "access": ["host all nobody all trust"]}'

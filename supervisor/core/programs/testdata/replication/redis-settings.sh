@@ -27,6 +27,20 @@ step "one setting can have the limits of several classes"
 loads 2 "$good"', "client-output-buffer-limit": "replica 2gb 1gb 60 pubsub 1kb 0 0"'
 has_value 2 client-output-buffer-limit 'normal 0 0 0 slave 2147483648 1073741824 60 pubsub 1024 0 0'
 
+step "no key is evicted between two settings of one change"
+loads 2 '"maxmemory": "256mb", "maxmemory-policy": "allkeys-lru"'
+cli 2 EVAL "for n = 1, 20 do redis.call('SETRANGE', n, 1000000, 'x') end" 0
+loads 2 '"maxmemory": "10mb", "maxmemory-policy": "noeviction"'
+loads 2 '"maxmemory": "256mb", "maxmemory-policy": "allkeys-lru"'
+prints 20 cli 2 DBSIZE
+cli 2 FLUSHALL
+
+step "a value that the server reduces is reported"
+(ulimit -n 2000 && loads 2 '"maxclients": "65000"')
+has_notice 2 'maxclients is [0-9]* instead of 65000'
+loads 2 "$good"
+fails has_notice 2 reduced
+
 step "a wrong name or value changes nothing"
 rejects_settings 2 '"hz": "40", "maxmemroy": "1gb"' maxmemroy
 rejects_settings 2 '"hz": "40", "maxmemory-policy": "lru"' 'must be one of'
@@ -67,6 +81,24 @@ run 0 status
 has_value 0 appendfsync everysec
 loads 0 ''
 has_value 0 appendfsync always client-output-buffer-limit "$limits"
+
+step "a value that locks the replicas out is taken back"
+rejects_settings 0 '"maxclients": "1"' 'replicas cannot log in'
+loads 0 ''
+
+dual='dual-channel-replication-enabled'
+if [ -n "$(value 0 $dual)" ]; then
+  step "Valkey's second channel stays off, wherever it is turned on"
+  for setting in '' "\"$dual\": \"yes\""; do
+    declare_settings "$setting"
+    [ -n "$setting" ] || arguments=("--$dual" yes)
+    for n in 1 0; do stop $n; done
+    start_primary 0
+    join 1
+    has_value 1 $dual no
+    arguments=()
+  done
+fi
 
 step "a replica starts with the settings"
 stop 1

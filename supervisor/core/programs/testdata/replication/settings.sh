@@ -40,3 +40,6 @@ restart_alone() {
   prepare_alone "$1" "$2"
   launch "$1"
 }
+
+# has_notice N TEXT
+has_notice() { grep -q "$2" "$1/opt/supd-program/run/supd-notices"; }
