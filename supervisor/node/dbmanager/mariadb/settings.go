@@ -211,6 +211,8 @@ func (c *configurable) Change(ctx context.Context, values settings.Values) (sett
 	return refusals, nil
 }
 
+// LogInAsReplica names no refusal that could be excused. Each start creates the account, and a server that demands TLS answers as
+// it does to a wrong password.
 func (c *configurable) LogInAsReplica(ctx context.Context) (manager.Refusal, error) {
 	links, linkErr := c.request(ctx, orderPatience, "SHOW SLAVE STATUS")
 	l, loginErr := c.memberLogin(c.Env.Get("SUP_IP"), c.Env.Get("SUP_PORT_MYSQL"))
@@ -225,5 +227,5 @@ func (c *configurable) LogInAsReplica(ctx context.Context) (manager.Refusal, err
 	if errorNumber(err) == tooManyConnections { // a primary raises that limit for its replicas
 		return manager.Refusal{}, nil
 	}
-	return refusalOf(err), err
+	return manager.Refusal{}, err
 }

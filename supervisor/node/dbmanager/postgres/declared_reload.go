@@ -132,7 +132,11 @@ func (d *declaration) load(ctx context.Context) (pending []string, err error) {
 		return nil, d.reload()
 	}
 
-	s, err := d.awaitSession(ctx)
+	settings, err := renderSettings(d.Settings)
+	if err != nil {
+		return nil, err
+	}
+	s, err := d.regainSession(ctx, settings)
 	if err != nil {
 		return nil, err
 	}
@@ -146,10 +150,6 @@ func (d *declaration) load(ctx context.Context) (pending []string, err error) {
 		return nil, err
 	}
 
-	settings, err := renderSettings(d.Settings)
-	if err != nil {
-		return nil, err
-	}
 	if err := d.validate(ctx, s, server, settings); err != nil {
 		return nil, err
 	}

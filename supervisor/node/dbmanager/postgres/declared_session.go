@@ -3,8 +3,10 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"net"
+	"strings"
 	"time"
 
 	"supd/supervisor/node/dbmanager/manager"
@@ -82,6 +84,33 @@ func (d *declaration) awaitSession(ctx context.Context) (s *session, err error) 
 		return state == available || state == refused, nil
 	})
 	return s, cmp.Or(err, waitErr)
+}
+
+// regainSession is awaitSession for a server that may have started with a value that locks supd out. If it gets no session, it
+// withdraws the values that these settings no longer have, and tries again.
+func (d *declaration) regainSession(ctx context.Context, settings string) (*session, error) {
+	s, refusal := d.awaitSession(ctx)
+	if refusal == nil {
+		return s, nil
+	}
+
+	isOutdated := func(line string) bool { return !strings.Contains("\n"+settings, "\n"+line) }
+	withdrawal, err := planEdit(d.Path(settingsConf), func(text string) string { return cmp.Or(withoutLines(text, isOutdated), noSettings) })
+	if err != nil || len(namesIn(withdrawal.after)) == len(namesIn(withdrawal.before)) {
+		return nil, errors.Join(refusal, err)
+	}
+	if err := errors.Join(withdrawal.apply(), d.reload()); err != nil {
+		return nil, errors.Join(describe(refusal), err, withdrawal.undo())
+	}
+
+	admitted, err := manager.Retry(ctx, startLimit, func(ctx context.Context) (bool, error) {
+		s, refusal = d.openAny(ctx)
+		return refusal == nil, nil
+	})
+	if !admitted {
+		return nil, errors.Join(describe(refusal), err, d.revert([]edit{withdrawal}))
+	}
+	return s, manager.Remove(d.Path(unconfirmedConf)) // the settings of that start must not become the fallback
 }
 
 // logInAsReplica is a manager.ReplicaLogin. A replica streams through a WAL sender, and rejoins through an ordinary session.

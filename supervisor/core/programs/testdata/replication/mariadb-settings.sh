@@ -130,6 +130,15 @@ for n in 1 0; do
   loads $n ''
 done
 
+step "a start with such a value is reported, and a correction repairs it"
+declare_settings '"require_secure_transport": "true"'
+crash 1
+deliver 1
+launch 1
+eventually reports 1 streaming=true
+rejects_settings 1 '"require_secure_transport": "true"' 'replicas cannot log in'
+loads 1 ''
+
 step "a value that a replicating server refuses waits for a restart"
 loads 1 '"slave_parallel_threads": "2", "gtid_ignore_duplicates": "ON"' 'gtid_ignore_duplicates slave_parallel_threads'
 stop 1

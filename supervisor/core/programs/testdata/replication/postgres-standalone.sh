@@ -98,6 +98,15 @@ shows wal_level replica
 loads
 [ ! -e $data/supd-settings.conf ] || fail "the fallback has outlived a successful start"
 
+step "a correction reaches a server whose start has locked supd out"
+declare_set '{"settings": {"pre_auth_delay": "20"}}'
+stop 0
+prepare_alone
+launch 0
+declare_set ''
+loads
+shows pre_auth_delay 0
+
 step "a start in a set that declares nothing withdraws what the data has"
 declare_set '{"settings": {"work_mem": "8MB"}, "access": ["host all nobody all trust"]}'
 restart

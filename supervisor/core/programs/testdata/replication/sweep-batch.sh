@@ -11,7 +11,7 @@ case $image in
 postgres)
   export PGOPTIONS='-c default_transaction_read_only=off -c default_transaction_isolation=read\ committed -c client_min_messages=error'
   PGOPTIONS+=' -c statement_timeout=0 -c idle_session_timeout=0'
-  values() { client "$1" "SELECT name || '=' || setting FROM pg_settings"; }
+  values() { client "$1" "SELECT name || '=' || setting FROM pg_settings WHERE name <> 'max_slot_wal_keep_size'"; } # it follows the free space
   ;;
 mariadb)
   insert() { client "$1" "SET autocommit = 1; INSERT INTO t VALUES ($2)"; }
@@ -36,6 +36,7 @@ has_values() {
 screen() {
   local test=$1 setting named=() others=()
   shift
+  (($#)) || return 0
   declare_batch "${passed[@]}" "$@"
   if "$test" &>reason; then
     passed+=("$@")
@@ -49,7 +50,7 @@ screen() {
   reason=$(grep -v 'only a restart can' reason) || true
   for setting; do
     name=${setting%%=*}
-    if [[ ${reason//-/_} = *"${name//-/_}"* ]]; then named+=("$setting"); else others+=("$setting"); fi
+    if [[ ${reason//[- ]/_} = *"${name//-/_}"* ]]; then named+=("$setting"); else others+=("$setting"); fi
   done
   ((${#named[@]} && ${#others[@]})) || others=("${@:1:$#/2}") named=("${@:$#/2+1}")
   screen "$test" "${others[@]}"
@@ -58,7 +59,12 @@ screen() {
 
 keep_passing() {
   passed=()
-  screen "$1" "${remaining[@]}"
+  local setting loaded=() waiting=() # a setting that has waited for the restart is more likely to break it
+  for setting in "${remaining[@]}"; do
+    if grep -qsw "${setting%%=*}" pending; then waiting+=("$setting"); else loaded+=("$setting"); fi
+  done
+  screen "$1" "${loaded[@]}"
+  screen "$1" "${waiting[@]}"
   remaining=("${passed[@]}")
   echo "${remaining[*]}" >result
   declare_batch "${remaining[@]}"
@@ -66,13 +72,14 @@ keep_passing() {
 
 reloads() { configure 1 && run 1 ready; }
 
+stop_replica() { stop 1 2>/dev/null || true; } # the last attempt may have exited
+
 # restarts prints the replica's errors if it does not become available.
 restarts() {
   local deadline
-  [ -z "${pids[1]-}" ] || stop 1 || true # the previous attempt may have exited
+  stop_replica
   : >1/log
   prepare 1
-  run 1 rejoin || return
   spawn 1
 
   deadline=$((SECONDS + step_limit / 2))
@@ -119,13 +126,14 @@ step "the replica and then the primary load ${#remaining[@]} settings"
 keep_passing reloads
 configure 1 2>/dev/null | tee pending
 values 1 >reloaded
-configure 0 >/dev/null
+configure 0 &>>0/log
 replicates
 
 step "the replica restarts, and has the values that the reload gave it"
 keep_passing restarts
-restarts >/dev/null
-configure 0 >/dev/null
+stop_replica
+join 1
+configure 0 &>>0/log
 replicates
 (has_values 1 reloaded) || differs=true
 
@@ -137,7 +145,7 @@ switch_over
 step "an undo withdraws ${#remaining[@]} settings"
 declare_batch
 configure 1 | tee pending
-configure 0 >/dev/null
+configure 0 &>>0/log
 (has_values 1 original) || differs=true
 replicates
 stop 1
