@@ -55,6 +55,11 @@ complete 1 2
 locally 2 >/dev/null
 has_old_scripts 1 || tests_primary 1
 
+step "a reload tests the replicas' login over TLS"
+declare -A number=([postgres]=vacuum_cost_limit [mariadb]=wait_timeout [redis]=timeout)
+declare_set "{\"settings\": {\"${number[$image]}\": \"999\"}}"
+for n in 1 2; do has_old_scripts $n || configure $n; done
+
 step "a renewal drops no connection"
 eventually reports 2 replicas=1
 before=$(senders 2)
