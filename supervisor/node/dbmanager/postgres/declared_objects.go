@@ -9,10 +9,10 @@ import (
 	"supd/supervisor/node/dbmanager/wire"
 )
 
-// quietSession keeps the verifiers out of the log and the statistics, and lifts the last time limit.
+// quietSession keeps the verifiers out of the log and the statistics.
 const quietSession = secretStatements + `; SET pg_stat_statements.track_utility = off;
   SELECT set_config(name, boot_val, false) FROM pg_settings
-  WHERE name IN ('log_min_duration_sample', 'log_transaction_sample_rate', 'transaction_timeout')`
+  WHERE name IN ('log_min_duration_sample', 'log_transaction_sample_rate')`
 
 func loginQuery(login wire.Login) string {
 	return "SELECT rolcanlogin, rolpassword FROM pg_authid WHERE rolname = " + literal(login.Name) + "::name"

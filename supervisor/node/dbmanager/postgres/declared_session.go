@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"strings"
@@ -21,6 +22,9 @@ const declaredOptions = `-c statement_timeout=0 -c lock_timeout=10s -c idle_in_t
 	` -c role=none -c default_transaction_isolation=read\ committed -c default_transaction_read_only=off -c synchronous_commit=local` +
 	` -c lc_messages=C -c client_encoding=UTF8 -c session_preload_libraries= -c local_preload_libraries=`
 
+// newerTimeouts has the other limits that would end the session, with the version that has introduced each.
+var newerTimeouts = map[string]int{"idle_session_timeout": 14, "transaction_timeout": 17}
+
 // dial opens a session of the role whose login has worked last, with further settings.
 func (d *declaration) dial(ctx context.Context, database string, settings map[string]string) (*session, error) {
 	lock, err := d.readLock()
@@ -32,8 +36,18 @@ func (d *declaration) dial(ctx context.Context, database string, settings map[st
 		return nil, err
 	}
 
+	major, err := d.majorVersion()
+	if err != nil {
+		return nil, err
+	}
+
 	config := shared.Copy()
 	config.RuntimeParams["options"] = declaredOptions
+	for name, since := range newerTimeouts {
+		if major >= since {
+			config.RuntimeParams[name] = "0"
+		}
+	}
 	maps.Copy(config.RuntimeParams, settings)
 	config.Database, config.ConnectTimeout = database, startLimit
 	config.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return unixsock.Dial(ctx, lock.socket) }
@@ -126,6 +140,8 @@ func (d *declaration) logInAsReplica(ctx context.Context) (manager.Refusal, erro
 		switch {
 		case err == nil:
 			s.close()
+		case errors.Is(err, context.DeadlineExceeded):
+			return manager.Refusal{}, fmt.Errorf("a login takes longer than %v", config.ConnectTimeout)
 		case availabilityOf(err) != refused:
 			return manager.Refusal{}, describe(err)
 		case refusalOf(err).Word != manager.RefusedWhenFull: // no reload changes those limits

@@ -123,11 +123,11 @@ func (d *declaration) settingUnder(ctx context.Context, setup serverSetup, setti
 
 // trySettings returns the reason why a server cannot start with these settings, or nil.
 func (d *declaration) trySettings(ctx context.Context, setup serverSetup, settings string) error {
-	version, err := manager.ReadText(d.dataPath("PG_VERSION"))
+	major, err := d.majorVersion()
 	if err != nil {
 		return err
 	}
-	if major, _ := strconv.Atoi(version); major < 15 { // a version such as 9.6 counts as 0
+	if major < 15 {
 		_, err := d.settingUnder(ctx, setup, settings, "max_connections")
 		return err
 	}

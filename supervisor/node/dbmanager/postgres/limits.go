@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"strconv"
 
 	"supd/supervisor/node/dbmanager/manager"
 )
@@ -30,8 +29,7 @@ func (d *driver) watchLimits(ctx context.Context, call *manager.Call) error {
 	m := &member{Call: call, driver: d, data: data}
 	m.Tolerate(m.confirmEmptyStart(), "cannot forget the earlier settings")
 
-	version, err := manager.ReadText(m.dataPath("PG_VERSION"))
-	if major, parseErr := strconv.Atoi(version); err != nil || parseErr != nil || major < oldestWatchedVersion {
+	if major, err := m.majorVersion(); err != nil || major < oldestWatchedVersion {
 		return err
 	}
 

@@ -55,6 +55,13 @@ func (m *member) readLock() (serverLock, error) {
 	return serverLock{pid: file.PID, socket: directory + "/.s.PGSQL." + strconv.Itoa(file.Port), stopping: file.Status == "stopping"}, nil
 }
 
+// majorVersion returns the version of the data directory.
+func (m *member) majorVersion() (int, error) {
+	version, err := manager.ReadText(m.dataPath("PG_VERSION"))
+	major, _ := strconv.Atoi(version) // a version such as 9.6 counts as 0
+	return major, err
+}
+
 // reload makes the server read its configuration. The next query uses a new session, which never has the old values.
 func (m *member) reload() error {
 	defer m.kept.drop()

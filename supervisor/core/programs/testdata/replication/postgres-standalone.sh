@@ -98,6 +98,12 @@ shows wal_level replica
 loads
 [ ! -e $data/supd-settings.conf ] || fail "the fallback has outlived a successful start"
 
+step "a limit on idle sessions does not prevent its own removal"
+declare_set '{"settings": {"idle_session_timeout": "1ms"}}'
+loads
+declare_set ''
+loads
+
 step "a correction reaches a server whose start has locked supd out"
 declare_set '{"settings": {"pre_auth_delay": "20"}}'
 stop 0
