@@ -24,6 +24,8 @@
 // [World.Late] is a second scenario: with default settings it rolls out a revision whose program dies after up to a
 // minute, on one member or on all.
 //
+// [World.Mistakes] is a third: it applies wrong definitions to a program that reloads a file, and then the last good one.
+//
 // # The checker
 //
 // The checker judges every step by [Properties], such as S1 and D1. It keeps a record of its own, made from accepted

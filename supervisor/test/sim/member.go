@@ -111,6 +111,7 @@ func (a *agent) match(fresh reconcile.Fresh) {
 			}
 		}
 		h.runRequested(r)
+		a.tendLoader(r)
 		a.runBackups(r)
 	}
 }
@@ -137,6 +138,9 @@ func (a *agent) do(r *tracked, s reconcile.Step) bool {
 		h.stop(h.procs[r.id])
 		r.asked = map[string]time.Time{s.Process: birth.Add(h.world.now)}
 	case reconcile.DoGiveUp:
+		if p := h.procs[r.id]; p != nil && p.hasExited() {
+			h.end(p, false)
+		}
 		h.gaveUp[r.id] = max(h.gaveUp[r.id], s.Epoch)
 		r.givenUp, r.givenUpWhy = s.Epoch, s.Why
 	case reconcile.DoForget:
@@ -220,6 +224,9 @@ func (a *agent) start(r *tracked, dirs []*dir) {
 	p.probed = main.Readiness != nil
 	p.hasMayStop = main.MayStop != nil
 	p.willingAt = w.now
+	if p.kind == kindLoader {
+		p.loader = &loader{file: main.Files[0].Content}
+	}
 	if p.kind == kindLate {
 		p.life = lifeOf(main.Command, m.Ordinal)
 	}
@@ -286,7 +293,13 @@ func (a *agent) observe(r *tracked) (seen state.Observation, ok bool) {
 		s.Consent = a.consent(r.part, p)
 	}
 
+	reloadFailure := ""
+	if runs && p.loader != nil {
+		reloadFailure = p.loader.observe(r.part, &s)
+	}
+
 	seen, _, ok = reconcile.Observe(r.part, s)
+	seen.Reload.Failure = reloadFailure
 	falseFence := runs && h.world.planted.ReportsFalseFence && a.wantsFence(r)
 	seen.Fenced = !a.old && (seen.Fenced || falseFence)
 	return seen, ok

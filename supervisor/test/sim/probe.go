@@ -50,7 +50,7 @@ func (w *World) reprobe(o *operated, cur *setRecord) state.Command {
 
 // alive is what the liveness probe of a definition asks; ok is false if it has none.
 func alive(processes []spec.Process) (word string, ok bool) {
-	if files := processes[0].Files; len(files) > 0 {
+	if files := processes[0].Files; len(files) > 0 && processes[0].Liveness != nil {
 		return files[0].Content, true
 	}
 	if p := processes[0].Liveness; p != nil {
@@ -59,8 +59,12 @@ func alive(processes []spec.Process) (word string, ok bool) {
 	return "", false
 }
 
-// probes gives a running process the liveness probe of a template.
+// probes gives a running process the file and the liveness probe of a template.
 func (a *agent) probes(p *process, t *spec.Template) {
+	if p.loader != nil {
+		p.loader.file = t.Processes[0].Files[0].Content
+	}
+
 	word, probed := alive(t.Processes)
 	if p.watched == probed && p.defined == word {
 		return

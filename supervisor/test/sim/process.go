@@ -33,6 +33,7 @@ type process struct {
 	dirs     []*dir
 
 	artifacts []spec.Artifact
+	loader    *loader // for kindLoader
 
 	began     time.Duration // the last exec
 	first     time.Duration
@@ -66,6 +67,8 @@ func (p *process) exec(w *World) {
 		if w.chance(0.5) {
 			p.readyAt += w.among(0, 800*time.Millisecond)
 		}
+	case kindLoader:
+		p.loader.exec()
 	case kindLate:
 		p.readyAt = w.now
 	default:
@@ -97,7 +100,16 @@ func (p *process) record() keeper.Status {
 	if n > 0 {
 		s.LastExit = keeper.Exit{Code: 1, At: birth.Add(p.crashes[n-1])}
 	}
+	if p.hasExited() {
+		s.State, s.PID = keeper.Failed, 0
+		s.LastExit = keeper.Exit{Code: 78, At: s.StartedAt}
+	}
 	return s
+}
+
+// hasExited reports whether the keeper has only the record of a process that it does not restart.
+func (p *process) hasExited() bool {
+	return p.loader != nil && p.loader.hasExited
 }
 
 // sight returns what the probes and the history of the process show.
@@ -130,6 +142,8 @@ func (h *host) tickProcesses() {
 		case p.stopping && w.now >= p.stopAt:
 			h.end(p, false)
 		case p.stopping:
+		case p.loader != nil:
+			w.tickLoader(p)
 		case h.orphaned && (p.kind == kindLoop || (!w.faultsOver && w.chance(0.015))):
 			w.say("%s dies on %s, which has no keeper", id, h.name)
 			h.die(p, false)

@@ -47,4 +47,9 @@ var Properties = map[string]string{
 	"restore":   "a restore is accepted only in the incarnation that asked for it",
 	"rollback":  "a set rolls back automatically only if its definition enables that, and to the last revision that all members ran",
 	"trial":     "a rollout continues only past members that have proved themselves",
+
+	"recovery":      "after any wrong definitions, the last good one makes every reachable member healthy without another command",
+	"same result":   "a set that has reached a definition through changes has the same files as a new set",
+	"containment":   "a wrong change harms at most one member, and no hook kills a process that is starting",
+	"honest status": "a change counts as complete only if it works, and as failed only if it does not",
 }

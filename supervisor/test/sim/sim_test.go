@@ -60,13 +60,7 @@ func walkSeeds(t *testing.T, seeds int) {
 		}
 		return
 	}
-	if s := os.Getenv("SUPD_SIM_SEEDS"); s != "" {
-		n, err := strconv.Atoi(s)
-		if err != nil {
-			t.Fatalf("SUPD_SIM_SEEDS=%q: %v", s, err)
-		}
-		seeds = n
-	}
+	seeds = seedCount(t, seeds)
 	var next atomic.Uint64
 	var wg sync.WaitGroup
 	var mu sync.Mutex
@@ -121,4 +115,18 @@ func walkSeeds(t *testing.T, seeds int) {
 			}
 		}
 	}
+}
+
+// seedCount returns the value of SUPD_SIM_SEEDS, or else usual.
+func seedCount(t *testing.T, usual int) int {
+	t.Helper()
+	text := os.Getenv("SUPD_SIM_SEEDS")
+	if text == "" {
+		return usual
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		t.Fatalf("SUPD_SIM_SEEDS=%q: %v", text, err)
+	}
+	return n
 }

@@ -90,6 +90,8 @@ type World struct {
 	probing *rand.Rand
 	// reloads makes those changes through a file, in half of these worlds.
 	reloads bool
+	// loaders describes the program of the scenario Mistakes.
+	loaders loaderTraits
 	// interventions draws stops, starts, undeletes and adoptions, in three of seven worlds.
 	interventions *rand.Rand
 	// copies draws moves, rebuilds, snapshots and restores, in two of seven worlds.
