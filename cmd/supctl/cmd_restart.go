@@ -58,9 +58,40 @@ func (a *app) restartMember(ctx context.Context, c *client.Client, t target, w w
 	return func(ctx context.Context) error {
 		return a.follow(ctx, c, follower{
 			kind: t.kind, namespace: t.namespace, name: t.name, what: "ready again", minIndex: res.Index, timeout: w.timeout,
-			judge: a.withWait(ctx, c, t.name, readyAfter(t.name, epoch)), progress: a.progress(),
+			judge: a.withWait(ctx, c, t.name, withConfiguration(ctx, c, t.name, readyAfter(t.name, epoch))), progress: a.progress(),
 		})
 	}, nil
+}
+
+// withConfiguration makes a judge also wait until the member's database has loaded the set's configuration.
+func withConfiguration(
+	ctx context.Context, c *client.Client, name string, judge func(json.RawMessage) (verdict, error),
+) func(json.RawMessage) (verdict, error) {
+	isConfigured := decodeJudge("member", name, func(m *spec.Member) (verdict, error) {
+		setName, _, _ := spec.SplitMember(name)
+		raw, _, err := c.GetRaw(ctx, client.StatefulSets, m.Metadata.Namespace, setName, client.ReadOptions{})
+		if err != nil {
+			return verdict{}, err
+		}
+		var set spec.StatefulSet
+		if err := decodeObject(raw, &set); err != nil {
+			return verdict{}, err
+		}
+
+		step := spec.ConfigureStatus(m.Status.Hooks)
+		if step.KeepsFailing() {
+			return verdict{}, spec.Errorf(spec.CodeInternal, "member %s has started without the set's configuration: %s", name, step.Message)
+		}
+		isDue := set.Spec.HasConfiguration() && set.Status != nil && m.Spec.Revision == set.Status.UpdateRevision
+		return verdict{done: !isDue || step.State == spec.HookSucceeded, note: memberNote(m)}, nil
+	})
+
+	return func(raw json.RawMessage) (verdict, error) {
+		if v, err := judge(raw); err != nil || !v.done {
+			return v, err
+		}
+		return isConfigured(raw)
+	}
 }
 
 // withWait extends a judge's note about a member with the reason why the planner is waiting.
@@ -88,7 +119,10 @@ func (a *app) restartSet(ctx context.Context, c *client.Client, name string, w w
 	a.warnings(res)
 	a.printf("statefulset/%s is restarting, one member at a time\n", name)
 	set := &spec.StatefulSet{Metadata: spec.Meta{Namespace: a.namespace, Name: name}}
-	return func(ctx context.Context) error { return a.followSet(ctx, c, set, res, w.timeout) }, nil
+	isReady := func(now *spec.StatefulSet) (verdict, error) { return setReady(now, 0), nil }
+	return func(ctx context.Context) error {
+		return a.followWrite(ctx, c, set, res, w.timeout, isReady, spec.ReasonReloadFailed)
+	}, nil
 }
 
 // setOrMember resolves a bare name to a set if one has that name, and otherwise to a member.

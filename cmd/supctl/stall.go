@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"time"
 
 	"supd/supervisor/spec"
@@ -31,6 +32,33 @@ func stallBefore(s *spec.StatefulSet, changed bool) *stall {
 		w.old = sinceOf(c)
 	}
 	return w
+}
+
+func isHalt(reason string) bool {
+	return reason == spec.ReasonReloadFailed || reason == spec.ReasonRestartFailed
+}
+
+// withoutHalts returns the set as a command sees it whose work those halts do not affect.
+func withoutHalts(s *spec.StatefulSet, halts []string) *spec.StatefulSet {
+	stalled, progressing := stalledOf(s), conditionOf(s, spec.ConditionProgressing)
+	if stalled == nil || progressing == nil || !slices.Contains(halts, stalled.Reason) {
+		return s
+	}
+	if progressing.Reason == spec.ReasonRollingUpdate || progressing.Reason == spec.ReasonRollingBack { // this hides the other work
+		return s
+	}
+
+	set, status := *s, *s.Status
+	set.Status = &status
+	status.UpdatedReplicas, status.CurrentRevision = status.Replicas, status.UpdateRevision
+	status.WaitsFor = slices.DeleteFunc(slices.Clone(status.WaitsFor), func(w spec.Wait) bool { return w.Reason == stalled.Reason })
+	status.Conditions = slices.Clone(status.Conditions)
+	for i, c := range status.Conditions {
+		if c.Reason == stalled.Reason {
+			status.Conditions[i].Status = "False"
+		}
+	}
+	return &set
 }
 
 func stalledOf(s *spec.StatefulSet) *spec.Condition {
@@ -70,7 +98,7 @@ func (w *stall) judge(s *spec.StatefulSet, now time.Time) error {
 		w.seen = now
 	}
 
-	predatesChange := w.old.Equal(since) && c.Reason != spec.ReasonReloadFailed // a change that can help ends that stall immediately
+	predatesChange := w.old.Equal(since) && !isHalt(c.Reason) // a change that can help ends that stall immediately
 	// autoRollback acts shortly after the stall, and a new leader restarts the rollout's deadline.
 	rollsBack := s.Spec.AutoRollback && s.Status.CurrentRevision != s.Status.UpdateRevision
 	if (predatesChange || rollsBack) && now.Before(w.seen.Add(s.Spec.StalledAfter())) {
@@ -86,7 +114,7 @@ func setArg(s *spec.StatefulSet) string {
 
 func stalledError(s *spec.StatefulSet, c *spec.Condition) error {
 	name := s.Metadata.Name
-	if c.Reason == spec.ReasonReloadFailed { // the message has the advice
+	if isHalt(c.Reason) { // the message has the advice
 		return spec.Errorf(spec.CodeInternal, "%s", c.Message)
 	}
 	if s.Status.CurrentRevision != s.Status.UpdateRevision && s.Status.CurrentRevision != "" {

@@ -265,9 +265,10 @@ func judgeGone(raw json.RawMessage) (verdict, error) {
 	return verdict{note: "waiting for deletion"}, nil
 }
 
-// followSet follows a set until it is ready as of a write, or stalls.
+// followSet follows a set until it is ready as of a write, or stalls. The halt of an earlier reload or restart does not count.
 func (a *app) followSet(ctx context.Context, c *client.Client, s *spec.StatefulSet, wrote client.Written, timeout time.Duration) error {
-	return a.followWrite(ctx, c, s, wrote, timeout, func(now *spec.StatefulSet) (verdict, error) { return setReady(now, s.Metadata.Generation), nil })
+	isReady := func(now *spec.StatefulSet) (verdict, error) { return setReady(now, s.Metadata.Generation), nil }
+	return a.followWrite(ctx, c, s, wrote, timeout, isReady, spec.ReasonReloadFailed, spec.ReasonRestartFailed)
 }
 
 // followDefinition follows a set until all members are available on the definition just written. It fails if the set
@@ -293,13 +294,14 @@ func (a *app) followDefinition(ctx context.Context, c *client.Client, s *spec.St
 
 func (a *app) followWrite(
 	ctx context.Context, c *client.Client, s *spec.StatefulSet, wrote client.Written, timeout time.Duration,
-	judge func(*spec.StatefulSet) (verdict, error),
+	judge func(*spec.StatefulSet) (verdict, error), otherHalts ...string,
 ) error {
 	name := s.Metadata.Name
 	w := stallBefore(s, wrote.Result != client.Unchanged)
 	return a.follow(ctx, c, follower{
 		kind: setKind, namespace: s.Metadata.Namespace, name: name, what: "ready", minIndex: wrote.Index, timeout: timeout, progress: a.progress(),
 		judge: decodeJudge("statefulset", name, func(now *spec.StatefulSet) (verdict, error) {
+			now = withoutHalts(now, otherHalts)
 			v, err := judge(now)
 			if err != nil {
 				return verdict{}, err

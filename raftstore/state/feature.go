@@ -106,6 +106,8 @@ const (
 	ProgressChecks
 	// LastingRestores protects a pending restore from other changes, and records which volumes it has not filled yet.
 	LastingRestores
+	// Corrections lets a node report a trial, the planner restart a member that cannot reload, and a halt end when its cause changes.
+	Corrections
 
 	featureCount
 )
@@ -176,6 +178,7 @@ var features = [featureCount]struct {
 	ReplicaExclusion:        {"SetReplication exclude", withReloads},
 	ProgressChecks:          {"Report members.seen.replication.checks", unreleased},
 	LastingRestores:         {"PutSet restore", unreleased},
+	Corrections:             {"Report members.seen.onTrial", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

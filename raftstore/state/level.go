@@ -295,6 +295,10 @@ var addedFields = []addedField{
 	{"PutProgram annotations", droppable},
 	{"PutSecret annotations", droppable},
 	{"PutSet restore", required},
+	{"PutSet spec.processes.files.needsRestart", required},
+	{"PutSet template.processes.files.needsRestart", required},
+	{"PutProgram spec.files.needsRestart", required},
+	{"Report members.seen.onTrial", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

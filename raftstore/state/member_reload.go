@@ -2,7 +2,6 @@ package state
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"supd/supervisor/spec"
@@ -24,6 +23,10 @@ type Reload struct {
 	// WasReady and Restarts describe the member before the reload.
 	WasReady bool `json:"wasReady,omitempty"`
 	Restarts int  `json:"restarts,omitempty"`
+	// Overlaps means that the member had not passed the trial of its previous change, which may be to blame for a failure.
+	Overlaps bool `json:"overlaps,omitempty"`
+	// At is when the reload was ordered or undone. It is zero without the feature Corrections.
+	At time.Time `json:"at,omitzero"`
 	// PassedAt is when the member's hooks and probes had passed, or zero.
 	PassedAt time.Time `json:"passedAt,omitzero"`
 	// Undone means that the reload has failed, and that the member loads its previous files instead.
@@ -43,15 +46,6 @@ type ReloadReport struct {
 	PendingRestart []string `json:"pendingRestart,omitempty"`
 }
 
-// LoweredMark follows a name in PendingRestart if that limit is lowered, and no replica can have less than its primary.
-const LoweredMark = ":lowered"
-
-// LowersLimits reports whether the running member has a setting with the LoweredMark.
-func (m *Member) LowersLimits() bool {
-	isLowered := func(name string) bool { return strings.HasSuffix(name, LoweredMark) }
-	return m.Seen.Epoch == m.Epoch && slices.ContainsFunc(m.Seen.Reload.PendingRestart, isLowered)
-}
-
 // Equal reports whether two reports are the same.
 func (r ReloadReport) Equal(other ReloadReport) bool {
 	sameOutcome := r.Failure == other.Failure && r.Configured == other.Configured
@@ -68,13 +62,15 @@ const (
 	ConfiguredAsPrimary ConfiguredAs = "primary"
 )
 
-// FailedReload halts the reloads of a set. Another revision, another value of a secret or a request to reload ends the halt.
+// FailedReload halts the reloads of a set. Another template, another value of a secret or a request to reload ends the halt.
 type FailedReload struct {
 	Ordinal int       `json:"ordinal"`
 	Cause   string    `json:"cause"`
 	At      time.Time `json:"at"`
 	// Secrets is that of the member's Reload.
 	Secrets string `json:"secrets,omitempty"`
+	// Refused means that a running database server did not take the configuration. A restart of the member ends such a halt too.
+	Refused bool `json:"refused,omitempty"`
 }
 
 // ReloadDue reports whether m must reload regardless of its revision, at a user's request or because secrets have changed.
@@ -127,6 +123,9 @@ func (v *View) ReloadTo(m *Member, revision string) (reload spec.Reload, ok bool
 		if reload, ok = to.Template.ReloadFrom(from.Template); !ok {
 			return reload, false
 		}
+		if v.Supports(Corrections) && to.Template.ChangesScriptOf(from.Template) {
+			return reload, false
+		}
 	}
 	if m.ReloadRequested {
 		reload = reload.With(to.Template.ReloadOfAll())
@@ -134,20 +133,26 @@ func (v *View) ReloadTo(m *Member, revision string) (reload spec.Reload, ok bool
 	if m.SecretsChanged || m.hasOldSecrets() {
 		reload = reload.With(to.Template.ReloadOfSecrets())
 	}
-	if m.IsReloading() {
+	if m.Reload != nil && m.Unproven() {
 		reload = reload.With(m.Reload.Reload)
 	}
 	return reload, true
 }
 
 // cannotFollow reports whether m needs a restart although the name of its desired revision allows it to follow. That happens
-// when files change and the onReload hook is gone.
+// when a script changes, or when files change and the onReload hook is gone.
 func (v *View) cannotFollow(s *Set, m *Member) bool {
 	if !s.Follows(m) {
 		return false
 	}
 	_, ok := v.ReloadTo(m, s.DesiredRevision(m.Ordinal))
 	return !ok
+}
+
+// isPastReloading reports whether a restart may replace the member's due or latest reload, because the member does not work.
+func (t *tx) isPastReloading(s *Set, m *Member) bool {
+	hasReload := s.Follows(m) || m.ReloadDue() || m.Reload != nil
+	return hasReload && (!m.Ready() || m.Flapping()) && t.Supports(Corrections)
 }
 
 // newReload returns the record of a reload that begins now, or nil if there is no work.
@@ -157,10 +162,13 @@ func (t *tx) newReload(m *Member, work spec.Reload) *Reload {
 	}
 
 	reload := Reload{From: m.Revision, Began: t.Index, WasReady: m.Ready(), Restarts: m.Seen.Restarts}
-	if m.IsReloading() && !m.Reload.Undone {
+	if m.Reload != nil && m.Unproven() && !m.Reload.Undone {
 		reload = *m.Reload
 	}
 	reload.Reload = work
+	if t.Supports(Corrections) {
+		reload.At, reload.Overlaps = t.now, m.Unproven() && (m.Reload == nil || !m.Reload.Undone)
+	}
 	if m.hasOldSecrets() {
 		reload.Secrets = m.Seen.Reload.Secrets
 	}
@@ -182,6 +190,10 @@ func (t *tx) reloadUsersOf(ns, secret string, keys []string) {
 			}
 		}
 		if len(affected) == 0 {
+			hasNewPassword := s.FailedReload != nil && slices.ContainsFunc(s.Spec.Configuration().PasswordSources(), isChanged)
+			if hasNewPassword && t.Supports(Corrections) {
+				t.resumeReloads(s)
+			}
 			continue
 		}
 
@@ -221,6 +233,26 @@ func (t *tx) retryWithNewSecrets(m *Member) {
 	failed := s.FailedReload
 	isWitness := failed.Ordinal == m.Ordinal && failed.Secrets != ""
 	if isWitness && failed.Secrets != m.Seen.Reload.Secrets {
+		t.resumeReloads(s)
+	}
+}
+
+// retryAfterRestart ends the halt of a set once the server that refused the configuration has been replaced. It waits for the other
+// members' restarts, which would otherwise get the revision that has failed.
+func (t *tx) retryAfterRestart(old, m *Member) {
+	if old.WasAvailable || !m.WasAvailable {
+		return
+	}
+	s := t.Set(m.Namespace, m.Set)
+	if s == nil || s.FailedReload == nil || !s.FailedReload.Refused {
+		return
+	}
+
+	isPending := func(other *Member) bool {
+		hasRefused := other.Ordinal == s.FailedReload.Ordinal && other.Reload != nil
+		return hasRefused || s.RestartDue(other) || !other.WasAvailable
+	}
+	if !slices.ContainsFunc(t.SetMembers(m.Namespace, m.Set), isPending) {
 		t.resumeReloads(s)
 	}
 }
@@ -283,6 +315,9 @@ func (c *UndoReload) apply(t *tx) *spec.Error {
 
 	undone := *old.Reload
 	undone.Undone = true
+	if t.Supports(Corrections) {
+		undone.At = t.now
+	}
 	m := *old
 	m.Reload = &undone
 	if t.Revision(c.Namespace, c.Set, undone.From) != nil {
@@ -292,12 +327,16 @@ func (c *UndoReload) apply(t *tx) *spec.Error {
 	t.saveMember(&m)
 	t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonReloadFailed, "the reload failed, so the member returns to its previous files: %s", c.Cause)
 
-	// A definition or a secret that has changed in the meantime may already be the correction.
-	if isSuperseded := old.SecretsChanged || (old.Revision != undone.From && s.Outdated(old)); isSuperseded {
+	// A definition or a secret that has changed in the meantime may already be the correction. A reload that may not be to
+	// blame gets another attempt.
+	isSuperseded := old.SecretsChanged || (old.Revision != undone.From && s.Outdated(old))
+	isRetried := undone.Overlaps && old.ReloadFailure() == ""
+	if isSuperseded || isRetried {
 		return nil
 	}
 	halted := *s
 	halted.FailedReload = &FailedReload{Ordinal: m.Ordinal, Cause: c.Cause, At: t.now, Secrets: undone.Secrets}
+	halted.FailedReload.Refused = undone.Configure && old.ReloadFailure() != "" && t.Supports(Corrections)
 	halted.Meta.Generation++ // so that reloads planned earlier are refused
 	t.saveSet(&halted)
 	return nil

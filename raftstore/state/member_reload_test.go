@@ -168,3 +168,26 @@ func TestASetWithoutAHookOrSettingsCannotReload(t *testing.T) {
 	t.Parallel()
 	newMoveBench(t, nil).refuses(&state.RequestReload{Namespace: "default", Set: "pg"}, "NothingToReload")
 }
+
+func TestAHaltEndsWhenItsCauseChanges(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name   string
+		change func(*spec.StatefulSetSpec)
+		ends   bool
+	}{
+		{"the hook is corrected", func(s *spec.StatefulSetSpec) { s.Processes[0].Hooks[spec.HookOnReload] = spec.Hook{Signal: "SIGUSR1"} }, true},
+		{"the hook is removed", withFile("new", false), true},
+		{"the set is scaled", func(s *spec.StatefulSetSpec) { s.Replicas = new(3) }, false},
+	} {
+		b := newMoveBench(t, withFile("old", true))
+		b.redefine(withFile("new", true))
+		b.do(b.follow(1))
+		b.do(b.undoReload(1))
+
+		b.redefine(c.change)
+		if got := b.pg().FailedReload == nil; got != c.ends {
+			t.Errorf("%s: the halt has ended: %v, want %v", c.name, got, c.ends)
+		}
+	}
+}

@@ -9,6 +9,7 @@ type StopReason string
 const (
 	WhyRollout     StopReason = "Rollout"     // the member runs an old revision
 	WhyRestart     StopReason = "Restart"     // a user asked for a restart
+	WhyRaiseLimits StopReason = "RaiseLimits" // a user asked for a restart, and the replica restarts again after its primary
 	WhyLowerLimits StopReason = "LowerLimits" // a user asked for a restart, and the member must start as the primary again
 	WhyDrain       StopReason = "Drain"       // the member's node is being drained; the command must have a Budget
 	WhyMove        StopReason = "Move"        // the member is being moved or rebuilt
@@ -103,7 +104,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 	case c.Why == WhyMove: // stopForMove checks the move
 	case c.Why == WhySwitchover && s.IsPrimary(old):
 	case c.Why == WhyRejoin && s.Spec.Failover != nil && !s.IsPrimary(old):
-	case !s.NeedsRestart(old) && !t.cannotFollow(s, old):
+	case !s.NeedsRestart(old) && !t.cannotFollow(s, old) && !t.isPastReloading(s, old):
 		return stale("member %s no longer needs a restart", old.Name())
 	}
 
@@ -120,6 +121,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 		return t.stopForMove(old)
 	}
 	t.requestStop(old, DesiredStop, c.Why)
+	t.noteLimitStep(s, old.Ordinal, c.Why)
 	return nil
 }
 

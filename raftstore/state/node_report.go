@@ -182,10 +182,14 @@ func (t *tx) observe(old *Member, seen Observation) {
 	if m.Ready() && seen.Steady {
 		m.WasAvailable = true
 	}
+	if m.LimitStep == WhyLowerLimits && m.Promoted && m.Ready() {
+		m.LimitStep = ""
+	}
 
 	t.saveMember(&m)
 	t.recordShells(old, &m)
 	t.retryWithNewSecrets(&m)
+	t.retryAfterRestart(old, &m)
 	t.observationEvents(old, &m)
 	t.trimEvents(old, &m)
 	t.followReplication(&m, old.Report().Status)

@@ -120,6 +120,9 @@ func (c *PutSet) store(t *tx) *spec.Error {
 	if !c.Template.Hooked(spec.HookAfterLeave) {
 		s.Gone = nil
 	}
+	if !sameRevision && s.FailedReload != nil && t.Supports(Corrections) { // a corrected hook keeps the revision's name
+		s.FailedReload, s.ResumedAt = nil, t.now
+	}
 	if s.Revision != old.Revision {
 		s.UpdatedAt, s.Rollback = t.now, nil
 		s.FailedReload = nil
@@ -613,7 +616,7 @@ func (c *Restart) apply(t *tx) *spec.Error {
 			continue
 		}
 		m := *old
-		m.RestartUpTo = m.Epoch
+		m.RestartUpTo, m.LimitStep = m.Epoch, ""
 		t.saveMember(&m)
 		t.event(c.Namespace, "member/"+m.Name(), "RestartAsked", "rolling restart requested")
 	}

@@ -70,5 +70,8 @@ func (v *View) Stalls(s *Set, now time.Time) (at time.Time, ever bool) {
 	if s.FailedReload != nil && !s.Deleting {
 		return s.FailedReload.At, true
 	}
+	if cause, since := v.FailedRestart(s); cause != "" && !s.Deleting {
+		return since, true
+	}
 	return v.Moved(s, now).Add(s.ProgressDeadline()), true
 }

@@ -95,6 +95,21 @@ func (v *View) Previous(s *Set) *Revision {
 	return nil
 }
 
+// WasRolledOut reports whether all members of the set have been available with a revision.
+func (v *View) WasRolledOut(s *Set, revision string) bool {
+	r := v.Revision(s.Meta.Namespace, s.Meta.Name, revision)
+	return (s.Formed && revision == s.Current) || (r != nil && r.RolledOut)
+}
+
+// markRolledOut records that for the set's current revision, which is about to be replaced.
+func (t *tx) markRolledOut(s *Set) {
+	if old := t.Revision(s.Meta.Namespace, s.Meta.Name, s.Current); old != nil && s.Formed && t.Supports(Corrections) {
+		r := *old
+		r.RolledOut = true
+		put(t, &t.revisions, r.Namespace+"/"+r.Set+"/"+r.Hash, &r)
+	}
+}
+
 // NextRevision returns the revision of a member's next start. A member keeps its revision while the rollout is paused
 // or a reload has failed, if it is leaving, or if it is the primary of a halted rollout.
 func (s *Set) NextRevision(m *Member) string {
@@ -118,6 +133,7 @@ func (t *tx) requestRevision(s *Set, changed bool, why string) {
 	if changed {
 		if old := t.Set(r.Namespace, r.Set); old != nil {
 			t.markFailedDownload(old)
+			t.markRolledOut(old)
 		}
 		r.At = t.now
 		r.Who = t.entry.Who

@@ -31,15 +31,18 @@ func (m *Member) diedAgain(trial time.Duration) bool {
 	return m.Seen.Restarts > 1 || last == nil || last.At.Sub(m.Seen.StartedAt) >= trial
 }
 
+// Unproven reports whether the member's node has yet to report that its latest change has passed the probes.
+func (m *Member) Unproven() bool { return m.Trying || m.Seen.OnTrial }
+
 // Proven reports whether a rollout may continue past a member that it has restarted.
 func (v *View) Proven(s *Set, m *Member, now time.Time) bool {
-	hasPassedTrial := m.Seen.Steady && now.Sub(m.ReadySince) >= s.Trial(m)
+	hasPassedTrial := m.Seen.Steady && !m.Seen.OnTrial && now.Sub(m.ReadySince) >= s.Trial(m)
 	return v.Available(s, m, now) && hasPassedTrial && !v.AwaitsConfiguration(s, m)
 }
 
 // Rolling reports whether the member runs a revision that is being rolled out, or has been ready since a reload.
 func (s *Set) Rolling(m *Member) bool {
-	isReloaded := m.Reload != nil && !m.Reload.Undone && (m.Trying || m.ReadySince.Equal(m.Reload.PassedAt))
+	isReloaded := m.Reload != nil && !m.Reload.Undone && (m.Unproven() || m.ReadySince.Equal(m.Reload.PassedAt))
 	return isReloaded || (s.Current != s.Revision && m.Revision == s.Revision)
 }
 

@@ -307,6 +307,9 @@ type Member struct {
 	LastMove *EndedMove `json:"lastMove,omitempty"`
 	// RestartUpTo means that a start with an epoch up to this one must be replaced.
 	RestartUpTo uint64 `json:"restartUpTo,omitempty"`
+	// LimitStep is WhyRaiseLimits until the primary has lowered its limits, and WhyLowerLimits until the member serves as the
+	// primary again. Another request for a restart clears it.
+	LimitStep StopReason `json:"limitStep,omitempty"`
 	// Bootstrap means that this start forms the set.
 	Bootstrap bool `json:"bootstrap,omitempty"`
 	// Joining means that the set was already formed when this member first started.
@@ -370,6 +373,8 @@ type Observation struct {
 	Started bool   `json:"started,omitempty"`
 	Ready   bool   `json:"ready,omitempty"`
 	Steady  bool   `json:"steady,omitempty"`
+	// OnTrial means that the member has been restarted or changed, and that its probes have not yet passed at the end of minReady.
+	OnTrial bool `json:"onTrial,omitempty"`
 	// FailedFor is how long the readiness probe of a primary had been failing when that member stopped being ready.
 	FailedFor spec.Duration `json:"failedFor,omitempty"`
 	// ExitedEarly means that a process has kept crashing since the epoch began, each time within a minute, even if it
@@ -480,4 +485,6 @@ type Revision struct {
 	Source *Source   `json:"source,omitempty"`
 	// DownloadFailed means that the revision was replaced while a download was failing, before any member ran it.
 	DownloadFailed bool `json:"downloadFailed,omitempty"`
+	// RolledOut means that all members were available with the revision before another one replaced it.
+	RolledOut bool `json:"rolledOut,omitempty"`
 }

@@ -96,7 +96,7 @@ func (r *runtime) certificateCall(now time.Time) (hooks.Call, bool) {
 	for _, proc := range r.part.Template.Processes {
 		p := r.procs[proc.Name]
 		hasStarted := p != nil && p.pid != 0 && p.state.Started
-		if hasStarted && check.awaitsHook(proc) && !now.Before(p.certificate.at) {
+		if hasStarted && check.awaitsHook(proc) && !now.Before(p.certificate.at) && r.acceptsHook(proc.Name, spec.OnNewCertificate.Hook(), now) {
 			return hooks.Call{Hook: spec.OnNewCertificate.Hook(), Process: proc.Name, Exec: p.exec, Certificate: check.current}, true
 		}
 	}

@@ -51,6 +51,22 @@ func (r *runtime) nextCall(now time.Time) (hooks.Call, bool) {
 	return r.peersCall(t, now)
 }
 
+// acceptsHook reports whether a running process has come far enough in its start for a hook. If not, it schedules another visit.
+func (r *runtime) acceptsHook(process, hook string, now time.Time) bool {
+	p := r.procs[process]
+	proc, _ := r.part.Process(process)
+	delay := r.part.HookDelay(proc, hook, p.state.Started, p.wasReady)
+	at := p.since.Add(delay)
+	if delay == 0 || !now.Before(at) {
+		return true
+	}
+
+	if !p.hookAt.After(now) || at.Before(p.hookAt) {
+		p.hookAt = at
+	}
+	return false
+}
+
 // requestedCall returns the hook that the log requests and this node has not run yet, if any.
 func (r *runtime) requestedCall(m *state.Member, t *spec.Template) (hooks.Call, bool) {
 	if !r.part.HookRequested() {
@@ -136,7 +152,7 @@ func (end hookEnd) record(a *Agent, r *runtime, now time.Time) {
 
 	p, status := r.procs[c.Process], end.results.Status(c.Hook, c.Process)
 	if c.Hook == spec.HookOnReload || c.Hook == spec.ConfigureStep {
-		p.reloadHookDone(c, end.results, now)
+		r.reloadHookDone(p, c, end.results, now)
 	}
 	switch spec.MomentOf(c.Hook) {
 	case spec.AfterExec:

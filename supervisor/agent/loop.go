@@ -325,6 +325,7 @@ func (r *runtime) scheduleVisit(now, replicateAt time.Time) {
 	r.wake(now, r.certificate.next)
 	for _, p := range r.procs {
 		r.wake(now, p.post.restartAt)
+		r.wake(now, p.hookAt)
 		r.wake(now, p.peers.at)
 		r.wake(now, p.certificate.at)
 		r.wake(now, p.configuration.retry.at)

@@ -43,7 +43,7 @@ func (r *runtime) peersCall(t *spec.Template, now time.Time) (hooks.Call, bool) 
 			r.peers[proc.Name] = storage.PeersKnown{Epoch: p.epoch, Start: r.part.Peers}
 			continue
 		}
-		if mark.By(p.exec) != r.part.Peers {
+		if mark.By(p.exec) != r.part.Peers && r.acceptsHook(proc.Name, spec.OnNewPeers.Hook(), now) {
 			return hooks.Call{Hook: spec.OnNewPeers.Hook(), Process: proc.Name, Exec: p.exec, Peers: r.part.Peers}, true
 		}
 	}

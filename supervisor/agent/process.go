@@ -36,7 +36,9 @@ type procRuntime struct {
 	// state holds the probe results. It outlives a watch, and is also filled in for a process without probes.
 	state      probe.State
 	readySince time.Time
-	steady     bool // as an earlier agent reported
+	wasReady   bool      // at any time in this exec
+	hookAt     time.Time // when a hook that waits for the start is due anyway
+	steady     bool      // as an earlier agent reported
 	restarts   int
 	crashes    []time.Time
 	lasted     bool // one exec in this epoch ran for at least CrashWindow
@@ -193,7 +195,7 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 		p.end()
 		p.state.Started = true
 		p.state.Message = ""
-		p.state.Untried = false
+		p.state.Untried, p.state.OnTrial = false, false
 		p.forgetAnswers()
 		p.setReady(true, now)
 		return
@@ -209,7 +211,7 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 			seed = &probe.Seed{Started: p.state.Started, Ready: p.state.Ready, Role: p.state.Role, MayStop: p.state.MayStop}
 		}
 		p.end()
-		a.watch(ctx, r, proc, p, want, probe.Options{Started: p.since, Seed: seed, Notify: notifyStatus(s.Notify)})
+		a.watch(ctx, r, proc, p, want, probe.Options{Started: p.since, Seed: seed, Trial: r.part.Trial, Notify: notifyStatus(s.Notify)})
 	}
 
 	if r.part.Member.Stopping() {
@@ -246,7 +248,7 @@ func (p *procRuntime) forgetConsent() {
 // reset stops the probes. The process then counts as not started and not ready, and has no mayStop answer.
 func (p *procRuntime) reset(now time.Time) {
 	p.end()
-	p.state.Started = false
+	p.state.Started, p.wasReady = false, false
 	p.forgetAnswers()
 	p.setReady(false, now)
 }
@@ -289,6 +291,7 @@ func (p *procRuntime) seed(m *state.Member, proc spec.Process, asked bool, now t
 	for _, ps := range m.Seen.Processes {
 		if ps.Name == proc.Name && ps.PID == p.pid && ps.PID != 0 {
 			p.state.Started, p.steady = ps.Started, m.Seen.Steady && ps.Ready
+			p.state.OnTrial = m.Seen.OnTrial
 			p.setReady(ps.Ready, now)
 
 			seed := &probe.Seed{Started: ps.Started, Ready: ps.Ready}
@@ -315,7 +318,7 @@ func (r *runtime) lasted(now time.Time) bool {
 
 func (p *procRuntime) setReady(ready bool, now time.Time) {
 	if ready && !p.state.Ready {
-		p.readySince = now
+		p.readySince, p.wasReady = now, true
 	}
 	if !ready {
 		p.steady = false

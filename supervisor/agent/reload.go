@@ -107,7 +107,7 @@ func (r *runtime) reloadCall(now time.Time) (hooks.Call, bool) {
 			return hooks.Call{}, false
 		}
 		step.Exec = p.exec
-		return step.Call, true
+		return step.Call, r.acceptsHook(step.Process, step.Hook, now)
 	}
 
 	if r.part.Template.Configuration == nil {
@@ -123,9 +123,11 @@ func (r *runtime) reloadCall(now time.Time) (hooks.Call, bool) {
 }
 
 // reloadHookDone records the result of onReload or of the configure step.
-func (p *procRuntime) reloadHookDone(c hooks.Call, results reconcile.HookResults, now time.Time) {
+func (r *runtime) reloadHookDone(p *procRuntime, c hooks.Call, results reconcile.HookResults, now time.Time) {
 	if c.Run != 0 {
-		p.end() // the probes must pass again with the new files
+		for _, each := range r.procs {
+			each.end() // all probes of the member must pass again with the new files
+		}
 	}
 
 	switch {

@@ -166,6 +166,9 @@ func (r *runtime) assign(p reconcile.Part, hash uint64) {
 		r.assigned = assignment{p.Member.Epoch, p.Member.Desired}
 	}
 	if before == r.assigned {
+		if old.ReloadRun() != p.ReloadRun() && r.failure == nil { // a failure belongs to one reload
+			r.clearFailures()
+		}
 		if r.busy != nil && r.stepOvertaken(old) {
 			r.busy.cancel()
 		}

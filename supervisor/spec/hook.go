@@ -10,7 +10,7 @@ import (
 type Hooks map[string]Hook
 
 // Hook is a step that runs at a specific point in a member's lifecycle. It runs alongside its process, with the same
-// user, mounts and environment. SUP_ATTEMPT counts the attempts. Command is a template.
+// user, mounts and environment. SUP_ATTEMPT counts the attempts, and MAINPID is the ID of the running process. Command is a template.
 //
 // A hook must tolerate running again after it has succeeded: its node may have died before it reported the success.
 type Hook struct {

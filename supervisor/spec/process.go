@@ -202,6 +202,8 @@ type File struct {
 	FromDir string `json:"fromDir,omitempty"`
 	// If true, the member starts without the file when its secret, file or directory is missing. Default: false.
 	Optional bool `json:"optional,omitempty"`
+	// If true, the onReload hook does not apply to this file, so a new content needs a restart. Default: false.
+	NeedsRestart bool `json:"needsRestart,omitempty"`
 }
 
 // Probe checks the state of a process. Exactly one of Exec, HTTP, TCP, GRPC and Notify is set.

@@ -99,6 +99,7 @@ const (
 	ReasonRecordDamaged     = "RecordDamaged"
 	ReasonRecreate          = "Recreate"
 	ReasonReloadFailed      = "ReloadFailed"
+	ReasonRestartFailed     = "RestartFailed"
 	ReasonReloading         = "Reloading"
 	ReasonRevisionUnknown   = "RevisionUnknown"
 	ReasonRoleLast          = "RoleLast"

@@ -4,16 +4,27 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // ConfigureStep is the name under which a member's status and logs show the loading of the set's Configuration. The step
 // runs like a hook of the main process.
 const ConfigureStep = "configure"
 
+// ConfigureStatus returns the outcome of that step among a member's hooks, or the zero value.
+func ConfigureStatus(hooks []HookStatus) HookStatus {
+	status, _ := xslices.Find(hooks, func(h HookStatus) bool { return h.Name == ConfigureStep })
+	return status
+}
+
+// KeepsFailing reports whether a step that supd retries has failed too often for the cause to be a server that is still starting.
+func (h HookStatus) KeepsFailing() bool { return h.State == HookFailed && h.Attempts >= 5 }
+
 // Reloads reports whether a new content of one of the process's files needs no restart. A Program's scripts are not
 // reloaded, because the running process may still be reading them.
 func (p Process) Reloads(f File) bool {
-	return OnReload.In(p) && !strings.HasPrefix(f.Path, "${volume."+ProgramScratch+"}/")
+	return OnReload.In(p) && !f.NeedsRestart && !strings.HasPrefix(f.Path, "${volume."+ProgramScratch+"}/")
 }
 
 // ReloadsSecrets reports whether the process reloads any file that comes from a secret.

@@ -188,7 +188,7 @@ type action struct {
 func (hr *Runner) actionOf(c Call, h spec.Hook, x keeper.Exec, f *template.Facts) (action, error) {
 	if h.HTTP == nil {
 		x, err := render.HookExec(h, x, f)
-		return action{exec: x}, err
+		return action{exec: keeper.WithMainPID(x, hr.Record.PID)}, err
 	}
 	r := render.HookResolve(f)
 	r.Secret = secretProcess(hr.Part.Template, c.Process)

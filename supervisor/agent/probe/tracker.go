@@ -73,6 +73,8 @@ type Tracker struct {
 	stopping bool
 	// failedFor is as in State.
 	failedFor time.Duration
+	// trial is the length of the trial in progress, or 0.
+	trial time.Duration
 }
 
 // Failure names the probe that requires a restart of the process, and why.
@@ -90,6 +92,7 @@ type counter struct {
 	next         time.Time
 	failingSince time.Time // since when it has failed or not passed yet; zero: it passes
 	began        time.Time // start of the running check, or zero
+	trialEnds    time.Time // zero unless the trial needs another check
 	runBegan     time.Time // start of the first check of the run
 	passing      bool      // the verdict after applying the thresholds
 	passed       bool      // like passing, but ignoring the seed
@@ -217,7 +220,7 @@ func (t *Tracker) Next(kind Kind) (at time.Time, ok bool) {
 	case r == nil, !r.began.IsZero(), !t.open(kind):
 		return time.Time{}, false
 	}
-	return r.next, true
+	return r.due(), true
 }
 
 // open reports whether a result of kind would count.
@@ -253,7 +256,9 @@ func (t *Tracker) Note(kind Kind, now time.Time, res Result) (changed bool) {
 		r.last.Took, r.began = now.Sub(r.began), time.Time{}
 	}
 	r.next = spec.Later(r.next, now) // a probe that is slower than its period runs again immediately
+	wasReady := t.Ready()
 	changed = t.judge(r, now, res)
+	t.judgeTrial(r, wasReady)
 	r.retrySooner(now, res)
 	return changed
 }

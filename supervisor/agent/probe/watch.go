@@ -30,6 +30,8 @@ type State struct {
 	// failing probe and its error.
 	Untried    bool
 	WhyUntried string
+	// OnTrial is the result of Tracker.OnTrial.
+	OnTrial bool
 }
 
 // Checks holds the check of each probe that a process has.
@@ -42,6 +44,8 @@ type Options struct {
 	Started time.Time
 	// Seed: the process was found running; see NewTracker.
 	Seed *Seed
+	// Trial is the argument of Tracker.BeginTrial.
+	Trial time.Duration
 	// Notify is what the process has sent by sd_notify so far; see Watch.Notify.
 	Notify NotifyStatus
 	// OnChange is called after each change of the State, never concurrently. It must not block for long.
@@ -68,10 +72,16 @@ type timedCheck struct {
 
 // NewWatch returns a Watch. Call Run to start it.
 func NewWatch(o Options) *Watch {
+	jitter := rand.Float64()
+	if o.Trial > 0 { // a rollout waits for this process
+		jitter = 0
+	}
+
 	w := &Watch{
 		checks: make([]timedCheck, 0, len(o.Checks)), onChange: o.OnChange, notify: o.Notify, rescheduled: make(chan struct{}),
-		tracker: NewTracker(o.Probes, o.Started, time.Now(), o.Seed, rand.Float64()),
+		tracker: NewTracker(o.Probes, o.Started, time.Now(), o.Seed, jitter),
 	}
+	w.tracker.BeginTrial(o.Trial, time.Now())
 	for _, kind := range Kinds() {
 		if check := o.Checks[kind]; check != nil {
 			w.checks = append(w.checks, timedCheck{kind, check, o.Probes[kind].Timeout})
@@ -91,7 +101,7 @@ func (w *Watch) stateLocked() State {
 	s := State{
 		Started: w.tracker.Started(), Ready: w.tracker.Ready(),
 		Failed: w.tracker.Failed(), Message: w.tracker.Message(),
-		Role: w.tracker.Role(), MayStop: w.tracker.MayStop(), FailedFor: w.tracker.failedFor,
+		Role: w.tracker.Role(), MayStop: w.tracker.MayStop(), FailedFor: w.tracker.failedFor, OnTrial: w.tracker.OnTrial(),
 	}
 	s.Untried, s.WhyUntried = w.tracker.Untried()
 	if last, ok := w.tracker.Last(MayStop); ok && !last.At.IsZero() {
@@ -149,7 +159,7 @@ func (w *Watch) noteLocked(kind Kind, res Result) {
 
 	after := w.stateLocked()
 	messageChanged := after.Message != before.Message || after.WhyNot != before.WhyNot
-	untriedChanged := after.Untried != before.Untried || after.WhyUntried != before.WhyUntried
+	untriedChanged := after.Untried != before.Untried || after.WhyUntried != before.WhyUntried || after.OnTrial != before.OnTrial
 	if w.onChange != nil && (changed || messageChanged || untriedChanged) {
 		w.onChange(after)
 	}

@@ -38,7 +38,7 @@ func sameStart(a, b state.Observation) bool {
 
 func sameHealth(a, b state.Observation) bool {
 	samePhase := a.Phase == b.Phase && a.Reason == b.Reason
-	sameReadiness := a.Started == b.Started && a.Ready == b.Ready && a.Steady == b.Steady
+	sameReadiness := a.Started == b.Started && a.Ready == b.Ready && a.Steady == b.Steady && a.OnTrial == b.OnTrial
 	sameCrashes := a.Restarts == b.Restarts && a.Crashing == b.Crashing && a.ExitedEarly == b.ExitedEarly
 	return samePhase && sameReadiness && sameCrashes
 }

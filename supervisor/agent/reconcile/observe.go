@@ -202,6 +202,7 @@ func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time
 
 		obs.Started = obs.Started && ps.Started
 		obs.Ready = obs.Ready && ps.Ready
+		obs.OnTrial = obs.OnTrial || observed.OnTrial
 		obs.Crashing = obs.Crashing || recentCrashes(r, observed) > 1
 		at := steadyAt(proc, r, observed)
 		if !ps.Ready {

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"cmp"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/probe"
@@ -38,6 +39,8 @@ type Part struct {
 	Duty state.Duty
 	// ShellIsUnknown is the result of View.ShellIsUnknown for the set.
 	ShellIsUnknown bool
+	// Trial is the length of the trial with which new probes of the member begin, or 0.
+	Trial time.Duration
 }
 
 // PartOf cuts a member's part out of the View. The loop keeps it, so it must not refer to the rest of the View.
@@ -69,12 +72,22 @@ func PartOfMember(v *state.View, c *state.Cluster, m *state.Member, set *state.S
 		p.Rules = policy.Of(v, k.Namespace, set.Limited)
 		p.Duty = dutyOf(v, p)
 		p.ShellIsUnknown = v.ShellIsUnknown(set)
+		p.Trial = trialOf(v, set, m)
 	}
 
 	if p.Ruled() {
 		p.ForeignPaths = foreignPaths(v, k.Namespace)
 	}
 	return p
+}
+
+// trialOf returns Part.Trial. A rollout judges a member in the same way after a restart, a reload and a change of its probes.
+func trialOf(v *state.View, set *state.Set, m *state.Member) time.Duration {
+	isRestarted := !m.WasAvailable && (set.Rolling(m) || m.RestartUpTo != 0)
+	if (isRestarted || m.Unproven()) && v.Supports(state.Corrections) {
+		return set.Spec.ProvenAfter()
+	}
+	return 0
 }
 
 // MayStopProbe returns the member's mayStop probe and the process that it belongs to.

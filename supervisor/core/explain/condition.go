@@ -97,6 +97,10 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 		onHold = "the rollout is paused" + requested(*s.Paused)
 	}
 
+	// A halt is the reason only when no other work is left, so that a client can tell when its own command is complete.
+	failedRestart, _ := d.view.FailedRestart(s)
+	reloads, restarts := s.FailedReload == nil, failedRestart == ""
+
 	cases := []struct {
 		is              bool
 		reason, message string
@@ -105,13 +109,14 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 		{len(d.missing) > 0, spec.ReasonReserving, "not assigned to a node yet: " + strings.Join(d.missing, ", ")},
 		{len(d.leaving) > 0, spec.ReasonScalingDown, "removing " + strings.Join(d.leaving, ", ")},
 		{onHold != "" && len(held) > 0, spec.ReasonPaused, onHold + ". Resuming it will restart " + strings.Join(held, ", ")},
-		{len(d.outdated) > 0, rolling, "not updated yet: " + strings.Join(d.outdated, ", ")},
-		{len(d.due) > 0, spec.ReasonRestarting, "not restarted yet: " + strings.Join(d.due, ", ")},
-		{s.FailedReload != nil, spec.ReasonReloadFailed, "a reload has failed"},
-		{len(d.reloading) > 0, spec.ReasonReloading, "not reloaded yet: " + strings.Join(d.reloading, ", ")},
+		{reloads && len(d.outdated) > 0, rolling, "not updated yet: " + strings.Join(d.outdated, ", ")},
+		{restarts && len(d.due) > 0, spec.ReasonRestarting, "not restarted yet: " + strings.Join(d.due, ", ")},
+		{reloads && len(d.reloading) > 0, spec.ReasonReloading, "not reloaded yet: " + strings.Join(d.reloading, ", ")},
 		{len(d.crashing) > 0, spec.ReasonMembersCrashing, "crashing repeatedly: " + strings.Join(d.crashing, ", ")},
 		{len(d.unready) == 0 && len(d.unknown) > 0, spec.ReasonMembersUnknown, "the status of " + strings.Join(d.unknown, ", ") + " is unknown"},
 		{len(d.unready) > 0, spec.ReasonMembersNotReady, "not ready: " + strings.Join(d.unready, ", ")},
+		{!reloads, spec.ReasonReloadFailed, "a reload has failed"},
+		{!restarts, spec.ReasonRestartFailed, "a restart has failed"},
 		{len(d.unconfigured) > 0, spec.ReasonConfiguring, d.describeUnconfigured()},
 		{
 			s.Current != s.Revision && len(d.unsteady) > 0 && d.updated >= d.wanted,
@@ -189,7 +194,7 @@ func (d *diagnosis) stalledCondition(progressing spec.Condition) spec.Condition 
 			out.Reason = d.waits[0].Reason
 		}
 		isHalt := func(w spec.Wait) bool {
-			return w.Reason == spec.ReasonPromotionFailed || w.Reason == spec.ReasonReloadFailed
+			return w.Reason == spec.ReasonPromotionFailed || w.Reason == spec.ReasonReloadFailed || w.Reason == spec.ReasonRestartFailed
 		}
 		if halt, ok := xslices.Find(d.waits, isHalt); ok {
 			out.Reason, out.Message = halt.Reason, halt.Sentence()

@@ -126,6 +126,8 @@ func (d *diagnosis) countWork(ms memberState) {
 	case m.Stopped != nil && m.Down():
 		d.stops = append(d.stops, m.Stopped)
 	case m.Epoch == 0:
+	case s.FailedReload != nil && s.RestartDue(m): // it keeps its revision
+		d.due = append(d.due, m.Name())
 	case (s.Behind(m) || s.Follows(m)) && s.Spec.UpdateStrategy.Type != spec.OnDelete:
 		d.outdated = append(d.outdated, m.Name())
 	case s.RestartDue(m):

@@ -29,7 +29,7 @@ func pendingRestartOf(m *state.Member) []string {
 
 // configureFailure returns why the member's database keeps failing to load its configuration, or "".
 func configureFailure(m *state.Member) string {
-	step, _ := xslices.Find(m.Seen.Hooks, func(h spec.HookStatus) bool { return h.Name == spec.ConfigureStep })
+	step := spec.ConfigureStatus(m.Seen.Hooks)
 	if step.State != spec.HookFailed || step.Attempts < configureAttempts {
 		return ""
 	}
@@ -66,7 +66,7 @@ func (t *setTracer) addConfiguration() {
 				p.Message = "the server applies these settings only when it starts: " + strings.Join(settings, ", ")
 				p.Next = "the members keep their previous values until you restart the set"
 				if m.LowersLimits() {
-					p.Next += ". To lower a limit, that restart begins with the primary, and writes pause until it has started again"
+					p.Next += ". To lower a limit, the primary restarts without a switchover, and writes pause until it has started again"
 				}
 			})
 		}

@@ -208,7 +208,7 @@ func (t *setTracer) underWay() *problem {
 		}
 
 		p.waitAtMost(t.set.ProgressDeadline(), spec.Later(t.moved, t.lastRequest()))
-		if len(t.waits) > 0 && t.waits[0].Reason != spec.ReasonReloadFailed { // that has its own entry
+		if len(t.waits) > 0 && t.waits[0].Reason != spec.ReasonReloadFailed && t.waits[0].Reason != spec.ReasonRestartFailed { // that has its own entry
 			p.Message = t.waits[0].Sentence()
 		} else if ms := t.failing; ms != nil {
 			p.Message = ms.member.Name() + ": " + ms.message

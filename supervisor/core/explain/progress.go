@@ -46,7 +46,7 @@ func (d *diagnosis) measureProgress() *spec.Progress {
 		offCurrentRevision := s.Current != "" && m.Revision != s.Current
 		starting = starting || m.ReadySince.IsZero() || (settling && !s.Formed)
 		updating = updating || (offCurrentRevision && (!m.WasAvailable || settling))
-		restarting = restarting || (m.Stopping() && (m.Why == state.WhyRestart || m.Why == state.WhyLowerLimits))
+		restarting = restarting || (m.Stopping() && (m.Why == state.WhyRestart || m.Why == state.WhyRaiseLimits || m.Why == state.WhyLowerLimits))
 	}
 
 	switch {

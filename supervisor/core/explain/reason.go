@@ -750,6 +750,10 @@ var reasons = []Reason{
 		"the change continues when you apply another definition, undo the change, update the secret or run supctl reload", "supctl reload {set}",
 	},
 	{
+		spec.ReasonRestartFailed, lasting, "if a database does not start with its new settings, supd restarts no further member",
+		"the restart continues when you apply another definition, undo the change or run supctl restart again", "supctl describe sts {set}",
+	},
+	{
 		spec.ReasonConfiguring, passing, "a database server loads the set's settings, access rules, logins and databases after each start and promotion",
 		"supd retries with backoff. The server keeps running with the last settings that were valid", "supctl describe sts {set}",
 	},

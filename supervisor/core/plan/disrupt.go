@@ -85,6 +85,9 @@ var gates = []gate{
 		},
 	},
 	{check: (*disruption).nextInRollout, servingOnly: true, waits: map[disruptionKind]string{restart: "", updateInPlace: ""}},
+	{check: (*disruption).undoIsProven, reason: spec.ReasonReloading, holdsRollout: true, waits: map[disruptionKind]string{
+		updateInPlace: "will be updated once it has passed its probes with its previous files",
+	}},
 	{check: (*disruption).noDownloadFailed, reason: spec.ReasonArtifactFailed, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
 		restart:        "cannot be restarted because node %[1]s %[2]s",
 		recreateSet:    "cannot be restarted because node %[1]s %[2]s",
@@ -234,7 +237,7 @@ func (w *setPlan) spendBudget(m *state.Member, e exemption) int {
 		return state.OnlyUnready
 	}
 	w.down[m.Ordinal] = true
-	return MaxUnavailable(w.set)
+	return MaxUnavailable(w.set) + len(w.excused)
 }
 
 func (d *disruption) nodesCanUpdateInPlace() *objection {
@@ -312,11 +315,14 @@ func (d *disruption) nextInRollout() *objection {
 // do not delay it.
 func (d *disruption) roleOrder() *objection {
 	role := lastRole(d.setPlan.set)
-	if role == "" || !hasRole(d.member, role) || restartsFirst(d.setPlan.set, d.member) {
+	if role == "" || !hasRole(d.member, role) {
 		return nil
 	}
 	for _, other := range d.setPlan.rollout {
-		if !hasRole(other, role) && d.planner.nodeReady(other) && !d.planner.draining(other) {
+		if other == d.member { // a primary that lowers a limit precedes its replicas
+			break
+		}
+		if !hasRole(other, role) && d.planner.nodeReady(other) && !d.planner.draining(other) && !d.excuses(other) {
 			return &objection{other.Name(), []any{role, other.Name()}}
 		}
 	}
@@ -331,8 +337,10 @@ func (d *disruption) withinBudget() *objection {
 		w.down = d.planner.down(w)
 	}
 
-	hasRoom := len(w.down) < budget
-	alreadyCounted := w.down[d.member.Ordinal] && len(w.down) <= budget // stopping it takes nothing more down
+	w.excused = d.excusedMembers()
+	down := len(w.down) - len(w.excused)
+	hasRoom := down < budget
+	alreadyCounted := w.down[d.member.Ordinal] && down <= budget // stopping it takes nothing more down
 	if !w.placing && (hasRoom || alreadyCounted) {
 		return nil
 	}

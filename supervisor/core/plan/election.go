@@ -260,11 +260,13 @@ func (p *planner) awaitsLast(w *setPlan, r *state.Replication, last, winner *sta
 	}
 
 	// If the whole set is starting, a slow primary has not failed. Replacing it would lose data that is not replicated.
+	// Nor has one that restarts in its role. That one may exit once, and then start with its earlier settings.
 	coldStart := !winner.WasAvailable
-	if !coldStart || !p.lastIsComing(w, last) {
+	planned := last != nil && last.LimitStep == state.WhyLowerLimits
+	if !(coldStart || planned) || !p.lastIsComing(w, last) {
 		return false
 	}
-	failing := last.Seen.Phase == spec.MemberFailed || last.Seen.Restarts > 0
+	failing := last.Seen.Phase == spec.MemberFailed || last.Seen.Restarts > 1 || (last.Seen.Restarts == 1 && !planned)
 	return !failing && (startingUp(last) || !p.reached(since.Add(startLimit)))
 }
 

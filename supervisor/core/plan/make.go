@@ -146,6 +146,7 @@ type setPlan struct {
 	placing bool            // this plan assigns ordinals to nodes
 	begun   map[int]bool    // ordinals that this plan starts for the first time
 	down    map[int]bool    // ordinals that are unavailable, or become so by this plan; nil until needed
+	excused map[int]bool    // those of them that the latest check of the budget has ignored
 	first   *int            // the ordinal that bootstraps if no member runs; nil until needed
 	moving  map[int]bool    // ordinals that are being reassigned, or are waiting for a node
 	onNode  map[string]int  // members by node; nil until needed
@@ -262,6 +263,8 @@ func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 	case p.now.Sub(m.ReadySince) < need:
 	case p.onTrial(w, m) && p.now.Sub(m.ReadySince) < w.set.Trial(m):
 		need = w.set.Trial(m)
+	case m.Seen.OnTrial:
+		return "the member's probes have not passed at the end of its minReady period"
 	case p.view.AwaitsConfiguration(w.set, m):
 		return "the database has not loaded the set's configuration"
 	case w.set.Follows(m) || m.ReloadDue():

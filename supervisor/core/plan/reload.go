@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
@@ -12,6 +13,7 @@ import (
 func (p *planner) inPlaceRevision(w *setPlan, m *state.Member) string {
 	isRolling := w.set.Spec.UpdateStrategy.Type != spec.OnDelete
 	switch {
+	case p.cannotReload(w, m):
 	case w.set.Follows(m) && (isRolling || !m.ReloadDue()):
 		if desired := w.set.DesiredRevision(m.Ordinal); p.canFollow(w, m, desired) {
 			return desired
@@ -20,6 +22,69 @@ func (p *planner) inPlaceRevision(w *setPlan, m *state.Member) string {
 		return m.Revision
 	}
 	return ""
+}
+
+// startPatience is how long a process without a startup probe may take to become ready before a restart replaces its reload.
+const startPatience = 2 * time.Minute
+
+// cannotReload reports whether a member lacks the working processes that a reload needs, so that the rollout replaces it like any
+// broken member. One that has worked and is still running gets the reload first.
+func (p *planner) cannotReload(w *setPlan, m *state.Member) bool {
+	if (m.Ready() && !m.Flapping()) || !p.view.Supports(state.Corrections) {
+		return false
+	}
+	if status := m.Report().Status; status.Findings.Syncing != "" || (m.Seen.Reason == spec.ReasonInit && status.Progress.Done > 0) {
+		return false // a restart would make its copy start over
+	}
+	if inReloadTrial(w.set, m) {
+		return m.Seen.Phase == spec.MemberFailed || p.staysBroken(w, m)
+	}
+	if reload, _ := p.view.ReloadTo(m, w.set.DesiredRevision(m.Ordinal)); reload.IsEmpty() { // new probes need no working process
+		return false
+	}
+
+	neverWorked := !m.WasAvailable && !p.view.WasRolledOut(w.set, m.Revision) && !p.view.IsRestoring(w.set, m)
+	lacksProcess := m.Seen.Phase != spec.MemberRunning || m.FailsProbe()
+	return m.Seen.Phase == spec.MemberFailed || m.Seen.Dying() || (neverWorked && lacksProcess)
+}
+
+// staysBroken reports whether a member's processes have had their time to load the files of its latest reload, and do not work.
+func (p *planner) staysBroken(w *setPlan, m *state.Member) bool {
+	isBroken := func(ps spec.ProcessStatus) bool {
+		if ps.Ready || !ps.Started || ps.StartedAt == nil { // a startup probe has its own time limit
+			return false
+		}
+		hasFailedFiles := m.Reload.Undone && ps.StartedAt.Before(m.Reload.At)
+		isStarting := ps.StartedAt.After(m.ReadySince) && !hasFailedFiles
+		return !isStarting || p.reached(ps.StartedAt.Add(startPatience))
+	}
+
+	loadedAt := m.Reload.At.Add(w.set.Spec.ProvenAfter())
+	if !m.Seen.Dying() {
+		loadedAt = spec.Later(loadedAt, m.UnreadySince)
+	}
+	return (m.Seen.Dying() || slices.ContainsFunc(m.Seen.Processes, isBroken)) && p.reached(loadedAt.Add(brokenAfter))
+}
+
+// inReloadTrial reports whether whatever is wrong with m began before it had passed the trial of its latest reload.
+func inReloadTrial(s *state.Set, m *state.Member) bool {
+	return m.Reload != nil && (m.Unproven() || m.UnreadySince.Before(m.Reload.PassedAt.Add(s.Spec.ProvenAfter())))
+}
+
+// brokenByReload reports whether m needs a restart even if it has the desired revision.
+func (p *planner) brokenByReload(w *setPlan, m *state.Member) bool {
+	return inReloadTrial(w.set, m) && p.cannotReload(w, m)
+}
+
+// undoIsProven holds back the next reload of a member that is returning to its previous files, so that a failure has only one cause.
+// A replica that only lacks its primary cannot pass that trial.
+func (d *disruption) undoIsProven() *objection {
+	m := d.member
+	isReturning := m.Reload != nil && m.Reload.Undone && m.Unproven() && (m.Ready() || m.FailsProbe())
+	if isReturning && d.planner.view.Supports(state.Corrections) && !d.planner.reached(m.Reload.At.Add(d.setPlan.set.Trial(m)+startPatience)) {
+		return object()
+	}
+	return nil
 }
 
 // canFollow reports whether the files that differ between two revisions can be reloaded. Their names do not show that,
@@ -57,13 +122,13 @@ func (p *planner) whyReloadFailed(w *setPlan, m *state.Member) string {
 	if reload == nil || reload.Undone || !meantToRun(m) || !p.nodeReady(m) {
 		return ""
 	}
-	if failure := m.ReloadFailure(); failure != "" {
+
+	// A broken member does not return to files that were no better. It is restarted instead.
+	isRepair := !reload.WasReady || (m.Revision != reload.From && m.Revision == w.set.Current && w.set.Formed)
+	if failure := m.ReloadFailure(); failure != "" && !(isRepair && m.FailsProbe()) {
 		return failure
 	}
-
-	trialEnds := reload.PassedAt.Add(w.set.Spec.ProvenAfter())
-	inTrial := m.Trying || m.UnreadySince.Before(trialEnds)
-	if !reload.WasReady || !inTrial {
+	if isRepair || !inReloadTrial(w.set, m) {
 		return ""
 	}
 
@@ -72,8 +137,7 @@ func (p *planner) whyReloadFailed(w *setPlan, m *state.Member) string {
 		return "a process exited after the reload"
 	}
 	// A process may report that it is not ready while it reloads. A replica whose primary has failed has ready processes.
-	hasUnreadyProcess := slices.ContainsFunc(m.Seen.Processes, func(ps spec.ProcessStatus) bool { return !ps.Ready })
-	if !m.Ready() && hasUnreadyProcess && p.reached(m.UnreadySince.Add(brokenAfter)) {
+	if !m.Ready() && m.FailsProbe() && p.reached(m.UnreadySince.Add(brokenAfter)) {
 		_, _, message := p.view.Healthy(m)
 		return "the member became unready (" + message + ")"
 	}

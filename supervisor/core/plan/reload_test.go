@@ -113,3 +113,82 @@ func TestARolloutWaitsUntilARestartedDatabaseHasLoadedItsConfiguration(t *testin
 	b.see(m, seen)
 	b.expect("stop 1 Rollout")
 }
+
+func withSetting(value string) func(*spec.StatefulSetSpec) {
+	return func(s *spec.StatefulSetSpec) { s.Settings = map[string]string{"work_mem": value} }
+}
+
+// configures reports that members are healthy and have loaded their configuration, and lets their trial pass.
+func (b *fixture) configures(ordinals ...int) {
+	b.report(spec.MemberRunning, ordinals...)
+	b.observe(func(seen *state.Observation) { seen.Reload.Configured = state.ConfiguredAsPrimary }, ordinals...)
+	b.now = b.now.Add(time.Minute)
+}
+
+func TestOnlyAMemberThatTheChangeMayHaveBrokenHoldsBackADatabasesReload(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.lose(b.member(2).Node)
+	b.mustSet(3, "a", withSetting("8MB"))
+	b.expect("follow 1")
+
+	b.now = b.now.Add(time.Second)
+	b.notReady(1)
+	b.now = b.now.Add(time.Hour)
+	b.expect()
+
+	b.configures(1)
+	b.expect("follow 0")
+}
+
+func TestADatabaseThatStartsWithoutItsSettingsHaltsTheRestart(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.mustSet(3, "a", withSetting("wrong"))
+	for ordinal := 2; ordinal >= 0; ordinal-- {
+		b.settle()
+		b.configures(ordinal)
+	}
+	b.settle()
+
+	b.do(&state.Restart{Namespace: "default", Set: "web"})
+	b.restarts(2, "Restart")
+	b.observe(func(seen *state.Observation) {
+		seen.Hooks = []spec.HookStatus{{Name: spec.ConfigureStep, State: spec.HookFailed, Attempts: 5, Message: "it runs with the earlier values"}}
+	}, 2)
+	b.expect()
+	b.waitsFor("web RestartFailed")
+
+	b.mustSet(3, "a", withSetting("8MB"))
+	b.expect("follow 2")
+}
+
+func TestARolloutWaitsForTheCheckAtTheEndOfTheTrial(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.mustSet(3, "b", nil)
+	b.restarts(2, "Rollout")
+	b.observe(func(seen *state.Observation) { seen.OnTrial = true }, 2)
+	b.now = b.now.Add(time.Minute)
+	b.expect()
+
+	b.observe(func(seen *state.Observation) { seen.OnTrial = false }, 2)
+	b.expect("stop 1 Rollout")
+}
+
+func TestAnUndoGivesALostHostAMinute(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.mustSet(3, "b", nil)
+	b.restarts(2, "Rollout")
+	b.lose(b.member(0).Node)
+	b.mustSet(3, "a", nil)
+	b.expect()
+
+	b.now = b.now.Add(time.Minute)
+	b.expect("stop 2 Rollout")
+}

@@ -169,7 +169,7 @@ func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
 
 	switch m.Desired {
 	case state.DesiredRun:
-		return p.whyReloadFailed(w, m) == "" && p.view.Available(w.set, m, p.now) && m.Seen.Started && m.Seen.Steady && !m.Trying
+		return p.whyReloadFailed(w, m) == "" && p.view.Available(w.set, m, p.now) && m.Seen.Started && m.Seen.Steady && !m.Unproven()
 	case state.DesiredReserved:
 		return m.Epoch == 0 && !n.Cordoned && p.view.Misplaced(w.set, m) == "" && p.view.AbandonedVolume(w.set, m) == ""
 	case state.DesiredStop:

@@ -28,7 +28,12 @@ func (p *planner) update(w *setPlan) {
 	}
 	if w.set.FailedReload != nil { // a requested restart continues, with the member's own revision
 		p.waitFailedReload(w)
-		due = xslices.Filter(due, w.set.RestartDue)
+		due = xslices.Filter(due, func(m *state.Member) bool { return w.set.RestartDue(m) || p.brokenByReload(w, m) })
+	}
+	if cause, _ := p.view.FailedRestart(w.set); cause != "" {
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonRestartFailed,
+			"the restart is halted, because %s. Correct the definition. To try again, run: supctl restart %s", cause, w.named())
+		due = slices.DeleteFunc(due, w.set.RestartDue)
 	}
 	if len(due) == 0 {
 		p.waitFailedDownload(w)
@@ -54,8 +59,10 @@ func (p *planner) update(w *setPlan) {
 	}
 	p.countUnproven(w)
 	w.rollout = roleLast(w.set, due)
-	if last := len(w.rollout) - 1; restartsFirst(w.set, w.rollout[last]) {
-		w.rollout = slices.Concat(w.rollout[last:], w.rollout[:last])
+	if last := len(w.rollout) - 1; w.set.RestartsInRole(w.rollout[last]) {
+		raises := func(m *state.Member) bool { return p.raisesLimits(w, m) }
+		first := xslices.Filter(w.rollout, raises)
+		w.rollout = slices.Concat(first, w.rollout[last:], slices.DeleteFunc(slices.Clone(w.rollout[:last]), raises))
 	}
 	for _, m := range w.rollout {
 		switch revision := p.inPlaceRevision(w, m); {
@@ -73,7 +80,7 @@ func (p *planner) restart(w *setPlan, m *state.Member) {
 	if !ok {
 		return
 	}
-	c := p.stop(w, m, whyStop(w.set, m), w.spendBudget(m, exemption))
+	c := p.stop(w, m, p.whyStop(w, m), w.spendBudget(m, exemption))
 	if exemption == exemptFlapping { // it may be ready at this moment
 		c.Budget, c.Flapping = 0, true
 	}
@@ -100,14 +107,14 @@ func (p *planner) recreate(w *setPlan, due []*state.Member) {
 	}
 	for _, m := range old {
 		if _, ok := p.mayDisrupt(w, m, recreateMember); ok {
-			p.propose(p.stop(w, m, whyStop(w.set, m), 0))
+			p.propose(p.stop(w, m, p.whyStop(w, m), 0))
 		}
 	}
 }
 
 // due reports whether update has to restart, update or reload m.
 func (p *planner) due(w *setPlan, m *state.Member) bool {
-	return m.ReloadDue() || p.dueForRevisionOrRestart(w, m)
+	return m.ReloadDue() || p.dueForRevisionOrRestart(w, m) || p.brokenByReload(w, m)
 }
 
 // dueForRevisionOrRestart is due without regard to reloads. With OnDelete, and below the partition, a member gets a new
@@ -197,7 +204,7 @@ func (p *planner) firstDown(w *setPlan) (name, why string) {
 		if m == w.going {
 			return m.Name(), m.Name() + ": the member is being removed"
 		}
-		if w.down[m.Ordinal] {
+		if w.down[m.Ordinal] && !w.excused[m.Ordinal] {
 			return m.Name(), p.why(w, m)
 		}
 	}
@@ -212,17 +219,21 @@ func describeBudget(budget int) string {
 	return fmt.Sprintf("fewer than %d members are unavailable", budget)
 }
 
-// restartsFirst reports whether m is a primary that restarts before its replicas, and keeps its role. A replica would start with the
-// old limits again, and keep them after a switchover. A new revision is still tried on the replicas first.
-func restartsFirst(s *state.Set, m *state.Member) bool {
-	return s.IsPrimary(m) && m.RestartUpTo >= m.Epoch && !s.Outdated(m) && m.LowersLimits()
+// raisesLimits reports whether m is a replica that restarts both before and after a primary that lowers a limit. It could not
+// follow that primary if another limit rose at the same time.
+func (p *planner) raisesLimits(w *setPlan, m *state.Member) bool {
+	primary := p.view.PrimaryOf(w.set)
+	precedesPrimary := primary != nil && m != primary && w.set.RestartsInRole(primary)
+	return precedesPrimary && m.HasOtherPendingSettings() && p.view.Supports(state.Corrections)
 }
 
-func whyStop(s *state.Set, m *state.Member) state.StopReason {
+func (p *planner) whyStop(w *setPlan, m *state.Member) state.StopReason {
 	switch {
-	case s.Outdated(m):
+	case w.set.Outdated(m):
 		return state.WhyRollout
-	case restartsFirst(s, m):
+	case p.raisesLimits(w, m):
+		return state.WhyRaiseLimits
+	case w.set.RestartsInRole(m):
 		return state.WhyLowerLimits
 	}
 	return state.WhyRestart

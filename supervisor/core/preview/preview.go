@@ -315,6 +315,7 @@ func (p *preview) templateWithShape(s *state.Set, r *state.Revision) spec.Templa
 var stopReasons = map[state.StopReason]string{
 	state.WhyRollout:     "template changed",
 	state.WhyRestart:     "restart requested",
+	state.WhyRaiseLimits: "restart before the primary, and again after it",
 	state.WhyLowerLimits: "restart as the primary, to lower its limits",
 	state.WhyScaleDown:   "scale-down",
 	state.WhyDrain:       "node drain",

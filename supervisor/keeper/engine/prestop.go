@@ -48,7 +48,7 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 	p.killMax = now.Add(extendTimes * min(timeout, maxStopCounted))
 	p.grace.set(p.stopSignal())
 
-	x := p.start.unpack().Exec
+	x := keeper.WithMainPID(p.start.unpack().Exec, p.status.PID)
 	x.Argv = h.Argv
 	x.Env = keeper.MergeEnv(x.Env, h.Env)
 	run := keeper.Run{Member: p.key.member, Process: p.key.process, Exec: x, Timeout: timeout, MaxOutput: 1, Fence: p.start.Fence}

@@ -1,6 +1,7 @@
 package failoversim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/spec"
 )
 
 func TestAPrimaryThatLowersALimitRestartsFirstAndKeepsItsRole(t *testing.T) {
@@ -47,4 +49,85 @@ func TestFilesThatDifferFromThePrimarysAreReported(t *testing.T) {
 		t.Errorf("got %q, want a further warning about the rules of both replicas", got)
 	}
 	w.wantProblem(t, api.SeverityWarning, "have different access rules")
+}
+
+const loweredLimit = "max_worker_processes" + state.LoweredMark
+
+// restartWith requests a restart of three members on which these settings are pending.
+func restartWith(t *testing.T, pending ...string) *world {
+	t.Helper()
+	w := formed(t, setup{members: 3})
+	for ordinal := range 3 {
+		w.hostOf(ordinal).database().pendingRestart = pending
+	}
+	w.wait(t, 3*time.Second)
+	w.must(t, &state.Restart{Namespace: ns, Set: name})
+	return w
+}
+
+func TestReplicasRaiseALimitBeforeThePrimaryAndLowerOneAfterIt(t *testing.T) {
+	t.Parallel()
+	w := restartWith(t, "max_connections", loweredLimit)
+	var order []int
+	latest := w.view().Cluster.Epoch
+	w.until(t, "all members were restarted", func() bool {
+		for ordinal := range 3 {
+			if epoch := w.member(ordinal).Epoch; epoch > latest {
+				order, latest = append(order, ordinal), epoch
+			}
+		}
+		return w.protected()
+	})
+
+	w.wantPrimary(t, 0)
+	if want := []int{2, 1, 0, 2, 1}; !slices.Equal(order, want) {
+		t.Errorf("the members restarted in the order %v, want %v", order, want)
+	}
+}
+
+func TestAPrimaryThatRestartsInItsRoleMayStartSlowly(t *testing.T) {
+	t.Parallel()
+	w := restartWith(t, loweredLimit)
+	w.until(t, "the primary stops", func() bool { return w.member(0).Stopping() })
+	w.diskOf(0).recovering = true
+	w.wait(t, 2*time.Minute)
+	w.diskOf(0).recovering = false
+
+	w.until(t, "all members were restarted", w.protected)
+	if step, failovers := w.member(0).LimitStep, w.record().Failovers; step != "" || len(failovers) > 0 {
+		t.Errorf("got the step %q and the failovers %v, want neither", step, failovers)
+	}
+}
+
+func TestARestartThatCostThePrimaryItsRoleIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	w := restartWith(t, loweredLimit)
+	before := w.member(0).Epoch
+	w.diskOf(0).stopsSlowly = true
+	w.until(t, "the primary stops", func() bool { return w.member(0).Stopping() })
+	w.diskOf(0).stopsSlowly, w.diskOf(0).recovering = false, true
+	w.until(t, "the primary starts", func() bool { return w.member(0).Epoch > before })
+	w.powerOff(w.hostOf(0))
+	w.untilWrites(t)
+	successor := w.view().PrimaryOf(w.set())
+	w.hostOf(0).off, w.diskOf(0).recovering = false, false
+
+	w.wait(t, 2*time.Minute)
+	if w.member(successor.Ordinal).Epoch != successor.Epoch || !w.waitsFor(spec.ReasonRestartFailed) {
+		t.Fatalf("got %s, want a halted restart", w.describe())
+	}
+	w.must(t, &state.Restart{Namespace: ns, Set: name})
+	w.until(t, "the second request has restarted all members", w.protected)
+}
+
+func TestADeadHostDoesNotHoldBackASwitchoverOfFive(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 5})
+	w.powerOff(w.hostOf(4))
+	w.until(t, "the replica is excluded", func() bool { return len(w.record().Replicas) == 3 && w.record().Protection == state.Protected })
+
+	w.must(t, &state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: state.PrimaryRequest{Switchover: true, To: new(1)}})
+	w.wait(t, 20*time.Second)
+	w.wantPrimary(t, 1)
+	w.untilWrites(t)
 }

@@ -61,6 +61,7 @@ type nodeRecord struct {
 }
 
 type setRecord struct {
+	isUndone        bool // the desired revision is one that the set has had before
 	halted          bool // by a failed reload
 	reloadRequested bool // ever
 	spec            spec.StatefulSetSpec
@@ -115,6 +116,8 @@ func (s *setRecord) budget() int {
 }
 
 type memberRecord struct {
+	overlaps       bool   // its latest reload began during the trial of another change
+	hasReloaded    bool   // in its present epoch
 	reloadedFrom   string // the revision before its latest reload, unless that was undone
 	set            string
 	ordinal        int

@@ -112,7 +112,9 @@ func (a *agent) tendLoader(r *tracked) {
 	if m.IsReloading() && isDelivered && l.reload != m.Probes && w.acceptsHook(r.part, p) {
 		l.reload = m.Probes
 		w.track(r.part, p, &probe.Seed{Started: true, Ready: l.tracker != nil && l.tracker.Ready()})
-		w.signal(p)
+		if !w.planted.SkipsHookOfUndo || !r.part.Revision.RolledOut {
+			w.signal(p)
+		}
 	}
 	if l.tracker == nil {
 		w.track(r.part, p, nil)
@@ -127,12 +129,16 @@ func (a *agent) tendLoader(r *tracked) {
 }
 
 func (w *World) acceptsHook(part reconcile.Part, p *process) bool {
-	return true
+	delay := part.HookDelay(part.Template.Processes[0], spec.HookOnReload, true, p.loader.wasReady)
+	return w.now >= p.began+delay || w.planted.SignalsAtOnce
 }
 
 func (w *World) track(part reconcile.Part, p *process, seed *probe.Seed) {
 	probes := probe.Probes{probe.Readiness: probe.TimingOf(new(spec.Probe))}
-	p.loader.tracker = probe.NewTracker(probes, birth.Add(p.began), birth.Add(w.now), seed, w.rng.Float64())
+	p.loader.tracker = probe.NewTracker(probes, birth.Add(p.began), birth.Add(w.now), seed, 0)
+	if !w.planted.TrialEndsByTime {
+		p.loader.tracker.BeginTrial(part.Trial, birth.Add(w.now))
+	}
 }
 
 // signal is the onReload hook, which checks the file first.
@@ -156,8 +162,9 @@ func (w *World) signal(p *process) {
 func (l *loader) observe(part reconcile.Part, s *reconcile.Observed) (failure string) {
 	sight := s.Processes[mainProcess]
 	sight.Ready, sight.Untried = false, true
+	sight.OnTrial = part.Trial > 0
 	if l.tracker != nil {
-		sight.Ready = l.tracker.Ready()
+		sight.Ready, sight.OnTrial = l.tracker.Ready(), l.tracker.OnTrial()
 		sight.Untried, _ = l.tracker.Untried()
 	}
 	s.Processes[mainProcess] = sight

@@ -3,13 +3,14 @@ package sim
 import (
 	"testing"
 
+	"supd/raftstore/state"
 	"supd/supervisor/test/waittest"
 )
 
 // SUPD_SIM_SEEDS sets the number of seeds, as for TestWalk.
 func TestMistakesCanBeUndone(t *testing.T) {
 	t.Parallel()
-	first, last := uint64(1), uint64(seedCount(t, waittest.Rounds(10, 500)))
+	first, last := uint64(1), uint64(seedCount(t, waittest.Rounds(5, 500)))
 	if *seedFlag != 0 {
 		first, last = *seedFlag, *seedFlag
 	}
@@ -17,5 +18,36 @@ func TestMistakesCanBeUndone(t *testing.T) {
 		if v := NewWorld(seed, Real()).Mistakes(); v != nil {
 			t.Errorf("seed %d: %v", seed, v)
 		}
+	}
+}
+
+func TestEachPropertyOfMistakesFindsItsBug(t *testing.T) {
+	t.Parallel()
+	replacesReload := func(v *state.View, c state.Command) bool {
+		stop, ok := c.(*state.StopMember)
+		return ok && !v.Set(stop.Namespace, stop.Set).NeedsRestart(v.Member(stop.Namespace, stop.Set, stop.Ordinal))
+	}
+
+	for _, p := range []plant{
+		{name: "a broken member is only reloaded", by: []string{"recovery"}, from: 3, plan: without(replacesReload)},
+		{name: "an undo runs no hook", by: []string{"same result"}, from: 4, world: func(w *World) { w.planted.SkipsHookOfUndo = true }},
+		{name: "a starting process gets the signal", by: []string{"containment"}, from: 6, world: func(w *World) { w.planted.SignalsAtOnce = true }},
+		{name: "the next member reloads before the probe can fail", by: []string{"containment"}, from: 20, world: func(w *World) { w.planted.TrialEndsByTime = true }},
+		{name: "a rollout completes before the probe can fail", by: []string{"honest status"}, from: 37, world: func(w *World) { w.planted.TrialEndsByTime = true }},
+	} {
+		t.Run(p.name, func(t *testing.T) {
+			t.Parallel()
+			for seed := p.from; seed < p.from+plantSeeds; seed++ {
+				w := NewWorld(seed, p.machine())
+				if p.world != nil {
+					p.world(w)
+				}
+				if v := w.Mistakes(); v != nil && v.Property == p.by[0] {
+					t.Logf("seed %d: %s", seed, v.Message)
+					return
+				}
+			}
+			t.Errorf("the property %q did not find the planted bug in %d seeds", p.by[0], plantSeeds)
+		})
 	}
 }

@@ -140,7 +140,7 @@ func (c *checker) takeFollow(x *state.FollowRevision) {
 		ill := 1
 		for _, o := range c.setMembers(k) {
 			word, _ := alive(s.kinds[o.revision].Processes)
-			if o != m && s.wants(o.ordinal) && o.probes > 0 && word == aliveWrong {
+			if o != m && s.wants(o.ordinal) && o.probes > 0 && word == aliveWrong && !c.undoIgnores(s, m, o) {
 				ill++
 			}
 		}

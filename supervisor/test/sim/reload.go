@@ -26,7 +26,9 @@ func reloads(s spec.StatefulSetSpec) bool { return spec.OnReload.In(s.Processes[
 
 // noteReload remembers the revision to which a member that begins to reload would return.
 func (m *memberRecord) noteReload() {
-	if replacesUnfinished := m.trying && m.reloadedFrom != ""; !replacesUnfinished {
+	isUnproven, wasUndone := m.trying || m.seen.OnTrial, m.hasReloaded && m.reloadedFrom == ""
+	m.overlaps, m.hasReloaded = isUnproven && !wasUndone, true
+	if replacesUnfinished := isUnproven && m.reloadedFrom != ""; !replacesUnfinished {
 		m.reloadedFrom = m.revision
 	}
 }
@@ -40,7 +42,8 @@ func (c *checker) takeUndoReload(x *state.UndoReload) {
 	}
 
 	isSuperseded := m.revision != m.reloadedFrom && m.revision != s.wanted(m.ordinal)
-	s.halted = s.halted || !isSuperseded
+	hookFailed := m.seen.Probes == m.probes && m.seen.Reload.Failure != ""
+	s.halted = s.halted || (!isSuperseded && (hookFailed || !m.overlaps))
 	if c.ref.Revision(x.Namespace, x.Set, m.reloadedFrom) != nil {
 		m.revision = m.reloadedFrom
 	}
@@ -52,5 +55,8 @@ func (c *checker) takeUndoReload(x *state.UndoReload) {
 // setRevision changes the desired revision. Another one ends a halt.
 func (s *setRecord) setRevision(hash string) {
 	s.halted = s.halted && hash == s.hash
+	if hash != s.hash {
+		_, s.isUndone = s.kinds[hash]
+	}
 	s.hash = hash
 }

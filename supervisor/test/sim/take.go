@@ -398,7 +398,7 @@ func (c *checker) takeStart(x *state.StartMember) {
 	m.fresh = false
 	m.probes = 0
 	m.trying = false
-	m.reloadedFrom = ""
+	m.reloadedFrom, m.hasReloaded = "", false
 	m.requested = false
 	m.epoch = c.lastEp
 	m.revision = x.Revision
@@ -456,6 +456,7 @@ func (c *checker) takeStop(x *state.StopMember, stray bool) {
 		c.checkBudget(k, s, m)
 	case s.paused:
 		c.fail("pause", "%s is stopped (%s) while the rollout is paused", id, x.Why)
+	case (m.hasReloaded || s.reloadRequested) && !m.servesStably(): // the restart replaces a reload
 	case m.revision == s.wanted(m.ordinal) && !restartRequested && !stray:
 		c.fail("S10", "%s is stopped (%s) though it runs the revision %s that is wanted and no operator asked for a restart", id, x.Why, m.revision)
 	case s.kept(m.ordinal) && m.servesStably() && !restartRequested && !stray:
@@ -476,7 +477,7 @@ func (c *checker) checkBudget(k string, s *setRecord, m *memberRecord) {
 	}
 	down := 1
 	for _, o := range c.setMembers(k) {
-		if o == m || o.epoch == 0 {
+		if o == m || o.epoch == 0 || c.undoIgnores(s, m, o) {
 			continue
 		}
 		leaves := o.desired == state.DesiredGone && !o.down() && c.nodeReady(o)
@@ -487,6 +488,11 @@ func (c *checker) checkBudget(k string, s *setRecord, m *memberRecord) {
 	if down > s.budget() {
 		c.fail("S8", "stopping %s makes %d members of %s unavailable, %d are allowed", m.name(), down, k, s.budget())
 	}
+}
+
+// undoIgnores reports whether m is returning to an earlier revision, and need not wait for another member that does not serve.
+func (c *checker) undoIgnores(s *setRecord, m, other *memberRecord) bool {
+	return s.isUndone && m.revision != s.wanted(m.ordinal) && (!other.servesStably() || !c.nodeReady(other))
 }
 
 func (c *checker) takeRemoval(k string, s *setRecord, m *memberRecord, silent []string, unplaced, leaving bool) {

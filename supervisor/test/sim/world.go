@@ -50,6 +50,9 @@ type Planted struct {
 	LeaderUsesOwnLease bool // leaders ignore that an earlier leader's leases may be longer
 	UsesOldConsent     bool // leaders plan with old mayStop answers, and agents report no change
 	IgnoresLocks       bool // agents remove a released directory although a process uses it
+	TrialEndsByTime    bool // agents run no check at the end of a trial
+	SignalsAtOnce      bool // agents signal a process that is still starting
+	SkipsHookOfUndo    bool // agents restore earlier files without running the hook
 	SkipsSync          bool // agents report a copy as complete without syncing it
 }
 

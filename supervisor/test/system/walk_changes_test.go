@@ -26,6 +26,8 @@ import (
 //   - a bad revision reaches one member, or as many as can each be ready for 10 s before the first one exits;
 //   - after an undo or a good revision, all three members run again without manual help.
 //
+// Two more sets reload wrong files into nginx and into a program that loads slowly. See reloading.
+//
 // SUPD_WALK_SEED and SUPD_WALK_FOR have the same meaning as for TestLongWalk.
 func TestLongWalkChanges(t *testing.T) {
 	waittest.Long(t)
@@ -59,6 +61,14 @@ func TestLongWalkChanges(t *testing.T) {
 		sets.Go(func() {
 			if err := c.walk(end); err != nil {
 				t.Errorf("%s: %v", c.name, err)
+			}
+		})
+	}
+	for i, program := range reloaders {
+		r := &reloading{reloader: program, t: t, world: world, api: dial(t, world.dev.ready), rand: rand.New(rand.NewPCG(seed, uint64(50+i)))}
+		sets.Go(func() {
+			if err := r.walk(end); err != nil {
+				t.Errorf("%s: %v", r.name, err)
 			}
 		})
 	}

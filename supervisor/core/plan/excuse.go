@@ -1,0 +1,68 @@
+package plan
+
+import (
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+)
+
+// An unavailable member uses up the budget. That must not hold back the steps that could repair it, or that cannot wait for the
+// repair of a host: an undo, the reload of a database's configuration, and a switchover whose successor could commit.
+
+// excusedAfter is how long a member may take to return before an undo restarts another one beside it.
+const excusedAfter = time.Minute
+
+// excuses reports whether the disruption may ignore that m is unavailable. It never ignores a member that the change may have broken.
+func (d *disruption) excuses(m *state.Member) bool {
+	p, s := d.planner, d.setPlan.set
+	if m == d.member || (m.Ready() && !m.Flapping() && p.nodeReady(m)) {
+		return false
+	}
+
+	isUndo := s.Outdated(d.member) && (s.Rollback != nil || p.view.WasRolledOut(s, s.Revision))
+	changedAt := s.UpdatedAt
+	if !s.Outdated(d.member) { // a user has requested the reload
+		changedAt = s.ResumedAt
+	}
+	isUnrelated := !p.nodeReady(m) || m.Stopped != nil || !m.UnreadySince.After(changedAt)
+
+	switch d.kind {
+	case switchover:
+		return len(p.assess(s).Streaming) > 1 || s.Spec.Failover.AllowsAsync(s.Replicas())
+	case restart:
+		return isUndo && isUnrelated && p.staysAway(m)
+	case updateInPlace:
+		reload, _ := p.view.ReloadTo(d.member, p.inPlaceRevision(d.setPlan, d.member))
+		onlyConfigures := reload.Configure && len(reload.Processes) == 0
+		onlyLacksPeer := m.Seen.Reason == spec.ReasonNotStreaming
+		return (isUndo && onlyLacksPeer) || ((isUndo || onlyConfigures) && (isUnrelated || s.Outdated(m)))
+	default:
+		return false
+	}
+}
+
+// staysAway reports whether an unavailable member has had its time to stop, start or become reachable.
+func (p *planner) staysAway(m *state.Member) bool {
+	if n := p.view.Node(m.Node); !p.nodeReady(m) {
+		return n == nil || p.reached(n.Since.Add(excusedAfter))
+	}
+
+	isKeptDown := m.Stopped != nil || p.draining(m)
+	isInTransition := m.Stopping() || m.Seen.Epoch != m.Epoch || m.Seen.Phase == spec.MemberStarting
+	if isInTransition && !isKeptDown {
+		return false
+	}
+	return p.reached(spec.Later(m.UnreadySince, m.Seen.StartedAt).Add(excusedAfter))
+}
+
+// excusedMembers returns the ordinals that are down, and that the disruption may ignore.
+func (d *disruption) excusedMembers() map[int]bool {
+	excused := map[int]bool{}
+	for ordinal := range d.setPlan.down {
+		if m := d.setPlan.member(ordinal); m != nil && m.Epoch != 0 && d.excuses(m) {
+			excused[ordinal] = true
+		}
+	}
+	return excused
+}
