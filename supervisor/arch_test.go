@@ -118,7 +118,7 @@ var imports = map[string]string{
 	"node/dbmanager/wire":      "",
 
 	// The simulation decides with the product's own pure code.
-	"test/sim": "/raftstore/state agent/failure agent/reconcile core/lease core/plan keeper spec",
+	"test/sim": "/raftstore/state agent/failure agent/probe agent/reconcile core/lease core/plan keeper spec",
 }
 
 // heavy names the packages that may import each heavy library. The wiring in cmd and daemon has no exemption.

@@ -181,6 +181,11 @@ func TestAHaltEndsWhenItsCauseChanges(t *testing.T) {
 		{"the set is scaled", func(s *spec.StatefulSetSpec) { s.Replicas = new(3) }, false},
 	} {
 		b := newMoveBench(t, withFile("old", true))
+		for _, old := range slices.Collect(b.v.Nodes()) {
+			upgraded := *old
+			upgraded.Level = state.OwnLevel()
+			b.do(&state.RegisterNode{Node: upgraded})
+		}
 		b.redefine(withFile("new", true))
 		b.do(b.follow(1))
 		b.do(b.undoReload(1))

@@ -88,6 +88,9 @@ var gates = []gate{
 	{check: (*disruption).undoIsProven, reason: spec.ReasonReloading, holdsRollout: true, waits: map[disruptionKind]string{
 		updateInPlace: "will be updated once it has passed its probes with its previous files",
 	}},
+	{check: (*disruption).startIsOver, reason: spec.ReasonReloading, holdsRollout: true, waits: map[disruptionKind]string{
+		updateInPlace: "will be reloaded once it has finished starting",
+	}},
 	{check: (*disruption).noDownloadFailed, reason: spec.ReasonArtifactFailed, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
 		restart:        "cannot be restarted because node %[1]s %[2]s",
 		recreateSet:    "cannot be restarted because node %[1]s %[2]s",

@@ -87,6 +87,23 @@ func (d *disruption) undoIsProven() *objection {
 	return nil
 }
 
+// startIsOver keeps untried files from a member that is starting with good ones. It gets them in its turn, when a failure can be undone.
+func (d *disruption) startIsOver() *objection {
+	p, s, m := d.planner, d.setPlan.set, d.member
+	isStarting := !m.Ready() && (!m.WasAvailable || slices.ContainsFunc(m.Seen.Processes, func(ps spec.ProcessStatus) bool {
+		return ps.StartedAt != nil && ps.StartedAt.After(m.ReadySince)
+	}))
+	if !isStarting || !p.view.WasRolledOut(s, m.Revision) || p.view.WasRolledOut(s, s.Revision) {
+		return nil
+	}
+
+	reload, _ := p.view.ReloadTo(m, s.Revision)
+	if len(reload.Processes) == 0 || p.reached(spec.Later(m.UnreadySince, m.Seen.StartedAt).Add(startPatience)) {
+		return nil
+	}
+	return object()
+}
+
 // canFollow reports whether the files that differ between two revisions can be reloaded. Their names do not show that,
 // because the onReload hook may have been removed.
 func (p *planner) canFollow(w *setPlan, m *state.Member, revision string) bool {
@@ -131,13 +148,16 @@ func (p *planner) whyReloadFailed(w *setPlan, m *state.Member) string {
 	if isRepair || !inReloadTrial(w.set, m) {
 		return ""
 	}
+	if p.view.WasRolledOut(w.set, m.Revision) && m.Revision != reload.From && !p.cannotReload(w, m) {
+		return "" // these files have worked before, so the member gets time to recover with them
+	}
 
 	// A crash makes the member unready for a moment, so UnreadySince dates it.
 	if m.Seen.Restarts > reload.Restarts {
 		return "a process exited after the reload"
 	}
 	// A process may report that it is not ready while it reloads. A replica whose primary has failed has ready processes.
-	if !m.Ready() && m.FailsProbe() && p.reached(m.UnreadySince.Add(brokenAfter)) {
+	if p.cannotReload(w, m) || (!m.Ready() && m.FailsProbe() && p.reached(m.UnreadySince.Add(brokenAfter))) {
 		_, _, message := p.view.Healthy(m)
 		return "the member became unready (" + message + ")"
 	}

@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -45,6 +46,7 @@ func TestWhichReloadsAreUndone(t *testing.T) {
 		isUndone         bool
 	}{
 		{name: "the hook fails", seen: state.Observation{Ready: true, Reload: state.ReloadReport{Failure: "exit 1"}}, isUndone: true},
+		{name: "the process will not be restarted", seen: state.Observation{Phase: spec.MemberFailed}, isUndone: true},
 		{name: "the process is briefly unready", seen: unready, lasts: 5 * time.Second},
 		{name: "the process stays unready", seen: unready, lasts: 11 * time.Second, isUndone: true},
 		{name: "the process becomes unready during the trial", passedFor: 30 * time.Second, seen: unready, lasts: 11 * time.Second, isUndone: true},
@@ -63,7 +65,7 @@ func TestWhichReloadsAreUndone(t *testing.T) {
 
 			m, seen := b.v.Member("default", "web", 2), c.seen
 			seen.Epoch, seen.Probes = m.Epoch, m.Probes
-			seen.Phase, seen.Started = spec.MemberRunning, true
+			seen.Phase, seen.Started = cmp.Or(seen.Phase, spec.MemberRunning), true
 			b.see(m, seen)
 			b.now = b.now.Add(c.lasts)
 			b.settle()
@@ -191,4 +193,22 @@ func TestAnUndoGivesALostHostAMinute(t *testing.T) {
 
 	b.now = b.now.Add(time.Minute)
 	b.expect("stop 2 Rollout")
+}
+
+func TestMembersThatAreStartingGetUntriedFilesInTheirTurn(t *testing.T) {
+	t.Parallel()
+	b := reloadingFixture(t)
+	b.mustSet(3, "a", reloadable("old"))
+	for ordinal := range 3 {
+		b.do(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: ordinal})
+	}
+	b.report(spec.MemberStopped, 0, 1, 2)
+	b.settle()
+
+	b.mustSet(3, "a", reloadable("untried"))
+	b.expect()
+
+	b.report(spec.MemberRunning, 0, 1, 2)
+	b.now = b.now.Add(time.Minute)
+	b.expect("follow 2")
 }

@@ -43,6 +43,8 @@ func (w *World) Mistakes() *Violation {
 	if hasWorked {
 		x.apply(good)
 		x.awaitRecovery()
+	}
+	if hasWorked && w.loaders.onSignal != ignoresSignal { // nothing would show that the healthy member has ignored the correction
 		wrong = append(wrong, locksOut, locksOut)
 	}
 	for ordinal := range x.members {
