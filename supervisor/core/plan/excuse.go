@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"time"
 
 	"supd/raftstore/state"
@@ -20,7 +21,7 @@ func (d *disruption) excuses(m *state.Member) bool {
 		return false
 	}
 
-	isUndo := s.Outdated(d.member) && (s.Rollback != nil || p.view.WasRolledOut(s, s.Revision))
+	isUndo := d.isUndo()
 	changedAt := s.UpdatedAt
 	if !s.Outdated(d.member) { // a user has requested the reload
 		changedAt = s.ResumedAt
@@ -40,6 +41,19 @@ func (d *disruption) excuses(m *state.Member) bool {
 	default:
 		return false
 	}
+}
+
+// isUndo reports whether the member returns to a revision that has worked, or that a rollback has chosen.
+func (d *disruption) isUndo() bool {
+	s := d.setPlan.set
+	return s.Outdated(d.member) && (s.Rollback != nil || d.planner.view.WasRolledOut(s, s.Revision))
+}
+
+// undoesLockout reports whether an undo restarts a primary that no replica has reached for a while. Its revision may be what keeps
+// them out, so no successor would ever appear.
+func (d *disruption) undoesLockout() bool {
+	isAwaited := func(m *state.Member) bool { return m != d.member && !(d.planner.nodeReady(m) && d.excuses(m)) }
+	return d.kind == restart && d.isUndo() && !slices.ContainsFunc(d.setPlan.members, isAwaited)
 }
 
 // staysAway reports whether an unavailable member has had its time to stop, start or become reachable.

@@ -212,3 +212,21 @@ func TestMembersThatAreStartingGetUntriedFilesInTheirTurn(t *testing.T) {
 	b.now = b.now.Add(time.Minute)
 	b.expect("follow 2")
 }
+
+func TestARestartRetriesTheConfigurationThatTheOldServerRefused(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(2)
+	b.mustSet(2, "a", withSetting("8MB"))
+	b.expect("follow 1")
+	b.observe(func(seen *state.Observation) {
+		seen.Probes, seen.Steady = b.member(1).Probes, false
+		seen.Reload.Failure = "the member cannot load settings until it restarts"
+	}, 1)
+	b.expect("UndoReload")
+
+	b.do(&state.Restart{Namespace: "default", Set: "web"})
+	b.restarts(1, "Rollout")
+	b.restarts(0, "Rollout")
+	b.expect("follow 1")
+}

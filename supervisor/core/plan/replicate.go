@@ -287,7 +287,7 @@ func (d *disruption) hasSuccessor() *objection {
 	}
 
 	why := d.planner.assess(d.setPlan.set).WhyNoSuccessor
-	if why == "" {
+	if why == "" || d.undoesLockout() {
 		return nil
 	}
 	found := d.member.Report().Status.Findings

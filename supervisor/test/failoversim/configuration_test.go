@@ -131,3 +131,17 @@ func TestADeadHostDoesNotHoldBackASwitchoverOfFive(t *testing.T) {
 	w.wantPrimary(t, 1)
 	w.untilWrites(t)
 }
+
+func TestAnUndoRestartsAPrimaryThatAdmitsNoReplica(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3, failover: spec.FailoverSpec{Automatic: new(false)}})
+	wrong := w.rollOut(t, "/bin/locks-out", false)
+	w.until(t, "the rollout is complete", func() bool { return w.set().Current == wrong })
+	w.hostOf(w.view().PrimaryOf(w.set()).Ordinal).database().senderHangs = true
+	w.wait(t, 30*time.Second)
+
+	w.rollOut(t, "/bin/db", false)
+	w.wait(t, time.Minute)
+	w.until(t, "the rollout is undone", w.protected)
+	w.untilWrites(t)
+}
