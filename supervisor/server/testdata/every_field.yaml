@@ -49,7 +49,7 @@ spec:
       ports: [{name: gossip, port: 7000, protocol: UDP}]
       files:
         - {path: /etc/app.conf, mode: "0640", content: text}
-        - {path: /etc/app.key, fromSecret: keys/password, optional: true}
+        - {path: /etc/app.key, fromSecret: keys/password, optional: true, needsRestart: true}
         - {path: /etc/app.crt, fromFile: /srv/app.crt}
         - {path: /etc/app.d, fromDir: /srv/app.d}
       startup: {notify: true}
