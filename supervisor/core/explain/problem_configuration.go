@@ -50,7 +50,7 @@ func (d *diagnosis) describeUnconfigured() string {
 func (t *setTracer) addConfiguration() {
 	for _, m := range t.View.SetMembers(t.ref.Namespace, t.ref.Name) {
 		if cause := configureFailure(m); cause != "" && t.View.AwaitsConfiguration(t.set, m) {
-			t.addOutdatedMember(m, reasonNotConfigured, func(p *problem) {
+			t.addProgramMember(m, reasonNotConfigured, func(p *problem) {
 				p.Severity = api.SeverityError
 				p.verb = verb{"cannot load the database's configuration", "cannot load the database's configuration"}
 				p.Message = cause
