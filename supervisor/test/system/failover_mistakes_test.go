@@ -15,7 +15,7 @@ const makeMistakes = "make mistakes"
 
 var mistakeAction = adminAction{name: makeMistakes, do: (*adminTask).makeMistake, react: (*adminTask).makeAnotherMistake, obstructs: true}
 
-// definitionMistakes has wrong fields for a database's definition. The first one locks the replicas out.
+// definitionMistakes has wrong fields for a database's definition. None locks out only the writer.
 type definitionMistakes struct {
 	fields []string
 	// show prints the settings that those fields change, and that need no restart.
@@ -35,9 +35,9 @@ var mistakesByDatabase = map[string]definitionMistakes{
 		},
 	},
 	"mariadb-ha": {
-		show: "SELECT @@require_secure_transport, @@global.wait_timeout, @@global.default_storage_engine;",
+		show: "SELECT @@global.wait_timeout, @@global.default_storage_engine;",
 		fields: []string{
-			`settings = { require_secure_transport = true }`,
+			`settings = { slave_parallel_threads = 2, encrypt_binlog = true }`,
 			`settings = { wait_timeout = 999, max_conections = 50 }`,
 			`settings = { wait_timeout = 999, default_storage_engine = "absent" }`,
 			`settings = { wait_timeout = 999, tmpdir = "/proc/absent" }`,

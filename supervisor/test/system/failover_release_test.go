@@ -90,7 +90,7 @@ func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 	expectMutations(t, failoverWalkOptions{release: trustingRelease}, interferenceMutations[1:])
 
 	t.Run("mistakes", func(t *testing.T) {
-		t.Setenv("SUPD_DATABASES", "mariadb-ha")
+		t.Setenv("SUPD_DATABASES", "redis-ha")
 		w := newFailoverWalk(t, failoverWalkOptions{release: hangingRelease})
 		w.play(w.mistakeRound(0))
 		if found, want := w.findings(), []invariant{notHealed, outageConcealed}; len(found) == 0 || !slices.Contains(want, found[0].invariant) {

@@ -123,21 +123,23 @@ has_value 0 binlog_expire_logs_seconds 864000
 write
 complete 1
 
-step "a value that locks the replicas out is taken back"
-for n in 1 0; do
-  rejects_settings $n '"require_secure_transport": "true"' 'replicas cannot log in'
-  has_value $n require_secure_transport 0
-  loads $n ''
-done
+if ! prints YES value 0 have_ssl; then # since 11.4, every server has a certificate
+  step "a value that locks the replicas out is taken back"
+  for n in 1 0; do
+    rejects_settings $n '"require_secure_transport": "true"' 'replicas cannot log in'
+    has_value $n require_secure_transport 0
+    loads $n ''
+  done
 
-step "a start with such a value is reported, and a correction repairs it"
-declare_settings '"require_secure_transport": "true"'
-crash 1
-deliver 1
-launch 1
-eventually reports 1 streaming=true
-rejects_settings 1 '"require_secure_transport": "true"' 'replicas cannot log in'
-loads 1 ''
+  step "a start with such a value is reported, and a correction repairs it"
+  declare_settings '"require_secure_transport": "true"'
+  crash 1
+  deliver 1
+  launch 1
+  eventually reports 1 streaming=true
+  rejects_settings 1 '"require_secure_transport": "true"' 'replicas cannot log in'
+  loads 1 ''
+fi
 
 step "a value that a replicating server refuses waits for a restart"
 loads 1 '"slave_parallel_threads": "2", "gtid_ignore_duplicates": "ON"' 'gtid_ignore_duplicates slave_parallel_threads'
