@@ -102,7 +102,7 @@ test-ui: ## test the web interface in a browser (chromium)
 test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, debootstrap, qemu-system-x86)
 
 # These topics are not the start of their tests' names, or include soak tests.
-TESTS_archives  := TestSoakArchiveWalk TestSoakAllHostsLost
+TESTS_archives  := TestSoakArchiveWalk TestSoakAllHostsLost TestSoakArchiveLoss
 TESTS_examples  := 'TestLongReplication.*' TestSoakNewestDatabases TestSoakSettingsSweep TestSoakExamples TestSoakLogicalSlots
 TESTS_images    := TestLongImages TestLabImages TestSoakImages TestSoakFailoverInImages
 TESTS_packages  := TestLabPackages TestSoakPackagesWithAnsible

@@ -4,6 +4,8 @@ go 1.26.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
+	github.com/aws/aws-sdk-go-v2 v1.51.2
+	github.com/aws/smithy-go v1.32.0
 	github.com/containerd/containerd/v2 v2.2.10
 	github.com/containerd/continuity v0.4.5
 	github.com/distribution/reference v0.6.0

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -88,10 +89,13 @@ func (a *app) checkedListing(ctx context.Context, c *client.Client, set string) 
 	}
 
 	archive := s.Status.Archive
+	isOutdated := func(examined time.Time) bool { return a.now().Sub(examined) > 24*time.Hour }
 	for _, earlier := range archive.Earlier {
-		lineage := spec.ListedLineage{ID: earlier.ID}
-		if !earlier.Window.From.IsZero() {
-			lineage.Windows = []spec.RecoveryWindow{earlier.Window}
+		found := earlier.LastExamination()
+		lineage := spec.ListedLineage{ID: earlier.ID, Unverified: isOutdated(found.At)}
+		lineage.Windows, lineage.Warning = found.Windows, found.Problem
+		if !found.At.IsZero() {
+			lineage.CheckedAt = &found.At
 		}
 		listing.Lineages = append(listing.Lineages, lineage)
 	}
@@ -103,6 +107,7 @@ func (a *app) checkedListing(ctx context.Context, c *client.Client, set string) 
 	check, _ := xslices.Find(s.Status.Backups, func(b spec.BackupStatus) bool { return b.Name == spec.ArchiveCheck })
 	if check.LastSuccess != nil {
 		current.CheckedAt = &check.LastSuccess.EndedAt
+		current.Unverified = isOutdated(*current.CheckedAt)
 	}
 	if check.Reason == spec.ReasonBackupFailed || check.Reason == spec.ReasonBackupOverdue {
 		a.notef("warning: %s", check.Message)
@@ -125,7 +130,12 @@ func listingText(listing spec.ArchiveListing) (text string) {
 			text += "Recoverable:   no time is known to be recoverable\n"
 		}
 		for _, w := range l.Windows {
-			text += fmt.Sprintf("Recoverable:   %s\n", windowWords(w, timeWord(&w.Until)))
+			words := windowWords(w, timeWord(&w.Until))
+			if l.Unverified {
+				text += fmt.Sprintf("Unverified:    %s. No check has confirmed that for a day. To examine the repository, pass --from\n", words)
+			} else {
+				text += fmt.Sprintf("Recoverable:   %s\n", words)
+			}
 		}
 		if l.Warning != "" {
 			text += safeSprintf("Warning:       %s\n", l.Warning)

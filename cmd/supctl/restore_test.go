@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
@@ -115,6 +116,9 @@ func TestArchiveListShowsTheLastCheck(t *testing.T) {
 	o.wantText(o.run("archive list web"), "a file is missing")
 	o.wantText(o.run("archive list web -o json"), `"state": "Damaged"`)
 	o.wantText(o.run("describe sts web"), "1 base backup. To see them")
+
+	o.n.Advance(25 * time.Hour)
+	o.wantText(o.run("archive list web"), "Unverified:")
 }
 
 func TestAListingWithoutAResultReportsItsProblem(t *testing.T) {

@@ -33,6 +33,8 @@ type Archive struct {
 	RepairAskedAt time.Time `json:"repairAskedAt,omitzero"`
 	// Earlier lists the set's ended lineages that may still be in the repository, the oldest first.
 	Earlier []spec.EarlierLineage `json:"earlier,omitempty"`
+	// Predecessor is the latest value of an ArchiveReport.
+	Predecessor string `json:"predecessor,omitempty"`
 }
 
 // maxEarlierLineages bounds Archive.Earlier. A lineage that is dropped from that list stays in the repository.
@@ -56,10 +58,17 @@ func (t *tx) beginLineage(s *Set, cause string) {
 		return
 	}
 
-	earlier := append(slices.Clone(old.Earlier), spec.EarlierLineage{ID: old.Lineage, EndedAt: t.now, Cause: cause, Window: old.Window})
+	ended := spec.EarlierLineage{ID: old.Lineage, EndedAt: t.now, Cause: cause, Window: old.Window}
+	if t.Supports(LineageExaminations) {
+		ended.Examined = s.lastExamination()
+	} else { // all nodes must record the same event
+		cause += ". Lineage " + old.Lineage + " can still be restored"
+	}
+
+	earlier := append(slices.Clone(old.Earlier), ended)
 	t.openLineage(s, earlier[max(0, len(earlier)-maxEarlierLineages):])
 	t.event(s.Meta.Namespace, "statefulset/"+s.Meta.Name, "LineageBegun",
-		"the archive continues in the new lineage %s, because %s. Lineage %s can still be restored", s.Archive.Lineage, cause, old.Lineage)
+		"the archive continues in the new lineage %s, because %s", s.Archive.Lineage, cause)
 }
 
 // forkArchive is beginLineage for a stored set.

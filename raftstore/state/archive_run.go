@@ -24,6 +24,11 @@ type ArchiveReport struct {
 	// Contents has the backups and the windows before Window, without a warning. It is nil if they have not changed, which
 	// keeps the entry of each minute's check small.
 	Contents *spec.ArchiveContents `json:"contents,omitempty"`
+	// Ended is nil unless the run has examined earlier lineages. The pointer keeps reports comparable.
+	Ended *[]LineageFindings `json:"ended,omitempty"`
+	// Predecessor is the latest lineage in which an earlier set of this name has archived another database. Only the checks of
+	// a new set look for one.
+	Predecessor string `json:"predecessor,omitempty"`
 }
 
 // Equal reports whether both reports have the same values.
@@ -31,7 +36,19 @@ func (r ArchiveReport) Equal(other ArchiveReport) bool {
 	if r.Contents != nil && other.Contents != nil && r.Contents.Equal(*other.Contents) {
 		r.Contents = other.Contents
 	}
+	if r.Ended != nil && other.Ended != nil && slices.EqualFunc(*r.Ended, *other.Ended, LineageFindings.equal) {
+		r.Ended = other.Ended
+	}
 	return r == other
+}
+
+// WithoutExaminations returns an observation without the fields that need LineageExaminations.
+func (o Observation) WithoutExaminations() Observation {
+	o.Backups = slices.Clone(o.Backups)
+	for i := range o.Backups {
+		o.Backups[i].Archive.Ended, o.Backups[i].Archive.Predecessor = nil, ""
+	}
+	return o
 }
 
 // WithoutCatalog returns an observation without the fields that need ArchiveCatalogs.
@@ -127,7 +144,7 @@ func (t *tx) followArchiveRun(ns, set, name string, run BackupRun, report Archiv
 
 // takeFindings stores the report of a check that has examined the repository.
 func (a *Archive) takeFindings(report ArchiveReport, now time.Time) {
-	a.Window, a.Gaps = report.Window, report.Gaps
+	a.Window, a.Gaps, a.Predecessor = report.Window, report.Gaps, report.Predecessor
 	if report.Contents != nil {
 		a.Contents = *report.Contents
 	}

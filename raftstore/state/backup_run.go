@@ -182,6 +182,7 @@ func (t *tx) endBackup(ns, set string, result BackupResult, mayEnd func(*BackupR
 	t.saveBackup(s, r)
 	if s.IsArchiveBackup(r.Name) {
 		t.followArchiveRun(ns, set, r.Name, run, result.Archive)
+		t.recordExaminations(ns, set, result.Archive.Ended)
 	}
 	return true
 }

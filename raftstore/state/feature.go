@@ -108,6 +108,8 @@ const (
 	LastingRestores
 	// Corrections lets a node report a trial, the planner restart a member that cannot reload, and a halt end when its cause changes.
 	Corrections
+	// LineageExaminations lets a check report on the lineages that its set does not write.
+	LineageExaminations
 
 	featureCount
 )
@@ -179,6 +181,7 @@ var features = [featureCount]struct {
 	ProgressChecks:          {"Report members.seen.replication.checks", unreleased},
 	LastingRestores:         {"PutSet restore", unreleased},
 	Corrections:             {"Report members.seen.onTrial", unreleased},
+	LineageExaminations:     {"Report members.seen.backups.archive.predecessor", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -299,6 +299,8 @@ var addedFields = []addedField{
 	{"PutSet template.processes.files.needsRestart", required},
 	{"PutProgram spec.files.needsRestart", required},
 	{"Report members.seen.onTrial", droppable},
+	{"Report members.seen.backups.archive.ended", droppable},
+	{"Report members.seen.backups.archive.predecessor", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

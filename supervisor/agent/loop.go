@@ -302,6 +302,9 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		if mayHaveCatalog := len(obs.Backups) > 0 || obs.Restored != nil; mayHaveCatalog && !v.Supports(state.ArchiveCatalogs) {
 			obs = obs.WithoutCatalog() // the log would drop the fields, so the report would be repeated forever
 		}
+		if len(obs.Backups) > 0 && !v.Supports(state.LineageExaminations) {
+			obs = obs.WithoutExaminations()
+		}
 		a.reporter.Member(r.key, render.Redacted(r.redactor, obs), now)
 	} else if r.part.Member == nil || r.part.Member.Epoch == 0 {
 		a.reporter.Forget(r.key)

@@ -80,5 +80,7 @@ type ListedLineage struct {
 	Version string `json:"version,omitempty"`
 	// CheckedAt is the time of the lineage's last check. It is null if no check has succeeded.
 	CheckedAt *time.Time `json:"checkedAt"`
+	// Unverified means that the contents are the result of a check that is more than a day old.
+	Unverified bool `json:"unverified,omitempty"`
 	ArchiveContents
 }

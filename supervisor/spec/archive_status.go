@@ -62,6 +62,31 @@ type EarlierLineage struct {
 	EndedAt time.Time `json:"endedAt"`
 	// Cause is a clause that says why the lineage ended.
 	Cause string `json:"cause"`
-	// Window is the result of its last check, or zero.
+	// Window is the latest period that its last check has found, or zero.
 	Window RecoveryWindow `json:"window,omitzero"`
+	// Examined is the whole result of that check. It is absent if an earlier version has made the check.
+	Examined *LineageExamination `json:"examined,omitempty"`
+}
+
+// LineageExamination is what a check has found in an earlier lineage.
+type LineageExamination struct {
+	At time.Time `json:"at"`
+	// Windows lists the periods that can be restored, the oldest first.
+	Windows []RecoveryWindow `json:"windows,omitempty"`
+	// Problem is a clause that names a missing or damaged file.
+	Problem string `json:"problem,omitempty"`
+	// LostAt is when a check last found that times can no longer be restored.
+	LostAt time.Time `json:"lostAt,omitzero"`
+}
+
+// LastExamination returns Examined, or what is known without it.
+func (l EarlierLineage) LastExamination() LineageExamination {
+	switch {
+	case l.Examined != nil:
+		return *l.Examined
+	case l.Window.From.IsZero():
+		return LineageExamination{}
+	default:
+		return LineageExamination{At: l.Window.Until, Windows: []RecoveryWindow{l.Window}}
+	}
 }

@@ -23,6 +23,7 @@ import (
 const (
 	reportPrefix   = "supd-archive: "
 	contentsPrefix = "supd-contents: "
+	endedPrefix    = "supd-ended: "
 	progressPrefix = "supd-progress: "
 	restoredPrefix = "supd-restored: "
 	problemPrefix  = wire.ProblemPrefix
@@ -36,17 +37,22 @@ func (hr *Runner) archiveBackup(ctx context.Context, b state.Backup, c commandRu
 		render.LineageVariable + "=" + set.Archive.Lineage,
 		"SUP_ARCHIVE_KEEP=" + strconv.Itoa(int(set.Spec.Archive.Retention()/time.Second)),
 		"SUP_ARCHIVE_EXPIRED=" + strings.Join(set.ExpiredLineages(b.Running.StartedAt), " "),
-		"SUP_ARCHIVE_SUSPECT=" + strconv.FormatBool(testFails),
+		"SUP_ARCHIVE_SUSPECT=" + strconv.FormatBool(testFails || b.Running.Full), // the scripts of 0.4.0 know no other way to a full backup
 		"SUP_ARCHIVE_FULL=" + strconv.FormatBool(b.Running.Full),
 		"SUP_ARCHIVE_REQUESTED=" + strconv.FormatBool(b.Running.Requested),
 		"SUP_ARCHIVE_DAMAGED=" + set.Archive.Damaged,
+		"SUP_ARCHIVE_ENDED=" + strings.Join(set.Archive.LineagesToExamine(*b.Running), " "),
+		"SUP_ARCHIVE_NEW=" + strconv.FormatBool(set.IsNewAndUnrestored(b.Running.StartedAt)),
 	})
 	var output []byte
 	c.output, c.explains = &output, true
 	err := hr.try(ctx, c)
 
 	report, invalid := parseArchiveReport(lastReport(output, reportPrefix))
-	report.Damaged = hr.redactedLine(report.Damaged)
+	report.Damaged, report.Predecessor = hr.redactedLine(report.Damaged), hr.redactedLine(report.Predecessor)
+	if invalid == nil {
+		report.Ended, invalid = parseEnded(lastReport(output, endedPrefix), set.Archive, hr.redactedLine)
+	}
 	if invalid != nil || b.Name != spec.ArchiveCheck {
 		return report, cmp.Or(err, invalid)
 	}
@@ -116,6 +122,9 @@ func parseArchiveReport(line string) (report state.ArchiveReport, err error) {
 			valid = err == nil && report.Gaps >= 0
 		case "damaged":
 			report.Damaged = value
+			valid = objectName.MatchString(value)
+		case "predecessor":
+			report.Predecessor = value
 			valid = objectName.MatchString(value)
 		case "needs":
 			report.Needs = state.ArchiveNeed(value)

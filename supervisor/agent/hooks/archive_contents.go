@@ -8,6 +8,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // objectName matches the name of a backup or a log file.
@@ -46,6 +47,31 @@ func parseContents(line string, clean func(string) string) (contents spec.Archiv
 		b.ID, b.Problem = clean(b.ID), clean(b.Problem)
 	}
 	return contents, nil
+}
+
+// parseEnded reads the contents that a command has printed for ended lineages, by ID. It ignores the lineages of other sets.
+func parseEnded(line string, archive *state.Archive, clean func(string) string) (*[]state.LineageFindings, error) {
+	if line == "" {
+		return nil, nil
+	}
+	var printed map[string]json.RawMessage
+	if json.Unmarshal([]byte(line), &printed) != nil {
+		return nil, errors.New("the command printed ended lineages that are not valid JSON of the expected form")
+	}
+
+	all := []state.LineageFindings{}
+	ids := xslices.Map(archive.Earlier, func(l spec.EarlierLineage) string { return l.ID })
+	for _, id := range append(ids, archive.Lineage) {
+		if printed[id] == nil {
+			continue
+		}
+		contents, err := parseContents(string(printed[id]), clean)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, state.LineageFindings{ID: id, Windows: contents.Windows, Problem: contents.Warning})
+	}
+	return &all, nil
 }
 
 // withContents adds to the report of a check those parts of its contents that the cluster does not have yet.

@@ -17,6 +17,8 @@ const (
 	reasonArchiveEmpty        = "ArchiveEmpty"
 	reasonArchiveGap          = "ArchiveGap"
 	reasonArchiveDamaged      = "ArchiveDamaged"
+	reasonArchiveEarlierLoss  = "ArchiveEarlierLoss"
+	reasonArchiveNotRestored  = "ArchiveNotRestored"
 	reasonArchiveWarning      = "ArchiveWarning"
 	reasonArchiveInaccessible = "ArchiveInaccessible"
 )
@@ -37,7 +39,7 @@ func (d *diagnosis) archive() *spec.ArchiveStatus {
 		out.Window = new(a.Window)
 		out.Windows = append(slices.Clip(out.Windows), a.Window)
 	}
-	if isCurrent := a.Gaps > 0 || HasRecentGap(d.set, d.facts.Now); out.Window == nil || (isCurrent && hasLostTimes(a)) {
+	if isCurrent := a.Gaps > 0 || isRecent(a.GapFoundAt, d.facts.Now); out.Window == nil || (isCurrent && hasLostTimes(a)) {
 		out.GapFoundAt = timePtr(a.GapFoundAt)
 	}
 	if test, _ := d.view.Backup(d.set, spec.ArchiveTest); test.LastSuccess != nil {
@@ -86,10 +88,12 @@ func ArchiveEncryption(v *state.View, s *state.Set) *bool {
 	return new(!secret.Values[spec.PassphraseKey].IsEmpty())
 }
 
-// HasRecentGap reports whether a check has found a gap in the set's lineage within the last day.
+// HasRecentGap reports whether a check has found a gap in one of the set's lineages within the last day.
 func HasRecentGap(s *state.Set, now time.Time) bool {
-	return s.Archive != nil && now.Sub(s.Archive.GapFoundAt) < gapNotice
+	return s.Archive != nil && (isRecent(s.Archive.GapFoundAt, now) || len(withRecentLoss(s.Archive, now)) > 0)
 }
+
+func isRecent(found, now time.Time) bool { return now.Sub(found) < gapNotice }
 
 // WithoutRepository returns the running members that cannot use the set's repository. It returns none before the first
 // base backup, because the repository does not exist until then.
@@ -159,6 +163,8 @@ func (t *setTracer) addArchive() {
 
 	t.addNothingRecoverable()
 	t.addMissingPart()
+	t.addEarlierLoss()
+	t.addPredecessor()
 	t.addCheckWarning()
 	check, _ := t.View.Backup(t.set, spec.ArchiveCheck)
 	for _, m := range WithoutRepository(t.View, t.set) {
@@ -191,7 +197,7 @@ func (t *setTracer) addNothingRecoverable() {
 // reports it.
 func (t *setTracer) addMissingPart() {
 	a := t.set.Archive
-	if a.Window.From.IsZero() || !HasRecentGap(t.set, t.Known.Now) {
+	if a.Window.From.IsZero() || !isRecent(a.GapFoundAt, t.Known.Now) {
 		return
 	}
 

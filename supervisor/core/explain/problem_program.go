@@ -16,6 +16,7 @@ const (
 	reasonDataUnchecked   = "DataUnchecked"
 	reasonFilesNotKept    = "FilesNotInVolume"
 	reasonFellBack        = "ConfigurationFallback"
+	reasonProgramWarning  = "ProgramWarning"
 	reasonCollation       = "CollationChanged"
 )
 
@@ -94,6 +95,7 @@ func (t *setTracer) describeDataAtRisk(p *problem, m *state.Member) {
 
 func (t *setTracer) addProgramWarnings(m *state.Member) {
 	report := m.Seen.Program
+	isAboutFiles := strings.Contains(report.Warning, "volume") || strings.Contains(report.Warning, "temporary files") // a warning has no kind
 	if strings.HasPrefix(report.Warning, programs.CollationWarning) {
 		t.addProgramMember(m, reasonCollation, func(p *problem) {
 			p.verb = verb{"may sort text differently than its indexes", "may sort text differently than their indexes"}
@@ -110,12 +112,19 @@ func (t *setTracer) addProgramWarnings(m *state.Member) {
 			p.Next = "the server runs with the last values that worked. Correct the definition, or undo the change"
 			p.offer(t.command("rollout undo " + t.ref.Name))
 		})
-	} else if report.Warning != "" {
+	} else if isAboutFiles {
 		t.addProgramMember(m, reasonFilesNotKept, func(p *problem) {
 			p.verb = verb{"uses files that do not survive a restart", "use files that do not survive a restart"}
 			p.Message = report.Warning
 			p.Next = "the server keeps running, and each start checks these files again"
 			p.offer(t.command("logs " + m.Name()))
+		})
+	} else if report.Warning != "" {
+		t.addProgramMember(m, reasonProgramWarning, func(p *problem) {
+			p.verb = verb{"has started with a warning", "have started with a warning"}
+			p.Message = report.Warning
+			p.Next = "the server keeps running, and the warning stays until its next start"
+			p.offer(t.command("describe member " + m.Name()))
 		})
 	}
 

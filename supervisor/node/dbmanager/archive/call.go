@@ -66,7 +66,11 @@ type Run struct {
 	Keep    time.Duration
 	// Expired lists the lineages that a base backup deletes.
 	Expired []string
-	// Suspect is true while the restore test fails.
+	// Ended lists the earlier lineages that a check examines.
+	Ended []string
+	// New is true on the first day of a set that was not restored.
+	New bool
+	// Suspect is true while the restore test fails, and with Full.
 	Suspect bool
 	// Full is true if a user has requested a full backup.
 	Full bool
@@ -87,6 +91,8 @@ func (c *Call) Run() (Run, error) {
 		Lineage:   c.Getenv("SUP_ARCHIVE_LINEAGE"),
 		Keep:      time.Duration(seconds) * time.Second,
 		Expired:   strings.Fields(c.Getenv("SUP_ARCHIVE_EXPIRED")),
+		Ended:     strings.Fields(c.Getenv("SUP_ARCHIVE_ENDED")),
+		New:       c.Getenv("SUP_ARCHIVE_NEW") == "true",
 		Suspect:   c.Getenv("SUP_ARCHIVE_SUSPECT") == "true",
 		Full:      c.Getenv("SUP_ARCHIVE_FULL") == "true",
 		Requested: c.Getenv("SUP_ARCHIVE_REQUESTED") == "true",

@@ -28,6 +28,8 @@ type Report struct {
 	Needs Need
 	// Damaged names the backup or log file that a restore test could not read.
 	Damaged string
+	// Predecessor is the latest lineage in which an earlier set of this name has archived another database.
+	Predecessor string
 }
 
 // Tell prints the report for supd, which uses the last one.
@@ -42,6 +44,9 @@ func (c *Call) Tell(r Report) {
 	if r.Damaged != "" {
 		words = append(words, "damaged="+r.Damaged)
 	}
+	if r.Predecessor != "" {
+		words = append(words, "predecessor="+r.Predecessor)
+	}
 	fmt.Fprintln(c.Stdout, "supd-archive:", strings.Join(words, " "))
 }
 
@@ -51,15 +56,24 @@ func (c *Call) Ask(need Need, format string, args ...any) error {
 	return fmt.Errorf(format, args...)
 }
 
-// TellContents prints the newest of the backups and windows that a check has found.
-func (c *Call) TellContents(contents spec.ArchiveContents) error {
+// tellContents prints the newest of the backups and windows that a check has found.
+func (c *Call) tellContents(contents spec.ArchiveContents) error {
 	contents.Backups = contents.Backups[max(0, len(contents.Backups)-spec.MaxArchivedBackups):]
 	contents.Windows = contents.Windows[max(0, len(contents.Windows)-spec.MaxArchiveWindows):]
-	text, err := json.Marshal(contents)
+	return c.tellJSON("supd-contents", contents)
+}
+
+// TellEnded prints the windows and warnings of lineages that have ended, by ID.
+func (c *Call) TellEnded(found map[string]spec.ArchiveContents) error {
+	return c.tellJSON("supd-ended", found)
+}
+
+func (c *Call) tellJSON(prefix string, value any) error {
+	text, err := json.Marshal(value)
 	if err != nil {
 		return fmt.Errorf("cannot encode the contents of the archive: %w", err)
 	}
-	fmt.Fprintf(c.Stdout, "supd-contents: %s\n", text)
+	fmt.Fprintf(c.Stdout, "%s: %s\n", prefix, text)
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"supd/supervisor/node/dbmanager/catalog"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/xslices"
 )
 
 // Purpose selects one of the two repositories that a member can have.
@@ -34,6 +35,11 @@ type Location struct {
 	// CAFile is the path of a private CA's certificate, or "".
 	CAFile     string
 	Passphrase string
+}
+
+// HasBucketHost reports whether requests name the bucket in the host instead of the path, as Amazon prefers.
+func (l Location) HasBucketHost() bool {
+	return strings.HasSuffix(l.Endpoint, ".amazonaws.com") && !strings.Contains(l.Bucket, ".")
 }
 
 // Location reads the variables of a repository. It writes a private CA to a file, because the tools need one.
@@ -73,40 +79,45 @@ type Repository interface {
 	Names(ctx context.Context) ([]string, error)
 	// ReadRecord returns the text of a lineage's record, or nothing if it has none.
 	ReadRecord(ctx context.Context, lineage string) ([]byte, error)
-	// RemoveLineage removes the record first, so that no restore selects a part of the lineage.
+	// Summarize returns a lineage's record. If no check has written one, it derives the record from the other files.
+	Summarize(ctx context.Context, lineage string) (catalog.Record, error)
+	// Examine returns what an ended lineage can restore. After the deadline, it may return ErrContinues.
+	Examine(ctx context.Context, lineage string, deadline time.Time) (spec.ArchiveContents, error)
+	// RemoveLineage removes all files of a lineage.
 	RemoveLineage(ctx context.Context, lineage string) error
 }
 
-// LoadRecord returns the record of a lineage, which is empty if the lineage has none.
-func LoadRecord(ctx context.Context, repo Repository, lineage string) (catalog.Record, error) {
+// LoadRecord returns the record of a lineage, which is empty if it is missing or damaged.
+func (c *Call) LoadRecord(ctx context.Context, repo Repository, lineage string) (catalog.Record, error) {
 	text, err := repo.ReadRecord(ctx, lineage)
 	if err != nil {
 		return catalog.Record{}, err
 	}
 	record, err := catalog.ParseRecord(string(text))
-	if err != nil {
-		return catalog.Record{}, fmt.Errorf("the file %s of lineage %s is damaged: %w", catalog.RecordFile, lineage, err)
+	if isCut := len(text) > 0 && !strings.HasSuffix(string(text), "\n"); err != nil || isCut {
+		c.Say("ignoring the file %s of lineage %s, which is damaged", catalog.RecordFile, lineage)
+		return catalog.Record{}, nil
 	}
 	return record, nil
 }
 
-// Lineages returns the lineages in a repository, the oldest first. It includes those whose records are unreadable.
-func Lineages(ctx context.Context, repo Repository) ([]catalog.Lineage, error) {
+// LineageIDs returns the lineages in a repository, the oldest first.
+func LineageIDs(ctx context.Context, repo Repository) ([]string, error) {
 	names, err := repo.Names(ctx)
+	slices.Sort(names)
+	return xslices.Filter(names, catalog.IsLineageID), err
+}
+
+// Lineages returns the lineages in a repository with their stored records. It includes those whose records are unreadable.
+func (c *Call) Lineages(ctx context.Context, repo Repository) ([]catalog.Lineage, error) {
+	ids, err := LineageIDs(ctx, repo)
 	if err != nil {
 		return nil, err
 	}
-	slices.Sort(names)
-
-	var all []catalog.Lineage
-	for _, name := range names {
-		if !catalog.IsLineageID(name) {
-			continue
-		}
-		record, err := LoadRecord(ctx, repo, name)
-		all = append(all, catalog.Lineage{ID: name, Record: record, Unreadable: err})
-	}
-	return all, nil
+	return xslices.Map(ids, func(id string) catalog.Lineage {
+		record, err := c.LoadRecord(ctx, repo, id)
+		return catalog.Lineage{ID: id, Record: record, Unreadable: err}
+	}), nil
 }
 
 // RestoreTime returns the time of the restore block, or zero for the end of the archive.

@@ -282,6 +282,15 @@ func WALIn(listed Objects) WALSizes {
 	return sizes
 }
 
+// StoredWAL returns the entry for a WAL file in the listing of its directory, or "" unless there is exactly one.
+func StoredWAL(listed Objects, name string) string {
+	isCopy := func(file string) bool { return strings.HasPrefix(file, name) && storedWAL.MatchString(file) }
+	if copies := xslices.Filter(slices.Collect(maps.Keys(listed)), isCopy); len(copies) == 1 {
+		return copies[0]
+	}
+	return ""
+}
+
 // ParseWALSizes reads the output of Format. It skips damaged lines, whose sizes the next listing supplies again.
 func ParseWALSizes(text string) WALSizes {
 	sizes := WALSizes{}

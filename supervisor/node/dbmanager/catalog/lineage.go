@@ -53,7 +53,7 @@ func ChooseLineage(all []Lineage, id string, target time.Time) (Lineage, error) 
 
 	matching := endings(all)
 	if !target.IsZero() {
-		matching = xslices.Filter(all, func(l Lineage) bool { return l.covers(target) })
+		matching = xslices.Filter(all, func(l Lineage) bool { return l.Covers(target) })
 	}
 	switch len(matching) {
 	case 0:
@@ -66,7 +66,8 @@ func ChooseLineage(all []Lineage, id string, target time.Time) (Lineage, error) 
 	}
 }
 
-func (l Lineage) covers(t time.Time) bool {
+// Covers reports whether a time is within the lineage's record.
+func (l Lineage) Covers(t time.Time) bool {
 	inRecord := !t.Before(l.Record.From) && !t.After(l.Record.Checked)
 	return inRecord || (IsPostgres(l.Record) && hasTime(l.Record, t))
 }
@@ -83,11 +84,14 @@ func endings(all []Lineage) []Lineage {
 // descendsFrom reports whether l has the database of an earlier lineage. Only an upgrade changes a database's ID.
 func (l Lineage) descendsFrom(earlier Lineage) bool {
 	sameDatabase := l.Record.Database != "" && l.Record.Database == earlier.Record.Database
-	upgraded := l.setDigest() == earlier.setDigest() && l.Record.Version != earlier.Record.Version
+	upgraded := IsSameSet(l.ID, earlier.ID) && l.Record.Version != earlier.Record.Version
 	return sameDatabase || upgraded
 }
 
-func (l Lineage) setDigest() string { return l.ID[strings.LastIndex(l.ID, "-")+1:] }
+// IsSameSet reports whether one set has written the lineages with these IDs.
+func IsSameSet(a, b string) bool {
+	return a[strings.LastIndex(a, "-")+1:] == b[strings.LastIndex(b, "-")+1:]
+}
 
 // describe lists the last few lineages for a message.
 func describe(all []Lineage) string {

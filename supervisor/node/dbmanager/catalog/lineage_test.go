@@ -90,3 +90,13 @@ func TestRecordKeepsUnknownKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestALineageWithOnlyDamagedBackupsIsNotSkipped(t *testing.T) {
+	t.Parallel()
+	files := []catalog.SnapshotFile{{Name: "20260301T050000Z-20260301T045900Z-7.info", Bytes: 9}}
+	old := catalog.Lineage{ID: "20260101-000000-000001", Record: catalog.Record{From: hour(1), Until: hour(3), Checked: hour(3)}}
+	newer := catalog.Lineage{ID: "20260102-000000-000001", Record: catalog.ReadSnapshots(files, catalog.Record{}, hour(6)).ExtendedRecord()}
+	if got, err := catalog.ChooseLineage([]catalog.Lineage{old, newer}, "", time.Time{}); err == nil || !strings.Contains(err.Error(), newer.ID) {
+		t.Errorf("got lineage %q and error %v, want an error that names %s", got.ID, err, newer.ID)
+	}
+}

@@ -27,6 +27,8 @@ type Backup struct {
 	// FirstWAL is the name of the first WAL file that the backup needs. It is consistent once the replay has reached Stop.
 	FirstWAL string
 	Stop     LSN
+	// start is a position in FirstWAL.
+	start LSN
 	// Time is the earliest time that the backup can restore, by the database's clock.
 	Time time.Time
 	// Size is that of the database, and StoredSize that of the backup's own files.
@@ -37,16 +39,30 @@ type Backup struct {
 
 var backupLabel = regexp.MustCompile(`^[0-9]{8}-[0-9]{6}F(_[0-9]{8}-[0-9]{6}[DI])?$`)
 
-// ParseBackups reads the file backup.info. The oldest backup comes first.
-func ParseBackups(info io.Reader) ([]Backup, error) {
-	var all []Backup
-	err := readSections(info, func(section, label string, value []byte) error {
+// Index is the content of the file backup.info, or of archive.info, which lists no backups.
+type Index struct {
+	Database, Version string
+	// Backups begins with the oldest.
+	Backups []Backup
+	// Passphrase encrypts the files below the index. It is empty unless the index itself is encrypted.
+	Passphrase string
+}
+
+// ParseIndex reads an index.
+func ParseIndex(info io.Reader) (index Index, err error) {
+	fields := map[string]*string{"db db-system-id": &index.Database, "db db-version": &index.Version, "cipher cipher-pass": &index.Passphrase}
+	err = readSections(info, func(section, label string, value []byte) error {
+		if field := fields[section+" "+label]; field != nil {
+			*field = strings.Trim(string(value), `"`)
+		}
 		if section != "backup:current" {
 			return nil
 		}
+
 		var entry struct {
 			Prior      string `json:"backup-prior"`
 			FirstWAL   string `json:"backup-archive-start"`
+			Start      string `json:"backup-lsn-start"`
 			Stop       string `json:"backup-lsn-stop"`
 			Seconds    int64  `json:"backup-timestamp-stop"`
 			Size       int64  `json:"backup-info-size"`
@@ -56,20 +72,21 @@ func ParseBackups(info io.Reader) ([]Backup, error) {
 		if err := json.Unmarshal(value, &entry); err != nil {
 			return err
 		}
-		stop, err := ParseLSN(entry.Stop)
-		if err != nil || !backupLabel.MatchString(label) || !IsSegmentName(entry.FirstWAL) {
+		start, startErr := ParseLSN(entry.Start)
+		stop, stopErr := ParseLSN(entry.Stop)
+		if startErr != nil || stopErr != nil || !backupLabel.MatchString(label) || !IsSegmentName(entry.FirstWAL) {
 			return fmt.Errorf("the entry %.40q is invalid", label)
 		}
 
-		all = append(all, Backup{
-			Label: label, Prior: entry.Prior, Timeline: TimelineOf(entry.FirstWAL), FirstWAL: entry.FirstWAL, Stop: stop,
+		index.Backups = append(index.Backups, Backup{
+			Label: label, Prior: entry.Prior, Timeline: TimelineOf(entry.FirstWAL), FirstWAL: entry.FirstWAL, Stop: stop, start: start,
 			Time: time.Unix(entry.Seconds+1, 0).UTC(), // pgBackRest drops the fraction
 			Size: entry.Size, StoredSize: entry.StoredSize, HasPageErrors: entry.Error,
 		})
 		return nil
 	})
-	slices.SortFunc(all, func(a, b Backup) int { return cmp.Compare(a.Label, b.Label) })
-	return all, err
+	slices.SortFunc(index.Backups, func(a, b Backup) int { return cmp.Compare(a.Label, b.Label) })
+	return index, err
 }
 
 // Sources returns the labels of the backups whose files b can need. supd takes no incremental backups, but a user may.

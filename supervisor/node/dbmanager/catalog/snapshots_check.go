@@ -128,17 +128,17 @@ func (c *Snapshots) repairCause() string {
 	}
 }
 
-// ExtendedRecord returns the lineage's record, with the times of the backups that no check has seen yet.
+// ExtendedRecord returns the lineage's record, with the times of the backups that no check has seen yet. Damaged backups
+// count too, because a restore would otherwise select an older lineage.
 func (c *Snapshots) ExtendedRecord() Record {
-	record, windows := c.record, c.Contents().Windows
-	if len(windows) == 0 {
-		return record
+	record := c.record
+	for _, s := range c.All {
+		if s.Misdated && !c.record.Until.IsZero() {
+			continue
+		}
+		at := c.TimeOf(s)
+		record.From, record.Until = spec.Earlier(record.From, at), spec.Later(record.Until, at)
 	}
-
-	if record.Until.IsZero() {
-		record.From = windows[0].From
-	}
-	record.Until = spec.Later(record.Until, windows[len(windows)-1].Until)
 	record.Checked = spec.Later(record.Checked, record.Until)
 	return record
 }

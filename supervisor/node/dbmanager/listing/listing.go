@@ -39,19 +39,20 @@ func List(ctx context.Context, call *archive.Call) error {
 			return spec.ListedLineage{}, lineage.Unreadable
 		case isPostgres && postgresErr != nil:
 			return spec.ListedLineage{}, postgresErr
-		case isPostgres:
-			contents, err := postgres.Contents(ctx, lineage)
-			return spec.ListedLineage{ID: lineage.ID, Software: "postgres", Version: lineage.Record.Version, ArchiveContents: contents}, err
+		case isPostgres, remoteErr != nil && lineage.Record.Database == "":
+			return postgres.List(ctx, lineage)
 		case remoteErr == nil:
-			return remote.List(ctx, lineage)
-		case lineage.Record.Database == "": // its first backup has not finished
-			return spec.ListedLineage{ID: lineage.ID}, nil
+			listed, err := remote.List(ctx, lineage)
+			if mayBePostgres := lineage.Record.Database == "" && len(listed.Backups) == 0; err == nil && mayBePostgres && postgresErr == nil {
+				return postgres.List(ctx, lineage)
+			}
+			return listed, err
 		default:
 			return spec.ListedLineage{}, remoteErr
 		}
 	}
 
-	lineages, err := archive.Lineages(ctx, repo)
+	lineages, err := call.Lineages(ctx, repo)
 	if err != nil {
 		return err
 	}

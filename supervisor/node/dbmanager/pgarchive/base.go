@@ -135,6 +135,7 @@ func (p *primary) expire(ctx context.Context) error {
 
 	keep := fmt.Sprintf("--repo1-retention-full=%d", c.FullsToKeep(p.now, p.run.Keep))
 	return p.Repository.run(ctx, request{
-		lineage: p.id, args: []string{"expire", keep, "--log-level-console=info"}, patience: transferPatience, stdout: p.call.Stdout,
+		lineage: p.id, args: []string{"expire", keep, "--log-level-console=info"}, ifKnown: []string{keepDamagedPages},
+		patience: transferPatience, stdout: p.call.Stdout,
 	})
 }

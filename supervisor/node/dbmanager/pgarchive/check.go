@@ -12,7 +12,6 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
-	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
 )
 
@@ -71,29 +70,24 @@ func (p *primary) check(ctx context.Context) error {
 
 	c.Observe(observed)
 	c.Condemn(p.run.Damaged)
-	if err := p.examine(ctx, c, backups, effort); err != nil {
+	if err := p.examine(ctx, c, backups, effort, time.Now().Add(optionalTime)); err != nil {
 		return err
 	}
 	if err := p.storeRecord(ctx, c.Record()); err != nil {
 		return err
 	}
-	return p.report(c.Assess())
+	return p.report(ctx, c.Assess())
 }
 
-func (p *primary) report(result catalog.Assessment) error {
-	if err := p.call.TellContents(result.Contents); err != nil {
+func (p *primary) report(ctx context.Context, result catalog.Assessment) error {
+	own := archive.Checked{Database: p.database, Contents: result.Contents, Report: archive.Report{Window: result.Window, Gaps: result.Gaps}}
+	if result.NeedsBase {
+		own.Report.Needs = archive.NeedsBase
+	}
+	if err := p.call.FinishCheck(ctx, p.Repository, p.run, own); err != nil || result.Problem == "" {
 		return err
 	}
-	report := archive.Report{Window: result.Window, Gaps: result.Gaps}
-	if result.NeedsBase {
-		report.Needs = archive.NeedsBase
-	}
-	p.call.Tell(report)
-
-	if result.Problem != "" {
-		return errors.New(result.Problem)
-	}
-	return nil
+	return errors.New(result.Problem)
 }
 
 // commitMark commits a transaction, which shows a restore where the time of the check is in the WAL, and completes the
@@ -144,13 +138,13 @@ func (p *primary) awaitPush(ctx context.Context, name string) error {
 	return nil
 }
 
-// examine does the catalog's tasks. A damaged backup adds tasks for those that share its files.
-func (l *lineage) examine(ctx context.Context, c *catalog.Postgres, backups []catalog.Backup, effort catalog.Effort) error {
-	deadline := time.Now().Add(optionalTime)
+// examine does the catalog's tasks, and the optional ones until the deadline, unless that is zero.
+// A damaged backup adds tasks for those that share its files.
+func (l *lineage) examine(ctx context.Context, c *catalog.Postgres, backups []catalog.Backup, effort catalog.Effort, deadline time.Time) error {
 	for _, effort := range []catalog.Effort{effort, catalog.OnlyNew} {
 		required, optional := c.Tasks(effort)
 		for i, task := range append(required, optional...) {
-			if i > len(required) && time.Now().After(deadline) {
+			if i > len(required) && !deadline.IsZero() && time.Now().After(deadline) {
 				return nil
 			}
 
@@ -199,28 +193,4 @@ func (l *lineage) examineDirectory(ctx context.Context, c *catalog.Postgres, d c
 		return nil
 	}
 	return l.put(ctx, path, updated.Format())
-}
-
-// Contents examines a lineage without changing it, for a listing.
-func (r *Repository) Contents(ctx context.Context, of catalog.Lineage) (spec.ArchiveContents, error) {
-	l, err := r.lineageOf(of)
-	if err != nil {
-		return spec.ArchiveContents{}, err
-	}
-	l.readOnly = true
-	history, err := l.history(ctx, catalog.TimelineOf(l.record.Segment))
-	if err != nil {
-		return spec.ArchiveContents{}, err
-	}
-	backups, _, err := l.backups(ctx)
-	if err != nil {
-		return spec.ArchiveContents{}, err
-	}
-
-	c := catalog.NewPostgres(l.record, history, backups)
-	c.ExpectRecordedWAL()
-	if err := l.examine(ctx, c, backups, catalog.Everything); err != nil {
-		return spec.ArchiveContents{}, err
-	}
-	return c.Assess().Contents, nil
 }

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
-	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
 )
 
@@ -25,7 +27,10 @@ func (r *Repository) get(ctx context.Context, q request, path string) ([]byte, e
 
 // put replaces a file below the set's part of the repository, without encryption.
 func (r *Repository) put(ctx context.Context, path, content string) error {
-	return r.run(ctx, request{args: []string{"repo-put", path}, stdin: strings.NewReader(content)})
+	if err := r.files.Put(ctx, path, []byte(content)); err != nil {
+		return fmt.Errorf("node %s cannot write to the repository: %w", r.call.Node(), err)
+	}
+	return nil
 }
 
 // list returns the entries of a directory below the set's part of the repository. A subdirectory has the size 0.
@@ -68,10 +73,21 @@ func (r *Repository) ReadRecord(ctx context.Context, lineage string) ([]byte, er
 
 // RemoveLineage implements archive.Repository.
 func (r *Repository) RemoveLineage(ctx context.Context, lineage string) error {
-	if err := r.run(ctx, request{args: []string{"repo-rm", lineage + "/" + catalog.RecordFile}}); err != nil {
+	if r.location.Bucket == "" {
+		return r.files.Remove(ctx, lineage)
+	}
+
+	// pgBackRest deletes only a stopped stanza. With other locks, the stop does not affect the lineage that the set writes.
+	locks := filepath.Join(r.call.RunDir, "pgbackrest-removal")
+	if err := os.RemoveAll(locks); err != nil {
 		return err
 	}
-	return r.run(ctx, request{args: []string{"repo-rm", "--recurse", lineage}})
+	for _, args := range [][]string{{"stop"}, {"stanza-delete", "--force", "--repo=1", "--pg1-path=" + locks}} {
+		if err := r.run(ctx, request{lineage: lineage, args: append(args, "--lock-path="+locks), patience: transferPatience}); err != nil {
+			return err
+		}
+	}
+	return r.files.Remove(ctx, lineage+"/"+catalog.RecordFile)
 }
 
 // lineage is one repository of pgBackRest.
@@ -79,25 +95,45 @@ type lineage struct {
 	*Repository
 	id     string
 	record catalog.PostgresRecord
+	// walPassphrase is set by backups.
+	walPassphrase string
 	// readOnly keeps an examination from writing to the repository.
 	readOnly bool
 }
 
-// openLineage reads the record of a lineage, which is empty if it has none.
+// openLineage reads the record of a lineage. That is empty only if the lineage has no backups.
 func (r *Repository) openLineage(ctx context.Context, id string) (*lineage, error) {
-	record, err := archive.LoadRecord(ctx, r, id)
+	record, err := r.call.LoadRecord(ctx, r, id)
 	if err != nil {
 		return nil, err
 	}
-	return r.lineageOf(catalog.Lineage{ID: id, Record: record})
+	return r.lineageOf(ctx, catalog.Lineage{ID: id, Record: record})
 }
 
-func (r *Repository) lineageOf(l catalog.Lineage) (*lineage, error) {
-	record, err := catalog.ReadPostgresRecord(l.Record)
-	if err != nil {
-		return nil, fmt.Errorf("lineage %s: %w", l.ID, err)
+// lineageOf derives a missing or damaged record from the index of the backups.
+func (r *Repository) lineageOf(ctx context.Context, of catalog.Lineage) (*lineage, error) {
+	l := &lineage{Repository: r, id: of.ID}
+	record, invalid := catalog.ReadPostgresRecord(of.Record)
+	if invalid == nil && record.Database != "" {
+		l.record = record
+		return l, nil
 	}
-	return &lineage{Repository: r, id: l.ID, record: record}, nil
+
+	labels, err := l.list(ctx, request{args: []string{"--filter=^[0-9]"}}, l.id+"/"+backupsDir)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(labels) == 0 && invalid != nil:
+		return nil, fmt.Errorf("lineage %s: %w", l.id, invalid)
+	case len(labels) == 0:
+		return l, nil
+	}
+
+	index, err := l.readIndex(ctx, backupIndex)
+	if len(index.Backups) > 0 {
+		l.record = index.Record()
+	}
+	return l, err
 }
 
 func (l *lineage) storeRecord(ctx context.Context, record catalog.PostgresRecord) error {
@@ -108,7 +144,12 @@ func (l *lineage) storeRecord(ctx context.Context, record catalog.PostgresRecord
 	return l.put(ctx, l.id+"/"+catalog.RecordFile, text)
 }
 
-const backupsDir = "backup/" + stanza
+const (
+	backupsDir = "backup/" + stanza
+	// pgBackRest cannot use a lineage without these two files.
+	backupIndex = backupsDir + "/backup.info"
+	walIndex    = "archive/" + stanza + "/archive.info"
+)
 
 func (l *lineage) walDir() string { return "archive/" + stanza + "/" + l.record.Version + "-1" }
 
@@ -134,19 +175,34 @@ func readEither[T any](ctx context.Context, l *lineage, path string, parse func(
 	return value, false, nil
 }
 
-// backups returns the backups that pgBackRest lists, and whether that list exists.
-func (l *lineage) backups(ctx context.Context) ([]catalog.Backup, bool, error) {
-	return readEither(ctx, l, backupsDir+"/backup.info", func(text []byte) ([]catalog.Backup, error) {
-		return catalog.ParseBackups(bytes.NewReader(text))
-	})
+// errLostIndex means that nothing in a lineage can be restored.
+var errLostIndex = errors.New("is missing or truncated, so that lineage cannot be restored")
+
+func (l *lineage) readIndex(ctx context.Context, path string) (catalog.Index, error) {
+	parse := func(text []byte) (catalog.Index, error) { return catalog.ParseIndex(bytes.NewReader(text)) }
+	index, intact, err := readEither(ctx, l, path, parse)
+	if isDamage(err) { // the other index shows whether the passphrase is to blame
+		other := map[string]string{backupIndex: walIndex, walIndex: backupIndex}[path]
+		if _, decrypts, _ := readEither(ctx, l, other, parse); decrypts {
+			err = nil
+		}
+	}
+
+	if err == nil && !intact {
+		err = fmt.Errorf("pgBackRest's file %s in lineage %s %w", filepath.Base(path), l.id, errLostIndex)
+	}
+	return index, err
 }
 
-// hasWALIndex reports whether the file exists without which pgBackRest can neither store nor fetch WAL.
-func (l *lineage) hasWALIndex(ctx context.Context) (bool, error) {
-	_, intact, err := readEither(ctx, l, "archive/"+stanza+"/archive.info", func(text []byte) ([]catalog.Backup, error) {
-		return catalog.ParseBackups(bytes.NewReader(text)) // it has the same format, and lists none
-	})
-	return intact, err
+// backups reads both indexes, and returns the backups that pgBackRest lists.
+func (l *lineage) backups(ctx context.Context) ([]catalog.Backup, error) {
+	index, err := l.readIndex(ctx, backupIndex)
+	if err != nil {
+		return nil, err
+	}
+	wal, err := l.readIndex(ctx, walIndex)
+	l.walPassphrase = wal.Passphrase
+	return index.Backups, err
 }
 
 // inspect compares a backup's manifest with a listing. problem is a clause, or "" if the backup is complete.
@@ -189,11 +245,12 @@ func (l *lineage) historyText(ctx context.Context, timeline catalog.Timeline) ([
 	return l.get(ctx, request{lineage: l.id}, l.walDir()+"/"+timeline.HistoryFile())
 }
 
-func (l *lineage) history(ctx context.Context, timeline catalog.Timeline) (catalog.History, error) {
+// readHistory returns no ancestors if the history file is lost.
+func (l *lineage) readHistory(ctx context.Context, timeline catalog.Timeline) (catalog.History, error) {
 	var text []byte
 	if timeline > 1 {
 		var err error
-		if text, err = l.historyText(ctx, timeline); err != nil {
+		if text, err = l.historyText(ctx, timeline); ignoreDamage(err) != nil {
 			return catalog.History{}, err
 		}
 	}

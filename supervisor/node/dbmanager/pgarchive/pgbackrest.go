@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -17,6 +18,8 @@ import (
 	"time"
 
 	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/bucket"
+	"supd/supervisor/sys/xslices"
 )
 
 const stanza = "db"
@@ -46,6 +49,8 @@ type Repository struct {
 	call     *archive.Call
 	location archive.Location
 	program  string
+	// files reaches the repository without pgBackRest, which has no command that stores or removes a single file.
+	files files
 }
 
 var _ archive.Repository = (*Repository)(nil)
@@ -63,7 +68,12 @@ func Open(call *archive.Call, purpose archive.Purpose) (*Repository, error) {
 	if strings.HasPrefix(location.Endpoint, "http://") {
 		return nil, errors.New("pgBackRest requires HTTPS. Change the key endpoint of the secret")
 	}
-	return &Repository{call: call, location: location, program: program}, nil
+
+	r := &Repository{call: call, location: location, program: program, files: directory(location.Path)}
+	if location.Bucket != "" {
+		r.files = bucket.New(location)
+	}
+	return r, nil
 }
 
 // request is one run of pgBackRest.
@@ -73,10 +83,9 @@ type request struct {
 	args     []string
 	env      []string
 	patience time.Duration
-	stdin    io.Reader
 	stdout   io.Writer
-	// quiet keeps pgBackRest's warnings and errors out of the log.
-	quiet bool
+	// ifKnown has further options, which are left out for a version that lacks them.
+	ifKnown []string
 }
 
 // toolError is a failure of pgBackRest.
@@ -97,18 +106,40 @@ func isDamage(err error) bool {
 	return hasStatus(err, statusChecksum, statusFormat, statusMissing, statusCrypto)
 }
 
+// keepDamagedPages lets a restore and an expiry proceed with a backup that has copied a wrong page checksum. The check warns of that.
+const keepDamagedPages = "--no-checksum-page-error"
+
+// knownOptions returns the options that the help of a command lists. The package can be upgraded between two commands.
+func (r *Repository) knownOptions(ctx context.Context, command string, options []string) ([]string, error) {
+	if len(options) == 0 {
+		return nil, nil
+	}
+	help, err := exec.CommandContext(ctx, r.program, "--config=/dev/null", "help", command).Output() // with --no-config, older versions crash
+	if err != nil {
+		return nil, fmt.Errorf("cannot read pgBackRest's help for %s: %w", command, err)
+	}
+	words := strings.Fields(string(help))
+	return xslices.Filter(options, func(option string) bool { return slices.Contains(words, strings.Replace(option, "--no-", "--", 1)) }), nil
+}
+
 func (r *Repository) run(ctx context.Context, q request) error {
+	if os.Geteuid() == 0 { // only a listing can run as root
+		q.ifKnown = append(q.ifKnown, "--allow-root")
+	}
+	options, err := r.knownOptions(ctx, q.args[0], q.ifKnown)
+	if err != nil {
+		return err
+	}
+
 	var messages bytes.Buffer
-	cmd := exec.CommandContext(ctx, r.program, append([]string{"--no-config"}, q.args...)...)
+	cmd := exec.CommandContext(ctx, r.program, slices.Concat([]string{"--no-config"}, options, q.args)...)
 	cmd.Env = slices.Concat(r.call.Env, r.settings(q), q.env)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = q.stdin, q.stdout, &messages
+	cmd.Stdout, cmd.Stderr = q.stdout, &messages
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = time.Second
 
-	err := cmd.Run()
-	if !q.quiet {
-		fmt.Fprint(r.call.Stderr, messages.String())
-	}
+	err = cmd.Run()
+	fmt.Fprint(r.call.Stderr, messages.String())
 	switch exit, exited := errors.AsType[*exec.ExitError](err); {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
 		return nil
@@ -153,7 +184,7 @@ func (r *Repository) settings(q request) (env []string) {
 	set("IO_TIMEOUT", fmt.Sprint(q.patience.Seconds()))
 
 	l := r.location
-	if q.lineage != "" {
+	if q.lineage != "" && !strings.HasPrefix(q.args[0], "repo-") {
 		set("STANZA", stanza)
 	}
 	if q.lineage != "" && l.Passphrase != "" {
@@ -166,7 +197,7 @@ func (r *Repository) settings(q request) (env []string) {
 
 	address := strings.TrimPrefix(l.Endpoint, "https://")
 	style := "path"
-	if strings.HasSuffix(address, ".amazonaws.com") && !strings.Contains(l.Bucket, ".") {
+	if l.HasBucketHost() {
 		style = "host"
 	}
 	set("REPO1_TYPE", "s3")
@@ -193,10 +224,7 @@ func (r *Repository) unreachable() string {
 // explain returns the cause of a failure. pgBackRest has one status for many causes, and does not translate its messages.
 func (r *Repository) explain(status int, output string) string {
 	_, messages, _ := strings.Cut(output, "ERROR: ")
-	first, _, _ := strings.Cut(messages, "\n")
-	if _, text, numbered := strings.Cut(first, "]: "); numbered {
-		first = text
-	}
+	first := firstError(messages)
 	mentions := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(messages, text) })
 	}
@@ -216,9 +244,30 @@ func (r *Repository) explain(status int, output string) string {
 		return "a file of the archive cannot be decrypted. It is damaged, or the key passphrase of the secret differs from the one that wrote it"
 	case mentions("Permission denied"):
 		return fmt.Sprintf("user %s on node %s lacks a permission, and must have the same ID on all nodes: %s", r.call.User(), r.call.Node(), first)
+	case mentions("No space left on device", "Disk quota exceeded"): // the status shows only the beginning of a long message
+		return "a file system is full: " + first
 	case first == "":
 		return fmt.Sprintf("pgBackRest has failed with status %d", status)
 	default:
 		return "pgBackRest has failed: " + first
 	}
 }
+
+// firstError returns the first message as one line. It leaves out the hints, the retries and the headers of a request.
+func firstError(messages string) string {
+	lines := strings.Split(messages, "\n")
+	text := lines[0]
+	if _, rest, numbered := strings.Cut(text, "]: "); numbered {
+		text = rest
+	}
+
+	for _, line := range lines[1:] {
+		if !strings.HasPrefix(line, " ") || errorDetail.MatchString(line) {
+			break
+		}
+		text += " " + strings.TrimSpace(line)
+	}
+	return text
+}
+
+var errorDetail = regexp.MustCompile(`^ *(HINT:|\*\*\*|\[[A-Za-z]+\] on .*retr)`)

@@ -13,6 +13,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/spec"
 )
 
 // primary is the running server, and the lineage that it continues.
@@ -39,12 +40,23 @@ func parseMicros(text string) (time.Time, error) {
 	return time.UnixMicro(micros).UTC(), err
 }
 
-// withPrimary connects to the server and opens its lineage. It asks for a new lineage if the database does not continue that one.
+// withPrimary connects to the server and opens its lineage. It asks for a new lineage if the database does not continue that one,
+// or if pgBackRest can no longer use it.
 func withPrimary(ctx context.Context, call *archive.Call, work func(*primary) error) error {
 	run, err := call.Run()
 	if err != nil {
 		return err
 	}
+	err = runOnPrimary(ctx, call, run, work)
+	if !errors.Is(err, errLostIndex) {
+		return err
+	}
+
+	call.Tell(archive.Report{Needs: archive.NeedsLineage})
+	return errors.Join(err, call.TellEnded(map[string]spec.ArchiveContents{run.Lineage: {Warning: err.Error()}}))
+}
+
+func runOnPrimary(ctx context.Context, call *archive.Call, run archive.Run, work func(*primary) error) error {
 	repo, err := Open(call, archive.ForArchive)
 	if err != nil {
 		return err
@@ -118,19 +130,10 @@ func (p *primary) storeHistory(ctx context.Context) error {
 	return p.push(ctx, p.data, p.historyPath(p.timeline.Timeline))
 }
 
-// loadCatalog asks for a new lineage if pgBackRest can no longer use this one.
 func (p *primary) loadCatalog(ctx context.Context) (*catalog.Postgres, []catalog.Backup, error) {
-	backups, hasList, err := p.backups(ctx)
+	backups, err := p.backups(ctx)
 	if err != nil {
 		return nil, nil, err
-	}
-	hasIndex, err := p.hasWALIndex(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	if !hasList || !hasIndex {
-		return nil, nil, p.call.Ask(archive.NeedsLineage,
-			"pgBackRest's file backup.info or archive.info in lineage %s is missing or truncated, so that lineage cannot be restored", p.id)
 	}
 	return catalog.NewPostgres(p.record, p.timeline, backups), backups, nil
 }

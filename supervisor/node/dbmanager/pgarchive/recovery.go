@@ -34,10 +34,9 @@ type recovery struct {
 	tools tools
 	guard *space.Guard
 	// script is program-archive, which supplies the database's locale.
-	script  string
-	history catalog.History
-	// last is the last WAL file that the replay may read.
-	last catalog.Segment
+	script string
+	// extent is the WAL that the replay may read.
+	extent
 	// admit is called with the directory of a tablespace that the WAL creates.
 	admit func(path string) error
 	// settings is the backup's autoConf, which the temporary server must not read.
@@ -53,7 +52,8 @@ func (r *recovery) copyBackup(ctx context.Context, b catalog.Backup, mappings []
 	}
 	progress := &copyProgress{call: r.call, backup: b}
 	progress.report("0")
-	if err := r.run(ctx, request{lineage: r.id, args: append(args, mappings...), patience: transferPatience, stdout: progress}); err != nil {
+	q := request{lineage: r.id, args: append(args, mappings...), ifKnown: []string{keepDamagedPages}, patience: transferPatience, stdout: progress}
+	if err := r.run(ctx, q); err != nil {
 		return err
 	}
 	if !archive.Exists(filepath.Join(r.tools.data, "backup_label")) {

@@ -25,19 +25,45 @@ func Choose(ctx context.Context, call *archive.Call) error {
 	if err != nil {
 		return err
 	}
-	all, err := archive.Lineages(ctx, repo)
+	all, err := call.Lineages(ctx, repo)
 	if err != nil {
 		return err
 	}
-	chosen, err := call.ChooseLineage(all)
+	chosen, err := repo.choose(ctx, all)
 	if err != nil {
 		return err
 	}
-	if _, err := repo.lineageOf(chosen); err != nil {
+	if _, err := repo.openLineage(ctx, chosen.ID); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(call.Stdout, chosen.ID, chosen.Record.Version)
 	return err
+}
+
+// choose reads the files of the lineages without a record, and of the others if their records do not lead to a choice.
+func (r *Repository) choose(ctx context.Context, all []catalog.Lineage) (catalog.Lineage, error) {
+	when, err := r.call.RestoreTime()
+	if err != nil {
+		return catalog.Lineage{}, err
+	}
+
+	stored := slices.Clone(all)
+	complete := func(isNeeded func(catalog.Record) bool) (catalog.Lineage, error) {
+		for i, l := range stored {
+			if l.Unreadable == nil && isNeeded(l.Record) {
+				all[i].Record, all[i].Unreadable = r.summarize(ctx, l)
+			}
+		}
+		return r.call.ChooseLineage(all)
+	}
+
+	chosen, err := complete(func(record catalog.Record) bool { return record.Until.IsZero() })
+	if err == nil || when.IsZero() {
+		return chosen, err
+	}
+	return complete(func(record catalog.Record) bool {
+		return catalog.IsPostgres(record) && !record.Until.IsZero() && record.Checked.Before(when)
+	})
 }
 
 // restore is the recovery of a new set.
@@ -79,14 +105,15 @@ func Restore(ctx context.Context, call *archive.Call) error {
 }
 
 func (r *restore) recover(ctx context.Context, when time.Time) error {
-	if err := r.findEnd(ctx, when.IsZero()); err != nil {
-		return err
-	}
-	backups, _, err := r.backups(ctx)
+	backups, err := r.backups(ctx)
 	if err != nil {
 		return err
 	}
-	target, candidates, err := catalog.NewPostgres(r.record, r.history, backups).PlanRestore(when)
+	c, err := r.catalogFor(ctx, backups, when)
+	if err != nil {
+		return err
+	}
+	target, candidates, err := c.PlanRestore(when)
 	if err != nil {
 		return fmt.Errorf("cannot restore lineage %s: %w", r.id, err)
 	}
@@ -107,50 +134,29 @@ func (r *restore) recover(ctx context.Context, when time.Time) error {
 	if !stop.LastCommit.IsZero() {
 		result = "the last commit was at " + stop.LastCommit.Format(spec.RestoreTimeLayout)
 	}
+	if when.IsZero() && r.record.Until.IsZero() {
+		skipped += ". No check is recorded in its file " + catalog.RecordFile + ", so the loss of its last WAL files would not show"
+	}
 	r.call.Restored("%s, from backup %s of lineage %s%s", result, backup.Label, r.id, skipped)
 	return nil
 }
 
-// findEnd sets the history and the last WAL file. The end of the archive can be later than the last check, and on a
-// later timeline. A server that was rolled back can also have left a timeline there, which does not continue the record.
-func (r *restore) findEnd(ctx context.Context, toEnd bool) (err error) {
-	recorded := catalog.TimelineOf(r.record.Segment)
-	if r.history, err = r.lineage.history(ctx, recorded); err != nil {
-		return err
-	}
-	r.last = r.history.Number(r.record.Segment)
-	if !toEnd {
-		return nil
+// catalogFor sets the history and the last WAL file that a restore to a time needs, and returns their catalog.
+func (r *restore) catalogFor(ctx context.Context, backups []catalog.Backup, when time.Time) (c *catalog.Postgres, err error) {
+	switch {
+	case when.IsZero():
+		r.extent, err = r.findEnd(ctx)
+	case catalog.Lineage{Record: r.record.Record}.Covers(when):
+		r.extent, err = r.recordedEnd(ctx)
+	default:
+		c, r.extent, err = r.survey(ctx, backups)
+		return c, err
 	}
 
-	top, err := r.listWAL(ctx, "")
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, directory := range slices.Backward(slices.Sorted(maps.Keys(top))) {
-		timeline := catalog.TimelineOf(directory + "00000000")
-		if timeline == 0 || directory < catalog.DirectoryOf(r.record.Segment) {
-			continue
-		}
-		listed, err := r.listWAL(ctx, directory)
-		if err != nil {
-			return err
-		}
-		history, err := r.lineage.history(ctx, timeline)
-		if err != nil {
-			return err
-		}
-
-		names := slices.Sorted(maps.Keys(catalog.WALIn(listed)))
-		if len(names) == 0 || !history.Contains(recorded, r.record.Confirmed) {
-			continue
-		}
-		if last := history.Number(names[len(names)-1]); timeline != recorded || last > r.last {
-			r.history, r.last = history, last
-		}
-		break
-	}
-	return nil
+	return catalog.NewPostgres(r.record, r.history, backups), nil
 }
 
 // copyFirstIntact copies the first candidate that is intact. All lead to the same data. skipped is a clause about the others.

@@ -2,9 +2,13 @@ package pgarchive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
@@ -12,14 +16,16 @@ import (
 )
 
 const (
-	maxBatchBytes  = 256 << 20
-	maxBatchFiles  = 128
-	fetchProcesses = 8
+	maxBatchBytes   = 256 << 20
+	maxBatchFiles   = 128
+	parallelFetches = 8
+	// fetchLimit leaves a slow or stalled transfer to pgBackRest.
+	fetchLimit = 5 * time.Minute
 	// spoolShare is the part of the free space that a batch may take. The spool holds up to four.
 	spoolShare = 32
 )
 
-// spool fetches WAL files ahead of their use. At most one goroutine runs pgBackRest for it, and close waits for that.
+// spool fetches WAL files ahead of their use. At most one batch is in progress, and close waits for that.
 type spool struct {
 	*lineage
 	history catalog.History
@@ -42,13 +48,10 @@ func newSpool(l *lineage, history catalog.History, data string, last catalog.Seg
 	}
 	bytes := uint64(min(maxBatchBytes, space.Free/spoolShare))
 	s.batch = catalog.Segment(max(1, min(maxBatchFiles, bytes/history.SegmentSize)))
-	return s, os.MkdirAll(s.inbox(), 0o700)
+	return s, os.MkdirAll(s.dir, 0o700)
 }
 
-// inbox is where pgBackRest puts the files that it has prefetched.
-func (s *spool) inbox() string { return filepath.Join(s.dir, "archive", stanza, "in") }
-
-func (s *spool) path(n catalog.Segment) string { return filepath.Join(s.inbox(), s.history.Name(n)) }
+func (s *spool) path(n catalog.Segment) string { return filepath.Join(s.dir, s.history.Name(n)) }
 
 // lostWAL is the error for a WAL file that is missing or damaged.
 type lostWAL struct{ name, state string }
@@ -75,7 +78,7 @@ func (s *spool) get(ctx context.Context, n catalog.Segment) (string, error) {
 		return s.path(n), nil
 	}
 
-	// Only a request for a single file says why it is not there.
+	// Only pgBackRest decides that a file is lost.
 	name := s.history.Name(n)
 	err := s.run(ctx, request{lineage: s.id, args: []string{"archive-get", "--pg1-path=" + s.data, name, s.path(n)}, patience: transferPatience})
 	switch {
@@ -88,30 +91,53 @@ func (s *spool) get(ctx context.Context, n catalog.Segment) (string, error) {
 	}
 }
 
-// prefetch starts the batch that begins with a file. It runs the worker of pgBackRest's asynchronous archive-get, which
-// shares its connections and listings between the files.
+// prefetch starts the batch that begins with a file. It bypasses archive-get, which needs a process and several requests for each file.
 func (s *spool) prefetch(ctx context.Context, first catalog.Segment) {
 	s.pending, s.next = first, min(first+s.batch, max(first, s.last+1))
-	args := []string{"archive-get:async", "--archive-async", "--spool-path=" + s.dir, "--pg1-path=" + s.data, fmt.Sprint("--process-max=", min(fetchProcesses, s.batch))}
-	wanted := false
-	for n := first; n < s.next; n++ {
-		if !archive.Exists(s.path(n)) {
-			args, wanted = append(args, s.history.Name(n)), true
-		}
-	}
-	if !wanted {
-		return
-	}
+	directories := s.history.Directories(first, s.next-1)
 
 	ctx, s.cancel = context.WithCancel(ctx)
 	done := make(chan struct{})
 	s.done = done
 	go func() {
 		defer close(done)
-		if err := s.run(ctx, request{lineage: s.id, args: args, patience: transferPatience, quiet: true}); err != nil && ctx.Err() == nil {
-			s.call.Say("cannot prefetch WAL files, so they are fetched one by one: %v", err)
+		for _, d := range directories {
+			if err := s.fetchDirectory(ctx, d); err != nil && ctx.Err() == nil {
+				s.call.Say("cannot prefetch WAL files, so they are fetched one by one: %v", err)
+			}
 		}
 	}()
+}
+
+func (s *spool) fetchDirectory(ctx context.Context, d catalog.Directory) error {
+	listed, err := s.listWAL(ctx, d.Name)
+	if err != nil {
+		return err
+	}
+
+	fetches, ctx := errgroup.WithContext(ctx)
+	fetches.SetLimit(parallelFetches)
+	for n := d.First; n <= d.Last && ctx.Err() == nil; n++ {
+		if stored := catalog.StoredWAL(listed, s.history.Name(n)); stored != "" && !archive.Exists(s.path(n)) {
+			fetches.Go(func() error { return s.fetch(ctx, stored, s.path(n)) })
+		}
+	}
+	return fetches.Wait()
+}
+
+// fetch does not sync the file, because a restore starts over after a crash.
+func (s *spool) fetch(ctx context.Context, stored, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
+	defer cancel()
+	file, err := os.CreateTemp(s.dir, "partial")
+	if err != nil {
+		return err
+	}
+
+	if err := errors.Join(s.copyWAL(ctx, file, stored), file.Close()); err != nil {
+		return errors.Join(fmt.Errorf("%s: %w", stored, err), os.Remove(file.Name()))
+	}
+	return os.Rename(file.Name(), path)
 }
 
 func (s *spool) await() {

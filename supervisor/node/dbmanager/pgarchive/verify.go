@@ -51,11 +51,10 @@ func Test(ctx context.Context, call *archive.Call) error {
 }
 
 func (r *recovery) test(ctx context.Context, work string) (err error) {
-	if r.history, err = r.lineage.history(ctx, catalog.TimelineOf(r.record.Segment)); err != nil {
+	if r.extent, err = r.recordedEnd(ctx); err != nil {
 		return err
 	}
-	r.last = r.history.Number(r.record.Segment)
-	backups, _, err := r.backups(ctx)
+	backups, err := r.backups(ctx)
 	if err != nil {
 		return err
 	}

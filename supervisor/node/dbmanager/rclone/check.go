@@ -76,17 +76,14 @@ func Check(ctx context.Context, call *archive.Call) error {
 	if err := l.storeRecord(ctx, check.Record); err != nil {
 		return err
 	}
-	if err := call.TellContents(check.Contents); err != nil {
+
+	own := archive.Checked{Database: l.database, Contents: check.Contents, Report: archive.Report{Window: check.Window, Gaps: check.Gaps}}
+	if check.Repair != "" {
+		own.Report.Needs = archive.NeedsBase
+	}
+	if err := call.FinishCheck(ctx, l.remote, l.run, own); err != nil || check.Repair == "" {
 		return err
 	}
-
-	report := archive.Report{Window: check.Window, Gaps: check.Gaps}
-	if check.Repair == "" {
-		call.Tell(report)
-		return nil
-	}
-	report.Needs = archive.NeedsBase
-	call.Tell(report)
 	return errors.New(check.Repair + ". supd takes a new backup")
 }
 

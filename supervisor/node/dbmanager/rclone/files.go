@@ -40,11 +40,8 @@ func (r *Remote) ReadRecord(ctx context.Context, lineage string) ([]byte, error)
 	return r.read(ctx, name) // the first check may just have written it
 }
 
-// RemoveLineage removes the record first, so that no restore selects a part of the lineage.
+// RemoveLineage implements archive.Repository.
 func (r *Remote) RemoveLineage(ctx context.Context, lineage string) error {
-	if _, err := r.request(ctx, nil, "delete", "--include", "/"+catalog.RecordFile, r.plainPath(lineage)); err != nil {
-		return err
-	}
 	if err := r.transfer(ctx, nil, nil, "delete", r.plainPath(lineage)); err != nil || r.onS3() {
 		return err
 	}

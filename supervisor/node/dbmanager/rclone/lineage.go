@@ -68,18 +68,44 @@ func (r *Remote) listLineage(ctx context.Context, l catalog.Lineage, now time.Ti
 	return &lineage{Lineage: l, remote: r, snapshots: catalog.ReadSnapshots(files, l.Record, now)}, nil
 }
 
-// loadLineage reads the lineage that a set writes. It ignores a damaged record, which the next check replaces.
 func (r *Remote) loadLineage(ctx context.Context, id string) (*lineage, error) {
-	text, err := r.ReadRecord(ctx, id)
+	record, err := r.call.LoadRecord(ctx, r, id)
 	if err != nil {
 		return nil, err
 	}
-	record, err := catalog.ParseRecord(string(text))
-	if err != nil || (len(text) > 0 && !strings.HasSuffix(string(text), "\n")) {
-		r.call.Say("ignoring the file %s of lineage %s, which is damaged", catalog.RecordFile, id)
-		record = catalog.Record{}
-	}
 	return r.listLineage(ctx, catalog.Lineage{ID: id, Record: record}, time.Now())
+}
+
+// Summarize implements archive.Repository.
+func (r *Remote) Summarize(ctx context.Context, id string) (catalog.Record, error) {
+	l, err := r.loadLineage(ctx, id)
+	if err != nil {
+		return catalog.Record{}, err
+	}
+	return l.summarize(ctx)
+}
+
+func (l *lineage) summarize(ctx context.Context) (catalog.Record, error) {
+	record := l.snapshots.ExtendedRecord()
+	if record.Database != "" {
+		return record, nil
+	}
+	_, d, err := l.newest(ctx)
+	record.Database = d["database"]
+	return record, err
+}
+
+// Examine implements archive.Repository. One listing shows all files, so it needs no deadline.
+func (r *Remote) Examine(ctx context.Context, id string, _ time.Time) (spec.ArchiveContents, error) {
+	l, err := r.loadLineage(ctx, id)
+	if err != nil {
+		return spec.ArchiveContents{}, err
+	}
+	_, _, err = l.newest(ctx)
+	if errors.Is(err, errUndecryptable) {
+		return spec.ArchiveContents{Warning: err.Error()}, nil
+	}
+	return l.snapshots.Contents(), err
 }
 
 // describe reads the description of a complete backup. It returns nil if the description is damaged.

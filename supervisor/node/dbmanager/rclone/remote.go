@@ -113,7 +113,7 @@ func (r *Remote) environment() []string {
 	}
 
 	l, provider := r.location, "Other"
-	if strings.HasSuffix(l.Endpoint, ".amazonaws.com") && !strings.Contains(l.Bucket, ".") {
+	if l.HasBucketHost() {
 		provider = "AWS"
 	}
 	set("CONFIG_PLAIN_TYPE", "s3")

@@ -50,7 +50,7 @@ func Restore(ctx context.Context, call *archive.Call) error {
 
 // chooseLineage also considers the backups that have ended since a lineage's last check, because a listing shows them.
 func (r *Remote) chooseLineage(ctx context.Context, now time.Time) (*lineage, error) {
-	all, err := archive.Lineages(ctx, r)
+	all, err := r.call.Lineages(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (r *Remote) chooseLineage(ctx context.Context, now time.Time) (*lineage, er
 			continue
 		}
 		listed[l.ID] = found
-		all[i].Record = found.snapshots.ExtendedRecord()
+		all[i].Record, all[i].Unreadable = found.summarize(ctx)
 	}
 	chosen, err := r.call.ChooseLineage(all)
 	return listed[chosen.ID], err

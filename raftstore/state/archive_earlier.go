@@ -1,0 +1,102 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// An archive's check also examines the lineages that the set no longer writes, because those can hold most of the retention period.
+
+const (
+	// examineEvery leaves half a day for an examination that takes many checks.
+	examineEvery = 12 * time.Hour
+	// PredecessorNotice is how long a new set reports the backups of an earlier set with its name.
+	PredecessorNotice = 24 * time.Hour
+)
+
+// LineageFindings is what a run has found in a lineage that has ended, or that ends with the run.
+type LineageFindings struct {
+	ID      string                `json:"id"`
+	Windows []spec.RecoveryWindow `json:"windows,omitempty"`
+	Problem string                `json:"problem,omitempty"`
+}
+
+func (f LineageFindings) equal(other LineageFindings) bool {
+	return f.ID == other.ID && f.Problem == other.Problem && slices.Equal(f.Windows, other.Windows)
+}
+
+// LineagesToExamine returns the IDs of the earlier lineages that a check examines, the most overdue first.
+func (a *Archive) LineagesToExamine(run BackupRun) []string {
+	due := xslices.Filter(a.Earlier, func(l spec.EarlierLineage) bool {
+		at := l.LastExamination().At
+		return run.Requested || !at.After(l.EndedAt) || run.StartedAt.Sub(at).Abs() >= examineEvery
+	})
+	slices.SortStableFunc(due, func(a, b spec.EarlierLineage) int { return a.LastExamination().At.Compare(b.LastExamination().At) })
+	return xslices.Map(due, func(l spec.EarlierLineage) string { return l.ID })
+}
+
+// IsNewAndUnrestored reports whether the set was created within the last day, and not from an archive.
+func (s *Set) IsNewAndUnrestored(now time.Time) bool {
+	isNew := s.Meta.CreatedAt != nil && now.Sub(*s.Meta.CreatedAt) < PredecessorNotice
+	return isNew && s.Spec.Restore == nil && s.Restored == nil
+}
+
+// lastExamination returns what the checks have found in the present lineage.
+func (s *Set) lastExamination() *spec.LineageExamination {
+	a := s.Archive
+	e := &spec.LineageExamination{Windows: a.Contents.Windows, LostAt: a.GapFoundAt}
+	if !a.Window.From.IsZero() {
+		e.Windows = append(slices.Clip(e.Windows), a.Window)
+	}
+	check, _ := xslices.Find(s.Backups, func(r BackupRecord) bool { return r.Name == spec.ArchiveCheck })
+	if check.LastSuccess != nil {
+		e.At = check.LastSuccess.EndedAt
+	}
+	return e
+}
+
+// recordExaminations stores what a run has found in a set's earlier lineages.
+func (t *tx) recordExaminations(ns, set string, all *[]LineageFindings) {
+	if all == nil {
+		return
+	}
+	s := *t.Set(ns, set)
+	archive := *s.Archive
+	archive.Earlier = slices.Clone(archive.Earlier)
+	expired := s.ExpiredLineages(t.now) // a base backup may be deleting these
+
+	for i, l := range archive.Earlier {
+		found, examined := xslices.Find(*all, func(f LineageFindings) bool { return f.ID == l.ID })
+		if !examined {
+			continue
+		}
+
+		before := l.LastExamination()
+		l.Examined = &spec.LineageExamination{At: t.now, Windows: found.Windows, Problem: found.Problem, LostAt: before.LostAt}
+		if !includesAll(found.Windows, before.Windows) && !slices.Contains(expired, l.ID) {
+			l.Examined.LostAt = t.now
+		}
+		l.Window = spec.RecoveryWindow{}
+		if len(found.Windows) > 0 {
+			l.Window = found.Windows[len(found.Windows)-1]
+		}
+		archive.Earlier[i] = l
+	}
+
+	s.Archive = &archive
+	t.noteSet(&s)
+}
+
+// includesAll reports whether each of the parts lies within one of the windows.
+func includesAll(windows, parts []spec.RecoveryWindow) bool {
+	for _, part := range parts {
+		includes := func(w spec.RecoveryWindow) bool { return !w.From.After(part.From) && !w.Until.Before(part.Until) }
+		if !slices.ContainsFunc(windows, includes) {
+			return false
+		}
+	}
+	return true
+}
