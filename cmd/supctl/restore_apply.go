@@ -60,14 +60,17 @@ func (a *app) applyRestore(ctx context.Context, c *client.Client, defs []definit
 	}
 	logs := spec.WithNamespace("supctl logs sts/"+meta.Name+" -c "+spec.InitProcess(spec.RestoreStep), meta.Namespace)
 	if hadVolumes || slices.ContainsFunc(last.Spec.Processes[0].Mounts, spec.Mount.MayHoldData) {
-		return fmt.Errorf("statefulset %s is ready, but the restore has reported no result. A set that finds data restores nothing. To check, run: %s", meta.Name, logs)
+		return fmt.Errorf("statefulset %s is ready, but the restore has reported no result. "+
+			"A set that finds data restores nothing. To check, run: %s", meta.Name, logs)
 	}
 	a.printf("statefulset/%s restored. To see where the restore stopped, run: %s\n", meta.Name, logs)
 	return nil
 }
 
 // sendRestore writes the definitions, with an action on the restore of s.
-func (a *app) sendRestore(ctx context.Context, c *client.Client, defs []definition.Definition, s *spec.StatefulSet, action spec.RestoreAction) ([]applied, error) {
+func (a *app) sendRestore(
+	ctx context.Context, c *client.Client, defs []definition.Definition, s *spec.StatefulSet, action spec.RestoreAction,
+) ([]applied, error) {
 	defs, err := a.withoutEmptyDatabases(ctx, c, defs, s)
 	if err != nil {
 		return nil, err
@@ -90,7 +93,9 @@ func (a *app) sendRestore(ctx context.Context, c *client.Client, defs []definiti
 }
 
 // withoutEmptyDatabases leaves out the sets other than chosen that have an archive, and would be created without its data.
-func (a *app) withoutEmptyDatabases(ctx context.Context, c *client.Client, defs []definition.Definition, chosen *spec.StatefulSet) ([]definition.Definition, error) {
+func (a *app) withoutEmptyDatabases(
+	ctx context.Context, c *client.Client, defs []definition.Definition, chosen *spec.StatefulSet,
+) ([]definition.Definition, error) {
 	var kept []definition.Definition
 	for _, d := range defs {
 		if s, isSet := d.Object.(*spec.StatefulSet); isSet && s != chosen && s.Spec.Archive != nil && s.Spec.Restore == nil {
