@@ -450,6 +450,8 @@ func (c *checker) missing() string {
 				out = append(out, fmt.Sprintf("%s is not healthy (epoch %d, runs %d, %s, seen %+v)", id, m.epoch, p.epoch, m.desired, m.seen))
 			case m.revision != s.hash || m.restartUpTo >= m.epoch:
 				out = append(out, id+" is due for a restart")
+			case s.reloadRequested && c.ref.Member(namespace, m.set, o).ReloadDue():
+				out = append(out, id+" is due for a reload")
 			}
 		}
 		for _, m := range c.setMembers(k) {

@@ -30,6 +30,7 @@ func TestEachPropertyOfMistakesFindsItsBug(t *testing.T) {
 
 	for _, p := range []plant{
 		{name: "a broken member is only reloaded", by: []string{"recovery"}, from: 3, plan: without(replacesReload)},
+		{name: "a failed reload does not halt the set", by: []string{"reload"}, from: 6, apply: forgetsFailedReload},
 		{name: "an undo runs no hook", by: []string{"same result"}, from: 4, world: func(w *World) { w.planted.SkipsHookOfUndo = true }},
 		{name: "a starting process gets the signal", by: []string{"containment"}, from: 6, world: func(w *World) { w.planted.SignalsAtOnce = true }},
 		{name: "the next member reloads before the probe can fail", by: []string{"containment"}, from: 20, world: func(w *World) { w.planted.TrialEndsByTime = true }},

@@ -61,7 +61,6 @@ func plantsInPlan() []plant {
 		{name: "a changed probe runs without its definition", by: []string{"probes"}, world: func(w *World) { w.enableProbeChanges(); w.planted.RunsEmptyProbe = true }},
 		{name: "a changed probe counts as passed before it runs", by: []string{"probes"}, from: 74, world: func(w *World) { w.enableProbeChanges(); w.planted.TrustsUntriedProbe, w.faultRate = true, 0.1 }},
 		{name: "changed probes do not wait for each other", by: []string{"S8", "probes"}, plan: followsAll, world: func(w *World) { w.enableProbeChanges(); w.faultRate = 0.1 }},
-		{name: "a failed reload does not halt the set", by: []string{"reload", "S10"}, apply: forgetsFailedReload, world: func(w *World) { w.enableProbeChanges(); w.reloads = true }},
 		{name: "stale members are not stopped first", by: []string{"S1", "S2", "S7"}, from: 95, world: func(w *World) { w.planted.StartsBesideStale = true }},
 	}
 }

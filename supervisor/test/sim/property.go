@@ -44,6 +44,7 @@ var Properties = map[string]string{
 	"pause":     "a paused rollout touches no member",
 	"position":  "after a cold start the member with the newest data goes first",
 	"probes":    "a correct probe kills no member, and a wrong one costs no more than the budget",
+	"reload":    "a failed reload returns the member to its previous revision, and halts the set",
 	"restore":   "a restore is accepted only in the incarnation that asked for it",
 	"rollback":  "a set rolls back automatically only if its definition enables that, and to the last revision that all members ran",
 	"trial":     "a rollout continues only past members that have proved themselves",
