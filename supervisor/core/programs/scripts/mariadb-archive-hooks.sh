@@ -46,7 +46,7 @@ archive_statements() {
 
   [ "$(setting wsrep-on)" != TRUE ] || echo 'SET wsrep_on = OFF;'
   cat <<SQL
-SET sql_log_bin = 0;
+$own_session;
 CREATE TABLE IF NOT EXISTS mysql.supd_database (id CHAR(36) PRIMARY KEY) ENGINE = InnoDB SELECT CAST(UUID() AS CHAR(36)) id;
 CREATE TABLE IF NOT EXISTS mysql.supd_archive (id CHAR(36) PRIMARY KEY) ENGINE = InnoDB SELECT id FROM mysql.supd_database;
 CREATE OR REPLACE USER $archive_account@localhost IDENTIFIED BY '$1' PASSWORD EXPIRE NEVER;

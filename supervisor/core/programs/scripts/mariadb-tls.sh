@@ -58,7 +58,7 @@ print_init_file() {
 
   password=$(<"$run/tls-password")
   [ "$(setting wsrep-on)" != TRUE ] || echo 'SET wsrep_on = OFF;'
-  echo 'SET sql_log_bin = 0;'
+  echo "$own_session;"
   echo "CREATE OR REPLACE USER $tls_account@localhost IDENTIFIED BY '$password' PASSWORD EXPIRE NEVER;"
   echo "GRANT RELOAD ON *.* TO $tls_account@localhost;"
 }

@@ -3,7 +3,7 @@ place_options=(innodb-data-home-dir innodb-log-group-home-dir innodb-undo-direct
 
 # own_session shields supd's statements from the user's defaults, and keeps them out of the binary log.
 own_session="SET sql_log_bin = 0, sql_mode = '', autocommit = 1, tx_read_only = 0, sql_safe_updates = 0, sql_big_selects = 1"
-own_session+=', max_statement_time = 0, enforce_storage_engine = NULL'
+own_session+=', max_statement_time = 0, enforce_storage_engine = NULL, old_passwords = 0'
 
 # server_error matches any error that the server has sent. The client's own errors have numbers from 2000 to 2999 and from
 # 5000, and it quotes an error that precedes the TLS handshake in one of them.

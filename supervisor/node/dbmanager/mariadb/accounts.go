@@ -15,7 +15,7 @@ const (
 	// extraAccounts matches the accounts of a set with TLS or an archive. Failover does not depend on them.
 	extraAccounts = "supd_(tls|archive)"
 	// repairSettings keep a repair out of the binary log, and from waiting behind a user's lock.
-	repairSettings = "SET NAMES utf8mb4, sql_log_bin = 0, sql_mode = '', tx_read_only = 0, lock_wait_timeout = 1"
+	repairSettings = "SET NAMES utf8mb4, sql_log_bin = 0, sql_mode = '', tx_read_only = 0, old_passwords = 0, lock_wait_timeout = 1"
 	repairLimit    = 4 * time.Second
 )
 

@@ -159,7 +159,7 @@ join 1
 [ ! -e 1/var/lib/mysql/.supd-logical-copy ] || fail "the replica has copied the primary through SQL"
 
 step "supd's own statements work with unusual values, also after a restart"
-unusual='"max_prepared_stmt_count": "0", "autocommit": "false", "sql_safe_updates": "true", "expire_logs_days": "7", "secure_timestamp": "REPLICATION"'
+unusual='"old_passwords": "true", "max_prepared_stmt_count": "0", "autocommit": "false", "sql_safe_updates": "true", "expire_logs_days": "7", "secure_timestamp": "REPLICATION"'
 loads 1 "$unusual" 'secure_file_priv secure_timestamp'
 stop 1
 declare_settings "$unusual"
