@@ -41,6 +41,7 @@ var imports = map[string]string{
 	"/configs/monitoring": "",
 	"core/programs":       "spec",
 	"/configs/definition": "spec core/closed core/template",
+	"/configs/unit":       "spec",
 
 	"spec":      "",
 	"pki":       "",
@@ -87,7 +88,8 @@ var imports = map[string]string{
 	"keeper/cgroup":    "keeper/proc",
 	"keeper/engine":    "keeper keeper/cgroup keeper/guard keeper/launch keeper/memberlog keeper/network keeper/proc",
 	"keeper/guard":     "keeper keeper/cgroup keeper/launch keeper/memberlog keeper/network keeper/proc",
-	"keeper/launch":    "keeper/network keeper/proc",
+	"keeper/launch":    "keeper/network keeper/proc keeper/seccomp",
+	"keeper/seccomp":   "",
 	"keeper/memberlog": "",
 	"keeper/network":   "",
 	"keeper/proc":      "",

@@ -301,6 +301,11 @@ var addedFields = []addedField{
 	{"Report members.seen.onTrial", droppable},
 	{"Report members.seen.backups.archive.ended", droppable},
 	{"Report members.seen.backups.archive.predecessor", droppable},
+	{"PutSet spec.init.seccomp", required},
+	{"PutSet template.init.seccomp", required},
+	{"PutProgram spec.init.seccomp", required},
+	{"PutSet spec.processes.seccomp", required},
+	{"PutSet template.processes.seccomp", required},
 }
 
 // orFirst raises l to the Level of the first release.

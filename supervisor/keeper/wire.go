@@ -19,7 +19,7 @@ import (
 // Exec.ImageVolumes, Exec.ImageFiles, Session.Mounts and Mount.IfPossible (the keeper of release 58a1537 mounts it or refuses).
 // Any other field needs a new version, and the client must not send it to an older keeper.
 const (
-	Protocol    = 6
+	Protocol    = 7
 	MinProtocol = 2
 )
 
@@ -28,6 +28,9 @@ type Address = network.Address
 
 // ImageProtocol is the lowest protocol version that supports Exec.Root.
 const ImageProtocol = 6
+
+// SeccompProtocol is the lowest protocol version that supports Exec.Seccomp.
+const SeccompProtocol = 7
 
 // LayerFiles is the directory in a Root.Layer that holds the files which programs have created or changed.
 const LayerFiles = launch.LayerFiles
@@ -42,6 +45,9 @@ const (
 
 // ProtocolOf returns the lowest protocol version that supports everything in e.
 func ProtocolOf(e *Exec) int {
+	if e.Seccomp {
+		return SeccompProtocol
+	}
 	if !e.Root.IsZero() {
 		return ImageProtocol
 	}

@@ -171,7 +171,7 @@ var otherFields = map[string]string{
 	"the mount is private, and the node checks its point: TestRulesRestrictMountPoints": `VolumeSpec.MountPath ScratchDir.MountPath
 		Mount.MountPath File.Path ProgramSpec.Directories`,
 	"they bound the member itself": `Privileges.ReadOnly Privileges.PrivateTmp Limits.Pids Limits.Nofile Limits.Core Privileges.NonRoot VolumeSpec.Single
-		ProgramSpec.PrivateTmp`,
+		ProgramSpec.PrivateTmp Privileges.Seccomp`,
 	"they only describe what Artifact.URL downloads":                                   `Artifact.Name Artifact.SHA256 Artifact.Format`,
 	"validation refuses them outside a service: TestTeamsAreLimitedToTheNodePortRange": `Port.NodePort Port.TargetPort`,
 	"the member binds its ports with its own rights":                                   `Process.Ports ProgramSpec.Ports Port.Port Port.Protocol`,

@@ -12,6 +12,12 @@ import (
 // NoCapabilities stands for an empty list of capabilities.
 const NoCapabilities = "NONE"
 
+// The values of Privileges.Seccomp.
+const (
+	SeccompDefault    = "Default"
+	SeccompUnconfined = "Unconfined"
+)
+
 // capabilities lists the Linux capabilities, without the CAP_ prefix.
 var capabilities = strings.Fields(`CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP
 	LINUX_IMMUTABLE NET_BIND_SERVICE NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT
@@ -54,6 +60,9 @@ func (r *resolver) resolvePrivileges(at string, e Exec, p *Privileges) {
 		p.Capabilities = p.RootCapabilities
 	}
 	p.NonRoot, p.RootCapabilities = p.NonRoot && e.Runtime() == PulledImage, nil
+	if p.Seccomp == SeccompUnconfined { // spelling out the default must not restart anything
+		p.Seccomp = ""
+	}
 }
 
 // resolveUsers calls resolvePrivileges for each process and init step of t, after assigning user to those that have none.
@@ -93,6 +102,10 @@ func (v *validator) capabilities(at string, list []string) {
 func (v *validator) privileges(at string, p *Privileges) {
 	v.capabilities(at+".capabilities", p.Capabilities)
 	v.capabilities(at+".rootCapabilities", p.RootCapabilities)
+	if p.Seccomp != "" {
+		v.oneOf(at+".seccomp", p.Seccomp, seccompModes...)
+	}
+
 	seen := map[string]bool{}
 	for i, path := range p.ReadOnly {
 		at := fmt.Sprintf("%s.readOnlyPaths[%d]", at, i)

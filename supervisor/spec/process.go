@@ -108,6 +108,9 @@ type Privileges struct {
 	// If true, the program gets a /tmp and /var/tmp that are private to the member and empty at every start. Requires
 	// supd to run as root. Default: false.
 	PrivateTmp bool `json:"privateTmp,omitempty"`
+	// The system call filter: Default or Unconfined. Default blocks the calls that container runtimes block, such as mount
+	// and bpf. It also covers hooks, probes, backups and supctl exec. If omitted, the program is unconfined.
+	Seccomp string `json:"seccomp,omitempty"`
 	// If true, the definition is rejected unless it or its Program specifies a user other than root. Default: false.
 	NonRoot bool `json:"nonRoot,omitempty"`
 	// The capabilities to use instead of the capabilities field if the program runs as root. This is useful when the

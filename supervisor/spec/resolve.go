@@ -283,6 +283,7 @@ func programInit(p *Process, prog *ProgramSpec) []InitStep {
 		e.Env = fillEnv(e.Env, p.Env)
 		setZero(&e.WorkingDir, p.WorkingDir)
 		setZero(&e.Umask, p.Umask)
+		setZero(&s.Seccomp, p.Seccomp)
 		if len(e.Mounts) == 0 {
 			e.Mounts = slices.Clone(p.Mounts)
 		}

@@ -24,6 +24,7 @@ var (
 	imageModes            = []string{ImagesHost, ImagesPull}
 	synchronousModes      = []string{SyncRequired, SyncPreferred}
 	outputModes           = []string{OutputFile, OutputPipe}
+	seccompModes          = []string{SeccompDefault, SeccompUnconfined}
 	protocols             = []string{ProtocolTCP, ProtocolUDP}
 	serviceTypes          = []string{ServiceClusterIP, ServiceNodePort, ServiceLoadBalancer}
 	labelOperators        = []string{"In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt"}
@@ -99,6 +100,7 @@ func (s *StatefulSetSpec) respellBlocks() {
 }
 
 func (p *Process) respell() {
+	p.respellSeccomp()
 	respell(&p.Output, outputModes...)
 	respellPorts(p.Ports)
 	respellMounts(p.Mounts)
@@ -125,8 +127,16 @@ func (s *ServiceSpec) Respell() {
 }
 
 func respellInit(steps []InitStep) {
-	for _, step := range steps {
-		respellMounts(step.Mounts)
+	for i := range steps {
+		respellMounts(steps[i].Mounts)
+		steps[i].respellSeccomp()
+	}
+}
+
+func (p *Privileges) respellSeccomp() {
+	respell(&p.Seccomp, seccompModes...)
+	if strings.EqualFold(p.Seccomp, "RuntimeDefault") { // the name in Kubernetes
+		p.Seccomp = SeccompDefault
 	}
 }
 

@@ -21,6 +21,7 @@ func (rd Renderer) confine(x *keeper.Exec, p spec.Privileges, dirs map[string]vo
 	x.NoNewPrivs = p.NoNewPrivs == nil || *p.NoNewPrivs
 	x.Capabilities, x.SetCapabilities = p.CapabilityList()
 	x.ReadOnlyPaths = p.ReadOnly
+	x.Seccomp = p.Seccomp == spec.SeccompDefault
 
 	hidden := slices.Clone(p.ReadOnly)
 	if p.PrivateTmp {

@@ -23,6 +23,9 @@ func BenchmarkCrashToRestart(b *testing.B) {
 	b.Run("plain", func(b *testing.B) { benchKeeper(b, false, func(*keeper.Start) {}) })
 	b.Run("no_new_privs", func(b *testing.B) { benchKeeper(b, false, func(s *keeper.Start) { s.NoNewPrivs = true }) })
 	b.Run("cgroup", func(b *testing.B) { benchKeeper(b, true, func(s *keeper.Start) { s.NoNewPrivs = true }) })
+	b.Run("seccomp", func(b *testing.B) {
+		benchKeeper(b, true, func(s *keeper.Start) { s.NoNewPrivs, s.Seccomp = true, true })
+	})
 	b.Run("isolated", func(b *testing.B) { benchKeeper(b, true, isolate) })
 	b.Run("stage", func(b *testing.B) {
 		benchKeeper(b, true, func(s *keeper.Start) {

@@ -21,15 +21,17 @@ import (
 // other files have firstVersion. Raise recordVersion if an older keeper, ignoring a new field, would restart a program
 // with fewer restrictions than were asked for.
 const (
-	recordVersion = 5
+	recordVersion = 6
 	firstVersion  = 1
 )
 
 // recordVersionOf returns the lowest version that holds e, so that a downgrade stays possible where it is safe.
 func recordVersionOf(e *keeper.Exec) int {
 	switch p := keeper.ProtocolOf(e); {
-	case p >= keeper.ImageProtocol:
+	case p >= keeper.SeccompProtocol:
 		return recordVersion
+	case p >= keeper.ImageProtocol:
+		return 5
 	case p >= keeper.SecretArgsProtocol:
 		return 4
 	case p > keeper.MinProtocol:

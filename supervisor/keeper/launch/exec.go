@@ -102,4 +102,7 @@ type Exec struct {
 	// in an image is imageCapabilities.
 	SetCapabilities bool     `json:"setCapabilities,omitempty"`
 	Capabilities    []string `json:"capabilities,omitempty"`
+
+	// Seccomp installs the filter of package seccomp. Without NoNewPrivs, that needs CAP_SYS_ADMIN.
+	Seccomp bool `json:"seccomp,omitempty"`
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper/proc"
+	"supd/supervisor/keeper/seccomp"
 	"supd/supervisor/sys/argv"
 )
 
@@ -53,6 +54,8 @@ var stageSteps = []struct {
 	{"hostname", onExec(stageHostname)},
 	{"nice", onExec(stageNice)},
 	{"rlimit", stageRlimits},
+	{"no_new_privs", onExec(stageNoNewPrivs)},
+	{"seccomp", onExec(stageSeccomp)}, // the filter allows the calls of all later steps
 	{"capabilities", onExec(stageBounding)},
 	{"capabilities", onExec(stageKeepCaps)},
 	{"user", onExec(stageUser)},
@@ -60,7 +63,6 @@ var stageSteps = []struct {
 	{"capabilities", onExec(stageImageRoot)},
 	{"umask", onExec(stageUmask)},
 	{"chdir", stageDir},
-	{"no_new_privs", onExec(stageNoNewPrivs)},
 	{"descriptors", stageDescriptors},
 }
 
@@ -220,6 +222,13 @@ func stageNoNewPrivs(c *Exec) error {
 		return nil
 	}
 	return os.NewSyscallError("prctl", unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
+}
+
+func stageSeccomp(c *Exec) error {
+	if !c.Seccomp {
+		return nil
+	}
+	return seccomp.Install()
 }
 
 func stageDescriptors(c *stageConfig) error {

@@ -151,6 +151,7 @@ func Changes(word, artifactURL string) []Change {
 		in("init.noNewPrivileges", `false`, `true`),
 		in("init.readOnlyPaths", ``, `["/srv"]`),
 		in("init.privateTmp", ``, `true`),
+		in("init.seccomp", ``, `"Default"`),
 		{Field: "init.nonRoot", Is: `true`, With: init, Note: asRoot},
 		in("init.rootCapabilities", ``, `["CHOWN"]`),
 		{Field: "processes", At: "processes.1", Is: `{"name": "side", "command": ["/bin/sleep", "100000"]}`},
@@ -190,6 +191,7 @@ func Changes(word, artifactURL string) []Change {
 		of("processes.noNewPrivileges", `false`, `true`),
 		of("processes.readOnlyPaths", ``, `["/srv"]`),
 		of("processes.privateTmp", ``, `true`),
+		of("processes.seccomp", ``, `"Default"`),
 		noted("processes.nonRoot", ``, `true`, asRoot),
 		of("processes.rootCapabilities", ``, `["CHOWN", "KILL"]`),
 	}
