@@ -70,6 +70,9 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 	if err := a.fitImages(ctx, c, defs); err != nil {
 		return nil, err
 	}
+	if err := a.fitSeccomp(ctx, c, defs); err != nil {
+		return nil, err
+	}
 	defs, err := a.fitSecrets(ctx, c, defs)
 	if err != nil {
 		return nil, err

@@ -1,26 +1,38 @@
 package main
 
 import (
+	"slices"
+
 	"github.com/spf13/cobra"
 
 	"supd/configs/definition"
+	"supd/configs/unit"
 )
 
 func (a *app) convertCommand() *cobra.Command {
 	var files []string
+	var service unit.Options
 	cmd := &cobra.Command{
 		Use:   "convert -f FILE -o hcl|yaml|json",
-		Short: "Convert definitions to HCL, native YAML or JSON",
+		Short: "Convert definitions or a systemd service to HCL, native YAML or JSON",
 		Long: `Read definitions in HCL, native YAML or Kubernetes YAML, and print them as HCL, native YAML
 or JSON. The API accepts each JSON object as a request body. Variables and file() are replaced
 by their values. This command does not need a cluster.
 
-Exit status: 0 success, 2 invalid definition.`,
-		Example:     "  supctl convert -f statefulset.yaml -o hcl\n  supctl convert -f web.hcl --var-file prod.vars -o hcl",
+A systemd service becomes a set with one member. Run the command on the service's host, where it
+also reads the unit's drop-ins and environment files. It warns about each directive that it does
+not translate, prints the commands that import the service's data, and changes nothing.
+
+Exit status: 0 success, 2 invalid definition or unsupported unit.`,
+		Example: `  supctl convert -f statefulset.yaml -o hcl
+  supctl convert -f web.hcl --var-file prod.vars -o hcl
+  supctl convert -f /lib/systemd/system/etcd.service --volume /var/lib/etcd -o hcl`,
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: "hcl yaml json"},
 	}
 	a.filesFlag(cmd, &files)
+	cmd.Flags().StringArrayVar(&service.Volumes, "volume", nil, "`PATH` of a systemd service's data directory, or none (can be repeated)")
+	cmd.Flags().StringVar(&service.Name, "name", "", "`NAME` of the systemd service, such as redis-server@cache (default: the name of its file)")
 	cmd.RunE = a.do(func(_ *cobra.Command, _ []string) error {
 		defer a.awaitInput()()
 		if a.output == "" {
@@ -30,6 +42,13 @@ Exit status: 0 success, 2 invalid definition.`,
 		if err != nil {
 			return err
 		}
+		if slices.ContainsFunc(sources, definition.Source.IsUnit) {
+			return a.convertUnit(sources, service)
+		}
+		if len(service.Volumes) > 0 || service.Name != "" {
+			return usagef("--volume and --name apply only to a systemd unit, but the input does not begin with a section such as [Unit] or [Service]")
+		}
+
 		defs, diags := a.parse(sources, o)
 		if err := a.reportDiagnostics(diags); err != nil {
 			return err
@@ -38,34 +57,38 @@ Exit status: 0 success, 2 invalid definition.`,
 			return usagef("no definitions to convert. Specify a file with -f FILE")
 		}
 
-		for i, d := range defs {
-			if a.output == "json" {
-				if err := a.writeValue(d.Object); err != nil {
-					return err
-				}
-				continue
-			}
-
-			var text []byte
-			var err error
-			between := "---\n"
-			if a.output == "hcl" {
-				between = "\n"
-				text, err = definition.EncodeHCL(d.Object)
-			} else {
-				text, err = definition.EncodeYAML(d.Object)
-			}
-			if err != nil {
-				m, word := metaPtr(d.Object)
-				return usagef("cannot convert %s/%s: %v", word, m.Name, err)
-			}
-
-			if i > 0 {
-				a.printData(between)
-			}
-			a.printData(string(text))
-		}
-		return nil
+		return a.printConverted(defs)
 	})
 	return cmd
+}
+
+func (a *app) printConverted(defs []definition.Definition) error {
+	for i, d := range defs {
+		if a.output == "json" {
+			if err := a.writeValue(d.Object); err != nil {
+				return err
+			}
+			continue
+		}
+
+		var text []byte
+		var err error
+		between := "---\n"
+		if a.output == "hcl" {
+			between = "\n"
+			text, err = definition.EncodeHCL(d.Object)
+		} else {
+			text, err = definition.EncodeYAML(d.Object)
+		}
+		if err != nil {
+			m, word := metaPtr(d.Object)
+			return usagef("cannot convert %s/%s: %v", word, m.Name, err)
+		}
+
+		if i > 0 {
+			a.printData(between)
+		}
+		a.printData(string(text))
+	}
+	return nil
 }

@@ -70,7 +70,7 @@ Exit status: 0 success, 2 usage error, 4 the secret exists or the request was re
 			return err
 		}
 		if len(data) == 0 {
-			return usagef("at least one key is required: specify --from-literal, --from-file or --generate")
+			return usagef("at least one key is required: specify --from-literal, --from-file, --from-env-file or --generate")
 		}
 		return a.createSecret(cmd.Context(), args[0], data)
 	})
@@ -113,7 +113,7 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused or conflict, 5 no 
 			return err
 		}
 		if len(change.Set)+len(change.Remove) == 0 {
-			return usagef("at least one change is required: specify --from-literal, --from-file, --generate or --remove")
+			return usagef("at least one change is required: specify --from-literal, --from-file, --from-env-file, --generate or --remove")
 		}
 		for _, key := range change.Remove {
 			if _, set := change.Set[key]; set {

@@ -19,12 +19,17 @@ import (
 )
 
 // secretFlags are the flags that provide the values of a secret.
-type secretFlags struct{ literals, files, generated []string }
+type secretFlags struct {
+	literals, files, envFiles, generated []string
+	envFileFormat                        string
+}
 
 func (f *secretFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&f.literals, "from-literal", nil, "key and value, as KEY=VALUE")
 	cmd.Flags().StringArrayVar(&f.files, "from-file", nil,
 		"file that contains a value, as KEY=FILE, FILE (its name is the key), DIRECTORY (one key for each file), or KEY=- for standard input")
+	cmd.Flags().StringArrayVar(&f.envFiles, "from-env-file", nil, "file with one KEY=VALUE on each line")
+	cmd.Flags().StringVar(&f.envFileFormat, "env-file-format", "kubectl", "how to read --from-env-file: kubectl keeps quotes and backslashes, and systemd interprets them")
 	cmd.Flags().StringArrayVar(&f.generated, "generate", nil, "key that gets a random value of 26 letters and digits")
 }
 
@@ -62,6 +67,11 @@ func (a *app) secretData(f secretFlags) (map[string][]byte, error) {
 	}
 	for _, source := range f.files {
 		if err := data.addSource(source, a.stdin); err != nil {
+			return nil, err
+		}
+	}
+	for _, path := range f.envFiles {
+		if err := a.addEnvFile(data, path, f.envFileFormat); err != nil {
 			return nil, err
 		}
 	}

@@ -58,6 +58,8 @@ type Definition struct {
 	// File and Line are where the object begins.
 	File string
 	Line int
+	// IsManifest marks a set that was translated from a Kubernetes manifest.
+	IsManifest bool
 
 	positions positions
 	// podLabels are the labels of a manifest's template, by which a budget selects the set.

@@ -290,6 +290,7 @@ func (k *kube) statefulSet(n *node) {
 
 	k.define(spec.KindStatefulSet, doc)
 	def := &k.defs[len(k.defs)-1]
+	def.IsManifest = true
 	def.podLabels = meta.labels
 	def.podPorts = w.portNumbers
 	def.apart = w.apart

@@ -34,6 +34,7 @@ type workload struct {
 	user, group *node
 	groups      []*node
 	nonRoot     *node
+	seccomp     *node
 	grace       *node
 	hasFSGroup  bool
 }
@@ -119,6 +120,7 @@ func (w *workload) fixed(f *kubeFields) {
 func (w *workload) podSecurity(n, mainUser *node) {
 	f := w.in(n, "PodSecurityContext")
 	w.user, w.group = account(f.take("runAsUser")), account(f.take("runAsGroup"))
+	w.seccomp = w.seccompType(f.take("seccompProfile"))
 	for _, g := range f.items("supplementalGroups") {
 		w.groups = append(w.groups, account(g))
 	}

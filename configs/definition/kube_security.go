@@ -26,7 +26,24 @@ func (w *workload) security(n, out *node) {
 	if v := f.boolean("readOnlyRootFilesystem"); v.word() == "true" {
 		out.set("readOnlyPaths", v.list(v.str("/")))
 	}
+	if profile := cmp.Or(w.seccompType(f.take("seccompProfile")), w.seccomp); profile.word() == "RuntimeDefault" {
+		out.set("seccomp", profile.str(spec.SeccompDefault))
+	}
 	f.end()
+}
+
+// seccompType returns the type of a seccompProfile. Releases ignored the whole field, so no value is an error.
+func (w *workload) seccompType(profile *node) *node {
+	if profile == nil {
+		return nil
+	}
+	kind := profile.get("type")
+	if kind.word() != "RuntimeDefault" && kind.word() != "Unconfined" {
+		w.ignored = append(w.ignored, profile.path)
+	} else if file := profile.get("localhostProfile"); !file.missing() {
+		w.ignored = append(w.ignored, file.path)
+	}
+	return kind
 }
 
 // mustNotBeRoot checks the container's runAsNonRoot, or else the pod's, against its user. Without a user, the check is

@@ -84,7 +84,7 @@ var kubePodTypes = []kubeType{
 		{"fsGroup", supported, "volumes[].owner with mode 2770, and supplementaryGroups. Existing files get the group only with images = Pull"},
 		{"fsGroupChangePolicy", ignored, "the owner of a directory is set when the directory is created, and with images = Pull when the user or group changes"},
 		{"supplementalGroupsPolicy", ignored, noRuntime},
-		{"seccompProfile", ignored, confinement},
+		{"seccompProfile", supported, "applies to each container that does not set its own"},
 		{"appArmorProfile", ignored, confinement},
 		{"seLinuxOptions", ignored, confinement},
 		{"seLinuxChangePolicy", ignored, confinement},
@@ -287,7 +287,7 @@ var kubeContainerTypes = []kubeType{
 			"If the field is omitted, programs cannot gain privileges through setuid (in Kubernetes, they can)"},
 		{"readOnlyRootFilesystem", supported, "readOnlyPaths: [/]"},
 		{"capabilities", supported, ""},
-		{"seccompProfile", ignored, confinement},
+		{"seccompProfile", supported, ""},
 		{"appArmorProfile", ignored, confinement},
 		{"seLinuxOptions", ignored, confinement},
 		{"procMount", ignored, confinement},
@@ -295,6 +295,10 @@ var kubeContainerTypes = []kubeType{
 			"If the container runs sysctl, configure the setting on the hosts (/etc/sysctl.d) and remove that step. " +
 			"Otherwise, list the capabilities that it needs in capabilities.add"},
 		{"windowsOptions", refused, noWindows},
+	}},
+	{"SeccompProfile", "", "...securityContext.seccompProfile", []kubeField{
+		{"type", supported, "RuntimeDefault becomes seccomp: Default, unless the set already runs without the filter. Localhost is ignored with a warning"},
+		{"localhostProfile", ignored, confinement},
 	}},
 	{"Capabilities", "", "...securityContext.capabilities", []kubeField{
 		{"add", supported, "capabilities, and also rootCapabilities if the Program chooses the user. ALL is rejected"},

@@ -175,3 +175,21 @@ func (s Source) IsHCL() bool {
 	}
 	return false
 }
+
+// unitSection matches a section header of a systemd unit. No definition begins this way.
+var unitSection = regexp.MustCompile(`^\[(Unit|Service|Install|Socket|Timer|Mount|Path|X-[\w-]+)\]`)
+
+// IsUnit reports whether the file is a systemd unit, which package unit converts.
+func (s Source) IsUnit() bool {
+	isLineBreak := func(r rune) bool { return r == '\n' || r == '\r' }
+	for line := range bytes.FieldsFuncSeq(s.Data, isLineBreak) {
+		line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
+		switch {
+		case unitSection.Match(line):
+			return true
+		case len(line) > 0 && line[0] != '#' && line[0] != ';':
+			return filepath.Ext(s.Name) == ".service" && !s.IsHCL() && bytes.Contains(s.Data, []byte("\n[Service]"))
+		}
+	}
+	return false
+}

@@ -221,6 +221,11 @@ const maxNodes = 200000
 // read parses the file. HCL definitions are decoded immediately, and YAML documents are collected for later.
 func (p *parser) read() {
 	f := Source{Name: p.file, Data: p.src}
+	if f.IsUnit() {
+		convert := "supctl convert -f " + spec.ShellWord(strings.Replace(p.file, "<stdin>", StdinName, 1)) + " -o hcl"
+		p.diags = append(p.diags, Diagnostic{File: p.file, Message: "the file is a systemd unit. To turn it into a definition, run: " + convert})
+		return
+	}
 	if !validText(f.Data) {
 		p.diags = append(p.diags, Diagnostic{File: p.file, Message: "the file is not valid UTF-8 text" + encodingCause(f.Data)})
 		return

@@ -1,0 +1,78 @@
+package unit
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"supd/supervisor/spec"
+)
+
+func (c *conversion) inNamespace(command string) string {
+	return spec.WithNamespace(command, cmp.Or(c.Namespace, spec.DefaultNS))
+}
+
+// planImport writes the commands that move existing data into the set's volumes, and those that move it back.
+func (c *conversion) planImport() {
+	for _, v := range c.Set.Spec.Volumes {
+		// A directory that this user cannot list may have data. A dynamic user's link must go even if it leads to none.
+		names, err := c.Host.list(v.MountPath)
+		if err != nil || len(names) > 0 || c.linkAt(v.MountPath) != "" {
+			c.importVolume(v)
+		}
+	}
+	if len(c.Import) == 0 {
+		return
+	}
+
+	units := spec.ShellWord(string(c.unit) + ".service")
+	socket := string(c.unit) + ".socket"
+	if slices.ContainsFunc(unitDirectories, func(dir string) bool { return c.Host.stat(dir+"/"+socket) != nil }) {
+		units += " " + spec.ShellWord(socket) // it holds the port, and would start the service again
+	}
+	c.Import = slices.Insert(c.Import, 0, "systemctl disable --now "+units)
+	c.Undo = slices.Insert(c.Undo, 0, c.inNamespace("supctl delete sts "+c.Set.Metadata.Name+" --wait"))
+	c.Undo = append(c.Undo, "systemctl enable --now "+units)
+}
+
+// linkAt returns the target of a symbolic link, or "" for any other path.
+func (c *conversion) linkAt(name string) string {
+	target, err := os.Readlink(c.Host.Root + name)
+	if err != nil {
+		return ""
+	}
+	return target
+}
+
+func (c *conversion) importVolume(v spec.VolumeSpec) {
+	member := c.Set.Metadata.Name + "-0"
+	volume := v.Name + "-" + member
+	dir := spec.ShellWord(c.Host.resolve(v.MountPath))
+	owner, mode := c.Host.ownership(v.MountPath)
+
+	move := c.inNamespace(fmt.Sprintf("supd import %s --member %s --volume %s", dir, member, v.Name))
+	locate := c.inNamespace("supctl get volume " + volume + " -o 'jsonpath={.status.path}'")
+	if c.user.isAllocated { // systemd gives the directory back to its own user
+		c.Import = append(c.Import, fmt.Sprintf("chown -R %s:%[1]s %s", c.user.uid, dir))
+	}
+	c.Import = append(c.Import, c.inNamespace("supctl volume adopt")+` "$(`+move+` | sed -n 's/^Found as //p')"`)
+
+	// The volume is released only if its data has left.
+	c.Undo = append(c.Undo, fmt.Sprintf(`mv -T "$(%s)" %s && %s`, locate, dir, c.inNamespace("supctl volume release "+volume)))
+
+	// The import closes the directory to other users, but a program that does not own it may be one of them.
+	if owner != "" && mode[len(mode)-1] != '0' {
+		c.Undo = append(c.Undo, "chmod "+mode+" "+dir)
+		if isOwner := !c.user.isRoot && strings.HasPrefix(owner, c.user.name+":"); !isOwner && !c.user.isAllocated {
+			c.Import = append(c.Import, fmt.Sprintf(`chmod %s "$(%s)"`, mode, locate))
+		}
+	}
+
+	if target := c.linkAt(v.MountPath); target != "" {
+		link := spec.ShellWord(v.MountPath)
+		c.Import = append(c.Import, "rm "+link)
+		c.Undo = append(c.Undo, "rm -df "+link, "ln -sT "+spec.ShellWord(target)+" "+link)
+	}
+}

@@ -1,0 +1,70 @@
+package unit
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// row says what happens to some directives. The manual's table is generated from these rows.
+type row struct{ keys, note string }
+
+// aliases maps older and combined directives to those that they set.
+var aliases = map[string][]string{
+	"TimeoutSec":           {"TimeoutStartSec", "TimeoutStopSec"},
+	"MemoryLimit":          {"MemoryMax"},
+	"ReadOnlyDirectories":  {"ReadOnlyPaths"},
+	"ReadWriteDirectories": {"ReadWritePaths"},
+}
+
+// refused are the directives without which the service cannot work.
+var refused = []row{
+	{"RootDirectory RootImage", "a member cannot run in this root directory. Install the program on the host and remove the directive, or use an image"},
+	{"Sockets", "supd passes no sockets. Make the program listen by itself, and remove the directive"},
+	{"StandardInput StandardInputText StandardInputData", "a member has no standard input. Make the program open its socket or file, and remove the directive"},
+}
+
+// advice explains some of the directives that are not translated.
+var advice = []row{
+	{"Restart SuccessExitStatus RemainAfterExit", "supd restarts the process after every exit, except for the statuses in restart.neverOn"},
+	{"KillMode SendSIGKILL", "supd signals the main process, and kills all processes when it has exited or stop.timeout has passed"},
+	{"StandardOutput StandardError", "The output goes to supctl logs"},
+	{"ExecStopPost", "No hook runs after a stop, so clean up in an init step"},
+	{"ExecCondition", "Select the nodes with placement.nodeSelector"},
+	{"LoadCredential LoadCredentialEncrypted SetCredential SetCredentialEncrypted", "Add a file with fromSecret"},
+	{"IPAddressAllow IPAddressDeny PrivateNetwork", "Restrict the clients with network.allow"},
+	{"ProtectProc PrivateIPC PrivatePIDs", "For a similar effect, set isolation to Private"},
+}
+
+// irrelevant are the directives that do not affect the process.
+var irrelevant = strings.Fields(`Description Documentation After Before DefaultDependencies WantedBy RequiredBy Alias Also DefaultInstance
+	SyslogIdentifier SyslogFacility SyslogLevel GuessMainPID CPUAccounting MemoryAccounting TasksAccounting IOAccounting`)
+
+// builtIn are the assignments that describe what supd does anyway.
+var builtIn = strings.Fields(`Restart=always KillMode=mixed NotifyAccess=all NotifyAccess=main StandardInput=null
+	StandardOutput=journal StandardOutput=syslog StandardError=journal StandardError=syslog StandardError=inherit`)
+
+var (
+	onlyTargets  = regexp.MustCompile(`^(\S+\.target\s*)*$`)
+	offByDefault = regexp.MustCompile(`^(Private|Protect|Restrict|Lock|MemoryDeny|RemainAfter|RemoveIPC)`)
+)
+
+func isIrrelevant(d directive) bool {
+	isDependency := d.key == "Wants" || d.key == "Requires" || d.key == "Conflicts"
+	return slices.Contains(irrelevant, d.key) || (isDependency && onlyTargets.MatchString(d.value))
+}
+
+func changesNothing(d directive) bool {
+	on, err := parseBool(d.value)
+	isTurnedOff := err == nil && !on && offByDefault.MatchString(d.key)
+	return isTurnedOff || slices.Contains(builtIn, d.key+"="+d.value)
+}
+
+func untranslatedMessage(key string) string {
+	for _, row := range advice {
+		if slices.Contains(strings.Fields(row.keys), key) {
+			return "not translated. " + row.note
+		}
+	}
+	return "not translated"
+}
