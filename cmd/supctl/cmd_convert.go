@@ -46,7 +46,7 @@ Exit status: 0 success, 2 invalid definition or unsupported unit.`,
 			return a.convertUnit(sources, service)
 		}
 		if len(service.Volumes) > 0 || service.Name != "" {
-			return usagef("--volume and --name apply only to a systemd unit, but the input does not begin with a section such as [Unit] or [Service]")
+			return usagef("--volume and --name apply only to a systemd unit, but the input is empty or does not begin with [Unit] or [Service]. Check that the unit exists and is not masked")
 		}
 
 		defs, diags := a.parse(sources, o)

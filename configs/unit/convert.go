@@ -68,12 +68,16 @@ type conversion struct {
 	expanded  int // the bytes that variables and specifiers have produced
 }
 
-// Convert translates a unit, together with its drop-ins on the host and those that the caller passes.
-func Convert(unit File, dropIns []File, o Options) Result {
-	c := &conversion{
-		Options: o, whole: directive{file: unit.Path},
+func newConversion(path string, o Options) *conversion {
+	return &conversion{
+		Options: o, whole: directive{file: path},
 		directives: map[string][]directive{}, taken: map[string]bool{}, reported: map[Finding]bool{}, variables: map[string]variable{},
 	}
+}
+
+// Convert translates a unit, together with its drop-ins on the host and those that the caller passes.
+func Convert(unit File, dropIns []File, o Options) Result {
+	c := newConversion(unit.Path, o)
 	for _, stage := range []func(){func() { c.load(unit, dropIns) }, c.checkType, c.translate, c.validate} {
 		stage()
 

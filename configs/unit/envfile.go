@@ -83,19 +83,3 @@ func cutValue(text string) (_, rest string) {
 	}
 	return string(value[:max(protected, len(bytes.TrimRight(value, " \t")))]), text
 }
-
-// isLiteral reports whether each line of the text is a comment or spells out one of the values, as kubectl expects.
-func (f EnvironmentFile) isLiteral(text string) bool {
-	count := 0
-	for line := range strings.SplitSeq(text, "\n") {
-		if line == "" || line[0] == '#' {
-			continue
-		}
-		name, written, _ := strings.Cut(line, "=")
-		if value, isSet := f.Values[name]; !isSet || value != written {
-			return false
-		}
-		count++
-	}
-	return count == len(f.Values)
-}

@@ -119,10 +119,7 @@ func (c *conversion) environmentFile(d directive, name, text string) {
 	secret := ""
 	if len(file.Values) > 0 && !c.Host.isPublic(name) {
 		secret = numbered(c.Set.Metadata.Name, len(c.Secrets))
-		create := "supctl secret create " + secret + " --from-env-file " + spec.ShellWord(name)
-		if !file.isLiteral(text) {
-			create += " --env-file-format systemd"
-		}
+		create := "supctl secret create " + secret + " --from-env-file " + spec.ShellWord(name) + " --env-file-format systemd"
 		c.Secrets = append(c.Secrets, c.inNamespace(create))
 	}
 

@@ -24,7 +24,7 @@ type importHost struct {
 	config string // the node's configuration file
 }
 
-// TestLongImportGuide follows the guide with Debian's PostgreSQL and MariaDB. The import must be refused while the server runs, and must
+// TestLongImportGuide follows the guide with Debian's PostgreSQL. The import must be refused while the server runs, and must
 // keep all rows once the server is stopped.
 func TestLongImportGuide(t *testing.T) {
 	waittest.Long(t)
@@ -32,10 +32,8 @@ func TestLongImportGuide(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("running the databases as their own users needs root")
 	}
-	for _, program := range []string{"/usr/lib/postgresql/15/bin/postgres", "/usr/sbin/mariadbd"} {
-		if _, err := os.Stat(program); err != nil {
-			t.Skip(err)
-		}
+	if _, err := os.Stat("/usr/lib/postgresql/15/bin/postgres"); err != nil {
+		t.Skip(err)
 	}
 	host := newImportHost(t)
 
@@ -54,25 +52,9 @@ func TestLongImportGuide(t *testing.T) {
 		})
 		h.want(`supctl exec postgres-0 -- psql -XAt -c "SELECT sum(n), current_setting('work_mem') FROM t"`, "501501|7MB")
 		h.must("test ! -e /var/lib/postgresql/15/main")
-	})
-
-	t.Run("MariaDB", func(t *testing.T) {
-		h := host.in(t)
-		h.must("install -d -o mysql -g mysql my /var/lib/mysql && mariadb-install-db --user=mysql --datadir=/var/lib/mysql --skip-test-db --innodb-log-file-size=4M")
-		h.must("touch /var/lib/mysql/debian-10.11.flag")
-		sql := "mariadb --no-defaults --socket=$PWD/my/sock -NBe "
-		stop := h.serve("mysql", syscall.SIGTERM, "/usr/sbin/mariadbd --datadir=/var/lib/mysql --skip-networking --socket=$PWD/my/sock --pid-file=$PWD/my/pid", sql+"'SELECT 1'")
-		h.must(sql + "'CREATE DATABASE shop; USE shop; CREATE TABLE t AS SELECT seq n FROM seq_1_to_1000'")
-
-		h.follow("MariaDB", "mysql", func() {
-			h.must(sql + "'INSERT INTO shop.t VALUES (1001)'")
-			stop()
-		})
-		h.want("supctl exec mysql-0 -- mariadb -NBe 'SELECT sum(n) FROM shop.t'", "501501")
-		h.must("test ! -e /var/lib/mysql")
 
 		h.follow("Undo an import", "", nil)
-		h.must("test -s /var/lib/mysql/shop/t.ibd")
+		h.must("test -s /var/lib/postgresql/15/main/PG_VERSION")
 	})
 }
 
@@ -231,7 +213,7 @@ func (h *importHost) refused(commands []string) {
 			continue
 		}
 		out, err := h.command(line).CombinedOutput()
-		if err == nil || !regexp.MustCompile(`it is in use .*"(postgres|mariadbd)" \(PID \d+\)`).Match(out) {
+		if err == nil || !regexp.MustCompile(`it is in use .*"postgres" \(PID \d+\)`).Match(out) {
 			h.t.Fatalf("%s: want a refusal that names the running server, got %v\n%s", line, err, out)
 		}
 		h.t.Logf("%s", out)

@@ -1,0 +1,136 @@
+package unit
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/rogpeppe/go-internal/txtar"
+
+	"supd/configs/definition"
+)
+
+var update = flag.Bool("update", false, "rewrite the golden files and the manual's table")
+
+// hostWith returns a host with these files. Only their owner can read those that end in .private.
+func hostWith(t *testing.T, files []txtar.File) Host {
+	t.Helper()
+	root := t.TempDir()
+	for _, file := range files {
+		path, mode := root+file.Name, os.FileMode(0o644)
+		if filepath.Ext(path) == ".private" {
+			mode = 0o600
+		}
+		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, file.Data, mode), os.Chmod(path, mode))
+		for dir := filepath.Dir(path); dir != root; dir = filepath.Dir(dir) {
+			err = errors.Join(err, os.Chmod(dir, 0o755)) // regardless of the umask
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return Host{Root: root}
+}
+
+func describe(t *testing.T, result Result) (text string) {
+	t.Helper()
+	for _, f := range result.Findings {
+		text += fmt.Sprintf("%s:%d: %s\n", filepath.Base(f.File), f.Line, f.Message)
+	}
+	if result.Set == nil {
+		return text
+	}
+
+	hcl, err := definition.EncodeHCL(result.Set)
+	if _, diags := definition.Decode([]definition.Source{{Name: "set.hcl", Data: hcl}}); err != nil || definition.HasErrors(diags) {
+		t.Fatalf("the definition is invalid: %v %v\n%s", err, diags, hcl)
+	}
+	return text + string(hcl) + strings.Join(slices.Concat(result.Secrets, result.Import, result.Undo, []string{""}), "\n")
+}
+
+// Each archive has the values of --volume as its comment, and then the unit, the host's other files, and the result.
+func TestGoldenUnits(t *testing.T) {
+	paths, err := filepath.Glob("testdata/*.txtar")
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("found no cases: %v", err)
+	}
+	for _, path := range paths {
+		t.Run(filepath.Base(path), func(t *testing.T) {
+			archive, err := txtar.ParseFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			last := len(archive.Files) - 1
+			unit := File{Path: archive.Files[0].Name, Text: string(archive.Files[0].Data)}
+			options := Options{Volumes: strings.Fields(string(archive.Comment)), Host: hostWith(t, archive.Files[:last])}
+			result := Convert(unit, nil, options)
+
+			got := describe(t, result)
+			if *update {
+				archive.Files[last].Data = []byte(got)
+				if err := os.WriteFile(path, txtar.Format(archive), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if diff := cmp.Diff(string(archive.Files[last].Data), got); diff != "" {
+				t.Errorf("-want +got:\n%s", diff)
+			}
+			if strings.Contains(got, "hunter2") {
+				t.Errorf("the result shows a secret:\n%s", got)
+			}
+
+			unit.Text = byteOrderMark + strings.ReplaceAll(unit.Text, "\n", "\r\n")
+			if saved := Convert(unit, nil, options); !reflect.DeepEqual(saved, result) {
+				t.Errorf("CRLF and a byte-order mark change the result to:\n%s", describe(t, saved))
+			}
+		})
+	}
+}
+
+func TestRefusalsSayWhatToChange(t *testing.T) {
+	const start = "[Service]\nExecStart=/bin/app\n"
+	options := Options{Volumes: []string{NoVolume}, Host: Host{Root: t.TempDir()}}
+	for _, c := range []struct{ path, text, want string }{
+		{"/a.service", start + "Type=forking", ":3: Type=forking: a member's program must stay in the foreground"},
+		{"/a.service", start + "Type=oneshot", ":3: Type=oneshot: a member's program must keep running"},
+		{"/a.service", start + "ExecStart=/b", ":3: ExecStart=/b: a service can have only one command"},
+		{"/a.service", start + "ExecStart=", "has no ExecStart"},
+		{"/a.service", start + "StandardInput=socket", "no standard input"},
+		{"/a.service", start + "ExecStop=/b 'c", "a quote is not closed"},
+		{"/a.service", start + "ExecStop=/b %z", "cannot expand %z"},
+		{"/a.service", start + `ExecStop=/b \xff`, "bytes that a definition cannot hold"},
+		{"/a.service", start + "EnvironmentFile=/missing", "cannot read the variables"},
+		{"/a.service", start + "User=%i", "the user's name is empty"},
+		{"/a.service", start + "DynamicUser=yes # always", "expected yes or no"},
+		{"/a.service", "[Service]\nUser=app\nExecStart=+/a\nExecStop=/b", "would run as root too"},
+		{"/a.service", start + strings.Repeat("#", maxBytes), "larger than 1 MiB"},
+		{"/a.service", start + strings.Repeat("x\n", 1000), "too many problems"},
+		{"/a.service", start + "Environment=A=" + strings.Repeat("x", 4000) + "\nExecStop=/b " + strings.Repeat("${A}", 400), "expand to more than"},
+		{"/a@.service", start, "--name a@INSTANCE"},
+		{"/usr/lib/systemd/user/a.service", start, "would run as root"},
+		{"<stdin>", start, "specify --name"},
+	} {
+		result := Convert(File{Path: c.path, Text: c.text}, nil, options)
+		if got := describe(t, result); result.Set != nil || !strings.Contains(got, c.want) {
+			t.Errorf("%s with %.80q: got %.300q, want a refusal with %q", c.path, c.text, got, c.want)
+		}
+	}
+}
+
+// FuzzConvert checks that a unit is either refused with a reason, or becomes a definition that apply accepts.
+func FuzzConvert(f *testing.F) {
+	f.Add("ExecStart=-@/a b \"${A} $${c}\" $A %n\nEnvironment=A=%%{x}\nUser=a\nLimitCPU=1:2h\nBindPaths=/:/b\nStateDirectory=a a/b\nExecStop=kill $MAINPID ; b")
+	options := Options{Volumes: []string{NoVolume}, Host: Host{Root: f.TempDir()}}
+	f.Fuzz(func(t *testing.T, text string) {
+		if describe(t, Convert(File{Path: "/a.service", Text: "[Service]\n" + text}, nil, options)) == "" {
+			t.Error("got neither a set nor a finding")
+		}
+	})
+}
