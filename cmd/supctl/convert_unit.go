@@ -38,8 +38,8 @@ func (a *app) convertUnit(sources []definition.Source, o unit.Options) error {
 	}
 
 	a.noteCommands("The definition refers to secret values. Before you apply it, run:", result.Secrets)
-	a.noteCommands("The service has data. Before you apply the definition, stop the service and import the data as root:", result.Import)
-	a.noteCommands("To return the data to systemd, run:", result.Undo)
+	a.noteCommands("Before you apply the definition, stop the service and import any data that it has, as root:", result.Import)
+	a.noteCommands("To return the service to systemd, run:", result.Undo)
 	return nil
 }
 

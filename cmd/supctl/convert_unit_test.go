@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"supd/raftstore/state"
 )
 
 func TestOnlyConvertReadsUnits(t *testing.T) {
@@ -52,4 +54,9 @@ func TestSeccompProfileAppliesOnlyToNewSets(t *testing.T) {
 	s.do("apply -f -", filtered, exitOK, "created")
 	s.do("apply -f -", filtered, exitOK, "unchanged")
 	s.do("get sts new -o yaml", "", exitOK, "seccomp: Default")
+
+	s.n.Do(&state.RegisterNode{Node: state.Node{
+		Name: "old", ID: "old.00000009", Run: "r", Machine: "m", HostIP: "127.0.0.1", Level: state.LevelWithout(state.ProgressChecks),
+	}})
+	s.do("apply -f -", strings.Replace(filtered, "new", "mixed", 1), exitOK, "a node is too old for the filter")
 }

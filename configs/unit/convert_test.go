@@ -124,6 +124,22 @@ func TestRefusalsSayWhatToChange(t *testing.T) {
 	}
 }
 
+// Redis, for example, may write its first file when it stops.
+func TestEmptyDirectoryIsImportedOnlyFromARunningService(t *testing.T) {
+	root := t.TempDir()
+	err := errors.Join(os.Mkdir(root+"/data", 0o700), os.MkdirAll(root+"/run/systemd/units", 0o755),
+		os.Symlink("id", root+"/run/systemd/units/invocation:running.service"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]bool{"/running.service": true, "/stopped.service": false} {
+		result := Convert(File{Path: path, Text: "[Service]\nExecStart=/a"}, nil, Options{Volumes: []string{"/data"}, Host: Host{Root: root}})
+		if got := describe(t, result); strings.Contains(got, "supd import /data") != want {
+			t.Errorf("%s: want an import: %v, got:\n%s", path, want, got)
+		}
+	}
+}
+
 // FuzzConvert checks that a unit is either refused with a reason, or becomes a definition that apply accepts.
 func FuzzConvert(f *testing.F) {
 	f.Add("ExecStart=-@/a b \"${A} $${c}\" $A %n\nEnvironment=A=%%{x}\nUser=a\nLimitCPU=1:2h\nBindPaths=/:/b\nStateDirectory=a a/b\nExecStop=kill $MAINPID ; b")

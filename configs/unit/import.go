@@ -16,14 +16,16 @@ func (c *conversion) inNamespace(command string) string {
 
 // planImport writes the commands that move existing data into the set's volumes, and those that move it back.
 func (c *conversion) planImport() {
+	isRunning := c.linkAt("/run/systemd/units/invocation:"+string(c.unit)+".service") != ""
 	for _, v := range c.Set.Spec.Volumes {
 		// A directory that this user cannot list may have data. A dynamic user's link must go even if it leads to none.
 		names, err := c.Host.list(v.MountPath)
-		if err != nil || len(names) > 0 || c.linkAt(v.MountPath) != "" {
+		maySaveAtStop := isRunning && c.Host.stat(v.MountPath) != nil
+		if err != nil || len(names) > 0 || maySaveAtStop || c.linkAt(v.MountPath) != "" {
 			c.importVolume(v)
 		}
 	}
-	if len(c.Import) == 0 {
+	if len(c.Import) == 0 && !isRunning {
 		return
 	}
 

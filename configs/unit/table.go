@@ -20,7 +20,7 @@ var aliases = map[string][]string{
 // refused are the directives without which the service cannot work.
 var refused = []row{
 	{"RootDirectory RootImage", "a member cannot run in this root directory. Install the program on the host and remove the directive, or use an image"},
-	{"Sockets", "supd passes no sockets. Make the program listen by itself, and remove the directive"},
+	{"Sockets", "supd passes no sockets. Make the program open its own, and remove the directive"},
 	{"StandardInput StandardInputText StandardInputData", "a member has no standard input. Make the program open its socket or file, and remove the directive"},
 }
 
