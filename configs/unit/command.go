@@ -94,8 +94,8 @@ func (c *conversion) command(d directive, words []token) command {
 	return cmd
 }
 
-// reference matches $$, ${NAME}, and the start of a shell's ${NAME:-default}, which systemd leaves alone.
-var reference = regexp.MustCompile(`\$\$|\$\{[^}:]*[}:]`)
+// reference matches $$, ${NAME}, and what systemd leaves alone: an unclosed ${, and the start of ${NAME:-default}.
+var reference = regexp.MustCompile(`\$\$|\$\{[^}:]*[}:]?`)
 
 // expand replaces the variables in one word. A word of the form $NAME becomes any number of words.
 func (c *conversion) expand(d directive, word string) []string {

@@ -11,8 +11,8 @@ import (
 
 // account is the user of a service. The fields from /etc/passwd are empty if the user is not listed there.
 type account struct {
-	name, uid, home, shell string
-	isRoot                 bool
+	name, uid, gid, home, shell string
+	isRoot                      bool
 	// isAllocated means that the conversion has chosen the ID, in place of a dynamic user.
 	isAllocated bool
 }
@@ -20,7 +20,7 @@ type account struct {
 func (h Host) account(user string) account {
 	a := account{name: user}
 	if fields := h.entry("/etc/passwd", user); len(fields) == 7 {
-		a = account{name: fields[0], uid: fields[2], home: fields[5], shell: fields[6]}
+		a = account{name: fields[0], uid: fields[2], gid: fields[3], home: fields[5], shell: fields[6]}
 	}
 	a.isRoot = a.uid == "0" || spec.Exec{User: user}.AsRoot()
 	return a

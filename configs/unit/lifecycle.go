@@ -93,6 +93,10 @@ func (c *conversion) initSteps(p spec.Process) {
 		step := spec.InitStep{Name: numbered("pre", i), Timeout: c.startTimeout(), Limits: p.Limits}
 		step.Exec, step.Privileges = c.settingsFor(cmd, p)
 		step.Command = c.argv(cmd)
+		if cmd.isUnconfined && p.Limits != nil { // systemd skips the per-process limits too
+			step.Limits = new(*p.Limits)
+			step.Limits.Nofile, step.Limits.Rlimits = 0, nil
+		}
 		if cmd.keepsRoot && !c.user.isRoot { // the step would create the service's directories for root
 			step.Mounts = slices.DeleteFunc(slices.Clone(step.Mounts), func(m spec.Mount) bool { return m.HostPathType == spec.HostDirectoryOrCreate })
 		}
@@ -130,7 +134,10 @@ func hasCommandHook(p *spec.Process) bool {
 // settingsFor returns the settings of the process, without those that the prefixes of a command lift.
 func (c *conversion) settingsFor(cmd command, p spec.Process) (spec.Exec, spec.Privileges) {
 	if cmd.keepsRoot {
-		p.User, p.Group, p.SupplementaryGroups = "", "", nil
+		if group := cmp.Or(p.Group, c.user.gid); group != "" && !c.user.isRoot { // root keeps access to the service's files
+			p.SupplementaryGroups = append([]string{cmp.Or(c.Host.entry("/etc/group", group)[0], group)}, p.SupplementaryGroups...)
+		}
+		p.User, p.Group = "", ""
 		p.Capabilities = c.rootCapabilities()
 	}
 	if cmd.isUnconfined {

@@ -42,3 +42,13 @@ func TestRootFiltersAUserWhoMayGainPrivileges(t *testing.T) {
 		t.Errorf("the run printed %q, want it filtered", got)
 	}
 }
+
+func TestProcessDoesNotStartWithoutItsFilter(t *testing.T) {
+	t.Parallel()
+	r := contained(t)
+	start := r.shell("default/web-0", "exec sleep 1000")
+	start.Seccomp, start.NoNewPrivs = true, false
+	if err := r.Start(t.Context(), start); err == nil || !strings.Contains(err.Error(), "cannot install the system call filter") {
+		t.Errorf("got %v, want an error about the filter", err)
+	}
+}

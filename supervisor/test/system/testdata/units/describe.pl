@@ -8,6 +8,7 @@ sub lines { open my $file, '<', shift or die $!; return <$file> }
 # Variables that identify the supervisor or one run, and those that a shell adds. supd also names the user if it is root.
 my $ignored = qr/^(SUP_.*|HOSTNAME|INVOCATION_ID|JOURNAL_STREAM|SYSTEMD_EXEC_PID|MEMORY_PRESSURE_.*|MAINPID|PWD|SHLVL|_)$/;
 delete @ENV{qw(USER LOGNAME HOME SHELL)} if $< == 0;
+delete $ENV{HOME} if $< == 65534;    # systemd gives the user nobody no home, while supd always sets HOME
 
 my %groups = map { $_ => 1 } split ' ', $);
 my @facts = (
