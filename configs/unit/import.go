@@ -31,8 +31,8 @@ func (c *conversion) planImport() {
 
 	units := spec.ShellWord(string(c.unit) + ".service")
 	socket := string(c.unit) + ".socket"
-	if slices.ContainsFunc(unitDirectories, func(dir string) bool { return c.Host.stat(dir+"/"+socket) != nil }) {
-		units += " " + spec.ShellWord(socket) // it holds the port, and would start the service again
+	if slices.ContainsFunc(unitDirectories, func(dir string) bool { return c.linkAt(dir+"/sockets.target.wants/"+socket) != "" }) {
+		units += " " + spec.ShellWord(socket) // an enabled socket holds the port, and would start the service again
 	}
 	c.Import = slices.Insert(c.Import, 0, "systemctl disable --now "+units)
 	c.Undo = slices.Insert(c.Undo, 0, c.inNamespace("supctl delete sts "+c.Set.Metadata.Name+" --wait"))
