@@ -20,6 +20,11 @@ statefulset "maria" {
       { name = "MARIADB_USER", value = "app" },
       { name = "MARIADB_PASSWORD", from_secret = "maria/password" },
     ]
+
+    seccomp         = "Default"
+    read_only_paths = ["/"]
+    private_tmp     = true
+    capabilities    = ["NONE"]
   }
 }
 

@@ -20,6 +20,11 @@ statefulset "pg" {
   process "postgres" {
     image = "postgres"
     env   = [{ name = "POSTGRES_PASSWORD", from_secret = "pg/password" }]
+
+    seccomp         = "Default"
+    read_only_paths = ["/"]
+    private_tmp     = true
+    capabilities    = ["NONE"]
   }
 }
 

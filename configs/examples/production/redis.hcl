@@ -17,6 +17,11 @@ statefulset "cache" {
   process "redis" {
     image = "redis"
     env   = [{ name = "PROGRAM_PASSWORD", from_secret = "cache/password" }]
+
+    seccomp         = "Default"
+    read_only_paths = ["/"]
+    private_tmp     = true
+    capabilities    = ["NONE"]
   }
 }
 
