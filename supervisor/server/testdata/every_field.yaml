@@ -84,6 +84,7 @@ spec:
       noNewPrivileges: false
       readOnlyPaths: [/usr]
       privateTmp: true
+      seccomp: Default
       nonRoot: true
 ---
 apiVersion: supd/v1
