@@ -16,7 +16,8 @@ export TMPDIR="$tables" SUPD_BENCH_TABLES="$tables" SUPD_BENCH_MEMBERS="${SUPD_B
 
 version() { dpkg-query -W -f '${source:Upstream-Version}' "$1" 2>/dev/null || printf '(unknown version)'; }
 
-host="Host: $(nproc) cores of $(sed -n '/^model name/ { s/.*: //p; q; }' /proc/cpuinfo), Linux $(uname -r | cut -d. -f1,2), $(findmnt -no FSTYPE -T "$tables" | tail -n 1), $(go env GOVERSION)."
+release=$(sed -n 's/^const release = "\(.*\)"$/\1/p' supervisor/sys/build/build.go)
+host="Version: $release. Host: $(nproc) cores of $(sed -n '/^model name/ { s/.*: //p; q; }' /proc/cpuinfo), Linux $(uname -r | cut -d. -f1,2), $(findmnt -no FSTYPE -T "$tables" | tail -n 1), $(go env GOVERSION)."
 cat >"$tables/move" <<EOF
 $host
 
@@ -60,6 +61,8 @@ $host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
 |---|---|---|
 EOF
 cat >"$tables/soak" <<EOF
+$host
+
 | Sum over the three nodes | First quarter | Second | Third | Fourth |
 |---|---|---|---|---|
 EOF
@@ -71,6 +74,8 @@ Compared with: etcd $(version etcd-server), runit $(version runit), s6 $(version
 |---|---|---|
 EOF
 cat >"$tables/growth" <<EOF
+$host
+
 | Operation | Seconds with $(echo "$SUPD_BENCH_MEMBERS" | sed 's/,/, /g') members | Growth | Memory in MiB (daemon, keeper) |
 |---|---|---|---|
 EOF

@@ -52,6 +52,7 @@ var essential = stage{jobs: 2, patterns: []string{
 	"TestLongArchives/archive/postgres_failover",
 	"TestLongArchives/archive/postgres_damage",
 	"TestLongArchives/archive/restore_command",
+	"TestLongArchives/archive/restore_unfinished",
 	"TestLongReleasedArchives",
 	"TestLongScripts",
 	"TestLongImages/images/^data$",
