@@ -72,7 +72,7 @@ keep_passing() {
 
 reloads() { configure 1 && run 1 ready; }
 
-stop_replica() { stop 1 2>/dev/null || true; } # the last attempt may have exited
+stop_replica() { [ -z "${pids[1]-}" ] || stop 1; }
 
 # restarts prints the replica's errors if it does not become available.
 restarts() {
@@ -86,6 +86,7 @@ restarts() {
   until { listens 1 && run 1 follow && reports 1 streaming=true && run 1 ready; } &>last; do
     if ((SECONDS > deadline)) || exited "${pids[1]}" >/dev/null; then
       grep -E 'ERROR|FATAL| # ' 1/log | tail -n 5
+      crash 1 # it may not respond to a shutdown
       return 1
     fi
     sleep 0.5
