@@ -57,7 +57,8 @@ func (t *tx) noteLimitStep(s *Set, ordinal int, why StopReason) {
 // FailedRestart returns a clause that says why the restart of a database must not continue, or "". It follows from the
 // members' present state, so a corrected definition or another request ends it.
 func (v *View) FailedRestart(s *Set) (cause string, since time.Time) {
-	if !s.Spec.HasConfiguration() && s.Spec.Failover == nil {
+	mayBeDatabase := len(s.Spec.Processes) > 0 && s.Spec.Processes[0].Image != ""
+	if !mayBeDatabase && !s.Spec.HasConfiguration() && s.Spec.Failover == nil {
 		return "", since
 	}
 
@@ -72,6 +73,16 @@ func (v *View) FailedRestart(s *Set) (cause string, since time.Time) {
 		if step := spec.ConfigureStatus(m.Seen.Hooks); wasRestarted && step.KeepsFailing() && v.AwaitsConfiguration(s, m) {
 			return fmt.Sprintf("%s has started without the set's configuration (%s)", m.Name(), step.Message), m.ReadySince
 		}
+
+		// Without any configuration, no configure step runs that could fail.
+		if wasRestarted && !s.Spec.HasConfiguration() && m.Seen.Epoch == m.Epoch && m.Seen.Program.FellBack() {
+			return m.Name() + " could start only with the settings that the definition no longer has", m.Seen.StartedAt
+		}
 	}
 	return "", since
+}
+
+// FellBack reports whether the server has started with earlier settings or access rules.
+func (r ProgramReport) FellBack() bool {
+	return strings.HasPrefix(r.Warning, "the server has started without ")
 }

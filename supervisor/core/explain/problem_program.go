@@ -104,7 +104,7 @@ func (t *setTracer) addProgramWarnings(m *state.Member) {
 				"in each of those databases on the primary"
 			p.offer(t.command("describe member " + m.Name()))
 		})
-	} else if strings.HasPrefix(report.Warning, programs.FallbackWarning) {
+	} else if report.FellBack() {
 		t.addProgramMember(m, reasonFellBack, func(p *problem) {
 			p.Severity = api.SeverityError
 			p.verb = verb{"could not start with the database's configuration", "could not start with the database's configuration"}

@@ -37,9 +37,6 @@ const (
 	NoticesFile = "supd-notices"
 )
 
-// FallbackWarning begins the warning of a member whose server has started with earlier settings or access rules.
-const FallbackWarning = "the server has started without "
-
 // CollationWarning precedes the content of CollationsFile in the warning of a member.
 const CollationWarning = "the C library or ICU has another collation version than these databases have recorded: "
 
