@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"time"
 
 	redigo "github.com/gomodule/redigo/redis"
 
@@ -113,12 +112,12 @@ func (c *configurable) Try(ctx context.Context, values declared.Values, names []
 }
 
 // config runs CONFIG as supd if the set has failover, and otherwise as the default user.
-func (c *configurable) config(ctx context.Context, limit time.Duration, args ...string) (any, error) {
+func (c *configurable) config(ctx context.Context, args ...string) (any, error) {
 	login := c.dialAs("default", c.setup.defaultPassword)
 	if manager.Exists(c.Path("setup")) {
 		login = c.dial
 	}
-	answer, err := c.session.Ask(ctx, login, limit, c.named("CONFIG", args...))
+	answer, err := c.session.Ask(ctx, login, orderLimit, c.named("CONFIG", args...))
 	return answer.value, cmp.Or(err, answer.err)
 }
 
@@ -130,7 +129,7 @@ func (c *configurable) Connect(ctx context.Context) error {
 		return fmt.Errorf("%w: it has neither a plain port nor a Unix socket", declared.ErrNoAccess)
 	}
 
-	_, err := c.config(ctx, orderLimit, "GET", "port")
+	_, err := c.config(ctx, "GET", "port")
 	switch refusal := refusalOf(err).Word; {
 	case err == nil:
 		return nil
@@ -143,7 +142,7 @@ func (c *configurable) Connect(ctx context.Context) error {
 func (c *configurable) Read(ctx context.Context, names []string) (map[string]declared.State, error) {
 	states := map[string]declared.State{}
 	for _, name := range names {
-		shown, err := redigo.StringMap(c.config(ctx, orderLimit, "GET", name))
+		shown, err := redigo.StringMap(c.config(ctx, "GET", name))
 		if err != nil {
 			return nil, fmt.Errorf("cannot read %s: %w", name, err)
 		}
@@ -160,13 +159,13 @@ func (c *configurable) Change(ctx context.Context, values declared.Values) (decl
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		all = append(all, name, values[name])
 	}
-	if _, err := c.config(ctx, orderLimit, all...); refusalOf(err).Word != manager.RefusedOtherwise {
+	if _, err := c.config(ctx, all...); refusalOf(err).Word != manager.RefusedOtherwise {
 		return nil, err
 	}
 
 	refusals := declared.Refusals{}
 	for _, change := range singleChanges(values) {
-		_, err := c.config(ctx, orderLimit, "SET", change.name, change.value)
+		_, err := c.config(ctx, "SET", change.name, change.value)
 		if err != nil && refusalOf(err).Word != manager.RefusedOtherwise {
 			return nil, fmt.Errorf("cannot set %s: %w", change.name, err)
 		}
