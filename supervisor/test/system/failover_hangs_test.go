@@ -93,8 +93,9 @@ func repeatFault(d *database, step func(context.Context) error) (repair func()) 
 }
 
 // signalEach returns a command that signals the processes that another command lists, and prints the PIDs of those that still exist.
+// A member that is not running has the PID 0, which would signal the test's own process group.
 func signalEach(signal, list string) string {
-	return fmt.Sprintf("for pid in $(%s); do if kill -%s $pid; then echo $pid; fi; done", list, signal)
+	return fmt.Sprintf("for pid in $(%s); do if [ $pid -gt 0 ] && kill -%s $pid; then echo $pid; fi; done", list, signal)
 }
 
 // stopProcesses returns a fault that stops the processes that a command lists.
