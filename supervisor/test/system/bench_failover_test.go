@@ -312,16 +312,20 @@ func formatGap(seconds float64) string {
 func (f *failoverBench) gap(w *databaseWriter, s failoverSystem, event failoverEvent) float64 {
 	host := f.await(s)
 	w.awaitMore(f.b)
-	began := time.Now()
+	began, before := time.Now(), w.all()
 	repair := event.cause(f, s, host)
+	struck, enough := time.Now(), len(w.all())+20
 
-	// On a full disk, a few more rows fit into the table's last block.
-	enough := len(w.all()) + 20
+	// A full disk still takes a row now and then, so that outage lasts until another host commits. Each has its own million of numbers.
+	isFromAnotherHost := func(n int) bool { return math.Abs(float64(n-before[len(before)-1])) > 500_000 }
 	gap := math.Inf(1)
-	for end := time.Now().Add(gapLimit); time.Now().Before(end) && pause(f.b.Context(), 100*time.Millisecond); {
-		if len(w.all()) >= enough {
+	for math.IsInf(gap, 1) && time.Since(struck) < gapLimit && pause(f.b.Context(), 100*time.Millisecond) {
+		isFull := event.name == diskFills.name
+		switch acked := w.all(); {
+		case isFull && slices.ContainsFunc(acked[len(before):], isFromAnotherHost):
+			gap = time.Since(struck).Seconds()
+		case !isFull && len(acked) >= enough:
 			gap = w.longestGap(began).Seconds()
-			break
 		}
 	}
 
