@@ -103,6 +103,8 @@ func TestDoubtfulSettingsGetAWarning(t *testing.T) {
 		{"postgres", "shared_buffers=200000", "memory limit"},
 		{"postgres", "shared_buffers=256MB", ""},
 		{"mariadb", "innodb-buffer-pool-size=1G", "memory limit"},
+		{"redis", "maxmemory=100", "Add a unit"},
+		{"redis", "maxmemory=0", ""},
 		{"redis", "maxmemory=2gb", "memory limit"},
 		{"postgres", "max_wal_senders=2", "at least 3"},
 		{"postgres", "max_replication_slots=3", ""},

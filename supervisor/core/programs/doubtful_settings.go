@@ -21,7 +21,13 @@ func doubtAbout(set *spec.StatefulSetSpec, key, value string) string {
 	case "shared_buffers":
 		const blockSize = 8192
 		return doubtAboutMemory(set, bytesIn(value, blockSize))
-	case "innodb_buffer_pool_size", "key_buffer_size", "aria_pagecache_buffer_size", "maxmemory":
+	case "innodb_buffer_pool_size", "key_buffer_size", "aria_pagecache_buffer_size":
+		return doubtAboutMemory(set, bytesIn(value, 1))
+	case "maxmemory":
+		const emptyServer = 1 << 20
+		if bytes := bytesIn(value, 1); bytes > 0 && bytes < emptyServer {
+			return "an empty server needs more memory, so it would evict every key or refuse every write. Add a unit, such as mb"
+		}
 		return doubtAboutMemory(set, bytesIn(value, 1))
 	case "max_wal_senders", "max_replication_slots":
 		return doubtAboutReplicas(set, value)
