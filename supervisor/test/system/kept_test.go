@@ -149,7 +149,17 @@ func startKept(t *testing.T, archive string) *kept {
 		}
 	})
 	t.Cleanup(k.stopMembers)
-	waittest.Until(t, "the daemon leads", func() error { return k.api.Ready(t.Context()) })
+	waittest.Until(t, "the daemon leads", func() error {
+		err := k.api.Ready(t.Context())
+
+		// In another boot than the release's, a node that has peers and a new address could be a clone.
+		if err != nil && strings.Contains(archive, keptReloads) && strings.Contains(err.Error(), "confirm-move") {
+			if _, refusal := k.api.ConfirmMove(t.Context(), cfg.Name, client.ConfirmMoveRequest{To: cfg.API}, client.WriteOptions{}); refusal != nil {
+				return refusal
+			}
+		}
+		return err
+	})
 	kc := keeper.Dial(cfg.KeeperSocket())
 	defer kc.Close()
 	if _, err := kc.List(t.Context(), 0); err != nil {
