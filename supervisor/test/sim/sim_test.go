@@ -84,6 +84,17 @@ func walkSeeds(t *testing.T, seeds int) {
 	if seeds < longSeeds {
 		return
 	}
+
+	// Only a working member is reloaded, and few members work amid that many faults. The walks with mistakes have fewer.
+	for seed := range uint64(longSeeds / 10) {
+		w := NewWorld(seed+1, Real())
+		if v := w.Mistakes(); v != nil {
+			t.Errorf("seed %d with mistakes: %v", seed+1, v)
+		}
+		undo := name(&state.UndoReload{})
+		reached[undo] += w.check.accepted[undo]
+	}
+
 	for _, k := range slices.Sorted(maps.Keys(reached)) {
 		t.Logf("%7d %s", reached[k], k)
 	}
