@@ -312,7 +312,9 @@ func (a *app) followWrite(
 					return verdict{}, err
 				}
 			}
-			if !v.done && now.Status != nil {
+			if v.done {
+				a.warnOfBlockedWrites(now)
+			} else if now.Status != nil {
 				if err := w.judge(now, a.now()); err != nil {
 					return verdict{}, err
 				}
@@ -320,4 +322,12 @@ func (a *app) followWrite(
 			return v, nil
 		}),
 	})
+}
+
+// warnOfBlockedWrites keeps a success from implying that the database works. A valid setting can stop all writes.
+func (a *app) warnOfBlockedWrites(s *spec.StatefulSet) {
+	if r := s.Status.Replication; r != nil && r.PrimaryReady && r.Writable != nil && !*r.Writable {
+		a.warnOnce(fmt.Sprintf("statefulset %s is ready, but accepts no writes: %s. If its latest change is the cause, run: supctl rollout undo %s",
+			s.Metadata.Name, r.WriteProblem, setArg(s)))
+	}
 }

@@ -106,6 +106,8 @@ func TestDoubtfulSettingsGetAWarning(t *testing.T) {
 		{"redis", "maxmemory=100", "Add a unit"},
 		{"redis", "maxmemory=0", ""},
 		{"redis", "maxmemory=2gb", "memory limit"},
+		{"postgres", "default_transaction_read_only=On", "refuse the applications' writes"},
+		{"postgres", "default_transaction_read_only=false", ""},
 		{"postgres", "max_wal_senders=2", "at least 3"},
 		{"postgres", "max_replication_slots=3", ""},
 		{"valkey", "dual-channel-replication-enabled=yes", "keeps this setting off"},

@@ -95,6 +95,9 @@ func (c *configurable) Try(ctx context.Context, values declared.Values, names []
 		return nil, err
 	}
 	defer server.stop()
+	if err := server.checkRoom(); err != nil {
+		return nil, err
+	}
 
 	wanted := declared.Values{}
 	c.fixed = map[string]bool{}

@@ -87,6 +87,14 @@ func (t *trial) answers(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
+// checkRoom fails if the empty server cannot store one key. Other refusals can come from its lack of replicas.
+func (t *trial) checkRoom() error {
+	if _, err := t.conn.Do("SET", trialName, ""); err != nil && strings.HasPrefix(err.Error(), "OOM ") {
+		return errors.New("even an empty server exceeds this maxmemory, so it would evict every key or refuse every write. Raise the value, or add a unit such as mb")
+	}
+	return nil
+}
+
 func (t *trial) stop() {
 	if t.conn != nil {
 		t.conn.Close()
