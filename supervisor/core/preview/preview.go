@@ -298,7 +298,12 @@ func (p *preview) stopWhy(c *state.StopMember) string {
 	if was == nil || is == nil {
 		return why
 	}
-	return why + ": " + strings.Join(p.templateWithShape(set, was).Changes(p.templateWithShape(set, is)), "; ")
+
+	changes := p.templateWithShape(set, was).Changes(p.templateWithShape(set, is))
+	if len(changes) == 0 { // a working member would have taken them without a restart
+		return why + ", and the member cannot be updated in place"
+	}
+	return why + ": " + strings.Join(changes, "; ")
 }
 
 // templateWithShape returns a revision's template with its volumes and service filled in. Templates leave those out
