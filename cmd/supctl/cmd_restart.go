@@ -69,12 +69,8 @@ func withConfiguration(
 ) func(json.RawMessage) (verdict, error) {
 	isConfigured := decodeJudge("member", name, func(m *spec.Member) (verdict, error) {
 		setName, _, _ := spec.SplitMember(name)
-		raw, _, err := c.GetRaw(ctx, client.StatefulSets, m.Metadata.Namespace, setName, client.ReadOptions{})
+		set, _, err := client.Get[spec.StatefulSet](ctx, c, client.StatefulSets, m.Metadata.Namespace, setName, client.ReadOptions{})
 		if err != nil {
-			return verdict{}, err
-		}
-		var set spec.StatefulSet
-		if err := decodeObject(raw, &set); err != nil {
 			return verdict{}, err
 		}
 

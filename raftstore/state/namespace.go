@@ -85,7 +85,7 @@ func (c *PutNamespace) apply(t *tx) *spec.Error {
 	if err := checkVersion("namespace", c.Name, c.IfVersion, version); err != nil {
 		return err
 	}
-	if old != nil && same(old.Spec, c.Spec) && same(old.Meta.Labels, c.Labels) && same(old.Meta.Annotations, c.Annotations) {
+	if old != nil && same(old.Spec, c.Spec) && sameMetadata(old.Meta, spec.Meta{Labels: c.Labels, Annotations: c.Annotations}) {
 		return nil
 	}
 

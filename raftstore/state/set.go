@@ -98,7 +98,7 @@ func (c *PutSet) store(t *tx) *spec.Error {
 
 	rev := t.Revision(c.Namespace, c.Name, s.Revision)
 	sameRevision := rev != nil && s.Revision == old.Revision && same(rev.Template, tpl)
-	sameMeta := same(old.Meta.Labels, s.Meta.Labels) && same(old.Meta.Annotations, s.Meta.Annotations)
+	sameMeta := sameMetadata(old.Meta, s.Meta)
 	if sameRevision && sameMeta && same(old.Spec, s.Spec) {
 		return nil
 	}

@@ -64,7 +64,7 @@ func (c *PutWebhook) apply(t *tx) *spec.Error {
 	if err := checkVersion("webhook", c.Name, c.IfVersion, next.Meta.ResourceVersion); err != nil {
 		return err
 	}
-	if old != nil && same(old.Spec, c.Spec) && same(old.Meta.Labels, c.Labels) && same(old.Meta.Annotations, c.Annotations) {
+	if old != nil && same(old.Spec, c.Spec) && sameMetadata(old.Meta, spec.Meta{Labels: c.Labels, Annotations: c.Annotations}) {
 		return nil
 	}
 
