@@ -140,6 +140,20 @@ func TestEmptyDirectoryIsImportedOnlyFromARunningService(t *testing.T) {
 	}
 }
 
+func TestVariablesOfAPrivateUnitGetAWarning(t *testing.T) {
+	unit := File{Path: "/a.service", Text: "[Service]\nExecStart=/a\nEnvironment=A=b"}
+	host := hostWith(t, []txtar.File{{Name: unit.Path}})
+	for mode, want := range map[os.FileMode]bool{0o640: true, 0o644: false} {
+		if err := os.Chmod(host.Root+unit.Path, mode); err != nil {
+			t.Fatal(err)
+		}
+		got := describe(t, Convert(unit, nil, Options{Volumes: []string{NoVolume}, Host: host}))
+		if strings.Contains(got, "Move any secret") != want {
+			t.Errorf("mode %v: want a warning: %v, got:\n%s", mode, want, got)
+		}
+	}
+}
+
 // FuzzConvert checks that a unit is either refused with a reason, or becomes a definition that apply accepts.
 func FuzzConvert(f *testing.F) {
 	f.Add("ExecStart=-@/a b \"${A} $${c}\" $A %n\nEnvironment=A=%%{x}\nUser=a\nLimitCPU=1:2h\nBindPaths=/:/b\nStateDirectory=a a/b\nExecStop=kill $MAINPID ; b")

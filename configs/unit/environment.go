@@ -31,6 +31,11 @@ func (c *conversion) environment(e *spec.Exec) {
 			continue
 		}
 		c.variables[name] = variable{value: value}
+
+		// Units in private directories are common, so only the file's own mode suggests a secret.
+		if info := c.Host.stat(d.file); info != nil && info.Mode().IsRegular() && info.Mode()&0o004 == 0 {
+			c.warn(d, "not everyone can read this file, but the definition shows these values. Move any secret to a private EnvironmentFile, and convert again")
+		}
 	}
 	for _, d := range c.list("EnvironmentFile") {
 		c.environmentFiles(d)
