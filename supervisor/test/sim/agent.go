@@ -174,8 +174,8 @@ func (a *agent) report() {
 			}
 			r.Volumes = append(r.Volumes, x)
 		}
-		if x, ok := a.copyReport(v); ok && a.acked[v.UID] != any(x) {
-			say[v.UID], r.Volumes = x, append(r.Volumes, x)
+		if x, ok := a.copyReport(v); ok && a.acked[v.UID] != any(sentCopyReport{x, v.Index}) {
+			say[v.UID], r.Volumes = sentCopyReport{x, v.Index}, append(r.Volumes, x)
 		}
 	}
 

@@ -237,6 +237,12 @@ func (h *host) sourceOf(task state.CopyTask) (source *dir, reachable bool) {
 	return source, source == nil || !source.away
 }
 
+// sentCopyReport is a report on one version of a volume. A new downtime limit can undo its effect, and the agent then repeats it.
+type sentCopyReport struct {
+	report state.VolumeReport
+	index  uint64
+}
+
 // copyReport returns what the View does not know yet about a pass of this host.
 func (a *agent) copyReport(v *state.Volume) (state.VolumeReport, bool) {
 	if p := a.passes[v.UID]; p != nil && !v.Shows(p.report) {
