@@ -14,7 +14,7 @@ import (
 
 const (
 	// interruptionsPerRestore limits the time of a walk, because each restore also copies the database to the replicas.
-	interruptionsPerRestore = 6
+	interruptionsPerRestore = 8
 
 	losePower          = "the host loses power"
 	deleteAndApply     = "delete sts SET --wait; apply -f FILE"
@@ -40,6 +40,10 @@ var restoreInterruptions = []string{
 	"backup SET archive-base",
 	"label sts SET walk=interrupted --overwrite",
 	"node drain NODE --wait=false; node uncordon NODE",
+	"move SET-0 --wait=false; move SET-0 --cancel",
+	"rebuild SET-0 --confirm SET-0 --wait=false",
+	"stop SET --wait" + acceptingUnhealthy + "; volume snapshot SET --name early --copy; volume restore SET --snapshot early --copy --confirm SET; start SET --wait=false",
+	"upgrade-database SET --to 99 --confirm SET",
 	"restore SET --time 2020-01-01T00:00:00Z; restore SET POINT; rollout undo SET",
 }
 

@@ -201,6 +201,13 @@ func newFailoverWalk(t *testing.T, options failoverWalkOptions) *failoverWalk {
 	return w
 }
 
+// productionConfinement is that of the production examples. The walks with a repository have it, and the others have none.
+const productionConfinement = `    seccomp = "Default"
+    read_only_paths = ["/"]
+    private_tmp = true
+    capabilities = ["NONE"]
+`
+
 func (w *failoverWalk) chooseSets() {
 	chosen := cmp.Or(os.Getenv("SUPD_DATABASES"), "all")
 	for _, engine := range databaseEngines(w.t) {
@@ -215,6 +222,9 @@ func (w *failoverWalk) chooseSets() {
 		}
 
 		s := &walkedSet{failoverWalk: w, engine: engine, name: settings.set, example: string(example)}
+		if w.repository != nil {
+			s.example = strings.Replace(s.example, "    image =", productionConfinement+"    image =", 1)
+		}
 		if w.repository != nil && engine.name == archivedDatabase {
 			s.addArchive()
 		}
