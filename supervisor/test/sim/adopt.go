@@ -109,6 +109,9 @@ func (c *checker) followAdoption(id string) {
 		c.checkAdopted(id, adopted)
 		c.moveToAdopted(id, c.ref.Member(namespace, set, ordinal), adopted[0])
 	}
+	if !slices.ContainsFunc(slices.Collect(maps.Values(now)), func(v *state.Volume) bool { return v.Taken }) {
+		delete(c.adopting, id) // a later exchange has another cause, such as a move
+	}
 }
 
 // exchange records that a directory was adopted or has made way.

@@ -14,6 +14,7 @@ type archiveWorld struct {
 	lineages map[uint64]string // the lineage in which each run started, by its ID
 	// fullRequests has the index of the latest request for a full backup, by lineage.
 	fullRequests map[string]uint64
+	restores     bool
 }
 
 // EnableArchives is EnableBackups, and also gives most sets of one member an archive. Call it before Walk.
@@ -116,6 +117,7 @@ func (c *checker) checkArchives(before *state.View, cmd state.Command) {
 		}
 	}
 
+	c.checkRestoresLast(before, cmd)
 	for s := range c.ref.Sets("") {
 		c.checkArchiveOf(s)
 	}

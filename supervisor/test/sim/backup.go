@@ -41,6 +41,7 @@ func (w *World) backupsOf(version int) []spec.Backup {
 
 func (w *World) requestBackup() {
 	w.requestArchiveRun()
+	w.requestRestore()
 	if b := w.backups; b != nil && b.rng.IntN(10) == 0 {
 		w.submit(&state.RequestBackup{Namespace: namespace, Set: w.ops[b.rng.IntN(len(w.ops))].name, Name: backupName})
 	}

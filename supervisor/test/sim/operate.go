@@ -139,6 +139,7 @@ func (w *World) submit(c state.Command) {
 		put.ProbeRevisions = w.probing != nil
 		w.addArtifacts(put)
 		addArchive(put)
+		w.addRestore(put)
 	}
 	w.send(&message{kind: "wish " + name(c), arrive: func() { w.request("operator", c, nil) }})
 }

@@ -35,7 +35,7 @@ var Properties = map[string]string{
 	"stop":          "a member that an operator has stopped does not start before the stop is ended, also after an undelete",
 	"adoption":      "directories that were written together are adopted together, and leave a member on one node",
 	"archive": "an archive holds one database, a run counts only for the lineage in which it started, " +
-		"the restore test starts only with a window, and a restored snapshot begins a lineage",
+		"the restore test starts only with a window, a pending restore lasts, and a restored snapshot begins a lineage",
 	"artifacts": "a member is stopped for a rollout or a move only after its next artifacts are on the host, and a running member's artifacts stay",
 	"downtime":  "a member is not stopped for a move whose final pass is expected to exceed the limit",
 	"drain":     "nothing starts on a draining node except members that the drain will move, and only its members are stopped for the drain",

@@ -59,7 +59,11 @@ func (c *checker) take(e state.Entry, res state.Result, stray bool) {
 	case *state.SetFrozen:
 		c.frozen = x.Frozen
 	case *state.PutSet:
-		c.takeSet(x, res)
+		if x.Restore == "" || x.Restore == spec.KeepRestore {
+			c.takeSet(x, res)
+		} else {
+			c.takeRestoreAction(x, res)
+		}
 	case *state.ScaleSet:
 		s := c.sets[x.Namespace+"/"+x.Name]
 		c.resize(x.Namespace+"/"+x.Name, s, x.Replicas, s.start, x.AcceptUnhealthy, x.Silent)

@@ -9,6 +9,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // saved is a snapshot that an operator keeps, with the checker's record at that time.
@@ -90,7 +91,7 @@ func (c *checker) takeRestore(x *state.RestoreCluster) {
 		}
 	}
 	for _, k := range slices.Sorted(maps.Keys(s.sets)) {
-		if !s.sets[k].deleting {
+		if !s.sets[k].deleting && !c.keepsRestore(k, s.sets[k]) {
 			c.restoreSet(k, s.sets[k].copied())
 		}
 	}
@@ -125,6 +126,9 @@ func (c *checker) restoreSet(k string, old *setRecord) {
 		}
 		if !now.deleting && now.hash == old.hash && sameSpec(now, old) {
 			return
+		}
+		if original := c.ref.Set(namespace, strings.TrimPrefix(k, namespace+"/")).OriginalShape; original != nil {
+			old.first = xslices.Map(original.Volumes, func(name string) spec.VolumeSpec { return spec.VolumeSpec{Name: name} })
 		}
 		old.current = now.current
 		old.accept = now.accept

@@ -247,6 +247,15 @@ func (c *checker) checkWait(x plan.Wait) {
 	}
 }
 
+// hasVolumesApart reports whether an ordinal waits for an operator to choose among directories on several nodes.
+func (c *checker) hasVolumesApart(id string) bool {
+	nodes := map[string]bool{}
+	for _, k := range c.volumesOf(id, spec.VolumeRetained) {
+		nodes[c.volumes[k].node] = true
+	}
+	return len(nodes) > 1
+}
+
 // checkStartOrder checks that an ordinal that never ran waits for the lower ones, as its policy says.
 func (c *checker) checkStartOrder(x *state.StartMember, now time.Time) {
 	k := x.Namespace + "/" + x.Set
@@ -260,7 +269,7 @@ func (c *checker) checkStartOrder(x *state.StartMember, now time.Time) {
 
 	for o := s.start; o < x.Ordinal; o++ {
 		lower := c.members[fmt.Sprintf("%s-%d", k, o)]
-		if s.passesOver(lower) {
+		if s.passesOver(lower) || (lower == nil && c.hasVolumesApart(key(x.Namespace, x.Set, o))) {
 			continue
 		}
 		open := lower != nil && c.available(s, lower, now)
