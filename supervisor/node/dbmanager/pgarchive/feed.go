@@ -198,5 +198,9 @@ func (f *feed) report(n catalog.Segment) {
 	if !f.reached.IsZero() {
 		reached = ", at " + catalog.Readable(f.reached)
 	}
+	if f.spool.fellBack {
+		reached += ", slowly, because prefetching has failed"
+	}
+	f.spool.fellBack = false
 	f.spool.call.Progress("replaying WAL file %d of at most %d%s", n-f.first+1, f.spool.last-f.first+1, reached)
 }

@@ -38,6 +38,8 @@ type spool struct {
 	first, pending, next catalog.Segment
 	done                 chan struct{}
 	cancel               context.CancelFunc
+	// fellBack means that a prefetch has not delivered a file that pgBackRest could fetch, since the last report of progress.
+	fellBack bool
 }
 
 func newSpool(l *lineage, history catalog.History, data string, last catalog.Segment) (*spool, error) {
@@ -87,6 +89,7 @@ func (s *spool) get(ctx context.Context, n catalog.Segment) (string, error) {
 	case isDamage(err):
 		return "", &lostWAL{name: name, state: "damaged"}
 	default:
+		s.fellBack = true
 		return s.path(n), err
 	}
 }
