@@ -3,6 +3,7 @@ package render
 import (
 	"slices"
 
+	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
@@ -33,7 +34,8 @@ func (r *Rendering) WithReadOnlyData(x keeper.Exec) keeper.Exec {
 
 	for i, m := range x.Mounts {
 		inVolume := slices.ContainsFunc(r.dataDirs, func(dir string) bool { return spec.Covers(dir, m.Source) })
-		if (inVolume || m.HostType != "") && m.Target != spec.ArchiveTestDir {
+		isForTest := m.Target == spec.ArchiveTestDir || m.Target == programs.PermittedPath(spec.ArchiveTestDir)
+		if (inVolume || m.HostType != "") && !isForTest {
 			x.Mounts[i].ReadOnly = true
 		}
 	}

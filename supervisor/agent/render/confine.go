@@ -59,7 +59,7 @@ func (rd Renderer) ownDirs(dirs map[string]volumes.Dir) []string {
 			own = append(own, rd.KeptDir())
 		}
 	}
-	if rd.Part.Template.TLS != spec.TLSOff && !IsMissing(rd.TLSDir()) { // a session on a stopped member may not have it
+	if rd.hasTLSDir() {
 		own = append(own, rd.TLSDir())
 	}
 	return own

@@ -55,3 +55,8 @@ func (rd Renderer) serverUser(p spec.Process) []string {
 	}
 	return []string{user}
 }
+
+// hasTLSDir can be false in a set with TLS, for a session on a stopped member.
+func (rd Renderer) hasTLSDir() bool {
+	return rd.Part.Template.TLS != spec.TLSOff && !IsMissing(rd.TLSDir())
+}

@@ -110,6 +110,8 @@ func TestDoubtfulSettingsGetAWarning(t *testing.T) {
 		{"postgres", "default_transaction_read_only=false", ""},
 		{"postgres", "max_wal_senders=2", "at least 3"},
 		{"postgres", "max_replication_slots=3", ""},
+		{"mariadb", "max_join_size=100", "new replicas can fail"},
+		{"mariadb", "max_join_size=1000000", ""},
 		{"valkey", "dual-channel-replication-enabled=yes", "keeps this setting off"},
 	} {
 		set := configured(c.image, "failover", c.setting)

@@ -35,6 +35,11 @@ func doubtAbout(set *spec.StatefulSetSpec, key, value string) string {
 		}
 	case "max_wal_senders", "max_replication_slots":
 		return doubtAboutReplicas(set, value)
+	case "max_join_size":
+		const enoughRows = 1_000_000
+		if rows, err := strconv.Atoi(value); err == nil && rows < enoughRows && (hasFailover(set) || hasArchive(set)) {
+			return "mariadb-backup and mariadb-dump obey this limit too, so backups and new replicas can fail. Set it in your application's sessions instead"
+		}
 	case "dual_channel_replication_enabled":
 		if hasFailover(set) && value != "no" && value != "false" {
 			return "failover keeps this setting off, because the replicas could not copy the primary with it. Remove it"

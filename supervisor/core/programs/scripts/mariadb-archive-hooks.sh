@@ -49,7 +49,7 @@ archive_statements() {
 $own_session;
 CREATE TABLE IF NOT EXISTS mysql.supd_database (id CHAR(36) PRIMARY KEY) ENGINE = InnoDB SELECT CAST(UUID() AS CHAR(36)) id;
 CREATE TABLE IF NOT EXISTS mysql.supd_archive (id CHAR(36) PRIMARY KEY) ENGINE = InnoDB SELECT id FROM mysql.supd_database;
-CREATE OR REPLACE USER $archive_account@localhost IDENTIFIED BY '$1' PASSWORD EXPIRE NEVER;
+CREATE OR REPLACE USER $archive_account@localhost IDENTIFIED BY '$1' $account_options;
 GRANT RELOAD, PROCESS, LOCK TABLES, BINLOG MONITOR, CONNECTION ADMIN ON *.* TO $archive_account@localhost;
 GRANT SELECT ON mysql.supd_archive TO $archive_account@localhost;
 SQL
@@ -64,5 +64,5 @@ configure_archive() {
 
   save "$run/archive.sql" <<<"$statements"
   printf '%s\n' "$password" "$(setting socket)" | save "$run/archive-login"
-  mariadbd+=("--init-file=$run/archive.sql")
+  mariadbd+=("--init-file=$(for_server "$run/archive.sql")")
 }

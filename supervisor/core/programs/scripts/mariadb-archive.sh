@@ -28,7 +28,7 @@ need_tools() {
 ask_server() {
   local output
   output=$(MYSQL_PWD=${login[0]} sql "--user=$archive_account" "--socket=${login[1]}" --skip-ssl --connect-timeout=10 -NB --raw \
-    -e "SET STATEMENT max_statement_time = 20 FOR $1" 2>&1) || die "cannot query the server: ${output##*$'\n'}"
+    "--init-command=$plain_session" -e "SET STATEMENT max_statement_time = 20 FOR $1" 2>&1) || die "cannot query the server: ${output##*$'\n'}"
   echo "${output##*$'\n'}"
 }
 
@@ -120,8 +120,10 @@ extract_backup() {
 # use_copy DIR sets layout to the options that describe a restored data directory. It sets alone to the command of a server for
 # that directory, which ignores the member's configuration, and has no network.
 use_copy() {
-  layout=("--defaults-file=$1/backup-my.cnf" "--innodb-data-file-path=${details[data_files]}" "--innodb-undo-directory=$1")
-  alone=("$(system mariadbd)" "${layout[@]}" "--datadir=$1" "--lower-case-table-names=${details[lower_case_table_names]}" "--tmpdir=$work"
+  local copy
+  copy=$(for_server "$1")
+  layout=("--defaults-file=$copy/backup-my.cnf" "--innodb-data-file-path=${details[data_files]}" "--innodb-undo-directory=$copy")
+  alone=("$(system mariadbd)" "${layout[@]}" "--datadir=$copy" "--lower-case-table-names=${details[lower_case_table_names]}" "--tmpdir=$(for_server "$work")"
     --skip-networking --skip-grant-tables --skip-log-bin --skip-slave-start --innodb-log-file-size=32M --innodb-buffer-pool-load-at-startup=0
     --innodb-buffer-pool-dump-at-shutdown=0)
 }
@@ -181,7 +183,8 @@ SQL
 ask_copy() { MYSQL_PWD='' sql "--socket=$private/socket" --skip-ssl --binary-mode -NB "$@"; }
 
 verify_backup() {
-  local layout alone bad private=$run/archive-test # the path of $work can be too long for a socket
+  local layout alone bad private
+  private=$(for_server "$run/archive-test") # the path of $work can be too long for a socket
   mariadb=$(system mariadb)
   rm -rf "$private"
   mkdir -m 0700 "$private"

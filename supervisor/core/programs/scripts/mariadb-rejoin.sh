@@ -36,8 +36,8 @@ run_temporary() {
 
 # start_temporary DIR ARG... starts a server that has only a Unix socket, and acknowledges nothing to the primary.
 start_temporary() {
-  socket=$run/rejoin.sock
-  background "${mariadbd[@]}" "${layout[@]}" "${required[@]}" "--datadir=$1" "--socket=$socket" "--pid-file=$run/rejoin.pid" --skip-networking \
+  socket=$(for_server "$run/rejoin.sock")
+  background "${mariadbd[@]}" "${layout[@]}" "${required[@]}" "--datadir=$1" "--socket=$socket" "--pid-file=${socket%.sock}.pid" --skip-networking \
     --skip-slave-start --read-only --event-scheduler=OFF --rpl-semi-sync-master-enabled=0 --default-time-zone=SYSTEM --max-allowed-packet=1G "${@:2}"
   await_progress 3600 "the temporary server to start" temporary_bytes responds
   query 'SET GLOBAL rpl_semi_sync_slave_enabled = 0'
@@ -63,7 +63,7 @@ can_back_up() { PATH=$PATH:/usr/sbin:/usr/bin type -P mariadb-backup >/dev/null;
 # the local account, so that the replication account needs no access to files.
 prepare_outbox() {
   local prefix define="CREATE OR REPLACE DEFINER = $admin@localhost"
-  prefix="IF(LENGTH(@@secure_file_priv), @@secure_file_priv, $(text "$run/")), $(text "$outbox_name/")"
+  prefix="IF(LENGTH(@@secure_file_priv), @@secure_file_priv, $(text "$(for_server "$run/")")), $(text "$outbox_name/")"
   # In an init file, each statement ends with the first line that ends with a semicolon.
   sed -z 's/;\n  /; /g' >"$run/routines.sql" <<SQL
 $define FUNCTION mysql.supd_backup_size() RETURNS BIGINT READS SQL DATA
@@ -241,7 +241,7 @@ receive_backup() {
   rm -f "$run/outcome"
   exec {backup}< <(become_client mariadb --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" "--user=$account" --connect-timeout=3 \
     "${client_tls[@]}" --max-allowed-packet=1G -NB --raw --unbuffered --skip-reconnect \
-    -e 'SET max_statement_time = 0, net_write_timeout = 30; CALL mysql.supd_backup()')
+    -e 'SET net_write_timeout = 30; CALL mysql.supd_backup()')
   client=$!
   { read_parts "$2" <&"$backup" 3>&1 >&4 | "$(system mbstream)" -x -C "$1" || unpacked=false; } 4>&1
   kill $client 2>/dev/null || true # it has usually exited
@@ -261,10 +261,9 @@ advance_sequences() {
 # sequence_queries prints a query for each sequence of the copy. On the primary, each query returns a statement for the
 # copy. Its handler skips a sequence that has been dropped, or replaced with a table, since the backup.
 sequence_queries() {
-  echo "SET sql_mode = '', max_statement_time = 0, lock_wait_timeout = 60;"
+  echo 'SET lock_wait_timeout = 60;'
   echo 'DELIMITER //'
   load -NB --raw <<'SQL'
-SET sql_mode = '', sql_select_limit = 18446744073709551615;
 SELECT CONCAT('BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1146, 1054 DO 0; SELECT CONCAT(',
     QUOTE(CONCAT('DO SETVAL(', name, ', ')), ', next_not_cached_value, ", 0, ", cycle_count, ");") FROM ', name, '; END//')
   FROM (SELECT CONCAT('`', REPLACE(table_schema, '`', '``'), '`.`', REPLACE(table_name, '`', '``'), '`') AS name
@@ -334,15 +333,14 @@ dump() {
     die "failed to dump the primary. If the error above names an invalid view, fix or drop that view on the primary"
 }
 
-load_copy() { load --max-allowed-packet=1G --init-command='SET sql_log_bin = 0, wait_timeout = 86400'; }
+load_copy() { load --max-allowed-packet=1G "--init-command=$own_session"; }
 
 # read_snapshot prints the GTID position of a consistent snapshot of the primary. For each table, it then prints the
 # beginning of an INSERT statement, and the rows. Each value is a flag for NULL and a literal, because the client prints
 # NULL like an empty string. mariadb-dump would round FLOAT values, and would convert text to another character set.
 read_snapshot() {
   on_primary mariadb -NB --raw --quick --unbuffered --binary-as-hex --skip-reconnect <<'SQL'
-SET sql_mode = '', time_zone = '+00:00', max_statement_time = 0, net_write_timeout = 86400, group_concat_max_len = 1048576,
-  sql_select_limit = 18446744073709551615, sql_big_selects = 1, system_versioning_asof = DEFAULT;
+SET time_zone = '+00:00', net_write_timeout = 86400, system_versioning_asof = DEFAULT;
 SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ;
 START TRANSACTION WITH CONSISTENT SNAPSHOT;
 SELECT CONVERT(BINLOG_GTID_POS(SUBSTRING_INDEX(f.variable_value, '/', -1), p.variable_value) USING ascii)
@@ -387,7 +385,7 @@ SQL
 
 # insert_statements turns the tables of read_snapshot into statements of about a megabyte.
 insert_statements() {
-  echo "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', max_statement_time = 0,
+  echo "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00',
     foreign_key_checks = 0, check_constraint_checks = 0, system_versioning_insert_history = 1;"
   LC_ALL=C awk -F '\t' -v empty="''" '
     function finish() { if (size) print ";"; size = 0 }
@@ -422,6 +420,11 @@ copy_snapshot() { read_snapshot | load_snapshot; }
 
 # copy_rows DIR copies the primary through SQL.
 copy_rows() {
+  local unlimited
+  unlimited=$(query_primary 'SELECT @@global.sql_select_limit >= 1000000') # the largest tables in the dump are those of the time zones
+  [ "$unlimited" = 1 ] ||
+    die "cannot copy the primary through SQL, because mariadb-dump would leave out rows. On the primary, run: SET GLOBAL sql_select_limit = DEFAULT"
+
   mariadb-install-db --no-defaults "--datadir=$1" --skip-test-db --skip-name-resolve "${layout[@]}" >/dev/null
   start_temporary "$1" --innodb-flush-log-at-trx-commit=0 --secure-timestamp=NO
   with_progress temporary_bytes copy_snapshot
@@ -501,11 +504,22 @@ try_replication() {
   has_reached "${row[logged]}" "${row[applied]}" || set_position "${row[applied]}"
 }
 
+# read_layout sets layout to the options that shape the primary's files and tables. A temporary server has only the member's
+# configuration files, and neither its arguments nor its settings.
+read_layout() {
+  local lines
+  lines=$(query_primary "SELECT CONCAT('--', LOWER(variable_name), '=', variable_value) FROM information_schema.GLOBAL_VARIABLES
+      WHERE variable_name IN ('innodb_page_size', 'innodb_data_file_path', 'lower_case_table_names', 'aria_block_size',
+        'innodb_file_per_table', 'innodb_default_row_format', 'innodb_strict_mode');
+    SELECT DISTINCT CONCAT('--plugin-load-add=', plugin_library) FROM information_schema.PLUGINS
+      WHERE plugin_status = 'ACTIVE' AND plugin_library IS NOT NULL AND (plugin_type = 'STORAGE ENGINE' OR plugin_name LIKE 'provider%')")
+  mapfile -t layout <<<"$lines"
+}
+
 rejoin() {
-  local answer id page files lower patience=86400
-  answer=$(query_primary "SELECT CONCAT_WS('|', id, @@innodb_page_size, @@innodb_data_file_path, @@lower_case_table_names) FROM mysql.supd_database")
-  IFS='|' read -r id page files lower <<<"$answer"
-  layout=("--innodb-page-size=$page" "--innodb-data-file-path=$files" "--lower-case-table-names=$lower")
+  local id patience=86400
+  id=$(query_primary 'SELECT id FROM mysql.supd_database')
+  read_layout
 
   default_data
   writable "$data"

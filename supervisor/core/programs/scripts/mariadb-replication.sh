@@ -11,9 +11,10 @@ prepare() { leave_root mysql /run/mysqld -- "$0" "$@"; }
 
 # become_client CLIENT ARG... replaces the shell with a client that has the replication password.
 become_client() {
-  local program
+  local program session=()
   program=$(system "$1")
-  MYSQL_HOST='' MYSQL_PWD=$REPLICATION_PASSWORD exec "$program" --no-defaults --default-character-set=utf8mb4 "${@:2}"
+  [ "$1" != mariadb ] || session=("--init-command=$plain_session") # mariadb-dump lacks this option
+  MYSQL_HOST='' MYSQL_PWD=$REPLICATION_PASSWORD exec "$program" --no-defaults --default-character-set=utf8mb4 "${session[@]}" "${@:2}"
 }
 
 # load ARG... runs the client on this member's server. Errors omit the statement, which may contain the password.
@@ -43,7 +44,7 @@ counter() { echo "(SELECT variable_value FROM information_schema.GLOBAL_STATUS W
 # CREATE allows that grant before the table exists.
 own_accounts() {
   local login
-  login="'IDENTIFIED BY PASSWORD ''*', UPPER(SHA1(UNHEX(SHA1($(text "$REPLICATION_PASSWORD"))))), ''' PASSWORD EXPIRE NEVER'"
+  login="'IDENTIFIED BY PASSWORD ''*', UPPER(SHA1(UNHEX(SHA1($(text "$REPLICATION_PASSWORD"))))), ''' $account_options'"
   cat <<SQL
 SET @supd_strict = @@global.strict_password_validation, @supd_login = CONCAT($login);
 SET GLOBAL strict_password_validation = 0;
@@ -78,7 +79,7 @@ never_block_hosts=4294967295 # for max_connect_errors, because a replica can sha
 # required lists the options that replication depends on. They override the user's.
 required=(
   "--server-id=$server_id" --log-bin=binlog --relay-log=relay --log-slave-updates --binlog-format=ROW --gtid-strict-mode
-  --sync-binlog=1 --innodb-flush-log-at-trx-commit=1 "--init-file=$run/accounts.sql" --slave-net-timeout=5
+  --sync-binlog=1 --innodb-flush-log-at-trx-commit=1 "--init-file=$(for_server "$run/accounts.sql")" --slave-net-timeout=5
   --rpl-semi-sync-master-wait-point=AFTER_SYNC --rpl-semi-sync-master-wait-no-slave "--rpl-semi-sync-master-timeout=$forever"
   --rpl-semi-sync-slave-kill-conn-timeout=1 "--max-connect-errors=$never_block_hosts"
 )
@@ -137,7 +138,7 @@ before_server() {
   fi
   if is_excluding; then
     { echo 'SET @supd_excluding = 1;' && cat "$run/accounts.sql"; } | save "$run/excluding.sql"
-    more+=("--init-file=$run/excluding.sql")
+    more+=("--init-file=$(for_server "$run/excluding.sql")")
   fi
   rm -f "$run/denied"
   overrides+=("${required[@]}" "${more[@]}" "--port=$SUP_PORT_MYSQL" "--socket=$socket" "--report-host=$SUP_IP")

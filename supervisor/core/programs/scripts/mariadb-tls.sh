@@ -59,7 +59,7 @@ print_init_file() {
   password=$(<"$run/tls-password")
   [ "$(setting wsrep-on)" != TRUE ] || echo 'SET wsrep_on = OFF;'
   echo "$own_session;"
-  echo "CREATE OR REPLACE USER $tls_account@localhost IDENTIFIED BY '$password' PASSWORD EXPIRE NEVER;"
+  echo "CREATE OR REPLACE USER $tls_account@localhost IDENTIFIED BY '$password' $account_options;"
   echo "GRANT RELOAD ON *.* TO $tls_account@localhost;"
 }
 
@@ -75,7 +75,8 @@ configure_tls() {
     setting socket >"$run/tls-socket"
   )
 
-  mariadbd+=(--ssl "--ssl-cert=$SUP_TLS_DIR/tls.crt" "--ssl-key=$SUP_TLS_DIR/tls.key" "--init-file=$run/tls.sql")
+  mariadbd+=(--ssl "--ssl-cert=$(for_server "$SUP_TLS_DIR/tls.crt")" "--ssl-key=$(for_server "$SUP_TLS_DIR/tls.key")")
+  mariadbd+=("--init-file=$(for_server "$run/tls.sql")")
   [ "$SUP_TLS_REQUIRED" != true ] || mariadbd+=(--require-secure-transport=ON)
 }
 

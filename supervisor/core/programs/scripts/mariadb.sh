@@ -1,9 +1,16 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh
 place_options=(innodb-data-home-dir innodb-log-group-home-dir innodb-undo-directory aria-log-dir-path rocksdb-datadir rocksdb-wal-dir)
 
-# own_session shields supd's statements from the user's defaults, and keeps them out of the binary log.
-own_session="SET sql_log_bin = 0, sql_mode = '', autocommit = 1, tx_read_only = 0, sql_safe_updates = 0, sql_big_selects = 1"
-own_session+=', max_statement_time = 0, enforce_storage_engine = NULL, old_passwords = 0'
+# plain_session shields supd's statements from the user's defaults and limits, and needs no privilege. own_session also keeps them
+# out of the binary log.
+plain_session="SET max_statement_time = 0, sql_mode = '', autocommit = 1, tx_read_only = 0, sql_safe_updates = 0, old_passwords = 0"
+plain_session+=', sql_select_limit = ~0, sql_big_selects = 1, max_session_mem_used = ~0 >> 1, tmp_disk_table_size = ~0, group_concat_max_len = 1048576'
+plain_session+=', wait_timeout = 86400, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0, idle_write_transaction_timeout = 0'
+own_session="$plain_session, sql_log_bin = 0, enforce_storage_engine = NULL"
+
+# account_options end the definition of each of supd's accounts. An account's own time limit, unless it is 0, replaces the user's
+# in sessions that cannot set variables, such as that of a replica.
+account_options='WITH MAX_STATEMENT_TIME 31536000 PASSWORD EXPIRE NEVER'
 
 # server_error matches any error that the server has sent. The client's own errors have numbers from 2000 to 2999 and from
 # 5000, and it quotes an error that precedes the TLS handshake in one of them.
@@ -23,6 +30,17 @@ client_tls=()
 check_restored() { :; }    # runs when data is known, before a database is created
 configure_archive() { :; } # may add to mariadbd
 
+# for_server PATH prints the name under which a server can open one of supd's files. The AppArmor profile of recent packages
+# denies supd's directories, so the node also mounts them in one that it permits. Every path for a server must come from here.
+for_server() {
+  local dir permitted path=$1
+  for dir in "$run" /opt/supd-program/test "$SUP_TLS_DIR"; do
+    permitted=/var/lib/mariadb/.supd/${dir##*/}
+    if [[ $1 = "$dir"/* && $permitted -ef $dir ]]; then path=$permitted${1#"$dir"}; fi
+  done
+  printf '%s\n' "$path"
+}
+
 # configure writes the one file that the server reads: defaults, then what the definition mounts, and nothing of the host's.
 configure() {
   local path
@@ -41,7 +59,7 @@ configure() {
     for path in /etc/mysql/*conf.d; do echo "!includedir $path"; done
   } >"$run/my.cnf.$$"
   mv "$run/my.cnf.$$" "$run/my.cnf"
-  # The AppArmor profile of recent packages lets the server read its configuration only below /etc/mysql.
+  # AppArmor permits this copy even if a volume at /var/lib/mariadb leaves no room for the mounts of for_server.
   if private /etc/mysql && [ -w /etc/mysql ]; then cp "$run/my.cnf" /etc/mysql/.supd.$$ && mv /etc/mysql/.supd.$$ /etc/mysql/.supd.cnf; fi
 }
 
@@ -51,7 +69,7 @@ options() {
   program=$(system mariadbd)
   configure
   if cmp -s "$file" /etc/mysql/.supd.cnf; then file=/etc/mysql/.supd.cnf; fi
-  has '--defaults-file=.*|--no-defaults' "$1" || set -- "--defaults-file=$file" "$@"
+  has '--defaults-file=.*|--no-defaults' "$1" || set -- "--defaults-file=$(for_server "$file")" "$@"
   mariadbd=("$program" "$@" --ignore-db-dirs=lost+found)
 }
 

@@ -65,6 +65,9 @@ func (m *member) admit(ctx context.Context, timeout time.Duration) error {
 	return err
 }
 
+// noLimits allows a statement a year, because with 0 the server's max_statement_time would apply to a replica's first queries.
+const noLimits = "MAX_USER_CONNECTIONS 0 MAX_CONNECTIONS_PER_HOUR 0 MAX_STATEMENT_TIME 31536000"
+
 // admissionStatements takes the members' own accounts that exist. No statement leaves an admitted account without its privileges.
 func admissionStatements(admission manager.Admission, existing []string, password string) (statements []string) {
 	list := func(users []string, suffix string) string {
@@ -78,7 +81,7 @@ func admissionStatements(admission manager.Admission, existing []string, passwor
 	if len(own) > 0 {
 		statements = append(statements,
 			"GRANT REPLICATION SLAVE, CONNECTION ADMIN ON *.* TO "+list(own, " IDENTIFIED BY PASSWORD '"+nativeHash(password)+"'"),
-			"ALTER USER "+list(own, "")+" REQUIRE NONE WITH MAX_USER_CONNECTIONS 0 MAX_CONNECTIONS_PER_HOUR 0 ACCOUNT UNLOCK PASSWORD EXPIRE NEVER")
+			"ALTER USER "+list(own, "")+" REQUIRE NONE WITH "+noLimits+" ACCOUNT UNLOCK PASSWORD EXPIRE NEVER")
 	}
 
 	if admission.AdmitsShared() {

@@ -219,7 +219,16 @@ func (m *member) changePrimary(ctx context.Context) error {
 
 	return m.run(ctx, "STOP SLAVE", fmt.Sprintf(`CHANGE MASTER TO master_host = %s, master_port = %s, master_user = '%s', master_password = %s,
   master_use_gtid = slave_pos, master_connect_retry = 1, master_heartbeat_period = 1, master_delay = 0%s`,
-		literal(ip), port, m.Identity(manager.Account), literal(password), l.tlsOptions(m.OffersTLS(), m.RequiresTLS(), m.CAFile())))
+		literal(ip), port, m.Identity(manager.Account), literal(password), l.tlsOptions(m.OffersTLS(), m.RequiresTLS(), m.serverCAFile())))
+}
+
+// serverCAFile prefers the path that an AppArmor profile lets the server open, as for_server in mariadb.sh does.
+func (m *member) serverCAFile() string {
+	const permitted = "/var/lib/mariadb/.supd/tls/ca.crt"
+	if manager.Exists(permitted) {
+		return permitted
+	}
+	return m.CAFile()
 }
 
 func (m *member) startStreaming(ctx context.Context) error {
