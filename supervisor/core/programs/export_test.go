@@ -2,3 +2,8 @@ package programs
 
 // StoredScripts returns the scripts that 0.4.0 has for a variant of a Program, by name.
 func StoredScripts(variant string) map[string]string { return storedScripts()[variant] }
+
+// AddedScripts returns the commands that a node adds to PostgreSQL's scripts, by name.
+func AddedScripts() map[string]string {
+	return map[string]string{DataCommand: dataCommands()[postgres().script], UpgradeCommand: postgresUpgrade()}
+}

@@ -194,6 +194,11 @@ func (s scenario) writeScripts(dir string) (err error) {
 	for _, script := range programs.For(s.image).Spec().WithFailover().WithTLS().Scripts {
 		current[script.Name] = script.Content
 	}
+	if s.image == "postgres" {
+		for name, text := range programs.AddedScripts() {
+			current[name] = spec.EscapeTemplate(text)
+		}
+	}
 
 	for subdirectory, scripts := range map[string]map[string]string{"bin": current, "released": programs.StoredScripts(s.image + "+failover")} {
 		err = errors.Join(err, os.Mkdir(filepath.Join(dir, subdirectory), 0o755))
