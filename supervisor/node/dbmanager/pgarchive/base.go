@@ -36,8 +36,9 @@ func Base(ctx context.Context, call *archive.Call) error {
 
 // online returns a request for a command that connects to the server.
 func (p *primary) online(args ...string) request {
-	args = append(args, "--pg1-path="+p.data, "--pg1-socket-path="+p.login.socketDir, "--pg1-port="+strconv.Itoa(p.login.port), "--pg1-user="+p.login.user)
-	return request{lineage: p.id, args: args, env: p.login.env()}
+	login := p.session.Login
+	args = append(args, "--pg1-path="+p.data, "--pg1-socket-path="+login.SocketDir, "--pg1-port="+strconv.Itoa(login.Port), "--pg1-user="+login.User)
+	return request{lineage: p.id, args: args, env: login.Env()}
 }
 
 // create prepares a new lineage.
@@ -50,7 +51,7 @@ func (p *primary) create(ctx context.Context) error {
 	}
 
 	p.record = catalog.PostgresRecord{
-		Record:      catalog.Record{Database: p.database, Version: strconv.Itoa(p.login.version)},
+		Record:      catalog.Record{Database: p.database, Version: strconv.Itoa(p.session.Login.Version)},
 		SegmentSize: p.timeline.SegmentSize,
 		Segment:     p.segment, // replicas need not keep the WAL up to this file
 	}
@@ -84,14 +85,14 @@ const checkpointLimit = 30 * time.Minute
 // recordTimeline completes the first checkpoint after a promotion, which the server spreads over minutes. Until then, pg_control
 // has the former timeline, and pgBackRest fails.
 func (p *primary) recordTimeline(ctx context.Context) error {
-	row, err := p.session.row(ctx, 1, "SELECT timeline_id FROM pg_control_checkpoint()")
-	if err != nil || row[0] == strconv.FormatUint(uint64(p.timeline.Timeline), 10) {
+	row, err := p.query(ctx, "SELECT timeline_id FROM pg_control_checkpoint()")
+	if err != nil || row["timeline_id"] == strconv.FormatUint(uint64(p.timeline.Timeline), 10) {
 		return err
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, checkpointLimit)
 	defer cancel()
-	_, err = p.session.rows(ctx, "CHECKPOINT")
+	_, err = p.query(ctx, "CHECKPOINT")
 	return err
 }
 

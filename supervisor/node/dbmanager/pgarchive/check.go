@@ -97,25 +97,25 @@ func (p *primary) commitMark(ctx context.Context, newest time.Time) (c catalog.C
 		retry.Pause(ctx, early)
 	}
 
-	mark, err := p.session.row(ctx, 4, "SELECT pg_current_wal_insert_lsn(), "+sqlNow+", current_setting('shared_preload_libraries'), txid_current()")
+	mark, err := p.query(ctx, "SELECT pg_current_wal_insert_lsn() AS position, "+sqlNow+", current_setting('shared_preload_libraries') AS libraries, txid_current()")
 	if err != nil {
 		return c, err
 	}
-	file, err := p.session.row(ctx, 1, "SELECT pg_walfile_name(pg_switch_wal())")
+	file, err := p.query(ctx, "SELECT pg_walfile_name(pg_switch_wal()) AS name")
 	if err != nil {
 		return c, err
 	}
-	confirmed, err := p.session.row(ctx, 1, `SELECT CASE WHEN current_setting('synchronous_standby_names') = '' THEN pg_current_wal_flush_lsn()
-		ELSE coalesce(max(flush_lsn), '0/0') END FROM pg_stat_replication WHERE sync_state <> 'async'`)
+	confirmed, err := p.query(ctx, `SELECT CASE WHEN current_setting('synchronous_standby_names') = '' THEN pg_current_wal_flush_lsn()
+		ELSE coalesce(max(flush_lsn), '0/0') END AS position FROM pg_stat_replication WHERE sync_state <> 'async'`)
 	if err != nil {
 		return c, err
 	}
 
 	var positionErr, timeErr, confirmedErr error
-	c = catalog.Check{Segment: file[0], Libraries: mark[2]}
-	c.Position, positionErr = catalog.ParseLSN(mark[0])
-	c.Time, timeErr = parseMicros(mark[1])
-	c.Confirmed, confirmedErr = catalog.ParseLSN(confirmed[0])
+	c = catalog.Check{Segment: file["name"], Libraries: mark["libraries"]}
+	c.Position, positionErr = catalog.ParseLSN(mark["position"])
+	c.Time, timeErr = parseMicros(mark["now"])
+	c.Confirmed, confirmedErr = catalog.ParseLSN(confirmed["position"])
 	return c, errors.Join(positionErr, timeErr, confirmedErr)
 }
 

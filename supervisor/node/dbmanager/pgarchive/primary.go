@@ -13,6 +13,8 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/node/dbmanager/postgres"
 	"supd/supervisor/spec"
 )
 
@@ -21,8 +23,7 @@ type primary struct {
 	*lineage
 	run     archive.Run
 	data    string
-	login   login
-	session *session
+	session *postgres.Session
 
 	// The server has reported these fields.
 	database    string
@@ -32,8 +33,8 @@ type primary struct {
 	historyText []byte
 }
 
-// sqlNow is the database's clock in Unix microseconds.
-const sqlNow = "(extract(epoch FROM clock_timestamp()) * 1000000)::bigint"
+// sqlNow is a column with the database's clock in Unix microseconds.
+const sqlNow = "(extract(epoch FROM clock_timestamp()) * 1000000)::bigint AS now"
 
 func parseMicros(text string) (time.Time, error) {
 	micros, err := strconv.ParseInt(text, 10, 64)
@@ -63,16 +64,16 @@ func runOnPrimary(ctx context.Context, call *archive.Call, run archive.Run, work
 	}
 
 	p := &primary{run: run, data: call.Getenv("PGDATA")}
-	if p.login, err = findLogin(call, p.data); err != nil {
-		return err
+	if lock, err := postgres.ReadLockFile(p.data); err == nil && lock.SocketDir == "" {
+		return errors.New("an archive requires a Unix socket. Remove the setting unix_socket_directories")
 	}
 	if p.lineage, err = repo.openLineage(ctx, run.Lineage); err != nil {
 		return err
 	}
-	if p.session, err = p.login.connect(ctx, "postgres"); err != nil {
+	if p.session, err = postgres.OpenForArchive(ctx, &manager.Call{Env: call.Env, Stderr: call.Stderr, RunDir: call.RunDir}, p.data); err != nil {
 		return err
 	}
-	defer p.session.close(ctx)
+	defer p.session.Close()
 
 	position, err := p.describe(ctx)
 	if err != nil {
@@ -90,17 +91,25 @@ func runOnPrimary(ctx context.Context, call *archive.Call, run archive.Run, work
 	return work(p)
 }
 
+func (p *primary) query(ctx context.Context, statement string) (postgres.Row, error) {
+	row, err := p.session.Run(ctx, statement)
+	if err != nil {
+		return nil, fmt.Errorf("cannot query the server: %w", err)
+	}
+	return row, nil
+}
+
 // describe reads the server's identity, clock and history, and returns its position.
 func (p *primary) describe(ctx context.Context) (catalog.LSN, error) {
-	row, err := p.session.row(ctx, 5, `SELECT system_identifier, pg_walfile_name(pg_current_wal_insert_lsn()), pg_current_wal_insert_lsn(),
-		pg_size_bytes(current_setting('wal_segment_size')), `+sqlNow+` FROM pg_control_system()`)
+	row, err := p.query(ctx, `SELECT system_identifier, pg_walfile_name(pg_current_wal_insert_lsn()) AS segment, pg_current_wal_insert_lsn() AS position,
+		pg_size_bytes(current_setting('wal_segment_size')) AS size, `+sqlNow+` FROM pg_control_system()`)
 	if err != nil {
 		return 0, err
 	}
-	p.database, p.segment = row[0], row[1]
-	position, positionErr := catalog.ParseLSN(row[2])
-	size, sizeErr := strconv.ParseUint(row[3], 10, 64)
-	now, nowErr := parseMicros(row[4])
+	p.database, p.segment = row["system_identifier"], row["segment"]
+	position, positionErr := catalog.ParseLSN(row["position"])
+	size, sizeErr := strconv.ParseUint(row["size"], 10, 64)
+	now, nowErr := parseMicros(row["now"])
 	if err := errors.Join(positionErr, sizeErr, nowErr); err != nil {
 		return 0, fmt.Errorf("cannot read the server's position: %w", err)
 	}

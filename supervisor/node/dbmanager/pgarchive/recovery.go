@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/core/human"
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/postgres"
 	"supd/supervisor/node/dbmanager/space"
 )
 
@@ -98,11 +99,11 @@ func (p *copyProgress) report(percent string) {
 
 // replay recovers the copy of a backup up to the target, and proves that the server has stopped there. It then calls
 // inspect with the running server, if that is not nil, and shuts the server down.
-func (r *recovery) replay(ctx context.Context, b catalog.Backup, target catalog.Target, inspect func(login) error) (stop catalog.Stop, err error) {
+func (r *recovery) replay(ctx context.Context, b catalog.Backup, target catalog.Target, inspect func(*server) error) (stop catalog.Stop, err error) {
 	if err := r.supplyLocale(ctx); err != nil {
 		return stop, err
 	}
-	version, err := readVersion(r.tools.data)
+	version, err := postgres.ReadVersion(r.tools.data)
 	if err != nil {
 		return stop, err
 	}
@@ -135,7 +136,7 @@ func (r *recovery) replay(ctx context.Context, b catalog.Backup, target catalog.
 	}
 
 	if inspect != nil {
-		if err := inspect(login{socketDir: s.sockets, port: temporaryPort, user: superuser(r.call), version: version}); err != nil {
+		if err := inspect(s); err != nil {
 			return stop, err
 		}
 	}

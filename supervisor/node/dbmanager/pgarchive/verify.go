@@ -10,6 +10,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/node/dbmanager/postgres"
 	"supd/supervisor/node/dbmanager/space"
 	"supd/supervisor/sys/xslices"
@@ -75,7 +76,7 @@ func (r *recovery) test(ctx context.Context, work string) (err error) {
 		return err
 	}
 
-	stop, err := r.replay(ctx, b, target, func(l login) error { return r.checkTables(ctx, l) })
+	stop, err := r.replay(ctx, b, target, func(s *server) error { return r.checkTables(ctx, s) })
 	if lost, isGap := errors.AsType[*lostWAL](err); isGap {
 		r.call.Tell(archive.Report{Needs: archive.NeedsBase, Damaged: lost.name})
 	} else if errors.Is(err, errServerExited) {
@@ -106,60 +107,56 @@ func (r *recovery) verifyWith(ctx context.Context, problem string, env []string,
 	return nil
 }
 
-func (r *recovery) checkTables(ctx context.Context, l login) error {
+func (r *recovery) checkTables(ctx context.Context, temporary *server) error {
 	const firstWithAmcheck = 14
-	if l.version < firstWithAmcheck {
-		return nil
-	}
-	if !archive.Exists(filepath.Join(r.tools.dir, "pg_amcheck")) {
-		return r.call.Missing("pg_amcheck", fmt.Sprint("postgresql-client-", l.version))
-	}
-
-	s, err := l.connect(ctx, "postgres")
-	if err != nil {
-		l.user = postgres.LocalAccount
-		if s, err = l.connect(ctx, "postgres"); err != nil {
-			return err
-		}
-	}
-	defer s.close(ctx)
-	if err := disarm(ctx, s, l); err != nil {
+	version, err := postgres.ReadVersion(r.tools.data)
+	if err != nil || version < firstWithAmcheck {
 		return err
 	}
-	return r.verifyWith(ctx, "pg_amcheck cannot verify the tables and indexes of the restored database", l.env(),
+	if !archive.Exists(filepath.Join(r.tools.dir, "pg_amcheck")) {
+		return r.call.Missing("pg_amcheck", fmt.Sprint("postgresql-client-", version))
+	}
+
+	// With its own run directory, the login neither uses nor changes the files of the member's server.
+	s, err := postgres.OpenForArchive(ctx, &manager.Call{Env: r.call.Env, Stderr: r.call.Stderr, RunDir: temporary.sockets}, r.tools.data)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	if err := disarm(ctx, s); err != nil {
+		return fmt.Errorf("cannot prepare the restored database for its test: %w", err)
+	}
+	return r.verifyWith(ctx, "pg_amcheck cannot verify the tables and indexes of the restored database", s.Login.Env(),
 		"pg_amcheck", "--all", "--install-missing", "--no-password")
 }
 
 // disarm removes from the copy what could block or fail the test's own statements: the locks of prepared transactions, the
 // settings of roles and databases, and event triggers.
-func disarm(ctx context.Context, s *session, l login) error {
-	prepared, err := s.rows(ctx, "SELECT database, format('ROLLBACK PREPARED %L', gid) FROM pg_prepared_xacts")
-	if err != nil {
+func disarm(ctx context.Context, s *postgres.Session) error {
+	if err := runInDatabases(ctx, s, "SELECT database, format('ROLLBACK PREPARED %L', gid) AS statement FROM pg_prepared_xacts"); err != nil {
 		return err
 	}
-	if err := runInDatabases(ctx, l, prepared); err != nil {
+	if _, err := s.Run(ctx, "DELETE FROM pg_db_role_setting"); err != nil {
 		return err
 	}
-	if _, err := s.rows(ctx, "DELETE FROM pg_db_role_setting"); err != nil {
-		return err
-	}
-
-	triggers, err := s.rows(ctx, `SELECT datname, 'UPDATE pg_event_trigger SET evtenabled = ''D''' FROM pg_database WHERE datallowconn AND datconnlimit <> -2`)
-	if err != nil {
-		return err
-	}
-	return runInDatabases(ctx, l, triggers)
+	return runInDatabases(ctx, s, `SELECT datname AS database, 'UPDATE pg_event_trigger SET evtenabled = ''D''' AS statement
+		FROM pg_database WHERE datallowconn AND datconnlimit <> -2`)
 }
 
-// runInDatabases takes rows with the name of a database and a statement.
-func runInDatabases(ctx context.Context, l login, rows [][]string) error {
+// runInDatabases takes a query with the columns database and statement.
+func runInDatabases(ctx context.Context, s *postgres.Session, query string) error {
+	rows, err := s.Rows(ctx, query)
+	if err != nil {
+		return err
+	}
+
 	for _, row := range rows {
-		s, err := l.connect(ctx, row[0])
+		other, err := s.Login.Open(ctx, row["database"], nil)
 		if err != nil {
 			return err
 		}
-		_, err = s.rows(ctx, row[1])
-		s.close(ctx)
+		_, err = other.Run(ctx, row["statement"])
+		other.Close()
 		if err != nil {
 			return err
 		}

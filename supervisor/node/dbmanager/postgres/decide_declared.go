@@ -206,7 +206,7 @@ func trialMessages(log string) string {
 func identifier(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // loginStatement returns the statement that gives a login its declared state, or "". existing is the result of loginQuery.
-func loginStatement(login wire.Login, existing row) string {
+func loginStatement(login wire.Login, existing Row) string {
 	attributes := identifier(login.Name) + " LOGIN PASSWORD " + literal(login.Verifier)
 	switch {
 	case len(existing) == 0:
@@ -218,7 +218,7 @@ func loginStatement(login wire.Login, existing row) string {
 }
 
 // databaseStatement returns the statement that gives a database its declared state, or "". existing is the result of databaseQuery.
-func databaseStatement(database wire.Database, existing row) string {
+func databaseStatement(database wire.Database, existing Row) string {
 	name := identifier(database.Name)
 	switch {
 	case len(existing) == 0 && database.Owner == "":

@@ -139,13 +139,13 @@ func TestLoginStatement(t *testing.T) {
 	const attributes = ` ROLE "a""b" LOGIN PASSWORD E'v''\\'`
 	login := wire.Login{Name: `a"b`, Verifier: `v'\`}
 	tests := map[string]struct {
-		existing row
+		existing Row
 		want     string
 	}{
 		"a new role":             {want: "CREATE" + attributes},
-		"another password":       {existing: row{"rolcanlogin": "t", "rolpassword": "old"}, want: "ALTER" + attributes},
-		"a role without a login": {existing: row{"rolcanlogin": "f", "rolpassword": login.Verifier}, want: "ALTER" + attributes},
-		"a role as declared":     {existing: row{"rolcanlogin": "t", "rolpassword": login.Verifier}},
+		"another password":       {existing: Row{"rolcanlogin": "t", "rolpassword": "old"}, want: "ALTER" + attributes},
+		"a role without a login": {existing: Row{"rolcanlogin": "f", "rolpassword": login.Verifier}, want: "ALTER" + attributes},
+		"a role as declared":     {existing: Row{"rolcanlogin": "t", "rolpassword": login.Verifier}},
 	}
 	for name, test := range tests {
 		if got := loginStatement(login, test.existing); got != test.want {
@@ -157,13 +157,13 @@ func TestLoginStatement(t *testing.T) {
 func TestDatabaseStatement(t *testing.T) {
 	tests := map[string]struct {
 		owner, want string
-		existing    row
+		existing    Row
 	}{
 		"a new database":               {want: `CREATE DATABASE "a b"`},
 		"a new database with an owner": {owner: "App", want: `CREATE DATABASE "a b" OWNER "App"`},
-		"another owner":                {owner: "App", existing: row{"has_owner": "f"}, want: `ALTER DATABASE "a b" OWNER TO "App"`},
-		"the declared owner":           {owner: "App", existing: row{"has_owner": "t"}},
-		"no declared owner":            {existing: row{"has_owner": "f"}},
+		"another owner":                {owner: "App", existing: Row{"has_owner": "f"}, want: `ALTER DATABASE "a b" OWNER TO "App"`},
+		"the declared owner":           {owner: "App", existing: Row{"has_owner": "t"}},
+		"no declared owner":            {existing: Row{"has_owner": "f"}},
 	}
 	for name, test := range tests {
 		if got := databaseStatement(wire.Database{Name: "a b", Owner: test.owner}, test.existing); got != test.want {

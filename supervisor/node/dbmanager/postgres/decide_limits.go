@@ -47,7 +47,7 @@ type limitFacts struct {
 	open, holding, prepared time.Duration
 }
 
-func parseLimits(r row) limitFacts {
+func parseLimits(r Row) limitFacts {
 	seconds := func(column string) time.Duration { return time.Duration(r.number(column)) * time.Second }
 	return limitFacts{
 		connections:  manager.Usage{Used: r.number("allowed") - r.number("free"), Limit: r.number("allowed")},

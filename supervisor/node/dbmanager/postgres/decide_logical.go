@@ -32,7 +32,7 @@ type consumerFacts struct {
 	otherNotice string
 }
 
-func parseConsumers(r row) consumerFacts {
+func parseConsumers(r Row) consumerFacts {
 	return consumerFacts{
 		streamingSlots:   r["streaming_slots"],
 		hasSlotless:      r.is("has_slotless"),

@@ -119,7 +119,7 @@ func ruleToRaise(rules string) (rule string, isOwn bool) {
 }
 
 // accountStatements returns the statements that create or repair supd's roles, given the result of accountsQuery.
-func accountStatements(existing row, password string) (statements []string) {
+func accountStatements(existing Row, password string) (statements []string) {
 	add := func(needed bool, statement string) {
 		if needed {
 			statements = append(statements, statement)

@@ -20,7 +20,7 @@ type primaryFacts struct {
 	databaseRepair, accounts              string
 }
 
-func parsePrimary(r row, bypassed manager.Refusal) primaryFacts {
+func parsePrimary(r Row, bypassed manager.Refusal) primaryFacts {
 	return primaryFacts{
 		recovering: r.is("recovering"),
 		replies:    strings.Fields(r["replies"]),
@@ -93,7 +93,7 @@ type gateFacts struct {
 	outsiders           []string
 }
 
-func parseGate(r row) gateFacts {
+func parseGate(r Row) gateFacts {
 	return gateFacts{position: r.number("position"), confirmed: r.number("confirmed"), outsiders: strings.Fields(r["outsiders"])}
 }
 

@@ -38,6 +38,6 @@ func TestAReplayHangsOnlyIfItIgnoresNewWAL(t *testing.T) {
 
 func TestAPrimaryCountsEachReplicaThatReplies(t *testing.T) {
 	t.Parallel()
-	seen := parsePrimary(row{"position": "9", "free": "50", "replies": "a@1 b@1"}, manager.Refusal{})
+	seen := parsePrimary(Row{"position": "9", "free": "50", "replies": "a@1 b@1"}, manager.Refusal{})
 	expect(t, "two replicas", decidePrimary(seen, nil, new(serverState), boot).report.String(), "role=primary position=9 replicas=2")
 }

@@ -30,7 +30,7 @@ type replicaFacts struct {
 	refusal           manager.Refusal
 }
 
-func parseReplica(r row, bypassed manager.Refusal) replicaFacts {
+func parseReplica(r Row, bypassed manager.Refusal) replicaFacts {
 	return replicaFacts{
 		recovering: r.is("recovering"),
 		streaming:  r["is_overdue"] == "f",
@@ -148,7 +148,7 @@ type replayFacts struct {
 	idle bool
 }
 
-func parseReplay(r row) replayFacts {
+func parseReplay(r Row) replayFacts {
 	return replayFacts{
 		recovering: r.is("recovering"),
 		position:   r.number("position"),

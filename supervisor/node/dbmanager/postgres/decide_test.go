@@ -18,8 +18,8 @@ import (
 const boot = time.Hour
 
 // columns parses NAME=VALUE words.
-func columns(words string) row {
-	r := row{}
+func columns(words string) Row {
+	r := Row{}
 	for word := range strings.FieldsSeq(words) {
 		name, value, _ := strings.Cut(word, "=")
 		r[name] = value

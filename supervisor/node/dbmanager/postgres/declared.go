@@ -64,7 +64,7 @@ func readDeclaration(call *manager.Call, tools string) (*declaration, error) {
 	if data == "" {
 		data = call.Env.Get("PGDATA")
 	}
-	return &declaration{member: &member{Call: call, driver: &driver{}, data: data}, Configuration: declared, tools: tools}, err
+	return &declaration{member: &member{Call: call, driver: &driver{}, data: data, purpose: forDeclarations}, Configuration: declared, tools: tools}, err
 }
 
 // includeLine makes a configuration file include the declared settings.

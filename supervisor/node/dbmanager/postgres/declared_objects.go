@@ -39,10 +39,10 @@ func (d *declaration) recordDatabases() error {
 }
 
 // checkExtensions fails if this member lacks the files of an extension. A replica needs them too.
-func (d *declaration) checkExtensions(ctx context.Context, s *session) error {
+func (d *declaration) checkExtensions(ctx context.Context, s *Session) error {
 	for _, database := range d.Databases {
 		for _, name := range database.Extensions {
-			found, err := s.run(ctx, "SELECT true FROM pg_available_extensions WHERE name = "+literal(name)+"::name")
+			found, err := s.Run(ctx, "SELECT true FROM pg_available_extensions WHERE name = "+literal(name)+"::name")
 			if err != nil {
 				return describe(err)
 			}
@@ -56,21 +56,21 @@ func (d *declaration) checkExtensions(ctx context.Context, s *session) error {
 
 // createObjects creates and alters the logins, databases and extensions on a primary. Its commits do not wait for a replica, because
 // the next primary repeats what it lacks.
-func (d *declaration) createObjects(ctx context.Context, s *session, pending []string) error {
-	if _, err := s.run(ctx, quietSession); err != nil {
+func (d *declaration) createObjects(ctx context.Context, s *Session, pending []string) error {
+	if _, err := s.Run(ctx, quietSession); err != nil {
 		return describe(err)
 	}
 
 	for _, login := range d.Logins {
-		if err := s.converge(ctx, loginQuery(login), func(existing row) string { return loginStatement(login, existing) }); err != nil {
+		if err := s.converge(ctx, loginQuery(login), func(existing Row) string { return loginStatement(login, existing) }); err != nil {
 			return fmt.Errorf("cannot set up the login %q: %w", login.Name, describe(err))
 		}
 	}
 
 	for _, database := range d.Databases {
-		err := s.converge(ctx, databaseQuery(database), func(existing row) string { return databaseStatement(database, existing) })
+		err := s.converge(ctx, databaseQuery(database), func(existing Row) string { return databaseStatement(database, existing) })
 		if err == nil {
-			err = d.createExtensions(ctx, database, pending)
+			err = d.createExtensions(ctx, s.Login, database, pending)
 		}
 
 		// A database's owner can break it, which must not block changes to anything else.
@@ -84,33 +84,33 @@ func (d *declaration) createObjects(ctx context.Context, s *session, pending []s
 }
 
 // converge runs the statement that a function chooses for the result of a query, unless that is empty.
-func (s *session) converge(ctx context.Context, query string, decide func(existing row) string) error {
-	existing, err := s.run(ctx, query)
+func (s *Session) converge(ctx context.Context, query string, decide func(existing Row) string) error {
+	existing, err := s.Run(ctx, query)
 	if err != nil {
 		return err
 	}
 	if statement := decide(existing); statement != "" {
-		_, err = s.run(ctx, statement)
+		_, err = s.Run(ctx, statement)
 	}
 	return err
 }
 
 // createExtensions postpones an extension that fails while the libraries wait for a restart, because it may need one of them.
-func (d *declaration) createExtensions(ctx context.Context, database wire.Database, pending []string) error {
+func (d *declaration) createExtensions(ctx context.Context, login Login, database wire.Database, pending []string) error {
 	if len(database.Extensions) == 0 {
 		return nil
 	}
-	s, err := d.dial(ctx, database.Name, nil)
+	s, err := login.Open(ctx, database.Name, nil)
 	if err != nil {
 		return err
 	}
-	defer s.close()
+	defer s.Close()
 
-	if _, err := s.run(ctx, quietSession+"; SET search_path = public"); err != nil { // for an extension that names no schema
+	if _, err := s.Run(ctx, quietSession+"; SET search_path = public"); err != nil { // for an extension that names no schema
 		return err
 	}
 	for _, name := range database.Extensions {
-		_, err := s.run(ctx, "CREATE EXTENSION IF NOT EXISTS "+identifier(name)+" CASCADE")
+		_, err := s.Run(ctx, "CREATE EXTENSION IF NOT EXISTS "+identifier(name)+" CASCADE")
 		if err != nil && !slices.Contains(pending, "shared_preload_libraries") {
 			return err
 		}

@@ -88,7 +88,7 @@ func (d *declaration) readArguments() (own, raised []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	command, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", lock.pid))
+	command, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", lock.PID))
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot read the server's arguments: %w", err)
 	}
@@ -112,8 +112,8 @@ type runningServer struct {
 const serverQuery = `SELECT current_setting('config_file') AS config_file, current_setting('hba_file') AS hba_file,
   current_database() AS database, string_agg(lower(name), ' ') AS from_arguments FROM pg_settings WHERE source = 'command line'`
 
-func (d *declaration) observeServer(ctx context.Context, s *session) (server runningServer, err error) {
-	result, err := s.run(ctx, serverQuery)
+func (d *declaration) observeServer(ctx context.Context, s *Session) (server runningServer, err error) {
+	result, err := s.Run(ctx, serverQuery)
 	if err != nil {
 		return server, err
 	}
@@ -140,7 +140,7 @@ func (d *declaration) load(ctx context.Context) (pending []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer s.close()
+	defer s.Close()
 
 	if err := d.confirmStart(); err != nil {
 		return nil, err
@@ -188,7 +188,7 @@ func (d *declaration) confirmStart() error {
 }
 
 // validate changes nothing.
-func (d *declaration) validate(ctx context.Context, s *session, server runningServer, settings string) error {
+func (d *declaration) validate(ctx context.Context, s *Session, server runningServer, settings string) error {
 	for _, name := range namesIn(settings) {
 		if slices.Contains(server.fromArguments, name) && !slices.Contains(server.raised, name) {
 			return fmt.Errorf("the server's command line overrides the setting %s. Remove it from the arguments or from the settings", name)
@@ -209,8 +209,8 @@ func (d *declaration) validate(ctx context.Context, s *session, server runningSe
 
 // trySession logs in with the settings that only a session can judge. Those are its libraries, and the names that no library
 // has defined so far.
-func (d *declaration) trySession(ctx context.Context, s *session, database string) error {
-	defined, err := s.run(ctx, "SELECT string_agg(lower(name), ' ') FROM pg_settings WHERE name LIKE '%.%'")
+func (d *declaration) trySession(ctx context.Context, s *Session, database string) error {
+	defined, err := s.Run(ctx, "SELECT string_agg(lower(name), ' ') FROM pg_settings WHERE name LIKE '%.%'")
 	if err != nil {
 		return err
 	}
@@ -227,11 +227,11 @@ func (d *declaration) trySession(ctx context.Context, s *session, database strin
 		return nil
 	}
 
-	trial, err := d.dial(ctx, database, settings)
+	trial, err := s.Login.Open(ctx, database, settings)
 	if err != nil {
 		return err
 	}
-	trial.close()
+	trial.Close()
 	if trial.refusal.Word == manager.RefusedOtherwise { // its substitute loads no libraries
 		return errors.New(trial.refusal.Message)
 	}
@@ -274,7 +274,7 @@ func (d *declaration) planEdits(server runningServer, settings string) (edits []
 }
 
 // install applies the edits, and then creates the objects if the server is a primary. An extension may depend on a setting.
-func (d *declaration) install(ctx context.Context, s *session, edits []edit) (pending []string, err error) {
+func (d *declaration) install(ctx context.Context, s *Session, edits []edit) (pending []string, err error) {
 	for _, e := range edits {
 		if err := e.apply(); err != nil {
 			return nil, err
@@ -282,7 +282,7 @@ func (d *declaration) install(ctx context.Context, s *session, edits []edit) (pe
 	}
 
 	// The server would keep all of its old rules because of one wrong line among the user's own.
-	before, err := s.run(ctx, `SELECT extract(epoch FROM clock_timestamp()) AS time, (SELECT error || ' in line ' || line_number || ' of ' ||
+	before, err := s.Run(ctx, `SELECT extract(epoch FROM clock_timestamp()) AS time, (SELECT error || ' in line ' || line_number || ' of ' ||
     current_setting('hba_file') FROM pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL LIMIT 1) AS problem`)
 	if err != nil {
 		return nil, err
@@ -318,18 +318,18 @@ func (d *declaration) loadedQuery(since string) string {
 
 // awaitReload signals the server, and returns the result of loadedQuery once the server has read its files. That also proves
 // that the new rules admit supd.
-func (d *declaration) awaitReload(ctx context.Context, since string) (loaded row, err error) {
+func (d *declaration) awaitReload(ctx context.Context, since string) (loaded Row, err error) {
 	if err := d.reload(); err != nil {
 		return nil, err
 	}
 
 	err = manager.Await(ctx, reloadLimit, "the server to load its configuration. Its log has the reason", func(ctx context.Context) (bool, error) {
-		s, err := d.openAny(ctx)
+		s, err := d.login(ctx)
 		if err != nil {
 			return false, fmt.Errorf("supd cannot log in with the new configuration: %w", describe(err))
 		}
-		defer s.close()
-		loaded, err = s.run(ctx, d.loadedQuery(since))
+		defer s.Close()
+		loaded, err = s.Run(ctx, d.loadedQuery(since))
 		return loaded.is("is_current"), err
 	})
 	return loaded, err
@@ -345,7 +345,7 @@ func (d *declaration) revert(edits []edit) (err error) {
 
 // addLimits corrects the pending settings for the limits that a standby shares with its primary. The server cannot know whether
 // one that the entry point has raised differs from the configuration.
-func (d *declaration) addLimits(ctx context.Context, s *session, server runningServer, settings string, pending []string) ([]string, error) {
+func (d *declaration) addLimits(ctx context.Context, s *Session, server runningServer, settings string, pending []string) ([]string, error) {
 	for _, name := range sharedLimits {
 		if !slices.Contains(pending, name) && !slices.Contains(server.raised, name) {
 			continue
@@ -354,7 +354,7 @@ func (d *declaration) addLimits(ctx context.Context, s *session, server runningS
 		if err != nil {
 			return nil, err
 		}
-		result, err := s.run(ctx, "SELECT current_setting("+literal(name)+") AS current, "+literal(text)+" AS configured")
+		result, err := s.Run(ctx, "SELECT current_setting("+literal(name)+") AS current, "+literal(text)+" AS configured")
 		if err != nil {
 			return nil, err
 		}

@@ -5,96 +5,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"net"
 	"strings"
 	"time"
 
 	"supd/supervisor/node/dbmanager/manager"
-	"supd/supervisor/sys/unixsock"
 )
 
 // startLimit is how long Configure waits for a server that accepts no sessions yet. The node retries it afterward.
 const startLimit = 15 * time.Second
 
-// declaredOptions work in versions before 15 too. The session loads no library, so that it can withdraw one that does not exist.
-const declaredOptions = `-c statement_timeout=0 -c lock_timeout=10s -c idle_in_transaction_session_timeout=0 -c search_path=pg_catalog` +
-	` -c role=none -c default_transaction_isolation=read\ committed -c default_transaction_read_only=off -c synchronous_commit=local` +
-	` -c lc_messages=C -c client_encoding=UTF8 -c session_preload_libraries= -c local_preload_libraries=`
-
-// newerTimeouts has the other limits that would end the session, with the version that has introduced each.
-var newerTimeouts = map[string]int{"idle_session_timeout": 14, "transaction_timeout": 17}
-
-// dial opens a session of the role whose login has worked last, with further settings.
-func (d *declaration) dial(ctx context.Context, database string, settings map[string]string) (*session, error) {
-	lock, err := d.readLock()
-	if err != nil {
-		return nil, err
-	}
-	shared, err := localConfig()
-	if err != nil {
-		return nil, err
-	}
-
-	major, err := d.majorVersion()
-	if err != nil {
-		return nil, err
-	}
-
-	config := shared.Copy()
-	config.RuntimeParams["options"] = declaredOptions
-	for name, since := range newerTimeouts {
-		if major >= since {
-			config.RuntimeParams[name] = "0"
-		}
-	}
-	maps.Copy(config.RuntimeParams, settings)
-	config.Database, config.ConnectTimeout = database, startLimit
-	config.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return unixsock.Dial(ctx, lock.socket) }
-	if config.User, err = d.superuser(); err != nil {
-		return nil, err
-	}
-	if manager.Exists(d.Path(useLocalAccount)) {
-		config.User = localAccount
-	}
-	if config.Password, err = d.Env.Secret("POSTGRES_PASSWORD"); err != nil {
-		return nil, err
-	}
-	return connect(ctx, config)
-}
-
-// open opens a session in a database. If the server refuses it, open tries the other role.
-func (d *declaration) open(ctx context.Context, database string) (*session, error) {
-	s, err := d.dial(ctx, database, nil)
-	if availabilityOf(err) != refused {
-		return s, err
-	}
-
-	other := d.chooseUser(ctx, database)
-	if other == nil {
-		return nil, err
-	}
-	other.close()
-	return d.dial(ctx, database, nil)
-}
-
-// openAny opens a session in the database postgres, or else in template1.
-func (d *declaration) openAny(ctx context.Context) (*session, error) {
-	s, err := d.open(ctx, "postgres")
-	if availabilityOf(err) != refused {
-		return s, err
-	}
-	if s, templateErr := d.open(ctx, "template1"); templateErr == nil {
-		return s, nil
-	}
-	return nil, err
-}
-
-// awaitSession is openAny for a server that may still be starting.
-func (d *declaration) awaitSession(ctx context.Context) (s *session, err error) {
+// awaitSession is login for a server that may still be starting.
+func (d *declaration) awaitSession(ctx context.Context) (s *Session, err error) {
 	_, waitErr := manager.Retry(ctx, startLimit, func(ctx context.Context) (bool, error) {
-		s, err = d.openAny(ctx)
-		state := availabilityOf(err)
+		s, err = d.login(ctx)
+		state := d.availability(err)
 		return state == available || state == refused, nil
 	})
 	return s, cmp.Or(err, waitErr)
@@ -102,7 +26,7 @@ func (d *declaration) awaitSession(ctx context.Context) (s *session, err error) 
 
 // regainSession is awaitSession for a server that may have started with a value that locks supd out. If it gets no session, it
 // withdraws the values that these settings no longer have, and tries again.
-func (d *declaration) regainSession(ctx context.Context, settings string) (*session, error) {
+func (d *declaration) regainSession(ctx context.Context, settings string) (*Session, error) {
 	s, refusal := d.awaitSession(ctx)
 	if refusal == nil {
 		return s, nil
@@ -118,7 +42,7 @@ func (d *declaration) regainSession(ctx context.Context, settings string) (*sess
 	}
 
 	admitted, err := manager.Retry(ctx, startLimit, func(ctx context.Context) (bool, error) {
-		s, refusal = d.openAny(ctx)
+		s, refusal = d.login(ctx)
 		return refusal == nil, nil
 	})
 	if !admitted {
@@ -139,7 +63,7 @@ func (d *declaration) logInAsReplica(ctx context.Context) (manager.Refusal, erro
 		s, err := connectIn(ctx, config, replication)
 		switch {
 		case err == nil:
-			s.close()
+			s.Close()
 		case errors.Is(err, context.DeadlineExceeded):
 			return manager.Refusal{}, fmt.Errorf("a login takes longer than %v", config.ConnectTimeout)
 		case availabilityOf(err) != refused:

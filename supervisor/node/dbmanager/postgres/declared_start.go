@@ -52,8 +52,8 @@ func (d *declaration) isRunning() bool {
 	if err != nil {
 		return false
 	}
-	program, programErr := os.Readlink(fmt.Sprintf("/proc/%d/exe", lock.pid)) // after a crash, the entry point itself can have that ID
-	working, workingErr := os.Stat(fmt.Sprintf("/proc/%d/cwd", lock.pid))
+	program, programErr := os.Readlink(fmt.Sprintf("/proc/%d/exe", lock.PID)) // after a crash, the entry point itself can have that ID
+	working, workingErr := os.Stat(fmt.Sprintf("/proc/%d/cwd", lock.PID))
 	data, dataErr := os.Stat(d.data)
 	return errors.Join(programErr, workingErr, dataErr) == nil && strings.HasPrefix(filepath.Base(program), "postgres") && os.SameFile(working, data)
 }

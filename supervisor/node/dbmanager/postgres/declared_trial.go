@@ -123,7 +123,7 @@ func (d *declaration) settingUnder(ctx context.Context, setup serverSetup, setti
 
 // trySettings returns the reason why a server cannot start with these settings, or nil.
 func (d *declaration) trySettings(ctx context.Context, setup serverSetup, settings string) error {
-	major, err := d.majorVersion()
+	major, err := ReadVersion(d.data)
 	if err != nil {
 		return err
 	}

@@ -68,8 +68,8 @@ func (m *member) setGate(ctx context.Context, setting string) error {
 	// The server releases waiting commits only when a replica replies, and this empty transaction makes the replicas do so.
 	s, err := m.connectAsUsual(ctx)
 	if err == nil {
-		defer s.close()
-		_, err = s.run(ctx, "SELECT pg_current_xact_id()")
+		defer s.Close()
+		_, err = s.Run(ctx, "SELECT pg_current_xact_id()")
 	}
 	m.Tolerate(describe(err), "the waiting commits complete with the next reply of a replica")
 	return nil

@@ -17,7 +17,7 @@ FROM (SELECT max(age(datfrozenxid)) AS transaction_age, max(mxid_age(datminmxid)
     FROM pg_stat_activity WHERE backend_type NOT IN ('autovacuum worker', 'parallel worker') AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
       AND (NOT pg_is_in_recovery() OR current_setting('hot_standby_feedback')::bool)) transactions`
 
-// oldestWatchedVersion is the first that accepts sessionOptions.
+// oldestWatchedVersion is the first whose limits supd checks.
 const oldestWatchedVersion = 14
 
 // watchLimits also runs in a set without failover, so it changes nothing to gain access.
@@ -26,10 +26,10 @@ func (d *driver) watchLimits(ctx context.Context, call *manager.Call) error {
 	if err != nil || data == "" {
 		return err
 	}
-	m := &member{Call: call, driver: d, data: data}
+	m := &member{Call: call, driver: d, data: data, purpose: forManager}
 	m.Tolerate(m.confirmEmptyStart(), "cannot forget the earlier settings")
 
-	if major, err := m.majorVersion(); err != nil || major < oldestWatchedVersion {
+	if major, err := ReadVersion(data); err != nil || major < oldestWatchedVersion {
 		return err
 	}
 
@@ -42,9 +42,9 @@ func (d *driver) watchLimits(ctx context.Context, call *manager.Call) error {
 	case state == refused:
 		return describe(err)
 	}
-	defer s.close()
+	defer s.Close()
 
-	result, err := s.run(ctx, limitsQuery)
+	result, err := s.Run(ctx, limitsQuery)
 	if err != nil {
 		return describe(err)
 	}

@@ -124,7 +124,7 @@ func (m *member) checkCopies(ctx context.Context) error {
 	}
 
 	seen := copyFacts{primaryHasSlots: wanted.sole() != "[]", hasOwnSlot: slot == slotSetting(ownSlot(m.Env))}
-	var result row
+	var result Row
 	if seen.hasOwnSlot {
 		// A standby cannot create a failover slot, so one that is not a copy dates from the member's time as the primary.
 		result, err = m.query(ctx, `
@@ -188,7 +188,7 @@ func (m *member) watch(ctx context.Context) error {
 	m.Tolerate(m.reportFiles(ctx), "cannot compare the configuration files with those of the other members")
 
 	lock, err := m.readLock()
-	isStopping := err == nil && lock.stopping
+	isStopping := err == nil && lock.Status == "stopping"
 	m.kept.update(func(facts *keepingFacts) {
 		if isStopping {
 			facts.loginAt = 0
@@ -199,7 +199,7 @@ func (m *member) watch(ctx context.Context) error {
 	if !m.stopping.Held(isStopping, boottime.Now(), patience) || !m.usesSlotSync() {
 		return nil
 	}
-	for _, sender := range childrenTitled(lock.pid, logicalSenderTitle) {
+	for _, sender := range childrenTitled(lock.PID, logicalSenderTitle) {
 		m.Say("disconnecting a consumer of logical replication, because it delays the shutdown")
 		m.Tolerate(syscall.Kill(sender, syscall.SIGTERM), "the consumer has already disconnected")
 	}

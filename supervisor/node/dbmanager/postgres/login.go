@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
-	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -21,30 +22,25 @@ import (
 )
 
 const (
-	loginLimit = 5 * time.Second
 	// primaryLimit bounds a query to the primary, so that an unreachable one does not delay an election.
 	primaryLimit = 2 * time.Second
+	// oldestReplicatedVersion is the first that can have failover.
+	oldestReplicatedVersion = 15
 	// maxMessage bounds a message of the server.
 	maxMessage = 16 << 20
-
-	// sessionOptions override the user's defaults. A standby, for example, refuses every serializable transaction.
-	sessionOptions = `-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog -c role=none -c jit=off` +
-		` -c idle_session_timeout=0 -c default_transaction_isolation=read\ committed`
-	// superuserOptions make the login of a role fail if it is no longer a superuser.
-	superuserOptions = sessionOptions + " -c lc_messages=C"
 
 	// useLocalAccount is a file that exists while localAccount is the role whose login has worked last.
 	useLocalAccount = "use-local-account"
 )
 
 // newConfig returns the settings that all sessions share.
-func newConfig(conninfo, options string) (*pgconn.Config, error) {
+func newConfig(conninfo string) (*pgconn.Config, error) {
 	config, err := pgconn.ParseConfig(conninfo + " dbname=postgres target_session_attrs=any")
 	if err != nil {
 		return nil, err
 	}
 
-	config.RuntimeParams = map[string]string{"application_name": "supd", "options": options}
+	config.RuntimeParams = map[string]string{"application_name": "supd"}
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		frontend := pgproto3.NewFrontend(r, w)
 		frontend.SetMaxBodyLen(maxMessage)
@@ -55,23 +51,23 @@ func newConfig(conninfo, options string) (*pgconn.Config, error) {
 
 // localConfig returns the settings that all sessions with this member's server share. The driver reads several files for them.
 var localConfig = sync.OnceValues(func() (*pgconn.Config, error) {
-	return newConfig("host=/ port=1 user=supd password=none sslmode=disable sslcertmode=disable channel_binding=disable require_auth=''", superuserOptions)
+	return newConfig("host=/ port=1 user=supd password=none sslmode=disable sslcertmode=disable channel_binding=disable require_auth=''")
 })
 
 // connectIn opens a session with a value for the parameter replication.
-func connectIn(ctx context.Context, config *pgconn.Config, replication string) (*session, error) {
+func connectIn(ctx context.Context, config *pgconn.Config, replication string) (*Session, error) {
 	config = config.Copy()
 	config.RuntimeParams["replication"] = replication
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, err
 	}
-	return &session{conn: conn, prepared: map[string]string{}}, nil
+	return &Session{conn: conn, prepared: map[string]string{}}, nil
 }
 
 // connect opens a session. If the server rejects it, connect tries a WAL sender, which can run SQL but does not count toward
 // max_connections.
-func connect(ctx context.Context, config *pgconn.Config) (*session, error) {
+func connect(ctx context.Context, config *pgconn.Config) (*Session, error) {
 	s, err := connectIn(ctx, config, "false")
 	if availabilityOf(err) != refused {
 		return s, err
@@ -85,30 +81,72 @@ func connect(ctx context.Context, config *pgconn.Config) (*session, error) {
 	return s, nil
 }
 
-// connectAs connects to this member's server.
-func (m *member) connectAs(ctx context.Context, user, database string) (*session, error) {
-	lock, err := m.readLock()
-	if err != nil {
-		return nil, err
-	}
+// Login says how to reach a server through its Unix socket.
+type Login struct {
+	SocketDir, User string
+	Port, Version   int
+	password        string
+	purpose         purpose
+}
+
+// Open opens a session. The further settings may be nil.
+func (l Login) Open(ctx context.Context, database string, further Settings) (*Session, error) {
 	shared, err := localConfig()
 	if err != nil {
 		return nil, err
 	}
 
+	socket := l.SocketDir + "/.s.PGSQL." + strconv.Itoa(l.Port)
 	config := shared.Copy()
-	config.User, config.Database, config.ConnectTimeout = user, database, loginLimit
-	config.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return unixsock.Dial(ctx, lock.socket) }
-	if config.Password, err = m.Env.Secret("POSTGRES_PASSWORD"); err != nil {
-		return nil, err
-	}
+	config.User, config.Password, config.Database, config.ConnectTimeout = l.User, l.password, database, l.purpose.loginLimit
+	config.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return unixsock.Dial(ctx, socket) }
+	config.RuntimeParams["options"] = l.purpose.options(l.Version)
+	maps.Copy(config.RuntimeParams, further)
 
 	s, err := connect(ctx, config)
 	switch {
-	case err == nil && s.refusal.Word == "" && database == "postgres":
+	case err == nil:
+		s.Login = l
+	case serverError(err) == nil && ctx.Err() == nil:
+		err = cmp.Or(readEarlyError(ctx, socket), asRefusal(err))
+	}
+	return s, err
+}
+
+// Env returns the variables with which libpq's clients use the login.
+func (l Login) Env() []string {
+	return []string{
+		"PGHOST=" + l.SocketDir, "PGPORT=" + strconv.Itoa(l.Port), "PGUSER=" + l.User, "PGPASSWORD=" + l.password, "PGDATABASE=postgres",
+		"PGOPTIONS=" + l.purpose.options(l.Version), "PGCONNECT_TIMEOUT=" + fmt.Sprint(l.purpose.loginLimit.Seconds()),
+	}
+}
+
+// OpenForArchive opens a session with the server that runs in a data directory.
+func OpenForArchive(ctx context.Context, call *manager.Call, data string) (*Session, error) {
+	m := &member{Call: call, driver: &driver{}, data: data, purpose: forArchives}
+	s, err := m.login(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("cannot query the server: %w", describe(err))
+	}
+	return s, nil
+}
+
+// connectAs connects to this member's server.
+func (m *member) connectAs(ctx context.Context, user, database string) (*Session, error) {
+	lock, err := m.readLock()
+	if err != nil {
+		return nil, err
+	}
+	version, versionErr := ReadVersion(m.data)
+	password, passwordErr := m.Env.Secret("POSTGRES_PASSWORD")
+	if err := errors.Join(versionErr, passwordErr); err != nil {
+		return nil, err
+	}
+
+	login := Login{SocketDir: lock.SocketDir, Port: lock.Port, User: user, Version: version, password: password, purpose: m.purpose}
+	s, err := login.Open(ctx, database, nil)
+	if err == nil && s.refusal.Word == "" && database == "postgres" {
 		m.kept.noteLogin()
-	case err != nil && serverError(err) == nil && ctx.Err() == nil:
-		err = cmp.Or(readEarlyError(ctx, lock.socket), asRefusal(err))
 	}
 	return s, err
 }
@@ -147,27 +185,19 @@ func (m *member) superuser() (string, error) {
 }
 
 // connectAsUsual uses the role whose login has worked last, so that the server does not log a failure each second.
-func (m *member) connectAsUsual(ctx context.Context) (*session, error) {
+func (m *member) connectAsUsual(ctx context.Context) (*Session, error) {
 	user, err := m.superuser()
 	if err != nil {
 		return nil, err
 	}
-	return m.connectAs(ctx, UsualRole(m.RunDir, user), "postgres")
-}
-
-// LocalAccount is the superuser that a set with failover has for supd.
-const LocalAccount = localAccount
-
-// UsualRole returns LocalAccount if that is the role whose login has worked last, and otherwise the user's superuser.
-func UsualRole(runDir, superuser string) string {
-	if manager.Exists(filepath.Join(runDir, useLocalAccount)) {
-		return LocalAccount
+	if manager.Exists(m.Path(useLocalAccount)) {
+		user = localAccount
 	}
-	return superuser
+	return m.connectAs(ctx, user, "postgres")
 }
 
 // login opens a new session. Whatever the reason for a refusal, it tries the other role and template1.
-func (m *member) login(ctx context.Context) (*session, error) {
+func (m *member) login(ctx context.Context) (*Session, error) {
 	s, err := m.connectAsUsual(ctx)
 	if m.availability(err) != refused {
 		return s, err
@@ -184,7 +214,7 @@ func (m *member) login(ctx context.Context) (*session, error) {
 }
 
 // chooseUser returns the session of a role that can log in, or nil.
-func (m *member) chooseUser(ctx context.Context, database string) *session {
+func (m *member) chooseUser(ctx context.Context, database string) *Session {
 	user, err := m.superuser()
 	if err != nil {
 		return nil
@@ -198,7 +228,7 @@ func (m *member) chooseUser(ctx context.Context, database string) *session {
 	if m.admitLocalAccount(user) {
 		patience = time.Second // for the reload
 	}
-	var s *session
+	var s *Session
 	found, _ := manager.Retry(ctx, patience, func(ctx context.Context) (bool, error) { // the caller reports the first refusal
 		s, err = m.connectAs(ctx, localAccount, database)
 		return err == nil, nil
@@ -214,7 +244,7 @@ func (m *member) availability(err error) availability {
 	if err == nil {
 		return available
 	}
-	if lock, lockErr := m.readLock(); lockErr != nil || lock.stopping {
+	if lock, lockErr := m.readLock(); lockErr != nil || lock.Status == "stopping" {
 		return down
 	}
 	return availabilityOf(err)
@@ -232,8 +262,8 @@ func (m *member) ready(ctx context.Context) error {
 		m.kept.drop()
 	}
 	if err == nil {
-		_, err = s.run(ctx, "SELECT 1")
-		s.close()
+		_, err = s.Run(ctx, "SELECT 1")
+		s.Close()
 	}
 
 	if state := m.availability(err); state != available && state != refused {
@@ -268,9 +298,9 @@ func memberConfig(call *manager.Call, ip, port string) (*pgconn.Config, error) {
 	if call.RequiresTLS() {
 		conninfo += " sslmode=verify-full sslcertmode=disable sslrootcert=" + quoteConninfo(call.CAFile())
 	}
-	config, err := newConfig(conninfo, sessionOptions)
+	config, err := newConfig(conninfo)
 	if err != nil && !call.RequiresTLS() { // like libpq, this ignores variables that name a missing certificate
-		config, err = newConfig(conninfo+" sslcertmode=disable sslrootcert=''", sessionOptions)
+		config, err = newConfig(conninfo + " sslcertmode=disable sslrootcert=''")
 	}
 	if err != nil {
 		return nil, err
@@ -279,8 +309,16 @@ func memberConfig(call *manager.Call, ip, port string) (*pgconn.Config, error) {
 	if call.RequiresTLS() {
 		config.TLSConfig.ServerName = primaryName(call.Env)
 	}
+	config.RuntimeParams["options"] = baseSettings.options(primaryVersion(call.Env))
 	config.Password, err = call.Password()
 	return config, err
+}
+
+// primaryVersion returns the version that all members have. A member without data gets it from its rejoin.
+func primaryVersion(env manager.Env) int {
+	own, _ := ReadVersion(env.Get("PGDATA")) // an unknown version is 0
+	told, _ := strconv.Atoi(env.Get("PROGRAM_PRIMARY_VERSION"))
+	return cmp.Or(own, told, oldestReplicatedVersion)
 }
 
 func quoteConninfo(value string) string {
@@ -289,7 +327,7 @@ func quoteConninfo(value string) string {
 
 func primaryName(env manager.Env) string { return "primary." + env.Get("SUP_SERVICE_FQDN") }
 
-func connectToPrimary(ctx context.Context, call *manager.Call) (*session, error) {
+func connectToPrimary(ctx context.Context, call *manager.Call) (*Session, error) {
 	config, err := primaryConfig(call)
 	if err != nil {
 		return nil, err
@@ -298,13 +336,13 @@ func connectToPrimary(ctx context.Context, call *manager.Call) (*session, error)
 }
 
 // queryPrimary runs statements on the primary, for at most that long.
-func queryPrimary(ctx context.Context, call *manager.Call, limit time.Duration, statements string) (row, error) {
+func queryPrimary(ctx context.Context, call *manager.Call, limit time.Duration, statements string) (Row, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	s, err := connectToPrimary(ctx, call)
 	if err != nil {
 		return nil, describe(err)
 	}
-	defer s.close()
-	return s.run(ctx, statements)
+	defer s.Close()
+	return s.Run(ctx, statements)
 }

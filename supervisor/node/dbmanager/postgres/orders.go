@@ -300,8 +300,8 @@ func (m *member) writeCheckpoint(ctx context.Context, meanwhile func()) error {
 
 	done := make(chan error, 1)
 	go func() {
-		defer s.close()
-		_, err := s.run(ctx, "CHECKPOINT")
+		defer s.Close()
+		_, err := s.Run(ctx, "CHECKPOINT")
 		done <- err
 	}()
 

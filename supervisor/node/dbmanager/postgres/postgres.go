@@ -62,7 +62,8 @@ type member struct {
 	*manager.Call
 	*driver
 	// data is PGDATA.
-	data string
+	data    string
+	purpose purpose
 }
 
 // New returns the commands for PostgreSQL.
@@ -77,7 +78,7 @@ func New() manager.Database {
 			if manager.Exists(call.Path(fixedStandbys)) {
 				call.AdmitOnlyShared()
 			}
-			return run(&member{Call: call, driver: d, data: data}, ctx)
+			return run(&member{Call: call, driver: d, data: data, purpose: forManager}, ctx)
 		}
 	}
 

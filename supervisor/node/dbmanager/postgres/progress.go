@@ -23,8 +23,8 @@ func commitOnPrimary(ctx context.Context, call *manager.Call) error {
 	if err != nil {
 		return asRefusal(err)
 	}
-	defer s.close()
-	_, err = s.run(ctx, testCommit)
+	defer s.Close()
+	_, err = s.Run(ctx, testCommit)
 	return err
 }
 

@@ -67,13 +67,13 @@ func (m *member) createAccounts(ctx context.Context) error {
 	if err != nil {
 		return describe(err)
 	}
-	defer s.close()
+	defer s.Close()
 
-	existing, err := s.run(ctx, unreplicatedWrites+"; "+secretStatements+"; "+accountsQuery)
+	existing, err := s.Run(ctx, unreplicatedWrites+"; "+secretStatements+"; "+accountsQuery)
 	if err != nil {
 		return describe(err)
 	}
-	digest, err := s.run(ctx, strings.Join(append(accountStatements(existing, password), accountsDigest), "; "))
+	digest, err := s.Run(ctx, strings.Join(append(accountStatements(existing, password), accountsDigest), "; "))
 	if err != nil {
 		return fmt.Errorf("cannot create the roles %s and %s: %w", manager.Account, localAccount, describe(err))
 	}

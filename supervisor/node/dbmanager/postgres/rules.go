@@ -72,8 +72,8 @@ func putFirst(path, line string) (changed bool, err error) {
 func (m *member) admitLocalAccount(refusedUser string) (changed bool) {
 	rules, rulesErr := manager.ReadText(m.Path("hba_file"))
 	names, namesErr := manager.ReadText(m.Path("ident_file"))
-	user, userErr := exec.Command("id", "-un").Output() // the name may come from NSS, which a static program cannot ask
-	if errors.Join(rulesErr, namesErr, userErr) != nil {
+	user, userErr := exec.Command("id", "-un").Output()                 // the name may come from NSS, which a static program cannot ask
+	if errors.Join(rulesErr, namesErr, userErr) != nil || names == "" { // only a set with failover records both files
 		return false // the existing rules may admit that role, and status reports the refusal otherwise
 	}
 
@@ -146,7 +146,7 @@ func (m *member) rulesRejectReplicas(ctx context.Context) bool {
 		if err != nil {
 			return isRejectedByRule(err)
 		}
-		s.close()
+		s.Close()
 	}
 	return false
 }

@@ -32,32 +32,25 @@ func ReadLockFile(data string) (LockFile, error) {
 	return LockFile{PID: pid, Port: port, SocketDir: lines[4], Status: strings.TrimSpace(lines[7])}, err
 }
 
-// serverLock describes a running server.
-type serverLock struct {
-	pid      int
-	socket   string
-	stopping bool
-}
-
-func (m *member) readLock() (serverLock, error) {
-	file, err := ReadLockFile(m.data)
+// readLock describes a running server.
+func (m *member) readLock() (LockFile, error) {
+	lock, err := ReadLockFile(m.data)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return serverLock{}, err
+		return LockFile{}, err
 	}
-	if file.PID <= 0 { // a negative ID belongs to single-user mode
-		return serverLock{}, manager.ErrNotRunning
+	if lock.PID <= 0 { // a negative ID belongs to single-user mode
+		return LockFile{}, manager.ErrNotRunning
 	}
 
-	directory := file.SocketDir
-	if isRelative := !filepath.IsAbs(directory) && !strings.HasPrefix(directory, "@"); isRelative {
-		directory = m.dataPath(directory)
+	if isRelative := !filepath.IsAbs(lock.SocketDir) && !strings.HasPrefix(lock.SocketDir, "@"); isRelative {
+		lock.SocketDir = m.dataPath(lock.SocketDir)
 	}
-	return serverLock{pid: file.PID, socket: directory + "/.s.PGSQL." + strconv.Itoa(file.Port), stopping: file.Status == "stopping"}, nil
+	return lock, nil
 }
 
-// majorVersion returns the version of the data directory.
-func (m *member) majorVersion() (int, error) {
-	version, err := manager.ReadText(m.dataPath("PG_VERSION"))
+// ReadVersion returns the major version of a data directory, or 0 if it has none.
+func ReadVersion(data string) (int, error) {
+	version, err := manager.ReadText(filepath.Join(data, "PG_VERSION"))
 	major, _ := strconv.Atoi(version) // a version such as 9.6 counts as 0
 	return major, err
 }
@@ -67,7 +60,7 @@ func (m *member) reload() error {
 	defer m.kept.drop()
 	lock, err := m.readLock()
 	if err == nil {
-		err = syscall.Kill(lock.pid, syscall.SIGHUP)
+		err = syscall.Kill(lock.PID, syscall.SIGHUP)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot reload the server's configuration: %w", err)
@@ -165,7 +158,7 @@ func (m *member) recoveryWork(meter *workMeter) manager.Progress {
 	if now := boottime.Now(); meter.isDue(now) {
 		var bytes int64
 		if lock, err := m.readLock(); err == nil {
-			for _, pid := range childrenTitled(lock.pid, recoveryTitle) {
+			for _, pid := range childrenTitled(lock.PID, recoveryTitle) {
 				bytes += readProcess(pid, "io", "rchar:", "wchar:")
 			}
 		}

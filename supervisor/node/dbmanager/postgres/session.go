@@ -13,28 +13,30 @@ import (
 	"supd/supervisor/sys/boottime"
 )
 
-// row holds the columns of a result by name. NULL is the empty string.
-type row map[string]string
+// Row holds the columns of a result by name. NULL is the empty string.
+type Row map[string]string
 
-func (r row) is(column string) bool { return r[column] == "t" }
+func (r Row) is(column string) bool { return r[column] == "t" }
 
 // number returns 0 for NULL.
-func (r row) number(column string) int64 {
+func (r Row) number(column string) int64 {
 	n, _ := strconv.ParseInt(r[column], 10, 64) // the server prints every other value of these columns as an integer
 	return n
 }
 
 // sole returns the value of a result with one column.
-func (r row) sole() string {
+func (r Row) sole() string {
 	for _, value := range r {
 		return value
 	}
 	return ""
 }
 
-// session is a connection to a server.
-type session struct {
-	conn *pgconn.PgConn
+// Session is a connection to a server.
+type Session struct {
+	// Login is zero for a session with another member.
+	Login Login
+	conn  *pgconn.PgConn
 	// refusal is set if the server has refused an ordinary session in the database postgres. This one is a substitute.
 	refusal manager.Refusal
 	// prepared has the names of the prepared statements by their text.
@@ -44,20 +46,25 @@ type session struct {
 	keptAt   time.Duration
 }
 
-// run runs statements in one transaction, and returns the last row of the last one. It uses the simple protocol, which WAL
+// Rows runs statements in one transaction, and returns the rows of the last one. It uses the simple protocol, which WAL
 // senders require.
-func (s *session) run(ctx context.Context, statements string) (last row, err error) {
+func (s *Session) Rows(ctx context.Context, statements string) (rows []Row, err error) {
 	results := s.conn.Exec(ctx, statements)
 	for results.NextResult() {
-		last, _ = readLastRow(results.ResultReader()) // Close returns the same error
+		rows, _ = readRows(results.ResultReader()) // Close returns the same error
 	}
-	return last, results.Close()
+	return rows, results.Close()
 }
 
-// runPrepared is run for one statement that the session repeats. Planning would take longer than the execution.
-func (s *session) runPrepared(ctx context.Context, statement string) (row, error) {
+// Run is Rows for the last row, which is empty if there is none.
+func (s *Session) Run(ctx context.Context, statements string) (Row, error) {
+	return lastRow(s.Rows(ctx, statements))
+}
+
+// runPrepared is Run for one statement that the session repeats. Planning would take longer than the execution.
+func (s *Session) runPrepared(ctx context.Context, statement string) (Row, error) {
 	if s.refusal.Word != "" {
-		return s.run(ctx, statement)
+		return s.Run(ctx, statement)
 	}
 
 	name := s.prepared[statement]
@@ -68,25 +75,33 @@ func (s *session) runPrepared(ctx context.Context, statement string) (row, error
 		}
 		s.prepared[statement] = name
 	}
-	return readLastRow(s.conn.ExecPrepared(ctx, name, nil, nil, nil))
+	return lastRow(readRows(s.conn.ExecPrepared(ctx, name, nil, nil, nil)))
 }
 
-func readLastRow(result *pgconn.ResultReader) (row, error) {
-	last := row{}
+func readRows(result *pgconn.ResultReader) (rows []Row, err error) {
 	for result.NextRow() {
+		next := Row{}
 		for i, value := range result.Values() {
-			last[result.FieldDescriptions()[i].Name] = string(value)
+			next[result.FieldDescriptions()[i].Name] = string(value)
 		}
+		rows = append(rows, next)
 	}
-	_, err := result.Close()
-	return last, err
+	_, err = result.Close()
+	return rows, err
+}
+
+func lastRow(rows []Row, err error) (Row, error) {
+	if len(rows) == 0 {
+		return Row{}, err
+	}
+	return rows[len(rows)-1], err
 }
 
 // defaultsDigest is a query for a value that changes with the settings of roles and databases, which a session reads only at its login.
 const defaultsDigest = "SELECT md5(string_agg(setting::text, ',' ORDER BY setdatabase, setrole)) FROM pg_db_role_setting setting"
 
 // isCurrent reports whether the session works, and has the settings that a new one would have. Its first call records them.
-func (s *session) isCurrent(ctx context.Context) bool {
+func (s *Session) isCurrent(ctx context.Context) bool {
 	const maxAge = time.Minute
 	digest, err := s.runPrepared(ctx, defaultsDigest)
 	if s.keptAt == 0 {
@@ -95,7 +110,8 @@ func (s *session) isCurrent(ctx context.Context) bool {
 	return err == nil && digest.sole() == s.defaults && boottime.Now()-s.keptAt < maxAge
 }
 
-func (s *session) close() {
+// Close ends the session.
+func (s *Session) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	_ = s.conn.Close(ctx) // the session has no open transaction, so a failure loses nothing
@@ -105,12 +121,12 @@ func (s *session) close() {
 // long. It is safe for concurrent use.
 type keptSession struct {
 	mu      sync.Mutex // guards all fields
-	session *session
+	session *Session
 	facts   keepingFacts
 }
 
 // take returns the session for the caller alone, or nil.
-func (k *keptSession) take() *session {
+func (k *keptSession) take() *Session {
 	k.update(func(*keepingFacts) {})
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -120,7 +136,7 @@ func (k *keptSession) take() *session {
 }
 
 // put keeps or closes a session.
-func (k *keptSession) put(s *session) {
+func (k *keptSession) put(s *Session) {
 	k.mu.Lock()
 	if k.session == nil && k.facts.mayKeep(boottime.Now()) {
 		k.session, s = s, nil
@@ -128,13 +144,13 @@ func (k *keptSession) put(s *session) {
 	k.mu.Unlock()
 
 	if s != nil {
-		s.close()
+		s.Close()
 	}
 }
 
 // update changes the facts, and closes the session if they no longer allow it.
 func (k *keptSession) update(change func(*keepingFacts)) {
-	var expired *session
+	var expired *Session
 	k.mu.Lock()
 	change(&k.facts)
 	if !k.facts.mayKeep(boottime.Now()) {
@@ -143,7 +159,7 @@ func (k *keptSession) update(change func(*keepingFacts)) {
 	k.mu.Unlock()
 
 	if expired != nil {
-		expired.close()
+		expired.Close()
 	}
 }
 
@@ -157,17 +173,17 @@ func (k *keptSession) noteFree(connections int64) {
 func (k *keptSession) drop() { k.update(func(f *keepingFacts) { f.loginAt = 0 }) }
 
 // query runs statements that change nothing in their session, and are safe to repeat.
-func (m *member) query(ctx context.Context, statements string) (row, error) {
-	result, _, err := m.useSession(ctx, func(s *session) (row, error) { return s.run(ctx, statements) })
+func (m *member) query(ctx context.Context, statements string) (Row, error) {
+	result, _, err := m.useSession(ctx, func(s *Session) (Row, error) { return s.Run(ctx, statements) })
 	return result, err
 }
 
 // observe runs the query of a periodic check. It also returns the refusal that a substitute for the session has bypassed.
-func (m *member) observe(ctx context.Context, query string) (row, manager.Refusal, error) {
-	return m.useSession(ctx, func(s *session) (row, error) { return s.runPrepared(ctx, query) })
+func (m *member) observe(ctx context.Context, query string) (Row, manager.Refusal, error) {
+	return m.useSession(ctx, func(s *Session) (Row, error) { return s.runPrepared(ctx, query) })
 }
 
-func (m *member) useSession(ctx context.Context, use func(*session) (row, error)) (row, manager.Refusal, error) {
+func (m *member) useSession(ctx context.Context, use func(*Session) (Row, error)) (Row, manager.Refusal, error) {
 	if s := m.kept.take(); s != nil {
 		if s.isCurrent(ctx) {
 			if result, err := use(s); err == nil {
@@ -175,7 +191,7 @@ func (m *member) useSession(ctx context.Context, use func(*session) (row, error)
 				return result, manager.Refusal{}, nil
 			}
 		}
-		s.close() // a new session decides whether the server has failed
+		s.Close() // a new session decides whether the server has failed
 	}
 
 	s, err := m.login(ctx)
@@ -185,7 +201,7 @@ func (m *member) useSession(ctx context.Context, use func(*session) (row, error)
 	isReusable := s.refusal.Word == "" && s.isCurrent(ctx)
 	result, err := use(s)
 	if err != nil || !isReusable {
-		s.close()
+		s.Close()
 		return result, s.refusal, err
 	}
 	defer m.kept.put(s)
@@ -198,10 +214,10 @@ func (m *member) runAlone(ctx context.Context, statements ...string) error {
 	if err != nil {
 		return err
 	}
-	defer s.close()
+	defer s.Close()
 
 	for _, statement := range statements {
-		if _, err := s.run(ctx, statement); err != nil {
+		if _, err := s.Run(ctx, statement); err != nil {
 			return err
 		}
 	}

@@ -42,7 +42,7 @@ func (m *member) status(ctx context.Context) error {
 	return describe(err)
 }
 
-func (m *member) reportPrimary(ctx context.Context, result row, refusal manager.Refusal) error {
+func (m *member) reportPrimary(ctx context.Context, result Row, refusal manager.Refusal) error {
 	seen := parsePrimary(result, refusal)
 	m.kept.noteFree(seen.free)
 	if err := m.adjustGate(ctx, seen.gate); err != nil {
@@ -100,7 +100,7 @@ func (m *member) repairPrimary(ctx context.Context, seen primaryFacts, plan prim
 	return nil
 }
 
-func (m *member) reportReplica(ctx context.Context, result row, refusal manager.Refusal) error {
+func (m *member) reportReplica(ctx context.Context, result Row, refusal manager.Refusal) error {
 	seen := parseReplica(result, refusal)
 	m.kept.noteFree(seen.free)
 	if err := m.Explain(ctx, seen.refusal, m.disk); err != nil {
@@ -241,7 +241,7 @@ func segmentStart(name string, size int64) (int64, error) {
 	return number&^lowHalf + number&lowHalf*size, err
 }
 
-func (m *member) reportDetached(ctx context.Context, result row, _ manager.Refusal) error {
+func (m *member) reportDetached(ctx context.Context, result Row, _ manager.Refusal) error {
 	seen := parseReplay(result)
 	if !seen.recovering {
 		return m.Publish(promotedManually())

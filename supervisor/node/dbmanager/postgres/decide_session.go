@@ -1,0 +1,57 @@
+package postgres
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"supd/supervisor/sys/xslices"
+)
+
+// Settings has values of the server's settings by name.
+type Settings map[string]string
+
+// baseSettings override the user's defaults in all of supd's sessions. A standby, for example, refuses every serializable
+// transaction. The scripts repeat them in override_defaults.
+var baseSettings = Settings{
+	"statement_timeout": "0", "lock_timeout": "0", "idle_in_transaction_session_timeout": "0", "idle_session_timeout": "0", "transaction_timeout": "0",
+	"search_path": "pg_catalog", "role": "none", "jit": "off", "default_transaction_isolation": "read committed",
+}
+
+// firstVersions has the settings that an older server would reject.
+var firstVersions = map[string]int{
+	"idle_in_transaction_session_timeout": 10, "jit": 11, "idle_session_timeout": 14, "transaction_timeout": 17, "event_triggers": 17,
+}
+
+// options returns the settings that a version knows, in the form of PGOPTIONS.
+func (s Settings) options(version int) string {
+	names := xslices.Filter(slices.Sorted(maps.Keys(s)), func(name string) bool { return version >= firstVersions[name] })
+	option := func(name string) string { return "-c " + name + "=" + strings.ReplaceAll(s[name], " ", `\ `) }
+	return strings.Join(xslices.Map(names, option), " ")
+}
+
+// purpose is how one kind of session differs from the others.
+type purpose struct {
+	loginLimit time.Duration
+	overrides  Settings
+}
+
+func (p purpose) options(version int) string {
+	return baseSettings.options(version) + " " + p.overrides.options(version)
+}
+
+var (
+	// The manager must notice what applications suffer, so it keeps their read-only default, their libraries and their triggers.
+	// Only a superuser may set lc_messages, so the login of a role fails once it has lost that attribute.
+	forManager = purpose{5 * time.Second, Settings{"lc_messages": "C"}}
+
+	// A declaration commits without a replica. It loads no library, so that it can withdraw one that does not exist.
+	forDeclarations = purpose{startLimit, Settings{
+		"lc_messages": "C", "client_encoding": "UTF8", "lock_timeout": "10s", "default_transaction_read_only": "off", "synchronous_commit": "local",
+		"session_preload_libraries": "", "local_preload_libraries": "",
+	}}
+
+	// An archive commits without a replica too, and the user's triggers must not fail the test of a restored copy.
+	forArchives = purpose{10 * time.Second, Settings{"default_transaction_read_only": "off", "synchronous_commit": "local", "event_triggers": "off"}}
+)
