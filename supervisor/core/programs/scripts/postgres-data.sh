@@ -27,8 +27,7 @@ mismatched_databases() {
     WHERE datallowconn AND datcollversion <> pg_catalog.pg_database_collation_actual_version(oid)"
   dir=$(tools) || return
   from_file POSTGRES_USER POSTGRES_PASSWORD
-  env -u PGHOSTADDR -u PGSERVICE PGPASSWORD="$POSTGRES_PASSWORD" PGCONNECT_TIMEOUT=3 PGOPTIONS='-c statement_timeout=3s' \
-    "$dir/psql" -XAtqw -h "${lock[4]}" -p "${lock[3]}" -U "${POSTGRES_USER:-postgres}" -d postgres -c "$query"
+  use_server "$working" 3 && sql -c "$query"
 }
 
 # inspect_server compares the collation versions after each start, so it covers restores, moves, upgrades and new images or

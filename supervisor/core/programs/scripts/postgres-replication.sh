@@ -31,34 +31,12 @@ prepare() {
   primary="host=$SUP_PRIMARY_IP port=$SUP_PRIMARY_PORT user=$account passfile=$run/pgpass connect_timeout=3$primary_tls"
 }
 
-# run_psql CONNINFO SQL sets error to the reason for a failure. The options override the user's defaults. A standby, for
-# example, refuses every serializable transaction.
-run_psql() {
-  local options='-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog -c role=none'
-  options+=' -c default_transaction_isolation=read\\ committed'
-  { error=$(LC_ALL=C "$dir/psql" -XAtqw -v ON_ERROR_STOP=1 -d "dbname=postgres $1 application_name=supd options='$options'" -c "$2" 2>&1 >&3); } 3>&1
-}
-
-# query SQL runs SQL on the temporary server. Whatever the reason for a refusal, it tries supd's own role and template1.
-query() {
-  local lock login error user=${POSTGRES_USER:-postgres}
-  mapfile -t lock <"$PGDATA/postmaster.pid" || return 1
-  for login in {postgres,template1}/{"$user",supd_local}; do
-    # Only a superuser may set lc_messages, so a role that has lost that attribute fails.
-    PGUSER=${login#*/} PGHOST=$run PGPORT=${lock[3]} run_psql "dbname=${login%%/*} connect_timeout=5" "SET lc_messages = 'C'; $1" && return
-    [[ ${lock[7]} = standby* || ${lock[7]} = ready* ]] || break
-  done
-  echo "$error" >&2
-  return 1
-}
-
 # query_primary SQL runs SQL on the primary. If that rejects the session, it connects as a WAL sender, which can run SQL but
 # does not count toward max_connections.
 query_primary() {
-  local error refusal conninfo="$primary tcp_user_timeout=10000 keepalives_idle=5"
-  run_psql "$conninfo replication=false" "$1" && return
-  refusal=$error
-  [[ $refusal =~ $rejected ]] && run_psql "$conninfo replication=database" "$1" && return
+  local refusal conninfo="$primary dbname=postgres tcp_user_timeout=10000 keepalives_idle=5"
+  { refusal=$(sql -d "$conninfo" -c "$1" 2>&1 >&3); } 3>&1 && return
+  [[ $refusal =~ $rejected ]] && sql -d "$conninfo replication=database" -c "$1" 2>/dev/null && return
   echo "$refusal" >&2
   return 1
 }
@@ -552,7 +530,7 @@ replay="SELECT bool_or(backend_type = 'startup' AND wait_event = 'RecoveryRetrie
 recovered() {
   local row idle
   alive
-  if ! row=$(query "$replay" 2>/dev/null); then
+  if ! row=$(query -c "$replay" 2>/dev/null); then
     ! lacks_wal || rebuild "its WAL is incomplete"
     return 1
   fi
@@ -562,7 +540,7 @@ recovered() {
 
 consistent() {
   alive
-  query 'SELECT 1' &>/dev/null && return
+  query -c 'SELECT 1' &>/dev/null && return
   query_primary 'SELECT 1' >/dev/null || die "lost the connection to the primary before the rewind was complete"
   return 1
 }
@@ -613,7 +591,7 @@ find_end() {
     : >"$run/recovery.log"
     start_standby -c primary_conninfo= -c lc_messages=C 2> >(tee "$run/recovery.log" >&2)
     await_progress 3600 "the local WAL to be applied" recovery_work recovered
-    query CHECKPOINT # makes the shutdown record the exact position
+    query -c CHECKPOINT # makes the shutdown record the exact position
     finish INT
     end=$position
   fi
@@ -746,10 +724,13 @@ copy_data() {
   forget_backup
 }
 
-# match_version selects the programs of the primary's major version, which a major upgrade has made newer than the image's tag.
+# match_version sets version to the primary's, and selects its programs. A major upgrade has made it newer than the image's tag.
 match_version() {
-  local version own
-  version=$(query_primary "SELECT current_setting('server_version_num')::int / 10000")
+  local own
+  override_defaults 15
+  version=$(query_primary '\echo :SERVER_VERSION_NUM') # a statement could exceed the timeout of a newer version
+  version=$((version / 10000))
+  override_defaults "$version"
   dir=$(exact_tools "$version")
   [ -s "$PGDATA/PG_VERSION" ] || return 0
 
@@ -759,10 +740,10 @@ match_version() {
 }
 
 rejoin() {
-  local slot
+  local slot version
   save_password
   match_version
-  slot=$(manage claim-slot)
+  slot=$(PROGRAM_PRIMARY_VERSION=$version manage claim-slot)
   read_primary
   writable "$PGDATA"
   chmod 00700 "$PGDATA"

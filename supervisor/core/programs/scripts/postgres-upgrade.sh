@@ -18,9 +18,6 @@ temporary_port=50432
 private_server=(-c listen_addresses= -c archive_mode=off -c ssl=off -c synchronous_standby_names= -c logging_collector=off
   -c log_destination=stderr -c huge_pages=off -c shared_buffers=32MB -c "external_pid_file=$scratch/external.pid")
 
-# session_options override the defaults that users have set for a role or database.
-session_options='-c statement_timeout=0 -c role=none -c default_transaction_isolation=read\ committed -c default_transaction_read_only=off'
-
 fail() {
   echo "$*" >&2
   exit 1
@@ -44,7 +41,7 @@ programs_of() {
 
 # old_control FIELD prints a field of the old database's control file. Assign the output to a variable, so that a failure is not ignored.
 old_control() {
-  LC_ALL=C "$old/pg_controldata" "$PGDATA" | sed -n "s/^$1: *//p" | grep . || fail "cannot read \"$1\" from the control file in $PGDATA"
+  LC_ALL=C "$dir/pg_controldata" "$PGDATA" | sed -n "s/^$1: *//p" | grep . || fail "cannot read \"$1\" from the control file in $PGDATA"
 }
 
 # server_of DIR prints the ID of the process that runs on a data directory, or nothing.
@@ -77,23 +74,15 @@ include_settings() {
   arguments+=(-c "config_file=$scratch/declared.conf")
 }
 
-old_setting() { "$old/postgres" -C "$1" "${arguments[@]}" || fail "cannot read the server's configuration. Fix the error above, and try again"; }
+old_setting() { "$dir/postgres" -C "$1" "${arguments[@]}" || fail "cannot read the server's configuration. Fix the error above, and try again"; }
 
-# live DATABASE SQL runs SQL on the running server.
-live() {
-  PGDATABASE=$1 "$old/psql" -XAtqw -v ON_ERROR_STOP=1 -c "$2" ||
-    fail "cannot query the server as $PGUSER. The upgrade needs a login over the Unix socket, without a password or with POSTGRES_PASSWORD"
-}
+# live SQL runs SQL on the running server.
+live() { sql -c "$1" || fail "cannot query the database $PGDATABASE. Fix the error above, and try again"; }
 
-# use_server makes the clients connect to the running server.
-use_server() {
-  local lock pid
-  pid=$(server_of "$PGDATA")
-  [ -n "$pid" ] || fail "no server is running in $PGDATA. If the server uses -D or data_directory, set PGDATA instead"
-  mapfile -t lock <"$PGDATA/postmaster.pid"
-  [ -n "${lock[4]}" ] || fail "the server has no Unix socket, which the upgrade needs. Set unix_socket_directories"
-
-  export PGHOST=${lock[4]} PGPORT=${lock[3]} PGUSER=${POSTGRES_USER:-postgres} PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=30
+log_in() {
+  [ -n "$(server_of "$PGDATA")" ] || fail "no server is running in $PGDATA. If the server uses -D or data_directory, set PGDATA instead"
+  use_server "$PGDATA" ||
+    fail "cannot log in to the server. The upgrade needs a superuser's login over a Unix socket, without a password or with POSTGRES_PASSWORD"
 }
 
 statements=''
@@ -169,7 +158,7 @@ run_pg_upgrade() {
   old_origins=$(origin_limit "$PGDATA")
   new_origins=$(origin_limit "$1")
   cd "$scratch" || exit
-  if named "$new/pg_upgrade" -b "$old" -B "$new" -d "$PGDATA" -D "$1" -U "$superuser" -s "$scratch" -P $temporary_port \
+  if named "$new/pg_upgrade" -b "$dir" -B "$new" -d "$PGDATA" -D "$1" -U "$superuser" -s "$scratch" -P $temporary_port \
     -o "$settings -c $old_origins" -O "$settings -c $new_origins" "${@:2}" 2>&1 | tee "$scratch/pg_upgrade.log" | sed -unE 's/^([A-Z].*[^ ]) +ok$/pg_upgrade: \1/p'; then
     return
   fi
@@ -250,8 +239,8 @@ check_settings() {
 # each_database SQL runs SQL in every database that accepts connections.
 each_database() {
   local databases database
-  databases=$(live postgres 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2') || exit
-  while IFS= read -r database; do live "$database" "$1"; done <<<"$databases"
+  databases=$(live 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2') || exit
+  while IFS= read -r database; do PGDATABASE=$database live "$1"; done <<<"$databases"
 }
 
 check_extensions() {
@@ -306,19 +295,19 @@ check_archiver() {
 check_slots() {
   local names query="SELECT string_agg(slot_name, ', ') FROM pg_catalog.pg_replication_slots WHERE NOT temporary"
   if ((from < 17)); then
-    names=$(live postgres "$query AND slot_type = 'logical'")
+    names=$(live "$query AND slot_type = 'logical'")
     [ -z "$names" ] || fail "pg_upgrade cannot keep the logical replication slots of version $from ($names)." \
       "Stop the writes, let the slots' consumers catch up, and drop the slots. Create them again after the upgrade"
 
-    names=$(live postgres "SELECT string_agg(subname, ', ') FROM pg_catalog.pg_subscription")
+    names=$(live "SELECT string_agg(subname, ', ') FROM pg_catalog.pg_subscription")
     [ -z "$names" ] || caution "the upgrade disables the subscriptions ($names), and does not keep their positions. Create them again afterward"
   else
-    names=$(live postgres "$query AND slot_type = 'logical' AND NOT active")
+    names=$(live "$query AND slot_type = 'logical' AND NOT active")
     [ -z "$names" ] || fail "pg_upgrade keeps a logical replication slot only if all of its changes were consumed." \
       "Connect the consumers of these slots, or drop the slots: $names"
   fi
 
-  names=$(live postgres "$query AND slot_type = 'physical' AND slot_name !~ '^supd_'")
+  names=$(live "$query AND slot_type = 'physical' AND slot_name !~ '^supd_'")
   [ -z "$names" ] || caution "the upgrade drops the physical replication slots ($names). Their standbys need a new copy of the database"
 }
 
@@ -390,8 +379,8 @@ load_schema() {
 # check examines a running member without changing its data.
 check() {
   local arguments superuser properties standby needed
-  use_server
-  standby=$(live postgres 'SELECT pg_is_in_recovery()')
+  log_in
+  standby=$(live 'SELECT pg_is_in_recovery()')
   [[ $standby = f || -e $bin/replication.sh ]] ||
     fail "the server is a standby, and supd can rebuild standbys only in a set with failover. Scale the set down to its primary first"
   check_layout
@@ -400,7 +389,7 @@ check() {
   claim_scratch
   trap 'stop_server "$scratch/trial" QUIT; rm -rf "$scratch"' EXIT
   include_settings "$run/settings.conf"
-  properties=$(live postgres "$identity")
+  properties=$(live "$identity")
   create_new "$scratch/trial" "$properties"
   check_archiver
   check_settings
@@ -470,7 +459,7 @@ build_new() {
   [ "$state" = 'shut down' ] || echo "recovering the old database"
   write_settings
   origins=$(origin_limit "$PGDATA")
-  properties=$(alone "$old" "$PGDATA" "$identity" -c "config_file=$scratch/server.conf" -c "$origins")
+  properties=$(alone "$dir" "$PGDATA" "$identity" -c "config_file=$scratch/server.conf" -c "$origins")
   [ ! -e "$work/unlogged" ] || return_unlogged
 
   create_new "$work/new" "$properties"
@@ -520,7 +509,7 @@ convert() {
   claim_scratch
 
   if [[ $from != "$to" && ! -e $work/converted ]]; then
-    old=$(programs_of "$from")
+    dir=$(programs_of "$from")
     new=$(programs_of "$to")
     build_new
   fi
@@ -542,8 +531,8 @@ analyze_partitioned() {
 analyze() {
   local options=(--all --analyze-in-stages) outdated
   ((from < 18)) || options+=(--missing-stats-only)
-  use_server
-  "$old/vacuumdb" -w "${options[@]}"
+  log_in
+  "$dir/vacuumdb" -w "${options[@]}"
   ((from >= 18)) || analyze_partitioned
 
   outdated=$(each_database "SELECT name || ' in database ' || current_database() FROM pg_catalog.pg_available_extensions
@@ -552,25 +541,26 @@ analyze() {
 }
 
 program_upgrade() {
-  local from to=$2 old new
+  local from to=$2 dir new # dir has the programs of the old version
   shopt -s inherit_errexit
   has 'version|analyze|(check|convert) [1-9][0-9]*' "$*" || fail "usage: program-upgrade version | check VERSION | convert VERSION | analyze"
   from_file POSTGRES_USER POSTGRES_PASSWORD
   leave_root postgres /var/lib/postgresql -- "$0" "$@"
   unset PGHOST PGHOSTADDR PGPORT PGDATABASE PGSERVICE
-  export PGOPTIONS=$session_options
   [ -s "$PGDATA/PG_VERSION" ] || fail "$PGDATA contains no database. If the server uses -D or data_directory, set PGDATA instead"
   from=$(<"$PGDATA/PG_VERSION")
+  override_defaults "$from"
+  PGOPTIONS+=' -c default_transaction_read_only=off'
 
   case $1 in
   version) echo "$from" ;;
   convert) convert ;;
   analyze)
-    old=$(tools)
+    dir=$(tools)
     analyze
     ;;
   check)
-    old=$(programs_of "$from")
+    dir=$(programs_of "$from")
     new=$(programs_of "$to")
     check
     ;;

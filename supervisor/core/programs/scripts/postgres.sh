@@ -37,6 +37,42 @@ drop_tls_rules() {
 # control FIELD prints a field of the control file. Assign the output to a variable, so that a failure is not ignored.
 control() { LC_ALL=C "$dir/pg_controldata" "$PGDATA" | sed -n "s/^$1: *//p" | grep . || die "cannot read \"$1\" from the control file in $PGDATA"; }
 
+# override_defaults VERSION makes supd's clients ignore the defaults of the user's sessions. It repeats baseSettings of supd-db.
+override_defaults() {
+  local version=${1%.*}
+  export PGOPTIONS='-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog -c role=none -c default_transaction_isolation=read\ committed'
+  ((version < 10)) || PGOPTIONS+=' -c idle_in_transaction_session_timeout=0'
+  ((version < 11)) || PGOPTIONS+=' -c jit=off'
+  ((version < 14)) || PGOPTIONS+=' -c idle_session_timeout=0'
+  ((version < 17)) || PGOPTIONS+=' -c transaction_timeout=0'
+}
+
+# sql ARG... runs psql for supd.
+sql() { LC_ALL=C PGAPPNAME=supd "$dir/psql" -XAtqw -v ON_ERROR_STOP=1 "$@"; }
+
+# use_server DATA [SECONDS] makes the clients log in to the server of a data directory, with a time limit for each statement.
+# Whatever the reason for a refusal, it tries supd's own role and template1. Only a superuser may set lc_messages.
+use_server() {
+  local lock login error first_error=''
+  mapfile -t lock <"$1/postmaster.pid" && [ -n "${lock[4]}" ] || return 1
+  unset PGHOSTADDR PGSERVICE
+  override_defaults "$(<"$1/PG_VERSION")"
+  PGOPTIONS+=" -c statement_timeout=${2:-0}s -c default_transaction_read_only=off -c lc_messages=C"
+  export PGHOST=${lock[4]} PGPORT=${lock[3]} PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=${2:-30}
+
+  for login in {postgres,template1}/{"${POSTGRES_USER:-postgres}",supd_local}; do
+    export PGDATABASE=${login%%/*} PGUSER=${login#*/}
+    error=$(sql -c '' 2>&1) && return
+    first_error=${first_error:-$error}
+    [[ ${lock[7]} =~ ^(ready|standby) && $error != *'timeout expired'* ]] || break
+  done
+  echo "$first_error" >&2
+  return 1
+}
+
+# query ARG... runs psql on the server of PGDATA.
+query() (use_server "$PGDATA" && sql "$@")
+
 # member_slots is the prefix of the replication slots that a set with failover has for its members.
 member_slots=supd_member_
 
@@ -358,8 +394,6 @@ named() {
   fi
 }
 
-sql() { PGHOST=$sockets PGHOSTADDR='' "$dir/psql" -X -v ON_ERROR_STOP=1 --no-password -U "$POSTGRES_USER" -d "$POSTGRES_DB" "$@"; }
-
 # init_helpers defines the image's names for init scripts, which may overwrite any variable or function of this file.
 # shellcheck disable=SC2317 # the init scripts call these functions
 init_helpers() {
@@ -421,11 +455,11 @@ populate() {
   local -x PGPASSWORD=${PGPASSWORD:-$POSTGRES_PASSWORD}
   trap '"$dir/pg_ctl" -s -m immediate stop || true; rm -f "$PGDATA/postmaster.opts"' EXIT
   "$dir/pg_ctl" -w -t 600 -o "${options[*]@Q}" start
-  sql -d postgres -v "name=$POSTGRES_DB" <<<"SELECT format('CREATE DATABASE %I', :'name')
+  query -v "name=$POSTGRES_DB" <<<"SELECT format('CREATE DATABASE %I', :'name')
     WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \\gexec"
   init_files
   if [ -e "$PGDATA/postmaster.pid" ]; then # a script may have stopped the server
-    if [ "$(sql -Atc "SELECT to_regrole('postgres') IS NULL" 2>/dev/null)" = t ]; then printf '%s\n' "$POSTGRES_USER" "$POSTGRES_DB" >"$PGDATA/supd-superuser"; fi
+    if [ "$(query -c "SELECT to_regrole('postgres') IS NULL" 2>/dev/null)" = t ]; then printf '%s\n' "$POSTGRES_USER" "$POSTGRES_DB" >"$PGDATA/supd-superuser"; fi
     "$dir/pg_ctl" -w -t 600 -m fast stop
   fi
   trap - EXIT

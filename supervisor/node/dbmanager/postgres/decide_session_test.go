@@ -1,0 +1,24 @@
+package postgres
+
+import (
+	"fmt"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+func TestScriptsOverrideTheSameDefaults(t *testing.T) {
+	t.Parallel()
+	const code = `. ../../../core/programs/scripts/postgres.sh; override_defaults "$0"; printf %s "$PGOPTIONS"`
+	sorted := func(options string) string {
+		return fmt.Sprint(slices.Sorted(strings.SplitSeq(" "+options, " -c ")))
+	}
+
+	for version := 9; version <= 20; version++ {
+		output, err := exec.CommandContext(t.Context(), "bash", "-c", code, strconv.Itoa(version)).CombinedOutput()
+		expect(t, "error", err, nil)
+		expect(t, fmt.Sprint("version ", version), sorted(string(output)), sorted(baseSettings.options(version)))
+	}
+}
