@@ -18,7 +18,7 @@ func TestFailedCommandIsNotAnAnswer(t *testing.T) {
 		"guard without realpath":        {"redis", `realpath() { false; }; server --dir $D/tmp`},
 		"RabbitMQ default without grep": {"rabbitmq", `touch a.conf; own=(a.conf); grep() { return 2; }; default loopback_users none`},
 		"PostgreSQL discard without a readable control file": {
-			"postgres", `PGDATA=$PWD; mkdir global; touch global/pg_control; echo >$unfinished; system_id() { false; }; discard`,
+			"postgres", `PGDATA=$PWD; mkdir global; touch global/pg_control; echo >$unfinished; dir=$PWD; discard`,
 		},
 	} {
 		if out, _, code := start(t, c.script, c.commands); code != 1 || !strings.Contains(out, "cannot") {

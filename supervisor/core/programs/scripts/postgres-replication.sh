@@ -51,41 +51,7 @@ in_state() {
   has "$1" "$state"
 }
 
-# children_titled SERVER PATTERN prints the IDs of the server's processes whose titles begin with the regular expression.
-children_titled() {
-  local children file title pattern="^postgres: (.*: )?($2)"
-  children=$(grep -lsE "^PPid:\s+$1\$" /proc/[0-9]*/status) || true # processes exit meanwhile
-  for file in $children; do
-    read -r -d '' title 2>/dev/null <"${file%/*}/cmdline" || continue
-    [[ ! $title =~ $pattern ]] || echo "${file//[!0-9]/}"
-  done
-}
-
-# recovery_io prints how many bytes the processes that recover the database and write checkpoints have read and written.
-recovery_io() {
-  local server child files=()
-  [ -e "$PGDATA/postmaster.pid" ] && read -r server <"$PGDATA/postmaster.pid" || return 0
-  if [[ $server = -* ]]; then # single-user mode
-    files=("/proc/${server#-}/io")
-  else
-    for child in $(children_titled "$server" 'startup|checkpointer'); do files+=("/proc/$child/io"); done
-  fi
-  { cat "${files[@]}" </dev/null 2>/dev/null || true; } | awk '/^[rw]char:/ { sum += $2 } END { printf "%.0f\n", sum }'
-}
-
-# recovery_work prints the latest value of recovery_io that showed progress. An idle standby keeps rereading its last page
-# of WAL, so slower growth than idle_rate does not count.
-idle_rate=100000 # bytes per second
-recovery_work() {
-  local now since=0 earlier=0 work=''
-  [ ! -s "$run/work" ] || read -r since earlier work <"$run/work"
-  if ((EPOCHSECONDS - since >= 2)); then
-    now=$(recovery_io)
-    if [[ -z $work ]] || ((now - earlier >= (EPOCHSECONDS - since) * idle_rate)); then work=$now; fi
-    echo "$EPOCHSECONDS ${now:-0} $work" >"$run/work"
-  fi
-  echo "$work"
-}
+recovery_work() { manage recovery-work; }
 
 save_password() {
   local password=${REPLICATION_PASSWORD//\\/\\\\}
@@ -110,12 +76,7 @@ slot_limit() {
 }
 
 # remove_stale_lock removes a PID file whose number now belongs to another process, as it can after a power failure.
-remove_stale_lock() {
-  local pid
-  [ -e "$PGDATA/postmaster.pid" ] || return 0
-  read -r pid <"$PGDATA/postmaster.pid" || true
-  [ "/proc/${pid#-}/cwd" -ef "$PGDATA" ] || rm "$PGDATA/postmaster.pid"
-}
+remove_stale_lock() { server_of "$PGDATA" >/dev/null || rm -f "$PGDATA/postmaster.pid"; }
 
 # pg_rewind deletes unknown files, so the sticky bit of a directory marks a rewind that has not finished.
 rewinding() { [ -k "$PGDATA/global" ]; }

@@ -39,18 +39,6 @@ programs_of() {
   echo "$directory"
 }
 
-# old_control FIELD prints a field of the old database's control file. Assign the output to a variable, so that a failure is not ignored.
-old_control() {
-  LC_ALL=C "$dir/pg_controldata" "$PGDATA" | sed -n "s/^$1: *//p" | grep . || fail "cannot read \"$1\" from the control file in $PGDATA"
-}
-
-# server_of DIR prints the ID of the process that runs on a data directory, or nothing.
-server_of() {
-  local pid
-  [ -s "$1/postmaster.pid" ] && read -r pid <"$1/postmaster.pid" || return 0
-  [ ! "/proc/${pid#-}/cwd" -ef "$1" ] || echo "${pid#-}"
-}
-
 # read_arguments FILE sets arguments to those in a postmaster.opts, without the configuration files that the Program has generated.
 read_arguments() {
   local line i words
@@ -80,7 +68,7 @@ old_setting() { "$dir/postgres" -C "$1" "${arguments[@]}" || fail "cannot read t
 live() { sql -c "$1" || fail "cannot query the database $PGDATABASE. Fix the error above, and try again"; }
 
 log_in() {
-  [ -n "$(server_of "$PGDATA")" ] || fail "no server is running in $PGDATA. If the server uses -D or data_directory, set PGDATA instead"
+  server_of "$PGDATA" >/dev/null || fail "no server is running in $PGDATA. If the server uses -D or data_directory, set PGDATA instead"
   use_server "$PGDATA" ||
     fail "cannot log in to the server. The upgrade needs a superuser's login over a Unix socket, without a password or with POSTGRES_PASSWORD"
 }
@@ -105,8 +93,8 @@ identity="SELECT concat_ws('|', pg_encoding_to_char(encoding), datcollate, datct
 create_new() {
   local encoding collate ctype provider locale checksums segment options PATH=$PATH
   IFS='|' read -r encoding collate ctype provider locale superuser <<<"$2"
-  checksums=$(old_control 'Data page checksum version')
-  segment=$(old_control 'Bytes per WAL segment')
+  checksums=$(control 'Data page checksum version')
+  segment=$(control 'Bytes per WAL segment')
 
   options=(--username "$superuser" --auth trust --encoding "$encoding" --lc-collate "$collate" --lc-ctype "$ctype" --wal-segsize $((segment >> 20)))
   case $provider in
@@ -127,8 +115,8 @@ create_new() {
 # locks_needed prints the value of max_locks_per_transaction with which pg_upgrade can lock a whole database, as pg_dump does.
 locks_needed() {
   local configured connections relations
-  configured=$(old_control 'max_locks_per_xact setting')
-  connections=$(old_control 'max_connections setting')
+  configured=$(control 'max_locks_per_xact setting')
+  connections=$(control 'max_connections setting')
   relations=$(printf '%s\n' "$PGDATA"/{base,pg_tblspc/*/PG_"$from"_*}/[0-9]*/[0-9]* |
     awk -F / '$NF ~ /^[0-9]+$/ && ++count[$(NF - 1)] > most { most++ } END { print most + 0 }')
   echo $((2 * relations / connections > configured ? 2 * relations / connections : configured))
@@ -142,7 +130,7 @@ write_settings() {
     echo "hba_file = '$scratch/hba.conf'"
     echo "max_replication_slots = $((${#slots[@]} + 1000))"
     for pair in wal_level max_wal_senders max_connections max_worker_processes max_prepared_transactions:max_prepared_xacts; do
-      value=$(old_control "${pair#*:} setting")
+      value=$(control "${pair#*:} setting")
       echo "${pair%:*} = $value"
     done
     value=$(locks_needed)
@@ -174,8 +162,7 @@ run_pg_upgrade() {
 # stop_server DIR SIGNAL stops a temporary server, if one is running.
 stop_server() {
   local pid deadline=$((SECONDS + 600))
-  pid=$(server_of "$1")
-  [ -n "$pid" ] || return 0
+  pid=$(server_of "$1") || return 0
   kill "-$2" "$pid" || caution "the temporary server in $1 has already exited"
   while [ "/proc/$pid/cwd" -ef "$1" ]; do
     ((SECONDS < deadline)) || fail "the temporary server in $1 (process $pid) has not exited within 10 minutes"
@@ -454,7 +441,7 @@ build_new() {
   undo_attempt
   [[ ! -e $PGDATA/standby.signal && ! -e $PGDATA/recovery.signal ]] || fail "$PGDATA belongs to a standby, which pg_upgrade cannot convert"
 
-  state=$(old_control 'Database cluster state')
+  state=$(control 'Database cluster state')
   if [[ $state = 'shut down' && ! -e $work/unlogged ]]; then link_unlogged; fi
   [ "$state" = 'shut down' ] || echo "recovering the old database"
   write_settings

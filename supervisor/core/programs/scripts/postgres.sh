@@ -37,6 +37,12 @@ drop_tls_rules() {
 # control FIELD prints a field of the control file. Assign the output to a variable, so that a failure is not ignored.
 control() { LC_ALL=C "$dir/pg_controldata" "$PGDATA" | sed -n "s/^$1: *//p" | grep . || die "cannot read \"$1\" from the control file in $PGDATA"; }
 
+# server_of DATA prints the ID of the process that runs on a data directory, and fails if there is none.
+server_of() {
+  local pid
+  [ -s "$1/postmaster.pid" ] && read -r pid <"$1/postmaster.pid" && [ "/proc/${pid#-}/cwd" -ef "$1" ] && echo "${pid#-}"
+}
+
 # override_defaults VERSION makes supd's clients ignore the defaults of the user's sessions. It repeats baseSettings of supd-db.
 override_defaults() {
   local version=${1%.*}
@@ -85,9 +91,8 @@ remove_slot() {
 
 # drop_member_slots cleans up a database that comes from a set with failover. The slots would keep all WAL from now on.
 drop_member_slots() {
-  local slot pid=''
-  [ ! -s "$PGDATA/postmaster.pid" ] || read -r pid <"$PGDATA/postmaster.pid"
-  [[ -z $pid || ! /proc/${pid#-}/cwd -ef $PGDATA ]] || return 0
+  local slot
+  ! server_of "$PGDATA" >/dev/null || return 0
   for slot in "$PGDATA/pg_replslot/$member_slots"*; do remove_slot "$slot"; done
 }
 
@@ -415,8 +420,6 @@ find_wal() {
   wal=${POSTGRES_INITDB_WALDIR:-$(option '-X|--waldir' "${options[@]/#-X\//-X=/}")}
 }
 
-system_id() { LC_ALL=C "$dir/pg_controldata" "$1" | awk '/^Database system identifier:/ { print $NF }'; }
-
 create() {
   local method=${POSTGRES_HOST_AUTH_METHOD:-md5} loopback=trust options file id kept=() initdb_defaults=() PATH=$PATH
   before_create
@@ -444,7 +447,7 @@ create() {
   for file in /usr/{,local/}share/postgresql/postgresql.conf.sample; do # the image's initdb copies this file
     if mounted "$file"; then cat "$file" >>"$1/postgresql.conf"; fi
   done
-  id=$(system_id "$1") || die "cannot read the control file of the new database"
+  id=$(PGDATA=$1 control 'Database system identifier') || exit
   printf '%s\n' "$id" "${kept[@]}" >"$1/$unfinished"
 }
 
@@ -475,7 +478,7 @@ discard() {
   mapfile -t record <"$PGDATA/$unfinished"
   id=${record[0]}
   if [ -e "$PGDATA/global/pg_control" ]; then
-    id=$(system_id "$PGDATA") ||
+    id=$(control 'Database system identifier') ||
       die "the first start did not finish, and the control file cannot be read. To keep the database, remove $PGDATA/$unfinished. To start over, empty $PGDATA"
   fi
   if [ "$id" != "${record[0]}" ] ||

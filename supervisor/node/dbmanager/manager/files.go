@@ -2,6 +2,7 @@ package manager
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -71,6 +72,30 @@ func ReadText(path string) (string, error) {
 // WriteText replaces a file with lines that only the member's user can read.
 func WriteText(path string, lines ...string) error {
 	return durable.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600)
+}
+
+// ReadJSON leaves the value unchanged if the file does not exist.
+func ReadJSON(path string, value any) error {
+	text, err := ReadText(path)
+	if err == nil && text != "" {
+		err = json.Unmarshal([]byte(text), value)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot read %s: %w", path, err)
+	}
+	return nil
+}
+
+// WriteJSON needs no space if the file is current.
+func WriteJSON(path string, value any) error {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	if current, err := ReadText(path); err == nil && current == string(text) {
+		return nil
+	}
+	return WriteText(path, string(text))
 }
 
 // Store is WriteText for a file in the run directory. That directory does not outlive a boot, so Store does not wait for the disk.

@@ -32,7 +32,7 @@ const (
 // recovery is the work that a restore and its test share: the copy of a backup, and the replay of the WAL.
 type recovery struct {
 	*lineage
-	tools tools
+	tools postgres.Tools
 	guard *space.Guard
 	// script is program-archive, which supplies the database's locale.
 	script string
@@ -48,7 +48,7 @@ type recovery struct {
 func (r *recovery) copyBackup(ctx context.Context, b catalog.Backup, mappings []string) error {
 	// For most types, pgBackRest compares the backup with the highest timeline in the repository, which can be an abandoned one.
 	args := []string{
-		"restore", "--pg1-path=" + r.tools.data, "--set=" + b.Label, "--type=immediate", "--log-level-console=detail",
+		"restore", "--pg1-path=" + r.tools.Data, "--set=" + b.Label, "--type=immediate", "--log-level-console=detail",
 		fmt.Sprint("--process-max=", min(runtime.NumCPU(), 8)),
 	}
 	progress := &copyProgress{call: r.call, backup: b}
@@ -57,11 +57,11 @@ func (r *recovery) copyBackup(ctx context.Context, b catalog.Backup, mappings []
 	if err := r.run(ctx, q); err != nil {
 		return err
 	}
-	if !archive.Exists(filepath.Join(r.tools.data, "backup_label")) {
+	if !archive.Exists(filepath.Join(r.tools.Data, "backup_label")) {
 		return fmt.Errorf("the backup %s has no backup_label", b.Label)
 	}
 
-	path := filepath.Join(r.tools.data, autoConf)
+	path := filepath.Join(r.tools.Data, autoConf)
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -103,16 +103,16 @@ func (r *recovery) replay(ctx context.Context, b catalog.Backup, target catalog.
 	if err := r.supplyLocale(ctx); err != nil {
 		return stop, err
 	}
-	version, err := postgres.ReadVersion(r.tools.data)
+	version, err := postgres.ReadVersion(r.tools.Data)
 	if err != nil {
 		return stop, err
 	}
-	spool, err := newSpool(r.lineage, r.history, r.tools.data, r.last)
+	spool, err := newSpool(r.lineage, r.history, r.tools.Data, r.last)
 	if err != nil {
 		return stop, err
 	}
 	defer func() { err = errors.Join(err, spool.close()) }()
-	s, err := newServer(r.tools)
+	s, err := newServer(r.call, r.tools)
 	if err != nil {
 		return stop, err
 	}
@@ -186,7 +186,7 @@ func installedOnly(list string) string {
 
 func (r *recovery) supplyLocale(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, r.script, "supply_locale")
-	cmd.Env = append(slices.Clone(r.call.Env), "PGDATA="+r.tools.data)
+	cmd.Env = append(slices.Clone(r.call.Env), "PGDATA="+r.tools.Data)
 	cmd.Stderr = r.call.Stderr
 	if err := cmd.Run(); err != nil {
 		if _, hasExplained := errors.AsType[*exec.ExitError](err); hasExplained && ctx.Err() == nil {
@@ -196,7 +196,7 @@ func (r *recovery) supplyLocale(ctx context.Context) error {
 	}
 
 	if dir := filepath.Join(r.call.RunDir, "locale"); archive.Exists(dir) {
-		r.tools.env = append(r.tools.env, "LOCPATH="+dir)
+		r.tools.Env = append(slices.Clone(r.tools.Env), "LOCPATH="+dir)
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/postgres"
 	"supd/supervisor/node/dbmanager/space"
 	"supd/supervisor/spec"
 )
@@ -89,7 +90,7 @@ func Restore(ctx context.Context, call *archive.Call) error {
 
 	r := &restore{admitted: map[string]bool{}}
 	r.script, r.admit = call.Args[0], r.admitTablespace
-	r.tools = tools{call: call, dir: call.Args[1], data: filepath.Join(call.Getenv("PGDATA"), space.Staging)}
+	r.tools = postgres.Tools{Env: call.Env, Dir: call.Args[1], Data: filepath.Join(call.Getenv("PGDATA"), space.Staging)}
 	if r.lineage, err = repo.openLineage(ctx, call.Args[2]); err != nil {
 		return err
 	}
@@ -211,8 +212,8 @@ func (r *restore) tryCopy(ctx context.Context, b catalog.Backup, all []catalog.B
 	}
 
 	var mappings []string
-	dirs := []string{r.tools.data}
-	needs := []space.Need{{Dir: r.tools.data, Bytes: b.Size}}
+	dirs := []string{r.tools.Data}
+	needs := []space.Need{{Dir: r.tools.Data, Bytes: b.Size}}
 	for _, oid := range slices.Sorted(maps.Keys(manifest.Tablespaces)) {
 		path := manifest.Tablespaces[oid]
 		if err := r.checkLocation(path); err != nil {
@@ -240,7 +241,7 @@ func (r *restore) tryCopy(ctx context.Context, b catalog.Backup, all []catalog.B
 
 // discard removes the partial copy. The replay creates a tablespace that is newer than the backup directly in its location.
 func (r *restore) discard() error {
-	data := r.tools.data
+	data := r.tools.Data
 	replayed, err := fs.Glob(os.DirFS(data), "pg_tblspc/*/PG_"+r.record.Version+"_*")
 	for _, dir := range replayed {
 		dir = filepath.Join(data, dir)
@@ -286,7 +287,7 @@ func (r *restore) checkLocation(path string) error {
 
 // finish gives the copy its settings back, and points its links at the final locations of the tablespaces.
 func (r *restore) finish(ctx context.Context) error {
-	data := r.tools.data
+	data := r.tools.Data
 	path := filepath.Join(data, autoConf)
 	err := errors.Join(os.RemoveAll(filepath.Join(data, "postmaster.opts")), os.RemoveAll(filepath.Join(data, "backup_label.old")),
 		os.WriteFile(path, r.settings, 0o600))
@@ -311,7 +312,7 @@ func (r *restore) finish(ctx context.Context) error {
 // neededOverrides returns the settings in which the copy must differ from the backup's files.
 func (r *restore) neededOverrides(ctx context.Context) (lines []string, err error) {
 	configured := func(name string) string {
-		value, _ := r.tools.command(ctx, "postgres", "-D", r.tools.data, "-C", name).Output() // an unknown value is overridden
+		value, _ := r.tools.Command(ctx, "postgres", "-D", r.tools.Data, "-C", name).Output() // an unknown value is overridden
 		return strings.TrimSpace(string(value))
 	}
 
@@ -321,7 +322,7 @@ func (r *restore) neededOverrides(ctx context.Context) (lines []string, err erro
 	}
 
 	// The original may have raised this limit after the backup, and the server does not start unless all transactions fit.
-	prepared, err := os.ReadDir(filepath.Join(r.tools.data, "pg_twophase"))
+	prepared, err := os.ReadDir(filepath.Join(r.tools.Data, "pg_twophase"))
 	if limit, _ := strconv.Atoi(configured("max_prepared_transactions")); limit < len(prepared) {
 		lines = append(lines, fmt.Sprint("max_prepared_transactions = ", len(prepared)))
 	}
@@ -329,7 +330,7 @@ func (r *restore) neededOverrides(ctx context.Context) (lines []string, err erro
 }
 
 func (r *restore) relinkTablespaces() error {
-	dir := filepath.Join(r.tools.data, "pg_tblspc")
+	dir := filepath.Join(r.tools.Data, "pg_tblspc")
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err

@@ -22,36 +22,11 @@ import (
 	"supd/supervisor/node/dbmanager/postgres"
 )
 
-// tools runs PostgreSQL's programs for a copy of the database.
-type tools struct {
-	call *archive.Call
-	// dir has the programs, and data is the copy's data directory.
-	dir, data string
-	env       []string
-}
-
-func (t tools) command(ctx context.Context, name string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, filepath.Join(t.dir, name), args...)
-	cmd.Env = slices.Concat(t.call.Env, t.env, []string{"PGDATA=" + t.data})
-	return cmd
-}
-
-// control returns a numeric field of the control file.
-func (t tools) control(ctx context.Context, field string) (int, error) {
-	cmd := t.command(ctx, "pg_controldata", t.data)
-	cmd.Env = append(cmd.Env, "LC_ALL=C")
-	output, err := cmd.Output()
-	match := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(field) + `: *([0-9]+)$`).FindSubmatch(output)
-	if err != nil || match == nil {
-		return 0, errors.Join(fmt.Errorf("cannot read %q from the control file in %s", field, t.data), err)
-	}
-	return strconv.Atoi(string(match[1]))
-}
-
 // server is the temporary server that replays the WAL. It ignores the backup's configuration, which was written for
 // another host, and it neither listens on the network, nor archives, nor runs background workers.
 type server struct {
-	tools
+	postgres.Tools
+	call *archive.Call
 	// sockets holds the server's socket, and the two pipes through which its restore_command asks for files.
 	sockets           string
 	requests, answers *os.File
@@ -67,9 +42,9 @@ type server struct {
 
 const temporaryPort = 5432
 
-func newServer(t tools) (s *server, err error) {
-	s = &server{tools: t}
-	if s.sockets, err = os.MkdirTemp(t.call.RunDir, "replay"); err != nil {
+func newServer(call *archive.Call, tools postgres.Tools) (s *server, err error) {
+	s = &server{Tools: tools, call: call}
+	if s.sockets, err = os.MkdirTemp(call.RunDir, "replay"); err != nil {
 		return nil, err
 	}
 	if s.requests, err = openPipe(filepath.Join(s.sockets, "requests")); err == nil {
@@ -93,11 +68,11 @@ func openPipe(path string) (*os.File, error) {
 
 // arguments returns those of the server. timeline is a value of recovery_target_timeline.
 func (s *server) arguments(ctx context.Context, version int, timeline, libraries string) ([]string, error) {
-	locks, err := s.control(ctx, "max_locks_per_xact setting")
+	limits, err := s.Control(ctx, "max_locks_per_xact setting", "max_prepared_xacts setting")
 	if err != nil {
 		return nil, err
 	}
-	prepared, err := s.control(ctx, "max_prepared_xacts setting")
+	prepared, err := strconv.Atoi(limits[1])
 	if err != nil {
 		return nil, err
 	}
@@ -106,14 +81,14 @@ func (s *server) arguments(ctx context.Context, version int, timeline, libraries
 		origins = "max_active_replication_origins=10000"
 	}
 
-	args := []string{"-D", s.data}
+	args := []string{"-D", s.Data}
 	for _, setting := range []string{
-		"config_file=/dev/null", "data_directory=" + s.data, "hba_file=" + s.sockets + "/hba.conf", "ident_file=/dev/null",
+		"config_file=/dev/null", "data_directory=" + s.Data, "hba_file=" + s.sockets + "/hba.conf", "ident_file=/dev/null",
 		"listen_addresses=", "unix_socket_directories=" + s.sockets, fmt.Sprint("port=", temporaryPort), "ssl=off", "external_pid_file=",
 		"lc_messages=C", "logging_collector=off", "log_destination=stderr", "shared_buffers=128MB", "huge_pages=off",
 		"shared_preload_libraries=" + libraries, "max_worker_processes=0", "max_logical_replication_workers=0", "autovacuum=off",
 		"archive_mode=off", "synchronous_standby_names=", "primary_conninfo=", "hot_standby=off", "wal_level=logical", "fsync=off",
-		fmt.Sprint("max_locks_per_transaction=", locks), fmt.Sprint("max_prepared_transactions=", prepared+100), origins,
+		"max_locks_per_transaction=" + limits[0], fmt.Sprint("max_prepared_transactions=", prepared+100), origins,
 		"track_commit_timestamp=on", "recovery_target_timeline=" + timeline,
 		fmt.Sprintf("restore_command=echo %%f %%p >%s && read status <%s && exit $status; exit 255", s.requests.Name(), s.answers.Name()),
 	} {
@@ -123,7 +98,7 @@ func (s *server) arguments(ctx context.Context, version int, timeline, libraries
 }
 
 func (s *server) start(args []string) error {
-	s.cmd = s.command(context.Background(), "postgres", args...) // close ends it, together with its children
+	s.cmd = s.Command(context.Background(), "postgres", args...) // close ends it, together with its children
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGQUIT}
 	log, err := s.cmd.StderrPipe()
 	if err != nil {
@@ -202,8 +177,8 @@ func (s *server) replay(ctx context.Context, requests <-chan string, f *feed) er
 				return err
 			}
 		case <-tick.C:
-			lock, _ := postgres.ReadLockFile(s.data) // the server may not have written it yet
-			if lock.Status == "ready" && !archive.Exists(filepath.Join(s.data, "recovery.signal")) {
+			lock, _ := postgres.ReadLockFile(s.Data) // the server may not have written it yet
+			if lock.Status == "ready" && !archive.Exists(filepath.Join(s.Data, "recovery.signal")) {
 				return nil
 			}
 		}
@@ -213,7 +188,7 @@ func (s *server) replay(ctx context.Context, requests <-chan string, f *feed) er
 // answer leaves the server waiting after an error, because it would take most statuses for the end of the archive.
 func (s *server) answer(ctx context.Context, request string, f *feed) error {
 	name, path, _ := strings.Cut(request, " ")
-	found, err := f.serve(ctx, name, filepath.Join(s.data, path))
+	found, err := f.serve(ctx, name, filepath.Join(s.Data, path))
 	if err != nil {
 		return err
 	}
@@ -228,7 +203,7 @@ func (s *server) answer(ctx context.Context, request string, f *feed) error {
 
 // end returns the position at which the replay has ended. The server's new timeline begins there.
 func (s *server) end(segmentSize uint64) (catalog.LSN, error) {
-	entries, err := os.ReadDir(filepath.Join(s.data, "pg_wal"))
+	entries, err := os.ReadDir(filepath.Join(s.Data, "pg_wal"))
 	if err != nil {
 		return 0, err
 	}
@@ -236,7 +211,7 @@ func (s *server) end(segmentSize uint64) (catalog.LSN, error) {
 		if !strings.HasSuffix(entry.Name(), ".history") {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(s.data, "pg_wal", entry.Name()))
+		text, err := os.ReadFile(filepath.Join(s.Data, "pg_wal", entry.Name()))
 		if err != nil {
 			return 0, err
 		}

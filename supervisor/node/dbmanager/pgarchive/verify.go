@@ -31,7 +31,7 @@ func Test(ctx context.Context, call *archive.Call) error {
 	}
 
 	work := call.Args[2]
-	r := &recovery{script: call.Args[0], tools: tools{call: call, dir: call.Args[1], data: filepath.Join(work, "data")}}
+	r := &recovery{script: call.Args[0], tools: postgres.Tools{Env: call.Env, Dir: call.Args[1], Data: filepath.Join(work, "data")}}
 	r.admit = func(string) error { // the server would write to the directory of the live tablespace
 		return call.Ask(archive.NeedsBase, "the test cannot replay a tablespace that is newer than the backup. supd takes a new backup, and tests that")
 	}
@@ -95,7 +95,7 @@ func (r *recovery) test(ctx context.Context, work string) (err error) {
 
 // verifyWith runs one of PostgreSQL's checkers, and asks for a new backup if it finds damage.
 func (r *recovery) verifyWith(ctx context.Context, problem string, env []string, program string, args ...string) error {
-	cmd := r.tools.command(ctx, program, args...)
+	cmd := r.tools.Command(ctx, program, args...)
 	cmd.Env = append(cmd.Env, env...)
 	cmd.Stdout, cmd.Stderr = r.call.Stderr, r.call.Stderr
 	if err := cmd.Run(); err != nil {
@@ -109,16 +109,16 @@ func (r *recovery) verifyWith(ctx context.Context, problem string, env []string,
 
 func (r *recovery) checkTables(ctx context.Context, temporary *server) error {
 	const firstWithAmcheck = 14
-	version, err := postgres.ReadVersion(r.tools.data)
+	version, err := postgres.ReadVersion(r.tools.Data)
 	if err != nil || version < firstWithAmcheck {
 		return err
 	}
-	if !archive.Exists(filepath.Join(r.tools.dir, "pg_amcheck")) {
+	if !archive.Exists(filepath.Join(r.tools.Dir, "pg_amcheck")) {
 		return r.call.Missing("pg_amcheck", fmt.Sprint("postgresql-client-", version))
 	}
 
 	// With its own run directory, the login neither uses nor changes the files of the member's server.
-	s, err := postgres.OpenForArchive(ctx, &manager.Call{Env: r.call.Env, Stderr: r.call.Stderr, RunDir: temporary.sockets}, r.tools.data)
+	s, err := postgres.OpenForArchive(ctx, &manager.Call{Env: r.call.Env, Stderr: r.call.Stderr, RunDir: temporary.sockets}, r.tools.Data)
 	if err != nil {
 		return err
 	}
@@ -165,9 +165,9 @@ func runInDatabases(ctx context.Context, s *postgres.Session, query string) erro
 }
 
 func (r *recovery) checkPages(ctx context.Context) error {
-	checksums, err := r.tools.control(ctx, "Data page checksum version")
-	if err != nil || checksums == 0 {
+	checksums, err := r.tools.Control(ctx, "Data page checksum version")
+	if err != nil || checksums[0] == "0" {
 		return err
 	}
-	return r.verifyWith(ctx, "the restored database has pages with wrong checksums", nil, "pg_checksums", "--check", "-D", r.tools.data)
+	return r.verifyWith(ctx, "the restored database has pages with wrong checksums", nil, "pg_checksums", "--check", "-D", r.tools.Data)
 }

@@ -47,8 +47,6 @@ const (
 type declaration struct {
 	*member
 	wire.Configuration
-	// tools is the directory of the server's programs.
-	tools string
 	// history and damaged belong to Configure. damaged describes the unchanged databases that it could not set up.
 	history databaseHistory
 	damaged []string
@@ -64,7 +62,7 @@ func readDeclaration(call *manager.Call, tools string) (*declaration, error) {
 	if data == "" {
 		data = call.Env.Get("PGDATA")
 	}
-	return &declaration{member: &member{Call: call, driver: &driver{}, data: data, purpose: forDeclarations}, Configuration: declared, tools: tools}, err
+	return &declaration{member: &member{Call: call, driver: &driver{}, data: data, toolsDir: tools, purpose: forDeclarations}, Configuration: declared}, err
 }
 
 // includeLine makes a configuration file include the declared settings.

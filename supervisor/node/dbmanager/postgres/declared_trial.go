@@ -47,7 +47,7 @@ func (d *declaration) execute(ctx context.Context, program string, args []string
 
 // runServer runs postgres with arguments that make it print a setting. The error has the server's messages.
 func (d *declaration) runServer(ctx context.Context, args []string) (string, error) {
-	output, log, err := d.execute(ctx, filepath.Join(d.tools, "postgres"), args)
+	output, log, err := d.execute(ctx, filepath.Join(d.toolsDir, "postgres"), args)
 	if err != nil {
 		return "", errors.New(cmp.Or(trialMessages(log), err.Error()))
 	}
@@ -155,7 +155,7 @@ func (d *declaration) tryRules(ctx context.Context) error {
 	return d.inTrialDirectory(func(dir string) error {
 		program, rules := dir+"/supd-trial", dir+"/supd-trial.hba" // the data guard looks for a process named postgres
 		err := errors.Join(
-			os.Symlink(filepath.Join(d.tools, "postgres"), program),
+			os.Symlink(filepath.Join(d.toolsDir, "postgres"), program),
 			os.WriteFile(rules, []byte(strings.Join(d.Access, "\n")+"\nlocal all all reject\n"), 0o600))
 		for _, name := range []string{"base", "pg_notify", "pg_tblspc"} {
 			err = errors.Join(err, os.Mkdir(filepath.Join(dir, name), 0o700))

@@ -68,7 +68,7 @@ func (m *member) markReplica(ctx context.Context) error {
 	}
 
 	if !m.has("backup_label") {
-		state, err := m.control(ctx, "Database cluster state")
+		state, err := m.tools().Control(ctx, "Database cluster state")
 		if err != nil || !isStandbyState(state[0]) { // the recovery of a former primary has only just begun
 			return err
 		}
@@ -276,7 +276,7 @@ func (m *member) endRecovery(ctx context.Context, standbys string) error {
 
 	// A former primary may accept no connections until it is promoted. An earlier attempt may finish at any moment.
 	if m.has(standbySignal) {
-		if _, err := m.runTool(ctx, "pg_ctl", "-s", "-W", "promote"); err != nil && m.has(standbySignal) {
+		if _, err := m.tools().output(ctx, "pg_ctl", "-s", "-W", "promote"); err != nil && m.has(standbySignal) {
 			return err
 		}
 	}
@@ -311,7 +311,7 @@ func (m *member) writeCheckpoint(ctx context.Context, meanwhile func()) error {
 		case err := <-done:
 			return describe(err)
 		case <-time.After(workInterval):
-			m.ShowProgress(m.recoveryWork(&meter))
+			m.ShowProgress(recoveryWork(m.data, &meter))
 			meanwhile()
 		}
 	}

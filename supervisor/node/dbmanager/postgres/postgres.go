@@ -7,6 +7,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 
@@ -62,8 +63,10 @@ type member struct {
 	*manager.Call
 	*driver
 	// data is PGDATA.
-	data    string
-	purpose purpose
+	data string
+	// toolsDir has the server's programs, in the version that the entry point has chosen.
+	toolsDir string
+	purpose  purpose
 }
 
 // New returns the commands for PostgreSQL.
@@ -71,14 +74,15 @@ func New() manager.Database {
 	d := &driver{disk: manager.NewDisk()}
 	command := func(run func(*member, context.Context) error) manager.Command {
 		return func(ctx context.Context, call *manager.Call) error {
-			data, err := call.DataDir()
-			if err != nil {
+			data, dataErr := call.DataDir()
+			toolsDir, toolsErr := manager.ReadText(call.Path("tools"))
+			if err := cmp.Or(dataErr, toolsErr); err != nil {
 				return err
 			}
 			if manager.Exists(call.Path(fixedStandbys)) {
 				call.AdmitOnlyShared()
 			}
-			return run(&member{Call: call, driver: d, data: data, purpose: forManager}, ctx)
+			return run(&member{Call: call, driver: d, data: data, toolsDir: toolsDir, purpose: forManager}, ctx)
 		}
 	}
 
@@ -90,9 +94,10 @@ func New() manager.Database {
 			"promote": command((*member).promote),
 		},
 		Concurrent: map[string]manager.Command{
-			"ready":      command((*member).ready),
-			"checkpoint": command((*member).checkpoint),
-			"claim-slot": printClaimedSlot,
+			"ready":         command((*member).ready),
+			"checkpoint":    command((*member).checkpoint),
+			"claim-slot":    printClaimedSlot,
+			"recovery-work": printRecoveryWork,
 
 			wire.LimitsCommand:    d.watchLimits,
 			wire.LocationsCommand: manager.ConfirmLocations(needsDataScript),
@@ -130,6 +135,8 @@ const (
 	// the members have that WAL too, so that rejoin never rewinds such commits.
 	outsideMark = "supd-outside-replica"
 )
+
+func (m *member) tools() Tools { return Tools{Dir: m.toolsDir, Data: m.data, Env: m.Env} }
 
 func (m *member) dataPath(name string) string { return filepath.Join(m.data, name) }
 

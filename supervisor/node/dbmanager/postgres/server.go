@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -79,15 +80,22 @@ func (m *member) configure(file, text string) error {
 	return m.reload()
 }
 
-// runTool runs one of PostgreSQL's programs in the version that the entry point has chosen, and returns its output.
-func (m *member) runTool(ctx context.Context, name string, args ...string) (string, error) {
-	dir, err := manager.ReadText(m.Path("tools"))
-	if err != nil {
-		return "", err
-	}
+// Tools runs PostgreSQL's programs in Dir for the data directory Data.
+type Tools struct {
+	Dir, Data string
+	Env       []string
+}
 
-	command := exec.CommandContext(ctx, filepath.Join(dir, name), append([]string{"-D", m.data}, args...)...)
-	command.Env = append([]string(nil), m.Env...)
+// Command prepares a run of one of the programs.
+func (t Tools) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
+	command := exec.CommandContext(ctx, filepath.Join(t.Dir, name), args...)
+	command.Env = append(slices.Clone(t.Env), "PGDATA="+t.Data)
+	return command
+}
+
+// output runs a program, and returns its output in English.
+func (t Tools) output(ctx context.Context, name string, args ...string) (string, error) {
+	command := t.Command(ctx, name, args...)
 	command.Env = append(command.Env, "LC_ALL=C")
 	output, err := command.CombinedOutput()
 	if err != nil {
@@ -96,9 +104,9 @@ func (m *member) runTool(ctx context.Context, name string, args ...string) (stri
 	return string(output), nil
 }
 
-// control returns fields of the control file.
-func (m *member) control(ctx context.Context, fields ...string) (values []string, err error) {
-	output, err := m.runTool(ctx, "pg_controldata")
+// Control returns fields of the control file.
+func (t Tools) Control(ctx context.Context, fields ...string) (values []string, err error) {
+	output, err := t.output(ctx, "pg_controldata")
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +114,7 @@ func (m *member) control(ctx context.Context, fields ...string) (values []string
 	for _, field := range fields {
 		_, rest, found := strings.Cut(output, "\n"+field+":")
 		if !found {
-			return nil, fmt.Errorf("cannot read %q from the control file in %s", field, m.data)
+			return nil, fmt.Errorf("cannot read %q from the control file in %s", field, t.Data)
 		}
 		value, _, _ := strings.Cut(rest, "\n")
 		values = append(values, strings.TrimSpace(value))
@@ -153,11 +161,14 @@ func readFields(path string, fields ...string) (sum int64) {
 
 var recoveryTitle = regexp.MustCompile(`^postgres: ([^\x00]*: )?(startup|checkpointer)`)
 
-// recoveryWork returns a figure that grows while the server recovers the database or writes a checkpoint.
-func (m *member) recoveryWork(meter *workMeter) manager.Progress {
+// recoveryWork returns a figure that grows while the server of a data directory recovers the database or writes a checkpoint.
+func recoveryWork(data string, meter *workMeter) manager.Progress {
 	if now := boottime.Now(); meter.isDue(now) {
 		var bytes int64
-		if lock, err := m.readLock(); err == nil {
+		lock, _ := ReadLockFile(data) // without a server, the ID is 0
+		if lock.PID < 0 {             // single-user mode
+			bytes = readProcess(-lock.PID, "io", "rchar:", "wchar:")
+		} else if lock.PID > 0 {
 			for _, pid := range childrenTitled(lock.PID, recoveryTitle) {
 				bytes += readProcess(pid, "io", "rchar:", "wchar:")
 			}
@@ -167,7 +178,18 @@ func (m *member) recoveryWork(meter *workMeter) manager.Progress {
 	return manager.Progress{Done: meter.Work}
 }
 
+// printRecoveryWork is the command with which rejoin follows its temporary servers.
+func printRecoveryWork(_ context.Context, call *manager.Call) error {
+	const workFile = "work.json"
+	var meter workMeter
+	if err := manager.ReadJSON(call.Path(workFile), &meter); err != nil {
+		return err
+	}
+	fmt.Fprintln(call.Stdout, recoveryWork(call.Env.Get("PGDATA"), &meter))
+	return manager.WriteJSON(call.Path(workFile), meter)
+}
+
 // measureRecovery is recoveryWork for a wait.
 func (m *member) measureRecovery(context.Context) (manager.Progress, bool) {
-	return m.recoveryWork(&m.server.Work), true
+	return recoveryWork(m.data, &m.server.Work), true
 }

@@ -37,7 +37,7 @@ func (m *member) status(ctx context.Context) error {
 		}
 		return m.PublishRefusal(ctx, refusalOf(err), m.disk)
 	case state == starting && role != manager.Primary:
-		return m.Publish(decideRecovering(m.recoveryWork(&m.server.Work), &m.server.Recovering, boottime.Now()))
+		return m.Publish(decideRecovering(recoveryWork(m.data, &m.server.Work), &m.server.Recovering, boottime.Now()))
 	}
 	return describe(err)
 }
@@ -142,7 +142,7 @@ func (m *member) reportReplica(ctx context.Context, result Row, refusal manager.
 		finding = m.diagnose(ctx, seen.position)
 	}
 	if finding == replaying {
-		report.Add("progress", m.recoveryWork(&m.server.Work))
+		report.Add("progress", recoveryWork(m.data, &m.server.Work))
 	}
 	report.Add("streaming", seen.streaming)
 	if finding != "" {
@@ -185,7 +185,7 @@ var (
 // limitsWereRaised reports whether the primary has restarted with a higher limit than this standby has. Replay then pauses
 // until the standby restarts.
 func (m *member) limitsWereRaised(ctx context.Context) (bool, error) {
-	needed, err := m.control(ctx, sharedLimitFields...)
+	needed, err := m.tools().Control(ctx, sharedLimitFields...)
 	if err != nil {
 		return false, err
 	}

@@ -30,7 +30,7 @@ func (m *member) reserveTimelines(ctx context.Context) error {
 	if err != nil || command == "" || m.has(restoringMark) {
 		return err
 	}
-	fields, err := m.control(ctx, "Latest checkpoint's TimeLineID")
+	fields, err := m.tools().Control(ctx, "Latest checkpoint's TimeLineID")
 	if err != nil {
 		return err
 	}

@@ -143,7 +143,7 @@ func (r *reload) change(ctx context.Context, values Values) (Refusals, error) {
 }
 
 func (r *reload) save() error {
-	if err := writeJSON(r.Path(recordFile), r.record); err != nil {
+	if err := manager.WriteJSON(r.Path(recordFile), r.record); err != nil {
 		return fmt.Errorf("cannot record the server's settings: %w", err)
 	}
 	return nil
@@ -152,6 +152,6 @@ func (r *reload) save() error {
 // finish saves the record and the history. A server without persistence may be unable to write to its directory.
 func (r *reload) finish() error {
 	worked := history{Loaded: r.record.Loaded, Started: r.record.Started}
-	r.Tolerate(writeJSON(historyPath(r.server), worked), "cannot keep the last settings that worked")
+	r.Tolerate(manager.WriteJSON(historyPath(r.server), worked), "cannot keep the last settings that worked")
 	return r.save()
 }

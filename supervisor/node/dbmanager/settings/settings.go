@@ -8,7 +8,6 @@ package settings
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -84,7 +83,7 @@ func splitDescription(setup []byte) []string {
 // Description returns the words with which the last start has described the server, or nil.
 func Description(call *manager.Call) ([]string, error) {
 	var r record
-	if err := readJSON(call.Path(recordFile), &r); err != nil || r.Setup == nil {
+	if err := manager.ReadJSON(call.Path(recordFile), &r); err != nil || r.Setup == nil {
 		return nil, err
 	}
 	return splitDescription(r.Setup), nil
@@ -113,7 +112,7 @@ func (open Open) Choose(ctx context.Context, from *archive.Call) error {
 		return err
 	}
 
-	call.Tolerate(writeJSON(call.Path(recordFile), next), "cannot record the server's settings")
+	call.Tolerate(manager.WriteJSON(call.Path(recordFile), next), "cannot record the server's settings")
 	_, err = io.WriteString(call.Stdout, strings.Join(options, "\n"))
 	return err
 }
@@ -122,8 +121,8 @@ func (open Open) Choose(ctx context.Context, from *archive.Call) error {
 func choose(ctx context.Context, call *manager.Call, server Server) record {
 	var previous record
 	var earlier history
-	call.Tolerate(readJSON(call.Path(recordFile), &previous), "ignoring the record of the previous start")
-	call.Tolerate(readJSON(historyPath(server), &earlier), "ignoring the last settings that worked")
+	call.Tolerate(manager.ReadJSON(call.Path(recordFile), &previous), "ignoring the record of the previous start")
+	call.Tolerate(manager.ReadJSON(historyPath(server), &earlier), "ignoring the last settings that worked")
 
 	call.Tolerate(call.ForgetFallback(), "cannot withdraw the warning of the previous start")
 
@@ -155,7 +154,7 @@ func choose(ctx context.Context, call *manager.Call, server Server) record {
 // ConfirmEmptyStart forgets the earlier values once a server runs without any. supd does not call Configure for such a server.
 func ConfirmEmptyStart(call *manager.Call) {
 	var r record
-	err := readJSON(call.Path(recordFile), &r)
+	err := manager.ReadJSON(call.Path(recordFile), &r)
 	if err == nil && !r.Confirmed && len(r.Declared)+len(r.Started) == 0 && manager.Exists(r.History) {
 		err = manager.Remove(r.History)
 	}
@@ -169,7 +168,7 @@ func (open Open) Configure(ctx context.Context, from *archive.Call) error {
 		return err
 	}
 	r := reload{Call: call, replaced: Values{}}
-	if err := readJSON(call.Path(recordFile), &r.record); err != nil {
+	if err := manager.ReadJSON(call.Path(recordFile), &r.record); err != nil {
 		return err
 	}
 	if r.record.Setup == nil {
@@ -210,7 +209,7 @@ func readDeclared(call *manager.Call, server Server) (Values, error) {
 // supd is changing the setting, the value is empty.
 func Loaded(call *manager.Call, name string) (value string, found bool, _ error) {
 	var r record
-	if err := readJSON(call.Path(recordFile), &r); err != nil {
+	if err := manager.ReadJSON(call.Path(recordFile), &r); err != nil {
 		return "", false, err
 	}
 	if slices.Contains(r.Uncertain, name) {
@@ -218,28 +217,4 @@ func Loaded(call *manager.Call, name string) (value string, found bool, _ error)
 	}
 	value, found = r.Loaded[name]
 	return value, found, nil
-}
-
-// readJSON leaves the value unchanged if the file does not exist.
-func readJSON(path string, value any) error {
-	text, err := manager.ReadText(path)
-	if err == nil && text != "" {
-		err = json.Unmarshal([]byte(text), value)
-	}
-	if err != nil {
-		return fmt.Errorf("cannot read %s: %w", path, err)
-	}
-	return nil
-}
-
-// writeJSON needs no space if the file is current.
-func writeJSON(path string, value any) error {
-	text, err := json.Marshal(value)
-	if err != nil {
-		return err
-	}
-	if current, err := manager.ReadText(path); err == nil && current == string(text) {
-		return nil
-	}
-	return manager.WriteText(path, string(text))
 }
