@@ -110,7 +110,7 @@ var imports = map[string]string{
 	"node/dbmanager/catalog":   "spec",
 	"node/dbmanager/listing":   "node/dbmanager/archive node/dbmanager/catalog node/dbmanager/pgarchive node/dbmanager/rclone spec",
 	"node/dbmanager/pgarchive": "core/human node/dbmanager/archive node/dbmanager/bucket node/dbmanager/catalog node/dbmanager/manager node/dbmanager/pgwal node/dbmanager/postgres node/dbmanager/space spec",
-	"node/dbmanager/settings":  "node/dbmanager/archive node/dbmanager/manager node/dbmanager/wire",
+	"node/dbmanager/settings":  "node/dbmanager/manager node/dbmanager/wire",
 	"node/dbmanager/space":     "core/human keeper/proc node/dbmanager/archive spec",
 	"node/dbmanager/pgwal":     "node/dbmanager/catalog",
 	"node/dbmanager/rclone":    "node/dbmanager/archive node/dbmanager/catalog node/dbmanager/space spec",

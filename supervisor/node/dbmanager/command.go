@@ -37,48 +37,34 @@ Usage:
 // command keeps its arguments and output in later versions.
 func commands() map[string]archive.Command {
 	return map[string]archive.Command{
-		"archive list":       listing.List,
-		"postgres configure": configurePostgres,
-		"postgres prepare":   preparePostgres,
-		"postgres base":      pgarchive.Base,
-		"postgres check":     pgarchive.Check,
-		"postgres choose":    pgarchive.Choose,
-		"postgres find":      pgarchive.Find,
-		"postgres restore":   pgarchive.Restore,
-		"postgres store":     pgarchive.Store,
-		"postgres test":      pgarchive.Test,
-		"rclone base":        rclone.Base,
-		"rclone check":       rclone.Check,
-		"rclone restore":     rclone.Restore,
-		"rclone test":        rclone.Test,
-		"redis snapshot":     redis.Snapshot,
-		"space copy":         space.Copy,
-		"space rewind":       space.Rewind,
+		"archive list":     listing.List,
+		"postgres base":    pgarchive.Base,
+		"postgres check":   pgarchive.Check,
+		"postgres choose":  pgarchive.Choose,
+		"postgres find":    pgarchive.Find,
+		"postgres restore": pgarchive.Restore,
+		"postgres store":   pgarchive.Store,
+		"postgres test":    pgarchive.Test,
+		"rclone base":      rclone.Base,
+		"rclone check":     rclone.Check,
+		"rclone restore":   rclone.Restore,
+		"rclone test":      rclone.Test,
+		"redis snapshot":   redis.Snapshot,
+		"space copy":       space.Copy,
+		"space rewind":     space.Rewind,
+	}
+}
 
+// settingsCommands returns further commands, whose first argument is the Program's run directory.
+func settingsCommands() map[string]manager.Command {
+	return map[string]manager.Command{
+		"postgres configure":      postgres.Configure,
+		"postgres prepare":        postgres.Prepare,
 		"mariadb choose-settings": settings.Open(mariadb.OpenSettings).Choose,
 		"mariadb configure":       settings.Open(mariadb.OpenSettings).Configure,
 		"redis choose-settings":   settings.Open(redis.OpenSettings).Choose,
 		"redis configure":         settings.Open(redis.OpenSettings).Configure,
 	}
-}
-
-// inMember returns the call of a command whose first argument is the Program's run directory.
-func inMember(call *archive.Call) *manager.Call {
-	return &manager.Call{Env: call.Env, Stdout: call.Stdout, Stderr: call.Stderr, RunDir: call.Args[0]}
-}
-
-func configurePostgres(ctx context.Context, call *archive.Call) error {
-	if err := call.NeedArgs("RUN", "TOOLS"); err != nil {
-		return err
-	}
-	return postgres.Configure(ctx, inMember(call), call.Args[1])
-}
-
-func preparePostgres(ctx context.Context, call *archive.Call) error {
-	if len(call.Args) < 2 { // the server's arguments follow
-		return call.NeedArgs("RUN", "TOOLS")
-	}
-	return postgres.Prepare(ctx, inMember(call), call.Args[1], call.Args[2:])
 }
 
 // databases returns the groups whose other commands control a running server. Each takes the Program's run directory.
@@ -100,18 +86,26 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 
+	words := args[:min(2, len(args))]
+	name := strings.Join(words, " ")
+	call := &manager.Call{Args: args[len(words):], Env: os.Environ(), Stdin: stdin, Stdout: stdout, Stderr: stderr, RunDir: archive.RunDir}
+	reporting := &archive.Call{Call: call}
+	if command := commands()[name]; command != nil {
+		return reporting.Finish(command(ctx, reporting))
+	}
+
+	if len(call.Args) > 0 {
+		call.RunDir = call.Args[0]
+	}
+	if command := settingsCommands()[name]; command != nil {
+		return reporting.Finish(command(ctx, call))
+	}
 	if len(args) == 3 && databases()[args[0]] != nil {
 		if database := databases()[args[0]](); database.Has(args[1]) {
-			return manager.Main(ctx, database, args[1], args[2], manager.Process{Env: os.Environ(), Stdin: stdin, Stdout: stdout, Stderr: stderr})
+			return manager.Main(ctx, database, args[1], call)
 		}
 	}
 
-	command := commands()[strings.Join(args[:min(2, len(args))], " ")]
-	if command == nil {
-		fmt.Fprintf(stderr, "%s: unknown command %q\n%s", Name, strings.Join(args, " "), usage)
-		return 2
-	}
-
-	call := archive.NewCall(args[2:], os.Environ(), stdin, stdout, stderr)
-	return call.Finish(command(ctx, call))
+	fmt.Fprintf(stderr, "%s: unknown command %q\n%s", Name, strings.Join(args, " "), usage)
+	return 2
 }

@@ -87,11 +87,6 @@ func (c *Call) Restored(format string, args ...any) {
 	fmt.Fprintf(c.Stderr, "supd-restored: %s\n", fmt.Sprintf(format, args...))
 }
 
-// Say writes a line to the log.
-func (c *Call) Say(format string, args ...any) {
-	fmt.Fprintf(c.Stderr, "%s: %s\n", c.Getenv("PROGRAM_IMAGE"), fmt.Sprintf(format, args...))
-}
-
 // ExitStatus is the error of a command that answers with its exit status, and has no problem to report.
 type ExitStatus int
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -44,7 +43,7 @@ func (l Location) HasBucketHost() bool {
 
 // Location reads the variables of a repository. It writes a private CA to a file, because the tools need one.
 func (c *Call) Location(purpose Purpose) (Location, error) {
-	value := func(name string) string { return c.Getenv("PROGRAM_" + string(purpose) + "_" + name) }
+	value := func(name string) string { return c.Env.Get("PROGRAM_" + string(purpose) + "_" + name) }
 	l := Location{Path: value("LOCATION"), Passphrase: value("PASSPHRASE")}
 	if l.Path == "" {
 		return l, fmt.Errorf("the member has no %s block", strings.ToLower(string(purpose)))
@@ -65,7 +64,7 @@ func (c *Call) Location(purpose Purpose) (Location, error) {
 		return l, nil
 	}
 
-	l.CAFile = filepath.Join(c.RunDir, strings.ToLower(string(purpose))+"-ca.crt")
+	l.CAFile = c.Path(strings.ToLower(string(purpose)) + "-ca.crt")
 	certificate := value("CA") + "\n"
 	if stored, err := os.ReadFile(l.CAFile); err == nil && string(stored) == certificate {
 		return l, nil
@@ -122,7 +121,7 @@ func (c *Call) Lineages(ctx context.Context, repo Repository) ([]catalog.Lineage
 
 // RestoreTime returns the time of the restore block, or zero for the end of the archive.
 func (c *Call) RestoreTime() (target time.Time, err error) {
-	if text := c.Getenv("PROGRAM_RESTORE_TIME"); text != "" {
+	if text := c.Env.Get("PROGRAM_RESTORE_TIME"); text != "" {
 		if target, err = time.Parse(spec.RestoreTimeLayout, text); err != nil {
 			return target, fmt.Errorf("cannot read the time of the restore: %w", err)
 		}
@@ -136,7 +135,7 @@ func (c *Call) ChooseLineage(all []catalog.Lineage) (catalog.Lineage, error) {
 	if err != nil {
 		return catalog.Lineage{}, err
 	}
-	return catalog.ChooseLineage(all, c.Getenv("PROGRAM_RESTORE_LINEAGE"), target)
+	return catalog.ChooseLineage(all, c.Env.Get("PROGRAM_RESTORE_LINEAGE"), target)
 }
 
 // ExpireLineages deletes the set's earlier lineages that ended before the retention period.

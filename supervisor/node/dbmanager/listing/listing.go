@@ -20,7 +20,7 @@ func List(ctx context.Context, call *archive.Call) error {
 		return err
 	}
 	purpose := archive.ForRestore
-	if call.Getenv("PROGRAM_RESTORE_LOCATION") == "" {
+	if call.Env.Get("PROGRAM_RESTORE_LOCATION") == "" {
 		purpose = archive.ForArchive
 	}
 

@@ -61,6 +61,9 @@ func (e Env) over(own Env) Env {
 
 // Call is one run of a command.
 type Call struct {
+	// Args and Stdin belong to the process. The commands of a Database get Input instead, because they can be forwarded.
+	Args           []string
+	Stdin          io.Reader
 	Env            Env
 	Input          []byte
 	Stdout, Stderr io.Writer
@@ -82,6 +85,14 @@ type Call struct {
 	// published means that the report has been printed. supd reads it from the last line of the output.
 	published bool
 	progress  progressPrinter
+}
+
+// NeedArgs fails unless the command has one argument for each name.
+func (c *Call) NeedArgs(names ...string) error {
+	if len(c.Args) != len(names) {
+		return fmt.Errorf("the command takes the arguments %q, but got %q", names, c.Args)
+	}
+	return nil
 }
 
 // isFromDaemon is false if a user runs the command in the member.

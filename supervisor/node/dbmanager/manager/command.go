@@ -22,23 +22,16 @@ const (
 	maxInput = 1 << 20
 )
 
-// Process is one run of supd-db.
-type Process struct {
-	Env            []string
-	Stdin          io.Reader
-	Stdout, Stderr io.Writer
-}
-
 // Has reports whether Main can run a command.
 func (d Database) Has(command string) bool {
 	return command == serveCommand || d.Serial[command] != nil || d.Concurrent[command] != nil
 }
 
-// Main runs a command for the member whose Program has that run directory, and returns the exit status. It forwards the command
+// Main runs the command that this process was called with, and returns the exit status. It forwards the command
 // to the resident manager. If that one is absent or fails, it runs the command itself, which is safe because each can be repeated.
-func Main(ctx context.Context, database Database, command, runDir string, process Process) int {
+func Main(ctx context.Context, database Database, command string, process *Call) int {
 	defer database.Close()
-	m := newManager(database, runDir)
+	m := newManager(database, process.RunDir)
 	if command == serveCommand {
 		runtime.GOMAXPROCS(1)          // more threads would only add wakeups
 		signal.Ignore(syscall.SIGPIPE) // the manager also works without the shell that reads its pulse
@@ -55,7 +48,7 @@ func Main(ctx context.Context, database Database, command, runDir string, proces
 	}
 
 	from := caller{stdout: process.Stdout, stderr: process.Stderr}
-	if conn, err := unixsock.Dial(ctx, filepath.Join(runDir, wire.Socket)); err == nil {
+	if conn, err := unixsock.Dial(ctx, filepath.Join(process.RunDir, wire.Socket)); err == nil {
 		exit, err := wire.Ask(ctx, conn, request, process.Stdout, process.Stderr)
 		if err == nil {
 			return exit
@@ -63,7 +56,7 @@ func Main(ctx context.Context, database Database, command, runDir string, proces
 		if ctx.Err() != nil {
 			return 1
 		}
-		m.newCall(process.Env, from).Say("running %s without the database manager: %v", command, err)
+		process.Say("running %s without the database manager: %v", command, err)
 	}
 	return m.run(ctx, request, from)
 }

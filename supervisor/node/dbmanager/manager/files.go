@@ -60,13 +60,19 @@ func Exists(path string) bool {
 	return err == nil
 }
 
-// ReadText returns a file without its final line breaks. A missing file is empty.
-func ReadText(path string) (string, error) {
+// ReadFile returns the exact content of a file. A missing file is empty.
+func ReadFile(path string) (string, error) {
 	content, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	return strings.TrimRight(string(content), "\n"), err
+	return string(content), err
+}
+
+// ReadText is ReadFile without the final line breaks.
+func ReadText(path string) (string, error) {
+	text, err := ReadFile(path)
+	return strings.TrimRight(text, "\n"), err
 }
 
 // WriteText replaces a file with lines that only the member's user can read.

@@ -35,7 +35,7 @@ func fakeDatabase(serial map[string]Command) Database {
 // runCommand is a process of its own for the manager.
 func runCommand(ctx context.Context, dir, command string, env ...string) string {
 	var output strings.Builder
-	exit := Main(ctx, fakeDatabase(map[string]Command{}), command, dir, Process{Env: env, Stdout: &output, Stderr: &output})
+	exit := Main(ctx, fakeDatabase(map[string]Command{}), command, &Call{RunDir: dir, Env: env, Stdout: &output, Stderr: &output})
 	return fmt.Sprint(exit, " ", output.String())
 }
 
@@ -45,7 +45,7 @@ func startResident(t *testing.T, dir string, database Database) (stop func()) {
 	lifeline, server := io.Pipe()
 	var running sync.WaitGroup
 	running.Go(func() {
-		newManager(database, dir).serve(t.Context(), Process{Stdin: lifeline, Stdout: io.Discard, Stderr: io.Discard})
+		newManager(database, dir).serve(t.Context(), &Call{Stdin: lifeline, Stdout: io.Discard, Stderr: io.Discard})
 	})
 	stop = func() {
 		server.Close()

@@ -33,7 +33,7 @@ const (
 // resident is the manager that runs beside a server.
 type resident struct {
 	*manager
-	process Process
+	process *Call
 
 	mu sync.Mutex // guards the fields below
 	// waiting is the number of serial commands that are running or waiting, and attendedAt is when the last one ended.
@@ -44,7 +44,7 @@ type resident struct {
 }
 
 // serve runs until standard input ends, which it does when the server has exited. It prints a line each second.
-func (m *manager) serve(ctx context.Context, process Process) int {
+func (m *manager) serve(ctx context.Context, process *Call) int {
 	m.resident = true
 	r := &resident{manager: m, process: process}
 

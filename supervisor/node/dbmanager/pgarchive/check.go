@@ -12,6 +12,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/sys/retry"
 )
 
@@ -124,15 +125,15 @@ func (p *primary) awaitPush(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
 	statuses := filepath.Join(p.data, "pg_wal", "archive_status")
-	for attempt := 0; archive.Exists(filepath.Join(statuses, name+".ready")); attempt++ {
+	for attempt := 0; manager.Exists(filepath.Join(statuses, name+".ready")); attempt++ {
 		if retry.Pause(ctx, retry.Backoff(attempt+1, 10*time.Millisecond, 200*time.Millisecond)) {
 			continue
 		}
 
 		waiting, globErr := filepath.Glob(filepath.Join(statuses, "*.ready"))
-		cause, readErr := readOptional(filepath.Join(p.call.RunDir, "archive-error"))
+		cause, readErr := manager.ReadFile(p.call.Path("archive-error"))
 		backlog := fmt.Errorf("%d WAL files are waiting to be archived: %s", len(waiting),
-			cmp.Or(strings.TrimSpace(string(cause)), "the repository is slower than the database"))
+			cmp.Or(strings.TrimSpace(cause), "the repository is slower than the database"))
 		return errors.Join(backlog, globErr, readErr)
 	}
 	return nil

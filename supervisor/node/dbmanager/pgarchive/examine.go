@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"time"
 
 	"supd/supervisor/node/dbmanager/archive"
@@ -81,7 +80,7 @@ func (r *Repository) List(ctx context.Context, of catalog.Lineage) (spec.ListedL
 
 // Examine implements archive.Repository. It keeps the findings of an unfinished examination as a record in the run directory.
 func (r *Repository) Examine(ctx context.Context, id string, deadline time.Time) (contents spec.ArchiveContents, err error) {
-	progress := filepath.Join(r.call.RunDir, "archive-examining-"+id)
+	progress := r.call.Path("archive-examining-" + id)
 	record, continues := readProgress(progress)
 	if !continues {
 		if record, err = r.call.LoadRecord(ctx, r, id); err != nil {

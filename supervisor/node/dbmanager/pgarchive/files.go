@@ -78,7 +78,7 @@ func (r *Repository) RemoveLineage(ctx context.Context, lineage string) error {
 	}
 
 	// pgBackRest deletes only a stopped stanza. With other locks, the stop does not affect the lineage that the set writes.
-	locks := filepath.Join(r.call.RunDir, "pgbackrest-removal")
+	locks := r.call.Path("pgbackrest-removal")
 	if err := os.RemoveAll(locks); err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"syscall"
 	"time"
 
@@ -19,7 +18,7 @@ import (
 
 // tryExpiryLock returns no function if another command holds the lock.
 func tryExpiryLock(call *archive.Call) (unlock func(), err error) {
-	file, err := os.OpenFile(filepath.Join(call.RunDir, "archive-expiry.lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	file, err := os.OpenFile(call.Path("archive-expiry.lock"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}

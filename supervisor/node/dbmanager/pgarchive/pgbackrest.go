@@ -174,8 +174,8 @@ func (r *Repository) settings(q request) (env []string) {
 	set("LOG_LEVEL_CONSOLE", "off")
 	set("LOG_LEVEL_STDERR", "warn")
 	set("LOG_TIMESTAMP", "n")
-	set("LOCK_PATH", filepath.Join(r.call.RunDir, "pgbackrest"))
-	set("SPOOL_PATH", filepath.Join(r.call.RunDir, "pgbackrest"))
+	set("LOCK_PATH", r.call.Path("pgbackrest"))
+	set("SPOOL_PATH", r.call.Path("pgbackrest"))
 	set("COMPRESS_TYPE", "zst")
 	set("REPO1_PATH", filepath.Join(r.location.Path, q.lineage))
 	if q.patience == 0 {

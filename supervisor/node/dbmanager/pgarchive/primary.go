@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -30,7 +28,7 @@ type primary struct {
 	now         time.Time
 	segment     string
 	timeline    catalog.History
-	historyText []byte
+	historyText string
 }
 
 // sqlNow is a column with the database's clock in Unix microseconds.
@@ -63,14 +61,14 @@ func runOnPrimary(ctx context.Context, call *archive.Call, run archive.Run, work
 		return err
 	}
 
-	p := &primary{run: run, data: call.Getenv("PGDATA")}
+	p := &primary{run: run, data: call.Env.Get("PGDATA")}
 	if lock, err := postgres.ReadLockFile(p.data); err == nil && lock.SocketDir == "" {
 		return errors.New("an archive requires a Unix socket. Remove the setting unix_socket_directories")
 	}
 	if p.lineage, err = repo.openLineage(ctx, run.Lineage); err != nil {
 		return err
 	}
-	if p.session, err = postgres.OpenForArchive(ctx, &manager.Call{Env: call.Env, Stderr: call.Stderr, RunDir: call.RunDir}, p.data); err != nil {
+	if p.session, err = postgres.OpenForArchive(ctx, call.Call, p.data); err != nil {
 		return err
 	}
 	defer p.session.Close()
@@ -79,12 +77,12 @@ func runOnPrimary(ctx context.Context, call *archive.Call, run archive.Run, work
 	if err != nil {
 		return err
 	}
-	conflict, err := readOptional(filepath.Join(call.RunDir, "archive-conflict"))
+	conflict, err := manager.ReadFile(call.Path("archive-conflict"))
 	if err != nil {
 		return err
 	}
 
-	continues := p.database == p.record.Database && p.record.IsContinuedBy(p.timeline, position) && strings.TrimSpace(string(conflict)) != p.id
+	continues := p.database == p.record.Database && p.record.IsContinuedBy(p.timeline, position) && strings.TrimSpace(conflict) != p.id
 	if p.record.Database != "" && !continues {
 		return call.Ask(archive.NeedsLineage, "the database does not continue the history in lineage %s", p.id)
 	}
@@ -116,10 +114,10 @@ func (p *primary) describe(ctx context.Context) (catalog.LSN, error) {
 	p.now = now
 
 	timeline := catalog.TimelineOf(p.segment)
-	if p.historyText, err = readOptional(p.historyPath(timeline)); err != nil {
+	if p.historyText, err = manager.ReadFile(p.historyPath(timeline)); err != nil {
 		return 0, err
 	}
-	p.timeline, err = catalog.ParseHistory(timeline, size, string(p.historyText))
+	p.timeline, err = catalog.ParseHistory(timeline, size, p.historyText)
 	return position, err
 }
 
@@ -129,11 +127,11 @@ func (p *primary) historyPath(t catalog.Timeline) string {
 
 // storeHistory makes sure that the repository has the history file of the server's timeline.
 func (p *primary) storeHistory(ctx context.Context) error {
-	if len(p.historyText) == 0 {
+	if p.historyText == "" {
 		return nil
 	}
 	stored, err := p.lineage.historyText(ctx, p.timeline.Timeline)
-	if (err != nil && !isDamage(err)) || string(stored) == string(p.historyText) {
+	if (err != nil && !isDamage(err)) || string(stored) == p.historyText {
 		return err
 	}
 	return p.push(ctx, p.data, p.historyPath(p.timeline.Timeline))
@@ -145,13 +143,4 @@ func (p *primary) loadCatalog(ctx context.Context) (*catalog.Postgres, []catalog
 		return nil, nil, err
 	}
 	return catalog.NewPostgres(p.record, p.timeline, backups), backups, nil
-}
-
-// readOptional returns nothing for a file that does not exist.
-func readOptional(path string) ([]byte, error) {
-	content, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return content, err
 }

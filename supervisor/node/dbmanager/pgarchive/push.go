@@ -9,6 +9,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/sys/durable"
 )
 
@@ -26,10 +27,10 @@ func Store(ctx context.Context, call *archive.Call) error {
 	}
 
 	l := &lineage{Repository: repo, id: call.Args[0]}
-	if err := l.pushUnmarked(ctx, call.Getenv("PGDATA"), call.Args[1]); err != nil {
+	if err := l.pushUnmarked(ctx, call.Env.Get("PGDATA"), call.Args[1]); err != nil {
 		return err
 	}
-	err = l.push(ctx, call.Getenv("PGDATA"), call.Args[1])
+	err = l.push(ctx, call.Env.Get("PGDATA"), call.Args[1])
 	if hasStatus(err, statusDuplicate) {
 		return archive.ExitStatus(statusDuplicate)
 	}
@@ -61,18 +62,18 @@ func unmarkedBefore(next string) (string, error) {
 	}
 
 	timeline := catalog.TimelineOf(name)
-	text, err := readOptional(dir + timeline.HistoryFile())
+	text, err := manager.ReadFile(dir + timeline.HistoryFile())
 	if err != nil {
 		return "", err
 	}
-	history, err := catalog.ParseHistory(timeline, uint64(info.Size()), string(text))
+	history, err := catalog.ParseHistory(timeline, uint64(info.Size()), text)
 	if err != nil {
 		return "", nil // the check reports a damaged file or history, which must not hold up the later files
 	}
 
 	previous := history.Name(history.Number(name) - 1)
 	status := filepath.Join(dir, "archive_status", previous)
-	if !archive.Exists(dir+previous) || archive.Exists(status+".ready") || archive.Exists(status+".done") {
+	if !manager.Exists(dir+previous) || manager.Exists(status+".ready") || manager.Exists(status+".done") {
 		return "", nil
 	}
 	return previous, nil
@@ -89,12 +90,12 @@ func Find(ctx context.Context, call *archive.Call) error {
 		return err
 	}
 
-	knownPath := filepath.Join(call.RunDir, "archive-known")
-	text, err := readOptional(knownPath)
+	knownPath := call.Path("archive-known")
+	text, err := manager.ReadFile(knownPath)
 	if err != nil {
 		return err
 	}
-	if known := strings.Fields(string(text)); len(known) == 3 && known[0] == id {
+	if known := strings.Fields(text); len(known) == 3 && known[0] == id {
 		l := &lineage{Repository: repo, id: id}
 		l.record.Version, l.record.Segment = known[1], known[2]
 		if found, err := l.holds(ctx, name); found || err != nil {

@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/core/human"
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/node/dbmanager/postgres"
 	"supd/supervisor/node/dbmanager/space"
 )
@@ -57,7 +58,7 @@ func (r *recovery) copyBackup(ctx context.Context, b catalog.Backup, mappings []
 	if err := r.run(ctx, q); err != nil {
 		return err
 	}
-	if !archive.Exists(filepath.Join(r.tools.Data, "backup_label")) {
+	if !manager.Exists(filepath.Join(r.tools.Data, "backup_label")) {
 		return fmt.Errorf("the backup %s has no backup_label", b.Label)
 	}
 
@@ -195,7 +196,7 @@ func (r *recovery) supplyLocale(ctx context.Context) error {
 		return err
 	}
 
-	if dir := filepath.Join(r.call.RunDir, "locale"); archive.Exists(dir) {
+	if dir := r.call.Path("locale"); manager.Exists(dir) {
 		r.tools.Env = append(slices.Clone(r.tools.Env), "LOCPATH="+dir)
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/test/s3test"
 	"supd/supervisor/test/waittest"
 )
@@ -28,11 +29,11 @@ func withEachVersion(t *testing.T, env []string, test func(*testing.T, *Reposito
 	t.Helper()
 	for _, prefix := range []string{"/usr", "/opt/supd-test/pgbackrest-trixie", "/opt/supd-test/pgbackrest-testing"} {
 		t.Run(filepath.Base(prefix), func(t *testing.T) {
-			if !archive.Exists(prefix + "/bin/pgbackrest") {
+			if !manager.Exists(prefix + "/bin/pgbackrest") {
 				t.Skip("this version of pgBackRest is NOT TESTED: it is not installed (see .ci/run)")
 			}
 			t.Setenv("PATH", prefix+"/bin")
-			r, err := Open(&archive.Call{Env: env, Stdout: io.Discard, Stderr: t.Output(), RunDir: t.TempDir()}, archive.ForArchive)
+			r, err := Open(&archive.Call{Call: &manager.Call{Env: env, Stdout: io.Discard, Stderr: t.Output(), RunDir: t.TempDir()}}, archive.ForArchive)
 			check(t, err)
 			test(t, r)
 		})
@@ -41,7 +42,7 @@ func withEachVersion(t *testing.T, env []string, test func(*testing.T, *Reposito
 
 func TestLongRemovalLeavesOtherLineagesOnS3(t *testing.T) {
 	waittest.Long(t)
-	if !archive.Exists(s3test.Program) {
+	if !manager.Exists(s3test.Program) {
 		t.Skip("S3 is NOT TESTED: SeaweedFS is not installed (see .ci/run)")
 	}
 	s3, err := s3test.Start(t.Context(), t.TempDir())

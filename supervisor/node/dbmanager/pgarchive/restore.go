@@ -90,12 +90,12 @@ func Restore(ctx context.Context, call *archive.Call) error {
 
 	r := &restore{admitted: map[string]bool{}}
 	r.script, r.admit = call.Args[0], r.admitTablespace
-	r.tools = postgres.Tools{Env: call.Env, Dir: call.Args[1], Data: filepath.Join(call.Getenv("PGDATA"), space.Staging)}
+	r.tools = postgres.Tools{Env: call.Env, Dir: call.Args[1], Data: filepath.Join(call.Env.Get("PGDATA"), space.Staging)}
 	if r.lineage, err = repo.openLineage(ctx, call.Args[2]); err != nil {
 		return err
 	}
 
-	r.guard = &space.Guard{Work: "the restore", Node: call.Node(), Record: filepath.Join(call.Getenv("PGDATA"), space.RecordFile)}
+	r.guard = &space.Guard{Work: "the restore", Node: call.Node(), Record: filepath.Join(call.Env.Get("PGDATA"), space.RecordFile)}
 	err = r.guard.Run(ctx, func(ctx context.Context) error { return r.recover(ctx, when) }, r.discard)
 	if _, isGap := errors.AsType[*lostWAL](err); isGap && when.IsZero() {
 		return fmt.Errorf("%w. To restore the part before the gap, add a time to the restore block", err)

@@ -19,6 +19,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/node/dbmanager/postgres"
 )
 
@@ -178,7 +179,7 @@ func (s *server) replay(ctx context.Context, requests <-chan string, f *feed) er
 			}
 		case <-tick.C:
 			lock, _ := postgres.ReadLockFile(s.Data) // the server may not have written it yet
-			if lock.Status == "ready" && !archive.Exists(filepath.Join(s.Data, "recovery.signal")) {
+			if lock.Status == "ready" && !manager.Exists(filepath.Join(s.Data, "recovery.signal")) {
 				return nil
 			}
 		}

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/sys/durable"
 )
 
@@ -65,7 +65,7 @@ func (e *lostWAL) Error() string {
 // get returns the path of a WAL file.
 func (s *spool) get(ctx context.Context, n catalog.Segment) (string, error) {
 	if n < s.first || n >= s.next {
-		if archive.Exists(s.path(n)) {
+		if manager.Exists(s.path(n)) {
 			return s.path(n), nil
 		}
 		s.await()
@@ -76,7 +76,7 @@ func (s *spool) get(ctx context.Context, n catalog.Segment) (string, error) {
 		s.await()
 		s.prefetch(ctx, s.next)
 	}
-	if archive.Exists(s.path(n)) {
+	if manager.Exists(s.path(n)) {
 		return s.path(n), nil
 	}
 
@@ -121,7 +121,7 @@ func (s *spool) fetchDirectory(ctx context.Context, d catalog.Directory) error {
 	fetches, ctx := errgroup.WithContext(ctx)
 	fetches.SetLimit(parallelFetches)
 	for n := d.First; n <= d.Last && ctx.Err() == nil; n++ {
-		if stored := catalog.StoredWAL(listed, s.history.Name(n)); stored != "" && !archive.Exists(s.path(n)) {
+		if stored := catalog.StoredWAL(listed, s.history.Name(n)); stored != "" && !manager.Exists(s.path(n)) {
 			fetches.Go(func() error { return s.fetch(ctx, stored, s.path(n)) })
 		}
 	}

@@ -113,7 +113,7 @@ func (r *recovery) checkTables(ctx context.Context, temporary *server) error {
 	if err != nil || version < firstWithAmcheck {
 		return err
 	}
-	if !archive.Exists(filepath.Join(r.tools.Dir, "pg_amcheck")) {
+	if !manager.Exists(filepath.Join(r.tools.Dir, "pg_amcheck")) {
 		return r.call.Missing("pg_amcheck", fmt.Sprint("postgresql-client-", version))
 	}
 

@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -78,21 +77,12 @@ func (d *declaration) block() string {
 	return accessBlock(d.Access, d.HasFailover())
 }
 
-// readFile returns the exact content of a file. A missing file is empty.
-func readFile(path string) (string, error) {
-	content, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return string(content), err
-}
-
 // edit is the replacement of a file's text.
 type edit struct{ path, before, after string }
 
 // planEdit returns the edit that a function describes. It fails with errReadOnly if that would change a file that cannot be replaced.
 func planEdit(path string, change func(text string) string) (e edit, err error) {
-	if e.before, err = readFile(path); err != nil {
+	if e.before, err = manager.ReadFile(path); err != nil {
 		return e, err
 	}
 	e.path, e.after = path, change(e.before)

@@ -22,14 +22,17 @@ const reloadLimit = 20 * time.Second
 
 // Configure makes the running server load what the set declares, and prints the settings that wait for a restart. After a failure, the
 // server's files are as before. The logins and databases that precede the failing one remain.
-func Configure(ctx context.Context, call *manager.Call, tools string) error {
+func Configure(ctx context.Context, call *manager.Call) error {
+	if err := call.NeedArgs("RUN", "TOOLS"); err != nil {
+		return err
+	}
 	lock, err := manager.LockFile(ctx, call.Path("configure.lock"))
 	if err != nil {
 		return err
 	}
 	defer func() { call.Tolerate(flock.Release(lock), "cannot release the lock") }()
 
-	d, err := readDeclaration(call, tools)
+	d, err := readDeclaration(call, call.Args[1])
 	if err != nil {
 		return err
 	}
@@ -49,7 +52,7 @@ func (d *declaration) report(ctx context.Context, pending []string) error {
 	d.Tolerate(d.UpdateNotices(ctx, func(n manager.Notices) { n.SetDetail(noticeDamaged, damaged) }), "cannot report the state of the databases")
 
 	settings, settingsErr := renderSettings(d.Settings)
-	failed, err := readFile(d.Path(failedConf))
+	failed, err := manager.ReadFile(d.Path(failedConf))
 	if err := errors.Join(settingsErr, err); err != nil {
 		return err
 	}
@@ -70,8 +73,8 @@ func (d *declaration) hasNothingToLoad() (bool, error) {
 		return false, nil
 	}
 
-	settings, settingsErr := readFile(d.Path(settingsConf))
-	rules, rulesErr := readFile(d.dataPath("pg_hba.conf"))
+	settings, settingsErr := manager.ReadFile(d.Path(settingsConf))
+	rules, rulesErr := manager.ReadFile(d.dataPath("pg_hba.conf"))
 	if err := errors.Join(settingsErr, rulesErr); err != nil || settings != "" || strings.Contains(rules, accessMark) || manager.Exists(d.Path(accessCopy)) {
 		return false, err
 	}
@@ -177,7 +180,7 @@ func (d *declaration) confirmStart() error {
 	if !manager.Exists(d.Path(unconfirmedConf)) {
 		return nil
 	}
-	settings, err := readFile(d.Path(unconfirmedConf))
+	settings, err := manager.ReadFile(d.Path(unconfirmedConf))
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,11 @@ import (
 // user's configuration file on the first line, and then one line for each setting that the arguments need in addition.
 //
 // A value that the server rejects only causes a warning. The member then gets the last good settings, or keeps its rules.
-func Prepare(ctx context.Context, call *manager.Call, tools string, args []string) error {
+func Prepare(ctx context.Context, call *manager.Call) error {
+	if len(call.Args) < 2 { // the server's arguments follow
+		return call.NeedArgs("RUN", "TOOLS")
+	}
+	tools, args := call.Args[1], call.Args[2:]
 	d, err := readDeclaration(call, tools)
 	if err != nil || d.isRunning() { // the files belong to that server
 		return err
@@ -88,9 +92,9 @@ func (d *declaration) prepareSettings(ctx context.Context, setup serverSetup) (s
 var acceptingStatus = regexp.MustCompile(`(?m)^(ready|standby) *$`)
 
 func (m *member) readStartHistory() (startHistory, error) {
-	lastGood, lastGoodErr := readFile(m.dataPath(lastGoodConf))
-	unconfirmed, unconfirmedErr := readFile(m.Path(unconfirmedConf))
-	lock, lockErr := readFile(m.dataPath("postmaster.pid"))
+	lastGood, lastGoodErr := manager.ReadFile(m.dataPath(lastGoodConf))
+	unconfirmed, unconfirmedErr := manager.ReadFile(m.Path(unconfirmedConf))
+	lock, lockErr := manager.ReadFile(m.dataPath("postmaster.pid"))
 
 	history := startHistory{lastGood: lastGood, unconfirmed: unconfirmed, hasAccepted: acceptingStatus.MatchString(lock)}
 	return history, errors.Join(lastGoodErr, unconfirmedErr, lockErr)

@@ -89,8 +89,8 @@ func belongsToDatabase(name string) bool {
 
 // settingUnder returns the value of a setting in a server that starts with these settings in place of the current ones.
 func (d *declaration) settingUnder(ctx context.Context, setup serverSetup, settings, name string) (value string, err error) {
-	text, textErr := readFile(setup.configFile)
-	system, systemErr := readFile(d.dataPath(autoConf))
+	text, textErr := manager.ReadFile(setup.configFile)
+	system, systemErr := manager.ReadFile(d.dataPath(autoConf))
 	if err := errors.Join(textErr, systemErr); err != nil {
 		return "", err
 	}

@@ -45,7 +45,7 @@ func Snapshot(ctx context.Context, call *archive.Call) error {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 
 	s := session{conn: conn, replies: bufio.NewReaderSize(patientReader{conn}, 256<<10)}
-	memory, err := s.introduce(user, call.Getenv("REDISCLI_AUTH"), call.Getenv("SUP_ORDINAL"), info)
+	memory, err := s.introduce(user, call.Env.Get("REDISCLI_AUTH"), call.Env.Get("SUP_ORDINAL"), info)
 	if err != nil {
 		return fmt.Errorf("cannot query the server: %w", err)
 	}

@@ -16,7 +16,6 @@ import (
 	"slices"
 	"strings"
 
-	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/node/dbmanager/wire"
 )
@@ -64,14 +63,6 @@ type Server interface {
 // Open returns the server that the entry point has described in setup.
 type Open func(call *manager.Call, setup []string) (Server, error)
 
-// newCall takes a command whose only argument is the run directory.
-func newCall(from *archive.Call) (*manager.Call, error) {
-	if err := from.NeedArgs("RUN-DIRECTORY"); err != nil {
-		return nil, err
-	}
-	return &manager.Call{Env: from.Env, Stdout: from.Stdout, Stderr: from.Stderr, RunDir: from.Args[0]}, nil
-}
-
 func (open Open) describedBy(call *manager.Call, setup []byte) (Server, error) {
 	return open(call, splitDescription(setup))
 }
@@ -91,12 +82,12 @@ func Description(call *manager.Call) ([]string, error) {
 
 // Choose is the command that runs before each start. It reads the server's description, whose words each end with a zero byte,
 // and prints one argument for the server on each line.
-func (open Open) Choose(ctx context.Context, from *archive.Call) error {
-	call, err := newCall(from)
+func (open Open) Choose(ctx context.Context, call *manager.Call) error {
+	err := call.NeedArgs("RUN-DIRECTORY")
 	if err != nil {
 		return err
 	}
-	setup, err := io.ReadAll(from.Stdin)
+	setup, err := io.ReadAll(call.Stdin)
 	if err != nil {
 		return fmt.Errorf("cannot read the server's description: %w", err)
 	}
@@ -162,8 +153,8 @@ func ConfirmEmptyStart(call *manager.Call) {
 }
 
 // Configure is the command that makes a running server load the declared settings.
-func (open Open) Configure(ctx context.Context, from *archive.Call) error {
-	call, err := newCall(from)
+func (open Open) Configure(ctx context.Context, call *manager.Call) error {
+	err := call.NeedArgs("RUN-DIRECTORY")
 	if err != nil {
 		return err
 	}
