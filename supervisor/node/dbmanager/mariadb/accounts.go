@@ -20,7 +20,7 @@ const (
 )
 
 // accountsDigestQuery covers the accounts on which failover depends.
-const accountsDigestQuery = `SELECT MD5(IFNULL(GROUP_CONCAT(user, host, priv ORDER BY user, host), '')) AS accounts
+const accountsDigestQuery = `SELECT SHA2(IFNULL(GROUP_CONCAT(user, host, priv ORDER BY user, host), ''), 256) AS accounts
   FROM mysql.global_priv WHERE user IN ('` + adminAccount + `', '` + manager.Account + `') OR user RLIKE '` + manager.OwnAccountPattern + `'`
 
 // readOwnObjects does not wait for locks.
@@ -28,9 +28,9 @@ func (m *member) readOwnObjects(ctx context.Context) (ownObjects, error) {
 	const withoutWaiting = "SET STATEMENT lock_wait_timeout = 0, max_statement_time = 0.5 FOR "
 	results, err := m.ask(ctx,
 		withoutWaiting+accountsDigestQuery,
-		withoutWaiting+`SELECT MD5(IFNULL(GROUP_CONCAT(item ORDER BY item), '')) AS extras FROM (
-  SELECT MD5(CONCAT(user, host, priv)) item FROM mysql.global_priv WHERE user RLIKE '^`+extraAccounts+`$'
-  UNION SELECT MD5(body) FROM mysql.proc WHERE db = 'mysql' AND name IN ('supd_backup', 'supd_backup_size')) items`,
+		withoutWaiting+`SELECT SHA2(IFNULL(GROUP_CONCAT(item ORDER BY item), ''), 256) AS extras FROM (
+  SELECT SHA2(CONCAT(user, host, priv), 256) item FROM mysql.global_priv WHERE user RLIKE '^`+extraAccounts+`$'
+  UNION SELECT SHA2(body, 256) FROM mysql.proc WHERE db = 'mysql' AND name IN ('supd_backup', 'supd_backup_size')) items`,
 		withoutWaiting+"SELECT IFNULL(MIN(id), '"+lostIdentity+"') AS identity FROM mysql.supd_database")
 	if err != nil {
 		return ownObjects{}, err

@@ -207,7 +207,7 @@ func parseOwnObjects(results reply) ownObjects {
 
 // watchedDigest notices any change of an object, by comparing it with the one that supd last saw or wrote.
 type watchedDigest struct {
-	Known   string        `json:"known"`
+	Known   string        `json:"sha256"` // 0.5.0 has saved an MD5 digest under another name
 	Changed manager.Timer `json:"changed"`
 }
 

@@ -57,6 +57,15 @@ type primaryPlan struct {
 	answering []string
 }
 
+// upgradeDigest replaces the MD5 digest that a manager of 0.5.0 has saved, which would look like a change of the roles.
+func upgradeDigest(saved *string, seen string) *string {
+	const md5Length = 32
+	if saved != nil && len(*saved) == md5Length && seen != "" {
+		return &seen
+	}
+	return saved
+}
+
 // decidePrimary takes the digest that supd's roles should have, which is nil until they were created.
 func decidePrimary(seen primaryFacts, accounts *string, timers *serverState, now time.Duration) (plan primaryPlan) {
 	role := "replica"

@@ -22,3 +22,12 @@ func TestScriptsOverrideTheSameDefaults(t *testing.T) {
 		expect(t, fmt.Sprint("version ", version), sorted(string(output)), sorted(baseSettings.options(version)))
 	}
 }
+
+func TestOnlyTheDigestOfAnEarlierReleaseIsReplaced(t *testing.T) {
+	t.Parallel()
+	earlier, current, seen := strings.Repeat("a", 32), strings.Repeat("b", 64), strings.Repeat("c", 64)
+	expect(t, "digest of 0.5.0", *upgradeDigest(&earlier, seen), seen)
+	expect(t, "session in template1", *upgradeDigest(&earlier, ""), earlier)
+	expect(t, "changed roles", *upgradeDigest(&current, seen), current)
+	expect(t, "roles that were never created", upgradeDigest(nil, seen), nil)
+}

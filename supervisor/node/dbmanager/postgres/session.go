@@ -98,7 +98,7 @@ func lastRow(rows []Row, err error) (Row, error) {
 }
 
 // defaultsDigest is a query for a value that changes with the settings of roles and databases, which a session reads only at its login.
-const defaultsDigest = "SELECT md5(string_agg(setting::text, ',' ORDER BY setdatabase, setrole)) FROM pg_db_role_setting setting"
+var defaultsDigest = "SELECT " + digestOf("string_agg(setting::text, ',' ORDER BY setdatabase, setrole)") + " FROM pg_db_role_setting setting"
 
 // isCurrent reports whether the session works, and has the settings that a new one would have. Its first call records them.
 func (s *Session) isCurrent(ctx context.Context) bool {

@@ -26,6 +26,11 @@ func literal(text string) string {
 	return "E'" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(text) + "'"
 }
 
+// digestOf returns an expression for the digest of a text in any encoding. A host in FIPS mode has no MD5.
+func digestOf(text string) string {
+	return `encode(sha256(replace(` + text + `, E'\\', E'\\\\')::bytea), 'hex')`
+}
+
 const (
 	isMemberSlot = "slot_name ~ '^" + slotPrefix + "[0-9]+$'"
 	hasFreeSlot  = "(SELECT count(*) FROM pg_replication_slots) < current_setting('max_replication_slots')::int"
@@ -133,10 +138,10 @@ const rewindFunctions = `SELECT oid FROM pg_proc WHERE oid IN ('pg_ls_dir(text, 
   AND current_database() = 'postgres' ORDER BY oid`
 
 // accountsDigest is a query for a value that changes with supd's roles and their privileges. It needs the database postgres.
-const accountsDigest = `SELECT md5(concat(
-    ARRAY(SELECT roles FROM pg_authid roles WHERE rolname IN ('` + manager.Account + `', '` + localAccount + `') ORDER BY oid),
+var accountsDigest = "SELECT " + digestOf(`concat(
+    ARRAY(SELECT roles FROM pg_authid roles WHERE rolname IN ('`+manager.Account+`', '`+localAccount+`') ORDER BY oid),
     pg_has_role(id, 'pg_checkpoint', 'member'), has_database_privilege(id, current_database(), 'CONNECT'),
-    ARRAY(SELECT has_function_privilege(id, oid, 'EXECUTE') FROM (` + rewindFunctions + `) functions)))
+    ARRAY(SELECT has_function_privilege(id, oid, 'EXECUTE') FROM (`+rewindFunctions+`) functions))`) + `
   FROM CAST(to_regrole('` + manager.Account + `') AS oid) id WHERE current_database() = 'postgres'`
 
 // unreplicatedWrites makes a session commit even if no replica can connect.

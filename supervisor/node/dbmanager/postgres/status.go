@@ -53,6 +53,7 @@ func (m *member) reportPrimary(ctx context.Context, result Row, refusal manager.
 	}
 	m.NameOutsiders(seen.gate.outsiders...)
 
+	m.state.Accounts = upgradeDigest(m.state.Accounts, seen.accounts)
 	plan := decidePrimary(seen, m.state.Accounts, &m.server, boottime.Now())
 	for _, peer := range m.SilentPeers() {
 		m.ReportPeer(peer, slices.Contains(plan.answering, manager.OwnIdentity(standbyName, peer.Ordinal)))

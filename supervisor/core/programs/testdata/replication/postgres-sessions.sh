@@ -15,6 +15,7 @@ administer() {
 # A session that uses the schema trap finds these empty tables in place of the catalogs.
 client 0 'CREATE ROLE administrator LOGIN SUPERUSER; CREATE ROLE powerless; CREATE SCHEMA trap; GRANT USAGE ON SCHEMA trap TO PUBLIC;
   CREATE TABLE trap.pg_database (); CREATE TABLE trap.pg_stat_activity (); CREATE TABLE trap.pg_replication_slots ()'
+client 0 'ALTER FUNCTION md5(text) RENAME TO unsupported' # as in FIPS mode
 join 1
 
 situations=(
