@@ -2,21 +2,19 @@ package obstacle
 
 import (
 	"cmp"
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/netip"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/keeper/network"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/procnet"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -125,12 +123,6 @@ func parseListener(line string) (listener, bool) {
 		return listener{}, false
 	}
 
-	hexAddress, hexPort, _ := strings.Cut(fields[addressField], ":")
-	port, portErr := strconv.ParseUint(hexPort, 16, 16)
-	raw, addressErr := hex.DecodeString(hexAddress)
-	for i := 0; i+4 <= len(raw); i += 4 { // the kernel prints 32-bit words in the host's byte order
-		binary.NativeEndian.PutUint32(raw[i:], binary.BigEndian.Uint32(raw[i:]))
-	}
-	ip, ok := netip.AddrFromSlice(raw)
-	return listener{ip.Unmap(), network.Port{Number: uint16(port)}, fields[userField]}, ok && portErr == nil && addressErr == nil
+	address := procnet.ParseAddress(fields[addressField])
+	return listener{address.Addr(), network.Port{Number: address.Port()}, fields[userField]}, address.IsValid()
 }

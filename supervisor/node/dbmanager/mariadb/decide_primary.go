@@ -3,12 +3,14 @@ package mariadb
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/sys/procnet"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -76,29 +78,38 @@ type dumpLinks struct {
 	dead []string
 }
 
-// classifyDumps takes the text of /proc/net/tcp, and the server's port. The kernel repeats lines of that file if other programs open
-// sockets while it is being read.
-func classifyDumps(dumps []dump, sockets string, port int64) (links dumpLinks) {
-	const established, answeringRetries, connectedRetries = "01", 1, 3
-	suffix := func(port int64) string { return fmt.Sprintf(":%04X", port) }
-	ownPort := suffix(port)
-	counted := map[string]bool{} // by remote address
+// retransmissions finds the connection in the text of /proc/net/tcp. A server that resolves names shows only the client's port.
+// The server's own IP decides between several matches, because other servers of the host can have the same port.
+func (d dump) retransmissions(sockets, ip string, port int64) (retries uint64, found bool) {
+	const established = "01"
+	clientPort := fmt.Sprintf(":%04X", d.port)
+	clientIP, nameErr := netip.ParseAddr(d.host)
 
 	for line := range strings.Lines(sockets) {
-		if !strings.Contains(line, ownPort) {
+		if !strings.Contains(line, clientPort) {
 			continue
 		}
 		fields := strings.Fields(line) // number, local and remote address, state, queues, timer, retransmissions
-		if len(fields) < 7 || !strings.HasSuffix(fields[1], ownPort) || fields[3] != established || counted[fields[2]] {
+		if len(fields) < 7 || fields[3] != established {
 			continue
 		}
-		counted[fields[2]] = true
 
-		client, found := xslices.Find(dumps, func(d dump) bool { return d.isAdmitted && strings.HasSuffix(fields[2], suffix(d.port)) })
-		retries, err := strconv.ParseUint(fields[6], 16, 32)
+		local, remote := procnet.ParseAddress(fields[1]), procnet.ParseAddress(fields[2])
+		isClient := int64(remote.Port()) == d.port && (nameErr != nil || remote.Addr() == clientIP.Unmap().WithZone(""))
+		isServer := int64(local.Port()) == port && (!found || local.Addr().String() == ip)
+		if count, err := strconv.ParseUint(fields[6], 16, 32); err == nil && isClient && isServer {
+			retries, found = count, true
+		}
+	}
+	return retries, found
+}
 
-		switch {
-		case !found || err != nil:
+// classifyDumps takes the text of /proc/net/tcp, and the server's address.
+func classifyDumps(dumps []dump, sockets, ip string, port int64) (links dumpLinks) {
+	const answeringRetries, connectedRetries = 1, 3
+	for _, client := range dumps {
+		switch retries, found := client.retransmissions(sockets, ip, port); {
+		case !found || !client.isAdmitted:
 		case retries > connectedRetries:
 			links.dead = append(links.dead, client.id)
 		case retries > answeringRetries:

@@ -228,6 +228,28 @@ func TestTheLogIsComparedAfterAUserHasStoppedOrStartedTheReplica(t *testing.T) {
 	expect(t, "after the events", gaps.missing, 1)
 }
 
+func TestAnotherConnectionWithTheSamePortsIsNoReplica(t *testing.T) {
+	t.Parallel()
+	const (
+		replica     = "0: 0100007F:0CEA 0200007F:0010 01 0:0 0:0 0000000A\n"
+		application = "1: 0100007F:0CEA 0300007F:0010 01 0:0 0:0 00000000\n"
+		otherServer = "2: 0400007F:0CEA 0200007F:0010 01 0:0 0:0 00000000\n"
+		mapped      = "3: 0000000000000000FFFF00000100007F:0CEA 0000000000000000FFFF00000200007F:0010 01 0:0 0:0 00000000\n"
+		ipv6        = "4: 000000FD000000000000000001000000:0CEA 000000FD000000000000000002000000:0010 01 0:0 0:0 00000000\n"
+	)
+	for _, c := range []struct{ name, host, sockets, want string }{
+		{"application on another host", "127.0.0.2", application + replica + application, "{0 0 [9]}"},
+		{"replica that has disconnected", "127.0.0.2", application, "{0 0 []}"},
+		{"another server on this host", "127.0.0.2", otherServer + replica + otherServer, "{0 0 [9]}"},
+		{"IPv4 on an IPv6 socket", "127.0.0.2", mapped, "{1 1 []}"},
+		{"IPv6", "fd00::2", replica + ipv6, "{1 1 []}"},
+		{"resolved name", "db-1", mapped + application, "{1 1 []}"},
+	} {
+		dumps := []dump{{id: "9", host: c.host, port: 16, isAdmitted: true}}
+		expect(t, c.name, fmt.Sprint(classifyDumps(dumps, c.sockets, "127.0.0.1", 3306)), c.want)
+	}
+}
+
 func TestUnreachableReplicasAreFoundInTheKernelsTable(t *testing.T) {
 	t.Parallel()
 	const member = "command=Binlog~Dump user=supd_replication "
@@ -246,9 +268,9 @@ func TestUnreachableReplicasAreFoundInTheKernelsTable(t *testing.T) {
 3: 0100007F:0CEA 0200007F:0013 01 0:0 0:0 0000000A
 4: 0100007F:0010 0200007F:0CEA 01 0:0 0:0 00000000
 `
-	links := classifyDumps(active.dumps, sockets, 3306)
+	links := classifyDumps(active.dumps, sockets, "127.0.0.1", 3306)
 	expect(t, "links", fmt.Sprint(links), "{2 1 [11]}")
-	expect(t, "links that the kernel lists twice", fmt.Sprint(classifyDumps(active.dumps, sockets+sockets, 3306)), "{2 1 [11]}")
+	expect(t, "links that the kernel lists twice", fmt.Sprint(classifyDumps(active.dumps, sockets+sockets, "127.0.0.1", 3306)), "{2 1 [11]}")
 
 	hosts := []row{{"Host": "a"}, {"Host": "b"}}
 	both, one := manager.Replicas{Known: true, IPs: []string{"a", "b"}}, manager.Replicas{Known: true, IPs: []string{"b"}}

@@ -76,7 +76,7 @@ func (m *member) countReplicas(ctx context.Context, active *sessions) (replicaCo
 	if err != nil {
 		return replicaCount{}, err
 	}
-	links := classifyDumps(active.dumps, table, number(m.Env.Get("SUP_PORT_MYSQL")))
+	links := classifyDumps(active.dumps, table, m.Env.Get("SUP_IP"), number(m.Env.Get("SUP_PORT_MYSQL")))
 
 	for _, id := range links.dead {
 		if err := m.endConnections(ctx, time.Second, id); err != nil {
