@@ -7,7 +7,8 @@ archive_callbacks='push_with_pgbackrest|supply_locale' # pgBackRest looks for it
 prepare_archive() {
   from_file POSTGRES_USER POSTGRES_PASSWORD
   leave_root postgres /var/lib/postgresql "$PGDATA" -- "$0" "$@"
-  unset PGHOST PGHOSTADDR PGSERVICE "${!PGBACKREST_@}"
+  forget_client_variables
+  unset "${!PGBACKREST_@}"
   export PGDATA
 }
 

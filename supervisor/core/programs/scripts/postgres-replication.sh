@@ -467,7 +467,7 @@ start_standby() {
   local options=(-c config_file=/dev/null -c "hba_file=$run/rejoin.hba" -c listen_addresses= -k "$run" -c wal_keep_size=2147483647
     -c wal_retrieve_retry_interval=500ms -c shared_preload_libraries= -c restore_command= -c recovery_target_timeline=latest
     -c hot_standby=on -c recovery_min_apply_delay=0 -c primary_slot_name= -c wal_level=logical -c "max_replication_slots=$((${#slots[@]} + 20))"
-    -c "$(origin_limit "$PGDATA")" "${no_targets[@]}" "$@")
+    -c "$(origin_limit "$PGDATA")" -c wal_receiver_timeout=60s "${no_targets[@]}" "$@")
   echo 'local all all trust' >"$run/rejoin.hba"
   find_limits "${options[@]}"
   mark_standby
@@ -692,6 +692,7 @@ match_version() {
   version=$(query_primary '\echo :SERVER_VERSION_NUM') # a statement could exceed the timeout of a newer version
   version=$((version / 10000))
   override_defaults "$version"
+  PGOPTIONS+=' -c wal_sender_timeout=60s -c tcp_user_timeout=0' # PostgreSQL's defaults
   dir=$(exact_tools "$version")
   [ -s "$PGDATA/PG_VERSION" ] || return 0
 

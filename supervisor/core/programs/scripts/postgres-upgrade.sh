@@ -533,7 +533,6 @@ program_upgrade() {
   has 'version|analyze|(check|convert) [1-9][0-9]*' "$*" || fail "usage: program-upgrade version | check VERSION | convert VERSION | analyze"
   from_file POSTGRES_USER POSTGRES_PASSWORD
   leave_root postgres /var/lib/postgresql -- "$0" "$@"
-  unset PGHOST PGHOSTADDR PGPORT PGDATABASE PGSERVICE
   [ -s "$PGDATA/PG_VERSION" ] || fail "$PGDATA contains no database. If the server uses -D or data_directory, set PGDATA instead"
   from=$(<"$PGDATA/PG_VERSION")
   override_defaults "$from"

@@ -43,9 +43,16 @@ server_of() {
   [ -s "$1/postmaster.pid" ] && read -r pid <"$1/postmaster.pid" && [ "/proc/${pid#-}/cwd" -ef "$1" ] && echo "${pid#-}"
 }
 
-# override_defaults VERSION makes supd's clients ignore the defaults of the user's sessions. It repeats baseSettings of supd-db.
+# forget_client_variables removes the variables of libpq, which are for the user's own clients. It repeats hideClientVariables of supd-db.
+forget_client_variables() {
+  local name
+  for name in "${!PG@}"; do has 'PGDATA|PGSSLCERT|PGSSLKEY|.*_.*' "$name" || unset "$name"; done
+}
+
+# override_defaults VERSION makes supd's clients ignore the user's variables and defaults. It repeats baseSettings of supd-db.
 override_defaults() {
   local version=${1%.*}
+  forget_client_variables
   export PGOPTIONS='-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog -c role=none -c default_transaction_isolation=read\ committed'
   ((version < 10)) || PGOPTIONS+=' -c idle_in_transaction_session_timeout=0'
   ((version < 11)) || PGOPTIONS+=' -c jit=off'
@@ -61,7 +68,6 @@ sql() { LC_ALL=C PGAPPNAME=supd "$dir/psql" -XAtqw -v ON_ERROR_STOP=1 "$@"; }
 use_server() {
   local lock login error first_error=''
   mapfile -t lock <"$1/postmaster.pid" && [ -n "${lock[4]}" ] || return 1
-  unset PGHOSTADDR PGSERVICE
   override_defaults "$(<"$1/PG_VERSION")"
   PGOPTIONS+=" -c statement_timeout=${2:-0}s -c default_transaction_read_only=off -c lc_messages=C"
   export PGHOST=${lock[4]} PGPORT=${lock[3]} PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=${2:-30}
@@ -362,7 +368,6 @@ prepare_declared() {
 configure_server() {
   from_file POSTGRES_USER POSTGRES_PASSWORD REPLICATION_PASSWORD
   leave_root postgres /var/lib/postgresql -- "$0" "$@"
-  unset PGSERVICE # the driver would look for that service
   dir=$(tools)
   exec "$supd_db" postgres configure "$run" "$dir"
 }

@@ -73,7 +73,7 @@ load_certificate() {
     from_file REPLICATION_PASSWORD
     user=(--user supd_replication) login[1]=$REPLICATION_PASSWORD
   fi
-  [ -z "${login[1]}" ] || export REDISCLI_AUTH=${login[1]}
+  [ -z "${login[1]}" ] || export REDISCLI_AUTH=${login[1]} VALKEYCLI_AUTH=${login[1]}
 
   answer=$("$program" -s "$local_socket" "${user[@]}" "${login[0]}" SET tls-cert-file "$SUP_TLS_DIR/tls.crt")
   [ "$answer" = OK ] || die "cannot load the certificate: $answer"

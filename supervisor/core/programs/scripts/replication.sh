@@ -85,7 +85,6 @@ start_manager() {
 keep_manager() {
   local pulse manager missed status
   trap '' HUP
-  unset PGSERVICE # the driver would look for that service
   while true; do
     exec {pulse}< <(exec "$supd_db" "$manager_group" serve "$run" <&0)
     manager=$! missed=0

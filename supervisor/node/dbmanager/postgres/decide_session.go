@@ -19,16 +19,33 @@ var baseSettings = Settings{
 	"search_path": "pg_catalog", "role": "none", "jit": "off", "default_transaction_isolation": "read committed",
 }
 
+// receiverSettings are for the sessions of a replica's own server. They are fewer, because it truncates primary_conninfo at 1 KiB.
+var receiverSettings = Settings{
+	"wal_sender_timeout": "5s", "tcp_user_timeout": "0", "statement_timeout": "0", "idle_session_timeout": "0", "transaction_timeout": "0",
+}
+
+// receiverDefaults are libpq's defaults for the parameters with which a variable could keep a replica from connecting. The server
+// must keep those variables for the user's subscriptions and foreign tables. An empty require_auth would refuse every method.
+var receiverDefaults = Settings{
+	"sslmode": "prefer", "sslrootcert": "''", "sslcrl": "''", "sslcrldir": "''", "sslcertmode": "allow", "sslnegotiation": "postgres",
+	"gssencmode": "prefer", "channel_binding": "prefer", "require_auth": "!sspi", "password": "''", "target_session_attrs": "any",
+}
+
 // firstVersions has the settings that an older server would reject.
 var firstVersions = map[string]int{
 	"idle_in_transaction_session_timeout": 10, "jit": 11, "idle_session_timeout": 14, "transaction_timeout": 17, "event_triggers": 17,
+	"require_auth": 16, "sslcertmode": 16, "sslnegotiation": 17,
 }
 
-// options returns the settings that a version knows, in the form of PGOPTIONS.
-func (s Settings) options(version int) string {
+// assignments returns NAME=VALUE for the settings that a version knows.
+func (s Settings) assignments(version int) []string {
 	names := xslices.Filter(slices.Sorted(maps.Keys(s)), func(name string) bool { return version >= firstVersions[name] })
-	option := func(name string) string { return "-c " + name + "=" + strings.ReplaceAll(s[name], " ", `\ `) }
-	return strings.Join(xslices.Map(names, option), " ")
+	return xslices.Map(names, func(name string) string { return name + "=" + strings.ReplaceAll(s[name], " ", `\ `) })
+}
+
+// options returns the assignments in the form of PGOPTIONS.
+func (s Settings) options(version int) string {
+	return "-c " + strings.Join(s.assignments(version), " -c ")
 }
 
 // purpose is how one kind of session differs from the others.

@@ -11,7 +11,7 @@ import (
 
 func TestScriptsOverrideTheSameDefaults(t *testing.T) {
 	t.Parallel()
-	const code = `. ../../../core/programs/scripts/postgres.sh; override_defaults "$0"; printf %s "$PGOPTIONS"`
+	const code = `cd ../../../core/programs/scripts; . ./common.sh; . ./postgres.sh; override_defaults "$0"; printf %s "$PGOPTIONS"`
 	sorted := func(options string) string {
 		return fmt.Sprint(slices.Sorted(strings.SplitSeq(" "+options, " -c ")))
 	}

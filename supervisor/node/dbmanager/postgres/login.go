@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -33,9 +34,23 @@ const (
 	useLocalAccount = "use-local-account"
 )
 
+// hideClientVariables keeps the driver from reading the variables of the user's own clients. A client certificate remains, because
+// the user's rules may demand it of the replicas. Other programs still get all variables from the call.
+func hideClientVariables() (err error) {
+	for _, entry := range os.Environ() {
+		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "PG") && name != "PGSSLCERT" && name != "PGSSLKEY" {
+			err = errors.Join(err, os.Unsetenv(name))
+		}
+	}
+	return err
+}
+
 // newConfig returns the settings that all sessions share.
 func newConfig(conninfo string) (*pgconn.Config, error) {
-	config, err := pgconn.ParseConfig(conninfo + " dbname=postgres target_session_attrs=any")
+	if err := hideClientVariables(); err != nil {
+		return nil, err
+	}
+	config, err := pgconn.ParseConfig(conninfo + " dbname=postgres")
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +66,7 @@ func newConfig(conninfo string) (*pgconn.Config, error) {
 
 // localConfig returns the settings that all sessions with this member's server share. The driver reads several files for them.
 var localConfig = sync.OnceValues(func() (*pgconn.Config, error) {
-	return newConfig("host=/ port=1 user=supd password=none sslmode=disable sslcertmode=disable channel_binding=disable require_auth=''")
+	return newConfig("host=/ port=1 user=supd password=none sslmode=disable sslcertmode=disable")
 })
 
 // connectIn opens a session with a value for the parameter replication.
@@ -309,16 +324,18 @@ func memberConfig(call *manager.Call, ip, port string) (*pgconn.Config, error) {
 	if call.RequiresTLS() {
 		config.TLSConfig.ServerName = primaryName(call.Env)
 	}
-	config.RuntimeParams["options"] = baseSettings.options(primaryVersion(call.Env))
+	config.RuntimeParams["options"] = baseSettings.options(primaryVersion(call))
 	config.Password, err = call.Password()
 	return config, err
 }
 
-// primaryVersion returns the version that all members have. A member without data gets it from its rejoin.
-func primaryVersion(env manager.Env) int {
-	own, _ := ReadVersion(env.Get("PGDATA")) // an unknown version is 0
-	told, _ := strconv.Atoi(env.Get("PROGRAM_PRIMARY_VERSION"))
-	return cmp.Or(own, told, oldestReplicatedVersion)
+// primaryVersion returns the version that all members have. A stopped member gets it from its rejoin.
+func primaryVersion(call *manager.Call) int {
+	version, _ := strconv.Atoi(call.Env.Get("PROGRAM_PRIMARY_VERSION")) // an unknown version is 0
+	if data, err := call.DataDir(); err == nil {
+		version, _ = ReadVersion(data)
+	}
+	return cmp.Or(version, oldestReplicatedVersion)
 }
 
 func quoteConninfo(value string) string {

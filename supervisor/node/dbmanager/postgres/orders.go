@@ -118,16 +118,17 @@ func globIn(dir, pattern string) ([]string, error) {
 // conninfo returns the value of primary_conninfo.
 func (m *member) conninfo() string {
 	ip, port := m.Primary()
-	text := fmt.Sprintf("host=%s port=%s user=%s passfile=%s connect_timeout=3", ip, port, manager.Account, m.Path("pgpass"))
+	version := primaryVersion(m.Call)
+	text := fmt.Sprintf("host=%s port=%s user=%s passfile=%s connect_timeout=3 hostaddr=%[1]s ", ip, port, manager.Account, m.Path("pgpass"))
+	text += strings.Join(receiverDefaults.assignments(version), " ")
 
 	// Without these options, libpq uses TLS if the primary offers it. It would fail on a home directory that it cannot search
 	// for a client certificate, so sslcert names a file that does not exist.
 	if m.RequiresTLS() {
 		certificates := strings.ReplaceAll(m.Env.Get("SUP_TLS_DIR"), " ", `\ `)
-		text += fmt.Sprintf(" hostaddr=%s host=%s sslmode=verify-full sslrootcert=%s/ca.crt sslcert=%s",
-			ip, primaryName(m.Env), certificates, m.Path("no-certificate"))
+		text += fmt.Sprintf(" host=%s sslmode=verify-full sslrootcert=%s/ca.crt sslcert=%s", primaryName(m.Env), certificates, m.Path("no-certificate"))
 	}
-	return text + " dbname=postgres application_name=" + m.Identity(standbyName) + " options='-c wal_sender_timeout=5s'"
+	return text + " dbname=postgres application_name=" + m.Identity(standbyName) + " options=" + quoteConninfo(receiverSettings.options(version))
 }
 
 // followsPrimary is false if the variables name a primary that the replica does not follow yet.

@@ -8,7 +8,7 @@ set -euo pipefail
 image=$1 port=$2 network=$3 top=$PWD
 password="it's a \\ \"secret\": #1"
 primary=0 sync=false acknowledged=0 members='0 1 2' excluded='' own_identity=true
-pids=() epochs=() epoch=0 arguments=()
+pids=() epochs=() epoch=0 arguments=() variables=()
 versions=/usr/lib/postgresql # where the members find PostgreSQL
 path=/usr/sbin:/usr/bin
 if [[ -n ${4-} && $image = postgres ]]; then
@@ -60,7 +60,7 @@ become() {
     "SUP_PORT_POSTGRES=$port" "PGDATA=$m/var/lib/postgresql/data" POSTGRES_PASSWORD=app "POSTGRES_INITDB_ARGS=--no-sync --wal-segsize=1" \
     "SUP_PORT_MYSQL=$port" "MYSQL_HOME=$m/opt/supd-program/run" "MYSQL_UNIX_PORT=$m/run/mysqld/mysqld.sock" MYSQL_ROOT_PASSWORD=root \
     MYSQL_DATABASE=app MYSQL_USER=app MYSQL_PASSWORD=app MYSQL_INITDB_SKIP_TZINFO=1 "SUP_PORT_REDIS=$port" "${tls[@]}" \
-    "SUP_MEMBER_ORDINALS=$members" "SUP_EXCLUDED=$excluded" "SUP_OWN_IDENTITY=$identity" \
+    "SUP_MEMBER_ORDINALS=$members" "SUP_EXCLUDED=$excluded" "SUP_OWN_IDENTITY=$identity" "${variables[@]}" \
     ${listed+"SUP_REPLICA_IPS=$listed"} "${@:2}" # as with an older daemon, it is unset unless a scenario lists the replicas
 }
 run() { (become "$1" program-replication "$2") 2> >(tee -a "$top/$1/log" >&2); }

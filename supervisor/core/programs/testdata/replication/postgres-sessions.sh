@@ -65,3 +65,16 @@ for round in "${!situations[@]}"; do
   follow 1
 done
 [ ! -e failures ] || fail "some logins have failed"
+
+step "a copy, a rewind and their replicas work under the shortest declared timeouts"
+declare_set "{\"settings\": {$(printf '"%s": "1ms", ' "${timeouts[@]:0:4}" wal_sender_timeout) \"tcp_user_timeout\": \"1\"}}"
+for n in 0 1; do configure $n; done
+join 2
+crash 0
+run 2 detach
+promote 2
+join 0
+grep -q 'pg_rewind: Done' 0/log || fail "member 0 was not rewound"
+administer 2 'INSERT INTO t VALUES (2)'
+eventually prints 2 administer 0 'SELECT max(n) FROM t'
+! grep 'terminating.*timeout' 2/log || fail "a timeout has ended one of supd's sessions"
