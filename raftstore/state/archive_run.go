@@ -118,7 +118,8 @@ func (t *tx) followArchiveRun(ns, set, name string, run BackupRun, report Archiv
 	case name == spec.ArchiveCheck && (succeeded || report.Needs == NeedsBase):
 		hadWindow := !archive.Window.From.IsZero()
 		hasWindow := succeeded || (!report.Window.From.IsZero() && t.Supports(ArchiveCatalogs))
-		if report.Gaps > archive.Gaps || (hadWindow && !hasWindow) {
+		hasShrunk := archive.losesItsStart(report, t.now.Add(-s.Spec.Archive.Retention())) && t.Supports(LineageExaminations)
+		if report.Gaps > archive.Gaps || (hadWindow && !hasWindow) || hasShrunk {
 			archive.GapFoundAt = t.now
 		}
 		archive.takeFindings(report, t.now)
@@ -140,6 +141,16 @@ func (t *tx) followArchiveRun(ns, set, name string, run BackupRun, report Archiv
 
 	s.Archive = &archive
 	t.noteSet(&s)
+}
+
+// losesItsStart reports whether the oldest backup has vanished although the times since keptFrom need it. If supd's record in
+// the repository has vanished too, the check cannot know that.
+func (a *Archive) losesItsStart(report ArchiveReport, keptFrom time.Time) bool {
+	if report.Contents == nil || len(a.Contents.Backups) == 0 || report.Gaps > 0 {
+		return false
+	}
+	isOldest := func(b spec.ArchivedBackup) bool { return b.ID == a.Contents.Backups[0].ID }
+	return report.Window.From.After(spec.Later(a.Window.From, keptFrom)) && !slices.ContainsFunc(report.Contents.Backups, isOldest)
 }
 
 // takeFindings stores the report of a check that has examined the repository.

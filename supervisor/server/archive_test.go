@@ -241,6 +241,26 @@ func TestABridgedGapIsReportedWhileItAffectsABackup(t *testing.T) {
 	}
 }
 
+func TestABackupThatVanishesBeforeItsExpiryIsReported(t *testing.T) {
+	t.Parallel()
+	for age, want := range map[time.Duration]bool{time.Hour: true, spec.DefaultArchiveKeep.D() + time.Hour: false} {
+		s := newFilledWeb(t)
+		checkWithOneBackup := func(at time.Time) {
+			report := s.covering(at, 0)
+			report.Contents = &spec.ArchiveContents{Backups: []spec.ArchivedBackup{{ID: at.Format(time.RFC3339), Time: at, State: spec.BackupIntact}}}
+			s.run(spec.ArchiveCheck, "", report)
+		}
+
+		first := s.Now()
+		checkWithOneBackup(first)
+		s.Advance(age)
+		checkWithOneBackup(first.Add(time.Minute))
+		if got := !s.set().Archive.GapFoundAt.IsZero(); got != want {
+			t.Errorf("after %s, a gap is reported: %v, want %v", age, got, want)
+		}
+	}
+}
+
 func TestAFailingCheckKeepsItsWindowAndTheTimeOfTheDamage(t *testing.T) {
 	t.Parallel()
 	s := newFilledWeb(t)
