@@ -99,6 +99,9 @@ func (a *app) primaryCommand(cmd *cobra.Command, to *string, request func(contex
 
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 		return a.onNamed(setKind, args[0], func(c *client.Client, set string) error {
+			if cmd.Flags().Changed("accept-data-loss") && *to != "" {
+				a.awaitRestart(cmd.Context(), c, *to)
+			}
 			before, _, err := client.Get[spec.StatefulSet](cmd.Context(), c, client.StatefulSets, a.namespace, set, client.ReadOptions{})
 			if err != nil {
 				return err
@@ -135,6 +138,22 @@ func (a *app) primaryCommand(cmd *cobra.Command, to *string, request func(contex
 		})
 	})
 	return cmd
+}
+
+// awaitRestart waits for a member that is between two runs, as it is after the adoption of a volume.
+func (a *app) awaitRestart(ctx context.Context, c *client.Client, member string) {
+	const timeout = time.Minute
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	// After a failure, the request that follows says what is wrong with the member.
+	_ = a.follow(ctx, c, follower{
+		kind: memberKind, namespace: a.namespace, name: member, what: "started", timeout: timeout, polls: true,
+		judge: decodeJudge("member", member, func(m *spec.Member) (verdict, error) {
+			isDown := m.Status.Phase == spec.MemberStopping || m.Status.Phase == spec.MemberStopped
+			return verdict{done: !isDown || m.Status.Stopped != nil}, nil
+		}),
+	})
 }
 
 // reconnectTimeout is how long a switchover waits for a replica to connect to the new primary.

@@ -31,8 +31,8 @@ func (a *app) applyRestore(ctx context.Context, c *client.Client, defs []definit
 	if err != nil {
 		return err
 	}
-	if action == spec.ReplaceData && hadVolumes {
-		a.notef("the replaced volumes are kept as Abandoned until you release them. To list them, run: %s", spec.WithNamespace("supctl get volumes", meta.Namespace))
+	if action == spec.ReplaceData && len(done) > 0 {
+		a.noteReplacedVolumes(ctx, c, meta, volumes, done[len(done)-1].result.Index)
 	}
 	sent, found := xslices.Find(done, func(one applied) bool { return one.set != nil && one.meta.Key() == meta.Key() })
 	if !f.wait || !found {
@@ -65,6 +65,27 @@ func (a *app) applyRestore(ctx context.Context, c *client.Client, defs []definit
 	}
 	a.printf("statefulset/%s restored. To see where the restore stopped, run: %s\n", meta.Name, logs)
 	return nil
+}
+
+// noteReplacedVolumes names the volumes that the write at index has set aside. Earlier restores may have left others.
+func (a *app) noteReplacedVolumes(ctx context.Context, c *client.Client, set spec.Meta, before []spec.Volume, index uint64) {
+	after, _, err := client.List[spec.Volume](ctx, c, client.Volumes, client.ReadOptions{Namespace: set.Namespace, MinIndex: index})
+	if err != nil {
+		a.notef("warning: the replaced volumes are kept, but supctl cannot list them: %v", err)
+		return
+	}
+
+	var names []string
+	for _, v := range after {
+		isKnown := slices.ContainsFunc(before, func(old spec.Volume) bool { return old.Metadata.Name == v.Metadata.Name })
+		if v.Spec.Set == set.Name && v.Status.Phase == spec.VolumeAbandoned && !isKnown {
+			names = append(names, v.Metadata.Name)
+		}
+	}
+	if len(names) > 0 {
+		a.notef("the replaced volumes are kept as Abandoned until you release them. To return to them, run: %s",
+			spec.WithNamespace("supctl volume adopt "+strings.Join(names, " "), set.Namespace))
+	}
 }
 
 // sendRestore writes the definitions, with an action on the restore of s.
@@ -125,14 +146,24 @@ func restoreVerdict(s *spec.StatefulSet) (verdict, error) {
 		return v, nil
 	}
 
+	lacksNodes := slices.ContainsFunc(st.WaitsFor, func(w spec.Wait) bool { return w.Reason == spec.ReasonNoNode })
+	isRestored := st.Restore != nil && st.Restore.CompletedAt != nil
+	if isRestored && lacksNodes && st.ReadyReplicas == st.Replicas && replicationOf(s).PrimaryReady {
+		v.done = true // the detail names the missing member
+		return v, nil
+	}
+
 	if failure := st.Failure; failure != nil && st.ReadyReplicas == 0 {
-		remove := spec.WithNamespace("supctl delete sts "+s.Metadata.Name, s.Metadata.Namespace)
+		retry := "supd keeps retrying it"
+		if isCopy := s.Spec.Archive == nil; isCopy {
+			retry = "supd retries it until you run: supctl delete sts " + setArg(s)
+		}
 		cause := failure.Message
 		if strings.HasPrefix(cause, spec.NotEnoughSpace) {
 			cause += ". To see how to make room, run: " + spec.WithNamespace("supctl status", s.Metadata.Namespace)
 		}
 		return verdict{}, errors.New("the restore into " + failure.Member + " failed: " + cause +
-			". To correct the restore, run supctl restore again. supd retries it until you run: " + remove)
+			". To correct the restore, run supctl restore again. " + retry)
 	}
 	if r := st.Restore; r != nil && r.Progress != "" {
 		return verdict{note: "restoring", detail: r.Progress}, nil

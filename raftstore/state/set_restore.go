@@ -169,13 +169,16 @@ func (t *tx) replaceData(c *PutSet, old *Set) *spec.Error {
 	return t.reserveAgain(t.Set(c.Namespace, c.Name), members, c.UID)
 }
 
-// reserveAgain returns removed members to their nodes and addresses, with new volumes. The planner places those whose
-// node is unavailable.
+// reserveAgain returns removed members to their nodes and addresses, with new volumes. From the first member whose node is
+// unavailable, the planner places them in order. Higher ordinals could otherwise take all nodes from the one that restores.
 func (t *tx) reserveAgain(s *Set, members []*Member, seed string) *spec.Error {
 	for _, m := range members {
 		slot := Slot{Ordinal: m.Ordinal, UID: derivedUID(seed, m.Name()), Node: m.Node, IP: m.IP, Ports: m.Ports, VolumeUIDs: map[string]string{}}
-		if !s.Wants(m.Ordinal) || t.checkSlot(s, slot) != nil {
+		if !s.Wants(m.Ordinal) {
 			continue
+		}
+		if isAvailable := t.checkSlot(s, slot) == nil; !isAvailable {
+			break
 		}
 
 		for _, vs := range s.Spec.Volumes {

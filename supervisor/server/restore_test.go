@@ -230,6 +230,21 @@ func TestARestoreInPlaceWaitsForAMemberThatMayStillRun(t *testing.T) {
 	s.restore(spec.ReplaceData, restoreTime)
 }
 
+func TestARestoreInPlaceServesWithoutTheNodeOfItsFirstMember(t *testing.T) {
+	t.Parallel()
+	s := newFilledWeb(t)
+	s.stop()
+	s.lose(s.member("web-0").Node)
+	s.restore(spec.ReplaceData, restoreTime)
+	s.rest()
+
+	for ordinal := range 2 {
+		if m := s.View().Member("shop", "web", ordinal); m == nil || !m.Ready() {
+			t.Errorf("got %+v for ordinal %d, want a ready member", m, ordinal)
+		}
+	}
+}
+
 func TestARestoreIsKeptBesideAnOlderNode(t *testing.T) {
 	t.Parallel()
 	s, _ := newRestoringWeb(t)

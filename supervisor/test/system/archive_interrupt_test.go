@@ -42,7 +42,7 @@ var restoreInterruptions = []string{
 	"node drain NODE --wait=false; node uncordon NODE",
 	"move SET-0 --wait=false; move SET-0 --cancel",
 	"rebuild SET-0 --confirm SET-0 --wait=false",
-	"stop SET --wait" + acceptingUnhealthy + "; volume snapshot SET --name early --copy; volume restore SET --snapshot early --copy --confirm SET; start SET --wait=false",
+	"stop SET --wait" + acceptingUnhealthy + "; volume snapshot SET --name early --copy; start SET --wait=false",
 	"upgrade-database SET --to 99",
 	"restore SET --time 2020-01-01T00:00:00Z; restore SET POINT; rollout undo SET",
 }

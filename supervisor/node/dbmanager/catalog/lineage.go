@@ -96,9 +96,14 @@ func IsSameSet(a, b string) bool {
 // describe lists the last few lineages for a message.
 func describe(all []Lineage) string {
 	const shown = 4
-	return strings.Join(xslices.Map(all[max(0, len(all)-shown):], func(l Lineage) string {
+	omitted := max(0, len(all)-shown)
+	parts := xslices.Map(all[omitted:], func(l Lineage) string {
 		return fmt.Sprintf("%s from %s to %s", l.ID, Readable(l.Record.From), Readable(l.Record.Checked))
-	}), ", ")
+	})
+	if omitted > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more that supctl archive list shows", omitted))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // Readable formats a time for a message, without fractions of a second.
