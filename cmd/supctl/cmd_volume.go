@@ -265,6 +265,9 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 
 // adopt prints the warnings of an adoption before it requests it, because the request stops the member.
 func (a *app) adopt(ctx context.Context, c *client.Client, name string, dryRun bool) error {
+	if name == "" {
+		return usagef("the volume's name is empty. To see which volumes are waiting to be adopted, run: supctl get volumes")
+	}
 	v, res, err := c.AdoptVolume(ctx, a.namespace, name, a.dryRunOptions(true))
 	if err != nil {
 		return err

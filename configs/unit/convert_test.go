@@ -154,6 +154,45 @@ func TestVariablesOfAPrivateUnitGetAWarning(t *testing.T) {
 	}
 }
 
+func TestLinksOnTheHost(t *testing.T) {
+	const system = "/etc/systemd/system/"
+	for _, c := range []struct{ name, directives, link, target, want string }{
+		{"real", "", system + "other.service", "real.service", `user = "aliased"`},
+		{"real@a", "", system + "other@.service", "real@.service", `user = "aliased"`},
+		{"real", "DynamicUser=yes\nLogsDirectory=a", "/var/log/a", "private/a", "rm /var/log/a && mv -T /var/log/private/a /var/log/a && chown -R "},
+		{"real", "StateDirectory=missing", "/run/systemd/units/invocation:real.service", "id", "its volume will be empty"},
+	} {
+		dropIn := []byte("[Service]\nUser=aliased")
+		host := hostWith(t, []txtar.File{
+			{Name: system + "real.service"},
+			{Name: system + "real@.service"},
+			{Name: system + "other.service.d/user.conf", Data: dropIn},
+			{Name: system + "other@a.service.d/user.conf", Data: dropIn},
+			{Name: "/var/log/private/a/log"},
+			{Name: "/run/systemd/units/other"},
+		})
+		if err := os.Symlink(c.target, host.Root+c.link); err != nil {
+			t.Fatal(err)
+		}
+
+		unit := File{Path: system + c.name + ".service", Text: "[Service]\nExecStart=/a\n" + c.directives}
+		if got := describe(t, Convert(unit, nil, Options{Volumes: []string{NoVolume}, Host: host})); !strings.Contains(got, c.want) {
+			t.Errorf("with the link %s, want %q, got:\n%s", c.link, c.want, got)
+		}
+	}
+}
+
+func TestDataOnAnotherFileSystemGetsAWarning(t *testing.T) {
+	host := hostWith(t, []txtar.File{{Name: "/var/lib/a/data"}})
+	if err := os.Symlink("/proc", host.Root+"/var/lib/supd"); err != nil {
+		t.Fatal(err)
+	}
+	unit := File{Path: "/a.service", Text: "[Service]\nExecStart=/a\nStateDirectory=a"}
+	if got := describe(t, Convert(unit, nil, Options{Host: host})); !strings.Contains(got, "supd import will refuse /var/lib/a") {
+		t.Errorf("want a warning, got:\n%s", got)
+	}
+}
+
 // FuzzConvert checks that a unit is either refused with a reason, or becomes a definition that apply accepts.
 func FuzzConvert(f *testing.F) {
 	f.Add("ExecStart=-@/a b \"${A} $${c}\" $A %n\nEnvironment=A=%%{x}\nUser=a\nLimitCPU=1:2h\nBindPaths=/:/b\nStateDirectory=a a/b\nExecStop=kill $MAINPID ; b")

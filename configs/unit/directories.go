@@ -179,8 +179,11 @@ func (c *conversion) hostDirectories(e *spec.Exec) {
 			continue
 		}
 		mountHostPath(e, spec.Mount{HostPath: dir, MountPath: dir, HostPathType: spec.HostDirectoryOrCreate})
-		if c.enabled("DynamicUser") && c.Host.resolve(dir) != dir {
-			c.warn(c.last("DynamicUser"), "the member cannot follow the link %s. Remove it before you apply the set, or add it with --volume", dir)
+
+		// The member cannot follow a dynamic user's link. After an undo, systemd moves the directory back.
+		if c.enabled("DynamicUser") && c.linkAt(dir) != "" {
+			link, private := spec.ShellWord(dir), spec.ShellWord(c.Host.resolve(dir))
+			c.Import = append(c.Import, fmt.Sprintf("rm %s && mv -T %s %[1]s && chown -R %[3]s %[1]s", link, private, cmp.Or(c.user.uid, spec.ShellWord(c.user.name))))
 		}
 	}
 }

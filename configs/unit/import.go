@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 
 	"supd/supervisor/spec"
 )
@@ -23,6 +24,9 @@ func (c *conversion) planImport() {
 		maySaveAtStop := isRunning && c.Host.stat(v.MountPath) != nil
 		if err != nil || len(names) > 0 || maySaveAtStop || c.linkAt(v.MountPath) != "" {
 			c.importVolume(v)
+			c.warnOfOtherFileSystem(v.MountPath)
+		} else if isRunning {
+			c.warn(c.whole, "the service is running, but %s does not exist, so its volume will be empty. Check that path", v.MountPath)
 		}
 	}
 	if len(c.Import) == 0 && !isRunning {
@@ -34,9 +38,28 @@ func (c *conversion) planImport() {
 	if slices.ContainsFunc(unitDirectories, func(dir string) bool { return c.linkAt(dir+"/sockets.target.wants/"+socket) != "" }) {
 		units += " " + spec.ShellWord(socket) // an enabled socket holds the port, and would start the service again
 	}
-	c.Import = slices.Insert(c.Import, 0, "systemctl disable --now "+units)
+
+	// A dependency can start a disabled unit, and a masked one fails its dependents. A false condition does neither.
+	block := spec.ShellWord("/etc/systemd/system/" + string(c.unit) + ".service.d/supd.conf")
+	c.Import = slices.Insert(c.Import, 0,
+		`printf '[Unit]\nConditionPathExists=!/\n' | install -Dm644 /dev/stdin `+block,
+		"systemctl disable --now --job-mode=ignore-requirements "+units)
+
 	c.Undo = slices.Insert(c.Undo, 0, c.inNamespace("supctl delete sts "+c.Set.Metadata.Name+" --wait"))
-	c.Undo = append(c.Undo, "systemctl enable --now "+units)
+	for i := range c.Undo { // the service must not start without its data
+		c.Undo[i] += " &&"
+	}
+	c.Undo = append(c.Undo, "rm "+block+" && systemctl enable --now "+units)
+}
+
+// warnOfOtherFileSystem predicts a refusal of the import, which would come only after the service has stopped.
+func (c *conversion) warnOfOtherFileSystem(dir string) {
+	dataDir := cmp.Or(c.Host.fact("/etc/supd/supd.yaml", `data_dir:\s*["']?([^\s"']+)`), "/var/lib/supd")
+	source, target := c.Host.stat(dir), cmp.Or(c.Host.stat(dataDir+"/volumes"), c.Host.stat(dataDir))
+	if source != nil && target != nil && source.Sys().(*syscall.Stat_t).Dev != target.Sys().(*syscall.Stat_t).Dev {
+		c.warn(c.whole, "supd import will refuse %s, which is not on the file system of %s. "+
+			"After you have stopped the service, copy the directory there with cp -a, and import the copy", dir, dataDir)
+	}
 }
 
 // linkAt returns the target of a symbolic link, or "" for any other path.

@@ -171,6 +171,7 @@ func (c *conversion) hooks(p *spec.Process) {
 		p.Stop.Signal = signal
 	} else if len(stop) > 0 {
 		hooks[spec.HookPreStop] = spec.Hook{Command: c.hookCommand(stop)}
+		c.warn(stop[len(stop)-1].at, "the hook ends when the process exits. Move any work after that to an init step")
 	}
 
 	if len(hooks) > 0 {

@@ -130,8 +130,16 @@ func (c *conversion) installedDropIns(passed []File) (files []File) {
 		c.warnIfReplaced(own, roots[:rank])
 	}
 
+	dirs := c.unit.dropInDirectories(roots)
+	for _, alias := range c.aliases(roots) {
+		dirs = append(dirs, alias.dropInDirectories(roots)...)
+	}
+	for _, root := range roots {
+		dirs = append(dirs, path.Join(root, "service.d"))
+	}
+
 	byName := map[string]string{}
-	for _, dir := range slices.Backward(c.unit.dropInDirectories(roots)) {
+	for _, dir := range slices.Backward(dirs) {
 		names, err := c.Host.list(dir)
 		if err != nil {
 			c.refuse(c.whole, "cannot look for drop-ins: %v. Run the command as root", err)
@@ -154,6 +162,24 @@ func (c *conversion) installedDropIns(passed []File) (files []File) {
 		files = append(files, File{Path: byName[name], Text: text})
 	}
 	return files
+}
+
+// aliases returns the unit's other names. Like systemd, it compares only the name of a link's target.
+func (c *conversion) aliases(roots []string) (names []unitName) {
+	_, instance := c.unit.parts()
+	nameOf := func(file string) unitName {
+		return unitName(strings.TrimSuffix(strings.Replace(path.Base(file), "@.service", "@"+instance, 1), ".service"))
+	}
+
+	for _, root := range roots {
+		for _, link := range c.Host.glob(root + "/*.service") {
+			name := nameOf(link)
+			if _, its := name.parts(); its == instance && name != c.unit && nameOf(c.Host.resolve(link)) == c.unit {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }
 
 func (c *conversion) warnIfReplaced(own string, preferred []string) {

@@ -19,7 +19,7 @@ func (n unitName) parts() (prefix, instance string) {
 	return prefix, instance
 }
 
-// dropInDirectories returns the directories of the unit's drop-ins, in order of precedence.
+// dropInDirectories returns the directories of the drop-ins for this name, in order of precedence.
 func (n unitName) dropInDirectories(roots []string) (dirs []string) {
 	prefix, instance := n.parts()
 	names := []string{string(n)}
@@ -36,9 +36,6 @@ func (n unitName) dropInDirectories(roots []string) (dirs []string) {
 		for _, name := range names {
 			dirs = append(dirs, path.Join(root, name+".service.d"))
 		}
-	}
-	for _, root := range roots {
-		dirs = append(dirs, path.Join(root, "service.d"))
 	}
 	return dirs
 }
