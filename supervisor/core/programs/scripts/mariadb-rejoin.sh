@@ -50,7 +50,7 @@ set_position() { query "RESET MASTER; SET GLOBAL gtid_slave_pos = '$1'; SET GLOB
 # stored procedure, which exchanges files with the donor, a loop that runs beside the server. The files are in the outbox,
 # and their names begin with the ID of the caller's connection:
 #
-#   ID.request  The procedure asks for a backup.
+#   ID.request  The procedure asks for a backup. It fails if the donor removes this file, which needs no free space.
 #   ID.N        The donor provides part N of the output of mariadb-backup. It stays only a few parts ahead.
 #   ID.N.sent   The procedure has sent that part.
 #   ID.end      The donor has provided all parts. The file contains "complete", "stalled FILE POSITION", "again" or "failed".
@@ -78,6 +78,7 @@ $define PROCEDURE mysql.supd_backup() BEGIN
     REPEAT
       SET outcome = LOAD_FILE(CONCAT(name, 'end'));
       SET part = LOAD_FILE(CONCAT(name, n));
+      IF LOAD_FILE(CONCAT(name, 'request')) IS NULL THEN SET outcome = 'failed'; END IF;
       IF part IS NULL THEN
         SELECT IF(SLEEP(0.02), 'wait', 'wait');
       ELSE
@@ -114,8 +115,7 @@ serve_backups() {
     if [ ! -e "$outbox/offer" ] && can_back_up; then : >"$outbox/offer"; fi
     for request in "$outbox"/*.request; do
       send_backup "${request%request}" <&0 &
-      wait $! || end_backup "${request%request}" failed
-      rm -f "$request"
+      wait $! || end_backup "${request%request}" failed || say "cannot remove the files of a backup yet"
     done
     input_stays_open 0.5 || return 0
   done
@@ -123,11 +123,12 @@ serve_backups() {
 
 # end_backup PREFIX OUTCOME publishes the outcome, and removes the backup's files when the caller has gone.
 end_backup() {
-  if ! { printf %s "$2" >"$1new" && mv "$1new" "$1end"; }; then
-    say "cannot tell the new replica that the backup has ended"
+  if printf %s "$2" >"$1new" && mv "$1new" "$1end"; then
+    while read_backup_state "$1" && [ "${row[wanted]}" = 1 ] && input_stays_open 0.2; do :; done
+  else
+    say "abandoning the backup for a new replica, because its outcome cannot be written"
   fi
-  while read_backup_state "$1" && [ "${row[wanted]}" = 1 ] && input_stays_open 0.2; do :; done
-  rm -rf "$1"*
+  rm -rf "$1request" "$1"*
 }
 
 # read_backup_state PREFIX also reads the query ID of the commit that waits for a replica.

@@ -150,5 +150,6 @@ replication() {
   if has "$managed" "$1"; then exec "$supd_db" "$manager_group" "$1" "$run"; fi
 
   note_lineage
+  shopt -s inherit_errexit # a failed command must not pass for an answer, which could cause a rebuild
   "$@"
 }
