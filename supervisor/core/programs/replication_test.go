@@ -16,6 +16,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -187,6 +188,8 @@ type scenario struct {
 	releasedMembers string
 	// env has further variables for the scenario.
 	env []string
+	// extraTime extends the time limit of the whole scenario.
+	extraTime time.Duration
 }
 
 func (s scenario) writeScripts(dir string) (err error) {
@@ -224,7 +227,7 @@ func (s scenario) try(t *testing.T, programDir string) (string, error) {
 		os.Symlink(s.file, dir+"/scenario.sh"), os.Symlink(programDir+"/supd-db", dir+"/supd-db"))
 
 	network := fmt.Sprintf("127.%d.%d", 200+rand.IntN(50), rand.IntN(256))
-	ctx, cancel := context.WithTimeout(t.Context(), 3*waittest.Patience) // each step has a shorter deadline
+	ctx, cancel := context.WithTimeout(t.Context(), 3*waittest.Patience+s.extraTime) // each step has a shorter deadline
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "harness.sh", s.image, freePort(t, network+".1"), network, s.installation)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"PATH=/usr/bin:/bin", "released_members=" + s.releasedMembers}, t.Output(), t.Output()
