@@ -45,8 +45,9 @@ server_of() {
 
 # forget_client_variables removes the variables of libpq, which are for the user's own clients. It repeats hideClientVariables of supd-db.
 forget_client_variables() {
-  local name
-  for name in "${!PG@}"; do has 'PGDATA|PGSSLCERT|PGSSLKEY|.*_.*' "$name" || unset "$name"; done
+  local name kept='PGDATA|PGSSLCERT|PGSSLKEY|.*_.*'
+  if [[ ${PGSSLMODE-} = verify-* && ${PGSSLROOTCERT-} = /* ]]; then kept+='|PGSSL(MODE|ROOTCERT|CRL|CRLDIR)'; fi
+  for name in "${!PG@}"; do has "$kept" "$name" || unset "$name"; done
 }
 
 # override_defaults VERSION makes supd's clients ignore the user's variables and defaults. It repeats baseSettings of supd-db.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -29,6 +30,25 @@ var receiverSettings = Settings{
 var receiverDefaults = Settings{
 	"sslmode": "prefer", "sslrootcert": "''", "sslcrl": "''", "sslcrldir": "''", "sslcertmode": "allow", "sslnegotiation": "postgres",
 	"gssencmode": "prefer", "channel_binding": "prefer", "require_auth": "!sspi", "password": "''", "target_session_attrs": "any",
+}
+
+// inheritedParameters lists the parameters that supd's clients take from the user's variables. The user's rules may demand a
+// certificate of the replicas, and replicas that verify their primary with the user's own CA must not silently stop doing so.
+func inheritedParameters(env manager.Env) []string {
+	parameters := []string{"sslcert", "sslkey"}
+	if strings.HasPrefix(env.Get("PGSSLMODE"), "verify-") && strings.HasPrefix(env.Get("PGSSLROOTCERT"), "/") {
+		parameters = append(parameters, "sslmode", "sslrootcert", "sslcrl", "sslcrldir")
+	}
+	return parameters
+}
+
+// receiverParameters returns receiverDefaults without the inherited ones.
+func receiverParameters(env manager.Env) Settings {
+	parameters := maps.Clone(receiverDefaults)
+	for _, name := range inheritedParameters(env) {
+		delete(parameters, name)
+	}
+	return parameters
 }
 
 // firstVersions has the settings that an older server would reject.

@@ -339,3 +339,15 @@ func TestAnUnsupportedAuthenticationIsARefusal(t *testing.T) {
 	expect(t, "lost connection", availabilityOf(asRefusal(fmt.Errorf("login: %w", io.ErrUnexpectedEOF))), down)
 	expect(t, "no listener", availabilityOf(asRefusal(&net.OpError{Err: io.ErrClosedPipe})), down)
 }
+
+func TestReplicasKeepVerifyingWithTheUsersOwnCA(t *testing.T) {
+	for variables, want := range map[string]string{
+		"PGSSLMODE=verify-ca PGSSLROOTCERT=/ca.crt":  "",
+		"PGSSLMODE=verify-full PGSSLROOTCERT=system": "prefer",
+		"PGSSLMODE=require":                          "prefer",
+	} {
+		if got := receiverParameters(strings.Fields(variables))["sslmode"]; got != want {
+			t.Errorf("with %s, supd sets sslmode to %q, want %q", variables, got, want)
+		}
+	}
+}

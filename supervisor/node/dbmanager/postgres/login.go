@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -34,11 +35,13 @@ const (
 	useLocalAccount = "use-local-account"
 )
 
-// hideClientVariables keeps the driver from reading the variables of the user's own clients. A client certificate remains, because
-// the user's rules may demand it of the replicas. Other programs still get all variables from the call.
+// hideClientVariables keeps the driver from reading the variables of the user's own clients. Other programs still get all
+// variables from the call.
 func hideClientVariables() (err error) {
+	inherited := inheritedParameters(os.Environ())
 	for _, entry := range os.Environ() {
-		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "PG") && name != "PGSSLCERT" && name != "PGSSLKEY" {
+		name, _, _ := strings.Cut(entry, "=")
+		if parameter, isOfLibpq := strings.CutPrefix(name, "PG"); isOfLibpq && !slices.Contains(inherited, strings.ToLower(parameter)) {
 			err = errors.Join(err, os.Unsetenv(name))
 		}
 	}

@@ -120,7 +120,7 @@ func (m *member) conninfo() string {
 	ip, port := m.Primary()
 	version := primaryVersion(m.Call)
 	text := fmt.Sprintf("host=%s port=%s user=%s passfile=%s connect_timeout=3 hostaddr=%[1]s ", ip, port, manager.Account, m.Path("pgpass"))
-	text += strings.Join(receiverDefaults.assignments(version), " ")
+	text += strings.Join(receiverParameters(m.Env).assignments(version), " ")
 
 	// Without these options, libpq uses TLS if the primary offers it. It would fail on a home directory that it cannot search
 	// for a client certificate, so sslcert names a file that does not exist.
