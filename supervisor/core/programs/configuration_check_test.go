@@ -72,7 +72,7 @@ func TestManagedSettingsAreRefused(t *testing.T) {
 		{"postgres", "", "work_mem=1MB", "-c work_mem=2MB", "the arguments of process db also set work_mem"},
 		{"postgres", "", "work_mem=1MB", "postgres --Work-Mem=2MB", "also set"},
 		{"postgres", "", "shared_buffers=1GB", "-B 1000", "also set"},
-		{"mariadb", "", "read_only=ON", "", ""},
+		{"mariadb", "", "read_only=ON", "", "unless you mean that"},
 		{"mariadb", "failover", "loose-read-only=ON", "", "failover manages"},
 		{"mariadb", "failover", "replicate_wild_ignore_table=a.%", "", "failover cannot protect"},
 		{"mariadb", "", "innodb_page_size=8k", "", "which data the server can load"},
