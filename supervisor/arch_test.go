@@ -94,7 +94,7 @@ var imports = map[string]string{
 	"keeper/network":   "",
 	"keeper/proc":      "",
 
-	"node/hostcheck": "core/human keeper keeper/network spec",
+	"node/hostcheck": "core/human keeper keeper/network node/software spec",
 	"node/identity":  "control",
 	"node/images":    "core/human spec",
 	"node/obstacle":  "/raftstore/state api core/explain core/human core/preview keeper/network core/programs spec",

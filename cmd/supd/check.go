@@ -28,13 +28,14 @@ func (a *app) checkCommand() *cobra.Command {
 		Short: "Check this host for problems and show how to fix them",
 		Long: `Check this host for problems, before or after installation, without changing anything. The
 checks cover the kernel, cgroups, noexec mounts, logind's RemoveIPC setting, network managers,
-rsync, the firewall, IP forwarding and the clock. If supd is running, this command also tests the
-connection to the other nodes and to their ready members. If the host has not joined a cluster
-yet, use --at to specify a node to test. With enforce_sizes, the command also checks that the
-file system of the volumes enforces project quotas. If services forward connections, it shows
-their addresses and targets, and warns if a reload of nftables.service would remove their rules.
+rsync, AppArmor, SELinux, the firewall, IP forwarding and the clock. If supd is running, this
+command also tests the connection to the other nodes and to their ready members. If the host has
+not joined a cluster yet, use --at to specify a node to test. With enforce_sizes, the command also
+checks that the file system of the volumes enforces project quotas. If services forward
+connections, it shows their addresses and targets, and warns if a reload of nftables.service would
+remove their rules.
 
-Each warning and error includes the command that fixes it. Some checks are skipped unless you
+Each warning and error includes the command to run next. Some checks are skipped unless you
 run this command as root. supd init and supd join run the same checks, and supctl status shows
 the problems that currently affect members.
 
@@ -84,6 +85,7 @@ func checkHost(ctx context.Context, cfg configs.Daemon, at []string) hostcheck.R
 	nodes := hostcheck.ProbeNodes(ctx, cluster.nodes)
 	all := slices.Concat(
 		hostcheck.JudgeHost(hostcheck.ReadHost(subject)),
+		hostcheck.JudgePolicies(hostcheck.ReadPolicies(subject)),
 		hostcheck.JudgePoolSupport(hostcheck.ReadPoolSupport(ctx, subject.Root, cluster.pool, cfg.KeeperSocket())),
 		hostcheck.JudgeClock(hostcheck.ReadClock(), nodes),
 	)

@@ -36,8 +36,8 @@ func checkJSON(t *testing.T, args ...string) map[hostcheck.Check][]hostcheck.Fin
 func TestCheckBeforeInstallation(t *testing.T) {
 	t.Parallel()
 	got := checkJSON(t, "--socket", filepath.Join(t.TempDir(), "s"))
-	if len(got) != 12 {
-		t.Errorf("got outcomes of %d checks, want 12: %v", len(got), got)
+	if len(got) != 13 {
+		t.Errorf("got outcomes of %d checks, want 13: %v", len(got), got)
 	}
 	for _, c := range []hostcheck.Check{hostcheck.Nodes, hostcheck.Members} {
 		if f := got[c]; len(f) != 1 || f[0].Severity != hostcheck.Skipped || !strings.Contains(f[0].Message, "is not responding") {

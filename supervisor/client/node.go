@@ -116,6 +116,9 @@ type Paths struct {
 	Servers   []string            `json:"servers,omitempty"`
 	Versions  map[string][]string `json:"versions,omitempty"`
 	Installer string              `json:"installer,omitempty"`
+	// PIDs are processes. A response has the DataVersions of those that are servers whose data selects their version.
+	PIDs         []int          `json:"pids,omitempty"`
+	DataVersions map[int]string `json:"dataVersions,omitempty"`
 	// Ports are TCP ports. A response has those on which a program listens, or in PortsError why that is unknown.
 	Ports      []int  `json:"ports,omitempty"`
 	PortsError string `json:"portsError,omitempty"`

@@ -555,6 +555,7 @@ func (d *Daemon) openServer() error {
 		HasSecretFile:     render.HasSecretFile,
 		OptionalLimits:    d.opts.Config.OptionalLimits,
 		InstalledVersions: software.Host{Root: "/"}.Versions,
+		DataVersions:      software.Host{Root: "/"}.DataVersions,
 		Installer:         string(programs.InstallerOf(os.DirFS("/"))),
 		KeepBefore:        d.keepBefore,
 		FileIsMissing:     render.IsMissing,

@@ -92,13 +92,14 @@ func (s *Server) refuseOldVersions(r *http.Request, v *state.View, p *put) error
 	if !isSet {
 		return nil
 	}
-	added, nodes := preview.MinimumsForRestart(v, cmd)
+	added, members := preview.MinimumsForRestart(v, cmd)
 	if len(added) == 0 {
 		return nil
 	}
 
-	found, _ := s.askMissingFiles(r.Context(), v, client.Paths{Servers: added.Programs()}) // a plan names the nodes that do not answer
-	unmet := added.Unmet(nodes, found)
+	ask := client.Paths{Servers: added.Programs(), PIDs: xslices.Map(members, func(m preview.RunningServer) int { return m.PID })}
+	found, _ := s.askMissingFiles(r.Context(), v, ask) // a plan names the nodes that do not answer
+	unmet := added.UnmetAtRestart(members, found)
 	if len(unmet) == 0 {
 		return nil
 	}
@@ -116,7 +117,7 @@ func pathsOf(files []preview.NeededFile) (paths []string) {
 }
 
 func countOf(ask client.Paths) int {
-	return len(ask.Paths) + len(ask.Users) + len(ask.Overrides) + len(ask.Servers) + len(ask.Ports)
+	return len(ask.Paths) + len(ask.Users) + len(ask.Overrides) + len(ask.Servers) + len(ask.Ports) + len(ask.PIDs)
 }
 
 // askMissingFiles queries all ready nodes concurrently. It returns their findings by node, and the nodes that failed.
@@ -142,6 +143,7 @@ func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.
 				MissingControllers: got.Controllers,
 				OptionalLimits:     got.OptionalLimits,
 				Versions:           got.Versions,
+				DataVersions:       got.DataVersions,
 				Installer:          got.Installer,
 				BusyPorts:          got.Ports,
 				PortsError:         got.PortsError,
@@ -177,6 +179,9 @@ func (s *Server) ownMissingFiles(ctx context.Context, ask client.Paths) client.P
 		Users:     matching(ask.Users, s.opts.UserIsMissing),
 		Overrides: matching(ask.Overrides, s.opts.HasSecretFile),
 		Versions:  s.ownVersions(ctx, ask.Servers), Installer: s.opts.Installer,
+	}
+	if s.opts.DataVersions != nil {
+		found.DataVersions = s.opts.DataVersions(ask.PIDs)
 	}
 	var err error
 	if found.Ports, err = s.ownBusyPorts(ask.Ports); err != nil {

@@ -140,24 +140,37 @@ func TestNoReadyMemberRestartsIntoAFeatureThatItsServerLacks(t *testing.T) {
 	for _, c := range []struct {
 		image, block, want string
 		installed          map[string][]string
+		dataVersion        string
 		isRefused          bool
 	}{
-		{"redis", "failover {}", "failover needs Redis 7.0 or later, but node-1 would run version 6.2.14", map[string][]string{"redis-server": {"6.2.14"}}, true},
-		{"redis", "failover {}", "", map[string][]string{"redis-server": {"10.0.0"}}, false},
-		{"redis", "failover {}", "", map[string][]string{"redis-server": {"valkey-server 8.1.1"}}, false},
-		{"redis", "failover {}", "", nil, false},
-		{"postgres", "failover {}", "", map[string][]string{"postgres": {"14", "17"}}, false},
-		{"postgres:14", "failover {}", "needs PostgreSQL 15 or later, but node-1 would run version 14", map[string][]string{"postgres": {"14", "17"}}, true},
-		{"postgres", `archive { to = "/srv/backup" }`, "needs pgBackRest 2.39 or later", map[string][]string{"pgbackrest": {"2.37"}}, false},
-		{"mariadb", "failover {}", "needs MariaDB 10.11 or later", map[string][]string{"mariadbd": {"10.6.18"}}, false},
+		{"redis", "failover {}", "failover needs Redis 7.0 or later, but node-1 would run version 6.2.14", map[string][]string{"redis-server": {"6.2.14"}}, "", true},
+		{"redis", "failover {}", "", map[string][]string{"redis-server": {"10.0.0"}}, "", false},
+		{"redis", "failover {}", "", map[string][]string{"redis-server": {"valkey-server 8.1.1"}}, "", false},
+		{"redis", "failover {}", "", nil, "", false},
+		{"postgres", "failover {}", "", map[string][]string{"postgres": {"14", "17"}}, "", false},
+		{"postgres", "failover {}", "the data of running-0 on node-1 has version 14", map[string][]string{"postgres": {"14", "17"}}, "14", true},
+		{"postgres", "failover {}", "", map[string][]string{"postgres": {"14", "17"}}, "17", false},
+		{"postgres:14", "failover {}", "needs PostgreSQL 15 or later, but node-1 would run version 14", map[string][]string{"postgres": {"14", "17"}}, "", true},
+		{"postgres", `archive { to = "/srv/backup" }`, "needs pgBackRest 2.39 or later", map[string][]string{"pgbackrest": {"2.37"}}, "", false},
+		{"mariadb", "failover {}", "needs MariaDB 10.11 or later", map[string][]string{"mariadbd": {"10.6.18"}}, "", false},
 	} {
-		t.Run(fmt.Sprint(c.image, c.installed), func(t *testing.T) {
+		t.Run(fmt.Sprint(c.image, c.installed, c.dataVersion), func(t *testing.T) {
 			t.Parallel()
 			g := &teams{T: t, n: servertest.New("node-1")}
 			g.n.Form(1)
 			o := g.n.Options()
 			o.FileIsMissing = func(string) bool { return false }
 			o.InstalledVersions = func(_ context.Context, server string) []string { return c.installed[server] }
+			refusals := map[string]bool{"running": c.isRefused, "new": false}
+			if c.dataVersion != "" {
+				o.DataVersions = func(pids []int) map[int]string {
+					if len(pids) == 0 {
+						return nil
+					}
+					return map[int]string{pids[0]: c.dataVersion}
+				}
+				delete(refusals, "new") // it has no data
+			}
 			hs := httptest.NewServer(servertest.Trusting(server.New(o).Handler()))
 			defer hs.Close()
 			api, err := client.New(hs.URL, client.Options{RequestTimeout: time.Minute})
@@ -169,7 +182,7 @@ func TestNoReadyMemberRestartsIntoAFeatureThatItsServerLacks(t *testing.T) {
 					"env = { POSTGRES_PASSWORD = \"a\", MARIADB_ROOT_PASSWORD = \"a\" }\n}\n}\n", name, block, programs.For(c.image).Data, c.image)
 			}
 			g.taken(g.apply(api, set("running", "")))
-			for name, wantRefusal := range map[string]bool{"running": c.isRefused, "new": false} {
+			for name, wantRefusal := range refusals {
 				warnings, err := g.applyTogether(api, set(name, c.block))
 				got := fmt.Sprint(warnings, err)
 				if (err != nil) != wantRefusal || !strings.Contains(got, c.want) || strings.Contains(got, "or later") != (c.want != "") {

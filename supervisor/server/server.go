@@ -147,6 +147,8 @@ type Options struct {
 	PortInUse func(port uint16) (bool, error)
 	// InstalledVersions returns the versions of a built-in Program's server on this node. If nil, they are unknown.
 	InstalledVersions func(ctx context.Context, server string) []string
+	// DataVersions returns the versions of those processes whose data selects their version. If nil, they are unknown.
+	DataVersions func(pids []int) map[int]string
 	// Installer is the command with which this node installs packages.
 	Installer string
 	// UserIsMissing is FileIsMissing for a user. HasSecretFile reports whether a path would take precedence over a secret

@@ -39,9 +39,15 @@ func minimumsOf(t spec.Template) Minimums {
 	})
 }
 
+// RunningServer is the main process of a ready member.
+type RunningServer struct {
+	Member, Node string
+	PID          int
+}
+
 // MinimumsForRestart returns the minimums that a definition adds for ready members, and without which those would not start
-// again. nodes are the nodes of those members.
-func MinimumsForRestart(v *state.View, cmd *state.PutSet) (added Minimums, nodes []string) {
+// again. It also returns those members.
+func MinimumsForRestart(v *state.View, cmd *state.PutSet) (added Minimums, members []RunningServer) {
 	for _, needed := range minimumsOf(cmd.Template) {
 		for _, m := range v.SetMembers(cmd.Namespace, cmd.Name) {
 			running := v.Revision(m.Namespace, m.Set, m.Revision)
@@ -49,14 +55,35 @@ func MinimumsForRestart(v *state.View, cmd *state.PutSet) (added Minimums, nodes
 				continue
 			}
 
-			proven := programs.Of(running.Template.Processes[0].Exec).Minimums(&running.Template)
+			main := running.Template.Processes[0]
+			proven := programs.Of(main.Exec).Minimums(&running.Template)
 			if !slices.Contains(proven, needed.Minimum) {
-				added, nodes = xslices.AppendNew(added, needed), xslices.AppendNew(nodes, m.Node)
+				process, _ := xslices.Find(m.Seen.Processes, func(p spec.ProcessStatus) bool { return p.Name == main.Name })
+				added = xslices.AppendNew(added, needed)
+				members = xslices.AppendNew(members, RunningServer{Member: m.Name(), Node: m.Node, PID: process.PID})
 			}
 		}
 	}
+	return added, members
+}
+
+// UnmetAtRestart judges each member by the version of its data if that is known, and otherwise by the versions on its node.
+func (all Minimums) UnmetAtRestart(members []RunningServer, found map[string]Findings) (out []string) {
+	var nodes []string
+	for _, m := range members {
+		version, isKnown := found[m.Node].DataVersions[m.PID]
+		if !isKnown {
+			nodes = xslices.AppendNew(nodes, m.Node)
+			continue
+		}
+
+		if needed, isUnmet := xslices.Find(all, func(n neededMinimum) bool { return !n.Admits(version) }); isUnmet {
+			out = append(out, fmt.Sprintf("%s needs %s %s or later, but the data of %s on %s has version %s. "+
+				"Convert it with supctl upgrade-database, or remove the %[1]s block", needed.Field, needed.Software, needed.Version, m.Member, m.Node, version))
+		}
+	}
 	slices.Sort(nodes)
-	return added, nodes
+	return append(out, all.Unmet(nodes, found)...)
 }
 
 // Programs returns the programs whose versions the nodes must report.

@@ -40,6 +40,8 @@ type Findings struct {
 	// Versions has the installed versions, by server. A server is missing if they are unknown.
 	Versions  map[string][]string
 	Installer string
+	// DataVersions has the versions of running servers that a restart would not change, by PID.
+	DataVersions map[int]string
 	// BusyPorts are the ports on which a program listens. PortsError is why the node could not check them, or "".
 	BusyPorts  []int
 	PortsError string

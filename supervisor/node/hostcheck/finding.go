@@ -33,6 +33,7 @@ const (
 	RemoveIPC      Check = "remove-ipc"
 	NetworkManager Check = "network-manager"
 	Rsync          Check = "rsync"
+	Confinement    Check = "confinement"
 	ProjectQuota   Check = "project-quota"
 	Firewall       Check = "firewall"
 	Forwarding     Check = "forwarding"
@@ -48,7 +49,7 @@ type Finding struct {
 	Check    Check    `json:"check"`
 	Severity Severity `json:"severity"`
 	Message  string   `json:"message"`
-	// Fix is a shell command for root. Every warning and error has one.
+	// Fix is a shell command for root that fixes the problem, or shows what to change. Every warning and error has one.
 	Fix string `json:"fix,omitempty"`
 	// FixOn names the node on which to run Fix. It is "" for this host.
 	FixOn string `json:"fixOn,omitempty"`

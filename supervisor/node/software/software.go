@@ -3,10 +3,12 @@ package software
 
 import (
 	"context"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -41,6 +43,12 @@ var sources = map[string]source{
 	"zookeeper":       {patterns: []string{"usr/share/java/zookeeper-*.jar"}},
 }
 
+// IsKnown reports whether a program is a server or tool of a built-in Program.
+func IsKnown(program string) bool {
+	_, isKnown := sources[program]
+	return isKnown
+}
+
 // searchPath has the directories in which the Programs look for a server by default.
 var searchPath = []string{"usr/local/sbin", "usr/local/bin", "usr/sbin", "usr/bin"}
 
@@ -72,13 +80,34 @@ func (h Host) Versions(ctx context.Context, server string) []string {
 	return xslices.Map(h.Versions(ctx, source.substitute), func(version string) string { return source.substitute + " " + version })
 }
 
+// DataVersions returns the versions of those processes that are PostgreSQL servers from a versioned directory. A node can have
+// several of those, and runs the one that wrote the data.
+func (h Host) DataVersions(pids []int) map[int]string {
+	versions := map[int]string{}
+	for _, pid := range pids {
+		command, _ := os.ReadFile(filepath.Join(h.Root, "proc", strconv.Itoa(pid), "cmdline")) // the process may have exited
+		program, _, _ := strings.Cut(string(command), "\x00")
+		for _, pattern := range sources["postgres"].patterns {
+			if version, found := versionInPath("/"+pattern, program); found {
+				versions[pid] = version
+			}
+		}
+	}
+	return versions
+}
+
+func versionInPath(pattern, path string) (version string, found bool) {
+	prefix, suffix, _ := strings.Cut(pattern, "*")
+	version = strings.TrimSuffix(strings.TrimPrefix(path, prefix), suffix)
+	return version, wholeVersion.MatchString(version)
+}
+
 func (h Host) inPaths(patterns []string) (versions []string) {
 	for _, pattern := range patterns {
 		pattern = filepath.Join(h.Root, pattern)
-		prefix, suffix, _ := strings.Cut(pattern, "*")
 		paths, _ := filepath.Glob(pattern) // the patterns are valid
 		for _, path := range paths {
-			if version := strings.TrimSuffix(strings.TrimPrefix(path, prefix), suffix); wholeVersion.MatchString(version) {
+			if version, found := versionInPath(pattern, path); found {
 				versions = append(versions, version)
 			}
 		}

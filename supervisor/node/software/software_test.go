@@ -2,10 +2,12 @@ package software_test
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/fstest"
 
 	"supd/supervisor/node/software"
 	"supd/supervisor/test/buildtest"
@@ -62,4 +64,19 @@ func TestValkeyStandsInForRedis(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestDataVersionsComeFromTheRunningServers(t *testing.T) {
+	host := software.Host{Root: t.TempDir()}
+	err := os.CopyFS(host.Root, fstest.MapFS{
+		"proc/1/cmdline": {Data: []byte("/usr/lib/postgresql/14/bin/postgres\x00-c\x00port=5432\x00")},
+		"proc/2/cmdline": {Data: []byte("/usr/pgsql-13/bin/postgres\x00")},
+		"proc/3/cmdline": {Data: []byte("/usr/bin/postgres\x00")},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := host.DataVersions([]int{1, 2, 3, 4}), map[int]string{1: "14", 2: "13"}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }
