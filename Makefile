@@ -95,17 +95,19 @@ test-hosts: ## test the units and the runbooks on hosts with systemd (root, debo
 test-kubernetes: ## run the scenarios of Kubernetes' own StatefulSet tests
 test-monitoring: ## test configs/monitoring with Prometheus and rsyslog, firing and resolving each alert (root)
 test-packages: ## install, upgrade and remove the packages on three hosts, manually and with Ansible (root, debootstrap)
+test-platforms: ## test the arm64 package, and MariaDB under AppArmor, in QEMU (root, qemu-system-x86, qemu-system-arm)
 test-releases: ## test the clients, API calls, definitions and upgrades of the released commits against this source (root, debootstrap, git history)
 test-sabotage: ## change firewalls, routes, users and packages under running members (root, debootstrap)
 test-services: ## test the addresses and node ports of services through failovers, on both lab variants and in both network modes (root, debootstrap)
 test-ui: ## test the web interface in a browser (chromium)
-test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, debootstrap, qemu-system-x86)
+test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, qemu-system-x86)
 
 # These topics are not the start of their tests' names, or include soak tests.
 TESTS_archives  := TestSoakArchiveWalk TestSoakAllHostsLost TestSoakArchiveLoss
 TESTS_examples  := 'TestLongReplication.*' TestSoakNewestDatabases TestSoakSettingsSweep TestSoakExamples TestSoakLogicalSlots
 TESTS_images    := TestLongImages TestLabImages TestSoakImages TestSoakFailoverInImages
 TESTS_packages  := TestLabPackages TestSoakPackagesWithAnsible
+TESTS_platforms := 'TestSoakPlatform.*'
 TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade TestSoakFailoverUpgrade TestSoakReleasedDatabaseUpgrade
 TESTS_services  := TestLabServices TestSoakServices
 

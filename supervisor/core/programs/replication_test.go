@@ -85,9 +85,10 @@ func TestLongReplicationCommands(t *testing.T) {
 func TestSoakNewestDatabases(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
-	for image, installation := range map[string]string{"postgres": "/opt/supd-test/postgresql-18", "redis": "/opt/supd-test/valkey-9"} {
-		t.Run(image, func(t *testing.T) {
+	for name, image := range map[string]string{"postgresql-18": "postgres", "redis-8": "redis", "valkey-9": "redis"} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			installation := "/opt/supd-test/" + name
 			if !isInstalled(installation) {
 				t.Skipf("%s is not installed (see .ci/run)", installation)
 			}

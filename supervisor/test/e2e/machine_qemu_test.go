@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -27,6 +28,7 @@ const (
 // qemu is a Debian machine in QEMU. Its root file system is in memory and is recreated at each boot. /var/lib/supd is a
 // persistent disk.
 type qemu struct {
+	guest
 	t      testing.TB // the subtest that last used the machine
 	dir    string
 	base   string   // the directory with the kernel and the root file system
@@ -44,40 +46,83 @@ var masked = strings.Fields(`systemd-udevd.service systemd-udev-trigger.service 
 	apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer e2scrub_reap.service fstrim.timer dbus.service dbus.socket
 	systemd-logind.service dev-hugepages.mount systemd-binfmt.service systemd-hwdb-update.service
 	systemd-update-utmp.service systemd-update-utmp-runlevel.service systemd-random-seed.service systemd-pcrphase.service
-	systemd-pcrphase-sysinit.service systemd-tmpfiles-clean.timer`)
+	systemd-pcrphase-sysinit.service systemd-tmpfiles-clean.timer ldconfig.service systemd-journal-catalog-update.service
+	modprobe@.service sys-kernel-debug.mount sys-kernel-tracing.mount systemd-update-done.service`)
+
+// board is the hardware that QEMU emulates.
+type board struct {
+	// architecture is Debian's and Go's name.
+	architecture string
+	// command adds a serial port for the character device sh.
+	command []string
+	// console and shellPort are the machine's names for its serial ports.
+	console, shellPort string
+}
+
+var (
+	amd64Board = board{"amd64", strings.Fields("qemu-system-x86_64 -cpu qemu64,+rdrand -device isa-serial,chardev=sh,index=1"), "ttyS0", "ttyS1"}
+	arm64Board = board{"arm64", strings.Fields("qemu-system-aarch64 -machine virt -cpu cortex-a72 -device pci-serial,chardev=sh"), "ttyAMA0", "ttyS0"}
+)
+
+// guest is a Debian system for a board.
+type guest struct {
+	board
+	suite string
+	// packages include a kernel.
+	packages  []string
+	memoryMiB int
+	// countsInstructions advances a busy machine's clock by a nanosecond for each instruction, so that a slow host trips no timeout in it.
+	countsInstructions bool
+}
 
 // needMachine skips the test if this host cannot run a virtual machine.
-func needMachine(t *testing.T) {
+func needMachine(t *testing.T, b board) {
 	t.Helper()
 	waittest.Long(t)
-	const not = "NOT TESTED: units, limits, shutdown and power cut in a virtual machine: "
+	const not = "NOT TESTED in a virtual machine: "
 	if os.Geteuid() != 0 {
-		t.Skip(not + "not root, which debootstrap needs")
+		t.Skip(not + "only root can create its files")
 	}
-	for _, p := range []string{"qemu-system-x86_64", "debootstrap", "cpio", "zstd", "mkfs.ext4", "mkfs.xfs", "make"} {
+	for _, p := range []string{b.command[0], "apt-get", "depmod", "cpio", "zstd", "mkfs.ext4", "mkfs.xfs", "make"} {
 		if _, err := exec.LookPath(p); err != nil {
-			t.Skip(not + p + " is missing (apt-get install qemu-system-x86 debootstrap cpio zstd e2fsprogs xfsprogs make)")
+			t.Skip(not + p + " is missing (apt-get install qemu-system-x86 qemu-system-arm kmod cpio zstd e2fsprogs xfsprogs make)")
 		}
 	}
 }
 
-// newQEMU creates the disks, and the layer that installs supd on top of the base image.
-func newQEMU(t *testing.T) *qemu {
+// newQEMU creates the disks, and the layer with the test's own files.
+func newQEMU(t *testing.T, g guest) *qemu {
 	t.Helper()
-	m := &qemu{t: t, dir: t.TempDir(), base: baseImage(t)}
-	m.host("mkfs.ext4 -q -F disk 512M && tune2fs -O project,quota -Q prjquota disk && mkfs.xfs -q -d file,name=xfs,size=300m")
+	needMachine(t, g.board)
+	m := &qemu{guest: g, t: t, dir: t.TempDir(), base: baseImage(t, g)}
+	m.host("mkfs.ext4 -q -F disk 4G && tune2fs -O project,quota -Q prjquota disk && mkfs.xfs -q -d file,name=xfs,size=300m")
 	m.host(`cp -r "$1" root && cd root/etc/systemd/system && shift && mkdir -p multi-user.target.wants local-fs.target.wants &&
 		ln -s ../vm-shell.service multi-user.target.wants/ && ln -s ../vm-disk.service local-fs.target.wants/ &&
 		for u; do ln -s /dev/null "$u"; done`, append([]string{abs(t, "testdata/vm/root")}, masked...)...)
-	m.host(`CGO_ENABLED=0 make -s -C "$1" install DESTDIR="$2/root" BIN="$2/bin"`, abs(t, "../../.."), m.dir)
-	m.host(`cd "$1" && CGO_ENABLED=0 go test -c -o "$2/root/vm/keeper.test" ./supervisor/keeper/engine`, abs(t, "../../.."), m.dir)
 	m.layer("root")
 	t.Cleanup(func() { m.cut(t) })
+	t.Cleanup(func() { m.keepLogs(t) })
 	return m
 }
 
-// baseImage builds the base image and returns its directory. The image is cached until base.sh changes.
-func baseImage(t *testing.T) string {
+// addSource adds a layer with the result of make install, and with the keeper's tests.
+func (m *qemu) addSource() {
+	m.t.Helper()
+	m.host(`CGO_ENABLED=0 make -s -C "$1" install DESTDIR="$2/supd" BIN="$2/bin"`, abs(m.t, "../../.."), m.dir)
+	m.host(`cd "$1" && CGO_ENABLED=0 go test -c -o "$2/supd/vm/keeper.test" ./supervisor/keeper/engine`, abs(m.t, "../../.."), m.dir)
+	m.layer("supd")
+}
+
+// addPackage adds a layer with the files of the deb package, and with its scripts in /DEBIAN.
+func (m *qemu) addPackage() {
+	m.t.Helper()
+	m.host(`make -s -C "$1" packages ARCHS="$2" FORMATS=deb BIN="$PWD/bin" && dpkg-deb --raw-extract bin/packages/supd_*.deb supd`,
+		abs(m.t, "../../.."), m.architecture)
+	m.layer("supd")
+}
+
+// baseImage builds the base image and returns its directory. The image is cached until the guest or the scripts change.
+func baseImage(t *testing.T, g guest) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -85,10 +130,11 @@ func baseImage(t *testing.T) string {
 	}
 	dir := filepath.Join(cache, "supd-vm")
 	began := time.Now()
-	out, err := exec.CommandContext(t.Context(), "/bin/sh", "-c", `set -e
-		d=$1/$(sha256sum <"$2" | cut -c1-16); mkdir -p "$d"; exec 9>"$d/lock"; flock 9
-		[ -e "$d/base.cpio.zst" ] || sh "$2" "$d" >"$d/log" 2>&1 || { tail -n 20 "$d/log" >&2; exit 1; }
-		echo "$d"`, "sh", dir, abs(t, "testdata/vm/base.sh")).Output()
+	const build = `set -e
+		d=$0/$(echo "$@" | cat - testdata/vm/base.sh ../scripts/unpack-debian.sh | sha256sum | cut -c1-16); mkdir -p "$d"; exec 9>"$d/lock"; flock 9
+		[ -e "$d/base.cpio.zst" ] || bash testdata/vm/base.sh "$d" "$@" >"$d/log" 2>&1 || { tail -n 20 "$d/log" >&2; exit 1; }
+		echo "$d"`
+	out, err := exec.CommandContext(t.Context(), "/bin/sh", append([]string{"-c", build, dir, g.suite, g.architecture}, g.packages...)...).Output()
 	if err != nil {
 		var exit *exec.ExitError
 		if errors.As(err, &exit) {
@@ -136,13 +182,17 @@ func (m *qemu) boot(t testing.TB) {
 	began := time.Now()
 	m.host(`zstd -dqcf "$1/base.cpio.zst" >initrd; shift; cat "$@" >>initrd; rm -f shell.sock`, append([]string{m.base}, m.layers...)...)
 	serial := fmt.Sprintf("serial-%d.log", m.boots)
-	m.cmd = exec.Command("qemu-system-x86_64", "-accel", "tcg", "-cpu", "qemu64,+rdrand", "-m", "1280", "-smp", "1",
+	m.cmd = exec.Command(m.command[0], "-accel", "tcg", "-m", strconv.Itoa(m.memoryMiB), "-smp", "1",
 		"-nodefaults", "-display", "none", "-no-reboot", "-kernel", filepath.Join(m.base, "vmlinuz"), "-initrd", "initrd",
-		"-append", "console=ttyS0 panic=-1 loglevel=4 audit=0 mitigations=off systemd.show_status=no "+
+		"-append", "console="+m.console+" systemd.setenv=VM_SHELL="+m.shellPort+" TERM=dumb cryptomgr.notests panic=-1 loglevel=4 mitigations=off systemd.show_status=no "+
 			"systemd.journald.forward_to_console=1 systemd.journald.max_level_console=info",
 		"-chardev", "file,id=log,path="+serial, "-serial", "chardev:log",
-		"-chardev", "socket,id=sh,path=shell.sock,server=on,wait=off", "-serial", "chardev:sh",
+		"-chardev", "socket,id=sh,path=shell.sock,server=on,wait=off",
 		"-drive", "file=disk,if=virtio,format=raw", "-drive", "file=xfs,if=virtio,format=raw")
+	m.cmd.Args = append(m.cmd.Args, m.command[1:]...)
+	if m.countsInstructions {
+		m.cmd.Args = append(m.cmd.Args, "-icount", "shift=0")
+	}
 	m.cmd.Dir = m.dir
 	var said bytes.Buffer
 	m.cmd.Stderr = &said

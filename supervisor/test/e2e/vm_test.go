@@ -58,9 +58,8 @@ func TestLabHostsUnits(t *testing.T) {
 
 // TestLabVM tests the features that need their own kernel: project quotas, resource limits and recovery from a power cut.
 func TestLabVM(t *testing.T) {
-	needMachine(t)
-	q := newQEMU(t)
-	t.Cleanup(func() { q.keepLogs(t) })
+	q := newQEMU(t, guest{board: amd64Board, suite: "bookworm", packages: []string{"linux-image-amd64"}, memoryMiB: 1280})
+	q.addSource()
 	m := &machine{computer: q}
 	m.through(t, []part{
 		{"install", func(t *testing.T, m *machine) { q.install(t, m) }},
@@ -105,13 +104,17 @@ func install(t *testing.T, m *machine) {
 	}
 }
 
-// install starts supd without supd init, because the emulated machine has no network.
+// install starts supd without supd init.
 func (q *qemu) install(t *testing.T, m *machine) {
 	m.boot()
 	m.do(`systemd-sysusers && systemd-tmpfiles --create supd.conf && sed -i 's/^bootstrap_expect: 0$/bootstrap_expect: 1/' /etc/supd/supd.yaml &&
 		systemctl daemon-reload && systemctl enable --now supd-members supd-keeper supd`)
 	m.until(`supctl get nodes | grep -w Ready`)
-	// The root file system is recreated at each boot, so the files that the installation created become a layer.
+	q.keepInstallation(t, m)
+}
+
+// keepInstallation turns the files that the installation has created into a layer, because each boot recreates the root file system.
+func (q *qemu) keepInstallation(t *testing.T, m *machine) {
 	tar, err := base64.StdEncoding.DecodeString(m.do(`tar -C / -c etc/group etc/gshadow etc/supd $(cd / && find etc/systemd/system -name 'supd*' -type l) | base64 -w0`))
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -161,13 +162,22 @@ func (r *runner) slow(s stage) error {
 }
 
 func (r *runner) runJob(s stage, j job) error {
-	r.results.printf("%s starting %s\n", time.Now().Format(time.TimeOnly), strings.Join(append([]string{j.String()}, s.env...), " "))
+	r.results.printf("%s starting %s\n", time.Now().Format(time.TimeOnly), s.describe(j))
 	binary, err := r.compile(j.dir)
 	if err != nil {
 		return err
 	}
 
-	cmd := exec.Command("go", append([]string{"tool", "test2json", "-t", "-p", "supd/" + j.dir, binary}, j.arguments()...)...)
+	command := []string{binary}
+	if s.wrapper != "" {
+		wrapper, err := filepath.Abs(s.wrapper)
+		if err != nil {
+			return err
+		}
+		command = []string{wrapper, binary}
+	}
+
+	cmd := exec.Command("go", slices.Concat([]string{"tool", "test2json", "-t", "-p", "supd/" + j.dir}, command, j.arguments())...)
 	cmd.Dir = j.dir
 	cmd.Env = append(append(os.Environ(), waittest.LongVariable+"=1"), s.env...)
 	results, err := r.results.follow(cmd)

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -28,11 +30,13 @@ type stage struct {
 	patterns []string
 	except   string
 	env      []string
+	// wrapper is a script that runs each test binary, or "".
+	wrapper string
 }
 
-// describe names a test of the stage in the file of a run's progress.
-func (s stage) describe(sel selection) string {
-	return strings.Join(append([]string{sel.String()}, s.env...), " ")
+// describe names a test or job of the stage, in the output and in the file of a run's progress.
+func (s stage) describe(work fmt.Stringer) string {
+	return strings.Join(slices.Concat([]string{work.String()}, s.env, strings.Fields(s.wrapper)), " ")
 }
 
 var tiers = map[string]tier{
@@ -40,7 +44,7 @@ var tiers = map[string]tier{
 	"ci":    {command: ".ci/run", budget: 30 * time.Minute, lint: true, quick: true, unprivileged: true, lanes: []lane{{essential}}},
 	"full": {
 		command: "make test-full", budget: 2 * time.Hour, lint: true, quick: true, allRounds: true,
-		lanes: []lane{{allSlow, emulated}, {promises, debian12}},
+		lanes: []lane{{allSlow, emulated}, {promises, debian12, condaForge, debianTesting}},
 	},
 }
 
@@ -85,3 +89,13 @@ var promises = stage{jobs: 1, patterns: []string{
 
 // debian12 repeats the walks with the older databases and pgBackRest. The lab's databases otherwise run on Debian 13.
 var debian12 = stage{jobs: 1, patterns: []string{"TestSoakArchiveWalk", "TestLabFailoverWalk", "TestLabMoves"}, env: []string{"LAB_RELEASE=bookworm"}}
+
+// The other stages run the scenarios with the host's Debian 12, which has the oldest databases that support failover. These two
+// repeat them with the newest.
+var (
+	condaForge    = stage{jobs: 1, patterns: []string{"TestSoakNewestDatabases", "TestSoakArchives/archive_soak/valkey_fields"}}
+	debianTesting = stage{jobs: 1, wrapper: "supervisor/test/scripts/with-debian-testing.sh", patterns: []string{
+		"TestLongReplicationCommands/mariadb",
+		"TestLongArchives/archive/postgres_failover|mariadb_directory|redis_s3",
+	}}
+)

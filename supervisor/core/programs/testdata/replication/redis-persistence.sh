@@ -57,6 +57,7 @@ eventually grep 'Retrying with SYNC' 1/log
 has_answered() { client 0 'INFO commandstats' | grep '^cmdstat_sync:'; }
 eventually has_answered
 client 0 'ACL SETUSER supd_replication_1 +psync' >/dev/null
+run 0 status # newer servers now list the rules in another order, and that repair must not replace a later one in the report
 client 0 'INFO commandstats' | grep '^cmdstat_sync:calls=0,' || fail "the primary has accepted SYNC"
 acknowledges() { run 1 status && client 0 'INFO replication' | grep 'state=online,offset=[1-9]'; }
 eventually acknowledges
