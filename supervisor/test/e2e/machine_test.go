@@ -56,9 +56,8 @@ func (m *machine) until(script string) string {
 // untilOutput runs a script in the machine until it succeeds with acceptable output.
 func (m *machine) untilOutput(script string, accept func(string) bool) string {
 	m.t.Helper()
-	tick := time.NewTicker(300 * time.Millisecond) // frequent polling would slow the machine down
-	defer tick.Stop()
-	for deadline := time.Now().Add(waittest.Patience); ; <-tick.C {
+	const pause = 500 * time.Millisecond // constant polling would slow the machine down, and its clock too if that counts instructions
+	for deadline := time.Now().Add(waittest.Patience); ; <-time.After(pause) {
 		out, err := m.try(script)
 		if err == nil && accept(out) {
 			return strings.TrimSpace(out)
