@@ -30,7 +30,7 @@ func doubtAbout(set *spec.StatefulSetSpec, key, value string) string {
 		}
 		return doubtAboutMemory(set, bytesIn(value, 1))
 	case "default_transaction_read_only", "read_only", "tx_read_only", "transaction_read_only":
-		if !matchesAny(`off? f(a|al|als|alse)? no? 0`, value) {
+		if !matchesAny(`off? f.* no? 0`, value) {
 			return "every member, including the primary, will refuse the applications' writes. Remove the setting, unless you mean that"
 		}
 	case "max_wal_senders", "max_replication_slots":
