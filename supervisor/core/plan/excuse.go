@@ -37,10 +37,18 @@ func (d *disruption) excuses(m *state.Member) bool {
 		reload, _ := p.view.ReloadTo(d.member, p.inPlaceRevision(d.setPlan, d.member))
 		onlyConfigures := reload.Configure && len(reload.Processes) == 0
 		onlyLacksPeer := m.Seen.Reason == spec.ReasonNotStreaming
-		return (isUndo && onlyLacksPeer) || ((isUndo || onlyConfigures) && (isUnrelated || s.Outdated(m)))
+		return (isUndo && (onlyLacksPeer || d.mayNeedUndoOfPeers(m))) || ((isUndo || onlyConfigures) && (isUnrelated || s.Outdated(m)))
 	default:
 		return false
 	}
+}
+
+// mayNeedUndoOfPeers reports whether m stays down with a revision that another member serves with. The wrong files of the
+// remaining members may then be the cause.
+func (d *disruption) mayNeedUndoOfPeers(m *state.Member) bool {
+	p, w := d.planner, d.setPlan
+	provesRevision := func(other *state.Member) bool { return !w.set.Outdated(other) && p.available(w, other) }
+	return w.set.Revision == w.set.Current && slices.ContainsFunc(w.wanted, provesRevision) && p.staysAway(m)
 }
 
 // isUndo reports whether the member returns to a revision that has worked, or that a rollback has chosen.

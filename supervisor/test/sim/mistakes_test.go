@@ -21,6 +21,14 @@ func TestMistakesCanBeUndone(t *testing.T) {
 	}
 }
 
+// In this walk, the first member of an undo restarts, and a peer that still has the wrong file locks it out.
+func TestAnUndoReachesThePeerThatLocksOutItsFirstMember(t *testing.T) {
+	t.Parallel()
+	if v := NewWorld(8073, Real()).Mistakes(); v != nil {
+		t.Error(v)
+	}
+}
+
 func TestEachPropertyOfMistakesFindsItsBug(t *testing.T) {
 	t.Parallel()
 	replacesReload := func(v *state.View, c state.Command) bool {
