@@ -29,8 +29,8 @@ func doubtAbout(set *spec.StatefulSetSpec, key, value string) string {
 			return "an empty server needs more memory, so it would evict every key or refuse every write. Add a unit, such as mb"
 		}
 		return doubtAboutMemory(set, bytesIn(value, 1))
-	case "default_transaction_read_only", "read_only", "tx_read_only", "transaction_read_only":
-		if !matchesAny(`off? f.* no? 0`, value) {
+	case "default_transaction_read_only", "read_only", "innodb_read_only", "tx_read_only", "transaction_read_only":
+		if !matchesAny(postgresOff, value) {
 			return "every member, including the primary, will refuse the applications' writes. Remove the setting, unless you mean that"
 		}
 	case "max_wal_senders", "max_replication_slots":

@@ -91,6 +91,12 @@ func (c *configurable) Try(ctx context.Context, values settings.Values, names []
 			return nil, fmt.Errorf("MariaDB has no option named %s. Write the full name, without a prefix such as loose or skip", name)
 		}
 	}
+
+	// Such a replica looks healthy until the first write, so a restart would go on to the primary.
+	const readOnly = "innodb_read_only"
+	if _, isDeclared := values[readOnly]; isDeclared && isOn(help.values[readOnly]) && c.HasFailover() {
+		return nil, fmt.Errorf("with %s, a replica cannot apply the primary's changes. Remove that setting", readOnly)
+	}
 	return help.values, c.correctHelp(ctx, scratch, help.values, values, names)
 }
 
