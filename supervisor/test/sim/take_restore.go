@@ -9,7 +9,6 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
-	"supd/supervisor/sys/xslices"
 )
 
 // saved is a snapshot that an operator keeps, with the checker's record at that time.
@@ -128,7 +127,7 @@ func (c *checker) restoreSet(k string, old *setRecord) {
 			return
 		}
 		if original := c.ref.Set(namespace, strings.TrimPrefix(k, namespace+"/")).OriginalShape; original != nil {
-			old.first = xslices.Map(original.Volumes, func(name string) spec.VolumeSpec { return spec.VolumeSpec{Name: name} })
+			old.first = original.Shape.Volumes
 		}
 		old.current = now.current
 		old.accept = now.accept
