@@ -64,14 +64,8 @@ func (v *View) Stalls(s *Set, now time.Time) (at time.Time, ever bool) {
 	if s.Paused != nil || idleByStop || v.Cluster.Frozen != nil {
 		return time.Time{}, false
 	}
-	if halt := s.Halted(); halt != nil && !s.Deleting {
-		return halt.At, true
-	}
-	if s.FailedReload != nil && !s.Deleting {
-		return s.FailedReload.At, true
-	}
-	if cause, since := v.FailedRestart(s); cause != "" && !s.Deleting {
-		return since, true
+	if failed := v.FailedSteps(s); len(failed) > 0 && !s.Deleting {
+		return failed[0].At, true
 	}
 	return v.Moved(s, now).Add(s.ProgressDeadline()), true
 }

@@ -183,23 +183,3 @@ func (p *planner) forceCommand(w *setPlan, r *state.Replication) string {
 	}
 	return "supctl failover " + w.named() + " --to " + best.Name() + " --accept-data-loss"
 }
-
-// describeHalt returns a clause that says why a rollout has halted.
-func describeHalt(s *state.Set) string {
-	return "the promotion of " + spec.MemberName(s.Meta.Name, s.Halted().Ordinal) + " failed with the new revision"
-}
-
-// waitHalted adds the wait of a rollout or a scale-down that a failed promotion has halted.
-func (p *planner) waitHalted(w *setPlan) {
-	if halt := w.set.Halted(); halt.Removal != nil {
-		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonPromotionFailed,
-			"the scale-down is halted, because the promotion of %s failed. %s. To try again, run: supctl switchover %s",
-			spec.MemberName(w.set.Meta.Name, halt.Ordinal), state.IncludeAdvice(w.set, *halt.Removal), w.named())
-		return
-	}
-
-	p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonPromotionFailed,
-		"the rollout is halted, because %s. Correct the definition, or undo the rollout (supctl rollout undo %s). "+
-			"To try again, run: supctl switchover %[2]s",
-		describeHalt(w.set), w.named())
-}

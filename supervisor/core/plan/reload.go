@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -162,17 +161,4 @@ func (p *planner) whyReloadFailed(w *setPlan, m *state.Member) string {
 		return "the member became unready (" + message + ")"
 	}
 	return ""
-}
-
-func describeFailedReload(s *state.Set) string {
-	return fmt.Sprintf("the reload of %s failed: %s", spec.MemberName(s.Meta.Name, s.FailedReload.Ordinal), s.FailedReload.Cause)
-}
-
-func (p *planner) waitFailedReload(w *setPlan) {
-	advice := "Correct the definition, or undo the rollout (supctl rollout undo " + w.named() + ")"
-	if w.set.Revision == w.set.Current {
-		advice = "Correct the secret or the program"
-	}
-	p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonReloadFailed, "the change is halted, because %s. %s. To try again, run: supctl reload %s",
-		describeFailedReload(w.set), advice, w.named())
 }

@@ -82,7 +82,9 @@ func (p *planner) cancelRemovals(w *setPlan) {
 // the rest are healthy.
 func (p *planner) remove(w *setPlan) {
 	if halt := w.set.Halted(); halt != nil && halt.Removal != nil { // the promotion of a removed primary's successor failed
-		p.waitHalted(w)
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonPromotionFailed,
+			"the scale-down is halted, because the promotion of %s failed. %s. To try again, run: supctl switchover %s",
+			spec.MemberName(w.set.Meta.Name, halt.Ordinal), state.IncludeAdvice(w.set, *halt.Removal), w.named())
 		return
 	}
 

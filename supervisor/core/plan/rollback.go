@@ -17,11 +17,10 @@ func (p *planner) rollBack(w *setPlan) bool {
 	}
 
 	bad, cause := p.broken(w), p.failedDownload(s)
-	isHalted := s.Halted() != nil || s.FailedReload != nil
-	if s.Halted() != nil {
-		bad, cause = nil, describeHalt(s)
-	} else if s.FailedReload != nil {
-		bad, cause = nil, describeFailedReload(s)
+	failed := p.view.FailedSteps(s)
+	isHalted := len(failed) > 0 && failed[0].Reason != spec.ReasonRestartFailed // a revision does not cause a requested restart
+	if isHalted {
+		bad, cause = nil, failed[0].Cause
 	}
 	if (bad == nil && cause == "") || p.view.ArchivePreventsRollback(s) {
 		return false

@@ -26,14 +26,8 @@ func (p *planner) update(w *setPlan) {
 			due = append(due, m)
 		}
 	}
-	if w.set.FailedReload != nil { // a requested restart continues, with the member's own revision
-		p.waitFailedReload(w)
-		due = xslices.Filter(due, func(m *state.Member) bool { return w.set.RestartDue(m) || p.brokenByReload(w, m) })
-	}
-	if cause, _ := p.view.FailedRestart(w.set); cause != "" {
-		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonRestartFailed,
-			"the restart is halted, because %s. Correct the definition. To try again, run: supctl restart %s", cause, w.named())
-		due = slices.DeleteFunc(due, w.set.RestartDue)
+	for _, step := range p.view.FailedSteps(w.set) {
+		due = p.halt(w, step, due)
 	}
 	if len(due) == 0 {
 		p.waitFailedDownload(w)
@@ -44,12 +38,6 @@ func (p *planner) update(w *setPlan) {
 		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonPaused,
 			"the rollout is paused %s, with %s still to be updated. To resume it, run: supctl rollout resume %s",
 			w.set.Paused.Sentence(), names(due), w.named())
-		return
-	}
-	if halt := w.set.Halted(); halt != nil {
-		if halt.Removal == nil { // otherwise remove has added the wait
-			p.waitHalted(w)
-		}
 		return
 	}
 

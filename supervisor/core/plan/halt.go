@@ -1,0 +1,38 @@
+package plan
+
+import (
+	"slices"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// halt explains a failed step of a rollout, and returns the due members whose next step would not repeat it.
+func (p *planner) halt(w *setPlan, step state.FailedStep, due []*state.Member) []*state.Member {
+	advice := "Correct the definition, or undo the rollout (supctl rollout undo " + w.named() + ")"
+	wait := func(work, advice, verb string) {
+		p.waitBecause(w.set, w.set.Meta.Name, step.Reason, "the %s is halted, because %s. %s. To try again, run: supctl %s %s",
+			work, step.Cause, advice, verb, w.named())
+	}
+
+	switch step.Reason {
+	case spec.ReasonReloadFailed: // a requested restart continues, with the member's own revision
+		if w.set.Revision == w.set.Current {
+			advice = "Correct the secret or the program"
+		}
+		wait("change", advice, "reload")
+		return xslices.Filter(due, func(m *state.Member) bool { return w.set.RestartDue(m) || p.brokenByReload(w, m) })
+	case spec.ReasonRestartFailed:
+		wait("restart", "Correct the definition", "restart")
+		return slices.DeleteFunc(due, w.set.RestartDue)
+	}
+
+	if len(due) == 0 || w.set.Paused != nil { // no promotion is about to be repeated
+		return due
+	}
+	if w.set.Halted().Removal == nil { // otherwise remove has added the wait
+		wait("rollout", advice, "switchover")
+	}
+	return nil
+}
