@@ -182,6 +182,18 @@ func TestLinksOnTheHost(t *testing.T) {
 	}
 }
 
+func TestOwnLinkAtALogsDirectoryStays(t *testing.T) {
+	host := hostWith(t, []txtar.File{{Name: "/var/log/other"}, {Name: "/srv/logs/log"}})
+	if err := os.Symlink("/srv/logs", host.Root+"/var/log/a"); err != nil {
+		t.Fatal(err)
+	}
+
+	unit := File{Path: "/a.service", Text: "[Service]\nExecStart=/a\nDynamicUser=yes\nLogsDirectory=a"}
+	if got := describe(t, Convert(unit, nil, Options{Volumes: []string{NoVolume}, Host: host})); strings.Contains(got, "mv -T") {
+		t.Errorf("the commands move the link's target:\n%s", got)
+	}
+}
+
 func TestDataOnAnotherFileSystemGetsAWarning(t *testing.T) {
 	host := hostWith(t, []txtar.File{{Name: "/var/lib/a/data"}})
 	if err := os.Symlink("/proc", host.Root+"/var/lib/supd"); err != nil {

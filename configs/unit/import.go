@@ -40,7 +40,8 @@ func (c *conversion) planImport() {
 	}
 
 	// A dependency can start a disabled unit, and a masked one fails its dependents. A false condition does neither.
-	block := spec.ShellWord("/etc/systemd/system/" + string(c.unit) + ".service.d/supd.conf")
+	// The drop-in sorts last, because a later one could reset the conditions.
+	block := spec.ShellWord("/etc/systemd/system/" + string(c.unit) + ".service.d/zz-moved-to-supd.conf")
 	c.Import = slices.Insert(c.Import, 0,
 		`printf '[Unit]\nConditionPathExists=!/\n' | install -Dm644 /dev/stdin `+block,
 		"systemctl disable --now --job-mode=ignore-requirements "+units)
