@@ -4,6 +4,7 @@ package benchtest
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -51,6 +52,21 @@ func spread(values []float64) string {
 		return Short(values[0])
 	}
 	return fmt.Sprintf("%s (%s-%s)", Short(Median(values)), Short(slices.Min(values)), Short(slices.Max(values)))
+}
+
+// Interval formats the geometric mean of the ratios of two series, with its 95% confidence interval.
+func Interval(ours, theirs []float64) string {
+	var sum, squares float64
+	for i := range ours {
+		logRatio := math.Log(ours[i] / theirs[i])
+		sum, squares = sum+logRatio, squares+logRatio*logRatio
+	}
+
+	n := float64(len(ours))
+	mean, freedom := sum/n, n-1
+	standardError := math.Sqrt(max(squares-n*mean*mean, 0) / freedom / n)
+	studentT := 1.96 + 2.37/freedom + 2.82/math.Pow(freedom, 2) + 2.56/math.Pow(freedom, 3) // within 1% from four ratios on
+	return fmt.Sprintf("%.3f ±%.3f", math.Exp(mean), math.Exp(mean+studentT*standardError)-math.Exp(mean))
 }
 
 // Short writes a figure with two significant digits, or as a whole number.

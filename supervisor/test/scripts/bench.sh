@@ -2,7 +2,7 @@
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/benchmarks.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
 # Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, replay, images, failover, primary,
-# switchover, typical, checks, steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
+# rate, replica, switchover, typical, checks, steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
 # The table images requires docker-registry, skopeo, umoci, runc and busybox-static.
 set -eu
 cd "$(dirname "$0")/../../.."
@@ -26,6 +26,7 @@ $host
 EOF
 cp "$tables/move" "$tables/restore"
 cp "$tables/move" "$tables/replay"
+cp "$tables/move" "$tables/replica"
 cp "$tables/move" "$tables/images"
 cp "$tables/move" "$tables/checks"
 cp "$tables/move" "$tables/typical"
@@ -36,6 +37,12 @@ $host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
 |---|---|---|
 EOF
 cp "$tables/primary" "$tables/boot"
+cat >"$tables/rate" <<EOF
+$host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
+
+| Measurement | supd | Patroni | Ratio |
+|---|---|---|---|
+EOF
 cat >"$tables/failover" <<EOF
 $host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
 
@@ -95,6 +102,8 @@ if selected replay; then measure ./supervisor/test/system Replay; fi
 if selected images; then measure ./supervisor/test/system Images; fi
 if selected failover; then measure ./supervisor/test/system Failover; fi
 if selected primary; then measure ./supervisor/test/system Primary; fi
+if selected rate; then measure ./supervisor/test/system Rate; fi
+if selected replica; then measure ./supervisor/test/system Replica; fi
 if selected switchover; then measure ./supervisor/test/system Switchover; fi
 if selected typical; then measure ./supervisor/test/system Typical; fi
 if selected checks; then measure ./supervisor/test/system 'Checks|ChecksOfOthers'; fi

@@ -58,7 +58,8 @@ func (f fleet) costs() (steps []stepCost) {
 		do()
 		supd, keeper = cpuOf(b, pids[:1])-supd, cpuOf(b, pids[1:])-keeper
 		s := stepCost{name, time.Since(began).Seconds(), ms(supd+keeper) / float64(f.sets*f.replicas), memoryOf(b, pids[0]), memoryOf(b, pids[1])}
-		b.Logf("%-18s %6.2f s; CPU supd %6.3f s, keeper %6.3f s; MiB supd %.0f, keeper %.0f", name, s.seconds, supd.Seconds(), keeper.Seconds(), s.supd.pss, s.keeper.pss)
+		b.Logf("%-18s %6.2f s; CPU supd %6.3f s, keeper %6.3f s; MiB supd %.0f (%.0f anonymous), keeper %.0f",
+			name, s.seconds, supd.Seconds(), keeper.Seconds(), s.supd.pss, s.supd.anonymous, s.keeper.pss)
 		steps = append(steps, s)
 	})
 	return steps
@@ -100,8 +101,10 @@ func (f fleet) live(measure func(step string, do func())) {
 	<-time.After(settleTime)
 	measure("idle", func() { <-time.After(2 * time.Second) })
 	measure("list members", func() {
-		if all, _, err := client.List[spec.Member](ctx, api, client.Members, client.ReadOptions{}); err != nil || len(all) != f.sets*f.replicas {
-			f.b.Fatalf("got %d members (error %v), want all of them", len(all), err)
+		for range 20 { // the cost of a single list depends on whether it meets a garbage collection
+			if all, _, err := client.List[spec.Member](ctx, api, client.Members, client.ReadOptions{}); err != nil || len(all) != f.sets*f.replicas {
+				f.b.Fatalf("got %d members (error %v), want all of them", len(all), err)
+			}
 		}
 	})
 	measure("update one member", func() { f.change(1, f.replicas, "second", f.replicas-1) })

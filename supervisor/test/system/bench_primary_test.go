@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,54 +25,47 @@ const (
 		SELECT buffers_dirty FROM pg_buffercache_summary()`
 )
 
-var pgbenchLoad = throughputLoad{
-	name:    "pgbench",
-	command: "PGPASSWORD=bench pgbench -h %s -p %d -U postgres --no-vacuum --client 8 --time 10 postgres",
-	rate:    regexp.MustCompile(`tps = ([0-9.]+)`),
-}
-
-// BenchmarkPrimary compares the write rate of a PostgreSQL set with that of the same replication under Patroni, and the gap
-// in a switchover, both idle and with 1 GiB of dirty buffers. The two systems take turns on the same hosts.
+// BenchmarkPrimary compares the gap in a switchover with that of the same replication under Patroni, both idle and with 1 GiB of dirty buffers.
 func BenchmarkPrimary(b *testing.B) {
 	f := newPatroniBench(b)
 	f.createPostgres("", `args = ["--`+strings.Join(largeBuffers, `", "--`)+`"]`)
 	supd, patroni := f.supd(), f.patroni()
-	f.loadPages(supd)
+	f.sql(supd, createPages)
 	f.startPatroni(strings.ReplaceAll(strings.Join(largeBuffers, ", "), "=", ": "))
-	f.loadPages(patroni)
+	f.sql(patroni, createPages)
 
-	rates, gaps, idleGaps := map[string][]float64{}, map[string][]float64{}, map[string][]float64{}
-	measure := func(s failoverSystem) {
+	gaps, idleGaps := map[string][]float64{}, map[string][]float64{}
+	f.takeTurns(benchRounds(b), func(s failoverSystem) {
 		f.sql(s, "CHECKPOINT")
 		idleGaps[s.name] = append(idleGaps[s.name], f.switchoverAfter(s, func(failoverSystem) {}))
-		primary := endpoint{addressOfHost(f.await(s)), 5432}
-		f.runOnce(pgbenchLoad, primary) // fills the buffers of a system that has just started
-		rates[s.name] = append(rates[s.name], f.runOnce(pgbenchLoad, primary), f.runOnce(pgbenchLoad, primary))
 		gaps[s.name] = append(gaps[s.name], f.switchoverAfter(s, f.dirtyBuffers))
 		f.await(s)
+	})
+
+	compare := func(what string, values map[string][]float64) {
+		b.Logf("%s: %v", what, values)
+		benchtest.CompareIn(b, "primary", what, "s", values[supd.name], benchtest.Series{Name: "Patroni", Values: values[patroni.name]})
 	}
-	// Each round begins with the system that ended the previous one, so that a drift in the machine's speed favors neither.
-	for round := range benchRounds(b) {
+	compare("Gap in an idle switchover", idleGaps)
+	compare("Gap in a switchover with 1 GiB of dirty buffers", gaps)
+}
+
+// takeTurns measures both systems in each round, after startPatroni. Only one runs at a time. Each round begins with the system that
+// ended the previous one, so that a drift in the machine's speed favors neither.
+func (f *failoverBench) takeTurns(rounds int, measure func(failoverSystem)) {
+	for round := range rounds {
 		if round%2 == 0 {
-			measure(patroni)
+			measure(f.patroni())
 			f.onAllHosts("systemctl stop bench-patroni", "systemctl stop bench-etcd", "systemctl start supd")
-			waittest.Until(b, "the set starts", func() error { _, err := f.sh(1, "supctl start pg"); return err })
-			measure(supd)
+			waittest.Until(f.b, "the set starts", func() error { _, err := f.sh(1, "supctl start pg"); return err })
+			measure(f.supd())
 		} else {
-			measure(supd)
+			measure(f.supd())
 			f.must(1, "supctl stop pg --wait")
 			f.onAllHosts("systemctl stop supd", "systemctl start bench-etcd bench-patroni")
-			measure(patroni)
+			measure(f.patroni())
 		}
 	}
-
-	b.Logf("rates %v, gaps %v, idle gaps %v", rates, gaps, idleGaps)
-	beside := func(values map[string][]float64) benchtest.Series {
-		return benchtest.Series{Name: "Patroni", Values: values[patroni.name]}
-	}
-	benchtest.CompareIn(b, "primary", "pgbench with 8 clients", "transactions per second", rates[supd.name], beside(rates))
-	benchtest.CompareIn(b, "primary", "Gap in an idle switchover", "s", idleGaps[supd.name], beside(idleGaps))
-	benchtest.CompareIn(b, "primary", "Gap in a switchover with 1 GiB of dirty buffers", "s", gaps[supd.name], beside(gaps))
 }
 
 // onAllHosts runs each command on the three hosts before the next one.
@@ -88,16 +80,16 @@ func (f *failoverBench) onAllHosts(commands ...string) {
 // sql runs statements on the primary, and returns their output.
 func (f *failoverBench) sql(s failoverSystem, statements string) string {
 	f.b.Helper()
-	out, err := f.sh(outsideHost, fmt.Sprintf(`PGPASSWORD=bench psql -XAtq -h %s -U postgres -c "%s"`, addressOfHost(f.await(s)), statements))
+	return f.sqlOn(f.await(s), statements)
+}
+
+func (f *failoverBench) sqlOn(host int, statements string) string {
+	f.b.Helper()
+	out, err := f.sh(outsideHost, fmt.Sprintf(`PGPASSWORD=bench psql -XAtq -h %s -U postgres -c "%s"`, addressOfHost(host), statements))
 	if err != nil {
 		f.b.Fatal(err)
 	}
 	return strings.TrimSpace(string(out))
-}
-
-func (f *failoverBench) loadPages(s failoverSystem) {
-	f.sql(s, createPages)
-	f.initializePgbench(s)
 }
 
 func (f *failoverBench) initializePgbench(s failoverSystem) {
