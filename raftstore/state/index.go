@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"iter"
 	"maps"
 	"strconv"
@@ -14,6 +15,10 @@ import (
 func (v *View) index(k string, record any) {
 	v.countStored(record, 1)
 	switch x := record.(type) {
+	case *Set:
+		if x.Spec.Network.Restricts() {
+			v.restricted++
+		}
 	case *Identity:
 		v.idsByIP, _, _ = v.idsByIP.Insert([]byte(x.IP+"/"+k), x)
 	case *Volume:
@@ -39,6 +44,10 @@ func (v *View) index(k string, record any) {
 func (v *View) unindex(k string, record any) {
 	v.countStored(record, -1)
 	switch x := record.(type) {
+	case *Set:
+		if x.Spec.Network.Restricts() {
+			v.restricted--
+		}
 	case *Identity:
 		v.idsByIP, _, _ = v.idsByIP.Delete([]byte(x.IP + "/" + k))
 	case *Volume:
@@ -118,6 +127,20 @@ func (v *View) PortHolder(ip string, port int, ns, set string, ordinal int) *Mem
 	}
 	return nil
 }
+
+// NextUnheldPort returns the lowest port, from a five-digit one on, that no member has at an address.
+func (v *View) NextUnheldPort(ip string, port int) int {
+	for k := range entries(v.byPort, ip+"/") {
+		var digits [8]byte
+		if held, _, _ := bytes.Cut(k[len(ip)+1:], []byte("/")); bytes.Equal(held, strconv.AppendInt(digits[:0], int64(port), 10)) {
+			port++
+		}
+	}
+	return port
+}
+
+// HasRestrictedSets reports whether any set has network.allow.
+func (v *View) HasRestrictedSets() bool { return v.restricted > 0 }
 
 // SetVolumes yields all volumes that were made for a set of this name, by ordinal.
 func (v *View) SetVolumes(ns, set string) iter.Seq[*Volume] {

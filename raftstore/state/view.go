@@ -45,6 +45,7 @@ type View struct {
 	byAddress    table[Service]   // "10.0.0.254"
 
 	eventCount int
+	restricted int // the number of sets with network.allow
 	history    history
 }
 

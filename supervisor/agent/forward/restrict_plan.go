@@ -14,6 +14,9 @@ import (
 
 // restrictedMembers returns the members on a node whose sets have network.allow.
 func restrictedMembers(v *state.View, node string) (members []*state.Member) {
+	if !v.HasRestrictedSets() {
+		return nil
+	}
 	for m := range v.NodeMembers(node) {
 		if set := v.Set(m.Namespace, m.Set); set != nil && set.Spec.Network.Restricts() {
 			members = append(members, m)
@@ -123,6 +126,10 @@ func (s starts) mayListen(m *state.Member, process string) bool {
 
 // prune forgets the epochs that are no longer on the node.
 func (s starts) prune(v *state.View, node string) {
+	if len(s.asked) == 0 {
+		return
+	}
+
 	current := map[uint64]bool{}
 	for m := range v.NodeMembers(node) {
 		current[m.Epoch] = true

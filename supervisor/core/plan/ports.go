@@ -140,7 +140,7 @@ func (p *planner) freePort(ip string, own map[string]int, preferred int) int {
 
 	c := p.choices[ip]
 	if c == nil {
-		c = &portChoice{next: firstPort}
+		c = &portChoice{next: min(p.view.NextUnheldPort(ip, firstPort), lastPort)}
 		p.choices[ip] = c
 	}
 	for i := 0; i < len(c.ports) || p.findPorts(c, ip); {
