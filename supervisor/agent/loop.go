@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -442,12 +441,15 @@ func (r *runtime) effect(o outcome, current bool, now time.Time) {
 			if o.prepared.hasDeliveredPasswords || o.step.Do == reconcile.DoAdopt { // an earlier agent may have delivered some
 				r.passwordChanges++
 			}
-			maps.Copy(r.peers, o.prepared.peersKnown)
+			for process, known := range o.prepared.peersKnown {
+				r.peers[process] = &known
+			}
+			r.prepared.peersKnown = nil
 			r.recordSentSettings(o.sentSettings)
 		}
 	case reconcile.DoStart:
 		if current && r.prepared != nil {
-			r.peers[o.step.Process] = storage.PeersKnown{Epoch: o.step.Epoch, Start: r.prepared.peers}
+			r.peers[o.step.Process] = &storage.PeersKnown{Epoch: o.step.Epoch, Start: r.prepared.peers}
 		}
 		r.setOverlay(overlay{until: now.Add(overlayFor), status: keeper.Status{
 			Member: r.key.String(), Process: o.step.Process, Epoch: o.step.Epoch, State: keeper.Starting,

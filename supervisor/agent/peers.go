@@ -40,7 +40,7 @@ func (r *runtime) peersCall(t *spec.Template, now time.Time) (hooks.Call, bool) 
 
 		mark, ok := r.peers[proc.Name]
 		if !ok || mark.Epoch != p.epoch { // the list that it was started with is no longer known
-			r.peers[proc.Name] = storage.PeersKnown{Epoch: p.epoch, Start: r.part.Peers}
+			r.peers[proc.Name] = &storage.PeersKnown{Epoch: p.epoch, Start: r.part.Peers}
 			continue
 		}
 		if mark.By(p.exec) != r.part.Peers && r.acceptsHook(proc.Name, spec.OnNewPeers.Hook(), now) {
@@ -57,5 +57,7 @@ func (r *runtime) peersHookDone(p *procRuntime, c hooks.Call, status spec.HookSt
 		return
 	}
 	p.peers = hookRetry{}
-	r.peers[c.Process] = r.peers[c.Process].With(c.Exec, c.Peers)
+	if known := r.peers[c.Process]; known != nil {
+		*known = known.With(c.Exec, c.Peers)
+	}
 }

@@ -38,7 +38,7 @@ type runtime struct {
 	replicating     *replicationCall
 	replicator      reconcile.Replicator
 	results         reconcile.HookResults
-	peers           map[string]storage.PeersKnown
+	peers           map[string]*storage.PeersKnown
 	saving          *sync.Mutex // guards the member's saved state
 	failure         *failure.Error
 	optionalFailure *failure.Error           // see Observed.OptionalFailure
@@ -103,7 +103,7 @@ const overlayFor = 5 * time.Second
 func newRuntime(k reconcile.Key) *runtime {
 	return &runtime{
 		key: k, redactor: &redact.Redactor{}, sentSettings: map[string]*keeper.Settings{},
-		asked: map[string]time.Time{}, procs: map[string]*procRuntime{}, saving: &sync.Mutex{}, peers: map[string]storage.PeersKnown{},
+		asked: map[string]time.Time{}, procs: map[string]*procRuntime{}, saving: &sync.Mutex{}, peers: map[string]*storage.PeersKnown{},
 	}
 }
 

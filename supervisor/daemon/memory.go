@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -21,24 +22,40 @@ const (
 // run every few dozen requests on the small heap of a usual cluster.
 const ballastSize = 24 << 20
 
+// gcPercent returns how much the heap may grow between two collections. A small heap may double, as by default. A large one
+// gets only garbageAllowed, but at least a third of its size, which keeps the collector's work proportional to the allocations.
+func gcPercent(live int64) int {
+	const garbageAllowed = 64 << 20
+	return int(max(33, 100*garbageAllowed/max(live, garbageAllowed)))
+}
+
 // freeMemoryWhenIdle returns the memory of a burst of work to the system, which the runtime of an idle daemon would do
 // only after minutes. It does so once each time the View stops changing, and only to gain minReclaimable or more.
+// Unless GOGC is set, it also applies gcPercent.
 func freeMemoryWhenIdle(ctx context.Context, view func() *state.View) error {
 	defer runtime.KeepAlive(make([]byte, ballastSize))
 	tick := time.NewTicker(idleCheckEvery)
 	defer tick.Stop()
 
 	var last, freedAt uint64
+	percent := gcPercent(0)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
+
+		held, live := heapSizes()
+		if next := gcPercent(live); next != percent && os.Getenv("GOGC") == "" {
+			percent = next
+			debug.SetGCPercent(percent)
+		}
+
 		now := view().Index
 		if now == last && now != freedAt {
 			freedAt = now
-			if reclaimable() > minReclaimable {
+			if held-live > minReclaimable {
 				debug.FreeOSMemory()
 			}
 		}
@@ -46,8 +63,8 @@ func freeMemoryWhenIdle(ctx context.Context, view func() *state.View) error {
 	}
 }
 
-// reclaimable estimates how many bytes the heap holds beyond those that were live at the last collection.
-func reclaimable() int64 {
+// heapSizes returns how many bytes the heap holds, and how many were live at the last collection.
+func heapSizes() (held, live int64) {
 	s := []metrics.Sample{
 		{Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/unused:bytes"},
@@ -55,6 +72,5 @@ func reclaimable() int64 {
 		{Name: "/gc/heap/live:bytes"},
 	}
 	metrics.Read(s)
-	held := s[0].Value.Uint64() + s[1].Value.Uint64() + s[2].Value.Uint64()
-	return int64(held) - int64(s[3].Value.Uint64())
+	return int64(s[0].Value.Uint64() + s[1].Value.Uint64() + s[2].Value.Uint64()), int64(s[3].Value.Uint64())
 }
