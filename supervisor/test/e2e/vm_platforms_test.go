@@ -45,6 +45,7 @@ func (q *qemu) initPackage(t *testing.T, m *machine) {
 	m.boot()
 	t.Log(m.do(`uname -rm; getconf PAGESIZE`))
 	m.do(`/DEBIAN/postinst configure`)
+	m.do(`sed -i '/^address_plan:/d' /etc/supd/supd.yaml && echo 'address_plan: loopback' >>/etc/supd/supd.yaml`) // replicas share the host
 	t.Log(m.do(`supd init`))
 	q.keepInstallation(t, m)
 }
