@@ -14,7 +14,7 @@ become_client() {
   local program session=()
   program=$(system "$1")
   [ "$1" != mariadb ] || session=("--init-command=$plain_session") # mariadb-dump lacks this option
-  MYSQL_HOST='' MYSQL_PWD=$REPLICATION_PASSWORD exec "$program" --no-defaults --default-character-set=utf8mb4 "${session[@]}" "${@:2}"
+  MARIADB_HOST='' MYSQL_HOST='' MYSQL_PWD=$REPLICATION_PASSWORD exec "$program" --no-defaults --default-character-set=utf8mb4 "${session[@]}" "${@:2}"
 }
 
 # load ARG... runs the client on this member's server. Errors omit the statement, which may contain the password.

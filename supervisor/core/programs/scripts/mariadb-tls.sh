@@ -13,7 +13,7 @@ names_only_own_server() {
   local word kind='' value own
   # A long option can have prefixes, and can be abbreviated. Short options can be combined, unless they take a value.
   local long='^--([a-z]+[-_])*(ho|por)[a-z]*=?(.*)$' short='^-[^-hPSupeD]*([hP])(.*)$'
-  for word in "-h${MYSQL_HOST:-localhost}" ${MYSQL_TCP_PORT:+"-P$MYSQL_TCP_PORT"} "$@"; do
+  for word in "-h${MARIADB_HOST:-localhost}" "-h${MYSQL_HOST:-localhost}" ${MYSQL_TCP_PORT:+"-P$MYSQL_TCP_PORT"} "$@"; do
     if [ -n "$kind" ]; then
       value=$word
     elif [[ $word =~ $short ]]; then

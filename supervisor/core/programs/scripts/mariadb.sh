@@ -173,7 +173,7 @@ client() {
   exec "$program" "${args[@]}"
 }
 
-sql() { MYSQL_HOST='' "$mariadb" --no-defaults --protocol=socket --user=root --default-character-set=utf8mb4 "$@"; }
+sql() { MARIADB_HOST='' MYSQL_HOST='' "$mariadb" --no-defaults --protocol=socket --user=root --default-character-set=utf8mb4 "$@"; }
 
 # text and name quote a string and an identifier of SQL.
 text() { local s=${1//\\/\\\\}; echo "'${s//\'/\'\'}'"; }
@@ -213,7 +213,7 @@ accounts() {
 init_helpers() {
   declare -g init_client=$mariadb DATADIR=$data SOCKET=$MYSQL_UNIX_PORT mysql=(docker_process_sql)
   docker_exec_client() {
-    MYSQL_HOST='' "$init_client" --no-defaults --protocol=socket --user=root --default-character-set=utf8mb4 ${MYSQL_DATABASE:+"--database=$MYSQL_DATABASE"} "$@"
+    MARIADB_HOST='' MYSQL_HOST='' "$init_client" --no-defaults --protocol=socket --user=root --default-character-set=utf8mb4 ${MYSQL_DATABASE:+"--database=$MYSQL_DATABASE"} "$@"
   }
   docker_process_sql() {
     if [ "${1:-}" = --dont-use-mysql-root-password ]; then MYSQL_PWD='' docker_exec_client "${@:2}"; else docker_exec_client "$@"; fi
@@ -358,7 +358,7 @@ healthcheck() {
     case $login in
     '') answer=$(MYSQL_PWD='' sql --user=healthcheck -NBe "$query" 2>&1) ;;
     root) answer=$(MYSQL_PWD=${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD} sql -NBe "$query" 2>&1) ;;
-    *) answer=$(MYSQL_HOST='' "$mariadb" "$login" --protocol=socket "--socket=$MYSQL_UNIX_PORT" -NBe "$query" 2>&1) ;;
+    *) answer=$(MARIADB_HOST='' MYSQL_HOST='' "$mariadb" "$login" --protocol=socket "--socket=$MYSQL_UNIX_PORT" -NBe "$query" 2>&1) ;;
     esac || continue
     [ "${answer##*$'\n'}" = 1 ]
     return

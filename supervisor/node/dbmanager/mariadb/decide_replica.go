@@ -82,6 +82,8 @@ func (l link) tlsOptions(offersTLS, requiresTLS bool, caFile string) string {
 		return ", master_ssl = 1, master_ssl_ca = " + literal(caFile) + ", master_ssl_verify_server_cert = 1"
 	case offersTLS || comesFromSetWithTLS:
 		return ", master_ssl = 1, master_ssl_ca = '', master_ssl_verify_server_cert = 0"
+	case l["Master_SSL_CA_File"] == "" && l["Master_SSL_CA_Path"] == "": // since 11.4, the default refuses a primary without TLS
+		return ", master_ssl_verify_server_cert = 0"
 	}
 	return ""
 }
