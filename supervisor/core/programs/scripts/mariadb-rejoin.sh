@@ -136,6 +136,7 @@ read_backup_state() {
   local id=${1##*/} waiting_commit="(SELECT MIN(query_id) FROM information_schema.PROCESSLIST WHERE state LIKE 'Waiting for semi-sync ACK%')"
   query "SELECT IS_USED_LOCK('supd_backup') <=> ${id%.} AS wanted, $waiting_commit AS waiting, @@max_allowed_packet AS packet,
     CONCAT($(counter BINLOG_SNAPSHOT_FILE), ' ', $(counter BINLOG_SNAPSHOT_POSITION)) AS committed,
+    EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE user <> '$admin' AND state = 'Waiting for backup lock') AS blocks,
     EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE user = '$admin' AND command = 'Query' AND time >= 5) AS held_up"
 }
 
@@ -143,7 +144,7 @@ read_backup_state() {
 # may be waiting for this very replica. Nothing can commit during such a stall, so the backup then needs no lock. If a stall
 # begins or ends at the wrong time, the caller must ask again.
 send_backup() {
-  local stall='' committed outcome=complete options=() waiting='' waiting_since
+  local stall='' committed outcome=complete options=() waiting='' waiting_since parts='' parts_since=$SECONDS
   read_backup_state "$1"
   if [ -n "${row[waiting]}" ]; then
     stall=${row[waiting]}
@@ -167,7 +168,7 @@ send_backup() {
     input_stays_open 0.5 || exit 1
     [ -e /proc/$splitter ] || running=false
     read_backup_state "$1"
-    if [ "${row[wanted]}" = 0 ] || backup_is_spoiled; then running=false outcome=again; fi
+    if [ "${row[wanted]}" = 0 ] || backup_is_spoiled || blocks_without_progress "$1"; then running=false outcome=again; fi
   done
 
   if [ "$outcome" = again ]; then
@@ -190,6 +191,14 @@ backup_is_spoiled() {
 
   [ "${row[waiting]}" = "$waiting" ] || waiting=${row[waiting]} waiting_since=$SECONDS
   [[ -n $waiting && ${row[held_up]} = 1 ]] && ((SECONDS - waiting_since >= 5))
+}
+
+# blocks_without_progress PREFIX succeeds if a client waits for the lock of a backup that has neither written nor sent a part for a while.
+blocks_without_progress() {
+  local files=("$1"[0-9]*) limit=15
+  [ "${files[*]}" = "$parts" ] || parts=${files[*]} parts_since=$SECONDS
+  [ "${row[blocks]}" = 1 ] && ((SECONDS - parts_since >= limit)) || return 1
+  say "abandoning the backup for a new replica, because it blocks clients and has made no progress for $limit seconds"
 }
 
 # split_backup PREFIX SIZE turns standard input into parts. It gets further ahead once the backup blocks statements, so that

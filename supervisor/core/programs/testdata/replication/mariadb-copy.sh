@@ -3,6 +3,16 @@
 
 waiting_commits() { prints "$1" as_root "$primary" "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE info LIKE 'INSERT%' AND time >= 1"; }
 
+# While the file wrappers/hang exists, the next backup takes its lock and then hangs.
+mkdir -m 0777 wrappers
+cat >wrappers/mariadb-backup <<SCRIPT
+#!/bin/bash
+[ "\$2" = --backup ] && rm "$top/wrappers/hang" 2>/dev/null || PATH=$path exec mariadb-backup "\$@"
+PATH=$path exec mariadb --no-defaults --protocol=socket "\$4" "\$5" -e 'BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT; DO SLEEP(3600)'
+SCRIPT
+chmod +x wrappers/mariadb-backup
+path=$top/wrappers:$path
+
 start_set
 load_realistic 0
 as_root 0 "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
@@ -63,6 +73,16 @@ mkfifo progress
 grep -m 1 '^progress=[0-9]*/[0-9]*$' progress
 kill -KILL -- "-$!"
 eventually prints offer ls 0/opt/supd-program/run/.supd-outbox-db-0
+
+step "a backup that hangs with its lock does not block the primary"
+touch wrappers/hang
+quietly 1 rejoin &
+copy=$!
+eventually prints 1 as_root 0 "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE info LIKE 'DO SLEEP(3600)'"
+limit=60 insert 0 $((acknowledged + 1))
+acknowledged=$((acknowledged + 1))
+wait $copy
+rm -r 1/var/lib/mysql
 
 step "a physical copy is exact despite an invalid view"
 protect 1
