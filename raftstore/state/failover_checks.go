@@ -8,7 +8,7 @@ import (
 )
 
 // Checks are the results of a member's tests of its disks and its peers. Unlike a DatabaseStatus, they need no answer from the
-// member's own server. The zero value is that of a healthy set, and of commands that make no such tests.
+// member's own server. A healthy member has at most a Version.
 type Checks struct {
 	// Full names a volume without space. A colon and what it lacks follow: blocks, inodes or quota.
 	Full string `json:"full,omitempty"`
@@ -20,6 +20,8 @@ type Checks struct {
 	// spaces. A replica tests the primary, and the primary tests the replicas.
 	Advancing string `json:"advancing,omitempty"`
 	Stalled   string `json:"stalled,omitempty"`
+	// Version has the first two numbers of the running server's version, if servers of different versions can share a set.
+	Version [2]int `json:"version,omitzero"`
 }
 
 // stalledAfter is how long a peer or a part has at least made no progress when a member first reports that.
@@ -61,6 +63,8 @@ type CheckTimes struct {
 	Peers time.Time `json:"peers,omitzero"`
 	// Eased is when a fault or a lack of room last ended.
 	Eased time.Time `json:"eased,omitzero"`
+	// Progress is when the figure of a running copy or replay last changed.
+	Progress time.Time `json:"progress,omitzero"`
 }
 
 func (t CheckTimes) next(before, after Checks, now time.Time) CheckTimes {
@@ -90,3 +94,9 @@ func (m *Member) LacksRoom() bool { return m.Report().Checks.lacksRoom() }
 
 // IsFull reports whether one of m's volumes can store nothing more.
 func (m *Member) IsFull() bool { return m.Report().Checks.Full != "" }
+
+// IsNewerThan reports whether m is known to run a later release series of the database. The other member may be unable to follow it.
+func (m *Member) IsNewerThan(other *Member) bool {
+	own, theirs := m.Report().Checks.Version, other.Report().Checks.Version
+	return theirs != [2]int{} && slices.Compare(own[:], theirs[:]) > 0
+}

@@ -166,6 +166,9 @@ func (t *tx) observe(old *Member, seen Observation) {
 	wasReady := old.Ready()
 	m.Seen = seen
 	m.Checked = old.Checked.next(old.Report().Checks, seen.Replication.Checks, t.now)
+	if seen.Replication.Status.Progress.Done != old.Report().Status.Progress.Done && t.Supports(ProgressChecks) {
+		m.Checked.Progress = t.now
+	}
 	t.tryProbes(&m)
 	t.recordHookResult(&m)
 	t.recordBackupResults(&m)

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -27,6 +28,10 @@ func ParseChecks(output string) (c state.Checks) {
 			c.Low = finding(value) != ""
 		case "hangs":
 			c.Hangs = finding(value)
+		case "version":
+			if _, err := fmt.Sscanf(value, "%d.%d", &c.Version[0], &c.Version[1]); err != nil {
+				c.Version = [2]int{}
+			}
 		case "advancing":
 			c.Advancing = withOrdinal(c.Advancing, value)
 		case "stalled":

@@ -11,6 +11,7 @@ import (
 	"supd/supervisor/core/human"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
+"supd/supervisor/sys/xslices"
 )
 
 // slotNotices begins each notice about replication slots.
@@ -37,7 +38,7 @@ var noticePredicates = map[string]string{
 	state.NoticeSlotsPending: "has no usable copy of a logical replication slot yet, so its promotion would lose that slot. " +
 		"A copy becomes usable when the slot's consumer advances. If this persists, start the consumer or drop the slot",
 	"logical-copy": "was copied through SQL, or a new replica would be, which does not preserve all data exactly. " +
-		"Install mariadb-backup on every host, and rebuild the replicas that were copied without it",
+		"Install the same version of MariaDB and mariadb-backup on every host, and rebuild the replicas that were copied without it",
 	"filters": "has an option that leaves changes out of replication, such as binlog_ignore_db. A change of primary loses those changes. " +
 		"Remove the option, and rebuild the replicas",
 	"memory-tables": "has MEMORY tables, which are empty on a new or restarted replica. " +
@@ -59,12 +60,13 @@ func (d *diagnosis) replicationNotes(a state.Assessment) (notes []string) {
 		notes = append(notes, fmt.Sprintf(format, human.Count(n, "automatic failover"), a.After))
 	}
 	notes = append(notes, d.exclusionNotes(a)...)
+	notes = append(notes, VersionWarnings(d.view, d.set.Meta.Namespace, d.set.Meta.Name)...)
 
 	for _, ms := range d.members {
 		if ms.unconfirmed != nil {
 			continue
 		}
-		if activity := activityOf(ms.member, ms.member == a.Primary || ms.member.Promoted); activity != "" {
+		if activity := activityOf(ms.member, ms.member == a.Primary || ms.member.Promoted, d.facts.Now); activity != "" {
 			notes = append(notes, ms.member.Name()+" "+activity)
 		}
 		if word := ms.member.Report().Status.Findings.Notice; word != "" && ms.member.Report().Status.Findings.ToleratedReplica() == "" {
@@ -106,7 +108,7 @@ func comingFailover(a state.Assessment) string {
 }
 
 // activityOf describes what keeps a member from its role, and how far it has come, in words that follow its name.
-func activityOf(m *state.Member, isPrimary bool) string {
+func activityOf(m *state.Member, isPrimary bool, now time.Time) string {
 	status, activity := m.Report().Status, ""
 	if !isPrimary {
 		activity = status.Findings.Predicate()
@@ -114,7 +116,25 @@ func activityOf(m *state.Member, isPrimary bool) string {
 	if status.Progress.Done == 0 {
 		return activity
 	}
-	return cmp.Or(activity, "is copying data or applying its log") + ": " + human.Progress(status.Progress.Done, status.Progress.Total)
+
+	activity = cmp.Or(activity, "is copying data or applying its log") + ": " + human.Progress(status.Progress.Done, status.Progress.Total)
+	if at := m.Checked.Progress; !at.IsZero() && now.Sub(at) >= time.Minute {
+		activity += ", but has reported no progress since " + at.UTC().Format(time.TimeOnly) + " UTC. If the member hangs, stop and start it"
+	}
+	return activity
+}
+
+// VersionWarnings names the members that run an older release series of the database than another member.
+func VersionWarnings(v *state.View, ns, name string) (warnings []string) {
+	members := v.SetMembers(ns, name)
+	for _, m := range members {
+		if newer, found := xslices.Find(members, func(other *state.Member) bool { return other.IsNewerThan(m) }); found {
+			own, theirs := m.Report().Checks.Version, newer.Report().Checks.Version
+			warnings = append(warnings, fmt.Sprintf("%s runs version %d.%d, and may be unable to copy or follow %s, which runs %d.%d. "+
+				"Upgrade the database on node %s, and restart %[1]s", m.Name(), own[0], own[1], newer.Name(), theirs[0], theirs[1], m.Node))
+		}
+	}
+	return warnings
 }
 
 // mainProgram returns the built-in Program of a set's main process, or nil.

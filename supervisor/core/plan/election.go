@@ -218,7 +218,7 @@ func (p *planner) requestedIsApplying(w *setPlan, r *state.Replication, winners 
 	return slices.ContainsFunc(candidates, requested) && !slices.ContainsFunc(winners, requested)
 }
 
-// betterIsApplying reports whether the winner lacks a replication slot or free space, while a replica that does not will be a
+// betterIsApplying reports whether the winner has one of the handicaps, while a replica without it will be a
 // winner once it has applied its log.
 func (p *planner) betterIsApplying(w *setPlan, r *state.Replication, winner *state.Member, winners []*state.Member) bool {
 	if winner == nil || r.Request.Names(winner.Ordinal) {
@@ -226,7 +226,7 @@ func (p *planner) betterIsApplying(w *setPlan, r *state.Replication, winner *sta
 	}
 	candidates, _ := p.view.Candidates(w.set)
 	return slices.ContainsFunc(candidates, func(m *state.Member) bool {
-		for _, lacks := range handicaps(r) {
+		for _, lacks := range handicaps(w, r) {
 			if lacks(m) != lacks(winner) {
 				return lacks(winner) && !slices.Contains(winners, m)
 			}
@@ -236,12 +236,13 @@ func (p *planner) betterIsApplying(w *setPlan, r *state.Replication, winner *sta
 }
 
 // handicaps returns what a successor may lack, the worst first. A lost slot cannot be repaired, so it outweighs a disk that is
-// merely low on space.
-func handicaps(r *state.Replication) []func(*state.Member) bool {
+// merely low on space. A newer server can leave the others unable to replicate.
+func handicaps(w *setPlan, r *state.Replication) []func(*state.Member) bool {
+	isNewer := func(m *state.Member) bool { return slices.ContainsFunc(w.members, m.IsNewerThan) }
 	if r.Cause == state.PrimaryStopped { // the switchover was allowed because a replica has all slots
-		return []func(*state.Member) bool{(*state.Member).LacksSlots, (*state.Member).LacksRoom}
+		return []func(*state.Member) bool{(*state.Member).LacksSlots, (*state.Member).IsFull, isNewer, (*state.Member).LacksRoom}
 	}
-	return []func(*state.Member) bool{(*state.Member).IsFull, (*state.Member).LacksSlots, (*state.Member).LacksRoom}
+	return []func(*state.Member) bool{(*state.Member).IsFull, (*state.Member).LacksSlots, isNewer, (*state.Member).LacksRoom}
 }
 
 // startLimit is how long a cold start waits for the last primary while none of its processes is starting up.
@@ -318,7 +319,7 @@ func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.
 
 	// Each preference applies only if it leaves a member to promote.
 	preferences := []func(*state.Member) bool{notRequested, (*state.Member).FailsProbe}
-	preferences = append(preferences, handicaps(r)...)
+	preferences = append(preferences, handicaps(w, r)...)
 	for _, avoid := range append(preferences, willStayDown, willRestart) {
 		if xslices.Count(fit, avoid) < len(fit) {
 			fit = slices.DeleteFunc(fit, avoid)

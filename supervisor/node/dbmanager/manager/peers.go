@@ -36,6 +36,9 @@ func (c *Call) reportCheck(key, value string) {
 	fmt.Fprintf(c.Stdout, "supd-check %s=%s\n", key, value)
 }
 
+// ReportVersion gives the version of the running server.
+func (c *Call) ReportVersion(version string) { c.reportCheck("version", version) }
+
 // ReportHang names a part of this member that has stopped making progress.
 func (c *Call) ReportHang(part string) { c.reportCheck("hangs", part) }
 

@@ -58,9 +58,14 @@ func (m *member) takeDenial() (refusal manager.Refusal, err error) {
 }
 
 func (m *member) status(ctx context.Context) error {
-	if _, err := m.ask(ctx, "DO 0"); err != nil {
+	answer, err := m.ask(ctx, "SELECT @@version AS version")
+	if err != nil {
 		return m.reportRefusal(ctx, err)
 	}
+	if server, err := answer.columns(); err == nil { // the next queries report the error
+		m.ReportVersion(server["version"])
+	}
+
 	role, err := m.Role()
 	if err != nil {
 		return err

@@ -208,7 +208,7 @@ func (m *member) needInfo(ctx context.Context) (info, error) {
 	return seen, err
 }
 
-var statusSections = []string{"replication", "clients", "stats"}
+var statusSections = []string{"replication", "clients", "stats", "server"}
 
 // readSettings returns the current values of the settings that matter here.
 func (m *member) readSettings(ctx context.Context) (settings, error) {

@@ -37,6 +37,7 @@ func (m *member) status(ctx context.Context) error {
 		return m.PublishRefusal(ctx, refusal, m.disk)
 	}
 
+	m.ReportVersion(cmp.Or(seen["valkey_version"], seen["redis_version"]))
 	m.noteLink(seen)
 	m.checkAccount(ctx)
 	report, err := m.describe(ctx, seen)
