@@ -118,7 +118,7 @@ zone: cluster.local
 labels: {}
 
 # lease is how long this node's members can rely on the leader's last response, and
-# heartbeat is how often the node renews the lease. The lease must be at least
+# heartbeat is how often the node renews the lease, at least once a second. The lease must be at least
 # 3 heartbeats plus 2s. Use the same values on all nodes. Fenced members (see onNodeLoss)
 # begin to stop when a third of the lease remains, and are killed 1s before it expires.
 lease: 10s

@@ -195,6 +195,7 @@ func New(o Options) (*Agent, error) {
 	if o.Heartbeat <= 0 {
 		o.Heartbeat = 500 * time.Millisecond
 	}
+	o.Heartbeat = min(o.Heartbeat, state.SuspectAfter/2) // a longer silence would make a working node Suspect
 	o.HostResolv = cmp.Or(o.HostResolv, "/etc/resolv.conf")
 	o.HostNSS = cmp.Or(o.HostNSS, "/etc/nsswitch.conf")
 	if o.Clock == nil {
