@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/core/human"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
-"supd/supervisor/sys/xslices"
+	"supd/supervisor/sys/xslices"
 )
 
 // slotNotices begins each notice about replication slots.

@@ -29,7 +29,7 @@ type host struct {
 	firewalled bool
 	// These describe the disk of the volumes. A process cannot exit while it is frozen.
 	frozen, full, low bool
-	databaseVersion [2]int
+	databaseVersion   [2]int
 }
 
 // slot is what a host has for one member.
