@@ -15,6 +15,7 @@ cp usr/share/base-passwd/group.master etc/group
 cp usr/share/libc-bin/nsswitch.conf etc/
 rm -rf var/run var/lock # systemd creates them as links
 ln -s sbin/init init
+mkdir -p mnt opt srv # only the configuration of base-files creates them
 
 # The root file system is in memory, so it keeps only the modules that the machine loads.
 kernel=$(basename usr/lib/modules/*)
