@@ -6,7 +6,10 @@ import (
 )
 
 // recentFor is how long a reading of the host serves further starts. Run repairs whatever changes in that time.
-const recentFor = 100 * time.Millisecond
+// A slow reading, as of thousands of interfaces, serves longer, so that the readings take a fixed share of the time.
+func recentFor(took time.Duration) time.Duration {
+	return min(max(100*time.Millisecond, 50*took), 2*time.Second)
+}
 
 // recent lets members that start in a burst share a reading of the host. Reading it for each would make the cost of a
 // start grow with the number of links. The zero value is ready for use.
@@ -26,7 +29,7 @@ func (r *recent[T]) get(fits func(T) bool, read func() (T, error)) (T, error) {
 		return r.value, nil
 	}
 	value, err := read()
-	r.value, r.until = value, now.Add(recentFor)
+	r.value, r.until = value, now.Add(recentFor(time.Since(now)))
 	if err != nil {
 		r.until = time.Time{}
 	}

@@ -19,7 +19,7 @@ func TestRecentReadingsAreShared(t *testing.T) {
 			want  int
 		}{
 			{what: "the first reading", want: 1},
-			{what: "a recent reading", after: recentFor - 1, want: 1},
+			{what: "a recent reading", after: recentFor(0) - 1, want: 1},
 			{what: "an expired reading", after: 1, want: 2},
 			{what: "a reading that does not fit", unfit: true, err: errors.New("failed"), want: 3},
 			{what: "a reading after a failure", want: 4},

@@ -2,7 +2,7 @@
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/benchmarks.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
 # Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, replay, images, failover, primary,
-# rate, replica, switchover, typical, checks, steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
+# pool, rate, replica, switchover, typical, checks, steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
 # The table images requires docker-registry, skopeo, umoci, runc and busybox-static.
 set -eu
 cd "$(dirname "$0")/../../.."
@@ -27,6 +27,7 @@ EOF
 cp "$tables/move" "$tables/restore"
 cp "$tables/move" "$tables/replay"
 cp "$tables/move" "$tables/replica"
+cp "$tables/move" "$tables/pool"
 cp "$tables/move" "$tables/images"
 cp "$tables/move" "$tables/checks"
 cp "$tables/move" "$tables/typical"
@@ -91,7 +92,7 @@ measure() { go test -vet=off -v -timeout 3h -run '^$' -bench "^Benchmark($2)\$" 
 chosen=" ${*:-peers growth} "
 selected() { case $chosen in *" $1 "*) ;; *) return 1 ;; esac; }
 if selected peers; then
-  measure ./supervisor/test/system 'Thousand|PoolGrowth|Crash'
+  measure ./supervisor/test/system 'Thousand|Crash'
   measure ./supervisor/test/system 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle|Probe|Fifty'
   measure ./netid/dns Server
   measure ./supervisor/core/plan Make 1s
@@ -112,6 +113,7 @@ if selected boot; then measure ./supervisor/test/system Boot; fi
 if selected clients; then measure ./supervisor/test/system Clients; fi
 if selected forwarding; then measure ./supervisor/test/system Forwarding; fi
 if selected growth; then measure ./supervisor/test/system Growth; fi
+if selected pool; then measure ./supervisor/test/system PoolGrowth; fi
 if selected soak; then measure ./supervisor/test/system Soak; fi
 
 awk -v chosen="$chosen" -v tables="$tables" '

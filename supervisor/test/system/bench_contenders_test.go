@@ -43,10 +43,14 @@ func underSupdWithMounts(b *testing.B, members int) contender {
 	return underCluster(b, startPool(b, 1), members, true)
 }
 
-// underCluster runs the members on the first node of c. With mounts, each has a mounted volume.
-func underCluster(b *testing.B, c *cluster, members int, mounts bool) contender {
+// underCluster runs the members on the first node of c. With mounts, each has a mounted volume. The annotations are set to true.
+func underCluster(b *testing.B, c *cluster, members int, mounts bool, annotations ...string) contender {
 	w := newWitness(b, "/", b.TempDir())
 	s := parallelSet(members, w.program)
+	s.Metadata.Annotations = map[string]string{}
+	for _, name := range annotations {
+		s.Metadata.Annotations[name] = "true"
+	}
 	if mounts {
 		s.Spec.Volumes = []spec.VolumeSpec{{Name: "data", MountPath: b.TempDir()}}
 	}

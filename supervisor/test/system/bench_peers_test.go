@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"supd/supervisor/spec"
 	"supd/supervisor/test/benchtest"
 )
 
@@ -86,15 +87,19 @@ func BenchmarkThousand(b *testing.B) {
 
 // BenchmarkPoolGrowth compares the time per member of starting 3000 and 1000 members with pool addresses.
 func BenchmarkPoolGrowth(b *testing.B) {
-	each := map[int][]float64{}
-	for _, members := range []int{1000, 3000} {
-		b.Run(strconv.Itoa(members), func(b *testing.B) {
-			each[members] = []float64{1000 * underSupdWithPool(b, members).startAll(b, members) / float64(members)}
-		})
+	measure := func(what string, annotations ...string) {
+		each := map[int][]float64{}
+		for _, members := range []int{1000, 3000} {
+			b.Run(strconv.Itoa(members), func(b *testing.B) {
+				each[members] = []float64{1000 * underCluster(b, startPool(b, 1), members, false, annotations...).startAll(b, members) / float64(members)}
+			})
+		}
+		if len(each) == 2 {
+			benchtest.CompareIn(b, "pool", what, "ms per member", each[3000], benchtest.Series{Name: "1000 members", Values: each[1000]})
+		}
 	}
-	if len(each) == 2 {
-		benchtest.Compare(b, "Time to start 3000 members with pool addresses", "ms per member", each[3000], benchtest.Series{Name: "1000 members", Values: each[1000]})
-	}
+	measure("Time to start 3000 members with pool addresses")
+	measure("The same without `SUP_PEERS`", spec.AnnotationOmitPeers)
 }
 
 // BenchmarkCrash measures the time from SIGKILL to the first instruction of the replacement process. Each process has run for more than a
