@@ -74,9 +74,11 @@ func isRejectedByRule(err error) bool {
 }
 
 const (
-	// loginValidity is how long a successful login vouches for the kept session. The readiness probe logs in each second.
-	// DROP DATABASE blocks logins, and waits five seconds for the existing sessions.
-	loginValidity = 2500 * time.Millisecond
+	// loginPeriod is the age of a login from which the readiness probe, which runs each second, makes another.
+	loginPeriod = 2500 * time.Millisecond
+	// loginValidity is how long a successful login vouches for the kept session. DROP DATABASE blocks logins, and waits five
+	// seconds for the existing sessions.
+	loginValidity = loginPeriod + 1300*time.Millisecond
 	// spareConnections is how many connections applications must have left for supd to occupy one.
 	spareConnections = 5
 )
@@ -92,6 +94,11 @@ type keepingFacts struct {
 // such session, because a WAL sender connection runs SQL when max_connections is exhausted.
 func (f keepingFacts) mayKeep(now time.Duration) bool {
 	return f.hasRoom && f.loginAt != 0 && now-f.loginAt < loginValidity
+}
+
+// awaitsConnections reports whether a postmaster is idle in its main loop, given the kernel function in which it sleeps.
+func awaitsConnections(function string) bool {
+	return strings.Contains(function, "poll") || strings.Contains(function, "select")
 }
 
 const (

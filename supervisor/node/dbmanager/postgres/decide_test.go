@@ -66,7 +66,7 @@ func TestErrorsAreClassifiedByTheirCodes(t *testing.T) {
 func TestASessionIsKeptOnlyWhileNewOnesWork(t *testing.T) {
 	t.Parallel()
 	expect(t, "recent login", keepingFacts{loginAt: boot, hasRoom: true}.mayKeep(boot+time.Second), true)
-	expect(t, "blocked logins", keepingFacts{loginAt: boot, hasRoom: true}.mayKeep(boot+3*time.Second), false)
+	expect(t, "blocked logins", keepingFacts{loginAt: boot, hasRoom: true}.mayKeep(boot+4*time.Second), false)
 	expect(t, "failed login", keepingFacts{hasRoom: true}.mayKeep(time.Second), false)
 	expect(t, "nearly full server", keepingFacts{loginAt: boot}.mayKeep(boot), false)
 }

@@ -268,8 +268,23 @@ func (m *member) availability(err error) availability {
 	return availabilityOf(err)
 }
 
-// ready opens a new session, because a kept session would hide a server that accepts no new ones.
+// isListening is false in any doubt, as on a kernel that does not show where a process sleeps.
+func (m *member) isListening() bool {
+	lock, err := m.readLock()
+	if err != nil || lock.Status != "ready" {
+		return false
+	}
+	function, err := os.ReadFile(fmt.Sprintf("/proc/%d/wchan", lock.PID))
+	return err == nil && awaitsConnections(string(function))
+}
+
+// ready opens a new session, because a kept session would hide a server that accepts no new ones. A login costs more than all
+// other checks, so a server without any sign of trouble gets only one in each loginPeriod.
 func (m *member) ready(ctx context.Context) error {
+	if m.kept.vouches() && m.isListening() {
+		return m.disk.Probe(ctx, m.data)
+	}
+
 	// DROP DATABASE blocks new logins while it waits for the kept session.
 	const slowLogin = 500 * time.Millisecond
 	stop := time.AfterFunc(slowLogin, m.kept.drop).Stop

@@ -163,6 +163,13 @@ func (k *keptSession) update(change func(*keepingFacts)) {
 	}
 }
 
+// vouches reports whether a login has succeeded recently, and the session has completed every query since.
+func (k *keptSession) vouches() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.session != nil && boottime.Now()-k.facts.loginAt < loginPeriod
+}
+
 func (k *keptSession) noteLogin() { k.update(func(f *keepingFacts) { f.loginAt = boottime.Now() }) }
 
 func (k *keptSession) noteFree(connections int64) {
