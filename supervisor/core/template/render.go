@@ -125,6 +125,10 @@ func parse(src string, b *Budget) (*parsed, error) {
 	if len(src) > MaxSource {
 		return nil, &Error{Message: fmt.Sprintf("the template is too large (%d bytes, maximum %d)", len(src), MaxSource)}
 	}
+	if text, ok := onlySimpleEscapes(src); ok {
+		return &parsed{text: text}, nil
+	}
+
 	tokens, err := bound(blankReturns(src), b)
 	if err != nil {
 		return nil, err

@@ -65,6 +65,24 @@ func isTemplate(tokens hclsyntax.Tokens) bool {
 	return t == hclsyntax.TokenStringLit || t == hclsyntax.TokenTemplateInterp || t == hclsyntax.TokenTemplateControl
 }
 
+// onlySimpleEscapes is onlyText for the usual script, in which no further $ or % precedes an escape. It avoids HCL's lexer, which would
+// delay each step of a switchover.
+func onlySimpleEscapes(src string) (string, bool) {
+	var b strings.Builder
+	for piece := range strings.SplitAfterSeq(src, "{") {
+		text := strings.TrimRight(piece, "$%{")
+		switch marks := piece[len(text):]; {
+		case marks == "$${" || marks == "%%{":
+			b.WriteString(text + marks[1:])
+		case plain(marks):
+			b.WriteString(piece)
+		default:
+			return "", false
+		}
+	}
+	return b.String(), ascii(src)
+}
+
 // onlyText returns the value of a template that has escapes, such as $${, but no expression. The files of a ConfigMap
 // become such templates, and may be too long for HCL's parser.
 func onlyText(tokens hclsyntax.Tokens, src string) (string, bool) {
