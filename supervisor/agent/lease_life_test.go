@@ -56,6 +56,16 @@ func (w *fixture) beatsDuring(d time.Duration) int {
 	return len(w.beats) - before
 }
 
+func TestALongHeartbeatCannotMakeANodeSuspect(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		defer w.running(func(o *Options) { o.Heartbeat = state.SuspectAfter })()
+		if n := w.beatsDuring(20 * time.Second); n < 19 {
+			t.Errorf("got %d heartbeats in 20 seconds, want one each second", n)
+		}
+	})
+}
+
 func TestHeartbeatsContinueWhileLifeRegistrationBlocks(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {

@@ -19,6 +19,15 @@ func TestChecksSurviveAFailedStatusCommand(t *testing.T) {
 	}
 }
 
+func TestOnlyTheReleaseSeriesOfAVersionCounts(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string][2]int{"10.11.14-MariaDB-log": {10, 11}, "8.08": {8, 8}, "8": {}, "": {}} {
+		if got := ParseChecks("supd-check version=" + text).Version; got != want {
+			t.Errorf("%q: got %v, want %v", text, got, want)
+		}
+	}
+}
+
 func TestASlowDiskHangsOnlyWhileThePositionStandsStill(t *testing.T) {
 	t.Parallel()
 	var r Replicator

@@ -187,7 +187,13 @@ func TestASynchronizationIsRepairedOnlyOnceItStalls(t *testing.T) {
 	if runFor(12, 1); h.database() != db {
 		t.Fatalf("a copy that makes progress was interrupted: %s", w.describe())
 	}
-	if runFor(11, 0); h.database() == db {
+	if notes := strings.Join(w.replicationStatus().Notes, "\n"); strings.Contains(notes, "no progress") {
+		t.Errorf("got the notes %q for a copy that makes progress", notes)
+	}
+
+	runFor(2, 0)
+	w.wantNote(t, "has reported no progress since")
+	if runFor(9, 0); h.database() == db {
 		t.Errorf("a stalled copy was not repaired: %s", w.describe())
 	}
 }

@@ -74,6 +74,12 @@ postgres)
   }
   keeps_session() { run 0 ready && run 0 status && prints idle client 0 "SELECT state FROM pg_stat_activity WHERE application_name = 'supd'"; }
 
+  step "a recent login does not hide a postmaster that hangs"
+  eventually keeps_session
+  kill -STOP "${pids[0]}"
+  if (become 0 timeout 1 program-replication ready); then fail "the member is ready"; fi
+  kill -CONT "${pids[0]}"
+
   step "promote writes a checkpoint when it turns synchronous commit on"
   sync=false promote 0
   before=$(client 0 'SELECT pg_current_wal_lsn()')
