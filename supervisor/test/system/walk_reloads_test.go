@@ -67,6 +67,8 @@ type reloading struct {
 	api   *client.Client
 	rand  *rand.Rand
 	ips   []string
+	// untried has the indexes of the wrong files that come before any is repeated.
+	untried []int
 }
 
 // walk begins with a set that has never worked. Each round makes a mistake, and then undoes or corrects it with one command.
@@ -101,7 +103,12 @@ func (r *reloading) walk(end time.Time) error {
 // makeMistake applies a wrong file, and waits for the result for a limited time.
 func (r *reloading) makeMistake(change int, patience time.Duration) error {
 	before := r.answers()
-	file := fmt.Sprintf(r.wrong[r.rand.IntN(len(r.wrong))], change)
+	if len(r.untried) == 0 {
+		r.untried = r.rand.Perm(len(r.wrong))
+	}
+	file := fmt.Sprintf(r.wrong[r.untried[0]], change)
+	r.untried = r.untried[1:]
+
 	if err := r.apply(file, patience); err == nil {
 		return fmt.Errorf("apply --wait succeeded with the file %q", file)
 	}
