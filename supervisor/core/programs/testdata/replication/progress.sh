@@ -4,7 +4,8 @@
 listed=$(ip 1)
 
 step "a replica tests a silent primary with a write, and the primary sees a silent replica keep up"
-lacks 1 supd-check
+[ "$image" = postgres ] || reports 1 'supd-check version=[0-9]*[.][0-9]*'
+for check in full low hangs advancing stalled; do lacks 1 "supd-check $check"; done
 tests_primary 1
 eventually checks 0 1 advancing=1
 
