@@ -59,6 +59,7 @@ func TestMariaDBClientsSkipVerificationOnlyForTheirOwnServer(t *testing.T) {
 		{name: "the member's port", setup: "SUP_PORT_MYSQL=3307", args: "-h127.0.0.1 -P3307", want: skip + " -h127.0.0.1 -P3307"},
 		{name: "loopback after another host in a file", setup: "defaults=--host=other", args: "-h127.0.0.1", want: "-h127.0.0.1"},
 		{name: "a socket in a file", setup: "defaults=--socket=/run/mysqld/mysqld.sock", want: skip},
+		{name: "the port of a copy", setup: "SUP_PORT_RESTORED=20000 MYSQL_TCP_PORT=20000", want: skip},
 		{name: "a tunnel", args: "-h127.0.0.1 -P3307", want: "-h127.0.0.1 -P3307"},
 		{name: "a tunnel in the environment", setup: "MYSQL_TCP_PORT=3307", args: "-h127.0.0.1", want: "-h127.0.0.1"},
 		{name: "an option with a prefix", args: "--loose-host=other", want: "--loose-host=other"},

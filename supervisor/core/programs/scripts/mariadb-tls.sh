@@ -25,7 +25,7 @@ names_only_own_server() {
 
     case $kind in
     h | ho) own='localhost|127\.0\.0\.1' ;;
-    P | por) own=${SUP_PORT_MYSQL:-3306} ;;
+    P | por) own="${SUP_PORT_MYSQL:-3306}|${SUP_PORT_RESTORED-}" ;; # a restored copy has the second
     esac
     has "$own" "$value" || return 1
     kind='' value=''
