@@ -139,6 +139,7 @@ type failoverBench struct {
 type failoverSystem struct {
 	name string
 	disk benchDisk
+	port int // 0 for the default
 	// primary returns the primary's node, or an error unless all members are up and a failover is possible.
 	primary    func() (string, error)
 	switchover func(from int) string

@@ -36,7 +36,6 @@ func BenchmarkPrimary(b *testing.B) {
 
 	gaps, idleGaps := map[string][]float64{}, map[string][]float64{}
 	f.takeTurns(benchRounds(b), func(s failoverSystem) {
-		f.sql(s, "CHECKPOINT")
 		idleGaps[s.name] = append(idleGaps[s.name], f.switchoverAfter(s, func(failoverSystem) {}))
 		gaps[s.name] = append(gaps[s.name], f.switchoverAfter(s, f.dirtyBuffers))
 		f.await(s)
@@ -80,12 +79,16 @@ func (f *failoverBench) onAllHosts(commands ...string) {
 // sql runs statements on the primary, and returns their output.
 func (f *failoverBench) sql(s failoverSystem, statements string) string {
 	f.b.Helper()
-	return f.sqlOn(f.await(s), statements)
+	return f.sqlOn(f.primaryEndpoint(s), statements)
 }
 
-func (f *failoverBench) sqlOn(host int, statements string) string {
+func (f *failoverBench) primaryEndpoint(s failoverSystem) endpoint {
+	return endpoint{addressOfHost(f.await(s)), cmp.Or(s.port, 5432)}
+}
+
+func (f *failoverBench) sqlOn(at endpoint, statements string) string {
 	f.b.Helper()
-	out, err := f.sh(outsideHost, fmt.Sprintf(`PGPASSWORD=bench psql -XAtq -h %s -U postgres -c "%s"`, addressOfHost(host), statements))
+	out, err := f.sh(outsideHost, fmt.Sprintf(`PGPASSWORD=bench psql -XAtq -h %s -p %d -U postgres -c "%s"`, at.host, at.port, statements))
 	if err != nil {
 		f.b.Fatal(err)
 	}
@@ -93,12 +96,13 @@ func (f *failoverBench) sqlOn(host int, statements string) string {
 }
 
 func (f *failoverBench) initializePgbench(s failoverSystem) {
-	f.must(outsideHost, "PGPASSWORD=bench pgbench -h "+addressOfHost(f.await(s))+" -U postgres --initialize --scale 10 --quiet postgres")
+	at := f.primaryEndpoint(s)
+	f.must(outsideHost, fmt.Sprintf("PGPASSWORD=bench pgbench -h %s -p %d -U postgres --initialize --scale 10 --quiet postgres", at.host, at.port))
 }
 
 // switchoverAfter returns the gap of a switchover that follows some work.
 func (f *failoverBench) switchoverAfter(s failoverSystem, work func(failoverSystem)) float64 {
-	f.sql(s, "TRUNCATE numbers")
+	f.sql(s, "TRUNCATE numbers; CHECKPOINT") // ends the checkpoint that follows a promotion
 	w := startDatabaseWriter(&database{lab: f.lab, name: "shared/gaps"}, outsideHost)
 	defer w.stop()
 

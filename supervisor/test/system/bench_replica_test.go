@@ -29,16 +29,16 @@ func BenchmarkReplica(b *testing.B) {
 	f.initializePgbench(f.supd())
 	f.must(1, "supctl scale pg --replicas 1 --wait && supctl volume release data-pg-1 data-pg-2 --now --confirm data-pg-1,data-pg-2")
 	f.must(1, `supctl exec pg-0 -- sh -c 'echo host replication postgres all scram-sha-256 >>$PGDATA/pg_hba.conf'`)
-	host := f.await(f.supd())
-	f.sqlOn(host, "SELECT pg_reload_conf(); CREATE TABLE pages (filler char(500)) WITH (fillfactor = 10, autovacuum_enabled = off)")
-	f.must(outsideHost, "systemd-run -q -u writes -E PGPASSWORD=bench pgbench -h "+addressOfHost(host)+" -U postgres --client 2 --rate 200 --time 36000 postgres")
+	primary := f.primaryEndpoint(f.supd())
+	f.sqlOn(primary, "SELECT pg_reload_conf(); CREATE TABLE pages (filler char(500)) WITH (fillfactor = 10, autovacuum_enabled = off)")
+	f.must(outsideHost, "systemd-run -q -u writes -E PGPASSWORD=bench pgbench -h "+primary.host+" -U postgres --client 2 --rate 200 --time 36000 postgres")
 
 	measure := func(on int, create, remove string) float64 {
-		f.sqlOn(host, "CHECKPOINT")
-		f.must(host, "sync")
+		f.sqlOn(primary, "CHECKPOINT")
+		f.must(1, "sync")
 		began := time.Now()
 		f.must(on, create)
-		f.sqlOn(host, awaitReplica)
+		f.sqlOn(primary, awaitReplica)
 		took := time.Since(began).Seconds()
 
 		f.must(outsideHost, "systemctl is-active writes")
@@ -48,10 +48,10 @@ func BenchmarkReplica(b *testing.B) {
 
 	var smallest []float64
 	for _, gib := range []int{1, 10} {
-		f.sqlOn(host, fmt.Sprintf("INSERT INTO pages SELECT '' FROM generate_series(1, (%d - pg_database_size('postgres')) / 8192)", gib<<30))
+		f.sqlOn(primary, fmt.Sprintf("INSERT INTO pages SELECT '' FROM generate_series(1, (%d - pg_database_size('postgres')) / 8192)", gib<<30))
 		var ours, theirs, each []float64
 		for round := range 3 {
-			theirs = append(theirs, measure(outsideHost, "set -- "+addressOfHost(host)+"; "+copyByHand, removeCopy))
+			theirs = append(theirs, measure(outsideHost, "set -- "+primary.host+"; "+copyByHand, removeCopy))
 			ours = append(ours, measure(1, "supctl scale pg --replicas 2",
 				"supctl scale pg --replicas 2 --wait && supctl scale pg --replicas 1 --wait && supctl volume release data-pg-1 --now --confirm data-pg-1"))
 			each = append(each, ours[round]/float64(gib))

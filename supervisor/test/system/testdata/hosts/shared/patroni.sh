@@ -1,6 +1,7 @@
 #!/bin/sh
 # patroni.sh N [MODE [PARAMETERS]] installs and starts etcd and Patroni on lab host N, for the benchmarks. Patroni has its
 # default timing. MODE is its synchronous_mode, and PARAMETERS are more settings of PostgreSQL, such as "work_mem: 8MB".
+# PGPORT selects the server's port.
 set -eu
 ip=10.77.0.$1
 install -d -o postgres -m 0700 /var/lib/bench-patroni
@@ -17,8 +18,8 @@ bootstrap:
   initdb: [data-checksums]
   pg_hba: ["local all all trust", "host all all all scram-sha-256", "host replication all all scram-sha-256"]
 postgresql:
-  listen: "$ip:5432"
-  connect_address: "$ip:5432"
+  listen: "$ip:${PGPORT:-5432}"
+  connect_address: "$ip:${PGPORT:-5432}"
   data_dir: /var/lib/bench-patroni/data
   bin_dir: $(echo /usr/lib/postgresql/*/bin)
   pgpass: /var/lib/bench-patroni/pgpass
