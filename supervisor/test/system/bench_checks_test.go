@@ -19,6 +19,7 @@ func BenchmarkChecks(b *testing.B) {
 	ours := f.measureIdle("supd-db")
 
 	f.startPatroni("")
+	f.onAllHosts("systemctl stop supd-names supd-keeper") // their time would count for Patroni
 	f.must(1, patronictl+" edit-config bench --force -s ttl=20 -s loop_wait=1 -s retry_timeout=3")
 	theirs := f.measureIdle("patroni")
 

@@ -9,10 +9,11 @@ import (
 )
 
 const (
-	// copyByHand starts a replica of the server at $1, and removeCopy removes that replica.
+	// copyByHand starts a replica of the server at $1, and removeCopy removes that replica. Its host lacks the set's locale.
 	copyByHand = `install -d -o postgres -m 0700 /var/lib/copy && cd / &&
 		PGPASSWORD=bench runuser -u postgres -- pg_basebackup -h "$1" -U postgres -D /var/lib/copy -R --checkpoint=fast --no-manifest &&
-		runuser -u postgres -- /usr/lib/postgresql/*/bin/pg_ctl -D /var/lib/copy -l /var/lib/copy/log -o '-k /tmp' -W start`
+		sed -i /^lc_/d /var/lib/copy/postgresql.conf &&
+		runuser -u postgres -- /usr/lib/postgresql/*/bin/pg_ctl -D /var/lib/copy -l /var/lib/copy/log -o '-k /tmp' --timeout 600 start`
 	removeCopy = `runuser -u postgres -- /usr/lib/postgresql/*/bin/pg_ctl -D /var/lib/copy -m immediate stop && rm -r /var/lib/copy`
 
 	// awaitReplica returns when a replica lacks less than 1 MiB of the WAL.
