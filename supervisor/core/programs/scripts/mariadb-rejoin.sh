@@ -136,7 +136,7 @@ read_backup_state() {
   local id=${1##*/} waiting_commit="(SELECT MIN(query_id) FROM information_schema.PROCESSLIST WHERE state LIKE 'Waiting for semi-sync ACK%')"
   query "SELECT IS_USED_LOCK('supd_backup') <=> ${id%.} AS wanted, $waiting_commit AS waiting, @@max_allowed_packet AS packet,
     CONCAT($(counter BINLOG_SNAPSHOT_FILE), ' ', $(counter BINLOG_SNAPSHOT_POSITION)) AS committed,
-    EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE user <> '$admin' AND state = 'Waiting for backup lock') AS blocks,
+    (SELECT MIN(IFNULL(info, '') NOT LIKE 'BACKUP STAGE%') FROM information_schema.PROCESSLIST WHERE state = 'Waiting for backup lock') AS blocks,
     EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE user = '$admin' AND command = 'Query' AND time >= 5) AS held_up"
 }
 
@@ -168,7 +168,8 @@ send_backup() {
     input_stays_open 0.5 || exit 1
     [ -e /proc/$splitter ] || running=false
     read_backup_state "$1"
-    if [ "${row[wanted]}" = 0 ] || backup_is_spoiled || blocks_without_progress "$1"; then running=false outcome=again; fi
+    if [ "${row[wanted]}" = 0 ] || backup_is_spoiled; then running=false outcome=again; fi
+    if blocks_without_progress "$1"; then kill -KILL $backup $splitter 2>/dev/null || true; fi # a failure, which is not repeated forever
   done
 
   if [ "$outcome" = again ]; then
@@ -194,9 +195,10 @@ backup_is_spoiled() {
 }
 
 # blocks_without_progress PREFIX succeeds if a client waits for the lock of a backup that has neither written nor sent a part for a while.
+# The column blocks is 0 while the backup itself waits for that lock.
 blocks_without_progress() {
   local files=("$1"[0-9]*) limit=15
-  [ "${files[*]}" = "$parts" ] || parts=${files[*]} parts_since=$SECONDS
+  [[ ${files[*]} = "$parts" && ${row[blocks]} != 0 ]] || parts=${files[*]} parts_since=$SECONDS
   [ "${row[blocks]}" = 1 ] && ((SECONDS - parts_since >= limit)) || return 1
   say "abandoning the backup for a new replica, because it blocks clients and has made no progress for $limit seconds"
 }
