@@ -27,7 +27,7 @@ const (
 
 // BenchmarkPrimary compares the gap in a switchover with that of the same replication under Patroni, both idle and with 1 GiB of dirty buffers.
 func BenchmarkPrimary(b *testing.B) {
-	f := newPatroniBench(b)
+	f := newPatroniBench(b, supdDisk, patroniDisk) // real hosts do not keep a database on overlayfs
 	f.createPostgres("", `args = ["--`+strings.Join(largeBuffers, `", "--`)+`"]`)
 	supd, patroni := f.supd(), f.patroni()
 	f.sql(supd, createPages)
