@@ -181,8 +181,8 @@ func (c *conversion) hostDirectories(e *spec.Exec) {
 		mountHostPath(e, spec.Mount{HostPath: dir, MountPath: dir, HostPathType: spec.HostDirectoryOrCreate})
 
 		// The member cannot follow a dynamic user's link. After an undo, systemd moves the directory back.
-		isPrivate := strings.Replace(c.Host.resolve(dir), "/private/", "/", 1) == dir
-		if c.enabled("DynamicUser") && c.linkAt(dir) != "" && isPrivate {
+		parent, name, isPrivate := strings.Cut(c.Host.resolve(dir), "/private/")
+		if c.enabled("DynamicUser") && isPrivate && parent+"/"+name == dir && c.linkAt(dir) != "" {
 			link, private := spec.ShellWord(dir), spec.ShellWord(c.Host.resolve(dir))
 			c.Import = append(c.Import, fmt.Sprintf("rm %s && mv -T %s %[1]s && chown -R %[3]s %[1]s", link, private, cmp.Or(c.user.uid, spec.ShellWord(c.user.name))))
 		}
