@@ -65,7 +65,7 @@ func Interval(ours, theirs []float64) string {
 	n := float64(len(ours))
 	mean, freedom := sum/n, n-1
 	standardError := math.Sqrt(max(squares-n*mean*mean, 0) / freedom / n)
-	studentT := 1.96 + 2.37/freedom + 2.82/math.Pow(freedom, 2) + 2.56/math.Pow(freedom, 3) // within 1% from four ratios on
+	studentT := 1.96 + (2.37+(2.82+2.56/freedom)/freedom)/freedom // within 1% from four ratios on
 	return fmt.Sprintf("%.3f ±%.3f", math.Exp(mean), math.Exp(mean+studentT*standardError)-math.Exp(mean))
 }
 
