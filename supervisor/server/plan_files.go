@@ -92,14 +92,14 @@ func (s *Server) refuseOldVersions(r *http.Request, v *state.View, p *put) error
 	if !isSet {
 		return nil
 	}
-	added, members := preview.MinimumsForRestart(v, cmd)
-	if len(added) == 0 {
+	needed, members := preview.MinimumsForRestart(v, cmd)
+	if len(members) == 0 {
 		return nil
 	}
 
-	ask := client.Paths{Servers: added.Programs(), PIDs: xslices.Map(members, func(m preview.RunningServer) int { return m.PID })}
+	ask := client.Paths{Servers: needed.Programs(), PIDs: xslices.Map(members, func(m preview.RunningServer) int { return m.PID })}
 	found, _ := s.askMissingFiles(r.Context(), v, ask) // a plan names the nodes that do not answer
-	unmet := added.UnmetAtRestart(members, found)
+	unmet := needed.UnmetAtRestart(members, found)
 	if len(unmet) == 0 {
 		return nil
 	}

@@ -192,3 +192,33 @@ func TestNoReadyMemberRestartsIntoAFeatureThatItsServerLacks(t *testing.T) {
 		})
 	}
 }
+
+func TestNoReadyMemberRestartsIntoADowngradedPackage(t *testing.T) {
+	t.Parallel()
+	g := &teams{T: t, n: servertest.New("node-1")}
+	g.n.Form(1)
+	o := g.n.Options()
+	o.FileIsMissing = func(string) bool { return false }
+	o.InstalledVersions = func(context.Context, string) []string { return []string{"6.2.14"} }
+	hs := httptest.NewServer(servertest.Trusting(server.New(o).Handler()))
+	defer hs.Close()
+	api, err := client.New(hs.URL, client.Options{RequestTimeout: time.Minute})
+	g.taken(err)
+	defer api.Close()
+
+	const set = `statefulset "cache" {
+  failover {}
+  volume "data" { mount_path = "/data" }
+  process "main" {
+    image = "redis"
+    env   = { TZ = %q }
+  }
+}`
+	g.taken(g.apply(api, fmt.Sprintf(set, "UTC")))
+	if _, err := g.applyTogether(api, fmt.Sprintf(set, "UTC")); err != nil {
+		t.Errorf("an unchanged definition was refused: %v", err)
+	}
+	if _, err := g.applyTogether(api, fmt.Sprintf(set, "CET")); !strings.Contains(fmt.Sprint(err), "node-1 would run version 6.2.14") {
+		t.Errorf("got %v for a definition that restarts the member, want a refusal", err)
+	}
+}

@@ -45,26 +45,28 @@ type RunningServer struct {
 	PID          int
 }
 
-// MinimumsForRestart returns the minimums that a definition adds for ready members, and without which those would not start
-// again. It also returns those members.
-func MinimumsForRestart(v *state.View, cmd *state.PutSet) (added Minimums, members []RunningServer) {
-	for _, needed := range minimumsOf(cmd.Template) {
-		for _, m := range v.SetMembers(cmd.Namespace, cmd.Name) {
-			running := v.Revision(m.Namespace, m.Set, m.Revision)
-			if !needed.PreventsStart || !m.Ready() || running == nil {
-				continue
-			}
-
-			main := running.Template.Processes[0]
-			proven := programs.Of(main.Exec).Minimums(&running.Template)
-			if !slices.Contains(proven, needed.Minimum) {
-				process, _ := xslices.Find(m.Seen.Processes, func(p spec.ProcessStatus) bool { return p.Name == main.Name })
-				added = xslices.AppendNew(added, needed)
-				members = xslices.AppendNew(members, RunningServer{Member: m.Name(), Node: m.Node, PID: process.PID})
-			}
-		}
+// MinimumsForRestart returns the ready members that a definition restarts, and the minimums without which they would not start
+// again. That a member runs proves nothing, because its package may have been downgraded since its start.
+func MinimumsForRestart(v *state.View, cmd *state.PutSet) (needed Minimums, members []RunningServer) {
+	needed = xslices.Filter(minimumsOf(cmd.Template), func(m neededMinimum) bool { return m.PreventsStart })
+	if len(needed) == 0 {
+		return nil, nil
 	}
-	return added, members
+
+	for _, m := range v.SetMembers(cmd.Namespace, cmd.Name) {
+		running := v.Revision(m.Namespace, m.Set, m.Revision)
+		if !m.Ready() || running == nil {
+			continue
+		}
+		if _, onlyReloads := cmd.Template.ReloadFrom(running.Template); onlyReloads {
+			continue
+		}
+
+		main := running.Template.Processes[0]
+		process, _ := xslices.Find(m.Seen.Processes, func(p spec.ProcessStatus) bool { return p.Name == main.Name })
+		members = append(members, RunningServer{Member: m.Name(), Node: m.Node, PID: process.PID})
+	}
+	return needed, members
 }
 
 // UnmetAtRestart judges each member by the version of its data if that is known, and otherwise by the versions on its node.
