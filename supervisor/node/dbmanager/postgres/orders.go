@@ -289,13 +289,8 @@ func (m *member) endRecovery(ctx context.Context, standbys string) error {
 }
 
 // checkpoint shortens the shutdown that follows. The agent runs it, because a hook would change the revision, and would count
-// toward the stop timeout. A second checkpoint writes the buffers that clients have changed during the first.
-func (m *member) checkpoint(ctx context.Context) error {
-	if err := m.writeCheckpoint(ctx, func() {}); err != nil {
-		return err
-	}
-	return m.writeCheckpoint(ctx, func() {})
-}
+// toward the stop timeout.
+func (m *member) checkpoint(ctx context.Context) error { return m.writeCheckpoint(ctx, func() {}) }
 
 // writeCheckpoint shows the progress of a checkpoint, and calls meanwhile between two figures.
 func (m *member) writeCheckpoint(ctx context.Context, meanwhile func()) error {
