@@ -1,7 +1,9 @@
 package server
 
 import (
+	"bytes"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -89,12 +91,35 @@ func (k kind) list(s *Server, w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 
-	items := make([]any, 0, len(objects))
-	for _, o := range objects {
-		items = append(items, o.value)
-	}
 	setReadHeaders(w, rd)
-	return writeJSON(w, http.StatusOK, spec.List[any]{APIVersion: spec.APIVersion, Kind: k.kind + "List", Items: items})
+	return writeList(w, k.kind, objects)
+}
+
+// writeList writes a spec.List one item at a time, because the whole of a long list would take as much memory as the state.
+func writeList(w http.ResponseWriter, kind string, objects []object) error {
+	const chunkSize = 64 << 10
+	var chunk bytes.Buffer
+	encoder := json.NewEncoder(&chunk)
+	w.Header().Set("Content-Type", "application/json")
+
+	fmt.Fprintf(&chunk, `{"apiVersion":%q,"kind":%q,"items":[`, spec.APIVersion, kind+"List")
+	for i, o := range objects {
+		if i > 0 {
+			chunk.WriteByte(',')
+		}
+		if err := encoder.Encode(o.value); err != nil {
+			return spec.Errorf(spec.CodeInternal, "cannot encode the response: %v", err)
+		}
+		chunk.Truncate(chunk.Len() - len("\n"))
+
+		if chunk.Len() >= chunkSize {
+			_, _ = chunk.WriteTo(w) // fails only if the client has disconnected
+		}
+	}
+
+	chunk.WriteString("]}\n")
+	_, _ = chunk.WriteTo(w)
+	return nil
 }
 
 func (k kind) get(s *Server, w http.ResponseWriter, r *http.Request) error {
