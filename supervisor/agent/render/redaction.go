@@ -38,7 +38,7 @@ func (rd Renderer) allowPublic(f *template.Facts) {
 		return
 	}
 	own := *f
-	own.Unlisted, own.DesiredPeers = true, nil // SUP_PEERS is too large to keep for each member
+	own.Unlisted, own.DesiredPeers = true, "" // SUP_PEERS is too large to keep for each member
 	for _, v := range append(template.BaseEnv("", ""), own.Environment()...) {
 		facts = append(facts, v.Value)
 	}

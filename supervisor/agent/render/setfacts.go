@@ -3,6 +3,7 @@ package render
 import (
 	"cmp"
 	"maps"
+	"strings"
 	"sync"
 
 	"supd/netid"
@@ -26,19 +27,26 @@ type SetFacts struct {
 	hosts []netid.Host
 
 	desiredOnce sync.Once // guards desired
-	desired     []string
+	desired     string
 }
 
-// desiredPeers returns the names for SUP_PEERS in an unlisted set, or nil. The caller must not change them.
-func (c *SetFacts) desiredPeers(service string) []string {
+// desiredPeers returns template.Facts.DesiredPeers.
+func (c *SetFacts) desiredPeers(service string) string {
 	switch {
 	case !c.Unlisted:
-		return nil
+		return ""
 	case service != c.Set.Spec.ServiceName:
-		return c.Set.WantedPeers(service, c.Zone)
+		return betweenCommas(c.Set.WantedPeers(service, c.Zone))
 	}
-	c.desiredOnce.Do(func() { c.desired = c.Set.WantedPeers(service, c.Zone) })
+	c.desiredOnce.Do(func() { c.desired = betweenCommas(c.Set.WantedPeers(service, c.Zone)) })
 	return c.desired
+}
+
+func betweenCommas(names []string) string {
+	if names == nil {
+		return ""
+	}
+	return "," + strings.Join(names, ",") + ","
 }
 
 // all returns the facts and hosts of all members, by ordinal, as a member of that governing service sees them. The

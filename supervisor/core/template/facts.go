@@ -19,10 +19,10 @@ type Facts struct {
 	Member Member
 	// Members are all members of the set by ordinal, this one included.
 	Members []Member
-	// Unlisted means that SUP_PEERS comes from DesiredPeers instead of Members, and is not set if DesiredPeers is nil.
+	// Unlisted means that SUP_PEERS comes from DesiredPeers instead of Members, and is not set if DesiredPeers is empty.
 	Unlisted bool
-	// DesiredPeers holds the full names of the desired members of a large set.
-	DesiredPeers []string
+	// DesiredPeers holds the full names of the desired members of a large set, each between two commas.
+	DesiredPeers string
 	Set          Set
 	// Volumes maps the names of volumes and scratch directories to their paths, as this member's processes see them.
 	Volumes map[string]string
@@ -131,9 +131,9 @@ func (f *Facts) Environment() []Var {
 			}
 		}
 		vars = append(vars, Var{spec.PeersVariable, strings.Join(names, ",")})
-	} else if f.DesiredPeers != nil {
-		names := slices.DeleteFunc(slices.Clone(f.DesiredPeers), func(name string) bool { return name == f.Member.FQDN })
-		vars = append(vars, Var{spec.PeersVariable, strings.Join(names, ",")})
+	} else if f.DesiredPeers != "" {
+		others := strings.Replace(f.DesiredPeers, ","+f.Member.FQDN+",", ",", 1)
+		vars = append(vars, Var{spec.PeersVariable, strings.Trim(others, ",")})
 	}
 
 	for _, n := range slices.Sorted(maps.Keys(f.Volumes)) {
