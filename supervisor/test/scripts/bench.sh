@@ -2,7 +2,7 @@
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/benchmarks.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
 # Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, replay, images, failover, primary,
-# pool, rate, replica, switchover, typical, checks, steady, boot, clients, forwarding or soak. The default is the first two. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
+# pool, rate, replica, switchover, typical, checks, steady, boot, clients, forwarding or soak. The default is peers, growth and pool. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
 # The table images requires docker-registry, skopeo, umoci, runc and busybox-static.
 set -eu
 cd "$(dirname "$0")/../../.."
@@ -89,7 +89,7 @@ $host
 EOF
 
 measure() { go test -vet=off -v -timeout 3h -run '^$' -bench "^Benchmark($2)\$" -benchtime "${3:-1x}" "$1"; }
-chosen=" ${*:-peers growth} "
+chosen=" ${*:-peers growth pool} "
 selected() { case $chosen in *" $1 "*) ;; *) return 1 ;; esac; }
 if selected peers; then
   measure ./supervisor/test/system 'Thousand|Crash'
