@@ -51,10 +51,13 @@ groups:
           summary: Set {{ $labels.statefulset }} has no primary and accepts no writes.
           command: supctl explain sts/{{ $labels.statefulset }} -n {{ $labels.namespace }}
 
-      # The delay excludes the moment after each promotion in which the replicas reconnect.
+      # The delay excludes the moment after each promotion in which the replicas reconnect. The alert continues while writes are unknown.
       - alert: SupdWritesBlocked
         expr: |
-          max by (job, namespace, statefulset) (last_over_time(supd_statefulset_writable[1m])) == 0
+          (
+            max by (job, namespace, statefulset) (last_over_time(supd_statefulset_writable[1m]))
+            or 0 * max by (job, namespace, statefulset) (ALERTS{alertname="SupdWritesBlocked", alertstate="firing"})
+          ) == 0
           and on (job, namespace, statefulset)
           last_over_time(supd_statefulset_condition{type="HasPrimary"}[1m]) == 1
         for: 30s

@@ -4,6 +4,7 @@ import (
 	"path"
 	"slices"
 
+	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/spec"
 )
@@ -15,7 +16,7 @@ func KeyOf(p api.Problem) string {
 	switch {
 	case isSilentNode(p):
 		topic = "NotResponding"
-	case object.Kind == api.RefSet && slices.Contains([]string{spec.ReasonNoPrimary, reasonWritesBlocked, spec.ReasonNotStreaming}, p.Reason):
+	case concernsWrites(p):
 		topic = "NoWrites"
 	case object.Kind == api.RefMember && len(p.Subjects) > 0: // the object is only the first of the members that share the entry
 		object = SetOf(object)
@@ -24,6 +25,10 @@ func KeyOf(p api.Problem) string {
 		}
 	}
 	return path.Join(object.Kind, object.Namespace, object.Name, topic)
+}
+
+func concernsWrites(p api.Problem) bool {
+	return p.Object.Kind == api.RefSet && slices.Contains([]string{spec.ReasonNoPrimary, reasonWritesBlocked, spec.ReasonNotStreaming}, p.Reason)
 }
 
 // ConcernsEachMember reports whether another member in an entry is news, although the entry keeps its key.
@@ -51,6 +56,9 @@ func IsObserved(rd Reading, checkup Checkup, p api.Problem) bool {
 	switch ns, name := p.Object.Namespace, p.Object.Name; p.Object.Kind {
 	case api.RefNode:
 		node, needsCheckup = name, !isSilentNode(p)
+	case api.RefSet:
+		s := rd.View.Set(ns, name)
+		return s == nil || diagnose(rd.View, s, rd.Known, nil).observes(p)
 	case api.RefMember:
 		if m := rd.View.MemberNamed(ns, name); m != nil {
 			node = m.Node
@@ -67,4 +75,17 @@ func IsObserved(rd Reading, checkup Checkup, p api.Problem) bool {
 	}
 	isMeasured := len(checkup[node].Measured.Node.Disks) > 0
 	return rd.Known.Node(n) == nil && (isMeasured || !needsCheckup)
+}
+
+// observes is IsObserved for the entry of a set. A set with failover is judged by the reports of its primary.
+func (d *diagnosis) observes(p api.Problem) bool {
+	if !d.shouldServe() {
+		return true
+	}
+
+	a := d.assess()
+	if concernsWrites(p) {
+		return a.Writes.Accepted == state.WritesYes
+	}
+	return a.Primary == nil || d.stateOf(a.Primary).unconfirmed == nil
 }
