@@ -162,3 +162,41 @@ func TestAPrimaryThatAdmitsNeitherSupdNorAReplicaCanBeRestarted(t *testing.T) {
 		})
 	}
 }
+
+func TestNoSecondFaultEndsTheAlertAboutAnOutage(t *testing.T) {
+	t.Parallel()
+	outage := api.Problem{Object: api.Ref{Kind: api.RefSet, Namespace: ns, Name: name}, Reason: spec.ReasonNoPrimary}
+	isOver := func(w *world) bool {
+		rd := explain.Reading{View: w.view(), Now: w.now, Known: known.Facts{Now: w.now}}
+		entries := explain.Problems(rd, explain.Scope{}, nil).Items
+		isListed := slices.ContainsFunc(entries, func(p api.Problem) bool { return explain.KeyOf(p) == explain.KeyOf(outage) })
+		return !isListed && explain.IsObserved(rd, nil, outage)
+	}
+
+	for title, fault := range map[string]func(*host){
+		"a stopped daemon":  func(h *host) { h.supdDown = true },
+		"a partition":       func(h *host) { h.cut = true },
+		"a firewall":        func(h *host) { h.firewalled = true },
+		"refused sessions":  func(h *host) { h.database().found.Refusing = "connections" },
+		"a failing command": func(h *host) { h.database().failsCommands = true },
+		"a failing probe":   func(h *host) { h.database().failsProbe = true },
+	} {
+		for ordinal := range 2 {
+			w := formed(t, setup{members: 3, failover: spec.FailoverSpec{Automatic: new(false)}})
+			primary := w.hostOf(0).database()
+			primary.found.Blocked = "read-only"
+			w.wait(t, 15*time.Second)
+
+			fault(w.hostOf(ordinal))
+			for range 30 {
+				if w.wait(t, time.Second); isOver(w) {
+					t.Fatalf("the alert ended after %s on the host of member %d: %s", title, ordinal, w.describe())
+				}
+			}
+
+			w.endFaults()
+			primary.found.Blocked = ""
+			w.until(t, "the alert has ended", func() bool { return isOver(w) })
+		}
+	}
+}
