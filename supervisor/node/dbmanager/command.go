@@ -49,6 +49,7 @@ func commands() map[string]archive.Command {
 		"rclone check":     rclone.Check,
 		"rclone restore":   rclone.Restore,
 		"rclone test":      rclone.Test,
+		"redis files":      redis.ChooseFiles,
 		"redis snapshot":   redis.Snapshot,
 		"space copy":       space.Copy,
 		"space rewind":     space.Rewind,

@@ -34,16 +34,6 @@ set_damaged_files_aside() {
 
 may_be_primary() { has_role primary || [ ! -e "$run/rejoined" ]; }
 
-# convert_snapshot makes a copy of dump.rdb the base of the append-only file.
-convert_snapshot() {
-  mkdir -p "$log.new"
-  cp "$data/dump.rdb" "$log.new/appendonly.aof.1.base.rdb"
-  echo 'file appendonly.aof.1.base.rdb seq 1 type b' >"$log.new/$manifest"
-  sync -f "$log.new"
-  mv -T "$log.new" "$log"
-  sync "$data"
-}
-
 # find_data makes sure that the server finds its data. Redis starts empty if it finds no append-only file, and its
 # replicas would then copy the empty data set.
 find_data() {
@@ -53,11 +43,9 @@ find_data() {
     [[ ${file##*/} = temp-* ]] || die "failover requires the default appendfilename, but found $file"
   done
 
-  if [ -e "$data/dump.rdb" ]; then
-    convert_snapshot
-  elif [ ! -e "$run/rejoined" ]; then
-    may_create "$data"
-  fi
+  [ ! -e "$run/rejoined" ] || return 0
+  [ ! -e "$data/dump.rdb" ] || die "$data has a snapshot, but no complete append-only file. To load the snapshot, move $log away"
+  may_create "$data"
 }
 
 # check_commands refuses a configuration with which this member could not serve as the primary.

@@ -125,6 +125,22 @@ check_data() {
   fi
 }
 
+# choose_files keeps a change of appendonly from hiding the newest data.
+choose_files() {
+  local lock needed dir=${conf[dir]:-$PWD} appends=${conf[appendonly],,} log=${conf[appenddirname]:-appendonlydir}
+  [[ -z $SUP_ATTEMPT && -x $supd_db && -r $dir && -w $dir ]] || return 0
+  [[ -z ${conf[unread]} || $appends = yes ]] || return 0
+
+  exec {lock}<"$dir"
+  needed=$("$supd_db" redis files "${appends:-no}" "$dir" "${conf[dbfilename]:-dump.rdb}" "$log" "${conf[appendfilename]:-appendonly.aof}" <&"$lock") ||
+    warn "the server may not have loaded its newest data after a change of appendonly. See its log"
+  [ "$needed" = appendonly ] || return 0
+
+  warn "appendonly stays on, because $dir/$log is newer than the snapshot. To turn it off, set save, or run SHUTDOWN SAVE"
+  more+=(--appendonly yes)
+  directives <<<'appendonly yes'
+}
+
 # password_hash prints the password as an ACL rule.
 password_hash() { printf %s "$PROGRAM_PASSWORD" | sha256sum | sed 's/^/#/; s/ .*//'; }
 
@@ -196,6 +212,7 @@ server() {
   if ! has --sentinel "$@"; then
     guard check_data
     add_image_modules /usr/local/lib/redis/modules
+    choose_files
     configure_archive
     before_load
     add_settings

@@ -3,6 +3,7 @@ package redis
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // unknownSize is the size of files of which some are missing.
@@ -80,4 +81,28 @@ func reasonToRewrite(seen info, intact, writeFailed bool) string {
 		return "the append-only file has lost data"
 	}
 	return ""
+}
+
+// filesStep is what precedes a start. Redis loads only the kind of file that appendonly selects, even if that is missing or older.
+type filesStep int
+
+const (
+	loadAsConfigured filesStep = iota
+	convertSnapshot
+	keepAppending
+	setLogAside
+)
+
+// decideFiles gets the times at which both kinds of file were written. No server without appendonly leaves an append-only file in
+// place, so one that exists is never outdated.
+func decideFiles(appends bool, snapshot, log time.Time) filesStep {
+	switch {
+	case appends && log.IsZero() && !snapshot.IsZero():
+		return convertSnapshot
+	case appends || log.IsZero():
+		return loadAsConfigured
+	case snapshot.Before(log):
+		return keepAppending
+	}
+	return setLogAside
 }
