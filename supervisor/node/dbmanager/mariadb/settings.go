@@ -97,7 +97,28 @@ func (c *configurable) Try(ctx context.Context, values settings.Values, names []
 	if _, isDeclared := values[readOnly]; isDeclared && isOn(help.values[readOnly]) && c.HasFailover() {
 		return nil, fmt.Errorf("with %s, a replica cannot apply the primary's changes. Remove that setting", readOnly)
 	}
+	if err := c.tryInitSlave(ctx, values); err != nil {
+		return nil, err
+	}
 	return help.values, c.correctHelp(ctx, scratch, help.values, values, names)
+}
+
+// tryInitSlave runs a new init_slave on a replica, whose server would first run it at the next change of primary. A set with
+// failover accepts no other setting that holds statements.
+func (c *configurable) tryInitSlave(ctx context.Context, values settings.Values) error {
+	const name = "init_slave"
+	statements, current := values[name], c.variable(name)
+	if !c.HasFailover() || statements == "" || current == nil || current["value"] == statements {
+		return nil
+	}
+	if links, err := c.request(ctx, orderPatience, "SHOW SLAVE STATUS"); err != nil || len(links) == 0 {
+		return err
+	}
+
+	if err := runOnce(ctx, c.login, orderPatience, "SET sql_mode = DEFAULT", statements); err != nil {
+		return fmt.Errorf("the statement in %s fails, so no replica could follow a new primary: %w", name, err)
+	}
+	return nil
 }
 
 // readOptions is readHelp for the member's configuration with these settings.

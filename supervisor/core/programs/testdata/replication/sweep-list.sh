@@ -11,6 +11,7 @@ list_mariadb() {
   as_root 0 "SELECT CONCAT_WS('|', LOWER(variable_name), global_value, IFNULL(enum_value_list, ''), numeric_min_value, numeric_max_value)
     FROM information_schema.SYSTEM_VARIABLES WHERE command_line_argument IS NOT NULL AND global_value IS NOT NULL
       AND variable_type RLIKE 'BOOLEAN|ENUM|INT' ORDER BY 1"
+  as_root 0 "SELECT CONCAT(LOWER(variable_name), '||,NOT SQL') FROM information_schema.SYSTEM_VARIABLES WHERE variable_name RLIKE '^init_'"
 }
 
 # Redis names the choices only when it refuses a value. A second, invalid setting keeps it from accepting the first.
