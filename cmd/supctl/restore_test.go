@@ -51,7 +51,7 @@ func TestACopySharesNothingThatCouldHarmItsOriginal(t *testing.T) {
 
 func TestACopyKeepsTheConfigurationThatItsIsolationAllows(t *testing.T) {
 	t.Parallel()
-	for image, overridden := range map[string]string{"postgres": "Cron.Launch_Active_Jobs", "mariadb": "event_scheduler"} {
+	for image, overridden := range map[string]string{"postgres": "Cron.Launch_Active_Jobs", "mariadb": "event_scheduler", "redis": "maxmemory-policy"} {
 		original := productionDatabase()
 		original.Spec.Processes[0].Image = image
 		original.Spec.Settings = map[string]string{"max_connections": "7", overridden: "on"}

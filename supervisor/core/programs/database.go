@@ -86,7 +86,7 @@ var redisDatabase = &database{
 	},
 	Facts: Facts{LagUnit: spec.LagBytes, OwnAccount: "the user supd_replication", Isolation: Isolation{
 		Servers: []string{"redis-server", "valkey-server"}, PortVariable: "PROGRAM_CLIENT_PORT",
-		Args: []string{"--port", CopyPortTemplate, "--replicaof", "no", "one"},
+		Args: []string{"--port", CopyPortTemplate, "--replicaof", "no", "one", "--maxmemory-policy", "noeviction"},
 	}},
 }
 

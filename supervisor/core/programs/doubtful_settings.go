@@ -29,6 +29,10 @@ func doubtAbout(set *spec.StatefulSetSpec, key, value string) string {
 			return "an empty server needs more memory, so it would evict every key or refuse every write. Add a unit, such as mb"
 		}
 		return doubtAboutMemory(set, bytesIn(value, 1))
+	case "maxmemory_policy":
+		if set.Restore != nil && value != "noeviction" {
+			return "the server will evict the restored keys that exceed maxmemory. Make sure that the limit has room for the backup"
+		}
 	case "default_transaction_read_only", "read_only", "innodb_read_only", "tx_read_only", "transaction_read_only":
 		if !matchesAny(postgresOff, value) {
 			return "every member, including the primary, will refuse the applications' writes. Remove the setting, unless you mean that"

@@ -35,7 +35,8 @@ func ChooseLineage(all []Lineage, id string, target time.Time) (Lineage, error) 
 	case unreadable >= 0 && len(withBackups) == 0:
 		return Lineage{}, all[unreadable].Unreadable
 	case unreadable >= 0: // it may be the one that has the time
-		return Lineage{}, fmt.Errorf("%w. To restore another lineage, add lineage = ID to the restore block. The repository also has %s",
+		return Lineage{}, fmt.Errorf("%w. To restore another lineage, pass --lineage ID to supctl restore, "+
+			"or add lineage = ID to the restore block. The repository also has %s",
 			all[unreadable].Unreadable, describe(withBackups))
 	}
 
@@ -62,7 +63,8 @@ func ChooseLineage(all []Lineage, id string, target time.Time) (Lineage, error) 
 	case 1:
 		return matching[0], nil
 	default:
-		return Lineage{}, fmt.Errorf("several histories match, so add lineage = ID to the restore block. They are %s", describe(matching))
+		return Lineage{}, fmt.Errorf("several histories match, so pass --lineage ID to supctl restore, "+
+			"or add lineage = ID to the restore block. They are %s", describe(matching))
 	}
 }
 
