@@ -2,6 +2,7 @@ package mariadb
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strconv"
 	"time"
@@ -97,10 +98,22 @@ func (m *member) applyBacklog(ctx context.Context) (link, error) {
 	return l, m.startThreads(ctx, sqlThread)
 }
 
-// writesAreLocked reports whether a session holds a global lock, such as FLUSH TABLES WITH READ LOCK.
+// writesAreLocked reports whether a session holds a global lock against statements or commits, such as FLUSH TABLES WITH READ LOCK
+// or BACKUP STAGE BLOCK_COMMIT. The rollback of an empty XA transaction needs the same lock as a commit, and writes nothing.
 func (m *member) writesAreLocked(ctx context.Context) (bool, error) {
-	results, err := m.ask(ctx, "SET STATEMENT lock_wait_timeout = 0 FOR UPDATE mysql.supd_database SET id = id WHERE FALSE")
-	return err == nil && errorNumber(results[0].err) == lockWaitTimeout, err
+	const atOnce = "SET STATEMENT lock_wait_timeout = 0 FOR "
+	xid := literal("supd-" + rand.Text())
+	results, err := m.ask(ctx, atOnce+"UPDATE mysql.supd_database SET id = id WHERE FALSE",
+		"XA START "+xid+"; XA END "+xid+"; "+atOnce+"XA ROLLBACK "+xid)
+	if err != nil {
+		return false, err
+	}
+
+	statementErr, commitErr := results[0].err, results[1].err
+	if commitErr != nil && m.run(ctx, "XA COMMIT "+xid+" ONE PHASE") != nil {
+		m.session.Close() // nothing else may run inside that transaction
+	}
+	return errorNumber(statementErr) == lockWaitTimeout || errorNumber(commitErr) == lockWaitTimeout, nil
 }
 
 // endSessions disconnects all users, because MariaDB does not show which session holds a table lock.

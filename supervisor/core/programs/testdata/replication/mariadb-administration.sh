@@ -34,10 +34,13 @@ step "a primary says why it cannot commit"
 as_root 0 'SET GLOBAL read_only = 1'
 reports 0 blocked=read-only
 as_root 0 'SET GLOBAL read_only = 0'
-hold 0 'FLUSH TABLES WITH READ LOCK'
-eventually reports 0 blocked=lock
-as_root 0 "$(as_root 0 "SELECT CONCAT('KILL ', id) FROM information_schema.PROCESSLIST WHERE info = 'DO SLEEP(119)'")"
-eventually lacks 0 blocked
+global_locks=('FLUSH TABLES WITH READ LOCK' 'BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT')
+for lock in "${global_locks[@]}"; do
+  hold 0 "$lock"
+  eventually reports 0 blocked=lock
+  as_root 0 "$(as_root 0 "SELECT CONCAT('KILL ', id) FROM information_schema.PROCESSLIST WHERE info = 'DO SLEEP(119)'")"
+  eventually lacks 0 blocked
+done
 
 step "maintenance statements on a replica are harmless"
 for statement in 'FLUSH PRIVILEGES' 'OPTIMIZE TABLE t; FLUSH BINARY LOGS; ANALYZE TABLE t' 'RESET MASTER'; do
@@ -58,7 +61,7 @@ survives_election
 as_root 1 'STOP SLAVE; CHANGE MASTER TO master_delay = 3600; START SLAVE'
 write
 survives_election
-for lock in 'FLUSH TABLES WITH READ LOCK' 'BEGIN; SELECT * FROM t FOR UPDATE'; do
+for lock in "${global_locks[@]}" 'BEGIN; SELECT * FROM t FOR UPDATE'; do
   hold 1 "$lock"
   write
   survives_election
