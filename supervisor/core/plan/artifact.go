@@ -162,7 +162,7 @@ func (p *planner) awaitsArtifacts(w *setPlan, m *state.Member, allNodes bool) bo
 }
 
 // keepsRevision reports whether m, which has run before, starts on its previous revision because its node lacks an
-// artifact of the next one. A failed download therefore does not delay a repair. The rollout updates the member later.
+// artifact of the next one, or because that one fails elsewhere. Neither delays a repair. The rollout updates the member later.
 func (p *planner) keepsRevision(w *setPlan, m *state.Member) bool {
 	next := w.set.NextRevision(m)
 	if m.Epoch == 0 || startedByUser(m) {
@@ -171,7 +171,7 @@ func (p *planner) keepsRevision(w *setPlan, m *state.Member) bool {
 	if spec.SameStart(next, m.Revision) || w.set.Spec.UpdateStrategy.Type == spec.Recreate {
 		return false
 	}
-	if p.missing(w.set, next, m.Node) == nil {
+	if p.missing(w.set, next, m.Node) == nil && !w.outlastedNewRevision(m) {
 		return false
 	}
 

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
@@ -35,4 +36,25 @@ func (p *planner) halt(w *setPlan, step state.FailedStep, due []*state.Member) [
 		wait("rollout", advice, "switchover")
 	}
 	return nil
+}
+
+// outlastedNewRevision reports whether m still worked while the new revision failed on another member. That revision is then no
+// repair for m, whose host may only have rebooted. A user's own stop or restart of m overrides this.
+func (w *setPlan) outlastedNewRevision(m *state.Member) bool {
+	const spread = time.Minute // a member that fails sooner may only need its peer's revision
+
+	s := w.set
+	isOrdered := s.RestartDue(m) || slices.Contains([]state.StopReason{state.WhyRollout, state.WhyDeleted, state.WhyRequested}, m.Why)
+	hasWorked := s.Formed && m.Revision == s.Current && m.UnreadySince.After(s.UpdatedAt)
+	if isOrdered || !hasWorked || !s.Behind(m) || s.Spec.UpdateStrategy.Type == spec.Recreate {
+		return false
+	}
+
+	return slices.ContainsFunc(w.wanted, func(other *state.Member) bool {
+		if other.Epoch == 0 || other.Revision != s.Revision || !neverHealthy(other) {
+			return false
+		}
+		isLongUnready := !other.Ready() && m.UnreadySince.Sub(spec.Later(other.UnreadySince, s.UpdatedAt)) > spread
+		return isLongUnready || other.Seen.Dying() || other.Seen.Phase == spec.MemberFailed
+	})
 }

@@ -130,7 +130,7 @@ func neverHealthy(m *state.Member) bool { return !m.WasAvailable || m.Seen.Exite
 // mayReplace reports whether m may be replaced outside the budget: it was never available on its revision, or has long
 // been broken. So a broken rollout can always go forward or back without an operator.
 func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
-	if p.view.Available(w.set, m, p.now) {
+	if p.view.Available(w.set, m, p.now) || w.outlastedNewRevision(m) {
 		return false
 	}
 	if neverHealthy(m) || m.Seen.Dying() {
@@ -178,9 +178,12 @@ func (p *planner) countUnproven(w *setPlan) {
 	}
 }
 
-// onTrial reports whether m already runs the desired revision and is not due for a restart.
+// onTrial reports whether m has had its turn, on whichever revision it is meant to stay.
 func (p *planner) onTrial(w *setPlan, m *state.Member) bool {
-	return m.Epoch != 0 && m.Revision == w.set.Revision && !p.due(w, m)
+	if w.set.FailedReload != nil { // only restarts continue
+		return m.Epoch != 0 && !w.set.RestartDue(m) && !p.brokenByReload(w, m)
+	}
+	return m.Epoch != 0 && !p.due(w, m)
 }
 
 // firstDown returns the first member that uses up the budget, if any, and a clause that says why.

@@ -113,7 +113,7 @@ func (x *mistakes) apply(put *state.PutSet) {
 	}
 }
 
-// disturb restarts a member or a daemon, or changes the leader.
+// disturb restarts a member, a daemon or a host, or changes the leader.
 func (x *mistakes) disturb() {
 	switch x.rng.IntN(4) {
 	case 0:
@@ -126,6 +126,13 @@ func (x *mistakes) disturb() {
 		x.startDaemon(h)
 	case 2:
 		x.depose("an election")
+	case 3:
+		x.run(3 * time.Minute) // the rollout is then known to be stuck
+		h := x.hosts[x.rng.IntN(len(x.hosts))]
+		x.powerOff(h)
+		x.powerOn(h)
+		x.startDaemon(h)
+		x.run(time.Minute)
 	}
 	x.run(x.among(time.Second, 10*time.Second))
 }

@@ -1,0 +1,59 @@
+package plan_test
+
+import (
+	"testing"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+)
+
+func TestAStuckRolloutDoesNotSpreadThroughAReboot(t *testing.T) {
+	t.Parallel()
+	unready := func(s *state.Observation) { s.Ready, s.Steady = false, false }
+	for wait, failure := range map[time.Duration]func(*state.Observation){
+		time.Second:     func(s *state.Observation) { s.Ready, s.Steady, s.Crashing = false, false, true },
+		2 * time.Minute: unready,
+	} {
+		b := newFixture(t, "n1", "n2", "n3")
+		b.running(3)
+		b.mustSet(3, "bad", nil)
+		b.expect("stop 2 Rollout")
+		b.report(spec.MemberStopped, 2)
+		b.expect("start 2")
+		b.observe(failure, 2)
+
+		b.now = b.now.Add(wait)
+		b.report(spec.MemberStopped, 0)
+		b.observe(unready, 1) // it has lost its quorum
+		b.expect("start 0")
+		b.now = b.now.Add(time.Minute)
+		b.expect()
+		if got, want := b.v.Member("default", "web", 0).Revision, b.v.Set("default", "web").Current; got != want {
+			t.Errorf("the rebooted member has revision %s, want %s", got, want)
+		}
+
+		b.mustSet(3, "good", nil)
+		b.expect("stop 2 Rollout", "stop 1 Rollout", "stop 0 Rollout")
+	}
+}
+
+func TestARestartWaitsForMembersThatStayOnAnOldRevision(t *testing.T) {
+	t.Parallel()
+	b := reloadingFixture(t)
+	b.mustSet(3, "a", func(s *spec.StatefulSetSpec) {
+		reloadable("new")(s)
+		s.MinReady = nil
+	})
+	m := b.v.Member("default", "web", 2)
+	b.see(m, state.Observation{Epoch: m.Epoch, Probes: m.Probes, Phase: spec.MemberRunning, Ready: true, Reload: state.ReloadReport{Failure: "exit 1"}})
+	b.expect("UndoReload")
+	b.report(spec.MemberRunning, 2)
+	b.now = b.now.Add(time.Hour)
+
+	b.do(&state.Restart{Namespace: "default", Set: "web"})
+	b.restarts(2, "Rollout")
+	b.expect()
+	b.now = b.now.Add(time.Minute)
+	b.expect("stop 1 Rollout")
+}
