@@ -208,3 +208,11 @@ func TestARecreatedSetFollowsTheRulesForChangingVolumes(t *testing.T) {
 		t.Errorf("the retained volume has the size %s, want 10Gi", size)
 	}
 }
+
+func TestANewSetWarnsIfOnlySomeOfItsClusteredMembersHaveData(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, webWith(1, "data"))
+	larger := webWith(3, "data")
+	larger.Spec.Processes[0].Args = []string{"--join=${set.formed}"}
+	o.wantText(o.run("delete sts web", o.applying(larger)), "may form a SECOND cluster")
+}

@@ -26,11 +26,21 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 		}
 	}
 
+	if used := c.retainedNames(is, func(*state.Volume) bool { return true }); c.mayFormTwice(is, len(used)) {
+		out = append(out, "spec.replicas: only "+human.ShortList(used)+" will have data. In a new set, set.formed is false and no onJoin hook runs, "+
+			"so the empty members may form a SECOND cluster. Create the set with only the members that have data, and then scale it up")
+	}
+
 	deleted := c.before.LastDeleted(spec.KindStatefulSet, c.namespace, c.set, "", c.after.Cluster.Now)
 	if deleted != nil && len(deleted.Revisions) > 0 {
 		out = append(out, c.ownerChanged(deleted.Revisions[0], is)...)
 	}
 	return out
+}
+
+func (c dataChange) mayFormTwice(s *state.Set, usedVolumes int) bool {
+	isMixed := usedVolumes > 0 && usedVolumes < s.Replicas()*len(s.Spec.Volumes)
+	return isMixed && s.Replicas() > 1 && !s.Formed && c.after.Mentions(s, "set.formed", "member.joining", spec.HookOnJoin)
 }
 
 // retainedNames lists the retained directories of the ordinals that s wants, filtered by fit.
