@@ -75,7 +75,7 @@ func (l link) filters() (text string) {
 }
 
 // tlsOptions returns the end of CHANGE MASTER. A replica that does not verify the primary uses TLS if the primary offers it.
-func (l link) tlsOptions(offersTLS, requiresTLS, needsNoCA bool, caFile string) string {
+func (l link) tlsOptions(offersTLS, requiresTLS, lacksProof bool, caFile string) string {
 	comesFromSetWithTLS := strings.HasSuffix(l["Master_SSL_CA_File"], "/tls/ca.crt")
 	hasOwnCA := l["Master_SSL_CA_File"] != "" || l["Master_SSL_CA_Path"] != ""
 	switch {
@@ -83,7 +83,7 @@ func (l link) tlsOptions(offersTLS, requiresTLS, needsNoCA bool, caFile string) 
 		return ", master_ssl = 1, master_ssl_ca = " + literal(caFile) + ", master_ssl_verify_server_cert = 1"
 	case offersTLS || comesFromSetWithTLS:
 		return ", master_ssl = 1, master_ssl_ca = '', master_ssl_verify_server_cert = 0"
-	case !needsNoCA && !hasOwnCA: // since 11.4, the default refuses such a primary
+	case lacksProof && !hasOwnCA: // since 11.4, the default refuses such a primary
 		return ", master_ssl_verify_server_cert = 0"
 	}
 	return ""

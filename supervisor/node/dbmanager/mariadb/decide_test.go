@@ -160,9 +160,9 @@ func TestADetachedReplicaHasAPositionOnlyWithEverythingItReceived(t *testing.T) 
 
 func TestAReplicaVerifiesOnlyAPrimaryThatCanBeVerified(t *testing.T) {
 	t.Parallel()
-	expect(t, "no TLS", streaming("").tlsOptions(false, false, false, "ca"), ", master_ssl_verify_server_cert = 0")
-	expect(t, "primary of 11.4", streaming("").tlsOptions(false, false, true, "ca"), "")
-	expect(t, "the user's own CA", streaming("Master_SSL_CA_File=/own.crt").tlsOptions(false, false, false, "ca"), "")
+	expect(t, "no TLS", streaming("").tlsOptions(false, false, true, "ca"), ", master_ssl_verify_server_cert = 0")
+	expect(t, "primary of 11.4, or no answer", streaming("").tlsOptions(false, false, false, "ca"), "")
+	expect(t, "the user's own CA", streaming("Master_SSL_CA_File=/own.crt").tlsOptions(false, false, true, "ca"), "")
 	expect(t, "required", strings.HasSuffix(streaming("").tlsOptions(true, true, false, "c'a"), "'c''a', master_ssl_verify_server_cert = 1"), true)
 	expect(t, "data from a set with TLS", strings.HasSuffix(streaming("Master_SSL_CA_File=/tls/ca.crt").tlsOptions(false, false, false, ""), "= 0"), true)
 }

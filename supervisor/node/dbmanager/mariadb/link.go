@@ -230,16 +230,16 @@ func (m *member) changePrimary(ctx context.Context) error {
 		return err
 	}
 
-	options := l.tlsOptions(m.OffersTLS(), m.RequiresTLS(), !m.OffersTLS() && m.needsNoCA(ctx, ip, port), m.serverCAFile())
+	options := l.tlsOptions(m.OffersTLS(), m.RequiresTLS(), !m.OffersTLS() && m.lacksProof(ctx, ip, port), m.serverCAFile())
 	return m.run(ctx, "STOP SLAVE", fmt.Sprintf(`CHANGE MASTER TO master_host = %s, master_port = %s, master_user = '%s', master_password = %s,
   master_use_gtid = slave_pos, master_connect_retry = 1, master_heartbeat_period = 1, master_delay = 0%s`,
 		literal(ip), port, m.Identity(manager.Account), literal(password), options))
 }
 
-// needsNoCA reports whether a server is known to prove its certificate with the password, as 11.4 and later do.
-func (m *member) needsNoCA(ctx context.Context, host, port string) bool {
+// lacksProof reports whether a server is known not to prove its certificate with the password, which needs TLS and 11.4.
+func (m *member) lacksProof(ctx context.Context, host, port string) bool {
 	rows, err := m.queryMember(ctx, time.Second, host, port, "SELECT FALSE /*M!110400 OR @@have_ssl = 'YES' */ AS proves")
-	return err == nil && len(rows) == 1 && rows[0].is("proves")
+	return err == nil && len(rows) == 1 && !rows[0].is("proves")
 }
 
 // serverCAFile prefers the path that an AppArmor profile lets the server open, as for_server in mariadb.sh does.
