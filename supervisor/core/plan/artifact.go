@@ -168,10 +168,11 @@ func (p *planner) keepsRevision(w *setPlan, m *state.Member) bool {
 	if m.Epoch == 0 || startedByUser(m) {
 		return false
 	}
-	if spec.SameStart(next, m.Revision) || w.set.Spec.UpdateStrategy.Type == spec.Recreate {
+	if w.set.Spec.UpdateStrategy.Type == spec.Recreate {
 		return false
 	}
-	if p.missing(w.set, next, m.Node) == nil && !w.outlastedNewRevision(m) {
+	hasArtifacts := spec.SameStart(next, m.Revision) || p.missing(w.set, next, m.Node) == nil
+	if hasArtifacts && !w.outlastedNewRevision(m) {
 		return false
 	}
 

@@ -44,9 +44,9 @@ func (w *setPlan) outlastedNewRevision(m *state.Member) bool {
 	const spread = time.Minute // a member that fails sooner may only need its peer's revision
 
 	s := w.set
-	isOrdered := s.RestartDue(m) || slices.Contains([]state.StopReason{state.WhyRollout, state.WhyDeleted, state.WhyRequested}, m.Why)
-	hasWorked := s.Formed && m.Revision == s.Current && m.UnreadySince.After(s.UpdatedAt)
-	if isOrdered || !hasWorked || !s.Behind(m) || s.Spec.UpdateStrategy.Type == spec.Recreate {
+	isOrdered := s.RestartDue(m) || slices.Contains([]state.StopReason{state.WhyRollout, state.WhyRestart, state.WhyDeleted, state.WhyRequested}, m.Why)
+	hasWorked := s.Formed && s.Revision != s.Current && m.UnreadySince.After(s.UpdatedAt)
+	if isOrdered || !hasWorked || m.Revision == s.Revision || s.Spec.UpdateStrategy.Type == spec.Recreate {
 		return false
 	}
 

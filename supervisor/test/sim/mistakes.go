@@ -128,13 +128,28 @@ func (x *mistakes) disturb() {
 		x.depose("an election")
 	case 3:
 		x.run(3 * time.Minute) // the rollout is then known to be stuck
-		h := x.hosts[x.rng.IntN(len(x.hosts))]
-		x.powerOff(h)
-		x.powerOn(h)
-		x.startDaemon(h)
-		x.run(time.Minute)
+		x.reboot(x.hosts[x.rng.IntN(len(x.hosts))])
 	}
 	x.run(x.among(time.Second, 10*time.Second))
+}
+
+// reboot excuses the host's members only if a file locks them out, because no later file is then the cause of their outage.
+func (x *mistakes) reboot(h *host) {
+	members := x.setMembers()
+	isLocked := slices.ContainsFunc(members, func(m *state.Member) bool {
+		p := x.processOf(m.Ordinal)
+		return p != nil && effectOf(p.loader.file) == locksOut
+	})
+	for _, m := range members {
+		if isLocked && m.Node == h.name {
+			x.disturbed[m.Ordinal] = true
+		}
+	}
+
+	x.powerOff(h)
+	x.powerOn(h)
+	x.startDaemon(h)
+	x.run(time.Minute)
 }
 
 func (x *mistakes) run(d time.Duration) {

@@ -29,6 +29,16 @@ func TestAnUndoReachesThePeerThatLocksOutItsFirstMember(t *testing.T) {
 	}
 }
 
+// In these walks, a host reboots while a rollout of a file, or of a second mistake, is stuck.
+func TestARebootDoesNotSpreadAMistake(t *testing.T) {
+	t.Parallel()
+	for _, seed := range []uint64{41, 354} {
+		if v := NewWorld(seed, Real()).Mistakes(); v != nil {
+			t.Errorf("seed %d: %v", seed, v)
+		}
+	}
+}
+
 func TestEachPropertyOfMistakesFindsItsBug(t *testing.T) {
 	t.Parallel()
 	replacesReload := func(v *state.View, c state.Command) bool {
