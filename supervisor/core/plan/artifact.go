@@ -172,7 +172,7 @@ func (p *planner) keepsRevision(w *setPlan, m *state.Member) bool {
 		return false
 	}
 	hasArtifacts := spec.SameStart(next, m.Revision) || p.missing(w.set, next, m.Node) == nil
-	if hasArtifacts && !w.outlastedNewRevision(m) {
+	if hasArtifacts && !p.outlastedNewRevision(w, m) {
 		return false
 	}
 

@@ -38,23 +38,24 @@ func (p *planner) halt(w *setPlan, step state.FailedStep, due []*state.Member) [
 	return nil
 }
 
-// outlastedNewRevision reports whether m still worked while the new revision failed on another member. That revision is then no
-// repair for m, whose host may only have rebooted. A user's own stop or restart of m overrides this.
-func (w *setPlan) outlastedNewRevision(m *state.Member) bool {
-	const spread = time.Minute // a member that fails sooner may only need its peer's revision
+// outlastedNewRevision reports whether m still worked while another member was trying the new revision, which has not passed there.
+// That revision is then no repair for m, whose host may only have rebooted. An ordered stop of m overrides this.
+func (p *planner) outlastedNewRevision(w *setPlan, m *state.Member) bool {
+	const spread = time.Minute // a running member that fails sooner may only need its peer's revision
 
 	s := w.set
-	isOrdered := s.RestartDue(m) || slices.Contains([]state.StopReason{state.WhyRollout, state.WhyRestart, state.WhyDeleted, state.WhyRequested}, m.Why)
-	hasWorked := s.Formed && s.Revision != s.Current && m.UnreadySince.After(s.UpdatedAt)
-	if isOrdered || !hasWorked || m.Revision == s.Revision || s.Spec.UpdateStrategy.Type == spec.Recreate {
+	isOrdered := slices.Contains([]state.StopReason{state.WhyRollout, state.WhyRestart, state.WhyDeleted, state.WhyRequested}, m.Why)
+	isRolling := s.Formed && s.Revision != s.Current && s.Spec.UpdateStrategy.Type != spec.Recreate
+	if isOrdered || !isRolling || m.Revision == s.Revision || !m.UnreadySince.After(s.UpdatedAt) {
 		return false
 	}
 
+	isStarting := m.MayStart() || !m.WasAvailable
 	return slices.ContainsFunc(w.wanted, func(other *state.Member) bool {
-		if other.Epoch == 0 || other.Revision != s.Revision || !neverHealthy(other) {
+		if other.Epoch == 0 || other.Revision != s.Revision || p.proven(w, other) {
 			return false
 		}
-		isLongUnready := !other.Ready() && m.UnreadySince.Sub(spec.Later(other.UnreadySince, s.UpdatedAt)) > spread
-		return isLongUnready || other.Seen.Dying() || other.Seen.Phase == spec.MemberFailed
+		isLongUnready := m.UnreadySince.Sub(spec.Later(other.UnreadySince, s.UpdatedAt)) > spread
+		return isStarting || isLongUnready || other.Seen.Dying() || other.Seen.Phase == spec.MemberFailed
 	})
 }

@@ -38,6 +38,25 @@ func TestAStuckRolloutDoesNotSpreadThroughAReboot(t *testing.T) {
 	}
 }
 
+func TestAStuckRolloutDoesNotSpreadThroughAPowerFailure(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.mustSet(3, "bad", nil)
+	b.expect("stop 2 Rollout")
+	b.report(spec.MemberStopped, 2)
+	b.expect("start 2")
+	b.do(&state.Restart{Namespace: "default", Set: "web"})
+
+	b.now = b.now.Add(time.Second)
+	b.report(spec.MemberStopped, 0, 1, 2)
+	b.expect("start 0", "start 1", "start 2")
+	b.expect()
+	if got, want := b.v.Member("default", "web", 1).Revision, b.v.Set("default", "web").Current; got != want {
+		t.Errorf("the rebooted member has revision %s, want %s", got, want)
+	}
+}
+
 func TestARestartWaitsForMembersThatStayOnAnOldRevision(t *testing.T) {
 	t.Parallel()
 	b := reloadingFixture(t)

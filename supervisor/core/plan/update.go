@@ -130,7 +130,7 @@ func neverHealthy(m *state.Member) bool { return !m.WasAvailable || m.Seen.Exite
 // mayReplace reports whether m may be replaced outside the budget: it was never available on its revision, or has long
 // been broken. So a broken rollout can always go forward or back without an operator.
 func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
-	if p.view.Available(w.set, m, p.now) || w.outlastedNewRevision(m) {
+	if p.view.Available(w.set, m, p.now) || p.outlastedNewRevision(w, m) {
 		return false
 	}
 	if neverHealthy(m) || m.Seen.Dying() {

@@ -127,8 +127,10 @@ func (x *mistakes) disturb() {
 	case 2:
 		x.depose("an election")
 	case 3:
-		x.run(3 * time.Minute) // the rollout is then known to be stuck
-		x.reboot(x.hosts[x.rng.IntN(len(x.hosts))])
+		if x.seed%2 == 0 { // the other walks also need mistakes in quick succession
+			x.run(x.among(30*time.Second, 3*time.Minute)) // the rollout has then reached its first member
+			x.reboot(x.hosts[x.rng.IntN(len(x.hosts))])
+		}
 	}
 	x.run(x.among(time.Second, 10*time.Second))
 }
