@@ -214,5 +214,11 @@ func TestANewSetWarnsIfOnlySomeOfItsClusteredMembersHaveData(t *testing.T) {
 	o := newOperator(t, webWith(1, "data"))
 	larger := webWith(3, "data")
 	larger.Spec.Processes[0].Args = []string{"--join=${set.formed}"}
-	o.wantText(o.run("delete sts web", o.applying(larger)), "may form a SECOND cluster")
+	larger.Spec.Processes[0].Hooks = spec.Hooks{spec.HookOnJoin: {Command: []string{"/bin/true"}}}
+	o.run("delete sts web")
+
+	larger.Spec.PodManagementPolicy = spec.OrderedStarted
+	o.wantText(o.refused(o.applying(larger)), "may form a SECOND cluster")
+	larger.Spec.PodManagementPolicy = spec.OrderedReady
+	o.wantText(o.run(o.applying(larger)), "may form a SECOND cluster")
 }

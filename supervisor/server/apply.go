@@ -11,6 +11,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/policy"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
 )
@@ -222,6 +223,9 @@ func (s *Server) checkAll(r *http.Request, before *state.View, puts []*put, plan
 		}
 		if err == nil {
 			err = s.refuseOldVersions(r, after, p)
+		}
+		if cmd, isSet := p.entry.Cmd.(*state.PutSet); err == nil && isSet && preview.FormsSecondCluster(after, cmd) {
+			err = refused("SecondCluster", "cannot create statefulset %s: %s", cmd.Name, preview.SecondCluster)
 		}
 		needsTrial := len(puts) > 1 || flag(r, "dryRun") || p.forwards() // the log itself checks any other single write
 		if err == nil && p.entry.Cmd != nil && needsTrial {

@@ -69,9 +69,7 @@ statefulset "etcd" {
           export ETCDCTL_ENDPOINTS=${join(",", [for m in members : "https://${m.ip}:${m.port.client}" if m.name != member.name || length(members) == 1])}
           # Bootstrap a new cluster only if the set has never formed. If the member has data, etcd ignores these flags.
           if [ "$1" = start ] && { [ -d "$data/wal" ] || ! ${set.formed}; }; then
-            # Empty members must not form a second cluster beside a first member that has data.
-            state=${member.name != members[0].name && members[0].volumes == "returned" ? "existing" : "new"}
-            echo --initial-cluster-state=$state --initial-cluster=${join(",", [for m in members : "${m.name}=https://${m.ip}:${m.port.peer}"])}
+            echo --initial-cluster-state=new --initial-cluster=${join(",", [for m in members : "${m.name}=https://${m.ip}:${m.port.peer}"])}
             exit
           fi
           [ "$1" != leave ] || name=$2 url=$3

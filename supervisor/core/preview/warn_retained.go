@@ -26,9 +26,10 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 		}
 	}
 
-	if used := c.retainedNames(is, func(*state.Volume) bool { return true }); c.mayFormTwice(is, len(used)) {
-		out = append(out, "spec.replicas: only "+human.ShortList(used)+" will have data. In a new set, set.formed is false and no onJoin hook runs, "+
-			"so the empty members may form a SECOND cluster. Create the set with only the members that have data, and then scale it up")
+	if clustered := c.after.Mentions(is, "set.formed", "member.joining", spec.HookOnJoin); clustered && !is.Formed {
+		if used := len(ordinalsWithData(c.before, is)); used > 0 && used < is.Replicas() {
+			out = append(out, "spec.replicas: "+SecondCluster)
+		}
 	}
 
 	deleted := c.before.LastDeleted(spec.KindStatefulSet, c.namespace, c.set, "", c.after.Cluster.Now)
@@ -38,9 +39,33 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 	return out
 }
 
-func (c dataChange) mayFormTwice(s *state.Set, usedVolumes int) bool {
-	isMixed := usedVolumes > 0 && usedVolumes < s.Replicas()*len(s.Spec.Volumes)
-	return isMixed && s.Replicas() > 1 && !s.Formed && c.after.Mentions(s, "set.formed", "member.joining", spec.HookOnJoin)
+// SecondCluster explains the risk of a new set in which only some members have data.
+const SecondCluster = "only some of the members have data. In a new set, set.formed is false and no onJoin hook runs, so the empty members " +
+	"may form a SECOND cluster. Create the set with only the members that have data, and then scale it up"
+
+// FormsSecondCluster reports whether a new set's empty members would need their onJoin hook, and could form a quorum without it.
+func FormsSecondCluster(v *state.View, cmd *state.PutSet) bool {
+	formsTogether := cmd.Spec.PodManagementPolicy != spec.OrderedReady && cmd.Template.Hooked(spec.HookOnJoin)
+	if v.Set(cmd.Namespace, cmd.Name) != nil || !formsTogether || !cmd.Template.Mentions("set.formed") {
+		return false
+	}
+	if deleted := v.LastDeleted(spec.KindStatefulSet, cmd.Namespace, cmd.Name, "", v.Cluster.Now); deleted != nil && !deleted.Set.Formed {
+		return false // its volumes belong to no cluster
+	}
+
+	s := &state.Set{Meta: spec.Meta{Namespace: cmd.Namespace, Name: cmd.Name}, Spec: cmd.Spec}
+	used := ordinalsWithData(v, s)
+	return used[s.Start()] && 2*len(used) < s.Replicas()
+}
+
+func ordinalsWithData(v *state.View, s *state.Set) map[int]bool {
+	used := map[int]bool{}
+	for vol := range v.SetVolumes(s.Meta.Namespace, s.Meta.Name) {
+		if hasData := vol.Phase == spec.VolumeFound || (vol.Phase == spec.VolumeRetained && vol.Made); hasData && s.Wants(vol.Ordinal) {
+			used[vol.Ordinal] = true
+		}
+	}
+	return used
 }
 
 // retainedNames lists the retained directories of the ordinals that s wants, filtered by fit.
