@@ -51,15 +51,20 @@ groups:
           summary: Set {{ $labels.statefulset }} has no primary and accepts no writes.
           command: supctl explain sts/{{ $labels.statefulset }} -n {{ $labels.namespace }}
 
-      # The delay excludes the moment after each promotion in which the replicas reconnect. The alert continues while writes are unknown.
+      # The delay excludes the moment after each promotion in which the replicas reconnect.
+      # The alert continues until writes are known to work, or until a leader reports the set as stopped or deleted.
       - alert: SupdWritesBlocked
         expr: |
-          (
-            max by (job, namespace, statefulset) (last_over_time(supd_statefulset_writable[1m]))
-            or 0 * max by (job, namespace, statefulset) (ALERTS{alertname="SupdWritesBlocked", alertstate="firing"})
-          ) == 0
+          max by (job, namespace, statefulset) (last_over_time(supd_statefulset_writable[1m])) == 0
           and on (job, namespace, statefulset)
           last_over_time(supd_statefulset_condition{type="HasPrimary"}[1m]) == 1
+          or max by (job, namespace, statefulset) (ALERTS{alertname="SupdWritesBlocked", alertstate="firing"})
+          unless on (job, namespace, statefulset) supd_statefulset_writable == 1
+          unless on (job, namespace, statefulset) (
+            ALERTS{alertname="SupdWritesBlocked"}
+            unless on (job, namespace, statefulset) last_over_time(supd_statefulset_condition{type="HasPrimary"}[1m])
+            and on (job) supd_raft_is_leader == 1
+          )
         for: 30s
         labels: {severity: critical}
         annotations:
