@@ -222,3 +222,15 @@ func TestANewSetWarnsIfOnlySomeOfItsClusteredMembersHaveData(t *testing.T) {
 	larger.Spec.PodManagementPolicy = spec.OrderedReady
 	o.wantText(o.run(o.applying(larger)), "may form a SECOND cluster")
 }
+
+func TestAdoptingForeignDataIntoAClusterWarns(t *testing.T) {
+	t.Parallel()
+	clustered := webWith(3, "data")
+	clustered.Spec.Processes[0].Args = []string{"--join=${set.formed}"}
+	o := newOperator(t, clustered)
+	report := ideal.Report(o.n.View().Node("node-2"))
+	report.Strays = []state.StrayVolume{{Namespace: shop, Set: "web", Template: "data", UID: "0123abcd", Path: "/found", Cluster: "earlier"}}
+	o.n.Do(report)
+
+	o.wantText(o.run("volume adopt data-web-0.0123abcd"), "will form a SECOND cluster")
+}

@@ -29,8 +29,13 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 		}
 	}
 
-	if s := before.Set(ns, vol.Set); state.ReplicationOf(s) != nil && s.Replicas() > 1 {
+	switch s := before.Set(ns, vol.Set); {
+	case s == nil || s.Replicas() < 2:
+	case state.ReplicationOf(s) != nil:
 		warnings = append(warnings, "the set has failover, so "+vol.Member()+" stays down with the adopted data until you rebuild it or force a failover to it")
+	case vol.Phase == spec.VolumeFound && isClustered(before, s):
+		warnings = append(warnings, "the other members keep their own data. If this volume comes from another cluster of the program, "+vol.Member()+
+			" will form a SECOND cluster, which may look healthy. To use its data for all members, import it into a set of one member, and then scale that up")
 	}
 	return warnings
 }

@@ -26,7 +26,7 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 		}
 	}
 
-	if clustered := c.after.Mentions(is, "set.formed", "member.joining", spec.HookOnJoin); clustered && !is.Formed {
+	if isClustered(c.after, is) && !is.Formed {
 		if used := len(ordinalsWithData(c.before, is)); used > 0 && used < is.Replicas() {
 			out = append(out, "spec.replicas: "+SecondCluster)
 		}
@@ -56,6 +56,10 @@ func FormsSecondCluster(v *state.View, cmd *state.PutSet) bool {
 	s := &state.Set{Meta: spec.Meta{Namespace: cmd.Namespace, Name: cmd.Name}, Spec: cmd.Spec}
 	used := ordinalsWithData(v, s)
 	return used[s.Start()] && 2*len(used) < s.Replicas()
+}
+
+func isClustered(v *state.View, s *state.Set) bool {
+	return v.Mentions(s, "set.formed", "member.joining", spec.HookOnJoin)
 }
 
 func ordinalsWithData(v *state.View, s *state.Set) map[int]bool {
