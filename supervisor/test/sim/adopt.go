@@ -46,6 +46,18 @@ func (w *World) abandonFound() {
 	}
 }
 
+// chooseAmongVolumes follows the advice for a member whose adopted volumes are on different nodes.
+func (w *World) chooseAmongVolumes() {
+	for v := range w.check.ref.Volumes(namespace) {
+		s := w.check.ref.Set(namespace, v.Set)
+		isAwaited := s != nil && s.Wants(v.Ordinal) && w.check.ref.Member(namespace, v.Set, v.Ordinal) == nil
+		if isAwaited && v.Phase == spec.VolumeRetained && w.check.hasVolumesApart(key(namespace, v.Set, v.Ordinal)) {
+			w.submit(&state.ReleaseVolume{Namespace: namespace, Name: v.Name(), At: w.check.now()})
+			return
+		}
+	}
+}
+
 // takeAdopt notes which directory an operator wants for an ordinal. A running member is stopped for it.
 func (c *checker) takeAdopt(x *state.AdoptVolume) {
 	v := c.volumes[x.Namespace+"/"+x.Name]

@@ -279,6 +279,7 @@ func (w *World) repair() {
 		w.submit(start)
 	}
 	w.abandonFound()
+	w.chooseAmongVolumes()
 	w.bringBack()
 	w.accept()
 	w.changeDowntimes()

@@ -129,6 +129,8 @@ func (c *checker) restoreSet(k string, old *setRecord) {
 		if original := c.ref.Set(namespace, strings.TrimPrefix(k, namespace+"/")).OriginalShape; original != nil {
 			old.first = original.Shape.Volumes
 		}
+		now.setRevision(old.hash)
+		old.isUndone = old.isUndone || now.isUndone
 		old.current = now.current
 		old.accept = now.accept
 		old.gone = now.gone
