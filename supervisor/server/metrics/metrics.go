@@ -16,6 +16,7 @@ import (
 
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/spec"
 )
 
 // Open serves the unauthenticated metrics, which are totals that reveal no object names.
@@ -41,6 +42,10 @@ type Node struct {
 // Named serves the metrics for an account. An account that is limited to namespaces gets only the series of their
 // objects. Only the leader exports cluster-wide series. All other series have a node label.
 func Named(n Node, namespaces []string) http.Handler {
+	if doubt := n.Known.View(); doubt != nil && doubt.Reason == spec.ReasonNoLeader { // Raft cannot step down while its disk hangs
+		n.Report.Leading, n.Report.Leader = false, ""
+	}
+
 	cluster := prometheus.NewRegistry()
 	own := prometheus.WrapRegistererWith(prometheus.Labels{"node": n.Name}, cluster)
 	own.MustRegister(collector(func(s sink) {

@@ -17,6 +17,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/known"
 	"supd/supervisor/server"
 	"supd/supervisor/server/metrics"
 	"supd/supervisor/spec"
@@ -161,6 +162,15 @@ func TestServicesHaveSeries(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("the response lacks %s", want)
 		}
+	}
+}
+
+func TestALeaderWithoutAQuorumReportsNoLeaderAndNoSets(t *testing.T) {
+	t.Parallel()
+	s := newStory()
+	s.SetKnown(known.Facts{Now: s.Now(), Confirmed: s.Now().Add(-time.Minute)})
+	if got := s.get(t, "/v1/metrics"); strings.Contains(got, "supd_statefulset_condition") || !strings.Contains(got, `supd_raft_has_leader{node="node-1"} 0`) {
+		t.Errorf("got these metrics, want no leader and no sets:\n%s", got)
 	}
 }
 
