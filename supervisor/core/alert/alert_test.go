@@ -326,3 +326,12 @@ func TestTheFullDiskOfTheNextPrimaryIsNews(t *testing.T) {
 		l.expect("firing Critical " + api.RefSet + "/db/NoWrites")
 	}
 }
+
+func TestTheLeaderResolvesTheReportThatAHungDiskCouldNotStore(t *testing.T) {
+	l := newTimeline(t)
+	l.pass(2*time.Minute, api.Problem{
+		Object: api.Ref{Kind: api.RefNode, Name: "h2"}, Reason: spec.ReasonNodeLost, Severity: api.SeverityError, Title: "the disk of h2 is not responding",
+	})
+	l.pass(2 * time.Minute)
+	l.expect("firing Error node/h2/NotResponding", "resolved Error node/h2/NotResponding", "resolved Error node/h2/NoLeader")
+}

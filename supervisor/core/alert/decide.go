@@ -188,9 +188,16 @@ func (d *decision) considerGroup(g *group) {
 }
 
 func (d *decision) considerEnd(told state.Notice) {
-	if d.hasRoom() && d.isOver(told.Key) {
-		d.memory[told.Key].endings++
-		d.notices = append(d.notices, state.Notice{Kind: state.NoticeResolved, Key: told.Key, At: d.Now, Body: d.lastBody(told)})
+	if !d.hasRoom() || !d.isOver(told.Key) {
+		return
+	}
+	d.memory[told.Key].endings++
+	d.notices = append(d.notices, state.Notice{Kind: state.NoticeResolved, Key: told.Key, At: d.Now, Body: d.lastBody(told)})
+
+	// That node could not save its own report, and has forgotten it if it has rebooted.
+	if p := MessageOf(told, "").Problem; p.Title == explain.HungDiskTitle(p.Object.Name) {
+		p.Reason = spec.ReasonNoLeader
+		d.notices = append(d.notices, state.Notice{Kind: state.NoticeResolved, Key: explain.KeyOf(p), At: d.Now, Body: bodyOf([]api.Problem{p})})
 	}
 }
 

@@ -188,7 +188,7 @@ func (l *problemList) silentNode(n *state.Node) *problem {
 		case n.Evicted():
 			p.Title, p.Next = n.Name+" was evicted", "an evicted node does not rejoin automatically. Power off the host, then forget the node"
 		case l.Known.DiskHung(n.Name):
-			p.Title = "the disk of " + n.Name + " is not responding"
+			p.Title = HungDiskTitle(n.Name)
 			p.Message += l.votersLeft(n)
 			p.Next = checkDisk
 			return // the host is running, so it must not be forgotten

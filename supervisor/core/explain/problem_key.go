@@ -42,6 +42,9 @@ func isSilentNode(p api.Problem) bool {
 	return p.Object.Kind == api.RefNode && slices.Contains(reasons, p.Reason)
 }
 
+// HungDiskTitle distinguishes the entry of a node with a hung disk from that of any other silent node.
+func HungDiskTitle(node string) string { return "the disk of " + node + " is not responding" }
+
 // SetOf returns the set of a member, and any other object as it is.
 func SetOf(object api.Ref) api.Ref {
 	if set, _, ok := spec.SplitMember(object.Name); ok && object.Kind == api.RefMember {
