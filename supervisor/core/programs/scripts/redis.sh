@@ -125,18 +125,19 @@ check_data() {
   fi
 }
 
-# choose_files keeps a change of appendonly from hiding the newest data.
+# choose_files keeps a change of appendonly, or of the files' names, from hiding the newest data.
 choose_files() {
   local lock needed dir=${conf[dir]:-$PWD} appends=${conf[appendonly],,} log=${conf[appenddirname]:-appendonlydir}
   [[ -z $SUP_ATTEMPT && -x $supd_db && -r $dir && -w $dir ]] || return 0
   [[ -z ${conf[unread]} || $appends = yes ]] || return 0
 
   exec {lock}<"$dir"
-  needed=$("$supd_db" redis files "${appends:-no}" "$dir" "${conf[dbfilename]:-dump.rdb}" "$log" "${conf[appendfilename]:-appendonly.aof}" <&"$lock") ||
+  needed=$(cd "$dir" && "$supd_db" redis files ".supd-files-$SUP_MEMBER-${conf[port]:-6379}" "${appends:-no}" \
+    "${conf[dbfilename]:-dump.rdb}" "$log" "${conf[appendfilename]:-appendonly.aof}" <&"$lock") ||
     warn "the server may not have loaded its newest data after a change of appendonly. See its log"
   [ "$needed" = appendonly ] || return 0
 
-  warn "appendonly stays on, because $dir/$log is newer than the snapshot. To turn it off, set save, or run SHUTDOWN SAVE"
+  warn "appendonly stays on, because $dir/$log is newer than the snapshot. To keep that data and turn it off, run SHUTDOWN SAVE. To load the snapshot, delete that directory and restart"
   more+=(--appendonly yes)
   directives <<<'appendonly yes'
 }

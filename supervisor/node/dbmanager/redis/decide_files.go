@@ -90,19 +90,21 @@ const (
 	loadAsConfigured filesStep = iota
 	convertSnapshot
 	keepAppending
-	setLogAside
+	replaceLog
+	dropLog
 )
 
-// decideFiles gets the times at which both kinds of file were written. No server without appendonly leaves an append-only file in
-// place, so one that exists is never outdated.
-func decideFiles(appends bool, snapshot, log time.Time) filesStep {
-	switch {
+// decideFiles gets appendonly of the previous and the next server, and the times of the data in both kinds of file.
+func decideFiles(appended, appends bool, snapshot, log time.Time) filesStep {
+	switch isLogNewer := snapshot.Before(log); {
 	case appends && log.IsZero() && !snapshot.IsZero():
 		return convertSnapshot
-	case appends || log.IsZero():
+	case log.IsZero(), appends && (appended || isLogNewer):
 		return loadAsConfigured
-	case snapshot.Before(log):
+	case appends:
+		return replaceLog
+	case isLogNewer:
 		return keepAppending
 	}
-	return setLogAside
+	return dropLog
 }

@@ -1,7 +1,9 @@
 package redis
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,35 +18,71 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// ChooseFiles lets a server load its newest data after a change of appendonly. It prints "appendonly" if the server must keep
-// that on. Standard input is the server's directory, which the server keeps open and so locked.
+// persistence is how a server saves its data.
+type persistence struct {
+	Appends  bool   `json:"appendonly"`
+	Snapshot string `json:"dbfilename"`
+	LogDir   string `json:"appenddirname"`
+	Log      string `json:"appendfilename"`
+}
+
+// ChooseFiles lets a server load its newest data after a change of its persistence, which it keeps in the file RECORD. It prints
+// "appendonly" if that must stay on. It runs in the server's directory. That is also its standard input, which the server keeps locked.
 func ChooseFiles(_ context.Context, call *archive.Call) error {
-	if err := call.NeedArgs("APPENDONLY", "DIR", "DBFILENAME", "APPENDDIRNAME", "APPENDFILENAME"); err != nil {
+	if err := call.NeedArgs("RECORD", "APPENDONLY", "DBFILENAME", "APPENDDIRNAME", "APPENDFILENAME"); err != nil {
 		return err
 	}
-	appends, dir := call.Args[0] == "yes", call.Args[1]
-	snapshot, logDir, plainLog := filepath.Join(dir, call.Args[2]), filepath.Join(dir, call.Args[3]), filepath.Join(dir, call.Args[4])
 	if errors.Is(syscall.Flock(syscall.Stdin, syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		return nil // the files belong to a server that is running
 	}
 
-	logs, err := logFiles(logDir, plainLog)
-	if err != nil {
+	record, next := call.Args[0], persistence{Appends: call.Args[1] == "yes", Snapshot: call.Args[2], LogDir: call.Args[3], Log: call.Args[4]}
+	last := next
+	call.Tolerate(manager.ReadJSON(record, &last), "cannot tell how the previous server has saved its data")
+	renameErr := errors.Join(rename(last.Snapshot, next.Snapshot), rename(last.LogDir, next.LogDir), rename(last.Log, next.Log),
+		rename(filepath.Join(next.LogDir, last.Log+".manifest"), filepath.Join(next.LogDir, next.Log+".manifest")))
+	logs, err := logFiles(next.LogDir, next.Log)
+	if err = errors.Join(renameErr, err); err != nil {
 		return err
 	}
-	switch decideFiles(appends, lastWritten(snapshot), lastWritten(logs...)) {
+
+	switch decideFiles(last.Appends, next.Appends, snapshotTime(next.Snapshot), lastWritten(logs...)) {
 	case loadAsConfigured:
 	case keepAppending:
+		next.Appends = true
 		_, err = fmt.Fprintln(call.Stdout, "appendonly")
 	case convertSnapshot: // Redis accepts a snapshot as an append-only file
-		call.Say("appendonly is on, so %s becomes the append-only file", snapshot)
-		err = errors.Join(os.Rename(snapshot, plainLog), durable.SyncDir(dir))
-	case setLogAside:
-		suffix := fmt.Sprint(".unused-", time.Now().Unix())
-		call.Say("appendonly is off, so the append-only file gets the suffix %s. You can delete it", suffix)
-		err = errors.Join(manager.Remove(filepath.Join(dir, syncedExtentFile)), addSuffix(logDir, suffix), addSuffix(plainLog, suffix), durable.SyncDir(dir))
+		err = rename(next.Snapshot, next.Log)
+	case replaceLog:
+		err = errors.Join(next.setLogAside(), rename(next.Snapshot, next.Log))
+	case dropLog:
+		err = next.setLogAside()
 	}
-	return err
+	if err != nil || (next == last && manager.Exists(record)) {
+		return err
+	}
+	return manager.WriteJSON(record, next)
+}
+
+func (p persistence) setLogAside() error {
+	suffix := fmt.Sprint(".unused-", time.Now().UnixMilli())
+	return errors.Join(manager.Remove(syncedExtentFile), rename(p.LogDir, p.LogDir+suffix), rename(p.Log, p.Log+suffix))
+}
+
+// snapshotTime returns the latest time whose data a snapshot may hold. Its header has the second in which the save began.
+func snapshotTime(path string) time.Time {
+	written, header := lastWritten(path), make([]byte, 256)
+	if file, err := os.Open(path); err == nil {
+		_, _ = file.Read(header) // the server reports a file that cannot be read
+		file.Close()
+	}
+
+	if _, rest, _ := bytes.Cut(header, []byte("\x05ctime\xc2")); len(rest) >= 4 {
+		if began := time.Unix(int64(binary.LittleEndian.Uint32(rest))+1, 0); began.Before(written) {
+			return began
+		}
+	}
+	return written
 }
 
 // logFiles returns the paths that may hold a part of an append-only file. Before version 7, that is only plainLog.
@@ -74,9 +112,10 @@ func lastWritten(paths ...string) (last time.Time) {
 	return last
 }
 
-func addSuffix(path, suffix string) error {
-	if !manager.Exists(path) {
+// rename does nothing if there is no such file, or if it would replace one.
+func rename(from, to string) error {
+	if !manager.Exists(from) || manager.Exists(to) {
 		return nil
 	}
-	return os.Rename(path, path+suffix)
+	return errors.Join(os.Rename(from, to), durable.SyncDir(filepath.Dir(to)))
 }
