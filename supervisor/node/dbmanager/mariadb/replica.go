@@ -21,6 +21,9 @@ func (m *member) describeReplica(ctx context.Context, l link) (manager.Report, e
 	if err != nil {
 		return nil, err
 	}
+	if isDropped, err := m.dropInitSlave(ctx, seen.link); err != nil || isDropped {
+		return describeFollowing(seen, false), err
+	}
 	skipped, err := m.hasSkipped(seen.link)
 	if err != nil {
 		return nil, err
@@ -52,6 +55,18 @@ func (m *member) describeReplica(ctx context.Context, l link) (manager.Report, e
 		m.testSilentPrimary(ctx, seen.link)
 	}
 	return describeFollowing(seen, streaming), err
+}
+
+// dropInitSlave gives a failed SQL thread another try without init_slave, which would break the replica again after each rejoin.
+func (m *member) dropInitSlave(ctx context.Context, l link) (bool, error) {
+	if !l.sqlStopped() || row(l).number("Last_SQL_Errno") == 0 {
+		return false, nil
+	}
+	if columns, err := m.query(ctx, "SELECT @@init_slave <> '' AS was_set", "SET GLOBAL init_slave = ''"); err != nil || !columns.is("was_set") {
+		return false, err
+	}
+	m.NoteWeakened("init_slave")
+	return true, m.resume(ctx, l)
 }
 
 // hasSkipped reports whether a user has ever made this replica leave out changes.

@@ -42,6 +42,15 @@ for lock in "${global_locks[@]}"; do
   eventually lacks 0 blocked
 done
 
+step "a replica continues without an init_slave that stops it"
+is_repaired() { lacks 1 broken && prints 0 as_root 1 'SELECT LENGTH(@@init_slave)'; }
+for statement in 'SET NAMES utf8mb' 'SET SESSION TRANSACTION READ ONLY'; do
+  as_root 1 "STOP SLAVE SQL_THREAD; SET GLOBAL init_slave = '$statement'; START SLAVE SQL_THREAD"
+  write
+  eventually is_repaired
+  complete 1
+done
+
 step "maintenance statements on a replica are harmless"
 for statement in 'FLUSH PRIVILEGES' 'OPTIMIZE TABLE t; FLUSH BINARY LOGS; ANALYZE TABLE t' 'RESET MASTER'; do
   as_root 1 "$statement"
