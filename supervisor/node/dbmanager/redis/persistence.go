@@ -58,7 +58,7 @@ func ChooseFiles(_ context.Context, call *archive.Call) error {
 	case dropLog:
 		err = next.setLogAside()
 	}
-	if err != nil || (next == last && manager.Exists(record)) {
+	if err != nil {
 		return err
 	}
 	return manager.WriteJSON(record, next)
