@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/sys/durable"
@@ -69,20 +71,24 @@ func (p persistence) setLogAside() error {
 	return errors.Join(manager.Remove(syncedExtentFile), rename(p.LogDir, p.LogDir+suffix), rename(p.Log, p.Log+suffix))
 }
 
-// snapshotTime returns the latest time whose data a snapshot may hold. Its header has the second in which the save began.
+// snapshotTime returns when the server began to save a snapshot, or when a user has put it there to be loaded. Only the
+// server's own file was created at the time in its header.
 func snapshotTime(path string) time.Time {
-	written, header := lastWritten(path), make([]byte, 256)
+	header := make([]byte, 256)
 	if file, err := os.Open(path); err == nil {
 		_, _ = file.Read(header) // the server reports a file that cannot be read
 		file.Close()
 	}
 
-	if _, rest, _ := bytes.Cut(header, []byte("\x05ctime\xc2")); len(rest) >= 4 {
-		if began := time.Unix(int64(binary.LittleEndian.Uint32(rest))+1, 0); began.Before(written) {
-			return began
+	var stat unix.Statx_t
+	_, began, _ := bytes.Cut(header, []byte("\x05ctime\xc2"))
+	if len(began) >= 4 && unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &stat) == nil {
+		created := time.Unix(stat.Btime.Sec, int64(stat.Btime.Nsec))
+		if created.Sub(time.Unix(int64(binary.LittleEndian.Uint32(began)), 0)).Abs() <= time.Second {
+			return created
 		}
 	}
-	return written
+	return lastWritten(path)
 }
 
 // logFiles returns the paths that may hold a part of an append-only file. Before version 7, that is only plainLog.
