@@ -8,6 +8,18 @@ import (
 	"supd/supervisor/spec"
 )
 
+// badRolloutFixture has three members, of which the highest is starting with a new revision.
+func badRolloutFixture(t *testing.T) *fixture {
+	t.Helper()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.mustSet(3, "bad", nil)
+	b.expect("stop 2 Rollout")
+	b.report(spec.MemberStopped, 2)
+	b.expect("start 2")
+	return b
+}
+
 func TestAStuckRolloutDoesNotSpreadThroughAReboot(t *testing.T) {
 	t.Parallel()
 	unready := func(s *state.Observation) { s.Ready, s.Steady = false, false }
@@ -15,12 +27,7 @@ func TestAStuckRolloutDoesNotSpreadThroughAReboot(t *testing.T) {
 		time.Second:     func(s *state.Observation) { s.Ready, s.Steady, s.Crashing = false, false, true },
 		2 * time.Minute: unready,
 	} {
-		b := newFixture(t, "n1", "n2", "n3")
-		b.running(3)
-		b.mustSet(3, "bad", nil)
-		b.expect("stop 2 Rollout")
-		b.report(spec.MemberStopped, 2)
-		b.expect("start 2")
+		b := badRolloutFixture(t)
 		b.observe(failure, 2)
 
 		b.now = b.now.Add(wait)
@@ -40,12 +47,7 @@ func TestAStuckRolloutDoesNotSpreadThroughAReboot(t *testing.T) {
 
 func TestAStuckRolloutDoesNotSpreadThroughAPowerFailure(t *testing.T) {
 	t.Parallel()
-	b := newFixture(t, "n1", "n2", "n3")
-	b.running(3)
-	b.mustSet(3, "bad", nil)
-	b.expect("stop 2 Rollout")
-	b.report(spec.MemberStopped, 2)
-	b.expect("start 2")
+	b := badRolloutFixture(t)
 	b.do(&state.Restart{Namespace: "default", Set: "web"})
 
 	b.now = b.now.Add(time.Second)

@@ -350,12 +350,7 @@ func TestRolloutHighToLowOneAtATime(t *testing.T) {
 // A program that exits soon after each start is ready for a moment, but never steady. The rollout stops at the first member.
 func TestRolloutWaitsUntilSteady(t *testing.T) {
 	t.Parallel()
-	b := newFixture(t, "n1", "n2", "n3")
-	b.running(3)
-	b.mustSet(3, "bad", nil)
-	b.expect("stop 2 Rollout")
-	b.report(spec.MemberStopped, 2)
-	b.expect("start 2")
+	b := badRolloutFixture(t)
 	b.reportSteady(spec.MemberRunning, false, 2)
 	b.expect()
 	if p := b.plan(); len(p.Waits) == 0 || !strings.Contains(p.Waits[0].Message, "web-2: the member has not been running long enough") {
@@ -394,12 +389,7 @@ func TestRolloutWaitsForARemoval(t *testing.T) {
 // that was broken from its first start (Kubernetes issue 137409).
 func TestBrokenRolloutGoesForward(t *testing.T) {
 	t.Parallel()
-	b := newFixture(t, "n1", "n2", "n3")
-	b.running(3)
-	b.mustSet(3, "bad", nil)
-	b.expect("stop 2 Rollout")
-	b.report(spec.MemberStopped, 2)
-	b.expect("start 2")
+	b := badRolloutFixture(t)
 	b.report(spec.MemberFailed, 2)
 	b.expect()
 	b.mustSet(3, "good", nil)
