@@ -21,6 +21,23 @@ locations() {
   done
 }
 
+# inspect_server tells the next start if the server has left its append-only file behind, as after CONFIG SET appendonly no.
+inspect_server() {
+  local file descriptor is_closed=false
+  [[ -n $data && -r /proc/$pid/fd && ! -e $bin/replication.sh ]] || return 0 # with failover, the manager restores appendonly
+  for file in "$data"/*.aof "$data"/*/*.incr.aof; do
+    [[ -e $file && $file != *.unused-* ]] || continue
+    for descriptor in "/proc/$pid/fd"/*; do
+      if [[ $descriptor -ef $file ]]; then is_closed=false; break 2; fi
+    done
+    is_closed=true
+  done
+
+  file=$data/.supd-log-closed
+  if [[ $is_closed = false && -e $file ]]; then rm "$file"; fi
+  if [[ $is_closed = true && ! -e $file ]] && is_server "$pid"; then (save "$file" </dev/null) || say "cannot record that appendonly is off"; fi
+}
+
 rescue() {
   local names files path
   mapfile -t names <"$run/data-files"

@@ -134,7 +134,7 @@ choose_files() {
   exec {lock}<"$dir"
   needed=$(cd "$dir" && "$supd_db" redis files ".supd-files-$SUP_MEMBER-${conf[port]:-6379}" "${appends:-no}" \
     "${conf[dbfilename]:-dump.rdb}" "$log" "${conf[appendfilename]:-appendonly.aof}" <&"$lock") ||
-    warn "the server may not have loaded its newest data after a change of appendonly. See its log"
+    refuse "supd could not prepare the files in $dir, and the server might overwrite the newest data. For the cause, run: $supctl logs $SUP_MEMBER"
   [ "$needed" = appendonly ] || return 0
 
   warn "appendonly stays on, because $dir/$log is newer than the snapshot. To keep that data and turn it off, run SHUTDOWN SAVE. To load the snapshot, delete that directory and restart"

@@ -20,6 +20,9 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
+// closedLogFile exists if the last check has found the server without an open append-only file, whatever its configuration says.
+const closedLogFile = ".supd-log-closed"
+
 // persistence is how a server saves its data.
 type persistence struct {
 	Appends  bool   `json:"appendonly"`
@@ -48,7 +51,8 @@ func ChooseFiles(_ context.Context, call *archive.Call) error {
 		return err
 	}
 
-	switch decideFiles(last.Appends, next.Appends, snapshotTime(next.Snapshot), lastWritten(logs...)) {
+	appended := last.Appends && !manager.Exists(closedLogFile)
+	switch decideFiles(appended, next.Appends, snapshotTime(next.Snapshot), lastWritten(logs...)) {
 	case loadAsConfigured:
 	case keepAppending:
 		next.Appends = true
@@ -56,14 +60,18 @@ func ChooseFiles(_ context.Context, call *archive.Call) error {
 	case convertSnapshot: // Redis accepts a snapshot as an append-only file
 		err = rename(next.Snapshot, next.Log)
 	case replaceLog:
-		err = errors.Join(next.setLogAside(), rename(next.Snapshot, next.Log))
+		if err = next.setLogAside(); err == nil {
+			err = rename(next.Snapshot, next.Log)
+		}
 	case dropLog:
 		err = next.setLogAside()
 	}
 	if err != nil {
 		return err
 	}
-	return manager.WriteJSON(record, next)
+
+	call.Tolerate(errors.Join(manager.Remove(closedLogFile), manager.WriteJSON(record, next)), "cannot record how the server saves its data")
+	return nil
 }
 
 func (p persistence) setLogAside() error {
