@@ -58,7 +58,7 @@ func MinimumsForRestart(v *state.View, cmd *state.PutSet) (needed Minimums, memb
 		if !m.Ready() || running == nil {
 			continue
 		}
-		if _, onlyReloads := cmd.Template.ReloadFrom(running.Template); onlyReloads {
+		if _, canReload := cmd.Template.ReloadFrom(running.Template); canReload && !cmd.Template.ChangesScriptOf(running.Template) {
 			continue
 		}
 
