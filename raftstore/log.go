@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"log/slog"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,17 +14,14 @@ import (
 
 // adaptLogger forwards Raft's log messages to slog. Raft's info messages are logged at debug level.
 func adaptLogger(l *slog.Logger) hclog.Logger {
-	return &hcLogger{logger: l.With("part", "raft"), repeats: &repeats{at: map[string]time.Time{}}}
+	return &hcLogger{Logger: hclog.NewNullLogger(), logger: l.With("part", "raft"), repeats: &repeats{at: map[string]time.Time{}}}
 }
 
 type hcLogger struct {
-	logger  *slog.Logger
-	repeats *repeats
-	name    string
-	args    []any
+	hclog.Logger // provides the methods that Raft does not call
+	logger       *slog.Logger
+	repeats      *repeats
 }
-
-var _ hclog.Logger = (*hcLogger)(nil)
 
 func (h *hcLogger) Log(level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
@@ -92,42 +86,8 @@ func (h *hcLogger) Info(msg string, args ...any)  { h.Log(hclog.Info, msg, args.
 func (h *hcLogger) Warn(msg string, args ...any)  { h.Log(hclog.Warn, msg, args...) }
 func (h *hcLogger) Error(msg string, args ...any) { h.Log(hclog.Error, msg, args...) }
 
-func (h *hcLogger) IsTrace() bool { return false }
-func (h *hcLogger) IsDebug() bool { return h.enabled(slog.LevelDebug) }
-func (h *hcLogger) IsInfo() bool  { return h.enabled(slog.LevelDebug) }
-func (h *hcLogger) IsWarn() bool  { return h.enabled(slog.LevelWarn) }
-func (h *hcLogger) IsError() bool { return h.enabled(slog.LevelError) }
-
-func (h *hcLogger) enabled(l slog.Level) bool { return h.logger.Enabled(context.Background(), l) }
-
-func (h *hcLogger) ImpliedArgs() []any { return h.args }
-func (h *hcLogger) Name() string       { return h.name }
-
 func (h *hcLogger) With(args ...any) hclog.Logger {
-	return &hcLogger{logger: h.logger.With(args...), repeats: h.repeats, name: h.name, args: append(h.args[:len(h.args):len(h.args)], args...)}
+	return &hcLogger{Logger: h.Logger, logger: h.logger.With(args...), repeats: h.repeats}
 }
 
-func (h *hcLogger) Named(name string) hclog.Logger {
-	return h.ResetNamed(strings.TrimPrefix(h.name+"."+name, "."))
-}
-
-func (h *hcLogger) ResetNamed(name string) hclog.Logger {
-	return &hcLogger{logger: h.logger, repeats: h.repeats, name: name, args: h.args}
-}
-
-// SetLevel does nothing, because the slog handler sets the level.
-func (h *hcLogger) SetLevel(hclog.Level)  {}
-func (h *hcLogger) GetLevel() hclog.Level { return hclog.NoLevel }
-
-func (h *hcLogger) StandardLogger(o *hclog.StandardLoggerOptions) *log.Logger {
-	return log.New(h.StandardWriter(o), "", 0)
-}
-
-func (h *hcLogger) StandardWriter(*hclog.StandardLoggerOptions) io.Writer { return lineWriter{h} }
-
-type lineWriter struct{ logger *hcLogger }
-
-func (w lineWriter) Write(b []byte) (int, error) {
-	w.logger.Debug(strings.TrimSpace(string(b)))
-	return len(b), nil
-}
+func (h *hcLogger) Named(string) hclog.Logger { return h }
