@@ -42,6 +42,7 @@ find_login() {
 identify() {
   find_login
   database=$(ask_server 'SELECT id FROM mysql.supd_archive LIMIT 1')
+  series=$(ask_server "SELECT SUBSTRING_INDEX(@@version, '.', 2)")
 }
 
 # split_stream turns standard input into numbered files. It normally stays a few parts ahead of the upload. Once the backup

@@ -2,7 +2,8 @@
 # An archive that consists of complete backups. supd-db selects, moves and verifies them, and calls this script for the steps
 # that depend on the database. The database's script sets extension, and defines prepare_archive, has_data, restore_data and:
 #
-#   identify             sets database to the ID of the running server's data, and scope to member if each member has its own
+#   identify             sets database to the ID of the running server's data, and scope to member if each member has its own.
+#                        It sets series to the server's version if only that version can restore its backups
 #   take_backup          prints the data. It calls describe with the size or an estimate before that, and with the size in the end
 #   extract_backup DIR   unpacks standard input, whose checksum is not known yet
 #   prepare_backup DIR   turns the files into a database, for a restore and for its test
@@ -14,15 +15,15 @@ archive_callbacks=step
 declare -A details=()
 
 base() {
-  local database scope=set
+  local database series scope=set
   identify
   exec "$supd_db" rclone base "$0" "$extension" "$database" "$scope"
 }
 
 check() {
-  local database scope=set
+  local database series scope=set
   identify
-  exec "$supd_db" rclone check "$database" "$scope"
+  PROGRAM_SERIES=$series exec "$supd_db" rclone check "$database" "$scope"
 }
 
 test_restore() { exec "$supd_db" rclone test "$0" "$1"; }

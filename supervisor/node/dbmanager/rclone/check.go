@@ -77,6 +77,10 @@ func Check(ctx context.Context, call *archive.Call) error {
 		return err
 	}
 
+	if saved, running := l.previous["version"], call.Env.Get("PROGRAM_SERIES"); saved != "" && running != "" && saved != running {
+		check.Repair = fmt.Sprintf("only version %s can restore the newest backup, but the server now runs %s", saved, running)
+	}
+
 	own := archive.Checked{Database: l.database, Contents: check.Contents, Report: archive.Report{Window: check.Window, Gaps: check.Gaps}}
 	if check.Repair != "" {
 		own.Report.Needs = archive.NeedsBase
