@@ -142,6 +142,19 @@ choose_files() {
   directives <<<'appendonly yes'
 }
 
+# guard_replay makes the server exit instead of skipping a part of its append-only file. Most versions replay transactions with
+# the permissions of the default user, even if that user is off.
+guard_replay() {
+  local rules=${conf[default-user]} file=${conf[aclfile]}
+  [[ -z $file || $file = /* ]] || file=${conf[dir]:-$PWD}/$file
+  [[ ! -f $file || ! -r $file ]] || rules=$(awk '$1 == "user" && $2 == "default"' "$file")
+  [[ -n $rules && ${conf[appendonly],,} = yes ]] || return 0
+
+  [[ $version = *\ v=[1-6].* || ${conf[all]} = *propagation-error-behavior* ]] || more+=(--propagation-error-behavior panic)
+  [[ "${rules//[\"\']/} " =~ \ (~\*|allkeys)[[:space:]] && ${rules,,} =~ \+@all|\+@write|allcommands ]] ||
+    warn "the server may be unable to load the transactions in its append-only file. Add '~* +@all' to the rules of 'user default', which can be off"
+}
+
 # password_hash prints the password as an ACL rule.
 password_hash() { printf %s "$PROGRAM_PASSWORD" | sha256sum | sed 's/^/#/; s/ .*//'; }
 
@@ -193,6 +206,7 @@ server() {
   local bind version input word words='' more=() overrides=()
   program=$(system $software-server)
   if has '-v|--version|-h|--help|--test-memory|--check-system' "$1"; then exec "$program" "$@"; fi
+  version=$("$program" --version)
   before_server "$@"
   set -- "$@" "${overrides[@]}"
 
@@ -214,6 +228,7 @@ server() {
     guard check_data
     add_image_modules /usr/local/lib/redis/modules
     choose_files
+    guard_replay
     configure_archive
     before_load
     add_settings
@@ -230,7 +245,6 @@ server() {
     bind=${conf[bind]}
     if [[ -z $bind || $bind = *0.0.0.0* || $bind = *\** || " $bind " = *" $SUP_IP "* ]]; then more+=(--bind "$PROGRAM_LISTEN"); fi
     # Peers know a replica by the address that it comes from. Before version 7 that is the one it listens on.
-    version=$("$program" --version)
     [[ $version = *\ v=[1-6].* ]] || more+=(--bind-source-addr "$SUP_IP")
   fi
   exec "$program" "$@" "${more[@]}"
