@@ -129,28 +129,45 @@ func (x *mistakes) disturb() {
 	case 3:
 		if x.seed%2 == 0 { // the other walks also need mistakes in quick succession
 			x.run(x.among(30*time.Second, 3*time.Minute)) // the rollout has then reached its first member
-			x.reboot(x.hosts[x.rng.IntN(len(x.hosts))])
+			x.cutPower()
 		}
 	}
 	x.run(x.among(time.Second, 10*time.Second))
 }
 
-// reboot excuses the host's members only if a file locks them out, because no later file is then the cause of their outage.
-func (x *mistakes) reboot(h *host) {
+// cutPower reboots one host. In some walks, it reboots all of them, or the operator has just asked for a restart of the set.
+func (x *mistakes) cutPower() {
+	switch x.seed % 8 {
+	case 0:
+		x.reboot(x.hosts...)
+		return
+	case 4:
+		x.submit(&state.Restart{Namespace: namespace, Set: x.ops[0].name})
+		x.run(x.among(time.Second, 30*time.Second))
+	}
+	x.reboot(x.hosts[x.rng.IntN(len(x.hosts))])
+}
+
+// reboot excuses the hosts' members only if a file locks them out, because no later file is then the cause of their outage.
+func (x *mistakes) reboot(hosts ...*host) {
 	members := x.setMembers()
 	isLocked := slices.ContainsFunc(members, func(m *state.Member) bool {
 		p := x.processOf(m.Ordinal)
 		return p != nil && effectOf(p.loader.file) == locksOut
 	})
-	for _, m := range members {
-		if isLocked && m.Node == h.name {
-			x.disturbed[m.Ordinal] = true
+	for _, h := range hosts {
+		for _, m := range members {
+			if isLocked && m.Node == h.name {
+				x.disturbed[m.Ordinal] = true
+			}
 		}
+		x.powerOff(h)
 	}
 
-	x.powerOff(h)
-	x.powerOn(h)
-	x.startDaemon(h)
+	for _, h := range hosts {
+		x.powerOn(h)
+		x.startDaemon(h)
+	}
 	x.run(time.Minute)
 }
 

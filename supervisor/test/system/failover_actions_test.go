@@ -83,6 +83,7 @@ var adminActions = []adminAction{
 	{name: "disturb the managers", do: (*adminTask).disturbManagers, harmless: true},
 	{name: "run a long checkpoint", do: (*adminTask).checkpointSlowly, harmless: true, only: []string{"postgres-ha"}},
 	{name: "hold a backup's lock", do: (*adminTask).occupyPrimary, harmless: true, only: []string{"mariadb-ha"}},
+	{name: "block commits", do: (*adminTask).blockCommits, harmless: true, only: []string{"mariadb-ha"}},
 	{name: "run a long script", do: (*adminTask).occupyPrimary, harmless: true, only: []string{"redis-ha"}},
 	{name: "restart a replica", do: (*adminTask).restartReplica, harmless: true},
 

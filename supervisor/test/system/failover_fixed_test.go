@@ -63,6 +63,9 @@ var fixedSchedules = []fixedSchedule{
 			w.play(w.mistakeRound(choice))
 		}
 	}},
+	{name: "blocked_commits", play: func(w *failoverWalk) {
+		w.play(w.harmlessRound(twoDiskHost, "stays up", "block commits", doNothing))
+	}},
 	{name: "slow_work", play: func(w *failoverWalk) {
 		w.play(w.harmlessRound(oneDiskHost, slowDisk, doNothing))
 		w.play(w.harmlessRound(twoDiskHost, slowDisk, doNothing))

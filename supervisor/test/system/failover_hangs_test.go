@@ -138,6 +138,11 @@ func (a *adminTask) occupyPrimary(ctx context.Context) error {
 	return a.on(ctx, a.primary, strings.ReplaceAll(a.engine.longWork, "SECONDS", fmt.Sprint(hangTime.Seconds())))
 }
 
+// blockCommits holds the last lock of a MariaDB backup, under which statements still run.
+func (a *adminTask) blockCommits(ctx context.Context) error {
+	return a.on(ctx, a.primary, fmt.Sprintf("BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT; DO SLEEP(%v); BACKUP STAGE END;", hangTime.Seconds()))
+}
+
 // checkpointSlowly first changes enough buffers to keep the checkpoint busy.
 func (a *adminTask) checkpointSlowly(ctx context.Context) error {
 	if err := a.loadInBulk(ctx); err != nil {
