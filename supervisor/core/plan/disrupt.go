@@ -283,6 +283,7 @@ func (d *disruption) portsFree() *objection {
 // that a broken member cannot block the change that would fix it.
 func (d *disruption) findExemption() *objection {
 	switch rollout := d.kind == restart || d.kind == updateInPlace; {
+	case rollout && d.member.Flapping() && d.planner.outlastedNewRevision(d.setPlan, d.member):
 	case rollout && d.planner.mayReplace(d.setPlan, d.member):
 		d.exemption = exemptUnready
 	case !rollout && !d.member.Ready():

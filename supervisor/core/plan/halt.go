@@ -45,17 +45,24 @@ func (p *planner) outlastedNewRevision(w *setPlan, m *state.Member) bool {
 
 	s := w.set
 	isOrdered := slices.Contains([]state.StopReason{state.WhyRollout, state.WhyRestart, state.WhyDeleted, state.WhyRequested}, m.Why)
+	isNamed := m.RestartUpTo >= m.Epoch && !m.MayStart()
 	isRolling := s.Formed && s.Revision != s.Current && s.Spec.UpdateStrategy.Type != spec.Recreate
-	if isOrdered || !isRolling || m.Revision == s.Revision || !m.UnreadySince.After(s.UpdatedAt) {
+	hasWorked := m.Ready() || m.UnreadySince.After(s.UpdatedAt)
+	if isOrdered || isNamed || !isRolling || m.Revision == s.Revision || !hasWorked {
 		return false
 	}
 
-	isStarting := m.MayStart() || !m.WasAvailable
 	return slices.ContainsFunc(w.wanted, func(other *state.Member) bool {
-		if other.Epoch == 0 || other.Revision != s.Revision || p.proven(w, other) {
+		switch {
+		case other.Epoch == 0 || other.Revision != s.Revision || p.proven(w, other):
 			return false
+		case cannotRun(other) || m.MayStart() || m.Ready():
+			return true
+		case cannotRun(m): // the new revision runs, and may only lack its peers
+			return !p.reached(m.UnreadySince.Add(spread))
 		}
-		isLongUnready := m.UnreadySince.Sub(spec.Later(other.UnreadySince, s.UpdatedAt)) > spread
-		return isStarting || isLongUnready || other.Seen.Dying() || other.Seen.Phase == spec.MemberFailed
+		return !m.WasAvailable || m.UnreadySince.Sub(spec.Later(other.UnreadySince, s.UpdatedAt)) > spread
 	})
 }
+
+func cannotRun(m *state.Member) bool { return m.Seen.Dying() || m.Seen.Phase == spec.MemberFailed }

@@ -59,6 +59,31 @@ func TestAStuckRolloutDoesNotSpreadThroughAPowerFailure(t *testing.T) {
 	}
 }
 
+func TestAStuckRolloutDoesNotSpreadThroughCrashes(t *testing.T) {
+	t.Parallel()
+	b := badRolloutFixture(t)
+	for _, ready := range []bool{false, true, false, true} {
+		b.now = b.now.Add(20 * time.Second)
+		b.observe(func(s *state.Observation) { s.Ready, s.Steady, s.Crashing = ready, false, true }, 1)
+		b.expect()
+	}
+}
+
+func TestAMemberLeavesAnOldRevisionThatCannotRun(t *testing.T) {
+	t.Parallel()
+	b := badRolloutFixture(t)
+	b.now = b.now.Add(time.Second)
+	b.report(spec.MemberStopped, 0, 1, 2)
+	b.expect("start 0", "start 1", "start 2")
+	b.report(spec.MemberFailed, 0, 1)
+	b.expect()
+
+	b.do(&state.Restart{Namespace: "default", Set: "web", Ordinals: []int{0}})
+	b.expect("stop 0 Rollout")
+	b.now = b.now.Add(time.Minute)
+	b.expect("stop 1 Rollout")
+}
+
 func TestARestartWaitsForMembersThatStayOnAnOldRevision(t *testing.T) {
 	t.Parallel()
 	b := reloadingFixture(t)

@@ -130,6 +130,9 @@ func (x *mistakes) disturb() {
 		if x.seed%2 == 0 { // the other walks also need mistakes in quick succession
 			x.run(x.among(30*time.Second, 3*time.Minute)) // the rollout has then reached its first member
 			x.cutPower()
+		} else if x.seed%4 == 3 {
+			x.run(x.among(30*time.Second, 3*time.Minute))
+			x.crashTwice(x.rng.IntN(x.members))
 		}
 	}
 	x.run(x.among(time.Second, 10*time.Second))
@@ -148,15 +151,29 @@ func (x *mistakes) cutPower() {
 	x.reboot(x.hosts[x.rng.IntN(len(x.hosts))])
 }
 
-// reboot excuses the hosts' members only if a file locks them out, because no later file is then the cause of their outage.
-func (x *mistakes) reboot(hosts ...*host) {
-	members := x.setMembers()
-	isLocked := slices.ContainsFunc(members, func(m *state.Member) bool {
+func (x *mistakes) crashTwice(ordinal int) {
+	x.disturbed[ordinal] = x.disturbed[ordinal] || x.isLocked()
+	for range 2 {
+		if p := x.processOf(ordinal); p != nil && p.loader.serves() {
+			p.crash(x.World)
+		}
+		x.run(x.among(time.Second, 20*time.Second))
+	}
+	x.run(2 * time.Minute)
+}
+
+// isLocked reports whether a file locks out the members that restart. No later file is then the cause of their outage.
+func (x *mistakes) isLocked() bool {
+	return slices.ContainsFunc(x.setMembers(), func(m *state.Member) bool {
 		p := x.processOf(m.Ordinal)
 		return p != nil && effectOf(p.loader.file) == locksOut
 	})
+}
+
+func (x *mistakes) reboot(hosts ...*host) {
+	isLocked := x.isLocked()
 	for _, h := range hosts {
-		for _, m := range members {
+		for _, m := range x.setMembers() {
 			if isLocked && m.Node == h.name {
 				x.disturbed[m.Ordinal] = true
 			}

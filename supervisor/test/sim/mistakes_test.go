@@ -29,10 +29,10 @@ func TestAnUndoReachesThePeerThatLocksOutItsFirstMember(t *testing.T) {
 	}
 }
 
-// In these walks, hosts reboot while a rollout is stuck.
+// In these walks, hosts reboot or members crash while a rollout is stuck.
 func TestARebootDoesNotSpreadAMistake(t *testing.T) {
 	t.Parallel()
-	for _, seed := range []uint64{286, 308, 354, 360, 478} {
+	for _, seed := range []uint64{99, 286, 308, 354, 360, 478} {
 		if v := NewWorld(seed, Real()).Mistakes(); v != nil {
 			t.Errorf("seed %d: %v", seed, v)
 		}
