@@ -222,7 +222,7 @@ func (s *Server) checkAll(r *http.Request, before *state.View, puts []*put, plan
 			err = s.checkSecretVariables(r, after, p, puts)
 		}
 		if err == nil {
-			err = s.refuseOldVersions(r, after, p)
+			err = s.refuseOldVersions(r, after, p.entry.Cmd)
 		}
 		if cmd, isSet := p.entry.Cmd.(*state.PutSet); err == nil && isSet && preview.FormsSecondCluster(after, cmd) {
 			err = refused("SecondCluster", "cannot create statefulset %s: %s", cmd.Name, preview.SecondCluster)

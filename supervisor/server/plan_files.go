@@ -86,12 +86,8 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 	}
 }
 
-// refuseOldVersions refuses a definition that would restart ready members into a feature that their server is too old for.
-func (s *Server) refuseOldVersions(r *http.Request, v *state.View, p *put) error {
-	cmd, isSet := p.entry.Cmd.(*state.PutSet)
-	if !isSet {
-		return nil
-	}
+// refuseOldVersions refuses a command that would restart ready members into a feature that their server is too old for.
+func (s *Server) refuseOldVersions(r *http.Request, v *state.View, cmd state.Command) error {
 	needed, members := preview.MinimumsForRestart(v, cmd)
 	if len(members) == 0 {
 		return nil
@@ -106,7 +102,8 @@ func (s *Server) refuseOldVersions(r *http.Request, v *state.View, p *put) error
 	if len(callerOf(r).Namespaces) > 0 {
 		unmet = []string{"a node's server is too old for the definition. Ask an admin to run supctl plan with it"}
 	}
-	return refused("ServerTooOld", "cannot update statefulset %s, because its members would not start again: %s", cmd.Name, strings.Join(unmet, ". "))
+	set, _, _ := spec.SplitMember(members[0].Member)
+	return refused("ServerTooOld", "cannot restart the members of statefulset %s, because they would not start again: %s", set, strings.Join(unmet, ". "))
 }
 
 func pathsOf(files []preview.NeededFile) (paths []string) {

@@ -327,6 +327,9 @@ func (s *Server) restartSet(w http.ResponseWriter, r *http.Request) error {
 
 // restart proposes a restart, and warns if it has to wait.
 func (s *Server) restart(w http.ResponseWriter, r *http.Request, cmd *state.Restart) error {
+	if err := s.refuseOldVersions(r, s.opts.Store.View(), cmd); err != nil {
+		return err
+	}
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err

@@ -45,20 +45,35 @@ type RunningServer struct {
 	PID          int
 }
 
-// MinimumsForRestart returns the ready members that a definition restarts, and the minimums without which they would not start
+// MinimumsForRestart returns the ready members that a command restarts, and the minimums without which they would not start
 // again. That a member runs proves nothing, because its package may have been downgraded since its start.
-func MinimumsForRestart(v *state.View, cmd *state.PutSet) (needed Minimums, members []RunningServer) {
-	needed = xslices.Filter(minimumsOf(cmd.Template), func(m neededMinimum) bool { return m.PreventsStart })
+func MinimumsForRestart(v *state.View, cmd state.Command) (needed Minimums, members []RunningServer) {
+	switch cmd := cmd.(type) {
+	case *state.PutSet:
+		return minimumsFor(v, cmd.Template, v.SetMembers(cmd.Namespace, cmd.Name), func(_ int, running spec.Template) bool {
+			_, canReload := cmd.Template.ReloadFrom(running)
+			return !canReload || cmd.Template.ChangesScriptOf(running)
+		})
+	case *state.Restart:
+		if s := v.Set(cmd.Namespace, cmd.Set); s != nil {
+			next := cmp.Or(v.Revision(cmd.Namespace, cmd.Set, s.Revision), &state.Revision{}).Template
+			return minimumsFor(v, next, v.SetMembers(cmd.Namespace, cmd.Set), func(ordinal int, _ spec.Template) bool {
+				return len(cmd.Ordinals) == 0 || slices.Contains(cmd.Ordinals, ordinal)
+			})
+		}
+	}
+	return nil, nil
+}
+
+func minimumsFor(v *state.View, next spec.Template, all []*state.Member, restarts func(int, spec.Template) bool) (needed Minimums, members []RunningServer) {
+	needed = xslices.Filter(minimumsOf(next), func(m neededMinimum) bool { return m.PreventsStart })
 	if len(needed) == 0 {
 		return nil, nil
 	}
 
-	for _, m := range v.SetMembers(cmd.Namespace, cmd.Name) {
+	for _, m := range all {
 		running := v.Revision(m.Namespace, m.Set, m.Revision)
-		if !m.Ready() || running == nil {
-			continue
-		}
-		if _, canReload := cmd.Template.ReloadFrom(running.Template); canReload && !cmd.Template.ChangesScriptOf(running.Template) {
+		if !m.Ready() || running == nil || !restarts(m.Ordinal, running.Template) {
 			continue
 		}
 
