@@ -165,6 +165,9 @@ func describeSavedReplica(seen info) (report manager.Report) {
 	report.Add("position", seen["master_repl_offset"])
 	report.Add("received", receivedOffset(seen))
 	report.Add("history", seen["master_replid"])
+	if seen.number("unexpected_error_replies") > 0 { // its offset also counts the commands that it has rejected
+		return append(report, "streaming=false", "broken=rejected-command")
+	}
 	report.Add("streaming", seen.isStreaming())
 	return report
 }

@@ -98,6 +98,18 @@ reports 0 'syncing=loading progress=[0-9]*/[0-9]*'
 client 0 'CONFIG SET key-load-delay 0'
 eventually reports 0 streaming=true
 
+step "a replica that has rejected a command is broken until it has a new copy"
+stop 0
+arguments=(--rename-command APPEND HIDDEN)
+join 0
+eventually reports 0 streaming=true
+client 1 'APPEND skipped x'
+eventually reports 0 'streaming=false broken=rejected-command'
+stop 0
+join 0
+eventually reports 0 streaming=true
+prints x client 0 'GET skipped' || fail "the replica still lacks the command"
+
 step "a replica that was promoted manually is broken"
 client 0 'REPLICAOF NO ONE'
 reports 0 'role=primary .*broken=promoted'
