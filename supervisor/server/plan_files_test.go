@@ -221,7 +221,7 @@ func TestNoReadyMemberRestartsIntoADowngradedPackage(t *testing.T) {
 	if _, err := g.applyTogether(api, fmt.Sprintf(set, "CET")); !strings.Contains(fmt.Sprint(err), "node-1 would run version 6.2.14") {
 		t.Errorf("got %v for a definition that restarts the member, want a refusal", err)
 	}
-	if _, err := api.RestartMember(t.Context(), "default", "cache-0", client.WriteOptions{}); !strings.Contains(fmt.Sprint(err), "node-1 would run version 6.2.14") {
+	if _, err := api.RestartMember(t.Context(), "shop", "cache-0", client.WriteOptions{}); !strings.Contains(fmt.Sprint(err), "node-1 would run version 6.2.14") {
 		t.Errorf("got %v for a restart, want a refusal", err)
 	}
 }
