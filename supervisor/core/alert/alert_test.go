@@ -145,6 +145,17 @@ func TestAnOutageCountsAcrossItsCauses(t *testing.T) {
 	l.expect("firing Critical statefulset/default/db/NoWrites")
 }
 
+func TestRepeatedStallsCountFromTheirStart(t *testing.T) {
+	l := newTimeline(t)
+	for range 9 {
+		stall := ofSet("db", api.SeverityCritical, spec.ReasonNotStreaming)
+		stall.Since = new(l.round.Now.Add(time.Second))
+		l.pass(step) // the stall has not been detected yet
+		l.pass(step, stall)
+	}
+	l.expect("firing Critical statefulset/default/db/NoWrites")
+}
+
 func TestAFlappingProblemDoesNotFlood(t *testing.T) {
 	for period, most := range map[time.Duration]int{20 * time.Second: 1, 3 * time.Minute: 3, 10 * time.Minute: 5} {
 		t.Run(period.String(), func(t *testing.T) {

@@ -65,6 +65,7 @@ func Decide(r Round, memory Memory) (notices []state.Notice, unsettled bool) {
 		}
 	}
 	groups := groupsOf(r.Problems, d.isOpen)
+	d.countUndetected(groups)
 	d.advance(d.present(groups))
 
 	for _, g := range groups {
@@ -117,6 +118,18 @@ func (d *decision) present(groups []*group) map[string]bool {
 		}
 	}
 	return present
+}
+
+// countUndetected adds the part of a short gap in which a problem had already returned. Its detection can take most of its duration.
+func (d *decision) countUndetected(groups []*group) {
+	for _, g := range groups {
+		since := g.entries[0].Since
+		for _, part := range g.parts(d.Spec.Severity) {
+			if c := d.memory[part]; c != nil && !c.present && c.gone < d.calm() && since != nil {
+				c.lasted += min(max(0, d.Now.Sub(*since)), c.gone+2*d.Elapsed) // gone omits the gap's first and last round
+			}
+		}
+	}
 }
 
 // advance counts the elapsed time for everything that was in the same state in the previous round.

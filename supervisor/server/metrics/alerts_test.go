@@ -172,6 +172,7 @@ var incidents = []struct {
 	{"SupdWritesBlocked", series{"supd_statefulset_writable": "1x19 0x9 _x130 1x39", `supd_statefulset_condition{type="HasPrimary"}`: spell("1", "1")}},
 	{"SupdWritesBlocked", series{"supd_statefulset_writable": spell("1", "0"), `supd_statefulset_condition{type="HasPrimary"}`: spell("1", "1")}},
 	{"", series{"supd_statefulset_writable": spell("1", "0")}}, // the set is stopped
+	{"SupdWritesBlocked", series{"supd_statefulset_writable": "1x139 0 1 1 1 0 1 1 1 0 1 1 1 0 1x46"}}, // the disk keeps stalling
 	{"SupdCannotFailOver", series{`supd_statefulset_condition{type="FailoverPossible"}`: spell("1", "0")}},
 	{"SupdReplicaFallingBehind", series{"supd_replica_lag": "0x19 0+100x139 0x39"}},
 	{"", series{"supd_replica_lag": "0x129 5000x69"}}, // the lag has stopped growing
