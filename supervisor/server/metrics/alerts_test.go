@@ -171,7 +171,7 @@ var incidents = []struct {
 	{"", series{"supd_statefulset_writable": "1x19 0x9", `supd_statefulset_condition{type="HasPrimary"}`: "1x29", "supd_raft_is_leader": "1x199"}}, // deleted
 	{"SupdWritesBlocked", series{"supd_statefulset_writable": "1x19 0x9 _x130 1x39", `supd_statefulset_condition{type="HasPrimary"}`: spell("1", "1")}},
 	{"SupdWritesBlocked", series{"supd_statefulset_writable": spell("1", "0"), `supd_statefulset_condition{type="HasPrimary"}`: spell("1", "1")}},
-	{"", series{"supd_statefulset_writable": spell("1", "0")}}, // the set is stopped
+	{"", series{"supd_statefulset_writable": spell("1", "0")}},                                         // the set is stopped
 	{"SupdWritesBlocked", series{"supd_statefulset_writable": "1x139 0 1 1 1 0 1 1 1 0 1 1 1 0 1x46"}}, // the disk keeps stalling
 	{"SupdCannotFailOver", series{`supd_statefulset_condition{type="FailoverPossible"}`: spell("1", "0")}},
 	{"SupdReplicaFallingBehind", series{"supd_replica_lag": "0x19 0+100x139 0x39"}},
