@@ -53,15 +53,16 @@ func (p *planner) outlastedNewRevision(w *setPlan, m *state.Member) bool {
 	}
 
 	return slices.ContainsFunc(w.wanted, func(other *state.Member) bool {
+		unreadyAlone := m.UnreadySince.Sub(spec.Later(other.UnreadySince, s.UpdatedAt))
 		switch {
 		case other.Epoch == 0 || other.Revision != s.Revision || p.proven(w, other):
 			return false
 		case cannotRun(other) || m.MayStart() || m.Ready():
 			return true
 		case cannotRun(m): // the new revision runs, and may only lack its peers
-			return !p.reached(m.UnreadySince.Add(spread))
+			return unreadyAlone > brokenAfter || !p.reached(m.UnreadySince.Add(spread))
 		}
-		return !m.WasAvailable || m.UnreadySince.Sub(spec.Later(other.UnreadySince, s.UpdatedAt)) > spread
+		return !m.WasAvailable || unreadyAlone > spread
 	})
 }
 

@@ -69,6 +69,15 @@ func TestAStuckRolloutDoesNotSpreadThroughCrashes(t *testing.T) {
 	}
 }
 
+func TestALongOutageDoesNotSpreadARevisionThatFailedBesideReadyPeers(t *testing.T) {
+	t.Parallel()
+	b := badRolloutFixture(t)
+	b.now = b.now.Add(15 * time.Second)
+	b.observe(func(s *state.Observation) { s.Ready, s.Steady, s.Crashing = false, false, true }, 1)
+	b.now = b.now.Add(5 * time.Minute)
+	b.expect()
+}
+
 func TestAMemberLeavesAnOldRevisionThatCannotRun(t *testing.T) {
 	t.Parallel()
 	b := badRolloutFixture(t)
