@@ -123,7 +123,7 @@ func (t *setTracer) addProgramWarnings(m *state.Member) {
 		t.addProgramMember(m, reasonProgramWarning, func(p *problem) {
 			p.verb = verb{"has started with a warning", "have started with a warning"}
 			p.Message = report.Warning
-			p.Next = "the server keeps running, and the warning stays until its next start"
+			p.Next = "the warning stays until the server's next start"
 			p.offer(t.command("describe member " + m.Name()))
 		})
 	}

@@ -114,3 +114,25 @@ func TestRedisWithFailoverNamesAServerThatIsTooOld(t *testing.T) {
 		t.Errorf("got %q and error %v, want an exit with %q", got, err, want)
 	}
 }
+
+func TestRedisGuardsTheReplayOfARestrictedDefaultUser(t *testing.T) {
+	t.Parallel()
+	const guarded, warned = "--propagation-error-behavior panic", "warning --propagation-error-behavior panic"
+	for users, want := range map[string]string{
+		"user defaults on":                             "",
+		"user default off ~* +@all":                    guarded,
+		"user default on -@all allkeys +@ALL\nuser a":  guarded,
+		"user default on ~* +@all -@dangerous":         guarded,
+		"user default on ~* +@all -@dangerous\nuser a": warned,
+		"user default on ~a:* +@all":                   warned,
+		`user "default" off`:                           warned,
+	} {
+		for _, directive := range []string{"include", "aclfile"} {
+			got, err := callReplication(t, "redis", `warn() { printf 'warning '; }; conf[appendonly]=yes; echo '`+users+`' >"$run/users"
+				directives <<<"`+directive+` $run/users"; guard_replay; echo "${more[*]}"`)
+			if err != nil || got != want {
+				t.Errorf("%s with %q: got %q and error %v, want %q", directive, users, got, err, want)
+			}
+		}
+	}
+}

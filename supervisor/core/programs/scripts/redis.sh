@@ -145,14 +145,17 @@ choose_files() {
 # guard_replay makes the server exit instead of skipping a part of its append-only file. Most versions replay transactions with
 # the permissions of the default user, even if that user is off.
 guard_replay() {
-  local rules=${conf[default-user]} file=${conf[aclfile]}
+  local users=${conf[all]} file=${conf[aclfile]} rules others
   [[ -z $file || $file = /* ]] || file=${conf[dir]:-$PWD}/$file
-  [[ ! -f $file || ! -r $file ]] || rules=$(awk '$1 == "user" && $2 == "default"' "$file")
-  [[ -n $rules && ${conf[appendonly],,} = yes ]] || return 0
+  [[ ! -f $file || ! -r $file ]] || users=$(<"$file")
+  [[ ${conf[appendonly],,} = yes && $users = *default* ]] || return 0
+  rules=$(awk '$1 == "user" && $2 == "default" { $1 = $1; print tolower($0) " " }' <<<"${users//[\"\'$'\r']/}")
+  others=$(awk '$1 == "user" && $2 !~ /^.?(default.?$|supd_)/' <<<"$users")
+  [ -n "$rules" ] || return 0
 
   [[ $version = *\ v=[1-6].* || ${conf[all]} = *propagation-error-behavior* ]] || more+=(--propagation-error-behavior panic)
-  [[ "${rules//[\"\']/} " =~ \ (~\*|allkeys)[[:space:]] && ${rules,,} =~ \+@all|\+@write|allcommands ]] ||
-    warn "the server may be unable to load the transactions in its append-only file. Add '~* +@all' to the rules of 'user default', which can be off"
+  if [[ $rules =~ \ (~\*|allkeys)\  && $rules =~ \+@all|allcommands ]] && [[ -z $others || ${rules##*+@all} != *' -'* ]]; then return 0; fi
+  warn "the server exits at its start if its append-only file has a transaction that the rules of 'user default' forbid. Give that user's clients a named user, and then write: user default off ~* +@all"
 }
 
 # password_hash prints the password as an ACL rule.
