@@ -173,7 +173,8 @@ func (p *planner) nextProtection(w *setPlan, r *state.Replication, primary *stat
 func (p *planner) heal(w *setPlan, r *state.Replication, primary, m *state.Member) {
 	report, standing := m.Report(), p.view.DutyOf(w.set, m).Standing
 	unlisted := standing == state.MustRejoin || standing == state.HasDiverged
-	runsWithoutRejoin := unlisted && report.Process != "" && report.Rejoined != r.Term
+	hasRun := report.Process != "" || (m.Seen.Epoch == m.Epoch && m.Seen.Restarts > 0) // damaged files can end each start early
+	runsWithoutRejoin := unlisted && hasRun && report.Rejoined != r.Term
 	switch {
 	case runsWithoutRejoin, r.Excludes(m.Ordinal) && !startingUp(m), standing == state.IsListed && p.stuck(w, r, primary, m):
 		p.propose(stop(w.set, m, state.WhyRejoin, 0))

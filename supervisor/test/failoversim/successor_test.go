@@ -342,3 +342,19 @@ func TestAUserCanReplaceAPrimaryThatIsKept(t *testing.T) {
 		w.until(t, "the replica is promoted", func() bool { return w.record().Last == 2 })
 	}
 }
+
+func TestAFormerPrimaryThatNeverFinishesItsStartRejoins(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, "", setup{members: 3})
+	w.until(t, "the set is protected", w.protected)
+	rebootSlowly(w, w.hostOf(0))
+	w.until(t, "a replica is promoted", func() bool { return w.record().Last != 0 })
+	w.waitLong(t, time.Minute)
+
+	epoch := w.member(0).Epoch
+	crashSlowly(w, w.hostOf(0))
+	w.waitLong(t, 10*time.Second)
+	if w.member(0).Epoch == epoch {
+		t.Errorf("the former primary was not restarted for its rejoin: %s", w.describe())
+	}
+}
