@@ -22,6 +22,7 @@ const (
 	unknownCharacterSet    = 1115
 	noSuchTable            = 1146
 	tooManyUserConnections = 1203
+	unreadableLink         = 1201
 	lockWaitTimeout        = 1205
 	cannotReadLog          = 1220
 	userLimitReached       = 1226

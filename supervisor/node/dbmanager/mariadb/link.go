@@ -231,9 +231,13 @@ func (m *member) changePrimary(ctx context.Context) error {
 	}
 
 	options := l.tlsOptions(m.OffersTLS(), m.RequiresTLS(), !m.OffersTLS() && m.lacksProof(ctx, ip, port), m.serverCAFile())
-	return m.run(ctx, "STOP SLAVE", fmt.Sprintf(`CHANGE MASTER TO master_host = %s, master_port = %s, master_user = '%s', master_password = %s,
+	change := fmt.Sprintf(`CHANGE MASTER TO master_host = %s, master_port = %s, master_user = '%s', master_password = %s,
   master_use_gtid = slave_pos, master_connect_retry = 1, master_heartbeat_period = 1, master_delay = 0%s`,
-		literal(ip), port, m.Identity(manager.Account), literal(password), options))
+		literal(ip), port, m.Identity(manager.Account), literal(password), options)
+	if err = m.run(ctx, "STOP SLAVE", change); errorNumber(err) == unreadableLink { // the server does not sync its relay log
+		return m.run(ctx, "RESET SLAVE", change)
+	}
+	return err
 }
 
 // lacksProof reports whether a server is known not to prove its certificate with the password, which needs TLS and 11.4.

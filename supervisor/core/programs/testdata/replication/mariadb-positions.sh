@@ -28,6 +28,17 @@ repair() {
 start_set
 join 1
 
+step "a replica follows again after a power failure has damaged the files that the server does not sync"
+for files in 'relay.0*' relay-log.info master.info; do
+  fall_behind
+  crash 1
+  find 1/var/lib/mysql -name "$files" -exec shred -n 0 -zx {} +
+  prepare 1
+  launch 1
+  follow 1
+  complete 1
+done
+
 step "START SLAVE does not advance a detached replica whose relay log is still waiting"
 fall_behind
 as_root 1 'STOP SLAVE'
