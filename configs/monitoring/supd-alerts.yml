@@ -45,6 +45,9 @@ groups:
       - alert: SupdNoPrimary
         expr: |
           max by (job, namespace, statefulset) (last_over_time(supd_statefulset_condition{type="HasPrimary"}[1m])) == 0
+          or max by (job, namespace, statefulset) (ALERTS{alertname="SupdNoPrimary", alertstate="firing"})
+          unless on (job) supd_raft_is_leader == 1
+          unless on (job, namespace, statefulset) supd_statefulset_condition{type="HasPrimary"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:

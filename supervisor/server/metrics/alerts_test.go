@@ -165,6 +165,9 @@ var incidents = []struct {
 	{"SupdArchiveGap", series{"supd_archive_recent_gap": spell("0", "1")}},
 	{"SupdArchiveInaccessible", series{"supd_archive_members_without_access": spell("0", "2")}},
 	{"SupdNoPrimary", series{`supd_statefulset_condition{type="HasPrimary"}`: spell("1", "0")}},
+	{"SupdNoPrimary", series{ // the cluster loses its quorum
+		`supd_statefulset_condition{type="HasPrimary"}`: "1x19 0x9 _x130 1x39", "supd_raft_is_leader": "1x29 0x129 1x39",
+	}},
 	{"SupdWritesBlocked", series{ // the cluster loses its quorum
 		"supd_statefulset_writable": "1x19 0x9 _x130 1x39", `supd_statefulset_condition{type="HasPrimary"}`: "1x29 _x130 1x39", "supd_raft_is_leader": "1x29 0x129 1x39",
 	}},
