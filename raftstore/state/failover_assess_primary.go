@@ -116,8 +116,8 @@ func (x assessor) writesOfSilentPrimary() Writability {
 		w.Since = x.view.silentSince(n)
 	}
 
-	if x.replication.Protection != Async && !slices.ContainsFunc(x.view.replicasOf(x.set), x.mayAcknowledge) {
-		w.Accepted, w.Message = WritesNo, w.Message+", and no replica is streaming from it"
+	if x.replication.Protection != Async && !slices.ContainsFunc(x.witnesses(), x.mayAcknowledge) {
+		w.Accepted, w.Message = WritesNo, w.Message+", and no reachable replica is streaming from it"
 	} else if since := x.stalledSince(); !since.IsZero() {
 		w = noWrites(CauseUnreachable, w.Message+", and the primary completes no commit. Its disk may be hung or full", since)
 	}
