@@ -56,7 +56,7 @@ groups:
 
       # The delay excludes the moment after each promotion in which the replicas reconnect.
       # The alert continues until writes are known to work, or until a leader reports the set as stopped or deleted.
-      # Three short outages within five minutes count too.
+      # Three short outages within ten minutes count too.
       - alert: SupdWritesBlocked
         expr: |
           max by (job, namespace, statefulset) (last_over_time(supd_statefulset_writable[1m])) == 0
@@ -69,7 +69,7 @@ groups:
             unless on (job, namespace, statefulset) last_over_time(supd_statefulset_condition{type="HasPrimary"}[1m])
             and on (job) supd_raft_is_leader == 1
           )
-          or max by (job, namespace, statefulset) (resets(supd_statefulset_writable[5m])) >= 3
+          or max by (job, namespace, statefulset) (resets(supd_statefulset_writable[10m])) >= 3
         for: 30s
         labels: {severity: critical}
         annotations:
