@@ -103,7 +103,8 @@ stop 0
 arguments=(--rename-command APPEND HIDDEN)
 join 0
 eventually reports 0 streaming=true
-client 1 'APPEND skipped x'
+appends() { run 1 status && prints 1 client 1 'APPEND skipped x'; } # the primary refuses writes until it has seen the replica
+eventually appends
 eventually reports 0 'streaming=false broken=rejected-command'
 stop 0
 join 0
