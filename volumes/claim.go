@@ -70,6 +70,25 @@ func (p *Pool) record(c Claim, f func(*folder, *claimRecord) (changed bool, err 
 
 // update reads the claim file of a volume in place, and writes it back if f reports a change.
 func (p *Pool) update(c Claim, f func(*folder, *claimRecord) (changed bool, err error)) error {
+	return p.withLocked(c, func(volumeDir *folder, _ place) error {
+		if err := p.notAbandoned(volumeDir); err != nil {
+			return err
+		}
+		h, err := p.disk.readClaim(volumeDir, c.UID)
+		if err != nil {
+			return err
+		}
+
+		changed, err := f(volumeDir, &h)
+		if err != nil || !changed {
+			return err
+		}
+		return p.disk.writeRecord(volumeDir, claimName, h)
+	})
+}
+
+// withLocked calls f with the directory of a volume in place, and holds the lock of that volume meanwhile.
+func (p *Pool) withLocked(c Claim, f func(*folder, place) error) error {
 	v, err := p.place(c)
 	if err != nil {
 		return err
@@ -84,18 +103,5 @@ func (p *Pool) update(c Claim, f func(*folder, *claimRecord) (changed bool, err 
 		return err
 	}
 	defer volumeDir.close()
-
-	if err := p.notAbandoned(volumeDir); err != nil {
-		return err
-	}
-	h, err := p.disk.readClaim(volumeDir, c.UID)
-	if err != nil {
-		return err
-	}
-
-	changed, err := f(volumeDir, &h)
-	if err != nil || !changed {
-		return err
-	}
-	return p.disk.writeRecord(volumeDir, claimName, h)
+	return f(volumeDir, v)
 }

@@ -255,36 +255,23 @@ func (p *Pool) History(c Claim) (h History, err error) {
 
 // withSource calls f with a volume directory whose data directory holds the member's data, and not a bare mount point.
 func (p *Pool) withSource(c Claim, f func(*folder, place) error) error {
-	v, err := p.place(c)
-	if err != nil {
-		return err
-	}
-	defer p.lock(v.key())()
-
-	volumeDir, err := p.inPlace(v)
-	if isMissing(err) {
-		return p.missing(v)
-	}
-	if err != nil {
-		return err
-	}
-	defer volumeDir.close()
-
-	if err := notIncomplete(volumeDir); err != nil {
-		return err
-	}
-	if !c.Revived {
-		if err := p.notAbandoned(volumeDir); err != nil {
+	return p.withLocked(c, func(volumeDir *folder, v place) error {
+		if err := notIncomplete(volumeDir); err != nil {
 			return err
 		}
-	}
-	if _, err := p.disk.readClaim(volumeDir, c.UID); err != nil { // checkMount relies on it
-		return err
-	}
-	if err := p.checkMount(volumeDir, v); err != nil {
-		return err
-	}
-	return f(volumeDir, v)
+		if !c.Revived {
+			if err := p.notAbandoned(volumeDir); err != nil {
+				return err
+			}
+		}
+		if _, err := p.disk.readClaim(volumeDir, c.UID); err != nil { // checkMount relies on it
+			return err
+		}
+		if err := p.checkMount(volumeDir, v); err != nil {
+			return err
+		}
+		return f(volumeDir, v)
+	})
 }
 
 // HasOwnDisk reports whether a separate file system is, or should be, mounted at a volume's data directory.

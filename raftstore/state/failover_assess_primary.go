@@ -191,7 +191,7 @@ func (x assessor) promotionFails() bool {
 
 	// Sessions that wait for a detached replica do not end, so a full connection table would never empty.
 	cannotBeChecked := m.Report().Done.Command == spec.CommandPromote && status.Unobserved()
-	if commandFails || cannotBeChecked || m.Seen.Phase == spec.MemberFailed || m.Seen.Dying() {
+	if commandFails || cannotBeChecked || m.Seen.CannotRun() {
 		return true
 	}
 	return m.FailsProbe() && status.Progress.Done == 0

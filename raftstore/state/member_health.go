@@ -50,6 +50,9 @@ func (m *Member) Flapping() bool { return m.Ready() && m.Seen.Dying() }
 // Dying reports whether the member's processes keep crashing.
 func (o *Observation) Dying() bool { return !o.Steady && (o.Crashing || o.ExitedEarly) }
 
+// CannotRun reports whether the member has failed or keeps crashing.
+func (o *Observation) CannotRun() bool { return o.Phase == spec.MemberFailed || o.Dying() }
+
 // MayStop reports whether the member's last mayStop answer in its present epoch is yes. No answer counts as no.
 func (m *Member) MayStop() bool {
 	c := m.Seen.MayStop

@@ -57,13 +57,11 @@ func (p *planner) outlastedNewRevision(w *setPlan, m *state.Member) bool {
 		switch {
 		case other.Epoch == 0 || other.Revision != s.Revision || p.proven(w, other):
 			return false
-		case cannotRun(other) || m.MayStart() || m.Ready():
+		case other.Seen.CannotRun() || m.MayStart() || m.Ready():
 			return true
-		case cannotRun(m): // the new revision runs, and may only lack its peers
+		case m.Seen.CannotRun(): // the new revision runs, and may only lack its peers
 			return unreadyAlone > brokenAfter || !p.reached(m.UnreadySince.Add(spread))
 		}
 		return !m.WasAvailable || unreadyAlone > spread
 	})
 }
-
-func cannotRun(m *state.Member) bool { return m.Seen.Dying() || m.Seen.Phase == spec.MemberFailed }

@@ -44,7 +44,7 @@ func (p *planner) cannotReload(w *setPlan, m *state.Member) bool {
 
 	neverWorked := !m.WasAvailable && !p.view.WasRolledOut(w.set, m.Revision) && !p.view.IsRestoring(w.set, m)
 	lacksProcess := m.Seen.Phase != spec.MemberRunning || m.FailsProbe()
-	return m.Seen.Phase == spec.MemberFailed || m.Seen.Dying() || (neverWorked && lacksProcess)
+	return m.Seen.CannotRun() || (neverWorked && lacksProcess)
 }
 
 // staysBroken reports whether a member's processes have had their time to load the files of its latest reload, and do not work.

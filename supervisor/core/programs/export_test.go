@@ -7,3 +7,6 @@ func StoredScripts(variant string) map[string]string { return storedScripts()[va
 func AddedScripts() map[string]string {
 	return map[string]string{DataCommand: dataCommands()[postgres().script], UpgradeCommand: postgresUpgrade()}
 }
+
+// CommonRows returns the rows that apply to all Programs.
+func CommonRows() []Row { return commonRows }

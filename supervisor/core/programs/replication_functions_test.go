@@ -107,7 +107,7 @@ func TestReplicationPredicatesExitWhenTheyCannotAnswer(t *testing.T) {
 
 func TestRedisWithFailoverNamesAServerThatIsTooOld(t *testing.T) {
 	t.Parallel()
-	const server = `old() { echo 'Redis server v=6.2.6 sha=21d37acc:1 bits=64'; }; program=old PROGRAM_IMAGE=redis SUP_NODE=h1; `
+	const server = `version='Redis server v=6.2.6 sha=21d37acc:1 bits=64' PROGRAM_IMAGE=redis SUP_NODE=h1; `
 	const want = "redis: failover requires Redis 7.0 or later, but node h1 has version 6.2.6"
 
 	if got, err := callReplication(t, "redis", server+"before_server"); err == nil || got != want {

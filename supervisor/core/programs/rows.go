@@ -38,11 +38,8 @@ type Row struct {
 	when func(*process) bool
 }
 
-// Rows returns the rows that are specific to the Program. CommonRows apply too.
+// Rows returns the rows that are specific to the Program. commonRows apply too.
 func (b *BuiltIn) Rows() []Row { return slices.Clone(b.rows) }
-
-// CommonRows returns the rows that apply to all Programs.
-func CommonRows() []Row { return slices.Clone(commonRows) }
 
 var patternSyntax = strings.NewReplacer(`\{`, "(", ",", "|", `\}`, ")", `\[`, "(", `\]`, ")?", `\*\*`, ".*", `\*`, "[^/]*", " ", "|")
 

@@ -140,8 +140,7 @@ account_rules() {
 }
 
 before_server() {
-  local version denied=''
-  version=$("$program" --version)
+  local denied=''
   [[ ! $version =~ \ v=([1-6]\.[0-9.]+) ]] || die "failover requires Redis 7.0 or later, but node $SUP_NODE has version ${BASH_REMATCH[1]}"
 
   need_password
