@@ -43,8 +43,9 @@ directives() {
     primaryuser) conf[masteruser]=$value ;;
     client-output-buffer-limit) [[ ! ${value,,} =~ replica|slave ]] || conf[replica-buffer-limit]=$value ;;
     user)
-      [[ $value != default[[:space:]]* ]] || conf[default-user]=$value
-      read -r name _ <<<"${value//[\"\']/}"
+      [[ $value != default[[:space:]]* ]] || conf[unquoted-default-user]=$value
+      read -r name value <<<"${value//[\"\']/}"
+      [ "$name" != default ] || conf[default-user]=$value
       conf[users]+=" $name" ;;
     rename-command)
       read -r name value <<<"${value//[\"\']/}"
@@ -176,8 +177,10 @@ update_saved_password() {
 write_password() {
   local escaped hash name
   hash=$(password_hash)
-  if [[ -n ${conf[aclfile]} || ${conf[default-user]-$hash} != *"$hash"* ]]; then
+  if [[ -n ${conf[aclfile]} || ${conf[unquoted-default-user]-$hash} != *"$hash"* ]]; then
     die "Redis would ignore PROGRAM_PASSWORD, because its configuration has aclfile or 'user default'. Remove that directive or the variable"
+  elif [[ ${conf[default-user]-$hash} != *"$hash"* ]]; then # earlier versions have accepted the other spellings
+    warn "Redis ignores PROGRAM_PASSWORD, because its configuration defines the default user. Remove that directive or the variable"
   fi
 
   escaped=\"$(printf %s "$PROGRAM_PASSWORD" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')\"
