@@ -283,7 +283,7 @@ func (d *disruption) portsFree() *objection {
 // that a broken member cannot block the change that would fix it.
 func (d *disruption) findExemption() *objection {
 	switch rollout := d.kind == restart || d.kind == updateInPlace; {
-	case rollout && d.member.Flapping() && d.planner.outlastedNewRevision(d.setPlan, d.member):
+	case rollout && !d.setPlan.set.RestartDue(d.member) && d.planner.failsOnBetterRevision(d.setPlan, d.member):
 	case rollout && d.planner.mayReplace(d.setPlan, d.member):
 		d.exemption = exemptUnready
 	case !rollout && !d.member.Ready():
@@ -350,6 +350,9 @@ func (d *disruption) withinBudget() *objection {
 	}
 
 	on, why := d.planner.firstDown(w)
+	if d.planner.failsOnBetterRevision(w, d.member) {
+		why += ". If only the new revision can repair this member, run: " + spec.WithNamespace("supctl delete member "+d.member.Name(), d.member.Namespace)
+	}
 	return &objection{on, []any{describeBudget(budget), why, d.member.Node}}
 }
 

@@ -39,16 +39,15 @@ func (p *planner) halt(w *setPlan, step state.FailedStep, due []*state.Member) [
 }
 
 // outlastedNewRevision reports whether m still worked while another member was trying the new revision, which has not passed there.
-// That revision is then no repair for m, whose host may only have rebooted. An ordered stop of m overrides this.
+// That revision is then no repair for m, whose host may only have rebooted. Deleting or stopping m overrides this.
 func (p *planner) outlastedNewRevision(w *setPlan, m *state.Member) bool {
 	const spread = time.Minute // a running member that fails sooner may only need its peer's revision
 
 	s := w.set
-	isOrdered := slices.Contains([]state.StopReason{state.WhyRollout, state.WhyRestart, state.WhyDeleted, state.WhyRequested}, m.Why)
-	isNamed := m.RestartUpTo >= m.Epoch && !m.MayStart()
+	isOrdered := slices.Contains([]state.StopReason{state.WhyRollout, state.WhyDeleted, state.WhyRequested}, m.Why)
 	isRolling := s.Formed && s.Revision != s.Current && s.Spec.UpdateStrategy.Type != spec.Recreate
 	hasWorked := m.Ready() || m.UnreadySince.After(s.UpdatedAt)
-	if isOrdered || isNamed || !isRolling || m.Revision == s.Revision || !hasWorked {
+	if isOrdered || !isRolling || m.Revision == s.Revision || !hasWorked {
 		return false
 	}
 
@@ -64,4 +63,9 @@ func (p *planner) outlastedNewRevision(w *setPlan, m *state.Member) bool {
 		}
 		return !m.WasAvailable || unreadyAlone > spread
 	})
+}
+
+// failsOnBetterRevision reports whether m does not serve, but keeps its revision, even through a requested restart.
+func (p *planner) failsOnBetterRevision(w *setPlan, m *state.Member) bool {
+	return (!m.Ready() || m.Flapping()) && p.outlastedNewRevision(w, m)
 }

@@ -1,6 +1,8 @@
 package plan_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,10 +89,36 @@ func TestAMemberLeavesAnOldRevisionThatCannotRun(t *testing.T) {
 	b.report(spec.MemberFailed, 0, 1)
 	b.expect()
 
-	b.do(&state.Restart{Namespace: "default", Set: "web", Ordinals: []int{0}})
-	b.expect("stop 0 Rollout")
 	b.now = b.now.Add(time.Minute)
-	b.expect("stop 1 Rollout")
+	b.expect("stop 1 Rollout", "stop 0 Rollout")
+}
+
+func TestOnlyADeletionGivesABrokenMemberTheFailingRevision(t *testing.T) {
+	t.Parallel()
+	b := badRolloutFixture(t)
+	b.report(spec.MemberFailed, 2)
+	b.now = b.now.Add(time.Minute)
+	b.report(spec.MemberFailed, 1)
+	b.now = b.now.Add(time.Minute)
+	b.expect()
+	if waits := fmt.Sprint(b.plan().Waits); !strings.Contains(waits, "run: supctl delete member web-1") {
+		t.Errorf("the waits do not name the way out: %s", waits)
+	}
+
+	restartsWith := func(want string) {
+		t.Helper()
+		b.report(spec.MemberStopped, 1)
+		b.expect("start 1")
+		if got := b.v.Member("default", "web", 1).Revision; got != want {
+			t.Errorf("the member has revision %s, want %s", got, want)
+		}
+	}
+	b.do(&state.Restart{Namespace: "default", Set: "web", Ordinals: []int{1}})
+	b.expect("stop 1 Restart")
+	restartsWith(b.v.Set("default", "web").Current)
+
+	b.do(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: 1})
+	restartsWith(b.v.Set("default", "web").Revision)
 }
 
 func TestARestartWaitsForMembersThatStayOnAnOldRevision(t *testing.T) {

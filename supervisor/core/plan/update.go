@@ -115,7 +115,7 @@ func (p *planner) dueForRevisionOrRestart(w *setPlan, m *state.Member) bool {
 	case w.set.Follows(m) && w.set.Spec.UpdateStrategy.Type != spec.OnDelete:
 		return true
 	case w.set.Spec.UpdateStrategy.Type == spec.OnDelete || !w.set.Behind(m):
-		return w.set.Outdated(m) && neverHealthy(m) && (m.Flapping() || p.mayReplace(w, m))
+		return w.set.Outdated(m) && neverHealthy(m) && (m.Flapping() || p.mayReplace(w, m)) && !p.failsOnBetterRevision(w, m)
 	}
 	return true
 }
@@ -130,7 +130,7 @@ func neverHealthy(m *state.Member) bool { return !m.WasAvailable || m.Seen.Exite
 // mayReplace reports whether m may be replaced outside the budget: it was never available on its revision, or has long
 // been broken. So a broken rollout can always go forward or back without an operator.
 func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
-	if p.view.Available(w.set, m, p.now) || p.outlastedNewRevision(w, m) {
+	if p.view.Available(w.set, m, p.now) {
 		return false
 	}
 	if neverHealthy(m) || m.Seen.Dying() {
@@ -220,6 +220,8 @@ func (p *planner) raisesLimits(w *setPlan, m *state.Member) bool {
 
 func (p *planner) whyStop(w *setPlan, m *state.Member) state.StopReason {
 	switch {
+	case w.set.RestartDue(m) && p.failsOnBetterRevision(w, m):
+		return state.WhyRestart
 	case w.set.Outdated(m):
 		return state.WhyRollout
 	case p.raisesLimits(w, m):

@@ -25,6 +25,7 @@
 // minute, on one member or on all.
 //
 // [World.Mistakes] is a third: it applies wrong definitions to a program that reloads a file, and then the last good one.
+// [World.Outages] lets all members of that program fail together during a wrong change, and during a good one.
 //
 // # The checker
 //

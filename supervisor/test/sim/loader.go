@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -46,14 +47,23 @@ const (
 type loaderTraits struct {
 	startsIn, loadsIn time.Duration
 	onSignal          reaction
+	// needsQuorum keeps a member unready unless most of the set's members run.
+	needsQuorum bool
+	// outage is what a missing dependency currently does to every member, or "".
+	outage effect
+	// uninstalled is the version that can no longer start, or "".
+	uninstalled string
 }
 
 // loader is the state of one such process, and of its agent's work on it.
 type loader struct {
+	version      string
 	file, loaded string
 	loadAt       time.Duration // 0: no signal is pending
 	connected    bool
 	hasExited    bool
+	hasStarted   bool
+	isBlocked    bool // by its dependency, or by the lack of a quorum
 
 	tracker     *probe.Tracker // nil until the agent has seen the exec
 	wasReady    bool
@@ -62,7 +72,7 @@ type loader struct {
 }
 
 func (l *loader) exec() {
-	*l = loader{file: l.file, loaded: l.file, reload: l.reload, hookFailure: l.hookFailure}
+	*l = loader{version: l.version, file: l.file, loaded: l.file, reload: l.reload, hookFailure: l.hookFailure}
 }
 
 // tickLoader lets the program load its file, connect to the first member, and fail.
@@ -79,13 +89,33 @@ func (w *World) tickLoader(p *process) {
 	first := w.processOf(0)
 	l.connected = l.connected || first == nil || first == p || effectOf(first.loader.loaded) != locksOut
 
-	switch effectOf(l.loaded) {
+	l.isBlocked = w.loaders.outage != "" || (w.loaders.needsQuorum && !w.loadersHaveQuorum())
+
+	now := effectOf(l.loaded)
+	if l.version == w.loaders.uninstalled && !l.hasStarted {
+		now = crashes
+	} else if now == works {
+		now = cmp.Or(w.loaders.outage, works)
+	}
+
+	switch now {
 	case crashes, rejected:
 		p.crash(w)
 	case exits:
 		l.hasExited = true
 	case works, unready, locksOut:
+		l.hasStarted = true
 	}
+}
+
+func (w *World) loadersHaveQuorum() bool {
+	members, running := w.check.ref.Set(namespace, w.ops[0].name).Replicas(), 0
+	for ordinal := range members {
+		if p := w.processOf(ordinal); p != nil && p.loader.hasStarted && !p.loader.hasExited {
+			running++
+		}
+	}
+	return 2*running > members
 }
 
 // processOf returns the process of a member of the first set, or nil.
@@ -98,7 +128,7 @@ func (w *World) processOf(ordinal int) *process {
 	return nil
 }
 
-func (l *loader) serves() bool { return l.connected && !effectOf(l.loaded).harms() }
+func (l *loader) serves() bool { return l.connected && !l.isBlocked && !effectOf(l.loaded).harms() }
 
 // tendLoader runs the readiness probe and the onReload hook of a member when they are due.
 func (a *agent) tendLoader(r *tracked) {

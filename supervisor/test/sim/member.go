@@ -225,7 +225,7 @@ func (a *agent) start(r *tracked, dirs []*dir) {
 	p.hasMayStop = main.MayStop != nil
 	p.willingAt = w.now
 	if p.kind == kindLoader {
-		p.loader = &loader{file: main.Files[0].Content}
+		p.loader = &loader{version: main.Command[1], file: main.Files[0].Content}
 	}
 	if p.kind == kindLate {
 		p.life = lifeOf(main.Command, m.Ordinal)

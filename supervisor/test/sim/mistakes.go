@@ -22,10 +22,7 @@ type mistakes struct {
 	disturbed map[int]bool
 }
 
-// Mistakes applies a few wrong definitions to one set while members restart, daemons restart and a host fails. It then
-// applies the last good definition, and sends no further command. It checks the properties "recovery", "same result",
-// "containment" and "honest status".
-func (w *World) Mistakes() *Violation {
+func newMistakes(w *World) *mistakes {
 	w.ops[0].hooked, w.simpleRollouts = false, true
 	w.enableProbeChanges()
 	w.endFaults()
@@ -34,10 +31,16 @@ func (w *World) Mistakes() *Violation {
 		loadsIn:  w.among(0, 9*time.Second),
 		onSignal: []reaction{loadsFile, loadsFile, loadsFile, loadsFile, ignoresSignal, diesOfSignal}[w.rng.IntN(6)],
 	}
-	x := &mistakes{
+	return &mistakes{
 		World: w, members: 1 + w.rng.IntN(4), policy: []string{spec.OrderedReady, spec.Parallel}[w.rng.IntN(2)], disturbed: map[int]bool{},
 	}
+}
 
+// Mistakes applies a few wrong definitions to one set while members restart, daemons restart and a host fails. It then
+// applies the last good definition, and sends no further command. It checks the properties "recovery", "same result",
+// "containment" and "honest status".
+func (w *World) Mistakes() *Violation {
+	x := newMistakes(w)
 	good, hasWorked := x.definition(works, 0), w.chance(0.8)
 	wrong := []effect{unready, crashes, exits, rejected}
 	if hasWorked {

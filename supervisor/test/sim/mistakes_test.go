@@ -10,12 +10,22 @@ import (
 // SUPD_SIM_SEEDS sets the number of seeds, as for TestWalk.
 func TestMistakesCanBeUndone(t *testing.T) {
 	t.Parallel()
-	first, last := uint64(1), uint64(seedCount(t, waittest.Rounds(5, 500)))
+	playSeeds(t, waittest.Rounds(5, 500), (*World).Mistakes)
+}
+
+func TestOutagesNeitherSpreadNorBlockARollout(t *testing.T) {
+	t.Parallel()
+	playSeeds(t, waittest.Rounds(3, 100), (*World).Outages)
+}
+
+func playSeeds(t *testing.T, count int, scenario func(*World) *Violation) {
+	t.Helper()
+	first, last := uint64(1), uint64(seedCount(t, count))
 	if *seedFlag != 0 {
 		first, last = *seedFlag, *seedFlag
 	}
 	for seed := first; seed <= last; seed++ {
-		if v := NewWorld(seed, Real()).Mistakes(); v != nil {
+		if v := scenario(NewWorld(seed, Real())); v != nil {
 			t.Errorf("seed %d: %v", seed, v)
 		}
 	}

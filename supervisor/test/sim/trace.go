@@ -15,7 +15,7 @@ type Violation struct {
 }
 
 func (v *Violation) Error() string {
-	return fmt.Sprintf("%s (%s) broken at step %d: %s\nreplay: go test ./supervisor/test/sim -run 'TestWalk$|TestMistakes' -seed=%d -v\n%s",
+	return fmt.Sprintf("%s (%s) broken at step %d: %s\nreplay: go test ./supervisor/test/sim -run 'TestWalk$|TestMistakes|TestOutages' -seed=%d -v\n%s",
 		v.Property, Properties[v.Property], v.Step, v.Message, v.Seed, strings.Join(v.Trace, "\n"))
 }
 

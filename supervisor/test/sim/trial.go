@@ -24,7 +24,8 @@ func (c *checker) checkTrial(x *state.StopMember, now time.Time) {
 
 	var doubted []string
 	for _, o := range c.setMembers(k) {
-		updated := o.epoch != 0 && o.revision == s.hash && o.restartUpTo < o.epoch
+		hasItsRevision := o.revision == s.hash || s.halted
+		updated := o.epoch != 0 && hasItsRevision && o.restartUpTo < o.epoch
 		runs := o != m && s.wants(o.ordinal) && updated && !c.undoIgnores(s, m, o)
 		if runs && (!c.available(s, o, now) || now.Sub(o.readySince) < c.trial(s, o)) {
 			doubted = append(doubted, o.name())
