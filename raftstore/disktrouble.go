@@ -3,9 +3,12 @@ package raftstore
 import (
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"sync"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
 )
 
 var errHung = errors.New("the disk is not responding")
@@ -68,4 +71,15 @@ func (w watchedLog) StoreLogs(logs []*raft.Log) error {
 	}
 	w.disk.wrote(&w.disk.log, err)
 	return err
+}
+
+// reserveSpace allocates blocks beyond the end of the log, so that a node with a full disk still receives the commands that free space.
+func reserveSpace(path string) error {
+	const reserve = 4 << 20
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	size, err := file.Seek(0, io.SeekEnd)
+	return errors.Join(err, unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size+reserve), file.Close())
 }

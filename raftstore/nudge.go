@@ -104,11 +104,14 @@ func (s *Store) sendCommit(c commit) (behind bool) {
 	return !resp.Success && resp.Term == c.term && resp.LastLog < c.at.Index
 }
 
-// persistApplied records on disk how far the log was applied, at most five times a second.
+// persistApplied records on disk how far the log was applied, and renews its reserve, at most five times a second.
 func (s *Store) persistApplied(ctx context.Context) error {
 	for {
 		changed := s.Changed()
 		s.writeApplied()
+		if err := reserveSpace(s.path("raft.db")); err != nil {
+			s.log.Debug("failed to reserve disk space for the Raft log", "err", err)
+		}
 		select {
 		case <-changed:
 		case <-ctx.Done():

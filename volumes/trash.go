@@ -55,6 +55,19 @@ func (p *Pool) trash(v place, create bool) (b *openTrash, err error) {
 	return b, nil
 }
 
+// PrepareTrash creates the directories that a release needs, because a full disk would have no room for them.
+func (p *Pool) PrepareTrash(c Claim) {
+	b, err := p.trash(place{claim: c}, false)
+	if isMissing(err) {
+		b, err = p.trash(place{claim: c}, true)
+	}
+	if err != nil {
+		p.log.Warn("cannot prepare the trash", "namespace", c.Namespace, "err", err)
+		return
+	}
+	b.close()
+}
+
 // Trash moves the volume directory into the trash. It returns ErrInUse while a process holds one of its locks, and nil if it is
 // already in the trash or was never created.
 func (p *Pool) Trash(c Claim) (err error) {

@@ -81,6 +81,7 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 
 	d, err := mb.opts.Pool.Ensure(ctx, c)
 	if err == nil {
+		mb.opts.Pool.PrepareTrash(c)
 		err = mb.fitVolume(d)
 	}
 	if err != nil {

@@ -56,7 +56,7 @@ func (l *problemList) addCheckup() {
 		case response.Trouble == "", l.moved(n.Name) != nil, l.quotes(response.Trouble, n.Name):
 		case full != nil:
 			full.Message += ". The node reports: " + response.Trouble
-			full.Next += ". A node that cannot write its Raft log cannot receive a release, so first delete or move a few megabytes on that disk"
+			full.Next += ". If a release does not finish, delete or move a few megabytes on that disk"
 		default:
 			l.entry(nodeRef(n.Name), reasonNodeTrouble, func(p *problem) {
 				p.Severity = api.SeverityError
