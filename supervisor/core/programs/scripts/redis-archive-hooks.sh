@@ -25,6 +25,8 @@ install_restored() {
   staged=$(<"$run/restored")
   [ -e "$staged/$restore_pending" ] || return 0
   [ -z "${conf[unread]}" ] || refuse "a restore must know where the server loads its data, but a part of the configuration is not in a readable file."
+  [[ ${conf[maxmemory-policy],,} != @(allkeys|volatile)-* ]] ||
+    warn "the server evicts the restored keys that exceed maxmemory. If INFO shows evicted_keys, raise the limit and restore again. A restart ends this warning"
 
   target=$1/$(data_file_name)
   if ! finds_data "$1"; then

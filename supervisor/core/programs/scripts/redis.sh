@@ -38,7 +38,7 @@ directives() {
     dir | save | bind | protected-mode | appendonly | appenddirname | cluster-enabled | cluster-config-file) conf[$name]=$value ;;
     aclfile | masteruser | dbfilename | appendfsync | repl-timeout) conf[$name]=$value ;;
     port | tls-port | tls-auth-clients | unixsocket | requirepass) conf[$name]=$value ;;
-    appendfilename | databases | dual-channel-replication-enabled) conf[$name]=$value ;;
+    appendfilename | databases | maxmemory-policy | dual-channel-replication-enabled) conf[$name]=$value ;;
     loadmodule) conf[modules]+=$'\n'"loadmodule $value" ;;
     primaryuser) conf[masteruser]=$value ;;
     client-output-buffer-limit) [[ ! ${value,,} =~ replica|slave ]] || conf[replica-buffer-limit]=$value ;;
