@@ -33,3 +33,12 @@ func TestLimitsBecomeNotices(t *testing.T) {
 		}
 	}
 }
+
+func TestAWrappedDatasetSizeIsUnknown(t *testing.T) {
+	t.Parallel()
+	for size, want := range map[string]bool{"52000": true, "18446744073709523488": false} {
+		if got := datasetBytes.MatchString("used_memory_dataset:" + size + "\r\n"); got != want {
+			t.Errorf("the size %s is known: got %v, want %v", size, got, want)
+		}
+	}
+}

@@ -27,7 +27,7 @@ const patience = 5 * time.Minute
 // anyVersion lets Valkey use its own format. For a replica without a version, it uses one that cannot hold all of its types.
 const anyVersion = "255.255.255"
 
-var datasetBytes = regexp.MustCompile(`(?m)^used_memory_dataset:(\d+)`)
+var datasetBytes = regexp.MustCompile(`(?m)^used_memory_dataset:(\d{1,18})\b`) // the figure of an almost empty server can wrap around
 
 // Snapshot is the command that saves the snapshot which the server sends to a new replica. That leaves the server's own files
 // alone, and works without persistence too. USER and INFO, the name of that command, may be empty. REDISCLI_AUTH has the password.
