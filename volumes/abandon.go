@@ -100,11 +100,7 @@ func (p *Pool) notAbandoned(volumeDir *folder) error {
 // AbandonedAt returns when a volume directory in place was marked as abandoned, by this host's clock.
 func (p *Pool) AbandonedAt(c Claim) (at time.Time, err error) {
 	defer setOp("read the mark of abandoned volume "+c.Name, &err)
-	v, err := p.place(c)
-	if err != nil {
-		return at, err
-	}
-	volumeDir, err := p.inPlace(v)
+	volumeDir, err := p.openUnlocked(c)
 	if err != nil {
 		return at, err
 	}

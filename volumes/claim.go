@@ -105,3 +105,11 @@ func (p *Pool) withLocked(c Claim, f func(*folder, place) error) error {
 	defer volumeDir.close()
 	return f(volumeDir, v)
 }
+
+func (p *Pool) openUnlocked(c Claim) (*folder, error) {
+	v, err := p.place(c)
+	if err != nil {
+		return nil, err
+	}
+	return p.inPlace(v)
+}

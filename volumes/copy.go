@@ -177,29 +177,19 @@ func (p *Pool) SyncCopy(c Claim) (err error) {
 
 // withIncomplete calls f with an incomplete copy that no tool is writing to.
 func (p *Pool) withIncomplete(c Claim, f func(*folder) error) error {
-	v, err := p.place(c)
-	if err != nil {
-		return err
-	}
-	defer p.lock(v.key())()
-
-	volumeDir, err := p.inPlace(v)
-	if err != nil {
-		return err
-	}
-	defer volumeDir.close()
-
-	if incomplete, err := volumeDir.has(incompleteName); err != nil {
-		return err
-	} else if !incomplete {
-		return refuse(ErrInTheWay, volumeDir.path, volumeDir.path+" is not an unfinished copy")
-	}
-	free, err := p.takeLocks(volumeDir)
-	if err != nil {
-		return err
-	}
-	defer free()
-	return f(volumeDir)
+	return p.withLocked(c, func(volumeDir *folder, _ place) error {
+		if incomplete, err := volumeDir.has(incompleteName); err != nil {
+			return err
+		} else if !incomplete {
+			return refuse(ErrInTheWay, volumeDir.path, volumeDir.path+" is not an unfinished copy")
+		}
+		free, err := p.takeLocks(volumeDir)
+		if err != nil {
+			return err
+		}
+		defer free()
+		return f(volumeDir)
+	})
 }
 
 // BeingFilled reports whether a tool is still writing to an incomplete copy.

@@ -277,11 +277,7 @@ func (p *Pool) withSource(c Claim, f func(*folder, place) error) error {
 // HasOwnDisk reports whether a separate file system is, or should be, mounted at a volume's data directory.
 func (p *Pool) HasOwnDisk(c Claim) (own bool, err error) {
 	defer setOp("check the disk of volume "+c.Name, &err)
-	v, err := p.place(c)
-	if err != nil {
-		return false, err
-	}
-	volumeDir, err := p.inPlace(v)
+	volumeDir, err := p.openUnlocked(c)
 	if err != nil {
 		return false, ignoreMissing(err)
 	}

@@ -20,11 +20,7 @@ type entryFunc func(in *folder, name string, st *unix.Stat_t) error
 // skim visits the entries near the top of a volume's data, level by level, so its cost does not depend on the size of the
 // volume. It follows no link, and skips entries that vanish or that the daemon may not read.
 func (p *Pool) skim(c Claim, visit entryFunc) error {
-	v, err := p.place(c)
-	if err != nil {
-		return err
-	}
-	volumeDir, err := p.inPlace(v)
+	volumeDir, err := p.openUnlocked(c)
 	if err != nil {
 		return err
 	}

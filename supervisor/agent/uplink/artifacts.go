@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/sys/wake"
 )
 
 // downloadsEntry holds the outcomes of this node's downloads. Its differences from the node's record are reported, so a
@@ -24,7 +25,7 @@ func (r *Reporter) Artifacts(outcomes map[string]state.Download) {
 	if d := &r.downloads; d.outcomes == nil || !maps.Equal(d.outcomes, outcomes) {
 		d.outcomes = outcomes
 		d.changes++
-		poke(r.wake)
+		wake.Up(r.wake)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"supd/supervisor/api"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/wake"
 )
 
 // callTimeout bounds one call to the leader.
@@ -155,7 +156,7 @@ func (l *Lease) KeeperMayMount() bool {
 }
 
 // beatNow triggers the next heartbeat immediately.
-func (l *Lease) beatNow() { poke(l.wake) }
+func (l *Lease) beatNow() { wake.Up(l.wake) }
 
 // current returns the run to put in reports. ok is false until the run is registered.
 func (l *Lease) current() (run string, ok bool) {

@@ -8,6 +8,7 @@ import (
 
 	"supd/supervisor/keeper"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/wake"
 )
 
 // renewal passes the node's lease on to the keeper, which stops fenced processes when renewals stop. It has its own
@@ -37,7 +38,7 @@ func (r *renewal) put(deadline, length time.Duration) {
 	r.mu.Lock()
 	r.deadline, r.length = deadline, length
 	r.mu.Unlock()
-	poke(r.wake)
+	wake.Up(r.wake)
 }
 
 // good reports whether to attempt a fenced start. The keeper will then either start it or return the reason.

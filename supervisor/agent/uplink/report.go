@@ -16,6 +16,7 @@ import (
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/wake"
 )
 
 // How long non-urgent changes are held back, so that more of them fit into one log entry.
@@ -34,7 +35,7 @@ type Reporter struct {
 	opts  Options
 	log   *slog.Logger
 	lease *Lease
-	wake  chan struct{} // holds at most one poke
+	wake  chan struct{} // holds at most one wake-up
 	// Steps counts the steps of all members that are in progress or waiting. The agent keeps it up to date.
 	Steps atomic.Int64
 
@@ -126,7 +127,7 @@ func (r *Reporter) Member(k reconcile.Key, obs state.Observation, now time.Time)
 	}
 	s.obs = obs
 	r.mu.Unlock()
-	poke(r.wake)
+	wake.Up(r.wake)
 }
 
 func (s *memberEntry) settled() bool {
@@ -147,7 +148,7 @@ func (r *Reporter) Volume(rep state.VolumeReport) {
 	defer r.mu.Unlock()
 	if old := r.volumes[volumeKey(rep)]; old == nil || old.rep != rep {
 		r.volumes[volumeKey(rep)] = &volumeEntry{rep: rep, since: time.Now()}
-		poke(r.wake)
+		wake.Up(r.wake)
 	}
 }
 
@@ -166,7 +167,7 @@ func (r *Reporter) Found(list []state.FoundVolume) {
 		r.unknown[f.UID] = &dirEntry[state.FoundVolume]{rep: f}
 	}
 	r.mu.Unlock()
-	poke(r.wake)
+	wake.Up(r.wake)
 }
 
 // dueDirs returns the directories to report now, sorted by uid, and drops those that the View has.
@@ -193,7 +194,7 @@ func (r *Reporter) Orphan(k reconcile.Key, start *state.RunningMember) {
 		r.orphans[k] = &orphanEntry{start: start}
 	}
 	r.mu.Unlock()
-	poke(r.wake)
+	wake.Up(r.wake)
 }
 
 // OrphanReportedAt returns when the orphan's report was accepted, or zero if it has not been accepted yet.
@@ -212,7 +213,7 @@ func (r *Reporter) Epoch(epoch uint64) {
 	defer r.mu.Unlock()
 	if epoch > r.highest.epoch {
 		r.highest = epochEntry{epoch: epoch}
-		poke(r.wake)
+		wake.Up(r.wake)
 	}
 }
 
@@ -223,14 +224,6 @@ func (r *Reporter) dueEpochLocked(v *state.View, run string, now time.Time) uint
 		return 0
 	}
 	return h.epoch
-}
-
-// poke wakes the goroutine that waits on wake, unless a wake-up is already pending.
-func poke(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
 }
 
 // Run sends reports until ctx ends.
@@ -559,5 +552,5 @@ func (r *Reporter) Stray(list []state.StrayVolume) {
 		}
 	}
 	r.mu.Unlock()
-	poke(r.wake)
+	wake.Up(r.wake)
 }

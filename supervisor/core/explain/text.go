@@ -19,13 +19,6 @@ func Qualified(ns, name string) string {
 // FormatTime formats a time for messages and headers.
 func FormatTime(t time.Time) string { return t.UTC().Truncate(time.Second).Format(time.RFC3339) }
 
-func because(why string) string {
-	if why == "" {
-		return ""
-	}
-	return ": " + why
-}
-
 // ResultWord returns the outcome of a write: created, configured or unchanged.
 func ResultWord(res state.Result) string {
 	switch {

@@ -10,3 +10,6 @@ func AddedScripts() map[string]string {
 
 // CommonRows returns the rows that apply to all Programs.
 func CommonRows() []Row { return commonRows }
+
+// Rows returns the rows that are specific to the Program. CommonRows apply too.
+func (b *BuiltIn) Rows() []Row { return b.rows }

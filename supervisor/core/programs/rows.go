@@ -38,9 +38,6 @@ type Row struct {
 	when func(*process) bool
 }
 
-// Rows returns the rows that are specific to the Program. commonRows apply too.
-func (b *BuiltIn) Rows() []Row { return slices.Clone(b.rows) }
-
 var patternSyntax = strings.NewReplacer(`\{`, "(", ",", "|", `\}`, ")", `\[`, "(", `\]`, ")?", `\*\*`, ".*", `\*`, "[^/]*", " ", "|")
 
 // matcher compiles patterns in which {a,b} is a choice, [a] is optional, * is any part of a name, and ** is any part of a path.
