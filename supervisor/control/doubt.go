@@ -93,7 +93,7 @@ func (c *Control) doubt(node string) (api.Doubt, bool) {
 	if !lasts {
 		d = api.Doubt{Node: node, Since: cluster.Add(-now.Sub(since)).Round(0).UTC()}
 		if c.opts.Confirmed != nil && t.leases.node(node).confirmed.IsZero() {
-			d.Since = earlier(d.Since, c.opts.Confirmed(node))
+			d.Since = spec.Earlier(d.Since, c.opts.Confirmed(node))
 		}
 	}
 	if n := c.opts.Store.View().Node(node); n != nil { // a new host does not inherit the silence of the one that it replaces
@@ -104,11 +104,4 @@ func (c *Control) doubt(node string) (api.Doubt, bool) {
 	d.DiskHung = t.leases.node(node).disk.explainsSilence(now)
 	t.doubts[node] = d
 	return d, true
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
 }

@@ -153,7 +153,7 @@ func (l *leases) suspectAt(name string, responded time.Time) time.Time {
 		return n.heard.Add(cmp.Or(n.granted, l.Own))
 	}
 	since := l.since(name)
-	return earlier(since.Add(lease.SuspectAfter), spec.Later(since.Add(lease.HintAfter), responded.Add(lease.UnresponsiveAfter)))
+	return spec.Earlier(since.Add(lease.SuspectAfter), spec.Later(since.Add(lease.HintAfter), responded.Add(lease.UnresponsiveAfter)))
 }
 
 // verdict is a change of a node's state to propose.

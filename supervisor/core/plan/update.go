@@ -130,14 +130,11 @@ func neverHealthy(m *state.Member) bool { return !m.WasAvailable || m.Seen.Exite
 // mayReplace reports whether m may be replaced outside the budget: it was never available on its revision, or has long
 // been broken. So a broken rollout can always go forward or back without an operator.
 func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
-	if p.view.Available(w.set, m, p.now) {
-		return false
+	if m.Ready() {
+		return false // it lacks at most minReady
 	}
 	if neverHealthy(m) || m.Seen.Dying() {
-		return !m.Ready()
-	}
-	if m.Ready() {
-		return false // it only lacks minReady
+		return true
 	}
 	if m.Seen.Reason == spec.ReasonAddressUnreachable && w.set.Spec.Failover != nil && p.assess(w.set).WhyNoneBetter != "" {
 		return false // the primary's commits depend on connections that a new process could not open

@@ -15,7 +15,7 @@ func TestMistakesCanBeUndone(t *testing.T) {
 
 func TestOutagesNeitherSpreadNorBlockARollout(t *testing.T) {
 	t.Parallel()
-	playSeeds(t, waittest.Rounds(3, 100), (*World).Outages)
+	playSeeds(t, waittest.Rounds(4, 100), (*World).Outages)
 }
 
 func playSeeds(t *testing.T, count int, scenario func(*World) *Violation) {
