@@ -16,6 +16,7 @@ statefulset "etcd" {
     command = ["/bin/sh", "-euc", <<-EOT
       '${volume.bin}/membership' certificates
       start=$('${volume.bin}/membership' start)
+      echo $$ >"$TLS/pid"
       tls="--cert-file=$TLS/member.pem --key-file=$TLS/member.pem --client-cert-auth --trusted-ca-file=$TLS/ca.pem"
       peer_tls="--peer-cert-file=$TLS/member.pem --peer-key-file=$TLS/member.pem --peer-client-cert-auth --peer-trusted-ca-file=$TLS/ca.pem"
       exec /usr/bin/etcd $start --name=${member.name} --data-dir='${volume.data}' --initial-cluster-token=${set.name} $tls $peer_tls \
@@ -64,11 +65,31 @@ statefulset "etcd" {
             [ "$1" != certificates ] || exit 0
           fi
 
-          # The member is ready if its own endpoint is healthy.
-          if [ "$1" = ready ] && etcdctl --command-timeout=2s endpoint health; then exit; fi
-          export ETCDCTL_ENDPOINTS=${join(",", [for m in members : "https://${m.ip}:${m.port.client}" if m.name != member.name || length(members) == 1])}
+          peers=${join(",", [for m in members : "https://${m.ip}:${m.port.client}" if m.name != member.name || length(members) == 1])}
+          ask() { etcdctl --dial-timeout=1s --command-timeout=1s "$@" 2>/dev/null; }
+
+          # Adopted data of a single server is healthy as a cluster of its own. Such a server is stopped, and does not start again.
+          compare_clusters() {
+            own=$(ask member list) || return 0
+            if [ "$(echo "$own" | wc -l)" -gt 1 ]; then touch "$TLS/compared"; return; fi
+            answers=$(for at in "$ETCDCTL_ENDPOINTS" $(echo "$peers" | tr , ' '); do ETCDCTL_ENDPOINTS=$at ask -w fields endpoint status & done)
+            [ "$(echo "$answers" | sort -u | grep -c ClusterID)" -lt 2 ] || { touch "$TLS/foreign"; kill "$(cat "$TLS/pid")"; exit 1; }
+          }
+          if [ -e "$TLS/foreign" ] && [ "$1" = start ]; then
+            echo "$name has the data of another cluster. Adopt its previous volume (supctl volume list)" >&2
+            exit 1
+          fi
+
+          # The member is ready if its own endpoint is healthy, and belongs to the cluster of its peers.
+          if [ "$1" = ready ] && etcdctl --command-timeout=2s endpoint health; then
+            [ ${length(members)} = 1 ] || [ -e "$TLS/compared" ] || compare_clusters
+            exit
+          fi
+          export ETCDCTL_ENDPOINTS=$peers
+          # A member is late if the others have created the cluster without it, for example while its host was down.
+          is_late() { list=$(ask member list) && ! echo "$list" | grep -qF ", $name, "; }
           # Bootstrap a new cluster only if the set has never formed. If the member has data, etcd ignores these flags.
-          if [ "$1" = start ] && { [ -d "$data/wal" ] || ! ${set.formed}; }; then
+          if [ "$1" = start ] && { [ -d "$data/wal" ] || ! { ${set.formed} || is_late; }; }; then
             echo --initial-cluster-state=new --initial-cluster=${join(",", [for m in members : "${m.name}=https://${m.ip}:${m.port.peer}"])}
             exit
           fi
