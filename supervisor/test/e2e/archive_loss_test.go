@@ -80,6 +80,22 @@ func (l *fileLoss) run() {
 	for _, files := range l.oneOfEachKind(dir) {
 		l.try(files)
 	}
+	l.upgradeServer()
+	l.restoreLatest()
+}
+
+// upgradeServer gives the backups the version that they would have after a major upgrade. Only MariaDB records one in this way.
+func (l *fileLoss) upgradeServer() {
+	l.output("find", l.Getenv("BACKUPS"), "-name", "*.info", "-exec", "sed", "-Ei", "s/version=[0-9]{2}/version=09/", "{}", "+")
+}
+
+// restoreLatest checks that a passing check means that the installed server can restore the end of the window.
+func (l *fileLoss) restoreLatest() {
+	l.awaitCheck()
+	got := l.output("sh", "count.sh", "latest", l.archive().Window.Until.Format(time.RFC3339Nano))
+	if want := strconv.Itoa(len(l.times) + 1); got != want {
+		l.Fatalf("got %s rows at the end of the window, want %s", got, want)
+	}
 }
 
 var variablePart = regexp.MustCompile(`[0-9][0-9a-fA-FTZ_-]*`)
