@@ -156,7 +156,7 @@ guard_replay() {
 
   [[ $version = *\ v=[1-6].* || ${conf[all]} = *propagation-error-behavior* ]] || more+=(--propagation-error-behavior panic)
   if [[ $rules =~ \ (~\*|allkeys)\  && $rules =~ \+@all|allcommands ]] && [[ -z $others || ${rules##*+@all} != *' -'* ]]; then return 0; fi
-  warn "the server exits at its start if its append-only file has a transaction that the rules of 'user default' forbid. Give that user's clients a named user, and then write: user default off ~* +@all"
+  warn "the server exits at its start if its append-only file has a transaction that the rules of 'user default' forbid. Give that user's clients a named user${PROGRAM_PASSWORD:+, remove PROGRAM_PASSWORD}, and then write: user default off ~* +@all"
 }
 
 # password_hash prints the password as an ACL rule.

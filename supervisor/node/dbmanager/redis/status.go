@@ -140,7 +140,8 @@ func (m *member) describePrimary(ctx context.Context, seen info, current setting
 	report.Add("history", seen["master_replid"])
 	report.Add("replicas", members.streaming)
 	if manager.Exists(m.logPath(outdatedMark)) {
-		report.Add("durable", false)
+		report.Add("durable", false) // supd then deposes a restarted server, so no replica may copy that one before its promotion
+		m.Tolerate(manager.AddLine(m.Path(roleConf), "replicaof "+m.Env.Get("SUP_IP")+" 0"), "cannot detach the next server")
 	}
 
 	blocked := whyBlocked(seen, current)

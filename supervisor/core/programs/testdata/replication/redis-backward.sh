@@ -60,11 +60,17 @@ complete 0 1
 
 step "files that disappear while the server runs are written again"
 eventually reports 0 replicas=1
+client 0 "CONFIG SET rdb-key-save-delay 3000000"
 rm -r "$files"
-run 0 status
+reports 0 durable=false
+client 0 'CONFIG SET rdb-key-save-delay 0'
 eventually lacks 0 durable=false
+
+step "after that report, the replica cannot copy a restarted primary that supd has not promoted again"
 crash 0
 launch 0
+reports 0 role=replica
+promote 0
 write
 complete 0 1
 
