@@ -41,7 +41,7 @@ func (p *planner) halt(w *setPlan, step state.FailedStep, due []*state.Member) [
 // outlastedNewRevision reports whether m still worked while another member was trying the new revision, which has not passed there.
 // That revision is then no repair for m, whose host may only have rebooted. Deleting or stopping m overrides this.
 func (p *planner) outlastedNewRevision(w *setPlan, m *state.Member) bool {
-	const spread = time.Minute // a running member that fails sooner may only need its peer's revision
+	const spread = time.Minute // a member that fails sooner after its peer, and for longer, may only need that peer's revision
 
 	s := w.set
 	isOrdered := slices.Contains([]state.StopReason{state.WhyRollout, state.WhyDeleted, state.WhyRequested}, m.Why)
@@ -56,10 +56,10 @@ func (p *planner) outlastedNewRevision(w *setPlan, m *state.Member) bool {
 		switch {
 		case other.Epoch == 0 || other.Revision != s.Revision || p.proven(w, other):
 			return false
-		case other.Seen.CannotRun() || m.MayStart() || m.Ready():
+		case other.Seen.CannotRun() || m.MayStart() || m.Ready() || !p.reached(m.UnreadySince.Add(spread)):
 			return true
 		case m.Seen.CannotRun(): // the new revision runs, and may only lack its peers
-			return unreadyAlone > brokenAfter || !p.reached(m.UnreadySince.Add(spread))
+			return unreadyAlone > brokenAfter
 		}
 		return !m.WasAvailable || unreadyAlone > spread
 	})

@@ -20,8 +20,14 @@ func (w *World) Outages() *Violation {
 	x.awaitRecovery()
 	x.run(2 * time.Minute)
 
-	wrong := []effect{unready, unready, crashes, exits, rejected}
-	x.apply(x.definition(wrong[w.rng.IntN(len(wrong))], w.rng.IntN(2)))
+	if w.seed%5 == 1 { // so soon after a rollout has begun, only an outage of less than a minute is harmless
+		x.apply(x.definition(unready, 1))
+		x.run(w.among(5*time.Second, 25*time.Second))
+		x.loseDependency(unready, w.among(45*time.Second, time.Minute))
+	} else {
+		wrong := []effect{unready, unready, crashes, exits, rejected}
+		x.apply(x.definition(wrong[w.rng.IntN(len(wrong))], w.rng.IntN(2)))
+	}
 	x.run(w.among(90*time.Second, 3*time.Minute))
 	for range 1 + w.rng.IntN(2) {
 		x.disturbAll()
@@ -48,10 +54,8 @@ func (w *World) Outages() *Violation {
 func (x *mistakes) disturbAll() (outage effect) {
 	switch x.rng.IntN(4) {
 	case 0:
-		x.loaders.outage = []effect{unready, crashes}[x.rng.IntN(2)]
-		x.say("the dependency fails, with the effect %q", x.loaders.outage)
-		x.run(x.among(10*time.Second, 4*time.Minute))
-		outage, x.loaders.outage = x.loaders.outage, ""
+		outage = []effect{unready, crashes}[x.rng.IntN(2)]
+		x.loseDependency(outage, x.among(10*time.Second, 4*time.Minute))
 	case 1:
 		x.say("all hosts lose power")
 		x.reboot(x.hosts...)
@@ -76,4 +80,11 @@ func (x *mistakes) deleteOutdated() {
 			x.submit(&state.DeleteMember{Namespace: namespace, Set: m.Set, Ordinal: m.Ordinal})
 		}
 	}
+}
+
+func (x *mistakes) loseDependency(e effect, d time.Duration) {
+	x.say("the dependency fails, with the effect %q", e)
+	x.loaders.outage = e
+	x.run(d)
+	x.loaders.outage = ""
 }
