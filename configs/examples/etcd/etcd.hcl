@@ -68,12 +68,15 @@ statefulset "etcd" {
           peers=${join(",", [for m in members : "https://${m.ip}:${m.port.client}" if m.name != member.name || length(members) == 1])}
           ask() { etcdctl --dial-timeout=1s --command-timeout=1s "$@" 2>/dev/null; }
 
-          # Adopted data of a single server is healthy as a cluster of its own. Such a server is stopped, and does not start again.
-          compare_clusters() {
-            own=$(ask member list) || return 0
-            if [ "$(echo "$own" | wc -l)" -gt 1 ]; then touch "$TLS/compared"; return; fi
-            answers=$(for at in "$ETCDCTL_ENDPOINTS" $(echo "$peers" | tr , ' '); do ETCDCTL_ENDPOINTS=$at ask -w fields endpoint status & done)
-            [ "$(echo "$answers" | sort -u | grep -c ClusterID)" -lt 2 ] || { touch "$TLS/foreign"; kill "$(cat "$TLS/pid")"; exit 1; }
+          # Adopted data of a single server is healthy as a cluster of its own. If a peer serves too, this server stops for good.
+          stop_if_separate() {
+            ask member list >"$TLS/list" || return 0
+            if [ "$(wc -l <"$TLS/list")" -gt 1 ]; then touch "$TLS/has-peers"; return; fi
+            answers=$(for peer in $(echo "$peers" | tr , ' '); do ETCDCTL_ENDPOINTS=$peer ask endpoint status & done)
+            [ -n "$answers" ] && ask member list | cmp -s "$TLS/list" || return 0 # that peer may just have joined
+            touch "$TLS/foreign"
+            kill "$(cat "$TLS/pid")"
+            exit 1
           }
           if [ -e "$TLS/foreign" ] && [ "$1" = start ]; then
             echo "$name has the data of another cluster. Adopt its previous volume (supctl volume list)" >&2
@@ -82,7 +85,7 @@ statefulset "etcd" {
 
           # The member is ready if its own endpoint is healthy, and belongs to the cluster of its peers.
           if [ "$1" = ready ] && etcdctl --command-timeout=2s endpoint health; then
-            [ ${length(members)} = 1 ] || [ -e "$TLS/compared" ] || compare_clusters
+            [ ${length(members)} = 1 ] || [ -e "$TLS/has-peers" ] || stop_if_separate
             exit
           fi
           export ETCDCTL_ENDPOINTS=$peers
@@ -114,6 +117,9 @@ statefulset "etcd" {
           if [ -n "$started" ] && [ -d "$data/wal" ]; then exit; fi
           # The member has lost its data, including its Raft log and votes, so it must rejoin under a new ID.
           [ -z "$started" ] || etcdctl member remove "$started" >&2
+          # An imported server still has its earlier peer URL.
+          first=$(echo "$list" | awk -F', ' '$3 == "${members[0].name}" { id = $1 } END { if (NR == 1) print id }')
+          [ -z "$first" ] || etcdctl member update "$first" --peer-urls=https://${members[0].ip}:${members[0].port.peer} >&2
           try=0 # etcd rejects a change within five seconds of the previous one, and while another learner exists
           until [ -n "$added" ] || etcdctl member add $name --learner --peer-urls=$url >&2; do
             try=$((try + 1)); [ $try -lt 20 ] || exit 1
