@@ -56,7 +56,7 @@ var blockedPredicates = map[string]string{
 func (x assessor) writes() Writability {
 	m := x.primary
 	if m == nil {
-		return noWrites(CauseNoPrimary, whyNoPrimary+detail(x.replication.Why), x.replication.Since)
+		return noWrites(CauseNoPrimary, whyNoPrimary+Because(x.replication.Why), x.replication.Since)
 	}
 	p, report := x.replication.Primary, m.Report()
 	found, subject := report.Status.Findings, "the primary "+m.Name()+" on node "+m.Node

@@ -134,7 +134,7 @@ func (c *StartElection) apply(t *tx) *spec.Error {
 	r.save()
 	if c.Cause == PrimaryFailed {
 		t.warn(c.Namespace, "statefulset/"+c.Set, "PrimaryFailed",
-			"primary %s has failed%s. Electing a new primary in term %d", r.name(r.Last), detail(c.Why), r.Term)
+			"primary %s has failed%s. Electing a new primary in term %d", r.name(r.Last), Because(c.Why), r.Term)
 		return nil
 	}
 	t.event(c.Namespace, "statefulset/"+c.Set, "Election", "%s is no longer the primary. Electing a new primary in term %d", r.name(r.Last), r.Term)

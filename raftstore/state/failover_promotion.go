@@ -106,5 +106,5 @@ func (r replicated) revertPromotion(former, failed *Member) {
 	}
 
 	r.tx.warn(failed.Namespace, "statefulset/"+failed.Set, spec.ReasonPromotionFailed,
-		"member %s could not be promoted%s. Returning the role of primary to %s", failed.Name(), detail(failed.Seen.Message), former.Name())
+		"member %s could not be promoted%s. Returning the role of primary to %s", failed.Name(), Because(failed.Seen.Message), former.Name())
 }

@@ -268,5 +268,5 @@ func (t *tx) hookEvent(m *Member, h spec.HookStatus) {
 		return
 	}
 	t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded",
-		"%s hook of process %s succeeded (attempt %d)%s", h.Name, h.Process, h.Attempts, detail(h.Message))
+		"%s hook of process %s succeeded (attempt %d)%s", h.Name, h.Process, h.Attempts, Because(h.Message))
 }

@@ -176,7 +176,7 @@ func (c *TakeOver) apply(t *tx) *spec.Error {
 		t.event(c.Namespace, "member/"+m.Name(), "Placed", "reassigned to node %s: %s", m.Node, t.Misplaced(s, old)).Facts.Node = m.Node
 		return nil
 	}
-	t.warn(c.Namespace, "member/"+m.Name(), TakenOver, "reassigned to node %s%s", m.Node, detail(m.Seen.Message)).Facts.Node = m.Node
+	t.warn(c.Namespace, "member/"+m.Name(), TakenOver, "reassigned to node %s%s", m.Node, Because(m.Seen.Message)).Facts.Node = m.Node
 	return nil
 }
 

@@ -234,15 +234,15 @@ func (t *tx) observationEvents(old, m *Member) {
 }
 
 func phaseMessage(m *Member) string {
-	s := fmt.Sprintf("phase is %s on node %s%s", m.Seen.Phase, m.Node, detail(m.Seen.Reason))
+	s := fmt.Sprintf("phase is %s on node %s%s", m.Seen.Phase, m.Node, Because(m.Seen.Reason))
 	if m.Seen.Message != "" {
 		s += " (" + m.Seen.Message + ")"
 	}
 	return s
 }
 
-// detail returns text preceded by a colon, or "" if text is empty.
-func detail(text string) string {
+// Because returns text preceded by a colon, or "" if text is empty.
+func Because(text string) string {
 	if text == "" {
 		return ""
 	}

@@ -11,7 +11,6 @@ import (
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/probe"
 	"supd/supervisor/agent/reconcile"
-	"supd/supervisor/core/human"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
@@ -78,7 +77,7 @@ func (p *procRuntime) observed() reconcile.ObservedProcess {
 	case p.post.failed != "":
 		s.Reason, s.Message = spec.ReasonPostStartFailed, "restarting because "+p.post.failed
 	case p.post.pending:
-		s.Reason, s.Message = spec.ReasonPostStartPending, "waiting for the postStart hook to finish"+human.Because(p.post.trouble)
+		s.Reason, s.Message = spec.ReasonPostStartPending, "waiting for the postStart hook to finish"+failure.Because(p.post.trouble)
 		s.HasCause = p.post.trouble != ""
 	case p.state.Failed != nil:
 		f := probeFailure(p.state.Failed)
@@ -95,7 +94,7 @@ func probeFailure(f *probe.Failure) *failure.Error {
 	if f.Kind == probe.Startup {
 		reason = spec.ReasonStartupFailed
 	}
-	return failure.Newf(reason, "restarting because the %s probe failed%s", f.Kind, human.Because(f.Message))
+	return failure.Newf(reason, "restarting because the %s probe failed%s", f.Kind, failure.Because(f.Message))
 }
 
 // end stops the process's probes.

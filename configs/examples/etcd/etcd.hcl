@@ -68,7 +68,7 @@ statefulset "etcd" {
           peers=${join(",", [for m in members : "https://${m.ip}:${m.port.client}" if m.name != member.name || length(members) == 1])}
           ask() { etcdctl --dial-timeout=1s --command-timeout=1s "$@" 2>/dev/null; }
 
-          # Adopted data of a single server is healthy as a cluster of its own. If a peer serves too, this server stops for good.
+          # Adopted data of a single server is healthy as a cluster of its own. If a peer serves too, this server stops permanently.
           stop_if_separate() {
             ask member list >"$TLS/list" || return 0
             if [ "$(wc -l <"$TLS/list")" -gt 1 ]; then touch "$TLS/has-peers"; return; fi

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/raftstore/state"
+	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/human"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
@@ -314,5 +314,5 @@ func (t tool) outcome(node string, res keeper.SessionResult, output toolMessages
 	case t.task.Final && (t.program == cpName || res.Code == rsyncPartial || res.Code == rsyncVanished):
 		kind = permanent // the source does not change, so another attempt would only prolong the downtime
 	}
-	return newFault(kind, "%s on node %s exited with status %d%s", t.program, node, res.Code, human.Because(strings.TrimSpace(output.first)))
+	return newFault(kind, "%s on node %s exited with status %d%s", t.program, node, res.Code, failure.Because(strings.TrimSpace(output.first)))
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 
-	"supd/supervisor/core/human"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 	"supd/volumes"
@@ -104,11 +103,19 @@ func OneLine(s string) string {
 	return s
 }
 
+// Because returns s as the cause at the end of a message, or "" if s is empty.
+func Because(s string) string {
+	if s == "" {
+		return ""
+	}
+	return ": " + s
+}
+
 // Details returns the end of a message that has a note, a cause, both or neither. A note starts its own sentence, and
 // precedes the cause so that OneLine does not cut it off.
 func Details(note, cause string) string {
 	if note == "" || cause == "" {
-		return note + human.Because(cause)
+		return note + Because(cause)
 	}
 	return note + ". Details: " + cause
 }

@@ -10,7 +10,6 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/probe"
-	"supd/supervisor/core/human"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
@@ -162,7 +161,7 @@ func tryProbes(p Part, s Observed, obs *state.Observation) {
 		obs.Steady = false
 		if obs.Ready && obs.Reason == "" {
 			obs.Reason, obs.HasCause = reason, observed.WhyUntried != ""
-			obs.Message = failure.OneLine(fmt.Sprintf(format, proc.Name, human.Because(observed.WhyUntried)))
+			obs.Message = failure.OneLine(fmt.Sprintf(format, proc.Name, failure.Because(observed.WhyUntried)))
 		}
 		return
 	}

@@ -153,7 +153,7 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 	out := condition(spec.ConditionProgressing, false, d.lastMoved)
 	out.Reason, out.Message = spec.ReasonComplete, "the set matches its definition"
 	if r := s.Rollback; r != nil {
-		out.Reason, out.Message = spec.ReasonRolledBack, "the set was rolled back from revision "+spec.RevisionName(s.Meta.Name, r.From)+human.Because(r.Why)
+		out.Reason, out.Message = spec.ReasonRolledBack, "the set was rolled back from revision "+spec.RevisionName(s.Meta.Name, r.From)+state.Because(r.Why)
 	}
 	if onHold != "" {
 		out.Message += ", and " + onHold

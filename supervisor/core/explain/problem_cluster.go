@@ -294,5 +294,5 @@ func (l *problemList) askedOfCluster(who, why string) string {
 }
 
 func askedBy(who, why string) string {
-	return " (requested by " + cmp.Or(who, "an unknown user") + human.Because(why) + ")"
+	return " (requested by " + cmp.Or(who, "an unknown user") + state.Because(why) + ")"
 }

@@ -300,7 +300,7 @@ func (t *setTracer) rolledBack() {
 		p.Severity = api.SeverityHeld
 		p.Title = t.ref.Name + " was rolled back"
 		p.Since = timePtr(r.At)
-		p.Message = "the rollout of revision " + spec.RevisionName(t.ref.Name, r.From) + " stalled" + human.Because(r.Why)
+		p.Message = "the rollout of revision " + spec.RevisionName(t.ref.Name, r.From) + " stalled" + state.Because(r.Why)
 		p.Next = "the set stays on the previous revision until you apply a corrected definition"
 		p.offer(t.command("rollout history " + t.ref.Name))
 	})

@@ -7,7 +7,6 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
-	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -57,7 +56,7 @@ func (d *diagnosis) stoppedCondition() (spec.Condition, bool) {
 
 // requested returns a parenthetical remark about who requested a stop or a pause, when and why.
 func requested(f state.Request) string {
-	return " (requested by " + cmp.Or(f.Who, "an unknown user") + " at " + FormatTime(f.Since) + human.Because(f.Why) + ")"
+	return " (requested by " + cmp.Or(f.Who, "an unknown user") + " at " + FormatTime(f.Since) + state.Because(f.Why) + ")"
 }
 
 // startHint returns an extra sentence with the command that cancels the stop of a set or of members.

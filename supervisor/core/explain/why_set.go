@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
@@ -108,7 +109,7 @@ func (d *diagnosis) explainRollout(x *api.Explanation) {
 			by = "autoRollback"
 		}
 		x.Details = append(x.Details, fmt.Sprintf("rolled back from revision %s at %s by %s%s",
-			spec.RevisionName(s.Meta.Name, r.From), r.At.UTC().Format(time.RFC3339), by, human.Because(r.Why)))
+			spec.RevisionName(s.Meta.Name, r.From), r.At.UTC().Format(time.RFC3339), by, state.Because(r.Why)))
 	}
 
 	stalled := d.stalledCondition(d.progressing)

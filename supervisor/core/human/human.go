@@ -132,11 +132,3 @@ func ListWithVerb(names []string, one, many string) string {
 	}
 	return ShortList(names) + " " + many
 }
-
-// Because returns s as the cause at the end of a message, or "" if s is empty.
-func Because(s string) string {
-	if s == "" {
-		return ""
-	}
-	return ": " + s
-}
