@@ -92,9 +92,12 @@ func (l *fileLoss) upgradeServer() {
 // restoreLatest checks that a passing check means that the installed server can restore the end of the window.
 func (l *fileLoss) restoreLatest() {
 	l.awaitCheck()
-	got := l.output("sh", "count.sh", "latest", l.archive().Window.Until.Format(time.RFC3339Nano))
-	if want := strconv.Itoa(len(l.times) + 1); got != want {
-		l.Fatalf("got %s rows at the end of the window, want %s", got, want)
+	end, want := l.archive().Window.Until, len(l.times)
+	if end.After(l.times[len(l.times)-1]) { // the last row was inserted after that backup
+		want++
+	}
+	if got := l.output("sh", "count.sh", "latest", end.Format(time.RFC3339Nano)); got != strconv.Itoa(want) {
+		l.Fatalf("got %s rows at the end of the window, want %d", got, want)
 	}
 }
 
