@@ -122,6 +122,7 @@ const (
 	withFailover    release = "c4f07b1"
 	withServices    release = "51a01025"
 	withReloads     release = "ceedfa67"
+	withChecks      release = "de65b335"
 	unreleased      release = ""
 )
 
@@ -178,10 +179,10 @@ var features = [featureCount]struct {
 	DatabaseNotices:         {"Report members.seen.program.notices", withReloads},
 	Reloads:                 {"Report members.seen.reload", withReloads},
 	ReplicaExclusion:        {"SetReplication exclude", withReloads},
-	ProgressChecks:          {"Report members.seen.replication.checks", unreleased},
-	LastingRestores:         {"PutSet restore", unreleased},
-	Corrections:             {"Report members.seen.onTrial", unreleased},
-	LineageExaminations:     {"Report members.seen.backups.archive.predecessor", unreleased},
+	ProgressChecks:          {"Report members.seen.replication.checks", withChecks},
+	LastingRestores:         {"PutSet restore", withChecks},
+	Corrections:             {"Report members.seen.onTrial", withChecks},
+	LineageExaminations:     {"Report members.seen.backups.archive.predecessor", withChecks},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

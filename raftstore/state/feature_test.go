@@ -14,6 +14,7 @@ func TestFeaturesNameTheirFirstRelease(t *testing.T) {
 		{withFailover, FieldsWithFailover},
 		{withServices, FieldsWithServices},
 		{withReloads, FieldsWithReloads},
+		{withChecks, FieldsWithChecks},
 		{unreleased, OwnLevel().Fields},
 	}
 

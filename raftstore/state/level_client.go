@@ -18,6 +18,7 @@ const (
 	FieldsWithFailover    = FirstFields + 160 // c4f07b1
 	FieldsWithServices    = FirstFields + 221 // 51a01025
 	FieldsWithReloads     = FirstFields + 240 // ceedfa67
+	FieldsWithChecks      = FirstFields + 257 // de65b335
 )
 
 // DefinitionFields returns the paths in the spec of a command that a version with that Level.Fields does not know.

@@ -115,7 +115,7 @@ func TestReleasedSetsGetEditedScriptsWithoutRollout(t *testing.T) {
 
 func TestServerOfAReleasedSetIsKnown(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"c4f07b1", "51a01025", "ceedfa67"} {
+	for _, release := range []string{"c4f07b1", "51a01025", "ceedfa67", "de65b335"} {
 		scripts := releasedScripts(t, release)["redis"]
 		stored := withScripts(resolveWith(t, For("redis"), ""), func(f spec.File) string { return scripts[path.Base(f.Path)] })
 		if server, known := ServerOf(stored.Processes[0]); !known || server.Name != "redis-server" {

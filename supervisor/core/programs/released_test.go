@@ -155,7 +155,7 @@ func TestNewScriptsAloneCauseNoRollout(t *testing.T) {
 
 func TestSavedCopyOfAReleaseCountsAsUnedited(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"c4f07b1", "51a01025", "ceedfa67"} {
+	for _, release := range []string{"c4f07b1", "51a01025", "ceedfa67", "de65b335"} {
 		released := releasedScripts(t, release)
 		for _, b := range All() {
 			if released[b.Name()] == nil { // the Program is newer than the release

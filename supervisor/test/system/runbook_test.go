@@ -94,7 +94,7 @@ func (r *runbook) fillIn(command string) string {
 }
 
 // manualVersion is the version of supd that the manual shows in file names and output.
-const manualVersion = "0.6.0"
+const manualVersion = "0.7.0"
 
 // inRunbook replaces a page's node names and addresses with those of the lab, and accepts any version of supd.
 func inRunbook(text string) string {
