@@ -263,7 +263,7 @@ In the following cases, a NodePort or LoadBalancer service is stored as only a D
 - A node runs an earlier version of supd, runs without root, or runs in an unprivileged container.
 - The service has a UDP port, or a named targetPort without a fixed number.
 - Another service, a program or a member uses the node port, the namespace's rules or quota do not allow it, or the pool has no free address.
-- The service is already stored as only a DNS name for one of these reasons, or was stored by version 0.3.0 or earlier.
+- The service is already stored as only a DNS name for one of these reasons, or by an [earlier version](../guides/upgrade.md#notes-on-earlier-versions).
 
 To open such a service, remove the cause, add the annotation ` + "`supd/open: \"true\"`" + ` and apply the manifest again. The annotation also overrides the check for nodes without root
 or in containers, and ` + "`--only-sets`" + `. If the cluster cannot make a change to a service that is already open, it refuses the change and leaves the service open.
