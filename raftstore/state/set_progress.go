@@ -10,7 +10,7 @@ import (
 func (s *Set) ProgressDeadline() time.Duration { return s.Spec.StalledAfter() }
 
 // Moved returns when a set last made progress: its definition changed, a pull advanced, or a member was reserved, asked to stop,
-// started, moved, became available or became unhealthy. During a rollout a flapping member is not progress. It counts as newly
+// started, moved, became available or became unhealthy. A flapping member is never progress. It counts as newly
 // unhealthy only if it was healthy for a whole deadline, and as available only once it is proven.
 func (v *View) Moved(s *Set, now time.Time) time.Time {
 	at := spec.Later(spec.Later(s.ScaledAt, s.UpdatedAt), spec.Later(s.ResumedAt, v.pulledAt(s)))
@@ -39,9 +39,11 @@ func (v *View) memberMoved(s *Set, m *Member, now time.Time) time.Time {
 		at = spec.Later(at, spec.Later(m.Seen.StartedAt, m.Seen.StartedOK))
 	}
 
+	// Without a probe, each restart is briefly ready and renews UnreadySince.
+	isFirstFailure := !m.Ready() && m.Seen.Restarts <= 1
 	switch {
 	case m.Stopping() || m.ReadySince.IsZero(),
-		!m.Ready() && s.Current == s.Revision,
+		isFirstFailure && s.Current == s.Revision,
 		m.UnreadySince.Sub(m.ReadySince) >= s.ProgressDeadline():
 		at = spec.Later(at, m.UnreadySince)
 	case !m.Ready() || !m.Seen.Steady: // a flapping member is not progress
