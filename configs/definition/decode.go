@@ -117,6 +117,15 @@ func (d *decoder) value(n *node, v reflect.Value, path, name string) {
 		}
 	}()
 
+	if expected := expectedShape(n, elem(v.Type())); expected != "" {
+		example := shape{n}.value(v.Type(), name)
+		if isField := strings.HasSuffix("."+path, "."+name); isField {
+			example = shape{n}.field(v.Type(), name)
+		}
+		d.wrongShape(n, expected, example)
+		return
+	}
+
 	// Pointers and types with their own syntax are decoded regardless of their kind.
 	switch {
 	case v.Kind() == reflect.Pointer:
@@ -130,7 +139,7 @@ func (d *decoder) value(n *node, v reflect.Value, path, name string) {
 	case v.Type() == typeEnv:
 		d.env(n, v, path)
 		return
-	case (v.CanAddr() && v.Addr().Type().Implements(typeUnmarshaler) && v.Kind() != reflect.Struct) || v.Type().PkgPath() == "time":
+	case hasOwnSyntax(v.Type()):
 		d.unmarshal(n, v)
 		return
 	}
@@ -147,10 +156,38 @@ func (d *decoder) value(n *node, v reflect.Value, path, name string) {
 	}
 }
 
-func (d *decoder) structure(n *node, v reflect.Value, path string) {
-	if !d.want(n, object) {
-		return
+func hasOwnSyntax(t reflect.Type) bool {
+	return (reflect.PointerTo(t).Implements(typeUnmarshaler) && t.Kind() != reflect.Struct) || t.PkgPath() == "time"
+}
+
+// expectedShape describes the kind of value that type t needs, or returns "" if n is of that kind.
+func expectedShape(n *node, t reflect.Type) string {
+	unless := func(fits bool, expected string) string {
+		if fits {
+			return ""
+		}
+		return expected
 	}
+
+	isScalar := n.kind != list && n.kind != object
+	switch {
+	case t == typeEnv:
+		return unless(!isScalar, "a list of {name, value} items or an object")
+	case hasOwnSyntax(t):
+		return unless(isScalar, "a single value")
+	case t.Kind() == reflect.String:
+		return unless(isScalar, str.String())
+	case t.Kind() == reflect.Bool:
+		return unless(n.kind == boolean, boolean.String())
+	case t.Kind() == reflect.Slice:
+		return unless(n.kind == list, list.String())
+	case isComposite(t):
+		return unless(n.kind == object, object.String())
+	}
+	return unless(n.kind == number, number.String())
+}
+
+func (d *decoder) structure(n *node, v reflect.Value, path string) {
 	all := fields(v.Type())
 	names := xslices.Map(all, func(f field) string { return f.name })
 	for _, e := range n.keys {
@@ -175,7 +212,7 @@ func (d *decoder) unknown(e entry, path string, names []string) {
 	if e.at.hcl {
 		key, names = snake(key), xslices.Map(names, snake)
 	}
-	d.errorf(e.at, "unknown field %q%s", key, suggestFields(key, names))
+	d.errorf(e.at, "unknown field %q%s", key, d.suggestOnce(key, names))
 }
 
 func join(path, key string) string {
@@ -186,9 +223,6 @@ func join(path, key string) string {
 }
 
 func (d *decoder) mapping(n *node, v reflect.Value, path, name string) {
-	if !d.want(n, object) {
-		return
-	}
 	m := reflect.MakeMap(v.Type())
 	for _, e := range n.keys {
 		val := reflect.New(v.Type().Elem()).Elem()
@@ -203,9 +237,6 @@ func (d *decoder) mapping(n *node, v reflect.Value, path, name string) {
 }
 
 func (d *decoder) slice(n *node, v reflect.Value, path, name string) {
-	if !d.want(n, list) {
-		return
-	}
 	d.work.Spend(template.Bytes(3 * len(n.items) * int(v.Type().Elem().Size()))) // the list is copied for validation
 	v.Grow(len(n.items))
 	for i, item := range n.items {
@@ -224,10 +255,6 @@ func (d *decoder) slice(n *node, v reflect.Value, path, name string) {
 func (d *decoder) env(n *node, v reflect.Value, path string) {
 	if n.kind == list {
 		d.slice(n, v, path, "")
-		return
-	}
-	if n.kind != object {
-		d.errorf(n, "expected a list of {name, value} items or an object, got %s", n.kind)
 		return
 	}
 	var env spec.Env
@@ -250,10 +277,7 @@ func (d *decoder) unmarshal(n *node, v reflect.Value) {
 		if _, err := strconv.ParseFloat(n.text, 64); err != nil || !json.Valid(raw) {
 			raw = quoteJSON(n.text)
 		}
-	case boolean:
-	default:
-		d.errorf(n, "expected a single value, got %s", n.kind)
-		return
+	default: // a boolean is already JSON
 	}
 	if err := v.Addr().Interface().(json.Unmarshaler).UnmarshalJSON(raw); err != nil {
 		d.errorf(n, "%v", err)
@@ -275,21 +299,14 @@ func (d *decoder) scalar(n *node, v reflect.Value, name string) {
 		if n.kind == number && acceptsNumber(v.Type(), name) && (!numeric[name] || octalText.MatchString(n.text)) {
 			ok = true
 		}
-		if !ok && (n.kind == number || n.kind == boolean) {
+		if !ok {
 			d.errorf(n, "expected a string, got %s. Put the value in quotes: %q", n.kind, n.text)
 			return
 		}
-		if ok || d.want(n, str) {
-			v.SetString(n.text)
-		}
+		v.SetString(n.text)
 	case reflect.Bool:
-		if d.want(n, boolean) {
-			v.SetBool(n.text == "true")
-		}
+		v.SetBool(n.text == "true")
 	case reflect.Int, reflect.Int64:
-		if !d.want(n, number) {
-			return
-		}
 		i, err := strconv.ParseInt(strings.TrimPrefix(n.text, "+"), 10, 64)
 		if err != nil || v.OverflowInt(i) {
 			d.errorf(n, "%s is not a valid integer", n.text)
@@ -297,9 +314,6 @@ func (d *decoder) scalar(n *node, v reflect.Value, name string) {
 		}
 		v.SetInt(i)
 	case reflect.Uint64:
-		if !d.want(n, number) {
-			return
-		}
 		u, err := strconv.ParseUint(n.text, 10, 64)
 		if err != nil {
 			d.errorf(n, "%s is not a valid non-negative integer", n.text)
@@ -309,15 +323,6 @@ func (d *decoder) scalar(n *node, v reflect.Value, name string) {
 	default:
 		panic(fmt.Sprintf("definition: no decoder for type %s", v.Type()))
 	}
-}
-
-// want reports whether n is of kind k, and records an error if it is not.
-func (p *parser) want(n *node, k kind) bool {
-	if n.kind == k {
-		return true
-	}
-	p.errorf(n, "expected %s, got %s", k, n.kind)
-	return false
 }
 
 // snake converts a native name to its HCL form: mountPath becomes mount_path.

@@ -1,6 +1,7 @@
 package definition
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"reflect"
@@ -10,6 +11,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
+	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -89,6 +91,10 @@ type hclFile struct {
 // blocks reads the top level of a part of the file.
 func (h *hclFile) blocks(body *hclsyntax.Body) {
 	for _, a := range sortedAttributes(body) {
+		if slices.Contains(rootList(), a.Name) {
+			h.errorf(h.node(a.NameRange, a.Name), `%s is a block. Write it as: %s "NAME" { ... }`, a.Name, a.Name)
+			continue
+		}
 		h.errorf(h.node(a.NameRange, a.Name), "only blocks are allowed at the top level of a file (valid blocks: %s)%s",
 			rootNames(), spec.DidYouMean(a.Name, rootList()))
 	}
@@ -181,6 +187,15 @@ func (h *hclFile) attribute(name string, at *node, expr hclsyntax.Expression, t 
 		return
 	}
 	f, ok := hclField(t, name)
+	if items, isBlock := findField(t, labelled[name].field); !ok && isBlock {
+		got := at.derive(null)
+		if v, diags := template.Constant(expr, h.work); !diags.HasErrors() && v.Type().IsPrimitiveType() {
+			h.value(v, expr.Range(), got)
+		}
+		h.errorf(at, "%s is a block. Write it as: %s", name, shape{got}.field(items.typ, items.name))
+		n.markBroken(items, at)
+		return
+	}
 	if !ok {
 		h.unknownName(name, at, t, n, "attribute", top)
 		return
@@ -218,7 +233,23 @@ func hclField(t reflect.Type, name string) (field, bool) {
 	return xslices.Find(fields(t), func(f field) bool { return f.hclName == name })
 }
 
+// confusedBlocks maps a block to the one whose fields are often put into it by mistake.
+var confusedBlocks = map[reflect.Type]struct {
+	typ   reflect.Type
+	place string
+}{
+	reflect.TypeFor[spec.StatefulSetSpec](): {reflect.TypeFor[spec.Process](), `in a process "NAME" { ... } block`},
+	reflect.TypeFor[spec.Process]():         {reflect.TypeFor[spec.StatefulSetSpec](), "directly in the statefulset block"},
+}
+
 func (h *hclFile) unknownName(name string, at *node, t reflect.Type, in *node, what string, top bool) {
+	if other, ok := confusedBlocks[t]; ok {
+		if f, ok := hclField(other.typ, cmp.Or(labelled[name].field, name)); ok && name != "name" {
+			h.errorf(at, "%s belongs %s. Write it there as: %s", name, other.place, shape{at}.field(f.typ, f.name))
+			return
+		}
+	}
+
 	names := xslices.Map(fields(t), func(f field) string { return f.hclName })
 	for b, l := range labelled {
 		if _, ok := findField(t, l.field); ok {
@@ -234,14 +265,30 @@ func (h *hclFile) unknownName(name string, at *node, t reflect.Type, in *node, w
 	slices.Sort(names)
 	names = slices.Compact(names) // a block can have the same name as its field
 
-	h.errorf(at, "unknown %s %q%s", what, name, suggestFields(name, names))
+	h.errorf(at, "unknown %s %q%s", what, name, h.suggestOnce(name, names))
 
-	// Mark the field that was probably meant as broken, so that it is not also reported as missing.
-	if f, ok := hclField(t, spec.Nearest(name, names)); ok && in.get(f.name) == nil {
-		meant := at.derive(null)
-		meant.broken = true
-		in.keys = append(in.keys, entry{f.name, at, meant})
+	if meant, ok := hclField(t, spec.Nearest(name, names)); ok {
+		in.markBroken(meant, at)
 	}
+}
+
+// markBroken records that an error was about field f of n, so that the field is not also reported as missing.
+func (n *node) markBroken(f field, at *node) {
+	if n.get(f.name) == nil {
+		n.child(f.name, null, at).broken = true
+	}
+}
+
+// attributeField finds a field that t's block has under another name, or takes from the metadata.
+func attributeField(t reflect.Type, name string, top bool) (f field, ok bool) {
+	if top && slices.Contains(metaAttributes, name) {
+		return findField(reflect.TypeFor[spec.Meta](), name)
+	}
+	for _, step := range hclAliases[t][name] {
+		f, ok = findField(t, step)
+		t = elem(f.typ)
+	}
+	return f, ok
 }
 
 // block adds a block inside another.
@@ -255,16 +302,22 @@ func (h *hclFile) block(b *hclsyntax.Block, t reflect.Type, n *node, top bool) {
 	}
 
 	f, ok := hclField(t, b.Type)
-	if !ok || elem(f.typ).Kind() != reflect.Struct {
-		if ok {
-			h.errorf(at, "expected an attribute, got a block. Write it as: %s = ...", b.Type)
-			return
-		}
+	if !ok {
+		f, ok = attributeField(t, b.Type, top)
+	}
+	if !ok {
 		h.unknownName(b.Type, at, t, n, "block", top)
 		return
 	}
+	if elem(f.typ).Kind() != reflect.Struct {
+		h.errorf(at, "%s is not a block. Write it as: %s", b.Type, shape{at}.field(f.typ, f.name))
+		if _, isOwn := findField(t, f.name); isOwn {
+			n.markBroken(f, at)
+		}
+		return
+	}
 	if len(b.Labels) > 0 {
-		h.errorf(at, "block %q does not accept a name", b.Type)
+		h.errorf(at, "block %q does not accept a name. Write it as: %s { ... }", b.Type, b.Type)
 	}
 
 	val := at.derive(object)
@@ -305,7 +358,7 @@ func (h *hclFile) item(b *hclsyntax.Block, at *node, f field, labelField string,
 	}
 
 	all := n.child(f.name, list, at)
-	if all.kind != list {
+	if all.kind != list && !all.broken {
 		h.errorf(at, "%s is already specified as an attribute, so it cannot also be a block", snake(f.name))
 		return
 	}

@@ -46,7 +46,7 @@ func (h *hclFile) expr(e hclsyntax.Expression, t reflect.Type, tmpl bool, at str
 	case h.needsInputs(e, tmpl && !isComposite(t)):
 		return h.withInputs(e, t, tmpl, n)
 	case isComposite(t):
-		return h.composite(e, n)
+		return h.composite(e, t, n)
 	case tmpl:
 		return h.template(e, n)
 	}
@@ -59,7 +59,7 @@ func isComposite(t reflect.Type) bool {
 }
 
 // composite handles a field that needs a list or an object, where the expression is not a literal of either.
-func (h *hclFile) composite(e hclsyntax.Expression, n *node) *node {
+func (h *hclFile) composite(e hclsyntax.Expression, t reflect.Type, n *node) *node {
 	if s, ok := h.verbatim(e); ok {
 		n.kind, n.text = str, s
 		return n
@@ -67,7 +67,8 @@ func (h *hclFile) composite(e hclsyntax.Expression, n *node) *node {
 	if v, diags := template.Constant(e, h.work); !diags.HasErrors() {
 		return h.value(v, e.Range(), n)
 	}
-	h.errorf(n, "expected a literal list or object. Templates are allowed only in the strings inside a list or object")
+	h.errorf(n, "expected a literal list or object. Templates are allowed only in the strings inside a list or object. Write it as: %s",
+		shape{n}.value(t, camel(n.key())))
 	n.kind, n.broken = null, true
 	return n
 }
@@ -116,6 +117,11 @@ func (h *hclFile) literal(e hclsyntax.Expression, n *node) *node {
 		return n
 	}
 	v, diags := template.Constant(e, h.work)
+	if word := hcl.ExprAsKeyword(e); diags.HasErrors() && word != "" {
+		h.errorf(n, "%s is not a value. Write a string in quotes (%q), a number in digits, and a boolean as true or false", word, word)
+		n.broken = true
+		return n
+	}
 	if diags.HasErrors() {
 		h.errorf(n, "expected a constant value, because this field does not support templates. For a literal ${, write $${")
 		n.broken = true

@@ -88,7 +88,11 @@ type kubeFields struct {
 // in opens an object for reading. Any other value is reported as an error and reads as empty.
 func (k *kube) in(n *node, of string) *kubeFields {
 	f := &kubeFields{kube: k, node: n, of: typeOf(of)}
-	if n.missing() || !k.want(n, object) {
+	switch {
+	case n.missing():
+		f.node = nil
+	case n.kind != object:
+		k.wrongShape(n, object.String(), f.of.example())
 		f.node = nil
 	}
 	return f

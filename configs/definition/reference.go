@@ -106,9 +106,19 @@ func (f Field) unknown(name string) error {
 	return spec.Errorf(spec.CodeNotFound, "%s has no field %q%s", f.Path, name, suggestFields(name, names))
 }
 
-// suggestFields returns the end of a message about an unknown field: the closest match, if any, and all valid fields.
+// suggestFields returns the end of a message about an unknown field: the closest match, or else all valid fields.
 func suggestFields(got string, names []string) string {
-	return cmp.Or(spec.DidYouMean(got, names), ".") + " Valid fields: " + strings.Join(names, ", ")
+	return cmp.Or(spec.DidYouMean(got, names), ". Valid fields: "+strings.Join(names, ", "))
+}
+
+// suggestOnce is suggestFields, but gives each list only once for a file.
+func (p *parser) suggestOnce(got string, names []string) string {
+	text := suggestFields(got, names)
+	if slices.Contains(p.suggested, text) {
+		return spec.DidYouMean(got, names)
+	}
+	p.suggested = append(p.suggested, text)
+	return text
 }
 
 // inner returns the nested fields of f.

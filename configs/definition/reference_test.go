@@ -49,7 +49,7 @@ func TestExplain(t *testing.T) {
 		}
 	}
 	for in, want := range map[string]string{
-		"spec.network.mod":       `statefulset.spec.network has no field "mod". Did you mean "mode"? Valid fields: mode, resolve, allow`,
+		"spec.network.mod":       `statefulset.spec.network has no field "mod". Did you mean "mode"?`,
 		"spec.network.mode.x":    `statefulset.spec.network.mode has no field "x" because its type is string`,
 		"spec.placement.colours": `statefulset.spec.placement has no field "colours". Valid fields: nodeSelector, nodeAffinity, spread, maxPerNode, onePer`,
 	} {

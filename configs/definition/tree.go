@@ -207,6 +207,8 @@ type parser struct {
 	lostSet bool
 	// failed holds the native paths in the current document that could not be read.
 	failed map[string]bool
+	// suggested holds the suggestions that errors about unknown fields have made.
+	suggested []string
 	// dir is the directory that file() reads from.
 	dir string
 	// declared are the variables of this file, and variables those of all files. variables is nil until all have values.
@@ -324,10 +326,13 @@ func (p *parser) define(kind string, n *node) {
 	p.defs = append(p.defs, def)
 }
 
-// reported reports whether the field at path, or one inside it, had an error, so that it is not also reported as missing.
+// reported reports whether the field at path, or one inside or around it, had an error, so that it is not also reported as missing.
 func (p *parser) reported(path string) bool {
+	isInside := func(inner, outer string) bool {
+		return strings.HasPrefix(inner, outer+".") || strings.HasPrefix(inner, outer+"[")
+	}
 	for f := range p.failed {
-		if f == path || strings.HasPrefix(f, path+".") || strings.HasPrefix(f, path+"[") {
+		if f == path || isInside(f, path) || isInside(path, f) {
 			return true
 		}
 	}

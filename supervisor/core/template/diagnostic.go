@@ -75,7 +75,16 @@ func unknownAttribute(d *hcl.Diagnostic, f *Facts) string {
 			return missing(tr.RootName(), v, tr[1:], f)
 		}
 	}
-	return fmt.Sprintf("unknown template variable %q%s", tr.RootName(), suggest(tr.RootName(), slices.Sorted(maps.Keys(roots))))
+	return unknownVariable(tr.RootName())
+}
+
+// unknownVariable returns the message for a name that no template can begin with. It is often meant for a shell.
+func unknownVariable(name string) string {
+	known := suggest(name, slices.Sorted(maps.Keys(roots)))
+	if !strings.HasSuffix(known, "?") {
+		known += "."
+	}
+	return fmt.Sprintf("unknown template variable %q%s To leave it to a shell, write $${%s}", name, known, name)
 }
 
 // missing walks from v and reports the first step whose name does not exist.

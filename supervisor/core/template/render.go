@@ -2,7 +2,6 @@ package template
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -146,10 +145,7 @@ func parse(src string, b *Budget) (*parsed, error) {
 		root := tr.RootName()
 		if _, ok := roots[root]; !ok {
 			pos := tr.SourceRange().Start
-			return nil, &Error{
-				Line: pos.Line, Column: pos.Column, Unknown: true,
-				Message: fmt.Sprintf("unknown template variable %q%s", root, suggest(root, slices.Sorted(maps.Keys(roots)))),
-			}
+			return nil, &Error{Line: pos.Line, Column: pos.Column, Unknown: true, Message: unknownVariable(root)}
 		}
 		if !slices.Contains(p.uses, root) {
 			p.uses = append(p.uses, root)
