@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"html"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -258,4 +259,16 @@ func TestMeasurementFollowsThePage(t *testing.T) {
 	t.Parallel()
 	await := serve(t, simulated(9, 2, "set000-0", "ill"), time.Now).enter().follow("node?name=n000")
 	check(t, await("Disk"), "2.0 GiB of 100 GiB free")
+}
+
+// systemctl uses an empty circle for an inactive unit.
+func TestTheMarkOfAReadyMemberIsFilled(t *testing.T) {
+	t.Parallel()
+	style, err := os.ReadFile("static/style.css")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if rule := regexp.MustCompile(`\n\.mark \{.*`).Find(style); !strings.Contains(string(rule), "background: var(--calm)") {
+		t.Errorf("got the rule %q, want a background", rule)
+	}
 }
