@@ -59,6 +59,10 @@ native YAML or Kubernetes YAML, and store Kubernetes Secrets. Sets are applied l
 written unless the cluster accepts all of the definitions. The command warns if a node is
 missing a secret, user or executable that a new or changed set requires.
 
+This is a complete definition. For all of its fields, run supctl explain sts.spec.
+
+` + exampleSet + `
+
 An exported definition is refused if the object has changed since the export. With
 --if-version 0, apply only creates objects and never updates them. With -o json or -o yaml,
 each object in the output has a "result" field.
@@ -71,7 +75,8 @@ keeps its current replica count.
 
 With --wait, the command fails if a set stalls (makes no progress within its progressDeadline),
 is rolled back automatically, or is changed to another revision in the meantime. A set that
-was already stalled gets one more progressDeadline to recover.
+was already stalled gets one more progressDeadline to recover. While it waits, the command
+prints each failure once, with the member's last log line and a command to run.
 
 Exit status: 0 success, 1 stalled, rolled back or superseded (with --wait), 2 invalid
 definition, 4 refused or conflict, 5 no leader, 6 timed out.`,
@@ -80,7 +85,7 @@ definition, 4 refused or conflict, 5 no leader, 6 timed out.`,
   supctl apply -f web.hcl --context prod --var-file prod.vars --var version=1.4.2
   helm template db ./chart | supctl apply -f - --only-sets
   cat web.yaml | supctl apply -f - --dry-run`,
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: objectForms, writes: "yes", versioned: "yes"},
 	}
 	a.filesFlag(cmd, &files)

@@ -176,7 +176,7 @@ func (a *app) authListCommand() *cobra.Command {
 		Short:       "List accounts",
 		Long:        "List all accounts. Tokens are not stored, so they cannot be shown.\n\nExit status: 0 success, 4 refused, 5 daemon unreachable.",
 		Example:     "  supctl auth list",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: objectForms},
 	}
 
@@ -255,7 +255,7 @@ func (a *app) authWhoamiCommand() *cobra.Command {
 		Long: "Show the identity, role and namespaces that the daemon associates with you.\n\n" +
 			"Exit status: 0 success, 4 not authenticated, 5 daemon unreachable.",
 		Example:     "  supctl auth whoami\n  supctl auth whoami --addr https://node-1:7950 --token-file ci.token",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 	}
 

@@ -17,7 +17,7 @@ node with the account's token, so you do not need a copy of the certificate firs
 
 Exit status: 0 success, 3 the daemon is too old, 4 not authenticated, 5 daemon unreachable.`,
 		Example: "  supctl auth ca --addr https://node-1:7950 --token-file ci.token > ca.pem",
-		Args:    cobra.NoArgs,
+		Args:    noArgs,
 	}
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		certificate, err := c.CACertificate(cmd.Context())

@@ -30,7 +30,7 @@ running, except those with onNodeLoss: Fence, which are stopped when their node'
 
 Exit status: 0 success, 5 daemon unreachable.`,
 		Example:     "  supctl cluster status\n  supctl cluster status -o jsonpath='{.leader}'",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: "wide json yaml jsonpath"},
 	}
 	status.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
@@ -73,7 +73,7 @@ func (a *app) freezeCommand(verb, short, long, done string, write clusterWrite) 
 	return &cobra.Command{
 		Use: verb, Short: short, Long: long + "\n\nExit status: 0 success, 5 no leader.",
 		Example:     "  supctl cluster " + verb + " --reason 'storage migration'",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{writes: "yes"},
 		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			res, err := write(c, cmd.Context(), a.writeOptions())
@@ -138,7 +138,7 @@ been compromised. Rotations must be at least two minutes apart.
 
 Exit status: 0 success, 4 refused (for example, too soon after the last rotation), 5 no leader.`,
 		Example:     "  supctl cluster rotate-gossip-key",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{writes: "yes"},
 		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			if _, err := c.RotateGossipKey(cmd.Context(), a.writeOptions()); err != nil {

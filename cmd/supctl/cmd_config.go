@@ -228,7 +228,7 @@ func (a *app) currentContextCommand() *cobra.Command {
 		Short:   "Print the name of the context that is in use",
 		Long:    "Print the name of the context that commands use in this environment.\n\nExit status: 0 success, 3 no context is in use.",
 		Example: "  supctl config current-context",
-		Args:    cobra.NoArgs,
+		Args:    noArgs,
 		RunE: a.do(func(*cobra.Command, []string) error {
 			name, err := a.currentContext()
 			if err == nil {
@@ -385,7 +385,7 @@ func (a *app) configViewCommand() *cobra.Command {
 		Short:       "Print the configuration file",
 		Long:        "Print all contexts as YAML. The output contains no tokens or keys, only their paths.\n\nExit status: 0 success, 2 invalid file.",
 		Example:     "  supctl config view\n  supctl config view -o 'jsonpath={.contexts.prod.addr}'",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 		RunE: a.do(func(*cobra.Command, []string) error {
 			config, err := a.loadConfig()

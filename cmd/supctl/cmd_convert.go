@@ -27,7 +27,7 @@ Exit status: 0 success, 2 invalid definition or unsupported unit.`,
 		Example: `  supctl convert -f statefulset.yaml -o hcl
   supctl convert -f web.hcl --var-file prod.vars -o hcl
   supctl convert -f /lib/systemd/system/etcd.service --volume /var/lib/etcd -o hcl`,
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: "hcl yaml json"},
 	}
 	a.filesFlag(cmd, &files)

@@ -195,6 +195,6 @@ func readyAfter(name string, epoch uint64) func(json.RawMessage) (verdict, error
 				"member %s cannot become ready because it is stopped. To start it, run: %s",
 				name, startHint(m.Metadata.Namespace, stop.Name))
 		}
-		return verdict{done: m.Status.Ready && m.Spec.Epoch > epoch, note: memberNote(m)}, nil
+		return memberVerdict(m, m.Status.Ready && m.Spec.Epoch > epoch), nil
 	})
 }

@@ -28,7 +28,7 @@ otherwise have exit status 1 then has exit status 2.
 Exit status: 0 success, 1 differences were found (with --exit-code), 2 invalid definition,
 4 the change would be refused, 5 no leader.`,
 		Example: "  supctl diff -f web.hcl\n  supctl diff -f manifests/ --context prod --exit-code",
-		Args:    cobra.NoArgs,
+		Args:    noArgs,
 	}
 	a.filesFlag(cmd, &files)
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with status 1 if there are differences")

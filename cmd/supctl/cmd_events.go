@@ -17,7 +17,7 @@ belong to a namespace and are always included.
 Exit status: 0 success, 2 usage error, 4 refused or access revoked while watching, 5 daemon
 unreachable.`,
 		Example:     "  supctl events\n  supctl events -w --for member/web-0",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: getForms},
 	}
 	cmd.Flags().BoolVarP(&g.watch, "watch", "w", false, "keep running and print new events")

@@ -22,8 +22,8 @@ and a suggested command. A name without a kind is looked up among sets, members,
 nodes, in that order.
 
 With KIND.FIELD, show the documentation for a field of a definition and list its subfields.
-This does not need a daemon. KIND is statefulset (sts), service (svc), program (prog) or
-namespace (ns), and fields can use their YAML or HCL names. KIND alone shows the top-level
+This does not need a daemon. KIND is statefulset (sts), service (svc), program (prog), webhook
+or namespace (ns), and fields can use their YAML or HCL names. KIND alone shows the top-level
 fields, unless an object has that name.
 
 Exit status: 0 success, 3 not found, 5 daemon unreachable.`,
@@ -80,6 +80,16 @@ func fieldOf(args []string) (kind, path string, ok bool) {
 	return defined[k.resource], path, true
 }
 
+// exampleSet is a whole definition, for users who do not have the manual.
+const exampleSet = `  statefulset "web" {
+    replicas = 3
+    volume "data" { size = "1Gi" }
+    process "app" {
+      command = ["python3", "-m", "http.server", "-b", "${member.ip}", "-d", "${volume.data}", "${port.http}"]
+      port "http" { port = 8000 }
+    }
+  }`
+
 func (a *app) explainField(kind, path string) error {
 	f, err := definition.Explain(kind, path)
 	if err != nil {
@@ -89,6 +99,9 @@ func (a *app) explainField(kind, path string) error {
 		return a.writeValue(f)
 	}
 	a.printf("%s\n  type:  %s\n  HCL:   %s\n\n%s\n", f.Path, f.Type, dash(f.HCL), folded(f.Text, ""))
+	if kind == spec.KindStatefulSet && path == "" {
+		a.printf("\nEXAMPLE\n%s\n", printableLines(exampleSet))
+	}
 	if len(f.Fields) > 0 {
 		a.printf("\nFIELDS\n")
 	}

@@ -24,6 +24,9 @@ func (a *app) getCommand() *cobra.Command {
 defines. The kind "all" means statefulsets, members and services. With -o hcl, the output is a
 definition that you can pass to supctl apply.
 
+For a service, the column NOT READY TOO shows whether its DNS name also includes the members
+that are not ready.
+
 Exit status: 0 success, 2 usage error, 3 not found, 4 refused or access revoked while watching,
 5 daemon unreachable.`,
 		Example: `  supctl get members -o wide

@@ -23,7 +23,7 @@ is the size of the download. NODES have the image now.
 
 Exit status: 0 success, 5 daemon unreachable.`,
 		Example:     "  supctl images list\n  supctl images list -A -o json",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: "json yaml"},
 	}
 	cmd.Flags().BoolVarP(&all, "all-namespaces", "A", false, "list the images of all namespaces")

@@ -32,7 +32,7 @@ to form a cluster automatically (bootstrap_expect), or has discovered an existin
 
 Exit status: 0 success, 4 refused, 5 daemon unreachable.`,
 		Example:     "  supctl cluster init",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 	}
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
@@ -81,7 +81,7 @@ Exit status: 0 success, 2 usage error, 4 refused, 5 no leader.`,
   supctl cluster join-token --worker
   supctl cluster join-token list
   supctl cluster join-token revoke 0123456789ab`,
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{writes: "yes", outputs: "json yaml jsonpath"},
 	}
 	cmd.Flags().IntVar(&uses, "uses", uses, "number of nodes that can join with the token")
@@ -124,7 +124,7 @@ func (a *app) listTokensCommand() *cobra.Command {
 		Long: "List join tokens, without their secrets. Expired tokens are listed until the next token is\ncreated.\n\n" +
 			"Exit status: 0 success, 5 daemon unreachable.",
 		Example:     "  supctl cluster join-token list",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			list, err := c.JoinTokens(cmd.Context())

@@ -22,7 +22,7 @@ func (a *app) nodeCommand() *cobra.Command {
 		Short:       "List nodes",
 		Long:        "List nodes, in the same format as supctl get nodes.\n\nExit status: 0 success, 2 usage error, 5 daemon unreachable.",
 		Example:     "  supctl node list\n  supctl node list -l zone=a -o wide",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: getForms},
 	}
 	list.Flags().BoolVarP(&g.watch, "watch", "w", false, "keep running and print changes")

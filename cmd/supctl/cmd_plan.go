@@ -24,7 +24,7 @@ executables that are specified by path are checked.
 
 Exit status: 0 success, 2 invalid definition, 4 the change would be refused, 5 no leader.`,
 		Example:     "  supctl plan -f web.hcl",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 	}
 	a.filesFlag(cmd, &files)

@@ -79,7 +79,7 @@ func withConfiguration(
 			return verdict{}, spec.Errorf(spec.CodeInternal, "member %s has started without the set's configuration: %s", name, step.Message)
 		}
 		isDue := set.Spec.HasConfiguration() && set.Status != nil && m.Spec.Revision == set.Status.UpdateRevision
-		return verdict{done: !isDue || step.State == spec.HookSucceeded, note: memberNote(m)}, nil
+		return memberVerdict(m, !isDue || step.State == spec.HookSucceeded), nil
 	})
 
 	return func(raw json.RawMessage) (verdict, error) {

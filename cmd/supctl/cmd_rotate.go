@@ -37,7 +37,7 @@ func (a *app) rotateCACommand() *cobra.Command {
 rotation, the cluster rejects all bootstrap secrets and all earlier copies of node credentials.
 New nodes must join with a token.`,
 		Example: "  supctl cluster rotate-ca",
-		Args:    cobra.NoArgs,
+		Args:    noArgs,
 	})
 }
 

@@ -14,7 +14,7 @@ func (a *app) schemaCommand() *cobra.Command {
 it to complete, describe and check fields. The schema covers field names and types. For a complete
 check, use supctl validate. This command does not need a cluster.`,
 		Example: "  supctl schema > supd.schema.json",
-		Args:    cobra.NoArgs,
+		Args:    noArgs,
 	}
 	cmd.RunE = a.do(func(*cobra.Command, []string) error { return a.writeValue(definition.Schema()) })
 	return cmd

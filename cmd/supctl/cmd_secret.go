@@ -177,7 +177,7 @@ func (a *app) secretListCommand() *cobra.Command {
 		Long: "List secrets with their keys and the sets that use them, in the same format as supctl get secrets.\n\n" +
 			"Exit status: 0 success, 2 usage error, 5 daemon unreachable.",
 		Example:     "  supctl secret list\n  supctl secret list -A",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: getForms},
 	}
 	g.add(cmd)

@@ -28,7 +28,7 @@ own API, use supctl auth ca.
 
 Exit status: 0 success, 3 the namespace has no CA yet, 4 not allowed, 5 no leader.`,
 		Example: "  supctl tls ca -n shop > ca.crt",
-		Args:    cobra.NoArgs,
+		Args:    noArgs,
 	}
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		certificate, err := c.NamespaceCA(cmd.Context(), a.namespace)

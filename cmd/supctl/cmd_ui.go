@@ -39,7 +39,7 @@ forward the port:
 Exit status: 0 interrupted, 1 port in use, 4 refused, 5 daemon unreachable.`,
 		Example: `  supctl ui
   supctl ui --port 7980 --no-browser`,
-		Args: cobra.NoArgs,
+		Args: noArgs,
 	}
 	cmd.Flags().Uint16Var(&port, "port", 0, "port to listen on at 127.0.0.1 (default: any free port)")
 	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print the URL without opening a browser")

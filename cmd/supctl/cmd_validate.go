@@ -24,7 +24,7 @@ allow each set. If that check cannot be completed, the command prints a warning.
 
 Exit status: 0 valid (possibly with warnings), 2 invalid, 4 not allowed in the namespace.`,
 		Example: "  supctl validate -f web.hcl",
-		Args:    cobra.NoArgs,
+		Args:    noArgs,
 	}
 	a.filesFlag(cmd, &files)
 	cmd.RunE = a.do(func(cmd *cobra.Command, _ []string) error {

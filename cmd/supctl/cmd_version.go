@@ -15,7 +15,7 @@ func (a *app) versionCommand() *cobra.Command {
 
 Exit status: 0 success.`,
 		Example: "  supctl version\n  supctl version --client",
-		Args:    cobra.NoArgs,
+		Args:    noArgs,
 	}
 	cmd.Flags().BoolVar(&clientOnly, "client", false, "show only the version of supctl")
 	cmd.RunE = a.do(func(cmd *cobra.Command, _ []string) error {

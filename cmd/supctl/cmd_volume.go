@@ -50,7 +50,7 @@ func (a *app) volumeListCommand() *cobra.Command {
 		Short:       "List volumes",
 		Long:        "List volumes, in the same format as supctl get volumes.\n\nExit status: 0 success, 2 usage error, 5 daemon unreachable.",
 		Example:     "  supctl volume list\n  supctl volume list -A -o wide",
-		Args:        cobra.NoArgs,
+		Args:        noArgs,
 		Annotations: map[string]string{outputs: getForms},
 	}
 	g.add(cmd)

@@ -225,19 +225,26 @@ func conditionJudge(name, status string) func(*spec.StatefulSet) (verdict, error
 func memberJudge(key string) func(*spec.Member) (verdict, error) {
 	switch key {
 	case "ready":
-		return func(m *spec.Member) (verdict, error) { return verdict{done: m.Status.Ready, note: memberNote(m)}, nil }
+		return func(m *spec.Member) (verdict, error) { return memberVerdict(m, m.Status.Ready), nil }
 	case "available":
 		return func(m *spec.Member) (verdict, error) {
-			return verdict{done: m.Status.Available, note: memberNote(m)}, nil
+			return memberVerdict(m, m.Status.Available), nil
 		}
 	case "healthy":
 		return func(m *spec.Member) (verdict, error) {
-			return verdict{done: m.Status.Healthy, note: memberNote(m)}, nil
+			return memberVerdict(m, m.Status.Healthy), nil
 		}
 	}
 	return nil
 }
 
+func memberVerdict(m *spec.Member, done bool) verdict {
+	return verdict{done: done, note: memberNote(m), failing: m.Status.Reason == spec.ReasonCrashLoop}
+}
+
 func memberNote(m *spec.Member) string {
+	if m.Status.Phase == spec.MemberStopped && m.Status.Reason == spec.ReasonStopping { // the message is about a stop that is over
+		return "currently " + m.Status.Phase
+	}
 	return "currently " + m.Status.Phase + because(m.Status.Message)
 }

@@ -3,8 +3,7 @@ package main
 import (
 	"cmp"
 	"errors"
-	"os"
-	"path/filepath"
+	"io/fs"
 	"strings"
 
 	"supd/configs/contexts"
@@ -150,13 +149,16 @@ func (a *app) noteContext(problems []client.Problem) {
 	}
 }
 
-// adviseAddress adds advice to the error of a host that is not a node and has no cluster selected.
+// adviseAddress explains how to select a cluster, if none is selected and the default socket is missing.
 func (a *app) adviseAddress(err error) {
 	e, ok := errors.AsType[*spec.Error](err)
 	if !ok || e.Reason != client.ReasonNoDaemon || a.connected == nil || a.connected.Addr != "" {
 		return
 	}
-	if _, err := os.Stat(filepath.Dir(strings.TrimPrefix(defaultAddr, "unix://"))); err != nil {
-		e.Message += ". To use a cluster on other hosts, specify --addr or select a context (see supctl config --help)"
+	if errors.Is(e.Cause, fs.ErrNotExist) {
+		e.Message = "cannot reach supd at " + defaultAddr + ": the socket does not exist, and SUPCTL_ADDR is not set. " +
+			"To use supd dev, run the line that it printed (export SUPCTL_ADDR=...) in this shell. " +
+			"If this host is a node, check its daemon (systemctl status supd). " +
+			"To use a cluster on other hosts, specify --addr or select a context (see supctl config --help)"
 	}
 }

@@ -110,7 +110,7 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 	diags = append(diags, misplacedPrograms(defs)...)
 
 	if definition.HasErrors(diags) { // the command fails here, so report every error in one pass
-		diags = inOrder(append(diags, a.templateDiagnostics(defs, false)...), sources)
+		diags = inOrder(withOtherFields(diags, a.templateDiagnostics(defs, false)), sources)
 	}
 	if err := a.reportDiagnostics(diags); err != nil {
 		return nil, err
@@ -262,4 +262,19 @@ func (a *app) printDiagnostic(d definition.Diagnostic) {
 	}
 	a.warned[line] = true
 	a.notef("%s", line)
+}
+
+// withOtherFields adds more to diags, except for the fields that already have an error.
+func withOtherFields(diags, more []definition.Diagnostic) []definition.Diagnostic {
+	type place struct {
+		file         string
+		line, column int
+	}
+	hasError := map[place]bool{}
+	for _, d := range diags {
+		if !d.Warning {
+			hasError[place{d.File, d.Line, d.Column}] = true
+		}
+	}
+	return append(diags, slices.DeleteFunc(more, func(d definition.Diagnostic) bool { return hasError[place{d.File, d.Line, d.Column}] })...)
 }

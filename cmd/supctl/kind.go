@@ -1,10 +1,13 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"supd/supervisor/client"
+	"supd/supervisor/spec"
 )
 
 // kindOf is a resource with the names that it has on the command line.
@@ -49,8 +52,14 @@ func parseKind(s string) (kindOf, error) {
 		all = append(all, k.word)
 		names = append(names, k.names...)
 	}
-	return kindOf{}, usagef("unknown kind %q%s", s, suggestion(low, kindHints, names, "Valid kinds: "+strings.Join(all, ", ")))
+	return kindOf{}, &spec.Error{
+		Code: spec.CodeInvalid, Cause: errNoKind,
+		Message: fmt.Sprintf("unknown kind %q%s", s, suggestion(low, kindHints, names, "Write the kind before a name, as in: member web-0. Valid kinds: "+strings.Join(all, ", "))),
+	}
 }
+
+// errNoKind is the cause of a usage error about arguments that do not begin with a kind. See withKindAdvice.
+var errNoKind = errors.New("the kind is missing")
 
 // parseTarget parses "KIND/NAME" or "KIND NAME".
 func parseTarget(args []string) (kindOf, string, error) {
@@ -60,7 +69,7 @@ func parseTarget(args []string) (kindOf, string, error) {
 	case !slash && len(args) == 2:
 		name = args[1]
 	default:
-		return kindOf{}, "", usagef("expected KIND/NAME or KIND NAME")
+		return kindOf{}, "", &spec.Error{Code: spec.CodeInvalid, Cause: errNoKind, Message: "expected KIND/NAME or KIND NAME, such as sts/web"}
 	}
 	k, err := parseKind(kind)
 	if err == nil && name == "" {

@@ -44,7 +44,7 @@ as root on the nodes.`,
 // restriction completes restrict or unrestrict.
 func (a *app) restriction(cmd *cobra.Command, write clusterWrite) *cobra.Command {
 	cmd.Long += "\n\nExit status: 0 success, 4 refused (for example, a node runs an older supd), 5 no leader."
-	cmd.Args = cobra.NoArgs
+	cmd.Args = noArgs
 	cmd.Annotations = map[string]string{writes: "yes"}
 	dryRun := cmd.Flags().Bool("dry-run", false, "show the effect without changing anything")
 

@@ -80,7 +80,10 @@ func (p *progress) show(l progressLine) {
 	}
 	p.last = l
 	p.at = p.now()
+	p.draw(l)
+}
 
+func (p *progress) draw(l progressLine) {
 	text := l.text()
 	if !p.terminal {
 		fmt.Fprintln(p.out, printable(l.subject+": "+text))
@@ -96,6 +99,23 @@ func (p *progress) show(l progressLine) {
 	}
 	fmt.Fprintf(p.out, "\r\x1b[K%s", fit(printable(text), width-1))
 	p.open = true
+}
+
+// showInFull prints a state immediately, on a line that a terminal neither shortens nor redraws.
+func (p *progress) showInFull(l progressLine) {
+	p.printLine(l.subject + ": " + l.text())
+	p.last = l
+	p.at = p.now()
+}
+
+// printLine prints a line that stays visible above the progress.
+func (p *progress) printLine(text string) {
+	wasOpen := p.open
+	p.clear()
+	fmt.Fprintln(p.out, printable(text))
+	if wasOpen {
+		p.draw(p.last)
+	}
 }
 
 // finish prints the final state of a completed operation, so that the last line does not show it as pending. If subject

@@ -113,6 +113,9 @@ func (a *app) execute(ctx context.Context, args []string) error {
 		return err
 	}
 	cmd, err := root.ExecuteContextC(ctx)
+	if errors.Is(err, errNoKind) {
+		return a.withKindAdvice(ctx, cmd, args, err)
+	}
 	if err != nil && spec.CodeOf(err) == spec.CodeNotFound {
 		return a.withNearNames(ctx, cmd, err)
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -117,11 +118,16 @@ func stalledError(s *spec.StatefulSet, c *spec.Condition) error {
 	if isHalt(c.Reason) { // the message has the advice
 		return spec.Errorf(spec.CodeInternal, "%s", c.Message)
 	}
+
+	why := c.Message
+	if s.Status.Failure != nil && c.Reason != spec.ReasonPromotionFailed {
+		why = fmt.Sprintf("no progress for %s (%s)", s.Spec.StalledAfter(), obstacleOf(s.Status))
+	}
 	if s.Status.CurrentRevision != s.Status.UpdateRevision && s.Status.CurrentRevision != "" {
 		return spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s has stalled: %s. "+
 			"Apply a corrected definition, or roll back (supctl rollout undo %s). For details, run: supctl explain %s",
-			name, c.Message, setArg(s), setArg(s))
+			name, why, setArg(s), setArg(s))
 	}
 	return spec.Errorf(spec.CodeInternal, "statefulset %s has stalled: %s. Fix the cause, or apply a corrected definition. "+
-		"For details, run: supctl explain %s", name, c.Message, setArg(s))
+		"For details, run: supctl explain %s", name, why, setArg(s))
 }

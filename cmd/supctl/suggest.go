@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"supd/supervisor/client"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -103,7 +105,69 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	return usagef("unknown command %q%s", args[0], suggestion(args[0], commandHints, commandNames(root), "For a list of commands, run: supctl --help"))
+	hints := slices.Concat(commandHints, subcommandHints(root, args))
+	return usagef("unknown command %q%s", args[0], suggestion(args[0], hints, commandNames(root), "For a list of commands, run: supctl --help"))
+}
+
+// subcommandHints returns a hint if args begin with a subcommand that lacks its group.
+func subcommandHints(root *cobra.Command, args []string) []hint {
+	var meant []string
+	for _, group := range root.Commands() {
+		if slices.Contains(commandNames(group), args[0]) {
+			meant = append(meant, commandLine(slices.Concat([]string{group.Name()}, args)))
+		}
+	}
+	if len(meant) == 0 {
+		return nil
+	}
+	return []hint{{args[0], "Did you mean: " + strings.Join(meant, ", or ")}}
+}
+
+func commandLine(args []string) string {
+	return "supctl " + strings.Join(xslices.Map(args, spec.ShellWord), " ")
+}
+
+// noArgs validates the arguments of a command that has only flags.
+func noArgs(cmd *cobra.Command, args []string) error {
+	switch {
+	case len(args) == 0:
+		return nil
+	case cmd.Flags().Lookup("filename") != nil:
+		files := strings.Join(xslices.Map(args, spec.ShellWord), " -f ")
+		return usagef("unexpected argument %q. Put -f before each file, as in: %s -f %s", args[0], cmd.CommandPath(), files)
+	case cmd.Flags().Lookup("for") != nil:
+		return usagef("unexpected argument %q. To select an object, run: %s --for KIND/NAME", args[0], cmd.CommandPath())
+	}
+	return usagef("unexpected argument %q. For usage, run: %s --help", args[0], cmd.CommandPath())
+}
+
+// withKindAdvice replaces an error about a missing kind with the corrected command line, if the first argument is a
+// definition file or the name of an object. It never runs that command, which might delete something.
+func (a *app) withKindAdvice(ctx context.Context, cmd *cobra.Command, line []string, err error) error {
+	name := cmd.Flags().Arg(0)
+	at := slices.Index(line, name)
+	if _, kindErr := parseKind(name); at < 0 || kindErr == nil {
+		return err
+	}
+	if isFlagValue := at > 0 && strings.HasPrefix(line[at-1], "-"); isFlagValue { // as in -n web web
+		at += 1 + slices.Index(line[at+1:], name)
+	}
+	with := func(word string) string { return commandLine(slices.Insert(slices.Clone(line), at, word)) }
+
+	isFile := slices.Contains([]string{".hcl", ".yaml", ".yml", ".json"}, filepath.Ext(name))
+	if isFile && cmd.Flags().Lookup("filename") != nil {
+		return usagef("%q is not a kind. Put -f before a file, as in: %s", name, with("-f"))
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
+	defer cancel()
+	_, accepted := argumentKinds(cmd)
+	for _, k := range kindTable {
+		if slices.Contains(accepted, k.resource) && slices.Contains(a.knownNames(ctx, []client.Resource{k.resource}), name) {
+			return usagef("%q is not a kind. Put the kind before the name, as in: %s", name, with(k.word))
+		}
+	}
+	return err
 }
 
 // flagError explains a flag that cannot be parsed. If the flag follows an unknown command, it reports the command.

@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/xslices"
 )
 
 // verdict is the result of checking a condition on an object: either done, or a note on what is still pending.
@@ -21,6 +23,10 @@ type verdict struct {
 	note, detail string
 	// transfer, if set, replaces the object's own progress in the bar.
 	transfer *spec.Transfer
+	// failing means that a member cannot start or keeps crashing. A note is then shown only once for each stage, which by
+	// default is the note up to its first colon.
+	failing bool
+	stage   string
 }
 
 // text is the note with its detail.
@@ -55,7 +61,10 @@ type follower struct {
 // follow returns when the condition is met. A timeout returns CodeTimeout with what was still pending. Ctrl-C stops only
 // the wait, not the change.
 func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
-	last := ""
+	report := f.report(c)
+	lookups := time.NewTicker(causeInterval)
+	defer lookups.Stop()
+
 	began, connected := time.Now(), false
 	read := f.once
 	if f.polls {
@@ -63,68 +72,80 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 	}
 
 	for {
-		note, done, err := read(ctx, c)
-		if note != "" {
-			last = note
-			connected = true
-		}
-		if done {
-			f.progress.finish(f.subject, cmp.Or(note, f.what))
+		v, err := read(ctx, report, lookups.C)
+		connected = connected || v.text() != ""
+		if v.done {
+			f.progress.finish(f.subject, cmp.Or(v.text(), f.what))
 			return nil
 		}
 		if ctx.Err() != nil {
 			f.progress.end()
-			return f.stopped(ctx, last)
+			return f.stopped(ctx, report.outcome(ctx))
 		}
 
 		// A daemon that has responded before may be down only briefly. One that never responded is treated as absent.
 		again := isConnectionError(err) && (connected || time.Since(began) < a.requestTimeout)
 		if err != nil && !again && spec.CodeOf(err) != spec.CodeConflict {
 			f.progress.end()
+			if spec.CodeOf(err) == spec.CodeInternal { // the operation has failed, possibly before the first lookup
+				report.showFailures(ctx)
+			}
 			return err
 		}
-		if err != nil && last == "" {
-			last = err.Error()
+		if err != nil && report.last.note == "" {
+			report.last.note = err.Error()
 		}
 		retry.Pause(ctx, retryPause)
 	}
 }
 
-func (f *follower) stopped(ctx context.Context, last string) error {
-	last = cmp.Or(last, "no status received")
+func (f *follower) report(c *client.Client) *waitReport {
+	object := client.Ref{Kind: f.kind.word, Namespace: f.namespace, Name: f.name}
+	if f.kind.resource == client.Nodes {
+		object.Namespace = ""
+	}
+	return &waitReport{client: c, progress: f.progress, object: object, printed: map[string]bool{}}
+}
+
+func (f *follower) stopped(ctx context.Context, outcome string) error {
 	goal := f.kind.word + "/" + f.name + " to be " + f.what
 	if strings.Contains(f.what, "=") {
 		goal = f.kind.word + "/" + f.name + " to reach " + f.what
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return spec.Errorf(spec.CodeTimeout, "timed out after %s waiting for %s: %s. For details, run: supctl explain %s",
-			f.timeout, goal, last, spec.WithNamespace(f.name, f.namespace))
+		return spec.Errorf(spec.CodeTimeout, "timed out after %s waiting for %s: %s", f.timeout, goal, outcome)
 	}
-	return &commandEnd{exitInterrupted, fmt.Sprintf("supctl: interrupted while waiting for %s: %s. Any change in progress continues", goal, last)}
+	return &commandEnd{exitInterrupted, fmt.Sprintf("supctl: interrupted while waiting for %s (any change in progress continues): %s", goal, outcome)}
 }
 
 // poll checks the object once. It skips a response from a node that has not applied the awaited change yet.
-func (f *follower) poll(ctx context.Context, c *client.Client) (note string, done bool, err error) {
-	object, index, err := c.GetRaw(ctx, f.kind.resource, f.namespace, f.name, client.ReadOptions{})
+func (f *follower) poll(ctx context.Context, report *waitReport, lookups <-chan time.Time) (verdict, error) {
+	object, index, err := report.client.GetRaw(ctx, f.kind.resource, f.namespace, f.name, client.ReadOptions{})
 	if spec.CodeOf(err) == spec.CodeTimeout { // the follower has its own deadline
-		return "", false, nil
+		return verdict{}, nil
 	}
 	if err != nil || index < f.minIndex {
-		return "", false, err
+		return verdict{}, err
 	}
 	v, err := f.judge(object)
 	if err != nil || v.done {
-		return v.text(), v.done, err
+		return v, err
 	}
-	f.progress.showVerdict(f.kind.word+"/"+f.name, object, v)
-	return fewNames(v.text()), false, nil
+
+	report.show(object, v)
+	select {
+	case <-lookups:
+		report.showFailures(ctx)
+	default:
+	}
+	return v, nil
 }
 
-// once follows one stream until it closes.
-func (f *follower) once(ctx context.Context, c *client.Client) (note string, done bool, err error) {
-	w, err := c.Watch(ctx, f.kind.resource, f.name, 0, client.ReadOptions{Namespace: f.namespace, MinIndex: f.minIndex})
+// once follows one stream until it closes, and returns the last verdict.
+func (f *follower) once(ctx context.Context, report *waitReport, lookups <-chan time.Time) (v verdict, _ error) {
+	w, err := report.client.Watch(ctx, f.kind.resource, f.name, 0, client.ReadOptions{Namespace: f.namespace, MinIndex: f.minIndex})
 	if err != nil {
-		return "", false, err
+		return v, err
 	}
 	defer w.Close()
 
@@ -132,9 +153,9 @@ func (f *follower) once(ctx context.Context, c *client.Client) (note string, don
 	complete := false
 	var old *spec.Unconfirmed
 	for {
-		ev, err := w.Next()
+		ev, err := whileTicking(w.Next, lookups, func() { report.showFailures(ctx) })
 		if err != nil {
-			return note, false, err
+			return v, err
 		}
 		switch ev.Type {
 		case client.WatchAdded, client.WatchModified:
@@ -149,15 +170,31 @@ func (f *follower) once(ctx context.Context, c *client.Client) (note string, don
 		if !complete {
 			continue // the initial listing is incomplete, so the object may still arrive
 		}
-		v, err := f.judge(object)
+		v, err = f.judge(object)
 		if old != nil { // stale status can neither meet the condition nor rule it out
 			v, err = verdict{note: "status unknown: " + old.Message}, nil
 		}
 		if err != nil || v.done {
-			return v.text(), v.done, err
+			return v, err
 		}
-		note = fewNames(v.text())
-		f.progress.showVerdict(f.kind.word+"/"+f.name, object, v)
+		report.show(object, v)
+	}
+}
+
+// whileTicking returns the result of read. Until then, it calls onTick for each tick, in the caller's goroutine.
+func whileTicking[T any](read func() (T, error), ticks <-chan time.Time, onTick func()) (result T, err error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		result, err = read()
+	}()
+	for {
+		select {
+		case <-done:
+			return result, err
+		case <-ticks:
+			onTick()
+		}
 	}
 }
 
@@ -197,17 +234,25 @@ func setReady(s *spec.StatefulSet, generation uint64) verdict {
 	}
 
 	v.done = st.Replicas == desired && st.ReadyReplicas == desired && st.UpdatedReplicas >= desiredUpdated(s, desired) && !busy
-	return v.withFailure(st.Failure).withPull(st.Pulls)
+	v.failing = st.Failure != nil
+	v.stage = strconv.Itoa(min(st.AvailableReplicas, st.UpdatedReplicas))
+	if !v.done {
+		v.detail = cmp.Or(obstacleOf(st), v.detail)
+	}
+	return v.withPull(st.Pulls)
 }
 
-// withFailure adds a member's failure to a verdict. It changes the note too, so that the failure is printed immediately.
-func (v verdict) withFailure(f *spec.MemberFailure) verdict {
-	if f == nil || v.done {
-		return v
+// obstacleOf returns a wait that asks the user to act, or else a member's failure, or "". It leaves out the members that
+// only wait for the failing one.
+func obstacleOf(st *spec.StatefulSetStatus) string {
+	failure := cmp.Or(st.Failure, &spec.MemberFailure{})
+	asksUser := func(w spec.Wait) bool {
+		return suggestedCommand.MatchString(strings.ReplaceAll(w.Message, failure.Message, "")) // a wait may quote the failure
 	}
-	v.note += ", " + f.Member + " is failing"
-	v.detail = strings.TrimSuffix(f.Message+"; "+v.detail, "; ")
-	return v
+	if w, ok := xslices.Find(st.WaitsFor, asksUser); ok {
+		return w.Sentence()
+	}
+	return failure.Member + because(failure.Message)
 }
 
 // plannerHasWork reports whether a set's Progressing condition is true for a reason other than members that are
@@ -221,7 +266,7 @@ func plannerHasWork(progressing *spec.Condition) bool {
 func setSettled(s *spec.StatefulSet, generation uint64) verdict {
 	v := setReady(s, generation)
 	if desired := desiredReplicas(s); v.done && s.Status.AvailableReplicas < desired {
-		v = verdict{note: fmt.Sprintf("all ready, %d of %d available", s.Status.AvailableReplicas, desired)}
+		v = verdict{note: fmt.Sprintf("all ready, %d of %d available", s.Status.AvailableReplicas, desired), failing: v.failing, stage: v.stage}
 		if c := conditionOf(s, spec.ConditionProgressing); c != nil {
 			v.detail = c.Message
 		}
