@@ -73,6 +73,11 @@ func (a *app) rolloutNow(ctx context.Context, c *client.Client, name string) err
 		return spec.Errorf(spec.CodeInternal, "the rollout status of statefulset %s is unknown: %s. For details, run: supctl cluster status",
 			name, s.Status.Unconfirmed.Message)
 	}
+
+	if !setSettled(s, 0).done {
+		f := follower{kind: setKind, namespace: a.namespace, name: name, progress: a.progress()}
+		f.report(c).showFailures(ctx)
+	}
 	if c := stalledOf(s); c != nil {
 		return stalledError(s, c)
 	}
@@ -204,6 +209,9 @@ func (a *app) rolloutHistoryCommand() *cobra.Command {
 		Long: `List the revisions of a set, newest first. The output shows who requested each revision, when
 and why, and which members run it. The cluster keeps the revisions that are in use, and up to
 spec.revisionHistoryLimit others.
+
+The column IS shows "update" for the revision that the members should run, and "current" for
+the last one that was rolled out completely. ASKED FOR shows when the revision was applied.
 
 If you apply an old template again, it becomes the newest revision. It gets a new number and
 keeps its name. With --revision, print the template of one revision as YAML.
