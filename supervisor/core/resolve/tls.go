@@ -2,17 +2,23 @@ package resolve
 
 import (
 	"fmt"
-	"slices"
 
 	"supd/supervisor/spec"
 )
 
-// tlsWarnings warns if nothing in a template with TLS shows that a process uses the certificate.
-func tlsWarnings(t spec.Template) []spec.Problem {
-	if t.TLS == spec.TLSOff || slices.ContainsFunc(t.Processes, spec.OnNewCertificate.In) {
+// tlsWarnings warns about each process of a template with TLS that would not hear of a renewed certificate.
+func tlsWarnings(t spec.Template) (warnings []spec.Problem) {
+	if t.TLS == spec.TLSOff {
 		return nil
 	}
-	return []spec.Problem{{Path: "spec.tls", Warning: true, Message: fmt.Sprintf(
-		"no Program configures TLS for process %s, so supd only provides the files in SUP_TLS_DIR. Configure the process to use them, "+
-			"and add an onCertificate hook unless it loads renewed certificates automatically", t.Processes[0].Name)}}
+	for _, p := range t.Processes {
+		if spec.OnNewCertificate.In(p) {
+			continue
+		}
+		warnings = append(warnings, spec.Problem{Path: "spec.tls", Warning: true, Message: fmt.Sprintf(
+			"process %s has no onCertificate hook, so supd only provides the files in SUP_TLS_DIR. If the process uses them and does not "+
+				"reload them automatically, add the hook, or it will serve an expired certificate within %.0f days",
+			p.Name, spec.CertificateLifetime.Hours()/24)})
+	}
+	return warnings
 }

@@ -91,7 +91,8 @@ func (s sink) members(n Node, namespaces []string) {
 			s.gauge("supd_member_certificate_failing", "1 if the member's TLS certificate cannot be renewed, or its process cannot load the new one.",
 				oneIf(c.Error != ""))
 			if !c.ExpiresAt.IsZero() {
-				s.gauge("supd_member_certificate_expiry_timestamp_seconds", "When the TLS certificate that the member uses expires.", float64(c.ExpiresAt.Unix()))
+				s.gauge("supd_member_certificate_expiry_timestamp_seconds",
+					"When the TLS certificate that the member uses expires. This assumes that a process without an onCertificate hook reloads the files itself.", float64(c.ExpiresAt.Unix()))
 			}
 		}
 		if st.Role != "" {
