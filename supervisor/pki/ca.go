@@ -39,6 +39,9 @@ const (
 	typeRequest     = "CERTIFICATE REQUEST"
 )
 
+// EndOfCA returns when the cluster's CA expires, which is the date that X.509 reserves for "never".
+func EndOfCA() time.Time { return time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC) }
+
 // NodeLifetime is how long a node's certificate is valid. It starts Backdate before it was issued, because clocks differ.
 const (
 	NodeLifetime = 30 * 24 * time.Hour
@@ -69,7 +72,7 @@ func newCA(key ed25519.PrivateKey) (*CA, error) {
 		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: "supd cluster " + hex.EncodeToString(sum[:4])},
 		NotBefore:             time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC),
-		NotAfter:              time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
+		NotAfter:              EndOfCA(),
 		IsCA:                  true,
 		BasicConstraintsValid: true,
 		MaxPathLenZero:        true,

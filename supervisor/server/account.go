@@ -19,10 +19,6 @@ type Authority interface {
 	SignAccount(request []byte, name string, from, until time.Time) (certificate []byte, keyHash string, err error)
 }
 
-// certificateTTL is the validity of the certificate of an account that never expires. Revoking the account invalidates
-// it earlier.
-const certificateTTL = 10 * 365 * 24 * time.Hour
-
 // createAccount creates an account. Its credentials appear only in the response.
 func (s *Server) createAccount(w http.ResponseWriter, r *http.Request) error {
 	var in api.AccountRequest
@@ -90,7 +86,7 @@ func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credent
 	now := s.opts.HostNow()
 	until := cmd.Expires
 	if until.IsZero() {
-		until = now.Add(certificateTTL)
+		until = pki.EndOfCA() // revoking the account ends the certificate earlier
 	}
 	cert, hash, err := s.opts.Authority.SignAccount([]byte(request), cmd.Name, now.Add(-pki.Backdate), until)
 	if err != nil {
