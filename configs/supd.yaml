@@ -141,7 +141,8 @@ keeper_managed: supd
 keeper_binary: ""
 
 # How long a released directory stays in the trash. During this time, you can restore
-# it with `supctl volume undo-release`.
+# it with `supctl volume undo-release`. A member's logs stay for the same time after
+# the member and its volumes have left this node.
 trash_keep: 24h
 
 # Limit each volume on this node to its size, from its member's next start. This requires

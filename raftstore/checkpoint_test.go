@@ -56,13 +56,14 @@ func TestCheckpoints(t *testing.T) {
 	write := func(at int) uint64 {
 		t.Helper()
 		seconds.Store(int64(at))
+		keepTime(t, lead)
 		if _, err := lead.Propose(testContext(t), register(at)); err != nil {
 			t.Fatal(err)
 		}
 		return lead.View().Index
 	}
 	var want []uint64 // the index before the first entry of each minute
-	for _, at := range []int{1, 59, 60, 61, 119, 119, 180, 1000, 1001} {
+	for _, at := range []int{1, 20, 60, 61, 80, 80, 180, 1000, 1001} {
 		before := lead.View().Index
 		write(at)
 		if at == 60 || at == 180 || at == 1000 {

@@ -32,11 +32,19 @@ type introduction struct {
 	Starts    state.Starts `json:"starts"`
 	// Knows is the receiver's newest StoreGeneration that the sender's log holds.
 	Knows state.StoreGeneration `json:"knows"`
+	// Clock is the time of the sender's host, and Now the cluster's time if the sender knows it. Both are new in 0.7.0.
+	Clock time.Time `json:"clock,omitzero"`
+	Now   time.Time `json:"now,omitzero"`
 }
 
 func (s *Store) introductionFor(server string) introduction {
 	c := s.View().Cluster
-	return introduction{Server: s.opts.ID, Cluster: c.ID, Recovered: c.Recovered, Starts: s.Starts(), Knows: s.knownGeneration(server)}
+	in := introduction{Server: s.opts.ID, Cluster: c.ID, Recovered: c.Recovered, Starts: s.Starts(), Knows: s.knownGeneration(server)}
+	in.Clock = s.opts.Now().UTC()
+	if now, ok := s.agreedTime(); ok {
+		in.Now = now
+	}
+	return in
 }
 
 // write sends the introduction as JSON with a two-byte length prefix.
@@ -77,7 +85,7 @@ func (s *Store) introduceTo(c net.Conn, server string) error {
 	if n := s.View().NodeByID(nodeID(server)); n == nil || n.Worker { // a worker must not be able to stop another server
 		other.Knows = state.StoreGeneration{}
 	}
-	return s.compareGenerations(own, other, c.RemoteAddr())
+	return s.acceptIntroduction(own, other, c.RemoteAddr())
 }
 
 // answerIntroduction exchanges introductions on an incoming connection. in reads from c.
@@ -90,11 +98,11 @@ func (s *Store) answerIntroduction(c net.Conn, in io.Reader) error {
 	if err := own.write(c); err != nil {
 		return err
 	}
-	return s.compareGenerations(own, other, c.RemoteAddr())
+	return s.acceptIntroduction(own, other, c.RemoteAddr())
 }
 
-// compareGenerations returns an error if either side is an older copy.
-func (s *Store) compareGenerations(own, other introduction, at net.Addr) error {
+// acceptIntroduction returns an error if either side is an older copy. Otherwise it takes the peer's times.
+func (s *Store) acceptIntroduction(own, other introduction, at net.Addr) error {
 	if own.Cluster != "" && other.Cluster != "" && (own.Cluster != other.Cluster || own.Recovered != other.Recovered) {
 		return nil // the greeting refuses the connection
 	}
@@ -110,6 +118,7 @@ func (s *Store) compareGenerations(own, other introduction, at net.Addr) error {
 		}
 		return fmt.Errorf("server %s is using an older copy of its Raft store", other.Server)
 	}
+	s.hearTimes(other)
 	return nil
 }
 

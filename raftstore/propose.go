@@ -43,15 +43,17 @@ func (s *Store) Propose(ctx context.Context, e state.Entry) (state.Result, error
 	return state.Result{}, err
 }
 
-// ProposeAll appends entries in order, without waiting in between, and waits for all. An At before Now is set to Now.
+// ProposeAll appends entries in order, without waiting in between, and waits for all. It sets each At to the cluster's time.
 // It returns the results up to the first entry that is not known to be committed, and that entry's error.
 func (s *Store) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.Result, error) {
+	if err := s.agreeOnTime(ctx); err != nil {
+		return nil, err
+	}
+
 	encoded, refused := make([][]byte, 0, len(entries)), make([]*spec.Error, len(entries))
 	v := s.View()
 	for i, e := range entries {
-		if now := s.Now(); e.At.Before(now) {
-			e.At = now
-		}
+		e.At, _ = s.agreedTime()
 		e, refused[i] = v.FitEntry(e)
 		if refused[i] != nil {
 			continue

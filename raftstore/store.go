@@ -31,6 +31,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"golang.org/x/sync/errgroup"
 
+	"supd/raftstore/clustertime"
 	"supd/raftstore/state"
 	"supd/supervisor/sys/wake"
 )
@@ -71,6 +72,8 @@ type Options struct {
 	Observer Observer
 	// Now returns this host's wall-clock time (time.Now). See Store.Now.
 	Now func() time.Time
+	// RanUntil is described at clustertime.Clock.
+	RanUntil time.Time
 }
 
 func (o Options) withDefaults() Options {
@@ -147,7 +150,9 @@ type Store struct {
 	verifying   verifications
 	opening     time.Time // when the Store was created
 
-	clock          clock
+	clockMu sync.Mutex // guards clock
+	clock   clustertime.Clock
+
 	checkpoints    *checkpoints
 	divergedAt     atomic.Pointer[time.Time] // when a peer with a diverged log was last refused
 	divergedLogged sync.Map                  // the peers' Cluster.Recovered values that were logged as diverged
@@ -173,6 +178,7 @@ func newStore(o Options) *Store {
 		opts:          o,
 		log:           o.Logger,
 		opening:       time.Now(),
+		clock:         clustertime.Clock{RanUntil: o.RanUntil},
 		started:       make(chan struct{}),
 		stopped:       make(chan struct{}),
 		refused:       make(chan struct{}),

@@ -26,8 +26,9 @@ func TestTimeAdvancesAfterAWrongClock(t *testing.T) {
 	write := func() time.Time {
 		t.Helper()
 		n++
+		keepTime(t, s)
 		cmd := &state.PutService{Namespace: "default", Name: "x", Labels: map[string]string{"n": fmt.Sprint(n)}}
-		if res, err := s.Propose(testContext(t), state.Entry{At: time.Now(), Who: "test", Cmd: cmd}); err != nil || res.Err != nil {
+		if res, err := s.Propose(testContext(t), state.Entry{Who: "test", Cmd: cmd}); err != nil || res.Err != nil {
 			t.Fatal(err, res.Err)
 		}
 		return s.View().Cluster.Now
@@ -45,5 +46,42 @@ func TestTimeAdvancesAfterAWrongClock(t *testing.T) {
 			t.Errorf("the log's time has advanced by %v, want roughly the 10ms that have passed", d)
 		}
 		last = now
+	}
+}
+
+func keepTime(t *testing.T, s *running) {
+	t.Helper()
+	if err := s.KeepTime(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Whichever node wins the election finds that its own clock is 20 hours ahead, and has only the introductions to compare with.
+func TestALeaderWithAWrongClockWritesTheVotersTime(t *testing.T) {
+	t.Parallel()
+	var wrong atomic.Value
+	var nodes []*running
+	var servers []raftstore.Server
+	for _, id := range []string{"a", "b", "c"} {
+		o := options(t.TempDir(), id)
+		o.Now = func() time.Time {
+			if wrong.Load() == id {
+				return time.Now().Add(20 * time.Hour)
+			}
+			return time.Now()
+		}
+		n := start(t, o, "127.0.0.1:0")
+		nodes, servers = append(nodes, n), append(servers, raftstore.Server{ID: id, Addr: n.addr, Voter: true})
+	}
+	for _, n := range nodes {
+		n.bootstrap(t, servers)
+	}
+
+	lead := leader(t, nodes...)
+	wrong.Store(lead.id)
+	initCluster(t, lead)
+	keepTime(t, lead)
+	if got := lead.View().Cluster.Now; time.Since(got).Abs() > time.Hour {
+		t.Errorf("the log's time is %s, want the present", got)
 	}
 }

@@ -24,24 +24,25 @@ const module = "supd/"
 // to supervisor unless they start with a slash. A package without a line fails the test. Each line must also respect
 // the layers of layers_test.go.
 var imports = map[string]string{
-	"/cmd/supd":           "*",
-	"/cmd/supctl":         "*",
-	"/cmd/supd-keeper":    "*",
-	"/cmd/supd-db":        "node/dbmanager",
-	"/supervisor":         "/configs /volumes daemon node/standin",
-	"daemon":              "*",
-	"/raftstore":          "/raftstore/state spec",
-	"/raftstore/state":    "spec",
-	"/volumes":            "spec",
-	"/netid":              "spec",
-	"/netid/dns":          "/netid /raftstore/state spec",
-	"/netid/gossip":       "",
-	"/configs":            "spec",
-	"/configs/contexts":   "",
-	"/configs/monitoring": "",
-	"core/programs":       "spec",
-	"/configs/definition": "spec core/closed core/template",
-	"/configs/unit":       "spec",
+	"/cmd/supd":              "*",
+	"/cmd/supctl":            "*",
+	"/cmd/supd-keeper":       "*",
+	"/cmd/supd-db":           "node/dbmanager",
+	"/supervisor":            "/configs /volumes daemon node/standin",
+	"daemon":                 "*",
+	"/raftstore":             "/raftstore/clustertime /raftstore/state spec",
+	"/raftstore/clustertime": "spec",
+	"/raftstore/state":       "spec",
+	"/volumes":               "spec",
+	"/netid":                 "spec",
+	"/netid/dns":             "/netid /raftstore/state spec",
+	"/netid/gossip":          "",
+	"/configs":               "spec",
+	"/configs/contexts":      "",
+	"/configs/monitoring":    "",
+	"core/programs":          "spec",
+	"/configs/definition":    "spec core/closed core/template",
+	"/configs/unit":          "spec",
 
 	"spec":      "",
 	"pki":       "",
@@ -121,7 +122,7 @@ var imports = map[string]string{
 	"node/dbmanager/wire":      "",
 
 	// The simulation decides with the product's own pure code.
-	"test/sim": "/raftstore/state agent/failure agent/probe agent/reconcile core/lease core/plan keeper spec",
+	"test/sim": "/raftstore/clustertime /raftstore/state agent/failure agent/probe agent/reconcile core/lease core/plan keeper spec test/clocktest",
 }
 
 // heavy names the packages that may import each heavy library. The wiring in cmd and daemon has no exemption.

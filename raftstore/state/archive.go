@@ -104,7 +104,7 @@ func (s *Set) ExpiredLineages(started time.Time) (ids []string) {
 		return nil
 	}
 	for _, l := range s.Archive.Earlier {
-		if started.Sub(l.EndedAt) > s.Spec.Archive.Retention() {
+		if started.After(l.ExpiresAt(s.Spec.Archive.Retention())) {
 			ids = append(ids, l.ID)
 		}
 	}

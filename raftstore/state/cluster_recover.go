@@ -45,7 +45,11 @@ func leap(n, least uint64, incarnation string, now time.Time) uint64 {
 }
 
 func (v *View) recovered(incarnation, who string, now time.Time, what string) *View {
-	t := &tx{View: *v, entry: Entry{Who: who}, now: spec.Later(now, v.Cluster.Now).UTC()}
+	t := &tx{View: *v, entry: Entry{Who: who}, now: v.Cluster.Now}
+	if v.GuardsTime() {
+		t.skipTo(now.UTC())
+	}
+	t.now = spec.Later(now, t.now).UTC()
 	t.Cluster.Now = t.now
 	t.Cluster.Incarnation, t.Cluster.Recovered = incarnation, incarnation
 	t.Cluster.Epoch = leap(t.Cluster.Epoch, EpochLeap, incarnation, t.now)

@@ -15,7 +15,7 @@ type Command interface {
 	apply(t *tx) *spec.Error
 }
 
-// Entry is a command with its metadata. At is the proposer's clock. The View keeps the latest time of any entry.
+// Entry is a command with its metadata. The leader's store sets At to the cluster's time. The View keeps the latest time of any entry.
 type Entry struct {
 	At  time.Time
 	Who string // "unix:root", "plan", "agent:node-1"
@@ -130,5 +130,6 @@ func Commands() []Command {
 		&DeleteWebhook{},
 		&AddNotice{},
 		&NoteDelivery{},
+		&StepClock{},
 	}
 }

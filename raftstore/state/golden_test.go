@@ -225,7 +225,8 @@ func story() []state.Command {
 	all = append(all, imageStory()...)
 	all = append(all, slowMoveStory(all)...)
 	all = append(all, reloadStory(all)...)
-	return append(all, webhookStory()...)
+	all = append(all, webhookStory()...)
+	return append(all, &state.StepClock{To: at(100 * 24 * 3600)}, &state.StepClock{To: at(0)}) // the second changes nothing
 }
 
 // unnumbered returns a definition that omits the number of replicas, and has a minReady of zero.

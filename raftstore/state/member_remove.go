@@ -161,7 +161,7 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 		return refuse(spec.ReasonNoPrimary, "member %s cannot be removed until another member has been promoted", m.Name())
 	}
 
-	t.retainVolumes(s, m, c.ReleaseAt)
+	t.retainVolumes(s, m, t.Cluster.Step.postponeSkipped(c.ReleaseAt))
 	t.noteGone(s, m)
 	if c.KeepStop {
 		t.keepStop(m)

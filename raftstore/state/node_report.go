@@ -165,6 +165,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 	m := *old
 	wasReady := old.Ready()
 	m.Seen = seen
+	m.Starts = t.startTimes(old, &seen)
 	m.Checked = old.Checked.next(old.Report().Checks, seen.Replication.Checks, t.now)
 	if seen.Replication.Status.Progress.Done != old.Report().Status.Progress.Done && t.Supports(ProgressChecks) {
 		m.Checked.Progress = t.now

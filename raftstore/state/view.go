@@ -107,6 +107,8 @@ type Cluster struct {
 	Vacated VacatedList `json:"vacated,omitzero"`
 	// Now is the greatest time any command carried; times in the View never run backwards.
 	Now time.Time `json:"now"`
+	// Step is the latest step of that time.
+	Step ClockStep `json:"step,omitzero"`
 }
 
 // Request records who requested a stop, move, pause or freeze, why and when.
@@ -348,6 +350,8 @@ type Member struct {
 	// ReadySince is when the member last became ready. UnreadySince is when it last became unready or was asked to stop.
 	ReadySince   time.Time `json:"readySince,omitzero"`
 	UnreadySince time.Time `json:"unreadySince,omitzero"`
+	// Starts belongs to the start times in Seen.
+	Starts StartTimes `json:"starts,omitzero"`
 	// Checked belongs to the Checks in Seen.
 	Checked   CheckTimes `json:"checked,omitzero"`
 	CreatedAt time.Time  `json:"createdAt"`
@@ -382,8 +386,9 @@ type Observation struct {
 	// was ready in between. It is false while the member is steady.
 	ExitedEarly bool `json:"diedYoung,omitempty"`
 	// Crashing means that a process has crashed twice within a minute. It is false while the member is steady.
-	Crashing  bool      `json:"crashing,omitempty"`
-	Restarts  int       `json:"restarts,omitempty"`
+	Crashing bool `json:"crashing,omitempty"`
+	Restarts int  `json:"restarts,omitempty"`
+	// These times come from the node's clock, and are only for display. Decisions use Member.RunningSince and StartedSince.
 	StartedAt time.Time `json:"startedAt,omitzero"`
 	StartedOK time.Time `json:"startedOK,omitzero"` // when Started turned true
 	Reason    string    `json:"reason,omitempty"`

@@ -63,7 +63,7 @@ func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 	}
 
 	v.Trashed = v.Trashed && !v.Undo // its node may have brought it back, and not reported it yet
-	v.ReleaseAt, v.Undo = c.At.UTC(), false
+	v.ReleaseAt, v.Undo = t.Cluster.Step.postponeSkipped(c.At.UTC()), false
 	t.moveVolume(v, spec.VolumeReleasing)
 	t.event(c.Namespace, "volume/"+c.Name, "Released",
 		"volume released. Its directory on node %s is moved to the trash and will be deleted after %s",

@@ -127,6 +127,8 @@ type Options struct {
 	Privileged bool
 	// HiddenPaths are glob patterns of directories to hide from isolated members, in addition to DataDir and the secrets.
 	HiddenPaths []string
+	// TrashKeep is how long the logs of a removed member stay (24 h).
+	TrashKeep time.Duration
 	// EnforceSizes limits each volume to its size with a project quota.
 	EnforceSizes bool
 	// OptionalLimits starts programs without the limits for which the keeper has no cgroup controller.
@@ -244,7 +246,7 @@ func New(o Options) (*Agent, error) {
 	a.storage = storage.NewNode(storage.Options{
 		Node: o.Node, DataDir: o.DataDir, Pool: o.Pool, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,
 		Copying: a.copier.Busy, EnforceSizes: o.EnforceSizes, FetchSecret: o.FetchSecret, SignMember: o.SignMember,
-		OpenDBManager: o.OpenDBManager,
+		OpenDBManager: o.OpenDBManager, TrashKeep: cmp.Or(o.TrashKeep, 24*time.Hour),
 	})
 
 	a.tools = &tools{

@@ -56,7 +56,7 @@ func (r *runtime) acceptsHook(process, hook string, now time.Time) bool {
 	p := r.procs[process]
 	proc, _ := r.part.Process(process)
 	delay := r.part.HookDelay(proc, hook, p.state.Started, p.wasReady)
-	at := p.since.Add(delay)
+	at := p.began.Add(delay)
 	if delay == 0 || !now.Before(at) {
 		return true
 	}

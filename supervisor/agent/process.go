@@ -20,6 +20,7 @@ type procRuntime struct {
 	epoch     uint64
 	pid       int
 	since     time.Time        // the keeper's StartedAt, which together with pid identifies an exec
+	began     time.Time        // since on the monotonic clock, for waits
 	probes    reconcile.Probes // the probes that watch runs
 	watch     *probe.Watch
 	cancel    context.CancelFunc
@@ -70,7 +71,7 @@ func (p *procRuntime) restartRequest(now time.Time) (d reconcile.RestartRequest,
 
 func (p *procRuntime) observed() reconcile.ObservedProcess {
 	s := reconcile.ObservedProcess{
-		State: p.state, ReadySince: p.readySince, Crashes: p.crashes, Lasted: p.lasted, Steady: p.steady, Unwritable: p.unwritable,
+		State: p.state, Began: p.began, ReadySince: p.readySince, Crashes: p.crashes, Lasted: p.lasted, Steady: p.steady, Unwritable: p.unwritable,
 		Refusal: p.refusal,
 	}
 	switch {
@@ -162,6 +163,7 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 		p.reset(now)
 		p.pid = s.PID
 		p.since = s.StartedAt
+		p.began = now.Add(-max(0, now.Sub(s.StartedAt))) // the host's clock may have been set back since the start
 		p.exec = reconcile.ExecOf(s)
 		p.restarted = false
 		p.state.Failed, p.state.Message = nil, ""
@@ -211,7 +213,7 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 			seed = &probe.Seed{Started: p.state.Started, Ready: p.state.Ready, Role: p.state.Role, MayStop: p.state.MayStop}
 		}
 		p.end()
-		a.watch(ctx, r, proc, p, want, probe.Options{Started: p.since, Seed: seed, Trial: r.part.Trial, Notify: notifyStatus(s.Notify)})
+		a.watch(ctx, r, proc, p, want, probe.Options{Started: p.began, Seed: seed, Trial: r.part.Trial, Notify: notifyStatus(s.Notify)})
 	}
 
 	if r.part.Member.Stopping() {

@@ -23,16 +23,18 @@ type Heartbeat struct {
 	// while it was down.
 	Unsettled bool `json:"unsettled,omitempty"`
 	// NoKeeper is how long the node's keeper has been unresponsive, or 0. Only the keeper can report which members are
-	// running. Release 58a1537 does not send it.
+	// running. Release 0.1.0 does not send it.
 	NoKeeper time.Duration `json:"noKeeper,omitempty"`
 	// Digests are hashes of the node's state at the latest indexes at which all nodes compare states, newest last.
 	Digests []spec.Digest `json:"digests,omitempty"`
-	// Granted is the longest unexpired lease that the node has been granted. Release 58a1537 does not send it.
+	// Granted is the longest unexpired lease that the node has been granted. Release 0.1.0 does not send it.
 	Granted time.Duration `json:"granted,omitempty"`
 	// DiskDelay is how long a write to the node's Raft store currently takes, and DiskHung means that one is overdue.
-	// Releases up to ceedfa67 send neither.
+	// Releases up to 0.5.0 send neither.
 	DiskDelay time.Duration `json:"diskDelay,omitempty"`
 	DiskHung  bool          `json:"diskHung,omitempty"`
+	// Clock is the time of the node's host. Releases up to 0.6.0 do not send it.
+	Clock time.Time `json:"clock,omitzero"`
 }
 
 // HeartbeatAnswer renews the node's lease. The node counts the lease from the time it sent the heartbeat.
@@ -51,6 +53,8 @@ type HeartbeatAnswer struct {
 	Doubts []Doubt `json:"doubts,omitempty"`
 	// Moves lists the nodes that wait for an operator to confirm their new address.
 	Moves []Move `json:"moves,omitempty"`
+	// Now is the cluster's time. Releases up to 0.6.0 do not send it.
+	Now time.Time `json:"now,omitzero"`
 }
 
 // Doubt identifies a node that has not confirmed the recorded state of its members since a given time.

@@ -262,7 +262,7 @@ type WatchEvent struct {
 type AccountRequest struct {
 	Role       spec.Role `json:"role"`
 	Namespaces []string  `json:"namespaces,omitempty"` // empty means all namespaces
-	// ExpiresIn counts from when the leader receives the request. 0 means never (ten years for a certificate).
+	// ExpiresIn counts from when the leader receives the request. 0 means never.
 	ExpiresIn spec.Duration `json:"expiresIn,omitempty"`
 	// Request is a PEM certificate request for a key that stays with its owner. If it is empty, a token is created.
 	Request string `json:"request,omitempty"`
@@ -328,7 +328,12 @@ type Trouble struct {
 	Votes *bool `json:"votes,omitempty"`
 	// Rejoin is true if the node's log or state has diverged from the cluster's. Releases before c4f07b1 omit it.
 	Rejoin *bool `json:"rejoin,omitempty"`
+	// Clock is the time of the node's host. Releases up to 0.6.0 omit it.
+	Clock time.Time `json:"clock,omitzero"`
 }
+
+// TroubleTooOld begins the trouble of a node that cannot decode an entry of a newer version.
+const TroubleTooOld = "supd on this node is too old for the cluster's Raft log and has stopped applying entries"
 
 // NeedsRejoin reports whether the node must discard its log and fetch the cluster's. Versions without the field Rejoin
 // only name the command in their text, which can no longer change.

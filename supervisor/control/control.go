@@ -12,7 +12,7 @@
 //	judge     driven by time, heartbeats and new Views, proposes SetNode
 //	members   driven by gossip and new Views, changes the Raft membership
 //	compare   driven by a ticker and heartbeats, compares the nodes' state digests
-//	noter     driven by a ticker, records the maximum lease length in the log
+//	noter     driven by a ticker, records the maximum lease length in the log, and keeps the cluster's time
 package control
 
 import (
@@ -42,6 +42,9 @@ type Store interface {
 	Changed() <-chan struct{}
 	// Now is the cluster time. Compare the times in the View only with it.
 	Now() time.Time
+	// HearClock records the clock of the host with this node ID, and KeepTime adjusts Now to the voters' clocks.
+	HearClock(node string, wall time.Time)
+	KeepTime(ctx context.Context) error
 	Propose(ctx context.Context, e state.Entry) (state.Result, error)
 	ProposeAll(ctx context.Context, e []state.Entry) ([]state.Result, error)
 	Barrier(ctx context.Context) error
@@ -214,6 +217,9 @@ func (c *Control) lead(ctx context.Context, number uint64) error {
 		if err := c.opts.Store.Barrier(ctx); err != nil {
 			return fmt.Errorf("the Raft barrier failed: %w", err)
 		}
+		if err := c.opts.Store.KeepTime(ctx); err != nil {
+			return err
+		}
 		if err := c.form(ctx); err != nil {
 			return err
 		}
@@ -239,7 +245,7 @@ func (c *Control) lead(ctx context.Context, number uint64) error {
 		g.Go(func() error { return c.judge(ctx, t) })
 		g.Go(func() error { return c.members(ctx, t) })
 		g.Go(func() error { return c.compare(ctx, t) })
-		g.Go(func() error { return c.noteLeases(ctx, t) })
+		g.Go(func() error { return c.keepNotes(ctx, t) })
 		return nil
 	})
 
@@ -290,7 +296,7 @@ func (c *Control) form(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cannot form the cluster: %w", err)
 	}
-	res, err := c.opts.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
+	res, err := c.opts.Store.Propose(ctx, state.Entry{Who: planner, Cmd: cmd})
 	if err != nil {
 		return fmt.Errorf("cannot form the cluster: %w", err)
 	}

@@ -88,6 +88,7 @@ func (f *fakeStore) Propose(ctx context.Context, e state.Entry) (state.Result, e
 	if after != nil {
 		return state.Result{}, after
 	}
+	e.At = f.Now()
 	f.entries = append(f.entries, e)
 	v, r := f.view.Apply(f.view.Index+1, e)
 	f.view = v
@@ -107,6 +108,10 @@ func (f *fakeStore) ProposeAll(ctx context.Context, in []state.Entry) ([]state.R
 	}
 	return out, nil
 }
+
+func (f *fakeStore) HearClock(string, time.Time) {}
+
+func (f *fakeStore) KeepTime(context.Context) error { return nil }
 
 func (f *fakeStore) Barrier(context.Context) error { return nil }
 

@@ -34,6 +34,7 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	if err := c.known(h); err != nil {
 		return none, err
 	}
+	c.opts.Store.HearClock(h.ID, h.Clock)
 	if c.rejectsDisk(t, h) {
 		return none, noLease(h.Node, "the disk that holds its data directory is not responding")
 	}
@@ -84,6 +85,7 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 		Unreachable: t.asked.unreachable(time.Now()),
 		Doubts:      c.Doubts(),
 		Moves:       c.Moves(),
+		Now:         c.opts.Store.Now(),
 	}, nil
 }
 

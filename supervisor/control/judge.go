@@ -52,7 +52,7 @@ func (c *Control) judge(ctx context.Context, t *term) error {
 // of that entry is known.
 func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error {
 	cmd := &state.SetNode{Name: d.Node, State: d.State, Reason: d.Reason, IfGeneration: d.Generation}
-	res, err := c.opts.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
+	res, err := c.opts.Store.Propose(ctx, state.Entry{Who: planner, Cmd: cmd})
 
 	if err != nil && outcomeUnknown(err) {
 		// After a barrier in this term the entry is applied, or never will be.

@@ -10,11 +10,11 @@ import (
 	"supd/supervisor/spec"
 )
 
-// noteEvery is how often the leader checks the longest lease in the log.
+// noteEvery is how often the leader checks the voters' clocks and the longest lease in the log.
 const noteEvery = time.Second
 
-// noteLeases keeps the maximum lease length in the log up to date until the term ends.
-func (c *Control) noteLeases(ctx context.Context, t *term) error {
+// keepNotes keeps the cluster's time and the maximum lease length in the log up to date until the term ends.
+func (c *Control) keepNotes(ctx context.Context, t *term) error {
 	tick := time.NewTicker(noteEvery)
 	defer tick.Stop()
 	for {
@@ -22,6 +22,9 @@ func (c *Control) noteLeases(ctx context.Context, t *term) error {
 		case <-tick.C:
 		case <-ctx.Done():
 			return ctx.Err()
+		}
+		if err := c.opts.Store.KeepTime(ctx); err != nil {
+			return err
 		}
 		if err := c.noteLease(ctx, t); err != nil {
 			return err
@@ -45,7 +48,7 @@ func (c *Control) noteLease(ctx context.Context, t *term) error {
 	}
 
 	cmd := &state.NoteLease{Lease: spec.Duration(length), IfLease: v.Cluster.Lease}
-	res, err := c.opts.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
+	res, err := c.opts.Store.Propose(ctx, state.Entry{Who: planner, Cmd: cmd})
 	if err == nil && res.Err != nil {
 		err = res.Err
 	}

@@ -122,7 +122,7 @@ func (c *Control) silentNodes() string {
 // propose proposes planned commands in order, and records those that were refused or changed nothing.
 func (c *Control) propose(ctx context.Context, cmds []state.Command, held backoffs) error {
 	now := c.opts.Store.Now()
-	entries := xslices.Map(cmds, func(cmd state.Command) state.Entry { return state.Entry{At: now, Who: planner, Cmd: cmd} })
+	entries := xslices.Map(cmds, func(cmd state.Command) state.Entry { return state.Entry{Who: planner, Cmd: cmd} })
 	results, err := c.opts.Store.ProposeAll(ctx, entries)
 	for i, res := range results {
 		if res.Err == nil && res.Changed {

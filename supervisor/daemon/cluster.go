@@ -16,6 +16,7 @@ import (
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/known"
 	"supd/supervisor/core/plan"
+	"supd/supervisor/node/hostcheck"
 	"supd/supervisor/node/trust"
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
@@ -204,7 +205,7 @@ func joinClauses(words ...string) string {
 func (c *cluster) tooOld(why string) string {
 	v := c.store.View()
 	others := xslices.MapSeq(v.Nodes(), func(n *state.Node) string { return n.Name + " " + n.Version })
-	return "supd on this node is too old for the cluster's Raft log and has stopped applying entries (" + why + "). " +
+	return api.TroubleTooOld + " (" + why + "). " +
 		"Install the newest version that any node runs (last reported: " +
 		strings.Join(others, ", ") + ") and restart supd. The node will resume with its existing data"
 }
@@ -301,6 +302,16 @@ func (c *cluster) NodeAPI(name string) (string, bool) {
 	}
 	addr := c.apiOf(n.ID)
 	return addr, addr != ""
+}
+
+// probeClock reads the clock of a node's host. It tries only a host that gossip hears, so that a dead one delays nothing.
+func (c *cluster) probeClock(ctx context.Context, n *state.Node) (time.Time, error) {
+	peer, ok := c.gossip.Node(n.ID)
+	if !ok || !peer.Alive {
+		return time.Time{}, fmt.Errorf("node %s is not reachable", n.Name)
+	}
+	skew, err := hostcheck.ReadSkew(ctx, peer.API)
+	return time.Now().UTC().Add(skew), err
 }
 
 // peers gives gossip's nodes to control.

@@ -12,6 +12,7 @@ import (
 
 	"supd/supervisor/api"
 	"supd/supervisor/core/known"
+	"supd/supervisor/spec"
 	"supd/supervisor/sys/wake"
 )
 
@@ -40,14 +41,22 @@ const touchEvery = time.Second
 
 // newConfirmations starts from the file's time, if the file exists.
 func newConfirmations(file string, now time.Time, log *slog.Logger) *confirmations {
-	h := &confirmations{file: file, log: log, unsaved: make(chan struct{}, 1), confirmed: now}
-	switch info, err := os.Stat(file); {
-	case err == nil && info.ModTime().Before(now):
-		h.confirmed = info.ModTime().UTC()
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
+	return &confirmations{file: file, log: log, unsaved: make(chan struct{}, 1), confirmed: spec.Earlier(now, lastConfirmed(file, log))}
+}
+
+// confirmationsFile is the name of the file in the data directory.
+const confirmationsFile = "heard"
+
+// lastConfirmed returns the cluster time that an earlier daemon has left on the file, or zero.
+func lastConfirmed(file string, log *slog.Logger) time.Time {
+	info, err := os.Stat(file)
+	if err == nil {
+		return info.ModTime().UTC()
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the time of the last contact with a leader", "err", err)
 	}
-	return h
+	return time.Time{}
 }
 
 // record stores a heartbeat response. applied is this node's log index.
@@ -57,7 +66,7 @@ func (h *confirmations) record(sent time.Time, a api.HeartbeatAnswer, applied ui
 	h.confirmLocked(applied)
 	h.last = timedAnswer{a, sent}
 	h.confirmLocked(applied)
-	if h.confirmed.Sub(h.touched) >= touchEvery {
+	if h.confirmed.Sub(h.touched).Abs() >= touchEvery {
 		h.touched = h.confirmed
 		wake.Up(h.unsaved)
 	}

@@ -182,8 +182,8 @@ func (d *Daemon) raftTLS() raftstore.TLS {
 	}
 }
 
-// recheckRaftPeer ends an open connection when its CA is retired or its node evicted. A node that is catching up ignores
-// evictions, because a later entry from that very peer may undo them. A node that abstains ends all connections.
+// recheckRaftPeer ends an open connection when its certificate expires, its CA is retired or its node evicted. A node that is
+// catching up ignores evictions, because a later entry from that very peer may undo them. A node that abstains ends all connections.
 func (d *Daemon) recheckRaftPeer(cs tls.ConnectionState) error {
 	if _, abstains := d.cluster.abstention.active(time.Now()); abstains {
 		return errAbstains
@@ -192,6 +192,11 @@ func (d *Daemon) recheckRaftPeer(cs tls.ConnectionState) error {
 	if err != nil {
 		return err
 	}
+	// The API rejects this peer too. A leader with a wrong date must not keep its followers while it refuses their heartbeats.
+	if p.Expired(time.Now()) {
+		return fmt.Errorf("the certificate with which node %s has connected is not valid at this host's time", p.Node)
+	}
+
 	v := d.store.View()
 	f := v.Cluster.Forgot(p.Node)
 	if (v.CheckEvicted(p.Node) != nil || (f != nil && f.Node.Evicted())) && !d.behind() {
@@ -218,6 +223,7 @@ func (d *Daemon) openStore() error {
 		Stream:            stream,
 		TLS:               d.raftTLS(),
 		Resolve:           d.raftOf,
+		RanUntil:          lastConfirmed(filepath.Join(d.opts.Config.DataDir, confirmationsFile), d.log),
 		Answers:           d.answers,
 		Backend:           raftstore.Backend(d.opts.Config.RaftLog),
 		SnapshotThreshold: d.opts.SnapshotThreshold,
@@ -356,7 +362,7 @@ func (d *Daemon) openGossip() error {
 		dns:           d.meta.DNS,
 		snapshots:     d.snapshots,
 		digests:       d.digests,
-		confirmations: newConfirmations(filepath.Join(c.DataDir, "heard"), d.store.Now(), d.log),
+		confirmations: newConfirmations(filepath.Join(c.DataDir, confirmationsFile), d.store.Now(), d.log),
 		self:          d.id.Name,
 		observations:  func() map[string]state.Observation { return d.agent.Observed() },
 		forgotten:     func() string { return d.agent.Forgotten() },
@@ -468,6 +474,7 @@ func (d *Daemon) openAgent() (err error) {
 		Privileged:     os.Geteuid() == 0,
 		Heartbeat:      c.Heartbeat.D(),
 		LogMax:         logMax,
+		TrashKeep:      c.TrashKeep.D(),
 		HiddenPaths:    c.HiddenPaths,
 		EnforceSizes:   c.EnforceSizes,
 		FetchSecret:    d.fetchSecret,
@@ -572,6 +579,7 @@ func (d *Daemon) openServer() error {
 		Commit:            build.Commit(),
 		Now:               d.store.Now,
 		HostNow:           time.Now,
+		ProbeClock:        d.cluster.probeClock,
 		Logger:            d.log,
 	})
 	d.webhooks = webhook.NewSender(webhook.Options{

@@ -12,8 +12,7 @@ import (
 
 // primaryInDoubt reports whether this node must not answer for the roles of a set with failover.
 func (d *Daemon) primaryInDoubt(v *state.View, s *state.Set) bool {
-	now := time.Now()
-	return d.cluster.Known(v, now).PrimaryInDoubt(v, s, func(name string) bool {
+	return d.cluster.Known(v, d.store.Now()).PrimaryInDoubt(v, s, func(name string) bool {
 		n := v.Node(name)
 		if n == nil {
 			return false
@@ -21,7 +20,7 @@ func (d *Daemon) primaryInDoubt(v *state.View, s *state.Set) bool {
 		if peer, ok := d.gossip.Node(n.ID); n.ID == d.id.ID || (ok && peer.Alive) {
 			return true
 		}
-		return d.dns.hosts.responds(n.API, now)
+		return d.dns.hosts.responds(n.API, time.Now())
 	})
 }
 

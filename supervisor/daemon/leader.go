@@ -38,9 +38,10 @@ func (l *leader) Heartbeat(ctx context.Context, h api.Heartbeat) (api.HeartbeatA
 	h.Seed = l.cluster.holdsSeed()
 	h.Digests = l.cluster.digests.latest()
 	h.DiskDelay, h.DiskHung = l.cluster.store.DiskDelay()
+	h.Clock = time.Now().UTC()
 
 	var out api.HeartbeatAnswer
-	sent := l.cluster.store.Now()
+	began := time.Now()
 	err := l.ask(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		if c == nil {
 			out, err = l.control.Heartbeat(ctx, h)
@@ -53,6 +54,8 @@ func (l *leader) Heartbeat(ctx context.Context, h api.Heartbeat) (api.HeartbeatA
 		return out, err
 	}
 
+	l.cluster.store.FollowTime(out.Now)
+	sent := l.cluster.store.Now().Add(-time.Since(began))
 	l.cluster.digests.setCheck(out.State)
 	l.cluster.confirmations.record(sent, out, l.cluster.store.View().Index)
 	l.cluster.lastReport.Store(&leaderReport{time.Now(), out.Unreachable, out.Moves})
@@ -109,7 +112,7 @@ func (l *leader) Report(ctx context.Context, r state.Report) error {
 }
 
 func (l *leader) propose(ctx context.Context, node string, cmd state.Command) error {
-	res, err := l.cluster.store.Propose(ctx, state.Entry{At: time.Now().UTC(), Who: "agent:" + node, Cmd: cmd})
+	res, err := l.cluster.store.Propose(ctx, state.Entry{Who: "agent:" + node, Cmd: cmd})
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func (s *Server) stopping(w http.ResponseWriter, r *http.Request) error {
 	return s.internalEntry(w, r, who(r), &state.SetStopping{Stopping: in.Stopping})
 }
 
-// internalEntry proposes a command that a node sent, with a timestamp from the leader's clock.
+// internalEntry proposes a command that a node sent.
 func (s *Server) internalEntry(w http.ResponseWriter, r *http.Request, by string, cmd state.Command) error {
 	s.counts.proposals.Add(1)
 	res, err := s.opts.Store.Propose(r.Context(), state.Entry{At: s.opts.Now().UTC(), Who: by, Cmd: cmd})

@@ -122,30 +122,22 @@ func (s *Server) Checkup(ctx context.Context, maxAge time.Duration) explain.Chec
 // checkUp queries all nodes concurrently. A node that is Ready but slow keeps its last result. Without a leader, every
 // node is tried.
 func (s *Server) checkUp(ctx context.Context, last explain.Checkup) explain.Checkup {
-	ctx, cancel := context.WithTimeout(ctx, checkupTimeout)
-	defer cancel()
-
 	rd := s.reading()
 	out := explain.Checkup{}
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
 	for n := range rd.View.Nodes() {
-		if n.Name != s.opts.Node && rd.Known.View() == nil && explain.NodeState(n, rd.Known) != spec.NodeReady {
-			continue
-		}
+		isSilent := n.Name != s.opts.Node && rd.Known.View() == nil && explain.NodeState(n, rd.Known) != spec.NodeReady
 		wg.Go(func() {
-			result := last[n.Name]
-			if fault, err := s.trouble(ctx, n.Name); err == nil {
-				result.Trouble = fault.Trouble
-				result.Rejoin = fault.NeedsRejoin()
-				result.Unreachable = ""
-			} else if rd.Known.View() == nil {
-				result.Unreachable = err.Error()
-			} else { // its last result may be arbitrarily old
-				result = explain.NodeCheckup{Unreachable: err.Error()}
+			var result explain.NodeCheckup
+			if !isSilent {
+				result = s.checkUpNode(ctx, rd, n, last[n.Name])
 			}
-			if measured, err := s.measureNode(ctx, rd, n); err == nil {
-				result.Measured = measured
+			if result.ClockOffset == nil {
+				result.ClockOffset = s.probeClockOffset(ctx, n)
+			}
+			if isSilent && result.ClockOffset == nil {
+				return
 			}
 
 			mu.Lock()
@@ -156,4 +148,46 @@ func (s *Server) checkUp(ctx context.Context, last explain.Checkup) explain.Chec
 
 	wg.Wait()
 	return out
+}
+
+// checkUpNode updates a node's last result.
+func (s *Server) checkUpNode(ctx context.Context, rd explain.Reading, n *state.Node, result explain.NodeCheckup) explain.NodeCheckup {
+	ctx, cancel := context.WithTimeout(ctx, checkupTimeout)
+	defer cancel()
+
+	fault, err := s.trouble(ctx, n.Name)
+	switch {
+	case err == nil:
+		result.Trouble = fault.Trouble
+		result.Rejoin = fault.NeedsRejoin()
+		result.Unreachable = ""
+	case rd.Known.View() == nil:
+		result.Unreachable = err.Error()
+	default: // its last result may be arbitrarily old
+		result = explain.NodeCheckup{Unreachable: err.Error()}
+	}
+
+	result.ClockOffset = nil
+	if !fault.Clock.IsZero() {
+		result.ClockOffset = new(fault.Clock.Sub(s.opts.Now()))
+	}
+	if measured, err := s.measureNode(ctx, rd, n); err == nil {
+		result.Measured = measured
+	}
+	return result
+}
+
+// probeClockOffset reads the clock of a node that has not reported it, because a wrong date may be why its certificate
+// is rejected. It returns nil if that fails too, which the node's own entry explains.
+func (s *Server) probeClockOffset(ctx context.Context, n *state.Node) *time.Duration {
+	if s.opts.ProbeClock == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkupTimeout)
+	defer cancel()
+	clock, err := s.opts.ProbeClock(ctx, n)
+	if err != nil {
+		return nil
+	}
+	return new(clock.Sub(s.opts.Now()))
 }

@@ -163,9 +163,11 @@ type Options struct {
 	// Now is the cluster time. Compare the times in the View only with it.
 	Now func() time.Time
 	// HostNow is the host's clock, by which certificates are issued and checked. The cluster time stays ahead of it for a
-	// long time after a leader's clock was wrong. The default is Now.
+	// long time after most voters' clocks were wrong. The default is Now.
 	HostNow func() time.Time
-	Logger  *slog.Logger
+	// ProbeClock reads the clock of a node's host without relying on certificates. It may be nil.
+	ProbeClock func(ctx context.Context, n *state.Node) (time.Time, error)
+	Logger     *slog.Logger
 }
 
 // Server serves the API. Create it with New. It handles requests immediately, and watch streams can resume from recent

@@ -19,7 +19,7 @@ func (s *Server) nodeTrouble(w http.ResponseWriter, _ *http.Request) error {
 func (s *Server) ownTrouble() api.Trouble {
 	rs := s.opts.Cluster.Status()
 	votes := !rs.NoVote
-	out := api.Trouble{Trouble: rs.Trouble + rs.Warning, Votes: &votes, Rejoin: &rs.Rejoin}
+	out := api.Trouble{Trouble: rs.Trouble + rs.Warning, Votes: &votes, Rejoin: &rs.Rejoin, Clock: s.opts.HostNow().UTC()}
 	if rs.Trouble != "" && rs.Warning != "" {
 		out.Trouble = rs.Trouble + ". Also, " + rs.Warning
 	}

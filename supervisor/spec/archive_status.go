@@ -66,6 +66,13 @@ type EarlierLineage struct {
 	Window RecoveryWindow `json:"window,omitzero"`
 	// Examined is the whole result of that check. It is absent if an earlier version has made the check.
 	Examined *LineageExamination `json:"examined,omitempty"`
+	// KeptFrom replaces EndedAt as the start of the retention period after a step of the cluster's time.
+	KeptFrom time.Time `json:"keptFrom,omitzero"`
+}
+
+// ExpiresAt returns the time after which a base backup deletes the lineage.
+func (l EarlierLineage) ExpiresAt(keep time.Duration) time.Time {
+	return Later(l.EndedAt, l.KeptFrom).Add(keep)
 }
 
 // LineageExamination is what a check has found in an earlier lineage.

@@ -52,6 +52,8 @@ type ObservedProcess struct {
 	Reason     string // why it is not ready, if there is a specific reason
 	HasCause   bool   // the Message of that Reason has gained a cause
 	ReadySince time.Time
+	// Began is its start on the clock of Observed.Now. If it is zero, the keeper's record has that time.
+	Began time.Time
 	// Crashes are the times of its most recent crashes.
 	Crashes []time.Time
 	// Lasted means that one exec in this epoch ran for at least CrashWindow.
@@ -225,14 +227,14 @@ func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time
 
 // steadyAt is when a process that is ready now may be called steady.
 func steadyAt(proc spec.Process, r keeper.Status, observed ObservedProcess) time.Time {
-	at := observed.ReadySince
+	at, began := observed.ReadySince, cmp.Or(observed.Began, r.StartedAt)
 	if proc.Readiness == nil {
-		at = spec.Later(at, r.StartedAt.Add(steadyRun))
+		at = spec.Later(at, began.Add(steadyRun))
 	}
 	recent := recentCrashes(r, observed)
 	if recent > 0 {
 		at = spec.Later(at, observed.ReadySince.Add(r.Backoff))
-		at = spec.Later(at, r.StartedAt.Add(steadyRun)) // the first restart has no back-off before it
+		at = spec.Later(at, began.Add(steadyRun)) // the first restart has no back-off before it
 	}
 	if recent > 1 {
 		at = spec.Later(at, observed.ReadySince.Add(steadyCrashes))

@@ -68,9 +68,12 @@ func (rd Renderer) Dir() string {
 // LogDir returns the directory of the member's logs.
 func (rd Renderer) LogDir() string { return LogDir(rd.DataDir, rd.Part.Key) }
 
+// LogsDir returns the directory of all members' logs.
+func LogsDir(dataDir string) string { return filepath.Join(dataDir, "logs") }
+
 // LogDir returns the directory of a member's logs.
 func LogDir(dataDir string, k reconcile.Key) string {
-	return filepath.Join(dataDir, "logs", k.Namespace, k.Name())
+	return filepath.Join(LogsDir(dataDir), k.Namespace, k.Name())
 }
 
 // Scratch returns the path of one of the member's scratch directories.

@@ -291,8 +291,8 @@ func (mb *Member) makeLayers(r *render.Rendering) error {
 	return nil
 }
 
-// emptyLayerTrash deletes the trashed layers whose time is over.
-func emptyLayerTrash(dataDir string, now time.Time) error {
+// layersInLastDay returns the trashed layers that have at most layerTrashKeep left by the host's clock.
+func layersInLastDay(dataDir string, now time.Time) (dirs []string, _ error) {
 	trash := oldLayersDir(dataDir, trashedLayers)
 	layers, err := fs.Glob(os.DirFS(trash), "*/*/*")
 	for _, layer := range layers {
@@ -302,9 +302,9 @@ func emptyLayerTrash(dataDir string, now time.Time) error {
 		if hasPossibleDataSuffix(name) {
 			keep = possibleDataKeep
 		}
-		if parseErr == nil && now.Sub(trashed) > keep {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(trash, layer)))
+		if parseErr == nil && now.Sub(trashed) > keep-layerTrashKeep {
+			dirs = append(dirs, filepath.Join(trash, layer))
 		}
 	}
-	return err
+	return dirs, err
 }

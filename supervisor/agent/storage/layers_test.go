@@ -138,11 +138,20 @@ func TestPossibleDataOutlastsOtherTrash(t *testing.T) {
 		check(t, m.retireLayers())
 	}
 
-	check(t, emptyLayerTrash(m.renderer.DataDir, time.Now().Add(2*layerTrashKeep)))
+	var waiting leftovers
+	sweepAfter := func(d time.Duration) {
+		now := time.Now().Add(d)
+		dirs, err := layersInLastDay(m.renderer.DataDir, now)
+		check(t, err)
+		check(t, waiting.sweep(dirs, layerTrashKeep, now))
+	}
+	sweepAfter(time.Hour)
+	sweepAfter(2 * layerTrashKeep)
 	if got, warning := m.fate(t), m.report(t).Warning; got != "week" || !strings.Contains(warning, "/trash/default/app-0/") {
 		t.Errorf("after two days: got the layers %q and the warning %q, want one layer and its path", got, warning)
 	}
-	check(t, emptyLayerTrash(m.renderer.DataDir, time.Now().Add(possibleDataKeep+time.Hour)))
+	sweepAfter(possibleDataKeep - layerTrashKeep + time.Minute)
+	sweepAfter(possibleDataKeep + time.Hour)
 	if got := m.fate(t); got != "" {
 		t.Errorf("after a week: got the layers %q, want none", got)
 	}

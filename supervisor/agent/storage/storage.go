@@ -43,6 +43,8 @@ type Options struct {
 	// Copying reports whether a copy job may still write to the volume with this UID.
 	Copying func(uid string) bool
 	Logger  *slog.Logger
+	// TrashKeep is how long the logs of a removed member stay.
+	TrashKeep time.Duration
 	// EnforceSizes limits each volume to its size with a project quota.
 	EnforceSizes bool
 }

@@ -21,10 +21,12 @@ type trash struct {
 	busyUntil map[string]time.Time
 	failures  map[string]int
 
-	found    string    // the recovery that findUnknown last ran for
-	findAt   time.Time // earliest retry of findUnknown
-	checkAt  time.Time // next check of the pool
-	layersAt time.Time // next run of emptyLayerTrash
+	found   string    // the recovery that findUnknown last ran for
+	findAt  time.Time // earliest retry of findUnknown
+	checkAt time.Time // next check of the pool
+
+	sweepAt            time.Time // next run of sweepLeftovers
+	oldLayers, oldLogs leftovers
 
 	strayed string    // the cluster and the import that findStrays last ran for
 	strayAt time.Time // earliest retry of findStrays
@@ -57,17 +59,6 @@ func (t *trash) checkPool(now time.Time) time.Duration {
 	return t.checkAt.Sub(now)
 }
 
-// emptyLayers deletes the expired layers once an hour.
-func (t *trash) emptyLayers(now time.Time) {
-	if now.Before(t.layersAt) {
-		return
-	}
-	t.layersAt = now.Add(time.Hour)
-	if err := emptyLayerTrash(t.opts.DataDir, now); err != nil {
-		t.opts.Logger.Warn("failed to delete the old layers of members, will retry", "err", err)
-	}
-}
-
 func (t *trash) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if t.opts.Lease.WhyForgotten() != "" {
@@ -87,7 +78,7 @@ func (t *trash) run(ctx context.Context) error {
 			t.findUnknown(v, now)
 			t.findStrays(ctx, v, now)
 			t.findOldWrites(v, time.Now())
-			t.emptyLayers(now)
+			t.sweepLeftovers(v, now)
 		} else {
 			sleep = 100 * time.Millisecond
 		}

@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/spec"
 )
 
-// Checkup holds the nodes' responses to a health query, by node name. Nodes that were not queried are absent.
+// Checkup holds the nodes' responses to a health query, by node name. A silent node is absent, or has only a ClockOffset.
 type Checkup map[string]NodeCheckup
 
 // NodeCheckup is one node's response.
@@ -20,6 +21,8 @@ type NodeCheckup struct {
 	Measured api.Measured
 	// Unreachable is why the node did not respond, or "". If it is set, the other fields are from the last response.
 	Unreachable string
+	// ClockOffset is how far the host's clock is ahead of the cluster's time, or nil if that is unknown.
+	ClockOffset *time.Duration
 }
 
 // diskFull is the free space below which a disk is full.
@@ -31,7 +34,7 @@ func isNearlyFull(d api.DiskStats) bool {
 
 func isFull(d api.DiskStats) bool { return isNearlyFull(d) && d.FreeBytes < diskFull }
 
-// addCheckup lists full disks and the errors that nodes report.
+// addCheckup lists full disks, wrong clocks and the errors that nodes report.
 func (l *problemList) addCheckup() {
 	for vol := range l.View.Volumes("") {
 		if l.scope.has(vol.Namespace) && vol.Phase == spec.VolumeBound {
@@ -43,6 +46,7 @@ func (l *problemList) addCheckup() {
 	if len(l.scope.Namespaces) > 0 {
 		return
 	}
+	l.addClocks()
 	for n := range l.View.Nodes() {
 		response := l.checkup[n.Name]
 		var full *problem

@@ -32,6 +32,7 @@ var remedies = []struct{ prefix, effect, risk string }{
 	{"supd recover --rejoin", "discards the node's Raft log and fetches a new copy from the cluster. " +
 		"Stop supd on the affected node first, and run the command there", "any changes that were recorded only on that node are lost"},
 	{"supd check", "checks the host and shows how to fix its problems. Run the command on the affected node", ""},
+	{syncClock, "synchronizes the clock with a time server. Run the command on the affected node", ""},
 	{"supd init", "reconfigures the node's addresses. Run the command on the affected node", ""},
 	{"supctl cluster join-token", "creates a token that lets another host join the cluster", ""},
 	{"supctl reload", "reloads the members one at a time, and tries a failed reload again", ""},

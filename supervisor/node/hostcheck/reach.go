@@ -44,7 +44,7 @@ func ProbeNodes(ctx context.Context, nodes []Node) []ProbedNode {
 			if addr != n.API {
 				return connect(ctx, addr)
 			}
-			p.skew, err = readSkew(ctx, addr)
+			p.skew, err = ReadSkew(ctx, addr)
 			return err
 		}) {
 			if err != nil {
@@ -55,8 +55,8 @@ func ProbeNodes(ctx context.Context, nodes []Node) []ProbedNode {
 	})
 }
 
-// readSkew returns how far the clock of the daemon at addr is ahead of this host's.
-func readSkew(ctx context.Context, addr string) (time.Duration, error) {
+// ReadSkew returns how far the clock of the daemon at addr is ahead of this host's.
+func ReadSkew(ctx context.Context, addr string) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+addr+"/healthz", nil)

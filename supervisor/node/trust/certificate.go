@@ -24,8 +24,8 @@ func (c *Credentials) validity(now time.Time) pki.Validity {
 
 // Intervals of the renewal loop.
 const (
-	// renewCheck is how often the clock is read, because it may jump.
-	renewCheck = time.Minute
+	// renewCheck is how often the clock is read, because it may jump. If all clocks jump, the nodes must renew within a lease.
+	renewCheck = 2 * time.Second
 	renewRetry = 5 * time.Second
 )
 

@@ -81,7 +81,7 @@ func (k *gossipKeyLoop) step(ctx context.Context, now time.Time) (wait time.Dura
 
 	alone := k.askIfAlone(ctx, now)
 	ring, err2 := k.use(now)
-	return min(wait, alone, ring), errors.Join(err, err2, c.rotateIfDue(ctx, now))
+	return min(wait, alone, ring), errors.Join(err, err2, c.rotateIfDue(ctx))
 }
 
 // use hands the saved keys to gossip, in the order that applies now.
@@ -156,12 +156,12 @@ func (c *Credentials) fetchGossipKeys(ctx context.Context) error {
 }
 
 // rotateIfDue rotates the gossip key if it is due and this node is the leader.
-func (c *Credentials) rotateIfDue(ctx context.Context, now time.Time) error {
+func (c *Credentials) rotateIfDue(ctx context.Context) error {
 	cluster := c.store.View().Cluster
-	if _, leads := c.store.Leading(); !leads || !rotationDue(cluster, now) {
+	if _, leads := c.store.Leading(); !leads || !rotationDue(cluster, c.store.Now()) {
 		return nil
 	}
-	return c.propose(ctx, now, &state.RotateGossipKey{IfGeneration: cluster.GossipKey})
+	return c.propose(ctx, &state.RotateGossipKey{IfGeneration: cluster.GossipKey})
 }
 
 // wantedGeneration returns the log's generation of gossip keys and when it began. Each CA counts its own, from 0.

@@ -92,7 +92,7 @@ func (c *Credentials) drivePhase(ctx context.Context, v *state.View) error {
 	if len(waits) > 0 {
 		return errors.New(waits[0])
 	}
-	return c.propose(ctx, time.Now(), &state.AdvanceRotation{CA: r.CA, Completed: r.Phase})
+	return c.propose(ctx, &state.AdvanceRotation{CA: r.CA, Completed: r.Phase})
 }
 
 // driveNode makes one node complete the current phase. The leader calls the node, at its address in the log, so a holder
@@ -134,10 +134,10 @@ func (c *Credentials) driveNode(ctx context.Context, n *state.Node, r *state.Rot
 }
 
 // propose puts a command into the log in this node's name.
-func (c *Credentials) propose(ctx context.Context, now time.Time, cmd state.Command) error {
+func (c *Credentials) propose(ctx context.Context, cmd state.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	res, err := c.store.Propose(ctx, state.Entry{At: now.UTC(), Who: "node:" + c.opts.Config.Name, Cmd: cmd})
+	res, err := c.store.Propose(ctx, state.Entry{Who: "node:" + c.opts.Config.Name, Cmd: cmd})
 	if err != nil {
 		return err
 	}

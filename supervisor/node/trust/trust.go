@@ -49,6 +49,8 @@ type Options struct {
 type Store interface {
 	View() *state.View
 	Changed() <-chan struct{}
+	// Now is the cluster's time.
+	Now() time.Time
 	Leading() (term uint64, ok bool)
 	Propose(ctx context.Context, e state.Entry) (state.Result, error)
 }
