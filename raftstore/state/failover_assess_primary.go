@@ -174,7 +174,7 @@ func (x assessor) downSince() time.Time {
 // abandonedSince returns when the last replica stopped streaming, or zero if the set has none.
 func (x assessor) abandonedSince() (since time.Time) {
 	for _, m := range x.view.replicasOf(x.set) {
-		since = slices.MaxFunc([]time.Time{since, m.UnreadySince, m.Seen.StartedOK, x.primary.ReadySince}, time.Time.Compare)
+		since = slices.MaxFunc([]time.Time{since, m.UnreadySince, m.StartedSince(), x.primary.ReadySince}, time.Time.Compare)
 	}
 	return since
 }
@@ -211,7 +211,7 @@ func (x assessor) cutOffSince() time.Time {
 	since := spec.Later(spec.Later(p.AloneSince, x.primary.ReadySince), x.lastReplicaStart())
 	for _, m := range x.view.replicasOf(x.set) {
 		entry, _ := x.replication.Replica(m.Ordinal)
-		since = spec.Later(since, spec.Later(m.Seen.StartedOK, entry.ProgressAt))
+		since = spec.Later(since, spec.Later(m.StartedSince(), entry.ProgressAt))
 	}
 	return since
 }
@@ -219,7 +219,7 @@ func (x assessor) cutOffSince() time.Time {
 // lastReplicaStart returns when the latest replica started. One that has just started may not have connected yet.
 func (x assessor) lastReplicaStart() (at time.Time) {
 	for _, m := range x.view.replicasOf(x.set) {
-		at = spec.Later(at, m.Seen.StartedAt)
+		at = spec.Later(at, m.RunningSince())
 	}
 	return at
 }

@@ -104,7 +104,7 @@ func (x assessor) reportedAbsence(m *Member, entry Replica) absence {
 		return absence{}
 	}
 
-	events := []time.Time{m.UnreadySince, m.Seen.StartedAt, m.Seen.StartedOK, entry.Since, entry.ProgressAt, x.primary.ReadySince, x.replication.Since}
+	events := []time.Time{m.UnreadySince, m.RunningSince(), m.StartedSince(), entry.Since, entry.ProgressAt, x.primary.ReadySince, x.replication.Since}
 	found := absence{since: slices.MaxFunc(events, time.Time.Compare)}
 	hasFailed := m.Seen.Epoch == m.Epoch && (m.Seen.Restarts > 0 || m.Seen.Phase == spec.MemberFailed)
 

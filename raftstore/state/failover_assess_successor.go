@@ -140,9 +140,9 @@ func recovers(m *Member, within time.Duration) bool {
 		return false
 	}
 
-	latestStart := spec.Later(m.UnreadySince, m.Seen.StartedAt).Add(within)
+	latestStart := spec.Later(m.UnreadySince, m.RunningSince()).Add(within)
 	return slices.ContainsFunc(m.Seen.Processes, func(p spec.ProcessStatus) bool {
-		startedOver := p.Restarts > 1 && p.StartedAt != nil && p.StartedAt.After(latestStart)
+		startedOver := p.Restarts > 1 && m.ProcessSince(p.Name).After(latestStart)
 		return p.PID != 0 && !p.Started && !startedOver
 	})
 }

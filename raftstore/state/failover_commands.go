@@ -274,7 +274,7 @@ func (r replicated) listStragglers() {
 		}
 
 		mayHaveStarted := m.Seen.Epoch != m.Epoch && r.tx.HasData(r.set, m.Ordinal) // its node has not reported this epoch yet
-		hasStarted := !m.Seen.StartedAt.IsZero()
+		hasStarted := !m.RunningSince().IsZero()
 		if mayHaveStarted || hasStarted {
 			r.Replicas = append(r.Replicas, Replica{Ordinal: m.Ordinal, Epoch: m.Epoch, Since: r.tx.now})
 		}

@@ -84,7 +84,7 @@ func (v *View) OwesLeave(s *Set, m *Member) bool {
 // stillJoins reports whether the member's last start had to run onJoin and never got as far as starting a process.
 func (t *tx) stillJoins(m *Member, revision string) bool {
 	r := t.Revision(m.Namespace, m.Set, revision)
-	noProcessReported := m.Seen.Epoch != m.Epoch || m.Seen.StartedAt.IsZero()
+	noProcessReported := m.Seen.Epoch != m.Epoch || m.RunningSince().IsZero()
 	return m.Joining && noProcessReported && r != nil && r.Template.Hooked(spec.HookOnJoin)
 }
 

@@ -36,7 +36,7 @@ func (v *View) memberMoved(s *Set, m *Member, now time.Time) time.Time {
 		at = spec.Later(at, n.Since)
 	}
 	if m.Seen.Epoch == m.Epoch && m.Epoch != 0 {
-		at = spec.Later(at, spec.Later(m.Seen.StartedAt, m.Seen.StartedOK))
+		at = spec.Later(at, spec.Later(m.RunningSince(), m.StartedSince()))
 	}
 
 	// Without a probe, each restart is briefly ready and renews UnreadySince.

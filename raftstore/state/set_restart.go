@@ -76,7 +76,7 @@ func (v *View) FailedRestart(s *Set) (cause string, since time.Time) {
 
 		// Without any configuration, no configure step runs that could fail.
 		if wasRestarted && !s.Spec.HasConfiguration() && m.Seen.Epoch == m.Epoch && m.Seen.Program.FellBack() {
-			return m.Name() + " could start only with the settings that the definition no longer has", m.Seen.StartedAt
+			return m.Name() + " could start only with the settings that the definition no longer has", m.RunningSince()
 		}
 	}
 	return "", since

@@ -20,7 +20,7 @@ func (s memberState) becameUnhealthy(v *state.View) time.Time {
 	if n := v.Node(m.Node); n != nil && n.State != spec.NodeReady {
 		return n.Since
 	}
-	for _, t := range []time.Time{m.UnreadySince, m.ReadySince, m.Seen.StartedAt} {
+	for _, t := range []time.Time{m.UnreadySince, m.ReadySince, m.RunningSince()} {
 		if !t.IsZero() {
 			return t
 		}
@@ -41,7 +41,7 @@ func (s memberState) troubleSince(v *state.View) time.Time {
 		return last
 	}
 	if m.Seen.ExitedEarly {
-		return spec.Earlier(last, m.Seen.StartedAt)
+		return spec.Earlier(last, m.RunningSince())
 	}
 
 	// Replay the member's events to find the first failure that no lasting recovery has followed.

@@ -57,7 +57,7 @@ func (t *setTracer) isStarting(m *state.Member) bool {
 		return false
 	}
 	isYoung := func(p spec.ProcessStatus) bool {
-		return p.StartedAt != nil && t.Known.Now.Sub(*p.StartedAt) < listenGrace
+		return t.Known.Now.Sub(m.ProcessSince(p.Name)) < listenGrace
 	}
 	return !m.Seen.Started || slices.ContainsFunc(m.Seen.Processes, isYoung)
 }

@@ -287,7 +287,7 @@ const startGrace = 30 * time.Second
 
 // needsTime reports whether an unhealthy member is in an ordinary stage of its start or stop.
 func (t *setTracer) needsTime(ms memberState) bool {
-	if started := ms.member.Seen.StartedAt; ms.reason == spec.ReasonNotReady {
+	if started := ms.member.RunningSince(); ms.reason == spec.ReasonNotReady {
 		return !t.stalled && ms.member.ReadySince.Before(started) && t.Known.Now.Sub(started) < startGrace
 	}
 	return !t.stalled && reasonNamed(ms.reason).outlook == passing

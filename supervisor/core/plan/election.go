@@ -255,7 +255,7 @@ func (p *planner) awaitsLast(w *setPlan, r *state.Replication, last, winner *sta
 	}
 
 	// The wait counts from the winner's start too, because after a power cut both members start at about the same time.
-	since := spec.Later(r.Since, winner.Seen.StartedAt)
+	since := spec.Later(r.Since, winner.RunningSince())
 	if !p.reached(since.Add(w.set.Spec.Failover.Wait())) {
 		return true
 	}

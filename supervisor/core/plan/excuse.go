@@ -75,7 +75,7 @@ func (p *planner) staysAway(m *state.Member) bool {
 	if isInTransition && !isKeptDown {
 		return false
 	}
-	return p.reached(spec.Later(m.UnreadySince, m.Seen.StartedAt).Add(excusedAfter))
+	return p.reached(spec.Later(m.UnreadySince, m.RunningSince()).Add(excusedAfter))
 }
 
 // excusedMembers returns the ordinals that are down, and that the disruption may ignore.

@@ -50,12 +50,13 @@ func (p *planner) cannotReload(w *setPlan, m *state.Member) bool {
 // staysBroken reports whether a member's processes have had their time to load the files of its latest reload, and do not work.
 func (p *planner) staysBroken(w *setPlan, m *state.Member) bool {
 	isBroken := func(ps spec.ProcessStatus) bool {
-		if ps.Ready || !ps.Started || ps.StartedAt == nil { // a startup probe has its own time limit
+		since := m.ProcessSince(ps.Name)
+		if ps.Ready || !ps.Started || since.IsZero() { // a startup probe has its own time limit
 			return false
 		}
-		hasFailedFiles := m.Reload.Undone && ps.StartedAt.Before(m.Reload.At)
-		isStarting := ps.StartedAt.After(m.ReadySince) && !hasFailedFiles
-		return !isStarting || p.reached(ps.StartedAt.Add(startPatience))
+		hasFailedFiles := m.Reload.Undone && since.Before(m.Reload.At)
+		isStarting := since.After(m.ReadySince) && !hasFailedFiles
+		return !isStarting || p.reached(since.Add(startPatience))
 	}
 
 	loadedAt := m.Reload.At.Add(w.set.Spec.ProvenAfter())
@@ -90,14 +91,14 @@ func (d *disruption) undoIsProven() *objection {
 func (d *disruption) startIsOver() *objection {
 	p, s, m := d.planner, d.setPlan.set, d.member
 	isStarting := !m.Ready() && (!m.WasAvailable || slices.ContainsFunc(m.Seen.Processes, func(ps spec.ProcessStatus) bool {
-		return ps.StartedAt != nil && ps.StartedAt.After(m.ReadySince)
+		return m.ProcessSince(ps.Name).After(m.ReadySince)
 	}))
 	if !isStarting || !p.view.WasRolledOut(s, m.Revision) || p.view.WasRolledOut(s, s.Revision) {
 		return nil
 	}
 
 	reload, _ := p.view.ReloadTo(m, s.Revision)
-	if len(reload.Processes) == 0 || p.reached(spec.Later(m.UnreadySince, m.Seen.StartedAt).Add(startPatience)) {
+	if len(reload.Processes) == 0 || p.reached(spec.Later(m.UnreadySince, m.RunningSince()).Add(startPatience)) {
 		return nil
 	}
 	return object()

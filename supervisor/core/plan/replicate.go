@@ -201,7 +201,7 @@ func (p *planner) stuck(w *setPlan, r *state.Replication, primary, m *state.Memb
 	}
 
 	x, _ := r.Replica(m.Ordinal)
-	since := slices.MaxFunc([]time.Time{m.UnreadySince, m.Seen.StartedAt, m.Seen.StartedOK, x.Since, x.ProgressAt, primary.ReadySince}, time.Time.Compare)
+	since := slices.MaxFunc([]time.Time{m.UnreadySince, m.RunningSince(), m.StartedSince(), x.Since, x.ProgressAt, primary.ReadySince}, time.Time.Compare)
 	return p.reached(since.Add(healAfter))
 }
 

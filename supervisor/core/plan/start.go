@@ -264,9 +264,9 @@ func (p *planner) started(m *state.Member) bool {
 		return true
 	}
 
-	at := m.Seen.StartedOK
+	at := m.StartedSince()
 	if at.IsZero() {
-		at = m.Seen.StartedAt
+		at = m.RunningSince()
 	}
 	at = at.Add(time.Second)
 	if p.now.Before(at) {
