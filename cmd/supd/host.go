@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"supd/configs"
+	"supd/supervisor/api"
 	"supd/supervisor/client"
 	"supd/supervisor/node/identity"
 	"supd/supervisor/spec"
@@ -200,6 +201,8 @@ func (h *hostSetup) ready(ctx context.Context, timeout time.Duration) (*spec.Clu
 		switch {
 		case ready:
 			return st, nil
+		case err == nil && h.whyTooOld(st) != "":
+			return nil, fmt.Errorf("node %s cannot become ready: %s", h.cfg.Name, h.whyTooOld(st))
 		case err == nil && st.Waits != "":
 			why = "waiting: " + st.Waits
 		case err == nil:
@@ -216,10 +219,21 @@ func (h *hostSetup) ready(ctx context.Context, timeout time.Duration) (*spec.Clu
 	}
 }
 
+// whyTooOld returns the node's trouble if its version has stopped applying the log, or "". Its own View then lists it as
+// ready forever.
+func (h *hostSetup) whyTooOld(st *spec.ClusterStatus) string {
+	for _, n := range st.Nodes {
+		if trouble := n.Status.Trouble; n.Metadata.Name == h.cfg.Name && trouble != nil && strings.HasPrefix(*trouble, api.TroubleTooOld) {
+			return *trouble
+		}
+	}
+	return ""
+}
+
 // isReady reports whether the cluster has a leader and lists the node as ready at its current address. It compares IDs,
 // because a replacement host that is still catching up lists its predecessor, which had the same name and address.
 func (h *hostSetup) isReady(st *spec.ClusterStatus) (bool, error) {
-	if st.Leader == "" {
+	if st.Leader == "" || h.whyTooOld(st) != "" {
 		return false, nil
 	}
 	id, err := identity.Read(h.cfg.DataDir)
