@@ -10,7 +10,7 @@ import (
 )
 
 func (w *world) assess(voters ...string) state.Assessment {
-	return w.view().Assess(w.set(), state.Circumstances{Now: w.now, Voters: voters})
+	return w.view().Assess(w.set(), state.Circumstances{Now: w.clusterTime(), Voters: voters})
 }
 
 func TestTheAssessmentFollowsTheReports(t *testing.T) {

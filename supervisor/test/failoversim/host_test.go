@@ -146,7 +146,7 @@ func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 		process.Started, process.Ready = !s.db.recovering, !s.db.recovering && !s.db.failsProbe && !s.db.hangs && !h.frozen
 		observed.Processes, observed.StartedAt, observed.StartedOK = map[string]reconcile.ObservedProcess{mainProcess: process}, s.startedAt, s.startedAt
 		if s.db.recovering {
-			s.db.recoveredAt, observed.StartedOK = w.now, time.Time{}
+			s.db.recoveredAt, observed.StartedOK = w.wallTime(h), time.Time{}
 		} else if !s.db.recoveredAt.IsZero() {
 			observed.StartedOK = s.db.recoveredAt
 		}
@@ -171,8 +171,8 @@ func (w *world) step(h *host, s *slot, p reconcile.Part, step reconcile.Step) {
 		if h.database() != nil { // the port is in use
 			return
 		}
-		s.record = &keeper.Status{Member: p.Key.String(), Process: mainProcess, Epoch: step.Epoch, State: keeper.Running, PID: 100, StartedAt: w.now}
-		s.db, s.startedAt = &database{disk: s.disk, ordinal: p.Key.Ordinal, outdated: w.outdated}, w.now
+		s.record = &keeper.Status{Member: p.Key.String(), Process: mainProcess, Epoch: step.Epoch, State: keeper.Running, PID: 100, StartedAt: w.wallTime(h)}
+		s.db, s.startedAt = &database{disk: s.disk, ordinal: p.Key.Ordinal, outdated: w.outdated}, w.wallTime(h)
 		if w.bug == followUnlisted && p.Duty.Standing == state.MustRejoin {
 			s.db.source = p.Duty.PrimaryIP
 		}

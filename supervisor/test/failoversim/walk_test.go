@@ -240,6 +240,9 @@ func walk(t *testing.T, seed uint64, b bug) (*world, severity) {
 	for i := 0; i < 100 && !w.protected(); i++ {
 		w.round(200 * time.Millisecond)
 	}
+	if seed%3 == 2 && b == "" {
+		w.enableClocks(seed)
+	}
 	allowed := slices.DeleteFunc(slices.Clone(moves), func(m move) bool { return m.severity != mild && m.severity != kind })
 	total := 0.0
 	for _, m := range allowed {
@@ -252,6 +255,9 @@ func walk(t *testing.T, seed uint64, b bug) (*world, severity) {
 		ordinal, h := r.IntN(w.size), w.hosts[r.IntN(len(w.hosts))]
 		if own := w.hostOf(ordinal); own != nil && r.IntN(10) > 0 {
 			h = own
+		}
+		if w.clocks != nil && i%100 == 50 {
+			w.stepClock(h)
 		}
 		left := r.Float64() * total
 		for _, m := range allowed {

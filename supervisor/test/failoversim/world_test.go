@@ -10,6 +10,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/plan"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/clocktest"
 )
 
 const ns, name = spec.DefaultNS, "db"
@@ -24,6 +25,10 @@ type world struct {
 	size    int // ordinals stay below it
 	uids    int
 	failure string // the first violation
+
+	// clocks and leader are nil unless enableClocks was called.
+	clocks *clocktest.Clocks
+	leader *host
 
 	volatile bool
 	disks    map[string]*disk // by volume UID
@@ -147,7 +152,7 @@ func (w *world) must(t *testing.T, c state.Command) {
 // propose applies a command, and checks the safety of its result.
 func (w *world) propose(c state.Command) *spec.Error {
 	before := w.view()
-	next, res := before.Apply(before.Index+1, state.Entry{At: w.now, Who: "test", Cmd: c})
+	next, res := before.Apply(before.Index+1, state.Entry{At: w.clusterTime(), Who: "test", Cmd: c})
 	if res.Err != nil {
 		return res.Err
 	}
@@ -217,7 +222,7 @@ func (w *world) plan() plan.Plan {
 	silent := func(node string) bool {
 		return slices.ContainsFunc(w.hosts, func(h *host) bool { return h.name == node && w.now.Sub(h.heard) > time.Second })
 	}
-	return plan.Make(w.view(), w.now, plan.Facts{Silent: silent, UID: w.uid})
+	return plan.Make(w.view(), w.clusterTime(), plan.Facts{Silent: silent, UID: w.uid})
 }
 
 // lead carries out one plan. Refusals are ordinary, because earlier commands of the plan change the View.
@@ -231,6 +236,7 @@ func (w *world) lead() {
 // pass lets time pass, and judges the nodes as a leader with the default lease does.
 func (w *world) pass(d time.Duration) {
 	w.now = w.now.Add(d)
+	w.keepTime()
 	for _, h := range w.hosts {
 		if h.connected() {
 			h.heard = w.now

@@ -25,6 +25,9 @@ func worldOf(t *testing.T, seed uint64) *World {
 	if seed%2 == 0 {
 		w.enableForecasts()
 	}
+	if seed%3 == 0 {
+		w.enableClocks()
+	}
 	if seed%9 == 4 {
 		w.EnableArtifacts()
 	}

@@ -23,6 +23,7 @@ type checker struct {
 	hashes  map[uint64]string
 
 	logNow      time.Time
+	lastEntry   time.Duration // when the log's time last advanced
 	stopping    bool
 	frozen      bool // by an operator's freeze
 	incarnation string
@@ -128,6 +129,7 @@ type memberRecord struct {
 	restartUpTo    uint64
 	seen           state.Observation
 	readySince     time.Time
+	startedSince   time.Time
 	asked          *askRecord
 	held           bool
 	fresh          bool   // new volumes since it ran
@@ -243,6 +245,8 @@ func (c *checker) commit(b []byte, stray bool) state.Result {
 		c.checkArchives(before, e.Cmd)
 	}
 	c.take(e, res, stray)
+	c.followStep()
+	c.checkClocks(before)
 	c.checkBackups()
 	if c.world.copies != nil && res.Changed {
 		c.followCopies(e.Cmd)
@@ -476,7 +480,7 @@ func (c *checker) missing() string {
 func (c *checker) now() time.Time {
 	t := birth.Add(c.world.now)
 	if c.world.lead != nil {
-		t = c.world.lead.host.clock()
+		t = c.world.lead.host.clusterTime()
 	}
 	if t.Before(c.logNow) {
 		return c.logNow

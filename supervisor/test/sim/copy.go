@@ -96,7 +96,7 @@ func (w *World) relocation(m *state.Member) state.Command {
 	case 2:
 		phase := []string{spec.VolumeAbandoned, spec.VolumeSnapshot}[r.IntN(2)]
 		whole := phase == spec.VolumeSnapshot && w.step%2 == 0
-		return &state.ReleaseVolume{Namespace: namespace, Name: w.volume(phase), At: birth.Add(w.now + trashKeep), WholeSnapshot: whole}
+		return &state.ReleaseVolume{Namespace: namespace, Name: w.volume(phase), At: w.deadline(trashKeep), WholeSnapshot: whole}
 	case 3:
 		move.Rebuild = true
 	case 4:

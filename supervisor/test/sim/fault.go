@@ -38,6 +38,7 @@ func (w *World) fault() {
 		h.mount()
 	}
 	w.keeperFault(h)
+	w.stepClock(h)
 
 	if w.step < 3 {
 		for _, h := range w.hosts {
@@ -97,6 +98,9 @@ func (w *World) endFaults() {
 		w.startDaemon(h)
 		h.mount()
 		h.skew = 0
+	}
+	if w.clocks != nil {
+		clear(w.clocks.Skew)
 	}
 	w.late = nil
 	w.net = slices.DeleteFunc(w.net, func(m *message) bool { return m.to == nil && m.from == nil })

@@ -70,9 +70,6 @@ func newHost(w *World, name string) *host {
 // talks reports whether the host's daemon can be talked to.
 func (h *host) talks() bool { return h.up && h.agent != nil && !h.cut && !h.paused }
 
-// clock is what the host believes the time to be.
-func (h *host) clock() time.Time { return birth.Add(h.world.now + h.skew) }
-
 // startDaemon restores the View from the snapshot on disk. The rest of the log follows once there is a leader.
 func (w *World) startDaemon(h *host) {
 	if !h.up || h.agent != nil || h.away() {
@@ -90,6 +87,9 @@ func (w *World) startDaemon(h *host) {
 	}
 	h.paused = false
 	h.agent = newAgent(h)
+	if w.clocks != nil {
+		w.clocks.Restart(h.name)
+	}
 	w.say("supd of %s starts (run %s) at index %d", h.name, h.agent.run, h.view.Index)
 }
 

@@ -16,6 +16,7 @@ type leader struct {
 	host  *host
 	term  uint64
 	since time.Duration
+	began time.Time // since, in the cluster's time
 	queue []*proposal
 	// planned proposals whose fate is not known; no new plan before it is.
 	planned int
@@ -25,6 +26,7 @@ type leader struct {
 	leases   lease.Term
 	answered map[string]time.Duration
 	noting   bool
+	stepping bool
 	heard    map[string]time.Duration
 	judging  map[string]bool
 	words    map[plan.Ask]*word
@@ -70,6 +72,8 @@ func (w *World) elect() {
 	}
 	w.say("leader: %s, term %d", h.name, w.terms)
 	h.catchUp(len(w.log)) // the barrier: a leader answers no request before it has caught up
+	w.keepTime(w.lead)
+	w.lead.began = h.clusterTime()
 
 	if !w.booted {
 		w.booted = true
@@ -140,7 +144,7 @@ func (w *World) mayComeLate(e state.Entry) {
 func (w *World) entry(who string, c state.Command) state.Entry {
 	at := birth.Add(w.now)
 	if w.lead != nil {
-		at = w.lead.host.clock()
+		at = w.lead.host.clusterTime()
 	}
 	return state.Entry{At: at, Who: who, Cmd: c}
 }
@@ -190,6 +194,7 @@ func (w *World) tickLeader() {
 	}
 
 	l.host.catchUp(len(w.log))
+	w.keepTime(l)
 	w.judge(l)
 	w.noteLease(l)
 	if l.planned > 0 || (len(l.queue) > 0 && w.faultsOver) {
@@ -215,12 +220,16 @@ func (w *World) tickLeader() {
 const trashKeep = 20 * time.Second
 
 func (w *World) plan(l *leader, v *state.View) plan.Plan {
-	now := l.host.clock()
+	now := l.host.clusterTime()
 	if now.Before(v.Cluster.Now) {
 		now = v.Cluster.Now
 	}
+	since := birth.Add(l.since + l.host.skew)
+	if w.clocks != nil {
+		since = l.began
+	}
 	return w.machine.Plan(v, now, plan.Facts{
-		Silent: l.silent(w), UID: func() string { return w.uid("u") }, Since: birth.Add(l.since + l.host.skew), MayStop: l.said(w), TrashKeep: trashKeep,
+		Silent: l.silent(w), UID: func() string { return w.uid("u") }, Since: since, MayStop: l.said(w), TrashKeep: trashKeep,
 	})
 }
 

@@ -218,7 +218,7 @@ func (h *host) claim(part reconcile.Part) (dirs []*dir, _ *failure.Error) {
 func (a *agent) start(r *tracked, dirs []*dir) {
 	h, w := a.host, a.host.world
 	m, t := r.part.Member, r.part.Template
-	p := &process{identity: r.id, epoch: m.Epoch, first: w.now, dirs: dirs, fence: a.wantsFence(r), artifacts: t.Downloads()}
+	p := &process{identity: r.id, epoch: m.Epoch, first: w.now, skew: a.host.wallSkew(), dirs: dirs, fence: a.wantsFence(r), artifacts: t.Downloads()}
 	main := t.Processes[0]
 	p.kind = main.Command[0]
 	p.probed = main.Readiness != nil
@@ -299,6 +299,9 @@ func (a *agent) observe(r *tracked) (seen state.Observation, ok bool) {
 	}
 
 	seen, _, ok = reconcile.Observe(r.part, s)
+	if runs {
+		seen = skewed(seen, p.skew)
+	}
 	seen.Reload.Failure = reloadFailure
 	falseFence := runs && h.world.planted.ReportsFalseFence && a.wantsFence(r)
 	seen.Fenced = !a.old && (seen.Fenced || falseFence)

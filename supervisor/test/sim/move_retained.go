@@ -36,7 +36,7 @@ func (w *World) requestRetainedMoves() {
 	case n == 1:
 		w.submit(&state.CancelRetainedMove{Namespace: namespace, Set: vol.Set, Ordinal: vol.Ordinal, Operation: move.Operation})
 	case n == 2:
-		w.submit(&state.ReleaseVolume{Namespace: namespace, Name: vol.Name(), At: birth.Add(w.now + trashKeep)})
+		w.submit(&state.ReleaseVolume{Namespace: namespace, Name: vol.Name(), At: w.deadline(trashKeep)})
 	}
 }
 

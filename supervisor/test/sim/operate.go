@@ -85,7 +85,7 @@ func (w *World) operate() {
 	case n < 68:
 		c = w.deletion(o.name)
 	case n < 80:
-		at := birth.Add(w.now + w.among(-time.Second, 20*time.Second))
+		at := w.deadline(w.among(-time.Second, 20*time.Second))
 		c = &state.ReleaseVolume{Namespace: namespace, Name: w.volume(spec.VolumeRetained), At: at}
 	case n < 88:
 		name := w.volume(spec.VolumeReleasing)

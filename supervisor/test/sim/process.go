@@ -37,6 +37,7 @@ type process struct {
 
 	began     time.Duration // the last exec
 	first     time.Duration
+	skew      time.Duration // of the host's clock at first
 	readyAt   time.Duration
 	crashes   []time.Duration
 	lasted    bool // one of its lives was as long as a minute

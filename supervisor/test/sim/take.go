@@ -600,6 +600,9 @@ func (c *checker) takeReport(x *state.Report) {
 			continue
 		}
 		was := m.ready() && m.seen.Restarts == r.Seen.Restarts
+		if !r.Seen.StartedOK.Equal(m.seen.StartedOK) {
+			m.startedSince = c.logNow
+		}
 		m.seen = r.Seen
 		c.takeHooks(r.Namespace+"/"+r.Set, m)
 		if !was && m.ready() {

@@ -285,7 +285,7 @@ func (c *checker) checkStartOrder(x *state.StartMember, now time.Time) {
 // hasStarted reports whether a member has started, in the sense of the policy OrderedStarted.
 func (c *checker) hasStarted(m *memberRecord, now time.Time) bool {
 	started := m.desired == state.DesiredRun && m.seen.Epoch == m.epoch && m.seen.Started
-	settled := m.seen.Ready || now.Sub(m.seen.StartedOK) >= time.Second
+	settled := m.seen.Ready || now.Sub(m.startedSince) >= time.Second
 	return started && settled && c.nodeReady(m)
 }
 

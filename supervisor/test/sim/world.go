@@ -8,6 +8,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/lease"
 	"supd/supervisor/core/plan"
+	"supd/supervisor/test/clocktest"
 )
 
 // Machine is what is under test: the real functions, or (to prove the checker)
@@ -53,6 +54,7 @@ type Planted struct {
 	TrialEndsByTime    bool // agents run no check at the end of a trial
 	SignalsAtOnce      bool // agents signal a process that is still starting
 	SkipsHookOfUndo    bool // agents restore earlier files without running the hook
+	TrustsHostClocks   bool // nodes take their times from single hosts, as 0.6.0 does
 	SkipsSync          bool // agents report a copy as complete without syncing it
 }
 
@@ -116,7 +118,8 @@ type World struct {
 	waits   []plan.Wait
 	booted  bool
 
-	retainedMoves *rand.Rand // see enableRetainedMoves
+	retainedMoves *rand.Rand        // see enableRetainedMoves
+	clocks        *clocktest.Clocks // see enableClocks
 }
 
 // birth is the wall clock's time when the world begins.
@@ -202,6 +205,9 @@ func (w *World) Walk(steps int) *Violation {
 		switch {
 		case round == recoveryRounds/3:
 			w.now += 2 * time.Hour // what was released is now gone, and so is every lease
+			if w.clocks != nil {
+				w.now += 2 * state.StepHold
+			}
 			least = round + settling
 		case round%40 == 10:
 			w.repair()

@@ -42,12 +42,17 @@ func startRolling(t *testing.T, from earlier) *rolling {
 	t.Helper()
 	u := &rolling{T: t, bin: openDir(t), dir: openDir(t)}
 	u.install(from.bin)
-	u.dev = startDevOf(t, u.bin, 0, u.dir, "--nodes", "3")
-	t.Cleanup(u.end)
-	for k := range 3 {
-		u.apis = append(u.apis, dial(t, "unix://"+filepath.Join(u.dir, nodeName(k+1), "supd.sock")))
-	}
+	u.start()
 	return u
+}
+
+func (u *rolling) start() {
+	u.Helper()
+	u.dev = startDevOf(u.T, u.bin, 0, u.dir, "--nodes", "3")
+	u.Cleanup(u.end)
+	for k := range 3 {
+		u.apis = append(u.apis, dial(u.T, "unix://"+filepath.Join(u.dir, nodeName(k+1), "supd.sock")))
+	}
 }
 
 func upgradeFrom(t *testing.T, from earlier) {
