@@ -47,14 +47,15 @@ show() {
 }
 run() { show "$@"; "$@"; }
 
-# field shows and runs supctl get for one field of an object, and writes the value to standard output.
+# value shows a command and its output, and also writes that output to standard output.
 exec 3>&1
-field() {
-  show supctl get "$1" "$2" -o "jsonpath={$3}" >&3
-  value=$(supctl get "$1" "$2" -o "jsonpath={$3}")
-  printf '%s\n' "$value" >&3
-  printf %s "$value"
+value() {
+  show "$@" >&3
+  output=$("$@")
+  printf '%s\n' "$output" >&3
+  printf %s "$output"
 }
+field() { value supctl get "$1" "$2" -o "jsonpath={$3}"; }
 
 # spawn runs a command in the background and sends its output to the log. With --keep, the command outlives the
 # terminal.
@@ -137,18 +138,23 @@ run supctl wait member/web-1 --for=healthy --timeout 120s
 run supctl get members
 run cat "$one/starts"
 
-say "Kill a daemon. The members on its node keep running"
-node=$(field member web-2 '.spec.node')
-pid=$(field member web-2 '.status.processes[0].pid')
-daemon=$(cat "$dir/$node/supd.pid")
+say "Kill the Raft leader. The other two daemons elect a new one, and all members keep running"
+pids() { value supctl get members -o 'jsonpath={.items[*].status.processes[0].pid}'; }
+before=$(pids)
+leader=$(value supctl cluster status -o 'jsonpath={.leader}')
+if [ "$leader" = node-1 ]; then survivor=node-2; else survivor=node-1; fi
+run export SUPCTL_ADDR="unix://$dir/$survivor/supd.sock"
+daemon=$(cat "$dir/$leader/supd.pid")
 run kill -9 "$daemon"
 await sh -c "! kill -0 $daemon"
-kill -0 "$pid" && echo "web-2 is still running as pid $pid"
-spawn supd run --config "$dir/$node/supd.yaml"
-run supctl --addr "unix://$dir/$node/supd.sock" wait "node/$node" --for=ready --timeout 120s
-run supctl wait member/web-2 --for=healthy --timeout 120s
-[ "$(field member web-2 '.status.processes[0].pid')" = "$pid" ] || die "web-2 was restarted"
-echo "the daemon has restarted, and web-2 is still running as pid $pid"
+run supctl wait "node/$leader" --for=condition=Ready=false --timeout 120s
+run supctl get nodes
+
+spawn supd run --config "$dir/$leader/supd.yaml"
+run supctl --addr "unix://$dir/$leader/supd.sock" wait "node/$leader" --for=ready --timeout 120s
+run supctl wait sts/web --for=healthy --timeout 120s
+[ "$(pids)" = "$before" ] || die "a member was restarted"
+echo "$leader has rejoined, and the members still have the same process IDs"
 
 say "Make web-1 unhealthy. supd now refuses to scale down, because that would take a second member out of service"
 run rm "$one/ready"
