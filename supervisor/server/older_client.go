@@ -17,9 +17,10 @@ var releasedClients = map[string]int{
 	"supd-client":   state.FieldsWithFailover,
 	"supd-client/2": state.FieldsWithServices,
 	"supd-client/3": state.FieldsWithReloads,
+	"supd-client/4": state.FieldsWithChecks,
 }
 
-// fromEarlierClient reports whether a PUT or a plan may come from the supctl or Go client of 58a1537. They send the
+// fromEarlierClient reports whether a PUT or a plan may come from the supctl or Go client of 0.1.0. They send the
 // resourceVersion of an export without meaning it as a condition, and have no --force-conflicts. Every later supctl
 // applies through POST /v1/apply.
 func fromEarlierClient(r *http.Request) bool {
@@ -40,7 +41,7 @@ func clientLevel(r *http.Request) state.Level {
 	}
 }
 
-// refusedOnAGuess are the fields of a set that release 51a01025 already kept from a client with Go's default User-Agent.
+// refusedOnAGuess are the fields of a set that release 0.4.0 already kept from a client with Go's default User-Agent.
 var refusedOnAGuess = []string{"spec.archive", "spec.restore", "spec.processes.backups", "spec.failover", "spec.tls", "spec.imagePullSecrets"}
 
 // refuseDroppedFields refuses a definition that lacks fields of the stored object which its client does not know. Any Go

@@ -29,6 +29,7 @@ var releasedClients = []releasedClient{
 	{commit: "c4f07b1", agent: "supd-client"},
 	{commit: "51a01025", agent: "supd-client/2"},
 	{commit: "ceedfa67", agent: "supd-client/3"},
+	{commit: "de65b335", agent: "supd-client/4"},
 }
 
 // send stores a definition, and returns the response with its warnings.

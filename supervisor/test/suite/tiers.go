@@ -68,7 +68,7 @@ var essential = stage{jobs: 2, patterns: []string{
 	"TestLongSuite.*",
 }}
 
-const lastRelease = "ceedfa67"
+const lastRelease = "de65b335"
 
 // emulatedTests has the virtual machine, which needs a core for itself, and tests that need little processor time beside it.
 const emulatedTests = "TestLabVM|TestLabChaos|TestLabWalkHosts"

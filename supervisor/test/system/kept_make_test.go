@@ -37,7 +37,14 @@ const keptAccount = "has-account"
 // keptWAL is the suffix of an archive whose node has raft_log: wal.
 const keptWAL = "-wal"
 
-// keptUID owns the kept directories without keptServices or keptReloads, so that they do not need root.
+// keptByRoot has the functions that create the kept directories whose nodes need root and their own network.
+var keptByRoot = map[string]func(t *testing.T, bin, name string, before func(*client.Client)){
+	keptServices:   makeKeptServices,
+	keptReloads:    makeKeptReloads,
+	keptUnfinished: makeKeptUnfinished,
+}
+
+// keptUID owns the other kept directories, so that they do not need root.
 const keptUID = 65534
 
 // smallSnapshots edits the source so that the build writes a Raft snapshot after 24 entries instead of 8192.
@@ -82,8 +89,8 @@ func keptBuild(t *testing.T) string {
 	return currentBuild(t)
 }
 
-// makeKeptData has a build create a data directory for each format of the Raft log, one with keptFeatures, and two each with
-// keptServices and keptReloads. One of the two has its objects in the log, and the other in a Raft snapshot.
+// makeKeptData has a build create a data directory for each format of the Raft log, one with keptFeatures, and two for each
+// of keptByRoot. One of the two has its objects in the log, and the other in a Raft snapshot.
 func makeKeptData(t *testing.T, name string) {
 	source := os.Getenv("SUPD_KEPT_SOURCE")
 	if source == "" {
@@ -93,7 +100,7 @@ func makeKeptData(t *testing.T, name string) {
 	t.Run("create bolt", func(t *testing.T) { makeKeptNode(t, bin, name, configs.RaftLogBolt) })
 	t.Run("create wal", func(t *testing.T) { makeKeptNode(t, bin, name+keptWAL, configs.RaftLogWAL) })
 	t.Run("create features", func(t *testing.T) { makeKeptFeatures(t, name) })
-	for suffix, create := range map[string]func(*testing.T, string, string, func(*client.Client)){keptServices: makeKeptServices, keptReloads: makeKeptReloads} {
+	for suffix, create := range keptByRoot {
 		t.Run("create"+suffix, func(t *testing.T) { create(t, keptBuild(t), name+suffix, func(*client.Client) {}) })
 		t.Run("create"+suffix+keptSnapshot, func(t *testing.T) {
 			create(t, bin, name+suffix+keptSnapshot, func(api *client.Client) { writeSnapshots(t, api) })
@@ -128,6 +135,11 @@ func makeKeptNode(t *testing.T, bin, name, raftLog string) {
 	api := dial(t, dev.ready)
 	fillKept(t, api, filepath.Join(keptHome, nodeName(1)))
 	writeSnapshots(t, api)
+	packKept(t, dev, name)
+}
+
+// packKept stops the cluster, and saves the directory of its first node.
+func packKept(t *testing.T, dev *devProcess, name string) {
 	dev.end(t)
 	if err := pack(filepath.Join(keptIn, name+".tar.gz"), filepath.Join(keptHome, nodeName(1))); err != nil {
 		t.Fatal(err)

@@ -55,10 +55,7 @@ func makeKeptReloads(t *testing.T, bin, name string, before func(*client.Client)
 	c.awaitOutput("webhook team cannot deliver messages", "status")
 
 	before(dial(t, dev.ready))
-	dev.end(t)
-	if err := pack(filepath.Join(keptIn, name+".tar.gz"), filepath.Join(keptHome, nodeName(1))); err != nil {
-		t.Fatal(err)
-	}
+	packKept(t, dev, name)
 }
 
 // skipWithoutDatabases skips a test that cannot run the members of makeKeptReloads.

@@ -25,7 +25,7 @@ import (
 // keptServices is part of the name of an archive with an open service, TLS, a set's archive and loaded images.
 const keptServices = "-services"
 
-// keptSnapshot follows keptServices or keptReloads if the objects are in a Raft snapshot.
+// keptSnapshot follows a key of keptByRoot if the objects are in a Raft snapshot.
 const keptSnapshot = "-snapshot"
 
 const (
@@ -79,10 +79,7 @@ func makeKeptServices(t *testing.T, bin, name string, before func(*client.Client
 		t.Fatal(err)
 	}
 	before(dial(t, dev.ready))
-	dev.end(t)
-	if err := pack(filepath.Join(keptIn, name+".tar.gz"), dir); err != nil {
-		t.Fatal(err)
-	}
+	packKept(t, dev, name)
 }
 
 // skipWithoutServices skips a test that cannot run the members of makeKeptServices.

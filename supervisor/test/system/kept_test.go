@@ -16,6 +16,7 @@ import (
 	"supd/netid"
 	"supd/supervisor/client"
 	"supd/supervisor/keeper"
+	"supd/supervisor/keeper/network"
 	"supd/supervisor/node/identity"
 	"supd/supervisor/node/recovery"
 	"supd/supervisor/spec"
@@ -53,7 +54,16 @@ func TestLongReleasedData(t *testing.T) {
 }
 
 func isSlowKept(archive string) bool {
-	return strings.Contains(archive, keptFeatures) || strings.Contains(archive, keptServices) || strings.Contains(archive, keptReloads)
+	return strings.Contains(archive, keptFeatures) || isKeptByRoot(archive)
+}
+
+func isKeptByRoot(archive string) bool {
+	for kind := range keptByRoot {
+		if strings.Contains(archive, kind) {
+			return true
+		}
+	}
+	return false
 }
 
 // openKept checks each selected archive in a subtest.
@@ -72,6 +82,11 @@ func openKept(t *testing.T, selected func(archive string) bool) {
 			case strings.Contains(a, keptReloads):
 				skipWithoutDatabases(t)
 				startKept(t, a).reloads()
+			case strings.Contains(a, keptUnfinished):
+				if err := network.PossibleIn(spec.LocalPools); err != nil {
+					t.Skipf("NOT TESTED: the kept unit needs root and network namespaces: %v", err)
+				}
+				startKept(t, a).unfinished()
 			case strings.Contains(a, keptFeatures):
 				startKept(t, a).features()
 			default:
@@ -127,7 +142,7 @@ func startKept(t *testing.T, archive string) *kept {
 		t.Fatal(err)
 	}
 	k := &kept{T: t, dir: dir, log: filepath.Join(dir, "test.log"), started: time.Now()}
-	if strings.Contains(archive, keptServices) || strings.Contains(archive, keptReloads) {
+	if isKeptByRoot(archive) {
 		k.isolate()
 	}
 	if strings.Contains(archive, keptReloads) { // only a single server opens a copy of its store without supd recover --moved

@@ -22,7 +22,7 @@ func releases() []string {
 	if commit := os.Getenv("SUPD_UPGRADE_FROM"); commit != "" {
 		return []string{commit}
 	}
-	return []string{firstRelease, "9afc05b", "c4f07b1", "51a01025", "ceedfa67"}
+	return []string{firstRelease, "9afc05b", "c4f07b1", "51a01025", "ceedfa67", "de65b335"}
 }
 
 // earlier is a build of the programs from an earlier commit.
