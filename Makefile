@@ -28,6 +28,11 @@ ifeq ($(findstring -trimpath,$(GOFLAGS)),)
 GOFLAGS += -trimpath
 endif
 
+# The programs and the tests are linked without debug data, so the compiler need not generate it.
+ifeq ($(findstring -gcflags,$(GOFLAGS)),)
+GOFLAGS += -gcflags=all=-dwarf=false
+endif
+
 # The compiler and the linker need a third less time if they collect garbage only when they near this limit.
 ifeq ($(findstring -toolexec,$(GOFLAGS)),)
 GOFLAGS += '-toolexec=env GOGC=off GOMEMLIMIT=700MiB'
@@ -69,8 +74,8 @@ packages: ## build a deb, an rpm and an archive of supd and of supctl alone, for
 	@NFPM='$(NFPM)' OUT=$(BIN)/packages sh configs/packages/build.sh
 
 # supervisor/test/suite/tiers.go defines the three tiers, and their budgets on two idle cores.
-test: ## run the quick tests of every package, and list those that were skipped (6 minutes)
-	$(SUITE) -packages '$(PKGS)' tier quick
+test: ## run the quick tests of every package. V=1 lists the skipped and the most expensive ones (5 minutes)
+	$(SUITE) $(if $(V)$(ALLOWED_SKIPS),,-brief) -packages '$(PKGS)' tier quick
 
 test-ci: ## run what CI runs, without installing anything: lint, the quick tests with and without root, and the essential slow tests (30 minutes, root)
 	$(SUITE) tier ci

@@ -1,6 +1,6 @@
-// Suite runs go test for the Makefile. It prints each failure as it happens, the durations of slow tests, and what was skipped.
+// Suite runs go test for the Makefile. It prints each failure as it happens, the durations of slow tests, and a verdict.
 //
-//	suite [flags] tier NAME           runs one of the tiers in tiers.go, and compares its time with its budget
+//	suite [flags] tier NAME           runs one of the tiers in tiers.go
 //	suite [flags] slow PATTERN...     runs the tests whose whole names match a pattern, with SUPD_TEST_LONG=1
 //
 // A pattern of the form TEST/SUBTEST selects subtests, as go test -run does. Suite must run in the root of the module.
@@ -18,19 +18,28 @@ var (
 	packages     = flag.String("packages", "./...", "the packages whose quick tests run")
 	subtests     = flag.String("subtests", "", "run only the subtests of slow tests that match this `pattern`")
 	verbose      = flag.Bool("v", false, "print all output, not only that of failed tests")
+	brief        = flag.Bool("brief", false, "end with only the verdict, without the lists of skipped and expensive tests")
 	allowedSkips = flag.String("allowed-skips", "", "fail if a test is skipped that this `file` does not list")
 	progressFile = flag.String("progress", "", "leave out the work that this `file` lists, and add all work that passes")
 )
 
 func main() {
 	flag.Parse()
-	if err := run(flag.Args()); err != nil {
-		fmt.Fprintln(os.Stderr, "FAIL:", err)
+	results := &report{out: os.Stdout, verbose: *verbose}
+	err := run(flag.Args(), results)
+
+	if *brief {
+		fmt.Print(describeBriefly(results.skips, err))
+	} else {
+		fmt.Print(describeOutcome(err))
+	}
+	fmt.Print(describeCounts(results.results, err))
+	if err != nil {
 		os.Exit(1)
 	}
 }
 
-func run(args []string) error {
+func run(args []string, results *report) error {
 	chosen, err := chooseTier(args)
 	if err != nil {
 		return err
@@ -47,12 +56,13 @@ func run(args []string) error {
 	}
 
 	began := time.Now()
-	results := &report{out: os.Stdout, verbose: *verbose}
 	err = runTier(chosen, results, passed)
 
-	fmt.Print(describeSkips(results.skips))
-	fmt.Print(describeCosts(results.results))
-	fmt.Print(describeTime(chosen, time.Since(began), passed.earlier()))
+	if !*brief {
+		fmt.Print(describeSkips(results.skips))
+		fmt.Print(describeCosts(results.results))
+		fmt.Print(describeTime(chosen, time.Since(began), passed.earlier()))
+	}
 	if *allowedSkips != "" {
 		err = errors.Join(err, checkSkips(results.skips, *allowedSkips, string(allowed)))
 	}

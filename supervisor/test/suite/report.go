@@ -169,10 +169,8 @@ func describeUnfinished(dir string, logs map[test][]byte) string {
 
 // describeFailures names the tests that have failed, so that the end of a long output lists them.
 func describeFailures(results []result) (err error) {
-	for _, r := range results {
-		if r.outcome == failed && r.name != "" {
-			err = errors.Join(err, fmt.Errorf("--- FAIL: %s", r.test))
-		}
+	for _, t := range failedTests(results) {
+		err = errors.Join(err, fmt.Errorf("--- FAIL: %s", t))
 	}
 	return err
 }
@@ -193,6 +191,5 @@ func outcomeOf(sel selection, results []result) (outcome, error) {
 // explained reports whether the tests' own outcomes account for that of their process. They do not if the process has
 // failed after its last test, for example because a goroutine has leaked.
 func explained(results []result) bool {
-	processFailed := slices.ContainsFunc(results, func(r result) bool { return r.name == "" && r.outcome == failed })
-	return !processFailed || describeFailures(results) != nil
+	return !slices.ContainsFunc(failedTests(results), func(t test) bool { return t.name == "" })
 }

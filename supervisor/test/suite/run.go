@@ -118,7 +118,7 @@ func (r *runner) quick(t tier) (err error) {
 // because their other tests also do more as root. For example, the keeper then uses cgroups.
 func (r *runner) quickWithoutRoot() (dirs []string, _ error) {
 	var output strings.Builder
-	cmd := exec.Command(".ci/unprivileged", "make", "test")
+	cmd := exec.Command(".ci/unprivileged", "make", "test", "V=1")
 	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &output), os.Stderr
 	if err := cmd.Run(); err != nil {
 		return nil, fmt.Errorf("%s: %w", cmd, err)

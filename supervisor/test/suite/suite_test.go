@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -151,6 +152,37 @@ func TestCostsListEachExpensiveTestOnce(t *testing.T) {
 	want := []string{"     90s  a TestSteps", "     70s  a TestScripts/move", "     19s  b Test19"}
 	if len(lines) != costliest || !slices.Equal(lines[:len(want)], want) {
 		t.Errorf("got %q, want %d lines that begin with %q", lines, costliest, want)
+	}
+}
+
+func TestVerdictIsShortAndEndsWithTheCounts(t *testing.T) {
+	t.Parallel()
+	common := []result{
+		{test: test{"a", "TestWorks"}, outcome: passed},
+		{test: test{"a", "TestMount"}, outcome: skipped},
+		{test: test{"a", ""}, outcome: passed},
+		{test: test{"untested", ""}, outcome: skipped},
+	}
+	failedPackage := []result{{test: test{"b", ""}, outcome: failed}}
+	manyFailures := slices.Repeat([]result{{test: test{"b", "TestFails"}, outcome: failed}}, 30)
+
+	for name, c := range map[string]struct {
+		more []result
+		err  error
+		want string
+	}{
+		"success":             {want: "PASS\n1 passed, 0 failed, 1 skipped\n"},
+		"many failures":       {more: slices.Concat(manyFailures, failedPackage), want: "26 more, whose output is above\n1 passed, 30 failed, 1 skipped\n"},
+		"compilation error":   {more: failedPackage, want: "FAIL: b \n1 passed, 1 failed, 1 skipped\n"},
+		"no test is at fault": {err: errors.New("lint"), want: "FAIL: lint\n1 passed, 1 failed, 1 skipped\n"},
+	} {
+		results := slices.Concat(common, c.more)
+		err := errors.Join(c.err, describeFailures(results))
+
+		got := describeBriefly([]skip{{test{"a", "TestMount"}, "needs root"}}, err) + describeCounts(results, err)
+		if !strings.HasSuffix(got, c.want) || strings.Count(got, "\n") > 7 {
+			t.Errorf("%s: got %q, want at most 7 lines that end with %q", name, got, c.want)
+		}
 	}
 }
 
