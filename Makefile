@@ -145,10 +145,10 @@ lab: ## boot a cluster of three systemd hosts in network namespaces. LAB_VARIANT
 	@echo "To list all lab commands:   sh configs/lab.sh"
 
 flakes: ## run the tests of PKGS (all) REPEAT times (20) under load, and list those that fail with their failure rates
-	@sh supervisor/test/scripts/flakes.sh $(PKGS)
+	@SUPD_TEST_EXTRA=1 sh supervisor/test/scripts/flakes.sh $(PKGS)
 
 race: ## run all but the end-to-end tests under the race detector
-	CGO_ENABLED=1 GORACE=halt_on_error=1 SUPD_SIM_SEEDS=10 go test -vet=off -race -short -timeout $(TIMEOUT) $(PKGS)
+	CGO_ENABLED=1 GORACE=halt_on_error=1 SUPD_TEST_EXTRA=1 SUPD_SIM_SEEDS=10 go test -vet=off -race -short -timeout $(TIMEOUT) $(PKGS)
 
 sim: ## run the simulation with SEEDS seeds (5000)
 	SUPD_SIM_SEEDS=$(SEEDS) $(MAKE) --no-print-directory test-simulation
@@ -170,7 +170,7 @@ lint: ## run the pinned version of golangci-lint, and shellcheck
 	go run $(LINT) run --allow-parallel-runners
 
 check: lint race ## run what a change must pass: lint, race, 200 simulation seeds, fuzzing and go mod tidy
-	SUPD_SIM_SEEDS=200 go test -count=1 -timeout $(TIMEOUT) ./supervisor/test/sim
+	SUPD_TEST_EXTRA=1 SUPD_SIM_SEEDS=200 go test -count=1 -timeout $(TIMEOUT) ./supervisor/test/sim
 	$(MAKE) --no-print-directory fuzz
 	$(MAKE) --no-print-directory tidy
 
@@ -193,7 +193,7 @@ golden: ## rewrite golden files
 	go test $$(grep -rl --include='*_test.go' 'flag.Bool("update"' . | xargs -n1 dirname | sort -u) -update
 
 kept: ## save data directories and archives of this build, which every later version must open (root)
-	go test -count=1 $(SYSTEM) -run '^TestKeptData$$' -make-kept $$(git rev-parse --short HEAD)
+	SUPD_TEST_EXTRA=1 go test -count=1 $(SYSTEM) -run '^TestKeptData$$' -make-kept $$(git rev-parse --short HEAD)
 	SUPD_TEST_LONG=1 go test -count=1 ./supervisor/test/e2e -run '^TestLongReleasedArchives$$' -make-kept $$(git rev-parse --short HEAD)
 
 cover: ## write the test coverage to coverage.html

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"supd/supervisor/test/waittest"
 )
 
 const module = "supd/"
@@ -339,6 +341,7 @@ func bubbled(file string) bool {
 }
 
 func TestNothingIsLeftToDo(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	words := []string{"TO" + "DO", "FIX" + "ME", "XX" + "X", "being " + "written"}
 	for _, p := range packages(t) {

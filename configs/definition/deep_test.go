@@ -7,10 +7,12 @@ import (
 
 	"supd/configs/definition"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // TestDeepFiles checks that a file with very deeply nested brackets is refused and does not crash the parser.
 func TestDeepFiles(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for name, pair := range map[string][2]string{"parentheses": {"(", ")"}, "lists": {"[", "]"}, "templates": {`"${`, `}"`}} {
 		t.Run(name, func(t *testing.T) {
@@ -26,6 +28,7 @@ func TestDeepFiles(t *testing.T) {
 
 // A long file is parsed in parts. Wherever a part ends, every block must be read and keep its line number.
 func TestLargeFilesAreReadWhole(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	const block = "/* not a block:\n}\n}\nservice \"x\" {}\n*/\nprogram \"p%d\" {\n  command = [<<E\n}\n${member.name}\nE\n  ] /* }\n*/\n} # end\n"
 	var src strings.Builder

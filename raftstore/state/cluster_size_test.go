@@ -7,9 +7,11 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 func TestSetsAndNodesAreLimited(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for kind, c := range map[string]struct {
 		most int

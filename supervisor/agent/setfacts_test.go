@@ -113,6 +113,7 @@ func quietly(o *Options) { o.Logger = nil }
 
 // The hosts file of a member of a large set does not list the other members, unless its definition needs them.
 func TestLargeSet(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, c := range []struct {
 		members   int

@@ -15,6 +15,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // fieldTree is a definition, or an object within one, as generic JSON.
@@ -248,6 +249,7 @@ func describeEmpty(empty, omitted fieldOutcome) string {
 }
 
 func TestEveryEmptyValueBehavesAsTheReferenceSays(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	g, samples := fieldSamples(t)
 	identities, fields := map[string]string{}, map[string]definition.Field{}

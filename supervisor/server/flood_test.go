@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"supd/supervisor/server"
+	"supd/supervisor/test/waittest"
 )
 
 // lines collects a log.
@@ -78,6 +79,7 @@ func serveFixture(t *testing.T, g *fixture) (*server.Server, *httptest.Server) {
 // Idle connections displace only each other. A node keeps its earlier connection, health checks get a response, and the
 // number of connections stays bounded.
 func TestFloodOfConnections(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	g := newFixture(t, func(o *server.Options) { o.Limits.Connections = 64 })
 	_, hs := serveFixture(t, g)

@@ -9,6 +9,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // stopOf is an operator's stop of "web" or one of its members.
@@ -253,7 +254,7 @@ func TestStartIsAColdStartWithoutLeaveHooks(t *testing.T) {
 // stopped member may start, no desired volume may be released, and all members must be healthy in the end.
 func TestStopsInRandomWalks(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(40) {
+	for seed := range uint64(waittest.Seeds(40)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			b := hookedSet(t, 3, []string{spec.HookPosition, spec.HookOnLeave}[seed%2])

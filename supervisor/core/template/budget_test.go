@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // renderAsChecked renders a template within the budget that a definition is checked with.
@@ -16,6 +17,7 @@ func renderAsChecked(src string) (string, error) {
 
 // Expensive loops, functions and numbers all fail with the budget's error.
 func TestBudgetStopsExpensiveTemplates(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	text := strings.Repeat("x", 400)
 	letters := strings.Repeat("replace(", 7) + `"a"` + strings.Repeat(`, "a", "aaaaaaaaaa")`, 7)

@@ -15,11 +15,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/waittest"
 )
 
 // Records and exec records are truncated or corrupted at random. No member is killed or started twice. If only the exec
 // record is damaged, the process is still adopted, because the lock leads to it.
 func TestRandomlyDamagedRecords(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)

@@ -17,6 +17,7 @@ import (
 
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/memberlog"
+	"supd/supervisor/test/waittest"
 )
 
 // writerChild writes $LINES numbered lines each time it reads a byte from the file $TOKENS, or once if TOKENS is not
@@ -237,6 +238,7 @@ func (r *fixture) bounded(last int) {
 // TestBoundedLogAtFullSpeed: a reader that may fall behind sees whole lines in order, and a notice where some are
 // missing.
 func TestBoundedLogAtFullSpeed(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	outputs(t, func(t *testing.T, output string) {
 		const count = 200000

@@ -162,6 +162,7 @@ func (r *fixture) logged(member, text string) bool {
 // Members are killed during repeated upgrades. The keeper notices every exit, and restarts the member exactly once for
 // it.
 func TestUpgradeWhileMembersDie(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		const members = 4
@@ -266,6 +267,7 @@ func (c copyCount) look(t *testing.T) {
 
 // During repeated upgrades, a member that writes continuously loses no line, and clients see no error.
 func TestUpgradeManyTimes(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		upgrades := waittest.Rounds(5, 50)
@@ -336,6 +338,7 @@ func TestUpgradeManyTimes(t *testing.T) {
 }
 
 func TestUpgradeLeaksNothing(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		for _, m := range []string{"d/a", "d/b"} {

@@ -33,10 +33,13 @@ func Copy(dir string, extra ...string) (err error) {
 	}
 	defer func() { err = errors.Join(err, flock.Release(lock)) }()
 
+	files := []string{"supd", "supctl", "supd-keeper", "supd-db", "third-party.txt"}
+	if err := reuseBuild(shared, files); err != nil {
+		return err
+	}
 	if err := run(source, "make", "-s", "build", "BIN="+shared); err != nil {
 		return err
 	}
-	files := []string{"supd", "supctl", "supd-keeper", "supd-db", "third-party.txt"}
 	if len(extra) > 0 {
 		build := []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", shared + "/"}
 		if err := run(source, "go", append(build, extra...)...); err != nil {
@@ -49,6 +52,23 @@ func Copy(dir string, extra ...string) (err error) {
 
 	// A program cannot be executed while a forked child of this process has it open for writing, so another process copies.
 	return run(shared, "install", append([]string{"-D", "-t", dir}, files...)...)
+}
+
+// reuseBuild gives a new shared directory the files that make build has left in its parent. go build then links only the
+// programs that are out of date.
+func reuseBuild(shared string, files []string) error {
+	for _, name := range files {
+		built := filepath.Join(shared, "..", name)
+		if _, err := os.Stat(built); err != nil {
+			continue // make builds it
+		}
+		if _, err := os.Stat(filepath.Join(shared, name)); errors.Is(err, fs.ErrNotExist) {
+			if err := run(shared, "cp", built, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // WriteProgram writes an executable file. No fork overlaps with that, because a child that has inherited the open file would make

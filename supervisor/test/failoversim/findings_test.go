@@ -11,6 +11,7 @@ import (
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/known"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 func (w *world) wantNoFailover(t *testing.T, cause string) {
@@ -164,6 +165,7 @@ func TestAPrimaryThatAdmitsNeitherSupdNorAReplicaCanBeRestarted(t *testing.T) {
 }
 
 func TestNoSecondFaultEndsTheAlertAboutAnOutage(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	outage := api.Problem{Object: api.Ref{Kind: api.RefSet, Namespace: ns, Name: name}, Reason: spec.ReasonNoPrimary}
 	isOver := func(w *world) bool {

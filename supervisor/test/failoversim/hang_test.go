@@ -156,7 +156,7 @@ func hangWalk(t *testing.T, seed uint64, b bug) *world {
 
 func TestWalksWithHangs(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(waittest.Rounds(20, 300)) {
+	for seed := range uint64(waittest.Seeds(waittest.Rounds(20, 300))) {
 		w := hangWalk(t, seed, "")
 		if w.failure != "" {
 			t.Fatalf("seed %d: %s\n%s", seed, w.failure, w.describe())

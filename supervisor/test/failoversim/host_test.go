@@ -23,8 +23,9 @@ type host struct {
 	view               int    // index of the agent's View
 	slots              []slot // by ordinal
 	// rules are the keeper's. rulesLag means that the agent does not update them.
-	rules    network.Forwarding
-	rulesLag bool
+	rules     network.Forwarding
+	rulesLag  bool
+	rulesView *state.View // the View that the rules were planned from
 	// firewalled means that the host's database can neither accept nor open a connection. Those that are open still work.
 	firewalled bool
 	// These describe the disk of the volumes. A process cannot exit while it is frozen.
@@ -78,7 +79,7 @@ func (w *world) powerOff(h *host) {
 	for i := range h.slots {
 		w.stopProcess(&h.slots[i])
 	}
-	h.off, h.rules = true, network.Forwarding{}
+	h.off, h.rules, h.rulesView = true, network.Forwarding{}, nil
 	h.forget()
 }
 

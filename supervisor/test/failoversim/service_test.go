@@ -236,7 +236,7 @@ func TestWalksFindForwardingToAReplica(t *testing.T) {
 // updateRules gives the keeper the services of the agent's View. The agent does that beside its other work, so a walk
 // postpones it at random.
 func (w *world) updateRules(h *host) {
-	if !h.rulesLag {
-		h.rules = forward.Plan(w.views[h.view], h.name)
+	if view := w.views[h.view]; !h.rulesLag && view != h.rulesView {
+		h.rules, h.rulesView = forward.Plan(view, h.name), view
 	}
 }

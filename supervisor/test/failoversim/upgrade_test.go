@@ -7,6 +7,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/ideal"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // stepUpgrade does what supctl upgrade-database would do next. The conversion makes the data of all other members unusable.
@@ -83,7 +84,7 @@ func (w *world) followAdvice() {
 // The second upgrade must rebuild the replicas although the volumes from their first rebuild have not been released.
 func TestUpgradesSurviveFaultsAndNeverPromoteOldData(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(30) {
+	for seed := range uint64(waittest.Seeds(30)) {
 		w := newWorld(t, seed, "", setup{members: 1 + int(seed%3)})
 		w.until(t, "the set is protected", w.protected)
 

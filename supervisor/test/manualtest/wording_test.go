@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"supd/supervisor/test/waittest"
 )
 
 // nonstandard lists wording that has a standard replacement. Each pattern matches whole words in any case.
@@ -42,6 +44,7 @@ var storedNames = []string{"Restart anew"}
 
 // TestWording rejects nonstandard wording in the messages, the help, the web interface and the manual.
 func TestWording(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	var patterns []string
 	for i, w := range nonstandard {

@@ -15,6 +15,7 @@ func worldWithRestores(seed uint64, m Machine) *World {
 }
 
 func TestWalkWithRestores(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	reached := map[string]int{"PutSet Run": 0, "PutSet Abandon": 0, "a restore that replaces a volume": 0}
 	for seed := range uint64(waittest.Rounds(6, 100)) {
@@ -35,6 +36,7 @@ func TestWalkWithRestores(t *testing.T) {
 }
 
 func TestAnApplyThatEndsARestoreIsFound(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	m := Real()
 	m.Apply = func(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {

@@ -40,6 +40,7 @@ func TestWalkWithArchives(t *testing.T) {
 }
 
 func TestPlantedFaultsOfArchivesAreFound(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for name, plant := range map[string]func(was, is *state.Set, cmd state.Command){
 		"a restored snapshot continues the lineage": func(was, is *state.Set, cmd state.Command) {

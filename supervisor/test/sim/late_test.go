@@ -12,7 +12,7 @@ const lateSeeds = 60
 // With default settings, a bad revision takes down few members, whenever its program dies and on whichever members.
 func TestABadRevisionCostsLittle(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(waittest.Rounds(6, lateSeeds)) {
+	for seed := range uint64(waittest.Seeds(waittest.Rounds(6, lateSeeds))) {
 		if *seedFlag != 0 {
 			seed = *seedFlag
 		}
@@ -24,6 +24,7 @@ func TestABadRevisionCostsLittle(t *testing.T) {
 
 // The checker finds bugs that let a rollout continue too early.
 func TestPrematureRolloutsAreFound(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, p := range []plant{
 		{name: "a rollout trusts a member as soon as it is ready", plan: believesTheReady},

@@ -10,12 +10,12 @@ import (
 // SUPD_SIM_SEEDS sets the number of seeds, as for TestWalk.
 func TestMistakesCanBeUndone(t *testing.T) {
 	t.Parallel()
-	playSeeds(t, waittest.Rounds(5, 500), (*World).Mistakes)
+	playSeeds(t, waittest.Seeds(waittest.Rounds(5, 500)), (*World).Mistakes)
 }
 
 func TestOutagesNeitherSpreadNorBlockARollout(t *testing.T) {
 	t.Parallel()
-	playSeeds(t, waittest.Rounds(4, 100), (*World).Outages)
+	playSeeds(t, waittest.Seeds(waittest.Rounds(4, 100)), (*World).Outages)
 }
 
 func playSeeds(t *testing.T, count int, scenario func(*World) *Violation) {
@@ -41,6 +41,7 @@ func TestAnUndoReachesThePeerThatLocksOutItsFirstMember(t *testing.T) {
 
 // In these walks, hosts reboot or members crash while a rollout is stuck.
 func TestARebootDoesNotSpreadAMistake(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, seed := range []uint64{99, 286, 308, 354, 360, 478} {
 		if v := NewWorld(seed, Real()).Mistakes(); v != nil {
@@ -50,6 +51,7 @@ func TestARebootDoesNotSpreadAMistake(t *testing.T) {
 }
 
 func TestEachPropertyOfMistakesFindsItsBug(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	replacesReload := func(v *state.View, c state.Command) bool {
 		stop, ok := c.(*state.StopMember)

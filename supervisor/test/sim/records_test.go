@@ -7,6 +7,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // These sequences are too long for a random walk to reach reliably. The checker judges them like any walk.
@@ -72,6 +73,7 @@ func (w *World) setAsideAndBack(t *testing.T) string {
 }
 
 func TestARestoreThatMatchesRecordsByNameIsFound(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	byName := plant{apply: editing(func(c *state.RegisterNode) {
 		c.Node.Level.Fields = state.FirstFields + slices.Index(state.Fields(), "BeginRestore resize")

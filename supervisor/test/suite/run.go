@@ -3,12 +3,10 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -90,46 +88,6 @@ func (r *runner) lint() error {
 		return fmt.Errorf("make lint: %w", err)
 	}
 	return nil
-}
-
-// quick runs more tests at once than there are cores, because tests wait more than they work.
-func (r *runner) quick(t tier) (err error) {
-	dirs := strings.Fields(*packages)
-	if t.unprivileged {
-		if dirs, err = r.quickWithoutRoot(); err != nil {
-			return err
-		}
-	}
-
-	args := []string{"test", "-json", "-vet=off", "-p=6", "-parallel=4", "-timeout=1h"}
-	env := os.Environ()
-	if t.allRounds {
-		args = append(args, "-skip="+waittest.SlowNames)
-		env = append(env, waittest.LongVariable+"=1")
-	}
-
-	cmd := exec.Command("go", append(args, dirs...)...)
-	cmd.Env = env
-	_, err = r.results.follow(cmd)
-	return err
-}
-
-// quickWithoutRoot runs make test as an ordinary user, and returns the packages with skipped tests. Root repeats whole packages,
-// because their other tests also do more as root. For example, the keeper then uses cgroups.
-func (r *runner) quickWithoutRoot() (dirs []string, _ error) {
-	var output strings.Builder
-	cmd := exec.Command(".ci/unprivileged", "make", "test", "V=1")
-	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &output), os.Stderr
-	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("%s: %w", cmd, err)
-	}
-
-	if dirs = packagesWithSkips(output.String()); len(dirs) == 0 {
-		return nil, fmt.Errorf("%s listed no skipped test, although some tests need root", cmd)
-	}
-	dirs = append(dirs, "./supervisor/agent") // it skips nothing, but only root can check the owners of its files
-	r.results.printf("Repeating as root: %s\n", strings.Join(dirs, " "))
-	return dirs, nil
 }
 
 // slow runs all tests of a stage, even after one has failed.

@@ -12,7 +12,7 @@ type tier struct {
 	command     string
 	budget      time.Duration
 	lint, quick bool
-	// unprivileged runs the quick tests as an ordinary user. Root then repeats the packages in which that user had to skip a test.
+	// unprivileged runs the quick tests and their extras as an ordinary user. Root then repeats the packages in which that user had to skip a test.
 	unprivileged bool
 	// allRounds gives the quick tests their full number of rounds. See waittest.Rounds.
 	allRounds bool
@@ -40,7 +40,7 @@ func (s stage) describe(work fmt.Stringer) string {
 }
 
 var tiers = map[string]tier{
-	"quick": {command: "make test", budget: 6 * time.Minute, quick: true},
+	"quick": {command: "make test", budget: 5 * time.Minute, quick: true},
 	"ci":    {command: ".ci/run", budget: 30 * time.Minute, lint: true, quick: true, unprivileged: true, lanes: []lane{{essential}}},
 	"full": {
 		command: "make test-full", budget: 2 * time.Hour, lint: true, quick: true, allRounds: true,

@@ -15,7 +15,7 @@ const briefErrorLines = 4
 func describeBriefly(skips []skip, err error) string {
 	slow := 0
 	for _, s := range skips {
-		if s.reason == waittest.LongReason {
+		if s.reason == waittest.LongReason || s.reason == waittest.ExtraReason {
 			slow++
 		}
 	}

@@ -90,6 +90,9 @@ func openKept(t *testing.T, selected func(archive string) bool) {
 			case strings.Contains(a, keptFeatures):
 				startKept(t, a).features()
 			default:
+				if all := releases(); !strings.Contains(a, all[0]) && !strings.Contains(a, all[len(all)-1]) {
+					waittest.Extra(t) // make test opens only the first and the last release
+				}
 				k := startKept(t, a)
 				k.objects()
 				k.poolAndRules()

@@ -23,6 +23,12 @@ const LongVariable = "SUPD_TEST_LONG"
 // LongReason is the reason that Long gives for skipping a test.
 const LongReason = "slow tests run only with SUPD_TEST_LONG=1, which make test-full sets"
 
+// ExtraVariable enables the part of the quick tests that make test leaves to CI. See Extra and Seeds.
+const ExtraVariable = "SUPD_TEST_EXTRA"
+
+// ExtraReason is the reason that Extra gives for skipping a test.
+const ExtraReason = "extra tests run only with SUPD_TEST_EXTRA=1, which CI sets"
+
 // NothingRan is what a test binary prints if its pattern matches no test or subtest.
 const NothingRan = "testing: warning: no tests to run"
 
@@ -48,6 +54,24 @@ func Rounds(quick, thorough int) int {
 		return thorough
 	}
 	return quick
+}
+
+func runsExtras() bool { return Thorough() || os.Getenv(ExtraVariable) != "" }
+
+// Seeds returns how many of a test's n seeds to try: a quarter in make test, and all of them in the other tiers.
+func Seeds(n int) int {
+	if runsExtras() {
+		return n
+	}
+	return max(n/4, 1)
+}
+
+// Extra leaves a test to CI and make test-full. It is for planted bugs, and for costly variants of what other quick tests cover.
+func Extra(t testing.TB) {
+	t.Helper()
+	if !runsExtras() {
+		t.Skip(ExtraReason)
+	}
 }
 
 // Long skips a slow test unless SUPD_TEST_LONG is set. It fails a test whose name selects no slow suite, because no target would run it.

@@ -328,7 +328,7 @@ func (m *archiveModel) checkWindow(w spec.RecoveryWindow) {
 // TestEveryTimeInTheWindowCanBeRestored runs random histories with failovers, clock steps, outages, lost objects and expiry.
 func TestEveryTimeInTheWindowCanBeRestored(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(waittest.Rounds(15, 400)) {
+	for seed := range uint64(waittest.Seeds(waittest.Rounds(15, 400))) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			m := newArchiveModel(t, seed)
 			for range 4 {

@@ -11,6 +11,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/catalog"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 const snapshotKeep = 6 * time.Hour
@@ -170,7 +171,7 @@ func (h *snapshotHistory) step(random *rand.Rand) {
 
 func TestSnapshotsOfRandomHistories(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(16) {
+	for seed := range uint64(waittest.Seeds(16)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		h := &snapshotHistory{t: t, seed: seed, now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC), files: map[string]int64{}}
 		h.base()
