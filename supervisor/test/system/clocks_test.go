@@ -1,6 +1,8 @@
 package system
 
 import (
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -52,6 +54,7 @@ func TestLongWrongClocks(t *testing.T) {
 
 	t.Run("failover", func(t *testing.T) { startShiftable(t, bin).failOverAfterAFastClock() })
 	t.Run("deletion", func(t *testing.T) { startShiftable(t, bin).undeleteAfterSteps() })
+	t.Run("leftovers", func(t *testing.T) { startShiftable(t, bin).expireLogsButNoAccount() })
 	t.Run("versions", func(t *testing.T) { shiftable{startRolling(t, buildEarlier(t, "de65b335")), bin}.mixVersions() })
 }
 
@@ -204,6 +207,41 @@ func (s shiftable) undeleteAfterSteps() {
 	s.Log("that date was wrong")
 	s.shift(0, 0, 1, 2)
 	s.awaitProblem(0, "the cluster's time is 365 days ahead of all hosts")
+}
+
+func (s shiftable) expireLogsButNoAccount() {
+	c, account := s.on(0), filepath.Join(s.TempDir(), "account")
+	c.run("auth create lasting --role viewer --certificate --out", account)
+	cert, err := tls.LoadX509KeyPair(account+".pem", account+".key")
+	s.require(err)
+	if end := cert.Leaf.NotAfter; end.Year() != 9999 {
+		s.Errorf("the certificate of an account that never expires ends at %s", end)
+	}
+
+	s.apply(filesSet)
+	k := s.nodeOf("files-0")
+	dir := filepath.Join(s.dir, nodeName(k+1))
+	config, err := os.ReadFile(filepath.Join(dir, "supd.yaml"))
+	s.require(err)
+	s.require(os.WriteFile(filepath.Join(dir, "supd.yaml"), []byte(strings.Replace(string(config), "trash_keep: 24h0m0s", "trash_keep: 1s", 1)), 0o600))
+	s.require(s.restart(k))
+
+	logs := filepath.Join(dir, "logs", "default", "files-0")
+	c.run("delete sts files --wait")
+	s.expectIdle()
+	if _, err := os.Stat(logs); err != nil {
+		s.Errorf("the logs of a member with a retained volume are gone: %v", err)
+	}
+
+	s.shift(2*time.Hour, 0, 1, 2)
+	c.awaitOutput("ClockStepped", "events -A")
+	c.run("volume release data-files-0 --now --confirm data-files-0")
+	waittest.Until(s, "the logs are deleted", func() error {
+		if _, err := os.Stat(logs); !errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("%s still exists (error %v)", logs, err)
+		}
+		return nil
+	})
 }
 
 func (s shiftable) mixVersions() {
