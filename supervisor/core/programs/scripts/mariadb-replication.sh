@@ -119,6 +119,8 @@ first_start() {
   file=$(setting init-file)
   [ -z "$file" ] || cat "$file" >>"$run/accounts.sql"
   if [[ $(setting binlog-expire-logs-seconds) = 0 ]]; then echo --binlog-expire-logs-seconds=864000; fi >"$run/defaults"
+  # Since 11.4, a server without a replica of its own would keep every binary log.
+  if [[ -n $(setting slave-connections-needed-for-purge) ]]; then echo --slave-connections-needed-for-purge=0; fi >>"$run/defaults"
   echo "$data" >"$run/configured"
 }
 

@@ -12,6 +12,11 @@ start_set
 as_root 0 'SELECT id FROM mysql.supd_database'
 lacks 0 notice
 
+step "a server without a replica of its own deletes its expired binary logs"
+has_purged() { as_root 0 'FLUSH LOCAL BINARY LOGS' && [ ! -e 0/var/lib/mysql/binlog.000001 ]; }
+as_root 0 'SET GLOBAL binlog_expire_logs_seconds = 1'
+step_limit=60 eventually has_purged
+
 step "a MEMORY table is reported"
 as_root 0 'CREATE TABLE sessions (n INT PRIMARY KEY) ENGINE = MEMORY'
 expire 0 engines # the next check would be a minute later
