@@ -80,6 +80,13 @@ var notices = map[string]notice{
 		message: "the rest of the configuration is in effect, but these databases differ from the definition",
 		next:    "repair the database and reload the set, or correct the definition",
 	},
+	"snapshot-failed": {
+		reason:  "SnapshotNotSaved",
+		verb:    verb{"cannot save its snapshot", "cannot save their snapshots"},
+		message: "the server's last background save has failed, so its RDB file is outdated. Without failover, Redis then refuses writes by default",
+		next: "make sure that the disk has room for a second copy of that file, and that the node has free memory. The member's log has the cause. " +
+			"This warning ends after a successful save",
+	},
 	"memory": {
 		reason:  "MemoryNearLimit",
 		verb:    verb{"is close to maxmemory", "are close to maxmemory"},

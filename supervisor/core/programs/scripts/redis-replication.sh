@@ -88,6 +88,12 @@ allow_slow_copies() {
   echo "client-output-buffer-limit replica $((limit > least ? limit : least)) 0 0"
 }
 
+# tolerate_failed_snapshots prints the directives that keep a failed snapshot from preventing writes or a shutdown. No start reads it.
+tolerate_failed_snapshots() {
+  echo 'stop-writes-on-bgsave-error no'
+  [[ ${conf[all]} = *shutdown-on-sigterm* ]] || echo 'shutdown-on-sigterm force'
+}
+
 # print_setup prints what supd-db must know about the configuration.
 print_setup() {
   local name address=$self:$SUP_PORT_REDIS account_rules
@@ -110,6 +116,7 @@ before_load() {
   if has '[0-9]+' "${conf[repl-timeout]}" && ((${conf[repl-timeout]} > copy_timeout)); then copy_timeout=${conf[repl-timeout]}; fi
   [ -z "${conf[unread]}" ] || appendfsync=no known_users='' # the configuration may choose anything
   allow_slow_copies >>"$run/redis.conf"
+  tolerate_failed_snapshots >>"$run/redis.conf"
   # Valkey's second channel sends SYNC, which account_rules omits. Redis does not know this directive.
   [ -z "${conf[dual-channel-replication-enabled]}" ] || echo 'dual-channel-replication-enabled no' >>"$run/redis.conf"
   print_setup | save "$run/setup"

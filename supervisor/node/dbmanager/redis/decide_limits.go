@@ -9,6 +9,9 @@ import (
 // noticeMemory means that the server will soon refuse writes.
 const noticeMemory = "memory"
 
+// noticeSnapshot means that the last snapshot has failed.
+const noticeSnapshot = "snapshot-failed"
+
 // canEvict is false for a policy that evicts only keys with an expiry, if no key has one.
 func (i info) canEvict() bool {
 	policy := i["maxmemory_policy"]
@@ -34,4 +37,5 @@ func (i info) decideLimits(notices manager.Notices) {
 		memory = manager.Usage{Used: i.number("used_memory") - i.number("mem_not_counted_for_evict"), Limit: i.number("maxmemory")}
 	}
 	notices.NoteUsage(noticeMemory, memory)
+	notices.Set(noticeSnapshot, i["rdb_last_bgsave_status"] == "err")
 }

@@ -46,7 +46,7 @@ mariadb)
 redis)
   step "a silent primary that cannot save its data does not pass"
   chmod a-w 0/data
-  cli 0 CONFIG SET save '3600 1' >/dev/null
+  cli 0 CONFIG SET save '3600 1' stop-writes-on-bgsave-error yes >/dev/null
   eventually client 0 BGSAVE
   eventually checks 1 0 stalled=0
   chmod u+w 0/data

@@ -60,6 +60,10 @@ admin 'SETTINGS SET save "3600 1"'
 rm -f 0/data/dump.rdb
 mkdir 0/data/dump.rdb # the save cannot replace it
 admin BGSAVE
+notices_snapshot() { (become 0 "$top/supd-db" redis limits "$top/0/opt/supd-program/run") && grep snapshot-failed 0/opt/supd-program/run/supd-notices; }
+eventually notices_snapshot
+write # a failed snapshot is no such cause, unless the user insists
+admin 'SETTINGS SET stop-writes-on-bgsave-error yes'
 shows blocked=persistence
 admin 'SETTINGS SET save ""'
 admin "FOLLOW $(ip 0) 0"
@@ -103,3 +107,8 @@ shows '^refusing=password$'
 client 1 'CLIENT PAUSE 600000 ALL'
 eventually reports 1 '^refusing=paused$'
 eventually run 1 ready
+
+step "a snapshot that fails does not prevent a shutdown"
+admin 'SETTINGS SET save "3600 1" shutdown-timeout 0'
+kill -TERM "${pids[0]}"
+eventually exited "${pids[0]}"
