@@ -43,14 +43,17 @@ const (
 	CauseDisk        = "disk"
 )
 
+// causePersistence is the word of Findings.Blocked for a server that has failed to write its own files.
+const causePersistence = "persistence"
+
 // blockedPredicates explains the known words of Findings.Blocked.
 var blockedPredicates = map[string]string{
-	CauseReplicas: "is waiting for a replica to acknowledge its commits",
-	"read-only":   "is read-only",
-	"lock":        "is blocked by a lock",
-	CauseDisk:     "cannot write to its disk",
-	"memory":      "has reached its memory limit",
-	"persistence": "refuses writes because it cannot save its data",
+	CauseReplicas:    "is waiting for a replica to acknowledge its commits",
+	"read-only":      "is read-only",
+	"lock":           "is blocked by a lock",
+	CauseDisk:        "cannot write to its disk",
+	"memory":         "has reached its memory limit",
+	causePersistence: "refuses writes because it cannot save its data",
 }
 
 func (x assessor) writes() Writability {
@@ -165,10 +168,17 @@ func (x assessor) downSince() time.Time {
 	if m.Report().Checks.hasFault() {
 		since = spec.Later(m.Checked.Fault, x.replication.Since)
 	}
+	if x.cannotSave() { // the server's own failure counts even if supd's tests of the disk pass
+		since = spec.Earlier(since, x.replication.Primary.ObstacleSince)
+	}
 	if m.Ready() || onlyRefuses {
 		return since
 	}
 	return spec.Earlier(since, spec.Later(m.UnreadySince, x.replication.Since))
+}
+
+func (x assessor) cannotSave() bool {
+	return x.primary.Report().Status.Findings.Blocked == causePersistence
 }
 
 // abandonedSince returns when the last replica stopped streaming, or zero if the set has none.

@@ -16,7 +16,7 @@ func (x assessor) whyKept(after time.Duration) string {
 	switch {
 	case x.primary == nil:
 		return x.whyRecoveryIsAwaited(x.view.Member(x.set.Meta.Namespace, x.set.Meta.Name, x.replication.Last), after)
-	case x.confirmed(x.primary) && x.primary.IsFull():
+	case x.confirmed(x.primary) && (x.primary.IsFull() || x.cannotSave()):
 		return cmp.Or(x.whyNoneHasRoom(), x.whyFaultIsShared(), x.whySuccessorCannotCommit())
 	case x.confirmed(x.primary) && x.whyAllAreFull() != "": // a full disk may have crashed it, and it then reports no checks
 		return x.whyAllAreFull()

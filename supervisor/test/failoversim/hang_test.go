@@ -216,6 +216,19 @@ func TestAFullPrimaryIsReplacedOnlyByAReplicaWithRoom(t *testing.T) {
 	w.wantPrimary(t, 2)
 }
 
+func TestAPrimaryThatCannotSaveIsReplacedOnlyByAReplicaWithRoom(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	w.hostOf(0).database().found.Blocked = "persistence"
+	w.hostOf(1).low, w.hostOf(2).low = true, true
+	w.waitLong(t, time.Minute)
+	w.wantPrimary(t, 0)
+
+	w.hostOf(2).low = false
+	w.waitLong(t, time.Minute)
+	w.wantPrimary(t, 2)
+}
+
 func TestAHungPrimaryIsNamedWithTheCommandThatReplacesIt(t *testing.T) {
 	t.Parallel()
 	w := formed(t, setup{members: 3, failover: spec.FailoverSpec{After: new(spec.Duration(time.Minute))}})
