@@ -108,7 +108,7 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	whyUnfit := cmp.Or(x.whyWeakened(), a.WhyNoElection, x.whyReplicaUnfit())
 	a.WhyNoSuccessor = cmp.Or(whyUnfit, x.whyNoneStreams(a.Streaming), x.whyReplicaImpaired(), x.whyTooFarBehind(a), x.whySlotsWouldBeLost(a))
 	a.WhyNoFailover = cmp.Or(whyUnfit, x.whyFrozen(), x.whyNoneStreams(a.Streaming), x.whyCommitsWouldWait(a.Streaming),
-		x.whyReplicaImpaired(), x.whyAllAreFull())
+		x.whyReplicaImpaired(), x.whyAllAreFull(), a.whyAllLag())
 	if a.WhyNoFailover == "" {
 		a.WhyNoFailover = x.whyHostIsNeeded()
 		a.OnlyHostLoss = a.WhyNoFailover != ""
@@ -222,6 +222,11 @@ func (x assessor) whyTooFarBehind(a Assessment) string {
 			return fmt.Sprintf("replica %s is more than %s behind in applying its log", name, maxApplyLag)
 		}
 	}
+	return a.whyAllLag()
+}
+
+// whyAllLag objects if an election would have to wait for a long backlog, whichever replica wins.
+func (a Assessment) whyAllLag() string {
 	if len(a.Lagging) > 0 && len(a.Lagging) == len(a.Streaming) {
 		return fmt.Sprintf("every streaming replica is more than %s behind in applying its log", maxApplyLag)
 	}

@@ -118,6 +118,9 @@ func TestAWorkingPrimaryIsStoppedOnlyForASuccessor(t *testing.T) {
 		if why := w.assess().WhyNoSuccessor; w.hostOf(0).database() != primary || !strings.Contains(why, cause) {
 			t.Fatalf("got the objection %q, want %q and a running primary: %s", why, cause, w.describe())
 		}
+		if why := w.assess().WhyNoFailover; !strings.Contains(why, cause) {
+			t.Errorf("got %q as the obstacle to a failover, want %q", why, cause)
+		}
 
 		for _, ordinal := range []int{1, 2} {
 			db := w.hostOf(ordinal).database()
