@@ -104,6 +104,11 @@ func (r relay) hasBacklog() bool {
 // isSettled reports whether the server has applied its relay log, or cannot apply any more of it.
 func (r relay) isSettled() bool { return r.link["Slave_SQL_Running"] != "Yes" || !r.hasBacklog() }
 
+// mayContinue reports whether the server is applying a backlog, to which the IO thread can append without a change of the link.
+func (r relay) mayContinue() bool {
+	return !r.isSettled() && r.link["Using_Gtid"] == "Slave_Pos" && r.link["SQL_Delay"] == "0"
+}
+
 // replicaFaults has what whyBroken needs besides the link.
 type replicaFaults struct {
 	// source is the primary that supd has ordered.

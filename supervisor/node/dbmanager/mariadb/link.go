@@ -265,6 +265,20 @@ func (m *member) startStreaming(ctx context.Context) error {
 	return m.startThreads(ctx, bothThreads)
 }
 
+// continueStreaming reports whether the link works unchanged. The primary may have returned with other options for TLS.
+func (m *member) continueStreaming(ctx context.Context) (bool, error) {
+	if err := m.run(ctx, "STOP SLAVE IO_THREAD", "SET GLOBAL rpl_semi_sync_slave_enabled = 1"); err != nil {
+		return false, err
+	}
+	if err := m.startThreads(ctx, ioThread); err != nil {
+		return false, err
+	}
+	return manager.Retry(ctx, loginLimit, func(ctx context.Context) (bool, error) {
+		l, err := m.readReceived(ctx)
+		return l.isStreaming(), err
+	})
+}
+
 // reconnect makes a running link use the current semi-synchronous setting.
 func (m *member) reconnect(ctx context.Context) error {
 	if l, err := m.readLink(ctx); err != nil || !l.isStreaming() {

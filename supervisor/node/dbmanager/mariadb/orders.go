@@ -27,10 +27,7 @@ func (m *member) follow(ctx context.Context) error {
 		return err
 	}
 
-	if err := m.drain(ctx); err != nil {
-		return err
-	}
-	if err := m.startStreaming(ctx); err != nil {
+	if err := m.connectLink(ctx, hasSameLink); err != nil {
 		return err
 	}
 	if l, err = m.readLink(ctx); err != nil {
@@ -42,6 +39,24 @@ func (m *member) follow(ctx context.Context) error {
 		return err
 	}
 	return m.SetRole(manager.Replica)
+}
+
+// connectLink keeps the relay log if the primary is the same, so that its commits need not wait until that log has been applied.
+func (m *member) connectLink(ctx context.Context, hasSameLink bool) error {
+	seen, err := m.readRelay(ctx)
+	if err != nil {
+		return err
+	}
+	if hasSameLink && seen.mayContinue() {
+		if isStreaming, err := m.continueStreaming(ctx); err != nil || isStreaming {
+			return err
+		}
+	}
+
+	if err := m.drain(ctx); err != nil {
+		return err
+	}
+	return m.startStreaming(ctx)
 }
 
 func (m *member) detach(ctx context.Context) error {
