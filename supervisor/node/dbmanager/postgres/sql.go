@@ -113,9 +113,7 @@ const blockedCommits = `SELECT CASE
   WHEN NOT EXISTS (SELECT FROM pg_database d WHERE datallowconn AND NOT datistemplate
     AND (datname <> 'postgres' OR NOT EXISTS (SELECT FROM pg_database WHERE datname <> 'postgres' AND NOT datistemplate))
     AND NOT EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) setting
-      WHERE setdatabase = d.oid AND setrole = 0 AND setting ~* '^default_transaction_read_only=(on|true|yes|1)')) THEN 'read-only'
-  WHEN NOT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'relation') THEN NULL
-  WHEN EXISTS (SELECT FROM pg_locks WHERE mode = 'RowExclusiveLock' AND waitstart < now() - interval '10s') THEN 'lock' END`
+      WHERE setdatabase = d.oid AND setrole = 0 AND setting ~* '^default_transaction_read_only=(on|true|yes|1)')) THEN 'read-only' END`
 
 // slowCommit is a query that identifies the oldest statement that is waiting for a replica, if it is not a recent one.
 // The server does not record when a wait began.
