@@ -96,11 +96,12 @@ tolerate_failed_snapshots() {
 
 # print_setup prints what supd-db must know about the configuration.
 print_setup() {
-  local name address=$self:$SUP_PORT_REDIS account_rules
+  local name address=$self:$SUP_PORT_REDIS account_rules memory
   [[ $self != *:* ]] || address=[$self]:$SUP_PORT_REDIS
   account_rules=$(account_rules)
+  memory=$(usable_memory)
 
-  for name in data log address local_socket copy_timeout appendfsync known_users default_password account_rules; do
+  for name in data log address local_socket copy_timeout appendfsync known_users default_password account_rules memory; do
     printf '%s=%s\0' $name "${!name}"
   done
   for name in "${!renamed[@]}"; do printf 'renamed.%s=%s\0' "$name" "${renamed[$name]}"; done

@@ -151,6 +151,23 @@ func replicaTimeout(seen info, copyTimeout string) string {
 	return strconv.Itoa(silence)
 }
 
+const backlogSize = "repl-backlog-size"
+
+// wantedBacklog returns a size with which a replica can continue after a short interruption, or 0 to keep the current one. own is
+// supd's last choice. The backlog counts toward maxmemory, so it gets only a small share of that.
+func wantedBacklog(current settings, own, memory int64) int64 {
+	const serverDefault, most, share = 1 << 20, 64 << 20, 32
+	if limit := number(current["maxmemory"]); limit > 0 {
+		memory = min(memory, limit)
+	}
+
+	size, wanted := number(current[backlogSize]), max(serverDefault, min(memory/share, most))
+	if isUsersChoice := size != serverDefault && size != own; isUsersChoice || size == wanted {
+		return 0
+	}
+	return wanted
+}
+
 func describeCopy(seen info) manager.Report {
 	progress := manager.Progress{Done: seen.number("master_sync_read_bytes"), Total: seen.number("master_sync_total_bytes")}
 	return manager.Report{"streaming=false", "syncing=copying", "progress=" + progress.String()}

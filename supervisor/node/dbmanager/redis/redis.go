@@ -25,6 +25,8 @@ type serverState struct {
 	// Admitted lists the users that admit has last left able to replicate, and OwnUsers is the digest of ownUsers after that.
 	Admitted []string `json:"admitted"`
 	OwnUsers string   `json:"ownUsers"`
+	// Backlog is the value that supd has given repl-backlog-size, or 0.
+	Backlog int64 `json:"backlog"`
 }
 
 // driver holds what outlives a command. Only serial commands use server.
@@ -94,6 +96,8 @@ type setup struct {
 	// copyTimeout is the value of repl-timeout during a copy.
 	copyTimeout string
 	appendfsync string
+	// memory is the number of bytes that the member can use. It is 0 with the scripts of 0.6.0 and earlier.
+	memory int64
 	// knownUsers lists the users that the configuration defines. It is empty if a part of the configuration is unknown.
 	knownUsers      []string
 	defaultPassword string
@@ -120,6 +124,7 @@ func readSetup(path string) (setup, error) {
 		address:         values.Get("address"),
 		copyTimeout:     values.Get("copy_timeout"),
 		appendfsync:     strings.ToLower(values.Get("appendfsync")),
+		memory:          number(values.Get("memory")),
 		knownUsers:      strings.Fields(values.Get("known_users")),
 		defaultPassword: values.Get("default_password"),
 		accountRules:    strings.Fields(values.Get("account_rules")),

@@ -69,6 +69,7 @@ func (m *member) describe(ctx context.Context, seen info) (manager.Report, error
 	if err := manager.Remove(m.Path("loading")); err != nil { // the next start need not check the files
 		return nil, err
 	}
+	m.Tolerate(m.adjustBacklog(ctx, current), "cannot resize the replication backlog")
 
 	var details manager.Report
 	switch {
@@ -221,6 +222,16 @@ func (m *member) adjustTimeout(ctx context.Context, seen info, current settings)
 		return m.configure(ctx, "repl-timeout", wanted)
 	}
 	return nil
+}
+
+// adjustBacklog also runs on a replica, whose backlog serves the others after its promotion.
+func (m *member) adjustBacklog(ctx context.Context, current settings) error {
+	wanted := wantedBacklog(current, m.server.Backlog, m.setup.memory)
+	if wanted == 0 {
+		return nil
+	}
+	m.server.Backlog = wanted
+	return m.configure(ctx, backlogSize, strconv.FormatInt(wanted, 10))
 }
 
 // tend protects the data and a running copy while supd is down.
