@@ -82,6 +82,9 @@ func (x assessor) writes() Writability {
 		return noWrites(CauseReplicas, waitsInVain, p.AloneSince)
 	case x.lockedOut():
 		w := noWrites(CauseReplicas, waitsInVain+", and supd cannot log in to it", spec.Later(p.ObstacleSince, p.AloneSince))
+		if found.Refusing == RefusingBusy { // that is also why no replica streams
+			w.Cause, w.Message = RefusingBusy, subject+" is running a script, and answers BUSY to all other commands"
+		}
 		w.LockedOut = true
 		return w
 	case found.Refusing != "": // sessions that are already open may still commit

@@ -28,6 +28,9 @@ type Findings struct {
 	Notice string `json:"notice,omitempty"`
 }
 
+// RefusingBusy is the word of Findings.Refusing for a server that is running a long script.
+const RefusingBusy = "busy"
+
 // MessageSeparator stands between the word of a finding and the server's own message.
 const MessageSeparator = ": "
 

@@ -28,6 +28,7 @@ const plannedPause = 10 * time.Second
 var blockedAdvice = map[string]string{
 	state.CauseReplicas: "commits continue when a replica is streaming. To let the primary commit alone, set failover.synchronous to Preferred",
 	state.CauseDemoted:  "writes continue when the set has a working primary again",
+	state.RefusingBusy:  "writes continue when the script ends. To end it, run SCRIPT KILL or FUNCTION KILL",
 	"read-only":         "writes continue when you make the server writable again",
 	"lock":              "writes continue when the session that holds the lock releases it or ends",
 	state.CauseDisk:     "writes continue when the primary's disk has free space and works",
@@ -157,7 +158,7 @@ func (t *setTracer) blockedWrites(a state.Assessment) *problem {
 	if a.Primary.Report().Checks.Full != "" {
 		t.describeFullPrimary(p, a)
 	}
-	if a.Writes.LockedOut {
+	if a.Writes.LockedOut && a.Writes.Cause == state.CauseReplicas {
 		p.Next = "commits continue when the primary admits supd and the replicas again. A restart of the primary does not wait for the replicas"
 		p.offer(t.command("restart " + a.Primary.Name()))
 	}
@@ -207,7 +208,7 @@ func (t *setTracer) addFindings(m *state.Member, a state.Assessment) {
 			"the server is running, and applications may still be able to log in",
 			"this entry ends when "+cmp.Or(mainProgram(t.set).Facts().OwnAccount, "the account of the replication commands")+
 				" has its password and its rights again")
-	} else if found.Refusing == "busy" {
+	} else if found.Refusing == state.RefusingBusy {
 		add(reasonSessionsRefused, api.SeverityError, "refuses new sessions (busy)",
 			"the server is running a script, and answers no other command until the script ends",
 			"supd does not restart or replace a busy server. Wait for the script, or end it with SCRIPT KILL or FUNCTION KILL")

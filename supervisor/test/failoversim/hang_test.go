@@ -310,6 +310,15 @@ func TestAFailoverIsSuggestedIfOnlyThePrimaryRefusesSessions(t *testing.T) {
 	w.wantEntry(t, api.SeverityError, "db-0 refuses new sessions", "supctl failover db")
 }
 
+func TestALongScriptIsNotBlamedOnTheReplicas(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	w.hostOf(0).database().found.Refusing = "busy"
+	w.hostOf(1).database().source, w.hostOf(2).database().source = "", ""
+	w.waitLong(t, 15*time.Second)
+	w.wantEntry(t, api.SeverityCritical, "db cannot commit", "BUSY", "SCRIPT KILL")
+}
+
 func TestAToleratedOutsideReplicaLeavesFailoverPossible(t *testing.T) {
 	t.Parallel()
 	w := formed(t, setup{members: 3, volatile: true})
