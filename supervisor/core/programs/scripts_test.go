@@ -50,6 +50,14 @@ func TestPostgresIsFoundInEachLayout(t *testing.T) {
 	}
 }
 
+func TestAMissingLocaleNamesItsPackages(t *testing.T) {
+	t.Parallel()
+	out, _, _ := start(t, "postgres", `locale() { echo C; }; localedef() { false; }; supply_locale en_US`)
+	if !strings.Contains(out, "locales-all") || !strings.Contains(out, "glibc-langpack-en") {
+		t.Errorf("got %q, want the packages of Debian and RHEL", out)
+	}
+}
+
 func TestPostgresWithoutFailoverDropsTheMembersSlots(t *testing.T) {
 	t.Parallel()
 	out, _, _ := start(t, "postgres", `PGDATA=$PWD; mkdir -p pg_replslot/{supd_member_1,supd_member_2,mine}; before_server; ls pg_replslot`)

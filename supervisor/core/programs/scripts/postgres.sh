@@ -135,7 +135,8 @@ supply_locale() {
   fi
   mkdir -p "$new"
   localedef -i en_US -f UTF-8 "$new/en_US.utf8" ||
-    die "cannot compile the locale en_US.utf8, which takes 150 MiB of memory. To install the locale, run on node $SUP_NODE: apt-get install locales-all"
+    die "cannot compile the locale en_US.utf8, which needs the sources in /usr/share/i18n and 150 MiB of memory." \
+      "To install the locale, run on node $SUP_NODE: apt-get install locales-all, or dnf install glibc-langpack-en"
   for name in $(localedef --list-archive 2>/dev/null); do
     # shellcheck disable=SC2001 # the character set ends at a modifier
     localedef -i "$(sed 's/\.[^@]*//' <<<"$name")" -f "$(LC_ALL=$name locale charmap)" "$new/$name" || say "cannot compile the node's locale $name"
