@@ -449,6 +449,7 @@ create() {
   [ -z "$wal" ] || ln -sfT "$wal" "$1/pg_wal"
   echo "host all all all $method" >>"$1/pg_hba.conf" # md5 means SCRAM for passwords that are stored so
   echo "listen_addresses = '*'" >>"$1/postgresql.conf"
+  [[ $POSTGRES_INITDB_ARGS = *logging_collector* ]] || echo 'logging_collector = off' >>"$1/postgresql.conf" # PostgreSQL's rpms turn it on
   # The default follows later changes of the memory limit, and any other value overrides it.
   [ -z "$PROGRAM_BUFFERS" ] || sed -i "s|^shared_buffers = 128MB|include_if_exists '$run/buffers.conf'\n#&|" "$1/postgresql.conf"
   for file in /usr/{,local/}share/postgresql/postgresql.conf.sample; do # the image's initdb copies this file
