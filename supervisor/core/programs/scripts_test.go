@@ -27,6 +27,15 @@ func TestFailedCommandIsNotAnAnswer(t *testing.T) {
 	}
 }
 
+// Without an option, the sync of the Rust coreutils waits for every file system of the host, and reports no error for its arguments.
+func TestScriptsSyncOnlyTheirOwnFiles(t *testing.T) {
+	t.Parallel()
+	grep := exec.CommandContext(t.Context(), "grep", "-rnE", `(^|[ (;])sync ["$/.]`, "scripts")
+	if out, err := grep.CombinedOutput(); grep.ProcessState.ExitCode() != 1 {
+		t.Errorf("got these lines and the error %v, want sync -d or sync -f everywhere:\n%s", err, out)
+	}
+}
+
 func TestPostgresIsFoundInEachLayout(t *testing.T) {
 	t.Parallel()
 	// The functions are reloaded with their paths below the test's directory. PATH has only version 13.

@@ -79,7 +79,7 @@ redirect() {
 
 # save FILE replaces a file with standard input. Only the member's user can read it.
 save() {
-  if ! (umask 077 && cat >"$1.$$" && sync "$1.$$" && mv "$1.$$" "$1"); then
+  if ! (umask 077 && cat >"$1.$$" && sync -d "$1.$$" && mv "$1.$$" "$1"); then
     rm -f "$1.$$"
     die "cannot write $1"
   fi
@@ -186,7 +186,7 @@ guard() {
 # record_start PID records that a server has used the member's directories. The record must survive a power failure.
 record_start() {
   echo "$1" >"$run/supd-checked"
-  sync "$run"
+  sync -d "$run"
 }
 
 # note FILE LINE adds a line to a file in $run, unless the file has it.
@@ -205,7 +205,7 @@ record_data() {
 
   if [ -e "$run/supd-checked-until" ]; then # the previous server may have chosen a location after its last check
     echo "$(<"$run/supd-checked-until") $now" >>"$run/supd-unchecked"
-    sync "$run/supd-unchecked"
+    sync -d "$run/supd-unchecked"
   fi
   record_checked "$now"
 }

@@ -50,13 +50,13 @@ report_locations() {
     esac
   done <<<"$1" >"$run/supd-outside.$$"
 
-  sync "$protected"
+  sync -d "$protected"
   mv "$protected" "${protected%.*}"
   mv "$run/supd-outside.$$" "$run/supd-outside"
   if [[ -e $run/data-directory && ! -e $run/supd-checked-until ]]; then # the scripts of an earlier release have started the server
     record_data "$(<"$run/data-directory")"
   fi
-  sync "$run"
+  sync -d "$run"
 }
 
 # as_server ARG... runs program-data again as the server's user, because no other user may inspect its process.
@@ -147,7 +147,7 @@ copy_into_volume() {
   cp -aT "$1" "$2.supd-new"
   sync -f "$2.supd-new"
   if [ -L "$2" ]; then mv -T "$2.supd-new" "$2"; else mv -T --backup=numbered "$2.supd-new" "$2"; fi
-  sync "${2%/*}"
+  sync -d "${2%/*}"
   echo "moved $1 to $2"
   moved=true
 }

@@ -21,7 +21,7 @@ rescue() {
 
     copy_into_volume "$source" "${link/%.isl/.ibd}"
     [[ $link != *.isl ]] || rm "$link"
-    sync "${link%/*}"
+    sync -d "${link%/*}"
     rm "$source"
   done <<<"$tables"
 }

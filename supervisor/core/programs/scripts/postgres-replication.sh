@@ -82,12 +82,12 @@ remove_stale_lock() { server_of "$PGDATA" >/dev/null || rm -f "$PGDATA/postmaste
 rewinding() { [ -k "$PGDATA/global" ]; }
 mark_rewind() {
   chmod "$1" "$PGDATA/global"
-  sync "$PGDATA/global"
+  sync -d "$PGDATA/global"
 }
 
 mark_standby() {
   touch "$PGDATA/standby.signal"
-  sync "$PGDATA/standby.signal" "$PGDATA"
+  sync -d "$PGDATA/standby.signal" "$PGDATA"
 }
 
 was_primary() { [ ! -e "$PGDATA/backup_label" ] && ! in_state 'shut down in recovery|in archive recovery'; }
@@ -98,7 +98,7 @@ was_primary() { [ ! -e "$PGDATA/backup_label" ] && ! in_state 'shut down in reco
 note_manual_promotion() {
   [ -e "$PGDATA/supd-replica" ] || return 0
   mv "$PGDATA/supd-replica" "$PGDATA/supd-promoted"
-  sync "$PGDATA"
+  sync -d "$PGDATA"
 }
 
 was_promoted_manually() { [ -e "$PGDATA/supd-promoted" ]; }
@@ -106,7 +106,7 @@ was_promoted_manually() { [ -e "$PGDATA/supd-promoted" ]; }
 forget_replica() {
   [[ -e $PGDATA/supd-replica || -e $PGDATA/supd-promoted ]] || return 0
   rm -f "$PGDATA/supd-replica" "$PGDATA/supd-promoted"
-  sync "$PGDATA"
+  sync -d "$PGDATA"
 }
 
 # single ARG... recovers a former primary and shuts it down, without accepting connections or removing WAL.
@@ -139,7 +139,7 @@ admit_replicas() {
   ! matches "^[^#]*\b$account\b" "$1" || return 0
   [ -w "$1" ] || die "$1 is read-only and has no rule for replicas. Add the line: $replicas_rule"
   printf '\n%s\n' "$replicas_rule" >>"$1"
-  sync "$1"
+  sync -d "$1"
 }
 
 # The WAL archive can hold changes that the set has abandoned, for example by restoring a snapshot. A server therefore
@@ -236,7 +236,7 @@ keep_unlogged() {
 discard_unlogged() {
   if [ -e "$PGDATA/supd-unlogged" ]; then
     rm "$PGDATA/supd-unlogged"
-    sync "$PGDATA"
+    sync -d "$PGDATA"
   fi
   find_databases
   rm -rf "${databases[@]/%//$links}"

@@ -403,7 +403,7 @@ link_unlogged() {
   done
   sync_data
   touch "$work/unlogged"
-  sync "$work"
+  sync -d "$work"
 }
 
 return_unlogged() {
@@ -433,7 +433,7 @@ build_new() {
   mkdir -p "$work"
   if [ ! -e "$work/arguments" ]; then
     save "$work/arguments" <"$PGDATA/postmaster.opts"
-    sync "$work" "$PGDATA"
+    sync -d "$work" "$PGDATA"
   fi
   read_arguments "$work/arguments"
   supply_locale "${arguments[@]}"
@@ -456,7 +456,7 @@ build_new() {
 
   sync_data
   save "$work/converted" <<<"$from"
-  sync "$work"
+  sync -d "$work"
 }
 
 # install_entry NAME moves a file or directory of the new database into PGDATA. A link or a mount point stays, and gets the new content.

@@ -25,9 +25,9 @@ replace_rules() {
   ! cmp -s "$run/rules" "$file" || return 0
 
   install -m 0600 "$run/rules" "$file.supd-new"
-  sync "$file.supd-new"
+  sync -d "$file.supd-new"
   mv "$file.supd-new" "$file"
-  sync "$PGDATA"
+  sync -d "$PGDATA"
 }
 
 drop_tls_rules() {
@@ -92,7 +92,7 @@ member_slots=supd_member_
 # remove_slot DIR removes a replication slot of a stopped server. The server itself would finish removing a renamed one.
 remove_slot() {
   mv -T "$1" "${1%.tmp}.dropped.tmp"
-  sync "${1%/*}"
+  sync -d "${1%/*}"
   rm -r "${1%.tmp}.dropped.tmp"
 }
 
@@ -476,7 +476,7 @@ populate() {
   trap - EXIT
   sync -f "$PGDATA"
   rm -f "$PGDATA/$unfinished"
-  sync "$PGDATA"
+  sync -d "$PGDATA"
 }
 
 # discard removes the database of a first start that did not finish. It refuses if the database is another one, or if a

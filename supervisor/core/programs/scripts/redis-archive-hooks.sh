@@ -32,15 +32,15 @@ install_restored() {
   if ! finds_data "$1"; then
     rm -f "$target.new"
     ln "$staged/dump.rdb" "$target.new" 2>/dev/null || cp "$staged/dump.rdb" "$target.new" # another volume needs a copy
-    sync "$target.new"
+    sync -d "$target.new"
     mv "$target.new" "$target"
   fi
   save "$1/$database_file" <"$staged/$restore_pending"
-  sync "$1"
+  sync -d "$1"
 
   [[ $(realpath -m -- "$target") = "$(realpath -m -- "$staged/dump.rdb")" ]] || rm -f "$staged/dump.rdb"
   mv "$staged/$restore_pending" "$staged/$restore_done"
-  sync "$staged"
+  sync -d "$staged"
 }
 
 # identify_data DIR sets database, which changes whenever the server starts without data.

@@ -91,7 +91,7 @@ control() {
 # identify DIR ID gives a new data directory its server's number.
 identify() {
   writable "$1"
-  [ -s "$1/myid" ] || { echo "$2" >"$1/myid"; sync "$1/myid"; }
+  [ -s "$1/myid" ] || { echo "$2" >"$1/myid"; sync -d "$1/myid"; }
 }
 
 entrypoint() {
