@@ -3,6 +3,9 @@ package manager
 import (
 	"context"
 	"maps"
+	"regexp"
+	"runtime"
+	"strconv"
 	"testing"
 	"time"
 
@@ -71,5 +74,25 @@ func TestALateWriteCountsForOneProbe(t *testing.T) {
 
 	if first, second := disk.Probe(t.Context(), dir+"/absent"), disk.Probe(t.Context(), dir+"/absent"); first != nil || second == nil {
 		t.Errorf("got %v and %v, want a success and then a failure", first, second)
+	}
+}
+
+func TestAnAllocationWritesABlock(t *testing.T) {
+	t.Parallel()
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	written := func() int {
+		text, err := ReadText("/proc/thread-self/io")
+		if err != nil || text == "" {
+			t.Skipf("the kernel does not count a thread's writes: %v", err)
+		}
+		bytes, _ := strconv.Atoi(regexp.MustCompile(`wchar: (\d+)`).FindStringSubmatch(text)[1])
+		return bytes
+	}
+
+	before := written()
+	lacks := tryAllocation(t.TempDir())
+	if got := written() - before; lacks != "" || got < probeSize {
+		t.Errorf("got %q after writing %d bytes, want no lack after %d", lacks, got, probeSize)
 	}
 }

@@ -154,6 +154,9 @@ func Remove(paths ...string) (err error) {
 	return err
 }
 
+// probeSize is how much a test of a disk writes.
+const probeSize = 4096
+
 // Disk tests the file system of a data directory. A server can still answer queries when its disk has failed.
 type Disk struct {
 	// busy holds a token during a test. A hung disk then blocks one thread instead of one for each probe.
@@ -178,7 +181,7 @@ func (d Disk) Probe(ctx context.Context, dir string) error {
 		*d.late = false
 		return nil
 	}
-	if err := write(filepath.Join(dir, ".supd-probe"), os.O_TRUNC|os.O_SYNC, string(make([]byte, 4096))); err != nil {
+	if err := write(filepath.Join(dir, ".supd-probe"), os.O_TRUNC|os.O_SYNC, string(make([]byte, probeSize))); err != nil {
 		return fmt.Errorf("cannot write to %s: %w", dir, err)
 	}
 	*d.late = ctx.Err() != nil

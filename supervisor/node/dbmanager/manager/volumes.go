@@ -115,12 +115,14 @@ func (v *volumeChecks) allocate(ctx context.Context, dir string) (lacks string, 
 	return a.lacks, a.attempt.isBusy() && now-a.began.Since >= stallLimit
 }
 
-// tryAllocation creates and syncs a file without a name, which no backup sees and no crash leaves behind. It returns what the
+// tryAllocation writes and syncs a file without a name, which no backup sees and no crash leaves behind. It returns what the
 // directory lacks for that, or "". Other errors prove nothing: the volume may be read-only on purpose, or may not support such files.
 func tryAllocation(dir string) (lacks string) {
 	file, err := unix.Open(dir, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
 	if err == nil {
-		err = errors.Join(unix.Fallocate(file, 0, 0, allocationSize), unix.Fsync(file), unix.Close(file))
+		allocateErr := unix.Fallocate(file, 0, 0, allocationSize)
+		_, writeErr := unix.Write(file, make([]byte, probeSize)) // a reservation alone need not reach the disk
+		err = errors.Join(allocateErr, writeErr, unix.Fsync(file), unix.Close(file))
 	}
 
 	switch {
