@@ -51,6 +51,11 @@ func TestCallsThatReachBeyondTheMemberAreDenied(t *testing.T) {
 	}
 }
 
+func TestMountsCanBeRead(t *testing.T) {
+	checkVerdict(t, architecture, unix.SYS_STATMOUNT, 0, allow)
+	checkVerdict(t, architecture, unix.SYS_LISTMOUNT, 0, allow)
+}
+
 func TestSomeVerdictsDependOnTheArgument(t *testing.T) {
 	checkVerdict(t, architecture, unix.SYS_CLONE, unix.CLONE_VM|unix.CLONE_THREAD, allow)
 	checkVerdict(t, architecture, unix.SYS_CLONE, unix.CLONE_VM|unix.CLONE_NEWNET, deny)
