@@ -38,6 +38,9 @@ type NoticeList string
 // stored in that member alone. It matters only if it differs between members.
 const FilesNotice = "files"
 
+// LargestNotice exists while the disk of a database is filling up. Its detail names the largest part of the data directory.
+const LargestNotice = "largest"
+
 // All returns the words and their details.
 func (l NoticeList) All() iter.Seq2[string, string] {
 	return func(yield func(word, detail string) bool) {

@@ -113,7 +113,10 @@ func (l *problemList) disk(owner api.Ref, node string, d api.DiskStats) *problem
 		p.Next = "writes fail when the disk is full. Delete files, release unused volumes or enlarge the disk. " +
 			"Before you release a volume, check in its explanation whether it is the only copy"
 		p.offer("supctl top members "+node+" --sort-by disk", "supctl get volumes -A -o wide")
-		if owner.Kind == api.RefNode && d.Name == api.DiskVolumes {
+		if owner.Kind == api.RefVolume {
+			l.nameLargestPart(p, l.View.Volume(owner.Namespace, owner.Name))
+		} else if d.Name == api.DiskVolumes {
+			l.nameLargestVolume(p, node)
 			l.offerSpace(p, node)
 		}
 	})

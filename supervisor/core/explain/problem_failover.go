@@ -184,6 +184,7 @@ func (t *setTracer) describeFullPrimary(p *problem, a state.Assessment) {
 		return
 	}
 	p.Message += " (" + vol.Path + ")"
+	t.nameLargestPart(p, vol)
 	p.offer("supctl top members " + m.Node + " --sort-by disk")
 	if sharesDisk := VolumeStats(vol, t.checkup[m.Node].Measured).Disk == nil; sharesDisk {
 		t.offerSpace(p, m.Node)

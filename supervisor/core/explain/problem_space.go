@@ -46,6 +46,38 @@ func (t *setTracer) describeTestShortage(p *problem, b backupState) {
 	}
 }
 
+// nameLargestVolume adds the volume that takes the most space on a node's shared disk.
+func (l *problemList) nameLargestVolume(p *problem, node string) {
+	var largest *state.Volume
+	var most int64
+	for vol := range l.View.Volumes("") {
+		if vol.Node != node || vol.Phase != spec.VolumeBound {
+			continue
+		}
+		if stats := VolumeStats(vol, l.checkup[node].Measured); stats.Disk == nil && stats.UsedBytes > most {
+			largest, most = vol, stats.UsedBytes
+		}
+	}
+
+	if largest != nil && l.scope.has(largest.Namespace) {
+		p.Message += ". The largest volume in use is " + Qualified(largest.Namespace, largest.Name()) + ", with " + human.Bytes(most)
+		l.nameLargestPart(p, largest)
+	}
+}
+
+// nameLargestPart adds what the database of a volume's member has reported about its files.
+func (l *problemList) nameLargestPart(p *problem, vol *state.Volume) {
+	m := l.View.Member(vol.Namespace, vol.Set, vol.Ordinal)
+	if m == nil {
+		return
+	}
+	for word, part := range m.Notices().All() {
+		if word == state.LargestNotice {
+			p.Message += ". The largest part of the data directory of " + m.Name() + " is " + part
+		}
+	}
+}
+
 // offerSpace names the unused volumes on a node's shared disk, with the commands that delete them. An ordinary release frees nothing.
 func (l *problemList) offerSpace(p *problem, node string) {
 	unused := xslices.Filter(slices.Collect(l.View.Volumes("")), func(vol *state.Volume) bool {

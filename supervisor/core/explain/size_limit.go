@@ -124,6 +124,7 @@ func (l *problemList) volumeQuota(vol *state.Volume, low func(api.DiskStats) boo
 			p.Title = "volume " + vol.Name() + " has reached its size limit"
 		}
 		p.Message = fmt.Sprintf("%s of %s free on node %s", human.Bytes(q.FreeBytes), human.Bytes(q.SizeBytes), vol.Node)
+		l.nameLargestPart(p, vol)
 		p.Next = fmt.Sprintf("writes fail at the limit. "+
 			"Increase %s (currently %s) and apply the definition, or delete files. A larger size takes effect immediately",
 			sizeField(vol), vol.Size)

@@ -351,6 +351,29 @@ func TestAPrimaryIsKeptWhileAllDisksAreFull(t *testing.T) {
 	}
 }
 
+func TestAnAlertAboutSpaceNamesTheLargestFiles(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	w.hostOf(1).database().notices = "largest binlog.*\n"
+	w.waitLong(t, 3*time.Second)
+
+	full := api.DiskStats{Name: api.DiskVolumes, SizeBytes: 1 << 30}
+	volume := func(stats api.VolumeStats) map[string]api.VolumeStats {
+		return map[string]api.VolumeStats{ns + "/data-db-1": stats}
+	}
+	for name, measured := range map[string]api.Measured{
+		"a shared disk": {Node: api.NodeStats{Disks: []api.DiskStats{full}}, Volumes: volume(api.VolumeStats{UsedBytes: 1 << 29})},
+		"its own disk":  {Volumes: volume(api.VolumeStats{Disk: &full})},
+		"a quota":       {Volumes: volume(api.VolumeStats{Quota: &full})},
+	} {
+		reading := explain.Reading{View: w.view(), Now: w.now, Known: known.Facts{Now: w.now}}
+		got := fmt.Sprint(explain.Problems(reading, explain.Scope{}, explain.Checkup{w.hostOf(1).name: {Measured: measured}}).Items)
+		if !strings.Contains(got, "data-db-1") || !strings.Contains(got, "db-1 is binlog.*") {
+			t.Errorf("%s: got %s, want an entry that names the volume and its binary logs", name, got)
+		}
+	}
+}
+
 func TestNoFailoverIsAdvisedWhileAllDisksHang(t *testing.T) {
 	t.Parallel()
 	w := formed(t, setup{members: 3})

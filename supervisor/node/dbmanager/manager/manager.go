@@ -104,6 +104,9 @@ func (m *manager) run(ctx context.Context, request wire.Request, from caller) in
 	if request.Command == "status" {
 		m.volumes.report(ctx, call)
 	}
+	if request.Command == wire.LimitsCommand {
+		call.Tolerate(call.noteLargest(ctx), "cannot measure the data directory")
+	}
 
 	var err error
 	if command := m.database.Concurrent[request.Command]; command != nil {
