@@ -29,12 +29,6 @@ type importHost struct {
 func TestLongImportGuide(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("running the databases as their own users needs root")
-	}
-	if _, err := os.Stat("/usr/lib/postgresql/15/bin/postgres"); err != nil {
-		t.Skip(err)
-	}
 	host := newImportHost(t)
 
 	t.Run("PostgreSQL", func(t *testing.T) {
@@ -60,6 +54,13 @@ func TestLongImportGuide(t *testing.T) {
 
 func newImportHost(t *testing.T) *importHost {
 	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("running the databases as their own users needs root")
+	}
+	if _, err := os.Stat("/usr/lib/postgresql/15/bin/postgres"); err != nil {
+		t.Skip(err)
+	}
+
 	root := t.TempDir()
 	if err := errors.Join(os.Chmod(filepath.Dir(root), 0o755), os.Chmod(root, 0o755)); err != nil {
 		t.Fatal(err)
