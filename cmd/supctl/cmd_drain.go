@@ -31,8 +31,8 @@ func (a *app) drainCommand(w *waitFlags) *cobra.Command {
 		Short: "Gracefully stop all members on a node for maintenance",
 		Long: `Cordon a node and stop its members. The members of each set are stopped from the highest
 ordinal down, within the set's budget (updateStrategy.rollingUpdate.maxUnavailable). Every
-unavailable member counts against the budget, whatever the cause. Members that are not ready
-are stopped immediately.
+unavailable member counts against the budget, whatever the cause. Only members that have failed
+or keep crashing are stopped regardless of the budget.
 
 A member with volumes stays assigned to the node. It remains Stopped, with the reason Drained,
 until you uncordon the node. A member without volumes is assigned to another node and starts

@@ -208,7 +208,8 @@ func (a *app) rolloutHistoryCommand() *cobra.Command {
 		Short: "List the revisions of a set",
 		Long: `List the revisions of a set, newest first. The output shows who requested each revision, when
 and why, and which members run it. The cluster keeps the revisions that are in use, and up to
-spec.revisionHistoryLimit others.
+spec.revisionHistoryLimit others. A revision is marked as failed if another one replaced it
+before it had passed on any member.
 
 The column IS shows "update" for the revision that the members should run, and "current" for
 the last one that was rolled out completely. ASKED FOR shows when the revision was applied.
@@ -252,6 +253,9 @@ func historyGrid(r *client.Rollout, now time.Time) grid {
 		if rev.Current {
 			is = append(is, "current")
 		}
+		if rev.Failed {
+			is = append(is, "failed")
+		}
 		g.rows = append(g.rows, []string{
 			strconv.FormatUint(rev.Revision, 10), rev.Name, dash(strings.Join(is, ",")), age(&rev.At, now) + " ago", dash(rev.Who), dash(joinLines(rev.Why)),
 			dash(strings.Join(rev.Members, ",")),
@@ -290,11 +294,11 @@ func (a *app) rolloutUndoCommand() *cobra.Command {
 		Use:   "undo NAME",
 		Short: "Roll back to an earlier revision",
 		Long: `Roll a set back to an earlier template. By default, the target is the previous revision.
-During a rollout, the target is the last revision that all members ran.
+During a rollout, the target is the last revision that all members ran. Revisions that the
+history marks as failed are skipped, unless there is no other.
 
-Only members that run a different revision are restarted. A member that never became available
-on its current revision is restarted immediately. The replica count, volume sizes and policies
-do not change.
+Only members that run a different revision are restarted. Broken members restart immediately,
+and the others within maxUnavailable. The replica count, volume sizes and policies do not change.
 
 Exit status: 0 accepted (with --wait, complete), 1 stalled or paused (with --wait), 3 set or
 revision not found, 4 refused, 5 no leader, 6 timed out.`,

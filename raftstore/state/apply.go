@@ -127,8 +127,11 @@ func del[T any](t *tx, tab *table[T], k string) {
 
 // saveMember stores a changed member.
 func (t *tx) saveMember(m *Member) {
-	if old := t.Member(m.Namespace, m.Set, m.Ordinal); old != nil && (old.IP != m.IP || !maps.Equal(old.Ports, m.Ports)) {
-		t.vacate(old)
+	if old := t.Member(m.Namespace, m.Set, m.Ordinal); old != nil {
+		t.keepPassed(old, m)
+		if old.IP != m.IP || !maps.Equal(old.Ports, m.Ports) {
+			t.vacate(old)
+		}
 	}
 	m.Index = t.Index
 	t.putMember(m)

@@ -110,6 +110,8 @@ const (
 	Corrections
 	// LineageExaminations lets a check report on the lineages that its set does not write.
 	LineageExaminations
+	// TrialRecords records where a revision has passed, whether it was applied as a repair, and when a restart became due.
+	TrialRecords
 
 	featureCount
 )
@@ -183,6 +185,7 @@ var features = [featureCount]struct {
 	LastingRestores:         {"PutSet restore", withChecks},
 	Corrections:             {"Report members.seen.onTrial", withChecks},
 	LineageExaminations:     {"Report members.seen.backups.archive.predecessor", withChecks},
+	TrialRecords:            {"StartMember ifSet", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

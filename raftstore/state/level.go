@@ -306,6 +306,7 @@ var addedFields = []addedField{
 	{"PutProgram spec.init.seccomp", required},
 	{"PutSet spec.processes.seccomp", required},
 	{"PutSet template.processes.seccomp", required},
+	{"StartMember ifSet", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

@@ -41,6 +41,8 @@ type StartMember struct {
 	Bootstrap    bool   `json:"bootstrap,omitempty"`
 	IfEpoch      uint64 `json:"ifEpoch"`
 	IfGeneration uint64 `json:"ifGeneration"` // the member's
+	// IfSet is the generation of the set whose new revision the start tries. 0 skips the check.
+	IfSet uint64 `json:"ifSet,omitempty"`
 	// Fence means that the set requires fencing, and the node's agent promises (Node.Fences) to run this epoch only
 	// under the lease.
 	Fence bool `json:"fence,omitempty"`
@@ -70,6 +72,8 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	switch {
 	case s == nil || s.Deleting || (!s.Wants(c.Ordinal) && old.Epoch == 0):
 		return stale("member %s is no longer part of its set", old.Name())
+	case c.IfSet != 0 && c.IfSet != s.Meta.Generation: // the revision may have been withdrawn
+		return stale("statefulset %s was modified concurrently", c.Set)
 	case t.Cluster.Stopping:
 		return stale("the cluster is shutting down")
 	case old.Stopped != nil || t.stopForbidsStart(s, c.StopPending):

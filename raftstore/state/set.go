@@ -187,7 +187,7 @@ func empty(b []byte) bool { return string(b) == "null" || string(b) == "{}" || s
 
 func (t *tx) putRevision(s *Set, tpl spec.Template) {
 	ns, name := s.Meta.Namespace, s.Meta.Name
-	r := Revision{Namespace: ns, Set: name, Hash: s.Revision, Template: tpl, CreatedAt: t.now, Number: 1}
+	r := Revision{Namespace: ns, Set: name, Hash: s.Revision, Template: tpl, CreatedAt: t.now, Number: 1, Untried: t.Supports(TrialRecords)}
 	for other := range t.Revisions(ns, name) {
 		if other.Hash == s.Revision {
 			r = *other
@@ -617,6 +617,7 @@ func (c *Restart) apply(t *tx) *spec.Error {
 		}
 		m := *old
 		m.RestartUpTo, m.LimitStep = m.Epoch, ""
+		t.dateRestart(&m)
 		t.saveMember(&m)
 		t.event(c.Namespace, "member/"+m.Name(), "RestartAsked", "rolling restart requested")
 	}

@@ -80,19 +80,31 @@ func (v *View) History(s *Set) []*Revision {
 }
 
 // Previous returns the revision that an undo without a number rolls back to, or nil. During a rollout that is the last
-// one that all members ran. Otherwise it is the one before the desired revision. It skips revisions whose download failed.
+// one that all members ran. Otherwise it is the one before the desired revision. It skips revisions whose download failed,
+// and those that have passed on no member unless there is no other.
 func (v *View) Previous(s *Set) *Revision {
-	if s.Current != s.Revision {
-		if r := v.Revision(s.Meta.Namespace, s.Meta.Name, s.Current); r != nil && !r.DownloadFailed {
+	candidates := v.History(s)
+	if current := v.Revision(s.Meta.Namespace, s.Meta.Name, s.Current); current != nil {
+		candidates = slices.Insert(candidates, 0, current)
+	}
+
+	var failed *Revision
+	for _, r := range candidates {
+		switch {
+		case r.Hash == s.Revision || r.DownloadFailed:
+		case v.HasFailed(s, r):
+			failed = cmp.Or(failed, r)
+		default:
 			return r
 		}
 	}
-	for _, r := range v.History(s) {
-		if r.Hash != s.Revision && !r.DownloadFailed {
-			return r
-		}
-	}
-	return nil
+	return failed
+}
+
+// CanUndo reports whether an undo is worth suggesting, because its target has worked.
+func (v *View) CanUndo(s *Set) bool {
+	previous := v.Previous(s)
+	return previous != nil && !v.HasFailed(s, previous)
 }
 
 // WasRolledOut reports whether all members of the set have been available with a revision.
@@ -134,6 +146,8 @@ func (t *tx) requestRevision(s *Set, changed bool, why string) {
 		if old := t.Set(r.Namespace, r.Set); old != nil {
 			t.markFailedDownload(old)
 			t.markRolledOut(old)
+			t.markIfPassed(old)
+			s.Repair = t.beginsRepair(old)
 		}
 		r.At = t.now
 		r.Who = t.entry.Who

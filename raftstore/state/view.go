@@ -239,6 +239,8 @@ type Set struct {
 	// MemberStops are the stops of single members whose records a deletion of the set has removed, by ordinal. After an
 	// Undelete each one returns to its member with the reservation.
 	MemberStops map[int]*Stop `json:"memberStops,omitempty"`
+	// Repair means that no member has served since Revision was applied.
+	Repair bool `json:"repair,omitempty"`
 	// Rollback is set if Revision is an older one that the set was rolled back to.
 	Rollback *Rollback `json:"rollback,omitempty"`
 	// OriginalShape is nil while the set has the volumes and service that it was created with.
@@ -310,6 +312,8 @@ type Member struct {
 	LastMove *EndedMove `json:"lastMove,omitempty"`
 	// RestartUpTo means that a start with an epoch up to this one must be replaced.
 	RestartUpTo uint64 `json:"restartUpTo,omitempty"`
+	// RestartAsked is when a user or a change of files last made the member due for a restart, or zero.
+	RestartAsked time.Time `json:"restartAsked,omitzero"`
 	// LimitStep is WhyRaiseLimits until the primary has lowered its limits, and WhyLowerLimits until the member serves as the
 	// primary again. Another request for a restart clears it.
 	LimitStep StopReason `json:"limitStep,omitempty"`
@@ -342,6 +346,8 @@ type Member struct {
 	Reload          *Reload `json:"reload,omitempty"`
 	ReloadRequested bool    `json:"reloadRequested,omitempty"`
 	SecretsChanged  bool    `json:"secretsChanged,omitempty"`
+	// Passed is the latest revision that is recorded as having passed its trial on this member. See View.HasPassed.
+	Passed string `json:"passed,omitempty"`
 	// WasAvailable means that the member has been healthy in its current epoch.
 	WasAvailable bool        `json:"wasAvailable,omitempty"`
 	Seen         Observation `json:"seen"`
@@ -491,6 +497,8 @@ type Revision struct {
 	Source *Source   `json:"source,omitempty"`
 	// DownloadFailed means that the revision was replaced while a download was failing, before any member ran it.
 	DownloadFailed bool `json:"downloadFailed,omitempty"`
+	// Untried means that the revision is not recorded as having passed on any member. Revisions from before 0.7.0 lack this mark.
+	Untried bool `json:"untried,omitempty"`
 	// RolledOut means that all members were available with the revision before another one replaced it.
 	RolledOut bool `json:"rolledOut,omitempty"`
 }

@@ -112,6 +112,8 @@ type RolloutRevision struct {
 	At        time.Time `json:"at"`
 	Who       string    `json:"who"`
 	Why       string    `json:"why"`
+	// Failed marks a revision that was replaced before it had passed on any member.
+	Failed bool `json:"failed,omitempty"`
 }
 
 // ReleaseRequest is the body of POST .../volumes/NAME/release. Now bypasses the trash and requires Confirm to be the

@@ -236,6 +236,7 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 		warn(p, explain.PlacementWarnings(after, ns, name)...)
 		warn(p, explain.FailoverWarnings(after, ns, name)...)
 		warn(p, explain.AddedFailoverWarnings(before, after, ns, name)...)
+		warn(p, preview.RepairWarnings(before, after, ns, name)...)
 		warn(p, preview.NodeLossWarnings(before, after, ns, name)...)
 		warn(p, preview.TLSWarnings(before, after, ns, name)...)
 		warn(p, preview.AccessWarnings(before, after, ns, name)...)

@@ -72,6 +72,10 @@ func (s *Server) undoRollout(w http.ResponseWriter, r *http.Request) error {
 	if latest := v.Revision(set.Meta.Namespace, set.Meta.Name, set.Revision); latest != nil {
 		warn(w, resolve.UndoWarnings(latest.Template, rev.Template)...)
 	}
+	if v.HasFailed(set, rev) {
+		warn(w, fmt.Sprintf("revision %d has not worked on any member, so this rollback may fail too. To list the revisions, run: %s",
+			rev.Number, spec.WithNamespace("supctl rollout history "+set.Meta.Name, set.Meta.Namespace)))
+	}
 
 	if version == 0 && in.ToRevision == 0 {
 		version = set.Meta.ResourceVersion // every change may alter which revision is the previous one
@@ -91,6 +95,7 @@ func (s *Server) proposeRollout(w http.ResponseWriter, r *http.Request, cmd stat
 	if set == nil {
 		return answer(w, res, nil)
 	}
+	warn(w, preview.RepairWarnings(before, v, set.Meta.Namespace, set.Meta.Name)...)
 	warn(w, preview.AccessWarnings(before, v, set.Meta.Namespace, set.Meta.Name)...)
 	warnPaused(w, v, set)
 	warnStopped(w, v, set.Meta.Namespace, set.Meta.Name)
@@ -107,6 +112,13 @@ func warnPaused(w warningSink, v *state.View, set *state.Set) {
 	if set.Revision != set.Current || slices.ContainsFunc(members, set.NeedsRestart) || slices.ContainsFunc(members, (*state.Member).ReloadDue) {
 		warn(w, fmt.Sprintf("the rollout of statefulset %s is paused %s. Members stay on their current revisions until you run: %s",
 			set.Meta.Name, set.Paused.Sentence(), spec.WithNamespace("supctl rollout resume "+set.Meta.Name, set.Meta.Namespace)))
+	}
+}
+
+// warnForced warns if the members that a request deletes or starts get a failing revision.
+func (s *Server) warnForced(w warningSink, v *state.View, ns, name string, isForced func(*state.Member) bool) {
+	if set := v.Set(ns, name); set != nil {
+		warn(w, preview.ForcedRevisionWarnings(v, set, s.opts.Now(), isForced)...)
 	}
 }
 

@@ -370,6 +370,7 @@ func (s *Server) deleteMember(w http.ResponseWriter, r *http.Request) error {
 	if err := s.refuseIfMatch(r); err != nil {
 		return err
 	}
+	s.warnForced(w, s.opts.Store.View(), r.PathValue("ns"), set, func(m *state.Member) bool { return m.Ordinal == ordinal })
 	return s.proposeAndAnswer(w, r, &state.DeleteMember{Namespace: r.PathValue("ns"), Set: set, Ordinal: ordinal})
 }
 
@@ -443,6 +444,7 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 	after, _ := v.Apply(v.Index+1, e)
 	s.warnData(w, v, after, cmd.Namespace, cmd.Name)
 	warn(w, explain.PlacementWarnings(after, cmd.Namespace, cmd.Name)...)
+	warn(w, preview.RepairWarnings(v, after, cmd.Namespace, cmd.Name)...)
 	warn(w, preview.NodeLossWarnings(v, after, cmd.Namespace, cmd.Name)...)
 	warn(w, preview.IgnoredKeysOfSet(after, cmd.Namespace, cmd.Name)...)
 	warn(w, s.endpointWarnings(after, after.Set(cmd.Namespace, cmd.Name), "")...)

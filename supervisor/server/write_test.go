@@ -317,7 +317,7 @@ func TestPreview(t *testing.T) {
 	n.Sicken(spec.DefaultNS, "web-0", "the disk is full")
 	n.Advance(time.Hour)
 	p, err = c.Preview(ctx, client.PreviewRequest{StatefulSet: changed}, client.WriteOptions{})
-	if err != nil || !strings.HasSuffix(strings.Join(p.Notes, "; "), "can be stopped together: web-0, web-2") {
-		t.Errorf("with two failing members: got %+v, %v, want a note that they can be stopped together", p, err)
+	if err != nil || strings.Contains(strings.Join(p.Notes, "; "), "stopped together") || !strings.Contains(strings.Join(p.Warnings, "; "), "as a repair") {
+		t.Errorf("with no serving member: got %+v, %v, want a warning that the repair reaches one member at a time", p, err)
 	}
 }

@@ -154,6 +154,8 @@ type Wait struct {
 	Message string `json:"message"`
 	// On is the member that Subject is waiting for, if any. If there are several, it is the first.
 	On string `json:"on,omitempty"`
+	// Override is the command that skips a wait for the budget, at the cost of availability.
+	Override string `json:"override,omitempty"`
 	// Namespace is set in the waits of a node, because its members can be in any namespace.
 	Namespace string `json:"namespace,omitempty"`
 	// Standalone is set if Message is a complete sentence. Otherwise Message is a predicate that follows Subject.

@@ -20,6 +20,9 @@ func (s memberState) becameUnhealthy(v *state.View) time.Time {
 	if n := v.Node(m.Node); n != nil && n.State != spec.NodeReady {
 		return n.Since
 	}
+	if m.ReadySince.IsZero() && m.Seen.CannotRun() { // the trouble of an earlier start may have had another cause
+		return spec.Later(m.UnreadySince, m.RunningSince())
+	}
 	for _, t := range []time.Time{m.UnreadySince, m.ReadySince, m.RunningSince()} {
 		if !t.IsZero() {
 			return t

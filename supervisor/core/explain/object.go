@@ -321,6 +321,7 @@ func Rollout(v *state.View, s *state.Set, o spec.StatefulSet) api.Rollout {
 		out.Revisions = append(out.Revisions, api.RolloutRevision{
 			Revision: r.Number, Name: spec.RevisionName(s.Meta.Name, r.Hash), Update: r.Hash == s.Revision, Current: r.Hash == s.Current,
 			Members: append([]string{}, runs[r.Hash]...), CreatedAt: r.CreatedAt.UTC(), At: at.UTC(), Who: r.Who, Why: r.Why,
+			Failed: v.HasFailed(s, r),
 		})
 	}
 	return out

@@ -73,8 +73,12 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 	case t.Known.View() != nil: // no changes are possible without a leader
 	case ms.reason == spec.ReasonAddressUnreachable: // neither an undo nor a restart would help
 	case m.Revision == t.set.Revision && t.canUndo():
-		if len(p.subjects) == 1 {
+		switch first := t.View.MemberNamed(m.Namespace, p.subjects[0]); {
+		case len(p.subjects) == 1:
 			p.Message += ". " + m.Name() + " is running the new revision"
+		case first != nil && first.Revision != m.Revision && len(p.Remedies) < maxRemedies: // the two may fail for different reasons
+			p.Message += ". " + m.Name() + " fails with the new revision too"
+			p.offer(t.command("logs " + logOf(m)))
 		}
 		p.offer(t.command("rollout undo " + t.ref.Name))
 	case ms.reason == spec.ReasonNotReady && len(p.subjects) == 1:
@@ -306,10 +310,10 @@ func (t *setTracer) rolledBack() {
 	})
 }
 
-// canUndo reports whether a rollout is in progress that is not itself a rollback.
+// canUndo reports whether a rollout is in progress, and an earlier revision has worked.
 func (t *setTracer) canUndo() bool {
 	s := t.set
-	return !s.Deleting && cmp.Or(s.Current, s.Revision) != s.Revision && s.Rollback == nil && t.View.Previous(s) != nil
+	return !s.Deleting && cmp.Or(s.Current, s.Revision) != s.Revision && t.View.CanUndo(s)
 }
 
 // maxRemedies limits the per-volume commands in one entry, because a lost node may have hundreds of volumes.

@@ -106,6 +106,24 @@ func (t *setTracer) addWait(w spec.Wait) {
 		p.holdUp(m.Move.Noun(), memberRef(m.Namespace, m.Name()))
 	}
 	t.holdUpSet(p)
+	t.offerWaysOut(p, w)
+}
+
+// offerWaysOut adds the commands that end a wait for the budget to the entry of its cause, unless that cause only needs time.
+func (t *setTracer) offerWaysOut(cause *problem, w spec.Wait) {
+	needsOnlyTime := cause.Severity == api.SeverityWaiting && !cause.overdue(t.Known.Now)
+	if w.Override == "" || needsOnlyTime || len(cause.Remedies) >= 2*maxRemedies {
+		return
+	}
+	if w.Reason == spec.ReasonBudget && t.canUndo() {
+		cause.offer(t.command("rollout undo " + t.ref.Name))
+	}
+
+	remedy := Remedy(w.Override)
+	if on := t.View.MemberNamed(t.ref.Namespace, w.On); w.Reason == spec.ReasonBudget && on != nil && on.Seen.CannotRun() && !t.set.Outdated(on) {
+		remedy.Risk = on.Name() + " cannot run, so this probably takes down more members, and can end a quorum. Fix " + on.Name() + " first"
+	}
+	cause.Remedies = xslices.AppendNew(cause.Remedies, remedy)
 }
 
 // noteDrainWait gives the drain of n a deadline for the member that w is about. cause is the entry that explains w.

@@ -62,11 +62,11 @@ var remedies = []struct{ prefix, effect, risk string }{
 	},
 	{"supctl restart", "restarts the set or member and keeps its data", "a member is unavailable while it restarts, and any recovery in progress starts over"},
 	{
-		"supctl delete member", "stops the member immediately. It then starts again with its existing data, unless its node is drained",
-		"this bypasses the mayStop probe and maxUnavailable",
+		"supctl delete member", "stops the member immediately. It then starts again with its existing data and the newest revision, unless its node is drained",
+		"this bypasses the mayStop probe and maxUnavailable, so it can end a quorum or spread a failing revision",
 	},
 	{"supctl scale", "removes the member regardless of its state", "this skips the mayStop probe and the onLeave hook"},
-	{"supctl stop", "resumes the shutdown of the set without waiting for the unhealthy member", "the member may not have time to hand over its work"},
+	{"supctl stop", "stops the set or member until you start it, without waiting for unhealthy members", "a member may not have time to hand over its work, and the set may lose its quorum"},
 	{"supctl volume adopt", "assigns this volume to the member", "the volume's data may be older than the other members' data"},
 	{"supctl volume release", "moves the volume to the trash", "the data is permanently deleted when the trash retention period ends"},
 	{

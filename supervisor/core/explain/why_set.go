@@ -117,8 +117,8 @@ func (d *diagnosis) explainRollout(x *api.Explanation) {
 		return
 	}
 	x.Details = append(x.Details, "stalled since "+stalled.Since.Format(time.RFC3339)+": "+stalled.Message)
-	switch back := d.view.Previous(s); {
-	case s.Current == s.Revision || back == nil:
+	switch {
+	case s.Current == s.Revision || !d.view.CanUndo(s):
 	case s.Spec.AutoRollback && s.Formed:
 		x.Next = "if an updated member stays unhealthy or a download keeps failing, the set rolls back to revision " +
 			spec.RevisionName(s.Meta.Name, s.Current) + " (autoRollback). You can also apply a corrected definition"

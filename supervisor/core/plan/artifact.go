@@ -162,17 +162,17 @@ func (p *planner) awaitsArtifacts(w *setPlan, m *state.Member, allNodes bool) bo
 }
 
 // keepsRevision reports whether m, which has run before, starts on its previous revision because its node lacks an
-// artifact of the next one, or because that one fails elsewhere. Neither delays a repair. The rollout updates the member later.
+// artifact of the next one, or because the rule withholds it. Neither delays a repair. The rollout updates the member later.
 func (p *planner) keepsRevision(w *setPlan, m *state.Member) bool {
 	next := w.set.NextRevision(m)
-	if m.Epoch == 0 || startedByUser(m) {
+	if m.Epoch == 0 || next == m.Revision || startedByUser(m) {
 		return false
 	}
 	if w.set.Spec.UpdateStrategy.Type == spec.Recreate {
 		return false
 	}
 	hasArtifacts := spec.SameStart(next, m.Revision) || p.missing(w.set, next, m.Node) == nil
-	if hasArtifacts && !p.outlastedNewRevision(w, m) {
+	if hasArtifacts && p.startsUpdated(w, m) {
 		return false
 	}
 

@@ -172,13 +172,14 @@ const (
 	notExempt exemption = iota
 	exemptUnready
 	exemptFlapping  // it is ready only for moments, and the other members may be in the same crash loop
-	exemptLockedOut // it is a primary that cannot commit, and its replicas may be waiting for the restart that a user has requested
+	exemptLockedOut // it is a primary that cannot commit, and its replicas may be waiting for its restart
 )
 
 // objection is the result of a gate that fails.
 type objection struct {
-	on   string // the member that the wait is for, if any
-	args []any
+	on       string // the member that the wait is for, if any
+	args     []any
+	override string // the command that skips the gate, if any
 }
 
 func object(args ...any) *objection { return &objection{args: args} }
@@ -224,6 +225,9 @@ func (d *disruption) passes(g *gate) bool {
 
 	if format != "" {
 		d.planner.waitOn(d.setPlan.set, d.member.Name(), o.on, g.reason, format, o.args...)
+	}
+	if o.override != "" {
+		d.offerOverride(o.override)
 	}
 	if g.holdsRollout && d.exemption == notExempt && (d.kind == restart || d.kind == updateInPlace) {
 		d.setPlan.rolloutHeld = true
@@ -279,21 +283,31 @@ func (d *disruption) portsFree() *objection {
 	return nil
 }
 
-// findExemption never fails. It exempts a member that serves no clients from the gates that protect availability, so
-// that a broken member cannot block the change that would fix it.
+// findExemption never fails. It exempts a member that serves no clients from the gates that protect availability, as far as
+// the rule allows, so that a broken member cannot block the change that would fix it.
 func (d *disruption) findExemption() *objection {
-	switch rollout := d.kind == restart || d.kind == updateInPlace; {
-	case rollout && !d.setPlan.set.RestartDue(d.member) && d.planner.failsOnBetterRevision(d.setPlan, d.member):
-	case rollout && d.planner.mayReplace(d.setPlan, d.member):
+	switch {
+	case d.kind == restart || d.kind == updateInPlace:
+		d.exemption = d.exemptionFromRollout()
+	case d.member.Ready():
+	case d.kind == stopOneMember || d.planner.mayRelocateUnready(d.setPlan, d.member, d.kind):
 		d.exemption = exemptUnready
-	case !rollout && !d.member.Ready():
-		d.exemption = exemptUnready
-	case rollout && d.member.Flapping() && (d.kind == updateInPlace || d.planner.view.Supports(state.FlappingStops)):
-		d.exemption = exemptFlapping
-	case d.kind == restart && d.isLockedOutPrimary() && d.member.RestartUpTo >= d.member.Epoch:
-		d.exemption = exemptLockedOut
 	}
 	return nil
+}
+
+func (d *disruption) exemptionFromRollout() exemption {
+	p, w, m := d.planner, d.setPlan, d.member
+	switch {
+	case (!m.Ready() || m.Flapping()) && !p.maySkipTurn(w, m):
+	case p.mayReplace(w, m):
+		return exemptUnready
+	case m.Flapping() && (d.kind == updateInPlace || p.view.Supports(state.FlappingStops)):
+		return exemptFlapping
+	case d.kind == restart && d.isLockedOutPrimary() && m.RestartUpTo >= m.Epoch, d.undoesLockout():
+		return exemptLockedOut
+	}
+	return notExempt
 }
 
 func (d *disruption) isLockedOutPrimary() bool {
@@ -327,7 +341,7 @@ func (d *disruption) roleOrder() *objection {
 			break
 		}
 		if !hasRole(other, role) && d.planner.nodeReady(other) && !d.planner.draining(other) && !d.excuses(other) {
-			return &objection{other.Name(), []any{role, other.Name()}}
+			return &objection{on: other.Name(), args: []any{role, other.Name()}}
 		}
 	}
 	return nil
@@ -336,24 +350,15 @@ func (d *disruption) roleOrder() *objection {
 // withinBudget counts what this plan already takes down. It fails while new ordinals are being placed, because scaling
 // goes first and only the next plan knows which of them start.
 func (d *disruption) withinBudget() *objection {
-	w, budget := d.setPlan, MaxUnavailable(d.setPlan.set)
-	if w.down == nil {
-		w.down = d.planner.down(w)
-	}
-
+	p, w, budget := d.planner, d.setPlan, MaxUnavailable(d.setPlan.set)
+	down := p.downInPlan(w)
 	w.excused = d.excusedMembers()
-	down := len(w.down) - len(w.excused)
-	hasRoom := down < budget
-	alreadyCounted := w.down[d.member.Ordinal] && down <= budget // stopping it takes nothing more down
-	if !w.placing && (hasRoom || alreadyCounted) {
+	if !w.placing && fitsBudget(d.member, down, budget+len(w.excused)) {
 		return nil
 	}
 
-	on, why := d.planner.firstDown(w)
-	if d.planner.failsOnBetterRevision(w, d.member) {
-		why += ". If only the new revision can repair this member, run: " + spec.WithNamespace("supctl delete member "+d.member.Name(), d.member.Namespace)
-	}
-	return &objection{on, []any{describeBudget(budget), why, d.member.Node}}
+	on, why := p.firstDown(w, d.member)
+	return &objection{on: on, args: []any{describeBudget(budget), why, d.member.Node}, override: d.budgetOverride()}
 }
 
 func (d *disruption) noStopPending() *objection {
@@ -371,7 +376,7 @@ func (d *disruption) allHealthy() *objection {
 		return nil
 	}
 	each := xslices.Map(blockers, func(u state.Unhealthy) string { return u.Name + ": " + u.Message })
-	return &objection{blockers[0].Name, []any{strings.Join(each, "; ")}}
+	return &objection{on: blockers[0].Name, args: []any{strings.Join(each, "; ")}}
 }
 
 // afterLeaveDone waits for the hook of an earlier removal, unless all remaining members are accepted as lost.
@@ -392,7 +397,7 @@ func (d *disruption) othersHealthy() *objection {
 		}
 	}
 	if b := d.planner.view.StopBlockers(d.setPlan.set, d.member.Stopped.Accepted, unconfirmed); len(b) > 0 {
-		return &objection{b[0].Name, []any{b[0].Name, spec.HintsIn(d.member.Namespace, b[0].Message)}}
+		return &objection{on: b[0].Name, args: []any{b[0].Name, spec.HintsIn(d.member.Namespace, b[0].Message)}}
 	}
 	return nil
 }
@@ -405,7 +410,7 @@ func (d *disruption) earlierStopDone() *objection {
 	}
 	for _, other := range d.setPlan.members {
 		if other.Stopped != nil && other.Stopping() && !other.Down() && d.planner.nodeReady(other) {
-			return &objection{other.Name(), []any{other.Name()}}
+			return &objection{on: other.Name(), args: []any{other.Name()}}
 		}
 	}
 	return nil

@@ -12,8 +12,7 @@ import (
 func (p *planner) draining(m *state.Member) bool { return p.view.DrainStops(m) }
 
 // drain stops the members on draining nodes, highest first, within the budget that all voluntary downtime shares.
-// Members that are not ready are stopped immediately. A stopped member without volumes is assigned to another node. The
-// others stay assigned to theirs.
+// A stopped member without volumes is assigned to another node. The others stay assigned to theirs.
 func (p *planner) drain(w *setPlan) {
 	for _, m := range slices.Backward(w.members) {
 		if !p.draining(m) || m == w.going || p.recreates(w, m) {

@@ -9,15 +9,15 @@ import (
 )
 
 // An unavailable member uses up the budget. That must not hold back the steps that could repair it, or that cannot wait for the
-// repair of a host: an undo, the reload of a database's configuration, and a switchover whose successor could commit.
+// repair of a host: an undo without a restart, the reload of a database's configuration, and a switchover whose successor could commit.
 
-// excusedAfter is how long a member may take to return before an undo restarts another one beside it.
+// excusedAfter is how long a member may take to return before an undo looks for the cause in its peers.
 const excusedAfter = time.Minute
 
 // excuses reports whether the disruption may ignore that m is unavailable. It never ignores a member that the change may have broken.
 func (d *disruption) excuses(m *state.Member) bool {
 	p, s := d.planner, d.setPlan.set
-	if m == d.member || (m.Ready() && !m.Flapping() && p.nodeReady(m)) {
+	if m == d.member || p.view.Serves(m) {
 		return false
 	}
 
@@ -31,8 +31,6 @@ func (d *disruption) excuses(m *state.Member) bool {
 	switch d.kind {
 	case switchover:
 		return len(p.assess(s).Streaming) > 1 || s.Spec.Failover.AllowsAsync(s.Replicas())
-	case restart:
-		return isUndo && isUnrelated && p.staysAway(m)
 	case updateInPlace:
 		reload, _ := p.view.ReloadTo(d.member, p.inPlaceRevision(d.setPlan, d.member))
 		onlyConfigures := reload.Configure && len(reload.Processes) == 0
@@ -51,17 +49,23 @@ func (d *disruption) mayNeedUndoOfPeers(m *state.Member) bool {
 	return w.set.Revision == w.set.Current && slices.ContainsFunc(w.wanted, provesRevision) && p.staysAway(m)
 }
 
-// isUndo reports whether the member returns to a revision that has worked, or that a rollback has chosen.
+// isUndo reports whether the member returns to a revision that has worked.
 func (d *disruption) isUndo() bool {
 	s := d.setPlan.set
-	return s.Outdated(d.member) && (s.Rollback != nil || d.planner.view.WasRolledOut(s, s.Revision))
+	return s.Outdated(d.member) && d.planner.view.WasRolledOut(s, s.Revision)
 }
 
-// undoesLockout reports whether an undo restarts a primary that no replica has reached for a while. Its revision may be what keeps
-// them out, so no successor would ever appear.
+// undoesLockout reports whether an undo restarts a primary that cannot commit, although all its replicas have had the undo. Its
+// revision may be what keeps them out, so no successor would ever appear.
 func (d *disruption) undoesLockout() bool {
-	isAwaited := func(m *state.Member) bool { return m != d.member && !(d.planner.nodeReady(m) && d.excuses(m)) }
-	return d.kind == restart && d.isUndo() && !slices.ContainsFunc(d.setPlan.members, isAwaited)
+	p, s := d.planner, d.setPlan.set
+	if d.kind != restart || !s.IsPrimary(d.member) || !d.isUndo() || p.assess(s).Writes.Cause != state.CauseReplicas {
+		return false
+	}
+	mayStillConnect := func(m *state.Member) bool {
+		return m != d.member && (!p.nodeReady(m) || s.Outdated(m) || p.view.Serves(m) || !p.staysAway(m))
+	}
+	return !slices.ContainsFunc(d.setPlan.members, mayStillConnect)
 }
 
 // staysAway reports whether an unavailable member has had its time to stop, start or become reachable.

@@ -1,8 +1,6 @@
 package plan_test
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -43,7 +41,9 @@ func TestAStuckRolloutDoesNotSpreadThroughAReboot(t *testing.T) {
 		}
 
 		b.mustSet(3, "good", nil)
-		b.expect("stop 2 Rollout", "stop 1 Rollout", "stop 0 Rollout")
+		for _, ordinal := range []int{2, 1, 0} {
+			b.restarts(ordinal, "Rollout")
+		}
 	}
 }
 
@@ -80,7 +80,7 @@ func TestALongOutageDoesNotSpreadARevisionThatFailedBesideReadyPeers(t *testing.
 	b.expect()
 }
 
-func TestAMemberLeavesAnOldRevisionThatCannotRun(t *testing.T) {
+func TestAnOldRevisionThatCannotRunIsLeftOnceTheNewOneHasPassed(t *testing.T) {
 	t.Parallel()
 	b := badRolloutFixture(t)
 	b.now = b.now.Add(time.Second)
@@ -90,7 +90,12 @@ func TestAMemberLeavesAnOldRevisionThatCannotRun(t *testing.T) {
 	b.expect()
 
 	b.now = b.now.Add(time.Minute)
-	b.expect("stop 1 Rollout", "stop 0 Rollout")
+	b.expect()
+	b.suggests("supctl delete member web-1 web-0")
+
+	b.report(spec.MemberRunning, 2)
+	b.restarts(1, "Rollout")
+	b.restarts(0, "Rollout")
 }
 
 func TestOnlyADeletionGivesABrokenMemberTheFailingRevision(t *testing.T) {
@@ -101,9 +106,7 @@ func TestOnlyADeletionGivesABrokenMemberTheFailingRevision(t *testing.T) {
 	b.report(spec.MemberFailed, 1)
 	b.now = b.now.Add(time.Minute)
 	b.expect()
-	if waits := fmt.Sprint(b.plan().Waits); !strings.Contains(waits, "run: supctl delete member web-1") {
-		t.Errorf("the waits do not name the way out: %s", waits)
-	}
+	b.suggests("supctl delete member web-1")
 
 	restartsWith := func(want string) {
 		t.Helper()

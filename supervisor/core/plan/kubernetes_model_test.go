@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -15,7 +16,7 @@ import (
 // Guarantees, Pod Management Policies, Update Strategies, Partitions, Maximum unavailable Pods, Start ordinal, Minimum
 // ready seconds) and KEP-961, and uses none of supd's logic.
 //
-// supd deliberately differs in three places, which are marked below:
+// supd deliberately differs in four places, which are marked below:
 //   - scale-down: Members are removed one at a time, highest first, under Parallel too. Each waits until the previous one
 //     is gone and the others are healthy, because removing data is never urgent.
 //   - repair: A member that has run restarts without waiting for others. With OrderedReady, Kubernetes holds such a pod
@@ -23,13 +24,16 @@ import (
 //   - one budget: maxUnavailable bounds rollouts and scaling together, and a free slot is used immediately with any
 //     policy. Kubernetes does that under Parallel. With OrderedReady it waits for a whole batch, and for the end of all
 //     scaling. There is no difference if maxUnavailable is 1.
+//   - trial: Beside pods with another template, at most maxUnavailable pods try a template that all pods have never run.
+//     Further new pods wait, under Parallel too.
 //
-// A fourth difference does not show here, because the tests always set minReady. Without it, a rollout waits for 10 s
+// A fifth difference does not show here, because the tests always set minReady. Without it, a rollout waits for 10 s
 // after each member.
 type kube struct {
 	want    definition
 	current string // the last template that all pods ran
 	pods    map[int]*pod
+	proven  []string // all templates that all pods have run
 }
 
 // definition is the desired state of a set. Besides events, it is the model's only input.
@@ -63,7 +67,7 @@ func (w definition) unavailable() int {
 	if percent, ok := strings.CutSuffix(w.max, "%"); ok {
 		return max(1, int(math.Floor(atof(percent)*float64(w.replicas)/100)))
 	}
-	return int(atof(w.max))
+	return int(atof(cmp.Or(w.max, "1")))
 }
 
 func atof(text string) float64 {
@@ -138,6 +142,11 @@ func (k *kube) act() (did []string) {
 // create starts pods: "Pods are created sequentially, in order from {0..N-1}", each when all its predecessors are available.
 // Under Parallel they all start together.
 func (k *kube) create() (did []string) {
+	anyOutdated := false
+	for o, p := range k.pods {
+		anyOutdated = anyOutdated || (k.want.wants(o) && p.template != k.want.template)
+	}
+
 	for o := k.want.start; k.want.wants(o); o++ {
 		p := k.pods[o]
 		if p != nil && p.phase != down {
@@ -147,10 +156,24 @@ func (k *kube) create() (did []string) {
 		if k.want.policy != spec.Parallel && !ranBefore /* repair */ && !k.allAvailable(o) {
 			continue
 		}
+		if !ranBefore && anyOutdated && k.trialIsFull(k.next(o)) { // trial
+			continue
+		}
 		k.pods[o] = &pod{template: k.next(o), phase: starting}
 		did = append(did, fmt.Sprintf("start %d of %s", o, k.next(o)))
 	}
 	return did
+}
+
+func (k *kube) trialIsFull(template string) bool {
+	trying := 0
+	for o, p := range k.pods {
+		isNext := p.phase == stopping || p.phase == down
+		if k.want.wants(o) && (isNext || (p.template == template && p.phase != available)) {
+			trying++
+		}
+	}
+	return template != k.current && !slices.Contains(k.proven, template) && trying >= k.want.unavailable()
 }
 
 // next returns the template of a pod's next start. Pods below the partition are "recreated at the previous version".
@@ -222,5 +245,6 @@ func (k *kube) settled() {
 	}
 	if k.want.replicas > 0 {
 		k.current = k.want.template
+		k.proven = append(k.proven, k.current)
 	}
 }

@@ -121,6 +121,7 @@ func (p *planner) steps(w *setPlan) {
 		p.startNew(w)
 
 		// Voluntary downtime comes afterwards, so that its budget counts the starts above.
+		w.down = nil
 		p.afterLeave(w)
 		p.remove(w)
 		p.drain(w)
@@ -151,7 +152,8 @@ type setPlan struct {
 	moving  map[int]bool    // ordinals that are being reassigned, or are waiting for a node
 	onNode  map[string]int  // members by node; nil until needed
 
-	canFollow map[[2]string]bool // by the pair of revisions; nil until needed
+	trialCount *trialCount        // nil until needed
+	canFollow  map[[2]string]bool // by the pair of revisions; nil until needed
 
 	rollout     []*state.Member // the members that a rolling update has yet to reach, in its order
 	rolloutHeld bool            // one of them waits, so the serving members after it wait too
@@ -238,10 +240,15 @@ func (p *planner) proven(w *setPlan, m *state.Member) bool {
 	if p.view.Proven(w.set, m, p.now) {
 		return true
 	}
+	p.awaitTrial(w, m)
+	return false
+}
+
+// awaitTrial requests another plan for the end of m's trial, if m only needs more time.
+func (p *planner) awaitTrial(w *setPlan, m *state.Member) {
 	if at := m.ReadySince.Add(w.set.Trial(m)); m.Ready() && p.nodeReady(m) && p.now.Before(at) {
 		p.planAgainAt(at)
 	}
-	return false
 }
 
 // why is whyUnavailable with the member's name before it.
@@ -261,7 +268,7 @@ func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 	need := w.set.Spec.ReadyFor()
 	switch {
 	case p.now.Sub(m.ReadySince) < need:
-	case p.onTrial(w, m) && p.now.Sub(m.ReadySince) < w.set.Trial(m):
+	case (p.onTrial(w, m) || p.isUntried(w, m)) && p.now.Sub(m.ReadySince) < w.set.Trial(m):
 		need = w.set.Trial(m)
 	case m.Seen.OnTrial:
 		return "the member's probes have not passed at the end of its minReady period"

@@ -131,6 +131,10 @@ func line(c state.Command) string {
 
 func (b *fixture) set(replicas int, program string, change func(*spec.StatefulSetSpec)) *spec.Error {
 	b.t.Helper()
+	return b.apply(b.definition(replicas, program, change))
+}
+
+func (b *fixture) definition(replicas int, program string, change func(*spec.StatefulSetSpec)) *state.PutSet {
 	s := spec.StatefulSetSpec{
 		Replicas: &replicas, ServiceName: "web", PodManagementPolicy: spec.OrderedReady, MinReady: new(spec.Duration),
 		Network: spec.Network{Mode: spec.NetworkMember}, Volumes: []spec.VolumeSpec{{Name: "data"}},
@@ -140,7 +144,7 @@ func (b *fixture) set(replicas int, program string, change func(*spec.StatefulSe
 		change(&s)
 	}
 	tpl := spec.Template{Init: s.Init, Processes: s.Processes, Pool: s.Network.Mode == spec.NetworkPool, Artifacts: s.Artifacts, Configuration: s.Configuration()}
-	return b.apply(&state.PutSet{Namespace: "default", Name: "web", UID: "w" + b.setUIDSuffix, Spec: s, Template: tpl, Rules: state.RulesNow, ProbeRevisions: true})
+	return &state.PutSet{Namespace: "default", Name: "web", UID: "w" + b.setUIDSuffix, Spec: s, Template: tpl, Rules: state.RulesNow, ProbeRevisions: true}
 }
 
 // mustSet is like set, but fails the test if the definition is refused.

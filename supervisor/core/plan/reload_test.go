@@ -181,7 +181,7 @@ func TestARolloutWaitsForTheCheckAtTheEndOfTheTrial(t *testing.T) {
 	b.expect("stop 1 Rollout")
 }
 
-func TestAnUndoGivesALostHostAMinute(t *testing.T) {
+func TestAnUndoWaitsForALostHost(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
@@ -191,7 +191,11 @@ func TestAnUndoGivesALostHostAMinute(t *testing.T) {
 	b.mustSet(3, "a", nil)
 	b.expect()
 
-	b.now = b.now.Add(time.Minute)
+	b.now = b.now.Add(time.Hour)
+	b.expect()
+	b.suggests("supctl delete member web-2")
+
+	b.regains(b.member(0).Node)
 	b.expect("stop 2 Rollout")
 }
 

@@ -288,7 +288,7 @@ func (d *disruption) hasSuccessor() *objection {
 	}
 
 	why := d.planner.assess(d.setPlan.set).WhyNoSuccessor
-	if why == "" || d.undoesLockout() {
+	if why == "" {
 		return nil
 	}
 	found := d.member.Report().Status.Findings

@@ -430,7 +430,7 @@ func TestOnDeleteReplacesACrashingMember(t *testing.T) {
 }
 
 // A program that runs for some seconds before each crash is nearly always ready, so all members may get it. The next rollout
-// replaces those members immediately. Healthy members are still replaced within the budget.
+// replaces those members although their peers are down. Healthy members are still replaced within the budget.
 func TestARolloutFixesACrashLoop(t *testing.T) {
 	t.Parallel()
 	crashing := func(o *state.Observation) { o.Ready, o.Steady, o.Crashing, o.Restarts = true, false, true, 7 }
@@ -444,7 +444,13 @@ func TestARolloutFixesACrashLoop(t *testing.T) {
 			b.converge()
 			b.observe(crashing, 0, 1, 2)
 			b.mustSet(3, "b", how)
-			b.expect("stop 2 Rollout", "stop 1 Rollout", "stop 0 Rollout")
+			if strategy == spec.Recreate {
+				b.expect("stop 2 Rollout", "stop 1 Rollout", "stop 0 Rollout")
+				continue
+			}
+			for _, ordinal := range []int{2, 1, 0} {
+				b.restarts(ordinal, "Rollout")
+			}
 		}
 	}
 	b := newFixture(t, "n1", "n2", "n3")

@@ -112,12 +112,16 @@ func (p *planner) startOf(w *setPlan, m *state.Member) *state.StartMember {
 	}
 
 	n := p.view.Node(m.Node)
-	return &state.StartMember{
+	c := &state.StartMember{
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: w.set.NextRevision(m),
 		Bootstrap: p.bootstraps(w, m), IfEpoch: m.Epoch, IfGeneration: m.Generation,
 		Fence: w.set.Spec.OnNodeLoss == spec.Fence && n != nil && n.Fences, Ports: ports, IP: p.newAddress(w, m),
 		StopPending: w.set.Stopped != nil,
 	}
+	if p.countTrial(w, m, c.Revision) {
+		c.IfSet = w.set.Meta.Generation
+	}
+	return c
 }
 
 // unbound explains that m's next revision needs a directory that was dropped from the definition and released. why is
@@ -205,6 +209,8 @@ func (p *planner) startNew(w *setPlan) {
 			p.wait(w.set, m.Name(), spec.VolumeFound, "%s", foundMessage(p.view.FoundFor(w.set, o)))
 		case p.view.AbandonedVolume(w.set, m) != "": // moveReservations has proposed a new volume, or added a wait
 		case p.awaitsArtifacts(w, m, allNodes):
+		case !p.mayJoin(w, m):
+			p.waitForTrial(w, m)
 		default:
 			if c := p.startOf(w, m); c != nil {
 				p.propose(c)

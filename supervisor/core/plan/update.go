@@ -12,8 +12,8 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// brokenAfter is how long a previously healthy member must be unavailable before a rollout may replace it outside the
-// budget. Such a member serves no clients, and the new revision may be the only fix.
+// brokenAfter is how long a previously healthy member must be unavailable before a rollout may replace it out of
+// turn. It only delays a step that the rule allows.
 const brokenAfter = 10 * time.Second
 
 // update restarts members that run an old revision or were asked to restart. It goes from the highest down, within the
@@ -46,12 +46,7 @@ func (p *planner) update(w *setPlan) {
 		return
 	}
 	p.countUnproven(w)
-	w.rollout = roleLast(w.set, due)
-	if last := len(w.rollout) - 1; w.set.RestartsInRole(w.rollout[last]) {
-		raises := func(m *state.Member) bool { return p.raisesLimits(w, m) }
-		first := xslices.Filter(w.rollout, raises)
-		w.rollout = slices.Concat(first, w.rollout[last:], slices.DeleteFunc(slices.Clone(w.rollout[:last]), raises))
-	}
+	w.rollout = p.orderForLimits(w, roleLast(w.set, due))
 	for _, m := range w.rollout {
 		switch revision := p.inPlaceRevision(w, m); {
 		case p.draining(m): // the drain stops it, and its next start has the desired revision
@@ -63,6 +58,25 @@ func (p *planner) update(w *setPlan) {
 	}
 }
 
+// orderForLimits moves a primary that lowers a limit from the end of a rollout to its front, because no replica can have lower
+// limits than its primary. Only the replicas that must first raise another limit precede it.
+func (p *planner) orderForLimits(w *setPlan, order []*state.Member) []*state.Member {
+	replicas, primary := order[:len(order)-1], order[len(order)-1]
+	if !w.set.RestartsInRole(primary) {
+		return order
+	}
+
+	var before, after []*state.Member
+	for _, m := range replicas {
+		if p.raisesLimits(w, m) {
+			before = append(before, m)
+		} else {
+			after = append(after, m)
+		}
+	}
+	return slices.Concat(before, []*state.Member{primary}, after)
+}
+
 func (p *planner) restart(w *setPlan, m *state.Member) {
 	exemption, ok := p.mayDisrupt(w, m, restart)
 	if !ok {
@@ -72,12 +86,16 @@ func (p *planner) restart(w *setPlan, m *state.Member) {
 	if exemption == exemptFlapping { // it may be ready at this moment
 		c.Budget, c.Flapping = 0, true
 	}
+	if c.Why == state.WhyRollout {
+		p.countTrial(w, m, w.set.NextRevision(m))
+	}
 	p.propose(c)
 }
 
 // follow moves a running member to a revision that needs no restart, or reloads it with its own.
 func (p *planner) follow(w *setPlan, m *state.Member, revision string) {
 	if exemption, ok := p.mayDisrupt(w, m, updateInPlace); ok {
+		p.countTrial(w, m, revision)
 		p.propose(&state.FollowRevision{
 			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: revision, Budget: w.spendBudget(m, exemption),
 			IfEpoch: m.Epoch, IfGeneration: m.Generation, IfSet: w.set.Meta.Generation,
@@ -115,7 +133,7 @@ func (p *planner) dueForRevisionOrRestart(w *setPlan, m *state.Member) bool {
 	case w.set.Follows(m) && w.set.Spec.UpdateStrategy.Type != spec.OnDelete:
 		return true
 	case w.set.Spec.UpdateStrategy.Type == spec.OnDelete || !w.set.Behind(m):
-		return w.set.Outdated(m) && neverHealthy(m) && (m.Flapping() || p.mayReplace(w, m)) && !p.failsOnBetterRevision(w, m)
+		return w.set.Outdated(m) && neverHealthy(m) && (m.Flapping() || p.mayReplace(w, m)) && p.skipsBudget(w, m)
 	}
 	return true
 }
@@ -127,8 +145,21 @@ func names(members []*state.Member) string {
 // neverHealthy reports whether m was never available on its revision, or has kept crashing since its first minute.
 func neverHealthy(m *state.Member) bool { return !m.WasAvailable || m.Seen.ExitedEarly }
 
-// mayReplace reports whether m may be replaced outside the budget: it was never available on its revision, or has long
-// been broken. So a broken rollout can always go forward or back without an operator.
+// maySkipTurn reports whether the rule allows the update or the restart for which a member that does not serve is due.
+func (p *planner) maySkipTurn(w *setPlan, m *state.Member) bool {
+	if !w.set.RestartDue(m) {
+		return p.mayUpdateUnready(w, m)
+	}
+	changesRevision := w.set.NextRevision(m) != m.Revision
+	return p.mayRestartUnready(w, m) || (changesRevision && p.mayUpdateUnready(w, m))
+}
+
+// mustKeepRevision reports whether m does not serve, but keeps its revision, even through a requested restart.
+func (p *planner) mustKeepRevision(w *setPlan, m *state.Member) bool {
+	return (!m.Ready() || m.Flapping()) && !p.mayUpdateUnready(w, m)
+}
+
+// mayReplace reports whether m is unready, and has had its moment to recover.
 func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
 	if m.Ready() {
 		return false // it lacks at most minReady
@@ -146,11 +177,12 @@ func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
 //   - those that this plan starts for the first time,
 //   - those that have run and are unavailable or unconfirmed,
 //   - those that are not steady, because a program that dies soon after each start keeps looking ready,
+//   - those that are on trial,
 //   - those that are being removed.
 func (p *planner) down(w *setPlan) map[int]bool {
 	down := maps.Clone(w.begun)
 	for _, m := range w.wanted {
-		if m.Epoch != 0 && (!p.available(w, m) || !m.Seen.Steady || p.unconfirmed(m) != "") {
+		if m.Epoch != 0 && (!p.available(w, m) || !m.Seen.Steady || p.unconfirmed(m) != "" || m.Unproven() || p.isUntried(w, m)) {
 			down[m.Ordinal] = true
 		}
 	}
@@ -163,14 +195,20 @@ func (p *planner) down(w *setPlan) map[int]bool {
 	return down
 }
 
-// countUnproven counts updated members as down until they are proven, so that the next restart waits for them.
-func (p *planner) countUnproven(w *setPlan) {
+// downInPlan is down, together with the members that this plan has stopped so far.
+func (p *planner) downInPlan(w *setPlan) map[int]bool {
 	if w.down == nil {
 		w.down = p.down(w)
 	}
+	return w.down
+}
+
+// countUnproven counts updated members as down until they are proven, so that the next restart waits for them.
+func (p *planner) countUnproven(w *setPlan) {
+	down := p.downInPlan(w)
 	for _, m := range w.wanted {
 		if p.onTrial(w, m) && !p.proven(w, m) {
-			w.down[m.Ordinal] = true
+			down[m.Ordinal] = true
 		}
 	}
 }
@@ -183,8 +221,8 @@ func (p *planner) onTrial(w *setPlan, m *state.Member) bool {
 	return m.Epoch != 0 && !p.due(w, m)
 }
 
-// firstDown returns the first member that uses up the budget, if any, and a clause that says why.
-func (p *planner) firstDown(w *setPlan) (name, why string) {
+// firstDown returns the first other member that uses up the budget, if any, and a clause that says why.
+func (p *planner) firstDown(w *setPlan, waiting *state.Member) (name, why string) {
 	if w.placing {
 		return "", "new members must be assigned to nodes first"
 	}
@@ -192,7 +230,7 @@ func (p *planner) firstDown(w *setPlan) (name, why string) {
 		if m == w.going {
 			return m.Name(), m.Name() + ": the member is being removed"
 		}
-		if w.down[m.Ordinal] && !w.excused[m.Ordinal] {
+		if m != waiting && w.down[m.Ordinal] && !w.excused[m.Ordinal] {
 			return m.Name(), p.why(w, m)
 		}
 	}
@@ -217,7 +255,7 @@ func (p *planner) raisesLimits(w *setPlan, m *state.Member) bool {
 
 func (p *planner) whyStop(w *setPlan, m *state.Member) state.StopReason {
 	switch {
-	case w.set.RestartDue(m) && p.failsOnBetterRevision(w, m):
+	case w.set.RestartDue(m) && p.mustKeepRevision(w, m):
 		return state.WhyRestart
 	case w.set.Outdated(m):
 		return state.WhyRollout

@@ -127,7 +127,8 @@ func unreadyNotes(before *state.View, s *state.Set, out *api.Preview) []string {
 	unready := xslices.Filter(before.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *state.Member) bool {
 		return !m.Ready() && slices.Contains(out.Restarts, m.Name())
 	})
-	if len(unready) <= plan.MaxUnavailable(s) || s.Spec.UpdateStrategy.Type == spec.Recreate {
+	isLimited := s.Formed && !before.WasRolledOut(s, s.Revision)
+	if isLimited || len(unready) <= plan.MaxUnavailable(s) || s.Spec.UpdateStrategy.Type == spec.Recreate {
 		return nil
 	}
 	return []string{"maxUnavailable does not apply to members that are already failing, so these can be stopped together: " +

@@ -20,10 +20,10 @@ func (w *World) Outages() *Violation {
 	x.awaitRecovery()
 	x.run(2 * time.Minute)
 
-	if w.seed%5 == 1 { // so soon after a rollout has begun, only an outage of less than a minute is harmless
+	if w.seed%5 == 1 { // the outage begins just after the rollout
 		x.apply(x.definition(unready, 1))
 		x.run(w.among(5*time.Second, 25*time.Second))
-		x.loseDependency(unready, w.among(45*time.Second, time.Minute))
+		x.loseDependency(unready, w.among(45*time.Second, 4*time.Minute))
 	} else {
 		wrong := []effect{unready, unready, crashes, exits, rejected}
 		x.apply(x.definition(wrong[w.rng.IntN(len(wrong))], w.rng.IntN(2)))
@@ -41,8 +41,9 @@ func (w *World) Outages() *Violation {
 	}
 	x.apply(x.definition(works, 2))
 	x.run(w.among(0, 40*time.Second))
-	// supd cannot tell such crashes from those of a wrong revision, so the manual leaves this one case to the operator.
-	if outage := x.disturbAll(); outage == crashes && w.loaders.needsQuorum && w.loaders.uninstalled != "" {
+	x.disturbAll()
+	// A revision that lacks its quorum looks like a wrong one, so the rule leaves this case to the operator.
+	if w.loaders.needsQuorum && w.loaders.uninstalled != "" {
 		x.deleteOutdated()
 	}
 	x.awaitRecovery()
@@ -50,11 +51,11 @@ func (w *World) Outages() *Violation {
 	return w.check.broken
 }
 
-// disturbAll takes away the members' dependency for a while, or lets all of them restart. It returns the effect of the former.
-func (x *mistakes) disturbAll() (outage effect) {
+// disturbAll takes away the members' dependency for a while, or lets all of them restart.
+func (x *mistakes) disturbAll() {
 	switch x.rng.IntN(4) {
 	case 0:
-		outage = []effect{unready, crashes}[x.rng.IntN(2)]
+		outage := []effect{unready, crashes}[x.rng.IntN(2)]
 		x.loseDependency(outage, x.among(10*time.Second, 4*time.Minute))
 	case 1:
 		x.say("all hosts lose power")
@@ -71,7 +72,6 @@ func (x *mistakes) disturbAll() (outage effect) {
 		x.submit(&state.Restart{Namespace: namespace, Set: x.ops[0].name})
 	}
 	x.run(x.among(30*time.Second, 3*time.Minute))
-	return outage
 }
 
 func (x *mistakes) deleteOutdated() {

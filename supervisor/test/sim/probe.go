@@ -6,6 +6,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // Liveness probes, which a quarter of the worlds have: operators change them on sets that run, and nothing else. A
@@ -135,7 +136,7 @@ func (c *checker) takeFollow(x *state.FollowRevision) {
 		c.fail("S10", "%s runs on by revision %s, from %s; %s is wanted", m.name(), x.Revision, m.revision, s.wanted(m.ordinal))
 	}
 
-	c.checkBudget(k, s, m)
+	c.checkBudget(k, s, m, xslices.Filter(c.setMembers(k), func(o *memberRecord) bool { return c.undoIgnores(s, m, o) })...)
 	if m.serves() {
 		ill := 1
 		for _, o := range c.setMembers(k) {

@@ -475,13 +475,13 @@ func (c *checker) takeStop(x *state.StopMember, stray bool) {
 func (m *memberRecord) servesStably() bool { return m.serves() && !m.seen.Dying() }
 
 // checkBudget checks that the stop of a serving member that is not in a crash loop stays within the budget (S8).
-func (c *checker) checkBudget(k string, s *setRecord, m *memberRecord) {
+func (c *checker) checkBudget(k string, s *setRecord, m *memberRecord, ignored ...*memberRecord) {
 	if !m.servesStably() {
 		return
 	}
 	down := 1
 	for _, o := range c.setMembers(k) {
-		if o == m || o.epoch == 0 || c.undoIgnores(s, m, o) {
+		if o == m || o.epoch == 0 || slices.Contains(ignored, o) {
 			continue
 		}
 		leaves := o.desired == state.DesiredGone && !o.down() && c.nodeReady(o)
@@ -494,7 +494,7 @@ func (c *checker) checkBudget(k string, s *setRecord, m *memberRecord) {
 	}
 }
 
-// undoIgnores reports whether m is returning to an earlier revision, and need not wait for another member that does not serve.
+// undoIgnores reports whether m is returning to an earlier revision without a restart, and need not wait for another member that does not serve.
 func (c *checker) undoIgnores(s *setRecord, m, other *memberRecord) bool {
 	return s.isUndone && m.revision != s.wanted(m.ordinal) && (!other.servesStably() || !c.nodeReady(other))
 }

@@ -26,7 +26,7 @@ func (c *checker) checkTrial(x *state.StopMember, now time.Time) {
 	for _, o := range c.setMembers(k) {
 		hasItsRevision := o.revision == s.hash || s.halted
 		updated := o.epoch != 0 && hasItsRevision && o.restartUpTo < o.epoch
-		runs := o != m && s.wants(o.ordinal) && updated && !c.undoIgnores(s, m, o)
+		runs := o != m && s.wants(o.ordinal) && updated
 		if runs && (!c.available(s, o, now) || now.Sub(o.readySince) < c.trial(s, o)) {
 			doubted = append(doubted, o.name())
 		}

@@ -1,0 +1,77 @@
+package plan
+
+import (
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+)
+
+// trialCount holds the members that count against the limit on new revisions. A plan counts them once.
+type trialCount struct {
+	desired     []*state.Member // they have the desired revision or get it from this plan, and it has not passed on them
+	stopping    int             // they get that revision at their next start
+	crashing    int             // that revision has passed on them, but they now keep crashing
+	earlier     int             // they have another new revision that has not passed on them
+	anyOutdated bool            // some member has run, and lacks the desired revision
+}
+
+func (p *planner) trialsOf(w *setPlan) *trialCount {
+	if w.trialCount != nil {
+		return w.trialCount
+	}
+
+	count := new(trialCount)
+	for _, m := range w.wanted {
+		if m.Epoch == 0 {
+			continue
+		}
+		isUpdated := m.Revision == w.set.Revision
+		count.anyOutdated = count.anyOutdated || !isUpdated
+
+		switch isUntried := p.isUntried(w, m); {
+		case isUpdated && isUntried:
+			count.desired = append(count.desired, m)
+		case isUpdated && m.Seen.CannotRun():
+			count.crashing++
+		case !isUpdated && (m.Why == state.WhyRollout || isForced(m)):
+			count.stopping++
+		case isUntried:
+			count.earlier++
+		}
+	}
+	w.trialCount = count
+	return count
+}
+
+// isUntried reports whether m has a new revision that has not passed on it.
+func (p *planner) isUntried(w *setPlan, m *state.Member) bool {
+	if m.Epoch == 0 || m.Revision == w.set.Current {
+		return false
+	}
+	w.trials = true
+	if p.view.HasPassed(w.set, m, p.now) || !p.isNew(w.set, m.Revision) {
+		return false
+	}
+	p.awaitTrial(w, m)
+	return true
+}
+
+// countTrial records that this plan gives m a revision, and reports whether that begins a trial.
+func (p *planner) countTrial(w *setPlan, m *state.Member, revision string) bool {
+	keepsRevision := m.Epoch != 0 && revision == m.Revision
+	if keepsRevision || !p.isNew(w.set, revision) {
+		return false
+	}
+	count := p.trialsOf(w)
+	count.desired = append(count.desired, m)
+	return true
+}
+
+// waitForTrial adds the wait of a new member that mayJoin holds back.
+func (p *planner) waitForTrial(w *setPlan, m *state.Member) {
+	const message = "will start once the new revision has passed on the members that already have it"
+	if desired := p.trialsOf(w).desired; len(desired) > 0 {
+		p.waitOn(w.set, m.Name(), desired[0].Name(), spec.ReasonBudget, message+" (%s)", p.why(w, desired[0]))
+		return
+	}
+	p.wait(w.set, m.Name(), spec.ReasonBudget, message)
+}
