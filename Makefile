@@ -150,8 +150,9 @@ flakes: ## run the tests of PKGS (all) REPEAT times (20) under load, and list th
 race: ## run all but the end-to-end tests under the race detector
 	CGO_ENABLED=1 GORACE=halt_on_error=1 SUPD_TEST_EXTRA=1 SUPD_SIM_SEEDS=10 go test -vet=off -race -short -timeout $(TIMEOUT) $(PKGS)
 
-sim: ## run the simulation with SEEDS seeds (5000)
+sim: ## run the simulation with SEEDS seeds (5000), and the exhaustive search for SUPD_SEARCH_FOR (30m)
 	SUPD_SIM_SEEDS=$(SEEDS) $(MAKE) --no-print-directory test-simulation
+	$(SLOW) TestSoakSearch
 
 powercut: ## simulate CUTS power cuts (5000) for each component that writes to disk (root, FUSE)
 	SUPD_POWER_CUTS=$(CUTS) $(SLOW) 'TestPowerCut.*' 'TestLong.*PowerCut'

@@ -59,6 +59,7 @@ var essential = stage{jobs: 2, patterns: []string{
 	"TestLongArchives/archive/restore_unfinished",
 	"TestLongReleasedArchives",
 	"TestLongScripts",
+	"TestLongSearch.*",
 	"TestLongImages/images/^data$",
 	"TestLongRollingUpgrade/" + lastRelease,
 	"TestLongReleasedData",

@@ -1,0 +1,85 @@
+package plan_test
+
+import (
+	"slices"
+	"strings"
+
+	"supd/raftstore/state"
+	"supd/supervisor/core/explain"
+	"supd/supervisor/core/known"
+)
+
+// checkRecovery ends the faults, corrects a definition that cannot work, and follows the advice of supctl status. It returns the
+// state in which that fails, or nil. recovers holds the states that are already known to recover.
+func (w *world) checkRecovery(key uint64, recovers map[uint64]bool) *world {
+	var visited []uint64
+	for w.violation == nil && !recovers[key] && !w.hasRecovered() {
+		visited = append(visited, key)
+		w = w.after(w.towardRecovery())
+		if key = w.key(); key == visited[len(visited)-1] {
+			w = w.after(w.advice())
+			key = w.key()
+		}
+		if slices.Contains(visited, key) {
+			w.fail(propertyRecovery, "the set makes no progress. It waits for: %s", w.waits())
+		}
+	}
+	if w.violation != nil {
+		return w
+	}
+
+	for _, key := range visited {
+		recovers[key] = true
+	}
+	return nil
+}
+
+func (w *world) towardRecovery() event {
+	if ends := recoveries(w); len(ends) > 0 {
+		return ends[0]
+	}
+	if s := w.web(); s == nil || (!s.Deleting && !w.works(s.Revision)) {
+		return applying(corrected)
+	}
+	return progress(w)[0]
+}
+
+func (w *world) hasRecovered() bool {
+	s := w.web()
+	if s == nil || s.Deleting || s.Current != s.Revision || len(w.members()) != s.Replicas() || len(recoveries(w)) > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(w.members(), func(m *state.Member) bool {
+		hasWorkLeft := s.Outdated(m) || s.RestartDue(m) || m.ReloadDue() || m.Move != nil
+		return hasWorkLeft || !w.v.Proven(s, m, w.now) || !w.canServe(m)
+	})
+}
+
+// advice returns the mildest command of supctl status that leads to the applied definition.
+func (w *world) advice() event {
+	var printed []string
+	reading := explain.Reading{View: w.v, Now: w.now, Known: known.Facts{Now: w.now}}
+	for _, problem := range explain.Problems(reading, explain.Scope{}, explain.Checkup{}).Items {
+		for _, remedy := range problem.Remedies {
+			printed = append(printed, remedy.Command)
+		}
+	}
+
+	for _, e := range slices.Concat(drains(w), setStops(w), memberStops(w), reloads(w)) {
+		if slices.Contains(printed, e.name) {
+			return e
+		}
+	}
+
+	// Forcing a change risks availability, so only a set whose old program is gone may need it.
+	for _, command := range printed {
+		if names, ok := strings.CutPrefix(command, "supctl delete member "); ok && w.originalIsGone {
+			return event{command, func(w *world) {
+				for name := range strings.FieldsSeq(names) {
+					w.submit(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: w.v.MemberNamed("default", name).Ordinal})
+				}
+			}}
+		}
+	}
+	return event{"supctl status suggests only: " + strings.Join(printed, "; "), func(*world) {}}
+}

@@ -1,0 +1,275 @@
+package plan_test
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
+)
+
+// scenario is a small cluster, with the commands and faults that the search combines in every order.
+type scenario struct {
+	name        string
+	replicas    int
+	sizes       []int // the targets of supctl scale
+	options     []func(*spec.StatefulSetSpec)
+	needsQuorum bool // a member is ready only while most of them run
+	reloads     bool // the versions differ in a reloaded file
+	isFresh     bool // the search begins with the creation of the set
+	commands    []source
+	faults      []source
+
+	// bug alters each plan, to show that the search finds the result.
+	bug      func(*world, []state.Command) []state.Command
+	versions map[string]version // by revision
+}
+
+func inParallel(s *spec.StatefulSetSpec)   { s.PodManagementPolicy = spec.Parallel }
+func withMinReady(s *spec.StatefulSetSpec) { s.MinReady = new(spec.Duration(time.Minute)) }
+func withFence(s *spec.StatefulSetSpec)    { s.OnNodeLoss = spec.Fence }
+
+func shaped(changes ...func(*spec.StatefulSetSpec)) []func(*spec.StatefulSetSpec) { return changes }
+
+var scenarios = []scenario{
+	{
+		name: "quorum", replicas: 3, needsQuorum: true, options: shaped(inParallel),
+		commands: []source{applies, undos, drains},
+		faults:   []source{failingProbes, outages, lostHosts, powerFailures},
+	},
+	{
+		name: "repair", replicas: 3, needsQuorum: true, options: shaped(inParallel),
+		commands: []source{applies, undos, restarts, memberDeletions},
+		faults:   []source{brokenPrograms, crashLoops, failingProbes},
+	},
+	{
+		name: "min_ready", replicas: 3, options: shaped(withMinReady),
+		commands: []source{applies, undos, drains},
+		faults:   []source{crashes, powerFailures},
+	},
+	{
+		name: "delays", replicas: 3, needsQuorum: true, sizes: []int{2}, options: shaped(inParallel),
+		commands: []source{applies, undos, drains, scales, memberDeletions},
+		faults:   []source{lateReports, oldPlans, leaderChanges, failingProbes},
+	},
+	{
+		name: "lifecycle", replicas: 3, sizes: []int{1, 3, 4}, isFresh: true,
+		commands: []source{mistakes, scales, setStops, memberStops, setDeletions, releases},
+		faults:   []source{failingProbes, partitions, lateReports, oldPlans},
+	},
+	{
+		name: "moves", replicas: 3, needsQuorum: true, sizes: []int{2}, options: shaped(inParallel),
+		commands: []source{mistakes, moves, drains, scales, releases},
+		faults:   []source{failingProbes, lostHosts, oldPlans},
+	},
+	{
+		name: "no_volumes", replicas: 2, sizes: []int{1, 4}, options: shaped(inParallel, noVolumes, withFence),
+		commands: []source{applies, drains, scales, restarts},
+		faults:   []source{partitions, lostHosts, lateReports, leaderChanges},
+	},
+	{
+		name: "reloads", replicas: 2, reloads: true,
+		commands: []source{applies, undos, reloads, restarts},
+		faults:   []source{crashes, outages, lostHosts},
+	},
+	{
+		name: "five_members", replicas: 5, needsQuorum: true, options: shaped(inParallel, unavailable("2")),
+		commands: []source{applies, undos, drains},
+		faults:   []source{outages, lostHosts},
+	},
+}
+
+// bounds is the number of commands and faults in a sequence. All other events are unlimited.
+type bounds struct{ commands, faults int }
+
+func TestSearch(t *testing.T) {
+	t.Parallel()
+	searchScenarios(t, bounds{commands: 1, faults: 1})
+}
+
+func TestLongSearch(t *testing.T) {
+	waittest.Long(t)
+	searchScenarios(t, bounds{commands: 2, faults: 1})
+}
+
+func searchScenarios(t *testing.T, most bounds) {
+	for _, s := range scenarios {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			s.search(t, most, time.Time{}).report(t, most)
+		})
+	}
+}
+
+// TestSoakSearch raises the bounds until each scenario has used its share of SUPD_SEARCH_FOR.
+func TestSoakSearch(t *testing.T) {
+	waittest.Long(t)
+	total, err := time.ParseDuration(cmp.Or(os.Getenv("SUPD_SEARCH_FOR"), "30m"))
+	if err != nil {
+		t.Fatalf("SUPD_SEARCH_FOR: %v", err)
+	}
+
+	batches := (len(scenarios)-1)/runtime.GOMAXPROCS(0) + 1
+	for _, s := range scenarios {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			deadline := time.Now().Add(total / time.Duration(batches))
+			for depth := 1; ; depth++ {
+				for _, most := range []bounds{{depth, depth + 1}, {depth + 1, depth + 1}, {depth + 2, depth}} {
+					found := s.search(t, most, deadline)
+					if found.report(t, most); !found.isComplete {
+						return
+					}
+				}
+			}
+		})
+	}
+}
+
+// outcome is the result of one search.
+type outcome struct {
+	states     int
+	isComplete bool
+	failed     *world
+}
+
+func (o outcome) report(t *testing.T, most bounds) {
+	t.Helper()
+	if o.failed != nil {
+		t.Fatal(o.failed.story())
+	}
+	t.Logf("%+v: %d states, complete: %v", most, o.states, o.isComplete)
+}
+
+// search visits the states breadth first, so the first failure has the shortest sequence. A zero deadline means none.
+func (s scenario) search(t *testing.T, most bounds, deadline time.Time) outcome {
+	first := s.begin(t)
+	first.left = most
+	seen, recovers := map[uint64][]bounds{}, map[uint64]bool{}
+
+	for queue := []*world{first}; len(queue) > 0; queue[0], queue = nil, queue[1:] {
+		if !deadline.IsZero() && time.Now().After(deadline) {
+			return outcome{states: len(seen)}
+		}
+		for _, w := range queue[0].successors() {
+			if w.violation != nil {
+				return outcome{failed: w}
+			}
+
+			key := w.key()
+			hadAsMuchLeft := func(b bounds) bool { return b.commands >= w.left.commands && b.faults >= w.left.faults }
+			if slices.ContainsFunc(seen[key], hadAsMuchLeft) {
+				continue
+			}
+			if failed := w.checkRecovery(key, recovers); failed != nil {
+				return outcome{failed: failed}
+			}
+			seen[key] = append(seen[key], w.left)
+			queue = append(queue, w)
+		}
+	}
+	return outcome{states: len(seen), isComplete: true}
+}
+
+// begin returns the first state. The cluster has a spare node, and the set's history has an older version and a mistake.
+func (s scenario) begin(t *testing.T) *world {
+	bug := s.bug
+	s.bug, s.versions = nil, map[string]version{}
+	defer func() { s.bug = bug }()
+
+	w := &world{fixture: *newFixture(t), scenario: &s}
+	for host := range s.replicas + 1 {
+		w.registerAt(nodeOf(host), state.OwnLevel())
+	}
+	if s.isFresh {
+		return w.after(applying(original))
+	}
+
+	for _, v := range []version{older, crashing, original} {
+		w = w.after(applying(v))
+		for range 4 * s.replicas {
+			w = w.after(progress(w)[0])
+		}
+	}
+	if w.violation != nil || !w.hasRecovered() {
+		t.Fatalf("the set has not started: %v, %s", w.violation, w.waits())
+	}
+	w.path = nil
+	return w
+}
+
+func (w *world) successors() (next []*world) {
+	add := func(sources []source, left bounds) {
+		if left.commands < 0 || left.faults < 0 {
+			return
+		}
+		for _, events := range sources {
+			for _, e := range events(w) {
+				after := w.after(e)
+				after.left = left
+				next = append(next, after)
+			}
+		}
+	}
+	add([]source{progress, recoveries}, w.left)
+	add(w.commands, bounds{w.left.commands - 1, w.left.faults})
+	add(w.faults, bounds{w.left.commands, w.left.faults - 1})
+	return next
+}
+
+// after returns the state after an event and the reactions to it.
+func (w *world) after(e event) *world {
+	next := *w
+	next.path = &step{before: w.path, event: e.name}
+	e.happen(&next)
+	next.react()
+	next.checkDirectories()
+	return &next
+}
+
+// step is an event or a planned command, at the end of a sequence.
+type step struct {
+	before  *step
+	event   string
+	command state.Command
+}
+
+// story describes the violation, and the sequence that has led to it.
+func (w *world) story() string {
+	var lines []string
+	for s := w.path; s != nil; s = s.before {
+		if s.command == nil {
+			lines = append(lines, s.event)
+		} else {
+			lines = append(lines, "    supd "+w.describe(s.command))
+		}
+	}
+	slices.Reverse(lines)
+	return fmt.Sprintf("want that %s, but %s:\n%s", w.violation.property, w.violation.message, strings.Join(lines, "\n"))
+}
+
+func (w *world) describe(c state.Command) string {
+	switch c := c.(type) {
+	case *state.StartMember:
+		return fmt.Sprintf("starts %s with the %s version", nameOf(c.Ordinal), w.versionOf(c.Revision))
+	case *state.FollowRevision:
+		return fmt.Sprintf("reloads %s with the %s version", nameOf(c.Ordinal), w.versionOf(c.Revision))
+	case *state.StopMember:
+		return fmt.Sprintf("stops %s (%s)", nameOf(c.Ordinal), c.Why)
+	case *state.DropMember:
+		return "removes " + nameOf(c.Ordinal)
+	case *state.SetCurrent:
+		return "completes the rollout"
+	}
+	if traits := state.TraitsOf(c); traits.Ordinal != nil && traits.Step != "" {
+		return "decides that " + nameOf(*traits.Ordinal) + " " + traits.Step
+	}
+	return "records: " + line(c)
+}
