@@ -35,7 +35,8 @@ func TestAMistakeInADefinitionGetsOneErrorWithTheRightForm(t *testing.T) {
 	for body, want := range map[string]string{
 		command + "port = 8000":                   `port is a block. Write it as: port "NAME" { port = 8000 }`,
 		command + "readiness {\nhttp {}\n}":       "a port is required",
-		command + `readiness { http = "/ready" }`: "http { port = 8080 }",
+		command + `readiness { http = "/ready" }`: `http = { port = 8080, path = "/ready" }`,
+		command + "env = { A = hi }":              `put it in quotes: "hi"`,
 		command + `env { A = "b" }`:               `env = { NAME = "..." }`,
 		command + `volume = "data"`:               "volume belongs directly in the statefulset block",
 		command + "user = nobody":                 `"nobody"`,

@@ -4,7 +4,11 @@ import (
 	"bytes"
 	"regexp"
 	"slices"
+	"sort"
 
+	"go.yaml.in/yaml/v3"
+
+	"supd/supervisor/core/template"
 	"supd/supervisor/sys/filetext"
 )
 
@@ -13,6 +17,31 @@ const unrendered = "found an unrendered template ({{). Render it first, for exam
 var yamlCauses = slices.Concat(filetext.YAMLCauses, []filetext.Cause{
 	{Pattern: regexp.MustCompile(`^[ -]*(?:[\w./-]+: +)?(\{\{)`), Message: unrendered},
 })
+
+const checkIndentation = ". Check the indentation, colons and quotes of this line and the one before it"
+
+var (
+	misplacedLine  = regexp.MustCompile(`did not find expected (key|'-' indicator)`)
+	misplacedColon = regexp.MustCompile(`mapping values are not allowed|could not find expected ':'`)
+	colonCauses    = []filetext.Cause{
+		{Pattern: regexp.MustCompile(`^ *(?:- +)?[A-Za-z][\w./-]*(:)(?:[^\s/]|/[^/])`), Message: "a key needs a space after its colon"},
+	}
+)
+
+// failingLine returns the number of lines of text that it takes to get the error. The YAML reader reports only where the
+// enclosing block begins. A long document keeps the reported line, because the search parses it repeatedly.
+func (p *parser) failingLine(text []byte, failure error, reported int) int {
+	const longest = 64 << 10
+	if len(text) > longest {
+		return reported
+	}
+	lines := slices.Collect(bytes.Lines(text))
+	return sort.Search(len(lines), func(n int) bool {
+		p.work.Spend(template.Work(len(text)) * 60)
+		err := yaml.Unmarshal(bytes.Join(lines[:n], nil), new(yaml.Node))
+		return err != nil && err.Error() == failure.Error()
+	})
+}
 
 // withCause replaces the position and message of a syntax error if a cause matches near its line of src.
 func withCause(d Diagnostic, src []byte, causes []filetext.Cause) (_ Diagnostic, found bool) {

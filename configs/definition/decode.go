@@ -300,7 +300,7 @@ func (d *decoder) scalar(n *node, v reflect.Value, name string) {
 			ok = true
 		}
 		if !ok {
-			d.errorf(n, "expected a string, got %s. Put the value in quotes: %q", n.kind, n.text)
+			d.wrongType(n, "expected a string, got %s. Put the value in quotes: %q", n.kind, n.text)
 			return
 		}
 		v.SetString(n.text)

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
@@ -27,6 +28,7 @@ type Diagnostic struct {
 	// Warning means that the definition is still accepted.
 	Warning bool `json:"warning,omitempty"`
 
+	isWrongType     bool
 	onlyWithoutPool bool
 	unusableSecret  docName
 }
@@ -81,6 +83,9 @@ func (d *Definition) Diagnose(p spec.Problem) Diagnostic {
 		out.Line = n.line
 		out.Column = n.col
 		out.Path = d.positions.spell(n.path, rest)
+		if cause, _, found := strings.Cut(p.Message, " To leave it to a shell"); found && n.unquoted != "" {
+			out.Message = fmt.Sprintf("%s If the value is text, put it in quotes: %q", cause, n.unquoted)
+		}
 	}
 	return out
 }

@@ -250,7 +250,14 @@ func (h *hclFile) unknownName(name string, at *node, t reflect.Type, in *node, w
 		}
 	}
 
-	names := xslices.Map(fields(t), func(f field) string { return f.hclName })
+	hclName := func(f field) string { return f.hclName }
+	ofThatType := xslices.Filter(fields(t), func(f field) bool { return snake(elem(f.typ).Name()) == strings.TrimSuffix(name, "s") })
+	if len(ofThatType) > 1 && elem(ofThatType[0].typ).Kind() == reflect.Struct {
+		h.errorf(at, "unknown %s %q. Use one of: %s", what, name, strings.Join(xslices.Map(ofThatType, hclName), ", "))
+		return
+	}
+
+	names := xslices.Map(fields(t), hclName)
 	for b, l := range labelled {
 		if _, ok := findField(t, l.field); ok {
 			names = append(names, b)

@@ -12,6 +12,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"supd/supervisor/core/template"
+	"supd/supervisor/spec"
 )
 
 // expr turns an expression into a node for a field of type t. Strings in a template field keep their source text.
@@ -49,8 +50,22 @@ func (h *hclFile) expr(e hclsyntax.Expression, t reflect.Type, tmpl bool, at str
 		return h.composite(e, t, n)
 	case tmpl:
 		return h.template(e, n)
+	case t == reflect.TypeFor[spec.IntOrString]() && n.key() == "port" && portIn(e) != "":
+		h.errorf(n, "this field takes the name or number of a port, not a template. Write it as: port = %q", portIn(e))
+		n.broken = true
+		return n
 	}
 	return h.literal(e, n)
+}
+
+// portIn returns NAME if an expression refers to port.NAME, and otherwise "".
+func portIn(e hclsyntax.Expression) string {
+	for _, v := range e.Variables() {
+		if last, ok := v[len(v)-1].(hcl.TraverseAttr); ok && v.RootName() == "port" {
+			return last.Name
+		}
+	}
+	return ""
 }
 
 // isComposite reports whether a field of type t needs a list or an object.
@@ -191,6 +206,9 @@ func (h *hclFile) template(e hclsyntax.Expression, n *node) *node {
 		h.errorf(n, "expected a string, got a list. Write out the items, or combine them into one string with join(\" \", ...)")
 		n.broken = true
 		return n
+	case *hclsyntax.ScopeTraversalExpr:
+		n.unquoted = string(x.Range().SliceBytes(h.src))
+		text = "${" + n.unquoted + "}"
 	default:
 		text = "${" + string(x.Range().SliceBytes(h.src)) + "}"
 	}

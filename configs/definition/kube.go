@@ -39,6 +39,7 @@ func (p *parser) kubernetes(n, version, kind *node) {
 	case supported, silent: // a whole document is never ignored silently
 	}
 
+	first := len(p.diags)
 	k := &kube{parser: p, inService: kind.text == spec.KindService}
 	switch kind.text {
 	case spec.KindStatefulSet:
@@ -55,6 +56,7 @@ func (p *parser) kubernetes(n, version, kind *node) {
 		k.claimDocument(n)
 	}
 
+	p.dropFollowOnErrors(first)
 	if len(k.ignored) > 0 {
 		p.warnf(n, "these Kubernetes-specific fields are ignored: %s", strings.Join(k.ignored, ", "))
 	}
@@ -136,6 +138,18 @@ func (f *kubeFields) items(name string) []*node {
 	v := f.take(name)
 	if v == nil || !f.kube.want(v, list) {
 		return nil
+	}
+	return v.items
+}
+
+// objects returns the items of a list field whose items have a type in the table.
+func (f *kubeFields) objects(name, of string) []*node {
+	v, item := f.take(name), typeOf(of)
+	if v == nil {
+		return nil
+	}
+	if v.kind != list {
+		f.kube.wrongShape(v, list.String(), name+": ["+item.example()+"]")
 	}
 	return v.items
 }
@@ -268,7 +282,7 @@ func (k *kube) statefulSet(n *node) {
 	body.set("updateStrategy", k.updateStrategy(s.take("updateStrategy")))
 	body.set("volumeRetention", k.pass(s.take("persistentVolumeClaimRetentionPolicy"), "StatefulSetPersistentVolumeClaimRetentionPolicy"))
 	selector, podTemplate := s.take("selector"), s.take("template")
-	claims := s.items("volumeClaimTemplates")
+	claims := s.objects("volumeClaimTemplates", "PersistentVolumeClaim")
 	s.end()
 
 	if podTemplate == nil {
@@ -357,7 +371,7 @@ func (k *kube) selector(set, n *node, labels map[string]string) {
 		return
 	}
 	f := k.in(n, "LabelSelector")
-	match, expressions := f.take("matchLabels"), f.items("matchExpressions")
+	match, expressions := f.take("matchLabels"), f.objects("matchExpressions", "LabelSelectorRequirement")
 	for _, e := range keysOf(match) {
 		if v, ok := labels[e.key]; !ok || v != e.val.text {
 			k.errorf(e.at, "selector %s=%s does not match the labels of the template (spec.template.metadata.labels)", e.key, e.val.text)

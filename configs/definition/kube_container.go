@@ -17,7 +17,7 @@ func (w *workload) container(n *node) *node {
 	w.assignFiles(out)
 
 	var ports []*node
-	for _, p := range f.items("ports") {
+	for _, p := range f.objects("ports", "ContainerPort") {
 		if port := w.port(p); port != nil {
 			ports = append(ports, port)
 		}
@@ -79,7 +79,7 @@ func (w *workload) exec(f *kubeFields, out *node) vars {
 	out.set("workingDir", literal(f.take("workingDir")))
 
 	var mounts []*node
-	for _, m := range f.items("volumeMounts") {
+	for _, m := range f.objects("volumeMounts", "VolumeMount") {
 		if out := w.mount(m, all); !w.refused[out.get("volume").word()] {
 			mounts = append(mounts, out)
 		}
@@ -155,11 +155,13 @@ func (w *workload) lifecycle(n, out *node) {
 		hook := h.derive(object)
 		if e := a.take("exec"); e != nil {
 			x := w.in(e, "ExecAction")
+			hook.broken = x.node == nil
 			hook.set("command", w.each(x.take("command"), spec.EscapeTemplate))
 			x.end()
 		}
 		if e := a.take("sleep"); e != nil {
 			x := w.in(e, "SleepAction")
+			hook.broken = x.node == nil
 			if n := x.take("seconds"); n != nil {
 				if n.kind == number {
 					n = n.str(n.text)
@@ -189,6 +191,7 @@ func (w *workload) lifecycle(n, out *node) {
 
 // probe translates a probe. Its exec command can use environment variables.
 func (w *workload) probe(n *node, vars vars) *node {
+	first := len(w.diags)
 	f := w.in(n, "Probe")
 	out := n.derive(object)
 	for _, native := range []string{"initialDelay", "period", "timeout"} {
@@ -230,6 +233,12 @@ func (w *workload) probe(n *node, vars vars) *node {
 
 	out.set("stopTimeout", w.seconds(f.take("terminationGracePeriodSeconds")))
 	f.end()
+
+	// Validation would ask for a method by the native names, which a manifest cannot use.
+	out.broken = isFalse(out.get("exec")) && cmp.Or(out.get("http"), out.get("tcp"), out.get("grpc")) == nil
+	if out.broken && !HasErrors(w.diags[first:]) {
+		w.errorf(n, "one of exec.command, httpGet, tcpSocket or grpc is required")
+	}
 	return out
 }
 
@@ -243,7 +252,7 @@ func (w *workload) httpGet(n *node) *node {
 		out.set("scheme", s.str(strings.ToLower(s.text)))
 	}
 
-	if all := f.items("httpHeaders"); len(all) > 0 {
+	if all := f.objects("httpHeaders", "HTTPHeader"); len(all) > 0 {
 		headers := n.get("httpHeaders").derive(object)
 		for _, h := range all {
 			x := w.in(h, "HTTPHeader")

@@ -45,7 +45,7 @@ const (
 func (w *workload) env(f *kubeFields) (out []*node, all vars) {
 	all = vars{}
 	last := map[string]int{}
-	from, items := w.envFrom(f), f.items("env")
+	from, items := w.envFrom(f), f.objects("env", "EnvVar")
 	for i, n := range items {
 		if n.kind == object && !w.omitted(n) {
 			if name := n.get("name"); name != nil {
@@ -113,7 +113,7 @@ type mapVar struct {
 func (w *workload) envFrom(f *kubeFields) []mapVar {
 	var out []mapVar
 	last := map[string]int{}
-	for _, n := range f.items("envFrom") {
+	for _, n := range f.objects("envFrom", "EnvFromSource") {
 		x := w.in(n, "EnvFromSource")
 		prefix := x.take("prefix")
 		ref := x.take("configMapRef")

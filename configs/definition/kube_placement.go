@@ -22,7 +22,7 @@ func (w *workload) placement(f *kubeFields) {
 		place.path = s.path
 	}
 
-	for _, t := range f.items("topologySpreadConstraints") {
+	for _, t := range f.objects("topologySpreadConstraints", "TopologySpreadConstraint") {
 		c := w.in(t, "TopologySpreadConstraint")
 		key := c.take("topologyKey")
 		when := c.take("whenUnsatisfiable")
@@ -90,7 +90,7 @@ func (w *workload) affinity(n, place *node) {
 	anti.end()
 	selector := w.in(nodes.take(required), "NodeSelector")
 	nodes.end()
-	terms := xslices.Map(selector.items("nodeSelectorTerms"), w.nodeTerm)
+	terms := xslices.Map(selector.objects("nodeSelectorTerms", "NodeSelectorTerm"), w.nodeTerm)
 	selector.end()
 	setList(place, "nodeAffinity", terms)
 }

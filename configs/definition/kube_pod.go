@@ -50,7 +50,7 @@ func (w *workload) pod(n *node) {
 	w.pullSecrets(f.take("imagePullSecrets"))
 	w.network(f)
 	w.fixed(f)
-	inits, containers := f.items("initContainers"), f.items("containers")
+	inits, containers := f.objects("initContainers", "InitContainer"), f.objects("containers", "Container")
 	f.end()
 
 	if len(containers) == 0 {

@@ -220,7 +220,7 @@ const readItInAShell = `To use the secret, mount it as a file, ` +
 
 // secretFiles adds the keys of a Secret as files: those listed in items, or else all that exist on the node.
 func (w *workload) secretFiles(c *configVolume, f *kubeFields, nameField, mode string) {
-	r, items := w.secretRef(f, nameField), f.items("items")
+	r, items := w.secretRef(f, nameField), f.objects("items", "KeyToPath")
 	f.end()
 	for _, n := range items {
 		x := w.in(n, "KeyToPath")

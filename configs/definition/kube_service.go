@@ -58,7 +58,7 @@ func (k *kube) service(n *node) {
 	svc.selector = s.take("selector")
 	body.set("selector", svc.selector)
 	var ports []*node
-	for _, p := range s.items("ports") {
+	for _, p := range s.objects("ports", "ServicePort") {
 		out, target := k.servicePort(p, svc)
 		if slices.ContainsFunc(ports, func(o *node) bool { return samePort(o, out) }) {
 			svc.forwarding.duplicates = append(svc.forwarding.duplicates,

@@ -28,7 +28,7 @@ const configDir = "data"
 
 // podVolumes reads the pod's own volumes. As in Kubernetes, a volumeClaimTemplate replaces a volume of the same name.
 func (w *workload) podVolumes(f *kubeFields) {
-	own := slices.DeleteFunc(slices.Clone(f.items("volumes")), func(n *node) bool { return w.hasVolume(n.get("name").word()) })
+	own := slices.DeleteFunc(slices.Clone(f.objects("volumes", "Volume")), func(n *node) bool { return w.hasVolume(n.get("name").word()) })
 	seen := map[string]bool{}
 	for _, n := range own {
 		name := n.get("name").word()
@@ -137,7 +137,7 @@ func (w *workload) configVolume(c *configVolume, source map[string]*node) {
 	if n := source["projected"]; n != nil {
 		f := w.in(n, "ProjectedVolumeSource")
 		mode := w.fileMode(f.take("defaultMode"), defaultFileMode)
-		for _, s := range f.items("sources") {
+		for _, s := range f.objects("sources", "VolumeProjection") {
 			p := w.in(s, "VolumeProjection")
 			if m := p.take("configMap"); m != nil {
 				w.mapFiles(c, w.in(m, "ConfigMapProjection"), mode)
@@ -158,7 +158,7 @@ func (w *workload) configVolume(c *configVolume, source map[string]*node) {
 func (w *workload) mapFiles(c *configVolume, f *kubeFields, mode string) {
 	r := w.mapRef(f)
 	m := w.lookup(r)
-	items := f.items("items")
+	items := f.objects("items", "KeyToPath")
 	for _, n := range items {
 		x := w.in(n, "KeyToPath")
 		key := x.take("key")
@@ -188,7 +188,7 @@ func (w *workload) mapFiles(c *configVolume, f *kubeFields, mode string) {
 
 // downwardFiles adds fields of the pod as files.
 func (w *workload) downwardFiles(c *configVolume, f *kubeFields, mode string) {
-	for _, n := range f.items("items") {
+	for _, n := range f.objects("items", "DownwardAPIVolumeFile") {
 		x := w.in(n, "DownwardAPIVolumeFile")
 		to := x.take("path")
 		ref := x.take("fieldRef")

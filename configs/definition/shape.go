@@ -25,10 +25,7 @@ func (s shape) field(t reflect.Type, name string) string {
 	if block, label, ok := blockName(name); ok && isComposite(t) && t.Elem().Kind() == reflect.Struct {
 		return block + " " + strconv.Quote(s.label(label)) + " { " + s.mainPair(t.Elem(), label) + " }"
 	}
-	if t.Kind() == reflect.Struct {
-		return s.got.key() + " " + s.value(t, name)
-	}
-	return s.pair(s.got.key(), s.value(t, name))
+	return s.pair(s.got.key(), s.value(t, name)) // unlike a block, an attribute is also valid inside a block on one line
 }
 
 // key returns the last element of the node's path.
@@ -44,6 +41,9 @@ func (s shape) pair(key, value string) string {
 var (
 	plainName   = regexp.MustCompile(`^[a-z][a-z0-9-]{0,30}$`)
 	plainNumber = regexp.MustCompile(`^(0|[1-9][0-9]{0,8})$`)
+	plainSize   = regexp.MustCompile(`^[0-9]{1,9}[KMGT]i$`)
+	plainTime   = regexp.MustCompile(`^[0-9]{1,6}(ms|s|m|h)$`)
+	plainPath   = regexp.MustCompile(`^/[\w./-]{0,100}$`)
 	simpleLine  = regexp.MustCompile(`^[\w./-]+( [\w ./:=,@+-]*)?$`) // a shell would only split these at the spaces
 )
 
@@ -84,6 +84,8 @@ func (s shape) value(t reflect.Type, name string) string {
 // scalar returns an example of the type that typeWord calls word.
 func (s shape) scalar(word, name string) string {
 	switch {
+	case word == "duration" && plainTime.MatchString(s.got.text), word == "size" && plainSize.MatchString(s.got.text):
+		return strconv.Quote(s.got.text)
 	case word == "duration":
 		return `"10s"`
 	case word == "size":
@@ -124,6 +126,9 @@ func (s shape) object(t reflect.Type, name string) string {
 	if t == typeEnv.Elem() {
 		label = "name"
 	}
+	if t == reflect.TypeFor[spec.HTTPGet]() && plainPath.MatchString(s.got.text) {
+		return "{ " + s.mainPair(t, "") + ", " + s.pair("path", strconv.Quote(s.got.text)) + " }"
+	}
 	if label == "" {
 		return "{ " + s.mainPair(t, "") + " }"
 	}
@@ -148,7 +153,25 @@ func (s shape) mainPair(t reflect.Type, label string) string {
 
 // wrongShape reports a value of the wrong kind, with an example of the right form.
 func (p *parser) wrongShape(n *node, expected, example string) {
-	p.errorf(n, "expected %s, got %s. Write it as: %s", expected, n.kind, example)
+	p.wrongType(n, "expected %s, got %s. For example: %s", expected, n.kind, example)
+}
+
+// wrongType reports an error that makes any other error about the same value redundant.
+func (p *parser) wrongType(n *node, format string, args ...any) {
+	p.errorf(n, format, args...)
+	p.diags[len(p.diags)-1].isWrongType = true
+}
+
+// dropFollowOnErrors leaves one error for each value of the wrong type, among the diagnostics from index first.
+func (p *parser) dropFollowOnErrors(first int) {
+	causes := xslices.Filter(p.diags[first:], func(d Diagnostic) bool { return d.isWrongType })
+	kept := slices.DeleteFunc(p.diags[first:], func(d Diagnostic) bool {
+		isSameValue := func(c Diagnostic) bool {
+			return c.Line == d.Line && c.Column == d.Column && strings.HasPrefix(d.Path, c.Path)
+		}
+		return !d.isWrongType && !d.Warning && slices.ContainsFunc(causes, isSameValue)
+	})
+	p.diags = p.diags[:first+len(kept)]
 }
 
 // want reports whether n is a list or an object, as k requires, and records an error if it is not. It is for values
@@ -165,14 +188,10 @@ func (p *parser) want(n *node, k kind) bool {
 	return false
 }
 
-// example returns the form of an object in a manifest, with its first supported fields.
+// example returns the form of an object in a manifest, with its first supported fields, starting at its name.
 func (t *kubeType) example() string {
 	const most = 2
-	var pairs []string
-	for _, f := range t.fields {
-		if f.is == supported && len(pairs) < most {
-			pairs = append(pairs, f.name+": ...")
-		}
-	}
-	return "{ " + strings.Join(pairs, ", ") + " }"
+	names := t.supported()
+	names = names[max(0, slices.Index(names, "name")):]
+	return "{ " + strings.Join(names[:min(most, len(names))], ": ..., ") + ": ... }"
 }

@@ -59,7 +59,7 @@ func checkExample(t *testing.T, file, document, wrong string) {
 	if isLabel := strings.Contains(messages, "specified more than once"); isLabel {
 		return
 	}
-	_, example, ok := strings.Cut(messages, "Write it as: ")
+	_, example, ok := strings.Cut(strings.ReplaceAll(messages, "For example: ", "Write it as: "), "Write it as: ")
 	if !ok {
 		t.Errorf("%s in %q: got %q, want an example", wrong, document, messages)
 		return
@@ -70,4 +70,4 @@ func checkExample(t *testing.T, file, document, wrong string) {
 	}
 }
 
-var wrongForm = regexp.MustCompile(`Write it as|Put the value in quotes|unknown (field|attribute|block)`)
+var wrongForm = regexp.MustCompile(`Write it as|For example: |Put the value in quotes|unknown (field|attribute|block)`)

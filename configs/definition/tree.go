@@ -24,6 +24,8 @@ type node struct {
 	items []*node // of a list
 	// hcl means that suggestions for misspelled names use snake_case.
 	hcl bool
+	// unquoted is the source of an HCL value that is a name without quotes.
+	unquoted string
 	// reading says how faithfully YAML has read the value of a key.
 	reading reading
 	// broken means that an error was reported for the node, so it is not also reported as missing.

@@ -2,6 +2,7 @@ package definition
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -188,7 +189,16 @@ func (p *parser) syntaxError(doc document, err error) {
 	}
 
 	p.work.Spend(errorWork + template.Work(len(p.src))*30)
-	if named, found := withCause(d, p.src, yamlCauses); found {
+	causes := yamlCauses
+	switch {
+	case misplacedLine.MatchString(d.Message):
+		d.Line = doc.line + p.failingLine(doc.text, err, d.Line-doc.line)
+		d.Message += checkIndentation
+	case misplacedColon.MatchString(d.Message):
+		causes = slices.Concat(causes, colonCauses)
+		d.Message += checkIndentation
+	}
+	if named, found := withCause(d, p.src, causes); found {
 		d.Line = named.Line
 		d.Column = named.Column
 		d.Message = "invalid YAML: " + named.Message
@@ -244,6 +254,9 @@ func (p *parser) yamlMap(n *node, y *yaml.Node, lines, depth int) {
 			p.errorf(at, "%s", unrendered)
 		case k.Kind != yaml.ScalarNode:
 			p.errorf(at, "a key must be a string, not a list, object or alias")
+		case depth == 0 && (k.Value == "apiVersion" || k.Value == "kind") && n.get(k.Value) != nil:
+			p.errorf(at, "duplicate key. If another document begins here, put a --- line before it")
+			return
 		case n.get(k.Value) != nil:
 			p.errorf(at, "duplicate key")
 		default:
@@ -300,7 +313,8 @@ func (p *parser) typed(n *node) {
 		return
 	}
 	if version.missing() || kind.missing() {
-		p.errorf(n, "apiVersion and kind are required (for example, apiVersion: %s and kind: %s)", spec.APIVersion, spec.KindStatefulSet)
+		likelyVersion, likelyKind := n.likelyType()
+		p.errorf(n, "apiVersion and kind are required (for example, apiVersion: %s and kind: %s)", likelyVersion, likelyKind)
 		return
 	}
 
@@ -321,6 +335,17 @@ func (p *parser) typed(n *node) {
 	default:
 		p.kubernetes(n, version, kind)
 	}
+}
+
+// likelyType returns the apiVersion and kind to suggest for a document that lacks one of them.
+func (n *node) likelyType() (version, kind string) {
+	kind = cmp.Or(n.get("kind").word(), spec.KindStatefulSet)
+	body := n.get("spec")
+	isManifest := body.get("template") != nil || body.get("selector") != nil || !slices.Contains(appliedKinds, kind)
+	if i := slices.IndexFunc(kubeKinds, func(x kubeKind) bool { return x.kind == kind }); i >= 0 && isManifest {
+		return kubeKinds[i].version, kind
+	}
+	return spec.APIVersion, kind
 }
 
 var (
