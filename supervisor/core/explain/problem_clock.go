@@ -37,9 +37,11 @@ func (l *problemList) addClocks() {
 		l.clusterTimeAhead(lead)
 	}
 
-	// If the cluster's time is unknown or no host has it, the hosts are compared with each other.
+	// If the cluster's time is unknown or no host has it, the hosts are compared with each other. A leader before 0.7.0
+	// does not send that time.
+	isTimeKnown := hasLeader && l.View.GuardsTime()
 	reference, referenceName := time.Duration(0), "the cluster's time"
-	if !hasLeader || !slices.ContainsFunc(sorted, func(d time.Duration) bool { return d.Abs() < clockTolerance }) {
+	if !isTimeKnown || !slices.ContainsFunc(sorted, func(d time.Duration) bool { return d.Abs() < clockTolerance }) {
 		reference, referenceName = sorted[len(sorted)/2], "the other hosts"
 	}
 	for _, node := range slices.Sorted(maps.Keys(offsets)) {
@@ -75,7 +77,8 @@ func (l *problemList) clusterTimeAhead(lead time.Duration) {
 	l.entry(clusterRef, reasonClusterTimeAhead, func(p *problem) {
 		p.Severity = api.SeverityWarning
 		p.Title = "the cluster's time is " + human.RoughDuration(lead) + " ahead of all hosts"
-		p.Message = "the hosts' clocks were set back, and the cluster's time never goes backward. Events, deadlines and schedules use the later time"
+		p.Message = "the hosts' clocks were set back, and the cluster's time never goes backward. " +
+			"Events, deadlines and schedules use the later time, so supctl shows recent ages as 0s"
 		p.Next = "if the hosts' clocks are wrong, correct them. Otherwise, the cluster's time runs 10% slower until they catch up, " +
 			"which takes ten times the difference"
 		p.offer("supd check")
