@@ -91,6 +91,9 @@ type bounds struct{ commands, faults int }
 
 func TestSearch(t *testing.T) {
 	t.Parallel()
+	if testing.Short() {
+		t.Skip("the search has no concurrency for the race detector to check")
+	}
 	searchScenarios(t, bounds{commands: 1, faults: 1})
 }
 
