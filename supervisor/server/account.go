@@ -83,12 +83,11 @@ func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credent
 		return out, nil
 	}
 
-	now := s.opts.HostNow()
 	until := cmd.Expires
 	if until.IsZero() {
 		until = pki.EndOfCA() // revoking the account ends the certificate earlier
 	}
-	cert, hash, err := s.opts.Authority.SignAccount([]byte(request), cmd.Name, now.Add(-pki.Backdate), until)
+	cert, hash, err := s.opts.Authority.SignAccount([]byte(request), cmd.Name, s.validity().From, until)
 	if err != nil {
 		return out, spec.Errorf(spec.CodeRefused, "cannot issue a certificate for account %s: %v", cmd.Name, err)
 	}

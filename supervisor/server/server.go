@@ -162,7 +162,7 @@ type Options struct {
 	Hosts []string
 	// Now is the cluster time. Compare the times in the View only with it.
 	Now func() time.Time
-	// HostNow is the host's clock, by which certificates are issued and checked. The cluster time stays ahead of it for a
+	// HostNow is the host's clock, by which certificates are checked. The cluster time stays ahead of it for a
 	// long time after most voters' clocks were wrong. The default is Now.
 	HostNow func() time.Time
 	// ProbeClock reads the clock of a node's host without relying on certificates. It may be nil.

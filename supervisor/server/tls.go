@@ -42,6 +42,13 @@ func (s *Server) memberCertificate(w http.ResponseWriter, r *http.Request) error
 	return writeJSON(w, http.StatusOK, out)
 }
 
+// validity returns the period of a member's certificate that is issued now. It covers both this host's time and the cluster's,
+// because either can be wrong, and clients would reject a certificate that is dated by the wrong one.
+func (s *Server) validity() pki.Validity {
+	host, cluster := s.opts.HostNow(), s.opts.Now()
+	return pki.Validity{From: spec.Earlier(host, cluster).Add(-pki.Backdate), Until: spec.Later(host, cluster).Add(spec.CertificateLifetime)}
+}
+
 // SignMember signs a certificate for a member that runs with TLS on a node. Only the leader may call it. The names come
 // from the View, and never from the request.
 func (s *Server) SignMember(ctx context.Context, node string, in api.MemberCertificateRequest) (out api.MemberCertificate, err error) {
@@ -69,8 +76,10 @@ func (s *Server) SignMember(ctx context.Context, node string, in api.MemberCerti
 		return out, err
 	}
 
-	now := s.opts.HostNow()
-	validity := pki.Validity{From: now.Add(-pki.Backdate), Until: now.Add(spec.CertificateLifetime)}
+	validity := s.validity()
+	if ca.CheckLasts(validity.Until) != nil { // a cluster time that is far ahead must not make an imported CA unusable
+		validity.Until = s.opts.HostNow().Add(spec.CertificateLifetime)
+	}
 	cert, err := ca.SignMember(pub, m.Name(), validity, v.CertificateNames(m))
 	if err != nil {
 		return out, refused(reasonUnusableCA, "%v. %s", err, replaceCA(m.Namespace))

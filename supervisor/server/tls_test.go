@@ -114,6 +114,25 @@ func TestTheLeaderSignsOnlyForAMemberWithTLSOnTheRequestingNode(t *testing.T) {
 	}
 }
 
+func TestALeaderWithAWrongDateSignsAValidCertificate(t *testing.T) {
+	t.Parallel()
+	c := newTLSCluster(t)
+	c.rollOut(offeredTLS())
+	for _, wrongBy := range []time.Duration{72 * time.Hour, -365 * 24 * time.Hour} {
+		options := c.Options()
+		options.HostNow = func() time.Time { return c.Now().Add(wrongBy) }
+		c.server = server.New(options)
+
+		cert, err := c.sign(c.View().MemberNamed(spec.DefaultNS, "web-0").Node, "web-0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.Now().Before(cert.NotBefore) || c.Now().After(cert.NotAfter) {
+			t.Errorf("with a clock that is wrong by %s: got the period %s to %s, want it to include %s", wrongBy, cert.NotBefore, cert.NotAfter, c.Now())
+		}
+	}
+}
+
 func TestACertificateCoversEveryNameOfItsMemberAndNoOther(t *testing.T) {
 	t.Parallel()
 	c := newTLSCluster(t)
