@@ -187,7 +187,7 @@ func (a *app) epochOf(ctx context.Context, c *client.Client, member string) (uin
 	return m.Spec.Epoch, nil
 }
 
-// readyAfter returns a condition: the member is ready, and was started after this epoch.
+// readyAfter returns a condition: the member is healthy, and was started after this epoch.
 func readyAfter(name string, epoch uint64) func(json.RawMessage) (verdict, error) {
 	return decodeJudge("member", name, func(m *spec.Member) (verdict, error) {
 		if stop := m.Status.Stopped; stop != nil && !stop.Pending {
@@ -195,6 +195,6 @@ func readyAfter(name string, epoch uint64) func(json.RawMessage) (verdict, error
 				"member %s cannot become ready because it is stopped. To start it, run: %s",
 				name, startHint(m.Metadata.Namespace, stop.Name))
 		}
-		return memberVerdict(m, m.Status.Ready && m.Spec.Epoch > epoch), nil
+		return memberVerdict(m, m.Status.Healthy && m.Spec.Epoch > epoch), nil
 	})
 }

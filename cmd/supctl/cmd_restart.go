@@ -115,7 +115,7 @@ func (a *app) restartSet(ctx context.Context, c *client.Client, name string, w w
 	a.warnings(res)
 	a.printf("statefulset/%s is restarting, one member at a time\n", name)
 	set := &spec.StatefulSet{Metadata: spec.Meta{Namespace: a.namespace, Name: name}}
-	isReady := func(now *spec.StatefulSet) (verdict, error) { return setReady(now, 0), nil }
+	isReady := func(now *spec.StatefulSet) (verdict, error) { return setReady(now, 0).onceHealthy(now), nil }
 	return func(ctx context.Context) error {
 		return a.followWrite(ctx, c, set, res, w.timeout, isReady, spec.ReasonReloadFailed)
 	}, nil

@@ -29,3 +29,17 @@ func TestUnknownConditionListsTheChoices(t *testing.T) {
 		t.Errorf("got %v, want an error that lists the valid conditions", err)
 	}
 }
+
+func TestAMemberThatIsReadyForAMomentEndsNoWait(t *testing.T) {
+	t.Parallel()
+	got, err := readyAfter("web-0", 1)([]byte(`{"spec": {"epoch": 2}, "status": {"ready": true, "healthy": false}}`))
+	if err != nil || got.done {
+		t.Errorf("the wait for the member: got %+v, %v, want it to continue", got, err)
+	}
+
+	unhealthy := spec.Condition{Type: spec.ConditionScaleDownBlocked, Status: "True", Reason: spec.ReasonUnhealthyMembers}
+	set := &spec.StatefulSet{Status: &spec.StatefulSetStatus{Conditions: []spec.Condition{unhealthy}}}
+	if got := (verdict{done: true}).onceHealthy(set); got.done {
+		t.Errorf("the wait for the set: got %+v, want it to continue", got)
+	}
+}

@@ -13,6 +13,7 @@ func TestSlipsShowTheRightCommand(t *testing.T) {
 	s := script(t, nil)
 	for args, want := range map[string]string{
 		"apply web.hcl":          "supctl apply -f web.hcl",
+		"apply --wait 30s":       "--wait --timeout 30s",
 		"plan a.hcl b.hcl":       "supctl plan -f a.hcl -f b.hcl",
 		"validate web.hcl":       "supctl validate -f web.hcl",
 		"delete web.hcl":         " delete -f web.hcl",

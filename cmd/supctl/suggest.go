@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -127,11 +128,18 @@ func commandLine(args []string) string {
 	return "supctl " + strings.Join(xslices.Map(args, spec.ShellWord), " ")
 }
 
+func isDuration(word string) bool {
+	_, err := time.ParseDuration(word)
+	return err == nil
+}
+
 // noArgs validates the arguments of a command that has only flags.
 func noArgs(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0:
 		return nil
+	case cmd.Flags().Changed("wait") && isDuration(args[0]):
+		return usagef("unexpected argument %q. To limit the wait, write: --wait --timeout %[1]s", args[0])
 	case cmd.Flags().Lookup("filename") != nil:
 		files := strings.Join(xslices.Map(args, spec.ShellWord), " -f ")
 		return usagef("unexpected argument %q. Put -f before each file, as in: %s -f %s", args[0], cmd.CommandPath(), files)

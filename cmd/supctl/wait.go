@@ -312,7 +312,9 @@ func judgeGone(raw json.RawMessage) (verdict, error) {
 
 // followSet follows a set until it is ready as of a write, or stalls. The halt of an earlier reload or restart does not count.
 func (a *app) followSet(ctx context.Context, c *client.Client, s *spec.StatefulSet, wrote client.Written, timeout time.Duration) error {
-	isReady := func(now *spec.StatefulSet) (verdict, error) { return setReady(now, s.Metadata.Generation), nil }
+	isReady := func(now *spec.StatefulSet) (verdict, error) {
+		return setReady(now, s.Metadata.Generation).onceHealthy(now), nil
+	}
 	return a.followWrite(ctx, c, s, wrote, timeout, isReady, spec.ReasonReloadFailed, spec.ReasonRestartFailed)
 }
 
@@ -325,16 +327,21 @@ func (a *app) followDefinition(ctx context.Context, c *client.Client, s *spec.St
 				return verdict{}, err
 			}
 		}
-		v := setSettled(now, s.Metadata.Generation)
-		// Without probes, a program that exits immediately appears ready for a moment, but it never becomes healthy.
-		blocked := conditionOf(now, spec.ConditionScaleDownBlocked)
-		unhealthy := blocked != nil && blocked.Reason == spec.ReasonUnhealthyMembers
-		if v.done && wrote.Result == client.Created && unhealthy {
-			v.done = false
-			v = v.withDetail("some members are not healthy yet")
-		}
-		return v, nil
+		return setSettled(now, s.Metadata.Generation).onceHealthy(now), nil
 	})
+}
+
+// onceHealthy withholds success while a member is unhealthy. Without probes, a program that exits immediately appears ready for a
+// moment, but it never becomes healthy.
+func (v verdict) onceHealthy(s *spec.StatefulSet) verdict {
+	if !v.done {
+		return v
+	}
+	if blocked := conditionOf(s, spec.ConditionScaleDownBlocked); blocked == nil || blocked.Reason != spec.ReasonUnhealthyMembers {
+		return v
+	}
+	v.done = false
+	return v.withDetail("some members are not healthy yet")
 }
 
 func (a *app) followWrite(
