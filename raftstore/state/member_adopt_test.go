@@ -6,6 +6,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // orphan returns a node's report that store-0 runs with an epoch from the lost part of the log.
@@ -68,7 +69,7 @@ func TestNewestDirectoryWinsInAnyOrder(t *testing.T) {
 	base := lostLog(t)
 	log := base.Cluster.Epoch
 	base = base.RecoveredFromFile("i2", "test", at(550))
-	for seed := range uint64(300) {
+	for seed := range uint64(waittest.Seeds(300)) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		v, seq := base, map[string]uint64{"n3": 1, "n4": 0}
 		uids := []string{"store-v1", "bbbbbbbb", "cccccccc", "dddddddd"} // in the order in which the ordinal got them

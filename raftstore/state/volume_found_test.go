@@ -10,6 +10,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // lostLog returns a View as a snapshot file might hold it. The set store has two members on n3, and only store-0 has run.
@@ -231,7 +232,7 @@ func TestFoundDirectoriesDisplaceNothing(t *testing.T) {
 	t.Parallel()
 	base := lostLog(t).RecoveredFromFile("i2", "test", time.Time{})
 	shapes := []*state.View{base, reshaped(t, base, "data", "log")}
-	for seed := range uint64(300) {
+	for seed := range uint64(waittest.Seeds(300)) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		v := shapes[rng.IntN(len(shapes))]
 		seqs := map[string]uint64{"n3": 1, "n4": 0}

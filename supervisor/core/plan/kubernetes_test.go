@@ -13,6 +13,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 const kubeMinReady = 10 * time.Second
@@ -142,7 +143,7 @@ func (b *comparison) fail(format string, args ...any) {
 // order. Each start and stop must happen exactly when the Kubernetes documentation says. SUPD_KUBE_SEED repeats one script.
 func TestAsKubernetes(t *testing.T) {
 	t.Parallel()
-	first, seeds := uint64(1), uint64(400)
+	first, seeds := uint64(1), uint64(waittest.Seeds(400))
 	if text := os.Getenv("SUPD_KUBE_SEED"); text != "" {
 		n, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {

@@ -157,7 +157,7 @@ func (s shiftable) failOverAfterAFastClock() {
 	s.require(err)
 	for _, pid := range []int{s.dev.pid(s, primary+1, "supd.pid"), s.dev.pid(s, primary+1, "keeper.pid"), server} {
 		s.require(syscall.Kill(pid, syscall.SIGSTOP))
-		defer syscall.Kill(pid, syscall.SIGCONT)
+		defer func() { _ = syscall.Kill(pid, syscall.SIGCONT) }() // the process may have exited
 	}
 	began := time.Now()
 	waittest.Until(s, "a replica is promoted", func() error {
