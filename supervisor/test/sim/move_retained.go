@@ -33,7 +33,7 @@ func (w *World) requestRetainedMoves() {
 		w.submit(&state.ScaleSet{Namespace: namespace, Name: vol.Set, Replicas: 2})
 	case move == nil:
 		w.submit(&state.BeginRetainedMove{Namespace: namespace, Volume: vol.Name(), Operation: w.uid("op"), To: w.hosts[r.IntN(len(w.hosts))].name})
-	case n == 1:
+	case n%4 == 1:
 		w.submit(&state.CancelRetainedMove{Namespace: namespace, Set: vol.Set, Ordinal: vol.Ordinal, Operation: move.Operation})
 	case n == 2:
 		w.submit(&state.ReleaseVolume{Namespace: namespace, Name: vol.Name(), At: w.deadline(trashKeep)})
