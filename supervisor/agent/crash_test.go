@@ -158,3 +158,27 @@ func TestPermanentExitIsNotRestarted(t *testing.T) {
 		}
 	})
 }
+
+func TestAMemberIsNotSteadyBetweenTheKillsOfItsLivenessProbe(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		p := sleeper("main")
+		p.Liveness = &spec.Probe{Exec: []string{"alive"}, Period: new(spec.Duration(10 * time.Second)), FailureThreshold: 3}
+		defer w.oneRunning(nil, p)()
+
+		w.keeper.runs(func(context.Context, keeper.Run) (keeper.RunResult, error) { return keeper.RunResult{Code: 1}, nil })
+		settle(40 * time.Second)
+		for range 60 {
+			settle(time.Second)
+			if seen := w.member(0).Seen; seen.Steady || seen.Restarts == 0 {
+				t.Fatalf("while the probe fails: got %+v, want a restarted member that is not steady", seen)
+			}
+		}
+
+		w.keeper.runs(func(context.Context, keeper.Run) (keeper.RunResult, error) { return keeper.RunResult{}, nil })
+		settle(time.Minute)
+		if seen := w.member(0).Seen; !seen.Steady {
+			t.Errorf("after the probe has passed: got %+v, want a steady member", seen)
+		}
+	})
+}

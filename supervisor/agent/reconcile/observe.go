@@ -207,7 +207,7 @@ func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time
 		obs.OnTrial = obs.OnTrial || observed.OnTrial
 		obs.Crashing = obs.Crashing || recentCrashes(r, observed) > 1
 		at := steadyAt(proc, r, observed)
-		if !ps.Ready {
+		if !ps.Ready || awaitsLiveness(ps, observed) {
 			obs.Steady = false
 		} else if !observed.Steady && s.Now.Before(at) {
 			obs.Steady = false
@@ -223,6 +223,13 @@ func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time
 		obs.StartedOK = s.Now
 	}
 	return next
+}
+
+// awaitsLiveness reports whether supd has killed a process, and its probes have not passed since. A wrong liveness probe would
+// otherwise leave the member healthy between the kills.
+func awaitsLiveness(ps spec.ProcessStatus, observed ObservedProcess) bool {
+	wasKilled := ps.LastExit != nil && ps.LastExit.Message != ""
+	return wasKilled && observed.Untried && !observed.Steady
 }
 
 // steadyAt is when a process that is ready now may be called steady.
