@@ -143,7 +143,7 @@ func TestPowerCutOfAProgram(t *testing.T) {
 	t.Parallel()
 	lost := map[string]int{}
 	Lives(t, Life{
-		Child: "TestPowerChild", Cuts: 300, PerLife: 100, KillWithin: 5,
+		Child: "TestPowerChild", Cuts: 1500, PerLife: 100, KillWithin: 5,
 		Check: func(dir string, said []string) error {
 			for _, line := range said {
 				name, file, _ := strings.Cut(line, " ")
