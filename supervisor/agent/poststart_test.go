@@ -131,18 +131,18 @@ func TestPostStartThatFailsRestarts(t *testing.T) {
 			t.Fatalf("got keeper calls %v, want three attempts and a restart", got)
 		}
 		settle(10 * time.Minute)
+		newRestarts := func() int { return runsOf(w.keeper.did(), "restart default/web-0 main") }
+		if n := newRestarts(); n > 20 {
+			t.Errorf("got %d restarts in ten minutes, want a backoff of up to a minute", n)
+		}
 
 		// The pauses have jitter, so a restart may just be beginning. Look at the member shortly after the next one.
-		restarts := func() int { return runsOf(w.keeper.did(), "restart default/web-0 main") }
-		for before, deadline := restarts(), time.Now().Add(2*time.Minute); restarts() == before && time.Now().Before(deadline); {
+		for deadline := time.Now().Add(2 * time.Minute); newRestarts() == 0 && time.Now().Before(deadline); {
 			settle(time.Second)
 		}
 		settle(5 * time.Second)
 		w.want(0, spec.MemberStarting, false)
 		w.wantReason(0, spec.ReasonPostStartFailed, "hook postStart exited with status 3. Output: no way")
-		if n := runsOf(w.keeper.did(), "restart default/web-0 main"); n > 20 {
-			t.Errorf("got %d restarts in ten minutes, want a backoff of up to a minute", n)
-		}
 		fails.Store(false)
 		settle(2 * time.Minute)
 		w.want(0, spec.MemberRunning, true)
