@@ -124,38 +124,10 @@ first_start() {
   echo "$data" >"$run/configured"
 }
 
-# yields succeeds while a replica should take over from a primary whose binary log has just failed. If none has after two
-# minutes, the set probably cannot fail over.
-yields() { [[ -e $run/yielding && $(<"$run/synchronous") = 1 && -n $(find "$run/yielding" -mmin -2) ]]; }
-
-# replace_failed_log ARG... discards a binary log that does not match the data. The new log begins far ahead of every replica, so
-# that all are rebuilt. The mark keeps that position, in case this is interrupted.
-replace_failed_log() {
-  local data mark gtid gtids='' gap=1000000 socket
-  data=$(<"$run/configured") mark=$data/$failed_log_mark
-  [ -e "$mark" ] || return 0
-  ! yields || refuse "it has failed to write or sync its binary log, so a replica should take over. Check the disks of node $SUP_NODE."
-
-  say "discarding the binary log, because it may not match the data. All replicas will be rebuilt"
-  options "$@"
-  start_temporary "$data" --init-rpl-role=MASTER --rpl-semi-sync-slave-enabled=0 # its crash recovery still needs the old log
-  if [ ! -s "$mark" ]; then
-    query "SELECT IF(@@gtid_binlog_pos = '', '0-0-0', @@gtid_binlog_pos) AS gtids"
-    for gtid in ${row[gtids]//,/ }; do gtids+=,${gtid%%-*}-$server_id-$((${gtid##*-} + gap)); done
-    save "$mark" <<<"${gtids#,}"
-  fi
-  set_position "$(<"$mark")"
-  finish TERM
-
-  rm -f "$run/yielding" "$mark"
-  sync -d "$data"
-}
-
 before_server() {
   local more wait
   need_password
   [ -s "$run/configured" ] || first_start "$@"
-  replace_failed_log "$@"
   mapfile -t more <"$run/defaults"
   # Crash recovery can truncate acknowledged commits if the server starts as a semi-synchronous replica. The role selects that,
   # and in earlier 10.11 releases the second option does. Any server but a following replica may have the only copy.
@@ -177,39 +149,16 @@ before_server() {
 # run_server COMMAND... runs the server as a child, so that a primary can finish its commits before it shuts down. A shutdown
 # would complete them without a replica, and the member would then need a rebuild.
 run_server() {
-  local child code errors watcher name
+  local child code
   start_manager "$(<"$run/configured")"
   start_donor
-
-  # The server's errors begin with its name. A random one distinguishes them from the text that clients can put into its log.
-  name=$1-$(cut -c 1-8 /proc/sys/kernel/random/uuid)
-  exec {errors}> >(watch_errors "${name##*/}")
-  watcher=$!
-  (echo $BASHPID >"$run/server"; echo $BASHPID >&"$errors"; exec -a "$name" "$@" 2>&"$errors" {errors}>&-) &
+  (echo $BASHPID >"$run/server"; exec "$@") &
   child=$!
-  exec {errors}>&-
-
   trap 'stop_writes; kill -TERM $child' TERM INT
   trap 'kill -HUP $child' HUP
   while kill -0 $child 2>/dev/null; do wait $child || true; done # a trapped signal interrupts wait
   wait $child || code=$?
-
-  trap - TERM INT
-  while kill -0 $watcher 2>/dev/null; do sleep 0.02; done # it may still have to record a failure
   exit "${code:-0}"
-}
-
-# watch_errors NAME reads the server's PID, and then its standard error. The server would block if nothing read that.
-watch_errors() {
-  local pid
-  trap '' HUP TERM INT
-  read -r pid
-  until "$supd_db" mariadb watch-errors "$run" "$pid" "$1"; do
-    (($? < 128)) || continue # it was killed
-    warn "supd cannot read the server's errors, so it would not notice a failure of the binary log. See the member's log"
-    cat >&2
-    break
-  done
 }
 
 stop_writes() {

@@ -121,8 +121,7 @@ func New() manager.Database {
 // These files in the data directory record how its contents came about. The scripts use them too.
 const (
 	logicalMark = ".supd-logical-copy"
-	// skippedMark tells rejoin that a user has made this replica leave out changes, or that its binary log has failed.
-	// Its position does not show that.
+	// skippedMark tells rejoin that a user has made this replica leave out changes. Its position does not show that.
 	skippedMark = ".supd-skipped-changes"
 )
 
@@ -131,12 +130,12 @@ func (m *member) hasMark(name string) (bool, error) {
 	return err == nil && manager.Exists(filepath.Join(data, name)), err
 }
 
-func setMark(call *manager.Call, name string) error {
-	data, err := call.DataDir()
+func (m *member) markSkipped() error {
+	data, err := m.DataDir()
 	if err != nil {
 		return err
 	}
-	return manager.Mark(filepath.Join(data, name))
+	return manager.Mark(filepath.Join(data, skippedMark))
 }
 
 // synchronousFile is in the run directory of a primary, and has 1 if its commits wait for a replica.
