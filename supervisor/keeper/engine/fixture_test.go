@@ -22,6 +22,7 @@ import (
 
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/engine"
+	"supd/supervisor/keeper/proc"
 	"supd/supervisor/test/waittest"
 )
 
@@ -363,13 +364,9 @@ func logOf(t testing.TB, dir string, o keeper.LogOptions) string {
 	return string(b)
 }
 
-// alive reports whether a process exists and is not a zombie. It asks the kernel, not the keeper.
 func alive(pid int) bool {
-	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	if err != nil {
-		return false
-	}
-	return b[bytes.LastIndexByte(b, ')')+2] != 'Z'
+	s, err := proc.Read(pid)
+	return err == nil && !s.Dead()
 }
 
 // copies returns the live processes that have this word among their arguments.

@@ -44,10 +44,14 @@ type Stat struct {
 	Session int
 	Ticks   uint64 // start time since boot
 	kernel  bool   // a kernel thread
+	threads int    // 0 if the main thread disappeared during the read
 }
 
-// Dead reports whether the process has exited and is waiting to be reaped.
-func (s Stat) Dead() bool { return s.state == 'Z' || s.state == 'X' }
+// Dead reports whether the process has exited and is waiting to be reaped. The state is only that of the main thread, which
+// ends before the process if it calls pthread_exit, and for a moment if another thread calls exec.
+func (s Stat) Dead() bool { return s.lostMainThread() && s.threads <= 1 }
+
+func (s Stat) lostMainThread() bool { return s.state == 'Z' || s.state == 'X' }
 
 // ticksPerSecond is the unit of start times in /proc, on every architecture that Go supports.
 const ticksPerSecond = 100
@@ -59,6 +63,14 @@ func (s Stat) Age() time.Duration {
 
 // Read looks a process up.
 func Read(pid int) (Stat, error) {
+	s, err := readStat(pid)
+	if errors.Is(err, unix.ESRCH) || (err == nil && s.threads == 0) { // a thread that calls exec may have taken over the pid
+		return readStat(pid)
+	}
+	return s, err
+}
+
+func readStat(pid int) (Stat, error) {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return Stat{}, err
@@ -69,7 +81,8 @@ func Read(pid int) (Stat, error) {
 		return Stat{}, fmt.Errorf("cannot parse the status of process %d", pid)
 	}
 	s := Stat{PID: pid, state: f[0][0]}
-	var errs [5]error
+	var errs [6]error
+	s.threads, errs[5] = strconv.Atoi(f[17])
 	s.Parent, errs[4] = strconv.Atoi(f[1])
 	s.Group, errs[0] = strconv.Atoi(f[2])
 	s.Session, errs[1] = strconv.Atoi(f[3])
@@ -95,7 +108,7 @@ func Arguments(pid int) []string {
 		if len(line) > 0 {
 			return strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
 		}
-		if s, err := Read(pid); err != nil || s.Dead() || s.kernel || time.Now().After(end) {
+		if s, err := Read(pid); err != nil || s.lostMainThread() || s.kernel || time.Now().After(end) {
 			return nil
 		}
 	}
