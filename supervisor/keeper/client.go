@@ -86,6 +86,7 @@ func (c *Client) Halt(ctx context.Context, member, process string, limit time.Du
 
 // Restart stops a running process and starts it again in place, in the same epoch, as after a crash. It returns
 // immediately. It does nothing to a process that is in Backoff or already restarting, and starts one that is Held.
+// Without a reason, it only starts a Held process.
 func (c *Client) Restart(ctx context.Context, member, process string, timeout time.Duration, reason string) error {
 	_, err := c.call(ctx, &Request{Op: "restart", Member: member, Process: process, Timeout: timeout, Reason: reason})
 	return err

@@ -100,6 +100,18 @@ func (r *fixture) mustHold(t *testing.T, member string) {
 	r.resume(t, member)
 }
 
+func TestARepeatedResumeRestartsNothing(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, "")
+	first := r.mustStart(r.shell("a", "exec sleep 1000"))
+	if err := r.Restart(t.Context(), "a", "main", 0, ""); err != nil {
+		t.Fatal(err)
+	}
+	if now := r.seeState("a", keeper.Running); now.PID != first.PID || now.Restarts != 0 {
+		t.Errorf("got %+v, want process %d without a restart", now, first.PID)
+	}
+}
+
 // resume restarts a held member, as supd does once it knows that the member is still assigned to this node.
 func (r *fixture) resume(t *testing.T, member string) {
 	t.Helper()

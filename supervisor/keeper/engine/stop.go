@@ -110,6 +110,8 @@ func (k *Keeper) restartProcess(member, process string, timeout time.Duration, r
 	case p.status.Held:
 		p.resume()
 		return nil
+	case reason == "": // supd repeats the end of a hold until it sees the new table, which must not count as a crash
+		return nil
 	case p.status.State != keeper.Running:
 		return nil
 	}
