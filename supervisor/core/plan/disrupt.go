@@ -299,7 +299,7 @@ func (d *disruption) findExemption() *objection {
 func (d *disruption) exemptionFromRollout() exemption {
 	p, w, m := d.planner, d.setPlan, d.member
 	switch {
-	case (!m.Ready() || m.Flapping()) && !p.maySkipTurn(w, m):
+	case isFailing(m) && !p.maySkipTurn(w, m):
 	case p.mayReplace(w, m):
 		return exemptUnready
 	case m.Flapping() && (d.kind == updateInPlace || p.view.Supports(state.FlappingStops)):

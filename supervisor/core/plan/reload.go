@@ -29,7 +29,7 @@ const startPatience = 2 * time.Minute
 // cannotReload reports whether a member lacks the working processes that a reload needs, so that the rollout replaces it like any
 // broken member. One that has worked and is still running gets the reload first.
 func (p *planner) cannotReload(w *setPlan, m *state.Member) bool {
-	if (m.Ready() && !m.Flapping()) || !p.view.Supports(state.Corrections) {
+	if !isFailing(m) || !p.view.Supports(state.Corrections) {
 		return false
 	}
 	if status := m.Report().Status; status.Findings.Syncing != "" || (m.Seen.Reason == spec.ReasonInit && status.Progress.Done > 0) {

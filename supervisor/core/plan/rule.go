@@ -52,6 +52,23 @@ func (p *planner) mayRelocateUnready(w *setPlan, m *state.Member, kind disruptio
 	return fitsBudget(m, p.downInPlan(w), MaxUnavailable(w.set))
 }
 
+// isFailing reports whether m is unready, or is ready only between two crashes.
+func isFailing(m *state.Member) bool { return !m.Ready() || m.Flapping() }
+
+// maySkipTurn reports whether the rule allows the update or the restart for which a member that does not serve is due.
+func (p *planner) maySkipTurn(w *setPlan, m *state.Member) bool {
+	if !w.set.RestartDue(m) {
+		return p.mayUpdateUnready(w, m)
+	}
+	changesRevision := w.set.NextRevision(m) != m.Revision
+	return p.mayRestartUnready(w, m) || (changesRevision && p.mayUpdateUnready(w, m))
+}
+
+// mustKeepRevision reports whether m does not serve, but keeps its revision, even through a requested restart.
+func (p *planner) mustKeepRevision(w *setPlan, m *state.Member) bool {
+	return isFailing(m) && !p.mayUpdateUnready(w, m)
+}
+
 // mayRestartUnready reports whether a member that does not serve is restarted without waiting for its turn. A restart keeps the
 // revision, but the program or a secret on the host may have changed, so a member that would have recovered might not start again.
 func (p *planner) mayRestartUnready(w *setPlan, m *state.Member) bool {

@@ -145,20 +145,6 @@ func names(members []*state.Member) string {
 // neverHealthy reports whether m was never available on its revision, or has kept crashing since its first minute.
 func neverHealthy(m *state.Member) bool { return !m.WasAvailable || m.Seen.ExitedEarly }
 
-// maySkipTurn reports whether the rule allows the update or the restart for which a member that does not serve is due.
-func (p *planner) maySkipTurn(w *setPlan, m *state.Member) bool {
-	if !w.set.RestartDue(m) {
-		return p.mayUpdateUnready(w, m)
-	}
-	changesRevision := w.set.NextRevision(m) != m.Revision
-	return p.mayRestartUnready(w, m) || (changesRevision && p.mayUpdateUnready(w, m))
-}
-
-// mustKeepRevision reports whether m does not serve, but keeps its revision, even through a requested restart.
-func (p *planner) mustKeepRevision(w *setPlan, m *state.Member) bool {
-	return (!m.Ready() || m.Flapping()) && !p.mayUpdateUnready(w, m)
-}
-
 // mayReplace reports whether m is unready, and has had its moment to recover.
 func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
 	if m.Ready() {
