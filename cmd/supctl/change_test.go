@@ -148,8 +148,11 @@ func TestChanges(t *testing.T) {
 	expect(t, n, addr, "restart web", "statefulset/web is restarting, one member at a time\n")
 	expect(t, n, addr, "restart web-0", "member/web-0 is scheduled for restart\n")
 	expect(t, n, addr, "delete member web-0", "member/web-0 is stopping and will be recreated\n")
-	expect(t, n, addr, "volume release data-web-2", "volume/data-web-2 is released and will be deleted after 2026-01-03T03:18:05Z. To restore it, run: supctl volume undo-release data-web-2\n")
-	expect(t, n, addr, "volume undo-release data-web-2", "volume/data-web-2 is being restored from the trash\n")
+	if r := call(t, t.Context(), n, "", "volume", "release", "web-2", "--addr", addr); r.status != 3 || !strings.Contains(r.stderr, "supctl get volumes") {
+		t.Errorf("releasing a member = %+v, want the command that lists volumes", r)
+	}
+	expect(t, n, addr, "volume release volume/data-web-2", "volume/data-web-2 is released and will be deleted after 2026-01-03T03:18:05Z. To restore it, run: supctl volume undo-release data-web-2\n")
+	expect(t, n, addr, "volume undo-release pvc/data-web-2", "volume/data-web-2 is being restored from the trash\n")
 	n.Settle()
 	expect(t, n, addr, "volume release data-web-2 --now --confirm data-web-2", "volume/data-web-2 is being deleted\n")
 }

@@ -113,14 +113,26 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 		}
 		var names []string
 		for _, name := range args {
-			names = xslices.AppendNew(names, name)
+			names = xslices.AppendNew(names, volumeName(name))
 		}
 		if a.ifVersion != 0 && len(names) > 1 {
 			return usagef("--if-version requires a single volume, but %d are specified", len(names))
 		}
-		return a.withClient(func(c *client.Client) error { return a.releaseAll(cmd.Context(), c, names, now, confirm) })
+		err := a.withClient(func(c *client.Client) error { return a.releaseAll(cmd.Context(), c, names, now, confirm) })
+		if err != nil && spec.CodeOf(err) == spec.CodeNotFound {
+			return fmt.Errorf("%w. To list the volumes of each member, run: %s", err, spec.WithNamespace("supctl get volumes", a.namespace))
+		}
+		return err
 	})
 	return cmd
+}
+
+// volumeName removes the kind from volume/NAME, which -o name prints. The daemon rejects any other name with a slash.
+func volumeName(arg string) string {
+	if name, err := volumeKind.parseName(arg); err == nil {
+		return name
+	}
+	return arg
 }
 
 // releaseAll releases volumes in order. It looks them up and gets all confirmations first, so that a wrong name releases nothing.
@@ -252,7 +264,7 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 		Annotations: map[string]string{outputs: objectForms, writes: "yes"},
 		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			for _, name := range args {
-				if err := a.adopt(cmd.Context(), c, name, dryRun); err != nil {
+				if err := a.adopt(cmd.Context(), c, volumeName(name), dryRun); err != nil {
 					return err
 				}
 			}
@@ -324,7 +336,7 @@ Exit status: 0 accepted, 3 not found, 4 refused (too late to restore), 5 no lead
 
 func (a *app) undoReleases(ctx context.Context, c *client.Client, names []string) error {
 	for _, name := range names {
-		v, res, err := c.UndoRelease(ctx, a.namespace, name, a.writeOptions())
+		v, res, err := c.UndoRelease(ctx, a.namespace, volumeName(name), a.writeOptions())
 		if err != nil {
 			return err
 		}

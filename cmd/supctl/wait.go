@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -66,6 +67,7 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 	defer lookups.Stop()
 
 	began, connected := time.Now(), false
+	answered := a.now()
 	read := f.once
 	if f.polls {
 		read = f.poll
@@ -92,8 +94,14 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 			}
 			return err
 		}
+		if v.text() != "" || !again {
+			answered = a.now()
+		}
 		if err != nil && report.last.note == "" {
 			report.last.note = err.Error()
+		}
+		if a.now().Sub(answered) > causeInterval {
+			report.showOutage(err)
 		}
 		retry.Pause(ctx, retryPause)
 	}
@@ -327,8 +335,20 @@ func (a *app) followDefinition(ctx context.Context, c *client.Client, s *spec.St
 				return verdict{}, err
 			}
 		}
-		return setSettled(now, s.Metadata.Generation).onceHealthy(now), nil
+		v := setSettled(now, s.Metadata.Generation).onceHealthy(now)
+		if v.done && wrote.Result == client.Created && isReadyOnceStarted(now) {
+			v = v.withDetail("only the start was checked. To catch a later crash, add a readiness probe or minReady")
+		}
+		return v, nil
 	})
+}
+
+// isReadyOnceStarted reports whether nothing in a definition tests the members of a new set, beyond their start.
+func isReadyOnceStarted(s *spec.StatefulSet) bool {
+	mayBeProbed := func(p spec.Process) bool {
+		return p.Readiness != nil || p.Startup != nil || p.Image != ""
+	}
+	return desiredReplicas(s) > 0 && s.Spec.MinReady == nil && !slices.ContainsFunc(s.Spec.Processes, mayBeProbed)
 }
 
 // onceHealthy withholds success while a member is unhealthy. Without probes, a program that exits immediately appears ready for a

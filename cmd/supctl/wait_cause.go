@@ -109,10 +109,19 @@ func (c waitCause) sentence() string {
 	if c.LastLogLine != "" && !strings.Contains(c.Message, c.LastLogLine) {
 		text += ". Last log line: " + strconv.Quote(c.LastLogLine)
 	}
+	if c.suggestsWrongAddress() {
+		text += ". Check that the program listens on ${member.ip}"
+	}
 	if len(c.Remedies) > 0 && c.Remedies[0].Risk == "" {
 		return text + ". Run: " + c.Remedies[0].Command
 	}
 	return text + ". For details, run: supctl status"
+}
+
+// suggestsWrongAddress reports the symptoms of a program that listens on 127.0.0.1 or on all addresses, as most do by default.
+func (c waitCause) suggestsWrongAddress() bool {
+	refusesProbe := c.Reason == spec.ReasonNotReady && strings.HasSuffix(c.Message, "connection refused")
+	return refusesProbe || strings.Contains(strings.ToLower(c.LastLogLine), "address already in use")
 }
 
 // detailsCommand returns the command that shows the most about the state of an object.

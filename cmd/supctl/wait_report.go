@@ -60,6 +60,12 @@ func (r *waitReport) show(object json.RawMessage, v verdict) {
 	}
 }
 
+// showOutage replaces the last status, which may no longer be true, with the reason why the daemon does not respond.
+func (r *waitReport) showOutage(err error) {
+	r.causes = nil
+	r.show(nil, verdict{note: "status unknown: " + err.Error()})
+}
+
 // lookUp refreshes the causes. If that fails, the earlier ones remain, and the wait itself reports a lost connection.
 func (r *waitReport) lookUp(ctx context.Context) {
 	if r.progress == nil {

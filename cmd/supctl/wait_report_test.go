@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -101,7 +102,8 @@ func TestATimeoutQuotesTheLogOfAMemberThatIsOnlyUnready(t *testing.T) {
 	t.Parallel()
 	l := newCrashLoop(t)
 	l.n.Sicken(spec.DefaultNS, "kv-0", "connection refused")
-	l.do("wait sts/kv --for=ready --timeout 1s", "", exitTimeout, `connection refused. Last log line: "default/kv-0 main three". Run: supctl logs kv-0`)
+	l.do("wait sts/kv --for=ready --timeout 1s", "", exitTimeout,
+		`connection refused. Last log line: "default/kv-0 main three". Check that the program listens on ${member.ip}. Run: supctl logs kv-0`)
 }
 
 // interrupter presses Ctrl-C at the first line of progress.
@@ -135,6 +137,27 @@ func TestAWaitWithACommandIsShownInFullBesideAFailure(t *testing.T) {
 		}
 		if got := out.String(); strings.Count(got, advice) != 1 || strings.Contains(got, "is waiting") {
 			t.Errorf("with terminal=%v got %q, want the advice once, and no member that only waits", terminal, got)
+		}
+	}
+}
+
+func TestAWaitForgetsItsStatusWhenTheDaemonStops(t *testing.T) {
+	t.Parallel()
+	f := follower{kind: setKind, name: "kv"}
+	report := f.report(nil)
+	report.show(nil, verdict{note: "supd is stopping all members"})
+	report.showOutage(syscall.ECONNREFUSED)
+	if got := report.outcome(t.Context()); !strings.HasPrefix(got, "status unknown: connection refused") {
+		t.Errorf("got %q, want the lost connection", got)
+	}
+}
+
+func TestANewSetWithoutAProbeIsOnlyKnownToStart(t *testing.T) {
+	t.Parallel()
+	for probe, want := range map[*spec.Probe]bool{nil: true, {Notify: true}: false} {
+		s := &spec.StatefulSet{Spec: spec.StatefulSetSpec{Replicas: new(1), Processes: []spec.Process{{Readiness: probe}}}}
+		if got := isReadyOnceStarted(s); got != want {
+			t.Errorf("with the probe %v: got %t, want %t", probe, got, want)
 		}
 	}
 }

@@ -122,7 +122,7 @@ func (t *setTracer) portHolders(ms memberState) string {
 func verbOf(ms memberState) verb {
 	switch {
 	case ms.reason == spec.ReasonCrashLoop && ms.ready:
-		return verb{"is recovering from repeated crashes", "are recovering from repeated crashes"}
+		return verb{"has crashed repeatedly", "have crashed repeatedly"}
 	case ms.reason == spec.ReasonCrashLoop:
 		return verb{"keeps crashing", "keep crashing"}
 	case ms.reason == spec.ReasonOOMKilled:
