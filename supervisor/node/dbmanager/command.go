@@ -63,6 +63,7 @@ func settingsCommands() map[string]manager.Command {
 		"postgres prepare":        postgres.Prepare,
 		"mariadb choose-settings": settings.Open(mariadb.OpenSettings).Choose,
 		"mariadb configure":       settings.Open(mariadb.OpenSettings).Configure,
+		"mariadb watch-errors":    mariadb.WatchErrors,
 		"redis choose-settings":   settings.Open(redis.OpenSettings).Choose,
 		"redis configure":         settings.Open(redis.OpenSettings).Configure,
 	}

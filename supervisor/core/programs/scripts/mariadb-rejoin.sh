@@ -4,6 +4,7 @@
 # These files in the data directory record how its contents came about.
 logical_mark=.supd-logical-copy
 skipped_mark=.supd-skipped-changes
+failed_log_mark=.supd-log-failed
 
 diverged_or_purged=1236 # an error of the IO thread
 
@@ -537,7 +538,8 @@ rejoin() {
   writable "$data"
   save_accounts
   [[ -e $data/mysql || -e $data/.supd-made || ! -e $data/ibdata1 ]] || rebuild "$data contains tables but no mysql database"
-  [ ! -e "$data/$skipped_mark" ] || rebuild "a replication filter or a change of its position has made it leave out changes"
+  [ ! -e "$data/$skipped_mark" ] || rebuild "a replication filter, a change of its position or a failed write has made it leave out changes"
+  [ ! -e "$data/$failed_log_mark" ] || rebuild "it has failed to write or sync its binary log, which may therefore not match its data"
   seed "$data" mysql clone
 
   # After a crash, these options roll back the transactions that were still waiting for a replica. They can also roll back

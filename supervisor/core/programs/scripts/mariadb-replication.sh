@@ -124,10 +124,24 @@ first_start() {
   echo "$data" >"$run/configured"
 }
 
+# replace_failed_log discards a binary log that does not match the data. Crash recovery would need that log to complete the last
+# acknowledged commits, so every prepared transaction is committed first.
+replace_failed_log() {
+  local socket
+  say "discarding the binary log, because it may not match the data. All replicas will be rebuilt"
+  run_temporary "the last commits" "${mariadbd[@]}" --skip-log-bin --bootstrap --tc-heuristic-recover=COMMIT </dev/null ||
+    say "MariaDB always exits with an error after this recovery"
+
+  start_temporary "$(<"$run/configured")"
+  MYSQL_UNIX_PORT=$socket manage replace-log
+  finish TERM
+}
+
 before_server() {
   local more wait
   need_password
   [ -s "$run/configured" ] || first_start "$@"
+  manage may-start
   mapfile -t more <"$run/defaults"
   # Crash recovery can truncate acknowledged commits if the server starts as a semi-synchronous replica. The role selects that,
   # and in earlier 10.11 releases the second option does. Any server but a following replica may have the only copy.
@@ -149,16 +163,40 @@ before_server() {
 # run_server COMMAND... runs the server as a child, so that a primary can finish its commits before it shuts down. A shutdown
 # would complete them without a replica, and the member would then need a rebuild.
 run_server() {
-  local child code
+  local child code errors watcher name
+  [ ! -e "$(<"$run/configured")/$failed_log_mark" ] || replace_failed_log
   start_manager "$(<"$run/configured")"
   start_donor
-  (echo $BASHPID >"$run/server"; exec "$@") &
+
+  # The server's errors begin with its name. A random one distinguishes them from the text that clients can put into its log.
+  name=$1-$(cut -c 1-8 /proc/sys/kernel/random/uuid)
+  exec {errors}> >(watch_errors "${name##*/}")
+  watcher=$!
+  (echo $BASHPID >"$run/server"; echo $BASHPID >&"$errors"; exec -a "$name" "$@" 2>&"$errors" {errors}>&-) &
   child=$!
+  exec {errors}>&-
+
   trap 'stop_writes; kill -TERM $child' TERM INT
   trap 'kill -HUP $child' HUP
   while kill -0 $child 2>/dev/null; do wait $child || true; done # a trapped signal interrupts wait
   wait $child || code=$?
+
+  trap - TERM INT
+  while kill -0 $watcher 2>/dev/null; do sleep 0.02; done # it may still have to record a failure
   exit "${code:-0}"
+}
+
+# watch_errors NAME reads the server's PID, and then its standard error. The server would block if nothing read that.
+watch_errors() {
+  local pid
+  trap '' HUP TERM INT
+  read -r pid
+  until "$supd_db" mariadb watch-errors "$run" "$pid" "$1"; do
+    (($? < 128)) || continue # it was killed
+    warn "supd cannot read the server's errors, so it would not notice a failure of the binary log. See the member's log"
+    cat >&2
+    break
+  done
 }
 
 stop_writes() {

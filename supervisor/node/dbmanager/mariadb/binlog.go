@@ -90,7 +90,7 @@ func (m *member) checkGaps(ctx context.Context, l link, seen binlogFacts) error 
 			return fmt.Errorf("cannot read the binary log: %w", err)
 		}
 		if gaps.missing > 0 {
-			if err := m.markSkipped(); err != nil {
+			if err := setMark(m.Call, skippedMark); err != nil {
 				return err
 			}
 		}

@@ -2,6 +2,7 @@ package mariadb
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"supd/supervisor/node/dbmanager/manager"
@@ -39,7 +40,7 @@ func (m *member) tend(ctx context.Context) error {
 		return err
 	}
 	_, _, err := m.checkGate(ctx)
-	return err
+	return errors.Join(err, m.retireClosedLog(ctx))
 }
 
 // checkGate also returns what it has observed.

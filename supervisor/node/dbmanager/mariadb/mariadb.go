@@ -106,6 +106,8 @@ func New() manager.Database {
 		Concurrent: map[string]manager.Command{
 			"ready":              command((*member).ready, checkPatience),
 			"change-primary":     command((*member).changePrimary, scriptPatience),
+			"may-start":          command((*member).mayStart, checkPatience),
+			"replace-log":        command((*member).replaceLog, scriptPatience),
 			manager.QueryCommand: command((*member).printColumns, scriptPatience),
 
 			wire.LimitsCommand:    command((*member).watchLimits, checkPatience),
@@ -121,7 +123,8 @@ func New() manager.Database {
 // These files in the data directory record how its contents came about. The scripts use them too.
 const (
 	logicalMark = ".supd-logical-copy"
-	// skippedMark tells rejoin that a user has made this replica leave out changes. Its position does not show that.
+	// skippedMark tells rejoin that a user has made this replica leave out changes, or that its binary log has failed.
+	// Its position does not show that.
 	skippedMark = ".supd-skipped-changes"
 )
 
@@ -130,12 +133,12 @@ func (m *member) hasMark(name string) (bool, error) {
 	return err == nil && manager.Exists(filepath.Join(data, name)), err
 }
 
-func (m *member) markSkipped() error {
-	data, err := m.DataDir()
+func setMark(call *manager.Call, name string) error {
+	data, err := call.DataDir()
 	if err != nil {
 		return err
 	}
-	return manager.Mark(filepath.Join(data, skippedMark))
+	return manager.Mark(filepath.Join(data, name))
 }
 
 // synchronousFile is in the run directory of a primary, and has 1 if its commits wait for a replica.

@@ -66,7 +66,7 @@ func (m *member) describePrimary(ctx context.Context, variables row) (manager.Re
 		return nil, err
 	}
 	seen.diskFull = active.awaitsSpace // MariaDB retries only once a minute, even if space has been freed
-	return seen.report(), m.testSilentReplicas(ctx, seen.position)
+	return seen.report(), errors.Join(m.testSilentReplicas(ctx, seen.position), m.retireClosedLog(ctx))
 }
 
 // countReplicas also ends the connections of unreachable replicas. MariaDB keeps those until TCP times out, and their entries in
@@ -195,13 +195,13 @@ func (m *member) makeRoom(ctx context.Context, variables row, needsReplica bool)
 // keepAhead makes the primary's position jump forward after RESET MASTER. Otherwise, a replica from before the reset would look
 // more recent than one that was copied afterward.
 func (m *member) keepAhead(ctx context.Context, current int64) {
-	const gap, patience = 1_000_000, 2 * time.Second
+	const patience = 2 * time.Second
 	highest := m.state.Highest
 	if current < highest {
 		m.NoteWeakened("gtid_binlog_state")
 
 		// This session writes to the binary log. The statement continues in the server until a replica has acknowledged it.
-		err := runOnce(ctx, m.dial(login{user: adminAccount}), patience, fmt.Sprintf("SET gtid_seq_no = %d; FLUSH QUERY CACHE", highest+gap))
+		err := runOnce(ctx, m.dial(login{user: adminAccount}), patience, fmt.Sprintf("SET gtid_seq_no = %d; FLUSH QUERY CACHE", highest+positionGap))
 		m.Tolerate(err, "the position will jump forward when the waiting commits have completed")
 	}
 	m.state.Highest = current

@@ -75,7 +75,7 @@ func (m *member) hasSkipped(l link) (bool, error) {
 		return isMarked, err
 	}
 	if hasNewFilter := l.exists() && m.state.Filters != "" && l.filters() != m.state.Filters; hasNewFilter {
-		return true, m.markSkipped()
+		return true, setMark(m.Call, skippedMark)
 	}
 	return false, nil
 }
