@@ -5,7 +5,7 @@ backup "nightly" {
     cd /srv/backup/galera
     mariadb-dump --no-defaults --socket=/run/mysqld/mysqld.sock --all-databases --single-transaction --routines --events |
       gzip >partial-${member.name}
-    sync partial-${member.name}
+    sync -d partial-${member.name}
     mv partial-${member.name} "$(date -u +%FT%H%M%S).sql.gz"
     sync -f .
   EOT

@@ -6,7 +6,7 @@ backup "nightly" {
     cd /srv/backup/mysql
     mariadb-dump --no-defaults --socket=/run/mysqld/mysqld.sock --all-databases --single-transaction --routines --events \
       --ignore-table-data=mysql.gtid_slave_pos | gzip >partial-${member.name}
-    sync partial-${member.name}
+    sync -d partial-${member.name}
     mv partial-${member.name} "$(date -u +%FT%H%M%S).sql.gz"
     sync -f .
   EOT
