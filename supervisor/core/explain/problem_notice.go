@@ -83,7 +83,7 @@ var notices = map[string]notice{
 	"snapshot-failed": {
 		reason:  "SnapshotNotSaved",
 		verb:    verb{"cannot save its snapshot", "cannot save their snapshots"},
-		message: "the server's last background save has failed, so its RDB file is outdated. Without failover, Redis then refuses writes by default",
+		message: "the server's last background save has failed, so its RDB file is outdated. Without appendonly, a restart loses all later writes",
 		next: "make sure that the disk has room for a second copy of that file, and that the node has free memory. The member's log has the cause. " +
 			"This warning ends after a successful save",
 	},
