@@ -15,8 +15,10 @@ import (
 )
 
 const (
-	// noticeLargest names the largest part of the data directory, for the alerts about its disk.
+	// noticeLargest names the largest part of the data directory, and the one that has grown the most, for the alerts about its disk.
 	noticeLargest = "largest"
+	// baselineFile has the sizes of the parts from when the disk began to run short.
+	baselineFile = "sizes.json"
 	// measureLimit leaves most of the command's time for the server's other limits.
 	measureLimit = time.Second
 )
@@ -35,21 +37,64 @@ func (c *Call) noteLargest(ctx context.Context) error {
 		return err
 	}
 
-	var part string
-	if isFilling := space.Free < min(space.Total/4, 16<<30); isFilling {
-		if part, err = largestPart(ctx, os.DirFS(dir)); err != nil {
-			return err
-		}
+	var detail string
+	if margin := min(space.Total/4, 16<<30); space.Free < margin {
+		detail, err = c.describeGrowth(ctx, dir, margin/20)
+	} else {
+		err = Remove(c.Path(baselineFile))
 	}
-	return c.UpdateNotices(ctx, func(notices Notices) { notices.SetDetail(noticeLargest, part) })
+	if err != nil {
+		return err
+	}
+	return c.UpdateNotices(ctx, func(notices Notices) { notices.SetDetail(noticeLargest, detail) })
 }
 
-// largestPart returns the name of a directory's largest entry, or a pattern for numbered files, which count together.
-func largestPart(ctx context.Context, dir fs.FS) (string, error) {
+// describeGrowth compares a directory with its first measurement.
+func (c *Call) describeGrowth(ctx context.Context, dir string, noise int64) (string, error) {
+	sizes, err := measureParts(ctx, os.DirFS(dir))
+	if err != nil {
+		return "", err
+	}
+
+	var baseline partSizes
+	if err := ReadJSON(c.Path(baselineFile), &baseline); err != nil {
+		return "", err
+	}
+	if baseline == nil {
+		return sizes.largest(), WriteJSON(c.Path(baselineFile), sizes)
+	}
+	return sizes.describe(baseline, noise), nil
+}
+
+// partSizes has the bytes of a directory's entries. Numbered files count together, under a pattern.
+type partSizes map[string]int64
+
+func (s partSizes) largest() string {
+	return slices.MaxFunc(slices.Sorted(maps.Keys(s)), func(a, b string) int { return cmp.Compare(s[a], s[b]) })
+}
+
+// describe names the largest part, and the one that has grown the most. It ignores growth up to noise.
+func (s partSizes) describe(baseline partSizes, noise int64) string {
+	growth := partSizes{}
+	for part, size := range s {
+		growth[part] = size - baseline[part]
+	}
+
+	switch grown := growth.largest(); {
+	case growth[grown] <= noise:
+		return s.largest()
+	case grown == s.largest():
+		return grown + ", which has also grown the most"
+	default:
+		return s.largest() + ", but " + grown + " has grown the most"
+	}
+}
+
+func measureParts(ctx context.Context, dir fs.FS) (partSizes, error) {
 	ctx, cancel := context.WithTimeout(ctx, measureLimit)
 	defer cancel()
 
-	sizes := map[string]int64{"": 0}
+	sizes := partSizes{"": 0}
 	err := fs.WalkDir(dir, ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() { // the server removes files meanwhile, and cannot read lost+found
 			return ctx.Err()
@@ -60,5 +105,5 @@ func largestPart(ctx context.Context, dir fs.FS) (string, error) {
 		}
 		return ctx.Err()
 	})
-	return slices.MaxFunc(slices.Sorted(maps.Keys(sizes)), func(a, b string) int { return cmp.Compare(sizes[a], sizes[b]) }), err
+	return sizes, err
 }
