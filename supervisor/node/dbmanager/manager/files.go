@@ -1,7 +1,6 @@
 package manager
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -152,38 +151,4 @@ func Remove(paths ...string) (err error) {
 		}
 	}
 	return err
-}
-
-// probeSize is how much a test of a disk writes.
-const probeSize = 4096
-
-// Disk tests the file system of a data directory. A server can still answer queries when its disk has failed.
-type Disk struct {
-	// busy holds a token during a test. A hung disk then blocks one thread instead of one for each probe.
-	busy chan struct{}
-	// late means that the last write has succeeded after its caller's time limit. The token guards it.
-	late *bool
-}
-
-// NewDisk returns a Disk that is safe for concurrent use.
-func NewDisk() Disk { return Disk{busy: make(chan struct{}, 1), late: new(bool)} }
-
-// Probe writes and syncs a block. A write that finishes too late counts for the next probe, so a slow disk does not fail two in a row.
-func (d Disk) Probe(ctx context.Context, dir string) error {
-	select {
-	case d.busy <- struct{}{}:
-		defer func() { <-d.busy }()
-	case <-ctx.Done():
-		return fmt.Errorf("cannot write to %s: an earlier write has not finished", dir)
-	}
-
-	if *d.late {
-		*d.late = false
-		return nil
-	}
-	if err := write(filepath.Join(dir, ".supd-probe"), os.O_TRUNC|os.O_SYNC, string(make([]byte, probeSize))); err != nil {
-		return fmt.Errorf("cannot write to %s: %w", dir, err)
-	}
-	*d.late = ctx.Err() != nil
-	return nil
 }

@@ -3,15 +3,12 @@ package manager
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"supd/supervisor/sys/boottime"
 	"supd/supervisor/sys/durable"
@@ -113,23 +110,4 @@ func (v *volumeChecks) allocate(ctx context.Context, dir string) (lacks string, 
 		a.attempt.start(ctx, stallLimit, func(context.Context) string { return tryAllocation(dir) })
 	}
 	return a.lacks, a.attempt.isBusy() && now-a.began.Since >= stallLimit
-}
-
-// tryAllocation writes and syncs a file without a name, which no backup sees and no crash leaves behind. It returns what the
-// directory lacks for that, or "". Other errors prove nothing: the volume may be read-only on purpose, or may not support such files.
-func tryAllocation(dir string) (lacks string) {
-	file, err := unix.Open(dir, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
-	if err == nil {
-		allocateErr := unix.Fallocate(file, 0, 0, allocationSize)
-		_, writeErr := unix.Write(file, make([]byte, probeSize)) // a reservation alone need not reach the disk
-		err = errors.Join(allocateErr, writeErr, unix.Fsync(file), unix.Close(file))
-	}
-
-	switch {
-	case errors.Is(err, unix.EDQUOT):
-		return "quota"
-	case errors.Is(err, unix.ENOSPC):
-		return "blocks"
-	}
-	return ""
 }
