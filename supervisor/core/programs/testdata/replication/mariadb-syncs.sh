@@ -91,4 +91,3 @@ eventually test -e 1/var/lib/mysql/.supd-log-failed
 crash 1
 launch 1
 complete 1
-grep -i 'prepared trans' 1/log # DEBUG
