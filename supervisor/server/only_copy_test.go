@@ -67,7 +67,20 @@ func TestOldVolumeIsTheOnlyCopyOnceItsSuccessorIsReleased(t *testing.T) {
 
 	n.Do(&state.ReleaseVolume{Namespace: spec.DefaultNS, Name: "data-web-2", At: n.Now().Add(time.Hour)})
 	wantText(t, onlyProblem(t, c, client.SeverityHeld, "OldVolumes").Message, "are the only copies")
+	wantText(t, onlyProblem(t, c, client.SeverityHeld, "OldVolumes").Message, "has since been released or become unavailable")
 	wantText(t, leave(), "is the only copy of its data")
+}
+
+func TestMoveThereAndBackLeavesNoOnlyCopy(t *testing.T) {
+	t.Parallel()
+	n, c := movable(t)
+	for _, node := range []string{"node-1", "node-3"} {
+		moveWeb2(t, c, client.MoveRequest{To: node})
+		finishPass(n)
+		finishPass(n)
+		n.Advance(time.Minute)
+	}
+	wantText(t, onlyProblem(t, c, client.SeverityHeld, "OldVolumes").Message, "are not the only copies")
 }
 
 func TestStatusOmitsTheOldVolumesOfAForgottenNode(t *testing.T) {

@@ -155,10 +155,12 @@ func (l *problemList) describeOldVolumes(p *problem, old []*state.Volume) {
 	p.Next = "supd does not delete them automatically. Release them after you have checked the member's data"
 
 	var only, moved []string
+	hasLostSuccessor := false
 	for _, vol := range old {
 		p.subjects = append(p.subjects, vol.Name())
 		if isOnly, _ := l.View.OnlyCopy(vol); isOnly {
 			only = append(only, vol.Name())
+			hasLostSuccessor = hasLostSuccessor || (vol.MovedTo != "" && vol.Reason != spec.ReasonOldVolumeWritten)
 		} else {
 			moved = append(moved, vol.Name())
 		}
@@ -169,6 +171,9 @@ func (l *problemList) describeOldVolumes(p *problem, old []*state.Volume) {
 
 	if len(only) > 0 {
 		p.Message += ". " + human.ListWithVerb(only, "is the only copy", "are the only copies") + " of that earlier data"
+	}
+	if hasLostSuccessor { // the move itself has reported a second copy
+		p.Message += ". The copy that a move had made has since been released or become unavailable"
 	}
 	if len(moved) > 0 {
 		p.Message += ". " + human.ListWithVerb(moved, "is not the only copy", "are not the only copies") + ", because the data was moved"
