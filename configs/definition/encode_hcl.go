@@ -204,6 +204,9 @@ func (w *hclWriter) value(v reflect.Value, tmpl bool) string {
 	if env, ok := v.Interface().(spec.Env); ok {
 		return w.env(env)
 	}
+	if d, ok := v.Interface().(spec.Duration); ok {
+		return quote(strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String()))
+	}
 	if m, ok := v.Interface().(json.Marshaler); ok && v.Kind() != reflect.Struct {
 		return w.marshalled(m)
 	}
