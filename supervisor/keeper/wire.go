@@ -19,7 +19,7 @@ import (
 // Exec.ImageVolumes, Exec.ImageFiles, Session.Mounts and Mount.IfPossible (the keeper of release 58a1537 mounts it or refuses).
 // Any other field needs a new version, and the client must not send it to an older keeper.
 const (
-	Protocol    = 7
+	Protocol    = 8
 	MinProtocol = 2
 )
 
@@ -31,6 +31,9 @@ const ImageProtocol = 6
 
 // SeccompProtocol is the lowest protocol version that supports Exec.Seccomp.
 const SeccompProtocol = 7
+
+// UnitProtocol is the lowest protocol version that supports Start.Unit and Exec.IgnoreSIGPIPE.
+const UnitProtocol = 8
 
 // LayerFiles is the directory in a Root.Layer that holds the files which programs have created or changed.
 const LayerFiles = launch.LayerFiles
@@ -45,6 +48,9 @@ const (
 
 // ProtocolOf returns the lowest protocol version that supports everything in e.
 func ProtocolOf(e *Exec) int {
+	if e.IgnoreSIGPIPE {
+		return UnitProtocol
+	}
 	if e.Seccomp {
 		return SeccompProtocol
 	}
@@ -143,7 +149,23 @@ type Start struct {
 	// Decided is when the caller decided on the start, on CLOCK_BOOTTIME. With Fence, the start is refused (ErrNoLease)
 	// if the lease has lapsed since then, even if it was renewed later. 0 = now.
 	Decided time.Duration `json:"decided,omitempty"`
+	Unit    *Unit         `json:"unit,omitempty"`
 	Settings
+}
+
+// Unit makes the keeper stop and restart a process as systemd does. SIGCONT follows the stop signal.
+type Unit struct {
+	// SignalAll sends the stop signal to all descendants at once, and also to those that outlive an unprompted exit.
+	SignalAll bool `json:"signalAll,omitempty"`
+	// Before each restart in place, the Scratch directories are emptied, and then the Init steps must succeed.
+	Scratch []string   `json:"scratch,omitempty"`
+	Init    []InitStep `json:"init,omitempty"`
+}
+
+// InitStep is a Run that has an Epoch, with a name for messages.
+type InitStep struct {
+	Name string `json:"name"`
+	Run
 }
 
 // The outputs of Start.
@@ -388,6 +410,8 @@ func (q *Request) needs() int {
 		return max(4, ProtocolOf(&q.Run.Exec))
 	case q.Quota != nil:
 		return 4
+	case q.Start != nil && q.Start.Unit != nil:
+		return max(UnitProtocol, ProtocolOf(&q.Start.Exec))
 	case q.Start != nil:
 		return ProtocolOf(&q.Start.Exec)
 	case q.Run != nil && q.Run.Limits != nil:

@@ -257,19 +257,34 @@ func (p *process) pauseOrStart() {
 
 // restart starts the process in place, from its record.
 func (p *process) restart() {
+	switch {
+	case !p.admitRestart():
+	case p.start.Unit != nil:
+		p.rerunInit()
+	default:
+		p.respawn()
+	}
+}
+
+// admitRestart reports whether the process may restart. If not, it holds or stops the process.
+func (p *process) admitRestart() bool {
 	suspended := p.status.State == keeper.Backoff && sleptSinceBoot()-p.slept > time.Second
 	if suspended { // the cluster may have moved the member meanwhile
 		p.hold("the host was suspended while the process was waiting to restart")
 		p.pauseOrStart()
-		return
+		return false
 	}
 	if err := p.member.mayStart(p.start.Epoch); err != nil {
 		p.saveWant(wantStop)
 		p.why = err.Error()
 		p.finish(keeper.Stopped)
-		return
+		return false
 	}
+	return true
+}
 
+// respawn ends a Backoff with a new execution.
+func (p *process) respawn() {
 	lock, err := p.prepareStart()
 	if err == nil {
 		p.status.Restarts++
@@ -283,7 +298,11 @@ func (p *process) restart() {
 		p.status.Restarts--
 		err = ex
 	}
+	p.retryRestart(err)
+}
 
+// retryRestart schedules the next attempt after a failed restart, unless the lease has lapsed.
+func (p *process) retryRestart(err error) {
 	if errors.Is(err, keeper.ErrNoLease) {
 		p.finishFenced()
 		return

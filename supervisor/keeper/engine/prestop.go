@@ -76,9 +76,7 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 		}
 		p.killAt = signalBy
 		p.why = ""
-		if err := p.keeper.signal(m, p.stopSignal()); err != nil {
-			p.trouble = fmt.Sprintf("cannot signal process %d: %v", m.stat.PID, err)
-		}
+		p.sendStopSignal()
 		p.later(time.Until(p.killAt), p.killDue)
 		p.publish()
 		p.saveExecRecord()
@@ -92,24 +90,11 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 // runPreStop runs a hook to completion. The result only goes to the keeper's log.
 func (k *Keeper) runPreStop(ctx context.Context, run keeper.Run, get *keeper.Get) {
 	began := time.Now()
-	var res keeper.RunResult
 	var err error
 	if get != nil {
 		err = sendGet(ctx, get, run.Timeout)
-	} else if r, rerr := k.serveRun(ctx, run, nil); rerr != nil {
-		err = rerr
 	} else {
-		res = *r
-	}
-
-	switch {
-	case err != nil:
-	case res.TimedOut:
-		err = fmt.Errorf("timed out after %s", run.Timeout)
-	case res.Signal != "":
-		err = fmt.Errorf("killed by %s", res.Signal)
-	case res.Code != 0:
-		err = fmt.Errorf("exited with status %d", res.Code)
+		err = k.runOwn(ctx, run)
 	}
 
 	log := k.log.With("member", run.Member, "process", run.Process, "after", time.Since(began).Round(time.Millisecond))

@@ -62,6 +62,8 @@ type process struct {
 	lastOwn          bool          // the keeper saw it die, so its group ID has not been reused
 	adoptedCgroup    string        // the latest execution's cgroup, if an earlier keeper put it elsewhere
 	knownStrays      []proc.Stat   // what strays found last
+	signalled        []int         // the PIDs of this execution that have had the stop signal
+	rerunsInit       bool          // in Backoff: see rerunInit
 	grace            groupSignal
 	notify           *notifySocket // nil = none
 	output           *output       // where the latest execution writes, nil = nowhere
@@ -278,6 +280,10 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	out, done := p.openOutput()
 	defer done()
 	p.grace.set(0)
+	if p.signalsAll() {
+		p.grace.set(p.stopSignal())
+	}
+	p.signalled = nil
 	c := p.newChild()
 
 	// If the keeper is killed between the fork and the next saveExecRecord, only the lock leads to the child.
@@ -424,20 +430,33 @@ func (p *process) ended(e keeper.Exit) {
 	p.status.PID = 0
 	p.status.Notify = keeper.NotifyStatus{Text: p.status.Notify.Text, Errno: p.status.Notify.Errno} // keep the last STATUS and ERRNO
 
-	forbidsRestart := !e.Unknown && e.Signal == "" && slices.Contains(p.start.NeverOn, e.Code)
 	switch {
 	case p.status.State == keeper.Stopping:
 		p.signalLeft(adopted)
-	case forbidsRestart:
+	case p.forbidsRestart(e):
 		p.cancelTimers()
 		p.saveWant(wantFail)
 		p.become(keeper.Stopping)
 		p.why = fmt.Sprintf("exited with status %d, which is configured not to trigger a restart", e.Code)
-		p.killAt = time.Now()
+		p.stopSurvivors(adopted)
+	case p.signalsAll():
+		p.cancelTimers()
+		p.become(keeper.Stopping)
+		p.restartAfterStop, p.why = true, why
+		p.stopSurvivors(adopted)
 	default:
 		p.beginBackoff(lived, why)
 	}
 	p.clearLeftovers()
+}
+
+// forbidsRestart reports whether an exit is final. supd lists all statuses during a preStop hook, which in a unit often sends a signal.
+func (p *process) forbidsRestart(e keeper.Exit) bool {
+	const allStatuses = 256
+	if e.Unknown || e.Signal != "" {
+		return p.start.Unit != nil && len(p.start.NeverOn) == allStatuses
+	}
+	return slices.Contains(p.start.NeverOn, e.Code)
 }
 
 // explainExit sets e.OOMKilled, and returns a message about OOM kills or about a program that daemonized.
@@ -493,7 +512,6 @@ func (p *process) signalLeft(adopted bool) {
 		return
 	}
 
-	sig := p.stopSignal()
 	var procs []proc.Stat
 	var err error
 	switch {
@@ -508,10 +526,7 @@ func (p *process) signalLeft(adopted bool) {
 		procs = slices.DeleteFunc(procs, func(s proc.Stat) bool { return s.Group == p.last.PID })
 	}
 
-	for _, s := range procs {
-		err = errors.Join(err, proc.Signal(s, sig))
-	}
-	if err != nil {
+	if err := errors.Join(err, p.signalOnce(procs)); err != nil {
 		p.trouble = err.Error()
 	}
 }

@@ -3,6 +3,8 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -39,6 +41,10 @@ func checkStart(s *keeper.Start) error {
 	}
 	if err := checkLimits(s.Limits); err != nil {
 		return err
+	}
+
+	if s.Unit != nil && slices.ContainsFunc(s.Unit.Scratch, func(dir string) bool { return !filepath.IsAbs(dir) }) {
+		return keeper.Invalid("the paths of scratch directories must be absolute")
 	}
 
 	watchdogUsable := s.Notify && s.Watchdog >= time.Millisecond

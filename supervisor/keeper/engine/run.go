@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -74,6 +75,21 @@ func (k *Keeper) serveRun(ctx context.Context, run keeper.Run, c *conn) (*keeper
 		return nil, err
 	}
 	return k.finishRun(ctx, r, c)
+}
+
+// runOwn runs a command that no client waits for. It returns an error unless the command succeeds.
+func (k *Keeper) runOwn(ctx context.Context, run keeper.Run) error {
+	switch res, err := k.serveRun(ctx, run, nil); {
+	case err != nil:
+		return err
+	case res.TimedOut:
+		return fmt.Errorf("timed out after %s", run.Timeout)
+	case res.Signal != "":
+		return fmt.Errorf("killed by %s", res.Signal)
+	case res.Code != 0:
+		return fmt.Errorf("exited with status %d", res.Code)
+	}
+	return nil
 }
 
 // followProcess adapts a Run to what its member runs. A probe or hook beside a live process gets that process's secrets,

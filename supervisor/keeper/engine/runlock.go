@@ -28,7 +28,7 @@ func (k *Keeper) startLock(run *keeper.Run) (lock int, number uint64, err error)
 	if err := m.mayStart(run.Epoch); err != nil {
 		return -1, 0, err
 	}
-	if p := m.procs[run.Process]; p != nil && !p.status.Gone() {
+	if p := m.procs[run.Process]; p != nil && !p.status.Gone() && !p.rerunsInit {
 		return -1, 0, fmt.Errorf("%w: %s is %s in epoch %d", keeper.ErrBusy, key.label(), p.status.State, p.start.Epoch)
 	}
 	if k.cgroups != nil {

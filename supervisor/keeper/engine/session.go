@@ -242,6 +242,7 @@ func sessionExec(process *keeper.Exec, q *keeper.Session) keeper.Exec {
 	e.ReadOnlyPaths = nil
 	e.Volumes = nil
 	e.Hostname = ""
+	e.IgnoreSIGPIPE = false // a user's pipelines need the signal
 	e.Argv = commandLine(q.Argv, q.Self)
 	e.Env = keeper.MergeEnv(process.Env, q.Env)
 	return e

@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -146,14 +147,43 @@ func (p *process) beginStop(timeout time.Duration, why string) {
 		return
 	}
 
-	sig := p.stopSignal()
-	p.grace.set(sig)
-	if err := p.keeper.signal(p.main, sig); err != nil {
-		p.trouble = fmt.Sprintf("cannot signal process %d: %v", p.main.stat.PID, err)
-	}
+	p.grace.set(p.stopSignal())
+	p.sendStopSignal()
 	p.later(timeout, p.killDue)
 	p.publish()
 	p.saveExecRecord()
+}
+
+// sendStopSignal asks the live main process to exit.
+func (p *process) sendStopSignal() {
+	// The list comes first, so that the commands which a script runs in response to the signal do not get it.
+	var others leftBehind
+	var err error
+	if p.signalsAll() {
+		others, err = p.leftovers()
+	}
+
+	p.signalled = []int{p.main.stat.PID}
+	for _, sig := range p.stopSignals() {
+		err = errors.Join(err, p.keeper.signal(p.main, sig))
+	}
+	if err := errors.Join(err, p.signalOnce(others.procs)); err != nil {
+		p.trouble = fmt.Sprintf("cannot signal process %d: %v", p.main.stat.PID, err)
+	}
+}
+
+// signalOnce sends the stop signal to the processes that have not had it. A second one makes some servers exit without saving.
+func (p *process) signalOnce(procs []proc.Stat) (err error) {
+	for _, s := range procs {
+		if slices.Contains(p.signalled, s.PID) {
+			continue
+		}
+		p.signalled = append(p.signalled, s.PID)
+		for _, sig := range p.stopSignals() {
+			err = errors.Join(err, proc.Signal(s, sig))
+		}
+	}
+	return err
 }
 
 // killDue kills a process at the end of its stop timeout, unless the program has extended that.

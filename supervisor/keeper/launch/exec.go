@@ -105,4 +105,7 @@ type Exec struct {
 
 	// Seccomp installs the filter of package seccomp. Without NoNewPrivs, that needs CAP_SYS_ADMIN.
 	Seccomp bool `json:"seccomp,omitempty"`
+
+	// IgnoreSIGPIPE makes a write to a closed connection fail instead of killing the program.
+	IgnoreSIGPIPE bool `json:"ignoreSigpipe,omitempty"`
 }

@@ -109,7 +109,7 @@ type Program struct {
 
 // needsStage reports whether n needs per-process setup, which only the child itself can do.
 func (l *Launcher) needsStage(n Program) bool {
-	return len(n.Exec.Rlimits) > 0 || n.Exec.Seccomp || (l.NoCloneInto.Load() && n.Cgroup != "")
+	return len(n.Exec.Rlimits) > 0 || n.Exec.Seccomp || n.Exec.IgnoreSIGPIPE || (l.NoCloneInto.Load() && n.Cgroup != "")
 }
 
 // Start forks c, whose callbacks must be set. They may run before Start returns.

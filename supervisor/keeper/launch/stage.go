@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
@@ -62,6 +63,7 @@ var stageSteps = []struct {
 	{"capabilities", onExec(stageAmbient)},
 	{"capabilities", onExec(stageImageRoot)},
 	{"umask", onExec(stageUmask)},
+	{"signals", onExec(stageSignals)},
 	{"chdir", stageDir},
 	{"descriptors", stageDescriptors},
 }
@@ -215,6 +217,13 @@ func stageDir(c *stageConfig) error {
 		}
 	}
 	return err
+}
+
+func stageSignals(c *Exec) error {
+	if c.IgnoreSIGPIPE {
+		signal.Ignore(unix.SIGPIPE)
+	}
+	return nil
 }
 
 func stageNoNewPrivs(c *Exec) error {

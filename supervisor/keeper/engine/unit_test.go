@@ -1,0 +1,75 @@
+package engine_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/keeper"
+)
+
+func awaitPrefix(t *testing.T, file, want string) {
+	t.Helper()
+	eventually(t, "the file begins with "+want, func() bool {
+		got, err := os.ReadFile(file)
+		return err == nil && strings.HasPrefix(string(got), want)
+	})
+}
+
+func TestServerBehindAScriptGetsTheStopSignal(t *testing.T) {
+	t.Parallel()
+	both(t, func(t *testing.T, r *fixture) {
+		const server = `trap 'trap "" TERM; echo saved >>$0; exit' TERM; echo up >>$0; while :; do sleep 0.05; done`
+		file := filepath.Join(t.TempDir(), "events")
+		s := r.shell("a", `trap : TERM; sh -c "$1" "$2"; true`, server, file)
+		s.Unit, s.StopTimeout = &keeper.Unit{SignalAll: true}, time.Minute
+		script := r.mustStart(s)
+		awaitPrefix(t, file, "up\n")
+
+		if err := unix.Kill(script.PID, unix.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+		awaitPrefix(t, file, "up\nsaved\nup\n")
+
+		r.mustStop("a")
+		awaitPrefix(t, file, "up\nsaved\nup\nsaved\n")
+	})
+}
+
+// withInit returns a Start that runs a script before each restart. Both scripts get the same arguments.
+func (r *fixture) withInit(step, script string, args ...string) keeper.Start {
+	s := r.shell("a", script, args...)
+	run := keeper.Run{Member: s.Member, Process: s.Process, Epoch: s.Epoch, Exec: r.shell("a", step, args...).Exec}
+	s.Unit = &keeper.Unit{Init: []keeper.InitStep{{Name: "pre", Run: run}}}
+	return s
+}
+
+func TestUnitRestartsOnlyAfterItsInitSteps(t *testing.T) {
+	t.Parallel()
+	both(t, func(t *testing.T, r *fixture) {
+		file, scratch := filepath.Join(t.TempDir(), "events"), t.TempDir()
+		s := r.withInit(`echo init >>$1; ! mkdir $1.failed-once`, `kill -PIPE $$; mkdir $2/lock && echo main >>$1`, file, scratch)
+		s.Unit.Scratch, s.IgnoreSIGPIPE = []string{scratch}, true
+		r.mustStart(s)
+		awaitPrefix(t, file, "main\ninit\ninit\nmain\ninit\nmain\n")
+		r.mustStop("a")
+	})
+}
+
+func TestStopEndsTheInitStepOfARestart(t *testing.T) {
+	t.Parallel()
+	both(t, func(t *testing.T, r *fixture) {
+		file := filepath.Join(t.TempDir(), "events")
+		r.mustStart(r.withInit(`echo init >>$1; sleep 1000; true`, "exit 1", file))
+		awaitPrefix(t, file, "init\n")
+
+		if got := r.mustStop("a"); got.Restarts != 0 {
+			t.Errorf("got %d restarts, want none", got.Restarts)
+		}
+		eventually(t, "the step has exited", func() bool { return len(copies(t, file)) == 0 })
+	})
+}
