@@ -32,7 +32,7 @@ Exit status: 0 success, 2 invalid definition or unsupported unit.`,
 	}
 	a.filesFlag(cmd, &files)
 	cmd.Flags().StringArrayVar(&service.Volumes, "volume", nil, "`PATH` of a systemd service's data directory, or none (can be repeated)")
-	cmd.Flags().StringVar(&service.Name, "name", "", "`NAME` of the systemd service, such as redis-server@cache (default: the name of its file)")
+	cmd.Flags().StringVar(&service.Name, "name", "", "`NAME` of a systemd service's set, or a template's instance, such as redis-server@cache")
 	cmd.RunE = a.do(func(_ *cobra.Command, _ []string) error {
 		defer a.awaitInput()()
 		if a.output == "" {

@@ -14,12 +14,12 @@ import (
 
 func TestOnlyConvertReadsUnits(t *testing.T) {
 	t.Parallel()
-	const unit = "# /etc/systemd/system/app.service\n[Service]\nExecStart=/bin/app\nPrivateDevices=yes\n"
+	const unit = "# /etc/systemd/system/app.service\n[Service]\nExecStart=/bin/app\nKeyringMode=shared\n"
 	s := script(t, nil)
 	s.do("apply -f -", unit, exitUsage, "run: supctl convert -f - -o hcl")
 	s.do("convert -f - -o hcl", unit, exitUsage, "--volume none")
-	s.do("convert -f - -o hcl --volume none", unit, exitOK, "# PrivateDevices=yes: not translated\nstatefulset \"app\"")
-	s.do("convert -f - -o json --volume none", unit, exitOK, "app.service:3:1: warning: PrivateDevices=yes")
+	s.do("convert -f - -o hcl --volume none", unit, exitOK, "# KeyringMode=shared: not translated\nstatefulset \"app\"")
+	s.do("convert -f - -o json --volume none", unit, exitOK, "app.service:3:1: warning: KeyringMode=shared")
 }
 
 func TestEnvFileFormats(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// maxCommands limits the commands of one directive, because each init step repeats the environment.
+// maxCommands limits the commands of one directive, because a revision repeats the environment for each init step.
 const maxCommands = 32
 
 // shellMark encloses the parts of a word that a shell must expand when the command runs. No real argument contains it.

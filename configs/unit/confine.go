@@ -11,17 +11,17 @@ import (
 
 // confine translates the hardening that supd has.
 func (c *conversion) confine(p *spec.Process) {
-	if !c.forbidsNewPrivileges() {
-		p.NoNewPrivs = new(false)
+	if c.forbidsNewPrivileges() {
+		p.NoNewPrivs = new(true)
 	}
 	if c.user.isRoot {
 		p.Capabilities = c.rootCapabilities()
 	} else {
 		p.Capabilities = c.userCapabilities()
 	}
-	for _, d := range c.list("SystemCallFilter") {
+	if d := c.last("SystemCallFilter"); d.value != "" {
 		p.Seccomp = spec.SeccompDefault
-		c.warn(d, "replaced by supd's filter, whose list of calls differs")
+		c.warn(d, "replaced by supd's filter, which also blocks io_uring and NUMA policies (numactl). If the program needs them, remove seccomp")
 	}
 
 	tmp, _ := lastValid(c, c.all("PrivateTmp"), boolOr("disconnected"))

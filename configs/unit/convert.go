@@ -25,7 +25,7 @@ type File struct {
 
 // Options control a conversion.
 type Options struct {
-	// Name is the unit's name, if that of its file does not apply.
+	// Name is the set's name. It also names the unit if the file is a template or has no unit's name.
 	Name      string
 	Namespace string
 	// Volumes are the directories with the service's data, or NoVolume.
@@ -58,6 +58,7 @@ type conversion struct {
 	absolutePath string
 	unit         unitName
 	directives   map[string][]directive // those of [Service], by key
+	dependencies []string               // the units that this one starts
 	taken        map[string]bool
 	reported     map[Finding]bool
 
@@ -78,12 +79,12 @@ func newConversion(path string, o Options) *conversion {
 // Convert translates a unit, together with its drop-ins on the host and those that the caller passes.
 func Convert(unit File, dropIns []File, o Options) Result {
 	c := newConversion(unit.Path, o)
-	for _, stage := range []func(){func() { c.load(unit, dropIns) }, c.checkType, c.translate, c.validate} {
+	for _, stage := range []func(){func() { c.load(unit, dropIns) }, c.checkType, c.checkSockets, c.translate, c.validate} {
 		stage()
 
 		refusals := slices.DeleteFunc(slices.Clone(c.Findings), func(f Finding) bool { return !f.Refuses })
 		if len(refusals) > 0 {
-			return Result{Findings: inOrder(refusals)}
+			return Result{Findings: append(inOrder(refusals), c.otherWays()...)}
 		}
 	}
 	c.Findings = inOrder(c.Findings)
@@ -99,15 +100,13 @@ func (c *conversion) translate() {
 	c.fixedSpecifiers = c.unit.specifierValues(c.absolutePath)
 	c.hostSpecifiers = c.Host.specifierValues()
 
-	name := label(string(c.unit))
+	name := label(cmp.Or(strings.TrimSuffix(c.Name, ".service"), string(c.unit)))
 	c.Set = &spec.StatefulSet{
 		APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet,
 		Metadata: spec.Meta{Name: name, Namespace: c.Namespace},
 		Spec: spec.StatefulSetSpec{
-			Replicas: new(1),
-			// The service keeps the host's addresses and ports, so two members cannot share a host.
-			Network:   spec.Network{Mode: spec.NetworkNode},
-			Placement: spec.Placement{MaxPerNode: 1},
+			SystemdDefaults: true,
+			Network:         spec.Network{Mode: spec.NetworkNode, Resolve: spec.ResolveHost},
 		},
 	}
 
@@ -126,6 +125,8 @@ func (c *conversion) translate() {
 	c.mainCommand(&p, wrapper)
 	c.Set.Spec.Processes = []spec.Process{p}
 
+	c.pin()
+	c.checkContainers()
 	c.reportUntaken()
 	c.planImport()
 }

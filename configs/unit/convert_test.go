@@ -113,6 +113,7 @@ func TestRefusalsSayWhatToChange(t *testing.T) {
 		{"/a.service", start + strings.Repeat("#", maxBytes), "larger than 1 MiB"},
 		{"/a.service", start + strings.Repeat("x\n", 1000), "too many problems"},
 		{"/a.service", start + "Environment=A=" + strings.Repeat("x", 4000) + "\nExecStop=/b " + strings.Repeat("${A}", 400), "expand to more than"},
+		{"/postgresql@.service", start, "guides/import.md"},
 		{"/a@.service", start, "--name a@INSTANCE"},
 		{"/usr/lib/systemd/user/a.service", start, "would run as root"},
 		{"<stdin>", start, "specify --name"},

@@ -18,7 +18,7 @@ type directive struct {
 func (d directive) String() string {
 	const longest = 80
 
-	key := strings.ToLower(d.key)
+	key := strings.TrimPrefix(strings.ToLower(d.key), "default")
 	mayBeVariable := d.key == strings.ToUpper(d.key)
 	if key == "environment" || strings.HasPrefix(key, "setcredential") || mayBeVariable || len(d.value) > longest {
 		return fmt.Sprintf("%.*s", longest, d.key)
@@ -100,12 +100,20 @@ func lastValid[T any](c *conversion, list []directive, parse func(string) (T, er
 
 // reportUntaken warns about each directive that is in effect and has no translation.
 func (c *conversion) reportUntaken() {
+	var protections []string
 	for _, key := range slices.Sorted(maps.Keys(c.directives)) {
 		if c.taken[key] || changesNothing(c.last(key)) {
 			continue
 		}
 		for _, d := range c.list(key) {
-			c.warn(d, "%s", untranslatedMessage(key))
+			if note := adviceFor(key); note == "" && protection.MatchString(key) {
+				protections = append(protections, key)
+			} else {
+				c.warn(d, "not translated%s", note)
+			}
 		}
+	}
+	if len(protections) > 0 {
+		c.warn(c.whole, "these protections are not translated: %s", strings.Join(slices.Compact(protections), ", "))
 	}
 }

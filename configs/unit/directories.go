@@ -72,7 +72,7 @@ func (c *conversion) ownDirectories(e spec.Exec) {
 	c.scratch(runtime)
 
 	if nested := slices.DeleteFunc(slices.Concat(state, runtime), c.isMountPoint); len(nested) > 0 {
-		e.Command = c.argv(command{words: append([]string{"mkdir", "-p"}, nested...)})
+		e.Command = c.argv(command{words: append([]string{"/bin/mkdir", "-p"}, nested...)})
 		c.Set.Spec.Init = append(c.Set.Spec.Init, spec.InitStep{Name: "mkdir", Exec: e})
 	}
 }
@@ -161,7 +161,7 @@ func (c *conversion) scratch(dirs []string) {
 
 	// The mode matters only if the program can switch users.
 	if mode, _ := parsed(c, "RuntimeDirectoryMode", parseMode); c.user.isRoot && len(mounted) > 0 {
-		chmod := command{words: append([]string{"chmod", fmt.Sprintf("%04o", cmp.Or(mode, defaultDirectoryMode))}, mounted...)}
+		chmod := command{words: append([]string{"/bin/chmod", fmt.Sprintf("%04o", cmp.Or(mode, defaultDirectoryMode))}, mounted...)}
 		set.Init = append(set.Init, spec.InitStep{Name: "chmod", Exec: spec.Exec{Command: c.argv(chmod)}})
 	}
 }

@@ -1,7 +1,6 @@
 package unit
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"maps"
@@ -57,8 +56,7 @@ func (c *conversion) environment(e *spec.Exec) {
 
 // defaultVariables adds what systemd gives every service.
 func (c *conversion) defaultVariables() {
-	const language = `LANG=["']?([\w.@-]+)`
-	c.variables["LANG"] = variable{value: cmp.Or(c.Host.fact("/etc/locale.conf", language), c.Host.fact("/etc/default/locale", language), "C.UTF-8")}
+	c.variables["LANG"] = variable{isImplicit: true}
 	c.variables["PATH"] = variable{value: spec.DefaultPath, isImplicit: true}
 
 	if file := c.text("PIDFile"); path.IsAbs(file) {
@@ -84,7 +82,7 @@ func (c *conversion) unset(d directive) {
 		return
 	}
 	delete(c.variables, name)
-	if slices.Contains([]string{"PATH", "HOME", "USER", "LOGNAME"}, name) {
+	if slices.Contains([]string{"PATH", "HOME", "USER", "LOGNAME", "LANG"}, name) {
 		c.warn(d, "not translated, because supd always sets this variable")
 	}
 }

@@ -2,6 +2,7 @@ package unit
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -74,6 +75,13 @@ func (c *conversion) supervision(p *spec.Process) {
 
 	p.Stop.Signal, _ = parsed(c, "KillSignal", parseSignal)
 	p.Stop.Timeout = new(spec.Duration(c.timeout("TimeoutStopSec")))
+	switch d := c.last("KillMode"); d.value {
+	case "mixed":
+		p.SignalMainOnly = true
+	case "process", "none":
+		p.SignalMainOnly = true
+		c.warn(d, "no process outlives a member. Those that the main process leaves behind get the stop signal, and are killed after stop.timeout")
+	}
 
 	first, _ := parsed(c, "RestartSec", parseDuration)
 	if longest, _ := parsed(c, "RestartMaxDelaySec", parseDuration); first > 0 {
@@ -93,6 +101,7 @@ func (c *conversion) initSteps(p spec.Process) {
 		step := spec.InitStep{Name: numbered("pre", i), Timeout: c.startTimeout(), Limits: p.Limits}
 		step.Exec, step.Privileges = c.settingsFor(cmd, p)
 		step.Command = c.argv(cmd)
+		step.Env = nil                           // the step inherits that of the process
 		if cmd.isUnconfined && p.Limits != nil { // systemd skips the per-process limits too
 			step.Limits = new(*p.Limits)
 			step.Limits.Nofile, step.Limits.Rlimits = 0, nil
@@ -106,6 +115,10 @@ func (c *conversion) initSteps(p spec.Process) {
 
 // mainCommand translates ExecStart. The wrapper is a command that executes its arguments.
 func (c *conversion) mainCommand(p *spec.Process, wrapper []string) {
+	if ignores, found := parsed(c, "IgnoreSIGPIPE", parseBool); found && !ignores {
+		wrapper = append(wrapper, "/usr/bin/env", "--default-signal=PIPE")
+	}
+
 	for i, cmd := range c.commands("ExecStart") {
 		if i > 0 {
 			c.refuse(cmd.at, "a service can have only one command. To replace the earlier one, put an empty ExecStart= before this line")
@@ -141,7 +154,7 @@ func (c *conversion) settingsFor(cmd command, p spec.Process) (spec.Exec, spec.P
 		p.Capabilities = c.rootCapabilities()
 	}
 	if cmd.isUnconfined {
-		p.Privileges = spec.Privileges{NoNewPrivs: new(false)}
+		p.Privileges = spec.Privileges{}
 	}
 	return p.Exec, p.Privileges
 }
@@ -165,12 +178,16 @@ func (c *conversion) hooks(p *spec.Process) {
 		hooks[spec.HookOnReload] = spec.Hook{Signal: cmp.Or(signal, "SIGHUP")}
 	}
 
-	// systemd follows ExecStop with KillSignal, so only a signal that ends the process can replace both.
+	// systemd follows ExecStop with KillSignal, so only a signal that ends all processes can replace both.
 	stop := c.commands("ExecStop")
-	if signal, _ := signalOf(stop); p.Stop.Signal == "" && slices.Contains([]string{"SIGTERM", "SIGINT"}, signal) {
+	signal, isSignal := signalOf(stop)
+	if endsAll := signal == "SIGTERM" || (signal == "SIGINT" && p.SignalMainOnly); endsAll && p.Stop.Signal == "" {
 		p.Stop.Signal = signal
 	} else if len(stop) > 0 {
-		hooks[spec.HookPreStop] = spec.Hook{Command: c.hookCommand(stop)}
+		hooks[spec.HookPreStop] = spec.Hook{Command: c.hookCommand(stop), Timeout: p.Stop.Timeout}
+		p.Stop.Timeout = new(2 * min(*p.Stop.Timeout, math.MaxInt64/2)) // systemd grants the whole time again after the hook
+	}
+	if len(stop) > 0 && !isSignal {
 		c.warn(stop[len(stop)-1].at, "the hook ends when the process exits. Move any work after that to an init step")
 	}
 

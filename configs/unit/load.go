@@ -1,7 +1,6 @@
 package unit
 
 import (
-	"cmp"
 	"maps"
 	"path"
 	"path/filepath"
@@ -58,6 +57,10 @@ func (c *conversion) load(unit File, dropIns []File) {
 		files = append(files, c.installedDropIns(dropIns)...)
 	}
 
+	for _, file := range c.managerFiles() {
+		c.parse(file)
+	}
+
 	size := 0
 	for i, file := range append(files, dropIns...) {
 		size += len(file.Text)
@@ -107,14 +110,20 @@ func (c *conversion) findName() {
 		file = c.Host.resolve(file) // it may be an alias
 	}
 
-	name, isService := strings.CutSuffix(cmp.Or(c.Name, path.Base(file)), ".service")
+	// The unit's name selects its drop-ins, so a name for the set must not replace it.
+	name, isService := strings.CutSuffix(path.Base(file), ".service")
+	prefix, _ := unitName(name).parts()
+	if namesInstance := strings.HasPrefix(c.Name, prefix+"@"); namesInstance || !isService {
+		name = strings.TrimSuffix(c.Name, ".service")
+	}
+
 	switch {
 	case !isService && c.Name == "":
 		c.refuse(c.whole, "only services can be converted, and this file's name does not end in .service. If it is a service, specify --name NAME")
 	case strings.HasSuffix(name, "@"):
 		c.refuse(c.whole, "the unit is a template. Specify its instance with --name %sINSTANCE", name)
 	case !validName.MatchString(name):
-		c.refuse(c.whole, "%q is not a valid name for a unit. Specify another one with --name NAME", name)
+		c.refuse(c.whole, "%q is not a valid name for a unit. Rename its file, or correct --name", name)
 	default:
 		c.unit = unitName(name)
 	}
@@ -122,7 +131,7 @@ func (c *conversion) findName() {
 
 // installedDropIns reads the drop-ins that systemd would apply, except for those that the caller has passed. A unit outside
 // systemd's directories gets only the ones beside it.
-func (c *conversion) installedDropIns(passed []File) (files []File) {
+func (c *conversion) installedDropIns(passed []File) []File {
 	own := c.absolutePath
 	roots := []string{path.Dir(own)}
 	if rank := slices.Index(unitDirectories, roots[0]); rank >= 0 {
@@ -137,7 +146,22 @@ func (c *conversion) installedDropIns(passed []File) (files []File) {
 	for _, root := range roots {
 		dirs = append(dirs, path.Join(root, "service.d"))
 	}
+	return c.readDropIns(dirs, passed)
+}
 
+// managerFiles reads systemd's own configuration, which can change the defaults of all units.
+func (c *conversion) managerFiles() []File {
+	const main = "/etc/systemd/system.conf"
+	text, err := c.Host.read(main)
+	if err != nil && c.Host.stat(main) != nil {
+		c.warn(c.whole, "cannot read this host's defaults for units: %v", err)
+	}
+	dirs := []string{main + ".d", "/run/systemd/system.conf.d", "/usr/local/lib/systemd/system.conf.d", "/usr/lib/systemd/system.conf.d"}
+	return append([]File{{Path: main, Text: text}}, c.readDropIns(dirs, nil)...)
+}
+
+// readDropIns reads the drop-ins in directories that are listed in order of precedence.
+func (c *conversion) readDropIns(dirs []string, passed []File) (files []File) {
 	byName := map[string]string{}
 	for _, dir := range slices.Backward(dirs) {
 		names, err := c.Host.list(dir)
@@ -235,7 +259,15 @@ func (c *conversion) add(d directive, section, line string) {
 	}
 	d.key, d.value = strings.Trim(key, whitespace), strings.Trim(value, whitespace)
 
+	if slices.Contains([]string{"Requires", "Requisite", "BindsTo", "Wants"}, d.key) {
+		c.dependencies = append(c.dependencies, strings.Fields(d.value)...)
+	}
+
 	switch {
+	case section == "Manager":
+		if key, isDefault := strings.CutPrefix(d.key, "Default"); isDefault && slices.Contains(managerDefaults, key) {
+			c.directives[key] = append(c.directives[key], d)
+		}
 	case strings.HasPrefix(section, "X-"), strings.HasPrefix(d.key, "X-"), isIrrelevant(d):
 	case section != "Service":
 		c.warn(d, "not translated, because a set has no conditions or dependencies, and supd reads only [Service]")

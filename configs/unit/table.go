@@ -17,6 +17,9 @@ var aliases = map[string][]string{
 	"ReadWriteDirectories": {"ReadWritePaths"},
 }
 
+// managerDefaults are the directives whose default is read from systemd's configuration. The keeper passes on its DefaultLimit values.
+var managerDefaults = strings.Fields("Environment TimeoutStartSec TimeoutStopSec RestartSec TasksMax")
+
 // refused are the directives without which the service cannot work.
 var refused = []row{
 	{"RootDirectory RootImage", "a member cannot run in this root directory. Install the program on the host and remove the directive, or use an image"},
@@ -27,7 +30,8 @@ var refused = []row{
 // advice explains some of the directives that are not translated.
 var advice = []row{
 	{"Restart SuccessExitStatus RemainAfterExit", "supd restarts the process after every exit, except for the statuses in restart.neverOn"},
-	{"KillMode SendSIGKILL", "supd signals the main process, and kills all processes when it has exited or stop.timeout has passed"},
+	{"SendSIGKILL", "supd kills all processes when stop.timeout has passed"},
+	{"RuntimeDirectoryPreserve", "A scratch directory is emptied at every restart, so mount a hostPath instead"},
 	{"StandardOutput StandardError", "The output goes to supctl logs"},
 	{"ExecStopPost", "No hook runs after a stop, so clean up in an init step"},
 	{"ExecCondition", "Select the nodes with placement.nodeSelector"},
@@ -41,12 +45,14 @@ var irrelevant = strings.Fields(`Description Documentation After Before DefaultD
 	SyslogIdentifier SyslogFacility SyslogLevel GuessMainPID CPUAccounting MemoryAccounting TasksAccounting IOAccounting`)
 
 // builtIn are the assignments that describe what supd does anyway.
-var builtIn = strings.Fields(`Restart=always KillMode=mixed NotifyAccess=all NotifyAccess=main StandardInput=null
+var builtIn = strings.Fields(`Restart=always Restart=on-failure Restart=on-abnormal Restart=on-abort OOMPolicy=continue
+	NotifyAccess=all NotifyAccess=main StandardInput=null
 	StandardOutput=journal StandardOutput=syslog StandardError=journal StandardError=syslog StandardError=inherit`)
 
 var (
 	onlyTargets  = regexp.MustCompile(`^(\S+\.target\s*)*$`)
-	offByDefault = regexp.MustCompile(`^(Private|Protect|Restrict|Lock|MemoryDeny|RemainAfter|RemoveIPC)`)
+	protection   = regexp.MustCompile(`^(Private|Protect|Restrict|Lock|MemoryDeny|RemoveIPC|SystemCall|Device|ProcSubset|(Inaccessible|NoExec|Exec)Paths)\w{0,30}$`)
+	offByDefault = regexp.MustCompile(`^(Private|Protect|Restrict|Lock|MemoryDeny|RemainAfter|RemoveIPC|SendSIGHUP|RuntimeDirectoryPreserve)`)
 )
 
 func isIrrelevant(d directive) bool {
@@ -60,11 +66,12 @@ func changesNothing(d directive) bool {
 	return isTurnedOff || slices.Contains(builtIn, d.key+"="+d.value)
 }
 
-func untranslatedMessage(key string) string {
+// adviceFor returns a sentence to append to a warning, or "".
+func adviceFor(key string) string {
 	for _, row := range advice {
 		if slices.Contains(strings.Fields(row.keys), key) {
-			return "not translated. " + row.note
+			return ". " + row.note
 		}
 	}
-	return "not translated"
+	return ""
 }

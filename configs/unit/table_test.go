@@ -18,6 +18,8 @@ var translated = []row{
 	{"ExecStartPost", "the hook `postStart`"},
 	{"ExecReload ReloadSignal", "the hook `onReload`, which `supctl reload` runs"},
 	{"ExecStop KillSignal", "the hook `preStop`, and `stop.signal`"},
+	{"KillMode", "`signalMainOnly`, unless it is `control-group`. Leftover processes get the stop signal too, so `process` and `none` get a warning"},
+	{"IgnoreSIGPIPE", "if it is off, `env` restores the signal for the main command"},
 	{"TimeoutStartSec TimeoutStopSec", "the limits of the startup probe, init steps and `postStart`, and `stop.timeout`. Infinity becomes 24 hours"},
 	{"WatchdogSec", "a `liveness` probe"},
 	{"RestartSec RestartMaxDelaySec RestartPreventExitStatus", "`restart`"},

@@ -307,6 +307,10 @@ var addedFields = []addedField{
 	{"PutSet spec.processes.seccomp", required},
 	{"PutSet template.processes.seccomp", required},
 	{"StartMember ifSet", droppable},
+	{"PutSet spec.systemdDefaults", required},
+	{"PutSet template.systemdDefaults", required},
+	{"PutSet spec.processes.signalMainOnly", required},
+	{"PutSet template.processes.signalMainOnly", required},
 }
 
 // orFirst raises l to the Level of the first release.

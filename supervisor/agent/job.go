@@ -118,6 +118,7 @@ func (j job) start(ctx context.Context) (map[string]keeper.Settings, error) {
 	}
 	proc, _ := j.part.Process(j.step.Process)
 	s.Decided = j.decided
+	s.Unit = j.renderer.UnitOf(r, proc)
 	if err := freePorts(ctx, j.part, proc); err != nil {
 		return nil, err
 	}

@@ -299,7 +299,7 @@ func (c *Client) send(ctx context.Context, k call) (*http.Response, error) {
 
 // UserAgent distinguishes this client from earlier ones. Release c4f07b1 sends "supd-client", and those before it send
 // Go's default. The server infers from it which fields of a definition the client knows, so new fields need a new number.
-const UserAgent = "supd-client/4"
+const UserAgent = "supd-client/5"
 
 // authorize adds the token to a request, but only over TLS.
 func (c *Client) authorize(req *http.Request) {

@@ -151,7 +151,8 @@ var otherFields = map[string]string{
 		StatefulSetSpec.AutoRollback StatefulSetSpec.RevisionHistoryLimit StatefulSetSpec.OnNodeLoss InitStep.Once InitStep.Timeout
 		InitStep.Retries Process.Stop ProgramSpec.Stop Stop.Signal Stop.Timeout Process.Restart Restart.Backoff Restart.NeverOn Backoff.First
 		Backoff.Max Hook.Signal Hook.Timeout Hook.Retries Probe.Notify Probe.Expect Probe.InitialDelay Probe.Period Probe.Timeout
-		Probe.SuccessThreshold Probe.FailureThreshold Probe.StopTimeout EnvVar.Optional File.Optional File.NeedsRestart`,
+		Probe.SuccessThreshold Probe.FailureThreshold Probe.StopTimeout EnvVar.Optional File.Optional File.NeedsRestart Process.SignalMainOnly`,
+	"the rules check the privileges and variables that it fills in": `StatefulSetSpec.SystemdDefaults`,
 	"they name a secret of the set's own namespace": `EnvVar.FromSecret File.FromSecret EnvVar.InArgs ArchiveSpec.Secret RestoreSpec.Secret
 		StatefulSetSpec.ImagePullSecrets Login.PasswordSecret`,
 	"only the member's own server reads them, as its own user": `StatefulSetSpec.Settings StatefulSetSpec.Access StatefulSetSpec.Logins

@@ -7,7 +7,8 @@ import (
 
 // hostResolverWarnings warns about a new set that gets no address from the pool only because it uses the host's resolver.
 func hostResolverWarnings(v *state.View, in *spec.StatefulSet) []spec.Problem {
-	if in.Spec.Network.Resolve != spec.ResolveHost || v.Cluster.Pool.IPv4 == "" || v.Set(in.Metadata.Namespace, in.Metadata.Name) != nil {
+	keepsHostAddress := in.Spec.SystemdDefaults // as its service did
+	if keepsHostAddress || in.Spec.Network.Resolve != spec.ResolveHost || v.Cluster.Pool.IPv4 == "" || v.Set(in.Metadata.Namespace, in.Metadata.Name) != nil {
 		return nil
 	}
 	return []spec.Problem{{Path: "spec.network.resolve", Warning: true, Message: "members that use the host's resolver (dnsPolicy: Default) get no address " +

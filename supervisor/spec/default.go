@@ -97,6 +97,7 @@ func (s *StatefulSetSpec) setDefaults() {
 	}
 	setZero(&s.OnNodeLoss, Fence)
 	setZero(&s.Network.Resolve, ResolvePrivate)
+	defaultLikeSystemd(s)
 	setZero(&s.Placement.Spread, DefaultSpread)
 
 	for i := range s.Volumes {

@@ -100,7 +100,8 @@ type Privileges struct {
 	// to run as root. A program that runs as root loses all other capabilities, and any other user is granted the listed
 	// ones. Specify NONE on its own to drop all of root's capabilities. Default: all for root, none for other users.
 	Capabilities []string `json:"capabilities,omitempty"`
-	// If true, the program cannot gain privileges through setuid bits or file capabilities. Default: true.
+	// If true, the program cannot gain privileges through setuid bits or file capabilities. Default: true, or false with
+	// systemdDefaults.
 	NoNewPrivs *bool `json:"noNewPrivileges,omitempty"`
 	// Paths that are read-only for the program, including everything under them. Requires supd to run as root. Volumes,
 	// scratch directories and a private /tmp stay writable. If you specify /, so do /dev and /proc.
@@ -153,6 +154,8 @@ type Process struct {
 	Replication *Replication `json:"replication,omitempty"`
 	// Controls how the process is stopped.
 	Stop Stop `json:"stop,omitzero"`
+	// If true, child processes get the stop signal only after this process has exited, even with systemdDefaults.
+	SignalMainOnly bool `json:"signalMainOnly,omitempty"`
 	// Controls how the process is restarted after it exits.
 	Restart Restart `json:"restart,omitzero"`
 	// Other users that the program switches to, such as the user of nginx's worker processes. They get access to the

@@ -72,6 +72,9 @@ func (r *resolver) resolve(user string) (Template, []Problem) {
 	t.Init = append(t.Init, restore...)
 	for i, s := range set.Init {
 		s = cloneInit(s)
+		if set.SystemdDefaults && len(set.Processes) > 0 {
+			s.Env = fillEnv(s.Env, set.Processes[0].Env)
+		}
 		if prog := r.program(fmt.Sprintf("spec.init[%d]", i), &s.Exec); prog != nil {
 			fillExec(&s.Exec, prog)
 			v := view{exec: &s.Exec, privileges: &s.Privileges, prog: prog, dir: "init." + s.Name}

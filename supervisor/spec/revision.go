@@ -24,6 +24,8 @@ type Template struct {
 	Pool bool `json:"pool,omitempty"`
 	// Isolated is set if the definition specifies isolation Private.
 	Isolated bool `json:"isolated,omitempty"`
+	// SystemdDefaults is as in the definition.
+	SystemdDefaults bool `json:"systemdDefaults,omitempty"`
 	// Shape is omitted as long as it equals the shape that the set was created with.
 	Shape *Shape `json:"shape,omitempty"`
 	// Artifacts are part of the revision, so that a rollback restores the previous program.
@@ -65,6 +67,11 @@ var setFields = map[string]setField{
 		label:   "isolation",
 		save:    func(t *Template, s *StatefulSetSpec) { t.Isolated = s.Isolation == IsolationPrivate },
 		restore: func(t *Template, s *StatefulSetSpec) { restoreChoice(&s.Isolation, t.Isolated, IsolationPrivate, "") },
+	},
+	"systemdDefaults": {
+		label:   "systemdDefaults",
+		save:    func(t *Template, s *StatefulSetSpec) { t.SystemdDefaults = s.SystemdDefaults },
+		restore: func(t *Template, s *StatefulSetSpec) { s.SystemdDefaults = t.SystemdDefaults },
 	},
 	"archive": {
 		label:   "archive",

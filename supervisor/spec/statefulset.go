@@ -113,6 +113,10 @@ type StatefulSetSpec struct {
 	// sees everything that its user can see, like hostPID in Kubernetes. Default: Host. Members in a namespace that has
 	// rules are always Private.
 	Isolation string `json:"isolation,omitempty"`
+	// If true, processes get the defaults of a systemd service, as listed in the reference for systemd units. For example,
+	// a member has its host's name, the stop signal also reaches child processes, and the init steps run before every restart.
+	// It cannot be combined with images. Default: false.
+	SystemdDefaults bool `json:"systemdDefaults,omitempty"`
 	// Controls which nodes members can be assigned to.
 	Placement Placement `json:"placement,omitzero"`
 	// Persistent directories. Each member has its own, and keeps them across restarts, scale-downs and deletion of the set.

@@ -227,6 +227,7 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 		v.bad("spec.processes[0].hooks."+HookPosition, "the position hook reports how up to date a member's volumes are, but the set has no volumes")
 	}
 	v.mountTargets("spec", Template{Init: s.Init, Processes: s.Processes, Scratch: s.Scratch}, s.Volumes)
+	v.systemdDefaults(s)
 	v.fence(s)
 	v.failover(s)
 	v.archive(s)

@@ -90,7 +90,7 @@ func (hr *Runner) init(ctx context.Context, r *render.Rendering, results *reconc
 			}
 		}
 
-		call := initCall{InitStep: s, part: i + 2, lock: r.Starts[hr.Part.Template.Processes[0].Name].Lock, results: results}
+		call := initCall{InitStep: s, part: i + 2, run: hr.Renderer.InitRun(r, s), results: results}
 		hr.Progress(call.part, spec.InitProcess(s.Spec.Name), "running init step %s (%d of %d)", s.Spec.Name, i+1, len(r.Init))
 		if err := hr.initStep(ctx, call); err != nil {
 			return err
@@ -111,8 +111,8 @@ func (hr *Runner) init(ctx context.Context, r *render.Rendering, results *reconc
 type initCall struct {
 	render.InitStep
 
-	part    int    // of the start, as for Runner.Progress
-	lock    string // the lock file of the main process
+	part    int // of the start, as for Runner.Progress
+	run     keeper.Run
 	results *reconcile.HookResults
 }
 
@@ -141,23 +141,14 @@ func (hr *Runner) initStep(ctx context.Context, s initCall) error {
 	return failed
 }
 
-// attempt runs a step once. It holds the main process's lock, so that it never overlaps with leftovers from an earlier
-// start.
+// attempt runs a step once.
 func (hr *Runner) attempt(ctx context.Context, s initCall, attempt int) (err error) {
-	x := s.Exec
-	x.Env = withVar(x.Env, "SUP_ATTEMPT", strconv.Itoa(attempt))
-	timeout := spec.DefaultInitTimeout.D()
-	if s.Spec.Timeout != nil && s.Spec.Timeout.D() > 0 {
-		timeout = s.Spec.Timeout.D()
-	}
+	s.run.Env = withVar(s.run.Env, "SUP_ATTEMPT", strconv.Itoa(attempt))
+	s.run.MaxOutput, s.run.Decided = maxInitOutput, hr.Decided
 	c := commandRun{
 		what: "init step " + s.Spec.Name, log: spec.InitProcess(s.Spec.Name), reason: spec.ReasonInitFailed, attempt: attempt,
 		secret: hr.Part.Template.KnowsSecret(s.Spec.Exec, hr.Part.Template.Processes[0].Files), volumes: hr.Part.VolumesNamed(s.Spec.Exec),
-		run: keeper.Run{
-			Member: hr.Part.Key.String(), Process: hr.Part.Template.Processes[0].Name, Epoch: hr.Step.Epoch, Exec: x,
-			Lock: s.lock, Timeout: timeout, MaxOutput: maxInitOutput, Fence: hr.Part.Fenced(), Decided: hr.Decided,
-			Grace: reconcile.SettingsOf(hr.Part, hr.Part.Template.Processes[0], 0).StopTimeout, Limits: render.LimitsOf(hr.Part.InitLimits(s.Spec)),
-		},
+		run: s.run,
 	}
 	if hr.Part.Template.Restore == nil || s.Spec.Name != spec.RestoreStep {
 		return hr.try(ctx, c)

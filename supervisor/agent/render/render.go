@@ -57,6 +57,20 @@ type InitStep struct {
 	Exec keeper.Exec
 }
 
+// InitRun returns the keeper's request for an init step. It takes the main process's lock, so that the step never overlaps with
+// leftovers from an earlier start.
+func (rd Renderer) InitRun(r *Rendering, s InitStep) keeper.Run {
+	main := r.Starts[rd.Part.Template.Processes[0].Name]
+	timeout := spec.DefaultInitTimeout.D()
+	if s.Spec.Timeout != nil && s.Spec.Timeout.D() > 0 {
+		timeout = s.Spec.Timeout.D()
+	}
+	return keeper.Run{
+		Member: main.Member, Process: main.Process, Epoch: main.Epoch, Lock: main.Lock, Fence: main.Fence, Grace: main.StopTimeout,
+		Exec: s.Exec, Timeout: timeout, Limits: LimitsOf(rd.Part.InitLimits(s.Spec)), Log: keeper.LogPath(rd.LogDir(), spec.InitProcess(s.Spec.Name)),
+	}
+}
+
 // Views returns the mounts of each process and init step.
 func (r *Rendering) Views() [][]keeper.Mount {
 	var views [][]keeper.Mount
@@ -260,6 +274,11 @@ func (rd Renderer) exec(
 	if len(imageEnv) > 0 {
 		base = xslices.LastOfEach(base, func(v template.Var) string { return v.Name })
 	}
+	if rd.Part.Template.SystemdDefaults {
+		if base, err = unitVars(base); err != nil {
+			return bad(err)
+		}
+	}
 	env, f, err := r.base.RenderEnv(base, e.Env)
 	rd.hideEnv(what, e.Env, f, err)
 	if err != nil {
@@ -299,7 +318,8 @@ func (rd Renderer) exec(
 		x.Umask = int(n)
 	}
 
-	if rd.Privileged {
+	x.IgnoreSIGPIPE = rd.Part.Template.SystemdDefaults
+	if rd.Privileged && !rd.Part.Template.SystemdDefaults {
 		x.Hostname = rd.Part.Key.Name()
 	}
 

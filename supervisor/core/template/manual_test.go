@@ -53,7 +53,7 @@ var environment = []Var{
 	{"SUP_PORT_CLIENT", "the number of the port named `client`. Each port has a variable like this"},
 	{"SUP_TLS_DIR", "the directory with `tls.crt`, `tls.key` and `ca.crt`. Set only in a set with [TLS](../guides/tls.md)"},
 	{"SUP_TLS_REQUIRED", "`true` if the program should reject plain connections, otherwise `false`. Set only in a set with TLS"},
-	{"HOSTNAME", "the member's name"},
+	{"HOSTNAME", "the member's name. It is not set with `systemdDefaults`"},
 	{"SUP_ATTEMPT", "the attempt number, starting at 1. Set only for init steps, hooks and backups"},
 	{"PATH", "`" + DefaultPath + "`"},
 	{"HOME", "the user's home directory"},

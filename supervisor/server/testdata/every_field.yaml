@@ -95,8 +95,9 @@ spec:
   onNodeLoss: Fence
   network: {mode: Node, resolve: Host}
   images: Host
+  systemdDefaults: true
   volumes: [{name: data, single: true}]
-  processes: [{name: main, command: [app], readiness: {grpc: {port: 8081, service: app}}}]
+  processes: [{name: main, command: [app], signalMainOnly: true, readiness: {grpc: {port: 8081, service: app}}}]
 ---
 apiVersion: supd/v1
 kind: StatefulSet

@@ -106,6 +106,7 @@ func Changes(word, artifactURL string) []Change {
 		noted("network.allow", ``, `["cluster"]`, "Refused only where it [cannot be enforced](../concepts/network.md#restrict-the-clients), "+
 			"such as in the `Member` mode. Otherwise, the change takes effect immediately and needs no restart."),
 		of("isolation", `"Host"`, `"Private"`),
+		of("systemdDefaults", ``, `true`),
 		noted("placement.nodeSelector", ``, `{"zone": "elsewhere"}`, placed),
 		noted("placement.nodeAffinity", ``, `[{"match": [{"key": "zone", "operator": "Exists"}]}]`, placed),
 		noted("placement.spread", `"node"`, `"none"`, placed),
@@ -182,6 +183,7 @@ func Changes(word, artifactURL string) []Change {
 			"Refused only in a set without `failover`. Otherwise, the change causes a rolling restart."),
 		noted("processes.stop.signal", `"SIGTERM"`, `"SIGINT"`, "Applies to the next stop."),
 		noted("processes.stop.timeout", `"5s"`, `"6s"`, "Applies to the next stop, unless that stop is caused by the node's lease expiring."),
+		of("processes.signalMainOnly", ``, `true`),
 		of("processes.restart.backoff.first", `"1s"`, `"2s"`),
 		of("processes.restart.backoff.max", `"1m"`, `"2m"`),
 		noted("processes.restart.neverOn", ``, `[77]`, "Applies to the next exit. To start a member that has already failed, run `supctl restart`."),
