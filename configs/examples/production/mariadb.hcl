@@ -1,4 +1,4 @@
-# MariaDB with failover, TLS, an archive and one port for applications (apt-get install mariadb-server mariadb-backup rclone zstd).
+# MariaDB with failover, TLS, an archive and one port for applications (apt-get install mariadb-server mariadb-backup zstd).
 statefulset "maria" {
   replicas = 3
   failover {}

@@ -1,4 +1,4 @@
-# Redis with failover, TLS, an archive and one port for applications (apt-get install redis-server rclone).
+# Redis with failover, TLS, an archive and one port for applications (apt-get install redis-server).
 statefulset "cache" {
   replicas = 3
   failover {}

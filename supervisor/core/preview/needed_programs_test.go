@@ -84,11 +84,11 @@ func TestArchivesNeedTheirTools(t *testing.T) {
 	}{
 		"no archive":         {"redis", spec.StatefulSetSpec{}, "", "redis-server"},
 		"PostgreSQL archive": {"postgres", spec.StatefulSetSpec{Archive: archive}, "pgbackrest", "postgresql pgbackrest"},
-		"Valkey restore":     {"valkey", spec.StatefulSetSpec{Restore: restore}, "rclone", "valkey-server rclone"},
+		"Valkey restore":     {"valkey", spec.StatefulSetSpec{Restore: restore}, "", "valkey-server"},
 		"MariaDB archive with failover": {
 			"mariadb",
 			spec.StatefulSetSpec{Archive: archive, Failover: &spec.FailoverSpec{}},
-			"mariadb-backup rclone zstd", "mariadb-server mariadb-backup rclone zstd",
+			"mariadb-backup zstd", "mariadb-server mariadb-backup zstd",
 		},
 	} {
 		set := spec.StatefulSet{Spec: c.set}

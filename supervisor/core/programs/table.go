@@ -39,7 +39,7 @@ func postgres() *BuiltIn {
 func mariadb(image string, rows []Row) *BuiltIn {
 	return &BuiltIn{
 		Images: []string{image}, Packages: "mariadb-server", User: "mysql", Data: "/var/lib/mysql",
-		FailoverPackages: "mariadb-backup", ArchivePackages: "mariadb-backup rclone zstd",
+		FailoverPackages: "mariadb-backup", ArchivePackages: "mariadb-backup zstd",
 		script: "mariadb.sh", database: mariadbDatabase,
 		password: initialPassword{mariadbPasswords, "ALTER USER"},
 		server:   Server{Name: "mariadbd", OnPath: true},
@@ -61,7 +61,7 @@ func mariadb(image string, rows []Row) *BuiltIn {
 
 func redis() *BuiltIn {
 	return &BuiltIn{
-		Images: []string{"redis"}, Packages: "redis-server", User: "redis", Data: "/data", ArchivePackages: "rclone",
+		Images: []string{"redis"}, Packages: "redis-server", User: "redis", Data: "/data",
 		script: "redis.sh", database: redisDatabase,
 		server:   Server{Name: "redis-server", Substitute: "valkey-server", OnPath: true},
 		commands: map[string]string{"redis-server": "server", "redis-sentinel": "sentinel", "redis-cli": "client"},

@@ -11,12 +11,12 @@ import (
 	"syscall"
 
 	"supd/supervisor/node/dbmanager/archive"
+	"supd/supervisor/node/dbmanager/fullarchive"
 	"supd/supervisor/node/dbmanager/listing"
 	"supd/supervisor/node/dbmanager/manager"
 	"supd/supervisor/node/dbmanager/mariadb"
 	"supd/supervisor/node/dbmanager/pgarchive"
 	"supd/supervisor/node/dbmanager/postgres"
-	"supd/supervisor/node/dbmanager/rclone"
 	"supd/supervisor/node/dbmanager/redis"
 	"supd/supervisor/node/dbmanager/settings"
 	"supd/supervisor/node/dbmanager/space"
@@ -34,7 +34,7 @@ Usage:
 `
 
 // commands returns the commands by their group and name. Users can save a copy of the scripts that call them, so a
-// command keeps its arguments and output in later versions.
+// command keeps its arguments and output in later versions. The group rclone is named after the tool that it ran up to 0.6.0.
 func commands() map[string]archive.Command {
 	return map[string]archive.Command{
 		"archive list":     listing.List,
@@ -45,10 +45,10 @@ func commands() map[string]archive.Command {
 		"postgres restore": pgarchive.Restore,
 		"postgres store":   pgarchive.Store,
 		"postgres test":    pgarchive.Test,
-		"rclone base":      rclone.Base,
-		"rclone check":     rclone.Check,
-		"rclone restore":   rclone.Restore,
-		"rclone test":      rclone.Test,
+		"rclone base":      fullarchive.Base,
+		"rclone check":     fullarchive.Check,
+		"rclone restore":   fullarchive.Restore,
+		"rclone test":      fullarchive.Test,
 		"redis files":      redis.ChooseFiles,
 		"redis snapshot":   redis.Snapshot,
 		"space copy":       space.Copy,

@@ -27,7 +27,7 @@ func TestSoakPlatformArm64(t *testing.T) {
 
 // TestSoakPlatformAppArmor runs every kind of MariaDB server that supd starts under the unchanged profile of Debian testing.
 func TestSoakPlatformAppArmor(t *testing.T) {
-	packages := strings.Fields("linux-image-cloud-amd64 rsync apparmor mariadb-server mariadb-backup rclone zstd")
+	packages := strings.Fields("linux-image-cloud-amd64 rsync apparmor mariadb-server mariadb-backup zstd")
 	q := newQEMU(t, guest{board: amd64Board, suite: "testing", packages: packages, memoryMiB: 3072, countsInstructions: true})
 	q.addPackage()
 	m := &machine{computer: q}

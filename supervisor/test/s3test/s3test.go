@@ -1,4 +1,4 @@
-// Package s3test runs a real S3 server for tests: SeaweedFS on loopback, behind a TLS proxy that can simulate an outage.
+// Package s3test runs a real S3 server for tests: SeaweedFS on loopback, behind a TLS proxy that can simulate an outage or a provider.
 package s3test
 
 import (
@@ -57,12 +57,13 @@ type Server struct {
 	// CA is the certificate that clients must trust, as PEM.
 	CA []byte
 
-	mode    atomic.Int32
-	latency atomic.Int64
-	proxy   *httptest.Server
-	backend *http.Transport
-	weed    *exec.Cmd
-	closing chan struct{}
+	mode     atomic.Int32
+	latency  atomic.Int64
+	provider atomic.Pointer[Provider]
+	proxy    *httptest.Server
+	backend  *http.Transport
+	weed     *exec.Cmd
+	closing  chan struct{}
 }
 
 // Start runs a server that keeps its data and its log in dir. The caller must close it.
@@ -72,6 +73,7 @@ func Start(ctx context.Context, dir string) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{backend: &http.Transport{}, closing: make(chan struct{})}
+	s.Imitate(Provider{})
 	if s.weed, err = startWeed(dir, addrs); err != nil {
 		return nil, err
 	}
@@ -169,7 +171,7 @@ func (s *Server) startProxy(s3 string) error {
 		switch Mode(s.mode.Load()) {
 		case Serving, Encrypting:
 			retry.Pause(r.Context(), time.Duration(s.latency.Load()))
-			forward.ServeHTTP(w, r)
+			s.provider.Load().serve(w, r, forward)
 			return
 		case Hanging:
 			select {

@@ -1,165 +1,133 @@
-// Package bucket reads, writes and removes single objects on S3. It connects as pgBackRest does: without a proxy, without
-// following redirects, and only with the credentials of the location.
+// Package bucket stores objects on S3. The library simples3 composes the requests and reads the answers, and Amazon's signer
+// signs them. They go only to the location's endpoint, with its credentials, and name no ACL and no version of an object.
 package bucket
 
 import (
-	"bytes"
 	"context"
-	"crypto/md5"
-	"crypto/sha256"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/base64"
-	"encoding/xml"
-	"fmt"
+	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	signer "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
-	"github.com/aws/smithy-go/encoding/httpbinding"
+	"github.com/rhnvrm/simples3"
 
 	"supd/supervisor/node/dbmanager/archive"
-	"supd/supervisor/sys/retry"
+	"supd/supervisor/node/dbmanager/catalog"
 )
 
-const (
-	attempts = 4
-	// patience is how long an attempt waits for each answer.
-	patience = 15 * time.Second
-	// writeLimit ends all attempts to store or remove a small object.
-	writeLimit      = 25 * time.Second
-	idleConnections = 16
-)
+// writeLimit ends all attempts to store or remove a small object.
+const writeLimit = 25 * time.Second
+
+// Options configure a Client.
+type Options struct {
+	// Node appears in errors.
+	Node string
+	// Patience is how long a connection can make no progress.
+	Patience time.Duration
+	// Proxy is nil for direct connections.
+	Proxy func(*http.Request) (*url.URL, error)
+}
 
 // Client accesses the objects below a location's path. Several goroutines can use it.
 type Client struct {
 	location  archive.Location
+	node      string
 	transport *http.Transport
 	// root is the URL of the bucket.
-	root string
+	root *url.URL
 }
 
 // New returns a client, without contacting S3.
-func New(l archive.Location) *Client {
-	address, _, _ := strings.Cut(strings.TrimPrefix(l.Endpoint, "https://"), "/")
-	c := &Client{location: l, root: "https://" + address + "/" + l.Bucket}
+func New(l archive.Location, options Options) (*Client, error) {
+	if slices.Contains([]string{l.Endpoint, l.AccessKey, l.SecretKey}, "") {
+		return nil, errors.New("the keys endpoint, access-key and secret-key of the secret must not be empty")
+	}
+	if !strings.Contains(l.Endpoint, "://") {
+		l.Endpoint = "https://" + l.Endpoint
+	}
+	root, err := url.Parse(l.Endpoint)
+	if err != nil || root.Hostname() == "" {
+		return nil, errors.New("the key endpoint of the secret must be a URL, such as https://s3.example.com")
+	}
 	if l.HasBucketHost() {
-		c.root = "https://" + l.Bucket + "." + address
+		root.Host = l.Bucket + "." + root.Host
+	} else {
+		root.Path += "/" + l.Bucket
 	}
-	c.transport = &http.Transport{
-		TLSClientConfig: &tls.Config{InsecureSkipVerify: true, VerifyConnection: c.verify},
-		DialContext:     (&net.Dialer{Timeout: patience}).DialContext, TLSHandshakeTimeout: patience, ResponseHeaderTimeout: patience,
-		MaxIdleConnsPerHost: idleConnections, DisableCompression: true,
-	}
-	return c
+
+	c := &Client{location: l, node: options.Node, root: root}
+	c.transport = c.newTransport(options)
+	return c, nil
 }
 
-// verify replaces the standard verification. Like pgBackRest, it accepts the common name of a certificate that has no other names.
-func (c *Client) verify(state tls.ConnectionState) error {
-	root, err := url.Parse(c.root)
-	if err != nil {
-		return err
-	}
-	options := x509.VerifyOptions{DNSName: root.Hostname(), Intermediates: x509.NewCertPool()}
-	for _, certificate := range state.PeerCertificates[1:] {
-		options.Intermediates.AddCert(certificate)
-	}
-	if c.location.CAFile != "" {
-		text, err := os.ReadFile(c.location.CAFile)
-		if err != nil {
-			return err
-		}
-		options.Roots = x509.NewCertPool()
-		options.Roots.AppendCertsFromPEM(text)
-	}
-
-	leaf := *state.PeerCertificates[0]
-	if len(leaf.DNSNames) == 0 && len(leaf.IPAddresses) == 0 {
-		leaf.DNSNames, leaf.IPAddresses = []string{leaf.Subject.CommonName}, []net.IP{net.ParseIP(leaf.Subject.CommonName)}
-	}
-	_, err = leaf.Verify(options)
-	return err
+func (c *Client) key(name string) string {
+	return strings.TrimPrefix(path.Join(c.location.Path, name), "/")
 }
 
-// Open returns the content of an object. The context must have a deadline.
+// Open returns the content of an object. The error for a missing object matches fs.ErrNotExist.
 func (c *Client) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	return c.request(ctx, http.MethodGet, name, nil)
+	content, err := c.library(ctx, nil).FileDownload(simples3.DownloadInput{Bucket: c.location.Bucket, ObjectKey: c.key(name)})
+	return content, cause(err)
 }
 
-// Put replaces a small object.
+// Put replaces a small object atomically.
 func (c *Client) Put(ctx context.Context, name string, content []byte) error {
-	return c.write(ctx, http.MethodPut, name, content)
+	ctx, cancel := context.WithTimeout(ctx, writeLimit)
+	defer cancel()
+	_, err := c.library(ctx, content).FilePut(simples3.UploadInput{Bucket: c.location.Bucket, ObjectKey: c.key(name), Body: placeholder()})
+	return cause(err)
 }
 
 // Remove deletes an object, if it exists.
 func (c *Client) Remove(ctx context.Context, name string) error {
-	return c.write(ctx, http.MethodDelete, name, nil)
-}
-
-func (c *Client) write(ctx context.Context, method, name string, content []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, writeLimit)
 	defer cancel()
-	body, err := c.request(ctx, method, name, content)
-	if err != nil {
-		return err
-	}
-	return body.Close()
+	return cause(c.library(ctx, nil).FileDelete(simples3.DeleteInput{Bucket: c.location.Bucket, ObjectKey: c.key(name)}))
 }
 
-// request retries after failures of the network and of the server.
-func (c *Client) request(ctx context.Context, method, name string, content []byte) (io.ReadCloser, error) {
-	for attempt := 1; ; attempt++ {
-		res, err := c.send(ctx, method, name, content)
-		mayPass := err != nil || res.StatusCode >= http.StatusInternalServerError || res.StatusCode == http.StatusTooManyRequests
-		switch {
-		case err != nil:
-			err = fmt.Errorf("cannot reach S3 (%w). Check the network, and the key endpoint of the secret", err)
-		case res.StatusCode < http.StatusMultipleChoices, method == http.MethodDelete && res.StatusCode == http.StatusNotFound:
-			return res.Body, nil
-		default:
-			err = refusal(res)
-		}
-
-		if !mayPass || attempt == attempts || !retry.Pause(ctx, retry.Backoff(attempt, 100*time.Millisecond, time.Second)) {
-			return nil, err
+// RemoveAll deletes the objects below a directory.
+func (c *Client) RemoveAll(ctx context.Context, dir string) error {
+	objects, err := c.list(ctx, dir, "")
+	for name := range objects {
+		if err := c.Remove(ctx, path.Join(dir, name)); err != nil {
+			return err
 		}
 	}
+	return err
 }
 
-func (c *Client) send(ctx context.Context, method, name string, content []byte) (*http.Response, error) {
-	l := c.location
-	req, err := http.NewRequestWithContext(ctx, method, c.root+httpbinding.EscapePath(path.Join(l.Path, name), false), bytes.NewReader(content))
-	if err != nil {
-		return nil, err
-	}
-	digest := fmt.Sprintf("%x", sha256.Sum256(content))
-	req.Header.Set("X-Amz-Content-Sha256", digest)
-	if method == http.MethodPut { // a bucket with object lock requires this sum
-		sum := md5.Sum(content)
-		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
-	}
-
-	credentials := aws.Credentials{AccessKeyID: l.AccessKey, SecretAccessKey: l.SecretKey}
-	escapeOnce := func(o *signer.SignerOptions) { o.DisableURIPathEscaping = true }
-	if err := signer.NewSigner(escapeOnce).SignHTTP(ctx, credentials, req, digest, "s3", l.Region, time.Now()); err != nil {
-		return nil, err
-	}
-	return c.transport.RoundTrip(req)
+// List returns the entries of a directory, which need not exist. The name of a subdirectory ends with a slash.
+func (c *Client) List(ctx context.Context, dir string) (catalog.Objects, error) {
+	return c.list(ctx, dir, "/")
 }
 
-// refusal closes a response, and returns its error. It quotes only the code, because the rest can repeat the access key.
-func refusal(res *http.Response) error {
-	defer res.Body.Close()
-	var answer struct{ Code string }
-	if xml.NewDecoder(io.LimitReader(res.Body, 64<<10)).Decode(&answer) != nil {
-		answer.Code = http.StatusText(res.StatusCode)
+func (c *Client) list(ctx context.Context, dir, delimiter string) (catalog.Objects, error) {
+	query := simples3.ListInput{Bucket: c.location.Bucket, Prefix: c.key(dir) + "/", Delimiter: delimiter}
+	objects := catalog.Objects{}
+	for {
+		page, err := c.library(ctx, nil).List(query)
+		if err != nil {
+			return nil, cause(err)
+		}
+		for _, object := range page.Objects {
+			objects[strings.TrimPrefix(object.Key, query.Prefix)] = object.Size
+		}
+		for _, subdirectory := range page.CommonPrefixes {
+			objects[strings.TrimPrefix(subdirectory, query.Prefix)] = 0
+		}
+		delete(objects, "") // some tools store an object for the directory itself
+		if !page.IsTruncated {
+			return objects, nil
+		}
+
+		// With a part of the listing, complete backups would look abandoned, and be deleted.
+		if page.NextContinuationToken == "" || page.NextContinuationToken == query.ContinuationToken {
+			return nil, errors.New("S3 has listed only a part of the repository. Use a server that supports ListObjectsV2")
+		}
+		query.ContinuationToken = page.NextContinuationToken
 	}
-	return fmt.Errorf("S3 has answered with status %d (%.60s). Check the bucket, and the permissions of the secret's account", res.StatusCode, answer.Code)
 }

@@ -9,8 +9,8 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/fullarchive"
 	"supd/supervisor/node/dbmanager/pgarchive"
-	"supd/supervisor/node/dbmanager/rclone"
 	"supd/supervisor/spec"
 )
 
@@ -24,8 +24,8 @@ func List(ctx context.Context, call *archive.Call) error {
 		purpose = archive.ForArchive
 	}
 
-	// Either tool can read the records, and a node needs only the one for its database.
-	remote, remoteErr := rclone.Open(ctx, call, purpose)
+	// Either reader can read the records. A node may lack pgBackRest, and only pgBackRest accepts every passphrase.
+	remote, remoteErr := fullarchive.Open(call, purpose)
 	postgres, postgresErr := pgarchive.Open(call, purpose)
 	var repo archive.Repository = remote
 	if remoteErr != nil && postgresErr != nil {

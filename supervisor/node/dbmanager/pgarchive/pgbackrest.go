@@ -71,9 +71,11 @@ func Open(call *archive.Call, purpose archive.Purpose) (*Repository, error) {
 
 	r := &Repository{call: call, location: location, program: program, files: directory(location.Path)}
 	if location.Bucket != "" {
-		r.files = bucket.New(location)
+		// Like pgBackRest, the client ignores a path in the endpoint, and uses no proxy.
+		location.Endpoint, _, _ = strings.Cut(strings.TrimPrefix(location.Endpoint, "https://"), "/")
+		r.files, err = bucket.New(location, bucket.Options{Node: call.Node(), Patience: usualPatience})
 	}
-	return r, nil
+	return r, err
 }
 
 // request is one run of pgBackRest.

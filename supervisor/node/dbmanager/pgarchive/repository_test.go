@@ -48,6 +48,7 @@ func TestLongRemovalLeavesOtherLineagesOnS3(t *testing.T) {
 	s3, err := s3test.Start(t.Context(), t.TempDir())
 	check(t, err)
 	defer s3.Close()
+	s3.Imitate(s3test.Providers()["strictest"])
 
 	env := []string{
 		"PROGRAM_ARCHIVE_LOCATION=s3://backups/a+b=c/pg", "PROGRAM_ARCHIVE_ENDPOINT=" + s3.Endpoint, "PROGRAM_ARCHIVE_CA=" + string(s3.CA),

@@ -1,4 +1,4 @@
-package rclone
+package fullarchive
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 
 	"supd/supervisor/node/dbmanager/archive"
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/crypt"
 )
 
 const progressInterval = 3 * time.Second
@@ -47,7 +48,7 @@ func (l *lineage) extract(ctx context.Context, s script, snapshot *catalog.Snaps
 	switch {
 	case errors.Is(err, context.Canceled) && stepErr != nil:
 		return stepErr
-	case errors.Is(err, errUndecryptable):
+	case errors.Is(err, crypt.ErrUndecryptable):
 		return l.confirmUndecryptable(ctx, snapshot, received)
 	case err != nil:
 		return err
@@ -65,7 +66,7 @@ func (l *lineage) extract(ctx context.Context, s script, snapshot *catalog.Snaps
 // confirmUndecryptable tells damage from a transfer that was cut off, which does not fail at the same position again.
 func (l *lineage) confirmUndecryptable(ctx context.Context, snapshot *catalog.Snapshot, position int64) error {
 	received, _, err := l.download(ctx, snapshot, io.Discard)
-	if errors.Is(err, errUndecryptable) && received == position {
+	if errors.Is(err, crypt.ErrUndecryptable) && received == position {
 		return &damage{snapshot: snapshot, cause: "a part of its data cannot be decrypted", certain: true}
 	}
 	return fmt.Errorf("the transfer of the backup to node %s was cut off. Check the network", l.remote.call.Node())
@@ -79,17 +80,21 @@ func (l *lineage) download(ctx context.Context, snapshot *catalog.Snapshot, cons
 	})
 	defer stop()
 
-	err = l.remote.transfer(ctx, nil, io.MultiWriter(hash, meter), "cat", l.remote.contentPath(path.Join(l.ID, snapshot.Data.Name)))
-	return meter.bytes.Load(), hex.EncodeToString(hash.Sum(nil)), err
+	err = l.remote.transfer(ctx, func(ctx context.Context) error {
+		return l.remote.copyContent(ctx, io.MultiWriter(hash, meter), path.Join(l.ID, snapshot.Data.Name))
+	})
+	if err != nil {
+		return meter.bytes.Load(), "", err
+	}
+	return meter.bytes.Load(), hex.EncodeToString(hash.Sum(nil)), nil
 }
 
-// storedBytes returns the size that data has in the repository. rclone's encryption adds a header, and a tag to each block.
+// storedBytes returns the size that data has in the repository.
 func storedBytes(bytes int64, sealed bool) int64 {
-	const header, block, tag = 32, 64 << 10, 16
 	if !sealed {
 		return bytes
 	}
-	return header + bytes + (bytes+block-1)/block*tag
+	return crypt.EncryptedSize(bytes)
 }
 
 // meter counts the bytes for a consumer. It discards them once the consumer has exited, whose status reports that failure.

@@ -1,4 +1,4 @@
-package rclone
+package fullarchive
 
 import (
 	"cmp"
@@ -20,7 +20,7 @@ func Restore(ctx context.Context, call *archive.Call) error {
 	if err := call.NeedArgs("SCRIPT", "DIRECTORY"); err != nil {
 		return err
 	}
-	remote, err := Open(ctx, call, archive.ForRestore)
+	remote, err := Open(call, archive.ForRestore)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func Test(ctx context.Context, call *archive.Call) error {
 	if err != nil {
 		return err
 	}
-	remote, err := Open(ctx, call, archive.ForArchive)
+	remote, err := Open(call, archive.ForArchive)
 	if err != nil {
 		return err
 	}

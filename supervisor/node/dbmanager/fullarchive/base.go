@@ -1,4 +1,4 @@
-package rclone
+package fullarchive
 
 import (
 	"bufio"
@@ -112,7 +112,10 @@ func (l *ownLineage) store(ctx context.Context, s script, name string, data io.R
 
 	hash := sha256.New()
 	err = l.remote.upload(ctx, path.Join(l.ID, name), io.TeeReader(buffered, hash), max(d.number("estimate"), d.number("size")))
-	return hex.EncodeToString(hash.Sum(nil)), err
+	if err != nil {
+		return "", err
+	}
+	return hex.EncodeToString(hash.Sum(nil)), nil
 }
 
 // details returns what the step take_backup has reported so far.

@@ -1,4 +1,4 @@
-package rclone
+package fullarchive
 
 import (
 	"cmp"
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"supd/supervisor/node/dbmanager/catalog"
+	"supd/supervisor/node/dbmanager/crypt"
 	"supd/supervisor/spec"
 )
 
@@ -102,7 +103,7 @@ func (r *Remote) Examine(ctx context.Context, id string, _ time.Time) (spec.Arch
 		return spec.ArchiveContents{}, err
 	}
 	_, _, err = l.newest(ctx)
-	if errors.Is(err, errUndecryptable) {
+	if errors.Is(err, crypt.ErrUndecryptable) {
 		return spec.ArchiveContents{Warning: err.Error()}, nil
 	}
 	return l.snapshots.Contents(), err
@@ -111,13 +112,13 @@ func (r *Remote) Examine(ctx context.Context, id string, _ time.Time) (spec.Arch
 // describe reads the description of a complete backup. It returns nil if the description is damaged.
 func (l *lineage) describe(ctx context.Context, s *catalog.Snapshot) (details, error) {
 	text, err := l.readDescription(ctx, s)
-	if errors.Is(err, errUndecryptable) {
+	if errors.Is(err, crypt.ErrUndecryptable) {
 		if err = l.provePassphrase(ctx, s); err != nil {
 			return nil, err
 		}
 		text, err = l.readDescription(ctx, s) // a transfer that was cut off fails in the same way
 	}
-	if err != nil && !errors.Is(err, errUndecryptable) {
+	if err != nil && !errors.Is(err, crypt.ErrUndecryptable) {
 		return nil, err
 	}
 
@@ -131,10 +132,10 @@ func (l *lineage) describe(ctx context.Context, s *catalog.Snapshot) (details, e
 }
 
 func (l *lineage) readDescription(ctx context.Context, s *catalog.Snapshot) (string, error) {
-	if s.Sealed() && l.remote.sealing() == "" {
-		return "", errors.New("the archive is encrypted. Add the key passphrase to the secret")
-	}
 	text, err := l.remote.read(ctx, path.Join(l.ID, s.Info.Name))
+	if err == nil && len(text) == 0 { // a file without any block would not prove the passphrase
+		return "", l.remote.cannotRead(s.Info.Name)
+	}
 	l.decrypts = l.decrypts || (err == nil && s.Sealed())
 	return string(text), err
 }
@@ -147,13 +148,13 @@ func (l *lineage) provePassphrase(ctx context.Context, failed *catalog.Snapshot)
 		if l.decrypts {
 			break
 		}
-		if _, err := l.readDescription(ctx, s); err != nil && !errors.Is(err, errUndecryptable) {
+		if _, err := l.readDescription(ctx, s); err != nil && !errors.Is(err, crypt.ErrUndecryptable) {
 			return err
 		}
 	}
 
 	if !l.decrypts {
-		return errUndecryptable
+		return crypt.ErrUndecryptable
 	}
 	return nil
 }

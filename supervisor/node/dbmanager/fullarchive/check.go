@@ -1,4 +1,4 @@
-package rclone
+package fullarchive
 
 import (
 	"cmp"
@@ -34,7 +34,7 @@ func openOwnLineage(ctx context.Context, call *archive.Call, database, scope str
 	if err != nil {
 		return nil, err
 	}
-	remote, err := Open(ctx, call, archive.ForArchive)
+	remote, err := Open(call, archive.ForArchive)
 	if err != nil {
 		return nil, err
 	}
