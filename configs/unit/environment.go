@@ -23,7 +23,7 @@ type variable struct {
 // environment collects the variables in systemd's order of precedence. Those of the directories are already there.
 func (c *conversion) environment(e *spec.Exec) {
 	c.defaultVariables()
-	for _, d := range c.words("Environment") {
+	for _, d := range slices.Concat(c.words("DefaultEnvironment"), c.words("Environment")) {
 		name, value, isAssignment := strings.Cut(d.value, "=")
 		if !isAssignment || !variableName.MatchString(name) {
 			c.warn(d, "a word is not of the form NAME=VALUE, so systemd ignores it too")

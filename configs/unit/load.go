@@ -265,7 +265,7 @@ func (c *conversion) add(d directive, section, line string) {
 
 	switch {
 	case section == "Manager":
-		if key, isDefault := strings.CutPrefix(d.key, "Default"); isDefault && slices.Contains(managerDefaults, key) {
+		if key := managerDefaults[d.key]; key != "" {
 			c.directives[key] = append(c.directives[key], d)
 		}
 	case strings.HasPrefix(section, "X-"), strings.HasPrefix(d.key, "X-"), isIrrelevant(d):

@@ -17,8 +17,14 @@ var aliases = map[string][]string{
 	"ReadWriteDirectories": {"ReadWritePaths"},
 }
 
-// managerDefaults are the directives whose default is read from systemd's configuration. The keeper passes on its DefaultLimit values.
-var managerDefaults = strings.Fields("Environment TimeoutStartSec TimeoutStopSec RestartSec TasksMax")
+// managerDefaults maps the settings in systemd's configuration to the directives that they preset. The keeper passes on its DefaultLimit values.
+var managerDefaults = map[string]string{
+	"DefaultEnvironment":     "DefaultEnvironment", // an empty Environment does not reset it
+	"DefaultTimeoutStartSec": "TimeoutStartSec",
+	"DefaultTimeoutStopSec":  "TimeoutStopSec",
+	"DefaultRestartSec":      "RestartSec",
+	"DefaultTasksMax":        "TasksMax",
+}
 
 // refused are the directives without which the service cannot work.
 var refused = []row{
