@@ -28,6 +28,9 @@ func TestLabUnitsMatchSystemd(t *testing.T) {
 	h := &manualHosts{t: t, lab: lab}
 	h.doInLab("new", "1", "installed")
 	h.must(1, "supd init && mkdir /srv/out")
+	h.must(1, `echo 127.0.0.77 db1 >>/etc/hosts && printf 'LANG=C.UTF-8\nLC_TIME="C"\n' >/etc/locale.conf`)
+	h.must(1, `printf '[Manager]\nDefaultEnvironment=SITE=a\n' >>/etc/systemd/system.conf && systemctl daemon-reexec`)
+	compareLifecycles(t, lab)
 
 	for _, unit := range units {
 		t.Run(unit, func(t *testing.T) {
@@ -66,14 +69,16 @@ func installUnits(t *testing.T, root string) (units []string) {
 	}
 
 	program, programErr := os.ReadFile("testdata/units/describe.pl")
+	server, serverErr := os.ReadFile("testdata/units/server.pl")
 	awkward, awkwardErr := txtar.ParseFile("testdata/units/awkward.txtar")
 	seed, seedErr := strconv.ParseUint(cmp.Or(os.Getenv("SUPD_UNITS_SEED"), "1"), 10, 64)
-	if err := errors.Join(programErr, awkwardErr, seedErr); err != nil {
+	if err := errors.Join(programErr, serverErr, awkwardErr, seedErr); err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("seed %d", seed)
 	write("usr/bin/describe", program, 0o755)
 	write("usr/bin/serve", program, 0o755)
+	write("usr/bin/server", server, 0o755)
 
 	for _, file := range append(awkward.Files, randomUnits(seed)...) {
 		path, mode := "etc/systemd/system/"+file.Name, os.FileMode(0o644)
