@@ -79,6 +79,7 @@ type handedProcess struct {
 	LastOwn          bool           `json:"lastOwn,omitempty"`
 	Pidfd            int            `json:"pidfd,omitempty"` // the live main process
 	Own              bool           `json:"own,omitempty"`   // which is the keeper's child
+	Signalled        []int          `json:"signalled,omitempty"`
 	Grace            int            `json:"grace,omitempty"`
 	Fence            *handedFence   `json:"fence,omitempty"`
 	AdoptedCgroup    string         `json:"place,omitempty"`
@@ -204,7 +205,7 @@ func (p *process) handOver(h *handover) handedProcess {
 		Streak: p.streak.streak, Pause: p.streak.pause, RemakeCgroup: p.remakeCgroup, RestartAfterStop: p.restartAfterStop,
 		KillIn: untilTime(p.killAt), StartIn: untilTime(p.status.NextStart),
 		PID: p.last.PID, Ticks: p.last.Ticks, LastOwn: p.lastOwn, Grace: int(p.grace.get()), AdoptedCgroup: p.adoptedCgroup,
-		Secrets: p.secrets,
+		Secrets: p.secrets, Signalled: p.signalled,
 	}
 	out.KillMaxIn = untilTime(p.killMax)
 	out.Fence = p.keeper.lease.handProcess(p)

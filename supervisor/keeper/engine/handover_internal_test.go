@@ -29,6 +29,7 @@ var handedFields = map[reflect.Type]map[string]string{
 		"savedOutput": "Output", "handedPipe": "Output", "endHook": "- an upgrade is refused while one runs",
 		"seq": "- rearm waits again", "timers": "StartIn KillIn", "unwatch": "- rearm watches again", "poll": "- begins again",
 		"knownStrays": "- found again by their environment", "secrets": "Secrets", "layer": "- counted again",
+		"signalled": "Signalled", "rerunsInit": "- an upgrade is refused while a step runs",
 	},
 	reflect.TypeFor[mainProc](): {"stat": "PID Ticks", "pidfd": "Pidfd", "own": "Own", "mountNS": "- looked at again"},
 	reflect.TypeFor[backoff]():  {"streak": "Streak", "pause": "Pause"},
@@ -125,7 +126,7 @@ func goldenHandover() *handover {
 			Why: "why", Trouble: "trouble", Streak: 2, Pause: time.Second, RemakeCgroup: true, RestartAfterStop: true, KillIn: d(1), StartIn: d(2), KillMaxIn: d(3),
 			Notify: &handedNotify{FD: 7, Name: "/n", Warned: true, Watching: true, PingedAgo: time.Second, Extend: time.Minute},
 			Output: &handedOutput{outputNote: outputNote{LogDev: 1, LogIno: 2, PipeDev: 3, PipeIno: 4}, Pipe: 8, Dropped: 6, Dropping: "full"},
-			PID:    11, Ticks: 12, LastOwn: true, Pidfd: 9, Own: true, Grace: 15, Fence: fence, AdoptedCgroup: "/c/y",
+			PID:    11, Ticks: 12, LastOwn: true, Pidfd: 9, Own: true, Grace: 15, Signalled: []int{11}, Fence: fence, AdoptedCgroup: "/c/y",
 			Secrets: execSecrets{File: "supd-secrets-x", Values: []keeper.Secret{{SecretEnv: keeper.SecretEnv{Name: "PW", File: "/s"}, Value: []byte("x")}}},
 		}}}},
 		Conns: []handedConn{{FD: 10, Unread: []byte("x"), Files: []int{11}, Upgrade: true, Run: &handedRun{

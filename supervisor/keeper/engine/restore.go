@@ -72,6 +72,7 @@ func (p *process) inherit(h *handover, hp handedProcess) {
 	p.slept = sleptSinceBoot()
 	p.killMax = timeIn(hp.KillMaxIn)
 	p.grace.set(unix.Signal(hp.Grace))
+	p.signalled = hp.Signalled
 
 	if hp.Notify != nil {
 		p.inheritNotify(h, hp.Notify)
