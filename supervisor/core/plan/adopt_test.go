@@ -90,8 +90,9 @@ func TestDirectoriesThatWereAbandonedTogetherAreAdoptedTogether(t *testing.T) {
 	t.Parallel()
 	b, was, abandoned := replaced(t)
 	replacement, log := b.directories(), b.v.Volume("default", "log-web-0")
-	if got := preview.AdoptionWarnings(b.v, "default", abandoned[0]); len(got) != 1 || !strings.Contains(got[0], abandoned[1]+" is also adopted") {
-		t.Errorf("warnings are %q, want one that names %s", got, abandoned[1])
+	got := preview.AdoptionWarnings(b.v, "default", abandoned[0])
+	if len(got) != 2 || !strings.HasPrefix(got[0], "web-0 is running on node n2") || !strings.Contains(got[1], abandoned[1]+" is also adopted") {
+		t.Errorf("warnings are %q, want one about the running member and one that names %s", got, abandoned[1])
 	}
 	b.do(adopt(abandoned[0]))
 	b.do(adopt(abandoned[1])) // naming both still works, before the swap and after it

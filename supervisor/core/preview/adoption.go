@@ -6,7 +6,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// AdoptionWarnings names the other volumes that belong with an adopted one. before is the View before the adoption.
+// AdoptionWarnings names the volumes that an adoption also affects. before is the View before the adoption.
 func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 	vol := before.Volume(ns, name)
 	if vol == nil {
@@ -14,6 +14,12 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 	}
 
 	warnings = explain.PathWarnings(before, ns, vol.Set, vol.Ordinal, vol.Node)
+	own, m := before.Volume(ns, vol.ClaimName()), before.Member(ns, vol.Set, vol.Ordinal)
+	if own != nil && own.Made && m != nil && m.Desired == state.DesiredRun {
+		warnings = append(warnings, vol.Member()+" is running on node "+m.Node+" with other data. The adoption stops it, and replaces that volume. "+
+			"To switch back, run: "+spec.WithNamespace("supctl volume adopt "+own.AsideName(), ns))
+	}
+
 	companions, refusal := before.Companions(vol)
 	if refusal != nil { // only a cluster with an older node accepts such an adoption
 		return append(warnings, vol.Member()+" has other volumes on node "+vol.Node+
