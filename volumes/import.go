@@ -31,6 +31,9 @@ type Import struct {
 	Claim Claim
 	// DryRun makes the checks and moves nothing.
 	DryRun bool
+	// OfService means that the caller stops the directory's service. A dry run then accepts a directory that is in use.
+	// The directory may also be empty, because some programs write nothing until they have data.
+	OfService bool
 }
 
 // Imported is the result of an import.
@@ -41,6 +44,8 @@ type Imported struct {
 	Path string
 	// Contents is nil if an earlier call had already imported the directory.
 	Contents *Contents
+	// Resumed means that an interrupted call had already moved the directory into the pool.
+	Resumed bool
 }
 
 // importRecord says where a volume directory's data came from. It is durable before the data is moved.
@@ -98,10 +103,10 @@ func (p *Pool) Import(im Import) (out Imported, err error) {
 	case resume && !r.repeats(staged):
 		return out, refuse(ErrInUse, staged.Source, "an earlier import was interrupted. Finish it first by running: "+staged.command())
 	case resume:
-		r = staged
+		r, out.Resumed = staged, true
 	default:
 		// A directory that is in use is not renamed even briefly, because that could crash its program.
-		out.Contents, err = p.checkSource(r.Source)
+		out.Contents, err = p.checkSource(r.Source, im)
 		if isMissing(err) {
 			return p.importedBefore(r, im.DryRun)
 		}
@@ -121,7 +126,7 @@ func (p *Pool) Import(im Import) (out Imported, err error) {
 	case !im.DryRun:
 		out.Contents, err = p.takeOver(v, r, resume)
 	case resume:
-		out.Contents, err = p.survey(r.in(p.stagePath()))
+		out.Contents, err = p.survey(r.in(p.stagePath()), im)
 	}
 	return out, err
 }
@@ -211,7 +216,7 @@ func (p *Pool) takeOver(v place, r importRecord, resume bool) (*Contents, error)
 	}
 
 	// A process may have opened a file since the first check. From now on, none can find one by its old path.
-	contents, err := p.survey(r.in(p.stagePath()))
+	contents, err := p.survey(r.in(p.stagePath()), Import{})
 	if err != nil {
 		return nil, errors.Join(err, p.moveBack(base, r))
 	}

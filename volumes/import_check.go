@@ -61,7 +61,7 @@ func checkLocation(source string, own ...string) error {
 }
 
 // checkSource verifies that a directory can be renamed into the pool, and that it is unused.
-func (p *Pool) checkSource(source string) (*Contents, error) {
+func (p *Pool) checkSource(source string, im Import) (*Contents, error) {
 	own := []string{resolved(p.opts.Dir)}
 	if p.opts.Home != "" {
 		own = []string{resolved(p.opts.Home), own[0]}
@@ -86,10 +86,10 @@ func (p *Pool) checkSource(source string) (*Contents, error) {
 	}
 	if empty, err := dir.empty(); err != nil {
 		return nil, err
-	} else if empty {
+	} else if empty && !im.OfService {
 		return nil, refuse(ErrInvalid, source, "the directory is empty")
 	}
-	return p.survey(source)
+	return p.survey(source, im)
 }
 
 // checkSameMount refuses a directory that the kernel cannot rename into the pool.
@@ -136,10 +136,12 @@ type surveyor struct {
 	disk  disk
 	mount mountID
 	dirs  map[fileID]bool
+
+	mayBeUsed bool
 }
 
 // survey describes a directory. It fails if a process uses the directory, or something is mounted in it.
-func (p *Pool) survey(path string) (*Contents, error) {
+func (p *Pool) survey(path string, im Import) (*Contents, error) {
 	root, err := p.disk.openBase(path)
 	if err != nil {
 		return nil, err
@@ -154,6 +156,8 @@ func (p *Pool) survey(path string) (*Contents, error) {
 		Contents: Contents{UID: int(st.Uid), GID: int(st.Gid), mode: st.Mode & 0o7777},
 		disk:     p.disk,
 		dirs:     map[fileID]bool{idOf(&st): true},
+
+		mayBeUsed: im.DryRun && im.OfService,
 	}
 	if s.mount, err = mountOf(root); err != nil {
 		return nil, err
@@ -163,7 +167,7 @@ func (p *Pool) survey(path string) (*Contents, error) {
 	}
 
 	// Some programs, such as Redis, keep no file open between saves.
-	if who := findProcess("cwd", s.dirs); who != "" {
+	if who := findProcess("cwd", s.dirs); who != "" && !s.mayBeUsed {
 		return nil, refuse(ErrInUse, path, "it is in use as the working directory of "+who+". "+
 			"If that is a shell, change to another directory. Otherwise stop and disable the service, then try again")
 	}
@@ -201,7 +205,9 @@ func (s *surveyor) visit(dir *folder, name, rel string) error {
 	case unix.S_IFREG:
 		s.Files++
 		s.Bytes += st.Size
-		return s.disk.checkUnused(dir, name, rel, idOf(&st))
+		if !s.mayBeUsed {
+			return s.disk.checkUnused(dir, name, rel, idOf(&st))
+		}
 	case unix.S_IFLNK:
 		target, err := os.Readlink(dir.at(name))
 		if err != nil {
