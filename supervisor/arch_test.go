@@ -80,7 +80,7 @@ var imports = map[string]string{
 	"agent/reconcile": "/raftstore/state /volumes agent/failure agent/probe core/human core/policy keeper spec",
 	"agent/render":    "/netid /raftstore/state /volumes agent/failure agent/probe agent/reconcile agent/redact core/policy core/shell core/template keeper core/programs node/dbmanager/wire node/images spec",
 	"agent/uplink":    "/raftstore/state agent/reconcile api keeper spec",
-	"agent/storage":   "/raftstore/state /volumes agent/failure agent/reconcile agent/render agent/uplink api keeper core/programs pki node/dbmanager/wire node/images spec",
+	"agent/storage":   "/configs/unit /raftstore/state /volumes agent/failure agent/reconcile agent/render agent/uplink api keeper core/programs pki node/dbmanager/wire node/images spec",
 	"agent/hooks":     "/raftstore/state agent/failure agent/probe agent/reconcile agent/render agent/storage core/template keeper core/programs node/dbmanager/wire spec",
 	"agent/meter":     "api keeper keeper/cgroup keeper/proc",
 	"agent/probe":     "spec",
@@ -104,6 +104,7 @@ var imports = map[string]string{
 	"node/recovery":  "/raftstore /raftstore/state control node/identity pki spec",
 	"node/software":  "",
 	"node/standin":   "/netid/dns /raftstore/state",
+	"node/takeover":  "spec",
 	"node/webhook":   "/raftstore/state api core/alert core/explain spec",
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
 

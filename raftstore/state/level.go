@@ -309,6 +309,13 @@ var addedFields = []addedField{
 	{"StartMember ifSet", droppable},
 	{"PutSet spec.systemdDefaults", required},
 	{"PutSet template.systemdDefaults", required},
+	{"PutSet spec.init.env.fromEnvFile", required},
+	{"PutSet spec.processes.env.fromEnvFile", required},
+	{"PutSet template.init.env.fromEnvFile", required},
+	{"PutSet template.processes.env.fromEnvFile", required},
+	{"PutProgram spec.env.fromEnvFile", required},
+	{"PutProgram spec.init.env.fromEnvFile", required},
+	{"PutProgram spec.replication.env.fromEnvFile", required},
 	{"PutSet spec.processes.signalMainOnly", required},
 	{"PutSet template.processes.signalMainOnly", required},
 }

@@ -227,3 +227,32 @@ func TestFilesOfAnOlderSupdAreKept(t *testing.T) {
 		w.wantCopies("after the upgrade", "cert=old")
 	})
 }
+
+func TestEnvironmentFileOverridesEarlierVariables(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		p := sleeper("main")
+		p.Env = spec.Env{
+			{Name: "A", Value: "overridden"},
+			{FromEnvFile: w.secret("env", "A='one line\n'\nB=\n")},
+			{FromEnvFile: w.secret("empty", "# no variables")},
+			{FromEnvFile: filepath.Join(w.dir, "missing"), Optional: true},
+		}
+		defer w.oneRunning(withTLS(1), p)()
+
+		w.keeper.mu.Lock()
+		start := w.keeper.starts[row("default/web-0", "main")]
+		w.keeper.mu.Unlock()
+		var got []string
+		for _, secret := range start.Secrets {
+			value, err := secret.Read()
+			if err != nil {
+				t.Fatal(err)
+			}
+			got = append(got, secret.Name+"="+string(value))
+		}
+		if want := []string{"A=one line\n", "B="}; !slices.Equal(got, want) || slices.Contains(start.Env, "A=overridden") {
+			t.Errorf("got the variables %q beside %q, want %q", got, start.Env, want)
+		}
+	})
+}

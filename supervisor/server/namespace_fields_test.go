@@ -70,6 +70,7 @@ func refusedFields() []refusedField {
 		{"StatefulSetSpec.Isolation", app(`isolation = "Host"`, ""), "privileged", "privileged = true"},
 		{"StatefulSetSpec.Artifacts Artifact.URL", downloaded("1"), "artifactSources", shopFiles},
 		{"File.FromDir", app("", `file "/keys" { from_dir = "/srv" }`), "hostPaths", srv},
+		{"EnvVar.FromEnvFile", app("", `env = [{ from_env_file = "/srv/env" }]`), "hostPaths", srv},
 		{"EnvVar.FromDir", app("", `env = [{ from_dir = "/etc/supd/secrets/shop" }]`), "hostPaths", `host_paths = ["/etc"]`},
 		{"Process.MountUsers", app("", `mount_users = ["games"]`), "users", games},
 		{"ProgramSpec.MountUsers", byProgram(`mount_users = ["games"]`), "users", games},

@@ -213,7 +213,7 @@ func definedPath(env Env) string {
 	value := DefaultPath
 	for _, v := range env {
 		switch {
-		case v.FromDir != "" && strings.HasPrefix("PATH", v.Prefix):
+		case v.FromDir+v.FromEnvFile != "" && strings.HasPrefix("PATH", v.Prefix):
 			return ""
 		case v.Name == "PATH":
 			value = strings.Replace(v.Value, "${env.PATH}", value, 1)

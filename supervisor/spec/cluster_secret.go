@@ -128,7 +128,10 @@ type SecretSource struct {
 
 // SourceOf returns the source of one of the program's variables.
 func (e Exec) SourceOf(v EnvVar) SecretSource {
-	return SecretSource{File: v.FromFile, Dir: v.FromDir, Secret: v.FromSecret, Optional: v.Optional, Container: e.IsContainer(), Variable: true}
+	return SecretSource{
+		File: v.FromFile + v.FromEnvFile, Dir: v.FromDir, Secret: v.FromSecret,
+		Optional: v.Optional, Container: e.IsContainer(), Variable: true,
+	}
 }
 
 // Source returns the source of the file.
@@ -137,7 +140,9 @@ func (f File) Source() SecretSource {
 }
 
 // IsSecret reports whether the value comes from the node or the cluster instead of the definition.
-func (v EnvVar) IsSecret() bool { return v.FromFile != "" || v.FromDir != "" || v.FromSecret != "" }
+func (v EnvVar) IsSecret() bool {
+	return v.FromFile != "" || v.FromDir != "" || v.FromSecret != "" || v.FromEnvFile != ""
+}
 
 // IsSecret reports whether the content comes from the node or the cluster instead of the definition.
 func (f File) IsSecret() bool { return f.FromFile != "" || f.FromDir != "" || f.FromSecret != "" }

@@ -37,6 +37,9 @@ type EnvVar struct {
 	// A directory on the node, used instead of name and fromFile. Each file in it becomes a variable named after the
 	// file. These variables override earlier ones.
 	FromDir string `json:"fromDir,omitempty"`
+	// A file on the node with NAME=VALUE lines, as for systemd's EnvironmentFile. It is used instead of name, and is read
+	// when the member starts. Its variables override earlier ones, and are otherwise treated as with fromFile.
+	FromEnvFile string `json:"fromEnvFile,omitempty"`
 	// A prefix to add to the names of the variables loaded by fromDir.
 	Prefix string `json:"prefix,omitempty"`
 	// If true, the member starts without the variable when its secret, file or directory is missing. Default: false.

@@ -229,7 +229,7 @@ func fillExec(e *Exec, prog *ProgramSpec) {
 // fillEnv puts the Program's variables first, so that the container's may use them. It skips those that the container
 // sets itself.
 func fillEnv(own, prog Env) Env {
-	return overlay(own, prog, func(v EnvVar) [2]string { return [2]string{v.Name, v.FromDir} })
+	return overlay(own, prog, func(v EnvVar) [2]string { return [2]string{v.Name, v.FromDir + v.FromEnvFile} })
 }
 
 // overlay returns the items of base whose keys own lacks, followed by own.

@@ -92,6 +92,14 @@ func (v *validator) envDir(at string, e EnvVar) {
 	}
 }
 
+// envFile checks an env entry that loads variables from an environment file.
+func (v *validator) envFile(at string, e EnvVar) {
+	v.err(at+".fromEnvFile", checkAbsolute(e.FromEnvFile))
+	if e != (EnvVar{FromEnvFile: e.FromEnvFile, Optional: e.Optional}) {
+		v.bad(at+".fromEnvFile", "fromEnvFile can be combined only with the optional field, because the file provides the names and values")
+	}
+}
+
 // fileDir checks a files entry that copies a directory.
 func (v *validator) fileDir(at string, f File) {
 	v.err(at+".fromDir", checkAbsolute(f.FromDir))

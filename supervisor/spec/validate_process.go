@@ -204,6 +204,11 @@ func (v *validator) env(at string, env Env) {
 	seen := map[string]bool{}
 	for i, e := range env {
 		p := fmt.Sprintf("%s[%d]", at, i)
+		if e.FromEnvFile != "" {
+			v.envFile(p, e)
+			continue
+		}
+
 		v.fromSecret(p, e.FromSecret, e.Value+e.FromFile+e.FromDir != "", "value, fromFile or fromDir")
 		v.inArgs(p, e)
 		if e.FromDir != "" || e.Prefix != "" {

@@ -3,6 +3,7 @@ package render
 import (
 	"cmp"
 	"maps"
+	"os"
 	"path/filepath"
 	goruntime "runtime"
 	"slices"
@@ -130,6 +131,13 @@ func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering
 	}
 	for _, name := range slices.Sorted(maps.Keys(dirs)) {
 		r.dataDirs = append(r.dataDirs, dirs[name].Data)
+	}
+	if rd.Part.Template.SystemdDefaults {
+		name, err := os.Hostname()
+		if err != nil {
+			return nil, failure.Newf(spec.ReasonCannotStart, "cannot read the host's name: %v", err)
+		}
+		r.base.Member.Hostname = name
 	}
 	maps.Copy(r.Sources.Sums, rd.given.Sums)
 	rd.allowPublic(r.base)

@@ -21,6 +21,14 @@ func (rd Renderer) SecretCopy(ref spec.SecretRef) string {
 	return filepath.Join(rd.SecretsDir(), ref.Name, ref.Key)
 }
 
+// EnvFilesDir holds the member's copies of environment files. Only root may enter it.
+func (rd Renderer) EnvFilesDir() string { return filepath.Join(rd.Dir(), "env-files") }
+
+// EnvFileCopy returns the directory that has a file for each variable of an environment file.
+func (rd Renderer) EnvFileCopy(path string) string {
+	return filepath.Join(rd.EnvFilesDir(), filepath.Clean(path))
+}
+
 // HasSecretFile reports whether a path is a file, or a directory with at least one file.
 func HasSecretFile(path string) bool {
 	st, err := os.Stat(path)
@@ -62,6 +70,9 @@ func (rd Renderer) locate(s spec.SecretSource) (file, dir string) {
 func (rd Renderer) locateVars(e spec.Exec) spec.Exec {
 	e.Env = slices.Clone(e.Env)
 	for i, v := range e.Env {
+		if v.FromEnvFile != "" { // the file may have no variables
+			v = spec.EnvVar{FromDir: rd.EnvFileCopy(v.FromEnvFile), Optional: true}
+		}
 		v.FromFile, v.FromDir = rd.locate(e.SourceOf(v))
 		v.FromSecret = ""
 		e.Env[i] = v
@@ -91,12 +102,17 @@ func (rd Renderer) CopiedSecret(path string) (ref string, isCopy bool) {
 	return strings.CutPrefix(path, rd.SecretsDir()+"/")
 }
 
-// ReadSecretFile reads a secret for a running member, and keeps the value out of the member's messages.
-func (rd Renderer) ReadSecretFile(path string) ([]byte, error) {
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // reading a pipe would block
+// ReadRegularFile reads one of the node's secret files. It refuses a pipe, which would block.
+func ReadRegularFile(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
-	content, err := readSecretFile(path)
+	return readSecretFile(path)
+}
+
+// ReadSecretFile reads a secret for a running member, and keeps the value out of the member's messages.
+func (rd Renderer) ReadSecretFile(path string) ([]byte, error) {
+	content, err := ReadRegularFile(path)
 	if err == nil {
 		rd.hideSecretFile(path, content)
 	}

@@ -166,8 +166,11 @@ func (mb *Member) writeSecrets(kept stamps, fresh map[string]api.SecretValue) er
 // provideSecrets is copySecrets for a start, which fails with all missing secrets together.
 func (mb *Member) provideSecrets(ctx context.Context) error {
 	missing, err := mb.copySecrets(ctx)
-	if err != nil || len(missing) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(missing) == 0 {
+		return mb.provideEnvFiles()
 	}
 	return failure.Newf(spec.ReasonSecretMissing, "required secrets were not found in the cluster or in %s on this node: %s",
 		spec.SecretDir(mb.part.Key.Namespace, ""), strings.Join(missing, ", "))

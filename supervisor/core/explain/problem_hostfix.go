@@ -82,7 +82,7 @@ func missingSecret(v *state.View, ms memberState) string {
 		}
 	}
 	for _, e := range env {
-		paths = append(paths, e.FromFile)
+		paths = append(paths, e.FromFile+e.FromEnvFile)
 	}
 
 	for _, word := range strings.Fields(ms.message) {

@@ -138,7 +138,7 @@ func (c *checker) exec(e spec.Exec, p spec.Privileges) {
 	}
 
 	for _, v := range e.Env {
-		c.reads("env", v.FromFile, v.FromDir)
+		c.reads("env", v.FromFile+v.FromEnvFile, v.FromDir)
 	}
 	for _, m := range e.Mounts {
 		if m.HostPath != "" && !Below(m.HostPath, c.HostPaths...) {

@@ -205,7 +205,7 @@ func (s *session) renderEnv(f *Facts, base []Var, env spec.Env, failed func(i in
 	}
 
 	for i, e := range env {
-		if e.FromDir != "" {
+		if e.FromDir != "" || e.FromEnvFile != "" {
 			continue // only the node can list the files, and it passes each as a FromFile
 		}
 		if e.IsSecret() {

@@ -86,7 +86,7 @@ var templateNames = []struct{ name, text string }{
 	{"member.ip", "the member's IP address"},
 	{"member.ipv6", "the member's IPv6 address. Empty unless the address pool has an IPv6 range"},
 	{"member.listen", "the address to listen on. With network mode Pool this is 0.0.0.0, which includes the member's own localhost. Otherwise it is the same as `member.ip`"},
-	{"member.hostname", "the same as `member.name`"},
+	{"member.hostname", "the same as `member.name`, or the host's name with `systemdDefaults`"},
 	{"member.fqdn", "the member's DNS name, such as `web-0.web.default.svc.cluster.local`"},
 	{"member.node", "the name of the member's node"},
 	{"member.epoch", "a number that identifies this start of the member. It increases with every start and never repeats"},

@@ -36,6 +36,7 @@ spec:
         - {name: STORED, fromSecret: keys/password, optional: true, inArgs: true}
         - {name: LOCAL, fromFile: /etc/app/key}
         - {fromDir: /etc/app/keys, prefix: KEY_}
+        - {fromEnvFile: /etc/default/app}
       user: "1000"
       group: "1000"
       supplementaryGroups: ["1001"]
