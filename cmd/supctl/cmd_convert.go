@@ -21,7 +21,7 @@ by their values. This command does not need a cluster.
 
 A systemd service becomes a set with one member. Run the command on the service's host, where it
 also reads the unit's drop-ins and environment files. It warns about each directive that it does
-not translate, prints the commands that import the service's data, and changes nothing.
+not translate, and changes nothing. To move the service in, pass the result to supd import --unit.
 
 Exit status: 0 success, 2 invalid definition or unsupported unit.`,
 		Example: `  supctl convert -f statefulset.yaml -o hcl

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// convertUnit prints the set for a systemd unit and its drop-ins, and then the commands that put it into service.
+// convertUnit prints the set for a systemd unit and its drop-ins, and then names the command that imports it.
 func (a *app) convertUnit(sources []definition.Source, o unit.Options) error {
 	if !sources[0].IsUnit() {
 		return usagef("cannot convert a systemd unit together with other definitions. Convert it separately")
@@ -37,17 +37,6 @@ func (a *app) convertUnit(sources []definition.Source, o unit.Options) error {
 		return err
 	}
 
-	a.noteCommands("The definition refers to secret values. Before you apply it, run:", result.Secrets)
-	a.noteCommands("Before you apply the definition, stop the service and import any data that it has, as root:", result.Import)
-	a.noteCommands("To return the service to systemd, run:", result.Undo)
+	a.notef("To move the service in with its data, run as root: supd import --unit %s -f FILE", spec.ShellWord(result.Unit))
 	return nil
-}
-
-func (a *app) noteCommands(title string, commands []string) {
-	if len(commands) > 0 {
-		a.notef("\n%s", title)
-	}
-	for _, command := range commands {
-		a.notef("  %s", command)
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
 	"supd/configs"
@@ -28,13 +29,23 @@ import (
 // foundTimeout bounds the wait for the cluster to list an imported directory. The agent looks once a second.
 const foundTimeout = 30 * time.Second
 
+// pollEvery is short, because a service may be down while an import waits.
+const pollEvery = 50 * time.Millisecond
+
 func (a *app) importCommand() *cobra.Command {
 	var im volumes.Import
 	var member string
+	var service unitFlags
 	cmd := &cobra.Command{
-		Use:   "import DIR --member NAME --volume NAME",
-		Short: "Turn an existing data directory into a volume, without copying it",
-		Long: `Take over a data directory on this host, such as that of a database that ran under systemd.
+		Use:   "import {--unit NAME | DIR --member NAME --volume NAME}",
+		Short: "Take over a systemd service or a data directory, without copying the data",
+		Long: `With --unit, move a systemd service on this host into a set. Specify -f with the output of
+supctl convert to create the set, or --member to add this host's server to it. After its checks,
+the command blocks and stops the unit, imports its directories, and waits until the member is
+available. If that fails, the service returns to systemd with its data, as it does with --undo.
+Backup jobs and other programs on the host still find the live data at the old paths.
+
+With DIR, take over only a data directory on this host, such as that of a database.
 The command renames DIR into a new volume, which the cluster lists as Found. Adopt that volume
 with supctl volume adopt, and apply the set. The member then starts on this node with the
 imported data, and skips its init steps that are marked once.
@@ -44,14 +55,19 @@ service that used DIR. The import is refused if a process has a file in DIR open
 working directory there. DIR must be on the same file system as supd's volumes, and must not be
 a mount point or a symbolic link.
 
-Nothing is left at the old path, so the old service cannot start on the data again. Files keep
+Nothing is left at DIR, so the old service cannot start on the data again. Files keep
 their owners and modes, except that users other than DIR's owner and group lose access to DIR.
 
 If the command is interrupted, run it again with the same arguments to finish the import.
 
 Exit status: 0 on success, 1 if the import was refused or failed, 2 for invalid usage or
 configuration.`,
-		Example: `  # Check whether the directory can be imported
+		Example: `  # Move etcd in on its first host, then on its second, and move the second out again
+  supd import --unit etcd -f etcd.hcl
+  supd import --unit etcd --member etcd-1
+  supd import --unit etcd --undo
+
+  # Check whether the directory can be imported
   supd import /var/lib/mysql --member db-0 --volume data --dry-run
 
   # Import it as the volume "data" of member db-0
@@ -66,6 +82,10 @@ configuration.`,
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
+			if service != (unitFlags{}) {
+				service.member, service.namespace, service.dryRun = member, im.Claim.Namespace, im.DryRun
+				return a.importUnit(c, service)
+			}
 			if err := completeImport(&im, args, member); err != nil {
 				return usageError{err}
 			}
@@ -77,11 +97,17 @@ configuration.`,
 		},
 	}
 	configFlags(cmd.Flags())
-	cmd.Flags().StringVar(&member, "member", "", "the member that will use the data, such as db-0 (required)")
-	cmd.Flags().StringVar(&im.Claim.Template, "volume", "", "the name of the volume in the set's definition, such as data (required)")
+	cmd.Flags().BoolVar(&service.mount, "mount", false, "mount the service's volumes at their old paths, which systemd does at boot")
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains([]string{"config", "data-dir", "socket"}, f.Name) })
+
+	cmd.Flags().StringVar(&service.unit, "unit", "", "the systemd service to take over, such as etcd")
+	cmd.Flags().StringVarP(&service.file, "filename", "f", "", "the definition of the service's new set")
+	cmd.Flags().BoolVar(&service.undo, "undo", false, "return the service and its data to systemd")
+	cmd.Flags().StringVar(&member, "member", "", "the member that will use the data, such as db-0 (required with DIR)")
+	cmd.Flags().StringVar(&im.Claim.Template, "volume", "", "the name of the volume in the set's definition, such as data (required with DIR)")
 	cmd.Flags().StringVarP(&im.Claim.Namespace, "namespace", "n", spec.DefaultNS, "the namespace of the set")
 	cmd.Flags().StringVar(&im.Subdir, "subdir", "", "make DIR this subdirectory of the volume, instead of the volume's root")
-	cmd.Flags().BoolVar(&im.DryRun, "dry-run", false, "run the checks without moving the directory")
+	cmd.Flags().BoolVar(&im.DryRun, "dry-run", false, "run the checks and print the steps, without changing anything")
 	return cmd
 }
 
@@ -89,7 +115,7 @@ configuration.`,
 func completeImport(im *volumes.Import, args []string, member string) (err error) {
 	c := &im.Claim
 	if len(args) == 0 || args[0] == "" || member == "" || c.Template == "" {
-		return errors.New("a directory, --member and --volume are required. For usage, run: supd import --help")
+		return errors.New("a directory, --member and --volume are required, unless you specify --unit. For usage, run: supd import --help")
 	}
 
 	var ok bool
@@ -113,11 +139,7 @@ func (a *app) importDir(ctx context.Context, cfg configs.Daemon, im volumes.Impo
 	if err := checkImporter(cfg.DataDir, os.Geteuid()); err != nil {
 		return fmt.Errorf("cannot import %s: %w", im.Source, err)
 	}
-	pool, err := volumes.Open(supervisor.PoolOptions(cfg.DataDir))
-	if err != nil {
-		return err
-	}
-	done, err := pool.Import(im)
+	done, err := importVolume(cfg, im)
 	if err != nil {
 		return err
 	}
@@ -148,6 +170,15 @@ func (a *app) importDir(ctx context.Context, cfg configs.Daemon, im volumes.Impo
 		fmt.Fprintf(a.stdout, "Volume %s is %s.\n", vol.Metadata.Name, vol.Status.Phase)
 	}
 	return nil
+}
+
+// importVolume renames a directory into a volume of this node.
+func importVolume(cfg configs.Daemon, im volumes.Import) (volumes.Imported, error) {
+	pool, err := volumes.Open(supervisor.PoolOptions(cfg.DataDir))
+	if err != nil {
+		return volumes.Imported{}, err
+	}
+	return pool.Import(im)
 }
 
 // checkImporter verifies that the data directory belongs to a node of a cluster, and to the user uid. The daemon would
@@ -214,7 +245,7 @@ func awaitVolume(ctx context.Context, socket, ns, uid string) (*spec.Volume, err
 		if i := slices.IndexFunc(list, func(v spec.Volume) bool { return v.Metadata.UID == uid }); i >= 0 {
 			return &list[i], nil
 		}
-		if !retry.Pause(ctx, 200*time.Millisecond) {
+		if !retry.Pause(ctx, pollEvery) {
 			return nil, fmt.Errorf("it was not listed within %s. An older version of supd lists it only after a restart. "+
 				"To check the cluster, run: supctl status", foundTimeout)
 		}

@@ -23,6 +23,12 @@ func TestImport(t *testing.T) {
 		want           string
 	}{
 		{"", source, exitUsage, "--member and --volume are required"},
+		{"", "--unit db", exitUsage, "exactly one of -f, --member and --undo"},
+		{"", "--unit db --undo --member db-1", exitUsage, "exactly one of"},
+		{"", source + names + " --undo", exitUsage, "specify --unit"},
+		{"", "--unit db* --undo", exitUsage, `invalid value "db*" for --unit`},
+		{"", "--unit db " + source + names, exitUsage, "cannot be combined with a directory"},
+		{"", "--unit db --member db", exitUsage, `invalid value "db" for --member`},
 		{"", source + " more" + names, exitUsage, "Specify one directory"},
 		{"", source + " --member db --volume data", exitUsage, `invalid value "db" for --member`},
 		{"", source + " --member db-0 --volume ../x", exitUsage, "invalid value for --volume"},

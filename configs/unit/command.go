@@ -16,7 +16,7 @@ const maxCommands = 32
 // shellMark encloses the parts of a word that a shell must expand when the command runs. No real argument contains it.
 const shellMark = "\x00"
 
-// command is one command line. Only secrets and MAINPID are left to expand.
+// command is one command line. Only the variables that isKnownLater selects are left to expand.
 type command struct {
 	at    directive
 	words []string
@@ -118,25 +118,32 @@ func (c *conversion) expand(d directive, word string) []string {
 }
 
 func (c *conversion) expandToWords(d directive, name string) []string {
-	value := c.variables[name].value
-	if !c.isKnownLater(d, name) {
-		words, _ := splitWords(c.spend(d, value), valueEscapes) // this mode accepts all text
-		return xslices.Map(words, func(w token) string { return w.text })
+	v := c.variables[name]
+	if c.isKnownLater(d, name) {
+		switch splitsAlike := !strings.ContainsAny(v.value, "\"'\\\r"); { // in a shell and in systemd
+		case splitsAlike:
+			return []string{shellMark + "$" + name + shellMark}
+		case v.isSecret:
+			c.refuse(d, "cannot split the secret $%s into arguments, because it contains quotes or backslashes. Use one ${VARIABLE} for each argument", name)
+			return nil
+		case v.isFromFile:
+			c.warn(d, "$%s contains quotes or backslashes, so the command has its current value, and does not follow changes to the file", name)
+		}
 	}
 
-	if strings.ContainsAny(value, `"'\`) {
-		c.refuse(d, "cannot split the secret $%s into arguments, because it contains quotes or backslashes. Use one ${VARIABLE} for each argument", name)
-	}
-	return []string{shellMark + "$" + name + shellMark}
+	words, _ := splitWords(c.spend(d, v.value), valueEscapes) // this mode accepts all text
+	return xslices.Map(words, func(w token) string { return w.text })
 }
 
 // isKnownLater reports whether a variable must be read when the command runs.
 func (c *conversion) isKnownLater(d directive, name string) bool {
-	if v, isSet := c.variables[name]; isSet {
-		return v.secret != "" || (v.isImplicit && v.value == "")
-	}
-	if name == "MAINPID" {
+	switch v, isSet := c.variables[name]; {
+	case name == "MAINPID" && !isSet:
 		return d.key != "ExecStart" && d.key != "ExecStartPre"
+	case len(c.envFiles) > 0: // each host's file can set any variable
+		return variableName.MatchString(name)
+	case isSet:
+		return v.isImplicit && v.value == ""
 	}
 	return name == "NOTIFY_SOCKET" || name == "WATCHDOG_USEC"
 }
@@ -144,11 +151,12 @@ func (c *conversion) isKnownLater(d directive, name string) bool {
 // argv returns the templates that run commands in order. It uses a shell only where one is needed.
 func (c *conversion) argv(commands ...command) []string {
 	first := commands[0]
-	if len(commands) == 1 && !first.mayFail && !strings.Contains(strings.Join(first.words, ""), shellMark) {
-		return xslices.Map(first.words, spec.EscapeTemplate)
+	hasLateVariables := len(c.unsetLater) > 0 || strings.Contains(strings.Join(first.words, ""), shellMark)
+	if len(commands) == 1 && !first.mayFail && !hasLateVariables {
+		return xslices.Map(first.words, asTemplate)
 	}
 
-	var script []string
+	script := xslices.Map(c.unsetLater, func(name string) string { return "unset " + name })
 	for i, cmd := range commands {
 		program := c.Host.program(cmd.words[0]) // a plain name could select one of the shell's own commands
 		line := strings.Join(xslices.Map(append([]string{program}, cmd.words[1:]...), shellWord), " ")
@@ -159,7 +167,7 @@ func (c *conversion) argv(commands ...command) []string {
 		}
 		script = append(script, line)
 	}
-	return []string{"/bin/sh", "-efc", spec.EscapeTemplate(strings.Join(script, "; "))}
+	return []string{"/bin/sh", "-efc", asTemplate(strings.Join(script, "; "))}
 }
 
 func shellWord(word string) string {

@@ -45,8 +45,12 @@ type Finding struct {
 type Result struct {
 	Set      *spec.StatefulSet
 	Findings []Finding
-	// Shell commands. Secrets create the set's secrets, Import moves the service's data into volumes, and Undo returns it.
-	Secrets, Import, Undo []string
+	// Unit is the service's name, without ".service".
+	Unit string
+	// PrivateDirs are the links to a dynamic user's logs and caches, which an import replaces by their targets.
+	PrivateDirs []string
+	// DynamicID is the user ID that takes the place of a dynamic user, or "".
+	DynamicID string
 }
 
 // conversion is the state of one call of Convert.
@@ -64,9 +68,11 @@ type conversion struct {
 
 	fixedSpecifiers, hostSpecifiers map[byte]string
 
-	user      account
-	variables map[string]variable
-	expanded  int // the bytes that variables and specifiers have produced
+	user       account
+	variables  map[string]variable
+	envFiles   spec.Env
+	unsetLater []string // the variables of those files that the commands must not see
+	expanded   int      // the bytes that variables and specifiers have produced
 }
 
 func newConversion(path string, o Options) *conversion {
@@ -128,7 +134,7 @@ func (c *conversion) translate() {
 	c.pin()
 	c.checkContainers()
 	c.reportUntaken()
-	c.planImport()
+	c.Unit = string(c.unit)
 }
 
 // validate refuses what systemd accepts and supd does not.

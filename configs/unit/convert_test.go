@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -52,7 +51,7 @@ func describe(t *testing.T, result Result) (text string) {
 	if _, diags := definition.Decode([]definition.Source{{Name: "set.hcl", Data: hcl}}); err != nil || definition.HasErrors(diags) {
 		t.Fatalf("the definition is invalid: %v %v\n%s", err, diags, hcl)
 	}
-	return text + string(hcl) + strings.Join(slices.Concat(result.Secrets, result.Import, result.Undo, []string{""}), "\n")
+	return text + string(hcl) + strings.Join(result.PrivateDirs, "\n")
 }
 
 // Each archive has the values of --volume as its comment, and then the unit, the host's other files, and the result.
@@ -125,19 +124,19 @@ func TestRefusalsSayWhatToChange(t *testing.T) {
 	}
 }
 
-// Redis, for example, may write its first file when it stops.
-func TestEmptyDirectoryIsImportedOnlyFromARunningService(t *testing.T) {
-	root := t.TempDir()
-	err := errors.Join(os.Mkdir(root+"/data", 0o700), os.MkdirAll(root+"/run/systemd/units", 0o755),
-		os.Symlink("id", root+"/run/systemd/units/invocation:running.service"))
-	if err != nil {
-		t.Fatal(err)
+func TestHostsOfAClusterGetTheSameProcess(t *testing.T) {
+	unit := File{Path: "/a.service", Text: "[Service]\nEnvironment=NAME=%H\nEnvironmentFile=-/env\nExecStart=/a --id=${ID} $ARGS %l"}
+	convert := func(name string, files ...txtar.File) Result {
+		host := hostWith(t, append(files, txtar.File{Name: "/proc/sys/kernel/hostname", Data: []byte(name)}))
+		return Convert(unit, nil, Options{Volumes: []string{NoVolume}, Host: host})
 	}
-	for path, want := range map[string]bool{"/running.service": true, "/stopped.service": false} {
-		result := Convert(File{Path: path, Text: "[Service]\nExecStart=/a"}, nil, Options{Volumes: []string{"/data"}, Host: Host{Root: root}})
-		if got := describe(t, result); strings.Contains(got, "supd import /data") != want {
-			t.Errorf("%s: want an import: %v, got:\n%s", path, want, got)
-		}
+
+	first, second := convert("h1"), convert("h2", txtar.File{Name: "/env", Data: []byte("NAME=two\nID=2\nARGS=-v")})
+	if diff := cmp.Diff(first.Set.Spec.Processes, second.Set.Spec.Processes); diff != "" {
+		t.Errorf("-h1 +h2:\n%s", diff)
+	}
+	if got := describe(t, second); !strings.Contains(got, `value = "${member.hostname}"`) {
+		t.Errorf("want the host's name as a template, got:\n%s", got)
 	}
 }
 
@@ -160,8 +159,7 @@ func TestLinksOnTheHost(t *testing.T) {
 	for _, c := range []struct{ name, directives, link, target, want string }{
 		{"real", "", system + "other.service", "real.service", `user = "aliased"`},
 		{"real@a", "", system + "other@.service", "real@.service", `user = "aliased"`},
-		{"real", "DynamicUser=yes\nLogsDirectory=a", "/var/log/a", "private/a", "rm /var/log/a && mv -T /var/log/private/a /var/log/a && chown -R "},
-		{"real", "StateDirectory=missing", "/run/systemd/units/invocation:real.service", "id", "its volume will be empty"},
+		{"real", "DynamicUser=yes\nLogsDirectory=a", "/var/log/a", "private/a", "}\n/var/log/a"},
 	} {
 		dropIn := []byte("[Service]\nUser=aliased")
 		host := hostWith(t, []txtar.File{
@@ -170,7 +168,6 @@ func TestLinksOnTheHost(t *testing.T) {
 			{Name: system + "other.service.d/user.conf", Data: dropIn},
 			{Name: system + "other@a.service.d/user.conf", Data: dropIn},
 			{Name: "/var/log/private/a/log"},
-			{Name: "/run/systemd/units/other"},
 		})
 		if err := os.Symlink(c.target, host.Root+c.link); err != nil {
 			t.Fatal(err)
@@ -190,19 +187,8 @@ func TestOwnLinkAtALogsDirectoryStays(t *testing.T) {
 	}
 
 	unit := File{Path: "/a.service", Text: "[Service]\nExecStart=/a\nDynamicUser=yes\nLogsDirectory=a"}
-	if got := describe(t, Convert(unit, nil, Options{Volumes: []string{NoVolume}, Host: host})); strings.Contains(got, "mv -T") {
-		t.Errorf("the commands move the link's target:\n%s", got)
-	}
-}
-
-func TestDataOnAnotherFileSystemGetsAWarning(t *testing.T) {
-	host := hostWith(t, []txtar.File{{Name: "/var/lib/a/data"}})
-	if err := os.Symlink("/proc", host.Root+"/var/lib/supd"); err != nil {
-		t.Fatal(err)
-	}
-	unit := File{Path: "/a.service", Text: "[Service]\nExecStart=/a\nStateDirectory=a"}
-	if got := describe(t, Convert(unit, nil, Options{Host: host})); !strings.Contains(got, "supd import will refuse /var/lib/a") {
-		t.Errorf("want a warning, got:\n%s", got)
+	if got := Convert(unit, nil, Options{Volumes: []string{NoVolume}, Host: host}).PrivateDirs; len(got) > 0 {
+		t.Errorf("an import would replace the links %q, want none", got)
 	}
 }
 

@@ -183,8 +183,7 @@ func (c *conversion) hostDirectories(e *spec.Exec) {
 		// The member cannot follow a dynamic user's link. After an undo, systemd moves the directory back.
 		parent, name, isPrivate := strings.Cut(c.Host.resolve(dir), "/private/")
 		if c.enabled("DynamicUser") && isPrivate && parent+"/"+name == dir && c.linkAt(dir) != "" {
-			link, private := spec.ShellWord(dir), spec.ShellWord(c.Host.resolve(dir))
-			c.Import = append(c.Import, fmt.Sprintf("rm %s && mv -T %s %[1]s && chown -R %[3]s %[1]s", link, private, cmp.Or(c.user.uid, spec.ShellWord(c.user.name))))
+			c.PrivateDirs = append(c.PrivateDirs, dir)
 		}
 	}
 }

@@ -14,8 +14,8 @@ import (
 // variable is one variable of the service's environment.
 type variable struct {
 	value string
-	// secret names the secret that holds the value, which must then stay out of the definition.
-	secret string
+	// isFromFile means that an environment file sets the variable. isSecret means that not every user can read that file.
+	isFromFile, isSecret bool
 	// isImplicit means that commands can refer to the variable, but the definition need not set it.
 	isImplicit bool
 }
@@ -36,6 +36,9 @@ func (c *conversion) environment(e *spec.Exec) {
 			c.warn(d, "not everyone can read this file, but the definition shows these values. Move any secret to a private EnvironmentFile, and convert again")
 		}
 	}
+
+	// The definition has the unit's own values, because another host's files may not override them.
+	own := maps.Clone(c.variables)
 	for _, d := range c.list("EnvironmentFile") {
 		c.environmentFiles(d)
 	}
@@ -43,15 +46,12 @@ func (c *conversion) environment(e *spec.Exec) {
 		c.unset(d)
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(c.variables)) {
-		switch v := c.variables[name]; {
-		case v.isImplicit:
-		case v.secret != "":
-			e.Env = append(e.Env, spec.EnvVar{Name: name, FromSecret: v.secret + "/" + name})
-		default:
-			e.Env = append(e.Env, spec.EnvVar{Name: name, Value: spec.EscapeTemplate(v.value)})
+	for _, name := range slices.Sorted(maps.Keys(own)) {
+		if _, isSet := c.variables[name]; isSet && !own[name].isImplicit {
+			e.Env = append(e.Env, spec.EnvVar{Name: name, Value: asTemplate(own[name].value)})
 		}
 	}
+	e.Env = append(e.Env, c.envFiles...)
 }
 
 // defaultVariables adds what systemd gives every service.
@@ -81,6 +81,9 @@ func (c *conversion) unset(d directive) {
 	if hasValue && c.variables[name].value != value {
 		return
 	}
+	if c.variables[name].isFromFile {
+		c.unsetLater = append(c.unsetLater, name)
+	}
 	delete(c.variables, name)
 	if slices.Contains([]string{"PATH", "HOME", "USER", "LOGNAME", "LANG"}, name) {
 		c.warn(d, "not translated, because supd always sets this variable")
@@ -98,11 +101,11 @@ func (c *conversion) environmentFiles(d directive) {
 		if c.expanded > maxBytes {
 			return
 		}
+		c.envFiles = append(c.envFiles, spec.EnvVar{FromEnvFile: path.Clean(name), Optional: isOptional})
 		switch text, err := c.Host.read(name); {
 		case err == nil:
 			c.environmentFile(d, name, c.spend(d, text))
 		case isOptional && errors.Is(err, fs.ErrNotExist):
-			c.warn(d, "the file does not exist on this host, and supd will not read it later")
 		default:
 			c.refuse(d, "cannot read the variables: %v. Run the command as root on the service's host", err)
 		}
@@ -119,17 +122,8 @@ func (c *conversion) environmentFile(d directive, name, text string) {
 		c.warn(directive{file: name, line: line}, "the line does not begin with NAME=, so systemd ignores it too")
 	}
 
-	secret := ""
-	if len(file.Values) > 0 && !c.Host.isPublic(name) {
-		secret = numbered(c.Set.Metadata.Name, len(c.Secrets))
-		create := "supctl secret create " + secret + " --from-env-file " + spec.ShellWord(name) + " --env-file-format systemd"
-		c.Secrets = append(c.Secrets, c.inNamespace(create))
-	}
-
-	for _, key := range slices.Sorted(maps.Keys(file.Values)) {
-		c.variables[key] = variable{value: file.Values[key], secret: secret}
-		if secret != "" && strings.HasSuffix(file.Values[key], "\n") {
-			c.warn(d, "supd removes the line break at the end of %s", key)
-		}
+	isSecret := !c.Host.isPublic(name)
+	for key, value := range file.Values {
+		c.variables[key] = variable{value: value, isFromFile: true, isSecret: isSecret}
 	}
 }

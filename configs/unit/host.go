@@ -133,3 +133,12 @@ func (h Host) program(name string) string {
 	}
 	return name
 }
+
+// linkAt returns the target of a symbolic link, or "" for any other path.
+func (c *conversion) linkAt(name string) string {
+	target, err := os.Readlink(c.Host.Root + name)
+	if err != nil {
+		return ""
+	}
+	return target
+}

@@ -44,6 +44,7 @@ func (c *conversion) identity(e *spec.Exec) {
 	c.user = c.Host.account(cmp.Or(e.User, "root"))
 	if c.enabled("DynamicUser") {
 		c.dynamicUser(e)
+		c.DynamicID = c.user.uid
 	}
 
 	for _, group := range c.words("SupplementaryGroups") {

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"supd/supervisor/spec"
 )
 
 // unitName is the name of a service without ".service", such as redis or redis@cache.
@@ -64,11 +66,24 @@ func (n unitName) specifierValues(file string) map[byte]string {
 
 var specifier = regexp.MustCompile(`%[%a-zA-Z0-9]`)
 
+// hostNameMarks stand for %H and %l until asTemplate replaces them. Like host names, they need no quoting.
+var hostNameMarks = map[byte]string{'H': "supd-mark-of-host-name", 'l': "supd-mark-of-short-host-name"}
+
+var hostNameTemplates = strings.NewReplacer(hostNameMarks['H'], "${member.hostname}", hostNameMarks['l'], `${split(".", member.hostname)[0]}`)
+
+// asTemplate returns the template for an argument or for the value of a variable.
+func asTemplate(text string) string { return hostNameTemplates.Replace(spec.EscapeTemplate(text)) }
+
 // specifiers expands the specifiers in a part of a directive.
 func (c *conversion) specifiers(d directive, text string) string {
 	text = specifier.ReplaceAllStringFunc(text, func(found string) string {
 		if value, isFixed := c.fixedSpecifiers[found[1]]; isFixed {
 			return c.spend(d, value)
+		}
+
+		becomesTemplate := d.key == "Environment" || strings.HasPrefix(d.key, "Exec")
+		if mark, isHostName := hostNameMarks[found[1]]; isHostName && becomesTemplate {
+			return c.spend(d, mark)
 		}
 
 		value := c.hostSpecifiers[found[1]]

@@ -23,7 +23,7 @@ var translated = []row{
 	{"TimeoutStartSec TimeoutStopSec", "the limits of the startup probe, init steps and `postStart`, and `stop.timeout`. Infinity becomes 24 hours"},
 	{"WatchdogSec", "a `liveness` probe"},
 	{"RestartSec RestartMaxDelaySec RestartPreventExitStatus", "`restart`"},
-	{"Environment EnvironmentFile UnsetEnvironment PIDFile", "`env`. Values from a file that not every user can read come from a secret"},
+	{"Environment EnvironmentFile UnsetEnvironment PIDFile", "`env`. Each member reads the environment files of its own host"},
 	{"User Group SupplementaryGroups UMask WorkingDirectory", "`user`, `group`, `supplementaryGroups`, `umask` and `workingDir`"},
 	{"DynamicUser", "the existing user of that name, or else a fixed unprivileged ID, with a read-only root and a private `/tmp`"},
 	{"StateDirectory StateDirectoryMode", "a volume at the same path"},

@@ -10,6 +10,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/node/hostcheck"
+	"supd/supervisor/node/takeover"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
 )
@@ -24,6 +25,7 @@ type hostWatch struct {
 	log           *slog.Logger
 
 	logouts  hostcheck.LogoutWatch // only check uses it
+	oldPaths error                 // the result of followVolumes
 	troubles atomic.Pointer[string]
 }
 
@@ -40,6 +42,7 @@ func (w *hostWatch) run(ctx context.Context) error {
 		}
 		s := hostcheck.NewSubject(w.dataDir)
 		s.Members = members
+		w.oldPaths = w.followVolumes(ctx, listed)
 		w.check(s)
 		if !retry.Pause(ctx, checkHostEvery) {
 			return nil
@@ -53,10 +56,23 @@ func (w *hostWatch) check(s hostcheck.Subject) {
 		host := hostcheck.ReadHost(s)
 		now = joinClauses(hostcheck.Troubles(append(w.logouts.Judge(host), hostcheck.JudgeHost(host)...))...)
 	}
+	if w.oldPaths != nil {
+		now = joinClauses(now, "the old data path of an imported service may be out of date: "+w.oldPaths.Error())
+	}
 	if now != "" && now != w.trouble() {
 		w.log.Warn("a host setting is affecting members", "reason", now)
 	}
 	w.troubles.Store(&now)
+}
+
+// followVolumes updates the old paths of imported services whose volumes have been replaced, moved or released.
+func (w *hostWatch) followVolumes(ctx context.Context, v *state.View) error {
+	return takeover.FollowAll(ctx, w.dataDir, func(namespace, name string) string {
+		if vol := v.Volume(namespace, name); vol != nil && vol.Node == w.node && vol.Phase != spec.VolumeReleasing {
+			return vol.Path
+		}
+		return ""
+	})
 }
 
 func membersToCheck(v *state.View, node string) (out []hostcheck.Member) {

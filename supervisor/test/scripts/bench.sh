@@ -1,7 +1,7 @@
 #!/bin/sh
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/benchmarks.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
-# Missing systems are skipped. The arguments name the tables to update: peers, growth, move, restore, replay, images, failover, primary,
+# Missing systems are skipped. The arguments name the tables to update: peers, growth, move, unit, restore, replay, images, failover, primary,
 # pool, rate, replica, switchover, typical, checks, steady, boot, clients, forwarding or soak. The default is peers, growth and pool. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
 # The table images requires docker-registry, skopeo, umoci, runc and busybox-static.
 set -eu
@@ -24,6 +24,7 @@ $host
 | Measurement | supd | Ratio to other systems |
 |---|---|---|
 EOF
+cp "$tables/move" "$tables/unit"
 cp "$tables/move" "$tables/restore"
 cp "$tables/move" "$tables/replay"
 cp "$tables/move" "$tables/replica"
@@ -98,6 +99,7 @@ if selected peers; then
   measure ./supervisor/core/plan Make 1s
 fi
 if selected move; then measure ./supervisor/test/system Move; fi
+if selected unit; then measure ./supervisor/test/system UnitImport; fi
 if selected restore; then measure ./supervisor/test/system Restore; fi
 if selected replay; then measure ./supervisor/test/system Replay; fi
 if selected images; then measure ./supervisor/test/system Images; fi

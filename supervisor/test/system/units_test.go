@@ -48,7 +48,6 @@ func TestLabUnitsMatchSystemd(t *testing.T) {
 			const options = " --volume none -o hcl"
 			h.must(1, "supctl convert -f /etc/systemd/system/"+name+options+" >set.hcl 2>notes || { cat notes; false; }")
 			h.must(1, "systemctl cat "+name+" | supctl convert -f -"+options+" >piped.hcl && diff set.hcl piped.hcl")
-			h.must(1, `sed -n '/^  supctl secret create/p' notes | sh -e`)
 			got := observe("supctl apply -f set.hcl")
 
 			if diff := gocmp.Diff(strings.Split(want, "\n"), strings.Split(got, "\n")); diff != "" {

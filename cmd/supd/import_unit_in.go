@@ -1,0 +1,217 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"supd/supervisor/client"
+	"supd/supervisor/node/takeover"
+	"supd/supervisor/spec"
+	"supd/volumes"
+)
+
+// moveIn imports the service, or finishes its import. If a step fails, it returns the service to systemd.
+func (m *unitMove) moveIn(ctx context.Context) error {
+	if m.Phase == takeover.Undoing {
+		fmt.Fprintln(m.stdout, "An interrupted undo must finish first.")
+		if err := m.moveOut(ctx); err != nil || m.flags.dryRun {
+			return err
+		}
+	}
+	if err := m.findTarget(ctx); err != nil {
+		return err
+	}
+	if m.Phase == takeover.Imported {
+		fmt.Fprintf(m.stdout, "%s was already imported as member %s. Nothing was changed.\n", m.Service(), m.Member())
+		return nil
+	}
+	if m.Phase == "" {
+		if err := m.checkImport(ctx); err != nil {
+			return fmt.Errorf("%w\nNothing was changed.", err)
+		}
+	} else if err := m.checkResumption(ctx); err != nil {
+		return err
+	}
+
+	if err := m.perform(ctx, takeover.Importing, m.importSteps()); err != nil {
+		fmt.Fprintf(m.stdout, "The import has failed, so the service returns to systemd: %v\n", err)
+		m.hasFailed = true
+		return errors.Join(err, m.moveOut(ctx))
+	}
+	if m.flags.dryRun {
+		return nil
+	}
+
+	m.Phase, m.Ran = takeover.Imported, true
+	if err := m.Save(); err != nil {
+		return err
+	}
+	fmt.Fprintf(m.stdout, "%s now runs as member %s. To return it to systemd, run: %s\n", m.Service(), m.Member(), m.command("--undo"))
+	return nil
+}
+
+// importSteps blocks the unit before its data leaves, and creates the member after the data has arrived.
+func (m *unitMove) importSteps() []step {
+	steps := []step{
+		{"Label node " + m.node + " as the host of " + m.Member(), m.claim},
+		{"Block " + m.Service() + " with " + m.BlockFile(), m.block},
+		{"Stop " + m.Service(), m.Stop},
+	}
+	if m.DynamicID != "" {
+		steps = append(steps, step{"Give the service's files to user " + m.DynamicID, func(context.Context) error { return m.ReplaceDynamicUser() }})
+	}
+	for _, d := range m.Dirs {
+		title := "Move " + d.Path + " into a volume, and mount that at the old path"
+		steps = append(steps, step{title, func(context.Context) error { return m.moveDir(d) }})
+	}
+	for _, d := range m.Dirs {
+		steps = append(steps, step{"Adopt volume " + m.VolumeName(d), func(ctx context.Context) error { return m.adopt(ctx, d) }})
+	}
+	return append(steps, step{"Start " + m.Member(), m.addMember}, step{"Wait until " + m.Member() + " is available", m.awaitAvailable})
+}
+
+func (m *unitMove) block(ctx context.Context) error {
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	return m.Block(ctx, []string{program, "import", "--unit", m.Unit, "--mount", "--data-dir", m.cfg.DataDir, "--socket", m.cfg.Socket})
+}
+
+// importOf describes the import of a directory.
+func (m *unitMove) importOf(d *takeover.Dir) volumes.Import {
+	claim := volumes.Claim{Namespace: m.Namespace, Name: m.VolumeName(d), Set: m.Set, Template: d.Volume, Ordinal: m.Ordinal, UID: d.UID}
+	return volumes.Import{Source: d.Source, Claim: claim, OfService: true}
+}
+
+// tryImport is the dry run of a directory's import.
+func (m *unitMove) tryImport(d *takeover.Dir) (volumes.Imported, error) {
+	im := m.importOf(d)
+	im.DryRun = true
+	return importVolume(m.cfg, im)
+}
+
+func (m *unitMove) moveDir(d *takeover.Dir) error {
+	if d.State != takeover.Untouched && d.State != takeover.Moving {
+		return m.ShowPaths()
+	}
+
+	d.State = takeover.Moving
+	if err := errors.Join(m.Save(), d.Vacate()); err != nil {
+		return err
+	}
+	done, err := importVolume(m.cfg, m.importOf(d))
+	if err != nil {
+		return err
+	}
+
+	d.State, d.Data = takeover.Moved, done.Path
+	return errors.Join(d.RestoreAccess(), m.Save(), m.ShowPaths())
+}
+
+// awaitListing waits until the cluster has a record of a directory's volume.
+func (m *unitMove) awaitListing(ctx context.Context, d *takeover.Dir) (*spec.Volume, error) {
+	found, err := awaitVolume(ctx, m.cfg.Socket, m.Namespace, d.UID)
+	if err != nil {
+		return nil, fmt.Errorf("cannot find volume %s in the cluster: %w", m.VolumeName(d), err)
+	}
+	d.Listed = true
+	return found, m.Save()
+}
+
+func (m *unitMove) adopt(ctx context.Context, d *takeover.Dir) error {
+	if d.State == takeover.Adopted {
+		return nil
+	}
+	found, err := m.awaitListing(ctx, d)
+	if err != nil {
+		return err
+	}
+	m.Offered = true
+	if err := m.Save(); err != nil {
+		return err
+	}
+
+	// An adoption would replace a volume that has taken the name since the checks.
+	switch own, err := lookUp[spec.Volume](ctx, m, client.Volumes, m.VolumeName(d)); {
+	case err != nil:
+		return err
+	case own == nil || own.Status.Phase == spec.VolumeReleasing:
+		if _, _, err := m.api.AdoptVolume(ctx, m.Namespace, found.Metadata.Name, client.WriteOptions{}); err != nil {
+			return err
+		}
+	case own.Metadata.UID != d.UID:
+		return fmt.Errorf("another volume %s was created on node %s during the import", own.Metadata.Name, own.Spec.Node)
+	}
+	d.State = takeover.Adopted
+	return m.Save()
+}
+
+// addMember creates the set, or adds one member to it.
+func (m *unitMove) addMember(ctx context.Context) error {
+	m.Offered = true
+	if err := m.Save(); err != nil {
+		return err
+	}
+
+	switch stored, err := lookUp[spec.StatefulSet](ctx, m, client.StatefulSets, m.Set); {
+	case err != nil:
+		return err
+	case stored == nil:
+		_, err := m.api.Apply(ctx, client.ApplyRequest{Items: []client.ApplyItem{{StatefulSet: m.set, IfVersion: new(uint64)}}}, client.WriteOptions{})
+		return err
+	case nextOrdinal(stored) == m.Ordinal:
+		count := stored.Spec.Replicas
+		_, _, err := m.api.Scale(ctx, m.Namespace, m.Set, client.ScaleRequest{Replicas: new(*count + 1), CurrentReplicas: count}, client.WriteOptions{})
+		return err
+	}
+	return nil
+}
+
+// awaitAvailable also waits for the settle time, because a member without probes is available before it has read its data.
+func (m *unitMove) awaitAvailable(ctx context.Context) error {
+	var first, last *spec.Member
+	since := time.Now()
+	err := m.awaitMember(ctx, func(member *spec.Member) (bool, error) {
+		first, last = cmp.Or(first, member), member
+		if member == nil || !member.Status.Ready {
+			since = time.Now()
+		}
+
+		switch {
+		case member == nil:
+			return false, nil
+		case member.Spec.Node != "" && member.Spec.Node != m.node:
+			return false, fmt.Errorf("member %s was placed on node %s", m.Member(), member.Spec.Node)
+		case member.Status.Phase == spec.MemberFailed || member.Status.Restarts > first.Status.Restarts:
+			return false, fmt.Errorf("member %s has failed: %s", m.Member(), cmp.Or(member.Status.Message, "its process has exited"))
+		}
+		return member.Status.Available && member.Status.Healthy && time.Since(since) >= m.settleTime(), nil
+	})
+
+	if err != nil && last != nil {
+		if err := m.printLog(ctx, last.Status.Log); err != nil {
+			fmt.Fprintf(m.stderr, "warning: cannot show the member's log: %v\n", err)
+		}
+	}
+	return err
+}
+
+func (m *unitMove) printLog(ctx context.Context, process string) error {
+	ctx, cancel := context.WithTimeout(ctx, foundTimeout)
+	defer cancel()
+	log, err := m.api.Logs(ctx, m.Namespace, m.Member(), client.LogOptions{Process: process, Since: time.Hour, Tail: 30})
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+
+	fmt.Fprintf(m.stderr, "The log of %s ends with:\n", m.Member())
+	_, err = io.Copy(m.stderr, log)
+	return err
+}

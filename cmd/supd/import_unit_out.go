@@ -1,0 +1,237 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"supd/supervisor/client"
+	"supd/supervisor/node/takeover"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/xslices"
+)
+
+// moveOut returns the service to systemd, from any point of an import or an undo.
+func (m *unitMove) moveOut(ctx context.Context) error {
+	if m.Phase == "" {
+		if _, err := m.readUnit(ctx); err != nil {
+			return err
+		}
+		fmt.Fprintf(m.stdout, "%s is not imported on this host. Nothing was changed.\n", m.Service())
+		return nil
+	}
+
+	err := m.checkUndo(ctx)
+	if err == nil {
+		err = m.perform(ctx, takeover.Undoing, m.undoSteps())
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nWhen that is resolved, run: %s", err, m.command("--undo"))
+	}
+	if m.flags.dryRun {
+		return nil
+	}
+
+	if err := m.Forget(); err != nil {
+		return err
+	}
+	fmt.Fprintf(m.stdout, "%s has returned to systemd with its data.\n", m.Service())
+	return nil
+}
+
+// undoSteps removes the member before its data leaves, and unblocks the unit after the data has arrived.
+func (m *unitMove) undoSteps() (steps []step) {
+	if m.Offered {
+		steps = append(steps, step{"Stop and remove " + m.Member(), m.removeMember})
+	}
+	for _, d := range m.Dirs {
+		if d.State != takeover.Untouched {
+			steps = append(steps, step{"Move the data back to " + d.Path, func(context.Context) error { return m.returnDir(d) }})
+		}
+	}
+	steps = append(steps, step{"Unblock " + m.Service(), m.Unblock})
+	if m.Ran {
+		steps = append(steps, step{"Start " + m.Service(), m.startUnit})
+	}
+	if len(m.Dirs) > 0 {
+		steps = append(steps, step{"Release the emptied volumes", m.releaseVolumes})
+	}
+	return append(steps, step{"Remove the label of node " + m.node, m.unclaim})
+}
+
+// checkUndo verifies that the undo can finish, before it stops the member.
+func (m *unitMove) checkUndo(ctx context.Context) (err error) {
+	if !m.Offered {
+		return nil
+	}
+	if state, err := takeover.Systemctl(ctx, "show", "-P", "LoadState", m.Service()); err != nil || state != "loaded" {
+		return cmp.Or(err, fmt.Errorf("systemd could not start the unit, whose state is %s. Install or unmask it", state))
+	}
+	if m.set, err = lookUp[spec.StatefulSet](ctx, m, client.StatefulSets, m.Set); err != nil {
+		return err
+	}
+	if err := m.checkVolumesCanReturn(ctx); err != nil || m.set == nil {
+		return err
+	}
+
+	member, err := lookUp[spec.Member](ctx, m, client.Members, m.Member())
+	if err != nil {
+		return err
+	}
+	if member != nil && member.Spec.Node != "" && member.Spec.Node != m.node {
+		return fmt.Errorf("member %s is on node %s. Move it to this node, or remove it from its set", m.Member(), member.Spec.Node)
+	}
+	if err := cmp.Or(checkRetention(m.set), m.checkLeavesFirst(ctx)); err != nil {
+		return err
+	}
+	return m.shrink(ctx, client.WriteOptions{DryRun: true})
+}
+
+func (m *unitMove) checkVolumesCanReturn(ctx context.Context) error {
+	if err := m.locateVolumes(ctx); err != nil {
+		return err
+	}
+	for _, d := range m.Dirs {
+		if d.Data == "" {
+			return fmt.Errorf("volume %s is no longer on this node. Move its member back, or undo its release. To find it, run: %s",
+				m.VolumeName(d), m.supctl("get volumes"))
+		}
+		if err := d.CheckReturn(); err != nil {
+			return err
+		}
+	}
+	if m.set == nil {
+		return nil
+	}
+
+	for _, v := range m.set.Spec.Volumes {
+		if !slices.ContainsFunc(m.Dirs, func(d *takeover.Dir) bool { return d.Volume == v.Name }) {
+			return fmt.Errorf("volume %s was added to the set after the import, so the unit would run without its data. Remove it from the definition", v.Name)
+		}
+	}
+	return nil
+}
+
+// shrink requests the removal of the member, unless the set no longer wants it.
+func (m *unitMove) shrink(ctx context.Context, o client.WriteOptions) (err error) {
+	if m.set == nil || m.set.Status.Deleting || nextOrdinal(m.set) <= m.Ordinal || firstOrdinal(m.set) > m.Ordinal {
+		return nil
+	}
+	count := m.set.Spec.Replicas
+	if *count == 1 {
+		_, err = m.api.Delete(ctx, client.StatefulSets, m.Namespace, m.Set, o)
+		return err
+	}
+
+	// All other members must be healthy. This one may be leaving because it is not.
+	request := client.ScaleRequest{Replicas: new(*count - 1), CurrentReplicas: count}
+	member, err := lookUp[spec.Member](ctx, m, client.Members, m.Member())
+	if err != nil {
+		return err
+	}
+	if member == nil || !member.Status.Healthy || m.hasFailed {
+		request.AcceptUnhealthy = []string{m.Member()}
+	}
+
+	// After a failed import, the others may be unhealthy until this host's unit is back.
+	if m.hasFailed {
+		for ordinal := firstOrdinal(m.set); ordinal < m.Ordinal; ordinal++ {
+			request.AcceptUnhealthy = append(request.AcceptUnhealthy, spec.MemberName(m.Set, ordinal))
+		}
+	}
+	_, _, err = m.api.Scale(ctx, m.Namespace, m.Set, request, o)
+	return err
+}
+
+func (m *unitMove) removeMember(ctx context.Context) error {
+	if err := m.shrink(ctx, client.WriteOptions{}); err != nil {
+		return err
+	}
+	if err := m.awaitMember(ctx, func(member *spec.Member) (bool, error) { return member == nil, nil }); err != nil {
+		return err
+	}
+
+	// A move or a restore may have finished since the checks.
+	if err := m.checkVolumesCanReturn(ctx); err != nil {
+		return err
+	}
+	m.Offered = false
+	return m.Save()
+}
+
+func (m *unitMove) returnDir(d *takeover.Dir) error {
+	if err := m.settleMove(d); err != nil || d.State == takeover.Untouched || d.State == takeover.Returned {
+		return err
+	}
+
+	d.State = takeover.Returning
+	if err := m.Save(); err != nil {
+		return err
+	}
+	if err := d.Return(); err != nil {
+		return err
+	}
+	d.State = takeover.Returned
+	return m.Save()
+}
+
+// settleMove finishes a directory's interrupted import if the data has left the old path, and otherwise cancels it.
+func (m *unitMove) settleMove(d *takeover.Dir) error {
+	if d.State != takeover.Moving {
+		return nil
+	}
+	if !d.IsInVolume() {
+		tried, err := m.tryImport(d)
+		if err != nil {
+			return err
+		}
+		if !tried.Resumed {
+			d.State = takeover.Untouched
+			return m.Save()
+		}
+	}
+	return m.moveDir(d)
+}
+
+func (m *unitMove) startUnit(ctx context.Context) error {
+	if _, err := takeover.Systemctl(ctx, "start", m.Service()); err != nil {
+		return err
+	}
+	if !retry.Pause(ctx, m.settleTime()) {
+		return ctx.Err()
+	}
+	state, err := activeState(ctx, m.Service())
+	if err == nil && state != "active" {
+		return fmt.Errorf("the unit has its data again, but its state is %s. To see why, run: journalctl -u %s", state, spec.ShellWord(m.Unit))
+	}
+	return err
+}
+
+// releaseVolumes frees the names of the volumes whose data has returned.
+func (m *unitMove) releaseVolumes(ctx context.Context) error {
+	for _, d := range m.Dirs {
+		if d.State != takeover.Returned {
+			continue
+		}
+		if !d.Listed { // it would otherwise appear after the undo
+			if _, err := m.awaitListing(ctx, d); err != nil {
+				return err
+			}
+		}
+
+		all, err := listAll[spec.Volume](ctx, m, client.Volumes)
+		if err != nil {
+			return err
+		}
+		if vol, exists := xslices.Find(all, func(v spec.Volume) bool { return v.Metadata.UID == d.UID }); exists {
+			request := client.ReleaseRequest{Now: !d.IsInVolume(), Confirm: vol.Metadata.Name}
+			ifUnchanged := client.WriteOptions{IfVersion: vol.Metadata.ResourceVersion}
+			if _, _, err := m.api.ReleaseVolume(ctx, m.Namespace, vol.Metadata.Name, request, ifUnchanged); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

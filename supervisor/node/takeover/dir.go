@@ -1,0 +1,228 @@
+package takeover
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/flock"
+)
+
+// State says where a directory's data is. The old path cannot tell, because a package may create it again at any time.
+type State string
+
+// The states of a Dir, in order. Moving and Returning are saved before the rename, and the others after their change.
+const (
+	Untouched State = ""
+	Moving    State = "Moving"
+	Moved     State = "Moved"
+	Adopted   State = "Adopted"
+	Returning State = "Returning"
+	Returned  State = "Returned"
+)
+
+// Dir is one of a service's data directories.
+type Dir struct {
+	// Volume is the volume's name in the definition.
+	Volume string `json:"volume"`
+	// Path is where the service looks for the directory, and Source is that path without symbolic links.
+	Path   string `json:"path"`
+	Source string `json:"source"`
+	// Link is the target of Path, if that is a symbolic link.
+	Link  string      `json:"link,omitempty"`
+	Mode  fs.FileMode `json:"mode"`
+	State State       `json:"state,omitempty"`
+	// UID and Data are the volume and its directory. Data is "" while the member has no such volume on this host.
+	UID  string `json:"uid"`
+	Data string `json:"data"`
+	// Listed means that the cluster has had a record of the volume.
+	Listed bool `json:"listed,omitempty"`
+	// Shown means that the last call of ShowPaths has mounted the volume.
+	Shown bool `json:"shown,omitempty"`
+}
+
+// Inspect describes the directory at path.
+func Inspect(path string) (*Dir, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	d := &Dir{Path: path, Mode: info.Mode()}
+	if d.Source, err = filepath.EvalSymlinks(path); err != nil {
+		return nil, err
+	}
+	if isLink(path) {
+		d.Link, err = os.Readlink(path)
+	}
+	return d, err
+}
+
+func isLink(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode()&fs.ModeSymlink != 0
+}
+
+// IsInVolume reports whether the volume's directory exists.
+func (d *Dir) IsInVolume() bool {
+	_, err := os.Stat(d.Data)
+	return err == nil
+}
+
+// oldPaths returns the paths by which the host knew the directory. A link becomes a mount point too, because the member
+// may be unable to follow it.
+func (d *Dir) oldPaths() []string {
+	if d.Link == "" {
+		return []string{d.Source}
+	}
+	return []string{d.Source, d.Path}
+}
+
+// ShowPaths mounts the volumes at their old paths, and saves the record. A symbolic link would not do, because tar and
+// rsync would save only the link. The path of a volume that is not here is removed, so that its readers fail.
+func (r *Record) ShowPaths() error {
+	var problems []error
+	for _, d := range r.Dirs {
+		if d.State != Moved && d.State != Adopted {
+			continue
+		}
+		for _, path := range d.oldPaths() {
+			problems = append(problems, d.show(path))
+		}
+		d.Shown = isSameFile(d.Data, d.Path)
+	}
+	return errors.Join(append(problems, r.Save())...)
+}
+
+// isSameFile follows a symbolic link at a, but not at b.
+func isSameFile(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Lstat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
+}
+
+func (d *Dir) show(path string) error {
+	if isSameFile(d.Data, path) {
+		return nil
+	}
+	if !d.IsInVolume() {
+		return vacate(path)
+	}
+
+	// An existing mount point stays, because its removal would also detach the member's own mount.
+	detach := unmount
+	if isLink(path) {
+		detach = remove
+	}
+	if err := errors.Join(detach(path), os.MkdirAll(path, 0o755)); err != nil {
+		return err
+	}
+	if err := unix.Mount(d.Data, path, "", unix.MS_BIND, ""); err != nil {
+		return fmt.Errorf("cannot mount %s at %s: %w", d.Data, path, err)
+	}
+	return nil
+}
+
+// unmount detaches the mount at path, if there is one. A backup that is reading it can finish.
+func unmount(path string) error {
+	err := ignoreMissing(unix.Unmount(path, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW))
+	if err != nil && !errors.Is(err, unix.EINVAL) {
+		return fmt.Errorf("cannot unmount %s: %w", path, err)
+	}
+	return nil
+}
+
+// vacate frees an old path whose data is elsewhere. It keeps any files that were put there under another name.
+func vacate(path string) error {
+	if err := unmount(path); err != nil {
+		return err
+	}
+	if isLink(path) || ignoreMissing(unix.Rmdir(path)) == nil {
+		return remove(path)
+	}
+	return rename(path, path+".supd-"+time.Now().UTC().Format("20060102-150405"))
+}
+
+func rename(from, to string) error {
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncDir(filepath.Dir(to)), durable.SyncDir(filepath.Dir(from)))
+}
+
+// Vacate frees the source's path if the data has left it, so that a directory that was created since is never taken for the data.
+func (d *Dir) Vacate() error {
+	if !d.IsInVolume() {
+		return nil
+	}
+	return vacate(d.Source)
+}
+
+// RestoreAccess gives other users the access that an import removes, if they could reach the old path.
+func (d *Dir) RestoreAccess() error {
+	for parent := filepath.Dir(d.Source); parent != "/"; parent = filepath.Dir(parent) {
+		if info, err := os.Stat(parent); err != nil || info.Mode()&0o001 == 0 {
+			return err
+		}
+	}
+	return os.Chmod(d.Data, d.Mode)
+}
+
+// CheckReturn verifies that the volume's directory can be renamed to its old path.
+func (d *Dir) CheckReturn() error {
+	var data, parent unix.Statx_t
+	for path, info := range map[string]*unix.Statx_t{d.Data: &data, filepath.Dir(d.Source): &parent} {
+		if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_MNT_ID, info); err != nil {
+			return fmt.Errorf("cannot find %s: %w. If its disk is not mounted, mount it", path, err)
+		}
+	}
+	if data.Mnt_id != parent.Mnt_id {
+		return fmt.Errorf("%s is no longer on the file system of %s. Move the volume back first", d.Data, d.Source)
+	}
+	return nil
+}
+
+// Return moves the data from the volume to its old path.
+func (d *Dir) Return() error {
+	// Without the volume's own directory, the absence of the data would not prove that it has returned.
+	volumeDir := filepath.Dir(d.Data)
+	if _, err := os.Stat(volumeDir); err != nil {
+		return fmt.Errorf("%w. If the volume's disk is not mounted, mount it", err)
+	}
+	if err := checkUnlocked(volumeDir); err != nil {
+		return err
+	}
+
+	if err := d.Vacate(); err != nil {
+		return err
+	}
+	if err := ignoreMissing(rename(d.Data, d.Source)); err != nil {
+		return err
+	}
+	if err := errors.Join(os.Chmod(d.Source, d.Mode), durable.SyncDir(filepath.Dir(d.Source))); err != nil || d.Link == "" {
+		return err
+	}
+
+	if err := vacate(d.Path); err != nil {
+		return err
+	}
+	return errors.Join(os.Symlink(d.Link, d.Path), durable.SyncDir(filepath.Dir(d.Path)))
+}
+
+// checkUnlocked finds the processes of a member that the cluster has dropped without its node's confirmation.
+func checkUnlocked(volumeDir string) error {
+	names, err := fs.Glob(os.DirFS(volumeDir), "lock.*")
+	for _, name := range names {
+		file, lockErr := lockFile(filepath.Join(volumeDir, name))
+		if lockErr != nil {
+			return fmt.Errorf("a process of the member may still be running, because %s in %s cannot be locked: %w", name, volumeDir, lockErr)
+		}
+		err = errors.Join(err, flock.Release(file))
+	}
+	return err
+}

@@ -1,0 +1,58 @@
+package takeover
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// importedDir returns a directory whose file "row" is in a volume. A package has created the old path again.
+func importedDir(t *testing.T) *Dir {
+	t.Helper()
+	root := t.TempDir()
+	if err := unmount(root); err != nil {
+		t.Skipf("this user cannot unmount: %v", err)
+	}
+
+	d := &Dir{Path: root + "/link", Link: "old", Source: root + "/old", Data: root + "/volume/data", Mode: 0o755}
+	err := errors.Join(os.MkdirAll(d.Data, 0o700), os.Mkdir(d.Source, 0o700), os.Mkdir(d.Path, 0o700),
+		os.WriteFile(d.Data+"/row", nil, 0o600), os.WriteFile(d.Source+"/new", nil, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+func TestReturnKeepsAllFilesWhenRepeated(t *testing.T) {
+	d := importedDir(t)
+	if err := errors.Join(d.Return(), d.Return()); err != nil {
+		t.Fatal(err)
+	}
+	for _, pattern := range []string{d.Path + "/row", d.Source + "/row", d.Source + ".supd-*/new"} {
+		if found, err := filepath.Glob(pattern); len(found) != 1 {
+			t.Errorf("%s matches %q (%v), want one file", pattern, found, err)
+		}
+	}
+}
+
+func TestReturnNeedsTheVolumesDisk(t *testing.T) {
+	d := importedDir(t)
+	d.Data = t.TempDir() + "/unmounted/data"
+	if err := d.Return(); err == nil || !strings.Contains(err.Error(), "not mounted") {
+		t.Errorf("got %v, want an error about the disk", err)
+	}
+}
+
+func TestReturnRefusesARunningMember(t *testing.T) {
+	d := importedDir(t)
+	lock, err := lockFile(filepath.Dir(d.Data) + "/lock.main")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	if err := d.Return(); err == nil || !d.IsInVolume() {
+		t.Errorf("got %v, want an error that leaves the data in the volume", err)
+	}
+}

@@ -1,0 +1,166 @@
+package takeover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/xslices"
+)
+
+const unitsDir = "/etc/systemd/system/"
+
+// A dependency can start a disabled unit, and a masked one fails its dependents and its package's scripts. A false
+// condition does neither. The unit also stays enabled, so the units that it wants still start at boot.
+const blockText = `# supd runs this service. To return it to systemd, run: supd import --unit %s --undo
+[Unit]
+ConditionPathExists=!/
+`
+
+// The mounts precede all timers and ordinary services, and do not depend on the daemon.
+const mounterText = `[Unit]
+Description=Volumes of supd at the old paths of %s
+DefaultDependencies=no
+After=local-fs.target
+Before=sysinit.target systemd-tmpfiles-setup.service
+StartLimitIntervalSec=0
+
+[Service]
+Type=oneshot
+TimeoutStartSec=1min
+ExecStart=:%s
+`
+
+// Systemctl runs systemctl, and returns its output.
+func Systemctl(ctx context.Context, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Hour) // a unit's own timeouts can be infinite
+	defer cancel()
+
+	var complaint strings.Builder
+	cmd := exec.CommandContext(ctx, "systemctl", args...)
+	cmd.Stderr = &complaint
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(complaint.String()))
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// Service returns the unit's full name.
+func (r *Record) Service() string { return r.Unit + ".service" }
+
+// BlockFile is the drop-in that blocks the unit. It sorts last, because a later one could reset the conditions.
+func (r *Record) BlockFile() string { return unitsDir + r.Service() + ".d/zz-moved-to-supd.conf" }
+
+// mounter is the unit that calls ShowPaths in the host's mount namespace, which the daemon cannot change.
+func (r *Record) mounter() string { return "supd-paths-" + strings.ReplaceAll(r.Service(), "@", ":") }
+
+func (r *Record) mounterLink() string { return unitsDir + "sysinit.target.wants/" + r.mounter() }
+
+// Block keeps the unit from starting, and has systemd run mountCommand at every boot.
+func (r *Record) Block(ctx context.Context, mountCommand []string) error {
+	for _, path := range []string{r.BlockFile(), r.mounterLink()} {
+		if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			return err
+		}
+	}
+	if err := os.Symlink(unitsDir+r.mounter(), r.mounterLink()); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+
+	command := strings.ReplaceAll(strings.Join(xslices.Map(mountCommand, strconv.Quote), " "), "%", "%%")
+	return reloadAfter(ctx,
+		durable.SyncDir(filepath.Dir(r.mounterLink())),
+		durable.WriteFile(unitsDir+r.mounter(), fmt.Appendf(nil, mounterText, r.Service(), command), 0o644),
+		durable.WriteFile(r.BlockFile(), fmt.Appendf(nil, blockText, r.Unit), 0o644))
+}
+
+// Unblock reverses Block.
+func (r *Record) Unblock(ctx context.Context) error {
+	return reloadAfter(ctx, remove(r.mounterLink()), remove(unitsDir+r.mounter()), remove(r.BlockFile()))
+}
+
+// reloadAfter has systemd read its files again, unless one of the changes to them has failed.
+func reloadAfter(ctx context.Context, changes ...error) error {
+	if err := errors.Join(changes...); err != nil {
+		return err
+	}
+	_, err := Systemctl(ctx, "daemon-reload")
+	return err
+}
+
+// Stop stops the unit, but not the units that require it.
+func (r *Record) Stop(ctx context.Context) error {
+	if _, err := Systemctl(ctx, "stop", "--job-mode=ignore-requirements", r.Service()); err != nil {
+		return err
+	}
+
+	// With some values of KillMode, processes outlive the stop. systemd keeps the cgroup for as long as they do.
+	cgroup, err := Systemctl(ctx, "show", "-P", "ControlGroup", r.Service())
+	if err != nil || cgroup == "" {
+		return err
+	}
+	left, err := os.ReadFile(filepath.Join("/sys/fs/cgroup", cgroup, "cgroup.procs"))
+	if len(left) > 0 {
+		return fmt.Errorf("the unit has left processes running (%s). Set KillMode=mixed, and try again", strings.Join(strings.Fields(string(left)), ", "))
+	}
+	return ignoreMissing(err)
+}
+
+// CheckOtherUsers refuses a directory that a process outside the unit uses, because stopping the unit would not free it.
+func (r *Record) CheckOtherUsers(d *Dir) error {
+	files, filesErr := filepath.Glob("/proc/[0-9]*/fd/*")
+	dirs, dirsErr := filepath.Glob("/proc/[0-9]*/cwd")
+	for _, link := range append(files, dirs...) {
+		// A process may exit at any time, and a container has other files at the same paths.
+		target, err := os.Readlink(link)
+		if err != nil || !spec.Covers(d.Source, target) || !isSameFile(link, target) {
+			continue
+		}
+		pid := strings.Split(link, "/")[2]
+		if cgroup, err := os.ReadFile("/proc/" + pid + "/cgroup"); err == nil && !strings.Contains(string(cgroup), "/"+r.Service()) {
+			return fmt.Errorf("process %s uses %s, and is not part of the unit. If it is a shell, change to another directory. Otherwise stop it", pid, target)
+		}
+	}
+	return errors.Join(filesErr, dirsErr)
+}
+
+// FollowAll has systemd update the old paths that do not show their volume. locate returns the directory of a volume, or ""
+// if it is not on this host.
+func FollowAll(ctx context.Context, dataDir string, locate func(namespace, volume string) string) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+
+	files, err := fs.Glob(os.DirFS(recordsDir(dataDir)), "*.json")
+	problems := []error{err}
+	for _, file := range files {
+		r, err := Load(dataDir, strings.TrimSuffix(file, ".json"))
+		if err == nil && r.isOutdated(locate) {
+			_, err = Systemctl(ctx, "start", r.mounter())
+		}
+		problems = append(problems, err)
+	}
+	return errors.Join(problems...)
+}
+
+func (r *Record) isOutdated(locate func(namespace, volume string) string) bool {
+	for _, d := range r.Dirs {
+		if d.State != Adopted || r.Phase == Undoing {
+			continue
+		}
+		diskCameLate := r.Phase == Imported && d.IsInVolume() && !d.Shown
+		if d.Data != locate(r.Namespace, r.VolumeName(d)) || diskCameLate {
+			return true
+		}
+	}
+	return false
+}

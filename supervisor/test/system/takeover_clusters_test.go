@@ -1,0 +1,78 @@
+package system
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+
+	"supd/supervisor/test/waittest"
+)
+
+// packagedCluster is one of Debian's servers. The command serves succeeds while a host's server is part of the quorum.
+type packagedCluster struct{ unit, pkg, dir, serves string }
+
+// TestLabUnitsOfClustersMoveInAndOut imports running clusters of three hosts, while a client on a fourth host writes to them.
+func TestLabUnitsOfClustersMoveInAndOut(t *testing.T) {
+	waittest.Long(t)
+	t.Setenv("LAB_RELEASE", "trixie")
+	t.Setenv("LAB_PACKAGES", "curl,dbus-x11,etcd-server,python3-kazoo,python3-pika,rabbitmq-server,zookeeperd") // Java needs a session bus
+	for _, c := range []packagedCluster{
+		{"etcd", "etcd-server", "/var/lib/etcd", "curl -sf http://$(hostname):2379/health"},
+		{"zookeeper", "zookeeper zookeeperd", "/var/lib/zookeeper", "echo srvr | curl -s telnet://localhost:2181 | grep -E 'leader|follower'"},
+		{"rabbitmq-server", "rabbitmq-server", "/var/lib/rabbitmq", "rabbitmqctl await_online_nodes 3 && ss -ltn | grep :5672"},
+	} {
+		t.Run(c.unit, c.test)
+	}
+}
+
+func (c packagedCluster) test(t *testing.T) {
+	const clientHost = 4
+	const longestElection = 20.0 // seconds, including the client's own timeouts
+
+	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
+	h.doInLab("up")
+	h.doInLab("new", strconv.Itoa(clientHost), "installed")
+	for host := 1; host <= 3; host++ {
+		h.must(host, "sh configure.sh "+c.unit+" "+c.dir)
+	}
+	for host := 1; host <= 3; host++ {
+		h.must(host, "systemctl start "+c.unit)
+		h.until(host, c.serves)
+	}
+	h.must(clientHost, "systemd-run --same-dir sh -c 'python3 client.py "+c.unit+" >result 2>errors'")
+	h.until(clientHost, "test -e writing")
+
+	c.moveInAndOut(h)
+
+	h.until(clientHost, "touch stop && test -s result")
+	var confirmed, lost int
+	var pause float64
+	result := h.must(clientHost, "cat result errors")
+	if _, err := fmt.Sscanf(result, "confirmed %d, lost %d, longest pause %f", &confirmed, &lost, &pause); err != nil || lost > 0 || pause > longestElection {
+		t.Errorf("want no loss and no pause above %v s, got (%v): %s", longestElection, err, result)
+	}
+}
+
+// moveInAndOut requires each server to be in the quorum again as soon as its command returns, so two are never missing.
+func (c packagedCluster) moveInAndOut(h *manualHosts) {
+	command := "supd import --unit " + c.unit
+	h.must(1, "supctl convert -f /lib/systemd/system/"+c.unit+".service --volume "+c.dir+" -o hcl >set.hcl && cat set.hcl")
+	for i, arguments := range []string{" -f set.hcl", " --member " + c.unit + "-1", " --member " + c.unit + "-2"} {
+		h.must(i+1, command+arguments+" && "+c.serves)
+	}
+
+	// dpkg-reconfigure runs the same scripts as an upgrade.
+	h.must(2, "dpkg-reconfigure -f noninteractive "+c.pkg+" && ! systemctl is-active "+c.unit+" && "+c.serves)
+	h.must(1, "supctl apply -f set.hcl | grep unchanged && supctl restart "+c.unit+" --wait && supctl status")
+	for host := 1; host <= 3; host++ {
+		h.doInLab("off", strconv.Itoa(host))
+		h.doInLab("boot", strconv.Itoa(host))
+		h.must(host, "mountpoint "+c.dir+" && ! systemctl is-active "+c.unit)
+		h.until(host, c.serves)
+		h.must(host, "supctl wait sts/"+c.unit+" --for=healthy")
+	}
+
+	for host := 3; host >= 1; host-- {
+		h.must(host, command+" --undo && "+c.serves)
+	}
+}

@@ -1,0 +1,183 @@
+package system
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"supd/supervisor/test/labtest"
+	"supd/supervisor/test/waittest"
+)
+
+const (
+	importLedger = "supd import --unit ledger -f ledger.hcl"
+	undoLedger   = "supd import --unit ledger --undo"
+)
+
+// newTakeoverLab returns a lab whose hosts have the files of testdata/takeover in root's home.
+func newTakeoverLab(t testing.TB) *labtest.Lab {
+	t.Helper()
+	lab := labtest.New(t, "the import of systemd services")
+	if err := os.CopyFS(lab.Layer()+"/root", os.DirFS("testdata/takeover")); err != nil {
+		t.Fatal(err)
+	}
+	return lab
+}
+
+// ledgerRunsAs waits until the ledger runs under systemd or as a member, and checks that the old path has its live data.
+func (h *manualHosts) ledgerRunsAs(host int, owner string) {
+	h.t.Helper()
+	h.until(host, "pgrep -x ledger && tail -n 1 /srv/out/starts | grep '^"+owner+" '")
+	h.must(host, `! cat /srv/out/faults 2>/dev/null && tar -cC / srv/ledger | tar -xO | grep -F "$(tail -n 1 /srv/out/starts)"`)
+}
+
+func (h *manualHosts) failsWith(host int, command, want string) {
+	h.t.Helper()
+	if out, err := h.run(host, command); err == nil || !strings.Contains(out, want) {
+		h.t.Fatalf("h%d# %s: got %v, want a failure with %q:\n%s", host, command, err, want, out)
+	}
+}
+
+// refusesMove expects a command to fail before it has stopped the ledger.
+func (h *manualHosts) refusesMove(host int, command, want string) {
+	h.t.Helper()
+	pid := h.must(host, "pgrep -ox ledger")
+	h.failsWith(host, command, want)
+	h.must(host, "kill -0 "+pid)
+}
+
+// TestLabUnitsSurviveInterruptedMoves kills the import and the undo in each step, and continues in each direction. One of
+// the two cases of a step also cuts the host's power.
+func TestLabUnitsSurviveInterruptedMoves(t *testing.T) {
+	waittest.Long(t)
+	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
+	h.doInLab("new", "1", "installed")
+	h.must(1, "supd init && sh ledger.sh")
+	finish := func(command string) {
+		h.must(1, command)
+		h.ledgerRunsAs(1, map[string]string{importLedger: "ledger-0", undoLedger: "systemd"}[command])
+		if command == undoLedger {
+			h.until(1, "! { supctl get volumes -o json; supctl get nodes -o json; findmnt; systemctl list-unit-files 'supd*'; } | grep ledger")
+		}
+	}
+
+	for _, commands := range [][]string{{importLedger, undoLedger}, {undoLedger, importLedger}} {
+		interrupted, opposite := commands[0], commands[1]
+		finish(opposite)
+		steps := strings.Count(h.must(1, interrupted+" --dry-run"), "\n[")
+		if steps == 0 {
+			t.Fatal("the dry run printed no steps")
+		}
+
+		for step := 1; step <= steps; step++ {
+			withCut := waittest.Choose(t, 2)
+			for i, next := range commands {
+				const killer = `perl -e '$pid = open OUT, "-|", @ARGV; while (<OUT>) { print; last if m{^\[%d/} } select $x, $x, $x, %d / 1000; kill 9, $pid; wait' `
+				h.must(1, fmt.Sprintf(killer, step, waittest.Choose(t, 30))+interrupted)
+				if i == withCut {
+					h.doInLab("cut", "1")
+					h.doInLab("boot", "1")
+					h.until(1, "supctl get nodes | grep -w Ready")
+				}
+				h.must(1, "systemd-tmpfiles --create ledger.conf && systemctl reset-failed && systemctl start ledger")
+				finish(next)
+				finish(opposite)
+			}
+		}
+	}
+}
+
+// TestLabUnitsAreCheckedBeforeTheyStop follows the ledgers of two hosts. Its parts build on each other.
+func TestLabUnitsAreCheckedBeforeTheyStop(t *testing.T) {
+	waittest.Long(t)
+	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
+	h.doInLab("up")
+	for host := 1; host <= 2; host++ {
+		h.must(host, "sh ledger.sh")
+		h.ledgerRunsAs(host, "systemd")
+	}
+
+	refuseUnfitImports(h)
+	importSecondLedger(h)
+	followLedgerVolume(h)
+	importDynamicUser(h)
+}
+
+func refuseUnfitImports(h *manualHosts) {
+	h.must(1, `mkdir /run/other && echo 'namespace "ruled" {}' >ruled.hcl && supctl apply -f ruled.hcl`)
+	for _, c := range []struct{ edit, want string }{
+		{`s/"daemon"/"stranger"/`, "has no entry stranger"},
+		{`s|from_env_file = "[^"]*"|name = "A", from_secret = "a/b"|`, "needs the secret a/b"},
+		{`s|/srv/ledger|/run/other|`, "file system"},
+		{`s|/srv/ledger|/srv/missing|`, "would be empty"},
+		{`/^statefulset/s/ledger/renamed/`, "of another set"},
+		{`/^statefulset/a replicas = 1`, "specifies replicas"},
+		{`/^statefulset/a volume_retention { when_deleted = "Delete" }`, "could not return"},
+	} {
+		h.refusesMove(1, "sed '"+c.edit+"' ledger.hcl >edited.hcl && supd import --unit ledger -f edited.hcl", c.want)
+	}
+	h.refusesMove(1, importLedger+" -n ruled", "hostPaths")
+	h.refusesMove(1, importLedger+" 3</srv/ledger/starts", "is not part of the unit")
+	h.refusesMove(1, "supctl cluster freeze && "+importLedger, "frozen")
+	h.must(1, "supctl cluster unfreeze")
+}
+
+func importSecondLedger(h *manualHosts) {
+	const join = "supd import --unit ledger --member ledger-1"
+	crashThenImport := func(host int, command string) {
+		h.failsWith(host, "touch /srv/out/crash && "+command, "cannot open the ledger")
+		h.ledgerRunsAs(host, "systemd")
+		h.must(host, "rm /srv/out/crash && "+command)
+	}
+	crashThenImport(1, importLedger)
+
+	h.refusesMove(2, importLedger, join)
+	h.refusesMove(2, "supd import --unit ledger --member ledger-0", "next one is ledger-1")
+	h.refusesMove(2, "sed -i '/^User/a Nice=3' /etc/systemd/system/ledger.service && "+join, "nice: 3")
+	h.refusesMove(2, "sed -i /^Nice/d /etc/systemd/system/ledger.service && supctl stop ledger-0 --wait && "+join, "ledger-0 is not healthy")
+	h.must(1, "supctl start ledger-0 --wait && supctl wait sts/ledger --for=healthy")
+	h.until(2, join+" --dry-run")
+
+	first := h.must(1, "pgrep -ox ledger")
+	crashThenImport(2, join)
+	h.must(1, "supctl apply -f ledger.hcl | grep unchanged")
+	h.ledgerRunsAs(2, "ledger-1")
+	h.refusesMove(1, undoLedger, "highest ordinal")
+	h.must(2, undoLedger)
+	h.ledgerRunsAs(2, "systemd")
+	h.must(1, "kill -0 "+first)
+}
+
+// followLedgerVolume moves the member away and back. The old path must never keep showing the volume that was left behind.
+func followLedgerVolume(h *manualHosts) {
+	h.must(3, "sh ledger.sh && systemctl stop ledger && rm -r /srv/ledger && supctl node label h3 default.supd/ledger=true")
+	h.must(1, "supctl move ledger-0 --to h3 --accept-outside /srv/out --wait")
+	h.until(1, "! test -e /srv/ledger")
+	h.failsWith(1, undoLedger, "no longer on this node")
+
+	h.must(1, "supctl move ledger-0 --to h1 --accept-outside /srv/out --wait")
+	h.until(1, "mountpoint /srv/ledger")
+	h.ledgerRunsAs(1, "ledger-0")
+
+	// Files that a package has created at the bare path neither prevent the undo nor get lost.
+	h.must(1, "umount /srv/ledger && touch /srv/ledger/new && "+undoLedger+" && ls /srv/ledger.supd-*/new")
+	h.ledgerRunsAs(1, "systemd")
+}
+
+// importDynamicUser moves a service whose directories are behind links. One of them is empty.
+func importDynamicUser(h *manualHosts) {
+	const unit = `[Service]
+DynamicUser=yes
+StateDirectory=dyn empty
+LogsDirectory=dyn
+ExecStart=/bin/sh -ec "echo >>/var/log/dyn/starts; echo >>/var/lib/dyn/starts; exec sleep infinity"`
+	for i, command := range []string{
+		"echo '" + unit + "' >/etc/systemd/system/dyn.service && systemctl start dyn",
+		"systemctl cat dyn | supctl convert -f - -o hcl >dyn.hcl && supd import --unit dyn -f dyn.hcl",
+		"supd import --unit dyn --undo",
+	} {
+		h.must(2, command)
+		h.until(2, fmt.Sprintf("test $(cat /var/log/dyn/starts /var/lib/dyn/starts | wc -l) = %d", 2*(i+1)))
+	}
+}
