@@ -17,6 +17,7 @@ func (v *View) Apply(index uint64, e Entry) (*View, Result) {
 	}
 	t.Index = index
 	t.Cluster.Now = t.now
+	t.level = v.currentLevel()
 
 	// The command changes only the copy in t, so a refusal discards all of its changes.
 	err := t.apply()

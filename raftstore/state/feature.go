@@ -206,8 +206,22 @@ func (l Level) Supports(feature Feature) bool { return l.Fields >= featureFields
 
 // Supports reports whether all nodes of the View support a feature.
 func (v *View) Supports(feature Feature) bool {
+	return v.currentLevel().least.Supports(feature)
+}
+
+// levelOfNodes is the least Level in one version of the table of nodes. A command may ask for it once for each member.
+type levelOfNodes struct {
+	nodes table[Node]
+	least Level
+}
+
+// currentLevel reads the nodes only if they have changed since Apply last did.
+func (v *View) currentLevel() levelOfNodes {
+	if v.nodes.Len() > 0 && v.level.nodes == v.nodes {
+		return v.level
+	}
 	least, _, _ := v.Level()
-	return least.Supports(feature)
+	return levelOfNodes{v.nodes, least}
 }
 
 // LevelWithout returns the highest Level that lacks a feature. Tests use it to register an older node.

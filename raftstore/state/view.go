@@ -47,6 +47,7 @@ type View struct {
 	eventCount int
 	restricted int // the number of sets with network.allow
 	history    history
+	level      levelOfNodes
 }
 
 // Cluster holds the cluster-wide settings and counters.
