@@ -191,7 +191,7 @@ demo: build ## run a short demonstration on this host (KEEP=1 leaves the cluster
 	@sh configs/demo.sh $(if $(KEEP),--keep)
 
 golden: ## rewrite golden files
-	go test $$(grep -rl --include='*_test.go' 'flag.Bool("update"' . | xargs -n1 dirname | sort -u) -update
+	SUPD_TEST_EXTRA=1 go test $$(grep -rl --include='*_test.go' 'flag.Bool("update"' . | xargs -n1 dirname | sort -u) -update
 
 kept: ## save data directories and archives of this build, which every later version must open (root)
 	SUPD_TEST_EXTRA=1 go test -count=1 $(SYSTEM) -run '^TestKeptData$$' -make-kept $$(git rev-parse --short HEAD)

@@ -322,6 +322,7 @@ func TestPurePackagesArePure(t *testing.T) {
 }
 
 func TestTestsDoNotSleep(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, p := range packages(t) {
 		each(t, p, slices.Concat(p.TestGoFiles, p.XTestGoFiles), func(at token.Position, n ast.Node) {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 	"supd/volumes"
 )
 
@@ -241,6 +242,7 @@ func TestImportRefusals(t *testing.T) {
 // TestImportIsUndoneIfUseBegins starts a process between the first check and the rename. The directory is moved back,
 // and if that is interrupted anywhere, a later import succeeds.
 func TestImportIsUndoneIfUseBegins(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for at := int64(1); ; at++ {
 		good, dir := newPool(t)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"supd/supervisor/test/manualtest"
+	"supd/supervisor/test/waittest"
 )
 
 const repository = "../.."
@@ -38,6 +39,7 @@ func TestManualDefinitions(t *testing.T) {
 
 // TestManualCommands checks that supctl accepts each command line that the manual shows.
 func TestManualCommands(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, c := range manualtest.Calls(t, repository, "supctl") {
 		a := &app{}

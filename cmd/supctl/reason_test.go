@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"supd/supervisor/test/servertest"
+	"supd/supervisor/test/waittest"
 )
 
 // asks lists the commands that change nothing that the cluster records. They only read, work without a cluster, or act
@@ -40,6 +41,7 @@ var changes = []string{
 // TestReasons checks that exactly the commands that make a change accept --reason, and that the event records the reason,
 // the user and the origin of the request.
 func TestReasons(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	var verbs []string
 	var walk func(c *cobra.Command)

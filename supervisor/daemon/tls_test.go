@@ -21,6 +21,7 @@ import (
 
 // A client without a certificate of this cluster is refused on every port, and causes no election.
 func TestStrangersDisturbNothing(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	nodes := together(t, 3)
 	stranger := conf(t, "node-9", 0)

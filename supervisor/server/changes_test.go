@@ -11,6 +11,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
+	"supd/supervisor/test/waittest"
 )
 
 const changesHead = `# Effects of changing a definition
@@ -37,6 +38,7 @@ block names, as in ` + "`update_strategy { rolling_update { max_unavailable = 2 
 
 // TestChanges checks that the manual's table of fields matches the plan of each change.
 func TestChanges(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	const page = "../../configs/docs/reference/changes.md"
 	n := servertest.New("node-1")

@@ -19,6 +19,7 @@ import (
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/manualtest"
+	"supd/supervisor/test/waittest"
 )
 
 const manual = "../../configs/docs/reference/"
@@ -45,6 +46,7 @@ func TestAPIPage(t *testing.T) {
 // TestReasonPage checks that the manual's page of reasons matches the table and the code. It also checks that the table has
 // a row for every reason why a member or set can wait or fail.
 func TestReasonPage(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	var b strings.Builder
 	b.WriteString("| Reason | Rule | What happens next | Command |\n|---|---|---|---|\n")

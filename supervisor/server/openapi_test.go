@@ -71,6 +71,7 @@ func checkJSON(schema *openapi3.SchemaRef, text []byte) error {
 
 // TestOpenAPIDescribesTheResponses requests every route for the objects of two clusters. Changes are dry runs.
 func TestOpenAPIDescribesTheResponses(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	_, story := serve(t, servertest.Story())
 	_, bare := serve(t, bareCluster())

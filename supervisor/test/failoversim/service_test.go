@@ -10,6 +10,7 @@ import (
 	"supd/supervisor/agent/forward"
 	"supd/supervisor/keeper/network"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 const primaryService = "db-rw"
@@ -218,6 +219,7 @@ func TestAddressOfSeveralTargetsMovesOnlyWithItsNode(t *testing.T) {
 }
 
 func TestWalksFindForwardingToAReplica(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, b := range []bug{forwardDirectly, forwardToRetired} {
 		found := false

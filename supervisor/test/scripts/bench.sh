@@ -89,7 +89,8 @@ $host
 |---|---|---|---|
 EOF
 
-measure() { go test -vet=off -v -timeout 3h -run '^$' -bench "^Benchmark($2)\$" -benchtime "${3:-1x}" "$1"; }
+# Other compiler flags keep the benchmarks from reusing the packages that quick-compile.sh has left in Go's cache.
+measure() { go test -gcflags=supd/...=-dwarf=true -vet=off -v -timeout 3h -run '^$' -bench "^Benchmark($2)\$" -benchtime "${3:-1x}" "$1"; }
 chosen=" ${*:-peers growth pool} "
 selected() { case $chosen in *" $1 "*) ;; *) return 1 ;; esac; }
 if selected peers; then

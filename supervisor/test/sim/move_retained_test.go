@@ -8,6 +8,7 @@ import (
 
 // Few walks of TestWalk are calm enough to complete the move of a retained volume.
 func TestRetainedVolumesMoveWithTheirData(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	switched := 0
 	for seed := uint64(1); seed <= 6; seed++ {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -18,7 +19,10 @@ var (
 
 	// unoptimized are the packages that take much longer to compile than their code runs. No program may import one, or it
 	// and its importers would be compiled a second time.
-	unoptimized = []string{"supd/cmd/...", "supd/supervisor/test/e2e", "supd/supervisor/test/system"}
+	unoptimized = []string{
+		"supd/cmd/...", "supd/supervisor/test/e2e", "supd/supervisor/test/system", "go/types",
+		"github.com/getkin/...", "github.com/santhosh-tekuri/...", "go.yaml.in/yaml/v4/...", "google.golang.org/grpc/...",
+	}
 )
 
 // quick runs more tests at once than there are cores, because tests wait more than they work.
@@ -36,7 +40,11 @@ func (r *runner) quick(t tier) (err error) {
 		}
 	}
 
-	args := []string{"test", "-json", "-vet=off", "-p=6", "-parallel=4", "-timeout=1h"}
+	compiler, err := filepath.Abs("supervisor/test/scripts/quick-compile.sh")
+	if err != nil {
+		return err
+	}
+	args := []string{"test", "-json", "-vet=off", "-p=6", "-parallel=4", "-timeout=1h", `-toolexec=sh "` + compiler + `"`}
 	for _, pattern := range unoptimized {
 		args = append(args, "-gcflags="+pattern+"=-N -l -dwarf=false")
 	}
