@@ -87,3 +87,13 @@ func (t *tx) endRepair(m *Member) {
 		t.noteSet(&s)
 	}
 }
+
+// endRepairsOn is endRepair for the members that have served until their node became unreachable. If that node had returned
+// during the repair, no report has shown them serving.
+func (t *tx) endRepairsOn(node string) {
+	for m := range t.NodeMembers(node) {
+		if t.Serves(m) && m.Seen.Steady {
+			t.endRepair(m)
+		}
+	}
+}

@@ -71,9 +71,10 @@ func (w *world) advice() event {
 		}
 	}
 
-	// Forcing a change risks availability, so only a set whose old program is gone may need it.
+	// Forcing a change risks availability, so a set may need it only if its old program is gone, or if a crash has halted its repair.
+	mayNeedForce := w.originalIsGone || w.crashedWithRepair()
 	for _, command := range printed {
-		if names, ok := strings.CutPrefix(command, "supctl delete member "); ok && w.originalIsGone {
+		if names, ok := strings.CutPrefix(command, "supctl delete member "); ok && mayNeedForce {
 			return event{command, func(w *world) {
 				for name := range strings.FieldsSeq(names) {
 					w.submit(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: w.v.MemberNamed("default", name).Ordinal})
@@ -82,4 +83,11 @@ func (w *world) advice() event {
 		}
 	}
 	return event{"supctl status suggests only: " + strings.Join(printed, "; "), func(*world) {}}
+}
+
+// crashedWithRepair reports whether the rule forbids a repair to continue. supd cannot tell whether the repair has caused a crash.
+func (w *world) crashedWithRepair() bool {
+	s := w.web()
+	hasCrashed := func(m *state.Member) bool { return m.Revision == s.Revision && m.Seen.Restarts > 0 }
+	return s != nil && s.Repair && slices.ContainsFunc(w.members(), hasCrashed)
 }

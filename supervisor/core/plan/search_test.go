@@ -102,6 +102,15 @@ func TestLongSearch(t *testing.T) {
 	searchScenarios(t, bounds{commands: 2, faults: 1})
 }
 
+// A member that serves between two absences of its host ends a repair. That takes more faults than TestLongSearch has.
+func TestLongSearchWithAHostThatLeavesTwice(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	s := scenario{replicas: 2, options: shaped(inParallel, noVolumes, withFence), commands: []source{applies}, faults: []source{partitions}}
+	most := bounds{commands: 2, faults: 2}
+	s.search(t, most, time.Time{}).report(t, most)
+}
+
 func searchScenarios(t *testing.T, most bounds) {
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
