@@ -165,7 +165,7 @@ func (t *tx) noteSet(s *Set) { put(t, &t.sets, s.Meta.Key(), s) }
 
 func (t *tx) saveNode(n *Node) {
 	if n.State != spec.NodeReady {
-		t.endRepairsOn(n.Name)
+		t.noteSilence(n.Name)
 	}
 	n.Index = t.Index
 	put(t, &t.nodes, n.Name, n)

@@ -306,6 +306,8 @@ var addedFields = []addedField{
 	{"PutProgram spec.init.seccomp", required},
 	{"PutSet spec.processes.seccomp", required},
 	{"PutSet template.processes.seccomp", required},
+	{"StopMember unreadyBudget", droppable},
+	{"FollowRevision unreadyBudget", droppable},
 	{"StartMember ifSet", droppable},
 	{"PutSet spec.systemdDefaults", required},
 	{"PutSet template.systemdDefaults", required},

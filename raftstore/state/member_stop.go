@@ -43,8 +43,10 @@ type StopMember struct {
 	IfEpoch      uint64     `json:"ifEpoch"`
 	IfGeneration uint64     `json:"ifGeneration"`
 	// Budget bounds voluntary downtime. The stop of a ready member is refused if this many other members, or more, have
-	// been started and are not healthy. 0 skips the check. A member that is not ready may always be stopped.
+	// been started and are not healthy. 0 skips the check.
 	Budget int `json:"budget,omitempty"`
+	// UnreadyBudget replaces Budget if the member is not ready. Such a member may only lack its quorum for a moment.
+	UnreadyBudget int `json:"unreadyBudget,omitempty"`
 	// Silent as in PutSet, for Gone.
 	Silent []string `json:"silent,omitempty"`
 	// Unplaced, with Gone, extends Set.AcceptLost to desired ordinals that are not assigned to a node.
@@ -112,7 +114,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 		return stale("member %s is no longer crashing", old.Name())
 	}
 	if !c.Flapping {
-		if err := t.checkBudget(s, old, c.Budget); err != nil {
+		if err := t.checkBudget(s, old, c.Budget, c.UnreadyBudget); err != nil {
 			return err
 		}
 	}
@@ -127,8 +129,11 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 
 // checkBudget refuses a stop that would leave more than budget members unavailable. Apply checks this itself, so that
 // the plans of two leaders, or a plan and a later crash, cannot exceed the budget together.
-func (t *tx) checkBudget(s *Set, m *Member, budget int) *spec.Error {
-	if budget == 0 || !m.Ready() {
+func (t *tx) checkBudget(s *Set, m *Member, budget, unreadyBudget int) *spec.Error {
+	if !m.Ready() {
+		budget = unreadyBudget
+	}
+	if budget == 0 {
 		return nil
 	}
 	if budget == OnlyUnready {

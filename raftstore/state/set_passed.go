@@ -19,11 +19,13 @@ func (v *View) HasPassed(s *Set, m *Member, now time.Time) bool {
 		return false
 	}
 
-	knownUntil := now
-	if n := v.Node(m.Node); n != nil && n.State != spec.NodeReady {
-		knownUntil = n.Since
+	switch n := v.Node(m.Node); {
+	case n == nil || n.State == spec.NodeLost: // the node no longer shows when it fell silent, so only noteSilence knew
+		return false
+	case n.State == spec.NodeSuspect:
+		now = n.Since
 	}
-	return knownUntil.Sub(m.ReadySince) >= s.Trial(m)
+	return now.Sub(m.ReadySince) >= s.Trial(m)
 }
 
 // HasFailed reports whether another revision has replaced r before r passed on any member.
@@ -88,12 +90,21 @@ func (t *tx) endRepair(m *Member) {
 	}
 }
 
-// endRepairsOn is endRepair for the members that have served until their node became unreachable. If that node had returned
-// during the repair, no report has shown them serving.
-func (t *tx) endRepairsOn(node string) {
-	for m := range t.NodeMembers(node) {
-		if t.Serves(m) && m.Seen.Steady {
-			t.endRepair(m)
+// noteSilence records what is known of the members that have served until their node became unreachable. Neither the end of a trial
+// nor the return of a node during a repair causes a report.
+func (t *tx) noteSilence(node string) {
+	for old := range t.NodeMembers(node) {
+		s := t.Set(old.Namespace, old.Set)
+		if s == nil || !t.Serves(old) || !old.Seen.Steady {
+			continue
+		}
+		t.endRepair(old)
+
+		if old.Revision != s.Current {
+			m := *old
+			if t.keepPassed(old, &m); m.Passed != old.Passed {
+				t.saveMember(&m)
+			}
 		}
 	}
 }

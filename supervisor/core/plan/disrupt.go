@@ -247,6 +247,22 @@ func (w *setPlan) spendBudget(m *state.Member, e exemption) int {
 	return MaxUnavailable(w.set) + len(w.excused)
 }
 
+// unreadyBudget returns the UnreadyBudget for the command that disrupts m. If the rule may have allowed that only because the
+// budget had room, another member's failure before the commit must cancel it.
+func (p *planner) unreadyBudget(w *setPlan, m *state.Member) int {
+	if !p.view.Supports(state.TrialRecords) || !fitsBudget(m, p.downInPlan(w), MaxUnavailable(w.set)) {
+		return 0
+	}
+	return MaxUnavailable(w.set) + len(w.excused)
+}
+
+// voluntaryStop returns the command for a stop that mayDisrupt has allowed.
+func (p *planner) voluntaryStop(w *setPlan, m *state.Member, why state.StopReason, e exemption) *state.StopMember {
+	c := p.stop(w, m, why, w.spendBudget(m, e))
+	c.UnreadyBudget = p.unreadyBudget(w, m)
+	return c
+}
+
 func (d *disruption) nodesCanUpdateInPlace() *objection {
 	if !d.planner.view.Knows(new(state.FollowRevision)) {
 		return object()

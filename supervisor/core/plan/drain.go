@@ -23,7 +23,7 @@ func (p *planner) drain(w *setPlan) {
 			p.moveOffDrained(w, m)
 		case m.Desired == state.DesiredRun:
 			if exemption, ok := p.mayDisrupt(w, m, drainNode); ok {
-				p.propose(p.stop(w, m, state.WhyDrain, w.spendBudget(m, exemption)))
+				p.propose(p.voluntaryStop(w, m, state.WhyDrain, exemption))
 			}
 		}
 	}

@@ -197,7 +197,7 @@ func (p *planner) stopForMove(w *setPlan) bool {
 		}
 
 		if exemption, ok := p.mayDisrupt(w, m, moveMember); ok {
-			p.propose(p.stop(w, m, state.WhyMove, w.spendBudget(m, exemption)))
+			p.propose(p.voluntaryStop(w, m, state.WhyMove, exemption))
 			return true
 		}
 	}

@@ -102,13 +102,35 @@ func TestLongSearch(t *testing.T) {
 	searchScenarios(t, bounds{commands: 2, faults: 1})
 }
 
-// A member that serves between two absences of its host ends a repair. That takes more faults than TestLongSearch has.
-func TestLongSearchWithAHostThatLeavesTwice(t *testing.T) {
+// These narrow scenarios reach cases that take more events than TestLongSearch has.
+func TestLongSearchOfCoincidences(t *testing.T) {
 	waittest.Long(t)
-	t.Parallel()
-	s := scenario{replicas: 2, options: shaped(inParallel, noVolumes, withFence), commands: []source{applies}, faults: []source{partitions}}
-	most := bounds{commands: 2, faults: 2}
-	s.search(t, most, time.Time{}).report(t, most)
+	for _, c := range []struct {
+		most bounds
+		scenario
+	}{
+		{bounds{2, 2}, scenario{
+			name: "a host leaves twice", replicas: 2, options: shaped(inParallel, noVolumes, withFence),
+			commands: []source{applies}, faults: []source{partitions},
+		}},
+		{bounds{1, 2}, scenario{
+			name: "a quorum ends before a commit", replicas: 2, needsQuorum: true, options: shaped(inParallel),
+			commands: []source{applies, drains}, faults: []source{oldPlans, failingProbes},
+		}},
+		{bounds{1, 2}, scenario{
+			name: "a host is lost during a trial", replicas: 2, reloads: true,
+			commands: []source{applies}, faults: []source{outages, lostHosts},
+		}},
+		{bounds{3, 1}, scenario{
+			name: "a repair has passed before", replicas: 3, needsQuorum: true, options: shaped(inParallel),
+			commands: []source{applies, undos}, faults: []source{brokenPrograms},
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			c.search(t, c.most, time.Time{}).report(t, c.most)
+		})
+	}
 }
 
 func searchScenarios(t *testing.T, most bounds) {

@@ -28,7 +28,7 @@ func (p *planner) trialsOf(w *setPlan) *trialCount {
 		count.anyOutdated = count.anyOutdated || !isUpdated
 
 		switch isUntried := p.isUntried(w, m); {
-		case isUpdated && isUntried:
+		case isUpdated && (isUntried || w.set.Repair): // a repair takes its time also where its revision has passed before
 			count.desired = append(count.desired, m)
 		case isUpdated && m.Seen.CannotRun():
 			count.crashing++

@@ -82,7 +82,7 @@ func (p *planner) restart(w *setPlan, m *state.Member) {
 	if !ok {
 		return
 	}
-	c := p.stop(w, m, p.whyStop(w, m), w.spendBudget(m, exemption))
+	c := p.voluntaryStop(w, m, p.whyStop(w, m), exemption)
 	if exemption == exemptFlapping { // it may be ready at this moment
 		c.Budget, c.Flapping = 0, true
 	}
@@ -97,7 +97,8 @@ func (p *planner) follow(w *setPlan, m *state.Member, revision string) {
 	if exemption, ok := p.mayDisrupt(w, m, updateInPlace); ok {
 		p.countTrial(w, m, revision)
 		p.propose(&state.FollowRevision{
-			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: revision, Budget: w.spendBudget(m, exemption),
+			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: revision,
+			Budget: w.spendBudget(m, exemption), UnreadyBudget: p.unreadyBudget(w, m),
 			IfEpoch: m.Epoch, IfGeneration: m.Generation, IfSet: w.set.Meta.Generation,
 		})
 	}
