@@ -25,6 +25,8 @@ type Mount struct {
 	Beneath string `json:"beneath,omitempty"`
 	// IfPossible skips the mount if the keeper may not mount at all (see Exec.Hostname).
 	IfPossible bool `json:"ifPossible,omitempty"`
+	// OnDataDisk means that Target is on a disk that may be missing or dead. The mount point is then private.
+	OnDataDisk bool `json:"onDataDisk,omitempty"`
 	// HostType marks Beneath, or else Source, as a host path, which the keeper must check because supd runs in a
 	// sandbox. It is HostAny or a definition's hostPathType. The keeper of release 58a1537 neither checks nor creates
 	// the path.

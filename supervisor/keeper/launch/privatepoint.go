@@ -156,8 +156,15 @@ func outermost(steps []mountNSStep) (found []mountNSStep) {
 
 // planMirrors returns the directories that need a mirror for the mounts, each with the entries that it must leave out.
 func planMirrors(e *Exec, mounts []mountNSStep) (map[string][]string, error) {
-	var mirrors map[string][]string
+	mirrors := map[string][]string{}
+	var reachable []mountNSStep
 	for _, s := range mounts {
+		if gap := s.diskGap(); gap != "" {
+			mirrors[filepath.Dir(gap)] = append(mirrors[filepath.Dir(gap)], filepath.Base(gap))
+			continue
+		}
+		reachable = append(reachable, s)
+
 		dir, err := isDirectory(s.tree)
 		if err != nil {
 			return nil, err
@@ -174,18 +181,15 @@ func planMirrors(e *Exec, mounts []mountNSStep) (map[string][]string, error) {
 			return nil, err
 		}
 		if private {
-			if mirrors == nil {
-				mirrors = map[string][]string{}
-			}
 			mirrors[p.dir] = append(mirrors[p.dir], p.name)
 		}
 	}
-	if mirrors == nil {
-		return mirrors, nil
+	if len(mirrors) == 0 {
+		return nil, nil
 	}
 
 	// The other mount points in a mirror become private too. If the host removed one, it could not be restored there.
-	for _, s := range mounts {
+	for _, s := range reachable {
 		p, err := locate(s.path, MountNSFDPath)
 		if err != nil {
 			return nil, err
@@ -195,6 +199,24 @@ func planMirrors(e *Exec, mounts []mountNSStep) (map[string][]string, error) {
 		}
 	}
 	return mirrors, nil
+}
+
+// diskGap returns the first directory on the way to a mount point on a data disk that is missing or unreadable, or "".
+// Nothing may be created in the place of a missing disk, and a dead one must not stop the members of other disks.
+func (s mountNSStep) diskGap() (gap string) {
+	if !s.mount.OnDataDisk {
+		return ""
+	}
+	if _, err := os.Stat(s.path); err == nil {
+		return ""
+	}
+
+	for gap = s.path; filepath.Dir(gap) != "/"; gap = filepath.Dir(gap) {
+		if _, err := os.ReadDir(filepath.Dir(gap)); err == nil {
+			break
+		}
+	}
+	return gap
 }
 
 // hasPoint reports whether there is a directory, or else a file, to mount on.

@@ -243,6 +243,11 @@ func (r *Remount) point(i int, isDir bool) (bool, error) {
 		}
 	}
 
+	if r.steps[i].diskGap() != "" {
+		r.private = append(r.private, r.steps[i])
+		return true, nil
+	}
+
 	p, err := locate(path, proc.FDPath)
 	if err != nil {
 		return false, err
