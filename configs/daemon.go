@@ -24,48 +24,49 @@ import (
 // followed by the key in upper case, and a flag is the key with hyphens for underscores. configs/supd.yaml documents
 // each key.
 type Daemon struct {
-	Name              string        `mapstructure:"name"`
-	DataDir           string        `mapstructure:"data_dir"`
-	HiddenPaths       []string      `mapstructure:"hidden_paths"`
-	Socket            string        `mapstructure:"socket"`
-	SocketGroup       string        `mapstructure:"socket_group"`
-	SocketRead        bool          `mapstructure:"socket_read"`
-	APIHosts          []string      `mapstructure:"api_hosts"`
-	APIRate           int           `mapstructure:"api_rate"`
-	APIStreams        int           `mapstructure:"api_streams"`
-	APIConnections    int           `mapstructure:"api_connections"`
-	API               string        `mapstructure:"api"`
-	Raft              string        `mapstructure:"raft"`
-	RaftLog           string        `mapstructure:"raft_log"`
-	Gossip            string        `mapstructure:"gossip"`
-	DNS               string        `mapstructure:"dns"`
-	Advertise         string        `mapstructure:"advertise"` // see AdvertiseFor
-	HostIP            string        `mapstructure:"host_ip"`   // see MemberIP
-	BootstrapExpect   int           `mapstructure:"bootstrap_expect"`
-	BootstrapSecret   Secret        `mapstructure:"bootstrap_secret"` // see Secret
-	SecretFile        string        `mapstructure:"bootstrap_secret_file"`
-	Join              []string      `mapstructure:"join"`
-	Token             Secret        `mapstructure:"token"` // see JoinToken
-	TokenFile         string        `mapstructure:"token_file"`
-	AddressPlan       string        `mapstructure:"address_plan"`
-	Zone              string        `mapstructure:"zone"`
-	Labels            []string      `mapstructure:"labels"` // key=value; see LabelMap
-	Lease             spec.Duration `mapstructure:"lease"`
-	Heartbeat         spec.Duration `mapstructure:"heartbeat"`
-	VoterSpread       string        `mapstructure:"voter_spread"`
-	VoterReplaceAfter spec.Duration `mapstructure:"voter_replace_after"`
-	KeeperManaged     string        `mapstructure:"keeper_managed"`
-	KeeperBinary      string        `mapstructure:"keeper_binary"`
-	TrashKeep         spec.Duration `mapstructure:"trash_keep"`
-	EnforceSizes      bool          `mapstructure:"enforce_sizes"`
-	OptionalLimits    bool          `mapstructure:"optional_limits"`
-	Registries        Registries    `mapstructure:"registries"`
-	SnapshotEvery     spec.Duration `mapstructure:"snapshot_every"`
-	SnapshotDir       string        `mapstructure:"snapshot_dir"` // see SnapshotsDir
-	SnapshotKeep      int           `mapstructure:"snapshot_keep"`
-	LogMax            string        `mapstructure:"log_max"` // a spec.Quantity
-	LogLevel          string        `mapstructure:"log_level"`
-	LogFormat         string        `mapstructure:"log_format"`
+	Name              string         `mapstructure:"name"`
+	DataDir           string         `mapstructure:"data_dir"`
+	StorageClasses    StorageClasses `mapstructure:"storage_classes"`
+	HiddenPaths       []string       `mapstructure:"hidden_paths"`
+	Socket            string         `mapstructure:"socket"`
+	SocketGroup       string         `mapstructure:"socket_group"`
+	SocketRead        bool           `mapstructure:"socket_read"`
+	APIHosts          []string       `mapstructure:"api_hosts"`
+	APIRate           int            `mapstructure:"api_rate"`
+	APIStreams        int            `mapstructure:"api_streams"`
+	APIConnections    int            `mapstructure:"api_connections"`
+	API               string         `mapstructure:"api"`
+	Raft              string         `mapstructure:"raft"`
+	RaftLog           string         `mapstructure:"raft_log"`
+	Gossip            string         `mapstructure:"gossip"`
+	DNS               string         `mapstructure:"dns"`
+	Advertise         string         `mapstructure:"advertise"` // see AdvertiseFor
+	HostIP            string         `mapstructure:"host_ip"`   // see MemberIP
+	BootstrapExpect   int            `mapstructure:"bootstrap_expect"`
+	BootstrapSecret   Secret         `mapstructure:"bootstrap_secret"` // see Secret
+	SecretFile        string         `mapstructure:"bootstrap_secret_file"`
+	Join              []string       `mapstructure:"join"`
+	Token             Secret         `mapstructure:"token"` // see JoinToken
+	TokenFile         string         `mapstructure:"token_file"`
+	AddressPlan       string         `mapstructure:"address_plan"`
+	Zone              string         `mapstructure:"zone"`
+	Labels            []string       `mapstructure:"labels"` // key=value; see LabelMap
+	Lease             spec.Duration  `mapstructure:"lease"`
+	Heartbeat         spec.Duration  `mapstructure:"heartbeat"`
+	VoterSpread       string         `mapstructure:"voter_spread"`
+	VoterReplaceAfter spec.Duration  `mapstructure:"voter_replace_after"`
+	KeeperManaged     string         `mapstructure:"keeper_managed"`
+	KeeperBinary      string         `mapstructure:"keeper_binary"`
+	TrashKeep         spec.Duration  `mapstructure:"trash_keep"`
+	EnforceSizes      bool           `mapstructure:"enforce_sizes"`
+	OptionalLimits    bool           `mapstructure:"optional_limits"`
+	Registries        Registries     `mapstructure:"registries"`
+	SnapshotEvery     spec.Duration  `mapstructure:"snapshot_every"`
+	SnapshotDir       string         `mapstructure:"snapshot_dir"` // see SnapshotsDir
+	SnapshotKeep      int            `mapstructure:"snapshot_keep"`
+	LogMax            string         `mapstructure:"log_max"` // a spec.Quantity
+	LogLevel          string         `mapstructure:"log_level"`
+	LogFormat         string         `mapstructure:"log_format"`
 }
 
 // Values of keeper_managed.
@@ -165,7 +166,7 @@ func LoadDaemon(s DaemonSources) (Daemon, error) {
 	d := DefaultDaemon()
 	err = v.UnmarshalExact(&d, func(c *mapstructure.DecoderConfig) {
 		c.WeaklyTypedInput = false
-		c.DecodeHook = mapstructure.ComposeDecodeHookFunc(durationHook, listHook, intHook, boolHook, registriesHook)
+		c.DecodeHook = mapstructure.ComposeDecodeHookFunc(durationHook, listHook, intHook, boolHook, registriesHook, classesHook)
 	})
 	if err != nil {
 		return Daemon{}, fmt.Errorf("invalid configuration: %w", err)
@@ -411,6 +412,9 @@ func (d Daemon) Check() error {
 		if _, err := filepath.Match(p, ""); err != nil || !filepath.IsAbs(p) || filepath.Clean(p) == "/" {
 			bad("hidden_paths", "each entry must be an absolute path or pattern other than /, but got %q", p)
 		}
+	}
+	for _, problem := range d.StorageClasses.problems(d.DataDir) {
+		bad("storage_classes", "%s", problem)
 	}
 	for _, problem := range d.Registries.problems() {
 		bad("registries", "%s", problem)

@@ -37,7 +37,7 @@ func decodeDaemonFile(from string, b []byte) (_ daemonFile, err error) {
 		err = fmt.Errorf("the file extension must be .yaml, .json, .toml or .hcl, not %q", ext)
 	}
 	if err == nil {
-		err = cmp.Or(flattenLabels(raw), flattenRegistries(raw))
+		err = cmp.Or(flattenLabels(raw), flattenToYAML(raw, "registries"), flattenToYAML(raw, "storage_classes"))
 	}
 	if err != nil {
 		return daemonFile{}, fmt.Errorf("cannot read configuration file %s: %w", from, err)
@@ -143,6 +143,7 @@ func (d Daemon) YAML() (string, error) {
 		"enforce_sizes":   !d.EnforceSizes,
 		"optional_limits": !d.OptionalLimits,
 		"registries":      len(d.Registries) == 0,
+		"storage_classes": len(d.StorageClasses) == 0,
 	}
 
 	v := reflect.ValueOf(d)

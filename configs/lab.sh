@@ -129,7 +129,7 @@ configure() {
     echo "api=10.77.0.$1:7950 raft=10.77.0.$1:7951 gossip=10.77.0.$1:7952 host_ip=10.77.0.$1 bootstrap_expect=3"
     echo "bootstrap_secret_file=/etc/supd/secret join=[10.77.0.1,10.77.0.2,10.77.0.3]"
     cat "$lab/settings"
-  } | tr ' ' '\n' | sed -n 's/^\([a-z_]*\)=\(.*\)/s|^\1: .*|\1: \2|/p' >"$lab/edits"
+  } | tr ' ' '\n' | sed -n 's/^\([a-z_]*\)=\(.*\)/s|^\1:.*|\1: \2|/p' >"$lab/edits"
   sed -f "$lab/edits" "$from/supd.yaml" >"$to/supd.yaml"
 }
 

@@ -26,14 +26,14 @@ type Registry struct {
 // Registries holds the settings by host, as in "docker.io" or "registry.example.com:5000".
 type Registries map[string]Registry
 
-// flattenRegistries converts the registries object to YAML text, because viper would split the hosts at their dots.
-func flattenRegistries(raw map[string]any) error {
-	value, present := raw["registries"]
+// flattenToYAML converts an object to YAML text, because viper would change the case of its keys and split them at dots.
+func flattenToYAML(raw map[string]any, key string) error {
+	value, present := raw[key]
 	if _, isText := value.(string); !present || isText {
 		return nil
 	}
 	text, err := yaml.Marshal(value)
-	raw["registries"] = string(text)
+	raw[key] = string(text)
 	return err
 }
 

@@ -14,6 +14,13 @@
 # and logs, and the keeper's records. Never share it between nodes or copy it.
 data_dir: /var/lib/supd
 
+# The disks for this node's volumes, each with a name and an existing directory that only
+# root can write to. A volume selects one with storage_class. Volumes without a class use
+# the class named default, or else data_dir. supd uses only the subdirectory supd there.
+# See guides/storage-classes.md in the manual. For example:
+#   {default: /mnt/nvme, bulk: /srv/hdd}
+storage_classes:
+
 # Directories that appear empty to isolated members, in addition to data_dir and
 # /etc/supd/secrets. List backups and other mount points of the members' disks here.
 # * matches any name. Under systemd, supd cannot see the host's /tmp and /var/tmp, so

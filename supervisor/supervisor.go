@@ -39,8 +39,10 @@ func ReadMembership(dataDir string) (Standing, error) { return daemon.ReadMember
 // APIAddress adds the default API port to an address that has no port.
 func APIAddress(addr string) string { return daemon.APIAddress(addr) }
 
-// PoolOptions locates the volumes of the node with this data directory.
-func PoolOptions(dataDir string) volumes.Options { return daemon.PoolOptions(dataDir) }
+// OpenPools opens the volumes of the node with this configuration, for an import.
+func OpenPools(c configs.Daemon) (*volumes.Pools, error) {
+	return daemon.OpenPools(c, volumes.Options{})
+}
 
 // NewStandIn returns the stand-in for the daemon with this configuration. The caller must run it.
 func NewStandIn(c configs.Daemon, log *slog.Logger) (*standin.StandIn, error) {

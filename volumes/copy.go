@@ -198,7 +198,7 @@ func (p *Pool) BeingFilled(c Claim) bool {
 }
 
 func (p *Pool) syncFileSystem(volumeDir *folder) error {
-	return p.disk.do("sync the file system of", volumeDir.path, func() error { return unix.Syncfs(volumeDir.fd()) })
+	return p.disk.do(opSyncAll, volumeDir.path, func() error { return unix.Syncfs(volumeDir.fd()) })
 }
 
 // unmark removes the tag of the source's own disk, which the tool has copied with the other extended attributes.

@@ -11,7 +11,10 @@ import (
 
 // disk performs all of this package's changes on disk. Each uses a name relative to an open directory, never follows a
 // symbolic link, and is labeled for Fault.
-type disk struct{ fault Fault }
+type disk struct {
+	fault    Fault
+	activity *activity // nil unless the disk is that of a storage class
+}
 
 // folder is an open directory.
 type folder struct {
@@ -44,8 +47,14 @@ func retryEINTR(f func() error) error {
 	}
 }
 
+// opSyncAll labels the sync of a whole file system.
+const opSyncAll = "sync the file system of"
+
 // do performs one labeled change.
 func (d disk) do(op, path string, f func() error) error {
+	if op != opSyncAll { // that can take minutes on a healthy disk
+		defer d.activity.begin()()
+	}
 	if d.fault != nil {
 		if err := d.fault(op, path); err != nil {
 			return failed(op, path, err)

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -23,6 +24,9 @@ func (v place) where() Dir { return Dir{VolumeDir: v.path, Data: filepath.Join(v
 
 // Lock is the path of a process's lock file.
 func (d Dir) Lock(process string) string { return filepath.Join(d.VolumeDir, lockStart+process) }
+
+// RestoreTest is the path of the directory beside the data in which a member can test a restore.
+func (d Dir) RestoreTest() string { return filepath.Join(d.VolumeDir, "restore-test") }
 
 // Ensure finds c's volume, or creates it if c.Made is false. A new volume is complete and durable when Ensure returns;
 // until it is complete, it has a temporary name.
@@ -164,10 +168,32 @@ func (p *Pool) namespace(v place) (base, ns *folder, err error) {
 	return base, ns, nil
 }
 
+// makeParent creates the directory that holds the pool. It never creates the directory of a storage class.
+func (p *Pool) makeParent(parent string) error {
+	if p.class.name == "" {
+		return p.disk.do("create directory", parent, func() error { return os.MkdirAll(parent, 0o711) })
+	}
+
+	root, err := p.openRoot()
+	if err != nil {
+		return err
+	}
+	defer root.close()
+	own, err := p.disk.openOrMake(root, ClassSubdir, 0o711)
+	if err == nil {
+		own.close()
+	}
+	return err
+}
+
+// openRoot opens the configured directory that the pool is in.
+func (p *Pool) openRoot() (*folder, error) {
+	return p.disk.openBase(resolved(cmp.Or(p.class.dir, filepath.Dir(p.opts.Dir))))
+}
+
 func (p *Pool) makeBase() error {
 	parent := filepath.Dir(p.opts.Dir)
-	err := p.disk.do("create directory", parent, func() error { return os.MkdirAll(parent, 0o711) })
-	if err != nil {
+	if err := p.makeParent(parent); err != nil {
 		return err
 	}
 

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"supd/supervisor/spec"
 )
 
 // A pool may be on its own disk, and the bare mount point must not be mistaken for it. So it has an ID, stored both in
@@ -21,19 +23,31 @@ const (
 type poolID struct {
 	Version int    `json:"version"`
 	ID      string `json:"id"`
+	Class   string `json:"class,omitempty"`
 }
 
 // Trouble returns why this node's volumes could not be reached at the last attempt, or "".
 func (p *Pool) Trouble() string {
+	if p.disk.activity.stalled() {
+		return p.notResponding().Error()
+	}
 	if t := p.trouble.Load(); t != nil {
 		return *t
 	}
 	return ""
 }
 
-// Look checks again whether the pool is available.
+// Look checks again whether the pool is available. It creates the pool of a new storage class, so that the disk is
+// recognized even if it goes missing before it has a volume.
 func (p *Pool) Look() {
-	if base, err := p.base(); err == nil {
+	base, err := p.base()
+	if isMissing(err) && p.class.name != "" {
+		if err = p.makeBase(); err == nil {
+			base, err = p.base()
+		}
+		p.setTrouble(err)
+	}
+	if err == nil {
 		base.close()
 	}
 }
@@ -84,17 +98,20 @@ func (p *Pool) checkIdentity(base *folder) error {
 	switch {
 	case known != "" && here.ID == known: // the usual case
 		return nil
+	case here.Class != "" && here.Class != p.class.name:
+		return refuse(ErrMissing, p.opts.Dir, p.opts.Dir+" belongs to storage class "+here.Class+", so supd does not use it for "+
+			spec.StorageName(p.class.name)+". Mount each disk in its own place, or correct storage_classes in the node's configuration")
 	case known != "" && !accepted: // another pool, or a bare mount point
 		return p.wrongPool(here.ID)
 	case known == "" && here.ID == "" && !accepted: // no ID has been assigned yet
-		if err := p.holdsMade(base); err != nil {
+		if err := cmp.Or(p.checkFirstUse(), p.holdsMade(base)); err != nil {
 			return err
 		}
 	}
 
 	if here.ID == "" {
 		here.ID = cmp.Or(known, strings.ToLower(rand.Text()))
-		if err := p.disk.writeRecord(base, poolName, poolID{recordVersion, here.ID}); err != nil {
+		if err := p.disk.writeRecord(base, poolName, poolID{recordVersion, here.ID, p.class.name}); err != nil {
 			return ignoreUnwritable(err)
 		}
 	}
@@ -139,7 +156,7 @@ func (p *Pool) remembered() (string, error) {
 	}
 	defer home.close()
 	var id poolID
-	if err := p.disk.readRecord(home, homeName, &id); err != nil {
+	if err := p.disk.readRecord(home, p.class.homeName(), &id); err != nil {
 		return "", ignoreMissing(err)
 	}
 	p.known = id.ID
@@ -157,7 +174,7 @@ func (p *Pool) remember(base *folder, id string) error {
 		return err
 	}
 	defer home.close()
-	if err := p.disk.writeRecord(home, homeName, poolID{recordVersion, id}); err != nil {
+	if err := p.disk.writeRecord(home, p.class.homeName(), poolID{recordVersion, id, p.class.name}); err != nil {
 		return err
 	}
 	p.known = id
@@ -178,7 +195,7 @@ func (p *Pool) mayMake() error {
 	if known != "" {
 		return p.wrongPool("")
 	}
-	return p.holdsMade(nil)
+	return cmp.Or(p.checkFirstUse(), p.holdsMade(nil))
 }
 
 // holdsMade refuses a pool without an ID, as release 58a1537 creates, if it holds none of the volumes created on this
@@ -212,6 +229,9 @@ func (p *Pool) holdsMade(base *folder) error {
 // wrongPool returns the error for a directory that is not this node's pool, with the remedy.
 func (p *Pool) wrongPool(id string) error {
 	what := "does not contain this node's volumes"
+	if p.class.name != "" {
+		what += " of storage class " + p.class.name
+	}
 	if id != "" {
 		what = "contains a different volume pool from the one this node uses"
 	}

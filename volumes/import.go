@@ -42,6 +42,8 @@ type Imported struct {
 	UID  string
 	// Path is where the directory is afterwards.
 	Path string
+	// Class is the storage class that holds it, or "".
+	Class string
 	// Contents is nil if an earlier call had already imported the directory.
 	Contents *Contents
 	// Resumed means that an interrupted call had already moved the directory into the pool.
@@ -153,7 +155,7 @@ func (p *Pool) recordOf(im Import) (importRecord, error) {
 
 // lockImports allows one import at a time. It locks the pool's parent, because the pool may not exist yet.
 func (p *Pool) lockImports() (unlock func(), err error) {
-	parent, err := p.disk.openBase(resolved(filepath.Dir(p.opts.Dir)))
+	parent, err := p.openRoot()
 	if err != nil {
 		return nil, err
 	}

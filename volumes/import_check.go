@@ -62,11 +62,7 @@ func checkLocation(source string, own ...string) error {
 
 // checkSource verifies that a directory can be renamed into the pool, and that it is unused.
 func (p *Pool) checkSource(source string, im Import) (*Contents, error) {
-	own := []string{resolved(p.opts.Dir)}
-	if p.opts.Home != "" {
-		own = []string{resolved(p.opts.Home), own[0]}
-	}
-	if err := checkLocation(source, own...); err != nil {
+	if err := p.checkOutside(source); err != nil {
 		return nil, err
 	}
 
@@ -94,13 +90,7 @@ func (p *Pool) checkSource(source string, im Import) (*Contents, error) {
 
 // checkSameMount refuses a directory that the kernel cannot rename into the pool.
 func (p *Pool) checkSameMount(dir *folder) error {
-	pool, err := p.base()
-	if isMissing(err) {
-		if err := p.mayMake(); err != nil {
-			return err
-		}
-		pool, err = p.disk.openBase(resolved(filepath.Dir(p.opts.Dir)))
-	}
+	pool, err := p.baseOrParent()
 	if err != nil {
 		return err
 	}
@@ -118,13 +108,15 @@ func (p *Pool) checkSameMount(dir *folder) error {
 		}
 	}
 
-	remedy := ". An import renames the directory and never copies it. Copy it to the file system of " + p.opts.Dir + ", and import the copy"
+	remedy := func(inPlace string) string {
+		return ". An import renames the directory and never copies it. " + inPlace + ". " + p.copyAdvice(dir.path)
+	}
 	switch {
 	case mounts[0] != mounts[1]:
-		return refuse(ErrInTheWay, dir.path, "it is a mount point ("+describeMount(mounts[0]).String()+")"+remedy)
+		return refuse(ErrInTheWay, dir.path, "it is a mount point ("+describeMount(mounts[0]).String()+")"+remedy(mountPointAdvice()))
 	case mounts[0] != mounts[2]:
 		return refuse(ErrInTheWay, dir.path, "it is on a different file system or mount ("+describeMount(mounts[0]).String()+
-			") from supd's volumes ("+describeMount(mounts[2]).String()+")"+remedy)
+			") from supd's volumes ("+describeMount(mounts[2]).String()+")"+remedy(classAdvice(dir.path)))
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ type Found struct {
 	Namespace string
 	Name      string // "data-web-0"
 	UID8      string
+	Class     string // the storage class
 	// Place is PlaceLive, PlaceTrash or PlaceGone.
 	Place string
 	// Foreign means that it belongs to another cluster or has no readable marker. Why has the details.
@@ -44,7 +45,10 @@ func (f Found) Data() string { return filepath.Join(f.Path, dataName) }
 // Claim returns the claim that the volume directory's marker describes.
 func (f Found) Claim() Claim {
 	m := f.Marker
-	return Claim{ClusterID: m.ClusterID, Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, Name: m.Name, UID: m.UID, Made: true}
+	return Claim{
+		ClusterID: m.ClusterID, Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, Name: m.Name, UID: m.UID,
+		Class: f.Class, Made: true,
+	}
 }
 
 // Places of a volume directory.
@@ -143,6 +147,7 @@ func (p *Pool) listNamespace(in *folder, ns, place string, found *[]Found) error
 // identify fills in f from the volume directory's marker and claim files.
 func (p *Pool) identify(dir *folder, name string, f *Found) {
 	foreign := func(why string) { f.Foreign, f.Why = true, why }
+	f.Class = p.class.name
 	var ok bool
 	f.Name, f.UID8, ok = splitDir(strings.TrimPrefix(name, gonePrefix(f)))
 	if !ok {

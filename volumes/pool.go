@@ -16,10 +16,11 @@ import (
 // Pool manages the volumes under one directory. Operations on different volumes run concurrently, and operations on the
 // same volume are serialized. Only one process may use a pool, except that another may call Import.
 type Pool struct {
-	opts Options
-	log  *slog.Logger
-	disk disk
-	euid int
+	opts  Options
+	log   *slog.Logger
+	disk  disk
+	euid  int
+	class storageClass // zero for the pool in the data directory
 
 	trouble  atomic.Pointer[string] // why the pool cannot be reached
 	identity sync.Mutex             // guards the files that name the pool, and what follows
@@ -48,7 +49,7 @@ func Open(o Options) (*Pool, error) {
 	}
 	o.Dir = filepath.Clean(o.Dir)
 	log := cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	return &Pool{opts: o, log: log, disk: disk{o.Fault}, euid: os.Geteuid(), busy: map[string]*volumeLock{}}, nil
+	return &Pool{opts: o, log: log, disk: disk{fault: o.Fault}, euid: os.Geteuid(), busy: map[string]*volumeLock{}}, nil
 }
 
 // lock locks one volume and returns the function that unlocks it.
@@ -75,9 +76,18 @@ func (p *Pool) lock(key string) (unlock func()) {
 
 // base opens the pool's directory.
 func (p *Pool) base() (*folder, error) {
+	if err := p.checkClass(); err != nil {
+		p.setTrouble(err)
+		return nil, err
+	}
+
 	b, err := p.disk.openBase(p.opts.Dir)
 	if isMissing(err) {
-		p.setTrouble(p.mayMake())
+		refusal := p.mayMake()
+		p.setTrouble(refusal)
+		if refusal != nil && p.class.name != "" { // callers must not conclude that a volume does not exist
+			return nil, refusal
+		}
 		return nil, err
 	}
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -29,6 +30,11 @@ func open(t *testing.T, o volumes.Options) *volumes.Pool {
 
 func newPool(t *testing.T) (p *volumes.Pool, dir string) {
 	t.Helper()
+	if strings.HasPrefix(t.Name(), "TestContractInClasses/") {
+		root := classHost(t, t.TempDir())
+		must(t, os.Mkdir(root+"/fast/supd", 0o711)) // some tests put files beside the pool
+		return openClasses(t, root, "bulk", "fast").Of("fast"), root + "/fast/supd/volumes"
+	}
 	dir = filepath.Join(t.TempDir(), "volumes")
 	return open(t, volumes.Options{Dir: dir}), dir
 }

@@ -28,30 +28,54 @@ func keepCanary(t *testing.T, data string) {
 	must(t, errors.Join(d.Sync(), d.Close()))
 }
 
-// powerPool returns a pool whose ID is recorded in dir.
-func powerPool(t *testing.T, dir string) *volumes.Pool {
+// powerPools returns the pools of a node with two storage classes, whose IDs are recorded in dir.
+func powerPools(t *testing.T, dir string) *volumes.Pools {
 	t.Helper()
-	return open(t, volumes.Options{Dir: filepath.Join(dir, "pool", "volumes"), Home: dir})
+	o := classOptions(classHost(t, dir))
+	o.Dir, o.Home = filepath.Join(dir, "pool", "volumes"), dir
+	pools, err := volumes.OpenPools(o, map[string]string{"fast": dir + "/fast", "bulk": dir + "/bulk"})
+	must(t, err)
+	return pools
+}
+
+// powerPool returns the pool of one of those classes.
+func powerPool(t *testing.T, dir string) *volumes.Pool { return powerPools(t, dir).Of("fast") }
+
+// poolOf spreads the volumes over the pools.
+func poolOf(pools *volumes.Pools, c volumes.Claim) *volumes.Pool {
+	return pools.All()[c.Ordinal%len(pools.All())]
+}
+
+func listAll(pools *volumes.Pools) (all []volumes.Found, _ error) {
+	for _, p := range pools.All() {
+		found, err := p.List()
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	return all, nil
 }
 
 // TestPowerChild continues with the volumes that it finds, and creates new ones. It performs an agent's operations on them
 // in random order.
 func TestPowerChild(t *testing.T) {
 	dir, say := powertest.Child(t)
-	p := powerPool(t, dir)
+	pools := powerPools(t, dir)
 	life := rand.Uint32()
 	do := func(what string, c volumes.Claim, f func() error) {
 		say("begin %s %s %d", what, c.UID, c.Ordinal)
 		must(t, f())
 		say("done %s %s %d", what, c.UID, c.Ordinal)
 	}
-	found, err := p.List()
+	found, err := listAll(pools)
 	must(t, err)
 	for _, f := range found {
 		if f.Foreign { // a partly deleted directory may have lost its marker
 			continue
 		}
 		c := claim(f.Marker.Ordinal, f.Marker.UID)
+		p := poolOf(pools, c)
 		switch f.Place { // a daemon that was killed repeats the call, whether or not it had completed
 		case volumes.PlaceTrash:
 			do("trash", c, func() error { return p.Trash(made(c)) })
@@ -62,6 +86,7 @@ func TestPowerChild(t *testing.T) {
 	}
 	for i := range 8 {
 		c := claim(i, fmt.Sprintf("%08x-%d", life+uint32(i), i))
+		p := poolOf(pools, c)
 		do("make", c, func() error { _, err := p.Ensure(t.Context(), c); return err })
 		proceed(t, p, volumes.PlaceLive, c, do)
 	}
@@ -244,13 +269,13 @@ func TestPowerCut(t *testing.T) {
 	powertest.Lives(t, powertest.Life{
 		Child: "TestPowerChild", Cuts: 400, PerLife: 50, KillWithin: 300,
 		Check: func(dir string, said []string) error {
-			p := powerPool(t, dir)
-			found, err := p.List()
+			pools := powerPools(t, dir)
+			found, err := listAll(pools)
 			if err != nil {
 				return err
 			}
 			for uid, v := range remember(said) {
-				if err := v.check(t, p, found); err != nil {
+				if err := v.check(t, poolOf(pools, v.claim), found); err != nil {
 					return fmt.Errorf("volume %s of ordinal %d: %w", uid, v.claim.Ordinal, err)
 				}
 			}

@@ -3,7 +3,6 @@ package volumes
 import (
 	"errors"
 	"os"
-	"path/filepath"
 
 	"golang.org/x/sys/unix"
 )
@@ -44,7 +43,7 @@ func (p *Pool) baseOrParent() (*folder, error) {
 	if err := p.mayMake(); err != nil {
 		return nil, err
 	}
-	return p.disk.openBase(resolved(filepath.Dir(p.opts.Dir)))
+	return p.openRoot()
 }
 
 // CanClone reports whether files in the pool can share their blocks. It tries that with two files that have no names.

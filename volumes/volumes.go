@@ -10,7 +10,7 @@
 // A released volume stays in DIR/.trash/NAMESPACE/NAME.UID8 until it is deleted. A volume directory whose marker does not match
 // the claim is never adopted or deleted. A symbolic link in the path is an error and is never followed.
 //
-// The package starts no goroutines. A Pool is safe for concurrent use.
+// A Pool starts no goroutines, and is safe for concurrent use. Pools holds one for each storage class.
 package volumes
 
 import (
@@ -48,6 +48,8 @@ type Claim struct {
 	Ordinal   int
 	Name      string // "data-web-0"
 	UID       string // the volume's
+	// Class is the volume's storage class, and Path is where its data was last seen. Only Pools reads them.
+	Class, Path string
 	// From is the id of another cluster that the marker may name, for a volume that was found and adopted. Ensure
 	// rewrites the marker to ours.
 	From string

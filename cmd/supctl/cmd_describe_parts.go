@@ -146,6 +146,9 @@ func (d *describer) volume(ctx context.Context, name string) error {
 	if s := v.Status.Snapshot; s != nil {
 		d.field("Snapshot", "%s, taken at %s with revision %s", s.Name, timeWord(&s.TakenAt), snapshotRevision(*s))
 	}
+	if class := v.Spec.StorageClass; class != "" {
+		d.field("Storage class", "%s", class)
+	}
 	d.field("Path", "%s", dash(v.Status.Path))
 	if path := v.Status.MemberPath; path != "" && path != v.Status.Path {
 		d.field("Member path", "%s", path)
@@ -226,6 +229,7 @@ func (d *describer) node(ctx context.Context, name string) error {
 	d.field("Lease until", "%s", lease)
 	d.field("supd version", "%s", dash(n.Status.Version))
 	d.keeper(name, n.Status)
+	d.storageClasses(ctx, n)
 
 	if err := d.explanation(ctx, client.Nodes, name); err != nil {
 		return err
@@ -238,4 +242,27 @@ func (d *describer) node(ctx context.Context, name string) error {
 		return err
 	}
 	return d.events(ctx, "node/"+name)
+}
+
+// storageClasses prints each class of a node, with the free space of its disk.
+func (d *describer) storageClasses(ctx context.Context, n *spec.Node) {
+	if len(n.Spec.StorageClasses) == 0 {
+		return
+	}
+	stats, err := d.client.Stats(ctx, d.app.namespace)
+	measured, _ := xslices.Find(stats.Nodes, func(s client.NodeStats) bool { return s.Name == n.Metadata.Name })
+	if err != nil {
+		measured.Reason = err.Error()
+	}
+
+	for _, class := range n.Spec.StorageClasses {
+		switch disk, found := xslices.Find(measured.Disks, func(s client.DiskStats) bool { return s.StorageClass == class }); {
+		case !found:
+			d.field("Storage class", "%s, not measured: %s", class, measured.Reason)
+		case disk.Reason != "":
+			d.field("Storage class", "%s at %s, unavailable", class, disk.Path)
+		default:
+			d.field("Storage class", "%s at %s, %s of %s free", class, disk.Path, human.Bytes(disk.FreeBytes), human.Bytes(disk.SizeBytes))
+		}
+	}
 }

@@ -138,7 +138,7 @@ func (a *app) moveCommand() *cobra.Command {
 	f := moveFlags{retained: true}
 	cmd := &cobra.Command{
 		Use:   "move MEMBER [--to NODE]",
-		Short: "Move a member and its data to another node",
+		Short: "Move a member and its data to another node or storage class",
 		Long: `Copy a member's volumes to another node while it runs. supd then stops the member, copies the
 remaining changes, and starts it on the new node. The stop respects maxUnavailable and the
 mayStop probe. Without --to, the set's placement chooses the node. Both nodes need rsync.
@@ -146,6 +146,9 @@ mayStop probe. Without --to, the set's placement chooses the node. Both nodes ne
 The member keeps its name and data. It also keeps its address, unless it uses its node's
 address. The old volumes stay on the old node as NAME.UID8 until you release them with
 supctl volume release.
+
+The copies get the storage classes of the definition. If it names another class than a volume
+has, the member stays on its node where that is possible, and only its data moves.
 
 If the member was removed by a scale-down or a deletion, the command moves its retained volumes.
 You can also name one of them as volume/NAME.
@@ -348,6 +351,8 @@ func moveAction(m *spec.MoveStatus) string {
 		return "rebuilt with empty volumes on node " + m.To
 	case m.Rebuild:
 		return "rebuilt with empty volumes"
+	case m.From == m.To && m.To != "":
+		return "moved to another storage class on node " + m.To
 	}
 	return "moved from node " + m.From + " to node " + m.To
 }

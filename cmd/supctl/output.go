@@ -123,13 +123,13 @@ func (a *app) grid(k kindOf, items []json.RawMessage, allNamespaces bool) (grid,
 
 	// The optional columns are shown only if some row has a value in one of them.
 	for _, name := range c.sometimes {
-		at := slices.Index(c.head, name)
+		at := slices.Index(slices.Concat(c.head, c.wide), name)
 		for _, it := range items {
-			words, _, err := c.row(it, a.now())
+			words, wide, err := c.row(it, a.now())
 			if err != nil {
 				return g, err
 			}
-			g.shape.sometimes = g.shape.sometimes || words[at] != "-"
+			g.shape.sometimes = g.shape.sometimes || slices.Concat(words, wide)[at] != "-"
 		}
 	}
 
@@ -152,9 +152,9 @@ func (a *app) head(k kindOf, s shape) []string {
 	if s.namespace && k.resource.Namespaced() {
 		out = append(out, "NAMESPACE")
 	}
-	out = append(out, c.words(c.head, s)...)
+	out = append(out, c.words(c.head, c.head, s)...)
 	if a.output == "wide" {
-		out = append(out, c.wide...)
+		out = append(out, c.words(c.wide, c.wide, s)...)
 	}
 	return a.listing.head(out)
 }
@@ -178,9 +178,9 @@ func (a *app) row(k kindOf, raw json.RawMessage, s shape) ([]string, error) {
 	if a.listing.showKind && k.resource != client.Events {
 		words[0] = k.word + "/" + words[0]
 	}
-	out = append(out, c.words(words, s)...)
+	out = append(out, c.words(c.head, words, s)...)
 	if a.output == "wide" {
-		out = append(out, wide...)
+		out = append(out, c.words(c.wide, wide, s)...)
 	}
 	return a.listing.row(out, raw)
 }

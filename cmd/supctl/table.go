@@ -60,9 +60,9 @@ type columns struct {
 }
 
 // words drops the optional columns, unless the shape includes them.
-func (c columns) words(all []string, s shape) (kept []string) {
+func (c columns) words(head, all []string, s shape) (kept []string) {
 	for i, word := range all {
-		if s.sometimes || !slices.Contains(c.sometimes, c.head[i]) {
+		if s.sometimes || !slices.Contains(c.sometimes, head[i]) {
 			kept = append(kept, word)
 		}
 	}
@@ -86,8 +86,10 @@ var columnsOf = map[client.Resource]columns{
 	},
 	client.Volumes: {
 		head: []string{"NAME", "STATUS", "MEMBER", "NODE", "SIZE", "AGE"},
-		wide: []string{"USED", "PATH", "MESSAGE"},
-		row:  rowOf(volumeRow),
+		wide: []string{"USED", "PATH", "CLASS", "DISK FREE", "MESSAGE"},
+		// only for volumes in storage classes
+		sometimes: []string{"CLASS", "DISK FREE"},
+		row:       rowOf(volumeRow),
 	},
 	client.Services: {
 		head: []string{"NAME", "NOT READY TOO", "PORTS", "AGE", "ADDRESS", "NODE", "NODE PORTS", "TARGET"},
@@ -250,8 +252,12 @@ func volumeRow(v *spec.Volume, now time.Time) (words, wide []string) {
 	if v.Status.UsedBytes != nil {
 		used = human.Bytes(*v.Status.UsedBytes)
 	}
+	free := "-"
+	if v.Status.ClassFreeBytes != nil {
+		free = human.Bytes(*v.Status.ClassFreeBytes)
+	}
 	return []string{v.Metadata.Name, v.Status.Phase, dash(v.Status.Member), v.Spec.Node, size, age(v.Metadata.CreatedAt, now)},
-		[]string{used, dash(v.Status.Path), dash(volumeNote(v))}
+		[]string{used, dash(v.Status.Path), dash(v.Spec.StorageClass), free, dash(volumeNote(v))}
 }
 
 // limitInForce describes the limit that a volume has, or returns "" if its size is advisory.

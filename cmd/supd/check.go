@@ -90,7 +90,9 @@ func checkHost(ctx context.Context, cfg configs.Daemon, at []string) hostcheck.R
 		hostcheck.JudgeClock(hostcheck.ReadClock(), nodes),
 	)
 	if cfg.EnforceSizes {
-		all = append(all, hostcheck.JudgeQuotas(hostcheck.ReadQuotas(subject, supervisor.PoolOptions(cfg.DataDir).Dir))...)
+		for _, dir := range dirsOfNewVolumes(cfg) {
+			all = append(all, hostcheck.JudgeQuotas(hostcheck.ReadQuotas(subject, dir))...)
+		}
 	}
 
 	if len(cluster.services) > 0 {

@@ -91,6 +91,15 @@ func words(set []configs.Setting) string {
 	return strings.Join(xslices.Map(set, configs.Setting.String), ", ")
 }
 
+// configure writes settings to the configuration.
+func (h *hostSetup) configure(set []configs.Setting) error {
+	e, err := h.edit(set)
+	if err != nil {
+		return err
+	}
+	return h.install(e)
+}
+
 // install writes the changed configuration and prints the changes.
 func (h *hostSetup) install(e *edited) error {
 	if e == nil {

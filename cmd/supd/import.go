@@ -52,8 +52,8 @@ imported data, and skips its init steps that are marked once.
 
 Run the command as the user that supd runs as, which is usually root. First stop and disable the
 service that used DIR. The import is refused if a process has a file in DIR open or has its
-working directory there. DIR must be on the same file system as supd's volumes, and must not be
-a mount point or a symbolic link.
+working directory there. DIR must be on the same file system as a storage class or supd's data
+directory, and must not be a mount point or a symbolic link.
 
 Nothing is left at DIR, so the old service cannot start on the data again. Files keep
 their owners and modes, except that users other than DIR's owner and group lose access to DIR.
@@ -174,7 +174,7 @@ func (a *app) importDir(ctx context.Context, cfg configs.Daemon, im volumes.Impo
 
 // importVolume renames a directory into a volume of this node.
 func importVolume(cfg configs.Daemon, im volumes.Import) (volumes.Imported, error) {
-	pool, err := volumes.Open(supervisor.PoolOptions(cfg.DataDir))
+	pool, err := supervisor.OpenPools(cfg)
 	if err != nil {
 		return volumes.Imported{}, err
 	}

@@ -26,6 +26,7 @@ const (
 func (a *app) initCommand() *cobra.Command {
 	var ip string
 	var mode imageMode
+	var classes classFlag
 	var output outputFormat
 	cmd := &cobra.Command{
 		Use:   "init",
@@ -44,22 +45,27 @@ host's current address. Each run prints a join command with a new token.
 With -o json, the command reports whether it changed anything, and creates no join token.
 
 Exit status: 0 on success, 1 on failure, 2 for invalid usage or configuration.`,
-		Example: "  supd init\n  supd init --ip 10.0.0.1\n  supd init -o json",
+		Example: "  supd init\n  supd init --ip 10.0.0.1\n  supd init --storage-class default=/mnt/nvme\n  supd init -o json",
 		Args:    noArgs,
-		RunE:    func(c *cobra.Command, _ []string) error { return a.init(c.Context(), ip, mode, output) },
+		RunE:    func(c *cobra.Command, _ []string) error { return a.init(c.Context(), ip, mode, classes, output) },
 	}
 	cmd.Flags().StringVar(&ip, "ip", "", "address of this host that other nodes connect to (default: detected automatically)")
 	mode.addFlag(cmd)
+	classes.addFlag(cmd)
 	output.addFlag(cmd)
 	return cmd
 }
 
-func (a *app) init(ctx context.Context, ip string, mode imageMode, output outputFormat) error {
+func (a *app) init(ctx context.Context, ip string, mode imageMode, classes classFlag, output outputFormat) error {
 	h, err := a.thisHost(ctx, ip, output)
 	if err != nil {
 		return err
 	}
 	defer h.api.Close()
+	storage, err := classes.settings(h.cfg)
+	if err != nil {
+		return err
+	}
 
 	now, err := supervisor.ReadMembership(h.cfg.DataDir)
 	if err != nil {
@@ -73,6 +79,10 @@ func (a *app) init(ctx context.Context, ip string, mode imageMode, output output
 
 	h.warnOfFindings(ctx, nil)
 	if err := h.configureAddress(); err != nil {
+		return err
+	}
+	hasNewAddress := h.reconfigured
+	if err := h.configure(storage); err != nil {
 		return err
 	}
 	if err := h.start(ctx); err != nil {
@@ -89,7 +99,7 @@ func (a *app) init(ctx context.Context, ip string, mode imageMode, output output
 		return err
 	}
 	fmt.Fprintf(h.out, "node %s is ready in cluster %s (%s)\n", h.cfg.Name, st.ClusterID, human.Count(len(st.Nodes), "node"))
-	if now.Member && h.reconfigured {
+	if now.Member && hasNewAddress {
 		fmt.Fprintln(h.out, "members on this node will use the new address after their next restart (supctl restart)")
 	}
 

@@ -24,6 +24,7 @@ const joinTimeout = time.Minute
 
 func (a *app) joinCommand() *cobra.Command {
 	var ip, at string
+	var classes classFlag
 	var output outputFormat
 	cmd := &cobra.Command{
 		Use:   "join [TOKEN]",
@@ -60,16 +61,17 @@ Exit status: 0 if the node is ready, 1 on failure, 2 for invalid usage or config
 				}
 				text = strings.TrimSpace(line)
 			}
-			return a.join(c.Context(), text, ip, at, output)
+			return a.join(c.Context(), text, ip, at, classes, output)
 		},
 	}
 	cmd.Flags().StringVar(&ip, "ip", "", "address of this host that other nodes connect to (default: detected automatically)")
 	cmd.Flags().StringVar(&at, "at", "", "address of an existing node, if the token does not include one")
+	classes.addFlag(cmd)
 	output.addFlag(cmd)
 	return cmd
 }
 
-func (a *app) join(ctx context.Context, text, ip, at string, output outputFormat) error {
+func (a *app) join(ctx context.Context, text, ip, at string, classes classFlag, output outputFormat) error {
 	token, err := pki.ParseToken(text)
 	if err != nil {
 		return usageError{err}
@@ -83,6 +85,10 @@ func (a *app) join(ctx context.Context, text, ip, at string, output outputFormat
 		return err
 	}
 	defer h.api.Close()
+	storage, err := classes.settings(h.cfg)
+	if err != nil {
+		return err
+	}
 	now, err := supervisor.ReadMembership(h.cfg.DataDir)
 	if err != nil {
 		return err
@@ -104,6 +110,9 @@ func (a *app) join(ctx context.Context, text, ip, at string, output outputFormat
 		return fmt.Errorf("cannot join: node %s already belongs to a different cluster. To leave that cluster first, run: supctl cluster leave", now.Node)
 	}
 
+	if err := h.configure(storage); err != nil {
+		return err
+	}
 	if err := h.start(ctx); err != nil {
 		return err
 	}

@@ -315,6 +315,7 @@ func (k *kube) statefulSet(n *node) {
 	def.assumedInArgs = w.assumedInArgs
 	if set, ok := def.Object.(*spec.StatefulSet); ok {
 		set.Metadata.SetMemberLabels(meta.labels)
+		w.requestClasses(&set.Metadata)
 	}
 	w.checkSize(def)
 }

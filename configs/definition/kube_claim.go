@@ -2,23 +2,27 @@ package definition
 
 import (
 	"slices"
+	"strings"
 
 	"supd/supervisor/spec"
 )
 
 const kindClaim = "PersistentVolumeClaim"
 
+// claimRequest is what a claim asks of its volume.
+type claimRequest struct{ size, class string }
+
 // claims translates volumeClaimTemplates, each of which gives every member one directory.
 func (w *workload) claims(items []*node) {
 	for _, n := range items {
-		if vol := w.claim(n); vol != nil {
-			w.volumes = append(w.volumes, vol)
+		if vol, class := w.claim(n); vol != nil {
+			w.addVolume(vol, class)
 		}
 	}
 }
 
-// claim translates a claim or claim template into a volume. It returns nil if the claim has no name.
-func (k *kube) claim(n *node) *node {
+// claim translates a claim or claim template into a volume and its storageClassName. The volume is nil if the claim has no name.
+func (k *kube) claim(n *node) (_ *node, class string) {
 	f := k.in(n, kindClaim)
 	m := k.in(f.take("metadata"), "ClaimMeta")
 	vol := n.derive(object)
@@ -29,7 +33,7 @@ func (k *kube) claim(n *node) *node {
 	f.end()
 	if name == nil {
 		k.errorf(n, "metadata.name is required")
-		return nil
+		return nil, ""
 	}
 
 	r := k.in(s.take("resources"), "VolumeResourceRequirements")
@@ -44,16 +48,17 @@ func (k *kube) claim(n *node) *node {
 			k.warnf(choice, "supd does not bind claims to PersistentVolumes. Each member gets a new, empty directory on its node")
 		}
 	}
+	class = s.take("storageClassName").word()
 	s.end()
-	return vol
+	return vol, class
 }
 
-// claimDocument records the size of a claim for the set that refers to it.
+// claimDocument records the size and class of a claim for the set that refers to it.
 func (k *kube) claimDocument(n *node) {
-	if vol := k.claim(n); vol != nil {
-		k.named.claimSizes[docName{k.namespaceIn(n), nameIn(n)}] = vol.get("size").word()
+	if vol, class := k.claim(n); vol != nil {
+		k.named.claims[docName{k.namespaceIn(n), nameIn(n)}] = claimRequest{vol.get("size").word(), class}
 		k.warnf(n.get("kind"), "PersistentVolumeClaim %s is not stored in the cluster. "+
-			"If a set in these files refers to the claim, only the volume size is used", nameIn(n))
+			"If a set in these files refers to the claim, only its size and storage class are used", nameIn(n))
 	}
 }
 
@@ -97,11 +102,29 @@ func (w *workload) namedClaim(podVolume, n *node) {
 	vol := n.derive(object)
 	vol.set("name", name)
 	vol.set("single", claim.bool(true))
-	if size := w.named.claimSizes[key]; size != "" {
+	if size := w.named.claims[key].size; size != "" {
 		vol.set("size", claim.str(size))
 	}
-	w.volumes = append(w.volumes, vol)
+	w.addVolume(vol, w.named.claims[key].class)
 	w.warnf(claim, "this claim becomes a volume of the set's only member. The volume starts empty and is not shared")
+}
+
+func (w *workload) addVolume(vol *node, class string) {
+	w.volumes = append(w.volumes, vol)
+	if class != "" {
+		w.classes = append(w.classes, vol.get("name").word()+"="+class)
+	}
+}
+
+// requestClasses leaves the choice of storage classes to the server, which knows the nodes.
+func (w *workload) requestClasses(m *spec.Meta) {
+	if len(w.classes) == 0 {
+		return
+	}
+	if m.Annotations == nil {
+		m.Annotations = map[string]string{}
+	}
+	m.Annotations[spec.AnnotationStorageClasses] = strings.Join(w.classes, ",")
 }
 
 func (w *workload) hasVolume(name string) bool {

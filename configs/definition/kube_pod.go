@@ -37,6 +37,8 @@ type workload struct {
 	seccomp     *node
 	grace       *node
 	hasFSGroup  bool
+	// classes are the storageClassNames of the volumes, as VOLUME=CLASS.
+	classes []string
 }
 
 // pod reads the pod's spec.

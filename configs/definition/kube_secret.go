@@ -21,13 +21,13 @@ type docName struct{ namespace, name string }
 // namedDocs holds what sets need from the Secrets and claims of all files. It never holds the value of a Secret.
 type namedDocs struct {
 	secretKeys map[docName][]string
-	claimSizes map[docName]string
+	claims     map[docName]claimRequest
 	// claimUsers are the sets that have named a claim so far.
 	claimUsers map[docName]string
 }
 
 func newNamedDocs() *namedDocs {
-	return &namedDocs{map[docName][]string{}, map[docName]string{}, map[docName]string{}}
+	return &namedDocs{map[docName][]string{}, map[docName]claimRequest{}, map[docName]string{}}
 }
 
 // secretDocument reads a Secret. An unusable one is skipped with a warning, because released versions accept any, and its

@@ -262,7 +262,7 @@ var kubeSetTypes = []kubeType{
 		{"resources", supported, ""},
 		{"accessModes", supported, "regardless of the mode, a volume belongs to one member and is writable"},
 		{"volumeMode", supported, "must be Filesystem. Block is rejected"},
-		{"storageClassName", ignored, localVolumes},
+		{"storageClassName", supported, "in a new set, selects a storage class that some node has. Any other name is ignored with a warning"},
 		{"volumeAttributesClassName", ignored, localVolumes},
 		{"selector", supported, noBinding},
 		{"volumeName", supported, noBinding},

@@ -216,7 +216,7 @@ groups:
       # The next two alerts have a "volume" label if the disk is dedicated to that volume.
       - alert: SupdDiskAlmostFull
         expr: |
-          min by (job, node, namespace, volume) (
+          min by (job, node, storage_class, namespace, volume) (
             supd_pool_free_bytes / supd_pool_size_bytes or supd_volume_disk_free_bytes / supd_volume_disk_size_bytes
           ) < 0.05
         for: 1m
@@ -227,7 +227,7 @@ groups:
 
       - alert: SupdDiskFillingUp
         expr: |
-          min by (job, node, namespace, volume) (
+          min by (job, node, storage_class, namespace, volume) (
             predict_linear(supd_pool_free_bytes[6h], 86400) and supd_pool_free_bytes / supd_pool_size_bytes < 0.4
             or
             predict_linear(supd_volume_disk_free_bytes[6h], 86400) and supd_volume_disk_free_bytes / supd_volume_disk_size_bytes < 0.4

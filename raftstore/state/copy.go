@@ -163,7 +163,7 @@ func derivedUID(seed, claim string) string {
 func (t *tx) successor(old *Volume, operation, node string) (*Volume, *spec.Error) {
 	v := &Volume{
 		Namespace: old.Namespace, Set: old.Set, Template: old.Template, Ordinal: old.Ordinal, UID: derivedUID(operation, old.ClaimName()), Node: node,
-		Size: old.Size, Mode: old.Mode, Owner: old.Owner, CreatedAt: t.now, Generation: t.Index,
+		Size: old.Size, Mode: old.Mode, Owner: old.Owner, StorageClass: t.ClassOn(node, old), CreatedAt: t.now, Generation: t.Index,
 	}
 	if operation == "" || v.AsideName() == old.AsideName() || t.Volume(v.Namespace, v.AsideName()) != nil {
 		return nil, refuse("Invalid", "a new directory for volume %s requires an unused ID", old.ClaimName())
@@ -176,6 +176,9 @@ func (t *tx) beginCopy(source *Volume, node string, c Copy, snapshot *Snapshot) 
 	v, err := t.successor(source, c.Operation, node)
 	if err != nil {
 		return err
+	}
+	if c.Purpose != ForMove { // files can be cloned only within one file system
+		v.StorageClass = source.StorageClass
 	}
 	c.Source = source.UID
 	v.Copy = &c

@@ -112,6 +112,8 @@ const (
 	LineageExaminations
 	// TrialRecords records where a revision has passed, whether it was applied as a repair, and when a restart became due.
 	TrialRecords
+	// StorageClasses lets a node keep volumes on several disks.
+	StorageClasses
 
 	featureCount
 )
@@ -186,6 +188,7 @@ var features = [featureCount]struct {
 	Corrections:             {"Report members.seen.onTrial", withChecks},
 	LineageExaminations:     {"Report members.seen.backups.archive.predecessor", withChecks},
 	TrialRecords:            {"StartMember ifSet", unreleased},
+	StorageClasses:          {"RegisterNode node.storageClasses", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

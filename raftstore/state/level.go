@@ -320,6 +320,13 @@ var addedFields = []addedField{
 	{"PutProgram spec.replication.env.fromEnvFile", required},
 	{"PutSet spec.processes.signalMainOnly", required},
 	{"PutSet template.processes.signalMainOnly", required},
+	{"PutSet spec.volumes.storageClass", required},
+	{"PutSet template.shape.volumes.storageClass", required},
+	{"Report found.storageClass", droppable}, // a node reports no directory in a class until all nodes support classes
+	{"Report strays.storageClass", droppable},
+	{"Report running.volumes.storageClass", droppable},
+	{"RegisterNode node.unavailableClasses", droppable},
+	{"RegisterNode node.storageClasses", droppable},
 }
 
 // orFirst raises l to the Level of the first release.
@@ -478,6 +485,10 @@ func (t *tx) checkLevel(n *Node) *spec.Error {
 		return refuse(spec.ReasonNodeTooOld,
 			"node %s (supd %s) is too old for this cluster: it supports %d kinds of Raft log entries, but the cluster requires %d. "+
 				"Upgrade supd on that node. Its data directory can stay as it is", n.Name, n.Version, have, t.Cluster.Commands)
+	}
+	if !n.Level.Supports(StorageClasses) && t.hasStorageClasses() { // Fit would drop the classes of the other nodes
+		return refuse(spec.ReasonNodeTooOld,
+			"node %s (supd %s) is too old for this cluster, which has storage classes. Upgrade supd on that node", n.Name, n.Version)
 	}
 	return nil
 }

@@ -147,6 +147,7 @@ func (t *tx) adoptVolume(s *Set, node string, f FoundVolume, r RunningMember) {
 	v.Node = node
 	v.Made = true
 	v.Path = f.Path
+	v.StorageClass = f.StorageClass
 	v.LastEpoch = r.Epoch
 	v.Generation = t.Index
 	v.Reason, v.Message = "", ""

@@ -132,6 +132,11 @@ func (v *View) Misplaced(s *Set, m *Member) string {
 	if !s.Spec.Placement.AffinityAllows(n.Labels) {
 		return fmt.Sprintf("the labels of node %s do not match the set's nodeAffinity", n.Name)
 	}
+	if m.neverStarted() {
+		if _, why := v.MissingClass(s, m.Ordinal, n); why != "" {
+			return why + " on node " + n.Name
+		}
+	}
 
 	// If a node has too many members, those with the lowest ordinals may stay.
 	most, before := s.Spec.Placement.MaxPerNode, 0
@@ -264,7 +269,8 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 		}
 		t.moveVolume(&Volume{
 			Namespace: ns, Set: set, Template: vs.Name, Ordinal: slot.Ordinal, UID: uid, Node: slot.Node,
-			Size: vs.Size, Mode: vs.Mode, Owner: vs.Owner, CreatedAt: t.now, Generation: t.Index,
+			StorageClass: t.Node(slot.Node).classFor(vs.StorageClass),
+			Size:         vs.Size, Mode: vs.Mode, Owner: vs.Owner, CreatedAt: t.now, Generation: t.Index,
 			Unfilled: t.awaitsData(s) && t.Supports(LastingRestores),
 		}, spec.VolumePending)
 		return false, nil
@@ -333,6 +339,7 @@ func (c *Place) apply(t *tx) *spec.Error {
 		// The old node may have created the directory and not reported it yet. A new UID keeps the two apart.
 		moved := *v
 		moved.Node = c.Slot.Node
+		moved.StorageClass = t.ClassOn(moved.Node, v)
 		moved.UID = c.Slot.VolumeUIDs[v.Template]
 		moved.Generation = t.Index
 		if moved.UID == "" || moved.UID == v.UID {

@@ -68,7 +68,7 @@ type BeginMove struct {
 	Ordinal   int    `json:"ordinal"`
 	// Operation is a new random ID.
 	Operation string `json:"operation"`
-	// To may be the member's own node only for a rebuild.
+	// To may be the member's own node only for a rebuild, or to change the storage class of a volume.
 	To      string     `json:"to"`
 	Rebuild bool       `json:"rebuild,omitempty"`
 	ByDrain bool       `json:"byDrain,omitempty"`
@@ -197,12 +197,13 @@ func (v *View) MoveObstacle(m *Member) string {
 // moveObstacle checks the conditions that must hold from the beginning of a move to its end.
 func (v *View) moveObstacle(m *Member, move *Move) string {
 	s, from := v.Set(m.Namespace, m.Set), v.Node(m.Node)
+	volumes := v.MemberVolumes(m.Namespace, m.Set, m.Ordinal)
 	switch {
 	case s == nil || !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.RanOnLeave():
 		return "the member is being removed from its set"
 	case from == nil:
 		return "the member's node is no longer in the cluster"
-	case move.To == m.Node && !move.Rebuild:
+	case move.To == m.Node && !move.Rebuild && !slices.ContainsFunc(volumes, v.InOtherClass):
 		return "the member is already on node " + m.Node
 	case move.ByDrain && !from.DrainMoves():
 		return "the drain of node " + from.Name + " has ended"
@@ -216,6 +217,9 @@ func (v *View) moveObstacle(m *Member, move *Move) string {
 		if why := v.rebuildObstacle(s, m); why != "" {
 			return why
 		}
+	}
+	if why := v.StorageObstacle(volumes, v.Node(move.To)); why != "" {
+		return why
 	}
 	if move.To == m.Node {
 		return ""

@@ -191,7 +191,7 @@ func (v *View) retainedObstacle(g RetainedGroup, move *Move) string {
 	case to.Cordoned:
 		return "node " + to.Name + " is cordoned"
 	}
-	return v.nodeObstacle(move.To)
+	return cmp.Or(v.nodeObstacle(move.To), v.StorageObstacle(g.Volumes, v.Node(move.To)))
 }
 
 // unsettledVolume returns a clause about a volume that is about to be used, or that the move of g would leave behind, or "".
@@ -310,6 +310,7 @@ func (t *tx) completeRetainedMove(copies []*Volume) {
 		moved := *source
 		moved.UID, moved.CreatedAt = target.UID, target.CreatedAt
 		moved.Node, moved.Path = target.Node, target.Path
+		moved.StorageClass = target.StorageClass
 		moved.Reason, moved.Message = "", ""
 		moved.From, moved.Limit = "", target.Limit
 		t.inheritPath(&moved, source, switched)

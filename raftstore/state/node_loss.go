@@ -144,6 +144,7 @@ func (c *TakeOver) apply(t *tx) *spec.Error {
 			if v.Node != c.Slot.Node && v.Follows() && hasNewUID {
 				moved := *v
 				moved.Node = c.Slot.Node
+				moved.StorageClass = t.ClassOn(moved.Node, v)
 				moved.UID = uid
 				moved.Generation = t.Index
 				t.saveVolume(&moved)

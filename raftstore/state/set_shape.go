@@ -204,6 +204,7 @@ func (t *tx) reshape(old, s *Set, uid string) *spec.Error {
 		for _, vs := range s.Spec.Volumes {
 			if hasVolume(old.Spec.Volumes, vs.Name) {
 				t.growVolume(m, vs)
+				t.reclassReserved(m, vs)
 				continue
 			}
 			if err := t.addVolume(s, m, vs, uid); err != nil {
@@ -243,10 +244,14 @@ func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.
 	switch {
 	case old == nil && uid == "":
 		return refuse("Invalid", "a new volume requires a UID")
+	case old == nil && m.Epoch != 0 && vs.StorageClass != "" && !t.Node(m.Node).HasClass(vs.StorageClass): // the member could not restart
+		return refuse(spec.ReasonNoNode, "cannot add volume %s to statefulset %s: member %s is on node %s, which does not have storage class %s. %s",
+			vs.Name, s.Meta.Name, m.Name(), m.Node, vs.StorageClass, spec.HowToAddClass(vs.StorageClass))
 	case old == nil:
 		t.moveVolume(&Volume{
 			Namespace: m.Namespace, Set: m.Set, Template: vs.Name, Ordinal: m.Ordinal, UID: derivedUID(uid, name), Node: m.Node,
-			Size: vs.Size, Mode: vs.Mode, Owner: vs.Owner, Added: m.Epoch != 0, CreatedAt: t.now, Generation: t.Index,
+			StorageClass: t.Node(m.Node).classFor(vs.StorageClass),
+			Size:         vs.Size, Mode: vs.Mode, Owner: vs.Owner, Added: m.Epoch != 0, CreatedAt: t.now, Generation: t.Index,
 			Unfilled: t.awaitsData(s) && t.Supports(LastingRestores),
 		}, spec.VolumePending)
 		t.event(m.Namespace, "volume/"+name, "Added", "volume added. Member %s will use it from its next start", m.Name())

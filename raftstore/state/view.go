@@ -183,6 +183,9 @@ type Node struct {
 	NoMounts bool `json:"noMounts,omitempty"`
 	// PoolIPs are the host's addresses in the pool's networks, other than HostIP. It connects to members from those.
 	PoolIPs []string `json:"poolIPs,omitempty"`
+	// StorageClasses are the node's configured classes, and UnavailableClasses those of them whose disks it cannot use now.
+	StorageClasses     []string `json:"storageClasses,omitempty"`
+	UnavailableClasses []string `json:"unavailableClasses,omitempty"`
 	// Boot is the host's boot id.
 	Boot string `json:"boot,omitempty"`
 	// Life is the Count of the node's StoreGeneration. It grows with each start of the node's supd, and on voters while

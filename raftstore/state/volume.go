@@ -18,6 +18,8 @@ type Volume struct {
 	Mode      string        `json:"mode,omitempty"`
 	Owner     string        `json:"owner,omitempty"`
 	Phase     string        `json:"phase"`
+	// StorageClass holds the directory, or is "" for the node's data directory. It never changes once the directory exists.
+	StorageClass string `json:"storageClass,omitempty"`
 	// Made means that the directory exists on its node. Path is the host path of its data.
 	Made bool   `json:"made,omitempty"`
 	Path string `json:"path,omitempty"`

@@ -18,6 +18,8 @@ type StrayVolume struct {
 	Ordinal   int    `json:"ordinal"`
 	UID       string `json:"uid"`
 	Path      string `json:"path"`
+	// StorageClass is as in Volume.
+	StorageClass string `json:"storageClass,omitempty"`
 	// Cluster is the cluster id in the directory's marker. Epoch is that cluster's epoch of the last start on it.
 	Cluster string `json:"cluster"`
 	Epoch   uint64 `json:"epoch,omitempty"`
@@ -35,7 +37,7 @@ func (t *tx) strayVolume(node string, f StrayVolume) {
 	}
 
 	v := &Volume{
-		Namespace: f.Namespace, Set: f.Set, Template: f.Template, Ordinal: f.Ordinal, UID: f.UID, Node: node,
+		Namespace: f.Namespace, Set: f.Set, Template: f.Template, Ordinal: f.Ordinal, UID: f.UID, Node: node, StorageClass: f.StorageClass,
 		Made: true, Path: f.Path, From: f.Cluster, LastEpoch: f.Epoch, UsedAt: f.UsedAt, CreatedAt: t.now, Generation: t.Index,
 	}
 	if t.Volume(f.Namespace, v.AsideName()) != nil {

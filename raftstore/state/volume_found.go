@@ -15,6 +15,8 @@ type FoundVolume struct {
 	Ordinal   int    `json:"ordinal"`
 	UID       string `json:"uid"`
 	Path      string `json:"path"`
+	// StorageClass is as in Volume.
+	StorageClass string `json:"storageClass,omitempty"`
 	// Abandoned means that the directory is marked as abandoned on disk.
 	Abandoned bool `json:"abandoned,omitempty"`
 	// Epoch is the epoch of the last start on the directory.
@@ -36,7 +38,7 @@ func (t *tx) foundVolume(node string, f FoundVolume) {
 	}
 
 	v := &Volume{
-		Namespace: f.Namespace, Set: f.Set, Template: f.Template, Ordinal: f.Ordinal, UID: f.UID, Node: node,
+		Namespace: f.Namespace, Set: f.Set, Template: f.Template, Ordinal: f.Ordinal, UID: f.UID, Node: node, StorageClass: f.StorageClass,
 		Made: true, Path: f.Path, LastEpoch: f.Epoch, UsedAt: f.UsedAt, CreatedAt: t.now, Generation: t.Index,
 	}
 	if r := ReplicationOf(t.Set(f.Namespace, f.Set)); r != nil && r.LastTerm != 0 { // the primary was chosen without this directory

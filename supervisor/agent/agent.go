@@ -90,7 +90,7 @@ type Options struct {
 	Views  uplink.Views
 	Leader uplink.Leader
 	Keeper Keeper
-	Pool   *volumes.Pool
+	Pools  *volumes.Pools
 	// Doubted reports whether the leader has doubts about another node's reports. It may be nil.
 	Doubted func(node string) bool
 	// DialCopy connects to the source of a move. It is required if a member moves to this node.
@@ -188,7 +188,7 @@ func New(o Options) (*Agent, error) {
 	switch {
 	case o.Node == "" || o.Self == nil:
 		return nil, errors.New("cannot create agent: Node and Self are required")
-	case o.Views == nil || o.Leader == nil || o.Keeper == nil || o.Pool == nil:
+	case o.Views == nil || o.Leader == nil || o.Keeper == nil || o.Pools == nil:
 		return nil, errors.New("cannot create agent: Views, Leader, Keeper and Pool are required")
 	case !filepath.IsAbs(o.DataDir):
 		return nil, fmt.Errorf("cannot create agent: the data directory must be an absolute path, not %q", o.DataDir)
@@ -231,12 +231,12 @@ func New(o Options) (*Agent, error) {
 	a.reporter = uplink.NewReporter(up, a.lease)
 
 	a.host = render.Host{
-		Node: o.Node, DataDir: o.DataDir, Privileged: o.Privileged, Hidden: o.HiddenPaths, SecretsPrefix: o.SecretsPrefix,
+		Node: o.Node, DataDir: o.DataDir, Privileged: o.Privileged, Hidden: o.HiddenPaths, SecretsPrefix: o.SecretsPrefix, ClassDirs: o.Pools.ClassDirs(),
 		MemberDNS: o.MemberDNS, HostResolv: o.HostResolv, HostNSS: o.HostNSS, LogMax: o.LogMax, OptionalLimits: o.OptionalLimits,
 	}
 
 	a.copier = copier.New(copier.Options{
-		Host: a.host, Pool: o.Pool, Views: o.Views, Keeper: o.Keeper, Dial: o.DialCopy,
+		Host: a.host, Pools: o.Pools, Views: o.Views, Keeper: o.Keeper, Dial: o.DialCopy,
 		Fresh: a.lease.Fresh, Report: a.reporter.Volume, Logger: o.Logger,
 	})
 	a.services = forward.New(forward.Options{
@@ -244,7 +244,7 @@ func New(o Options) (*Agent, error) {
 		Privileged: o.Privileged,
 	})
 	a.storage = storage.NewNode(storage.Options{
-		Node: o.Node, DataDir: o.DataDir, Pool: o.Pool, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,
+		Node: o.Node, DataDir: o.DataDir, Pools: o.Pools, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,
 		Copying: a.copier.Busy, EnforceSizes: o.EnforceSizes, FetchSecret: o.FetchSecret, SignMember: o.SignMember,
 		OpenDBManager: o.OpenDBManager, TrashKeep: cmp.Or(o.TrashKeep, 24*time.Hour),
 	})

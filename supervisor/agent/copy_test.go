@@ -16,9 +16,9 @@ func TestUnfinishedCopyWithoutARecordIsDeleted(t *testing.T) {
 		end := w.running(func(o *Options) {
 			for uid, cluster := range map[string]string{"unfinished": "c1", "complete": "c1", "foreign": "c2"} {
 				c := volumes.Claim{ClusterID: cluster, Namespace: "default", Set: "web", Template: "data", Name: "data-web-0", UID: uid}
-				dir, _, err := o.Pool.BeginCopy(t.Context(), c, volumes.Pass{})
+				dir, _, err := o.Pools.For(c).BeginCopy(t.Context(), c, volumes.Pass{})
 				if err == nil && uid == "complete" {
-					err = o.Pool.FinishCopy(c, 0, volumes.History{})
+					err = o.Pools.For(c).FinishCopy(c, 0, volumes.History{})
 				}
 				if err != nil {
 					t.Fatal(err)

@@ -220,16 +220,16 @@ func (w *fixture) stop(i int) {
 // running runs an agent. The returned function stops the agent and waits for it.
 func (w *fixture) running(change func(*Options)) (end func()) {
 	w.t.Helper()
-	pool, err := volumes.Open(volumes.Options{
+	pool, err := volumes.OpenPools(volumes.Options{
 		Dir:       filepath.Join(w.dir, "volumes"),
 		ClusterID: func() string { return "c1" }, Fault: w.faulty,
-	})
+	}, nil)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	began := time.Now()
 	o := Options{
-		Node: "n1", Self: func() state.Node { return w.self("") }, Views: w, Leader: w, Keeper: w.keeper, Pool: pool,
+		Node: "n1", Self: func() state.Node { return w.self("") }, Views: w, Leader: w, Keeper: w.keeper, Pools: pool,
 		DataDir: w.dir, Privileged: true, Clock: func() time.Duration { return time.Since(began) },
 		Logger: slog.New(slog.NewTextHandler(testWriter{w.t}, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}

@@ -23,6 +23,10 @@ type CopyCheck struct {
 	Owners map[string]Ownership `json:"owners,omitempty"`
 	// Disk is the destination's disk. An older node omits it.
 	Disk CopyDisk `json:"disk,omitzero"`
+	// OtherDisks are the further disks of a member whose volumes are in several storage classes.
+	OtherDisks []CopyDisk `json:"otherDisks,omitempty"`
+	// ClassBytes divides Bytes among the storage classes of the copies. An older node omits it.
+	ClassBytes map[string]int64 `json:"classBytes,omitempty"`
 }
 
 // CopyCoverage is how much of a copy's sources a node has checked.
@@ -88,13 +92,19 @@ type CopyQuestion struct {
 	Full bool `json:"full,omitempty"`
 	// Bytes is the size of the sources, as node From has reported it.
 	Bytes int64 `json:"bytes,omitempty"`
-	// Owners is as node From has reported it.
-	Owners map[string]Ownership `json:"owners,omitempty"`
+	// ChangesClass distinguishes a move on one node from a snapshot or a restore.
+	ChangesClass bool `json:"changesClass,omitempty"`
+	// ClassBytes and Owners are as node From has reported them.
+	ClassBytes map[string]int64     `json:"classBytes,omitempty"`
+	Owners     map[string]Ownership `json:"owners,omitempty"`
 	// AcceptOutside is as in CopyAcceptance.
 	AcceptOutside []string `json:"acceptOutside,omitempty"`
 	// Index is the log index that the node must have applied before it answers.
 	Index uint64 `json:"index,omitempty"`
 }
+
+// Clones reports whether the question is about a snapshot or a restore.
+func (q CopyQuestion) Clones() bool { return q.From == q.To && !q.ChangesClass }
 
 // CopyRequest names the pass of a move for which its destination requests the source's data.
 type CopyRequest struct {

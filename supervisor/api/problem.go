@@ -65,6 +65,8 @@ type Problem struct {
 	HoldsUp []Work `json:"holdsUp"`
 	// Remedies are commands that may fix the problem, the safe ones first.
 	Remedies []Remedy `json:"remedies"`
+	// StorageClass is set if the entry is about the disk of a class.
+	StorageClass string `json:"storageClass,omitempty"`
 	// Progress is set if the entry describes a long-running operation.
 	Progress *spec.Progress `json:"progress,omitempty"`
 }

@@ -1,5 +1,7 @@
 package api
 
+import "path"
+
 // Stats is the current resource usage of nodes, members and volumes. Nodes measure it on request. It is not replicated.
 type Stats struct {
 	// Nodes is empty for an account that is limited to namespaces.
@@ -28,10 +30,15 @@ const (
 	DiskState   = "state"   // holds the data directory, with the Raft log
 )
 
+// VolumesDisk returns the name of the disk that holds the volumes of a storage class, which may be "".
+func VolumesDisk(class string) string { return path.Join(DiskVolumes, class) }
+
 // DiskStats describes the file system that holds a directory.
 type DiskStats struct {
 	Name string `json:"name"`
 	Path string `json:"path"`
+	// StorageClass is set for the disk of a class. Its Name is then VolumesDisk of that class.
+	StorageClass string `json:"storageClass,omitempty"`
 	// Reason explains why the disk was not measured. If it is set, the numbers are 0.
 	Reason    string `json:"reason,omitempty"`
 	SizeBytes int64  `json:"sizeBytes"`
@@ -73,7 +80,7 @@ type VolumeStats struct {
 	UsedBytes int64  `json:"usedBytes"`
 	// SizeBytes is the size in the definition, or 0.
 	SizeBytes int64 `json:"sizeBytes"`
-	// Disk is set if the volume is on a different file system from its node's DiskVolumes.
+	// Disk is set if the volume is on a different file system from the other volumes of its storage class.
 	Disk *DiskStats `json:"disk,omitempty"`
 	// Quota is set if the volume has a size limit. Its SizeBytes is the limit, and its FreeBytes is the space left below it.
 	Quota *DiskStats `json:"quota,omitempty"`

@@ -47,7 +47,6 @@ import (
 	"supd/supervisor/agent"
 	"supd/supervisor/agent/meter"
 	"supd/supervisor/agent/render"
-	"supd/supervisor/agent/storage"
 	"supd/supervisor/agent/uplink"
 	"supd/supervisor/api"
 	"supd/supervisor/client"
@@ -111,7 +110,7 @@ type Daemon struct {
 	leader    *leader
 	keeper    *keeperWatch
 	keepers   []*keeper.Client
-	pool      *volumes.Pool
+	pools     *volumes.Pools
 	dns       *nameServer
 	agent     *agent.Agent
 	images    *images.Store
@@ -366,7 +365,7 @@ func (d *Daemon) openGossip() error {
 		self:          d.id.Name,
 		observations:  func() map[string]state.Observation { return d.agent.Observed() },
 		forgotten:     func() string { return d.agent.Forgotten() },
-		volumes:       func() string { return d.pool.Trouble() },
+		volumes:       d.poolTrouble,
 		keeper:        func() string { return d.agent.KeeperTrouble() },
 		stale:         d.behind,
 		names:         d.dns.trouble,
@@ -424,20 +423,9 @@ func (d *Daemon) openControl() (err error) {
 	return err
 }
 
-// PoolOptions locates the volumes of the node with this data directory.
-func PoolOptions(dataDir string) volumes.Options {
-	return volumes.Options{
-		Dir: filepath.Join(dataDir, volumes.PoolName), Home: dataDir,
-		Made: func() ([]string, error) { return storage.MadeVolumes(dataDir) },
-	}
-}
-
 func (d *Daemon) openAgent() (err error) {
 	c := d.opts.Config
-	pool := PoolOptions(c.DataDir)
-	pool.ClusterID = func() string { return d.store.View().Cluster.ID }
-	pool.Logger = d.log
-	if d.pool, err = volumes.Open(pool); err != nil {
+	if d.pools, err = OpenPools(c, volumes.Options{ClusterID: func() string { return d.store.View().Cluster.ID }, Logger: d.log}); err != nil {
 		return err
 	}
 
@@ -468,7 +456,7 @@ func (d *Daemon) openAgent() (err error) {
 		Leader:         d.leader,
 		Doubted:        d.cluster.confirmations.doubts,
 		Keeper:         kc,
-		Pool:           d.pool,
+		Pools:          d.pools,
 		DataDir:        c.DataDir,
 		MemberDNS:      d.dns.members,
 		Privileged:     os.Geteuid() == 0,
@@ -509,10 +497,12 @@ func registriesOf(settings configs.Registries) images.Registries {
 
 // self returns the record that this node registers.
 func (d *Daemon) self() state.Node {
+	classes, unavailable := d.pools.Classes()
 	return state.Node{
 		Name: d.id.Name, ID: d.id.ID, API: d.meta.API, Raft: d.meta.Raft, Gossip: d.gossip.Advertised(), DNS: d.meta.DNS,
 		HostIP: d.opts.Config.MemberIP(), Machine: d.machine, Root: os.Geteuid() == 0, Version: d.opts.Version,
 		Level: state.OwnLevel(), Labels: nodeLabels(d.id.Name, d.opts.Config.LabelMap()), Life: d.store.Generation().Count, Boot: d.opts.Boot,
+		StorageClasses: classes, UnavailableClasses: unavailable,
 	}
 }
 

@@ -17,7 +17,7 @@ func (d *Daemon) newMeter() *meter.Meter {
 	finder := &obstacle.Finder{Node: d.id.Name, View: d.store.View, Keeper: kc, Root: os.DirFS("/"), Log: d.log}
 	return meter.New(meter.Options{
 		Keeper: kc, DataDir: c.DataDir, VolumesDir: filepath.Join(c.DataDir, "volumes"), Volumes: d.ownVolumes, Usage: d.agent.Usage,
-		Obstacles: finder.Find,
+		Obstacles: finder.Find, Classes: d.classesToMeasure(),
 	})
 }
 
@@ -25,7 +25,10 @@ func (d *Daemon) newMeter() *meter.Meter {
 func (d *Daemon) ownVolumes() (out []meter.Volume) {
 	for vol := range d.store.View().Volumes("") {
 		if vol.Node == d.id.Name && vol.Made {
-			out = append(out, meter.Volume{Namespace: vol.Namespace, Name: vol.Name(), Path: vol.Path, Limit: d.agent.SizeLimit(vol.UID)})
+			out = append(out, meter.Volume{
+				Namespace: vol.Namespace, Name: vol.Name(), Path: vol.Path, Limit: d.agent.SizeLimit(vol.UID),
+				ClassDir: d.opts.Config.StorageClasses[vol.StorageClass],
+			})
 		}
 	}
 	return out

@@ -104,11 +104,16 @@ func (loads diskLoads) add(node string, check api.CopyCheck) string {
 		disk = api.CopyDisk{ID: node, Needed: check.Bytes, Available: check.Free}
 	}
 
-	total := loads[disk.ID] + disk.Needed
-	if check.Free > 0 && total > disk.Available {
-		return fmt.Sprintf("the copies on the disk of node %s need %s together, but only %s is available there. Free up space on that node",
-			node, human.Bytes(total), human.Bytes(disk.Available))
+	disks := append([]api.CopyDisk{disk}, check.OtherDisks...)
+	for _, disk := range disks {
+		total := loads[disk.ID] + disk.Needed
+		if check.Free > 0 && total > disk.Available {
+			return fmt.Sprintf("the copies on the disk of node %s need %s together, but only %s is available there. Free up space on that node",
+				node, human.Bytes(total), human.Bytes(disk.Available))
+		}
 	}
-	loads[disk.ID] = total
+	for _, disk := range disks {
+		loads[disk.ID] += disk.Needed
+	}
 	return ""
 }

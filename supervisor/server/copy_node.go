@@ -55,6 +55,7 @@ func (s *Server) checkCopy(ctx context.Context, v *state.View, q api.CopyQuestio
 	}
 
 	q.Bytes, q.Owners = source.Bytes, source.Owners
+	q.ClassBytes = source.ClassBytes
 	check, err := s.checkCopyOn(ctx, v, q.To, q)
 	check.Coverage, check.LeftOut = source.Coverage, source.LeftOut
 	check.Length, check.Tracked = source.Length, source.Tracked

@@ -161,6 +161,7 @@ var otherFields = map[string]string{
 	"rules refuse Pull, and the server sets the digest: TestRulesRefusePulledImages": `StatefulSetSpec.ImageMode Exec.ImageDigest`,
 	"it limits only the addresses and ports that the set's own members have":         `Network.Allow`,
 	"they are checked names within the namespace":                                    `StatefulSetSpec.ServiceName VolumeSpec.Name ScratchDir.Name InitStep.Name Process.Name Port.Name`,
+	"it selects a disk that the administrator has offered for volumes":               `VolumeSpec.StorageClass`,
 	"the quota counts them: TestQuotas":                                              `StatefulSetSpec.Replicas VolumeSpec.Size Limits.CPU Limits.Memory`,
 	"they choose among the namespace's nodes: TestANamespaceHasItsNodes": `StatefulSetSpec.Placement Placement.NodeSelector Placement.Spread
 		Placement.MaxPerNode Placement.NodeAffinity Placement.OnePer NodeTerm.Match LabelRule.Key LabelRule.Operator LabelRule.Values`,

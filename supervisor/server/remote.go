@@ -35,6 +35,7 @@ func askUsage(s *Server, r *http.Request, objects []object) {
 	ctx, cancel := context.WithTimeout(r.Context(), ownerTimeout)
 	defer cancel()
 
+	measured := sync.OnceValue(func() map[string]api.Measured { return s.measureNodes(ctx, s.reading()) })
 	var wg sync.WaitGroup
 	for i := range objects {
 		vol, ok := objects[i].value.(spec.Volume)
@@ -47,6 +48,9 @@ func askUsage(s *Server, r *http.Request, objects []object) {
 				vol.Status.UsedBytesReason = err.Error()
 			} else {
 				vol.Status.UsedBytes, vol.Status.UsedBytesReason = &n, ""
+			}
+			if class := vol.Spec.StorageClass; class != "" && len(callerOf(r).Namespaces) == 0 { // a limited account sees no node's figures
+				vol.Status.ClassFreeBytes = freeBytesOf(class, measured()[vol.Spec.Node])
 			}
 			objects[i].value = vol
 		})

@@ -185,7 +185,9 @@ func moveQuestion(v *state.View, m *state.Member, to string, move state.Move) ap
 	if move.Rebuild || len(sources) == 0 {
 		return api.CopyQuestion{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, From: m.Node, To: to}
 	}
-	return copyQuestion(sources, to, move.Limits.AcceptOutside)
+	q := copyQuestion(sources, to, move.Limits.AcceptOutside)
+	q.ChangesClass = to == m.Node
+	return q
 }
 
 // checkMove asks the nodes about a move, and adds their measurements to out.

@@ -116,7 +116,8 @@ func (p preparation) set(v *state.View, in *spec.StatefulSet, programs func(stri
 	namesMode := in.Spec.Network.Mode != ""
 	in.Spec.Network.Mode = policy.NetworkMode(v, in, by)
 
-	problems := spec.Validate(in)
+	problems := chooseStorageClasses(v, in)
+	problems = append(problems, spec.Validate(in)...)
 	if in.Spec.Network.Mode == spec.NetworkMember && (v.Cluster.Plan == "" || v.Cluster.Plan == "none") {
 		problems = append(problems, spec.Problem{
 			Path: "spec.network.mode",
@@ -478,5 +479,6 @@ func withPrograms(v *state.View, ns string, given []*spec.Program) func(string) 
 // warnData warns about the effects of a change on a set's directories and peer lists.
 func (s *Server) warnData(w warningSink, before, after *state.View, ns, set string) {
 	warn(w, preview.SizeWarnings(before, after, ns, set)...)
+	warn(w, preview.ClassWarnings(after, ns, set)...)
 	warn(w, preview.DataWarnings(before, after, ns, set, s.opts.Now().Add(s.opts.TrashKeep))...)
 }

@@ -13,7 +13,9 @@ const AnnotationClosedPorts = "supd/ports-if-closed"
 
 // The annotations that supd interprets, for each kind of object that has any.
 var (
-	setAnnotations     = []string{AnnotationImages, AnnotationMemberLabels, AnnotationNeeds, AnnotationOmitPeers, AnnotationRestartOnChange, AnnotationShell}
+	setAnnotations = []string{
+		AnnotationImages, AnnotationMemberLabels, AnnotationNeeds, AnnotationOmitPeers, AnnotationRestartOnChange, AnnotationShell, AnnotationStorageClasses,
+	}
 	serviceAnnotations = []string{AnnotationClosedPorts, AnnotationOpen}
 )
 

@@ -18,6 +18,8 @@ type NodeSpec struct {
 	Cordoned bool              `json:"cordoned"`
 	// Draining means that the node's members are stopped or moved, and it gets no others until it is uncordoned.
 	Draining bool `json:"draining"`
+	// StorageClasses are the names of the classes in the node's configuration.
+	StorageClasses []string `json:"storageClasses,omitempty"`
 }
 
 // NodeStatus is the state of a node. LeaseUntil is null, with a reason, if the leader was not queried or did not respond.

@@ -324,6 +324,8 @@ type VolumeObjectSpec struct {
 	Ordinal  int      `json:"ordinal"`
 	Node     string   `json:"node"`
 	Size     Quantity `json:"size"`
+	// StorageClass is the class that holds the directory. It is empty for the node's data directory.
+	StorageClass string `json:"storageClass,omitempty"`
 }
 
 // VolumeStatus describes where the directory is and which member uses it. If the node did not respond, UsedBytes is null
@@ -356,6 +358,8 @@ type VolumeStatus struct {
 	// Move is the move in progress of a retained volume, and LastMove the outcome of its latest one.
 	Move     *MoveStatus `json:"move,omitempty"`
 	LastMove *MoveStatus `json:"lastMove,omitempty"`
+	// ClassFreeBytes is the free space on the disk of the volume's storage class, if it has one and the node has measured it.
+	ClassFreeBytes *int64 `json:"classFreeBytes,omitempty"`
 }
 
 // Revision is the API object of a past or current template.

@@ -221,6 +221,9 @@ type VolumeSpec struct {
 	Owner string `json:"owner,omitempty"`
 	// If true, only one instance of this volume can exist, which limits the set to one member. Default: false.
 	Single bool `json:"single,omitempty"`
+	// The storage class, which selects the disk for a newly created directory. Members are placed only on nodes that have
+	// it. Default: the class named default if the node has one, and otherwise the node's data directory.
+	StorageClass string `json:"storageClass,omitempty"`
 }
 
 // ScratchDir is a directory that is emptied every time the member starts.

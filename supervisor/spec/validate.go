@@ -350,6 +350,9 @@ func (v *validator) volumeSpecs(at string, vols []VolumeSpec) {
 			v.bad(p+".size", "must be greater than zero")
 		}
 		v.octal(p+".mode", vol.Mode, 0o7777)
+		if vol.StorageClass != "" {
+			v.err(p+".storageClass", CheckLabel(vol.StorageClass))
+		}
 		if vol.MountPath != "" {
 			v.mountPoint(p+".mountPath", vol.MountPath)
 		}

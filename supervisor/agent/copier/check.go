@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -19,6 +20,7 @@ import (
 	"supd/supervisor/core/preview"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 	"supd/volumes"
 )
 
@@ -49,13 +51,17 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 	}
 
 	var out api.CopyCheck
-	var room room
+	var rooms []room
 	switch {
 	case len(q.Sources) == 0:
-		room.Free, err = c.checkRebuild(v, m)
-	case q.From == q.To:
+		err = c.checkRebuild(v, m)
+	case q.ChangesClass:
 		if out, err = c.checkSources(ctx, v, m, q); err == nil {
-			room, err = c.checkLocal(ctx, v, m, q.Full, out.Bytes)
+			rooms, err = c.checkClassChange(ctx, v, m, out.ClassBytes)
+		}
+	case q.Clones():
+		if out, err = c.checkSources(ctx, v, m, q); err == nil {
+			rooms, err = c.checkLocal(ctx, v, m, q.Full, out.ClassBytes)
 		}
 	case q.From == c.opts.Host.Node:
 		if err = c.checkTool(ctx, rsyncName); err == nil {
@@ -63,14 +69,20 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 		}
 	default:
 		out.Bytes = q.Bytes
-		if room, err = c.checkArrival(ctx, v, m, retained, q.Bytes); err == nil {
+		if q.ClassBytes == nil { // the source is an older node
+			q.ClassBytes = demand{"": q.Bytes}
+		}
+		if rooms, err = c.checkArrival(ctx, v, m, retained, q.ClassBytes); err == nil {
 			err = c.checkOwners(v, m, q.Owners)
 		}
 	}
 
-	out.Free = room.Free
-	if self := v.Node(c.opts.Host.Node); self != nil {
-		out.Disk = room.disk(self)
+	for _, room := range rooms {
+		out.Free += room.Free
+	}
+	if self := v.Node(c.opts.Host.Node); self != nil && len(rooms) > 0 {
+		disks := xslices.Map(rooms, func(r room) api.CopyDisk { return r.disk(self) })
+		out.Disk, out.OtherDisks = disks[0], disks[1:]
 	}
 	if err != nil {
 		out.Problem = c.faultOf(err).Message
@@ -102,7 +114,7 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 	walk, cancelWalk := context.WithTimeout(ctx, checkWalk)
 	defer cancelWalk()
 
-	out := api.CopyCheck{Coverage: api.CheckedAll, Tracked: true, Owners: map[string]api.Ownership{}}
+	out := api.CopyCheck{Coverage: api.CheckedAll, Tracked: true, Owners: map[string]api.Ownership{}, ClassBytes: demand{}}
 	temporary, err := storage.TemporaryData(c.lastRenderer(v, m))
 	if err != nil {
 		return out, err
@@ -117,7 +129,7 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 			return out, newFault(permanent, "volume %s is not on node %s", name, c.opts.Host.Node)
 		}
 
-		s, walkErr := c.opts.Pool.Inspect(walk, sourceClaim(v, vol))
+		s, walkErr := c.opts.Pools.Of(vol.StorageClass).Inspect(walk, sourceClaim(v, vol))
 		if walkErr != nil && !errors.Is(walkErr, context.DeadlineExceeded) {
 			return out, walkErr
 		}
@@ -133,9 +145,11 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 		out.Tracked = out.Tracked && s.WhyUntracked == ""
 		found = append(found, outside...)
 
-		if q.From == q.To {
+		if q.Clones() {
+			out.ClassBytes[vol.StorageClass] += s.Bytes
 			err = c.checkGroups(groupIDs(s))
 		} else {
+			out.ClassBytes[v.ClassOn(q.To, vol)] += s.Bytes
 			out.Owners[name], err = c.ownership(v, m, vol, s)
 		}
 		refusal = cmp.Or(refusal, c.checkFiles(v, m, vol, s), err)
@@ -144,7 +158,9 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 	if q.From == q.To {
 		var incidental []finding
 		found, incidental = splitIncidental(found)
-		out.Omitted = pathsOf(incidental)
+		if q.Clones() { // after a move on one node, the member still has those paths
+			out.Omitted = pathsOf(incidental)
+		}
 	}
 	if q.From == q.To && !v.RecordsAcceptance() {
 		out.LeftOut = pathsOf(found)
@@ -175,7 +191,7 @@ func sourceClaim(v *state.View, vol *state.Volume) volumes.Claim {
 
 // inspect checks all files of the source of a pass, however long that takes.
 func (c *Copier) inspect(ctx context.Context, v *state.View, task state.CopyTask) (volumes.Source, error) {
-	s, err := c.opts.Pool.Inspect(ctx, sourceClaim(v, task.Source))
+	s, err := c.opts.Pools.Of(task.Source.StorageClass).Inspect(ctx, sourceClaim(v, task.Source))
 	if err != nil {
 		return s, err
 	}
@@ -184,7 +200,7 @@ func (c *Copier) inspect(ctx context.Context, v *state.View, task state.CopyTask
 
 // inspectStamps is inspect for a pass of a move.
 func (c *Copier) inspectStamps(ctx context.Context, v *state.View, task state.CopyTask) (volumes.StampedSource, error) {
-	s, err := c.opts.Pool.InspectStamps(ctx, sourceClaim(v, task.Source))
+	s, err := c.opts.Pools.Of(task.Source.StorageClass).InspectStamps(ctx, sourceClaim(v, task.Source))
 	if err != nil {
 		return s, err
 	}
@@ -201,7 +217,7 @@ func (c *Copier) checkSource(ctx context.Context, v *state.View, task state.Copy
 	if err != nil {
 		return err
 	}
-	if task.Target.Copy.Purpose != state.ForMove {
+	if task.Target.Node == task.Source.Node {
 		found, _ = splitIncidental(found) // the request has warned about the others
 	}
 	return cmp.Or(refuseOutside(c.opts.Host.Node, found, task.Target.Copy.AcceptOutside), c.checkFiles(v, task.Member, task.Source, s))
@@ -259,13 +275,35 @@ func (r room) disk(n *state.Node) api.CopyDisk {
 	return api.CopyDisk{ID: id, Needed: r.needed, Available: r.Free - spec.DiskReserve(r.Size)}
 }
 
-// checkSpace checks that the disk has room for bytes more.
-func (c *Copier) checkSpace(bytes int64) (room, error) {
-	s, err := c.opts.Pool.Space()
-	if err != nil {
-		return room{}, err
+// demand holds the bytes that copies have yet to write, by storage class.
+type demand map[string]int64
+
+// checkSpace checks that the disks have room for bytes more. Several classes may share a disk.
+func (c *Copier) checkSpace(bytes demand) (rooms []room, _ error) {
+	for _, class := range slices.Sorted(maps.Keys(bytes)) {
+		s, err := c.opts.Pools.Of(class).Space()
+		if err != nil {
+			return nil, err
+		}
+
+		i := slices.IndexFunc(rooms, func(r room) bool { return r.Device == s.Device })
+		if i < 0 {
+			i, rooms = len(rooms), append(rooms, room{Space: s})
+		}
+		rooms[i].needed += bytes[class]
+		if err := roomFor(c.nodeAndClass(class), s, rooms[i].needed); err != nil {
+			return rooms, err
+		}
 	}
-	return room{Space: s, needed: bytes}, roomFor(c.opts.Host.Node, s, bytes)
+	return rooms, nil
+}
+
+// nodeAndClass names this node in a message about the disk of a class.
+func (c *Copier) nodeAndClass(class string) string {
+	if class == "" {
+		return c.opts.Host.Node
+	}
+	return c.opts.Host.Node + " (storage class " + class + ")"
 }
 
 func roomFor(node string, s volumes.Space, bytes int64) error {
@@ -284,50 +322,68 @@ func roomFor(node string, s volumes.Space, bytes int64) error {
 }
 
 // checkArrival checks the destination of a move that has bytes left to copy. source may be nil unless it is retained.
-func (c *Copier) checkArrival(ctx context.Context, v *state.View, m *state.Member, source *state.Volume, bytes int64) (room, error) {
+func (c *Copier) checkArrival(ctx context.Context, v *state.View, m *state.Member, source *state.Volume, bytes demand) ([]room, error) {
 	err := c.checkTool(ctx, rsyncName)
 	if memberMoves := source == nil || source.Phase != spec.VolumeRetained; memberMoves {
 		err = cmp.Or(err, c.checkStart(v, m))
 	}
 	if err != nil {
-		return room{}, err
+		return nil, err
 	}
 	return c.checkSpace(bytes)
+}
+
+// checkClassChange checks a move on this node. A volume may leave its own disk only for another class.
+func (c *Copier) checkClassChange(ctx context.Context, v *state.View, m *state.Member, bytes demand) ([]room, error) {
+	if err := c.checkOwnDisk(v, slices.DeleteFunc(v.MemberVolumes(m.Namespace, m.Set, m.Ordinal), v.InOtherClass)); err != nil {
+		return nil, err
+	}
+	return c.checkArrival(ctx, v, m, nil, bytes)
 }
 
 // checkLocal checks a snapshot or a restore that has bytes left to copy.
-func (c *Copier) checkLocal(ctx context.Context, v *state.View, m *state.Member, full bool, bytes int64) (room, error) {
-	if err := cmp.Or(c.checkTool(ctx, cpName), c.checkOwnDisk(v, m)); err != nil {
-		return room{}, err
+func (c *Copier) checkLocal(ctx context.Context, v *state.View, m *state.Member, full bool, bytes demand) ([]room, error) {
+	if err := cmp.Or(c.checkTool(ctx, cpName), c.checkOwnDisk(v, v.MemberVolumes(m.Namespace, m.Set, m.Ordinal))); err != nil {
+		return nil, err
 	}
-	switch clones, err := c.opts.Pool.CanClone(); {
-	case err != nil:
-		return room{}, err
-	case clones:
-		bytes = 0
-	case !full:
-		return room{}, newFault(permanent,
-			"the file system on node %s cannot clone files. To copy all data instead, which takes more time and space, add --copy",
-			c.opts.Host.Node)
+
+	written := maps.Clone(bytes)
+	for _, class := range slices.Sorted(maps.Keys(bytes)) {
+		switch clones, err := c.opts.Pools.Of(class).CanClone(); {
+		case err != nil:
+			return nil, err
+		case clones:
+			written[class] = 0
+		case !full:
+			return nil, newFault(permanent,
+				"the file system on node %s cannot clone files. To copy all data instead, which takes more time and space, add --copy",
+				c.nodeAndClass(class))
+		}
 	}
-	return c.checkSpace(bytes)
+	return c.checkSpace(written)
 }
 
-func (c *Copier) checkRebuild(v *state.View, m *state.Member) (free int64, err error) {
-	if err := cmp.Or(c.checkStart(v, m), c.checkOwnDisk(v, m)); err != nil {
-		return 0, err
+// checkRebuild does not examine a volume that changes its class, because the old disk may be dead.
+func (c *Copier) checkRebuild(v *state.View, m *state.Member) error {
+	own := v.MemberVolumes(m.Namespace, m.Set, m.Ordinal)
+	if err := cmp.Or(c.checkStart(v, m), c.checkOwnDisk(v, slices.DeleteFunc(slices.Clone(own), v.InOtherClass))); err != nil {
+		return err
 	}
-	s, err := c.opts.Pool.Space()
-	return s.Free, err
+	for _, vol := range own {
+		if _, err := c.opts.Pools.Of(v.ClassOn(c.opts.Host.Node, vol)).Space(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkOwnDisk refuses a second directory on this node for a volume that has its own disk here.
-func (c *Copier) checkOwnDisk(v *state.View, m *state.Member) error {
-	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+func (c *Copier) checkOwnDisk(v *state.View, replaced []*state.Volume) error {
+	for _, vol := range replaced {
 		if vol.Node != c.opts.Host.Node {
 			continue
 		}
-		if own, err := c.opts.Pool.HasOwnDisk(storage.ClaimOf(&v.Cluster, vol)); err != nil {
+		if own, err := c.opts.Pools.Of(vol.StorageClass).HasOwnDisk(storage.ClaimOf(&v.Cluster, vol)); err != nil {
 			return err
 		} else if own {
 			return newFault(permanent, "volume %s has its own disk on node %s, and a second directory on that node would not be on that disk",

@@ -25,7 +25,7 @@ func (a attempt) clone(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := a.checkLocal(ctx, a.view, a.Member, a.Target.Copy.Full, max(s.Bytes-copied, 0)); err != nil {
+	if _, err := a.checkLocal(ctx, a.view, a.Member, a.Target.Copy.Full, a.needs(max(s.Bytes-copied, 0))); err != nil {
 		return err
 	}
 
@@ -55,7 +55,7 @@ func (a attempt) clone(ctx context.Context) error {
 		if err := allocateLike(ctx, dir, s); err != nil {
 			return volumes.History{}, err
 		}
-		return a.opts.Pool.History(sourceClaim(a.view, a.Source))
+		return a.opts.Pools.Of(a.Source.StorageClass).History(sourceClaim(a.view, a.Source))
 	})
 }
 

@@ -38,7 +38,7 @@ type Dial func(ctx context.Context, node string, req api.CopyRequest) (io.ReadWr
 // Options are all required.
 type Options struct {
 	Host   render.Host
-	Pool   *volumes.Pool
+	Pools  *volumes.Pools
 	Views  uplink.Views
 	Keeper Keeper
 	Dial   Dial

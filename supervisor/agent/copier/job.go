@@ -116,6 +116,12 @@ func (a attempt) copy(ctx context.Context) error {
 
 func (a attempt) claim() volumes.Claim { return storage.ClaimOf(&a.view.Cluster, a.Target) }
 
+// pool returns the pool of the copy.
+func (a attempt) pool() *volumes.Pool { return a.opts.Pools.Of(a.Target.StorageClass) }
+
+// needs returns the demand of a copy that has bytes left to write.
+func (a attempt) needs(bytes int64) demand { return demand{a.Target.StorageClass: bytes} }
+
 // fillFunc runs a tool that copies the source into dir. It returns the source's history if the pass is final.
 type fillFunc func(ctx context.Context, dir volumes.Dir) (volumes.History, error)
 
@@ -125,7 +131,7 @@ func (a attempt) fill(ctx context.Context, owner render.Account, empty bool, f f
 	c := a.claim()
 	c.HasOwner = true
 	c.OwnerUID, c.OwnerGID = int(owner.UID), int(owner.GID)
-	dir, complete, err := a.opts.Pool.BeginCopy(ctx, c, volumes.Pass{Epoch: a.Member.Epoch, Empty: empty})
+	dir, complete, err := a.pool().BeginCopy(ctx, c, volumes.Pass{Epoch: a.Member.Epoch, Empty: empty})
 	if err == nil && a.keepsIDs(a.view, a.Member) {
 		err = storage.CloseVolume(dir)
 	}
@@ -138,9 +144,9 @@ func (a attempt) fill(ctx context.Context, owner render.Account, empty bool, f f
 		switch {
 		case err != nil:
 		case a.Final:
-			err = a.opts.Pool.FinishCopy(c, a.Member.Epoch, h)
+			err = a.pool().FinishCopy(c, a.Member.Epoch, h)
 		default:
-			err = a.opts.Pool.SyncCopy(c)
+			err = a.pool().SyncCopy(c)
 		}
 		if err != nil {
 			return err
@@ -167,7 +173,7 @@ func (a attempt) watched(ctx context.Context, dir volumes.Dir, f fillFunc) (volu
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		for retry.Pause(ctx, spacePeriod) {
-			if _, err := a.checkSpace(0); err != nil {
+			if _, err := a.checkSpace(a.needs(0)); err != nil {
 				cancel(err)
 			}
 		}
@@ -176,7 +182,7 @@ func (a attempt) watched(ctx context.Context, dir volumes.Dir, f fillFunc) (volu
 	cancel(err)
 	watch.Wait()
 
-	if _, full := a.checkSpace(0); full != nil { // the likely cause of any failure
+	if _, full := a.checkSpace(a.needs(0)); full != nil { // the likely cause of any failure
 		return h, full
 	}
 	if err != nil {
@@ -187,7 +193,7 @@ func (a attempt) watched(ctx context.Context, dir volumes.Dir, f fillFunc) (volu
 
 // copied returns how much disk space earlier passes have filled.
 func (a attempt) copied(ctx context.Context) (int64, error) {
-	n, err := a.opts.Pool.Usage(ctx, a.claim())
+	n, err := a.pool().Usage(ctx, a.claim())
 	if isMissing(err) {
 		return 0, nil
 	}
@@ -196,7 +202,7 @@ func (a attempt) copied(ctx context.Context) (int64, error) {
 
 // survey describes what earlier passes of a move have copied.
 func (a attempt) survey(ctx context.Context) (volumes.Survey, error) {
-	s, err := a.opts.Pool.SurveyCopy(ctx, a.claim())
+	s, err := a.pool().SurveyCopy(ctx, a.claim())
 	if isMissing(err) {
 		return volumes.Survey{}, nil
 	}
@@ -209,7 +215,7 @@ func isMissing(err error) bool {
 
 // awaitTool waits until a cancelled tool has exited, because its lock would make the next pass or the trash fail.
 func (a attempt) awaitTool() {
-	for end := time.Now().Add(toolExitWait); a.opts.Pool.BeingFilled(a.claim()) && time.Now().Before(end); {
+	for end := time.Now().Add(toolExitWait); a.pool().BeingFilled(a.claim()) && time.Now().Before(end); {
 		time.Sleep(20 * time.Millisecond)
 	}
 }

@@ -41,7 +41,7 @@ func (a attempt) pull(ctx context.Context) error {
 
 // pullOnce runs one pass after the earlier ones of this attempt.
 func (a attempt) pullOnce(ctx context.Context, earlier livePasses) (passCost, error) {
-	if _, err := a.checkArrival(ctx, a.view, a.Member, a.Source, 0); err != nil {
+	if _, err := a.checkArrival(ctx, a.view, a.Member, a.Source, a.needs(0)); err != nil {
 		return passCost{}, err
 	}
 	held := a.baselines.heldBy(a.Target.UID)
@@ -62,7 +62,7 @@ func (a attempt) pullOnce(ctx context.Context, earlier livePasses) (passCost, er
 	}
 	in.survey = survey
 	copied := survey.Bytes
-	if _, err := a.checkSpace(max(in.Bytes-copied, 0)); err != nil {
+	if _, err := a.checkSpace(a.needs(max(in.Bytes-copied, 0))); err != nil {
 		return passCost{}, err
 	}
 	if in.owner, err = a.receiverFor(a.view, a.Member, a.Source, in.Ownership); err != nil {
@@ -143,7 +143,7 @@ func (a attempt) receiveOffer(l *link) (in incoming, err error) {
 // update makes the copy's files equal those of the source, and records which baseline they match.
 func (a attempt) update(ctx context.Context, l *link, in incoming, dir volumes.Dir, held heldBaseline) (verdict, error) {
 	trust := volumes.Trust{Unchanged: in.lists.Unchanged, Idle: held.idle, StaleTime: in.Comparison.StaleTime, Survey: in.survey}
-	existing, err := a.opts.Pool.PrepareCopy(ctx, a.claim(), trust)
+	existing, err := a.pool().PrepareCopy(ctx, a.claim(), trust)
 	if err != nil {
 		return verdict{}, err
 	}

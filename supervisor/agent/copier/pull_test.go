@@ -51,12 +51,12 @@ func dialOffer(t *testing.T, o offer) Dial {
 // newFinalAttempt returns the final pass of a move whose copy has one file. The source offers to compare only the changed files.
 func newFinalAttempt(t *testing.T, report func(state.VolumeReport)) attempt {
 	t.Helper()
-	pool, err := volumes.Open(volumes.Options{Dir: filepath.Join(t.TempDir(), "volumes")})
+	pool, err := volumes.OpenPools(volumes.Options{Dir: filepath.Join(t.TempDir(), "volumes")}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := New(Options{
-		Host: render.Host{Node: "target"}, Pool: pool, Views: &laggingViews{}, Keeper: refusingKeeper{},
+		Host: render.Host{Node: "target"}, Pools: pool, Views: &laggingViews{}, Keeper: refusingKeeper{},
 		Dial:   dialOffer(t, offer{Comparison: &comparison{Baseline: "first", StaleTime: 1}}),
 		Report: report, Logger: slog.New(slog.DiscardHandler),
 	})
@@ -68,7 +68,7 @@ func newFinalAttempt(t *testing.T, report func(state.VolumeReport)) attempt {
 	a := attempt{job: &job{Copier: c}, CopyTask: task, view: state.New()}
 	a.view.Cluster.ID = "cluster"
 
-	dir, _, err := pool.BeginCopy(t.Context(), a.claim(), volumes.Pass{})
+	dir, _, err := a.pool().BeginCopy(t.Context(), a.claim(), volumes.Pass{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -152,7 +152,7 @@ func (c *Copier) decline(l *link, err error) error {
 // conclude returns the verdict of a pass whose rsync has succeeded.
 func (c *Copier) conclude(ctx context.Context, v *state.View, task state.CopyTask, pass sourcePass) (verdict, error) {
 	if task.Final {
-		history, err := c.opts.Pool.History(sourceClaim(v, task.Source))
+		history, err := c.opts.Pools.Of(task.Source.StorageClass).History(sourceClaim(v, task.Source))
 		return verdict{History: history}, err
 	}
 

@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,11 +17,21 @@ import (
 // disk measures the file system that holds a directory.
 type disk struct {
 	*sampler[api.DiskStats]
-	name, path string
+	name, path, class string
 }
 
 func newDisk(name, path string) disk {
-	return disk{newSampler(cheap, func(context.Context) (api.DiskStats, error) { return measureDisk(path) }), name, path}
+	return disk{newSampler(cheap, func(context.Context) (api.DiskStats, error) { return measureDisk(path) }), name, path, ""}
+}
+
+func newClassDisk(class StorageClass) disk {
+	measure := func(context.Context) (api.DiskStats, error) {
+		if err := class.Check(); err != nil { // the figures would be those of another disk
+			return api.DiskStats{}, err
+		}
+		return measureDisk(class.Dir)
+	}
+	return disk{newSampler(cheap, measure), api.VolumesDisk(class.Name), class.Dir, class.Name}
 }
 
 func (d disk) stats(ctx context.Context) api.DiskStats {
@@ -29,6 +40,7 @@ func (d disk) stats(ctx context.Context) api.DiskStats {
 		out.Reason = err.Error()
 	}
 	out.Name, out.Path = d.name, d.path
+	out.StorageClass = d.class
 	return out
 }
 
@@ -49,7 +61,7 @@ func (o Options) measureOwnDisks(context.Context) (map[string]api.VolumeStats, e
 	out := map[string]api.VolumeStats{}
 	for _, v := range o.Volumes() {
 		var common, own unix.Stat_t
-		if unix.Stat(o.VolumesDir, &common) != nil || unix.Lstat(v.Path, &own) != nil || (own.Dev == common.Dev && v.Limit == 0) {
+		if unix.Stat(cmp.Or(v.ClassDir, o.VolumesDir), &common) != nil || unix.Lstat(v.Path, &own) != nil || (own.Dev == common.Dev && v.Limit == 0) {
 			continue // measureVolumes reports a directory that is missing
 		}
 

@@ -13,6 +13,7 @@ import (
 
 	"supd/supervisor/api"
 	"supd/supervisor/keeper"
+	"supd/supervisor/sys/xslices"
 )
 
 // Keeper lists the members' processes. It is implemented by *keeper.Client.
@@ -27,14 +28,24 @@ type Volume struct {
 	Namespace, Name, Path string
 	// Limit is its size limit in bytes, or 0.
 	Limit int64
+	// ClassDir is the directory of its storage class, or "".
+	ClassDir string
+}
+
+// StorageClass is a storage class of this node.
+type StorageClass struct {
+	Name, Dir string
+	// Check fails unless the right disk is at Dir.
+	Check func() error
 }
 
 func (v Volume) key() string { return v.Namespace + "/" + v.Name }
 
-// Options configure a Meter. All but Obstacles are required.
+// Options configure a Meter. All but Classes and Obstacles are required.
 type Options struct {
 	Keeper              Keeper
 	DataDir, VolumesDir string
+	Classes             []StorageClass
 	// Volumes lists the volumes that have a directory on this node.
 	Volumes func() []Volume
 	// Usage adds up a volume's files.
@@ -69,7 +80,7 @@ func New(o Options) *Meter {
 		volumes:   newSampler(costly, o.measureVolumes),
 		ownDisks:  newSampler(cheap, o.measureOwnDisks),
 		obstacles: newSampler(moderate, o.findObstacles),
-		disks:     []disk{newDisk(api.DiskVolumes, o.VolumesDir), newDisk(api.DiskState, o.DataDir)},
+		disks:     append([]disk{newDisk(api.DiskVolumes, o.VolumesDir), newDisk(api.DiskState, o.DataDir)}, xslices.Map(o.Classes, newClassDisk)...),
 	}
 }
 

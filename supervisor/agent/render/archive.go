@@ -3,10 +3,13 @@ package render
 import (
 	"slices"
 
+	"supd/raftstore/state"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+	"supd/volumes"
 )
 
 // LineageVariable holds the ID of the lineage that the set archives into. The lineage can change while a server runs, so
@@ -20,6 +23,29 @@ func (rd Renderer) ArchiveVars() []template.Var {
 		return nil
 	}
 	return []template.Var{{Name: LineageVariable, Value: set.Archive.Lineage}}
+}
+
+// RestoreTestDir returns the directory for the restore tests of a member with a volume in a storage class, or "". The
+// node's data directory may be much smaller than the database.
+func (rd Renderer) RestoreTestDir(dirs map[string]volumes.Dir) string {
+	if rd.Part.Template.Archive == nil {
+		return ""
+	}
+	created := xslices.Filter(rd.Part.Volumes, func(vol *state.Volume) bool { return dirs[vol.Template].VolumeDir != "" })
+	if vol := state.RestoreTestVolume(created); vol != nil {
+		return dirs[vol.Template].RestoreTest()
+	}
+	return ""
+}
+
+// restoreTestMounts shows RestoreTestDir to a built-in database, unless its definition mounts other storage for the test.
+func (rd Renderer) restoreTestMounts(e spec.Exec, mounts []keeper.Mount, dirs map[string]volumes.Dir) []keeper.Mount {
+	dir := rd.RestoreTestDir(dirs)
+	isTaken := slices.ContainsFunc(mounts, func(m keeper.Mount) bool { return m.Target == spec.ArchiveTestDir })
+	if dir == "" || isTaken || !programs.UsesDBManager(e) || IsMissing(dir) {
+		return nil
+	}
+	return []keeper.Mount{{Source: dir, Target: spec.ArchiveTestDir}}
 }
 
 // WithReadOnlyData returns x with the member's volumes and host paths read-only, except for the directory of the restore

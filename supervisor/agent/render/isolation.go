@@ -57,20 +57,27 @@ func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount,
 		return nil, err
 	}
 
+	classes := rd.classDirsToHide()
 	var out []keeper.Mount
 	for _, dir := range hidden {
-		cover := otherCover
-		if strings.HasPrefix(data+"/", dir+"/") {
+		cover, isClass := otherCover, slices.Contains(classes, dir)
+		if strings.HasPrefix(data+"/", dir+"/") || isClass {
 			cover = dataCover
 		}
-		out = append(out, keeper.Mount{Source: filepath.Join(rd.Dir(), cover), Target: dir})
+		out = append(out, keeper.Mount{Source: filepath.Join(rd.Dir(), cover), Target: dir, OnDataDisk: isClass})
 	}
 
 	// The member's own directories are mounted again on top of the covers.
 	for _, dir := range rd.ownDirs(dirs) {
 		if rel, err := filepath.Rel(rd.DataDir, dir); err == nil && filepath.IsLocal(rel) {
 			out = append(out, keeper.Mount{Source: dir, Target: filepath.Join(data, rel)})
+			continue
 		}
+		existing, missing, err := existingPart(dir) // a volume in a storage class
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, keeper.Mount{Source: dir, Target: filepath.Join(existing, missing)})
 	}
 	return append(out, rd.artifactMounts(data)...), nil
 }
@@ -90,7 +97,24 @@ func (h Host) HiddenDirs(more ...string) ([]string, error) {
 		}
 		paths = append(paths, found...)
 	}
-	return outermostDirs(paths)
+	return outermostDirs(append(paths, h.classDirsToHide()...))
+}
+
+// classDirsToHide returns supd's directory in each storage class, without links. If a disk is missing, its bare mount point
+// takes that place, so the disk stays hidden when it arrives. A failed disk shows nothing, and must not prevent a start.
+func (h Host) classDirsToHide() (dirs []string) {
+	for _, class := range h.ClassDirs {
+		existing, missing, err := existingPart(filepath.Join(class, volumes.ClassSubdir))
+		if err == nil && (missing == "" || isEmptyDir(existing)) {
+			dirs = append(dirs, existing)
+		}
+	}
+	return dirs
+}
+
+func isEmptyDir(path string) bool {
+	entries, err := os.ReadDir(path)
+	return err == nil && len(entries) == 0
 }
 
 // outermostDirs resolves the links in paths, and returns the existing directories that are not below another of them.

@@ -349,6 +349,7 @@ func (rd Renderer) exec(
 	x.Mounts = append(x.Mounts, rd.containerMounts(e, x.Mounts)...)
 	x.Mounts = append(x.Mounts, rd.authorityMounts(e)...)
 	x.Mounts = append(x.Mounts, rd.dbManagerMounts(e)...)
+	x.Mounts = append(x.Mounts, rd.restoreTestMounts(e, x.Mounts, dirs)...)
 	x.Mounts = append(x.Mounts, rd.permittedMounts(e, x.Mounts)...)
 
 	x.Isolated = rd.isolated()

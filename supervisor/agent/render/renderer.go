@@ -21,6 +21,7 @@ type Host struct {
 	Privileged, OptionalLimits     bool
 	MemberDNS, HostResolv, HostNSS string
 	Hidden                         []string
+	ClassDirs                      []string // of the storage classes
 	LogMax                         int64
 	SecretsPrefix                  string // see agent.Options
 }

@@ -147,7 +147,7 @@ func (rd Renderer) checkMountPoint(target string) error {
 	}
 
 	switch {
-	case policy.Below(target, "/proc", "/sys"), policy.Below(there, "/proc", "/sys", data):
+	case policy.Below(target, "/proc", "/sys"), policy.Below(there, "/proc", "/sys", data), policy.Below(there, rd.classDirsToHide()...):
 		return rd.notAllowed("mount point %s is in a directory reserved for the kernel or supd, and %s", target, policy.Allows("mountPaths", allowed...))
 	case rest != "" && (policy.Below(there+"/"+rest, systemDirs...) || !openToAll(there)):
 		return rd.notAllowed("mount point %s would have to be created on the node, but %s", target, policy.Allows("mountPaths", allowed...))

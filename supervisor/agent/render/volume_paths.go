@@ -59,18 +59,17 @@ func (rd Renderer) planPaths(dirs map[string]volumes.Dir) (map[string]*pathCover
 	for _, template := range slices.Sorted(maps.Keys(rd.Paths)) {
 		dir, first := dirs[template], ""
 		for _, path := range rd.Paths[template] {
-			// Targets contain no symbolic links, because the keeper mounts in path order.
-			existing, missing, err := existingPart(filepath.Join(path, "../.."))
+			target, onDataDisk, err := rd.coverTarget(filepath.Join(path, "../.."))
 			if err != nil {
 				return nil, nil, err
 			}
-			target, name := filepath.Join(existing, missing), filepath.Base(filepath.Dir(path))
+			name := filepath.Base(filepath.Dir(path))
 
 			cover := covers[target]
 			if cover == nil {
 				cover = &pathCover{source: rd.coverSource(target), links: map[string]string{}}
 				covers[target] = cover
-				mounts = append(mounts, keeper.Mount{Source: cover.source, Target: target, ReadOnly: true})
+				mounts = append(mounts, keeper.Mount{Source: cover.source, Target: target, ReadOnly: true, OnDataDisk: onDataDisk})
 			}
 			if path == dir.Data && !rd.isolated() && !cover.showsHost {
 				cover.showsHost = true
@@ -94,6 +93,19 @@ func (rd Renderer) planPaths(dirs map[string]volumes.Dir) (map[string]*pathCover
 		mounts = append(mounts, mount)
 	}
 	return covers, mounts, nil
+}
+
+// coverTarget resolves the links in a namespace directory, because the keeper mounts in path order. onDataDisk means that
+// the directory is in a storage class, whose disk may be dead or gone since the member left it.
+func (rd Renderer) coverTarget(dir string) (target string, onDataDisk bool, _ error) {
+	hasClassForm := filepath.Base(filepath.Join(dir, "../..")) == volumes.ClassSubdir && !spec.Covers(rd.DataDir, dir)
+	existing, missing, err := existingPart(dir)
+	if err != nil && hasClassForm {
+		return dir, true, nil
+	}
+
+	// Another node's data directory can have that form too. Without classes, only a bare mount point shows the difference.
+	return filepath.Join(existing, missing), hasClassForm && (len(rd.ClassDirs) > 0 || isEmptyDir(existing)), err
 }
 
 // coverSource names a cover after its contents, so that no entry ever has to be removed under a running process.

@@ -19,7 +19,7 @@ func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (problem, 
 		if !slices.Contains(templates, vol.Template) {
 			continue
 		}
-		d, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+		d, err := mb.opts.Pools.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil {
 			continue // a missing volume is reported separately
 		}

@@ -113,14 +113,14 @@ func (s *SavedState) givenSecrets(epoch uint64) render.SecretSources {
 // changed since. The list is kept in the volume, because the member may have been moved or removed in the meantime.
 func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[string]bool) error {
 	c := claimMade(mb.part, vol.Template)
-	dir, err := mb.opts.Pool.Where(c)
+	dir, err := mb.opts.Pools.Where(c)
 	if err != nil {
 		return err
 	}
 	if _, err := os.Lstat(dir.Data); errors.Is(err, fs.ErrNotExist) {
 		return nil // the volume was added later, and the next start creates it
 	}
-	old, err := mb.opts.Pool.Files(c)
+	old, err := mb.opts.Pools.For(c).Files(c)
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[
 	if maps.Equal(old, now) {
 		return nil
 	}
-	return mb.opts.Pool.NoteFiles(c, now)
+	return mb.opts.Pools.For(c).NoteFiles(c, now)
 }
 
 // removeWritten removes a file unless it has changed since supd wrote it.

@@ -13,8 +13,8 @@ import (
 // findStrays reports directories with data that this cluster never had a record of: they are left from another cluster,
 // they were imported, or the node was forgotten and rejoined. For directories from a lost part of the log, see findUnknown.
 func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
-	of := v.Cluster.ID + " " + v.Cluster.Recovered + " " + t.opts.Pool.LastImport()
-	if t.opts.Pool.Trouble() != "" {
+	of := v.Cluster.ID + " " + v.Cluster.Recovered + " " + t.pool.LastImport()
+	if t.pool.Trouble() != "" {
 		t.strayed = "" // search again when the disk is back
 		return
 	}
@@ -22,7 +22,7 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 		return
 	}
 
-	list, err := t.opts.Pool.List()
+	list, err := t.pool.List()
 	if err != nil {
 		t.strayAt = now.Add(findAgain)
 		t.opts.Logger.Warn("failed to scan for unknown volume directories, will retry", "err", err)
@@ -70,10 +70,10 @@ func (t *trash) deleteUnfinished(ctx context.Context, list []volumes.Found, know
 
 		var err error
 		if f.Place != volumes.PlaceGone {
-			err = t.opts.Pool.Trash(f.Claim())
+			err = t.pool.Trash(f.Claim())
 		}
 		if err == nil {
-			err = t.opts.Pool.Empty(ctx, f.Claim())
+			err = t.pool.Empty(ctx, f.Claim())
 		}
 		if err != nil {
 			all = false
@@ -84,18 +84,23 @@ func (t *trash) deleteUnfinished(ctx context.Context, list []volumes.Found, know
 	return all
 }
 
+// mayReport reports whether the log can record a directory in a class. With an older node, the record would lose its class.
+func mayReport(v *state.View, class string) bool {
+	return class == "" || v.Supports(state.StorageClasses)
+}
+
 func strayOf(f volumes.Found) state.StrayVolume {
 	m := f.Marker
 	return state.StrayVolume{
 		Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, UID: m.UID,
-		Path: f.Data(), Cluster: m.ClusterID, Epoch: f.Epoch, UsedAt: f.UsedAt,
+		Path: f.Data(), StorageClass: f.Class, Cluster: m.ClusterID, Epoch: f.Epoch, UsedAt: f.UsedAt,
 	}
 }
 
 // refuseIfStray refuses to create a volume while this node has data under the same name that an operator has neither
 // adopted nor abandoned. The log may have had no record of that data when it placed the member.
 func (mb *Member) refuseIfStray(c volumes.Claim) error {
-	others, err := mb.opts.Pool.Others(c)
+	others, err := mb.opts.Pools.Others(c)
 	if err != nil || len(others) == 0 {
 		return err
 	}
@@ -110,7 +115,7 @@ func (mb *Member) refuseIfStray(c volumes.Claim) error {
 		if listed && phase != spec.VolumeFound {
 			continue
 		}
-		if !listed {
+		if !listed && mayReport(mb.opts.Views.View(), f.Class) {
 			mb.opts.Reporter.Stray([]state.StrayVolume{strayOf(f)})
 		}
 		name := f.Name + "." + f.UID8
@@ -132,7 +137,7 @@ func (t *trash) findUnknown(v *state.View, now time.Time) {
 		return
 	}
 
-	list, err := t.opts.Pool.List()
+	list, err := t.pool.List()
 	if err != nil {
 		t.findAt = now.Add(findAgain)
 		t.opts.Logger.Warn("failed to scan for unknown volume directories after cluster recovery, will retry", "err", err)
@@ -159,7 +164,7 @@ func (t *trash) findUnknown(v *state.View, now time.Time) {
 		m := f.Marker
 		out = append(out, state.FoundVolume{
 			Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, UID: m.UID,
-			Path: f.Data(), Abandoned: f.Abandoned, Epoch: f.Epoch, UsedAt: f.UsedAt,
+			Path: f.Data(), StorageClass: f.Class, Abandoned: f.Abandoned, Epoch: f.Epoch, UsedAt: f.UsedAt,
 		})
 	}
 	t.opts.Reporter.Found(out)

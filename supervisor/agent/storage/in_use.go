@@ -114,11 +114,11 @@ func (s *userSearch) dirAtRisk(vol *state.Volume) string {
 	claim := ClaimOf(&s.view.Cluster, vol)
 	switch vol.DueEvent() {
 	case state.VolumeTrashed:
-		if dir, err := s.opts.Pool.Where(claim); err == nil {
+		if dir, err := s.opts.Pools.Where(claim); err == nil {
 			return dir.VolumeDir
 		}
 	case state.VolumeEmptied:
-		if dir, err := s.opts.Pool.TrashPath(claim); err == nil {
+		if dir, err := s.opts.Pools.For(claim).TrashPath(claim); err == nil {
 			return dir
 		}
 	}

@@ -45,12 +45,12 @@ func (k failingSearch) DirUsers(context.Context, []string) (map[string]keeper.Di
 }
 
 func TestNothingIsDeletedWithoutASearchForUsers(t *testing.T) {
-	pool, err := volumes.Open(volumes.Options{Dir: t.TempDir(), ClusterID: func() string { return "c" }})
+	pool, err := volumes.OpenPools(volumes.Options{Dir: t.TempDir(), ClusterID: func() string { return "c" }}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	check := func(keeperErr error, deleting bool) error {
-		search := userSearch{opts: &Options{Pool: pool, Keeper: failingSearch{err: keeperErr}}, view: &state.View{}}
+		search := userSearch{opts: &Options{Pools: pool, Keeper: failingSearch{err: keeperErr}}, view: &state.View{}}
 		return search.checkUnused(t.Context(), []*state.Volume{releasedVolume("1", deleting)})
 	}
 

@@ -25,7 +25,7 @@ func (t *trash) findOldWrites(v *state.View, now time.Time) {
 	}
 
 	unreported := func(vol *state.Volume) bool {
-		return vol.Node == t.opts.Node && vol.Phase == spec.VolumeAbandoned && vol.Reason == ""
+		return vol.Node == t.opts.Node && vol.StorageClass == t.pool.Class() && vol.Phase == spec.VolumeAbandoned && vol.Reason == ""
 	}
 	for _, vol := range t.abandoned.find(v, unreported) {
 		if err := t.checkOldWrites(v, vol); err != nil {
@@ -53,14 +53,14 @@ func (t *trash) checkOldWrites(v *state.View, old *state.Volume) error {
 	}
 
 	claim := ClaimOf(&v.Cluster, old)
-	since, err := t.opts.Pool.AbandonedAt(claim)
+	since, err := t.pool.AbandonedAt(claim)
 	if err != nil {
 		return err
 	}
 	if current.CreatedAt.After(since) {
 		since = current.CreatedAt
 	}
-	file, err := t.opts.Pool.WrittenSince(claim, since)
+	file, err := t.pool.WrittenSince(claim, since)
 	if file != "" {
 		t.opts.Reporter.Volume(volumeReport(old, state.VolumeTrouble, "", failure.Newf(spec.ReasonOldVolumeWritten,
 			"%q was modified after the volume was abandoned. If member %s has saved that path, this volume has data that %s lacks",

@@ -15,7 +15,7 @@ func (mb *Member) Histories() ([]reconcile.VolumeHistory, error) {
 	}
 	var all []reconcile.VolumeHistory
 	for _, vol := range mb.part.Volumes {
-		l, err := mb.opts.Pool.UseRecord(claimMade(mb.part, vol.Template))
+		l, err := mb.opts.Pools.Of(vol.StorageClass).UseRecord(claimMade(mb.part, vol.Template))
 		if err != nil {
 			return nil, err
 		}
@@ -37,7 +37,7 @@ func (mb *Member) MarkUsed() error {
 	beside := mb.part.VolumeNames()
 	slices.Sort(beside)
 	for _, vol := range mb.part.Volumes {
-		if err := mb.opts.Pool.Begin(claimMade(mb.part, vol.Template), beside); err != nil {
+		if err := mb.opts.Pools.Of(vol.StorageClass).Begin(claimMade(mb.part, vol.Template), beside); err != nil {
 			return err
 		}
 	}
@@ -47,7 +47,7 @@ func (mb *Member) MarkUsed() error {
 // NoteDone durably records in each of the member's volumes that a once step has succeeded.
 func (mb *Member) NoteDone(step string) error {
 	for _, vol := range mb.part.Volumes {
-		if err := mb.opts.Pool.OnceDone(claimMade(mb.part, vol.Template), step); err != nil {
+		if err := mb.opts.Pools.Of(vol.StorageClass).OnceDone(claimMade(mb.part, vol.Template), step); err != nil {
 			return err
 		}
 	}

@@ -59,7 +59,7 @@ func (mb *Member) gatherPaths(dirs map[string]volumes.Dir) ([]pathEvidence, erro
 	var namespaceDirs []string
 	for _, vol := range mb.part.Volumes {
 		claim := claimMade(mb.part, vol.Template)
-		recorded, err := mb.opts.Pool.Paths(claim)
+		recorded, err := mb.opts.Pools.For(claim).Paths(claim)
 		if err != nil {
 			return nil, err
 		}
@@ -74,7 +74,7 @@ func (mb *Member) gatherPaths(dirs map[string]volumes.Dir) ([]pathEvidence, erro
 	// One volume can hold the path of another, as with a link to a write-ahead log.
 	var saved []string
 	for _, e := range xslices.Filter(all, pathEvidence.mayHaveUnrecordedPaths) {
-		found, err := mb.opts.Pool.SavedPaths(e.claim, namespaceDirs)
+		found, err := mb.opts.Pools.For(e.claim).SavedPaths(e.claim, namespaceDirs)
 		if err != nil {
 			return nil, err
 		}
@@ -104,7 +104,7 @@ func (mb *Member) choosePaths(dirs map[string]volumes.Dir) (render.VolumePaths, 
 
 		worthRecording := len(paths) > 1 || e.mayHaveUnrecordedPaths()
 		if worthRecording && !slices.Equal(paths, e.recorded) {
-			if err := mb.opts.Pool.NotePaths(e.claim, paths); err != nil {
+			if err := mb.opts.Pools.For(e.claim).NotePaths(e.claim, paths); err != nil {
 				return nil, err
 			}
 		}

@@ -41,6 +41,9 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 		return nil, err
 	}
 	if mb.step.Init { // otherwise a process may be running on its layer
+		if err := resetRestoreTest(mb.renderer.RestoreTestDir(dirs), owner); err != nil {
+			return nil, err
+		}
 		if err := mb.updateSeeds(dirs); err != nil {
 			return nil, err
 		}
@@ -128,7 +131,7 @@ func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, er
 func (mb *Member) RenderAgain() (*render.Rendering, error) {
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
-		d, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+		d, err := mb.opts.Pools.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil {
 			return nil, err
 		}

@@ -13,7 +13,7 @@ func (mb *Member) NoteRole(term uint64, primary bool) error {
 		if vol.Added && !vol.Made {
 			continue // the next start creates it
 		}
-		if err := mb.opts.Pool.NoteRole(claimMade(mb.part, vol.Template), volumes.Role{Term: term, Primary: primary}); err != nil {
+		if err := mb.opts.Pools.Of(vol.StorageClass).NoteRole(claimMade(mb.part, vol.Template), volumes.Role{Term: term, Primary: primary}); err != nil {
 			return err
 		}
 	}
@@ -28,7 +28,7 @@ func (mb *Member) Role(ctx context.Context) (state.VolumeRole, error) {
 	}
 	var role volumes.Role
 	for _, vol := range mb.part.Volumes {
-		l, err := mb.opts.Pool.UseRecord(claimMade(mb.part, vol.Template))
+		l, err := mb.opts.Pools.Of(vol.StorageClass).UseRecord(claimMade(mb.part, vol.Template))
 		switch {
 		case err != nil:
 			return state.VolumeRole{}, err

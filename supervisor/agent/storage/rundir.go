@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -112,6 +113,21 @@ func (mb *Member) Clean(ctx context.Context) error {
 	}
 	if err := mb.dbManagers.removeUnused(); err != nil {
 		return fmt.Errorf("cannot remove an unused copy of supd-db: %w", err)
+	}
+	return nil
+}
+
+// resetRestoreTest creates or empties the directory for restore tests, unless dir is "".
+func resetRestoreTest(dir string, owner render.Account) error {
+	if dir == "" {
+		return nil
+	}
+	err := cmp.Or(os.RemoveAll(dir), os.Mkdir(dir, 0o700))
+	if err == nil && owner.Set {
+		err = os.Lchown(dir, int(owner.UID), int(owner.GID))
+	}
+	if err != nil {
+		return fmt.Errorf("cannot create the directory for restore tests: %w", err)
 	}
 	return nil
 }

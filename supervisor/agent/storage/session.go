@@ -65,7 +65,7 @@ func (mb *Member) existingVolumes(ctx context.Context) (map[string]volumes.Dir, 
 	for _, vol := range mb.part.Volumes {
 		c := ClaimOf(mb.part.Cluster, vol)
 		c.Made, c.From = true, "" // only a start creates a directory, or takes over another cluster's
-		d, err := mb.opts.Pool.Ensure(ctx, c)
+		d, err := mb.opts.Pools.For(c).Ensure(ctx, c)
 		if err != nil {
 			return nil, err
 		}

@@ -173,7 +173,8 @@ func (s *sizes) runLocked(ctx context.Context, r *sizeRecord, old *state.Volume,
 }
 
 func (s *sizes) task(v *state.View, vol *state.Volume) limitTask {
-	t := limitTask{pool: s.opts.Pool, keeper: s.opts.Keeper, log: s.opts.Logger, claim: ClaimOf(&v.Cluster, vol), size: vol.Size, last: vol.Limit}
+	claim := ClaimOf(&v.Cluster, vol)
+	t := limitTask{pool: s.opts.Pools.For(claim), keeper: s.opts.Keeper, log: s.opts.Logger, claim: claim, size: vol.Size, last: vol.Limit}
 	if m := v.Member(vol.Namespace, vol.Set, vol.Ordinal); m != nil {
 		if r := v.Revision(m.Namespace, m.Set, m.Revision); r != nil {
 			t.template = &r.Template

@@ -7,6 +7,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"sync"
@@ -31,7 +32,7 @@ type Keeper interface {
 // Options are required, except where noted.
 type Options struct {
 	Node, DataDir string
-	Pool          *volumes.Pool
+	Pools         *volumes.Pools
 	Views         uplink.Views
 	Lease         *uplink.Lease
 	Reporter      *uplink.Reporter
@@ -69,15 +70,24 @@ func NewNode(o Options) *Node {
 	}
 }
 
-// Run carries out the releases of volumes until ctx ends.
+// Run carries out the releases of volumes until ctx ends. Each pool has its own goroutine, so a hung disk delays no other.
 func (n *Node) Run(ctx context.Context) error {
-	t := &trash{opts: n.opts, sizes: n.sizes, busyUntil: map[string]time.Time{}, failures: map[string]int{}}
-	return t.run(ctx)
+	var pools sync.WaitGroup
+	for _, pool := range n.opts.Pools.All() {
+		t := &trash{opts: n.opts, pool: pool, sizes: n.sizes, busyUntil: map[string]time.Time{}, failures: map[string]int{}}
+		pools.Go(func() { t.run(ctx) })
+	}
+	pools.Wait()
+	return nil
 }
 
 // Usage returns how many bytes a volume of this node takes up.
 func (n *Node) Usage(ctx context.Context, c *state.Cluster, vol *state.Volume) (int64, error) {
-	return n.opts.Pool.Usage(ctx, ClaimOf(c, vol))
+	pool := n.opts.Pools.Of(vol.StorageClass)
+	if why := pool.Trouble(); why != "" && vol.StorageClass != "" { // a hung disk must not hold up the figures of the others
+		return 0, errors.New(why)
+	}
+	return pool.Usage(ctx, ClaimOf(c, vol))
 }
 
 // Member is the storage of one member, as one step sees it.

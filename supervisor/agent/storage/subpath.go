@@ -14,7 +14,7 @@ import (
 func (mb *Member) makeSubPaths(r *render.Rendering) error {
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
-		d, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+		d, err := mb.opts.Pools.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,8 @@ package storage
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"supd/raftstore/state"
@@ -11,10 +13,11 @@ import (
 	"supd/volumes"
 )
 
-// trash releases volumes, one at a time.
+// trash releases the volumes of one pool, one at a time.
 type trash struct {
 	due   volumeFilter // the volumes of withWork
 	opts  Options
+	pool  *volumes.Pool
 	sizes *sizes
 
 	// Only its goroutine touches what follows. The maps are by uid.
@@ -50,16 +53,16 @@ const importCheckPeriod = time.Second
 // checkPool checks, when due, whether the pool is available, and returns the time until the next check.
 func (t *trash) checkPool(now time.Time) time.Duration {
 	if !now.Before(t.checkAt) {
-		t.opts.Pool.Look()
+		t.pool.Look()
 		t.checkAt = now.Add(poolCheckPeriod)
-		if t.opts.Pool.Trouble() != "" {
+		if t.pool.Trouble() != "" || t.pool.Class() != "" {
 			t.checkAt = now.Add(poolRetryPeriod)
 		}
 	}
 	return t.checkAt.Sub(now)
 }
 
-func (t *trash) run(ctx context.Context) error {
+func (t *trash) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if t.opts.Lease.WhyForgotten() != "" {
 			t.markAll(ctx)
@@ -75,10 +78,7 @@ func (t *trash) run(ctx context.Context) error {
 		ready := t.opts.Lease.Fresh(v)
 		fresh := ready.Caught && !ready.Forgotten
 		if fresh {
-			t.findUnknown(v, now)
-			t.findStrays(ctx, v, now)
-			t.findOldWrites(v, time.Now())
-			t.sweepLeftovers(v, now)
+			t.scan(ctx, v, now)
 		} else {
 			sleep = 100 * time.Millisecond
 		}
@@ -108,7 +108,7 @@ func (t *trash) run(ctx context.Context) error {
 				err = t.do(ctx, v, *step)
 			}
 			if ctx.Err() != nil {
-				return nil
+				return
 			}
 			sleep = min(sleep, t.note(*step, err))
 		}
@@ -126,37 +126,71 @@ func (t *trash) run(ctx context.Context) error {
 		case <-time.After(sleep):
 		}
 	}
-	return nil
 }
 
-// withWork returns this node's volumes for which DiffVolume has a step.
+// scan searches the pool for what the log does not know. The pool in the data directory also sweeps the rest of that directory.
+func (t *trash) scan(ctx context.Context, v *state.View, now time.Time) {
+	if !mayReport(v, t.pool.Class()) {
+		return
+	}
+	t.findUnknown(v, now)
+	t.findStrays(ctx, v, now)
+	t.findOldWrites(v, time.Now())
+	if t.pool.Class() == "" {
+		t.sweepLeftovers(v, now)
+	}
+}
+
+// handles reports whether a volume is in the pool. The pool in the data directory reports those whose class is not configured.
+func (t *trash) handles(vol *state.Volume) bool {
+	if vol.Node != t.opts.Node {
+		return false
+	}
+	isConfigured := slices.Contains(t.opts.Pools.All(), t.opts.Pools.Of(vol.StorageClass))
+	return vol.StorageClass == t.pool.Class() || (!isConfigured && t.pool.Class() == "")
+}
+
+// withWork returns the pool's volumes for which DiffVolume has a step.
 func (t *trash) withWork(v *state.View) []*state.Volume {
-	return t.due.find(v, func(vol *state.Volume) bool { return vol.Node == t.opts.Node && reconcile.DiffVolume(vol) != nil })
+	return t.due.find(v, func(vol *state.Volume) bool { return t.handles(vol) && reconcile.DiffVolume(vol) != nil })
 }
 
 func (t *trash) do(ctx context.Context, v *state.View, s reconcile.VolumeStep) error {
 	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
 	defer cancel()
 	c := ClaimOf(&v.Cluster, s.Volume)
+	pool := t.opts.Pools.For(c)
 	switch s.Do {
 	case state.VolumeTrashed:
 		t.sizes.beforeTrash(ctx, v, s.Volume)
-		return t.opts.Pool.Trash(c)
+		return unlessLost(pool, c, pool.Trash(c))
 	case state.VolumeRestored:
-		return t.opts.Pool.Restore(c)
+		return pool.Restore(c)
 	case state.VolumeMarked:
-		return t.opts.Pool.Abandon(c, "abandoned by an operator at "+s.Volume.AbandonedAt.Format(time.RFC3339))
+		return pool.Abandon(c, "abandoned by an operator at "+s.Volume.AbandonedAt.Format(time.RFC3339))
 	default:
-		if err := t.opts.Pool.Empty(ctx, c); err != nil {
+		if err := unlessLost(pool, c, pool.Empty(ctx, c)); err != nil {
 			return err
 		}
 		return t.opts.forgetMade(c.UID)
 	}
 }
 
+// unlessLost drops the error of a release whose directory was on a disk that an administrator has replaced. Find fails
+// unless the class has its accepted disk. If the old one returns, its directories are found again.
+func unlessLost(pool *volumes.Pool, c volumes.Claim, err error) error {
+	if c.Class == "" || !errors.Is(err, volumes.ErrMissing) {
+		return err
+	}
+	if _, exists, findErr := pool.Find(c); exists || findErr != nil {
+		return err
+	}
+	return nil
+}
+
 // lastUse adds to r when an abandoned directory was last used. An operator needs that to choose between two.
 func (t *trash) lastUse(r *state.VolumeReport) {
-	f, ok, err := t.opts.Pool.Find(volumes.Claim{UID: r.UID})
+	f, ok, err := t.pool.Find(volumes.Claim{UID: r.UID})
 	if err != nil {
 		t.opts.Logger.Warn("failed to determine when the volume was last used", "namespace", r.Namespace, "volume", r.Name, "err", err)
 	}
@@ -197,7 +231,7 @@ func (t *trash) note(s reconcile.VolumeStep, err error) time.Duration {
 // markAll marks every directory of a forgotten node as abandoned. It retries until it succeeds or the node is
 // unforgotten.
 func (t *trash) markAll(ctx context.Context) {
-	mark := func(why string) error { return t.opts.Pool.AbandonAll("its node was forgotten: " + why) }
+	mark := func(why string) error { return t.pool.AbandonAll("its node was forgotten: " + why) }
 	for failures := 1; ctx.Err() == nil; failures++ {
 		err := t.opts.Lease.WhileForgotten(mark)
 		if err == nil {

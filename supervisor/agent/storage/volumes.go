@@ -79,9 +79,9 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 		}
 	}
 
-	d, err := mb.opts.Pool.Ensure(ctx, c)
+	d, err := mb.opts.Pools.For(c).Ensure(ctx, c)
 	if err == nil {
-		mb.opts.Pool.PrepareTrash(c)
+		mb.opts.Pools.For(c).PrepareTrash(c)
 		err = mb.fitVolume(d)
 	}
 	if err != nil {
@@ -95,7 +95,7 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 		}
 	}
 	if !vol.Made && !noted {
-		if err := mb.opts.noteMade(c.UID); err != nil {
+		if err := mb.opts.noteMade(c); err != nil {
 			return d, err
 		}
 	}
@@ -105,11 +105,11 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 // take claims a volume for the step's epoch. If a higher epoch holds it, that epoch is from a lost part of the log. It
 // is reported, and the member waits for an even higher one.
 func (mb *Member) take(c volumes.Claim) error {
-	err := mb.opts.Pool.Take(c, mb.step.Epoch, mb.opts.Node)
+	err := mb.opts.Pools.For(c).Take(c, mb.step.Epoch, mb.opts.Node)
 	if refused, ok := errors.AsType[*volumes.Error](err); !ok || refused.Reason() != string(volumes.ErrOldEpoch) {
 		return err
 	}
-	list, lerr := mb.opts.Pool.List()
+	list, lerr := mb.opts.Pools.For(c).List()
 	if lerr != nil {
 		return errors.Join(err, lerr)
 	}
@@ -137,7 +137,7 @@ func ClaimOf(c *state.Cluster, vol *state.Volume) volumes.Claim {
 	return volumes.Claim{
 		ClusterID: c.ID, Namespace: vol.Namespace, Set: vol.Set, Template: vol.Template,
 		Ordinal: vol.Ordinal, Name: vol.ClaimName(), UID: vol.UID, Made: vol.Made, From: vol.From,
-		Revived: vol.Revived,
+		Revived: vol.Revived, Class: vol.StorageClass, Path: vol.Path,
 	}
 }
 
@@ -164,7 +164,7 @@ func volumeReport(vol *state.Volume, event, path string, f *failure.Error) state
 // movedAway reports whether a volume has left the path that the member was started with, as when supd's data directory
 // was moved.
 func (mb *Member) movedAway(vol *state.Volume) bool {
-	d, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+	d, err := mb.opts.Pools.Where(ClaimOf(mb.part.Cluster, vol))
 	if err != nil || !vol.Made || vol.Path == "" || vol.Path == d.Data {
 		return false
 	}
@@ -178,7 +178,7 @@ func (mb *Member) noteMount(vol *state.Volume) {
 	if !vol.Made {
 		return
 	}
-	if err := mb.opts.Pool.NoteMount(claimMade(mb.part, vol.Template)); err != nil {
+	if err := mb.opts.Pools.Of(vol.StorageClass).NoteMount(claimMade(mb.part, vol.Template)); err != nil {
 		mb.opts.Logger.Warn("failed to record the file system mounted in the volume, continuing anyway",
 			"namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 	}
@@ -194,7 +194,7 @@ func (mb *Member) reportMade(ctx context.Context, vol *state.Volume) error {
 	defer cancel()
 	c := ClaimOf(mb.part.Cluster, vol)
 	c.Made = true
-	d, err := mb.opts.Pool.Ensure(ctx, c)
+	d, err := mb.opts.Pools.For(c).Ensure(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func (mb *Member) Locks() []string {
 	}
 	var paths []string
 	for _, vol := range mb.part.Volumes { // which volume has them depends on those that existed at the start
-		dir, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+		dir, err := mb.opts.Pools.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil { // the volume has no valid path, so nothing was started in it
 			continue
 		}
@@ -228,12 +228,13 @@ func (mb *Member) RunningMember() *state.RunningMember {
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Epoch: m.Epoch, UID: m.UID, Revision: m.Revision, IP: m.IP, Ports: m.Ports,
 	}
 	for _, vol := range mb.part.Volumes {
-		dir, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+		dir, err := mb.opts.Pools.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil || (vol.Phase != spec.VolumeBound && vol.Phase != spec.VolumePending) {
 			continue // the start did not use it
 		}
 		r.Volumes = append(r.Volumes, state.FoundVolume{
 			Namespace: vol.Namespace, Set: vol.Set, Template: vol.Template, Ordinal: vol.Ordinal, UID: vol.UID, Path: dir.Data,
+			StorageClass: vol.StorageClass,
 		})
 	}
 	return r

@@ -411,7 +411,8 @@ func sameNode(a, b state.Node) bool {
 	sameHost := a.HostIP == b.HostIP && slices.Equal(a.PoolIPs, b.PoolIPs) && maps.Equal(a.Labels, b.Labels)
 	sameVersion := a.Version == b.Version && a.Level == b.Level
 	sameAbilities := a.Root == b.Root && a.Fences == b.Fences && a.NoMounts == b.NoMounts
-	return sameIdentity && sameStart && sameEndpoints && sameHost && sameVersion && sameAbilities
+	sameStorage := slices.Equal(a.StorageClasses, b.StorageClasses) && slices.Equal(a.UnavailableClasses, b.UnavailableClasses)
+	return sameIdentity && sameStart && sameEndpoints && sameHost && sameVersion && sameAbilities && sameStorage
 }
 
 // next returns the sequence number for the next report of run.

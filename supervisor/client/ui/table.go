@@ -109,7 +109,7 @@ func (c *snapshot) volumeTable(vs volumes, here link) volumeTable {
 	return t
 }
 
-// Disks returns the node's measured file systems, fullest first. Two with the same size are assumed to be the same.
+// Disks returns the node's measured file systems, fullest first. Two with the same size and storage class are assumed to be the same.
 func (n *node) Disks() []client.DiskStats {
 	if n.Stats == nil {
 		return nil
@@ -118,7 +118,9 @@ func (n *node) Disks() []client.DiskStats {
 	slices.SortStableFunc(disks, func(a, b client.DiskStats) int {
 		return percent(a.FreeBytes, a.SizeBytes) - percent(b.FreeBytes, b.SizeBytes)
 	})
-	return slices.CompactFunc(disks, func(a, b client.DiskStats) bool { return a.SizeBytes == b.SizeBytes })
+	return slices.CompactFunc(disks, func(a, b client.DiskStats) bool {
+		return a.SizeBytes == b.SizeBytes && a.StorageClass == b.StorageClass
+	})
 }
 
 func percent(part, whole int64) int { return int(100 * float64(part) / float64(whole)) }

@@ -111,7 +111,7 @@ func Volume(v *state.View, vol *state.Volume) spec.Volume {
 			Labels: memberLabels(v, vol.Namespace, vol.Set, vol.Ordinal),
 		},
 		Spec: spec.VolumeObjectSpec{
-			Set: vol.Set, Template: vol.Template, Ordinal: vol.Ordinal, Node: vol.Node, Size: vol.Size,
+			Set: vol.Set, Template: vol.Template, Ordinal: vol.Ordinal, Node: vol.Node, Size: vol.Size, StorageClass: vol.StorageClass,
 		},
 		Status: spec.VolumeStatus{
 			Phase: vol.Phase, Path: vol.Path, MemberPath: vol.MemberPath, UsedBytesReason: usageNotAsked,
@@ -147,7 +147,7 @@ func Node(v *state.View, n *state.Node, rs NodeReport, k known.Facts) spec.Node 
 			Name: n.Name, UID: n.ID, Generation: n.Generation, ResourceVersion: n.Index,
 			CreatedAt: timePtr(n.Created), Labels: labels,
 		},
-		Spec: spec.NodeSpec{Address: n.HostIP, Labels: labels, Cordoned: n.Cordoned, Draining: n.Draining},
+		Spec: spec.NodeSpec{Address: n.HostIP, Labels: labels, Cordoned: n.Cordoned, Draining: n.Draining, StorageClasses: n.StorageClasses},
 		Status: spec.NodeStatus{
 			State: n.State, Alive: n.State == spec.NodeReady, Leader: rs.Leader == n.Name,
 			LeaseUntilReason: leaseNotAsked, KeeperReason: keeperNotAsked, TroubleReason: troubleNotAsked, Version: n.Version, Since: timePtr(n.Since),

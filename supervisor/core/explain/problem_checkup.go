@@ -38,6 +38,7 @@ func isFull(d api.DiskStats) bool { return isNearlyFull(d) && d.FreeBytes < disk
 func (l *problemList) addCheckup() {
 	for vol := range l.View.Volumes("") {
 		if l.scope.has(vol.Namespace) && vol.Phase == spec.VolumeBound {
+			l.removedClass(vol)
 			l.volumeDisk(vol)
 			l.volumeQuota(vol, isNearlyFull)
 		}
@@ -73,6 +74,20 @@ func (l *problemList) addCheckup() {
 	}
 }
 
+// removedClass lists the storage class of a volume if its node no longer has it. The member may still be running.
+func (l *problemList) removedClass(vol *state.Volume) {
+	class := vol.StorageClass
+	if class == "" || l.View.Node(vol.Node) == nil || l.View.Node(vol.Node).HasClass(class) {
+		return
+	}
+	l.entry(nodeRef(vol.Node), reasonNodeTrouble+class, func(p *problem) {
+		p.Reason, p.StorageClass = reasonNodeTrouble, class
+		p.Severity, p.Title = api.SeverityError, vol.Node+" no longer has storage class "+class
+		p.Message = "the class is not in the node's configuration, but still holds volumes such as " + Qualified(vol.Namespace, vol.Name())
+		p.Next = "their members cannot start again. " + spec.HowToAddClass(class)
+	})
+}
+
 // quotes reports whether an existing entry already includes the node's error as its cause.
 func (l *problemList) quotes(trouble, node string) bool {
 	return slices.ContainsFunc(l.all, func(p *problem) bool {
@@ -101,10 +116,15 @@ func (l *problemList) disk(owner api.Ref, node string, d api.DiskStats) *problem
 	if !isNearlyFull(d) {
 		return nil
 	}
-	return l.entry(owner, spec.ReasonDiskFull, func(p *problem) {
-		p.Severity, p.Title = api.SeverityError, "the disk used by "+owner.Name+" is nearly full"
+	name := "the disk used by " + owner.Name
+	if d.StorageClass != "" {
+		name += " for storage class " + d.StorageClass
+	}
+	return l.entry(owner, spec.ReasonDiskFull+d.StorageClass, func(p *problem) { // each class has its own entry
+		p.Reason, p.StorageClass = spec.ReasonDiskFull, d.StorageClass
+		p.Severity, p.Title = api.SeverityError, name+" is nearly full"
 		if isFull(d) {
-			p.Title = "the disk used by " + owner.Name + " is full"
+			p.Title = name + " is full"
 		}
 		p.Message = fmt.Sprintf("%d MiB of %d MiB free at %s on node %s", d.FreeBytes>>20, d.SizeBytes>>20, d.Path, node)
 		if l.scope.Limited && owner.Kind == api.RefNode {
@@ -115,9 +135,9 @@ func (l *problemList) disk(owner api.Ref, node string, d api.DiskStats) *problem
 		p.offer("supctl top members "+node+" --sort-by disk", "supctl get volumes -A -o wide")
 		if owner.Kind == api.RefVolume {
 			l.nameLargestPart(p, l.View.Volume(owner.Namespace, owner.Name))
-		} else if d.Name == api.DiskVolumes {
-			l.nameLargestVolume(p, node)
-			l.offerSpace(p, node)
+		} else if d.Name == api.VolumesDisk(d.StorageClass) {
+			l.nameLargestVolume(p, node, d.StorageClass)
+			l.offerSpace(p, node, d.StorageClass)
 		}
 	})
 }
@@ -133,7 +153,7 @@ func (l *problemList) volumeDisk(vol *state.Volume) (*problem, bool) {
 		return l.disk(api.Ref{Kind: api.RefVolume, Namespace: vol.Namespace, Name: vol.Name()}, vol.Node, *d), isFull(*d)
 	}
 	for _, d := range measured.Node.Disks {
-		if d.Name == api.DiskVolumes {
+		if d.Name == api.VolumesDisk(vol.StorageClass) {
 			return l.disk(nodeRef(vol.Node), vol.Node, d), isFull(d)
 		}
 	}

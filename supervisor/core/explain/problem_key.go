@@ -24,7 +24,7 @@ func KeyOf(p api.Problem) string {
 			topic = "Unhealthy"
 		}
 	}
-	return path.Join(object.Kind, object.Namespace, object.Name, topic)
+	return path.Join(object.Kind, object.Namespace, object.Name, topic, p.StorageClass)
 }
 
 func concernsWrites(p api.Problem) bool {

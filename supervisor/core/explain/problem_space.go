@@ -22,17 +22,17 @@ func (t *setTracer) describeShortage(p *problem, ms memberState) {
 	p.verb = verb{"is waiting for disk space", "are waiting for disk space"}
 	p.Next = "supd continues automatically when there is room. Delete files on node " + m.Node + ", or enlarge the disk"
 
-	sharesDisk := false
+	var shared []string // the storage classes whose disks the member shares
 	for _, vol := range t.View.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		stats := VolumeStats(vol, t.checkup[vol.Node].Measured)
-		sharesDisk = sharesDisk || stats.Disk == nil
+		if stats.Disk == nil {
+			shared = append(shared, vol.StorageClass)
+		}
 		if stats.Quota != nil {
 			p.Next += ". If the copy exceeds the size of volume " + vol.Name() + ", raise that size instead"
 		}
 	}
-	if sharesDisk {
-		t.offerSpace(p, m.Node)
-	}
+	t.offerSpace(p, m.Node, shared...)
 }
 
 // describeTestShortage adds the remedies for a restore test that lacks disk space.
@@ -42,16 +42,20 @@ func (t *setTracer) describeTestShortage(p *problem, b backupState) {
 	}
 	p.Next += ". Make room for the test, or mount another disk at " + spec.ArchiveTestDir
 	if m := t.View.MemberNamed(t.ref.Namespace, b.LastFailure.Member); m != nil {
-		t.offerSpace(p, m.Node)
+		class := ""
+		if vol := state.RestoreTestVolume(t.View.MemberVolumes(m.Namespace, m.Set, m.Ordinal)); vol != nil {
+			class = vol.StorageClass
+		}
+		t.offerSpace(p, m.Node, class)
 	}
 }
 
-// nameLargestVolume adds the volume that takes the most space on a node's shared disk.
-func (l *problemList) nameLargestVolume(p *problem, node string) {
+// nameLargestVolume adds the volume that takes the most space in one storage class of a node.
+func (l *problemList) nameLargestVolume(p *problem, node, class string) {
 	var largest *state.Volume
 	var most int64
 	for vol := range l.View.Volumes("") {
-		if vol.Node != node || vol.Phase != spec.VolumeBound {
+		if vol.Node != node || vol.StorageClass != class || vol.Phase != spec.VolumeBound {
 			continue
 		}
 		if stats := VolumeStats(vol, l.checkup[node].Measured); stats.Disk == nil && stats.UsedBytes > most {
@@ -78,10 +82,11 @@ func (l *problemList) nameLargestPart(p *problem, vol *state.Volume) {
 	}
 }
 
-// offerSpace names the unused volumes on a node's shared disk, with the commands that delete them. An ordinary release frees nothing.
-func (l *problemList) offerSpace(p *problem, node string) {
+// offerSpace names the unused volumes in some storage classes of a node, with the commands that delete them. An ordinary release frees nothing.
+func (l *problemList) offerSpace(p *problem, node string, classes ...string) {
 	unused := xslices.Filter(slices.Collect(l.View.Volumes("")), func(vol *state.Volume) bool {
-		return vol.Node == node && l.scope.has(vol.Namespace) && l.isDispensable(vol) && VolumeStats(vol, l.checkup[node].Measured).Disk == nil
+		inClass := vol.Node == node && slices.Contains(classes, vol.StorageClass)
+		return inClass && l.scope.has(vol.Namespace) && l.isDispensable(vol) && VolumeStats(vol, l.checkup[node].Measured).Disk == nil
 	})
 	if len(unused) == 0 {
 		return

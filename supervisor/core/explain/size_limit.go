@@ -113,7 +113,7 @@ func (l *problemList) volumeQuota(vol *state.Volume, low func(api.DiskStats) boo
 		return nil
 	}
 	for _, d := range l.checkup[vol.Node].Measured.Node.Disks {
-		if stats.Disk == nil && d.Name == api.DiskVolumes && isNearlyFull(d) && d.FreeBytes <= q.FreeBytes {
+		if stats.Disk == nil && d.Name == api.VolumesDisk(vol.StorageClass) && isNearlyFull(d) && d.FreeBytes <= q.FreeBytes {
 			return nil // the disk runs out first, so a larger size would not help
 		}
 	}

@@ -28,8 +28,8 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 	if why := p.view.WhyNotMove(m, &move); why != "" {
 		return "", why
 	}
-	if move.To == m.Node {
-		return move.To, ""
+	if move.To == m.Node || (move.To == "" && p.changesClassInPlace(w, m, move)) {
+		return m.Node, ""
 	}
 
 	var fit []*state.Node
@@ -53,6 +53,16 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 	after := w.arriving(m)
 	after[m.Node]--
 	return p.best(w, fit, after).Name, ""
+}
+
+// changesClassInPlace reports whether m's definition names another storage class, and m can stay on its node to get it.
+func (p *planner) changesClassInPlace(w *setPlan, m *state.Member, move state.Move) bool {
+	namesOtherClass := func(vol *state.Volume) bool { return p.view.NamedClass(vol) != "" && p.view.InOtherClass(vol) }
+	if !slices.ContainsFunc(p.view.MemberVolumes(m.Namespace, m.Set, m.Ordinal), namesOtherClass) {
+		return false
+	}
+	move.To = m.Node
+	return cmp.Or(p.unavailable(p.view.Node(m.Node)), p.view.Misplaced(w.set, m), p.view.WhyNotMove(m, &move)) == ""
 }
 
 // arriving counts the members other than m that are moving to each node.

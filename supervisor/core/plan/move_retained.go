@@ -29,7 +29,7 @@ func (p *planner) retainedTarget(vol *state.Volume, move state.Move) (node, why 
 		if n.Name == vol.Node || n.Name != cmp.Or(move.To, n.Name) {
 			continue
 		}
-		if why := cmp.Or(p.unavailable(n), p.refusesRetained(vol, n, move)); why != "" {
+		if why := cmp.Or(p.unavailable(n), p.refusesRetained(vol, n, move), p.view.StorageObstacle(p.view.GroupOf(vol).Volumes, n)); why != "" {
 			whyNot = append(whyNot, n.Name+": "+why)
 			continue
 		}

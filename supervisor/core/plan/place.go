@@ -247,6 +247,9 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 		case p.portConflict(w, ordinal, n) != "":
 			return nil, spec.ReasonPortTaken, p.portConflict(w, ordinal, n)
 		}
+		if _, why := p.view.MissingClass(w.set, ordinal, n); why != "" {
+			return nil, spec.ReasonNoNode, "its volume " + volume + " is on node " + tied + ", where " + why + p.classAdvice(w, ordinal)
+		}
 		return n, "", ""
 	}
 
@@ -270,9 +273,19 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 		if len(whyNot) == 0 {
 			return nil, spec.ReasonNoNode, "no node has joined the cluster"
 		}
-		return nil, spec.ReasonNoNode, "no node is eligible (" + strings.Join(whyNot, ", ") + ")"
+		return nil, spec.ReasonNoNode, "no node is eligible (" + strings.Join(whyNot, ", ") + ")" + p.classAdvice(w, ordinal)
 	}
 	return p.best(w, fit, sofar), "", ""
+}
+
+// classAdvice continues the message of an ordinal without a node, if some node lacks one of its storage classes.
+func (p *planner) classAdvice(w *setPlan, ordinal int) string {
+	for n := range p.view.Nodes() {
+		if class, _ := p.view.MissingClass(w.set, ordinal, n); class != "" && !n.HasClass(class) {
+			return ". " + spec.HowToAddClass(class)
+		}
+	}
+	return ""
 }
 
 func (p *planner) unfit(w *setPlan, ordinal int, n *state.Node, sofar placed) string {
@@ -302,6 +315,9 @@ func (p *planner) disallowed(w *setPlan, ordinal int, n *state.Node, sofar place
 	pl := w.set.Spec.Placement
 	if label := p.view.MissingLabel(w.set, n); label != "" {
 		return "missing label " + label
+	}
+	if _, why := p.view.MissingClass(w.set, ordinal, n); why != "" {
+		return why
 	}
 	if why := p.againstAffinity(w, ordinal, n, sofar); why != "" {
 		return why

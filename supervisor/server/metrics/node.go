@@ -62,6 +62,9 @@ func (s sink) disks(disks []api.DiskStats) {
 	for _, d := range disks {
 		if d.Reason == "" {
 			s := s.with("pool", d.Name)
+			if d.StorageClass != "" {
+				s = s.with("storage_class", d.StorageClass)
+			}
 			s.gauge("supd_pool_size_bytes", "Size of each file system that this node uses for volumes or for supd's state.", float64(d.SizeBytes))
 			s.gauge("supd_pool_free_bytes",
 				"Free space available to non-root users on each file system that this node uses for volumes or for supd's state.",

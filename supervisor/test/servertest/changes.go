@@ -124,6 +124,7 @@ func Changes(word, artifactURL string) []Change {
 		noted("volumes.mode", `"0700"`, `"0750"`, fresh),
 		noted("volumes.owner", `"root"`, `"root:root"`, fresh),
 		noted("volumes.single", ``, `true`, "Refused only if the set has more than one member. Otherwise, the change needs no restart."),
+		noted("volumes.storageClass", ``, `"fast"`, "Existing data stays where it is until you [move the member](../guides/storage-classes.md#change-the-class-of-a-volume)."),
 		of("scratch", ``, `[{"name": "tmp"}]`),
 		{Field: "scratch.name", Was: `"tmp"`, Is: `"work"`, With: scratch},
 		{Field: "scratch.mountPath", Was: `"/mnt"`, Is: `"/srv"`, With: scratch},

@@ -21,7 +21,7 @@ func (w *World) populate() bool {
 	define := func(o *operated) *state.PutSet {
 		o.fixed = &spec.StatefulSetSpec{
 			ServiceName: o.name, Network: spec.Network{Mode: spec.NetworkMember, Resolve: spec.ResolvePrivate},
-			Volumes: []spec.VolumeSpec{{Name: "data"}, {Name: "logs"}},
+			Volumes: []spec.VolumeSpec{{Name: "data"}, {Name: "logs", StorageClass: w.someClass()}},
 		}
 		s := *o.fixed
 		s.Replicas = new(2)
@@ -194,7 +194,10 @@ func (h *host) advance(p *pass, task state.CopyTask) {
 	p.end(step+1, state.VolumeCopying, "")
 	switch {
 	case step == createTarget && target == nil:
-		h.dirs[task.Target.UID] = &dir{uid: task.Target.UID, identity: source.identity, template: source.template, marked: true, write: torn}
+		h.dirs[task.Target.UID] = &dir{
+			uid: task.Target.UID, identity: source.identity, template: source.template, marked: true, write: torn,
+			class: task.Target.StorageClass,
+		}
 	case step == beginTransfer && target.write != source.write: // the tool leaves equal content alone
 		target.write, target.unsynced = torn, true
 	case step == endTransfer:

@@ -49,6 +49,7 @@ type host struct {
 // dir is a volume's directory on a host's disk.
 type dir struct {
 	uid, identity, template string
+	class                   string
 	claim                   uint64
 	write                   uint64 // the number of the last write that it holds, or torn
 	unsynced                bool   // a copy has written data that a power cut would lose

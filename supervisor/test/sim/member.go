@@ -194,12 +194,13 @@ func (h *host) claim(part reconcile.Part) (dirs []*dir, _ *failure.Error) {
 		}
 		d := h.dirs[v.UID]
 		if d == nil && !v.Made {
-			d = &dir{uid: v.UID, identity: identity(part.Member), template: v.Template}
+			d = &dir{uid: v.UID, identity: identity(part.Member), template: v.Template, class: v.StorageClass}
 			h.dirs[v.UID] = d
 			h.world.check.made(h, d)
 		}
 		if d != nil {
 			d.missed = d.away
+			h.world.check.inClass(h, d, v)
 		}
 
 		switch {

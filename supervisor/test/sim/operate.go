@@ -171,7 +171,7 @@ func (w *World) define(o *operated, kind string) *state.PutSet {
 		if w.chance(0.7) && !w.noVolumes {
 			o.fixed.Volumes = []spec.VolumeSpec{{Name: "data"}}
 			if w.interventions != nil && w.interventions.IntN(2) == 0 {
-				o.fixed.Volumes = append(o.fixed.Volumes, spec.VolumeSpec{Name: "logs"})
+				o.fixed.Volumes = append(o.fixed.Volumes, spec.VolumeSpec{Name: "logs", StorageClass: w.someClass()})
 			}
 		}
 	}
@@ -251,7 +251,7 @@ func (w *World) reshape(o *operated, cur *setRecord) state.Command {
 	s.Volumes = nil
 	for _, name := range []string{"data", "logs", "more"} {
 		if w.chance(0.6) {
-			s.Volumes = append(s.Volumes, spec.VolumeSpec{Name: name})
+			s.Volumes = append(s.Volumes, spec.VolumeSpec{Name: name, StorageClass: w.someClass()})
 		}
 	}
 	o.fixed.Volumes = s.Volumes

@@ -226,6 +226,9 @@ func (w *World) bringBack() {
 				w.say("the directory %s of %s is brought back to %s", v.uid, v.identity, h.name)
 				template, _, _ := strings.Cut(strings.TrimPrefix(k, namespace+"/"), "-")
 				h.dirs[v.uid] = &dir{uid: v.uid, identity: v.identity, template: template, used: true}
+				if record := w.check.ref.Volume(namespace, strings.TrimPrefix(k, namespace+"/")); record != nil {
+					h.dirs[v.uid].class = record.StorageClass
+				}
 			}
 		}
 		v.back = false

@@ -30,6 +30,7 @@ func TestSoakProductionGuide(t *testing.T) {
 	repository := startLabRepository(t)
 	h := &manualHosts{t: t, lab: labtest.New(t, "the production guide")}
 	repository.announce(t, h.lab)
+	h.giveDataDisks()
 	h.doInLab("up", "installed")
 	h.doInLab("new", strconv.Itoa(outsideHost), "installed")
 	repository.connect(t, h.lab)
@@ -48,10 +49,7 @@ func TestSoakProductionGuide(t *testing.T) {
 		h.must(n, disable)
 	}
 
-	cluster := h.commands(page, "Create the cluster", 2)
-	join := h.replace(cluster[1], "TOKEN", printedToken.FindString(h.must(1, cluster[0])))
-	h.must(2, join)
-	h.must(3, join)
+	h.createProductionCluster()
 
 	follow := func(commands []string) {
 		for _, command := range commands {
@@ -95,6 +93,15 @@ func TestSoakProductionGuide(t *testing.T) {
 	h.until(1, `test "$(curl -s localhost:9090/api/v1/targets | grep -o '"health":"up"' | wc -l)" = 3`)
 	h.until(1, "curl -s localhost:9090/api/v1/rules | grep -q SupdNoPrimary")
 	h.until(1, "curl -s localhost:9090/api/v1/alertmanagers | grep localhost:9093")
+}
+
+func (h *manualHosts) createProductionCluster() {
+	const page = "guides/production.md"
+	h.typed(page, "Choose the disks", 1)
+	cluster := h.commands(page, "Create the cluster", 2)
+	join := h.replace(cluster[1], "TOKEN", printedToken.FindString(h.must(1, cluster[0])))
+	h.must(2, join)
+	h.must(3, join)
 }
 
 // checkOnlyTheApplicationConnects tries both database ports at every address of the hosts and the pool that is in use.

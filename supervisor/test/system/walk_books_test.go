@@ -117,16 +117,24 @@ type found struct {
 	last      string
 }
 
+// inPools returns the matches of a pattern in all pools of a node. Its storage classes are beside its data directory.
+func inPools(data, pattern string) (paths []string) {
+	for _, pool := range []string{"/volumes/", "-classes/*/supd/volumes/"} {
+		found, err := filepath.Glob(data + pool + pattern)
+		if err != nil {
+			panic(err) // a bad pattern
+		}
+		paths = append(paths, found...)
+	}
+	return paths
+}
+
 // look scans the rows below a node's data directory, and returns the violations that it finds. If whole is false, one of the node's disks
 // is missing, so missing rows are not a violation.
 func (w *walkBooks) look(node int, data string, whole bool) []string {
 	now := map[string]found{}
-	for _, pattern := range []string{"volumes/*/*/*/" + rowsFile, "volumes/.trash/*/*/*/" + rowsFile} {
-		paths, err := filepath.Glob(filepath.Join(data, pattern))
-		if err != nil {
-			panic(err) // a bad pattern
-		}
-		for _, p := range paths {
+	for _, pattern := range []string{"*/*/*/" + rowsFile, ".trash/*/*/*/" + rowsFile} {
+		for _, p := range inPools(data, pattern) {
 			if f, err := readBook(p); err == nil && strings.HasSuffix(f.last, " "+f.container) {
 				now[f.container+" "+f.first] = f
 			}

@@ -26,6 +26,12 @@ func TestLabWalkHosts(t *testing.T) {
 	w.run(true)
 }
 
+// The directories of each host's storage classes.
+const (
+	walkDefaultClass = "/var/lib/supd-classes/default"
+	walkBulkClass    = "/var/lib/supd-classes/bulk"
+)
+
 // walkHosts are hosts of configs/lab.sh.
 type walkHosts struct {
 	t      *testing.T
@@ -51,7 +57,15 @@ func newWalkHosts(t *testing.T, w *walk) *walkHosts {
 		}
 	}
 	w.exe = "/walk/member"
-	if err := h.hosts.Do("up", "lease="+w.lease.String(), "trash_keep="+walkTrash.String()); err != nil {
+
+	w.classes = map[string]string{"log": "bulk"}
+	for _, dir := range []string{walkDefaultClass, walkBulkClass} {
+		if err := os.MkdirAll(h.hosts.Layer()+dir, 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := h.hosts.Do("up", "storage_classes=default="+walkDefaultClass+",bulk="+walkBulkClass,
+		"lease="+w.lease.String(), "trash_keep="+walkTrash.String()); err != nil {
 		t.Fatal(err)
 	}
 	return h
@@ -138,14 +152,14 @@ func (h *walkHosts) sh(n int, script string, args ...string) error {
 	return nil
 }
 
-// hide boots a host without the disk that holds one member's directory, or the whole pool. A host that has no such disk gets one first,
+// hide boots a host without the disk that holds one member's directory, or a whole storage class. A host that has no such disk gets one first,
 // and runs with it for a while.
 func (h *walkHosts) hide(n int, part string) error {
 	host := fmt.Sprint(n)
 	if h.disks[n] == "" {
-		dir := h.home(n) + "/volumes"
+		dir := walkDefaultClass
 		if part == partDisk {
-			found, err := filepath.Glob(h.data(n) + "/volumes/default/data-keep-*/data/" + rowsFile)
+			found, err := filepath.Glob(h.at(n, dir) + "/supd/volumes/default/data-keep-*/data/" + rowsFile)
 			if err != nil || len(found) == 0 {
 				return err // the host has no member's directory to hide
 			}
@@ -156,7 +170,7 @@ func (h *walkHosts) hide(n int, part string) error {
 		}
 		h.disks[n] = dir
 		err := waitFor(walkHeal, func() error { // wait until the members' data is on the new disk
-			found, err := filepath.Glob(h.at(n, dir) + "/" + map[bool]string{true: rowsFile, false: "default"}[part == partDisk])
+			found, err := filepath.Glob(h.at(n, dir) + "/" + map[bool]string{true: rowsFile, false: "supd"}[part == partDisk])
 			if err == nil && len(found) == 0 {
 				err = fs.ErrNotExist
 			}

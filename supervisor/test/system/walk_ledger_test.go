@@ -97,11 +97,7 @@ func appendSynced(path, text string) error {
 
 // missedWrites returns what the members below a node's data directory have reported.
 func missedWrites(data string) (wrong []string) {
-	paths, err := filepath.Glob(filepath.Join(data, "volumes/*/*/data", missedFile))
-	if err != nil {
-		panic(err) // a bad pattern
-	}
-	for _, path := range paths {
+	for _, path := range inPools(data, "*/*/data/"+missedFile) {
 		if text, err := os.ReadFile(path); err == nil { // otherwise the next scan finds it
 			wrong = append(wrong, fmt.Sprintf("a write is not copied: %s in %s", text, filepath.Dir(path)))
 		}

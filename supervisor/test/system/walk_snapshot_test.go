@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -173,11 +174,14 @@ func (w *walk) rowsOf(v *spec.Volume) (string, error) {
 
 // readRows reads the rows of a container below a node's data directory, in place or in the trash.
 func readRows(data, container string) (string, error) {
-	b, err := os.ReadFile(filepath.Join(data, "volumes", spec.DefaultNS, container, "data", rowsFile))
-	if err != nil {
-		b, err = os.ReadFile(filepath.Join(data, "volumes", ".trash", spec.DefaultNS, container, "data", rowsFile))
+	for _, place := range []string{"", ".trash"} {
+		for _, path := range inPools(data, filepath.Join(place, spec.DefaultNS, container, "data", rowsFile)) {
+			if b, err := os.ReadFile(path); err == nil { // otherwise it has just been moved to the trash
+				return string(b), nil
+			}
+		}
 	}
-	return string(b), err
+	return "", fmt.Errorf("cannot read the rows of %s: %w", container, fs.ErrNotExist)
 }
 
 // snapshotCopy is one directory of a complete snapshot.

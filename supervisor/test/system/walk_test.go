@@ -76,6 +76,8 @@ type walk struct {
 	mu    sync.Mutex         // guards the fields below
 	shown map[string]*untrue // by node and member
 	wrong []string
+	// classes are the storage classes of the volumes that name one.
+	classes map[string]string
 }
 
 // untrue tracks a member that is shown as running and healthy although it has no process.

@@ -53,7 +53,7 @@ func (u *walkUsers) define(s *walkSet) *spec.StatefulSet {
 		return spec.Exec{Command: []string{u.w.exe, walkMark, u.w.id + "/${member.name}", role, "0"}}
 	}
 	for _, v := range s.volumes {
-		d.Spec.Volumes = append(d.Spec.Volumes, spec.VolumeSpec{Name: v})
+		d.Spec.Volumes = append(d.Spec.Volumes, spec.VolumeSpec{Name: v, StorageClass: u.w.classes[v]})
 	}
 	if len(s.volumes) > 0 {
 		d.Spec.Init = []spec.InitStep{{Name: "format", Once: true, Exec: program("format")}}

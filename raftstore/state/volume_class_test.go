@@ -1,0 +1,64 @@
+package state_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// offer registers a node of this version with storage classes.
+func (b *moveBench) offer(node string, classes ...string) {
+	n := *b.v.Node(node)
+	n.Level, n.StorageClasses = state.OwnLevel(), classes
+	b.do(state.Register(n))
+}
+
+func (b *moveBench) wantClasses(ordinal int, want ...string) {
+	if got := xslices.Map(b.volumes(ordinal), func(v *state.Volume) string { return v.StorageClass }); !slices.Equal(got, want) {
+		b.fatalf("the volumes of pg-%d are in the classes %q, want %q", ordinal, got, want)
+	}
+}
+
+func dataIsFast(s *spec.StatefulSetSpec) { s.Volumes[0].StorageClass = "fast" }
+
+func TestOnlyMovesAndRebuildsChangeAClass(t *testing.T) {
+	t.Parallel()
+	b := newMoveBench(t, nil)
+	b.offer("na")
+	b.offer("nb", "default", "fast")
+	b.offer("nc", "fast")
+	b.define(dataIsFast)
+	b.wantClasses(1, "", "")
+	if b.v.Set("default", "pg").Outdated(b.member(1)) {
+		t.Error("the new class has made the member outdated, want no restart")
+	}
+
+	b.refuses(b.move(1, "na"), spec.ReasonCannotMove)
+	b.refuses(b.rebuild(0, "na"), spec.ReasonCannotMove)
+	b.readyToSwitch(b.move(1, "nb"))
+	b.do(b.switchOf(1))
+	b.wantClasses(1, "fast", "default")
+
+	b.run(1)
+	b.refuses(b.move(1, "nb"), spec.ReasonCannotMove)
+	b.readyToSwitch(b.rebuild(1, "nc"))
+	b.do(b.switchOf(1))
+	b.wantClasses(1, "fast", "")
+}
+
+func TestOlderNodeNeverDropsAClass(t *testing.T) {
+	t.Parallel()
+	b := newMoveBench(t, nil)
+	put := &state.PutSet{Spec: spec.StatefulSetSpec{Volumes: []spec.VolumeSpec{{Name: "data", StorageClass: "fast"}}}}
+	if _, err := b.v.Fit(put); err == nil || !strings.Contains(err.Message, "storageClass") {
+		t.Errorf("beside older nodes, got the error %v, want a refusal of storageClass", err)
+	}
+
+	b.offer("na", "fast")
+	older := state.Node{Name: "nd", ID: "nd.1", Run: "r1", Machine: "m", Level: state.LevelWithout(state.StorageClasses)}
+	b.refuses(state.Register(older), spec.ReasonNodeTooOld)
+}

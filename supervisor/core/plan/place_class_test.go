@@ -1,0 +1,41 @@
+package plan_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+func TestMemberWaitsForANodeWithAllOfItsClasses(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2")
+	offer := func(node string, classes []string, unavailable ...string) {
+		n := *b.v.Node(node)
+		n.StorageClasses, n.UnavailableClasses = classes, unavailable
+		b.do(state.Register(n))
+	}
+	offer("n1", []string{"default"})
+	offer("n2", []string{"default", "fast"}, "default")
+	b.mustSet(1, "good", func(s *spec.StatefulSetSpec) {
+		s.Volumes = []spec.VolumeSpec{{Name: "data", StorageClass: "fast"}, {Name: "logs"}}
+	})
+
+	b.expect()
+	for _, want := range []string{"n1: storage class fast is not configured", "n2: the disk of storage class default is unavailable", "{fast: DIR}"} {
+		if got := fmt.Sprintf("%+v", b.plan().Waits); !strings.Contains(got, want) {
+			t.Errorf("got the waits %s, want %q in them", got, want)
+		}
+	}
+
+	offer("n2", []string{"default", "fast"})
+	b.settle()
+	got := xslices.Map(slices.Collect(b.v.Volumes("")), func(v *state.Volume) string { return v.Node + " " + v.StorageClass })
+	if want := []string{"n2 fast", "n2 default"}; !slices.Equal(got, want) {
+		t.Errorf("got the volumes %q, want %q", got, want)
+	}
+}

@@ -1,0 +1,53 @@
+package volumes
+
+import (
+	"sync"
+	"time"
+
+	"supd/supervisor/spec"
+)
+
+// stallTime is how long a disk may finish none of its operations before it counts as hung.
+const stallTime = 30 * time.Second
+
+// activity detects a hung disk from the operations that supd performs anyway. A probe could get stuck too, and a process
+// with a stuck thread cannot exit. A nil activity detects nothing.
+type activity struct {
+	mu       sync.Mutex // guards what follows
+	running  int
+	progress time.Time // when the disk was last idle, or finished an operation
+}
+
+// begin records the start of an operation.
+func (a *activity) begin() (end func()) {
+	if a == nil {
+		return func() {}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.running == 0 {
+		a.progress = time.Now()
+	}
+	a.running++
+	return a.end
+}
+
+func (a *activity) end() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.running--
+	a.progress = time.Now()
+}
+
+func (a *activity) stalled() bool {
+	if a == nil {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.running > 0 && time.Since(a.progress) >= stallTime
+}
+
+func (p *Pool) notResponding() error {
+	return refuse(ErrDisk, p.opts.Dir, "the disk of "+spec.StorageName(p.class.name)+" is not responding. Check the kernel's log on the node")
+}

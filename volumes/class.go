@@ -1,0 +1,92 @@
+package volumes
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/mountinfo"
+)
+
+// ClassSubdir is the only entry that supd creates in the directory of a storage class. It holds the pool.
+const ClassSubdir = "supd"
+
+// storageClass is a name and a directory in the node's configuration. dir is "" if the class is not configured.
+type storageClass struct{ name, dir string }
+
+// homeName returns the file in Options.Home that has the ID of the class's pool. It outlasts the class's configuration.
+func (c storageClass) homeName() string {
+	if c.name == "" {
+		return homeName
+	}
+	return "volumes." + c.name + ".id"
+}
+
+// Class returns the pool's storage class, or "" for the pool in the data directory.
+func (p *Pool) Class() string { return p.class.name }
+
+// checkClass refuses a class that is not configured, or whose pool another user could replace.
+func (p *Pool) checkClass() error {
+	c := p.class
+	switch {
+	case c.name == "":
+		return nil
+	case c.dir == "":
+		return refuse(ErrMissing, "", "storage class "+c.name+" is not configured on this node. "+spec.HowToAddClass(c.name))
+	}
+	return cmp.Or(c.checkPrivate(c.dir), c.checkPrivate(filepath.Join(c.dir, ClassSubdir)))
+}
+
+// checkPrivate refuses a directory that other users can write to. A missing one passes.
+func (c storageClass) checkPrivate(dir string) error {
+	var st unix.Stat_t
+	err := retryEINTR(func() error { return unix.Stat(dir, &st) })
+	otherOwner := st.Uid != 0 && int(st.Uid) != os.Geteuid()
+	otherGroup := st.Mode&unix.S_IWGRP != 0 && int(st.Gid) != os.Getegid()
+
+	switch {
+	case isMissing(err):
+		return nil
+	case err != nil:
+		return c.unusable(ErrMissing, "%s cannot be read (%v). Check its disk", dir, err)
+	case st.Mode&unix.S_IFMT != unix.S_IFDIR:
+		return c.unusable(ErrInTheWay, "%s is not a directory", dir)
+	case otherOwner || otherGroup || st.Mode&unix.S_IWOTH != 0:
+		return c.unusable(ErrInTheWay, "other users can write to %s, so they could replace its volumes. "+
+			"Choose another directory, or run: chown %d %[1]s && chmod go-w %[1]s", spec.ShellWord(dir), os.Geteuid())
+	}
+	return nil
+}
+
+func (c storageClass) unusable(reason Reason, format string, args ...any) error {
+	return refuse(reason, c.dir, "storage class "+c.name+" is unavailable, because "+fmt.Sprintf(format, args...))
+}
+
+// checkFirstUse keeps a class whose pool has no ID yet from settling on a bare mount point.
+func (p *Pool) checkFirstUse() error {
+	if p.class.name == "" {
+		return nil
+	}
+	return CheckNewClass(p.class.name, p.class.dir)
+}
+
+// CheckNewClass refuses a directory that cannot become a storage class now.
+func CheckNewClass(name, dir string) error {
+	c := storageClass{name, dir}
+	if _, err := os.Stat(dir); isMissing(err) {
+		return c.unusable(ErrMissing, "%s does not exist. Mount its disk, or create the directory", dir)
+	}
+
+	point, err := mountinfo.Awaited(os.DirFS("/"), resolved(dir))
+	if err != nil {
+		return failed("check the mounts of", dir, err)
+	}
+	if point != "" {
+		return c.unusable(ErrMissing, "the disk that belongs at %s is not mounted. Mount it", point)
+	}
+	return c.checkPrivate(dir)
+}
