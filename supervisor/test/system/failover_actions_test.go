@@ -115,7 +115,11 @@ var adminActions = []adminAction{
 const doNothing = "do nothing"
 
 // fixedActions occur only in fixed schedules.
-var fixedActions = []adminAction{{name: doNothing}, {name: "pause the writer", do: (*adminTask).pauseWriter}}
+var fixedActions = []adminAction{
+	{name: doNothing},
+	{name: "pause the writer", do: (*adminTask).pauseWriter},
+	{name: "fail a rotation", do: (*adminTask).failRotation, only: []string{"mariadb-ha"}},
+}
 
 func supctlAction(command string) func(*adminTask, context.Context) error {
 	return func(a *adminTask, ctx context.Context) error { return a.supctl(ctx, command) }

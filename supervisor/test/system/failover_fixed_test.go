@@ -31,6 +31,18 @@ var fixedSchedules = []fixedSchedule{
 		w.growToFive()
 		w.loseTwoHosts(frozenDisk, freezeVolumes, (*walkedSet).awaitExclusion)
 	}},
+	{name: "failing_disks", play: func(w *failoverWalk) {
+		round := w.failingSyncsRound()
+		w.play(round)
+		round.sparesPrimary = true
+		w.play(round)
+		w.play(w.fatalRound(oneDiskHost, fillingDisk))
+	}},
+	{name: "failed_rotation", play: func(w *failoverWalk) {
+		round := w.harmlessRound(oneDiskHost, "stays up", "fail a rotation", doNothing)
+		round.harmless, round.delay = false, nuisanceTime // the replicas need a rebuild
+		w.play(round)
+	}},
 	{name: "frozen_leader", play: func(w *failoverWalk) {
 		makeLeader(w.shell, oneDiskHost)
 		w.play(w.fatalRound(oneDiskHost, frozenDisk))

@@ -20,6 +20,8 @@ const (
 	trustingRelease = "51a01025"
 	// hangingRelease took an open connection for progress, and overlooked a full disk.
 	hangingRelease = "ceedfa67"
+	// divergingRelease let MariaDB continue after a failed sync of its binary log.
+	divergingRelease = "de65b335"
 	// currentInstallation is where hosts that run a release keep the current build, which make install would put into /usr/local.
 	currentInstallation = "/opt/current"
 )
@@ -93,9 +95,13 @@ func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 		t.Setenv("SUPD_DATABASES", "redis-ha")
 		w := newFailoverWalk(t, failoverWalkOptions{release: hangingRelease})
 		w.play(w.mistakeRound(0))
-		if found, want := w.findings(), []invariant{notHealed, outageConcealed}; len(found) == 0 || !slices.Contains(want, found[0].invariant) {
-			t.Errorf("got the findings %v, want one of %q", found, want)
-		}
+		w.expectFinding(notHealed, outageConcealed)
+	})
+	t.Run("failing_syncs", func(t *testing.T) {
+		t.Setenv("SUPD_DATABASES", "mariadb-ha")
+		w := newFailoverWalk(t, failoverWalkOptions{release: divergingRelease})
+		w.play(w.failingSyncsRound())
+		w.expectFinding(membersDiffer)
 	})
 
 	t.Setenv("SUPD_DATABASES", "postgres-ha")
@@ -106,10 +112,16 @@ func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 		t.Run(schedule.name, func(t *testing.T) {
 			w := newFailoverWalk(t, failoverWalkOptions{release: hangingRelease})
 			schedule.play(w)
-			if found := w.findings(); len(found) == 0 || !slices.Contains(schedule.inRelease, found[0].invariant) {
-				t.Errorf("got the findings %v, want one of %q", found, schedule.inRelease)
-			}
+			w.expectFinding(schedule.inRelease...)
 		})
+	}
+}
+
+// expectFinding expects the first finding to violate one of the invariants.
+func (w *failoverWalk) expectFinding(want ...invariant) {
+	w.t.Helper()
+	if found := w.findings(); len(found) == 0 || !slices.Contains(want, found[0].invariant) {
+		w.t.Errorf("got the findings %v, want one of %q", found, want)
 	}
 }
 

@@ -176,7 +176,7 @@ func newFailoverWalk(t *testing.T, options failoverWalkOptions) *failoverWalk {
 		w.plant(options.edits)
 	}
 	addExamples(t, w.lab)
-	w.lab.Lend("nft")
+	w.lab.Lend("nft", "strace")
 
 	w.after = cmp.Or(options.after, spec.DefaultFailoverAfter.D())
 	w.chooseSets()
@@ -364,7 +364,7 @@ func (w *failoverWalk) play(round failoverRound) {
 // checkHarmless compares the sets with their primaries and volumes from before a round.
 func (w *failoverWalk) checkHarmless(round failoverRound, tasks map[*walkedSet]*adminTask, before []spec.Volume) {
 	w.eachSet(func(ctx context.Context, s *walkedSet) { tasks[s].checkUnharmed(ctx) })
-	if round.fault.name == fullDisk { // a failed write can damage a replica's files
+	if round.fault.fillsDisk() { // a failed write can damage a replica's files
 		return
 	}
 
@@ -420,7 +420,7 @@ func (w *failoverWalk) assign(round failoverRound) map[*walkedSet]*adminTask {
 	for i, s := range w.sets {
 		task := &adminTask{walkedSet: s, action: round.actions[i], choice: round.choice, began: w.clock.now()}
 		tasks[s] = task
-		if task.action.forks || round.fault.name == fullDisk {
+		if task.action.forks || round.fault.fillsDisk() {
 			s.allowArchiveBreak()
 		}
 
