@@ -9,7 +9,7 @@ root=/opt/supd-test/debian-testing
 if [ ! -e $root ]; then
   rm -rf $root.new
   "$(dirname "$0")/unpack-debian.sh" testing "$(dpkg --print-architecture)" $root.new '?essential' mawk mount make git procps iproute2 openssl rsync tzdata \
-    postgresql pgbackrest mariadb-server mariadb-backup redis-server zstd >&2
+    postgresql pgbackrest mariadb-server mariadb-backup redis-server zstd gcc libc6-dev >&2
   mv $root.new $root
 fi
 
