@@ -79,6 +79,21 @@ func TestStatusNamesWhatADatabaseReports(t *testing.T) {
 	}
 }
 
+func TestAReplicaThatLoadsItsCopyIsAnErrorOnlyWithoutProgress(t *testing.T) {
+	t.Parallel()
+	const failure = "Error: web-1 is not ready"
+	o := newOperator(t, withFailover(3))
+	o.n.Advance(time.Minute)
+	o.n.Sicken(shop, "web-1", "the server is loading its data")
+	o.report("web-1", func(s *state.DatabaseStatus) { s.Findings.Syncing, s.Progress.Done = "loading", 1<<30 })
+	if status := o.status(); strings.Contains(status, failure) {
+		t.Errorf("got the status\n%s\nwant no error", status)
+	}
+
+	o.n.Advance(time.Minute)
+	o.wantText(o.status(), failure)
+}
+
 func TestAdviceRebuildsABrokenReplica(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t, withFailover(3))

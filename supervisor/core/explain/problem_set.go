@@ -306,7 +306,18 @@ const startGrace = 30 * time.Second
 // needsTime reports whether an unhealthy member is in an ordinary stage of its start or stop.
 func (t *setTracer) needsTime(ms memberState) bool {
 	if started := ms.member.RunningSince(); ms.reason == spec.ReasonNotReady {
-		return !t.stalled && ms.member.ReadySince.Before(started) && t.Known.Now.Sub(started) < startGrace
+		hasJustStarted := ms.member.ReadySince.Before(started) && t.Known.Now.Sub(started) < startGrace
+		return !t.stalled && (hasJustStarted || t.isLoadingCopy(ms.member))
 	}
 	return !t.stalled && reasonNamed(ms.reason).outlook == passing
+}
+
+// isLoadingCopy reports whether a replica is synchronizing, and has made progress recently.
+func (t *setTracer) isLoadingCopy(m *state.Member) bool {
+	r := state.ReplicationOf(t.set)
+	if r == nil || m.Report().Status.Findings.Syncing == "" {
+		return false
+	}
+	replica, _ := r.Replica(m.Ordinal)
+	return t.Known.Now.Sub(replica.ProgressAt) < startGrace
 }
