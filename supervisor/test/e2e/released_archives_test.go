@@ -22,11 +22,7 @@ func TestLongReleasedArchives(t *testing.T) {
 	waittest.Long(t)
 	if *makeKept != "" {
 		t.Run("save", func(t *testing.T) {
-			bin := os.Getenv("SUPD_KEPT_BIN")
-			if bin == "" {
-				bin = build(t)
-			}
-			runOnRelease(t, "save.txtar", *makeKept, bin)
+			runOnRelease(t, "save.txtar", *makeKept, keptOrBuilt(t))
 		})
 	}
 
@@ -57,4 +53,13 @@ func runOnRelease(t *testing.T, script, release, bin string) {
 		return setup(env)
 	}
 	testscript.Run(t, params)
+}
+
+// keptOrBuilt returns the directory of the programs in SUPD_KEPT_BIN, or else of this source.
+func keptOrBuilt(t *testing.T) string {
+	t.Helper()
+	if bin := os.Getenv("SUPD_KEPT_BIN"); bin != "" {
+		return bin
+	}
+	return build(t)
 }
