@@ -186,7 +186,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 	if m.Ready() && seen.Steady {
 		m.WasAvailable = true
 	}
-	if (m.Ready() && seen.Steady) || (wasReady && old.Seen.Steady) { // a node that returns does not report an unchanged member
+	if (m.Ready() && seen.Steady) || old.endsRepair() { // a node that returns does not report an unchanged member
 		t.endRepair(&m)
 	}
 	if seen.ChangesSettled && !old.Seen.ChangesSettled && m.RestartUpTo < m.Epoch {

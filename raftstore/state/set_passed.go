@@ -81,6 +81,11 @@ func (t *tx) beginsRepair(s *Set) bool {
 	return s.Formed && t.Supports(TrialRecords) && !slices.ContainsFunc(t.SetMembers(s.Meta.Namespace, s.Meta.Name), t.Serves)
 }
 
+// endsRepair reports whether m serves, and not only in the moment after a start. A reload hides that a member was steady.
+func (m *Member) endsRepair() bool {
+	return m.Ready() && (m.Seen.Steady || (m.Trying && !m.Flapping()))
+}
+
 // endRepair makes a repair an ordinary rollout, because m serves. A later outage then does not spread the revision.
 func (t *tx) endRepair(m *Member) {
 	if old := t.Set(m.Namespace, m.Set); old != nil && old.Repair {
@@ -95,7 +100,7 @@ func (t *tx) endRepair(m *Member) {
 func (t *tx) noteSilence(node string) {
 	for old := range t.NodeMembers(node) {
 		s := t.Set(old.Namespace, old.Set)
-		if s == nil || !t.Serves(old) || !old.Seen.Steady {
+		if s == nil || !t.Serves(old) || !old.endsRepair() {
 			continue
 		}
 		t.endRepair(old)

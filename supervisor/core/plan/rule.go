@@ -158,6 +158,9 @@ func (p *planner) repairContinues(w *setPlan, updated []*state.Member) bool {
 			return false
 		}
 		due = spec.Later(due, m.RunningSince().Add(pace))
+		if m.Reload != nil {
+			due = spec.Later(due, m.Reload.At.Add(pace))
+		}
 	}
 	return p.reached(due) && !slices.ContainsFunc(w.members, p.view.Serves)
 }

@@ -121,6 +121,10 @@ func TestLongSearchOfCoincidences(t *testing.T) {
 			name: "a host is lost during a trial", replicas: 2, reloads: true,
 			commands: []source{applies}, faults: []source{outages, lostHosts},
 		}},
+		{bounds{2, 2}, scenario{
+			name: "a host returns during a reload", replicas: 2, reloads: true,
+			commands: []source{mistakes, reloads}, faults: []source{crashes, lostHosts},
+		}},
 		{bounds{3, 1}, scenario{
 			name: "a repair has passed before", replicas: 3, needsQuorum: true, options: shaped(inParallel),
 			commands: []source{applies, undos}, faults: []source{brokenPrograms},
