@@ -20,7 +20,7 @@ import (
 	"supd/supervisor/sys/mountinfo"
 )
 
-// sandboxDropIn extends the unit's sandbox until the next boot.
+// sandboxDropIn extends the unit's sandbox. The unit removes it when the daemon has started.
 const sandboxDropIn = "/run/systemd/system/supd.service.d/storage-classes.conf"
 
 // sandboxCommand runs before each start of the unit, outside its sandbox.
