@@ -18,7 +18,7 @@ func TestLabUnitsOfClustersMoveInAndOut(t *testing.T) {
 	t.Setenv("LAB_PACKAGES", "curl,dbus-x11,etcd-server,python3-kazoo,python3-pika,rabbitmq-server,zookeeperd") // Java needs a session bus
 	for _, c := range []packagedCluster{
 		{"etcd", "etcd-server", "/var/lib/etcd", "curl -sf http://$(hostname):2379/health"},
-		{"zookeeper", "zookeeper zookeeperd", "/var/lib/zookeeper", "echo srvr | curl -s telnet://localhost:2181 | grep -E 'leader|follower'"},
+		{"zookeeper", "zookeeper zookeeperd", "/var/lib/zookeeper", "bash -c 'exec <>/dev/tcp/127.0.0.1/2181; echo srvr >&0; cat' | grep -E 'leader|follower'"},
 		{"rabbitmq-server", "rabbitmq-server", "/var/lib/rabbitmq", "rabbitmqctl await_online_nodes 3 && ss -ltn | grep :5672"},
 	} {
 		t.Run(c.unit, c.test)
