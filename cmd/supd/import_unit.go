@@ -194,9 +194,9 @@ func listAll[T any](ctx context.Context, m *unitMove, r client.Resource) ([]T, e
 
 // awaitMember polls until isDone accepts the member, which is nil if it does not exist. It outlasts an election.
 func (m *unitMove) awaitMember(ctx context.Context, isDone func(*spec.Member) (bool, error)) error {
-	limit := 10 * time.Minute
-	if m.set != nil && m.set.Spec.ProgressDeadline != nil {
-		limit = m.set.Spec.ProgressDeadline.D()
+	limit := spec.DefaultProgressDeadline.D()
+	if m.set != nil {
+		limit = m.set.Spec.StalledAfter()
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -226,10 +226,10 @@ func describeMember(member *spec.Member) string {
 
 // settleTime is how long a server must run before the next host may stop its own. It is the same as in a rollout.
 func (m *unitMove) settleTime() time.Duration {
-	if m.set != nil && m.set.Spec.MinReady != nil {
-		return m.set.Spec.MinReady.D()
+	if m.set != nil {
+		return m.set.Spec.ProvenAfter()
 	}
-	return 10 * time.Second
+	return spec.DefaultMinReady.D()
 }
 
 // command returns this command with other arguments.
