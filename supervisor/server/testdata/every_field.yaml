@@ -97,7 +97,7 @@ spec:
   network: {mode: Node, resolve: Host}
   images: Host
   systemdDefaults: true
-  volumes: [{name: data, single: true}]
+  volumes: [{name: data, single: true, storageClass: fast}]
   processes: [{name: main, command: [app], signalMainOnly: true, readiness: {grpc: {port: 8081, service: app}}}]
 ---
 apiVersion: supd/v1
