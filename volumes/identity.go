@@ -42,9 +42,7 @@ func (p *Pool) Trouble() string {
 func (p *Pool) Look() {
 	base, err := p.base()
 	if isMissing(err) && p.class.name != "" {
-		if err = p.makeBase(); err == nil {
-			base, err = p.base()
-		}
+		base, err = p.newBase()
 		p.setTrouble(err)
 	}
 	if err == nil {

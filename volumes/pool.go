@@ -81,9 +81,15 @@ func (p *Pool) base() (*folder, error) {
 		return nil, err
 	}
 
+	var refusal error
 	b, err := p.disk.openBase(p.opts.Dir)
 	if isMissing(err) {
-		refusal := p.mayMake()
+		refusal = p.mayMake()
+	}
+	if refusal != nil { // the pool may have its ID only because another call has just created it
+		b, err = p.disk.openBase(p.opts.Dir)
+	}
+	if isMissing(err) {
 		p.setTrouble(refusal)
 		if refusal != nil && p.class.name != "" { // callers must not conclude that a volume does not exist
 			return nil, refusal
