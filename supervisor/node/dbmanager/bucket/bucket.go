@@ -1,5 +1,5 @@
 // Package bucket stores objects on S3. The library simples3 composes the requests and reads the answers, and Amazon's signer
-// signs them. They go only to the location's endpoint, with its credentials, and name no ACL and no version of an object.
+// signs them. They begin at the location's endpoint, with its credentials, and name no ACL and no version of an object.
 package bucket
 
 import (
@@ -110,13 +110,20 @@ func (c *Client) list(ctx context.Context, dir, delimiter string) (catalog.Objec
 	objects := catalog.Objects{}
 	for {
 		page, err := c.library(ctx, nil).List(query)
-		if err != nil {
+		if isFirst := query.ContinuationToken == "" && query.StartAfter == ""; isFirst && errors.Is(err, errNotUnderstood) {
+			query.StartAfter = query.Prefix
+			continue
+		} else if err != nil {
 			return nil, cause(err)
 		}
+
+		last := query.StartAfter
 		for _, object := range page.Objects {
+			last = max(last, object.Key)
 			objects[strings.TrimPrefix(object.Key, query.Prefix)] = object.Size
 		}
 		for _, subdirectory := range page.CommonPrefixes {
+			last = max(last, subdirectory)
 			objects[strings.TrimPrefix(subdirectory, query.Prefix)] = 0
 		}
 		delete(objects, "") // some tools store an object for the directory itself
@@ -124,10 +131,25 @@ func (c *Client) list(ctx context.Context, dir, delimiter string) (catalog.Objec
 			return objects, nil
 		}
 
-		// With a part of the listing, complete backups would look abandoned, and be deleted.
-		if page.NextContinuationToken == "" || page.NextContinuationToken == query.ContinuationToken {
-			return nil, errors.New("S3 has listed only a part of the repository. Use a server that supports ListObjectsV2")
+		switch token := page.NextContinuationToken; {
+		case token != "" && token != query.ContinuationToken:
+			query.ContinuationToken = token
+		case query.ContinuationToken == "" && last != query.StartAfter:
+			query.StartAfter = last
+		default: // with a part of the listing, complete backups would look abandoned, and be deleted
+			return nil, errors.New("S3 has listed only a part of the repository, and does not continue. Check the server's log")
 		}
-		query.ContinuationToken = page.NextContinuationToken
 	}
+}
+
+// useMarker turns a listing with StartAfter into the original ListObjects, which is all that some servers have, and which the library lacks.
+func useMarker(u *url.URL) {
+	query := u.Query()
+	if !query.Has("start-after") {
+		return
+	}
+	query.Set("marker", query.Get("start-after"))
+	query.Del("start-after")
+	query.Del("list-type")
+	u.RawQuery = query.Encode()
 }

@@ -30,8 +30,15 @@ import (
 	"supd/supervisor/node/dbmanager/catalog"
 )
 
-// serve answers successive requests with the statuses. Its self-signed certificate has only a common name.
+// serve answers successive requests with the statuses.
 func serve(t *testing.T, name string, statuses ...int) archive.Location {
+	t.Helper()
+	var requests atomic.Int32
+	return serveTLS(t, name, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(statuses[requests.Add(1)-1]) })
+}
+
+// serveTLS has a self-signed certificate with only a common name.
+func serveTLS(t *testing.T, name string, handler http.HandlerFunc) archive.Location {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -47,8 +54,7 @@ func serve(t *testing.T, name string, statuses ...int) archive.Location {
 		t.Fatal(err)
 	}
 
-	var requests atomic.Int32
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(statuses[requests.Add(1)-1]) }))
+	server := httptest.NewUnstartedServer(handler)
 	server.Config.ErrorLog = log.New(t.Output(), "", 0)
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}}
 	server.StartTLS()
@@ -68,7 +74,7 @@ func TestPutVerifiesTheServerAndRetries(t *testing.T) {
 	}{
 		{"a busy server", serve(t, "localhost", http.StatusServiceUnavailable, http.StatusOK), ""},
 		{"a refusal", serve(t, "localhost", http.StatusForbidden, http.StatusOK), "status 403"},
-		{"a redirection", serve(t, "localhost", http.StatusTemporaryRedirect), "status 307"},
+		{"a redirection without a target", serve(t, "localhost", http.StatusTemporaryRedirect), "status 307"},
 		{"a certificate for another name", serve(t, "s3.test", http.StatusOK), "x509"},
 		{"a certificate of another CA", untrusted, "unknown authority"},
 	} {
@@ -139,6 +145,55 @@ func TestAListingIsCompleteOrFails(t *testing.T) {
 		if got, err := connect(t, l, bucket.Options{}).List(t.Context(), ""); !maps.Equal(got, want) || (err != nil) != (want == nil) {
 			t.Errorf("with the token %q, got %v and %v, want %v", token, got, err, want)
 		}
+	}
+}
+
+func TestAServerWithOnlyTheOriginalListing(t *testing.T) {
+	t.Parallel()
+	const more = "<IsTruncated>true</IsTruncated>"
+	for _, status := range []int{http.StatusOK, http.StatusBadRequest, http.StatusNotImplemented} {
+		l := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Query().Has("list-type") {
+				w.WriteHeader(status)
+			}
+			page := "<Contents><Key>set/a+</Key><Size>1</Size></Contents>" + more
+			switch r.FormValue("marker") {
+			case "set/a+":
+				page = "<Contents><Key>set/b</Key><Size>2</Size></Contents><CommonPrefixes><Prefix>set/c/</Prefix></CommonPrefixes>" + more
+			case "set/c/":
+				page = "<Contents><Key>set/d</Key><Size>3</Size></Contents>"
+			}
+			fmt.Fprint(w, "<ListBucketResult>"+page+"</ListBucketResult>")
+		})
+
+		want := catalog.Objects{"a+": 1, "b": 2, "c/": 0, "d": 3}
+		if got, err := connect(t, l, bucket.Options{}).List(t.Context(), ""); err != nil || !maps.Equal(got, want) {
+			t.Errorf("after status %d for ListObjectsV2, got %v and %v, want %v", status, got, err, want)
+		}
+	}
+}
+
+func TestARedirectKeepsTheMethodAndTLS(t *testing.T) {
+	t.Parallel()
+	storage := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "data", r.Header.Get("Authorization")) })
+	refer := http.RedirectHandler(strings.Replace(storage.Endpoint, "127.0.0.1", "localhost", 1), http.StatusFound)
+	client := connect(t, serveHTTP(t, refer.ServeHTTP), bucket.Options{})
+
+	content, err := client.Open(t.Context(), "file")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer content.Close()
+	if got, err := io.ReadAll(content); err != nil || string(got) != "data" {
+		t.Errorf("got %q and %v, want the data, and no signature at the other host", got, err)
+	}
+	if err := client.Put(t.Context(), "file", []byte("text")); err == nil || !strings.Contains(err.Error(), "status 302") {
+		t.Errorf("got %v for a write that would become a read, want status 302", err)
+	}
+
+	_, err = connect(t, serveTLS(t, "localhost", refer.ServeHTTP), bucket.Options{}).Open(t.Context(), "file")
+	if err == nil || !strings.Contains(err.Error(), "status 302") {
+		t.Errorf("got %v for a target without TLS, want status 302", err)
 	}
 }
 

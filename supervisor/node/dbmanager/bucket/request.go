@@ -24,10 +24,15 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-const attempts = 4
+const (
+	attempts     = 4
+	maxRedirects = 10
+)
 
 // ErrRefused means that the credentials are wrong, or lack a permission.
 var ErrRefused = errors.New("S3 has refused access")
+
+var errNotUnderstood = errors.New("S3 has rejected a request")
 
 type roundTripper func(*http.Request) (*http.Response, error)
 
@@ -50,7 +55,7 @@ func (c *Client) library(ctx context.Context, content []byte) *simples3.S3 {
 // placeholder stands for the body of a PUT, which the library would copy and hash twice.
 func placeholder() io.ReadSeeker { return strings.NewReader("-") }
 
-// request retries after failures of the network and of the server. A redirection is an error.
+// request retries after failures of the network and of the server.
 func (c *Client) request(ctx context.Context, composed *http.Request, content []byte) (*http.Response, error) {
 	for attempt := 1; ; attempt++ {
 		res, err := c.send(ctx, composed, content)
@@ -81,6 +86,7 @@ func (c *Client) send(ctx context.Context, composed *http.Request, content []byt
 	if err != nil {
 		return nil, err
 	}
+	useMarker(req.URL)
 	if kind := composed.Header.Get("Content-Type"); kind != "" {
 		req.Header.Set("Content-Type", kind)
 	}
@@ -96,7 +102,19 @@ func (c *Client) send(ctx context.Context, composed *http.Request, content []byt
 	if err := signer.NewSigner(escapeOnce).SignHTTP(ctx, credentials, req, digest, "s3", l.Region, time.Now()); err != nil {
 		return nil, err
 	}
-	return c.transport.RoundTrip(req)
+	res, err := (&http.Client{Transport: c.transport, CheckRedirect: checkRedirect}).Do(req)
+	return res, cause(err)
+}
+
+// checkRedirect lets a gateway refer a request to its storage. The HTTP client sends no signature to another domain.
+func checkRedirect(next *http.Request, earlier []*http.Request) error {
+	last := earlier[len(earlier)-1]
+	becomesRead := next.Method != last.Method // the success of that read would pass for the success of the write
+	losesTLS := last.URL.Scheme == "https" && next.URL.Scheme != "https"
+	if becomesRead || losesTLS || len(earlier) > maxRedirects {
+		return http.ErrUseLastResponse
+	}
+	return nil
 }
 
 // refusal closes a response, and returns its error. It quotes only the code, because the rest can repeat the access key.
@@ -115,6 +133,8 @@ func (c *Client) refusal(res *http.Response) (mayPass bool, _ error) {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, code == "AuthorizationHeaderMalformed":
 		const advice = "Check the keys access-key, secret-key and region of the secret, and the permissions of that account"
 		return false, fmt.Errorf("%w with status %d (%.60s). %s", ErrRefused, status, code, advice)
+	case status == http.StatusNotImplemented, status == http.StatusBadRequest && code != "RequestTimeout":
+		return false, fmt.Errorf("%w with status %d (%.60s). Check the bucket, and the permissions of the secret's account", errNotUnderstood, status, code)
 	default:
 		mayPass = status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || code == "RequestTimeout"
 		return mayPass, fmt.Errorf("S3 has answered with status %d (%.60s). Check the bucket, and the permissions of the secret's account", status, code)
@@ -128,7 +148,7 @@ func (c *Client) unreachable(err error) error {
 	return fmt.Errorf("node %s cannot reach S3 (%w). Check the network, and the key endpoint of the secret", c.node, err)
 }
 
-// cause removes the library's URL from an error.
+// cause removes the URL from an error. The library's is not the real one, and the target of a redirect can be signed.
 func cause(err error) error {
 	if failure, ok := errors.AsType[*url.Error](err); ok {
 		return failure.Err
