@@ -9,7 +9,7 @@ import (
 // ProgressDeadline is how long a set may go without progress before it counts as stalled.
 func (s *Set) ProgressDeadline() time.Duration { return s.Spec.StalledAfter() }
 
-// Moved returns when a set last made progress: its definition changed, a pull advanced, or a member was reserved, asked to stop,
+// Moved returns when a set last made progress: its definition changed, a pull or rejoin advanced, or a member was reserved, asked to stop,
 // started, moved, became available or became unhealthy. A flapping member is never progress. It counts as newly
 // unhealthy only if it was healthy for a whole deadline, and as available only once it is proven.
 func (v *View) Moved(s *Set, now time.Time) time.Time {
@@ -37,6 +37,9 @@ func (v *View) memberMoved(s *Set, m *Member, now time.Time) time.Time {
 	}
 	if m.Seen.Epoch == m.Epoch && m.Epoch != 0 {
 		at = spec.Later(at, spec.Later(m.RunningSince(), m.StartedSince()))
+	}
+	if m.Seen.Reason == spec.ReasonInit { // a retry keeps the reason of its failure, so a copy that starts over is no progress
+		at = spec.Later(at, m.Checked.Progress)
 	}
 
 	// Without a probe, each restart is briefly ready and renews UnreadySince.

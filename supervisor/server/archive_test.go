@@ -781,6 +781,24 @@ func TestALongRestoreIsNotAStall(t *testing.T) {
 	}
 }
 
+func TestALongCopyStallsOnlyIfItStopsOrHasFailed(t *testing.T) {
+	t.Parallel()
+	s := newArchivedWeb(t)
+	for _, step := range []struct {
+		reason  string
+		copied  int64
+		stalled bool
+	}{{spec.ReasonInit, 1, false}, {spec.ReasonInit, 2, false}, {spec.ReasonInit, 2, true}, {spec.ReasonRejoinFailed, 3, true}} {
+		s.Advance(time.Hour)
+		seen := state.Observation{Phase: spec.MemberStarting, Reason: step.reason}
+		seen.Replication.Status.Progress.Done = step.copied
+		s.See(s.View().Member("shop", "web", 2), seen)
+		if at, _ := s.View().Stalls(s.set(), s.Now()); at.Before(s.Now()) != step.stalled {
+			t.Errorf("%+v: at %v, the set stalls at %v", step, s.Now(), at)
+		}
+	}
+}
+
 func TestOnlyACurrentClientRemovesTLS(t *testing.T) {
 	t.Parallel()
 	s := newFilledWeb(t)
