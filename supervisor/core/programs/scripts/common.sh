@@ -507,4 +507,8 @@ started() {
     { own[$NF] }
     $4 == "0A" && $2 !~ other && ("socket:[" $10 "]") in own { found = 1 }
     END { exit !found }' || die "the server does not listen yet"
+  check_loaded "$pid"
 }
+
+# check_loaded PID is a hook for a server that listens before it can answer.
+check_loaded() { :; }

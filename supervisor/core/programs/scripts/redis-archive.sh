@@ -3,6 +3,7 @@
 #
 #   keys     the number of keys
 #   memory   the bytes that the server was using
+#   taken    the second in which the server began the snapshot
 
 extension=rdb
 
@@ -45,14 +46,15 @@ check_snapshot() {
 }
 
 take_backup() {
-  local findings keys memory file=$work/dump.rdb
+  local findings keys memory taken file=$work/dump.rdb
   fetch_snapshot "$file"
   check_snapshot "$file" || die "the server has sent a snapshot that $software-check-rdb rejects. See the log"
 
   keys=$(sed -nE 's/^\[info\] ([0-9]+) keys read$/\1/p' <<<"$findings")
   memory=$(sed -nE "s/.*AUX FIELD used-mem = '([0-9]+)'\$/\1/p" <<<"$findings")
+  taken=$(sed -nE "s/.*AUX FIELD ctime = '([0-9]+)'\$/\1/p" <<<"$findings")
   [ -n "$keys" ] || die "$software-check-rdb has not reported the number of keys"
-  describe "size=$(stat -c %s "$file")" "keys=$keys" "memory=$memory"
+  describe "size=$(stat -c %s "$file")" "keys=$keys" "memory=$memory" "taken=$taken"
   cat "$file"
 }
 

@@ -264,6 +264,12 @@ server() {
   exec "$program" "$@" "${more[@]}"
 }
 
+# Redis listens before it loads its files. Asking the server would need its login.
+check_loaded() {
+  [ ! -e "$bin/replication.sh" ] || return 0 # with failover, the manager reports the progress of the load
+  ! matches -E '^lr-.*\.(rdb|aof)$' <<<"$(ls -l "/proc/$1/fd")" || die "the server is loading its data"
+}
+
 sentinel() { server "$@" --sentinel; }
 
 client() {

@@ -138,7 +138,7 @@ func (l *ownLineage) publish(ctx context.Context, begin time.Time, name string, 
 		return fmt.Errorf("the repository does not list the file %s, which was just stored", name)
 	}
 
-	end, info := l.snapshots.Publish(begin, data, time.Now())
+	end, info := l.snapshots.Publish(begin, data, d.takenBy(time.Now()))
 	if !retry.Pause(ctx, time.Until(end)) {
 		return ctx.Err()
 	}

@@ -50,6 +50,14 @@ func (d details) number(key string) int64 {
 	return n
 }
 
+// takenBy returns the second of the data, if the script knows it. A snapshot lacks the writes that arrive during its transfer.
+func (d details) takenBy(now time.Time) time.Time {
+	if taken := d.number("taken"); taken > 0 && taken < now.Unix() {
+		return time.Unix(taken, 0)
+	}
+	return now
+}
+
 func (d details) valid() bool { return sha256Text.MatchString(d["sha256"]) && d.number("size") >= 0 }
 
 // lineage is a lineage whose files have been listed.
