@@ -227,6 +227,7 @@ func crashAnywhere(t *testing.T, slow bool) {
 
 // The test makes each single change on disk fail, while the others succeed.
 func TestDiskErrorAnywhere(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for errno, want := range map[syscall.Errno]volumes.Reason{
 		syscall.ENOSPC: volumes.ErrFull, syscall.EDQUOT: volumes.ErrFull, syscall.EROFS: volumes.ErrReadOnly,

@@ -14,6 +14,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // fakeDatabase answers replication commands, and remembers the last run of each.
@@ -233,6 +234,7 @@ func TestRejoinCanRequestARebuild(t *testing.T) {
 }
 
 func TestACommandThatMakesProgressIsShownAndNotInterrupted(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for command, reason := range map[string]string{"rejoin": spec.ReasonInit, "follow": spec.ReasonElecting} {
 		t.Run(command, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
+	"supd/supervisor/test/waittest"
 )
 
 // listField matches a struct field that is a slice or a map, and captures its JSON name.
@@ -90,6 +91,7 @@ func bareCluster() *servertest.Node {
 
 // TestNoListIsNull requests every route for every object of several clusters. Changes are dry runs.
 func TestNoListIsNull(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	lists := listNames(t)
 	empty := servertest.New("node-1")

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/waittest"
 )
 
 // fresh returns a client with a new connection.
@@ -54,6 +55,7 @@ func tree(t *testing.T, dir string) (names []string) {
 // A user removes some or all files from the directory of a running keeper. The keeper recreates them, stays reachable
 // and keeps a second keeper out. A later kill -9 loses nothing.
 func TestRemovedFilesAreRecreated(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for name, remove := range map[string]func(dir string) error{
 		"socket": func(dir string) error { return os.Remove(filepath.Join(dir, "keeper.sock")) },

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -274,7 +273,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	late := time.After(patience)
 	for began := time.Now(); !ok(); began = time.Now() {
-		pause := min(5*time.Millisecond+3*time.Since(began), 50*time.Millisecond)
+		pause := min(5*time.Millisecond+20*time.Since(began), 50*time.Millisecond)
 		select {
 		case <-time.After(pause):
 		case <-late:
@@ -379,15 +378,7 @@ func copies(t *testing.T, word string) (pids []int) {
 func copiesOf(t *testing.T, words ...string) map[string][]int {
 	t.Helper()
 	found := map[string][]int{}
-	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range files {
-		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(f)))
-		if err != nil {
-			t.Fatal(err)
-		}
+	for _, pid := range hostPIDs(t) {
 		for _, word := range keeper.Arguments(pid) {
 			if slices.Contains(words, word) && alive(pid) {
 				found[word] = append(found[word], pid)
@@ -395,6 +386,15 @@ func copiesOf(t *testing.T, words ...string) map[string][]int {
 		}
 	}
 	return found
+}
+
+func hostPIDs(t *testing.T) []int {
+	t.Helper()
+	pids, err := proc.PIDs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pids
 }
 
 // uniqueWord marks the processes of one test among the host's.

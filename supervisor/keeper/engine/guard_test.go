@@ -3,9 +3,7 @@ package engine_test
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -214,15 +212,7 @@ func replaceGuardsWithin(t *testing.T, r *fixture, length time.Duration) (inTime
 // guards finds the guards of a fixture's keepers.
 func guards(t *testing.T, r *fixture) (pids []int) {
 	t.Helper()
-	all, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range all {
-		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(f)))
-		if err != nil {
-			t.Fatal(err)
-		}
+	for _, pid := range hostPIDs(t) {
 		if args := keeper.Arguments(pid); len(args) > 2 && slices.Equal(args[:3], []string{"supd-keeper", "guard", r.dir}) {
 			pids = append(pids, pid)
 		}

@@ -241,15 +241,7 @@ type copyCount struct{ mark string }
 func (c copyCount) look(t *testing.T) {
 	t.Helper()
 	found := map[string][]int{}
-	dirs, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, d := range dirs {
-		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(d)))
-		if err != nil {
-			t.Fatal(err)
-		}
+	for _, pid := range hostPIDs(t) {
 		args := keeper.Arguments(pid)
 		if len(args) < 2 || args[0] != "sleep" {
 			continue

@@ -17,11 +17,11 @@ var (
 	// startFirst are the packages whose tests wait for timers. The compiler uses the cores meanwhile, which would be idle at the end of a run.
 	startFirst = []string{"./raftstore", "./supervisor/keeper/engine", "./supervisor/server", "./supervisor/test/e2e", "./supervisor/test/system"}
 
-	// unoptimized are the packages that take much longer to compile than their code runs. No program may import one, or it
+	// notInlined are the libraries that take much longer to compile than their code runs. No program may import one, or it
 	// and its importers would be compiled a second time.
-	unoptimized = []string{
-		"supd/cmd/...", "supd/supervisor/test/e2e", "supd/supervisor/test/system", "go/types",
-		"github.com/getkin/...", "github.com/santhosh-tekuri/...", "go.yaml.in/yaml/v4/...", "google.golang.org/grpc/...",
+	notInlined = []string{
+		"go/build", "go/types", "golang.org/x/net/http2", "google.golang.org/grpc/...", "go.yaml.in/yaml/v4/...",
+		"github.com/getkin/...", "github.com/google/go-cmp/...", "github.com/hanwen/...", "github.com/santhosh-tekuri/...",
 	}
 )
 
@@ -45,8 +45,8 @@ func (r *runner) quick(t tier) (err error) {
 		return err
 	}
 	args := []string{"test", "-json", "-vet=off", "-p=6", "-parallel=4", "-timeout=1h", `-toolexec=sh "` + compiler + `"`}
-	for _, pattern := range unoptimized {
-		args = append(args, "-gcflags="+pattern+"=-N -l -dwarf=false")
+	for _, pattern := range notInlined {
+		args = append(args, "-gcflags="+pattern+"=-l -dwarf=false")
 	}
 	if t.allRounds {
 		args = append(args, "-skip="+waittest.SlowNames)
