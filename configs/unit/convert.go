@@ -117,6 +117,7 @@ func (c *conversion) translate() {
 	}
 
 	p := spec.Process{Name: name}
+	wrapper := c.initScript()
 	c.identity(&p.Exec)
 	c.ownDirectories(p.Exec)
 	c.hostDirectories(&p.Exec)
@@ -124,7 +125,7 @@ func (c *conversion) translate() {
 	c.confine(&p)
 	c.environment(&p.Exec)
 	c.supervision(&p)
-	wrapper := c.limits(&p)
+	wrapper = append(wrapper, c.limits(&p)...)
 
 	c.initSteps(p)
 	c.hooks(&p)

@@ -24,7 +24,9 @@ func (c *conversion) checkType() {
 	case "dbus":
 		c.warn(d, "supd does not wait for the name on the bus. Add a readiness probe")
 	case "forking":
-		c.refuse(d, "a member's program must stay in the foreground. Set Type=simple in a drop-in, and give ExecStart the program's option for that")
+		if !c.isInitScript() {
+			c.refuse(d, "a member's program must stay in the foreground. Set Type=simple in a drop-in, and give ExecStart the program's option for that")
+		}
 	case "oneshot":
 		c.refuse(d, "a member's program must keep running. Convert the unit that runs the server, or add this command to a set as an init step")
 	default:
@@ -55,11 +57,8 @@ func (c *conversion) timeout(key string) time.Duration {
 	return limit
 }
 
-// startTimeout returns the limit for an init step or a hook, or nil if the unit sets none.
+// startTimeout returns the limit for an init step or a hook.
 func (c *conversion) startTimeout() *spec.Duration {
-	if c.last("TimeoutStartSec").value == "" {
-		return nil
-	}
 	return new(spec.Duration(c.timeout("TimeoutStartSec")))
 }
 

@@ -24,7 +24,7 @@ const (
 // unitDirectories are where systemd looks for units and drop-ins, in order of precedence.
 var unitDirectories = []string{
 	"/etc/systemd/system.control", "/run/systemd/system.control", "/run/systemd/transient", "/etc/systemd/system", "/run/systemd/system",
-	"/run/systemd/generator", "/usr/local/lib/systemd/system", "/lib/systemd/system", "/usr/lib/systemd/system",
+	"/run/systemd/generator", "/usr/local/lib/systemd/system", "/lib/systemd/system", "/usr/lib/systemd/system", "/run/systemd/generator.late",
 }
 
 // catHeader matches the line that systemctl cat prints before each file.
@@ -269,7 +269,7 @@ func (c *conversion) add(d directive, section, line string) {
 			c.directives[key] = append(c.directives[key], d)
 		}
 	case strings.HasPrefix(section, "X-"), strings.HasPrefix(d.key, "X-"), isIrrelevant(d):
-	case section != "Service":
+	case section != "Service" && d.key != "SourcePath":
 		c.warn(d, "not translated, because a set has no conditions or dependencies, and supd reads only [Service]")
 	case aliases[d.key] != nil:
 		for _, key := range aliases[d.key] {

@@ -12,7 +12,8 @@ import (
 
 // translated describes the directives that the conversion takes.
 var translated = []row{
-	{"Type", "`notify` and `notify-reload` get a `startup` probe. `forking` and `oneshot` are refused"},
+	{"Type", "`notify` and `notify-reload` get a `startup` probe. `oneshot` is refused, and so is `forking` except for an init script"},
+	{"SourcePath", "marks a unit that systemd has generated from an init script. A shell runs the script, and exits after the last process that it has started"},
 	{"ExecStart", "`command`, with systemd's quoting, prefixes, variables and specifiers"},
 	{"ExecStartPre PermissionsStartOnly", "init steps"},
 	{"ExecStartPost", "the hook `postStart`"},

@@ -1,7 +1,9 @@
 package system
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"strconv"
 	"testing"
 
@@ -30,6 +32,10 @@ func (c packagedCluster) test(t *testing.T) {
 	const longestElection = 20.0 // seconds, including the client's own timeouts
 
 	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
+	units := h.lab.Layer() + "/etc/systemd/system" // the image masks only the services that have units
+	if err := errors.Join(os.MkdirAll(units, 0o755), os.Symlink(os.DevNull, units+"/zookeeper.service")); err != nil {
+		t.Fatal(err)
+	}
 	h.doInLab("up")
 	h.doInLab("new", strconv.Itoa(clientHost), "installed")
 	for host := 1; host <= 3; host++ {
@@ -56,7 +62,7 @@ func (c packagedCluster) test(t *testing.T) {
 // moveInAndOut requires each server to be in the quorum again as soon as its command returns, so two are never missing.
 func (c packagedCluster) moveInAndOut(h *manualHosts) {
 	command := "supd import --unit " + c.unit
-	h.must(1, "supctl convert -f /lib/systemd/system/"+c.unit+".service --volume "+c.dir+" -o hcl >set.hcl && cat set.hcl")
+	h.must(1, "supctl convert -f $(systemctl show -P FragmentPath "+c.unit+") --volume "+c.dir+" -o hcl >set.hcl && cat set.hcl")
 	for i, arguments := range []string{" -f set.hcl", " --member " + c.unit + "-1", " --member " + c.unit + "-2"} {
 		h.must(i+1, command+arguments+" && "+c.serves)
 	}

@@ -27,7 +27,7 @@ func TestLabUnitsMatchSystemd(t *testing.T) {
 	units := installUnits(t, lab.Layer())
 	h := &manualHosts{t: t, lab: lab}
 	h.doInLab("new", "1", "installed")
-	h.must(1, "supd init && mkdir /srv/out")
+	h.must(1, "supd init && mkdir /srv/out && useradd -U -u 54321 keyholder")
 	h.must(1, `echo 127.0.0.77 db1 >>/etc/hosts && printf 'LANG=C.UTF-8\nLC_TIME="C"\n' >/etc/locale.conf`)
 	h.must(1, `printf '[Manager]\nDefaultEnvironment=SITE=a\n' >>/etc/systemd/system.conf && systemctl daemon-reexec`)
 	compareLifecycles(t, lab)

@@ -20,15 +20,7 @@ END
   zookeeper)
     echo "$n" >/etc/zookeeper/conf/myid
     printf 'server.%s=h%s:2888:3888\n' 1 1 2 2 3 3 >>/etc/zookeeper/conf/zoo.cfg
-    # Debian ships only an init script, which forks.
-    cat >/lib/systemd/system/zookeeper.service <<'END'
-[Service]
-User=zookeeper
-EnvironmentFile=/etc/zookeeper/conf/environment
-ExecStart=/usr/bin/java -cp ${CLASSPATH} $JAVA_OPTS $ZOOMAIN $ZOOCFG
-[Install]
-WantedBy=multi-user.target
-END
+    sed -i "s|^dataDir=.*|dataDir=$dir|" /etc/zookeeper/conf/zoo.cfg
     ;;
   rabbitmq-server)
     printf cookie | install -m 400 -o rabbitmq /dev/stdin "$dir/.erlang.cookie"
