@@ -38,8 +38,8 @@ type unitMove struct {
 	node  string
 	// set is the definition from the file or the cluster. It is nil in an undo that does not find the member.
 	set *spec.StatefulSet
-	// hasFailed means that the undo follows a failed import.
-	hasFailed bool
+	// hasCrashed means that the member has failed during the import, even if it looks healthy between two crashes.
+	hasCrashed bool
 }
 
 // step is one change of a move. After an interruption all steps run again, so each must recognize its own result.
@@ -154,7 +154,10 @@ func (m *unitMove) mountPaths(ctx context.Context) error {
 		return nil
 	}
 	if err := m.locateVolumes(ctx); err != nil {
-		fmt.Fprintf(m.stdout, "Using the last known directories, because the cluster is not available: %v\n", err)
+		// The last known directories are safe only at boot. Later, removing a path could detach a member that has returned.
+		if state, stateErr := activeState(ctx, "sysinit.target"); stateErr != nil || state == "active" {
+			return errors.Join(err, stateErr)
+		}
 	}
 	return m.ShowPaths()
 }

@@ -40,7 +40,6 @@ func (m *unitMove) moveIn(ctx context.Context) error {
 
 	if err := m.perform(ctx, takeover.Importing, m.importSteps()); err != nil {
 		fmt.Fprintf(m.stdout, "The import has failed, so the service returns to systemd: %v\n", err)
-		m.hasFailed = true
 		return errors.Join(err, m.moveOut(ctx))
 	}
 	if m.flags.dryRun {
@@ -162,6 +161,8 @@ func (m *unitMove) addMember(ctx context.Context) error {
 	switch stored, err := lookUp[spec.StatefulSet](ctx, m, client.StatefulSets, m.Set); {
 	case err != nil:
 		return err
+	case stored == nil && m.flags.file == "":
+		return fmt.Errorf("statefulset %s was deleted during the import", m.Set)
 	case stored == nil:
 		_, err := m.api.Apply(ctx, client.ApplyRequest{Items: []client.ApplyItem{{StatefulSet: m.set, IfVersion: new(uint64)}}}, client.WriteOptions{})
 		return err
@@ -189,6 +190,7 @@ func (m *unitMove) awaitAvailable(ctx context.Context) error {
 		case member.Spec.Node != "" && member.Spec.Node != m.node:
 			return false, fmt.Errorf("member %s was placed on node %s", m.Member(), member.Spec.Node)
 		case member.Status.Phase == spec.MemberFailed || member.Status.Restarts > first.Status.Restarts:
+			m.hasCrashed = true
 			return false, fmt.Errorf("member %s has failed: %s", m.Member(), cmp.Or(member.Status.Message, "its process has exited"))
 		}
 		return member.Status.Available && member.Status.Healthy && time.Since(since) >= m.settleTime(), nil

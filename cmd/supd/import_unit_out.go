@@ -23,9 +23,9 @@ func (m *unitMove) moveOut(ctx context.Context) error {
 		return nil
 	}
 
-	err := m.checkUndo(ctx)
+	accepted, err := m.checkUndo(ctx)
 	if err == nil {
-		err = m.perform(ctx, takeover.Undoing, m.undoSteps())
+		err = m.perform(ctx, takeover.Undoing, m.undoSteps(accepted))
 	}
 	if err != nil {
 		return fmt.Errorf("%w\nWhen that is resolved, run: %s", err, m.command("--undo"))
@@ -42,9 +42,9 @@ func (m *unitMove) moveOut(ctx context.Context) error {
 }
 
 // undoSteps removes the member before its data leaves, and unblocks the unit after the data has arrived.
-func (m *unitMove) undoSteps() (steps []step) {
+func (m *unitMove) undoSteps(accepted []string) (steps []step) {
 	if m.Offered {
-		steps = append(steps, step{"Stop and remove " + m.Member(), m.removeMember})
+		steps = append(steps, step{"Stop and remove " + m.Member(), func(ctx context.Context) error { return m.removeMember(ctx, accepted) }})
 	}
 	for _, d := range m.Dirs {
 		if d.State != takeover.Untouched {
@@ -61,32 +61,48 @@ func (m *unitMove) undoSteps() (steps []step) {
 	return append(steps, step{"Remove the label of node " + m.node, m.unclaim})
 }
 
-// checkUndo verifies that the undo can finish, before it stops the member.
-func (m *unitMove) checkUndo(ctx context.Context) (err error) {
+// checkUndo verifies that the undo can finish, before it stops the member. It returns the result of mayBeUnhealthy.
+func (m *unitMove) checkUndo(ctx context.Context) (accepted []string, err error) {
 	if !m.Offered {
-		return nil
+		return nil, nil
 	}
 	if state, err := takeover.Systemctl(ctx, "show", "-P", "LoadState", m.Service()); err != nil || state != "loaded" {
-		return cmp.Or(err, fmt.Errorf("systemd could not start the unit, whose state is %s. Install or unmask it", state))
+		return nil, cmp.Or(err, fmt.Errorf("systemd could not start the unit, whose state is %s. Install or unmask it", state))
 	}
 	if m.set, err = lookUp[spec.StatefulSet](ctx, m, client.StatefulSets, m.Set); err != nil {
-		return err
+		return nil, err
 	}
 	if err := m.checkVolumesCanReturn(ctx); err != nil || m.set == nil {
-		return err
+		return nil, err
 	}
 
 	member, err := lookUp[spec.Member](ctx, m, client.Members, m.Member())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if member != nil && member.Spec.Node != "" && member.Spec.Node != m.node {
-		return fmt.Errorf("member %s is on node %s. Move it to this node, or remove it from its set", m.Member(), member.Spec.Node)
+		return nil, fmt.Errorf("member %s is on node %s. Move it to this node, or remove it from its set", m.Member(), member.Spec.Node)
 	}
 	if err := cmp.Or(checkRetention(m.set), m.checkLeavesFirst(ctx)); err != nil {
-		return err
+		return nil, err
 	}
-	return m.shrink(ctx, client.WriteOptions{DryRun: true})
+	accepted = m.mayBeUnhealthy(member)
+	return accepted, m.shrink(ctx, accepted, client.WriteOptions{DryRun: true})
+}
+
+// mayBeUnhealthy returns the members whose health the undo does not require. member is nil if it does not exist.
+func (m *unitMove) mayBeUnhealthy(member *spec.Member) (names []string) {
+	if isServing := member != nil && member.Status.Healthy && !m.hasCrashed; isServing {
+		return nil
+	}
+
+	// A member that never came up adds nothing to the quorum, and the others may be unhealthy until the unit is back.
+	if m.Phase == takeover.Importing {
+		for ordinal := firstOrdinal(m.set); ordinal < m.Ordinal; ordinal++ {
+			names = append(names, spec.MemberName(m.Set, ordinal))
+		}
+	}
+	return append(names, m.Member())
 }
 
 func (m *unitMove) checkVolumesCanReturn(ctx context.Context) error {
@@ -115,7 +131,7 @@ func (m *unitMove) checkVolumesCanReturn(ctx context.Context) error {
 }
 
 // shrink requests the removal of the member, unless the set no longer wants it.
-func (m *unitMove) shrink(ctx context.Context, o client.WriteOptions) (err error) {
+func (m *unitMove) shrink(ctx context.Context, accepted []string, o client.WriteOptions) (err error) {
 	if m.set == nil || m.set.Status.Deleting || nextOrdinal(m.set) <= m.Ordinal || firstOrdinal(m.set) > m.Ordinal {
 		return nil
 	}
@@ -125,28 +141,13 @@ func (m *unitMove) shrink(ctx context.Context, o client.WriteOptions) (err error
 		return err
 	}
 
-	// All other members must be healthy. This one may be leaving because it is not.
-	request := client.ScaleRequest{Replicas: new(*count - 1), CurrentReplicas: count}
-	member, err := lookUp[spec.Member](ctx, m, client.Members, m.Member())
-	if err != nil {
-		return err
-	}
-	if member == nil || !member.Status.Healthy || m.hasFailed {
-		request.AcceptUnhealthy = []string{m.Member()}
-	}
-
-	// After a failed import, the others may be unhealthy until this host's unit is back.
-	if m.hasFailed {
-		for ordinal := firstOrdinal(m.set); ordinal < m.Ordinal; ordinal++ {
-			request.AcceptUnhealthy = append(request.AcceptUnhealthy, spec.MemberName(m.Set, ordinal))
-		}
-	}
+	request := client.ScaleRequest{Replicas: new(*count - 1), CurrentReplicas: count, AcceptUnhealthy: accepted}
 	_, _, err = m.api.Scale(ctx, m.Namespace, m.Set, request, o)
 	return err
 }
 
-func (m *unitMove) removeMember(ctx context.Context) error {
-	if err := m.shrink(ctx, client.WriteOptions{}); err != nil {
+func (m *unitMove) removeMember(ctx context.Context, accepted []string) error {
+	if err := m.shrink(ctx, accepted, client.WriteOptions{}); err != nil {
 		return err
 	}
 	if err := m.awaitMember(ctx, func(member *spec.Member) (bool, error) { return member == nil, nil }); err != nil {
