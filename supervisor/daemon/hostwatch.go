@@ -67,12 +67,22 @@ func (w *hostWatch) check(s hostcheck.Subject) {
 
 // followVolumes updates the old paths of imported services whose volumes have been replaced, moved or released.
 func (w *hostWatch) followVolumes(ctx context.Context, v *state.View) error {
-	return takeover.FollowAll(ctx, w.dataDir, func(namespace, name string) string {
+	locate := func(namespace, name string) string {
 		if vol := v.Volume(namespace, name); vol != nil && vol.Node == w.node && vol.Phase != spec.VolumeReleasing {
 			return vol.Path
 		}
 		return ""
-	})
+	}
+	mounts := func(path string) bool {
+		for m := range v.NodeMembers(w.node) {
+			r := v.Revision(m.Namespace, m.Set, m.Revision)
+			if r == nil || slices.ContainsFunc(r.Template.Execs(), func(e spec.Exec) bool { return r.Template.IsMounted(e, path) }) {
+				return true
+			}
+		}
+		return false
+	}
+	return takeover.FollowAll(ctx, w.dataDir, takeover.Node{Locate: locate, Mounts: mounts})
 }
 
 func membersToCheck(v *state.View, node string) (out []hostcheck.Member) {

@@ -88,7 +88,10 @@ func (d *Dir) oldPaths() []string {
 func (r *Record) ShowPaths() error {
 	var problems []error
 	for _, d := range r.Dirs {
-		if d.State != Moved && d.State != Adopted {
+		// After an interruption, the data may be on either side of its rename.
+		isRenaming := d.State == Moving || d.State == Returning
+		hasLeftPath := d.State == Moved || d.State == Adopted || (isRenaming && d.IsInVolume())
+		if !hasLeftPath {
 			continue
 		}
 		for _, path := range d.oldPaths() {

@@ -56,3 +56,13 @@ func TestReturnRefusesARunningMember(t *testing.T) {
 		t.Errorf("got %v, want an error that leaves the data in the volume", err)
 	}
 }
+
+func TestRecreatedPathIsReportedUnlessAMemberMountsIt(t *testing.T) {
+	r := &Record{Phase: Imported, Dirs: []*Dir{{State: Adopted, Source: t.TempDir()}}}
+	for _, isMounted := range []bool{false, true} {
+		err := r.follow(t.Context(), Node{Locate: func(_, _ string) string { return "" }, Mounts: func(string) bool { return isMounted }})
+		if isReported := err != nil && strings.Contains(err.Error(), "created again"); isReported == isMounted {
+			t.Errorf("mounted by a member: %v: got %v, want a report: %v", isMounted, err, !isMounted)
+		}
+	}
+}

@@ -133,34 +133,3 @@ func (r *Record) CheckOtherUsers(d *Dir) error {
 	}
 	return errors.Join(filesErr, dirsErr)
 }
-
-// FollowAll has systemd update the old paths that do not show their volume. locate returns the directory of a volume, or ""
-// if it is not on this host.
-func FollowAll(ctx context.Context, dataDir string, locate func(namespace, volume string) string) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-
-	files, err := fs.Glob(os.DirFS(recordsDir(dataDir)), "*.json")
-	problems := []error{err}
-	for _, file := range files {
-		r, err := Load(dataDir, strings.TrimSuffix(file, ".json"))
-		if err == nil && r.isOutdated(locate) {
-			_, err = Systemctl(ctx, "start", r.mounter())
-		}
-		problems = append(problems, err)
-	}
-	return errors.Join(problems...)
-}
-
-func (r *Record) isOutdated(locate func(namespace, volume string) string) bool {
-	for _, d := range r.Dirs {
-		if d.State != Adopted || r.Phase == Undoing {
-			continue
-		}
-		diskCameLate := r.Phase == Imported && d.IsInVolume() && !d.Shown
-		if d.Data != locate(r.Namespace, r.VolumeName(d)) || diskCameLate {
-			return true
-		}
-	}
-	return false
-}

@@ -156,6 +156,10 @@ func followLedgerVolume(h *manualHosts) {
 	h.until(1, "! test -e /srv/ledger")
 	h.failsWith(1, undoLedger, "no longer on this node")
 
+	h.until(1, "systemd-tmpfiles --create ledger.conf && supctl status | grep 'was created again'")
+	h.must(1, "touch -d '2 minutes ago' /srv/ledger")
+	h.until(1, "! test -e /srv/ledger")
+
 	h.must(1, "supctl move ledger-0 --to h1 --accept-outside /srv/out --wait")
 	h.until(1, "mountpoint /srv/ledger")
 	h.ledgerRunsAs(1, "ledger-0")
