@@ -77,7 +77,7 @@ func (p *Pool) checkSource(source string, im Import) (*Contents, error) {
 	}
 	defer dir.close()
 
-	if err := p.checkSameMount(dir); err != nil {
+	if err := p.checkSameMount(dir, im); err != nil {
 		return nil, err
 	}
 	if empty, err := dir.empty(); err != nil {
@@ -89,7 +89,7 @@ func (p *Pool) checkSource(source string, im Import) (*Contents, error) {
 }
 
 // checkSameMount refuses a directory that the kernel cannot rename into the pool.
-func (p *Pool) checkSameMount(dir *folder) error {
+func (p *Pool) checkSameMount(dir *folder, im Import) error {
 	pool, err := p.baseOrParent()
 	if err != nil {
 		return err
@@ -109,6 +109,9 @@ func (p *Pool) checkSameMount(dir *folder) error {
 	}
 
 	remedy := func(inPlace string) string {
+		if im.OfService { // the service would keep using its own path, and not a copy or a new path
+			return ". An import renames the directory and never copies it. Follow \"Data on another disk\" in the manual's reference/units.md"
+		}
 		return ". An import renames the directory and never copies it. " + inPlace + ". " + p.copyAdvice(dir.path)
 	}
 	switch {
