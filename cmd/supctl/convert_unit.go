@@ -37,6 +37,7 @@ func (a *app) convertUnit(sources []definition.Source, o unit.Options) error {
 		return err
 	}
 
-	a.notef("To move the service in with its data, run as root: supd import --unit %s -f FILE", spec.ShellWord(result.Unit))
+	a.notef("Applying this definition would start an empty member beside the service. "+
+		"To move the service in with its data, run as root: supd import --unit %s -f FILE", spec.ShellWord(result.Unit))
 	return nil
 }

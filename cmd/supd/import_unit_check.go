@@ -21,7 +21,8 @@ func (m *unitMove) checkImport(ctx context.Context) error {
 		return err
 	}
 	for _, check := range []func(context.Context) error{
-		m.checkMembers, m.checkUnclaimed, m.checkVolumeNames, m.checkUnit, m.checkAccounts, m.checkSecrets, m.checkPlan, m.checkPin, m.checkDirs,
+		m.checkMembers, m.checkUnclaimed, m.checkVolumeNames, m.checkUnit, m.CheckDependents,
+		m.checkAccounts, m.checkSecrets, m.checkPlan, m.checkPin, m.checkDirs,
 	} {
 		if err := check(ctx); err != nil {
 			return err
@@ -60,7 +61,8 @@ func (m *unitMove) checkMembers(ctx context.Context) error {
 		case err != nil:
 			return err
 		case member == nil || !member.Status.Healthy || !member.Status.Available:
-			return fmt.Errorf("member %s is not healthy, so stopping this server could cost the quorum. To see why, run: %s", name, m.supctl("explain "+name))
+			return fmt.Errorf("member %s is not healthy or has only just started, so stopping this server could cost the quorum. To see why, run: %s",
+				name, m.supctl("explain "+name))
 		case member.Spec.Node == m.node:
 			return fmt.Errorf("this node already runs member %s. Run the command on the next host", name)
 		}
@@ -70,12 +72,15 @@ func (m *unitMove) checkMembers(ctx context.Context) error {
 
 func (m *unitMove) checkVolumeNames(ctx context.Context) error {
 	all, err := listAll[spec.Volume](ctx, m, client.Volumes)
+	var taken []string
 	for _, v := range all {
 		isUnused := slices.Contains([]string{spec.VolumeReleasing, spec.VolumeAbandoned, spec.VolumeSnapshot}, v.Status.Phase)
 		if v.Spec.Set == m.Set && v.Spec.Ordinal == m.Ordinal && !isUnused {
-			return fmt.Errorf("member %s already has volume %s on node %s. Use another name for the set. If you no longer need that data, run: %s",
-				m.Member(), v.Metadata.Name, v.Spec.Node, m.supctl("volume release "+v.Metadata.Name))
+			taken = append(taken, m.supctl("volume release "+v.Metadata.Name))
 		}
+	}
+	if len(taken) > 0 {
+		return fmt.Errorf("member %s already has volumes. Use another name for the set. If you no longer need that data, run: %s", m.Member(), strings.Join(taken, " && "))
 	}
 	return err
 }
@@ -122,6 +127,14 @@ func (m *unitMove) checkSecrets(ctx context.Context) error {
 	return nil
 }
 
+// setBelow returns a copy of the definition with only the members below an ordinal.
+func (m *unitMove) setBelow(ordinal int) *spec.StatefulSet {
+	next := *m.set
+	next.Spec = next.Spec.Clone()
+	next.Spec.Replicas = new(ordinal - firstOrdinal(m.set))
+	return &next
+}
+
 // checkPlan has the cluster validate the set with its new member, and predict what would follow.
 func (m *unitMove) checkPlan(ctx context.Context) error {
 	node, _, err := client.Get[spec.Node](ctx, m.api, client.Nodes, "", m.node, client.ReadOptions{Consistent: true})
@@ -133,14 +146,12 @@ func (m *unitMove) checkPlan(ctx context.Context) error {
 	}
 
 	// The node does not have its label yet, so the plan admits it by name.
-	next := *m.set
-	next.Spec = next.Spec.Clone()
-	next.Spec.Replicas = new(m.Ordinal - firstOrdinal(m.set) + 1)
+	next := m.setBelow(m.Ordinal + 1)
 	if placement := &next.Spec.Placement; len(placement.NodeAffinity) > 0 && placement.AffinityAllows(map[string]string{m.label(): ""}) {
 		byName := spec.LabelRule{Key: spec.LabelHostname, Operator: "In", Values: []string{node.Spec.Labels[spec.LabelHostname]}}
 		placement.NodeAffinity = append(placement.NodeAffinity, spec.NodeTerm{Match: []spec.LabelRule{byName}})
 	}
-	plan, err := m.api.Preview(ctx, client.PreviewRequest{StatefulSet: &next}, client.WriteOptions{})
+	plan, err := m.api.Preview(ctx, client.PreviewRequest{StatefulSet: next}, client.WriteOptions{})
 	if err != nil {
 		return err
 	}
@@ -163,7 +174,7 @@ func (m *unitMove) checkPin(context.Context) error {
 	for _, term := range m.set.Spec.Placement.NodeAffinity {
 		for _, rule := range term.Match {
 			if strings.Contains(rule.Key, ".supd/") && rule.Key != m.label() {
-				return fmt.Errorf("the placement has the label %s of another set. Replace it with %s", rule.Key, m.label())
+				return fmt.Errorf("the placement has the label %s of another set. Convert the unit again with --name %s -n %s", rule.Key, m.Set, m.Namespace)
 			}
 		}
 	}
@@ -181,11 +192,19 @@ func (m *unitMove) checkDirs(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := m.CheckOtherUsers(d); err != nil {
-			return err
+		if tried.Class != "" && v.StorageClass == "" {
+			fmt.Fprintf(m.stderr, "warning: a move would take %s out of its storage class. Add storage_class = %q to volume %s\n", d.Path, tried.Class, v.Name)
 		}
 		d.Data = tried.Path
 		m.Dirs = append(m.Dirs, d)
+	}
+
+	outside, err := m.CheckOpenFiles()
+	if err != nil {
+		return err
+	}
+	if len(outside) > 0 {
+		fmt.Fprintf(m.stderr, "warning: the service writes to %s, which no volume contains, so snapshots and moves will omit it. Check the paths of --volume\n", outside[0])
 	}
 
 	state, err := activeState(ctx, m.Service())

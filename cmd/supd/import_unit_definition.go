@@ -46,7 +46,8 @@ func (m *unitMove) findTarget(ctx context.Context) (err error) {
 		m.set = stored
 	case stored != nil && !m.Offered:
 		join := spec.WithNamespace(m.command("--member "+spec.MemberName(name, nextOrdinal(stored))), namespace)
-		return fmt.Errorf("statefulset %s already exists. For a separate service, convert the unit with another --name. "+
+		return fmt.Errorf("statefulset %s already exists. If you have applied the definition by mistake, delete that set. "+
+			"For a separate service, convert the unit with another --name. "+
 			"To add this host's server to that set, run: %s", name, join)
 	}
 
@@ -139,7 +140,8 @@ func (m *unitMove) compare(ctx context.Context, converted *spec.StatefulSet) err
 	case m.flags.file != "":
 		fmt.Fprintf(m.stderr, "warning: the member will follow the definition, which differs from the unit:\n%s", difference)
 	case !slices.ContainsFunc(claims, func(c hostClaim) bool { return c.digest == m.Digest }):
-		return fmt.Errorf("this host's unit differs from the set's definition:\n%sMake the units equal, and keep each host's own values in an EnvironmentFile", difference)
+		return fmt.Errorf("this host's unit differs from the set's definition:\n%sMake the units equal, and keep each host's own values in an EnvironmentFile. "+
+			"If that changes the first host's unit, convert it again and apply the result", difference)
 	}
 	return nil
 }

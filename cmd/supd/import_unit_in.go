@@ -27,8 +27,8 @@ func (m *unitMove) moveIn(ctx context.Context) error {
 		return err
 	}
 	if m.Phase == takeover.Imported {
-		fmt.Fprintf(m.stdout, "%s was already imported as member %s. Nothing was changed.\n", m.Service(), m.Member())
-		return nil
+		fmt.Fprintf(m.stdout, "%s was already imported as member %s.\n", m.Service(), m.Member())
+		return m.perform(ctx, takeover.Imported, m.blockSteps()) // in case the block was removed
 	}
 	if m.Phase == "" {
 		if err := m.checkImport(ctx); err != nil {
@@ -50,17 +50,14 @@ func (m *unitMove) moveIn(ctx context.Context) error {
 	if err := m.Save(); err != nil {
 		return err
 	}
+	fmt.Fprintln(m.stdout, "systemctl stop, start and restart now succeed without reaching the server. Use supctl instead, also in backup scripts and logrotate.")
 	fmt.Fprintf(m.stdout, "%s now runs as member %s. To return it to systemd, run: %s\n", m.Service(), m.Member(), m.command("--undo"))
 	return nil
 }
 
 // importSteps blocks the unit before its data leaves, and creates the member after the data has arrived.
 func (m *unitMove) importSteps() []step {
-	steps := []step{
-		{"Label node " + m.node + " as the host of " + m.Member(), m.claim},
-		{"Block " + m.Service() + " with " + m.BlockFile(), m.block},
-		{"Stop " + m.Service(), m.Stop},
-	}
+	steps := append([]step{{"Label node " + m.node + " as the host of " + m.Member(), m.claim}}, m.blockSteps()...)
 	if m.DynamicID != "" {
 		steps = append(steps, step{"Give the service's files to user " + m.DynamicID, func(context.Context) error { return m.ReplaceDynamicUser() }})
 	}
@@ -72,6 +69,10 @@ func (m *unitMove) importSteps() []step {
 		steps = append(steps, step{"Adopt volume " + m.VolumeName(d), func(ctx context.Context) error { return m.adopt(ctx, d) }})
 	}
 	return append(steps, step{"Start " + m.Member(), m.addMember}, step{"Wait until " + m.Member() + " is available", m.awaitAvailable})
+}
+
+func (m *unitMove) blockSteps() []step {
+	return []step{{"Block " + m.Service() + " with " + m.BlockFile(), m.block}, {"Stop " + m.Service(), m.Stop}}
 }
 
 func (m *unitMove) block(ctx context.Context) error {
@@ -191,7 +192,7 @@ func (m *unitMove) awaitAvailable(ctx context.Context) error {
 			return false, fmt.Errorf("member %s was placed on node %s", m.Member(), member.Spec.Node)
 		case member.Status.Phase == spec.MemberFailed || member.Status.Restarts > first.Status.Restarts:
 			m.hasCrashed = true
-			return false, fmt.Errorf("member %s has failed: %s", m.Member(), cmp.Or(member.Status.Message, "its process has exited"))
+			return false, fmt.Errorf("member %s has failed: %s", m.Member(), describeFailure(member))
 		}
 		return member.Status.Available && member.Status.Healthy && time.Since(since) >= m.settleTime(), nil
 	})
@@ -202,6 +203,15 @@ func (m *unitMove) awaitAvailable(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+func describeFailure(member *spec.Member) string {
+	for _, p := range member.Status.Processes {
+		if exit := p.LastExit; exit != nil {
+			return "its process exited with " + cmp.Or(exit.Signal, fmt.Sprint("status ", exit.Code))
+		}
+	}
+	return describeMember(member)
 }
 
 func (m *unitMove) printLog(ctx context.Context, process string) error {

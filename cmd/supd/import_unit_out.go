@@ -53,7 +53,11 @@ func (m *unitMove) undoSteps(accepted []string) (steps []step) {
 	}
 	steps = append(steps, step{"Unblock " + m.Service(), m.Unblock})
 	if m.Ran {
-		steps = append(steps, step{"Start " + m.Service(), m.startUnit})
+		start := m.startUnit
+		if precedesImport := m.Phase == takeover.Undoing && !m.flags.undo; precedesImport {
+			start = m.tryUnit
+		}
+		steps = append(steps, step{"Start " + m.Service(), start})
 	}
 	if len(m.Dirs) > 0 {
 		steps = append(steps, step{"Release the emptied volumes", m.releaseVolumes})
@@ -87,7 +91,25 @@ func (m *unitMove) checkUndo(ctx context.Context) (accepted []string, err error)
 		return nil, err
 	}
 	accepted = m.mayBeUnhealthy(member)
-	return accepted, m.shrink(ctx, accepted, client.WriteOptions{DryRun: true})
+	return accepted, cmp.Or(m.shrink(ctx, accepted, client.WriteOptions{DryRun: true}), m.checkNoneRestarts(ctx, accepted))
+}
+
+// checkNoneRestarts refuses to remove a member that holds up a rollout, which would stop the next one while this server is down.
+func (m *unitMove) checkNoneRestarts(ctx context.Context, accepted []string) error {
+	if !m.isWanted() || *m.set.Spec.Replicas == 1 {
+		return nil
+	}
+	plan, err := m.api.Preview(ctx, client.PreviewRequest{StatefulSet: m.setBelow(m.Ordinal)}, client.WriteOptions{AcceptUnhealthy: accepted})
+	if err == nil && len(plan.Restarts) > 0 {
+		return fmt.Errorf("an unfinished rollout would restart member %s while this server is down. Wait for it, or run: %s",
+			plan.Restarts[0], m.supctl("rollout undo "+m.Set))
+	}
+	return err
+}
+
+// isWanted reports whether the set still includes the member.
+func (m *unitMove) isWanted() bool {
+	return m.set != nil && !m.set.Status.Deleting && firstOrdinal(m.set) <= m.Ordinal && m.Ordinal < nextOrdinal(m.set)
 }
 
 // mayBeUnhealthy returns the members whose health the undo does not require. member is nil if it does not exist.
@@ -132,7 +154,7 @@ func (m *unitMove) checkVolumesCanReturn(ctx context.Context) error {
 
 // shrink requests the removal of the member, unless the set no longer wants it.
 func (m *unitMove) shrink(ctx context.Context, accepted []string, o client.WriteOptions) (err error) {
-	if m.set == nil || m.set.Status.Deleting || nextOrdinal(m.set) <= m.Ordinal || firstOrdinal(m.set) > m.Ordinal {
+	if !m.isWanted() {
 		return nil
 	}
 	count := m.set.Spec.Replicas
@@ -196,7 +218,22 @@ func (m *unitMove) settleMove(d *takeover.Dir) error {
 	return m.moveDir(d)
 }
 
+// tryUnit only warns about a unit that no longer works, because a new import is then the way to restore the service.
+func (m *unitMove) tryUnit(ctx context.Context) error {
+	if err := m.startUnit(ctx); err != nil {
+		fmt.Fprintf(m.stderr, "warning: %v\n", err)
+	}
+	return nil
+}
+
 func (m *unitMove) startUnit(ctx context.Context) error {
+	switch state, err := takeover.Systemctl(ctx, "show", "-P", "UnitFileState", m.Service()); {
+	case err != nil:
+		return err
+	case state == "disabled":
+		fmt.Fprintf(m.stderr, "warning: the unit will not start at boot. To change that, run: systemctl enable %s\n", spec.ShellWord(m.Unit))
+	}
+
 	if _, err := takeover.Systemctl(ctx, "start", m.Service()); err != nil {
 		return err
 	}

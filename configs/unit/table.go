@@ -63,7 +63,8 @@ var (
 
 func isIrrelevant(d directive) bool {
 	isDependency := d.key == "Wants" || d.key == "Requires" || d.key == "Conflicts"
-	return slices.Contains(irrelevant, d.key) || (isDependency && onlyTargets.MatchString(d.value))
+	isBlockOfImport := d.key == "ConditionPathExists" && d.value == "!/"
+	return slices.Contains(irrelevant, d.key) || isBlockOfImport || (isDependency && onlyTargets.MatchString(d.value))
 }
 
 func changesNothing(d directive) bool {

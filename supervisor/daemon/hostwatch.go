@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -57,7 +58,7 @@ func (w *hostWatch) check(s hostcheck.Subject) {
 		now = joinClauses(hostcheck.Troubles(append(w.logouts.Judge(host), hostcheck.JudgeHost(host)...))...)
 	}
 	if w.oldPaths != nil {
-		now = joinClauses(now, "the old data path of an imported service may be out of date: "+w.oldPaths.Error())
+		now = joinClauses(now, strings.ReplaceAll(w.oldPaths.Error(), "\n", "; "))
 	}
 	if now != "" && now != w.trouble() {
 		w.log.Warn("a host setting is affecting members", "reason", now)

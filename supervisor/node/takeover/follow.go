@@ -22,7 +22,8 @@ type Node struct {
 	Mounts func(path string) bool
 }
 
-// FollowAll has systemd update the old paths that do not show their volume. It reports those that could mislead a backup.
+// FollowAll has systemd update the old paths that do not show their volume. It reports those that could mislead a backup,
+// and unfinished moves.
 func FollowAll(ctx context.Context, dataDir string, node Node) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -31,15 +32,27 @@ func FollowAll(ctx context.Context, dataDir string, node Node) error {
 	problems := []error{err}
 	for _, file := range files {
 		r, err := Load(dataDir, strings.TrimSuffix(file, ".json"))
-		if err == nil && r.Phase != Undoing {
-			err = r.follow(ctx, node)
+		if err == nil {
+			err = errors.Join(r.checkFinished(), r.follow(ctx, node))
 		}
 		problems = append(problems, err)
 	}
 	return errors.Join(problems...)
 }
 
+// checkFinished reports a move that has made no progress for a minute. Testing the lock instead could make a command fail.
+func (r *Record) checkFinished() error {
+	info, err := os.Stat(r.file)
+	if err != nil || r.Phase == Imported || time.Since(info.ModTime()) < time.Minute {
+		return ignoreMissing(err)
+	}
+	return fmt.Errorf("%s has not finished moving, and may be down. If supd import was interrupted, run it again", r.Service())
+}
+
 func (r *Record) follow(ctx context.Context, node Node) error {
+	if r.Phase == Undoing {
+		return nil
+	}
 	recreated := r.recreatedPaths(node)
 	if !r.isOutdated(node) {
 		if len(recreated) == 0 {
@@ -49,8 +62,10 @@ func (r *Record) follow(ctx context.Context, node Node) error {
 			return fmt.Errorf("%s was created again after its volume left this host, so a backup of it would miss the data. Remove it", recreated[i])
 		}
 	}
-	_, err := Systemctl(ctx, "start", r.mounter())
-	return err
+	if _, err := Systemctl(ctx, "start", r.mounter()); err != nil {
+		return fmt.Errorf("the old data path of %s may be out of date: %w", r.Service(), err)
+	}
+	return nil
 }
 
 func (r *Record) isOutdated(node Node) bool {

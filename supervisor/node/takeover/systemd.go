@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
-	"supd/supervisor/spec"
 	"supd/supervisor/sys/durable"
 	"supd/supervisor/sys/xslices"
 )
@@ -61,6 +61,11 @@ func (r *Record) Service() string { return r.Unit + ".service" }
 // BlockFile is the drop-in that blocks the unit. It sorts last, because a later one could reset the conditions.
 func (r *Record) BlockFile() string { return unitsDir + r.Service() + ".d/zz-moved-to-supd.conf" }
 
+// spareBlockFile takes effect if systemctl revert or a configuration manager removes BlockFile.
+func (r *Record) spareBlockFile() string {
+	return strings.Replace(r.BlockFile(), "/etc/", "/usr/local/lib/", 1)
+}
+
 // mounter is the unit that calls ShowPaths in the host's mount namespace, which the daemon cannot change.
 func (r *Record) mounter() string { return "supd-paths-" + strings.ReplaceAll(r.Service(), "@", ":") }
 
@@ -68,25 +73,34 @@ func (r *Record) mounterLink() string { return unitsDir + "sysinit.target.wants/
 
 // Block keeps the unit from starting, and has systemd run mountCommand at every boot.
 func (r *Record) Block(ctx context.Context, mountCommand []string) error {
-	for _, path := range []string{r.BlockFile(), r.mounterLink()} {
-		if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			return err
-		}
+	if err := durable.MkdirAll(filepath.Dir(r.mounterLink()), 0o755); err != nil {
+		return err
 	}
 	if err := os.Symlink(unitsDir+r.mounter(), r.mounterLink()); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 
+	// Some systems have a read-only /usr/local, and get only the first drop-in.
+	if err := r.writeBlock(r.spareBlockFile()); err != nil && !errors.Is(err, syscall.EROFS) {
+		return err
+	}
 	command := strings.ReplaceAll(strings.Join(xslices.Map(mountCommand, strconv.Quote), " "), "%", "%%")
 	return reloadAfter(ctx,
 		durable.SyncDir(filepath.Dir(r.mounterLink())),
 		durable.WriteFile(unitsDir+r.mounter(), fmt.Appendf(nil, mounterText, r.Service(), command), 0o644),
-		durable.WriteFile(r.BlockFile(), fmt.Appendf(nil, blockText, r.Unit), 0o644))
+		r.writeBlock(r.BlockFile()))
+}
+
+func (r *Record) writeBlock(path string) error {
+	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return durable.WriteFile(path, fmt.Appendf(nil, blockText, r.Unit), 0o644)
 }
 
 // Unblock reverses Block.
 func (r *Record) Unblock(ctx context.Context) error {
-	return reloadAfter(ctx, remove(r.mounterLink()), remove(unitsDir+r.mounter()), remove(r.BlockFile()))
+	return reloadAfter(ctx, remove(r.mounterLink()), remove(unitsDir+r.mounter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
 }
 
 // reloadAfter has systemd read its files again, unless one of the changes to them has failed.
@@ -116,20 +130,12 @@ func (r *Record) Stop(ctx context.Context) error {
 	return ignoreMissing(err)
 }
 
-// CheckOtherUsers refuses a directory that a process outside the unit uses, because stopping the unit would not free it.
-func (r *Record) CheckOtherUsers(d *Dir) error {
-	files, filesErr := filepath.Glob("/proc/[0-9]*/fd/*")
-	dirs, dirsErr := filepath.Glob("/proc/[0-9]*/cwd")
-	for _, link := range append(files, dirs...) {
-		// A process may exit at any time, and a container has other files at the same paths.
-		target, err := os.Readlink(link)
-		if err != nil || !spec.Covers(d.Source, target) || !isSameFile(link, target) {
-			continue
-		}
-		pid := strings.Split(link, "/")[2]
-		if cgroup, err := os.ReadFile("/proc/" + pid + "/cgroup"); err == nil && !strings.Contains(string(cgroup), "/"+r.Service()) {
-			return fmt.Errorf("process %s uses %s, and is not part of the unit. If it is a shell, change to another directory. Otherwise stop it", pid, target)
-		}
+// CheckDependents refuses a service whose unit must be active for another unit to run.
+func (r *Record) CheckDependents(ctx context.Context) error {
+	units, err := Systemctl(ctx, "show", "-P", "BoundBy,RequisiteOf", r.Service())
+	if units != "" {
+		return fmt.Errorf("%s cannot run while this unit is inactive. Replace BindsTo or Requisite there with Wants, and run: systemctl daemon-reload",
+			strings.Join(strings.Fields(units), ", "))
 	}
-	return errors.Join(filesErr, dirsErr)
+	return err
 }

@@ -101,6 +101,7 @@ func TestLabUnitsAreCheckedBeforeTheyStop(t *testing.T) {
 	refuseUnfitImports(h)
 	importSecondLedger(h)
 	followLedgerVolume(h)
+	abandonFailedUndo(h)
 	importDynamicUser(h)
 }
 
@@ -121,6 +122,8 @@ func refuseUnfitImports(h *manualHosts) {
 	h.refusesMove(1, importLedger+" 3</srv/ledger/starts", "is not part of the unit")
 	h.refusesMove(1, "supctl cluster freeze && "+importLedger, "frozen")
 	h.must(1, "supctl cluster unfreeze")
+	h.refusesMove(1, "systemd-run -u bound -p BindsTo=ledger.service sleep infinity && "+importLedger, "bound.service cannot run")
+	h.must(1, "systemctl stop bound && "+importLedger+" --dry-run 2>&1 | grep 'writes to /srv/out/lock'")
 }
 
 func importSecondLedger(h *manualHosts) {
@@ -131,6 +134,8 @@ func importSecondLedger(h *manualHosts) {
 		h.must(host, "rm /srv/out/crash && "+command)
 	}
 	crashThenImport(1, importLedger)
+	h.must(1, "systemctl revert ledger && systemctl start ledger && ! systemctl is-active ledger")
+	h.must(1, importLedger+" && ls /etc/systemd/system/ledger.service.d/*")
 
 	h.refusesMove(2, importLedger, join)
 	h.refusesMove(2, "supd import --unit ledger --member ledger-0", "next one is ledger-1")
@@ -144,6 +149,12 @@ func importSecondLedger(h *manualHosts) {
 	h.must(1, "supctl apply -f ledger.hcl | grep unchanged")
 	h.ledgerRunsAs(2, "ledger-1")
 	h.refusesMove(1, undoLedger, "highest ordinal")
+
+	// Without the member at which a rollout has stalled, that rollout would break the next one.
+	h.must(1, "sed 's|/usr/local/bin/ledger|/bin/false|' ledger.hcl >broken.hcl && supctl apply -f broken.hcl")
+	h.until(2, "! pgrep -x ledger")
+	h.failsWith(2, undoLedger, "would restart member ledger-0")
+	h.must(1, "supctl rollout undo ledger --wait")
 	h.must(2, undoLedger)
 	h.ledgerRunsAs(2, "systemd")
 	h.must(1, "kill -0 "+first)
@@ -152,7 +163,7 @@ func importSecondLedger(h *manualHosts) {
 // followLedgerVolume moves the member away and back. The old path must never keep showing the volume that was left behind.
 func followLedgerVolume(h *manualHosts) {
 	h.must(3, "sh ledger.sh && systemctl stop ledger && rm -r /srv/ledger && supctl node label h3 default.supd/ledger=true")
-	h.must(1, "supctl move ledger-0 --to h3 --accept-outside /srv/out --wait")
+	h.must(1, "supctl move ledger-0 --to h3 --accept-outside /srv/out --wait 2>notes && grep 'backup jobs' notes")
 	h.until(1, "! test -e /srv/ledger")
 	h.failsWith(1, undoLedger, "no longer on this node")
 
@@ -167,6 +178,15 @@ func followLedgerVolume(h *manualHosts) {
 	// Files that a package has created at the bare path neither prevent the undo nor get lost.
 	h.must(1, "umount /srv/ledger && touch /srv/ledger/new && "+undoLedger+" && ls /srv/ledger.supd-*/new")
 	h.ledgerRunsAs(1, "systemd")
+}
+
+// abandonFailedUndo imports a service again after its unit has failed to take it back.
+func abandonFailedUndo(h *manualHosts) {
+	h.must(1, importLedger+" && sed -i 's|/usr/local/bin/ledger|/bin/false|' /etc/systemd/system/ledger.service")
+	h.failsWith(1, undoLedger, "has its data again")
+	h.until(1, "touch -d '2 minutes ago' /var/lib/supd/units/ledger.json && supctl status | grep 'has not finished moving'")
+	h.must(1, importLedger)
+	h.ledgerRunsAs(1, "ledger-0")
 }
 
 // importDynamicUser moves a service whose directories are behind links. One of them is empty.
