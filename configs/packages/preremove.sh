@@ -17,4 +17,11 @@ for member in /sys/fs/cgroup/system.slice/supd-cgroup.service/*/; do
     exit 1
   fi
 done
+
+# The unit of an imported service would stay blocked, and its old path would be empty after the next boot.
+for mounter in /etc/systemd/system/supd-paths-*.service; do
+  [ -e "$mounter" ] || continue
+  echo "supd: cannot remove the package while it holds an imported service. Run supd import --unit NAME --undo. If the data has left this host, delete $mounter instead." >&2
+  exit 1
+done
 systemctl -q disable --now supd supd-members supd-keeper
