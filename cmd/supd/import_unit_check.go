@@ -52,7 +52,8 @@ func (m *unitMove) checkMembers(ctx context.Context) error {
 		return nil
 	}
 	if next := nextOrdinal(m.set); m.Ordinal != next {
-		return fmt.Errorf("members are added in order, and the set's next one is %s. Specify that name with --member", spec.MemberName(m.Set, next))
+		return fmt.Errorf("members are added in order, and the set's next one is %s. Specify that name with --member. "+
+			"If you have scaled the set up for this host, scale it back instead", spec.MemberName(m.Set, next))
 	}
 
 	for ordinal := firstOrdinal(m.set); ordinal < m.Ordinal; ordinal++ {
@@ -191,6 +192,9 @@ func (m *unitMove) checkDirs(ctx context.Context) error {
 		tried, err := m.tryImport(d)
 		if err != nil {
 			return err
+		}
+		if c := tried.Contents; c != nil && c.LinksOut.Count > 0 {
+			fmt.Fprintf(m.stderr, "warning: the link %q in %s has an absolute or outside target. Targets outside the directory are not imported\n", c.LinksOut.First[0], d.Path)
 		}
 		if tried.Class != "" && v.StorageClass == "" {
 			fmt.Fprintf(m.stderr, "warning: a move would take %s out of its storage class. Add storage_class = %q to volume %s\n", d.Path, tried.Class, v.Name)

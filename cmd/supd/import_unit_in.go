@@ -72,7 +72,21 @@ func (m *unitMove) importSteps() []step {
 }
 
 func (m *unitMove) blockSteps() []step {
-	return []step{{"Block " + m.Service() + " with " + m.BlockFile(), m.block}, {"Stop " + m.Service(), m.Stop}}
+	return []step{{"Block " + m.Service() + " with " + m.BlockFile(), m.block}, {"Stop " + m.Service(), m.stop}}
+}
+
+// stop also clears the unit's failure, which would otherwise keep the host degraded.
+func (m *unitMove) stop(ctx context.Context) error {
+	if err := m.Stop(ctx); err != nil {
+		return err
+	}
+	if state, err := activeState(ctx, m.Service()); err != nil || state != "failed" {
+		return err
+	}
+
+	fmt.Fprintf(m.stderr, "warning: the unit did not stop cleanly. To see why, run: journalctl -u %s\n", spec.ShellWord(m.Unit))
+	_, err := takeover.Systemctl(ctx, "reset-failed", m.Service())
+	return err
 }
 
 func (m *unitMove) block(ctx context.Context) error {
@@ -118,7 +132,7 @@ func (m *unitMove) moveDir(d *takeover.Dir) error {
 func (m *unitMove) awaitListing(ctx context.Context, d *takeover.Dir) (*spec.Volume, error) {
 	found, err := awaitVolume(ctx, m.cfg.Socket, m.Namespace, d.UID)
 	if err != nil {
-		return nil, fmt.Errorf("cannot find volume %s in the cluster: %w", m.VolumeName(d), err)
+		return nil, fmt.Errorf("cannot find volume %s in the cluster, which may have no leader: %w", m.VolumeName(d), err)
 	}
 	d.Listed = true
 	return found, m.Save()

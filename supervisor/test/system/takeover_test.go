@@ -185,7 +185,7 @@ func abandonFailedUndo(h *manualHosts) {
 	h.must(1, importLedger+" && sed -i 's|/usr/local/bin/ledger|/bin/false|' /etc/systemd/system/ledger.service")
 	h.failsWith(1, undoLedger, "has its data again")
 	h.until(1, "touch -d '2 minutes ago' /var/lib/supd/units/ledger.json && supctl status | grep 'has not finished moving'")
-	h.must(1, importLedger)
+	h.must(1, importLedger+" && ! systemctl is-failed ledger")
 	h.ledgerRunsAs(1, "ledger-0")
 }
 
