@@ -13,6 +13,7 @@ import (
 	"supd/supervisor/node/identity"
 	"supd/supervisor/node/takeover"
 	"supd/supervisor/spec"
+	"supd/volumes"
 )
 
 // checkImport makes all checks that are possible while the service runs, and fills in the record.
@@ -193,12 +194,7 @@ func (m *unitMove) checkDirs(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if c := tried.Contents; c != nil && c.LinksOut.Count > 0 {
-			fmt.Fprintf(m.stderr, "warning: the link %q in %s has an absolute or outside target. Targets outside the directory are not imported\n", c.LinksOut.First[0], d.Path)
-		}
-		if tried.Class != "" && v.StorageClass == "" {
-			fmt.Fprintf(m.stderr, "warning: a move would take %s out of its storage class. Add storage_class = %q to volume %s\n", d.Path, tried.Class, v.Name)
-		}
+		m.warnAboutDir(v, tried)
 		d.Data = tried.Path
 		m.Dirs = append(m.Dirs, d)
 	}
@@ -214,4 +210,17 @@ func (m *unitMove) checkDirs(ctx context.Context) error {
 	state, err := activeState(ctx, m.Service())
 	m.Ran = state != "inactive" && state != "failed"
 	return err
+}
+
+// warnAboutDir reports the signs that a volume would not hold the service's data, or would not stay on its disk.
+func (m *unitMove) warnAboutDir(v spec.VolumeSpec, tried volumes.Imported) {
+	if c := tried.Contents; c != nil && c.Files == 0 {
+		fmt.Fprintf(m.stderr, "warning: %s has no files. If this host's server keeps its data elsewhere, snapshots and moves will omit it\n", v.MountPath)
+	}
+	if c := tried.Contents; c != nil && c.LinksOut.Count > 0 {
+		fmt.Fprintf(m.stderr, "warning: the link %q in %s has an absolute or outside target. Targets outside the directory are not imported\n", c.LinksOut.First[0], v.MountPath)
+	}
+	if tried.Class != "" && v.StorageClass == "" {
+		fmt.Fprintf(m.stderr, "warning: a move would take %s out of its storage class. Add storage_class = %q to volume %s\n", v.MountPath, tried.Class, v.Name)
+	}
 }

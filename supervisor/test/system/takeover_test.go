@@ -198,7 +198,7 @@ LogsDirectory=dyn
 ExecStart=/bin/sh -ec "echo >>/var/log/dyn/starts; echo >>/var/lib/dyn/starts; exec sleep infinity"`
 	for i, command := range []string{
 		"echo '" + unit + "' >/etc/systemd/system/dyn.service && systemctl start dyn",
-		"systemctl cat dyn | supctl convert -f - -o hcl >dyn.hcl && supd import --unit dyn -f dyn.hcl",
+		"systemctl cat dyn | supctl convert -f - -o hcl >dyn.hcl && supd import --unit dyn -f dyn.hcl 2>notes && grep 'empty has no files' notes",
 		"supd import --unit dyn --undo",
 	} {
 		h.must(2, command)
