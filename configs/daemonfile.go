@@ -37,7 +37,7 @@ func decodeDaemonFile(from string, b []byte) (_ daemonFile, err error) {
 		err = fmt.Errorf("the file extension must be .yaml, .json, .toml or .hcl, not %q", ext)
 	}
 	if err == nil {
-		err = cmp.Or(flattenLabels(raw), flattenToYAML(raw, "registries"), flattenToYAML(raw, "storage_classes"))
+		err = cmp.Or(flattenLabels(raw), flattenToYAML(raw, "registries"), flattenToYAML(raw, classesKey))
 	}
 	if err != nil {
 		return daemonFile{}, fmt.Errorf("cannot read configuration file %s: %w", from, err)

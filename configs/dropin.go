@@ -117,7 +117,7 @@ func (s DaemonSources) files() (files []daemonFile, err error) {
 		}
 		files = append(files, f)
 	}
-	return files, nil
+	return files, uniteClasses(files)
 }
 
 // Override is a key that has different values in two files.

@@ -33,12 +33,18 @@ func ParseStorageClasses(pairs []string) (StorageClasses, error) {
 	return out, nil
 }
 
-// classesHook parses YAML text, or the form NAME=DIR,NAME=DIR of a variable or flag.
+const classesKey = "storage_classes"
+
 func classesHook(_, to reflect.Type, data any) (any, error) {
 	text, isText := data.(string)
 	if !isText || to != reflect.TypeFor[StorageClasses]() {
 		return data, nil
 	}
+	return decodeClasses(text)
+}
+
+// decodeClasses parses YAML text, or the form NAME=DIR,NAME=DIR of a variable or flag.
+func decodeClasses(text string) (StorageClasses, error) {
 	if name, _, isPair := strings.Cut(text, "="); isPair && spec.CheckLabel(name) == nil {
 		return ParseStorageClasses(strings.Split(text, ","))
 	}
@@ -50,6 +56,32 @@ func classesHook(_, to reflect.Type, data any) (any, error) {
 	return out, nil
 }
 
+// uniteClasses adds the classes of all other files to each file that sets the key. A later file then overrides only the
+// classes that it names. Otherwise, the file of supd init would hide a class that is added to supd.yaml.
+func uniteClasses(files []daemonFile) error {
+	all, byFile := StorageClasses{}, map[int]StorageClasses{}
+	for i, f := range files {
+		if text, sets := f.keys[classesKey].(string); sets {
+			own, err := decodeClasses(text)
+			if err != nil {
+				return fmt.Errorf("%s: invalid %s: %w", f.path, classesKey, err)
+			}
+			byFile[i] = own
+			maps.Copy(all, own)
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+
+	for i, own := range byFile {
+		united := maps.Clone(all)
+		maps.Copy(united, own)
+		files[i].keys[classesKey] = united.Setting().Value
+	}
+	return nil
+}
+
 // Setting returns the line of a configuration file that defines the classes.
 func (cs StorageClasses) Setting() Setting {
 	var pairs []string
@@ -57,7 +89,7 @@ func (cs StorageClasses) Setting() Setting {
 		dir := strings.ReplaceAll(strconv.Quote(cs[name]), "#", `\x23`) // Edit would take it for a comment
 		pairs = append(pairs, strconv.Quote(name)+": "+dir)
 	}
-	return Setting{Key: "storage_classes", Value: "{" + strings.Join(pairs, ", ") + "}"}
+	return Setting{Key: classesKey, Value: "{" + strings.Join(pairs, ", ") + "}"}
 }
 
 // problems returns the invalid settings. It examines no directory, because a missing disk must not keep supd from starting.

@@ -34,3 +34,18 @@ func TestStorageClasses(t *testing.T) {
 		t.Errorf("got the classes %v (%v), want %v", d.StorageClasses, err, want)
 	}
 }
+
+func TestDropInOverridesOnlyTheClassesThatItNames(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	sources := DaemonSources{File: dir + "/supd.yaml", Pending: map[string][]byte{
+		dir + "/supd.d/10-own.yaml":  []byte("storage_classes: {bulk: /srv/hdd, fast: /mnt/old}"),
+		dir + "/supd.d/50-init.yaml": []byte("storage_classes: {fast: /mnt/nvme}"),
+		dir + "/supd.yaml":           []byte("name: n1"),
+	}}
+
+	want := StorageClasses{"bulk": "/srv/hdd", "fast": "/mnt/nvme"}
+	if d, err := LoadDaemon(sources); err != nil || !maps.Equal(d.StorageClasses, want) {
+		t.Errorf("got the classes %v (%v), want %v", d.StorageClasses, err, want)
+	}
+}
