@@ -78,7 +78,7 @@ func (p *Pool) checkFirstUse() error {
 func CheckNewClass(name, dir string) error {
 	c := storageClass{name, dir}
 	if _, err := os.Stat(dir); isMissing(err) {
-		return c.unusable(ErrMissing, "%s does not exist. Mount its disk, or create the directory", dir)
+		return c.unusable(ErrMissing, "%s does not exist. Mount its disk, or create the directory and then restart supd", dir)
 	}
 
 	point, err := mountinfo.Awaited(os.DirFS("/"), resolved(dir))
@@ -89,4 +89,10 @@ func CheckNewClass(name, dir string) error {
 		return c.unusable(ErrMissing, "the disk that belongs at %s is not mounted. Mount it", point)
 	}
 	return c.checkPrivate(dir)
+}
+
+// MayBeBareMountPoint reports whether dir is an empty directory on the root file system.
+func MayBeBareMountPoint(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return err == nil && len(entries) == 0 && nearestMount(dir).dev == nearestMount("/").dev
 }

@@ -2,12 +2,16 @@ package volumes_test
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"supd/supervisor/test/waittest"
 	"supd/volumes"
@@ -17,7 +21,7 @@ import (
 func classHost(t *testing.T, root string) string {
 	t.Helper()
 	for _, name := range []string{"node", "fast", "bulk"} {
-		must(t, os.MkdirAll(filepath.Join(root, name), 0o755))
+		must(t, os.MkdirAll(filepath.Join(root, name, "lost+found"), 0o755))
 	}
 	return root
 }
@@ -207,4 +211,65 @@ func TestHungDiskAffectsOnlyItsClass(t *testing.T) {
 			t.Errorf("after the disk has recovered, got the unavailable classes %q, want none", got)
 		}
 	})
+}
+
+func TestNewClassTakesADiskThatIsMountedLate(t *testing.T) {
+	t.Parallel()
+	root := classHost(t, t.TempDir())
+	must(t, os.Mkdir(root+"/late", 0o755))
+	if !volumes.MayBeBareMountPoint(root + "/late") {
+		t.Skip("the temporary directory is not on the root file system")
+	}
+
+	p := openClasses(t, root, "late").Of("late")
+	p.Look()
+	must(t, os.Remove(root+"/late")) // fails if anything was written there
+	must(t, os.Rename(root+"/fast", root+"/late"))
+	ensure(t, p, inClass("late", claim(0, "aaaaaaaa")))
+}
+
+func TestClassThatCannotBeCreatedStaysUnavailable(t *testing.T) {
+	t.Parallel()
+	root := classHost(t, t.TempDir())
+	o := classOptions(root)
+	o.Fault = func(_, _ string) error { return unix.EROFS }
+	pools, err := volumes.OpenPools(o, map[string]string{"fast": root + "/fast"})
+	must(t, err)
+
+	p := pools.Of("fast")
+	p.Look()
+	_, err = p.List()
+	must(t, err)
+	if p.Trouble() == "" {
+		t.Error("after a read, the class on a read-only disk is available, want it to stay unavailable")
+	}
+}
+
+func TestPrintedStepsImportAMountPoint(t *testing.T) {
+	t.Parallel()
+	for name, route := range map[string]struct{ command, source, class string }{
+		"in place":  {`\(cd .*chmod 755 \.\)`, "/fast/imported", "fast"},
+		"as a copy": {`\(cp -aT [^)]*\)`, "/node/import", ""},
+	} {
+		root := classHost(t, t.TempDir())
+		mount(t, "disk", root+"/fast", "tmpfs", 0, "mode=0700,uid=1234")
+		write(t, root+"/fast/.row", "kept")
+		im := volumes.Import{Source: root + "/fast", Claim: claim(0, "aaaaaaaa")}
+		_, refusal := openClasses(t, root).Import(im)
+		wants(t, refusal, volumes.ErrInTheWay)
+
+		command := strings.ReplaceAll(regexp.MustCompile(route.command).FindString(refusal.Error()), "/mnt/data", im.Source)
+		if out, err := exec.Command("sh", "-c", command).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", command, err, out)
+		}
+		im.Source = root + route.source
+		done, err := openClasses(t, root, strings.Fields(route.class)...).Import(im)
+		must(t, err)
+
+		var st unix.Stat_t
+		must(t, unix.Stat(done.Path, &st))
+		if done.Class != route.class || st.Uid != 1234 || read(t, done.Path+"/.row") != "kept" {
+			t.Errorf("%s: got the class %q and the owner %d, want %q and 1234 with the data", name, done.Class, st.Uid, route.class)
+		}
+	}
 }

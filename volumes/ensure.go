@@ -142,10 +142,7 @@ func (p *Pool) notInTrash(v place) error {
 
 // namespace opens or creates the directory that holds the volume directories of a namespace.
 func (p *Pool) namespace(v place) (base, ns *folder, err error) {
-	if base, err = p.base(); isMissing(err) {
-		base, err = p.newBase()
-	}
-	if err != nil {
+	if base, err = p.reach(createPool); err != nil {
 		return nil, nil, err
 	}
 
@@ -160,22 +157,6 @@ func (p *Pool) namespace(v place) (base, ns *folder, err error) {
 		return nil, nil, err
 	}
 	return base, ns, nil
-}
-
-// newBase creates the pool, unless the node has one already, and opens it. Another call may have just created it.
-func (p *Pool) newBase() (*folder, error) {
-	refusal := p.mayMake()
-	if refusal == nil {
-		if err := p.makeBase(); err != nil {
-			return nil, err
-		}
-	}
-
-	base, err := p.base()
-	if refusal != nil && isMissing(err) {
-		return nil, refusal
-	}
-	return base, err
 }
 
 // makeParent creates the directory that holds the pool. It never creates the directory of a storage class.

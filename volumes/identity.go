@@ -38,12 +38,14 @@ func (p *Pool) Trouble() string {
 }
 
 // Look checks again whether the pool is available. It creates the pool of a new storage class, so that the disk is
-// recognized even if it goes missing before it has a volume.
+// recognized even if it goes missing before it has a volume. A directory that may still get its disk stays empty.
 func (p *Pool) Look() {
 	base, err := p.base()
 	if isMissing(err) && p.class.name != "" {
-		base, err = p.newBase()
-		p.setTrouble(err)
+		if !MayBeBareMountPoint(p.class.dir) {
+			base, err = p.reach(createPool)
+		}
+		p.setTrouble(ignoreMissing(err))
 	}
 	if err == nil {
 		base.close()
@@ -56,10 +58,9 @@ func (p *Pool) setTrouble(err error) {
 	if err != nil {
 		why = err.Error()
 	}
-	if before := p.Trouble(); before == why {
+	if before := cmp.Or(p.trouble.Swap(&why), new("")); *before == why {
 		return
 	}
-	p.trouble.Store(&why)
 	if why != "" {
 		p.log.Warn("the volumes directory is unavailable, so volumes cannot be created or deleted", "err", err)
 		return

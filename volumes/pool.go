@@ -75,26 +75,36 @@ func (p *Pool) lock(key string) (unlock func()) {
 }
 
 // base opens the pool's directory.
-func (p *Pool) base() (*folder, error) {
+func (p *Pool) base() (*folder, error) { return p.reach(findOnly) }
+
+// ifAbsent says what reach does if the node has no such pool yet.
+type ifAbsent int
+
+const (
+	findOnly ifAbsent = iota
+	createPool
+)
+
+// reach opens the pool's directory, and verifies that it is the right one.
+func (p *Pool) reach(absent ifAbsent) (*folder, error) {
 	if err := p.checkClass(); err != nil {
 		p.setTrouble(err)
 		return nil, err
 	}
 
-	var refusal error
 	b, err := p.disk.openBase(p.opts.Dir)
 	if isMissing(err) {
-		refusal = p.mayMake()
-	}
-	if refusal != nil { // the pool may have its ID only because another call has just created it
-		b, err = p.disk.openBase(p.opts.Dir)
-	}
-	if isMissing(err) {
-		p.setTrouble(refusal)
-		if refusal != nil && p.class.name != "" { // callers must not conclude that a volume does not exist
-			return nil, refusal
+		refusal := p.mayMake()
+		if refusal == nil && absent == createPool {
+			if err := p.makeBase(); err != nil {
+				return nil, err
+			}
 		}
-		return nil, err
+
+		// Even after a refusal, the pool may exist now, because another call has just created it and saved its ID.
+		if b, err = p.disk.openBase(p.opts.Dir); isMissing(err) {
+			return nil, p.absence(err, refusal, absent)
+		}
 	}
 	if err != nil {
 		p.setTrouble(err)
@@ -111,6 +121,18 @@ func (p *Pool) base() (*folder, error) {
 		return nil, err
 	}
 	return b, nil
+}
+
+// absence returns the error for a pool that does not exist. refusal is nil if the pool may be created.
+func (p *Pool) absence(notFound, refusal error, absent ifAbsent) error {
+	isClass := p.class.name != ""
+	if refusal != nil || !isClass { // only Look knows whether the pool of a class can be created
+		p.setTrouble(refusal)
+	}
+	if isClass || absent == createPool { // callers must not conclude that a volume does not exist
+		return cmp.Or(refusal, notFound)
+	}
+	return notFound
 }
 
 func (p *Pool) checkBase(b *folder) error {

@@ -62,7 +62,7 @@ func (a *app) init(ctx context.Context, ip string, mode imageMode, classes class
 		return err
 	}
 	defer h.api.Close()
-	storage, err := classes.settings(h.cfg)
+	storage, err := classes.settings(h.cfg, a.stderr)
 	if err != nil {
 		return err
 	}

@@ -85,7 +85,7 @@ func (a *app) join(ctx context.Context, text, ip, at string, classes classFlag, 
 		return err
 	}
 	defer h.api.Close()
-	storage, err := classes.settings(h.cfg)
+	storage, err := classes.settings(h.cfg, a.stderr)
 	if err != nil {
 		return err
 	}

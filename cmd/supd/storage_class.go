@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -22,7 +23,7 @@ func (f *classFlag) addFlag(cmd *cobra.Command) {
 }
 
 // settings checks the classes, and returns the change that adds them to the configuration, if it needs one.
-func (f classFlag) settings(cfg configs.Daemon) ([]configs.Setting, error) {
+func (f classFlag) settings(cfg configs.Daemon, warnings io.Writer) ([]configs.Setting, error) {
 	added, err := configs.ParseStorageClasses(f)
 	if err != nil {
 		return nil, usageError{fmt.Errorf("invalid value for --storage-class: %w", err)}
@@ -46,6 +47,10 @@ func (f classFlag) settings(cfg configs.Daemon) ([]configs.Setting, error) {
 		}
 		if err := volumes.CheckNewClass(name, added[name]); err != nil {
 			return nil, usageError{err}
+		}
+		if volumes.MayBeBareMountPoint(added[name]) {
+			fmt.Fprintf(warnings, "warning: %s is an empty directory on the system disk. "+
+				"If a disk belongs there, mount it before storage class %s gets its first volume\n", added[name], name)
 		}
 	}
 	return []configs.Setting{all.Setting()}, nil
