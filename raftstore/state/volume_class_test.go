@@ -62,3 +62,23 @@ func TestOlderNodeNeverDropsAClass(t *testing.T) {
 	older := state.Node{Name: "nd", ID: "nd.1", Run: "r1", Machine: "m", Level: state.LevelWithout(state.StorageClasses)}
 	b.refuses(state.Register(older), spec.ReasonNodeTooOld)
 }
+
+func TestCopyInAnUnavailableClassDoesNotCount(t *testing.T) {
+	t.Parallel()
+	b := newMoveBench(t, nil)
+	b.offer("na")
+	b.offer("nb", "default")
+	b.offer("nc")
+	old := b.volumes(1)[0].AsideName()
+	b.readyToSwitch(b.move(1, "nb"))
+	b.do(b.switchOf(1))
+
+	for _, unavailable := range [][]string{nil, {"default"}} {
+		n := *b.v.Node("nb")
+		n.UnavailableClasses = unavailable
+		b.do(state.Register(n))
+		if only, clause := b.v.OnlyCopy(b.v.Volume("default", old)); only != (unavailable != nil) {
+			t.Errorf("with the unavailable classes %q, got %q, want the opposite", unavailable, clause)
+		}
+	}
+}

@@ -35,6 +35,9 @@ func (v *View) movedCopy(vol *Volume) *Volume {
 	if !found || moved.Phase == spec.VolumeReleasing || moved.Reason == spec.ReasonVolumeMissing || v.nodeObstacle(moved.Node) != "" {
 		return nil
 	}
+	if v.Node(moved.Node).classObstacle(moved.StorageClass) != "" { // its disk may be dead
+		return nil
+	}
 	return moved
 }
 
