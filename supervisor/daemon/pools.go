@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"errors"
 	"path/filepath"
 
 	"supd/configs"
@@ -32,7 +33,11 @@ func (d *Daemon) classesToMeasure() []meter.StorageClass {
 	names, _ := d.pools.Classes()
 	return xslices.Map(names, func(name string) meter.StorageClass {
 		check := func() error {
-			_, err := d.pools.Of(name).Space()
+			pool := d.pools.Of(name)
+			_, err := pool.Space()
+			if why := pool.Trouble(); why != "" { // a hung disk still reports its space
+				return errors.New(why)
+			}
 			return err
 		}
 		return meter.StorageClass{Name: name, Dir: d.opts.Config.StorageClasses[name], Check: check}

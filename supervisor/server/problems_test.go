@@ -367,6 +367,41 @@ func TestFullDiskIsTheCause(t *testing.T) {
 	}
 }
 
+func TestLostDiskIsOneProblemWithItsMembers(t *testing.T) {
+	t.Parallel()
+	s := webShop{servertest.New("node-1")}
+	s.Form(1)
+	offer := func(classes []string, unavailable ...string) {
+		n := *s.View().Node("node-1")
+		n.StorageClasses, n.UnavailableClasses = classes, unavailable
+		s.Do(state.Register(n))
+	}
+	expect := func(node explain.NodeCheckup, want string) {
+		t.Helper()
+		rd, got := explain.Reading{View: s.View(), Now: s.Now(), Known: s.Known(nil, s.Now())}, ""
+		for _, p := range explain.Problems(rd, explain.Scope{}, explain.Checkup{"node-1": node}).Items {
+			got += fmt.Sprintf("%s: %d;", p.Title, len(p.Members))
+		}
+		if got != want {
+			t.Errorf("got the problems %q, want %q", got, want)
+		}
+	}
+	offer([]string{"default"})
+	s.put(func(*spec.StatefulSet) {})
+	s.rest()
+
+	replaced := client.Measured{Volumes: map[string]client.VolumeStats{"shop/data-web-0": {Missing: true}}}
+	expect(explain.NodeCheckup{Measured: replaced}, "volume shop/data-web-0 is missing: 1;")
+
+	s.Sicken("shop", "web-0", "cannot write")
+	offer([]string{"default"}, "default")
+	dead := client.Measured{Node: client.NodeStats{Disks: []client.DiskStats{{StorageClass: "default", Reason: "I/O error"}}}}
+	expect(explain.NodeCheckup{Measured: dead, Trouble: "I/O error"}, "storage class default is unavailable on node-1: 3;")
+
+	offer(nil)
+	expect(explain.NodeCheckup{}, "node-1 no longer has storage class default: 3;")
+}
+
 func TestEveryAdvisedCommandHasAnEffect(t *testing.T) {
 	t.Parallel()
 	for _, r := range explain.Reasons() {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/api"
+	"supd/supervisor/spec"
 )
 
 // disk measures the file system that holds a directory.
@@ -61,7 +62,12 @@ func (o Options) measureOwnDisks(context.Context) (map[string]api.VolumeStats, e
 	out := map[string]api.VolumeStats{}
 	for _, v := range o.Volumes() {
 		var common, own unix.Stat_t
-		if unix.Stat(cmp.Or(v.ClassDir, o.VolumesDir), &common) != nil || unix.Lstat(v.Path, &own) != nil || (own.Dev == common.Dev && v.Limit == 0) {
+		ownErr := unix.Lstat(v.Path, &own)
+		inClass := v.ClassDir != "" && spec.Covers(filepath.Clean(v.ClassDir), v.Path) // the class may have a new directory
+		if inClass && errors.Is(ownErr, fs.ErrNotExist) {
+			out[v.key()] = api.VolumeStats{Missing: true}
+		}
+		if unix.Stat(cmp.Or(v.ClassDir, o.VolumesDir), &common) != nil || ownErr != nil || (own.Dev == common.Dev && v.Limit == 0) {
 			continue // measureVolumes reports a directory that is missing
 		}
 

@@ -143,10 +143,12 @@ func (m *Meter) volumeStats(ctx context.Context) map[string]api.VolumeStats {
 	disks, _ := m.ownDisks.result(ctx)
 	out := map[string]api.VolumeStats{}
 	for key, d := range disks {
-		out[key] = api.VolumeStats{Disk: d.Disk, Quota: d.Quota, Reason: errLate.Error()}
+		d.Reason = errLate.Error()
+		out[key] = d
 	}
 	for key, stats := range counted {
 		stats.Disk, stats.Quota = disks[key].Disk, disks[key].Quota
+		stats.Missing = disks[key].Missing
 		out[key] = stats
 	}
 	return out

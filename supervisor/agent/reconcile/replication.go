@@ -71,7 +71,7 @@ func observeKilled(m *state.Member, confirmedAt, now time.Time) (obs state.Obser
 	obs = m.Seen
 	obs.Ready, obs.Steady = false, false
 	obs.Reason = spec.ReasonDeposed
-	obs.Message = "the member was killed because it is no longer the primary, but its processes have not exited. Check whether its disk hangs"
+	obs.Message = "the member was killed because it is no longer the primary, but its exit is not confirmed. Check whether its disk hangs or has failed"
 	return obs, next, true
 }
 

@@ -46,6 +46,7 @@ func Problems(rd Reading, scope Scope, checkup Checkup) api.Problems {
 	}
 	if stale == nil {
 		l.addVolumes()
+		l.addLostVolumes()
 		l.addRetainedMoves()
 		l.addOldVolumes()
 		l.addAdvisorySizes()

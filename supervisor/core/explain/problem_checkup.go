@@ -38,7 +38,6 @@ func isFull(d api.DiskStats) bool { return isNearlyFull(d) && d.FreeBytes < disk
 func (l *problemList) addCheckup() {
 	for vol := range l.View.Volumes("") {
 		if l.scope.has(vol.Namespace) && vol.Phase == spec.VolumeBound {
-			l.removedClass(vol)
 			l.volumeDisk(vol)
 			l.volumeQuota(vol, isNearlyFull)
 		}
@@ -50,6 +49,8 @@ func (l *problemList) addCheckup() {
 	l.addClocks()
 	for n := range l.View.Nodes() {
 		response := l.checkup[n.Name]
+		response.Trouble = l.addUnavailableClasses(n, response.Trouble)
+
 		var full *problem
 		for _, d := range response.Measured.Node.Disks {
 			if p := l.disk(nodeRef(n.Name), n.Name, d); isFull(d) {
@@ -72,20 +73,6 @@ func (l *problemList) addCheckup() {
 			})
 		}
 	}
-}
-
-// removedClass lists the storage class of a volume if its node no longer has it. The member may still be running.
-func (l *problemList) removedClass(vol *state.Volume) {
-	class := vol.StorageClass
-	if class == "" || l.View.Node(vol.Node) == nil || l.View.Node(vol.Node).HasClass(class) {
-		return
-	}
-	l.entry(nodeRef(vol.Node), reasonNodeTrouble+class, func(p *problem) {
-		p.Reason, p.StorageClass = reasonNodeTrouble, class
-		p.Severity, p.Title = api.SeverityError, vol.Node+" no longer has storage class "+class
-		p.Message = "the class is not in the node's configuration, but still holds volumes such as " + Qualified(vol.Namespace, vol.Name())
-		p.Next = "their members cannot start again. " + spec.HowToAddClass(class)
-	})
 }
 
 // quotes reports whether an existing entry already includes the node's error as its cause.

@@ -32,6 +32,11 @@ func (t *setTracer) shared(subject, reason string, fill func(*problem)) *problem
 // unhealthyEntry returns the entry for an unhealthy member that is not waiting for another member.
 func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 	m := ms.member
+	for _, vol := range t.View.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+		if p := t.unusableClass(vol.Node, vol.StorageClass); p != nil {
+			return p
+		}
+	}
 	if p := t.fullDiskOf(ms); p != nil {
 		if len(p.Members) == 0 {
 			p.Message, p.Since = p.Message+". "+m.Name()+" is unhealthy: "+ms.message, timePtr(ms.troubleSince(t.View))
