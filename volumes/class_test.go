@@ -243,6 +243,13 @@ func TestClassThatCannotBeCreatedStaysUnavailable(t *testing.T) {
 	if p.Trouble() == "" {
 		t.Error("after a read, the class on a read-only disk is available, want it to stay unavailable")
 	}
+
+	must(t, os.MkdirAll(root+"/fast/supd/volumes", 0o711))
+	write(t, root+"/fast/supd/volumes/.pool", "")
+	p.Look()
+	if got := p.Trouble(); !strings.Contains(got, "restart supd") {
+		t.Errorf("after the disk was accepted, got the trouble %q, want the advice to restart supd", got)
+	}
 }
 
 func TestPrintedStepsImportAMountPoint(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"path/filepath"
 	"slices"
 	"strconv"
 
@@ -23,7 +24,9 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 
 	if volumeDir, err := p.inPlace(v); err == nil {
 		volumeDir.close()
-		return refuse(ErrInUse, v.path, v.path+" has not been moved to the trash")
+		trash := filepath.Join(p.opts.Dir, trashName, c.Namespace) + "/"
+		return refuse(ErrInUse, v.path, v.path+" has not been moved to the trash. "+
+			"Its disk may have been away during the release. To let supd delete it, move it into "+trash)
 	} else if !isMissing(err) {
 		return err
 	}

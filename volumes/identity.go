@@ -58,6 +58,9 @@ func (p *Pool) setTrouble(err error) {
 	if err != nil {
 		why = err.Error()
 	}
+	if errors.Is(err, ErrReadOnly) && p.class.name != "" { // the unit's sandbox has the mounts from the daemon's start
+		why += ". If the directory is writable on the host, restart supd"
+	}
 	if before := cmp.Or(p.trouble.Swap(&why), new("")); *before == why {
 		return
 	}
@@ -103,14 +106,20 @@ func (p *Pool) checkIdentity(base *folder) error {
 	case known != "" && !accepted: // another pool, or a bare mount point
 		return p.wrongPool(here.ID)
 	case known == "" && here.ID == "" && !accepted: // no ID has been assigned yet
-		if err := cmp.Or(p.checkFirstUse(), p.holdsMade(base)); err != nil {
+		if err := p.holdsMade(base); err != nil {
 			return err
 		}
 	}
 
 	if here.ID == "" {
+		if err := p.checkFirstUse(); err != nil { // an administrator may have accepted a bare mount point
+			return err
+		}
 		here.ID = cmp.Or(known, strings.ToLower(rand.Text()))
 		if err := p.disk.writeRecord(base, poolName, poolID{recordVersion, here.ID, p.class.name}); err != nil {
+			if p.class.name != "" { // without its ID, the disk could not be recognized later
+				return err
+			}
 			return ignoreUnwritable(err)
 		}
 	}
@@ -228,14 +237,15 @@ func (p *Pool) holdsMade(base *folder) error {
 // wrongPool returns the error for a directory that is not this node's pool, with the remedy.
 func (p *Pool) wrongPool(id string) error {
 	what := "does not contain this node's volumes"
+	remedy := "accept the directory's current contents"
 	if p.class.name != "" {
 		what += " of storage class " + p.class.name
+		remedy = "mount a new one there, and then accept it"
 	}
 	if id != "" {
 		what = "contains a different volume pool from the one this node uses"
 	}
 	return refuse(ErrMissing, p.opts.Dir, p.opts.Dir+" "+what+", so supd will not create or delete volumes there. "+
 		"Check that the correct disk is mounted. "+
-		"If that disk is permanently lost, accept the directory's current contents by running: "+
-		"install -D /dev/null "+filepath.Join(p.opts.Dir, poolName))
+		"If that disk is permanently lost, "+remedy+" by running: install -D /dev/null "+filepath.Join(p.opts.Dir, poolName))
 }

@@ -25,15 +25,16 @@ func (ps *Pools) Import(im Import) (out Imported, err error) {
 	return out, err
 }
 
-// forImport prefers the class whose directory contains the source, and then the pool of volumes without a class. It does
-// not examine the source itself, so a repeated import makes the same choice.
+// forImport prefers the class whose directory contains the source, and then the pool of volumes without a class. It goes by
+// the source's parent, so a repeated import makes the same choice.
 func (ps *Pools) forImport(source string) *Pool {
 	containing := xslices.Filter(ps.all[1:], func(p *Pool) bool { return spec.Covers(resolved(p.class.dir), source) })
 	byDefault := xslices.Filter(ps.all, func(p *Pool) bool { return p.Class() == spec.DefaultStorageClass })
 
 	mount := nearestMount(filepath.Dir(source))
+	isMountPoint := nearestMount(source) != mount // no pool can take it, and a copy belongs in the default one
 	for _, p := range slices.Concat(containing, byDefault, ps.all) {
-		if nearestMount(p.opts.Dir) == mount {
+		if !isMountPoint && nearestMount(p.opts.Dir) == mount {
 			return p
 		}
 	}
@@ -103,5 +104,5 @@ func mountPointAdvice() string {
 }
 
 func addClassAt(dir string) string {
-	return "add storage_classes: {data: " + dir + "} to this node's configuration, restart supd"
+	return "add storage_classes: {data: " + dir + "} to this node's configuration (with another name if data is taken), restart supd"
 }

@@ -8,11 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/api"
-	"supd/supervisor/spec"
 )
 
 // disk measures the file system that holds a directory.
@@ -63,7 +63,7 @@ func (o Options) measureOwnDisks(context.Context) (map[string]api.VolumeStats, e
 	for _, v := range o.Volumes() {
 		var common, own unix.Stat_t
 		ownErr := unix.Lstat(v.Path, &own)
-		inClass := v.ClassDir != "" && spec.Covers(filepath.Clean(v.ClassDir), v.Path) // the class may have a new directory
+		inClass := v.ClassDir != "" && strings.HasPrefix(v.Path, filepath.Clean(v.ClassDir)+"/") // the class may have a new directory
 		if inClass && errors.Is(ownErr, fs.ErrNotExist) {
 			out[v.key()] = api.VolumeStats{Missing: true}
 		}

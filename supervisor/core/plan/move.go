@@ -47,6 +47,10 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 		fit = append(fit, n)
 	}
 	if len(fit) == 0 {
+		here := p.view.StorageObstacle(p.view.MemberVolumes(m.Namespace, m.Set, m.Ordinal), p.view.Node(m.Node))
+		if here != "" && move.To == "" {
+			return "", here + ", and " + noDestination(move, whyNot)
+		}
 		return "", noDestination(move, whyNot)
 	}
 

@@ -31,6 +31,9 @@ func ClassWarnings(v *state.View, ns, name string) (warnings []string) {
 		if len(staying) > 0 {
 			warnings = append(warnings, stayingWarning(v, staying))
 		}
+		if vs.StorageClass != "" && v.OffersClass(vs.StorageClass) {
+			warnings = append(warnings, lackingWarning(v, staying, vs.StorageClass)...)
+		}
 	}
 	return warnings
 }
@@ -47,4 +50,19 @@ func stayingWarning(v *state.View, staying []*state.Volume) string {
 		first.Template, spec.StorageName(v.ClassOn(first.Node, first)),
 		human.ListWithVerb(xslices.Map(staying, (*state.Volume).Name), "stays where it is", "stay where they are")+keep,
 		spec.WithNamespace(command, first.Namespace))
+}
+
+// lackingWarning names the nodes on which volumes cannot change to a class, if there are any.
+func lackingWarning(v *state.View, staying []*state.Volume, class string) []string {
+	var nodes []string
+	for _, vol := range staying {
+		if !v.Node(vol.Node).HasClass(class) {
+			nodes = xslices.AppendNew(nodes, vol.Node)
+		}
+	}
+	if len(nodes) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s storage class %s, so the set's members cannot be rebuilt there. %s",
+		human.ListWithVerb(nodes, "lacks", "lack"), class, spec.HowToAddClass(class))}
 }
