@@ -88,7 +88,25 @@ func CheckNewClass(name, dir string) error {
 	if point != "" {
 		return c.unusable(ErrMissing, "the disk that belongs at %s is not mounted. Mount it", point)
 	}
-	return c.checkPrivate(dir)
+	return cmp.Or(c.checkPrivate(dir), c.checkUnclaimed())
+}
+
+// checkUnclaimed refuses a directory that has the pool of another class.
+func (c storageClass) checkUnclaimed() error {
+	base, err := disk{}.openBase(filepath.Join(c.dir, ClassSubdir, PoolName))
+	if err != nil {
+		return ignoreMissing(err)
+	}
+	defer base.close()
+
+	var here poolID
+	if _, err := (disk{}).readID(base, &here); err != nil {
+		return err
+	}
+	if here.Class != "" && here.Class != c.name {
+		return c.unusable(ErrInTheWay, "%s has the volumes of storage class %s. Use that name, or another disk", c.dir, here.Class)
+	}
+	return nil
 }
 
 // MayBeBareMountPoint reports whether dir is an empty directory on the root file system.

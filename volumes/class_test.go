@@ -149,6 +149,7 @@ func TestNewClassNeedsAPrivateDirectory(t *testing.T) {
 	if _, got := pools.Classes(); !slices.Equal(got, []string{"absent", "bulk", "twin"}) {
 		t.Errorf("got the unavailable classes %q, want all but fast", got)
 	}
+	wants(t, volumes.CheckNewClass("renamed", root+"/fast"), volumes.ErrInTheWay)
 	if exists(t, root+"/absent") || exists(t, root+"/bulk/supd") {
 		t.Errorf("a refused class has created directories:\n%s", tree(t, root))
 	}

@@ -92,7 +92,7 @@ func (p *Pool) checkIdentity(base *folder) error {
 		return err
 	}
 	var here poolID
-	accepted, err := p.readID(base, &here)
+	accepted, err := p.disk.readID(base, &here)
 	if err != nil {
 		return err
 	}
@@ -138,8 +138,8 @@ func ignoreUnwritable(err error) error {
 }
 
 // readID reads the pool's ID. accepted is true if the file exists and is empty.
-func (p *Pool) readID(base *folder, id *poolID) (accepted bool, err error) {
-	f, err := p.disk.openFile(base, poolName)
+func (d disk) readID(base *folder, id *poolID) (accepted bool, err error) {
+	f, err := d.openFile(base, poolName)
 	if err != nil {
 		return false, ignoreMissing(err)
 	}
@@ -150,7 +150,7 @@ func (p *Pool) readID(base *folder, id *poolID) (accepted bool, err error) {
 	if st.Size() == 0 {
 		return true, nil
 	}
-	return false, p.disk.readRecord(base, poolName, id)
+	return false, d.readRecord(base, poolName, id)
 }
 
 // remembered returns the pool ID recorded in Options.Home, or "" if there is none yet.
