@@ -32,7 +32,11 @@ type StrayVolume struct {
 func (t *tx) strayVolume(node string, f StrayVolume) {
 	name := spec.VolumeName(f.Template, f.Set, f.Ordinal)
 	wellFormed := validLabels(f.Namespace, f.Set, f.Template, name) && f.UID != "" && f.Cluster != "" && f.Ordinal >= 0
-	if !wellFormed || t.volumeOf(f.UID) != nil {
+	if !wellFormed {
+		return
+	}
+	if known := t.volumeOf(f.UID); known != nil {
+		t.followDisk(known, node, f)
 		return
 	}
 

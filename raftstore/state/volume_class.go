@@ -110,6 +110,33 @@ func (t *tx) reclassReserved(m *Member, vs spec.VolumeSpec) {
 	}
 }
 
+// MayFollowDisk reports whether a volume is on a data disk of a forgotten node. That disk can outlive the node, and appear on another.
+func (v *View) MayFollowDisk(vol *Volume) bool {
+	isIntact := vol.Made && vol.Copy == nil && vol.Phase != spec.VolumeReleasing
+	return vol.StorageClass != "" && isIntact && v.Cluster.Forgot(vol.Node) != nil
+}
+
+// followDisk assigns such a volume to the node that has found it. The disk may be an old clone, so a member gets the
+// volume back only through an adoption.
+func (t *tx) followDisk(old *Volume, node string, f StrayVolume) {
+	if !t.MayFollowDisk(old) || f.StorageClass != old.StorageClass {
+		return
+	}
+
+	v := t.revise(old)
+	v.Node, v.Path = node, f.Path
+	v.UsedAt = f.UsedAt
+	v.Taken = false
+	if old.GivenUp() {
+		t.saveVolume(v)
+	} else {
+		v.Revived = true // the forgotten node may have marked it as abandoned
+		t.deleteVolume(old)
+		t.moveVolume(v, spec.VolumeFound)
+	}
+	t.warn(v.Namespace, "volume/"+v.Name(), spec.VolumeFound, "node %s has the disk with this volume of the forgotten node %s", node, old.Node)
+}
+
 // RestoreTestVolume returns the one of a member's volumes whose disk holds its restore tests: the first of the largest that are in
 // a storage class. It returns nil if the tests use the node's data directory.
 func RestoreTestVolume(volumes []*Volume) (chosen *Volume) {

@@ -14,6 +14,9 @@ import (
 // they were imported, or the node was forgotten and rejoined. For directories from a lost part of the log, see findUnknown.
 func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 	of := v.Cluster.ID + " " + v.Cluster.Recovered + " " + t.pool.LastImport()
+	if forgotten := v.Cluster.Forgotten; len(forgotten) > 0 && t.pool.Class() != "" { // the disk may come from that node
+		of += " " + forgotten[len(forgotten)-1].ID
+	}
 	if t.pool.Trouble() != "" {
 		t.strayed = "" // search again when the disk is back
 		return
@@ -30,9 +33,10 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 	}
 	t.strayed = of
 
-	known := map[string]bool{}
+	known, followsDisk := map[string]bool{}, map[string]bool{}
 	for vol := range t.opts.Views.View().Volumes("") { // newer than the list
 		known[vol.UID] = true
+		followsDisk[vol.UID] = vol.StorageClass == t.pool.Class() && v.MayFollowDisk(vol)
 	}
 	if !t.deleteUnfinished(ctx, list, known) {
 		t.strayed, t.strayAt = "", now.Add(findAgain)
@@ -40,6 +44,11 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 
 	var out []state.StrayVolume
 	for _, f := range list {
+		if followsDisk[f.Marker.UID] && f.Place == volumes.PlaceLive && !f.Incomplete {
+			out = append(out, strayOf(f))
+			continue
+		}
+
 		hasLiveData := f.Used && !f.Abandoned && f.Place == volumes.PlaceLive
 		fromLostLog := !f.Foreign && v.Cluster.Recovered != ""
 		if !hasLiveData || known[f.Marker.UID] || fromLostLog {

@@ -176,7 +176,9 @@ func dueDirs[T any](all map[string]*dirEntry[T], v *state.View, run string, now 
 		return nil
 	}
 	for vol := range v.Volumes("") {
-		delete(all, vol.UID)
+		if !v.MayFollowDisk(vol) {
+			delete(all, vol.UID)
+		}
 	}
 	for _, uid := range slices.Sorted(maps.Keys(all)) {
 		if s := all[uid]; s.run != run || now.Sub(s.acceptedAt) > reportFoundAgain {

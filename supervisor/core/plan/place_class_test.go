@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/ideal"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -37,5 +38,39 @@ func TestMemberWaitsForANodeWithAllOfItsClasses(t *testing.T) {
 	got := xslices.Map(slices.Collect(b.v.Volumes("")), func(v *state.Volume) string { return v.Node + " " + v.StorageClass })
 	if want := []string{"n2 fast", "n2 default"}; !slices.Equal(got, want) {
 		t.Errorf("got the volumes %q, want %q", got, want)
+	}
+}
+
+func TestVolumeFollowsItsDiskFromAForgottenNode(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1")
+	n := *b.v.Node("n1")
+	n.StorageClasses = []string{"default"}
+	b.do(state.Register(n))
+	b.running(1)
+
+	old := b.v.Volume("default", "data-web-0")
+	b.addNode("n2", nil)
+	find := func() {
+		report := ideal.Report(b.v.Node("n2"))
+		report.Strays = []state.StrayVolume{{
+			Namespace: "default", Set: "web", Template: "data", UID: old.UID, Cluster: b.v.Cluster.ID, StorageClass: "default",
+		}}
+		b.do(report)
+	}
+
+	b.lose("n1")
+	find()
+	if got := b.v.Volume("default", old.Name()); got == nil || got.Node != "n1" {
+		t.Fatalf("while its member may still run, got the volume %+v, want it on n1", got)
+	}
+
+	b.do(&state.ForgetNode{Name: "n1", ID: n.ID})
+	find()
+	b.expect() // the member does not start empty
+	b.do(&state.AdoptVolume{Namespace: "default", Name: old.AsideName(), Together: true})
+	b.expect("start 0")
+	if got, want := b.directories(), "on n2, "+old.UID+"@n2 Bound"; got != want {
+		t.Errorf("got the member %s, want it %s", got, want)
 	}
 }
