@@ -1,6 +1,7 @@
 package volumes_test
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -149,7 +150,9 @@ func TestNewClassNeedsAPrivateDirectory(t *testing.T) {
 	if _, got := pools.Classes(); !slices.Equal(got, []string{"absent", "bulk", "twin"}) {
 		t.Errorf("got the unavailable classes %q, want all but fast", got)
 	}
-	wants(t, volumes.CheckNewClass("renamed", root+"/fast"), volumes.ErrInTheWay)
+	if err := volumes.CheckNewClass("renamed", root+"/fast"); !errors.Is(err, volumes.ErrInTheWay) {
+		t.Errorf("for the disk of another class, got the error %v, want a refusal", err)
+	}
 	if exists(t, root+"/absent") || exists(t, root+"/bulk/supd") {
 		t.Errorf("a refused class has created directories:\n%s", tree(t, root))
 	}
