@@ -210,7 +210,8 @@ func (a *Agent) endsReported(v *state.View, now time.Time, fresh reconcile.Fresh
 	for _, r := range a.members {
 		m := r.part.Member
 		shouldRun := m != nil && m.Epoch != 0 && m.Desired == state.DesiredRun
-		if shouldRun && r.givenUp < m.Epoch && reconcile.WhyLost(r.part, r.facts(now, fresh)) != "" {
+		isEnding := shouldRun && r.givenUp < m.Epoch && reconcile.WhyLost(r.part, r.facts(now, fresh)) != ""
+		if isEnding && !reconcile.ShownAsStuck(m, r.failures) {
 			return false
 		}
 	}

@@ -39,3 +39,28 @@ func TestUnstoppableProcessIsReported(t *testing.T) {
 		}
 	})
 }
+
+// On a failed disk, the keeper cannot read a member's locks. Until a node settles, none of its members counts as ready.
+func TestNodeSettlesBesideAMemberThatCannotEnd(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		w.put(nil, sleeper("a"))
+		w.reserve(1)
+		w.start(0)
+		end := w.running(nil)
+		settle(3 * time.Second)
+		end()
+
+		w.keeper.reboot(false)
+		w.keeper.givesUpWith(fmt.Errorf("%w: input/output error", keeper.ErrInternal))
+		defer w.running(nil)()
+		settle(30 * time.Second)
+		w.want(0, spec.MemberFailed, false)
+
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.beats[len(w.beats)-1].Unsettled {
+			t.Error("the node is not settled, although the log shows its member as failed")
+		}
+	})
+}

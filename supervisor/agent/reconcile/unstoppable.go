@@ -27,3 +27,10 @@ func stuck(m *state.Member, s Observed) (obs state.Observation, ok bool) {
 	obs.Reason, obs.Message = s.Failure.Reason, s.Failure.Message
 	return obs, true
 }
+
+// ShownAsStuck reports whether the log already shows that a member is out of service, and its end cannot be confirmed. On a
+// failed disk, that lasts until an administrator acts, so the node's other members must not wait for it.
+func ShownAsStuck(m *state.Member, failures int) bool {
+	keepsFailing := m.Seen.Phase == spec.MemberFailed && failures >= stuckAfter
+	return m.Seen.Epoch == m.Epoch && !m.Seen.Ready && (keepsFailing || m.Seen.Reason == spec.ReasonDeposed)
+}
