@@ -81,6 +81,7 @@ func (s story) following() story {
 
 func (s story) Measure(ctx context.Context) api.Measured {
 	m := s.Node.Measure(ctx)
+	m.Node.Disks = append(m.Node.Disks, api.DiskStats{Name: api.VolumesDisk("default"), StorageClass: "default", SizeBytes: 10, FreeBytes: 9})
 	m.Volumes["default/data-web-0"] = api.VolumeStats{UsedBytes: 7, Disk: &api.DiskStats{SizeBytes: 10, FreeBytes: 3}, Quota: &api.DiskStats{SizeBytes: 10, FreeBytes: 3}}
 	delete(m.Members, "blog/web-0")
 	delete(m.Volumes, "blog/data-web-0")

@@ -59,10 +59,11 @@ func (s sink) api(a API) {
 }
 
 func (s sink) disks(disks []api.DiskStats) {
+	hasClasses := slices.ContainsFunc(disks, func(d api.DiskStats) bool { return d.StorageClass != "" })
 	for _, d := range disks {
 		if d.Reason == "" {
 			s := s.with("pool", d.Name)
-			if d.StorageClass != "" {
+			if hasClasses { // all series of a metric need the same labels
 				s = s.with("storage_class", d.StorageClass)
 			}
 			s.gauge("supd_pool_size_bytes", "Size of each file system that this node uses for volumes or for supd's state.", float64(d.SizeBytes))
