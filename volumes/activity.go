@@ -49,5 +49,6 @@ func (a *activity) stalled() bool {
 }
 
 func (p *Pool) notResponding() error {
-	return refuse(ErrDisk, p.opts.Dir, "the disk of "+spec.StorageName(p.class.name)+" is not responding. Check the kernel's log on the node")
+	return refuse(ErrDisk, p.opts.Dir, "the disk of "+spec.StorageName(p.class.name)+" is not responding. "+
+		"Check the kernel's log on the node. Do not restart supd, which cannot exit while it waits for a disk")
 }

@@ -37,7 +37,7 @@ func chooseStorageClasses(v *state.View, in *spec.StatefulSet) (warnings []spec.
 
 		if why := whyIgnoreClass(v, stored, volume, class); why != "" {
 			message := fmt.Sprintf("the storageClassName %q of volume %s is ignored, because %s", class, volume, why)
-			warnings = append(warnings, spec.Problem{Path: "spec.volumes", Warning: true, Message: message})
+			warnings = append(warnings, spec.Problem{Path: fmt.Sprintf("spec.volumes[%d]", i), Warning: true, Message: message})
 			class = stored[volume]
 		}
 		in.Spec.Volumes[i].StorageClass = class
