@@ -10,10 +10,13 @@ import (
 
 const sizesGuide = "../../../configs/docs/guides/enforce-sizes.md"
 
-// The set db runs twice: in the namespace default, which is on ext4 like the rest of the pool, and in the namespace xfs,
-// whose directory is a second disk.
+// The set db runs twice: in the namespace default, which uses the data directory on ext4, and in the namespace xfs,
+// which uses a storage class on a second disk.
 const (
 	volumesDir = "/var/lib/supd/volumes"
+	classDir   = "/mnt/supd/volumes"
+	// originals matches the first directory of each set.
+	originals = "{" + volumesDir + "/default," + classDir + "/xfs}/data-db-0.*/data"
 	// inBoth runs a script in the original directory of each set.
 	inBoth = `set -e; for d in $(cat /tmp/dirs); do cd $d; `
 	// reported is the size that statfs reports for the working directory, in MiB.
@@ -30,7 +33,7 @@ func enforceSizes(t *testing.T, m *machine) {
 	}
 	defer func() {
 		if t.Failed() {
-			t.Log(m.try(`supctl status; supctl get volumes -A -o wide; df ` + volumesDir + `/*/*/data`))
+			t.Log(m.try(`supctl status; supctl get volumes -A -o wide; df ` + originals))
 		}
 	}()
 	guide := map[string]manualtest.Typed{}
@@ -51,14 +54,17 @@ func enforceSizes(t *testing.T, m *machine) {
 	}
 
 	step("a file system without prjquota is reported")
-	m.do(`install -d -m 711 ` + volumesDir + ` ` + volumesDir + `/xfs && mount -t xfs /dev/vdb /mnt`)
-	m.do(`supd check --enforce-sizes=true --data-dir /mnt | grep '^warning *project-quota .*/mnt was not mounted with prjquota'`)
-	m.do(`umount /mnt && mount -t xfs -o prjquota /dev/vdb ` + volumesDir + `/xfs`)
+	m.do(`mount -t xfs /dev/vdb /mnt`)
+	m.do(`supd check --enforce-sizes=true --storage-classes xfs=/mnt | grep '^warning *project-quota .*/mnt was not mounted with prjquota'`)
+	m.do(`umount /mnt && mount -t xfs -o prjquota /dev/vdb /mnt`)
+	m.do(`sed -i 's|^storage_classes:|& {xfs: /mnt}|' /etc/supd/supd.yaml && systemctl restart supd`)
 	follow("supd check --enforce-sizes=true")
 
 	step("running members get no limit")
-	m.until(`supctl apply -f /vm/db.hcl && supctl apply -f /vm/db.hcl -n xfs`)
-	m.until(`ls ` + volumesDir + `/{default,xfs}/data-db-0.*/data/old/file && echo ` + volumesDir + `/*/data-db-0.*/data >/tmp/dirs`)
+	m.do(`cp /vm/db.hcl /tmp && sed 's/size = "8Mi"/\n&\nstorage_class = "xfs"\n/' /vm/db.hcl >/tmp/xfs.hcl`)
+	const apply = `supctl apply -f /tmp/db.hcl && supctl apply -f /tmp/xfs.hcl -n xfs`
+	m.until(apply)
+	m.until(`ls ` + originals + `/old/file && echo ` + originals + ` >/tmp/dirs`)
 	setEnforce("true")
 	follow("systemctl restart supd")
 	m.until(`[ $(supctl status -o json | grep -o '"SizeNextStart"' | wc -l) = 2 ]`)
@@ -78,14 +84,14 @@ func enforceSizes(t *testing.T, m *machine) {
 	m.do(both(`[ $(du -sk . | cut -f1) -le 8200 ]`))
 
 	step("a larger size applies without a start")
-	m.do(`sed s/8Mi/16Mi/ /vm/db.hcl >/tmp/db.hcl && supctl apply -f /tmp/db.hcl && supctl apply -f /tmp/db.hcl -n xfs`)
+	m.do(`sed -i s/8Mi/16Mi/ /tmp/db.hcl /tmp/xfs.hcl && ` + apply)
 	m.until(both(`[ ` + reported + ` = 16 ]; [ $(stat -c %s table) = $((12 << 20)) ]`))
 
 	step("a clone of a volume that is mostly full gets its own project")
 	m.until(`supctl stop db -n xfs --accept-unhealthy db-0`)
 	m.do(`supctl volume snapshot db -n xfs --name s --copy && supctl volume restore db -n xfs --snapshot s --copy --confirm db && supctl start db -n xfs --wait=false`)
 	m.until(`cd $(supctl get volume data-db-0 -n xfs -o 'jsonpath={.status.path}') && [ ` + reported + ` = 16 ] && pwd >/tmp/restored`)
-	if got := m.do(`lsattr -dp ` + volumesDir + `/xfs/data-db-0.*/data | awk '{ print $1 }' | sort -u`); len(strings.Fields(got)) != 3 {
+	if got := m.do(`lsattr -dp ` + classDir + `/xfs/data-db-0.*/data | awk '{ print $1 }' | sort -u`); len(strings.Fields(got)) != 3 {
 		t.Errorf("the original, the snapshot and the restored volume have the projects %q, want three different ones", got)
 	}
 

@@ -1,6 +1,10 @@
 package system
 
 import (
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -27,7 +31,13 @@ func TestSoakDataDisks(t *testing.T) {
 	h := &manualHosts{t: t, lab: labtest.New(t, "a database on data disks")}
 	repository.announce(t, h.lab)
 	h.giveDataDisks()
+	for n := 1; n <= 3; n++ { // unlike ext4, XFS refuses every access once its disk has failed
+		if out, err := exec.Command("mkfs.xfs", "-qf", h.lab.Host(n)+"/disks/nvme.img").CombinedOutput(); err != nil {
+			t.Fatalf("mkfs.xfs (apt-get install xfsprogs): %v: %s", err, out)
+		}
+	}
 	h.doInLab("up", "installed")
+	h.doInLab("new", strconv.Itoa(outsideHost), "installed")
 	repository.connect(t, h.lab)
 	h.createProductionCluster()
 
@@ -39,27 +49,130 @@ func TestSoakDataDisks(t *testing.T) {
 	h.must(1, "supctl backup pg archive-base --wait && supctl backup pg archive-test --wait")
 
 	// The primary's disk hangs.
-	const commits = `supctl exec pg-0 -- psql -c 'CREATE TABLE after ()' || supctl exec pg-1 -- psql -c 'CREATE TABLE after ()'`
+	const commits = `supctl exec pg-0 -- psql -c 'CREATE TABLE t (); DROP TABLE t' || supctl exec pg-1 -- psql -c 'CREATE TABLE t (); DROP TABLE t'`
 	h.until(1, "supctl switchover pg --to pg-2 --wait")
-	h.must(1, "supctl get vol data-pg-2 -o wide | grep 'h3 .* /mnt/nvme/supd/.* default '")
-	h.doInLab("hang", "3", "nvme")
+	host := strings.Trim(h.must(1, "supctl get vol data-pg-2 -o 'jsonpath={.spec.node}'"), "h\n")
+	n, err := strconv.Atoi(host)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.doInLab("hang", host, "nvme")
 	h.until(1, commits)
+	h.doInLab("resume", host)
+
+	// The disk fails under the primary. After a restart of supd, its node must still report.
+	const shutDownXFS = `mountpoint /mnt/nvme && perl -e 'open(F, "/mnt/nvme"); ioctl(F, 0x8004587d, $flags = pack("L", 2)) or die $!'`
+	h.until(1, "supctl switchover pg --to pg-2 --wait")
+	h.must(n, shutDownXFS)
+	h.until(1, commits)
+	h.must(n, "systemctl restart supd")
+	h.until(1, "supctl status | grep 'storage class default is unavailable' && supctl ps | grep 'pg-2.*Deposed'")
 
 	// Its host then boots without that disk.
-	h.doInLab("cut", "3")
-	h.doInLab("hide", "3", "nvme")
-	h.doInLab("boot", "3")
+	h.doInLab("cut", host)
+	h.doInLab("hide", host, "nvme")
+	h.doInLab("boot", host)
 	h.until(1, "supctl describe volume data-pg-2 | grep VolumeMissing")
-	h.must(3, `test -z "$(ls -A /mnt/nvme)"`)
+	h.must(n, `test -z "$(ls -A /mnt/nvme)"`)
 
-	h.doInLab("off", "3")
-	h.doInLab("disk", "3", "new", "/mnt/nvme", "2G")
-	h.doInLab("boot", "3")
+	// The bare mount point cannot be accepted in the place of a new disk.
 	steps := h.commands(runbook, "Steps", 2)
-	h.must(3, steps[0])
+	h.must(n, "echo '/dev/absent /mnt/nvme ext4 noauto' >/etc/fstab && "+steps[0])
+	h.until(1, "supctl status -o json | grep 'the disk that belongs at /mnt/nvme is not mounted'")
+	h.must(n, "rm -r /mnt/nvme/supd /etc/fstab")
+
+	h.doInLab("off", host)
+	h.doInLab("disk", host, "new", "/mnt/nvme", "2G")
+	h.doInLab("boot", host)
+	h.must(n, steps[0])
 	h.until(1, "supctl rebuild pg-2 --dry-run")
 	h.must(1, steps[1])
 	h.until(1, "supctl exec pg-2 -- psql -Atc 'SELECT count(*) FROM big' | grep -x 100000")
 	h.must(1, `lost=$(supctl get vol | grep -o 'data-pg-2\.[^ ]*') && supctl volume release $lost --now --confirm $lost`)
 	h.until(1, `test "$(supctl get vol | grep -c data-pg-2)" = 1`)
+}
+
+// twoClassSet has a volume on each data disk.
+const twoClassSet = `statefulset "db" {
+  isolation = "Private"
+  volume "data" { storage_class = "fast" }
+  volume "log" { storage_class = "bulk" }
+  process "main" { command = ["sleep", "infinity"] }
+}`
+
+// TestSoakDiskFaultsInCopies fills, unplugs, swaps and freezes one of a host's two data disks during moves, and freezes it during a snapshot.
+func TestSoakDiskFaultsInCopies(t *testing.T) {
+	waittest.Long(t)
+	h := &manualHosts{t: t, lab: labtest.New(t, "faults of data disks")}
+	for _, host := range []string{"1", "2", "3"} {
+		h.doInLab("disk", host, "fast", "/mnt/fast", "1G")
+		h.doInLab("disk", host, "bulk", "/mnt/bulk", "1G")
+	}
+	h.doInLab("up", "storage_classes=fast=/mnt/fast,bulk=/mnt/bulk")
+	h.must(2, "mkdir /fast /bulk && mount --bind /mnt/fast /fast && mount --bind /mnt/bulk /bulk && mount --make-rshared / && systemctl restart supd")
+
+	h.until(1, "supctl node cordon h2 && supctl node cordon h3")
+	h.must(1, "echo '"+twoClassSet+"' >db.hcl && supctl apply -f db.hcl --wait && supctl node uncordon h2")
+	h.must(1, `supctl exec db-0 -- sh -c 'head -c 20M /dev/urandom | tee $SUP_VOLUME_LOG/rows >$SUP_VOLUME_DATA/rows'`)
+	intactOn := func(node string) {
+		t.Helper()
+		h.until(1, `supctl exec db-0 -- sh -c 'cmp $SUP_VOLUME_DATA/rows $SUP_VOLUME_LOG/rows'`)
+		h.must(1, "supctl get vol data-db-0 -o wide | grep '"+node+" .* /mnt/fast/' && supctl get vol log-db-0 -o wide | grep '"+node+" .* /mnt/bulk/'")
+	}
+
+	// Each fault hits the destination while it receives the data. The discarded copies must disappear afterwards.
+	const swap = "umount -l /mnt/fast /mnt/bulk && mount --bind /%s /mnt/fast && mount --bind /%s /mnt/bulk"
+	for _, fault := range []struct{ begin, symptom, end string }{
+		{"! fallocate -l 2G /mnt/fast/filler", "storage class fast is full", "rm /mnt/fast/filler"},
+		{"umount -l /mnt/fast", "correct disk", `test -z "$(ls -A /mnt/fast)" && mount --bind /fast /mnt/fast`},
+		{fmt.Sprintf(swap, "bulk", "fast"), "belongs to storage class", fmt.Sprintf(swap, "fast", "bulk")},
+	} {
+		h.until(1, "supctl move db-0 --to h2 --bwlimit 256Ki")
+		h.until(2, "find /mnt/fast -name '*rows*' | grep .")
+		h.must(2, fault.begin)
+		h.until(1, "supctl status -o json | grep '"+fault.symptom+"'")
+		intactOn("h1")
+		h.must(2, fault.end)
+		h.until(2, `supctl move --cancel db-0; test -z "$(find /mnt -name '*-db-0.*')"`)
+	}
+
+	// A move and a snapshot continue when a frozen disk recovers, and the other disk works in the meantime.
+	h.doInLab("hang", "2", "fast")
+	h.until(1, "supctl move db-0 --to h2")
+	h.until(2, "find /mnt/bulk -name rows | grep .")
+	intactOn("h1")
+	h.doInLab("resume", "2")
+	h.until(1, "supctl get vol data-db-0 | grep -w h2")
+	intactOn("h2")
+
+	h.until(1, "supctl stop db")
+	h.must(1, "supctl volume snapshot db --name whole --copy --wait=false")
+	h.doInLab("hang", "2", "fast")
+	h.until(2, "test $(find /mnt/bulk -name rows | wc -l) = 2")
+	h.doInLab("resume", "2")
+	h.until(1, "supctl volume restore db --snapshot whole --copy --dry-run")
+	h.must(2, "rm $(supctl get vol data-db-0 -o 'jsonpath={.status.path}')/rows")
+	h.must(1, "supctl volume restore db --snapshot whole --copy --confirm db && supctl start db")
+	intactOn("h2")
+
+	// The host is reinstalled, and keeps its data disks.
+	h.doInLab("off", "2")
+	if err := os.RemoveAll(h.lab.Host(2) + "/disk"); err != nil {
+		t.Fatal(err)
+	}
+	h.doInLab("boot", "2")
+	h.until(1, "supctl node forget h2 --confirm h2")
+	token := printedToken.FindString(h.must(1, "supctl cluster join-token"))
+	h.must(2, "supd join "+token+" --storage-class fast=/mnt/fast --storage-class bulk=/mnt/bulk")
+	h.until(1, "test $(supctl get vol | grep -cw Found) = 2")
+	h.must(1, `supctl status | grep 'volume adopt' && supctl get vol | awk '/Found/ { print $1 }' | xargs -n 1 supctl volume adopt`)
+	intactOn("h2")
+	h.until(1, `! supctl get vol | grep -F ' h2.'`)
+
+	// The definition names a class that only a cordoned node has.
+	h.must(3, "mkdir /srv/new && supd init --storage-class new=/srv/new 2>&1 | grep 'empty directory on the system disk'")
+	h.until(1, "sed s/fast/new/ db.hcl | supctl apply -f - 2>&1 | grep 'h2 lacks storage class new'")
+	h.must(1, "supctl move db-0 2>&1 | grep 'new is not configured on node h2'")
+	h.must(1, "supctl node uncordon h3 && supctl move db-0 --wait")
+	h.must(3, "cmp /srv/new/supd/volumes/*/*/data/rows /mnt/bulk/supd/volumes/*/*/data/rows")
 }
