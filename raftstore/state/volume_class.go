@@ -125,7 +125,6 @@ func (t *tx) followDisk(old *Volume, node string, f StrayVolume) {
 
 	v := t.revise(old)
 	v.Node, v.Path = node, f.Path
-	v.UsedAt = f.UsedAt
 	v.Taken = false
 	if old.GivenUp() {
 		t.saveVolume(v)
