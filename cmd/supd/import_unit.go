@@ -180,9 +180,25 @@ func (m *unitMove) locateVolumes(ctx context.Context) error {
 	return nil
 }
 
+// outlastElection repeats a read while there is no leader, as the client does with writes. An election would otherwise fail
+// both an import and its undo, with the service down. The mounter must not delay a boot.
+func (m *unitMove) outlastElection(ctx context.Context, read func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, foundTimeout)
+	defer cancel()
+	for {
+		err := read()
+		if spec.CodeOf(err) != spec.CodeNoLeader || m.flags.mount || !retry.Pause(ctx, pollEvery) {
+			return err
+		}
+	}
+}
+
 // lookUp reads an object from the leader. It returns nil if the object does not exist.
-func lookUp[T any](ctx context.Context, m *unitMove, r client.Resource, name string) (*T, error) {
-	object, _, err := client.Get[T](ctx, m.api, r, m.Namespace, name, client.ReadOptions{Consistent: true})
+func lookUp[T any](ctx context.Context, m *unitMove, r client.Resource, name string) (object *T, err error) {
+	err = m.outlastElection(ctx, func() (err error) {
+		object, _, err = client.Get[T](ctx, m.api, r, m.Namespace, name, client.ReadOptions{Consistent: true})
+		return err
+	})
 	if spec.CodeOf(err) == spec.CodeNotFound {
 		return nil, nil
 	}
@@ -190,8 +206,11 @@ func lookUp[T any](ctx context.Context, m *unitMove, r client.Resource, name str
 }
 
 // listAll reads a collection from the leader.
-func listAll[T any](ctx context.Context, m *unitMove, r client.Resource) ([]T, error) {
-	list, _, err := client.List[T](ctx, m.api, r, client.ReadOptions{Namespace: m.Namespace, Consistent: true})
+func listAll[T any](ctx context.Context, m *unitMove, r client.Resource) (list []T, err error) {
+	err = m.outlastElection(ctx, func() (err error) {
+		list, _, err = client.List[T](ctx, m.api, r, client.ReadOptions{Namespace: m.Namespace, Consistent: true})
+		return err
+	})
 	return list, err
 }
 

@@ -28,3 +28,17 @@ func TestUndoIgnoresOthersOnlyIfItsMemberNeverCameUp(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheMounterFailsDuringAnElection(t *testing.T) {
+	for _, isMounter := range []bool{false, true} {
+		m := unitMove{flags: unitFlags{mount: isMounter}}
+		answers := []error{spec.Errorf(spec.CodeNoLeader, "no leader"), nil}
+		err := m.outlastElection(t.Context(), func() (err error) {
+			err, answers = answers[0], answers[1:]
+			return err
+		})
+		if (err != nil) != isMounter {
+			t.Errorf("as the mounter: %v: got %v, want an error: %[1]v", isMounter, err)
+		}
+	}
+}
