@@ -36,6 +36,8 @@ var fixedSchedules = []fixedSchedule{
 		w.play(round)
 		round.sparesPrimary = true
 		w.play(round)
+	}},
+	{name: "filling_primary", inRelease: []invariant{outageConcealed, promiseBroken}, play: func(w *failoverWalk) {
 		w.play(w.fatalRound(oneDiskHost, fillingDisk))
 	}},
 	{name: "failed_rotation", play: func(w *failoverWalk) {
