@@ -115,6 +115,10 @@ var gates = []gate{
 		moveMember:    "will be stopped to switch volumes once %[1]s (%[2]s)",
 		switchover:    "will be stopped for the switchover once %[1]s (%[2]s)",
 	}},
+	{check: (*disruption).repairHasRoom, reason: spec.ReasonBudget, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
+		restart:       "will be restarted once the change has been tried on the members before it, because no member was serving",
+		updateInPlace: "will be updated once the change has been tried on the members before it, because no member was serving",
+	}},
 	{check: (*disruption).withinBudget, reason: spec.ReasonDrainBudget, servingOnly: true, waits: map[disruptionKind]string{
 		drainNode: "will be drained from node %[3]s once %[1]s (%[2]s). To allow more members to be down at the same time, raise maxUnavailable",
 	}},
@@ -375,6 +379,16 @@ func (d *disruption) withinBudget() *objection {
 
 	on, why := p.firstDown(w, d.member)
 	return &objection{on: on, args: []any{describeBudget(budget), why, d.member.Node}, override: d.budgetOverride()}
+}
+
+// repairHasRoom applies the only limit that can be tighter than the budget. A member that is stopped beyond it would start
+// with its old revision, and be stopped again.
+func (d *disruption) repairHasRoom() *objection {
+	p, w, m := d.planner, d.setPlan, d.member
+	if w.set.Outdated(m) && p.trialsOf(w).isRepair && !p.hasRoomForTrial(w, m) {
+		return &objection{override: d.budgetOverride()}
+	}
+	return nil
 }
 
 func (d *disruption) noStopPending() *objection {

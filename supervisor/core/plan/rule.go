@@ -97,7 +97,7 @@ func (p *planner) skipsBudget(w *setPlan, m *state.Member) bool {
 		return true
 	case s.DesiredRevision(m.Ordinal) == s.Current: // all members worked with this revision until the latest change
 		return true
-	case s.Repair, isBroken(m, s.UpdatedAt): // the revision may be what the member needs, or may harm one that would have recovered
+	case p.trialsOf(w).isRepair, isBroken(m, s.UpdatedAt): // the revision may be what the member needs, or may harm one that would have recovered
 		return p.hasRoomForTrial(w, m)
 	}
 	return false
@@ -135,7 +135,7 @@ func (p *planner) hasRoomForTrial(w *setPlan, m *state.Member) bool {
 	if m.Why != state.WhyRollout { // members that were stopped for the revision must not block each other's starts
 		count += trials.stopping + trials.crashing
 	}
-	if w.set.Repair && count > 0 {
+	if trials.isRepair && count > 0 {
 		return count == len(trials.desired) && p.repairContinues(w, trials.desired)
 	}
 

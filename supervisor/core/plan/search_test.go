@@ -129,6 +129,14 @@ func TestLongSearchOfCoincidences(t *testing.T) {
 			name: "a repair has passed before", replicas: 3, needsQuorum: true, options: shaped(inParallel),
 			commands: []source{applies, undos}, faults: []source{brokenPrograms},
 		}},
+		{bounds{3, 1}, scenario{
+			name: "a serving member returns during a repair", replicas: 2, options: shaped(inParallel, noVolumes, withFence),
+			commands: []source{applies}, faults: []source{partitions},
+		}},
+		{bounds{2, 1}, scenario{
+			name: "a repair has the budget for all members", replicas: 2, needsQuorum: true, options: shaped(inParallel, unavailable("2")),
+			commands: []source{applies}, faults: []source{brokenPrograms},
+		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"slices"
+
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
 )
@@ -12,6 +14,7 @@ type trialCount struct {
 	crashing    int             // that revision has passed on them, but they now keep crashing
 	earlier     int             // they have another new revision that has not passed on them
 	anyOutdated bool            // some member has run, and lacks the desired revision
+	isRepair    bool            // the change is a repair, and has not ended
 }
 
 func (p *planner) trialsOf(w *setPlan) *trialCount {
@@ -19,7 +22,9 @@ func (p *planner) trialsOf(w *setPlan) *trialCount {
 		return w.trialCount
 	}
 
-	count := new(trialCount)
+	// The log still shows a repair after a serving member has returned with its node, because that causes no report.
+	servesSteadily := func(m *state.Member) bool { return p.view.Serves(m) && m.Seen.Steady }
+	count := &trialCount{isRepair: w.set.Repair && !slices.ContainsFunc(w.members, servesSteadily)}
 	for _, m := range w.wanted {
 		if m.Epoch == 0 {
 			continue
@@ -28,7 +33,7 @@ func (p *planner) trialsOf(w *setPlan) *trialCount {
 		count.anyOutdated = count.anyOutdated || !isUpdated
 
 		switch isUntried := p.isUntried(w, m); {
-		case isUpdated && (isUntried || w.set.Repair): // a repair takes its time also where its revision has passed before
+		case isUpdated && (isUntried || count.isRepair): // a repair takes its time also where its revision has passed before
 			count.desired = append(count.desired, m)
 		case isUpdated && m.Seen.CannotRun():
 			count.crashing++
