@@ -110,7 +110,7 @@ func (c waitCause) sentence() string {
 		text += ". Last log line: " + strconv.Quote(c.LastLogLine)
 	}
 	if c.suggestsWrongAddress() {
-		text += ". Check that the program listens on ${member.ip}"
+		text += ". Check that the program listens on ${member.ip} and the definition's port. After you change the program, restart its set with supctl restart"
 	}
 	if len(c.Remedies) > 0 && c.Remedies[0].Risk == "" {
 		return text + ". Run: " + c.Remedies[0].Command
@@ -120,7 +120,7 @@ func (c waitCause) sentence() string {
 
 // suggestsWrongAddress reports the symptoms of a program that listens on 127.0.0.1 or on all addresses, as most do by default.
 func (c waitCause) suggestsWrongAddress() bool {
-	refusesProbe := c.Reason == spec.ReasonNotReady && strings.HasSuffix(c.Message, "connection refused")
+	refusesProbe := c.Reason == spec.ReasonNotReady && strings.Contains(c.Message, "connection refused")
 	return refusesProbe || strings.Contains(strings.ToLower(c.LastLogLine), "address already in use")
 }
 

@@ -103,7 +103,17 @@ func TestATimeoutQuotesTheLogOfAMemberThatIsOnlyUnready(t *testing.T) {
 	l := newCrashLoop(t)
 	l.n.Sicken(spec.DefaultNS, "kv-0", "connection refused")
 	l.do("wait sts/kv --for=ready --timeout 1s", "", exitTimeout,
-		`connection refused. Last log line: "default/kv-0 main three". Check that the program listens on ${member.ip}. Run: supctl logs kv-0`)
+		`connection refused. Last log line: "default/kv-0 main three". Check that the program listens on ${member.ip} and the definition's port. `+
+			"After you change the program, restart its set with supctl restart. Run: supctl logs kv-0")
+}
+
+func TestARefusedProbeGetsItsAdviceDuringARollout(t *testing.T) {
+	t.Parallel()
+	var cause waitCause
+	cause.Reason, cause.Message = spec.ReasonNotReady, "connect: connection refused. kv-2 is running the new revision"
+	if got := cause.sentence(); !strings.Contains(got, "Check that the program listens") {
+		t.Errorf("got %q, want the advice on the address", got)
+	}
 }
 
 // interrupter presses Ctrl-C at the first line of progress.

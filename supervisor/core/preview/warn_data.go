@@ -31,9 +31,19 @@ func DataWarnings(before, after *state.View, ns, set string, trashUntil time.Tim
 		return nil
 	}
 	if was == nil {
-		return slices.Concat(c.recreated(is), c.returning(is, func(int) bool { return false }))
+		return slices.Concat(c.notImported(is), c.recreated(is), c.returning(is, func(int) bool { return false }))
 	}
 	return slices.Concat(c.leaving(was, is), c.renamed(was, is), c.ownerChanged(before.Revision(ns, set, was.Revision), is), c.returning(is, was.Wants))
+}
+
+// notImported warns about a converted unit that is applied without its data.
+func (c dataChange) notImported(is *state.Set) []string {
+	needsData := is.Spec.SystemdDefaults && len(is.Spec.Volumes) > 0 && is.Replicas() > 0
+	if !needsData || c.before.Volume(c.namespace, spec.VolumeName(is.Spec.Volumes[0].Name, c.set, is.Start())) != nil {
+		return nil
+	}
+	return []string{"spec.systemdDefaults: this set starts with empty volumes, and does not stop the service that it was converted from. " +
+		"To move that service in with its data instead, delete the set, and run on its host: supd import --unit NAME -f FILE"}
 }
 
 // leaving warns about the volumes of removed members, if the definition specifies that they are deleted.
