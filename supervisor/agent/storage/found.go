@@ -32,6 +32,7 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 		return
 	}
 	t.strayed = of
+	t.reportLostCopies(v, list)
 
 	known, followsDisk := map[string]bool{}, map[string]bool{}
 	for vol := range t.opts.Views.View().Volumes("") { // newer than the list
@@ -59,6 +60,29 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 		out = append(out, strayOf(f))
 	}
 	t.opts.Reporter.Stray(out)
+}
+
+// reportLostCopies reports the moved volumes that a class lacks, as after the replacement of its disk. Until their members' next
+// start, supd would otherwise say that the sources of those moves are safe to release.
+func (t *trash) reportLostCopies(v *state.View, list []volumes.Found) {
+	if t.pool.Class() == "" {
+		return
+	}
+	unseen := map[string]bool{}
+	for source := range v.Volumes("") {
+		unseen[source.MovedTo] = true
+	}
+	for _, f := range list {
+		delete(unseen, f.Marker.UID)
+	}
+
+	for vol := range v.Volumes("") {
+		belongsHere := vol.Node == t.opts.Node && vol.StorageClass == t.pool.Class() && vol.Phase != spec.VolumeReleasing
+		if belongsHere && unseen[vol.UID] {
+			lost := failure.Newf(spec.ReasonVolumeMissing, "the directory is no longer in storage class %s", vol.StorageClass)
+			t.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", lost))
+		}
+	}
 }
 
 // deleteUnfinished deletes this cluster's incomplete copies that have no record, as after a recovery of the log. It also

@@ -175,4 +175,12 @@ func TestSoakDiskFaultsInCopies(t *testing.T) {
 	h.must(1, "supctl move db-0 2>&1 | grep 'new is not configured on node h2'")
 	h.must(1, "supctl node uncordon h3 && supctl move db-0 --wait")
 	h.must(3, "cmp /srv/new/supd/volumes/*/*/data/rows /mnt/bulk/supd/volumes/*/*/data/rows")
+
+	// That disk is replaced while the member keeps running, so the move's source has the only copy again.
+	const hasSecondCopy = `supctl get vol -o json | grep 'its data was moved to data-db-0"'`
+	h.must(1, hasSecondCopy)
+	h.must(3, "mv /srv/new/supd /srv/dead")
+	h.until(1, "supctl status | grep 'storage class new is unavailable'")
+	h.must(3, "install -D /dev/null /srv/new/supd/volumes/.pool")
+	h.until(1, "supctl status | grep 'no longer in storage class new' && ! "+hasSecondCopy)
 }
