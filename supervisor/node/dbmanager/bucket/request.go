@@ -125,6 +125,7 @@ func (c *Client) refusal(res *http.Response) (mayPass bool, _ error) {
 		answer.Code = http.StatusText(res.StatusCode)
 	}
 
+	const checkBucket = "Check the bucket, and the permissions of the secret's account"
 	switch status, code := res.StatusCode, answer.Code; {
 	case code == "NoSuchBucket":
 		return false, fmt.Errorf("the bucket %s does not exist. Create it", c.location.Bucket)
@@ -134,10 +135,10 @@ func (c *Client) refusal(res *http.Response) (mayPass bool, _ error) {
 		const advice = "Check the keys access-key, secret-key and region of the secret, and the permissions of that account"
 		return false, fmt.Errorf("%w with status %d (%.60s). %s", ErrRefused, status, code, advice)
 	case status == http.StatusNotImplemented, status == http.StatusBadRequest && code != "RequestTimeout":
-		return false, fmt.Errorf("%w with status %d (%.60s). Check the bucket, and the permissions of the secret's account", errNotUnderstood, status, code)
+		return false, fmt.Errorf("%w with status %d (%.60s). %s", errNotUnderstood, status, code, checkBucket)
 	default:
 		mayPass = status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || code == "RequestTimeout"
-		return mayPass, fmt.Errorf("S3 has answered with status %d (%.60s). Check the bucket, and the permissions of the secret's account", status, code)
+		return mayPass, fmt.Errorf("S3 has answered with status %d (%.60s). %s", status, code, checkBucket)
 	}
 }
 
