@@ -14,7 +14,8 @@ const AnnotationClosedPorts = "supd/ports-if-closed"
 // The annotations that supd interprets, for each kind of object that has any.
 var (
 	setAnnotations = []string{
-		AnnotationImages, AnnotationMemberLabels, AnnotationNeeds, AnnotationOmitPeers, AnnotationRestartOnChange, AnnotationShell, AnnotationStorageClasses,
+		AnnotationImages, AnnotationMemberLabels, AnnotationNeeds, AnnotationOmitPeers,
+		AnnotationRestartOnChange, AnnotationShell, AnnotationStorageClasses, AnnotationUnreadPaths,
 	}
 	serviceAnnotations = []string{AnnotationClosedPorts, AnnotationOpen}
 )

@@ -2,6 +2,9 @@ package spec
 
 import "slices"
 
+// AnnotationUnreadPaths lists, with commas between them, the mount paths of a converted service that no job on a host reads.
+const AnnotationUnreadPaths = "supd/unread-paths"
+
 // defaultLikeSystemd fills in the fields whose default SystemdDefaults changes.
 func defaultLikeSystemd(s *StatefulSetSpec) {
 	if !s.SystemdDefaults {

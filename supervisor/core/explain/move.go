@@ -130,10 +130,6 @@ func MoveWarnings(v *state.View, m *state.Member, p api.MovePlan) (out []string)
 		return out
 	}
 
-	if v.Set(m.Namespace, m.Set).Spec.SystemdDefaults && len(p.Volumes) > 0 {
-		out = append(out, fmt.Sprintf("backup jobs find the data of %s at its old path only on the host where it was imported. "+
-			"On any other host, that path is an empty directory, so use supctl backup there", name))
-	}
 	if m.IP == from.HostIP && m.IP != to.HostIP {
 		out = append(out, fmt.Sprintf("the address of %s will change from %s to %s, because the member uses its node's address (network mode Node). "+
 			"Its DNS name stays the same. If its peers store IP addresses, as etcd can, update them after the %s", name, m.IP, to.HostIP, move.Noun()))

@@ -54,6 +54,10 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 		return "", noDestination(move, whyNot)
 	}
 
+	if why := unacknowledgedPaths(w.set); why != "" {
+		return "", why
+	}
+
 	after := w.arriving(m)
 	after[m.Node]--
 	return p.best(w, fit, after).Name, ""

@@ -163,7 +163,10 @@ func importSecondLedger(h *manualHosts) {
 // followLedgerVolume moves the member away and back. The old path must never keep showing the volume that was left behind.
 func followLedgerVolume(h *manualHosts) {
 	h.must(3, "sh ledger.sh && systemctl stop ledger && rm -r /srv/ledger && supctl node label h3 default.supd/ledger=true")
-	h.must(1, "supctl move ledger-0 --to h3 --accept-outside /srv/out --wait 2>notes && grep 'backup jobs' notes")
+	const move = "supctl move ledger-0 --to h3 --accept-outside /srv/out --wait"
+	const acknowledgement = `annotations = { "supd/unread-paths" = "/srv/ledger" }`
+	h.failsWith(1, move, acknowledgement)
+	h.must(1, "sed '/^statefulset/a "+acknowledgement+"' ledger.hcl >unread.hcl && supctl apply -f unread.hcl && "+move)
 	h.until(1, "! test -e /srv/ledger")
 	h.failsWith(1, undoLedger, "no longer on this node")
 
