@@ -28,10 +28,12 @@ ifeq ($(findstring -trimpath,$(GOFLAGS)),)
 GOFLAGS += -trimpath
 endif
 
-# The programs and the tests are linked without debug data, so the compiler need not generate it. pgtype is the slowest
-# library to compile, and pgconn imports it for one constant.
+# The programs and the tests are linked without debug data, so the compiler need not generate it.
+# The libraries compile side by side, so more threads for each would only add overhead. Other packages wait for runtime and for ours.
+# pgtype is the slowest library to compile, and pgconn imports it for one constant.
 ifeq ($(findstring -gcflags,$(GOFLAGS)),)
-GOFLAGS += -gcflags=all=-dwarf=false '-gcflags=github.com/jackc/pgx/v5/pgtype=-l -dwarf=false'
+GOFLAGS += '-gcflags=all=-c=1 -dwarf=false' -gcflags=runtime=-dwarf=false -gcflags=supd/...=-dwarf=false
+GOFLAGS += '-gcflags=github.com/jackc/pgx/v5/pgtype=-l -dwarf=false'
 endif
 
 # The compiler and the linker need a third less time if they collect garbage only when they near this limit.

@@ -214,6 +214,9 @@ func crashAnywhere(t *testing.T, slow bool) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
+			if name != "Take" && name != "Trash" {
+				waittest.Extra(t)
+			}
 			t.Parallel()
 			sweep(t, op, func(at int64) *faults { return &faults{err: errCrash, crash: true, at: at} },
 				func(t *testing.T, err error) {

@@ -8,6 +8,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // refusedField is a definition that a limited account may apply only after its namespace gets the rules in allow.
@@ -183,6 +184,7 @@ var otherFields = map[string]string{
 }
 
 func TestFieldsThatReachTheHostNeedARule(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, row := range refusedFields() {
 		t.Run(row.rule, func(t *testing.T) {
@@ -219,6 +221,7 @@ func TestOrdinaryManifestsNeedNoRule(t *testing.T) {
 }
 
 func TestBuiltInProgramsRunAsATeamsOwnUser(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, b := range programs.All() {
 		g := newTeams(t)

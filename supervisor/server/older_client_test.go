@@ -15,6 +15,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
+	"supd/supervisor/test/waittest"
 )
 
 // releasedClient is how the supctl of a release stores a definition.
@@ -139,6 +140,7 @@ func plainObject(kind, name string) (client.ApplyItem, state.Command) {
 var refusedBy040 = regexp.MustCompile(`^StatefulSet spec\.(archive|restore|processes\.backups|failover|tls|imagePullSecrets)$`)
 
 func TestNoReleasedClientSilentlyRemovesAFieldThatItDoesNotKnow(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	// The server keeps the image mode and the digests, and only the ports of a service can have the other two fields.
 	cannotBeLost := func(kind, path string) bool {

@@ -14,6 +14,7 @@ import (
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
+	"supd/supervisor/test/waittest"
 )
 
 func TestPlanNamesMissingFiles(t *testing.T) {
@@ -136,6 +137,7 @@ func TestApplyWarnsAboutAVersionOnlyIfItDiffersFromTheTag(t *testing.T) {
 }
 
 func TestNoReadyMemberRestartsIntoAFeatureThatItsServerLacks(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, c := range []struct {
 		image, block, want string

@@ -146,7 +146,7 @@ func TestLongSearchOfCoincidences(t *testing.T) {
 }
 
 func searchScenarios(t *testing.T, most bounds) {
-	for _, s := range scenarios {
+	for _, s := range scenarios[:waittest.Seeds(len(scenarios))] {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			s.search(t, most, time.Time{}).report(t, most)

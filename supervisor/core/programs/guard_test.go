@@ -51,6 +51,7 @@ func start(t *testing.T, script, commands string) (out, refusal string, code int
 
 // The Redis cases test the code that all Programs share.
 func TestServerDoesNotStartOutsideItsVolume(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	checkDataGuard(t, func(script string) bool { return script == "redis" })
 }

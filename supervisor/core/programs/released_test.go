@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 var saveRelease = flag.String("save-release", "", "save the current scripts as this `commit`, and generate released.sum")
@@ -102,6 +103,7 @@ func asFiles(scripts map[string]string) (files []spec.File) {
 }
 
 func TestEveryReleasedScriptIsReplaced(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, e := range editions() {
 		scripts := releasedScripts(t, e.release)[e.variant]

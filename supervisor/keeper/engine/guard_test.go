@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/waittest"
 )
 
 // guardedLease lapses after six seconds, in which a busy machine can start the processes and remove their keeper.
@@ -68,6 +69,7 @@ func TestStepWithoutAKeeper(t *testing.T) {
 
 // The guard kills fenced processes if the keeper is stopped until after the lease has expired.
 func TestFenceOfAKeeperThatHangs(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		word := uniqueWord()

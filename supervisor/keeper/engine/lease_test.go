@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/waittest"
 )
 
 // sinceBoot reads CLOCK_BOOTTIME independently of the keeper.
@@ -213,6 +214,7 @@ func TestKeeperDiesInALapse(t *testing.T) {
 
 // A new keeper kills the fenced processes if the saved lease has expired or is unusable, and adopts the others.
 func TestNextKeeperReadsTheLease(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	path := func(r *fixture) string { return filepath.Join(r.dir, "lease.json") }
 	ended := func(m map[string]any) { m["deadline"] = 1 }

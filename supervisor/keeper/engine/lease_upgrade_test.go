@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/waittest"
 )
 
 // The lease kills a fenced Run in time even while an upgrade has parked its call. A hung start makes the upgrade wait
@@ -68,6 +69,7 @@ func TestLeaseEndsRunsInAnUpgrade(t *testing.T) {
 
 // The new binary continues the lease after an upgrade, even if the lease was never saved to a file.
 func TestUpgradeKeepsTheLease(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		word := uniqueWord()

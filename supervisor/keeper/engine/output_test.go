@@ -137,6 +137,7 @@ const smallLog = 256 << 10
 
 // A follower that keeps up sees every line, although sixteen times the log's limit is written.
 func TestFollowerOfABoundedLogLosesNoLine(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	outputs(t, func(t *testing.T, output string) {
 		const batch, batches = 1000, 70 // 57 kB each
@@ -372,6 +373,7 @@ func watches(t testing.TB, pid int) (n int) {
 // Keepers are killed or upgraded while a member writes to its pipe as fast as it can. The member gets no SIGPIPE, and
 // no line is lost, torn or duplicated.
 func TestPipeOutlivesKeepers(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		const count = 300000

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/waittest"
 )
 
 // closeAndExec closes all inherited descriptors, as many daemons do, and then becomes the program in its arguments.
@@ -101,6 +102,7 @@ var killOrders = map[string]func(t *testing.T, r *fixture, guard int){
 
 // The kernel ends a fenced program that has closed its descriptors, and processes that have left its group.
 func TestTetherCannotBeDropped(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name, script, order string

@@ -7,7 +7,6 @@ tool=$1
 shift
 
 case ${tool##*/}:${TOOLEXEC_IMPORTPATH-} in
-compile:*/plan\ * | compile:*/plan_test\ *) ;; # the exhaustive search runs for longer than it compiles
 compile:*.test\]) set -- -l "$@" ;;
 esac
 exec "$tool" "$@"
