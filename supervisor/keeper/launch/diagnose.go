@@ -65,7 +65,7 @@ func execWhy(w identity, path string, err error) string {
 	switch {
 	case errors.Is(err, unix.ENOENT):
 		if _, serr := os.Stat(path); serr != nil {
-			return "" // the program itself is missing
+			return whyMissing(path)
 		}
 		if i := interpreter(path); strings.HasSuffix(i, "\r") {
 			return "the script has Windows (CRLF) line endings and must be saved with Unix (LF) line endings, " +
@@ -102,6 +102,14 @@ func execWhy(w identity, path string, err error) string {
 		return "the arguments and environment are too long"
 	}
 	return ""
+}
+
+// whyMissing recognizes a whole command line in place of a program that does not exist. It returns "" for other names.
+func whyMissing(program string) string {
+	if len(strings.Fields(program)) < 2 {
+		return ""
+	}
+	return `supd does not split a command at its spaces, so write each argument separately, as in ["python3", "/srv/app.py"]`
 }
 
 // identity is the user and groups that decide a program's file permissions.

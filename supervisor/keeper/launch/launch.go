@@ -316,5 +316,8 @@ func lookPath(e *Exec, env []string) (string, error) {
 			return p, nil
 		}
 	}
+	if why := whyMissing(name); why != "" {
+		return "", fmt.Errorf("%s not found in PATH: %s: %w", name, why, unix.ENOENT)
+	}
 	return "", fmt.Errorf("%s not found in PATH (%s): %w", name, path, unix.ENOENT)
 }
