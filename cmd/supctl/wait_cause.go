@@ -23,6 +23,8 @@ type waitCause struct {
 	client.Problem
 	// source identifies what has failed. Members of one revision share it, because they take turns in one entry.
 	source string
+	// isOutdated means that the member does not have the set's latest revision, so its failure says nothing about a correction.
+	isOutdated bool
 }
 
 // causesOf returns the problems that delay an object, the worst first.
@@ -63,7 +65,13 @@ func causeOf(ctx context.Context, c *client.Client, p client.Problem) (waitCause
 		return cause, err
 	}
 
+	set, _, err := client.Get[spec.StatefulSet](ctx, c, client.StatefulSets, about.Namespace, setOfRef(about).Name, client.ReadOptions{})
+	if err != nil {
+		return cause, err
+	}
+
 	cause.source = m.Spec.Revision
+	cause.isOutdated = set.Status != nil && m.Spec.Revision != "" && m.Spec.Revision != set.Status.UpdateRevision
 	if p.LastLogLine == "" && m.Status.Phase == spec.MemberRunning { // the daemon quotes the log only after a crash
 		cause.LastLogLine = lastLogLine(ctx, c, about)
 	}
@@ -109,7 +117,9 @@ func (c waitCause) sentence() string {
 	if c.LastLogLine != "" && !strings.Contains(c.Message, c.LastLogLine) {
 		text += ". Last log line: " + strconv.Quote(c.LastLogLine)
 	}
-	if c.suggestsWrongAddress() {
+	if c.isOutdated {
+		text += ". This member still has an earlier definition"
+	} else if c.suggestsWrongAddress() {
 		text += ". Check that the program listens on ${member.ip} and the definition's port. After you change the program, restart its set with supctl restart"
 	}
 	if len(c.Remedies) > 0 && c.Remedies[0].Risk == "" {

@@ -107,6 +107,14 @@ func TestATimeoutQuotesTheLogOfAMemberThatIsOnlyUnready(t *testing.T) {
 			"After you change the program, restart its set with supctl restart. Run: supctl logs kv-0")
 }
 
+func TestAFailureFromBeforeACorrectionSaysSo(t *testing.T) {
+	t.Parallel()
+	l := newCrashLoop(t)
+	corrected := strings.Replace(kvDefinition, "infinity", "1d", 1)
+	l.do("apply -f -", corrected, exitOK, "configured")
+	l.do("wait sts/kv --for=ready --timeout 1s", "", exitTimeout, "This member still has an earlier definition")
+}
+
 func TestARefusedProbeGetsItsAdviceDuringARollout(t *testing.T) {
 	t.Parallel()
 	var cause waitCause
