@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"supd/raftstore/state"
-	"supd/supervisor/sys/garbage"
 )
 
 // idleCheckEvery is how often the View is checked for changes. Less memory than minReclaimable is not worth a
@@ -22,18 +21,12 @@ const (
 // run every few dozen requests on the small heap of a usual cluster.
 const ballastSize = 24 << 20
 
-// maxGarbage matters only with thousands of members.
-const maxGarbage = 96 << 20
-
 // freeMemoryWhenIdle returns the memory of a burst of work to the system, which the runtime of an idle daemon would do
 // only after minutes. It does so once each time the View stops changing, and only to gain minReclaimable or more.
 func freeMemoryWhenIdle(ctx context.Context, view func() *state.View) error {
 	defer runtime.KeepAlive(make([]byte, ballastSize))
 	tick := time.NewTicker(idleCheckEvery)
 	defer tick.Stop()
-
-	var limit garbage.Limit
-	defer limit.Remove()
 
 	var last, freedAt uint64
 	for {
@@ -43,7 +36,6 @@ func freeMemoryWhenIdle(ctx context.Context, view func() *state.View) error {
 		case <-tick.C:
 		}
 
-		limit.Set(maxGarbage)
 		now := view().Index
 		if now == last && now != freedAt {
 			freedAt = now
