@@ -284,3 +284,20 @@ func TestPrintedStepsImportAMountPoint(t *testing.T) {
 		}
 	}
 }
+
+func TestNewVolumesInAClassListTheNodesRecordsOnce(t *testing.T) {
+	t.Parallel()
+	root, listings := classHost(t, t.TempDir()), 0
+	o := classOptions(root)
+	o.Made = func() ([]string, error) { listings++; return nil, nil }
+	pools, err := volumes.OpenPools(o, map[string]string{"fast": root + "/fast"})
+	must(t, err)
+
+	for ordinal := range 3 {
+		_, err := pools.Others(inClass("fast", claim(ordinal, "aaaaaaaa")))
+		must(t, err)
+	}
+	if listings != 1 {
+		t.Errorf("got %d listings, want 1", listings)
+	}
+}

@@ -79,6 +79,7 @@ func (p *Pool) checkIdentity(base *folder) error {
 
 	p.identity.Lock()
 	defer p.identity.Unlock()
+	p.unused = false
 	if p.known == "" { // supd import may be giving the pool an ID too
 		unlock, err := base.lockDir()
 		if err != nil {
@@ -139,18 +140,14 @@ func ignoreUnwritable(err error) error {
 
 // readID reads the pool's ID. accepted is true if the file exists and is empty.
 func (d disk) readID(base *folder, id *poolID) (accepted bool, err error) {
-	f, err := d.openFile(base, poolName)
+	text, err := d.readSmall(base, poolName)
 	if err != nil {
 		return false, ignoreMissing(err)
 	}
-	st, err := f.Stat()
-	if err := errors.Join(err, f.Close()); err != nil {
-		return false, failed("stat", base.at(poolName), err)
-	}
-	if st.Size() == 0 {
+	if len(text) == 0 {
 		return true, nil
 	}
-	return false, d.readRecord(base, poolName, id)
+	return false, decodeRecord(base.at(poolName), text, id)
 }
 
 // remembered returns the pool ID recorded in Options.Home, or "" if there is none yet.
@@ -209,7 +206,7 @@ func (p *Pool) mayMake() error {
 // holdsMade refuses a pool without an ID, as release 58a1537 creates, if it holds none of the volumes created on this
 // node. base is nil if the directory does not exist.
 func (p *Pool) holdsMade(base *folder) error {
-	if p.opts.Made == nil {
+	if p.opts.Made == nil || p.unused {
 		return nil
 	}
 	uids, err := p.opts.Made()
@@ -217,6 +214,7 @@ func (p *Pool) holdsMade(base *folder) error {
 		return failed("read", "the node's volume records", err)
 	}
 	if len(uids) == 0 {
+		p.unused = base == nil // each new volume in a class asks again, and the records grow with those volumes
 		return nil
 	}
 

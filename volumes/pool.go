@@ -25,6 +25,7 @@ type Pool struct {
 	trouble  atomic.Pointer[string] // why the pool cannot be reached
 	identity sync.Mutex             // guards the files that name the pool, and what follows
 	known    string                 // the id that Options.Home names, once it was read
+	unused   bool                   // the pool has never existed, so Options.Made has nothing to return
 	recent   recentNames
 
 	mu            sync.Mutex // guards what follows

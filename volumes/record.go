@@ -31,17 +31,30 @@ type claimRecord struct {
 }
 
 func (d disk) readRecord(in *folder, name string, into any) error {
-	f, err := d.openFile(in, name)
+	text, err := d.readSmall(in, name)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxRecord))
+	return decodeRecord(in.at(name), text, into)
+}
+
+// readSmall reads at most maxRecord bytes of a file.
+func (d disk) readSmall(in *folder, name string) ([]byte, error) {
+	f, err := d.openFile(in, name)
 	if err != nil {
-		return failed("read", in.at(name), err)
+		return nil, err
 	}
-	if err := json.Unmarshal(b, into); err != nil {
-		return refuse(ErrDamaged, in.at(name), fmt.Sprintf("%s is corrupt: %v", in.at(name), err))
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxRecord))
+	if err != nil {
+		return nil, failed("read", in.at(name), err)
+	}
+	return text, nil
+}
+
+func decodeRecord(path string, text []byte, into any) error {
+	if err := json.Unmarshal(text, into); err != nil {
+		return refuse(ErrDamaged, path, fmt.Sprintf("%s is corrupt: %v", path, err))
 	}
 	return nil
 }
