@@ -39,16 +39,18 @@ func (a *activity) end() {
 	a.progress = time.Now()
 }
 
-func (a *activity) stalled() bool {
+func (a *activity) stalled() bool { return a.stalledFor(stallTime) }
+
+func (a *activity) stalledFor(d time.Duration) bool {
 	if a == nil {
 		return false
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.running > 0 && time.Since(a.progress) >= stallTime
+	return a.running > 0 && time.Since(a.progress) >= d
 }
 
 func (p *Pool) notResponding() error {
 	return refuse(ErrDisk, p.opts.Dir, "the disk of "+spec.StorageName(p.class.name)+" is not responding. "+
-		"Check the kernel's log on the node. Do not restart supd, which cannot exit while it waits for a disk")
+		"Check the kernel's log on the node")
 }

@@ -301,3 +301,20 @@ func TestNewVolumesInAClassListTheNodesRecordsOnce(t *testing.T) {
 		t.Errorf("got %d listings, want 1", listings)
 	}
 }
+
+func TestNextDaemonAvoidsADiskThatTheLastOneWaitsFor(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		root, c := classHost(t, t.TempDir()), inClass("fast", claim(0, "aaaaaaaa"))
+		ensure(t, openClasses(t, root, "fast").For(c), c)
+		o := classOptions(root)
+		o.Fault = func(_, _ string) error { <-t.Context().Done(); return unix.EIO }
+		old, err := volumes.OpenPools(o, map[string]string{"fast": root + "/fast"})
+		must(t, err)
+
+		go old.For(c).Take(made(c), 1, "node-1")
+		<-time.After(time.Second)
+		must(t, old.HoldHung(time.Second))
+		wants(t, openClasses(t, root, "fast").For(c).Take(made(c), 2, "node-1"), volumes.ErrDisk)
+	})
+}

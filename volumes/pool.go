@@ -23,6 +23,7 @@ type Pool struct {
 	class storageClass // zero for the pool in the data directory
 
 	trouble  atomic.Pointer[string] // why the pool cannot be reached
+	device   atomic.Uint64          // of the disk on which a class was last found
 	identity sync.Mutex             // guards the files that name the pool, and what follows
 	known    string                 // the id that Options.Home names, once it was read
 	unused   bool                   // the pool has never existed, so Options.Made has nothing to return
@@ -137,9 +138,14 @@ func (p *Pool) absence(notFound, refusal error, absent ifAbsent) error {
 }
 
 func (p *Pool) checkBase(b *folder) error {
-	if err := p.checkOwner(b); err != nil {
+	dir, err := b.stat()
+	if err != nil {
 		return err
 	}
+	if err := cmp.Or(p.checkUID(b, dir.Uid), p.admitDevice(dir.Dev)); err != nil {
+		return err
+	}
+
 	var st unix.Statfs_t
 	if err := retryEINTR(func() error { return unix.Fstatfs(b.fd(), &st) }); err != nil {
 		return failed("statfs", b.path, err)
@@ -172,8 +178,12 @@ func (p *Pool) checkOwner(f *folder) error {
 	if err != nil {
 		return err
 	}
-	if int(st.Uid) != p.euid && st.Uid != 0 {
-		return refuse(ErrInTheWay, f.path, f.path+" is owned by UID "+strconv.Itoa(int(st.Uid))+
+	return p.checkUID(f, st.Uid)
+}
+
+func (p *Pool) checkUID(f *folder, owner uint32) error {
+	if int(owner) != p.euid && owner != 0 {
+		return refuse(ErrInTheWay, f.path, f.path+" is owned by UID "+strconv.Itoa(int(owner))+
 			", but supd runs as UID "+strconv.Itoa(p.euid))
 	}
 	return nil

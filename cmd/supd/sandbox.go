@@ -20,8 +20,8 @@ import (
 	"supd/supervisor/sys/mountinfo"
 )
 
-// sandboxDropIn extends the unit's sandbox. The unit removes it when the daemon has started.
-const sandboxDropIn = "/run/systemd/system/supd.service.d/storage-classes.conf"
+// classDropIn adapts the unit to the disks of the storage classes. The unit removes it when the daemon has started.
+const classDropIn = "/run/systemd/system/supd.service.d/storage-classes.conf"
 
 // sandboxCommand runs before each start of the unit, outside its sandbox.
 func sandboxCommand() *cobra.Command {
@@ -47,25 +47,29 @@ func prepareSandbox(ctx context.Context, classes configs.StorageClasses) error {
 	if err != nil {
 		return err
 	}
-	current, err := os.ReadFile(sandboxDropIn)
+	return setDropIn(ctx, sandboxSettings(classes, mountinfo.Parse(string(mounts))))
+}
+
+// setDropIn replaces classDropIn, and makes systemd read it.
+func setDropIn(ctx context.Context, wanted string) error {
+	current, err := os.ReadFile(classDropIn)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	wanted := sandboxSettings(classes, mountinfo.Parse(string(mounts)))
 	if wanted == string(current) {
 		return nil
 	}
 
-	if err := cmp.Or(durable.MkdirAll(filepath.Dir(sandboxDropIn), 0o755), durable.WriteFile(sandboxDropIn, []byte(wanted), 0o644)); err != nil {
-		return fmt.Errorf("cannot add the storage classes to the unit's sandbox: %w", err)
+	if err := cmp.Or(durable.MkdirAll(filepath.Dir(classDropIn), 0o755), durable.WriteFile(classDropIn, []byte(wanted), 0o644)); err != nil {
+		return fmt.Errorf("cannot adapt the unit to the storage classes: %w", err)
 	}
 	if err := execCommand(ctx, "systemctl", "daemon-reload"); err != nil {
-		return errors.Join(err, os.Remove(sandboxDropIn)) // so that the next start tries again
+		return errors.Join(err, os.Remove(classDropIn)) // so that the next start tries again
 	}
 	return nil
 }
 
-// sandboxSettings returns the content of sandboxDropIn, which is empty without classes.
+// sandboxSettings returns the content of classDropIn, which is empty without classes.
 func sandboxSettings(classes configs.StorageClasses, mounts []mountinfo.Mount) (text string) {
 	for _, dir := range slices.Sorted(maps.Values(classes)) {
 		if _, err := os.Stat(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -1,8 +1,8 @@
 // Package daemon assembles a Daemon from the Raft store, gossip, control, the agent and its keeper, volumes, DNS
 // and the API.
 //
-// Run starts these goroutines and waits for all of them. The agent stops first, while the others can still notify the
-// leader that the shutdown is intentional:
+// Run starts these goroutines and waits for all of them, except for work on a hung data disk. The agent stops first,
+// while the others can still notify the leader that the shutdown is intentional:
 //
 //	agent     runs this node's agent
 //	raft      runs the Raft store

@@ -1,8 +1,10 @@
 package daemon
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
+	"time"
 
 	"supd/configs"
 	"supd/raftstore/state"
@@ -42,4 +44,33 @@ func (d *Daemon) classesToMeasure() []meter.StorageClass {
 		}
 		return meter.StorageClass{Name: name, Dir: d.opts.Config.StorageClasses[name], Check: check}
 	})
+}
+
+// hungDiskWait is how long a shutdown waits for work on data disks. It leaves the agent time to announce the shutdown, and
+// the next daemon time to renew the node's lease.
+const hungDiskWait = 1500 * time.Millisecond
+
+// runOnDisks runs a part that uses the disks of storage classes, and leaves it behind if it does not end soon after ctx.
+// A thread that waits for a hung disk keeps all files of its process open, even after SIGKILL. So the next daemon gets the
+// ports and the Raft store only if this one proceeds to close them.
+func (d *Daemon) runOnDisks(ctx context.Context, run func(context.Context) error) error {
+	if len(d.opts.Config.StorageClasses) == 0 {
+		return run(ctx)
+	}
+
+	done := make(chan error, 1)
+	go func() { done <- run(ctx) }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(hungDiskWait):
+		d.log.Warn("stopping without waiting for unfinished work, because a disk may be hung")
+		return d.pools.HoldHung(hungDiskWait / 2)
+	}
 }

@@ -40,7 +40,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	defer stopAgent()
 	agentDone := make(chan struct{})
 
-	g.Go(func() error { defer close(agentDone); return d.agent.Run(agentCtx) })
+	g.Go(func() error { defer close(agentDone); return d.runOnDisks(agentCtx, d.agent.Run) })
 	g.Go(func() error { return adviseOnCopy(d.store.Run(base)) })
 	d.runMembership(g, base)
 	g.Go(func() error { return d.untilLeft(base) })
@@ -55,7 +55,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	d.dns.started = time.Now()
 	g.Go(func() error { return d.dns.Run(base) })
 	g.Go(func() error { return d.feedStandIn(base) })
-	g.Go(func() error { return d.meter.Run(base) })
+	g.Go(func() error { return d.runOnDisks(base, d.meter.Run) })
 	g.Go(func() error { return d.server.Run(base) })
 	g.Go(func() error { return d.webhooks.Run(base) })
 	g.Go(func() error { return freeMemoryWhenIdle(base, d.store.View) })

@@ -49,9 +49,10 @@ type Stat struct {
 
 // Dead reports whether the process has exited and is waiting to be reaped. The state is only that of the main thread, which
 // ends before the process if it calls pthread_exit, and for a moment if another thread calls exec.
-func (s Stat) Dead() bool { return s.lostMainThread() && s.threads <= 1 }
+func (s Stat) Dead() bool { return s.LostMainThread() && s.threads <= 1 }
 
-func (s Stat) lostMainThread() bool { return s.state == 'Z' || s.state == 'X' }
+// LostMainThread reports whether the main thread has ended. Other threads may remain.
+func (s Stat) LostMainThread() bool { return s.state == 'Z' || s.state == 'X' }
 
 // ticksPerSecond is the unit of start times in /proc, on every architecture that Go supports.
 const ticksPerSecond = 100
@@ -108,7 +109,7 @@ func Arguments(pid int) []string {
 		if len(line) > 0 {
 			return strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
 		}
-		if s, err := Read(pid); err != nil || s.lostMainThread() || s.kernel || time.Now().After(end) {
+		if s, err := Read(pid); err != nil || s.LostMainThread() || s.kernel || time.Now().After(end) {
 			return nil
 		}
 	}

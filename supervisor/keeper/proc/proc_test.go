@@ -38,7 +38,7 @@ func TestAProcessOutlivesItsMainThread(t *testing.T) {
 		}
 	}
 
-	if s := await(Stat.lostMainThread); s.Dead() {
+	if s := await(Stat.LostMainThread); s.Dead() {
 		t.Errorf("a process with %d threads counts as dead", s.threads)
 	}
 	if err := cmd.Process.Kill(); err != nil {

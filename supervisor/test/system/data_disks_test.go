@@ -58,6 +58,8 @@ func TestSoakDataDisks(t *testing.T) {
 	}
 	h.doInLab("hang", host, "nvme")
 	h.until(1, commits)
+	h.must(n, "timeout 15 systemctl restart supd")
+	h.until(1, "supctl ps | grep 'pg-2.*Deposed'")
 	h.doInLab("resume", host)
 
 	// The disk fails under the primary. After a restart of supd, its node must still report.
@@ -92,6 +94,17 @@ func TestSoakDataDisks(t *testing.T) {
 	h.until(1, `test "$(supctl get vol | grep -c data-pg-2)" = 1`)
 }
 
+// hostsWithTwoDisks boots a cluster whose nodes have the classes fast and bulk.
+func hostsWithTwoDisks(t *testing.T) *manualHosts {
+	h := &manualHosts{t: t, lab: labtest.New(t, "faults of data disks")}
+	for _, host := range []string{"1", "2", "3"} {
+		h.doInLab("disk", host, "fast", "/mnt/fast", "1G")
+		h.doInLab("disk", host, "bulk", "/mnt/bulk", "1G")
+	}
+	h.doInLab("up", "storage_classes=fast=/mnt/fast,bulk=/mnt/bulk")
+	return h
+}
+
 // twoClassSet has a volume on each data disk.
 const twoClassSet = `statefulset "db" {
   isolation = "Private"
@@ -103,12 +116,7 @@ const twoClassSet = `statefulset "db" {
 // TestSoakDiskFaultsInCopies fills, unplugs, swaps and freezes one of a host's two data disks during moves, and freezes it during a snapshot.
 func TestSoakDiskFaultsInCopies(t *testing.T) {
 	waittest.Long(t)
-	h := &manualHosts{t: t, lab: labtest.New(t, "faults of data disks")}
-	for _, host := range []string{"1", "2", "3"} {
-		h.doInLab("disk", host, "fast", "/mnt/fast", "1G")
-		h.doInLab("disk", host, "bulk", "/mnt/bulk", "1G")
-	}
-	h.doInLab("up", "storage_classes=fast=/mnt/fast,bulk=/mnt/bulk")
+	h := hostsWithTwoDisks(t)
 	h.must(2, "mkdir /fast /bulk && mount --bind /mnt/fast /fast && mount --bind /mnt/bulk /bulk && mount --make-rshared / && systemctl restart supd")
 
 	h.until(1, "supctl node cordon h2 && supctl node cordon h3")
@@ -183,4 +191,38 @@ func TestSoakDiskFaultsInCopies(t *testing.T) {
 	h.until(1, "supctl status | grep 'storage class new is unavailable'")
 	h.must(3, "install -D /dev/null /srv/new/supd/volumes/.pool")
 	h.until(1, "supctl status | grep 'no longer in storage class new' && ! "+hasSecondCopy)
+}
+
+// TestSoakRestartBesideAHungDisk restarts a daemon that waits for a frozen disk. A fenced member on the other disk must keep running.
+func TestSoakRestartBesideAHungDisk(t *testing.T) {
+	waittest.Long(t)
+	h := hostsWithTwoDisks(t)
+	const apply = `echo 'statefulset "%s" {
+	  on_node_loss = "Fence"
+	  volume "data" { storage_class = "%s" }
+	  process "main" { command = ["sleep", "%d"] }
+	}' | supctl apply -f -`
+	h.until(1, "supctl node cordon h2 && supctl node cordon h3")
+	h.must(1, fmt.Sprintf(apply, "healthy", "bulk", 1001)+" --wait")
+	h.must(1, fmt.Sprintf(apply, "running", "fast", 1002)+" --wait")
+	h.must(1, fmt.Sprintf(apply, "starting", "fast", 1003)+" --wait")
+	const processes = "pgrep -xf 'sleep 100[12]'"
+	before := h.must(1, processes)
+
+	h.doInLab("hang", "1", "fast")
+	h.must(1, "supctl delete member starting-0 && "+fmt.Sprintf(apply, "new", "fast", 1004))
+	h.until(1, "grep -E 'percpu_rwsem_wait|sb_start_write' /proc/$(cat /var/lib/supd/supd.pid)/task/*/wchan")
+	for range 2 { // the second restart finds the first daemon still in the unit
+		t.Log(h.must(1, "time timeout 15 systemctl restart supd"))
+		h.until(1, "supctl status | grep 'storage class fast is unavailable' && supctl ps | grep 'healthy-0.*Running'")
+	}
+	h.must(1, fmt.Sprintf(apply, "later", "bulk", 1005)+" --wait --timeout 1m")
+	h.must(1, "systemctl show supd | grep -x TimeoutStopUSec=20s")
+	h.must(1, "supd check | grep '^error *storage-class .*not responding'")
+
+	h.doInLab("resume", "1")
+	h.until(1, "test $(pgrep -cxf 'sleep 100.') = 5 && supctl status | grep '5 of 5 members ready'")
+	if after := h.must(1, processes); after != before {
+		t.Errorf("got the processes %q, want %q as before the restart", after, before)
+	}
 }
