@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/core/explain"
 	"supd/supervisor/node/hostcheck"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 func (a *app) checkCommand() *cobra.Command {
@@ -28,12 +29,13 @@ func (a *app) checkCommand() *cobra.Command {
 		Short: "Check this host for problems and show how to fix them",
 		Long: `Check this host for problems, before or after installation, without changing anything. The
 checks cover the kernel, cgroups, noexec mounts, logind's RemoveIPC setting, network managers,
-rsync, AppArmor, SELinux, the firewall, IP forwarding and the clock. If supd is running, this
-command also tests the connection to the other nodes and to their ready members. If the host has
-not joined a cluster yet, use --at to specify a node to test. With enforce_sizes, the command also
-checks that the file system of the volumes enforces project quotas. If services forward
-connections, it shows their addresses and targets, and warns if a reload of nftables.service would
-remove their rules.
+storage classes, rsync, AppArmor, SELinux, the firewall, IP forwarding and the clock.
+
+If supd is running, this command also tests the connection to the other nodes and to their ready
+members. If the host has not joined a cluster yet, use --at to specify a node to test. With
+enforce_sizes, the command also checks that the file system of the volumes enforces project
+quotas. If services forward connections, it shows their addresses and targets, and warns if a
+reload of nftables.service would remove their rules.
 
 Each warning and error includes the command to run next. Some checks are skipped unless you
 run this command as root. supd init and supd join run the same checks, and supctl status shows
@@ -88,6 +90,7 @@ func checkHost(ctx context.Context, cfg configs.Daemon, at []string) hostcheck.R
 		hostcheck.JudgePolicies(hostcheck.ReadPolicies(subject)),
 		hostcheck.JudgePoolSupport(hostcheck.ReadPoolSupport(ctx, subject.Root, cluster.pool, cfg.KeeperSocket())),
 		hostcheck.JudgeClock(hostcheck.ReadClock(), nodes),
+		checkClasses(cfg.StorageClasses, cluster.disks),
 	)
 	if cfg.EnforceSizes {
 		for _, dir := range dirsOfNewVolumes(cfg) {
@@ -119,6 +122,8 @@ type checkedCluster struct {
 	others []hostcheck.Endpoint
 	// services are those that forward connections.
 	services []hostcheck.Service
+	// disks are those of this node, if it has storage classes.
+	disks []client.DiskStats
 }
 
 // askCluster queries the local daemon. An error means that the cluster checks must be skipped.
@@ -145,6 +150,15 @@ func askCluster(ctx context.Context, cfg configs.Daemon) (out checkedCluster, er
 	if err != nil {
 		return out, err
 	}
+	if len(cfg.StorageClasses) > 0 {
+		stats, err := api.Stats(ctx, "")
+		if err != nil {
+			return out, err
+		}
+		own, _ := xslices.Find(stats.Nodes, func(n client.NodeStats) bool { return n.Name == self.Node })
+		out.disks = own.Disks
+	}
+
 	addresses, err := api.ClusterAddresses(ctx)
 	if spec.CodeOf(err) == spec.CodeNotFound {
 		return out, errors.New("the running daemon is too old for this check (run supd upgrade to update it)")

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -10,7 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"supd/configs"
+	"supd/supervisor/client"
+	"supd/supervisor/node/hostcheck"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 	"supd/volumes"
 )
 
@@ -63,4 +68,23 @@ func dirsOfNewVolumes(cfg configs.Daemon) []string {
 		dirs = append(dirs, filepath.Join(cfg.DataDir, volumes.PoolName))
 	}
 	return dirs
+}
+
+// checkClasses prefers the daemon's measurements, because only the daemon recognizes a wrong or hung disk.
+func checkClasses(classes configs.StorageClasses, measured []client.DiskStats) (out []hostcheck.Finding) {
+	for _, name := range slices.Sorted(maps.Keys(classes)) {
+		dir := classes[name]
+		disk, isMeasured := xslices.Find(measured, func(d client.DiskStats) bool { return d.StorageClass == name && d.Path == dir })
+		if isMeasured {
+			out = append(out, hostcheck.JudgeStorageClass(name, dir, disk.Reason))
+			continue
+		}
+
+		if err := volumes.CheckNewClass(name, dir); err != nil && !errors.Is(err, fs.ErrPermission) {
+			out = append(out, hostcheck.JudgeStorageClass(name, dir, err.Error()))
+			continue
+		}
+		out = append(out, hostcheck.NotChecked(hostcheck.StorageClass, fmt.Errorf("no running daemon has reported on class %s", name)))
+	}
+	return out
 }

@@ -34,6 +34,7 @@ const (
 	NetworkManager Check = "network-manager"
 	Rsync          Check = "rsync"
 	Confinement    Check = "confinement"
+	StorageClass   Check = "storage-class"
 	ProjectQuota   Check = "project-quota"
 	Firewall       Check = "firewall"
 	Forwarding     Check = "forwarding"
