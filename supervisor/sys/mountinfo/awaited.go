@@ -51,12 +51,23 @@ func (m Mount) repeats(outer Mount) bool {
 // configuredPoint matches the mount point in a line of fstab or of a systemd mount unit.
 var configuredPoint = regexp.MustCompile(`(?m)^[ \t]*(?:Where=(/.*)|[^#\s]\S*[ \t]+(/\S*)[ \t])`)
 
+// mountUnits matches the administrator's units, generated ones, and those of packages if they are enabled.
+var mountUnits = []string{"etc/systemd/system/*.mount", "run/systemd/system/*.mount", "run/systemd/generator*/*.mount", "etc/systemd/system/*/*.mount"}
+
 func configuredPoints(host fs.FS) (points []string, _ error) {
-	units, _ := fs.Glob(host, "etc/systemd/system/*.mount") // the pattern is valid
-	for _, file := range append(units, "etc/fstab") {
+	files := []string{"etc/fstab"}
+	for _, pattern := range mountUnits {
+		units, _ := fs.Glob(host, pattern) // the patterns are valid
+		files = append(files, units...)
+	}
+
+	for _, file := range files {
 		text, err := fs.ReadFile(host, file)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
 			return nil, err
+		}
+		if strings.Contains(string(text), "\nSourcePath=/etc/fstab\n") {
+			continue // the unit outlasts its line in fstab until systemd reloads
 		}
 		for _, match := range configuredPoint.FindAllStringSubmatch(string(text), -1) {
 			point := match[1]

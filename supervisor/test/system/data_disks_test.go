@@ -184,7 +184,14 @@ func TestSoakDiskFaultsInCopies(t *testing.T) {
 	h.must(1, "supctl node uncordon h3 && supctl move db-0 --wait")
 	h.must(3, "cmp /srv/new/supd/volumes/*/*/data/rows /mnt/bulk/supd/volumes/*/*/data/rows")
 
-	// That disk is replaced while the member keeps running, so the move's source has the only copy again.
+	// A disk is mounted over that directory, which nothing had announced as a mount point.
+	h.must(3, "mount --make-rshared / && systemctl restart supd && mount -t tmpfs -o mode=755 late /srv/new")
+	h.until(1, "supctl delete member db-0")
+	h.until(1, "supctl describe volume data-db-0 | grep VolumeMissing")
+	h.must(3, `test -z "$(ls -A /srv/new)" && umount /srv/new`)
+	h.until(1, `supctl exec db-0 -- sh -c 'cmp $SUP_VOLUME_DATA/rows $SUP_VOLUME_LOG/rows' && ! supctl status | grep 'is unavailable'`)
+
+	// The class's disk is replaced while the member keeps running, so the move's source has the only copy again.
 	const hasSecondCopy = `supctl get vol -o json | grep 'its data was moved to data-db-0"'`
 	h.must(1, hasSecondCopy)
 	h.must(3, "mv /srv/new/supd /srv/dead")
