@@ -53,6 +53,7 @@ func (p *Pool) admitDevice(device uint64) error {
 		return err
 	}
 	p.device.Store(device)
+	p.changes.Add(1)
 	return nil
 }
 

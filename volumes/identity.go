@@ -37,6 +37,9 @@ func (p *Pool) Trouble() string {
 	return ""
 }
 
+// DiskChanges returns a number that grows whenever a class is found on another disk, or an administrator has accepted one.
+func (p *Pool) DiskChanges() uint64 { return p.changes.Load() }
+
 // Look checks again whether the pool is available. It creates the pool of a new storage class, so that the disk is
 // recognized even if it goes missing before it has a volume. A directory that may still get its disk stays empty.
 func (p *Pool) Look() {
@@ -122,6 +125,9 @@ func (p *Pool) checkIdentity(base *folder) error {
 				return err
 			}
 			return ignoreUnwritable(err)
+		}
+		if accepted {
+			p.changes.Add(1)
 		}
 	}
 	if known != "" {

@@ -24,6 +24,7 @@ type Pool struct {
 
 	trouble  atomic.Pointer[string] // why the pool cannot be reached
 	device   atomic.Uint64          // of the disk on which a class was last found
+	changes  atomic.Uint64          // see DiskChanges
 	identity sync.Mutex             // guards the files that name the pool, and what follows
 	known    string                 // the id that Options.Home names, once it was read
 	unused   bool                   // the pool has never existed, so Options.Made has nothing to return

@@ -84,8 +84,6 @@ type VolumeStats struct {
 	Disk *DiskStats `json:"disk,omitempty"`
 	// Quota is set if the volume has a size limit. Its SizeBytes is the limit, and its FreeBytes is the space left below it.
 	Quota *DiskStats `json:"quota,omitempty"`
-	// Missing is true if the volume's directory is not in its place in its storage class.
-	Missing bool `json:"missing,omitempty"`
 }
 
 // Measured holds the measurements of one node. Members and volumes are keyed by "NAMESPACE/NAME" and carry only

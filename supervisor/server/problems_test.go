@@ -390,9 +390,6 @@ func TestLostDiskIsOneProblemWithItsMembers(t *testing.T) {
 	s.put(func(*spec.StatefulSet) {})
 	s.rest()
 
-	replaced := client.Measured{Volumes: map[string]client.VolumeStats{"shop/data-web-0": {Missing: true}}}
-	expect(explain.NodeCheckup{Measured: replaced}, "volume shop/data-web-0 is missing: 1;")
-
 	s.Sicken("shop", "web-0", "cannot write")
 	offer([]string{"default"}, "default")
 	dead := client.Measured{Node: client.NodeStats{Disks: []client.DiskStats{{StorageClass: "default", Reason: "I/O error"}}}}

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -62,12 +61,7 @@ func (o Options) measureOwnDisks(context.Context) (map[string]api.VolumeStats, e
 	out := map[string]api.VolumeStats{}
 	for _, v := range o.Volumes() {
 		var common, own unix.Stat_t
-		ownErr := unix.Lstat(v.Path, &own)
-		inClass := v.ClassDir != "" && strings.HasPrefix(v.Path, filepath.Clean(v.ClassDir)+"/") // the class may have a new directory
-		if inClass && errors.Is(ownErr, fs.ErrNotExist) {
-			out[v.key()] = api.VolumeStats{Missing: true}
-		}
-		if unix.Stat(cmp.Or(v.ClassDir, o.VolumesDir), &common) != nil || ownErr != nil || (own.Dev == common.Dev && v.Limit == 0) {
+		if unix.Stat(cmp.Or(v.ClassDir, o.VolumesDir), &common) != nil || unix.Lstat(v.Path, &own) != nil || (own.Dev == common.Dev && v.Limit == 0) {
 			continue // measureVolumes reports a directory that is missing
 		}
 

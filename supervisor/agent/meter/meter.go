@@ -148,7 +148,6 @@ func (m *Meter) volumeStats(ctx context.Context) map[string]api.VolumeStats {
 	}
 	for key, stats := range counted {
 		stats.Disk, stats.Quota = disks[key].Disk, disks[key].Quota
-		stats.Missing = disks[key].Missing
 		out[key] = stats
 	}
 	return out

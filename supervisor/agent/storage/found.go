@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"supd/raftstore/state"
@@ -13,7 +14,7 @@ import (
 // findStrays reports directories with data that this cluster never had a record of: they are left from another cluster,
 // they were imported, or the node was forgotten and rejoined. For directories from a lost part of the log, see findUnknown.
 func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
-	of := v.Cluster.ID + " " + v.Cluster.Recovered + " " + t.pool.LastImport()
+	of := fmt.Sprintln(v.Cluster.ID, v.Cluster.Recovered, t.pool.LastImport(), t.pool.DiskChanges())
 	if forgotten := v.Cluster.Forgotten; len(forgotten) > 0 && t.pool.Class() != "" { // the disk may come from that node
 		of += " " + forgotten[len(forgotten)-1].ID
 	}
@@ -32,7 +33,7 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 		return
 	}
 	t.strayed = of
-	t.reportLostCopies(v, list)
+	t.reportLost(v, list)
 
 	known, followsDisk := map[string]bool{}, map[string]bool{}
 	for vol := range t.opts.Views.View().Volumes("") { // newer than the list
@@ -62,25 +63,37 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 	t.opts.Reporter.Stray(out)
 }
 
-// reportLostCopies reports the moved volumes that a class lacks, as after the replacement of its disk. Until their members' next
-// start, supd would otherwise say that the sources of those moves are safe to release.
-func (t *trash) reportLostCopies(v *state.View, list []volumes.Found) {
-	if t.pool.Class() == "" {
+// reportLost reports the volumes that a class lacks, as after the replacement of its disk, and those that have returned. Their
+// members may keep running and seem healthy, and supd would say that the sources of their moves are safe to release.
+func (t *trash) reportLost(v *state.View, list []volumes.Found) {
+	class := t.pool.Class()
+	if class == "" {
 		return
 	}
-	unseen := map[string]bool{}
-	for source := range v.Volumes("") {
-		unseen[source.MovedTo] = true
-	}
+	lost := failure.Newf(spec.ReasonVolumeMissing,
+		`the directory is no longer in storage class %s. If the disk has failed, follow the runbook "Replace a dead disk"`, class)
+
+	present, isMoveTarget := map[string]bool{}, map[string]bool{}
 	for _, f := range list {
-		delete(unseen, f.Marker.UID)
+		present[f.Path] = true
+	}
+	for source := range v.Volumes("") {
+		isMoveTarget[source.MovedTo] = true
 	}
 
 	for vol := range v.Volumes("") {
-		belongsHere := vol.Node == t.opts.Node && vol.StorageClass == t.pool.Class() && vol.Phase != spec.VolumeReleasing
-		if belongsHere && unseen[vol.UID] {
-			lost := failure.Newf(spec.ReasonVolumeMissing, "the directory is no longer in storage class %s", vol.StorageClass)
+		if vol.Node != t.opts.Node || vol.StorageClass != class || !vol.Made || vol.Phase == spec.VolumeReleasing {
+			continue
+		}
+		dir, err := t.pool.Where(ClaimOf(&v.Cluster, vol))
+		exists := err == nil && present[dir.VolumeDir]
+		isNeeded := vol.Phase == spec.VolumeBound || isMoveTarget[vol.UID]
+
+		switch {
+		case !exists && isNeeded:
 			t.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", lost))
+		case exists && vol.Message == lost.Message:
+			t.opts.Reporter.Volume(volumeReport(vol, state.VolumeMade, vol.Path, nil))
 		}
 	}
 }

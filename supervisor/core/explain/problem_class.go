@@ -10,8 +10,6 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-const deadDiskAdvice = `If the disk has failed, follow the runbook "Replace a dead disk"`
-
 // unusableClass returns the entry for a storage class that a node has lost or cannot reach, or nil.
 func (l *problemList) unusableClass(node, class string) *problem {
 	n := l.View.Node(node)
@@ -38,7 +36,7 @@ func (l *problemList) unusableClass(node, class string) *problem {
 		if why := l.classTrouble(node, class); why != "" && !l.scope.Limited {
 			p.Message = why
 		}
-		p.Next = "the members on this disk continue when it is mounted and responds. " + deadDiskAdvice
+		p.Next = `the members on this disk continue when it is mounted and responds. If the disk has failed, follow the runbook "Replace a dead disk"`
 	})
 }
 
@@ -58,33 +56,15 @@ func (l *problemList) addUnavailableClasses(n *state.Node, trouble string) strin
 	return trouble
 }
 
-// addLostVolumes lists the members whose class or directory is gone. They may keep running, and seem healthy.
+// addLostVolumes lists the members whose class is gone. They may keep running, and seem healthy.
 func (l *problemList) addLostVolumes() {
 	for vol := range l.View.Volumes("") {
 		if vol.StorageClass == "" || vol.Phase != spec.VolumeBound || !l.scope.has(vol.Namespace) {
 			continue
 		}
 
-		p := l.unusableClass(vol.Node, vol.StorageClass)
-		if p == nil {
-			p = l.vanishedVolume(vol)
-		}
-		if p != nil {
+		if p := l.unusableClass(vol.Node, vol.StorageClass); p != nil {
 			p.Members = xslices.AppendNew(p.Members, memberRef(vol.Namespace, vol.Member()))
 		}
 	}
-}
-
-// vanishedVolume returns the entry for a directory whose absence no start has reported yet, or nil.
-func (l *problemList) vanishedVolume(vol *state.Volume) *problem {
-	if vol.Reason == spec.ReasonVolumeMissing || !VolumeStats(vol, l.checkup[vol.Node].Measured).Missing {
-		return nil
-	}
-	return l.entry(api.Ref{Kind: api.RefVolume, Namespace: vol.Namespace, Name: vol.Name()}, spec.ReasonVolumeMissing, func(p *problem) {
-		p.Severity = api.SeverityError
-		p.Title = "volume " + Qualified(vol.Namespace, vol.Name()) + " is missing"
-		p.Message = "its directory is no longer in storage class " + vol.StorageClass + " on node " + vol.Node
-		p.Next = "its member may still write to the former disk, and cannot start again without it. " + deadDiskAdvice
-		p.offer(spec.WithNamespace("supctl describe volume "+vol.Name(), vol.Namespace))
-	})
 }

@@ -232,4 +232,13 @@ func TestSoakRestartBesideAHungDisk(t *testing.T) {
 	if after := h.must(1, processes); after != before {
 		t.Errorf("got the processes %q, want %q as before the restart", after, before)
 	}
+
+	// Status shows that a running member has lost its volume to a new disk, until the old disk returns.
+	const isLost = "supctl status | grep data-running-0"
+	h.must(1, "mount --make-rshared / && systemctl restart supd")
+	h.must(1, "mount -t tmpfs -o mode=755 new /mnt/fast && install -D /dev/null /mnt/fast/supd/volumes/.pool")
+	h.until(1, isLost)
+	t.Log(h.must(1, "supctl status || true"))
+	h.must(1, "umount -l /mnt/fast")
+	h.until(1, "! "+isLost)
 }
