@@ -86,6 +86,10 @@ var promises = stage{jobs: 1, patterns: []string{
 	"TestSoakAllHostsLost",    // tested backups on S3
 	"TestSoakFailoverUpgrade", // members keep running through an upgrade
 	"TestSoakProductionGuide", // from three empty hosts to PostgreSQL with failover
+	"TestSoakLeveling",        // databases under steady updates stop growing
+
+	// A missing, hung or full disk affects only its own members.
+	"TestSoakDataDisks", "TestSoakDiskFaultsInCopies", "TestSoakRestartBesideAHungDisk",
 }}
 
 // debian12 repeats the walks with the older databases and pgBackRest. The lab's databases otherwise run on Debian 13.

@@ -113,7 +113,7 @@ const twoClassSet = `statefulset "db" {
   process "main" { command = ["sleep", "infinity"] }
 }`
 
-// TestSoakDiskFaultsInCopies fills, unplugs, swaps and freezes one of a host's two data disks during moves, and freezes it during a snapshot.
+// TestSoakDiskFaultsInCopies fills, unplugs, swaps and freezes one of a host's two data disks during moves and snapshots.
 func TestSoakDiskFaultsInCopies(t *testing.T) {
 	waittest.Long(t)
 	h := hostsWithTwoDisks(t)
@@ -130,11 +130,12 @@ func TestSoakDiskFaultsInCopies(t *testing.T) {
 
 	// Each fault hits the destination while it receives the data. The discarded copies must disappear afterwards.
 	const swap = "umount -l /mnt/fast /mnt/bulk && mount --bind /%s /mnt/fast && mount --bind /%s /mnt/bulk"
-	for _, fault := range []struct{ begin, symptom, end string }{
+	faults := []struct{ begin, symptom, end string }{
 		{"! fallocate -l 2G /mnt/fast/filler", "storage class fast is full", "rm /mnt/fast/filler"},
 		{"umount -l /mnt/fast", "correct disk", `test -z "$(ls -A /mnt/fast)" && mount --bind /fast /mnt/fast`},
 		{fmt.Sprintf(swap, "bulk", "fast"), "belongs to storage class", fmt.Sprintf(swap, "fast", "bulk")},
-	} {
+	}
+	for _, fault := range faults {
 		h.until(1, "supctl move db-0 --to h2 --bwlimit 256Ki")
 		h.until(2, "find /mnt/fast -name '*rows*' | grep .")
 		h.must(2, fault.begin)
@@ -144,7 +145,7 @@ func TestSoakDiskFaultsInCopies(t *testing.T) {
 		h.until(2, `supctl move --cancel db-0; test -z "$(find /mnt -name '*-db-0.*')"`)
 	}
 
-	// A move and a snapshot continue when a frozen disk recovers, and the other disk works in the meantime.
+	// A move continues when a frozen disk recovers, and the other disk works in the meantime.
 	h.doInLab("hang", "2", "fast")
 	h.until(1, "supctl move db-0 --to h2")
 	h.until(2, "find /mnt/bulk -name rows | grep .")
@@ -153,8 +154,22 @@ func TestSoakDiskFaultsInCopies(t *testing.T) {
 	h.until(1, "supctl get vol data-db-0 | grep -w h2")
 	intactOn("h2")
 
+	// Each fault cancels a snapshot, whose copies must disappear too. This cp never finishes, so that the fault comes in time.
 	h.until(1, "supctl stop db")
-	h.must(1, "supctl volume snapshot db --name whole --copy --wait=false")
+	h.must(2, `printf '#!/bin/sh\n/bin/cp "$@" && exec sleep 1000\n' >/usr/local/bin/cp && chmod 755 /usr/local/bin/cp`)
+	for _, fault := range faults {
+		h.until(1, "supctl volume snapshot db --name broken --copy --wait=false")
+		h.until(2, "test $(pgrep -cxf 'sleep 1000') = 2")
+		h.must(2, fault.begin)
+		h.until(2, "supctl status | grep 'the snapshot of db failed' && ! pgrep -xf 'sleep 1000'")
+		h.must(2, fault.end)
+		h.until(2, "test $(find /mnt -name '*-db-0.*' | wc -l) = 2 && cmp $(find /mnt -name rows)")
+		h.must(1, "! supctl volume restore db --snapshot broken --copy --dry-run")
+	}
+	h.must(2, "rm /usr/local/bin/cp")
+
+	// A snapshot continues when a frozen disk recovers.
+	h.until(1, "supctl volume snapshot db --name whole --copy --wait=false")
 	h.doInLab("hang", "2", "fast")
 	h.until(2, "test $(find /mnt/bulk -name rows | wc -l) = 2")
 	h.doInLab("resume", "2")
@@ -220,7 +235,7 @@ func TestSoakRestartBesideAHungDisk(t *testing.T) {
 	h.must(1, "supctl delete member starting-0 && "+fmt.Sprintf(apply, "new", "fast", 1004))
 	h.until(1, "grep -E 'percpu_rwsem_wait|sb_start_write' /proc/$(cat /var/lib/supd/supd.pid)/task/*/wchan")
 	for range 2 { // the second restart finds the first daemon still in the unit
-		t.Log(h.must(1, "time timeout 15 systemctl restart supd"))
+		h.must(1, "timeout 15 systemctl restart supd")
 		h.until(1, "supctl status | grep 'storage class fast is unavailable' && supctl ps | grep 'healthy-0.*Running'")
 	}
 	h.must(1, fmt.Sprintf(apply, "later", "bulk", 1005)+" --wait --timeout 1m")
@@ -238,7 +253,7 @@ func TestSoakRestartBesideAHungDisk(t *testing.T) {
 	h.must(1, "mount --make-rshared / && systemctl restart supd")
 	h.must(1, "mount -t tmpfs -o mode=755 new /mnt/fast && install -D /dev/null /mnt/fast/supd/volumes/.pool")
 	h.until(1, isLost)
-	t.Log(h.must(1, "supctl status || true"))
+	h.must(1, "supctl status | tee /dev/stderr | grep runbook")
 	h.must(1, "umount -l /mnt/fast")
 	h.until(1, "! "+isLost)
 }
