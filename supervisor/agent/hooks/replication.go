@@ -118,7 +118,7 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 	return status, nil
 }
 
-// Checkpoint has a primary write its dirty buffers while it still serves clients, if its Program has a command for that.
+// Checkpoint prepares a primary for its stop while it still serves clients, if its Program has a command for that.
 // The shutdown that follows is then short.
 func (hr *Runner) Checkpoint(ctx context.Context) error {
 	if hr.Part.Duty.Standing != state.IsPrimary || hr.Step.Kills() || hr.Record.State != keeper.Running {

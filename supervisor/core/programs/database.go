@@ -7,7 +7,7 @@ type database struct {
 	// port is the port for clients and replicas. The scripts read its number from SUP_PORT_NAME.
 	port     spec.Port
 	volatile bool
-	// checkpoints is true if the scripts can write the server's dirty buffers before a stop.
+	// checkpoints is true if the scripts have a command that shortens the shutdown of a primary.
 	checkpoints bool
 	// hasBuffers is true if the server's cache has a fixed size, which the scripts can derive from the memory limit.
 	hasBuffers bool
@@ -77,7 +77,7 @@ var mariadbDatabase = &database{
 }
 
 var redisDatabase = &database{
-	port: spec.Port{Name: "redis", Port: 6379}, volatile: true,
+	port: spec.Port{Name: "redis", Port: 6379}, volatile: true, checkpoints: true,
 	replicationFiles: []string{"redis-replication.sh"},
 	archiveFiles:     []string{"rclone-archive.sh", "redis-archive.sh"}, archiveHooks: "redis-archive-hooks.sh",
 	minimums: []Minimum{

@@ -2,6 +2,7 @@
 # Replication for Redis 7 and later, and for Valkey. It is asynchronous, so a failover can lose the latest writes.
 
 manager_group=redis # of the commands of supd-db
+more_managed=checkpoint
 
 prepare() { leave_root "$package_user" /data -- "$0" "$@"; }
 

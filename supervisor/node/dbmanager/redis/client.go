@@ -99,7 +99,7 @@ func (m *member) dial(ctx context.Context) (manager.Conn[request, reply], error)
 }
 
 // dialMember logs in to a member over the network. Like a replica, it presents its certificate if the server asks for one.
-func (m *member) dialMember(ctx context.Context, to primaryAddress) (redigo.Conn, error) {
+func (m *member) dialMember(ctx context.Context, to memberAddress) (redigo.Conn, error) {
 	password, err := m.Password()
 	if err != nil {
 		return nil, err
@@ -212,7 +212,7 @@ var statusSections = []string{"replication", "clients", "stats", "server"}
 
 // readSettings returns the current values of the settings that matter here.
 func (m *member) readSettings(ctx context.Context) (settings, error) {
-	return redigo.StringMap(m.run(ctx, "CONFIG", "GET", "appendfsync", "masterauth", "masteruser", "maxmemory", "maxmemory-policy", backlogSize,
+	return redigo.StringMap(m.run(ctx, "CONFIG", "GET", "appendfsync", "masterauth", "masteruser", "maxmemory", "maxmemory-policy", backlogSize, shutdownMode,
 		"min-replicas-max-lag", minReplicas, "replica-read-only", "repl-ping-replica-period", "repl-timeout", "save", "stop-writes-on-bgsave-error"))
 }
 

@@ -168,6 +168,14 @@ func wantedBacklog(current settings, own, memory int64) int64 {
 	return wanted
 }
 
+const shutdownMode = "shutdown-on-sigterm"
+
+// maySkipSnapshot is true if the append-only file has the data, unless the user has chosen how the server stops.
+func maySkipSnapshot(seen info, current settings) bool {
+	isUsersChoice := current[shutdownMode] != "force" // see tolerate_failed_snapshots in the scripts
+	return !isUsersChoice && seen.appends() && !seen.lastWriteFailed()
+}
+
 func describeCopy(seen info) manager.Report {
 	progress := manager.Progress{Done: seen.number("master_sync_read_bytes"), Total: seen.number("master_sync_total_bytes")}
 	return manager.Report{"streaming=false", "syncing=copying", "progress=" + progress.String()}
@@ -205,11 +213,11 @@ func usersNotice(users, known []string) string {
 	return ""
 }
 
-// primaryAddress has no tlsPort if the primary runs without TLS. Redis cannot negotiate TLS, and the primary may run an older revision.
-type primaryAddress struct{ ip, port, tlsPort string }
+// memberAddress has no tlsPort if the member runs without TLS. Redis cannot negotiate TLS, and the primary may run an older revision.
+type memberAddress struct{ ip, port, tlsPort string }
 
 // followDirectives returns the directives of a replica.
-func followDirectives(primary primaryAddress, offersTLS, requiresTLS bool) ([]string, error) {
+func followDirectives(primary memberAddress, offersTLS, requiresTLS bool) ([]string, error) {
 	plain := "replicaof " + primary.ip + " " + primary.port
 	switch {
 	case !offersTLS:

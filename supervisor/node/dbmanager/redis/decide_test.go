@@ -163,7 +163,7 @@ func TestAReplicaUsesTLSIfBothMembersHaveIt(t *testing.T) {
 		{"", true, false, "replicaof a 1|tls-replication no"},
 		{"", true, true, ""},
 	} {
-		directives, err := followDirectives(primaryAddress{ip: "a", port: "1", tlsPort: c.tlsPort}, c.offers, c.requires)
+		directives, err := followDirectives(memberAddress{ip: "a", port: "1", tlsPort: c.tlsPort}, c.offers, c.requires)
 		expect(t, c.want, strings.Join(directives, "|"), c.want)
 		expect(t, c.want, err != nil, c.want == "")
 	}

@@ -87,7 +87,7 @@ func (m *member) awaitLoad(ctx context.Context) error {
 
 func (m *member) follow(ctx context.Context) error {
 	ip, port := m.Primary()
-	directives, err := followDirectives(primaryAddress{ip: ip, port: port, tlsPort: m.Env.Get("SUP_PRIMARY_TLS_PORT")}, m.OffersTLS(), m.RequiresTLS())
+	directives, err := followDirectives(memberAddress{ip: ip, port: port, tlsPort: m.Env.Get("SUP_PRIMARY_TLS_PORT")}, m.OffersTLS(), m.RequiresTLS())
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func (m *member) writeOnPrimary(ctx context.Context, host, port string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 
-	conn, err := m.dialMember(ctx, primaryAddress{ip: host, port: port, tlsPort: m.Env.Get("SUP_PRIMARY_TLS_PORT")})
+	conn, err := m.dialMember(ctx, memberAddress{ip: host, port: port, tlsPort: m.Env.Get("SUP_PRIMARY_TLS_PORT")})
 	if err != nil {
 		return err
 	}

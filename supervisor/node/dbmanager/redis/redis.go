@@ -2,6 +2,8 @@
 // the latest writes.
 //
 // The files whose names begin with decide hold the decisions, as pure functions. The others observe and act.
+//
+// The checkpoint command starts one goroutine for each replica, which ends after promptSpan.
 package redis
 
 import (
@@ -76,6 +78,7 @@ func New() manager.Database {
 		},
 		Concurrent: map[string]manager.Command{
 			"ready":               command((*member).ready),
+			"checkpoint":          command((*member).checkpoint),
 			wire.LimitsCommand:    d.watchLimits,
 			wire.LocationsCommand: manager.ConfirmLocations(needsDataScript),
 		},

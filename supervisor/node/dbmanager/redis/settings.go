@@ -181,7 +181,7 @@ func (c *configurable) LogInAsReplica(ctx context.Context) (manager.Refusal, err
 	ctx, cancel := context.WithTimeout(ctx, manager.ReplicaLoginLimit)
 	defer cancel()
 
-	address := primaryAddress{ip: c.Env.Get("SUP_IP"), port: c.Env.Get("SUP_PORT_REDIS")}
+	address := memberAddress{ip: c.Env.Get("SUP_IP"), port: c.Env.Get("SUP_PORT_REDIS")}
 	if c.OffersTLS() {
 		address.port = cmp.Or(c.Env.Get("SUP_PORT_REDIS_TLS"), address.port)
 		address.tlsPort = address.port
