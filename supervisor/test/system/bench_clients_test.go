@@ -124,15 +124,18 @@ func (f *failoverBench) measureSupdClients() {
 		}
 		f.awaitExamples(examples)
 		f.measureFailure(failure, cases)
-
-		// A set waits longer after each failover, so the next round needs new sets.
-		f.awaitExamples(examples)
-		for _, e := range examples {
-			f.must(1, recreateSet(e.set, e.definition()))
-		}
-		f.awaitExamples(examples)
+		f.recreateExamples(examples)
 	}
 	f.reportClients("supd", cases)
+}
+
+// recreateExamples prepares the next round, because a set waits longer after each failover.
+func (f *failoverBench) recreateExamples(examples []servedExample) {
+	f.awaitExamples(examples)
+	for _, e := range examples {
+		f.must(1, recreateSet(e.set, e.definition()))
+	}
+	f.awaitExamples(examples)
 }
 
 // movePrimary makes the member on a host the primary, and returns the endpoints of the other members.

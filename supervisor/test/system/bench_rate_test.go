@@ -36,32 +36,57 @@ func BenchmarkRate(b *testing.B) {
 	f := newPatroniBench(b)
 	supd, patroni := f.startSideBySide()
 
-	var ours, theirs, first, last []float64
-	before, began := f.secondsByProgram(), time.Now()
-	for range benchRounds(b) {
-		rates := xslices.Map([]endpoint{supd, patroni, patroni, supd}, func(at endpoint) float64 { return f.runOnce(pgbenchBurst, at) })
-		b.Logf("supd, Patroni, Patroni and supd: %.0f", rates)
-		ours, theirs = append(ours, (rates[0]+rates[3])/2), append(theirs, (rates[1]+rates[2])/2)
-		first, last = append(first, rates[0]), append(last, rates[3])
-	}
-
-	used, capacity := f.secondsByProgram(), time.Since(began).Seconds()*float64(runtime.NumCPU())
-	for _, program := range slices.Sorted(maps.Keys(used)) {
-		used[program] -= before[program]
-		b.Logf("%s: %.2f s", program, used[program])
-	}
-	ourShare := (used["supd"] + used["supd-keeper"] + used["supd-db"] + used["docker-entrypoi"]) / capacity
-	theirShare := (used["peer/patroni"] + used["peer/etcd"]) / capacity
-	charged := xslices.Map(ours, func(rate float64) float64 { return rate * (1 - ourShare) / (1 - theirShare) })
+	runs := f.alternateRuns(supd, patroni, func(at endpoint) float64 { return f.runOnce(pgbenchBurst, at) })
+	ours, theirs, used := runs.ours, runs.theirs, runs.used
 
 	row := func(what string, ours, theirs float64, ratio string) {
 		benchtest.Row(b, "rate", what, benchtest.Short(ours), benchtest.Short(theirs), ratio)
 	}
 	row("Transactions per second", benchtest.Median(ours), benchtest.Median(theirs), benchtest.Interval(ours, theirs))
 	row("CPU time of PostgreSQL for one transaction, µs", microsEach(used["postgres"], ours), microsEach(used["peer/postgres"], theirs), "")
-	row("Share of the cores that the other processes use, %", 100*ourShare, 100*theirShare, "")
-	benchtest.Row(b, "rate", "Rate after subtracting that share", "", "", benchtest.Interval(charged, theirs))
-	benchtest.Row(b, "rate", "Control: supd's first and last run of each round", "", "", benchtest.Interval(first, last))
+	runs.reportShares(b, "rate", "peer/patroni", "peer/etcd")
+}
+
+// alternatingRuns has each system's mean rate in each round, and supd's first and last rate as a control.
+type alternatingRuns struct {
+	ours, theirs, first, last []float64
+	// used has each program's seconds of CPU time, out of capacity.
+	used     map[string]float64
+	capacity float64
+}
+
+// alternateRuns measures supd, its peer twice, and supd again in each round.
+func (f *failoverBench) alternateRuns(supd, peer endpoint, measure func(endpoint) float64) (r alternatingRuns) {
+	before, began := f.secondsByProgram(), time.Now()
+	for range benchRounds(f.b) {
+		rates := xslices.Map([]endpoint{supd, peer, peer, supd}, measure)
+		f.b.Logf("supd, its peer twice, and supd: %.0f", rates)
+		r.ours, r.theirs = append(r.ours, (rates[0]+rates[3])/2), append(r.theirs, (rates[1]+rates[2])/2)
+		r.first, r.last = append(r.first, rates[0]), append(r.last, rates[3])
+	}
+
+	r.used, r.capacity = f.secondsByProgram(), time.Since(began).Seconds()*float64(runtime.NumCPU())
+	for _, program := range slices.Sorted(maps.Keys(r.used)) {
+		r.used[program] -= before[program]
+		f.b.Logf("%s: %.2f s", program, r.used[program])
+	}
+	return r
+}
+
+// reportShares adds the rows that charge each system with its own supervisor, and the control.
+func (r alternatingRuns) reportShares(b *testing.B, table string, peerPrograms ...string) {
+	share := func(programs ...string) (sum float64) {
+		for _, program := range programs {
+			sum += r.used[program] / r.capacity
+		}
+		return sum
+	}
+	ourShare, theirShare := share("supd", "supd-keeper", "supd-db", "docker-entrypoi"), share(peerPrograms...)
+	charged := xslices.Map(r.ours, func(rate float64) float64 { return rate * (1 - ourShare) / (1 - theirShare) })
+
+	benchtest.Row(b, table, "Share of the cores that the other processes use, %", benchtest.Short(100*ourShare), benchtest.Short(100*theirShare), "")
+	benchtest.Row(b, table, "Rate after subtracting that share", "", "", benchtest.Interval(charged, r.theirs))
+	benchtest.Row(b, table, "Control: supd's first and last run of each round", "", "", benchtest.Interval(r.first, r.last))
 }
 
 // microsEach divides CPU time by the transactions of all rounds.

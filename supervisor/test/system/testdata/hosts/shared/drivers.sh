@@ -25,6 +25,7 @@ sessions() {
 case $driver in
 psql) sessions sending "host=$host port=$port $*" ;;
 psql-waiting) sessions waiting "host=$host port=$port $*" ;;
+mariadb) sending | mariadb --no-defaults --force --reconnect --unbuffered -NB -h "$host" -P "$port" -u app -pbench "$@" app ;;
 PgBouncer)
   dir=$(mktemp -d)
   chown nobody "$dir"
