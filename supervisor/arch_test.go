@@ -76,7 +76,7 @@ var imports = map[string]string{
 	"agent/artifact":  "/raftstore/state agent/failure agent/render agent/uplink core/human core/policy node/images spec",
 	"agent/copier":    "/raftstore/state /volumes agent/failure agent/reconcile agent/render agent/storage agent/uplink api core/human core/preview keeper spec",
 	"agent/failure":   "/volumes keeper spec",
-	"agent/forward":   "/raftstore/state agent/reconcile agent/uplink keeper keeper/network spec",
+	"agent/forward":   "/raftstore/state agent/reconcile agent/uplink core/programs keeper keeper/network spec",
 	"agent/reconcile": "/raftstore/state /volumes agent/failure agent/probe core/human core/policy keeper spec",
 	"agent/render":    "/netid /raftstore/state /volumes agent/failure agent/probe agent/reconcile agent/redact core/policy core/shell core/template keeper core/programs node/dbmanager/wire node/images spec",
 	"agent/uplink":    "/raftstore/state agent/reconcile api keeper spec",

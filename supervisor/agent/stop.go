@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/keeper"
@@ -23,8 +24,20 @@ func (j job) stop(ctx context.Context) (reconcile.HookResults, error) {
 		return results, err
 	}
 
+	j.divertClients(ctx)
 	err = j.keepingSharedMemory(ctx, func() error { return j.requestStop(ctx, left) })
 	return results, err
+}
+
+// divertClients precedes the shutdown of a primary's server. After a failure, the server merely rejects new clients itself.
+func (j job) divertClients(ctx context.Context) {
+	proc, _ := j.part.Process(j.step.Process)
+	if j.part.Duty.Standing != state.IsPrimary || proc.Replication == nil {
+		return
+	}
+	if err := j.services.Divert(ctx, j.part.Member.Epoch); err != nil {
+		j.log.Warn("failed to make new connections wait for the next primary", "namespace", j.key.Namespace, "member", j.key.Name(), "err", err)
+	}
 }
 
 // requestStop has the keeper stop the process. left is the time that its preStop hook has left, or negative without a hook.

@@ -49,7 +49,7 @@ type Services struct {
 	trouble atomic.Pointer[string]
 	// announced are the addresses that the keeper has announced last.
 	announced atomic.Pointer[[]netip.Addr]
-	starting  chan startRequest
+	asking    chan sendRequest
 
 	// Only Run uses the remaining fields.
 	standby *standby
@@ -60,7 +60,8 @@ type Services struct {
 
 	hasPlanned bool
 	starts     starts
-	waiting    []startRequest
+	diverted   []uint64 // the epochs that have called Divert
+	waiting    []sendRequest
 	// restrictErr is why the keeper has not confirmed the restrictions in want, or nil.
 	restrictErr error
 }
@@ -68,7 +69,7 @@ type Services struct {
 // New returns Services. It has no side effects.
 func New(o Options) *Services {
 	return &Services{
-		opts: o, starting: make(chan startRequest),
+		opts: o, asking: make(chan sendRequest),
 		standby: newStandby(o.Dial, o.Logger), starts: starts{asked: map[processStart]bool{}},
 	}
 }
@@ -104,7 +105,7 @@ func (s *Services) Run(ctx context.Context) error {
 		case <-changed:
 		case <-due:
 		case <-s.standby.hasLost:
-		case request := <-s.starting:
+		case request := <-s.asking:
 			s.accept(request)
 		}
 	}
@@ -153,6 +154,7 @@ func (s *Services) plan(ctx context.Context, v *state.View, fresh reconcile.Fres
 		s.planned, s.want = v, Plan(v, s.opts.Node)
 		s.want.Restrictions = planRestrictions(v, s.opts.Node, s.starts)
 		s.starts.prune(v, s.opts.Node)
+		s.drainDiverted()
 	default:
 		return
 	}

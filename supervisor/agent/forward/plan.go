@@ -56,6 +56,7 @@ type planner struct {
 func (p planner) service(s *state.Service) network.Service {
 	isHolder := s.Open.Holder == p.node
 	out := network.Service{Name: s.Meta.Key(), Allow: s.Spec.Clients(), Passive: p.shared && !isHolder}
+	out.Waits = awaitsSuccessor(p.view, p.view.ForwardedTo(s).PrimarySet())
 	if address, ok := ipv4(s.Open.Address); ok {
 		out.Address, out.Held, out.Moves = address, isHolder, s.Open.Moves
 	}

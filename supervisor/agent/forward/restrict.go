@@ -4,14 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"supd/supervisor/keeper"
 )
 
-// startRequest asks Run to send the restrictions to the keeper now.
-type startRequest struct {
+// sendRequest asks Run to send the rules to the keeper now.
+type sendRequest struct {
 	epoch     uint64
-	processes []string
+	processes []string   // for Restrict
+	diverts   bool       // for Divert
 	result    chan error // has room for the one answer
 }
 
@@ -30,12 +32,16 @@ func (s *Services) Restrict(ctx context.Context, epoch uint64, processes ...stri
 	if !s.opts.Privileged {
 		return errNotRoot
 	}
-	ctx, cancel := context.WithTimeout(ctx, restrictTimeout)
+	return s.ask(ctx, restrictTimeout, sendRequest{epoch: epoch, processes: processes})
+}
+
+func (s *Services) ask(ctx context.Context, timeout time.Duration, request sendRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	request := startRequest{epoch: epoch, processes: processes, result: make(chan error, 1)}
+	request.result = make(chan error, 1)
 	select {
-	case s.starting <- request:
+	case s.asking <- request:
 	case <-ctx.Done():
 		return errNoAnswer
 	}
@@ -48,16 +54,19 @@ func (s *Services) Restrict(ctx context.Context, epoch uint64, processes ...stri
 }
 
 // accept takes a request and all others that are waiting, so that one call to the keeper serves them.
-func (s *Services) accept(request startRequest) {
+func (s *Services) accept(request sendRequest) {
 	s.planned, s.sent, s.restrictErr = nil, nil, errOldView
 	for {
 		s.waiting = append(s.waiting, request)
+		if request.diverts {
+			s.diverted = append(s.diverted, request.epoch)
+		}
 		for _, process := range request.processes {
 			s.starts.asked[processStart{request.epoch, process}] = true
 		}
 
 		select {
-		case request = <-s.starting:
+		case request = <-s.asking:
 		default:
 			return
 		}

@@ -242,6 +242,9 @@ func (f *Forwarder) pass(now time.Time, events *subscriptions) time.Duration {
 	case !f.isIdle():
 		wait = checkServicesEvery
 	}
+	for _, name := range f.waiting {
+		wait = min(wait, max(time.Until(f.waitEnds[name]), time.Millisecond))
+	}
 	for _, batch := range f.batches {
 		wait = min(cmp.Or(wait, ticklePause), max(time.Until(batch.due), time.Millisecond))
 	}

@@ -2,14 +2,18 @@ package network
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"supd/supervisor/test/waittest"
 )
@@ -282,6 +286,38 @@ func TestAddressOfAnotherDeviceIsNotTaken(t *testing.T) {
 	h.awaitHealthy()
 	h.forward(request)
 	n.open(n.client, serviceAddr, "h1 10.9.0.9")
+}
+
+func TestNewConnectionsWaitForATargetUntilTheDeadline(t *testing.T) {
+	waittest.Extra(t)
+	t.Parallel()
+	n := newLAN(t)
+	h, stranger := n.forwardingHost(1), n.machine(8)
+	waitWith := func(b Backend) {
+		request := h.request(true, b)
+		request.Services[0].Waits = true
+		h.forward(request)
+	}
+	server := h.ownServer()
+	waitWith(server)
+	existing := n.open(n.client, h.nodePort(), "h1 10.9.0.9")
+
+	server.Draining = true
+	began := time.Now()
+	waitWith(server)
+	n.expect(existing, "h1 10.9.0.9")
+	n.expectRefusal(stranger, h.nodePort())
+
+	var clients sync.WaitGroup
+	for name, from := range map[string]*os.File{"another host": n.client, "the same host": h.ns} {
+		clients.Go(func() {
+			_, err := n.tryOpen(from, h.nodePort(), waittest.Patience)
+			if took := time.Since(began); !errors.Is(err, unix.ECONNREFUSED) || took < maxWait {
+				t.Errorf("a client on %s got the error %v after %s, want a refusal after %s", name, err, took, maxWait)
+			}
+		})
+	}
+	clients.Wait()
 }
 
 func TestRetiredEpochGetsNoConnections(t *testing.T) {

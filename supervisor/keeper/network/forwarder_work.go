@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"os"
@@ -37,6 +38,9 @@ type forwarderWork struct {
 	// unswept means that the restrictions' rules were written after the open connections were last checked against them.
 	unswept bool
 	batches []tickleBatch
+	// waitEnds has the deadline of each service that waits for a target, and waiting names those that have not reached it.
+	waitEnds map[string]time.Time
+	waiting  []string
 
 	failures              []error // of the last converge
 	rulesErr, announceErr error
@@ -132,7 +136,8 @@ func (f *Forwarder) install() (failures []error) {
 	note(err)
 	note(f.save())
 
-	f.rulesErr = f.rules.restore(serviceRules{want, addresses, f.closing, f.state.Guarded, f.host}.table(f.name))
+	f.updateWaits(time.Now())
+	f.rulesErr = f.rules.restore(serviceRules{want, addresses, f.closing, f.state.Guarded, f.host, f.waiting}.table(f.name))
 	if !note(f.rulesErr) {
 		return failures
 	}
@@ -160,6 +165,25 @@ func (f *Forwarder) install() (failures []error) {
 		note(f.addresses.acquire(want, addresses, announced))
 	}
 	return failures
+}
+
+// maxWait limits Service.Waits. The keeper enforces it, because supd may stop during a switchover.
+const maxWait = 5 * time.Second
+
+func (w *forwarderWork) updateWaits(now time.Time) {
+	earlier := w.waitEnds
+	w.waitEnds, w.waiting = map[string]time.Time{}, nil
+	for _, s := range w.state.Forwarding.Services {
+		hasTarget := slices.ContainsFunc(s.Ports, func(p ServicePort) bool { return len(p.targets()) > 0 })
+		if !s.Waits || hasTarget {
+			continue
+		}
+
+		w.waitEnds[s.Name] = cmp.Or(earlier[s.Name], now.Add(maxWait))
+		if now.Before(w.waitEnds[s.Name]) {
+			w.waiting = append(w.waiting, s.Name)
+		}
+	}
 }
 
 // restrict writes the rules that limit the members' clients.

@@ -39,6 +39,9 @@ type Service struct {
 	Passive bool           `json:"passive,omitempty"`
 	Allow   []netip.Prefix `json:"allow,omitempty"`
 	Ports   []ServicePort  `json:"ports"`
+	// Waits means that a port without a target expects one soon. For up to maxWait, it ignores new connections instead of
+	// refusing them, so the clients' kernels try again.
+	Waits bool `json:"waits,omitempty"`
 }
 
 // ServicePort is a TCP port of a service. Port is on the service's address. NodePort is on the host's own addresses, or 0.

@@ -22,6 +22,8 @@ type serviceRules struct {
 	// guarded are the interfaces that forward packets only because of services.
 	guarded []string
 	host    interfaces
+	// waiting names the services for which Service.Waits is in effect.
+	waiting []string
 }
 
 // beforeDNAT is the priority of a chain that sees a tracked packet with its original destination.
@@ -48,12 +50,15 @@ func (r serviceRules) table(name string) table {
 		t.chains = append(t.chains, allow)
 		for j, p := range s.Ports {
 			choose := chain{name: fmt.Sprintf("targets-%d-%d", i, j), rules: chooseTarget(p.targets())}
+			if slices.Contains(r.waiting, s.Name) {
+				choose.rules = append(choose.rules, verdict(expr.VerdictDrop))
+			}
 			t.chains = append(t.chains, choose)
 			returnPath = append(returnPath, r.returnPath(p.targets())...)
 
 			for _, entrance := range r.entrances(s, p) {
 				refuse := slices.Concat(entrance, resetTCP())
-				if len(p.targets()) > 0 { // then only segments of connections that this host does not know are refused
+				if len(choose.rules) > 0 { // then only segments of connections that this host does not know are refused
 					refuse = slices.Concat(entrance, notSYN(), resetTCP())
 				}
 				local = append(local, refuse)

@@ -117,6 +117,35 @@ func TestServiceRefusesBeforeAFailoverAndThenFollowsIt(t *testing.T) {
 	w.untilAllLeadTo(t, w.hostOf(w.record().Last))
 }
 
+func TestClientsWaitOnlyInAPlannedChangeOfPostgres(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		image         string
+		planned, want bool
+	}{{"postgres", true, true}, {"postgres", false, false}, {"redis", true, false}} {
+		w := formed(t, setup{members: 3, image: c.image})
+		first := len(w.views) - 1
+		if c.planned {
+			w.must(t, &state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: state.PrimaryRequest{Switchover: true}})
+		} else {
+			w.powerOff(w.hostOf(0))
+		}
+		w.until(t, "another primary serves", func() bool { return w.record().Last != 0 && w.refusal() == "" })
+
+		waits := func(v *state.View) bool {
+			return slices.ContainsFunc(forward.Plan(v, w.hostOf(1).name).Services, func(s network.Service) bool { return s.Waits })
+		}
+		for _, v := range w.views[first:] {
+			if refusal := v.RouteOf(v.Service(ns, primaryService)).Refusal; refusal != "" && waits(v) != c.want {
+				t.Errorf("%+v: got Waits = %t while %s", c, waits(v), refusal)
+			}
+		}
+		if waits(w.view()) {
+			t.Errorf("%+v: clients still wait after the promotion", c)
+		}
+	}
+}
+
 func TestAddressReturnsWithItsPrimary(t *testing.T) {
 	t.Parallel()
 	w := formed(t, setup{members: 3})

@@ -54,6 +54,7 @@ type setup struct {
 	volatile bool
 	failover spec.FailoverSpec
 	history  string
+	image    string
 	// oldNodes means that the nodes have a version without the floor and tentative promotions, until they are upgraded.
 	oldNodes bool
 	// outdated is the first value of world.outdated.
@@ -93,6 +94,7 @@ func newWorld(t *testing.T, seed uint64, b bug, s setup) *world {
 	if problems = spec.Errors(append(problems, spec.Validate(&set)...)); len(problems) > 0 {
 		t.Fatal(problems)
 	}
+	template.Processes[0].Image = s.image
 	w.must(t, &state.PutSet{Namespace: ns, Name: name, UID: w.uid(), Spec: set.Spec, Template: template, Rules: state.RulesNow})
 	if !s.oldNodes {
 		w.defineServices(t)

@@ -114,7 +114,7 @@ func (l *serviceLab) switchOver() {
 				attempt, cancel := context.WithTimeout(ctx, writeLimit)
 				isReplica, err := p.query(attempt, "SELECT pg_is_in_recovery()")
 				cancel()
-				if err != nil { // connections are refused during a switchover
+				if err != nil { // a switchover ends connections
 					continue
 				}
 
