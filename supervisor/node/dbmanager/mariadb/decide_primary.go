@@ -80,7 +80,8 @@ type dumpLinks struct {
 
 // retransmissions finds the connection in the text of /proc/net/tcp. A server that resolves names shows only the client's port.
 // The server's own IP decides between several matches, because other servers of the host can have the same port.
-func (d dump) retransmissions(sockets, ip string, port int64) (retries uint64, found bool) {
+// server is the local address of the match, or zero without one.
+func (d dump) retransmissions(sockets, ip string, port int64) (retries uint64, server netip.Addr) {
 	const established = "01"
 	clientPort := fmt.Sprintf(":%04X", d.port)
 	clientIP, nameErr := netip.ParseAddr(d.host)
@@ -96,20 +97,28 @@ func (d dump) retransmissions(sockets, ip string, port int64) (retries uint64, f
 
 		local, remote := procnet.ParseAddress(fields[1]), procnet.ParseAddress(fields[2])
 		isClient := int64(remote.Port()) == d.port && (nameErr != nil || remote.Addr() == clientIP.Unmap().WithZone(""))
-		isServer := int64(local.Port()) == port && (!found || local.Addr().String() == ip)
+		isServer := int64(local.Port()) == port && (!server.IsValid() || local.Addr().String() == ip)
 		if count, err := strconv.ParseUint(fields[6], 16, 32); err == nil && isClient && isServer {
-			retries, found = count, true
+			retries, server = count, local.Addr()
 		}
 	}
-	return retries, found
+	return retries, server
+}
+
+// hasAllSockets reports whether each connection has a match at the server's own IP, so that another table cannot have a better one.
+func hasAllSockets(dumps []dump, sockets, ip string, port int64) bool {
+	return !slices.ContainsFunc(dumps, func(client dump) bool {
+		_, server := client.retransmissions(sockets, ip, port)
+		return server.String() != ip
+	})
 }
 
 // classifyDumps takes the text of /proc/net/tcp, and the server's address.
 func classifyDumps(dumps []dump, sockets, ip string, port int64) (links dumpLinks) {
 	const answeringRetries, connectedRetries = 1, 3
 	for _, client := range dumps {
-		switch retries, found := client.retransmissions(sockets, ip, port); {
-		case !found || !client.isAdmitted:
+		switch retries, server := client.retransmissions(sockets, ip, port); {
+		case !server.IsValid() || !client.isAdmitted:
 		case retries > connectedRetries:
 			links.dead = append(links.dead, client.id)
 		case retries > answeringRetries:

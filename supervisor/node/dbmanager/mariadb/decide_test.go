@@ -250,6 +250,10 @@ func TestAnotherConnectionWithTheSamePortsIsNoReplica(t *testing.T) {
 		dumps := []dump{{id: "9", host: c.host, port: 16, isAdmitted: true}}
 		expect(t, c.name, fmt.Sprint(classifyDumps(dumps, c.sockets, "127.0.0.1", 3306)), c.want)
 	}
+
+	dumps := []dump{{host: "127.0.0.2", port: 16}}
+	expect(t, "table with the replica suffices", hasAllSockets(dumps, replica, "127.0.0.1", 3306), true)
+	expect(t, "table with other connections suffices", hasAllSockets(dumps, application+otherServer, "127.0.0.1", 3306), false)
 }
 
 func TestUnreachableReplicasAreFoundInTheKernelsTable(t *testing.T) {

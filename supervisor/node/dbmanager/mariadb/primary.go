@@ -72,11 +72,12 @@ func (m *member) describePrimary(ctx context.Context, variables row) (manager.Re
 // countReplicas also ends the connections of unreachable replicas. MariaDB keeps those until TCP times out, and their entries in
 // SHOW SLAVE HOSTS would vouch for another client. A replica abandons such a connection after five seconds anyway.
 func (m *member) countReplicas(ctx context.Context, active *sessions) (replicaCount, error) {
-	table, err := readSockets(len(active.dumps))
+	ip, port := m.Env.Get("SUP_IP"), number(m.Env.Get("SUP_PORT_MYSQL"))
+	table, err := readSockets(active.dumps, ip, port)
 	if err != nil {
 		return replicaCount{}, err
 	}
-	links := classifyDumps(active.dumps, table, m.Env.Get("SUP_IP"), number(m.Env.Get("SUP_PORT_MYSQL")))
+	links := classifyDumps(active.dumps, table, ip, port)
 
 	for _, id := range links.dead {
 		if err := m.endConnections(ctx, time.Second, id); err != nil {
@@ -93,12 +94,12 @@ func (m *member) countReplicas(ctx context.Context, active *sessions) (replicaCo
 	return countMembers(links, hosts, m.Replicas), err
 }
 
-// readSockets returns the kernel's tables of TCP sockets, if there is a connection to look for.
-func readSockets(connections int) (table string, _ error) {
-	if connections == 0 {
-		return "", nil
-	}
+// readSockets returns the kernel's tables of TCP sockets that the connections need. Even an empty table takes milliseconds to read.
+func readSockets(dumps []dump, ip string, port int64) (table string, _ error) {
 	for _, file := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
+		if hasAllSockets(dumps, table, ip, port) {
+			break
+		}
 		content, err := os.ReadFile(file)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err
