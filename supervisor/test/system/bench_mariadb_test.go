@@ -13,7 +13,7 @@ import (
 )
 
 // burstCommits take about a second. See burstSeconds.
-const burstCommits = 2000
+const burstCommits = 1600
 
 // slapBurst reports seconds instead of a rate.
 var slapBurst = throughputLoad{
@@ -140,10 +140,12 @@ func BenchmarkMariaDBGaps(b *testing.B) {
 	}
 
 	compare := func(what string, gaps map[servedExample][]float64) {
-		benchtest.CompareIn(b, "mariadb-gaps", what, "s", gaps[servedMariaDB], benchtest.Series{Name: "PostgreSQL", Values: gaps[servedPostgres]})
+		ours, theirs := gaps[servedMariaDB], gaps[servedPostgres]
+		ratio := fmt.Sprintf("%.2f", benchtest.Median(ours)/benchtest.Median(theirs))
+		benchtest.Row(b, "mariadb-gaps", what, medianAndMax(ours), medianAndMax(theirs), ratio)
 	}
-	compare("Gap in writes when the primary's host dies", failovers)
-	compare("Gap in writes in a switchover", switchovers)
+	compare(hostDies.name, failovers)
+	compare(switchedOver.name, switchovers)
 }
 
 // watchGap writes to all three members. Its result waits until another member has committed, and returns the seconds between

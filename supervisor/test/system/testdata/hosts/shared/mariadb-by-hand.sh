@@ -21,7 +21,8 @@ rpl-semi-sync-master-wait-point = AFTER_SYNC
 rpl-semi-sync-master-timeout = 1000000000000
 END
 mariadb-install-db --no-defaults --user=mysql --datadir=$data --skip-test-db
-systemd-run --quiet --unit bench-mariadb --uid mysql --service-type notify /usr/sbin/mariadbd --defaults-file=/etc/bench-mariadb.cnf
+systemd-run --quiet --unit bench-mariadb --uid mysql --service-type notify --property LimitNOFILE=20000 \
+  /usr/sbin/mariadbd --defaults-file=/etc/bench-mariadb.cnf
 
 sql() { mariadb --defaults-file=/etc/bench-mariadb.cnf -e "$1"; }
 if [ "$1" = 1 ]; then
