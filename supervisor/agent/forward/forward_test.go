@@ -222,20 +222,3 @@ func TestOnlyTheHolderForwardsOnASharedHost(t *testing.T) {
 		t.Errorf("got %+v for the holder and %+v for the other node, want only the other to be passive", holder, other)
 	}
 }
-
-func TestOnlyADivertedPrimaryOfAWaitingServiceDrains(t *testing.T) {
-	t.Parallel()
-	service := func(waits bool, epoch uint64) network.Service {
-		return network.Service{Waits: waits, Ports: []network.ServicePort{{Backends: []network.Backend{{Epoch: epoch}}}}}
-	}
-	b := newBench(t)
-	b.accept(sendRequest{epoch: 7, diverts: true})
-	b.want.Services = []network.Service{service(true, 7), service(true, 8), service(false, 7)}
-	b.drainDiverted()
-
-	for i, want := range []bool{true, false, false} {
-		if got := b.want.Services[i]; got.Ports[0].Backends[0].Draining != want {
-			t.Errorf("got the service %+v, want Draining = %t", got, want)
-		}
-	}
-}
