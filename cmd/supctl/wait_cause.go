@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,9 +118,12 @@ func (c waitCause) sentence() string {
 	if c.LastLogLine != "" && !strings.Contains(c.Message, c.LastLogLine) {
 		text += ". Last log line: " + strconv.Quote(c.LastLogLine)
 	}
-	if c.isOutdated {
+	switch {
+	case c.isOutdated:
 		text += ". This member still has an earlier definition"
-	} else if c.suggestsWrongAddress() {
+	case quotedVariable.MatchString(c.LastLogLine):
+		text += ". A command runs without a shell, so $NAME is not expanded. Use a template such as ${port.http} or ${volume.data}"
+	case c.suggestsWrongAddress():
 		text += ". Check that the program listens on ${member.ip} and the definition's port. After you change the program, restart its set with supctl restart"
 	}
 	if len(c.Remedies) > 0 && c.Remedies[0].Risk == "" {
@@ -127,6 +131,9 @@ func (c waitCause) sentence() string {
 	}
 	return text + ". For details, run: supctl status"
 }
+
+// quotedVariable matches a program's complaint about an argument such as "$PORT".
+var quotedVariable = regexp.MustCompile(`["']\$[A-Z_]{2}`)
 
 // suggestsWrongAddress reports the symptoms of a program that listens on 127.0.0.1 or on all addresses, as most do by default.
 func (c waitCause) suggestsWrongAddress() bool {

@@ -124,6 +124,17 @@ func TestARefusedProbeGetsItsAdviceDuringARollout(t *testing.T) {
 	}
 }
 
+func TestAnUnexpandedVariableGetsItsAdvice(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]bool{`invalid port: '$PORT'`: true, `open "$DATA/db": not found`: true, `$HOME is not set`: false} {
+		var cause waitCause
+		cause.LastLogLine = line
+		if got := cause.sentence(); strings.Contains(got, "without a shell") != want {
+			t.Errorf("got %q, want the advice on templates: %v", got, want)
+		}
+	}
+}
+
 // interrupter presses Ctrl-C at the first line of progress.
 type interrupter struct {
 	interrupt func()

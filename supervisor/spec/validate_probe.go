@@ -31,7 +31,7 @@ func (v *validator) probe(at, name string, p *Probe) {
 	case len(kinds) == 0 && answers:
 		v.bad(at, "either exec or http is required")
 	case len(kinds) == 0:
-		v.bad(at, "one of exec, http, tcp, grpc or notify is required")
+		v.bad(at, "one of exec, http, tcp, grpc or notify is required. A path and a port belong inside http")
 	case len(kinds) > 1:
 		v.bad(at, "a probe can use only one method, but this one specifies %s", strings.Join(kinds, " and "))
 	case answers && kinds[0] != "exec" && kinds[0] != "http":

@@ -99,7 +99,7 @@ func (t *setTracer) recovery(ms memberState) string {
 	case ms.reason != spec.ReasonCrashLoop || !ms.ready:
 		return ""
 	case left <= 0:
-		return ". The member counts as healthy once it has stayed ready for the length of its last restart backoff"
+		return ". The member is ready now, and counts as healthy once it has stayed ready for the length of its last restart backoff"
 	}
 	return ". If the member stays ready, it will count as healthy in " + left.String() + " at the earliest"
 }
