@@ -2,6 +2,7 @@
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/benchmarks.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
 # Missing systems are skipped. The arguments name the tables to update: peers, growth, move, unit, restore, replay, images, failover, primary,
+# redis-failover, redis-rate, mariadb-gaps, mariadb-rate,
 # pool, rate, replica, switchover, typical, checks, steady, boot, clients, forwarding or soak. The default is peers, growth and pool. The table clients also requires npm, restore requires pgbackrest, and replay also SeaweedFS.
 # The table images requires docker-registry, skopeo, umoci, runc and busybox-static.
 set -eu
@@ -43,6 +44,20 @@ cat >"$tables/rate" <<EOF
 $host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
 
 | Measurement | supd | Patroni | Ratio |
+|---|---|---|---|
+EOF
+sed s/Patroni/systemd/ "$tables/rate" >"$tables/redis-rate"
+cp "$tables/redis-rate" "$tables/mariadb-rate"
+cat >"$tables/redis-failover" <<EOF
+$host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
+
+| Median (and greatest value) | supd | Sentinel |
+|---|---|---|
+EOF
+cat >"$tables/mariadb-gaps" <<EOF
+$host Rounds: ${SUPD_BENCH_ROUNDS:-10}.
+
+| Event | Gap with MariaDB, s | Gap with PostgreSQL, s | Ratio |
 |---|---|---|---|
 EOF
 cat >"$tables/failover" <<EOF
@@ -107,6 +122,10 @@ if selected images; then measure ./supervisor/test/system Images; fi
 if selected failover; then measure ./supervisor/test/system Failover; fi
 if selected primary; then measure ./supervisor/test/system Primary; fi
 if selected rate; then measure ./supervisor/test/system Rate; fi
+if selected redis-failover; then measure ./supervisor/test/system 'RedisFailover|RedisSwitchover'; fi
+if selected redis-rate; then measure ./supervisor/test/system RedisRate; fi
+if selected mariadb-gaps; then measure ./supervisor/test/system MariaDBGaps; fi
+if selected mariadb-rate; then measure ./supervisor/test/system MariaDBRate; fi
 if selected replica; then measure ./supervisor/test/system Replica; fi
 if selected switchover; then measure ./supervisor/test/system Switchover; fi
 if selected typical; then measure ./supervisor/test/system Typical; fi
