@@ -312,7 +312,9 @@ func TestNextDaemonAvoidsADiskThatTheLastOneWaitsFor(t *testing.T) {
 		old, err := volumes.OpenPools(o, map[string]string{"fast": root + "/fast"})
 		must(t, err)
 
-		go old.For(c).Take(made(c), 1, "node-1")
+		hung := make(chan error, 1)
+		go func() { hung <- old.For(c).Take(made(c), 1, "node-1") }()
+		t.Cleanup(func() { wants(t, <-hung, volumes.ErrDisk) })
 		<-time.After(time.Second)
 		must(t, old.HoldHung(time.Second))
 		wants(t, openClasses(t, root, "fast").For(c).Take(made(c), 2, "node-1"), volumes.ErrDisk)
