@@ -2,6 +2,7 @@ package system
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -23,13 +24,18 @@ func BenchmarkChecks(b *testing.B) {
 	f.must(1, patronictl+" edit-config bench --force -s ttl=20 -s loop_wait=1 -s retry_timeout=3")
 	theirs := f.measureIdle("patroni")
 
+	// The two systems may have their leaders and primaries on different hosts.
 	compare := func(what, unit string, ours, theirs []float64) {
+		slices.Sort(ours)
+		slices.Sort(theirs)
 		benchtest.CompareIn(b, "checks", what, unit, ours, benchtest.Series{Name: "Patroni", Values: theirs})
 	}
 	compare("Manager, commands and server", "ms of CPU time each second", ours.checks, theirs.checks)
 	compare("Of that, the manager", "ms of CPU time each second", ours.manager, theirs.manager)
 	benchtest.CompareIn(b, "checks", "Of that, the check for data outside the volume", "ms of CPU time each second", ours.commands)
 	compare("The first row with daemon and keeper, or with etcd", "ms of CPU time each second", ours.all, theirs.all)
+	total := func(hosts []float64) []float64 { return []float64{hosts[0] + hosts[1] + hosts[2]} }
+	compare("The same for all three hosts together", "ms of CPU time each second", total(ours.all), total(theirs.all))
 	benchtest.CompareIn(b, "checks", "Processes started", "each second", ours.started)
 	compare("Private memory of the manager", "MiB", ours.memory, theirs.memory)
 }
