@@ -270,12 +270,12 @@ func stepsDone(t *testing.T, dir string) (done int) {
 // TestCopyPowerChild continues with the step that a kill or a power cut has interrupted, and performs each step once.
 func TestCopyPowerChild(t *testing.T) {
 	dir, say := powertest.Child(t)
-	p := open(t, volumes.Options{Dir: filepath.Join(dir, "pool", "volumes"), Home: dir, Fault: func(op, _ string) error {
+	p := faultyPowerPools(t, dir, func(op, _ string) error {
 		if strings.HasPrefix(op, "sync the file system") {
 			say(powertest.Syncfs)
 		}
 		return nil
-	}})
+	}).Of("fast")
 	first := stepsDone(t, dir)
 	for done := first; done < first+len(everyCopy); done++ {
 		must(t, durable.WriteFile(dir+"/log", []byte(strconv.Itoa(done)), 0o600))

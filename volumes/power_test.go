@@ -29,9 +29,12 @@ func keepCanary(t *testing.T, data string) {
 }
 
 // powerPools returns the pools of a node with two storage classes, whose IDs are recorded in dir.
-func powerPools(t *testing.T, dir string) *volumes.Pools {
+func powerPools(t *testing.T, dir string) *volumes.Pools { return faultyPowerPools(t, dir, nil) }
+
+func faultyPowerPools(t *testing.T, dir string, fault volumes.Fault) *volumes.Pools {
 	t.Helper()
 	o := classOptions(classHost(t, dir))
+	o.Fault = fault
 	o.Dir, o.Home = filepath.Join(dir, "pool", "volumes"), dir
 	pools, err := volumes.OpenPools(o, map[string]string{"fast": dir + "/fast", "bulk": dir + "/bulk"})
 	must(t, err)
