@@ -10,8 +10,7 @@ import (
 // stallTime is how long a disk may finish none of its operations before it counts as hung.
 const stallTime = 30 * time.Second
 
-// activity detects a hung disk from the operations that supd performs anyway. A probe could get stuck too, and a process
-// with a stuck thread cannot exit. A nil activity detects nothing.
+// activity detects a hung disk from supd's operations there, which include CheckWrites. A nil activity detects nothing.
 type activity struct {
 	mu       sync.Mutex // guards what follows
 	running  int

@@ -320,3 +320,27 @@ func TestNextDaemonAvoidsADiskThatTheLastOneWaitsFor(t *testing.T) {
 		wants(t, openClasses(t, root, "fast").For(c).Take(made(c), 2, "node-1"), volumes.ErrDisk)
 	})
 }
+
+func TestAnIdleClassNoticesThatItsDiskRefusesWrites(t *testing.T) {
+	t.Parallel()
+	root := classHost(t, t.TempDir())
+	var result error
+	o := classOptions(root)
+	o.Fault = func(_, _ string) error { return result }
+	pools, err := volumes.OpenPools(o, map[string]string{"fast": root + "/fast"})
+	must(t, err)
+	p := pools.Of("fast")
+	ensure(t, p, inClass("fast", claim(0, "aaaaaaaa")))
+
+	for _, c := range []struct {
+		result      error
+		unavailable bool
+	}{{unix.EIO, true}, {nil, false}, {unix.EROFS, true}, {unix.ENOSPC, false}} {
+		result = c.result
+		p.CheckWrites()
+		p.Look() // reads still succeed
+		if why := p.Trouble(); (why != "") != c.unavailable {
+			t.Errorf("after the result %v: got the trouble %q, want an unavailable class: %t", c.result, why, c.unavailable)
+		}
+	}
+}

@@ -26,15 +26,15 @@ type poolID struct {
 	Class   string `json:"class,omitempty"`
 }
 
-// Trouble returns why this node's volumes could not be reached at the last attempt, or "".
+// Trouble returns why this node's volumes could not be reached or written at the last attempt, or "".
 func (p *Pool) Trouble() string {
 	if p.disk.activity.stalled() {
 		return p.notResponding().Error()
 	}
-	if t := p.trouble.Load(); t != nil {
+	if t := p.trouble.Load(); t != nil && *t != "" {
 		return *t
 	}
-	return ""
+	return *cmp.Or(p.writeFailure.Load(), new(""))
 }
 
 // DiskChanges returns a number that grows whenever a class is found on another disk, or an administrator has accepted one.

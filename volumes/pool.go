@@ -22,13 +22,14 @@ type Pool struct {
 	euid  int
 	class storageClass // zero for the pool in the data directory
 
-	trouble  atomic.Pointer[string] // why the pool cannot be reached
-	device   atomic.Uint64          // of the disk on which a class was last found
-	changes  atomic.Uint64          // see DiskChanges
-	identity sync.Mutex             // guards the files that name the pool, and what follows
-	known    string                 // the id that Options.Home names, once it was read
-	unused   bool                   // the pool has never existed, so Options.Made has nothing to return
-	recent   recentNames
+	trouble      atomic.Pointer[string] // why the pool cannot be reached
+	writeFailure atomic.Pointer[string] // of the last CheckWrites
+	device       atomic.Uint64          // of the disk on which a class was last found
+	changes      atomic.Uint64          // see DiskChanges
+	identity     sync.Mutex             // guards the files that name the pool, and what follows
+	known        string                 // the id that Options.Home names, once it was read
+	unused       bool                   // the pool has never existed, so Options.Made has nothing to return
+	recent       recentNames
 
 	mu            sync.Mutex // guards what follows
 	busy          map[string]*volumeLock

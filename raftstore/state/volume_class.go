@@ -33,6 +33,25 @@ func (n *Node) classObstacle(class string) string {
 	return ""
 }
 
+// StorageFault returns a clause that says why a member cannot rely on its volumes in storage classes, or "".
+func (v *View) StorageFault(m *Member) string {
+	n := v.Node(m.Node)
+	if n == nil || len(n.StorageClasses) == 0 {
+		return ""
+	}
+
+	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+		switch {
+		case vol.StorageClass == "" || vol.Phase != spec.VolumeBound:
+		case slices.Contains(n.UnavailableClasses, vol.StorageClass):
+			return n.classObstacle(vol.StorageClass)
+		case vol.Reason == spec.ReasonVolumeMissing:
+			return "volume " + vol.Name() + " is missing: " + vol.Message
+		}
+	}
+	return ""
+}
+
 // OffersClass reports whether any node has a storage class.
 func (v *View) OffersClass(class string) bool {
 	return slices.ContainsFunc(slices.Collect(v.Nodes()), func(n *Node) bool { return n.HasClass(class) })

@@ -164,7 +164,7 @@ func (a *Agent) takeMember(v *state.View, k reconcile.Key, m *state.Member, dirt
 // partChanged reports whether the View differs from the part that the member had at its last visit.
 func (r *runtime) partChanged(v *state.View, m *state.Member, set setView) bool {
 	setChanged := r.part.Set != set.set || r.hash != set.hashFor(m) || r.roles != set.roles
-	if setChanged || r.part.Member != m {
+	if setChanged || r.part.Member != m || r.part.StorageFault != v.StorageFault(m) {
 		return true
 	}
 	if r.part.Revision != v.Revision(r.key.Namespace, r.key.Set, m.Revision) {

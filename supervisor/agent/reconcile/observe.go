@@ -88,8 +88,7 @@ func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool
 		return observeKilled(m, at, s.Now)
 	}
 	if m.Desired != state.DesiredRun || s.GivenUp >= m.Epoch {
-		obs, ok = stuck(m, s)
-		return obs, next, ok
+		return stuck(m, s)
 	}
 
 	s.Records = xslices.Filter(s.Records, func(r keeper.Status) bool { return r.Epoch == m.Epoch })
@@ -122,6 +121,10 @@ func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool
 	}
 
 	observeReplication(p.Duty, s, &obs)
+	if obs.Ready && p.StorageFault != "" { // the member may still serve, but no other member may stop because of that
+		obs.Steady = false
+		obs.Reason, obs.Message = spec.ReasonDiskError, failure.OneLine(p.StorageFault)
+	}
 	if m.Held && obs.Phase == spec.MemberStarting {
 		obs.Reason = spec.ReasonHeld
 		obs.Message = "the whole set was down, so this member waits until every member has reported its data position"

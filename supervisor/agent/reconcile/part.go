@@ -23,6 +23,8 @@ type Part struct {
 	// Newest is the set's desired template, or nil.
 	Newest  *spec.Template
 	Volumes []*state.Volume
+	// StorageFault is the result of View.StorageFault.
+	StorageFault string
 	// Service is the set's governing service in the member's revision.
 	Service string
 	Cluster *state.Cluster
@@ -59,6 +61,7 @@ func PartOfMember(v *state.View, c *state.Cluster, m *state.Member, set *state.S
 	p := Part{Key: k, Set: set, Cluster: c, Node: v.Node(m.Node)}
 	p.Member = m
 	p.Volumes = v.MemberVolumes(k.Namespace, k.Set, k.Ordinal)
+	p.StorageFault = v.StorageFault(m)
 	p.Revision = v.Revision(k.Namespace, k.Set, m.Revision)
 	if p.Revision != nil {
 		p.Template = &p.Revision.Template

@@ -1,7 +1,10 @@
 package reconcile
 
 import (
+	"time"
+
 	"supd/raftstore/state"
+	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
 
@@ -17,15 +20,35 @@ func (s Observed) unstoppable() bool {
 	return s.Failure.Reason == spec.ReasonStillRunning || s.Failure.Reason == spec.ReasonStillLocked
 }
 
-// stuck returns the observation of a member whose stop does not finish; ok is false for any other.
-func stuck(m *state.Member, s Observed) (obs state.Observation, ok bool) {
-	if !s.unstoppable() || m.Seen.Epoch != m.Epoch || m.Seen.Phase == spec.MemberStopped {
-		return obs, false
+// exitAfterKill leaves the kernel time to free the memory of a large process.
+const exitAfterKill = 15 * time.Second
+
+// stuck is Observe for a member that is stopping. It reports only a stop that does not finish.
+func stuck(m *state.Member, s Observed) (obs state.Observation, next time.Time, ok bool) {
+	if m.Seen.Epoch != m.Epoch || m.Seen.Phase == spec.MemberStopped {
+		return obs, next, false
 	}
+
 	obs = m.Seen
 	obs.Ready, obs.Steady = false, false
-	obs.Reason, obs.Message = s.Failure.Reason, s.Failure.Message
-	return obs, true
+	if s.unstoppable() {
+		obs.Reason, obs.Message = s.Failure.Reason, s.Failure.Message
+		return obs, next, true
+	}
+
+	for _, r := range s.Records {
+		switch due := r.KillAt.Add(exitAfterKill); {
+		case r.State != keeper.Stopping || r.KillAt.IsZero():
+		case s.Now.Before(due):
+			next = spec.Earlier(next, due)
+		default:
+			obs.Reason = spec.ReasonStillRunning
+			obs.Message = "process " + r.Process + " has not exited after SIGKILL, probably because it waits for a disk. " +
+				"If the disk does not recover, reboot node " + m.Node
+			return obs, next, true
+		}
+	}
+	return state.Observation{}, next, false
 }
 
 // ShownAsStuck reports whether the log already shows that a member is out of service, and its end cannot be confirmed. On a

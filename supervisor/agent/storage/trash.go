@@ -27,6 +27,7 @@ type trash struct {
 	found   string    // the recovery that findUnknown last ran for
 	findAt  time.Time // earliest retry of findUnknown
 	checkAt time.Time // next check of the pool
+	writeAt time.Time // next test write
 
 	sweepAt            time.Time // next run of sweepLeftovers
 	oldLayers, oldLogs leftovers
@@ -40,8 +41,9 @@ type trash struct {
 
 // The pool's disk may be mounted, or lost, at any time.
 const (
-	poolCheckPeriod = time.Minute
-	poolRetryPeriod = 5 * time.Second
+	poolCheckPeriod  = time.Minute
+	poolRetryPeriod  = 5 * time.Second
+	writeCheckPeriod = 10 * time.Second
 )
 
 // copyEndPoll is how often a discarded copy is checked while its job is ending.
@@ -58,6 +60,10 @@ func (t *trash) checkPool(now time.Time) time.Duration {
 		if t.pool.Trouble() != "" || t.pool.Class() != "" {
 			t.checkAt = now.Add(poolRetryPeriod)
 		}
+	}
+	if !now.Before(t.writeAt) {
+		t.pool.CheckWrites()
+		t.writeAt = now.Add(writeCheckPeriod)
 	}
 	return t.checkAt.Sub(now)
 }

@@ -29,6 +29,9 @@ func stateOf(v *state.View, m *state.Member, k known.Facts) memberState {
 	s := memberState{member: m, unconfirmed: unconfirmed, phase: v.Phase(m), ready: MemberServes(v, m)}
 	s.unrecorded = m != logged && logged.Ready()
 	s.healthy, s.reason, s.message = v.Healthy(m)
+	if s.reason == spec.ReasonStopping && lingers(m) {
+		s.reason, s.message = m.Seen.Reason, s.message+": "+m.Seen.Message
+	}
 	s.message, s.wasPhase = spec.HintsIn(m.Namespace, s.message), s.phase
 	if unconfirmed == nil {
 		return s
@@ -40,6 +43,12 @@ func stateOf(v *state.View, m *state.Member, k known.Facts) memberState {
 	s.phase, s.reason = spec.MemberUnknown, unconfirmed.Reason
 	s.message = "status unknown (last reported as " + s.wasPhase + "): " + unconfirmed.Message
 	return s
+}
+
+// lingers reports whether the member's node cannot finish its stop.
+func lingers(m *state.Member) bool {
+	stillPresent := m.Seen.Reason == spec.ReasonStillLocked || m.Seen.Reason == spec.ReasonStillRunning
+	return m.Stopping() && m.Seen.Epoch == m.Epoch && stillPresent
 }
 
 // available reports whether the member is settled (View.Settled) and confirmed.

@@ -142,6 +142,8 @@ func verbOf(ms memberState) verb {
 		return verb{"is stopping", "are stopping"}
 	case ms.phase == spec.MemberLost:
 		return verb{"is lost", "are lost"}
+	case ms.reason == spec.ReasonDiskError:
+		return verb{"cannot use its disk", "cannot use their disks"}
 	case ms.ready:
 		return verb{"is not steady yet", "are not steady yet"}
 	}

@@ -808,7 +808,7 @@ var reasons = []Reason{
 		spec.ReasonStillRunning,
 		lasting,
 		"StillRunning: supd never runs two copies of a member, and processes from a previous run have not exited yet",
-		"the member starts when those processes exit. If supd cannot stop them, kill the reported PIDs on the node",
+		"the member starts when those processes exit. If supd cannot stop them, kill the reported PIDs on the node. If they survive that, reboot it",
 		"supctl describe member {member}",
 	},
 	{
@@ -928,7 +928,7 @@ var reasons = []Reason{
 	{
 		spec.ReasonDiskError,
 		lasting,
-		"a member cannot start while disk operations on its node are failing",
+		"a member neither starts nor counts as healthy while disk operations on its node are failing",
 		"supd retries with backoff. Check the node's kernel log for details",
 		"supctl describe node {node}",
 	},

@@ -125,10 +125,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 		}
 	}
 
-	stillPresent := m.Seen.Reason == spec.ReasonStillLocked || m.Seen.Reason == spec.ReasonStillRunning
-	lingers := m.Stopping() && m.Seen.Epoch == m.Epoch && stillPresent
-	if lingers && ms.unconfirmed == nil {
-		x.Actual += ": " + m.Seen.Message
+	if lingers(m) && ms.unconfirmed == nil {
 		advise(&x, m.Seen.Reason, args)
 	}
 	if ms.phase == spec.MemberUnknown {

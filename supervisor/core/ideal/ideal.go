@@ -35,7 +35,7 @@ func (a Agent) Next(m *state.Member) (state.Observation, bool) {
 		return state.Observation{Epoch: m.Epoch, Phase: spec.MemberStarting, Position: new(int64)}, seen.Position == nil
 	case m.Desired == state.DesiredRun && (newEpoch || (auto && wasHeld)):
 		return a.Running(m), true
-	case auto && m.Ready() && (!seen.Steady || seen.OnTrial): // it only needs time
+	case auto && m.Ready() && (!seen.Steady || seen.OnTrial) && seen.Reason != spec.ReasonDiskError: // it only needs time
 		seen.Steady, seen.OnTrial = true, false
 		seen.Reason = ""
 		seen.Message = ""

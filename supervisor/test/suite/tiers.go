@@ -89,7 +89,7 @@ var promises = stage{jobs: 1, patterns: []string{
 	"TestSoakLeveling",        // databases under steady updates stop growing
 
 	// A missing, hung or full disk affects only its own members.
-	"TestSoakDataDisks", "TestSoakDiskFaultsInCopies", "TestSoakRestartBesideAHungDisk",
+	"TestSoakDataDisks", "TestSoakDiskFaultsInCopies", "TestSoak.*BesideAHungDisk",
 }}
 
 // debian12 repeats the walks with the older databases and pgBackRest. The lab's databases otherwise run on Debian 13.

@@ -257,3 +257,35 @@ func TestSoakRestartBesideAHungDisk(t *testing.T) {
 	h.must(1, "umount -l /mnt/fast")
 	h.until(1, "! "+isLost)
 }
+
+// The members have no probe, and supd has no other work on the disk.
+func TestSoakDrainBesideAHungDisk(t *testing.T) {
+	waittest.Long(t)
+	h := hostsWithTwoDisks(t)
+	h.must(1, `echo 'statefulset "web" {
+	  replicas = 3
+	  placement { max_per_node = 1 }
+	  volume "data" { storage_class = "fast" }
+	  process "main" {
+	    command = ["sh", "-c", "while sleep 1; do echo >$SUP_VOLUME_DATA/row; done"]
+	    stop { timeout = "1s" }
+	  }
+	}' | supctl apply -f - --wait`)
+	const process = "pgrep -of '^sh -c while'"
+	before := h.must(3, process)
+
+	h.doInLab("hang", "1", "fast")
+	h.until(2, "supctl get members -o yaml | grep 'reason: DiskError'")
+	h.must(2, "! supctl scale web --replicas 2")
+	h.must(2, "supctl node drain h3")
+	h.must(1, "systemctl restart supd")
+	h.must(2, "! supctl node drain h3 --wait --timeout 20s")
+	if after := h.must(3, process); after != before {
+		t.Errorf("got the process %q on the drained node, want %q", after, before)
+	}
+
+	h.must(2, "supctl delete member $(supctl ps | grep -w h1 | grep -o 'web-[0-9]' | head -n 1)")
+	h.until(2, "supctl get members -o yaml | grep 'reason: StillRunning'")
+	h.doInLab("resume", "1")
+	h.must(2, "supctl node drain h3 --wait --timeout 2m")
+}
