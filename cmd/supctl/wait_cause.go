@@ -85,7 +85,8 @@ func delays(p client.Problem, object client.Ref) bool {
 	isOwnMember := func(m client.Ref) bool { return m == object || setOfRef(m) == object }
 	isOwnWork := func(w client.Work) bool { return w.Object == object || w.Object == setOfRef(object) }
 	hasFailed := p.Object == object && object.Kind != client.RefSet && p.Severity == client.SeverityError
-	return hasFailed || slices.ContainsFunc(p.Members, isOwnMember) || slices.ContainsFunc(p.HoldsUp, isOwnWork)
+	harmsMember := p.Severity != client.SeverityWarning && slices.ContainsFunc(p.Members, isOwnMember)
+	return hasFailed || harmsMember || slices.ContainsFunc(p.HoldsUp, isOwnWork)
 }
 
 // setOfRef returns the set of a member, and any other object unchanged.
