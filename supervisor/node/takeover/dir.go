@@ -43,8 +43,8 @@ type Dir struct {
 	Data string `json:"data"`
 	// Listed means that the cluster has had a record of the volume.
 	Listed bool `json:"listed,omitempty"`
-	// Shown means that the last call of ShowPaths has mounted the volume.
-	Shown bool `json:"shown,omitempty"`
+	// ShownWith is the result of describeMounts after the last call of ShowPaths, if that has mounted the volume.
+	ShownWith string `json:"shownWith,omitempty"`
 }
 
 // Inspect describes the directory at path.
@@ -97,9 +97,16 @@ func (r *Record) ShowPaths() error {
 		for _, path := range d.oldPaths() {
 			problems = append(problems, d.show(path))
 		}
-		d.Shown = isSameFile(d.Data, d.Path)
 	}
-	return errors.Join(append(problems, r.Save())...)
+
+	mounts, err := hostMounts()
+	for _, d := range r.Dirs {
+		d.ShownWith = ""
+		if isSameFile(d.Data, d.Path) {
+			d.ShownWith = d.describeMounts(mounts)
+		}
+	}
+	return errors.Join(append(problems, err, r.Save())...)
 }
 
 // isSameFile follows a symbolic link at a, but not at b.

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"supd/supervisor/sys/mountinfo"
 )
 
 // importedDir returns a directory whose file "row" is in a volume. A package has created the old path again.
@@ -60,9 +62,29 @@ func TestReturnRefusesARunningMember(t *testing.T) {
 func TestRecreatedPathIsReportedUnlessAMemberMountsIt(t *testing.T) {
 	r := &Record{Phase: Imported, Dirs: []*Dir{{State: Adopted, Source: t.TempDir()}}}
 	for _, isMounted := range []bool{false, true} {
-		err := r.follow(t.Context(), Node{Locate: func(_, _ string) string { return "" }, Mounts: func(string) bool { return isMounted }})
+		err := r.follow(t.Context(), Node{Locate: func(_, _ string) string { return "" }, Mounts: func(string) bool { return isMounted }}, nil)
 		if isReported := err != nil && strings.Contains(err.Error(), "created again"); isReported == isMounted {
 			t.Errorf("mounted by a member: %v: got %v, want a report: %v", isMounted, err, !isMounted)
+		}
+	}
+}
+
+func TestAChangeOfMountsOutdatesTheOldPath(t *testing.T) {
+	d := &Dir{State: Adopted, Source: "/srv/disk/old", Data: t.TempDir()}
+	r := &Record{Phase: Imported, Dirs: []*Dir{d}}
+	root, volume := mountinfo.Mount{Point: "/"}, mountinfo.Mount{Point: d.Source, Root: d.Data}
+	d.ShownWith = d.describeMounts([]mountinfo.Mount{root, volume})
+
+	for name, c := range map[string]struct {
+		mounts   []mountinfo.Mount
+		outdated bool
+	}{
+		"an unrelated disk is mounted": {[]mountinfo.Mount{root, volume, {Point: "/srv/disk/older"}}, false},
+		"the path is unmounted":        {[]mountinfo.Mount{root}, true},
+		"a late disk covers the path":  {[]mountinfo.Mount{root, volume, {Point: "/srv/disk"}}, true},
+	} {
+		if got := r.isOutdated(Node{Locate: func(_, _ string) string { return d.Data }}, c.mounts); got != c.outdated {
+			t.Errorf("%s: got outdated %t, want %t", name, got, c.outdated)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"supd/supervisor/sys/mountinfo"
 )
 
 // packageGrace is how long a package's scripts may need an empty directory that they have created.
@@ -29,11 +31,16 @@ func FollowAll(ctx context.Context, dataDir string, node Node) error {
 	defer cancel()
 
 	files, err := fs.Glob(os.DirFS(recordsDir(dataDir)), "*.json")
+	if len(files) == 0 {
+		return err
+	}
+
+	mounts, err := hostMounts()
 	problems := []error{err}
 	for _, file := range files {
 		r, err := Load(dataDir, strings.TrimSuffix(file, ".json"))
 		if err == nil {
-			err = errors.Join(r.checkFinished(), r.follow(ctx, node))
+			err = errors.Join(r.checkFinished(), r.follow(ctx, node, mounts))
 		}
 		problems = append(problems, err)
 	}
@@ -49,12 +56,12 @@ func (r *Record) checkFinished() error {
 	return fmt.Errorf("%s has not finished moving, and may be down. If supd import was interrupted, run it again", r.Service())
 }
 
-func (r *Record) follow(ctx context.Context, node Node) error {
+func (r *Record) follow(ctx context.Context, node Node, mounts []mountinfo.Mount) error {
 	if r.Phase == Undoing {
 		return nil
 	}
 	recreated := r.recreatedPaths(node)
-	if !r.isOutdated(node) {
+	if !r.isOutdated(node, mounts) {
 		if len(recreated) == 0 {
 			return nil
 		}
@@ -68,11 +75,32 @@ func (r *Record) follow(ctx context.Context, node Node) error {
 	return nil
 }
 
-func (r *Record) isOutdated(node Node) bool {
+func (r *Record) isOutdated(node Node, mounts []mountinfo.Mount) bool {
 	return slices.ContainsFunc(r.Dirs, func(d *Dir) bool {
-		diskCameLate := r.Phase == Imported && d.IsInVolume() && !d.Shown
-		return d.State == Adopted && (d.Data != node.Locate(r.Namespace, r.VolumeName(d)) || diskCameLate)
+		mountsChanged := mounts != nil && d.ShownWith != d.describeMounts(mounts)
+		mayBeHidden := r.Phase == Imported && d.IsInVolume() && (d.ShownWith == "" || mountsChanged)
+		return d.State == Adopted && (d.Data != node.Locate(r.Namespace, r.VolumeName(d)) || mayBeHidden)
 	})
+}
+
+// hostMounts returns the mounts that a backup job sees. The daemon's sandbox may have others.
+func hostMounts() ([]mountinfo.Mount, error) {
+	text, err := os.ReadFile("/proc/1/mountinfo")
+	if err != nil {
+		return nil, fmt.Errorf("cannot check the old data paths of imported services: %w. If /proc has hidepid, add its group to supd.service", err)
+	}
+	return mountinfo.Parse(string(text)), nil
+}
+
+// describeMounts lists the mounts at and above the volume and its old paths. While those stay the same, so does what the paths show.
+func (d *Dir) describeMounts(mounts []mountinfo.Mount) (text string) {
+	for _, m := range mounts {
+		covers := func(path string) bool { return m.Point == "/" || strings.HasPrefix(path+"/", m.Point+"/") }
+		if covers(d.Data) || slices.ContainsFunc(d.oldPaths(), covers) {
+			text += fmt.Sprintf("%s %q %q\n", m.Device, m.Root, m.Point)
+		}
+	}
+	return text
 }
 
 // recreatedPaths returns the old paths that exist although their volume has left.
