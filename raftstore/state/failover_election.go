@@ -106,7 +106,7 @@ func (v *View) Winners(s *Set) (winners []*Member, why string) {
 }
 
 // WhyReplicasBehind is the clause for an election in which no replica has reached the floor.
-const WhyReplicasBehind = "every replica is behind a position that one of them had already reached"
+const WhyReplicasBehind = "every replica is behind a position that was already acknowledged"
 
 // whyUnprotected returns a clause that says why an acknowledged commit may be on no replica, or "".
 func (v *View) whyUnprotected(s *Set) string {

@@ -74,6 +74,23 @@ func (r replicated) raiseFloorToShared(held CommitMark) {
 	}
 }
 
+// raiseFloorToFinal raises the floor to the position at which the primary was stopped. Only a database that acknowledges
+// writes without a replica reports one. If its replicas have not caught up during the shutdown, it gets its role back.
+func (r replicated) raiseFloorToFinal(m *Member) (raised bool) {
+	final := m.Seen.Replication.Status
+	endsTerm := r.Primary != nil && r.Primary.Serving && r.Last == m.Ordinal && m.Promoted && m.Down()
+	if !endsTerm || !final.HasPosition || !r.keepsFloor() || !r.tx.Supports(FinalPositions) {
+		return false
+	}
+
+	// A position from another history would replace a floor to which the replicas can be compared.
+	if r.Floor != nil && (r.Floor.History != final.History || r.Floor.Position >= final.Position) {
+		return false
+	}
+	r.Floor = &CommitMark{Position: final.Position, History: final.History}
+	return true
+}
+
 // wentBackward reports whether a process of the primary that has not been checked yet lacks acknowledged data.
 func (r replicated) wentBackward(report ReplicationReport) bool {
 	if report.Process == r.Primary.Process {

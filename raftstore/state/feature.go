@@ -114,6 +114,8 @@ const (
 	TrialRecords
 	// StorageClasses lets a node keep volumes on several disks.
 	StorageClasses
+	// FinalPositions lets the report of a primary's stop raise the floor.
+	FinalPositions
 
 	featureCount
 )
@@ -189,6 +191,7 @@ var features = [featureCount]struct {
 	LineageExaminations:     {"Report members.seen.backups.archive.predecessor", withChecks},
 	TrialRecords:            {"StartMember ifSet", unreleased},
 	StorageClasses:          {"RegisterNode node.storageClasses", unreleased},
+	FinalPositions:          {"RegisterNode node.storageClasses", unreleased},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

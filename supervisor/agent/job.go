@@ -78,7 +78,7 @@ func (j job) do(ctx context.Context) outcome {
 	defer cancel()
 	switch j.step.Do {
 	case reconcile.DoStop:
-		o.results, o.err = j.stop(ctx)
+		o.results, o.finalStatus, o.err = j.stop(ctx)
 	case reconcile.DoGiveUp:
 		o.err = k.GiveUp(short, member, j.step.Epoch, j.disk.Locks()...)
 	case reconcile.DoForget:

@@ -28,6 +28,7 @@ type outcome struct {
 	results      reconcile.HookResults // of the hooks that ran
 	rejoin       reconcile.Rejoin      // of a prepare step
 	checkpoint   checkpointResult      // of a stop step
+	finalStatus  state.DatabaseStatus  // of a stop step
 	orphan       *state.RunningMember
 	exec         reconcile.ExecID // the exec that the step applied to
 }
@@ -400,6 +401,7 @@ func (o outcome) record(a *Agent, r *runtime, now time.Time) {
 
 	if o.assigned.epoch == r.assigned.epoch {
 		r.results = r.results.With(o.results)
+		r.replicator.NoteFinalStatus(o.finalStatus)
 		if o.step.Init {
 			r.replicator.NoteRejoin(o.rejoin)
 		}

@@ -14,19 +14,32 @@ import (
 
 // stop runs the preStop hook of a process, if it has one. It then has the keeper stop the process within the remaining
 // stop timeout of both the process and the member.
-func (j job) stop(ctx context.Context) (reconcile.HookResults, error) {
+func (j job) stop(ctx context.Context) (results reconcile.HookResults, final state.DatabaseStatus, err error) {
 	if j.step.Kills() {
-		return reconcile.HookResults{}, j.kill(ctx)
+		return results, final, j.kill(ctx)
 	}
 	j.checkBeforeStop(ctx)
 	results, left, err := j.hooks.BeforeStop(ctx, j.hookBy)
 	if err != nil {
-		return results, err
+		return results, final, err
 	}
 
 	j.divertClients(ctx)
-	err = j.keepingSharedMemory(ctx, func() error { return j.requestStop(ctx, left) })
-	return results, err
+	err = j.keepingSharedMemory(ctx, func() error {
+		final = j.finalStatus(ctx)
+		return j.requestStop(ctx, left)
+	})
+	return results, final, err
+}
+
+// finalStatus does not fail, because a primary that hangs must still be stopped.
+func (j job) finalStatus(ctx context.Context) state.DatabaseStatus {
+	result := j.hooks.FinalStatus(ctx)
+	if result.Failure != "" {
+		j.log.Warn("failed to read the position of a stopping primary, so its successor may lack the latest writes",
+			"namespace", j.key.Namespace, "member", j.key.Name(), "err", j.renderer.Redactor.Apply(result.Failure))
+	}
+	return result.Status
 }
 
 // divertClients precedes the shutdown of a primary's server. After a failure, the server merely rejects new clients itself.

@@ -121,12 +121,16 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 // Checkpoint prepares a primary for its stop while it still serves clients, if its Program has a command for that.
 // The shutdown that follows is then short.
 func (hr *Runner) Checkpoint(ctx context.Context) error {
-	if hr.Part.Duty.Standing != state.IsPrimary || hr.Step.Kills() || hr.Record.State != keeper.Running {
+	main, ok := hr.stoppedServer()
+	command := programs.CheckpointCommand(main)
+	if !ok || command == nil {
 		return nil
 	}
-	main := hr.Part.Template.Processes[0]
-	command := programs.CheckpointCommand(main)
-	if command == nil || main.Name != hr.Step.Process {
+
+	// Redis's checkpoint omits the final snapshot, but whoever keeps a server down may be about to copy that file.
+	why := hr.Part.Member.Why
+	staysDown := why == state.WhyRequested || why == state.WhyShutdown || hr.Part.Set.Deleting
+	if staysDown && programs.IsAsynchronous(main) {
 		return nil
 	}
 
@@ -140,6 +144,23 @@ func (hr *Runner) Checkpoint(ctx context.Context) error {
 	}
 	c.progress = func(spec.ByteProgress) {} // extends the time limit, although a stopping member reports nothing
 	return hr.try(ctx, c)
+}
+
+// stoppedServer returns the main process, if the step stops that of a running primary cleanly.
+func (hr *Runner) stoppedServer() (main spec.Process, ok bool) {
+	if hr.Part.Duty.Standing != state.IsPrimary || hr.Step.Kills() || hr.Record.State != keeper.Running {
+		return main, false
+	}
+	main = hr.Part.Template.Processes[0]
+	return main, main.Name == hr.Step.Process
+}
+
+// FinalStatus returns the status of a primary just before a planned stop, if it may have acknowledged writes that no replica has.
+func (hr *Runner) FinalStatus(ctx context.Context) reconcile.TaskResult {
+	if main, ok := hr.stoppedServer(); !ok || !hr.Part.Member.Stopping() || !programs.IsAsynchronous(main) {
+		return reconcile.TaskResult{}
+	}
+	return hr.Replicate(ctx, reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order}, nil)
 }
 
 // ordinalsOf returns the set's desired ordinals, separated by spaces.

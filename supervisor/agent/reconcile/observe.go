@@ -460,6 +460,7 @@ func stopTime(p Part, process string) string {
 // ObserveStopped returns the observation of an abandoned epoch.
 func ObserveStopped(p Part, s Observed) state.Observation {
 	obs := state.Observation{Epoch: p.Member.Epoch, Phase: spec.MemberStopped, StartedAt: s.StartedAt, Hooks: slices.Clone(s.Results.Statuses)}
+	obs.Replication.Status = s.Replicator.final
 	for _, ps := range p.Member.Seen.Processes {
 		if p.Member.Seen.Epoch != p.Member.Epoch {
 			break

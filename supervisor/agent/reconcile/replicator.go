@@ -36,6 +36,8 @@ type Replicator struct {
 	loggedWeakened string
 	// position is that of the last status, which may not have been reported.
 	position int64
+	// final has the position of a primary just before its stop.
+	final state.DatabaseStatus
 }
 
 // Task is the next job of a member's replication queue.
@@ -75,6 +77,13 @@ func ResumeReplicator(logged state.ReplicationReport) Replicator {
 func (r *Replicator) NoteRejoin(result Rejoin) {
 	r.endProgress()
 	r.Report.Rejoined, r.Report.NeedsRebuild = result.Term, result.NeedsRebuild
+}
+
+// NoteFinalStatus keeps the position of a stopping primary for the report of its stop.
+func (r *Replicator) NoteFinalStatus(s state.DatabaseStatus) {
+	if s.HasPosition {
+		r.final = state.DatabaseStatus{Position: s.Position, HasPosition: true, History: s.History}
+	}
 }
 
 // Follow takes the member's duty and its main process, which is "" until that has started. Results hold for one process

@@ -9,6 +9,8 @@ type database struct {
 	volatile bool
 	// checkpoints is true if the scripts have a command that shortens the shutdown of a primary.
 	checkpoints bool
+	// asynchronous is true if a primary acknowledges a write before any replica has it.
+	asynchronous bool
 	// hasBuffers is true if the server's cache has a fixed size, which the scripts can derive from the memory limit.
 	hasBuffers bool
 	// replicationFiles are appended to replication.sh, and archiveFiles to archive.sh.
@@ -77,7 +79,7 @@ var mariadbDatabase = &database{
 }
 
 var redisDatabase = &database{
-	port: spec.Port{Name: "redis", Port: 6379}, volatile: true, checkpoints: true,
+	port: spec.Port{Name: "redis", Port: 6379}, volatile: true, checkpoints: true, asynchronous: true,
 	replicationFiles: []string{"redis-replication.sh"},
 	archiveFiles:     []string{"rclone-archive.sh", "redis-archive.sh"}, archiveHooks: "redis-archive-hooks.sh",
 	minimums: []Minimum{

@@ -63,6 +63,12 @@ func CheckpointCommand(proc spec.Process) []string {
 	return []string{script, "checkpoint"}
 }
 
+// IsAsynchronous reports whether proc is a built-in database whose commits never wait for a replica.
+func IsAsynchronous(proc spec.Process) bool {
+	b := Of(proc.Exec)
+	return b.isDatabase() && b.database.asynchronous
+}
+
 // replication returns what the Program adds to sets with failover, or nil. The commands that start the server also read
 // replication.sh, which replaces the hooks of program.sh.
 func (b *BuiltIn) replication() *spec.ProgramReplication {

@@ -245,3 +245,28 @@ func TestASafeStepPrecedesTheForcedFailover(t *testing.T) {
 		w.wantAdvice(t, advice)
 	}
 }
+
+func TestAStoppedPrimaryReturnsIfNoReplicaHasItsWrites(t *testing.T) {
+	t.Parallel()
+	for lags, want := range map[bool]int{false: 1, true: 0} {
+		w := withFloor(t, setup{members: 3, volatile: true, history: "h"})
+		primary := w.hostOf(0)
+		if err := w.request(state.PrimaryRequest{Switchover: true}); err != nil {
+			t.Fatal(err)
+		}
+		w.lead()
+
+		w.write(primary)
+		w.acknowledge(primary.database(), primary.database().data) // as Redis does without a replica
+		if !lags {
+			w.replicate(w.hostOf(1), w.writes)
+		}
+		w.act(primary, len(w.views)-1)
+		if primary.database() != nil {
+			t.Fatal("the primary has not stopped")
+		}
+
+		w.untilWrites(t)
+		w.wantPrimary(t, want)
+	}
+}

@@ -178,6 +178,10 @@ func (w *world) step(h *host, s *slot, p reconcile.Part, step reconcile.Step) {
 			s.db.source = p.Duty.PrimaryIP
 		}
 	case reconcile.DoStop:
+		isPlanned := p.Duty.Standing == state.IsPrimary && p.Member.Stopping() && !step.Kills()
+		if isLikeRedis := w.volatile && w.history != ""; isLikeRedis && isPlanned && s.db != nil {
+			s.replicator.NoteFinalStatus(w.status(h, s.db, p.Duty.Order))
+		}
 		if s.db == nil || (!h.frozen && (!s.db.stopsSlowly || step.Kills())) {
 			w.stopProcess(s)
 		}

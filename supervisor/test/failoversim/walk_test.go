@@ -234,6 +234,9 @@ func walk(t *testing.T, seed uint64, b bug) (*world, severity) {
 	s := setup{members: []int{1, 2, 2, 3, 3, 3, 3, 3, 4, 5}[r.IntN(10)], volatile: r.IntN(5) < 2}
 	s.failover.Synchronous = []string{"", spec.SyncRequired, spec.SyncPreferred}[r.IntN(3)]
 	s.oldNodes = r.IntN(6) == 0 || b == stayProtected // the floor makes that bug harmless
+	if s.volatile && seed%2 == 1 && b == "" {
+		s.history = "like that of Redis"
+	}
 
 	w := newWorld(t, seed, b, s)
 	kind := []severity{rough, mild, mild, lossy, rough, mild, mild, mild}[seed%8]
