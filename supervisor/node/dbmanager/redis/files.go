@@ -207,10 +207,21 @@ func (m *member) guardReplicas(ctx context.Context, seen info, required int64) e
 		m.Tolerate(m.markOutdated(), "cannot record that the append-only file is outdated")
 	}
 
-	if required != 0 && !seen.is("aof_enabled") {
+	// A primary with replicas must not start from a snapshot, because they may have newer data.
+	m.Tolerate(m.preferSnapshot(!saved && !isReplicated), "cannot record which file has the newest data")
+	if !seen.is("aof_enabled") {
 		return m.restore(ctx, setting{"appendonly", "yes"})
 	}
 	return nil
+}
+
+// preferSnapshot tells the next start whether to load a snapshot that is newer than the append-only file.
+func (m *member) preferSnapshot(prefers bool) error {
+	record := filepath.Join(m.setup.data, closedLogFile)
+	if prefers {
+		return manager.Mark(record)
+	}
+	return manager.Remove(record)
 }
 
 // checkOutdated precedes each start. It fails if the server would overwrite its replicas with an outdated append-only file.
