@@ -4,6 +4,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"supd/supervisor"
 	"supd/supervisor/keeper/archive"
@@ -11,6 +12,14 @@ import (
 	"supd/supervisor/node/dbmanager"
 	"supd/supervisor/node/images"
 )
+
+// The daemon keeps other goroutines off its main thread. Linux delivers SIGTERM to that thread even while it waits for a
+// hung disk, and stop-unit waits for its exit. Only a call during initialization is certain to run on that thread.
+func init() {
+	if len(os.Args) > 1 && os.Args[1] == "run" {
+		runtime.LockOSThread()
+	}
+}
 
 func main() {
 	if filepath.Base(os.Args[0]) == supervisor.KeeperName {

@@ -51,16 +51,17 @@ func (d *Daemon) Run(ctx context.Context) error {
 	})
 	g.Go(func() error { return d.cluster.confirmations.run(base) })
 	g.Go(func() error { return d.digests.run(base) })
-	g.Go(func() error { return d.snapshots.run(base) })
 	d.dns.started = time.Now()
 	g.Go(func() error { return d.dns.Run(base) })
 	g.Go(func() error { return d.feedStandIn(base) })
-	g.Go(func() error { return d.runOnDisks(base, d.meter.Run) })
-	g.Go(func() error { return d.server.Run(base) })
 	g.Go(func() error { return d.webhooks.Run(base) })
 	g.Go(func() error { return freeMemoryWhenIdle(base, d.store.View) })
 	g.Go(func() error { return d.watchdog(base) })
-	g.Go(func() error { return d.cluster.host.run(base) })
+
+	// These parts open files outside the data directory. The server does so when it sends a volume.
+	for _, run := range []func(context.Context) error{d.meter.Run, d.server.Run, d.snapshots.run, d.cluster.host.run} {
+		g.Go(func() error { return d.runOnDisks(base, run) })
+	}
 
 	d.serve(g, base, d.socket)
 	d.serve(g, base, tls.NewListener(d.tcp, d.creds.Files().APIServer()))

@@ -276,6 +276,7 @@ func TestSoakDrainBesideAHungDisk(t *testing.T) {
 
 	h.doInLab("hang", "1", "fast")
 	h.until(2, "supctl get members -o yaml | grep 'reason: DiskError'")
+	const member = "$(supctl ps | grep -w h1 | grep -o 'web-[0-9]' | head -n 1)"
 	h.must(2, "! supctl scale web --replicas 2")
 	h.must(2, "supctl node drain h3")
 	h.must(1, "systemctl restart supd")
@@ -284,8 +285,23 @@ func TestSoakDrainBesideAHungDisk(t *testing.T) {
 		t.Errorf("got the process %q on the drained node, want %q", after, before)
 	}
 
-	h.must(2, "supctl delete member $(supctl ps | grep -w h1 | grep -o 'web-[0-9]' | head -n 1)")
+	h.must(2, "supctl delete member "+member)
 	h.until(2, "supctl get members -o yaml | grep 'reason: StillRunning'")
 	h.doInLab("resume", "1")
 	h.must(2, "supctl node drain h3 --wait --timeout 2m")
+}
+
+func TestSoakMoveBesideAHungDisk(t *testing.T) {
+	waittest.Long(t)
+	h := hostsWithTwoDisks(t)
+	h.until(1, "supctl node cordon h2 && supctl node cordon h3")
+	h.must(1, "echo '"+twoClassSet+"' | supctl apply -f - --wait")
+	h.must(1, "supctl node uncordon h2")
+
+	h.doInLab("hang", "1", "fast")
+	h.must(1, "supctl move db-0 --to h2")
+	h.until(1, "supctl status | grep 'storage class fast is unavailable'")
+	h.must(1, "timeout 15 systemctl restart supd")
+	h.doInLab("resume", "1")
+	h.until(2, "supctl ps | grep db-0 | grep -w h2 | grep Running")
 }
