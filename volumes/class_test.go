@@ -344,3 +344,23 @@ func TestAnIdleClassNoticesThatItsDiskRefusesWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestANewDaemonTrustsAClassOnlyAfterAWrite(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		root, c := classHost(t, t.TempDir()), inClass("fast", claim(0, "aaaaaaaa"))
+		ensure(t, openClasses(t, root, "fast").For(c), c)
+		o, resumed := classOptions(root), make(chan struct{})
+		o.Fault = func(_, _ string) error { <-resumed; return nil }
+		pools, err := volumes.OpenPools(o, map[string]string{"fast": root + "/fast"})
+		must(t, err)
+
+		pools.CheckClasses(time.Second)
+		_, during := pools.Classes()
+		close(resumed)
+		synctest.Wait()
+		if _, after := pools.Classes(); len(during) != 1 || len(after) != 0 {
+			t.Errorf("got the unavailable classes %q during the hang and %q after it, want fast and then none", during, after)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package volumes
 import (
 	"cmp"
 	"errors"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -30,8 +31,31 @@ func (p *Pool) CheckWrites() {
 	}
 
 	why := p.class.unusable(ErrDisk, "a test write failed (%v). Check the kernel's log on the node. If the disk is writable there, restart supd", err)
-	if p.writeFailure.Swap(new(why.Error())) == nil {
+	if before := p.writeFailure.Swap(new(why.Error())); before == nil || *before != why.Error() {
 		p.log.Warn("the disk of a storage class does not accept writes", "err", err)
+	}
+}
+
+// CheckClasses must precede a daemon's first report, which would otherwise declare a failed disk available. A class whose
+// test write outlasts the given time is unavailable until that write ends.
+func (ps *Pools) CheckClasses(patience time.Duration) {
+	classes := ps.all[1:]
+	done := make(chan struct{}, len(classes))
+	for _, p := range classes {
+		p.writeFailure.Store(new(p.notResponding().Error()))
+		go func() {
+			p.CheckWrites()
+			done <- struct{}{}
+		}()
+	}
+
+	deadline := time.After(patience)
+	for range classes {
+		select {
+		case <-done:
+		case <-deadline:
+			return
+		}
 	}
 }
 

@@ -46,6 +46,9 @@ func (d *Daemon) classesToMeasure() []meter.StorageClass {
 	})
 }
 
+// firstWriteWait is how long a start waits for the test writes to data disks, while the node's lease runs out.
+const firstWriteWait = 500 * time.Millisecond
+
 // hungDiskWait is how long a shutdown waits for work on data disks. It leaves the agent time to announce the shutdown, and
 // the next daemon time to renew the node's lease.
 const hungDiskWait = 1500 * time.Millisecond

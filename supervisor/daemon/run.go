@@ -31,6 +31,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		d.log.Warn("failed to write the PID file", "err", err)
 	}
 	d.abstainIfMoved()
+	d.pools.CheckClasses(firstWriteWait)
 
 	// The parts do not stop when ctx ends, because the shutdown below still needs them.
 	base, stop := context.WithCancel(context.WithoutCancel(ctx))

@@ -33,7 +33,7 @@ func (t *setTracer) shared(subject, reason string, fill func(*problem)) *problem
 func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 	m := ms.member
 	for _, vol := range t.View.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
-		if p := t.unusableClass(vol.Node, vol.StorageClass); p != nil {
+		if p := t.unusableClass(vol.Node, vol.StorageClass); p != nil && !lingers(m) {
 			return p
 		}
 	}

@@ -279,14 +279,16 @@ func TestSoakDrainBesideAHungDisk(t *testing.T) {
 	const member = "$(supctl ps | grep -w h1 | grep -o 'web-[0-9]' | head -n 1)"
 	h.must(2, "! supctl scale web --replicas 2")
 	h.must(2, "supctl node drain h3")
-	h.must(1, "systemctl restart supd")
-	h.must(2, "! supctl node drain h3 --wait --timeout 20s")
+	for range 8 { // the first report of each daemon races with its look at the disk
+		h.must(1, "systemctl restart supd")
+		h.must(2, "! supctl node drain h3 --wait --timeout 3s")
+	}
 	if after := h.must(3, process); after != before {
 		t.Errorf("got the process %q on the drained node, want %q", after, before)
 	}
 
 	h.must(2, "supctl delete member "+member)
-	h.until(2, "supctl get members -o yaml | grep 'reason: StillRunning'")
+	h.until(2, "supctl status | grep SIGKILL")
 	h.doInLab("resume", "1")
 	h.must(2, "supctl node drain h3 --wait --timeout 2m")
 }
