@@ -184,10 +184,10 @@ tidy:
 e2e: build ## run only the end-to-end tests, with real binaries on loopback
 	$(SLOW) TestEndToEnd TestLongScripts TestLongEndToEnd TestLongKubernetes
 
-bench: ## compare supd with its peers at three SIZES (1000,3000,10000) and update configs/docs/reference/benchmarks.md (50 minutes, root)
-	@SUPD_BENCH_MEMBERS=$(SIZES) sh supervisor/test/scripts/bench.sh
+bench: ## compare supd with other supervisors and update configs/docs/reference/benchmarks.md. SIZES=300,1000,3000 also measures growth (20 minutes, root)
+	@SUPD_BENCH_MEMBERS=$(SIZES) sh supervisor/test/scripts/bench.sh peers $(if $(SIZES),growth)
 
-soak: ## change a typical cluster for SOAK (1h), check that its use of resources levels off, and update configs/docs/reference/benchmarks.md (root)
+soak: ## change a typical cluster for SOAK (1h), and check that its use of resources levels off (root)
 	@SUPD_SOAK_FOR=$(SOAK) sh supervisor/test/scripts/bench.sh soak
 
 demo: build ## run a short demonstration on this host (KEEP=1 leaves the cluster running)
