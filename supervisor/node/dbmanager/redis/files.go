@@ -218,10 +218,13 @@ func (m *member) guardReplicas(ctx context.Context, seen info, required int64) e
 // preferSnapshot tells the next start whether to load a snapshot that is newer than the append-only file.
 func (m *member) preferSnapshot(prefers bool) error {
 	record := filepath.Join(m.setup.data, closedLogFile)
-	if prefers {
-		return manager.Mark(record)
+	switch {
+	case !prefers:
+		return manager.Remove(record)
+	case manager.Exists(record): // a sync at each check would compete with the rewrite
+		return nil
 	}
-	return manager.Remove(record)
+	return manager.Mark(record)
 }
 
 // checkOutdated precedes each start. It fails if the server would overwrite its replicas with an outdated append-only file.
