@@ -22,8 +22,8 @@ func (a *app) switchoverCommand() *cobra.Command {
 		Use:   "switchover SET [--to MEMBER]",
 		Short: "Hand the role of primary over to a replica",
 		Long: `Stop the primary of a set with failover cleanly, and promote the replica with the newest data.
-The old primary then starts again as a replica. No acknowledged commit is lost. Writes pause
-while the primary shuts down.
+The old primary then starts again as a replica. No acknowledged commit is lost, unless a Redis
+primary fails in the meantime. Writes pause while the primary shuts down.
 
 The stop respects maxUnavailable and the mayStop probe. If it cannot begin within two minutes,
 the request expires. The member named by --to is promoted unless another replica has newer data.

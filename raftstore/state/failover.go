@@ -168,7 +168,8 @@ type ReplicationReport struct {
 	NeedsRebuild bool   `json:"needsRebuild,omitempty"`
 	// Process identifies the exec of the main process, once it has started. The remaining fields are about that exec.
 	Process string `json:"process,omitempty"`
-	// Done is the last order, if it succeeded. Status was read after that, if HasStatus is set.
+	// Done is the last order, if it succeeded. Status was read after that, if HasStatus is set. The report of a stop may
+	// have only a status, which followFinalStatus describes.
 	Done      Order          `json:"done,omitzero"`
 	Status    DatabaseStatus `json:"status,omitzero"`
 	HasStatus bool           `json:"hasStatus,omitempty"`

@@ -74,20 +74,22 @@ func (r replicated) raiseFloorToShared(held CommitMark) {
 	}
 }
 
-// raiseFloorToFinal raises the floor to the position at which the primary was stopped. Only a database that acknowledges
-// writes without a replica reports one. If its replicas have not caught up during the shutdown, it gets its role back.
-func (r replicated) raiseFloorToFinal(m *Member) (raised bool) {
-	final := m.Seen.Replication.Status
+// followFinalStatus lets only a replica that has a stopped primary's last write replace it. Otherwise the primary gets its role
+// back. Only a database that acknowledges writes without a replica reports a status with its stop.
+func (r replicated) followFinalStatus(m *Member) (changed bool) {
 	endsTerm := r.Primary != nil && r.Primary.Serving && r.Last == m.Ordinal && m.Promoted && m.Down()
-	if !endsTerm || !final.HasPosition || !r.keepsFloor() || !r.tx.Supports(FinalPositions) {
+	if !endsTerm || !m.Seen.Replication.HasStatus || !r.keepsFloor() || !r.tx.Supports(FinalPositions) {
 		return false
 	}
 
-	// A position from another history would replace a floor to which the replicas can be compared.
-	if r.Floor != nil && (r.Floor.History != final.History || r.Floor.Position >= final.Position) {
-		return false
+	final := m.Seen.Replication.Status
+	canBeCompared := final.HasPosition && r.Mark != nil && r.Mark.History == final.History
+	switch {
+	case !canBeCompared:
+		r.unprotect()
+	case !r.Floor.Above(final):
+		r.Floor = &CommitMark{Position: final.Position, History: final.History}
 	}
-	r.Floor = &CommitMark{Position: final.Position, History: final.History}
 	return true
 }
 

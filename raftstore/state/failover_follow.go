@@ -91,7 +91,7 @@ func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 	r := t.editReplication(s)
 	readmitted := r.readmit(r.hasStopped)
 	if report.Process == "" {
-		if raised := r.raiseFloorToFinal(m); raised || readmitted {
+		if changed := r.followFinalStatus(m); changed || readmitted {
 			r.save()
 		}
 		return

@@ -80,7 +80,7 @@ func (j job) do(ctx context.Context) outcome {
 	case reconcile.DoStop:
 		o.results, o.finalStatus, o.err = j.stop(ctx)
 	case reconcile.DoGiveUp:
-		o.err = k.GiveUp(short, member, j.step.Epoch, j.disk.Locks()...)
+		o.finalStatus, o.err = j.giveUp(short)
 	case reconcile.DoForget:
 		o.err = k.Forget(short, member, process)
 	case reconcile.DoResume:

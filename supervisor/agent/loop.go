@@ -28,7 +28,7 @@ type outcome struct {
 	results      reconcile.HookResults // of the hooks that ran
 	rejoin       reconcile.Rejoin      // of a prepare step
 	checkpoint   checkpointResult      // of a stop step
-	finalStatus  state.DatabaseStatus  // of a stop step
+	finalStatus  reconcile.FinalStatus // of a stop or give-up step
 	orphan       *state.RunningMember
 	exec         reconcile.ExecID // the exec that the step applied to
 }

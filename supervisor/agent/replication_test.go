@@ -185,6 +185,46 @@ func TestACheckpointDoesNotDelayTheKillOfADeposedPrimary(t *testing.T) {
 	})
 }
 
+func TestTheStopOfARedisPrimaryReportsItsFinalStatus(t *testing.T) {
+	t.Parallel()
+	known := state.ReplicationReport{HasStatus: true, Status: state.DatabaseStatus{Position: 9, HasPosition: true}}
+	for name, c := range map[string]struct {
+		output             string
+		restarts, isKilled bool
+		want               state.ReplicationReport
+	}{
+		"it answers":                   {output: "position=9 replicas=1", want: known},
+		"supd restarts":                {output: "position=9 replicas=1", restarts: true, want: known},
+		"it is busy":                   {output: "refusing=busy", want: state.ReplicationReport{HasStatus: true}},
+		"it is busy and supd restarts": {output: "refusing=busy", restarts: true, want: state.ReplicationReport{HasStatus: true}},
+		"it hangs":                     {output: "refusing=busy", isKilled: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *fixture) {
+				var d fakeDatabase
+				w.keeper.hang, w.keeper.deaf = true, c.isKilled
+				end := w.withPrimary(&d, func(p *spec.Process) { p.Image = "redis" })
+				d.mu.Lock()
+				d.output = c.output
+				d.mu.Unlock()
+
+				w.stop(0)
+				settle(time.Second)
+				if c.restarts {
+					end()
+					end = w.running(nil)
+				}
+				defer end()
+				w.keeper.drop()
+				settle(5 * time.Second)
+				if got := w.want(0, spec.MemberStopped, false).Seen.Replication; got != c.want {
+					t.Errorf("got the report %+v, want %+v", got, c.want)
+				}
+			})
+		})
+	}
+}
+
 func TestARestartOfSupdRepeatsNoOrder(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {

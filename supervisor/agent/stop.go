@@ -8,13 +8,14 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/reconcile"
+	"supd/supervisor/agent/storage"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
 
 // stop runs the preStop hook of a process, if it has one. It then has the keeper stop the process within the remaining
 // stop timeout of both the process and the member.
-func (j job) stop(ctx context.Context) (results reconcile.HookResults, final state.DatabaseStatus, err error) {
+func (j job) stop(ctx context.Context) (results reconcile.HookResults, final reconcile.FinalStatus, err error) {
 	if j.step.Kills() {
 		return results, final, j.kill(ctx)
 	}
@@ -32,14 +33,34 @@ func (j job) stop(ctx context.Context) (results reconcile.HookResults, final sta
 	return results, final, err
 }
 
-// finalStatus does not fail, because a primary that hangs must still be stopped.
-func (j job) finalStatus(ctx context.Context) state.DatabaseStatus {
-	result := j.hooks.FinalStatus(ctx)
-	if result.Failure != "" {
-		j.log.Warn("failed to read the position of a stopping primary, so its successor may lack the latest writes",
-			"namespace", j.key.Namespace, "member", j.key.Name(), "err", j.renderer.Redactor.Apply(result.Failure))
+// finalStatus saves its result, because the next daemon may have to report the stop. It does not fail, because a primary
+// must also be stopped if it hangs or its disk is full.
+func (j job) finalStatus(ctx context.Context) reconcile.FinalStatus {
+	final, whyUnknown := j.hooks.FinalStatus(ctx)
+	if final.Epoch == 0 {
+		return final
 	}
-	return result.Status
+
+	log := j.log.With("namespace", j.key.Namespace, "member", j.key.Name())
+	if whyUnknown != "" {
+		log.Warn("failed to read the position of a stopping primary", "err", j.renderer.Redactor.Apply(whyUnknown))
+	}
+	if err := j.disk.Save(func(s *storage.SavedState) { s.Final = final }); err != nil {
+		log.Warn("failed to save the position of a stopping primary", "err", err)
+	}
+	return final
+}
+
+// giveUp makes the keeper refuse an epoch. Each daemon does so before it reports a stop, so it also loads the final status here.
+func (j job) giveUp(ctx context.Context) (final reconcile.FinalStatus, err error) {
+	if m := j.part.Member; m != nil && m.Stopping() && j.part.Duty.Standing == state.IsPrimary {
+		saved, err := j.disk.Load()
+		if err != nil {
+			return final, err
+		}
+		final = saved.Final
+	}
+	return final, j.keeper.GiveUp(ctx, j.key.String(), j.step.Epoch, j.disk.Locks()...)
 }
 
 // divertClients precedes the shutdown of a primary's server. After a failure, the server merely rejects new clients itself.

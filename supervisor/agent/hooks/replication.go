@@ -14,6 +14,7 @@ import (
 	"supd/supervisor/agent/render"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
+	"supd/supervisor/node/dbmanager/wire"
 	"supd/supervisor/spec"
 )
 
@@ -87,6 +88,9 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 	if t.Command == spec.CommandStatus {
 		c.run.Timeout = statusTimeout
 		c.run.Exec.Env = withVar(c.run.Exec.Env, "SUP_SILENT_PEERS", t.SilentPeers)
+		if t.Final {
+			c.run.Exec.Env = withVar(c.run.Exec.Env, wire.FinalStatusVariable, "true")
+		}
 		c.output = output
 		c.quiet = true
 	} else {
@@ -155,12 +159,24 @@ func (hr *Runner) stoppedServer() (main spec.Process, ok bool) {
 	return main, main.Name == hr.Step.Process
 }
 
-// FinalStatus returns the status of a primary just before a planned stop, if it may have acknowledged writes that no replica has.
-func (hr *Runner) FinalStatus(ctx context.Context) reconcile.TaskResult {
+// FinalStatus precedes the planned stop of a primary that acknowledges writes without a replica. It makes the server refuse
+// further writes, and then reads its position. whyUnknown is "" unless that has failed.
+func (hr *Runner) FinalStatus(ctx context.Context) (final reconcile.FinalStatus, whyUnknown string) {
 	if main, ok := hr.stoppedServer(); !ok || !hr.Part.Member.Stopping() || !programs.IsAsynchronous(main) {
-		return reconcile.TaskResult{}
+		return final, ""
 	}
-	return hr.Replicate(ctx, reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order}, nil)
+
+	result := hr.Replicate(ctx, reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order, Final: true}, nil)
+	final.Epoch = hr.Record.Epoch
+	if s := result.Status; s.HasPosition {
+		final.Status = state.DatabaseStatus{Position: s.Position, HasPosition: true, History: s.History}
+		return final, ""
+	}
+
+	if runs, err := hr.StillRuns(ctx); err == nil && !runs { // a crash or the preStop hook has ended it, so supd stops nothing
+		return reconcile.FinalStatus{}, ""
+	}
+	return final, cmp.Or(result.Failure, "its status has no position")
 }
 
 // ordinalsOf returns the set's desired ordinals, separated by spaces.

@@ -460,7 +460,6 @@ func stopTime(p Part, process string) string {
 // ObserveStopped returns the observation of an abandoned epoch.
 func ObserveStopped(p Part, s Observed) state.Observation {
 	obs := state.Observation{Epoch: p.Member.Epoch, Phase: spec.MemberStopped, StartedAt: s.StartedAt, Hooks: slices.Clone(s.Results.Statuses)}
-	obs.Replication.Status = s.Replicator.final
 	for _, ps := range p.Member.Seen.Processes {
 		if p.Member.Seen.Epoch != p.Member.Epoch {
 			break
@@ -501,6 +500,13 @@ func ObserveStopped(p Part, s Observed) state.Observation {
 		obs.Reason, obs.Message = spec.ReasonIsolated, "the primary was killed because it could reach neither the leader nor a replica"
 	case spec.ReasonRecordDamaged:
 		obs.Reason, obs.Message = spec.ReasonRecordDamaged, "the keeper's record of the member is unreadable"
+	}
+
+	// A primary that neither answered nor shut down has failed, and may have saved less than its replicas have.
+	final := s.Replicator.final
+	hasFailed := !final.Status.HasPosition && obs.Reason != ""
+	if final.Epoch == obs.Epoch && !hasFailed {
+		obs.Replication = state.ReplicationReport{Status: final.Status, HasStatus: true}
 	}
 	return obs
 }

@@ -36,8 +36,14 @@ type Replicator struct {
 	loggedWeakened string
 	// position is that of the last status, which may not have been reported.
 	position int64
-	// final has the position of a primary just before its stop.
-	final state.DatabaseStatus
+	final    FinalStatus
+}
+
+// FinalStatus is what a primary that acknowledges writes without a replica has reported after its last write. It is zero for
+// other members. Status is zero if the primary was running, but did not report a position.
+type FinalStatus struct {
+	Epoch  uint64               `json:"epoch"`
+	Status state.DatabaseStatus `json:"status,omitzero"`
 }
 
 // Task is the next job of a member's replication queue.
@@ -50,6 +56,8 @@ type Task struct {
 	Order state.Order
 	// SilentPeers is the result of that function for the status command, as ORDINAL=ADDRESS separated by spaces. The agent sets it.
 	SilentPeers string
+	// Final means that the status command must first end the primary's writes.
+	Final bool
 }
 
 // TaskResult is the outcome of a Task.
@@ -79,10 +87,10 @@ func (r *Replicator) NoteRejoin(result Rejoin) {
 	r.Report.Rejoined, r.Report.NeedsRebuild = result.Term, result.NeedsRebuild
 }
 
-// NoteFinalStatus keeps the position of a stopping primary for the report of its stop.
-func (r *Replicator) NoteFinalStatus(s state.DatabaseStatus) {
-	if s.HasPosition {
-		r.final = state.DatabaseStatus{Position: s.Position, HasPosition: true, History: s.History}
+// NoteFinalStatus keeps the status of a stopping primary for the report of its stop.
+func (r *Replicator) NoteFinalStatus(s FinalStatus) {
+	if s.Epoch >= r.final.Epoch {
+		r.final = s
 	}
 }
 

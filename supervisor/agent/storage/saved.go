@@ -16,8 +16,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// SavedState is the content of agent.json, the member state that the agent needs after a daemon restart. Losing it is
-// harmless: files are written, settings sent and hooks run once more.
+// SavedState is the content of agent.json, the member state that the agent needs after a daemon restart. If it is lost,
+// files are written, settings sent and hooks run once more, and a primary's stop in progress counts as a failure.
 type SavedState struct {
 	Version int `json:"version"`
 	// Files are the hashes of the files as last rendered, by File.Place.
@@ -44,6 +44,8 @@ type SavedState struct {
 	Placeholders []string `json:"placeholders,omitempty"`
 	// Stops are the stops begun for execs with a preStop hook, by process.
 	Stops map[string]StopMark `json:"stops,omitempty"`
+	// Final is from the member's latest planned stop as a primary.
+	Final reconcile.FinalStatus `json:"final,omitzero"`
 	// Secrets are the node's secret files that the newest start was given.
 	Secrets render.SecretSources `json:"secrets,omitzero"`
 	// Passwords are the hashes of the passwords in the database's configuration, by their path on the node.

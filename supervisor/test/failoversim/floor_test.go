@@ -248,7 +248,11 @@ func TestASafeStepPrecedesTheForcedFailover(t *testing.T) {
 
 func TestAStoppedPrimaryReturnsIfNoReplicaHasItsWrites(t *testing.T) {
 	t.Parallel()
-	for lags, want := range map[bool]int{false: 1, true: 0} {
+	for _, c := range []struct {
+		lags     bool
+		refusing string
+		want     int
+	}{{want: 1}, {lags: true}, {lags: true, refusing: state.RefusingBusy}} {
 		w := withFloor(t, setup{members: 3, volatile: true, history: "h"})
 		primary := w.hostOf(0)
 		if err := w.request(state.PrimaryRequest{Switchover: true}); err != nil {
@@ -258,7 +262,8 @@ func TestAStoppedPrimaryReturnsIfNoReplicaHasItsWrites(t *testing.T) {
 
 		w.write(primary)
 		w.acknowledge(primary.database(), primary.database().data) // as Redis does without a replica
-		if !lags {
+		primary.database().found.Refusing = c.refusing
+		if !c.lags {
 			w.replicate(w.hostOf(1), w.writes)
 		}
 		w.act(primary, len(w.views)-1)
@@ -267,6 +272,6 @@ func TestAStoppedPrimaryReturnsIfNoReplicaHasItsWrites(t *testing.T) {
 		}
 
 		w.untilWrites(t)
-		w.wantPrimary(t, want)
+		w.wantPrimary(t, c.want)
 	}
 }

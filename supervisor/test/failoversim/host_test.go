@@ -2,6 +2,7 @@ package failoversim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"supd/raftstore/state"
@@ -38,6 +39,9 @@ type slot struct {
 	record  *keeper.Status
 	db      *database // nil unless the process runs
 	givenUp uint64
+	// final is in the agent's saved state. unreplicated are the writes that no replica had acknowledged at that time.
+	final        reconcile.FinalStatus
+	unreplicated []int
 
 	epoch, prepared uint64
 	disk            *disk
@@ -180,17 +184,35 @@ func (w *world) step(h *host, s *slot, p reconcile.Part, step reconcile.Step) {
 	case reconcile.DoStop:
 		isPlanned := p.Duty.Standing == state.IsPrimary && p.Member.Stopping() && !step.Kills()
 		if isLikeRedis := w.volatile && w.history != ""; isLikeRedis && isPlanned && s.db != nil {
-			s.replicator.NoteFinalStatus(w.status(h, s.db, p.Duty.Order))
+			s.final = reconcile.FinalStatus{Epoch: step.Epoch, Status: w.status(h, s.db, p.Duty.Order)}
+			s.unreplicated = slices.Clone(s.db.waiting)
 		}
 		if s.db == nil || (!h.frozen && (!s.db.stopsSlowly || step.Kills())) {
 			w.stopProcess(s)
 		}
 	case reconcile.DoGiveUp:
 		s.givenUp = max(s.givenUp, step.Epoch)
+		if w.bug != forgetFinal {
+			s.replicator.NoteFinalStatus(s.final)
+		}
 	case reconcile.DoForget:
 		s.record = nil
 	default:
 		w.violate("the model has no step %s", step)
+	}
+}
+
+// keepFinalWrites counts all writes of a primary like Redis as acknowledged, once the log has its planned stop.
+func (w *world) keepFinalWrites() {
+	r, v := w.record(), w.view()
+	m, h := v.Member(ns, name, r.Last), w.hostOf(r.Last)
+	if r.Primary == nil || !r.Primary.Serving || m == nil || h == nil || !m.Down() || !v.Supports(state.FinalPositions) {
+		return
+	}
+	if s := h.slots[r.Last]; s.final.Epoch == m.Epoch {
+		for _, write := range s.unreplicated {
+			w.acked[write] = true
+		}
 	}
 }
 

@@ -22,6 +22,7 @@ const (
 	anyCandidate   bug = "the highest position need not win"
 	noRejoin       bug = "a former primary is listed without being rewound"
 	staleRejoin    bug = "a rejoin from an earlier term counts"
+	forgetFinal    bug = "a stopped primary's final position is not reported"
 	followUnlisted bug = "a member replicates before it is listed"
 	stayProtected  bug = "a promotion leaves the set Protected"
 	silentLeave    bug = "a replica leaves the list and the set stays Protected"
@@ -44,7 +45,7 @@ const (
 )
 
 var bugs = []bug{
-	noDetach, forgetDetach, forgetSync, oneMissing, anyCandidate, noRejoin, staleRejoin, followUnlisted, stayProtected, silentLeave,
+	noDetach, forgetDetach, forgetSync, oneMissing, anyCandidate, noRejoin, staleRejoin, followUnlisted, stayProtected, silentLeave, forgetFinal,
 	silentRestart, earlyMark, earlyAsync, emptyPrimary, forgetReceived, compareApplied, followEarly, forgetUnsaved, forwardDirectly, forwardToRetired,
 }
 
@@ -234,7 +235,7 @@ func walk(t *testing.T, seed uint64, b bug) (*world, severity) {
 	s := setup{members: []int{1, 2, 2, 3, 3, 3, 3, 3, 4, 5}[r.IntN(10)], volatile: r.IntN(5) < 2}
 	s.failover.Synchronous = []string{"", spec.SyncRequired, spec.SyncPreferred}[r.IntN(3)]
 	s.oldNodes = r.IntN(6) == 0 || b == stayProtected // the floor makes that bug harmless
-	if s.volatile && seed%2 == 1 && b == "" {
+	if s.volatile && seed%2 == 1 && (b == "" || b == forgetFinal) {
 		s.history = "like that of Redis"
 	}
 

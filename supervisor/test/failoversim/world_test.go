@@ -174,6 +174,7 @@ func (w *world) propose(c state.Command) *spec.Error {
 			w.laterFailovers += min(len(was.Excluded), 1)
 		}
 	case *state.Report:
+		w.keepFinalWrites()
 		w.exclusions += max(listedExclusions(was)-listedExclusions(w.record()), 0)
 	}
 	w.checkHistories()

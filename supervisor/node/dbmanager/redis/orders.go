@@ -168,7 +168,8 @@ func (m *member) promote(ctx context.Context) error {
 	if err := m.admit(ctx, required); err != nil {
 		return err
 	}
-	if err := m.configure(ctx, minReplicas, fmt.Sprint(required), "repl-timeout", m.setup.copyTimeout); err != nil {
+	gate := gateSetting(required, !m.server.Stopping)
+	if err := m.configure(ctx, minReplicas, fmt.Sprint(gate), "repl-timeout", m.setup.copyTimeout); err != nil {
 		return err
 	}
 	if _, err := m.run(ctx, "REPLICAOF", "NO", "ONE"); err != nil {

@@ -3,6 +3,7 @@ package redis
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -53,6 +54,17 @@ func (m *member) checkpoint(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// endWrites closes the gate until the server exits. Writes would otherwise continue between the final status and the stop signal.
+// A primary whose writes need no replica has no successor, so it keeps its gate open.
+func (m *member) endWrites(ctx context.Context) error {
+	required, err := m.requiredReplicas()
+	if err != nil || required == 0 {
+		return err
+	}
+	m.server.Stopping = true
+	return m.configure(ctx, minReplicas, fmt.Sprint(gateSetting(required, false)), "min-replicas-max-lag", fmt.Sprint(silence))
 }
 
 // promptReplica makes a replica report its offset to the primary frequently, also after the command has returned. The primary asks only

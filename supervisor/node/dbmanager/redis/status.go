@@ -12,6 +12,7 @@ import (
 	redigo "github.com/gomodule/redigo/redis"
 
 	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/node/dbmanager/wire"
 )
 
 func (m *member) ready(ctx context.Context) error {
@@ -26,6 +27,12 @@ func (m *member) ready(ctx context.Context) error {
 }
 
 func (m *member) status(ctx context.Context) error {
+	if m.Env.Get(wire.FinalStatusVariable) == "true" {
+		if err := m.endWrites(ctx); err != nil {
+			return err
+		}
+	}
+
 	seen, refusal, err := m.readInfo(ctx, statusSections...)
 	if refusal.Word == manager.RefusedLogin && m.restoreAccount(ctx) {
 		seen, refusal, err = m.readInfo(ctx, statusSections...)
@@ -158,7 +165,8 @@ func (m *member) adjustGate(ctx context.Context, seen info, current settings, re
 	members := countReplicas(seen, m.Replicas, required)
 	m.outsiders = members.outsiders
 
-	wanted := gateSetting(current.minReplicas(), m.GateMayOpen(members.keepUp()) || required == 0)
+	hasReplicas := m.GateMayOpen(members.keepUp()) || required == 0
+	wanted := gateSetting(current.minReplicas(), hasReplicas && !m.server.Stopping)
 	if wanted == current.minReplicas() {
 		return members, nil
 	}

@@ -30,6 +30,9 @@ const (
 	LimitsCommand = "limits"
 )
 
+// FinalStatusVariable is "true" for the status command before a primary's stop. No write may follow the position that it prints.
+const FinalStatusVariable = "SUP_FINAL_STATUS"
+
 const (
 	// pulsePeriod is how often a manager shows a waiting caller that it is alive.
 	pulsePeriod = 200 * time.Millisecond

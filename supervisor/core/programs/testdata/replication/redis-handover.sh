@@ -30,6 +30,11 @@ eventually reports 0 replicas=1
 rm 0/data/dump.rdb
 run 0 checkpoint
 write
+(become 0 SUP_FINAL_STATUS=true program-replication status) | grep -w position
+for command in status promote status; do # none of them lets a write follow the final status
+  refuses 0
+  run 0 $command
+done
 stop 0
 [ ! -e 0/data/dump.rdb ] || fail "the primary has saved a final snapshot"
 holds 1
