@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// The faults of this file make a database's own writes fail while supd's tests of the disk still pass.
+// The faults of this file make a database's own writes fail, mostly while supd's tests of the disk still pass.
 
 const (
 	failingSyncs = "fails the syncs of its logs for a moment"
@@ -36,9 +36,18 @@ const takeSpace = `free=$(($(stat -f -c '%a * %S' ` + poolDir + `)))
 	fallocate -o "$(stat -c %s ` + poolFiller + `)" -l $((free > 100 << 20 ? free - (64 << 20) : free / 3 + 4096)) ` + poolFiller + `
 	sleep 0.7`
 
-func fillGradually(d *database, host int) (repair func()) {
+func fillGradually(d *database, host int) (repair func()) { return keepFilling(d, host, takeSpace) }
+
+// keepFull also takes the space that becomes free during the fault. A few megabytes would let the primaries work again.
+func keepFull(d *database, host int) (repair func()) {
+	d.until("filled", host, fillPool)
+	return keepFilling(d, host, fillPool+"; sleep 0.7")
+}
+
+// keepFilling repeats a command that extends poolFiller.
+func keepFilling(d *database, host int, command string) (repair func()) {
 	stop := repeatFault(d, func(context.Context) error {
-		if output, err := d.lab.Command(host, "sh", "-c", takeSpace).CombinedOutput(); err != nil {
+		if output, err := d.lab.Command(host, "sh", "-c", command).CombinedOutput(); err != nil {
 			return fmt.Errorf("%w: %s", err, output)
 		}
 		return nil

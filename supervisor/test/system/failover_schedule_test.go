@@ -35,7 +35,7 @@ var failoverFaults = []failoverFault{
 	{"is frozen", labFault("thaw", "freeze"), true},
 	{"shuts down", labFault("boot", "off"), true},
 	{"leads the cluster and loses power", loseLeader, true},
-	{fullDisk, commandFault(fillPool, "rm "+poolFiller), true},
+	{fullDisk, keepFull, true},
 	{fillingDisk, fillGradually, true},
 	{frozenDisk, freezeVolumes, true},
 	{"has stopped servers", stopProcesses(serverPIDs), true},

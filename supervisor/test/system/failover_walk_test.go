@@ -532,7 +532,7 @@ func (a *adminTask) awaitFailover(ctx context.Context) {
 		return a.books.checkWriting(since)
 	})
 	if err != nil {
-		a.report(promiseBroken, err)
+		a.report(promiseBroken, fmt.Errorf("in round %d, %w. The last status was: %v", len(a.rounds), err, a.lastStatus.Load()))
 		return
 	}
 
