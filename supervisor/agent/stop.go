@@ -20,16 +20,14 @@ func (j job) stop(ctx context.Context) (results reconcile.HookResults, final rec
 		return results, final, j.kill(ctx)
 	}
 	j.checkBeforeStop(ctx)
+	final = j.finalStatus(ctx) // before the hook, which may shut the server down
 	results, left, err := j.hooks.BeforeStop(ctx, j.hookBy)
 	if err != nil {
 		return results, final, err
 	}
 
 	j.divertClients(ctx)
-	err = j.keepingSharedMemory(ctx, func() error {
-		final = j.finalStatus(ctx)
-		return j.requestStop(ctx, left)
-	})
+	err = j.keepingSharedMemory(ctx, func() error { return j.requestStop(ctx, left) })
 	return results, final, err
 }
 

@@ -173,7 +173,7 @@ func (hr *Runner) FinalStatus(ctx context.Context) (final reconcile.FinalStatus,
 		return final, ""
 	}
 
-	if runs, err := hr.StillRuns(ctx); err == nil && !runs { // a crash or the preStop hook has ended it, so supd stops nothing
+	if runs, err := hr.StillRuns(ctx); err == nil && !runs { // it has crashed, which is not a planned stop
 		return reconcile.FinalStatus{}, ""
 	}
 	return final, cmp.Or(result.Failure, "its status has no position")
