@@ -225,6 +225,29 @@ func TestTheStopOfARedisPrimaryReportsItsFinalStatus(t *testing.T) {
 	}
 }
 
+func TestTheFinalStatusPrecedesAHookThatMayShutTheServerDown(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		var d fakeDatabase
+		defer w.withPrimary(&d, func(p *spec.Process) { p.Image, p.Hooks = "redis", hooked("main", "preStop").Hooks })()
+		w.stop(1)
+		settle(time.Second)
+		w.keeper.did()
+		w.keeper.runs(func(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
+			if r.Argv[0] == "/hook/preStop" {
+				d.wantEnv(t, "status", "SUP_FINAL_STATUS=true")
+			}
+			return d.run(ctx, r)
+		})
+
+		w.stop(0)
+		settle(time.Second)
+		if did := w.keeper.did(); runsOf(did, "/hook/preStop") != 1 {
+			t.Errorf("got the keeper calls %v, want one run of the hook", did)
+		}
+	})
+}
+
 func TestARestartOfSupdRepeatsNoOrder(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
