@@ -38,7 +38,6 @@ benchmark() {
 
   case $1 in
     failover) measure Failover 3 'Event | System | Median gap in writes, s | Longest gap, s' ;;
-    primary) measure Primary 3 ;;
     switchover) measure Switchover 5 'Client | Path | Settings | Gap in writes, s' ;;
     rate) measure Rate 25 'Measurement | supd | Patroni | Ratio' ;;
     restore) measure Restore ;;
@@ -62,6 +61,7 @@ benchmark() {
     growth) measure Growth '' "Operation | Seconds with $SUPD_BENCH_MEMBERS members | Growth | Memory in MiB (daemon, keeper)" ;;
     images) measure Images ;;
     pool) measure PoolGrowth ;;
+    primary) measure Primary 3 ;;
     replay) measure Replay ;;
     replica) measure Replica ;;
     soak) measure Soak '' 'Sum over the three nodes | First quarter | Second | Third | Fourth' ;;
