@@ -171,11 +171,17 @@ func (s *Set) RestartsForChange(m *Member) bool {
 
 // Follows reports whether the rollout still has to update m and can do so without a restart, because the revisions
 // differ only in probes, reloaded files and other settings that can be applied to a running member.
-func (s *Set) Follows(m *Member) bool {
-	if m.Epoch == 0 || s.RestartDue(m) {
-		return false
-	}
-	needsUpdate := s.Outdated(m) && !s.belowPartition(m.Ordinal)
+func (s *Set) Follows(m *Member) bool { return !s.RestartDue(m) && s.couldFollow(m) }
+
+// FollowsUndo reports whether a working member returns in place to a revision that has worked. It does so even if a restart is due,
+// because that restart may wait for an absent host, and the member would keep the wrong files until then.
+func (v *View) FollowsUndo(s *Set, m *Member) bool {
+	works := m.Ready() && !m.Flapping()
+	return works && s.couldFollow(m) && v.WasRolledOut(s, s.Revision) && v.Supports(TrialRecords)
+}
+
+func (s *Set) couldFollow(m *Member) bool {
+	needsUpdate := m.Epoch != 0 && s.Outdated(m) && !s.belowPartition(m.Ordinal)
 	return needsUpdate && spec.SameStart(m.Revision, s.DesiredRevision(m.Ordinal))
 }
 

@@ -79,7 +79,7 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 		return stale("statefulset %s was modified concurrently", c.Set)
 	}
 
-	switches := s.Follows(old) && s.DesiredRevision(old.Ordinal) == c.Revision
+	switches := (s.Follows(old) || t.FollowsUndo(s, old)) && s.DesiredRevision(old.Ordinal) == c.Revision
 	reloadsOnly := old.ReloadDue() && old.Revision == c.Revision
 	work, needsNoRestart := t.ReloadTo(old, c.Revision)
 	isPossible := old.Desired == DesiredRun && needsNoRestart && t.Revision(c.Namespace, c.Set, c.Revision) != nil

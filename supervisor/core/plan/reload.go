@@ -13,7 +13,7 @@ func (p *planner) inPlaceRevision(w *setPlan, m *state.Member) string {
 	isRolling := w.set.Spec.UpdateStrategy.Type != spec.OnDelete
 	switch {
 	case p.cannotReload(w, m):
-	case w.set.Follows(m) && (isRolling || !m.ReloadDue()):
+	case w.set.Follows(m) && (isRolling || !m.ReloadDue()), p.followsUndo(w, m):
 		if desired := w.set.DesiredRevision(m.Ordinal); p.canFollow(w, m, desired) {
 			return desired
 		}
@@ -21,6 +21,20 @@ func (p *planner) inPlaceRevision(w *setPlan, m *state.Member) string {
 		return m.Revision
 	}
 	return ""
+}
+
+// followsUndo is View.FollowsUndo for the members that a rollout can update now.
+func (p *planner) followsUndo(w *setPlan, m *state.Member) bool {
+	isRolling := w.set.Spec.UpdateStrategy.Type == spec.RollingUpdate && w.set.FailedReload == nil
+	return isRolling && p.view.FollowsUndo(w.set, m) && p.nodeReady(m) && !p.draining(m) && p.canFollow(w, m, w.set.Revision)
+}
+
+// undoFirst leaves out the working members that only await a restart, until an undo that needs none has reached the others.
+func (p *planner) undoFirst(w *setPlan, due []*state.Member) []*state.Member {
+	if !slices.ContainsFunc(due, func(m *state.Member) bool { return p.followsUndo(w, m) }) {
+		return due
+	}
+	return slices.DeleteFunc(due, func(m *state.Member) bool { return w.set.RestartDue(m) && !w.set.Outdated(m) && !isFailing(m) })
 }
 
 // startPatience is how long a process without a startup probe may take to become ready before a restart replaces its reload.

@@ -46,7 +46,7 @@ func (p *planner) update(w *setPlan) {
 		return
 	}
 	p.countUnproven(w)
-	w.rollout = p.orderForLimits(w, roleLast(w.set, due))
+	w.rollout = p.orderForLimits(w, roleLast(w.set, p.undoFirst(w, due)))
 	for _, m := range w.rollout {
 		switch revision := p.inPlaceRevision(w, m); {
 		case p.draining(m): // the drain stops it, and its next start has the desired revision

@@ -39,6 +39,14 @@ func TestAnUndoReachesThePeerThatLocksOutItsFirstMember(t *testing.T) {
 	}
 }
 
+// In this walk, the operator asks for a restart, a host fails, and the operator undoes a reloaded file.
+func TestAPendingRestartDoesNotDelayAnUndo(t *testing.T) {
+	t.Parallel()
+	if v := NewWorld(276, Real()).Mistakes(); v != nil {
+		t.Error(v)
+	}
+}
+
 // In these walks, hosts reboot or members crash while a rollout is stuck.
 func TestARebootDoesNotSpreadAMistake(t *testing.T) {
 	waittest.Extra(t)
