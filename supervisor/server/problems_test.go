@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -397,6 +398,30 @@ func TestLostDiskIsOneProblemWithItsMembers(t *testing.T) {
 
 	offer(nil)
 	expect(explain.NodeCheckup{}, "node-1 no longer has storage class default: 3;")
+}
+
+func TestAStopThatCannotFinishIsAnError(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []string{spec.ReasonStillRunning, spec.ReasonDeposed} {
+		s := newShop()
+		m := s.View().MemberNamed("shop", "web-2")
+		s.Do(&state.DrainNode{Name: m.Node})
+		s.Sleep(m.Node, true)
+		s.Settle()
+
+		seen := m.Seen
+		seen.Ready, seen.Steady, seen.Reason, seen.Message = false, false, reason, "the process has not exited"
+		s.See(s.View().MemberNamed("shop", "web-2"), seen)
+
+		rd := explain.Reading{View: s.View(), Now: s.Now(), Known: s.Known(nil, s.Now())}
+		problems := explain.Problems(rd, explain.Scope{}, nil).Items
+		advisesReboot := func(p client.Problem) bool {
+			return p.Severity == client.SeverityError && strings.Contains(p.Message, seen.Message) && strings.Contains(p.Next, "reboot")
+		}
+		if !slices.ContainsFunc(problems, advisesReboot) {
+			t.Errorf("%s: got %+v, want an error with the node's message and the advice to reboot", reason, problems)
+		}
+	}
 }
 
 func TestEveryAdvisedCommandHasAnEffect(t *testing.T) {

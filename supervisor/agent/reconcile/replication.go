@@ -71,7 +71,7 @@ func observeKilled(m *state.Member, confirmedAt, now time.Time) (obs state.Obser
 	obs = m.Seen
 	obs.Ready, obs.Steady = false, false
 	obs.Reason = spec.ReasonDeposed
-	obs.Message = "the member was killed because it is no longer the primary, but its exit is not confirmed. Check whether its disk hangs or has failed"
+	obs.Message = "the member was killed because it is no longer the primary, but " + describeSurvivor(m)
 	return obs, next, true
 }
 

@@ -43,12 +43,16 @@ func stuck(m *state.Member, s Observed) (obs state.Observation, next time.Time, 
 			next = spec.Earlier(next, due)
 		default:
 			obs.Reason = spec.ReasonStillRunning
-			obs.Message = "process " + r.Process + " has not exited after SIGKILL, probably because it waits for a disk. " +
-				"If the disk does not recover, reboot node " + m.Node
+			obs.Message = "process " + r.Process + " " + describeSurvivor(m)
 			return obs, next, true
 		}
 	}
 	return state.Observation{}, next, false
+}
+
+// describeSurvivor returns a predicate for a process of m that SIGKILL has not ended.
+func describeSurvivor(m *state.Member) string {
+	return "has not exited after SIGKILL, probably because it waits for a disk. If the disk does not recover, reboot node " + m.Node
 }
 
 // ShownAsStuck reports whether the log already shows that a member is out of service, and its end cannot be confirmed. On a

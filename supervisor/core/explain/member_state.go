@@ -30,7 +30,7 @@ func stateOf(v *state.View, m *state.Member, k known.Facts) memberState {
 	s.unrecorded = m != logged && logged.Ready()
 	s.healthy, s.reason, s.message = v.Healthy(m)
 	if s.reason == spec.ReasonStopping && lingers(m) {
-		s.reason, s.message = m.Seen.Reason, s.message+": "+m.Seen.Message
+		s.reason, s.message = whyLingers(m), s.message+": "+m.Seen.Message
 	}
 	s.message, s.wasPhase = spec.HintsIn(m.Namespace, s.message), s.phase
 	if unconfirmed == nil {
@@ -46,9 +46,18 @@ func stateOf(v *state.View, m *state.Member, k known.Facts) memberState {
 }
 
 // lingers reports whether the member's node cannot finish its stop.
-func lingers(m *state.Member) bool {
-	stillPresent := m.Seen.Reason == spec.ReasonStillLocked || m.Seen.Reason == spec.ReasonStillRunning
-	return m.Stopping() && m.Seen.Epoch == m.Epoch && stillPresent
+func lingers(m *state.Member) bool { return whyLingers(m) != "" }
+
+// whyLingers returns the reason for which the member's node cannot finish its stop, or "".
+func whyLingers(m *state.Member) string {
+	switch seen := m.Seen; {
+	case !m.Stopping() || seen.Epoch != m.Epoch:
+	case seen.Reason == spec.ReasonStillLocked, seen.Reason == spec.ReasonStillRunning:
+		return seen.Reason
+	case seen.Reason == spec.ReasonDeposed && seen.Phase != spec.MemberStopped: // it has survived its kill
+		return spec.ReasonStillRunning
+	}
+	return ""
 }
 
 // available reports whether the member is settled (View.Settled) and confirmed.

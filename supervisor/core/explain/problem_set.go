@@ -196,7 +196,7 @@ func (t *setTracer) traceMember(name string) *problem {
 	m := t.View.MemberNamed(t.ref.Namespace, name)
 	w, waiting := waitOf(t.waits, name)
 	if m != nil && lingers(m) { // whatever has asked for the stop, it needs an administrator now
-		if ms := stateOf(t.View, m, t.Known); ms.reason == m.Seen.Reason {
+		if ms := stateOf(t.View, m, t.Known); ms.reason == whyLingers(m) {
 			return t.unhealthyEntry(ms)
 		}
 	}

@@ -126,7 +126,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	}
 
 	if lingers(m) && ms.unconfirmed == nil {
-		advise(&x, m.Seen.Reason, args)
+		advise(&x, whyLingers(m), args)
 	}
 	if ms.phase == spec.MemberUnknown {
 		advise(&x, reason, args)
