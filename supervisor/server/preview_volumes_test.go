@@ -49,6 +49,10 @@ func TestPreviewOnce(t *testing.T) {
 	if got := notes(other); !strings.Contains(got, "To change them for data-web-0, data-web-1, run") {
 		t.Errorf("for a changed mode: got %s, want a note about the existing volumes", got)
 	}
+	n.Put(other)
+	if got := notes(other); strings.Contains(got, "chown") {
+		t.Errorf("for an unchanged mode: got %s, want no note about the existing volumes", got)
+	}
 	if got := notes(set("make", "data", "log")); strings.Contains(got, not) {
 		t.Errorf("for a step that uses a new volume: got %s, want no note about a skipped step", got)
 	}

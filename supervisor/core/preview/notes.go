@@ -16,7 +16,14 @@ import (
 // ownerNotes notes that a volume's new owner or mode does not apply to existing directories, whose contents would have
 // to change too.
 func ownerNotes(before *state.View, s *state.Set) (out []string) {
+	old := before.Set(s.Meta.Namespace, s.Meta.Name)
 	for _, vs := range s.Spec.Volumes {
+		// A volume's record knows neither the mode of an imported directory nor a later chown, so only a change gets the note.
+		isSame := func(was spec.VolumeSpec) bool { return was.Name == vs.Name && was.Owner == vs.Owner && was.Mode == vs.Mode }
+		if old != nil && slices.ContainsFunc(old.Spec.Volumes, isSame) {
+			continue
+		}
+
 		var kept []string
 		for vol := range before.SetVolumes(s.Meta.Namespace, s.Meta.Name) {
 			inUse := vol.Template == vs.Name && vol.Made && !vol.GivenUp()
