@@ -342,17 +342,19 @@ func TestUpgradeLeaksNothing(t *testing.T) {
 			r.mustUpgrade()
 		}
 
-		// The first reading may include a log that was open only for a moment, so only additional descriptors count.
-		now := r.descriptors()
-		leaked := slices.Clone(now)
-		for _, name := range first {
-			if i := slices.Index(leaked, name); i >= 0 {
-				leaked = slices.Delete(leaked, i, i+1)
+		// Either reading may include a log that is open only for a moment. A leaked descriptor is additional, and stays open.
+		waittest.Until(t, "the keeper has no additional descriptors", func() error {
+			leaked := r.descriptors()
+			for _, name := range first {
+				if i := slices.Index(leaked, name); i >= 0 {
+					leaked = slices.Delete(leaked, i, i+1)
+				}
 			}
-		}
-		if len(leaked) > 0 {
-			t.Errorf("descriptors after one upgrade:\n%s\nafter 21:\n%s", strings.Join(first, "\n"), strings.Join(now, "\n"))
-		}
+			if len(leaked) > 0 {
+				return fmt.Errorf("20 more upgrades have added the descriptors %q", leaked)
+			}
+			return nil
+		})
 		env, err := os.ReadFile("/proc/" + strconv.Itoa(r.status("d/a").PID) + "/environ")
 		if err != nil || strings.Contains(string(env), "HANDOVER") {
 			t.Errorf("a member's environment is %q, %v, want no handover variable", env, err)
