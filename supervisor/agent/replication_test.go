@@ -225,27 +225,42 @@ func TestTheStopOfARedisPrimaryReportsItsFinalStatus(t *testing.T) {
 	}
 }
 
-func TestTheFinalStatusPrecedesAHookThatMayShutTheServerDown(t *testing.T) {
+func TestARedisPrimaryAcceptsWritesDuringItsPreStopHook(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, w *fixture) {
-		var d fakeDatabase
-		defer w.withPrimary(&d, func(p *spec.Process) { p.Image, p.Hooks = "redis", hooked("main", "preStop").Hooks })()
-		w.stop(1)
-		settle(time.Second)
-		w.keeper.did()
-		w.keeper.runs(func(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
-			if r.Argv[0] == "/hook/preStop" {
-				d.wantEnv(t, "status", "SUP_FINAL_STATUS=true")
-			}
-			return d.run(ctx, r)
-		})
+	for name, c := range map[string]struct {
+		afterHook string
+		want      int64
+	}{
+		"the hook writes":                {afterHook: "position=9 replicas=1", want: 9},
+		"the hook shuts the server down": {afterHook: "refusing=busy", want: 7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *fixture) {
+				var d fakeDatabase
+				defer w.withPrimary(&d, func(p *spec.Process) { p.Image, p.Hooks = "redis", hooked("main", "preStop").Hooks })()
+				w.stop(1)
+				settle(time.Second)
+				w.keeper.runs(func(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
+					if r.Argv[0] == "/hook/preStop" {
+						d.mu.Lock()
+						if slices.Contains(d.last["/hook/status"].Env, "SUP_FINAL_STATUS=true") {
+							t.Error("the writes have ended before the hook")
+						}
+						d.output = c.afterHook
+						d.mu.Unlock()
+					}
+					return d.run(ctx, r)
+				})
 
-		w.stop(0)
-		settle(time.Second)
-		if did := w.keeper.did(); runsOf(did, "/hook/preStop") != 1 {
-			t.Errorf("got the keeper calls %v, want one run of the hook", did)
-		}
-	})
+				w.stop(0)
+				settle(5 * time.Second)
+				d.wantEnv(t, "status", "SUP_FINAL_STATUS=true")
+				if got := w.want(0, spec.MemberStopped, false).Seen.Replication.Status; got.Position != c.want {
+					t.Errorf("got the final status %+v, want the position %d", got, c.want)
+				}
+			})
+		})
+	}
 }
 
 func TestARestartOfSupdRepeatsNoOrder(t *testing.T) {

@@ -20,23 +20,30 @@ func (j job) stop(ctx context.Context) (results reconcile.HookResults, final rec
 		return results, final, j.kill(ctx)
 	}
 	j.checkBeforeStop(ctx)
-	final = j.finalStatus(ctx) // before the hook, which may shut the server down
+	final = j.saveStatus(ctx, j.hooks.StatusBeforeHook, final)
 	results, left, err := j.hooks.BeforeStop(ctx, j.hookBy)
 	if err != nil {
 		return results, final, err
 	}
 
 	j.divertClients(ctx)
-	err = j.keepingSharedMemory(ctx, func() error { return j.requestStop(ctx, left) })
+	err = j.keepingSharedMemory(ctx, func() error {
+		final = j.saveStatus(ctx, j.hooks.FinalStatus, final)
+		return j.requestStop(ctx, left)
+	})
 	return results, final, err
 }
 
-// finalStatus saves its result, because the next daemon may have to report the stop. It does not fail, because a primary
-// must also be stopped if it hangs or its disk is full.
-func (j job) finalStatus(ctx context.Context) reconcile.FinalStatus {
-	final, whyUnknown := j.hooks.FinalStatus(ctx)
-	if final.Epoch == 0 {
-		return final
+// statusReader reads the position of a stopping primary.
+type statusReader func(context.Context) (final reconcile.FinalStatus, whyUnknown string)
+
+// saveStatus returns the last position that a stopping primary has reported. It saves the result, because the next daemon may
+// have to report the stop. It does not fail, because a primary must also be stopped if it hangs or its disk is full.
+func (j job) saveStatus(ctx context.Context, read statusReader, earlier reconcile.FinalStatus) reconcile.FinalStatus {
+	final, whyUnknown := read(ctx)
+	endedInHook := earlier.Status.HasPosition && !final.Status.HasPosition
+	if final.Epoch == 0 || endedInHook {
+		return earlier
 	}
 
 	log := j.log.With("namespace", j.key.Namespace, "member", j.key.Name())

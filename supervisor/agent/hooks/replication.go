@@ -162,18 +162,32 @@ func (hr *Runner) stoppedServer() (main spec.Process, ok bool) {
 // FinalStatus precedes the planned stop of a primary that acknowledges writes without a replica. It makes the server refuse
 // further writes, and then reads its position. whyUnknown is "" unless that has failed.
 func (hr *Runner) FinalStatus(ctx context.Context) (final reconcile.FinalStatus, whyUnknown string) {
+	return hr.readPosition(ctx, reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order, Final: true})
+}
+
+// StatusBeforeHook replaces FinalStatus if the preStop hook shuts the server down. Writes continue, because a hook can take
+// long, and may write too.
+func (hr *Runner) StatusBeforeHook(ctx context.Context) (final reconcile.FinalStatus, whyUnknown string) {
+	proc, _ := hr.Part.Process(hr.Step.Process)
+	if _, hasHook := proc.Hooks[spec.HookPreStop]; !hasHook {
+		return final, ""
+	}
+	return hr.readPosition(ctx, reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order})
+}
+
+func (hr *Runner) readPosition(ctx context.Context, status reconcile.Task) (final reconcile.FinalStatus, whyUnknown string) {
 	if main, ok := hr.stoppedServer(); !ok || !hr.Part.Member.Stopping() || !programs.IsAsynchronous(main) {
 		return final, ""
 	}
 
-	result := hr.Replicate(ctx, reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order, Final: true}, nil)
+	result := hr.Replicate(ctx, status, nil)
 	final.Epoch = hr.Record.Epoch
 	if s := result.Status; s.HasPosition {
 		final.Status = state.DatabaseStatus{Position: s.Position, HasPosition: true, History: s.History}
 		return final, ""
 	}
 
-	if runs, err := hr.StillRuns(ctx); err == nil && !runs { // it has crashed, which is not a planned stop
+	if runs, err := hr.StillRuns(ctx); err == nil && !runs { // a crash or the preStop hook has ended it
 		return reconcile.FinalStatus{}, ""
 	}
 	return final, cmp.Or(result.Failure, "its status has no position")

@@ -168,7 +168,7 @@ func (m *member) promote(ctx context.Context) error {
 	if err := m.admit(ctx, required); err != nil {
 		return err
 	}
-	gate := gateSetting(required, !m.server.Stopping)
+	gate := gateSetting(required, !m.awaitsStop())
 	if err := m.configure(ctx, minReplicas, fmt.Sprint(gate), "repl-timeout", m.setup.copyTimeout); err != nil {
 		return err
 	}

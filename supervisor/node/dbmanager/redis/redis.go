@@ -29,8 +29,8 @@ type serverState struct {
 	OwnUsers string   `json:"ownUsers"`
 	// Backlog is the value that supd has given repl-backlog-size, or 0.
 	Backlog int64 `json:"backlog"`
-	// Stopping keeps the gate closed, because supd relies on the position of the final status.
-	Stopping bool `json:"stopping"`
+	// StopBy is the time since boot until which the gate stays closed, because supd relies on the position of the final status.
+	StopBy time.Duration `json:"stopBy"`
 }
 
 // driver holds what outlives a command. Only serial commands use server.

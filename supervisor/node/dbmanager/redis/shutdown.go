@@ -10,6 +10,7 @@ import (
 	redigo "github.com/gomodule/redigo/redis"
 
 	"supd/supervisor/node/dbmanager/manager"
+	"supd/supervisor/sys/boottime"
 	"supd/supervisor/sys/retry"
 )
 
@@ -56,14 +57,20 @@ func (m *member) checkpoint(ctx context.Context) error {
 	return nil
 }
 
-// endWrites closes the gate until the server exits. Writes would otherwise continue between the final status and the stop signal.
+// stopPatience is how long a primary refuses writes after its final status. The stop signal normally follows immediately, but supd may
+// fail first. The server's shutdown, which pauses writes itself, waits at most ten seconds by default.
+const stopPatience = 20 * time.Second
+
+func (m *member) awaitsStop() bool { return boottime.Now() < m.server.StopBy }
+
+// endWrites closes the gate for the server's stop. Writes would otherwise continue between the final status and the stop signal.
 // A primary whose writes need no replica has no successor, so it keeps its gate open.
 func (m *member) endWrites(ctx context.Context) error {
 	required, err := m.requiredReplicas()
 	if err != nil || required == 0 {
 		return err
 	}
-	m.server.Stopping = true
+	m.server.StopBy = boottime.Now() + stopPatience
 	return m.configure(ctx, minReplicas, fmt.Sprint(gateSetting(required, false)), "min-replicas-max-lag", fmt.Sprint(silence))
 }
 

@@ -166,7 +166,7 @@ func (m *member) adjustGate(ctx context.Context, seen info, current settings, re
 	m.outsiders = members.outsiders
 
 	hasReplicas := m.GateMayOpen(members.keepUp()) || required == 0
-	wanted := gateSetting(current.minReplicas(), hasReplicas && !m.server.Stopping)
+	wanted := gateSetting(current.minReplicas(), hasReplicas && !m.awaitsStop())
 	if wanted == current.minReplicas() {
 		return members, nil
 	}

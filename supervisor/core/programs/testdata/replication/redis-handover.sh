@@ -25,12 +25,20 @@ client 0 'CONFIG SET shutdown-on-sigterm default'
 keeps_shutdown default
 client 0 'CONFIG SET shutdown-on-sigterm force'
 
+end_writes() { (become 0 SUP_FINAL_STATUS=true program-replication status) | grep -w position; }
+
+step "writes resume without supd if no stop follows the final status"
+eventually reports 0 replicas=1
+end_writes
+refuses 0
+write
+
 step "a primary with a replica saves none, and both have every write"
 eventually reports 0 replicas=1
 rm 0/data/dump.rdb
 run 0 checkpoint
 write
-(become 0 SUP_FINAL_STATUS=true program-replication status) | grep -w position
+end_writes
 for command in status promote status; do # none of them lets a write follow the final status
   refuses 0
   run 0 $command
