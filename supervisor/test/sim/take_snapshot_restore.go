@@ -62,7 +62,7 @@ func (c *checker) takeSnapshotRestore(x *state.SwitchVolumes) {
 func (c *checker) useRestoredCopies(set string) (nodeOf map[int]string, restored map[string]*volumeRecord) {
 	nodeOf, restored = map[int]string{}, map[string]*volumeRecord{}
 	for k, v := range c.volumes {
-		if of, ordinal := v.member(); of == set && v.phase == spec.VolumeCopying {
+		if of, ordinal := v.member(); of == set && v.phase == spec.VolumeCopying && !v.ofRetained {
 			nodeOf[ordinal], restored[claim(k)] = v.node, v
 			delete(c.volumes, k)
 		}

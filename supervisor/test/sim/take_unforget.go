@@ -93,7 +93,7 @@ func (c *checker) takeUnforget(x *state.UnforgetNode) {
 			continue
 		}
 		c.volumes[name] = &v
-		if !v.aside {
+		if !v.aside && !v.given { // a directory that was abandoned before its release has no ordinal
 			c.rehome(x.Node, &v)
 		}
 	}
