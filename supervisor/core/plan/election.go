@@ -187,7 +187,8 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 			"the last primary %s %s, and automatic failover is disabled. To promote a replica, run: supctl failover %s",
 			spec.MemberName(w.set.Meta.Name, r.Last), describeLast(r), w.named())
 	default:
-		endsWithoutUser := winner != nil || replicaExpected || p.lastIsComing(w, last)
+		lastReturns := p.lastIsComing(w, last) && !failsToStart(last)
+		endsWithoutUser := winner != nil || replicaExpected || lastReturns
 		p.waitForPrimary(w, r, endsWithoutUser, whyNoWinner)
 	}
 }

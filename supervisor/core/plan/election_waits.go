@@ -150,8 +150,16 @@ func (p *planner) howToBringBack(w *setPlan, ordinal int) string {
 		return fmt.Sprintf("To continue without losing data, end the drain of its node (supctl node uncordon %s)", m.Node)
 	case p.failsOnNewRevision(w, m):
 		return fmt.Sprintf("To continue without losing data, undo the rollout (supctl rollout undo %s)", w.named())
+	case failsToStart(m):
+		return fmt.Sprintf("To continue without losing data, correct what keeps %s from starting (supctl explain %s)",
+			m.Name(), spec.WithNamespace(m.Name(), m.Namespace))
 	}
 	return ""
+}
+
+// failsToStart reports whether the node has tried to start the member's present epoch, and has failed.
+func failsToStart(m *state.Member) bool {
+	return m.Desired == state.DesiredRun && m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberFailed
 }
 
 // failsOnNewRevision reports whether m runs the revision of an unfinished rollout, and has a fault that this may explain.

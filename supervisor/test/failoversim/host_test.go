@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/core/ideal"
 	"supd/supervisor/keeper"
@@ -146,6 +147,9 @@ func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 		s.record.Unreachable = map[bool]string{true: "the firewall drops connections to members"}[h.firewalled]
 	}
 	observed := reconcile.Observed{Now: w.now, Records: s.records(), GivenUp: s.givenUp, Replicator: s.replicator}
+	if !runs && s.disk != nil && s.disk.failsStart {
+		observed.Failure = &failure.Error{Reason: spec.ReasonDiskFull, Message: "no space left on device"}
+	}
 	if runs {
 		process := reconcile.ObservedProcess{Steady: true}
 		process.Started, process.Ready = !s.db.recovering, !s.db.recovering && !s.db.failsProbe && !s.db.hangs && !h.frozen
@@ -226,6 +230,9 @@ func (w *world) prepare(h *host, s *slot, p reconcile.Part) {
 		w.disks[vol.UID] = &disk{}
 	}
 	s.disk = w.disks[vol.UID]
+	if s.disk.failsStart {
+		return
+	}
 	if p.Duty.Standing == state.MustRejoin {
 		if s.disk.diverged = s.disk.diverged || vol.Role.Diverged; s.disk.diverged {
 			w.violate("the diverged directory of %s was rewound", p.Key.Name())
