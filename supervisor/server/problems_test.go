@@ -402,15 +402,19 @@ func TestLostDiskIsOneProblemWithItsMembers(t *testing.T) {
 
 func TestAStopThatCannotFinishIsAnError(t *testing.T) {
 	t.Parallel()
-	for _, reason := range []string{spec.ReasonStillRunning, spec.ReasonDeposed} {
+	drain, scaleDown := &state.DrainNode{Name: "node-3"}, &state.ScaleSet{Namespace: "shop", Name: "web", Replicas: 2}
+	for _, c := range []struct {
+		cause  state.Command
+		reason string
+	}{{drain, spec.ReasonStillRunning}, {drain, spec.ReasonDeposed}, {scaleDown, spec.ReasonStillRunning}} {
 		s := newShop()
 		m := s.View().MemberNamed("shop", "web-2")
-		s.Do(&state.DrainNode{Name: m.Node})
+		s.Do(c.cause)
 		s.Sleep(m.Node, true)
 		s.Settle()
 
 		seen := m.Seen
-		seen.Ready, seen.Steady, seen.Reason, seen.Message = false, false, reason, "the process has not exited"
+		seen.Ready, seen.Steady, seen.Reason, seen.Message = false, false, c.reason, "the process has not exited"
 		s.See(s.View().MemberNamed("shop", "web-2"), seen)
 
 		rd := explain.Reading{View: s.View(), Now: s.Now(), Known: s.Known(nil, s.Now())}
@@ -419,7 +423,7 @@ func TestAStopThatCannotFinishIsAnError(t *testing.T) {
 			return p.Severity == client.SeverityError && strings.Contains(p.Message, seen.Message) && strings.Contains(p.Next, "reboot")
 		}
 		if !slices.ContainsFunc(problems, advisesReboot) {
-			t.Errorf("%s: got %+v, want an error with the node's message and the advice to reboot", reason, problems)
+			t.Errorf("%T, %s: got %+v, want an error with the node's message and the advice to reboot", c.cause, c.reason, problems)
 		}
 	}
 }

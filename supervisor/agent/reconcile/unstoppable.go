@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/agent/failure"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
@@ -44,6 +45,10 @@ func stuck(m *state.Member, s Observed) (obs state.Observation, next time.Time, 
 		default:
 			obs.Reason = spec.ReasonStillRunning
 			obs.Message = "process " + r.Process + " " + describeSurvivor(m)
+			if hasExited := r.PID == 0; hasExited && r.Message != "" {
+				obs.Message = failure.OneLine("process " + r.Process + " has exited, but its stop cannot finish: " + r.Message +
+					". If its disk has failed, unmount that disk. If the disk hangs, reboot node " + m.Node)
+			}
 			return obs, next, true
 		}
 	}

@@ -195,10 +195,8 @@ func (t *setTracer) traceMember(name string) *problem {
 
 	m := t.View.MemberNamed(t.ref.Namespace, name)
 	w, waiting := waitOf(t.waits, name)
-	if m != nil && lingers(m) { // whatever has asked for the stop, it needs an administrator now
-		if ms := stateOf(t.View, m, t.Known); ms.reason == whyLingers(m) {
-			return t.unhealthyEntry(ms)
-		}
+	if p := t.lingerCause(m); p != nil {
+		return p
 	}
 	if p := t.stopCause(m); p != nil {
 		return p
@@ -264,6 +262,17 @@ func (t *setTracer) nodeCause(m *state.Member, w spec.Wait) *problem {
 	return nil
 }
 
+// lingerCause returns the entry of a stop that cannot finish, or nil. Whatever has asked for that stop, it needs an administrator now.
+func (t *setTracer) lingerCause(m *state.Member) *problem {
+	if m == nil || !lingers(m) {
+		return nil
+	}
+	if ms := stateOf(t.View, m, t.Known); ms.reason == whyLingers(m) {
+		return t.unhealthyEntry(ms)
+	}
+	return nil
+}
+
 // waitCause returns the entry that explains a wait.
 func (t *setTracer) waitCause(w spec.Wait) *problem {
 	switch {
@@ -284,6 +293,9 @@ func (t *setTracer) waitCause(w spec.Wait) *problem {
 		return p
 	}
 	if p := t.moveCause(m, w); p != nil {
+		return p
+	}
+	if p := t.lingerCause(m); p != nil {
 		return p
 	}
 	if reasonNamed(w.Reason).outlook == passing {
