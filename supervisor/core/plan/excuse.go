@@ -17,8 +17,11 @@ const excusedAfter = time.Minute
 // excuses reports whether the disruption may ignore that m is unavailable. It never ignores a member that the change may have broken.
 func (d *disruption) excuses(m *state.Member) bool {
 	p, s := d.planner, d.setPlan.set
-	if m == d.member || p.view.Serves(m) {
+	if m == d.member {
 		return false
+	}
+	if p.view.Serves(m) { // a failed disk makes even such a member unavailable, which no undo should wait for
+		return m.Seen.Reason == spec.ReasonDiskError && d.kind == updateInPlace && d.isUndo()
 	}
 
 	isUndo := d.isUndo()

@@ -234,3 +234,32 @@ func TestARestartRetriesTheConfigurationThatTheOldServerRefused(t *testing.T) {
 	b.restarts(0, "Rollout")
 	b.expect("follow 1")
 }
+
+func TestAMemberOnAFailedDiskDelaysNoUndoInPlace(t *testing.T) {
+	t.Parallel()
+	b := reloadingFixture(t)
+	passes := func(ordinal int) {
+		b.observe(func(seen *state.Observation) { seen.Probes, seen.Steady = b.member(ordinal).Probes, true }, ordinal)
+		b.now = b.now.Add(time.Minute)
+	}
+	passes(2)
+	b.expect("follow 1")
+	passes(1)
+	b.expect("follow 0")
+	passes(0)
+	b.settle()
+
+	b.observe(func(seen *state.Observation) { seen.Steady, seen.Reason = false, spec.ReasonDiskError }, 1)
+	b.do(&state.Restart{Namespace: "default", Set: "web"})
+	b.expect()
+
+	b.mustSet(3, "a", func(s *spec.StatefulSetSpec) {
+		reloadable("old")(s)
+		s.UpdateStrategy.Type = spec.RollingUpdate
+	})
+	b.expect("follow 2")
+	passes(2)
+	b.expect("follow 1", "follow 0")
+	passes(0)
+	b.expect()
+}
