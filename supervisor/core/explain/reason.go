@@ -808,7 +808,7 @@ var reasons = []Reason{
 		spec.ReasonStillRunning,
 		lasting,
 		"StillRunning: supd never runs two copies of a member, and processes from a previous run have not exited yet",
-		"the member starts when those processes exit. If supd cannot stop them, kill the reported PIDs on the node. If they survive that, reboot it",
+		"supd continues once it has confirmed that those processes have exited. If supd cannot stop them, kill them on the node. If they survive that, reboot it",
 		"supctl describe member {member}",
 	},
 	{

@@ -187,7 +187,8 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 			"the last primary %s %s, and automatic failover is disabled. To promote a replica, run: supctl failover %s",
 			spec.MemberName(w.set.Meta.Name, r.Last), describeLast(r), w.named())
 	default:
-		lastReturns := p.lastIsComing(w, last) && !failsToStart(last)
+		// Without replicas, the member's own failure is the whole explanation.
+		lastReturns := p.lastIsComing(w, last) && (len(r.Replicas) == 0 || !failsToStart(last))
 		endsWithoutUser := winner != nil || replicaExpected || lastReturns
 		p.waitForPrimary(w, r, endsWithoutUser, whyNoWinner)
 	}

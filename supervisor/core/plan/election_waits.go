@@ -151,15 +151,14 @@ func (p *planner) howToBringBack(w *setPlan, ordinal int) string {
 	case p.failsOnNewRevision(w, m):
 		return fmt.Sprintf("To continue without losing data, undo the rollout (supctl rollout undo %s)", w.named())
 	case failsToStart(m):
-		return fmt.Sprintf("To continue without losing data, correct what keeps %s from starting (supctl explain %s)",
-			m.Name(), spec.WithNamespace(m.Name(), m.Namespace))
+		return fmt.Sprintf("Try to correct what keeps %s from starting (supctl explain %s)", m.Name(), spec.WithNamespace(m.Name(), m.Namespace))
 	}
 	return ""
 }
 
-// failsToStart reports whether the node has tried to start the member's present epoch, and has failed.
+// failsToStart reports whether the start of the member's present epoch has failed, or its server keeps crashing.
 func failsToStart(m *state.Member) bool {
-	return m.Desired == state.DesiredRun && m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberFailed
+	return m.Desired == state.DesiredRun && m.Seen.Epoch == m.Epoch && (m.Seen.Phase == spec.MemberFailed || m.Seen.Crashing)
 }
 
 // failsOnNewRevision reports whether m runs the revision of an unfinished rollout, and has a fault that this may explain.

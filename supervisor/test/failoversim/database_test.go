@@ -22,7 +22,9 @@ type disk struct {
 	// recovering means that a server on this directory does not pass its startup probe yet.
 	recovering bool
 	// These describe a server on this directory. Slow work lasts until its field is cleared.
-	failsStart, failsPromote, promotesSlowly, stopsSlowly bool
+	failsPromote, promotesSlowly, stopsSlowly bool
+	// failsStart is the reason why no server starts on this directory, or "".
+	failsStart string
 	// discarded is the position that a replica had received when it lost the end of its log, or 0.
 	discarded int
 	// behind means that a primary has lost acknowledged data in a restart.

@@ -278,21 +278,23 @@ func TestAStoppedPrimaryReturnsIfNoReplicaHasItsWrites(t *testing.T) {
 
 func TestTheWaitForAStoppedPrimaryThatCannotStartNamesBothCauses(t *testing.T) {
 	t.Parallel()
-	w := withFloor(t, setup{members: 3, volatile: true, history: "h"})
-	primary := w.hostOf(0)
-	if err := w.request(state.PrimaryRequest{Switchover: true}); err != nil {
-		t.Fatal(err)
+	for _, reason := range []string{spec.ReasonDiskFull, spec.ReasonCrashLoop} {
+		w := withFloor(t, setup{members: 3, volatile: true, history: "h"})
+		primary := w.hostOf(0)
+		if err := w.request(state.PrimaryRequest{Switchover: true}); err != nil {
+			t.Fatal(err)
+		}
+		w.lead()
+
+		w.write(primary)
+		w.acknowledge(primary.database(), primary.database().data)
+		w.diskOf(0).failsStart = reason
+		w.act(primary, len(w.views)-1)
+		w.wantAdvice(t, "correct what keeps "+w.member(0).Name()+" from starting")
+		w.wantWait(t, state.WhyReplicasBehind)
+
+		w.diskOf(0).failsStart = ""
+		w.untilWrites(t)
+		w.wantPrimary(t, 0)
 	}
-	w.lead()
-
-	w.write(primary)
-	w.acknowledge(primary.database(), primary.database().data)
-	w.diskOf(0).failsStart = true
-	w.act(primary, len(w.views)-1)
-	w.wantAdvice(t, "correct what keeps "+w.member(0).Name()+" from starting")
-	w.wantWait(t, state.WhyReplicasBehind)
-
-	w.diskOf(0).failsStart = false
-	w.untilWrites(t)
-	w.wantPrimary(t, 0)
 }

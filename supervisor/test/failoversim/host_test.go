@@ -147,7 +147,7 @@ func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 		s.record.Unreachable = map[bool]string{true: "the firewall drops connections to members"}[h.firewalled]
 	}
 	observed := reconcile.Observed{Now: w.now, Records: s.records(), GivenUp: s.givenUp, Replicator: s.replicator}
-	if !runs && s.disk != nil && s.disk.failsStart {
+	if !runs && s.disk != nil && s.disk.failsStart == spec.ReasonDiskFull {
 		observed.Failure = &failure.Error{Reason: spec.ReasonDiskFull, Message: "no space left on device"}
 	}
 	if runs {
@@ -163,6 +163,9 @@ func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 	if seen, _, ok := reconcile.Observe(p, observed); ok {
 		if runs {
 			seen.Reload.PendingRestart, seen.Program.Notices = s.db.pendingRestart, s.db.notices
+		}
+		if !runs && s.disk != nil && s.disk.failsStart == spec.ReasonCrashLoop && seen.Phase != spec.MemberStopped {
+			seen.Crashing = true
 		}
 		if s.seen = seen; w.bug == staleRejoin && seen.Replication.Rejoined != 0 {
 			s.seen.Replication.Rejoined = p.Duty.Term
@@ -230,7 +233,7 @@ func (w *world) prepare(h *host, s *slot, p reconcile.Part) {
 		w.disks[vol.UID] = &disk{}
 	}
 	s.disk = w.disks[vol.UID]
-	if s.disk.failsStart {
+	if s.disk.failsStart != "" {
 		return
 	}
 	if p.Duty.Standing == state.MustRejoin {
