@@ -19,7 +19,9 @@ func ownerNotes(before *state.View, s *state.Set) (out []string) {
 	old := before.Set(s.Meta.Namespace, s.Meta.Name)
 	for _, vs := range s.Spec.Volumes {
 		// A volume's record knows neither the mode of an imported directory nor a later chown, so only a change gets the note.
-		isSame := func(was spec.VolumeSpec) bool { return was.Name == vs.Name && was.Owner == vs.Owner && was.Mode == vs.Mode }
+		isSame := func(was spec.VolumeSpec) bool {
+			return was.Name == vs.Name && was.Owner == vs.Owner && was.Mode == vs.Mode
+		}
 		if old != nil && slices.ContainsFunc(old.Spec.Volumes, isSame) {
 			continue
 		}
