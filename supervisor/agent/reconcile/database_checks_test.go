@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -36,6 +37,19 @@ func TestASlowDiskHangsOnlyWhileThePositionStandsStill(t *testing.T) {
 		r.Finish(state.Duty{}, Task{Command: spec.CommandStatus}, result, time.Unix(1, 0))
 		if got := r.Report.Checks.Hangs; got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestADeposedPrimaryThatHasExitedIsNotReportedAsSurviving(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(100, 0)
+	p := Part{Duty: state.Duty{Standing: state.IsDeposed}, Member: &state.Member{Epoch: 1, Seen: state.Observation{Epoch: 1, Phase: spec.MemberRunning}}}
+
+	for pid, want := range map[int]string{7: "has not exited after SIGKILL", 0: "has exited, but its stop cannot finish: input/output error"} {
+		killed := keeper.Status{Epoch: 1, PID: pid, State: keeper.Stopping, KillAt: now.Add(-time.Minute), Message: "input/output error"}
+		if obs, _, _ := Observe(p, Observed{Now: now, Records: []keeper.Status{killed}}); !strings.Contains(obs.Message, want) {
+			t.Errorf("PID %d: got %q, want %q", pid, obs.Message, want)
 		}
 	}
 }

@@ -85,7 +85,7 @@ func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool
 		return ObserveStopped(p, s), next, true
 	}
 	if at := killConfirmedAt(p, s.Records); !at.IsZero() {
-		return observeKilled(m, at, s.Now)
+		return observeKilled(m, s, at)
 	}
 	if m.Desired != state.DesiredRun || s.GivenUp >= m.Epoch {
 		return stuck(m, s)

@@ -64,14 +64,16 @@ func killConfirmedAt(p Part, records []keeper.Status) (at time.Time) {
 }
 
 // observeKilled is Observe for such a member.
-func observeKilled(m *state.Member, confirmedAt, now time.Time) (obs state.Observation, next time.Time, ok bool) {
-	if now.Before(confirmedAt) {
+func observeKilled(m *state.Member, s Observed, confirmedAt time.Time) (obs state.Observation, next time.Time, ok bool) {
+	if s.Now.Before(confirmedAt) {
 		return obs, confirmedAt, false
 	}
+
+	remaining, _ := xslices.Find(s.Records, func(r keeper.Status) bool { return !r.Gone() })
 	obs = m.Seen
 	obs.Ready, obs.Steady = false, false
 	obs.Reason = spec.ReasonDeposed
-	obs.Message = "the member was killed because it is no longer the primary, but " + describeSurvivor(m)
+	obs.Message = "the member was killed because it is no longer the primary. Its " + describeUnfinishedKill(remaining, m.Node)
 	return obs, next, true
 }
 

@@ -44,20 +44,20 @@ func stuck(m *state.Member, s Observed) (obs state.Observation, next time.Time, 
 			next = spec.Earlier(next, due)
 		default:
 			obs.Reason = spec.ReasonStillRunning
-			obs.Message = "process " + r.Process + " " + describeSurvivor(m)
-			if hasExited := r.PID == 0; hasExited && r.Message != "" {
-				obs.Message = failure.OneLine("process " + r.Process + " has exited, but its stop cannot finish: " + r.Message +
-					". If its disk has failed, unmount that disk. If the disk hangs, reboot node " + m.Node)
-			}
+			obs.Message = describeUnfinishedKill(r, m.Node)
 			return obs, next, true
 		}
 	}
 	return state.Observation{}, next, false
 }
 
-// describeSurvivor returns a predicate for a process of m that SIGKILL has not ended.
-func describeSurvivor(m *state.Member) string {
-	return "has not exited after SIGKILL, probably because it waits for a disk. If the disk does not recover, reboot node " + m.Node
+// describeUnfinishedKill explains why a process is still stopping after SIGKILL.
+func describeUnfinishedKill(r keeper.Status, node string) string {
+	if hasExited := r.PID == 0; hasExited && r.Message != "" {
+		return failure.OneLine("process " + r.Process + " has exited, but its stop cannot finish: " + r.Message +
+			". If its disk has failed, unmount that disk. If the disk hangs, reboot node " + node)
+	}
+	return "process " + r.Process + " has not exited after SIGKILL, probably because it waits for a disk. If the disk does not recover, reboot node " + node
 }
 
 // ShownAsStuck reports whether the log already shows that a member is out of service, and its end cannot be confirmed. On a
