@@ -156,7 +156,8 @@ func (p *planner) howToBringBack(w *setPlan, ordinal int) string {
 	return ""
 }
 
-// failsToStart reports whether the start of the member's present epoch has failed, or its server keeps crashing.
+// failsToStart reports whether the start of the member's present epoch has failed, or its server keeps crashing. Unlike CannotRun, it
+// ignores a single early exit, because the next start may still bring back writes that only this member has.
 func failsToStart(m *state.Member) bool {
 	return m.Desired == state.DesiredRun && m.Seen.Epoch == m.Epoch && (m.Seen.Phase == spec.MemberFailed || m.Seen.Crashing)
 }
