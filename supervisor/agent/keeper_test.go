@@ -180,6 +180,16 @@ func (k *fakeKeeper) endLocked(r *keeper.Status) {
 	}
 }
 
+// exitsForGood makes a process exit that the keeper must not restart.
+func (k *fakeKeeper) exitsForGood(member, process string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if r := k.rows[row(member, process)]; r != nil && r.State == keeper.Running {
+		k.endLocked(r)
+		k.bumpLocked()
+	}
+}
+
 // drop ends all stops that hang.
 func (k *fakeKeeper) drop() {
 	k.mu.Lock()

@@ -228,11 +228,13 @@ func TestTheStopOfARedisPrimaryReportsItsFinalStatus(t *testing.T) {
 func TestARedisPrimaryAcceptsWritesDuringItsPreStopHook(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		afterHook string
-		want      int64
+		afterHook  string
+		exitsAfter time.Duration
+		want       state.DatabaseStatus
 	}{
-		"the hook writes":                {afterHook: "position=9 replicas=1", want: 9},
-		"the hook shuts the server down": {afterHook: "refusing=busy", want: 7},
+		"the hook writes":                 {afterHook: "position=9 replicas=1", want: state.DatabaseStatus{Position: 9, HasPosition: true}},
+		"the hook shuts the server down":  {afterHook: "refusing=busy", exitsAfter: time.Second, want: state.DatabaseStatus{Position: 7, HasPosition: true}},
+		"the hook leaves the server busy": {afterHook: "refusing=busy"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *fixture) {
@@ -248,15 +250,18 @@ func TestARedisPrimaryAcceptsWritesDuringItsPreStopHook(t *testing.T) {
 						}
 						d.output = c.afterHook
 						d.mu.Unlock()
+						if c.exitsAfter > 0 {
+							time.AfterFunc(c.exitsAfter, func() { w.keeper.exitsForGood(r.Member, r.Process) })
+						}
 					}
 					return d.run(ctx, r)
 				})
 
 				w.stop(0)
-				settle(5 * time.Second)
+				settle(10 * time.Second)
 				d.wantEnv(t, "status", "SUP_FINAL_STATUS=true")
-				if got := w.want(0, spec.MemberStopped, false).Seen.Replication.Status; got.Position != c.want {
-					t.Errorf("got the final status %+v, want the position %d", got, c.want)
+				if got := w.want(0, spec.MemberStopped, false).Seen.Replication; !got.HasStatus || got.Status != c.want {
+					t.Errorf("got the final report %+v, want the status %+v", got, c.want)
 				}
 			})
 		})

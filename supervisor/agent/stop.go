@@ -41,8 +41,7 @@ type statusReader func(context.Context) (final reconcile.FinalStatus, whyUnknown
 // have to report the stop. It does not fail, because a primary must also be stopped if it hangs or its disk is full.
 func (j job) saveStatus(ctx context.Context, read statusReader, earlier reconcile.FinalStatus) reconcile.FinalStatus {
 	final, whyUnknown := read(ctx)
-	endedInHook := earlier.Status.HasPosition && !final.Status.HasPosition
-	if final.Epoch == 0 || endedInHook {
+	if final.Epoch == 0 { // no position is needed, or the server has exited
 		return earlier
 	}
 

@@ -21,6 +21,10 @@ import (
 // statusTimeout is the time limit of the status command.
 const statusTimeout = 5 * time.Second
 
+// exitAfterHook is how long a server that its preStop hook has shut down may take to exit. A silent server that runs for longer
+// may have accepted writes during the hook.
+const exitAfterHook = 3 * time.Second
+
 // rebuildStatus is the exit status with which rejoin requests a rebuild.
 const rebuildStatus = 3
 
@@ -168,8 +172,7 @@ func (hr *Runner) FinalStatus(ctx context.Context) (final reconcile.FinalStatus,
 // StatusBeforeHook replaces FinalStatus if the preStop hook shuts the server down. Writes continue, because a hook can take
 // long, and may write too.
 func (hr *Runner) StatusBeforeHook(ctx context.Context) (final reconcile.FinalStatus, whyUnknown string) {
-	proc, _ := hr.Part.Process(hr.Step.Process)
-	if _, hasHook := proc.Hooks[spec.HookPreStop]; !hasHook {
+	if !hr.hasPreStop() {
 		return final, ""
 	}
 	return hr.readPosition(ctx, reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order})
@@ -187,7 +190,11 @@ func (hr *Runner) readPosition(ctx context.Context, status reconcile.Task) (fina
 		return final, ""
 	}
 
-	if runs, err := hr.StillRuns(ctx); err == nil && !runs { // a crash or the preStop hook has ended it
+	patience := time.Duration(0)
+	if status.Final && hr.hasPreStop() {
+		patience = exitAfterHook
+	}
+	if hr.exitsWithin(ctx, patience) { // a crash or the preStop hook has ended it
 		return reconcile.FinalStatus{}, ""
 	}
 	return final, cmp.Or(result.Failure, "its status has no position")
