@@ -334,8 +334,7 @@ func (r runner) runDataCommand(ctx context.Context, k Keeper, timeout time.Durat
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	r.keeper = k
-	exit, err := r.RunProbe(ctx, append([]string{spec.ScriptDir + "/" + programs.DataCommand}, args...), timeout)
+	exit, err := keeperRunner{&r, k}.RunProbe(ctx, append([]string{spec.ScriptDir + "/" + programs.DataCommand}, args...), timeout)
 	switch {
 	case err != nil:
 		return err

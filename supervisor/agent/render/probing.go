@@ -75,27 +75,28 @@ func (p *Probing) Check(kind probe.Kind, k Keeper) (probe.Check, error) {
 	if err := p.errs[kind]; err != nil {
 		return nil, err
 	}
-	run := p.runner
-	run.keeper = k
 	hidden := p.secret && mayPrintSecrets(p.Of[kind])
 	return probe.New(p.Of[kind], probe.Resolve{
 		Text: func(src string) (string, error) { return p.texts[src], nil },
 		Port: func(v spec.IntOrString) (int, error) { return p.ports[v], nil },
-		Host: p.host, OwnNetwork: p.ownNetwork, Kind: kind, Secret: hidden, Runner: run,
+		Host: p.host, OwnNetwork: p.ownNetwork, Kind: kind, Secret: hidden, Runner: keeperRunner{&p.runner, k},
 	})
 }
 
 // runner runs exec probes with the same user, mounts and environment as the process.
 type runner struct {
-	keeper  Keeper
 	manager Manager
 	run     keeper.Run
 	env     keeper.PackedEnv // of run
 }
 
-var _ probe.Runner = runner{}
+// keeperRunner is a probe.Runner. It shares the runner, which is too large to copy for each probe of each member.
+type keeperRunner struct {
+	*runner
+	keeper Keeper
+}
 
-func (r runner) RunProbe(ctx context.Context, argv []string, timeout time.Duration) (probe.Exit, error) {
+func (r keeperRunner) RunProbe(ctx context.Context, argv []string, timeout time.Duration) (probe.Exit, error) {
 	run := r.run
 	run.Argv = argv
 	run.Timeout = timeout
