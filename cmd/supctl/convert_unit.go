@@ -30,7 +30,9 @@ func (a *app) convertUnit(sources []definition.Source, o unit.Options) error {
 		return usagef("cannot convert the unit")
 	}
 
-	if a.output != "json" {
+	if a.output == "json" {
+		result.Set.Spec.Replicas = new(1) // programs written for 0.6.0 may read this field
+	} else {
 		a.printData(comments.String())
 	}
 	if err := a.printConverted([]definition.Definition{{Object: result.Set}}); err != nil {

@@ -20,6 +20,7 @@ func TestOnlyConvertReadsUnits(t *testing.T) {
 	s.do("convert -f - -o hcl", unit, exitUsage, "--volume none")
 	s.do("convert -f - -o hcl --volume none", unit, exitOK, "# KeyringMode=shared: not translated\nstatefulset \"app\"")
 	s.do("convert -f - -o json --volume none", unit, exitOK, "app.service:3:1: warning: KeyringMode=shared")
+	s.do("convert -f - -o json --volume none", unit, exitOK, `"replicas": 1`)
 }
 
 func TestEnvFileFormats(t *testing.T) {

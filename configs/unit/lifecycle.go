@@ -100,7 +100,6 @@ func (c *conversion) initSteps(p spec.Process) {
 		step := spec.InitStep{Name: numbered("pre", i), Timeout: c.startTimeout(), Limits: p.Limits}
 		step.Exec, step.Privileges = c.settingsFor(cmd, p)
 		step.Command = c.argv(cmd)
-		step.Env = nil                           // the step inherits that of the process
 		if cmd.isUnconfined && p.Limits != nil { // systemd skips the per-process limits too
 			step.Limits = new(*p.Limits)
 			step.Limits.Nofile, step.Limits.Rlimits = 0, nil
