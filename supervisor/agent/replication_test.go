@@ -19,9 +19,10 @@ import (
 
 // fakeDatabase answers replication commands, and remembers the last run of each.
 type fakeDatabase struct {
-	mu         sync.Mutex
-	last       map[string]keeper.Run
-	rejoinCode int
+	mu           sync.Mutex
+	last         map[string]keeper.Run
+	rejoinCode   int
+	rejoinOutput string
 	// slow is the last word of a command that reports progress for an hour.
 	slow string
 	// output, if set, replaces the output of a healthy database.
@@ -59,7 +60,7 @@ func (d *fakeDatabase) run(ctx context.Context, r keeper.Run) (keeper.RunResult,
 	defer d.mu.Unlock()
 	d.last[r.Argv[0]] = r
 	if r.Argv[0] == "/hook/rejoin" {
-		return keeper.RunResult{Code: d.rejoinCode}, nil
+		return keeper.RunResult{Code: d.rejoinCode, Output: []byte(d.rejoinOutput)}, nil
 	}
 	return keeper.RunResult{Output: []byte(cmp.Or(d.output, "position=7 replicas=0 streaming=true\n"))}, nil
 }
@@ -307,9 +308,9 @@ func TestAnIsolatedPrimaryIsKilledOnlyIfItCannotCommit(t *testing.T) {
 func TestRejoinCanRequestARebuild(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
-		defer w.withPrimary(&fakeDatabase{rejoinCode: 3})()
+		defer w.withPrimary(&fakeDatabase{rejoinCode: 3, rejoinOutput: "supd-problem: its log is damaged\n"})()
 		settle(time.Minute)
-		w.wantReason(1, spec.ReasonNeedsRebuild, "")
+		w.wantReason(1, spec.ReasonNeedsRebuild, "its log is damaged")
 		if did := w.keeper.did(); !w.member(1).Report().NeedsRebuild || runsOf(did, "/hook/rejoin") != 1 {
 			t.Errorf("got report %+v after keeper calls %v, want NeedsRebuild after one rejoin", w.member(1).Report(), did)
 		}

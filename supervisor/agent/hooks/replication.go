@@ -48,10 +48,15 @@ func (hr *Runner) Rejoin(ctx context.Context, r *render.Rendering) (reconcile.Re
 	c.run.Lock = r.Starts[c.run.Process].Lock
 	c.run.Decided = hr.Decided
 	c.run.Timeout, c.run.Grace = hr.Part.Template.Replication().RejoinTimeout.D(), hookGrace
-	if err := hr.try(ctx, c); err != nil {
-		return reconcile.Rejoin{NeedsRebuild: code == rebuildStatus}, err
+
+	switch err := hr.try(ctx, c); {
+	case err == nil:
+		return reconcile.Rejoin{Term: d.Term}, nil
+	case code == rebuildStatus:
+		return reconcile.Rejoin{NeedsRebuild: true, Cause: failure.Of(err).Message}, err
+	default:
+		return reconcile.Rejoin{}, err
 	}
-	return reconcile.Rejoin{Term: d.Term}, nil
 }
 
 // Replicate carries out a task of the member's replication queue. If r is nil, it renders the member first.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/agent/failure"
 	"supd/supervisor/core/human"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
@@ -130,6 +131,9 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 		obs.Log = spec.ReplicationLog
 	case reason != "" && mayExplain:
 		obs.Reason, obs.Message = reason, message
+		if reason == spec.ReasonNeedsRebuild && r.rebuildCause != "" {
+			obs.Message = failure.OneLine(message + ": " + r.rebuildCause)
+		}
 	case r.Advancing == spec.CommandRejoin && obs.Reason == spec.ReasonInit:
 		obs.Message += progressNote(r.Report.Status.Progress)
 	case found.Broken != "" && obs.Ready:

@@ -34,6 +34,8 @@ type Replicator struct {
 	aloneSince                           time.Time
 	// loggedWeakened is the weakened setting in the log's copy of the report.
 	loggedWeakened string
+	// rebuildCause is why rejoin has requested a rebuild. It is "" after a restart of supd.
+	rebuildCause string
 	// position is that of the last status, which may not have been reported.
 	position int64
 	final    FinalStatus
@@ -74,6 +76,7 @@ type TaskResult struct {
 type Rejoin struct {
 	Term         uint64
 	NeedsRebuild bool
+	Cause        string // of NeedsRebuild
 }
 
 // ResumeReplicator returns the Replicator for an epoch, with what an earlier agent has reported about rejoin.
@@ -85,6 +88,7 @@ func ResumeReplicator(logged state.ReplicationReport) Replicator {
 func (r *Replicator) NoteRejoin(result Rejoin) {
 	r.endProgress()
 	r.Report.Rejoined, r.Report.NeedsRebuild = result.Term, result.NeedsRebuild
+	r.rebuildCause = result.Cause
 }
 
 // NoteFinalStatus keeps the status of a stopping primary for the report of its stop.

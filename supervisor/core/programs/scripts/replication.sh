@@ -104,6 +104,7 @@ keep_manager() {
 
 # rebuild REASON exits rejoin with the status that asks supd for an empty volume.
 rebuild() {
+  echo "supd-problem: $1" >&2
   say "cannot reuse the data of $SUP_MEMBER: $1"
   exit 3
 }
