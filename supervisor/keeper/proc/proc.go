@@ -181,6 +181,9 @@ func KillGroupOfReaped(leader int) error {
 		if _, err := Read(leader); err == nil {
 			return nil // the pid was reused, so the whole group had gone
 		}
+
+		// The list misses the children of a process that has forked and exited while it was read. This signal cannot.
+		_ = unix.Kill(-leader, unix.SIGKILL) // the group may just have gone, and the loop reports any other failure
 		for _, s := range procs {
 			if err := Signal(s, unix.SIGKILL); err != nil {
 				return err
