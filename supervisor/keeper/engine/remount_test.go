@@ -125,10 +125,10 @@ func TestNothingIsWrittenBelowAMount(t *testing.T) {
 		}
 	}
 	s.sees(t)
-	left, err := os.ReadDir(s.host + "/lib")
-	if err != nil || len(left) != 1 {
-		t.Errorf("the parent directory contains %v, %v, want only the mount point", left, err)
-	}
+	eventually(t, "the parent directory contains only the mount point", func() bool { // the writer's mount may still be being restored
+		left, err := os.ReadDir(s.host + "/lib")
+		return err == nil && len(left) == 1 && left[0].Name() == "db"
+	})
 }
 
 // If the host mounts a file system above a member's mounts, the member sees that file system and keeps its own mounts.
