@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -42,7 +43,7 @@ func TestLabUnitsMatchSystemd(t *testing.T) {
 				return h.must(1, "cat /srv/out/"+name)
 			}
 
-			want := observe("systemctl start " + name)
+			want := withoutLibcSignals(observe("systemctl start " + name))
 			h.must(1, "systemctl stop "+name)
 
 			const options = " --volume none -o hcl"
@@ -56,6 +57,14 @@ func TestLabUnitsMatchSystemd(t *testing.T) {
 		})
 	}
 }
+
+// withoutLibcSignals clears the signals 32 and 33 in a description's mask of ignored signals. The children of make ignore both,
+// and so does a lab that they boot, because systemd cannot reset a signal that glibc reserves. A real host ignores neither.
+func withoutLibcSignals(description string) string {
+	return ignoredLibcSignals.ReplaceAllString(description, "${1}00")
+}
+
+var ignoredLibcSignals = regexp.MustCompile(`(SigIgn:\t0{7})[01][08]`)
 
 // installUnits writes the program and the units below root, and returns the units' names.
 func installUnits(t *testing.T, root string) (units []string) {
