@@ -53,6 +53,8 @@ type job struct {
 	// For a stop: when the whole member's stop timeout ends, and when the next process's turn begins. Both are zero if
 	// there is no other process.
 	stopBy, hookBy time.Time
+	// postponed is how much of the step has not counted toward the stop timeout.
+	postponed time.Duration
 }
 
 func (j job) do(ctx context.Context) outcome {
@@ -64,7 +66,7 @@ func (j job) do(ctx context.Context) outcome {
 	case reconcile.DoGiveUp, reconcile.DoForget, reconcile.DoUpdate, reconcile.DoClean:
 		defer j.stops.Take(ctx)()
 	case reconcile.DoStop: // takes no slot for a slow hook, or once the member's stop timeout is running
-		o.checkpoint = j.checkpoint(ctx)
+		o.checkpointErr = j.checkpoint(ctx)
 		proc, _ := j.part.Process(j.step.Process)
 		if !spec.BeforeStop.In(proc) && j.stopBy.IsZero() {
 			defer j.stops.Take(ctx)()
@@ -79,6 +81,7 @@ func (j job) do(ctx context.Context) outcome {
 	switch j.step.Do {
 	case reconcile.DoStop:
 		o.results, o.finalStatus, o.err = j.stop(ctx)
+		o.postponed = j.postponed
 	case reconcile.DoGiveUp:
 		o.finalStatus, o.err = j.giveUp(short)
 	case reconcile.DoForget:

@@ -20,17 +20,18 @@ import (
 
 // outcome is the result of a step.
 type outcome struct {
-	step         reconcile.Step
-	assigned     assignment
-	err          error
-	prepared     *prepared
-	sentSettings map[string]keeper.Settings
-	results      reconcile.HookResults // of the hooks that ran
-	rejoin       reconcile.Rejoin      // of a prepare step
-	checkpoint   checkpointResult      // of a stop step
-	finalStatus  reconcile.FinalStatus // of a stop or give-up step
-	orphan       *state.RunningMember
-	exec         reconcile.ExecID // the exec that the step applied to
+	step          reconcile.Step
+	assigned      assignment
+	err           error
+	prepared      *prepared
+	sentSettings  map[string]keeper.Settings
+	results       reconcile.HookResults // of the hooks that ran
+	rejoin        reconcile.Rejoin      // of a prepare step
+	checkpointErr error                 // of a stop step
+	postponed     time.Duration         // how much of a stop step does not count toward the stop timeout
+	finalStatus   reconcile.FinalStatus // of a stop or give-up step
+	orphan        *state.RunningMember
+	exec          reconcile.ExecID // the exec that the step applied to
 }
 
 // progress describes the part of a long step that is running.
@@ -397,7 +398,7 @@ func (a *Agent) begin(ctx context.Context, r *runtime, s reconcile.Step, c *rend
 func (o outcome) record(a *Agent, r *runtime, now time.Time) {
 	current := o.assigned == r.assigned
 	r.busy = nil
-	a.takeCheckpoint(r, o.checkpoint)
+	a.noteStop(r, o)
 
 	if o.assigned.epoch == r.assigned.epoch {
 		r.results = r.results.With(o.results)

@@ -27,6 +27,14 @@ type fakeDatabase struct {
 	slow string
 	// output, if set, replaces the output of a healthy database.
 	output string
+	// sidecars are the member's other processes.
+	sidecars []spec.Process
+}
+
+func (d *fakeDatabase) prints(output string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.output = output
 }
 
 // reportProgressForAnHour appends a figure to the command's log every ten seconds, as the keeper would.
@@ -96,7 +104,7 @@ func (w *fixture) withPrimary(d *fakeDatabase, changes ...func(*spec.Process)) (
 		for _, change := range changes {
 			change(&t.Processes[0])
 		}
-	}, p)
+	}, append([]spec.Process{p}, d.sidecars...)...)
 	w.reserve(2)
 	w.apply(&state.ChooseOrigin{InTerm: w.inTerm()})
 	end = w.running(nil)
@@ -205,9 +213,7 @@ func TestTheStopOfARedisPrimaryReportsItsFinalStatus(t *testing.T) {
 				var d fakeDatabase
 				w.keeper.hang, w.keeper.deaf = true, c.isKilled
 				end := w.withPrimary(&d, func(p *spec.Process) { p.Image = "redis" })
-				d.mu.Lock()
-				d.output = c.output
-				d.mu.Unlock()
+				d.prints(c.output)
 
 				w.stop(0)
 				settle(time.Second)
@@ -224,6 +230,35 @@ func TestTheStopOfARedisPrimaryReportsItsFinalStatus(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The sidecar makes the processes share one stop timeout, which the wait must not use up.
+func TestAStopWaitsForARedisPrimaryThatItsHookHasPaused(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		d := fakeDatabase{sidecars: []spec.Process{sleeper("exporter")}}
+		defer w.withPrimary(&d, func(p *spec.Process) { p.Image, p.Hooks = "redis", hooked("main", "preStop").Hooks })()
+		w.stop(1)
+		settle(time.Second)
+		w.keeper.runs(func(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
+			if r.Argv[0] == "/hook/preStop" {
+				d.prints("refusing=busy")
+				time.AfterFunc(22*time.Second, func() { d.prints("position=9 replicas=1") })
+			}
+			return d.run(ctx, r)
+		})
+
+		w.stop(0)
+		settle(20 * time.Second)
+		w.keeper.did()
+		settle(5 * time.Second)
+		if got, want := w.keeper.did(), "update default/web-0 main 30s"; !slices.Contains(got, want) {
+			t.Errorf("got the keeper calls %q, want %q", got, want)
+		}
+		if got := w.want(0, spec.MemberStopped, false).Seen.Replication.Status; got.Position != 9 {
+			t.Errorf("got the final status %+v, want the position 9", got)
+		}
+	})
 }
 
 func TestARedisPrimaryAcceptsWritesDuringItsPreStopHook(t *testing.T) {
@@ -259,7 +294,7 @@ func TestARedisPrimaryAcceptsWritesDuringItsPreStopHook(t *testing.T) {
 				})
 
 				w.stop(0)
-				settle(10 * time.Second)
+				settle(35 * time.Second)
 				d.wantEnv(t, "status", "SUP_FINAL_STATUS=true")
 				if got := w.want(0, spec.MemberStopped, false).Seen.Replication; !got.HasStatus || got.Status != c.want {
 					t.Errorf("got the final report %+v, want the status %+v", got, c.want)

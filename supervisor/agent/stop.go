@@ -15,12 +15,13 @@ import (
 
 // stop runs the preStop hook of a process, if it has one. It then has the keeper stop the process within the remaining
 // stop timeout of both the process and the member.
-func (j job) stop(ctx context.Context) (results reconcile.HookResults, final reconcile.FinalStatus, err error) {
+func (j *job) stop(ctx context.Context) (results reconcile.HookResults, final reconcile.FinalStatus, err error) {
 	if j.step.Kills() {
 		return results, final, j.kill(ctx)
 	}
 	j.checkBeforeStop(ctx)
-	final = j.saveStatus(ctx, j.hooks.StatusBeforeHook, final)
+	final, whyUnknown := j.hooks.StatusBeforeHook(ctx)
+	j.saveStatus(final, whyUnknown)
 	results, left, err := j.hooks.BeforeStop(ctx, j.hookBy)
 	if err != nil {
 		return results, final, err
@@ -28,21 +29,31 @@ func (j job) stop(ctx context.Context) (results reconcile.HookResults, final rec
 
 	j.divertClients(ctx)
 	err = j.keepingSharedMemory(ctx, func() error {
-		final = j.saveStatus(ctx, j.hooks.FinalStatus, final)
+		final = j.endWrites(ctx, left, final)
 		return j.requestStop(ctx, left)
 	})
 	return results, final, err
 }
 
-// statusReader reads the position of a stopping primary.
-type statusReader func(context.Context) (final reconcile.FinalStatus, whyUnknown string)
-
-// saveStatus returns the last position that a stopping primary has reported. It saves the result, because the next daemon may
-// have to report the stop. It does not fail, because a primary must also be stopped if it hangs or its disk is full.
-func (j job) saveStatus(ctx context.Context, read statusReader, earlier reconcile.FinalStatus) reconcile.FinalStatus {
-	final, whyUnknown := read(ctx)
+// endWrites returns the last position that a stopping primary has reported. A preStop hook may have paused the server or begun its
+// shutdown, so the server gets the time that the hook has left to answer or exit.
+func (j *job) endWrites(ctx context.Context, left time.Duration, beforeHook reconcile.FinalStatus) reconcile.FinalStatus {
+	began := time.Now()
+	final, whyUnknown := j.hooks.FinalStatus(ctx, left)
 	if final.Epoch == 0 { // no position is needed, or the server has exited
-		return earlier
+		return beforeHook
+	}
+
+	j.postponeStop(time.Since(began)) // the server still needs that time to wait for its replicas
+	j.saveStatus(final, whyUnknown)
+	return final
+}
+
+// saveStatus saves the position of a stopping primary, if it has one, because the next daemon may have to report the stop.
+// It does not fail, because a primary must also be stopped if it hangs or its disk is full.
+func (j job) saveStatus(final reconcile.FinalStatus, whyUnknown string) {
+	if final.Epoch == 0 {
+		return
 	}
 
 	log := j.log.With("namespace", j.key.Namespace, "member", j.key.Name())
@@ -52,7 +63,6 @@ func (j job) saveStatus(ctx context.Context, read statusReader, earlier reconcil
 	if err := j.disk.Save(func(s *storage.SavedState) { s.Final = final }); err != nil {
 		log.Warn("failed to save the position of a stopping primary", "err", err)
 	}
-	return final
 }
 
 // giveUp makes the keeper refuse an epoch. Each daemon does so before it reports a stop, so it also loads the final status here.
@@ -101,29 +111,28 @@ func (j job) requestStop(ctx context.Context, left time.Duration) error {
 	return j.keeper.Stop(ctx, member, process)
 }
 
-// checkpointResult is the outcome of the checkpoint that precedes the stop of a primary.
-type checkpointResult struct {
-	took time.Duration
-	err  error
-}
-
-// checkpoint prepares a primary for its stop. The time that this takes does not count toward the member's stop timeout.
-func (j *job) checkpoint(ctx context.Context) checkpointResult {
+// checkpoint prepares a primary for its stop.
+func (j *job) checkpoint(ctx context.Context) error {
 	began := time.Now()
 	err := j.hooks.Checkpoint(ctx)
-	took := time.Since(began)
-	if !j.stopBy.IsZero() {
-		j.stopBy, j.hookBy = j.stopBy.Add(took), j.hookBy.Add(took)
-	}
-	return checkpointResult{took: took, err: err}
+	j.postponeStop(time.Since(began))
+	return err
 }
 
-// takeCheckpoint postpones the end of the member's stop timeout. A failed checkpoint only makes the shutdown slower.
-func (a *Agent) takeCheckpoint(r *runtime, result checkpointResult) {
-	r.stopBegan = r.stopBegan.Add(result.took)
-	if result.err != nil && !errors.Is(result.err, context.Canceled) {
+// postponeStop keeps some time from counting toward the member's stop timeout.
+func (j *job) postponeStop(by time.Duration) {
+	j.postponed += by
+	if !j.stopBy.IsZero() {
+		j.stopBy, j.hookBy = j.stopBy.Add(by), j.hookBy.Add(by)
+	}
+}
+
+// noteStop postpones the end of the member's stop timeout. A failed checkpoint only makes the shutdown slower.
+func (a *Agent) noteStop(r *runtime, o outcome) {
+	r.stopBegan = r.stopBegan.Add(o.postponed)
+	if o.checkpointErr != nil && !errors.Is(o.checkpointErr, context.Canceled) {
 		a.log.Warn("failed to write a checkpoint before stopping the primary",
-			"namespace", r.key.Namespace, "member", r.key.Name(), "err", r.redactor.Apply(result.err.Error()))
+			"namespace", r.key.Namespace, "member", r.key.Name(), "err", r.redactor.Apply(o.checkpointErr.Error()))
 	}
 }
 

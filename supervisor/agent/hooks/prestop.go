@@ -10,7 +10,6 @@ import (
 	"supd/supervisor/agent/storage"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
-	"supd/supervisor/sys/retry"
 )
 
 // BeforeStop runs the preStop hook of the step's process, with the deadline by unless that is zero. The keeper does not
@@ -140,19 +139,6 @@ func (hr *Runner) hasPreStop() bool {
 	proc, _ := hr.Part.Process(hr.Step.Process)
 	_, ok := proc.Hooks[spec.HookPreStop]
 	return ok
-}
-
-// exitsWithin reports whether the keeper confirms the exit of the step's exec in time.
-func (hr *Runner) exitsWithin(ctx context.Context, limit time.Duration) bool {
-	const interval = 50 * time.Millisecond
-	for deadline := time.Now().Add(limit); ; {
-		if runs, err := hr.StillRuns(ctx); err == nil && !runs {
-			return true
-		}
-		if !time.Now().Before(deadline) || !retry.Pause(ctx, interval) {
-			return false
-		}
-	}
 }
 
 // StillRuns reports whether the step's exec is still running.

@@ -16,14 +16,14 @@ import (
 	"supd/supervisor/keeper"
 	"supd/supervisor/node/dbmanager/wire"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/retry"
 )
 
 // statusTimeout is the time limit of the status command.
 const statusTimeout = 5 * time.Second
 
-// exitAfterHook is how long a server that its preStop hook has shut down may take to exit. A silent server that runs for longer
-// may have accepted writes during the hook.
-const exitAfterHook = 3 * time.Second
+// finalStatusPause separates the attempts to read the position of a stopping primary.
+const finalStatusPause = 250 * time.Millisecond
 
 // rebuildStatus is the exit status with which rejoin requests a rebuild.
 const rebuildStatus = 3
@@ -169,9 +169,16 @@ func (hr *Runner) stoppedServer() (main spec.Process, ok bool) {
 }
 
 // FinalStatus precedes the planned stop of a primary that acknowledges writes without a replica. It makes the server refuse
-// further writes, and then reads its position. whyUnknown is "" unless that has failed.
-func (hr *Runner) FinalStatus(ctx context.Context) (final reconcile.FinalStatus, whyUnknown string) {
-	return hr.readPosition(ctx, reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order, Final: true})
+// further writes, and then reads its position. It tries again until the server answers or exits, or patience has passed.
+// whyUnknown is "" unless it gives up.
+func (hr *Runner) FinalStatus(ctx context.Context, patience time.Duration) (final reconcile.FinalStatus, whyUnknown string) {
+	status := reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order, Final: true}
+	for deadline := time.Now().Add(patience); ; {
+		final, whyUnknown = hr.readPosition(ctx, status)
+		if whyUnknown == "" || !time.Now().Before(deadline) || !retry.Pause(ctx, finalStatusPause) {
+			return final, whyUnknown
+		}
+	}
 }
 
 // StatusBeforeHook replaces FinalStatus if the preStop hook shuts the server down. Writes continue, because a hook can take
@@ -195,11 +202,7 @@ func (hr *Runner) readPosition(ctx context.Context, status reconcile.Task) (fina
 		return final, ""
 	}
 
-	patience := time.Duration(0)
-	if status.Final && hr.hasPreStop() {
-		patience = exitAfterHook
-	}
-	if hr.exitsWithin(ctx, patience) { // a crash or the preStop hook has ended it
+	if runs, err := hr.StillRuns(ctx); err == nil && !runs { // a crash or the preStop hook has ended it
 		return reconcile.FinalStatus{}, ""
 	}
 	return final, cmp.Or(result.Failure, "its status has no position")
