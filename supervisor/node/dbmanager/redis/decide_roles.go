@@ -153,10 +153,19 @@ func replicaTimeout(seen info, copyTimeout string) string {
 
 const backlogSize = "repl-backlog-size"
 
+// defaultBacklog returns the size that the server chooses itself.
+func (i info) defaultBacklog() int64 {
+	if major, _, _ := strings.Cut(i["valkey_version"], "."); number(major) >= 8 {
+		return 10 << 20
+	}
+	return 1 << 20
+}
+
 // wantedBacklog returns a size with which a replica can continue after a short interruption, or 0 to keep the current one. own is
 // supd's last choice. The backlog counts toward maxmemory, so it gets only a small share of that.
-func wantedBacklog(current settings, own, memory int64) int64 {
-	const serverDefault, most, share = 1 << 20, 64 << 20, 32
+func wantedBacklog(seen info, current settings, own, memory int64) int64 {
+	const most, share = 64 << 20, 32
+	serverDefault := seen.defaultBacklog()
 	if limit := number(current["maxmemory"]); limit > 0 {
 		memory = min(memory, limit)
 	}

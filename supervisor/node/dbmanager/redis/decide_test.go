@@ -215,3 +215,22 @@ func TestAReplicaThatNeverReachedThePrimaryHasReceivedNothing(t *testing.T) {
 	expect(t, "disconnected", received("0", "-1"), "9")
 	expect(t, "promoted by a user in between", received("-1", "5"), "9")
 }
+
+func TestOnlyADefaultBacklogIsResized(t *testing.T) {
+	t.Parallel()
+	const mib = 1 << 20
+	for name, c := range map[string]struct {
+		version         string
+		size, own, want int64
+	}{
+		"the default of Redis":        {size: mib, want: 32 * mib},
+		"the default of Valkey 7":     {version: "valkey_version:7.2.5", size: mib, want: 32 * mib},
+		"the default of Valkey 9":     {version: "valkey_version:9.1.0", size: 10 * mib, want: 32 * mib},
+		"an earlier choice of supd":   {size: 2 * mib, own: 2 * mib, want: 32 * mib},
+		"the user's choice":           {size: 10 * mib},
+		"the user's choice in Valkey": {version: "valkey_version:9.1.0", size: mib},
+	} {
+		current := settings{backlogSize: fmt.Sprint(c.size)}
+		expect(t, name, wantedBacklog(healthy(c.version), current, c.own, 1024*mib), c.want)
+	}
+}

@@ -76,7 +76,7 @@ func (m *member) describe(ctx context.Context, seen info) (manager.Report, error
 	if err := manager.Remove(m.Path("loading")); err != nil { // the next start need not check the files
 		return nil, err
 	}
-	m.Tolerate(m.adjustBacklog(ctx, current), "cannot resize the replication backlog")
+	m.Tolerate(m.adjustBacklog(ctx, seen, current), "cannot resize the replication backlog")
 
 	var details manager.Report
 	switch {
@@ -233,8 +233,8 @@ func (m *member) adjustTimeout(ctx context.Context, seen info, current settings)
 }
 
 // adjustBacklog also runs on a replica, whose backlog serves the others after its promotion.
-func (m *member) adjustBacklog(ctx context.Context, current settings) error {
-	wanted := wantedBacklog(current, m.server.Backlog, m.setup.memory)
+func (m *member) adjustBacklog(ctx context.Context, seen info, current settings) error {
+	wanted := wantedBacklog(seen, current, m.server.Backlog, m.setup.memory)
 	if wanted == 0 {
 		return nil
 	}

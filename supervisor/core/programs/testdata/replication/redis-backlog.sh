@@ -16,7 +16,7 @@ complete 1
 prints "$before" copies || fail "the replica has copied the primary again"
 
 step "the backlog follows maxmemory, unless the user chooses its size"
-client 0 'CONFIG SET maxmemory 64mb'
-has_backlog $((2 << 20))
+client 0 'CONFIG SET maxmemory 384mb'
+has_backlog $((12 << 20))
 client 0 'CONFIG SET repl-backlog-size 3mb'
 has_backlog $((3 << 20))
