@@ -83,6 +83,12 @@ func (r replicated) followFinalStatus(m *Member) (changed bool) {
 	}
 
 	final := m.Seen.Replication.Status
+	if !final.HasPosition && len(r.Replicas) > 0 {
+		r.tx.warn(r.set.Meta.Namespace, "statefulset/"+r.set.Meta.Name, "LastWriteUnknown",
+			"primary %s did not report its last write before it stopped, so no replica can replace it. It keeps its role when it starts again",
+			r.name(r.Last))
+	}
+
 	canBeCompared := final.HasPosition && r.Mark != nil && r.Mark.History == final.History
 	switch {
 	case !canBeCompared:

@@ -198,12 +198,13 @@ func TestTheStopOfARedisPrimaryReportsItsFinalStatus(t *testing.T) {
 	t.Parallel()
 	known := state.ReplicationReport{HasStatus: true, Status: state.DatabaseStatus{Position: 9, HasPosition: true}}
 	for name, c := range map[string]struct {
-		output             string
-		restarts, isKilled bool
-		want               state.ReplicationReport
+		output                          string
+		answersLate, restarts, isKilled bool
+		want                            state.ReplicationReport
 	}{
 		"it answers":                   {output: "position=9 replicas=1", want: known},
 		"supd restarts":                {output: "position=9 replicas=1", restarts: true, want: known},
+		"it is busy for a while":       {output: "refusing=busy", answersLate: true, want: known},
 		"it is busy":                   {output: "refusing=busy", want: state.ReplicationReport{HasStatus: true}},
 		"it is busy and supd restarts": {output: "refusing=busy", restarts: true, want: state.ReplicationReport{HasStatus: true}},
 		"it hangs":                     {output: "refusing=busy", isKilled: true},
@@ -214,9 +215,12 @@ func TestTheStopOfARedisPrimaryReportsItsFinalStatus(t *testing.T) {
 				w.keeper.hang, w.keeper.deaf = true, c.isKilled
 				end := w.withPrimary(&d, func(p *spec.Process) { p.Image = "redis" })
 				d.prints(c.output)
+				if c.answersLate {
+					time.AfterFunc(12*time.Second, func() { d.prints("position=9 replicas=1") })
+				}
 
 				w.stop(0)
-				settle(time.Second)
+				settle(31 * time.Second)
 				if c.restarts {
 					end()
 					end = w.running(nil)

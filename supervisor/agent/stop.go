@@ -35,9 +35,14 @@ func (j *job) stop(ctx context.Context) (results reconcile.HookResults, final re
 	return results, final, err
 }
 
-// endWrites returns the last position that a stopping primary has reported. A preStop hook may have paused the server or begun its
-// shutdown, so the server gets the time that the hook has left to answer or exit.
+// endWrites returns the last position that a stopping primary has reported. The server may be busy or paused, and no replica can
+// replace it without that position, so it gets its remaining stop timeout to answer or exit. left is as in requestStop.
 func (j *job) endWrites(ctx context.Context, left time.Duration, beforeHook reconcile.FinalStatus) reconcile.FinalStatus {
+	if hooked := left >= 0; !hooked {
+		proc, _ := j.part.Process(j.step.Process)
+		left = j.hooks.StopTimeout(proc)
+	}
+
 	began := time.Now()
 	final, whyUnknown := j.hooks.FinalStatus(ctx, left)
 	if final.Epoch == 0 { // no position is needed, or the server has exited

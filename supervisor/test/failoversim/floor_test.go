@@ -1,6 +1,7 @@
 package failoversim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -273,6 +274,11 @@ func TestAStoppedPrimaryReturnsIfNoReplicaHasItsWrites(t *testing.T) {
 
 		w.untilWrites(t)
 		w.wantPrimary(t, c.want)
+		events := slices.Collect(w.view().Events())
+		warned := slices.ContainsFunc(events, func(e *state.Event) bool { return e.Reason == "LastWriteUnknown" })
+		if warned != (c.refusing != "") {
+			t.Errorf("with %+v, got a warning of an unknown position: %t", c, warned)
+		}
 	}
 }
 
