@@ -220,7 +220,10 @@ func TestTheStopOfARedisPrimaryReportsItsFinalStatus(t *testing.T) {
 				}
 
 				w.stop(0)
-				settle(31 * time.Second)
+				settle(24 * time.Second)
+				if !slices.Contains(w.keeper.did(), "stop default/web-0 main") {
+					t.Error("the server has too little time left to shut down")
+				}
 				if c.restarts {
 					end()
 					end = w.running(nil)

@@ -36,15 +36,18 @@ func (j *job) stop(ctx context.Context) (results reconcile.HookResults, final re
 }
 
 // endWrites returns the last position that a stopping primary has reported. The server may be busy or paused, and no replica can
-// replace it without that position, so it gets its remaining stop timeout to answer or exit. left is as in requestStop.
+// replace it without that position, so it gets most of its remaining stop timeout to answer or exit. left is as in requestStop.
 func (j *job) endWrites(ctx context.Context, left time.Duration, beforeHook reconcile.FinalStatus) reconcile.FinalStatus {
 	if hooked := left >= 0; !hooked {
 		proc, _ := j.part.Process(j.step.Process)
 		left = j.hooks.StopTimeout(proc)
 	}
 
+	// The leader deposes a primary after its stop timeout and the failover delay, so a server that never answers needs the rest.
+	patience := left * 3 / 4
+
 	began := time.Now()
-	final, whyUnknown := j.hooks.FinalStatus(ctx, left)
+	final, whyUnknown := j.hooks.FinalStatus(ctx, patience)
 	if final.Epoch == 0 { // no position is needed, or the server has exited
 		return beforeHook
 	}
