@@ -239,6 +239,23 @@ func TestTheStopOfARedisPrimaryReportsItsFinalStatus(t *testing.T) {
 	}
 }
 
+func TestASlowSidecarShortensTheWaitForASilentRedisPrimary(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		d := fakeDatabase{sidecars: []spec.Process{sleeper("exporter")}}
+		defer w.withPrimary(&d, func(p *spec.Process) { p.Image = "redis" })()
+		w.keeper.hangs()
+		d.prints("refusing=busy")
+
+		w.stop(0)
+		settle(spec.DefaultStopTimeout.D())
+		if !slices.Contains(w.keeper.did(), "stop default/web-0 main") {
+			t.Error("the server was not signalled within the member's stop timeout")
+		}
+		w.keeper.drop()
+	})
+}
+
 // The sidecar makes the processes share one stop timeout, which the wait must not use up.
 func TestAStopWaitsForARedisPrimaryThatItsHookHasPaused(t *testing.T) {
 	t.Parallel()

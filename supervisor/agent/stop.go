@@ -44,7 +44,7 @@ func (j *job) endWrites(ctx context.Context, left time.Duration, beforeHook reco
 	}
 
 	// The leader deposes a primary after its stop timeout and the failover delay, so a server that never answers needs the rest.
-	patience := left * 3 / 4
+	patience := j.capByMemberStop(left) * 3 / 4
 
 	began := time.Now()
 	final, whyUnknown := j.hooks.FinalStatus(ctx, patience)
