@@ -234,3 +234,11 @@ func TestOnlyADefaultBacklogIsResized(t *testing.T) {
 		expect(t, name, wantedBacklog(healthy(c.version), current, c.own, 1024*mib), c.want)
 	}
 }
+
+func TestASmallMaxmemoryLimitsTheBacklog(t *testing.T) {
+	t.Parallel()
+	const mib = 1 << 20
+	current := settings{backlogSize: fmt.Sprint(32 * mib), "maxmemory": fmt.Sprint(64 * mib)}
+	expect(t, "Redis", wantedBacklog(healthy(""), current, 32*mib, 1024*mib), 2*mib)
+	expect(t, "Valkey keeps its default", wantedBacklog(healthy("valkey_version:9.1.0"), current, 32*mib, 1024*mib), 10*mib)
+}
