@@ -79,7 +79,7 @@ linters:
     presets: [std-error-handling]
     rules:
       # The purity rules are for these packages only.
-      - path-except: ^(raftstore/(clustertime|state)|supervisor/(core/plan|spec|agent/reconcile|node/dbmanager/catalog))/
+      - path-except: ^(raftstore/(clustertime|state)|supervisor/(core/plan|spec|agent/reconcile|programs/dbmanager/catalog))/
         linters: [forbidigo]
       - path: _test\.go$
         linters: [forbidigo, unparam, misspell]

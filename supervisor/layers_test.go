@@ -16,8 +16,14 @@ var layers = []struct {
 	{"the keeper imports only its own packages and sys", func(from, to string) bool {
 		return within(from, "keeper") && !within(to, "keeper", "sys")
 	}},
-	{"core imports only core, spec, api, the state and xslices", func(from, to string) bool {
-		return within(from, "core") && !within(to, "core", "spec", "api", "/raftstore/state", "sys/xslices")
+	{"core imports only core, the built-in Programs, spec, api, the state and xslices", func(from, to string) bool {
+		return within(from, "core") && !within(to, "core", "programs/builtin", "spec", "api", "/raftstore/state", "sys/xslices")
+	}},
+	{"the built-in Programs, which core imports, import only spec and xslices", func(from, to string) bool {
+		return within(from, "programs/builtin") && !within(to, "spec", "sys/xslices")
+	}},
+	{"programs imports neither the state nor the planner", func(from, to string) bool {
+		return within(from, "programs") && within(to, "/raftstore", "core/plan")
 	}},
 	{"agent, control and server never import each other", func(from, to string) bool {
 		return slices.ContainsFunc([]string{"agent", "control", "server"}, func(part string) bool {
@@ -52,7 +58,7 @@ func TestSupervisorHasFewFolders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if folders := slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !e.IsDir() }); len(folders) > 13 {
-		t.Errorf("supervisor has %d folders. Put a new package below one of the thirteen: %v", len(folders), folders)
+	if folders := slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !e.IsDir() }); len(folders) > 14 {
+		t.Errorf("supervisor has %d folders. Put a new package below one of the fourteen: %v", len(folders), folders)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"supd/supervisor/client"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -64,9 +64,9 @@ func (d *describer) connection(ctx context.Context, s *spec.StatefulSet, service
 			return err
 		}
 	}
-	url := programs.ConnectionURL(revision.Template.Processes[0].Exec, s.Spec.Configuration(), net.JoinHostPort(at.host, strconv.Itoa(at.port)))
+	url := builtin.ConnectionURL(revision.Template.Processes[0].Exec, s.Spec.Configuration(), net.JoinHostPort(at.host, strconv.Itoa(at.port)))
 	if hasTLS {
-		url = programs.SecureURL(url)
+		url = builtin.SecureURL(url)
 	}
 	d.field("Connect", "%s", url)
 	d.field("Connect via", "%s", at.via)

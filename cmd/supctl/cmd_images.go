@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"supd/configs/definition"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -40,10 +40,10 @@ Exit status: 0 success, 2 the image has no built-in Program.`,
 		case name != "":
 			return usagef("--name requires an image: supctl images IMAGE --name %s", name)
 		case a.isData():
-			return a.writeValue(spec.List[*programs.BuiltIn]{APIVersion: spec.APIVersion, Kind: "List", Items: programs.All()})
+			return a.writeValue(spec.List[*builtin.BuiltIn]{APIVersion: spec.APIVersion, Kind: "List", Items: builtin.All()})
 		}
 		g := grid{head: []string{"IMAGE", "PACKAGES", "USER", "DATA", "FOR FAILOVER", "FOR ARCHIVES"}}
-		for _, b := range programs.All() {
+		for _, b := range builtin.All() {
 			g.rows = append(g.rows, []string{
 				strings.Join(b.Images, ","), b.Packages, b.User, cmp.Or(b.Data, "-"), cmp.Or(b.FailoverPackages, "-"), cmp.Or(b.ArchivePackages, "-"),
 			})
@@ -55,7 +55,7 @@ Exit status: 0 success, 2 the image has no built-in Program.`,
 }
 
 func (a *app) printBuiltIn(image, name string) error {
-	b := programs.For(image)
+	b := builtin.For(image)
 	if b == nil {
 		return usagef("image %s has no built-in Program. To list the images that have one, run: supctl images", image)
 	}

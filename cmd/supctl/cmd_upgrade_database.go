@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"supd/supervisor/client"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -67,7 +67,7 @@ func (a *app) upgradeDatabase(ctx context.Context, c *client.Client, name string
 	if err := u.readSet(ctx); err != nil {
 		return err
 	}
-	u.process = programs.UpgradedProcess(&u.set.Spec)
+	u.process = builtin.UpgradedProcess(&u.set.Spec)
 	if u.process == "" && u.set.Spec.PullsImages() {
 		return spec.Errorf(spec.CodeRefused, "cannot upgrade the database of statefulset %s: with images = Pull, the command needs a set with failover, "+
 			"TLS or an archive, and an image postgres that contains both major versions. Otherwise, dump the database and restore it into a new set", name)

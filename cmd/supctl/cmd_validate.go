@@ -4,8 +4,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"supd/configs/definition"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -77,7 +77,7 @@ func missingPrograms(defs []definition.Definition) (out []definition.Diagnostic)
 			if len(out) >= most || len(use.Command) > 0 {
 				continue
 			}
-			if own(use.Image) == nil && programs.Of(use.Exec) == nil {
+			if own(use.Image) == nil && builtin.Of(use.Exec) == nil {
 				message := use.Image + " needs a Program or --images pull, because the container has no command. " +
 					"No Program is built in or defined in these files, so apply will fail unless the cluster has one or pulls images by default"
 				out = append(out, d.Diagnose(spec.Problem{Path: use.Path, Warning: true, Message: message}))

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
 // A restored copy runs beside its original, and has its definition, except for the fields that this file names.
 
-type isolation programs.Isolation
+type isolation builtin.Isolation
 
 // reaches reports whether the server gets the arguments that are appended to a command line.
 func (i isolation) reaches(e spec.Exec) bool {
@@ -30,7 +30,7 @@ func (i isolation) reaches(e spec.Exec) bool {
 func copyOf(original *spec.StatefulSet, name string, restore *spec.RestoreSpec) (_ *spec.StatefulSet, notes []string, _ error) {
 	copied := original.Spec.Clone()
 	main := copied.Processes[0]
-	isolate := isolation(programs.For(main.Image).Facts().Isolation)
+	isolate := isolation(builtin.For(main.Image).Facts().Isolation)
 	if isolate.Args == nil || !isolate.reaches(main.Exec) {
 		return nil, nil, usagef("cannot derive a copy of statefulset %s: supctl can change the port and turn off replication only if the main "+
 			"process starts the server of a built-in Program directly. Pass such a definition with -f, or apply a set with a restore block",
@@ -63,7 +63,7 @@ func copyOf(original *spec.StatefulSet, name string, restore *spec.RestoreSpec) 
 		copied.TLS.Names = nil
 	}
 	for _, setting := range slices.Sorted(maps.Keys(copied.Settings)) {
-		if programs.For(main.Image).ArgumentsSet(isolate.Args, setting) {
+		if builtin.For(main.Image).ArgumentsSet(isolate.Args, setting) {
 			delete(copied.Settings, setting)
 			notes = append(notes, "the copy overrides the setting "+setting)
 		}
@@ -85,11 +85,11 @@ func (i isolation) process(original spec.Process) spec.Process {
 
 	addressVariables := []string{i.PortVariable, "PGHOST", "PGHOSTADDR", "MYSQL_HOST", "MARIADB_HOST"}
 	p.Env = slices.DeleteFunc(p.Env, func(v spec.EnvVar) bool { return slices.Contains(addressVariables, v.Name) })
-	p.Env = append(p.Env, spec.EnvVar{Name: i.PortVariable, Value: programs.CopyPortTemplate})
+	p.Env = append(p.Env, spec.EnvVar{Name: i.PortVariable, Value: builtin.CopyPortTemplate})
 
-	p.Ports = []spec.Port{{Name: programs.CopyPort}}
+	p.Ports = []spec.Port{{Name: builtin.CopyPort}}
 	for _, port := range original.Ports { // templates may refer to their names
-		if port.Name != "" && port.Name != programs.CopyPort {
+		if port.Name != "" && port.Name != builtin.CopyPort {
 			p.Ports = append(p.Ports, spec.Port{Name: port.Name, Protocol: port.Protocol})
 		}
 	}

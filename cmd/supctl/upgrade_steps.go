@@ -11,7 +11,7 @@ import (
 
 	"supd/supervisor/client"
 	"supd/supervisor/core/human"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
 )
@@ -335,7 +335,7 @@ func (u *upgrader) analyze(ctx context.Context) error {
 	for _, member := range members {
 		_, err := u.exec(ctx, member, u.app.progress(), "analyze")
 		if failed, ok := errors.AsType[*programFailure](err); ok {
-			command := spec.WithNamespace("supctl exec "+member+" -c "+u.process, u.app.namespace) + " -- " + programs.UpgradeCommand + " analyze"
+			command := spec.WithNamespace("supctl exec "+member+" -c "+u.process, u.app.namespace) + " -- " + builtin.UpgradeCommand + " analyze"
 			u.analyzeFailed = fmt.Errorf("the upgrade is complete, but ANALYZE failed in member %s, so queries may be slow: %s. To repeat it, run: %s",
 				member, failed.message, command)
 		} else if err != nil {
@@ -358,7 +358,7 @@ func (u *upgrader) printResult() {
 		if p.Name != u.process {
 			continue
 		}
-		if tag := programs.For(p.Image).TaggedVersion(p.Image); tag != "" && tag != strconv.Itoa(state.To) {
+		if tag := builtin.For(p.Image).TaggedVersion(p.Image); tag != "" && tag != strconv.Itoa(state.To) {
 			u.app.printf("The definition still has the image %s. Members run the version of their data, but a new database would get version %s. "+
 				"Change the tag to %d when a rolling restart is convenient\n", p.Image, tag, state.To)
 		}
@@ -383,11 +383,11 @@ func (f *programFailure) Error() string { return "member " + f.member + " report
 // exec runs the Program's upgrade command in a member, and returns the last line of its output. shown, which may be nil,
 // displays each line. If the command succeeds, its messages are warnings. Otherwise the last one is the error.
 func (u *upgrader) exec(ctx context.Context, member string, shown *progress, args ...string) (string, error) {
-	command := append([]string{spec.ScriptDir + "/" + programs.UpgradeCommand}, args...)
+	command := append([]string{spec.ScriptDir + "/" + builtin.UpgradeCommand}, args...)
 	session, err := u.client.Exec(ctx, u.app.namespace, member, client.ExecOptions{Process: u.process, Command: command})
 	if refusedAs(err, client.ReasonNoCommand) {
 		return "", spec.Errorf(spec.CodeRefused, "member %s has no command %s. It needs a current supd on its node, a volume, "+
-			"and the built-in Program for postgres with unedited scripts", member, programs.UpgradeCommand)
+			"and the built-in Program for postgres with unedited scripts", member, builtin.UpgradeCommand)
 	}
 	if err != nil {
 		return "", err
@@ -406,13 +406,13 @@ func (u *upgrader) exec(ctx context.Context, member string, shown *progress, arg
 	case err != nil:
 		return "", err
 	case result.Signal != "":
-		return "", fmt.Errorf("%s in member %s was killed by %s", programs.UpgradeCommand, member, result.Signal)
+		return "", fmt.Errorf("%s in member %s was killed by %s", builtin.UpgradeCommand, member, result.Signal)
 	case result.Code != 0:
 		lines := strings.Split(text, "\n")
 		for _, detail := range lines[:len(lines)-1] {
 			u.app.notef("%s: %s", member, detail)
 		}
-		return "", &programFailure{member, cmp.Or(lines[len(lines)-1], fmt.Sprintf("%s exited with status %d", programs.UpgradeCommand, result.Code))}
+		return "", &programFailure{member, cmp.Or(lines[len(lines)-1], fmt.Sprintf("%s exited with status %d", builtin.UpgradeCommand, result.Code))}
 	}
 
 	for line := range strings.Lines(text) {

@@ -4,7 +4,7 @@ package main
 import (
 	"os"
 
-	"supd/supervisor/node/dbmanager"
+	"supd/supervisor/programs/dbmanager"
 )
 
 func main() {

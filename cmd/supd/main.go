@@ -9,8 +9,8 @@ import (
 	"supd/supervisor"
 	"supd/supervisor/keeper/archive"
 	"supd/supervisor/keeper/engine"
-	"supd/supervisor/node/dbmanager"
 	"supd/supervisor/node/images"
+	"supd/supervisor/programs/dbmanager"
 )
 
 // The daemon keeps other goroutines off its main thread. Linux delivers SIGTERM to that thread even while it waits for a

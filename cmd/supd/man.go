@@ -8,7 +8,7 @@ import (
 
 	"supd/supervisor"
 	"supd/supervisor/keeper/engine"
-	"supd/supervisor/node/dbmanager"
+	"supd/supervisor/programs/dbmanager"
 	"supd/supervisor/sys/build"
 	"supd/supervisor/sys/manpage"
 )

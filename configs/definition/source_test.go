@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -88,7 +88,7 @@ func checkExamples(t *testing.T, files []Source) {
 	}
 	own := programsOf(objs)
 	program := func(image string) *spec.ProgramSpec {
-		if b := programs.For(image); b != nil && own[image] == nil {
+		if b := builtin.For(image); b != nil && own[image] == nil {
 			return b.Spec()
 		}
 		return own[image]

@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
 // runningBuild runs an agent whose supd-db has the given content. opened counts how often the agent has opened it.
 func (w *fixture) runningBuild(content string) (end func(), opened *int) {
 	w.t.Helper()
-	binary := filepath.Join(w.t.TempDir(), programs.DBManager)
+	binary := filepath.Join(w.t.TempDir(), builtin.DBManager)
 	if err := os.WriteFile(binary, []byte(content), 0o600); err != nil {
 		w.t.Fatal(err)
 	}
@@ -34,11 +34,11 @@ func (w *fixture) runningBuild(content string) (end func(), opened *int) {
 func (w *fixture) dbManagerOf(process string) string {
 	w.t.Helper()
 	mounts := w.keeper.startOf("default/web-0", process).Mounts
-	i := slices.IndexFunc(mounts, func(m keeper.Mount) bool { return m.Target == programs.DBManagerDir })
+	i := slices.IndexFunc(mounts, func(m keeper.Mount) bool { return m.Target == builtin.DBManagerDir })
 	if i < 0 {
 		return ""
 	}
-	content, err := os.ReadFile(filepath.Join(mounts[i].Source, programs.DBManager))
+	content, err := os.ReadFile(filepath.Join(mounts[i].Source, builtin.DBManager))
 	if err != nil || !mounts[i].ReadOnly {
 		w.t.Fatalf("mount %+v must be read-only and contain supd-db: %v", mounts[i], err)
 	}
@@ -58,7 +58,7 @@ func (w *fixture) wantDBManagers(when, seen string, copies int) {
 func TestMemberKeepsItsDBManagerUntilItsNextStart(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
-		w.put(withRedis(t, programs.For("redis").Spec()),
+		w.put(withRedis(t, builtin.For("redis").Spec()),
 			spec.Process{Name: "main", Exec: spec.Exec{Image: "redis"}},
 			spec.Process{Name: "plain", Exec: spec.Exec{Command: []string{"/bin/true"}}})
 		w.reserve(1)
@@ -90,7 +90,7 @@ func TestOnlyDatabasesGetTheDBManager(t *testing.T) {
 	t.Parallel()
 	for image, want := range map[string]string{"memcached": "", "edited-redis": "binary"} {
 		inBubble(t, func(t *testing.T, w *fixture) {
-			w.put(withRedis(t, programs.For("redis").Spec()), spec.Process{Name: "main", Exec: spec.Exec{Image: image}})
+			w.put(withRedis(t, builtin.For("redis").Spec()), spec.Process{Name: "main", Exec: spec.Exec{Image: image}})
 			w.reserve(1)
 			end, opened := w.runningBuild("binary")
 			w.start(0)

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -26,9 +26,9 @@ const protectedTable = "private/tmp/table\t/tmp/table\n"
 func withGuardedMember(t *testing.T, test func(*testing.T, guardedMember)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T, w *fixture) {
-		defer w.oneRunning(withRedis(t, programs.For("redis").Spec()), spec.Process{Name: "main", Exec: spec.Exec{Image: "redis"}})()
+		defer w.oneRunning(withRedis(t, builtin.For("redis").Spec()), spec.Process{Name: "main", Exec: spec.Exec{Image: "redis"}})()
 		g := guardedMember{fixture: w, runDir: filepath.Join(w.dir, "run/default/web-0")}
-		g.record(programs.CheckedFile, "1")
+		g.record(builtin.CheckedFile, "1")
 		if err := os.WriteFile(g.runDir+"/private/tmp/table", []byte("rows"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -65,7 +65,7 @@ func TestPreviousDirectoriesAreKeptUntilTheCheckPasses(t *testing.T) {
 		g.wantKept("*", 1)
 		g.wantKept("*/private/tmp/table", 1)
 
-		g.record(programs.CheckedFile, "1")
+		g.record(builtin.CheckedFile, "1")
 		settle(2 * programPeriod)
 		g.wantKept("*", 0)
 	})
@@ -75,9 +75,9 @@ func TestDataOfARefusedStartOutlivesLaterStartsAndTheSet(t *testing.T) {
 	t.Parallel()
 	withGuardedMember(t, func(t *testing.T, g guardedMember) {
 		g.restart()
-		g.record(programs.ProtectedFile, protectedTable+"../../agent.json\t/elsewhere\n")
+		g.record(builtin.ProtectedFile, protectedTable+"../../agent.json\t/elsewhere\n")
 		g.restart()
-		g.record(programs.CheckedFile, "1") // the corrected definition starts an empty database
+		g.record(builtin.CheckedFile, "1") // the corrected definition starts an empty database
 		settle(2 * programPeriod)
 		if got, want := g.member(0).Seen.Program.Kept, "/kept/000001/private/tmp/table"; !strings.HasSuffix(got, want) {
 			t.Errorf("the member reports kept data in %q, want %s", got, want)
@@ -94,7 +94,7 @@ func TestLocationChosenJustBeforeAStopIsReported(t *testing.T) {
 	t.Parallel()
 	withGuardedMember(t, func(t *testing.T, g guardedMember) {
 		g.keeper.runs(func(context.Context, keeper.Run) (keeper.RunResult, error) {
-			g.record(programs.OutsideFile, "movable /tmp/table\n")
+			g.record(builtin.OutsideFile, "movable /tmp/table\n")
 			return keeper.RunResult{}, nil
 		})
 		g.stop(0)
@@ -120,7 +120,7 @@ func TestFailingDataCheckIsReported(t *testing.T) {
 
 // crashAfterWriting writes a file that no check has seen. Redis's snapshots are recognized by their first bytes.
 func (g guardedMember) crashAfterWriting(path, content string) {
-	g.record(programs.CheckedUntilFile, "1\n")
+	g.record(builtin.CheckedUntilFile, "1\n")
 	if err := os.WriteFile(filepath.Join(g.runDir, path), []byte(content), 0o600); err != nil {
 		g.t.Fatal(err)
 	}
@@ -131,7 +131,7 @@ func TestUncheckedDataOutlivesTheNextStart(t *testing.T) {
 	withGuardedMember(t, func(t *testing.T, g guardedMember) {
 		g.crashAfterWriting("private/tmp/keys", "REDIS0011")
 		g.restart()
-		g.record(programs.CheckedFile, "1")
+		g.record(builtin.CheckedFile, "1")
 		settle(2 * programPeriod)
 		g.wantKept("*/private/tmp/keys", 1)
 		if got, want := g.member(0).Seen.Program.Kept, "/kept/000001/private/tmp/keys"; !strings.HasSuffix(got, want) {
@@ -156,7 +156,7 @@ func TestDataOfAServerThatRestartedInPlaceIsReported(t *testing.T) {
 	t.Parallel()
 	withGuardedMember(t, func(t *testing.T, g guardedMember) {
 		g.crashAfterWriting("private/tmp/keys", "REDIS0011")
-		g.record(programs.UncheckedFile, "1 9000000000000000\n")
+		g.record(builtin.UncheckedFile, "1 9000000000000000\n")
 		settle(2 * programPeriod)
 		if got, want := g.member(0).Seen.Program.Kept, g.runDir+"/private/tmp/keys"; got != want {
 			t.Errorf("the member reports kept data in %q, want %s", got, want)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -29,14 +29,14 @@ func TestRefusedServerIsExplained(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *fixture) {
 		main := spec.Process{Name: "main", Exec: spec.Exec{Image: "redis", Mounts: []spec.Mount{{Volume: "data", MountPath: "/data"}}}}
 		env := spec.Env{{Name: "PGDATA", Value: "/tmp/somewhere/pgdata"}, {Name: "TOKEN", Value: "correct-horse"}}
-		defer w.oneRunning(withRedis(t, programs.For("redis").Spec()), main, spec.Process{Name: "cache", Exec: spec.Exec{Image: "redis", Env: env}})()
+		defer w.oneRunning(withRedis(t, builtin.For("redis").Spec()), main, spec.Process{Name: "cache", Exec: spec.Exec{Image: "redis", Env: env}})()
 		for process, want := range map[string]string{"main": "PROGRAM_SIDECAR=false", "cache": "PROGRAM_SIDECAR=true"} {
 			if env := w.keeper.startOf("default/web-0", process).Env; !slices.Contains(env, want) {
 				t.Errorf("process %s lacks %s in %v", process, want, env)
 			}
 		}
 		tpl := w.View().Revision("default", "web", w.member(0).Revision).Template
-		file := filepath.Join(w.dir, "run/default/web-0/scratch", spec.ProgramScratch, programs.RefusalFile(tpl.Processes[1].Exec))
+		file := filepath.Join(w.dir, "run/default/web-0/scratch", spec.ProgramScratch, builtin.RefusalFile(tpl.Processes[1].Exec))
 		crash := func() {
 			t.Helper()
 			if err := w.keeper.crash("default/web-0", "cache", 5*time.Second); err != nil {
@@ -66,11 +66,11 @@ func TestRefusedServerIsExplained(t *testing.T) {
 
 func TestReleasedScriptsAreReplacedAtTheNextStart(t *testing.T) {
 	t.Parallel()
-	released := programs.For("redis").Spec()
+	released := builtin.For("redis").Spec()
 	var oldText []byte
 	for i, name := range []string{"common.sh", "redis.sh"} {
 		var err error
-		if oldText, err = os.ReadFile("../core/programs/testdata/released/9afc05b/" + name); err != nil {
+		if oldText, err = os.ReadFile("../programs/builtin/testdata/released/9afc05b/" + name); err != nil {
 			t.Fatal(err)
 		}
 		released.Scripts[i].Content = spec.EscapeTemplate(string(oldText))

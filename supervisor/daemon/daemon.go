@@ -51,7 +51,6 @@ import (
 	"supd/supervisor/api"
 	"supd/supervisor/client"
 	"supd/supervisor/control"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/network"
 	"supd/supervisor/node/identity"
@@ -60,6 +59,7 @@ import (
 	"supd/supervisor/node/trust"
 	"supd/supervisor/node/webhook"
 	"supd/supervisor/pki"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/server"
 	"supd/supervisor/server/metrics"
 	"supd/supervisor/sys/build"
@@ -553,7 +553,7 @@ func (d *Daemon) openServer() error {
 		OptionalLimits:    d.opts.Config.OptionalLimits,
 		InstalledVersions: software.Host{Root: "/"}.Versions,
 		DataVersions:      software.Host{Root: "/"}.DataVersions,
-		Installer:         string(programs.InstallerOf(os.DirFS("/"))),
+		Installer:         string(builtin.InstallerOf(os.DirFS("/"))),
 		KeepBefore:        d.keepBefore,
 		FileIsMissing:     render.IsMissing,
 		PortInUse:         network.PortInUse,

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/sys/build"
 )
 
@@ -29,7 +29,7 @@ func (d *Daemon) openDBManager(ctx context.Context) (*os.File, error) {
 		return nil, fmt.Errorf("cannot find the running binary: %w", err)
 	}
 
-	binary, err := openSameBuild(ctx, filepath.Join(filepath.Dir(self), programs.DBManager))
+	binary, err := openSameBuild(ctx, filepath.Join(filepath.Dir(self), builtin.DBManager))
 	switch {
 	case err == nil:
 		return binary, nil
@@ -52,12 +52,12 @@ func openSameBuild(ctx context.Context, path string) (*os.File, error) {
 	ctx, cancel := context.WithTimeout(ctx, dbManagerAnswer)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/proc/self/fd/3", "version")
-	cmd.Args[0] = programs.DBManager
+	cmd.Args[0] = builtin.DBManager
 	cmd.ExtraFiles = []*os.File{binary}
 	cmd.WaitDelay = time.Second
 	out, err := cmd.Output()
 
-	got, want := strings.TrimSpace(string(out)), programs.DBManager+" "+build.Words()
+	got, want := strings.TrimSpace(string(out)), builtin.DBManager+" "+build.Words()
 	if err == nil && got != want {
 		err = fmt.Errorf("it reports %.100q instead of %q", got, want)
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
@@ -87,7 +87,7 @@ func TestEtcdProbesWorkWithOlderPackages(t *testing.T) {
 	old.Spec.Processes[0].Readiness = &spec.Probe{HTTP: &spec.HTTPGet{Path: "/readyz", Port: "2379"}}
 	spec.Default(old)
 	old.Spec.Network.Mode = spec.NetworkMember
-	tpl, _ := spec.Resolve(old.Spec, func(string) *spec.ProgramSpec { return programs.For("etcd").Spec() })
+	tpl, _ := spec.Resolve(old.Spec, func(string) *spec.ProgramSpec { return builtin.For("etcd").Spec() })
 	n.Do(&state.PutSet{Namespace: spec.DefaultNS, Name: "db", UID: "a", Spec: old.Spec, Template: tpl, Rules: state.RulesNow})
 	check("etcd", "/readyz", "/readyz")
 }

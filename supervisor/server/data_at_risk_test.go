@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
 )
@@ -15,9 +15,9 @@ import (
 // An upgrade restarts nothing, so a server that an earlier release started on a directory that supd empties still runs.
 func TestStatusNamesDataThatARestartWouldLose(t *testing.T) {
 	t.Parallel()
-	released := programs.For("redis").Spec()
+	released := builtin.For("redis").Spec()
 	for i, name := range []string{"common.sh", "redis.sh"} {
-		text, err := os.ReadFile("../core/programs/testdata/released/9afc05b/" + name)
+		text, err := os.ReadFile("../programs/builtin/testdata/released/9afc05b/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}

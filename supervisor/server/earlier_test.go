@@ -10,7 +10,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
@@ -128,7 +128,7 @@ func TestRecreatedContainerKeepsItsUser(t *testing.T) {
 		old.Spec.Network.Mode = spec.NetworkMember
 		tpl, _ := spec.Resolve(old.Spec, func(image string) *spec.ProgramSpec {
 			if c.builtIn {
-				return programs.For(image).Spec()
+				return builtin.For(image).Spec()
 			}
 			return nil
 		})

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
@@ -55,7 +55,7 @@ func prepareAfter(p past, then *spec.ProgramSpec, dir string, old, now spec.Exec
 func TestSetWithDataKeepsItsLocaleAndLayout(t *testing.T) {
 	t.Parallel()
 	const before, today = "C.UTF-8 /var/lib/postgresql/data ", "en_US.utf8 /var/lib/postgresql/18/docker as-image"
-	b := programs.For("postgres")
+	b := builtin.For("postgres")
 	released, current := b.Spec(), b.SpecFor("postgres:18", &spec.StatefulSetSpec{}, nil)
 	for i, c := range []struct {
 		past        past
@@ -103,7 +103,7 @@ func TestNewRefusalSparesSetWithData(t *testing.T) {
 		{pastDeleted, replica, false},
 		{pastForgotten, replica, false},
 	} {
-		_, problems := prepareAfter(c.past, programs.For("mariadb").Spec(), "/var/lib/mysql", c.old, changed)
+		_, problems := prepareAfter(c.past, builtin.For("mariadb").Spec(), "/var/lib/mysql", c.old, changed)
 		if !strings.Contains(fmt.Sprint(problems), "would not replicate") || (len(spec.Errors(problems)) > 0) != c.refused {
 			t.Errorf("case %d: got %v, want a refusal: %t", i, problems, c.refused)
 		}
@@ -114,7 +114,7 @@ func TestSetWithDataGetsNoNewProbe(t *testing.T) {
 	t.Parallel()
 	e := spec.Exec{Image: "redis", Command: []string{"docker-entrypoint.sh", "redis-server", "--port", "0", "--unixsocket", "/data/socket"}}
 	for _, p := range []past{pastNone, pastStored, pastDeleted, pastForgotten} {
-		tpl, problems := prepareAfter(p, programs.For("redis").Spec(), "/data", e, e)
+		tpl, problems := prepareAfter(p, builtin.For("redis").Spec(), "/data", e, e)
 		if len(spec.Errors(problems)) > 0 || (tpl.Processes[0].Startup != nil) != (p == pastNone) {
 			t.Errorf("case %d: got the probe %+v and %v", p, tpl.Processes[0].Startup, problems)
 		}

@@ -7,7 +7,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/client"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
@@ -57,7 +57,7 @@ func TestProblemsOfImages(t *testing.T) {
 // TestNewSupdKeepsRevisions reapplies a set that an older supd stored without a built-in Program, or with different scripts.
 func TestNewSupdKeepsRevisions(t *testing.T) {
 	t.Parallel()
-	older := programs.For("redis").Spec()
+	older := builtin.For("redis").Spec()
 	older.Scripts[0].Content += "# older\n"
 	for _, then := range []*spec.ProgramSpec{nil, older} {
 		n := servertest.New("node-1")
@@ -90,7 +90,7 @@ func TestNewTagDoesNotFallBackToBuiltIn(t *testing.T) {
 	n := servertest.New("node-1")
 	n.Form(1)
 	api, _ := serve(t, n)
-	n.Do(&state.PutProgram{Namespace: spec.DefaultNS, Name: "mysql:5.7", UID: "a", Spec: *programs.For("mysql").Spec()})
+	n.Do(&state.PutProgram{Namespace: spec.DefaultNS, Name: "mysql:5.7", UID: "a", Spec: *builtin.For("mysql").Spec()})
 	n.Put(imaged())
 	_, _, err := api.PutStatefulSet(t.Context(), setOfImage(spec.Exec{Image: "mysql:8"}), client.WriteOptions{})
 	if err == nil || !strings.Contains(err.Error(), "may be incompatible with the set's existing data") {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/waittest"
 )
@@ -223,7 +223,7 @@ func TestOrdinaryManifestsNeedNoRule(t *testing.T) {
 func TestBuiltInProgramsRunAsATeamsOwnUser(t *testing.T) {
 	waittest.Extra(t)
 	t.Parallel()
-	for _, b := range programs.All() {
+	for _, b := range builtin.All() {
 		g := newTeams(t)
 		node := *g.n.View().Node("node-1")
 		node.Root = true

@@ -10,7 +10,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/client"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
@@ -106,7 +106,7 @@ func TestApplyWarnsAboutAVersionOnlyIfItDiffersFromTheTag(t *testing.T) {
 	o := n.Options()
 	o.FileIsMissing = func(path string) bool { return strings.HasSuffix(path, "/memcached") }
 	o.InstalledVersions = func(_ context.Context, server string) []string { return installed[server] }
-	o.Installer = string(programs.DNF)
+	o.Installer = string(builtin.DNF)
 	hs := httptest.NewServer(servertest.Trusting(server.New(o).Handler()))
 	defer hs.Close()
 	api, err := client.New(hs.URL, client.Options{RequestTimeout: time.Minute})
@@ -181,7 +181,7 @@ func TestNoReadyMemberRestartsIntoAFeatureThatItsServerLacks(t *testing.T) {
 
 			set := func(name, block string) string {
 				return fmt.Sprintf("statefulset %q {\n%s\nvolume \"data\" { mount_path = %q }\nprocess \"main\" {\nimage = %q\n"+
-					"env = { POSTGRES_PASSWORD = \"a\", MARIADB_ROOT_PASSWORD = \"a\" }\n}\n}\n", name, block, programs.For(c.image).Data, c.image)
+					"env = { POSTGRES_PASSWORD = \"a\", MARIADB_ROOT_PASSWORD = \"a\" }\n}\n}\n", name, block, builtin.For(c.image).Data, c.image)
 			}
 			g.taken(g.apply(api, set("running", "")))
 			for name, wantRefusal := range refusals {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"supd/supervisor/client"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
@@ -30,11 +30,11 @@ func TestRevisionsStoreScriptsThatTheLastReleaseCanRun(t *testing.T) {
 
 		revision = s.View().Set(spec.DefaultNS, "db").Revision
 		files := s.View().Revision(spec.DefaultNS, "db", revision).Template.Processes[0].Files
-		needsDBManager := func(script string) bool { return strings.Contains(script, programs.DBManager) }
+		needsDBManager := func(script string) bool { return strings.Contains(script, builtin.DBManager) }
 		if slices.ContainsFunc(files, func(f spec.File) bool { return needsDBManager(f.Content) }) {
 			t.Error("the revision stores a script that needs supd-db")
 		}
-		if !slices.ContainsFunc(slices.Collect(maps.Values(programs.Replacements(files))), needsDBManager) {
+		if !slices.ContainsFunc(slices.Collect(maps.Values(builtin.Replacements(files))), needsDBManager) {
 			t.Error("a node does not replace the stored scripts with the current ones")
 		}
 		return revision

@@ -29,7 +29,7 @@ var redisSynonyms = strings.NewReplacer("slave", "replica", "primary", "master",
 // RedisSettingKey is SettingKey for Redis and Valkey.
 func RedisSettingKey(name string) string { return redisSynonyms.Replace(SettingKey(name)) }
 
-// configuration checks what holds for every database. The set's Program checks the rest (see programs.CheckConfiguration).
+// configuration checks what holds for every database. The set's Program checks the rest (see builtin.CheckConfiguration).
 func (v *validator) configuration(s *StatefulSetSpec) {
 	fits := v.atMost("spec.settings", len(s.Settings), maxItems) && v.atMost("spec.access", len(s.Access), maxItems) &&
 		v.atMost("spec.logins", len(s.Logins), maxItems) && v.atMost("spec.databases", len(s.Databases), maxItems)

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper/network"
+	"supd/supervisor/programs/builtin"
 )
 
 // awaitsSuccessor reports whether the clients of a set's primary should wait for the next one instead of being refused. set may be nil.
@@ -35,7 +35,7 @@ func runsPostgres(v *state.View, m *state.Member) bool {
 	if revision == nil {
 		return false
 	}
-	program := programs.Of(revision.Template.Processes[0].Exec)
+	program := builtin.Of(revision.Template.Processes[0].Exec)
 	return program != nil && program.Name() == "postgres"
 }
 

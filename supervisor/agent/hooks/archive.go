@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/keeper"
-	"supd/supervisor/node/dbmanager/wire"
+	"supd/supervisor/programs/dbmanager/wire"
 	"supd/supervisor/spec"
 )
 

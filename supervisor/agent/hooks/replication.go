@@ -12,9 +12,9 @@ import (
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
-	"supd/supervisor/node/dbmanager/wire"
+	"supd/supervisor/programs/builtin"
+	"supd/supervisor/programs/dbmanager/wire"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
 )
@@ -135,7 +135,7 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 // The shutdown that follows is then short.
 func (hr *Runner) Checkpoint(ctx context.Context) error {
 	main, ok := hr.stoppedServer()
-	command := programs.CheckpointCommand(main)
+	command := builtin.CheckpointCommand(main)
 	if !ok || command == nil {
 		return nil
 	}
@@ -143,7 +143,7 @@ func (hr *Runner) Checkpoint(ctx context.Context) error {
 	// Redis's checkpoint omits the final snapshot, but whoever keeps a server down may be about to copy that file.
 	why := hr.Part.Member.Why
 	staysDown := why == state.WhyRequested || why == state.WhyShutdown || hr.Part.Set.Deleting
-	if staysDown && programs.IsAsynchronous(main) {
+	if staysDown && builtin.IsAsynchronous(main) {
 		return nil
 	}
 
@@ -191,7 +191,7 @@ func (hr *Runner) StatusBeforeHook(ctx context.Context) (final reconcile.FinalSt
 }
 
 func (hr *Runner) readPosition(ctx context.Context, status reconcile.Task) (final reconcile.FinalStatus, whyUnknown string) {
-	if main, ok := hr.stoppedServer(); !ok || !hr.Part.Member.Stopping() || !programs.IsAsynchronous(main) {
+	if main, ok := hr.stoppedServer(); !ok || !hr.Part.Member.Stopping() || !builtin.IsAsynchronous(main) {
 		return final, ""
 	}
 

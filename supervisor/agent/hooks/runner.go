@@ -17,9 +17,9 @@ import (
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/agent/storage"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
-	"supd/supervisor/node/dbmanager/wire"
+	"supd/supervisor/programs/builtin"
+	"supd/supervisor/programs/dbmanager/wire"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
 )
@@ -71,7 +71,7 @@ type Call struct {
 
 // ConfigureCall returns the step with which the database server of a process loads its configuration.
 func ConfigureCall(process string, as state.ConfiguredAs) Call {
-	command := spec.Hook{Command: []string{spec.ScriptDir + "/" + programs.ConfigureCommand}}
+	command := spec.Hook{Command: []string{spec.ScriptDir + "/" + builtin.ConfigureCommand}}
 	return Call{Hook: spec.ConfigureStep, Process: process, Definition: &command, ConfiguresAs: as}
 }
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -29,7 +29,7 @@ func TestMariaDBSeesItsFilesWhereAppArmorPermitsThem(t *testing.T) {
 		{"a volume at the permitted directory", "mariadb", "mariadb", "/var/lib/mariadb", nil},
 		{"another database", "redis", "redis", "/data", nil},
 	} {
-		e := spec.Exec{Image: c.image, Env: programs.For(c.program).Spec().Env, Mounts: []spec.Mount{{MountPath: spec.ScriptDir}}}
+		e := spec.Exec{Image: c.image, Env: builtin.For(c.program).Spec().Env, Mounts: []spec.Mount{{MountPath: spec.ScriptDir}}}
 		mounts := rd.permittedMounts(e, []keeper.Mount{
 			{Source: "/volume", Target: c.volume},
 			{Source: "/scratch", Target: "/opt/supd-program/run"},

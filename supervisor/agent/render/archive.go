@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 	"supd/volumes"
@@ -42,7 +42,7 @@ func (rd Renderer) RestoreTestDir(dirs map[string]volumes.Dir) string {
 func (rd Renderer) restoreTestMounts(e spec.Exec, mounts []keeper.Mount, dirs map[string]volumes.Dir) []keeper.Mount {
 	dir := rd.RestoreTestDir(dirs)
 	isTaken := slices.ContainsFunc(mounts, func(m keeper.Mount) bool { return m.Target == spec.ArchiveTestDir })
-	if dir == "" || isTaken || !programs.UsesDBManager(e) || IsMissing(dir) {
+	if dir == "" || isTaken || !builtin.UsesDBManager(e) || IsMissing(dir) {
 		return nil
 	}
 	return []keeper.Mount{{Source: dir, Target: spec.ArchiveTestDir}}
@@ -60,7 +60,7 @@ func (r *Rendering) WithReadOnlyData(x keeper.Exec) keeper.Exec {
 
 	for i, m := range x.Mounts {
 		inVolume := slices.ContainsFunc(r.dataDirs, func(dir string) bool { return spec.Covers(dir, m.Source) })
-		isForTest := m.Target == spec.ArchiveTestDir || m.Target == programs.PermittedPath(spec.ArchiveTestDir)
+		isForTest := m.Target == spec.ArchiveTestDir || m.Target == builtin.PermittedPath(spec.ArchiveTestDir)
 		if (inVolume || m.HostType != "") && !isForTest {
 			x.Mounts[i].ReadOnly = true
 		}

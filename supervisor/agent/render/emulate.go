@@ -16,10 +16,10 @@ import (
 
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/probe"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
-	"supd/supervisor/node/dbmanager/wire"
+	"supd/supervisor/programs/builtin"
+	"supd/supervisor/programs/dbmanager/wire"
 	"supd/supervisor/spec"
 )
 
@@ -149,12 +149,12 @@ func EmulatesImage(t *spec.Template) bool {
 func missingPackage(t *spec.Template, root RootFS, lookup func(name string) (Account, error)) error {
 	all := spec.StatefulSetSpec{Processes: t.Processes, Init: t.Init}
 	for _, use := range all.Images() {
-		b := programs.Of(use.Exec)
+		b := builtin.Of(use.Exec)
 		if b == nil || b.User != use.User || use.Runtime() == spec.PulledImage {
 			continue
 		}
 		if _, err := lookup(use.User); err != nil {
-			install := programs.InstallerOf(root.files()).Command(b.PackagesFor(t))
+			install := builtin.InstallerOf(root.files()).Command(b.PackagesFor(t))
 			return failure.Newf(spec.ReasonUserUnknown,
 				"%v. Image %s needs a package that creates this user. To install the package, run: %s", err, use.Image, install)
 		}
@@ -166,7 +166,7 @@ func missingPackage(t *spec.Template, root RootFS, lookup func(name string) (Acc
 func findUser(name string, lookup func(string) (*user.User, error)) (*user.User, error) {
 	u, err := lookup(name)
 	_, unknown := errors.AsType[user.UnknownUserError](err)
-	if substitute := programs.SubstituteUser(name); unknown && substitute != "" {
+	if substitute := builtin.SubstituteUser(name); unknown && substitute != "" {
 		return lookup(substitute)
 	}
 	return u, err
@@ -175,16 +175,16 @@ func findUser(name string, lookup func(string) (*user.User, error)) (*user.User,
 // programVars returns the variables that the scripts of a built-in Program need for the process at index.
 func (rd Renderer) programVars(index int) []template.Var {
 	t := rd.Part.Template
-	if programs.RefusalFile(t.Processes[index].Exec) == "" {
+	if builtin.RefusalFile(t.Processes[index].Exec) == "" {
 		return nil
 	}
-	return []template.Var{{Name: programs.SidecarVariable, Value: strconv.FormatBool(programs.Sidecar(*t, index, rd.Part.VolumeNames()))}}
+	return []template.Var{{Name: builtin.SidecarVariable, Value: strconv.FormatBool(builtin.Sidecar(*t, index, rd.Part.VolumeNames()))}}
 }
 
 // withCurrentScripts returns a process's files with this version's scripts in place of the unedited scripts of an earlier
 // release. It also returns the new scripts by path.
 func withCurrentScripts(proc spec.Process, files []givenFile) ([]givenFile, map[string]string) {
-	replaced := programs.Replacements(proc.Files)
+	replaced := builtin.Replacements(proc.Files)
 	files = slices.Clone(files)
 	for i, file := range files {
 		if script, ok := replaced[file.Path]; ok {
@@ -195,12 +195,12 @@ func withCurrentScripts(proc spec.Process, files []givenFile) ([]givenFile, map[
 }
 
 // DBManagerFile is the member's own link to the supd-db that belongs to its scripts.
-func (rd Renderer) DBManagerFile() string { return filepath.Join(rd.Dir(), "lib", programs.DBManager) }
+func (rd Renderer) DBManagerFile() string { return filepath.Join(rd.Dir(), "lib", builtin.DBManager) }
 
 // SidecarDBManagerFile is a second link, for the processes after the main one. Their directory lacks the set's
 // configuration, which is meant for the main server alone.
 func (rd Renderer) SidecarDBManagerFile() string {
-	return filepath.Join(rd.Dir(), "sidecar-lib", programs.DBManager)
+	return filepath.Join(rd.Dir(), "sidecar-lib", builtin.DBManager)
 }
 
 // hideConfiguration makes the mounts of a sidecar show SidecarDBManagerFile.
@@ -215,36 +215,36 @@ func (rd Renderer) hideConfiguration(mounts []keeper.Mount) {
 // dbManagerMounts shows supd-db to a program whose scripts may call it. A member that 0.4.0 or an earlier release prepared
 // has neither the file nor such scripts.
 func (rd Renderer) dbManagerMounts(e spec.Exec) []keeper.Mount {
-	if !programs.UsesDBManager(e) || IsMissing(rd.DBManagerFile()) {
+	if !builtin.UsesDBManager(e) || IsMissing(rd.DBManagerFile()) {
 		return nil
 	}
-	return []keeper.Mount{{Source: filepath.Dir(rd.DBManagerFile()), Target: programs.DBManagerDir, ReadOnly: true}}
+	return []keeper.Mount{{Source: filepath.Dir(rd.DBManagerFile()), Target: builtin.DBManagerDir, ReadOnly: true}}
 }
 
 // programDataPaths returns the paths that a built-in Program may name when it refuses to start one of the template's servers.
 func programDataPaths(t *spec.Template) (paths []string) {
 	for _, proc := range t.Processes {
-		paths = append(paths, programs.DataPaths(proc.Exec)...)
+		paths = append(paths, builtin.DataPaths(proc.Exec)...)
 	}
 	return paths
 }
 
 // isProgramDirectory reports whether a mount point is one of the directories that a built-in Program provides.
 func isProgramDirectory(target string) bool {
-	provides := func(b *programs.BuiltIn) bool { return b.HasDirectory(target) }
-	return target == programs.DBManagerDir || slices.ContainsFunc(programs.All(), provides)
+	provides := func(b *builtin.BuiltIn) bool { return b.HasDirectory(target) }
+	return target == builtin.DBManagerDir || slices.ContainsFunc(builtin.All(), provides)
 }
 
 // mayPrintSecrets reports whether a probe may print the secrets that its process knows. The replication script of a
 // built-in Program prints none.
-func mayPrintSecrets(p *spec.Probe) bool { return !programs.IsReplicationProbe(p) }
+func mayPrintSecrets(p *spec.Probe) bool { return !builtin.IsReplicationProbe(p) }
 
 // Program holds what the agent needs to watch where a process that runs a built-in Program or an image keeps its data.
 type Program struct {
 	Process string
 	// Replaced has the hashes of the scripts that replace those of the revision, by path in spec.ProgramScratch.
 	Replaced map[string]string
-	// check runs programs.DataCommand. It is nil if the server cannot choose locations while it runs.
+	// check runs builtin.DataCommand. It is nil if the server cannot choose locations while it runs.
 	check *runner
 }
 
@@ -254,14 +254,14 @@ func (rd Renderer) KeptDir() string { return filepath.Join(rd.Dir(), "kept") }
 // addProgram adds the process's built-in Program to r, if there is anything to watch. files are the process's files.
 func (rd Renderer) addProgram(r *Rendering, proc spec.Process, files []File, start keeper.Start) {
 	program := Program{Process: proc.Name, Replaced: map[string]string{}}
-	scripts := programs.ScriptsPath(proc.Exec)
+	scripts := builtin.ScriptsPath(proc.Exec)
 	for _, f := range files {
 		if f.StartOnly && filepath.Dir(f.Rel) == scripts {
 			program.Replaced[f.Rel] = f.Sum()
 		}
 	}
 
-	guarded, command := programs.Guard(proc)
+	guarded, command := builtin.Guard(proc)
 	guarded = guarded && len(rd.Part.Volumes) > 0
 	addCommand := func(name, text string) {
 		r.Files = append(r.Files, File{
@@ -270,14 +270,14 @@ func (rd Renderer) addProgram(r *Rendering, proc spec.Process, files []File, sta
 		})
 	}
 
-	if upgrade := programs.UpgradeScript(proc); guarded && upgrade != "" {
-		addCommand(programs.UpgradeCommand, upgrade)
+	if upgrade := builtin.UpgradeScript(proc); guarded && upgrade != "" {
+		addCommand(builtin.UpgradeCommand, upgrade)
 	}
-	if configure := programs.ConfigureScript(proc); configure != "" {
-		addCommand(programs.ConfigureCommand, configure)
+	if configure := builtin.ConfigureScript(proc); configure != "" {
+		addCommand(builtin.ConfigureCommand, configure)
 	}
 	if guarded && command != "" {
-		addCommand(programs.DataCommand, command)
+		addCommand(builtin.DataCommand, command)
 		run := keeper.Run{Member: start.Member, Process: start.Process, Exec: start.Exec, MaxOutput: probe.MaxBody, Fence: start.Fence}
 		run.Env = nil
 		run.Mounts = slices.Clone(run.Mounts) // the choice of a shell edits the original
@@ -323,7 +323,7 @@ func (p Program) HasOwnSharedMemory() bool {
 }
 
 // KeepSharedMemory waits until the server has exited, and then copies its protected data from /dev/shm to disk. It first
-// writes token to programs.KeepingFile. It requires HasOwnSharedMemory.
+// writes token to builtin.KeepingFile. It requires HasOwnSharedMemory.
 func (p Program) KeepSharedMemory(ctx context.Context, k Keeper, token string, timeout time.Duration) error {
 	keep := *p.check
 	keep.run.Cgroup = "keep." + p.Process // the cgroup of the process is emptied when the process exits
@@ -334,14 +334,14 @@ func (r runner) runDataCommand(ctx context.Context, k Keeper, timeout time.Durat
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	exit, err := keeperRunner{&r, k}.RunProbe(ctx, append([]string{spec.ScriptDir + "/" + programs.DataCommand}, args...), timeout)
+	exit, err := keeperRunner{&r, k}.RunProbe(ctx, append([]string{spec.ScriptDir + "/" + builtin.DataCommand}, args...), timeout)
 	switch {
 	case err != nil:
 		return err
 	case exit.TimedOut:
-		return fmt.Errorf("%s timed out after %s", programs.DataCommand, timeout)
+		return fmt.Errorf("%s timed out after %s", builtin.DataCommand, timeout)
 	case exit.Code != 0:
-		return fmt.Errorf("%s exited with status %d: %s", programs.DataCommand, exit.Code, failure.OneLine(string(exit.Output)))
+		return fmt.Errorf("%s exited with status %d: %s", builtin.DataCommand, exit.Code, failure.OneLine(string(exit.Output)))
 	}
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"supd/supervisor/agent/failure"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 	"supd/volumes"
@@ -156,7 +156,7 @@ const (
 // authorityMounts lends the host's certificate authorities to a built-in Program whose image has none, as the official
 // images of databases do. Its archive could otherwise not verify a public S3 endpoint.
 func (rd Renderer) authorityMounts(e spec.Exec) (mounts []keeper.Mount) {
-	if e.Runtime() != spec.PulledImage || programs.Of(e) == nil {
+	if e.Runtime() != spec.PulledImage || builtin.Of(e) == nil {
 		return nil
 	}
 	image := rd.imageOf(e)

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -143,7 +143,7 @@ func (im imageFS) checkDirs(t *spec.Template, e spec.Exec) error {
 
 // checkTools refuses an image that lacks a program which the scripts of a built-in Program need.
 func (im imageFS) checkTools(t *spec.Template, e spec.Exec) error {
-	b := programs.Of(e)
+	b := builtin.Of(e)
 	if b == nil {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 
 	continuity "github.com/containerd/continuity/fs"
 
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -65,7 +65,7 @@ func (rd Renderer) withoutAliases(e spec.Exec) []spec.Mount {
 // mounts. An entry point expects them to exist, because a container runtime creates them.
 func (rd Renderer) DeclaredSubPaths(e spec.Exec) (parts []spec.Mount) {
 	declared := rd.Part.Template.Image(e.Image)
-	if declared == nil || programs.Of(e) != nil {
+	if declared == nil || builtin.Of(e) != nil {
 		return nil
 	}
 

@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
-	"supd/supervisor/node/dbmanager/wire"
+	"supd/supervisor/programs/builtin"
+	"supd/supervisor/programs/dbmanager/wire"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/unixsock"
 )
@@ -30,7 +30,7 @@ type Manager struct {
 
 // managerOf returns the zero value unless the process has the unedited scripts of a set with failover.
 func (rd Renderer) managerOf(proc spec.Process) Manager {
-	runDir := programs.ManagedRunDir(proc)
+	runDir := builtin.ManagedRunDir(proc)
 	if runDir == "" {
 		return Manager{}
 	}
@@ -41,7 +41,7 @@ func (rd Renderer) managerOf(proc spec.Process) Manager {
 // keeper must run the command: it is another one, the member still runs older scripts, or its manager has failed. advances gets the
 // output as it arrives, and reports whether the time limit starts again. It may be nil.
 func (m Manager) Run(ctx context.Context, run keeper.Run, advances func(output []byte) bool) (result keeper.RunResult, answered bool) {
-	return m.ask(ctx, programs.ManagedCommand(run.Argv), run, advances)
+	return m.ask(ctx, builtin.ManagedCommand(run.Argv), run, advances)
 }
 
 // ask runs a command of the manager with the variables and limits of run.

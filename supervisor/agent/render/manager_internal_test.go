@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"supd/supervisor/keeper"
-	"supd/supervisor/node/dbmanager/wire"
+	"supd/supervisor/programs/dbmanager/wire"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
 	"supd/supervisor/sys/unixsock"

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -46,7 +46,7 @@ func (rd Renderer) KeyReaders() (uids []uint32, err error) {
 
 // serverUser returns the user that a built-in Program switches to, if the process starts it as root.
 func (rd Renderer) serverUser(p spec.Process) []string {
-	user := programs.UserAfterRoot(p.Exec)
+	user := builtin.UserAfterRoot(p.Exec)
 	if user == "" {
 		return nil
 	}

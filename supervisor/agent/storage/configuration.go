@@ -17,7 +17,7 @@ import (
 
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
-	"supd/supervisor/node/dbmanager/wire"
+	"supd/supervisor/programs/dbmanager/wire"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )

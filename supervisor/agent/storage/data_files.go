@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// programs.DataCommand can ask only a running server where its data is. After the server has exited, the node recognizes the
+// builtin.DataCommand can ask only a running server where its data is. After the server has exited, the node recognizes the
 // files that it may have written since the last check by their names or their contents.
 
 // dataFormat describes the data files of a server that can choose locations while it runs.
@@ -20,7 +20,7 @@ type dataFormat struct {
 	DataAt func(path string, head func() string) string
 }
 
-// dataFormats returns the formats of all servers that have a programs.DataCommand.
+// dataFormats returns the formats of all servers that have a builtin.DataCommand.
 func dataFormats() []dataFormat {
 	return []dataFormat{{"postgres", postgresDataAt}, {"mariadbd", mariadbDataAt}, {"redis-server", redisDataAt}}
 }

@@ -14,7 +14,7 @@ import (
 	"syscall"
 
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/durable"
 )
@@ -35,17 +35,17 @@ type dbManagers struct {
 
 // provideDBManager gives the member this build's supd-db. It must be called whenever the member's scripts are written.
 func (mb *Member) provideDBManager(ctx context.Context) error {
-	if mb.dbManagers.open == nil || !slices.ContainsFunc(mb.part.Template.Execs(), programs.UsesDBManager) {
+	if mb.dbManagers.open == nil || !slices.ContainsFunc(mb.part.Template.Execs(), builtin.UsesDBManager) {
 		return nil
 	}
 
 	links := []string{mb.renderer.DBManagerFile()}
-	if slices.ContainsFunc(mb.part.Template.Processes[1:], func(p spec.Process) bool { return programs.UsesDBManager(p.Exec) }) {
+	if slices.ContainsFunc(mb.part.Template.Processes[1:], func(p spec.Process) bool { return builtin.UsesDBManager(p.Exec) }) {
 		links = append(links, mb.renderer.SidecarDBManagerFile())
 	}
 	for _, path := range links {
 		if err := mb.dbManagers.link(ctx, path); err != nil {
-			return render.WriteFailure(filepath.Join(programs.DBManagerDir, programs.DBManager), err)
+			return render.WriteFailure(filepath.Join(builtin.DBManagerDir, builtin.DBManager), err)
 		}
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/volumes"
 )
@@ -24,7 +24,7 @@ func (mb *Member) fsGroup() (gid int, ok bool) {
 	if mb.part.Set == nil {
 		return 0, false
 	}
-	return programs.FSGroup(mb.part.Set.Spec.Volumes, mb.part.Template)
+	return builtin.FSGroup(mb.part.Set.Spec.Volumes, mb.part.Template)
 }
 
 // applyFSGroup gives the fsGroup access to the volumes that were created for another user or group. The member must not be

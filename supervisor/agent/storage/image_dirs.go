@@ -12,7 +12,7 @@ import (
 	continuity "github.com/containerd/continuity/fs"
 
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/durable"
 	"supd/volumes"
@@ -31,7 +31,7 @@ const (
 // start, and its database may refuse such a directory.
 func (mb *Member) opensDirs() bool {
 	t := mb.part.Template
-	return t.PullsImages() && programs.Of(t.Processes[0].Exec) == nil
+	return t.PullsImages() && builtin.Of(t.Processes[0].Exec) == nil
 }
 
 // CloseVolume keeps the host's users out of a volume whose files come from an image.

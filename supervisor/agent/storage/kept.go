@@ -22,14 +22,14 @@ import (
 
 // A built-in Program checks its server's locations only after the start has emptied the scratch directories. The agent
 // therefore moves the previous directories to kept/NUMBER, and deletes them when the check has passed. It never deletes
-// directories that hold a path from programs.ProtectedFile, or data that no check has seen (see unchecked.go).
+// directories that hold a path from builtin.ProtectedFile, or data that no check has seen (see unchecked.go).
 
 const (
 	// scratchDirs is the parent of the scratch directories, in the run directory and in a kept start.
 	scratchDirs = "scratch"
 	// privateDirs is the parent of the private /tmp and /var/tmp, in the same places.
 	privateDirs = "private"
-	// unusedMarker is a file in scratchDirs. It means that no server has run unless there is a programs.CheckedFile.
+	// unusedMarker is a file in scratchDirs. It means that no server has run unless there is a builtin.CheckedFile.
 	unusedMarker = ".guarded"
 	// neededPrefix and a process's name form a file in a kept start. It has the protected paths that exist there.
 	neededPrefix = "needed."
@@ -217,13 +217,13 @@ func writeNeeded(dir, list, lines string) error {
 	return cmp.Or(file.Write(), syncPaths(filepath.Join(dir, list), dir))
 }
 
-// pathOfLine returns the path relative to the run directory from a line of a programs.ProtectedFile.
+// pathOfLine returns the path relative to the run directory from a line of a builtin.ProtectedFile.
 func pathOfLine(line string) string {
 	path, _, _ := strings.Cut(line, "\t")
 	return path
 }
 
-// linesWithData returns those lines of a programs.ProtectedFile whose paths hold data in dir.
+// linesWithData returns those lines of a builtin.ProtectedFile whose paths hold data in dir.
 func linesWithData(dir, text string) []string {
 	lines := slices.Compact(slices.Sorted(strings.SplitSeq(text, "\n")))
 	return slices.DeleteFunc(lines, func(line string) bool {

@@ -15,9 +15,9 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/node/images"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/durable"
 	"supd/supervisor/sys/xslices"
@@ -68,7 +68,7 @@ func hasPossibleDataSuffix(layer string) bool {
 // guardsOwnData reports whether a layer belongs to a built-in Program, which knows where its server keeps data.
 func guardsOwnData(rd render.Renderer, layer string) bool {
 	return rd.Part.Template != nil && slices.ContainsFunc(rd.Part.Template.Processes, func(p spec.Process) bool {
-		return p.Name == processOfLayer(layer) && programs.Of(p.Exec) != nil
+		return p.Name == processOfLayer(layer) && builtin.Of(p.Exec) != nil
 	})
 }
 

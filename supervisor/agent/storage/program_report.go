@@ -19,7 +19,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -33,11 +33,11 @@ func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramR
 	mb.saving.Lock()
 	defer mb.saving.Unlock()
 
-	outside, outsideErr := programFiles(mb.renderer.Dir(), programs.OutsideFile)
-	warnings, warningsErr := programFiles(mb.renderer.Dir(), programs.WarningFile)
-	archive, archiveErr := programFiles(mb.renderer.Dir(), programs.ArchiveFile)
-	collations, collationsErr := programFiles(mb.renderer.Dir(), programs.CollationsFile)
-	notices, noticesErr := programFiles(mb.renderer.Dir(), programs.NoticesFile)
+	outside, outsideErr := programFiles(mb.renderer.Dir(), builtin.OutsideFile)
+	warnings, warningsErr := programFiles(mb.renderer.Dir(), builtin.WarningFile)
+	archive, archiveErr := programFiles(mb.renderer.Dir(), builtin.ArchiveFile)
+	collations, collationsErr := programFiles(mb.renderer.Dir(), builtin.CollationsFile)
+	notices, noticesErr := programFiles(mb.renderer.Dir(), builtin.NoticesFile)
 	starts, keptErr := mb.keptStarts()
 	left, leftErr := mb.leftByEarlierServer()
 	if err := errors.Join(outsideErr, warningsErr, archiveErr, collationsErr, noticesErr, keptErr, leftErr); err != nil {
@@ -52,7 +52,7 @@ func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramR
 		addOutside(&report, program.Process, outside[program.Process])
 		warning, _, _ := strings.Cut(warnings[program.Process], "\n")
 		if names := collations[program.Process]; names != "" { // it takes precedence, because queries can return wrong results
-			warning = programs.CollationWarning + names
+			warning = builtin.CollationWarning + names
 		}
 		report.Warning = cmp.Or(report.Warning, failure.OneLine(warning))
 		report.Archive = cmp.Or(report.Archive, failure.OneLine(archive[program.Process]))
@@ -68,7 +68,7 @@ const maxNotices = 16
 
 var noticeWord = regexp.MustCompile(`^[a-z][a-z-]{0,39}$`)
 
-// addNotices returns a list with the valid lines of a process's programs.NoticesFile that it lacks.
+// addNotices returns a list with the valid lines of a process's builtin.NoticesFile that it lacks.
 func addNotices(list state.NoticeList, lines string) state.NoticeList {
 	for word, detail := range state.NoticeList(lines).All() {
 		hasRoom := strings.Count(string(list), "\n") < maxNotices
@@ -79,14 +79,14 @@ func addNotices(list state.NoticeList, lines string) state.NoticeList {
 	return list
 }
 
-// addOutside adds the lines of a process's programs.OutsideFile to a report.
+// addOutside adds the lines of a process's builtin.OutsideFile to a report.
 func addOutside(report *state.ProgramReport, process, lines string) {
 	for line := range strings.Lines(lines) {
 		kind, path, _ := strings.Cut(failure.OneLine(line), " ")
 		switch {
-		case kind == programs.OutsideFixed: // it takes precedence, because the user must export it before a stop
+		case kind == builtin.OutsideFixed: // it takes precedence, because the user must export it before a stop
 			report.AtRisk, report.RescueIn = path, ""
-		case kind == programs.OutsideMovable && report.AtRisk == "":
+		case kind == builtin.OutsideMovable && report.AtRisk == "":
 			report.AtRisk, report.RescueIn = path, process
 		}
 	}
@@ -96,7 +96,7 @@ func addOutside(report *state.ProgramReport, process, lines string) {
 // They are the paths that the member sees, or the host's for data that no check has seen and for what earlier starts have
 // left. It reads the disk, because the report of a stopped member does not change.
 func DataOutsideVolumes(rd render.Renderer) (paths []string, err error) {
-	outside, err := programFiles(rd.Dir(), programs.OutsideFile)
+	outside, err := programFiles(rd.Dir(), builtin.OutsideFile)
 	if err != nil {
 		return nil, err
 	}
@@ -149,12 +149,12 @@ func TemporaryData(rd render.Renderer) ([]string, error) {
 // HasDataInSharedMemory reports whether the server of a process has stored data in /dev/shm.
 func (mb *Member) HasDataInSharedMemory(process string) (bool, error) {
 	protected, err := protectedPaths(mb.renderer.Dir())
-	return strings.Contains(protected[process], programs.KeptSharedMemory), err
+	return strings.Contains(protected[process], builtin.KeptSharedMemory), err
 }
 
-// IsKeeping reports whether a process's programs.KeepingFile has the token.
+// IsKeeping reports whether a process's builtin.KeepingFile has the token.
 func (mb *Member) IsKeeping(process, token string) (bool, error) {
-	tokens, err := programFiles(mb.renderer.Dir(), programs.KeepingFile)
+	tokens, err := programFiles(mb.renderer.Dir(), builtin.KeepingFile)
 	return strings.TrimSpace(tokens[process]) == token, err
 }
 
@@ -169,29 +169,29 @@ func (mb *Member) runsOldScripts(program render.Program) bool {
 // guarded reports whether the member's next start runs the data guard.
 func (mb *Member) guarded() bool {
 	return len(mb.part.Volumes) > 0 && slices.ContainsFunc(mb.part.Template.Processes, func(proc spec.Process) bool {
-		guarded, _ := programs.Guard(proc)
+		guarded, _ := builtin.Guard(proc)
 		return guarded
 	})
 }
 
 // passedChecks returns an entry for each process whose server has passed the data guard.
 func passedChecks(dir string) (map[string]string, error) {
-	return programFiles(dir, programs.CheckedFile)
+	return programFiles(dir, builtin.CheckedFile)
 }
 
-// protectedPaths returns the lines of each process's programs.ProtectedFile.
+// protectedPaths returns the lines of each process's builtin.ProtectedFile.
 func protectedPaths(dir string) (map[string]string, error) {
-	return programFiles(dir, programs.ProtectedFile)
+	return programFiles(dir, builtin.ProtectedFile)
 }
 
-// uncheckedPeriods returns the lines of each process's programs.UncheckedFile.
+// uncheckedPeriods returns the lines of each process's builtin.UncheckedFile.
 func uncheckedPeriods(dir string) (map[string]string, error) {
-	return programFiles(dir, programs.UncheckedFile)
+	return programFiles(dir, builtin.UncheckedFile)
 }
 
 // checkedUntil returns the time up to which the checks have covered each process's latest server.
 func checkedUntil(dir string) (map[string]string, error) {
-	return programFiles(dir, programs.CheckedUntilFile)
+	return programFiles(dir, builtin.CheckedUntilFile)
 }
 
 // programFiles reads the files of one name that the scripts have written, by process. dir is the run directory or a kept
@@ -233,7 +233,7 @@ const maxRefusal = 2 << 10
 
 // Refusal returns why the process's built-in Program did not start its server, or "".
 func (mb *Member) Refusal(proc spec.Process) string {
-	name := programs.RefusalFile(proc.Exec)
+	name := builtin.RefusalFile(proc.Exec)
 	if name == "" {
 		return ""
 	}

@@ -53,7 +53,7 @@ func parsePeriod(line string) period {
 }
 
 // uncheckedData returns the unprotected data files in the current directories that no check has seen, by process. The
-// texts are in the format of programs.ProtectedFile, without the paths that the process sees.
+// texts are in the format of builtin.ProtectedFile, without the paths that the process sees.
 func uncheckedData(rd render.Renderer) (map[string]string, error) {
 	periods, endedErr := uncheckedPeriods(rd.Dir())
 	latest, latestErr := checkedUntil(rd.Dir())

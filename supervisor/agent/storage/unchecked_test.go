@@ -12,7 +12,7 @@ import (
 
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -23,7 +23,7 @@ func TestUncheckedDataIsFound(t *testing.T) {
 		tablespace = own + "0/ts/PG_15_202209061"
 	)
 	before, after := time.Now().Add(-time.Hour).UnixMicro(), time.Now().Add(time.Hour).UnixMicro()
-	checkedBefore := map[string]string{programs.CheckedUntilFile: fmt.Sprintln(before)}
+	checkedBefore := map[string]string{builtin.CheckedUntilFile: fmt.Sprintln(before)}
 
 	for name, c := range map[string]struct {
 		program string
@@ -42,20 +42,20 @@ func TestUncheckedDataIsFound(t *testing.T) {
 		"a sidecar's files":        {"redis", checkedBefore, []string{"scratch/cache/dump.rdb", "scratch/supd-program/side/0/dump.rdb"}, ""},
 		"disposable data":          {"redis", nil, []string{"private/tmp/keys"}, ""},
 		"a backup that a check has seen": {
-			"redis", map[string]string{programs.CheckedUntilFile: fmt.Sprintln(after)}, []string{"private/tmp/keys"}, "",
+			"redis", map[string]string{builtin.CheckedUntilFile: fmt.Sprintln(after)}, []string{"private/tmp/keys"}, "",
 		},
 		"a record that a power failure has emptied": {
-			"redis", map[string]string{programs.CheckedUntilFile: ""}, []string{"private/tmp/keys"}, "private/tmp/keys",
+			"redis", map[string]string{builtin.CheckedUntilFile: ""}, []string{"private/tmp/keys"}, "private/tmp/keys",
 		},
 		"the file of a server that was restarted in place": {
 			"redis",
-			map[string]string{programs.UncheckedFile: fmt.Sprintln(before, after), programs.CheckedUntilFile: fmt.Sprintln(after)},
+			map[string]string{builtin.UncheckedFile: fmt.Sprintln(before, after), builtin.CheckedUntilFile: fmt.Sprintln(after)},
 			[]string{"private/tmp/keys"},
 			"private/tmp/keys",
 		},
 		"a location that a check has reported": {
 			"postgres",
-			map[string]string{programs.CheckedUntilFile: fmt.Sprintln(before), programs.ProtectedFile: own + "0/ts\t/ts\n"},
+			map[string]string{builtin.CheckedUntilFile: fmt.Sprintln(before), builtin.ProtectedFile: own + "0/ts\t/ts\n"},
 			[]string{tablespace + "/5/16385"},
 			"",
 		},
@@ -72,7 +72,7 @@ func TestUncheckedDataIsFound(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			for _, script := range programs.For(c.program).Spec().Scripts {
+			for _, script := range builtin.For(c.program).Spec().Scripts {
 				write(own+"bin/"+script.Name, "")
 			}
 			for record, content := range c.records {

@@ -5,7 +5,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -22,7 +22,7 @@ func (t *setTracer) addDataAtRisk() {
 	if r == nil || t.ready == 0 || len(t.set.Spec.Volumes) == 0 {
 		return
 	}
-	if risk := programs.DataAtRisk(&t.set.Spec, r.Template); risk != "" {
+	if risk := builtin.DataAtRisk(&t.set.Spec, r.Template); risk != "" {
 		t.entry(t.ref, reasonDataAtRisk, func(p *problem) {
 			p.Severity = api.SeverityError
 			p.Title = t.ref.Name + " will lose its data at the next restart"

@@ -7,7 +7,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -25,7 +25,7 @@ func HasUnprobedServer(set *spec.StatefulSetSpec, t spec.Template) bool {
 		return skipsProbe(main)
 	}
 
-	program := programs.Of(main.Exec)
+	program := builtin.Of(main.Exec)
 	if program == nil || len(set.Processes) == 0 || len(set.Processes[0].Command) == 0 {
 		return false
 	}

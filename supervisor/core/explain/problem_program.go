@@ -6,7 +6,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 )
 
 // Reasons for what nodes observe about built-in Programs.
@@ -84,7 +84,7 @@ func (t *setTracer) describeDataAtRisk(p *problem, m *state.Member) {
 
 	steps := []string{
 		t.command("stop " + m.Name() + " --wait"),
-		t.command("exec "+m.Name()+" -c "+report.RescueIn) + " -- " + programs.DataCommand + " rescue",
+		t.command("exec "+m.Name()+" -c "+report.RescueIn) + " -- " + builtin.DataCommand + " rescue",
 		t.command("start " + m.Name()),
 	}
 	p.Next = "move the data into the volume, either with the server's own commands or while the member is stopped"
@@ -96,7 +96,7 @@ func (t *setTracer) describeDataAtRisk(p *problem, m *state.Member) {
 func (t *setTracer) addProgramWarnings(m *state.Member) {
 	report := m.Seen.Program
 	isAboutFiles := strings.Contains(report.Warning, "volume") || strings.Contains(report.Warning, "temporary files") // a warning has no kind
-	if strings.HasPrefix(report.Warning, programs.CollationWarning) {
+	if strings.HasPrefix(report.Warning, builtin.CollationWarning) {
 		t.addProgramMember(m, reasonCollation, func(p *problem) {
 			p.verb = verb{"may sort text differently than its indexes", "may sort text differently than their indexes"}
 			p.Message = report.Warning + ". Indexes on text can return wrong results, and can accept duplicates"
@@ -133,7 +133,7 @@ func (t *setTracer) addProgramWarnings(m *state.Member) {
 			p.verb = verb{"may store data outside its volumes", "may store data outside their volumes"}
 			p.Message = "node " + m.Node + " cannot check where the server keeps its data"
 			p.Next = "supd keeps trying. Its log on that node has the error"
-			p.offer(t.command("exec "+m.Name()) + " -- " + programs.DataCommand + " check")
+			p.offer(t.command("exec "+m.Name()) + " -- " + builtin.DataCommand + " check")
 		})
 	}
 

@@ -9,7 +9,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -138,10 +138,10 @@ func VersionWarnings(v *state.View, ns, name string) (warnings []string) {
 }
 
 // mainProgram returns the built-in Program of a set's main process, or nil.
-func mainProgram(s *state.Set) *programs.BuiltIn {
-	program := programs.Of(s.Spec.Processes[0].Exec)
+func mainProgram(s *state.Set) *builtin.BuiltIn {
+	program := builtin.Of(s.Spec.Processes[0].Exec)
 	if s.Spec.ImageMode == spec.ImagesPull {
-		program, _ = programs.InImage(&s.Spec, false) // a stored set has passed that check
+		program, _ = builtin.InImage(&s.Spec, false) // a stored set has passed that check
 	}
 	return program
 }

@@ -8,7 +8,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -17,7 +17,7 @@ import (
 type Minimums []neededMinimum
 
 type neededMinimum struct {
-	programs.Minimum
+	builtin.Minimum
 	program string
 	// series is the version that the image's tag selects if a node has several, or "".
 	series string
@@ -33,8 +33,8 @@ func minimumsOf(t spec.Template) Minimums {
 		return nil
 	}
 
-	b := programs.Of(main.Exec)
-	return xslices.Map(b.Minimums(&t), func(m programs.Minimum) neededMinimum {
+	b := builtin.Of(main.Exec)
+	return xslices.Map(b.Minimums(&t), func(m builtin.Minimum) neededMinimum {
 		return neededMinimum{Minimum: m, program: cmp.Or(m.Tool, server.Name), series: b.TaggedVersion(main.Image)}
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"supd/supervisor/core/policy"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -35,8 +35,8 @@ func otherPrograms(t spec.Template) (out []NeededFile) {
 		}
 		if len(paths) > 0 && !slices.ContainsFunc(paths, mounted) {
 			needed := NeededFile{Program: true, Name: name, Paths: paths}
-			if _, builtIn := programs.ServerOf(p); builtIn {
-				needed.Packages = programs.Of(p.Exec).PackagesFor(&t)
+			if _, builtIn := builtin.ServerOf(p); builtIn {
+				needed.Packages = builtin.Of(p.Exec).PackagesFor(&t)
 			}
 			out = append(out, needed)
 		}
@@ -51,7 +51,7 @@ func archiveTools(t spec.Template) []NeededFile {
 	}
 
 	main := t.Processes[0]
-	b, dirs := programs.Of(main.Exec), searchPath(main.Env)
+	b, dirs := builtin.Of(main.Exec), searchPath(main.Env)
 	if b == nil || dirs == nil {
 		return nil
 	}
@@ -64,7 +64,7 @@ func archiveTools(t spec.Template) []NeededFile {
 // if they are not known until the member starts.
 func programPaths(p spec.Process) (name string, paths []string) {
 	dirs := searchPath(p.Env)
-	if server, ok := programs.ServerOf(p); ok {
+	if server, ok := builtin.ServerOf(p); ok {
 		if server.OnPath && dirs == nil {
 			return "", nil
 		}

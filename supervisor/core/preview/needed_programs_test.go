@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -48,7 +48,7 @@ func TestOtherPrograms(t *testing.T) {
 		}}
 		spec.Default(&set)
 		template, _ := spec.Resolve(set.Spec, func(image string) *spec.ProgramSpec {
-			p := programs.For(image).Spec()
+			p := builtin.For(image).Spec()
 			if c.modified {
 				p.Scripts[1].Content += "\n"
 			}
@@ -63,7 +63,7 @@ func TestOtherPrograms(t *testing.T) {
 
 func TestBuiltInServersAreChecked(t *testing.T) {
 	t.Parallel()
-	for _, b := range programs.All() {
+	for _, b := range builtin.All() {
 		set := spec.StatefulSet{Spec: spec.StatefulSetSpec{Processes: []spec.Process{{Name: "main", Exec: spec.Exec{Image: b.Name()}}}}}
 		spec.Default(&set)
 		template, _ := spec.Resolve(set.Spec, func(string) *spec.ProgramSpec { return b.Spec() })
@@ -94,7 +94,7 @@ func TestArchivesNeedTheirTools(t *testing.T) {
 		set := spec.StatefulSet{Spec: c.set}
 		set.Spec.Processes = []spec.Process{{Name: "main", Exec: spec.Exec{Image: c.image}}}
 		spec.Default(&set)
-		template, _ := spec.Resolve(set.Spec, func(image string) *spec.ProgramSpec { return programs.For(image).Spec() })
+		template, _ := spec.Resolve(set.Spec, func(image string) *spec.ProgramSpec { return builtin.For(image).Spec() })
 
 		var tools []string
 		for _, tool := range archiveTools(template) {
@@ -105,7 +105,7 @@ func TestArchivesNeedTheirTools(t *testing.T) {
 		if got := strings.Join(tools, " "); got != c.tools {
 			t.Errorf("%s: got the tools %q, want %q", name, got, c.tools)
 		}
-		if got := programs.For(c.image).PackagesFor(&template); got != c.packages {
+		if got := builtin.For(c.image).PackagesFor(&template); got != c.packages {
 			t.Errorf("%s: got the packages %q, want %q", name, got, c.packages)
 		}
 		if got := otherPrograms(template); c.set.Restore != nil && len(got) != 1 {

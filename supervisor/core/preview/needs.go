@@ -10,7 +10,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -183,5 +183,5 @@ func (n Needs) eligibleNodes(v *state.View) (names []string) {
 
 // installCommand returns the command that installs packages on the node, given their names in Debian.
 func (f Findings) installCommand(packages []string) string {
-	return programs.Installer(f.Installer).Command(strings.Join(packages, " "))
+	return builtin.Installer(f.Installer).Command(strings.Join(packages, " "))
 }

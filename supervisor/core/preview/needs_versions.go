@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"supd/supervisor/core/human"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -22,7 +22,7 @@ func versionsOf(t spec.Template) (out []NeededVersion) {
 		if !isInstalled {
 			continue
 		}
-		needed := NeededVersion{Image: p.Image, Server: server.Name, Series: programs.Of(p.Exec).TaggedVersion(p.Image)}
+		needed := NeededVersion{Image: p.Image, Server: server.Name, Series: builtin.Of(p.Exec).TaggedVersion(p.Image)}
 		if needed.Series != "" && !slices.Contains(out, needed) {
 			out = append(out, needed)
 		}
@@ -31,8 +31,8 @@ func versionsOf(t spec.Template) (out []NeededVersion) {
 }
 
 // installedServer returns the server of a process, if that is the one whose version a node reports.
-func installedServer(p spec.Process) (programs.Server, bool) {
-	server, builtIn := programs.ServerOf(p)
+func installedServer(p spec.Process) (builtin.Server, bool) {
+	server, builtIn := builtin.ServerOf(p)
 	return server, builtIn && slices.Equal(withoutScriptDir(searchPath(p.Env)), searchPath(nil))
 }
 
@@ -45,7 +45,7 @@ func (n Needs) versionWarnings(nodes []string, found map[string]Findings) (out [
 	for _, needed := range n.Versions {
 		differing := map[string][]string{} // nodes, by their versions
 		for _, node := range nodes {
-			if installed := found[node].Versions[needed.Server]; !programs.HasSeries(installed, needed.Series) {
+			if installed := found[node].Versions[needed.Server]; !builtin.HasSeries(installed, needed.Series) {
 				addNode(differing, installed, node)
 			}
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -40,7 +40,7 @@ func hasDirectories(v *state.View, set *state.Set) bool {
 	return false
 }
 
-// password is a variable of which programs.InitialPassword is true.
+// password is a variable of which builtin.InitialPassword is true.
 type password struct {
 	process, variable, changedBy string
 	// literal is the value in the definition, and source the secret that provides it otherwise.
@@ -63,7 +63,7 @@ func passwordsOf(v *state.View, set *state.Set) (out []password) {
 
 	for _, process := range revision.Template.Processes {
 		for _, variable := range process.Env {
-			changedBy, ok := programs.InitialPassword(process.Exec, variable.Name)
+			changedBy, ok := builtin.InitialPassword(process.Exec, variable.Name)
 			if !ok {
 				continue
 			}

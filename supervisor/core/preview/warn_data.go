@@ -10,7 +10,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -133,7 +133,7 @@ func (c dataChange) ownerChanged(old *state.Revision, is *state.Set) (out []stri
 		return nil
 	}
 
-	_, hasFSGroup := programs.FSGroup(is.Spec.Volumes, &now.Template)
+	_, hasFSGroup := builtin.FSGroup(is.Spec.Volumes, &now.Template)
 	volumes := xslices.Map(is.Spec.Volumes, func(v spec.VolumeSpec) string { return v.Name })
 	for i, p := range now.Template.Processes {
 		at := slices.IndexFunc(old.Template.Processes, func(o spec.Process) bool { return o.Name == p.Name })

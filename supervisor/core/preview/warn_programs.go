@@ -7,7 +7,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -44,7 +44,7 @@ func changedPrograms(v *state.View, s *state.Set, named func(string) *spec.Progr
 	}
 
 	now, _ := spec.Resolve(s.Spec, named)
-	now = programs.ForNewRevision(now)
+	now = builtin.ForNewRevision(now)
 	all := !sameJSON(spec.Template{Init: now.Init, Scratch: now.Scratch}, spec.Template{Init: r.Template.Init, Scratch: r.Template.Scratch})
 	for i, p := range s.Spec.Processes {
 		if p.Runtime() != spec.EmulatedImage || named(p.Image) == nil || slices.Contains(names, p.Image) {

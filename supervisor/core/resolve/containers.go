@@ -9,7 +9,7 @@ import (
 
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/preview"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -33,7 +33,7 @@ func (im Images) template(s spec.StatefulSetSpec) (spec.Template, []spec.Problem
 func (im Images) portableProbes(processes []spec.Process) []spec.Process {
 	out := slices.Clone(processes)
 	for i, p := range processes {
-		b := programs.Of(p.Exec)
+		b := builtin.Of(p.Exec)
 		if b == nil || !b.NeedsPortableProbes(p) || im.builtIn(p.Image) == nil {
 			continue
 		}
@@ -52,7 +52,7 @@ func (im Images) serverProbe(s *spec.StatefulSetSpec) *spec.Probe {
 	}
 
 	main := s.Processes[0]
-	b := programs.Of(main.Exec)
+	b := builtin.Of(main.Exec)
 	hasProbe := main.Startup != nil || main.Readiness != nil
 	if b == nil || len(main.Command) == 0 || hasProbe {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
 	"supd/supervisor/core/policy"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -62,9 +62,9 @@ func (im Images) ResolvePulled(pin Pinner, refresh bool) (spec.Template, []spec.
 }
 
 // inImage returns the built-in Program that runs inside the image of a definition's main process, or nil.
-func (im Images) inImage(s *spec.StatefulSetSpec) (*programs.BuiltIn, error) {
+func (im Images) inImage(s *spec.StatefulSetSpec) (*builtin.BuiltIn, error) {
 	before, template := im.earlier()
-	return programs.InImage(s, before != nil && programs.StaysInImage(before, template))
+	return builtin.InImage(s, before != nil && builtin.StaysInImage(before, template))
 }
 
 // pinAll returns a template that has only the definition's images.
@@ -112,7 +112,7 @@ func (im Images) settlePulled(t spec.Template) spec.Template {
 		kept.Shape = nil
 		return kept
 	}
-	return programs.KeepStoredScripts(t, kept)
+	return builtin.KeepStoredScripts(t, kept)
 }
 
 // architectureProblems refuses an image that no node can run, or that a member cannot run on the node that has its volumes.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -61,7 +61,7 @@ func processDifferences(p spec.Process, isMain bool) (messages []string) {
 	capabilities, _ := p.CapabilityList()
 	added := slices.DeleteFunc(capabilities, func(name string) bool { return slices.Contains(runtimeCapabilities, name) })
 	gainsNothing := p.NoNewPrivs == nil || *p.NoNewPrivs
-	if len(added) > 0 && p.AsRoot() && gainsNothing && programs.Of(p.Exec) == nil {
+	if len(added) > 0 && p.AsRoot() && gainsNothing && builtin.Of(p.Exec) == nil {
 		messages = append(messages, "if the entry point switches to another user, its program cannot regain "+added[0]+" as a file capability. "+
 			"To allow that, set noNewPrivileges to false (allowPrivilegeEscalation: true in a manifest)")
 	}

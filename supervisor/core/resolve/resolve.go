@@ -18,7 +18,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/policy"
 	"supd/supervisor/core/preview"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -102,11 +102,11 @@ func (im Images) hasRetainedVolumes() bool {
 	return false
 }
 
-func (im Images) builtIn(image string) *programs.BuiltIn {
+func (im Images) builtIn(image string) *builtin.BuiltIn {
 	if im.own(image) != nil || im.withheld(image) != "" {
 		return nil
 	}
-	return programs.For(image)
+	return builtin.For(image)
 }
 
 // lowPortWarnings warns of built-in Programs that lost the capability to bind ports below 1024, because they run as the
@@ -133,11 +133,11 @@ const needsRoot = "The built-in Program requires a node on which supd runs as ro
 
 // withheld returns sentences that explain why an image does not get the built-in Program of the same name, or "".
 func (im Images) withheld(image string) string {
-	b := programs.ByBaseName(image)
+	b := builtin.ByBaseName(image)
 	switch {
 	case b == nil:
 		return ""
-	case programs.For(image) == nil:
+	case builtin.For(image) == nil:
 		return "The built-in Program is based on the official image, " +
 			"but the specified image may use different environment variables and paths. " + b.Adapt(image)
 	case im.ranWithout(b), im.ranWithoutBeforeDeletion(b):
@@ -151,13 +151,13 @@ func (im Images) withheld(image string) string {
 }
 
 // ranWithout reports whether the stored set runs an image of b with its own command or its namespace's Program.
-func (im Images) ranWithout(b *programs.BuiltIn) bool {
+func (im Images) ranWithout(b *builtin.BuiltIn) bool {
 	return im.old != nil && im.runsWithout(im.revision.Template, b)
 }
 
 // ranWithoutBeforeDeletion reports whether the set is being recreated with the commands by which it ran without b. The
 // Program's user could not enter the directories that those commands left, or do what they did as root.
-func (im Images) ranWithoutBeforeDeletion(b *programs.BuiltIn) bool {
+func (im Images) ranWithoutBeforeDeletion(b *builtin.BuiltIn) bool {
 	uses := usesOf(b, &im.set.Spec)
 	needsProgram := func(u spec.ImageUse) bool {
 		return len(u.Command) == 0 || strings.Contains(strings.Join(slices.Concat(u.Command, u.Args), " "), "docker-entrypoint.sh")
@@ -172,15 +172,15 @@ func (im Images) ranWithoutBeforeDeletion(b *programs.BuiltIn) bool {
 }
 
 // usesOf returns the processes and init steps whose images are named like b.
-func usesOf(b *programs.BuiltIn, s *spec.StatefulSetSpec) []spec.ImageUse {
+func usesOf(b *builtin.BuiltIn, s *spec.StatefulSetSpec) []spec.ImageUse {
 	return slices.DeleteFunc(s.Images(), func(use spec.ImageUse) bool {
-		like := programs.ByBaseName(use.Image)
+		like := builtin.ByBaseName(use.Image)
 		return like == nil || like.Name() != b.Name()
 	})
 }
 
 // runsWithout reports whether a template has an image of b, and not the built-in Program.
-func (im Images) runsWithout(t spec.Template, b *programs.BuiltIn) bool {
+func (im Images) runsWithout(t spec.Template, b *builtin.BuiltIn) bool {
 	without := false
 	for _, use := range usesOf(b, &spec.StatefulSetSpec{Processes: t.Processes, Init: t.Init}) {
 		if im.own(use.Image) == nil && slices.ContainsFunc(use.Mounts, func(m spec.Mount) bool { return m.MountPath == spec.ScriptDir }) {
@@ -239,7 +239,7 @@ func (im Images) Resolve() (spec.Template, []spec.Problem) {
 			problems[missing].Message = fmt.Sprintf("run supd as root to use image %q. %s. Without root, specify a command, or apply your own Program", use.Image, why)
 		} else if why != "" && missing >= 0 {
 			problems[missing].Message += ". " + why
-		} else if b := programs.Of(use.Exec); b != nil && im.ranWithoutBeforeDeletion(b) {
+		} else if b := builtin.Of(use.Exec); b != nil && im.ranWithoutBeforeDeletion(b) {
 			problems = append(problems, spec.Problem{
 				Path: use.Path, Warning: true,
 				Message: "the container will run its own command, as it did before the set was deleted",
@@ -263,7 +263,7 @@ func configurationProblems(s *spec.StatefulSetSpec, t spec.Template, ofTemplate 
 	if len(spec.Errors(ofTemplate)) > 0 {
 		return nil
 	}
-	return programs.CheckConfiguration(s, t)
+	return builtin.CheckConfiguration(s, t)
 }
 
 // tolerated returns a function that reports whether a refusal may already have applied to the definition that wrote the
@@ -275,7 +275,7 @@ func (im Images) tolerated() func(message string) bool {
 	}
 	applied := map[string]bool{}
 	for _, use := range old.Images() {
-		if b := programs.Of(use.Exec); b != nil {
+		if b := builtin.Of(use.Exec); b != nil {
 			for _, p := range b.Check(old, use) {
 				applied[p.Message] = true
 			}
@@ -291,7 +291,7 @@ func (im Images) Settle(tpl spec.Template) (spec.Template, []string) {
 	if im.revision != nil && tpl.Hash() == im.revision.Template.Hash() {
 		return tpl, warnings
 	}
-	return programs.ForNewRevision(tpl), warnings
+	return builtin.ForNewRevision(tpl), warnings
 }
 
 // keepStored is Settle without the choice of a new revision's scripts.
@@ -309,7 +309,7 @@ func (im Images) keepStored(tpl spec.Template) (spec.Template, []string) {
 		return kept, nil
 	}
 	if im.revision != nil {
-		tpl = programs.KeepStoredScripts(tpl, im.revision.Template)
+		tpl = builtin.KeepStoredScripts(tpl, im.revision.Template)
 		if kept := im.revision.Template; sameJSON(tpl.Processes, kept.Processes) && tpl.Hash() == kept.Hash() {
 			return tpl, nil
 		}

@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
 	"supd/supervisor/core/preview"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper/network"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -136,7 +136,7 @@ func (f *Finder) toolObstacles(set *spec.StatefulSetSpec, t spec.Template) (out 
 	if len(names) > 0 {
 		out = append(out, api.Obstacle{
 			Reason: api.CommandMissing, Message: "the containers cannot find " + human.List(names),
-			Command: programs.InstallerOf(f.Root).Command(strings.Join(packages, " ")),
+			Command: builtin.InstallerOf(f.Root).Command(strings.Join(packages, " ")),
 		})
 	}
 

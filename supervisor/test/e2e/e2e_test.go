@@ -160,7 +160,7 @@ func scripts(dir, root, bin, examples, manifests string) testscript.Params {
 				return err
 			}
 			env.Setenv("TESTDATA", testdata)
-			env.Setenv("REALISTIC", filepath.Join(testdata, "../../../core/programs/testdata/realistic"))
+			env.Setenv("REALISTIC", filepath.Join(testdata, "../../../programs/builtin/testdata/realistic"))
 			t, ok := env.T().(interface {
 				Errorf(format string, args ...any)
 			})

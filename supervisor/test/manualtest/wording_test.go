@@ -75,7 +75,7 @@ func TestWording(t *testing.T) {
 }
 
 // notForUsers are the directories without text for users. The scripts of Programs are part of sets' revisions.
-var notForUsers = []string{".git", ".ci", "bin", "supervisor/test", "supervisor/core/programs/scripts"}
+var notForUsers = []string{".git", ".ci", "bin", "supervisor/test", "supervisor/programs/builtin/scripts"}
 
 // groupOf names the capture group of nonstandard[i].
 func groupOf(i int) string { return "w" + strconv.Itoa(i) }

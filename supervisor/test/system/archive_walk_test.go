@@ -82,17 +82,17 @@ var archiveMutations = []struct {
 }{
 	{
 		"a check ignores the size of a backup's files", "truncate a file of a backup",
-		[]edit{{"supervisor/node/dbmanager/catalog/manifest.go", "size < m.Needs[path]", "size < 0"}},
+		[]edit{{"supervisor/programs/dbmanager/catalog/manifest.go", "size < m.Needs[path]", "size < 0"}},
 		restoreFailed,
 	},
 	{
 		"a replica reports WAL as archived without looking", "lose the repository",
-		[]edit{{"supervisor/core/programs/scripts/postgres-push.sh", "try_as_replica && return", "return 0"}},
+		[]edit{{"supervisor/programs/builtin/scripts/postgres-push.sh", "try_as_replica && return", "return 0"}},
 		windowShrunk,
 	},
 	{
 		"a restore ignores the fraction of a second", "lose the repository",
-		[]edit{{"supervisor/node/dbmanager/catalog/stop.go", "target := f.target.Time\n", "target := f.target.Time.Truncate(time.Second)\n"}},
+		[]edit{{"supervisor/programs/dbmanager/catalog/stop.go", "target := f.target.Time\n", "target := f.target.Time.Truncate(time.Second)\n"}},
 		restoreWrong,
 	},
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // realisticData has the databases that the failover tests load, and their checksums.
-const realisticData = "../../core/programs/testdata/realistic"
+const realisticData = "../../programs/builtin/testdata/realistic"
 
 // databaseEngine holds the commands and statements that the failover walk uses for one kind of database.
 type databaseEngine struct {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 )
 
 // The faults and actions of this file make something hang or take long, without ending it.
@@ -28,7 +28,7 @@ const (
 	serverPIDs   = ownMemberPID + "; echo; pgrep -x mariadbd" // its member's main process is a wrapper
 	oneSenderPID = `pgrep --oldest -f '^postgres: .*walsender supd_replication'`
 	receiverPIDs = `pgrep -f '^postgres: .*walreceiver'; pgrep -x 'mariadbd|redis-server'`
-	managerPIDs  = `pgrep -f '^` + programs.DBManagerDir + `/supd-db [a-z]* serve '`
+	managerPIDs  = `pgrep -f '^` + builtin.DBManagerDir + `/supd-db [a-z]* serve '`
 )
 
 // addDisks gives the members' hosts disks that the walk can freeze and fill. On each, the disk "volumes" holds poolDir.

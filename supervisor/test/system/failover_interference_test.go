@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"supd/supervisor/api"
-	"supd/supervisor/core/programs"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 )
 
@@ -291,7 +291,7 @@ func (a *adminTask) applyFirewall(ctx context.Context) error {
 // signalManagers sends a signal to the set's managers on a host. It fails if there is none.
 func (s *walkedSet) signalManagers(ctx context.Context, host int, signal string) error {
 	group := strings.TrimSuffix(s.engine.name, "-ha")
-	return s.sh(ctx, host, fmt.Sprintf("pkill -%s -f '^%s/supd-db %s serve '", signal, programs.DBManagerDir, group))
+	return s.sh(ctx, host, fmt.Sprintf("pkill -%s -f '^%s/supd-db %s serve '", signal, builtin.DBManagerDir, group))
 }
 
 // disturbManagers keeps killing and freezing the managers of all members for nuisanceTime. Writes must continue, and each member

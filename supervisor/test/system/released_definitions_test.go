@@ -132,7 +132,7 @@ func checkFailover(c console, set string) {
 	for _, member := range []string{set + "-0", set + "-1"} {
 		installed := c.inMember(member, `find "$SUP_VOLUME_SUPD_PROGRAM/" -name replication.sh -exec cat {} +`)
 		for _, name := range []string{"replication.sh", "redis-replication.sh"} {
-			current, err := os.ReadFile(filepath.Join(repository, "supervisor", "core", "programs", "scripts", name))
+			current, err := os.ReadFile(filepath.Join(repository, "supervisor", "programs", "builtin", "scripts", name))
 			if err != nil {
 				c.Fatal(err)
 			}

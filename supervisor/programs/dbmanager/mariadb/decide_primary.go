@@ -1,0 +1,238 @@
+package mariadb
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"supd/supervisor/programs/dbmanager/manager"
+	"supd/supervisor/sys/procnet"
+	"supd/supervisor/sys/xslices"
+)
+
+// The commands and states in the process list, which the server does not translate.
+const (
+	dumpCommand   = "Binlog Dump"
+	awaitsReplica = "Waiting for semi-sync ACK"
+	awaitsLock    = "Waiting for backup lock"
+	awaitsSpace   = "Waiting for someone to free space"
+)
+
+// After these times, a commit that waits for a replica closes the gate, may have lost its acknowledgement, and blocks the primary.
+// Each is shorter than a whole number of seconds, so that it ends with a check.
+const (
+	stalledAfter = 900 * time.Millisecond
+	releaseAfter = 1900 * time.Millisecond
+	blockedAfter = 4900 * time.Millisecond
+)
+
+// dump is a connection through which a client replicates.
+type dump struct {
+	id, host string
+	port     int64
+	// isAdmitted means that the client has the account of a member that may acknowledge commits.
+	isAdmitted bool
+}
+
+// sessions describes the sessions of a primary.
+type sessions struct {
+	dumps []dump
+	// waitingCommit is the query ID of the commit that waits for a replica, or "". Later commits queue behind that one.
+	waitingCommit           string
+	awaitsLock, awaitsSpace bool
+}
+
+func parseSessions(rows []row, admitted []string) (s sessions) {
+	for _, session := range rows {
+		switch state := session["state"]; {
+		case session["command"] == dumpCommand:
+			d := dump{id: session["id"], host: session["host"], isAdmitted: slices.Contains(admitted, session["user"])}
+			if colon := strings.LastIndex(d.host, ":"); colon >= 0 {
+				d.host, d.port = d.host[:colon], number(d.host[colon+1:])
+			}
+			s.dumps = append(s.dumps, d)
+		case strings.HasPrefix(state, awaitsReplica):
+			if s.waitingCommit == "" || session.number("query_id") < number(s.waitingCommit) {
+				s.waitingCommit = session["query_id"]
+			}
+		case state == awaitsLock:
+			s.awaitsLock = s.awaitsLock || session["user"] != adminAccount
+		case state == awaitsSpace:
+			s.awaitsSpace = s.awaitsSpace || !session.is("is_select")
+		}
+	}
+
+	slices.SortFunc(s.dumps, func(a, b dump) int { return cmp.Compare(number(a.id), number(b.id)) })
+	return s
+}
+
+// dumpLinks describes the TCP connections of the clients that stream with the members' accounts.
+type dumpLinks struct {
+	// answering counts those of the connected clients that TCP reaches without much delay.
+	connected, answering int
+	// dead has the IDs of the sessions to which TCP keeps retransmitting.
+	dead []string
+}
+
+// retransmissions finds the connection in the text of /proc/net/tcp. A server that resolves names shows only the client's port.
+// The server's own IP decides between several matches, because other servers of the host can have the same port.
+// server is the local address of the match, or zero without one.
+func (d dump) retransmissions(sockets, ip string, port int64) (retries uint64, server netip.Addr) {
+	const established = "01"
+	clientPort := fmt.Sprintf(":%04X", d.port)
+	clientIP, nameErr := netip.ParseAddr(d.host)
+
+	for line := range strings.Lines(sockets) {
+		if !strings.Contains(line, clientPort) {
+			continue
+		}
+		fields := strings.Fields(line) // number, local and remote address, state, queues, timer, retransmissions
+		if len(fields) < 7 || fields[3] != established {
+			continue
+		}
+
+		local, remote := procnet.ParseAddress(fields[1]), procnet.ParseAddress(fields[2])
+		isClient := int64(remote.Port()) == d.port && (nameErr != nil || remote.Addr() == clientIP.Unmap().WithZone(""))
+		isServer := int64(local.Port()) == port && (!server.IsValid() || local.Addr().String() == ip)
+		if count, err := strconv.ParseUint(fields[6], 16, 32); err == nil && isClient && isServer {
+			retries, server = count, local.Addr()
+		}
+	}
+	return retries, server
+}
+
+// hasAllSockets reports whether each connection has a match at the server's own IP, so that another table cannot have a better one.
+func hasAllSockets(dumps []dump, sockets, ip string, port int64) bool {
+	return !slices.ContainsFunc(dumps, func(client dump) bool {
+		_, server := client.retransmissions(sockets, ip, port)
+		return server.String() != ip
+	})
+}
+
+// classifyDumps takes the text of /proc/net/tcp, and the server's address.
+func classifyDumps(dumps []dump, sockets, ip string, port int64) (links dumpLinks) {
+	const answeringRetries, connectedRetries = 1, 3
+	for _, client := range dumps {
+		switch retries, server := client.retransmissions(sockets, ip, port); {
+		case !server.IsValid() || !client.isAdmitted:
+		case retries > connectedRetries:
+			links.dead = append(links.dead, client.id)
+		case retries > answeringRetries:
+			links.connected++
+		default:
+			links.connected++
+			links.answering++
+		}
+	}
+	return links
+}
+
+// replicaCount describes the clients that stream with the members' accounts.
+type replicaCount struct {
+	// streaming counts the members that stream, and registered those that have announced their addresses.
+	streaming, registered int
+	// surplus counts the other clients.
+	surplus   int
+	answering int
+}
+
+// countMembers takes the result of SHOW SLAVE HOSTS.
+func countMembers(links dumpLinks, hosts []row, members manager.Replicas) replicaCount {
+	registered := links.connected
+	if members.Known {
+		registered = xslices.Count(members.IPs, func(ip string) bool {
+			return slices.ContainsFunc(hosts, func(host row) bool { return host["Host"] == ip })
+		})
+	}
+
+	streaming := min(links.connected, registered)
+	return replicaCount{streaming: streaming, registered: registered, surplus: links.connected - streaming, answering: links.answering}
+}
+
+// answer reports whether at least one of the clients that answer must be a member.
+func (c replicaCount) answer() bool { return c.streaming > 0 && c.answering > c.surplus }
+
+// mayAcknowledge returns how many semi-synchronous clients the members explain, given the connections with their account.
+func (c replicaCount) mayAcknowledge(connections int64) int64 {
+	if withoutSurplus := connections - int64(c.surplus); withoutSurplus >= int64(c.registered) {
+		return withoutSurplus
+	}
+	return connections
+}
+
+// suspects returns the IDs and the hosts of the connections that may belong to clients outside the set. It names a member's address
+// only if there is no other.
+func suspects(dumps []dump, count replicaCount, members manager.Replicas) (ids string, hosts []string) {
+	dumps = xslices.Filter(dumps, func(d dump) bool { return !d.isAdmitted || count.surplus > 0 })
+	ids = strings.Join(xslices.Map(dumps, func(d dump) string { return d.id }), ",")
+
+	hosts = xslices.Map(dumps, func(d dump) string { return d.host })
+	if foreign := xslices.Filter(hosts, func(host string) bool { return !slices.Contains(members.IPs, host) }); len(foreign) > 0 {
+		return ids, foreign
+	}
+	return ids, hosts
+}
+
+// hasAppliedQuery returns a query for whether a replica acknowledges commits, and has applied exactly these transactions.
+func hasAppliedQuery(gtids string) string {
+	condition := "@@" + acknowledges
+	for id := range strings.FieldsFuncSeq(gtids, func(r rune) bool { return r == ',' }) {
+		condition += " AND FIND_IN_SET(" + literal(id) + ", @@gtid_slave_pos)"
+	}
+	return "SELECT " + condition + " AS has_all"
+}
+
+// connectionLimit returns the new value of max_connections, or 0 to keep it. Clients whose commits wait for a replica would never
+// release their connections, and only clients with root's privileges can take the last one. original is the user's value while supd has
+// raised it, and otherwise 0.
+func connectionLimit(allowed, connected, original int64, needsReplica bool) (limit, newOriginal int64) {
+	const step, most = 4, 64
+	switch own := cmp.Or(original, allowed); {
+	case !needsReplica:
+		return original, 0
+	case connected > allowed && allowed < own+most:
+		return connected + step, own
+	}
+	return 0, original
+}
+
+// hasTimedOut reports whether commits have stopped waiting for a replica although they should.
+func hasTimedOut(variables row) bool {
+	return variables.is(waitsForAcknowledgement) && variables["rpl_semi_sync_master_status"] == "OFF"
+}
+
+func refusesWrites(variables row) bool {
+	return isOn(variables["read_only"]) || isOn(variables["tx_read_only"])
+}
+
+// primaryFacts decide the report of a primary.
+type primaryFacts struct {
+	position int64
+	replicas int
+	// waits means that commits wait for a replica.
+	waits bool
+	// readOnly means that a user has made the server read-only, and gateIsReadOnly that supd has.
+	readOnly, gateIsReadOnly bool
+	diskFull, locked         bool
+}
+
+func (f primaryFacts) report() (report manager.Report) {
+	report.Add("position", f.position)
+	report.Add("replicas", f.replicas)
+
+	switch {
+	case f.readOnly:
+		report.Add("blocked", "read-only")
+	case f.diskFull:
+		report.Add("blocked", "disk")
+	case f.waits && (f.replicas == 0 || f.gateIsReadOnly):
+		report.Add("blocked", "replicas")
+	case f.locked:
+		report.Add("blocked", "lock")
+	}
+	return report
+}

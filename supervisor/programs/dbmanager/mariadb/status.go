@@ -1,0 +1,185 @@
+package mariadb
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/programs/dbmanager/manager"
+	"supd/supervisor/sys/boottime"
+)
+
+const (
+	loginLimit = 5 * time.Second
+	// deniedFile passes a refusal from the readiness probe to the status command.
+	deniedFile = "denied"
+)
+
+// ready opens a new session, because the kept one would hide a server that accepts no new connections.
+func (m *member) ready(ctx context.Context) error {
+	data, err := m.DataDir()
+	if err != nil {
+		return err
+	}
+
+	err = runOnce(ctx, m.dial(login{user: adminAccount}), loginLimit, "DO 0")
+	refusal := refusalOf(err)
+	if err != nil && refusal.Word == "" {
+		return fmt.Errorf("cannot connect to the server: %w", err)
+	}
+	if refusal.Word != "" && refusal.Word != manager.RefusedWhenFull {
+		text, err := json.Marshal(refusal)
+		if err != nil {
+			return err
+		}
+		if err := m.Store(deniedFile, string(text)); err != nil {
+			return err
+		}
+	}
+	return m.disk.Probe(ctx, data)
+}
+
+// takeDenial returns the last refusal of the readiness probe, once.
+func (m *member) takeDenial() (refusal manager.Refusal, err error) {
+	text, err := manager.ReadText(m.Path(deniedFile))
+	if err != nil || text == "" {
+		return refusal, err
+	}
+	if err := os.Remove(m.Path(deniedFile)); err != nil {
+		return refusal, err
+	}
+	return refusal, json.Unmarshal([]byte(text), &refusal)
+}
+
+func (m *member) status(ctx context.Context) error {
+	answer, err := m.ask(ctx, "SELECT @@version AS version")
+	if err != nil {
+		return m.reportRefusal(ctx, err)
+	}
+	if server, err := answer.columns(); err == nil { // the next queries report the error
+		m.ReportVersion(server["version"])
+	}
+
+	role, err := m.Role()
+	if err != nil {
+		return err
+	}
+	if err := m.checkOwnObjects(ctx); err != nil {
+		return err
+	}
+
+	l, err := m.readReceivedAs(ctx, role)
+	if err != nil {
+		return err
+	}
+	variables, err := m.query(ctx, variablesQuery(), counters("threads_connected", "rpl_semi_sync_master_status"))
+	if err != nil {
+		return err
+	}
+	report, err := m.describeServer(ctx, role, l, variables)
+	if err != nil {
+		return err
+	}
+	if err := m.restoreSettings(ctx, role, variables); err != nil {
+		return err
+	}
+	m.Tolerate(m.admit(ctx, time.Second/2), "the next check tries again")
+
+	var details manager.Report
+	switch role {
+	case manager.Primary:
+		details, err = m.describePrimary(ctx, variables)
+	case manager.Replica:
+		details, err = m.describeReplica(ctx, l)
+	default:
+		details, err = m.describeDetached(ctx, l)
+	}
+	if err != nil {
+		return err
+	}
+	return m.Publish(append(report, details...))
+}
+
+func (m *member) readReceivedAs(ctx context.Context, role manager.Role) (link, error) {
+	if role == manager.Primary {
+		return m.readLink(ctx)
+	}
+	return m.readReceived(ctx)
+}
+
+// reportRefusal reports on a server that has ended the session, and refuses a new one.
+func (m *member) reportRefusal(ctx context.Context, cause error) error {
+	refusal := refusalOf(cause)
+	if refusal.Word == "" {
+		return cause
+	}
+	if refusal.Word != manager.RefusedWhenFull {
+		m.explainLostAccounts(m.restoreAsRoot(ctx))
+	}
+	return m.PublishRefusal(ctx, refusal, m.disk)
+}
+
+// describeServer returns the words that do not depend on the member's role. It restores supd's accounts if the probe was denied.
+func (m *member) describeServer(ctx context.Context, role manager.Role, l link, variables row) (report manager.Report, err error) {
+	denial, err := m.takeDenial()
+	if err != nil {
+		return nil, err
+	}
+	if err := m.Explain(ctx, denial, m.disk); err != nil {
+		return nil, err
+	}
+	if denial.Word != "" {
+		m.explainLostAccounts(m.restoreAccounts(ctx))
+	}
+
+	if variables.number("max_connect_errors") < neverBlockHosts {
+		if err := m.run(ctx, fmt.Sprint("SET GLOBAL max_connect_errors = ", neverBlockHosts)); err != nil {
+			return nil, err
+		}
+	}
+
+	notice, err := m.findNotice(ctx, role)
+	report = describeServer(role, l, variables, denial)
+	report.Add("notice", notice)
+	return report, err
+}
+
+// findNotice returns the most serious reason for which a replica can differ from its primary.
+func (m *member) findNotice(ctx context.Context, role manager.Role) (string, error) {
+	if manager.Exists(m.Path("filtered")) {
+		return "filters", nil
+	}
+	if role == manager.Primary {
+		if found, err := m.hasMemoryTables(ctx); err != nil || found {
+			return "memory-tables", err
+		}
+	}
+	if isLogical, err := m.hasMark(logicalMark); err != nil || isLogical || !m.canBackUp() {
+		return "logical-copy", err
+	}
+	return "", nil
+}
+
+// hasMemoryTables looks only once a minute and never for long, because the query reads the definition of every table.
+func (m *member) hasMemoryTables(ctx context.Context) (bool, error) {
+	if m.server.EnginesChecked.Due(boottime.Now(), time.Minute) {
+		results, err := m.ask(ctx, `SET STATEMENT max_statement_time = 0.3 FOR SELECT 1 FROM information_schema.TABLES
+  WHERE engine = 'MEMORY' AND table_schema NOT IN ('information_schema', 'performance_schema', 'sys') LIMIT 1`)
+		if err != nil {
+			return false, err
+		}
+		m.server.HasMemoryTables = len(results[0].rows) > 0
+	}
+	return m.server.HasMemoryTables, nil
+}
+
+func (m *member) canBackUp() bool {
+	isInstalledIn := func(dir string) bool { return unix.Access(filepath.Join(dir, "mariadb-backup"), unix.X_OK) == nil }
+	return slices.ContainsFunc(filepath.SplitList("/usr/bin:/usr/sbin:"+m.Env.Get("PATH")), isInstalledIn)
+}
