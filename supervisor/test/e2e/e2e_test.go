@@ -32,12 +32,11 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// These constants set how long the tests wait for real processes, and how often they poll.
+// These constants set how long the tests wait for real processes.
 const (
 	startTimeout = waittest.Patience
 	stopTimeout  = waittest.Patience
 	eventually   = waittest.Patience
-	poll         = 50 * time.Millisecond
 )
 
 // TestMain runs twice as many scripts as there are cores, unless -parallel is given, because scripts mostly wait.
@@ -624,19 +623,8 @@ func readPID(file string) (int, error) {
 
 // until calls ask repeatedly until it succeeds or the timeout d has passed.
 func until(d time.Duration, ask func() error) error {
-	deadline := time.NewTimer(d)
-	defer deadline.Stop()
-	tick := time.NewTicker(poll)
-	defer tick.Stop()
-	for {
-		err := ask()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			return fmt.Errorf("after %s: %w", d, err)
-		}
+	if err := waittest.Retry(d, ask); err != nil {
+		return fmt.Errorf("after %s: %w", d, err)
 	}
+	return nil
 }

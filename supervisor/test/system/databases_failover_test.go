@@ -77,7 +77,7 @@ func (d *database) awaitProtection() {
 func (d *database) compareChecksums() {
 	d.t.Helper()
 	members := d.members()
-	err := waitFor(waittest.Patience, func() error {
+	err := waittest.Retry(waittest.Patience, func() error {
 		want, err := d.sh(1, d.client("checksums", members[0].name))
 		for _, m := range members[1:] {
 			got, readErr := d.sh(1, d.client("checksums", m.name))

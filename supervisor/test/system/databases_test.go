@@ -404,7 +404,7 @@ func (d *database) well() {
 	}
 	for _, m := range d.members() {
 		var missing []int
-		err := waitFor(waittest.Patience, func() (err error) {
+		err := waittest.Retry(waittest.Patience, func() (err error) {
 			if missing, err = d.missing(m); err == nil && len(missing) > 0 {
 				err = fmt.Errorf("%s lacks %d acknowledged numbers, such as %d", m.name, len(missing), missing[0])
 			}

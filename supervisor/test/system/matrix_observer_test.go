@@ -40,12 +40,6 @@ type lifeProcess struct {
 	role       string
 }
 
-var theObserver = sync.OnceValue(func() *observer {
-	o := newObserver(matrixMark, 1)
-	go o.run(context.Background()) // runs until the test binary exits
-	return o
-})
-
 // newObserver observes the processes that have mark in their arguments.
 func newObserver(mark string, rest int) *observer {
 	return newObserverOf(func(pid int) (lifeProcess, bool) { return lifeOf(pid, mark) }, rest)

@@ -36,11 +36,13 @@ func TestLongCrashMatrix(t *testing.T) {
 	}
 	t.Logf("seed %d (SUPD_MATRIX_SEED)", seed)
 	exe := matrixBinary(t)
+	watcher := newObserver(matrixMark, 1)
+	t.Cleanup(goOn(t.Context(), watcher.run))
 	room := make(chan struct{}, 4) // limits the concurrent cases, each of which runs a daemon, a keeper and five members
 	n := uint64(0)
 	try := func(m matrix) {
 		n++
-		m.exe, m.rand = exe, rand.New(rand.NewPCG(seed, n))
+		m.exe, m.watcher, m.rand = exe, watcher, rand.New(rand.NewPCG(seed, n))
 		t.Run(strings.Join([]string{m.victim, m.blow, m.moment}, "/")+m.suffix(), func(t *testing.T) {
 			t.Parallel()
 			room <- struct{}{}
@@ -95,14 +97,14 @@ type matrix struct {
 	victim, blow, moment string
 	uid                  uint32 // the daemon's user; without root there are no cgroups
 	exe                  string
+	watcher              *observer
 	rand                 *rand.Rand
 
-	t       *testing.T
-	dev     *devProcess
-	api     *client.Client
-	again   []*exec.Cmd // daemons that the test has restarted
-	before  map[string]string
-	watcher *observer
+	t      *testing.T
+	dev    *devProcess
+	api    *client.Client
+	again  []*exec.Cmd // daemons that the test has restarted
+	before map[string]string
 }
 
 func (m *matrix) suffix() string {
@@ -115,7 +117,7 @@ func (m *matrix) suffix() string {
 func (m *matrix) word(kind string) string { return m.dev.dir + "/" + kind + "/" }
 
 func (m *matrix) run(t *testing.T) {
-	m.t, m.watcher = t, theObserver()
+	m.t = t
 	dir := openDir(t)
 	if m.uid != 0 {
 		if err := os.Chown(dir, int(m.uid), int(m.uid)); err != nil {

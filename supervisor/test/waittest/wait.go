@@ -22,18 +22,37 @@ func Context(t testing.TB) context.Context {
 // Until retries f until it returns nil, and fails the test after Patience.
 func Until(t testing.TB, what string, f func() error) {
 	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	late := time.After(Patience)
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatalf("%s: %v", what, err)
-		}
+	pause := pauseAfter
+	if _, isBenchmark := t.(*testing.B); isBenchmark { // it may measure when the condition becomes true
+		pause = func(_, _ time.Duration) time.Duration { return shortestPause }
 	}
+
+	if err := retry(Patience, pause, f); err != nil {
+		t.Fatalf("%s: %v", what, err)
+	}
+}
+
+// Retry calls f until it returns nil or the limit has passed, and returns its last result.
+func Retry(limit time.Duration, f func() error) error { return retry(limit, pauseAfter, f) }
+
+func retry(limit time.Duration, pause func(attempt, waited time.Duration) time.Duration, f func() error) error {
+	for began := time.Now(); ; {
+		attemptBegan := time.Now()
+		err := f()
+		if err == nil || time.Since(began) > limit {
+			return err
+		}
+		<-time.After(pause(time.Since(attemptBegan), time.Since(began)))
+	}
+}
+
+const (
+	shortestPause = 10 * time.Millisecond
+	longestPause  = 500 * time.Millisecond
+)
+
+// pauseAfter returns the pause that follows a failed attempt. An attempt that starts programs would otherwise use a whole core,
+// which the cluster under test needs. The pause stays a small part of the time already waited, so short waits stay short.
+func pauseAfter(attempt, waited time.Duration) time.Duration {
+	return max(shortestPause, min(10*attempt, waited/4, longestPause))
 }
