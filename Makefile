@@ -52,7 +52,7 @@ MAINTAINER ?= $(or $(call git,log -1 --format='%an <%ae>'),supd <root@localhost>
 LDFLAGS  = -s -w -X supd/supervisor/sys/build.version=$(VERSION) -X supd/supervisor/sys/build.commit=$(COMMIT)
 
 .DEFAULT_GOAL := help
-.PHONY: help build client install packages test test-ci test-full test-long chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden kept cover tidy
+.PHONY: help build client install packages test test-ci test-full test-long test-versions chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden kept cover tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9%-]+:.*## / { sub("%", "TOPIC", $$1); printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -85,9 +85,12 @@ test-ci: ## run what CI runs, without installing anything: lint, the quick tests
 
 PROGRESS := bin/test-full.passed
 
-test-full: ## run lint, all long and lab tests, and the soak tests of the README's promises. CONTINUE=1 leaves out what has passed (2 hours, root)
+test-full: ## run lint, the long and lab tests, and the soak tests of the README's promises. CONTINUE=1 leaves out what has passed (2 hours, root)
 	$(if $(CONTINUE),,rm -f $(PROGRESS))
 	$(SUITE) -progress $(PROGRESS) tier full
+
+test-versions: ## repeat the databases' tests on Debian 12 hosts, and with the newest servers of conda-forge and Debian testing (1 hour, root)
+	$(SUITE) tier versions
 
 # The name of test-full in earlier versions.
 test-long: test-full
@@ -103,7 +106,7 @@ test-hosts: ## test the units and the runbooks on hosts with systemd (root, debo
 test-kubernetes: ## run the scenarios of Kubernetes' own StatefulSet tests
 test-monitoring: ## test configs/monitoring with Prometheus and rsyslog, firing and resolving each alert (root)
 test-packages: ## install, upgrade and remove the packages on three hosts, manually and with Ansible (root, debootstrap)
-test-platforms: ## test the arm64 package, and MariaDB under AppArmor, in QEMU (root, qemu-system-x86, qemu-system-arm)
+test-platforms: ## run test-vm, and test the arm64 package and MariaDB under AppArmor, in QEMU (root, qemu-system-x86, qemu-system-arm)
 test-releases: ## test the clients, API calls, definitions and upgrades of the released commits against this source (root, debootstrap, git history)
 test-sabotage: ## change firewalls, routes, users and packages under running members (root, debootstrap)
 test-services: ## test the addresses and node ports of services through failovers, on both lab variants and in both network modes (root, debootstrap)
@@ -115,7 +118,7 @@ TESTS_archives  := TestSoakArchiveWalk TestSoakAllHostsLost TestSoakArchiveLoss
 TESTS_examples  := 'TestLongReplication.*' TestSoakNewestDatabases TestSoakSettingsSweep TestSoakExamples TestSoakLogicalSlots
 TESTS_images    := TestLongImages TestLabImages TestSoakImages TestSoakFailoverInImages
 TESTS_packages  := TestLabPackages TestSoakPackagesWithAnsible
-TESTS_platforms := 'TestSoakPlatform.*'
+TESTS_platforms := TestLabVM 'TestSoakPlatform.*'
 TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade TestSoakFailoverUpgrade TestSoakReleasedDatabaseUpgrade
 TESTS_services  := TestLabServices TestSoakServices
 

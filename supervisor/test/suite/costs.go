@@ -11,8 +11,8 @@ import (
 // costliest is the number of tests that describeCosts lists.
 const costliest = 10
 
-// describeCosts lists the tests that took longest. A test's time includes its sequential subtests, which are therefore left
-// out, but not its parallel ones.
+// describeCosts lists the tests that took longest. A test's time includes its subtests, which are therefore left out.
+// Only the parallel subtests of a quick test count separately.
 func describeCosts(results []result) string {
 	longestFirst := func(a, b result) int { return cmp.Or(cmp.Compare(b.seconds, a.seconds), cmp.Compare(a.name, b.name)) }
 
@@ -35,16 +35,11 @@ func describeCosts(results []result) string {
 	return text.String()
 }
 
-// describeTime compares a run with its tier's budget. earlier is the number of pieces of work that an earlier run has done.
-func describeTime(t tier, took time.Duration, earlier int) string {
+// describeTime compares a run with its tier's budget.
+func describeTime(t tier, took time.Duration) string {
 	if t.budget == 0 {
 		return ""
 	}
-
-	text := fmt.Sprintf("%s took %s, which is %.0f%% of its budget of %s on two idle cores.\n",
+	return fmt.Sprintf("%s took %s, which is %.0f%% of its budget of %s on two idle cores.\n",
 		t.command, took.Round(time.Second), 100*took.Seconds()/t.budget.Seconds(), t.budget)
-	if earlier > 0 {
-		text += fmt.Sprintf("This run continued an earlier one, and did not repeat the %d parts that had passed.\n", earlier)
-	}
-	return text
 }

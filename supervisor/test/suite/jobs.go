@@ -89,7 +89,7 @@ func matching(all []test, pattern string) ([]test, error) {
 
 // These lists only tune the schedule. They never decide whether a test runs.
 var (
-	// The jobs that combine tests of slowestPackages start first, so that short jobs fill the end of a run.
+	// Each test of slowestPackages takes minutes and fills a job by itself.
 	slowestPackages = []string{"supervisor/test/e2e", "supervisor/test/system"}
 	// mostlyWaiting are the packages and tests that need little processor time, and so run more subtests in parallel.
 	mostlyWaiting = []string{"supervisor/daemon", "TestLongEndToEnd", "TestLongScripts"}
@@ -115,8 +115,8 @@ func (j job) selections() (all []selection) {
 	return all
 }
 
-// planJobs puts the long tests of a package into one job. Every other test gets its own, because labs are configured through
-// the environment of their process. The number of concurrent jobs therefore limits the number of labs.
+// planJobs keeps the tests' order, and puts the short ones of a package into one job. Labs are configured through the
+// environment of their process, so each gets its own job. The number of concurrent jobs therefore limits the number of clusters.
 func planJobs(tests []selection) []job {
 	var jobs []job
 	for _, t := range tests {
@@ -131,22 +131,12 @@ func planJobs(tests []selection) []job {
 			jobs = append(jobs, next)
 		}
 	}
-
-	slices.SortStableFunc(jobs, func(a, b job) int { return b.weight() - a.weight() })
 	return jobs
 }
 
 func (j job) canJoin(other job) bool {
-	bothLong := j.suite == waittest.LongSuite && other.suite == waittest.LongSuite
-	return bothLong && j.dir == other.dir && j.parallel == other.parallel && j.subtests == other.subtests
-}
-
-// weight is greater for a job that probably takes longer.
-func (j job) weight() int {
-	if slices.Contains(slowestPackages, j.dir) {
-		return len(j.names) - 1
-	}
-	return 0
+	bothShort := j.suite == waittest.LongSuite && other.suite == waittest.LongSuite && !slices.Contains(slowestPackages, j.dir)
+	return bothShort && j.dir == other.dir && j.parallel == other.parallel && j.subtests == other.subtests
 }
 
 // arguments returns those of the test binary.

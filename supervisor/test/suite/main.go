@@ -20,7 +20,7 @@ var (
 	verbose      = flag.Bool("v", false, "print all output, not only that of failed tests")
 	brief        = flag.Bool("brief", false, "end with only the verdict, without the lists of skipped and expensive tests")
 	allowedSkips = flag.String("allowed-skips", "", "fail if a test is skipped that this `file` does not list")
-	progressFile = flag.String("progress", "", "leave out the work that this `file` lists, and add all work that passes")
+	progressFile = flag.String("progress", "", "leave out the work that this `file` lists, and add the commit and time of all work that passes")
 )
 
 func main() {
@@ -50,7 +50,7 @@ func run(args []string, results *report) error {
 			return err
 		}
 	}
-	passed, err := readProgress(*progressFile)
+	passed, err := readProgress(*progressFile, sourceCommit())
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,8 @@ func run(args []string, results *report) error {
 	if !*brief {
 		fmt.Print(describeSkips(results.skips))
 		fmt.Print(describeCosts(results.results))
-		fmt.Print(describeTime(chosen, time.Since(began), passed.earlier()))
+		fmt.Print(describeTime(chosen, time.Since(began)))
+		fmt.Print(passed.describeEarlier())
 	}
 	if *allowedSkips != "" {
 		err = errors.Join(err, checkSkips(results.skips, *allowedSkips, string(allowed)))
@@ -78,5 +79,5 @@ func chooseTier(args []string) (tier, error) {
 			return chosen, nil
 		}
 	}
-	return tier{}, errors.New("usage: suite [flags] tier quick|ci|full, or suite [flags] slow PATTERN...")
+	return tier{}, errors.New("usage: suite [flags] tier quick|ci|full|versions, or suite [flags] slow PATTERN...")
 }

@@ -55,7 +55,7 @@ func (r *runner) quick(t tier) (err error) {
 
 	cmd := exec.Command("go", append(args, dirs...)...)
 	cmd.Env = env
-	_, err = r.results.follow(cmd)
+	_, err = r.results.follow(cmd, func(result) {})
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"supd/supervisor/test/waittest"
 )
@@ -24,6 +25,7 @@ const notableSeconds = 10
 type event struct {
 	Action, Package, Test, Output string
 	Elapsed                       float64
+	Time                          time.Time
 }
 
 // outcome is the action of the event that ends a test.
@@ -60,8 +62,8 @@ func (r *report) printf(format string, args ...any) {
 	fmt.Fprintf(r.out, format, args...)
 }
 
-// follow runs a command that prints the events of go test -json, and returns its results.
-func (r *report) follow(cmd *exec.Cmd) ([]result, error) {
+// follow runs a command that prints the events of go test -json, and returns its results. It passes each to onEnd immediately.
+func (r *report) follow(cmd *exec.Cmd, onEnd func(result)) ([]result, error) {
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()
 	if err != nil {
@@ -71,13 +73,14 @@ func (r *report) follow(cmd *exec.Cmd) ([]result, error) {
 		return nil, err
 	}
 
-	results, err := r.read(events)
+	results, err := r.read(events, onEnd)
 	return results, errors.Join(err, cmd.Wait(), describeFailures(results))
 }
 
 // read handles the output of one command.
-func (r *report) read(events io.Reader) (results []result, err error) {
+func (r *report) read(events io.Reader, onEnd func(result)) (results []result, err error) {
 	logs := map[test][]byte{} // the output of each unfinished test
+	began := stopwatch{}
 	lines := bufio.NewReader(events)
 	for {
 		line, err := lines.ReadBytes('\n')
@@ -85,7 +88,9 @@ func (r *report) read(events io.Reader) (results []result, err error) {
 		if json.Unmarshal(line, &e) != nil {
 			e = event{Action: "build-output", Output: string(line)}
 		}
+		e.Elapsed = began.elapsed(e)
 		if ended, ok := r.handle(e, logs); ok {
+			onEnd(ended)
 			results = append(results, ended)
 		}
 
@@ -96,6 +101,27 @@ func (r *report) read(events io.Reader) (results []result, err error) {
 			return results, err
 		}
 	}
+}
+
+// stopwatch holds the time at which each slow test has begun or resumed.
+type stopwatch map[test]time.Time
+
+// elapsed returns the seconds of the test that an event ends. A slow test's time includes its parallel subtests, which go test leaves out.
+func (s stopwatch) elapsed(e event) float64 {
+	t := test{e.Package, e.Test}
+	if !isSlowTest(t) {
+		return e.Elapsed
+	}
+
+	if e.Action == "run" || e.Action == "cont" {
+		s[t] = e.Time
+	}
+	return max(e.Elapsed, e.Time.Sub(s[t]).Seconds())
+}
+
+// isSlowTest is false for subtests.
+func isSlowTest(t test) bool {
+	return waittest.SuiteOf(t.name) != waittest.QuickSuite && !strings.Contains(t.name, "/")
 }
 
 var progressLine = regexp.MustCompile(`^=== (RUN|PAUSE|CONT|NAME) `)
@@ -140,7 +166,6 @@ var okLine = regexp.MustCompile(`(?m)^ok .*\n`)
 // describeResult returns what to print when a test or a package finishes.
 func describeResult(e event, t test, logs map[test][]byte) string {
 	isPackage := t.name == ""
-	isSlowTest := waittest.SuiteOf(t.name) != waittest.QuickSuite && !strings.Contains(t.name, "/")
 
 	switch {
 	case e.Action == "fail" && isPackage:
@@ -149,7 +174,7 @@ func describeResult(e event, t test, logs map[test][]byte) string {
 		return fmt.Sprintf("=== output of %s\n%s", t, logs[t])
 	case isPackage:
 		return string(okLine.Find(logs[t]))
-	case e.Action == "pass" && (isSlowTest || e.Elapsed >= notableSeconds):
+	case e.Action == "pass" && (isSlowTest(t) || e.Elapsed >= notableSeconds):
 		return fmt.Sprintf("--- PASS: %s (%.2fs)\n", t.name, e.Elapsed)
 	}
 	return ""
@@ -175,17 +200,16 @@ func describeFailures(results []result) (err error) {
 	return err
 }
 
-// outcomeOf returns how a selected test has ended. It returns an error for one that has not run, because a build constraint
-// hides it or because it lacks the selected subtests.
-func outcomeOf(sel selection, results []result) (outcome, error) {
+// checkRan returns an error for a selected test that has not run, because a build constraint hides it or because it lacks the
+// selected subtests.
+func checkRan(sel selection, results []result) error {
 	if slices.ContainsFunc(results, func(r result) bool { return r.ranNothing }) {
-		return failed, fmt.Errorf("nothing matches %s", sel)
+		return fmt.Errorf("nothing matches %s", sel)
 	}
-	i := slices.IndexFunc(results, func(r result) bool { return r.test == sel.test })
-	if i < 0 {
-		return failed, fmt.Errorf("%s reported no result", sel)
+	if !slices.ContainsFunc(results, func(r result) bool { return r.test == sel.test }) {
+		return fmt.Errorf("%s reported no result", sel)
 	}
-	return results[i].outcome, nil
+	return nil
 }
 
 // explained reports whether the tests' own outcomes account for that of their process. They do not if the process has

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"supd/supervisor/test/waittest"
 )
 
@@ -21,6 +19,7 @@ type runner struct {
 	passed   *progress
 	all      []test
 	binaries string // the directory of the compiled tests
+	cores    *idleCores
 
 	mu       sync.Mutex // guards compiled
 	compiled map[string]func() (string, error)
@@ -29,7 +28,7 @@ type runner struct {
 // runTier stops after a stage that fails, unless it contains slow tests: a change that fails lint or a quick test is not
 // worth an hour.
 func runTier(t tier, results *report, passed *progress) (err error) {
-	r := &runner{results: results, passed: passed, compiled: map[string]func() (string, error){}}
+	r := &runner{results: results, passed: passed, cores: &idleCores{read: readCoreTimes}, compiled: map[string]func() (string, error){}}
 	if r.all, err = findTests(os.DirFS(".")); err != nil {
 		return err
 	}
@@ -78,7 +77,7 @@ func (r *runner) once(work string, do func() error) error {
 		return err
 	}
 	r.results.printf("%s took %s\n", work, time.Since(began).Round(time.Second))
-	return r.passed.add(work)
+	return r.passed.add(work, time.Since(began).Seconds())
 }
 
 func (r *runner) lint() error {
@@ -108,15 +107,18 @@ func (r *runner) slow(s stage) error {
 
 	jobs := planJobs(remaining)
 	failures := make([]error, len(jobs))
-	var group errgroup.Group
-	group.SetLimit(s.jobs)
+	var running sync.WaitGroup
+	free := slots{usual: s.jobs, most: s.mostJobs, ended: make(chan struct{}, len(jobs)), cores: r.cores}
 	for i, j := range jobs {
-		group.Go(func() error {
+		free.take()
+		running.Go(func() {
+			defer free.release()
 			failures[i] = r.runJob(s, j)
-			return nil
 		})
 	}
-	return errors.Join(append(failures, group.Wait())...)
+
+	running.Wait()
+	return errors.Join(failures...)
 }
 
 func (r *runner) runJob(s stage, j job) error {
@@ -138,19 +140,29 @@ func (r *runner) runJob(s stage, j job) error {
 	cmd := exec.Command("go", slices.Concat([]string{"tool", "test2json", "-t", "-p", "supd/" + j.dir}, command, j.arguments())...)
 	cmd.Dir = j.dir
 	cmd.Env = append(append(os.Environ(), waittest.LongVariable+"=1"), s.env...)
-	results, err := r.results.follow(cmd)
+	return r.record(s, j, cmd)
+}
+
+// record runs a job's command, and records each pass as soon as its test ends.
+func (r *runner) record(s stage, j job, cmd *exec.Cmd) error {
+	var unrecorded error
+	results, err := r.results.follow(cmd, func(ended result) {
+		if ended.outcome == passed && slices.Contains(j.names, ended.name) {
+			work := s.describe(selection{ended.test, j.subtests})
+			unrecorded = errors.Join(unrecorded, r.passed.add(work, ended.seconds))
+		}
+	})
 	if err != nil {
 		err = fmt.Errorf("%s: %w", j, err)
 	}
 
+	// Only the end of the process shows that a pass does not count.
 	for _, sel := range j.selections() {
-		outcome, missing := outcomeOf(sel, results)
-		err = errors.Join(err, missing)
-		if outcome == passed && explained(results) {
-			err = errors.Join(err, r.passed.add(s.describe(sel)))
+		if missing := checkRan(sel, results); missing != nil || !explained(results) {
+			err = errors.Join(err, missing, r.passed.retract(s.describe(sel)))
 		}
 	}
-	return err
+	return errors.Join(err, unrecorded)
 }
 
 // compile links a package's tests once for all of its jobs. The build tag spares the quick tests the compilation of the

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"supd/supervisor/test/waittest"
 )
@@ -29,7 +31,7 @@ func TestReportShowsFailuresAndSkips(t *testing.T) {
 	const dir = sampleDir
 	var out strings.Builder
 	results := &report{out: &out}
-	ended, err := results.follow(sample())
+	ended, err := results.follow(sample(), func(result) {})
 	if err == nil || !strings.Contains(err.Error(), "--- FAIL: "+dir+" TestFails") {
 		t.Errorf("got the error %v, want one that names the failed test", err)
 	}
@@ -51,7 +53,7 @@ func TestReportShowsFailuresAndSkips(t *testing.T) {
 	if strings.Contains(got, "log of a passing test") {
 		t.Errorf("the report has the log of a passing test:\n%s", got)
 	}
-	if _, err := outcomeOf(selection{test: test{dir, "TestHidden"}}, ended); err == nil {
+	if err := checkRan(selection{test: test{dir, "TestHidden"}}, ended); err == nil {
 		t.Error("a test that never ran counts as finished")
 	}
 
@@ -68,7 +70,7 @@ func TestReportShowsFailuresAndSkips(t *testing.T) {
 func TestReportKeepsTheClosingLine(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	_, err := (&report{out: &out}).follow(sample("-run=TestPasses"))
+	_, err := (&report{out: &out}).follow(sample("-run=TestPasses"), func(result) {})
 	if err != nil || !strings.Contains(out.String(), "ok  \tsupd/") {
 		t.Errorf("got %q and error %v, want the ok line of go test", out.String(), err)
 	}
@@ -84,7 +86,7 @@ func TestLongSuiteContinuesWhereItStopped(t *testing.T) {
 		r.all = append(r.all, test{sampleDir, name})
 	}
 	run := func(s stage) (ran []string, err error) {
-		if r.passed, err = readProgress(file); err != nil {
+		if r.passed, err = readProgress(file, "0123abc"); err != nil {
 			t.Fatal(err)
 		}
 		r.results = &report{out: io.Discard}
@@ -110,6 +112,82 @@ func TestLongSuiteContinuesWhereItStopped(t *testing.T) {
 	}
 	if _, err := run(stage{jobs: 1, patterns: []string{"TestScript/renamed"}}); err == nil {
 		t.Error("a pattern that matches no subtest is not an error")
+	}
+
+	text, err := os.ReadFile(file)
+	line := `0123abc \d+ ` + sampleDir + " TestLongPasses"
+	if want := regexp.MustCompile("^" + line + "\n" + line + " LAB_RELEASE=bookworm\n$"); !want.Match(text) {
+		t.Errorf("got the progress %q and the error %v, want %q", text, err, want)
+	}
+}
+
+// The job's last test never ends, as after an interruption.
+func TestPassIsRecordedBeforeItsJobEnds(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "progress")
+	r := &runner{results: &report{out: io.Discard}, passed: &progress{path: file, commit: "0123abc"}}
+	cmd := exec.Command("cat")
+	events, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error)
+	go func() { ended <- r.record(stage{}, job{dir: "a", names: []string{"TestLongA", "TestLongB"}}, cmd) }()
+
+	// The test waits a minute for its turn, and its parallel subtests then take 90 seconds.
+	fmt.Fprint(events, `{"Time":"2030-01-01T00:00:00Z","Action":"run","Package":"supd/a","Test":"TestLongA"}
+{"Time":"2030-01-01T00:01:00Z","Action":"cont","Package":"supd/a","Test":"TestLongA"}
+{"Time":"2030-01-01T00:02:30Z","Action":"pass","Package":"supd/a","Test":"TestLongA"}
+`)
+	waittest.Until(t, "the pass is recorded", func() error { _, err := os.Stat(file); return err })
+	text, err := os.ReadFile(file)
+	if want := "0123abc 90 a TestLongA\n"; string(text) != want {
+		t.Errorf("got the progress %q and the error %v, want %q", text, err, want)
+	}
+
+	events.Close()
+	if err := <-ended; err == nil {
+		t.Error("a job with an unfinished test has passed")
+	}
+}
+
+func TestContinuedRunCountsThePassesOfOtherCommits(t *testing.T) {
+	t.Parallel()
+	earlier := []pass{{commit: "aaa"}, {commit: "bbb"}, {commit: "bbb"}, {commit: "bbb-dirty"}}
+	for commit, want := range map[string]string{"aaa": "those, 3 ", "bbb": "those, 2 ", "bbb-dirty": "those, 4 "} {
+		if got := (&progress{commit: commit, earlier: earlier}).describeEarlier(); !strings.Contains(got, want) {
+			t.Errorf("on %s: got %q, want %q in it", commit, got, want)
+		}
+	}
+}
+
+func TestAdditionalJobsStartOnlyOnIdleCores(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		unused float64
+		want   []time.Duration
+	}{
+		"busy cores": {0.1, []time.Duration{0, time.Hour, 2 * time.Hour}},
+		"idle cores": {0.5, []time.Duration{0, idleWindow + time.Second, time.Hour + time.Second}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			cores := &idleCores{read: func() (coreTimes, error) {
+				total := time.Since(began).Seconds()
+				return coreTimes{unused: c.unused * total, total: total}, nil
+			}}
+			free := slots{usual: 1, most: 2, cores: cores, ended: make(chan struct{}, len(c.want))}
+
+			var starts []time.Duration
+			for range c.want {
+				free.take()
+				starts = append(starts, time.Since(began))
+				defer time.AfterFunc(time.Hour, free.release).Stop()
+			}
+			if !slices.Equal(starts, c.want) {
+				t.Errorf("%s: jobs of an hour started after %v, want %v", name, starts, c.want)
+			}
+		})
 	}
 }
 
@@ -201,7 +279,7 @@ func TestRootRepeatsOnlyThePackagesWithSkips(t *testing.T) {
 	}
 }
 
-func TestOnlyLongTestsShareAJob(t *testing.T) {
+func TestOnlyShortTestsShareAJob(t *testing.T) {
 	t.Parallel()
 	const system = "supervisor/test/system"
 	all := []test{
@@ -212,6 +290,7 @@ func TestOnlyLongTestsShareAJob(t *testing.T) {
 		{system, "TestLongE"},
 		{system, "TestLongF"},
 		{system, "TestSoakG"},
+		{"volumes", "TestLongH"},
 	}
 	selected, err := selectTests(all, []string{"TestLong.*", "TestLab.*", "TestLabB"}, "TestLabD")
 	if err != nil {
@@ -222,7 +301,7 @@ func TestOnlyLongTestsShareAJob(t *testing.T) {
 	for _, j := range planJobs(selected) {
 		got = append(got, strings.Join(j.names, " "))
 	}
-	if want := []string{"TestLongE TestLongF", "TestLongA", "TestLabB", "TestLabC"}; !slices.Equal(got, want) {
+	if want := []string{"TestLongA TestLongH", "TestLongE", "TestLongF", "TestLabB", "TestLabC"}; !slices.Equal(got, want) {
 		t.Errorf("got the jobs %q, want %q", got, want)
 	}
 }

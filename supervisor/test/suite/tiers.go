@@ -26,7 +26,9 @@ type lane []stage
 // stage is a group of slow tests.
 type stage struct {
 	// jobs is the number of test processes that run at the same time. Two cores carry two busy clusters.
-	jobs     int
+	jobs int
+	// mostJobs is how many may run while the cores have time to spare, because the running tests wait for timers.
+	mostJobs int
 	patterns []string
 	except   string
 	env      []string
@@ -44,8 +46,9 @@ var tiers = map[string]tier{
 	"ci":    {command: ".ci/run", budget: 30 * time.Minute, lint: true, quick: true, unprivileged: true, lanes: []lane{{essential}}},
 	"full": {
 		command: "make test-full", budget: 2 * time.Hour, lint: true, quick: true, allRounds: true,
-		lanes: []lane{{allSlow, emulated}, {promises, debian12, condaForge, debianTesting}},
+		lanes: []lane{{labs}, {long}},
 	},
+	"versions": {command: "make test-versions", budget: time.Hour, lanes: []lane{{debian12}, {condaForge, debianTesting}}},
 }
 
 // essential has a test for each feature on which a database's data depends. The longest come first.
@@ -71,32 +74,32 @@ var essential = stage{jobs: 2, patterns: []string{
 
 const lastRelease = "de65b335"
 
-// emulatedTests has the virtual machine, which needs a core for itself, and tests that need little processor time beside it.
-const emulatedTests = "TestLabVM|TestLabChaos|TestLabWalkHosts"
-
-var (
-	allSlow  = stage{jobs: 2, patterns: []string{"Test(Long|Lab)[A-Z].*"}, except: emulatedTests}
-	emulated = stage{jobs: 2, patterns: []string{emulatedTests}}
-)
-
-// promises has the soak tests that guard a statement in the README. They mostly wait for timers, as do the walks on
-// Debian 12, so one at a time fits beside two other jobs.
-var promises = stage{jobs: 1, patterns: []string{
-	"TestSoakArchiveWalk",     // PostgreSQL can be restored to any point in time
+// labs has the tests that boot hosts, and the soak tests that guard a statement in the README. The longest come first.
+// The virtual machine needs a core for itself, so make test-platforms runs it.
+var labs = stage{jobs: 2, mostJobs: 4, except: "TestLabVM", patterns: []string{
+	"TestSoakArchiveWalk", // PostgreSQL can be restored to any point in time
+	"TestLabManual",
+	"TestSoakLeveling", // databases under steady updates stop growing
+	"TestLabServices",
 	"TestSoakAllHostsLost",    // tested backups on S3
-	"TestSoakFailoverUpgrade", // members keep running through an upgrade
 	"TestSoakProductionGuide", // from three empty hosts to PostgreSQL with failover
-	"TestSoakLeveling",        // databases under steady updates stop growing
+	"TestLabUnits.*",
+	"TestLab[A-Z].*",
 
 	// A missing, hung or full disk affects only its own members.
 	"TestSoakDataDisks", "TestSoakDiskFaultsInCopies", "TestSoak.*BesideAHungDisk",
 }}
 
+// long has the slow tests that run on this host. The longest come first.
+var long = stage{jobs: 1, mostJobs: 3, patterns: []string{
+	"TestLongDatabaseScripts", "TestLongArchives", "TestLongReplicationCommands", "TestLong[A-Z].*",
+}}
+
 // debian12 repeats the walks with the older databases and pgBackRest. The lab's databases otherwise run on Debian 13.
 var debian12 = stage{jobs: 1, patterns: []string{"TestSoakArchiveWalk", "TestLabFailoverWalk", "TestLabMoves"}, env: []string{"LAB_RELEASE=bookworm"}}
 
-// The other stages run the scenarios with the host's Debian 12, which has the oldest databases that support failover. These two
-// repeat them with the newest.
+// The other tiers run the scenarios with the host's Debian 12, which has the oldest databases that support failover. These two
+// stages repeat them with the newest.
 var (
 	condaForge    = stage{jobs: 1, patterns: []string{"TestSoakNewestDatabases", "TestSoakArchives/archive_soak/valkey_fields"}}
 	debianTesting = stage{jobs: 1, wrapper: "supervisor/test/scripts/with-debian-testing.sh", patterns: []string{
