@@ -97,7 +97,9 @@ func (a *app) templateDiagnostics(defs []definition.Definition, valid bool) []de
 	for i := 0; i < len(defs) && !checker.Exhausted(); i++ {
 		var of []definition.Diagnostic
 		for _, p := range checkTemplates(checker, defs[i].Object, defined, valid) {
-			of = append(of, defs[i].Diagnose(p))
+			if !defs[i].FollowsFromUnreadField(p) {
+				of = append(of, defs[i].Diagnose(p))
+			}
 		}
 		definition.SortDiagnostics(of)
 		diags = append(diags, of...)

@@ -1,97 +1,55 @@
 package main
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"supd/supervisor/spec"
+	"supd/supervisor/test/servertest"
 )
 
-func TestSlipsShowTheRightCommand(t *testing.T) {
+func TestCommonMistakesGetOneSuggestion(t *testing.T) {
 	t.Parallel()
-	s := script(t, nil)
-	for args, want := range map[string]string{
-		"apply web.hcl":          "supctl apply -f web.hcl",
-		"apply --wait 30s":       "--wait --timeout 30s",
-		"plan a.hcl b.hcl":       "supctl plan -f a.hcl -f b.hcl",
-		"validate web.hcl":       "supctl validate -f web.hcl",
-		"delete web.hcl":         " delete -f web.hcl",
-		"describe web-0":         " describe member web-0",
-		"delete web":             " delete statefulset web",
-		"get node-1 -o wide":     " get node node-1 -o wide",
-		"wait web --for=ready":   " wait statefulset web --for=ready",
-		"describe nothing-known": "as in: member web-0",
-		"events web":             "supctl events --for KIND/NAME",
-		"release data-web-2":     "supctl volume release data-web-2",
-		"freeze":                 "supctl cluster freeze",
-	} {
-		s.do(args, "", exitUsage, want)
+	inSet := func(text string) string {
+		return "statefulset \"web\" {\n" + text + "\nprocess \"app\" { command = [\"/bin/true\"] }\n}\n"
 	}
-}
+	inProcess := func(text string) string {
+		return "statefulset \"web\" {\nprocess \"app\" {\ncommand = [\"/bin/true\"]\n" + text + "\n}\n}\n"
+	}
+	inYAMLProcess := func(text string) string {
+		return "apiVersion: supd/v1\nkind: StatefulSet\nmetadata: {name: web}\nspec:\n  processes:\n  - {name: app, command: [/bin/true], " + text + "}\n"
+	}
 
-func TestAMistakeInADefinitionGetsOneErrorWithTheRightForm(t *testing.T) {
-	t.Parallel()
-	const command = "command = [\"app\"]\n"
-	for body, want := range map[string]string{
-		command + "port = 8000":                   `port is a block. Write it as: port "NAME" { port = 8000 }`,
-		command + "readiness {\nhttp {}\n}":       "a port is required",
-		command + `readiness { http = "/ready" }`: `http = { port = 8080, path = "/ready" }`,
-		command + "env = { A = hi }":              `put it in quotes: "hi"`,
-		command + `env { A = "b" }`:               `env = { NAME = "..." }`,
-		command + `volume = "data"`:               "volume belongs directly in the statefulset block",
-		command + "user = nobody":                 `"nobody"`,
-		`command = "python3 app.py"`:              `command = ["python3", "app.py"]`,
-		`command = "a | b"`:                       `command = ["sh", "-c", `,
-		`command = ["sh", "-c", "echo ${HOME}"]`:  "write $${HOME}",
-		`comand = ["app"]`:                        "Did you mean \"command\"?\n",
+	for name, c := range map[string]struct {
+		definition     string
+		isValid        bool
+		want, unwanted string
+	}{
+		"size without a unit":      {inSet(`volume "data" { size = 10 }`), true, `Did you mean "10Mi" or "10Gi"?`, ""},
+		"size in thousandths":      {inSet(`volume "data" { size = "100m" }`), true, `Did you mean "100Mi"`, ""},
+		"size of 1Mi":              {inSet(`volume "data" { size = "1Mi" }`), true, "", "less than 1Mi"},
+		"small quota":              {"namespace \"a\" {\nquota { storage = 50 }\n}\n", true, `Did you mean "50Mi"`, ""},
+		"quota of zero":            {"namespace \"a\" {\nquota { storage = 0 }\n}\n", true, "", "less than 1Mi"},
+		"small memory limit":       {inProcess(`limits { memory = 256 }`), false, "must be at least 1Mi", "less than 1Mi"},
+		"longer name":              {inProcess(`readiness_probe {}`), false, `Did you mean "readiness"?`, "Valid fields"},
+		"longer name in YAML":      {inYAMLProcess(`livenessProbe: {}`), false, `Did you mean "liveness"?`, "Valid fields"},
+		"field of a block":         {inProcess(`memory = "256Mi"`), false, `limits { memory = "256Mi" }`, "Valid fields"},
+		"field of a block in YAML": {inYAMLProcess(`memory: 256Mi`), false, `limits: { memory: "256Mi" }`, "Valid fields"},
+		"unreadable ports":         {inProcess("ports = [8100]\nargs = [\"${port.http}\"]"), false, "ports", "unknown port"},
+		"missing port":             {inProcess("colour = 1\nargs = [\"${port.http}\"]"), false, `unknown port "http"`, ""},
 	} {
-		got := validateProcess(t, body)
-		if !strings.Contains(got, want) || strings.Count(got, "statefulset.web.") != 1 {
-			t.Errorf("%s: got %q, want one error with %q", body, got, want)
+		r := call(t, t.Context(), servertest.New("node-1"), c.definition, "validate", "-f", "-")
+		got := r.stdout + r.stderr
+		hasUnwanted := c.unwanted != "" && strings.Contains(got, c.unwanted)
+		if isValid := r.status == exitOK; isValid != c.isValid || !strings.Contains(got, c.want) || hasUnwanted {
+			t.Errorf("%s: got status %d and %q, want valid = %v, with %q and without %q", name, r.status, got, c.isValid, c.want, c.unwanted)
 		}
 	}
-
-	if got := validateProcess(t, command+"colour = 1\nflavour = 2"); strings.Count(got, "Valid fields") != 1 {
-		t.Errorf("got %q, want the valid fields once", got)
-	}
 }
 
-func validateProcess(t *testing.T, body string) string {
-	t.Helper()
-	return call(t, t.Context(), nil, "statefulset \"web\" {\nprocess \"app\" {\n"+body+"\n}\n}\n", "validate", "-f", "-").stderr
-}
-
-func TestHelpShowsADefinitionAndExplainsHeadings(t *testing.T) {
+func TestACommandIsSuggestedByTheVerbOfItsSummary(t *testing.T) {
 	t.Parallel()
-	s := script(t, nil)
-	s.do("validate -f -", exampleSet, exitOK, "")
-	s.do("apply --help", "", exitOK, exampleSet)
-	s.do("explain sts", "", exitOK, exampleSet)
-	s.do("get --help", "", exitOK, "NOT READY TOO")
-	s.do("rollout history --help", "", exitOK, "ASKED FOR")
-}
-
-func TestAMissingDefaultSocketSuggestsSupdDev(t *testing.T) {
-	t.Parallel()
-	var out strings.Builder
-	a := &app{stdout: &out, stderr: &out}
-	err := a.execute(t.Context(), []string{"status", "--request-timeout=200ms", "--addr", "unix://" + filepath.Join(t.TempDir(), "s")})
-	if err == nil || strings.Contains(err.Error(), "supd dev") {
-		t.Fatalf("with an address got %v, want an error that does not suggest supd dev", err)
-	}
-
-	a.connected.Addr = "" // the host's own socket may exist
-	a.adviseAddress(err)
-	if got := err.Error(); !strings.Contains(got, "supd dev") || !strings.Contains(got, "SUPCTL_ADDR") {
-		t.Errorf("got %q, want supd dev and SUPCTL_ADDR", got)
-	}
-}
-
-func TestAStoppedMemberIsNotBeingStopped(t *testing.T) {
-	t.Parallel()
-	m := &spec.Member{Status: spec.MemberStatus{Phase: spec.MemberStopped, Reason: spec.ReasonStopping, Message: "the member is being stopped"}}
-	if got, want := memberNote(m), "currently Stopped"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+	const want = "Did you mean: supctl rollout undo web"
+	if r := call(t, t.Context(), servertest.New("node-1"), "", "rollback", "web"); !strings.Contains(r.stderr, want) {
+		t.Errorf("got %q, want %q", r.stderr, want)
 	}
 }

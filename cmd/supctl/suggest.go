@@ -114,14 +114,23 @@ func unknownCommand(root *cobra.Command, args []string) error {
 func subcommandHints(root *cobra.Command, args []string) []hint {
 	var meant []string
 	for _, group := range root.Commands() {
-		if slices.Contains(commandNames(group), args[0]) {
-			meant = append(meant, commandLine(slices.Concat([]string{group.Name()}, args)))
+		for _, sub := range group.Commands() {
+			if sub.IsAvailableCommand() && isKnownAs(sub, args[0]) {
+				meant = append(meant, commandLine(slices.Concat([]string{group.Name(), sub.Name()}, args[1:])))
+			}
 		}
 	}
 	if len(meant) == 0 {
 		return nil
 	}
 	return []hint{{args[0], "Did you mean: " + strings.Join(meant, ", or ")}}
+}
+
+// isKnownAs reports whether a word is a command's name, or the verb of two words that begins its summary, such as "Roll back".
+func isKnownAs(cmd *cobra.Command, word string) bool {
+	summary := strings.Fields(cmd.Short)
+	isVerb := len(summary) >= 2 && strings.EqualFold(summary[0]+summary[1], word)
+	return cmd.Name() == word || isVerb
 }
 
 func commandLine(args []string) string {

@@ -88,15 +88,18 @@ func isIgnored(f field) bool {
 	return ignoredOnInput[f.name] && f.owner != reflect.TypeFor[spec.Replication]()
 }
 
-// decode fills the struct that out points to, and records the position of each field.
-func (p *parser) decode(n *node, out any, at positions) {
+// decode fills the struct that out points to, and records the position of each field. It returns warnings about
+// values that are suspicious in any field of their type.
+func (p *parser) decode(n *node, out any, at positions) []spec.Problem {
 	d := decoder{parser: p, positions: at}
 	d.value(n, reflect.ValueOf(out).Elem(), "", "")
+	return d.warnings
 }
 
 type decoder struct {
 	*parser
 	positions positions
+	warnings  []spec.Problem
 }
 
 // value decodes n into v. path is the native path, name the nearest field's name.
@@ -154,6 +157,12 @@ func (d *decoder) value(n *node, v reflect.Value, path, name string) {
 	default:
 		d.scalar(n, v, name)
 	}
+
+	if v.Type() == typeQuantity {
+		if message := smallSizeWarning(spec.Quantity(v.String())); message != "" {
+			d.warnings = append(d.warnings, spec.Problem{Path: path, Message: message, Warning: true})
+		}
+	}
 }
 
 func hasOwnSyntax(t reflect.Type) bool {
@@ -197,14 +206,14 @@ func (d *decoder) structure(n *node, v reflect.Value, path string) {
 			d.value(e.val, v.FieldByIndex(all[i].index), join(path, e.key), e.key)
 		case ignoredOnInput[e.key] && path == "":
 		default:
-			d.unknown(e, path, names)
+			d.unknown(e, path, v.Type(), names)
 		}
 	}
 }
 
-func (d *decoder) unknown(e entry, path string, names []string) {
+func (d *decoder) unknown(e entry, path string, t reflect.Type, names []string) {
 	key := e.key
-	if meant := spec.Nearest(key, names); meant != "" {
+	if meant := nearestField(key, names); meant != "" {
 		d.failed[join(path, meant)] = true
 	} else {
 		d.failed[join(path, key)] = true
@@ -212,7 +221,7 @@ func (d *decoder) unknown(e entry, path string, names []string) {
 	if e.at.hcl {
 		key, names = snake(key), xslices.Map(names, snake)
 	}
-	d.errorf(e.at, "unknown field %q%s", key, d.suggestOnce(key, names))
+	d.errorf(e.at, "unknown field %q%s", key, d.suggestOnce(key, names, nestedForms(t, key, e.val)))
 }
 
 func join(path, key string) string {

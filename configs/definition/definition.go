@@ -6,6 +6,7 @@ package definition
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -64,6 +65,8 @@ type Definition struct {
 	IsManifest bool
 
 	positions positions
+	// unread has the paths of the fields that could not be decoded.
+	unread map[string]bool
 	// podLabels are the labels of a manifest's template, by which a budget selects the set.
 	podLabels map[string]string
 	// apart holds the selectors of a manifest's required anti-affinity.
@@ -88,6 +91,23 @@ func (d *Definition) Diagnose(p spec.Problem) Diagnostic {
 		}
 	}
 	return out
+}
+
+// unknownName matches the error of a template about a name that the definition lacks, such as that of a port.
+var unknownName = regexp.MustCompile(`unknown (\w+) "`)
+
+// FollowsFromUnreadField reports whether a problem is about a missing name that may be in a list which could not be decoded.
+func (d *Definition) FollowsFromUnreadField(p spec.Problem) bool {
+	match := unknownName.FindStringSubmatch(p.Message)
+	if match == nil {
+		return false
+	}
+	for path := range d.unread {
+		if strings.Contains(path, "."+match[1]+"s") {
+			return true
+		}
+	}
+	return false
 }
 
 // Decode reads definitions in any of the three formats, in order, and validates them with their defaults applied (see

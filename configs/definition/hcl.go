@@ -188,19 +188,24 @@ func (h *hclFile) attribute(name string, at *node, expr hclsyntax.Expression, t 
 	}
 	f, ok := hclField(t, name)
 	if items, isBlock := findField(t, labelled[name].field); !ok && isBlock {
-		got := at.derive(null)
-		if v, diags := template.Constant(expr, h.work); !diags.HasErrors() && v.Type().IsPrimitiveType() {
-			h.value(v, expr.Range(), got)
-		}
-		h.errorf(at, "%s is a block. Write it as: %s", name, shape{got}.field(items.typ, items.name))
+		h.errorf(at, "%s is a block. Write it as: %s", name, shape{h.withConstant(at, expr)}.field(items.typ, items.name))
 		n.markBroken(items, at)
 		return
 	}
 	if !ok {
-		h.unknownName(name, at, t, n, "attribute", top)
+		h.unknownName(name, h.withConstant(at, expr), t, n, "attribute", top)
 		return
 	}
 	h.put(n, f.name, at, h.expr(expr, f.typ, isTemplated(f), at.path))
+}
+
+// withConstant returns a node at the position of at, with the value of expr if that is a simple constant.
+func (h *hclFile) withConstant(at *node, expr hclsyntax.Expression) *node {
+	got := at.derive(null)
+	if v, diags := template.Constant(expr, h.work); !diags.HasErrors() && v.Type().IsPrimitiveType() {
+		h.value(v, expr.Range(), got)
+	}
+	return got
 }
 
 // alias stores the value of a shorthand at its native path.
@@ -272,9 +277,9 @@ func (h *hclFile) unknownName(name string, at *node, t reflect.Type, in *node, w
 	slices.Sort(names)
 	names = slices.Compact(names) // a block can have the same name as its field
 
-	h.errorf(at, "unknown %s %q%s", what, name, h.suggestOnce(name, names))
+	h.errorf(at, "unknown %s %q%s", what, name, h.suggestOnce(name, names, nestedForms(t, name, at)))
 
-	if meant, ok := hclField(t, spec.Nearest(name, names)); ok {
+	if meant, ok := hclField(t, nearestField(name, names)); ok {
 		in.markBroken(meant, at)
 	}
 }

@@ -108,14 +108,54 @@ func (f Field) unknown(name string) error {
 
 // suggestFields returns the end of a message about an unknown field: the closest match, or else all valid fields.
 func suggestFields(got string, names []string) string {
-	return cmp.Or(spec.DidYouMean(got, names), ". Valid fields: "+strings.Join(names, ", "))
+	if meant := nearestField(got, names); meant != "" {
+		return fmt.Sprintf(". Did you mean %q?", meant)
+	}
+	return ". Valid fields: " + strings.Join(names, ", ")
 }
 
-// suggestOnce is suggestFields, but gives each list only once for a file.
-func (p *parser) suggestOnce(got string, names []string) string {
+// nearestField returns the name with a similar spelling, or else the longest one that got begins with, or else "".
+func nearestField(got string, names []string) string {
+	longest := ""
+	for _, name := range names {
+		if strings.HasPrefix(snake(got), snake(name)+"_") && len(name) > len(longest) {
+			longest = name
+		}
+	}
+	return cmp.Or(spec.Nearest(got, names), longest)
+}
+
+// nestedForms returns an example for each block of t that has a field of that name. got is the value in the file.
+func nestedForms(t reflect.Type, name string, got *node) (forms []string) {
+	for _, block := range fields(t) {
+		if elem(block.typ).Kind() != reflect.Struct || isIgnored(block) {
+			continue
+		}
+		f, found := hclField(elem(block.typ), snake(name))
+		if !found {
+			continue
+		}
+
+		example := shape{got}
+		pair := example.pair(name, example.value(f.typ, f.name))
+		if got.hcl {
+			forms = append(forms, block.hclName+" { "+pair+" }")
+		} else {
+			forms = append(forms, block.name+": { "+pair+" }")
+		}
+	}
+	return forms
+}
+
+// suggestOnce is suggestFields, but prefers the result of nestedForms to a guess, and gives each list only once for a file.
+func (p *parser) suggestOnce(got string, names, nested []string) string {
+	if len(nested) > 0 && spec.Nearest(got, names) == "" {
+		return ". Write it as: " + strings.Join(nested, " or ")
+	}
+
 	text := suggestFields(got, names)
-	if slices.Contains(p.suggested, text) {
-		return spec.DidYouMean(got, names)
+	if isList := nearestField(got, names) == ""; isList && slices.Contains(p.suggested, text) {
+		return ""
 	}
 	p.suggested = append(p.suggested, text)
 	return text

@@ -310,8 +310,14 @@ func (p *parser) define(kind string, n *node) {
 		def.Object = &spec.Webhook{}
 	}
 
-	p.decode(n, def.Object, def.positions)
-	for _, prob := range problems(def.Object) {
+	warnings := p.decode(n, def.Object, def.positions)
+	def.unread = p.failed
+	found := problems(def.Object)
+	warnings = slices.DeleteFunc(warnings, func(w spec.Problem) bool {
+		return slices.ContainsFunc(found, func(other spec.Problem) bool { return other.Path == w.Path })
+	})
+
+	for _, prob := range append(found, warnings...) {
 		if p.work.Spend(diagnosticWork + template.Bytes(len(prob.Message))); !prob.Warning {
 			p.work.Spend(errorWork)
 		}

@@ -158,11 +158,11 @@ func (h *hclFile) declare(b *hclsyntax.Block, vs variables) {
 
 	for _, a := range sortedAttributes(b.Body) {
 		if !slices.Contains(variableAttributes, a.Name) {
-			h.errorf(h.node(a.NameRange, join(at.path, a.Name)), "unknown attribute %q%s", a.Name, h.suggestOnce(a.Name, variableAttributes))
+			h.errorf(h.node(a.NameRange, join(at.path, a.Name)), "unknown attribute %q%s", a.Name, h.suggestOnce(a.Name, variableAttributes, nil))
 		}
 	}
 	for _, inner := range b.Body.Blocks {
-		h.errorf(h.node(inner.TypeRange, join(at.path, inner.Type)), "unknown block %q%s", inner.Type, h.suggestOnce(inner.Type, variableAttributes))
+		h.errorf(h.node(inner.TypeRange, join(at.path, inner.Type)), "unknown block %q%s", inner.Type, h.suggestOnce(inner.Type, variableAttributes, nil))
 	}
 
 	typed := b.Body.Attributes["type"]
