@@ -251,7 +251,7 @@ func (a *app) printProcesses(m spec.Member) {
 func (a *app) printLastLines(ctx context.Context, c *client.Client, m spec.Member, lines int) {
 	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
 	defer cancel()
-	o := client.LogOptions{Tail: lines, Process: explain.MostRelevantLog(m.Status.Log, m.Status.Processes)}
+	o := client.LogOptions{Tail: lines, Process: explain.MostRelevantLog(m.Status.Log, m.Status.Processes), Redacted: true}
 	a.printf("\n%s\n", a.paint(inkBold, strings.TrimSpace("log of "+m.Metadata.Name+" "+o.Process)))
 	if old := m.Status.Unconfirmed; old != nil && m.Status.Phase == spec.MemberLost {
 		a.printf("  (unavailable: %s)\n", old.Message)

@@ -97,10 +97,10 @@ func setOfRef(r client.Ref) client.Ref {
 	return r
 }
 
-// lastLogLine returns the end of a member's log, or "" if it cannot be read. The cause is useful without it.
+// lastLogLine returns the end of a member's log, or "" if it cannot be read or redacted. The cause is useful without it.
 func lastLogLine(ctx context.Context, c *client.Client, member client.Ref) string {
 	const maxBytes = 300
-	log, err := c.Logs(ctx, member.Namespace, member.Name, client.LogOptions{Tail: 1})
+	log, err := c.Logs(ctx, member.Namespace, member.Name, client.LogOptions{Tail: 1, Redacted: true})
 	if err != nil {
 		return ""
 	}

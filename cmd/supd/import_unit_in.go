@@ -231,7 +231,7 @@ func describeFailure(member *spec.Member) string {
 func (m *unitMove) printLog(ctx context.Context, process string) error {
 	ctx, cancel := context.WithTimeout(ctx, foundTimeout)
 	defer cancel()
-	log, err := m.api.Logs(ctx, m.Namespace, m.Member(), client.LogOptions{Process: process, Since: time.Hour, Tail: 30})
+	log, err := m.api.Logs(ctx, m.Namespace, m.Member(), client.LogOptions{Process: process, Since: time.Hour, Tail: 30, Redacted: true})
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ type tools struct {
 	stops  keeper.Slots // separate, so that no stop waits for a start
 
 	sessions  stoppedSessions
+	logGuards logGuards
 	artifacts *artifact.Fetcher
 	services  *forward.Services
 }

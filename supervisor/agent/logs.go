@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"supd/supervisor/agent/reconcile"
@@ -36,7 +37,14 @@ func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptio
 		tail = -1
 	}
 
-	r, err := keeper.OpenLog(render.LogDir(a.opts.DataDir, k), name, keeper.LogOptions{
+	dir := render.LogDir(a.opts.DataDir, k)
+	guard := a.tools.logGuards.of(k)
+	var covered int64
+	if o.Redacted && guard != nil { // before the log is opened, so that its growth cannot uncover earlier lines
+		covered = guard.Covered(render.GuardedLog{Dir: dir, Name: name, Previous: o.Previous, IsAppended: !a.wasStarted(k, name)})
+	}
+
+	r, err := keeper.OpenLog(dir, name, keeper.LogOptions{
 		Previous: o.Previous, Tail: tail, Follow: o.Follow, Since: o.From(time.Now()), Timestamps: o.Timestamps,
 	})
 	switch {
@@ -52,9 +60,44 @@ func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptio
 		return nil, spec.Errorf(spec.CodeNotFound, "process %s of member %s has no log on node %s yet", name, member, a.opts.Node)
 	case err != nil:
 		return nil, spec.Errorf(spec.CodeInternal, "cannot open the log of process %s of member %s: %v", name, member, err)
+	case !o.Redacted:
+		return r, nil
 	}
-	return r, nil
+
+	defer r.Close()
+	text, err := io.ReadAll(io.LimitReader(r, maxRedactedLog))
+	isWhole := err == nil && len(text) < maxRedactedLog
+	if !isWhole || !guard.Intact() || guard != a.tools.logGuards.of(k) {
+		return nil, spec.Errorf(spec.CodeRefused, "the log may contain secrets that node %s cannot remove. To read it, run: %s",
+			a.opts.Node, spec.WithNamespace("supctl logs "+member+" -c "+name, namespace))
+	}
+	return io.NopCloser(strings.NewReader(guard.Redact(string(text), covered))), nil
 }
+
+// maxRedactedLog limits the lines that one request can have redacted, in bytes.
+const maxRedactedLog = 1 << 20
+
+// logGuards holds the guard of each member that this agent has started. The zero value is ready to use.
+type logGuards struct{ byMember sync.Map }
+
+// of returns a member's guard, or nil.
+func (l *logGuards) of(k reconcile.Key) *render.LogGuard {
+	stored, _ := l.byMember.Load(k)
+	guard, _ := stored.(*render.LogGuard)
+	return guard
+}
+
+// intact returns a member's guard if it is intact, or else nil.
+func (l *logGuards) intact(k reconcile.Key) *render.LogGuard {
+	if guard := l.of(k); guard.Intact() {
+		return guard
+	}
+	return nil
+}
+
+func (l *logGuards) set(k reconcile.Key, guard *render.LogGuard) { l.byMember.Store(k, guard) }
+
+func (l *logGuards) forget(k reconcile.Key) { l.byMember.Delete(k) }
 
 // wasStarted reports whether the View shows that a process has run in the member's current epoch, and so had a log.
 func (a *Agent) wasStarted(k reconcile.Key, process string) bool {

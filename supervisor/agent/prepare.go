@@ -137,7 +137,17 @@ func (j job) prepareDisk(ctx context.Context) (*render.Rendering, error) {
 	if err := j.restrictInitSteps(ctx); err != nil {
 		return nil, err
 	}
-	return j.disk.Prepare(ctx)
+
+	guard := j.logGuards.intact(j.key) // before Prepare rewrites the copies of the secrets
+	r, err := j.disk.Prepare(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if guard == nil && j.step.Init {
+		guard = j.renderer.NewLogGuard()
+	}
+	j.logGuards.set(j.key, j.renderer.ExtendLogGuard(guard, r))
+	return r, nil
 }
 
 // heldHooks prepares the directories and files of a member whose start is held, and runs its hooks on them.
@@ -151,6 +161,7 @@ func (j job) heldHooks(ctx context.Context) (reconcile.HookResults, error) {
 
 // adopt recovers how a running member was prepared, and which settings were sent to the keeper.
 func (j job) adopt(ctx context.Context) (*prepared, map[string]keeper.Settings, error) {
+	guard := j.logGuards.intact(j.key) // before a reload replaces secrets
 	r, saved, err := j.disk.Adopt(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -161,6 +172,8 @@ func (j job) adopt(ctx context.Context) (*prepared, map[string]keeper.Settings, 
 			return nil, nil, err
 		}
 	}
+	j.logGuards.set(j.key, j.renderer.ExtendLogGuard(guard, r))
+
 	p.moved = j.disk.Moved()
 	p.hooked = saved.Hooked
 	p.runs = saved.Runs

@@ -18,6 +18,9 @@ type LogOptions struct {
 	SinceTime time.Time
 	// Timestamps prefixes each line with the time at which it was written.
 	Timestamps bool
+	// Redacted returns only lines that are known to be free of the member's secrets, or else fails with spec.CodeRefused.
+	// Set it whenever the user has not asked for the log itself. It excludes Follow and Timestamps.
+	Redacted bool
 }
 
 // From returns the time of the earliest selected line, or zero if there is no lower bound.
@@ -42,6 +45,9 @@ func (o LogOptions) Query() url.Values {
 	}
 	if o.Timestamps {
 		q.Set("timestamps", "1")
+	}
+	if o.Redacted {
+		q.Set("redacted", "1")
 	}
 	if o.Tail >= 0 {
 		q.Set("tail", strconv.Itoa(o.Tail))

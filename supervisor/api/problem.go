@@ -57,7 +57,7 @@ type Problem struct {
 	Since    *time.Time `json:"since"`
 	// Subjects are the members or sets that Title begins with, if it begins with a list of them. Title names at most five.
 	Subjects []string `json:"subjects,omitempty"`
-	// LastLogLine is the last output of the member that Object names, if it has crashed and its log could be read.
+	// LastLogLine is the last output of the member that Object names, if it has crashed and its log could be read and redacted.
 	LastLogLine string `json:"lastLogLine,omitempty"`
 	// Members are all members that are unhealthy because of this problem.
 	Members []Ref `json:"members"`

@@ -30,6 +30,8 @@ const (
 	HeaderWarning = "X-Supd-Warning"
 	// HeaderTimestamps confirms that log lines have timestamps. Release 58a1537 ignores a request for them.
 	HeaderTimestamps = "X-Supd-Timestamps"
+	// HeaderRedacted confirms that a log is redacted. Releases up to 0.7.0 ignore a request for that.
+	HeaderRedacted = "X-Supd-Redacted"
 	// HeaderUndo is the command that undoes a write, and HeaderUndoUntil the deadline for that.
 	HeaderUndo      = "X-Supd-Undo"
 	HeaderUndoUntil = "X-Supd-Undo-Until"

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"supd/supervisor/api"
 	"supd/supervisor/spec"
 )
 
@@ -34,11 +35,15 @@ func (c *Client) stream(ctx context.Context, path string, q url.Values) (io.Read
 	}
 	body := &streamBody{resp: resp, addr: c.addr, quiet: quiet}
 	lacksTimestamps := q.Has("timestamps") && resp.Header.Get(HeaderTimestamps) == ""
-	if resp.StatusCode < 300 && !lacksTimestamps {
+	lacksRedaction := q.Has("redacted") && resp.Header.Get(api.HeaderRedacted) == ""
+	if resp.StatusCode < 300 && !lacksTimestamps && !lacksRedaction {
 		return body, nil
 	}
 
 	defer body.Close()
+	if resp.StatusCode < 300 && lacksRedaction {
+		return nil, spec.Errorf(spec.CodeRefused, "supd at %s is too old to remove secrets from a log. Upgrade it, or use supctl logs", c.addr)
+	}
 	if resp.StatusCode < 300 {
 		return nil, spec.Errorf(spec.CodeRefused, "cannot show timestamps: supd at %s is too old to support them. "+
 			"Upgrade it, or request the log without timestamps", c.addr)

@@ -19,6 +19,7 @@ import (
 func logOptions(r *http.Request) (api.LogOptions, error) {
 	q := r.URL.Query()
 	o := api.LogOptions{Process: q.Get("process"), Previous: flag(r, "previous"), Follow: flag(r, "follow"), Timestamps: flag(r, "timestamps"), Tail: -1}
+	o.Redacted = flag(r, "redacted")
 
 	if t := q.Get("tail"); t != "" {
 		n, err := strconv.Atoi(t)
@@ -44,6 +45,9 @@ func logOptions(r *http.Request) (api.LogOptions, error) {
 
 	if o.Since > 0 && !o.SinceTime.IsZero() {
 		return o, spec.Errorf(spec.CodeInvalid, "the since and sinceTime parameters cannot be used together")
+	}
+	if o.Redacted && (o.Follow || o.Timestamps) {
+		return o, spec.Errorf(spec.CodeInvalid, "the redacted parameter cannot be used with follow or timestamps")
 	}
 	if o.Follow && o.Previous {
 		return o, spec.Errorf(spec.CodeInvalid, "cannot follow the log of a previous start, because that log is no longer being written")
@@ -108,8 +112,31 @@ func (l *openedLog) Read(p []byte) (int, error) {
 	return l.Reader.Read(p)
 }
 
-// openLog opens a member's log on its node.
+// openLog opens a member's log. If its node cannot redact the log, only a set without secrets may do without that.
 func (s *Server) openLog(ctx context.Context, m *state.Member, o api.LogOptions) (*openedLog, error) {
+	l, err := s.openLogOnNode(ctx, m, o)
+	cannotRedact := o.Redacted && err != nil && spec.CodeOf(err) == spec.CodeRefused
+	if cannotRedact && !mayHaveLoggedSecrets(s.opts.Store.View(), m) {
+		o.Redacted = false
+		return s.openLogOnNode(ctx, m, o)
+	}
+	return l, err
+}
+
+// mayHaveLoggedSecrets considers every revision of a member's set, because a log outlasts the start that wrote it.
+func mayHaveLoggedSecrets(v *state.View, m *state.Member) bool {
+	for rev := range v.Revisions(m.Namespace, m.Set) {
+		t := rev.Template
+		processHasSecrets := slices.ContainsFunc(t.Processes, func(p spec.Process) bool { return t.KnowsSecret(p.Exec, p.Files) })
+		stepHasSecrets := slices.ContainsFunc(t.Init, func(s spec.InitStep) bool { return t.KnowsSecret(s.Exec, nil) })
+		if processHasSecrets || stepHasSecrets || len(t.Configuration.PasswordSources()) > 0 {
+			return true
+		}
+	}
+	return v.Revision(m.Namespace, m.Set, m.Revision) == nil
+}
+
+func (s *Server) openLogOnNode(ctx context.Context, m *state.Member, o api.LogOptions) (*openedLog, error) {
 	l := &openedLog{of: m, node: m.Node}
 	if m.Node == s.opts.Node {
 		body, err := s.opts.Agent.Logs(ctx, m.Namespace, m.Name(), o)
@@ -341,6 +368,9 @@ func (s *Server) nextLog(ctx context.Context, was *openedLog, o api.LogOptions) 
 func startStream(w http.ResponseWriter, o api.LogOptions) {
 	if o.Timestamps {
 		w.Header().Set(api.HeaderTimestamps, "1")
+	}
+	if o.Redacted {
+		w.Header().Set(api.HeaderRedacted, "1")
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")

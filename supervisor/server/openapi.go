@@ -31,6 +31,7 @@ var parameterHelp = map[string]string{
 	"port":            "The name of the port to scrape. Default: metrics.",
 	"previous":        "Return the log of the previous start.",
 	"process":         "The process whose log is returned. Default: the main process.",
+	"redacted":        "Replace the values of the member's secrets, and refuse the request if that is not possible.",
 	"reason":          "The reason for the change, which is recorded in its event.",
 	"replicas":        "The replica count for the action scale.",
 	"set":             "Return only the events of this set, its members and its volumes.",

@@ -59,15 +59,15 @@ func (s *Server) addLastLogLines(ctx context.Context, v *state.View, problems []
 	}
 }
 
-// lastLogLine returns the last message that a member wrote before it exited. It returns "" if the log cannot be read: the
-// entry offers supctl logs, which reports why.
+// lastLogLine returns the last message that a member wrote before it exited. It returns "" if the log cannot be read or
+// redacted: the entry offers supctl logs.
 func (s *Server) lastLogLine(ctx context.Context, v *state.View, m *state.Member) string {
 	process, err := processOf(v, m, explain.MostRelevantLog(m.Seen.Log, m.Seen.Processes))
 	if err != nil {
 		return ""
 	}
 	restarted := slices.ContainsFunc(m.Seen.Processes, func(p spec.ProcessStatus) bool { return p.Name == process && p.State == spec.ProcessRunning })
-	l, err := s.openLog(ctx, m, api.LogOptions{Process: process, Tail: maxLogLines, Previous: restarted})
+	l, err := s.openLog(ctx, m, api.LogOptions{Process: process, Tail: maxLogLines, Previous: restarted, Redacted: true})
 	if err != nil {
 		return ""
 	}

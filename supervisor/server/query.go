@@ -14,7 +14,7 @@ import (
 
 // The query parameters of the API.
 var (
-	booleanParameters = []string{"consistent", "dryRun", "failover", "follow", "offline", "previous", "timestamps", "usage", "watch"}
+	booleanParameters = []string{"consistent", "dryRun", "failover", "follow", "offline", "previous", "redacted", "timestamps", "usage", "watch"}
 	valueParameters   = []string{
 		"acceptUnhealthy", "action", "after", "confirm", "for", "image", "labelSelector", "minIndex", "port", "process", "reason", "replicas",
 		"set", "since", "sinceTime", "tail", "toRevision", "untilTime",

@@ -192,7 +192,7 @@ func Routes() []Route {
 		{"POST", cancelVolumeMovePath, Write, true, (*Server).cancelVolumeMove, "cancels a move of retained volumes. Requires access to all namespaces"},
 		{
 			"GET", ns + "/members/{name}/logs", Read, false, (*Server).logs,
-			"returns a member's log. Query parameters: `process`, `previous`, `follow`, `tail`, `since`, `sinceTime`, `timestamps`",
+			"returns a member's log. Query parameters: `process`, `previous`, `follow`, `tail`, `since`, `sinceTime`, `timestamps`, `redacted`",
 		},
 		{"POST", ns + "/members/{name}/exec", Enter, false, (*Server).exec, "runs a command in a member (used by `supctl exec`)"},
 

@@ -132,7 +132,7 @@ func routeShapes() map[string]shape {
 
 		"GET " + member + "/plan":         {out: returns[api.Preview](), parameters: "action"},
 		"GET " + member + "/starts":       {out: returns[spec.List[api.Start]]()},
-		"GET " + member + "/logs":         {media: openapi.Text, parameters: "process previous follow tail since sinceTime timestamps"},
+		"GET " + member + "/logs":         {media: openapi.Text, parameters: "process previous follow tail since sinceTime timestamps redacted"},
 		"POST " + member + "/exec":        {in: typeOf[api.ExecOptions](), upgrade: api.ExecProtocol},
 		"POST " + member + "/stop":        {parameters: "acceptUnhealthy"},
 		"POST " + movePath:                {optionalIn: typeOf[api.MoveRequest](), out: returns[api.MovePlan]()},
