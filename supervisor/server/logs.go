@@ -126,10 +126,7 @@ func (s *Server) openLog(ctx context.Context, m *state.Member, o api.LogOptions)
 // mayHaveLoggedSecrets considers every revision of a member's set, because a log outlasts the start that wrote it.
 func mayHaveLoggedSecrets(v *state.View, m *state.Member) bool {
 	for rev := range v.Revisions(m.Namespace, m.Set) {
-		t := rev.Template
-		processHasSecrets := slices.ContainsFunc(t.Processes, func(p spec.Process) bool { return t.KnowsSecret(p.Exec, p.Files) })
-		stepHasSecrets := slices.ContainsFunc(t.Init, func(s spec.InitStep) bool { return t.KnowsSecret(s.Exec, nil) })
-		if processHasSecrets || stepHasSecrets || len(t.Configuration.PasswordSources()) > 0 {
+		if len(rev.Template.SecretSources()) > 0 {
 			return true
 		}
 	}
