@@ -32,7 +32,7 @@ func (p *Pool) adopt(volumeDir *folder, v place) error {
 	if empty, err := p.emptyData(volumeDir); err != nil {
 		return err
 	} else if len(h.Beside) == 0 && !h.Fresh && !empty {
-		h.Beside = []string{v.claim.Template} // a claim of release 58a1537: only its epoch showed that it was used
+		h.Beside = []string{v.claim.Template} // a claim of release 0.1.0: only its epoch showed that it was used
 	}
 
 	h.Epoch, h.Node = 0, ""
@@ -81,7 +81,7 @@ func (p *Pool) used(volumeDir *folder, h claimRecord) (bool, error) {
 	if h.Fresh || len(h.Beside) > 0 {
 		return !h.Fresh, nil
 	}
-	// A claim of release 58a1537. It was written before the first init step, so only the content shows use.
+	// A claim of release 0.1.0. It was written before the first init step, so only the content shows use.
 	empty, err := p.emptyData(volumeDir)
 	return h.Epoch > 0 && !empty, err
 }

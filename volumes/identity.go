@@ -209,7 +209,7 @@ func (p *Pool) mayMake() error {
 	return cmp.Or(p.checkFirstUse(), p.holdsMade(nil))
 }
 
-// holdsMade refuses a pool without an ID, as release 58a1537 creates, if it holds none of the volumes created on this
+// holdsMade refuses a pool without an ID, as release 0.1.0 creates, if it holds none of the volumes created on this
 // node. base is nil if the directory does not exist.
 func (p *Pool) holdsMade(base *folder) error {
 	if p.opts.Made == nil || p.unused {

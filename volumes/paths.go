@@ -85,7 +85,7 @@ const (
 )
 
 // SavedPaths searches the top of a volume for paths of data directories in one of the namespace directories. Release
-// c4f07b1 copied volumes without recording their former paths, so the data itself is the only evidence of those.
+// 0.3.0 copied volumes without recording their former paths, so the data itself is the only evidence of those.
 func (p *Pool) SavedPaths(c Claim, namespaceDirs []string) (paths []string, err error) {
 	defer setOp("search volume "+c.Name+" for its former paths", &err)
 	budget := int64(maxSearchedTotal)

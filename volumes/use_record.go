@@ -11,7 +11,7 @@ type UseRecord struct {
 	// Used means that a process of the member was started on the volume, so its content is the member's data.
 	Used bool
 	// Beside are the templates of the volumes that the member last ran with, this one included. It is empty for a used
-	// volume whose claim release 58a1537 wrote.
+	// volume whose claim release 0.1.0 wrote.
 	Beside []string
 	Role   Role
 }

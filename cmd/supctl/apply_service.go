@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// unknownServiceField matches the error with which release c4f07b1 and earlier refuse a service that forwards connections.
+// unknownServiceField matches the error with which release 0.3.0 and earlier refuse a service that forwards connections.
 var unknownServiceField = regexp.MustCompile(`unknown field "(type|address|allow|nodePort|targetPort)"`)
 
 // applyWithServices sends a request. If the leader is too old to forward connections, it sends the request again with

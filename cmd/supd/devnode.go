@@ -153,7 +153,7 @@ func (n *devNode) write() error {
 }
 
 // devSettings are the settings in which a node of supd dev differs from others. They are in a drop-in file, because
-// releases 58a1537 and 9afc05b would refuse them in supd.yaml.
+// releases 0.1.0 and 0.2.0 would refuse them in supd.yaml.
 const devSettings = "optional_limits: true\n"
 
 // writeSettings creates the node's drop-in file. An existing one may have been edited, and is kept.

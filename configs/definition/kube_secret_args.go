@@ -99,7 +99,7 @@ func (w *workload) markInArgs(env []*node, name string) bool {
 }
 
 // DropAssumedInArgs clears inArgs where a manifest only may need it, because the Secret's keys are not in the files.
-// The set is then what releases before c4f07b1 produced. It reports whether the definition has such entries.
+// The set is then what releases before 0.3.0 produced. It reports whether the definition has such entries.
 func (d *Definition) DropAssumedInArgs() bool {
 	set, ok := d.Object.(*spec.StatefulSet)
 	if !ok {

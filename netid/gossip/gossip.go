@@ -39,7 +39,7 @@ type Node struct {
 	Raft    string
 	DNS     string
 	Machine string
-	HostIP  string // the address of its members, or "" for releases before c4f07b1
+	HostIP  string // the address of its members, or "" for releases before 0.3.0
 	Expect  int
 	// Store counts the Raft stores that the node has discarded.
 	Store int

@@ -16,7 +16,7 @@ const (
 	MaxAllEvents = 30_000
 )
 
-// limitsPerNamespace reports whether each namespace has its own limit for events and for deleted definitions. Release 9afc05b
+// limitsPerNamespace reports whether each namespace has its own limit for events and for deleted definitions. Release 0.2.0
 // and earlier share one limit among all namespaces, so this version does the same while the cluster has such a node.
 func (v *View) limitsPerNamespace() bool { return v.nodes.Len() > 0 && v.Supports(LimitsPerNamespace) }
 

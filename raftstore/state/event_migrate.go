@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// These patterns match the messages of the versions that stored no EventFacts: first the wording of 58a1537 and 9afc05b,
+// These patterns match the messages of the versions that stored no EventFacts: first the wording of 0.1.0 and 0.2.0,
 // then that of the builds after them. They describe stored data, so do not change them when you reword an event.
 var (
 	storedNode = regexp.MustCompile(`^(?:a place on|its place is now on|it runs on|start on|all of the set is down:|it is \w+ on|` +

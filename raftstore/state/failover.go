@@ -345,12 +345,12 @@ type Duty struct {
 	Survey bool
 	// Protected means that the log is not waiting for a replica to catch up.
 	Protected bool
-	// OmitFindings means that a node of release c4f07b1 or earlier keeps Findings, Received and Progress out of the log.
+	// OmitFindings means that a node of release 0.3.0 or earlier keeps Findings, Received and Progress out of the log.
 	// The agent sets it.
 	OmitFindings bool
-	// OmitExcludes is the same for DatabaseStatus.Excludes, and a node of release 51a01025 or earlier.
+	// OmitExcludes is the same for DatabaseStatus.Excludes, and a node of release 0.4.0 or earlier.
 	OmitExcludes bool
-	// OmitChecks is the same for Checks, and a node of release ceedfa67 or earlier.
+	// OmitChecks is the same for Checks, and a node of release 0.5.0 or earlier.
 	OmitChecks bool
 }
 

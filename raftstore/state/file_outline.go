@@ -2,7 +2,7 @@ package state
 
 import "io"
 
-// The supctl of 58a1537 and of 9afc05b decodes a snapshot before it saves it, and refuses fields that it does not know.
+// The supctl of 0.1.0 and of 0.2.0 decodes a snapshot before it saves it, and refuses fields that it does not know.
 // It ignores unknown fields in the file's header, though. So a file for such a client has the real state in its header,
 // and an outline as its body: the same number of objects of each kind, all empty. An older supd cannot recover from the
 // outline by mistake, because it names no cluster and no node.

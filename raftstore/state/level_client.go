@@ -14,11 +14,11 @@ import (
 
 // The Level.Fields of each release after the first.
 const (
-	FieldsWithAddressPool = FirstFields + 100 // 9afc05b
-	FieldsWithFailover    = FirstFields + 160 // c4f07b1
-	FieldsWithServices    = FirstFields + 221 // 51a01025
-	FieldsWithReloads     = FirstFields + 240 // ceedfa67
-	FieldsWithChecks      = FirstFields + 257 // de65b335
+	FieldsWithAddressPool = FirstFields + 100 // 0.2.0
+	FieldsWithFailover    = FirstFields + 160 // 0.3.0
+	FieldsWithServices    = FirstFields + 221 // 0.4.0
+	FieldsWithReloads     = FirstFields + 240 // 0.5.0
+	FieldsWithChecks      = FirstFields + 257 // 0.6.0
 )
 
 // DefinitionFields returns the paths in the spec of a command that a version with that Level.Fields does not know.

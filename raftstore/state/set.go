@@ -474,7 +474,7 @@ func (c *DropSet) apply(t *tx) *spec.Error {
 }
 
 // isAsPlanned reports whether s, which may be nil, is the set that a command was planned for and has not changed since. A recreated
-// set counts its generations from 1 again, so the UID must match too. Commands have none while a node runs c4f07b1 or earlier.
+// set counts its generations from 1 again, so the UID must match too. Commands have none while a node runs 0.3.0 or earlier.
 func (s *Set) isAsPlanned(uid string, generation uint64) bool {
 	return s != nil && s.Meta.Generation == generation && (uid == "" || uid == s.Meta.UID)
 }

@@ -54,12 +54,12 @@ func (v *View) ShellIsUnknown(s *Set) bool {
 		return false
 	}
 
-	// No set has a record while a node runs an earlier version. Of those versions, only c4f07b1 always uses bash.
+	// No set has a record while a node runs an earlier version. Of those versions, only 0.3.0 always uses bash.
 	least, _, _ := v.Level()
 	return least.Supports(ShellRecords) || least.Fields == FieldsWithFailover
 }
 
-// wasCreatedAfterAlwaysBash reports whether the set is known to be newer than release c4f07b1, so that its scripts have chosen
+// wasCreatedAfterAlwaysBash reports whether the set is known to be newer than release 0.3.0, so that its scripts have chosen
 // its shell. A set does not record its release, but only later releases create a service with MayOpen.
 func (v *View) wasCreatedAfterAlwaysBash(s *Set) bool {
 	for service := range v.Services(s.Meta.Namespace) {

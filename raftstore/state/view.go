@@ -471,7 +471,7 @@ type Service struct {
 	Spec spec.ServiceSpec `json:"spec"`
 	Auto bool             `json:"auto,omitempty"`
 	// MayOpen means that a manifest may open the service without spec.AnnotationOpen. It is false for a service that was
-	// stored as only a DNS name by a cluster that could not forward connections, as in release c4f07b1.
+	// stored as only a DNS name by a cluster that could not forward connections, as in release 0.3.0.
 	MayOpen bool `json:"mayOpen,omitempty"`
 	// Open is nil unless the service forwards connections.
 	Open *Opening `json:"open,omitempty"`

@@ -116,7 +116,7 @@ type CopyRequest struct {
 	Epoch uint64 `json:"epoch,omitempty"`
 	// Index is the log index at which the destination saw that the pass is due.
 	Index uint64 `json:"index,omitempty"`
-	// Baseline lets the source limit the pass to the changed files. A node of release c4f07b1 neither sends nor reads it.
+	// Baseline lets the source limit the pass to the changed files. A node of release 0.3.0 neither sends nor reads it.
 	Baseline *CopyBaseline `json:"baseline,omitempty"`
 }
 

@@ -64,7 +64,7 @@ type MemberStats struct {
 	DiskBytes *int64 `json:"diskBytes"`
 	// ProgramOutdated means that a program or library that the member runs has been replaced or removed on disk.
 	ProgramOutdated bool `json:"programOutdated"`
-	// ProgramUnknown means that the keeper did not report whether the program is outdated. The keeper of 58a1537 cannot.
+	// ProgramUnknown means that the keeper did not report whether the program is outdated. The keeper of 0.1.0 cannot.
 	ProgramUnknown bool `json:"programUnknown,omitempty"`
 }
 
@@ -94,6 +94,6 @@ type Measured struct {
 	Volumes map[string]VolumeStats `json:"volumes"`
 	// MembersReason explains why no member was measured.
 	MembersReason string `json:"membersReason,omitempty"`
-	// Obstacles have the same keys as Members. Nodes of c4f07b1 and earlier report none.
+	// Obstacles have the same keys as Members. Nodes of 0.3.0 and earlier report none.
 	Obstacles map[string][]Obstacle `json:"obstacles,omitempty"`
 }

@@ -28,7 +28,7 @@ const (
 	HeaderError = "X-Supd-Error"
 	// HeaderWarning carries one warning about a definition or a read. It may be repeated.
 	HeaderWarning = "X-Supd-Warning"
-	// HeaderTimestamps confirms that log lines have timestamps. Release 58a1537 ignores a request for them.
+	// HeaderTimestamps confirms that log lines have timestamps. Release 0.1.0 ignores a request for them.
 	HeaderTimestamps = "X-Supd-Timestamps"
 	// HeaderRedacted confirms that a log is redacted. Releases up to 0.7.0 ignore a request for that.
 	HeaderRedacted = "X-Supd-Redacted"
@@ -330,7 +330,7 @@ type Trouble struct {
 	Trouble string `json:"trouble"`
 	// Votes is true if the node can vote despite the fault.
 	Votes *bool `json:"votes,omitempty"`
-	// Rejoin is true if the node's log or state has diverged from the cluster's. Releases before c4f07b1 omit it.
+	// Rejoin is true if the node's log or state has diverged from the cluster's. Releases before 0.3.0 omit it.
 	Rejoin *bool `json:"rejoin,omitempty"`
 	// Clock is the time of the node's host. Releases up to 0.6.0 omit it.
 	Clock time.Time `json:"clock,omitzero"`

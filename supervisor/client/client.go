@@ -297,7 +297,7 @@ func (c *Client) send(ctx context.Context, k call) (*http.Response, error) {
 	return resp, nil
 }
 
-// UserAgent distinguishes this client from earlier ones. Release c4f07b1 sends "supd-client", and those before it send
+// UserAgent distinguishes this client from earlier ones. Release 0.3.0 sends "supd-client", and those before it send
 // Go's default. The server infers from it which fields of a definition the client knows, so new fields need a new number.
 const UserAgent = "supd-client/5"
 

@@ -15,7 +15,7 @@ type JoinRequest struct {
 	ID    string `json:"id"` // NAME.8HEX
 	// Request is a certificate request (PEM), which proves that the node has its key.
 	Request string `json:"request"`
-	// HostIP is the address of the node's members. It is sent in the query, because releases before c4f07b1 refuse unknown fields.
+	// HostIP is the address of the node's members. It is sent in the query, because releases before 0.3.0 refuse unknown fields.
 	HostIP string `json:"-"`
 }
 

@@ -104,7 +104,7 @@ func (c *Client) NodeTrouble(ctx context.Context) (Trouble, error) {
 // Paths is a list of files on a node.
 type Paths struct {
 	Paths []string `json:"paths"`
-	// Users are names of users, and Overrides are the files and directories of secrets. A node before c4f07b1 ignores both.
+	// Users are names of users, and Overrides are the files and directories of secrets. A node before 0.3.0 ignores both.
 	Users     []string `json:"users,omitempty"`
 	Overrides []string `json:"overrides,omitempty"`
 	// Controllers are cgroup controllers, which such a node ignores too. In a response, OptionalLimits means that the
@@ -112,7 +112,7 @@ type Paths struct {
 	Controllers    []string `json:"controllers,omitempty"`
 	OptionalLimits bool     `json:"optionalLimits,omitempty"`
 	// Servers are the servers of built-in Programs whose Versions a response includes. Installer is the node's command for
-	// installing packages. Release c4f07b1 and earlier ignore all three.
+	// installing packages. Release 0.3.0 and earlier ignore all three.
 	Servers   []string            `json:"servers,omitempty"`
 	Versions  map[string][]string `json:"versions,omitempty"`
 	Installer string              `json:"installer,omitempty"`

@@ -19,7 +19,7 @@ type OutdatedProcess struct {
 }
 
 // Outdated returns the running processes that are not known to be up to date. It is cheap enough to call every few
-// seconds. Inspecting a process's files requires CAP_SYS_PTRACE, which supd's unit lacks. Keepers up to release 9afc05b
+// seconds. Inspecting a process's files requires CAP_SYS_PTRACE, which supd's unit lacks. Keepers up to release 0.2.0
 // return ErrInvalid.
 func (c *Client) Outdated(ctx context.Context) ([]OutdatedProcess, error) {
 	r, err := c.call(ctx, &Request{Op: "outdated-files"})

@@ -9,7 +9,7 @@ import (
 )
 
 // Forward replaces what the host does for the cluster's services. The keeper maintains that until the next call or the next
-// boot, and reports failures in Table.NetworkFaults. A keeper of c4f07b1 or earlier returns ErrInvalid. After
+// boot, and reports failures in Table.NetworkFaults. A keeper of 0.3.0 or earlier returns ErrInvalid. After
 // ErrUnrestricted, only the request's services are in force.
 func (c *Client) Forward(ctx context.Context, request network.ForwardRequest) error {
 	r, err := c.call(ctx, &Request{Op: "forward", Forward: &request})

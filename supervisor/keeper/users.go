@@ -11,7 +11,7 @@ import (
 type DirUser = proc.DirUser
 
 // DirUsers returns one user for each of the directories that a process other than the caller and the keeper uses. The
-// keeper searches, because supd's sandbox cannot inspect other users' processes. The keeper of c4f07b1 returns ErrInvalid.
+// keeper searches, because supd's sandbox cannot inspect other users' processes. The keeper of 0.3.0 returns ErrInvalid.
 func (c *Client) DirUsers(ctx context.Context, dirs []string) (map[string]DirUser, error) {
 	r, err := c.call(ctx, &Request{Op: "dir-users", Dirs: dirs, Caller: os.Getpid()})
 	if err != nil {

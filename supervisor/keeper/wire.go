@@ -16,7 +16,7 @@ import (
 //
 // A keeper silently ignores fields that it does not know. Where that is harmless, a field is added within a version:
 // Run.Log, Run.Grace, Settings.Place, Request.Changes, Exec.Confined, Exec.PrivateIPC, Exec.Volumes, SecretEnv.Text,
-// Exec.ImageVolumes, Exec.ImageFiles, Session.Mounts, Mount.OnDataDisk and Mount.IfPossible (the keeper of release 58a1537 mounts it or refuses).
+// Exec.ImageVolumes, Exec.ImageFiles, Session.Mounts, Mount.OnDataDisk and Mount.IfPossible (the keeper of release 0.1.0 mounts it or refuses).
 // Any other field needs a new version, and the client must not send it to an older keeper.
 const (
 	Protocol    = 8
@@ -187,7 +187,7 @@ type Run struct {
 	Lock    string        `json:"lock,omitempty"`    // as in Start; used only with an Epoch
 	Timeout time.Duration `json:"timeout,omitempty"` // 0 = DefaultRunTimeout
 	// Renewable means that Timeout starts again whenever the output reports progress (see ProgressScanner). The keepers of
-	// release c4f07b1 and earlier ignore it.
+	// release 0.3.0 and earlier ignore it.
 	Renewable bool `json:"renewable,omitempty"`
 	// MaxOutput: bytes of stdout and stderr kept, from the start; 0 = DefaultMaxOutput.
 	MaxOutput int `json:"maxOutput,omitempty"`
@@ -218,7 +218,7 @@ type RunResult struct {
 	Output    []byte `json:"output,omitempty"`
 	Truncated bool   `json:"truncated,omitempty"`
 	TimedOut  bool   `json:"timedOut,omitempty"`
-	Logged    bool   `json:"logged,omitempty"` // all of the output is in Run.Log; release 58a1537 writes none
+	Logged    bool   `json:"logged,omitempty"` // all of the output is in Run.Log; release 0.1.0 writes none
 }
 
 // Session is a user's command that runs alongside a live process of a member, with its user, mount namespace and host
@@ -290,7 +290,7 @@ type Status struct {
 	Fenced    bool          `json:"fenced,omitempty"`  // it is stopping or has stopped because the lease lapsed
 	PreStop   bool          `json:"preStop,omitempty"` // the keeper has its preStop hook
 	Place     int           `json:"place,omitempty"`   // as in Settings
-	// StopTimeout is as in Settings. The keeper of release 58a1537 leaves it out, and Place too.
+	// StopTimeout is as in Settings. The keeper of release 0.1.0 leaves it out, and Place too.
 	StopTimeout time.Duration `json:"stopTimeout,omitempty"`
 	// Held: the process is in Backoff, and restarts only when supd requests it (Client.Restart). It was down while no
 	// keeper was running or while the host was suspended, so the member may have been started on another node.
@@ -325,9 +325,9 @@ type Table struct {
 	// Version: grows with every change; also larger than any of an earlier keeper's.
 	Version uint64 `json:"version"`
 	Hooks   bool   `json:"hooks,omitempty"` // always true; without it an older supd assumes no Settings.PreStop
-	// NoMounts means that the keeper may not create mount namespaces. The keeper of c4f07b1 omits this.
+	// NoMounts means that the keeper may not create mount namespaces. The keeper of 0.3.0 omits this.
 	NoMounts bool `json:"noMounts,omitempty"`
-	// Guarded: fenced processes are killed at lease expiry even if the keeper dies. Release 58a1537 omits this.
+	// Guarded: fenced processes are killed at lease expiry even if the keeper dies. Release 0.1.0 omits this.
 	Guarded   bool     `json:"guarded,omitempty"`
 	Processes []Status `json:"processes"`
 	// Only names the members that changed, in a response to Changes. Processes then lists all processes of these
@@ -336,7 +336,7 @@ type Table struct {
 	// GivenUp is the highest epoch abandoned for any member; 0 = none, or an older keeper.
 	GivenUp uint64 `json:"givenUp,omitempty"`
 	// NetworkFaults are all faults of the host's network that the keeper cannot repair, each with a command.
-	// FaultDetails are the same faults as fields. Keepers up to release 9afc05b omit them.
+	// FaultDetails are the same faults as fields. Keepers up to release 0.2.0 omit them.
 	NetworkFaults []string        `json:"networkFaults,omitempty"`
 	FaultDetails  []network.Fault `json:"faultDetails,omitempty"`
 	// Fault describes a failure in the keeper itself and what to do about it, or is "".

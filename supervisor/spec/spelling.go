@@ -167,7 +167,7 @@ func respellTimeOfDay(text *string) {
 	}
 }
 
-// releasedTimeLayouts are the forms of a restore's time that 51a01025 accepts, with a T or a space after the date.
+// releasedTimeLayouts are the forms of a restore's time that 0.4.0 accepts, with a T or a space after the date.
 var releasedTimeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05Z07", "2006-01-02T15:04Z07:00"}
 
 func respellRestoreTime(text *string) {

@@ -18,7 +18,7 @@ const (
 	SecretChanged = "Changed" // the content of the file has changed
 	SecretMissing = "Missing" // the file cannot be read
 	SecretAdded   = "Added"   // the file did not exist when the member started
-	// SecretTrimmed means that the file is unchanged, but 9afc05b or an earlier release passed on its byte-order mark or
+	// SecretTrimmed means that the file is unchanged, but 0.2.0 or an earlier release passed on its byte-order mark or
 	// carriage return.
 	SecretTrimmed = "Trimmed"
 )

@@ -91,7 +91,7 @@ type comparison struct {
 	Fallback string `json:"fallback,omitempty"`
 }
 
-// oldComparison is how a pass works if the other node runs release c4f07b1.
+// oldComparison is how a pass works if the other node runs release 0.3.0.
 func oldComparison(final bool, length int64) comparison {
 	return comparison{Checksum: final, Length: length, Fallback: "the other node runs an older version of supd"}
 }
@@ -104,7 +104,7 @@ type sourcePass struct {
 	baseline *volumes.Baseline
 }
 
-// compare decides how a pass finds the differences. asked is nil for a node of release c4f07b1.
+// compare decides how a pass finds the differences. asked is nil for a node of release 0.3.0.
 func (c *Copier) compare(ctx context.Context, task state.CopyTask, s volumes.StampedSource, asked *api.CopyBaseline) (sourcePass, error) {
 	if asked == nil {
 		return sourcePass{comparison: oldComparison(task.Final, s.Length)}, nil

@@ -7,7 +7,7 @@ import (
 	"supd/volumes"
 )
 
-// fileLists is sent by the source as data before its offer. A node of release c4f07b1 sends no lists, and discards those
+// fileLists is sent by the source as data before its offer. A node of release 0.3.0 sends no lists, and discards those
 // that it receives. The format is gob, because file names need not be valid UTF-8.
 type fileLists struct {
 	// Allocations is set in a final pass.

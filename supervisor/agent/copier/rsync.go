@@ -21,7 +21,7 @@ type offer struct {
 	Bytes  int64 `json:"bytes"`
 	Length int64 `json:"length"`
 	api.Ownership
-	// Comparison is omitted by a node of release c4f07b1.
+	// Comparison is omitted by a node of release 0.3.0.
 	Comparison *comparison `json:"comparison,omitempty"`
 }
 

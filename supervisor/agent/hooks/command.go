@@ -130,7 +130,7 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 }
 
 // keepOutput appends an attempt's output to the log that `logs -c init-STEP` or `logs -c hook-NAME` shows. It is for a
-// keeper that did not write that log: that of 58a1537, or one that failed to.
+// keeper that did not write that log: that of 0.1.0, or one that failed to.
 func (hr *Runner) keepOutput(t commandRun, res keeper.RunResult) error {
 	path := keeper.LogPath(hr.Renderer.LogDir(), t.log)
 	if st, err := os.Stat(path); err == nil && st.Size() > 4*maxInitOutput {

@@ -70,7 +70,7 @@ func parseRequiredKey(s *state.DatabaseStatus, key, value string) (valid bool) {
 	return err == nil && s.Position >= 0 && s.Replicas >= 0 && len(s.History) <= maxHistory
 }
 
-// parseOptionalKey stores a key that release c4f07b1 ignored. A user's command may already print such a key with another
+// parseOptionalKey stores a key that release 0.3.0 ignored. A user's command may already print such a key with another
 // meaning, so an invalid value is ignored too.
 func parseOptionalKey(s *state.DatabaseStatus, key, value string) {
 	switch key {

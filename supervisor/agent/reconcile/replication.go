@@ -162,7 +162,7 @@ func failedFor(s Observed) (longest spec.Duration) {
 	return longest
 }
 
-// withoutChecks returns a report for release ceedfa67, which knows a full disk only as a cause of blocked writes.
+// withoutChecks returns a report for release 0.5.0, which knows a full disk only as a cause of blocked writes.
 func withoutChecks(r state.ReplicationReport) state.ReplicationReport {
 	if r.Checks.Full != "" && r.Status.Findings.Role == spec.RolePrimary {
 		r.Status.Findings.Blocked = state.CauseDisk
@@ -171,7 +171,7 @@ func withoutChecks(r state.ReplicationReport) state.ReplicationReport {
 	return r
 }
 
-// releasedFields returns the part of a status that release c4f07b1 knows.
+// releasedFields returns the part of a status that release 0.3.0 knows.
 func releasedFields(s state.DatabaseStatus) state.DatabaseStatus {
 	return state.DatabaseStatus{Position: s.Position, HasPosition: s.HasPosition, History: s.History, Replicas: s.Replicas, Streaming: s.Streaming}
 }

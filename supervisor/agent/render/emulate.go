@@ -57,7 +57,7 @@ func (rd Renderer) unreservedShellScript() string { return filepath.Join(rd.Dir(
 func (rd Renderer) accountFiles() string { return filepath.Join(rd.Dir(), "serviceaccount") }
 
 // containerMounts returns the mounts for a program that emulates an image, except where others mount something already. A
-// member that 9afc05b or an earlier release prepared lacks their sources, and keeps the node's shell until its
+// member that 0.2.0 or an earlier release prepared lacks their sources, and keeps the node's shell until its
 // next start.
 func (rd Renderer) containerMounts(e spec.Exec, others []keeper.Mount) (out []keeper.Mount) {
 	if !rd.Privileged || e.Runtime() != spec.EmulatedImage || (rd.prepared && IsMissing(rd.accountFiles())) {

@@ -30,7 +30,7 @@ func (rd Renderer) chooseShells(r *Rendering) (err error) {
 		return failure.Newf(spec.ReasonCannotStart, "%v", err)
 	}
 	if rd.prepared && IsMissing(rd.unreservedShellScript()) {
-		return nil // c4f07b1 or an earlier version has started the member, and it has the right mounts already
+		return nil // 0.3.0 or an earlier version has started the member, and it has the right mounts already
 	}
 
 	r.shells = map[string]chosenShell{}

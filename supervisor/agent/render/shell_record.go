@@ -73,11 +73,11 @@ func (rd Renderer) lastShells(definition string) (shellHistory, error) {
 	switch {
 	case err != nil || recorded.Recorded():
 		return shellHistory{Shells: recorded}, err
-	case !IsMissing(rd.unreservedShellScript()): // 51a01025 chose by the scripts
+	case !IsMissing(rd.unreservedShellScript()): // 0.4.0 chose by the scripts
 		return shellHistory{}, nil
-	case !IsMissing(rd.shellScript()): // c4f07b1
+	case !IsMissing(rd.shellScript()): // 0.3.0
 		return shellHistory{others: shell.Bash}, nil
-	case rd.prepared: // 9afc05b and earlier never replaced the node's shell
+	case rd.prepared: // 0.2.0 and earlier never replaced the node's shell
 		return shellHistory{Shells: state.Shells{Definition: definition}, others: shell.Dash}, nil
 	case rd.Part.ShellIsUnknown:
 		return shellHistory{others: shell.Bash}, nil
@@ -101,7 +101,7 @@ func (rd Renderer) readShellRecord() (recorded state.Shells, _ error) {
 	return recorded, nil
 }
 
-// writeShellRecord must precede writeContainerFiles, whose files would otherwise look like those of 51a01025.
+// writeShellRecord must precede writeContainerFiles, whose files would otherwise look like those of 0.4.0.
 func (rd Renderer) writeShellRecord(chosen state.Shells) error {
 	if !chosen.Recorded() {
 		return nil

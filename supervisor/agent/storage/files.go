@@ -89,7 +89,7 @@ func lastOfEachPlace(files []render.File) []render.File {
 	return xslices.LastOfEach(files, render.File.Place)
 }
 
-// SecretSources returns the sources of the member's current epoch. They are empty if 9afc05b or an earlier release
+// SecretSources returns the sources of the member's current epoch. They are empty if 0.2.0 or an earlier release
 // started the member.
 func (mb *Member) SecretSources() (render.SecretSources, error) {
 	if !render.HasSecrets(mb.part.Template) {

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A member can write to its abandoned directory through a saved path if the node cannot mount, or if release c4f07b1
+// A member can write to its abandoned directory through a saved path if the node cannot mount, or if release 0.3.0
 // started it. The directory then looks like an old copy, but has the newest data.
 
 const (

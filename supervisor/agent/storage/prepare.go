@@ -119,7 +119,7 @@ func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, er
 	if err != nil {
 		return nil, nil, err
 	}
-	if saved.Start == nil || saved.Start.Epoch != mb.part.Member.Epoch { // for example, 58a1537 did not save the start
+	if saved.Start == nil || saved.Start.Epoch != mb.part.Member.Epoch { // for example, 0.1.0 did not save the start
 		if err := mb.Save(func(m *SavedState) { m.Start = mb.RunningMember() }); err != nil {
 			return nil, nil, err
 		}

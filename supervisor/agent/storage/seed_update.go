@@ -129,7 +129,7 @@ func (mb *Member) previousImageRoot(p spec.Process) string {
 // imageName identifies an unpacked image on all nodes.
 func imageName(imageRoot string) string { return filepath.Base(filepath.Dir(imageRoot)) }
 
-// update makes the directory follow an image. Release 51a01025 wrote no records, so previous stands in for a missing one.
+// update makes the directory follow an image. Release 0.4.0 wrote no records, so previous stands in for a missing one.
 func (d seededDir) update(image, previous string) error {
 	record, err := d.readRecord()
 	if isAbsent(err) {

@@ -172,7 +172,7 @@ func (mb *Member) movedAway(vol *state.Volume) bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
-// noteMount records what is mounted in the volume of a running member. 58a1537 may have started the member, or
+// noteMount records what is mounted in the volume of a running member. 0.1.0 may have started the member, or
 // the disk may have been mounted since.
 func (mb *Member) noteMount(vol *state.Volume) {
 	if !vol.Made {

@@ -1,5 +1,5 @@
 // Package closed derives the closed form of a Kubernetes Service, which is only a DNS name. A cluster stores that form
-// if it cannot forward the service's ports. It is exactly what release c4f07b1 stores for the same manifest, so an
+// if it cannot forward the service's ports. It is exactly what release 0.3.0 stores for the same manifest, so an
 // upgrade changes no stored service.
 package closed
 

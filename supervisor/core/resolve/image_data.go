@@ -61,7 +61,7 @@ func (im Images) dataPaths(s *spec.StatefulSetSpec, pulled spec.Pulled) map[stri
 		dirs := xslices.Filter(stored, func(dir string) bool { return len(uncoveredDirs([]string{dir}, mounts)) > 0 })
 		declared := declaredDirs(s, i, pulled)
 		if runsSameImage(earlier, p) {
-			// Release 51a01025 left these in the layer. An unchanged definition must not restart the members without that data.
+			// Release 0.4.0 left these in the layer. An unchanged definition must not restart the members without that data.
 			declared = xslices.Filter(declared, func(dir string) bool { return !policy.Below(dir, "/tmp") })
 		}
 		dirs = append(dirs, uncoveredDirs(declared, slices.Concat(mounts, dirs))...)

@@ -239,7 +239,7 @@ func extend(d time.Duration) string {
 }
 
 // haltNow plans the stop of one member, which began passed ago. It returns the processes that are due to stop, the
-// member's remaining time, and the time until the next one is due (0 if none is waiting). The keeper of release 58a1537
+// member's remaining time, and the time until the next one is due (0 if none is waiting). The keeper of release 0.1.0
 // reports no Place, and all processes then stop together.
 func haltNow(member []keeper.Status, passed time.Duration) (now []keeper.Status, left, turn time.Duration) {
 	order := slices.Clone(member)

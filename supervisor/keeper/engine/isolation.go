@@ -74,7 +74,7 @@ func (k *Keeper) pid1Of(id pid1Key) (s proc.Stat, err error) {
 }
 
 // followIPCLocked gives x the PrivateIPC setting of the member's processes that are not gone. They may have been
-// started by release 9afc05b or earlier, and a probe, hook or sidecar must see the shared memory that they use.
+// started by release 0.2.0 or earlier, and a probe, hook or sidecar must see the shared memory that they use.
 func (m *member) followIPCLocked(x *keeper.Exec) {
 	for _, p := range m.procs {
 		if !p.status.Gone() {

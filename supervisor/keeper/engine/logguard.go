@@ -113,7 +113,7 @@ func (k *Keeper) adoptPipes() error {
 	return err
 }
 
-// awaitLogGuardEnd returns when no pipe has a writer left, or when a keeper answers. Only a keeper of release 9afc05b
+// awaitLogGuardEnd returns when no pipe has a writer left, or when a keeper answers. Only a keeper of release 0.2.0
 // or earlier does that without having killed the log guard.
 func (k *Keeper) awaitLogGuardEnd(ctx context.Context) {
 	client := keeper.Dial(k.opts.socket())

@@ -28,7 +28,7 @@ type Mount struct {
 	// OnDataDisk means that Target is on a disk that may be missing or dead. The mount point is then private.
 	OnDataDisk bool `json:"onDataDisk,omitempty"`
 	// HostType marks Beneath, or else Source, as a host path, which the keeper must check because supd runs in a
-	// sandbox. It is HostAny or a definition's hostPathType. The keeper of release 58a1537 neither checks nor creates
+	// sandbox. It is HostAny or a definition's hostPathType. The keeper of release 0.1.0 neither checks nor creates
 	// the path.
 	HostType string `json:"hostType,omitempty"`
 }
@@ -38,7 +38,7 @@ type Mount struct {
 type SecretEnv struct {
 	Name string `json:"name"`
 	File string `json:"file"`
-	// Text also removes a byte-order mark and the carriage return of a last CRLF. Starts by supd 9afc05b and earlier
+	// Text also removes a byte-order mark and the carriage return of a last CRLF. Starts by supd 0.2.0 and earlier
 	// lack it, so their restarts in place keep their values. The keepers of those releases ignore it.
 	Text bool `json:"text,omitempty"`
 }
@@ -66,7 +66,7 @@ type Exec struct {
 	Secrets    []SecretEnv       `json:"secrets,omitempty"`
 
 	// Volumes must still be on the file systems that the caller has checked, or the program is not started (ErrExec,
-	// step "volume"). Keepers up to release 9afc05b ignore this.
+	// step "volume"). Keepers up to release 0.2.0 ignore this.
 	Volumes []Volume `json:"volumes,omitempty"`
 
 	// Address puts the process into its member's network namespace; zero = the host's network.
@@ -78,7 +78,7 @@ type Exec struct {
 
 	// Confined keeps missing mount points off the host where they would intrude on others: in another user's directory,
 	// and in or above one of ForeignPaths. They are created in the private mount namespace instead. Keepers up to
-	// release 9afc05b ignore this.
+	// release 0.2.0 ignore this.
 	Confined     bool     `json:"confined,omitempty"`
 	ForeignPaths []string `json:"foreignPaths,omitempty"`
 
@@ -89,7 +89,7 @@ type Exec struct {
 	// zero for the host's.
 	Root Root `json:"root,omitzero"`
 	// ImageVolumes are paths in Root that exist, and that stay writable if ReadOnlyPaths has "/". ImageFiles are created in
-	// Root with the given content, unless they exist. The keeper of release 51a01025 ignores both.
+	// Root with the given content, unless they exist. The keeper of release 0.4.0 ignores both.
 	ImageVolumes []string          `json:"imageVolumes,omitempty"`
 	ImageFiles   map[string]string `json:"imageFiles,omitempty"`
 	// JoinsImage is set by the keeper for a session that enters the mount namespace of a program with a Root.

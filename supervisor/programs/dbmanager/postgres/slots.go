@@ -14,7 +14,7 @@ import (
 // max_slot_wal_keep_size. Replicas hold copies of the other members' slots, because a promoted replica must already have kept
 // the WAL that the others need.
 //
-// A replica creates its own slot, and only on a primary that has the setting supd.slot. The scripts of release c4f07b1 would
+// A replica creates its own slot, and only on a primary that has the setting supd.slot. The scripts of release 0.3.0 would
 // neither use, limit nor drop a slot.
 
 const (

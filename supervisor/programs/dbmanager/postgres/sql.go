@@ -81,7 +81,7 @@ const freeConnections = `SELECT ` + allowedConnections + ` - count(*)
 // withStandbys defines the clients whose name lets them acknowledge commits, including logical ones. A session that has
 // outlived its role has no usename. A connection that lingers has the same identity as the one that has replaced it.
 func withStandbys(replicas manager.Replicas, admitted manager.Admission) string {
-	// A member has no slot until it could create one, and never with the scripts of release c4f07b1. mayLackSlot is true for a
+	// A member has no slot until it could create one, and never with the scripts of release 0.3.0. mayLackSlot is true for a
 	// client that can be such a member: the set has enough replicas, and one of them has that address or has no slot on the primary.
 	mayLackSlot := "true"
 	if replicas.Known {
