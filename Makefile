@@ -52,7 +52,7 @@ MAINTAINER ?= $(or $(call git,log -1 --format='%an <%ae>'),supd <root@localhost>
 LDFLAGS  = -s -w -X supd/supervisor/sys/build.version=$(VERSION) -X supd/supervisor/sys/build.commit=$(COMMIT)
 
 .DEFAULT_GOAL := help
-.PHONY: help build client install packages test test-ci test-full test-long test-versions chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden kept cover tidy
+.PHONY: help build client install packages test test-ci test-full test-long test-versions chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden save-release cover tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9%-]+:.*## / { sub("%", "TOPIC", $$1); printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -121,6 +121,9 @@ TESTS_packages  := TestLabPackages TestSoakPackagesWithAnsible
 TESTS_platforms := TestLabVM 'TestSoakPlatform.*'
 TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade TestSoakFailoverUpgrade TestSoakReleasedDatabaseUpgrade
 TESTS_services  := TestLabServices TestSoakServices
+
+# The other targets run the programs of only the last release.
+test-releases: export SUPD_ALL_RELEASES := 1
 
 # STAGES selects stages, as in STAGES='install|sizes'.
 test-vm: SUBTESTS = $(STAGES)
@@ -199,9 +202,8 @@ demo: build ## run a short demonstration on this host (KEEP=1 leaves the cluster
 golden: ## rewrite golden files
 	SUPD_TEST_EXTRA=1 go test $$(grep -rl --include='*_test.go' 'flag.Bool("update"' . | xargs -n1 dirname | sort -u) -update
 
-kept: ## save data directories and archives of this build, which every later version must open (root)
-	SUPD_TEST_EXTRA=1 go test -count=1 $(SYSTEM) -run '^TestKeptData$$' -make-kept $$(git rev-parse --short HEAD)
-	SUPD_TEST_LONG=1 go test -count=1 ./supervisor/test/e2e -run '^TestLongReleasedArchives$$' -make-kept $$(git rev-parse --short HEAD)
+save-release: ## save the commit RELEASE (HEAD) as a release that every later version is tested against, and begin the version NEXT (root)
+	@sh supervisor/test/scripts/save-release.sh '$(NEXT)' '$(or $(RELEASE),HEAD)'
 
 cover: ## write the test coverage to coverage.html
 	go test -short -coverprofile coverage.out $(PKGS)

@@ -120,78 +120,66 @@ const (
 	featureCount
 )
 
-// release names the first released commit that has a feature.
-type release string
-
-const (
-	withAddressPool release = "9afc05b"
-	withFailover    release = "c4f07b1"
-	withServices    release = "51a01025"
-	withReloads     release = "ceedfa67"
-	withChecks      release = "de65b335"
-	unreleased      release = ""
-)
-
 // features gives each Feature its threshold: a node supports the feature if it knows that row of addedFields. A feature
 // without a field of its own uses a field that was added at the same time. Apply consults some features, so a released
-// threshold never changes.
+// threshold never changes. since is the first version that has the feature.
 var features = [featureCount]struct {
 	field string
-	since release
+	since string
 }{
-	FlappingStops:           {"StopMember shaky", withAddressPool},
-	ReservationsBesideTrash: {"Reserve aside", withAddressPool},
-	ZeroMinReady:            {"PutSet keepReplicas", withAddressPool},
-	ProbeRevisions:          {"PutSet probeRevisions", withAddressPool},
-	Reforming:               {"Restart anew", withAddressPool},
-	AddressAtStart:          {"StartHeld ip", withAddressPool},
-	FreedAddresses:          {"Reserve rest", withAddressPool},
-	VacatedPorts:            {"Reserve rest", withAddressPool},
-	EventTrimming:           {"Reserve rest", withAddressPool},
-	MisplacedTakeOver:       {"TakeOver misplaced", withAddressPool},
-	ListenInTemplates:       {"PutSet template.pool", withAddressPool},
-	Workers:                 {"RegisterNode node.worker", withAddressPool},
-	CreateOnly:              {"PutProgram ifAbsent", withAddressPool},
-	RepairDuringStop:        {"StopMember stopPending", withFailover},
-	SharedResourceQuotas:    {"PutNamespace spec.quota.events", withFailover},
-	MetricsRole:             {"PutNamespace spec.quota.events", withFailover},
-	LimitsPerNamespace:      {"PutNamespace spec.quota.events", withFailover},
-	LastingFences:           {"DropMember stillFenced", withFailover},
-	StopsSurviveUndelete:    {"DropMember keepStop", withFailover},
-	GroupAdoption:           {"AdoptVolume together", withFailover},
-	StaleSecretReports:      {"Report members.seen.staleSecrets", withFailover},
-	PoolRecovery:            {"SetAddressPool adopted", withFailover},
-	ChangeReports:           {"Report members.seen.changesSettled", withFailover},
-	ZoneAliases:             {"Report members.seen.changesSettled", withFailover},
-	TrashSurvivesAdoption:   {"DrainNode move", withFailover},
-	SizeLimitReports:        {"Report volumes.limit", withFailover},
-	SecretOverrideReports:   {"Report members.seen.secretOverrides", withFailover},
-	MemberUIDInTemplates:    {"PutSet template.processes.mounts.subPathExpr", withFailover},
-	MemberPaths:             {"Report volumes.memberPath", withServices},
-	OutsideDataAcceptance:   {"BeginRestore acceptOutside", withServices},
-	StrictVolumeRecords:     {"BeginRestore resize", withServices},
-	SecretComparisonReports: {"Report members.seen.secretComparisons", withServices},
-	ArtifactChecking:        {"Report members.seen.secretComparisons", withServices},
-	BackupRescheduling:      {"Report members.seen.secretComparisons", withServices},
-	ProgramReports:          {"Report members.seen.program", withServices},
-	DatabaseObservation:     {"Report members.seen.replication.status.hasReceived", withServices},
-	ServiceForwarding:       {"PutService mayOpen", withServices},
-	PulledImages:            {"PutSet template.images", withServices},
-	MoveForecasts:           {"Report volumes.forecast", withServices},
-	FailoverDelayReset:      {"SetReplication resetDelay", withReloads},
-	ShellRecords:            {"Report members.seen.shells", withReloads},
-	RestingOpenings:         {"Report members.seen.shells", withReloads},
-	ArchiveCatalogs:         {"Report members.seen.backups.archive.contents", withReloads},
-	DatabaseNotices:         {"Report members.seen.program.notices", withReloads},
-	Reloads:                 {"Report members.seen.reload", withReloads},
-	ReplicaExclusion:        {"SetReplication exclude", withReloads},
-	ProgressChecks:          {"Report members.seen.replication.checks", withChecks},
-	LastingRestores:         {"PutSet restore", withChecks},
-	Corrections:             {"Report members.seen.onTrial", withChecks},
-	LineageExaminations:     {"Report members.seen.backups.archive.predecessor", withChecks},
-	TrialRecords:            {"StartMember ifSet", unreleased},
-	StorageClasses:          {"RegisterNode node.storageClasses", unreleased},
-	FinalPositions:          {"RegisterNode node.storageClasses", unreleased},
+	FlappingStops:           {"StopMember shaky", "0.2.0"},
+	ReservationsBesideTrash: {"Reserve aside", "0.2.0"},
+	ZeroMinReady:            {"PutSet keepReplicas", "0.2.0"},
+	ProbeRevisions:          {"PutSet probeRevisions", "0.2.0"},
+	Reforming:               {"Restart anew", "0.2.0"},
+	AddressAtStart:          {"StartHeld ip", "0.2.0"},
+	FreedAddresses:          {"Reserve rest", "0.2.0"},
+	VacatedPorts:            {"Reserve rest", "0.2.0"},
+	EventTrimming:           {"Reserve rest", "0.2.0"},
+	MisplacedTakeOver:       {"TakeOver misplaced", "0.2.0"},
+	ListenInTemplates:       {"PutSet template.pool", "0.2.0"},
+	Workers:                 {"RegisterNode node.worker", "0.2.0"},
+	CreateOnly:              {"PutProgram ifAbsent", "0.2.0"},
+	RepairDuringStop:        {"StopMember stopPending", "0.3.0"},
+	SharedResourceQuotas:    {"PutNamespace spec.quota.events", "0.3.0"},
+	MetricsRole:             {"PutNamespace spec.quota.events", "0.3.0"},
+	LimitsPerNamespace:      {"PutNamespace spec.quota.events", "0.3.0"},
+	LastingFences:           {"DropMember stillFenced", "0.3.0"},
+	StopsSurviveUndelete:    {"DropMember keepStop", "0.3.0"},
+	GroupAdoption:           {"AdoptVolume together", "0.3.0"},
+	StaleSecretReports:      {"Report members.seen.staleSecrets", "0.3.0"},
+	PoolRecovery:            {"SetAddressPool adopted", "0.3.0"},
+	ChangeReports:           {"Report members.seen.changesSettled", "0.3.0"},
+	ZoneAliases:             {"Report members.seen.changesSettled", "0.3.0"},
+	TrashSurvivesAdoption:   {"DrainNode move", "0.3.0"},
+	SizeLimitReports:        {"Report volumes.limit", "0.3.0"},
+	SecretOverrideReports:   {"Report members.seen.secretOverrides", "0.3.0"},
+	MemberUIDInTemplates:    {"PutSet template.processes.mounts.subPathExpr", "0.3.0"},
+	MemberPaths:             {"Report volumes.memberPath", "0.4.0"},
+	OutsideDataAcceptance:   {"BeginRestore acceptOutside", "0.4.0"},
+	StrictVolumeRecords:     {"BeginRestore resize", "0.4.0"},
+	SecretComparisonReports: {"Report members.seen.secretComparisons", "0.4.0"},
+	ArtifactChecking:        {"Report members.seen.secretComparisons", "0.4.0"},
+	BackupRescheduling:      {"Report members.seen.secretComparisons", "0.4.0"},
+	ProgramReports:          {"Report members.seen.program", "0.4.0"},
+	DatabaseObservation:     {"Report members.seen.replication.status.hasReceived", "0.4.0"},
+	ServiceForwarding:       {"PutService mayOpen", "0.4.0"},
+	PulledImages:            {"PutSet template.images", "0.4.0"},
+	MoveForecasts:           {"Report volumes.forecast", "0.4.0"},
+	FailoverDelayReset:      {"SetReplication resetDelay", "0.5.0"},
+	ShellRecords:            {"Report members.seen.shells", "0.5.0"},
+	RestingOpenings:         {"Report members.seen.shells", "0.5.0"},
+	ArchiveCatalogs:         {"Report members.seen.backups.archive.contents", "0.5.0"},
+	DatabaseNotices:         {"Report members.seen.program.notices", "0.5.0"},
+	Reloads:                 {"Report members.seen.reload", "0.5.0"},
+	ReplicaExclusion:        {"SetReplication exclude", "0.5.0"},
+	ProgressChecks:          {"Report members.seen.replication.checks", "0.6.0"},
+	LastingRestores:         {"PutSet restore", "0.6.0"},
+	Corrections:             {"Report members.seen.onTrial", "0.6.0"},
+	LineageExaminations:     {"Report members.seen.backups.archive.predecessor", "0.6.0"},
+	TrialRecords:            {"StartMember ifSet", "0.7.0"},
+	StorageClasses:          {"RegisterNode node.storageClasses", "0.7.0"},
+	FinalPositions:          {"RegisterNode node.storageClasses", "0.7.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -12,13 +12,11 @@ import (
 // A client drops the fields of a definition that its version does not know. Those are the fields that the nodes of that
 // version do not know either, so addedFields also says what a client cannot have meant to remove.
 
-// The Level.Fields of each release after the first.
+// The Level.Fields of the releases that need special treatment. build.Releases has those of all releases.
 const (
 	FieldsWithAddressPool = FirstFields + 100 // 0.2.0
 	FieldsWithFailover    = FirstFields + 160 // 0.3.0
 	FieldsWithServices    = FirstFields + 221 // 0.4.0
-	FieldsWithReloads     = FirstFields + 240 // 0.5.0
-	FieldsWithChecks      = FirstFields + 257 // 0.6.0
 )
 
 // DefinitionFields returns the paths in the spec of a command that a version with that Level.Fields does not know.

@@ -10,15 +10,19 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/client"
 	"supd/supervisor/core/human"
+	"supd/supervisor/sys/build"
 )
 
 // releasedClients has the state.Level.Fields of each release that sends a User-Agent of its own.
-var releasedClients = map[string]int{
-	"supd-client":   state.FieldsWithFailover,
-	"supd-client/2": state.FieldsWithServices,
-	"supd-client/3": state.FieldsWithReloads,
-	"supd-client/4": state.FieldsWithChecks,
-}
+var releasedClients = func() map[string]int {
+	fields := map[string]int{}
+	for _, r := range build.Releases() {
+		if r.UserAgent != "" {
+			fields[r.UserAgent] = r.Fields
+		}
+	}
+	return fields
+}()
 
 // fromEarlierClient reports whether a PUT or a plan may come from the supctl or Go client of 0.1.0. They send the
 // resourceVersion of an export without meaning it as a condition, and have no --force-conflicts. Every later supctl

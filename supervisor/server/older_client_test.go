@@ -1,7 +1,9 @@
 package server_test
 
 import (
+	"cmp"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"net/http"
 	"os"
@@ -14,6 +16,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/build"
 	"supd/supervisor/test/servertest"
 	"supd/supervisor/test/waittest"
 )
@@ -24,14 +27,19 @@ type releasedClient struct {
 	usesPut       bool
 }
 
-var releasedClients = []releasedClient{
-	{commit: "58a1537", agent: "Go-http-client/1.1", usesPut: true},
-	{commit: "9afc05b", agent: "Go-http-client/1.1"},
-	{commit: "c4f07b1", agent: "supd-client"},
-	{commit: "51a01025", agent: "supd-client/2"},
-	{commit: "ceedfa67", agent: "supd-client/3"},
-	{commit: "de65b335", agent: "supd-client/4"},
-}
+var releasedClients = func() (all []releasedClient) {
+	for i, r := range build.Releases() {
+		all = append(all, releasedClient{commit: r.Commit, agent: cmp.Or(r.UserAgent, "Go-http-client/1.1"), usesPut: i == 0})
+	}
+	return all
+}()
+
+var saveRelease = flag.String("save-release", "", "add the new fields of definitions to "+releasedFields+", as those of this `commit`")
+
+// releasedFields lists each kind and path in the spec types, with the first release that has it.
+const releasedFields = "testdata/released_fields.txt"
+
+var definitionKinds = []string{spec.KindNamespace, spec.KindProgram, spec.KindService, spec.KindStatefulSet}
 
 // send stores a definition, and returns the response with its warnings.
 func (c releasedClient) send(t *testing.T, url, query string, item client.ApplyItem) (status int, response string) {
@@ -44,11 +52,10 @@ func (c releasedClient) send(t *testing.T, url, query string, item client.ApplyI
 	return resp.StatusCode, string(b) + strings.Join(resp.Header.Values(client.HeaderWarning), "\n")
 }
 
-// knownFields returns the kinds and paths in the spec types of a release. testdata/released_fields.txt lists each with
-// the first release that has it. A new release adds its fields there.
+// knownFields returns the kinds and paths in the spec types of a release.
 func knownFields(t *testing.T, release int) map[string]bool {
 	t.Helper()
-	text, err := os.ReadFile("testdata/released_fields.txt")
+	text, err := os.ReadFile(releasedFields)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,6 +88,49 @@ func newFields(t reflect.Type, prefix string, known map[string]bool) (paths []st
 		}
 	}
 	return paths
+}
+
+func newFieldsOfKind(kind string, known map[string]bool) []string {
+	_, sample := plainObject(kind, "sample")
+	return newFields(reflect.ValueOf(sample).Elem().FieldByName("Spec").Type(), kind+" spec", known)
+}
+
+// TestReleasedFields checks that the server can distinguish this client from the last release's, if that lacks a field.
+func TestReleasedFields(t *testing.T) {
+	t.Parallel()
+	known := knownFields(t, len(releasedClients)-1)
+	var added []string
+	for _, kind := range definitionKinds {
+		for fields := newFieldsOfKind(kind, known); len(fields) > 0; fields = newFieldsOfKind(kind, known) {
+			for _, field := range fields {
+				known[field] = true
+			}
+			added = append(added, fields...)
+		}
+	}
+
+	if *saveRelease != "" {
+		saveFields(t, added, *saveRelease)
+	} else if len(added) > 0 && client.UserAgent == build.LastRelease().UserAgent {
+		t.Errorf("the fields %q are new, so client.UserAgent needs a new number", added)
+	}
+}
+
+func saveFields(t *testing.T, fields []string, commit string) {
+	t.Helper()
+	text, err := os.ReadFile(releasedFields)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	lines := slices.Collect(strings.Lines(string(text)))
+	for _, field := range fields {
+		lines = append(lines, field+" "+commit+"\n")
+	}
+	slices.Sort(lines)
+	if err := os.WriteFile(releasedFields, []byte(strings.Join(lines, "")), 0o644); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func jsonName(f reflect.StructField) string {
@@ -155,12 +205,11 @@ func TestNoReleasedClientSilentlyRemovesAFieldThatItDoesNotKnow(t *testing.T) {
 
 	for release, old := range releasedClients {
 		known := knownFields(t, release)
-		for _, kind := range []string{spec.KindNamespace, spec.KindProgram, spec.KindService, spec.KindStatefulSet} {
+		for _, kind := range definitionKinds {
 			if kind == spec.KindNamespace && release == 0 {
 				continue // it has no such kind
 			}
-			_, sample := plainObject(kind, "sample")
-			for _, field := range newFields(reflect.ValueOf(sample).Elem().FieldByName("Spec").Type(), kind+" spec", known) {
+			for _, field := range newFieldsOfKind(kind, known) {
 				_, path, _ := strings.Cut(field, " ")
 				if cannotBeLost(kind, path) {
 					continue

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/build"
 )
 
 // laterEdit stands for any change that a later version makes to a script.
@@ -115,7 +116,7 @@ func TestReleasedSetsGetEditedScriptsWithoutRollout(t *testing.T) {
 
 func TestServerOfAReleasedSetIsKnown(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"c4f07b1", "51a01025", "ceedfa67", "de65b335"} {
+	for _, release := range build.CommitsSince("0.3.0") {
 		scripts := releasedScripts(t, release)["redis"]
 		stored := withScripts(resolveWith(t, For("redis"), ""), func(f spec.File) string { return scripts[path.Base(f.Path)] })
 		if server, known := ServerOf(stored.Processes[0]); !known || server.Name != "redis-server" {

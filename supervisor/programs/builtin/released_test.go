@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/build"
 	"supd/supervisor/test/waittest"
 )
 
@@ -157,7 +158,7 @@ func TestNewScriptsAloneCauseNoRollout(t *testing.T) {
 
 func TestSavedCopyOfAReleaseCountsAsUnedited(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"c4f07b1", "51a01025", "ceedfa67", "de65b335"} {
+	for _, release := range build.CommitsSince("0.3.0") {
 		released := releasedScripts(t, release)
 		for _, b := range All() {
 			if released[b.Name()] == nil { // the Program is newer than the release

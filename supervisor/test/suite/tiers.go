@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"supd/supervisor/sys/build"
 )
 
 // tier is a command that proves a change within a budget. Exceeding the budget is reported, and never fails a run.
@@ -72,7 +74,7 @@ var essential = stage{jobs: 2, patterns: []string{
 	"TestLongSuite.*",
 }}
 
-const lastRelease = "de65b335"
+var lastRelease = build.LastRelease().Commit
 
 // labs has the tests that boot hosts, and the soak tests that guard a statement in the README. The longest come first.
 // The virtual machine needs a core for itself, so make test-platforms runs it.

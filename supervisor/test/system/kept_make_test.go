@@ -42,6 +42,7 @@ var keptByRoot = map[string]func(t *testing.T, bin, name string, before func(*cl
 	keptServices:   makeKeptServices,
 	keptReloads:    makeKeptReloads,
 	keptUnfinished: makeKeptUnfinished,
+	keptImported:   makeKeptImported,
 }
 
 // keptUID owns the other kept directories, so that they do not need root.

@@ -20,6 +20,7 @@ import (
 	"supd/supervisor/node/identity"
 	"supd/supervisor/node/recovery"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/build"
 	"supd/supervisor/sys/xslices"
 	"supd/supervisor/test/waittest"
 )
@@ -34,8 +35,8 @@ func overlayJSON(t *testing.T, replace map[string]string) []byte {
 }
 
 // TestKeptData opens the data directories that earlier builds have written. testdata/kept has one for each build that changed the format,
-// and every later build must open all of them. make kept adds one. Each is unpacked to a different path than the one it was created at, so
-// a data directory may depend on its path only in values that are reported again at each start.
+// and every later build must open all of them. make save-release adds one. Each is unpacked to a different path than the one it was created at,
+// so a data directory may depend on its path only in values that are reported again at each start.
 func TestKeptData(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts daemons and members")
@@ -53,8 +54,10 @@ func TestLongReleasedData(t *testing.T) {
 	openKept(t, isSlowKept)
 }
 
+// isSlowKept leaves only the basic directories of the first and the last release to make test.
 func isSlowKept(archive string) bool {
-	return strings.Contains(archive, keptFeatures) || isKeptByRoot(archive)
+	isFirstOrLast := strings.Contains(archive, firstRelease) || strings.Contains(archive, build.LastRelease().Commit)
+	return !isFirstOrLast || strings.Contains(archive, keptFeatures) || isKeptByRoot(archive)
 }
 
 func isKeptByRoot(archive string) bool {
@@ -87,12 +90,14 @@ func openKept(t *testing.T, selected func(archive string) bool) {
 					t.Skipf("NOT TESTED: the kept unit needs root and network namespaces: %v", err)
 				}
 				startKept(t, a).unfinished()
+			case strings.Contains(a, keptImported):
+				if err := network.PossibleIn(spec.LocalPools); err != nil {
+					t.Skipf("NOT TESTED: the imported service needs root and namespaces: %v", err)
+				}
+				startKept(t, a).imported()
 			case strings.Contains(a, keptFeatures):
 				startKept(t, a).features()
 			default:
-				if all := releases(); !strings.Contains(a, all[0]) && !strings.Contains(a, all[len(all)-1]) {
-					waittest.Extra(t) // make test opens only the first and the last release
-				}
 				k := startKept(t, a)
 				k.objects()
 				k.poolAndRules()
@@ -114,6 +119,8 @@ type kept struct {
 	// network is a process in the node's own network namespace, or 0 if the node uses the test's.
 	network int
 	started time.Time
+	// disks and systemctl are the directories of the storage classes and of a stand-in for systemctl, or "". See attachImported.
+	disks, systemctl string
 }
 
 func startKept(t *testing.T, archive string) *kept {
@@ -147,6 +154,9 @@ func startKept(t *testing.T, archive string) *kept {
 	k := &kept{T: t, dir: dir, log: filepath.Join(dir, "test.log"), started: time.Now()}
 	if isKeptByRoot(archive) {
 		k.isolate()
+	}
+	if strings.Contains(archive, keptImported) {
+		k.attachImported()
 	}
 	if strings.Contains(archive, keptReloads) { // only a single server opens a copy of its store without supd recover --moved
 		id, err := identity.ReadStopped(dir)
@@ -204,6 +214,9 @@ func (k *kept) start(name string, args ...string) {
 	defer log.Close()
 	c := k.command(name, args...)
 	c.Stdout, c.Stderr = log, log
+	if k.systemctl != "" {
+		c.Env = append(os.Environ(), "PATH="+k.systemctl+":"+os.Getenv("PATH"))
+	}
 	if err := c.Start(); err != nil {
 		k.Fatal(err)
 	}

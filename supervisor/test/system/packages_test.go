@@ -193,8 +193,9 @@ func sameFiles(t *testing.T, packages, layer string) {
 func installCommit(t *testing.T, commit, layer string) {
 	t.Helper()
 	source := t.TempDir()
-	c := exec.Command("sh", "-ec", `rm -rf "$3"; git -C ../../.. archive "$1" | tar -x -C "$2"; make -s -C "$2" install DESTDIR="$3"`, "sh", commit, source, layer)
-	c.Env = append(os.Environ(), "GOFLAGS=-trimpath") // a release's Makefile would break the quotes in the current flags
+	// The argument overrides the flags of the commit's Makefile, so that the build shares our compiled libraries.
+	const install = `rm -rf "$3"; git -C ../../.. archive "$1" | tar -x -C "$2"; make -s -C "$2" install DESTDIR="$3" GOFLAGS="${GOFLAGS:--trimpath}"`
+	c := exec.Command("sh", "-ec", install, "sh", commit, source, layer)
 	if out, err := c.CombinedOutput(); err != nil {
 		t.Fatalf("make install of %s: %v: %s", commit, err, out)
 	}

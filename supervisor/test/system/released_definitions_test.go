@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/build"
 	"supd/supervisor/test/waittest"
 )
 
@@ -23,14 +24,14 @@ type upgradeCase struct {
 
 var upgradeCases = []upgradeCase{
 	{"binary-log", "binary-log.yaml", []string{"9afc05b"}, createTable, checkTable},
-	{"dash", "dash-script.yaml", []string{"9afc05b", "51a01025", "ceedfa67", "de65b335"}, scriptWrote("ops {a,b}"), scriptWrote("ops {a,b}")},
-	{"bash", "bash-script.yaml", []string{"c4f07b1", "51a01025", "ceedfa67", "de65b335"}, scriptWrote("primary a b"), scriptWrote("primary a b")},
+	{"dash", "dash-script.yaml", append(build.CommitsSince("0.4.0"), "9afc05b"), scriptWrote("ops {a,b}"), scriptWrote("ops {a,b}")},
+	{"bash", "bash-script.yaml", build.CommitsSince("0.3.0"), scriptWrote("primary a b"), scriptWrote("primary a b")},
 	{"silent", "silent-bash.yaml", []string{"c4f07b1"}, scriptWrote("[secret]"), scriptWrote("[secret]")},
-	{"failover", "failover.yaml", []string{"c4f07b1", "51a01025", "ceedfa67", "de65b335"}, writeKey, checkFailover},
-	{"tls", "tls.yaml", []string{"51a01025", "ceedfa67", "de65b335"}, writeKey, checkFailover},
+	{"failover", "failover.yaml", build.CommitsSince("0.3.0"), writeKey, checkFailover},
+	{"tls", "tls.yaml", build.CommitsSince("0.4.0"), writeKey, checkFailover},
 	{"saved", "saved-path.yaml", releases(), savePaths, checkSavedPaths},
-	{"moved", "saved-path.yaml", []string{"c4f07b1", "51a01025", "ceedfa67", "de65b335"}, savePathsAroundMove, checkSavedPaths},
-	{"restored", "saved-path.yaml", []string{"c4f07b1", "51a01025", "ceedfa67", "de65b335"}, savePathsAroundRestore, checkSavedPaths},
+	{"moved", "saved-path.yaml", build.CommitsSince("0.3.0"), savePathsAroundMove, checkSavedPaths},
+	{"restored", "saved-path.yaml", build.CommitsSince("0.3.0"), savePathsAroundRestore, checkSavedPaths},
 }
 
 // TestLongReleasedDefinitions runs definitions other than the examples on each release, upgrades the cluster, and restarts every

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"supd/supervisor/sys/build"
 	"supd/supervisor/test/manualtest"
 	"supd/supervisor/test/waittest"
 )
@@ -94,7 +95,7 @@ func (r *runbook) fillIn(command string) string {
 }
 
 // manualVersion is the version of supd that the manual shows in file names and output.
-const manualVersion = "0.7.0"
+var manualVersion = build.Version()
 
 // inRunbook replaces a page's node names and addresses with those of the lab, and accepts any version of supd.
 func inRunbook(text string) string {

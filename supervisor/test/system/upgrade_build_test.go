@@ -12,17 +12,22 @@ import (
 	"syscall"
 	"testing"
 
+	"supd/supervisor/sys/build"
 	"supd/supervisor/sys/flock"
 )
 
-const firstRelease = "58a1537"
+var firstRelease = build.Releases()[0].Commit
 
-// releases returns the commits that users upgrade from, or the one that SUPD_UPGRADE_FROM names.
+// releases returns the commits whose programs the tests run: the one that SUPD_UPGRADE_FROM names, all releases with
+// SUPD_ALL_RELEASES=1, and otherwise the last release.
 func releases() []string {
 	if commit := os.Getenv("SUPD_UPGRADE_FROM"); commit != "" {
 		return []string{commit}
 	}
-	return []string{firstRelease, "9afc05b", "c4f07b1", "51a01025", "ceedfa67", "de65b335"}
+	if os.Getenv("SUPD_ALL_RELEASES") == "1" {
+		return build.CommitsSince("0.1.0")
+	}
+	return []string{build.LastRelease().Commit}
 }
 
 // earlier is a build of the programs from an earlier commit.
@@ -93,10 +98,10 @@ func cachedBuild(hash, source string) (dir string, err error) {
 	}
 	// The variable's package depends on the commit. The linker ignores names that do not exist.
 	const version = "-ldflags=-s -w -X main.version=earlier -X supd/supervisor/build.version=earlier -X supd/supervisor/sys/build.version=earlier"
-	// With -trimpath the build cache serves the same source in any directory.
-	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", version, "-o", partial+"/", "./cmd/...")
-	build.Dir = source
-	if out, err := build.CombinedOutput(); err != nil {
+	// With -trimpath the build cache serves the same source in any directory. The inherited GOFLAGS let it serve our libraries too.
+	compile := exec.Command("go", "build", "-trimpath", "-buildvcs=false", version, "-o", partial+"/", "./cmd/...")
+	compile.Dir = source
+	if out, err := compile.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w: %s", err, out)
 	}
 	return dir, os.Rename(partial, dir)
