@@ -124,6 +124,16 @@ func (v *View) Revisions(ns, set string) iter.Seq[*Revision] {
 	return walk(v.revisions, p)
 }
 
+// AnyRevisionHasSecrets reports whether the logs of a set's members may contain secrets. A log outlasts the start that wrote it.
+func (v *View) AnyRevisionHasSecrets(ns, set string) bool {
+	for rev := range v.Revisions(ns, set) {
+		if len(rev.Template.SecretSources()) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // Identity returns the address and ports that an ordinal holds, or nil.
 func (v *View) Identity(ns, set string, ordinal int) *Identity {
 	if id := get(v.ids, ordinalKey(ns, set, ordinal)); id != nil && id.Freed.IsZero() {

@@ -250,7 +250,7 @@ func New(o Options) (*Agent, error) {
 	})
 
 	a.tools = &tools{
-		keeper: o.Keeper, log: o.Logger, inbox: a.inbox, services: a.services,
+		keeper: o.Keeper, views: o.Views, log: o.Logger, inbox: a.inbox, services: a.services,
 		starts: make(keeper.Slots, reconcile.MaxConcurrentSteps), stops: make(keeper.Slots, reconcile.MaxConcurrentSteps),
 	}
 	a.tools.artifacts = artifact.New(artifact.Options{

@@ -15,6 +15,7 @@ import (
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/agent/storage"
+	"supd/supervisor/agent/uplink"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
@@ -25,6 +26,7 @@ const startTimeout = time.Minute
 // tools are shared by all jobs. Each is safe for concurrent use.
 type tools struct {
 	keeper Keeper
+	views  uplink.Views
 	log    *slog.Logger
 	inbox  *inbox
 	starts keeper.Slots

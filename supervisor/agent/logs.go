@@ -77,7 +77,7 @@ func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptio
 // maxRedactedLog limits the lines that one request can have redacted, in bytes.
 const maxRedactedLog = 1 << 20
 
-// logGuards holds the guard of each member that this agent has started. The zero value is ready to use.
+// logGuards holds the guard of each member that this agent has started, if its set has secrets. The zero value is ready to use.
 type logGuards struct{ byMember sync.Map }
 
 // of returns a member's guard, or nil.
@@ -95,9 +95,14 @@ func (l *logGuards) intact(k reconcile.Key) *render.LogGuard {
 	return nil
 }
 
-func (l *logGuards) set(k reconcile.Key, guard *render.LogGuard) { l.byMember.Store(k, guard) }
-
-func (l *logGuards) forget(k reconcile.Key) { l.byMember.Delete(k) }
+// set replaces a member's guard. A nil guard removes it.
+func (l *logGuards) set(k reconcile.Key, guard *render.LogGuard) {
+	if guard == nil {
+		l.byMember.Delete(k)
+		return
+	}
+	l.byMember.Store(k, guard)
+}
 
 // wasStarted reports whether the View shows that a process has run in the member's current epoch, and so had a log.
 func (a *Agent) wasStarted(k reconcile.Key, process string) bool {

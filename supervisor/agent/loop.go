@@ -280,7 +280,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 			a.begin(ctx, r, steps[0], set.facts)
 		} else if fresh.Caught && r.isGone(facts.Records) {
 			delete(a.members, r.key)
-			a.tools.logGuards.forget(r.key)
+			a.tools.logGuards.set(r.key, nil)
 			delete(a.unexplained, r.key)
 			a.reporter.Forget(r.key)
 			return

@@ -143,7 +143,7 @@ func (j job) prepareDisk(ctx context.Context) (*render.Rendering, error) {
 	if err != nil {
 		return nil, err
 	}
-	if guard == nil && j.step.Init {
+	if guard == nil && j.step.Init && j.views.View().AnyRevisionHasSecrets(j.key.Namespace, j.key.Set) {
 		guard = j.renderer.NewLogGuard()
 	}
 	j.logGuards.set(j.key, j.renderer.ExtendLogGuard(guard, r))

@@ -123,14 +123,9 @@ func (s *Server) openLog(ctx context.Context, m *state.Member, o api.LogOptions)
 	return l, err
 }
 
-// mayHaveLoggedSecrets considers every revision of a member's set, because a log outlasts the start that wrote it.
+// mayHaveLoggedSecrets is also true if the member's revision is unknown.
 func mayHaveLoggedSecrets(v *state.View, m *state.Member) bool {
-	for rev := range v.Revisions(m.Namespace, m.Set) {
-		if len(rev.Template.SecretSources()) > 0 {
-			return true
-		}
-	}
-	return v.Revision(m.Namespace, m.Set, m.Revision) == nil
+	return v.AnyRevisionHasSecrets(m.Namespace, m.Set) || v.Revision(m.Namespace, m.Set, m.Revision) == nil
 }
 
 func (s *Server) openLogOnNode(ctx context.Context, m *state.Member, o api.LogOptions) (*openedLog, error) {
