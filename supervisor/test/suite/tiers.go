@@ -78,7 +78,7 @@ var lastRelease = build.LastRelease().Commit
 
 // labs has the tests that boot hosts, and the soak tests that guard a statement in the README. The longest come first.
 // The virtual machine needs a core for itself, so make test-platforms runs it.
-var labs = stage{jobs: 2, mostJobs: 4, except: "TestLabVM", patterns: []string{
+var labs = stage{jobs: 1, mostJobs: 3, except: "TestLabVM", patterns: []string{
 	"TestSoakArchiveWalk", // PostgreSQL can be restored to any point in time
 	"TestLabManual",
 	"TestSoakLeveling", // databases under steady updates stop growing
