@@ -23,6 +23,9 @@ func (a *app) scaleCommand() *cobra.Command {
 that case, nothing changes, and the error lists each unhealthy member with the reason. To scale
 down anyway, name exactly those members in --accept-unhealthy to accept them as lost.
 
+An accepted member does not run its onLeave hook. If no afterLeave hook removes it from the
+program's list of members, remove it yourself, and then run supctl confirm-members.
+
 The volumes of removed members are retained. If volumeRetention.whenScaled is Delete, they are
 moved to the trash instead. The output shows how long you have to restore them with
 supctl volume undo-release. If you scale up without restoring them, the members start with

@@ -38,7 +38,8 @@ func argumentKinds(cmd *cobra.Command) (bare, withKind []client.Resource) {
 		return nil, []client.Resource{client.Members, client.Nodes}
 	case "start", "stop", "restart", "logs":
 		return setsAndMembers, setsAndMembers
-	case "backup", "restore", "archive list", "switchover", "failover", "upgrade-database", "volume snapshot", "volume snapshots", "volume restore", "images update":
+	case "backup", "restore", "archive list", "switchover", "failover", "upgrade-database", "volume snapshot", "volume snapshots", "volume restore", "images update",
+		"confirm-members":
 		return sets, nil
 	case "secret update", "secret delete":
 		return []client.Resource{client.Secrets}, nil

@@ -33,7 +33,7 @@ var changes = []string{
 	"cluster freeze", "cluster unfreeze", "cluster rotate-gossip-key",
 	"backup db nightly !", "cluster transfer-leader node-2 !", "cluster join-token !", "cluster join-token revoke 0123456789ab !", "cluster leave node-3 !",
 	"node confirm-move node-3 !", "node evict node-3 !", "cluster rotate-ca !", "cluster rotate-secret FILE !",
-	"reload web !", "move web-9 !", "rebuild web-9 !", "switchover db !", "failover db !", "upgrade-database db --to 17 !", "restore db --as copy !",
+	"reload web !", "confirm-members nothing !", "move web-9 !", "rebuild web-9 !", "switchover db !", "failover db !", "upgrade-database db --to 17 !", "restore db --as copy !",
 	"cluster snapshot restore FILE !", "node forget node-3 !", "node unforget node-3 !", "volume abandon data-web-2 !", "volume adopt data-web-2 !",
 	"volume snapshot web --name before !", "volume restore web --snapshot before !",
 }

@@ -234,7 +234,7 @@ func (a *app) addCommands(root *cobra.Command) {
 		a.statusCommand(), a.getCommand(), a.psCommand(), a.describeCommand(), a.explainCommand(), a.eventsCommand(),
 		a.logsCommand(), a.topCommand(), a.uiCommand(), a.webhookCommand(), a.execCommand(), a.cpCommand())
 	addGroup("operate", "Operate sets, members and volumes:",
-		a.scaleCommand(), a.rolloutCommand(), a.restartCommand(), a.reloadCommand(), a.startCommand(), a.stopCommand(),
+		a.scaleCommand(), a.confirmMembersCommand(), a.rolloutCommand(), a.restartCommand(), a.reloadCommand(), a.startCommand(), a.stopCommand(),
 		a.moveCommand(), a.rebuildCommand(), a.switchoverCommand(), a.failoverCommand(), a.upgradeDatabaseCommand(),
 		a.backupCommand(), a.archiveRestoreCommand(), a.archiveCommand(), a.waitCommand(), a.labelCommand(), a.volumeCommand())
 	addGroup("administer", "Manage nodes, the cluster and access:",

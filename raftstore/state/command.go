@@ -131,5 +131,6 @@ func Commands() []Command {
 		&AddNotice{},
 		&NoteDelivery{},
 		&StepClock{},
+		&ConfirmMembers{},
 	}
 }

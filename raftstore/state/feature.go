@@ -116,6 +116,8 @@ const (
 	StorageClasses
 	// FinalPositions lets the report of a primary's stop raise the floor.
 	FinalPositions
+	// LeaveRecords counts a member in the budget until its leave hooks have succeeded, and records the hooks that were skipped.
+	LeaveRecords
 
 	featureCount
 )
@@ -180,6 +182,7 @@ var features = [featureCount]struct {
 	TrialRecords:            {"StartMember ifSet", "0.7.0"},
 	StorageClasses:          {"RegisterNode node.storageClasses", "0.7.0"},
 	FinalPositions:          {"RegisterNode node.storageClasses", "0.7.0"},
+	LeaveRecords:            {"ConfirmMembers name", "0.8.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

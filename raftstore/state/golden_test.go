@@ -226,7 +226,8 @@ func story() []state.Command {
 	all = append(all, slowMoveStory(all)...)
 	all = append(all, reloadStory(all)...)
 	all = append(all, webhookStory()...)
-	return append(all, &state.StepClock{To: at(100 * 24 * 3600)}, &state.StepClock{To: at(0)}) // the second changes nothing
+	all = append(all, &state.StepClock{To: at(100 * 24 * 3600)}, &state.StepClock{To: at(0)}) // the second changes nothing
+	return append(all, &state.ConfirmMembers{Namespace: "default", Name: "hook"})
 }
 
 // unnumbered returns a definition that omits the number of replicas, and has a minReady of zero.

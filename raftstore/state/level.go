@@ -327,6 +327,7 @@ var addedFields = []addedField{
 	{"Report running.volumes.storageClass", droppable},
 	{"RegisterNode node.unavailableClasses", droppable},
 	{"RegisterNode node.storageClasses", droppable},
+	{"ConfirmMembers name", required}, // the command is new as a whole, but its features need a threshold
 }
 
 // orFirst raises l to the Level of the first release.

@@ -32,14 +32,6 @@ type Asked struct {
 	At    time.Time `json:"at"`
 }
 
-// Leaver describes a member that was removed.
-type Leaver struct {
-	Ordinal int            `json:"ordinal"`
-	IP      string         `json:"ip"`
-	Node    string         `json:"node"`
-	Ports   map[string]int `json:"ports,omitempty"`
-}
-
 // HookOf returns a hook of the member's main process, as defined in its revision.
 func (v *View) HookOf(m *Member, name string) (spec.Hook, bool) {
 	r := v.Revision(m.Namespace, m.Set, m.Revision)
@@ -65,6 +57,18 @@ func (m *Member) RanOnLeave() bool {
 // program: etcd exits when it is removed from its cluster, and hooks end with their process.
 func (m *Member) Leaving() bool {
 	return m.Asked != nil && m.Asked.Hook == spec.HookOnLeave && m.Asked.State == spec.HookFailed && m.Asked.Epoch == m.Epoch
+}
+
+// BeganLeave reports whether the member was asked to run onLeave, in any epoch, and the hook has not succeeded. It may still have
+// taken effect.
+func (m *Member) BeganLeave() bool {
+	return m.Asked != nil && m.Asked.Hook == spec.HookOnLeave && !m.RanOnLeave()
+}
+
+// HookHasFailed reports whether the member's latest requested hook is this one, and has failed or is being retried.
+func (m *Member) HookHasFailed(hook string) bool {
+	a := m.Asked
+	return a != nil && a.Hook == hook && (a.State == spec.HookFailed || (a.State == "" && a.Times > 1))
 }
 
 // OwesLeave reports whether the member's onLeave hook must succeed before its removal. The last member of a set never
@@ -104,7 +108,7 @@ type AskHook struct {
 	Silent []string `json:"silent,omitempty"`
 	// Unplaced as in StopMember, for onLeave.
 	Unplaced bool `json:"unplaced,omitempty"`
-	// Again, for onLeave, means that the member is Leaving, so its own health no longer counts.
+	// Again, for onLeave, means that an earlier run may have ended the program, so the member's own health no longer counts.
 	Again bool `json:"again,omitempty"`
 }
 
@@ -165,7 +169,7 @@ func (t *tx) checkAsk(s *Set, m *Member, c *AskHook) (*Leaver, *spec.Error) {
 	case spec.HookOnLeave:
 		var leaving []string
 		if c.Again {
-			if !m.Leaving() {
+			if mayHaveLeft := m.Leaving() || (m.BeganLeave() && t.Supports(LeaveRecords)); !mayHaveLeft {
 				return nil, stale("member %s has no failed onLeave hook to retry", m.Name())
 			}
 			leaving = []string{m.Name()}
@@ -174,11 +178,11 @@ func (t *tx) checkAsk(s *Set, m *Member, c *AskHook) (*Leaver, *spec.Error) {
 			return nil, err
 		}
 	case spec.HookAfterLeave:
-		i := slices.IndexFunc(s.Gone, func(l Leaver) bool { return l.Ordinal == c.Leaver })
-		if i < 0 {
+		leaver, ok := s.LeaverAt(c.Leaver)
+		if !ok {
 			return nil, stale("no afterLeave hook is pending for member %s", spec.MemberName(c.Set, c.Leaver))
 		}
-		return &s.Gone[i], nil
+		return &leaver, nil
 	case spec.HookOnFormed:
 		if s.Formed || s.HookFormed {
 			return nil, stale("statefulset %s is already formed", c.Set)
@@ -211,32 +215,13 @@ func (t *tx) recordHookResult(m *Member) {
 	if s == nil || next.State != spec.HookSucceeded {
 		return
 	}
-	changed := *s
 	switch next.Hook {
 	case spec.HookAfterLeave:
-		changed.Gone = slices.DeleteFunc(slices.Clone(s.Gone), func(l Leaver) bool { return l.Ordinal == next.Leaver.Ordinal })
+		t.dropLeaver(s, next.Leaver.Ordinal)
 	case spec.HookOnFormed:
-		changed.HookFormed = true
-	default:
-		return
-	}
-	t.noteSet(&changed)
-}
-
-// noteGone records a removed member, for the afterLeave hook of the remaining ones.
-func (t *tx) noteGone(s *Set, m *Member) {
-	if s.Deleting || m.Epoch == 0 {
-		return
-	}
-	next := *s
-	if _, ok := t.HookOf(m, spec.HookAfterLeave); ok {
-		next.Gone = append(slices.Clone(s.Gone), Leaver{Ordinal: m.Ordinal, IP: m.IP, Node: m.Node, Ports: m.Ports})
-	}
-	if t.SetSize(m.Namespace, m.Set) == 1 { // no member stays
-		next.Gone = nil
-	}
-	if len(next.Gone) != len(s.Gone) {
-		t.noteSet(&next)
+		formed := *s
+		formed.HookFormed = true
+		t.noteSet(&formed)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 // markGone marks the highest unwanted member for removal. Unless the set is being deleted, every member must be healthy
 // or accepted as lost, this one too.
 func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
-	if s.Wants(m.Ordinal) && !m.RanOnLeave() {
+	if s.Keeps(m) {
 		return stale("member %s is still part of its set", m.Name())
 	}
 	if m.Desired == DesiredGone {
@@ -33,7 +33,7 @@ func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
 // checkRemoval refuses to remove m, or to run its onLeave hook, before its turn or while any member is unhealthy.
 // Members that are accepted as lost or named in leaving need not be healthy.
 func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, leaving ...string) *spec.Error {
-	if s.Wants(m.Ordinal) && !m.RanOnLeave() {
+	if s.Keeps(m) {
 		return stale("member %s is still part of its set", m.Name())
 	}
 

@@ -155,6 +155,7 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	t.saveMember(&m)
 	t.holdVolumes(s, &m, m.Revision)
 	t.leaveReplication(s, &m)
+	t.replaceLeaver(t.Set(c.Namespace, c.Set), m.Ordinal)
 	t.cancelAdoption(&m, "the member was started again before its node reported the stop")
 
 	if m.IP != old.IP {

@@ -141,24 +141,20 @@ func (t *tx) checkBudget(s *Set, m *Member, budget, unreadyBudget int) *spec.Err
 	}
 
 	suspects := t.suspects(s)
-	if len(suspects) < budget {
+	if len(suspects)+len(s.Gone) < budget {
 		return nil
 	}
 
 	down := 1 // m itself
 	for _, other := range suspects {
-		if other.Ordinal == m.Ordinal || other.Epoch == 0 {
-			continue
+		if other.Ordinal != m.Ordinal && t.usesBudget(s, other) {
+			down++
 		}
-		if s.Wants(other.Ordinal) {
-			if ok, _, _ := t.Healthy(other); !ok {
-				down++
-			}
-			continue
-		}
-		n := t.Node(other.Node)
-		if other.Desired == DesiredGone && !other.Down() && n != nil && n.State == spec.NodeReady {
-			down++ // a removal counts too, because all voluntary downtime shares one budget
+	}
+	for _, l := range s.Gone {
+		successor := t.Member(m.Namespace, m.Set, l.Ordinal)
+		if (successor == nil || successor.Epoch == 0) && t.Supports(LeaveRecords) {
+			down++
 		}
 	}
 
@@ -166,6 +162,20 @@ func (t *tx) checkBudget(s *Set, m *Member, budget, unreadyBudget int) *spec.Err
 		return refuse(spec.ReasonBudget, "stopping %s would leave %d members of %s unavailable, but maxUnavailable is %d", m.Name(), down, m.Set, budget)
 	}
 	return nil
+}
+
+// usesBudget reports whether m counts as unavailable. A member that is leaving does too, because its program still relies on it.
+func (t *tx) usesBudget(s *Set, m *Member) bool {
+	isHealthy, _, _ := t.Healthy(m)
+	switch {
+	case m.Epoch == 0 || isHealthy:
+		return false
+	case s.Wants(m.Ordinal):
+		return true
+	case !t.Supports(LeaveRecords):
+		return m.Desired == DesiredGone && t.stopsOnReadyNode(m)
+	}
+	return m.Desired != DesiredGone || t.CountsDuringRemoval(m)
 }
 
 func (t *tx) requestStop(old *Member, desired Desired, why StopReason) {

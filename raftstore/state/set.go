@@ -118,7 +118,7 @@ func (c *PutSet) store(t *tx) *spec.Error {
 	t.requestRevision(&s, s.Revision != old.Revision, t.entry.Why)
 	s.Meta.Generation++
 	if !c.Template.Hooked(spec.HookAfterLeave) {
-		s.Gone = nil
+		s.Gone = t.goneWithoutAfterLeave(&s)
 	}
 	if !sameRevision && s.FailedReload != nil && t.Supports(Corrections) { // a corrected hook keeps the revision's name
 		s.FailedReload, s.ResumedAt = nil, t.now
@@ -377,12 +377,18 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 		return x - y
 	})
 
+	skipped := t.SkippedLeaveNote(s, replicas, names)
+	if skipped != "" {
+		skipped += ". "
+	}
+
 	// The condition ScaleDownBlocked announces this refusal in advance, with the reason UnhealthyMembers.
 	err := refuse("Unhealthy",
-		"%s statefulset %s: not all members are healthy (%s). "+
+		"%s statefulset %s: not all members are healthy (%s). %s"+
 			"Fix the unhealthy members first (supctl explain %s), "+
 			"or accept them as lost: supctl scale %s --replicas %d --accept-unhealthy %s",
-		what, name, strings.Join(details, "; "), spec.WithNamespace(name, ns), name, replicas, spec.WithNamespace(strings.Join(names, ","), ns))
+		what, name, strings.Join(details, "; "), skipped,
+		spec.WithNamespace(name, ns), name, replicas, spec.WithNamespace(strings.Join(names, ","), ns))
 	err.Details = details
 
 	onlySilent := !slices.ContainsFunc(unhealthy, func(u Unhealthy) bool { return u.Reason != spec.ReasonNodeSilent })

@@ -123,11 +123,12 @@ func (t *tx) markRolledOut(s *Set) {
 }
 
 // NextRevision returns the revision of a member's next start. A member keeps its revision while the rollout is paused
-// or a reload has failed, if it is leaving, or if it is the primary of a halted rollout.
+// or a reload has failed, if it is being removed, or if it is the primary of a halted rollout.
 func (s *Set) NextRevision(m *Member) string {
 	isHeld := s.Paused != nil || s.FailedReload != nil
+	isRemoved := s.Deleting || (!s.Wants(m.Ordinal) && m.BeingRemoved())
 	switch {
-	case m.Epoch != 0 && (isHeld || !s.Wants(m.Ordinal)):
+	case m.Epoch != 0 && (isHeld || isRemoved):
 		return m.Revision
 	case s.Halted() != nil && m.Epoch != 0 && m.Ordinal == s.Replication.Last:
 		return m.Revision

@@ -215,7 +215,7 @@ type Set struct {
 	Formed bool `json:"formed,omitempty"`
 	// AcceptLost names members accepted as lost by the scale-down under way.
 	AcceptLost []string `json:"acceptLost,omitempty"`
-	// Gone are the removed members whose afterLeave hook has not succeeded yet, in order of removal.
+	// Gone are the removed members whose leave hooks have not succeeded yet, in order of removal.
 	Gone []Leaver `json:"gone,omitempty"`
 	// HookFormed means that the onFormed hook has succeeded.
 	HookFormed bool `json:"hookFormed,omitempty"`

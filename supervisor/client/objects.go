@@ -262,6 +262,11 @@ func (c *Client) RestartMember(ctx context.Context, ns, name string, o WriteOpti
 	return c.write(ctx, call{method: http.MethodPost, path: Members.ObjectPath(ns, name) + "/restart"}, o, nil)
 }
 
+// ConfirmMembers confirms that a program's own list of members matches its set, in place of leave hooks that have not succeeded.
+func (c *Client) ConfirmMembers(ctx context.Context, ns, name string, o WriteOptions) (Written, error) {
+	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, name) + "/confirm-members"}, o, nil)
+}
+
 // ReleaseVolume releases a retained volume, which moves its directory to the trash.
 func (c *Client) ReleaseVolume(ctx context.Context, ns, name string, req ReleaseRequest, o WriteOptions) (*spec.Volume, Written, error) {
 	return writeObject[spec.Volume](ctx, c, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/release", body: req}, o)

@@ -125,6 +125,10 @@ func Routes() []Route {
 			`restarts members in order, with body {"ordinals": [2]}, or {} for all members`,
 		},
 		{
+			"POST", ns + "/statefulsets/{name}/confirm-members", Write, true, (*Server).confirmMembers,
+			"confirms that the program's own list of members matches the set, in place of leave hooks that have not succeeded",
+		},
+		{
 			"POST", ns + "/statefulsets/{name}/reload", Write, true, (*Server).reloadSet,
 			"runs the onReload hooks and loads the database's configuration, member by member",
 		},

@@ -390,6 +390,13 @@ func (s *Server) restartMember(w http.ResponseWriter, r *http.Request) error {
 	return s.restart(w, r, &state.Restart{Namespace: ns, Set: set, Ordinals: []int{ordinal}})
 }
 
+func (s *Server) confirmMembers(w http.ResponseWriter, r *http.Request) error {
+	if err := s.refuseIfMatch(r); err != nil {
+		return err
+	}
+	return s.proposeAndAnswer(w, r, &state.ConfirmMembers{Namespace: r.PathValue("ns"), Name: r.PathValue("name")})
+}
+
 // previewSet responds with what applying a definition would cause.
 func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 	var in api.PreviewRequest
@@ -479,6 +486,7 @@ func withPrograms(v *state.View, ns string, given []*spec.Program) func(string) 
 // warnData warns about the effects of a change on a set's directories and peer lists.
 func (s *Server) warnData(w warningSink, before, after *state.View, ns, set string) {
 	warn(w, preview.SizeWarnings(before, after, ns, set)...)
+	warn(w, preview.SkippedLeaveWarnings(before, after, ns, set)...)
 	warn(w, preview.ClassWarnings(after, ns, set)...)
 	warn(w, preview.DataWarnings(before, after, ns, set, s.opts.Now().Add(s.opts.TrashKeep))...)
 }

@@ -177,6 +177,9 @@ func (t *setTracer) waiting(w spec.Wait, args map[string]string) *problem {
 		if isUndoable := w.Reason == spec.ReasonArtifactFailed || w.Reason == spec.ReasonReloadFailed; isUndoable && t.canUndo() {
 			p.offer(t.command("rollout undo " + t.ref.Name))
 		}
+		if _, isRemoved := t.leaverNamed(w.Subject); isRemoved && w.Reason != spec.ReasonAfterLeaveRunning {
+			p.offer(t.command("confirm-members " + t.ref.Name))
+		}
 		if w.Reason == spec.ReasonFound && args["volume"] != "" {
 			p.offer(t.command("volume abandon " + args["volume"]))
 		}

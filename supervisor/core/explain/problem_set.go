@@ -45,6 +45,7 @@ func (l *problemList) addSet(s *state.Set) {
 	t.addDataAtRisk()
 	t.addOutsidePool()
 	t.addSharedNode()
+	t.addMembership()
 	t.addMoves()
 
 	for _, u := range t.unhealthy {
@@ -285,6 +286,9 @@ func (t *setTracer) waitCause(w spec.Wait) *problem {
 	case w.Reason == spec.ReasonCopying:
 		return t.copying()
 	case w.On != "":
+		if p := t.unconfirmedLeaver(w.On); p != nil {
+			return p
+		}
 		return t.memberCause(w.On)
 	}
 

@@ -562,7 +562,8 @@ var reasons = []Reason{
 		spec.ReasonOnLeaveFailed,
 		lasting,
 		"before a member is stopped and removed, its onLeave hook must succeed",
-		"supd retries the hook with backoff. Fix the error that the hook reports, or skip the hook by passing the member's name to --accept-unhealthy",
+		"supd retries the hook with backoff. Fix the error that the hook reports. A corrected definition reaches the leaving member first. " +
+			"Passing the member's name to --accept-unhealthy skips the hook, so the program may still list the member",
 		"supctl logs {member} -c hook-onLeave",
 	},
 	{
@@ -578,7 +579,8 @@ var reasons = []Reason{
 		lasting,
 		"after a member is removed, the healthy member with the lowest ordinal runs the afterLeave hook. " +
 			"The hook must succeed before another member is removed",
-		"supd retries the hook with backoff. Fix the hook's command, or remove the hook from the definition",
+		"supd retries the hook with backoff, and counts the removed member as unavailable until then. " +
+			"Correct the hook, or remove the member with the program's own tools and confirm that",
 		"supctl logs {hookLog}",
 	},
 	{
@@ -586,7 +588,8 @@ var reasons = []Reason{
 		patient,
 		"after a member is removed, the healthy member with the lowest ordinal runs the afterLeave hook. " +
 			"The hook must succeed before another member is removed or the removed member is added back",
-		"the operation continues when a healthy member has run the hook. Fix at least one member, or remove the hook from the definition",
+		"the operation continues when a healthy member has run the hook. " +
+			"Fix at least one member, or remove the member with the program's own tools and confirm that",
 		"supctl explain {set}",
 	},
 	{

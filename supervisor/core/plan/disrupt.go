@@ -413,8 +413,8 @@ func (d *disruption) allHealthy() *objection {
 func (d *disruption) afterLeaveDone() *objection {
 	s := d.setPlan.set
 	canRunHook := func(m *state.Member) bool { return m.Desired != state.DesiredGone && !acceptedAsLost(s, m) }
-	if len(s.Gone) > 0 && slices.ContainsFunc(d.setPlan.members, canRunHook) {
-		return object(spec.MemberName(d.member.Set, s.Gone[0].Ordinal))
+	if due := d.planner.view.AwaitingAfterLeave(s); len(due) > 0 && slices.ContainsFunc(d.setPlan.members, canRunHook) {
+		return object(spec.MemberName(d.member.Set, due[0].Ordinal))
 	}
 	return nil
 }

@@ -89,9 +89,23 @@ func (p *planner) staysAway(m *state.Member) bool {
 func (d *disruption) excusedMembers() map[int]bool {
 	excused := map[int]bool{}
 	for ordinal := range d.setPlan.down {
-		if m := d.setPlan.member(ordinal); m != nil && m.Epoch != 0 && d.excuses(m) {
+		if m := memberAt(d.setPlan.members, ordinal); m != nil && m.Epoch != 0 && d.excuses(m) {
 			excused[ordinal] = true
 		}
 	}
+	for _, leaver := range d.setPlan.set.Gone {
+		if d.excusesLeaver(leaver) {
+			excused[leaver.Ordinal] = true
+		}
+	}
 	return excused
+}
+
+// excusesLeaver treats a removed member like one whose node is gone. It also lets through the update that may correct the afterLeave
+// hook, but only if onLeave has told the program. Otherwise that stop could end the quorum, which the hook needs.
+func (d *disruption) excusesLeaver(leaver state.Leaver) bool {
+	w := d.setPlan
+	isUpdate := (d.kind == restart || d.kind == updateInPlace) && w.set.Outdated(d.member)
+	mayCorrectHook := isUpdate && w.hookNeedsUpdate && leaver.RanOnLeave
+	return mayCorrectHook || d.excuses(&state.Member{Ordinal: leaver.Ordinal})
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -47,8 +48,29 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 	p.propose(&c)
 }
 
-// retriesLeave reports whether m's failed onLeave hook is to be retried, whether or not m is healthy.
-func (p *planner) retriesLeave(m *state.Member) bool { return m.Leaving() && p.nodeReady(m) }
+// retriesLeave reports whether m's onLeave hook is to be retried whether or not m is healthy, because it may have ended the program.
+// A member that has been restarted since first gets time to become healthy.
+func (p *planner) retriesLeave(m *state.Member) bool {
+	switch {
+	case !m.BeganLeave() || !meantToRun(m) || !p.nodeReady(m):
+		return false
+	case m.Asked.Epoch == m.Epoch:
+		return m.Leaving()
+	}
+	return p.view.Supports(state.LeaveRecords) && !m.Ready() && (m.Seen.CannotRun() || p.staysAway(m))
+}
+
+// holdsUpRemoval reports whether a leaving member or its onLeave hook is failing. The member then takes part in a rollout, which may
+// correct it. Other leaving members are not restarted only to be removed.
+func (p *planner) holdsUpRemoval(w *setPlan, m *state.Member) bool {
+	switch {
+	case m.BeingRemoved():
+		return false
+	case m.HookHasFailed(spec.HookOnLeave) && p.view.OwesLeave(w.set, m):
+		return true
+	}
+	return isFailing(m) && m != w.going && !m.Runs(spec.HookOnLeave)
+}
 
 // askLeave requests m's onLeave hook, and reports whether the removal must wait for it.
 func (p *planner) askLeave(w *setPlan, m *state.Member, unplaced bool) bool {
@@ -60,37 +82,63 @@ func (p *planner) askLeave(w *setPlan, m *state.Member, unplaced bool) bool {
 	return true
 }
 
-// afterLeave asks the lowest healthy member to run the afterLeave hook for a removed one. While the hook runs, no other
-// member is asked.
+// afterLeave asks a member to run the afterLeave hook for a removed one.
 func (p *planner) afterLeave(w *setPlan) {
-	if len(w.set.Gone) == 0 {
+	due := p.view.AwaitingAfterLeave(w.set)
+	if len(due) == 0 {
 		return
 	}
 
-	gone := w.set.Gone[0]
-	subject := spec.MemberName(w.set.Meta.Name, gone.Ordinal)
-	var by *state.Member
+	by := p.afterLeaveRunner(w)
+	isStuck := by == nil || by.HookHasFailed(spec.HookAfterLeave)
+	isUpdated := func(m *state.Member) bool { return m.Epoch != 0 && m.Revision == w.set.Revision }
+	w.hookNeedsUpdate = isStuck && !slices.ContainsFunc(w.wanted, isUpdated)
+
+	subject := spec.MemberName(w.set.Meta.Name, due[0].Ordinal)
+	if by == nil {
+		p.wait(w.set, subject, spec.ReasonAfterLeaveWaits, "was removed, but its afterLeave hook cannot run until another member is healthy and has that hook")
+		return
+	}
+	p.ask(w, by, state.AskHook{Hook: spec.HookAfterLeave, Leaver: due[0].Ordinal}, subject, spec.ReasonAfterLeaveRunning)
+}
+
+// afterLeaveRunner returns the member that is running the afterLeave hook, or else the lowest healthy one, or nil. Once the hook has
+// failed there, a member with the desired revision is preferred, because that revision may correct the hook.
+func (p *planner) afterLeaveRunner(w *setPlan) *state.Member {
+	var lowest, updated *state.Member
 	for _, m := range w.members {
 		if m.Runs(spec.HookAfterLeave) && m.Desired == state.DesiredRun && p.nodeReady(m) {
-			by = m
-			break
+			return m
 		}
-		ok, _, _ := p.view.Healthy(m)
-		if _, hooked := p.view.HookOf(m, spec.HookAfterLeave); by == nil && ok && hooked && !m.RanOnLeave() {
-			by = m
+
+		isHealthy, _, _ := p.view.Healthy(m)
+		if _, hooked := p.view.HookOf(m, spec.HookAfterLeave); !isHealthy || !hooked || m.RanOnLeave() {
+			continue
+		}
+		lowest = cmp.Or(lowest, m)
+		if m.Revision == w.set.Revision {
+			updated = cmp.Or(updated, m)
 		}
 	}
 
-	if by == nil {
-		p.wait(w.set, subject, spec.ReasonAfterLeaveWaits, "was removed, but its afterLeave hook cannot run until another member is healthy")
-		return
+	if updated != nil && lowest.HookHasFailed(spec.HookAfterLeave) {
+		return updated
 	}
-	p.ask(w, by, state.AskHook{Hook: spec.HookAfterLeave, Leaver: gone.Ordinal}, subject, spec.ReasonAfterLeaveRunning)
+	return lowest
 }
 
 // afterLeavePending reports whether the afterLeave hook for an earlier member with this ordinal is still due.
-func afterLeavePending(s *state.Set, ordinal int) bool {
-	return slices.ContainsFunc(s.Gone, func(l state.Leaver) bool { return l.Ordinal == ordinal })
+func (p *planner) afterLeavePending(s *state.Set, ordinal int) bool {
+	leaver, ok := s.LeaverAt(ordinal)
+	return ok && !p.view.NeedsConfirmation(s, leaver)
+}
+
+// whyStillCounted returns a clause that says why a removed member uses up the budget.
+func (p *planner) whyStillCounted(w *setPlan, leaver state.Leaver) string {
+	if !p.view.NeedsConfirmation(w.set, leaver) {
+		return "the member was removed, but its afterLeave hook has not succeeded yet"
+	}
+	return "the member was removed without a leave hook. Once the program no longer lists it, run: supctl confirm-members " + w.named()
 }
 
 // form asks the lowest member of a new set to run onFormed once all members have started. It reports whether the hook

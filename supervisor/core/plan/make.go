@@ -152,6 +152,9 @@ type setPlan struct {
 	moving  map[int]bool    // ordinals that are being reassigned, or are waiting for a node
 	onNode  map[string]int  // members by node; nil until needed
 
+	// hookNeedsUpdate means that the afterLeave hook cannot succeed with the members' revisions, and none has the desired one.
+	hookNeedsUpdate bool
+
 	trialCount *trialCount        // nil until needed
 	canFollow  map[[2]string]bool // by the pair of revisions; nil until needed
 
@@ -163,12 +166,15 @@ type setPlan struct {
 func (w *setPlan) named() string { return spec.WithNamespace(w.set.Meta.Name, w.set.Meta.Namespace) }
 
 // member returns the desired member with this ordinal, or nil if it is not assigned to a node yet.
-func (w *setPlan) member(ordinal int) *state.Member {
-	i, ok := slices.BinarySearchFunc(w.wanted, ordinal, func(m *state.Member, o int) int { return m.Ordinal - o })
+func (w *setPlan) member(ordinal int) *state.Member { return memberAt(w.wanted, ordinal) }
+
+// memberAt returns the member with this ordinal from a sorted list, or nil.
+func memberAt(members []*state.Member, ordinal int) *state.Member {
+	i, ok := slices.BinarySearchFunc(members, ordinal, func(m *state.Member, o int) int { return m.Ordinal - o })
 	if !ok {
 		return nil
 	}
-	return w.wanted[i]
+	return members[i]
 }
 
 // move records that an ordinal is being reassigned, or is waiting for a node.
@@ -183,7 +189,7 @@ func newSetPlan(s *state.Set, members []*state.Member, gaps []gap) *setPlan {
 	w := &setPlan{set: s, members: members, gaps: gaps, begun: map[int]bool{}}
 	w.wanted = make([]*state.Member, 0, min(len(w.members), s.Replicas()))
 	for _, m := range w.members {
-		if s.Wants(m.Ordinal) && !m.RanOnLeave() { // a member that ran onLeave is removed, and returns as a new member
+		if s.Keeps(m) {
 			w.wanted = append(w.wanted, m)
 		} else {
 			w.leaving = append(w.leaving, m)

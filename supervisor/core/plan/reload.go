@@ -135,7 +135,7 @@ func (p *planner) canFollow(w *setPlan, m *state.Member, revision string) bool {
 
 // undoFailedReloads returns the members whose reload has failed to their previous files. It reports whether there is one.
 func (p *planner) undoFailedReloads(w *setPlan) (found bool) {
-	for _, m := range w.wanted {
+	for _, m := range w.members {
 		if cause := p.whyReloadFailed(w, m); cause != "" {
 			p.propose(&state.UndoReload{
 				Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Cause: cause, IfEpoch: m.Epoch, IfGeneration: m.Generation,

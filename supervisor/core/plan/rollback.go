@@ -53,9 +53,9 @@ func (p *planner) rollBack(w *setPlan) bool {
 
 // broken returns the lowest member that runs the new revision and is not proven, or has never passed its probes.
 func (p *planner) broken(w *setPlan) *state.Member {
-	for _, m := range w.wanted {
+	for _, m := range w.members {
 		runsNewRevision := m.Epoch != 0 && m.Revision == w.set.Revision && m.Desired == state.DesiredRun
-		if !runsNewRevision || !p.nodeReady(m) || p.draining(m) {
+		if !runsNewRevision || m.RanOnLeave() || !p.nodeReady(m) || p.draining(m) {
 			continue
 		}
 		if m.Trying || !p.proven(w, m) {

@@ -139,6 +139,9 @@ func (p *planner) hasRoomForTrial(w *setPlan, m *state.Member) bool {
 		return count == len(trials.desired) && p.repairContinues(w, trials.desired)
 	}
 
+	if !trials.isRepair { // leave hooks cannot succeed before the repair
+		count += trials.removed
+	}
 	if !p.isUntried(w, m) { // a member that has an earlier mistake gets the correction first
 		count += trials.earlier
 	}

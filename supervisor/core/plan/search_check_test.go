@@ -45,6 +45,8 @@ type history struct {
 	passed      [mostMembers]string // the latest revision that has passed on each member
 	tried       []string            // the revisions that have passed on any
 	restartedAt time.Time           // when a user last asked for a restart
+	untried     [mostMembers]string // the revision that is on trial on each member, or was at its removal
+	accepted    [mostMembers]bool   // a user has named the member in --accept-unhealthy
 
 	address    [mostMembers]string
 	data       [mostMembers]string // the UID of the directory that has each member's latest writes
@@ -72,6 +74,18 @@ func (w *world) remember() {
 			w.passed[m.Ordinal] = m.Revision
 			w.tried = append(slices.Clip(w.tried), m.Revision)
 		}
+
+		if m.Epoch != 0 { // a reservation does not replace the removed member yet
+			w.rememberStanding(m)
+		}
+	}
+}
+
+func (w *world) rememberStanding(m *state.Member) {
+	w.accepted[m.Ordinal] = w.accepted[m.Ordinal] && slices.Contains(w.web().AcceptLost, m.Name())
+	w.untried[m.Ordinal] = ""
+	if w.isUntried(m) {
+		w.untried[m.Ordinal] = m.Revision
 	}
 }
 
@@ -99,6 +113,22 @@ func (w *world) others(m *state.Member, matches func(*state.Member) bool) (names
 	for _, other := range w.members() {
 		if other != m && matches(other) {
 			names = append(names, other.Name())
+		}
+	}
+	return names
+}
+
+// counted returns the names of the others that match, among the started members of the set and the program's voters. A voter that
+// supd has removed is passed as nil.
+func (w *world) counted(m *state.Member, matches func(ordinal int, other *state.Member) bool) (names []string) {
+	for ordinal := range mostMembers {
+		other := w.member(ordinal)
+		if other != nil && other.Epoch == 0 {
+			other = nil
+		}
+		isInSet := other != nil && w.web().Wants(ordinal)
+		if ordinal != m.Ordinal && (isInSet || w.isVoter(ordinal)) && matches(ordinal, other) {
+			names = append(names, nameOf(ordinal))
 		}
 	}
 	return names
@@ -171,9 +201,10 @@ func (w *world) checkStopOrder(m *state.Member, why state.StopReason) {
 
 func (w *world) checkScaleDown(m *state.Member) {
 	isUnhealthy := func(other *state.Member) bool {
-		return other.Desired != state.DesiredGone && !w.serves(other)
+		return other.Desired != state.DesiredGone && !w.serves(other) && !w.accepted[other.Ordinal]
 	}
-	if unhealthy := w.others(m, isUnhealthy); len(unhealthy) > 0 {
+	isDeadVoter := func(ordinal int, other *state.Member) bool { return other == nil && !w.accepted[ordinal] }
+	if unhealthy := append(w.others(m, isUnhealthy), w.counted(m, isDeadVoter)...); len(unhealthy) > 0 {
 		w.fail(propertyScaleDown, "%s is removed while %v are unhealthy", m.Name(), unhealthy)
 	}
 }
@@ -181,9 +212,11 @@ func (w *world) checkScaleDown(m *state.Member) {
 // checkBudget checks sentences 1, 2 and 4 of the rule.
 func (w *world) checkBudget(m *state.Member, why state.StopReason, isFresh bool) {
 	s := w.web()
-	down := w.others(m, func(other *state.Member) bool {
-		isOnTrial := isFresh && (!w.v.Available(s, other, w.now) || w.isUntried(other))
-		return other.Epoch != 0 && s.Wants(other.Ordinal) && (!w.serves(other) || isOnTrial)
+	down := w.counted(m, func(_ int, other *state.Member) bool {
+		if other == nil || !w.serves(other) {
+			return true
+		}
+		return isFresh && (!w.v.Available(s, other, w.now) || w.isUntried(other))
 	})
 	if len(down) >= plan.MaxUnavailable(s) && !w.skipsBudget(m, why) {
 		w.fail(propertyBudget, "%s is taken down (%s) while %v are unavailable or on trial", m.Name(), why, down)
@@ -224,8 +257,11 @@ func (w *world) checkTrial(m *state.Member, revision string) {
 	}
 
 	// A member that exchanges one untried revision for another does not raise their total.
-	trying := w.others(m, func(other *state.Member) bool {
-		return w.web().Wants(other.Ordinal) && w.isUntried(other) && (other.Revision == revision || !w.isUntried(m))
+	trying := w.counted(m, func(ordinal int, other *state.Member) bool {
+		if neverStartsAgain := other == nil || other.Desired == state.DesiredGone; neverStartsAgain { // it cannot take a correction
+			return w.untried[ordinal] == revision
+		}
+		return w.isUntried(other) && (other.Revision == revision || !w.isUntried(m))
 	})
 	if len(trying) >= plan.MaxUnavailable(w.web()) && !w.pending.isRepair {
 		w.fail(propertyTrial, "%s gets the %s version while %v have a revision that has not passed", m.Name(), w.versionOf(revision), trying)

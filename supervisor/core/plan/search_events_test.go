@@ -42,23 +42,31 @@ func always(events ...event) source { return func(*world) []event { return event
 
 func applying(v version) event {
 	return event{"supctl apply, with the " + string(v) + " version", func(w *world) {
-		replicas, program := w.replicas, string(v)
+		replicas := w.replicas
 		if s := w.web(); s != nil {
 			replicas = s.Replicas()
 		}
-		if w.reloads {
-			program = "loader"
-		}
-
-		w.submit(w.definition(replicas, program, func(s *spec.StatefulSetSpec) {
-			if w.reloads {
-				reloadable(string(v))(s)
-			}
-			for _, change := range w.options {
-				change(s)
-			}
-		}))
+		w.define(v, replicas)
 	}}
+}
+
+func (w *world) define(v version, replicas int) {
+	program := string(v)
+	if w.reloads {
+		program = "loader"
+	}
+
+	w.submit(w.definition(replicas, program, func(s *spec.StatefulSetSpec) {
+		if w.reloads {
+			reloadable(string(v))(s)
+		}
+		if len(w.hooks) > 0 {
+			withHooks(w.hooks...)(s)
+		}
+		for _, change := range w.options {
+			change(s)
+		}
+	}))
 }
 
 var (
@@ -261,5 +269,5 @@ func copies(w *world) (events []event) {
 }
 
 func progress(w *world) []event {
-	return slices.Concat(readiness(w), copies(w), []event{{"minutes pass", (*world).passTime}})
+	return slices.Concat(readiness(w), copies(w), hookResults(w), []event{{"minutes pass", (*world).passTime}})
 }

@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ type plantedBug struct {
 	name, scenario string
 	violates       property
 	act            func(*world, *state.Member) (_ state.Command, applies bool)
+	omits          func(*world, state.Command) bool // the planned commands that it drops, if any
 }
 
 func stopNow(m *state.Member, why state.StopReason, budget int) *state.StopMember {
@@ -23,45 +25,75 @@ func stopNow(m *state.Member, why state.StopReason, budget int) *state.StopMembe
 }
 
 var plantedBugs = []plantedBug{
-	{"an undo ignores an absent host", "quorum", propertyBudget, func(w *world, m *state.Member) (state.Command, bool) {
+	{name: "an undo ignores an absent host", scenario: "quorum", violates: propertyBudget, act: func(w *world, m *state.Member) (state.Command, bool) {
 		isLost := func(other *state.Member) bool { return w.v.Phase(other) == spec.MemberLost }
 		return stopNow(m, state.WhyRollout, 2), w.web().Rollback != nil && w.serves(m) && w.web().Outdated(m) && len(w.others(m, isLost)) > 0 &&
 			len(w.others(m, w.serves)) > 0
 	}},
-	{"a drain takes any unready member", "quorum", propertyBudget, func(w *world, m *state.Member) (state.Command, bool) {
+	{name: "a drain takes any unready member", scenario: "quorum", violates: propertyBudget, act: func(w *world, m *state.Member) (state.Command, bool) {
 		return stopNow(m, state.WhyDrain, state.OnlyUnready), w.v.DrainStops(m) && !m.Stopping() && !m.Ready()
 	}},
-	{"new members do not wait for a trial", "no_volumes", propertyTrial, startsUnstarted},
-	{"new members do not wait for lower ones", "lifecycle", propertyStartOrder, startsUnstarted},
-	{"a set is stopped all at once", "lifecycle", propertyStopOrder, func(w *world, m *state.Member) (state.Command, bool) {
+	{name: "new members do not wait for a trial", scenario: "no_volumes", violates: propertyTrial, act: startsUnstarted},
+	{name: "new members do not wait for lower ones", scenario: "lifecycle", violates: propertyStartOrder, act: startsUnstarted},
+	{name: "a set is stopped all at once", scenario: "lifecycle", violates: propertyStopOrder, act: func(w *world, m *state.Member) (state.Command, bool) {
 		return stopNow(m, state.WhyRequested, 0), w.web().Stopped != nil && m.Ready()
 	}},
-	{"a node is lost before its lease ends", "no_volumes", propertyRunsOnce, func(w *world, m *state.Member) (state.Command, bool) {
+	{name: "a node is lost before its lease ends", scenario: "no_volumes", violates: propertyRunsOnce, act: func(w *world, m *state.Member) (state.Command, bool) {
 		n := w.v.Node(m.Node)
 		return &state.SetNode{Name: n.Name, State: spec.NodeLost, IfGeneration: n.Generation}, n.State == spec.NodeSuspect
 	}},
-	{"a move skips its final pass", "moves", propertyIdentity, func(w *world, m *state.Member) (state.Command, bool) {
+	{name: "a move skips its final pass", scenario: "moves", violates: propertyIdentity, act: func(w *world, m *state.Member) (state.Command, bool) {
 		if !m.StoppedForMove() {
 			return nil, false
 		}
 		done, isDue := ideal.CopyEvent(w.v, w.v.CopiesOf(m)[0], "")
 		return ideal.Report(w.v.Node(m.Move.To), done), isDue
 	}},
-	{"a scale-down accepts unhealthy members", "lifecycle", propertyScaleDown, func(w *world, m *state.Member) (state.Command, bool) {
+	{name: "a scale-down accepts unhealthy members", scenario: "lifecycle", violates: propertyScaleDown, act: func(w *world, m *state.Member) (state.Command, bool) {
 		s := w.web()
 		accept := &state.ScaleSet{Namespace: "default", Name: "web", Replicas: s.Replicas(), AcceptUnhealthy: []string{"web-0"}}
 		return accept, !s.Deleting && !s.Wants(m.Ordinal) && m.Ready() && !w.member(0).Ready() && len(s.AcceptLost) == 0
 	}},
-	{"a scale-down releases the volume", "lifecycle", propertyRetention, func(w *world, _ *state.Member) (state.Command, bool) {
+	{name: "a scale-down releases the volume", scenario: "lifecycle", violates: propertyRetention, act: func(w *world, _ *state.Member) (state.Command, bool) {
 		vol := w.v.Volume("default", "data-web-2")
 		return &state.ReleaseVolume{Namespace: "default", Name: "data-web-2"}, vol != nil && vol.Phase == spec.VolumeRetained
 	}},
-	{"a crash pauses the rollout", "repair", propertyRecovery, func(w *world, m *state.Member) (state.Command, bool) {
+	{name: "a crash pauses the rollout", scenario: "repair", violates: propertyRecovery, act: func(w *world, m *state.Member) (state.Command, bool) {
 		return &state.PauseRollout{Namespace: "default", Name: "web", Paused: true}, m.Seen.Crashing && w.web().Paused == nil
 	}},
-	{"a rollback takes the previous number", "quorum", propertyUndo, func(w *world, m *state.Member) (state.Command, bool) {
+	{name: "a rollback takes the previous number", scenario: "quorum", violates: propertyUndo, act: func(w *world, m *state.Member) (state.Command, bool) {
 		return &state.UndoRollout{Namespace: "default", Name: "web", Revision: w.v.History(w.web())[1].Hash}, m.Seen.Crashing && w.applied == w.web().Current
 	}},
+}
+
+// leavingBugs are mistakes that 0.7.0 had.
+var leavingBugs = []plantedBug{
+	{name: "a rollout ignores a leaving member", scenario: "scale_down", violates: propertyBudget, act: ignoresSurplus},
+	{name: "a rollout ignores a removed voter", scenario: "failed_scale_up", violates: propertyBudget, act: ignoresSurplus},
+	{
+		name: "a hook is skipped silently", scenario: "skipped_hook", violates: propertyRecovery,
+		act: func(w *world, _ *state.Member) (state.Command, bool) {
+			return &state.ConfirmMembers{Namespace: "default", Name: "web"}, len(w.web().Gone) > 0 && w.applied == w.web().Current
+		},
+	},
+	{
+		name: "a leaving member keeps its revision", scenario: "scale_down", violates: propertyRecovery,
+		omits: func(w *world, c state.Command) bool {
+			stop, ok := c.(*state.StopMember)
+			return ok && stop.Why == state.WhyRollout && !w.web().Wants(stop.Ordinal) && w.serves(w.member(stop.Ordinal))
+		},
+	},
+}
+
+// ignoresSurplus continues a rollout as if only the desired members counted.
+func ignoresSurplus(w *world, m *state.Member) (state.Command, bool) {
+	s := w.web()
+	isUnproven := func(other *state.Member) bool { return s.Wants(other.Ordinal) && !w.v.Proven(s, other, w.now) }
+	isAbsent := func(ordinal int, other *state.Member) bool {
+		return !s.Wants(ordinal) && (other == nil || !w.serves(other))
+	}
+	isNext := s.Wants(m.Ordinal) && s.Outdated(m) && !slices.ContainsFunc(w.members(), isUnproven)
+	return stopNow(m, state.WhyRollout, 0), isNext && !w.scriptIsWrong && len(w.counted(m, isAbsent)) > 0
 }
 
 func startsUnstarted(w *world, m *state.Member) (state.Command, bool) {
@@ -70,8 +102,13 @@ func startsUnstarted(w *world, m *state.Member) (state.Command, bool) {
 }
 
 func (b plantedBug) alter(w *world, planned []state.Command) []state.Command {
+	planned = slices.DeleteFunc(planned, func(c state.Command) bool { return b.omits != nil && b.omits(w, c) })
+	if len(planned) > 0 || b.act == nil {
+		return planned
+	}
+
 	for _, m := range slices.Backward(w.members()) {
-		if c, applies := b.act(w, m); applies && len(planned) == 0 {
+		if c, applies := b.act(w, m); applies {
 			return []state.Command{c}
 		}
 	}
@@ -80,13 +117,14 @@ func (b plantedBug) alter(w *world, planned []state.Command) []state.Command {
 
 func TestLongSearchFindsPlantedBugs(t *testing.T) {
 	waittest.Long(t)
-	for _, bug := range plantedBugs {
+	all := slices.Concat(scenarios, narrowScenarios)
+	for _, bug := range slices.Concat(plantedBugs, leavingBugs) {
 		t.Run(bug.name, func(t *testing.T) {
 			t.Parallel()
-			s := scenarios[slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == bug.scenario })]
+			s := all[slices.IndexFunc(all, func(s scenario) bool { return s.name == bug.scenario })]
 			s.bug = bug.alter
 
-			switch failed := s.search(t, bounds{commands: 2, faults: 1}, time.Time{}).failed; {
+			switch failed := s.search(t, cmp.Or(s.most, bounds{commands: 2, faults: 1}), time.Time{}).failed; {
 			case failed == nil:
 				t.Errorf("the search found nothing, want a violation of %q", bug.violates)
 			case failed.violation.property != bug.violates:

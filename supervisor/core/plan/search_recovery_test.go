@@ -38,10 +38,15 @@ func (w *world) towardRecovery() event {
 	if ends := recoveries(w); len(ends) > 0 {
 		return ends[0]
 	}
-	if s := w.web(); s == nil || (!s.Deleting && !w.works(s.Revision)) {
+	if s := w.web(); s == nil || (!s.Deleting && (!w.works(s.Revision) || w.hasWrongScript(s.Revision))) {
 		return applying(corrected)
 	}
-	return progress(w)[0]
+
+	work := progress(w)
+	if len(work) == 1 && slices.ContainsFunc(w.members(), hasFailedHook) {
+		return retryOfHook
+	}
+	return work[0]
 }
 
 func (w *world) hasRecovered() bool {
@@ -49,7 +54,7 @@ func (w *world) hasRecovered() bool {
 	if s == nil || s.Deleting || s.Current != s.Revision || len(w.members()) != s.Replicas() || len(recoveries(w)) > 0 {
 		return false
 	}
-	return !slices.ContainsFunc(w.members(), func(m *state.Member) bool {
+	return w.listsExactlyTheSet() && !slices.ContainsFunc(w.members(), func(m *state.Member) bool {
 		hasWorkLeft := s.Outdated(m) || s.RestartDue(m) || m.ReloadDue() || m.Move != nil
 		return hasWorkLeft || !w.v.Proven(s, m, w.now) || !w.canServe(m)
 	})
@@ -65,7 +70,7 @@ func (w *world) advice() event {
 		}
 	}
 
-	for _, e := range slices.Concat(drains(w), setStops(w), memberStops(w), reloads(w)) {
+	for _, e := range slices.Concat(drains(w), setStops(w), memberStops(w), reloads(w), manualCorrections(w)) {
 		if slices.Contains(printed, e.name) {
 			return e
 		}

@@ -21,11 +21,13 @@ type scenario struct {
 	replicas    int
 	sizes       []int // the targets of supctl scale
 	options     []func(*spec.StatefulSetSpec)
-	needsQuorum bool // a member is ready only while most of them run
-	reloads     bool // the versions differ in a reloaded file
-	isFresh     bool // the search begins with the creation of the set
+	hooks       []string // they change the program's list of voters
+	needsQuorum bool     // a member is ready only while most of them run
+	reloads     bool     // the versions differ in a reloaded file
+	isFresh     bool     // the search begins with the creation of the set
 	commands    []source
 	faults      []source
+	most        bounds // of a narrow scenario
 
 	// bug alters each plan, to show that the search finds the result.
 	bug      func(*world, []state.Command) []state.Command
@@ -86,6 +88,39 @@ var scenarios = []scenario{
 	},
 }
 
+// narrowScenarios have few kinds of events, and their own bounds.
+var narrowScenarios = []scenario{
+	{
+		name: "failed_scale_up", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{3},
+		options: shaped(inParallel), most: bounds{3, 1},
+		commands: []source{failedScaleUps, acceptedLosses, undos},
+		faults:   []source{lateHookFailures, wrongScripts},
+	},
+	{
+		name: "skipped_hook", replicas: 3, hooks: []string{spec.HookOnJoin, spec.HookOnLeave}, needsQuorum: true, sizes: []int{3},
+		options: shaped(inParallel), most: bounds{3, 0},
+		commands: []source{failedScaleUps, acceptedLosses, drains, manualCorrections},
+		faults:   []source{lostHosts},
+	},
+	{
+		name: "scale_down", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{2},
+		options: shaped(inParallel), most: bounds{2, 1},
+		commands: []source{scales, acceptedLosses, updates, mistakes},
+		faults:   []source{wrongScripts, lateHookFailures, failingProbes, oldPlans},
+	},
+	{
+		name: "hooks_and_drains", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{2},
+		options: shaped(inParallel, withMinReady), most: bounds{2, 1},
+		commands: []source{scales, acceptedLosses, mistakes, drains},
+		faults:   []source{wrongScripts, lostHosts},
+	},
+	{
+		name: "after_leave", replicas: 4, hooks: []string{spec.HookAfterLeave}, sizes: []int{3}, most: bounds{2, 1},
+		commands: []source{scales, updates},
+		faults:   []source{wrongScripts, lateHookFailures},
+	},
+}
+
 // bounds is the number of commands and faults in a sequence. All other events are unlimited.
 type bounds struct{ commands, faults int }
 
@@ -102,7 +137,17 @@ func TestLongSearch(t *testing.T) {
 	searchScenarios(t, bounds{commands: 2, faults: 1})
 }
 
-// These narrow scenarios reach cases that take more events than TestLongSearch has.
+func TestLongSearchOfNarrowScenarios(t *testing.T) {
+	waittest.Long(t)
+	for _, s := range narrowScenarios {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			s.search(t, s.most, time.Time{}).report(t, s.most)
+		})
+	}
+}
+
+// These scenarios reach cases that take more events than TestLongSearch has.
 func TestLongSearchOfCoincidences(t *testing.T) {
 	waittest.Long(t)
 	for _, c := range []struct {
@@ -162,8 +207,9 @@ func TestSoakSearch(t *testing.T) {
 		t.Fatalf("SUPD_SEARCH_FOR: %v", err)
 	}
 
-	batches := (len(scenarios)-1)/runtime.GOMAXPROCS(0) + 1
-	for _, s := range scenarios {
+	all := slices.Concat(scenarios, narrowScenarios)
+	batches := (len(all)-1)/runtime.GOMAXPROCS(0) + 1
+	for _, s := range all {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			deadline := time.Now().Add(total / time.Duration(batches))
@@ -233,6 +279,9 @@ func (s scenario) begin(t *testing.T) *world {
 	w := &world{fixture: *newFixture(t), scenario: &s}
 	for host := range s.replicas + 1 {
 		w.registerAt(nodeOf(host), state.OwnLevel())
+	}
+	for ordinal := range s.replicas {
+		w.voters[ordinal] = true
 	}
 	if s.isFresh {
 		return w.after(applying(original))
@@ -311,6 +360,8 @@ func (w *world) describe(c state.Command) string {
 		return fmt.Sprintf("stops %s (%s)", nameOf(c.Ordinal), c.Why)
 	case *state.DropMember:
 		return "removes " + nameOf(c.Ordinal)
+	case *state.AskHook:
+		return fmt.Sprintf("requests the %s hook of %s", c.Hook, nameOf(c.Ordinal))
 	case *state.SetCurrent:
 		return "completes the rollout"
 	}

@@ -56,6 +56,8 @@ type process struct {
 	node     string
 	revision string
 	fenced   bool
+	// isJoining means that only the member's onJoin hook runs so far.
+	isJoining bool
 }
 
 // world is one state of the search. The View is immutable and no slice is changed in place, so a copy is a branch.
@@ -63,6 +65,7 @@ type world struct {
 	fixture
 	*scenario
 	history
+	membership
 	left      bounds
 	path      *step
 	violation *violation
@@ -116,17 +119,12 @@ func (w *world) works(revision string) bool {
 // answers reports whether a member's peers can reach a working process.
 func (w *world) answers(ordinal int) bool {
 	p := w.processes[ordinal]
-	return p.epoch != 0 && w.works(p.revision) && w.ailments[ordinal] == noAilment && w.hosts[hostOf(p.node)] != hostCutOff
+	return p.epoch != 0 && !p.isJoining && w.works(p.revision) && w.ailments[ordinal] == noAilment && w.hosts[hostOf(p.node)] != hostCutOff
 }
 
 func (w *world) canServe(m *state.Member) bool {
-	answering := 0
-	for ordinal := range w.processes {
-		if w.answers(ordinal) {
-			answering++
-		}
-	}
-	return w.answers(m.Ordinal) && (!w.needsQuorum || 2*answering > w.replicas)
+	isAdmitted := len(w.hooks) == 0 || w.voters[m.Ordinal]
+	return w.answers(m.Ordinal) && (!w.needsQuorum || (isAdmitted && w.hasQuorum()))
 }
 
 // react lets the leader and the agents do everything that takes no time. Becoming ready is an event of its own.
@@ -214,6 +212,8 @@ func (w *world) supervise(m *state.Member) bool {
 		return w.submit(ideal.MemberReport(w.v, m, state.Observation{Epoch: m.Epoch, Phase: spec.MemberStopped}))
 	case m.Seen.Epoch != m.Epoch:
 		return w.launch(m)
+	case p.isJoining:
+		return false
 	}
 
 	p.revision = m.Revision
@@ -230,12 +230,15 @@ func (w *world) supervise(m *state.Member) bool {
 
 func (w *world) launch(m *state.Member) bool {
 	w.checkIdentity(m)
-	w.processes[m.Ordinal] = process{m.Epoch, m.Node, m.Revision, m.Fence}
+	w.processes[m.Ordinal] = process{m.Epoch, m.Node, m.Revision, m.Fence, w.mustJoin(m)}
 
 	started := *m
 	started.Seen = ideal.Agent{Now: w.now, Manual: true}.Running(m)
 	started.Seen.Fenced = m.Fence
 	report := ideal.MemberReport(w.v, m, withReadiness(&started, false))
+	if w.mustJoin(m) {
+		report = ideal.MemberReport(w.v, m, state.Observation{Epoch: m.Epoch, Phase: spec.MemberStarting})
+	}
 	for _, vol := range w.v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		if !vol.Made {
 			report.Volumes = append(report.Volumes, ideal.VolumeEvent(vol, state.VolumeMade, ""))
@@ -329,6 +332,9 @@ func (w *world) key() uint64 {
 		}
 		for _, m := range w.members() {
 			w.addMember(&f, s, m)
+		}
+		if len(w.hooks) > 0 {
+			w.addMembership(&f, s)
 		}
 	}
 	return f.Sum64()

@@ -28,8 +28,7 @@ func (p *planner) repair(w *setPlan) {
 
 	for _, m := range w.members {
 		ranAndIsDown := m.Epoch != 0 && m.MayStart()
-		beingRemoved := m.Desired == state.DesiredGone || m.RanOnLeave()
-		if !ranAndIsDown || beingRemoved || w.moving[m.Ordinal] {
+		if !ranAndIsDown || m.BeingRemoved() || w.moving[m.Ordinal] {
 			continue
 		}
 		switch {
@@ -203,7 +202,7 @@ func (p *planner) startNew(w *setPlan) {
 			p.waitBecause(w.set, m.Name(), spec.ReasonNodeSilent, "its node %s has not responded in the last second", m.Node)
 		case p.unsettled(m) || p.factsOf(m.Node).impaired: // the node may never be able to start it
 			p.wait(w.set, m.Name(), spec.ReasonNotReported, "is waiting for node %s to report the status of its members", m.Node)
-		case afterLeavePending(w.set, o):
+		case p.afterLeavePending(w.set, o):
 			p.wait(w.set, m.Name(), spec.ReasonAfterLeaveWaits, "is waiting for the afterLeave hook to succeed, because this member was removed earlier")
 		case len(p.view.FoundFor(w.set, o)) > 0:
 			p.wait(w.set, m.Name(), spec.VolumeFound, "%s", foundMessage(p.view.FoundFor(w.set, o)))

@@ -13,7 +13,8 @@ type trialCount struct {
 	stopping    int             // they get that revision at their next start
 	crashing    int             // that revision has passed on them, but they now keep crashing
 	earlier     int             // they have another new revision that has not passed on them
-	anyOutdated bool            // some member has run, and lacks the desired revision
+	removed     int             // that revision had not passed on them, and they never start again, but their program may still list them
+	anyOutdated bool            // some member that stays has run, and lacks the desired revision
 	isRepair    bool            // the change is a repair, and has not ended
 }
 
@@ -25,12 +26,24 @@ func (p *planner) trialsOf(w *setPlan) *trialCount {
 	// The log still shows a repair after a serving member has returned with its node, because that causes no report.
 	servesSteadily := func(m *state.Member) bool { return p.view.Serves(m) && m.Seen.Steady }
 	count := &trialCount{isRepair: w.set.Repair && !slices.ContainsFunc(w.members, servesSteadily)}
-	for _, m := range w.wanted {
+	for _, leaver := range w.set.Gone {
+		if leaver.Untried == w.set.Revision && !leaver.RanOnLeave {
+			count.removed++
+		}
+	}
+
+	for _, m := range w.members {
 		if m.Epoch == 0 {
 			continue
 		}
 		isUpdated := m.Revision == w.set.Revision
-		count.anyOutdated = count.anyOutdated || !isUpdated
+		if !w.set.Keeps(m) && m.BeingRemoved() { // it cannot take a correction, so an earlier mistake must not hold one back
+			if isUpdated && p.isUntried(w, m) && p.view.CountsDuringRemoval(m) {
+				count.removed++
+			}
+			continue
+		}
+		count.anyOutdated = count.anyOutdated || (!isUpdated && w.set.Keeps(m))
 
 		switch isUntried := p.isUntried(w, m); {
 		case isUpdated && (isUntried || count.isRepair): // a repair takes its time also where its revision has passed before

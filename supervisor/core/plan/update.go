@@ -21,8 +21,9 @@ const brokenAfter = 10 * time.Second
 // updated without a restart.
 func (p *planner) update(w *setPlan) {
 	var due []*state.Member
-	for _, m := range slices.Backward(w.wanted) {
-		if meantToRun(m) && !w.moving[m.Ordinal] && p.due(w, m) {
+	for _, m := range slices.Backward(w.members) {
+		takesPart := w.set.Keeps(m) || p.holdsUpRemoval(w, m)
+		if takesPart && meantToRun(m) && !w.moving[m.Ordinal] && p.due(w, m) {
 			due = append(due, m)
 		}
 	}
@@ -165,21 +166,31 @@ func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
 //   - those that have run and are unavailable or unconfirmed,
 //   - those that are not steady, because a program that dies soon after each start keeps looking ready,
 //   - those that are on trial,
-//   - those that are being removed.
+//   - those that have begun to leave, until their leave hooks have succeeded.
 func (p *planner) down(w *setPlan) map[int]bool {
 	down := maps.Clone(w.begun)
-	for _, m := range w.wanted {
-		if m.Epoch != 0 && (!p.available(w, m) || !m.Seen.Steady || p.unconfirmed(m) != "" || m.Unproven() || p.isUntried(w, m)) {
+	for _, m := range w.members {
+		if p.usesBudget(w, m) {
 			down[m.Ordinal] = true
 		}
 	}
-	for _, m := range w.leaving {
-		stoppingForRemoval := m.Desired == state.DesiredGone && !m.Down() && p.nodeReady(m)
-		if m == w.going || m.RanOnLeave() || stoppingForRemoval {
-			down[m.Ordinal] = true
-		}
+	for _, leaver := range w.set.Gone {
+		down[leaver.Ordinal] = true
 	}
 	return down
+}
+
+func (p *planner) usesBudget(w *setPlan, m *state.Member) bool {
+	isLeaving := !w.set.Keeps(m)
+	switch {
+	case m == w.going, isLeaving && m.BeganLeave():
+		return true
+	case isLeaving && m.BeingRemoved():
+		return p.view.CountsDuringRemoval(m)
+	case m.Epoch == 0:
+		return false
+	}
+	return !p.available(w, m) || !m.Seen.Steady || p.unconfirmed(m) != "" || m.Unproven() || p.isUntried(w, m)
 }
 
 // downInPlan is down, together with the members that this plan has stopped so far.
@@ -193,8 +204,8 @@ func (p *planner) downInPlan(w *setPlan) map[int]bool {
 // countUnproven counts updated members as down until they are proven, so that the next restart waits for them.
 func (p *planner) countUnproven(w *setPlan) {
 	down := p.downInPlan(w)
-	for _, m := range w.wanted {
-		if p.onTrial(w, m) && !p.proven(w, m) {
+	for _, m := range w.members {
+		if !m.BeingRemoved() && p.onTrial(w, m) && !p.proven(w, m) {
 			down[m.Ordinal] = true
 		}
 	}
@@ -213,8 +224,13 @@ func (p *planner) firstDown(w *setPlan, waiting *state.Member) (name, why string
 	if w.placing {
 		return "", "new members must be assigned to nodes first"
 	}
+	for _, leaver := range w.set.Gone {
+		if name := spec.MemberName(w.set.Meta.Name, leaver.Ordinal); !w.excused[leaver.Ordinal] {
+			return name, name + ": " + p.whyStillCounted(w, leaver)
+		}
+	}
 	for _, m := range w.members {
-		if m == w.going {
+		if hasBegunToLeave := m == w.going || (m.BeganLeave() && !w.set.Keeps(m)); m != waiting && hasBegunToLeave {
 			return m.Name(), m.Name() + ": the member is being removed"
 		}
 		if m != waiting && w.down[m.Ordinal] && !w.excused[m.Ordinal] {

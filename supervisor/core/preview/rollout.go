@@ -2,6 +2,7 @@ package preview
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,18 @@ func RepairWarnings(before, after *state.View, ns, name string) []string {
 	return []string{fmt.Sprintf("no member of statefulset %s is serving, so supd treats this change as a repair. It reaches one member at a time, "+
 		"and continues even if that member stays unready, but not if it crashes. To update all members at the same time, run: %s",
 		name, spec.WithNamespace(command, ns))}
+}
+
+// SkippedLeaveWarnings warns of the onLeave hooks that a change skips, because it accepts more members as lost.
+func SkippedLeaveWarnings(before, after *state.View, ns, name string) []string {
+	old, s := before.Set(ns, name), after.Set(ns, name)
+	if old == nil || s == nil || (slices.Equal(old.AcceptLost, s.AcceptLost) && old.ScaledAt.Equal(s.ScaledAt)) {
+		return nil
+	}
+	if note := after.SkippedLeaveNote(s, s.Replicas(), s.AcceptLost); note != "" {
+		return []string{note}
+	}
+	return nil
 }
 
 // ForcedRevisionWarnings warns that members which a user deletes or starts get a revision that is failing on another member.

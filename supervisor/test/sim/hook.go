@@ -132,8 +132,8 @@ func (c *checker) takeAsk(x *state.AskHook) {
 		c.fail("hooks", "%s is asked for %s before it is known how %s went", id, x.Hook, m.asked.hook)
 	}
 
-	onLeaveEnded := m.asked != nil && m.asked.hook == spec.HookOnLeave && !m.asked.open
-	leaving := onLeaveEnded && m.asked.epoch == m.epoch && !m.left
+	askedBefore := m.asked != nil && m.asked.hook == spec.HookOnLeave
+	leaving := askedBefore && !m.left
 	m.asked = &askRecord{hook: x.Hook, run: c.ref.Index, epoch: m.epoch, open: true, leaver: x.Leaver}
 
 	switch x.Hook {
@@ -213,6 +213,21 @@ func (c *checker) droppedFrom(k string, s *setRecord, m *memberRecord) {
 		s.gone = nil
 	case s.hooked() && !s.deleting && m.epoch != 0:
 		s.gone = append(s.gone, m.ordinal)
+	}
+}
+
+// takeConfirmation forgets the removed members, and withdraws the hooks for them.
+func (c *checker) takeConfirmation(x *state.ConfirmMembers) {
+	k := x.Namespace + "/" + x.Name
+	if len(c.sets[k].gone) == 0 {
+		return
+	}
+
+	c.sets[k].gone = nil
+	for _, m := range c.setMembers(k) {
+		if m.asked != nil && m.asked.hook == spec.HookAfterLeave {
+			m.asked = nil
+		}
 	}
 }
 

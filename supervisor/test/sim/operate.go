@@ -80,6 +80,8 @@ func (w *World) operate() {
 			r.Ordinals = []int{ordinal}
 		}
 		c = r
+	case n < 58 && cur != nil && len(cur.gone) > 0:
+		c = &state.ConfirmMembers{Namespace: namespace, Name: o.name}
 	case n < 63:
 		c = &state.DeleteMember{Namespace: namespace, Set: o.name, Ordinal: ordinal}
 	case n < 68:

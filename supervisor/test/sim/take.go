@@ -118,6 +118,8 @@ func (c *checker) take(e state.Entry, res state.Result, stray bool) {
 		s.halted, s.reloadRequested = false, true
 	case *state.AskHook:
 		c.takeAsk(x)
+	case *state.ConfirmMembers:
+		c.takeConfirmation(x)
 	case *state.StartHeld:
 		c.takeStart(&state.StartMember{Namespace: x.Namespace, Set: x.Set, Ordinal: x.Ordinal, Revision: x.Revision})
 		c.members[key(x.Namespace, x.Set, x.Ordinal)].held = true
@@ -484,8 +486,9 @@ func (c *checker) checkBudget(k string, s *setRecord, m *memberRecord, ignored .
 		if o == m || o.epoch == 0 || slices.Contains(ignored, o) {
 			continue
 		}
-		leaves := o.desired == state.DesiredGone && !o.down() && c.nodeReady(o)
-		if (s.wants(o.ordinal) && !c.healthy(o)) || leaves {
+		isListed := s.wants(o.ordinal) || o.desired != state.DesiredGone || s.hooked()
+		isStopping := o.desired == state.DesiredGone && !o.down() && c.nodeReady(o)
+		if (isListed && !c.healthy(o)) || isStopping {
 			down++
 		}
 	}

@@ -163,6 +163,7 @@ func (u *walkUsers) do(d walkAction, at, struck int) {
 	case "restart-member":
 		u.try(at, "restart", member)
 	case "delete-member":
+		u.try(at, "confirm-members", s.name) // must not affect a member that has not been removed
 		u.try(at, "delete", "member", member)
 	case "remake":
 		u.remake(at, d.pick)

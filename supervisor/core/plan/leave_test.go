@@ -1,0 +1,169 @@
+package plan_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
+	"supd/supervisor/core/known"
+	"supd/supervisor/core/preview"
+	"supd/supervisor/spec"
+)
+
+// losing returns a set of three members with the given hooks, from which a fourth was just removed without its onLeave hook.
+func losing(t *testing.T, hooks ...string) *fixture {
+	t.Helper()
+	b := newFixture(t, "n1", "n2", "n3", "n4")
+	b.hooked(4, hooks...)
+	b.report(spec.MemberFailed, 3)
+	b.scale(3, "web-3")
+	b.expect("stop 3 ScaleDown")
+	b.report(spec.MemberStopped, 3)
+	return b
+}
+
+var confirmation = &state.ConfirmMembers{Namespace: "default", Name: "web"}
+
+// warns expects status to have a warning with this reason, which offers the confirmation.
+func (b *fixture) warns(reason string) {
+	b.t.Helper()
+	problems := explain.Problems(explain.Reading{View: b.v, Now: b.now, Known: known.Facts{Now: b.now}}, explain.Scope{}, explain.Checkup{}).Items
+	isExpected := func(p api.Problem) bool {
+		return p.Reason == reason && p.Severity == api.SeverityWarning && p.Remedies[0].Command == "supctl confirm-members web"
+	}
+	if !slices.ContainsFunc(problems, isExpected) {
+		b.t.Errorf("got the problems %+v, want the warning %s with the confirmation", problems, reason)
+	}
+}
+
+func TestAcceptingAMemberNamesTheSkippedHook(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name  string
+		hooks []string
+		want  string
+	}{
+		{"without afterLeave", []string{spec.HookOnLeave}, "supctl confirm-members web"},
+		{"with afterLeave", []string{spec.HookOnLeave, spec.HookAfterLeave}, "leaves its work to the afterLeave hook"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			b := hookedSet(t, 3, c.hooks...)
+			b.report(spec.MemberFailed, 1, 2)
+			refusal := b.apply(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 2})
+			before := b.v
+			b.scale(2, "web-1", "web-2")
+
+			warning := strings.Join(preview.SkippedLeaveWarnings(before, b.v, "default", "web"), "\n")
+			for _, got := range []string{refusal.Message, warning} {
+				if !strings.Contains(got, "skips the onLeave hook of web-2,") || !strings.Contains(got, c.want) {
+					t.Errorf("got %q, want the skipped hook of web-2 and %q", got, c.want)
+				}
+			}
+		})
+	}
+}
+
+func TestSkippedHookHoldsADrainUntilItIsConfirmed(t *testing.T) {
+	t.Parallel()
+	b := losing(t, spec.HookOnLeave)
+	b.expect("drop 3")
+	b.hasNoWaits()
+	b.warns("LeaveUnconfirmed")
+
+	b.do(&state.DrainNode{Name: "n1"})
+	b.expect()
+	b.waitsFor("web-0 DrainBudget")
+	if err := b.apply(stopNow(b.member(0), state.WhyDrain, 1)); err == nil || err.Reason != spec.ReasonBudget {
+		t.Errorf("an earlier plan's stop returned %v, want the reason Budget", err)
+	}
+
+	b.do(confirmation)
+	b.expect("stop 0 Drain")
+}
+
+func TestAddedAfterLeaveMakesUpForASkippedHook(t *testing.T) {
+	t.Parallel()
+	b := losing(t, spec.HookOnLeave)
+	b.expect("drop 3")
+	b.mustSet(3, "a", withHooks(spec.HookOnLeave, spec.HookAfterLeave))
+	b.expect("afterLeave 0")
+	b.answer(0, spec.HookSucceeded)
+	b.do(&state.DrainNode{Name: "n1"})
+	b.expect("stop 0 Drain")
+}
+
+func TestRemovingAfterLeaveIsNotSilent(t *testing.T) {
+	t.Parallel()
+	b := losing(t, spec.HookAfterLeave)
+	b.expect("drop 3", "afterLeave 0")
+	b.answer(0, spec.HookFailed)
+	b.mustSet(3, "a", nil)
+	b.hasNoWaits()
+	b.warns("LeaveUnconfirmed")
+}
+
+func TestScaleUpReplacesAnUnconfirmedMember(t *testing.T) {
+	t.Parallel()
+	b := losing(t, spec.HookOnLeave)
+	b.expect("drop 3")
+	b.scale(4)
+	b.expect("reserve 3@n4", "start 3")
+	if gone := b.v.Set("default", "web").Gone; len(gone) > 0 {
+		t.Errorf("got the removed members %+v, want none", gone)
+	}
+}
+
+func TestConfirmationWithdrawsAfterLeave(t *testing.T) {
+	t.Parallel()
+	b := losing(t, spec.HookAfterLeave)
+	b.expect("drop 3", "afterLeave 0")
+	b.do(confirmation)
+	if asked := b.member(0).Asked; asked != nil {
+		t.Errorf("web-0 is still asked for %+v, want no request", asked)
+	}
+}
+
+// An older node would apply the removal without such a record.
+func TestSkippedHookIsNotRecordedBesideAnOlderNode(t *testing.T) {
+	t.Parallel()
+	b := losing(t, spec.HookOnLeave)
+	b.registerAt("old", state.LevelWithout(state.LeaveRecords))
+	b.expect("drop 3")
+	if gone := b.v.Set("default", "web").Gone; len(gone) > 0 {
+		t.Errorf("got the removed members %+v, want none", gone)
+	}
+}
+
+// The leaving member is removed before the correction has passed its trial there. That must not keep it from the next member.
+func TestCorrectionReachesBothLeaveHooks(t *testing.T) {
+	t.Parallel()
+	slowlyProven := func(s *spec.StatefulSetSpec) {
+		withHooks(spec.HookOnLeave, spec.HookAfterLeave)(s)
+		s.MinReady = nil
+	}
+	b := hookedSet(t, 3, spec.HookOnLeave, spec.HookAfterLeave)
+	b.now = b.now.Add(time.Hour)
+	b.scale(2)
+	b.expect("onLeave 2")
+	b.answer(2, spec.HookFailed)
+
+	b.mustSet(2, "b", slowlyProven)
+	b.restarts(2, "Rollout")
+	b.now = b.now.Add(2 * time.Second)
+	b.expect("onLeave 2")
+	b.answer(2, spec.HookSucceeded)
+	b.expect("stop 2 ScaleDown")
+	b.report(spec.MemberStopped, 2)
+	b.expect("drop 2", "afterLeave 0")
+
+	b.answer(0, spec.HookFailed)
+	b.restarts(1, "Rollout")
+	if did := b.settle(); !slices.Equal(did, []string{"afterLeave 1"}) || b.v.Set("default", "web").Outdated(b.member(1)) {
+		t.Errorf("the plan did %q, want it to run only afterLeave, on the updated web-1", did)
+	}
+}
