@@ -122,6 +122,9 @@ var gates = []gate{
 	{check: (*disruption).withinBudget, reason: spec.ReasonDrainBudget, servingOnly: true, waits: map[disruptionKind]string{
 		drainNode: "will be drained from node %[3]s once %[1]s (%[2]s). To allow more members to be down at the same time, raise maxUnavailable",
 	}},
+	{check: (*disruption).olderDrainsHaveRoom, reason: spec.ReasonDrainBudget, waits: map[disruptionKind]string{
+		drainNode: "will be drained from node %s after the older drain of node %s, which is waiting for %s",
+	}},
 	{check: (*disruption).noStopPending, reason: spec.ReasonScaleDownBlocked, waits: map[disruptionKind]string{
 		scaleDown: "cannot be removed while a stop of the set is pending. To cancel the stop, run: supctl start %s",
 	}},

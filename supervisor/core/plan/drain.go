@@ -1,21 +1,24 @@
 package plan
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // draining reports whether a drain stops m and keeps it from starting on its node. That excludes a member that the drain
 // will move with its volumes.
 func (p *planner) draining(m *state.Member) bool { return p.view.DrainStops(m) }
 
-// drain stops the members on draining nodes, highest first, within the budget that all voluntary downtime shares.
+// drain stops the members on draining nodes, in drainOrder, within the budget that all voluntary downtime shares.
 // A stopped member without volumes is assigned to another node. The others stay assigned to theirs.
 func (p *planner) drain(w *setPlan) {
-	for _, m := range slices.Backward(w.members) {
-		if !p.draining(m) || m == w.going || p.recreates(w, m) {
+	for _, m := range p.drainOrder(w) {
+		if m == w.going || p.recreates(w, m) {
 			continue
 		}
 		switch {
@@ -24,9 +27,44 @@ func (p *planner) drain(w *setPlan) {
 		case m.Desired == state.DesiredRun:
 			if exemption, ok := p.mayDisrupt(w, m, drainNode); ok {
 				p.propose(p.voluntaryStop(w, m, state.WhyDrain, exemption))
+			} else {
+				w.awaitsDrain = append(w.awaitsDrain, m)
 			}
 		}
 	}
+}
+
+// drainOrder returns the members that drains stop: the oldest drain first, and within a node the highest member first. All sets must
+// agree on the order of the nodes. Otherwise each could spend its budget on another drain, and none would finish.
+func (p *planner) drainOrder(w *setPlan) []*state.Member {
+	members := xslices.Filter(w.members, p.draining)
+	slices.SortFunc(members, func(a, b *state.Member) int {
+		older := p.view.Node(a.Node).DrainSince.Compare(p.view.Node(b.Node).DrainSince)
+		return cmp.Or(older, cmp.Compare(a.Node, b.Node), b.Ordinal-a.Ordinal)
+	})
+	return members
+}
+
+// olderDrainsHaveRoom keeps a share of the budget for each member that an older drain is waiting for, whatever delays that member.
+func (d *disruption) olderDrainsHaveRoom() *objection {
+	p, w, m := d.planner, d.setPlan, d.member
+	isBroken := m.MayStart() || m.Seen.CannotRun() || (!m.Ready() && !w.set.Formed)
+	restartsElsewhere := !m.Ready() && !p.view.HasVolumes(w.set, m.Ordinal) // that may be the repair which the older drain waits for
+	if len(w.awaitsDrain) == 0 || w.awaitsDrain[0].Node == m.Node || isBroken || restartsElsewhere {
+		return nil
+	}
+
+	reserved := maps.Clone(p.downInPlan(w))
+	for _, other := range w.awaitsDrain {
+		if other.Node != m.Node {
+			reserved[other.Ordinal] = true
+		}
+	}
+	if fitsBudget(m, reserved, MaxUnavailable(w.set)) {
+		return nil
+	}
+	first := w.awaitsDrain[0]
+	return &objection{on: first.Name(), args: []any{m.Node, first.Node, first.Name()}, override: d.budgetOverride()}
 }
 
 // recreates reports whether the Recreate strategy stops m together with all others of its revision.

@@ -158,6 +158,8 @@ type setPlan struct {
 	trialCount *trialCount        // nil until needed
 	canFollow  map[[2]string]bool // by the pair of revisions; nil until needed
 
+	awaitsDrain []*state.Member // the members that a drain could not stop in this plan, in drainOrder
+
 	rollout     []*state.Member // the members that a rolling update has yet to reach, in its order
 	rolloutHeld bool            // one of them waits, so the serving members after it wait too
 }

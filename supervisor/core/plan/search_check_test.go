@@ -23,6 +23,7 @@ const (
 	propertyBudget     property = "only broken members are stopped beyond the budget"
 	propertyTrial      property = "a new revision is tried within the budget"
 	propertyUndo       property = "an undo chooses a revision that has worked"
+	propertyDrains     property = "waiting drains finish one after another"
 	propertyRecovery   property = "the set recovers once the faults end"
 )
 
@@ -111,7 +112,7 @@ func (w *world) repairMayContinue() bool {
 // others returns the names of the members other than m that match.
 func (w *world) others(m *state.Member, matches func(*state.Member) bool) (names []string) {
 	for _, other := range w.members() {
-		if other != m && matches(other) {
+		if other != m && other.Set == m.Set && matches(other) {
 			names = append(names, other.Name())
 		}
 	}
@@ -126,9 +127,10 @@ func (w *world) counted(m *state.Member, matches func(ordinal int, other *state.
 		if other != nil && other.Epoch == 0 {
 			other = nil
 		}
-		isInSet := other != nil && w.web().Wants(ordinal)
-		if ordinal != m.Ordinal && (isInSet || w.isVoter(ordinal)) && matches(ordinal, other) {
-			names = append(names, nameOf(ordinal))
+		isInSet := other != nil && w.setOf(ordinal).Wants(ordinal)
+		isPeer := ordinal != m.Ordinal && w.setAt(ordinal) == m.Set
+		if isPeer && (isInSet || w.isVoter(ordinal)) && matches(ordinal, other) {
+			names = append(names, w.nameOf(ordinal))
 		}
 	}
 	return names
@@ -176,7 +178,7 @@ func (w *world) checkStartOrder(m *state.Member) {
 	}
 	for ordinal := range m.Ordinal {
 		if lower := w.member(ordinal); lower == nil || !w.v.Available(w.web(), lower, w.now) {
-			w.fail(propertyStartOrder, "%s starts for the first time before %s is available", m.Name(), nameOf(ordinal))
+			w.fail(propertyStartOrder, "%s starts for the first time before %s is available", m.Name(), w.nameOf(ordinal))
 		}
 	}
 }

@@ -50,13 +50,15 @@ func applying(v version) event {
 	}}
 }
 
-func (w *world) define(v version, replicas int) {
+func (w *world) define(v version, replicas int) { w.submit(w.definitionOf(v, replicas)) }
+
+func (w *world) definitionOf(v version, replicas int) *state.PutSet {
 	program := string(v)
 	if w.reloads {
 		program = "loader"
 	}
 
-	w.submit(w.definition(replicas, program, func(s *spec.StatefulSetSpec) {
+	return w.definition(replicas, program, func(s *spec.StatefulSetSpec) {
 		if w.reloads {
 			reloadable(string(v))(s)
 		}
@@ -66,7 +68,7 @@ func (w *world) define(v version, replicas int) {
 		for _, change := range w.options {
 			change(s)
 		}
-	}))
+	})
 }
 
 var (
@@ -221,6 +223,8 @@ func recoveries(w *world) (events []event) {
 	if len(w.silent) > 0 {
 		events = append(events, event{"the nodes reach the new leader", func(w *world) { w.silent = nil }})
 	}
+
+	events = append(events, finishedPatchJobs(w)...)
 
 	if w.pending != nil {
 		return append(events,

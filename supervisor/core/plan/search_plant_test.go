@@ -66,8 +66,8 @@ var plantedBugs = []plantedBug{
 	}},
 }
 
-// leavingBugs are mistakes that 0.7.0 had.
-var leavingBugs = []plantedBug{
+// releasedBugs are mistakes that 0.7.0 had.
+var releasedBugs = []plantedBug{
 	{name: "a rollout ignores a leaving member", scenario: "scale_down", violates: propertyBudget, act: ignoresSurplus},
 	{name: "a rollout ignores a removed voter", scenario: "failed_scale_up", violates: propertyBudget, act: ignoresSurplus},
 	{
@@ -81,6 +81,17 @@ var leavingBugs = []plantedBug{
 		omits: func(w *world, c state.Command) bool {
 			stop, ok := c.(*state.StopMember)
 			return ok && stop.Why == state.WhyRollout && !w.web().Wants(stop.Ordinal) && w.serves(w.member(stop.Ordinal))
+		},
+	},
+	{
+		name: "each set serves drains by ordinal", scenario: "two_sets", violates: propertyDrains,
+		omits: func(_ *world, c state.Command) bool {
+			stop, ok := c.(*state.StopMember)
+			return ok && stop.Why == state.WhyDrain
+		},
+		act: func(w *world, m *state.Member) (state.Command, bool) {
+			isDown := func(other *state.Member) bool { return !w.serves(other) }
+			return stopNow(m, state.WhyDrain, 1), w.v.DrainStops(m) && w.serves(m) && len(w.others(m, isDown)) == 0
 		},
 	},
 }
@@ -118,7 +129,7 @@ func (b plantedBug) alter(w *world, planned []state.Command) []state.Command {
 func TestLongSearchFindsPlantedBugs(t *testing.T) {
 	waittest.Long(t)
 	all := slices.Concat(scenarios, narrowScenarios)
-	for _, bug := range slices.Concat(plantedBugs, leavingBugs) {
+	for _, bug := range slices.Concat(plantedBugs, releasedBugs) {
 		t.Run(bug.name, func(t *testing.T) {
 			t.Parallel()
 			s := all[slices.IndexFunc(all, func(s scenario) bool { return s.name == bug.scenario })]

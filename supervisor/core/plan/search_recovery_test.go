@@ -17,6 +17,10 @@ func (w *world) checkRecovery(key uint64, recovers map[uint64]bool) *world {
 		visited = append(visited, key)
 		w = w.after(w.towardRecovery())
 		if key = w.key(); key == visited[len(visited)-1] {
+			if w.hasPatchJob() { // no advice is given, because cancelling a drain would hide the deadlock
+				w.fail(propertyDrains, "those of %v wait for: %s", w.waitingDrains(), w.waits())
+				break
+			}
 			w = w.after(w.advice())
 			key = w.key()
 		}
@@ -51,7 +55,10 @@ func (w *world) towardRecovery() event {
 
 func (w *world) hasRecovered() bool {
 	s := w.web()
-	if s == nil || s.Deleting || s.Current != s.Revision || len(w.members()) != s.Replicas() || len(recoveries(w)) > 0 {
+	if s == nil || s.Deleting || s.Current != s.Revision || w.v.SetSize("default", "web") != s.Replicas() {
+		return false
+	}
+	if len(recoveries(w)) > 0 || w.hasPatchJob() {
 		return false
 	}
 	return w.listsExactlyTheSet() && !slices.ContainsFunc(w.members(), func(m *state.Member) bool {

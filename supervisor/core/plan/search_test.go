@@ -17,17 +17,18 @@ import (
 
 // scenario is a small cluster, with the commands and faults that the search combines in every order.
 type scenario struct {
-	name        string
-	replicas    int
-	sizes       []int // the targets of supctl scale
-	options     []func(*spec.StatefulSetSpec)
-	hooks       []string // they change the program's list of voters
-	needsQuorum bool     // a member is ready only while most of them run
-	reloads     bool     // the versions differ in a reloaded file
-	isFresh     bool     // the search begins with the creation of the set
-	commands    []source
-	faults      []source
-	most        bounds // of a narrow scenario
+	name         string
+	replicas     int
+	sizes        []int // the targets of supctl scale
+	options      []func(*spec.StatefulSetSpec)
+	hooks        []string // they change the program's list of voters
+	needsQuorum  bool     // a member is ready only while most of them run
+	reloads      bool     // the versions differ in a reloaded file
+	isFresh      bool     // the search begins with the creation of the set
+	hasSecondSet bool     // and each drain is a patch job
+	commands     []source
+	faults       []source
+	most         bounds // of a narrow scenario
 
 	// bug alters each plan, to show that the search finds the result.
 	bug      func(*world, []state.Command) []state.Command
@@ -118,6 +119,11 @@ var narrowScenarios = []scenario{
 		name: "after_leave", replicas: 4, hooks: []string{spec.HookAfterLeave}, sizes: []int{3}, most: bounds{2, 1},
 		commands: []source{scales, updates},
 		faults:   []source{wrongScripts, lateHookFailures},
+	},
+	{
+		name: "two_sets", replicas: 3, hasSecondSet: true, options: shaped(inParallel), most: bounds{3, 1},
+		commands: []source{patchJobs},
+		faults:   []source{failingProbes},
 	},
 }
 
@@ -293,6 +299,9 @@ func (s scenario) begin(t *testing.T) *world {
 			w = w.after(progress(w)[0])
 		}
 	}
+	if s.hasSecondSet {
+		w = w.withSecondSet()
+	}
 	if w.violation != nil || !w.hasRecovered() {
 		t.Fatalf("the set has not started: %v, %s", w.violation, w.waits())
 	}
@@ -353,20 +362,20 @@ func (w *world) story() string {
 func (w *world) describe(c state.Command) string {
 	switch c := c.(type) {
 	case *state.StartMember:
-		return fmt.Sprintf("starts %s with the %s version", nameOf(c.Ordinal), w.versionOf(c.Revision))
+		return fmt.Sprintf("starts %s with the %s version", w.nameOf(c.Ordinal), w.versionOf(c.Revision))
 	case *state.FollowRevision:
-		return fmt.Sprintf("reloads %s with the %s version", nameOf(c.Ordinal), w.versionOf(c.Revision))
+		return fmt.Sprintf("reloads %s with the %s version", w.nameOf(c.Ordinal), w.versionOf(c.Revision))
 	case *state.StopMember:
-		return fmt.Sprintf("stops %s (%s)", nameOf(c.Ordinal), c.Why)
+		return fmt.Sprintf("stops %s (%s)", w.nameOf(c.Ordinal), c.Why)
 	case *state.DropMember:
-		return "removes " + nameOf(c.Ordinal)
+		return "removes " + w.nameOf(c.Ordinal)
 	case *state.AskHook:
-		return fmt.Sprintf("requests the %s hook of %s", c.Hook, nameOf(c.Ordinal))
+		return fmt.Sprintf("requests the %s hook of %s", c.Hook, w.nameOf(c.Ordinal))
 	case *state.SetCurrent:
 		return "completes the rollout"
 	}
 	if traits := state.TraitsOf(c); traits.Ordinal != nil && traits.Step != "" {
-		return "decides that " + nameOf(*traits.Ordinal) + " " + traits.Step
+		return "decides that " + w.nameOf(*traits.Ordinal) + " " + traits.Step
 	}
 	return "records: " + line(c)
 }

@@ -48,7 +48,7 @@ func (w *world) hasQuorum() bool {
 // listsExactlyTheSet reports whether the program and supd agree about the members, and no hook is outstanding.
 func (w *world) listsExactlyTheSet() bool {
 	for ordinal := range mostMembers {
-		if w.isVoter(ordinal) != w.web().Wants(ordinal) {
+		if w.isVoter(ordinal) != w.setOf(ordinal).Wants(ordinal) {
 			return false
 		}
 	}
@@ -201,7 +201,7 @@ func (w *world) addMembership(f *fingerprint, s *state.Set) {
 		f.flags(isVoter, w.accepted[ordinal], isVoter && w.untried[ordinal] == s.Revision)
 	}
 	for _, leaver := range s.Gone {
-		f.words(nameOf(leaver.Ordinal), leaver.Untried)
+		f.words(w.nameOf(leaver.Ordinal), leaver.Untried)
 		f.flags(leaver.RanOnLeave)
 	}
 

@@ -87,12 +87,23 @@ type proposal struct {
 	isRepair bool
 }
 
-func hostOf(node string) int    { return int(node[1] - '1') }
-func nodeOf(host int) string    { return "n" + strconv.Itoa(host+1) }
-func nameOf(ordinal int) string { return spec.MemberName("web", ordinal) }
+func hostOf(node string) int { return int(node[1] - '1') }
+func nodeOf(host int) string { return "n" + strconv.Itoa(host+1) }
 
-func (w *world) web() *state.Set          { return w.v.Set("default", "web") }
-func (w *world) members() []*state.Member { return w.v.SetMembers("default", "web") }
+func (w *world) web() *state.Set              { return w.v.Set("default", "web") }
+func (w *world) setOf(ordinal int) *state.Set { return w.v.Set("default", w.setAt(ordinal)) }
+func (w *world) member(ordinal int) *state.Member {
+	return w.v.Member("default", w.setAt(ordinal), ordinal)
+}
+func (w *world) nameOf(ordinal int) string { return spec.MemberName(w.setAt(ordinal), ordinal) }
+
+func (w *world) members() []*state.Member {
+	members := w.v.SetMembers("default", "web")
+	if w.hasSecondSet {
+		members = append(members, w.v.SetMembers("default", "db")...)
+	}
+	return members
+}
 
 // versionOf returns the version of a revision. A scenario varies either the program or its file.
 func (w *world) versionOf(revision string) version {
@@ -316,6 +327,7 @@ func (w *world) key() uint64 {
 		f.words(n.State)
 		f.flags(n.Draining, n.State == spec.NodeLost && w.reloads && w.isOld(n.Since))
 	}
+	f.words(w.waitingDrains()...)
 	var volumes []string
 	for vol := range w.v.Volumes("") {
 		volumes = append(volumes, strconv.Itoa(vol.Ordinal)+vol.Node+vol.Phase+strconv.FormatBool(vol.Trashed)+strconv.FormatBool(vol.Emptying))
