@@ -115,6 +115,10 @@ var gates = []gate{
 		moveMember:    "will be stopped to switch volumes once %[1]s (%[2]s)",
 		switchover:    "will be stopped for the switchover once %[1]s (%[2]s)",
 	}},
+	{check: (*disruption).canBePlaced, reason: spec.ReasonNoNode, servingOnly: true, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
+		restart:     "will be restarted once a node can take it, because it may not start on node %s again: %s",
+		recreateSet: "will be stopped together with all other members once a node can take it, because it may not start on node %s again: %s",
+	}},
 	{check: (*disruption).repairHasRoom, reason: spec.ReasonBudget, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
 		restart:       "will be restarted once the change has been tried on the members before it, because no member was serving",
 		updateInPlace: "will be updated once the change has been tried on the members before it, because no member was serving",

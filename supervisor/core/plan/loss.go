@@ -39,6 +39,40 @@ func (p *planner) takeOver(w *setPlan) {
 	}
 }
 
+// relocatesAtStart reports whether m's next start needs another node, because the definition no longer allows its own.
+func (p *planner) relocatesAtStart(w *setPlan, m *state.Member) bool {
+	return p.view.Misplaced(w.set, m) != "" && !p.view.HasVolumes(w.set, m.Ordinal) && p.view.Supports(state.MisplacedTakeOver)
+}
+
+// whyNoPlace returns why takeOver would find no node for m after its stop, or "". The members that match goesFirst are placed before it.
+func (p *planner) whyNoPlace(w *setPlan, m *state.Member, goesFirst func(*state.Member) bool) string {
+	if !p.relocatesAtStart(w, m) {
+		return ""
+	}
+
+	sofar := placed{}
+	for _, other := range w.wanted {
+		if other == m || !goesFirst(other) || !p.relocatesAtStart(w, other) {
+			continue
+		}
+		if n, _, _ := p.node(w, other.Ordinal, sofar, ""); n != nil {
+			sofar[n.Name]++
+		}
+	}
+	_, _, why := p.node(w, m.Ordinal, sofar, "")
+	return why
+}
+
+// canBePlaced keeps a serving member running if it could not start again. An undo would not help, because it keeps the placement.
+func (d *disruption) canBePlaced() *objection {
+	p, w := d.planner, d.setPlan
+	stopsToo := func(other *state.Member) bool { return d.kind == recreateSet || p.downInPlan(w)[other.Ordinal] }
+	if why := p.whyNoPlace(w, d.member, stopsToo); why != "" {
+		return object(d.member.Node, why)
+	}
+	return nil
+}
+
 // waitNode adds the wait of a member that may be running on a node that does not answer.
 func (p *planner) waitNode(w *setPlan, m *state.Member) {
 	n := p.view.Node(m.Node)

@@ -77,8 +77,7 @@ func TestMisplacedMemberWaitsForANode(t *testing.T) {
 		noVolumes(s)
 		s.Placement.NodeSelector = map[string]string{"disk": "ssd"}
 	})
-	b.do(&state.Restart{Namespace: "default", Set: "web"})
-	b.expect("stop 0 Restart")
+	b.do(&state.DeleteMember{Namespace: "default", Set: "web"})
 	b.report(spec.MemberStopped, 0)
 	b.expect()
 	if w := b.plan().Waits; len(w) != 1 || w[0].Reason != "NoNode" || !strings.Contains(w[0].Message, "n1: missing label disk=ssd") {
@@ -86,6 +85,33 @@ func TestMisplacedMemberWaitsForANode(t *testing.T) {
 	}
 	b.do(&state.LabelNode{Name: "n1", Set: map[string]string{"disk": "ssd"}})
 	b.expect("start 0")
+}
+
+func TestRolloutStopsNoMemberThatHasNoPlace(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		strategy string
+		want     []string // once a node can take one member
+	}{
+		{spec.RollingUpdate, []string{"stop 1 Rollout"}},
+		{spec.Recreate, nil},
+	} {
+		t.Run(c.strategy, func(t *testing.T) {
+			t.Parallel()
+			b := onOneNode(t, 2, noVolumes)
+			b.mustSet(2, "b", func(s *spec.StatefulSetSpec) {
+				noVolumes(s)
+				unavailable("2")(s)
+				s.UpdateStrategy.Type = c.strategy
+				s.Placement = spec.Placement{NodeSelector: map[string]string{"disk": "ssd"}, MaxPerNode: 1}
+			})
+			b.expect()
+			b.waitsFor("web-1 NoNode")
+
+			b.addNode("n2", map[string]string{"disk": "ssd"})
+			b.expect(c.want...)
+		})
+	}
 }
 
 // A member that has never started is reassigned as soon as the placement rules change.

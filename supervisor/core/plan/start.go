@@ -72,12 +72,13 @@ func (p *planner) recreating(w *setPlan) bool {
 	return slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && !m.MayStart() && w.set.Behind(m) })
 }
 
-// recreateHeldUp reports whether Recreate cannot stop the old revision because one of its ready members refuses or is
-// unconfirmed. That can last indefinitely, so members that go down meanwhile restart on the revision that they had.
+// recreateHeldUp reports whether Recreate cannot stop the old revision because one of its ready members refuses, is
+// unconfirmed or has no place. That can last indefinitely, so members that go down meanwhile restart on the revision that they had.
 func (p *planner) recreateHeldUp(w *setPlan) bool {
+	everyMember := func(*state.Member) bool { return true }
 	return slices.ContainsFunc(w.wanted, func(m *state.Member) bool {
 		servesOldRevision := m.Ready() && w.set.Behind(m) && p.nodeReady(m)
-		return servesOldRevision && (p.unconfirmed(m) != "" || p.refusesStop(w, m))
+		return servesOldRevision && (p.unconfirmed(m) != "" || p.refusesStop(w, m) || p.whyNoPlace(w, m, everyMember) != "")
 	})
 }
 
