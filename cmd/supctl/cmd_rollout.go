@@ -159,14 +159,14 @@ func rolledBackError(s *spec.StatefulSet, from string) error {
 		s.Metadata.Name, r.From, s.Status.UpdateRevision, spec.HintsIn(s.Metadata.Namespace, r.Why), setArg(s))
 }
 
-// replaced returns an error if another revision has superseded the one that the caller is waiting for. Automatic
-// rollbacks are left to rolledBackError.
+// replaced returns an error if another revision has superseded the one that the caller is waiting for. The automatic
+// rollback of that revision is left to rolledBackError.
 func (a *app) replaced(ctx context.Context, c *client.Client, s *spec.StatefulSet, asked string) error {
 	st := s.Status
 	if st == nil || asked == "" {
 		return nil
 	}
-	rolledBack := st.Rollback != nil && st.Rollback.Auto
+	rolledBack := rolledBackError(s, asked) != nil
 	if st.UpdateRevision == asked || rolledBack {
 		return nil
 	}

@@ -118,6 +118,8 @@ const (
 	FinalPositions
 	// LeaveRecords counts a member in the budget until its leave hooks have succeeded, and records the hooks that were skipped.
 	LeaveRecords
+	// RollbackAcknowledgement lets any apply end the report of an automatic rollback.
+	RollbackAcknowledgement
 
 	featureCount
 )
@@ -183,6 +185,7 @@ var features = [featureCount]struct {
 	StorageClasses:          {"RegisterNode node.storageClasses", "0.7.0"},
 	FinalPositions:          {"RegisterNode node.storageClasses", "0.7.0"},
 	LeaveRecords:            {"ConfirmMembers name", "0.8.0"},
+	RollbackAcknowledgement: {"ConfirmMembers name", "0.8.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -100,6 +100,7 @@ func (c *PutSet) store(t *tx) *spec.Error {
 	sameRevision := rev != nil && s.Revision == old.Revision && same(rev.Template, tpl)
 	sameMeta := sameMetadata(old.Meta, s.Meta)
 	if sameRevision && sameMeta && same(old.Spec, s.Spec) {
+		t.acknowledgeRollback(old)
 		return nil
 	}
 
@@ -133,6 +134,7 @@ func (c *PutSet) store(t *tx) *spec.Error {
 
 	t.ensureService(&s)
 	t.saveSet(&s)
+	t.acknowledgeRollback(&s)
 	return nil
 }
 

@@ -12,7 +12,8 @@ import (
 // of the first release would apply the entry differently.
 const RulesNow = 1
 
-// Rollback records that a set was rolled back to an older revision. The next template change clears it.
+// Rollback records that a set was rolled back to an older revision. The next template change clears it, and any apply clears an
+// automatic one.
 type Rollback struct {
 	From string    `json:"from"` // the revision's hash
 	At   time.Time `json:"at"`
@@ -295,6 +296,19 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	}
 	t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonRolledBack, "rolling back from revision %s to %s", old.Revision, s.Revision)
 	return nil
+}
+
+// acknowledgeRollback ends the report of an automatic rollback, because the set has the definition that was last applied. That alone
+// does not count as a change, so the same definition is still reported as unchanged.
+func (t *tx) acknowledgeRollback(old *Set) {
+	if old.Rollback == nil || !old.Rollback.Auto || !t.Supports(RollbackAcknowledgement) {
+		return
+	}
+
+	s, changed := *old, t.changed
+	s.Rollback = nil
+	t.noteSet(&s)
+	t.changed = changed
 }
 
 // mayRollBackAutomatically reports whether s still allows the rollback that the planner proposed.

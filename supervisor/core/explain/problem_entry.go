@@ -315,7 +315,7 @@ func (t *setTracer) rolledBack() {
 		p.Title = t.ref.Name + " was rolled back"
 		p.Since = timePtr(r.At)
 		p.Message = "the rollout of revision " + spec.RevisionName(t.ref.Name, r.From) + " stalled" + state.Because(r.Why)
-		p.Next = "the set stays on the previous revision until you apply a corrected definition"
+		p.Next = "the set stays on the previous revision until you apply a corrected definition, or the previous one again"
 		p.offer(t.command("rollout history " + t.ref.Name))
 	})
 }
