@@ -14,10 +14,11 @@ func (a *app) confirmMembersCommand() *cobra.Command {
 afterLeave hook of a removed member has succeeded, supd counts that member as unavailable, so
 rollouts and drains can wait for it.
 
-Use this command if --accept-unhealthy has skipped an onLeave hook, or if an afterLeave hook
-cannot succeed. First correct the list with the program's own tools. supd then runs no further
-hook for the members that it has already removed. If the program still lists one of them, the
-next drain or rollout can end its quorum.
+Use this command if --accept-unhealthy has skipped an onLeave hook, if an afterLeave hook cannot
+succeed, or if a scale-up has cancelled a removal whose onLeave hook had failed. First correct
+the list with the program's own tools. supd then runs no further hook for the members that it
+has already removed. If the program still lists one of them, the next drain or rollout can end
+its quorum.
 
 Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
 		Example:     "  supctl confirm-members etcd",

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"supd/supervisor/spec"
 )
@@ -23,8 +24,33 @@ type Leaver struct {
 	Untried string `json:"untried,omitempty"`
 }
 
-// Keeps reports whether m stays in the set. A member that ran onLeave does not, even if the set wants its ordinal again.
-func (s *Set) Keeps(m *Member) bool { return s.Wants(m.Ordinal) && !m.RanOnLeave() }
+// Keeps reports whether m stays in the set.
+func (s *Set) Keeps(m *Member) bool { return s.Wants(m.Ordinal) && !m.MustLeave() }
+
+// leaveTakesEffect is how long after its end an onLeave hook may still be what has made its member unready.
+const leaveTakesEffect = time.Minute
+
+// MustLeave reports whether m is removed even if the set wants its ordinal again, and then joins as a new member. That is so if its
+// onLeave hook has succeeded, or if the member has not been ready since a hook that did not.
+func (m *Member) MustLeave() bool {
+	if m.LeaveCancelled && m.BeganLeave() && !m.Ready() {
+		return m.UnreadySince.Before(m.Asked.At.Add(leaveTakesEffect))
+	}
+	return m.RanOnLeave()
+}
+
+// noteCancelledLeave marks a member that a change of size wants again after its onLeave hook has begun. It does not restart the member
+// to run onJoin, because that hook needs a quorum, which the restart could end.
+func (t *tx) noteCancelledLeave(before, after *Set, old *Member) {
+	_, hasOnJoin := t.HookOf(old, spec.HookOnJoin)
+	isCancelledNow := old.BeganLeave() && hasOnJoin && !before.Wants(old.Ordinal) && t.Supports(LeaveRecords)
+
+	m := *old
+	m.LeaveCancelled = after.Wants(m.Ordinal) && (old.LeaveCancelled || isCancelledNow)
+	if m.LeaveCancelled != old.LeaveCancelled {
+		t.saveMember(&m)
+	}
+}
 
 // BeingRemoved reports whether m has left its program or is being stopped for its removal, so that it does not start again.
 func (m *Member) BeingRemoved() bool { return m.Desired == DesiredGone || m.RanOnLeave() }
@@ -160,11 +186,13 @@ func (c *ConfirmMembers) apply(t *tx) *spec.Error {
 		return err
 	}
 
-	// Withdraw the requests for afterLeave, because a late run could remove a new member of the same name.
 	for _, member := range t.SetMembers(c.Namespace, c.Name) {
-		if len(old.Gone) > 0 && member.Asked.isFor(spec.HookAfterLeave, nil) {
-			m := *member
-			m.Asked = nil
+		m := *member
+		m.LeaveCancelled = false
+		if len(old.Gone) > 0 && m.Asked.isFor(spec.HookAfterLeave, nil) {
+			m.Asked = nil // a late run could remove a new member of the same name
+		}
+		if member.LeaveCancelled || m.Asked != member.Asked {
 			t.saveMember(&m)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // markGone marks the highest unwanted member for removal. Unless the set is being deleted, every member must be healthy
 // or accepted as lost, this one too.
 func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
-	if s.Keeps(m) {
+	if s.Wants(m.Ordinal) && !m.RanOnLeave() { // only the hook's success shows that a desired member's data may go
 		return stale("member %s is still part of its set", m.Name())
 	}
 	if m.Desired == DesiredGone {
@@ -51,7 +51,7 @@ func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, lea
 
 	// An unhealthy member may need data that only m has, so all members must be healthy, except for the accepted ones.
 	accepted := append(stillAccepted(t, s, s.AcceptLost, unplaced), leaving...)
-	if m.RanOnLeave() { // m has run onLeave, and members that never ran may be waiting for its return
+	if m.MustLeave() { // members that never ran may be waiting for its return
 		for _, other := range t.SetMembers(m.Namespace, m.Set) {
 			if other.Epoch == 0 {
 				accepted = append(accepted, other.Name())

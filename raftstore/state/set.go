@@ -285,6 +285,9 @@ func (t *tx) resize(old, s *Set, accept, silent []string) *spec.Error {
 	removalsPending := false // some member outside the new range is not being removed yet
 	named := slices.Clone(accept)
 	for _, m := range t.SetMembers(ns, name) {
+		if m.BeganLeave() || m.LeaveCancelled {
+			t.noteCancelledLeave(old, s, m)
+		}
 		if s.Wants(m.Ordinal) {
 			continue
 		}

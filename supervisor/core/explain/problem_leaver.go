@@ -7,13 +7,33 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-const reasonLeaveUnconfirmed = "LeaveUnconfirmed"
+const (
+	reasonLeaveUnconfirmed = "LeaveUnconfirmed"
+	reasonLeaveCancelled   = "LeaveCancelled"
+)
 
 // addMembership warns of the members about which the program's own list may be wrong.
 func (t *setTracer) addMembership() {
 	for _, l := range t.set.Gone {
 		t.unconfirmedLeaver(spec.MemberName(t.ref.Name, l.Ordinal))
 	}
+	for _, ms := range t.members {
+		if m := ms.member; m.LeaveCancelled && t.set.Keeps(m) {
+			t.cancelledLeave(m)
+		}
+	}
+}
+
+func (t *setTracer) cancelledLeave(m *state.Member) {
+	p := t.entry(t.ref, reasonLeaveCancelled, func(p *problem) {
+		p.Severity = api.SeverityWarning
+		p.verb = verb{"may be missing from its program's list", "may be missing from their program's list"}
+		p.Message = "a scale-up has cancelled the member's removal, but its onLeave hook may already have taken effect"
+		p.Next = "if the program still lists the member, confirm that. Otherwise add it with the program's own tools first, " +
+			"or finish the scale-down and scale up again, so that the member runs its onJoin hook"
+		p.offer(t.command("confirm-members " + t.ref.Name))
+	})
+	p.subjects = xslices.AppendNew(p.subjects, m.Name())
 }
 
 // unconfirmedLeaver returns the entry of a removed member that no hook takes off its program's list, or nil if name is not one.

@@ -33,7 +33,7 @@ func TestSkimmingConsidersEveryMemberField(t *testing.T) {
 		// isQuiet or classOf reads these, directly or through a method of the View.
 		[]string{
 			"Ordinal", "Node", "IP", "Ports", "Revision", "Epoch", "Desired", "Stopped", "RestartUpTo", "Held", "Asked", "Trying",
-			"WasAvailable", "Seen", "ReadySince", "Move", "Reload", "ReloadRequested", "SecretsChanged",
+			"WasAvailable", "Seen", "ReadySince", "Move", "Reload", "ReloadRequested", "SecretsChanged", "LeaveCancelled",
 		},
 		// These never make the planner act on a member that is otherwise quiet.
 		[]string{

@@ -167,3 +167,45 @@ func TestCorrectionReachesBothLeaveHooks(t *testing.T) {
 		t.Errorf("the plan did %q, want it to run only afterLeave, on the updated web-1", did)
 	}
 }
+
+// cancelling returns a set whose scale-down is about to be cancelled, after the onLeave hook of web-2 has failed.
+func cancelling(t *testing.T) *fixture {
+	t.Helper()
+	b := hookedSet(t, 3, spec.HookOnJoin, spec.HookOnLeave)
+	b.scale(2)
+	b.expect("onLeave 2")
+	b.answer(2, spec.HookFailed)
+	return b
+}
+
+func TestMemberThatAFailedHookHasEndedRejoins(t *testing.T) {
+	t.Parallel()
+	b := cancelling(t)
+	b.report(spec.MemberFailed, 2)
+	b.scale(3)
+	b.now = b.now.Add(time.Minute)
+	b.expect("onLeave 2")
+	b.answer(2, spec.HookSucceeded)
+	b.expect("stop 2 ScaleDown")
+	b.report(spec.MemberStopped, 2)
+	b.expect("drop 2", "reserve 2@n3", "start 2")
+	if m := b.member(2); !m.Joining || m.LeaveCancelled {
+		t.Errorf("got the member %+v, want a new one that joins", m)
+	}
+}
+
+func TestMemberThatOutlivesAFailedHookStaysWithAWarning(t *testing.T) {
+	t.Parallel()
+	b := cancelling(t)
+	b.scale(3)
+	b.now = b.now.Add(time.Hour)
+	b.expect()
+	b.warns("LeaveCancelled")
+
+	b.report(spec.MemberFailed, 2) // a later failure has another cause
+	b.expect()
+	b.do(confirmation)
+	if b.member(2).LeaveCancelled {
+		t.Error("web-2 is still marked after the confirmation")
+	}
+}

@@ -121,6 +121,17 @@ var narrowScenarios = []scenario{
 		faults:   []source{wrongScripts, lateHookFailures},
 	},
 	{
+		name: "cancelled_leave", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{2, 3},
+		options: shaped(inParallel), most: bounds{2, 1},
+		commands: []source{scales},
+		faults:   []source{wrongScripts, lateHookFailures, failingProbes},
+	},
+	{
+		name: "unnoticed_leave", replicas: 3, hooks: allHooks, sizes: []int{2, 3}, most: bounds{2, 1},
+		commands: []source{scales},
+		faults:   []source{wrongScripts, lateHookFailures},
+	},
+	{
 		name: "two_sets", replicas: 3, hasSecondSet: true, options: shaped(inParallel), most: bounds{3, 1},
 		commands: []source{patchJobs},
 		faults:   []source{failingProbes},

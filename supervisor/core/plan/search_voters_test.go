@@ -8,6 +8,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/ideal"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // This file models a program that keeps its own list of voters, which only its hooks change.
@@ -177,19 +178,26 @@ func acceptedLosses(w *world) (events []event) {
 }
 
 // manualCorrections changes the list with the program's own tools, and confirms that. A user may have to do so only if no hook can
-// succeed without a stop beyond the budget.
+// succeed without a stop that could end the quorum.
 func manualCorrections(w *world) []event {
 	isHopeless := func(leaver state.Leaver) bool {
 		skippedOnLeave := w.accepted[leaver.Ordinal] || !slices.Contains(w.hooks, spec.HookOnLeave)
 		return skippedOnLeave && (w.scriptIsWrong || !slices.Contains(w.hooks, spec.HookAfterLeave))
 	}
-	if w.web() == nil || !w.hasQuorum() || !slices.ContainsFunc(w.web().Gone, isHopeless) {
+	servesUnlisted := func(m *state.Member) bool { return w.web().Wants(m.Ordinal) && w.serves(m) && !w.isVoter(m.Ordinal) }
+	if w.web() == nil || !w.hasQuorum() {
+		return nil
+	}
+	if !slices.ContainsFunc(w.web().Gone, isHopeless) && !slices.ContainsFunc(w.members(), servesUnlisted) {
 		return nil
 	}
 
 	return []event{{"supctl confirm-members web", func(w *world) {
 		for _, leaver := range w.web().Gone {
 			w.voters[leaver.Ordinal] = false
+		}
+		for _, m := range xslices.Filter(w.members(), servesUnlisted) {
+			w.voters[m.Ordinal] = true
 		}
 		w.submit(&state.ConfirmMembers{Namespace: "default", Name: "web"})
 	}}}
@@ -207,7 +215,7 @@ func (w *world) addMembership(f *fingerprint, s *state.Set) {
 
 	for _, m := range w.members() {
 		f.words(m.Name())
-		f.flags(w.mustJoin(m), m.RanOnLeave())
+		f.flags(w.mustJoin(m), m.RanOnLeave(), m.LeaveCancelled, m.MustLeave())
 		if a := m.Asked; a != nil && a.State != spec.HookSucceeded {
 			f.words(a.Hook, a.State)
 			f.flags(a.Epoch == m.Epoch, a.Times > 1, hasFailedHook(m) && w.isOld(a.At), !m.Ready() && w.isOld(m.Seen.StartedAt))
