@@ -22,6 +22,8 @@ const (
 	propertyRetention  property = "only released directories are deleted"
 	propertyBudget     property = "only broken members are stopped beyond the budget"
 	propertyTrial      property = "a new revision is tried within the budget"
+	propertyConsent    property = "no member is stopped while its mayStop probe fails"
+	propertyHolds      property = "a pause and a partition hold back a rollout"
 	propertyUndo       property = "an undo chooses a revision that has worked"
 	propertyDrains     property = "waiting drains finish one after another"
 	propertyRecovery   property = "the set recovers once the faults end"
@@ -148,6 +150,7 @@ func (w *world) checkStep(c state.Command, isFresh bool) {
 		if isFresh {
 			w.checkStartOrder(m)
 		}
+		w.checkHolds(m, c.Revision)
 		w.checkTrial(m, c.Revision)
 	case *state.FollowRevision:
 		m := w.member(c.Ordinal)
@@ -161,6 +164,12 @@ func (w *world) checkStep(c state.Command, isFresh bool) {
 		m := w.member(c.Ordinal)
 		if isFresh {
 			w.checkStopOrder(m, c.Why)
+		}
+		if c.Why == state.WhyRollout {
+			w.checkHeldStop(m)
+		}
+		if c.Why != state.WhySetDeleted {
+			w.checkConsent(m)
 		}
 		switch c.Why {
 		case state.WhyScaleDown:
@@ -239,7 +248,7 @@ func (w *world) skipsBudget(m *state.Member, why state.StopReason) bool {
 		return w.wasDownAtRestart(m)
 	default:
 		onlyReloads := s.NextRevision(m) == m.Revision
-		return onlyReloads || s.Revision == s.Current || !w.hasServed[m.Ordinal] || w.isRepair
+		return onlyReloads || s.DesiredRevision(m.Ordinal) == s.Current || !w.hasServed[m.Ordinal] || w.isRepair
 	}
 }
 

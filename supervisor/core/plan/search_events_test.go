@@ -68,6 +68,9 @@ func (w *world) definitionOf(v version, replicas int) *state.PutSet {
 		for _, change := range w.options {
 			change(s)
 		}
+		if w.partition > 0 {
+			s.UpdateStrategy.RollingUpdate = &spec.RollingUpdateOptions{Partition: w.partition}
+		}
 	})
 }
 
@@ -214,6 +217,9 @@ func (w *world) changeLeader() {
 func recoveries(w *world) (events []event) {
 	if w.ailments != [mostMembers]ailment{} {
 		events = append(events, event{"the cause of the failures ends", func(w *world) { w.afflictAll(noAilment) }})
+	}
+	if w.refuses != [mostMembers]bool{} {
+		events = append(events, event{"the mayStop probes pass again", func(w *world) { w.refuses = [mostMembers]bool{} }})
 	}
 	for host, is := range w.hosts {
 		if is != hostUp {

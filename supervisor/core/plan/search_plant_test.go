@@ -61,6 +61,12 @@ var plantedBugs = []plantedBug{
 	{name: "a crash pauses the rollout", scenario: "repair", violates: propertyRecovery, act: func(w *world, m *state.Member) (state.Command, bool) {
 		return &state.PauseRollout{Namespace: "default", Name: "web", Paused: true}, m.Seen.Crashing && w.web().Paused == nil
 	}},
+	{name: "a drain does not ask", scenario: "may_stop", violates: propertyConsent, act: func(w *world, m *state.Member) (state.Command, bool) {
+		return stopNow(m, state.WhyDrain, 1), w.v.DrainStops(m) && w.refuses[m.Ordinal] && len(w.others(m, w.serves)) == 2 && w.serves(m)
+	}},
+	{name: "a rollout ignores a pause", scenario: "holds", violates: propertyHolds, act: func(w *world, m *state.Member) (state.Command, bool) {
+		return stopNow(m, state.WhyRollout, 1), w.isPaused && w.web().Outdated(m) && len(w.others(m, w.serves)) == 2 && w.serves(m)
+	}},
 	{name: "a rollback takes the previous number", scenario: "quorum", violates: propertyUndo, act: func(w *world, m *state.Member) (state.Command, bool) {
 		return &state.UndoRollout{Namespace: "default", Name: "web", Revision: w.v.History(w.web())[1].Hash}, m.Seen.Crashing && w.applied == w.web().Current
 	}},
@@ -91,7 +97,8 @@ var releasedBugs = []plantedBug{
 		},
 		act: func(w *world, m *state.Member) (state.Command, bool) {
 			isDown := func(other *state.Member) bool { return !w.serves(other) }
-			return stopNow(m, state.WhyDrain, 1), w.v.DrainStops(m) && w.serves(m) && len(w.others(m, isDown)) == 0
+			anyRefuses := w.refuses != [mostMembers]bool{}
+			return stopNow(m, state.WhyDrain, 1), w.v.DrainStops(m) && w.serves(m) && !anyRefuses && len(w.others(m, isDown)) == 0
 		},
 	},
 }

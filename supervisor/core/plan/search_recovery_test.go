@@ -45,6 +45,9 @@ func (w *world) towardRecovery() event {
 	if s := w.web(); s == nil || (!s.Deleting && (!w.works(s.Revision) || w.hasWrongScript(s.Revision))) {
 		return applying(corrected)
 	}
+	if w.partition > 0 {
+		return applyingFrom(0, w.versionOf(w.web().Revision))
+	}
 
 	work := progress(w)
 	if len(work) == 1 && slices.ContainsFunc(w.members(), hasFailedHook) {
@@ -77,7 +80,7 @@ func (w *world) advice() event {
 		}
 	}
 
-	for _, e := range slices.Concat(drains(w), setStops(w), memberStops(w), reloads(w), manualCorrections(w)) {
+	for _, e := range slices.Concat(drains(w), setStops(w), memberStops(w), reloads(w), pauses(w), manualCorrections(w)) {
 		if slices.Contains(printed, e.name) {
 			return e
 		}

@@ -132,9 +132,19 @@ var narrowScenarios = []scenario{
 		faults:   []source{wrongScripts, lateHookFailures},
 	},
 	{
-		name: "two_sets", replicas: 3, hasSecondSet: true, options: shaped(inParallel), most: bounds{3, 1},
+		name: "two_sets", replicas: 3, hasSecondSet: true, options: shaped(inParallel, asking), most: bounds{3, 1},
 		commands: []source{patchJobs},
-		faults:   []source{failingProbes},
+		faults:   []source{failingProbes, refusals},
+	},
+	{
+		name: "may_stop", replicas: 3, sizes: []int{2}, options: shaped(inParallel, asking), most: bounds{2, 1},
+		commands: []source{updates, drains, scales, acceptedLosses},
+		faults:   []source{refusals, failingProbes},
+	},
+	{
+		name: "holds", replicas: 3, needsQuorum: true, options: shaped(inParallel, withAutoRollback), most: bounds{2, 1},
+		commands: []source{updates, mistakes, canaries, pauses},
+		faults:   []source{failingProbes, powerFailures},
 	},
 }
 

@@ -206,7 +206,7 @@ func manualCorrections(w *world) []event {
 func (w *world) addMembership(f *fingerprint, s *state.Set) {
 	f.flags(w.scriptIsWrong)
 	for ordinal, isVoter := range w.voters {
-		f.flags(isVoter, w.accepted[ordinal], isVoter && w.untried[ordinal] == s.Revision)
+		f.flags(isVoter, isVoter && w.accepted[ordinal], isVoter && w.untried[ordinal] == s.Revision)
 	}
 	for _, leaver := range s.Gone {
 		f.words(w.nameOf(leaver.Ordinal), leaver.Untried)

@@ -66,6 +66,7 @@ type world struct {
 	*scenario
 	history
 	membership
+	holds
 	left      bounds
 	path      *step
 	violation *violation
@@ -230,7 +231,8 @@ func (w *world) supervise(m *state.Member) bool {
 	p.revision = m.Revision
 	seen := withReadiness(m, m.Seen.Ready && w.canServe(m))
 	seen.Crashing = w.crashes(m.Revision) || w.ailments[m.Ordinal] == keepsCrashing
-	if seen.Ready == m.Seen.Ready && seen.Crashing == m.Seen.Crashing {
+	seen.MayStop = w.consentOf(m)
+	if seen.Ready == m.Seen.Ready && seen.Crashing == m.Seen.Crashing && seen.MayStop == m.Seen.MayStop {
 		return false
 	}
 	if seen.Crashing {
@@ -345,6 +347,7 @@ func (w *world) key() uint64 {
 		for _, m := range w.members() {
 			w.addMember(&f, s, m)
 		}
+		w.addHolds(&f, s)
 		if len(w.hooks) > 0 {
 			w.addMembership(&f, s)
 		}
