@@ -186,9 +186,10 @@ func (t *tx) observe(old *Member, seen Observation) {
 	if m.Ready() && seen.Steady {
 		m.WasAvailable = true
 	}
-	if (m.Ready() && seen.Steady) || old.endsRepair() { // a node that returns does not report an unchanged member
-		t.endRepair(&m)
-	}
+	asReported := m // the node's own word, whichever probes it has tried
+	asReported.Seen, asReported.Trying = seen, false
+	t.recordRepairEnd(old)
+	t.recordRepairEnd(&asReported)
 	if seen.ChangesSettled && !old.Seen.ChangesSettled && m.RestartUpTo < m.Epoch {
 		t.dateRestart(&m)
 	}

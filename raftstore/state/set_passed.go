@@ -8,7 +8,7 @@ import (
 )
 
 // This file records the facts that the rule for rollouts cannot read from the members' present state: where a revision has
-// passed its trial, when a restart became due, and whether any member has served since the revision was applied.
+// passed its trial, and when a restart became due.
 
 // HasPassed reports whether the member has passed a trial with its revision, also if it has failed or restarted since.
 func (v *View) HasPassed(s *Set, m *Member, now time.Time) bool {
@@ -76,25 +76,6 @@ func (v *View) Serves(m *Member) bool {
 	return n != nil && n.State == spec.NodeReady
 }
 
-// beginsRepair reports whether a revision that is applied now is a repair. See Set.Repair.
-func (t *tx) beginsRepair(s *Set) bool {
-	return s.Formed && t.Supports(TrialRecords) && !slices.ContainsFunc(t.SetMembers(s.Meta.Namespace, s.Meta.Name), t.Serves)
-}
-
-// endsRepair reports whether m serves, and not only in the moment after a start. A reload hides that a member was steady.
-func (m *Member) endsRepair() bool {
-	return m.Ready() && (m.Seen.Steady || (m.Trying && !m.Flapping()))
-}
-
-// endRepair makes a repair an ordinary rollout, because m serves. A later outage then does not spread the revision.
-func (t *tx) endRepair(m *Member) {
-	if old := t.Set(m.Namespace, m.Set); old != nil && old.Repair {
-		s := *old
-		s.Repair = false
-		t.noteSet(&s)
-	}
-}
-
 // noteSilence records what is known of the members that have served until their node became unreachable. Neither the end of a trial
 // nor the return of a node during a repair causes a report.
 func (t *tx) noteSilence(node string) {
@@ -103,7 +84,7 @@ func (t *tx) noteSilence(node string) {
 		if s == nil || !t.Serves(old) || !old.endsRepair() {
 			continue
 		}
-		t.endRepair(old)
+		t.recordRepairEnd(old)
 
 		if old.Revision != s.Current {
 			m := *old

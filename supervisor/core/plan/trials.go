@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"slices"
-
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
 )
@@ -23,9 +21,7 @@ func (p *planner) trialsOf(w *setPlan) *trialCount {
 		return w.trialCount
 	}
 
-	// The log still shows a repair after a serving member has returned with its node, because that causes no report.
-	servesSteadily := func(m *state.Member) bool { return p.view.Serves(m) && m.Seen.Steady }
-	count := &trialCount{isRepair: w.set.Repair && !slices.ContainsFunc(w.members, servesSteadily)}
+	count := &trialCount{isRepair: p.view.InRepair(w.set)}
 	for _, leaver := range w.set.Gone {
 		if leaver.Untried == w.set.Revision && !leaver.RanOnLeave {
 			count.removed++
