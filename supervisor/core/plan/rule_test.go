@@ -43,6 +43,19 @@ func repairFixture(t *testing.T) *fixture {
 	return b
 }
 
+func TestARepairBeginsAtTheHighestOrdinal(t *testing.T) {
+	t.Parallel()
+	b := spreadOut(t, 3, nil)
+	b.observe(failingProbe, 0, 1)
+	b.now = b.now.Add(time.Minute)
+	b.observe(failingProbe, 2)
+
+	b.mustSet(3, "b", nil)
+	b.expect()
+	b.now = b.now.Add(10 * time.Second)
+	b.expect("stop 2 Rollout")
+}
+
 func TestWhenARepairContinues(t *testing.T) {
 	t.Parallel()
 	cases := []struct {

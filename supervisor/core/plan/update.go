@@ -56,7 +56,19 @@ func (p *planner) update(w *setPlan) {
 		default:
 			p.restart(w, m)
 		}
+		if p.isAboutToBeRepaired(w, m) {
+			return
+		}
 	}
+}
+
+// isAboutToBeRepaired reports whether m gets a repair as soon as it has had its moment to recover. The members after it wait for that,
+// so that the order of a repair does not depend on which member failed first.
+func (p *planner) isAboutToBeRepaired(w *setPlan, m *state.Member) bool {
+	if !w.set.Repair || m.Ready() || !w.set.Outdated(m) || !p.nodeReady(m) || p.draining(m) {
+		return false
+	}
+	return p.trialsOf(w).isRepair && !p.mayReplace(w, m) && !p.reached(m.UnreadySince.Add(brokenAfter)) && p.hasRoomForTrial(w, m)
 }
 
 // orderForLimits moves a primary that lowers a limit from the end of a rollout to its front, because no replica can have lower
