@@ -47,7 +47,7 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 
 	p := t.shared(m.Name(), ms.reason, func(p *problem) {
 		p.verb = verbOf(ms)
-		p.Message = ms.message + t.recovery(ms) + t.portHolders(ms)
+		p.Message = ms.message + t.recovery(ms)
 		p.Since = timePtr(ms.troubleSince(t.View))
 		if t.nodeOf(m) == nil {
 			p.Message = "node " + m.Node + " was removed from the cluster (forgotten)"
@@ -61,6 +61,7 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 		t.describeShortage(p, ms)
 		t.offerHostFix(p, ms)
 		p.offer(x.Command, t.command("describe member "+m.Name()))
+		t.describePortHolders(p, ms)
 	})
 
 	if since := ms.becameUnhealthy(t.View); p.Since != nil {
@@ -77,6 +78,7 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 	switch {
 	case t.Known.View() != nil: // no changes are possible without a leader
 	case ms.reason == spec.ReasonAddressUnreachable: // neither an undo nor a restart would help
+	case t.outdatedPortHolder != nil: // an undo would return to the cause
 	case m.Revision == t.set.Revision && t.canUndo():
 		switch first := t.View.MemberNamed(m.Namespace, p.subjects[0]); {
 		case len(p.subjects) == 1:
@@ -102,26 +104,6 @@ func (t *setTracer) recovery(ms memberState) string {
 		return ". The member is ready now, and counts as healthy once it has stayed ready for the length of its last restart backoff"
 	}
 	return ". If the member stays ready, it will count as healthy in " + left.String() + " at the earliest"
-}
-
-// portHolders returns an extra sentence that names the members that could be using a port that ms needs. A definition does
-// not have to declare its ports, so any running member at the same address could. Other namespaces are not revealed.
-func (t *setTracer) portHolders(ms memberState) string {
-	if ms.reason != spec.ReasonPortInUse {
-		return ""
-	}
-
-	var names []string
-	for other := range t.View.NodeMembers(ms.member.Node) {
-		sharesAddress := other.IP == ms.member.IP && other.Namespace == ms.member.Namespace && other.Name() != ms.member.Name()
-		if sharesAddress && other.Seen.Phase == spec.MemberRunning {
-			names = append(names, other.Name())
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return ". That program may be another member, because " + human.ListWithVerb(names, "runs", "run") + " at the same address"
 }
 
 func verbOf(ms memberState) verb {

@@ -18,6 +18,8 @@ type setTracer struct {
 	moved   time.Time           // the last progress, or when the current operation was requested if that is later
 	stalled bool                // the set has stalled, counting from moved
 	causes  map[string]*problem // by member name. An entry is nil while it is being traced, which breaks cycles of waits
+
+	outdatedPortHolder *state.Member // see findOutdatedPortHolder
 }
 
 func (l *problemList) addSet(s *state.Set) {
@@ -30,6 +32,8 @@ func (l *problemList) addSet(s *state.Set) {
 	t.diagnosis = diagnose(l.View, s, l.Known, l.Waits(s))
 	t.moved = spec.Later(t.lastMoved, t.restartAsked())
 	t.stalled = !t.stalledAt.IsZero() && l.Known.Now.Sub(t.moved) > s.ProgressDeadline()
+
+	t.outdatedPortHolder = t.findOutdatedPortHolder()
 
 	if s.Stopped != nil && !s.Deleting {
 		t.stopped(s.Stopped)
@@ -114,6 +118,9 @@ func (t *setTracer) addWait(w spec.Wait) {
 func (t *setTracer) offerWaysOut(cause *problem, w spec.Wait) {
 	needsOnlyTime := cause.Severity == api.SeverityWaiting && !cause.overdue(t.Known.Now)
 	if w.Override == "" || needsOnlyTime || len(cause.Remedies) >= 2*maxRemedies {
+		return
+	}
+	if t.outdatedPortHolder != nil { // the entry of the blocked member has the one command that helps
 		return
 	}
 	if w.Reason == spec.ReasonBudget && t.canUndo() {
