@@ -3,8 +3,10 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/client"
 	"supd/supervisor/spec"
 )
 
@@ -66,4 +68,46 @@ func TestAPortInUseNamesTheOutdatedMemberThatHoldsIt(t *testing.T) {
 		t.Errorf("got the status %q, want only the update of web-0 as advice", status)
 	}
 	o.follow(status, "delete member web-0")
+}
+
+func TestALostMemberYieldsItsRole(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, webWith(2, "data"))
+	lead := func(name string) *state.Member {
+		m := o.n.View().MemberNamed(shop, name)
+		seen := m.Seen
+		seen.Role = "leader"
+		o.n.See(m, seen)
+		return m
+	}
+	o.setNode(lead("web-1").Node, spec.NodeSuspect, spec.NodeLost)
+	o.wantText(o.run("get member web-1 -o jsonpath={.status.role}"), "leader")
+
+	lead("web-0")
+	if got := o.run("get members"); strings.Count(got, "leader") != 1 {
+		t.Errorf("got the members %q, want one leader", got)
+	}
+}
+
+func TestABlockedDrainSuggestsAPercentage(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, webWith(5, "data"))
+	o.wantText(o.exec("node drain node-1 --wait=false", exitOK), "maxUnavailable to 40%")
+}
+
+func TestAFailedHookDoesNotQuoteTheMainProcess(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, webWith(2, "data"))
+	c, err := client.New(o.addr, client.Options{RequestTimeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+
+	for reason, wantsLine := range map[string]bool{spec.ReasonNotReady: true, spec.ReasonOnLeaveFailed: false} {
+		cause, err := causeOf(t.Context(), c, client.Problem{Reason: reason, Object: client.Ref{Kind: client.RefMember, Namespace: shop, Name: "web-0"}})
+		if err != nil || (cause.LastLogLine != "") != wantsLine {
+			t.Errorf("%s: got the line %q and the error %v, want a line: %v", reason, cause.LastLogLine, err, wantsLine)
+		}
+	}
 }

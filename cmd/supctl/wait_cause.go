@@ -73,7 +73,8 @@ func causeOf(ctx context.Context, c *client.Client, p client.Problem) (waitCause
 
 	cause.source = m.Spec.Revision
 	cause.isOutdated = set.Status != nil && m.Spec.Revision != "" && m.Spec.Revision != set.Status.UpdateRevision
-	if p.LastLogLine == "" && m.Status.Phase == spec.MemberRunning { // the daemon quotes the log only after a crash
+	isAboutHook := p.Reason == spec.ReasonOnLeaveFailed || p.Reason == spec.ReasonOnLeaveRunning // its message has the hook's own output
+	if p.LastLogLine == "" && m.Status.Phase == spec.MemberRunning && !isAboutHook {             // the daemon quotes the log only after a crash
 		cause.LastLogLine = lastLogLine(ctx, c, about)
 	}
 	return cause, nil

@@ -30,9 +30,11 @@ func (rd Reading) DrainObstacles(node string) (out []string) {
 		}
 
 		if movable, why := plan.Relocate(rd.View, s, members, rd.PlanFacts()); len(members)-movable > budget {
+			stay := len(members) - movable
+			percent := (100*stay + s.Replicas() - 1) / s.Replicas() // a number would be too high for a quorum after a scale-down
 			out = append(out, fmt.Sprintf("%d members of %s would stay stopped on node %s (%s), but only %d may be unavailable at a time. "+
-				"Raise spec.updateStrategy.rollingUpdate.maxUnavailable to %[1]d, or stop the set first: %[6]s",
-				len(members)-movable, Qualified(s.Meta.Namespace, s.Meta.Name), node, why, budget,
+				"Raise spec.updateStrategy.rollingUpdate.maxUnavailable to %d%%, or stop the set first: %s",
+				stay, Qualified(s.Meta.Namespace, s.Meta.Name), node, why, budget, percent,
 				spec.WithNamespace("supctl stop "+s.Meta.Name, s.Meta.Namespace)))
 		}
 	}

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"slices"
 	"strings"
 
 	"supd/raftstore/state"
@@ -177,9 +178,17 @@ func (d *diagnosis) explainReplication(x *api.Explanation) {
 	}
 }
 
-// roleOf returns the role that a member has reported, unless the log has since taken the role of primary from it.
+// roleOf returns the role that a member has reported, unless the log has since taken the role of primary from it, or its node is
+// silent and another member reports that role.
 func roleOf(v *state.View, m *state.Member) string {
 	if s := v.Set(m.Namespace, m.Set); m.Promoted && state.ReplicationOf(s) != nil && !s.IsPrimary(m) {
+		return ""
+	}
+
+	n := v.Node(m.Node)
+	isSilent := n == nil || n.State != spec.NodeReady
+	claimsRole := func(other *state.Member) bool { return other.Seen.Role == m.Seen.Role && v.Serves(other) }
+	if isSilent && m.Seen.Role != "" && slices.ContainsFunc(v.SetMembers(m.Namespace, m.Set), claimsRole) {
 		return ""
 	}
 	return m.Seen.Role
