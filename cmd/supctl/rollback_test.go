@@ -8,6 +8,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/servertest"
 )
 
 // rolledBackAfter applies the programs one after another, and rolls the set back as autoRollback does. It returns the first
@@ -71,4 +72,22 @@ func TestWaitFailsAfterTheRollbackOfALaterRevision(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "superseded") {
 		t.Errorf("got %v, want the awaited revision reported as superseded", err)
 	}
+}
+
+func TestUndoInALimitedNamespaceLeavesNoDrift(t *testing.T) {
+	t.Parallel()
+	n := servertest.New("node-1")
+	n.Form(3)
+	n.Do(&state.PutNamespace{Name: shop, UID: "shop"})
+	o := &operator{t: t, n: n, addr: serve(t, n), origins: map[string]string{}}
+
+	first, second := webWith(2), webWith(2)
+	second.Spec.Processes[0].Command = []string{"/bin/second"}
+	o.run(o.applying(first), o.applying(second), "rollout undo web")
+
+	s := n.View().Set(shop, "web")
+	if got := n.View().Revision(shop, "web", s.Revision).Template.Processes[0].User; got != spec.NamespaceUser(shop) {
+		t.Errorf("the members run as %q, want the namespace's own user", got)
+	}
+	o.wantText(o.run(o.applying(first)), "unchanged")
 }

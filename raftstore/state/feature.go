@@ -120,6 +120,8 @@ const (
 	LeaveRecords
 	// RollbackAcknowledgement lets any apply end the report of an automatic rollback.
 	RollbackAcknowledgement
+	// ImplicitUserInUndo keeps a rollback from writing the namespace's own user into a definition.
+	ImplicitUserInUndo
 
 	featureCount
 )
@@ -186,6 +188,7 @@ var features = [featureCount]struct {
 	FinalPositions:          {"RegisterNode node.storageClasses", "0.7.0"},
 	LeaveRecords:            {"ConfirmMembers name", "0.8.0"},
 	RollbackAcknowledgement: {"ConfirmMembers name", "0.8.0"},
+	ImplicitUserInUndo:      {"ConfirmMembers name", "0.8.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

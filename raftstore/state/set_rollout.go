@@ -56,6 +56,7 @@ func (v *View) Definition(s *Set, r *Revision) (out spec.StatefulSetSpec, ok boo
 		out.Init = t.Init
 		out.Processes = t.Processes
 		out.Scratch = t.Scratch
+		v.omitImplicitUser(s, &out)
 	}
 
 	shape := v.ShapeOf(s, r.Hash)
@@ -71,6 +72,31 @@ func (v *View) Definition(s *Set, r *Revision) (out spec.StatefulSetSpec, ok boo
 	}
 	r.Template.RestoreFields(&out)
 	return out, true
+}
+
+// omitImplicitUser removes the namespace's own user from a definition that was made from a template, unless the set's present definition
+// names that user. The server adds it to the template, so the user's file would otherwise differ from the result.
+func (v *View) omitImplicitUser(s *Set, out *spec.StatefulSetSpec) {
+	own := spec.NamespaceUser(s.Meta.Namespace)
+	hasUser := func(in *spec.StatefulSetSpec, user string) bool {
+		return slices.ContainsFunc(spec.Template{Init: in.Init, Processes: in.Processes}.Execs(), func(e spec.Exec) bool { return e.User == user })
+	}
+	gotNoDefault := hasUser(out, "") // an omitted user would then mean the daemon's
+	if hasUser(&s.Spec, own) || gotNoDefault || !v.Supports(ImplicitUserInUndo) {
+		return
+	}
+
+	out.Init, out.Processes = slices.Clone(out.Init), slices.Clone(out.Processes)
+	for i := range out.Init {
+		if out.Init[i].User == own {
+			out.Init[i].User = ""
+		}
+	}
+	for i := range out.Processes {
+		if out.Processes[i].User == own {
+			out.Processes[i].User = ""
+		}
+	}
 }
 
 // History returns a set's revisions, the newest first.
