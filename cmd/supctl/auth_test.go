@@ -162,6 +162,23 @@ func TestAuthToken(t *testing.T) {
 }
 
 // An account with a certificate works in the same way. Its key never leaves the host that generated it.
+func TestViewersPlanIsRefusedInItsOwnName(t *testing.T) {
+	t.Parallel()
+	x := secure(t, servertest.Story(), "a", 0)
+	token := call(t, t.Context(), x.n, "", "--addr", x.root, "auth", "create", "ann", "--role", "viewer").stdout
+	file := write(t, "app.hcl", `statefulset "app" {
+  process "main" {
+    command = ["/bin/app"]
+    env     = [{ name = "URL", from_secret = "db/url" }]
+  }
+}`)
+
+	r := call(t, t.Context(), x.n, "", "--addr", x.addr, "--token-file", writeFile(t, token), "--request-timeout", "5m", "plan", "-f", file)
+	if r.status != exitRefused || !strings.Contains(r.stderr, "viewer role") || strings.Contains(r.stderr, "/secrets/") {
+		t.Errorf("plan = %+v, want a refusal that does not name the route for secrets", r)
+	}
+}
+
 func TestAuthCertificate(t *testing.T) {
 	t.Parallel()
 	x := secure(t, servertest.Story(), "a", 0)

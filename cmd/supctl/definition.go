@@ -28,7 +28,7 @@ func (a *app) filesFlag(cmd *cobra.Command, files *[]string) {
 
 // read reads definition files and variable files, and returns the options for parsing them.
 func (a *app) read(files []string) ([]definition.Source, definition.Options, error) {
-	o := definition.Options{Namespace: a.namespace, OnlySets: a.onlySets, Secrets: a.withSecrets, Recursive: a.recursive}
+	o := definition.Options{Namespace: a.namespace, OnlySets: a.onlySets, Secrets: a.withSecrets, Recursive: a.recursive, Warn: a.warnOnce}
 	for _, v := range a.vars {
 		name, value, ok := strings.Cut(v, "=")
 		if !ok || name == "" {

@@ -168,7 +168,11 @@ func (a *app) fitSecrets(ctx context.Context, c *client.Client, defs []definitio
 		return defs, nil
 	}
 	m, _ := metaPtr(defs[i].Object)
-	if stores, err := c.StoresSecrets(ctx, m.Namespace); stores || err != nil {
+	stores, err := c.StoresSecrets(ctx, m.Namespace)
+	if e, ok := errors.AsType[*spec.Error](err); ok && e.Reason == spec.ReasonForbidden { // the user's own request gets the refusal
+		return defs, nil
+	}
+	if stores || err != nil {
 		return defs, err
 	}
 

@@ -135,6 +135,8 @@ type Options struct {
 	Secrets bool
 	// Recursive makes Load read subdirectories too.
 	Recursive bool
+	// Warn, if not nil, receives the warnings of Load.
+	Warn func(message string)
 	// VarFiles and Vars set the variables of HCL files. Later values override earlier ones, and Vars override VarFiles.
 	VarFiles []Source
 	Vars     []Var

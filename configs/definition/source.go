@@ -107,9 +107,16 @@ func (o Options) filesIn(dir string) (paths []string, _ error) {
 			paths = append(paths, below...)
 		case !e.IsDir() && extensions[filepath.Ext(path)]:
 			paths = append(paths, path)
+		case o.Recursive && o.Warn != nil && isDirectory(path):
+			o.Warn(path + " is skipped, because it is a symbolic link to a directory. To include it, name it with another -f")
 		}
 	}
 	return paths, err
+}
+
+func isDirectory(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }
 
 func loadFile(path string) (_ []Source, err error) {

@@ -10,6 +10,23 @@ import (
 	"supd/supervisor/spec"
 )
 
+func TestLoadWarnsOfALinkToADirectory(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "a.hcl"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(t.TempDir(), filepath.Join(dir, "shared")); err != nil {
+		t.Fatal(err)
+	}
+
+	var warnings []string
+	o := Options{Recursive: true, Warn: func(message string) { warnings = append(warnings, message) }}
+	if _, err := o.Load([]string{dir}, nil); err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "shared is skipped") {
+		t.Errorf("got the warnings %q and the error %v, want one warning about the link", warnings, err)
+	}
+}
+
 func TestLoad(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
