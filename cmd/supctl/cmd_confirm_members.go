@@ -10,9 +10,9 @@ func (a *app) confirmMembersCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "confirm-members NAME",
 		Short: "Confirm that a program's own list of members matches its set",
-		Long: `Confirm that a clustered program lists the same members as its set. Until the onLeave or
-afterLeave hook of a removed member has succeeded, supd counts that member as unavailable, so
-rollouts and drains can wait for it.
+		Long: `Confirm that a clustered program lists the same members as its set. Rollouts and drains wait
+for a removed member until its afterLeave hook has succeeded. If no hook removes the member from
+the program's list, supctl status shows a warning instead.
 
 Use this command if --accept-unhealthy has skipped an onLeave hook, if an afterLeave hook cannot
 succeed, or if a scale-up has cancelled a removal whose onLeave hook had failed. First correct

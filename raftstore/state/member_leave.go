@@ -9,8 +9,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A clustered program counts a member until a hook has told it otherwise. So does supd: a removed member stays in Set.Gone, and
-// uses up the budget, until its leave hooks have succeeded or a user has confirmed that it has left.
+// A clustered program counts a member until a hook has told it otherwise. So does supd: a removed member stays in Set.Gone
+// until its leave hooks have succeeded or a user has confirmed that it has left.
 
 // Leaver describes a member that was removed.
 type Leaver struct {
@@ -71,6 +71,13 @@ func (v *View) stopsOnReadyNode(m *Member) bool {
 // NeedsConfirmation reports whether the program may still list a removed member, and no hook will change that.
 func (v *View) NeedsConfirmation(s *Set, l Leaver) bool {
 	return !l.RanOnLeave && !v.hasAfterLeave(s) && v.Supports(LeaveRecords)
+}
+
+// CountsAfterRemoval reports whether a removed member uses up the budget. One that no hook will remove only gets a warning, because
+// scripts for 0.7.0 and earlier correct the list themselves and confirm nothing. It still holds back a revision that it failed to prove.
+func (v *View) CountsAfterRemoval(s *Set, l Leaver) bool {
+	isOnTrial := l.Untried == s.Revision && s.Revision != s.Current
+	return !v.NeedsConfirmation(s, l) || isOnTrial
 }
 
 func (v *View) hasAfterLeave(s *Set) bool {
@@ -165,7 +172,7 @@ func (v *View) SkippedLeaveNote(s *Set, replicas int, accepted []string) string 
 	if v.hasAfterLeave(s) {
 		return note + ", and leaves its work to the afterLeave hook"
 	}
-	return fmt.Sprintf("%s, so the program may still list a removed member, and rollouts and drains count that member as unavailable. "+
+	return fmt.Sprintf("%s, so the program may still list a removed member, and the next drain or rollout can then end its quorum. "+
 		"Add an afterLeave hook that removes it, or remove it with the program's own tools and confirm that (%s)",
 		note, spec.WithNamespace("supctl confirm-members "+s.Meta.Name, s.Meta.Namespace))
 }

@@ -153,7 +153,8 @@ func (t *tx) checkBudget(s *Set, m *Member, budget, unreadyBudget int) *spec.Err
 	}
 	for _, l := range s.Gone {
 		successor := t.Member(m.Namespace, m.Set, l.Ordinal)
-		if (successor == nil || successor.Epoch == 0) && t.Supports(LeaveRecords) {
+		isReplaced := successor != nil && successor.Epoch != 0
+		if !isReplaced && t.CountsAfterRemoval(s, l) && t.Supports(LeaveRecords) {
 			down++
 		}
 	}

@@ -45,7 +45,7 @@ func (t *setTracer) unconfirmedLeaver(name string) *problem {
 	p := t.entry(t.ref, reasonLeaveUnconfirmed, func(p *problem) {
 		p.Severity = api.SeverityWarning
 		p.verb = verb{"may still be listed by its program", "may still be listed by their program"}
-		p.Message = "a scale-down has removed the member, but no leave hook has succeeded for it. Rollouts and drains count it as unavailable"
+		p.Message = "a scale-down has removed the member, but no leave hook has succeeded for it. If the program still lists it, the next drain or rollout can end the quorum"
 		p.Next = "add an afterLeave hook that removes the member, or remove it with the program's own tools and confirm that"
 		p.offer(t.command("confirm-members " + t.ref.Name))
 	})

@@ -138,7 +138,7 @@ func (p *planner) whyStillCounted(w *setPlan, leaver state.Leaver) string {
 	if !p.view.NeedsConfirmation(w.set, leaver) {
 		return "the member was removed, but its afterLeave hook has not succeeded yet"
 	}
-	return "the member was removed without a leave hook. Once the program no longer lists it, run: supctl confirm-members " + w.named()
+	return "the member was removed during its trial, without a leave hook. Undo the revision, or remove the member from the program's list and run: supctl confirm-members " + w.named()
 }
 
 // form asks the lowest member of a new set to run onFormed once all members have started. It reports whether the hook

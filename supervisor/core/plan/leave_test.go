@@ -68,22 +68,37 @@ func TestAcceptingAMemberNamesTheSkippedHook(t *testing.T) {
 	}
 }
 
-func TestSkippedHookHoldsADrainUntilItIsConfirmed(t *testing.T) {
+// A script for 0.7.0 removes the member with the program's own tools, and confirms nothing.
+func TestSkippedHookWarnsUntilItIsConfirmed(t *testing.T) {
 	t.Parallel()
 	b := losing(t, spec.HookOnLeave)
 	b.expect("drop 3")
 	b.hasNoWaits()
-	b.warns("LeaveUnconfirmed")
 
 	b.do(&state.DrainNode{Name: "n1"})
+	b.expect("stop 0 Drain")
+	b.warns("LeaveUnconfirmed")
+
+	b.do(confirmation)
+	if gone := b.v.Set("default", "web").Gone; len(gone) > 0 {
+		t.Errorf("got the removed members %+v, want none", gone)
+	}
+}
+
+func TestPendingAfterLeaveHoldsADrainUntilItIsConfirmed(t *testing.T) {
+	t.Parallel()
+	b := losing(t, spec.HookOnLeave, spec.HookAfterLeave)
+	b.expect("drop 3", "afterLeave 0")
+
+	b.do(&state.DrainNode{Name: "n2"})
 	b.expect()
-	b.waitsFor("web-0 DrainBudget")
-	if err := b.apply(stopNow(b.member(0), state.WhyDrain, 1)); err == nil || err.Reason != spec.ReasonBudget {
+	b.waitsFor("web-3 AfterLeaveRunning, web-1 DrainBudget")
+	if err := b.apply(stopNow(b.member(1), state.WhyDrain, 1)); err == nil || err.Reason != spec.ReasonBudget {
 		t.Errorf("an earlier plan's stop returned %v, want the reason Budget", err)
 	}
 
 	b.do(confirmation)
-	b.expect("stop 0 Drain")
+	b.expect("stop 1 Drain")
 }
 
 func TestAddedAfterLeaveMakesUpForASkippedHook(t *testing.T) {

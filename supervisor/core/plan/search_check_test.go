@@ -223,8 +223,11 @@ func (w *world) checkScaleDown(m *state.Member) {
 // checkBudget checks sentences 1, 2 and 4 of the rule.
 func (w *world) checkBudget(m *state.Member, why state.StopReason, isFresh bool) {
 	s := w.web()
-	down := w.counted(m, func(_ int, other *state.Member) bool {
-		if other == nil || !w.serves(other) {
+	down := w.counted(m, func(ordinal int, other *state.Member) bool {
+		if other == nil {
+			return !w.isLeftToUser(ordinal)
+		}
+		if !w.serves(other) {
 			return true
 		}
 		return isFresh && (!w.v.Available(s, other, w.now) || w.isUntried(other))

@@ -56,6 +56,12 @@ func (w *world) listsExactlyTheSet() bool {
 	return len(w.web().Gone) == 0
 }
 
+// isLeftToUser reports whether a user has chosen to skip the only hook that could remove a voter, and status warns about that voter.
+func (w *world) isLeftToUser(ordinal int) bool {
+	_, isReported := w.web().LeaverAt(ordinal)
+	return w.accepted[ordinal] && !slices.Contains(w.hooks, spec.HookAfterLeave) && isReported
+}
+
 func (w *world) mustJoin(m *state.Member) bool {
 	return m.Joining && slices.Contains(w.hooks, spec.HookOnJoin) && w.joined[m.Ordinal] != m.UID
 }

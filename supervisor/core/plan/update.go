@@ -187,7 +187,9 @@ func (p *planner) down(w *setPlan) map[int]bool {
 		}
 	}
 	for _, leaver := range w.set.Gone {
-		down[leaver.Ordinal] = true
+		if p.view.CountsAfterRemoval(w.set, leaver) {
+			down[leaver.Ordinal] = true
+		}
 	}
 	return down
 }
@@ -237,7 +239,7 @@ func (p *planner) firstDown(w *setPlan, waiting *state.Member) (name, why string
 		return "", "new members must be assigned to nodes first"
 	}
 	for _, leaver := range w.set.Gone {
-		if name := spec.MemberName(w.set.Meta.Name, leaver.Ordinal); !w.excused[leaver.Ordinal] {
+		if name := spec.MemberName(w.set.Meta.Name, leaver.Ordinal); p.view.CountsAfterRemoval(w.set, leaver) && !w.excused[leaver.Ordinal] {
 			return name, name + ": " + p.whyStillCounted(w, leaver)
 		}
 	}
