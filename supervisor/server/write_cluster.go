@@ -28,7 +28,7 @@ func (s *Server) drain(w http.ResponseWriter, r *http.Request) error {
 	for _, obstacle := range rd.DrainObstacles(name) {
 		warn(w, "the drain cannot finish: "+obstacle)
 	}
-	warn(w, rd.RebootWarnings(name)...)
+	warn(w, rd.DrainWarnings(name)...)
 	return s.proposeAndAnswer(w, r, &state.DrainNode{Name: name})
 }
 

@@ -339,6 +339,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, cmd *state.Rest
 	warnStopped(w, v, cmd.Namespace, cmd.Set)
 	if set := v.Set(cmd.Namespace, cmd.Set); set != nil {
 		warnPaused(w, v, set)
+		warn(w, explain.LeaverWarnings(v, set)...)
 	}
 	return answer(w, res, nil)
 }
@@ -487,6 +488,7 @@ func withPrograms(v *state.View, ns string, given []*spec.Program) func(string) 
 func (s *Server) warnData(w warningSink, before, after *state.View, ns, set string) {
 	warn(w, preview.SizeWarnings(before, after, ns, set)...)
 	warn(w, preview.SkippedLeaveWarnings(before, after, ns, set)...)
+	warn(w, explain.LeaverWarnings(after, after.Set(ns, set))...)
 	warn(w, preview.ClassWarnings(after, ns, set)...)
 	warn(w, preview.DataWarnings(before, after, ns, set, s.opts.Now().Add(s.opts.TrashKeep))...)
 }

@@ -63,14 +63,20 @@ func MostRelevantLog(stepLog string, processes []spec.ProcessStatus) string {
 	return ""
 }
 
-// pendingHookLog returns the arguments of supctl logs for the hook that a set waits for, or "".
+// pendingHookLog returns the arguments of supctl logs for the hook that a set waits for, or "". If several members have
+// tried the hook, the latest attempt counts.
 func pendingHookLog(v *state.View, s *state.Set) string {
+	var latest *state.Member
 	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
-		if a := m.Asked; a != nil && (m.Runs(a.Hook) || a.State == spec.HookFailed) {
-			return m.Name() + " -c hook-" + a.Hook
+		isPending := m.Asked != nil && (m.Runs(m.Asked.Hook) || m.Asked.State == spec.HookFailed)
+		if isPending && (latest == nil || m.Asked.Run > latest.Asked.Run) {
+			latest = m
 		}
 	}
-	return ""
+	if latest == nil {
+		return ""
+	}
+	return latest.Name() + " -c hook-" + latest.Asked.Hook
 }
 
 // overrideCommand returns the narrowest command that stops a member in spite of the wait w.

@@ -54,8 +54,17 @@ func (rd Reading) setsOn(node string) map[*state.Set][]*state.Member {
 	return out
 }
 
-// RebootWarnings warns if the cluster would have no leader while a node is down, as it usually is after a drain.
-func (rd Reading) RebootWarnings(node string) []string {
+// DrainWarnings warns of the quorums that may end while a node is drained and then down: those of programs, and the cluster's own.
+func (rd Reading) DrainWarnings(node string) (warnings []string) {
+	for m := range rd.View.NodeMembers(node) {
+		for _, warning := range LeaverWarnings(rd.View, rd.View.Set(m.Namespace, m.Set)) {
+			warnings = xslices.AppendNew(warnings, warning)
+		}
+	}
+	return append(warnings, rd.rebootWarnings(node)...)
+}
+
+func (rd Reading) rebootWarnings(node string) []string {
 	st := ClusterStatus(rd.View, rd.Report, rd.Known)
 	if len(st.Nodes) < 2 || st.CanLose > 0 || !slices.Contains(st.Voters, node) || slices.Contains(st.VotersGone, node) {
 		return nil

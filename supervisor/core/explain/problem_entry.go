@@ -155,11 +155,14 @@ func (t *setTracer) waiting(w spec.Wait, args map[string]string) *problem {
 			p.Severity = api.SeverityError
 		}
 		p.advise(w.Reason, args)
-		p.offer(t.command("explain " + w.Subject))
+		_, isRemoved := t.leaverNamed(w.Subject)
+		if !isRemoved {
+			p.offer(t.command("explain " + w.Subject))
+		}
 		if isUndoable := w.Reason == spec.ReasonArtifactFailed || w.Reason == spec.ReasonReloadFailed; isUndoable && t.canUndo() {
 			p.offer(t.command("rollout undo " + t.ref.Name))
 		}
-		if _, isRemoved := t.leaverNamed(w.Subject); isRemoved && w.Reason != spec.ReasonAfterLeaveRunning {
+		if isRemoved && w.Reason != spec.ReasonAfterLeaveRunning {
 			p.offer(t.command("confirm-members " + t.ref.Name))
 		}
 		if w.Reason == spec.ReasonFound && args["volume"] != "" {

@@ -1,6 +1,8 @@
 package explain
 
 import (
+	"fmt"
+
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/spec"
@@ -51,6 +53,21 @@ func (t *setTracer) unconfirmedLeaver(name string) *problem {
 	})
 	p.subjects = xslices.AppendNew(p.subjects, name)
 	return p
+}
+
+// LeaverWarnings repeats the entry of unconfirmedLeaver for a command that can stop members, because that command does not wait.
+func LeaverWarnings(v *state.View, s *state.Set) (warnings []string) {
+	if s == nil || s.Deleting {
+		return nil
+	}
+	for _, l := range s.Gone {
+		if v.NeedsConfirmation(s, l) {
+			warnings = append(warnings, fmt.Sprintf("the removed member %s may still be listed by its program, so stopping another member can end the quorum. "+
+				"Remove it with the program's own tools, and run: %s",
+				spec.MemberName(s.Meta.Name, l.Ordinal), spec.WithNamespace("supctl confirm-members "+s.Meta.Name, s.Meta.Namespace)))
+		}
+	}
+	return warnings
 }
 
 func (t *setTracer) leaverNamed(name string) (state.Leaver, bool) {

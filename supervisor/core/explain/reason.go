@@ -589,7 +589,7 @@ var reasons = []Reason{
 		"after a member is removed, the healthy member with the lowest ordinal runs the afterLeave hook. " +
 			"The hook must succeed before another member is removed or the removed member is added back",
 		"the operation continues when a healthy member has run the hook. " +
-			"Fix at least one member, or remove the member with the program's own tools and confirm that",
+			"Fix at least one member, apply the hook without changes that need a restart, or remove the member with the program's own tools and confirm that",
 		"supctl explain {set}",
 	},
 	{

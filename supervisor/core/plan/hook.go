@@ -95,11 +95,19 @@ func (p *planner) afterLeave(w *setPlan) {
 	w.hookNeedsUpdate = isStuck && !slices.ContainsFunc(w.wanted, isUpdated)
 
 	subject := spec.MemberName(w.set.Meta.Name, due[0].Ordinal)
-	if by == nil {
-		p.wait(w.set, subject, spec.ReasonAfterLeaveWaits, "was removed, but its afterLeave hook cannot run until another member is healthy and has that hook")
-		return
+	hasHook := func(m *state.Member) bool {
+		_, hooked := p.view.HookOf(m, spec.HookAfterLeave)
+		return hooked
 	}
-	p.ask(w, by, state.AskHook{Hook: spec.HookAfterLeave, Leaver: due[0].Ordinal}, subject, spec.ReasonAfterLeaveRunning)
+	switch {
+	case by != nil:
+		p.ask(w, by, state.AskHook{Hook: spec.HookAfterLeave, Leaver: due[0].Ordinal}, subject, spec.ReasonAfterLeaveRunning)
+	case slices.ContainsFunc(w.members, hasHook):
+		p.wait(w.set, subject, spec.ReasonAfterLeaveWaits, "was removed, but its afterLeave hook cannot run until another member is healthy")
+	default:
+		p.wait(w.set, subject, spec.ReasonAfterLeaveWaits,
+			"was removed, but no member has the afterLeave hook yet. A restart that brings the hook could end the program's quorum")
+	}
 }
 
 // afterLeaveRunner returns the member that is running the afterLeave hook, or else the lowest healthy one, or nil. Once the hook has

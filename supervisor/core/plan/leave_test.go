@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -78,6 +79,10 @@ func TestSkippedHookWarnsUntilItIsConfirmed(t *testing.T) {
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect("stop 0 Drain")
 	b.warns("LeaveUnconfirmed")
+	reading := explain.Reading{View: b.v, Now: b.now, Known: known.Facts{Now: b.now}}
+	if got := strings.Join(reading.DrainWarnings("n1"), "\n"); !strings.Contains(got, "web-3 may still be listed") {
+		t.Errorf("got the drain's warnings %q, want one about web-3", got)
+	}
 
 	b.do(confirmation)
 	if gone := b.v.Set("default", "web").Gone; len(gone) > 0 {
@@ -110,6 +115,20 @@ func TestAddedAfterLeaveMakesUpForASkippedHook(t *testing.T) {
 	b.answer(0, spec.HookSucceeded)
 	b.do(&state.DrainNode{Name: "n1"})
 	b.expect("stop 0 Drain")
+}
+
+func TestAfterLeaveThatNeedsARestartSaysSo(t *testing.T) {
+	t.Parallel()
+	b := losing(t, spec.HookOnLeave)
+	b.expect("drop 3")
+	b.mustSet(3, "b", withHooks(spec.HookOnLeave, spec.HookAfterLeave))
+	b.expect()
+
+	problems := explain.Problems(explain.Reading{View: b.v, Now: b.now, Known: known.Facts{Now: b.now}}, explain.Scope{}, explain.Checkup{}).Items
+	got := fmt.Sprintf("%+v", problems)
+	if !strings.Contains(got, "no member has the afterLeave hook yet") || strings.Contains(got, "supctl explain web-3") {
+		t.Errorf("got the problems %s, want the real cause, and no command for the removed member", got)
+	}
 }
 
 func TestRemovingAfterLeaveIsNotSilent(t *testing.T) {

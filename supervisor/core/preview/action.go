@@ -63,7 +63,7 @@ func NodeAction(rd explain.Reading, e state.Entry, node string) (*api.Preview, *
 			after.View = v
 			out.Obstacles = after.DrainObstacles(node)
 		}
-		out.Warnings = append(out.Warnings, rd.RebootWarnings(node)...)
+		out.Warnings = append(out.Warnings, rd.DrainWarnings(node)...)
 	}
 	return out, nil
 }
