@@ -146,7 +146,8 @@ func (c *AskHook) apply(t *tx) *spec.Error {
 
 	m := *old
 	m.Asked = &Asked{Hook: c.Hook, Run: t.Index, Epoch: m.Epoch, Leaver: leaver, Times: 1, Since: t.now, At: t.now}
-	if a := old.Asked; a.isFor(c.Hook, leaver) {
+	isNewRequest := old.Asked != nil && old.Asked.State == spec.HookSucceeded && t.Supports(LeaveRecords)
+	if a := old.Asked; a.isFor(c.Hook, leaver) && !isNewRequest {
 		m.Asked.Times = a.Times + 1
 		m.Asked.Since = a.Since
 		m.Asked.Message = a.Message

@@ -145,10 +145,20 @@ func (s *Set) LeaverAt(ordinal int) (Leaver, bool) {
 	return s.Gone[i], true
 }
 
+// dropLeaver forgets a removed member. The failures of its afterLeave hook go too, or they would count for the next removal.
 func (t *tx) dropLeaver(s *Set, ordinal int) {
 	next := *s
 	next.Gone = slices.DeleteFunc(slices.Clone(s.Gone), func(l Leaver) bool { return l.Ordinal == ordinal })
 	t.noteSet(&next)
+
+	for _, member := range t.SetMembers(s.Meta.Namespace, s.Meta.Name) {
+		hasFailed := member.Asked.isFor(spec.HookAfterLeave, &Leaver{Ordinal: ordinal}) && member.Asked.State == spec.HookFailed
+		if hasFailed && t.Supports(LeaveRecords) {
+			m := *member
+			m.Asked = nil
+			t.saveMember(&m)
+		}
+	}
 }
 
 // SkippedLeaveNote describes the onLeave hooks that a scale-down to replicas skips if it accepts the named members as lost. It

@@ -200,6 +200,29 @@ func TestCorrectionReachesBothLeaveHooks(t *testing.T) {
 	if did := b.settle(); !slices.Equal(did, []string{"afterLeave 1"}) || b.v.Set("default", "web").Outdated(b.member(1)) {
 		t.Errorf("the plan did %q, want it to run only afterLeave, on the updated web-1", did)
 	}
+
+	b.answer(1, spec.HookSucceeded)
+	if b.member(0).HookHasFailed(spec.HookAfterLeave) {
+		t.Error("the failure on web-0 outlasts the removal, and would count for the next one")
+	}
+}
+
+func TestAfterLeaveCountsItsAttemptsForEachRemoval(t *testing.T) {
+	t.Parallel()
+	b := losing(t, spec.HookAfterLeave)
+	b.expect("drop 3", "afterLeave 0")
+	b.answer(0, spec.HookSucceeded)
+	b.scale(4)
+	b.expect("reserve 3@n4", "start 3")
+
+	b.report(spec.MemberFailed, 3)
+	b.scale(3, "web-3")
+	b.expect("stop 3 ScaleDown")
+	b.report(spec.MemberStopped, 3)
+	b.expect("drop 3", "afterLeave 0")
+	if got := b.member(0).Asked.Times; got != 1 {
+		t.Errorf("the second removal begins with attempt %d, want 1", got)
+	}
 }
 
 // cancelling returns a set whose scale-down is about to be cancelled, after the onLeave hook of web-2 has failed.
