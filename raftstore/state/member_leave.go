@@ -203,7 +203,15 @@ func (c *ConfirmMembers) apply(t *tx) *spec.Error {
 		return err
 	}
 
-	for _, member := range t.SetMembers(c.Namespace, c.Name) {
+	members := t.SetMembers(c.Namespace, c.Name)
+	for _, m := range members {
+		if m.LeaveCancelled && m.Runs(spec.HookOnLeave) {
+			return refuse(spec.ReasonOnLeaveRunning, "cannot confirm the members of statefulset %s: the onLeave hook of %s is still running, "+
+				"and may change the program's list. Check the list again after the hook has ended", c.Name, m.Name())
+		}
+	}
+
+	for _, member := range members {
 		m := *member
 		m.LeaveCancelled = false
 		if len(old.Gone) > 0 && m.Asked.isFor(spec.HookAfterLeave, nil) {

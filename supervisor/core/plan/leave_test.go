@@ -106,6 +106,21 @@ func TestPendingAfterLeaveHoldsADrainUntilItIsConfirmed(t *testing.T) {
 	b.expect("stop 1 Drain")
 }
 
+func TestRunningOnLeaveCountsAfterAScaleUp(t *testing.T) {
+	t.Parallel()
+	b := hookedSet(t, 3, spec.HookOnJoin, spec.HookOnLeave)
+	b.scale(2)
+	b.expect("onLeave 2")
+	b.scale(3)
+
+	b.do(&state.DrainNode{Name: b.member(0).Node})
+	b.expect()
+	b.waitsFor("web-0 DrainBudget")
+	if err := b.apply(confirmation); err == nil {
+		t.Error("the list was confirmed although the hook may still change it")
+	}
+}
+
 func TestAddedAfterLeaveMakesUpForASkippedHook(t *testing.T) {
 	t.Parallel()
 	b := losing(t, spec.HookOnLeave)

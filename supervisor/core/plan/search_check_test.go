@@ -230,7 +230,8 @@ func (w *world) checkBudget(m *state.Member, why state.StopReason, isFresh bool)
 		if !w.serves(other) {
 			return true
 		}
-		return isFresh && (!w.v.Available(s, other, w.now) || w.isUntried(other))
+		mayLeaveAnyMoment := w.runningHook(other) == spec.HookOnLeave
+		return isFresh && (mayLeaveAnyMoment || !w.v.Available(s, other, w.now) || w.isUntried(other))
 	})
 	if len(down) >= plan.MaxUnavailable(s) && !w.skipsBudget(m, why) {
 		w.fail(propertyBudget, "%s is taken down (%s) while %v are unavailable or on trial", m.Name(), why, down)

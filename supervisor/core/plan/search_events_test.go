@@ -107,6 +107,16 @@ var (
 	})
 )
 
+// uncordons includes the nodes whose members have been removed, which drains leaves out.
+func uncordons(w *world) (events []event) {
+	for n := range w.v.Nodes() {
+		if n.Draining {
+			events = append(events, command("node uncordon "+n.Name, &state.CordonNode{Name: n.Name}))
+		}
+	}
+	return events
+}
+
 func undos(w *world) []event {
 	if w.web() == nil || w.v.Previous(w.web()) == nil {
 		return nil

@@ -80,7 +80,7 @@ func (w *world) advice() event {
 		}
 	}
 
-	for _, e := range slices.Concat(drains(w), setStops(w), memberStops(w), reloads(w), pauses(w), manualCorrections(w)) {
+	for _, e := range slices.Concat(drains(w), uncordons(w), setStops(w), memberStops(w), reloads(w), pauses(w), manualCorrections(w)) {
 		if slices.Contains(printed, e.name) {
 			return e
 		}

@@ -98,6 +98,11 @@ var narrowScenarios = []scenario{
 		faults:   []source{lateHookFailures, wrongScripts},
 	},
 	{
+		name: "slow_leave", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{2, 3},
+		options: shaped(inParallel), most: bounds{3, 0},
+		commands: []source{scales, drains, updates},
+	},
+	{
 		name: "skipped_hook", replicas: 3, hooks: []string{spec.HookOnJoin, spec.HookOnLeave}, needsQuorum: true, sizes: []int{3},
 		options: shaped(inParallel), most: bounds{3, 0},
 		commands: []source{failedScaleUps, acceptedLosses, drains, manualCorrections},

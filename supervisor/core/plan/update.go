@@ -194,12 +194,16 @@ func (p *planner) down(w *setPlan) map[int]bool {
 	return down
 }
 
+// hasBegunToLeave reports whether m may drop out of its program at any moment. A scale-up does not end an onLeave hook that is running.
+func (w *setPlan) hasBegunToLeave(m *state.Member) bool {
+	return m == w.going || m.Runs(spec.HookOnLeave) || (m.BeganLeave() && !w.set.Keeps(m))
+}
+
 func (p *planner) usesBudget(w *setPlan, m *state.Member) bool {
-	isLeaving := !w.set.Keeps(m)
 	switch {
-	case m == w.going, isLeaving && m.BeganLeave():
+	case w.hasBegunToLeave(m):
 		return true
-	case isLeaving && m.BeingRemoved():
+	case !w.set.Keeps(m) && m.BeingRemoved():
 		return p.view.CountsDuringRemoval(m)
 	case m.Epoch == 0:
 		return false
@@ -244,7 +248,7 @@ func (p *planner) firstDown(w *setPlan, waiting *state.Member) (name, why string
 		}
 	}
 	for _, m := range w.members {
-		if hasBegunToLeave := m == w.going || (m.BeganLeave() && !w.set.Keeps(m)); m != waiting && hasBegunToLeave {
+		if m != waiting && w.hasBegunToLeave(m) {
 			return m.Name(), m.Name() + ": the member is being removed"
 		}
 		if m != waiting && w.down[m.Ordinal] && !w.excused[m.Ordinal] {
