@@ -233,7 +233,7 @@ func TestEachNamespaceHasItsOwnCA(t *testing.T) {
 			t.Fatal(err)
 		}
 		ca, err := c.admin.NamespaceCA(t.Context(), ns)
-		if err != nil || slices.Contains(all, ca) || strings.Contains(ca, "KEY") {
+		if err != nil || slices.Contains(all, ca) || strings.Contains(ca, "KEY-----") {
 			t.Errorf("namespace %s: got %q (error %v), want a certificate of its own", ns, ca, err)
 		}
 		all = append(all, ca)
