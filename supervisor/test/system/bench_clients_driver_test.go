@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"supd/supervisor/test/waittest"
 )
 
 // driverClient is a run of testdata/hosts/shared/drivers.sh on the outside host.
@@ -92,7 +94,7 @@ func (c *driverClient) longestGap() time.Duration {
 
 // awaitCommits waits until each client has committed after a time.
 func awaitCommits(clients []*driverClient, since time.Time, patience time.Duration) error {
-	return waitFor(patience, func() error {
+	return waittest.RetryOften(patience, func() error {
 		for _, c := range clients {
 			if _, after := c.commitsAround(since); after.IsZero() {
 				return fmt.Errorf("%s has not committed within %s", c, patience)

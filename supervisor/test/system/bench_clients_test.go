@@ -15,6 +15,7 @@ import (
 
 	"supd/supervisor/test/benchtest"
 	"supd/supervisor/test/manualtest"
+	"supd/supervisor/test/waittest"
 )
 
 // BenchmarkClients measures how long real drivers on a host outside the cluster cannot write when the primary's host dies.
@@ -264,7 +265,7 @@ func (f *failoverBench) measureFailure(failure hostFailure, cases []*clientCase)
 
 // awaitPromotion returns the time of the observers' first commit.
 func (f *failoverBench) awaitPromotion(observers []*driverClient, failed time.Time) (promoted time.Time) {
-	err := waitFor(clientPatience, func() error {
+	err := waittest.RetryOften(clientPatience, func() error {
 		for _, c := range observers {
 			before, after := c.commitsAround(failed)
 			if !before.IsZero() {

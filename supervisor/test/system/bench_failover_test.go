@@ -211,7 +211,7 @@ func (f *failoverBench) patroniPrimary() (string, error) {
 // await returns the primary's host once the system has recovered.
 func (f *failoverBench) await(s failoverSystem) (host int) {
 	f.b.Helper()
-	err := waitFor(waittest.Patience, func() error {
+	err := waittest.RetryOften(waittest.Patience, func() error {
 		node, err := s.primary()
 		if err != nil {
 			pause(f.b.Context(), time.Second)

@@ -89,7 +89,7 @@ func (r *redisBench) info(at endpoint) (map[string]string, error) {
 // poll waits until a condition returns no error.
 func (r *redisBench) poll(condition func() error) {
 	r.b.Helper()
-	r.check(waitFor(waittest.Patience, func() error {
+	r.check(waittest.RetryOften(waittest.Patience, func() error {
 		err := condition()
 		if err != nil {
 			pause(r.b.Context(), 500*time.Millisecond)

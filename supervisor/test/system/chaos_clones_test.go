@@ -51,7 +51,7 @@ func (h *host) holdSupd() error {
 		return err
 	}
 	seen := time.Now()
-	return waitFor(waittest.Patience, func() error {
+	return waittest.Retry(waittest.Patience, func() error {
 		if pid := h.supd(); pid != 0 {
 			seen = time.Now()
 			return errors.Join(fmt.Errorf("the supd of %s still runs", h.name), hit(syscall.SIGKILL, pid))
@@ -150,7 +150,7 @@ func (h *host) awaitRefusal(ctx context.Context) error {
 		return err
 	}
 	ready := false
-	err = waitFor(waittest.Patience, func() error {
+	err = waittest.Retry(waittest.Patience, func() error {
 		if ready = h.api().Ready(context.WithoutCancel(ctx)) == nil; ready {
 			return nil
 		}

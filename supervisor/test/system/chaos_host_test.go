@@ -263,7 +263,7 @@ func (h *host) listen(lines *bufio.Scanner, over chan struct{}) {
 
 // readyDisk waits until the disk is no longer mounted, and repairs the file system if it had an error.
 func (h *host) readyDisk() error {
-	err := waitFor(waittest.Patience, func() error {
+	err := waittest.Retry(waittest.Patience, func() error {
 		files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
 		if err != nil {
 			return err
@@ -346,7 +346,7 @@ func (h *host) powerOff() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.pids = map[string]int{}
-	return errors.Join(err, waitFor(waittest.Patience, func() error {
+	return errors.Join(err, waittest.Retry(waittest.Patience, func() error {
 		b, err := os.ReadFile(filepath.Join(h.cgroup, "cgroup.events"))
 		if err == nil && !strings.Contains(string(b), "populated 0") {
 			err = fmt.Errorf("%s still has processes after its power was cut", h.name)

@@ -16,7 +16,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"supd/supervisor/keeper"
 	"supd/supervisor/test/waittest"
@@ -196,7 +195,7 @@ func endCgroup(dir string) error {
 	if err != nil {
 		return err
 	}
-	err = waitFor(waittest.Patience, func() error {
+	err = waittest.Retry(waittest.Patience, func() error {
 		b, err := os.ReadFile(filepath.Join(dir, "cgroup.events"))
 		if err == nil && !strings.Contains(string(b), "populated 0") {
 			err = fmt.Errorf("%s still has processes after SIGKILL", dir)
@@ -229,18 +228,6 @@ func ignoreGone(err error) error {
 		return nil
 	}
 	return err
-}
-
-// waitFor retries f for at most d, until it returns nil. It returns f's last result.
-func waitFor(d time.Duration, f func() error) error {
-	deadline := time.Now().Add(d)
-	for {
-		err := f()
-		if err == nil || time.Now().After(deadline) {
-			return err
-		}
-		<-time.After(10 * time.Millisecond)
-	}
 }
 
 // startHub creates the switch. Its namespace is held by a process that waits for the end of its input.

@@ -49,7 +49,7 @@ func TestChaosLeavesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = c.Wait() // killed
-	err = waitFor(waittest.Patience, func() error {
+	err = waittest.Retry(waittest.Patience, func() error {
 		if left := processesWith(id); len(left) > 0 {
 			return fmt.Errorf("these processes are still running: %v", left)
 		}
@@ -85,7 +85,7 @@ func TestChaosVictim(t *testing.T) {
 	if err := l.hosts[0].boot(time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	if err := waitFor(waittest.Patience, func() error {
+	if err := waittest.Retry(waittest.Patience, func() error {
 		if l.hosts[0].supd() == 0 {
 			return errors.New("the daemon is not running")
 		}

@@ -158,7 +158,7 @@ func (c *chaos) explain() {
 // form boots all hosts and creates the sets.
 func (c *chaos) form(ctx context.Context) {
 	c.must("boot", c.lab.each(func(h *host) error { return h.boot(time.Duration(h.n) * 20 * time.Second) }))
-	c.must("the cluster forms", waitFor(waittest.Patience, func() error {
+	c.must("the cluster forms", waittest.Retry(waittest.Patience, func() error {
 		st, err := c.lab.hosts[0].api().Cluster(ctx)
 		if err == nil && (len(st.Nodes) != chaosHosts || len(st.Voters) != chaosHosts) {
 			err = fmt.Errorf("there are %d nodes, voters %v", len(st.Nodes), st.Voters)
@@ -166,10 +166,10 @@ func (c *chaos) form(ctx context.Context) {
 		return err
 	}))
 	for i := range c.registers() {
-		c.must("register", waitFor(waittest.Patience, func() error { return c.words.Create(ctx, c.lab.hosts[0].api(), registerName(i)) }))
+		c.must("register", waittest.Retry(waittest.Patience, func() error { return c.words.Create(ctx, c.lab.hosts[0].api(), registerName(i)) }))
 	}
 	c.must("sets", c.work.applyAll(ctx, c.lab.hosts[0].api(), 3))
-	c.must("all sets are ready", waitFor(chaosSettle, func() error { return c.well(ctx) }))
+	c.must("all sets are ready", waittest.Retry(chaosSettle, func() error { return c.well(ctx) }))
 }
 
 func (c *chaos) registers() int { return 1 + int(c.length/registerTime) }
@@ -267,16 +267,16 @@ func (c *chaos) clear(ctx context.Context, operators *interventions) {
 	c.must("repairing all faults", c.lab.calm())
 	c.work.fixTemplates()
 	api := c.lab.hosts[0].api()
-	c.must("applying the final desired state", waitFor(chaosSettle, func() error {
+	c.must("applying the final desired state", waittest.Retry(chaosSettle, func() error {
 		if err := c.work.atEase(ctx, api); err != nil {
 			return err
 		}
 		return c.work.applyAll(ctx, api, 3)
 	}))
 	operators.finish(chaosSettle)
-	c.must("all sets are healthy", waitFor(chaosSettle, func() error { return errors.Join(c.work.startAll(ctx, api), c.well(ctx)) }))
+	c.must("all sets are healthy", waittest.Retry(chaosSettle, func() error { return errors.Join(c.work.startAll(ctx, api), c.well(ctx)) }))
 	c.t.Logf("healthy %.1fs after the end of all faults", time.Since(began).Seconds())
-	c.must("all nodes hold the same state", waitFor(waittest.Patience, func() error { return c.same(ctx) }))
+	c.must("all nodes hold the same state", waittest.Retry(waittest.Patience, func() error { return c.same(ctx) }))
 	c.compareDisks()
 }
 
@@ -360,7 +360,7 @@ func (c *chaos) judge() {
 
 // leave deletes all sets, and checks that no member keeps running.
 func (c *chaos) leave(ctx context.Context) {
-	c.must("all sets are deleted", waitFor(waittest.Patience, func() error {
+	c.must("all sets are deleted", waittest.Retry(waittest.Patience, func() error {
 		api := c.lab.hosts[0].api()
 		sets, _, err := client.List[spec.StatefulSet](ctx, api, client.StatefulSets, client.ReadOptions{Namespace: spec.DefaultNS})
 		if err != nil {

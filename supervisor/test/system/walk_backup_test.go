@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 const (
@@ -57,7 +58,7 @@ func (w *walk) checkBackups() {
 
 func (w *walk) checkLastSuccess() {
 	var set *spec.StatefulSet
-	w.must("the status of the backup", waitFor(walkHeal, func() (err error) {
+	w.must("the status of the backup", waittest.Retry(walkHeal, func() (err error) {
 		set, err = w.set(w.users.sets[1].name)
 		return err
 	}))

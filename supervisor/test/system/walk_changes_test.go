@@ -227,7 +227,7 @@ func (c *changing) leave(good uint64) error {
 	if err != nil {
 		return err
 	}
-	err = waitFor(waittest.Patience, func() error { // the daemon may be down
+	err = waittest.Retry(waittest.Patience, func() error { // the daemon may be down
 		_, _, err := c.api.UndoRollout(c.t.Context(), spec.DefaultNS, c.name, client.UndoRequest{ToRevision: good}, client.WriteOptions{})
 		if err != nil { // an undo whose response was lost has given the revision a new number
 			if now, nowErr := c.revision(); nowErr == nil && now > bad {
@@ -247,7 +247,7 @@ func (c *changing) good() error {
 
 // revision returns the number of the revision that the set is rolling out.
 func (c *changing) revision() (n uint64, err error) {
-	err = waitFor(waittest.Patience, func() error {
+	err = waittest.Retry(waittest.Patience, func() error {
 		r, err := c.api.Rollout(c.t.Context(), spec.DefaultNS, c.name)
 		if err != nil {
 			return err
@@ -263,7 +263,7 @@ func (c *changing) revision() (n uint64, err error) {
 }
 
 func (c *changing) put(s *spec.StatefulSet) error {
-	return waitFor(waittest.Patience, func() error {
+	return waittest.Retry(waittest.Patience, func() error {
 		_, _, err := c.api.PutStatefulSet(c.t.Context(), s, client.WriteOptions{})
 		return err
 	})
@@ -271,7 +271,7 @@ func (c *changing) put(s *spec.StatefulSet) error {
 
 // well waits until the rollout is complete and all three members run.
 func (c *changing) well() error {
-	return waitFor(walkHeal, func() error {
+	return waittest.Retry(walkHeal, func() error {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
 		defer cancel()
 		s, _, err := client.Get[spec.StatefulSet](ctx, c.api, client.StatefulSets, spec.DefaultNS, c.name, client.ReadOptions{Consistent: true})

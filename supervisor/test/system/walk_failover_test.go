@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 const walkFailoverSet = "elect"
@@ -67,7 +68,7 @@ func (w *walk) changePrimaries(hosts bool) {
 // awaitPrimary waits until the cluster is healthy and a failover is possible, and returns the primary.
 func (w *walk) awaitPrimary() (primary string) {
 	w.must("the set with failover", w.heal())
-	w.must("a possible failover", waitFor(walkHeal, func() error {
+	w.must("a possible failover", waittest.Retry(walkHeal, func() error {
 		set, err := w.set(walkFailoverSet)
 		if err != nil {
 			return err

@@ -169,7 +169,7 @@ func (h *walkHosts) hide(n int, part string) error {
 			return err
 		}
 		h.disks[n] = dir
-		err := waitFor(walkHeal, func() error { // wait until the members' data is on the new disk
+		err := waittest.Retry(walkHeal, func() error { // wait until the members' data is on the new disk
 			found, err := filepath.Glob(h.at(n, dir) + "/" + map[bool]string{true: rowsFile, false: "supd"}[part == partDisk])
 			if err == nil && len(found) == 0 {
 				err = fs.ErrNotExist

@@ -11,6 +11,7 @@ import (
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // An intervention is something that an operator begins before a step's failure and finishes after it. Its outcome is
@@ -57,7 +58,7 @@ func (w *walk) intervene(s walkStep) error {
 // insist repeats a command until it succeeds: a stop is refused while a member is not steady, and every command while
 // there is no leader.
 func (w *walk) insist(args ...string) error {
-	return waitFor(walkHeal, func() error {
+	return waittest.Retry(walkHeal, func() error {
 		err := w.users.supctl(1, args...)
 		if err != nil {
 			<-time.After(time.Second)
@@ -97,7 +98,7 @@ func (w *walk) undeleteAcross(s walkStep, set string, ordinal int) error {
 	if err := w.step(s); err != nil {
 		return err
 	}
-	err := waitFor(walkHeal, func() error { // an undelete whose answer was lost cannot be repeated
+	err := waittest.Retry(walkHeal, func() error { // an undelete whose answer was lost cannot be repeated
 		if now, err := w.set(set); err == nil && !now.Status.Deleting {
 			return nil
 		}
@@ -112,7 +113,7 @@ func (w *walk) undeleteAcross(s walkStep, set string, ordinal int) error {
 
 // expectOnlyStopped waits until the other members of a set run, and checks that the stopped ones do not.
 func (w *walk) expectOnlyStopped(set string, stopped []string) {
-	err := waitFor(walkHeal, func() error {
+	err := waittest.Retry(walkHeal, func() error {
 		for _, name := range memberNames(set) {
 			m, err := w.member(name)
 			switch runs := len(w.lives()[name]) > 0; {
@@ -150,7 +151,7 @@ func (w *walk) refuseStopAcross(s walkStep, ordinal int) error {
 	if err := errors.Join(w.users.supctl(1, "delete", "member", deleted.Metadata.Name, "--wait=false"), w.step(s)); err != nil {
 		return err
 	}
-	err = waitFor(walkHeal, func() error {
+	err = waittest.Retry(walkHeal, func() error {
 		now, err := w.set(set.name)
 		if err != nil || (now.Status.Stopped != nil && !now.Status.Stopped.Pending) {
 			return err
@@ -199,7 +200,7 @@ func (w *walk) adoptAfter(s walkStep, pick int) error {
 	if err := w.insist("volume", "adopt", abandoned[pick%len(abandoned)].Metadata.Name); err != nil {
 		return err
 	}
-	return waitFor(walkHeal, func() error {
+	return waittest.Retry(walkHeal, func() error {
 		back, left := splitAdopted(abandoned, w.users.volumes(1, inUse))
 		switch {
 		case len(back) == 0:

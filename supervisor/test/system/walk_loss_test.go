@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"supd/supervisor/client"
+	"supd/supervisor/test/waittest"
 )
 
 // loseStores deletes the Raft stores of all nodes, and follows the manual to recover the cluster from the walk's first snapshot. Node n
@@ -54,7 +55,7 @@ func (w *walk) loseStores(n int) error {
 		}
 	}
 	for i := 1; i <= 3; i++ {
-		err := waitFor(walkHeal, func() error {
+		err := waittest.Retry(walkHeal, func() error {
 			return w.ask(i, func(ctx context.Context, api *client.Client) error { return api.Ready(ctx) })
 		})
 		if err != nil {

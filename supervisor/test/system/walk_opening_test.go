@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
 )
 
 // walkOpening begins a short walk, whose few steps would otherwise miss these actions. The picks choose two members of the
@@ -21,7 +22,7 @@ func (w *walk) open() {
 		isNew := func(v *spec.Volume) bool {
 			return slices.Contains([]string{spec.VolumeBound, spec.VolumeSnapshot}, v.Status.Phase) && !hasVolume(before, v)
 		}
-		w.must(d.do, waitFor(walkHeal, func() error {
+		w.must(d.do, waittest.Retry(walkHeal, func() error {
 			w.users.do(d, 1, 0)
 			w.must(d.do, w.heal())
 			if w.t.Failed() || len(w.users.volumes(1, isNew)) > 0 {

@@ -136,7 +136,7 @@ func (w *walkProcesses) end(n int, part string, kill bool) error {
 	if err := hit(sig, pids...); err != nil {
 		return err
 	}
-	return waitFor(waittest.Patience, func() error {
+	return waittest.Retry(waittest.Patience, func() error {
 		for _, pid := range pids {
 			if alive(pid) {
 				return fmt.Errorf("%s of node %d (process %d) has not exited", part, n, pid)
@@ -175,7 +175,7 @@ func (w *walkProcesses) begin(n int, part string) error {
 		_ = c.Wait() // the walk may kill the process again
 		close(ended)
 	})
-	return waitFor(waittest.Patience, func() error { // wait until the process is visible, so that it is not started twice
+	return waittest.Retry(waittest.Patience, func() error { // wait until the process is visible, so that it is not started twice
 		select {
 		case <-ended:
 			return nil
@@ -203,7 +203,7 @@ func (w *walkProcesses) setLease(n int, lease time.Duration) error {
 
 // empty deletes a node's files. It retries, because unlike on a real machine, the children of a killed process may still write.
 func (w *walkProcesses) empty(n int) error {
-	return waitFor(waittest.Patience, func() error {
+	return waittest.Retry(waittest.Patience, func() error {
 		entries, err := os.ReadDir(w.data(n))
 		for _, e := range entries {
 			if e.Name() != "supd.yaml" {

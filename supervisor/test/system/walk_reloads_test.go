@@ -124,7 +124,7 @@ func (r *reloading) repair(change int) error {
 		return fmt.Errorf("the good file has not repaired the set: %w", err)
 	}
 
-	err := waitFor(waittest.Patience, func() error {
+	err := waittest.Retry(waittest.Patience, func() error {
 		r.ips = nil
 		for ordinal := range 3 {
 			m, _, err := client.Get[spec.Member](r.t.Context(), r.api, client.Members, spec.DefaultNS, spec.MemberName(r.name, ordinal), client.ReadOptions{})
@@ -156,7 +156,7 @@ func (r *reloading) apply(file string, timeout time.Duration) (outcome error) {
 		}
 	}`, r.name, fmt.Sprintf(r.process, file))
 
-	unsent := waitFor(waittest.Patience, func() error {
+	unsent := waittest.Retry(waittest.Patience, func() error {
 		command := r.world.command(1, "supctl", "apply", "-f", "-", "--wait", "--timeout", timeout.String())
 		command.Stdin = strings.NewReader(definition)
 		out, err := command.CombinedOutput()

@@ -115,7 +115,7 @@ func (w *walk) run(hosts bool) {
 
 	w.users = newWalkUsers(w)
 	w.must("the first sets", w.heal())
-	w.must("the first rows", waitFor(waittest.Patience, w.books.hasRows)) // otherwise the first step could destroy them unnoticed
+	w.must("the first rows", waittest.Retry(waittest.Patience, w.books.hasRows)) // otherwise the first step could destroy them unnoticed
 	w.must("a snapshot", w.users.save(w.first()))
 	began, steps := time.Now(), 0
 	if os.Getenv("SUPD_WALK_FOR") == "" {
@@ -270,7 +270,7 @@ func (w *walk) relet(n int, lease time.Duration) error {
 	if err != nil {
 		return err
 	}
-	return waitFor(walkHeal, func() error {
+	return waittest.Retry(walkHeal, func() error {
 		return w.ask(n, func(ctx context.Context, api *client.Client) error { return api.Ready(ctx) })
 	})
 }
@@ -297,7 +297,7 @@ func askDaemon(world walkWorld, n int, f func(context.Context, *client.Client) e
 
 // awaitLost waits until the node asked reports node n as Lost, or until it has had enough time to do so.
 func (w *walk) awaitLost(asked, n int) {
-	_ = waitFor(2*w.lost(), func() error { // the walk continues whatever the answer is
+	_ = waittest.Retry(2*w.lost(), func() error { // the walk continues whatever the answer is
 		return w.ask(asked, func(ctx context.Context, api *client.Client) error {
 			node, _, err := client.Get[spec.Node](ctx, api, client.Nodes, "", w.world.name(n), client.ReadOptions{})
 			if err == nil && node.Status.State != spec.NodeLost {

@@ -22,18 +22,23 @@ func Context(t testing.TB) context.Context {
 // Until retries f until it returns nil, and fails the test after Patience.
 func Until(t testing.TB, what string, f func() error) {
 	t.Helper()
-	pause := pauseAfter
-	if _, isBenchmark := t.(*testing.B); isBenchmark { // it may measure when the condition becomes true
-		pause = func(_, _ time.Duration) time.Duration { return shortestPause }
+	wait := Retry
+	if _, isBenchmark := t.(*testing.B); isBenchmark {
+		wait = RetryOften
 	}
 
-	if err := retry(Patience, pause, f); err != nil {
+	if err := wait(Patience, f); err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
 }
 
 // Retry calls f until it returns nil or the limit has passed, and returns its last result.
 func Retry(limit time.Duration, f func() error) error { return retry(limit, pauseAfter, f) }
+
+// RetryOften is Retry with a fixed, short pause, for a benchmark that measures when the condition becomes true.
+func RetryOften(limit time.Duration, f func() error) error {
+	return retry(limit, func(_, _ time.Duration) time.Duration { return shortestPause }, f)
+}
 
 func retry(limit time.Duration, pause func(attempt, waited time.Duration) time.Duration, f func() error) error {
 	for began := time.Now(); ; {
