@@ -52,7 +52,7 @@ MAINTAINER ?= $(or $(call git,log -1 --format='%an <%ae>'),supd <root@localhost>
 LDFLAGS  = -s -w -X supd/supervisor/sys/build.version=$(VERSION) -X supd/supervisor/sys/build.commit=$(COMMIT)
 
 .DEFAULT_GOAL := help
-.PHONY: help build client install packages test test-ci test-full test-long test-versions chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden save-release cover tidy
+.PHONY: help build client install packages test test-ci test-full test-long test-promises test-versions chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden save-release cover tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9%-]+:.*## / { sub("%", "TOPIC", $$1); printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -85,9 +85,12 @@ test-ci: ## run what CI runs, without installing anything: lint, the quick tests
 
 PROGRESS := bin/test-full.passed
 
-test-full: ## run lint, the long and lab tests, and the soak tests of the README's promises. CONTINUE=1 leaves out what has passed (2 hours, root)
+test-full: ## run lint, and the quick, long and lab tests. CONTINUE=1 leaves out what has passed (2 hours, root)
 	$(if $(CONTINUE),,rm -f $(PROGRESS))
 	$(SUITE) -progress $(PROGRESS) tier full
+
+test-promises: ## run the soak tests of the README's promises: restores, growth, the production guide and disk faults (1 hour, root)
+	$(SUITE) tier promises
 
 test-versions: ## repeat the databases' tests on Debian 12 hosts, and with the newest servers of conda-forge and Debian testing (1 hour, root)
 	$(SUITE) tier versions

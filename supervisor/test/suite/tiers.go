@@ -50,6 +50,7 @@ var tiers = map[string]tier{
 		command: "make test-full", budget: 2 * time.Hour, lint: true, quick: true, allRounds: true,
 		lanes: []lane{{labs}, {long}},
 	},
+	"promises": {command: "make test-promises", budget: time.Hour, lanes: []lane{{promises}}},
 	"versions": {command: "make test-versions", budget: time.Hour, lanes: []lane{{debian12}, {condaForge, debianTesting}}},
 }
 
@@ -76,25 +77,26 @@ var essential = stage{jobs: 2, patterns: []string{
 
 var lastRelease = build.LastRelease().Commit
 
-// labs has the tests that boot hosts, and the soak tests that guard a statement in the README. The longest come first.
+// labs has the tests that boot hosts. The longest come first.
 // The virtual machine needs a core for itself, so make test-platforms runs it.
 var labs = stage{jobs: 1, mostJobs: 3, except: "TestLabVM", patterns: []string{
-	"TestSoakArchiveWalk", // PostgreSQL can be restored to any point in time
-	"TestLabManual",
-	"TestSoakLeveling", // databases under steady updates stop growing
-	"TestLabServices",
-	"TestSoakAllHostsLost",    // tested backups on S3
-	"TestSoakProductionGuide", // from three empty hosts to PostgreSQL with failover
-	"TestLabUnits.*",
-	"TestLab[A-Z].*",
-
-	// A missing, hung or full disk affects only its own members.
-	"TestSoakDataDisks", "TestSoakDiskFaultsInCopies", "TestSoak.*BesideAHungDisk",
+	"TestLabServices", "TestLabManual", "TestLabUnits.*", "TestLab[A-Z].*",
 }}
 
 // long has the slow tests that run on this host. The longest come first.
 var long = stage{jobs: 1, mostJobs: 3, patterns: []string{
 	"TestLongDatabaseScripts", "TestLongArchives", "TestLongReplicationCommands", "TestLong[A-Z].*",
+}}
+
+// promises has the soak tests that guard a statement in the README. The longest come first.
+var promises = stage{jobs: 2, patterns: []string{
+	"TestSoakArchiveWalk",     // PostgreSQL can be restored to any point in time
+	"TestSoakLeveling",        // databases under steady updates stop growing
+	"TestSoakAllHostsLost",    // tested backups on S3
+	"TestSoakProductionGuide", // from three empty hosts to PostgreSQL with failover
+
+	// A missing, hung or full disk affects only its own members.
+	"TestSoakDataDisks", "TestSoakDiskFaultsInCopies", "TestSoak.*BesideAHungDisk",
 }}
 
 // debian12 repeats the walks with the older databases and pgBackRest. The lab's databases otherwise run on Debian 13.
