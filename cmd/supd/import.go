@@ -43,7 +43,8 @@ func (a *app) importCommand() *cobra.Command {
 supctl convert to create the set, or --member to add this host's server to it. After its checks,
 the command blocks and stops the unit, imports its directories, and waits until the member is
 available. If that fails, the service returns to systemd with its data, as it does with --undo.
-Backup jobs and other programs on the host still find the live data at the old paths.
+Afterward, systemctl controls the member, and programs on the host find its data at the old paths.
+--member also accepts an existing member whose volumes were abandoned.
 
 With DIR, take over only a data directory on this host, such as that of a database.
 The command renames DIR into a new volume, which the cluster lists as Found. Adopt that volume

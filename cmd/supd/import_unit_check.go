@@ -13,16 +13,20 @@ import (
 	"supd/supervisor/node/identity"
 	"supd/supervisor/node/takeover"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 	"supd/volumes"
 )
 
 // checkImport makes all checks that are possible while the service runs, and fills in the record.
-func (m *unitMove) checkImport(ctx context.Context) error {
+func (m *unitMove) checkImport(ctx context.Context) (err error) {
 	if err := checkRetention(m.set); err != nil {
 		return err
 	}
+	if m.Replaces, err = m.isVacant(ctx, m.Ordinal); err != nil {
+		return err
+	}
 	for _, check := range []func(context.Context) error{
-		m.checkMembers, m.checkUnclaimed, m.checkVolumeNames, m.checkUnit, m.CheckDependents,
+		m.checkMembers, m.checkUnclaimed, m.checkVolumeNames, m.checkUnit,
 		m.checkAccounts, m.checkSecrets, m.checkPlan, m.checkPin, m.checkDirs,
 	} {
 		if err := check(ctx); err != nil {
@@ -34,7 +38,7 @@ func (m *unitMove) checkImport(ctx context.Context) error {
 
 // checkResumption checks the other members again if the interrupted import has left the unit running.
 func (m *unitMove) checkResumption(ctx context.Context) error {
-	if state, err := activeState(ctx, m.Service()); err != nil || state != "active" {
+	if state, err := activeState(ctx, m.Service()); err != nil || state != "active" || m.Offered {
 		return err
 	}
 	return m.checkMembers(ctx)
@@ -52,12 +56,20 @@ func (m *unitMove) checkMembers(ctx context.Context) error {
 	if m.flags.member == "" {
 		return nil
 	}
-	if next := nextOrdinal(m.set); m.Ordinal != next {
+	next := nextOrdinal(m.set)
+	if m.Ordinal != next && !m.Replaces {
 		return fmt.Errorf("members are added in order, and the set's next one is %s. Specify that name with --member. "+
-			"If you have scaled the set up for this host, scale it back instead", spec.MemberName(m.Set, next))
+			"To replace the host of %s, first abandon that member's volumes", spec.MemberName(m.Set, next), m.Member())
 	}
 
-	for ordinal := firstOrdinal(m.set); ordinal < m.Ordinal; ordinal++ {
+	for ordinal := firstOrdinal(m.set); ordinal < next; ordinal++ {
+		// The server of a member without volumes is under systemd, if it runs at all.
+		if isVacant, err := m.isVacant(ctx, ordinal); err != nil {
+			return err
+		} else if ordinal == m.Ordinal || (isVacant && m.Replaces) {
+			continue
+		}
+
 		name := spec.MemberName(m.Set, ordinal)
 		switch member, err := lookUp[spec.Member](ctx, m, client.Members, name); {
 		case err != nil:
@@ -72,15 +84,28 @@ func (m *unitMove) checkMembers(ctx context.Context) error {
 	return nil
 }
 
-func (m *unitMove) checkVolumeNames(ctx context.Context) error {
+// volumesOf returns the volumes that an ordinal uses or could use.
+func (m *unitMove) volumesOf(ctx context.Context, ordinal int) ([]spec.Volume, error) {
 	all, err := listAll[spec.Volume](ctx, m, client.Volumes)
-	var taken []string
-	for _, v := range all {
+	return xslices.Filter(all, func(v spec.Volume) bool {
 		isUnused := slices.Contains([]string{spec.VolumeReleasing, spec.VolumeAbandoned, spec.VolumeSnapshot}, v.Status.Phase)
-		if v.Spec.Set == m.Set && v.Spec.Ordinal == m.Ordinal && !isUnused {
-			taken = append(taken, m.supctl("volume release "+v.Metadata.Name))
-		}
+		return v.Spec.Set == m.Set && v.Spec.Ordinal == ordinal && !isUnused
+	}), err
+}
+
+// isVacant reports whether the stored set wants a member that has no volumes yet, or whose volumes were abandoned.
+func (m *unitMove) isVacant(ctx context.Context, ordinal int) (bool, error) {
+	isWanted := m.flags.member != "" && firstOrdinal(m.set) <= ordinal && ordinal < nextOrdinal(m.set)
+	if !isWanted || len(m.set.Spec.Volumes) == 0 {
+		return false, nil
 	}
+	own, err := m.volumesOf(ctx, ordinal)
+	return len(own) == 0, err
+}
+
+func (m *unitMove) checkVolumeNames(ctx context.Context) error {
+	own, err := m.volumesOf(ctx, m.Ordinal)
+	taken := xslices.Map(own, func(v spec.Volume) string { return m.supctl("volume release " + v.Metadata.Name) })
 	if len(taken) > 0 {
 		return fmt.Errorf("member %s already has volumes. Use another name for the set. If you no longer need that data, run: %s", m.Member(), strings.Join(taken, " && "))
 	}
@@ -145,6 +170,9 @@ func (m *unitMove) checkPlan(ctx context.Context) error {
 	}
 	if node.Spec.Cordoned || node.Status.State != spec.NodeReady {
 		return fmt.Errorf("node %s is cordoned or not ready. For details, run: supctl describe node/%[1]s", m.node)
+	}
+	if m.Replaces { // the set does not change
+		return nil
 	}
 
 	// The node does not have its label yet, so the plan admits it by name.

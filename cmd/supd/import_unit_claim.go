@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"strings"
 
-	"supd/configs/unit"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
 )
@@ -18,14 +16,13 @@ type hostClaim struct {
 	digest  string
 }
 
-func (m *unitMove) label() string { return unit.NodeLabel(m.Namespace, m.Set) }
+func (m *unitMove) label() string { return spec.UnitNodeLabel(m.Namespace, m.Set) }
 
 // otherClaims returns the claims of the other nodes.
 func (m *unitMove) otherClaims(ctx context.Context) (claims []hostClaim, _ error) {
 	nodes, err := listAll[spec.Node](ctx, m, client.Nodes)
 	for _, n := range nodes {
-		number, digest, hasDigest := strings.Cut(n.Spec.Labels[m.label()], ".")
-		if ordinal, err := strconv.Atoi(number); err == nil && hasDigest && n.Metadata.Name != m.node {
+		if ordinal, digest, isClaim := spec.SplitImportClaim(n.Spec.Labels[m.label()]); isClaim && n.Metadata.Name != m.node {
 			claims = append(claims, hostClaim{n.Metadata.Name, ordinal, digest})
 		}
 	}
@@ -48,6 +45,9 @@ func (m *unitMove) unclaim(ctx context.Context) error {
 
 // checkUnclaimed refuses while another host's server may be down for a move of this member or a higher one.
 func (m *unitMove) checkUnclaimed(ctx context.Context) error {
+	if m.Replaces { // the higher members have been imported
+		return nil
+	}
 	claims, err := m.otherClaims(ctx)
 	for _, c := range claims {
 		if c.ordinal >= m.Ordinal {

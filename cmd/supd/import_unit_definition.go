@@ -110,7 +110,7 @@ func (m *unitMove) checkUnit(ctx context.Context) error {
 		paths = []string{unit.NoVolume}
 	}
 
-	converted := unit.Convert(unit.File{Text: text}, nil, unit.Options{Name: m.Unit, Volumes: paths})
+	converted := unit.Convert(unit.File{Text: text}, nil, unit.Options{Name: m.Unit, Volumes: paths, PrivateRuntime: len(m.set.Spec.Scratch) > 0})
 	if converted.Set == nil {
 		return errors.New(strings.Join(xslices.Map(converted.Findings, func(f unit.Finding) string { return f.Message }), "\n"))
 	}

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"path/filepath"
 	"time"
 
+	"supd/configs"
+	"supd/supervisor"
 	"supd/supervisor/client"
 	"supd/supervisor/node/takeover"
 	"supd/supervisor/spec"
@@ -28,7 +30,7 @@ func (m *unitMove) moveIn(ctx context.Context) error {
 	}
 	if m.Phase == takeover.Imported {
 		fmt.Fprintf(m.stdout, "%s was already imported as member %s.\n", m.Service(), m.Member())
-		return m.perform(ctx, takeover.Imported, m.blockSteps()) // in case the block was removed
+		return m.perform(ctx, takeover.Imported, append(m.blockSteps(), m.controlStep())) // in case a drop-in was removed
 	}
 	if m.Phase == "" {
 		if err := m.checkImport(ctx); err != nil {
@@ -39,6 +41,9 @@ func (m *unitMove) moveIn(ctx context.Context) error {
 	}
 
 	if err := m.perform(ctx, takeover.Importing, m.importSteps()); err != nil {
+		if m.Replaces && m.Offered { // an undo would remove a member that the set had before
+			return fmt.Errorf("%w\nMember %s keeps the data, and starts automatically once it can. Then run this command again", err, m.Member())
+		}
 		fmt.Fprintf(m.stdout, "The import has failed, so the service returns to systemd: %v\n", err)
 		return errors.Join(err, m.moveOut(ctx))
 	}
@@ -46,18 +51,24 @@ func (m *unitMove) moveIn(ctx context.Context) error {
 		return nil
 	}
 
-	m.Phase, m.Ran = takeover.Imported, true
+	m.Phase, m.Ran, m.Replaces = takeover.Imported, true, false
 	if err := m.Save(); err != nil {
 		return err
 	}
-	fmt.Fprintln(m.stdout, "systemctl stop, start and restart now succeed without reaching the server. Use supctl instead, also in backup scripts and logrotate.")
-	fmt.Fprintf(m.stdout, "%s now runs as member %s. To return it to systemd, run: %s\n", m.Service(), m.Member(), m.command("--undo"))
+	for _, d := range m.Dirs {
+		fmt.Fprintf(m.stdout, "The data is now in %s, and is mounted at %s. Disk snapshots, hard links and renames need the new path.\n", d.Data, d.Path)
+	}
+	fmt.Fprintf(m.stdout, "%s now runs as member %s, and systemctl still controls it. To return it to systemd, run: %s\n", m.Service(), m.Member(), m.command("--undo"))
 	return nil
 }
 
 // importSteps blocks the unit before its data leaves, and creates the member after the data has arrived.
 func (m *unitMove) importSteps() []step {
-	steps := append([]step{{"Label node " + m.node + " as the host of " + m.Member(), m.claim}}, m.blockSteps()...)
+	claim := step{"Label node " + m.node + " as the host of " + m.Member(), m.claim}
+	steps := m.blockSteps()
+	if !m.Replaces {
+		steps = append([]step{claim}, steps...)
+	}
 	if m.DynamicID != "" {
 		steps = append(steps, step{"Give the service's files to user " + m.DynamicID, func(context.Context) error { return m.ReplaceDynamicUser() }})
 	}
@@ -68,15 +79,48 @@ func (m *unitMove) importSteps() []step {
 	for _, d := range m.Dirs {
 		steps = append(steps, step{"Adopt volume " + m.VolumeName(d), func(ctx context.Context) error { return m.adopt(ctx, d) }})
 	}
-	return append(steps, step{"Start " + m.Member(), m.addMember}, step{"Wait until " + m.Member() + " is available", m.awaitAvailable})
+	start := step{"Start " + m.Member(), m.addMember}
+	if m.Replaces { // with an earlier label, the member would start on empty volumes
+		start = claim
+	}
+
+	await := step{"Wait until " + m.Member() + " is available", m.awaitAvailable}
+	return append(steps, start, m.controlStep(), await, step{"Wait until " + m.Service() + " is active", m.Start})
+}
+
+func (m *unitMove) controlStep() step {
+	return step{"Let " + m.Service() + " control " + m.Member(), func(ctx context.Context) error { return controlMember(ctx, m.Record, m.cfg) }}
+}
+
+// controlMember makes a blocked unit stand for its member, which keeps running.
+func controlMember(ctx context.Context, r *takeover.Record, cfg configs.Daemon) error {
+	programs, err := unitPrograms(cfg)
+	if err != nil {
+		return err
+	}
+	if err := r.Control(ctx, programs); err != nil {
+		return err
+	}
+	return r.Activate(ctx)
+}
+
+func unitPrograms(cfg configs.Daemon) (takeover.Programs, error) {
+	own, err := installed()
+	return takeover.Programs{
+		Supd: own, Keeper: filepath.Join(filepath.Dir(own), supervisor.KeeperName),
+		DataDir: cfg.DataDir, Socket: cfg.Socket, KeeperDir: filepath.Dir(cfg.KeeperSocket()),
+	}, err
 }
 
 func (m *unitMove) blockSteps() []step {
 	return []step{{"Block " + m.Service() + " with " + m.BlockFile(), m.block}, {"Stop " + m.Service(), m.stop}}
 }
 
-// stop also clears the unit's failure, which would otherwise keep the host degraded.
+// stop ends the unit's own server. It also clears the unit's failure, which would otherwise keep the host degraded.
 func (m *unitMove) stop(ctx context.Context) error {
+	if controls, err := m.ControlsMember(ctx); err != nil || controls {
+		return err
+	}
 	if err := m.Stop(ctx); err != nil {
 		return err
 	}
@@ -90,11 +134,11 @@ func (m *unitMove) stop(ctx context.Context) error {
 }
 
 func (m *unitMove) block(ctx context.Context) error {
-	program, err := os.Executable()
+	programs, err := unitPrograms(m.cfg)
 	if err != nil {
 		return err
 	}
-	return m.Block(ctx, []string{program, "import", "--unit", m.Unit, "--mount", "--data-dir", m.cfg.DataDir, "--socket", m.cfg.Socket})
+	return m.Block(ctx, programs)
 }
 
 // importOf describes the import of a directory.
@@ -200,7 +244,7 @@ func (m *unitMove) awaitAvailable(ctx context.Context) error {
 		}
 
 		switch {
-		case member == nil:
+		case member == nil, m.Replaces && member.Spec.Node != m.node:
 			return false, nil
 		case member.Spec.Node != "" && member.Spec.Node != m.node:
 			return false, fmt.Errorf("member %s was placed on node %s", m.Member(), member.Spec.Node)

@@ -51,7 +51,7 @@ func (m *unitMove) undoSteps(accepted []string) (steps []step) {
 			steps = append(steps, step{"Move the data back to " + d.Path, func(context.Context) error { return m.returnDir(d) }})
 		}
 	}
-	steps = append(steps, step{"Unblock " + m.Service(), m.Unblock})
+	steps = append(steps, step{"Unblock " + m.Service(), func(ctx context.Context) error { return m.Unblock(ctx, m.cfg.Socket) }})
 	if m.Ran {
 		start := m.startUnit
 		if precedesImport := m.Phase == takeover.Undoing && !m.flags.undo; precedesImport {
@@ -234,7 +234,7 @@ func (m *unitMove) startUnit(ctx context.Context) error {
 		fmt.Fprintf(m.stderr, "warning: the unit will not start at boot. To change that, run: systemctl enable %s\n", spec.ShellWord(m.Unit))
 	}
 
-	if _, err := takeover.Systemctl(ctx, "start", m.Service()); err != nil {
+	if err := m.Start(ctx); err != nil {
 		return err
 	}
 	if !retry.Pause(ctx, m.settleTime()) {

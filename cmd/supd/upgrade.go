@@ -17,6 +17,7 @@ import (
 	"supd/supervisor"
 	"supd/supervisor/core/human"
 	"supd/supervisor/keeper"
+	"supd/supervisor/node/takeover"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/build"
 	"supd/supervisor/sys/retry"
@@ -74,7 +75,27 @@ func (a *app) upgrade(ctx context.Context, force bool, output outputFormat) erro
 	if err := h.upgrade(ctx, force); err != nil {
 		return err
 	}
+	if err := h.convertImports(ctx); err != nil {
+		return err
+	}
 	return h.printResult("")
+}
+
+// convertImports lets the units that 0.7.0 has imported control their members. It follows the restart of the daemon, because
+// an older one would start a member whose unit is stopped.
+func (h *hostSetup) convertImports(ctx context.Context) error {
+	records, err := takeover.LoadAll(h.cfg.DataDir)
+	for _, r := range records {
+		if !r.IsOnlyBlocked() {
+			continue
+		}
+		if err := controlMember(ctx, r, h.cfg); err != nil {
+			return fmt.Errorf("cannot let %s control member %s: %w. To retry, run: supd upgrade", r.Service(), r.Member(), err)
+		}
+		h.changed = true
+		fmt.Fprintf(h.out, "systemctl now starts, stops and reloads member %s as %s\n", r.Member(), r.Service())
+	}
+	return err
 }
 
 func (h *hostSetup) upgrade(ctx context.Context, force bool) error {

@@ -8,6 +8,13 @@ case $1 in
 esac
 [ -d /run/systemd/system ] || exit 0
 
+# The unit of an imported service could no longer start, and its old path would be empty after the next boot.
+for mounter in /etc/systemd/system/supd-paths-*.service; do
+  [ -e "$mounter" ] || continue
+  echo "supd: cannot remove the package while it holds an imported service. Run supd import --unit NAME --undo. If the data has left this host, delete $mounter instead." >&2
+  exit 1
+done
+
 # Each member has a cgroup below that of supd-cgroup. The names of the keeper's own cgroups, such as the guard's, begin with a dot,
 # so the pattern skips them. "hold" belongs to the unit.
 for member in /sys/fs/cgroup/system.slice/supd-cgroup.service/*/; do
@@ -16,12 +23,5 @@ for member in /sys/fs/cgroup/system.slice/supd-cgroup.service/*/; do
     echo "supd: cannot remove the package while members run on this host. Move them (supctl node drain) or stop them in order (systemctl stop supd-members), then retry." >&2
     exit 1
   fi
-done
-
-# The unit of an imported service would stay blocked, and its old path would be empty after the next boot.
-for mounter in /etc/systemd/system/supd-paths-*.service; do
-  [ -e "$mounter" ] || continue
-  echo "supd: cannot remove the package while it holds an imported service. Run supd import --unit NAME --undo. If the data has left this host, delete $mounter instead." >&2
-  exit 1
 done
 systemctl -q disable --now supd supd-members supd-keeper

@@ -30,7 +30,9 @@ type Options struct {
 	Namespace string
 	// Volumes are the directories with the service's data, or NoVolume.
 	Volumes []string
-	Host    Host
+	// PrivateRuntime makes each RuntimeDirectory a scratch directory, as 0.7.0 did.
+	PrivateRuntime bool
+	Host           Host
 }
 
 // Finding is a warning, or a reason to refuse the unit. It never contains the value of a variable.
@@ -68,11 +70,12 @@ type conversion struct {
 
 	fixedSpecifiers, hostSpecifiers map[byte]string
 
-	user       account
-	variables  map[string]variable
-	envFiles   spec.Env
-	unsetLater []string // the variables of those files that the commands must not see
-	expanded   int      // the bytes that variables and specifiers have produced
+	user        account
+	runtimeDirs []string // those that the host shares
+	variables   map[string]variable
+	envFiles    spec.Env
+	unsetLater  []string // the variables of those files that the commands must not see
+	expanded    int      // the bytes that variables and specifiers have produced
 }
 
 func newConversion(path string, o Options) *conversion {
@@ -119,7 +122,7 @@ func (c *conversion) translate() {
 	p := spec.Process{Name: name}
 	wrapper := c.initScript()
 	c.identity(&p.Exec)
-	c.ownDirectories(p.Exec)
+	c.ownDirectories(&p.Exec)
 	c.hostDirectories(&p.Exec)
 	c.workingDirectory(&p.Exec)
 	c.confine(&p)

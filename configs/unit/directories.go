@@ -55,26 +55,59 @@ func (c *conversion) mountPoints() (dirs []string) {
 	for _, s := range c.Set.Spec.Scratch {
 		dirs = append(dirs, s.MountPath)
 	}
-	return dirs
+	return append(dirs, c.runtimeDirs...)
 }
 
 func (c *conversion) isMountPoint(name string) bool { return slices.Contains(c.mountPoints(), name) }
 
-// isOwnDirectory reports whether a path lies in one of the member's volumes or scratch directories.
+// isOwnDirectory reports whether a path lies in one of the member's volumes or runtime directories.
 func (c *conversion) isOwnDirectory(name string) bool {
 	return slices.ContainsFunc(c.mountPoints(), func(dir string) bool { return spec.Covers(dir, name) })
 }
 
 // ownDirectories translates the directories that belong to the member.
-func (c *conversion) ownDirectories(e spec.Exec) {
+func (c *conversion) ownDirectories(e *spec.Exec) {
 	state, runtime := c.directories("State", "/var/lib"), c.directories("Runtime", "/run")
 	c.volumes(state)
-	c.scratch(runtime)
+	if c.Host.isNode() && !c.PrivateRuntime {
+		c.shareRuntime(e, runtime)
+	} else {
+		c.scratch(runtime)
+	}
 
 	if nested := slices.DeleteFunc(slices.Concat(state, runtime), c.isMountPoint); len(nested) > 0 {
-		e.Command = c.argv(command{words: append([]string{"/bin/mkdir", "-p"}, nested...)})
-		c.Set.Spec.Init = append(c.Set.Spec.Init, spec.InitStep{Name: "mkdir", Exec: e})
+		c.addStep("mkdir", *e, command{words: append([]string{"/bin/mkdir", "-p"}, nested...)})
 	}
+}
+
+func (c *conversion) addStep(name string, e spec.Exec, commands ...command) {
+	e.Command = c.argv(commands...)
+	c.Set.Spec.Init = append(c.Set.Spec.Init, spec.InitStep{Name: name, Exec: e})
+}
+
+// shareRuntime keeps the runtime directories on the host, where local clients look for the service's socket.
+func (c *conversion) shareRuntime(e *spec.Exec, dirs []string) {
+	for _, dir := range dirs {
+		if !c.isOwnDirectory(dir) {
+			c.runtimeDirs = append(c.runtimeDirs, dir)
+			mountHostPath(e, spec.Mount{HostPath: dir, MountPath: dir, HostPathType: spec.HostDirectoryOrCreate})
+		}
+	}
+	if len(c.runtimeDirs) == 0 {
+		return
+	}
+
+	var commands []command
+	if isPreserved := c.last("RuntimeDirectoryPreserve").value == "restart" || c.enabled("RuntimeDirectoryPreserve"); !isPreserved {
+		empty := slices.Concat([]string{"/usr/bin/find"}, c.runtimeDirs, []string{"-xdev", "-mindepth", "1", "-delete"})
+		commands = append(commands, command{words: empty, mayFail: true}) // a step may have left files of root
+	}
+	c.addStep("runtime", *e, append(commands, c.chmodRuntime(c.runtimeDirs))...)
+}
+
+func (c *conversion) chmodRuntime(dirs []string) command {
+	mode, _ := parsed(c, "RuntimeDirectoryMode", parseMode)
+	return command{words: append([]string{"/bin/chmod", fmt.Sprintf("%04o", cmp.Or(mode, defaultDirectoryMode))}, dirs...)}
 }
 
 func (c *conversion) volumes(state []string) {
@@ -160,9 +193,8 @@ func (c *conversion) scratch(dirs []string) {
 	}
 
 	// The mode matters only if the program can switch users.
-	if mode, _ := parsed(c, "RuntimeDirectoryMode", parseMode); c.user.isRoot && len(mounted) > 0 {
-		chmod := command{words: append([]string{"/bin/chmod", fmt.Sprintf("%04o", cmp.Or(mode, defaultDirectoryMode))}, mounted...)}
-		set.Init = append(set.Init, spec.InitStep{Name: "chmod", Exec: spec.Exec{Command: c.argv(chmod)}})
+	if chmod := c.chmodRuntime(mounted); c.user.isRoot && len(mounted) > 0 {
+		c.addStep("chmod", spec.Exec{}, chmod)
 	}
 }
 

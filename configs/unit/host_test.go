@@ -51,16 +51,24 @@ func TestNameOfTheSetKeepsTheDropIns(t *testing.T) {
 }
 
 func TestSetRunsOnlyOnItsNodeAndOnLabelledOnes(t *testing.T) {
-	host := hostWith(t, []txtar.File{{Name: "/proc/sys/kernel/hostname", Data: []byte("H1.example.com\n")}})
+	host := hostWith(t, []txtar.File{{Name: "/proc/sys/kernel/hostname", Data: []byte("H1.example.com\n")}, {Name: "/var/lib/supd/node.json"}})
 	set := Convert(File{Path: "/a.service", Text: "[Service]\nExecStart=/a"}, nil, Options{Volumes: []string{NoVolume}, Host: host}).Set
 	for pair, want := range map[[2]string]bool{
-		{spec.LabelHostname, "h1"}:               true,
-		{spec.LabelHostname, "h2"}:               false,
-		{NodeLabel(spec.DefaultNS, "a"), "true"}: true,
-		{NodeLabel("other", "a"), "true"}:        false,
+		{spec.LabelHostname, "h1"}:                        true,
+		{spec.LabelHostname, "h2"}:                        false,
+		{spec.UnitNodeLabel(spec.DefaultNS, "a"), "true"}: true,
+		{spec.UnitNodeLabel("other", "a"), "true"}:        false,
 	} {
 		if got := set.Spec.Placement.AffinityAllows(map[string]string{pair[0]: pair[1]}); got != want {
 			t.Errorf("a node with the label %v is allowed: %v, want %v", pair, got, want)
 		}
+	}
+}
+
+func TestSetIsNotPinnedToAComputerThatIsNoNode(t *testing.T) {
+	host := hostWith(t, []txtar.File{{Name: "/proc/sys/kernel/hostname", Data: []byte("runner\n")}})
+	set := Convert(File{Path: "/a.service", Text: "[Service]\nExecStart=/a"}, nil, Options{Volumes: []string{NoVolume}, Host: host}).Set
+	if !set.Spec.Placement.AffinityAllows(nil) {
+		t.Errorf("got the placement %+v, want any node", set.Spec.Placement)
 	}
 }

@@ -28,7 +28,7 @@ var translated = []row{
 	{"User Group SupplementaryGroups UMask WorkingDirectory", "`user`, `group`, `supplementaryGroups`, `umask` and `workingDir`"},
 	{"DynamicUser", "the existing user of that name, or else a fixed unprivileged ID, with a read-only root and a private `/tmp`"},
 	{"StateDirectory StateDirectoryMode", "a volume at the same path"},
-	{"RuntimeDirectory RuntimeDirectoryMode", "a scratch directory at the same path"},
+	{"RuntimeDirectory RuntimeDirectoryMode", "on a node, the host's directory, which an init step empties. Elsewhere, a scratch directory at the same path"},
 	{"CacheDirectory LogsDirectory BindPaths BindReadOnlyPaths ReadWritePaths", "mounts with a `hostPath`"},
 	{"ConfigurationDirectory", "only its variable"},
 	{"ProtectSystem ProtectHome ProtectKernelTunables ProtectControlGroups ReadOnlyPaths", "`readOnlyPaths`"},

@@ -122,6 +122,8 @@ const (
 	RollbackAcknowledgement
 	// ImplicitUserInUndo keeps a rollback from writing the namespace's own user into a definition.
 	ImplicitUserInUndo
+	// IgnoredLineReports is spec.SecretIgnored, which an earlier leader would take for a change.
+	IgnoredLineReports
 
 	featureCount
 )
@@ -189,6 +191,7 @@ var features = [featureCount]struct {
 	LeaveRecords:            {"ConfirmMembers name", "0.8.0"},
 	RollbackAcknowledgement: {"ConfirmMembers name", "0.8.0"},
 	ImplicitUserInUndo:      {"ConfirmMembers name", "0.8.0"},
+	IgnoredLineReports:      {"ConfirmMembers name", "0.8.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

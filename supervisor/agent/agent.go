@@ -114,6 +114,8 @@ type Options struct {
 
 	// DataDir contains run/, logs/, made/, artifacts/ and images/.
 	DataDir string
+	// GatesDir holds the files through which imported units keep their members stopped. It may be "".
+	GatesDir string
 	// MemberDNS is the address of this node's DNS server, for the members' resolv.conf. If it is empty, members use the
 	// host's resolv.conf.
 	MemberDNS string
@@ -250,7 +252,7 @@ func New(o Options) (*Agent, error) {
 	})
 
 	a.tools = &tools{
-		keeper: o.Keeper, views: o.Views, log: o.Logger, inbox: a.inbox, services: a.services,
+		keeper: o.Keeper, views: o.Views, log: o.Logger, gates: o.GatesDir, inbox: a.inbox, services: a.services,
 		starts: make(keeper.Slots, reconcile.MaxConcurrentSteps), stops: make(keeper.Slots, reconcile.MaxConcurrentSteps),
 	}
 	a.tools.artifacts = artifact.New(artifact.Options{

@@ -101,11 +101,13 @@ func (a *Agent) callHooks(ctx context.Context, r *runtime, set *render.SetFacts,
 		}
 		return
 	}
-	c, due := r.nextCall(now)
-	if !due {
-		return
+	if c, due := r.nextCall(now); due {
+		a.beginCall(ctx, r, c, set, func(hookEnd) {})
 	}
+}
 
+// beginCall runs a hook in its own goroutine, which then calls ended.
+func (a *Agent) beginCall(ctx context.Context, r *runtime, c hooks.Call, set *render.SetFacts, ended func(hookEnd)) {
 	cctx, cancel := context.WithCancel(ctx)
 	r.calling = &calling{c, cancel}
 	j := a.job(r, reconcile.Step{Process: c.Process, Epoch: r.assigned.epoch}, set)
@@ -115,6 +117,7 @@ func (a *Agent) callHooks(ctx context.Context, r *runtime, set *render.SetFacts,
 		end := hookEnd{call: c, assigned: j.assigned}
 		end.results, end.err = j.hooks.Run(cctx, c)
 		a.inbox.finished(j.key, end)
+		ended(end)
 	})
 }
 

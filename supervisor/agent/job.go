@@ -28,6 +28,7 @@ type tools struct {
 	keeper Keeper
 	views  uplink.Views
 	log    *slog.Logger
+	gates  string // Options.GatesDir
 	inbox  *inbox
 	starts keeper.Slots
 	stops  keeper.Slots // separate, so that no stop waits for a start
@@ -60,7 +61,8 @@ type job struct {
 	postponed time.Duration
 }
 
-func (j job) do(ctx context.Context) outcome {
+// run carries out the step.
+func (j job) run(ctx context.Context) outcome {
 	o := outcome{step: j.step, assigned: j.assigned, exec: reconcile.ExecOf(j.record)}
 
 	switch j.step.Do {

@@ -11,6 +11,7 @@ import (
 type postStart struct {
 	known     bool      // whether the hook is due for this exec has been decided
 	pending   bool      // it is due, and has not succeeded
+	deferred  bool      // it is due, but waits for READY=1
 	trouble   string    // why it cannot be run
 	failed    string    // why it failed
 	failures  int       // in a row, across restarts in place
@@ -19,7 +20,7 @@ type postStart struct {
 
 // reset clears the outcome after the process has exited.
 func (h *postStart) reset() {
-	h.pending = false
+	h.pending, h.deferred = false, false
 	h.failed = ""
 	h.restartAt = time.Time{}
 }
@@ -50,18 +51,22 @@ func (p *procRuntime) wantsPost() bool { return p.pid != 0 && p.post.pending && 
 
 // pastPostStart reports whether probes may begin: the postStart hook has succeeded, or the process had none when it was
 // started. While it is unknown what an earlier agent did, it returns false and the process keeps its last state.
-func (p *procRuntime) pastPostStart(proc spec.Process, done *prepared, now time.Time) bool {
+func (p *procRuntime) pastPostStart(t *spec.Template, proc spec.Process, done *prepared, now time.Time) bool {
 	if hooked := spec.AfterExec.In(proc); !p.post.known {
 		switch {
 		case !hooked:
 		case done == nil || done.epoch != p.epoch:
 			return false
 		default:
-			p.post.pending = !done.hooked[proc.Name].Equal(p.exec)
+			isDue := !done.hooked[proc.Name].Equal(p.exec)
+			p.post.deferred = isDue && awaitsReady(t, proc)
+			p.post.pending = isDue && !p.post.deferred
 		}
 		p.post.known = true
 	} else if !hooked {
-		p.post.pending, p.post.failed = false, ""
+		p.post.reset()
+	} else if p.post.deferred && !awaitsReady(t, proc) { // the probe was removed
+		p.post.endDeferral()
 	}
 	if !p.post.pending {
 		return true
@@ -70,3 +75,10 @@ func (p *procRuntime) pastPostStart(proc spec.Process, done *prepared, now time.
 	p.state.Message = ""
 	return false
 }
+
+// awaitsReady reports whether postStart follows the startup probe, as ExecStartPost follows READY=1.
+func awaitsReady(t *spec.Template, proc spec.Process) bool {
+	return t.SystemdDefaults && proc.Startup != nil && proc.Startup.Notify
+}
+
+func (h *postStart) endDeferral() { h.deferred, h.pending = false, true }

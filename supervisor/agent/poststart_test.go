@@ -177,3 +177,25 @@ func TestPostStartWaitsForTheKeeper(t *testing.T) {
 		w.want(0, spec.MemberRunning, true)
 	})
 }
+
+func TestPostStartOfAConvertedUnitFollowsItsReadiness(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		p := hooked("main", "postStart")
+		p.Startup = &spec.Probe{Notify: true, Period: new(spec.Duration(time.Second)), SuccessThreshold: 1, FailureThreshold: 90}
+		defer w.oneStarting(asUnit, p)()
+
+		settle(time.Minute)
+		w.wantReason(0, spec.ReasonStartupPending, "startup probe")
+		if n := runsOf(w.keeper.did(), "/hook/postStart"); n != 0 {
+			t.Errorf("the hook ran %d times before READY=1", n)
+		}
+
+		w.notifies(func(n *keeper.NotifyStatus) { n.Ready = true })
+		settle(3 * time.Second)
+		w.want(0, spec.MemberRunning, true)
+		if n := runsOf(w.keeper.did(), "/hook/postStart"); n != 1 {
+			t.Errorf("the hook ran %d times after READY=1, want once", n)
+		}
+	})
+}

@@ -180,7 +180,7 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 		p.lasted = p.lasted || (!p.seeded && s.Restarts > 0 && r.lasted(now))
 		p.seeded = true
 	}
-	if !p.pastPostStart(proc, r.prepared, now) {
+	if !p.pastPostStart(r.part.Template, proc, r.prepared, now) {
 		return
 	}
 
@@ -223,6 +223,11 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 	p.watch.Contest(r.claims.Others(r.part.Member, p.state.Role))
 
 	st := p.watch.State()
+	if p.post.deferred && st.Started { // the probes begin again after the hook
+		p.post.endDeferral()
+		p.reset(now)
+		return
+	}
 	if !r.prepared.probesCurrent(proc.Name, wanted) {
 		st.Untried, st.WhyUntried = true, ""
 	}

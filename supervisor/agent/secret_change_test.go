@@ -256,3 +256,28 @@ func TestEnvironmentFileOverridesEarlierVariables(t *testing.T) {
 		}
 	})
 }
+
+func TestChangedEnvironmentFileIsReported(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		p := sleeper("main")
+		p.Env = spec.Env{{FromEnvFile: w.secret("env", "A=1\n")}, {FromEnvFile: filepath.Join(w.dir, "secrets", "optional"), Optional: true}}
+		defer w.oneRunning(withTLS(1), p)()
+		w.wantStale()
+
+		for text, want := range map[string][]string{
+			"# a comment\nA='1'": nil,
+			"A=2":                {"env Changed"},
+			"A=1\nB=1":           {"env Changed"},
+			"":                   {"env Changed"},
+			"A=1\nexport B=1":    {"env:2 Ignored"},
+		} {
+			w.secret("env", text)
+			w.wantStale(want...)
+		}
+
+		w.removeSecret("env")
+		w.secret("optional", "C=1")
+		w.wantStale("env Missing", "optional Added")
+	})
+}

@@ -84,7 +84,7 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 			c.stale, c.err = j.disk.StaleCopies()
 		}
 		if c.err == nil {
-			c.stale, c.err = j.renderer.StaleSecrets(ctx, j.keeper, given, execs, c.stale)
+			c.stale, c.err = j.renderer.StaleSecrets(ctx, j.keeper, given, execs, append(c.stale, j.disk.StaleEnvFiles()...))
 		}
 		if c.err == nil {
 			c.newSecrets, c.err = j.disk.NewSecrets()

@@ -210,6 +210,12 @@ func (c *Client) ReloadSet(ctx context.Context, ns, name string, o WriteOptions)
 	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, name) + "/reload", idempotent: true}, o, nil)
 }
 
+// ReloadMember runs the onReload hook of a member's main process, and waits for it. The client must be connected to the member's node.
+func (c *Client) ReloadMember(ctx context.Context, ns, name string) error {
+	_, err := c.write(ctx, call{method: http.MethodPost, path: Members.ObjectPath(ns, name) + "/reload"}, WriteOptions{}, nil)
+	return err
+}
+
 // RequestBackup runs one of a set's backups now. The run gets an ID that is greater than the returned index.
 func (c *Client) RequestBackup(ctx context.Context, ns, set string, req BackupRequest, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, set) + "/backup", body: req, idempotent: true}, o, nil)

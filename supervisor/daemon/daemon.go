@@ -56,6 +56,7 @@ import (
 	"supd/supervisor/node/identity"
 	"supd/supervisor/node/images"
 	"supd/supervisor/node/software"
+	"supd/supervisor/node/takeover"
 	"supd/supervisor/node/trust"
 	"supd/supervisor/node/webhook"
 	"supd/supervisor/pki"
@@ -353,7 +354,7 @@ func (d *Daemon) openGossip() error {
 	}
 	d.digests = &digests{store: d.store, rest: cmp.Or(d.opts.CompareRest, compareRest), log: d.log}
 	d.cluster = &cluster{
-		host:          &hostWatch{node: d.id.Name, dataDir: c.DataDir, view: d.store.View, log: d.log},
+		host:          &hostWatch{node: d.id.Name, dataDir: c.DataDir, socket: c.Socket, view: d.store.View, log: d.log},
 		certificate:   d.creds.Files().Certificate,
 		holdsSeed:     d.creds.HasSeed,
 		store:         d.store,
@@ -458,6 +459,7 @@ func (d *Daemon) openAgent() (err error) {
 		Keeper:         kc,
 		Pools:          d.pools,
 		DataDir:        c.DataDir,
+		GatesDir:       takeover.GatesDir(c.Socket),
 		MemberDNS:      d.dns.members,
 		Privileged:     os.Geteuid() == 0,
 		Heartbeat:      c.Heartbeat.D(),

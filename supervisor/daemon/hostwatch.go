@@ -21,9 +21,9 @@ const checkHostEvery = 5 * time.Second
 
 // hostWatch repeats the checks of supd check, and remembers the findings that harm this node's members.
 type hostWatch struct {
-	node, dataDir string
-	view          func() *state.View
-	log           *slog.Logger
+	node, dataDir, socket string
+	view                  func() *state.View
+	log                   *slog.Logger
 
 	logouts  hostcheck.LogoutWatch // only check uses it
 	oldPaths error                 // the result of followVolumes
@@ -83,7 +83,7 @@ func (w *hostWatch) followVolumes(ctx context.Context, v *state.View) error {
 		}
 		return false
 	}
-	return takeover.FollowAll(ctx, w.dataDir, takeover.Node{Locate: locate, Mounts: mounts})
+	return takeover.FollowAll(ctx, w.dataDir, takeover.Node{Socket: w.socket, Locate: locate, Mounts: mounts})
 }
 
 func membersToCheck(v *state.View, node string) (out []hostcheck.Member) {

@@ -83,6 +83,14 @@ func (s *Server) nodeProbes(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, api.Probes{Probes: probes})
 }
 
+// reloadMember responds when the hook has ended.
+func (s *Server) reloadMember(w http.ResponseWriter, r *http.Request) error {
+	if err := s.opts.Agent.Reload(r.Context(), r.PathValue("ns"), r.PathValue("name")); err != nil {
+		return err
+	}
+	return answer(w, state.Result{}, nil)
+}
+
 // nodeMayStop asks a member of this node whether it may be stopped.
 func (s *Server) nodeMayStop(w http.ResponseWriter, r *http.Request) error {
 	var in api.MayStopRequest

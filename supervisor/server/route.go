@@ -181,6 +181,10 @@ func Routes() []Route {
 		{"POST", ns + "/members/{name}/start", Write, true, (*Server).startMember, "starts a stopped member"},
 		{"POST", ns + "/members/{name}/restart", Write, true, (*Server).restartMember, "restarts one member, respecting `maxUnavailable` and `mayStop`"},
 		{
+			"POST", ns + "/members/{name}/reload", Write, false, (*Server).reloadMember,
+			"runs the `onReload` hook of a member's main process. Send it to the member's node (used by `systemctl reload` after an import)",
+		},
+		{
 			"POST", movePath, Write, true, (*Server).moveMember,
 			`moves a member and its volumes, with body {"to": "n5", "bwLimit": 1048576, "maxDowntime": "10m"}. All fields are optional. Requires access to all namespaces`,
 		},

@@ -86,6 +86,8 @@ type Agent interface {
 	Probes(namespace, member string) ([]spec.ProbeStatus, error)
 	// MayStop asks a member of this node now whether it may be stopped.
 	MayStop(ctx context.Context, q api.MayStopRequest) (api.MayStop, error)
+	// Reload runs the onReload hook of a member of this node now.
+	Reload(ctx context.Context, namespace, member string) error
 	// Exec runs a command beside a live process of a member of this node.
 	Exec(ctx context.Context, namespace, member string, o api.ExecOptions) (Session, error)
 }

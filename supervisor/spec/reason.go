@@ -115,6 +115,7 @@ const (
 	ReasonStopBlocked       = "StopBlocked"
 	ReasonStopTimeout       = "StopTimeout"
 	ReasonStoppedByUser     = "StoppedByUser"
+	ReasonUnitStopped       = "UnitStopped"
 	ReasonStopping          = "Stopping"
 	ReasonSymlinkInTheWay   = "SymlinkInTheWay"
 	ReasonTemplateFailed    = "TemplateFailed"

@@ -21,7 +21,12 @@ const (
 	// SecretTrimmed means that the file is unchanged, but 0.2.0 or an earlier release passed on its byte-order mark or
 	// carriage return.
 	SecretTrimmed = "Trimmed"
+	// SecretIgnored means that an environment file is unchanged, but has lines that set no variable. Path ends in :LINE for the first.
+	SecretIgnored = "Ignored"
 )
+
+// IsChange reports whether the secret was changed, added or removed.
+func (s StaleSecret) IsChange() bool { return s.State != SecretTrimmed && s.State != SecretIgnored }
 
 // DescribeStaleSecrets returns a phrase such as "/etc/a has changed, /etc/b is missing".
 func DescribeStaleSecrets(secrets []StaleSecret) string {
@@ -34,6 +39,8 @@ func DescribeStaleSecrets(secrets []StaleSecret) string {
 			parts[i] = s.Path + " is new"
 		case SecretTrimmed:
 			parts[i] = s.Path + " has a byte-order mark or carriage return that the next start will omit"
+		case SecretIgnored:
+			parts[i] = s.Path + " does not begin with NAME=, so it is ignored as in systemd"
 		default:
 			parts[i] = s.Path + " has changed"
 		}
@@ -46,9 +53,14 @@ func AnySecretMissing(secrets []StaleSecret) bool {
 	return slices.ContainsFunc(secrets, func(s StaleSecret) bool { return s.State == SecretMissing })
 }
 
-// AnySecretChanged reports whether one of the secrets was changed, added or removed, as opposed to only SecretTrimmed.
+// AnySecretChanged reports whether one of the secrets was changed, added or removed.
 func AnySecretChanged(secrets []StaleSecret) bool {
-	return slices.ContainsFunc(secrets, func(s StaleSecret) bool { return s.State != SecretTrimmed })
+	return slices.ContainsFunc(secrets, StaleSecret.IsChange)
+}
+
+// AnySecretOutdated reports whether the member's next start would get other values.
+func AnySecretOutdated(secrets []StaleSecret) bool {
+	return slices.ContainsFunc(secrets, func(s StaleSecret) bool { return s.State != SecretIgnored })
 }
 
 // AnySecretFile reports whether one of the secrets is a file on the node.

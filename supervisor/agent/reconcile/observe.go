@@ -290,7 +290,7 @@ func phase(t *spec.Template, s Observed, obs *state.Observation) {
 	switch {
 	case s.Failure != nil && s.Failure.Reason == spec.ReasonKeeperDown && len(s.Records) > 0:
 		// The processes keep running without the keeper.
-	case s.Failure != nil && s.Failure.Reason == spec.ReasonArtifactDownloading:
+	case s.Failure != nil && (s.Failure.Reason == spec.ReasonArtifactDownloading || s.Failure.Reason == spec.ReasonUnitStopped):
 		obs.Phase = spec.MemberStarting
 		obs.Reason = s.Failure.Reason
 		obs.Message = s.Failure.Message
@@ -485,6 +485,8 @@ func ObserveStopped(p Part, s Observed) state.Observation {
 	switch s.GivenUpWhy {
 	case spec.ReasonHostRebooted:
 		obs.Reason, obs.Message = spec.ReasonHostRebooted, "the member stopped when its host or the keeper went down"
+	case spec.ReasonUnitStopped:
+		obs.Reason, obs.Message = spec.ReasonUnitStopped, "the member stopped with its systemd unit"
 	case spec.ReasonKeeperLost:
 		obs.Reason, obs.Message = spec.ReasonKeeperLost, "the keeper no longer has a record of the member"
 	case spec.ReasonLeaseEnded:

@@ -46,7 +46,7 @@ func (rd Renderer) StaleSecrets(
 	})
 	stale = slices.CompactFunc(stale, func(a, b spec.StaleSecret) bool { return a.Path == b.Path })
 	if len(stale) > maxStaleSecrets && spec.AnySecretChanged(stale) { // the bound must not hide a real change
-		stale = slices.DeleteFunc(stale, func(s spec.StaleSecret) bool { return s.State == spec.SecretTrimmed })
+		stale = slices.DeleteFunc(stale, func(s spec.StaleSecret) bool { return !s.IsChange() })
 	}
 	return stale[:min(len(stale), maxStaleSecrets)], nil
 }

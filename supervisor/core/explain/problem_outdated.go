@@ -8,6 +8,7 @@ import (
 
 // Reasons for members whose files have changed on disk since they started.
 const (
+	reasonLineIgnored    = "LineIgnored"
 	reasonSecretChanged  = "SecretChanged"
 	reasonSecretRemoved  = "SecretRemoved"
 	reasonProgramChanged = "ProgramChanged"
@@ -39,6 +40,12 @@ func (t *setTracer) addOutdated() {
 					p.Next = "running members keep the values that they started with, but cannot start again until you store the secret again. " +
 						"Before you restart a member, copy its values from DATA/run/NAMESPACE/MEMBER/secrets on its node"
 				}
+			})
+		case len(secrets) > 0 && !spec.AnySecretOutdated(secrets):
+			t.addOutdatedMember(m, reasonLineIgnored, func(p *problem) {
+				p.Message, p.Severity = spec.DescribeStaleSecrets(secrets), api.SeverityWarning
+				p.verb = verb{"gets no variable from a line of an environment file", "get no variable from a line of an environment file"}
+				p.Next = "remove export or a byte-order mark from such lines, or delete them. Restart the set if that adds a variable"
 			})
 		case len(secrets) > 0:
 			t.addOutdatedMember(m, reasonSecretChanged, func(p *problem) {

@@ -72,6 +72,7 @@ func (l *problemList) addSet(s *state.Set) {
 	t.addOutdated()
 	t.addProgramReports()
 	t.addUnknownShell()
+	t.addEmptyOldPaths()
 	t.addBackups()
 	t.addArchive()
 	t.addObstacles()

@@ -428,6 +428,13 @@ var reasons = []Reason{
 		"supctl start {member}",
 	},
 	{
+		spec.ReasonUnitStopped,
+		lasting,
+		"a member that was imported from systemd stays down while its unit is stopped, and counts as unavailable",
+		"the member starts after systemctl start on its node, or after that node's next boot",
+		"supctl describe member {member}",
+	},
+	{
 		spec.ReasonStopBlocked,
 		lasting,
 		"supctl stop waits if a member becomes unhealthy or its node stops responding",

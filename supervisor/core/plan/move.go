@@ -54,7 +54,7 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 		return "", noDestination(move, whyNot)
 	}
 
-	if why := unacknowledgedPaths(w.set); why != "" {
+	if why := w.set.WhyVolumesStay(); why != "" {
 		return "", why
 	}
 

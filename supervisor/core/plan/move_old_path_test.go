@@ -44,3 +44,39 @@ func TestConvertedDataLeavesItsHostOnlyAfterAnAcknowledgement(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacementOfAnImportedMemberWaitsForAnImport(t *testing.T) {
+	t.Parallel()
+	converted := func(s *spec.StatefulSetSpec) {
+		s.SystemdDefaults = true
+		s.Volumes = []spec.VolumeSpec{{Name: "data", MountPath: "/srv/data"}}
+	}
+	claim := func(value string) map[string]string {
+		return map[string]string{spec.UnitNodeLabel("default", "web"): value}
+	}
+
+	for name, c := range map[string]struct {
+		labels         map[string]string
+		unread, wantOn string
+	}{
+		"never imported":      {wantOn: "n2"},
+		"imported elsewhere":  {labels: claim("1.ab"), wantOn: "n1"},
+		"paths acknowledged":  {labels: claim("1.ab"), unread: "/srv/data", wantOn: "n2"},
+		"imported for itself": {labels: claim("0.ab"), wantOn: "n5"},
+	} {
+		b := spreadOut(t, 1, converted)
+		b.addNode("n5", c.labels)
+		definition := b.definition(1, "a", converted)
+		definition.Annotations = map[string]string{spec.AnnotationUnreadPaths: c.unread}
+		b.do(definition)
+		b.abandonsAll()
+		b.settle()
+
+		if got := b.places(); got != c.wantOn {
+			t.Errorf("%s: the member is on %q, want %q", name, got, c.wantOn)
+		}
+		if waits := b.plan().Waits; c.wantOn == "n1" && !strings.Contains(waits[0].Sentence(), "--member web-0") {
+			t.Errorf("%s: got the waits %v, want the command for the import", name, waits)
+		}
+	}
+}

@@ -39,7 +39,7 @@ func (p *planner) retainedTarget(vol *state.Volume, move state.Move) (node, why 
 	if len(fit) == 0 {
 		return "", noDestination(move, whyNot)
 	}
-	if why := unacknowledgedPaths(p.view.Set(vol.Namespace, vol.Set)); why != "" {
+	if why := p.view.Set(vol.Namespace, vol.Set).WhyVolumesStay(); why != "" {
 		return "", why
 	}
 	return p.bestForRetained(vol, fit).Name, ""

@@ -250,6 +250,9 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 		if _, why := p.view.MissingClass(w.set, ordinal, n); why != "" {
 			return nil, spec.ReasonNoNode, "its volume " + volume + " is on node " + tied + ", where " + why + p.classAdvice(w, ordinal)
 		}
+		if p.view.LacksOldPaths(w.set, ordinal, n) {
+			return nil, spec.ReasonNoNode, "its volume " + volume + " is on node " + tied + ", which has not imported the service, so " + w.set.OldPathsAdvice(ordinal)
+		}
 		return n, "", ""
 	}
 
@@ -274,6 +277,11 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 			return nil, spec.ReasonNoNode, "no node has joined the cluster"
 		}
 		return nil, spec.ReasonNoNode, "no node is eligible (" + strings.Join(whyNot, ", ") + ")" + p.classAdvice(w, ordinal)
+	}
+
+	fit = slices.DeleteFunc(fit, func(n *state.Node) bool { return p.view.LacksOldPaths(w.set, ordinal, n) })
+	if len(fit) == 0 {
+		return nil, spec.ReasonNoNode, "no eligible node has imported the service, so " + w.set.OldPathsAdvice(ordinal)
 	}
 	return p.best(w, fit, sofar), "", ""
 }

@@ -28,7 +28,7 @@ const usage = `supd-keeper supervises the member processes on one host. It is st
 
 Usage:
   supd-keeper run --dir DIR [--cgroup NAME | --cgroup-root DIR] [--log-file FILE]
-  supd-keeper halt --dir DIR [--cgroup NAME | --cgroup-root DIR]
+  supd-keeper halt --dir DIR [--cgroup NAME | --cgroup-root DIR] [--member NAMESPACE/NAME]
   supd-keeper check-state FILE
   supd-keeper version
 
@@ -37,6 +37,7 @@ Commands:
                exits, and the next keeper on DIR adopts them.
   halt         Stop all members recorded in DIR, whether or not a keeper is running. Each set stops
                from its highest ordinal to its lowest. Stop supd first, or it restarts the members.
+               With --member, stop only that member.
   check-state  Check that this binary can take over the keeper state in FILE.
   version      Print the version and the protocol version.
 
@@ -111,6 +112,7 @@ func haltMain(args []string, stderr io.Writer) int {
 	fs := flag.NewFlagSet("supd-keeper halt", flag.ContinueOnError)
 	fs.DurationVar(&h.inOrder, "in-order", haltInOrder,
 		"time limit for stopping members in order, after which the remaining members are stopped in parallel")
+	fs.StringVar(&h.only, "member", "", "stop only this member, such as default/db-0")
 	if code := o.parse(fs, args, stderr); code != 0 {
 		return code
 	}

@@ -31,6 +31,7 @@ const (
 type halt struct {
 	opts    Options
 	inOrder time.Duration
+	only    string // the one member to stop, or "" for all
 	notify  func(string) error
 	log     *slog.Logger
 
@@ -115,17 +116,21 @@ func (h *halt) stopAll(ctx context.Context) error {
 	for {
 		t, err := h.list(ctx, table.Version, wait)
 		switch {
+		case errors.Is(err, context.DeadlineExceeded) && table.Version == 0: // no table is not an empty one
+			return keeper.ErrDown
 		case errors.Is(err, context.DeadlineExceeded): // nothing has changed
 		case err != nil:
 			return err
 		default:
 			table = t
 		}
+		if h.only != "" {
+			table.Processes = processesOf(table, h.only)
+		}
 
 		left := slices.DeleteFunc(slices.Clone(table.Processes), keeper.Status.Gone)
 		if len(left) == 0 {
-			h.log.Info("all members have stopped", "after", time.Since(h.began).Round(time.Millisecond))
-			return h.client.CloseServices(ctx)
+			return h.finish(ctx, table)
 		}
 		if err := h.notify(extend(haltReport+haltMargin) + fmt.Sprintf("\nSTATUS=Stopping members, processes remaining: %d", len(left))); err != nil {
 			h.log.Warn("failed to notify systemd", "err", err)
@@ -149,6 +154,32 @@ func (h *halt) stopAll(ctx context.Context) error {
 			return fmt.Errorf("timed out waiting for processes to stop (%d remaining): %s", len(left), nameList(left))
 		}
 	}
+}
+
+// finish follows the exit of the last process.
+func (h *halt) finish(ctx context.Context, t keeper.Table) error {
+	took := time.Since(h.began).Round(time.Millisecond)
+	if h.only == "" {
+		h.log.Info("all members have stopped", "after", took)
+		return h.client.CloseServices(ctx)
+	}
+	h.log.Info("the member has stopped", "member", h.only, "after", took)
+
+	// A process that has Failed stays down for the rest of its epoch, but systemctl restart must try it again.
+	ctx, cancel := context.WithTimeout(ctx, haltAnswer)
+	defer cancel()
+	for _, s := range t.Processes {
+		if s.State != keeper.Failed {
+			continue
+		}
+		if err := h.client.GiveUp(ctx, s.Member, s.Epoch); err != nil {
+			return err
+		}
+		if err := h.client.Forget(ctx, s.Member, s.Process); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // list waits for a change of the table, at most for wait.
@@ -196,7 +227,9 @@ func (h *halt) stop(ctx context.Context, now []keeper.Status, left time.Duration
 		call, cancel := context.WithTimeout(ctx, haltAnswer)
 		err := h.client.Halt(call, s.Member, s.Process, left)
 		cancel()
-		if err != nil && !errors.Is(err, keeper.ErrNotFound) {
+		if errors.Is(err, context.DeadlineExceeded) { // a slow disk can delay the keeper
+			delete(h.asked, k)
+		} else if err != nil && !errors.Is(err, keeper.ErrNotFound) {
 			return err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"supd/supervisor/keeper"
 )
 
 // halt runs supd-keeper halt on the fixture's directory.
@@ -96,4 +98,19 @@ func TestHaltEndsInTime(t *testing.T) {
 	if !allGone(tab) || stubborn.LastExit.Signal != "SIGKILL" || !patient.LastExit.At.Before(stubborn.LastExit.At) {
 		t.Errorf("after halt: got %+v, want d/a-2 killed after d/a-0 had stopped", tab)
 	}
+}
+
+func TestHaltOfOneMemberLeavesTheOthers(t *testing.T) {
+	t.Parallel()
+	both(t, func(t *testing.T, r *fixture) {
+		order := r.startSet(t, "d/a-0", "d/a-1")
+		r.halt("--member", "d/a-0")
+		if b, err := os.ReadFile(order); err != nil || string(b) != "a-0\n" {
+			t.Errorf("got the stops %q, %v, want only a-0", b, err)
+		}
+		r.halt("--member", "d/unknown-0")
+		if tab, err := r.List(t.Context(), 0); err != nil || tab.Processes[1].State != keeper.Running {
+			t.Errorf("got %+v, %v, want a-1 to be running", tab, err)
+		}
+	})
 }

@@ -132,10 +132,30 @@ func (d *Dir) show(path string) error {
 	if err := errors.Join(detach(path), os.MkdirAll(path, 0o755)); err != nil {
 		return err
 	}
+	if err := d.leaveNote(path); err != nil {
+		return err
+	}
 	if err := unix.Mount(d.Data, path, "", unix.MS_BIND, ""); err != nil {
 		return fmt.Errorf("cannot mount %s at %s: %w", d.Data, path, err)
 	}
 	return nil
+}
+
+// noteName is the one file in the directory that a volume covers. A snapshot of the disk has no mounts, and shows only that file.
+const noteName = "DATA-MOVED-TO-SUPD.txt"
+
+const noteText = `This directory is only a mount point, and a backup of it does not contain the data.
+supd keeps the data in %s.
+Use that path for snapshots of the disk, hard links and renames.
+`
+
+// leaveNote does without the note on a full disk, because the mount matters more.
+func (d *Dir) leaveNote(path string) error {
+	err := durable.WriteFile(filepath.Join(path, noteName), fmt.Appendf(nil, noteText, d.Data), 0o644)
+	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EROFS) {
+		return nil
+	}
+	return err
 }
 
 // unmount detaches the mount at path, if there is one. A backup that is reading it can finish.
@@ -152,7 +172,10 @@ func vacate(path string) error {
 	if err := unmount(path); err != nil {
 		return err
 	}
-	if isLink(path) || ignoreMissing(unix.Rmdir(path)) == nil {
+	if isLink(path) {
+		return remove(path)
+	}
+	if err := ignoreMissing(os.Remove(filepath.Join(path, noteName))); err == nil && ignoreMissing(unix.Rmdir(path)) == nil {
 		return remove(path)
 	}
 	return rename(path, path+".supd-"+time.Now().UTC().Format("20060102-150405"))

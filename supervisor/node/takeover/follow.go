@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -18,6 +17,8 @@ const packageGrace = time.Minute
 
 // Node is what the cluster knows about this host.
 type Node struct {
+	// Socket is that of the daemon.
+	Socket string
 	// Locate returns the directory of a volume, or "" if it is not on this host.
 	Locate func(namespace, volume string) string
 	// Mounts reports whether a member on this host has a mount at the path.
@@ -25,24 +26,20 @@ type Node struct {
 }
 
 // FollowAll has systemd update the old paths that do not show their volume. It reports those that could mislead a backup,
-// and unfinished moves.
+// unfinished moves, and units that do not control their member.
 func FollowAll(ctx context.Context, dataDir string, node Node) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 
-	files, err := fs.Glob(os.DirFS(recordsDir(dataDir)), "*.json")
-	if len(files) == 0 {
-		return err
+	records, loadErr := LoadAll(dataDir)
+	if len(records) == 0 {
+		return loadErr
 	}
 
 	mounts, err := hostMounts()
-	problems := []error{err}
-	for _, file := range files {
-		r, err := Load(dataDir, strings.TrimSuffix(file, ".json"))
-		if err == nil {
-			err = errors.Join(r.checkFinished(), r.follow(ctx, node, mounts))
-		}
-		problems = append(problems, err)
+	problems := []error{loadErr, err}
+	for _, r := range records {
+		problems = append(problems, r.checkFinished(), r.follow(ctx, node, mounts), r.keepInControl(ctx, node.Socket))
 	}
 	return errors.Join(problems...)
 }

@@ -1,5 +1,5 @@
 // Package takeover changes a host for a systemd service that moves into a set, or back. It keeps the record of the move,
-// blocks the unit, and shows the member's volumes at the service's old paths. Every change is durable and can be repeated.
+// makes the unit control the member, and shows the member's volumes at the service's old paths. Every change is durable and can be repeated.
 package takeover
 
 import (
@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"supd/supervisor/spec"
@@ -37,6 +38,10 @@ type Record struct {
 	Digest string `json:"digest"`
 	// Offered is true from just before the cluster could start the member, until the member is gone.
 	Offered bool `json:"offered,omitempty"`
+	// Replaces means that the unfinished import is for a member that the set already had, without volumes.
+	Replaces bool `json:"replaces,omitempty"`
+	// Bound are the units that have stopped with the service, and must start with it again.
+	Bound []string `json:"bound,omitempty"`
 	// Ran means that the unit or the member was in service, so an undo starts the unit.
 	Ran  bool   `json:"ran,omitempty"`
 	Dirs []*Dir `json:"dirs,omitempty"`
@@ -92,6 +97,19 @@ func Load(dataDir, unit string) (*Record, error) {
 		return nil, fmt.Errorf("cannot read the record of the import in %s: %w", r.file, err)
 	}
 	return r, nil
+}
+
+// LoadAll reads the records of all units. After an error, it still returns the readable ones.
+func LoadAll(dataDir string) (records []*Record, _ error) {
+	files, err := fs.Glob(os.DirFS(recordsDir(dataDir)), "*.json")
+	for _, file := range files {
+		r, loadErr := Load(dataDir, strings.TrimSuffix(file, ".json"))
+		if loadErr == nil {
+			records = append(records, r)
+		}
+		err = errors.Join(err, loadErr)
+	}
+	return records, err
 }
 
 // Save writes the record.

@@ -19,8 +19,8 @@ import (
 
 const unitsDir = "/etc/systemd/system/"
 
-// A dependency can start a disabled unit, and a masked one fails its dependents and its package's scripts. A false
-// condition does neither. The unit also stays enabled, so the units that it wants still start at boot.
+// blockText is the drop-in while the data moves. A dependency can start a disabled unit, and a masked one fails its
+// dependents and its package's scripts. A false condition does neither.
 const blockText = `# supd runs this service. To return it to systemd, run: supd import --unit %s --undo
 [Unit]
 ConditionPathExists=!/
@@ -58,7 +58,7 @@ func Systemctl(ctx context.Context, args ...string) (string, error) {
 // Service returns the unit's full name.
 func (r *Record) Service() string { return r.Unit + ".service" }
 
-// BlockFile is the drop-in that blocks the unit. It sorts last, because a later one could reset the conditions.
+// BlockFile is the drop-in that keeps the unit from running its own server. It sorts last, because a later one could override it.
 func (r *Record) BlockFile() string { return unitsDir + r.Service() + ".d/zz-moved-to-supd.conf" }
 
 // spareBlockFile takes effect if systemctl revert or a configuration manager removes BlockFile.
@@ -71,8 +71,9 @@ func (r *Record) mounter() string { return "supd-paths-" + strings.ReplaceAll(r.
 
 func (r *Record) mounterLink() string { return unitsDir + "sysinit.target.wants/" + r.mounter() }
 
-// Block keeps the unit from starting, and has systemd run mountCommand at every boot.
-func (r *Record) Block(ctx context.Context, mountCommand []string) error {
+// Block keeps the unit from starting, and has systemd mount the old paths at every boot. A unit that controls the member
+// keeps doing so.
+func (r *Record) Block(ctx context.Context, p Programs) error {
 	if err := durable.MkdirAll(filepath.Dir(r.mounterLink()), 0o755); err != nil {
 		return err
 	}
@@ -80,27 +81,49 @@ func (r *Record) Block(ctx context.Context, mountCommand []string) error {
 		return err
 	}
 
-	// Some systems have a read-only /usr/local, and get only the first drop-in.
-	if err := r.writeBlock(r.spareBlockFile()); err != nil && !errors.Is(err, syscall.EROFS) {
-		return err
-	}
-	command := strings.ReplaceAll(strings.Join(xslices.Map(mountCommand, strconv.Quote), " "), "%", "%%")
-	return reloadAfter(ctx,
+	mount := commandLine(p.Supd, "import", "--unit", r.Unit, "--mount", "--data-dir", p.DataDir, "--socket", p.Socket)
+	err := errors.Join(
 		durable.SyncDir(filepath.Dir(r.mounterLink())),
-		durable.WriteFile(unitsDir+r.mounter(), fmt.Appendf(nil, mounterText, r.Service(), command), 0o644),
-		r.writeBlock(r.BlockFile()))
+		durable.WriteFile(unitsDir+r.mounter(), fmt.Appendf(nil, mounterText, r.Service(), mount), 0o644))
+
+	controls, showErr := r.ControlsMember(ctx)
+	if controls || showErr != nil {
+		return reloadAfter(ctx, err, showErr)
+	}
+	return reloadAfter(ctx, err, r.writeDropIns(fmt.Sprintf(blockText, r.Unit)))
 }
 
-func (r *Record) writeBlock(path string) error {
-	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+// commandLine quotes a command for a unit file.
+func commandLine(words ...string) string {
+	return strings.ReplaceAll(strings.Join(xslices.Map(words, strconv.Quote), " "), "%", "%%")
+}
+
+func (r *Record) writeDropIns(text string) error {
+	write := func(path string) error {
+		if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			return err
+		}
+		return durable.WriteFile(path, []byte(text), 0o644)
+	}
+
+	// Some systems have a read-only /usr/local, and get only the first drop-in.
+	if err := write(r.spareBlockFile()); err != nil && !errors.Is(err, syscall.EROFS) {
 		return err
 	}
-	return durable.WriteFile(path, fmt.Appendf(nil, blockText, r.Unit), 0o644)
+	return write(r.BlockFile())
 }
 
-// Unblock reverses Block.
-func (r *Record) Unblock(ctx context.Context) error {
-	return reloadAfter(ctx, remove(r.mounterLink()), remove(unitsDir+r.mounter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
+// Unblock reverses Block and Control.
+func (r *Record) Unblock(ctx context.Context, socket string) error {
+	controls, err := r.ControlsMember(ctx)
+	if controls { // systemd would otherwise take the service for running
+		err = r.Stop(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return reloadAfter(ctx, r.Gate(socket).Remove(),
+		remove(r.mounterLink()), remove(unitsDir+r.mounter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
 }
 
 // reloadAfter has systemd read its files again, unless one of the changes to them has failed.
@@ -114,6 +137,9 @@ func reloadAfter(ctx context.Context, changes ...error) error {
 
 // Stop stops the unit, but not the units that require it.
 func (r *Record) Stop(ctx context.Context) error {
+	if err := r.noteBoundUnits(ctx); err != nil {
+		return err
+	}
 	if _, err := Systemctl(ctx, "stop", "--job-mode=ignore-requirements", r.Service()); err != nil {
 		return err
 	}
@@ -130,12 +156,32 @@ func (r *Record) Stop(ctx context.Context) error {
 	return ignoreMissing(err)
 }
 
-// CheckDependents refuses a service whose unit must be active for another unit to run.
-func (r *Record) CheckDependents(ctx context.Context) error {
-	units, err := Systemctl(ctx, "show", "-P", "BoundBy,RequisiteOf", r.Service())
-	if units != "" {
-		return fmt.Errorf("%s cannot run while this unit is inactive. Replace BindsTo or Requisite there with Wants, and run: systemctl daemon-reload",
-			strings.Join(strings.Fields(units), ", "))
+// noteBoundUnits records the active units with BindsTo, which systemd stops together with the service in any job mode.
+func (r *Record) noteBoundUnits(ctx context.Context) error {
+	units, err := Systemctl(ctx, "show", "-P", "BoundBy", r.Service())
+	if err != nil || units == "" {
+		return err
 	}
-	return err
+	for unit := range strings.FieldsSeq(units) {
+		state, err := Systemctl(ctx, "show", "-P", "ActiveState", "--", unit)
+		if err != nil {
+			return err
+		}
+		if state == "active" {
+			r.Bound = xslices.AppendNew(r.Bound, unit)
+		}
+	}
+	return r.Save()
+}
+
+// Start starts the unit and waits for it. It then starts the units that Stop has taken down with it.
+func (r *Record) Start(ctx context.Context) error {
+	if _, err := Systemctl(ctx, "start", r.Service()); err != nil || len(r.Bound) == 0 {
+		return err
+	}
+	if _, err := Systemctl(ctx, append([]string{"start", "--no-block", "--"}, r.Bound...)...); err != nil {
+		return err
+	}
+	r.Bound = nil
+	return r.Save()
 }

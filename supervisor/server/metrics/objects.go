@@ -83,7 +83,7 @@ func (s sink) members(n Node, namespaces []string) {
 		s.gauge("supd_member_ready", "1 if the member is ready.", oneIf(st.Ready))
 		s.counter("supd_member_restarts_total", "Number of in-place restarts in the member's current epoch.", float64(st.Restarts))
 		s.gauge("supd_member_secrets_outdated",
-			"1 if a secret or secret file has been changed or removed since the member started.", oneIf(len(st.StaleSecrets) > 0))
+			"1 if a secret or secret file has been changed or removed since the member started.", oneIf(spec.AnySecretOutdated(st.StaleSecrets)))
 		s.gauge("supd_member_moving", "1 while the member is being moved or rebuilt.", oneIf(st.Move != nil))
 		s.gauge("supd_member_move_failed", "1 if the member's latest move or rebuild failed.",
 			oneIf(st.Move == nil && st.LastMove != nil && st.LastMove.Stage == spec.MoveFailed))

@@ -340,6 +340,9 @@ func (n *Node) MayStop(context.Context, api.MayStopRequest) (api.MayStop, error)
 	return api.MayStop{MayStop: true}, nil
 }
 
+// Reload always succeeds.
+func (n *Node) Reload(context.Context, string, string) error { return nil }
+
 // Sleep pauses or resumes the agent of a node.
 func (n *Node) Sleep(node string, asleep bool) {
 	n.mu.Lock()

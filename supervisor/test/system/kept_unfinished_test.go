@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"supd/configs/unit"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
 )
@@ -32,7 +31,7 @@ func makeKeptUnfinished(t *testing.T, bin, name string, before func(*client.Clie
 	dev := startDevOf(t, inOwnNetworkOf(t, bin), 0, keptHome, "--nodes", "1")
 	c := console{t, keptBuild(t), dev.ready}
 
-	c.run("node label", nodeName(1), unit.NodeLabel(spec.DefaultNS, "legacy")+"=0") // a converted set runs only on nodes with its label
+	c.run("node label", nodeName(1), spec.UnitNodeLabel(spec.DefaultNS, "legacy")+"=0") // a converted set runs only on nodes with its label
 	c.applyHCL(c.run("convert --volume /data -o hcl -f", filepath.Join(releasedIn, "legacy.service")))
 	c.awaitOutput(keptUnitStart, "exec legacy-0 -- cat /data/starts")
 

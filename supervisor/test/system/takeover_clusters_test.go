@@ -68,13 +68,14 @@ func (c packagedCluster) moveInAndOut(h *manualHosts) {
 	}
 
 	// dpkg-reconfigure runs the same scripts as an upgrade.
-	h.must(2, "dpkg-reconfigure -f noninteractive "+c.pkg+" && ! systemctl is-active "+c.unit+" && "+c.serves)
+	h.must(2, "dpkg-reconfigure -f noninteractive "+c.pkg+" && systemctl is-active "+c.unit)
+	h.until(2, c.serves+" && supctl wait sts/"+c.unit+" --for=healthy")
 	h.must(1, "supctl apply -f set.hcl | grep unchanged && supctl restart "+c.unit+" --wait && supctl status")
 	for host := 1; host <= 3; host++ {
 		h.doInLab("off", strconv.Itoa(host))
 		h.doInLab("boot", strconv.Itoa(host))
-		h.must(host, "mountpoint "+c.dir+" && ! systemctl is-active "+c.unit)
-		h.until(host, c.serves)
+		h.must(host, "mountpoint "+c.dir)
+		h.until(host, "systemctl is-active "+c.unit+" && "+c.serves)
 		h.must(host, "supctl wait sts/"+c.unit+" --for=healthy")
 	}
 

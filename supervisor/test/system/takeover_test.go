@@ -80,7 +80,7 @@ func TestLabUnitsSurviveInterruptedMoves(t *testing.T) {
 					h.doInLab("boot", "1")
 					h.until(1, "supctl get nodes | grep -w Ready")
 				}
-				h.must(1, "systemd-tmpfiles --create ledger.conf && systemctl reset-failed && systemctl start ledger")
+				h.must(1, "systemd-tmpfiles --create ledger.conf && systemctl reset-failed && systemctl start --no-block ledger")
 				finish(next)
 				finish(opposite)
 			}
@@ -100,9 +100,12 @@ func TestLabUnitsAreCheckedBeforeTheyStop(t *testing.T) {
 
 	refuseUnfitImports(h)
 	importSecondLedger(h)
+	controlLedger(h)
+	convertEarlierImport(h)
 	followLedgerVolume(h)
 	abandonFailedUndo(h)
 	importDynamicUser(h)
+	replaceLedgerHost(h)
 }
 
 func refuseUnfitImports(h *manualHosts) {
@@ -122,8 +125,7 @@ func refuseUnfitImports(h *manualHosts) {
 	h.refusesMove(1, importLedger+" 3</srv/ledger/starts", "is not part of the unit")
 	h.refusesMove(1, "supctl cluster freeze && "+importLedger, "frozen")
 	h.must(1, "supctl cluster unfreeze")
-	h.refusesMove(1, "systemd-run -u bound -p BindsTo=ledger.service sleep infinity && "+importLedger, "bound.service cannot run")
-	h.must(1, "systemctl stop bound && "+importLedger+" --dry-run 2>&1 | grep 'writes to /srv/out/lock'")
+	h.must(1, importLedger+" --dry-run 2>&1 | grep 'writes to /srv/out/lock'")
 }
 
 func importSecondLedger(h *manualHosts) {
@@ -133,8 +135,12 @@ func importSecondLedger(h *manualHosts) {
 		h.ledgerRunsAs(host, "systemd")
 		h.must(host, "rm /srv/out/crash && "+command)
 	}
+	h.must(1, `printf '[Unit]\nBindsTo=ledger.service\nAfter=ledger.service\n[Service]\nExecStart=sleep infinity' >/etc/systemd/system/bound.service`)
+	h.must(1, "systemctl start bound")
 	crashThenImport(1, importLedger)
-	h.must(1, "systemctl revert ledger && systemctl start ledger && ! systemctl is-active ledger")
+	h.until(1, "systemctl is-active bound")
+	h.must(1, "systemctl revert ledger && systemctl restart ledger && supctl wait sts/ledger --for=healthy")
+	h.ledgerRunsAs(1, "ledger-0")
 	h.must(1, importLedger+" && ls /etc/systemd/system/ledger.service.d/*")
 
 	h.refusesMove(2, importLedger, join)
@@ -158,6 +164,47 @@ func importSecondLedger(h *manualHosts) {
 	h.must(2, undoLedger)
 	h.ledgerRunsAs(2, "systemd")
 	h.must(1, "kill -0 "+first)
+}
+
+// controlLedger stops the member through its unit after a start that has failed, and after a boot with a disabled unit.
+func controlLedger(h *manualHosts) {
+	h.failsWith(1, "touch /srv/out/broken && systemctl restart ledger", "canceled")
+	h.must(1, "journalctl -u ledger | grep 'ledger-0 is not ready' && rm /srv/out/broken")
+	h.until(1, "systemctl is-active ledger")
+
+	h.must(1, "systemctl disable --now ledger && ! pgrep -x ledger")
+	h.until(1, "supctl status | grep -A3 ledger-0 | grep 'On node h1, run: systemctl start ledger'")
+	h.must(1, "supctl start ledger-0 2>&1 | grep 'On node h1, run: systemctl start ledger' && ! pgrep -x ledger")
+	h.doInLab("off", "1")
+	h.doInLab("boot", "1")
+	h.until(1, "mount --make-rshared / && systemctl is-active ledger && pgrep -x ledger")
+	h.must(1, "systemctl stop ledger && ! pgrep -x ledger && systemctl enable --now ledger && systemctl restart supd")
+	h.must(1, "mkdir /snapshot && unshare -m sh -c 'mount --bind / /snapshot && grep /var/lib/supd/ /snapshot/srv/ledger/*.txt'")
+}
+
+// convertEarlierImport puts the drop-in of 0.7.0 back.
+func convertEarlierImport(h *manualHosts) {
+	pid := h.must(1, "pgrep -ox ledger")
+	h.must(1, `printf '[Unit]\nConditionPathExists=!/\n' | tee /etc/systemd/system/ledger.service.d/zz-* /usr/local/lib/systemd/system/ledger.service.d/zz-*`)
+	h.must(1, "systemctl daemon-reload && systemctl stop ledger && rm /run/supd/units/*")
+	h.until(1, "supctl status | grep 'would not stop member ledger-0'")
+
+	h.must(1, "supd upgrade | grep 'now starts, stops' && systemctl start ledger && kill -0 "+pid)
+	h.must(1, "systemctl stop ledger && ! pgrep -x ledger && systemctl start ledger && supctl wait sts/ledger --for=healthy")
+}
+
+// replaceLedgerHost loses the host of the lower of two members.
+func replaceLedgerHost(h *manualHosts) {
+	h.until(2, "supd import --unit ledger --member ledger-1")
+	h.doInLab("cut", "1")
+	h.until(2, "supctl get node h1 | grep -w Lost")
+	h.must(2, "supctl volume abandon data-ledger-0 --confirm data-ledger-0")
+
+	h.must(3, "rm -rf /srv/out /srv/ledger && sh ledger.sh") // the node has had its label since the move
+	h.until(3, "supctl explain ledger-0 | grep 'has imported the service'")
+	h.must(3, "supd import --unit ledger --member ledger-0")
+	h.ledgerRunsAs(3, "ledger-0")
+	h.must(3, "systemctl stop ledger && ! pgrep -x ledger")
 }
 
 // followLedgerVolume moves the member away and back. The old path must never keep showing the volume that was left behind.

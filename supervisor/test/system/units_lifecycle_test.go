@@ -43,6 +43,11 @@ var lifecycles = []struct{ name, unit, action, systemd, supd, controller string 
 		name: "crash-post", action: "kill -9 $MAIN", systemd: "start;start;",
 		unit: `ExecStartPost=/bin/sh -c "printf 'start;' >>/srv/out/events"` + "\nExecStart=/bin/sleep 1000\nRestart=always",
 	},
+	{
+		name: "post-follows-ready", systemd: "start;ready;post;",
+		unit: `ExecStart=/bin/sh -c "printf 'start;' >>/srv/out/events; sleep 2; printf 'ready;' >>/srv/out/events; systemd-notify --ready; exec sleep 1000"` + "\n" +
+			`ExecStartPost=/bin/sh -c "printf 'post;' >>/srv/out/events"` + "\nType=notify\nNotifyAccess=all",
+	},
 	{name: "no-restart", unit: plainServer, action: "kill $MAIN", systemd: "start;saved on TERM;", supd: "start;saved on TERM;start;"},
 	{
 		name: "watchdog", systemd: "start;saved on ABRT;", supd: "start;saved on TERM;start;",
@@ -54,7 +59,7 @@ var lifecycles = []struct{ name, unit, action, systemd, supd, controller string 
 			"\nUser=daemon\nWatchdogSec=4",
 	},
 	{
-		name: "directory-modes", systemd: "start 755 755;", supd: "start 700 700;",
+		name: "directory-modes", systemd: "start 755 755;", supd: "start 755 700;",
 		unit: `ExecStart=/bin/sh -c "exec server $(stat -c %%a /run/app /var/lib/app)"` + "\nUser=daemon\nRuntimeDirectory=app\nStateDirectory=app",
 	},
 	{

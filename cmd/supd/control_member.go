@@ -1,0 +1,189 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"supd/supervisor/client"
+	"supd/supervisor/keeper"
+	"supd/supervisor/node/takeover"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/xslices"
+)
+
+const (
+	// unitPatience is systemd's default limit for a start or a stop. It applies while the member makes no progress.
+	unitPatience = 90 * time.Second
+	// bootPatience replaces it during a boot, when the other hosts of the quorum may still be starting.
+	bootPatience = 10 * time.Minute
+)
+
+// memberControl is one command of an imported unit.
+type memberControl struct {
+	*app
+	service, socket, keeperDir string
+	namespace, member          string
+}
+
+// controlMemberCommand reads no configuration, so that a mistake there cannot keep a server from stopping.
+func (a *app) controlMemberCommand() *cobra.Command {
+	m := memberControl{app: a}
+	var qualified string
+	cmd := &cobra.Command{
+		Use:    takeover.ControlCommand + " start|stop|reload",
+		Short:  "Control a member on behalf of the systemd unit that it was imported from",
+		Hidden: true,
+		RunE: func(c *cobra.Command, args []string) error {
+			m.namespace, m.member, _ = strings.Cut(qualified, "/")
+			verbs := map[string]func(context.Context) error{"start": m.start, "stop": m.stop, "reload": m.reload}
+			if len(args) != 1 || verbs[args[0]] == nil || slices.Contains([]string{m.service, m.member, m.socket, m.keeperDir}, "") {
+				return usageError{errors.New("only an imported unit runs this command. Use systemctl instead")}
+			}
+			return verbs[args[0]](c.Context())
+		},
+	}
+	cmd.Flags().StringVar(&m.service, "unit", "", "the unit's name")
+	cmd.Flags().StringVar(&qualified, "member", "", "NAMESPACE/NAME of the member")
+	cmd.Flags().StringVar(&m.socket, "socket", "", "the daemon's socket")
+	cmd.Flags().StringVar(&m.keeperDir, "keeper-dir", "", "the keeper's directory")
+	return cmd
+}
+
+func (m memberControl) gate() takeover.Gate {
+	return takeover.GateOf(takeover.GatesDir(m.socket), m.namespace, m.member)
+}
+
+func (m memberControl) dial(timeout time.Duration) (*client.Client, error) {
+	return client.New("unix://"+m.socket, client.Options{RequestTimeout: timeout, NoRetry: true})
+}
+
+// stop only prevents starts. The unit's next command has the keeper stop the processes.
+func (m memberControl) stop(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, unitPatience)
+	defer cancel()
+	return m.gate().Close(ctx, m.service)
+}
+
+func (m memberControl) reload(ctx context.Context) error {
+	api, err := m.dial(bootPatience) // the hook has its own timeout
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	return api.ReloadMember(ctx, m.namespace, m.member)
+}
+
+// start returns when the member is ready, or when systemd stops the unit. After a failure it keeps waiting, because the member
+// can still start, and the unit must then be able to stop it.
+func (m memberControl) start(ctx context.Context) error {
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
+	defer stop()
+
+	api, err := m.dial(5 * time.Second)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	k := keeper.Dial(filepath.Join(m.keeperDir, "keeper.sock"))
+	defer k.Close()
+
+	if err := m.gate().Open(m.service); err != nil {
+		return err
+	}
+
+	patience := unitPatience
+	if phase, err := takeover.Systemctl(ctx, "show", "-P", "SystemState"); err == nil && (phase == "initializing" || phase == "starting") {
+		patience = bootPatience
+	}
+	var told string
+	for began, pause := time.Now(), time.Duration(0); retry.Pause(ctx, pause); {
+		progress := m.readProgress(ctx, api, k)
+		if progress.isReady {
+			return nil
+		}
+		if progress.why != told && time.Since(began) > time.Second {
+			told = progress.why
+			fmt.Fprintf(m.stdout, "Waiting for member %s: %s\n", m.member, told)
+		}
+
+		pause = min(max(pollEvery, time.Since(began)/10), time.Second)
+		if progress.hasFailed || (!progress.isWorking && time.Since(began) > patience) {
+			m.failStart(ctx, progress.why)
+			pause = 2 * time.Second
+		}
+	}
+	return nil
+}
+
+func (m memberControl) failStart(ctx context.Context, why string) {
+	wasWaiting, err := takeover.CancelStart(ctx, m.service)
+	if wasWaiting {
+		fmt.Fprintf(m.stderr, "Member %s is not ready: %s. It starts automatically once it can. For details, run: %s\n",
+			m.member, why, spec.WithNamespace("supctl explain "+m.member, m.namespace))
+	}
+	if err != nil && ctx.Err() == nil {
+		fmt.Fprintf(m.stderr, "warning: %v\n", err)
+	}
+}
+
+func (m memberControl) readProgress(ctx context.Context, api *client.Client, k *keeper.Client) startProgress {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+
+	member, _, err := client.Get[spec.Member](ctx, api, client.Members, m.namespace, m.member, client.ReadOptions{})
+	if err != nil {
+		return startProgress{why: err.Error()}
+	}
+	table, err := k.List(ctx, 0)
+	if err != nil {
+		return startProgress{why: err.Error()}
+	}
+	version, err := api.ServerVersion(ctx)
+	if err != nil {
+		return startProgress{why: err.Error()}
+	}
+
+	isOwn := func(s keeper.Status) bool { return s.Member == m.namespace+"/"+m.member }
+	return judgeStart(member, member.Spec.Node == version.Node, xslices.Filter(table.Processes, isOwn))
+}
+
+// startProgress is how far a member has come in its start.
+type startProgress struct {
+	isReady, hasFailed bool
+	// isWorking means that the current stage has a timeout of its own.
+	isWorking bool
+	why       string
+}
+
+// judgeStart believes the cluster's report only for processes that the keeper is running, because the report may predate
+// the unit's stop.
+func judgeStart(member *spec.Member, isLocal bool, processes []keeper.Status) startProgress {
+	status := member.Status
+	isReported := func(p spec.ProcessStatus) bool {
+		return slices.ContainsFunc(processes, func(s keeper.Status) bool { return s.State == keeper.Running && s.PID == p.PID })
+	}
+	isCurrent := !isLocal || xslices.Count(status.Processes, isReported) == len(status.Processes)
+
+	progress := startProgress{isReady: status.Ready && isCurrent, why: describeMember(member)}
+	if status.Ready && !isCurrent {
+		progress.why = "the cluster has not recorded its last stop"
+	}
+	progress.isWorking = slices.Contains([]string{spec.ReasonInit, spec.ReasonStartupPending, spec.ReasonPostStartPending}, status.Reason)
+	progress.hasFailed = status.Stopped != nil
+	for _, s := range processes {
+		if hasExited := s.Restarts > 0 || s.State == keeper.Backoff || s.State == keeper.Failed; hasExited && s.State != keeper.Stopped {
+			progress.hasFailed, progress.why = true, "process "+s.Process+" has exited"
+		}
+	}
+	return progress
+}

@@ -1,0 +1,69 @@
+package agent
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"supd/supervisor/node/takeover"
+	"supd/supervisor/spec"
+)
+
+func asUnit(s *spec.StatefulSetSpec, t *spec.Template) {
+	s.SystemdDefaults, t.SystemdDefaults = true, true
+}
+
+func TestMemberStaysDownWhileItsUnitIsStopped(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		dir := filepath.Join(w.dir, "gates")
+		gate := takeover.GateOf(dir, "default", "web-0")
+		w.put(asUnit, sleeper("main"))
+		w.reserve(1)
+		defer w.running(func(o *Options) { o.GatesDir = dir })()
+		w.start(0)
+		settle(2 * time.Second)
+
+		if err := gate.Close(t.Context(), "app.service"); err != nil {
+			t.Fatal(err)
+		}
+		if err := w.keeper.Stop(t.Context(), "default/web-0", "main"); err != nil {
+			t.Fatal(err)
+		}
+		settle(2 * time.Second)
+		w.wantReason(0, spec.ReasonUnitStopped, "stopped with its systemd unit")
+
+		w.start(0)
+		settle(time.Minute)
+		w.want(0, spec.MemberStarting, false)
+		w.wantReason(0, spec.ReasonUnitStopped, "On node n1, run: systemctl start app.service")
+		if n := runsOf(w.keeper.did(), "start default/web-0"); n != 1 {
+			t.Errorf("got %d starts, want only the one before the stop", n)
+		}
+
+		if err := gate.Open("app.service"); err != nil {
+			t.Fatal(err)
+		}
+		settle(2 * time.Second)
+		w.want(0, spec.MemberRunning, true)
+	})
+}
+
+func TestReloadOfOneMemberNeedsNoLeader(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		var agent *Agent
+		w.made = func(a *Agent) { agent = a }
+		defer w.oneRunning(asUnit, hooked("main", "onReload"))()
+		w.setCut(true)
+		settle(time.Minute)
+
+		if err := agent.Reload(t.Context(), "default", "web-0"); err != nil || runsOf(w.keeper.did(), "/hook/onReload") != 1 {
+			t.Errorf("got %v after the calls %q, want one run of the hook", err, w.keeper.did())
+		}
+		if err := agent.Reload(t.Context(), "default", "web-1"); err == nil || !strings.Contains(err.Error(), "not running") {
+			t.Errorf("for an unknown member, got %v, want a refusal", err)
+		}
+	})
+}

@@ -1,0 +1,150 @@
+package takeover
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+)
+
+// ControlCommand is the command of supd that an imported unit runs in place of its server.
+const ControlCommand = "control-member"
+
+// controlText makes the unit stand for its member. Whenever the member may be running, the unit must be active or activating,
+// because systemd runs no command to stop any other unit:
+//   - The start command never fails or times out. It cancels the start job instead.
+//   - The stop is in ExecStopPost, which also follows an unfinished start.
+//
+// The unit is only ordered after supd, so that supd's restarts do not stop the units that require it.
+// The prefix + lifts the unit's sandbox. The last group resets the settings that apply despite that prefix, and that could
+// make a command fail or change the member's files.
+const controlText = `# supd runs this service as member %[1]s. To return it to systemd, run: supd import --unit %[2]s --undo
+[Unit]
+After=supd.service supd-members.service supd-keeper.service
+ConditionPathExists=
+AssertPathExists=
+StartLimitIntervalSec=0
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+Restart=no
+TimeoutSec=infinity
+KillMode=control-group
+KillSignal=SIGTERM
+ExecCondition=
+ExecStartPre=
+ExecStart=
+ExecStart=+:%[3]s start
+ExecStartPost=
+ExecReload=
+%[4]sExecStop=
+ExecStopPost=
+ExecStopPost=-+:%[3]s stop
+ExecStopPost=+:%[5]s
+
+User=
+Group=
+SupplementaryGroups=
+DynamicUser=no
+PAMName=
+WorkingDirectory=/
+Environment=
+EnvironmentFile=
+LoadCredential=
+RuntimeDirectory=
+StateDirectory=
+CacheDirectory=
+LogsDirectory=
+ConfigurationDirectory=
+BindPaths=
+TemporaryFileSystem=
+PrivateTmp=no
+PIDFile=
+WatchdogSec=0
+MemoryMax=infinity
+TasksMax=infinity
+StandardOutput=journal
+StandardError=journal
+`
+
+// membersCgroup is the cgroup that supd's units give the keeper.
+const membersCgroup = "/sys/fs/cgroup/system.slice/supd-cgroup.service"
+
+// Programs are the paths that the commands of an imported unit need.
+type Programs struct{ Supd, Keeper, DataDir, Socket, KeeperDir string }
+
+// Gate returns the member's gate, given the daemon's socket.
+func (r *Record) Gate(socket string) Gate { return GateOf(GatesDir(socket), r.Namespace, r.Member()) }
+
+// Control makes the unit start, stop and reload the member. The unit's own server must not be running.
+func (r *Record) Control(ctx context.Context, p Programs) error {
+	member := r.Namespace + "/" + r.Member()
+	control := commandLine(p.Supd, ControlCommand, "--unit", r.Service(), "--member", member, "--socket", p.Socket, "--keeper-dir", p.KeeperDir)
+	halt := commandLine(p.Keeper, "halt", "--dir", p.KeeperDir, "--cgroup-root", membersCgroup, "--member", member)
+
+	// systemctl reload-or-restart must still restart a service that cannot reload.
+	canReload, err := Systemctl(ctx, "show", "-P", "CanReload", r.Service())
+	if err != nil {
+		return err
+	}
+	var reload string
+	if canReload == "yes" {
+		reload = "ExecReload=+:" + control + " reload\n"
+	}
+	return reloadAfter(ctx, r.writeDropIns(fmt.Sprintf(controlText, r.Member(), r.Unit, control, reload, halt)))
+}
+
+// ControlsMember reports whether systemd has loaded the drop-in of Control.
+func (r *Record) ControlsMember(ctx context.Context) (bool, error) {
+	commands, err := Systemctl(ctx, "show", "-P", "ExecStart", r.Service())
+	return strings.Contains(commands, " "+ControlCommand+" "), err
+}
+
+// IsOnlyBlocked reports whether the import has finished with the drop-in of 0.7.0, which does not control the member.
+func (r *Record) IsOnlyBlocked() bool {
+	for _, path := range []string{r.BlockFile(), r.spareBlockFile()} {
+		if text, err := os.ReadFile(path); err == nil {
+			return r.Phase == Imported && !strings.Contains(string(text), ControlCommand)
+		}
+	}
+	return false
+}
+
+// Activate starts the unit without waiting for the member. Only a unit that controls the member may start, because any
+// other would run a second server.
+func (r *Record) Activate(ctx context.Context) error {
+	controls, err := r.ControlsMember(ctx)
+	if controls {
+		_, err = Systemctl(ctx, "start", "--no-block", r.Service())
+	}
+	return err
+}
+
+// keepInControl starts a unit that has not run since the boot, as a disabled one has not. Its member starts regardless.
+func (r *Record) keepInControl(ctx context.Context, socket string) error {
+	gate, err := r.Gate(socket).Read()
+	if err != nil || gate.Unit != "" || r.Phase != Imported {
+		return err
+	}
+
+	const unreached = "systemctl stop %s would not stop member %s, because %s. Run: %s"
+	if r.IsOnlyBlocked() {
+		return fmt.Errorf(unreached, r.Unit, r.Member(), "an earlier version has imported the unit", "supd upgrade")
+	}
+	if target, err := os.Readlink(unitsDir + r.Service()); err == nil && target == os.DevNull {
+		return fmt.Errorf(unreached, r.Unit, r.Member(), "the unit is masked", "systemctl unmask "+r.Unit)
+	}
+	return r.Activate(ctx)
+}
+
+// CancelStart makes a waiting systemctl start fail, and leaves the unit activating. It reports whether one was waiting.
+func CancelStart(ctx context.Context, service string) (bool, error) {
+	jobs, err := Systemctl(ctx, "list-jobs", "--no-legend", "--full", service)
+	job := strings.Fields(jobs) // ID, unit, type and state
+	if err != nil || len(job) < 3 || job[2] != "start" {
+		return false, err
+	}
+	_, err = Systemctl(ctx, "cancel", job[0])
+	return true, err
+}

@@ -1,0 +1,105 @@
+package takeover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/flock"
+	"supd/supervisor/sys/retry"
+)
+
+// Gate is the file through which an imported unit keeps its member from starting. The unit needs neither the daemon nor a
+// leader for that. The file is below /run, so no stop outlasts a reboot.
+type Gate string
+
+// GateState is the content of a Gate. It is zero until the unit starts for the first time after a boot.
+type GateState struct {
+	Unit   string `json:"unit"`
+	Closed bool   `json:"closed,omitempty"`
+	// ClosedAt is the time of the unit's latest stop.
+	ClosedAt time.Time `json:"closedAt,omitzero"`
+}
+
+// GatesDir returns the directory of the gates, given the daemon's socket.
+func GatesDir(socket string) string { return filepath.Join(filepath.Dir(socket), "units") }
+
+// GateOf returns a member's gate in dir.
+func GateOf(dir, namespace, member string) Gate {
+	return Gate(filepath.Join(dir, namespace+"."+member))
+}
+
+func (g Gate) lockPath() string { return string(g) + ".lock" }
+
+// Read returns the gate's state.
+func (g Gate) Read() (state GateState, _ error) {
+	text, err := os.ReadFile(string(g))
+	if err != nil {
+		return state, ignoreMissing(err)
+	}
+	return state, json.Unmarshal(text, &state)
+}
+
+func (g Gate) write(state GateState) error {
+	text, err := json.Marshal(state)
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		os.MkdirAll(filepath.Dir(string(g)), 0o700),
+		os.WriteFile(g.lockPath(), nil, 0o600),
+		durable.WriteFile(string(g), text, 0o600))
+}
+
+// Open lets the member start.
+func (g Gate) Open(unit string) error {
+	was, err := g.Read()
+	return errors.Join(err, g.write(GateState{Unit: unit, ClosedAt: was.ClosedAt}))
+}
+
+// Close refuses further starts, and waits for those in progress. The keeper then knows every process of the member.
+func (g Gate) Close(ctx context.Context, unit string) error {
+	if err := g.write(GateState{Unit: unit, Closed: true, ClosedAt: time.Now()}); err != nil {
+		return err
+	}
+	for {
+		lock, err := lockFile(g.lockPath())
+		if err == nil {
+			return flock.Release(lock)
+		}
+		if !errors.Is(err, syscall.EWOULDBLOCK) || !retry.Pause(ctx, 20*time.Millisecond) {
+			return fmt.Errorf("cannot wait for the member's start to end: %w", err)
+		}
+	}
+}
+
+// Pass calls start unless the gate is closed, and makes Close wait meanwhile.
+func (g Gate) Pass(start func()) (_ GateState, err error) {
+	lock, err := os.Open(g.lockPath())
+	if ignoreMissing(err) != nil {
+		return GateState{}, err
+	}
+	if err != nil { // no unit stands for this member
+		start()
+		return GateState{}, nil
+	}
+	defer func() { err = errors.Join(err, flock.Release(lock)) }()
+
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_SH); err != nil {
+		return GateState{}, err
+	}
+	state, err := g.Read()
+	if err == nil && !state.Closed {
+		start()
+	}
+	return state, err
+}
+
+// Remove deletes the gate.
+func (g Gate) Remove() error { return errors.Join(remove(string(g)), remove(g.lockPath())) }

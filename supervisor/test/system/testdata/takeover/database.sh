@@ -1,0 +1,128 @@
+#!/bin/sh
+# database.sh SERVER ACTION does what a host's own scripts do to one of Debian's databases. They know nothing about supd.
+set -eu
+server=$1
+cd /
+
+case $server in
+  mariadb)
+    unit=mariadb dir=/var/lib/mysql program=mariadbd log=/var/log/mysql/error.log
+    reset() { mariadb -e 'CREATE OR REPLACE DATABASE app; CREATE TABLE app.t (n SERIAL, word TEXT)'; }
+    put() { mariadb app -e "INSERT INTO t (word) VALUES ('$1')"; }
+    rows() { mariadb app -Ne 'SELECT word FROM t ORDER BY n'; }
+    reopen() { mariadb-admin --local flush-error-log; }
+    ;;
+  postgres)
+    version=$(ls /etc/postgresql)
+    unit=postgresql@$version-main dir=/var/lib/postgresql/$version/main program=postgres log=/var/log/postgresql/server.log
+    sql() { runuser -u postgres -- psql -XAtq -v ON_ERROR_STOP=1 -c "$1"; }
+    reset() { sql 'SET client_min_messages = error; DROP TABLE IF EXISTS t; CREATE TABLE t (n serial, word text)'; }
+    put() { sql "INSERT INTO t (word) VALUES ('$1')"; }
+    rows() { sql 'SELECT word FROM t ORDER BY n'; }
+    reopen() { systemctl reload "$unit" && sql 'SELECT pg_rotate_logfile()' >/dev/null; }
+    ;;
+  redis)
+    unit=redis-server dir=/var/lib/redis program=redis-server log=/var/log/redis/redis-server.log
+    call() { redis-cli -e -s /run/redis/redis.sock "$@"; }
+    reset() { call del t >/dev/null; }
+    put() { call rpush t "$1" >/dev/null; }
+    rows() { call lrange t 0 -1; }
+    reopen() { call save >/dev/null; }
+    ;;
+esac
+
+configure() {
+  case $server in
+    mariadb)
+      install -d -o mysql /var/log/mysql
+      printf '[mariadbd]\nlog_error=%s\ninnodb_log_file_size=8M\n' "$log" >/etc/mysql/conf.d/small.cnf
+      chown -R mysql: "$dir"
+      ;;
+    postgres) # Debian's unit forks
+      mkdir -p "/etc/systemd/system/$unit.service.d"
+      cat >"/etc/systemd/system/$unit.service.d/foreground.conf" <<END
+[Service]
+Type=notify
+User=postgres
+PIDFile=
+KillMode=mixed
+KillSignal=SIGINT
+ExecStop=
+ExecReload=
+ExecReload=/bin/kill -HUP \$MAINPID
+ExecStart=
+ExecStart=/usr/lib/postgresql/$version/bin/postgres -c config_file=/etc/postgresql/$version/main/postgresql.conf \\
+  -c logging_collector=on -c log_directory=/var/log/postgresql -c log_filename=server.log -c ssl=off
+END
+      ;;
+    redis) echo 'unixsocket /run/redis/redis.sock' >>/etc/redis/redis.conf ;;
+  esac
+}
+
+stop() {
+  systemctl stop "$unit"
+  if pgrep -x "$program"; then
+    echo "the server has outlived systemctl stop"
+    exit 1
+  fi
+}
+
+case $2 in
+  install)
+    configure
+    # The application writes when it starts, and again some time after it was asked to stop.
+    cat >"/etc/systemd/system/app-$server.service" <<END
+[Unit]
+Requires=$unit.service
+After=$unit.service
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh /root/database.sh $server put app-started
+ExecStop=sleep 2
+ExecStop=sh /root/database.sh $server put app-saved
+[Install]
+WantedBy=multi-user.target
+END
+    systemctl unmask -q "$unit"
+    systemctl enable -q --now "$unit"
+    ;;
+  import)
+    systemctl cat "$unit" | supctl convert -f - --name "$unit" --volume "$dir" -o hcl | sed '/^statefulset/a min_ready = "500ms"' >"/root/$server.hcl"
+    supd import --unit "$unit" -f "/root/$server.hcl"
+    ;;
+  maintain)
+    reset
+    put before-backup
+    stop
+    rm -rf "/root/$server.backup"
+    cp -a "$dir/." "/root/$server.backup"
+    systemctl start "$unit"
+    put after-backup
+    rows
+
+    stop
+    find "$dir" -mindepth 1 -delete
+    cp -a "/root/$server.backup/." "$dir"
+    systemctl start "$unit"
+    put after-restore
+
+    mv "$log" "$log.1"
+    reopen
+    timeout 30 sh -c "until [ -e $log ]; do sleep 0.1; done"
+
+    pid=$(pgrep -ox "$program")
+    deb-systemd-invoke restart "$unit.service"
+    [ "$(pgrep -ox "$program")" != "$pid" ] || echo "the package's restart did nothing"
+    systemctl enable -q --now "app-$server"
+    ;;
+  finish)
+    systemctl start "app-$server" # waits for the job of the boot
+    rows
+    systemctl disable -q --now "app-$server"
+    ;;
+  put) put "$3" ;;
+  stop) stop ;;
+  start) systemctl start --no-block "$unit" ;;
+  serves) systemctl -q is-active "$unit" && rows ;;
+esac
