@@ -138,7 +138,6 @@ var heavy = map[string][]string{
 	"github.com/hashicorp/memberlist":            {"netid/gossip"},
 	"github.com/klauspost/compress":              {"supervisor/agent/artifact", "supervisor/programs/dbmanager/pgarchive", "supervisor/node/images"},
 	"github.com/aws":                             {"supervisor/programs/dbmanager/bucket"},
-	"github.com/rhnvrm/simples3":                 {"supervisor/programs/dbmanager/bucket"},
 	"oras.land/oras-go/v2":                       {"supervisor/node/images"},
 	"github.com/containerd/containerd/v2":        {"supervisor/node/images"},
 	"github.com/mikelolasagasti/xz":              {"supervisor/agent/artifact"},

@@ -108,7 +108,7 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	whyUnfit := cmp.Or(x.whyWeakened(), a.WhyNoElection, x.whyReplicaUnfit())
 	a.WhyNoSuccessor = cmp.Or(whyUnfit, x.whyNoneStreams(a.Streaming), x.whyReplicaImpaired(), x.whyTooFarBehind(a), x.whySlotsWouldBeLost(a))
 	a.WhyNoFailover = cmp.Or(whyUnfit, x.whyFrozen(), x.whyNoneStreams(a.Streaming), x.whyCommitsWouldWait(a.Streaming),
-		x.whyReplicaImpaired(), x.whyAllAreFull(), a.whyAllLag())
+		x.whyReplicaImpaired(), x.whyAllAreFull(), a.whyAllLag(), x.whyAllLackLibraries())
 	if a.WhyNoFailover == "" {
 		a.WhyNoFailover = x.whyHostIsNeeded()
 		a.OnlyHostLoss = a.WhyNoFailover != ""

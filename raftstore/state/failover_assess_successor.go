@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"supd/supervisor/spec"
@@ -107,6 +108,18 @@ func (x assessor) whyAllAreFull() string {
 		return ""
 	}
 	return "no replica has space left on its disk"
+}
+
+// whyAllLackLibraries objects if no replica could run everything that the primary runs. It never delays a change of primary.
+func (x assessor) whyAllLackLibraries() (why string) {
+	for _, m := range slices.Backward(x.view.replicasOf(x.set)) {
+		missing := m.LibrariesBehind(x.primary)
+		if len(missing) == 0 {
+			return ""
+		}
+		why = "no replica has all libraries that the databases use. Node " + m.Node + " lacks " + strings.Join(missing, ", ")
+	}
+	return why
 }
 
 // whySuccessorCannotCommit objects if the commits of a promoted replica would wait until another member has rejoined.

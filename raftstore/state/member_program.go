@@ -2,6 +2,7 @@ package state
 
 import (
 	"iter"
+	"slices"
 	"strings"
 )
 
@@ -26,7 +27,7 @@ type ProgramReport struct {
 	InLayer string `json:"inLayer,omitempty"`
 	// KeptLayer is the path on the node of such data from an earlier start.
 	KeptLayer string `json:"keptLayer,omitempty"`
-	// Notices has a line for each condition of a running database that users should know about. No decision depends on them.
+	// Notices has a line for each condition of a running database that users should know about. Only LibrariesNotice affects a decision.
 	Notices NoticeList `json:"notices,omitempty"`
 }
 
@@ -40,6 +41,24 @@ const FilesNotice = "files"
 
 // LargestNotice exists while the disk of a database is filling up. Its detail names the largest part of the data directory.
 const LargestNotice = "largest"
+
+// LibrariesNotice lists the libraries that a member's databases use, and that its host lacks.
+const LibrariesNotice = "libraries-missing"
+
+// LibrariesBehind returns the missing libraries of m that other does not miss. A library that all hosts lack makes no member worse.
+func (m *Member) LibrariesBehind(other *Member) []string {
+	theirs := other.missingLibraries()
+	return slices.DeleteFunc(m.missingLibraries(), func(name string) bool { return slices.Contains(theirs, name) })
+}
+
+func (m *Member) missingLibraries() []string {
+	for word, detail := range m.Notices().All() {
+		if word == LibrariesNotice {
+			return strings.Split(detail, ", ")
+		}
+	}
+	return nil
+}
 
 // All returns the words and their details.
 func (l NoticeList) All() iter.Seq2[string, string] {

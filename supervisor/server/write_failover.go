@@ -45,7 +45,7 @@ func (s *Server) requestPrimary(w http.ResponseWriter, r *http.Request, to strin
 	}
 
 	v := s.opts.Store.View()
-	warn(w, explain.SlotWarnings(v, ns, name)...)
+	warn(w, explain.SuccessorWarnings(v, ns, name)...)
 	warn(w, explain.VersionWarnings(v, ns, name)...)
 	warn(w, explain.DriftWarnings(v, ns, name)...)
 	return s.proposeAndAnswer(w, r, &state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: asked, Silent: s.silentMembers(v, ns, name)})

@@ -4,7 +4,8 @@ statefulset "maria" {
   failover {}
   volume "data" { mount_path = "/var/lib/mysql" }
   process "mariadb" {
-    image = "mariadb"
+    image    = "mariadb"
+    settings = { log_bin_trust_function_creators = 1 } # lets applications create triggers and functions
     env = [
       { name = "MARIADB_DATABASE", value = "app" },
       { name = "MARIADB_USER", value = "app" },

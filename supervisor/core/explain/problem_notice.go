@@ -80,6 +80,19 @@ var notices = map[string]notice{
 		message: "the rest of the configuration is in effect, but these databases differ from the definition",
 		next:    "repair the database and reload the set, or correct the definition",
 	},
+	"events-stopped": {
+		reason:  "EventsStopped",
+		verb:    verb{"has scheduled events that do not run", "have scheduled events that do not run"},
+		message: "the scheduler is off, or these events have not followed a change of primary",
+		next: `make sure that the set's settings have event_scheduler = "ON". Then run ALTER EVENT with ENABLE or DISABLE for each, as its definer. ` +
+			"Check first whether an event that runs once has already run",
+	},
+	state.LibrariesNotice: {
+		reason:  "LibraryMissing",
+		verb:    verb{"cannot run everything in its databases", "cannot run everything in their databases"},
+		message: "lacks libraries that the databases use",
+		next:    "install the packages of those extensions or plugins on that node. Until then, a change of primary prefers other members",
+	},
 	"snapshot-failed": {
 		reason:  "SnapshotNotSaved",
 		verb:    verb{"cannot save its snapshot", "cannot save their snapshots"},
@@ -106,6 +119,9 @@ func (t *setTracer) addNotices(m *state.Member) {
 
 		t.addProgramMember(m, n.reason, func(p *problem) {
 			p.verb, p.Message, p.Next = n.verb, n.message, n.next
+			if word == state.LibrariesNotice {
+				p.Message = "node " + m.Node + " " + p.Message
+			}
 			if detail != "" {
 				p.Message += ": " + detail
 			}

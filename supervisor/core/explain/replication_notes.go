@@ -43,6 +43,7 @@ var noticePredicates = map[string]string{
 		"Remove the option, and rebuild the replicas",
 	"memory-tables": "has MEMORY tables, which are empty on a new or restarted replica. " +
 		"An update of an older row breaks that replica, and can block all commits. Empty the tables, and convert them to InnoDB",
+	"myisam-tables": "has MyISAM or Aria tables. After a crash, those can keep a part of a statement that no replica has. Convert them to InnoDB",
 	"no-manager": "runs its checks without the database manager, which is slower, and leaves the server unattended while supd is down. " +
 		"The member's log has the reason. To start a new manager, restart the member",
 	"session-commits": "has a role or database with a weakened synchronous_commit, whose commits a failover can lose",
@@ -154,8 +155,8 @@ func lagUnit(s *state.Set) string {
 	return mainProgram(s).Facts().LagUnit
 }
 
-// SlotWarnings warns of the replication slots that a change of a set's primary could lose.
-func SlotWarnings(v *state.View, ns, name string) []string {
+// SuccessorWarnings warns of the replication slots that a change of a set's primary could lose, and of the replicas that lack libraries.
+func SuccessorWarnings(v *state.View, ns, name string) []string {
 	primary := v.PrimaryOf(v.Set(ns, name))
 	if primary == nil {
 		return nil
@@ -163,6 +164,11 @@ func SlotWarnings(v *state.View, ns, name string) []string {
 
 	var warnings []string
 	for _, m := range v.SetMembers(ns, name) {
+		if missing := m.LibrariesBehind(primary); len(missing) > 0 {
+			warnings = append(warnings, fmt.Sprintf("node %s lacks %s, so statements that need those libraries fail if %s becomes the primary",
+				m.Node, human.List(missing), m.Name()))
+		}
+
 		word := m.Report().Status.Findings.Notice
 		predicate, known := noticePredicates[word]
 		if !known || !strings.HasPrefix(word, slotNotices) {

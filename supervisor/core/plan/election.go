@@ -242,9 +242,16 @@ func (p *planner) betterIsApplying(w *setPlan, r *state.Replication, winner *sta
 func handicaps(w *setPlan, r *state.Replication) []func(*state.Member) bool {
 	isNewer := func(m *state.Member) bool { return slices.ContainsFunc(w.members, m.IsNewerThan) }
 	if r.Cause == state.PrimaryStopped { // the switchover was allowed because a replica has all slots
-		return []func(*state.Member) bool{(*state.Member).LacksSlots, (*state.Member).IsFull, isNewer, (*state.Member).LacksRoom}
+		return []func(*state.Member) bool{w.lacksLibraries, (*state.Member).LacksSlots, (*state.Member).IsFull, isNewer, (*state.Member).LacksRoom}
 	}
 	return []func(*state.Member) bool{(*state.Member).IsFull, (*state.Member).LacksSlots, isNewer, (*state.Member).LacksRoom}
+}
+
+// lacksLibraries reports whether another replica could run more of the databases than m.
+func (w *setPlan) lacksLibraries(m *state.Member) bool {
+	return slices.ContainsFunc(w.members, func(other *state.Member) bool {
+		return !other.Promoted && other.Report().HasStatus && len(m.LibrariesBehind(other)) > 0
+	})
 }
 
 // startLimit is how long a cold start waits for the last primary while none of its processes is starting up.
@@ -322,6 +329,7 @@ func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.
 	// Each preference applies only if it leaves a member to promote.
 	preferences := []func(*state.Member) bool{notRequested, (*state.Member).FailsProbe}
 	preferences = append(preferences, handicaps(w, r)...)
+	preferences = append(preferences, w.lacksLibraries) // it is no handicap in a failover, which must not wait for a better member
 	for _, avoid := range append(preferences, willStayDown, willRestart) {
 		if xslices.Count(fit, avoid) < len(fit) {
 			fit = slices.DeleteFunc(fit, avoid)

@@ -27,7 +27,7 @@ func SetAction(v *state.View, e state.Entry, s *state.Set) (*api.Preview, *spec.
 	if state.TraitsOf(e.Cmd).AffectsRollout {
 		out.Notes = restartNotes(next.Set(p.namespace, p.set), out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows), nil)
 	}
-	out.Warnings = append(out.Warnings, slices.Concat(p.outageWarnings(), p.slotWarnings())...)
+	out.Warnings = append(out.Warnings, slices.Concat(p.outageWarnings(), p.successorWarnings())...)
 	return out, nil
 }
 
@@ -51,7 +51,7 @@ func NodeAction(rd explain.Reading, e state.Entry, node string) (*api.Preview, *
 		part := newPreview(res)
 		p.run(part, p.actionRounds())
 		part.Waits = slices.DeleteFunc(part.Waits, func(w spec.Wait) bool { return drain && w.Reason == spec.ReasonDrained })
-		part.Warnings = slices.Concat(p.outageWarnings(), p.slotWarnings())
+		part.Warnings = slices.Concat(p.outageWarnings(), p.successorWarnings())
 		merge(out, part, p.namespace)
 		v = p.view
 	}

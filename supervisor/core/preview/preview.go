@@ -61,7 +61,7 @@ func Set(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.E
 			restoreNotes(v, set),
 			onceNotes(v, next, set),
 			ownerNotes(v, set),
-			p.slotWarnings(),
+			p.successorWarnings(),
 		)
 		out.Notes = append(out.Notes, notes...) // an empty list, never null
 	}
@@ -431,10 +431,10 @@ func (p *preview) notePrimary() {
 	}
 }
 
-// slotWarnings is explain.SlotWarnings if another member is promoted at any point of the preview.
-func (p *preview) slotWarnings() []string {
+// successorWarnings is explain.SuccessorWarnings if another member is promoted at any point of the preview.
+func (p *preview) successorWarnings() []string {
 	if !p.primaryChanged {
 		return nil
 	}
-	return explain.SlotWarnings(p.before, p.namespace, p.set)
+	return explain.SuccessorWarnings(p.before, p.namespace, p.set)
 }

@@ -18,6 +18,8 @@ type Provider struct {
 	changesEncoding bool
 	// refusesChunks rejects Amazon's streamed signatures and trailing checksums.
 	refusesChunks bool
+	// faults is nil for a server that never falters.
+	faults *faults
 }
 
 // Providers returns the imitations by name. The one named strictest has the demands of all others.
@@ -42,6 +44,11 @@ func (p *Provider) serve(w http.ResponseWriter, r *http.Request, backend http.Ha
 		return
 	}
 
+	if p.faults != nil {
+		if w = p.faults.inject(w, r); w == nil {
+			return
+		}
+	}
 	if p.changesEncoding {
 		r.Header.Set("Accept-Encoding", strings.TrimPrefix(r.Header.Get("Accept-Encoding")+",gzip(gfe)", ","))
 	}

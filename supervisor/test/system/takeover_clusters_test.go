@@ -7,11 +7,16 @@ import (
 	"strconv"
 	"testing"
 
+	"supd/supervisor/spec"
 	"supd/supervisor/test/waittest"
 )
 
 // packagedCluster is one of Debian's servers. The command serves succeeds while a host's server is part of the quorum.
-type packagedCluster struct{ unit, pkg, dir, serves string }
+// With needsProbe, its unit counts as started before that, so the definition gets the command as a readiness probe.
+type packagedCluster struct {
+	unit, pkg, dir, serves string
+	needsProbe             bool
+}
 
 // TestLabUnitsOfClustersMoveInAndOut imports running clusters of three hosts, while a client on a fourth host writes to them.
 func TestLabUnitsOfClustersMoveInAndOut(t *testing.T) {
@@ -19,9 +24,9 @@ func TestLabUnitsOfClustersMoveInAndOut(t *testing.T) {
 	t.Setenv("LAB_RELEASE", "trixie")
 	t.Setenv("LAB_PACKAGES", "curl,dbus-x11,etcd-server,python3-kazoo,python3-pika,rabbitmq-server,zookeeperd") // Java needs a session bus
 	for _, c := range []packagedCluster{
-		{"etcd", "etcd-server", "/var/lib/etcd", "curl -sf http://$(hostname):2379/health"},
-		{"zookeeper", "zookeeper zookeeperd", "/var/lib/zookeeper", "bash -c 'exec <>/dev/tcp/127.0.0.1/2181; echo srvr >&0; cat' | grep -E 'leader|follower'"},
-		{"rabbitmq-server", "rabbitmq-server", "/var/lib/rabbitmq", "rabbitmqctl await_online_nodes 3 && ss -ltn | grep :5672"},
+		{"etcd", "etcd-server", "/var/lib/etcd", "curl -sf http://$(hostname):2379/health", false},
+		{"zookeeper", "zookeeper zookeeperd", "/var/lib/zookeeper", "bash -c 'exec <>/dev/tcp/127.0.0.1/2181; echo srvr >&0; cat' | grep -E 'leader|follower'", true},
+		{"rabbitmq-server", "rabbitmq-server", "/var/lib/rabbitmq", "rabbitmqctl await_online_nodes 3 && ss -ltn | grep :5672", false},
 	} {
 		t.Run(c.unit, c.test)
 	}
@@ -63,6 +68,10 @@ func (c packagedCluster) test(t *testing.T) {
 func (c packagedCluster) moveInAndOut(h *manualHosts) {
 	command := "supd import --unit " + c.unit
 	h.must(1, "supctl convert -f $(systemctl show -P FragmentPath "+c.unit+") --volume "+c.dir+" -o hcl >set.hcl && cat set.hcl")
+	if c.needsProbe {
+		probe := fmt.Sprintf(`readiness { exec = ["/bin/sh", "-c", %q] }`, c.serves)
+		h.must(1, "echo "+spec.ShellWord(probe)+` | sed -i '/^  process /r /dev/stdin' set.hcl`)
+	}
 	for i, arguments := range []string{" -f set.hcl", " --member " + c.unit + "-1", " --member " + c.unit + "-2"} {
 		h.must(i+1, command+arguments+" && "+c.serves)
 	}

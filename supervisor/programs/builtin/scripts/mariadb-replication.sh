@@ -165,6 +165,10 @@ before_server() {
 run_server() {
   local child code errors watcher name
   [ ! -e "$(<"$run/configured")/$failed_log_mark" ] || replace_failed_log
+  if ! has_role primary; then # only a primary may run events, so supd-db applies the user's value at the promotion
+    setting event-scheduler >"$run/scheduler"
+    set -- "$@" --event-scheduler=OFF
+  fi
   start_manager "$(<"$run/configured")"
   start_donor
 

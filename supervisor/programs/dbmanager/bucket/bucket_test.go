@@ -1,6 +1,7 @@
 package bucket_test
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/ed25519"
@@ -91,7 +92,7 @@ func TestPutVerifiesTheServerAndRetries(t *testing.T) {
 func connect(t *testing.T, l archive.Location, options bucket.Options) *bucket.Client {
 	t.Helper()
 	l.Bucket, l.Path, l.AccessKey, l.SecretKey = "backups", "/set", "access", "secret"
-	options.Patience = cmp.Or(options.Patience, time.Minute)
+	options.Patience, options.Outage = cmp.Or(options.Patience, time.Minute), cmp.Or(options.Outage, time.Minute)
 	client, err := bucket.New(l, options)
 	if err != nil {
 		t.Fatal(err)
@@ -111,9 +112,11 @@ func TestRequestsGoOnlyToTheEndpoint(t *testing.T) {
 	for endpoint, want := range map[string]string{
 		"localhost:9000":              "https://localhost:9000/backups/set/a%2Bb%20c",
 		"http://localhost/storage/s3": "http://localhost/storage/s3/backups/set/a%2Bb%20c",
+		"https://s3.amazonaws.com":    "https://backups.s3.amazonaws.com/set/a%2Bb%20c",
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		var got []string
+		// The failure of the proxy function keeps the request from being sent.
 		intercept := func(r *http.Request) (*url.URL, error) {
 			got = append(got, r.URL.String())
 			cancel()
@@ -210,7 +213,7 @@ func TestAStalledDownloadFails(t *testing.T) {
 		w.(http.Flusher).Flush()
 		<-r.Context().Done()
 	})
-	content, err := connect(t, l, bucket.Options{Patience: 100 * time.Millisecond}).Open(t.Context(), "file")
+	content, err := connect(t, l, bucket.Options{Patience: 100 * time.Millisecond, Outage: 100 * time.Millisecond}).Open(t.Context(), "file")
 	if err == nil {
 		defer content.Close()
 		_, err = io.ReadAll(content)
@@ -220,39 +223,75 @@ func TestAStalledDownloadFails(t *testing.T) {
 	}
 }
 
+func TestAWriteFollowsARedirectWithItsContent(t *testing.T) {
+	t.Parallel()
+	got := make(chan []byte, 1)
+	storage := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) {
+		content, _ := io.ReadAll(r.Body)
+		got <- content
+	})
+	gateway := serveHTTP(t, http.RedirectHandler(storage.Endpoint, http.StatusTemporaryRedirect).ServeHTTP)
+	if err := connect(t, gateway, bucket.Options{}).Put(t.Context(), "file", []byte("text")); err != nil || string(<-got) != "text" {
+		t.Errorf("got %v, want the content at the target", err)
+	}
+}
+
+func TestMessagesNameTheProvidersComplaint(t *testing.T) {
+	t.Parallel()
+	for code, c := range map[string]struct {
+		status int
+		want   string
+	}{
+		"SlowDown":             {http.StatusServiceUnavailable, "rate limits"},
+		"RequestTimeTooSkewed": {http.StatusForbidden, "Correct the clock"},
+		"NoSuchKey":            {http.StatusNotFound, "does not include the bucket"},
+		"InvalidAccessKeyId":   {http.StatusForbidden, "Check the keys"},
+	} {
+		l := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(c.status)
+			fmt.Fprintf(w, "<Error><Code>%s</Code><Message>no access for you</Message></Error>", code)
+		})
+		_, err := connect(t, l, bucket.Options{Outage: time.Millisecond}).List(t.Context(), "")
+		if want := code + `: "no ACCESS-KEY for you"`; err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("got %v, want %s and %q", err, want, c.want)
+		}
+	}
+}
+
 func TestUploadRepeatsAPartOrAborts(t *testing.T) {
 	t.Parallel()
 	const completed = "<CompleteMultipartUploadResult/>"
 	for name, c := range map[string]struct {
-		end              error
-		firstStatus      int
-		completion, want string
+		end                   error
+		firstStatus           int
+		firstCompletion, want string
 	}{
-		"a busy server":            {io.EOF, http.StatusServiceUnavailable, completed, "POST PUT:data PUT:data POST"},
-		"a refused part":           {io.EOF, http.StatusForbidden, completed, "POST PUT:data DELETE"},
+		"a busy server":            {io.EOF, http.StatusServiceUnavailable, completed, "POST PUT PUT POST"},
+		"a refused part":           {io.EOF, http.StatusForbidden, completed, "POST PUT DELETE"},
 		"a source that is cut off": {io.ErrUnexpectedEOF, http.StatusOK, completed, "POST DELETE"},
-		"an error with status 200": {io.EOF, http.StatusOK, "<Error><Code>InternalError</Code></Error>", "POST PUT:data POST DELETE"},
+		"an error with status 200": {io.EOF, http.StatusOK, "<Error><Code>InternalError</Code></Error>", "POST PUT POST POST"},
 	} {
 		requests := make(chan string, 16)
+		var completions atomic.Int32
 		l := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
-			request := r.Method
+			_, _ = io.Copy(io.Discard, r.Body)
 			switch {
 			case r.URL.Query().Has("uploads"):
 				fmt.Fprint(w, "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>")
+			case r.Method == http.MethodPost && completions.Add(1) == 1:
+				fmt.Fprint(w, c.firstCompletion)
 			case r.Method == http.MethodPost:
-				fmt.Fprint(w, c.completion)
-			case r.Method == http.MethodPut:
-				content, _ := io.ReadAll(r.Body)
-				request += ":" + string(content)
-				w.Header().Set("ETag", "tag")
-				if len(requests) == 1 {
-					w.WriteHeader(c.firstStatus)
-				}
+				fmt.Fprint(w, completed)
+			case r.Method == http.MethodPut && !errors.Is(c.end, io.EOF): // the failure of the source may overtake the part
+				return
+			case r.Method == http.MethodPut && len(requests) == 1:
+				w.WriteHeader(c.firstStatus)
 			}
-			requests <- request
+			requests <- r.Method
 		})
 
-		err := connect(t, l, bucket.Options{}).Upload(t.Context(), "file", io.MultiReader(strings.NewReader("data"), iotest.ErrReader(c.end)), 0)
+		onePart := io.MultiReader(bytes.NewReader(make([]byte, 8<<20)), iotest.ErrReader(c.end))
+		err := connect(t, l, bucket.Options{}).Upload(t.Context(), "file", onePart, 0)
 		var got []string
 		for len(requests) > 0 {
 			got = append(got, <-requests)

@@ -1,39 +1,74 @@
 package bucket
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"io"
 	"net"
 	"net/http"
 	"os"
 	"time"
+
+	"github.com/aws/smithy-go/middleware"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
 const (
 	connectLimit    = 15 * time.Second
 	idleConnections = 16
+	maxRedirects    = 10
 )
 
-func (c *Client) newTransport(options Options) *http.Transport {
+func (c *Client) newTransport() *http.Transport {
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := (&net.Dialer{Timeout: connectLimit}).DialContext(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
-		return watchedConn{Conn: conn, patience: options.Patience}, nil
+		return watchedConn{Conn: conn, patience: c.options.Patience}, nil
 	}
 	return &http.Transport{
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true, VerifyConnection: c.verify},
-		DialContext:     dial, Proxy: options.Proxy, TLSHandshakeTimeout: connectLimit,
+		DialContext:     dial, Proxy: c.options.Proxy, TLSHandshakeTimeout: connectLimit,
 		MaxIdleConnsPerHost: idleConnections, DisableCompression: true,
 	}
 }
 
+// checkRedirect lets a gateway refer a request to its storage. The HTTP client sends no signature to another domain.
+func checkRedirect(next *http.Request, earlier []*http.Request) error {
+	last := earlier[len(earlier)-1]
+	becomesRead := next.Method != last.Method // the success of that read would pass for the success of the write
+	losesTLS := last.URL.Scheme == "https" && next.URL.Scheme != "https"
+	if becomesRead || losesTLS || len(earlier) > maxRedirects {
+		return http.ErrUseLastResponse
+	}
+	return nil
+}
+
+// suitOtherProviders removes a header that Google changes after it is signed, and a parameter that Google rejects.
+// It also lets a write follow a redirect.
+func suitOtherProviders(stack *middleware.Stack) error {
+	adapt := func(ctx context.Context, in middleware.FinalizeInput, next middleware.FinalizeHandler) (middleware.FinalizeOutput, middleware.Metadata, error) {
+		req := in.Request.(*smithyhttp.Request)
+		req.Header.Del("Accept-Encoding")
+		query := req.URL.Query()
+		query.Del("x-id")
+		req.URL.RawQuery = query.Encode()
+
+		if body, isHeld := req.GetStream().(*bytes.Reader); isHeld {
+			req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(io.NewSectionReader(body, 0, body.Size())), nil }
+		}
+		return next.HandleFinalize(ctx, in)
+	}
+	return stack.Finalize.Insert(middleware.FinalizeMiddlewareFunc("OtherProviders", adapt), "Signing", middleware.Before)
+}
+
 // verify replaces the standard verification. Like pgBackRest, it accepts the common name of a certificate that has no other names.
 func (c *Client) verify(state tls.ConnectionState) error {
-	host := cmp.Or(state.ServerName, c.root.Hostname()) // the peer can be a proxy, and an IP address is not sent as a name
+	host := cmp.Or(state.ServerName, c.host) // the peer can be a proxy, and an IP address is not sent as a name
 	options := x509.VerifyOptions{DNSName: host, Intermediates: x509.NewCertPool()}
 	for _, certificate := range state.PeerCertificates[1:] {
 		options.Intermediates.AddCert(certificate)

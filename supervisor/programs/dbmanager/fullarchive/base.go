@@ -129,7 +129,8 @@ func (s script) details() (details, error) {
 
 // publish makes an uploaded backup visible.
 func (l *ownLineage) publish(ctx context.Context, begin time.Time, name string, d details) error {
-	files, err := l.remote.list(ctx, l.ID)
+	remote := l.remote.patient()
+	files, err := remote.list(ctx, l.ID)
 	if err != nil {
 		return err
 	}
@@ -142,5 +143,5 @@ func (l *ownLineage) publish(ctx context.Context, begin time.Time, name string, 
 	if !retry.Pause(ctx, time.Until(end)) {
 		return ctx.Err()
 	}
-	return l.remote.put(ctx, path.Join(l.ID, info), strings.Join(d.words(), " ")+"\n")
+	return remote.put(ctx, path.Join(l.ID, info), strings.Join(d.words(), " ")+"\n")
 }

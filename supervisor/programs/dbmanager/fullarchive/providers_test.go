@@ -52,7 +52,9 @@ func TestLongEachProviderStoresALineage(t *testing.T) {
 	defer s3.Close()
 
 	data := randomData(40 << 20) // it has more parts than an upload has buffers
-	for name, provider := range s3test.Providers() {
+	providers := s3test.Providers()
+	providers["faltering"] = providers["strictest"].Faltering()
+	for name, provider := range providers {
 		t.Run(name, func(t *testing.T) {
 			s3.Imitate(provider)
 			r := open(t, "LOCATION=s3://backups/a+b=c/"+name, "ENDPOINT="+s3.Endpoint, "CA="+string(s3.CA),

@@ -24,6 +24,8 @@ const (
 	requestTimeout = 20 * time.Second
 	// transferPatience is how long a transfer to or from S3 can make no progress.
 	transferPatience = time.Minute
+	// transferOutage is how long such a transfer outlasts failures.
+	transferOutage = 3 * time.Minute
 )
 
 // storage holds the files of a Remote. bucket.Client describes the methods.
@@ -42,6 +44,8 @@ type Remote struct {
 	storage storage
 	// key is nil without a passphrase.
 	key *crypt.Key
+	// timeout limits a request.
+	timeout time.Duration
 }
 
 // Open prepares the use of a repository, without contacting it.
@@ -51,9 +55,9 @@ func Open(call *archive.Call, purpose archive.Purpose) (*Remote, error) {
 		return nil, err
 	}
 
-	r := &Remote{call: call, storage: directory(location.Path)}
+	r := &Remote{call: call, storage: directory(location.Path), timeout: requestTimeout}
 	if location.Bucket != "" {
-		r.storage, err = bucket.New(location, bucket.Options{Node: call.Node(), Patience: transferPatience, Proxy: http.ProxyFromEnvironment})
+		r.storage, err = bucket.New(location, bucket.Options{Node: call.Node(), Patience: transferPatience, Outage: transferOutage, Proxy: http.ProxyFromEnvironment})
 		if err != nil {
 			return nil, err
 		}
@@ -71,6 +75,15 @@ func Open(call *archive.Call, purpose archive.Purpose) (*Remote, error) {
 	return r, err
 }
 
+// patient returns the Remote for the requests that complete a transfer, whose failure would discard it.
+func (r *Remote) patient() *Remote {
+	longer := *r
+	if _, isDirectory := r.storage.(directory); !isDirectory {
+		longer.timeout = 4 * transferOutage // a request retries for a quarter of its time
+	}
+	return &longer
+}
+
 // sealing returns the suffix of new files.
 func (r *Remote) sealing() string {
 	if r.key == nil {
@@ -81,7 +94,7 @@ func (r *Remote) sealing() string {
 
 // request is transfer for a short operation.
 func (r *Remote) request(ctx context.Context, operation func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	return r.transfer(ctx, operation)
 }

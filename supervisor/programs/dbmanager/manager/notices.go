@@ -45,6 +45,16 @@ func (n Notices) SetDetail(word, detail string) {
 	}
 }
 
+// NoticeLibraries lists the libraries that a server's databases use, and that its host lacks.
+const NoticeLibraries = "libraries-missing"
+
+// SetList is SetDetail for the first few of some names.
+func (n Notices) SetList(word string, names []string) {
+	const most = 8
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	n.SetDetail(word, strings.Join(names[:min(len(names), most)], ", "))
+}
+
 func parseNotices(text string) Notices {
 	notices := Notices{}
 	for line := range strings.Lines(text) {

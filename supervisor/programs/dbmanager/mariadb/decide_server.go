@@ -138,7 +138,7 @@ var guarantees = []setting{
 
 // variablesQuery returns a query for the global variables that matter here.
 func variablesQuery() string {
-	names := []string{"read_only", "tx_read_only", "max_connections", "max_connect_errors", waitsForAcknowledgement, acknowledges}
+	names := []string{"read_only", "tx_read_only", "max_connections", "max_connect_errors", scheduler, waitsForAcknowledgement, acknowledges}
 	for _, s := range guarantees {
 		names = append(names, s.name)
 	}

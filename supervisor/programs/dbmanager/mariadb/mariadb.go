@@ -54,11 +54,13 @@ type serverState struct {
 	Extras       watchedDigest `json:"extras"`
 	LostIdentity manager.Timer `json:"identity"`
 
-	WaitingCommit   manager.Timer `json:"commit"`
-	GlobalLock      manager.Timer `json:"lock"`
-	Stopped         manager.Timer `json:"stopped"`
-	EnginesChecked  manager.Timer `json:"engines"`
-	HasMemoryTables bool          `json:"hasMemoryTables"`
+	WaitingCommit  manager.Timer `json:"commit"`
+	GlobalLock     manager.Timer `json:"lock"`
+	Stopped        manager.Timer `json:"stopped"`
+	EnginesChecked manager.Timer `json:"engines"`
+	// Engines is the last result of findUnsafeTables.
+	Engines       string        `json:"unsafeTables"`
+	EventsChecked manager.Timer `json:"events"`
 }
 
 // driver holds what outlives a command. Only serial commands use state and server.

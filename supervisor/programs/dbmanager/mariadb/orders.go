@@ -133,6 +133,7 @@ func (m *member) acceptWrites(ctx context.Context, role manager.Role) error {
 			return err
 		}
 	}
+	m.Tolerate(m.releaseScheduler(ctx), "the scheduled events do not run")
 	return m.openGate(ctx)
 }
 

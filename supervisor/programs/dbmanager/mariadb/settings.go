@@ -214,10 +214,26 @@ func (c *configurable) Read(ctx context.Context, names []string) (map[string]set
 		variable := c.variable(name)
 		states[name] = settings.State{Value: plainValue(variable["value"]), IsKnown: variable != nil, IsDynamic: variable.is("dynamic")}
 	}
-	return states, nil
+
+	isHeld, err := c.holdsScheduler()
+	if state, isNamed := states[scheduler]; isHeld && isNamed {
+		state.Value, err = manager.ReadText(c.Path(schedulerFile))
+		states[scheduler] = state
+	}
+	return states, err
 }
 
 func (c *configurable) Change(ctx context.Context, values settings.Values) (settings.Refusals, error) {
+	isHeld, err := c.holdsScheduler()
+	if value, isChanged := values[scheduler]; isHeld && isChanged {
+		values = maps.Clone(values)
+		delete(values, scheduler)
+		err = c.Store(schedulerFile, value)
+	}
+	if err != nil {
+		return nil, err
+	}
+
 	refusals := settings.Refusals{}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		warnings, err := c.request(ctx, changePatience, assignment(c.variable(name), values[name]), "SHOW WARNINGS")

@@ -90,6 +90,7 @@ func (m *member) status(ctx context.Context) error {
 		return err
 	}
 	m.Tolerate(m.admit(ctx, time.Second/2), "the next check tries again")
+	m.Tolerate(m.checkEvents(ctx, role, l, variables), "cannot check the scheduled events")
 
 	var details manager.Report
 	switch role {
@@ -156,8 +157,8 @@ func (m *member) findNotice(ctx context.Context, role manager.Role) (string, err
 		return "filters", nil
 	}
 	if role == manager.Primary {
-		if found, err := m.hasMemoryTables(ctx); err != nil || found {
-			return "memory-tables", err
+		if notice, err := m.findUnsafeTables(ctx); err != nil || notice != "" {
+			return notice, err
 		}
 	}
 	if isLogical, err := m.hasMark(logicalMark); err != nil || isLogical || !m.canBackUp() {
@@ -166,17 +167,24 @@ func (m *member) findNotice(ctx context.Context, role manager.Role) (string, err
 	return "", nil
 }
 
-// hasMemoryTables looks only once a minute and never for long, because the query reads the definition of every table.
-func (m *member) hasMemoryTables(ctx context.Context) (bool, error) {
+// findUnsafeTables returns the notice for the application's tables that have no transactions, or "". It looks only once a minute
+// and never for long, because the query reads the definition of every table.
+func (m *member) findUnsafeTables(ctx context.Context) (string, error) {
 	if m.server.EnginesChecked.Due(boottime.Now(), time.Minute) {
-		results, err := m.ask(ctx, `SET STATEMENT max_statement_time = 0.3 FOR SELECT 1 FROM information_schema.TABLES
-  WHERE engine = 'MEMORY' AND table_schema NOT IN ('information_schema', 'performance_schema', 'sys') LIMIT 1`)
+		results, err := m.ask(ctx, `SET STATEMENT max_statement_time = 0.3 FOR SELECT DISTINCT engine FROM information_schema.TABLES
+  WHERE engine IN ('MEMORY', 'MyISAM', 'Aria') AND table_schema NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')`)
 		if err != nil {
-			return false, err
+			return "", err
 		}
-		m.server.HasMemoryTables = len(results[0].rows) > 0
+
+		m.server.Engines = ""
+		if engines := results[0].rows; slices.ContainsFunc(engines, func(r row) bool { return r["engine"] == "MEMORY" }) {
+			m.server.Engines = "memory-tables"
+		} else if len(engines) > 0 {
+			m.server.Engines = "myisam-tables"
+		}
 	}
-	return m.server.HasMemoryTables, nil
+	return m.server.Engines, nil
 }
 
 func (m *member) canBackUp() bool {

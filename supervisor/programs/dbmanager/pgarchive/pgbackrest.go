@@ -73,7 +73,7 @@ func Open(call *archive.Call, purpose archive.Purpose) (*Repository, error) {
 	if location.Bucket != "" {
 		// Like pgBackRest, the client ignores a path in the endpoint, and uses no proxy.
 		location.Endpoint, _, _ = strings.Cut(strings.TrimPrefix(location.Endpoint, "https://"), "/")
-		r.files, err = bucket.New(location, bucket.Options{Node: call.Node(), Patience: usualPatience})
+		r.files, err = bucket.New(location, bucket.Options{Node: call.Node(), Patience: usualPatience, Outage: usualPatience / 3})
 	}
 	return r, err
 }

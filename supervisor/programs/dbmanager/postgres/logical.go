@@ -189,6 +189,9 @@ func (m *member) watch(ctx context.Context) error {
 
 	lock, err := m.readLock()
 	isStopping := err == nil && lock.Status == "stopping"
+	if acceptsSessions := err == nil && (lock.Status == "ready" || lock.Status == "standby"); acceptsSessions {
+		m.Tolerate(m.checkLibraries(ctx), "cannot check the libraries of the databases")
+	}
 	m.kept.update(func(facts *keepingFacts) {
 		if isStopping {
 			facts.loginAt = 0

@@ -54,8 +54,9 @@ type driver struct {
 	disk   manager.Disk
 	// stopping measures how long a shutdown has taken. Only watch uses it.
 	stopping manager.Timer
-	// files belongs to watch too.
-	files filesWatch
+	// files and libraries belong to watch too.
+	files     filesWatch
+	libraries librariesWatch
 }
 
 // member is one command's view of the member.

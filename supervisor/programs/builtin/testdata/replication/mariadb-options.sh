@@ -17,6 +17,11 @@ has_purged() { as_root 0 'FLUSH LOCAL BINARY LOGS' && [ ! -e 0/var/lib/mysql/bin
 as_root 0 'SET GLOBAL binlog_expire_logs_seconds = 1'
 step_limit=60 eventually has_purged
 
+step "a MyISAM table is reported"
+as_root 0 'CREATE TABLE old (n INT PRIMARY KEY) ENGINE = MyISAM'
+expire 0 engines
+reports 0 notice=myisam-tables
+
 step "a MEMORY table is reported"
 as_root 0 'CREATE TABLE sessions (n INT PRIMARY KEY) ENGINE = MEMORY'
 expire 0 engines # the next check would be a minute later
