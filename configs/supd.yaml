@@ -173,11 +173,6 @@ registries:
 # - snapshot_keep is the number of snapshots that each node keeps.
 # A node removes only its own snapshots of this cluster, so nodes can share a directory
 # on another disk.
-# The systemd unit allows supd to write only under /var/lib/supd and /run/supd. To use
-# another directory for snapshot_dir, data_dir or socket, create the directory, run
-# `systemctl edit supd`, and add:
-#   [Service]
-#   ReadWritePaths=/srv/supd-snapshots
 snapshot_every: 24h
 # snapshot_dir: /srv/supd-snapshots
 snapshot_dir: ""

@@ -15,11 +15,15 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by epoch %d on node %s, and this member's epoch (%d) is older",
 				h.Epoch, h.Node, epoch))
 		case epoch == h.Epoch && h.Node == node:
-			return p.noteMount(volumeDir, h)
+			wasCopied := h.isCopy(volumeDir)
+			h.Born = birthOf(volumeDir)
+			changed, err = p.noteMount(volumeDir, h)
+			return changed || wasCopied, err
 		case epoch == h.Epoch && h.Node != "":
 			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by a member with the same epoch (%d) on node %s", epoch, h.Node))
 		}
 		h.Epoch, h.Node = epoch, node
+		h.Ended, h.Born = false, birthOf(volumeDir)
 		_, err = p.noteMount(volumeDir, h)
 		return true, err
 	})

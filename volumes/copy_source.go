@@ -264,10 +264,10 @@ func (p *Pool) withSource(c Claim, f func(*folder, place) error) error {
 				return err
 			}
 		}
-		if _, err := p.disk.readClaim(volumeDir, c.UID); err != nil { // checkMount relies on it
+		if _, err := p.disk.readClaim(volumeDir, c.UID); err != nil { // checkData relies on it
 			return err
 		}
-		if err := p.checkMount(volumeDir, v); err != nil {
+		if err := p.checkData(volumeDir, v); err != nil {
 			return err
 		}
 		return f(volumeDir, v)

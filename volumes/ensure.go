@@ -57,7 +57,7 @@ func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
 		if err := p.checkComplete(volumeDir, v); err != nil {
 			return Dir{}, err
 		}
-		return v.where(), p.checkMount(volumeDir, v)
+		return v.where(), p.checkData(volumeDir, v)
 	case !isMissing(err):
 		return Dir{}, err
 	case c.Made:

@@ -29,6 +29,8 @@ const (
 	ErrOldEpoch Reason = spec.ReasonOldEpoch
 	// ErrMissing: a volume that was created no longer exists.
 	ErrMissing Reason = spec.ReasonVolumeMissing
+	// ErrOutdated: the directory is a copy that has missed its member's last run.
+	ErrOutdated Reason = spec.ReasonVolumeOutdated
 	// ErrDamaged: one of the pool's files cannot be parsed.
 	ErrDamaged Reason = spec.ReasonVolumeDamaged
 	// ErrPermission: the daemon's user may not do this.

@@ -53,8 +53,9 @@ func (p *Pool) dataMount(volumeDir *folder) (m dataMount, err error) {
 	return m, err
 }
 
-// checkMount refuses a data directory if the member's file system is not mounted there, or another or an empty one is.
-func (p *Pool) checkMount(volumeDir *folder, v place) error {
+// checkData refuses a directory that does not hold the member's latest data: it is an older copy, or the member's file
+// system is not mounted there, or another or an empty one is.
+func (p *Pool) checkData(volumeDir *folder, v place) error {
 	h, err := p.disk.readClaim(volumeDir, v.claim.UID)
 	if err != nil {
 		return nil //nolint:nilerr // Take reports an unreadable claim
@@ -63,15 +64,24 @@ func (p *Pool) checkMount(volumeDir *folder, v place) error {
 	if err != nil {
 		return err
 	}
-	if why := m.wrong(h, volumeDir.at(dataName)); why != "" {
-		accepted, err := p.accept(volumeDir, &h, m)
-		if accepted || err != nil {
-			return err
-		}
-		return refuse(ErrMissing, volumeDir.at(dataName),
-			why+". To accept the volume directory's current contents instead, run: touch "+volumeDir.at(acceptName))
+
+	last := p.lastRun(v)
+	reason, why := ErrMissing, m.wrong(h, volumeDir.at(dataName))
+	if why == "" {
+		reason, why = ErrOutdated, whyOutdated(h, last, volumeDir.path)
 	}
-	return nil
+	if why == "" {
+		return nil
+	}
+
+	if h.mark().Before(last) { // only an acceptance saves this
+		h.Epoch, h.Ended = last.Epoch, last.Ended
+	}
+	if accepted, err := p.accept(volumeDir, &h, m); accepted || err != nil {
+		return err
+	}
+	return refuse(reason, volumeDir.at(dataName),
+		why+". To accept the volume directory's current contents instead, run: touch "+volumeDir.at(acceptName))
 }
 
 // notUnmounted refuses to release a volume whose file system is not mounted: its data would be reported as deleted, and

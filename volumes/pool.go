@@ -30,6 +30,8 @@ type Pool struct {
 	known        string                 // the id that Options.Home names, once it was read
 	unused       bool                   // the pool has never existed, so Options.Made has nothing to return
 	recent       recentNames
+	noteOnce     sync.Once // reads note
+	note         shutdownNote
 
 	mu            sync.Mutex // guards what follows
 	busy          map[string]*volumeLock

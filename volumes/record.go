@@ -28,6 +28,10 @@ type claimRecord struct {
 	// Mount is what was mounted at data when the volume was last claimed; nil: nothing.
 	Mount *ownMount `json:"mount,omitempty"`
 	Role  Role      `json:"role,omitzero"`
+	// Ended means that Epoch was stopped in this directory, or in the one that it was copied from afterward.
+	Ended bool `json:"ended,omitempty"`
+	// Born is the creation time of the directory in which Epoch was started, in nanoseconds since 1970.
+	Born int64 `json:"born,omitempty"`
 }
 
 func (d disk) readRecord(in *folder, name string, into any) error {

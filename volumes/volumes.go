@@ -16,6 +16,8 @@ package volumes
 import (
 	"log/slog"
 	"os"
+
+	"supd/supervisor/spec"
 )
 
 // Options of a Pool.
@@ -57,6 +59,8 @@ type Claim struct {
 	Revived bool
 	// Made means that the log shows that the directory exists. It is then never recreated, and a missing one is ErrMissing.
 	Made bool
+	// Run is the last mark of the directory that the log has. A directory that is behind it is ErrOutdated.
+	Run spec.RunMark
 	// Mode is the mode of a new data directory, 0700 by default. OwnerUID and OwnerGID apply if HasOwner is set, and
 	// otherwise the daemon's user owns it. Mode and owner are never changed afterwards.
 	Mode     os.FileMode

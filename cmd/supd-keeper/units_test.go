@@ -75,8 +75,11 @@ func TestKeeperIsRestartedAfterAShortPause(t *testing.T) {
 	}
 }
 
-func TestSupdMayLockLoopbackPlans(t *testing.T) {
-	if paths := unit(t, "supd", "ReadWritePaths"); !slices.Contains(paths, "-/run/lock") {
-		t.Errorf("supd may write to %q, want also -/run/lock, which address_plan: loopback needs", paths)
+// A command before the start runs while the node's lease expires, and a reload of systemd can take a minute.
+func TestSupdStartsWithoutPreparation(t *testing.T) {
+	for _, key := range []string{"ExecStartPre", "ProtectSystem", "ProtectHome"} {
+		if values := unit(t, "supd", key); len(values) > 0 {
+			t.Errorf("the unit has %s=%q, want data disks to be writable without a step before the start", key, values)
+		}
 	}
 }

@@ -81,6 +81,7 @@ Exit status: 0 on success, 1 on failure, 2 for invalid usage or configuration.`,
 		a.checkCommand(), a.initCommand(), a.joinCommand(), a.upgradeCommand(), a.runCommand(), a.devCommand(),
 		a.importCommand(), a.recoverCommand(), a.migrateCommand(), a.configCommand(), a.secretCommand(),
 		a.exportSecretsCommand(), a.namesCommand(), a.versionCommand(), a.manCommand(), sandboxCommand(), stopUnitCommand(),
+		noteShutdownCommand(),
 		a.controlMemberCommand(),
 	)
 	return root

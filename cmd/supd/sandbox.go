@@ -23,11 +23,11 @@ import (
 // classDropIn adapts the unit to the disks of the storage classes. The unit removes it when the daemon has started.
 const classDropIn = "/run/systemd/system/supd.service.d/storage-classes.conf"
 
-// sandboxCommand runs before each start of the unit, outside its sandbox.
+// sandboxCommand runs before each start of the unit of 0.7.0, whose sandbox makes all disks read-only.
 func sandboxCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:    "prepare-sandbox",
-		Short:  "Let the systemd unit write to the disks of the storage classes",
+		Short:  "Let the systemd unit of 0.7.0 write to the disks of the storage classes",
 		Hidden: true,
 		Args:   noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

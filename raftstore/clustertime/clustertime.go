@@ -28,7 +28,7 @@ const (
 // Local is what a node can read without asking another.
 type Local struct {
 	Wall    time.Time     // the host's clock
-	Running time.Duration // a monotonic clock
+	Running time.Duration // a monotonic clock without jumps. See Running
 	Log     time.Time     // of the newest entry
 }
 

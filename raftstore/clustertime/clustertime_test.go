@@ -81,3 +81,23 @@ func TestOnlyAMajorityOutvotesTheLeader(t *testing.T) {
 		}
 	}
 }
+
+func TestAJumpOfBothClocksMovesNoTime(t *testing.T) {
+	t.Parallel()
+	for name, hasLed := range map[string]bool{"of the leader": true, "before the first election": false} {
+		var c Clock
+		var running Running
+		others := []string{"1", "2"}
+		before := Local{Wall: noon, Running: running.Read(time.Second), Log: noon}
+		c.Hear(before, "1", noon)
+		c.Hear(before, "2", noon)
+		if hasLed {
+			c.Lead(before, others)
+		}
+
+		after := Local{Wall: noon.Add(2 * day), Running: running.Read(2 * day), Log: noon}
+		if stepTo := c.Lead(after, others); !stepTo.IsZero() || c.Now(after).Sub(noon) >= LoggedStep {
+			t.Errorf("a jump %s: got the time %s and the step %s, want about noon and no step", name, c.Now(after), stepTo)
+		}
+	}
+}

@@ -239,6 +239,7 @@ func (t *tx) restoreVolumes(s *View) {
 			v := t.revise(old)
 			v.Reason, v.Message = "", ""
 			v.Unfilled = false
+			v.Run = spec.RunMark{} // any backup is welcome
 			t.moveVolume(v, spec.VolumeRetained)
 			t.warn(ns, "volume/"+name, "Restored",
 				"the directory on node %s was deleted after the snapshot was taken. "+

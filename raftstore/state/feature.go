@@ -124,6 +124,8 @@ const (
 	ImplicitUserInUndo
 	// IgnoredLineReports is spec.SecretIgnored, which an earlier leader would take for a change.
 	IgnoredLineReports
+	// RunMarks lets a node report Volume.Run, and a volume as outdated.
+	RunMarks
 
 	featureCount
 )
@@ -192,6 +194,7 @@ var features = [featureCount]struct {
 	RollbackAcknowledgement: {"ConfirmMembers name", "0.8.0"},
 	ImplicitUserInUndo:      {"ConfirmMembers name", "0.8.0"},
 	IgnoredLineReports:      {"ConfirmMembers name", "0.8.0"},
+	RunMarks:                {"Report volumes.run", "0.8.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

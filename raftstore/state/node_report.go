@@ -32,6 +32,8 @@ type VolumeReport struct {
 	UsedAt time.Time `json:"usedAt,omitzero"`
 	// MemberPath belongs to the event Made. If it is empty, the volume's MemberPath stays as it is.
 	MemberPath string `json:"memberPath,omitempty"`
+	// Run belongs to the event Ran.
+	Run spec.RunMark `json:"run,omitzero"`
 	// Limit belongs to the event Limited.
 	Limit SizeLimit `json:"limit,omitzero"`
 	// Forecast belongs to the events Copying and Primed.
@@ -47,6 +49,7 @@ const (
 	VolumeTrouble  = "Trouble"
 	VolumeMarked   = "Marked"  // the directory is marked as abandoned on disk
 	VolumeLimited  = "Limited" // the enforcement of the size has changed
+	VolumeRan      = "Ran"     // the directory has recorded a start or stop of its member
 
 	VolumeCopying    = "Copying"    // a pass has begun or resumed
 	VolumePrimed     = "Primed"     // the first pass has finished

@@ -40,6 +40,8 @@ type Volume struct {
 	// abandoned directories.
 	LastEpoch uint64    `json:"lastEpoch,omitempty"`
 	UsedAt    time.Time `json:"usedAt,omitzero"`
+	// Run is the latest mark that the directory has had. Its node refuses a copy that lacks it.
+	Run spec.RunMark `json:"run,omitzero"`
 	// Used means that the member was started since the volume was added, so the directory may exist unreported.
 	Used bool `json:"used,omitempty"`
 	// AbandonedAt is when an operator abandoned the volume. From then on it is called NAME.UID8. Marked means that its

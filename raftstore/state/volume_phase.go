@@ -150,6 +150,8 @@ func (v *Volume) Shows(r VolumeReport) bool {
 		return v.Marked || v.Phase != spec.VolumeAbandoned
 	case VolumeLimited:
 		return v.Limit == r.Limit
+	case VolumeRan:
+		return !v.Run.Before(r.Run)
 	case VolumeCopying:
 		return v.Phase != spec.VolumeCopying || (v.Reason == "" && v.Copy.Forecast.Fallback == r.Forecast.Fallback)
 	case VolumePrimed:

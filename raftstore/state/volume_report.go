@@ -12,6 +12,10 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 		t.observeLimit(old, r.Limit)
 		return
 	}
+	if r.Event == VolumeRan {
+		t.observeRun(old, r)
+		return
+	}
 	if old.Phase == spec.VolumeCopying {
 		t.observeCopy(old, r)
 		return
@@ -87,6 +91,15 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 	if r.Event == VolumeRestored && t.StrictRecords() {
 		t.mergeRecords(&v)
 	}
+}
+
+func (t *tx) observeRun(old *Volume, r VolumeReport) {
+	if old.Shows(r) {
+		return
+	}
+	v := *old
+	v.Run = r.Run
+	t.saveVolume(&v)
 }
 
 // dropVolume deletes the record of a volume whose directory no longer needs to be tracked.

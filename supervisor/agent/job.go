@@ -57,6 +57,8 @@ type job struct {
 	// For a stop: when the whole member's stop timeout ends, and when the next process's turn begins. Both are zero if
 	// there is no other process.
 	stopBy, hookBy time.Time
+	// wasRunning means that this daemon has stopped a process of the step's epoch.
+	wasRunning bool
 	// postponed is how much of the step has not counted toward the stop timeout.
 	postponed time.Duration
 }
@@ -89,6 +91,9 @@ func (j job) run(ctx context.Context) outcome {
 		o.postponed = j.postponed
 	case reconcile.DoGiveUp:
 		o.finalStatus, o.err = j.giveUp(short)
+		if o.err == nil {
+			j.disk.EndRun(j.wasRunning)
+		}
 	case reconcile.DoForget:
 		o.err = k.Forget(short, member, process)
 	case reconcile.DoResume:
@@ -193,7 +198,7 @@ func (a *Agent) job(r *runtime, s reconcile.Step, c *render.SetFacts) job {
 	rd := render.Renderer{Host: a.host, Part: r.part, Set: c, Redactor: r.redactor}
 	j := job{
 		tools: a.tools, key: r.key, part: r.part, renderer: rd, disk: a.storage.Member(rd, s, r.saving),
-		hash: r.hash, step: s, assigned: r.assigned, decided: a.decided, record: rec,
+		hash: r.hash, step: s, assigned: r.assigned, decided: a.decided, record: rec, wasRunning: len(r.asked) > 0,
 	}
 	j.hooks = &hooks.Runner{
 		Keeper: j.keeper, Part: r.part, Renderer: rd, Disk: j.disk, Step: s, Decided: a.decided, Record: rec,

@@ -33,8 +33,8 @@ func TestLifecycle(t *testing.T) {
 		if m.Seen.Steady {
 			t.Error("the member is steady immediately, want it steady after a second")
 		}
-		if got := w.said(); len(got) != 1 || len(got[0].Volumes) != 1 {
-			t.Errorf("the start took %d reports, want 1 with its volume: %+v", len(got), got)
+		if got := w.said(); len(got) != 1 || len(got[0].Volumes) != 2 {
+			t.Errorf("the start took %d reports, want 1 with its volume and that volume's mark: %+v", len(got), got)
 		}
 		if vol := w.View().Volume("default", "data-web-0"); vol.Phase != spec.VolumeBound || vol.Path == "" {
 			t.Errorf("the volume is %s at %q, want Bound", vol.Phase, vol.Path)

@@ -74,10 +74,10 @@ func TestOnceStepNeverRunsOnOldData(t *testing.T) {
 
 		claim := filepath.Join(filepath.Dir(w.View().Volume("default", "data-web-0").Path), "claim")
 		old := `{"version":1,"uid":"` + w.View().Volume("default", "data-web-0").UID + `","epoch":3,"node":"n1","once":["create"]}`
-		w.drop()
 		if err := os.WriteFile(claim, []byte(old), 0o600); err != nil {
 			t.Fatal(err)
 		}
+		w.drop()
 		put("make", "data", "log", "more")
 		only("made by an older version", "create")
 	})

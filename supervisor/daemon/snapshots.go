@@ -136,7 +136,7 @@ func (s *snapshots) write(name string, v *state.View, meta state.SnapshotMeta) e
 	defer s.writing.Unlock()
 	err := writeSnapshot(s.dir, name, v, meta)
 	if errors.Is(err, syscall.EROFS) {
-		return fmt.Errorf("%w. The supd unit can write only to the directories in ReadWritePaths. To add %s, run: systemctl edit supd", err, s.dir)
+		return fmt.Errorf("%w. If the supd unit makes the directory read-only, list it in ReadWritePaths. To add %s, run: systemctl edit supd", err, s.dir)
 	}
 	return err
 }

@@ -128,6 +128,7 @@ const (
 	ReasonOldVolumeWritten  = "OldVolumeWritten"
 	ReasonVolumeInUse       = "VolumeInUse"
 	ReasonVolumeMissing     = "VolumeMissing"
+	ReasonVolumeOutdated    = "VolumeOutdated"
 	ReasonVolumeNodeLost    = "VolumeNodeLost"
 	ReasonVolumeReleasing   = "VolumeReleasing"
 	ReasonVolumeReturning   = "VolumeReturning"

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 	"supd/volumes"
@@ -106,10 +108,26 @@ func (h Host) classDirsToHide() (dirs []string) {
 	for _, class := range h.ClassDirs {
 		existing, missing, err := existingPart(filepath.Join(class, volumes.ClassSubdir))
 		if err == nil && (missing == "" || isEmptyDir(existing)) {
-			dirs = append(dirs, existing)
+			dirs = append(dirs, cmp.Or(ownDiskOf(existing), existing))
 		}
 	}
 	return dirs
+}
+
+// ownDiskOf returns the mount point of a file system that holds nothing but dir, or "". Linux passes an unmount on to a
+// member's namespace if a cover is on the root of that file system, but not if it is further down.
+func ownDiskOf(dir string) string {
+	isOther := func(e fs.DirEntry) bool { return e.Name() != filepath.Base(dir) && e.Name() != "lost+found" }
+	for ; dir != "/"; dir = filepath.Dir(dir) {
+		var st unix.Statx_t
+		if unix.Statx(unix.AT_FDCWD, dir, 0, 0, &st) == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
+			return dir
+		}
+		if beside, err := os.ReadDir(filepath.Dir(dir)); err != nil || slices.ContainsFunc(beside, isOther) {
+			break
+		}
+	}
+	return ""
 }
 
 func isEmptyDir(path string) bool {

@@ -12,10 +12,10 @@ import (
 // started it. The directory then looks like an old copy, but has the newest data.
 
 const (
-	oldWritesPeriod = 5 * time.Second
-	// oldWritesShare keeps the checks to one part in this many of the time, however many volumes there are.
-	oldWritesShare = 1000
-	oldWritesLimit = time.Minute
+	scanPeriod = 5 * time.Second
+	// scanShare keeps the checks to one part in this many of the time, however many volumes there are.
+	scanShare = 1000
+	scanLimit = time.Minute
 )
 
 // findOldWrites reports, when due, the abandoned directories that have been written to since their member left them.
@@ -33,9 +33,12 @@ func (t *trash) findOldWrites(v *state.View, now time.Time) {
 			t.opts.Logger.Debug("failed to check an abandoned volume for writes", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 		}
 	}
+	t.oldWritesAt = nextScan(now)
+}
 
-	pause := min(max(oldWritesPeriod, time.Since(now)*oldWritesShare), oldWritesLimit)
-	t.oldWritesAt = time.Now().Add(pause)
+// nextScan returns when to repeat a check of many volumes that has just ended.
+func nextScan(began time.Time) time.Time {
+	return time.Now().Add(min(max(scanPeriod, time.Since(began)*scanShare), scanLimit))
 }
 
 func (t *trash) checkOldWrites(v *state.View, old *state.Volume) error {

@@ -37,6 +37,9 @@ type trash struct {
 
 	oldWritesAt time.Time    // next run of findOldWrites
 	abandoned   volumeFilter // the volumes that it checks
+
+	replacedAt time.Time    // next run of findReplaced
+	bound      volumeFilter // the volumes that it checks
 }
 
 // The pool's disk may be mounted, or lost, at any time.
@@ -142,6 +145,7 @@ func (t *trash) scan(ctx context.Context, v *state.View, now time.Time) {
 	t.findUnknown(v, now)
 	t.findStrays(ctx, v, now)
 	t.findOldWrites(v, time.Now())
+	t.findReplaced(v, time.Now())
 	if t.pool.Class() == "" {
 		t.sweepLeftovers(v, now)
 	}

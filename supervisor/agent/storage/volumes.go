@@ -35,6 +35,7 @@ func (mb *Member) claim(ctx context.Context) (map[string]volumes.Dir, error) {
 			return nil, err
 		}
 		dirs[vol.Template] = d
+		mb.opts.reportRun(vol, spec.RunMark{Epoch: mb.step.Epoch})
 		mb.opts.Reporter.Volume(volumeReport(vol, state.VolumeMade, d.Data, nil))
 	}
 	return dirs, nil
@@ -137,7 +138,7 @@ func ClaimOf(c *state.Cluster, vol *state.Volume) volumes.Claim {
 	return volumes.Claim{
 		ClusterID: c.ID, Namespace: vol.Namespace, Set: vol.Set, Template: vol.Template,
 		Ordinal: vol.Ordinal, Name: vol.ClaimName(), UID: vol.UID, Made: vol.Made, From: vol.From,
-		Revived: vol.Revived, Class: vol.StorageClass, Path: vol.Path,
+		Revived: vol.Revived, Class: vol.StorageClass, Path: vol.Path, Run: vol.Run,
 	}
 }
 
@@ -195,6 +196,9 @@ func (mb *Member) reportMade(ctx context.Context, vol *state.Volume) error {
 	c := ClaimOf(mb.part.Cluster, vol)
 	c.Made = true
 	d, err := mb.opts.Pools.For(c).Ensure(ctx, c)
+	if errors.Is(err, volumes.ErrOutdated) { // the member keeps its own directory, and findReplaced reports the copy
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -130,6 +130,18 @@ func (r *Reporter) Member(k reconcile.Key, obs state.Observation, now time.Time)
 	wake.Up(r.wake)
 }
 
+// RunningEpoch returns the epoch in which this daemon has last seen a process of a member run, or 0 if none runs.
+// The View can show a run that has ended while supd was stopped.
+func (r *Reporter) RunningEpoch(k reconcile.Key) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.members[k]
+	if s == nil || !slices.ContainsFunc(s.obs.Processes, func(p spec.ProcessStatus) bool { return p.PID != 0 }) {
+		return 0
+	}
+	return s.obs.Epoch
+}
+
 func (s *memberEntry) settled() bool {
 	return s.accepted.Epoch == s.obs.Epoch && reconcile.SameObservation(s.accepted, s.obs)
 }
@@ -152,10 +164,10 @@ func (r *Reporter) Volume(rep state.VolumeReport) {
 	}
 }
 
-// volumeKey is equal for reports that replace each other. A volume's limit is independent of its other events.
+// volumeKey is equal for reports that replace each other. A volume's limit and its marks are independent of its other events.
 func volumeKey(rep state.VolumeReport) string {
-	if rep.Event == state.VolumeLimited {
-		return rep.UID + "/limit"
+	if rep.Event == state.VolumeLimited || rep.Event == state.VolumeRan {
+		return rep.UID + "/" + rep.Event
 	}
 	return rep.UID
 }
@@ -370,7 +382,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 		case s.run != run || now.Sub(s.acceptedAt) > reportAgain:
 			rep.Volumes = append(rep.Volumes, s.rep)
 			hold := time.Duration(0)
-			if s.rep.Event == state.VolumeMade || s.rep.Event == state.VolumeLimited {
+			if s.rep.Event == state.VolumeMade || s.rep.Event == state.VolumeLimited || s.rep.Event == state.VolumeRan {
 				hold = holdStart
 			}
 			note(s.since, hold)

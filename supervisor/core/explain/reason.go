@@ -294,6 +294,13 @@ var reasons = []Reason{
 		"supctl volume abandon {volume}",
 	},
 	{
+		spec.ReasonVolumeOutdated,
+		lasting,
+		"supd uses a directory only if it has seen its member's last run, because an older copy lacks the latest writes",
+		"the member starts when the directory that it last used is back, or after you accept the copy with the command in the message",
+		"supctl explain volume/{volume}",
+	},
+	{
 		spec.ReasonVolumeReleasing,
 		lasting,
 		"while any node runs an older version of supd, the name of a released volume cannot be reused until its directory has been deleted",

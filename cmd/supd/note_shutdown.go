@@ -1,0 +1,44 @@
+package main
+
+import (
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"supd/supervisor"
+)
+
+// noteShutdownTime bounds how long a hung disk can delay the stop of the members.
+const noteShutdownTime = 20 * time.Second
+
+// noteShutdownCommand runs in the unit supd-members, after the daemon has stopped.
+func noteShutdownCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:    "note-shutdown",
+		Short:  "Mark the volumes of the running members, so that no earlier copy is used after the shutdown",
+		Hidden: true,
+		Args:   noArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := loadConfig(c.Flags())
+			if err != nil {
+				return err
+			}
+			pools, err := supervisor.OpenPools(cfg)
+			if err != nil {
+				return err
+			}
+
+			done := make(chan error, 1)
+			go func() { done <- pools.EndAll() }()
+			select {
+			case err := <-done:
+				return err
+			case <-time.After(noteShutdownTime):
+				return errors.New("cannot mark the volumes, because a disk does not respond. The members stop anyway")
+			}
+		},
+	}
+	configFlags(cmd.Flags())
+	return cmd
+}

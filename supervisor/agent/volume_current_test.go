@@ -1,0 +1,132 @@
+package agent
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/spec"
+)
+
+// copiedVolume is the directory of web-0's volume, and the place of a copy.
+type copiedVolume struct {
+	t          *testing.T
+	dir, other string
+}
+
+func (w *fixture) copyVolume(t *testing.T) copiedVolume {
+	t.Helper()
+	c := copiedVolume{t, filepath.Dir(w.View().Volume("default", "data-web-0").Path), filepath.Join(t.TempDir(), "copy")}
+
+	// The kernel's clock advances in ticks, and the copy must not be as old as the original.
+	for c.copy(); sameBirth(t, c.dir, c.other); c.copy() {
+	}
+	return c
+}
+
+func (c copiedVolume) copy() {
+	c.t.Helper()
+	if err := errors.Join(os.RemoveAll(c.other), os.CopyFS(c.other, os.DirFS(c.dir)), os.Chmod(c.other, 0o711)); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// swap exchanges the two directories.
+func (c copiedVolume) swap() {
+	c.t.Helper()
+	if err := unix.Renameat2(unix.AT_FDCWD, c.dir, unix.AT_FDCWD, c.other, unix.RENAME_EXCHANGE); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func sameBirth(t *testing.T, a, b string) bool {
+	t.Helper()
+	var first, second unix.Statx_t
+	if err := errors.Join(unix.Statx(unix.AT_FDCWD, a, 0, unix.STATX_BTIME, &first), unix.Statx(unix.AT_FDCWD, b, 0, unix.STATX_BTIME, &second)); err != nil {
+		t.Fatal(err)
+	}
+	if first.Mask&unix.STATX_BTIME == 0 {
+		t.Skip("copies are NOT TESTED: the temporary directory's file system records no creation times")
+	}
+	return first.Btime == second.Btime
+}
+
+func (w *fixture) stopSettled() {
+	w.stop(0)
+	settle(5 * time.Second)
+	w.want(0, spec.MemberStopped, false)
+}
+
+// wantStart starts web-0, and expects it to run, or else to fail for this reason.
+func (w *fixture) wantStart(t *testing.T, reason string) {
+	t.Helper()
+	w.start(0)
+	settle(2 * time.Second)
+	if seen := w.member(0).Seen; seen.Ready != (reason == "") || seen.Reason != reason {
+		t.Fatalf("the member is ready: %t, with the reason %q (%s), want the reason %q", seen.Ready, seen.Reason, seen.Message, reason)
+	}
+}
+
+func TestACopyOfAStoppedMemberIsCurrentUntilItsNextRun(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		defer w.oneRunning(withVolume, sleeper("main"))()
+		w.stopSettled()
+		c := w.copyVolume(t)
+		c.swap()
+		w.wantStart(t, "")
+
+		w.stopSettled()
+		c.swap()
+		w.wantStart(t, spec.ReasonVolumeOutdated)
+
+		c.swap()
+		settle(time.Minute)
+		w.want(0, spec.MemberRunning, true)
+	})
+}
+
+func TestACopyOfARunningMemberNeedsAnAcceptance(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		defer w.oneRunning(withVolume, sleeper("main"))()
+		c := w.copyVolume(t)
+		w.stopSettled()
+		c.swap()
+		w.wantStart(t, spec.ReasonVolumeOutdated)
+
+		if err := os.WriteFile(filepath.Join(c.dir, "accept"), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		settle(time.Minute)
+		w.want(0, spec.MemberRunning, true)
+	})
+}
+
+func TestARunningMemberWhoseDirectoryWasReplacedIsReported(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		end := w.oneRunning(withVolume, sleeper("main"))
+		c := w.copyVolume(t)
+		for _, want := range []string{spec.ReasonVolumeOutdated, "", spec.ReasonVolumeOutdated} {
+			c.swap()
+			settle(10 * time.Second)
+			end()
+			end = w.running(nil)
+			settle(10 * time.Second)
+
+			w.want(0, spec.MemberRunning, true)
+			if got := w.View().Volume("default", "data-web-0").Reason; got != want {
+				t.Fatalf("the volume has the reason %q, want %q", got, want)
+			}
+		}
+		defer end()
+
+		w.stopSettled()
+		w.wantStart(t, spec.ReasonVolumeOutdated)
+	})
+}

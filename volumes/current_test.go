@@ -1,0 +1,86 @@
+package volumes_test
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/spec"
+	"supd/volumes"
+)
+
+// withClaimOf returns a function that gives a volume its present claim back, as a clone of its disk would.
+func withClaimOf(t *testing.T, dir volumes.Dir) (restore func()) {
+	t.Helper()
+	saved, err := os.ReadFile(dir.VolumeDir + "/claim")
+	must(t, err)
+	return func() { must(t, os.WriteFile(dir.VolumeDir+"/claim", saved, 0o644)) }
+}
+
+func wantOutdated(t *testing.T, p *volumes.Pool, c volumes.Claim) {
+	t.Helper()
+	_, ensureErr := p.Ensure(t.Context(), c)
+	_, copyErr := p.Inspect(t.Context(), c)
+	if !errors.Is(ensureErr, volumes.ErrOutdated) || !errors.Is(copyErr, volumes.ErrOutdated) {
+		t.Fatalf("a start got %v and a copy got %v, want both to refuse the directory as outdated", ensureErr, copyErr)
+	}
+}
+
+func TestACloneFromTheLastRunStaysOutdatedUntilItIsAccepted(t *testing.T) {
+	t.Parallel()
+	p, c := openClasses(t, classHost(t, t.TempDir())).Of(""), sample
+	withRow(t, p)
+	dir := ensure(t, p, c)
+	mountClone := withClaimOf(t, dir)
+	if isMarked, err := p.End(c, 3, true); !isMarked || err != nil {
+		t.Fatalf("End = %t, %v, want a mark", isMarked, err)
+	}
+	c.Run = spec.RunMark{Epoch: 3, Ended: true}
+	ensure(t, p, c)
+
+	// Each new daemon ends the epoch again.
+	mountClone()
+	if isMarked, err := p.End(c, 3, false); isMarked || err != nil {
+		t.Fatalf("End = %t, %v, want no mark on the clone", isMarked, err)
+	}
+	wantOutdated(t, p, c)
+
+	write(t, dir.VolumeDir+"/accept", "")
+	ensure(t, p, c)
+	ensure(t, p, c)
+}
+
+func TestAShutdownMarksAllVolumesOfTheRunningMembers(t *testing.T) {
+	t.Parallel()
+	root := classHost(t, t.TempDir())
+	pools := openClasses(t, root, "fast")
+	locked, stopped := sample, claim(1, "bbbbbbbb")
+	beside := inClass("fast", claim(0, "cccccccc"))
+	beside.Template, beside.Name = "log", "log-web-0"
+
+	var mountClones []func()
+	for _, c := range []volumes.Claim{locked, beside, stopped} {
+		must(t, runOn(t.Context(), pools.For(c), c, 3))
+		mountClones = append(mountClones, withClaimOf(t, ensure(t, pools.For(c), c)))
+	}
+	lock, err := os.Create(ensure(t, pools.For(locked), locked).Lock("main"))
+	must(t, err)
+	must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
+	must(t, pools.EndAll())
+	must(t, errors.Join(unix.Flock(int(lock.Fd()), unix.LOCK_UN), lock.Close()))
+
+	pools = openClasses(t, root, "fast")
+	ensure(t, pools.For(beside), beside)
+	for _, mountClone := range mountClones {
+		mountClone()
+	}
+
+	// The marks outlast another shutdown.
+	must(t, pools.EndAll())
+	pools = openClasses(t, root, "fast")
+	wantOutdated(t, pools.For(locked), locked)
+	wantOutdated(t, pools.For(beside), beside)
+	ensure(t, pools.For(stopped), stopped)
+}
