@@ -25,7 +25,7 @@ func (s *Store) agreedTime() (now time.Time, ok bool) {
 }
 
 func (s *Store) localTime() clustertime.Local {
-	return clustertime.Local{Wall: s.opts.Now().UTC(), Running: s.running.Read(time.Since(s.opening)), Log: s.View().Cluster.Now}
+	return clustertime.Local{Wall: s.opts.Now().UTC(), Running: s.elapsed.Read(time.Since(s.opening)), Log: s.View().Cluster.Now}
 }
 
 // HearClock records the clock of the host with this node ID.

@@ -150,9 +150,9 @@ type Store struct {
 	verifying   verifications
 	opening     time.Time // when the Store was created
 
-	clockMu sync.Mutex // guards clock and running
+	clockMu sync.Mutex // guards clock and elapsed
 	clock   clustertime.Clock
-	running clustertime.Running
+	elapsed clustertime.Running
 
 	checkpoints    *checkpoints
 	divergedAt     atomic.Pointer[time.Time] // when a peer with a diverged log was last refused

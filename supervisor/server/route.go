@@ -181,7 +181,7 @@ func Routes() []Route {
 		{"POST", ns + "/members/{name}/start", Write, true, (*Server).startMember, "starts a stopped member"},
 		{"POST", ns + "/members/{name}/restart", Write, true, (*Server).restartMember, "restarts one member, respecting `maxUnavailable` and `mayStop`"},
 		{
-			"POST", ns + "/members/{name}/reload", Write, false, (*Server).reloadMember,
+			"POST", ns + "/members/{name}/reload", Enter, false, (*Server).reloadMember,
 			"runs the `onReload` hook of a member's main process. Send it to the member's node (used by `systemctl reload` after an import)",
 		},
 		{

@@ -1,6 +1,7 @@
 # MariaDB with failover, TLS, an archive and one port for applications (apt-get install mariadb-server mariadb-backup zstd).
 statefulset "maria" {
   replicas = 3
+  settings = { log_bin_trust_function_creators = 1 } # lets applications create triggers and functions
   failover {}
   tls {}
   network { allow = ["cluster"] } # applications connect through the service
@@ -14,8 +15,7 @@ statefulset "maria" {
   volume "data" { mount_path = "/var/lib/mysql" }
 
   process "mariadb" {
-    image    = "mariadb"
-    settings = { log_bin_trust_function_creators = 1 } # lets applications create triggers and functions
+    image = "mariadb"
     env = [
       { name = "MARIADB_DATABASE", value = "app" },
       { name = "MARIADB_USER", value = "app" },

@@ -71,7 +71,7 @@ var walkMutations = []walkMutation{
 	},
 	{
 		name:  "a missing disk is not noticed",
-		edits: []edit{{"volumes/mount.go", "; why != \"\" {", "; why != \"\" && m.own != nil {"}},
+		edits: []edit{{"volumes/mount.go", "case m.own == nil && h.Mount != nil:", "case m.own == nil && h.Mount != nil && false:"}},
 		hosts: true,
 		meets: func(s []walkStep) bool { return s[0].is(partDisk) && len(s[0].first)+len(s[0].while) == 0 }, // an action could stop the member
 		want:  "rows are left behind",
