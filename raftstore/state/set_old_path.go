@@ -72,11 +72,11 @@ func importedBy(s *Set, n *Node) (ordinal int, ok bool) {
 	return ordinal, ok
 }
 
-// wasImported is false for a converted set that was merely applied, whose data no host has ever shown. The label of an import
-// disappears with a forgotten node, but the abandoned volume remains.
+// wasImported is false for a member that an apply or a scale-up has created, whose data no host has ever shown. The label of an import
+// disappears with a forgotten node, but the abandoned volume remains, and so do the labels of the later imports.
 func (v *View) wasImported(s *Set, ordinal int) bool {
 	for n := range v.Nodes() {
-		if _, ok := importedBy(s, n); ok {
+		if claimed, ok := importedBy(s, n); ok && claimed >= ordinal {
 			return true
 		}
 	}

@@ -26,8 +26,9 @@ func TestLabLargerDisk(t *testing.T) {
 	h.must(1, "echo '"+definition+"' | supctl apply -f - --wait && "+addRow)
 
 	// The member neither sees nor holds the disk that it does not use.
-	h.must(1, "! supctl exec db-0 -- test -e /mnt/bulk/supd/volumes")
-	h.must(1, `device=$(findmnt -no SOURCE /mnt/bulk) && umount /mnt/bulk && ! grep "$device " /proc/$(pgrep -xf 'sleep infinity')/mountinfo`)
+	h.must(1, "test -e /mnt/bulk/supd/volumes/.pool && ! supctl exec db-0 -- test -e /mnt/bulk/supd/volumes/.pool")
+	h.must(1, "findmnt -no SOURCE /mnt/bulk >device && umount /mnt/bulk")
+	h.must(1, `cat $(pgrep -xf 'sleep infinity' | sed 's,.*,/proc/&/mountinfo,') >mounts && grep /mnt/fast mounts && ! grep -wf device mounts`)
 
 	// The class gets a copy as its directory while the member runs. A second copy after the stop is current.
 	h.must(1, "mkdir /srv/big && systemctl stop supd && cp -a /mnt/fast/supd /srv/big")

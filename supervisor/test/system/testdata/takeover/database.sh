@@ -69,6 +69,7 @@ stop() {
 
 case $2 in
   install)
+    cp -a "$dir" "$dir.own" && rm -r "$dir" && mv "$dir.own" "$dir" # a directory of the lab's image cannot be renamed
     configure
     # The application writes when it starts, and again some time after it was asked to stop.
     cat >"/etc/systemd/system/app-$server.service" <<END
