@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -175,8 +176,12 @@ func (m *unitMove) checkPlan(ctx context.Context) error {
 		return nil
 	}
 
-	// The node does not have its label yet, so the plan admits it by name.
+	// The node does not have its label yet, so the plan admits it by name, and does not ask whether it shows the old paths.
 	next := m.setBelow(m.Ordinal + 1)
+	oldPaths := xslices.Map(next.Spec.Volumes, func(v spec.VolumeSpec) string { return v.MountPath })
+	next.Metadata.Annotations = map[string]string{}
+	maps.Copy(next.Metadata.Annotations, m.set.Metadata.Annotations)
+	next.Metadata.Annotations[spec.AnnotationUnreadPaths] = strings.Join(oldPaths, ",")
 	if placement := &next.Spec.Placement; len(placement.NodeAffinity) > 0 && placement.AffinityAllows(map[string]string{m.label(): ""}) {
 		byName := spec.LabelRule{Key: spec.LabelHostname, Operator: "In", Values: []string{node.Spec.Labels[spec.LabelHostname]}}
 		placement.NodeAffinity = append(placement.NodeAffinity, spec.NodeTerm{Match: []spec.LabelRule{byName}})

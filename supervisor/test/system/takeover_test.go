@@ -174,7 +174,7 @@ func controlLedger(h *manualHosts) {
 
 	h.must(1, "systemctl disable --now ledger && ! pgrep -x ledger")
 	h.until(1, "supctl status | grep -A3 ledger-0 | grep 'On node h1, run: systemctl start ledger'")
-	h.must(1, "supctl start ledger-0 2>&1 | grep 'On node h1, run: systemctl start ledger' && ! pgrep -x ledger")
+	h.must(1, "supctl start ledger-0 --wait=false 2>&1 | grep 'On node h1, run: systemctl start ledger' && ! pgrep -x ledger")
 	h.doInLab("off", "1")
 	h.doInLab("boot", "1")
 	h.until(1, "mount --make-rshared / && systemctl is-active ledger && pgrep -x ledger")
