@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// Replication is the log's record of a set with failover. configs/docs/design/failover.md explains its rules.
+// Replication is the log's record of a set with failover. FAILOVER.md explains its rules.
 type Replication struct {
 	// Term grows with each election. It comes from the epoch counter, so it never repeats after a recovery.
 	Term uint64 `json:"term"`

@@ -2,7 +2,7 @@ package state
 
 import "supd/supervisor/spec"
 
-// The functions of this file keep a set from going backward. configs/docs/design/failover.md explains the floor.
+// The functions of this file keep a set from going backward. FAILOVER.md explains the floor.
 
 // observesDatabases reports whether all nodes apply the rules of DatabaseObservation: the floor, tentative
 // promotions, and the records of progress.

@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Outbox records what a receiver is told. It is immutable. configs/docs/design/alert-delivery.md explains its rules.
+// Outbox records what a receiver is told. It is immutable. supervisor/node/webhook/DESIGN.md explains its rules.
 type Outbox struct {
 	// Count is the ID of the latest Notice.
 	Count uint64 `json:"count,omitempty"`

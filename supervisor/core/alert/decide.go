@@ -1,5 +1,5 @@
 // Package alert decides which problems a webhook reports and when, and writes the messages. It has no side effects.
-// configs/docs/design/alert-delivery.md explains its rules.
+// supervisor/node/webhook/DESIGN.md explains its rules.
 package alert
 
 import (

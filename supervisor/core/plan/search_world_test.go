@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// This file models the hosts of the exhaustive search. configs/docs/design/search.md describes the model.
+// This file models the hosts of the exhaustive search. SEARCH.md describes the model.
 
 const (
 	mostMembers = 6

@@ -19,11 +19,12 @@ var (
 	headings = regexp.MustCompile(`(?m)^#+ (.+)$`)
 )
 
-// Each link in the manual and in the DESIGN pages leads to an existing file and heading.
+// Each link in the manual and in the contributors' pages leads to an existing file and heading.
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	pages := Pages(t, root)
-	for _, pattern := range []string{"*/DESIGN.md", "*/*/DESIGN.md"} {
+	for _, pattern := range []string{"*/DESIGN.md", "*/*/DESIGN.md", "raftstore/state/*.md", "supervisor/CONTRIBUTING.md",
+		"supervisor/control/FENCING.md", "supervisor/*/*/*.md"} {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			t.Fatal(err)
