@@ -121,10 +121,18 @@ func (r *Record) Activate(ctx context.Context) error {
 	return err
 }
 
-// keepInControl starts a unit that has not run since the boot, as a disabled one has not. Its member starts regardless.
+// keepInControl starts an inactive unit whose member may run, as after a boot with a disabled unit, or after a mask.
 func (r *Record) keepInControl(ctx context.Context, socket string) error {
-	gate, err := r.Gate(socket).Read()
-	if err != nil || gate.Unit != "" || r.Phase != Imported {
+	if r.Phase != Imported {
+		return nil
+	}
+
+	// A stop closes the gate before the unit becomes inactive, so this order never undoes one.
+	state, err := Systemctl(ctx, "show", "-P", "ActiveState", r.Service())
+	if isDown := state == "inactive" || state == "failed"; err != nil || !isDown {
+		return err
+	}
+	if gate, err := r.Gate(socket).Read(); err != nil || gate.Closed {
 		return err
 	}
 

@@ -172,6 +172,11 @@ func controlLedger(h *manualHosts) {
 	h.must(1, "journalctl -u ledger | grep 'ledger-0 is not ready' && rm /srv/out/broken")
 	h.until(1, "systemctl is-active ledger")
 
+	h.must(1, "mv /etc/systemd/system/ledger.service /usr/lib/systemd/system && systemctl mask --now ledger")
+	h.until(1, "supctl status -o json | grep 'the unit is masked'")
+	h.must(1, "systemctl unmask ledger && mv /usr/lib/systemd/system/ledger.service /etc/systemd/system && systemctl daemon-reload")
+	h.until(1, "systemctl is-active ledger")
+
 	h.must(1, "systemctl disable --now ledger && ! pgrep -x ledger")
 	h.until(1, "supctl status | grep -A3 ledger-0 | grep 'On node h1, run: systemctl start ledger'")
 	h.must(1, "supctl start ledger-0 --wait=false 2>&1 | grep 'On node h1, run: systemctl start ledger' && ! pgrep -x ledger")
