@@ -22,6 +22,9 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 		case epoch == h.Epoch && h.Node != "":
 			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by a member with the same epoch (%d) on node %s", epoch, h.Node))
 		}
+		if err := p.dropAcceptance(volumeDir); err != nil {
+			return false, err
+		}
 		h.Epoch, h.Node = epoch, node
 		h.Ended, h.Born = false, birthOf(volumeDir)
 		_, err = p.noteMount(volumeDir, h)

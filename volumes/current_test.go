@@ -50,6 +50,13 @@ func TestACloneFromTheLastRunStaysOutdatedUntilItIsAccepted(t *testing.T) {
 	write(t, dir.VolumeDir+"/accept", "")
 	ensure(t, p, c)
 	ensure(t, p, c)
+
+	// An acceptance that the next start does not need admits no later clone.
+	write(t, dir.VolumeDir+"/accept", "")
+	must(t, p.Take(c, 4, "n1"))
+	c.Run = spec.RunMark{Epoch: 4}
+	mountClone()
+	wantOutdated(t, p, c)
 }
 
 func TestAShutdownMarksAllVolumesOfTheRunningMembers(t *testing.T) {
@@ -68,7 +75,7 @@ func TestAShutdownMarksAllVolumesOfTheRunningMembers(t *testing.T) {
 	lock, err := os.Create(ensure(t, pools.For(locked), locked).Lock("main"))
 	must(t, err)
 	must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
-	must(t, pools.EndAll())
+	must(t, pools.EndAll(""))
 	must(t, errors.Join(unix.Flock(int(lock.Fd()), unix.LOCK_UN), lock.Close()))
 
 	pools = openClasses(t, root, "fast")
@@ -78,7 +85,7 @@ func TestAShutdownMarksAllVolumesOfTheRunningMembers(t *testing.T) {
 	}
 
 	// The marks outlast another shutdown.
-	must(t, pools.EndAll())
+	must(t, pools.EndAll(""))
 	pools = openClasses(t, root, "fast")
 	wantOutdated(t, pools.For(locked), locked)
 	wantOutdated(t, pools.For(beside), beside)

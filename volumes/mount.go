@@ -150,6 +150,15 @@ func (p *Pool) accept(volumeDir *folder, h *claimRecord, m dataMount) (bool, err
 	return true, errors.Join(p.disk.unlink(volumeDir, acceptName), p.disk.sync(volumeDir))
 }
 
+// dropAcceptance removes an acceptName that no start has needed, because it would later admit any contents.
+func (p *Pool) dropAcceptance(volumeDir *folder) error {
+	var st unix.Stat_t
+	if unix.Fstatat(volumeDir.fd(), acceptName, &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
+		return nil //nolint:nilerr // the file usually does not exist
+	}
+	return p.disk.unlink(volumeDir, acceptName)
+}
+
 // noteMount records what is mounted at data, both on that file system and in h.
 func (p *Pool) noteMount(volumeDir *folder, h *claimRecord) (changed bool, err error) {
 	m, err := p.dataMount(volumeDir)

@@ -43,8 +43,21 @@ func (p *Pool) shutdownNote() shutdownNote {
 	return p.note
 }
 
-// EndAll is End for all running members, just before they are stopped without a daemon.
-func (ps *Pools) EndAll() error {
+// EndAll is End for all running members, just before they are stopped without a daemon. If only is not "", it has the
+// NAMESPACE/NAME of the one member that stops.
+func (ps *Pools) EndAll(only string) error {
+	first := ps.all[0]
+	home, err := first.disk.openBase(first.opts.Home)
+	if err != nil {
+		return ignoreMissing(err)
+	}
+	defer home.close()
+	unlock, err := home.lockDir() // several units can stop at the same time
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
 	var all []Found
 	var failures error
 	for _, p := range ps.all {
@@ -53,7 +66,6 @@ func (ps *Pools) EndAll() error {
 	}
 
 	// An earlier mark stays while its volume may exist, because the log may never learn of it.
-	first := ps.all[0]
 	note := shutdownNote{}
 	maps.Copy(note, first.shutdownNote())
 	if failures == nil {
@@ -64,7 +76,8 @@ func (ps *Pools) EndAll() error {
 		maps.DeleteFunc(note, func(key string, _ uint64) bool { return !exists[key] })
 	}
 
-	for _, f := range ps.running(all) {
+	stopping := xslices.Filter(all, func(f Found) bool { return only == "" || memberOf(f) == only })
+	for _, f := range ps.running(stopping) {
 		isMarked, err := ps.Of(f.Class).End(f.Claim(), f.Epoch, true)
 		if failures = errors.Join(failures, err); isMarked {
 			note[noteKey(f.Marker)] = f.Epoch
@@ -73,13 +86,11 @@ func (ps *Pools) EndAll() error {
 	if maps.Equal(note, first.shutdownNote()) {
 		return failures
 	}
-
-	home, err := first.disk.openBase(first.opts.Home)
-	if err != nil {
-		return errors.Join(failures, err)
-	}
-	defer home.close()
 	return errors.Join(failures, first.disk.writeRecord(home, shutdownName, note))
+}
+
+func memberOf(f Found) string {
+	return f.Namespace + "/" + spec.MemberName(f.Marker.Set, f.Marker.Ordinal)
 }
 
 // running returns the volumes whose member runs. Only one volume of a member has its locks, but all have its epoch.
@@ -89,9 +100,7 @@ func (ps *Pools) running(all []Found) []Found {
 		epoch   uint64
 		member  string
 	}
-	runOf := func(f Found) run {
-		return run{f.Marker.ClusterID, f.Epoch, f.Namespace + "/" + spec.MemberName(f.Marker.Set, f.Marker.Ordinal)}
-	}
+	runOf := func(f Found) run { return run{f.Marker.ClusterID, f.Epoch, memberOf(f)} }
 
 	runs := map[run]bool{}
 	live := xslices.Filter(all, func(f Found) bool { return f.Place == PlaceLive && !f.Foreign && !f.Abandoned })

@@ -49,6 +49,7 @@ func (a *app) controlMemberCommand() *cobra.Command {
 			if len(args) != 1 || verbs[args[0]] == nil || slices.Contains([]string{m.service, m.member, m.socket, m.keeperDir}, "") {
 				return usageError{errors.New("only an imported unit runs this command. Use systemctl instead")}
 			}
+			signal.Ignore(syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2) // systemctl kill means the server
 			return verbs[args[0]](c.Context())
 		},
 	}
@@ -141,8 +142,11 @@ func (m memberControl) readProgress(ctx context.Context, api *client.Client, k *
 	defer cancel()
 
 	member, _, err := client.Get[spec.Member](ctx, api, client.Members, m.namespace, m.member, client.ReadOptions{})
+	if spec.CodeOf(err) == spec.CodeNotFound { // the node's view may only be behind
+		member, _, err = client.Get[spec.Member](ctx, api, client.Members, m.namespace, m.member, client.ReadOptions{Consistent: true})
+	}
 	if err != nil {
-		return startProgress{why: err.Error()}
+		return startProgress{why: err.Error(), hasFailed: spec.CodeOf(err) == spec.CodeNotFound}
 	}
 	table, err := k.List(ctx, 0)
 	if err != nil {

@@ -137,7 +137,7 @@ func (m *unitMove) compare(ctx context.Context, converted *spec.StatefulSet) err
 	_, difference, _ := strings.Cut(string(diff.Diff("statefulset "+m.Set, defined, m.Service()+" on "+m.node, own)), "\n")
 	switch {
 	case difference == "":
-	case m.flags.file != "":
+	case m.flags.file != "", m.Replaces: // the digest of a replaced host's unit is lost with its node
 		fmt.Fprintf(m.stderr, "warning: the member will follow the definition, which differs from the unit:\n%s", difference)
 	case !slices.ContainsFunc(claims, func(c hostClaim) bool { return c.digest == m.Digest }):
 		return fmt.Errorf("this host's unit differs from the set's definition:\n%sMake the units equal, and keep each host's own values in an EnvironmentFile. "+

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -136,7 +137,7 @@ func (m *unitMove) checkVolumesCanReturn(ctx context.Context) error {
 			return fmt.Errorf("volume %s is no longer on this node. Move its member back, or undo its release. To find it, run: %s",
 				m.VolumeName(d), m.supctl("get volumes"))
 		}
-		if err := d.CheckReturn(); err != nil {
+		if err := cmp.Or(d.CheckReturn(), m.checkCurrent(ctx, d)); err != nil {
 			return err
 		}
 	}
@@ -150,6 +151,15 @@ func (m *unitMove) checkVolumesCanReturn(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// checkCurrent keeps the unit from running on a directory that supd has refused as an older copy.
+func (m *unitMove) checkCurrent(ctx context.Context, d *takeover.Dir) error {
+	vol, err := lookUp[spec.Volume](ctx, m, client.Volumes, m.VolumeName(d))
+	if err == nil && vol != nil && vol.Status.Reason == spec.ReasonVolumeOutdated {
+		return errors.New(vol.Status.Message)
+	}
+	return err
 }
 
 // shrink requests the removal of the member, unless the set no longer wants it.

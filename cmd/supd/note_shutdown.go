@@ -7,15 +7,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"supd/supervisor"
+	"supd/supervisor/node/takeover"
 )
 
 // noteShutdownTime bounds how long a hung disk can delay the stop of the members.
 const noteShutdownTime = 20 * time.Second
 
-// noteShutdownCommand runs in the unit supd-members, after the daemon has stopped.
+// noteShutdownCommand runs in the unit supd-members and in imported units, which stop members without the daemon.
 func noteShutdownCommand() *cobra.Command {
+	var member string
 	cmd := &cobra.Command{
-		Use:    "note-shutdown",
+		Use:    takeover.NoteCommand,
 		Short:  "Mark the volumes of the running members, so that no earlier copy is used after the shutdown",
 		Hidden: true,
 		Args:   noArgs,
@@ -30,7 +32,7 @@ func noteShutdownCommand() *cobra.Command {
 			}
 
 			done := make(chan error, 1)
-			go func() { done <- pools.EndAll() }()
+			go func() { done <- pools.EndAll(member) }()
 			select {
 			case err := <-done:
 				return err
@@ -39,6 +41,7 @@ func noteShutdownCommand() *cobra.Command {
 			}
 		},
 	}
+	cmd.Flags().StringVar(&member, "member", "", "NAMESPACE/NAME of the only member that stops")
 	configFlags(cmd.Flags())
 	return cmd
 }

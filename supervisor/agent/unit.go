@@ -27,7 +27,8 @@ func (j job) do(ctx context.Context) outcome {
 		return j.passGate(ctx, gate)
 	case do == reconcile.DoGiveUp && j.isBlamedOnHost():
 		// If the gate is unreadable, the next start reports that.
-		if state, err := gate.Read(); err == nil && (state.Closed || state.ClosedAt.After(j.part.Member.Seen.StartedAt)) {
+		state, err := gate.Read()
+		if wasStopped := state.Closed || state.ClosedAt.After(j.part.Member.Seen.StartedAt); err == nil && wasStopped && !state.IsHeld() {
 			j.step.Why = spec.ReasonUnitStopped
 		}
 	}

@@ -448,6 +448,9 @@ func (d *Daemon) openAgent() (err error) {
 	if err != nil {
 		return err
 	}
+	if err := takeover.HoldAll(c.DataDir, c.Socket); err != nil {
+		d.log.Warn("imported members may start before their units", "err", err)
+	}
 	d.images = images.NewStore(render.ImagesDir(c.DataDir), images.DefaultLimits)
 	d.agent, err = agent.New(agent.Options{
 		Node:           d.id.Name,

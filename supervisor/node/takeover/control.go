@@ -2,13 +2,18 @@ package takeover
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"strings"
 )
 
 // ControlCommand is the command of supd that an imported unit runs in place of its server.
 const ControlCommand = "control-member"
+
+// NoteCommand is the command of supd that marks a member's volumes before a stop without the daemon.
+const NoteCommand = "note-shutdown"
 
 // controlText makes the unit stand for its member. Whenever the member may be running, the unit must be active or activating,
 // because systemd runs no command to stop any other unit:
@@ -29,6 +34,8 @@ StartLimitIntervalSec=0
 Type=oneshot
 RemainAfterExit=yes
 Restart=no
+RestartForceExitStatus=
+ExitType=main
 TimeoutSec=infinity
 KillMode=control-group
 KillSignal=SIGTERM
@@ -41,6 +48,7 @@ ExecReload=
 %[4]sExecStop=
 ExecStopPost=
 ExecStopPost=-+:%[3]s stop
+ExecStopPost=-+:%[6]s
 ExecStopPost=+:%[5]s
 
 User=
@@ -82,6 +90,7 @@ func (r *Record) Control(ctx context.Context, p Programs) error {
 	member := r.Namespace + "/" + r.Member()
 	control := commandLine(p.Supd, ControlCommand, "--unit", r.Service(), "--member", member, "--socket", p.Socket, "--keeper-dir", p.KeeperDir)
 	halt := commandLine(p.Keeper, "halt", "--dir", p.KeeperDir, "--cgroup-root", membersCgroup, "--member", member)
+	note := commandLine(p.Supd, NoteCommand, "--member", member)
 
 	// systemctl reload-or-restart must still restart a service that cannot reload.
 	canReload, err := Systemctl(ctx, "show", "-P", "CanReload", r.Service())
@@ -92,7 +101,7 @@ func (r *Record) Control(ctx context.Context, p Programs) error {
 	if canReload == "yes" {
 		reload = "ExecReload=+:" + control + " reload\n"
 	}
-	return reloadAfter(ctx, r.writeDropIns(fmt.Sprintf(controlText, r.Member(), r.Unit, control, reload, halt)))
+	return reloadAfter(ctx, r.writeDropIns(fmt.Sprintf(controlText, r.Member(), r.Unit, control, reload, halt, note)))
 }
 
 // ControlsMember reports whether systemd has loaded the drop-in of Control.
@@ -121,7 +130,37 @@ func (r *Record) Activate(ctx context.Context) error {
 	return err
 }
 
-// keepInControl starts an inactive unit whose member may run, as after a boot with a disabled unit, or after a mask.
+// HoldAll keeps each imported member from starting after a boot until its unit does, so that it waits for whatever its unit waits for.
+func HoldAll(dataDir, socket string) error {
+	records, failures := LoadAll(dataDir)
+	for _, r := range records {
+		if r.Phase == Imported && !r.IsOnlyBlocked() {
+			failures = errors.Join(failures, r.Gate(socket).hold(r.Service()))
+		}
+	}
+	return failures
+}
+
+// releaseHold starts a unit that the boot may not start, such as a disabled one. It tries only once, so that it undoes no stop.
+// A member whose unit is masked or missing starts without it.
+func (r *Record) releaseHold(ctx context.Context, gate Gate) error {
+	controls, err := r.ControlsMember(ctx)
+	if err != nil {
+		return err
+	}
+	if !controls || r.isMasked() {
+		return gate.Open(r.Service())
+	}
+	if _, err := os.Stat(gate.triedPath()); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := r.Activate(ctx); err != nil {
+		return err
+	}
+	return os.WriteFile(gate.triedPath(), nil, 0o600)
+}
+
+// keepInControl starts an inactive unit whose member may run, as after a mask.
 func (r *Record) keepInControl(ctx context.Context, socket string) error {
 	if r.Phase != Imported {
 		return nil
@@ -132,7 +171,10 @@ func (r *Record) keepInControl(ctx context.Context, socket string) error {
 	if isDown := state == "inactive" || state == "failed"; err != nil || !isDown {
 		return err
 	}
-	if gate, err := r.Gate(socket).Read(); err != nil || gate.Closed {
+	switch gate, err := r.Gate(socket).Read(); {
+	case err == nil && gate.IsHeld():
+		return r.releaseHold(ctx, r.Gate(socket))
+	case err != nil || gate.Closed:
 		return err
 	}
 
@@ -140,10 +182,15 @@ func (r *Record) keepInControl(ctx context.Context, socket string) error {
 	if r.IsOnlyBlocked() {
 		return fmt.Errorf(unreached, r.Unit, r.Member(), "an earlier version has imported the unit", "supd upgrade")
 	}
-	if target, err := os.Readlink(unitsDir + r.Service()); err == nil && target == os.DevNull {
+	if r.isMasked() {
 		return fmt.Errorf(unreached, r.Unit, r.Member(), "the unit is masked", "systemctl unmask "+r.Unit)
 	}
 	return r.Activate(ctx)
+}
+
+func (r *Record) isMasked() bool {
+	target, err := os.Readlink(unitsDir + r.Service())
+	return err == nil && target == os.DevNull
 }
 
 // CancelStart makes a waiting systemctl start fail, and leaves the unit activating. It reports whether one was waiting.

@@ -19,13 +19,16 @@ import (
 // leader for that. The file is below /run, so no stop outlasts a reboot.
 type Gate string
 
-// GateState is the content of a Gate. It is zero until the unit starts for the first time after a boot.
+// GateState is the content of a Gate. It is zero for a member that no unit controls.
 type GateState struct {
 	Unit   string `json:"unit"`
 	Closed bool   `json:"closed,omitempty"`
 	// ClosedAt is the time of the unit's latest stop.
 	ClosedAt time.Time `json:"closedAt,omitzero"`
 }
+
+// IsHeld reports whether the unit has neither started nor stopped since the boot.
+func (s GateState) IsHeld() bool { return s.Closed && s.ClosedAt.IsZero() }
 
 // GatesDir returns the directory of the gates, given the daemon's socket.
 func GatesDir(socket string) string { return filepath.Join(filepath.Dir(socket), "units") }
@@ -36,6 +39,9 @@ func GateOf(dir, namespace, member string) Gate {
 }
 
 func (g Gate) lockPath() string { return string(g) + ".lock" }
+
+// triedPath exists once supd has asked systemd to start the unit of a held gate.
+func (g Gate) triedPath() string { return string(g) + ".tried" }
 
 // Read returns the gate's state.
 func (g Gate) Read() (state GateState, _ error) {
@@ -55,6 +61,14 @@ func (g Gate) write(state GateState) error {
 		os.MkdirAll(filepath.Dir(string(g)), 0o700),
 		os.WriteFile(g.lockPath(), nil, 0o600),
 		durable.WriteFile(string(g), text, 0o600))
+}
+
+// hold closes a gate that has not been used since the boot.
+func (g Gate) hold(unit string) error {
+	if was, err := g.Read(); err != nil || was.Unit != "" {
+		return err
+	}
+	return g.write(GateState{Unit: unit, Closed: true})
 }
 
 // Open lets the member start.
@@ -102,4 +116,6 @@ func (g Gate) Pass(start func()) (_ GateState, err error) {
 }
 
 // Remove deletes the gate.
-func (g Gate) Remove() error { return errors.Join(remove(string(g)), remove(g.lockPath())) }
+func (g Gate) Remove() error {
+	return errors.Join(remove(string(g)), remove(g.lockPath()), remove(g.triedPath()))
+}

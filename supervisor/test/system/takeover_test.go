@@ -172,8 +172,10 @@ func controlLedger(h *manualHosts) {
 	h.must(1, "journalctl -u ledger | grep 'ledger-0 is not ready' && rm /srv/out/broken")
 	h.until(1, "systemctl is-active ledger")
 
-	h.must(1, "mv /etc/systemd/system/ledger.service /usr/lib/systemd/system && systemctl mask --now ledger")
-	h.until(1, "supctl status -o json | grep 'the unit is masked'")
+	h.must(1, "mv /etc/systemd/system/ledger.service /usr/lib/systemd/system && systemctl mask ledger")
+	h.doInLab("off", "1")
+	h.doInLab("boot", "1")
+	h.until(1, "pgrep -x ledger && supctl status -o json | grep 'the unit is masked'")
 	h.must(1, "systemctl unmask ledger && mv /usr/lib/systemd/system/ledger.service /etc/systemd/system && systemctl daemon-reload")
 	h.until(1, "systemctl is-active ledger")
 
@@ -184,6 +186,15 @@ func controlLedger(h *manualHosts) {
 	h.doInLab("boot", "1")
 	h.until(1, "mount --make-rshared / && systemctl is-active ledger && pgrep -x ledger")
 	h.must(1, "systemctl stop ledger && ! pgrep -x ledger && systemctl enable --now ledger && systemctl restart supd")
+
+	// The member waits for its unit's dependency, and a stop without the daemon marks its volume.
+	h.must(1, `printf '[Unit]\nRequires=absent.service' >/etc/systemd/system/ledger.service.d/needs.conf`)
+	h.doInLab("off", "1")
+	h.doInLab("boot", "1")
+	h.until(1, "mount --make-rshared / && supctl get member ledger-0 | grep UnitStopped")
+	h.must(1, "! pgrep -x ledger && rm /etc/systemd/system/ledger.service.d/needs.conf && systemctl daemon-reload && systemctl start ledger")
+	h.must(1, "systemctl stop supd && systemctl stop ledger && grep ended /var/lib/supd/volumes/default/data-ledger-0.*/claim")
+	h.must(1, "systemctl start supd && systemctl start ledger")
 	h.must(1, "mkdir /snapshot && unshare -m sh -c 'mount --bind / /snapshot && grep /var/lib/supd/ /snapshot/srv/ledger/*.txt'")
 }
 
