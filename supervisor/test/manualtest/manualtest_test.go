@@ -23,8 +23,9 @@ var (
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	pages := Pages(t, root)
-	for _, pattern := range []string{"*/DESIGN.md", "*/*/DESIGN.md", "raftstore/state/*.md", "supervisor/CONTRIBUTING.md",
-		"supervisor/control/FENCING.md", "supervisor/*/*/*.md"} {
+	for _, pattern := range []string{
+		"*/DESIGN.md", "*/*/DESIGN.md", "raftstore/state/*.md", "supervisor/CONTRIBUTING.md", "supervisor/control/FENCING.md", "supervisor/*/*/*.md",
+	} {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			t.Fatal(err)

@@ -188,7 +188,8 @@ func controlLedger(h *manualHosts) {
 	h.must(1, "systemctl stop ledger && ! pgrep -x ledger && systemctl enable --now ledger && systemctl restart supd")
 
 	// The member waits for its unit's dependency, and a stop without the daemon marks its volume.
-	h.must(1, `printf '[Unit]\nRequires=absent.service' >/etc/systemd/system/ledger.service.d/needs.conf`)
+	h.must(1, `printf '[Service]\nType=oneshot\nExecStart=false' >/etc/systemd/system/fails.service`)
+	h.must(1, `printf '[Unit]\nRequires=fails.service\nAfter=fails.service' >/etc/systemd/system/ledger.service.d/needs.conf`)
 	h.doInLab("off", "1")
 	h.doInLab("boot", "1")
 	h.until(1, "mount --make-rshared / && supctl get member ledger-0 | grep UnitStopped")
