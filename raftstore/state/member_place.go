@@ -340,7 +340,7 @@ func (c *Place) apply(t *tx) *spec.Error {
 		moved := *v
 		moved.Node = c.Slot.Node
 		moved.StorageClass = t.ClassOn(moved.Node, v)
-		moved.UID = c.Slot.VolumeUIDs[v.Template]
+		moved.UID, moved.Run = c.Slot.VolumeUIDs[v.Template], spec.RunMark{}
 		moved.Generation = t.Index
 		if moved.UID == "" || moved.UID == v.UID {
 			return refuse("Invalid", "volume %s requires a new UID to be created on another node", v.Name())

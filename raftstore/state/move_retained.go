@@ -313,6 +313,7 @@ func (t *tx) completeRetainedMove(copies []*Volume) {
 		moved.StorageClass = target.StorageClass
 		moved.Reason, moved.Message = "", ""
 		moved.From, moved.Limit = "", target.Limit
+		moved.Run = target.Run // a mark belongs to one directory
 		t.inheritPath(&moved, source, switched)
 		moved.Revived = true // its directory is marked as abandoned until a member starts on it
 

@@ -145,7 +145,7 @@ func (c *TakeOver) apply(t *tx) *spec.Error {
 				moved := *v
 				moved.Node = c.Slot.Node
 				moved.StorageClass = t.ClassOn(moved.Node, v)
-				moved.UID = uid
+				moved.UID, moved.Run = uid, spec.RunMark{}
 				moved.Generation = t.Index
 				t.saveVolume(&moved)
 				continue
