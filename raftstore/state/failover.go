@@ -40,6 +40,8 @@ type Replication struct {
 	// Unsaved means that Last would lose data in a restart, and Behind that it has restarted below the floor.
 	Unsaved bool `json:"unsaved,omitempty"`
 	Behind  bool `json:"behind,omitempty"`
+	// Surpassed means that Last has reported a position below the floor before its promotion.
+	Surpassed bool `json:"surpassed,omitempty"`
 	// Halt is read through Set.Halted.
 	Halt *Halt `json:"halt,omitempty"`
 	// Failovers are the times of the automatic failovers in the hour before the latest one, until the planner resets them.
@@ -388,6 +390,9 @@ func (v *View) DutyOf(s *Set, m *Member) Duty {
 		d.Standing = IsDeposed
 	case m.Ordinal == r.Last && v.LastHasData(s):
 		d.Standing, d.Initialize = IsLast, r.Initialize
+		if v.ChecksReturn(s) {
+			d.Order = r.order(spec.CommandDetach)
+		}
 	case v.IsReplica(s, m.Ordinal) && r.Detaches():
 		d.Standing, d.Order = IsListed, r.order(spec.CommandDetach)
 		d.PrimaryIP, d.PrimaryPort, d.PrimaryTLSPort = "", 0, 0

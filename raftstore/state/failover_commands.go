@@ -183,6 +183,11 @@ func (c *Promote) apply(t *tx) *spec.Error {
 		return stale("the revision of member %s has no replication commands", old.Name())
 	}
 
+	if returns && t.ChecksReturn(r.set) && !r.HasReported(old) {
+		t.warn(c.Namespace, "statefulset/"+c.Set, "PositionUnknown",
+			"the last primary %s has not reported its position, so supd can compare its data with the replicas' only after its promotion", old.Name())
+	}
+
 	automaticFailover := !returns && (r.Cause == PrimaryFailed || r.Cause == PrimaryEnded)
 	if automaticFailover {
 		r.Failovers = append(r.RecentFailovers(t.now), t.now)

@@ -15,7 +15,9 @@ func (k *CommitMark) Above(s DatabaseStatus) bool {
 }
 
 // LastIsBehind reports whether the last primary has lost acknowledged data, so that only a user can promote it again.
-func (r *Replication) LastIsBehind() bool { return r.Behind || (r.Unsaved && r.Primary == nil) }
+func (r *Replication) LastIsBehind() bool {
+	return r.Behind || r.Surpassed || (r.Unsaved && r.Primary == nil)
+}
 
 // keepsFloor reports whether the floor applies. A set of one has no member that its primary could overwrite.
 func (r replicated) keepsFloor() bool {
@@ -26,6 +28,7 @@ func (r replicated) forgetFloor() {
 	r.Floor = nil
 	r.Unsaved = false
 	r.Behind = false
+	r.Surpassed = false
 }
 
 // raiseFloor takes the position of a listed replica into account.
@@ -101,13 +104,15 @@ func (r replicated) followFinalStatus(m *Member) (changed bool) {
 
 // wentBackward reports whether a process of the primary that has not been checked yet lacks acknowledged data.
 func (r replicated) wentBackward(report ReplicationReport) bool {
-	if report.Process == r.Primary.Process {
-		return false
-	}
+	return report.Process != r.Primary.Process && (r.Unsaved || r.isBelowFloor(report))
+}
 
-	// A volatile database may count positions from zero after a restart, unless its status command also reports its role.
-	positionsContinue := !r.tx.IsVolatile(r.set) || report.Status.Findings.Role != ""
-	return r.Unsaved || (positionsContinue && r.Floor.Above(report.Status))
+// isBelowFloor judges the report of a restarted primary. A status command that omits the role may count from zero after the restart
+// of a volatile database. Before the promotion, it may also print only what the member once received as a replica.
+func (r replicated) isBelowFloor(report ReplicationReport) bool {
+	precedesPromotion := report.Done.Command == spec.CommandDetach && r.tx.Supports(ReturnPositions)
+	mayCountLess := report.Status.Findings.Role == "" && (precedesPromotion || r.tx.IsVolatile(r.set))
+	return !mayCountLess && r.Floor.Above(report.Status)
 }
 
 // deposeForLostData ends the term in the entry of the report, so that the replicas detach before they copy the primary.

@@ -122,6 +122,7 @@ func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 			r.raiseFloor(replica)
 		}
 		r.followBacklogs()
+		r.followReturn()
 	}
 	if r.Primary != nil && r.Protection == CatchingUp && slices.ContainsFunc(r.Replicas, r.reachedMark) {
 		r.Protection = Protected

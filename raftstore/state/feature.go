@@ -116,6 +116,8 @@ const (
 	StorageClasses
 	// FinalPositions lets the report of a primary's stop raise the floor.
 	FinalPositions
+	// ReturnPositions makes a last primary report its position before it is promoted again.
+	ReturnPositions
 	// LeaveRecords counts a member in the budget until its leave hooks have succeeded, and records the hooks that were skipped.
 	LeaveRecords
 	// RollbackAcknowledgement lets any apply end the report of an automatic rollback.
@@ -190,6 +192,7 @@ var features = [featureCount]struct {
 	TrialRecords:            {"StartMember ifSet", "0.7.0"},
 	StorageClasses:          {"RegisterNode node.storageClasses", "0.7.0"},
 	FinalPositions:          {"RegisterNode node.storageClasses", "0.7.0"},
+	ReturnPositions:         {"ConfirmMembers name", "0.8.0"},
 	LeaveRecords:            {"ConfirmMembers name", "0.8.0"},
 	RollbackAcknowledgement: {"ConfirmMembers name", "0.8.0"},
 	ImplicitUserInUndo:      {"ConfirmMembers name", "0.8.0"},

@@ -26,14 +26,15 @@ const plannedPause = 10 * time.Second
 
 // blockedAdvice says what ends each known cause of blocked writes.
 var blockedAdvice = map[string]string{
-	state.CauseReplicas: "commits continue when a replica is streaming. To let the primary commit alone, set failover.synchronous to Preferred",
-	state.CauseDemoted:  "writes continue when the set has a working primary again",
-	state.RefusingBusy:  "writes continue when the script ends. To end it, run SCRIPT KILL or FUNCTION KILL",
-	"read-only":         "writes continue when you make the server writable again",
-	"lock":              "writes continue when the session that holds the lock releases it or ends",
-	state.CauseDisk:     "writes continue when the primary's disk has free space and works",
-	"memory":            "writes continue when you delete data or raise the server's memory limit",
-	"persistence":       "writes continue when the server can save its data. Check the free space on its disk",
+	state.CauseReplicas: "commits continue when a replica is streaming. To let the primary commit alone, set failover.synchronous to Preferred. " +
+		"supd then discards any data that only the replicas have",
+	state.CauseDemoted: "writes continue when the set has a working primary again",
+	state.RefusingBusy: "writes continue when the script ends. To end it, run SCRIPT KILL or FUNCTION KILL",
+	"read-only":        "writes continue when you make the server writable again",
+	"lock":             "writes continue when the session that holds the lock releases it or ends",
+	state.CauseDisk:    "writes continue when the primary's disk has free space and works",
+	"memory":           "writes continue when you delete data or raise the server's memory limit",
+	"persistence":      "writes continue when the server can save its data. Check the free space on its disk",
 }
 
 // The words of Findings.Refusing for a server that denies access to supd, and for one whose error has no word of its own.

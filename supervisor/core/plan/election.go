@@ -175,7 +175,7 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 	case winner != nil && prefersReplica:
 		p.promote(w, winner)
 	case lastIsBack && (!prefersReplica || !replicaExpected): // it is preferred, or the replicas cannot win in time
-		p.promote(w, last)
+		p.returnRole(w, r, last, winner)
 	case winner != nil && automatic && a.WhyKept != "":
 		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting,
 			"the set is waiting for the last primary %s, because %s. To promote a replica anyway, run: supctl failover %s",
@@ -194,6 +194,34 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 	}
 }
 
+// returnRole promotes the last primary once its position can be compared with the replicas'. winner may be nil.
+func (p *planner) returnRole(w *setPlan, r *state.Replication, last, winner *state.Member) {
+	if !p.view.ChecksReturn(w.set) {
+		p.promote(w, last)
+		return
+	}
+
+	patience := w.set.Spec.Failover.Wait()
+	if isRecovering := last.Report().Status.Progress.Done > 0; isRecovering {
+		patience = startLimit
+	}
+	since := spec.Later(r.Since, spec.Later(last.RunningSince(), last.StartedSince()))
+	awaited, isAwaiting := xslices.Find(w.members, func(m *state.Member) bool {
+		takesPart := m == last || p.view.IsReplica(w.set, m.Ordinal)
+		canReport := p.isFreeToStart(m) && !failsToStart(m) && m.Report().Status.Findings.Fault() == ""
+		return takesPart && canReport && !r.HasReported(m)
+	})
+
+	switch {
+	case isAwaiting && !p.reached(since.Add(patience)):
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting, "the set is waiting for %s to report its position", awaited.Name())
+	case !r.HasReported(last) && winner != nil && w.set.Spec.Failover.IsAutomatic(): // only the winner is known to have every commit
+		p.promote(w, winner)
+	default:
+		p.promote(w, last)
+	}
+}
+
 // prefersReplica reports whether a replica is preferred to the last primary.
 func (p *planner) prefersReplica(w *setPlan, r *state.Replication) bool {
 	switch {
@@ -205,12 +233,8 @@ func (p *planner) prefersReplica(w *setPlan, r *state.Replication) bool {
 		return true
 	}
 
-	// The primary went down with its host or its set, so it normally gets its role back. The exception is a volatile
-	// database that begins a new history when it restarts. The floor, which is the highest acknowledged position, then
-	// cannot show whether the primary has lost its latest writes.
-	restartChangesHistory := r.Floor != nil && r.Floor.History != "" // only such a database reports a history, as Redis does
-	cannotBeChecked := restartChangesHistory && p.view.IsVolatile(w.set)
-	return cannotBeChecked && w.set.Spec.Failover.IsAutomatic()
+	// The primary went down with its host or its set, so it gets its role back if its data can be checked.
+	return p.view.RestartHidesPosition(w.set) && w.set.Spec.Failover.IsAutomatic()
 }
 
 // requestedIsApplying reports whether the member that a user has asked for will be a winner once it has applied its log.

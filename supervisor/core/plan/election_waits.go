@@ -121,6 +121,9 @@ func (p *planner) safeWayOut(w *setPlan, r *state.Replication) string {
 	if m := p.startingReplica(w, r); m != nil {
 		return "Wait until replica " + m.Name() + " has reported its position"
 	}
+	if r.Surpassed && !r.Behind {
+		return "If " + spec.MemberName(w.set.Meta.Name, r.Last) + " runs on an older copy of its disk, stop the member and put the original back"
+	}
 	return ""
 }
 

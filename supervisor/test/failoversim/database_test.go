@@ -1,6 +1,7 @@
 package failoversim
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -22,7 +23,7 @@ type disk struct {
 	// recovering means that a server on this directory does not pass its startup probe yet.
 	recovering bool
 	// These describe a server on this directory. Slow work lasts until its field is cleared.
-	failsPromote, promotesSlowly, stopsSlowly bool
+	failsPromote, failsDetach, promotesSlowly, stopsSlowly bool
 	// failsStart is the reason why no server starts on this directory, or "".
 	failsStart string
 	// discarded is the position that a replica had received when it lost the end of its log, or 0.
@@ -224,6 +225,8 @@ func (w *world) rejoin(h *host, d *disk, duty state.Duty) reconcile.Rejoin {
 func (w *world) run(h *host, db *database, m *state.Member, t reconcile.Task, duty state.Duty) reconcile.TaskResult {
 	failsPromote := db.failsPromote || m.Revision == w.badRevision
 	switch {
+	case db.failsDetach && t.Command == spec.CommandDetach:
+		return reconcile.TaskResult{Failure: "the server accepts no connections"}
 	case db.failsCommands, db.found.Refusing != "" && t.Command != spec.CommandStatus:
 		return reconcile.TaskResult{Failure: "the server refused the session"}
 	case db.hangs, (h.frozen || db.receiverHangs) && t.Command != spec.CommandStatus:
@@ -270,6 +273,9 @@ func (w *world) status(h *host, db *database, after state.Order) state.DatabaseS
 
 	s := state.DatabaseStatus{Findings: db.found, History: w.history, Streaming: w.sourceOf(h) != nil, Excludes: !db.outdated}
 	s.Progress.Done = db.copied
+	if after.Command == spec.CommandDetach {
+		s.Findings.Role = cmp.Or(s.Findings.Role, spec.RoleReplica)
+	}
 	s.Streaming = s.Streaming || (db.receiverHangs && w.bug == hideHangs)
 	if db.discarded > 0 {
 		s.Findings.Broken = "discarded"

@@ -1,7 +1,6 @@
 package failoversim
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -274,9 +273,7 @@ func TestAStoppedPrimaryReturnsIfNoReplicaHasItsWrites(t *testing.T) {
 
 		w.untilWrites(t)
 		w.wantPrimary(t, c.want)
-		events := slices.Collect(w.view().Events())
-		warned := slices.ContainsFunc(events, func(e *state.Event) bool { return e.Reason == "LastWriteUnknown" })
-		if warned != (c.refusing != "") {
+		if warned := w.hasEvent("LastWriteUnknown"); warned != (c.refusing != "") {
 			t.Errorf("with %+v, got a warning of an unknown position: %t", c, warned)
 		}
 	}

@@ -95,6 +95,11 @@ for n in 0 2; do
 done
 eventually run 2 status
 refuses 2
+if [ "$image" != redis ]; then # which forgets its position
+  eventually run 0 detach
+  run 2 detach
+  (($(position 2) >= $(position 0))) || fail "the last primary reports a lower position than its replica"
+fi
 promote 2
 follow 0
 write

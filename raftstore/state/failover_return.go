@@ -1,0 +1,41 @@
+package state
+
+import "supd/supervisor/spec"
+
+// A last primary that starts again may be on an older copy of its disk. Its promotion would write to its log, and could hide that.
+// So it first reports its position like a replica, and the positions of the detached replicas raise the floor meanwhile.
+
+// RestartHidesPosition reports whether the database begins a new history when it restarts, as Redis does. The floor then cannot
+// show whether a restarted member has lost its latest writes.
+func (v *View) RestartHidesPosition(s *Set) bool {
+	floor := ReplicationOf(s).Floor
+	return floor != nil && floor.History != "" && v.IsVolatile(s)
+}
+
+// ChecksReturn reports whether the last primary must report its position in the present election.
+func (v *View) ChecksReturn(s *Set) bool {
+	r := ReplicationOf(s)
+	return r.Primary == nil && r.Floor != nil && v.Supports(ReturnPositions) && !v.RestartHidesPosition(s)
+}
+
+// HasReported reports whether m has detached in the present term, and has reported its final position.
+func (r *Replication) HasReported(m *Member) bool {
+	report := m.Report()
+	return report.Done == r.order(spec.CommandDetach) && report.Status.HasPosition
+}
+
+// followReturn compares the last primary with the floor. It has written nothing since it started, so a later start with the
+// right disk corrects the verdict.
+func (r replicated) followReturn() {
+	last := r.member(r.Last)
+	if last == nil || !r.tx.ChecksReturn(r.set) || !r.HasReported(last) || r.tx.DutyOf(r.set, last).Standing != IsLast {
+		return
+	}
+
+	wasSurpassed := r.Surpassed
+	r.Surpassed = r.isBelowFloor(last.Report())
+	if r.Surpassed && !wasSurpassed {
+		r.tx.warn(last.Namespace, "statefulset/"+last.Set, "PrimaryBehind",
+			"the last primary %s has started without some acknowledged commits, so it cannot get its role back", last.Name())
+	}
+}
