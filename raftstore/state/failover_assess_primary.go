@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/stoptime"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -156,7 +157,7 @@ func (x assessor) downSince() time.Time {
 	case n.State != spec.NodeReady:
 		return spec.Later(x.view.silentSince(n), x.lastReplicaStart())
 	case m.Stopping():
-		return m.UnreadySince.Add(x.view.stopTimeout(m))
+		return x.view.StopTimeline(x.set, m, m.UnreadySince).KillAt
 	case x.replication.Primary.Tentative && x.promotionFails():
 		return x.replication.Since.Add(promotionGrace)
 	case x.replication.Primary.Tentative:
@@ -266,12 +267,13 @@ func (v *View) silentSince(n *Node) time.Time {
 	return n.Since.Add(-SuspectAfter)
 }
 
-// stopTimeout returns how long a clean stop of m may take.
-func (v *View) stopTimeout(m *Member) (longest time.Duration) {
+// StopTimeline returns the deadlines for the stop of a member of a set with failover. Each caller passes began on its own clock.
+func (v *View) StopTimeline(s *Set, m *Member, began time.Time) stoptime.Timeline {
+	var longest time.Duration
 	if r := v.Revision(m.Namespace, m.Set, m.Revision); r != nil {
 		for _, process := range r.Template.Processes {
 			longest = max(longest, cmp.Or(process.Stop.Timeout, new(spec.DefaultStopTimeout)).D())
 		}
 	}
-	return longest
+	return stoptime.Of(began, longest, s.Spec.Failover.Wait())
 }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"supd/raftstore/state"
 	"supd/supervisor/agent/artifact"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/forward"
@@ -57,6 +58,8 @@ type job struct {
 	// For a stop: when the whole member's stop timeout ends, and when the next process's turn begins. Both are zero if
 	// there is no other process.
 	stopBy, hookBy time.Time
+	// positionBy is set for the stop of a primary. Nothing postpones it, because the leader's deadline does not move either.
+	positionBy time.Time
 	// wasRunning means that this daemon has stopped a process of the step's epoch.
 	wasRunning bool
 	// postponed is how much of the step has not counted toward the stop timeout.
@@ -211,6 +214,9 @@ func (a *Agent) job(r *runtime, s reconcile.Step, c *render.SetFacts) job {
 	}
 	if s.Do == reconcile.DoStop {
 		j.stopBy, j.hookBy = reconcile.StopEnds(r.part, r.records(time.Now()), s.Process, r.stopBegan)
+		if r.part.Duty.Standing == state.IsPrimary {
+			j.positionBy = a.opts.Views.View().StopTimeline(r.part.Set, r.part.Member, r.stopBegan).PositionBy
+		}
 	}
 	return j
 }

@@ -29,25 +29,17 @@ func (j *job) stop(ctx context.Context) (results reconcile.HookResults, final re
 
 	j.divertClients(ctx)
 	err = j.keepingSharedMemory(ctx, func() error {
-		final = j.endWrites(ctx, left, final)
+		final = j.endWrites(ctx, final)
 		return j.requestStop(ctx, left)
 	})
 	return results, final, err
 }
 
 // endWrites returns the last position that a stopping primary has reported. The server may be busy or paused, and no replica can
-// replace it without that position, so it gets most of its remaining stop timeout to answer or exit. left is as in requestStop.
-func (j *job) endWrites(ctx context.Context, left time.Duration, beforeHook reconcile.FinalStatus) reconcile.FinalStatus {
-	if hooked := left >= 0; !hooked {
-		proc, _ := j.part.Process(j.step.Process)
-		left = j.hooks.StopTimeout(proc)
-	}
-
-	// The leader deposes a primary after its stop timeout and the failover delay, so a server that never answers needs the rest.
-	patience := j.capByMemberStop(left) * 3 / 4
-
+// replace it without that position, so it has until positionBy to answer or exit.
+func (j *job) endWrites(ctx context.Context, beforeHook reconcile.FinalStatus) reconcile.FinalStatus {
 	began := time.Now()
-	final, whyUnknown := j.hooks.FinalStatus(ctx, patience)
+	final, whyUnknown := j.hooks.FinalStatus(ctx, j.positionBy)
 	if final.Epoch == 0 { // no position is needed, or the server has exited
 		return beforeHook
 	}
@@ -96,7 +88,7 @@ func (j job) divertClients(ctx context.Context) {
 	}
 }
 
-// requestStop has the keeper stop the process. left is the time that its preStop hook has left, or negative without a hook.
+// requestStop has the keeper stop the process. left is the remainder of its own stop timeout.
 func (j job) requestStop(ctx context.Context, left time.Duration) error {
 	member, process := j.key.String(), j.step.Process
 	ctx, cancel := context.WithTimeout(ctx, reconcile.KeeperTimeout)
@@ -104,12 +96,8 @@ func (j job) requestStop(ctx context.Context, left time.Duration) error {
 
 	if proc, ok := j.part.Process(j.step.Process); ok {
 		s := reconcile.SettingsOf(j.part, proc, j.renderer.LogMax)
-		hooked := left >= 0
-		if !hooked {
-			left = s.StopTimeout
-		}
 		left = j.capByMemberStop(left)
-		if hooked || left+time.Second <= s.StopTimeout { // a smaller difference is not worth a write
+		if j.hooks.RunsPreStop() || left+time.Second <= s.StopTimeout { // a smaller difference is not worth a write
 			s.StopTimeout = left
 			if err := j.keeper.Update(ctx, member, process, s); err != nil {
 				return err
@@ -176,10 +164,10 @@ func (j job) restart(ctx context.Context) (reconcile.HookResults, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reconcile.KeeperTimeout)
 	defer cancel()
-	if left < 0 {
-		left = j.hooks.StopTimeout(proc)
-	} else if same, err := j.hooks.StillRuns(ctx); err != nil || !same {
-		return results, err // the process has already exited, and the keeper restarts it automatically
+	if j.hooks.RunsPreStop() {
+		if same, err := j.hooks.StillRuns(ctx); err != nil || !same {
+			return results, err // the process has already exited, and the keeper restarts it automatically
+		}
 	}
 	return results, j.keeper.Restart(ctx, j.key.String(), proc.Name, left, j.step.Why)
 }

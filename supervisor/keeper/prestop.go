@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"slices"
 	"time"
+
+	"supd/supervisor/sys/stoptime"
 )
 
 // LeastGrace is the time between stop signal and kill after a preStop hook has used up the stop timeout. It is capped
 // by that timeout. The side that runs the hook, keeper or client, grants it.
-const LeastGrace = 2 * time.Second
+const LeastGrace = stoptime.LeastGrace
 
 // PreStop is a command or HTTP request that the keeper runs before the stop signal in Client.Halt. It is not retried,
 // its output is discarded, and its failure delays nothing.

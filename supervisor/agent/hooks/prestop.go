@@ -13,7 +13,7 @@ import (
 )
 
 // BeforeStop runs the preStop hook of the step's process, with the deadline by unless that is zero. The keeper does not
-// restart a process that the hook stops. left is the remaining stop timeout, or negative if there is no hook to run.
+// restart a process that the hook stops. left is the remaining stop timeout.
 func (hr *Runner) BeforeStop(ctx context.Context, by time.Time) (results reconcile.HookResults, left time.Duration, err error) {
 	status, left, err := hr.preStop(ctx, by, true)
 	return results.WithStatus(status), left, err
@@ -25,8 +25,8 @@ func (hr *Runner) BeforeRestart(ctx context.Context) (results reconcile.HookResu
 	return results.WithStatus(status), left, err
 }
 
-// StopTimeout returns the stop timeout of the step's process. A probe that triggers a restart can override it.
-func (hr *Runner) StopTimeout(proc spec.Process) time.Duration {
+// stopTimeout returns the stop timeout of the step's process. A probe that triggers a restart can override it.
+func (hr *Runner) stopTimeout(proc spec.Process) time.Duration {
 	if hr.Step.Stop > 0 {
 		return hr.Step.Stop
 	}
@@ -36,20 +36,14 @@ func (hr *Runner) StopTimeout(proc spec.Process) time.Duration {
 // preStop reports a failed hook in status, without delaying the stop. With final, the keeper does not restart the
 // process.
 func (hr *Runner) preStop(ctx context.Context, by time.Time, final bool) (status spec.HookStatus, left time.Duration, err error) {
-	proc, ok := hr.Part.Process(hr.Step.Process)
-	h, hooked := proc.Hooks[spec.BeforeStop.Hook()]
-	m := hr.Part.Member
-	if !ok || !hooked {
-		return status, -1, nil
-	}
-	runsInCurrentEpoch := m != nil && hr.Record.Epoch == m.Epoch && hr.Record.State == keeper.Running
-	if !runsInCurrentEpoch {
-		return status, -1, nil
+	proc, _ := hr.Part.Process(hr.Step.Process)
+	timeout := hr.stopTimeout(proc)
+	if !hr.RunsPreStop() {
+		return status, timeout, nil
 	}
 
 	// The time at which the stop began is saved, so a restarted agent neither extends the timeout nor repeats a finished hook.
 	c := Call{Hook: spec.BeforeStop.Hook(), Process: proc.Name, Exec: reconcile.ExecOf(hr.Record)}
-	timeout := hr.StopTimeout(proc)
 	mark := storage.StopMark{}
 	err = hr.Disk.Save(func(m *storage.SavedState) {
 		if mark = m.Stops[proc.Name]; !mark.Exec.Equal(c.Exec) {
@@ -66,7 +60,7 @@ func (hr *Runner) preStop(ctx context.Context, by time.Time, final bool) (status
 		left = min(left, time.Until(by))
 	}
 	if !mark.Done && left > 0 {
-		if status, err = hr.runPreStop(ctx, c, h, left, final); err != nil {
+		if status, err = hr.runPreStop(ctx, c, proc.Hooks[c.Hook], left, final); err != nil {
 			return status, 0, err
 		}
 		err = hr.Disk.Save(func(m *storage.SavedState) {
@@ -135,10 +129,11 @@ func (hr *Runner) disableRestarts(ctx context.Context, preStop *keeper.PreStop) 
 	return hr.Keeper.Update(ctx, hr.Part.Key.String(), proc.Name, s)
 }
 
-func (hr *Runner) hasPreStop() bool {
+// RunsPreStop reports whether the step's process has a preStop hook, and is running in the member's present epoch.
+func (hr *Runner) RunsPreStop() bool {
 	proc, _ := hr.Part.Process(hr.Step.Process)
-	_, ok := proc.Hooks[spec.HookPreStop]
-	return ok
+	m := hr.Part.Member
+	return spec.BeforeStop.In(proc) && m != nil && hr.Record.Epoch == m.Epoch && hr.Record.State == keeper.Running
 }
 
 // StillRuns reports whether the step's exec is still running.

@@ -17,10 +17,8 @@ import (
 	"supd/supervisor/programs/dbmanager/wire"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/stoptime"
 )
-
-// statusTimeout is the time limit of the status command.
-const statusTimeout = 5 * time.Second
 
 // finalStatusPause separates the attempts to read the position of a stopping primary.
 const finalStatusPause = 250 * time.Millisecond
@@ -95,7 +93,7 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 	}
 
 	if t.Command == spec.CommandStatus {
-		c.run.Timeout = statusTimeout
+		c.run.Timeout = stoptime.StatusLimit
 		c.run.Exec.Env = withVar(c.run.Exec.Env, "SUP_SILENT_PEERS", t.SilentPeers)
 		if t.Final {
 			c.run.Exec.Env = withVar(c.run.Exec.Env, wire.FinalStatusVariable, "true")
@@ -169,11 +167,11 @@ func (hr *Runner) stoppedServer() (main spec.Process, ok bool) {
 }
 
 // FinalStatus precedes the planned stop of a primary that acknowledges writes without a replica. It makes the server refuse
-// further writes, and then reads its position. It tries again until the server answers or exits, or patience has passed.
+// further writes, and then reads its position. It tries again until the server answers or exits, or the deadline has passed.
 // whyUnknown is "" unless it gives up.
-func (hr *Runner) FinalStatus(ctx context.Context, patience time.Duration) (final reconcile.FinalStatus, whyUnknown string) {
+func (hr *Runner) FinalStatus(ctx context.Context, deadline time.Time) (final reconcile.FinalStatus, whyUnknown string) {
 	status := reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order, Final: true}
-	for deadline := time.Now().Add(patience); ; {
+	for {
 		final, whyUnknown = hr.readPosition(ctx, status)
 		if whyUnknown == "" || !time.Now().Before(deadline) || !retry.Pause(ctx, finalStatusPause) {
 			return final, whyUnknown
@@ -184,7 +182,7 @@ func (hr *Runner) FinalStatus(ctx context.Context, patience time.Duration) (fina
 // StatusBeforeHook replaces FinalStatus if the preStop hook shuts the server down. Writes continue, because a hook can take
 // long, and may write too.
 func (hr *Runner) StatusBeforeHook(ctx context.Context) (final reconcile.FinalStatus, whyUnknown string) {
-	if !hr.hasPreStop() {
+	if !hr.RunsPreStop() {
 		return final, ""
 	}
 	return hr.readPosition(ctx, reconcile.Task{Command: spec.CommandStatus, Order: hr.Part.Duty.Order})

@@ -12,12 +12,10 @@ import (
 )
 
 const (
-	maxNotice      = 4096 // bytes; a longer message is ignored
-	maxText        = 256  // bytes of STATUS kept
-	maxExtend      = time.Hour
-	maxMissed      = 100              // counted no further
-	extendTimes    = 10               // a stop can be extended to this multiple of its timeout
-	maxStopCounted = 1000 * time.Hour // caps the timeout before that multiplication
+	maxNotice = 4096 // bytes; a longer message is ignored
+	maxText   = 256  // bytes of STATUS kept
+	maxExtend = time.Hour
+	maxMissed = 100 // counted no further
 )
 
 // notice is one sd_notify message.

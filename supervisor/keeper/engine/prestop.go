@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/sys/stoptime"
 )
 
 // checkPreStop refuses a hook that cannot be run.
@@ -42,10 +43,9 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 	p.status.NextStart = time.Time{}
 	p.why = "running the preStop hook"
 	p.trouble = ""
-	now := time.Now()
-	signalBy := now.Add(timeout)
-	p.killAt = signalBy.Add(grace)
-	p.killMax = now.Add(extendTimes * min(timeout, maxStopCounted))
+	timeline := stoptime.Of(time.Now(), timeout, 0)
+	signalBy := timeline.KillAt
+	p.killAt, p.killMax = signalBy.Add(grace), timeline.KillMax
 	p.grace.set(p.stopSignal())
 
 	x := keeper.WithMainPID(p.start.unpack().Exec, p.status.PID)

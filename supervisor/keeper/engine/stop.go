@@ -11,18 +11,17 @@ import (
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/cgroup"
 	"supd/supervisor/keeper/proc"
+	"supd/supervisor/sys/stoptime"
 )
 
 // shortenStop moves the kill of a stop in progress to timeout from now, if that is sooner. It reports whether it did.
 func (p *process) shortenStop(timeout time.Duration) bool {
-	now := time.Now()
-	at := now.Add(timeout)
+	timeline := stoptime.Of(time.Now(), timeout, 0)
 	stopping := p.status.State == keeper.Stopping && p.want == wantStop && p.main != nil
-	if !stopping || !at.Before(p.killAt) {
+	if !stopping || !timeline.KillAt.Before(p.killAt) {
 		return false
 	}
-	p.killAt = at
-	p.killMax = now.Add(extendTimes * min(timeout, maxStopCounted))
+	p.killAt, p.killMax = timeline.KillAt, timeline.KillMax
 	p.later(timeout, p.killDue)
 	return true
 }
@@ -134,9 +133,8 @@ func (p *process) beginStop(timeout time.Duration, why string) {
 	p.why = why
 	p.trouble = ""
 
-	now := time.Now()
-	p.killAt = now.Add(timeout)
-	p.killMax = now.Add(extendTimes * min(timeout, maxStopCounted))
+	timeline := stoptime.Of(time.Now(), timeout, 0)
+	p.killAt, p.killMax = timeline.KillAt, timeline.KillMax
 	if p.main == nil { // the leftovers of a dead main process get no grace period
 		p.killAt = time.Now()
 		p.clearLeftovers()

@@ -12,6 +12,7 @@ import (
 	"supd/supervisor/programs/dbmanager/manager"
 	"supd/supervisor/sys/boottime"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/stoptime"
 )
 
 // A primary that stops pauses writes, waits until its replicas have acknowledged everything, syncs its append-only file, and saves a
@@ -57,10 +58,6 @@ func (m *member) checkpoint(ctx context.Context) error {
 	return nil
 }
 
-// stopPatience is how long a primary refuses writes after its final status. The stop signal normally follows immediately, but supd may
-// fail first. The server's shutdown, which pauses writes itself, waits at most ten seconds by default.
-const stopPatience = 20 * time.Second
-
 func (m *member) awaitsStop() bool { return boottime.Now() < m.server.StopBy }
 
 // endWrites closes the gate for the server's stop. Writes would otherwise continue between the final status and the stop signal.
@@ -70,7 +67,7 @@ func (m *member) endWrites(ctx context.Context) error {
 	if err != nil || required == 0 {
 		return err
 	}
-	m.server.StopBy = boottime.Now() + stopPatience
+	m.server.StopBy = boottime.Now() + stoptime.FinalStretch // the gate opens again if supd fails before it sends the signal
 	return m.configure(ctx, minReplicas, fmt.Sprint(gateSetting(required, false)), "min-replicas-max-lag", fmt.Sprint(silence))
 }
 
