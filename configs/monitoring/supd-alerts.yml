@@ -249,7 +249,10 @@ groups:
           command: supctl get nodes -o wide
 
       - alert: SupdNodeLost
-        expr: max by (job, node) (last_over_time(supd_node_state{state="Lost"}[1m])) == 1
+        # After a clean shutdown, the host has five minutes to return.
+        expr: |
+          max by (job, node) (last_over_time(supd_node_state{state="Lost"}[1m])) == 1
+          unless max by (job, node) (last_over_time(supd_node_shut_down[1m])) > min by (job, node) (min_over_time(supd_node_shut_down[4m]))
         for: 2m
         labels: {severity: critical}
         annotations:

@@ -47,7 +47,7 @@ type Assessment struct {
 	WhyNoFailover string
 	OnlyHostLoss  bool
 
-	// Streaming names the replicas that are confirmed to stream, and Lagging those of them that are far behind in applying.
+	// Streaming names the replicas that are confirmed to stream and are not shutting down. Lagging names those of them that are far behind in applying.
 	Streaming, Lagging []string
 
 	// Lost are the replicas that must be excluded before an election can finish. CanExclude means that all nodes and members support that.
@@ -197,7 +197,7 @@ func (x assessor) whyReplicaUnfit() string {
 
 func (x assessor) streamingReplicas() (streaming, lagging []string) {
 	for _, m := range x.view.replicasOf(x.set) {
-		if !x.confirmed(m) || !x.replication.Streams(m) {
+		if !x.confirmed(m) || !x.replication.Streams(m) || x.view.ShutsDown(m.Node) {
 			continue
 		}
 		streaming = append(streaming, m.Name())

@@ -116,8 +116,6 @@ const (
 	StorageClasses
 	// FinalPositions lets the report of a primary's stop raise the floor.
 	FinalPositions
-	// ReturnPositions makes a last primary report its position before it is promoted again.
-	ReturnPositions
 	// LeaveRecords counts a member in the budget until its leave hooks have succeeded, and records the hooks that were skipped.
 	LeaveRecords
 	// RollbackAcknowledgement lets any apply end the report of an automatic rollback.
@@ -128,6 +126,10 @@ const (
 	IgnoredLineReports
 	// RunMarks lets a node report Volume.Run, and a volume as outdated.
 	RunMarks
+	// ReturnPositions makes a last primary report its position before it is promoted again.
+	ReturnPositions
+	// HostShutdowns lets a node announce the shutdown of its host, so that its primaries switch over first.
+	HostShutdowns
 
 	featureCount
 )
@@ -192,12 +194,13 @@ var features = [featureCount]struct {
 	TrialRecords:            {"StartMember ifSet", "0.7.0"},
 	StorageClasses:          {"RegisterNode node.storageClasses", "0.7.0"},
 	FinalPositions:          {"RegisterNode node.storageClasses", "0.7.0"},
-	ReturnPositions:         {"ConfirmMembers name", "0.8.0"},
 	LeaveRecords:            {"ConfirmMembers name", "0.8.0"},
 	RollbackAcknowledgement: {"ConfirmMembers name", "0.8.0"},
 	ImplicitUserInUndo:      {"ConfirmMembers name", "0.8.0"},
 	IgnoredLineReports:      {"ConfirmMembers name", "0.8.0"},
 	RunMarks:                {"Report volumes.run", "0.8.0"},
+	ReturnPositions:         {"RegisterNode node.shutdownAt", "0.8.0"},
+	HostShutdowns:           {"RegisterNode node.shutdownAt", "0.8.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

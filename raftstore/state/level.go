@@ -329,6 +329,7 @@ var addedFields = []addedField{
 	{"RegisterNode node.storageClasses", droppable},
 	{"ConfirmMembers name", required}, // the command is new as a whole, but its features need a threshold
 	{"Report volumes.run", droppable},
+	{"RegisterNode node.shutdownAt", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

@@ -19,6 +19,8 @@ const (
 	WhyShutdown    StopReason = "Shutdown"    // the whole cluster is being shut down
 	WhySwitchover  StopReason = "Switchover"  // a user asked for another primary
 	WhyRejoin      StopReason = "Rejoin"      // the member cannot replicate until it has run rejoin
+
+	WhyHostShutdown StopReason = "HostShutdown" // the host of a member with failover is shutting down
 )
 
 // Reasons that Apply gives when another command stops a member.
@@ -105,6 +107,9 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 		}
 	case c.Why == WhyMove: // stopForMove checks the move
 	case c.Why == WhySwitchover && s.IsPrimary(old):
+	case c.Why == WhyHostShutdown && !t.ShutsDown(old.Node):
+		return stale("node %s is no longer shutting down", old.Node)
+	case c.Why == WhyHostShutdown:
 	case c.Why == WhyRejoin && s.Spec.Failover != nil && !s.IsPrimary(old):
 	case !s.NeedsRestart(old) && !t.cannotFollow(s, old) && !t.isPastReloading(s, old):
 		return stale("member %s no longer needs a restart", old.Name())

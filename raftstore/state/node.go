@@ -116,6 +116,7 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 	n.Given = old.Given
 	n.Masked = old.Masked
 	n.combineLabels()
+	t.followShutdown(old, &n)
 	if old.Run == n.Run {
 		n.Seq = old.Seq
 	}
@@ -225,6 +226,10 @@ func (c *SetNode) apply(t *tx) *spec.Error {
 	n.State, n.Since = c.State, t.now
 	n.Generation++
 	t.saveNode(&n)
+	if c.State != spec.NodeReady && t.ShutsDown(c.Name) {
+		t.event("", "node/"+c.Name, c.State, "node %s is %s, because it has shut down", c.Name, c.State)
+		return nil
+	}
 	t.note(c.State != spec.NodeReady, "", "node/"+c.Name, c.State, "node "+c.Name+" is "+c.State+": "+c.Reason)
 	return nil
 }

@@ -53,7 +53,7 @@ func (v *View) holderFor(s *Service) string {
 // mayKeepAddress reports whether a node remains the holder of a service with several targets. A restart of its own member
 // does not move the address, because that would break the connections to the other members.
 func (v *View) mayKeepAddress(node string, s Selection) bool {
-	if n := v.Node(node); n == nil || n.State == spec.NodeLost || n.Draining {
+	if n := v.Node(node); n == nil || n.State == spec.NodeLost || n.Draining || v.ShutsDown(node) {
 		return false
 	}
 	return v.hasSelectedMember(node, s)
@@ -71,7 +71,7 @@ func (v *View) hasSelectedMember(node string, s Selection) bool {
 // mayTakeAddress reports whether the node of m can become a holder.
 func (v *View) mayTakeAddress(m *Member) bool {
 	n := v.Node(m.Node)
-	return v.responds(m.Node) && n.Root && !n.Draining
+	return v.responds(m.Node) && n.Root && !n.Draining && !v.ShutsDown(m.Node)
 }
 
 // MayHold reports whether a node has a member of the service, and may therefore become its holder.

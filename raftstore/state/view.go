@@ -168,6 +168,8 @@ type Node struct {
 	DrainWhy   string    `json:"drainWhy,omitempty"`
 	// DrainMove is set if the drain moves members with volumes instead of stopping them.
 	DrainMove DrainMove `json:"drainMove,omitzero"`
+	// ShutdownAt is when the node announced the shutdown of its host. It is zero again once the node has returned.
+	ShutdownAt time.Time `json:"shutdownAt,omitzero"`
 	// Generation grows with every change of State, address or cordon; planned
 	// SetNode commands carry it.
 	Generation uint64    `json:"generation"`

@@ -148,8 +148,8 @@ func (l *leases) lostAt(name string, v *state.View) time.Time {
 }
 
 // suspectAt returns when a node that stays silent becomes Suspect. responded is its last response to Raft.
-func (l *leases) suspectAt(name string, responded time.Time) time.Time {
-	if n := l.nodes[name]; n != nil && n.leaving {
+func (l *leases) suspectAt(name string, v *state.View, responded time.Time) time.Time {
+	if n := l.nodes[name]; n != nil && n.leaving && !v.ShutsDown(name) {
 		return n.heard.Add(cmp.Or(n.granted, l.Own))
 	}
 	since := l.since(name)
@@ -186,12 +186,12 @@ func (l *leases) judge(v *state.View, now time.Time, responded func(id string) t
 		}
 		quiet := l.quiet(n.Name, now).Round(100 * time.Millisecond)
 		heard := !nl.heard.IsZero() && !nl.leaving && now.Sub(nl.heard) < lease.HintAfter
-		suspect := l.suspectAt(n.Name, responded(n.ID))
+		suspect := l.suspectAt(n.Name, v, responded(n.ID))
 		switch {
 		case n.State != spec.NodeReady && heard && !n.Evicted():
 			setState(spec.NodeReady, "heartbeats have resumed")
 		case n.State == spec.NodeReady && !now.Before(suspect):
-			setState(spec.NodeSuspect, suspicion(nl.leaving, now.Sub(responded(n.ID)) >= lease.UnresponsiveAfter, quiet))
+			setState(spec.NodeSuspect, suspicion(nl.leaving && !v.ShutsDown(n.Name), now.Sub(responded(n.ID)) >= lease.UnresponsiveAfter, quiet))
 		case n.State == spec.NodeSuspect && !now.Before(l.lostAt(n.Name, v)):
 			setState(spec.NodeLost, fmt.Sprintf("no heartbeat for %s, which exceeds the longest lease (%s) plus a safety margin",
 				quiet, l.Longest(v.Cluster.Lease.D())))

@@ -36,6 +36,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"supd/configs"
@@ -123,6 +124,9 @@ type Daemon struct {
 	socket, tcp net.Listener
 	socketGroup uint32
 	machine     string
+
+	// shutdownAt is nil until the host shuts down.
+	shutdownAt atomic.Pointer[time.Time]
 
 	loopback loopbackLock
 	closers  []func() error
@@ -507,7 +511,7 @@ func (d *Daemon) self() state.Node {
 		Name: d.id.Name, ID: d.id.ID, API: d.meta.API, Raft: d.meta.Raft, Gossip: d.gossip.Advertised(), DNS: d.meta.DNS,
 		HostIP: d.opts.Config.MemberIP(), Machine: d.machine, Root: os.Geteuid() == 0, Version: d.opts.Version,
 		Level: state.OwnLevel(), Labels: nodeLabels(d.id.Name, d.opts.Config.LabelMap()), Life: d.store.Generation().Count, Boot: d.opts.Boot,
-		StorageClasses: classes, UnavailableClasses: unavailable,
+		StorageClasses: classes, UnavailableClasses: unavailable, ShutdownAt: *cmp.Or(d.shutdownAt.Load(), new(time.Time)),
 	}
 }
 

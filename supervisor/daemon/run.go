@@ -17,13 +17,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"supd/raftstore/state"
 	"supd/supervisor/node/trust"
 	"supd/supervisor/server"
 	"supd/supervisor/sys/durable"
 )
 
 // Run runs the daemon until ctx ends. It then transfers leadership, announces that the shutdown is intentional, and
-// returns. The keeper and all members keep running.
+// returns. The keeper and all members keep running, except for those that hand over before a shutdown of the host.
 func (d *Daemon) Run(ctx context.Context) error {
 	d.closers = nil // from here on each part closes what it has opened
 	pid := filepath.Join(d.opts.Config.DataDir, "supd.pid")
@@ -77,6 +78,9 @@ func (d *Daemon) Run(ctx context.Context) error {
 		case <-base.Done(): // something failed
 			return nil
 		case <-ctx.Done():
+		}
+		if d.store.View().Supports(state.HostShutdowns) && d.membersStopNext(base) {
+			d.leaveHost(base)
 		}
 		d.handOver(base)
 		stopAgent()

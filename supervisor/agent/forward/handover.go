@@ -51,6 +51,14 @@ func (s *Services) Divert(ctx context.Context, epoch uint64) error {
 	return s.ask(ctx, divertTimeout, sendRequest{epoch: epoch, diverts: true})
 }
 
+// Flush returns when the keeper has the rules of the newest View. Before a shutdown, that releases the addresses that have moved.
+func (s *Services) Flush(ctx context.Context) error {
+	if !s.opts.Privileged {
+		return nil
+	}
+	return s.ask(ctx, divertTimeout, sendRequest{})
+}
+
 func anyWaits(f network.Forwarding) bool {
 	return slices.ContainsFunc(f.Services, func(s network.Service) bool { return s.Waits })
 }

@@ -406,7 +406,7 @@ func (l *Lease) logChange(err error) {
 // sameNode compares two registrations, ignoring Life.
 func sameNode(a, b state.Node) bool {
 	sameIdentity := a.Name == b.Name && a.ID == b.ID && a.Machine == b.Machine
-	sameStart := a.Run == b.Run && a.Boot == b.Boot
+	sameStart := a.Run == b.Run && a.Boot == b.Boot && a.ShutdownAt.Equal(b.ShutdownAt)
 	sameEndpoints := a.API == b.API && a.Raft == b.Raft && a.Gossip == b.Gossip && a.DNS == b.DNS
 	sameHost := a.HostIP == b.HostIP && slices.Equal(a.PoolIPs, b.PoolIPs) && maps.Equal(a.Labels, b.Labels)
 	sameVersion := a.Version == b.Version && a.Level == b.Level

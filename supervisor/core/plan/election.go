@@ -125,9 +125,10 @@ func (p *planner) canFallBack(w *setPlan) bool {
 	return former != nil && p.isFreeToStart(former) // the revert cancels its removal
 }
 
-// isFreeToStart reports whether nothing keeps m down: its node is Ready and not draining it, and no user has stopped it.
+// isFreeToStart reports whether nothing keeps m down: its node is Ready and neither draining nor shutting down, and no user has
+// stopped it.
 func (p *planner) isFreeToStart(m *state.Member) bool {
-	return p.nodeReady(m) && m.Stopped == nil && !p.draining(m)
+	return p.nodeReady(m) && m.Stopped == nil && !p.draining(m) && !p.shutsDown(m)
 }
 
 // stoppedOnPurpose reports whether m alone was stopped, so that a replica should take over from it.
@@ -161,7 +162,7 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 	winner := p.bestWinner(w, r, winners)
 	prefersReplica := p.prefersReplica(w, r)
 	last := p.view.Member(w.set.Meta.Namespace, w.set.Meta.Name, r.Last)
-	lastIsBack := last != nil && p.view.LastMayReturn(w.set, last) && p.nodeReady(last)
+	lastIsBack := last != nil && p.view.LastMayReturn(w.set, last) && p.nodeReady(last) && !p.shutsDown(last)
 
 	// A replica is expected to win while nothing prevents that, until the election has lasted for the failover wait.
 	// During that time, the member that a user has asked for is not passed over because another one is faster.
@@ -339,7 +340,7 @@ func (p *planner) promote(w *setPlan, m *state.Member) {
 // It prefers the requested member, then one that passes its probes, then one without handicaps, then one
 // that is not about to be stopped, then the lowest ordinal.
 func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.Member) *state.Member {
-	fit := xslices.Filter(winners, func(m *state.Member) bool { return m.Desired == state.DesiredRun && p.nodeReady(m) })
+	fit := xslices.Filter(winners, func(m *state.Member) bool { return m.Desired == state.DesiredRun && p.nodeReady(m) && !p.shutsDown(m) })
 	if len(fit) == 0 {
 		return nil
 	}

@@ -119,6 +119,9 @@ func (p *planner) steps(w *setPlan) {
 		p.repair(w)
 		p.waitBootstrap(w)
 		p.startNew(w)
+		if p.leaveHosts(w) {
+			return
+		}
 
 		// Voluntary downtime comes afterwards, so that its budget counts the starts above.
 		w.down = nil

@@ -141,7 +141,8 @@ func (p *planner) returnsAsReplica(w *setPlan, ordinal int) bool {
 // nextProtection returns Async or CatchingUp if synchronous commit should be turned off or on, and otherwise "".
 func (p *planner) nextProtection(w *setPlan, r *state.Replication, primary *state.Member) state.Protection {
 	running := func(m *state.Member) bool {
-		return p.view.IsReplica(w.set, m.Ordinal) && m.Desired == state.DesiredRun && !m.Ended()
+		isAboutToStop := !p.shutsDown(primary) && p.mustLeaveHost(m)
+		return p.view.IsReplica(w.set, m.Ordinal) && m.Desired == state.DesiredRun && !m.Ended() && !isAboutToStop
 	}
 
 	// Synchronous commit is turned off, where the set allows it, when no replica runs or none has streamed for too long.

@@ -43,6 +43,8 @@ func (p *planner) repair(w *setPlan) {
 		case p.draining(m): // drain handles it
 		case !p.nodeReady(m):
 			p.wait(w.set, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
+		case p.shutsDown(m):
+			p.wait(w.set, m.Name(), spec.ReasonStopping, "will start when node %s has returned from its shutdown", m.Node)
 		default:
 			if c := p.startOf(w, m); c != nil {
 				p.propose(c)

@@ -328,6 +328,8 @@ var stopReasons = map[state.StopReason]string{
 	state.WhySetDeleted:  "set deleted",
 	state.WhySwitchover:  "switchover",
 	state.WhyRejoin:      "must rejoin the primary",
+
+	state.WhyHostShutdown: "host shutdown",
 }
 
 // describeVolumes describes the volumes that a reservation creates or reuses.

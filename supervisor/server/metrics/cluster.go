@@ -18,6 +18,8 @@ func (s sink) nodes(rd explain.Reading) {
 			s.with("node", n.Metadata.Name).with("state", state).gauge("supd_node_state",
 				"1 for the node's current state, 0 for the other states.", oneIf(n.Status.State == state))
 		}
+		s.with("node", n.Metadata.Name).gauge("supd_node_shut_down",
+			"1 if the node has announced the shutdown of its host, and has not returned yet.", oneIf(rd.View.ShutsDown(n.Metadata.Name)))
 	}
 }
 

@@ -22,8 +22,9 @@ type host struct {
 	// off means that nothing runs. With supdDown only the database runs. With cut, nothing reaches the host.
 	off, supdDown, cut bool
 	heard              time.Time
-	view               int    // index of the agent's View
-	slots              []slot // by ordinal
+	shutdownAt         time.Time // zero unless a clean shutdown is in progress
+	view               int       // index of the agent's View
+	slots              []slot    // by ordinal
 	// rules are the keeper's. rulesLag means that the agent does not update them.
 	rules     network.Forwarding
 	rulesLag  bool
@@ -85,6 +86,7 @@ func (w *world) powerOff(h *host) {
 		w.stopProcess(&h.slots[i])
 	}
 	h.off, h.rules, h.rulesView = true, network.Forwarding{}, nil
+	h.shutdownAt = time.Time{}
 	h.forget()
 }
 

@@ -34,6 +34,7 @@ const (
 	compareApplied bug = "an election compares the applied positions"
 	followEarly    bug = "the replicas follow a primary whose promotion can still be reverted"
 	forgetUnsaved  bug = "a primary that has not saved its data keeps its role after a restart"
+	forgetShutdown bug = "the log forgets that a host is shutting down"
 
 	unlistEarly      bug = "an excluded replica leaves the list before the primary has confirmed"
 	promotionForgets bug = "a promotion forgets the exclusions"
@@ -47,6 +48,7 @@ const (
 var bugs = []bug{
 	noDetach, forgetDetach, forgetSync, oneMissing, anyCandidate, noRejoin, staleRejoin, followUnlisted, stayProtected, silentLeave, forgetFinal,
 	silentRestart, earlyMark, earlyAsync, emptyPrimary, forgetReceived, compareApplied, followEarly, forgetUnsaved, forwardDirectly, forwardToRetired,
+	forgetShutdown,
 }
 
 // plantInLog changes the record that c has just written, as a bug in Apply would. No other View has that record yet.
@@ -79,6 +81,10 @@ func (w *world) plantInLog(c state.Command, was *state.Replication) {
 		}
 		if r := w.record(); w.bug == unlistEarly && c.Exclude != nil {
 			r.Replicas = slices.DeleteFunc(slices.Clone(r.Replicas), func(x state.Replica) bool { return x.Ordinal == *c.Exclude })
+		}
+	case *state.RegisterNode:
+		if w.bug == forgetShutdown {
+			w.view().Node(c.Node.Name).ShutdownAt = time.Time{}
 		}
 	case *state.StartMember:
 		if d := w.diskOf(c.Ordinal); w.bug == emptyPrimary && d != nil && c.Ordinal == was.Last && was.Primary == nil {
@@ -175,6 +181,12 @@ var moves = []move{
 	{0.05, mild, func(w *world, _ *host, _ int) { w.attempt(&state.Restart{Namespace: ns, Set: name}) }},
 	{0.1, mild, func(w *world, _ *host, ordinal int) {
 		w.attempt(&state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: state.PrimaryRequest{To: &ordinal, Switchover: w.chance(0.5)}})
+	}},
+	{0.2, mild, func(w *world, h *host, _ int) { w.announceShutdown(h) }},
+	{0.02, mild, func(w *world, _ *host, _ int) {
+		for _, h := range w.hosts {
+			w.announceShutdown(h)
+		}
 	}},
 	{0.1, mild, func(w *world, h *host, _ int) { w.attempt(&state.DrainNode{Name: h.name}) }},
 	{1, mild, func(w *world, h *host, _ int) { w.attempt(&state.CordonNode{Name: h.name}) }},
@@ -283,6 +295,7 @@ func (w *world) endFaults() {
 	}
 	for _, h := range w.hosts {
 		h.off, h.cut, h.supdDown, h.firewalled = false, false, false, false
+		h.shutdownAt = time.Time{}
 		h.endHangs()
 		w.attempt(&state.CordonNode{Name: h.name})
 		if db := h.database(); db != nil {

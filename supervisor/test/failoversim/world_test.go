@@ -103,7 +103,7 @@ func newWorld(t *testing.T, seed uint64, b bug, s setup) *world {
 }
 
 func (h *host) registration(level state.Level) *state.RegisterNode {
-	return &state.RegisterNode{Node: state.Node{Name: h.name, ID: h.name + ".1", Run: "r", Machine: h.name, HostIP: h.ip, Root: true, Level: level}}
+	return &state.RegisterNode{Node: state.Node{Name: h.name, ID: h.name + ".1", Run: "r", Machine: h.name, HostIP: h.ip, Root: true, Level: level, ShutdownAt: h.shutdownAt}}
 }
 
 func (w *world) uid() string {
@@ -232,6 +232,7 @@ func (w *world) plan() plan.Plan {
 func (w *world) lead() {
 	for _, c := range append(w.plan().Commands, w.plantInPlan()...) {
 		w.checkSuccessor(c)
+		w.checkShutdown(c)
 		w.attempt(c)
 	}
 }
@@ -241,6 +242,7 @@ func (w *world) pass(d time.Duration) {
 	w.now = w.now.Add(d)
 	w.keepTime()
 	for _, h := range w.hosts {
+		w.followShutdown(h)
 		if h.connected() {
 			h.heard = w.now
 		}

@@ -1,0 +1,84 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"supd/configs"
+	"supd/raftstore/state"
+	"supd/supervisor/node/takeover"
+	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/sdnotify"
+)
+
+const (
+	// announcePatience bounds the wait for a leader on a host that has nothing to hand over.
+	announcePatience = 1500 * time.Millisecond
+	// handoverPatience bounds each wait without progress. The daemon has then exited within ten seconds.
+	handoverPatience = 7 * time.Second
+	// exitAllowance is the unit's own stop timeout, which must remain after the handover.
+	exitAllowance = 20 * time.Second
+	handoverPoll  = 50 * time.Millisecond
+)
+
+// membersStopNext reports whether systemd is about to stop all members, as in a shutdown. It is false for a restart of supd alone.
+func (d *Daemon) membersStopNext(ctx context.Context) bool {
+	if d.opts.Config.KeeperManaged != configs.KeeperBySystemd {
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // a busy systemd must not use up the lease of a restart
+	defer cancel()
+	job, err := takeover.Systemctl(ctx, "list-jobs", "--no-legend", "supd-members.service")
+	if err != nil {
+		d.log.Warn("cannot determine whether this host is shutting down, so its primaries keep their roles", "err", err)
+	}
+	columns := strings.Fields(job)
+	return slices.Contains(columns, "stop") || slices.Contains(columns, "restart")
+}
+
+// leaveHost announces the shutdown of this host, and waits while the cluster moves its roles and addresses to other nodes.
+func (d *Daemon) leaveHost(ctx context.Context) {
+	wait := shutdownWait{began: time.Now()}
+	d.shutdownAt.Store(&wait.began)
+	d.log.Info("the members on this host are about to stop, handing over their roles first")
+
+	for retry.Pause(ctx, handoverPoll) {
+		v := d.store.View()
+		handover := v.HandoverOf(d.id.Name)
+		if !wait.continues(handover, v.ShutsDown(d.id.Name), time.Now()) {
+			break
+		}
+		if err := sdnotify.FromEnv().Send(fmt.Sprint("EXTEND_TIMEOUT_USEC=", exitAllowance.Microseconds())); err != nil {
+			d.log.Debug("failed to extend the unit's stop timeout", "err", err)
+		}
+	}
+
+	if awaited := d.store.View().HandoverOf(d.id.Name).Awaited; len(awaited) > 0 {
+		d.log.Warn("the handover did not finish in time, continuing the shutdown", "members", awaited)
+	}
+	if err := d.agent.Services().Flush(ctx); err != nil {
+		d.log.Warn("failed to update the services before the shutdown", "err", err)
+	}
+}
+
+// shutdownWait times the daemon's wait before a shutdown.
+type shutdownWait struct {
+	began time.Time
+	// progressed is how long after began a member was last seen to be stopping within its limit.
+	progressed time.Duration
+}
+
+func (w *shutdownWait) continues(h state.Handover, isAnnounced bool, now time.Time) bool {
+	waited := now.Sub(w.began)
+	if len(h.Awaited) == 0 {
+		return !isAnnounced && waited < announcePatience
+	}
+	if isAnnounced && waited < h.StopLimit {
+		w.progressed = waited
+	}
+	return waited < w.progressed+handoverPatience
+}
