@@ -31,7 +31,7 @@ func (t *tx) followShutdown(old, n *Node) {
 type Handover struct {
 	// Awaited names the members that have not handed over yet.
 	Awaited []string
-	// StopLimit is how long the slowest of them may take for a stop that has begun, or 0.
+	// StopLimit is how long the slowest stop may take that has begun for them or their primaries, or 0.
 	StopLimit time.Duration
 }
 
@@ -44,9 +44,11 @@ func (v *View) HandoverOf(node string) (h Handover) {
 		}
 
 		h.Awaited = append(h.Awaited, m.Name())
-		if m.Stopping() && !m.Down() {
-			began := m.UnreadySince
-			h.StopLimit = max(h.StopLimit, v.StopTimeline(s, m, began).DeposeAt.Sub(began))
+		for _, awaited := range []*Member{m, v.PrimaryOf(s)} { // the election after a primary's stop needs every replica
+			if awaited != nil && awaited.Stopping() && !awaited.Down() {
+				began := awaited.UnreadySince
+				h.StopLimit = max(h.StopLimit, v.StopTimeline(s, awaited, began).DeposeAt.Sub(began))
+			}
 		}
 	}
 	return h
@@ -65,6 +67,6 @@ func (v *View) holdsShutdown(s *Set, m *Member) bool {
 	// The election may need this node's vote, and a change of Raft's leader would delay it.
 	successor := v.PrimaryOf(s)
 	hasSuccessor := successor != nil && s.Replication.Primary.Serving
-	acceptsWrites := hasSuccessor && (s.Replication.Primary.Followed || len(s.Replication.Replicas) == 0)
+	acceptsWrites := hasSuccessor && (s.Replication.Primary.Followed || !successor.Report().Done.Sync)
 	return setContinues && m.Promoted && m.Why == WhyHostShutdown && !acceptsWrites
 }

@@ -195,6 +195,9 @@ var incidents = []struct {
 	{"SupdDiskFillingUp", series{"supd_volume_disk_free_bytes": "420-1x159 900x39", "supd_volume_disk_size_bytes": "1000x199"}},
 	{"SupdNotScraped", series{"up": spell("1", "0")}},
 	{"SupdNodeLost", series{`supd_node_state{state="Lost"}`: spell("0", "1")}},
+	{"SupdNodeLost", series{`supd_node_state{state="Lost"}`: spell("0", "1"), "supd_node_shut_down": spell("0", "1")}},
+	{"SupdNodeLost", series{`supd_node_state{state="Lost"}`: "0x148 1x10 0x39", "supd_node_shut_down": "0x199"}},
+	{"", series{`supd_node_state{state="Lost"}`: "0x148 1x10 0x39", "supd_node_shut_down": "0x148 1x10 0x39"}}, // a reboot
 	{"SupdQuorumAtRisk", series{"supd_raft_voters_gone": spell("0", "1"), "supd_raft_voters_spare": spell("1", "0")}},
 	{"", series{"supd_raft_voters_gone": spell("0", "1"), "supd_raft_voters_spare": spell("2", "1")}}, // five voters
 	{"", series{"supd_raft_voters_gone": "0x199", "supd_raft_voters_spare": "0x199"}},                 // one voter

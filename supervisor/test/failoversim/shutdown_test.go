@@ -78,6 +78,9 @@ func TestAPrimarySwitchesOverBeforeItsHostShutsDown(t *testing.T) {
 			w := withFloor(t, s)
 			gap := w.shutDown(t, 0, 0)
 			w.wantPrimary(t, 1)
+			if s.members == 2 && w.hostOf(1).database().sync {
+				t.Errorf("%s: the host is off, and its vote with it, while commits still wait for its member", kind)
+			}
 			if gap += w.untilWrites(t); gap > 3*time.Second || len(w.record().Failovers) > 0 || !w.hasEvent("HostShutdown") {
 				t.Errorf("%s with %d members: got a gap of %s, want a switchover: %s", kind, s.members, gap, w.describe())
 			}
@@ -149,6 +152,21 @@ func TestAShutdownAtEachStepOfAnotherChange(t *testing.T) {
 				t.Errorf("%s, step %d: writes resumed %s after the shutdown", state.Kind(change), step, gap)
 			}
 			w.bootAll(t)
+		}
+	}
+}
+
+func TestTheHostOfAReplicaWaitsForTheSlowStopOfItsPrimary(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 5})
+	w.diskOf(0).stopsSlowly = true
+	w.announceShutdown(w.hostOf(0))
+	w.announceShutdown(w.hostOf(1))
+	w.wait(t, 5*time.Second)
+
+	for ordinal := range 2 {
+		if got := w.view().HandoverOf(w.hostOf(ordinal).name).StopLimit; got != 40*time.Second {
+			t.Errorf("the host of member %d waits for %s, want the stop timeout and the failover delay", ordinal, got)
 		}
 	}
 }

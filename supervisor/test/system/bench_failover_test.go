@@ -29,7 +29,7 @@ func BenchmarkFailover(b *testing.B) {
 	defer func() { w.stop() }() // each start replaces that function
 	supd := f.supd()
 	f.sql(supd, padNumbers)
-	f.measure(w, supd, hostDies, processKilled, processesHang, diskFreezes, diskFills)
+	f.measure(w, supd, switchedOver, hostShutsDown, replicaShutsDown, powerFails, hostDies, processKilled, processesHang, diskFreezes, diskFills)
 
 	f.must(1, "supctl apply -f /root/configs/examples/postgres-ha/service.hcl")
 	f.applyPostgres(`after = "3s"`, "")
@@ -43,7 +43,7 @@ func BenchmarkFailover(b *testing.B) {
 	w.start(&database{lab: f.lab, name: "shared/gaps"})
 	patroni := f.patroni()
 	f.sql(patroni, padNumbers)
-	f.measure(w, patroni, hostDies, processKilled, diskFreezes, diskFills)
+	f.measure(w, patroni, hostShutsDown, powerFails, hostDies, processKilled, diskFreezes, diskFills)
 	f.must(1, patronictl+" edit-config bench --force -s ttl=20 -s loop_wait=1 -s retry_timeout=3")
 	patroni.name, patroni.period = "Patroni, fastest timing", time.Second
 	f.measure(w, patroni, hostDies)
@@ -70,6 +70,9 @@ func newPatroniBench(b *testing.B, disks ...benchDisk) *failoverBench {
 
 	f.do("up")
 	f.do("new", strconv.Itoa(outsideHost), "installed")
+	for host := 1; host <= 3; host++ { // as in the production guide
+		f.must(host, "localedef -i en_US -f UTF-8 en_US.UTF-8")
+	}
 	return f
 }
 
@@ -233,6 +236,21 @@ type failoverEvent struct {
 }
 
 var (
+	hostShutsDown = failoverEvent{"The primary's host shuts down", func(f *failoverBench, _ failoverSystem, host int) func() {
+		f.do("off", strconv.Itoa(host))
+		return func() { f.do("boot", strconv.Itoa(host)) }
+	}}
+	replicaShutsDown = failoverEvent{"A replica's host shuts down", func(f *failoverBench, s failoverSystem, host int) func() {
+		return hostShutsDown.cause(f, s, hostAfter(host))
+	}}
+	powerFails = failoverEvent{"All hosts lose power, and boot immediately", func(f *failoverBench, _ failoverSystem, _ int) func() {
+		for _, verb := range []string{"cut", "boot"} {
+			for host := 1; host <= 3; host++ {
+				f.do(verb, strconv.Itoa(host))
+			}
+		}
+		return func() {}
+	}}
 	hostDies = failoverEvent{"The primary's host dies", func(f *failoverBench, s failoverSystem, host int) func() {
 		f.do("cut", strconv.Itoa(host))
 		return func() {

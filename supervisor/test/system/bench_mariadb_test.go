@@ -104,14 +104,14 @@ func (f *failoverBench) compareMariaDBSettings(supd, byHand endpoint) {
 }
 
 // BenchmarkMariaDBGaps compares MariaDB's gaps in writes with PostgreSQL's. In each round, both sets switch over to the same host,
-// one after the other. That host then dies, so both failovers have the same detection and the same Raft leader.
+// one after the other. That host then shuts down, and later dies, so both sets have the same detection and the same Raft leader.
 func BenchmarkMariaDBGaps(b *testing.B) {
 	f := newMariaDBBench(b)
 	f.createPostgres("", "")
 	f.must(1, fmt.Sprintf("supctl exec %s -- psql -c '%s'", f.primaryOf(servedPostgres), createWrites))
 
 	examples := []servedExample{servedMariaDB, servedPostgres}
-	switchovers, failovers := map[servedExample][]float64{}, map[servedExample][]float64{}
+	switchovers, shutdowns, failovers := map[servedExample][]float64{}, map[servedExample][]float64{}, map[servedExample][]float64{}
 	rounds := benchRounds(b)
 	for round := range rounds {
 		host := round%3 + 1
@@ -127,14 +127,24 @@ func BenchmarkMariaDBGaps(b *testing.B) {
 			f.awaitExamples(examples)
 		}
 
-		mariadbGap, postgresGap := f.watchGap(servedMariaDB), f.watchGap(servedPostgres)
-		pause(b.Context(), 10*time.Second+time.Second*time.Duration(round)/time.Duration(rounds))
-		f.do("cut", strconv.Itoa(host))
-		failovers[servedMariaDB] = append(failovers[servedMariaDB], mariadbGap())
-		failovers[servedPostgres] = append(failovers[servedPostgres], postgresGap())
-
-		if round+1 < rounds {
+		reboot := func(verb string, gaps map[servedExample][]float64) {
+			mariadbGap, postgresGap := f.watchGap(servedMariaDB), f.watchGap(servedPostgres)
+			pause(b.Context(), 10*time.Second+time.Second*time.Duration(round)/time.Duration(rounds))
+			f.do(verb, strconv.Itoa(host))
+			gaps[servedMariaDB] = append(gaps[servedMariaDB], mariadbGap())
+			gaps[servedPostgres] = append(gaps[servedPostgres], postgresGap())
 			f.do("boot", strconv.Itoa(host))
+		}
+
+		reboot("off", shutdowns)
+		f.awaitExamples(examples)
+		for _, e := range examples {
+			f.movePrimary(e, host)
+		}
+		f.awaitExamples(examples)
+
+		reboot("cut", failovers)
+		if round+1 < rounds {
 			f.recreateExamples(examples)
 		}
 	}
@@ -144,6 +154,7 @@ func BenchmarkMariaDBGaps(b *testing.B) {
 		ratio := fmt.Sprintf("%.2f", benchtest.Median(ours)/benchtest.Median(theirs))
 		benchtest.Row(b, "mariadb-gaps", what, medianAndMax(ours), medianAndMax(theirs), ratio)
 	}
+	compare(hostShutsDown.name, shutdowns)
 	compare(hostDies.name, failovers)
 	compare(switchedOver.name, switchovers)
 }

@@ -36,11 +36,19 @@ func (s *redisSystem) note(what string, value float64) {
 	s.results[what] = append(s.results[what], value)
 }
 
-// BenchmarkRedisFailover compares supd with Sentinel when a host dies. That host has the primaries of both.
+// BenchmarkRedisFailover compares supd with Sentinel when a host shuts down or dies. That host has the primaries of both.
 func BenchmarkRedisFailover(b *testing.B) {
 	r := newRedisBench(b)
 	supd, sentinel := r.startWithSentinel()
-	systems, rounds := []*redisSystem{supd, sentinel}, benchRounds(b)
+	r.measureReboots("Shutdown", "off", supd, sentinel)
+	r.measureReboots("Dead host", "cut", supd, sentinel)
+}
+
+// measureReboots takes the verb of lab.sh that ends the host.
+func (r *redisBench) measureReboots(event, verb string, supd, sentinel *redisSystem) {
+	systems, rounds := []*redisSystem{supd, sentinel}, benchRounds(r.b)
+	clear(supd.results)
+	clear(sentinel.results)
 
 	for round := range rounds {
 		if round > 0 {
@@ -53,12 +61,12 @@ func BenchmarkRedisFailover(b *testing.B) {
 
 		// Both systems check once a second, so the rounds are spread over that time.
 		writers := []*redisWriter{r.startWriter(supd.entry(host)), r.startWriter(sentinel.entry(host))}
-		pause(b.Context(), 3*time.Second+time.Second*time.Duration(round)/time.Duration(rounds))
+		pause(r.b.Context(), 3*time.Second+time.Second*time.Duration(round)/time.Duration(rounds))
 		for i, s := range systems {
 			s.note(redisControl, writers[i].gap())
 		}
 
-		r.do("cut", strconv.Itoa(host))
+		r.do(verb, strconv.Itoa(host))
 		for i, s := range systems {
 			s.note(redisGap, writers[i].gap())
 		}
@@ -69,7 +77,7 @@ func BenchmarkRedisFailover(b *testing.B) {
 			s.note(redisLost, writers[i].finish(primary))
 		}
 	}
-	r.compare("Dead host", supd, sentinel, redisGap, redisLost, redisControl)
+	r.compare(event, supd, sentinel, redisGap, redisLost, redisControl)
 }
 
 // BenchmarkRedisSwitchover alternates between supctl switchover and SENTINEL FAILOVER. Each of the six servers has SUPD_BENCH_REDIS_MIB

@@ -2,7 +2,9 @@ package system
 
 import (
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"supd/supervisor/sys/xslices"
 	"supd/supervisor/test/waittest"
@@ -66,6 +68,7 @@ var fixedSchedules = []fixedSchedule{
 			}
 		}
 	}},
+	{name: "shutdowns", play: (*failoverWalk).playShutdowns},
 	{name: "supd_outages", play: func(w *failoverWalk) {
 		for _, fault := range []string{"stops supd", "stops supd, as do the others", "has stopped managers", "has stopped managers, as do the others"} {
 			w.play(w.harmlessRound(oneDiskHost, fault, "pause the writer"))
@@ -97,6 +100,24 @@ func TestSoakFailoverSchedules(t *testing.T) {
 			schedule.play(w)
 			w.expectNoFindings()
 		})
+	}
+}
+
+// playShutdowns reboots hosts without a drain: alone, together, and during other changes.
+func (w *failoverWalk) playShutdowns() {
+	makeLeader(w.shell, oneDiskHost)
+	w.play(w.fatalRound(oneDiskHost, "shuts down"))
+	w.play(w.replicaRound(oneDiskHost, "shuts down"))
+	if events := w.shell.must(consoleHost, "supctl events -A"); strings.Contains(events, "PrimaryFailed") || !strings.Contains(events, "HostShutdown") {
+		w.t.Errorf("the shutdown was no switchover:\n%s", events)
+	}
+
+	for _, c := range []struct{ fault, action string }{
+		{twoShutDown, doNothing}, {allShutDown, doNothing}, {"shuts down", "restart"}, {"shuts down", "fail over"},
+	} {
+		round := w.harmlessRound(oneDiskHost, c.fault, c.action)
+		round.harmless, round.duration = false, time.Second
+		w.play(round)
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"supd/supervisor/sys/xslices"
 )
 
@@ -26,6 +28,11 @@ const (
 	slowDisk   = "has a slow disk"
 )
 
+const (
+	twoShutDown = "shuts down with the next host"
+	allShutDown = "shuts down with both other hosts"
+)
+
 var supdOutage = commandFault("systemctl stop supd", "systemctl start --no-block supd")
 
 var failoverFaults = []failoverFault{
@@ -34,6 +41,8 @@ var failoverFaults = []failoverFault{
 	{"is unplugged", labFault("plug", "unplug"), true},
 	{"is frozen", labFault("thaw", "freeze"), true},
 	{"shuts down", labFault("boot", "off"), true},
+	{twoShutDown, shutDownTogether(2), false},
+	{allShutDown, shutDownTogether(3), false},
 	{"leads the cluster and loses power", loseLeader, true},
 	{fullDisk, keepFull, true},
 	{fillingDisk, fillGradually, true},
@@ -67,6 +76,22 @@ func commandFault(strike, repair string) func(*database, int) func() {
 	return func(d *database, host int) func() {
 		d.until("struck", host, strike)
 		return func() { d.until("repaired", host, repair) }
+	}
+}
+
+// shutDownTogether returns a fault in which that many hosts begin their shutdowns at the same moment.
+func shutDownTogether(count int) func(*database, int) func() {
+	return func(d *database, host int) func() {
+		var shutdowns errgroup.Group
+		var boots []string
+		for _, next := range []int{host, hostAfter(host), hostAfter(hostAfter(host))}[:count] {
+			shutdowns.Go(func() error { return d.lab.Do("off", fmt.Sprint(next)) })
+			boots = append(boots, fmt.Sprint("boot ", next))
+		}
+		if err := shutdowns.Wait(); err != nil {
+			d.t.Fatal(err)
+		}
+		return func() { d.do(boots...) }
 	}
 }
 

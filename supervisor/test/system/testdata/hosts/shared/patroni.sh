@@ -30,13 +30,14 @@ postgresql:
 watchdog: {mode: "off"}
 END
 
-# unit NAME USER COMMAND starts a service now and at each boot.
+# unit NAME USER COMMAND [AFTER] starts a service now and at each boot. As in Patroni's own unit, only the main process gets the stop signal.
 unit() {
-  printf '[Service]\nUser=%s\nExecStart=%s\nRestart=always\nRestartSec=1\n[Install]\nWantedBy=multi-user.target\n' "$2" "$3" >"/etc/systemd/system/$1.service"
+  printf '%s\n' '[Unit]' "After=network.target ${4:-}" '[Service]' "User=$2" "ExecStart=$3" KillMode=process Restart=always RestartSec=1 \
+    '[Install]' WantedBy=multi-user.target >"/etc/systemd/system/$1.service"
   systemctl -q enable --now "$1"
 }
 
 unit bench-etcd root "/usr/bin/etcd --name h$1 --data-dir /var/lib/bench-patroni/etcd --listen-client-urls http://$ip:2379 --advertise-client-urls http://$ip:2379 \
 --listen-peer-urls http://$ip:2380 --initial-advertise-peer-urls http://$ip:2380 \
 --initial-cluster h1=http://10.77.0.1:2380,h2=http://10.77.0.2:2380,h3=http://10.77.0.3:2380"
-unit bench-patroni postgres "/usr/bin/patroni /etc/bench-patroni.yml"
+unit bench-patroni postgres "/usr/bin/patroni /etc/bench-patroni.yml" bench-etcd.service
