@@ -47,9 +47,7 @@ ExecStartPost=
 ExecReload=
 %[4]sExecStop=
 ExecStopPost=
-ExecStopPost=-+:%[3]s stop
-ExecStopPost=-+:%[6]s
-ExecStopPost=+:%[5]s
+%[5]s
 
 User=
 Group=
@@ -101,7 +99,25 @@ func (r *Record) Control(ctx context.Context, p Programs) error {
 	if canReload == "yes" {
 		reload = "ExecReload=+:" + control + " reload\n"
 	}
-	return reloadAfter(ctx, r.writeDropIns(fmt.Sprintf(controlText, r.Member(), r.Unit, control, reload, halt, note)))
+	return reloadAfter(ctx, r.writeDropIns(fmt.Sprintf(controlText, r.Member(), r.Unit, control, reload, stopCommands(control+" stop", note, halt))))
+}
+
+// stopRounds is how often the unit repeats its stop. systemctl kill ends the current command, and systemd reports the stop as
+// finished after the last one. Each kill spoils at most one round, and a round finds nothing to do after a complete one.
+const stopRounds = 4
+
+// stopCommands returns the lines that stop the member. Only the last command may fail, because systemd would skip the rest.
+func stopCommands(closeGate, note, halt string) string {
+	commands := []string{closeGate, note}
+	for range stopRounds - 1 {
+		commands = append(commands, halt, closeGate)
+	}
+
+	var lines string
+	for _, command := range commands {
+		lines += "ExecStopPost=-+:" + command + "\n"
+	}
+	return lines + "ExecStopPost=+:" + halt
 }
 
 // ControlsMember reports whether systemd has loaded the drop-in of Control.
@@ -124,9 +140,14 @@ func (r *Record) IsOnlyBlocked() bool {
 // other would run a second server.
 func (r *Record) Activate(ctx context.Context) error {
 	controls, err := r.ControlsMember(ctx)
-	if controls {
-		_, err = Systemctl(ctx, "start", "--no-block", r.Service())
+	if !controls {
+		return err
 	}
+	return r.queueStart(ctx)
+}
+
+func (r *Record) queueStart(ctx context.Context) error {
+	_, err := Systemctl(ctx, "start", "--no-block", r.Service())
 	return err
 }
 
@@ -154,7 +175,7 @@ func (r *Record) releaseHold(ctx context.Context, gate Gate) error {
 	if _, err := os.Stat(gate.triedPath()); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := r.Activate(ctx); err != nil {
+	if err := r.queueStart(ctx); err != nil {
 		return err
 	}
 	return os.WriteFile(gate.triedPath(), nil, 0o600)
@@ -166,11 +187,16 @@ func (r *Record) keepInControl(ctx context.Context, socket string) error {
 		return nil
 	}
 
-	// A stop closes the gate before the unit becomes inactive, so this order never undoes one.
+	if gate, err := r.Gate(socket).Read(); err != nil || (gate.Closed && !gate.IsHeld()) {
+		return err
+	}
+
 	state, err := Systemctl(ctx, "show", "-P", "ActiveState", r.Service())
 	if isDown := state == "inactive" || state == "failed"; err != nil || !isDown {
 		return err
 	}
+
+	// A stop closes the gate before the unit becomes inactive, so this second read keeps supd from undoing one.
 	switch gate, err := r.Gate(socket).Read(); {
 	case err == nil && gate.IsHeld():
 		return r.releaseHold(ctx, r.Gate(socket))
