@@ -99,11 +99,11 @@ var imports = map[string]string{
 	"node/hostcheck": "core/human keeper keeper/network node/software spec",
 	"node/identity":  "control",
 	"node/images":    "core/human spec",
-	"node/obstacle":  "/raftstore/state api core/explain core/human core/preview keeper/network programs/builtin spec",
+	"node/obstacle":  "/raftstore/state api core/explain core/human core/preview keeper/network node/takeover programs/builtin spec",
 	"node/recovery":  "/raftstore /raftstore/state control node/identity pki spec",
 	"node/software":  "",
 	"node/standin":   "/netid/dns /raftstore/state",
-	"node/takeover":  "spec",
+	"node/takeover":  "/configs/unit spec",
 	"node/webhook":   "/raftstore/state api core/alert core/explain spec",
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
 

@@ -30,7 +30,7 @@ func (m *unitMove) moveIn(ctx context.Context) error {
 	}
 	if m.Phase == takeover.Imported {
 		fmt.Fprintf(m.stdout, "%s was already imported as member %s.\n", m.Service(), m.Member())
-		return m.perform(ctx, takeover.Imported, append(m.blockSteps(), m.controlStep())) // in case a drop-in was removed
+		return m.perform(ctx, takeover.Imported, append(m.blockSteps(), m.controlStep())) // restores the drop-ins, and accepts edits
 	}
 	if m.Phase == "" {
 		if err := m.checkImport(ctx); err != nil {
@@ -101,7 +101,7 @@ func controlMember(ctx context.Context, r *takeover.Record, cfg configs.Daemon) 
 	if err := r.Control(ctx, programs); err != nil {
 		return err
 	}
-	return r.Activate(ctx)
+	return errors.Join(r.Activate(ctx), r.AcceptEdits(ctx))
 }
 
 func unitPrograms(cfg configs.Daemon) (takeover.Programs, error) {

@@ -97,6 +97,25 @@ func splitListing(text string) (files []File) {
 	return files
 }
 
+// ServiceSettings returns the values of each directive in the [Service] sections of the output of systemctl cat. It omits the
+// drop-in with the given name, and the directives that a conversion does not need.
+func ServiceSettings(listing, omittedDropIn string) map[string][]string {
+	c := newConversion("", Options{})
+	for _, file := range splitListing(listing) {
+		if path.Base(file.Path) != omittedDropIn {
+			c.parse(file)
+		}
+	}
+
+	settings := map[string][]string{}
+	for key, directives := range c.directives {
+		for _, d := range directives {
+			settings[key] = append(settings[key], d.value)
+		}
+	}
+	return settings
+}
+
 func (c *conversion) findName() {
 	file, err := filepath.Abs(c.whole.file)
 	if err != nil {

@@ -19,4 +19,5 @@ const (
 	CommandMissing ObstacleReason = "CommandMissing"
 	PingForbidden  ObstacleReason = "PingForbidden"
 	PortsBlocked   ObstacleReason = "PortsBlocked"
+	UnitEdited     ObstacleReason = "UnitEdited"
 )

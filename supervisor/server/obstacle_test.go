@@ -13,7 +13,7 @@ func TestStatusListsObstacles(t *testing.T) {
 	t.Parallel()
 	s := newShop()
 	m := s.View().MemberNamed("shop", "web-0")
-	for _, reason := range []api.ObstacleReason{api.CommandMissing, api.PortsBlocked} {
+	for _, reason := range []api.ObstacleReason{api.CommandMissing, api.PortsBlocked, api.UnitEdited} {
 		status := func(epoch uint64, limited bool) string {
 			obstacles := map[string][]api.Obstacle{"shop/web-0": {{Reason: reason, Epoch: epoch, Message: "host detail", Command: "host command"}}}
 			checkup := explain.Checkup{m.Node: {Measured: api.Measured{Obstacles: obstacles}}}

@@ -86,6 +86,12 @@ func (t *setTracer) addObstacle(m *state.Member, o api.Obstacle) {
 		if t.scope.Limited {
 			o.Message, next = "the firewall drops connections to all of the member's ports", "ask an admin to open the ports"
 		}
+	case api.UnitEdited:
+		if t.scope.Limited {
+			return
+		}
+		title, command = verb{"ignores a change to its unit", "ignore changes to their units"}, "describe member "
+		next = "make the same change in the definition, if the server needs it. To clear this warning on node " + m.Node + ", run: " + o.Command
 	default: // reported by a newer version
 		return
 	}

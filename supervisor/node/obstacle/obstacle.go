@@ -37,7 +37,7 @@ type Finder struct {
 	Root   fs.FS // the host's file system
 	Log    *slog.Logger
 
-	firewallFailing bool
+	firewallFailing, unitsFailing bool
 }
 
 // checks holds the results that all members of a revision share.
@@ -46,8 +46,8 @@ type checks struct {
 	unprobedServer bool
 }
 
-// Find returns the obstacles by NAMESPACE/MEMBER.
-func (f *Finder) Find(ctx context.Context) map[string][]api.Obstacle {
+// Find returns the obstacles by NAMESPACE/MEMBER, given the node's data directory.
+func (f *Finder) Find(ctx context.Context, dataDir string) map[string][]api.Obstacle {
 	view := f.View()
 	found := map[string][]api.Obstacle{}
 	epochs := map[string]uint64{}
@@ -88,6 +88,9 @@ func (f *Finder) Find(ctx context.Context) map[string][]api.Obstacle {
 
 	for key, fault := range f.blocked(ctx, endpoints) {
 		add(key, api.Obstacle{Reason: api.PortsBlocked, Message: fault.Cause, Command: fault.Command})
+	}
+	for key, edit := range f.editedUnits(ctx, dataDir) {
+		add(key, edit)
 	}
 	return found
 }

@@ -1,0 +1,68 @@
+package takeover
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"supd/configs/unit"
+	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/xslices"
+)
+
+// settings has a digest for each directive of a unit's server. The values themselves can be secret.
+type settings map[string]string
+
+// settingsFile is separate from the record, because supd upgrade writes it without the unit's lock.
+func (r *Record) settingsFile() string { return strings.TrimSuffix(r.file, ".json") + ".settings" }
+
+func (r *Record) readSettings(ctx context.Context) (settings, error) {
+	listing, err := Systemctl(ctx, "cat", r.Service())
+	digests := settings{}
+	for key, values := range unit.ServiceSettings(listing, filepath.Base(r.BlockFile())) {
+		digests[key] = fmt.Sprintf("%.6x", sha256.Sum256([]byte(strings.Join(values, "\n"))))
+	}
+	return digests, err
+}
+
+// AcceptEdits records the unit's current settings, with which Edits compares the later ones.
+func (r *Record) AcceptEdits(ctx context.Context) error {
+	if controls, err := r.ControlsMember(ctx); !controls { // a masked or missing unit has no settings
+		return err
+	}
+	current, err := r.readSettings(ctx)
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(current)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(r.settingsFile(), text, 0o600)
+}
+
+// Edits returns the directives that were added, changed or removed since AcceptEdits. They do not affect the member.
+func (r *Record) Edits(ctx context.Context) ([]string, error) {
+	text, err := os.ReadFile(r.settingsFile())
+	if err != nil {
+		return nil, ignoreMissing(err)
+	}
+	var accepted settings
+	if err := json.Unmarshal(text, &accepted); err != nil {
+		return nil, fmt.Errorf("cannot read %s: %w", r.settingsFile(), err)
+	}
+
+	current, err := r.readSettings(ctx)
+	if isMasked := len(current) == 0; err != nil || isMasked {
+		return nil, err
+	}
+	all := maps.Clone(current)
+	maps.Copy(all, accepted)
+	return xslices.Filter(slices.Sorted(maps.Keys(all)), func(key string) bool { return current[key] != accepted[key] }), nil
+}
