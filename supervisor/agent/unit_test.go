@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"maps"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -64,6 +65,24 @@ func TestReloadOfOneMemberNeedsNoLeader(t *testing.T) {
 		}
 		if err := agent.Reload(t.Context(), "default", "web-1"); err == nil || !strings.Contains(err.Error(), "not running") {
 			t.Errorf("for an unknown member, got %v, want a refusal", err)
+		}
+	})
+}
+
+func TestOnlyAnOptionalFilesOwnVariablesEndWithIt(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		p := sleeper("main")
+		optional := w.secret("optional", "FLAG=1\nPLAIN=2\nSHARED=2\nPATH=/bin")
+		p.Env = spec.Env{{Name: "PLAIN", Value: "1"}, {FromEnvFile: w.secret("required", "SHARED=1\nOWN=1")}, {FromEnvFile: optional, Optional: true}}
+		defer w.oneRunning(asUnit, p)()
+
+		got := map[string]string{}
+		for _, s := range w.keeper.startOf("default/web-0", "main").Secrets {
+			got[s.Name] = s.Origin
+		}
+		if want := map[string]string{"FLAG": optional, "PLAIN": "", "SHARED": "", "PATH": "", "OWN": ""}; !maps.Equal(got, want) {
+			t.Errorf("got the origins %v, want %v", got, want)
 		}
 	})
 }

@@ -300,7 +300,7 @@ func (rd Renderer) exec(
 	}
 	for _, v := range e.Env {
 		if v.FromFile != "" && f.Secret[v.Name] {
-			x.Secrets = append(x.Secrets, keeper.SecretEnv{Name: v.Name, File: v.FromFile, Text: true})
+			x.Secrets = append(x.Secrets, keeper.SecretEnv{Name: v.Name, File: v.FromFile, Text: true, Origin: rd.originOf(v, defined, base)})
 		}
 	}
 

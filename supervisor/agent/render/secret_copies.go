@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
 )
 
@@ -64,6 +65,26 @@ func (rd Renderer) locate(s spec.SecretSource) (file, dir string) {
 		return "", path
 	}
 	return path, ""
+}
+
+// originOf returns the keeper.SecretEnv.Origin for a located variable of e, because systemd reads an optional environment file again
+// after a crash. A variable that overrides another value has none, because the keeper could not restore that value.
+func (rd Renderer) originOf(v spec.EnvVar, e spec.Exec, base []template.Var) string {
+	i := slices.IndexFunc(e.Env, func(file spec.EnvVar) bool {
+		return file.FromEnvFile != "" && file.Optional && rd.EnvFileCopy(file.FromEnvFile) == filepath.Dir(v.FromFile)
+	})
+	if i < 0 || !rd.Part.Template.SystemdDefaults {
+		return ""
+	}
+	origin := rd.SecretFile(e.SourceOf(e.Env[i]))
+
+	e.Env = e.Env[:i]
+	earlier, err := secretVars(rd.Part, rd.locateVars(e))
+	mayOverride := err != nil || slices.ContainsFunc(earlier, func(o spec.EnvVar) bool { return o.Name == v.Name })
+	if mayOverride || slices.ContainsFunc(base, func(o template.Var) bool { return o.Name == v.Name }) {
+		return ""
+	}
+	return origin
 }
 
 // locateVars returns a program whose secret variables all name the file or directory to read.

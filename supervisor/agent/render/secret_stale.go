@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"supd/supervisor/agent/reconcile"
@@ -86,7 +87,8 @@ func (rd Renderer) staleVars(ctx context.Context, k Keeper, proc spec.Process, e
 	// A variable is new if the process was started without it, and its file now exists.
 	for _, v := range lastOfEachName(now) {
 		has := func(s keeper.SecretStatus) bool { return s.Name == v.Name && s.File == v.FromFile }
-		if v.FromFile != "" && !slices.ContainsFunc(held, has) && !IsMissing(v.FromFile) {
+		isFromEnvFile := strings.HasPrefix(v.FromFile, rd.EnvFilesDir()+"/") // the caller compares the file itself
+		if v.FromFile != "" && !isFromEnvFile && !slices.ContainsFunc(held, has) && !IsMissing(v.FromFile) {
 			stale = append(stale, spec.StaleSecret{Path: v.FromFile, State: spec.SecretAdded})
 		}
 	}

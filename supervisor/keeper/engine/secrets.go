@@ -56,6 +56,9 @@ func (s execSecrets) giveTo(x *keeper.Exec) {
 func (p *process) readSecrets() error {
 	var values []keeper.Secret
 	for _, s := range p.start.Secrets {
+		if isWithdrawn(s) {
+			continue
+		}
 		value, err := s.Read()
 		if err != nil {
 			return err
@@ -64,6 +67,15 @@ func (p *process) readSecrets() error {
 	}
 	p.setSecrets(values)
 	return nil
+}
+
+// isWithdrawn reports whether a variable's origin was removed. Such a file can hold a flag that is safe for only one start.
+func isWithdrawn(s keeper.SecretEnv) bool {
+	if s.Origin == "" {
+		return false
+	}
+	_, err := os.Stat(s.Origin)
+	return errors.Is(err, os.ErrNotExist)
 }
 
 func (p *process) setSecrets(values []keeper.Secret) {

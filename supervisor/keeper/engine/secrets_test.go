@@ -96,6 +96,21 @@ func TestPreStopOfAHaltKeepsTheSecrets(t *testing.T) {
 	}
 }
 
+func TestRestartOmitsAVariableWhoseOriginIsGone(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, "")
+	s, file := r.withSecret(t, "bootstrap", `echo "flag ${PW-unset}"; exec sleep 1000`)
+	s.Secrets[0].Origin = file + ".origin"
+	write(t, s.Secrets[0].Origin, "")
+	pid := r.mustStart(s).PID
+	r.logHas("flag bootstrap")
+
+	if err := errors.Join(os.Remove(s.Secrets[0].Origin), unix.Kill(pid, unix.SIGKILL)); err != nil {
+		t.Fatal(err)
+	}
+	r.logHas("flag unset")
+}
+
 func TestRestartRereadsSecrets(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")

@@ -41,6 +41,9 @@ type SecretEnv struct {
 	// Text also removes a byte-order mark and the carriage return of a last CRLF. Starts by supd 0.2.0 and earlier
 	// lack it, so their restarts in place keep their values. The keepers of those releases ignore it.
 	Text bool `json:"text,omitempty"`
+	// Origin is the optional file from which File was copied, or "". If it is gone, a process starts without the variable.
+	// Keepers of 0.7.0 and earlier ignore it.
+	Origin string `json:"origin,omitempty"`
 }
 
 // Exec describes how to run a process: program, environment, user and mounts. Start and Run share it.
