@@ -23,7 +23,7 @@ func (m *unitMove) checkImport(ctx context.Context) (err error) {
 	if err := checkRetention(m.set); err != nil {
 		return err
 	}
-	if m.Replaces, err = m.isVacant(ctx, m.Ordinal); err != nil {
+	if m.Replaces, err = m.isVacant(ctx); err != nil {
 		return err
 	}
 	for _, check := range []func(context.Context) error{
@@ -63,11 +63,13 @@ func (m *unitMove) checkMembers(ctx context.Context) error {
 			"To replace the host of %s, first abandon that member's volumes", spec.MemberName(m.Set, next), m.Member())
 	}
 
+	usable, err := m.volumesByOrdinal(ctx)
+	if err != nil {
+		return err
+	}
 	for ordinal := firstOrdinal(m.set); ordinal < next; ordinal++ {
 		// The server of a member without volumes is under systemd, if it runs at all.
-		if isVacant, err := m.isVacant(ctx, ordinal); err != nil {
-			return err
-		} else if ordinal == m.Ordinal || (isVacant && m.Replaces) {
+		if ordinal == m.Ordinal || (m.Replaces && len(usable[ordinal]) == 0) {
 			continue
 		}
 
@@ -85,28 +87,31 @@ func (m *unitMove) checkMembers(ctx context.Context) error {
 	return nil
 }
 
-// volumesOf returns the volumes that an ordinal uses or could use.
-func (m *unitMove) volumesOf(ctx context.Context, ordinal int) ([]spec.Volume, error) {
+// volumesByOrdinal returns the volumes that the set's members use or could use.
+func (m *unitMove) volumesByOrdinal(ctx context.Context) (map[int][]spec.Volume, error) {
 	all, err := listAll[spec.Volume](ctx, m, client.Volumes)
-	return xslices.Filter(all, func(v spec.Volume) bool {
+	usable := map[int][]spec.Volume{}
+	for _, v := range all {
 		isUnused := slices.Contains([]string{spec.VolumeReleasing, spec.VolumeAbandoned, spec.VolumeSnapshot}, v.Status.Phase)
-		return v.Spec.Set == m.Set && v.Spec.Ordinal == ordinal && !isUnused
-	}), err
+		if v.Spec.Set == m.Set && !isUnused {
+			usable[v.Spec.Ordinal] = append(usable[v.Spec.Ordinal], v)
+		}
+	}
+	return usable, err
 }
 
-// isVacant reports whether the stored set wants a member that has no volumes yet, or whose volumes were abandoned.
-func (m *unitMove) isVacant(ctx context.Context, ordinal int) (bool, error) {
-	isWanted := m.flags.member != "" && firstOrdinal(m.set) <= ordinal && ordinal < nextOrdinal(m.set)
-	if !isWanted || len(m.set.Spec.Volumes) == 0 {
+// isVacant reports whether the stored set wants the member, which has no volumes yet, or whose volumes were abandoned.
+func (m *unitMove) isVacant(ctx context.Context) (bool, error) {
+	if m.flags.member == "" || !m.isWanted() || len(m.set.Spec.Volumes) == 0 {
 		return false, nil
 	}
-	own, err := m.volumesOf(ctx, ordinal)
-	return len(own) == 0, err
+	usable, err := m.volumesByOrdinal(ctx)
+	return len(usable[m.Ordinal]) == 0, err
 }
 
 func (m *unitMove) checkVolumeNames(ctx context.Context) error {
-	own, err := m.volumesOf(ctx, m.Ordinal)
-	taken := xslices.Map(own, func(v spec.Volume) string { return m.supctl("volume release " + v.Metadata.Name) })
+	usable, err := m.volumesByOrdinal(ctx)
+	taken := xslices.Map(usable[m.Ordinal], func(v spec.Volume) string { return m.supctl("volume release " + v.Metadata.Name) })
 	if len(taken) > 0 {
 		return fmt.Errorf("member %s already has volumes. Use another name for the set. If you no longer need that data, run: %s", m.Member(), strings.Join(taken, " && "))
 	}
@@ -163,6 +168,21 @@ func (m *unitMove) setBelow(ordinal int) *spec.StatefulSet {
 	return &next
 }
 
+// setAdmitting returns the set with its new member, changed to treat the node as if it had its label. A preview cannot take that
+// label instead, because a leader of 0.7.0 refuses a request with an unknown field.
+func (m *unitMove) setAdmitting(node *spec.Node) *spec.StatefulSet {
+	next := m.setBelow(m.Ordinal + 1)
+	oldPaths := xslices.Map(next.Spec.Volumes, func(v spec.VolumeSpec) string { return v.MountPath })
+	next.Metadata.Annotations = map[string]string{}
+	maps.Copy(next.Metadata.Annotations, m.set.Metadata.Annotations)
+	next.Metadata.Annotations[spec.AnnotationUnreadPaths] = strings.Join(oldPaths, ",")
+	if placement := &next.Spec.Placement; len(placement.NodeAffinity) > 0 && placement.AffinityAllows(map[string]string{m.label(): ""}) {
+		byName := spec.LabelRule{Key: spec.LabelHostname, Operator: "In", Values: []string{node.Spec.Labels[spec.LabelHostname]}}
+		placement.NodeAffinity = append(placement.NodeAffinity, spec.NodeTerm{Match: []spec.LabelRule{byName}})
+	}
+	return next
+}
+
 // checkPlan has the cluster validate the set with its new member, and predict what would follow.
 func (m *unitMove) checkPlan(ctx context.Context) error {
 	node, _, err := client.Get[spec.Node](ctx, m.api, client.Nodes, "", m.node, client.ReadOptions{Consistent: true})
@@ -176,16 +196,7 @@ func (m *unitMove) checkPlan(ctx context.Context) error {
 		return nil
 	}
 
-	// The node does not have its label yet, so the plan admits it by name, and does not ask whether it shows the old paths.
-	next := m.setBelow(m.Ordinal + 1)
-	oldPaths := xslices.Map(next.Spec.Volumes, func(v spec.VolumeSpec) string { return v.MountPath })
-	next.Metadata.Annotations = map[string]string{}
-	maps.Copy(next.Metadata.Annotations, m.set.Metadata.Annotations)
-	next.Metadata.Annotations[spec.AnnotationUnreadPaths] = strings.Join(oldPaths, ",")
-	if placement := &next.Spec.Placement; len(placement.NodeAffinity) > 0 && placement.AffinityAllows(map[string]string{m.label(): ""}) {
-		byName := spec.LabelRule{Key: spec.LabelHostname, Operator: "In", Values: []string{node.Spec.Labels[spec.LabelHostname]}}
-		placement.NodeAffinity = append(placement.NodeAffinity, spec.NodeTerm{Match: []spec.LabelRule{byName}})
-	}
+	next := m.setAdmitting(node)
 	plan, err := m.api.Preview(ctx, client.PreviewRequest{StatefulSet: next}, client.WriteOptions{})
 	if err != nil {
 		return err

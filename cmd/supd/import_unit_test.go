@@ -1,9 +1,14 @@
 package main
 
 import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"supd/supervisor/client"
 	"supd/supervisor/node/takeover"
 	"supd/supervisor/spec"
 )
@@ -39,6 +44,51 @@ func TestOnlyTheMounterFailsDuringAnElection(t *testing.T) {
 		})
 		if (err != nil) != isMounter {
 			t.Errorf("as the mounter: %v: got %v, want an error: %[1]v", isMounter, err)
+		}
+	}
+}
+
+// moveInCluster returns the move of db-0 in a cluster that answers every request with the same object.
+func moveInCluster(t *testing.T, answer any) *unitMove {
+	t.Helper()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if err := json.NewEncoder(w).Encode(answer); err != nil {
+			t.Error(err)
+		}
+	}))
+	t.Cleanup(server.Close)
+	api, err := client.New(server.URL, client.Options{NoRetry: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { api.Close() })
+	return &unitMove{app: &app{}, api: api, Record: &takeover.Record{Namespace: spec.DefaultNS, Set: "db"}}
+}
+
+func TestUndoRefusesAnOutdatedCopy(t *testing.T) {
+	for reason, want := range map[string]string{"": "<nil>", spec.ReasonVolumeOutdated: "an older copy"} {
+		dir := t.TempDir()
+		m := moveInCluster(t, spec.Volume{Status: spec.VolumeStatus{Path: dir, Reason: reason, Message: "an older copy"}})
+		m.Dirs = []*takeover.Dir{{Volume: "data", State: takeover.Adopted, Source: t.TempDir()}}
+		if err := m.checkVolumesCanReturn(t.Context()); fmt.Sprint(err) != want {
+			t.Errorf("with the reason %q, got the error %v, want %s", reason, err, want)
+		}
+	}
+}
+
+func TestOnlyAReplacementMayDifferFromAnEditedDefinition(t *testing.T) {
+	running := func(command string) *spec.StatefulSet {
+		return &spec.StatefulSet{Spec: spec.StatefulSetSpec{Processes: []spec.Process{{Exec: spec.Exec{Command: []string{command}}}}}}
+	}
+	for _, replaces := range []bool{false, true} {
+		var warnings strings.Builder
+		m := moveInCluster(t, map[string][]spec.Node{"items": {}})
+		m.set, m.Replaces, m.stderr = running("edited"), replaces, &warnings
+
+		err := m.compare(t.Context(), running("original"))
+		if (err == nil) != replaces || strings.Contains(warnings.String(), "edited") != replaces {
+			t.Errorf("as a replacement: %t: got the error %v and the warning %q, want only a warning: %[1]t", replaces, err, &warnings)
 		}
 	}
 }

@@ -50,13 +50,20 @@ func (s *Set) WhyVolumesStay() string {
 		"Replace such jobs with supctl backup. Then " + s.howToAcknowledge(paths)
 }
 
+// NeedsOldPaths reports whether an ordinal may run only on a node that has imported it.
+func (v *View) NeedsOldPaths(s *Set, ordinal int) bool {
+	return s.unacknowledgedPaths() != nil && v.wasImported(s, ordinal)
+}
+
+// HasImported reports whether the node has imported an ordinal of the set.
+func (n *Node) HasImported(s *Set, ordinal int) bool {
+	claimed, isImporter := importedBy(s, n)
+	return isImporter && claimed == ordinal
+}
+
 // LacksOldPaths reports whether jobs on a node would miss the data of an ordinal there, because another host's service was imported.
 func (v *View) LacksOldPaths(s *Set, ordinal int, n *Node) bool {
-	if s.unacknowledgedPaths() == nil {
-		return false
-	}
-	claimed, isImporter := importedBy(s, n)
-	return (!isImporter || claimed != ordinal) && v.wasImported(s, ordinal)
+	return v.NeedsOldPaths(s, ordinal) && !n.HasImported(s, ordinal)
 }
 
 // OldPathsAdvice returns the ways to resolve LacksOldPaths, as a clause.

@@ -276,14 +276,24 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 		if len(whyNot) == 0 {
 			return nil, spec.ReasonNoNode, "no node has joined the cluster"
 		}
-		return nil, spec.ReasonNoNode, "no node is eligible (" + strings.Join(whyNot, ", ") + ")" + p.classAdvice(w, ordinal)
+		return nil, spec.ReasonNoNode, "no node is eligible (" + strings.Join(whyNot, ", ") + ")" + p.classAdvice(w, ordinal) + p.importAdvice(w, ordinal)
 	}
 
-	fit = slices.DeleteFunc(fit, func(n *state.Node) bool { return p.view.LacksOldPaths(w.set, ordinal, n) })
+	if p.view.NeedsOldPaths(w.set, ordinal) {
+		fit = slices.DeleteFunc(fit, func(n *state.Node) bool { return !n.HasImported(w.set, ordinal) })
+	}
 	if len(fit) == 0 {
 		return nil, spec.ReasonNoNode, "no eligible node has imported the service, so " + w.set.OldPathsAdvice(ordinal)
 	}
 	return p.best(w, fit, sofar), "", ""
+}
+
+// importAdvice continues the message of an imported ordinal without a node. Its placement admits a new host only after an import.
+func (p *planner) importAdvice(w *setPlan, ordinal int) string {
+	if !p.view.NeedsOldPaths(w.set, ordinal) {
+		return ""
+	}
+	return ". A new host must also import the service, or " + w.set.OldPathsAdvice(ordinal)
 }
 
 // classAdvice continues the message of an ordinal without a node, if some node lacks one of its storage classes.
