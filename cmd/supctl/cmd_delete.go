@@ -189,12 +189,14 @@ func (a *app) epochOf(ctx context.Context, c *client.Client, member string) (uin
 
 // readyAfter returns a condition: the member is healthy, and was started after this epoch.
 func readyAfter(name string, epoch uint64) func(json.RawMessage) (verdict, error) {
-	return decodeJudge("member", name, func(m *spec.Member) (verdict, error) {
-		if stop := m.Status.Stopped; stop != nil && !stop.Pending {
-			return verdict{}, spec.Errorf(spec.CodeInternal,
-				"member %s cannot become ready because it is stopped. To start it, run: %s",
-				name, startHint(m.Metadata.Namespace, stop.Name))
-		}
-		return memberVerdict(m, m.Status.Healthy && m.Spec.Epoch > epoch), nil
-	})
+	return decodeJudge("member", name, func(m *spec.Member) (verdict, error) { return judgeReadiness(m, epoch) })
+}
+
+func judgeReadiness(m *spec.Member, epoch uint64) (verdict, error) {
+	if stop := m.Status.Stopped; stop != nil && !stop.Pending {
+		return verdict{}, spec.Errorf(spec.CodeInternal,
+			"member %s cannot become ready because it is stopped. To start it, run: %s",
+			m.Metadata.Name, startHint(m.Metadata.Namespace, stop.Name))
+	}
+	return memberVerdict(m, m.Status.Healthy && m.Spec.Epoch > epoch), nil
 }

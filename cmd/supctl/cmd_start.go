@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 
 	"github.com/spf13/cobra"
 
@@ -49,11 +51,49 @@ func (a *app) start(ctx context.Context, c *client.Client, t target, w waitFlags
 	a.printf("%s %s\n", t, byResult(res, "is starting", "unchanged (it was not stopped)"))
 	return func(ctx context.Context) error {
 		if t.kind.resource == client.StatefulSets {
-			return a.followSet(ctx, c, &spec.StatefulSet{Metadata: spec.Meta{Namespace: t.namespace, Name: t.name}}, res, w.timeout)
+			set := &spec.StatefulSet{Metadata: spec.Meta{Namespace: t.namespace, Name: t.name}}
+			return a.followWrite(ctx, c, set, res, w.timeout, setStarted(ctx, c), spec.ReasonReloadFailed, spec.ReasonRestartFailed)
 		}
 		return a.follow(ctx, c, follower{
 			kind: t.kind, namespace: t.namespace, name: t.name, what: "ready", minIndex: res.Index, timeout: w.timeout,
-			judge: a.withWait(ctx, c, t.name, readyAfter(t.name, 0)), progress: a.progress(),
+			judge: a.withWait(ctx, c, t.name, memberStarted(t.name)), progress: a.progress(),
 		})
 	}, nil
+}
+
+func setStarted(ctx context.Context, c *client.Client) func(*spec.StatefulSet) (verdict, error) {
+	return func(s *spec.StatefulSet) (verdict, error) {
+		v := setReady(s, 0).onceHealthy(s)
+		if v.done || !s.Spec.SystemdDefaults {
+			return v, nil
+		}
+
+		// If the request fails, the wait continues.
+		var stops []error
+		if members, _, err := client.List[spec.Member](ctx, c, client.Members, client.ReadOptions{Namespace: s.Metadata.Namespace}); err == nil {
+			for _, m := range members {
+				if m.Spec.Set == s.Metadata.Name {
+					stops = append(stops, checkUnitStarted(&m))
+				}
+			}
+		}
+		return v, cmp.Or(stops...)
+	}
+}
+
+func memberStarted(name string) func(json.RawMessage) (verdict, error) {
+	return decodeJudge("member", name, func(m *spec.Member) (verdict, error) {
+		if err := checkUnitStarted(m); err != nil {
+			return verdict{}, err
+		}
+		return judgeReadiness(m, 0)
+	})
+}
+
+// checkUnitStarted ends a start that only systemctl can finish. Other commands keep waiting, because the stop may be part of a restart.
+func checkUnitStarted(m *spec.Member) error {
+	if m.Status.Reason == spec.ReasonUnitStopped && m.Status.Phase == spec.MemberStarting {
+		return spec.Errorf(spec.CodeInternal, "member %s cannot become ready because %s", m.Metadata.Name, m.Status.Message)
+	}
+	return nil
 }

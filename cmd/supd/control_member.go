@@ -84,7 +84,7 @@ func (m memberControl) reload(ctx context.Context) error {
 	return api.ReloadMember(ctx, m.namespace, m.member)
 }
 
-// start returns when the member is ready, or when systemd stops the unit. After a failure it keeps waiting, because the member
+// start returns when the member is ready or drained, or when systemd stops the unit. After a failure it keeps waiting, because the member
 // can still start, and the unit must then be able to stop it.
 func (m memberControl) start(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
@@ -110,6 +110,10 @@ func (m memberControl) start(ctx context.Context) error {
 	for began, pause := time.Now(), time.Duration(0); retry.Pause(ctx, pause); {
 		progress := m.readProgress(ctx, api, k)
 		if progress.isReady {
+			return nil
+		}
+		if progress.isDrained {
+			fmt.Fprintf(m.stdout, "Member %s stays down, because this node is drained. It starts after supctl node uncordon.\n", m.member)
 			return nil
 		}
 		if progress.why != told && time.Since(began) > time.Second {
@@ -158,12 +162,27 @@ func (m memberControl) readProgress(ctx context.Context, api *client.Client, k *
 	}
 
 	isOwn := func(s keeper.Status) bool { return s.Member == m.namespace+"/"+m.member }
-	return judgeStart(member, member.Spec.Node == version.Node, xslices.Filter(table.Processes, isOwn))
+	isLocal := member.Spec.Node == version.Node
+	progress := judgeStart(member, isLocal, xslices.Filter(table.Processes, isOwn))
+	if !isLocal || member.Status.Phase != spec.MemberStopped {
+		return progress
+	}
+
+	// Only the leader knows whether the drain has ended while this host was down.
+	node, _, err := client.Get[spec.Node](ctx, api, client.Nodes, "", version.Node, client.ReadOptions{Consistent: true})
+	if err != nil {
+		progress.why = err.Error()
+		return progress
+	}
+	progress.isDrained = node.Spec.Draining
+	return progress
 }
 
 // startProgress is how far a member has come in its start.
 type startProgress struct {
 	isReady, hasFailed bool
+	// isDrained ends the start without a server, because hosts are drained for the package upgrades and boots that start units.
+	isDrained bool
 	// isWorking means that the current stage has a timeout of its own.
 	isWorking bool
 	why       string

@@ -43,9 +43,13 @@ func (j job) isBlamedOnHost() bool {
 func (j job) passGate(ctx context.Context, gate takeover.Gate) outcome {
 	o := outcome{step: j.step, assigned: j.assigned}
 	state, err := gate.Pass(func() { o = j.run(ctx) })
-	if state.Closed {
+	switch {
+	case state.IsHeld():
+		o.err = failure.Newf(spec.ReasonUnitPending, "its unit has not started since the boot. On node %s, run: systemctl start %s",
+			j.part.Member.Node, spec.ShellWord(state.Unit))
+	case state.Closed:
 		o.err = failure.Newf(spec.ReasonUnitStopped, "its unit is stopped. On node %s, run: systemctl start %s", j.part.Member.Node, spec.ShellWord(state.Unit))
-	} else if err != nil {
+	case err != nil:
 		o.err = err
 	}
 	return o

@@ -90,7 +90,8 @@ func warnStopped(w warningSink, v *state.View, ns, name string) {
 		if m.Stopped != nil && set.Wants(m.Ordinal) {
 			warn(w, "member "+m.Name()+" counts as unavailable because it is "+m.Stopped.Sentence(ns))
 		}
-		if m.Seen.Reason == spec.ReasonUnitStopped && m.Seen.Phase == spec.MemberStarting {
+		awaitsUnit := m.Seen.Reason == spec.ReasonUnitStopped || m.Seen.Reason == spec.ReasonUnitPending
+		if awaitsUnit && m.Seen.Phase == spec.MemberStarting {
 			warn(w, "member "+m.Name()+" does not start, because "+m.Seen.Message)
 		}
 	}

@@ -116,6 +116,7 @@ const (
 	ReasonStopTimeout       = "StopTimeout"
 	ReasonStoppedByUser     = "StoppedByUser"
 	ReasonUnitStopped       = "UnitStopped"
+	ReasonUnitPending       = "UnitPending"
 	ReasonStopping          = "Stopping"
 	ReasonSymlinkInTheWay   = "SymlinkInTheWay"
 	ReasonTemplateFailed    = "TemplateFailed"

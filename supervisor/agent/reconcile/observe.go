@@ -290,7 +290,7 @@ func phase(t *spec.Template, s Observed, obs *state.Observation) {
 	switch {
 	case s.Failure != nil && s.Failure.Reason == spec.ReasonKeeperDown && len(s.Records) > 0:
 		// The processes keep running without the keeper.
-	case s.Failure != nil && (s.Failure.Reason == spec.ReasonArtifactDownloading || s.Failure.Reason == spec.ReasonUnitStopped):
+	case s.Failure != nil && slices.Contains([]string{spec.ReasonArtifactDownloading, spec.ReasonUnitStopped, spec.ReasonUnitPending}, s.Failure.Reason):
 		obs.Phase = spec.MemberStarting
 		obs.Reason = s.Failure.Reason
 		obs.Message = s.Failure.Message

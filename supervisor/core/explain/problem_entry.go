@@ -77,7 +77,7 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 	p.Severity = api.SeverityError
 	switch {
 	case t.Known.View() != nil: // no changes are possible without a leader
-	case ms.reason == spec.ReasonAddressUnreachable: // neither an undo nor a restart would help
+	case ms.reason == spec.ReasonAddressUnreachable, ms.reason == spec.ReasonUnitStopped: // neither an undo nor a restart would help
 	case t.outdatedPortHolder != nil: // an undo would return to the cause
 	case m.Revision == t.set.Revision && t.canUndo():
 		switch first := t.View.MemberNamed(m.Namespace, p.subjects[0]); {
@@ -116,6 +116,8 @@ func verbOf(ms memberState) verb {
 		return verb{"ran out of memory", "ran out of memory"}
 	case ms.reason == spec.ReasonAddressUnreachable:
 		return verb{"is unreachable", "are unreachable"}
+	case ms.reason == spec.ReasonUnitStopped:
+		return verb{"was stopped with systemctl", "were stopped with systemctl"}
 	case ms.phase == spec.MemberFailed:
 		return verb{"has failed", "have failed"}
 	case ms.phase == spec.MemberStarting:

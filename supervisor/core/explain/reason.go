@@ -442,6 +442,13 @@ var reasons = []Reason{
 		"supctl describe member {member}",
 	},
 	{
+		spec.ReasonUnitPending,
+		lasting,
+		"after a boot, a member that was imported from systemd waits for its unit, and so for the unit's dependencies",
+		"the member starts with its unit. If a dependency has failed, fix it, and run systemctl start on the member's node",
+		"supctl describe member {member}",
+	},
+	{
 		spec.ReasonStopBlocked,
 		lasting,
 		"supctl stop waits if a member becomes unhealthy or its node stops responding",

@@ -187,7 +187,7 @@ func (r *Record) keepInControl(ctx context.Context, socket string) error {
 		return nil
 	}
 
-	if gate, err := r.Gate(socket).Read(); err != nil || (gate.Closed && !gate.IsHeld()) {
+	if gate, err := r.Gate(socket).Read(); err != nil || gate.IsStopped() {
 		return err
 	}
 

@@ -30,6 +30,9 @@ type GateState struct {
 // IsHeld reports whether the unit has neither started nor stopped since the boot.
 func (s GateState) IsHeld() bool { return s.Closed && s.ClosedAt.IsZero() }
 
+// IsStopped reports whether the unit has stopped, and has not started since.
+func (s GateState) IsStopped() bool { return s.Closed && !s.IsHeld() }
+
 // GatesDir returns the directory of the gates, given the daemon's socket.
 func GatesDir(socket string) string { return filepath.Join(filepath.Dir(socket), "units") }
 

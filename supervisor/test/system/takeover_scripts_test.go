@@ -63,3 +63,60 @@ func TestLabUnitsKeepTheHostsScripts(t *testing.T) {
 	h.must(1, "systemctl start supd")
 	awaitAll("sh database.sh SERVER serves")
 }
+
+// TestLabUnitsOutlastMaintenance signals, edits and drains an imported unit.
+func TestLabUnitsOutlastMaintenance(t *testing.T) {
+	waittest.Long(t)
+	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
+	h.doInLab("new", "1", "installed")
+	h.must(1, "supd init && sh ledger.sh")
+	edit := func(line string) {
+		h.must(1, "sed -i '/^User/a "+line+"' /etc/systemd/system/ledger.service && systemctl daemon-reload")
+	}
+	edit("EnvironmentFile=-/run/once")
+	h.must(1, "supctl convert -f /etc/systemd/system/ledger.service --volume /srv/ledger -o hcl >ledger.hcl && "+importLedger)
+
+	// systemd refuses a oneshot service with this setting, unless the drop-in resets it.
+	edit("ExitType=cgroup")
+	h.must(1, "systemctl restart ledger")
+	h.until(1, "supctl status >status && grep ExitType status")
+	h.must(1, "pid=$(pgrep -ox ledger) && supd import --unit ledger --member ledger-0 && kill -0 $pid")
+	h.until(1, "supctl status >status && ! grep ExitType status")
+
+	// A flag for one start does not return after a crash.
+	const environment = "/proc/$(pgrep -ox ledger)/environ"
+	h.must(1, "echo BOOTSTRAP=1 >/run/once && systemctl restart ledger && rm /run/once && grep BOOTSTRAP "+environment)
+	h.must(1, "kill -9 $(pgrep -ox ledger)")
+	h.until(1, "cat "+environment+" >environment && grep OWNER environment && ! grep BOOTSTRAP environment")
+
+	// After each kill, another command waits for the server.
+	const waiter = "$(systemctl show -P ControlPID ledger)"
+	h.must(1, "touch /srv/out/slow killed && systemctl stop --no-block ledger")
+	const waitsAgain = "test -e /srv/out/stopping && pid=" + waiter + " && ! grep -x $pid killed && grep halt /proc/$pid/cmdline"
+	for _, signal := range []string{"TERM", "KILL", "KILL"} {
+		h.until(1, waitsAgain)
+		h.must(1, "echo "+waiter+" >killed && systemctl kill -s "+signal+" ledger")
+	}
+	h.until(1, waitsAgain)
+	h.must(1, "rm /srv/out/slow && systemctl stop ledger && ! pgrep -x ledger")
+	h.must(1, "supd import --unit ledger --member ledger-0 && systemctl is-active ledger | grep -x inactive")
+	h.until(1, "supctl status | grep 'stopped with systemctl'")
+	h.failsWith(1, "supctl start ledger-0", "cannot become ready")
+	h.failsWith(1, "supctl start ledger", "cannot become ready")
+	h.must(1, "systemctl start ledger && supctl wait sts/ledger --for=healthy && supctl stop ledger --wait && systemctl stop ledger")
+	h.failsWith(1, "supctl start ledger --timeout 30s", "cannot become ready")
+
+	// SIGHUP does not end a start.
+	h.failsWith(1, "touch /srv/out/broken && systemctl start ledger", "canceled")
+	h.must(1, "systemctl kill -s HUP ledger && rm /srv/out/broken")
+	h.until(1, "systemctl is-active ledger && pgrep -x ledger")
+
+	// A drained host finishes a package's restart and a boot.
+	h.must(1, "systemctl restart ledger && supctl node drain h1 --wait && timeout 30 deb-systemd-invoke restart ledger.service")
+	h.doInLab("off", "1")
+	h.doInLab("boot", "1")
+	h.until(1, "systemctl is-active ledger multi-user.target | grep -cx active | grep 2 && journalctl -u ledger | grep 'is drained'")
+	h.must(1, "! pgrep -x ledger && supctl node uncordon h1")
+	h.ledgerRunsAs(1, "ledger-0")
+	h.must(1, "systemctl stop ledger && ! pgrep -x ledger")
+}

@@ -192,7 +192,7 @@ func controlLedger(h *manualHosts) {
 	h.must(1, `printf '[Unit]\nRequires=fails.service\nAfter=fails.service' >/etc/systemd/system/ledger.service.d/needs.conf`)
 	h.doInLab("off", "1")
 	h.doInLab("boot", "1")
-	h.until(1, "mount --make-rshared / && supctl get member ledger-0 | grep UnitStopped")
+	h.until(1, "mount --make-rshared / && supctl get member ledger-0 | grep UnitPending")
 	h.must(1, "! pgrep -x ledger && rm /etc/systemd/system/ledger.service.d/needs.conf && systemctl daemon-reload && systemctl start ledger")
 	h.must(1, "systemctl stop supd && systemctl stop ledger && grep ended /var/lib/supd/volumes/default/data-ledger-0.*/claim")
 	h.must(1, "systemctl start supd && systemctl start ledger")
@@ -219,6 +219,7 @@ func replaceLedgerHost(h *manualHosts) {
 
 	h.must(3, "rm -rf /srv/out /srv/ledger && sh ledger.sh") // the node has had its label since the move
 	h.until(3, "supctl explain ledger-0 | grep 'has imported the service'")
+	h.until(3, `supctl status | tr -s ' \n' ' ' | grep -e '--member ledger-0'`)
 	h.must(3, "supd import --unit ledger --member ledger-0")
 	h.ledgerRunsAs(3, "ledger-0")
 	h.must(3, "systemctl stop ledger && ! pgrep -x ledger")
