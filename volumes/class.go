@@ -81,7 +81,7 @@ func CheckNewClass(name, dir string) error {
 		return c.unusable(ErrMissing, "%s does not exist. Mount its disk, or create the directory and then restart supd", dir)
 	}
 
-	point, err := mountinfo.Awaited(os.DirFS("/"), resolved(dir))
+	point, err := mountinfo.Awaited(os.DirFS("/"), resolved(dir), resolved)
 	if err != nil {
 		return failed("check the mounts of", dir, err)
 	}

@@ -267,6 +267,11 @@ func ignoreMissing(err error) error {
 // mountID identifies a mount. It also distinguishes bind mounts of the same file system.
 type mountID struct{ dev, mount uint64 }
 
+// isOtherSubvolume reports whether the two are in different Btrfs subvolumes of one mount.
+func (m mountID) isOtherSubvolume(other mountID) bool {
+	return m.mount != 0 && m.mount == other.mount && m.dev != other.dev
+}
+
 func mountOf(f *folder) (mountID, error) {
 	var st unix.Statx_t
 	err := retryEINTR(func() error {

@@ -115,6 +115,11 @@ func (p *Pool) checkSameMount(dir *folder, im Import) error {
 		return ". An import renames the directory and never copies it. " + inPlace + ". " + p.copyAdvice(dir.path)
 	}
 	switch {
+	case mounts[0].isOtherSubvolume(mounts[1]):
+		return refuse(ErrInTheWay, dir.path, "it is a Btrfs subvolume, and a volume must be an ordinary directory. "+
+			"Stop the service, rename the subvolume, copy it to its former path with cp -a --reflink=auto, and try again")
+	case mounts[0].isOtherSubvolume(mounts[2]):
+		return refuse(ErrInTheWay, dir.path, "it is in a different Btrfs subvolume from supd's volumes"+remedy(classAdvice(dir.path)))
 	case mounts[0] != mounts[1]:
 		return refuse(ErrInTheWay, dir.path, "it is a mount point ("+describeMount(mounts[0]).String()+")"+remedy(mountPointAdvice()))
 	case mounts[0] != mounts[2]:
@@ -227,6 +232,9 @@ func (s *surveyor) enter(dir *folder, name, rel string) error {
 	mount, err := mountOf(sub)
 	if err != nil {
 		return err
+	}
+	if mount.isOtherSubvolume(s.mount) {
+		return refuse(ErrInTheWay, sub.path, fmt.Sprintf("its subdirectory %q is a Btrfs subvolume. Replace that with an ordinary directory", rel))
 	}
 	if mount != s.mount {
 		return refuse(ErrInUse, sub.path, fmt.Sprintf("a file system (%s) is mounted at its subdirectory %q. "+

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/mountinfo"
+	"supd/supervisor/sys/xslices"
 	"supd/volumes"
 )
 
@@ -54,12 +54,15 @@ func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount,
 	if err != nil {
 		return nil, err
 	}
-	hidden, err := rd.HiddenDirs()
+	classes, err := rd.classDirsToHide()
+	if err != nil {
+		return nil, err
+	}
+	hidden, err := rd.withNodeDirs(classes)
 	if err != nil {
 		return nil, err
 	}
 
-	classes := rd.classDirsToHide()
 	var out []keeper.Mount
 	for _, dir := range hidden {
 		cover, isClass := otherCover, slices.Contains(classes, dir)
@@ -87,6 +90,15 @@ func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount,
 // HiddenDirs returns the directories to cover so that an isolated program sees neither the node's data and secrets nor
 // the paths in more.
 func (h Host) HiddenDirs(more ...string) ([]string, error) {
+	classes, err := h.classDirsToHide()
+	if err != nil {
+		return nil, err
+	}
+	return h.withNodeDirs(append(classes, more...))
+}
+
+// withNodeDirs is HiddenDirs without the storage classes.
+func (h Host) withNodeDirs(more []string) ([]string, error) {
 	// Parts of the data directory may be links to other disks.
 	paths := append([]string{
 		h.DataDir, filepath.Join(h.DataDir, "volumes"), filepath.Join(h.DataDir, "logs"), RunDir(h.DataDir),
@@ -99,35 +111,62 @@ func (h Host) HiddenDirs(more ...string) ([]string, error) {
 		}
 		paths = append(paths, found...)
 	}
-	return outermostDirs(append(paths, h.classDirsToHide()...))
+	return outermostDirs(paths)
 }
 
 // classDirsToHide returns supd's directory in each storage class, without links. If a disk is missing, its bare mount point
 // takes that place, so the disk stays hidden when it arrives. A failed disk shows nothing, and must not prevent a start.
-func (h Host) classDirsToHide() (dirs []string) {
+func (h Host) classDirsToHide() ([]string, error) {
+	if len(h.ClassDirs) == 0 {
+		return nil, nil
+	}
+	mounts, err := mountinfo.Own()
+	if err != nil {
+		return nil, err
+	}
+
+	var dirs []string
 	for _, class := range h.ClassDirs {
 		existing, missing, err := existingPart(filepath.Join(class, volumes.ClassSubdir))
 		if err == nil && (missing == "" || isEmptyDir(existing)) {
-			dirs = append(dirs, cmp.Or(ownDiskOf(existing), existing))
+			dirs = append(dirs, pathsTo(existing, mounts)...)
 		}
 	}
-	return dirs
+
+	// Linux passes an unmount on to a member's namespace if a cover is on the root of that file system, but not if it is
+	// further down. The member may need a disk's other files, so only a disk without any is covered as a whole.
+	return xslices.Map(dirs, func(dir string) string {
+		if disk := mountinfo.PointOf(mounts, dir); disk != "/" && holdsOnly(disk, dirs) {
+			return disk
+		}
+		return dir
+	}), nil
 }
 
-// ownDiskOf returns the mount point of a file system that holds nothing but dir, or "". Linux passes an unmount on to a
-// member's namespace if a cover is on the root of that file system, but not if it is further down.
-func ownDiskOf(dir string) string {
-	isOther := func(e fs.DirEntry) bool { return e.Name() != filepath.Base(dir) && e.Name() != "lost+found" }
-	for ; dir != "/"; dir = filepath.Dir(dir) {
-		var st unix.Statx_t
-		if unix.Statx(unix.AT_FDCWD, dir, 0, 0, &st) == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
-			return dir
-		}
-		if beside, err := os.ReadDir(filepath.Dir(dir)); err != nil || slices.ContainsFunc(beside, isOther) {
-			break
-		}
+// pathsTo returns dir and the other paths that lead to it, such as the source of a bind mount.
+func pathsTo(dir string, mounts []mountinfo.Mount) []string {
+	isSame := func(alias string) bool {
+		want, dirErr := os.Stat(dir)
+		got, aliasErr := os.Stat(alias)
+		return dirErr == nil && aliasErr == nil && os.SameFile(want, got)
 	}
-	return ""
+	return append(xslices.Filter(mountinfo.Aliases(mounts, dir), isSame), dir)
+}
+
+// holdsOnly reports whether path is one of dirs, or has nothing in it but some of them.
+func holdsOnly(path string, dirs []string) bool {
+	if slices.Contains(dirs, path) {
+		return true
+	}
+	if !slices.ContainsFunc(dirs, func(dir string) bool { return spec.Covers(path, dir) }) {
+		return false
+	}
+
+	isOther := func(e fs.DirEntry) bool {
+		return e.Name() != "lost+found" && !holdsOnly(filepath.Join(path, e.Name()), dirs)
+	}
+	entries, err := os.ReadDir(path)
+	return err == nil && !slices.ContainsFunc(entries, isOther)
 }
 
 func isEmptyDir(path string) bool {

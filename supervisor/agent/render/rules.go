@@ -145,9 +145,13 @@ func (rd Renderer) checkMountPoint(target string) error {
 	if err != nil {
 		return failure.Newf(spec.ReasonCannotStart, "cannot check the data directory: %v", err)
 	}
+	classes, err := rd.classDirsToHide()
+	if err != nil {
+		return failure.Newf(spec.ReasonCannotStart, "cannot check the storage classes: %v", err)
+	}
 
 	switch {
-	case policy.Below(target, "/proc", "/sys"), policy.Below(there, "/proc", "/sys", data), policy.Below(there, rd.classDirsToHide()...):
+	case policy.Below(target, "/proc", "/sys"), policy.Below(there, "/proc", "/sys", data), policy.Below(there, classes...):
 		return rd.notAllowed("mount point %s is in a directory reserved for the kernel or supd, and %s", target, policy.Allows("mountPaths", allowed...))
 	case rest != "" && (policy.Below(there+"/"+rest, systemDirs...) || !openToAll(there)):
 		return rd.notAllowed("mount point %s would have to be created on the node, but %s", target, policy.Allows("mountPaths", allowed...))

@@ -10,24 +10,36 @@ import (
 )
 
 // Awaited returns a mount point at or above dir that the host's configuration names and that has no mount, or "". host is
-// the root directory.
-func Awaited(host fs.FS, dir string) (string, error) {
+// the root directory, and resolve removes the symbolic links from a path.
+func Awaited(host fs.FS, dir string, resolve func(string) string) (string, error) {
 	points, err := configuredPoints(host)
 	if err != nil {
 		return "", err
 	}
-	text, err := fs.ReadFile(host, "proc/self/mountinfo")
+	mounts, err := read(host, "self")
 	if err != nil {
 		return "", err
 	}
+	outside, err := read(host, "1")
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) { // /proc can hide other users' processes
+		return "", err
+	}
 
-	mounts := Parse(string(text))
-	for _, point := range points {
-		if strings.HasPrefix(dir+"/", point+"/") && PointOf(mounts, point) != point {
+	// A Btrfs subvolume at its own path looks like the work of a sandbox, except that it also exists outside.
+	isMounted := func(point string) bool {
+		isHostMount := func(m Mount) bool { return m.Point == point && slices.ContainsFunc(outside, m.showsSame) }
+		return PointOf(mounts, point) == point || slices.ContainsFunc(mounts, isHostMount)
+	}
+	for _, point := range slices.DeleteFunc(points, isMounted) { // resolving a mounted one could hang
+		if target := resolve(point); strings.HasPrefix(dir+"/", target+"/") && !isMounted(target) {
 			return point, nil
 		}
 	}
 	return "", nil
+}
+
+func (m Mount) showsSame(other Mount) bool {
+	return m.Device == other.Device && m.Root == other.Root && m.Point == other.Point
 }
 
 // PointOf returns the mount point of the file system that holds dir. It ignores directories that are mounted on themselves,

@@ -2,6 +2,9 @@
 package mountinfo
 
 import (
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -39,4 +42,34 @@ func Parse(text string) (mounts []Mount) {
 		})
 	}
 	return mounts
+}
+
+// Own returns the mounts that this process sees.
+func Own() ([]Mount, error) { return read(os.DirFS("/"), "self") }
+
+func read(host fs.FS, process string) ([]Mount, error) {
+	text, err := fs.ReadFile(host, "proc/"+process+"/mountinfo")
+	return Parse(string(text)), err
+}
+
+// Aliases returns the other paths at which mounts of the same file system may show dir. A later mount can hide any of them.
+func Aliases(mounts []Mount, dir string) (aliases []string) {
+	for _, holder := range mounts {
+		onDisk, isHeld := rebase(dir, holder.Point, holder.Root)
+		if !isHeld {
+			continue
+		}
+		for _, m := range mounts {
+			if alias, isShown := rebase(onDisk, m.Root, m.Point); isShown && m.Device == holder.Device && alias != dir {
+				aliases = append(aliases, alias)
+			}
+		}
+	}
+	return aliases
+}
+
+// rebase replaces the directory from at the start of a path, and reports whether the path is in that directory.
+func rebase(path, from, to string) (string, bool) {
+	below, isBelow := strings.CutPrefix(path+"/", strings.TrimSuffix(from, "/")+"/")
+	return filepath.Join(to, below), isBelow
 }
