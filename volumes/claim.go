@@ -81,6 +81,12 @@ func (p *Pool) update(c Claim, f func(*folder, *claimRecord) (changed bool, err 
 		if err := p.notAbandoned(volumeDir); err != nil {
 			return err
 		}
+		unlock, err := volumeDir.lockClaim()
+		if err != nil {
+			return err
+		}
+		defer unlock()
+
 		h, err := p.disk.readClaim(volumeDir, c.UID)
 		if err != nil {
 			return err
@@ -93,6 +99,9 @@ func (p *Pool) update(c Claim, f func(*folder, *claimRecord) (changed bool, err 
 		return p.disk.writeRecord(volumeDir, claimName, h)
 	})
 }
+
+// lockClaim keeps other processes from changing the claim file of a volume directory. Pools.EndAll runs beside the daemon.
+func (d *folder) lockClaim() (unlock func(), err error) { return d.lockDir(writerPatience) }
 
 // withLocked calls f with the directory of a volume in place, and holds the lock of that volume meanwhile.
 func (p *Pool) withLocked(c Claim, f func(*folder, place) error) error {

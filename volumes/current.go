@@ -102,6 +102,11 @@ func (p *Pool) endAtFormerPath(v place, epoch uint64) error {
 		return ignoreMissing(err)
 	}
 	defer volumeDir.close()
+	unlock, err := volumeDir.lockClaim()
+	if err != nil {
+		return err
+	}
+	defer unlock()
 
 	h, err := p.disk.readClaim(volumeDir, v.claim.UID)
 	if errors.Is(err, ErrDamaged) { // the path no longer leads to this volume

@@ -3,6 +3,8 @@ package volumes_test
 import (
 	"errors"
 	"os"
+	"strconv"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -75,14 +77,14 @@ func TestAShutdownMarksAllVolumesOfTheRunningMembers(t *testing.T) {
 	lock, err := os.Create(ensure(t, pools.For(locked), locked).Lock("main"))
 	must(t, err)
 	must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
-	must(t, pools.EndAll(""))
+	must(t, openClasses(t, root, "fast").EndAll("")) // as another process beside the daemon
 	must(t, errors.Join(unix.Flock(int(lock.Fd()), unix.LOCK_UN), lock.Close()))
 
-	pools = openClasses(t, root, "fast")
 	ensure(t, pools.For(beside), beside)
 	for _, mountClone := range mountClones {
 		mountClone()
 	}
+	wantOutdated(t, pools.For(locked), locked)
 
 	// The marks outlast another shutdown.
 	must(t, pools.EndAll(""))
@@ -90,4 +92,26 @@ func TestAShutdownMarksAllVolumesOfTheRunningMembers(t *testing.T) {
 	wantOutdated(t, pools.For(locked), locked)
 	wantOutdated(t, pools.For(beside), beside)
 	ensure(t, pools.For(stopped), stopped)
+}
+
+func TestTwoProcessesLoseNoChangeOfAClaim(t *testing.T) {
+	t.Parallel()
+	const steps = 20
+	root := classHost(t, t.TempDir())
+	daemon, other := openClasses(t, root).Of(""), openClasses(t, root).Of("")
+	ensure(t, daemon, sample)
+
+	var wg sync.WaitGroup
+	for i := range steps {
+		p := []*volumes.Pool{daemon, other}[i%2]
+		wg.Go(func() {
+			if err := p.OnceDone(sample, strconv.Itoa(i)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	if got, err := daemon.UseRecord(sample); len(got.Once) != steps || err != nil {
+		t.Errorf("got the steps %q (%v), want all %d", got.Once, err, steps)
+	}
 }

@@ -84,7 +84,7 @@ func (p *Pool) checkIdentity(base *folder) error {
 	defer p.identity.Unlock()
 	p.unused = false
 	if p.known == "" { // supd import may be giving the pool an ID too
-		unlock, err := base.lockDir()
+		unlock, err := base.lockDir(glancePatience)
 		if err != nil {
 			return err
 		}

@@ -159,7 +159,7 @@ func (p *Pool) lockImports() (unlock func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	free, err := parent.lockDir()
+	free, err := parent.lockDir(glancePatience)
 	if err != nil {
 		parent.close()
 		if errors.Is(err, unix.EWOULDBLOCK) {

@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"errors"
-	"os"
 	"strconv"
 
 	"golang.org/x/sys/unix"
@@ -56,6 +55,12 @@ func (p *Pool) dataMount(volumeDir *folder) (m dataMount, err error) {
 // checkData refuses a directory that does not hold the member's latest data: it is an older copy, or the member's file
 // system is not mounted there, or another or an empty one is.
 func (p *Pool) checkData(volumeDir *folder, v place) error {
+	unlock, err := volumeDir.lockClaim()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
 	h, err := p.disk.readClaim(volumeDir, v.claim.UID)
 	if err != nil {
 		return nil //nolint:nilerr // Take reports an unreadable claim
@@ -217,11 +222,11 @@ func (p *Pool) mark(volumeDir *folder, uid string) error {
 // describeMount looks a mount up in the kernel's list, and falls back on its device.
 func describeMount(id mountID) *ownMount {
 	m := &ownMount{Type: "a file system", Source: "device " + strconv.FormatUint(id.dev>>32, 10) + ":" + strconv.FormatUint(id.dev&0xffffffff, 10)}
-	text, err := os.ReadFile("/proc/self/mountinfo")
+	mounts, err := mountinfo.Own()
 	if err != nil {
 		return m
 	}
-	for _, mount := range mountinfo.Parse(string(text)) {
+	for _, mount := range mounts {
 		if mount.ID == strconv.FormatUint(id.mount, 10) {
 			m.Type, m.Source = mount.Type, mount.Source
 		}

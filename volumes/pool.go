@@ -14,7 +14,7 @@ import (
 )
 
 // Pool manages the volumes under one directory. Operations on different volumes run concurrently, and operations on the
-// same volume are serialized. Only one process may use a pool, except that another may call Import.
+// same volume are serialized. Only one process may use a pool, except that another may call Import or Pools.EndAll.
 type Pool struct {
 	opts  Options
 	log   *slog.Logger
@@ -30,8 +30,6 @@ type Pool struct {
 	known        string                 // the id that Options.Home names, once it was read
 	unused       bool                   // the pool has never existed, so Options.Made has nothing to return
 	recent       recentNames
-	noteOnce     sync.Once // reads note
-	note         shutdownNote
 
 	mu            sync.Mutex // guards what follows
 	busy          map[string]*volumeLock

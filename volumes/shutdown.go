@@ -14,7 +14,7 @@ import (
 // shutdownName is that file in Options.Home.
 const shutdownName = "ended-runs"
 
-// shutdownNote has the epochs that the last shutdown has marked as ended, by noteKey.
+// shutdownNote has the epochs that EndAll has marked as ended, by noteKey.
 type shutdownNote map[string]uint64
 
 // noteKey includes the cluster, because an adoption by another one resets the epoch.
@@ -25,22 +25,20 @@ func (n shutdownNote) markOf(v place) spec.RunMark {
 	return spec.RunMark{Epoch: epoch, Ended: isNoted}
 }
 
-// shutdownNote reads the note once, because it changes only while no daemon runs. Without a note, members start unchecked.
-func (p *Pool) shutdownNote() shutdownNote {
-	p.noteOnce.Do(func() {
-		if p.opts.Home == "" {
-			return
-		}
-		home, err := p.disk.openBase(p.opts.Home)
-		if err == nil {
-			defer home.close()
-			err = p.disk.readRecord(home, shutdownName, &p.note)
-		}
-		if ignoreMissing(err) != nil {
-			p.log.Warn("cannot check whether volumes were copied before the last shutdown", "err", err)
-		}
-	})
-	return p.note
+// shutdownNote reads the note, which an imported unit can change at any time. Without a note, members start unchecked.
+func (p *Pool) shutdownNote() (note shutdownNote) {
+	if p.opts.Home == "" {
+		return nil
+	}
+	home, err := p.disk.openBase(p.opts.Home)
+	if err == nil {
+		defer home.close()
+		err = p.disk.readRecord(home, shutdownName, &note)
+	}
+	if ignoreMissing(err) != nil {
+		p.log.Warn("cannot check whether volumes were copied before the last shutdown", "err", err)
+	}
+	return note
 }
 
 // EndAll is End for all running members, just before they are stopped without a daemon. If only is not "", it has the
@@ -52,7 +50,7 @@ func (ps *Pools) EndAll(only string) error {
 		return ignoreMissing(err)
 	}
 	defer home.close()
-	unlock, err := home.lockDir() // several units can stop at the same time
+	unlock, err := home.lockDir(writerPatience) // several units can stop at the same time
 	if err != nil {
 		return err
 	}
@@ -66,8 +64,8 @@ func (ps *Pools) EndAll(only string) error {
 	}
 
 	// An earlier mark stays while its volume may exist, because the log may never learn of it.
-	note := shutdownNote{}
-	maps.Copy(note, first.shutdownNote())
+	earlier, note := first.shutdownNote(), shutdownNote{}
+	maps.Copy(note, earlier)
 	if failures == nil {
 		exists := map[string]bool{}
 		for _, f := range all {
@@ -83,7 +81,7 @@ func (ps *Pools) EndAll(only string) error {
 			note[noteKey(f.Marker)] = f.Epoch
 		}
 	}
-	if maps.Equal(note, first.shutdownNote()) {
+	if maps.Equal(note, earlier) {
 		return failures
 	}
 	return errors.Join(failures, first.disk.writeRecord(home, shutdownName, note))

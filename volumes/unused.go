@@ -19,10 +19,16 @@ type fileID struct{ dev, ino uint64 }
 
 func idOf(st *unix.Stat_t) fileID { return fileID{uint64(st.Dev), st.Ino} }
 
-// whileBusy repeats f for up to a second while it fails with EWOULDBLOCK. That outlasts a process that only glances at a
-// file, such as a virus scanner.
-func whileBusy(f func() error) error {
-	deadline := time.Now().Add(time.Second)
+const (
+	// glancePatience outlasts a process that only glances at a file, such as a virus scanner.
+	glancePatience = time.Second
+	// writerPatience outlasts another process's durable write to a busy disk.
+	writerPatience = 15 * time.Second
+)
+
+// whileBusy repeats f for a limited time while it fails with EWOULDBLOCK.
+func whileBusy(patience time.Duration, f func() error) error {
+	deadline := time.Now().Add(patience)
 	for {
 		if err := f(); !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(deadline) {
 			return err
@@ -32,8 +38,8 @@ func whileBusy(f func() error) error {
 }
 
 // lockDir locks the directory against other processes.
-func (d *folder) lockDir() (unlock func(), err error) {
-	if err := whileBusy(func() error { return unix.Flock(d.fd(), unix.LOCK_EX|unix.LOCK_NB) }); err != nil {
+func (d *folder) lockDir(patience time.Duration) (unlock func(), err error) {
+	if err := whileBusy(patience, func() error { return unix.Flock(d.fd(), unix.LOCK_EX|unix.LOCK_NB) }); err != nil {
 		return nil, failed("lock", d.path, err)
 	}
 	return func() { _ = unix.Flock(d.fd(), unix.LOCK_UN) }, nil // closing the directory unlocks it too
@@ -41,7 +47,7 @@ func (d *folder) lockDir() (unlock func(), err error) {
 
 // checkUnused refuses a file that a process has open or mapped. The kernel grants a write lease only on other files.
 func (d disk) checkUnused(in *folder, name, rel string, id fileID) error {
-	err := whileBusy(func() error {
+	err := whileBusy(glancePatience, func() error {
 		f, err := d.openFile(in, name)
 		if err != nil {
 			return err

@@ -1,0 +1,129 @@
+package volumes_test
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/test/powertest"
+	"supd/volumes"
+)
+
+// TestPowerChildRuns starts a member again and again. Each run ends with a stop, a shutdown or a crash. At random times,
+// the child reports the claim that a copy of the directory would have.
+func TestPowerChildRuns(t *testing.T) {
+	dir, say := powertest.Child(t)
+	pools, c := powerPools(t, dir), inClass("fast", sample)
+	p := pools.For(c)
+	volume := ensure(t, p, c)
+	found, _, err := p.Find(c)
+	must(t, err)
+	done := func(what string, epoch uint64) {
+		say("%s %d", what, epoch)
+		if rand.IntN(2) == 0 {
+			say("copy %x", read(t, volume.VolumeDir+"/claim"))
+		}
+	}
+
+	for epoch := found.Epoch + 1; epoch <= found.Epoch+10; epoch++ {
+		must(t, runOn(t.Context(), p, c, epoch))
+		done("started", epoch)
+
+		switch rand.IntN(3) {
+		case 0:
+			_, err := p.End(c, epoch, true)
+			must(t, err)
+			done("stopped", epoch)
+		case 1:
+			lock, err := os.Create(volume.Lock("main"))
+			must(t, err)
+			must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
+			say("shutting-down %d", epoch)
+			must(t, errors.Join(pools.EndAll(""), lock.Close()))
+			done("shut-down", epoch)
+		}
+	}
+}
+
+// runHistory is what the child has acknowledged.
+type runHistory struct {
+	logged spec.RunMark
+	// older and current are the claims of the latest copy that has missed a start or an end, and of one that has not.
+	older, current string
+	// mayHaveEnded means that an unfinished shutdown may have outdated the current copy.
+	mayHaveEnded bool
+}
+
+func rememberRuns(t *testing.T, said []string) (h runHistory) {
+	for _, line := range said {
+		what, arg, _ := strings.Cut(line, " ")
+		switch what {
+		case "copy":
+			claim, err := hex.DecodeString(arg)
+			must(t, err)
+			h.current = string(claim)
+			continue
+		case "shutting-down":
+			h.mayHaveEnded = true
+			continue
+		case "started", "stopped": // the log never learns of a shutdown
+			mustScan(arg, &h.logged.Epoch)
+			h.logged.Ended = what == "stopped"
+		}
+
+		h.mayHaveEnded = false
+		if h.current != "" {
+			h.older, h.current = h.current, ""
+		}
+	}
+	return h
+}
+
+// check starts the member on the directory that a power cut has left, and then on each copy.
+func (h runHistory) check(t *testing.T, dir string) error {
+	p, c := powerPool(t, dir), inClass("fast", sample)
+	c.Run, c.Made = h.logged, h.logged.Epoch > 0
+	volume, err := p.Ensure(t.Context(), c)
+	if err != nil {
+		return fmt.Errorf("the member's own directory is refused: %w", err)
+	}
+
+	must(t, os.Rename(volume.VolumeDir, dir+"/original"))
+	startOnCopy := func(claim string) error {
+		must(t, os.RemoveAll(volume.VolumeDir))
+		must(t, os.CopyFS(volume.VolumeDir, os.DirFS(dir+"/original")))
+		write(t, volume.VolumeDir+"/claim", claim)
+
+		// A new daemon first ends the epoch that it finds in the log.
+		_, err := p.End(c, h.logged.Epoch, false)
+		must(t, err)
+		_, err = p.Ensure(t.Context(), c)
+		return err
+	}
+
+	if h.older != "" {
+		if err := startOnCopy(h.older); !errors.Is(err, volumes.ErrOutdated) {
+			return fmt.Errorf("an older copy got %v, want a refusal. The log has %+v, and the copy has the claim %s", err, h.logged, h.older)
+		}
+	}
+	if h.current != "" && !h.mayHaveEnded {
+		return startOnCopy(h.current)
+	}
+	return nil
+}
+
+// After a power cut at any point, a directory is refused if and only if it is a copy that has missed a start or an end.
+func TestPowerCutWithOlderCopies(t *testing.T) {
+	t.Parallel()
+	powertest.Lives(t, powertest.Life{
+		Child: "TestPowerChildRuns", Cuts: 600, PerLife: 50, KillWithin: 200,
+		Check: func(dir string, said []string) error { return rememberRuns(t, said).check(t, dir) },
+	})
+}
