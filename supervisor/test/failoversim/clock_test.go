@@ -104,3 +104,18 @@ func TestWrongClocksDelayNothingAndDeleteNothing(t *testing.T) {
 		t.Errorf("with the rules of 0.6.0, a failover was late: %t, a definition was lost: %t, want both", oldWasLate, oldHasLost)
 	}
 }
+
+func TestStepsFindTrustInMonotonicClocks(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(50) {
+		w := formed(t, setup{members: 3})
+		w.enableClocks(seed)
+		w.clocks.TrustsJumps = true
+		w.stepClock(w.leader)
+		w.must(t, &state.PutProgram{Namespace: ns, Name: "later", UID: w.uid()})
+		if w.clocks.CheckMajority(w.now, w.view()) != nil {
+			return
+		}
+	}
+	t.Error("no jump of the leader's monotonic clock has moved the cluster's time, although the leader trusts it")
+}

@@ -24,3 +24,18 @@ func TestLongWalksFindTrustInHostClocks(t *testing.T) {
 		t.Errorf("no walk has violated %v", missing)
 	}
 }
+
+func TestLongWalksFindTrustInMonotonicClocks(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	for seed := uint64(1); seed <= 1000; seed++ {
+		w := NewWorld(seed, Real())
+		w.enableClocks()
+		w.clocks.TrustsJumps = true
+		if v := w.Walk(walkSteps); v != nil && (v.Property == "majority" || v.Property == "expiry") {
+			t.Logf("seed %d: %s", seed, v.Message)
+			return
+		}
+	}
+	t.Error("no walk has found that a monotonic clock's jump moves the cluster's time")
+}
