@@ -248,6 +248,8 @@ func (a *app) volumeAdoptCommand() *cobra.Command {
              when a recovery from an old snapshot leaves two directories for one member.
   Retained   The volume was restored from the trash after its member had received a newer one.
 
+You can also adopt the volume of a stopped member after you have moved its disk to another node.
+
 To see when a volume was last used, run: supctl explain volume/NAME
 
 The member that the volume is named after starts on the volume's node and uses that directory.

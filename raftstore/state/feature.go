@@ -130,6 +130,8 @@ const (
 	ReturnPositions
 	// HostShutdowns lets a node announce the shutdown of its host, so that its primaries switch over first.
 	HostShutdowns
+	// MovedDisks records Volume.Sighting, and lets an adoption follow it.
+	MovedDisks
 
 	featureCount
 )
@@ -201,6 +203,7 @@ var features = [featureCount]struct {
 	RunMarks:                {"Report volumes.run", "0.8.0"},
 	ReturnPositions:         {"RegisterNode node.shutdownAt", "0.8.0"},
 	HostShutdowns:           {"RegisterNode node.shutdownAt", "0.8.0"},
+	MovedDisks:              {"RegisterNode node.shutdownAt", "0.8.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

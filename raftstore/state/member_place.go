@@ -269,7 +269,7 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 		}
 		t.moveVolume(&Volume{
 			Namespace: ns, Set: set, Template: vs.Name, Ordinal: slot.Ordinal, UID: uid, Node: slot.Node,
-			StorageClass: t.Node(slot.Node).classFor(vs.StorageClass),
+			StorageClass: t.Node(slot.Node).ClassFor(vs.StorageClass),
 			Size:         vs.Size, Mode: vs.Mode, Owner: vs.Owner, CreatedAt: t.now, Generation: t.Index,
 			Unfilled: t.awaitsData(s) && t.Supports(LastingRestores),
 		}, spec.VolumePending)
@@ -338,9 +338,7 @@ func (c *Place) apply(t *tx) *spec.Error {
 		}
 		// The old node may have created the directory and not reported it yet. A new UID keeps the two apart.
 		moved := *v
-		moved.Node = c.Slot.Node
-		moved.StorageClass = t.ClassOn(moved.Node, v)
-		moved.UID, moved.Run = c.Slot.VolumeUIDs[v.Template], spec.RunMark{}
+		moved.setDirectory(c.Slot.VolumeUIDs[v.Template], c.Slot.Node, t.ClassOn(c.Slot.Node, v))
 		moved.Generation = t.Index
 		if moved.UID == "" || moved.UID == v.UID {
 			return refuse("Invalid", "volume %s requires a new UID to be created on another node", v.Name())

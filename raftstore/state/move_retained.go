@@ -308,12 +308,10 @@ func (t *tx) completeRetainedMove(copies []*Volume) {
 
 		// The copy inherits everything that describes the data, such as its role.
 		moved := *source
-		moved.UID, moved.CreatedAt = target.UID, target.CreatedAt
-		moved.Node, moved.Path = target.Node, target.Path
-		moved.StorageClass = target.StorageClass
+		moved.setDirectory(target.UID, target.Node, target.StorageClass)
+		moved.Path, moved.CreatedAt = target.Path, target.CreatedAt
 		moved.Reason, moved.Message = "", ""
 		moved.From, moved.Limit = "", target.Limit
-		moved.Run = target.Run // a mark belongs to one directory
 		t.inheritPath(&moved, source, switched)
 		moved.Revived = true // its directory is marked as abandoned until a member starts on it
 

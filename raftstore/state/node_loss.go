@@ -143,9 +143,7 @@ func (c *TakeOver) apply(t *tx) *spec.Error {
 			hasNewUID := uid != "" && uid != v.UID
 			if v.Node != c.Slot.Node && v.Follows() && hasNewUID {
 				moved := *v
-				moved.Node = c.Slot.Node
-				moved.StorageClass = t.ClassOn(moved.Node, v)
-				moved.UID, moved.Run = uid, spec.RunMark{}
+				moved.setDirectory(uid, c.Slot.Node, t.ClassOn(c.Slot.Node, v))
 				moved.Generation = t.Index
 				t.saveVolume(&moved)
 				continue

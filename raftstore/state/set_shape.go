@@ -250,7 +250,7 @@ func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.
 	case old == nil:
 		t.moveVolume(&Volume{
 			Namespace: m.Namespace, Set: m.Set, Template: vs.Name, Ordinal: m.Ordinal, UID: derivedUID(uid, name), Node: m.Node,
-			StorageClass: t.Node(m.Node).classFor(vs.StorageClass),
+			StorageClass: t.Node(m.Node).ClassFor(vs.StorageClass),
 			Size:         vs.Size, Mode: vs.Mode, Owner: vs.Owner, Added: m.Epoch != 0, CreatedAt: t.now, Generation: t.Index,
 			Unfilled: t.awaitsData(s) && t.Supports(LastingRestores),
 		}, spec.VolumePending)

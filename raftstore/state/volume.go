@@ -42,6 +42,8 @@ type Volume struct {
 	UsedAt    time.Time `json:"usedAt,omitzero"`
 	// Run is the latest mark that the directory has had. Its node refuses a copy that lacks it.
 	Run spec.RunMark `json:"run,omitzero"`
+	// Sighting is another node's report of this directory since the member's last start (see View.DiskMovedTo).
+	Sighting Sighting `json:"sighting,omitzero"`
 	// Used means that the member was started since the volume was added, so the directory may exist unreported.
 	Used bool `json:"used,omitempty"`
 	// AbandonedAt is when an operator abandoned the volume. From then on it is called NAME.UID8. Marked means that its
@@ -81,6 +83,13 @@ type Volume struct {
 	CreatedAt  time.Time `json:"createdAt"`
 	Generation uint64    `json:"generation"`
 	Index      uint64    `json:"index"`
+}
+
+// setDirectory makes the record stand for another directory, and drops the marks and sightings of the previous one.
+func (v *Volume) setDirectory(uid, node, class string) {
+	v.UID, v.Node, v.StorageClass = uid, node, class
+	v.Run = spec.RunMark{}
+	v.Sighting = Sighting{}
 }
 
 // Name is "data-web-0", or "data-web-0.1a2b3c4d" once it is abandoned or set aside.

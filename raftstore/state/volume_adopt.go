@@ -92,7 +92,8 @@ func (v *View) FoundFor(s *Set, ordinal int) (found []*Volume) {
 	return found
 }
 
-// AdoptVolume gives a directory that was found, abandoned or set aside to the member whose name it has.
+// AdoptVolume gives a directory that was found, abandoned or set aside to the member whose name it has. It also lets a
+// volume follow its disk to another node.
 type AdoptVolume struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -110,14 +111,24 @@ func (c *AdoptVolume) traits() Traits {
 // kept under another name. A running member is stopped first.
 func (c *AdoptVolume) apply(t *tx) *spec.Error {
 	old := t.Volume(c.Namespace, c.Name)
-	if old == nil && c.Together && t.AdoptedAs(c.Namespace, c.Name) != nil {
-		return nil
+	if current := t.AdoptedAs(c.Namespace, c.Name); old == nil && c.Together && current != nil {
+		if t.DiskMovedTo(current) == "" {
+			return nil
+		}
+		old = current
 	}
 	if old == nil {
 		return notFound("volume", c.Namespace, c.Name)
 	}
 	if err := checkVersion("volume", c.Name, c.IfVersion, old.Index); err != nil {
 		return err
+	}
+
+	if t.DiskMovedTo(old) != "" {
+		if err := t.adoptMovedDisk(old); err != nil || old.Current() {
+			return err
+		}
+		old = t.Volume(c.Namespace, c.Name)
 	}
 
 	if returning := t.AdoptionAwaits(old); returning != nil && t.StrictRecords() {

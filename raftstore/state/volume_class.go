@@ -14,8 +14,8 @@ func (n *Node) HasClass(class string) bool {
 	return n != nil && slices.Contains(n.StorageClasses, class)
 }
 
-// classFor returns the class of a new directory on the node, given the class that its definition names.
-func (n *Node) classFor(named string) string {
+// ClassFor returns the class of a new directory on the node, given the class that its definition names.
+func (n *Node) ClassFor(named string) string {
 	if named == "" && n.HasClass(spec.DefaultStorageClass) {
 		return spec.DefaultStorageClass
 	}
@@ -77,7 +77,7 @@ func (v *View) NamedClass(vol *Volume) string {
 
 // ClassOn returns the class that a move or a rebuild gives a volume on a node.
 func (v *View) ClassOn(node string, vol *Volume) string {
-	return v.Node(node).classFor(v.NamedClass(vol))
+	return v.Node(node).ClassFor(v.NamedClass(vol))
 }
 
 // InOtherClass reports whether a move on the volume's own node would change its class.
@@ -87,7 +87,7 @@ func (v *View) InOtherClass(vol *Volume) bool { return vol.StorageClass != v.Cla
 // Both are "" if there is none.
 func (v *View) MissingClass(s *Set, ordinal int, n *Node) (class, why string) {
 	for _, vs := range v.SlotVolumes(s, ordinal) {
-		class := n.classFor(vs.StorageClass)
+		class := n.ClassFor(vs.StorageClass)
 		why := n.classObstacle(class)
 		if why == "" {
 			continue
@@ -122,37 +122,11 @@ func (t *tx) reclassReserved(m *Member, vs spec.VolumeSpec) {
 
 	// Any other start may have created the directory without having reported it yet.
 	uncreated := m.neverStarted() || old.Follows() || old.Reason == spec.ReasonVolumeMissing
-	if class := t.Node(old.Node).classFor(vs.StorageClass); uncreated && class != old.StorageClass {
+	if class := t.Node(old.Node).ClassFor(vs.StorageClass); uncreated && class != old.StorageClass {
 		v := t.revise(old)
 		v.StorageClass = class
 		t.saveVolume(v)
 	}
-}
-
-// MayFollowDisk reports whether a volume is on a data disk of a forgotten node. That disk can outlive the node, and appear on another.
-func (v *View) MayFollowDisk(vol *Volume) bool {
-	isIntact := vol.Made && vol.Copy == nil && vol.Phase != spec.VolumeReleasing
-	return vol.StorageClass != "" && isIntact && v.Cluster.Forgot(vol.Node) != nil
-}
-
-// followDisk assigns such a volume to the node that has found it. The disk may be an old clone, so a member gets the
-// volume back only through an adoption.
-func (t *tx) followDisk(old *Volume, node string, f StrayVolume) {
-	if !t.MayFollowDisk(old) || f.StorageClass != old.StorageClass {
-		return
-	}
-
-	v := t.revise(old)
-	v.Node, v.Path = node, f.Path
-	v.Taken = false
-	if old.GivenUp() {
-		t.saveVolume(v)
-	} else {
-		v.Revived = true // the forgotten node may have marked it as abandoned
-		t.deleteVolume(old)
-		t.moveVolume(v, spec.VolumeFound)
-	}
-	t.warn(v.Namespace, "volume/"+v.Name(), spec.VolumeFound, "node %s has the disk with this volume of the forgotten node %s", node, old.Node)
 }
 
 // RestoreTestVolume returns the one of a member's volumes whose disk holds its restore tests: the first of the largest that are in

@@ -82,3 +82,58 @@ func TestCopyInAnUnavailableClassDoesNotCount(t *testing.T) {
 		}
 	}
 }
+
+// withDiskOnTwoNodes runs pg-1 in a class of nb, and lets nc find its first volumes too.
+func withDiskOnTwoNodes(t *testing.T, volumes int) (*moveBench, *state.AdoptVolume) {
+	b := newMoveBench(t, nil)
+	b.offer("na")
+	b.offer("nb", "default")
+	b.offer("nc", "default")
+	b.readyToSwitch(b.move(1, "nb"))
+	b.do(b.switchOf(1))
+	b.run(1)
+
+	b.report("nc", state.Report{Strays: xslices.Map(b.volumes(1)[:volumes], func(v *state.Volume) state.StrayVolume {
+		return state.StrayVolume{
+			Namespace: v.Namespace, Set: v.Set, Template: v.Template, Ordinal: v.Ordinal, UID: v.UID,
+			Cluster: b.v.Cluster.ID, StorageClass: v.StorageClass, Path: "/moved",
+		}
+	})})
+	return b, &state.AdoptVolume{Namespace: "default", Name: b.volumes(1)[0].Name(), Together: true}
+}
+
+func TestOnlyAStoppedMemberFollowsADiskThatItsNodeLacks(t *testing.T) {
+	t.Parallel()
+	b, adopt := withDiskOnTwoNodes(t, 2)
+	b.refuses(adopt, spec.ReasonNotFound)
+	b.offer("nb")
+	b.refuses(adopt, spec.ReasonVolumeInUse)
+
+	end := spec.RunMark{Epoch: b.member(1).Epoch, Ended: true}
+	b.stopped(1)
+	b.seeVolumes(b.volumes(1), state.VolumeReport{Event: state.VolumeRan, Run: end})
+	before := b.volumes(1)
+	b.do(adopt)
+	for i, v := range b.volumes(1) {
+		if b.member(1).Node != "nc" || v.Node != "nc" || v.Run != end || v.PathInMember() != before[i].PathInMember() {
+			t.Errorf("got %+v for the member on %s, want both on nc, with the same mark and path in the member", v, b.member(1).Node)
+		}
+	}
+}
+
+func TestAMemberDoesNotFollowOnlyOneOfItsVolumes(t *testing.T) {
+	t.Parallel()
+	b, adopt := withDiskOnTwoNodes(t, 1)
+	b.offer("nb")
+	b.stopped(1)
+	b.refuses(adopt, spec.ReasonVolumesApart)
+}
+
+func TestAStartOutdatesTheDiskOnAnotherNode(t *testing.T) {
+	t.Parallel()
+	b, adopt := withDiskOnTwoNodes(t, 2)
+	b.seeVolumes(b.volumes(1), state.VolumeReport{Event: state.VolumeRan, Run: spec.RunMark{Epoch: b.member(1).Epoch}})
+	b.offer("nb")
+	b.stopped(1)
+	b.refuses(adopt, spec.ReasonNotFound)
+}

@@ -99,6 +99,9 @@ func (t *tx) observeRun(old *Volume, r VolumeReport) {
 	}
 	v := *old
 	v.Run = r.Run
+	if !r.Run.Ended { // the directory is on its own node, so any other is an older copy now
+		v.Sighting = Sighting{}
+	}
 	t.saveVolume(&v)
 }
 

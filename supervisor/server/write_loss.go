@@ -74,6 +74,10 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	landing := preview.Landing(s.readingFor(r), old, abandon)
+	if node := view.DiskMovedTo(old); node != "" {
+		landing = append(landing, "node "+node+" has the disk with this volume's data. To use that data, run: "+
+			spec.WithNamespace("supctl volume adopt "+old.AsideName(), ns))
+	}
 
 	if !missing && (version == 0 || version == old.Index) { // otherwise the command will be rejected
 		if err := s.abandonSiblings(w, r, view, old); err != nil {

@@ -38,7 +38,7 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 	known, followsDisk := map[string]bool{}, map[string]bool{}
 	for vol := range t.opts.Views.View().Volumes("") { // newer than the list
 		known[vol.UID] = true
-		followsDisk[vol.UID] = vol.StorageClass == t.pool.Class() && v.MayFollowDisk(vol)
+		followsDisk[vol.UID] = vol.StorageClass == t.pool.Class() && v.MayFollowDisk(vol, t.opts.Node)
 	}
 	if !t.deleteUnfinished(ctx, list, known) {
 		t.strayed, t.strayAt = "", now.Add(findAgain)

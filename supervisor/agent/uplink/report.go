@@ -183,12 +183,12 @@ func (r *Reporter) Found(list []state.FoundVolume) {
 }
 
 // dueDirs returns the directories to report now, sorted by uid, and drops those that the View has.
-func dueDirs[T any](all map[string]*dirEntry[T], v *state.View, run string, now time.Time) (out []T) {
+func dueDirs[T any](all map[string]*dirEntry[T], v *state.View, node, run string, now time.Time) (out []T) {
 	if len(all) == 0 {
 		return nil
 	}
 	for vol := range v.Volumes("") {
-		if !v.MayFollowDisk(vol) {
+		if !v.MayFollowDisk(vol, node) {
 			delete(all, vol.UID)
 		}
 	}
@@ -390,8 +390,8 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 	}
 
 	// The remaining kinds of change are never held back.
-	rep.Strays = dueDirs(r.strays, v, run, now)
-	rep.Found = dueDirs(r.unknown, v, run, now)
+	rep.Strays = dueDirs(r.strays, v, rep.Node, run, now)
+	rep.Found = dueDirs(r.unknown, v, rep.Node, run, now)
 	if len(rep.Found) > 0 {
 		rep.Rules = state.FoundRulesNow
 	}

@@ -185,6 +185,11 @@ func falseFirst(a, b bool) int {
 // unhealthy member's entry already covers, and copies, which their operation's entry covers.
 func (l *problemList) addVolumes() {
 	for vol := range l.View.Volumes("") {
+		if l.scope.has(vol.Namespace) && vol.Current() && l.View.DiskMovedTo(vol) != "" {
+			l.addMovedDisk(vol)
+			continue
+		}
+
 		unneeded := vol.Phase == spec.VolumeAbandoned && vol.Reason != spec.ReasonOldVolumeWritten
 		healthy := vol.Reason == "" && vol.Phase != spec.VolumeFound
 		if !l.scope.has(vol.Namespace) || vol.Phase == spec.VolumeCopying || unneeded || healthy {

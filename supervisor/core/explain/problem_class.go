@@ -68,3 +68,14 @@ func (l *problemList) addLostVolumes() {
 		}
 	}
 }
+
+// addMovedDisk lists a volume whose disk is now on another node.
+func (l *problemList) addMovedDisk(vol *state.Volume) {
+	l.entry(api.Ref{Kind: api.RefVolume, Namespace: vol.Namespace, Name: vol.Name()}, spec.ReasonFound, func(p *problem) {
+		x := explainVolume(l.View, vol)
+		p.Severity = api.SeverityWarning
+		p.Title = vol.Name() + " was found on node " + l.View.DiskMovedTo(vol)
+		p.Message, p.Next = x.Rule, x.Next
+		p.offer(x.Command)
+	})
+}

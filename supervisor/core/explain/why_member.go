@@ -100,6 +100,12 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 		advise(&x, reason, args)
 	}
 
+	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+		if v.DiskMovedTo(vol) != "" {
+			moved := explainVolume(v, vol)
+			x.Rule, x.Next, x.Command = moved.Rule, moved.Next, moved.Command
+		}
+	}
 	if s != nil && v.Node(m.Node) == nil {
 		explainStrandedVolumes(&x, v, s, m.Ordinal)
 	}

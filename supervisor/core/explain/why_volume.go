@@ -116,6 +116,11 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	if vol.Reason != "" {
 		explainVolumeError(&x, vol)
 	}
+	if node := v.DiskMovedTo(vol); node != "" && vol.Current() {
+		x.Rule = "a volume follows its disk to another node only after you adopt it, because that disk could be a clone"
+		x.Next = "node " + node + " has the disk with this volume. To run " + vol.Member() + " there, stop the member, and adopt the volume"
+		x.Command = "supctl volume adopt " + name
+	}
 
 	if x.Command != "" {
 		x.Command = spec.WithNamespace(x.Command, vol.Namespace)

@@ -13,6 +13,10 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 		return nil
 	}
 
+	if node := before.DiskMovedTo(vol); node != "" && vol.Current() {
+		return movedDiskWarnings(before, vol, node)
+	}
+
 	warnings = explain.PathWarnings(before, ns, vol.Set, vol.Ordinal, vol.Node)
 	own, m := before.Volume(ns, vol.ClaimName()), before.Member(ns, vol.Set, vol.Ordinal)
 	if own != nil && own.Made && m != nil && m.Desired == state.DesiredRun {
@@ -38,10 +42,31 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 	switch s := before.Set(ns, vol.Set); {
 	case s == nil || s.Replicas() < 2:
 	case state.ReplicationOf(s) != nil:
-		warnings = append(warnings, "the set has failover, so "+vol.Member()+" stays down with the adopted data until you rebuild it or force a failover to it")
+		warnings = append(warnings, staysDownWarning(vol))
 	case vol.Phase == spec.VolumeFound && isClustered(before, s):
 		warnings = append(warnings, "the other members keep their own data. If this volume comes from another cluster of the program, "+vol.Member()+
 			" will form a SECOND cluster, which may look healthy. To use its data for all members, import it into a set of one member, and then scale that up")
+	}
+	return warnings
+}
+
+func staysDownWarning(vol *state.Volume) string {
+	return "the set has failover, so " + vol.Member() + " stays down with the adopted data until you rebuild it or force a failover to it"
+}
+
+// movedDiskWarnings is AdoptionWarnings for a volume that follows its disk to a node.
+func movedDiskWarnings(before *state.View, vol *state.Volume, node string) (warnings []string) {
+	if m := before.Member(vol.Namespace, vol.Set, vol.Ordinal); m != nil && m.Stopped != nil {
+		warnings = append(warnings, m.Name()+" stays stopped. To start it on node "+node+", run: "+spec.WithNamespace("supctl start "+m.Name(), m.Namespace))
+	}
+	if vol.Run.Ended {
+		return warnings
+	}
+
+	warnings = append(warnings, "node "+vol.Node+" did not report the end of the member's last run, so supd cannot tell whether node "+node+
+		" has the original disk or a copy from that run")
+	if vol.Role.Term != 0 {
+		warnings = append(warnings, staysDownWarning(vol))
 	}
 	return warnings
 }
