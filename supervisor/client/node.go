@@ -122,6 +122,9 @@ type Paths struct {
 	// Ports are TCP ports. A response has those on which a program listens, or in PortsError why that is unknown.
 	Ports      []int  `json:"ports,omitempty"`
 	PortsError string `json:"portsError,omitempty"`
+	// MeasureDisks asks for the node's Disks. Release 0.7.0 and earlier ignore it.
+	MeasureDisks bool        `json:"measureDisks,omitempty"`
+	Disks        []DiskStats `json:"disks,omitempty"`
 }
 
 // NodeCheckPaths returns the paths, users and controllers that do not exist on the called node, and the overrides that do.

@@ -175,7 +175,7 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 		after = s.generatePasswords(r, puts, after)
 	}
 	if passed || plan {
-		s.warnMissingFiles(r, puts, after, plan)
+		s.warnMissingFiles(r, puts, before, after, plan)
 	}
 
 	rd := s.readingOf(after)

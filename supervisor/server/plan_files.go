@@ -17,23 +17,27 @@ import (
 // maxFilesChecked bounds the paths and users that one request asks each node about.
 const maxFilesChecked = 500
 
-// needsOf returns what the nodes must be asked about a definition. A limited account's programs and users are not
+// needsOf returns what the nodes must be asked about a definition. A limited account's programs, users and space are not
 // checked, because the result would reveal what the account may not see.
-func needsOf(r *http.Request, p *put, after *state.View) (needs preview.Needs) {
+func (s *Server) needsOf(r *http.Request, p *put, before, after *state.View) (needs preview.Needs) {
 	ns, name := p.meta.Namespace, p.meta.Name
 	switch {
 	case p.Secret != nil && p.res.Changed:
 		return preview.SecretNeeds(after, ns, name)
 	case p.StatefulSet == nil || after.Set(ns, name) == nil:
 	case p.plan != nil || (p.res.Changed && r.URL.Path == client.ApplyPath):
-		return preview.SetNeeds(after, after.Set(ns, name), len(callerOf(r).Namespaces) == 0)
+		seesHosts := len(callerOf(r).Namespaces) == 0
+		needs = preview.SetNeeds(after, after.Set(ns, name), seesHosts)
+		if seesHosts {
+			needs.Space = preview.SpaceOf(before, s.readingOf(after), after.Set(ns, name))
+		}
 	}
 	return needs
 }
 
-// warnMissingFiles asks the nodes whether they have the secrets, users, programs and cgroup controllers of the sets, and
+// warnMissingFiles asks the nodes whether they have the secrets, users, programs, space and cgroup controllers of the sets, and
 // files that override the cluster's secrets. Only a plan warns about nodes that could not be asked.
-func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.View, plan bool) {
+func (s *Server) warnMissingFiles(r *http.Request, puts []*put, before, after *state.View, plan bool) {
 	if s.opts.FileIsMissing == nil {
 		return
 	}
@@ -42,8 +46,8 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 	var ask client.Paths
 	var first *put
 	for _, p := range puts {
-		needs := needsOf(r, p, after)
-		if len(needs.Files)+len(needs.Users)+len(needs.Overrides)+len(needs.Controllers)+len(needs.Tools)+len(needs.Versions)+len(needs.Minimums) == 0 {
+		needs := s.needsOf(r, p, before, after)
+		if needs.IsEmpty() {
 			continue
 		}
 
@@ -56,6 +60,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 		ask.Controllers = append(ask.Controllers, needs.Controllers...)
 		ask.Paths = append(ask.Paths, pathsOf(needs.Tools)...)
 		ask.Servers = append(ask.Servers, needs.Minimums.Programs()...)
+		ask.MeasureDisks = ask.MeasureDisks || len(needs.Space) > 0
 		for _, version := range needs.Versions {
 			ask.Servers = append(ask.Servers, version.Server)
 		}
@@ -67,7 +72,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 	distinct := func(all []string) []string { return slices.Compact(slices.Sorted(slices.Values(all))) }
 	ask = client.Paths{
 		Paths: distinct(ask.Paths), Users: distinct(ask.Users), Overrides: distinct(ask.Overrides),
-		Controllers: distinct(ask.Controllers), Servers: distinct(ask.Servers),
+		Controllers: distinct(ask.Controllers), Servers: distinct(ask.Servers), MeasureDisks: ask.MeasureDisks,
 	}
 	if countOf(ask) > maxFilesChecked {
 		if plan {
@@ -144,6 +149,7 @@ func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.
 				Installer:          got.Installer,
 				BusyPorts:          got.Ports,
 				PortsError:         got.PortsError,
+				Disks:              got.Disks,
 			}
 			if err != nil {
 				unchecked = append(unchecked, n.Name)
@@ -179,6 +185,9 @@ func (s *Server) ownMissingFiles(ctx context.Context, ask client.Paths) client.P
 	}
 	if s.opts.DataVersions != nil {
 		found.DataVersions = s.opts.DataVersions(ask.PIDs)
+	}
+	if ask.MeasureDisks {
+		found.Disks = s.opts.Meter.Disks(ctx)
 	}
 	var err error
 	if found.Ports, err = s.ownBusyPorts(ask.Ports); err != nil {

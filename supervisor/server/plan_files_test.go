@@ -227,3 +227,43 @@ func TestNoReadyMemberRestartsIntoADowngradedPackage(t *testing.T) {
 		t.Errorf("got %v for a restart, want a refusal", err)
 	}
 }
+
+func TestPlanAndApplyWarnAboutAVolumeThatExceedsItsDisk(t *testing.T) {
+	t.Parallel()
+	n := servertest.New("node-1")
+	n.Form(1)
+	o := n.Options()
+	o.FileIsMissing = func(string) bool { return false }
+	hs := httptest.NewServer(servertest.Trusting(server.New(o).Handler()))
+	defer hs.Close()
+	api, err := client.New(hs.URL, client.Options{RequestTimeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+
+	for _, step := range []struct {
+		name     string
+		replicas int
+		size     spec.Quantity
+		warnings int
+	}{
+		{"a new volume that fits", 1, "60Gi", 0},
+		{"an existing volume", 1, "61Gi", 0},
+		{"two new volumes on one disk", 3, "61Gi", 1},
+	} {
+		set := servertest.Web(step.replicas)
+		set.Spec.Volumes[0].Size = step.size
+		for _, isPlan := range []bool{true, false} {
+			request := client.ApplyRequest{Plan: isPlan, Items: []client.ApplyItem{{StatefulSet: set}}}
+			out, err := api.Apply(t.Context(), request, client.WriteOptions{DryRun: isPlan})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := fmt.Sprint(out[0].Warnings); strings.Count(got, "on node node-1 has only 60") != step.warnings {
+				t.Errorf("%s (plan: %t): got %s, want %d warnings about space", step.name, isPlan, got, step.warnings)
+			}
+		}
+		n.Settle()
+	}
+}

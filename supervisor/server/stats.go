@@ -17,6 +17,8 @@ import (
 type Meter interface {
 	// Measure returns well within ownerTimeout. The caller must not change the result's maps.
 	Measure(ctx context.Context) api.Measured
+	// Disks measures only the disks, which is much quicker.
+	Disks(ctx context.Context) []api.DiskStats
 }
 
 // sees reports whether the caller may see a namespace.

@@ -137,6 +137,14 @@ func (m *Meter) Measure(ctx context.Context) api.Measured {
 	return out
 }
 
+// Disks is Measure for the disks alone.
+func (m *Meter) Disks(ctx context.Context) []api.DiskStats {
+	for _, d := range m.disks {
+		d.refresh()
+	}
+	return xslices.Map(m.disks, func(d disk) api.DiskStats { return d.stats(ctx) })
+}
+
 // volumeStats combines the volumes' sizes and disks. Their samplers fail only by being late, and then have no rows.
 func (m *Meter) volumeStats(ctx context.Context) map[string]api.VolumeStats {
 	counted, _ := m.volumes.result(ctx)

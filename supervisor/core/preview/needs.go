@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"supd/raftstore/state"
+	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
 	"supd/supervisor/programs/builtin"
@@ -30,6 +31,12 @@ type Needs struct {
 	// Versions are the release series that the tags of built-in images ask for.
 	Versions []NeededVersion
 	Minimums Minimums
+	Space    []NeededSpace
+}
+
+// IsEmpty reports whether no node has to be asked.
+func (n Needs) IsEmpty() bool {
+	return len(n.Files)+len(n.Users)+len(n.Overrides)+len(n.Controllers)+len(n.Tools)+len(n.Versions)+len(n.Minimums)+len(n.Space) == 0
 }
 
 // Findings are the results of checking Needs on one node.
@@ -45,6 +52,7 @@ type Findings struct {
 	// BusyPorts are the ports on which a program listens. PortsError is why the node could not check them, or "".
 	BusyPorts  []int
 	PortsError string
+	Disks      []api.DiskStats
 }
 
 // SetNeeds returns the needs of a set's newest revision. Programs and users are included only if ofHost is true.
@@ -158,7 +166,8 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 		out[len(out)-1] += advice
 	}
 
-	return slices.Concat(out, n.limitWarnings(nodes, found), n.toolWarnings(nodes, found), n.versionWarnings(nodes, found), n.Minimums.Unmet(nodes, found))
+	return slices.Concat(out, n.limitWarnings(nodes, found), n.toolWarnings(nodes, found), n.versionWarnings(nodes, found),
+		n.Minimums.Unmet(nodes, found), n.spaceWarnings(found))
 }
 
 func addNode(groups map[string][]string, things []string, node string) {

@@ -27,3 +27,6 @@ func (n *Node) Measure(context.Context) api.Measured {
 	}
 	return out
 }
+
+// Disks returns the disks of Measure.
+func (n *Node) Disks(ctx context.Context) []api.DiskStats { return n.Measure(ctx).Node.Disks }

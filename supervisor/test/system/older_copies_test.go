@@ -1,8 +1,11 @@
 package system
 
 import (
+	"os"
+	"strconv"
 	"testing"
 
+	"supd/supervisor/test/labtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -49,4 +52,59 @@ func TestLabLargerDisk(t *testing.T) {
 	// A copy that was taken after the shutdown starts without a question.
 	h.must(1, "systemctl stop supd-members && rm -r /srv/big && cp -a /srv/original /srv/big && systemctl start supd")
 	h.until(1, countRows+"3")
+}
+
+// TestLabMovedDisk carries a class's disk to another path on another node, and back.
+func TestLabMovedDisk(t *testing.T) {
+	waittest.Long(t)
+	h := &manualHosts{t: t, lab: labtest.New(t, "a disk that moves to another host")}
+	h.doInLab("disk", "2", "bulk", "/mnt/bulk")
+	h.doInLab("up")
+	const (
+		definition = `statefulset "db" {
+		  isolation = "Private"
+		  min_ready = "0s"
+		  volume "data" {
+		    storage_class = "bulk"
+		    size          = "1Gi"
+		  }
+		  process "main" { command = ["sleep", "infinity"] }
+		}`
+		addRow  = `supctl exec db-0 -- sh -c 'echo $SUP_NODE >>$SUP_VOLUME_DATA/rows'`
+		hasRows = `supctl exec db-0 -- sh -c 'xargs <$SUP_VOLUME_DATA/rows' | grep -x `
+	)
+	carry := func(from, to int, dir string) {
+		source, target := strconv.Itoa(from), strconv.Itoa(to)
+		h.doInLab("off", source)
+		h.doInLab("off", target)
+		h.doInLab("hide", source, "bulk")
+		h.doInLab("disk", target, "bulk", dir)
+		if err := os.Rename(h.lab.Host(from)+"/disks/bulk.img", h.lab.Host(to)+"/disks/bulk.img"); err != nil {
+			t.Fatal(err)
+		}
+		h.doInLab("boot", source)
+		h.doInLab("boot", target)
+	}
+
+	// The member does not see the class through another mount either.
+	h.until(2, "supctl get nodes")
+	h.must(2, "mkdir /alias && mount --bind /mnt/bulk /alias && systemctl restart supd-keeper && supd init --storage-class bulk=/mnt/bulk")
+	h.must(1, "echo '"+definition+"' >db.hcl")
+	h.until(1, "supctl plan -f db.hcl 2>&1 | grep 'on node h2 has only'")
+	h.must(1, "supctl apply -f db.hcl --wait && "+addRow)
+	h.must(2, "test -e /alias/supd/volumes/.pool && supctl exec db-0 -- test ! -e /alias/supd/volumes/.pool")
+
+	h.must(1, "supctl stop db && supctl volume snapshot db --name first --copy")
+	carry(2, 3, "/mnt/other")
+	h.until(3, "supd init --storage-class bulk=/mnt/other")
+	h.until(1, "supctl status | grep 'data-db-0 was found on node h3'")
+	h.must(1, "supctl volume adopt data-db-0 && supctl start db && "+addRow+" && "+hasRows+"'h2 h3'")
+	h.must(1, "! supctl get volumes | grep -w h2")
+
+	// This time, nobody stops the member first.
+	carry(3, 2, "/mnt/bulk")
+	h.until(1, "supctl get member db-0 -o json | grep VolumeMissing && supctl explain db-0 | grep 'volume adopt data-db-0'")
+	h.must(1, "supctl volume adopt data-db-0 2>&1 | grep 'First run: supctl stop db-0'")
+	h.must(1, "supctl stop db-0 && supctl volume adopt data-db-0 && supctl start db-0 && "+hasRows+"'h2 h3'")
+	h.must(1, "supctl stop db && supctl volume restore db --snapshot first --copy --confirm db && supctl start db && "+hasRows+"h2")
 }
