@@ -18,7 +18,7 @@ import (
 )
 
 // TestLabWalkHosts runs the walk of TestLongWalk on three hosts that boot systemd. Each has its own address and the files of make install.
-// This walk also cuts links, shuts hosts down, cuts their power, and boots them with a disk missing.
+// This walk also cuts links, shuts hosts down, cuts their power, boots them with a disk missing, and replaces directories with older copies.
 func TestLabWalkHosts(t *testing.T) {
 	waittest.Long(t)
 	w := newWalk(t)

@@ -21,11 +21,15 @@ const (
 	interveneRefusedStop = "refused-stop"
 	interveneUndelete    = "undelete"
 	interveneAdopt       = "adopt"
+	interveneOlderCopy   = "older-copy" // only on hosts
 )
 
 // withIntervention adds an intervention to one step in three. Steps that lose the log or a machine get none.
-func withIntervention(r *rand.Rand, s walkStep) walkStep {
+func withIntervention(r *rand.Rand, s walkStep, hosts bool) walkStep {
 	kinds := []string{interveneStop, interveneRefusedStop, interveneUndelete, interveneAdopt}
+	if hosts {
+		kinds = append(kinds, interveneOlderCopy)
+	}
 	d := walkAction{kinds[r.IntN(len(kinds))], r.IntN(100)}
 	plain := []string{partSupd, partKeeper, partMembers, partLink, partHost}
 	if r.IntN(3) > 0 || slices.ContainsFunc(s.down, func(part string) bool { return !slices.Contains(plain, part) }) {
@@ -51,6 +55,8 @@ func (w *walk) intervene(s walkStep) error {
 		return w.undeleteAcross(s, w.users.sets[pick%2].name, pick%3)
 	case interveneAdopt:
 		return w.adoptAfter(s, pick)
+	case interveneOlderCopy:
+		return w.copyAcross(s, pick)
 	}
 	return w.step(s)
 }

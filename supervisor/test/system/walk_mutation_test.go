@@ -37,6 +37,20 @@ var walkMutations = []walkMutation{
 		want:  "overlapping instances",
 	},
 	{
+		name:    "a stop leaves no mark",
+		edits:   []edit{{"supervisor/agent/job.go", "j.disk.EndRun(j.wasRunning)", ""}},
+		hosts:   true,
+		opening: true,
+		want:    "older copy is used",
+	},
+	{
+		name:    "a current copy is refused",
+		edits:   []edit{{"volumes/mount.go", "last := p.lastRun(v)", "last := p.lastRun(v)\nh.Ended = h.Ended && !h.isCopy(volumeDir)"}},
+		hosts:   true,
+		opening: true,
+		want:    "false refusal",
+	},
+	{
 		name:  "a new leader does not wait for earlier leases",
 		edits: []edit{{"supervisor/control/lease.go", "return from.Add(lease.Over(l.Longest(v.Cluster.Lease.D())))", "return from.Add(lease.Over(l.Own))"}},
 		meets: func(s []walkStep) bool { return s[0].lease > 0 && s[0].kill }, // a different rule covers a clean shutdown

@@ -138,7 +138,7 @@ func walkSchedule(seed uint64, n int, hosts bool) []walkStep {
 		if again := slices.ContainsFunc(out, func(b walkStep) bool { return slices.Contains(b.down, partStores) }); again && r.IntN(6) == 0 {
 			s.down, s.lease = []string{partStores}, 0 // a second loss after the first
 		}
-		out = append(out, withIntervention(interventions, s))
+		out = append(out, withIntervention(interventions, s, hosts))
 	}
 	return out
 }
@@ -207,8 +207,9 @@ func TestWalkScheduleIsDeterministic(t *testing.T) {
 					actions[d.do]++
 				}
 			}
-			if delete(interventions, ""); len(interventions) != 4 {
-				t.Errorf("seed %d: interventions %v, want all four", seed, interventions)
+			delete(interventions, "")
+			if want := map[bool]int{false: 4, true: 5}[hosts]; len(interventions) != want {
+				t.Errorf("seed %d: interventions %v, want %d", seed, interventions, want)
 			}
 			if want := len(walkActions); len(actions) != want {
 				t.Errorf("seed %d: %d actions, want %d: %v", seed, len(actions), want, actions)

@@ -34,6 +34,7 @@ const (
 //   - no row that a member has synced is gone, left behind in a directory that was not abandoned, or missing after a move;
 //   - a snapshot has the rows of its stopped members, and restored members continue exactly those;
 //   - a backup that is shown as successful has finished, and one succeeds again after every failure;
+//   - no directory is refused as outdated unless it is an older copy;
 //   - no dead member is shown as running and healthy for long;
 //   - a stopped member stays stopped, a set is repaired while its stop is pending, and directories are adopted together;
 //   - the cluster becomes healthy again after the last failure.
@@ -72,6 +73,8 @@ type walk struct {
 	watch   *observer
 	books   *walkBooks
 	users   *walkUsers
+	// swapping is locked while an older copy stands in for a directory. The checks of rows and refusals pause meanwhile.
+	swapping sync.RWMutex
 
 	mu    sync.Mutex         // guards the fields below
 	shown map[string]*untrue // by node and member
@@ -119,6 +122,9 @@ func (w *walk) run(hosts bool) {
 	w.must("a snapshot", w.users.save(w.first()))
 	began, steps := time.Now(), 0
 	if os.Getenv("SUPD_WALK_FOR") == "" {
+		if hosts {
+			w.must("an older copy", w.copyAcross(walkStep{node: 1}, 0))
+		}
 		w.open()
 	}
 	for _, s := range walkSchedule(w.seed, 10000, hosts) {
@@ -405,6 +411,7 @@ func (w *walk) judge(ctx context.Context) {
 			w.readBooks(n)
 			w.compareShown(n)
 		}
+		w.checkRefusals()
 		for _, b := range w.watch.breaches(w.id + "/") {
 			w.fail("overlapping instances: %s", b)
 		}
@@ -413,6 +420,11 @@ func (w *walk) judge(ctx context.Context) {
 
 // readBooks checks the rows on a node's disks.
 func (w *walk) readBooks(n int) {
+	if !w.swapping.TryRLock() {
+		return
+	}
+	defer w.swapping.RUnlock()
+
 	if data := w.world.data(n); data != "" {
 		for _, wrong := range w.books.look(n, data, w.world.whole(n)) {
 			w.fail("%s", wrong)
