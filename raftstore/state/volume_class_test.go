@@ -137,3 +137,19 @@ func TestAStartOutdatesTheDiskOnAnotherNode(t *testing.T) {
 	b.stopped(1)
 	b.refuses(adopt, spec.ReasonNotFound)
 }
+
+func TestAMovedDiskKeepsItsRoleOnlyAfterAReportedStop(t *testing.T) {
+	t.Parallel()
+	role := state.VolumeRole{Term: 1}
+	for hasEnded, want := range map[bool]state.VolumeRole{true: role, false: {Diverged: true}} {
+		b, adopt := withDiskOnTwoNodes(t, 2)
+		b.offer("nb")
+		b.stopped(1)
+		vol := b.volumes(1)[0]
+		vol.Role, vol.Run.Ended = role, hasEnded // no other test shares this View
+		b.do(adopt)
+		if got := b.volumes(1)[0].Role; got != want {
+			t.Errorf("with a reported stop: %t, got the role %+v, want %+v", hasEnded, got, want)
+		}
+	}
+}
