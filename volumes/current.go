@@ -32,7 +32,8 @@ func whyOutdated(h claimRecord, last spec.RunMark, path string) string {
 	if h.Epoch == last.Epoch {
 		missed = fmt.Sprintf("it was copied before the member's run in epoch %d ended", h.Epoch)
 	}
-	return path + " is an older copy of the member's data: " + missed + ". Put back the directory that the member last used, or copy that again"
+	return path + " is an older copy of the member's data: " + missed + ". Put back the directory that the member last used, " +
+		"and keep both until you know which has the newest data"
 }
 
 // birthOf returns the creation time of a directory, or 0 if its file system records none. Unlike its device and inode, that

@@ -40,7 +40,9 @@ type Replication struct {
 	// Unsaved means that Last would lose data in a restart, and Behind that it has restarted below the floor.
 	Unsaved bool `json:"unsaved,omitempty"`
 	Behind  bool `json:"behind,omitempty"`
-	// Surpassed means that Last has reported a position below the floor before its promotion.
+	// Saved is the latest DatabaseStatus.Saved of Last as the primary.
+	Saved int64 `json:"saved,omitempty"`
+	// Surpassed means that Last has reported less than Floor or Saved before its promotion.
 	Surpassed bool `json:"surpassed,omitempty"`
 	// Halt is read through Set.Halted.
 	Halt *Halt `json:"halt,omitempty"`
@@ -146,6 +148,9 @@ type DatabaseStatus struct {
 	// Received is the highest position that a replica has stored, whether or not it has applied it.
 	Received    int64 `json:"received,omitempty"`
 	HasReceived bool  `json:"hasReceived,omitempty"`
+
+	// Saved grows with the data that is synced to the member's own disk, or is 0. Unlike a volatile position, it survives a restart.
+	Saved int64 `json:"saved,omitempty"`
 
 	// Excludes means that the member's commands carry out Duty.Excluded and Order.OwnIdentity.
 	Excludes bool `json:"excludes,omitempty"`
@@ -354,6 +359,8 @@ type Duty struct {
 	OmitExcludes bool
 	// OmitChecks is the same for Checks, and a node of release 0.5.0 or earlier.
 	OmitChecks bool
+	// OmitSaved is the same for DatabaseStatus.Saved, and a node of release 0.7.0 or earlier.
+	OmitSaved bool
 }
 
 // replicaIPs includes the listed members without a role, because they may be replicating too.

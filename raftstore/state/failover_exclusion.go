@@ -54,7 +54,8 @@ func (x assessor) whyNotExclude(m *Member) string {
 
 // whyExclusionIsUnsupported names the first node or member that cannot take part in an exclusion.
 func (x assessor) whyExclusionIsUnsupported() string {
-	const predicate = " does not support that. A built-in Program needs one restart after the upgrade from supd 0.4.0"
+	const predicate = " does not support that. A built-in Program needs one restart after the upgrade from supd 0.4.0, " +
+		"and your own commands must print excludes=true"
 	if !x.view.Supports(ReplicaExclusion) {
 		return "a node runs an earlier version of supd"
 	}

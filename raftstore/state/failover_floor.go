@@ -28,7 +28,7 @@ func (r replicated) forgetFloor() {
 	r.Floor = nil
 	r.Unsaved = false
 	r.Behind = false
-	r.Surpassed = false
+	r.Saved, r.Surpassed = 0, false
 }
 
 // raiseFloor takes the position of a listed replica into account.
@@ -138,4 +138,7 @@ func (r replicated) followPrimaryData(status DatabaseStatus) {
 		}
 	}
 	r.Unsaved = status.Findings.Unsaved && r.Floor != nil
+	if status.Saved > 0 && r.Floor != nil {
+		r.Saved = status.Saved
+	}
 }

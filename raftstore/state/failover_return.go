@@ -15,7 +15,8 @@ func (v *View) RestartHidesPosition(s *Set) bool {
 // ChecksReturn reports whether the last primary must report its position in the present election.
 func (v *View) ChecksReturn(s *Set) bool {
 	r := ReplicationOf(s)
-	return r.Primary == nil && r.Floor != nil && v.Supports(ReturnPositions) && !v.RestartHidesPosition(s)
+	hasEvidence := r.Saved > 0 || (r.Floor != nil && !v.RestartHidesPosition(s))
+	return r.Primary == nil && hasEvidence && v.Supports(ReturnPositions)
 }
 
 // HasReported reports whether m has detached in the present term, and has reported its final position.
@@ -24,16 +25,16 @@ func (r *Replication) HasReported(m *Member) bool {
 	return report.Done == r.order(spec.CommandDetach) && report.Status.HasPosition
 }
 
-// followReturn compares the last primary with the floor. It has written nothing since it started, so a later start with the
-// right disk corrects the verdict.
+// followReturn compares the last primary with the floor, and with what it had saved. It has written nothing since it started, so a
+// later start with the right disk corrects the verdict.
 func (r replicated) followReturn() {
 	last := r.member(r.Last)
 	if last == nil || !r.tx.ChecksReturn(r.set) || !r.HasReported(last) || r.tx.DutyOf(r.set, last).Standing != IsLast {
 		return
 	}
 
-	wasSurpassed := r.Surpassed
-	r.Surpassed = r.isBelowFloor(last.Report())
+	wasSurpassed, saved := r.Surpassed, last.Report().Status.Saved
+	r.Surpassed = r.isBelowFloor(last.Report()) || (saved > 0 && saved < r.Saved)
 	if r.Surpassed && !wasSurpassed {
 		r.tx.warn(last.Namespace, "statefulset/"+last.Set, "PrimaryBehind",
 			"the last primary %s has started without some acknowledged commits, so it cannot get its role back", last.Name())

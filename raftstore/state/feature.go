@@ -126,12 +126,12 @@ const (
 	IgnoredLineReports
 	// RunMarks lets a node report Volume.Run, and a volume as outdated.
 	RunMarks
-	// ReturnPositions makes a last primary report its position before it is promoted again.
-	ReturnPositions
 	// HostShutdowns lets a node announce the shutdown of its host, so that its primaries switch over first.
 	HostShutdowns
 	// MovedDisks records Volume.Sighting, and lets an adoption follow it.
 	MovedDisks
+	// ReturnPositions makes a last primary report its position before it is promoted again.
+	ReturnPositions
 
 	featureCount
 )
@@ -201,9 +201,9 @@ var features = [featureCount]struct {
 	ImplicitUserInUndo:      {"ConfirmMembers name", "0.8.0"},
 	IgnoredLineReports:      {"ConfirmMembers name", "0.8.0"},
 	RunMarks:                {"Report volumes.run", "0.8.0"},
-	ReturnPositions:         {"RegisterNode node.shutdownAt", "0.8.0"},
 	HostShutdowns:           {"RegisterNode node.shutdownAt", "0.8.0"},
 	MovedDisks:              {"RegisterNode node.shutdownAt", "0.8.0"},
+	ReturnPositions:         {"Report members.seen.replication.status.saved", "0.8.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -330,6 +330,7 @@ var addedFields = []addedField{
 	{"ConfirmMembers name", required}, // the command is new as a whole, but its features need a threshold
 	{"Report volumes.run", droppable},
 	{"RegisterNode node.shutdownAt", droppable},
+	{"Report members.seen.replication.status.saved", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

@@ -78,6 +78,10 @@ func parseOptionalKey(s *state.DatabaseStatus, key, value string) {
 		if received, err := strconv.ParseUint(value, 10, 63); err == nil {
 			s.Received, s.HasReceived = int64(received), true
 		}
+	case "saved":
+		if saved, err := strconv.ParseUint(value, 10, 63); err == nil {
+			s.Saved = int64(saved)
+		}
 	case "progress":
 		s.Progress, _ = spec.ParseByteProgress(value)
 	case "role":

@@ -25,6 +25,7 @@ func dutyOf(v *state.View, p Part) state.Duty {
 	d.OmitFindings = !v.Supports(state.DatabaseObservation)
 	d.OmitExcludes = !v.Supports(state.ReplicaExclusion)
 	d.OmitChecks = !v.Supports(state.ProgressChecks)
+	d.OmitSaved = !v.Supports(state.ReturnPositions)
 	return d
 }
 
@@ -106,6 +107,9 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 	}
 	if d.OmitFindings {
 		obs.Replication.Status = releasedFields(r.Report.Status)
+	}
+	if d.OmitSaved {
+		obs.Replication.Status.Saved = 0
 	}
 	if d.OmitExcludes {
 		obs.Replication.Status.Excludes = false

@@ -226,6 +226,7 @@ func (r *Replicator) finishStatus(d state.Duty, result TaskResult, now time.Time
 	unmoved, hasStatus := status, result.Failure == ""
 	unmoved.Position = r.Report.Status.Position
 	unmoved.Received = r.Report.Status.Received
+	unmoved.Saved = r.Report.Status.Saved
 	unmoved.Progress = r.Report.Status.Progress
 	changed := unmoved != r.Report.Status || hasStatus != r.Report.HasStatus
 	if awaited || changed || !now.Before(r.publishAt) {

@@ -167,6 +167,8 @@ func (l *problemList) shutdown() *problem {
 // usualReboot is how long a host that has announced its shutdown is expected to return. The alert SupdNodeLost waits as long.
 const usualReboot = 5 * time.Minute
 
+func isRebooting(n *state.Node, now time.Time) bool { return now.Before(n.ShutdownAt.Add(usualReboot)) }
+
 // silentNode returns the entry for a node whose members' status is unknown, or nil.
 func (l *problemList) silentNode(n *state.Node) *problem {
 	if p := l.moved(n.Name); p != nil {
@@ -191,7 +193,7 @@ func (l *problemList) silentNode(n *state.Node) *problem {
 		switch {
 		case n.Evicted():
 			p.Title, p.Next = n.Name+" was evicted", "an evicted node does not rejoin automatically. Power off the host, then forget the node"
-		case l.View.ShutsDown(n.Name) && l.Now.Sub(n.ShutdownAt) < usualReboot:
+		case isRebooting(n, l.Now):
 			p.Title = n.Name + " has shut down"
 			p.Message += l.votersLeft(n)
 			p.Next = "its members start again automatically when the host has booted and supd is running"

@@ -325,7 +325,7 @@ func (t *setTracer) offerForStranded(p *problem, member string) {
 
 	for _, vol := range claimedVolumes(t.View, t.set, ordinal) {
 		n := t.View.Node(vol.Node)
-		stranded := n == nil || (n.State == spec.NodeLost && !t.Known.DiskHung(n.Name))
+		stranded := n == nil || (n.State == spec.NodeLost && !t.Known.DiskHung(n.Name) && !isRebooting(n, t.Now))
 		if len(p.Remedies) >= maxRemedies {
 			if stranded && !slices.Contains(p.Remedies, Remedy(abandonCommand(vol))) {
 				p.unlisted = xslices.AppendNew(p.unlisted, vol.UID)

@@ -208,7 +208,7 @@ func (p *planner) returnRole(w *setPlan, r *state.Replication, last, winner *sta
 	}
 	since := spec.Later(r.Since, spec.Later(last.RunningSince(), last.StartedSince()))
 	awaited, isAwaiting := xslices.Find(w.members, func(m *state.Member) bool {
-		takesPart := m == last || p.view.IsReplica(w.set, m.Ordinal)
+		takesPart := m == last || (p.view.IsReplica(w.set, m.Ordinal) && !p.view.RestartHidesPosition(w.set))
 		canReport := p.isFreeToStart(m) && !failsToStart(m) && m.Report().Status.Findings.Fault() == ""
 		return takesPart && canReport && !r.HasReported(m)
 	})

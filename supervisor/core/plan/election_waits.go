@@ -122,7 +122,8 @@ func (p *planner) safeWayOut(w *setPlan, r *state.Replication) string {
 		return "Wait until replica " + m.Name() + " has reported its position"
 	}
 	if r.Surpassed && !r.Behind {
-		return "If " + spec.MemberName(w.set.Meta.Name, r.Last) + " runs on an older copy of its disk, stop the member and put the original back"
+		return "If " + spec.MemberName(w.set.Meta.Name, r.Last) + " runs on an older copy of its disk, stop the set and put the original back. " +
+			"supd then asks you to accept the original, because the copy has run since"
 	}
 	return ""
 }

@@ -288,6 +288,10 @@ func (w *world) status(h *host, db *database, after state.Order) state.DatabaseS
 		s.History, s.Received = "its own", 0
 	}
 
+	if w.volatile && w.history != "" && after.Command != spec.CommandFollow {
+		s.Saved = int64(min(db.durable, len(db.data)))
+	}
+
 	applying := after.Command == spec.CommandDetach && db.applied() < len(db.data)
 	if applying {
 		s.Progress.Done = int64(db.applied())

@@ -69,15 +69,22 @@ func TestAColdStartWaitsForThePositionsOfSlowerReplicas(t *testing.T) {
 
 func TestAPrimaryOnAnOlderCopyReturnsWithItsOriginalDisk(t *testing.T) {
 	t.Parallel()
-	w := withFloor(t, databaseKinds["MariaDB"]) // its restarted replicas may lack commits too
-	original := w.bootWithOlderCopy(t, 0, 1, 2)
-	w.wantAdvice(t, "put the original back")
+	for _, kind := range []string{"MariaDB", "Redis"} { // their restarted replicas may lack commits too
+		t.Run(kind, func(t *testing.T) {
+			w := withFloor(t, databaseKinds[kind])
+			older := slices.Clone(w.diskOf(0).data)
+			w.wait(t, 12*time.Second)
+			original := w.bootWithOlderCopy(t, 0, 1, 2)
+			w.diskOf(0).data = older
+			w.wantAdvice(t, "put the original back")
 
-	h := w.hostOf(0)
-	w.powerOff(h)
-	h.off, w.diskOf(0).data = false, original
-	w.untilWrites(t)
-	w.wantPrimary(t, 0)
+			h := w.hostOf(0)
+			w.powerOff(h)
+			h.off, w.diskOf(0).data = false, original
+			w.untilWrites(t)
+			w.wantPrimary(t, 0)
+		})
+	}
 }
 
 func TestAReturningPrimaryThatReportsNoPosition(t *testing.T) {

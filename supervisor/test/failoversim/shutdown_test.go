@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
+	"supd/supervisor/core/known"
 	"supd/supervisor/spec"
 )
 
@@ -167,6 +170,26 @@ func TestTheHostOfAReplicaWaitsForTheSlowStopOfItsPrimary(t *testing.T) {
 	for ordinal := range 2 {
 		if got := w.view().HandoverOf(w.hostOf(ordinal).name).StopLimit; got != 40*time.Second {
 			t.Errorf("the host of member %d waits for %s, want the stop timeout and the failover delay", ordinal, got)
+		}
+	}
+}
+
+func TestStatusExpectsARebootingHostBack(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	w.shutDown(t, 0, 0)
+	for _, c := range []struct {
+		title   string
+		givesUp bool
+	}{{"has shut down", false}, {"is not responding", true}} {
+		w.wait(t, 160*time.Second)
+		w.wantProblem(t, api.SeverityError, c.title)
+
+		for _, p := range explain.Problems(explain.Reading{View: w.view(), Now: w.now, Known: known.Facts{Now: w.now}}, explain.Scope{}, nil).Items {
+			isRisky := slices.ContainsFunc(p.Remedies, func(r api.Remedy) bool { return r.Risk != "" })
+			if p.Severity == api.SeverityCritical || (isRisky && !c.givesUp) {
+				t.Errorf("while the host %s, got the entry %+v", c.title, p)
+			}
 		}
 	}
 }

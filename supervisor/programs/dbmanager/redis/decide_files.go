@@ -28,6 +28,12 @@ func (e extent) reaches(known extent) bool {
 	return e.base > known.base || (e.base == known.base && e.size >= known.size)
 }
 
+// rank returns a number that orders extents as reaches does, up to a size of 1 TiB.
+func (e extent) rank() int64 {
+	const sizeBits = 40
+	return e.base<<sizeBits + min(max(e.size, 0), 1<<sizeBits-1)
+}
+
 // parseManifest returns the number of the base file, and the files that a start would load.
 func parseManifest(text string) (base int64, files []string) {
 	for line := range strings.Lines(text) {

@@ -124,6 +124,25 @@ func (m *member) syncExtent(context.Context) error {
 	return manager.Overwrite(m.syncedExtentPath(), current+"\n") // in place, which also works on a full disk
 }
 
+// savedRank returns the value of the key saved, or 0 if the volume has no record. A copy of the whole volume has a record that
+// matches its files, so only the cluster's copy of this value shows that both are older.
+func (m *member) savedRank(role manager.Role) (int64, error) {
+	record, err := manager.ReadText(m.syncedExtentPath())
+	if err != nil || record == "" {
+		return 0, err
+	}
+	synced, err := parseExtent(record)
+	if err != nil || role == manager.Primary {
+		return synced.rank(), err
+	}
+
+	found, err := m.measureFiles() // the record itself is not synced, so a power failure can leave it behind the files
+	if err != nil {
+		return 0, err
+	}
+	return max(synced.rank(), found.rank()), nil
+}
+
 func syncData(path string) error {
 	file, err := os.Open(path)
 	if err != nil {

@@ -90,6 +90,12 @@ func (m *member) describe(ctx context.Context, seen info) (manager.Report, error
 	}
 
 	report = append(report, details...)
+	saved, err := m.savedRank(role)
+	m.Tolerate(err, "cannot report the size of the append-only file")
+	if err == nil && saved > 0 {
+		report.Add("saved", saved)
+	}
+
 	refusal := m.testLogin(ctx, seen)
 	if err := m.Explain(ctx, refusal, m.disk); err != nil {
 		return nil, err

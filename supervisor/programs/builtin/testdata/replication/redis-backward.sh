@@ -58,6 +58,34 @@ start_primary 0
 write
 complete 0 1
 
+step "a copy of the whole volume reports less than the primary had saved, and the original does not"
+saved() {
+  reports 0 saved >/dev/null
+  sed -E 's/.*saved=([0-9]+).*/\1/' "$top/last"
+}
+restart_detached() {
+  prepare 0
+  launch 0
+  eventually run 0 detach
+  eventually reports 0 position
+}
+run 0 status
+eventually cmp 0/opt/supd-program/run/extent 0/data/supd-extent
+recorded=$(saved)
+crash 0
+cp -a 0/data original
+put_back
+restart_detached
+(($(saved) < recorded)) || fail "the copy seems as new as the original"
+crash 0
+rm -r 0/data
+mv original 0/data
+restart_detached
+(($(saved) >= recorded)) || fail "the original seems older than it was"
+promote 0
+write
+complete 0 1
+
 step "files that disappear while the server runs are written again"
 eventually reports 0 replicas=1
 client 0 "CONFIG SET rdb-key-save-delay 3000000"
