@@ -55,10 +55,15 @@ func (rd Reading) setsOn(node string) map[*state.Set][]*state.Member {
 }
 
 // DrainWarnings warns of the quorums that may end while a node is drained and then down: those of programs, and the cluster's own.
+// It also warns of what the successors of the node's primaries would lack.
 func (rd Reading) DrainWarnings(node string) (warnings []string) {
 	for m := range rd.View.NodeMembers(node) {
-		for _, warning := range LeaverWarnings(rd.View, rd.View.Set(m.Namespace, m.Set)) {
+		set := rd.View.Set(m.Namespace, m.Set)
+		for _, warning := range LeaverWarnings(rd.View, set) {
 			warnings = xslices.AppendNew(warnings, warning)
+		}
+		if rd.View.PrimaryOf(set) == m {
+			warnings = append(warnings, SuccessorWarnings(rd.View, m.Namespace, m.Set)...)
 		}
 	}
 	return append(warnings, rd.rebootWarnings(node)...)

@@ -1,6 +1,8 @@
 package explain
 
 import (
+	"strings"
+
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 )
@@ -90,8 +92,8 @@ var notices = map[string]notice{
 	state.LibrariesNotice: {
 		reason:  "LibraryMissing",
 		verb:    verb{"cannot run everything in its databases", "cannot run everything in their databases"},
-		message: "lacks libraries that the databases use",
-		next:    "install the packages of those extensions or plugins on that node. Until then, a change of primary prefers other members",
+		message: "the databases use libraries that are not installed",
+		next:    "install the packages of those extensions or plugins on each of those nodes. Until then, a change of primary prefers other members",
 	},
 	"snapshot-failed": {
 		reason:  "SnapshotNotSaved",
@@ -120,7 +122,7 @@ func (t *setTracer) addNotices(m *state.Member) {
 		t.addProgramMember(m, n.reason, func(p *problem) {
 			p.verb, p.Message, p.Next = n.verb, n.message, n.next
 			if word == state.LibrariesNotice {
-				p.Message = "node " + m.Node + " " + p.Message
+				detail = missingLibraries(t.view.SetMembers(m.Namespace, m.Set))
 			}
 			if detail != "" {
 				p.Message += ": " + detail
@@ -132,4 +134,17 @@ func (t *setTracer) addNotices(m *state.Member) {
 			p.Remedies = append(p.Remedies, api.Remedy{Command: t.command("exec "+m.Name()) + " -- " + n.inspect, Effect: n.inspection})
 		})
 	}
+}
+
+// missingLibraries says what each member's node lacks, because the members share one entry.
+func missingLibraries(members []*state.Member) string {
+	var clauses []string
+	for _, m := range members {
+		for word, detail := range m.Notices().All() {
+			if word == state.LibrariesNotice {
+				clauses = append(clauses, "node "+m.Node+" lacks "+detail)
+			}
+		}
+	}
+	return strings.Join(clauses, "; ")
 }

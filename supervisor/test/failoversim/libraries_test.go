@@ -1,11 +1,13 @@
 package failoversim
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
 )
 
 // lackingLibrary returns a set of three in which the hosts of these members lack an extension.
@@ -51,5 +53,24 @@ func TestALibraryThatEveryHostLacksLeavesAFailoverPossible(t *testing.T) {
 	w.wantEntry(t, api.SeverityWarning, "n0", "postgis-3")
 	if why := w.assess().WhyNoFailover; why != "" {
 		t.Errorf("no failover is possible, because %s", why)
+	}
+}
+
+func TestEachHostIsNamedWithTheLibrariesThatItLacks(t *testing.T) {
+	t.Parallel()
+	w := lackingLibrary(t, 1)
+	w.hostOf(2).database().notices = state.LibrariesNotice + " vector\n"
+	w.wait(t, 3*time.Second)
+	w.wantEntry(t, api.SeverityWarning, "node n1 lacks postgis-3", "node n2 lacks vector")
+}
+
+func TestOnlyTheDrainOfThePrimaryWarnsOfMissingLibraries(t *testing.T) {
+	t.Parallel()
+	w := lackingLibrary(t, 1, 2)
+	reading := explain.Reading{View: w.view(), Now: w.now}
+	for node, want := range map[string]bool{"n0": true, "n1": false} {
+		if got := strings.Join(reading.DrainWarnings(node), "\n"); strings.Contains(got, "lacks postgis-3") != want {
+			t.Errorf("the drain of %s: got the warnings %q, want one about the library: %t", node, got, want)
+		}
 	}
 }
