@@ -157,7 +157,7 @@ before_server() {
   remove_saved_role "$1"
   [ -e "$run/role.conf" ] || save "$run/role.conf" <<<"replicaof $SUP_IP 0" # that port cannot exist, so the server is detached
   printf '%s\n' "port $SUP_PORT_REDIS" 'appendonly yes' 'appendfilename appendonly.aof' 'replica-read-only yes' "replica-announce-ip $SUP_IP" \
-    'repl-diskless-sync-delay 0' 'repl-ping-replica-period 1' 'repl-backlog-ttl 0' 'min-replicas-max-lag 5' \
+    'repl-diskless-sync-delay 0' 'repl-ping-replica-period 1' 'repl-backlog-ttl 0' 'min-replicas-max-lag 5' 'replica-ignore-maxmemory yes' \
     "user $(account_rules) $denied" "masteruser $account" "masterauth $(quoted_password)" \
     "include $run/role.conf" | save "$run/redis.conf"
   overrides+=(--include "$run/redis.conf")

@@ -213,7 +213,7 @@ var statusSections = []string{"replication", "clients", "stats", "server"}
 // readSettings returns the current values of the settings that matter here.
 func (m *member) readSettings(ctx context.Context) (settings, error) {
 	return redigo.StringMap(m.run(ctx, "CONFIG", "GET", "appendfsync", "masterauth", "masteruser", "maxmemory", "maxmemory-policy", backlogSize, shutdownMode,
-		"min-replicas-max-lag", minReplicas, "replica-read-only", "repl-ping-replica-period", "repl-timeout", "save", "stop-writes-on-bgsave-error"))
+		"min-replicas-max-lag", minReplicas, ignoreMaxmemory, "replica-read-only", "repl-ping-replica-period", "repl-timeout", "save", "stop-writes-on-bgsave-error"))
 }
 
 // restore undoes a user's CONFIG SET.

@@ -138,8 +138,11 @@ func primaryRepairs(current settings, required int64, appendfsync string) []sett
 	return append(repairs, current.appendfsyncRepair(appendfsync)...)
 }
 
+// ignoreMaxmemory leaves evictions to the primary. A replica's position would not show the keys that it has evicted itself.
+const ignoreMaxmemory = "replica-ignore-maxmemory"
+
 func replicaRepairs(current settings, user, password, appendfsync string) []setting {
-	repairs := current.differing(setting{"replica-read-only", "yes"}, setting{"masteruser", user}, setting{"masterauth", password})
+	repairs := current.differing(setting{"replica-read-only", "yes"}, setting{ignoreMaxmemory, "yes"}, setting{"masteruser", user}, setting{"masterauth", password})
 	return append(repairs, current.appendfsyncRepair(appendfsync)...)
 }
 

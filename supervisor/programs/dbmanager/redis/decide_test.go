@@ -129,7 +129,7 @@ func TestWeakenedSettingsAreRestored(t *testing.T) {
 	expect(t, "primary", fmt.Sprint(primaryRepairs(primary, 1, "always")), "[{min-replicas-max-lag 5} {appendfsync always}]")
 	expect(t, "primary that commits alone", len(primaryRepairs(primary, 0, "always")), 0)
 
-	replica := settings{"replica-read-only": "no", "masteruser": manager.Account, "masterauth": "other", "appendfsync": "always"}
+	replica := settings{"replica-read-only": "no", ignoreMaxmemory: "yes", "masteruser": manager.Account, "masterauth": "other", "appendfsync": "always"}
 	expect(t, "replica", fmt.Sprint(replicaRepairs(replica, manager.Account, "own", "everysec")), "[{replica-read-only yes} {masterauth own}]")
 }
 

@@ -68,8 +68,10 @@ func (c *configurable) DataDir() string { return c.setup.data }
 
 func (c *configurable) Normalize(values declared.Values) declared.Values {
 	values = normalizeSettings(values)
-	if _, isDeclared := values[dualChannel]; isDeclared && c.HasFailover() {
-		values[dualChannel] = "no"
+	for _, required := range []setting{{dualChannel, "no"}, {ignoreMaxmemory, "yes"}, {"slave-ignore-maxmemory", "yes"}} {
+		if _, isDeclared := values[required.name]; isDeclared && c.HasFailover() {
+			values[required.name] = required.value
+		}
 	}
 	return values
 }

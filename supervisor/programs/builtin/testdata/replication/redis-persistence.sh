@@ -65,7 +65,7 @@ eventually reports 1 streaming=true
 
 step "weakened settings are reported and restored"
 for change in 0:appendonly=no 0:min-replicas-to-write=0 1:appendonly=no 1:replica-read-only=no \
-  0:min-replicas-max-lag=600 0:appendfsync=no 1:masterauth=other; do
+  0:min-replicas-max-lag=600 0:appendfsync=no 1:masterauth=other 1:replica-ignore-maxmemory=no; do
   IFS=':=' read -r n name value <<<"$change"
   before=$(client "$n" "CONFIG GET $name")
   client "$n" "CONFIG SET $name $value"

@@ -7,7 +7,7 @@ value() { cli "$1" CONFIG GET "$2" | sed -n 2p; }
 options=(MEMBER/data/redis.conf --requirepass app)
 for n in 0 1 2; do
   mkdir -p $n/data
-  printf '%s\n' "port $port" 'hz 20' 'save 900 1' 'appendfsync always' 'hash-max-ziplist-entries 64' >$n/data/redis.conf
+  printf '%s\n' "port $port" 'hz 20' 'save 900 1' 'appendfsync always' 'hash-max-ziplist-entries 64' 'replica-ignore-maxmemory no' >$n/data/redis.conf
 done
 
 step "a running server without failover loads its first settings"
@@ -84,6 +84,12 @@ has_value 0 appendfsync always client-output-buffer-limit "$limits"
 
 step "a value that locks the replicas out is taken back"
 rejects_settings 0 '"maxclients": "1"' 'replicas cannot log in'
+loads 0 ''
+
+step "no replica evicts keys by itself, whatever the files and the settings say"
+has_value 0 replica-ignore-maxmemory yes
+loads 0 '"slave-ignore-maxmemory": "no"'
+has_value 0 replica-ignore-maxmemory yes
 loads 0 ''
 
 dual='dual-channel-replication-enabled'
