@@ -517,7 +517,7 @@ try_replication() {
   has_reached "${row[logged]}" "${row[applied]}" || set_position "${row[applied]}"
 }
 
-# read_layout sets layout to the options that shape the primary's files and tables. A temporary server has only the member's
+# read_layout sets layout to the options that shape the primary's files, tables and accounts. A temporary server has only the member's
 # configuration files, and neither its arguments nor its settings.
 read_layout() {
   local lines
@@ -525,7 +525,8 @@ read_layout() {
       WHERE variable_name IN ('innodb_page_size', 'innodb_data_file_path', 'lower_case_table_names', 'aria_block_size',
         'innodb_file_per_table', 'innodb_default_row_format', 'innodb_strict_mode');
     SELECT DISTINCT CONCAT('--plugin-load-add=', plugin_library) FROM information_schema.PLUGINS
-      WHERE plugin_status = 'ACTIVE' AND plugin_library IS NOT NULL AND (plugin_type = 'STORAGE ENGINE' OR plugin_name LIKE 'provider%')")
+      WHERE plugin_status = 'ACTIVE' AND plugin_library IS NOT NULL
+        AND (plugin_type IN ('STORAGE ENGINE', 'AUTHENTICATION', 'FTPARSER', 'DATA TYPE', 'FUNCTION') OR plugin_name LIKE 'provider%')")
   mapfile -t layout <<<"$lines"
 }
 

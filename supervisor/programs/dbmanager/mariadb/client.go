@@ -251,6 +251,11 @@ func (m *member) queryMember(ctx context.Context, limit time.Duration, host, por
 	return results[0].rows, describe(results[0].err)
 }
 
+// queryPrimary is queryMember for a list that a replica copies. The user's defaults do not affect the result.
+func (m *member) queryPrimary(ctx context.Context, host, port, query string) ([]row, error) {
+	return m.queryMember(ctx, time.Second, host, port, "SET NAMES utf8mb4, sql_mode = '', sql_select_limit = ~0, sql_big_selects = 1; "+query)
+}
+
 // printColumns is the command with which the scripts query the server. It runs the statements on standard input until one fails,
 // and prints the name and the value of each column, each followed by a zero byte.
 func (m *member) printColumns(ctx context.Context) error {

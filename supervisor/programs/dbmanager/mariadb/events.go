@@ -78,7 +78,7 @@ func (m *member) checkEvents(ctx context.Context, role manager.Role, l link, var
 		return nil
 	}
 
-	primary, err := m.queryMember(ctx, time.Second, l["Master_Host"], l["Master_Port"], "SET NAMES utf8mb4, sql_mode = ''; "+eventsQuery)
+	primary, err := m.queryPrimary(ctx, l["Master_Host"], l["Master_Port"], eventsQuery)
 	if statements := planEventCopies(own, primary); len(statements) > 0 {
 		return m.run(ctx, statements...)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"path/filepath"
 
 	"supd/supervisor/programs/dbmanager/manager"
 	"supd/supervisor/programs/dbmanager/settings"
@@ -35,25 +34,6 @@ func (m *member) watchLimits(ctx context.Context) error {
 	connections := manager.Usage{Used: seen.number("threads_connected"), Limit: seen.number("allowed")}
 	err = m.UpdateNotices(ctx, func(notices manager.Notices) { notices.NoteUsage(manager.NoticeConnections, connections) })
 	return errors.Join(err, m.checkLibraries(ctx))
-}
-
-// checkLibraries looks for the files of the installed plugins and functions, if the set has failover.
-func (m *member) checkLibraries(ctx context.Context) error {
-	if !manager.Exists(m.Path(accountsFile)) {
-		return nil
-	}
-	used, err := m.rows(ctx, "SELECT dl, @@plugin_dir AS dir FROM (SELECT dl FROM mysql.plugin UNION SELECT dl FROM mysql.func) used")
-	if err != nil {
-		return err
-	}
-
-	var missing []string
-	for _, library := range used {
-		if path := filepath.Join(library["dir"], library["dl"]); !manager.Exists(path) && !manager.Exists(path+".so") {
-			missing = append(missing, library["dl"])
-		}
-	}
-	return m.UpdateNotices(ctx, func(notices manager.Notices) { notices.SetList(manager.NoticeLibraries, missing) })
 }
 
 // askForLimits uses the session in a set with failover. Other servers have the account healthcheck, unless their data comes from elsewhere.

@@ -59,8 +59,9 @@ type serverState struct {
 	Stopped        manager.Timer `json:"stopped"`
 	EnginesChecked manager.Timer `json:"engines"`
 	// Engines is the last result of findUnsafeTables.
-	Engines       string        `json:"unsafeTables"`
-	EventsChecked manager.Timer `json:"events"`
+	Engines        string        `json:"unsafeTables"`
+	EventsChecked  manager.Timer `json:"events"`
+	PluginsChecked manager.Timer `json:"plugins"`
 }
 
 // driver holds what outlives a command. Only serial commands use state and server.

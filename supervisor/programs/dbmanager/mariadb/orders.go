@@ -27,6 +27,7 @@ func (m *member) follow(ctx context.Context) error {
 		return err
 	}
 
+	m.Tolerate(m.copyPlugins(ctx, ip, port), "cannot copy the primary's plugins")
 	if err := m.connectLink(ctx, hasSameLink); err != nil {
 		return err
 	}

@@ -91,6 +91,7 @@ func (m *member) status(ctx context.Context) error {
 	}
 	m.Tolerate(m.admit(ctx, time.Second/2), "the next check tries again")
 	m.Tolerate(m.checkEvents(ctx, role, l, variables), "cannot check the scheduled events")
+	m.Tolerate(m.checkPlugins(ctx, role, l), "cannot copy the primary's plugins")
 
 	var details manager.Report
 	switch role {

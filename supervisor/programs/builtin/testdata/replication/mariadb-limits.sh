@@ -6,6 +6,11 @@
 unlimited() { as_root "$1" "SET sql_select_limit = ~0; $2"; }
 tables() { unlimited "$1" "SELECT table_name, engine, row_format FROM information_schema.TABLES WHERE table_schema = 'app' ORDER BY 1; CHECKSUM TABLE t, old"; }
 has_all_tables() { prints "$(tables 0)" tables "$1"; }
+has_plugins() { expire "$1" plugins && run "$1" status && prints "$2" unlimited "$1" 'SELECT GROUP_CONCAT(name ORDER BY name) FROM mysql.plugin'; }
+missing_libraries() {
+  local run=$top/$1/opt/supd-program/run
+  (become "$1" "$top/supd-db" mariadb limits "$run") && sed -n 's/^libraries-missing //p' "$run/supd-notices"
+}
 
 arguments=(--innodb-page-size=8k --lower-case-table-names=1)
 shape='"plugin_load_add": "ha_archive", "innodb_default_row_format": "compact"'
@@ -23,12 +28,24 @@ join 1
 lacks 1 notice=logical-copy
 has_all_tables 1
 
-step "a returning member applies changes to the tables of a declared plugin"
+step "a returning member applies changes to the tables of a declared plugin, and gets those that the primary has installed"
 stop 1
+mkdir 1/plugins
+packaged=$(unlimited 0 'SELECT @@plugin_dir')
+ln -s "$packaged"/{ha_archive,auth_ed25519}.so 1/plugins
+printf '%s\n' '[mysqld]' "plugin-dir = $top/1/plugins" >1/etc/mysql/conf.d/plugins.cnf
+unlimited 0 "INSTALL SONAME 'ha_blackhole'; INSTALL SONAME 'auth_ed25519'; CREATE USER modern IDENTIFIED VIA ed25519 USING PASSWORD('x')"
 unlimited 0 'INSERT INTO old VALUES (2); COMMIT'
 unlimited 0 'SET GLOBAL sql_select_limit = 1'
 join 1
 eventually has_all_tables 1
+has_plugins 1 ed25519
+
+step "a replica reports a plugin of the primary until its host has the library"
+prints ha_blackhole.so missing_libraries 1
+ln -s "$packaged/ha_blackhole.so" 1/plugins
+eventually has_plugins 1 BLACKHOLE,ed25519
+prints '' missing_libraries 1
 stop 1
 
 step "a copy of the rows is refused if the dump would be incomplete"
