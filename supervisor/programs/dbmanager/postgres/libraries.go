@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -25,6 +26,9 @@ const (
   FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY datname COLLATE "C"`
 	// librariesQuery skips the objects of initdb, and the functions that are not written in C.
 	librariesQuery = "SELECT DISTINCT probin FROM pg_proc WHERE oid >= 16384 AND prolang = 13"
+	// preloadsQuery lists the libraries without which a role or a database admits no session.
+	preloadsQuery = `SELECT DISTINCT btrim(name[1], '"') FROM pg_db_role_setting, unnest(setconfig) setting,
+  regexp_matches(substring(setting FROM '^session_preload_libraries=(.*)'), '"[^"]+"|[^", ]+', 'g') name`
 )
 
 // librariesWatch is what checkLibraries remembers.
@@ -50,12 +54,13 @@ func (m *member) checkLibraries(ctx context.Context) error {
 		return nil
 	}
 	databases, err := s.Rows(reading, databasesQuery)
+	preloads, preloadsErr := s.Rows(reading, preloadsQuery)
 	s.Close()
-	if err != nil || len(databases) == 0 {
+	if err := cmp.Or(err, preloadsErr); err != nil || len(databases) == 0 {
 		return describe(err)
 	}
 
-	known := map[string][]string{}
+	known := map[string][]string{"": xslices.Map(preloads, Row.sole)} // no database has that name
 	var names []string
 	for _, d := range databases {
 		names, known[d["datname"]] = append(names, d["datname"]), w.used[d["datname"]]
