@@ -203,6 +203,26 @@ watch_errors() {
   done
 }
 
+# stop_events ends the scheduler and its running events, whose sessions have the command Connect. read_only does not restrain an
+# administrator's event, and a commit that begins during the shutdown can wait for a replica forever.
+stop_events() {
+  local unknown_thread=1094 patience=10
+  query "BEGIN NOT ATOMIC
+    DECLARE CONTINUE HANDLER FOR $unknown_thread DO 0;
+    IF @@event_scheduler = 'ON' THEN SET GLOBAL event_scheduler = OFF; END IF;
+    FOR worker IN (SELECT id FROM information_schema.PROCESSLIST WHERE command = 'Connect') DO
+      KILL worker.id;
+    END FOR;
+  END"
+}
+
+# stop_writes ends events only after the applications' last commit. A killed session stops waiting for a replica, and could take
+# the other commits of its group with it.
 stop_writes() {
-  ! has_role primary || query 'SET STATEMENT lock_wait_timeout = 10 FOR SET GLOBAL read_only = 1' || say "shutting down with writes in progress"
+  has_role primary || return 0
+  if query 'SET STATEMENT lock_wait_timeout = 10 FOR SET GLOBAL read_only = 1'; then
+    stop_events || say "shutting down with events in progress"
+  else
+    say "shutting down with writes in progress"
+  fi
 }

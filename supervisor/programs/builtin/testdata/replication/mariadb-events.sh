@@ -26,8 +26,16 @@ eventually prints 2 runs_on 0
 prints 0 runs_on 1
 lacks 1 broken
 
-step "the events follow a switchover, except for the one that runs once"
+step "a primary ends its events before it shuts down"
+as_root 0 "DELIMITER //
+  CREATE EVENT endless ON SCHEDULE EVERY 1 DAY DO LOOP INSERT INTO runs (job) VALUES ('endless'); END LOOP"
+eventually prints 3 runs_on 0
+as_root 0 'DROP EVENT endless' # its run continues
 stop 0
+grep -E 'Event Scheduler: Stopped|Normal shutdown' 0/log | tail -n 1 | grep 'Normal shutdown'
+fails grep 'shutting down with' 0/log
+
+step "the events follow a switchover, except for the one that runs once"
 eventually run 1 detach
 position 1
 sync=false
@@ -44,9 +52,19 @@ complete 0
 lacks 0 broken
 
 step "a scheduler that a user starts on a replica is turned off"
-as_root 1 'DROP EVENT a_copied; DROP EVENT b_replicated'
+as_root 1 'DROP EVENT a_copied' # read_only would not stop root's event
 write
 complete 0
 as_root 0 'SET GLOBAL event_scheduler = ON'
 run 0 status
 prints OFF as_root 0 'SELECT @@event_scheduler'
+
+step "the events follow a failover, in their latest state"
+client 1 'ALTER EVENT b_replicated DISABLE; ALTER EVENT c_disabled ENABLE'
+eventually has_states 0 DISABLED,ENABLED,SLAVESIDE_DISABLED
+prints 0 runs_on 0
+crash 1
+eventually run 0 detach
+position 0
+promote 0
+eventually prints disabled as_root 0 'SELECT DISTINCT job FROM runs WHERE server = @@server_id'
