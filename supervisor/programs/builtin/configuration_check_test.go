@@ -112,6 +112,7 @@ func TestDoubtfulSettingsGetAWarning(t *testing.T) {
 		{"postgres", "max_replication_slots=3", ""},
 		{"mariadb", "max_join_size=100", "new replicas can fail"},
 		{"mariadb", "max_join_size=1000000", ""},
+		{"redis", "slave-ignore-maxmemory=no", "keeps this setting on"},
 		{"valkey", "dual-channel-replication-enabled=yes", "keeps this setting off"},
 	} {
 		set := configured(c.image, "failover", c.setting)

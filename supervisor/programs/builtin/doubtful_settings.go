@@ -44,6 +44,10 @@ func doubtAbout(set *spec.StatefulSetSpec, key, value string) string {
 		if rows, err := strconv.Atoi(value); err == nil && rows < enoughRows && (hasFailover(set) || hasArchive(set)) {
 			return "mariadb-backup and mariadb-dump obey this limit too, so backups and new replicas can fail. Set it in your application's sessions instead"
 		}
+	case "replica_ignore_maxmemory":
+		if hasFailover(set) && value != "yes" && value != "true" {
+			return "failover keeps this setting on, because a change of primary would lose the keys that a replica has evicted. Remove it"
+		}
 	case "dual_channel_replication_enabled":
 		if hasFailover(set) && value != "no" && value != "false" {
 			return "failover keeps this setting off, because the replicas could not copy the primary with it. Remove it"

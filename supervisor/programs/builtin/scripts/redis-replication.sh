@@ -119,6 +119,7 @@ before_load() {
   [ -z "${conf[unread]}" ] || appendfsync=no known_users='' # the configuration may choose anything
   allow_slow_copies >>"$run/redis.conf"
   tolerate_failed_snapshots >>"$run/redis.conf"
+  echo 'replica-ignore-maxmemory yes' >>"$run/redis.conf" # only the primary may evict keys
   # Valkey's second channel sends SYNC, which account_rules omits. Redis does not know this directive.
   [ -z "${conf[dual-channel-replication-enabled]}" ] || echo 'dual-channel-replication-enabled no' >>"$run/redis.conf"
   print_setup | save "$run/setup"
@@ -157,7 +158,7 @@ before_server() {
   remove_saved_role "$1"
   [ -e "$run/role.conf" ] || save "$run/role.conf" <<<"replicaof $SUP_IP 0" # that port cannot exist, so the server is detached
   printf '%s\n' "port $SUP_PORT_REDIS" 'appendonly yes' 'appendfilename appendonly.aof' 'replica-read-only yes' "replica-announce-ip $SUP_IP" \
-    'repl-diskless-sync-delay 0' 'repl-ping-replica-period 1' 'repl-backlog-ttl 0' 'min-replicas-max-lag 5' 'replica-ignore-maxmemory yes' \
+    'repl-diskless-sync-delay 0' 'repl-ping-replica-period 1' 'repl-backlog-ttl 0' 'min-replicas-max-lag 5' \
     "user $(account_rules) $denied" "masteruser $account" "masterauth $(quoted_password)" \
     "include $run/role.conf" | save "$run/redis.conf"
   overrides+=(--include "$run/redis.conf")
