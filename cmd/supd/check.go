@@ -21,6 +21,8 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
+var errChecksFailed = errors.New("one or more checks failed")
+
 func (a *app) checkCommand() *cobra.Command {
 	var output outputFormat
 	var at []string
@@ -60,7 +62,7 @@ invalid usage or configuration.`,
 				err = printFindings(a.stdout, slices.Concat(report.Passed, report.Skipped, report.Findings))
 			}
 			if err == nil && report.Failed() {
-				err = errors.New("one or more checks failed")
+				err = errChecksFailed
 			}
 			return err
 		},

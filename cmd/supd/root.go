@@ -69,7 +69,7 @@ Exit status: 0 on success, 1 on failure, 2 for invalid usage or configuration.`,
 		Args:          noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return usageError{errors.New("a command is required " +
-				"(check, init, join, upgrade, run, dev, import, recover, migrate-raft-log, config, secret, names or version). " +
+				"(check, init, join, upgrade, run, dev, import, recover, migrate-raft-log, config, report, secret, names or version). " +
 				"For usage, run: supd --help")}
 		},
 	}
@@ -79,7 +79,7 @@ Exit status: 0 on success, 1 on failure, 2 for invalid usage or configuration.`,
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.AddCommand(
 		a.checkCommand(), a.initCommand(), a.joinCommand(), a.upgradeCommand(), a.runCommand(), a.devCommand(),
-		a.importCommand(), a.recoverCommand(), a.migrateCommand(), a.configCommand(), a.secretCommand(),
+		a.importCommand(), a.recoverCommand(), a.migrateCommand(), a.configCommand(), a.secretCommand(), a.reportCommand(),
 		a.exportSecretsCommand(), a.namesCommand(), a.versionCommand(), a.manCommand(), sandboxCommand(), stopUnitCommand(),
 		noteShutdownCommand(),
 		a.controlMemberCommand(),

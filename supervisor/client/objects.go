@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -366,6 +367,17 @@ func (c *Client) Cluster(ctx context.Context) (*spec.ClusterStatus, error) {
 func (c *Client) ServerVersion(ctx context.Context) (*Version, error) {
 	out, err := getJSON[Version](ctx, c, "/v1/version", nil)
 	return &out, err
+}
+
+// Goroutines returns the stacks of the daemon's goroutines. The format can change in any version.
+func (c *Client) Goroutines(ctx context.Context) (string, error) {
+	body, err := c.stream(ctx, "/v1/goroutines", nil)
+	if err != nil {
+		return "", err
+	}
+	defer body.Close()
+	stacks, err := io.ReadAll(body)
+	return string(stacks), err
 }
 
 // Ready returns nil if the daemon's /readyz check succeeds.

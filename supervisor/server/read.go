@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"runtime/pprof"
 	"slices"
 
 	"supd/supervisor/api"
@@ -195,6 +196,12 @@ func (s *Server) getScale(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Server) version(w http.ResponseWriter, _ *http.Request) error {
 	return writeJSON(w, http.StatusOK, api.Version{Version: s.opts.Version, Commit: s.opts.Commit, Node: s.opts.Node})
+}
+
+// goroutines uses the format without the functions' arguments, which can be parts of keys.
+func (s *Server) goroutines(w http.ResponseWriter, _ *http.Request) error {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	return pprof.Lookup("goroutine").WriteTo(w, 1)
 }
 
 func (s *Server) nodeAddresses(w http.ResponseWriter, r *http.Request) error {

@@ -40,6 +40,7 @@ func Routes() []Route {
 		{"GET", "/v1/stats", Read, false, (*Server).stats, "returns the current CPU, memory and disk usage of nodes, members and volumes"},
 		{"GET", ns + "/stats", Read, false, (*Server).stats, "returns the same usage data, limited to the members and volumes of one namespace"},
 		{"GET", "/v1/version", Read, false, (*Server).version, "returns the daemon's version and node name"},
+		{"GET", "/v1/goroutines", Admin, false, (*Server).goroutines, "returns the stacks of the daemon's goroutines, as text"},
 		{"GET", "/v1/whoami", Read, false, (*Server).whoami, "returns the caller's identity and permissions"},
 		{"GET", client.CAPath, Read, false, (*Server).caCertificate, "returns the cluster's CA certificate"},
 		{"GET", openAPIPath, Read, false, (*Server).openAPI, "returns the [OpenAPI description](../guides/use-api.md#the-openapi-description) of this API"},

@@ -54,6 +54,7 @@ func routeShapes() map[string]shape {
 		"GET /v1/problems":           {out: returns[api.Problems]()},
 		"GET " + ns + "/problems":    {out: returns[api.Problems]()},
 		"GET /v1/version":            {out: returns[api.Version]()},
+		"GET /v1/goroutines":         {media: openapi.Text},
 		"GET /v1/whoami":             {out: returns[api.Whoami]()},
 		"GET " + client.CAPath:       {out: returns[api.CA]()},
 		"GET " + openAPIPath:         {out: returns[map[string]any]()},

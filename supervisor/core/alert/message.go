@@ -60,21 +60,21 @@ func bodyOf(entries []api.Problem) string {
 var unmarkedOutput = regexp.MustCompile(`(?s)((?:exited with status|returned status|timed out after|killed by signal|the expect) [\w.µ]+)(?:: |.*?\. Details: ).*` +
 	`|(on its last line), but printed .*`)
 
-// ownWords returns a text without the output of programs, which can contain data.
-func ownWords(text string) string {
+// OwnWords returns a text without the output of programs, which can contain data.
+func OwnWords(text string) string {
 	own := unmarkedOutput.ReplaceAllString(spec.WithoutOutput(text), "$1$2")
 	if own != text {
 		own += " (supctl status shows its output)"
 	}
-	return cut(own, maxField)
+	return own
 }
 
 // abridged returns an entry without lines from logs, which can contain data, and with lists of at most that length.
 func abridged(p api.Problem, most int) api.Problem {
 	p.LastLogLine = ""
-	p.Title = ownWords(p.Title)
-	p.Message = ownWords(p.Message)
-	p.Next = ownWords(p.Next)
+	p.Title = cut(OwnWords(p.Title), maxField)
+	p.Message = cut(OwnWords(p.Message), maxField)
+	p.Next = cut(OwnWords(p.Next), maxField)
 
 	p.Subjects = p.Subjects[:min(len(p.Subjects), most)]
 	p.Members = p.Members[:min(len(p.Members), most)]
