@@ -52,7 +52,7 @@ MAINTAINER ?= $(or $(call git,log -1 --format='%an <%ae>'),supd <root@localhost>
 LDFLAGS  = -s -w -X supd/supervisor/sys/build.version=$(VERSION) -X supd/supervisor/sys/build.commit=$(COMMIT)
 
 .DEFAULT_GOAL := help
-.PHONY: help build client install packages test test-ci test-full test-long test-promises test-versions chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden save-release cover tidy
+.PHONY: help build client install packages release test test-ci test-full test-long test-promises test-versions chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden save-release cover tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9%-]+:.*## / { sub("%", "TOPIC", $$1); printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -69,12 +69,15 @@ client: ## build only supctl in bin/, which also works on macOS
 install: build ## install the programs, units and manual under DESTDIR (/) and PREFIX (/usr/local), keeping an existing configuration
 	@BIN=$(BIN) DESTDIR=$(DESTDIR) PREFIX=$(PREFIX) sh configs/install.sh
 
-packages: export VERSION := $(VERSION)
-packages: export COMMIT := $(COMMIT)
-packages: export MAINTAINER := $(MAINTAINER)
-packages: export SOURCE_DATE_EPOCH := $(EPOCH)
+packages release: export VERSION := $(VERSION)
+packages release: export COMMIT := $(COMMIT)
+packages release: export MAINTAINER := $(MAINTAINER)
+packages release: export SOURCE_DATE_EPOCH := $(EPOCH)
 packages: ## build a deb, an rpm and an archive of supd and of supctl alone, for amd64 and arm64, in bin/packages (VERSION=1.2.0)
 	@NFPM='$(NFPM)' OUT=$(BIN)/packages sh configs/packages/build.sh
+
+release: ## turn a clean commit into bin/release/VERSION, with packages, an apt repository, checksums, SBOMs and notes (SIGNING_KEY=FILE)
+	@NFPM='$(NFPM)' OUT=$(BIN)/release/$(VERSION) SECTION=$(release) sh configs/packages/release.sh
 
 # supervisor/test/suite/tiers.go defines the three tiers, and their budgets on two idle cores.
 test: ## run the quick tests of every package. V=1 lists the skipped and the most expensive ones (5 minutes)
@@ -113,6 +116,7 @@ test-platforms: ## run test-vm, and test the arm64 package and MariaDB under App
 test-releases: ## test the clients, API calls, definitions and upgrades of the released commits against this source (root, debootstrap, git history)
 test-sabotage: ## change firewalls, routes, users and packages under running members (root, debootstrap)
 test-services: ## test the addresses and node ports of services through failovers, on both lab variants and in both network modes (root, debootstrap)
+test-setups: ## test make release with apt, the guide to WireGuard, and the examples of PgBouncer and the exporter (root, debootstrap, git history)
 test-ui: ## test the web interface in a browser (chromium)
 test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, qemu-system-x86)
 
@@ -124,6 +128,7 @@ TESTS_packages  := TestLabPackages TestSoakPackagesWithAnsible
 TESTS_platforms := TestLabVM 'TestSoakPlatform.*'
 TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade TestSoakFailoverUpgrade TestSoakReleasedDatabaseUpgrade
 TESTS_services  := TestLabServices TestSoakServices
+TESTS_setups    := TestSoakRelease TestSoakWireGuard TestSoakPoolerAndExporter
 
 # The other targets run the programs of only the last release.
 test-releases: export SUPD_ALL_RELEASES := 1
