@@ -1,10 +1,12 @@
 package labtest
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 )
@@ -53,4 +55,14 @@ func (l *Lab) Unpack(host int, packages ...string) {
 	unpack := l.Script("set -e; " + unpackAll)
 	unpack.Args = append(unpack.Args, "sh", dir, strconv.Itoa(host))
 	run(unpack)
+}
+
+// UnpackEverywhere is like Unpack, for all hosts and for any release. Call it before the hosts boot.
+func (l *Lab) UnpackEverywhere(packages ...string) {
+	l.t.Helper()
+	script := filepath.Join(filepath.Dir(l.script), "../supervisor/test/scripts/unpack-debian.sh")
+	args := append([]string{cmp.Or(os.Getenv("LAB_RELEASE"), "bookworm"), runtime.GOARCH, l.Layer()}, packages...)
+	if out, err := exec.Command(script, args...).CombinedOutput(); err != nil {
+		l.t.Fatalf("cannot unpack %v: %v: %s", packages, err, out)
+	}
 }

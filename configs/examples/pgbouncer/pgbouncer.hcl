@@ -1,0 +1,67 @@
+# PgBouncer in front of the production example's set pg (apt-get install pgbouncer).
+statefulset "pgbouncer" {
+  replicas     = 2
+  on_node_loss = "Keep" # keep serving while the cluster has no leader
+  tls {}
+  network { allow = ["cluster"] } # applications connect through the service
+
+  scratch "run" {}
+
+  process "pgbouncer" {
+    user = "pgbouncer"
+    env  = [{ name = "PASSWORD", from_secret = "app/password" }]
+    command = ["/bin/sh", "-ec", <<-EOT
+      umask 077
+      printenv PASSWORD | sed 's/"/""/g; s/.*/"app" "&"/' >${volume.run}/users
+      exec /usr/sbin/pgbouncer ${volume.run}/pgbouncer.ini
+    EOT
+    ]
+
+    file {
+      path    = "${volume.run}/pgbouncer.ini"
+      content = <<-EOT
+        [databases]
+        ; This is the node port of pg-rw, which resets the connections to a failed primary.
+        app = host=${node.address} port=30432
+
+        [pgbouncer]
+        listen_addr = ${member.listen}
+        listen_port = ${port.postgres}
+        unix_socket_dir =
+        auth_type = scram-sha-256
+        auth_file = ${volume.run}/users
+        pool_mode = transaction
+        max_client_conn = 900
+        default_pool_size = 20
+
+        ; Each default would add up to 15 seconds to a failover.
+        server_login_retry = 1
+        server_connect_timeout = 2
+
+        client_tls_sslmode = require
+        client_tls_ca_file = ${env.SUP_TLS_DIR}/ca.crt
+        client_tls_cert_file = ${env.SUP_TLS_DIR}/tls.crt
+        client_tls_key_file = ${env.SUP_TLS_DIR}/tls.key
+        server_tls_sslmode = verify-full
+        server_tls_ca_file = ${env.SUP_TLS_DIR}/ca.crt
+      EOT
+    }
+
+    port "postgres" { port = 6432 }
+    readiness {
+      tcp { port = "postgres" }
+    }
+    hook "on_certificate" { signal = "SIGHUP" }
+    stop { signal = "SIGINT" } # lets open transactions finish
+  }
+}
+
+# Port 30632 of every node leads to a ready PgBouncer.
+service "pg-pool" {
+  selector = { "supd/set" = "pgbouncer" }
+  allow    = ["10.0.1.0/24"] # the addresses of your applications
+  port "postgres" {
+    port      = 6432
+    node_port = 30632
+  }
+}

@@ -1,0 +1,106 @@
+package system
+
+import (
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"supd/supervisor/test/labtest"
+	"supd/supervisor/test/waittest"
+)
+
+const (
+	poolerPage   = "../examples/pgbouncer/README.md"
+	exporterPage = "../examples/postgres-exporter/README.md"
+)
+
+// exporterSeesPrimary succeeds only with the role pg_monitor, on a server that has a replica.
+const exporterSeesPrimary = `curl -sS -m 10 $(supctl get member pg-exporter-0 -o 'jsonpath={.spec.ip}'):9187/metrics |
+	grep '^pg_stat_replication_.*state="streaming"'`
+
+// TestSoakPoolerAndExporter follows the READMEs of both examples, and cuts the power of the primary's host.
+func TestSoakPoolerAndExporter(t *testing.T) {
+	waittest.Long(t)
+	for _, mode := range []string{"Node", "Pool"} {
+		t.Run(mode, func(t *testing.T) {
+			useDatabaseImage(t)
+			h := &manualHosts{t: t, lab: labtest.New(t, "PgBouncer and the exporter")}
+			h.lab.UnpackEverywhere("curl", "pgbouncer", "prometheus-postgres-exporter")
+			h.doInLab("up")
+			if mode == "Pool" {
+				h.must(1, "supctl cluster address-pool 10.77.0.128/28")
+			}
+			h.startProductionPostgres("10.77.0.0/24")
+			h.failOverBehindPooler(h.startPoolerAndExporter())
+		})
+	}
+}
+
+// startProductionPostgres starts the production example without its archive, and leaves the guide's files on the first host.
+func (h *manualHosts) startProductionPostgres(clients string) {
+	example, err := os.ReadFile(repository + "/configs/examples/production/postgres.hcl")
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	definition := regexp.MustCompile(`archive \{[^}]*\}`).ReplaceAllString(string(example), "")
+	h.write(1, "postgres.hcl", h.replace(definition, "10.0.1.0/24", clients))
+
+	h.write(1, "app-password", `man"dr&ke\1@/`)
+	h.must(1, "supctl secret create pg --generate password && supctl secret create app --from-file password=app-password")
+	h.must(1, "supctl apply -f postgres.hcl --wait --timeout 5m && supctl tls ca >ca.crt")
+}
+
+// makeClient gives a host the files with which an application connects.
+func (h *manualHosts) makeClient(n int) {
+	for _, file := range []string{"app-password", "ca.crt"} {
+		h.write(n, file, h.must(1, "cat "+file))
+	}
+}
+
+// startPoolerAndExporter returns the README's command that connects through PgBouncer.
+func (h *manualHosts) startPoolerAndExporter() string {
+	for n := 1; n <= 3; n++ {
+		h.must(n, "useradd --system prometheus") // as the package's script would
+		h.must(n, strings.Join(h.commands(poolerPage, "Prepare each host", 3)[1:], " && "))
+		h.must(n, h.commands(exporterPage, "Prepare each host", 2)[1])
+	}
+	h.must(1, "cd /usr/local/share/supd/examples && cp pgbouncer/*.hcl postgres-exporter/*.hcl /root")
+
+	h.write(1, "login", textBlock(h.t, exporterPage, "Run it", "hcl")+"\n")
+	h.must(1, "sed -i -e '/^  access/r login' -e '/^  access/d' postgres.hcl")
+	pooler := h.commands(poolerPage, "Run it", 2)
+	for _, command := range append(h.commands(exporterPage, "Run it", 4), pooler[0]) {
+		h.must(1, "timeout 120 "+command)
+	}
+	return inLab.Replace(pooler[1])
+}
+
+func (h *manualHosts) failOverBehindPooler(connect string) {
+	primary, _ := h.placeOf("pg-0")
+	client := primary%3 + 1
+	h.makeClient(client)
+	query := func(sql string) string { return h.replace(connect, "SELECT version()", sql) + " -At" }
+
+	h.must(client, query("CREATE TABLE orders AS SELECT 1 AS id"))
+	h.until(client, exporterSeesPrimary)
+	h.must(client, "supctl wait sts/pg --for=condition=FailoverPossible --timeout 2m && supctl get members -o wide")
+
+	h.doInLab("cut", strconv.Itoa(primary))
+	began := time.Now()
+	h.until(client, query("INSERT INTO orders VALUES (2)"))
+	h.t.Logf("writes through PgBouncer resumed %s after the power cut", time.Since(began).Round(time.Second))
+	h.until(client, query("SELECT sum(DISTINCT id) FROM orders")+" | grep -x 3")
+	h.until(client, exporterSeesPrimary)
+
+	h.doInLab("boot", strconv.Itoa(primary))
+	h.must(client, "supctl wait sts/pg --for=condition=FailoverPossible --timeout 3m && supctl switchover pg --wait")
+	h.until(client, exporterSeesPrimary)
+	h.until(client, query("INSERT INTO orders VALUES (3)"))
+
+	h.must(client, "echo changed >app-password && supctl secret update app --from-file password=app-password")
+	h.must(client, "supctl restart pgbouncer --wait --timeout 3m")
+	h.until(client, connect)
+}
