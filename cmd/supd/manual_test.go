@@ -32,7 +32,8 @@ func TestCommandPage(t *testing.T) {
 		t.Errorf("supd-keeper --help = %d, want 0", status)
 	}
 	commands = append(commands, manualtest.Command{Path: "supd-keeper", Short: "Supervise the member processes of a host", Help: out.String()})
-	manualtest.Printed(t, *update, "../../configs/docs/reference/supd.md", "commands", manualtest.CommandPage(commands))
+	shared := manualtest.SharedFlags{Title: "Configuration flags", Line: `(config |.* configuration key$)`, Command: "supd run"}
+	manualtest.Printed(t, *update, "../../configs/docs/reference/supd.md", "commands", manualtest.CommandPage(commands, shared))
 }
 
 // TestManualCommands checks that supd accepts each command line that the manual shows.
