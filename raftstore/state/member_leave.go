@@ -25,16 +25,18 @@ type Leaver struct {
 }
 
 // Keeps reports whether m stays in the set.
-func (s *Set) Keeps(m *Member) bool { return s.Wants(m.Ordinal) && !m.MustLeave() }
+func (s *Set) Keeps(m *Member) bool { return s.Wants(m.Ordinal) && !s.MustRemove(m) }
 
 // leaveTakesEffect is how long after its end an onLeave hook may still be what has made its member unready.
 const leaveTakesEffect = time.Minute
 
-// MustLeave reports whether m is removed even if the set wants its ordinal again, and then joins as a new member. That is so if its
-// onLeave hook has succeeded, or if the member has not been ready since a hook that did not.
-func (m *Member) MustLeave() bool {
+// MustRemove reports whether m is removed even if the set wants its ordinal again, and then joins as a new member. That is so if its
+// onLeave hook has succeeded, or if the member has not been ready since a hook that did not. A failing probe alone never costs
+// a member its volumes.
+func (s *Set) MustRemove(m *Member) bool {
 	if m.LeaveCancelled && m.BeganLeave() && !m.Ready() {
-		return m.UnreadySince.Before(m.Asked.At.Add(leaveTakesEffect))
+		followsHook := m.UnreadySince.Before(m.Asked.At.Add(leaveTakesEffect))
+		return followsHook && (m.Seen.CannotRun() || !s.DeletesVolumes())
 	}
 	return m.RanOnLeave()
 }

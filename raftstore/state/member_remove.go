@@ -51,7 +51,7 @@ func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, lea
 
 	// An unhealthy member may need data that only m has, so all members must be healthy, except for the accepted ones.
 	accepted := append(stillAccepted(t, s, s.AcceptLost, unplaced), leaving...)
-	if m.MustLeave() { // members that never ran may be waiting for its return
+	if s.MustRemove(m) { // members that never ran may be waiting for its return
 		for _, other := range t.SetMembers(m.Namespace, m.Set) {
 			if other.Epoch == 0 {
 				accepted = append(accepted, other.Name())

@@ -84,6 +84,8 @@ type problem struct {
 	down []string
 	// unlisted holds the UIDs of the stranded volumes that did not fit in Remedies.
 	unlisted []string
+	// needsUncordonOf lists the nodes whose drained members hold up this drain.
+	needsUncordonOf []string
 	// A Waiting entry becomes an error if there is no progress for longer than patience. Zero means no deadline.
 	moved    time.Time
 	patience time.Duration

@@ -96,7 +96,8 @@ func (t *setTracer) addOwnMembers() {
 func (t *setTracer) addWait(w spec.Wait) {
 	m := t.View.MemberNamed(t.ref.Namespace, w.Subject)
 	p := t.causes[w.Subject]
-	if p == nil || w.Reason == spec.ReasonFrozen {
+	hasOwnCause := w.Reason == spec.ReasonFrozen || w.Reason == spec.ReasonOnLeaveFailed // the hook may be why the member is unhealthy
+	if p == nil || hasOwnCause {
 		p = t.waitCause(w)
 	}
 	switch n := t.nodeOf(m); {
@@ -147,9 +148,28 @@ func (t *setTracer) noteDrainWait(n *state.Node, w spec.Wait, cause *problem) {
 	switch {
 	case cause != drain:
 		cause.holdUp(spec.WorkDrain, nodeRef(n.Name))
+		t.noteDrainCycle(n, w)
 	case w.Reason == spec.ReasonDrainBudget && (overdue || drain.Severity == api.SeverityError) && len(drain.Remedies) < maxRemedies:
 		drain.offer(t.command("delete member " + w.Subject))
 	}
+}
+
+// noteDrainCycle reports two drains that have each stopped a member which the other one needs. The order of drains cannot prevent
+// that if one of those members was already stopping for another reason. w is a wait of the drain of n.
+func (t *setTracer) noteDrainCycle(n *state.Node, w spec.Wait) {
+	needed := t.View.MemberNamed(t.ref.Namespace, w.On)
+	if needed == nil || !needed.Down() || !t.View.DrainStops(needed) || !t.View.HasVolumes(t.set, needed.Ordinal) {
+		return
+	}
+
+	own, other := t.drain(n), t.drain(t.nodeOf(needed))
+	own.needsUncordonOf = xslices.AppendNew(own.needsUncordonOf, needed.Node)
+	if own == other || !slices.Contains(other.needsUncordonOf, n.Name) {
+		return
+	}
+	own.Severity = api.SeverityError
+	own.Title = "the drains of " + min(n.Name, needed.Node) + " and " + max(n.Name, needed.Node) + " wait for each other"
+	own.Next = "each drain keeps a member down that the other one needs. Uncordon " + n.Name + ", and drain it again after the other drain has finished"
 }
 
 // restartAsked returns when the restart in progress was requested, or the zero time.

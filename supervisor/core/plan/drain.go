@@ -48,9 +48,13 @@ func (p *planner) drainOrder(w *setPlan) []*state.Member {
 // olderDrainsHaveRoom keeps a share of the budget for each member that an older drain is waiting for, whatever delays that member.
 func (d *disruption) olderDrainsHaveRoom() *objection {
 	p, w, m := d.planner, d.setPlan, d.member
-	isBroken := m.MayStart() || m.Seen.CannotRun() || (!m.Ready() && !w.set.Formed)
 	restartsElsewhere := !m.Ready() && !p.view.HasVolumes(w.set, m.Ordinal) // that may be the repair which the older drain waits for
-	if len(w.awaitsDrain) == 0 || w.awaitsDrain[0].Node == m.Node || isBroken || restartsElsewhere {
+	if len(w.awaitsDrain) == 0 || w.awaitsDrain[0].Node == m.Node || m.MayStart() || restartsElsewhere {
+		return nil
+	}
+
+	// A stopped member cannot recover before its own drain has finished, and that drain may be waiting for the older one.
+	if p.isOutOfService(m) && p.hasNothingInService(m.Node) {
 		return nil
 	}
 
@@ -65,6 +69,25 @@ func (d *disruption) olderDrainsHaveRoom() *objection {
 	}
 	first := w.awaitsDrain[0]
 	return &objection{on: first.Name(), args: []any{m.Node, first.Node, first.Name()}, override: d.budgetOverride()}
+}
+
+// isOutOfService reports whether m is stopping or down, or is so broken that a drain needs no budget for it.
+func (p *planner) isOutOfService(m *state.Member) bool {
+	if m.Desired != state.DesiredRun || m.MayStart() || m.Seen.CannotRun() {
+		return true
+	}
+	s := p.view.Set(m.Namespace, m.Set)
+	return !m.Ready() && (s == nil || !s.Formed)
+}
+
+// hasNothingInService reports whether the drain of a node can finish without any set's budget.
+func (p *planner) hasNothingInService(node string) bool {
+	for m := range p.view.NodeMembers(node) {
+		if !p.isOutOfService(m) {
+			return false
+		}
+	}
+	return true
 }
 
 // recreates reports whether the Recreate strategy stops m together with all others of its revision.

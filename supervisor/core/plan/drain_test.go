@@ -1,6 +1,8 @@
 package plan_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"supd/raftstore/state"
@@ -185,4 +187,32 @@ func TestFrozenClusterOnlyReportsWaits(t *testing.T) {
 	b.expect()
 	b.do(&state.SetFrozen{})
 	b.expect("reserve 2@n1", "start 1")
+}
+
+// The broken member may need the repair of its host, and the older drain waits for that member.
+func TestBrokenMemberIsDrainedOutOfOrderIfThatFinishesTheDrain(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.report(spec.MemberFailed, 1)
+	b.do(&state.DrainNode{Name: "n1"})
+	b.do(&state.DrainNode{Name: "n2"})
+	b.expect("stop 1 Drain")
+}
+
+// A member that is already stopping for a restart cannot start again once its node is being drained.
+func TestStatusNamesDrainsThatWaitForEachOther(t *testing.T) {
+	t.Parallel()
+	w := scenario{replicas: 3, hasSecondSet: true, options: shaped(inParallel)}.begin(t)
+	older, newer := w.member(0).Node, w.member(2).Node
+	w = w.after(event{"two drains begin during a restart", func(w *world) {
+		w.submit(&state.DeleteMember{Namespace: "default", Set: "web", Ordinal: 2})
+		w.submit(&state.DrainNode{Name: older})
+		w.submit(&state.DrainNode{Name: newer})
+	}})
+
+	want := fmt.Sprintf("the drains of %s and %s wait for each other", older, newer)
+	if got := fmt.Sprintf("%+v", w.problems()); !strings.Contains(got, want) {
+		t.Errorf("got the problems %s, want %q", got, want)
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/ideal"
 	"supd/supervisor/core/known"
 	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
@@ -29,10 +30,14 @@ func losing(t *testing.T, hooks ...string) *fixture {
 
 var confirmation = &state.ConfirmMembers{Namespace: "default", Name: "web"}
 
+func (b *fixture) problems() []api.Problem {
+	return explain.Problems(explain.Reading{View: b.v, Now: b.now, Known: known.Facts{Now: b.now}}, explain.Scope{}, explain.Checkup{}).Items
+}
+
 // warns expects status to have a warning with this reason, which offers the confirmation.
 func (b *fixture) warns(reason string) {
 	b.t.Helper()
-	problems := explain.Problems(explain.Reading{View: b.v, Now: b.now, Known: known.Facts{Now: b.now}}, explain.Scope{}, explain.Checkup{}).Items
+	problems := b.problems()
 	isExpected := func(p api.Problem) bool {
 		return p.Reason == reason && p.Severity == api.SeverityWarning && p.Remedies[0].Command == "supctl confirm-members web"
 	}
@@ -139,8 +144,7 @@ func TestAfterLeaveThatNeedsARestartSaysSo(t *testing.T) {
 	b.mustSet(3, "b", withHooks(spec.HookOnLeave, spec.HookAfterLeave))
 	b.expect()
 
-	problems := explain.Problems(explain.Reading{View: b.v, Now: b.now, Known: known.Facts{Now: b.now}}, explain.Scope{}, explain.Checkup{}).Items
-	got := fmt.Sprintf("%+v", problems)
+	got := fmt.Sprintf("%+v", b.problems())
 	if !strings.Contains(got, "no member has the afterLeave hook yet") || strings.Contains(got, "supctl explain web-3") {
 		t.Errorf("got the problems %s, want the real cause, and no command for the removed member", got)
 	}
@@ -279,5 +283,48 @@ func TestMemberThatOutlivesAFailedHookStaysWithAWarning(t *testing.T) {
 	b.do(confirmation)
 	if b.member(2).LeaveCancelled {
 		t.Error("web-2 is still marked after the confirmation")
+	}
+}
+
+func deletingOnLeave(s *spec.StatefulSetSpec) {
+	withHooks(spec.HookOnJoin, spec.HookOnLeave)(s)
+	s.VolumeRetention.WhenScaled = spec.Delete
+}
+
+func TestFailingProbeCostsNoVolumeAfterACancelledScaleDown(t *testing.T) {
+	t.Parallel()
+	b := cancelling(t)
+	b.mustSet(3, "a", deletingOnLeave)
+	b.do(ideal.MemberReport(b.v, b.member(2), withReadiness(b.member(2), false)))
+	b.now = b.now.Add(time.Minute)
+	b.expect()
+	b.warns("LeaveCancelled")
+}
+
+func TestScaleUpThatComesTooLateNamesTheRemoval(t *testing.T) {
+	t.Parallel()
+	b := cancelling(t)
+	b.report(spec.MemberFailed, 2)
+	before, scaleUp := b.v, b.definition(3, "a", deletingOnLeave)
+	planned, err := preview.Set(before, state.Entry{At: b.now, Cmd: scaleUp}, scaleUp)
+	if err != nil || !slices.Equal(planned.Removes, []string{"web-2"}) {
+		t.Errorf("got the preview %+v and the error %v, want the removal of web-2", planned, err)
+	}
+
+	b.do(scaleUp)
+	if got := fmt.Sprint(preview.DataWarnings(before, b.v, "default", "web", b.now)); !strings.Contains(got, "volumes to the trash") {
+		t.Errorf("got the warnings %s, want one about the trash", got)
+	}
+}
+
+func TestUnhealthyLeaverDoesNotHideItsFailingHook(t *testing.T) {
+	t.Parallel()
+	for _, replicas := range []int{2, 3} {
+		b := cancelling(t)
+		b.report(spec.MemberFailed, 2)
+		b.scale(replicas)
+		if got := b.problems(); !slices.ContainsFunc(got, func(p api.Problem) bool { return p.Reason == spec.ReasonOnLeaveFailed }) {
+			t.Errorf("with %d replicas, got the problems %+v, want the failure of the hook", replicas, got)
+		}
 	}
 }

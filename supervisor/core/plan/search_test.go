@@ -139,7 +139,7 @@ var narrowScenarios = []scenario{
 	{
 		name: "two_sets", replicas: 3, hasSecondSet: true, options: shaped(inParallel, asking), most: bounds{3, 1},
 		commands: []source{patchJobs},
-		faults:   []source{failingProbes, refusals},
+		faults:   []source{failingProbes, refusals, crashLoops},
 	},
 	{
 		name: "may_stop", replicas: 3, sizes: []int{2}, options: shaped(inParallel, asking), most: bounds{2, 1},

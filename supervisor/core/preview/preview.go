@@ -159,7 +159,7 @@ func (p *preview) finish(out *api.Preview, last plan.Plan) {
 	for _, m := range p.before.SetMembers(p.namespace, p.set) {
 		after := p.view.Member(p.namespace, p.set, m.Ordinal)
 		switch {
-		case after == nil:
+		case after == nil || after.UID != m.UID:
 			out.Removes = append(out.Removes, m.Name())
 		case m.Epoch != 0 && m.Desired == state.DesiredRun && after.Epoch != m.Epoch:
 			out.Restarts = append(out.Restarts, m.Name())

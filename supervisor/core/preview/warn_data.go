@@ -33,7 +33,8 @@ func DataWarnings(before, after *state.View, ns, set string, trashUntil time.Tim
 	if was == nil {
 		return slices.Concat(c.notImported(is), c.recreated(is), c.returning(is, func(int) bool { return false }))
 	}
-	return slices.Concat(c.leaving(was, is), c.renamed(was, is), c.ownerChanged(before.Revision(ns, set, was.Revision), is), c.returning(is, was.Wants))
+	return slices.Concat(c.leaving(was, is), c.rejoining(was, is), c.renamed(was, is),
+		c.ownerChanged(before.Revision(ns, set, was.Revision), is), c.returning(is, was.Wants))
 }
 
 // notImported warns about a converted unit that is applied without its data.
@@ -69,6 +70,24 @@ func (c dataChange) leaving(was, is *state.Set) []string {
 	}
 	return []string{fmt.Sprintf("%s: this field is set to Delete, so %s will be moved to the trash. You can undo this until %s by running: %s",
 		path, human.ShortList(names), explain.FormatTime(c.trash), spec.WithNamespace(way, c.namespace))}
+}
+
+// rejoining warns that a scale-up may come too late to keep the volumes of a member whose onLeave hook has begun.
+func (c dataChange) rejoining(was, is *state.Set) (out []string) {
+	if !is.DeletesVolumes() {
+		return nil
+	}
+
+	for _, m := range c.after.SetMembers(c.namespace, c.set) {
+		isWantedAgain := is.Wants(m.Ordinal) && !was.Wants(m.Ordinal)
+		mayStillLeave := m.RanOnLeave() || m.Runs(spec.HookOnLeave) || m.LeaveCancelled
+		if isWantedAgain && mayStillLeave && c.after.HasVolumes(is, m.Ordinal) {
+			out = append(out, fmt.Sprintf("spec.volumeRetention.whenScaled: the onLeave hook of %s has already begun. "+
+				"If it succeeds or the member keeps crashing, supd finishes the removal, moves the member's volumes to the trash, "+
+				"and adds it again with empty ones. To keep the volumes, set this field to Retain", m.Name()))
+		}
+	}
+	return out
 }
 
 // renamed warns about volumes that were added, renamed or removed, because members then start without their data.
