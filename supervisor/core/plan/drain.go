@@ -18,7 +18,8 @@ func (p *planner) draining(m *state.Member) bool { return p.view.DrainStops(m) }
 // A stopped member without volumes is assigned to another node. The others stay assigned to theirs.
 func (p *planner) drain(w *setPlan) {
 	for _, m := range p.drainOrder(w) {
-		if m == w.going || p.recreates(w, m) {
+		isLeftToScaleDown := m == w.going && !p.awaitsCorrection(w, m)
+		if isLeftToScaleDown || p.recreates(w, m) {
 			continue
 		}
 		switch {
@@ -32,6 +33,11 @@ func (p *planner) drain(w *setPlan) {
 			}
 		}
 	}
+}
+
+// awaitsCorrection reports whether a leaving member needs the rollout, which reaches it only after its node's drain.
+func (p *planner) awaitsCorrection(w *setPlan, m *state.Member) bool {
+	return p.holdsUpRemoval(w, m) && p.due(w, m)
 }
 
 // drainOrder returns the members that drains stop: the oldest drain first, and within a node the highest member first. All sets must

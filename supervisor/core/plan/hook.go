@@ -25,7 +25,7 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 		return
 	}
 
-	if mine && a.State == spec.HookFailed {
+	if mine && a.State == spec.HookFailed && a.Epoch == m.Epoch { // a restart may have corrected the hook
 		p.waitBecause(w.set, subject, spec.ReasonOfHook(c.Hook),
 			"the %s hook of %s (attempt %d) %s",
 			c.Hook, m.Name(), a.Times, state.HookFailure(c.Hook, spec.HintsIn(m.Namespace, a.Message)))

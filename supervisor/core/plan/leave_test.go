@@ -207,8 +207,7 @@ func TestCorrectionReachesBothLeaveHooks(t *testing.T) {
 
 	b.mustSet(2, "b", slowlyProven)
 	b.restarts(2, "Rollout")
-	b.now = b.now.Add(2 * time.Second)
-	b.expect("onLeave 2")
+	b.expect("onLeave 2") // without the backoff of the old script
 	b.answer(2, spec.HookSucceeded)
 	b.expect("stop 2 ScaleDown")
 	b.report(spec.MemberStopped, 2)

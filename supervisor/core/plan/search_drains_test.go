@@ -52,7 +52,7 @@ func patchJobs(w *world) (events []event) {
 
 func finishedPatchJobs(w *world) (events []event) {
 	for n := range w.v.Nodes() {
-		if w.hasSecondSet && w.v.Drained(n) {
+		if w.patchesHosts && w.v.Drained(n) {
 			events = append(events, event{"the drain of " + n.Name + " has finished, and its job uncordons it", func(w *world) {
 				w.submit(&state.CordonNode{Name: n.Name})
 			}})
@@ -62,7 +62,7 @@ func finishedPatchJobs(w *world) (events []event) {
 }
 
 func (w *world) hasPatchJob() bool {
-	return w.hasSecondSet && slices.ContainsFunc(w.members(), w.v.DrainStops)
+	return w.patchesHosts && slices.ContainsFunc(w.members(), w.v.DrainStops)
 }
 
 // waitingDrains returns the nodes whose drains have not finished, oldest first.

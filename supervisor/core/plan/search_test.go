@@ -25,7 +25,8 @@ type scenario struct {
 	needsQuorum  bool     // a member is ready only while most of them run
 	reloads      bool     // the versions differ in a reloaded file
 	isFresh      bool     // the search begins with the creation of the set
-	hasSecondSet bool     // and each drain is a patch job
+	hasSecondSet bool
+	patchesHosts bool // each drain is a patch job
 	commands     []source
 	faults       []source
 	most         bounds // of a narrow scenario
@@ -121,6 +122,12 @@ var narrowScenarios = []scenario{
 		faults:   []source{wrongScripts, lostHosts},
 	},
 	{
+		name: "drained_leaver", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{2}, patchesHosts: true,
+		options: shaped(inParallel), most: bounds{2, 1},
+		commands: []source{scales, patchJobs},
+		faults:   []source{wrongScripts, lateHookFailures},
+	},
+	{
 		name: "after_leave", replicas: 4, hooks: []string{spec.HookAfterLeave}, sizes: []int{3}, most: bounds{2, 1},
 		commands: []source{scales, updates},
 		faults:   []source{wrongScripts, lateHookFailures},
@@ -137,7 +144,7 @@ var narrowScenarios = []scenario{
 		faults:   []source{wrongScripts, lateHookFailures},
 	},
 	{
-		name: "two_sets", replicas: 3, hasSecondSet: true, options: shaped(inParallel, asking), most: bounds{3, 1},
+		name: "two_sets", replicas: 3, hasSecondSet: true, patchesHosts: true, options: shaped(inParallel, asking), most: bounds{3, 1},
 		commands: []source{patchJobs},
 		faults:   []source{failingProbes, refusals, crashLoops},
 	},
