@@ -16,7 +16,7 @@ func plantsInApply() []plant {
 		{name: "a scale-down ignores unhealthy members", by: []string{"S5"}, apply: ungated},
 		{name: "two ordinals get one directory", by: []string{"records"}, apply: sharesVolumes},
 		{name: "a held volume may be released", by: []string{"S3"}, apply: releasesHeld},
-		{name: "a release cannot be undone", by: []string{"S3"}, from: 15, apply: forgetsUndo},
+		{name: "a release cannot be undone", by: []string{"S3"}, from: 15, apply: forgets[*state.UndoRelease]},
 		{name: "a retained volume returns on another node", by: []string{"S4"}, from: 8, apply: movesVolumes},
 		{name: "epochs do not grow", by: []string{"S2"}, apply: reusesEpochs},
 		{name: "reports count twice", by: []string{"S5"}, apply: takesOldReports},
@@ -28,6 +28,7 @@ func plantsInApply() []plant {
 		{name: "a restore reuses epochs", by: []string{"S2"}, from: 9, apply: restoresEpochs},
 		{name: "a restore restarts running members", by: []string{"S10"}, from: 42, apply: restoresByRestart},
 		{name: "a requested onLeave hook counts as succeeded", by: []string{"hooks"}, apply: believesHook, hooks: true},
+		{name: "a confirmation of the members is ignored", by: []string{"hooks"}, from: 51, apply: forgets[*state.ConfirmMembers], hooks: true},
 		{name: "a pause is ignored", wide: true, from: 250, by: []string{"pause", "S11"}, apply: pausesNothing},
 		{name: "a volume that is dropped from a definition is released", wide: true, by: []string{"S3"}, from: 11, apply: releasesDropped},
 		{name: "a dropped volume is recreated when it is added again", wide: true, from: 69, by: []string{"S1", "S4"}, apply: forgetsDropped},
@@ -144,10 +145,10 @@ func releasesHeld(v *state.View, i uint64, e state.Entry) (*state.View, state.Re
 	return v.Apply(i, e)
 }
 
-// forgetsUndo accepts an undo and does nothing.
-func forgetsUndo(v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
+// forgets accepts the commands of type C, but changes nothing.
+func forgets[C state.Command](v *state.View, i uint64, e state.Entry) (*state.View, state.Result) {
 	next, res := v.Apply(i, e)
-	if _, ok := e.Cmd.(*state.UndoRelease); ok && res.Err == nil {
+	if _, ok := e.Cmd.(C); ok && res.Err == nil {
 		unchanged := *v
 		unchanged.Index = i
 		return &unchanged, res
