@@ -291,8 +291,9 @@ func (a *app) rolloutUndoCommand() *cobra.Command {
 	var to uint64
 	w := waitFlags{timeout: rolloutTimeout}
 	cmd := &cobra.Command{
-		Use:   "undo NAME",
-		Short: "Roll back to an earlier revision",
+		Use:        "undo NAME",
+		SuggestFor: []string{"rollback"},
+		Short:      "Roll back to an earlier revision",
 		Long: `Roll a set back to an earlier template. By default, the target is the previous revision.
 During a rollout, the target is the last revision that all members ran. Revisions that the
 history marks as failed are skipped, unless there is no other.

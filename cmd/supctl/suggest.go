@@ -115,7 +115,8 @@ func subcommandHints(root *cobra.Command, args []string) []hint {
 	var meant []string
 	for _, group := range root.Commands() {
 		for _, sub := range group.Commands() {
-			if sub.IsAvailableCommand() && isKnownAs(sub, args[0]) {
+			isMeant := sub.Name() == args[0] || slices.Contains(sub.SuggestFor, args[0])
+			if sub.IsAvailableCommand() && isMeant {
 				meant = append(meant, commandLine(slices.Concat([]string{group.Name(), sub.Name()}, args[1:])))
 			}
 		}
@@ -124,13 +125,6 @@ func subcommandHints(root *cobra.Command, args []string) []hint {
 		return nil
 	}
 	return []hint{{args[0], "Did you mean: " + strings.Join(meant, ", or ")}}
-}
-
-// isKnownAs reports whether a word is a command's name, or the verb of two words that begins its summary, such as "Roll back".
-func isKnownAs(cmd *cobra.Command, word string) bool {
-	summary := strings.Fields(cmd.Short)
-	isVerb := len(summary) >= 2 && strings.EqualFold(summary[0]+summary[1], word)
-	return cmd.Name() == word || isVerb
 }
 
 func commandLine(args []string) string {

@@ -78,8 +78,12 @@ func (v *View) NeedsConfirmation(s *Set, l Leaver) bool {
 // CountsAfterRemoval reports whether a removed member uses up the budget. One that no hook will remove only gets a warning, because
 // scripts for 0.7.0 and earlier correct the list themselves and confirm nothing. It still holds back a revision that it failed to prove.
 func (v *View) CountsAfterRemoval(s *Set, l Leaver) bool {
-	isOnTrial := l.Untried == s.Revision && s.Revision != s.Current
-	return !v.NeedsConfirmation(s, l) || isOnTrial
+	return !v.NeedsConfirmation(s, l) || s.LeftOnTrial(l)
+}
+
+// LeftOnTrial reports whether a member that its program may still list was removed before the revision that is being rolled out had passed on it.
+func (s *Set) LeftOnTrial(l Leaver) bool {
+	return !l.RanOnLeave && l.Untried == s.Revision && s.Revision != s.Current
 }
 
 func (v *View) hasAfterLeave(s *Set) bool {
@@ -184,9 +188,20 @@ func (v *View) SkippedLeaveNote(s *Set, replicas int, accepted []string) string 
 	if v.hasAfterLeave(s) {
 		return note + ", and leaves its work to the afterLeave hook"
 	}
-	return fmt.Sprintf("%s, so the program may still list a removed member, and the next drain or rollout can then end its quorum. "+
-		"Add an afterLeave hook that removes it, or remove it with the program's own tools and confirm that (%s)",
-		note, spec.WithNamespace("supctl confirm-members "+s.Meta.Name, s.Meta.Namespace))
+	return note + ", so the program may still list a removed member. " + v.LeaverAdvice(s)
+}
+
+// LeaverRisk describes the danger of a removed member that its program may still list.
+const LeaverRisk = "While the program lists it, stopping another member can end the quorum"
+
+// LeaverAdvice returns LeaverRisk, and the ways to end it.
+func (v *View) LeaverAdvice(s *Set) string {
+	byHook := "Add an afterLeave hook that removes it"
+	if v.hasAfterLeave(s) {
+		byHook = "Wait until the afterLeave hook has succeeded"
+	}
+	return fmt.Sprintf("%s. %s, or remove it with the program's own tools and confirm that (%s)",
+		LeaverRisk, byHook, spec.WithNamespace("supctl confirm-members "+s.Meta.Name, s.Meta.Namespace))
 }
 
 // ConfirmMembers records a user's word that the program's own list of members matches the set, in place of the outstanding hooks.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -111,16 +110,9 @@ func (s *Server) refuseUnconfirmed(ns, name string, start, replicas int, accept 
 		return nil
 	}
 
-	skipped := v.SkippedLeaveNote(set, replicas, slices.Concat(accept, names))
-	if skipped != "" {
-		skipped += ". "
-	}
-	accepted := strings.Join(slices.Concat(accept, names), ",")
-	scale := "supctl scale " + name + " --replicas " + strconv.Itoa(replicas) + " --accept-unhealthy " + accepted
-	e := refused(reason, "cannot scale down statefulset %s: not all members are confirmed to be running (%s). "+
-		"All members must be healthy to scale down. %sWait until the status of the listed members is confirmed (%s), or accept them as lost: %s",
-		name, strings.Join(details, "; "), skipped, spec.WithNamespace("supctl explain "+names[0], ns),
-		spec.WithNamespace(scale, ns))
+	wait := "Wait until the status of the listed members is confirmed (" + spec.WithNamespace("supctl explain "+names[0], ns) + ")"
+	e := refused(reason, "cannot scale down statefulset %s: not all members are confirmed to be running (%s). All members must be healthy to scale down. %s",
+		name, strings.Join(details, "; "), v.ScaleDownAdvice(set, replicas, slices.Concat(accept, names), wait))
 	e.Details = details
 	return e
 }

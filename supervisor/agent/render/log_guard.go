@@ -6,7 +6,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"supd/supervisor/agent/redact"
@@ -118,17 +117,12 @@ type GuardedLog struct {
 // Covered returns how many bytes at the end of a log were written under the guard, or -1 if all were.
 func (g *LogGuard) Covered(log GuardedLog) int64 {
 	var covered int64
-	path := keeper.LogPath(log.Dir, log.Name)
 	for age := 0; ; age++ {
-		file := path
-		switch {
-		case age > 0:
-			file += "." + strconv.Itoa(age)
-		case log.Previous:
+		if age == 0 && log.Previous {
 			continue
 		}
 
-		is, err := os.Stat(file)
+		is, err := os.Stat(keeper.KeptLogPath(log.Dir, log.Name, age))
 		if errors.Is(err, fs.ErrNotExist) && age > 0 {
 			return -1
 		}

@@ -1,8 +1,6 @@
 package explain
 
 import (
-	"fmt"
-
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/spec"
@@ -47,7 +45,7 @@ func (t *setTracer) unconfirmedLeaver(name string) *problem {
 	p := t.entry(t.ref, reasonLeaveUnconfirmed, func(p *problem) {
 		p.Severity = api.SeverityWarning
 		p.verb = verb{"may still be listed by its program", "may still be listed by their program"}
-		p.Message = "a scale-down has removed the member, but no leave hook has succeeded for it. If the program still lists it, the next drain or rollout can end the quorum"
+		p.Message = "a scale-down has removed the member, but no leave hook has succeeded for it. " + state.LeaverRisk
 		p.Next = "add an afterLeave hook that removes the member, or remove it with the program's own tools and confirm that"
 		p.offer(t.command("confirm-members " + t.ref.Name))
 	})
@@ -62,9 +60,8 @@ func LeaverWarnings(v *state.View, s *state.Set) (warnings []string) {
 	}
 	for _, l := range s.Gone {
 		if v.NeedsConfirmation(s, l) {
-			warnings = append(warnings, fmt.Sprintf("the removed member %s may still be listed by its program, so stopping another member can end the quorum. "+
-				"Remove it with the program's own tools, and run: %s",
-				spec.MemberName(s.Meta.Name, l.Ordinal), spec.WithNamespace("supctl confirm-members "+s.Meta.Name, s.Meta.Namespace)))
+			name := spec.MemberName(s.Meta.Name, l.Ordinal)
+			warnings = append(warnings, "the removed member "+name+" may still be listed by its program. "+v.LeaverAdvice(s))
 		}
 	}
 	return warnings

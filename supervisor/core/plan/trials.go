@@ -23,7 +23,7 @@ func (p *planner) trialsOf(w *setPlan) *trialCount {
 
 	count := &trialCount{isRepair: p.view.InRepair(w.set)}
 	for _, leaver := range w.set.Gone {
-		if leaver.Untried == w.set.Revision && !leaver.RanOnLeave {
+		if w.set.LeftOnTrial(leaver) {
 			count.removed++
 		}
 	}

@@ -88,12 +88,12 @@ func TrimKept(path string, limit int64) error {
 	var sum int64
 	for n := 1; n <= Kept; n++ {
 		var st unix.Stat_t
-		err := unix.Lstat(keptPath(path, n), &st)
+		err := unix.Lstat(KeptPath(path, n), &st)
 		if errors.Is(err, unix.ENOENT) {
 			continue
 		}
 		if err != nil {
-			return &os.PathError{Op: "stat", Path: keptPath(path, n), Err: err}
+			return &os.PathError{Op: "stat", Path: KeptPath(path, n), Err: err}
 		}
 
 		sum += min(st.Size, st.Blocks*512)
@@ -101,10 +101,10 @@ func TrimKept(path string, limit int64) error {
 		case sum <= limit:
 			continue
 		case n == 1: // it grew faster than it was checked
-			err = punchKept(keptPath(path, n), &st, limit)
+			err = punchKept(KeptPath(path, n), &st, limit)
 			sum = limit
 		default:
-			err = removeLog(keptPath(path, n))
+			err = removeLog(KeptPath(path, n))
 		}
 		if err != nil {
 			return err
@@ -130,8 +130,8 @@ func BlockSize(st *unix.Stat_t) int64 { return max(int64(st.Blksize), 4096) }
 // DropOldest removes the oldest log of an earlier start to make room, and reports whether there was one.
 func DropOldest(path string) bool {
 	for n := Kept; n >= 1; n-- {
-		if _, err := os.Lstat(keptPath(path, n)); err == nil {
-			return removeLog(keptPath(path, n)) == nil
+		if _, err := os.Lstat(KeptPath(path, n)); err == nil {
+			return removeLog(KeptPath(path, n)) == nil
 		}
 	}
 	return false

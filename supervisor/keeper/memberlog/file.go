@@ -47,7 +47,7 @@ func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(er
 // rotate moves each log to the next number, with its index.
 func rotate(path string) error {
 	for n := Kept - 1; n >= 0; n-- {
-		from, to := keptPath(path, n), keptPath(path, n+1)
+		from, to := KeptPath(path, n), KeptPath(path, n+1)
 		err := os.Rename(from, to)
 		if errors.Is(err, os.ErrNotExist) {
 			continue

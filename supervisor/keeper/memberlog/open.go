@@ -25,7 +25,8 @@ type Options struct {
 	Timestamps bool
 }
 
-func keptPath(path string, n int) string {
+// KeptPath returns the name of the log at path after n rotations.
+func KeptPath(path string, n int) string {
 	if n == 0 {
 		return path
 	}
@@ -44,7 +45,7 @@ func Open(path string, o Options) (io.ReadCloser, error) {
 	if o.Previous {
 		newest = 1
 	}
-	st, err := os.Stat(keptPath(l.path, newest))
+	st, err := os.Stat(KeptPath(l.path, newest))
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +175,7 @@ func (l *reader) nextLocked() (*os.File, error) {
 
 	oldest := -1
 	for i := 0; i <= Kept; i++ {
-		at, err := os.Stat(keptPath(l.path, i))
+		at, err := os.Stat(KeptPath(l.path, i))
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
@@ -194,16 +195,16 @@ func (l *reader) nextLocked() (*os.File, error) {
 	if oldest < 0 {
 		return nil, nil
 	}
-	return openIfExists(keptPath(l.path, oldest)) // ours was deleted: continue with the oldest remaining log
+	return openIfExists(KeptPath(l.path, oldest)) // ours was deleted: continue with the oldest remaining log
 }
 
 // followerLocked opens the file after ours, which is at i, unless a rotation is in progress.
 func (l *reader) followerLocked(ours os.FileInfo, i int) (*os.File, error) {
-	f, err := openIfExists(keptPath(l.path, i-1))
+	f, err := openIfExists(KeptPath(l.path, i-1))
 	if f == nil || err != nil {
 		return nil, err
 	}
-	if at, err := os.Stat(keptPath(l.path, i)); err != nil || !os.SameFile(ours, at) {
+	if at, err := os.Stat(KeptPath(l.path, i)); err != nil || !os.SameFile(ours, at) {
 		return nil, f.Close() // it moved meanwhile, so f may not be the next
 	}
 	return f, nil

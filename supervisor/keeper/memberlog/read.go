@@ -105,7 +105,7 @@ func (l *reader) begin(newest int, o *Options) error {
 	first := newest
 	if !o.Since.IsZero() && !o.Previous {
 		for n := newest + 1; n <= Kept; n++ {
-			st, err := os.Stat(keptPath(l.path, n))
+			st, err := os.Stat(KeptPath(l.path, n))
 			if errors.Is(err, os.ErrNotExist) {
 				continue
 			}
@@ -121,7 +121,7 @@ func (l *reader) begin(newest int, o *Options) error {
 
 	want := o.Tail
 	for n := newest; ; n++ {
-		f, err := os.Open(keptPath(l.path, n))
+		f, err := os.Open(KeptPath(l.path, n))
 		if errors.Is(err, os.ErrNotExist) && n > newest && n < first {
 			continue
 		}
@@ -137,7 +137,7 @@ func (l *reader) begin(newest int, o *Options) error {
 		l.file = f
 		l.at = 0
 		l.skip = false
-		if err := l.placeLocked(keptPath(l.path, n), o, &want); err != nil {
+		if err := l.placeLocked(KeptPath(l.path, n), o, &want); err != nil {
 			return err
 		}
 		tailFound := o.Tail < 0 || (o.Tail > 0 && want <= 0)

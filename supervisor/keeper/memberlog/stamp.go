@@ -17,7 +17,7 @@ func (l *reader) stampLocked(data []byte) error {
 	var marks []mark
 	for n := 0; n <= Kept && len(marks) == 0; n++ { // the file may have been renamed since it was opened
 		var err error
-		if marks, err = readIndex(keptPath(l.path, n), st.Ino, st.Size); err != nil {
+		if marks, err = readIndex(KeptPath(l.path, n), st.Ino, st.Size); err != nil {
 			return err
 		}
 	}
