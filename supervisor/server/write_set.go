@@ -372,8 +372,11 @@ func (s *Server) deleteMember(w http.ResponseWriter, r *http.Request) error {
 	if err := s.refuseIfMatch(r); err != nil {
 		return err
 	}
-	s.warnForced(w, s.opts.Store.View(), r.PathValue("ns"), set, func(m *state.Member) bool { return m.Ordinal == ordinal })
-	return s.proposeAndAnswer(w, r, &state.DeleteMember{Namespace: r.PathValue("ns"), Set: set, Ordinal: ordinal})
+
+	v, ns := s.opts.Store.View(), r.PathValue("ns")
+	warn(w, explain.LeaverWarnings(v, v.Set(ns, set))...)
+	s.warnForced(w, v, ns, set, func(m *state.Member) bool { return m.Ordinal == ordinal })
+	return s.proposeAndAnswer(w, r, &state.DeleteMember{Namespace: ns, Set: set, Ordinal: ordinal})
 }
 
 func (s *Server) restartMember(w http.ResponseWriter, r *http.Request) error {

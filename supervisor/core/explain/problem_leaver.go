@@ -53,13 +53,13 @@ func (t *setTracer) unconfirmedLeaver(name string) *problem {
 	return p
 }
 
-// LeaverWarnings repeats the entry of unconfirmedLeaver for a command that can stop members, because that command does not wait.
+// LeaverWarnings names the removed members for which no leave hook has succeeded. It is for every command that can stop a member.
 func LeaverWarnings(v *state.View, s *state.Set) (warnings []string) {
 	if s == nil || s.Deleting {
 		return nil
 	}
 	for _, l := range s.Gone {
-		if v.NeedsConfirmation(s, l) {
+		if !l.RanOnLeave && v.Supports(state.LeaveRecords) {
 			name := spec.MemberName(s.Meta.Name, l.Ordinal)
 			warnings = append(warnings, "the removed member "+name+" may still be listed by its program. "+v.LeaverAdvice(s))
 		}

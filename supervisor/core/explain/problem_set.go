@@ -96,8 +96,8 @@ func (t *setTracer) addOwnMembers() {
 func (t *setTracer) addWait(w spec.Wait) {
 	m := t.View.MemberNamed(t.ref.Namespace, w.Subject)
 	p := t.causes[w.Subject]
-	hasOwnCause := w.Reason == spec.ReasonFrozen || w.Reason == spec.ReasonOnLeaveFailed // the hook may be why the member is unhealthy
-	if p == nil || hasOwnCause {
+	isFailedHook := spec.MomentOfReason(w.Reason) == spec.OnRequest // that may be why the member is unhealthy
+	if p == nil || w.Reason == spec.ReasonFrozen || isFailedHook {
 		p = t.waitCause(w)
 	}
 	switch n := t.nodeOf(m); {

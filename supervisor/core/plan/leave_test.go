@@ -327,3 +327,16 @@ func TestUnhealthyLeaverDoesNotHideItsFailingHook(t *testing.T) {
 		}
 	}
 }
+
+func TestScaleUpDoesNotHideAFailingAfterLeave(t *testing.T) {
+	t.Parallel()
+	b := losing(t, spec.HookAfterLeave)
+	b.expect("drop 3", "afterLeave 0")
+	b.answer(0, spec.HookFailed)
+	b.scale(4)
+	b.expect("reserve 3@n4")
+
+	if got := fmt.Sprintf("%+v", b.problems()); !strings.Contains(got, "supctl logs web-0 -c hook-afterLeave") {
+		t.Errorf("got the problems %s, want the hook's failure with the command for its log", got)
+	}
+}
