@@ -46,6 +46,8 @@ type Assessment struct {
 	// they would resume if the host kept running.
 	WhyNoFailover string
 	OnlyHostLoss  bool
+	// OnlyLibraries means that a replica would take over, but could not run every statement.
+	OnlyLibraries bool
 
 	// Streaming names the replicas that are confirmed to stream and are not shutting down. Lagging names those of them that are far behind in applying.
 	Streaming, Lagging []string
@@ -108,7 +110,11 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	whyUnfit := cmp.Or(x.whyWeakened(), a.WhyNoElection, x.whyReplicaUnfit())
 	a.WhyNoSuccessor = cmp.Or(whyUnfit, x.whyNoneStreams(a.Streaming), x.whyReplicaImpaired(), x.whyTooFarBehind(a), x.whySlotsWouldBeLost(a))
 	a.WhyNoFailover = cmp.Or(whyUnfit, x.whyFrozen(), x.whyNoneStreams(a.Streaming), x.whyCommitsWouldWait(a.Streaming),
-		x.whyReplicaImpaired(), x.whyAllAreFull(), a.whyAllLag(), x.whyAllLackLibraries())
+		x.whyReplicaImpaired(), x.whyAllAreFull(), a.whyAllLag())
+	if a.WhyNoFailover == "" {
+		a.WhyNoFailover = x.whyAllLackLibraries(a.Streaming)
+		a.OnlyLibraries = a.WhyNoFailover != ""
+	}
 	if a.WhyNoFailover == "" {
 		a.WhyNoFailover = x.whyHostIsNeeded()
 		a.OnlyHostLoss = a.WhyNoFailover != ""

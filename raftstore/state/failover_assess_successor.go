@@ -111,8 +111,11 @@ func (x assessor) whyAllAreFull() string {
 }
 
 // whyAllLackLibraries objects if no replica could run everything that the primary runs. It never delays a change of primary.
-func (x assessor) whyAllLackLibraries() (why string) {
+func (x assessor) whyAllLackLibraries(streaming []string) (why string) {
 	for _, m := range slices.Backward(x.view.replicasOf(x.set)) {
+		if wouldLose := len(streaming) > 0 && !slices.Contains(streaming, m.Name()); wouldLose {
+			continue
+		}
 		missing := m.LibrariesBehind(x.primary)
 		if len(missing) == 0 {
 			return ""

@@ -291,6 +291,10 @@ func (t *setTracer) addNoFailover(a state.Assessment) {
 		if len(a.Lost) > 0 && a.Lost[0].WhyKept == "" {
 			p.Next = comingExclusion(a.Lost[0]) + ". A failover then no longer waits for that replica"
 		}
+		if a.OnlyLibraries {
+			p.Message = "if the primary " + r.Primary + " fails, some statements fail on its successor. " + human.Capitalize(r.Message)
+			p.Next = "install the packages of those libraries on the replicas' nodes"
+		}
 		if r.NeedsPrimaryHost {
 			p.Next = "a failover becomes possible when enough other voters are running. supd automatically replaces a voter that has left, if another node can vote"
 		}

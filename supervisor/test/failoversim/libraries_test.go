@@ -42,6 +42,7 @@ func TestMissingLibrariesAreReportedButDelayNoFailover(t *testing.T) {
 	t.Parallel()
 	w := lackingLibrary(t, 1, 2)
 	w.wantNoFailover(t, "Node n1 lacks postgis-3")
+	w.wantEntry(t, api.SeverityWarning, "some statements fail on its successor")
 
 	w.powerOff(w.hostOf(0))
 	w.wantSuccessor(t, 1)
@@ -73,4 +74,15 @@ func TestOnlyTheDrainOfThePrimaryWarnsOfMissingLibraries(t *testing.T) {
 			t.Errorf("the drain of %s: got the warnings %q, want one about the library: %t", node, got, want)
 		}
 	}
+}
+
+func TestTheLibrariesOfAReplicaThatDoesNotStreamDoNotCount(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 4})
+	for _, ordinal := range []int{1, 2} {
+		w.hostOf(ordinal).database().notices = state.LibrariesNotice + " postgis-3\n"
+	}
+	w.hostOf(3).database().source = ""
+	w.wait(t, 3*time.Second)
+	w.wantNoFailover(t, "Node n1 lacks postgis-3")
 }

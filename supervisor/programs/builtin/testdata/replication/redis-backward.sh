@@ -60,7 +60,7 @@ complete 0 1
 
 step "a copy of the whole volume reports less than the primary had saved, and the original does not"
 saved() {
-  reports 0 saved >/dev/null
+  eventually reports 0 saved
   sed -E 's/.*saved=([0-9]+).*/\1/' "$top/last"
 }
 restart_detached() {
