@@ -84,3 +84,9 @@ func (s *Store) Freeze() (thaw func()) {
 	s.disk.before.Store(new(func() { <-thawed }))
 	return sync.OnceFunc(func() { close(thawed) })
 }
+
+// ReplicateTo sends a server an empty request that follows the first entry, through Raft's transport.
+func (s *Store) ReplicateTo(id, addr string) error {
+	request := &raft.AppendEntriesRequest{Term: s.Term(), PrevLogEntry: 1}
+	return transport{s.trans, s}.AppendEntries(raft.ServerID(id), raft.ServerAddress(addr), request, new(raft.AppendEntriesResponse))
+}

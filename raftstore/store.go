@@ -147,6 +147,7 @@ type Store struct {
 	batcher     batcher
 	recent      recentResults
 	acks        acks
+	replies     acks // also has the heartbeats that a server has rejected for its higher term
 	verifying   verifications
 	opening     time.Time // when the Store was created
 
@@ -187,6 +188,7 @@ func newStore(o Options) *Store {
 		changed:       make(chan struct{}),
 		leaderChanged: make(chan struct{}),
 		acks:          acks{latest: map[string]ack{}},
+		replies:       acks{latest: map[string]ack{}},
 		nudges:        make(chan struct{}, 1),
 		hangups:       make(chan struct{}, 1),
 		troubled:      make(chan struct{}, 1),

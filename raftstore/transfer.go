@@ -62,6 +62,13 @@ func (t *transfers) end(id raft.ServerID, err error, now time.Time) {
 	}
 }
 
+// awaits reports whether Raft may be waiting for the replication to a server, to finish or abandon a transfer.
+func (t *transfers) awaits(id raft.ServerID, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.target == string(id) || now.Before(t.failed[id].Add(transferPause))
+}
+
 // answered records the result of a proposal, to detect a hung transfer.
 func (t *transfers) answered(err error, now time.Time) {
 	t.mu.Lock()

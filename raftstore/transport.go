@@ -29,10 +29,41 @@ func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *r
 
 	sent := time.Now()
 	err := t.NetworkTransport.AppendEntries(id, to, req, resp)
-	if heartbeat && err == nil && resp.Success {
-		t.store.acks.note(string(id), ack{req.Term, sent})
+	if heartbeat && err == nil {
+		t.store.replies.note(string(id), ack{req.Term, sent})
+		if resp.Success {
+			t.store.acks.note(string(id), ack{req.Term, sent})
+		}
+	}
+	if !heartbeat && err != nil {
+		t.store.awaitReturn(id, req.Term, sent)
 	}
 	return err
+}
+
+// returnPatience is the longest time for which awaitReturn holds a failure back.
+const returnPatience = 2 * time.Minute
+
+// awaitReturn delays the report of a failed replication until the server answers a heartbeat again. Raft doubles its pause after each
+// failure, so a rebooted host would otherwise wait up to ten seconds for the entries that start its members.
+func (s *Store) awaitReturn(id raft.ServerID, term uint64, failed time.Time) {
+	poll := time.NewTicker(s.opts.Heartbeat / 4)
+	defer poll.Stop()
+
+	for time.Since(failed) < returnPatience {
+		current, leads := s.Leading()
+		isReplicated := leads && current == term && slices.ContainsFunc(s.Servers(), func(srv Server) bool { return srv.ID == string(id) })
+		hasReturned := s.replies.of(string(id)).sent.After(failed)
+		if !isReplicated || hasReturned || s.transfers.awaits(id, time.Now()) {
+			return
+		}
+
+		select {
+		case <-poll.C:
+		case <-s.stopped:
+			return
+		}
+	}
 }
 
 // awaitHeartbeat returns when the next heartbeat to a server is due. A voter's is due as soon as a Verify needs it.
