@@ -107,7 +107,8 @@ func (m memberControl) start(ctx context.Context) error {
 		patience = bootPatience
 	}
 	var told string
-	for began, pause := time.Now(), time.Duration(0); retry.Pause(ctx, pause); {
+	job := startJob{began: time.Now(), patience: patience}
+	for pause := time.Duration(0); retry.Pause(ctx, pause); {
 		progress := m.readProgress(ctx, api, k)
 		if progress.isReady {
 			return nil
@@ -116,29 +117,63 @@ func (m memberControl) start(ctx context.Context) error {
 			fmt.Fprintf(m.stdout, "Member %s stays down, because this node is drained. It starts after supctl node uncordon.\n", m.member)
 			return nil
 		}
-		if progress.why != told && time.Since(began) > time.Second {
+		if progress.why != told && time.Since(job.began) > time.Second {
 			told = progress.why
 			fmt.Fprintf(m.stdout, "Waiting for member %s: %s\n", m.member, told)
 		}
 
-		pause = min(max(pollEvery, time.Since(began)/10), time.Second)
-		if progress.hasFailed || (!progress.isWorking && time.Since(began) > patience) {
-			m.failStart(ctx, progress.why)
+		if err := m.answer(ctx, &job, progress); err != nil && ctx.Err() == nil {
+			fmt.Fprintf(m.stderr, "warning: %v\n", err)
+		}
+		pause = min(max(pollEvery, time.Since(job.began)/10), time.Second)
+		if job.isCanceled {
 			pause = 2 * time.Second
 		}
 	}
 	return nil
 }
 
-func (m memberControl) failStart(ctx context.Context, why string) {
-	wasWaiting, err := takeover.CancelStart(ctx, m.service)
-	if wasWaiting {
+// startJob is one systemctl start. systemd runs no new command for a unit that is still activating, so one command serves several.
+type startJob struct {
+	began    time.Time
+	patience time.Duration
+	// isRetry means that an earlier job has failed, and the user may have corrected the cause since.
+	isRetry    bool
+	isCanceled bool
+}
+
+// needsFreshStart reports whether the member must skip its backoff, and read its environment files again.
+// A server that is running may be recovering, so it is left alone.
+func (j startJob) needsFreshStart(p startProgress) bool {
+	return j.isRetry && p.hasExited && (p.isDown || p.exitedAt.After(j.began))
+}
+
+func (j startJob) hasFailed(p startProgress, now time.Time) bool {
+	hasTimedOut := !p.isWorking && now.Sub(j.began) > j.patience
+	return p.isUnwanted || hasTimedOut || (p.hasExited && !j.isRetry)
+}
+
+// answer acts on the job of a member that is not ready.
+func (m memberControl) answer(ctx context.Context, job *startJob, progress startProgress) error {
+	switch {
+	case job.isCanceled:
+		id, err := takeover.WaitingStart(ctx, m.service)
+		if id != "" {
+			*job = startJob{began: time.Now(), patience: unitPatience, isRetry: true}
+		}
+		return err
+	case job.needsFreshStart(progress):
+		// systemd merges the waiting start into this restart. The job mode keeps it from replacing a stop.
+		_, err := takeover.Systemctl(ctx, "try-restart", "--no-block", "--job-mode=fail", m.service)
+		return err
+	case job.hasFailed(progress, time.Now()):
 		fmt.Fprintf(m.stderr, "Member %s is not ready: %s. It starts automatically once it can. For details, run: %s\n",
-			m.member, why, spec.WithNamespace("supctl explain "+m.member, m.namespace))
+			m.member, progress.why, spec.WithNamespace("supctl explain "+m.member, m.namespace))
+		err := takeover.CancelStart(ctx, m.service)
+		job.isCanceled = err == nil
+		return err
 	}
-	if err != nil && ctx.Err() == nil {
-		fmt.Fprintf(m.stderr, "warning: %v\n", err)
-	}
+	return nil
 }
 
 func (m memberControl) readProgress(ctx context.Context, api *client.Client, k *keeper.Client) startProgress {
@@ -150,7 +185,7 @@ func (m memberControl) readProgress(ctx context.Context, api *client.Client, k *
 		member, _, err = client.Get[spec.Member](ctx, api, client.Members, m.namespace, m.member, client.ReadOptions{Consistent: true})
 	}
 	if err != nil {
-		return startProgress{why: err.Error(), hasFailed: spec.CodeOf(err) == spec.CodeNotFound}
+		return startProgress{why: err.Error(), isUnwanted: spec.CodeOf(err) == spec.CodeNotFound}
 	}
 	table, err := k.List(ctx, 0)
 	if err != nil {
@@ -180,7 +215,12 @@ func (m memberControl) readProgress(ctx context.Context, api *client.Client, k *
 
 // startProgress is how far a member has come in its start.
 type startProgress struct {
-	isReady, hasFailed bool
+	isReady bool
+	// isUnwanted means that the member was stopped or deleted with supctl.
+	isUnwanted bool
+	// hasExited means that a process has exited since the member's start, and isDown that it is not running again.
+	hasExited, isDown bool
+	exitedAt          time.Time
 	// isDrained ends the start without a server, because hosts are drained for the package upgrades and boots that start units.
 	isDrained bool
 	// isWorking means that the current stage has a timeout of its own.
@@ -202,10 +242,12 @@ func judgeStart(member *spec.Member, isLocal bool, processes []keeper.Status) st
 		progress.why = "the cluster has not recorded its last stop"
 	}
 	progress.isWorking = slices.Contains([]string{spec.ReasonInit, spec.ReasonStartupPending, spec.ReasonPostStartPending}, status.Reason)
-	progress.hasFailed = status.Stopped != nil
+	progress.isUnwanted = status.Stopped != nil
 	for _, s := range processes {
-		if hasExited := s.Restarts > 0 || s.State == keeper.Backoff || s.State == keeper.Failed; hasExited && s.State != keeper.Stopped {
-			progress.hasFailed, progress.why = true, "process "+s.Process+" has exited"
+		isDown := s.State == keeper.Backoff || s.State == keeper.Failed
+		if isDown || (s.Restarts > 0 && s.State != keeper.Stopped) {
+			progress.hasExited, progress.why = true, "process "+s.Process+" has exited"
+			progress.isDown, progress.exitedAt = isDown, s.LastExit.At
 		}
 	}
 	return progress

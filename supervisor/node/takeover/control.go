@@ -219,13 +219,21 @@ func (r *Record) isMasked() bool {
 	return err == nil && target == os.DevNull
 }
 
-// CancelStart makes a waiting systemctl start fail, and leaves the unit activating. It reports whether one was waiting.
-func CancelStart(ctx context.Context, service string) (bool, error) {
+// WaitingStart returns the ID of the unit's start job, or "" if it has none.
+func WaitingStart(ctx context.Context, service string) (string, error) {
 	jobs, err := Systemctl(ctx, "list-jobs", "--no-legend", "--full", service)
 	job := strings.Fields(jobs) // ID, unit, type and state
 	if err != nil || len(job) < 3 || job[2] != "start" {
-		return false, err
+		return "", err
 	}
-	_, err = Systemctl(ctx, "cancel", job[0])
-	return true, err
+	return job[0], nil
+}
+
+// CancelStart makes a waiting systemctl start fail, and leaves the unit activating.
+func CancelStart(ctx context.Context, service string) error {
+	id, err := WaitingStart(ctx, service)
+	if id != "" {
+		_, err = Systemctl(ctx, "cancel", id)
+	}
+	return err
 }

@@ -111,6 +111,11 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "systemctl kill -s HUP ledger && rm /srv/out/broken")
 	h.until(1, "systemctl is-active ledger && pgrep -x ledger")
 
+	// A repeated start fails while the cause remains, and then succeeds with the corrected environment file.
+	h.failsWith(1, "echo TYPO=1 >/run/once && systemctl restart ledger", "canceled")
+	h.failsWith(1, "systemctl start ledger", "canceled")
+	h.must(1, "echo TYPO= >/run/once && systemctl start ledger && pgrep -x ledger")
+
 	// A drained host finishes a package's restart and a boot.
 	h.must(1, "systemctl restart ledger && supctl node drain h1 --wait && timeout 30 deb-systemd-invoke restart ledger.service")
 	h.doInLab("off", "1")

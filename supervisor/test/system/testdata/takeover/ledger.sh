@@ -11,6 +11,7 @@ echo "OWNER=$(hostname)" >/etc/default/ledger
 install /dev/stdin /usr/local/bin/ledger <<'END'
 #!/bin/sh
 [ ! -e /srv/out/broken ] || exit 1
+[ -z "$TYPO" ] || exit 1
 exec 8>/srv/out/lock
 flock -n 8 || echo "two copies ran" >>/srv/out/faults
 [ "$(wc -l </srv/ledger/starts)" -ge "$(wc -l </srv/out/starts)" ] || echo "data was missing" >>/srv/out/faults
