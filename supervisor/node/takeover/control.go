@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+
+	"supd/supervisor/sys/durable"
 )
 
 // ControlCommand is the command of supd that an imported unit runs in place of its server.
@@ -26,6 +28,7 @@ const NoteCommand = "note-shutdown"
 const controlText = `# supd runs this service as member %[1]s. To return it to systemd, run: supd import --unit %[2]s --undo
 [Unit]
 After=supd.service supd-members.service supd-keeper.service
+Wants=%[6]s
 ConditionPathExists=
 AssertPathExists=
 StartLimitIntervalSec=0
@@ -74,6 +77,41 @@ StandardOutput=journal
 StandardError=journal
 `
 
+// stopperText is a unit that stops the member if the service is masked or its file is gone. systemd then forgets the service's
+// drop-ins, but its stop still waits for this unit. Otherwise, the service stops the member, after its dependents.
+const stopperText = `[Unit]
+Description=Stop of supd's member if %[1]s is masked
+DefaultDependencies=no
+PartOf=%[1]s
+After=%[1]s
+StartLimitIntervalSec=0
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+TimeoutSec=infinity
+ExecStop=-:%[2]s %[3]s
+ExecStop=-:%[2]s %[4]s
+ExecStop=:%[2]s %[5]s
+`
+
+// unlessLoaded is a script that runs its arguments if the unit $0 is masked or missing.
+const unlessLoaded = `case $(systemctl show -P LoadState "$0") in masked | not-found) exec "$@" ;; esac`
+
+// stopper is the unit with stopperText.
+func (r *Record) stopper() string { return "supd-stop-" + strings.ReplaceAll(r.Service(), "@", ":") }
+
+// retireStopper keeps the stopper from staying active without its file.
+func (r *Record) retireStopper(ctx context.Context) error {
+	if _, err := os.Stat(unitsDir + r.stopper()); err != nil {
+		return ignoreMissing(err)
+	}
+	if _, err := Systemctl(ctx, "stop", r.stopper()); err != nil {
+		return err
+	}
+	return remove(unitsDir + r.stopper())
+}
+
 // membersCgroup is the cgroup that supd's units give the keeper.
 const membersCgroup = "/sys/fs/cgroup/system.slice/supd-cgroup.service"
 
@@ -99,7 +137,12 @@ func (r *Record) Control(ctx context.Context, p Programs) error {
 	if canReload == "yes" {
 		reload = "ExecReload=+:" + control + " reload\n"
 	}
-	return reloadAfter(ctx, r.writeDropIns(fmt.Sprintf(controlText, r.Member(), r.Unit, control, reload, stopCommands(control+" stop", note, halt))))
+
+	closeGate := control + " stop"
+	guard := commandLine("/bin/sh", "-c", unlessLoaded, r.Service())
+	stopper := fmt.Appendf(nil, stopperText, r.Service(), guard, closeGate, note, halt)
+	dropIn := fmt.Sprintf(controlText, r.Member(), r.Unit, control, reload, stopCommands(closeGate, note, halt), r.stopper())
+	return reloadAfter(ctx, durable.WriteFile(unitsDir+r.stopper(), stopper, 0o644), r.writeDropIns(dropIn))
 }
 
 // stopRounds is how often the unit repeats its stop. systemctl kill ends the current command, and systemd reports the stop as

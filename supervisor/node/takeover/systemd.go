@@ -122,7 +122,7 @@ func (r *Record) Unblock(ctx context.Context, socket string) error {
 	if err != nil {
 		return err
 	}
-	return reloadAfter(ctx, r.Gate(socket).Remove(), remove(r.settingsFile()),
+	return reloadAfter(ctx, r.retireStopper(ctx), r.Gate(socket).Remove(), remove(r.settingsFile()),
 		remove(r.mounterLink()), remove(unitsDir+r.mounter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
 }
 

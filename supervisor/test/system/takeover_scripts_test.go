@@ -116,6 +116,11 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.failsWith(1, "systemctl start ledger", "canceled")
 	h.must(1, "echo TYPO= >/run/once && systemctl start ledger && pgrep -x ledger")
 
+	// A stop reaches the server although systemd has forgotten the unit's commands.
+	h.must(1, "mv /etc/systemd/system/ledger.service . && systemctl daemon-reload && systemctl stop ledger && ! pgrep -x ledger")
+	h.must(1, "mv ledger.service /usr/lib/systemd/system && systemctl reenable ledger && systemctl start ledger")
+	h.must(1, "systemctl mask --now ledger && ! pgrep -x ledger && systemctl unmask ledger")
+
 	// A drained host finishes a package's restart and a boot.
 	h.must(1, "systemctl restart ledger && supctl node drain h1 --wait && timeout 30 deb-systemd-invoke restart ledger.service")
 	h.doInLab("off", "1")
