@@ -30,7 +30,11 @@ func (m *unitMove) moveIn(ctx context.Context) error {
 	}
 	if m.Phase == takeover.Imported {
 		fmt.Fprintf(m.stdout, "%s was already imported as member %s.\n", m.Service(), m.Member())
-		return m.perform(ctx, takeover.Imported, append(m.blockSteps(), m.controlStep())) // restores the drop-ins, and accepts edits
+		return m.perform(ctx, takeover.Imported, []step{
+			{"Restore " + m.BlockFile(), m.block},
+			{"Make sure that systemd runs no second server", m.stop},
+			m.controlStep(), // also accepts edits
+		})
 	}
 	if m.Phase == "" {
 		if err := m.checkImport(ctx); err != nil {
@@ -55,11 +59,19 @@ func (m *unitMove) moveIn(ctx context.Context) error {
 	if err := m.Save(); err != nil {
 		return err
 	}
-	for _, d := range m.Dirs {
-		fmt.Fprintf(m.stdout, "The data is now in %s, and is mounted at %s. Disk snapshots, hard links and renames need the new path.\n", d.Data, d.Path)
-	}
+	printImportLimits(m.stdout, m.Record)
 	fmt.Fprintf(m.stdout, "%s now runs as member %s, and systemctl still controls it. To return it to systemd, run: %s\n", m.Service(), m.Member(), m.command("--undo"))
 	return nil
+}
+
+// printImportLimits names the host's scripts that need a change after an import.
+func printImportLimits(out io.Writer, r *takeover.Record) {
+	for _, d := range r.Dirs {
+		if d.Data != "" {
+			fmt.Fprintf(out, "The data is now in %s, and is mounted at %s. Disk snapshots, hard links and renames need the new path.\n", d.Data, d.Path)
+		}
+	}
+	fmt.Fprintln(out, "Scripts must stop the server with systemctl or supctl. After its own shutdown command or a signal, supd restarts it.")
 }
 
 // importSteps blocks the unit before its data leaves, and creates the member after the data has arrived.

@@ -92,3 +92,13 @@ func TestOnlyAReplacementMayDifferFromAnEditedDefinition(t *testing.T) {
 		}
 	}
 }
+
+func TestImportNamesTheScriptsThatMustChange(t *testing.T) {
+	var out strings.Builder
+	printImportLimits(&out, &takeover.Record{Dirs: []*takeover.Dir{{Path: "/srv/db", Data: "/pool/data"}, {Path: "/srv/moved"}}})
+
+	got := out.String()
+	if !strings.Contains(got, "/pool/data") || !strings.Contains(got, "supd restarts it") || strings.Contains(got, "/srv/moved") {
+		t.Errorf("got %q, want the real path of the local volume, and a warning about restarts", got)
+	}
+}

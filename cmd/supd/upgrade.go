@@ -94,6 +94,7 @@ func (h *hostSetup) convertImports(ctx context.Context) error {
 		}
 		h.changed = true
 		fmt.Fprintf(h.out, "systemctl now starts, stops and reloads member %s as %s\n", r.Member(), r.Service())
+		printImportLimits(h.out, r)
 	}
 	return err
 }
