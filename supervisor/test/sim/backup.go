@@ -75,6 +75,19 @@ func (a *agent) runBackups(t *tracked) {
 	}
 }
 
+// backupIsRunning reports whether a backup's command has yet to exit.
+func (w *World) backupIsRunning() bool {
+	if w.backups == nil {
+		return false
+	}
+	for _, run := range w.backups.runs {
+		if w.now < run.until {
+			return true
+		}
+	}
+	return false
+}
+
 // isBackupCommand reports whether the planner may propose c in a frozen cluster.
 func isBackupCommand(c state.Command) bool {
 	switch c.(type) {

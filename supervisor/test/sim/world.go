@@ -199,11 +199,13 @@ func (w *World) Walk(steps int) *Violation {
 
 	w.endFaults()
 	// Commands that are still in flight when the faults end also change the desired state.
-	least := settling
+	least, jumpAt := settling, recoveryRounds/3
 	for round := 0; round < least || !w.check.arrived(); round++ {
 		w.turn()
 		switch {
-		case round == recoveryRounds/3:
+		case round == jumpAt && w.backupIsRunning(): // the jump would interrupt the backup, and so be one more fault
+			jumpAt++
+		case round == jumpAt:
 			w.now += 2 * time.Hour // what was released is now gone, and so is every lease
 			if w.clocks != nil {
 				w.now += 2 * state.StepHold
