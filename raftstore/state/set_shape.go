@@ -62,6 +62,14 @@ func (v *View) ServiceOf(s *Set, m *Member) string {
 	return v.ShapeOf(s, m.Revision).Service
 }
 
+// WithoutLaterVolumes leaves out the volumes that were added after the member's start was ordered. A node that is slow to start the
+// member must not create them, because a takeover assumes that they have no directory.
+func (v *View) WithoutLaterVolumes(s *Set, m *Member, volumes []*Volume) []*Volume {
+	return xslices.Filter(volumes, func(vol *Volume) bool {
+		return !vol.Follows() || hasVolume(v.ShapeOf(s, m.Revision).Volumes, vol.Template)
+	})
+}
+
 // ServicesOf returns the services that govern a set: the one it names, and those that members of older revisions still
 // use.
 func (v *View) ServicesOf(s *Set) []string {

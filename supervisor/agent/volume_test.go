@@ -162,3 +162,21 @@ func TestMissingVolumeIsNeverRecreated(t *testing.T) {
 		w.want(0, spec.MemberRunning, true)
 	})
 }
+
+// A takeover assumes that such a volume has no directory.
+func TestLateStartCreatesNoVolumeThatWasAddedAfterItsOrder(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		w.put(nil, sleeper("main"))
+		w.reserve(1)
+		w.start(0)
+		w.put(withVolume, sleeper("main"))
+
+		defer w.running(nil)()
+		settle(2 * time.Second)
+		w.want(0, spec.MemberRunning, true)
+		if added := w.View().Volume("default", "data-web-0"); !added.Follows() {
+			t.Errorf("got %+v, want a volume without a directory", added)
+		}
+	})
+}

@@ -72,6 +72,7 @@ func PartOfMember(v *state.View, c *state.Cluster, m *state.Member, set *state.S
 			p.Newest = &r.Template
 		}
 		p.Service = v.ServiceOf(set, m)
+		p.Volumes = v.WithoutLaterVolumes(set, m, p.Volumes)
 		p.Rules = policy.Of(v, k.Namespace, set.Limited)
 		p.Duty = dutyOf(v, p)
 		p.ShellIsUnknown = v.ShellIsUnknown(set)
