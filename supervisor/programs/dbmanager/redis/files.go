@@ -258,6 +258,9 @@ func (m *member) checkOutdated(context.Context) error {
 			return err
 		}
 	}
+	if err := m.trimUnwrittenTail(); err != nil { // first, so that zeros in place of synced data count as a loss
+		return fmt.Errorf("cannot check the end of the append-only file: %w", err)
+	}
 	if err := m.markIfShrunk(role); err != nil {
 		return err
 	}

@@ -30,6 +30,16 @@ launch 1
 complete 1
 eventually reports 1 streaming=true
 
+step "a member starts although a power failure has left zeros at the end of its file"
+stop 1
+for file in "$files"/*.incr.aof; do
+  printf '*3\r\n' >>"$file"
+  truncate -s +100000 "$file"
+done
+launch 1
+complete 1
+grep 'removing 100000 bytes' 1/log
+
 step "a replica that cannot load its file sets it aside, and copies the primary"
 stop 1
 for file in "$files"/*.incr.aof; do printf '\0\0\0*1\r\n' >>"$file"; done
