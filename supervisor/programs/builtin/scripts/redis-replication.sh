@@ -117,11 +117,13 @@ before_load() {
   copy_timeout=60 appendfsync=${conf[appendfsync]:-everysec} known_users=" default ${conf[users]} "
   if has '[0-9]+' "${conf[repl-timeout]}" && ((${conf[repl-timeout]} > copy_timeout)); then copy_timeout=${conf[repl-timeout]}; fi
   [ -z "${conf[unread]}" ] || appendfsync=no known_users='' # the configuration may choose anything
-  allow_slow_copies >>"$run/redis.conf"
-  tolerate_failed_snapshots >>"$run/redis.conf"
-  echo 'replica-ignore-maxmemory yes' >>"$run/redis.conf" # only the primary may evict keys
-  # Valkey's second channel sends SYNC, which account_rules omits. Redis does not know this directive.
-  [ -z "${conf[dual-channel-replication-enabled]}" ] || echo 'dual-channel-replication-enabled no' >>"$run/redis.conf"
+  {
+    allow_slow_copies
+    tolerate_failed_snapshots
+    echo 'replica-ignore-maxmemory yes' # only the primary may evict keys
+    # Valkey's second channel sends SYNC, which account_rules omits. Redis does not know this directive.
+    [ -z "${conf[dual-channel-replication-enabled]}" ] || echo 'dual-channel-replication-enabled no'
+  } >>"$run/redis.conf"
   print_setup | save "$run/setup"
 
   manage check-files
