@@ -16,9 +16,9 @@ import (
 	"supd/volumes"
 )
 
-// TestPowerChildRuns starts a member again and again. Each run ends with a stop, a shutdown or a crash. At random times,
+// TestRunsPowerChild starts a member again and again. Each run ends with a stop, a shutdown or a crash. At random times,
 // the child reports the claim that a copy of the directory would have.
-func TestPowerChildRuns(t *testing.T) {
+func TestRunsPowerChild(t *testing.T) {
 	dir, say := powertest.Child(t)
 	pools, c := powerPools(t, dir), inClass("fast", sample)
 	p := pools.For(c)
@@ -123,7 +123,7 @@ func (h runHistory) check(t *testing.T, dir string) error {
 func TestPowerCutWithOlderCopies(t *testing.T) {
 	t.Parallel()
 	powertest.Lives(t, powertest.Life{
-		Child: "TestPowerChildRuns", Cuts: 600, PerLife: 50, KillWithin: 200,
+		Child: "TestRunsPowerChild", Cuts: 600, PerLife: 50, KillWithin: 200,
 		Check: func(dir string, said []string) error { return rememberRuns(t, said).check(t, dir) },
 	})
 }
