@@ -90,12 +90,6 @@ func (m *member) describe(ctx context.Context, seen info) (manager.Report, error
 	}
 
 	report = append(report, details...)
-	saved, err := m.savedRank(role)
-	m.Tolerate(err, "cannot report the size of the append-only file")
-	if err == nil && saved > 0 {
-		report.Add("saved", saved)
-	}
-
 	refusal := m.testLogin(ctx, seen)
 	if err := m.Explain(ctx, refusal, m.disk); err != nil {
 		return nil, err
@@ -104,6 +98,12 @@ func (m *member) describe(ctx context.Context, seen info) (manager.Report, error
 
 	notice, err := m.findNotice(ctx)
 	report.Add("notice", cmp.Or(manager.OutsideReplicas(m.outsiders), notice))
+
+	saved, savedErr := m.savedRank(role)
+	m.Tolerate(savedErr, "cannot report the size of the append-only file")
+	if savedErr == nil && saved > 0 {
+		report.Add("saved", saved)
+	}
 	return report, err
 }
 
