@@ -101,7 +101,7 @@ func TestLabMovedDisk(t *testing.T) {
 	h.must(1, "supctl volume adopt data-db-0 && supctl start db && "+addRow+" && "+hasRows+"'h2 h3'")
 	h.must(1, "! supctl get volumes | grep -w h2")
 
-	// This time, nobody stops the member first.
+	// This time, the member is not stopped first.
 	carry(3, 2, "/mnt/bulk")
 	h.until(1, "supctl get member db-0 -o json | grep VolumeMissing && supctl explain db-0 | grep 'volume adopt data-db-0'")
 	h.must(1, "supctl volume adopt data-db-0 2>&1 | grep 'First run: supctl stop db-0'")
