@@ -157,8 +157,8 @@ func (j startJob) hasFailed(p startProgress, now time.Time) bool {
 func (m memberControl) answer(ctx context.Context, job *startJob, progress startProgress) error {
 	switch {
 	case job.isCanceled:
-		id, err := takeover.WaitingStart(ctx, m.service)
-		if id != "" {
+		waiting, err := takeover.JobOf(ctx, m.service)
+		if waiting.Type == "start" {
 			*job = startJob{began: time.Now(), patience: unitPatience, isRetry: true}
 		}
 		return err

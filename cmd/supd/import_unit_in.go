@@ -71,7 +71,6 @@ func printImportLimits(out io.Writer, r *takeover.Record) {
 			fmt.Fprintf(out, "The data is now in %s, and is mounted at %s. Disk snapshots, hard links and renames need the new path.\n", d.Data, d.Path)
 		}
 	}
-	fmt.Fprintln(out, "Scripts must stop the server with systemctl or supctl. After its own shutdown command or a signal, supd restarts it.")
 }
 
 // importSteps blocks the unit before its data leaves, and creates the member after the data has arrived.

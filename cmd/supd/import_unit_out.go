@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"supd/supervisor/client"
@@ -52,7 +53,10 @@ func (m *unitMove) undoSteps(accepted []string) (steps []step) {
 			steps = append(steps, step{"Move the data back to " + d.Path, func(context.Context) error { return m.returnDir(d) }})
 		}
 	}
-	steps = append(steps, step{"Unblock " + m.Service(), func(ctx context.Context) error { return m.Unblock(ctx, m.cfg.Socket) }})
+	unblock := func(ctx context.Context) error {
+		return m.Unblock(ctx, m.cfg.Socket, filepath.Dir(m.cfg.KeeperSocket()))
+	}
+	steps = append(steps, step{"Unblock " + m.Service(), unblock})
 	if m.Ran {
 		start := m.startUnit
 		if precedesImport := m.Phase == takeover.Undoing && !m.flags.undo; precedesImport {

@@ -88,11 +88,32 @@ func (c *conversion) supervision(p *spec.Process) {
 	} else if longest > 0 {
 		p.Restart.Backoff.Max = new(spec.Duration(max(time.Second, longest)))
 	}
-	for _, d := range c.words("RestartPreventExitStatus") {
+	p.Restart.NeverOn = c.exitStatuses("RestartPreventExitStatus")
+}
+
+func (c *conversion) exitStatuses(key string) (statuses []int) {
+	for _, d := range c.words(key) {
 		if status, isValid := lastValid(c, []directive{d}, between(0, 255)); isValid {
-			p.Restart.NeverOn = append(p.Restart.NeverOn, status)
+			statuses = append(statuses, status)
 		}
 	}
+	return statuses
+}
+
+// FinalStatuses returns the exit statuses that mean a clean shutdown, after which systemd leaves the server down. It returns nil
+// if there are none. The arguments are those of ServiceSettings.
+func FinalStatuses(listing, omittedDropIn string) []int {
+	c := parseListing(listing, omittedDropIn)
+	restart := c.last("Restart").value
+	if restart == "always" || restart == "on-success" {
+		return nil
+	}
+	if c.isInitScript() { // its wrapper also exits with 0 after a crash
+		return nil
+	}
+
+	restarted := c.exitStatuses("RestartForceExitStatus")
+	return slices.DeleteFunc(append(c.exitStatuses("SuccessExitStatus"), 0), func(status int) bool { return slices.Contains(restarted, status) })
 }
 
 func (c *conversion) initSteps(p spec.Process) {

@@ -3,8 +3,6 @@ package daemon
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"supd/configs"
@@ -32,12 +30,11 @@ func (d *Daemon) membersStopNext(ctx context.Context) bool {
 
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // a busy systemd must not use up the lease of a restart
 	defer cancel()
-	job, err := takeover.Systemctl(ctx, "list-jobs", "--no-legend", "supd-members.service")
+	job, err := takeover.JobOf(ctx, "supd-members.service")
 	if err != nil {
 		d.log.Warn("cannot determine whether this host is shutting down, so its primaries keep their roles", "err", err)
 	}
-	columns := strings.Fields(job)
-	return slices.Contains(columns, "stop") || slices.Contains(columns, "restart")
+	return job.Type == "stop" || job.Type == "restart"
 }
 
 // leaveHost announces the shutdown of this host, and waits while the cluster moves its roles and addresses to other nodes.

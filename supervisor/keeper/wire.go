@@ -74,6 +74,8 @@ type Settings struct {
 	BackoffMax   time.Duration `json:"backoffMax,omitempty"`
 	// NeverOn: exit codes after which the process is Failed and not restarted.
 	NeverOn []int `json:"neverOn,omitempty"`
+	// RestartingPID is a main process that supd is restarting. If its preStop hook ends it, that is no OwnShutdown.
+	RestartingPID int `json:"restartingPID,omitempty"`
 	// LogMax: bytes kept of a start's log, and of all earlier ones; 0 = memberlog.DefaultMax.
 	LogMax int64 `json:"logMax,omitempty"`
 	// Fence: the process may run only while the node's lease is valid (see Client.Renew). Without a renewal it gets its
@@ -251,7 +253,7 @@ const (
 	Backoff  State = "Backoff"  // exited; restarts at NextStart, or once its leftover processes are gone
 	Stopping State = "Stopping" // asked to stop, or its leftovers are being killed
 	Stopped  State = "Stopped"  // none of its processes remain
-	Failed   State = "Failed"   // exited with a code in NeverOn; or its record is corrupt, and it may still run
+	Failed   State = "Failed"   // exited with a code in NeverOn or by an OwnShutdown; or its record is corrupt, and it may still run
 )
 
 // Exit describes how a process exited.

@@ -83,8 +83,8 @@ func (hr *Runner) runPreStop(ctx context.Context, c Call, h spec.Hook, left time
 		return hookEnd(c, 0, err), nil
 	}
 
-	if final {
-		if err := hr.disableRestarts(ctx, r.Starts[c.Process].PreStop); err != nil {
+	if final || hr.Part.Template.SystemdDefaults {
+		if err := hr.announceExit(ctx, r.Starts[c.Process].PreStop, final); err != nil {
 			return spec.HookStatus{}, err
 		}
 	}
@@ -115,15 +115,20 @@ func (hr *Runner) runPreStop(ctx context.Context, c Call, h spec.Hook, left time
 	return status, nil
 }
 
-// disableRestarts keeps the keeper from restarting the process if it exits during preStop.
-func (hr *Runner) disableRestarts(ctx context.Context, preStop *keeper.PreStop) error {
+// announceExit tells the keeper that the process may exit during preStop, and whether that exit is final.
+func (hr *Runner) announceExit(ctx context.Context, preStop *keeper.PreStop, final bool) error {
 	proc, _ := hr.Part.Process(hr.Step.Process)
 	s := reconcile.SettingsOf(hr.Part, proc, hr.Renderer.LogMax)
 	s.PreStop = preStop // a host shutdown may interrupt both supd and the hook
-	s.NeverOn = make([]int, 256)
-	for i := range s.NeverOn {
-		s.NeverOn[i] = i
+	if final {
+		s.NeverOn = make([]int, 256)
+		for i := range s.NeverOn {
+			s.NeverOn[i] = i
+		}
+	} else {
+		s.RestartingPID = hr.Record.PID
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, reconcile.KeeperTimeout)
 	defer cancel()
 	return hr.Keeper.Update(ctx, hr.Part.Key.String(), proc.Name, s)

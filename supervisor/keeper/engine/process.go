@@ -430,15 +430,14 @@ func (p *process) ended(e keeper.Exit) {
 	p.status.PID = 0
 	p.status.Notify = keeper.NotifyStatus{Text: p.status.Notify.Text, Errno: p.status.Notify.Errno} // keep the last STATUS and ERRNO
 
-	switch {
+	switch shutdown := p.ownShutdown(e); {
 	case p.status.State == keeper.Stopping:
 		p.signalLeft(adopted)
+	case shutdown != nil:
+		p.stopUnit(shutdown.StopUnit)
+		p.stayDown("shut down cleanly, which stops its systemd unit", adopted)
 	case p.forbidsRestart(e):
-		p.cancelTimers()
-		p.saveWant(wantFail)
-		p.become(keeper.Stopping)
-		p.why = fmt.Sprintf("exited with status %d, which is configured not to trigger a restart", e.Code)
-		p.stopSurvivors(adopted)
+		p.stayDown(fmt.Sprintf("exited with status %d, which is configured not to trigger a restart", e.Code), adopted)
 	case p.signalsAll():
 		p.cancelTimers()
 		p.become(keeper.Stopping)
@@ -450,11 +449,25 @@ func (p *process) ended(e keeper.Exit) {
 	p.clearLeftovers()
 }
 
-// forbidsRestart reports whether an exit is final. supd lists all statuses during a preStop hook, which in a unit often sends a signal.
-func (p *process) forbidsRestart(e keeper.Exit) bool {
+// stayDown follows a final exit. The process becomes Failed once its survivors are gone.
+func (p *process) stayDown(why string, adopted bool) {
+	p.cancelTimers()
+	p.saveWant(wantFail)
+	p.become(keeper.Stopping)
+	p.why = why
+	p.stopSurvivors(adopted)
+}
+
+// isAboutToBeStopped reports whether supd has begun the preStop hook of a stop, for which it lists all statuses in NeverOn.
+func (p *process) isAboutToBeStopped() bool {
 	const allStatuses = 256
+	return len(p.start.NeverOn) == allStatuses
+}
+
+// forbidsRestart reports whether NeverOn makes an exit final. A unit's preStop hook often sends a signal.
+func (p *process) forbidsRestart(e keeper.Exit) bool {
 	if e.Unknown || e.Signal != "" {
-		return p.start.Unit != nil && len(p.start.NeverOn) == allStatuses
+		return p.start.Unit != nil && p.isAboutToBeStopped()
 	}
 	return slices.Contains(p.start.NeverOn, e.Code)
 }

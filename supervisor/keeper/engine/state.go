@@ -20,7 +20,7 @@ var legalMoves = []move{
 	{keeper.Starting, keeper.Stopped}, // Start failed, or the lease lapsed before the fork
 
 	{keeper.Running, keeper.Backoff},  // the main process exited unprompted
-	{keeper.Running, keeper.Stopping}, // Stop, Halt, Restart, a lapse of the lease, an exit code of NeverOn, or an exit with SignalAll
+	{keeper.Running, keeper.Stopping}, // Stop, Halt, Restart, a lapse of the lease, a final exit, or an exit with SignalAll
 
 	{keeper.Backoff, keeper.Starting}, // the pause is over and nothing is left
 	{keeper.Backoff, keeper.Backoff},  // the cgroup or the lock could not be prepared: another pause
@@ -29,7 +29,7 @@ var legalMoves = []move{
 
 	{keeper.Stopping, keeper.Stopping}, // the lease expires during a stop: kill now
 	{keeper.Stopping, keeper.Backoff},  // nothing is left after Restart, or after an exit with SignalAll
-	{keeper.Stopping, keeper.Failed},   // nothing is left after an exit code of NeverOn
+	{keeper.Stopping, keeper.Failed},   // nothing is left after a final exit
 	{keeper.Stopping, keeper.Stopped},  // nothing is left after any other stop
 }
 

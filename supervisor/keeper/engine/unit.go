@@ -2,8 +2,10 @@ package engine
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -31,6 +33,38 @@ func (p *process) stopSurvivors(adopted bool) {
 		p.killAt = p.killAt.Add(p.start.StopTimeout)
 		p.signalLeft(adopted)
 	}
+}
+
+// ownShutdown returns the member's OwnShutdown if that describes the exit, and otherwise nil.
+func (p *process) ownShutdown(e keeper.Exit) *keeper.OwnShutdown {
+	isUnitsServer := p.start.Unit != nil && p.start.Place <= 1
+	wasRequested := p.status.State == keeper.Stopping || p.isAboutToBeStopped() || p.start.RestartingPID == p.last.PID
+	if !isUnitsServer || wasRequested {
+		return nil
+	}
+
+	var shutdown keeper.OwnShutdown
+	text, err := os.ReadFile(keeper.OwnShutdownFile(p.keeper.files.dir, p.key.member))
+	if err == nil {
+		err = json.Unmarshal(text, &shutdown)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		p.keeper.log.Error("cannot read which exits stop the member's unit, so this one counts as a crash", "member", p.key.member, "err", err)
+	}
+	if err != nil || !shutdown.Matches(e) {
+		return nil
+	}
+	return &shutdown
+}
+
+// stopUnit runs the command on the host. It gets a cgroup of its own, because that of the process is being emptied.
+func (p *process) stopUnit(command []string) {
+	run := keeper.Run{Member: p.key.member, Process: p.key.process, Cgroup: "unit.stop", Exec: keeper.Exec{Argv: command}}
+	p.keeper.task(func() {
+		if err := p.keeper.runOwn(p.keeper.quiescer.untilExit(), run); err != nil {
+			p.keeper.log.Error("cannot stop the unit of a server that has shut down. To start the server, use systemctl restart", "member", run.Member, "err", err)
+		}
+	})
 }
 
 // rerunInit prepares a restart in place like a start, and then carries it out. The keeper does this itself, so that a service

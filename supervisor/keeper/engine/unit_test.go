@@ -1,6 +1,8 @@
 package engine_test
 
 import (
+	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -71,5 +73,36 @@ func TestStopEndsTheInitStepOfARestart(t *testing.T) {
 			t.Errorf("got %d restarts, want none", got.Restarts)
 		}
 		eventually(t, "the step has exited", func() bool { return len(copies(t, file)) == 0 })
+	})
+}
+
+func TestOnlyItsOwnShutdownKeepsAnImportedServerDown(t *testing.T) {
+	t.Parallel()
+	both(t, func(t *testing.T, r *fixture) {
+		events := filepath.Join(t.TempDir(), "events")
+		s := r.shell("a", `trap 'exit 0' USR1; echo up >>$1; while :; do sleep 0.05; done`, events)
+		s.Unit = &keeper.Unit{SignalAll: true}
+		file := keeper.OwnShutdownFile(r.dir, s.Member)
+		text, err := json.Marshal(keeper.OwnShutdown{Statuses: []int{0}, StopUnit: []string{"/bin/sh", "-c", "echo stop >>$0", events}})
+		if err := errors.Join(err, os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, text, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		signalAndExpect := func(signal unix.Signal, want string) {
+			t.Helper()
+			if err := unix.Kill(r.seeState("a", keeper.Running).PID, signal); err != nil {
+				t.Fatal(err)
+			}
+			awaitPrefix(t, events, want)
+		}
+
+		s.RestartingPID = r.mustStart(s).PID
+		awaitPrefix(t, events, "up\n")
+		if err := r.Update(t.Context(), s.Member, s.Process, s.Settings); err != nil {
+			t.Fatal(err)
+		}
+		signalAndExpect(unix.SIGUSR1, "up\nup\n")
+		signalAndExpect(unix.SIGKILL, "up\nup\nup\n")
+		signalAndExpect(unix.SIGUSR1, "up\nup\nup\nstop\n")
+		r.seeState("a", keeper.Failed)
 	})
 }

@@ -123,7 +123,7 @@ func (r *Record) Gate(socket string) Gate { return GateOf(GatesDir(socket), r.Na
 
 // Control makes the unit start, stop and reload the member. The unit's own server must not be running.
 func (r *Record) Control(ctx context.Context, p Programs) error {
-	member := r.Namespace + "/" + r.Member()
+	member := r.qualifiedMember()
 	control := commandLine(p.Supd, ControlCommand, "--unit", r.Service(), "--member", member, "--socket", p.Socket, "--keeper-dir", p.KeeperDir)
 	halt := commandLine(p.Keeper, "halt", "--dir", p.KeeperDir, "--cgroup-root", membersCgroup, "--member", member)
 	note := commandLine(p.Supd, NoteCommand, "--member", member)
@@ -142,7 +142,10 @@ func (r *Record) Control(ctx context.Context, p Programs) error {
 	guard := commandLine("/bin/sh", "-c", unlessLoaded, r.Service())
 	stopper := fmt.Appendf(nil, stopperText, r.Service(), guard, closeGate, note, halt)
 	dropIn := fmt.Sprintf(controlText, r.Member(), r.Unit, control, reload, stopCommands(closeGate, note, halt), r.stopper())
-	return reloadAfter(ctx, durable.WriteFile(unitsDir+r.stopper(), stopper, 0o644), r.writeDropIns(dropIn))
+	if err := reloadAfter(ctx, durable.WriteFile(unitsDir+r.stopper(), stopper, 0o644), r.writeDropIns(dropIn)); err != nil {
+		return err
+	}
+	return r.followOwnShutdown(ctx, p.KeeperDir)
 }
 
 // stopRounds is how often the unit repeats its stop. systemctl kill ends the current command, and systemd reports the stop as
@@ -262,21 +265,11 @@ func (r *Record) isMasked() bool {
 	return err == nil && target == os.DevNull
 }
 
-// WaitingStart returns the ID of the unit's start job, or "" if it has none.
-func WaitingStart(ctx context.Context, service string) (string, error) {
-	jobs, err := Systemctl(ctx, "list-jobs", "--no-legend", "--full", service)
-	job := strings.Fields(jobs) // ID, unit, type and state
-	if err != nil || len(job) < 3 || job[2] != "start" {
-		return "", err
-	}
-	return job[0], nil
-}
-
 // CancelStart makes a waiting systemctl start fail, and leaves the unit activating.
 func CancelStart(ctx context.Context, service string) error {
-	id, err := WaitingStart(ctx, service)
-	if id != "" {
-		_, err = Systemctl(ctx, "cancel", id)
+	job, err := JobOf(ctx, service)
+	if job.Type == "start" {
+		_, err = Systemctl(ctx, "cancel", job.ID)
 	}
 	return err
 }

@@ -55,6 +55,8 @@ type Record struct {
 // Member returns the name of the member that replaces the unit.
 func (r *Record) Member() string { return spec.MemberName(r.Set, r.Ordinal) }
 
+func (r *Record) qualifiedMember() string { return r.Namespace + "/" + r.Member() }
+
 // VolumeName returns the name of a directory's volume.
 func (r *Record) VolumeName(d *Dir) string { return spec.VolumeName(d.Volume, r.Set, r.Ordinal) }
 

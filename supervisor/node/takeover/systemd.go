@@ -55,6 +55,19 @@ func Systemctl(ctx context.Context, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
+// Job is what systemd is doing with a unit, or is about to do. Its Type is a verb of systemctl, such as start.
+type Job struct{ ID, Type string }
+
+// JobOf returns the unit's job, which is zero if it has none.
+func JobOf(ctx context.Context, service string) (Job, error) {
+	line, err := Systemctl(ctx, "list-jobs", "--no-legend", "--full", service)
+	columns := strings.Fields(line) // ID, unit, type and state
+	if len(columns) < 3 {
+		return Job{}, err
+	}
+	return Job{ID: columns[0], Type: columns[2]}, nil
+}
+
 // Service returns the unit's full name.
 func (r *Record) Service() string { return r.Unit + ".service" }
 
@@ -114,7 +127,7 @@ func (r *Record) writeDropIns(text string) error {
 }
 
 // Unblock reverses Block and Control.
-func (r *Record) Unblock(ctx context.Context, socket string) error {
+func (r *Record) Unblock(ctx context.Context, socket, keeperDir string) error {
 	controls, err := r.ControlsMember(ctx)
 	if controls { // systemd would otherwise take the service for running
 		err = r.Stop(ctx)
@@ -122,7 +135,7 @@ func (r *Record) Unblock(ctx context.Context, socket string) error {
 	if err != nil {
 		return err
 	}
-	return reloadAfter(ctx, r.retireStopper(ctx), r.Gate(socket).Remove(), remove(r.settingsFile()),
+	return reloadAfter(ctx, r.retireStopper(ctx), r.Gate(socket).Remove(), remove(r.settingsFile()), remove(r.ownShutdownFile(keeperDir)),
 		remove(r.mounterLink()), remove(unitsDir+r.mounter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
 }
 

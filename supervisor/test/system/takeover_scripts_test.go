@@ -62,6 +62,14 @@ func TestLabUnitsKeepTheHostsScripts(t *testing.T) {
 	each("start")
 	h.must(1, "systemctl start supd")
 	awaitAll("sh database.sh SERVER serves")
+
+	// As under systemd, a server's own shutdown leaves its application running.
+	h.must(1, "systemctl start app-mariadb && systemctl stop supd")
+	each("shut-down")
+	h.must(1, "systemctl is-active app-mariadb && systemctl start supd")
+	h.until(1, "test $(supctl get members -o json | grep -c 'its unit is stopped') = 3")
+	each("start")
+	awaitAll("sh database.sh SERVER serves")
 }
 
 // TestLabUnitsOutlastMaintenance signals, edits and drains an imported unit.

@@ -11,6 +11,7 @@ case $server in
     put() { mariadb app -e "INSERT INTO t (word) VALUES ('$1')"; }
     rows() { mariadb app -Ne 'SELECT word FROM t ORDER BY n'; }
     reopen() { mariadb-admin --local flush-error-log; }
+    shut_down() { mariadb-admin shutdown; }
     ;;
   postgres)
     version=$(ls /etc/postgresql)
@@ -20,6 +21,7 @@ case $server in
     put() { sql "INSERT INTO t (word) VALUES ('$1')"; }
     rows() { sql 'SELECT word FROM t ORDER BY n'; }
     reopen() { systemctl reload "$unit" && sql 'SELECT pg_rotate_logfile()' >/dev/null; }
+    shut_down() { pg_ctlcluster --skip-systemctl-redirect "$version" main stop; }
     ;;
   redis)
     unit=redis-server dir=/var/lib/redis program=redis-server log=/var/log/redis/redis-server.log
@@ -28,6 +30,7 @@ case $server in
     put() { call rpush t "$1" >/dev/null; }
     rows() { call lrange t 0 -1; }
     reopen() { call save >/dev/null; }
+    shut_down() { stop; } # the unit has Restart=always
     ;;
 esac
 
@@ -67,6 +70,12 @@ stop() {
   fi
 }
 
+stop_by_own_command() {
+  shut_down
+  timeout 30 sh -c "until systemctl is-active $unit | grep -qx inactive; do sleep 0.1; done"
+  ! pgrep -x "$program"
+}
+
 case $2 in
   install)
     cp -a "$dir" "$dir.own" && rm -r "$dir" && mv "$dir.own" "$dir" # a directory of the lab's image cannot be renamed
@@ -95,7 +104,7 @@ END
   maintain)
     reset
     put before-backup
-    stop
+    stop_by_own_command
     rm -rf "/root/$server.backup"
     cp -a "$dir/." "/root/$server.backup"
     systemctl start "$unit"
@@ -124,6 +133,7 @@ END
     ;;
   put) put "$3" ;;
   stop) stop ;;
+  shut-down) stop_by_own_command ;;
   start) systemctl start --no-block "$unit" ;;
   serves) systemctl -q is-active "$unit" && rows ;;
 esac

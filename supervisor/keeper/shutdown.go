@@ -1,0 +1,28 @@
+package keeper
+
+import (
+	"path/filepath"
+	"slices"
+)
+
+// OwnShutdown keeps an imported server down after its own shutdown command, because a script may then work on its files.
+// It is a file in the keeper's directory, since it belongs to this host's unit and must also apply while supd is down.
+type OwnShutdown struct {
+	// Statuses are the exit statuses of a clean shutdown.
+	Statuses []int `json:"statuses"`
+	// StopUnit is the command that makes the unit inactive, so that systemctl start has an effect.
+	StopUnit []string `json:"stopUnit"`
+}
+
+// OwnShutdownFile returns the path of a member's OwnShutdown, given the keeper's directory.
+func OwnShutdownFile(dir, member string) string {
+	return filepath.Join(dir, "units", FileName(member)+".json")
+}
+
+// Matches reports whether an exit is known to be a clean shutdown.
+func (s OwnShutdown) Matches(e Exit) bool {
+	if e.Unknown || e.OOMKilled {
+		return false
+	}
+	return e.Signal == "SIGTERM" || e.Signal == "SIGINT" || slices.Contains(s.Statuses, e.Code)
+}
