@@ -10,6 +10,7 @@ import (
 	"maps"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -56,7 +57,7 @@ func decodeYAMLMap(b []byte, into *map[string]any) (more bool, _ error) {
 	if err := dec.Decode(into); errors.Is(err, io.EOF) { // only comments
 		return false, nil
 	} else if err != nil {
-		return false, filetext.WithYAMLCause(err, b)
+		return false, filetext.WithYAMLCause(withoutExcerpt(err), b)
 	}
 	for {
 		var next any
@@ -64,6 +65,17 @@ func decodeYAMLMap(b []byte, into *map[string]any) (more bool, _ error) {
 			return !errors.Is(err, io.EOF), nil
 		}
 	}
+}
+
+// excerpt matches the part of a YAML error that repeats a value, or text that the parser took for an anchor or a key.
+var excerpt = regexp.MustCompile(" (?:'[^']{2,}'|`[^`]*`|\\S*interface {}{.*)")
+
+// withoutExcerpt keeps a misquoted token or bootstrap secret out of the journal.
+func withoutExcerpt(err error) error {
+	if !excerpt.MatchString(err.Error()) {
+		return err
+	}
+	return errors.New(excerpt.ReplaceAllString(err.Error(), " (hidden)") + ". Write each setting as KEY: VALUE, and quote a value that begins with punctuation")
 }
 
 // decodeHCLMap reads attributes. Blocks are not allowed.

@@ -55,3 +55,11 @@ func TestExistingNodeStartsWithASecondDocument(t *testing.T) {
 		}
 	}
 }
+
+func TestSyntaxErrorsRepeatNoSecret(t *testing.T) {
+	for _, text := range []string{"token: *hush", "token: {{hush}}", "token: {[hush]}", "token:hush", "token: !!int hush"} {
+		if _, err := decodeDaemonFile("supd.yaml", []byte(text)); err == nil || strings.Contains(err.Error(), "hush") {
+			t.Errorf("%q: got the error %v, want one without the secret", text, err)
+		}
+	}
+}
