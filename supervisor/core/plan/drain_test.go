@@ -216,3 +216,19 @@ func TestStatusNamesDrainsThatWaitForEachOther(t *testing.T) {
 		t.Errorf("got the problems %s, want %q", got, want)
 	}
 }
+
+func TestAssignedPortsLetMembersShareAnyNode(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1")
+	b.do(&state.RegisterNode{Node: state.Node{Name: "n2", ID: "n2.1", HostIP: "127.0.0.2", Machine: "m", Run: "r"}})
+	for ordinal := range 2 {
+		b.putOther("web", ordinal+1, spec.NetworkNode)
+		b.report(spec.MemberRunning, ordinal)
+	}
+	b.settle()
+
+	b.do(&state.DrainNode{Name: "n2"})
+	b.expect("stop 1 Drain")
+	b.report(spec.MemberStopped, 1)
+	b.expect("Place", "start 1")
+}

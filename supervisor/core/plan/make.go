@@ -40,9 +40,10 @@ type planner struct {
 
 	artifacts map[artifactQuery]*missingArtifact // see missing
 
-	reusable map[string][]*state.Identity // by network mode; see longestFree
-	choices  map[string]*portChoice       // by address
-	full     map[string]string            // by "mode/namespace"; see rangeIsFull
+	reusable  map[string][]*state.Identity // by network mode; see longestFree
+	choices   map[string]*portChoice       // by address
+	hostPorts *hostPorts                   // nil until a member needs a port
+	full      map[string]string            // by "mode/namespace"; see rangeIsFull
 }
 
 func (p *planner) propose(c state.Command) { p.out.Commands = append(p.out.Commands, c) }

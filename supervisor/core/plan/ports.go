@@ -128,7 +128,8 @@ func (p *planner) formerPort(was *state.Identity, ip, name string) int {
 	return was.Ports[name]
 }
 
-// freePort returns preferred if that is free and not 0, else the port that has been free the longest.
+// freePort returns preferred if that is free and not 0, else the port that has been free the longest. At a node's address, it
+// first tries the numbers that are unused on all nodes, because a member keeps its port when it moves.
 func (p *planner) freePort(ip string, own map[string]int, preferred int) int {
 	taken := func(port int) bool {
 		return p.ports[addrPort(ip, port)] || p.userOf(new(state.Member), ip, port) != ""
@@ -136,6 +137,17 @@ func (p *planner) freePort(ip string, own map[string]int, preferred int) int {
 	mine := slices.Collect(maps.Values(own))
 	if preferred != 0 && !taken(preferred) && !slices.Contains(mine, preferred) {
 		return preferred
+	}
+
+	if p.hostPorts == nil {
+		p.hostPorts = hostPortsOf(p.view)
+	}
+	for h := p.hostPorts; h.isHost[ip] && h.next < lastPort; {
+		port := h.next
+		h.next++
+		if !h.isUsed[port] && !taken(port) && !slices.Contains(mine, port) {
+			return port
+		}
 	}
 
 	c := p.choices[ip]
@@ -154,6 +166,29 @@ func (p *planner) freePort(ip string, own map[string]int, preferred int) int {
 		}
 	}
 	return lastPort
+}
+
+// hostPorts has the numbers that members have, or have had, at any node's address.
+type hostPorts struct {
+	isHost map[string]bool
+	isUsed map[int]bool
+	next   int // the lowest port that the plan has not considered
+}
+
+func hostPortsOf(v *state.View) *hostPorts {
+	h := &hostPorts{isHost: map[string]bool{}, isUsed: map[int]bool{}, next: firstPort}
+	for n := range v.Nodes() {
+		h.isHost[n.HostIP] = true
+	}
+	for _, id := range slices.AppendSeq(slices.Collect(v.Identities()), v.FreedIdentities()) {
+		if !h.isHost[id.IP] {
+			continue
+		}
+		for _, port := range id.Ports {
+			h.isUsed[port] = true
+		}
+	}
+	return h
 }
 
 // portChoice is how far a plan has searched the ports of one address.
