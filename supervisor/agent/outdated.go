@@ -124,6 +124,7 @@ func (a *Agent) observeChanges(r *runtime, v *state.View, obs *state.Observation
 		r.changed = &changedFiles{programs: programs, secrets: obs.StaleSecrets, since: now}
 	}
 	settled := r.changed.since.Add(settleTime)
-	obs.OutdatedFiles, obs.ChangesSettled = programs[:min(len(programs), maxOutdatedFiles)], !now.Before(settled)
+	couldRejoin := !v.HasOldReplicationPassword(r.part.Member, obs.StaleSecrets) // settled changes can restart this member alone
+	obs.OutdatedFiles, obs.ChangesSettled = programs[:min(len(programs), maxOutdatedFiles)], couldRejoin && !now.Before(settled)
 	r.wake(now, settled)
 }

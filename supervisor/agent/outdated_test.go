@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/servertest"
 )
 
 func (k *fakeKeeper) Outdated(context.Context) ([]keeper.OutdatedProcess, error) {
@@ -53,4 +55,20 @@ func TestOutdatedFilesAreReported(t *testing.T) {
 		answer(keeper.OutdatedProcess{PID: pid + 1000, Files: []keeper.OutdatedFile{{Path: library.Path}}})
 		want("when only an earlier process was outdated", soon, false)
 	})
+}
+
+func TestNewReplicationPasswordNeverAsksForARestart(t *testing.T) {
+	t.Parallel()
+	v := servertest.Protected().View()
+	for path, want := range map[string]bool{"secret/web-replication/password": false, "secret/app/password": true} {
+		m := *v.MemberNamed(spec.DefaultNS, "web-1")
+		m.Seen.StaleSecrets = []spec.StaleSecret{{Path: path, State: spec.SecretChanged}}
+		r, obs := &runtime{part: reconcile.Part{Member: &m}}, m.Seen
+		for _, after := range []time.Duration{0, settleTime} {
+			new(Agent).observeChanges(r, v, &obs, time.Now().Add(after))
+		}
+		if obs.ChangesSettled != want {
+			t.Errorf("%s: got settled %t, want %t", path, obs.ChangesSettled, want)
+		}
+	}
 }

@@ -97,7 +97,7 @@ func (s *Server) proposeRollout(w http.ResponseWriter, r *http.Request, cmd stat
 	}
 	warn(w, preview.RepairWarnings(before, v, set.Meta.Namespace, set.Meta.Name)...)
 	warn(w, preview.AccessWarnings(before, v, set.Meta.Namespace, set.Meta.Name)...)
-	warn(w, explain.LeaverWarnings(v, set)...)
+	warn(w, explain.StopWarnings(v, set)...)
 	warnPaused(w, v, set)
 	warnStopped(w, v, set.Meta.Namespace, set.Meta.Name)
 	rd := s.readingOf(v)

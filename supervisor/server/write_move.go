@@ -112,7 +112,7 @@ func (s *Server) beginMove(w http.ResponseWriter, r *http.Request, in api.MoveRe
 		return cannotMove(m, &move, check.Problem)
 	}
 	warnings = append(warnings, checkWarnings(m.Name(), check)...)
-	warnings = append(warnings, explain.LeaverWarnings(rd.View, rd.View.Set(m.Namespace, m.Set))...)
+	warnings = append(warnings, explain.StopWarnings(rd.View, rd.View.Set(m.Namespace, m.Set))...)
 
 	_, res, err := s.propose(r, cmd)
 	if err != nil {

@@ -339,7 +339,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, cmd *state.Rest
 	warnStopped(w, v, cmd.Namespace, cmd.Set)
 	if set := v.Set(cmd.Namespace, cmd.Set); set != nil {
 		warnPaused(w, v, set)
-		warn(w, explain.LeaverWarnings(v, set)...)
+		warn(w, explain.StopWarnings(v, set)...)
 	}
 	return answer(w, res, nil)
 }
@@ -374,7 +374,7 @@ func (s *Server) deleteMember(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	v, ns := s.opts.Store.View(), r.PathValue("ns")
-	warn(w, explain.LeaverWarnings(v, v.Set(ns, set))...)
+	warn(w, explain.StopWarnings(v, v.Set(ns, set))...)
 	s.warnForced(w, v, ns, set, func(m *state.Member) bool { return m.Ordinal == ordinal })
 	return s.proposeAndAnswer(w, r, &state.DeleteMember{Namespace: ns, Set: set, Ordinal: ordinal})
 }
@@ -491,7 +491,7 @@ func withPrograms(v *state.View, ns string, given []*spec.Program) func(string) 
 func (s *Server) warnData(w warningSink, before, after *state.View, ns, set string) {
 	warn(w, preview.SizeWarnings(before, after, ns, set)...)
 	warn(w, preview.SkippedLeaveWarnings(before, after, ns, set)...)
-	warn(w, explain.LeaverWarnings(after, after.Set(ns, set))...)
+	warn(w, explain.StopWarnings(after, after.Set(ns, set))...)
 	warn(w, preview.ClassWarnings(after, ns, set)...)
 	warn(w, preview.DataWarnings(before, after, ns, set, s.opts.Now().Add(s.opts.TrashKeep))...)
 }

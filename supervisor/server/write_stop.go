@@ -60,7 +60,7 @@ func (s *Server) setStopped(w http.ResponseWriter, r *http.Request, cmd *state.S
 		s.warnForced(w, before, cmd.Namespace, cmd.Set, func(m *state.Member) bool { return cmd.Ordinal == nil || *cmd.Ordinal == m.Ordinal })
 	}
 	if cmd.Stopped && cmd.Ordinal != nil {
-		warn(w, explain.LeaverWarnings(v, v.Set(cmd.Namespace, cmd.Set))...)
+		warn(w, explain.StopWarnings(v, v.Set(cmd.Namespace, cmd.Set))...)
 	}
 	if !cmd.Stopped {
 		warnStopped(w, v, cmd.Namespace, cmd.Set)

@@ -59,7 +59,7 @@ func (rd Reading) setsOn(node string) map[*state.Set][]*state.Member {
 func (rd Reading) DrainWarnings(node string) (warnings []string) {
 	for m := range rd.View.NodeMembers(node) {
 		set := rd.View.Set(m.Namespace, m.Set)
-		for _, warning := range LeaverWarnings(rd.View, set) {
+		for _, warning := range StopWarnings(rd.View, set) {
 			warnings = xslices.AppendNew(warnings, warning)
 		}
 		if rd.View.PrimaryOf(set) == m {

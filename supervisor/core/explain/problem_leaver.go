@@ -53,11 +53,8 @@ func (t *setTracer) unconfirmedLeaver(name string) *problem {
 	return p
 }
 
-// LeaverWarnings names the removed members for which no leave hook has succeeded. It is for every command that can stop a member.
-func LeaverWarnings(v *state.View, s *state.Set) (warnings []string) {
-	if s == nil || s.Deleting {
-		return nil
-	}
+// leaverWarnings names the removed members for which no leave hook has succeeded.
+func leaverWarnings(v *state.View, s *state.Set) (warnings []string) {
 	for _, l := range s.Gone {
 		if !l.RanOnLeave && v.Supports(state.LeaveRecords) {
 			name := spec.MemberName(s.Meta.Name, l.Ordinal)

@@ -47,6 +47,12 @@ func (t *setTracer) addOutdated() {
 				p.verb = verb{"gets no variable from a line of an environment file", "get no variable from a line of an environment file"}
 				p.Next = "remove export or a byte-order mark from such lines, or delete them. Restart the set if that adds a variable"
 			})
+		case t.View.HasOldReplicationPassword(m, secrets):
+			t.addOutdatedMember(m, reasonSecretChanged, func(p *problem) {
+				p.Message, p.Severity = spec.DescribeStaleSecrets(secrets), api.SeverityWarning
+				p.verb = verb{"is running with an outdated replication password", "are running with an outdated replication password"}
+				p.Next = "a member that starts with the new password cannot replicate with them. Stop the set, and start it again"
+			})
 		case len(secrets) > 0:
 			t.addOutdatedMember(m, reasonSecretChanged, func(p *problem) {
 				p.Message = spec.DescribeStaleSecrets(secrets)
@@ -90,6 +96,10 @@ func (t *setTracer) addOutdatedMember(m *state.Member, reason string, describe f
 	p := t.entry(t.ref, reason, func(p *problem) {
 		describe(p)
 		p.Message = "on node " + m.Node + ", " + p.Message
+		if t.View.HasOldReplicationPassword(m, m.Seen.StaleSecrets) {
+			p.offer(t.command("stop "+t.ref.Name), t.command("start "+t.ref.Name))
+			return
+		}
 		p.offer(t.command("describe member "+m.Name()), t.command("restart "+t.ref.Name))
 	})
 	p.subjects = append(p.subjects, m.Name())

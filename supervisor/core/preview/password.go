@@ -5,17 +5,22 @@ import (
 	"slices"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
-// PasswordWarnings names the passwords of a set that a new definition or secret changes, but that its database took only
-// when it was created.
+// PasswordWarnings names the passwords of a set that a new definition or secret changes, but that a rollout cannot
+// put into effect.
 func PasswordWarnings(before, after *state.View, ns, name string) (warnings []string) {
 	old, set := before.Set(ns, name), after.Set(ns, name)
 	if old == nil || set == nil {
 		return nil
+	}
+
+	if set.Stopped == nil && changesReplicationPassword(before, after, ns, name) {
+		warnings = append(warnings, explain.NewReplicationPassword(set))
 	}
 
 	was := passwordsOf(before, old)
@@ -28,6 +33,17 @@ func PasswordWarnings(before, after *state.View, ns, name string) (warnings []st
 		}
 	}
 	return warnings
+}
+
+// changesReplicationPassword reports whether that password of an existing set has another value or another source afterward.
+func changesReplicationPassword(before, after *state.View, ns, name string) bool {
+	old, set := before.Set(ns, name), after.Set(ns, name)
+	was, is := before.ReplicationPassword(old, old.Revision), after.ReplicationPassword(set, set.Revision)
+	if was.NodePath(ns) == "" || is.NodePath(ns) == "" {
+		return false
+	}
+	ref, isStored := is.Ref(ns)
+	return was.NodePath(ns) != is.NodePath(ns) || (isStored && !maps.Equal(before.SecretValues(ns, ref), after.SecretValues(ns, ref)))
 }
 
 // hasDirectories reports whether a node has created a volume of the set, which may therefore hold a database.

@@ -48,7 +48,10 @@ func SecretChangedWarnings(before, after *state.View, ns, name string) []string 
 	}
 
 	var warnings []string
-	if running := xslices.Filter(sets, func(set string) bool { return before.Set(ns, set).Stopped == nil }); len(running) > 0 {
+	needsRestart := func(set string) bool {
+		return before.Set(ns, set).Stopped == nil && !changesReplicationPassword(before, after, ns, set)
+	}
+	if running := xslices.Filter(sets, needsRestart); len(running) > 0 {
 		commands := xslices.Map(running, func(set string) string { return spec.WithNamespace("supctl restart "+set, ns) })
 		warnings = append(warnings, "running members of "+human.ShortList(running)+" keep the old values until they are restarted. "+
 			"To roll out the change, run: "+strings.Join(commands, " && "))

@@ -1,0 +1,30 @@
+package explain
+
+import (
+	"slices"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+)
+
+// StopWarnings says why a set may not come through the stop of one member. It is for every command that can cause one.
+func StopWarnings(v *state.View, s *state.Set) []string {
+	if s == nil || s.Deleting {
+		return nil
+	}
+
+	warnings := leaverWarnings(v, s)
+	hasOldPassword := func(m *state.Member) bool { return v.HasOldReplicationPassword(m, m.Seen.StaleSecrets) }
+	if s.Spec.Failover != nil && slices.ContainsFunc(v.SetMembers(s.Meta.Namespace, s.Meta.Name), hasOldPassword) {
+		warnings = append(warnings, NewReplicationPassword(s))
+	}
+	return warnings
+}
+
+// NewReplicationPassword explains how a running set gets another replication password.
+func NewReplicationPassword(s *state.Set) string {
+	ns, name := s.Meta.Namespace, s.Meta.Name
+	return "a member of " + name + " that starts with a new replication password cannot replicate with the others. " +
+		"To give it to all members at once, with a short outage, run: " +
+		spec.WithNamespace("supctl stop "+name, ns) + " && " + spec.WithNamespace("supctl start "+name, ns)
+}
