@@ -82,6 +82,20 @@ func TestARemovalWaitsForOnLeave(t *testing.T) {
 	b.hasNoWaits()
 }
 
+func TestABegunRemovalFinishesBeforeHigherMembersLeave(t *testing.T) {
+	t.Parallel()
+	b := hookedSet(t, 3, spec.HookOnLeave)
+	b.scale(2)
+	b.expect("onLeave 2")
+	b.answer(2, spec.HookSucceeded)
+	b.expect("stop 2 ScaleDown")
+	b.scale(4)
+	b.settle()
+	b.scale(2, "web-2", "web-3")
+	b.report(spec.MemberStopped, 2)
+	b.expect("drop 2", "stop 3 ScaleDown", "drop 3")
+}
+
 func TestOnLeaveThatFailsHoldsTheRemoval(t *testing.T) {
 	t.Parallel()
 	b := hookedSet(t, 3, spec.HookOnLeave)

@@ -88,10 +88,12 @@ func (p *planner) remove(w *setPlan) {
 		return
 	}
 
+	// The removals that have begun finish first, even if higher members have become surplus since.
+	var next *state.Member
 	for _, m := range slices.Backward(w.leaving) {
-		if m.Desired != state.DesiredGone { // its removal has not begun
-			p.removeNext(w, m)
-			return
+		if m.Desired != state.DesiredGone {
+			next = cmp.Or(next, m)
+			continue
 		}
 
 		// A stopped primary keeps its record until a successor has been promoted, because it may need its role back.
@@ -116,6 +118,10 @@ func (p *planner) remove(w *setPlan) {
 		if !nodeGone || !acceptedAsLost(w.set, m) {
 			return
 		}
+	}
+
+	if next != nil {
+		p.removeNext(w, next)
 	}
 }
 
