@@ -132,6 +132,10 @@ const (
 	MovedDisks
 	// ReturnPositions makes a last primary report its position before it is promoted again.
 	ReturnPositions
+	// LastingTrials records Reload.KeepsCrashes.
+	LastingTrials
+	// ReservedClaims keeps the name of a member's abandoned volume for its replacement.
+	ReservedClaims
 
 	featureCount
 )
@@ -204,6 +208,8 @@ var features = [featureCount]struct {
 	HostShutdowns:           {"RegisterNode node.shutdownAt", "0.8.0"},
 	MovedDisks:              {"RegisterNode node.shutdownAt", "0.8.0"},
 	ReturnPositions:         {"Report members.seen.replication.status.saved", "0.8.0"},
+	ReservedClaims:          {"Report members.seen.replication.status.saved", "0.8.0"},
+	LastingTrials:           {"Report members.seen.replication.status.saved", "0.8.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -23,6 +23,8 @@ type Reload struct {
 	// WasReady and Restarts describe the member before the reload.
 	WasReady bool `json:"wasReady,omitempty"`
 	Restarts int  `json:"restarts,omitempty"`
+	// KeepsCrashes means that those restarts still prolong the trial, because the member keeps a revision that is still being rolled out.
+	KeepsCrashes bool `json:"keepsCrashes,omitempty"`
 	// Overlaps means that the member had not passed the trial of its previous change, which may be to blame for a failure.
 	Overlaps bool `json:"overlaps,omitempty"`
 	// At is when the reload was ordered or undone. It is zero without the feature Corrections.
@@ -155,8 +157,8 @@ func (t *tx) isPastReloading(s *Set, m *Member) bool {
 	return hasReload && (!m.Ready() || m.Flapping()) && t.Supports(Corrections)
 }
 
-// newReload returns the record of a reload that begins now, or nil if there is no work.
-func (t *tx) newReload(m *Member, work spec.Reload) *Reload {
+// newReload returns the record of a reload to a revision that begins now, or nil if there is no work.
+func (t *tx) newReload(s *Set, m *Member, revision string, work spec.Reload) *Reload {
 	if work.IsEmpty() {
 		return nil
 	}
@@ -168,6 +170,10 @@ func (t *tx) newReload(m *Member, work spec.Reload) *Reload {
 	reload.Reload = work
 	if t.Supports(Corrections) {
 		reload.At, reload.Overlaps = t.now, m.Unproven() && (m.Reload == nil || !m.Reload.Undone)
+	}
+	if t.Supports(LastingTrials) {
+		staysOnTrial := revision == m.Revision && revision != s.Current
+		reload.KeepsCrashes = staysOnTrial && m.diedAgain(s.Spec.ProvenAfter())
 	}
 	if m.hasOldSecrets() {
 		reload.Secrets = m.Seen.Reload.Secrets

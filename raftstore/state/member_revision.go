@@ -94,7 +94,7 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 
 	m := *old
 	m.Revision = c.Revision
-	m.setReload(t.newReload(old, work))
+	m.setReload(t.newReload(s, old, c.Revision, work))
 	t.beginTrial(&m)
 	t.saveMember(&m)
 	if m.Reload != nil {

@@ -24,7 +24,7 @@ func (m *Member) diedAgain(trial time.Duration) bool {
 	if m.Seen.Epoch != m.Epoch || m.Seen.Restarts == 0 {
 		return false
 	}
-	if m.Reload != nil && m.Seen.Restarts == m.Reload.Restarts { // earlier crashes say nothing about a reload
+	if m.Reload != nil && m.Seen.Restarts == m.Reload.Restarts && !m.Reload.KeepsCrashes { // earlier crashes say nothing about a reload
 		return false
 	}
 	last := latestExit(m)

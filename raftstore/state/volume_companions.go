@@ -74,8 +74,8 @@ func companionsAmong(spare []*Volume, vol, own *Volume, all []*Volume) []*Volume
 }
 
 // usedTogether reports whether two spare directories of an ordinal were last used by the same start. Their node reports
-// the epoch of that start. Until it has, they count as used together if they were abandoned without the ordinal getting
-// a new directory in between.
+// the epoch of that start. Until it has, they count as used together if the log has the same last run for both, or if they
+// were abandoned without the ordinal getting a new directory in between.
 func usedTogether(a, b *Volume, all []*Volume) bool {
 	if a.Phase != b.Phase {
 		return false
@@ -85,6 +85,9 @@ func usedTogether(a, b *Volume, all []*Volume) bool {
 	}
 	if a.LastEpoch != 0 && b.LastEpoch != 0 {
 		return a.LastEpoch == b.LastEpoch
+	}
+	if a.Run.Epoch != 0 && a.Run.Epoch == b.Run.Epoch {
+		return true
 	}
 	if b.AbandonedAt.Before(a.AbandonedAt) {
 		a, b = b, a

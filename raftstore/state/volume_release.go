@@ -147,7 +147,7 @@ func (c *UndoRelease) apply(t *tx) *spec.Error {
 	// one is released.
 	holder := t.Volume(v.Namespace, v.ClaimName())
 	nameIsFree := holder == nil || holder.InTrash() || (holder.Phase == spec.VolumeRetained && !holder.Made)
-	if v.Aside && nameIsFree {
+	if v.Aside && nameIsFree && !t.isClaimReserved(v) {
 		t.makeCurrent(t.revise(v), v.Phase, returned)
 	}
 	return nil

@@ -139,9 +139,16 @@ func (t *tx) restoreClaimName(ns, claim string) {
 		return
 	}
 	for _, old := range t.Aside(ns, claim) {
-		if !old.InTrash() {
+		if !old.InTrash() && !t.isClaimReserved(old) {
 			t.makeCurrent(t.revise(old), old.Phase, returned)
 			return
 		}
 	}
+}
+
+// isClaimReserved reports whether a member is waiting for a replacement of the abandoned volume that had vol's claim name. Only an
+// adoption may give it vol instead, because that binds the volume and brings the member to its node.
+func (t *tx) isClaimReserved(vol *Volume) bool {
+	hasMember := t.Member(vol.Namespace, vol.Set, vol.Ordinal) != nil
+	return hasMember && t.inDefinition(vol) && t.Volume(vol.Namespace, vol.ClaimName()) == nil && t.Supports(ReservedClaims)
 }

@@ -58,6 +58,12 @@ func (w *World) chooseAmongVolumes() {
 	}
 }
 
+// adoption is an operator's choice of a directory on a node, at an index of the log.
+type adoption struct {
+	node  string
+	index uint64
+}
+
 // takeAdopt notes which directory an operator wants for an ordinal. A running member is stopped for it.
 func (c *checker) takeAdopt(x *state.AdoptVolume) {
 	v := c.volumes[x.Namespace+"/"+x.Name]
@@ -68,7 +74,7 @@ func (c *checker) takeAdopt(x *state.AdoptVolume) {
 		c.fail("adoption", "%s is adopted while it is %s on %s", x.Name, v.phase, v.node)
 	}
 
-	c.adopting[v.identity] = v.node
+	c.adopting[v.identity] = adoption{node: v.node, index: c.ref.Index}
 	m := c.members[v.identity]
 	now := c.ref.MemberNamed(namespace, strings.TrimPrefix(v.identity, namespace+"/"))
 	if m != nil && now != nil && now.Why == state.WhyVolumeAdopted {
@@ -80,7 +86,7 @@ func (c *checker) takeAdopt(x *state.AdoptVolume) {
 // followAdoptions looks for adoptions that a report of a stop has completed.
 func (c *checker) followAdoptions(x *state.Report) {
 	for _, r := range x.Members {
-		if id := key(r.Namespace, r.Set, r.Ordinal); r.Seen.Phase == spec.MemberStopped && c.adopting[id] != "" {
+		if id := key(r.Namespace, r.Set, r.Ordinal); r.Seen.Phase == spec.MemberStopped && c.adopting[id].node != "" {
 			c.followAdoption(id)
 		}
 	}
@@ -165,8 +171,8 @@ func (c *checker) checkAdopted(id string, adopted []*volumeRecord) {
 	s := c.setOf(id)
 	for _, v := range adopted {
 		c.rehome(c.hostID(v.node), v)
-		if v.node != c.adopting[id] {
-			c.fail("adoption", "%s gets the directory %s on %s, although the operator chose one on %s", id, v.uid, v.node, c.adopting[id])
+		if v.node != c.adopting[id].node {
+			c.fail("adoption", "%s gets the directory %s on %s, although the operator chose one on %s", id, v.uid, v.node, c.adopting[id].node)
 		}
 
 		d := c.directory(v)
@@ -187,7 +193,8 @@ func (c *checker) checkAdopted(id string, adopted []*volumeRecord) {
 			}
 			writtenTogether := od.claim == d.claim && named(s.spec.Volumes, od.template)
 			leftBehind := own == nil || own.node != v.node
-			if writtenTogether && leftBehind {
+			abandonedMeanwhile := c.adopting[id].index < other.gaveAt && other.gaveAt < c.ref.Index // the operator's later choice holds
+			if writtenTogether && leftBehind && !abandonedMeanwhile {
 				c.fail("adoption", "%s gets its old %s without the %s that was written with it", id, d.template, od.template)
 			}
 		}

@@ -187,6 +187,7 @@ func (a *agent) report() {
 		return
 	}
 
+	r.Volumes = append(r.Volumes, a.runReports()...)
 	a.seq++
 	a.waiting = r
 	a.said = say
@@ -196,6 +197,17 @@ func (a *agent) report() {
 			w.send(&message{kind: "report's answer to " + h.name, to: h, arrive: func() { a.answered(r, say, res) }})
 		})
 	}})
+}
+
+// runReports returns the starts on this host's volumes that the log lacks. They accompany the report of the member.
+func (a *agent) runReports() (reports []state.VolumeReport) {
+	for v := range a.host.view.Volumes("") {
+		if d := a.host.dirs[v.UID]; d != nil && v.Current() && d.claim > v.Run.Epoch {
+			run := spec.RunMark{Epoch: d.claim}
+			reports = append(reports, state.VolumeReport{Namespace: v.Namespace, Name: v.Name(), UID: v.UID, Event: state.VolumeRan, Run: run})
+		}
+	}
+	return reports
 }
 
 // isAcked reports whether the leader has acknowledged an observation that is as good as seen.

@@ -75,17 +75,15 @@ func (a *agent) runBackups(t *tracked) {
 	}
 }
 
-// backupIsRunning reports whether a backup's command has yet to exit.
-func (w *World) backupIsRunning() bool {
-	if w.backups == nil {
-		return false
-	}
-	for _, run := range w.backups.runs {
-		if w.now < run.until {
-			return true
+// repeatBackups requests the backups that have failed after a time. Their backoff could outlast the rest of a walk.
+func (w *World) repeatBackups(failedAfter time.Time) {
+	for s := range w.check.ref.Sets("") {
+		for _, b := range s.Backups {
+			if b.Failures > 0 && b.LastFailure.EndedAt.After(failedAfter) {
+				w.submit(&state.RequestBackup{Namespace: namespace, Set: s.Meta.Name, Name: b.Name})
+			}
 		}
 	}
-	return false
 }
 
 // isBackupCommand reports whether the planner may propose c in a frozen cluster.

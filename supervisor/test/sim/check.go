@@ -43,7 +43,7 @@ type checker struct {
 	forgotten   map[string]bool
 	kept        map[string]*keptNode  // of those, by id
 	deleted     map[string]*setRecord // sets that can be undeleted, by uid
-	adopting    map[string]string     // the node of the directory that an operator last adopted, by identity
+	adopting    map[string]adoption   // the latest of each identity
 	// vouched holds, by host id and identity, the epochs that an operator has declared over. Only they may run beside a
 	// newer one (S1).
 	vouched map[string]uint64
@@ -189,7 +189,7 @@ func newChecker(w *World) *checker {
 		members: map[string]*memberRecord{}, volumes: map[string]*volumeRecord{}, ips: map[string]string{},
 		epochs: map[uint64]string{}, startedUpTo: map[string]uint64{}, homes: map[string]homeDir{},
 		accepted: map[string]int{}, forgotten: map[string]bool{}, kept: map[string]*keptNode{}, vouched: map[string]uint64{},
-		deleted: map[string]*setRecord{}, adopting: map[string]string{}, lastWrite: map[string]uint64{}, writesAtSnapshot: map[string]uint64{},
+		deleted: map[string]*setRecord{}, adopting: map[string]adoption{}, lastWrite: map[string]uint64{}, writesAtSnapshot: map[string]uint64{},
 	}
 }
 

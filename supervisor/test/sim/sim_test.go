@@ -46,6 +46,23 @@ func TestWalk(t *testing.T) {
 	walkSeeds(t, waittest.Rounds(4, 20))
 }
 
+func TestLongSimulationOfRareSequences(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	for sequence, seed := range map[string]uint64{
+		"a reload follows a crash on the new revision":                    2246,
+		"an unchanged definition follows a pause":                         2551,
+		"a volume is abandoned while an adoption is waiting":              2647,
+		"a lower member is being removed when higher ones become surplus": 3384,
+		"two missing volumes are abandoned one after the other":           3551,
+		"an older volume could take the name of an abandoned one":         4077,
+	} {
+		if v := worldOf(t, seed).Walk(walkSteps); v != nil {
+			t.Errorf("%s: %v", sequence, v)
+		}
+	}
+}
+
 // TestLongSimulation also checks that the walks reach every command.
 func TestLongSimulation(t *testing.T) {
 	waittest.Long(t)

@@ -222,7 +222,9 @@ func (c *checker) takeSet(x *state.PutSet, res state.Result) {
 		s.kind = kindKilled
 	}
 	s.kinds[s.hash] = x.Spec
-	c.reshape(k, s, was, x.UID)
+	if res.Changed {
+		c.reshape(k, s, was, x.UID)
+	}
 }
 
 // takeUndo checks that a set goes back only to a template that it had. An automatic rollback must be enabled, and go to
@@ -620,7 +622,7 @@ func (c *checker) takeReport(x *state.Report) {
 		if v != nil && v.uid == r.UID && v.node == x.Node && r.Event == state.VolumeMade {
 			v.made = true
 		}
-		if v != nil && v.uid == r.UID && v.node == x.Node {
+		if v != nil && v.uid == r.UID && v.node == x.Node && r.Event != state.VolumeRan {
 			v.missing = r.Event == state.VolumeTrouble && r.Reason == spec.ReasonVolumeMissing
 		}
 		if v == nil || v.uid != r.UID || v.phase != spec.VolumeReleasing {

@@ -52,7 +52,12 @@ func (c *checker) nameBack(k string) {
 	}
 }
 
+// takeName gives v the name k, unless its member is waiting for a new volume of that name.
 func (c *checker) takeName(k string, v *volumeRecord) {
+	template, _, _ := strings.Cut(strings.TrimPrefix(k, namespace+"/"), "-")
+	if c.volumes[k] == nil && c.members[v.identity] != nil && named(c.setOf(v.identity).spec.Volumes, template) {
+		return
+	}
 	if c.volumes[k] != nil {
 		c.setAside(k)
 	}

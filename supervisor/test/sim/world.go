@@ -199,18 +199,21 @@ func (w *World) Walk(steps int) *Violation {
 
 	w.endFaults()
 	// Commands that are still in flight when the faults end also change the desired state.
-	least, jumpAt := settling, recoveryRounds/3
+	const jumpAt = recoveryRounds / 3
+	var beforeJump time.Time
+	least := settling
 	for round := 0; round < least || !w.check.arrived(); round++ {
 		w.turn()
 		switch {
-		case round == jumpAt && w.backupIsRunning(): // the jump would interrupt the backup, and so be one more fault
-			jumpAt++
 		case round == jumpAt:
+			beforeJump = w.check.logNow
 			w.now += 2 * time.Hour // what was released is now gone, and so is every lease
 			if w.clocks != nil {
 				w.now += 2 * state.StepHold
 			}
 			least = round + settling
+		case round == 2*jumpAt: // the end of the leases was one more fault
+			w.repeatBackups(beforeJump)
 		case round%40 == 10:
 			w.repair()
 		}
