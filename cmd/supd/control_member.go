@@ -40,12 +40,14 @@ func (a *app) controlMemberCommand() *cobra.Command {
 	m := memberControl{app: a}
 	var qualified string
 	cmd := &cobra.Command{
-		Use:    takeover.ControlCommand + " start|stop|reload",
+		Use:    takeover.ControlCommand + " prepare|start|stop|reload|deactivate",
 		Short:  "Control a member on behalf of the systemd unit that it was imported from",
 		Hidden: true,
 		RunE: func(c *cobra.Command, args []string) error {
 			m.namespace, m.member, _ = strings.Cut(qualified, "/")
-			verbs := map[string]func(context.Context) error{"start": m.start, "stop": m.stop, "reload": m.reload}
+			verbs := map[string]func(context.Context) error{
+				"prepare": m.prepare, "start": m.start, "stop": m.stop, "reload": m.reload, "deactivate": m.deactivate,
+			}
 			if len(args) != 1 || verbs[args[0]] == nil || slices.Contains([]string{m.service, m.member, m.socket, m.keeperDir}, "") {
 				return usageError{errors.New("only an imported unit runs this command. Use systemctl instead")}
 			}
@@ -66,6 +68,14 @@ func (m memberControl) gate() takeover.Gate {
 
 func (m memberControl) dial(timeout time.Duration) (*client.Client, error) {
 	return client.New("unix://"+m.socket, client.Options{RequestTimeout: timeout, NoRetry: true})
+}
+
+func (m memberControl) dialKeeper() *keeper.Client {
+	return keeper.Dial(filepath.Join(m.keeperDir, "keeper.sock"))
+}
+
+func (m memberControl) owns(process keeper.Status) bool {
+	return process.Member == m.namespace+"/"+m.member
 }
 
 // stop only prevents starts. The unit's next command has the keeper stop the processes.
@@ -95,7 +105,7 @@ func (m memberControl) start(ctx context.Context) error {
 		return err
 	}
 	defer api.Close()
-	k := keeper.Dial(filepath.Join(m.keeperDir, "keeper.sock"))
+	k := m.dialKeeper()
 	defer k.Close()
 
 	if err := m.gate().Open(m.service); err != nil {
@@ -196,9 +206,8 @@ func (m memberControl) readProgress(ctx context.Context, api *client.Client, k *
 		return startProgress{why: err.Error()}
 	}
 
-	isOwn := func(s keeper.Status) bool { return s.Member == m.namespace+"/"+m.member }
 	isLocal := member.Spec.Node == version.Node
-	progress := judgeStart(member, isLocal, xslices.Filter(table.Processes, isOwn))
+	progress := judgeStart(member, isLocal, xslices.Filter(table.Processes, m.owns))
 	if !isLocal || member.Status.Phase != spec.MemberStopped {
 		return progress
 	}

@@ -10,7 +10,7 @@ import (
 type OwnShutdown struct {
 	// Statuses are the exit statuses of a clean shutdown.
 	Statuses []int `json:"statuses"`
-	// StopUnit is the command that makes the unit inactive, so that systemctl start has an effect.
+	// StopUnit is the command that makes the unit inactive.
 	StopUnit []string `json:"stopUnit"`
 }
 
@@ -19,10 +19,13 @@ func OwnShutdownFile(dir, member string) string {
 	return filepath.Join(dir, "units", FileName(member)+".json")
 }
 
-// Matches reports whether an exit is known to be a clean shutdown.
-func (s OwnShutdown) Matches(e Exit) bool {
-	if e.Unknown || e.OOMKilled {
+// Matches reports whether an exit is known to be a clean shutdown. wasAnnounced means that the server had sent STOPPING=1.
+func (s OwnShutdown) Matches(e Exit, wasAnnounced bool) bool {
+	if e.OOMKilled {
 		return false
+	}
+	if e.Unknown {
+		return wasAnnounced
 	}
 	return e.Signal == "SIGTERM" || e.Signal == "SIGINT" || slices.Contains(s.Statuses, e.Code)
 }

@@ -418,6 +418,7 @@ func (p *process) ended(e keeper.Exit) {
 	}
 
 	why := p.explainExit(&e)
+	shutdown := p.ownShutdown(e)
 	if p.restartAfterStop {
 		e.Why = p.why
 	}
@@ -430,7 +431,7 @@ func (p *process) ended(e keeper.Exit) {
 	p.status.PID = 0
 	p.status.Notify = keeper.NotifyStatus{Text: p.status.Notify.Text, Errno: p.status.Notify.Errno} // keep the last STATUS and ERRNO
 
-	switch shutdown := p.ownShutdown(e); {
+	switch {
 	case p.status.State == keeper.Stopping:
 		p.signalLeft(adopted)
 	case shutdown != nil:

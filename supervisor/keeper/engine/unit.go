@@ -51,7 +51,7 @@ func (p *process) ownShutdown(e keeper.Exit) *keeper.OwnShutdown {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		p.keeper.log.Error("cannot read which exits stop the member's unit, so this one counts as a crash", "member", p.key.member, "err", err)
 	}
-	if err != nil || !shutdown.Matches(e) {
+	if err != nil || !shutdown.Matches(e, p.status.Notify.Stopping) {
 		return nil
 	}
 	return &shutdown
@@ -59,10 +59,11 @@ func (p *process) ownShutdown(e keeper.Exit) *keeper.OwnShutdown {
 
 // stopUnit runs the command on the host. It gets a cgroup of its own, because that of the process is being emptied.
 func (p *process) stopUnit(command []string) {
-	run := keeper.Run{Member: p.key.member, Process: p.key.process, Cgroup: "unit.stop", Exec: keeper.Exec{Argv: command}}
+	run := keeper.Run{Member: p.key.member, Process: p.key.process, Cgroup: "unit.stop"}
+	run.Argv, run.Env = command, []string{"PATH=" + os.Getenv("PATH")}
 	p.keeper.task(func() {
 		if err := p.keeper.runOwn(p.keeper.quiescer.untilExit(), run); err != nil {
-			p.keeper.log.Error("cannot stop the unit of a server that has shut down. To start the server, use systemctl restart", "member", run.Member, "err", err)
+			p.keeper.log.Error("cannot stop the unit of a server that has shut down, so the unit stays active", "member", run.Member, "err", err)
 		}
 	})
 }

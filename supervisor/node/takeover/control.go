@@ -28,8 +28,9 @@ const NoteCommand = "note-shutdown"
 const controlText = `# supd runs this service as member %[1]s. To return it to systemd, run: supd import --unit %[2]s --undo
 [Unit]
 After=supd.service supd-members.service supd-keeper.service
-Wants=%[6]s
+Wants=%[6]s %[7]s
 ConditionPathExists=
+ConditionPathExists=!%[8]s
 AssertPathExists=
 StartLimitIntervalSec=0
 
@@ -99,7 +100,7 @@ ExecStop=:%[2]s %[5]s
 const unlessLoaded = `case $(systemctl show -P LoadState "$0") in masked | not-found) exec "$@" ;; esac`
 
 // stopper is the unit with stopperText.
-func (r *Record) stopper() string { return "supd-stop-" + strings.ReplaceAll(r.Service(), "@", ":") }
+func (r *Record) stopper() string { return r.helperUnit("stop") }
 
 // retireStopper keeps the stopper from staying active without its file.
 func (r *Record) retireStopper(ctx context.Context) error {
@@ -124,7 +125,8 @@ func (r *Record) Gate(socket string) Gate { return GateOf(GatesDir(socket), r.Na
 // Control makes the unit start, stop and reload the member. The unit's own server must not be running.
 func (r *Record) Control(ctx context.Context, p Programs) error {
 	member := r.qualifiedMember()
-	control := commandLine(p.Supd, ControlCommand, "--unit", r.Service(), "--member", member, "--socket", p.Socket, "--keeper-dir", p.KeeperDir)
+	controlWords := []string{p.Supd, ControlCommand, "--unit", r.Service(), "--member", member, "--socket", p.Socket, "--keeper-dir", p.KeeperDir}
+	control := commandLine(controlWords...)
 	halt := commandLine(p.Keeper, "halt", "--dir", p.KeeperDir, "--cgroup-root", membersCgroup, "--member", member)
 	note := commandLine(p.Supd, NoteCommand, "--member", member)
 
@@ -141,11 +143,17 @@ func (r *Record) Control(ctx context.Context, p Programs) error {
 	closeGate := control + " stop"
 	guard := commandLine("/bin/sh", "-c", unlessLoaded, r.Service())
 	stopper := fmt.Appendf(nil, stopperText, r.Service(), guard, closeGate, note, halt)
-	dropIn := fmt.Sprintf(controlText, r.Member(), r.Unit, control, reload, stopCommands(closeGate, note, halt), r.stopper())
-	if err := reloadAfter(ctx, durable.WriteFile(unitsDir+r.stopper(), stopper, 0o644), r.writeDropIns(dropIn)); err != nil {
+	dropIn := fmt.Sprintf(controlText, r.Member(), r.Unit, control, reload, stopCommands(closeGate, note, halt),
+		r.stopper(), r.starter(), withoutSpecifiers(r.Gate(p.Socket).shutdownPath()))
+
+	err = reloadAfter(ctx,
+		durable.WriteFile(unitsDir+r.starter(), fmt.Appendf(nil, starterText, r.Service(), control), 0o644),
+		durable.WriteFile(unitsDir+r.stopper(), stopper, 0o644),
+		r.writeDropIns(dropIn))
+	if err != nil {
 		return err
 	}
-	return r.followOwnShutdown(ctx, p.KeeperDir)
+	return r.followOwnShutdown(ctx, p.KeeperDir, append(controlWords, "deactivate"))
 }
 
 // stopRounds is how often the unit repeats its stop. systemctl kill ends the current command, and systemd reports the stop as

@@ -120,5 +120,5 @@ func (g Gate) Pass(start func()) (_ GateState, err error) {
 
 // Remove deletes the gate.
 func (g Gate) Remove() error {
-	return errors.Join(remove(string(g)), remove(g.lockPath()), remove(g.triedPath()))
+	return errors.Join(remove(string(g)), remove(g.lockPath()), remove(g.triedPath()), g.AllowStart())
 }

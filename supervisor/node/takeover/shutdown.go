@@ -3,7 +3,7 @@ package takeover
 import (
 	"context"
 	"encoding/json"
-	"os/exec"
+	"os"
 	"path/filepath"
 
 	"supd/configs/unit"
@@ -11,16 +11,53 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// stopIfActive has the program $0 stop the unit $1 as if its server had exited, which leaves the units that require it running.
-// Any other state belongs to a start or a stop in progress, whose job this one must not replace.
-const stopIfActive = `if "$0" is-active --quiet "$1"; then exec "$0" stop --no-block --job-mode=ignore-requirements "$1"; fi`
+// After a server's own shutdown, its unit must become inactive without losing a systemctl start that arrives at the same time.
+// A stop would cancel that start. So Deactivate restarts the unit, which systemd merges with a start, and leaves a file that makes
+// systemd skip the second half. Every other start first runs the unit with starterText, even if the service is still active.
+// That unit waits for Deactivate, and removes the file.
+
+const starterText = `[Unit]
+Description=Wait for a shutdown in progress before %[1]s starts
+Before=%[1]s
+StartLimitIntervalSec=0
+
+[Service]
+Type=oneshot
+ExecStart=:%[2]s prepare
+`
+
+// starter is the unit with starterText.
+func (r *Record) starter() string { return r.helperUnit("start") }
+
+// shutdownPath is the file that Deactivate leaves.
+func (g Gate) shutdownPath() string { return string(g) + ".shutdown" }
+
+// Deactivate makes an active unit inactive, and leaves the units that require it running.
+func (g Gate) Deactivate(ctx context.Context, service string) error {
+	if err := os.WriteFile(g.shutdownPath(), nil, 0o600); err != nil {
+		return err
+	}
+	return RestartAlone(ctx, service)
+}
+
+// AllowStart ends the effect of Deactivate.
+func (g Gate) AllowStart() error { return remove(g.shutdownPath()) }
+
+// RestartAlone queues a restart that affects no other unit, unless that would replace a stop.
+func RestartAlone(ctx context.Context, service string) error {
+	if job, err := JobOf(ctx, service); err != nil || job.Type == "stop" {
+		return err
+	}
+	_, err := Systemctl(ctx, "try-restart", "--no-block", "--job-mode=ignore-requirements", service)
+	return err
+}
 
 func (r *Record) ownShutdownFile(keeperDir string) string {
 	return keeper.OwnShutdownFile(keeperDir, r.qualifiedMember())
 }
 
-// followOwnShutdown has the keeper stop the unit after a clean exit of the server, unless the unit would restart it.
-func (r *Record) followOwnShutdown(ctx context.Context, keeperDir string) error {
+// followOwnShutdown has the keeper run a command after a clean exit of the server, unless the unit would restart it.
+func (r *Record) followOwnShutdown(ctx context.Context, keeperDir string, command []string) error {
 	if controls, err := r.ControlsMember(ctx); !controls { // a masked or missing unit has no settings
 		return err
 	}
@@ -35,11 +72,7 @@ func (r *Record) followOwnShutdown(ctx context.Context, keeperDir string) error 
 		return remove(file)
 	}
 
-	systemctl, err := exec.LookPath("systemctl")
-	if err != nil {
-		return err
-	}
-	text, err := json.Marshal(keeper.OwnShutdown{Statuses: statuses, StopUnit: []string{"/bin/sh", "-c", stopIfActive, systemctl, r.Service()}})
+	text, err := json.Marshal(keeper.OwnShutdown{Statuses: statuses, StopUnit: command})
 	if err != nil {
 		return err
 	}

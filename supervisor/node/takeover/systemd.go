@@ -79,8 +79,13 @@ func (r *Record) spareBlockFile() string {
 	return strings.Replace(r.BlockFile(), "/etc/", "/usr/local/lib/", 1)
 }
 
+// helperUnit names a unit that supd adds for the service.
+func (r *Record) helperUnit(job string) string {
+	return "supd-" + job + "-" + strings.ReplaceAll(r.Service(), "@", ":")
+}
+
 // mounter is the unit that calls ShowPaths in the host's mount namespace, which the daemon cannot change.
-func (r *Record) mounter() string { return "supd-paths-" + strings.ReplaceAll(r.Service(), "@", ":") }
+func (r *Record) mounter() string { return r.helperUnit("paths") }
 
 func (r *Record) mounterLink() string { return unitsDir + "sysinit.target.wants/" + r.mounter() }
 
@@ -108,8 +113,10 @@ func (r *Record) Block(ctx context.Context, p Programs) error {
 
 // commandLine quotes a command for a unit file.
 func commandLine(words ...string) string {
-	return strings.ReplaceAll(strings.Join(xslices.Map(words, strconv.Quote), " "), "%", "%%")
+	return withoutSpecifiers(strings.Join(xslices.Map(words, strconv.Quote), " "))
 }
+
+func withoutSpecifiers(text string) string { return strings.ReplaceAll(text, "%", "%%") }
 
 func (r *Record) writeDropIns(text string) error {
 	write := func(path string) error {
@@ -136,7 +143,7 @@ func (r *Record) Unblock(ctx context.Context, socket, keeperDir string) error {
 		return err
 	}
 	return reloadAfter(ctx, r.retireStopper(ctx), r.Gate(socket).Remove(), remove(r.settingsFile()), remove(r.ownShutdownFile(keeperDir)),
-		remove(r.mounterLink()), remove(unitsDir+r.mounter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
+		remove(r.mounterLink()), remove(unitsDir+r.mounter()), remove(unitsDir+r.starter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
 }
 
 // reloadAfter has systemd read its files again, unless one of the changes to them has failed.

@@ -76,6 +76,16 @@ stop_by_own_command() {
   ! pgrep -x "$program"
 }
 
+# The start arrives at the moment when the unit should become inactive.
+restart_by_signal() {
+  [ "$server" != redis ] || return 0
+  pid=$(pgrep -ox "$program")
+  kill "$pid"
+  timeout 60 tail -f -s 0.005 --pid "$pid" /dev/null
+  systemctl start "$unit"
+  rows >/dev/null
+}
+
 case $2 in
   install)
     cp -a "$dir" "$dir.own" && rm -r "$dir" && mv "$dir.own" "$dir" # a directory of the lab's image cannot be renamed
@@ -116,6 +126,8 @@ END
     cp -a "/root/$server.backup/." "$dir"
     systemctl start "$unit"
     put after-restore
+
+    for _ in 1 2 3; do restart_by_signal; done
 
     mv "$log" "$log.1"
     reopen
