@@ -19,7 +19,7 @@ const deactivationPatience = 10 * time.Second
 // deactivate is what the keeper runs after the server's own shutdown.
 func (m memberControl) deactivate(ctx context.Context) error {
 	server, isFound, err := m.serverOfActiveUnit(ctx)
-	if !isFound || server.State == keeper.Running { // systemctl has already stopped or restarted the unit
+	if !isFound || (server.State == keeper.Running && !isShuttingDown(server)) { // systemctl has already stopped or restarted the unit
 		return err
 	}
 	return m.gate().Deactivate(ctx, m.service)
@@ -51,8 +51,11 @@ func (m memberControl) awaitShutdown(ctx context.Context) error {
 
 // isShuttingDown reports whether a server has announced its shutdown, or has exited and may not be restarted.
 func isShuttingDown(server keeper.Status) bool {
+	if server.Notify.Stopping {
+		return true
+	}
 	if server.State == keeper.Running { // the keeper may still be recording an exit
-		return server.Notify.Stopping || errors.Is(syscall.Kill(server.PID, 0), syscall.ESRCH)
+		return errors.Is(syscall.Kill(server.PID, 0), syscall.ESRCH)
 	}
 	return server.State == keeper.Failed || (server.State == keeper.Stopping && server.PID == 0)
 }

@@ -117,7 +117,7 @@ func verbOf(ms memberState) verb {
 	case ms.reason == spec.ReasonAddressUnreachable:
 		return verb{"is unreachable", "are unreachable"}
 	case ms.reason == spec.ReasonUnitStopped:
-		return verb{"was stopped with systemctl", "were stopped with systemctl"}
+		return verb{"was stopped with systemctl or a shutdown command", "were stopped with systemctl or a shutdown command"}
 	case ms.phase == spec.MemberFailed:
 		return verb{"has failed", "have failed"}
 	case ms.phase == spec.MemberStarting:

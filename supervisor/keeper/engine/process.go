@@ -435,8 +435,8 @@ func (p *process) ended(e keeper.Exit) {
 	case p.status.State == keeper.Stopping:
 		p.signalLeft(adopted)
 	case shutdown != nil:
-		p.stopUnit(shutdown.StopUnit)
 		p.stayDown("shut down cleanly, which stops its systemd unit", adopted)
+		p.stopUnit(shutdown.StopUnit)
 	case p.forbidsRestart(e):
 		p.stayDown(fmt.Sprintf("exited with status %d, which is configured not to trigger a restart", e.Code), adopted)
 	case p.signalsAll():

@@ -258,6 +258,9 @@ func (k *Keeper) updateProcess(member, process string, s keeper.Settings) error 
 	}
 
 	was := p.start.Settings
+	if p.status.Notify.Stopping { // a shutdown that has already begun does not become a restart
+		s.RestartingPID = was.RestartingPID
+	}
 	s.Fence = s.Fence || (was.Fence && !p.status.Gone()) // a live process cannot leave the tether
 	if s.Fence && !was.Fence && !p.status.Gone() {
 		if err := p.keeper.lease.join(p, 0); err != nil {

@@ -116,6 +116,14 @@ func (k *Keeper) restartProcess(member, process string, timeout time.Duration, r
 		return nil
 	}
 
+	// A server fails its probes during a slow shutdown, and the script that waits for it expects it to stay down.
+	if shutdown := p.ownShutdown(keeper.Exit{Unknown: true}); shutdown != nil {
+		p.saveWant(wantFail)
+		p.beginStop(timeout, reason)
+		p.stopUnit(shutdown.StopUnit)
+		return nil
+	}
+
 	p.keeper.log.Info("restarting", "member", member, "process", process, "epoch", p.start.Epoch, "pid", p.status.PID,
 		"reason", reason)
 	p.restartAfterStop = true

@@ -76,17 +76,38 @@ func TestStopEndsTheInitStepOfARestart(t *testing.T) {
 	})
 }
 
+// markImported gives a member a unit, whose stop adds a line to the file events.
+func (r *fixture) markImported(member, events string) {
+	r.t.Helper()
+	file := keeper.OwnShutdownFile(r.dir, member)
+	text, err := json.Marshal(keeper.OwnShutdown{Statuses: []int{0}, StopUnit: []string{"/bin/sh", "-c", "echo stop >>$0", events}})
+	if err := errors.Join(err, os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, text, 0o600)); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func TestFailedProbeDoesNotRestartAServerThatIsShuttingDown(t *testing.T) {
+	t.Parallel()
+	r, events := newFixture(t, ""), filepath.Join(t.TempDir(), "events")
+	r.markImported("a", events)
+	r.teller("a", func(s *keeper.Start) { s.Unit = new(keeper.Unit) })("tell STOPPING=1")
+	server := r.seeNotify("a", "STOPPING", func(n keeper.NotifyStatus) bool { return n.Stopping })
+
+	err := r.Update(t.Context(), "a", server.Process, keeper.Settings{RestartingPID: server.PID})
+	if err := errors.Join(err, r.Restart(t.Context(), "a", server.Process, time.Minute, "the liveness probe failed")); err != nil {
+		t.Fatal(err)
+	}
+	r.seeState("a", keeper.Failed)
+	awaitPrefix(t, events, "stop\n")
+}
+
 func TestOnlyItsOwnShutdownKeepsAnImportedServerDown(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
 		events := filepath.Join(t.TempDir(), "events")
 		s := r.shell("a", `trap 'exit 0' USR1; echo up >>$1; while :; do sleep 0.05; done`, events)
 		s.Unit = &keeper.Unit{SignalAll: true}
-		file := keeper.OwnShutdownFile(r.dir, s.Member)
-		text, err := json.Marshal(keeper.OwnShutdown{Statuses: []int{0}, StopUnit: []string{"/bin/sh", "-c", "echo stop >>$0", events}})
-		if err := errors.Join(err, os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, text, 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		r.markImported("a", events)
 		signalAndExpect := func(signal unix.Signal, want string) {
 			t.Helper()
 			if err := unix.Kill(r.seeState("a", keeper.Running).PID, signal); err != nil {

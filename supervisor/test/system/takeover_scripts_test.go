@@ -129,6 +129,11 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "mv ledger.service /usr/lib/systemd/system && systemctl reenable ledger && systemctl start ledger")
 	h.must(1, "systemctl mask --now ledger && ! pgrep -x ledger && systemctl unmask ledger")
 
+	// A start also follows a shutdown that could not deactivate the unit.
+	h.must(1, "systemctl start ledger && systemctl mask ledger && kill $(pgrep -ox ledger)")
+	h.until(1, "supctl get members | grep ExitedForGood")
+	h.must(1, "systemctl unmask ledger && systemctl start ledger && pgrep -x ledger")
+
 	// A drained host finishes a package's restart and a boot.
 	h.must(1, "systemctl restart ledger && supctl node drain h1 --wait && timeout 30 deb-systemd-invoke restart ledger.service")
 	h.doInLab("off", "1")
