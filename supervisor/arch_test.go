@@ -103,7 +103,7 @@ var imports = map[string]string{
 	"node/recovery":  "/raftstore /raftstore/state control node/identity pki spec",
 	"node/software":  "",
 	"node/standin":   "/netid/dns /raftstore/state",
-	"node/takeover":  "/configs/unit spec",
+	"node/takeover":  "/configs/unit keeper spec",
 	"node/webhook":   "/raftstore/state api core/alert core/explain spec",
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
 

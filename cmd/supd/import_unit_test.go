@@ -93,12 +93,12 @@ func TestOnlyAReplacementMayDifferFromAnEditedDefinition(t *testing.T) {
 	}
 }
 
-func TestImportNamesTheScriptsThatMustChange(t *testing.T) {
+func TestImportNamesTheRealPathOfLocalVolumes(t *testing.T) {
 	var out strings.Builder
 	printImportLimits(&out, &takeover.Record{Dirs: []*takeover.Dir{{Path: "/srv/db", Data: "/pool/data"}, {Path: "/srv/moved"}}})
 
-	got := out.String()
-	if !strings.Contains(got, "/pool/data") || !strings.Contains(got, "supd restarts it") || strings.Contains(got, "/srv/moved") {
-		t.Errorf("got %q, want the real path of the local volume, and a warning about restarts", got)
+	const want = "The data is now in /pool/data, and is mounted at /srv/db. Disk snapshots, hard links and renames need the new path.\n"
+	if got := out.String(); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Members with different replication passwords cannot replicate, so a new password must reach all members at once.
+// Members with different replication passwords cannot replicate, so a new password must reach all members together.
 
 // ReplicationPassword returns the source of that password in a revision. It is zero if no members depend on sharing it.
 func (v *View) ReplicationPassword(s *Set, revision string) spec.SecretSource {

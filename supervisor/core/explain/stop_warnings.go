@@ -25,6 +25,6 @@ func StopWarnings(v *state.View, s *state.Set) []string {
 func NewReplicationPassword(s *state.Set) string {
 	ns, name := s.Meta.Namespace, s.Meta.Name
 	return "a member of " + name + " that starts with a new replication password cannot replicate with the others. " +
-		"To give it to all members at once, with a short outage, run: " +
+		"To give it to all members together, with a short outage, run: " +
 		spec.WithNamespace("supctl stop "+name, ns) + " && " + spec.WithNamespace("supctl start "+name, ns)
 }
