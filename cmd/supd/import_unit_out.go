@@ -178,6 +178,10 @@ func (m *unitMove) shrink(ctx context.Context, accepted []string, o client.Write
 	}
 
 	request := client.ScaleRequest{Replicas: new(*count - 1), CurrentReplicas: count, AcceptUnhealthy: accepted}
+
+	// The hooks would expel the server from its cluster. Without hooks, the request must also suit a leader of 0.7.0.
+	template := spec.Template{Processes: m.set.Spec.Processes}
+	request.KeepMembership = template.Hooked(spec.HookOnLeave) || template.Hooked(spec.HookAfterLeave)
 	_, _, err = m.api.Scale(ctx, m.Namespace, m.Set, request, o)
 	return err
 }

@@ -331,6 +331,7 @@ var addedFields = []addedField{
 	{"Report volumes.run", droppable},
 	{"RegisterNode node.shutdownAt", droppable},
 	{"Report members.seen.replication.status.saved", droppable},
+	{"ScaleSet keepMembership", required},
 }
 
 // orFirst raises l to the Level of the first release.

@@ -74,7 +74,7 @@ func (m *Member) HookHasFailed(hook string) bool {
 // OwesLeave reports whether the member's onLeave hook must succeed before its removal. The last member of a set never
 // runs it.
 func (v *View) OwesLeave(s *Set, m *Member) bool {
-	if s.Deleting || m.Epoch == 0 || m.RanOnLeave() || slices.Contains(s.AcceptLost, m.Name()) {
+	if s.Deleting || m.Epoch == 0 || m.RanOnLeave() || m.KeepsMembership || slices.Contains(s.AcceptLost, m.Name()) {
 		return false
 	}
 	if _, ok := v.HookOf(m, spec.HookOnLeave); !ok {

@@ -42,15 +42,27 @@ func (s *Set) MustRemove(m *Member) bool {
 }
 
 // noteCancelledLeave marks a member that a change of size wants again after its onLeave hook has begun. It does not restart the member
-// to run onJoin, because that hook needs a quorum, which the restart could end.
+// to run onJoin, because that hook needs a quorum, which the restart could end. A member that stays owes its leave hooks again.
 func (t *tx) noteCancelledLeave(before, after *Set, old *Member) {
 	_, hasOnJoin := t.HookOf(old, spec.HookOnJoin)
 	isCancelledNow := old.BeganLeave() && hasOnJoin && !before.Wants(old.Ordinal) && t.Supports(LeaveRecords)
 
 	m := *old
 	m.LeaveCancelled = after.Wants(m.Ordinal) && (old.LeaveCancelled || isCancelledNow)
-	if m.LeaveCancelled != old.LeaveCancelled {
+	m.KeepsMembership = old.KeepsMembership && (!after.Wants(m.Ordinal) || m.Desired == DesiredGone)
+	if m.LeaveCancelled != old.LeaveCancelled || m.KeepsMembership != old.KeepsMembership {
 		t.saveMember(&m)
+	}
+}
+
+// keepMemberships exempts the members that a change of size removes from their leave hooks.
+func (t *tx) keepMemberships(before, after *Set) {
+	for _, member := range t.SetMembers(before.Meta.Namespace, before.Meta.Name) {
+		if before.Wants(member.Ordinal) && !after.Wants(member.Ordinal) {
+			m := *member
+			m.KeepsMembership = true
+			t.saveMember(&m)
+		}
 	}
 }
 
@@ -98,7 +110,7 @@ func (v *View) AwaitingAfterLeave(s *Set) []Leaver {
 
 // noteGone records a removed member, unless it needs no further hook.
 func (t *tx) noteGone(s *Set, m *Member) {
-	if s.Deleting || m.Epoch == 0 {
+	if s.Deleting || m.Epoch == 0 || m.KeepsMembership {
 		return
 	}
 
@@ -176,7 +188,7 @@ func (v *View) SkippedLeaveNote(s *Set, replicas int, accepted []string) string 
 		if m == nil || (s.Wants(m.Ordinal) && m.Ordinal < s.Start()+replicas) {
 			continue
 		}
-		if _, hooked := v.HookOf(m, spec.HookOnLeave); hooked && m.Epoch != 0 && !m.RanOnLeave() {
+		if _, hooked := v.HookOf(m, spec.HookOnLeave); hooked && m.Epoch != 0 && !m.RanOnLeave() && !m.KeepsMembership {
 			skipped = append(skipped, name)
 		}
 	}

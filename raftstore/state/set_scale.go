@@ -18,6 +18,8 @@ type ScaleSet struct {
 	IfVersion       uint64   `json:"ifVersion,omitempty"`
 	AcceptUnhealthy []string `json:"acceptUnhealthy,omitempty"`
 	Silent          []string `json:"silent,omitempty"`
+	// KeepMembership sets Member.KeepsMembership for the members that this command removes.
+	KeepMembership bool `json:"keepMembership,omitempty"`
 }
 
 func (c *ScaleSet) traits() Traits {
@@ -60,6 +62,9 @@ func (c *ScaleSet) apply(t *tx) *spec.Error {
 	if err := t.resize(old, &s, c.AcceptUnhealthy, c.Silent); err != nil {
 		return err
 	}
+	if c.KeepMembership {
+		t.keepMemberships(old, &s)
+	}
 	s.Meta.Generation++
 	t.saveSet(&s)
 	return nil
@@ -81,7 +86,7 @@ func (t *tx) resize(old, s *Set, accept, silent []string) *spec.Error {
 	removalsPending := false // some member outside the new range is not being removed yet
 	named := slices.Clone(accept)
 	for _, m := range t.SetMembers(ns, name) {
-		if m.BeganLeave() || m.LeaveCancelled {
+		if m.BeganLeave() || m.LeaveCancelled || m.KeepsMembership {
 			t.noteCancelledLeave(old, s, m)
 		}
 		if s.Wants(m.Ordinal) {

@@ -345,6 +345,8 @@ type Member struct {
 	Asked *Asked `json:"asked,omitempty"`
 	// LeaveCancelled means that a scale-up has wanted the member again after its onLeave hook had begun. The program may no longer list it.
 	LeaveCancelled bool `json:"leaveCancelled,omitempty"`
+	// KeepsMembership means that the member's server outlives its removal under another supervisor, so no leave hook may run for it.
+	KeepsMembership bool `json:"keepsMembership,omitempty"`
 	// Probes is the index of the entry that gave the member, in this epoch, probes that not all members have had yet,
 	// or 0. Trying means that they have not all passed yet.
 	Probes uint64 `json:"probes,omitempty"`

@@ -60,6 +60,8 @@ type ScaleRequest struct {
 	// CurrentReplicas makes the request conditional on the current desired replica count.
 	CurrentReplicas *int     `json:"currentReplicas,omitempty"`
 	AcceptUnhealthy []string `json:"acceptUnhealthy,omitempty"`
+	// KeepMembership removes members without their onLeave and afterLeave hooks, because their servers return to systemd.
+	KeepMembership bool `json:"keepMembership,omitempty"`
 }
 
 // Scale is the response to GET .../scale.

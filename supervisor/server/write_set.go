@@ -233,7 +233,7 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	cmd := &state.ScaleSet{
-		Namespace: ns, Name: name, Replicas: *in.Replicas, IfReplicas: in.CurrentReplicas, IfVersion: version,
+		Namespace: ns, Name: name, Replicas: *in.Replicas, IfReplicas: in.CurrentReplicas, IfVersion: version, KeepMembership: in.KeepMembership,
 		AcceptUnhealthy: append(in.AcceptUnhealthy, acceptUnhealthy(r)...), Silent: s.silentMembers(s.opts.Store.View(), ns, name),
 	}
 	v, res, err := s.propose(r, cmd)

@@ -37,7 +37,7 @@ func TestSkimmingConsidersEveryMemberField(t *testing.T) {
 		},
 		// These never make the planner act on a member that is otherwise quiet.
 		[]string{
-			"Namespace", "Set", "UID", "Why", "Bootstrap", "Joining", "VolumesState", "Fence", "Isolated", "Fresh", "Probes", "Promoted",
+			"KeepsMembership", "Namespace", "Set", "UID", "Why", "Bootstrap", "Joining", "VolumesState", "Fence", "Isolated", "Fresh", "Probes", "Promoted",
 			"Before", "UnreadySince", "Checked", "Starts", "CreatedAt", "Index", "Generation", "LastMove", "LimitStep", "Passed", "RestartAsked",
 		},
 	)

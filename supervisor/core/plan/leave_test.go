@@ -340,3 +340,32 @@ func TestScaleUpDoesNotHideAFailingAfterLeave(t *testing.T) {
 		t.Errorf("got the problems %s, want the hook's failure with the command for its log", got)
 	}
 }
+
+var returnToSystemd = &state.ScaleSet{Namespace: "default", Name: "web", Replicas: 3, KeepMembership: true}
+
+func TestMemberThatKeepsItsMembershipRunsNoLeaveHook(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3", "n4")
+	b.hooked(4, allHooks...)
+	b.do(returnToSystemd)
+	b.expect("stop 3 ScaleDown")
+	b.report(spec.MemberStopped, 3)
+	b.expect("drop 3")
+
+	if gone := b.v.Set("default", "web").Gone; len(gone) > 0 {
+		t.Errorf("got the removed members %+v, want none that await a hook or a confirmation", gone)
+	}
+}
+
+func TestMemberThatStaysOwesItsLeaveHookAgain(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3", "n4")
+	b.hooked(4, allHooks...)
+	b.do(returnToSystemd)
+	b.scale(4)
+	b.scale(3)
+
+	if !b.v.OwesLeave(b.v.Set("default", "web"), b.v.Member("default", "web", 3)) {
+		t.Error("an ordinary scale-down skips the onLeave hook after a cancelled one that kept the membership")
+	}
+}
