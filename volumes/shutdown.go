@@ -43,7 +43,13 @@ func (p *Pool) shutdownNote() (note shutdownNote) {
 
 // EndAll is End for all running members, just before they are stopped without a daemon. If only is not "", it has the
 // NAMESPACE/NAME of the one member that stops.
-func (ps *Pools) EndAll(only string) error {
+func (ps *Pools) EndAll(only string) error { return ps.endRuns(only, ps.running) }
+
+// EndShutdown is EndAll for a member that shuts itself down, and may have exited a moment ago.
+func (ps *Pools) EndShutdown(member string) error { return ps.endRuns(member, inUse) }
+
+// endRuns marks the volumes that choose returns.
+func (ps *Pools) endRuns(only string, choose func([]Found) []Found) error {
 	first := ps.all[0]
 	home, err := first.disk.openBase(first.opts.Home)
 	if err != nil {
@@ -75,7 +81,7 @@ func (ps *Pools) EndAll(only string) error {
 	}
 
 	stopping := xslices.Filter(all, func(f Found) bool { return only == "" || memberOf(f) == only })
-	for _, f := range ps.running(stopping) {
+	for _, f := range choose(stopping) {
 		isMarked, err := ps.Of(f.Class).End(f.Claim(), f.Epoch, true)
 		if failures = errors.Join(failures, err); isMarked {
 			note[noteKey(f.Marker)] = f.Epoch
@@ -91,6 +97,11 @@ func memberOf(f Found) string {
 	return f.Namespace + "/" + spec.MemberName(f.Marker.Set, f.Marker.Ordinal)
 }
 
+// inUse returns the volumes on which members can run.
+func inUse(all []Found) []Found {
+	return xslices.Filter(all, func(f Found) bool { return f.Place == PlaceLive && !f.Foreign && !f.Abandoned })
+}
+
 // running returns the volumes whose member runs. Only one volume of a member has its locks, but all have its epoch.
 func (ps *Pools) running(all []Found) []Found {
 	type run struct {
@@ -101,7 +112,7 @@ func (ps *Pools) running(all []Found) []Found {
 	runOf := func(f Found) run { return run{f.Marker.ClusterID, f.Epoch, memberOf(f)} }
 
 	runs := map[run]bool{}
-	live := xslices.Filter(all, func(f Found) bool { return f.Place == PlaceLive && !f.Foreign && !f.Abandoned })
+	live := inUse(all)
 	for _, f := range live {
 		err := ps.Of(f.Class).withLocked(f.Claim(), func(volumeDir *folder, _ place) error {
 			free, err := ps.Of(f.Class).takeLocks(volumeDir)

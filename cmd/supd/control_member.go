@@ -35,17 +35,18 @@ type memberControl struct {
 	namespace, member          string
 }
 
-// controlMemberCommand reads no configuration, so that a mistake there cannot keep a server from stopping.
+// controlMemberCommand needs no configuration, so that a mistake there cannot keep a server from stopping.
 func (a *app) controlMemberCommand() *cobra.Command {
 	m := memberControl{app: a}
 	var qualified string
 	cmd := &cobra.Command{
-		Use:    takeover.ControlCommand + " prepare|start|stop|reload|deactivate",
+		Use:    takeover.ControlCommand + " check|prepare|start|stop|reload|deactivate",
 		Short:  "Control a member on behalf of the systemd unit that it was imported from",
 		Hidden: true,
 		RunE: func(c *cobra.Command, args []string) error {
 			m.namespace, m.member, _ = strings.Cut(qualified, "/")
 			verbs := map[string]func(context.Context) error{
+				"check":   func(context.Context) error { return nil }, // an older supd fails instead
 				"prepare": m.prepare, "start": m.start, "stop": m.stop, "reload": m.reload, "deactivate": m.deactivate,
 			}
 			if len(args) != 1 || verbs[args[0]] == nil || slices.Contains([]string{m.service, m.member, m.socket, m.keeperDir}, "") {
@@ -78,11 +79,22 @@ func (m memberControl) owns(process keeper.Status) bool {
 	return process.Member == m.namespace+"/"+m.member
 }
 
+func (m memberControl) explainCommand() string {
+	return spec.WithNamespace("supctl explain "+m.member, m.namespace)
+}
+
+// pollPause grows with the length of a wait.
+func pollPause(began time.Time) time.Duration {
+	return min(max(pollEvery, time.Since(began)/10), time.Second)
+}
+
 // stop only prevents starts. The unit's next command has the keeper stop the processes.
 func (m memberControl) stop(ctx context.Context) error {
+	err := m.followOwnShutdown(ctx)
+
 	ctx, cancel := context.WithTimeout(ctx, unitPatience)
 	defer cancel()
-	return m.gate().Close(ctx, m.service)
+	return errors.Join(err, m.gate().Close(ctx, m.service))
 }
 
 func (m memberControl) reload(ctx context.Context) error {
@@ -94,7 +106,7 @@ func (m memberControl) reload(ctx context.Context) error {
 	return api.ReloadMember(ctx, m.namespace, m.member)
 }
 
-// start returns when the member is ready or drained, or when systemd stops the unit. After a failure it keeps waiting, because the member
+// start returns when the member is ready or kept down, or when systemd stops the unit. After a failure it keeps waiting, because the member
 // can still start, and the unit must then be able to stop it.
 func (m memberControl) start(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
@@ -120,11 +132,11 @@ func (m memberControl) start(ctx context.Context) error {
 	job := startJob{began: time.Now(), patience: patience}
 	for pause := time.Duration(0); retry.Pause(ctx, pause); {
 		progress := m.readProgress(ctx, api, k)
-		if progress.isReady {
-			return nil
+		if progress.keptDown != "" {
+			fmt.Fprintf(m.stdout, "Member %s stays down, because %s.\n", m.member, progress.keptDown)
 		}
-		if progress.isDrained {
-			fmt.Fprintf(m.stdout, "Member %s stays down, because this node is drained. It starts after supctl node uncordon.\n", m.member)
+		if progress.isReady || progress.keptDown != "" {
+			m.startDependents(ctx, job.dependents)
 			return nil
 		}
 		if progress.why != told && time.Since(job.began) > time.Second {
@@ -135,12 +147,22 @@ func (m memberControl) start(ctx context.Context) error {
 		if err := m.answer(ctx, &job, progress); err != nil && ctx.Err() == nil {
 			fmt.Fprintf(m.stderr, "warning: %v\n", err)
 		}
-		pause = min(max(pollEvery, time.Since(job.began)/10), time.Second)
+		pause = pollPause(job.began)
 		if job.isCanceled {
 			pause = 2 * time.Second
 		}
 	}
 	return nil
+}
+
+// startDependents only warns, because a failed start command would stop the member.
+func (m memberControl) startDependents(ctx context.Context, units []string) {
+	for _, unit := range units {
+		fmt.Fprintf(m.stdout, "Starting %s, whose start had failed while it waited for member %s.\n", unit, m.member)
+		if _, err := takeover.Systemctl(ctx, "start", "--no-block", "--", unit); err != nil {
+			fmt.Fprintf(m.stderr, "warning: %v\n", err)
+		}
+	}
 }
 
 // startJob is one systemctl start. systemd runs no new command for a unit that is still activating, so one command serves several.
@@ -150,6 +172,8 @@ type startJob struct {
 	// isRetry means that an earlier job has failed, and the user may have corrected the cause since.
 	isRetry    bool
 	isCanceled bool
+	// dependents are the services whose start has failed with this job or an earlier one.
+	dependents []string
 }
 
 // needsFreshStart reports whether the member must skip its backoff, and read its environment files again.
@@ -169,7 +193,7 @@ func (m memberControl) answer(ctx context.Context, job *startJob, progress start
 	case job.isCanceled:
 		waiting, err := takeover.JobOf(ctx, m.service)
 		if waiting.Type == "start" {
-			*job = startJob{began: time.Now(), patience: unitPatience, isRetry: true}
+			*job = startJob{began: time.Now(), patience: unitPatience, isRetry: true, dependents: job.dependents}
 		}
 		return err
 	case job.needsFreshStart(progress):
@@ -177,11 +201,12 @@ func (m memberControl) answer(ctx context.Context, job *startJob, progress start
 		_, err := takeover.Systemctl(ctx, "try-restart", "--no-block", "--job-mode=fail", m.service)
 		return err
 	case job.hasFailed(progress, time.Now()):
-		fmt.Fprintf(m.stderr, "Member %s is not ready: %s. It starts automatically once it can. For details, run: %s\n",
-			m.member, progress.why, spec.WithNamespace("supctl explain "+m.member, m.namespace))
+		fmt.Fprintf(m.stderr, "Member %s is not ready: %s. %s. For details, run: %s\n", m.member, progress.why, progress.outlook(), m.explainCommand())
+		waiting, listErr := takeover.WaitingServices(ctx, m.service)
+		job.dependents = append(job.dependents, waiting...)
 		err := takeover.CancelStart(ctx, m.service)
 		job.isCanceled = err == nil
-		return err
+		return errors.Join(listErr, err)
 	}
 	return nil
 }
@@ -206,35 +231,58 @@ func (m memberControl) readProgress(ctx context.Context, api *client.Client, k *
 		return startProgress{why: err.Error()}
 	}
 
-	isLocal := member.Spec.Node == version.Node
-	progress := judgeStart(member, isLocal, xslices.Filter(table.Processes, m.owns))
-	if !isLocal || member.Status.Phase != spec.MemberStopped {
+	progress := judgeStart(member, member.Spec.Node == version.Node, xslices.Filter(table.Processes, m.owns))
+	if member.Status.Phase != spec.MemberStopped {
 		return progress
+	}
+	if progress.keptDown, err = m.whyKeptDown(ctx, api); err != nil {
+		progress.why = err.Error()
+	}
+	return progress
+}
+
+// whyKeptDown names the drain or stop that holds a stopped member, or returns "". Only the leader knows whether that has
+// ended while this host was down.
+func (m memberControl) whyKeptDown(ctx context.Context, api *client.Client) (string, error) {
+	fromLeader := client.ReadOptions{Consistent: true}
+	member, _, err := client.Get[spec.Member](ctx, api, client.Members, m.namespace, m.member, fromLeader)
+	if err != nil {
+		return "", err
+	}
+	if member.Status.Stopped != nil {
+		return "a user has stopped it. It starts after supctl start", nil
 	}
 
-	// Only the leader knows whether the drain has ended while this host was down.
-	node, _, err := client.Get[spec.Node](ctx, api, client.Nodes, "", version.Node, client.ReadOptions{Consistent: true})
-	if err != nil {
-		progress.why = err.Error()
-		return progress
+	node, _, err := client.Get[spec.Node](ctx, api, client.Nodes, "", member.Spec.Node, fromLeader)
+	if err != nil || !node.Spec.Draining {
+		return "", err
 	}
-	progress.isDrained = node.Spec.Draining
-	return progress
+	return "its node is drained. It starts after supctl node uncordon", nil
 }
 
 // startProgress is how far a member has come in its start.
 type startProgress struct {
 	isReady bool
-	// isUnwanted means that the member was stopped or deleted with supctl.
+	// isUnwanted means that the member was deleted with supctl.
 	isUnwanted bool
 	// hasExited means that a process has exited since the member's start, and isDown that it is not running again.
 	hasExited, isDown bool
 	exitedAt          time.Time
-	// isDrained ends the start without a server, because hosts are drained for the package upgrades and boots that start units.
-	isDrained bool
+	// isFinal means that the keeper does not restart the process after that exit.
+	isFinal bool
+	// keptDown says why an operator keeps the member down. That ends the start without a server, because drains and stops
+	// prepare the package upgrades and boots that start units. A failed start would leave the unit's dependents down.
+	keptDown string
 	// isWorking means that the current stage has a timeout of its own.
 	isWorking bool
 	why       string
+}
+
+func (p startProgress) outlook() string {
+	if p.isFinal {
+		return "It stays down until the next systemctl start"
+	}
+	return "It starts automatically once it can"
 }
 
 // judgeStart believes the cluster's report only for processes that the keeper is running, because the report may predate
@@ -251,12 +299,13 @@ func judgeStart(member *spec.Member, isLocal bool, processes []keeper.Status) st
 		progress.why = "the cluster has not recorded its last stop"
 	}
 	progress.isWorking = slices.Contains([]string{spec.ReasonInit, spec.ReasonStartupPending, spec.ReasonPostStartPending}, status.Reason)
-	progress.isUnwanted = status.Stopped != nil
 	for _, s := range processes {
-		isDown := s.State == keeper.Backoff || s.State == keeper.Failed
+		hasFailedSinceBoot := s.State == keeper.Failed && !s.LastExit.At.IsZero() // supd starts any other again
+		isDown := s.State == keeper.Backoff || hasFailedSinceBoot
 		if isDown || (s.Restarts > 0 && s.State != keeper.Stopped) {
 			progress.hasExited, progress.why = true, "process "+s.Process+" has exited"
 			progress.isDown, progress.exitedAt = isDown, s.LastExit.At
+			progress.isFinal = s.State == keeper.Failed
 		}
 	}
 	return progress

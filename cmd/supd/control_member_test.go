@@ -17,6 +17,7 @@ func TestUnitIsActiveOnlyOnCurrentEvidence(t *testing.T) {
 		"reported process runs":        {keeper.Status{State: keeper.Running, PID: 7}, true, false},
 		"report predates the stop":     {keeper.Status{State: keeper.Stopped, Restarts: 2}, false, false},
 		"report predates the start":    {keeper.Status{State: keeper.Running, PID: 8}, false, false},
+		"record predates the boot":     {keeper.Status{State: keeper.Failed}, false, false},
 		"process has crashed":          {keeper.Status{State: keeper.Backoff}, false, true},
 		"process runs between crashes": {keeper.Status{State: keeper.Running, PID: 8, Restarts: 1}, false, true},
 	} {

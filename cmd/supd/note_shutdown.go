@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"supd/supervisor"
 	"supd/supervisor/node/takeover"
+	"supd/volumes"
 )
 
 // noteShutdownTime bounds how long a hung disk can delay the stop of the members.
@@ -22,26 +24,31 @@ func noteShutdownCommand() *cobra.Command {
 		Hidden: true,
 		Args:   noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, err := loadConfig(c.Flags())
-			if err != nil {
-				return err
-			}
-			pools, err := supervisor.OpenPools(cfg)
-			if err != nil {
-				return err
-			}
-
-			done := make(chan error, 1)
-			go func() { done <- pools.EndAll(member) }()
-			select {
-			case err := <-done:
-				return err
-			case <-time.After(noteShutdownTime):
-				return errors.New("cannot mark the volumes, because a disk does not respond. The members stop anyway")
-			}
+			return markVolumes(c.Flags(), func(pools *volumes.Pools) error { return pools.EndAll(member) })
 		},
 	}
 	cmd.Flags().StringVar(&member, "member", "", "NAMESPACE/NAME of the only member that stops")
 	configFlags(cmd.Flags())
 	return cmd
+}
+
+// markVolumes calls mark for the pools of the daemon's configuration.
+func markVolumes(flags *pflag.FlagSet, mark func(*volumes.Pools) error) error {
+	cfg, err := loadConfig(flags)
+	if err != nil {
+		return err
+	}
+	pools, err := supervisor.OpenPools(cfg)
+	if err != nil {
+		return err
+	}
+
+	done := make(chan error, 1)
+	go func() { done <- mark(pools) }()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(noteShutdownTime):
+		return errors.New("cannot mark the volumes, because a disk does not respond. The members stop anyway")
+	}
 }

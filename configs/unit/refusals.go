@@ -75,6 +75,7 @@ func (c *conversion) otherWays() []Finding {
 	if !strings.HasPrefix(path.Base(c.whole.file), "postgresql") {
 		return nil
 	}
-	const advice = "PostgreSQL needs no conversion. To run its data with supd's built-in Program, follow guides/import.md in the manual"
+	const advice = "to keep PostgreSQL's unit and scripts, use the drop-in from reference/units.md in the manual. " +
+		"To run its data without the unit, follow guides/import.md"
 	return []Finding{{File: c.whole.file, Message: advice, Refuses: true}}
 }

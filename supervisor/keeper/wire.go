@@ -297,6 +297,8 @@ type Status struct {
 	// Held: the process is in Backoff, and restarts only when supd requests it (Client.Restart). It was down while no
 	// keeper was running or while the host was suspended, so the member may have been started on another node.
 	Held bool `json:"held,omitempty"`
+	// WasReady: the process had sent READY=1 before a restart in place, so it is expected to send that again.
+	WasReady bool `json:"wasReady,omitempty"`
 	// Unreachable is the host network fault that prevents clients from reaching the member's address, or "".
 	Unreachable string `json:"unreachable,omitempty"`
 }

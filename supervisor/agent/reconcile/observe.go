@@ -199,6 +199,9 @@ func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time
 		if have {
 			ps = processStatus(proc.Name, r, observed)
 		}
+		if t.SystemdDefaults && r.Notify.Stopping { // a converted unit has no readiness probe that would notice
+			ps.Ready = false
+		}
 		obs.Processes = append(obs.Processes, ps)
 		obs.Restarts += ps.Restarts
 		if ps.State == spec.ProcessRunning && observed.Role != "" {
@@ -358,6 +361,8 @@ func unreadyProcess(ps spec.ProcessStatus, s Observed) (reason, message string, 
 		return cmp.Or(exitReason(r.LastExit), spec.ReasonCrashLoop), message, r.Message != ""
 	case r.State != keeper.Running:
 		return spec.ReasonStarting, fmt.Sprintf("process %s is not running yet", ps.Name), false
+	case r.Notify.Stopping:
+		return spec.ReasonNotReady, fmt.Sprintf("process %s has announced that it is shutting down", ps.Name), true
 	case !ps.Started:
 		reason, message = spec.ReasonStartupPending, fmt.Sprintf("the startup probe of process %s has not passed yet", ps.Name)
 	default:

@@ -429,14 +429,18 @@ func (p *process) ended(e keeper.Exit) {
 	p.layer = p.layer.after(e, lived)
 	p.status.LastExit = e
 	p.status.PID = 0
-	p.status.Notify = keeper.NotifyStatus{Text: p.status.Notify.Text, Errno: p.status.Notify.Errno} // keep the last STATUS and ERRNO
+	notified := p.status.Notify
+	p.status.WasReady = p.status.WasReady || notified.Ready
+	p.status.Notify = keeper.NotifyStatus{Text: notified.Text, Errno: notified.Errno} // keep the last STATUS and ERRNO
 
 	switch {
 	case p.status.State == keeper.Stopping:
 		p.signalLeft(adopted)
 	case shutdown != nil:
 		p.stayDown("shut down cleanly, which stops its systemd unit", adopted)
-		p.stopUnit(shutdown.StopUnit)
+		if !notified.Stopping { // a second stop could cancel a start that has followed the first
+			p.stopUnit(shutdown.StopUnit)
+		}
 	case p.forbidsRestart(e):
 		p.stayDown(fmt.Sprintf("exited with status %d, which is configured not to trigger a restart", e.Code), adopted)
 	case p.signalsAll():

@@ -117,10 +117,9 @@ func (k *Keeper) restartProcess(member, process string, timeout time.Duration, r
 	}
 
 	// A server fails its probes during a slow shutdown, and the script that waits for it expects it to stay down.
-	if shutdown := p.ownShutdown(keeper.Exit{Unknown: true}); shutdown != nil {
+	if p.announcedShutdown() != nil {
 		p.saveWant(wantFail)
 		p.beginStop(timeout, reason)
-		p.stopUnit(shutdown.StopUnit)
 		return nil
 	}
 

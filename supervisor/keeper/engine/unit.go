@@ -57,6 +57,18 @@ func (p *process) ownShutdown(e keeper.Exit) *keeper.OwnShutdown {
 	return &shutdown
 }
 
+// announcedShutdown returns the member's OwnShutdown if the server has sent STOPPING=1 of its own accord, and otherwise nil.
+func (p *process) announcedShutdown() *keeper.OwnShutdown {
+	return p.ownShutdown(keeper.Exit{Unknown: true})
+}
+
+// followAnnouncedShutdown stops the unit before the exit, as systemd does. A unit that requires an active one would not wait for it.
+func (p *process) followAnnouncedShutdown() {
+	if shutdown := p.announcedShutdown(); shutdown != nil {
+		p.stopUnit(shutdown.StopUnit)
+	}
+}
+
 // stopUnit runs the command on the host. It gets a cgroup of its own, because that of the process is being emptied.
 func (p *process) stopUnit(command []string) {
 	run := keeper.Run{Member: p.key.member, Process: p.key.process, Cgroup: "unit.stop"}

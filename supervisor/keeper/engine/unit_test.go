@@ -86,19 +86,33 @@ func (r *fixture) markImported(member, events string) {
 	}
 }
 
-func TestFailedProbeDoesNotRestartAServerThatIsShuttingDown(t *testing.T) {
+func TestAnnouncedShutdownStopsTheUnitAndOutlastsAFailedProbe(t *testing.T) {
 	t.Parallel()
 	r, events := newFixture(t, ""), filepath.Join(t.TempDir(), "events")
 	r.markImported("a", events)
 	r.teller("a", func(s *keeper.Start) { s.Unit = new(keeper.Unit) })("tell STOPPING=1")
 	server := r.seeNotify("a", "STOPPING", func(n keeper.NotifyStatus) bool { return n.Stopping })
+	awaitPrefix(t, events, "stop\n")
 
 	err := r.Update(t.Context(), "a", server.Process, keeper.Settings{RestartingPID: server.PID})
 	if err := errors.Join(err, r.Restart(t.Context(), "a", server.Process, time.Minute, "the liveness probe failed")); err != nil {
 		t.Fatal(err)
 	}
 	r.seeState("a", keeper.Failed)
-	awaitPrefix(t, events, "stop\n")
+}
+
+func TestRestartedServerIsExpectedToNotifyAgain(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, "")
+	r.teller("a", nil)("tell READY=1")
+	if err := unix.Kill(r.seeNotify("a", "READY", isReady).PID, unix.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+
+	got := r.see("a", "the restart", func(s keeper.Status) bool { return s.Restarts > 0 && s.State == keeper.Running })
+	if !got.WasReady || got.Notify.Ready {
+		t.Errorf("got %+v, want a process that was ready, and is not yet ready again", got)
+	}
 }
 
 func TestOnlyItsOwnShutdownKeepsAnImportedServerDown(t *testing.T) {

@@ -22,6 +22,7 @@ const NoteCommand = "note-shutdown"
 //   - The start command never fails or times out. It cancels the start job instead.
 //   - The stop is in ExecStopPost, which also follows an unfinished start.
 //
+// The condition fails with a supd that lacks these commands, so that the unit does nothing after a downgrade, as 0.7.0 expects.
 // The unit is only ordered after supd, so that supd's restarts do not stop the units that require it.
 // The prefix + lifts the unit's sandbox. The last group resets the settings that apply despite that prefix, and that could
 // make a command fail or change the member's files.
@@ -44,6 +45,7 @@ TimeoutSec=infinity
 KillMode=control-group
 KillSignal=SIGTERM
 ExecCondition=
+ExecCondition=+:%[3]s check
 ExecStartPre=
 ExecStart=
 ExecStart=+:%[3]s start
@@ -201,8 +203,10 @@ func (r *Record) Activate(ctx context.Context) error {
 }
 
 func (r *Record) queueStart(ctx context.Context) error {
-	_, err := Systemctl(ctx, "start", "--no-block", r.Service())
-	return err
+	if _, err := Systemctl(ctx, "start", "--no-block", r.Service()); err != nil {
+		return fmt.Errorf("systemctl stop %s would not stop member %s, because the unit cannot start (%w). Correct its dependencies", r.Unit, r.Member(), err)
+	}
+	return nil
 }
 
 // HoldAll keeps each imported member from starting after a boot until its unit does, so that it waits for whatever its unit waits for.
@@ -217,7 +221,7 @@ func HoldAll(dataDir, socket string) error {
 }
 
 // releaseHold starts a unit that the boot may not start, such as a disabled one. It tries only once, so that it undoes no stop.
-// A member whose unit is masked or missing starts without it.
+// A member starts without a unit that systemd refuses to start, as when that unit or a dependency is masked or missing.
 func (r *Record) releaseHold(ctx context.Context, gate Gate) error {
 	controls, err := r.ControlsMember(ctx)
 	if err != nil {
@@ -230,7 +234,7 @@ func (r *Record) releaseHold(ctx context.Context, gate Gate) error {
 		return err
 	}
 	if err := r.queueStart(ctx); err != nil {
-		return err
+		return errors.Join(err, gate.Open(r.Service()))
 	}
 	return os.WriteFile(gate.triedPath(), nil, 0o600)
 }

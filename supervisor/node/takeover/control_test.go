@@ -17,6 +17,7 @@ case $* in
 cat*) cat listing ;;
 *ExecStart*) echo supd control-member start ;;
 *ActiveState*) echo inactive ;;
+start*) ! test -e refuses ;;
 esac`
 	dir = t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
@@ -64,5 +65,18 @@ func TestDaemonStartsAHeldUnitButLeavesAStoppedOneAlone(t *testing.T) {
 	const want = "show -P ActiveState ledger.service\nshow -P ExecStart ledger.service\nstart --no-block ledger.service\n"
 	if got, err := os.ReadFile(dir + "/calls"); err != nil || string(got) != want {
 		t.Errorf("got the calls %q and error %v, want %q", got, err, want)
+	}
+}
+
+func TestMemberStartsAlthoughSystemdRefusesItsUnit(t *testing.T) {
+	r, dir := importedUnit(t)
+	socket := dir + "/supd.sock"
+	if err := errors.Join(r.Gate(socket).hold(r.Service()), os.WriteFile(dir+"/refuses", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+
+	problem := r.keepInControl(t.Context(), socket)
+	if gate, err := r.Gate(socket).Read(); err != nil || gate.Closed || problem == nil {
+		t.Errorf("got the gate %+v (error %v) and the problem %v, want an open gate and a problem", gate, err, problem)
 	}
 }

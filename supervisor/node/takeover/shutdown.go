@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"supd/configs/unit"
 	"supd/supervisor/keeper"
@@ -14,16 +15,16 @@ import (
 // After a server's own shutdown, its unit must become inactive without losing a systemctl start that arrives at the same time.
 // A stop would cancel that start. So Deactivate restarts the unit, which systemd merges with a start, and leaves a file that makes
 // systemd skip the second half. Every other start first runs the unit with starterText, even if the service is still active.
-// That unit waits for Deactivate, and removes the file.
+// That unit waits for Deactivate or for the end of a crash recovery, and removes the file. It never fails, because an older supd lacks its command.
 
 const starterText = `[Unit]
-Description=Wait for a shutdown in progress before %[1]s starts
+Description=Wait for a shutdown or a recovery before %[1]s starts
 Before=%[1]s
 StartLimitIntervalSec=0
 
 [Service]
 Type=oneshot
-ExecStart=:%[2]s prepare
+ExecStart=-:%[2]s prepare
 `
 
 // starter is the unit with starterText.
@@ -32,12 +33,28 @@ func (r *Record) starter() string { return r.helperUnit("start") }
 // shutdownPath is the file that Deactivate leaves.
 func (g Gate) shutdownPath() string { return string(g) + ".shutdown" }
 
-// Deactivate makes an active unit inactive, and leaves the units that require it running.
+// Deactivate makes an active unit inactive. As under systemd, the units that require it keep running, and those bound to it stop.
 func (g Gate) Deactivate(ctx context.Context, service string) error {
 	if err := os.WriteFile(g.shutdownPath(), nil, 0o600); err != nil {
 		return err
 	}
-	return RestartAlone(ctx, service)
+	if err := RestartAlone(ctx, service); err != nil {
+		return err
+	}
+
+	// systemd overlooks BindsTo during a restart. The job mode keeps this stop from replacing a start.
+	bound, err := Systemctl(ctx, "show", "-P", "BoundBy", service)
+	if bound == "" {
+		return err
+	}
+	_, err = Systemctl(ctx, append([]string{"stop", "--no-block", "--job-mode=fail", "--"}, strings.Fields(bound)...)...)
+	return err
+}
+
+// IsDeactivating reports whether Deactivate has stopped the unit, and no start has followed.
+func (g Gate) IsDeactivating() (bool, error) {
+	_, err := os.Stat(g.shutdownPath())
+	return err == nil, ignoreMissing(err)
 }
 
 // AllowStart ends the effect of Deactivate.

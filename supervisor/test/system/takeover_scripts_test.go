@@ -114,10 +114,19 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "systemctl start ledger && supctl wait sts/ledger --for=healthy && supctl stop ledger --wait && systemctl stop ledger")
 	h.failsWith(1, "supctl start ledger --timeout 30s", "cannot become ready")
 
-	// SIGHUP does not end a start.
-	h.failsWith(1, "touch /srv/out/broken && systemctl start ledger", "canceled")
+	// SIGHUP does not end a start. Once that has finished, the application follows, but a job that has failed does not.
+	const dependent = `printf '[Unit]\nRequires=ledger.service\nAfter=ledger.service\n[Service]\n%s\n' `
+	h.must(1, dependent+"'ExecStart=sleep infinity' >/etc/systemd/system/app.service")
+	h.must(1, dependent+"'Type=oneshot\nExecStart=touch /root/job-ran' >/etc/systemd/system/job.service")
+	h.failsWith(1, "touch /srv/out/broken && systemctl start ledger app job", "canceled")
 	h.must(1, "systemctl kill -s HUP ledger && rm /srv/out/broken")
-	h.until(1, "systemctl is-active ledger && pgrep -x ledger")
+	h.until(1, "systemctl is-active ledger && pgrep -x ledger && systemctl is-active app")
+	h.must(1, "systemctl stop app && ! test -e job-ran")
+
+	// Scripts for 0.7.0 stop both the unit and the set.
+	h.until(1, "systemctl stop ledger && supctl get members | grep UnitStopped")
+	h.until(1, "supctl stop ledger --wait")
+	h.must(1, "systemctl start ledger && supctl start ledger --wait")
 
 	// A repeated start fails while the cause remains, and then succeeds with the corrected environment file.
 	h.failsWith(1, "echo TYPO=1 >/run/once && systemctl restart ledger", "canceled")
@@ -133,6 +142,25 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "systemctl start ledger && systemctl mask ledger && kill $(pgrep -ox ledger)")
 	h.until(1, "supctl get members | grep ExitedForGood")
 	h.must(1, "systemctl unmask ledger && systemctl start ledger && pgrep -x ledger")
+
+	// The server's own shutdown stops a unit that is bound to it, and outdates an earlier copy of its volume.
+	h.must(1, "systemd-run -u bound -p BindsTo=ledger.service -p After=ledger.service sleep infinity")
+	const volume = "volume=$(echo /var/lib/supd/volumes/default/data-ledger-0.*) && "
+	h.must(1, volume+"cp -a $volume/claim claim.running && kill $(pgrep -ox ledger)")
+	h.until(1, "systemctl is-active ledger bound | grep -cx inactive | grep 2")
+	h.must(1, volume+"cp -a $volume/claim claim.ended && cp -a claim.running $volume/claim && systemctl start --no-block ledger")
+	h.until(1, "supctl get members | grep VolumeOutdated")
+	h.must(1, volume+"! pgrep -x ledger && cp -a claim.ended $volume/claim && systemctl restart ledger")
+
+	// After a downgrade, the unit does nothing, and the units that require it still start.
+	const programs = "for program in /usr/local/bin/supd /usr/local/bin/supd-keeper; do "
+	h.must(1, programs+"mount --bind /usr/bin/false $program; done; systemctl restart ledger")
+	h.must(1, "systemd-run --wait -p Requires=ledger.service -p After=ledger.service true && ! systemctl --failed | grep ledger")
+	h.must(1, programs+"umount $program; done; systemctl start ledger && pgrep -x ledger")
+
+	// A package's restart of a stopped member leaves the application running.
+	h.must(1, "systemctl start app && supctl stop ledger --wait")
+	h.must(1, "systemctl restart ledger && ! pgrep -x ledger && supctl start ledger --wait && systemctl is-active app && systemctl stop app")
 
 	// A drained host finishes a package's restart and a boot.
 	h.must(1, "systemctl restart ledger && supctl node drain h1 --wait && timeout 30 deb-systemd-invoke restart ledger.service")

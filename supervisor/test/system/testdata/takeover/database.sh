@@ -86,6 +86,28 @@ restart_by_signal() {
   rows >/dev/null
 }
 
+# A start returns only when the server has recovered.
+restart_after_crash() {
+  [ "$server" != redis ] || call save >/dev/null
+  pid=$(pgrep -ox "$program")
+  kill -KILL "$pid"
+  timeout 60 tail -f -s 0.005 --pid "$pid" /dev/null
+  while systemctl is-active "$unit" | grep -qx deactivating; do sleep 0.1; done # systemd would fail the start
+  systemctl start "$unit"
+  rows >/dev/null
+}
+
+# SIGTERM lets PostgreSQL's sessions finish. The application's start waits for that, and then starts the server.
+start_app_during_shutdown() {
+  [ "$server" = postgres ] || return 0
+  sql 'SELECT pg_sleep(5)' >/dev/null &
+  until sql 'SELECT wait_event FROM pg_stat_activity' | grep -q PgSleep; do sleep 0.1; done
+  kill "$(pgrep -ox "$program")"
+  timeout 30 sh -c "until systemctl is-active $unit | grep -qx deactivating; do sleep 0.1; done"
+  systemd-run -q --wait -p "Requires=$unit.service" -p "After=$unit.service" sh /root/database.sh "$server" serves
+  wait $!
+}
+
 case $2 in
   install)
     cp -a "$dir" "$dir.own" && rm -r "$dir" && mv "$dir.own" "$dir" # a directory of the lab's image cannot be renamed
@@ -128,6 +150,8 @@ END
     put after-restore
 
     for _ in 1 2 3; do restart_by_signal; done
+    restart_after_crash
+    start_app_during_shutdown
 
     mv "$log" "$log.1"
     reopen
