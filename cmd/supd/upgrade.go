@@ -86,17 +86,32 @@ func (a *app) upgrade(ctx context.Context, force bool, output outputFormat) erro
 func (h *hostSetup) convertImports(ctx context.Context) error {
 	records, err := takeover.LoadAll(h.cfg.DataDir)
 	for _, r := range records {
-		if !r.IsOnlyBlocked() {
-			continue
+		if r.IsOnlyBlocked() {
+			err = errors.Join(err, h.convertImport(ctx, r))
 		}
-		if err := controlMember(ctx, r, h.cfg); err != nil {
-			return fmt.Errorf("cannot let %s control member %s: %w. To retry, run: supd upgrade", r.Service(), r.Member(), err)
-		}
-		h.changed = true
-		fmt.Fprintf(h.out, "systemctl now starts, stops and reloads member %s as %s\n", r.Member(), r.Service())
-		printImportLimits(h.out, r)
 	}
 	return err
+}
+
+// convertImport only warns about a unit that systemd cannot start, because its member keeps running, and status reports the unit.
+func (h *hostSetup) convertImport(ctx context.Context, r *takeover.Record) error {
+	err := controlMember(ctx, r, h.cfg)
+	if r.IsOnlyBlocked() {
+		return fmt.Errorf("cannot let %s control member %s: %w. To retry, run: supd upgrade", r.Service(), r.Member(), err)
+	}
+	h.changed = true
+
+	controls, readErr := r.ControlsMember(ctx)
+	switch err = errors.Join(err, readErr); {
+	case err != nil:
+		fmt.Fprintf(h.app.stderr, "warning: %v\n", err)
+	case !controls:
+		fmt.Fprintf(h.app.stderr, "warning: %s is masked or missing, so systemctl cannot control member %s\n", r.Service(), r.Member())
+	default:
+		fmt.Fprintf(h.out, "systemctl now starts, stops and reloads member %s as %s\n", r.Member(), r.Service())
+	}
+	printImportLimits(h.out, r)
+	return nil
 }
 
 func (h *hostSetup) upgrade(ctx context.Context, force bool) error {

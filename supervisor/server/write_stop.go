@@ -6,6 +6,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 func (s *Server) stopSet(w http.ResponseWriter, r *http.Request) error {
@@ -45,6 +46,9 @@ func (s *Server) setStopped(w http.ResponseWriter, r *http.Request, cmd *state.S
 		for _, m := range s.opts.Store.View().SetMembers(cmd.Namespace, cmd.Set) {
 			if s.opts.Control.Unconfirmed(m.Node) != "" {
 				cmd.Unconfirmed = append(cmd.Unconfirmed, m.Name())
+			}
+			if cmd.Ordinal == nil && m.Seen.Reason == spec.ReasonUnitStopped { // an operator has already stopped it
+				cmd.AcceptUnhealthy = xslices.AppendNew(cmd.AcceptUnhealthy, m.Name())
 			}
 		}
 	}
