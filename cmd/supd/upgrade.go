@@ -255,6 +255,8 @@ func restartBlocker(st *spec.ClusterStatus, node string) string {
 		return "the cluster has no leader"
 	case st.CanLose > 0, len(st.VotersGone) == 0, !slices.Contains(st.Voters, node), slices.Contains(st.VotersGone, node):
 		return ""
+	case st.Unconfirmed != nil:
+		return "this node's view of the voters is out of date, so check on another node that all others can vote"
 	}
 	return human.List(st.VotersGone) + " cannot vote, so the cluster would lose its quorum while this node restarts"
 }

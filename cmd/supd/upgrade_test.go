@@ -19,6 +19,7 @@ func TestUpgradeWaitsForTheOthers(t *testing.T) {
 	}{
 		{"all voters are available", "n2", spec.ClusterStatus{Leader: "n1", Voters: three, CanLose: 1}, ""},
 		{"another voter is down", "n2", spec.ClusterStatus{Leader: "n3", Voters: three, VotersGone: []string{"n1"}}, "n1 cannot vote"},
+		{"the view is old", "n2", spec.ClusterStatus{Leader: "n1", Voters: three, VotersGone: []string{"n1"}, Unconfirmed: new(spec.Unconfirmed)}, "out of date"},
 		{"this node is the voter that is down", "n1", spec.ClusterStatus{Leader: "n3", Voters: three, VotersGone: []string{"n1"}}, ""},
 		{"this node has no vote", "n4", spec.ClusterStatus{Leader: "n3", Voters: three, VotersGone: []string{"n1"}}, ""},
 		{"one of five voters is down", "n2", spec.ClusterStatus{Leader: "n3", Voters: append(three, "n4", "n5"), VotersGone: []string{"n1"}, CanLose: 1}, ""},
