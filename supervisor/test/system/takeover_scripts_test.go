@@ -1,9 +1,12 @@
 package system
 
 import (
+	"os"
 	"strings"
 	"testing"
 
+	"supd/supervisor/sys/xslices"
+	"supd/supervisor/test/manualtest"
 	"supd/supervisor/test/waittest"
 )
 
@@ -13,6 +16,11 @@ func TestLabUnitsKeepTheHostsScripts(t *testing.T) {
 	waittest.Long(t)
 	useDatabaseImage(t)
 	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
+	blocks := manualtest.Blocks(t, repository+"/configs/docs/reference/units.md")
+	dropIn, _ := xslices.Find(blocks, func(b manualtest.Block) bool { return b.Lang == "ini" })
+	if err := os.WriteFile(h.lab.Layer()+"/root/foreground.conf", []byte(dropIn.Text), 0o644); err != nil {
+		t.Fatal(err)
+	}
 	h.doInLab("up")
 
 	servers := []string{"mariadb", "postgres", "redis"}
@@ -82,7 +90,11 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 		h.must(1, "sed -i '/^User/a "+line+"' /etc/systemd/system/ledger.service && systemctl daemon-reload")
 	}
 	edit("EnvironmentFile=-/run/once")
-	h.must(1, "supctl convert -f /etc/systemd/system/ledger.service --volume /srv/ledger -o hcl >ledger.hcl && "+importLedger)
+	h.must(1, "supctl convert -f /etc/systemd/system/ledger.service --volume /srv/ledger -o hcl >ledger.hcl")
+
+	// Without a probe, a server that is about to exit is ready for a moment.
+	const probe = `readiness {\n exec = ["pgrep", "-u", "daemon", "-x", "sleep"]\n period = "200ms"\n failure_threshold = 50\n }\n`
+	h.must(1, "printf '"+probe+"' | sed -i '/^  process /r /dev/stdin' ledger.hcl && "+importLedger)
 
 	// systemd refuses a oneshot service with this setting, unless the drop-in resets it.
 	edit("ExitType=cgroup")

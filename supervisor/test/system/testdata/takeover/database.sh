@@ -43,20 +43,9 @@ configure() {
       ;;
     postgres) # Debian's unit forks
       mkdir -p "/etc/systemd/system/$unit.service.d"
-      cat >"/etc/systemd/system/$unit.service.d/foreground.conf" <<END
-[Service]
-Type=notify
-User=postgres
-PIDFile=
-KillMode=mixed
-KillSignal=SIGINT
-ExecStop=
-ExecReload=
-ExecReload=/bin/kill -HUP \$MAINPID
-ExecStart=
-ExecStart=/usr/lib/postgresql/$version/bin/postgres -c config_file=/etc/postgresql/$version/main/postgresql.conf \\
-  -c logging_collector=on -c log_directory=/var/log/postgresql -c log_filename=server.log -c ssl=off
-END
+      sed "s|/17/|/$version/|g" /root/foreground.conf >"/etc/systemd/system/$unit.service.d/foreground.conf"
+      printf "%s\n" logging_collector=on "log_directory='/var/log/postgresql'" "log_filename='server.log'" ssl=off \
+        >"/etc/postgresql/$version/main/conf.d/lab.conf"
       ;;
     redis) echo 'unixsocket /run/redis/redis.sock' >>/etc/redis/redis.conf ;;
   esac
