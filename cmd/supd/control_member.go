@@ -172,7 +172,7 @@ type startJob struct {
 	// isRetry means that an earlier job has failed, and the user may have corrected the cause since.
 	isRetry    bool
 	isCanceled bool
-	// dependents are the services whose start has failed with this job or an earlier one.
+	// dependents are the services whose start has failed because this job or an earlier one has timed out.
 	dependents []string
 }
 
@@ -202,13 +202,23 @@ func (m memberControl) answer(ctx context.Context, job *startJob, progress start
 		return err
 	case job.hasFailed(progress, time.Now()):
 		fmt.Fprintf(m.stderr, "Member %s is not ready: %s. %s. For details, run: %s\n", m.member, progress.why, progress.outlook(), m.explainCommand())
-		waiting, listErr := takeover.WaitingServices(ctx, m.service)
-		job.dependents = append(job.dependents, waiting...)
-		err := takeover.CancelStart(ctx, m.service)
-		job.isCanceled = err == nil
-		return errors.Join(listErr, err)
+		return m.cancel(ctx, job, progress)
 	}
 	return nil
+}
+
+// cancel fails the job. After an exit, the unit's dependents stay down as under systemd, because the server may need a repair.
+func (m memberControl) cancel(ctx context.Context, job *startJob, progress startProgress) error {
+	var listErr error
+	if !progress.hasExited {
+		var waiting []string
+		waiting, listErr = takeover.WaitingServices(ctx, m.service)
+		job.dependents = append(job.dependents, waiting...)
+	}
+
+	err := takeover.CancelStart(ctx, m.service)
+	job.isCanceled = err == nil
+	return errors.Join(listErr, err)
 }
 
 func (m memberControl) readProgress(ctx context.Context, api *client.Client, k *keeper.Client) startProgress {

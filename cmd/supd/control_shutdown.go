@@ -22,8 +22,8 @@ import (
 // deactivationPatience is how long a start waits for the keeper to deactivate the unit of a server that has exited.
 const deactivationPatience = 10 * time.Second
 
-// deactivate is what the keeper runs for the server's own shutdown. It must be quick, because systemd drops the starts that
-// other units request until the unit is deactivating.
+// deactivate is what the keeper runs for the server's own shutdown. It must be quick, because systemd can drop a start that
+// another unit requests before this one is deactivating.
 func (m memberControl) deactivate(ctx context.Context) error {
 	server, isFound, err := m.serverOfActiveUnit(ctx)
 	if !isFound || (server.State == keeper.Running && !isEnding(server)) { // systemctl has already stopped or restarted the unit

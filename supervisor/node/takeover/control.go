@@ -149,7 +149,7 @@ func (r *Record) Control(ctx context.Context, p Programs) error {
 		r.stopper(), r.starter(), withoutSpecifiers(r.Gate(p.Socket).shutdownPath()))
 
 	err = reloadAfter(ctx,
-		durable.WriteFile(unitsDir+r.starter(), fmt.Appendf(nil, starterText, r.Service(), control), 0o644),
+		r.installStarter(ctx, control),
 		durable.WriteFile(unitsDir+r.stopper(), stopper, 0o644),
 		r.writeDropIns(dropIn))
 	if err != nil {

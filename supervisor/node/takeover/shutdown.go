@@ -3,6 +3,8 @@ package takeover
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +12,7 @@ import (
 	"supd/configs/unit"
 	"supd/supervisor/keeper"
 	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/xslices"
 )
 
 // After a server's own shutdown, its unit must become inactive without losing a systemctl start that arrives at the same time.
@@ -19,7 +22,7 @@ import (
 
 const starterText = `[Unit]
 Description=Wait for a shutdown or a recovery before %[1]s starts
-Before=%[1]s
+Before=%[1]s %[3]s
 StartLimitIntervalSec=0
 
 [Service]
@@ -29,6 +32,27 @@ ExecStart=-:%[2]s prepare
 
 // starter is the unit with starterText.
 func (r *Record) starter() string { return r.helperUnit("start") }
+
+// installStarter writes the unit with starterText. systemd drops the start of an active unit together with what that unit wants, so
+// the services that now depend on this one must want the starter themselves.
+func (r *Record) installStarter(ctx context.Context, control string) error {
+	names, err := Systemctl(ctx, "show", "-P", "RequiredBy,WantedBy,BoundBy", r.Service())
+	if err := errors.Join(err, removeUnit(r.starter())); err != nil {
+		return err
+	}
+	dependents := xslices.Filter(strings.Fields(names), func(name string) bool { return strings.HasSuffix(name, ".service") })
+
+	text := fmt.Appendf(nil, starterText, r.Service(), control, strings.Join(dependents, " "))
+	if err := durable.WriteFile(unitsDir+r.starter(), text, 0o644); err != nil {
+		return err
+	}
+	for _, dependent := range dependents {
+		if err := addWants(dependent, r.starter()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // shutdownPath is the file that Deactivate leaves.
 func (g Gate) shutdownPath() string { return string(g) + ".shutdown" }

@@ -87,21 +87,33 @@ func (r *Record) helperUnit(job string) string {
 // mounter is the unit that calls ShowPaths in the host's mount namespace, which the daemon cannot change.
 func (r *Record) mounter() string { return r.helperUnit("paths") }
 
-func (r *Record) mounterLink() string { return unitsDir + "sysinit.target.wants/" + r.mounter() }
+// addWants makes one unit want another that supd has written.
+func addWants(unit, wanted string) error {
+	dir := unitsDir + unit + ".wants/"
+	if err := durable.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if err := os.Symlink(unitsDir+wanted, dir+wanted); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return durable.SyncDir(dir)
+}
+
+// removeUnit removes a unit that supd has written, with the links of addWants.
+func removeUnit(name string) error {
+	dirs, err := filepath.Glob(unitsDir + "*.wants")
+	for _, dir := range dirs {
+		err = errors.Join(err, remove(filepath.Join(dir, name)))
+	}
+	return errors.Join(err, remove(unitsDir+name))
+}
 
 // Block keeps the unit from starting, and has systemd mount the old paths at every boot. A unit that controls the member
 // keeps doing so.
 func (r *Record) Block(ctx context.Context, p Programs) error {
-	if err := durable.MkdirAll(filepath.Dir(r.mounterLink()), 0o755); err != nil {
-		return err
-	}
-	if err := os.Symlink(unitsDir+r.mounter(), r.mounterLink()); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-
 	mount := commandLine(p.Supd, "import", "--unit", r.Unit, "--mount", "--data-dir", p.DataDir, "--socket", p.Socket)
 	err := errors.Join(
-		durable.SyncDir(filepath.Dir(r.mounterLink())),
+		addWants("sysinit.target", r.mounter()),
 		durable.WriteFile(unitsDir+r.mounter(), fmt.Appendf(nil, mounterText, r.Service(), mount), 0o644))
 
 	controls, showErr := r.ControlsMember(ctx)
@@ -143,7 +155,7 @@ func (r *Record) Unblock(ctx context.Context, socket, keeperDir string) error {
 		return err
 	}
 	return reloadAfter(ctx, r.retireStopper(ctx), r.Gate(socket).Remove(), remove(r.settingsFile()), remove(r.ownShutdownFile(keeperDir)),
-		remove(r.mounterLink()), remove(unitsDir+r.mounter()), remove(unitsDir+r.starter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
+		removeUnit(r.mounter()), removeUnit(r.starter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
 }
 
 // reloadAfter has systemd read its files again, unless one of the changes to them has failed.

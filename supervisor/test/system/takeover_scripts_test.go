@@ -126,13 +126,18 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "systemctl start ledger && supctl wait sts/ledger --for=healthy && supctl stop ledger --wait && systemctl stop ledger")
 	h.failsWith(1, "supctl start ledger --timeout 30s", "cannot become ready")
 
-	// SIGHUP does not end a start. Once that has finished, the application follows, but a job that has failed does not.
+	// SIGHUP does not end a start. As under systemd, the server's exit leaves the application down.
 	const dependent = `printf '[Unit]\nRequires=ledger.service\nAfter=ledger.service\n[Service]\n%s\n' `
 	h.must(1, dependent+"'ExecStart=sleep infinity' >/etc/systemd/system/app.service")
 	h.must(1, dependent+"'Type=oneshot\nExecStart=touch /root/job-ran' >/etc/systemd/system/job.service")
 	h.failsWith(1, "touch /srv/out/broken && systemctl start ledger app job", "canceled")
 	h.must(1, "systemctl kill -s HUP ledger && rm /srv/out/broken")
-	h.until(1, "systemctl is-active ledger && pgrep -x ledger && systemctl is-active app")
+	h.until(1, "systemctl is-active ledger && pgrep -x ledger")
+
+	// After a start has timed out, the application follows the server, but a job that has failed does not.
+	h.failsWith(1, "! systemctl is-active app && systemctl stop ledger supd && systemctl start ledger app job", "canceled")
+	h.must(1, "systemctl start supd")
+	h.until(1, "systemctl is-active app")
 	h.must(1, "systemctl stop app && ! test -e job-ran")
 
 	// Scripts for 0.7.0 stop both the unit and the set.

@@ -97,6 +97,14 @@ start_app_during_shutdown() {
   wait $!
 }
 
+# Debian's parent unit stays active, and starts the server before its unit can have noticed the shutdown.
+start_parent_after_shutdown() {
+  [ "$server" = postgres ] || return 0
+  shut_down
+  systemctl start postgresql
+  rows >/dev/null
+}
+
 case $2 in
   install)
     cp -a "$dir" "$dir.own" && rm -r "$dir" && mv "$dir.own" "$dir" # a directory of the lab's image cannot be renamed
@@ -117,6 +125,7 @@ WantedBy=multi-user.target
 END
     systemctl unmask -q "$unit"
     systemctl enable -q --now "$unit"
+    [ "$server" != postgres ] || { systemctl unmask -q postgresql && systemctl enable -q --now postgresql; }
     ;;
   import)
     systemctl cat "$unit" | supctl convert -f - --name "$unit" --volume "$dir" -o hcl | sed '/^statefulset/a min_ready = "500ms"' >"/root/$server.hcl"
@@ -141,6 +150,7 @@ END
     for _ in 1 2 3; do restart_by_signal; done
     restart_after_crash
     start_app_during_shutdown
+    start_parent_after_shutdown
 
     mv "$log" "$log.1"
     reopen
