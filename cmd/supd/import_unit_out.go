@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"supd/supervisor/client"
 	"supd/supervisor/node/takeover"
@@ -183,6 +184,9 @@ func (m *unitMove) shrink(ctx context.Context, accepted []string, o client.Write
 	template := spec.Template{Processes: m.set.Spec.Processes}
 	request.KeepMembership = template.Hooked(spec.HookOnLeave) || template.Hooked(spec.HookAfterLeave)
 	_, _, err = m.api.Scale(ctx, m.Namespace, m.Set, request, o)
+	if spec.CodeOf(err) == spec.CodeInvalid && strings.Contains(err.Error(), "keepMembership") {
+		return fmt.Errorf("the leader is too old to skip the set's leave hooks (%w). Upgrade supd on all nodes", err)
+	}
 	return err
 }
 

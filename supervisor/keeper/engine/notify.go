@@ -232,7 +232,11 @@ func (p *process) readNotices(e *notifySocket) (full bool) {
 		switch {
 		case p.main == nil, pid == p.main.stat.PID && p.keeper.hasExited(p.main): // sent before its exit
 		case p.owns(pid):
-			p.handleNotice(e, parseNotice(b[:n]))
+			message := parseNotice(b[:n])
+			if p.start.Unit != nil && pid != p.main.stat.PID { // a start script's temporary server must not stop the unit
+				message.stopping = false
+			}
+			p.handleNotice(e, message)
 		default:
 			p.warnUnknownSender(e, pid)
 		}

@@ -101,6 +101,15 @@ func TestAnnouncedShutdownStopsTheUnitAndOutlastsAFailedProbe(t *testing.T) {
 	r.seeState("a", keeper.Failed)
 }
 
+func TestChildCannotAnnounceTheShutdownOfAUnit(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, "")
+	r.teller("a", func(s *keeper.Start) { s.Unit = new(keeper.Unit) })("fork STOPPING=1|READY=1")
+	if got := r.seeNotify("a", "the child's READY", isReady); got.Notify.Stopping {
+		t.Errorf("got %+v, want the child's STOPPING=1 ignored", got.Notify)
+	}
+}
+
 func TestRestartedServerIsExpectedToNotifyAgain(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")

@@ -72,8 +72,6 @@ func (c packagedCluster) moveInAndOut(h *manualHosts) {
 		probe := fmt.Sprintf(`readiness { exec = ["/bin/sh", "-c", %q] }`, c.serves)
 		h.must(1, "echo "+spec.ShellWord(probe)+` | sed -i '/^  process /r /dev/stdin' set.hcl`)
 	}
-	// An undo must not expel a server from its cluster. These hooks would hold up the next one.
-	h.must(1, `printf '%s\n' 'hook "on_leave" { exec = ["false"] }' 'hook "after_leave" { exec = ["false"] }' | sed -i '/^  process /r /dev/stdin' set.hcl`)
 	for i, arguments := range []string{" -f set.hcl", " --member " + c.unit + "-1", " --member " + c.unit + "-2"} {
 		h.must(i+1, command+arguments+" && "+c.serves)
 	}

@@ -77,6 +77,7 @@ restart_by_signal() {
 
 # A start returns only when the server has recovered.
 restart_after_crash() {
+  [ "$server" != postgres ] || return 0 # systemd does not restart that unit
   [ "$server" != redis ] || call save >/dev/null
   pid=$(pgrep -ox "$program")
   kill -KILL "$pid"
