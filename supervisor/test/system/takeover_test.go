@@ -137,6 +137,7 @@ func importSecondLedger(h *manualHosts) {
 	}
 	h.must(1, `printf '[Unit]\nBindsTo=ledger.service\nAfter=ledger.service\n[Service]\nExecStart=sleep infinity' >/etc/systemd/system/bound.service`)
 	h.must(1, "systemctl start bound")
+	h.must(1, `printf 'hook "%s_leave" { command = ["touch", "/srv/out/expelled"] }\n' on after | sed -i '/^  process /r /dev/stdin' ledger.hcl`)
 	crashThenImport(1, importLedger)
 	h.until(1, "systemctl is-active bound")
 	h.must(1, "systemctl revert ledger && systemctl restart ledger && supctl wait sts/ledger --for=healthy")
@@ -164,6 +165,11 @@ func importSecondLedger(h *manualHosts) {
 	h.must(2, undoLedger)
 	h.ledgerRunsAs(2, "systemd")
 	h.must(1, "kill -0 "+first)
+
+	// Neither the failed import nor the undo has run a leave hook.
+	for host := 1; host <= 2; host++ {
+		h.must(host, "! test -e /srv/out/expelled")
+	}
 }
 
 // controlLedger stops the member through its unit after a start that has failed, and after a boot with a disabled unit.
