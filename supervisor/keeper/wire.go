@@ -16,7 +16,7 @@ import (
 //
 // A keeper silently ignores fields that it does not know. Where that is harmless, a field is added within a version:
 // Run.Log, Run.Grace, Settings.Place, Request.Changes, Exec.Confined, Exec.PrivateIPC, Exec.Volumes, SecretEnv.Text, SecretEnv.Origin,
-// Exec.ImageVolumes, Exec.ImageFiles, Session.Mounts, Mount.OnDataDisk and Mount.IfPossible (the keeper of release 0.1.0 mounts it or refuses).
+// Exec.ImageVolumes, Exec.ImageFiles, Session.Mounts, Mount.OnDataDisk, Mount.Replaces and Mount.IfPossible (the keeper of release 0.1.0 mounts it or refuses).
 // Any other field needs a new version, and the client must not send it to an older keeper.
 const (
 	Protocol    = 8

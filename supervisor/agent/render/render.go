@@ -369,7 +369,7 @@ func (rd Renderer) sharedMounts(dirs map[string]volumes.Dir) []keeper.Mount {
 	t := rd.Part.Template
 	for _, vol := range rd.Part.Volumes {
 		if target := t.VolumeMounts[vol.Template]; target != "" {
-			out = append(out, keeper.Mount{Source: dirs[vol.Template].Data, Target: target})
+			out = append(out, keeper.Mount{Source: dirs[vol.Template].Data, Target: target, Replaces: rd.mayCoverOldPaths()})
 		}
 	}
 	for _, s := range t.Scratch {
@@ -417,6 +417,8 @@ func (rd Renderer) ownMounts(what string, mounts []spec.Mount, dirs map[string]v
 		mount := keeper.Mount{Source: filepath.Join(root, m.SubPath), Target: m.MountPath, ReadOnly: m.ReadOnly}
 		if m.HostPath != "" {
 			mount.HostType = cmp.Or(m.HostPathType, keeper.HostAny)
+		} else {
+			mount.Replaces = rd.mayCoverOldPaths()
 		}
 		if m.SubPath != "" {
 			mount.Beneath = root

@@ -72,3 +72,7 @@ func unitVars(base []template.Var) ([]template.Var, error) {
 	}
 	return append(base, template.Var{Name: "LANG", Value: "C.UTF-8"}), nil
 }
+
+// mayCoverOldPaths reports whether the host may show the member's volumes at their mount paths, as it does after an import.
+// For a few seconds after a restore, those paths show the previous directories.
+func (rd Renderer) mayCoverOldPaths() bool { return rd.Part.Template.SystemdDefaults }

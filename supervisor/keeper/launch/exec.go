@@ -27,6 +27,9 @@ type Mount struct {
 	IfPossible bool `json:"ifPossible,omitempty"`
 	// OnDataDisk means that Target is on a disk that may be missing or dead. The mount point is then private.
 	OnDataDisk bool `json:"onDataDisk,omitempty"`
+	// Replaces unmounts what the host has mounted at Target, for this process only. The root of that mount would otherwise be
+	// the mount point, and deleting that directory would detach Source from the running process.
+	Replaces bool `json:"replaces,omitempty"`
 	// HostType marks Beneath, or else Source, as a host path, which the keeper must check because supd runs in a
 	// sandbox. It is HostAny or a definition's hostPathType. The keeper of release 0.1.0 neither checks nor creates
 	// the path.

@@ -142,6 +142,12 @@ func (s mountNSStep) do() error {
 	if s.mount == nil {
 		return readOnlyPath(s.path, s.spared)
 	}
+	if s.mount.Replaces {
+		if err := s.uncover(); err != nil {
+			return err
+		}
+	}
+
 	fd, err := s.target()
 	if err != nil {
 		return err
@@ -151,6 +157,24 @@ func (s mountNSStep) do() error {
 		return &os.PathError{Op: "mount " + s.mount.Source + " on", Path: s.path, Err: err}
 	}
 	return nil
+}
+
+// uncover removes all mounts at the step's path from this namespace, which propagates nothing to the host.
+func (s mountNSStep) uncover() error {
+	for {
+		fd, err := s.target()
+		if err != nil {
+			return err
+		}
+		err = unix.Unmount(MountNSFDPath(fd), unix.MNT_DETACH)
+		unix.Close(fd)
+		if errors.Is(err, unix.EINVAL) { // nothing is mounted there
+			return nil
+		}
+		if err != nil {
+			return &os.PathError{Op: "unmount", Path: s.path, Err: err}
+		}
+	}
 }
 
 // target opens the mount point, and creates it if it is missing.

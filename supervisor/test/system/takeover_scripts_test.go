@@ -169,6 +169,10 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.until(1, "supctl get members | grep VolumeOutdated")
 	h.must(1, volume+"! pgrep -x ledger && cp -a claim.ended $volume/claim && systemctl restart ledger")
 
+	// The member starts while the old path still shows a replaced directory, and keeps its volume when that is deleted.
+	h.must(1, volume+"systemctl stop ledger && mv $volume replaced && cp -a replaced $volume && systemctl start ledger && rm -r replaced")
+	h.must(1, "test -s /proc/$(pgrep -ox ledger)/root/srv/ledger/starts && systemctl start supd-paths-ledger")
+
 	// After a downgrade, the unit does nothing, and the units that require it still start.
 	const programs = "for program in /usr/local/bin/supd /usr/local/bin/supd-keeper; do "
 	h.must(1, programs+"mount --bind /usr/bin/false $program; done; systemctl restart ledger")

@@ -44,6 +44,8 @@ configure() {
     postgres) # Debian's unit forks
       mkdir -p "/etc/systemd/system/$unit.service.d"
       sed "s|/17/|/$version/|g" /root/foreground.conf >"/etc/systemd/system/$unit.service.d/foreground.conf"
+      # On some kernels, systemd's SIGKILL for the log collector also kills the server of a start that is already waiting.
+      printf '[Service]\nFinalKillSignal=SIGTERM\n' >"/etc/systemd/system/$unit.service.d/signal.conf"
       printf "%s\n" logging_collector=on "log_directory='/var/log/postgresql'" "log_filename='server.log'" ssl=off \
         >"/etc/postgresql/$version/main/conf.d/lab.conf"
       ;;
@@ -94,7 +96,7 @@ start_app_during_shutdown() {
   until sql 'SELECT wait_event FROM pg_stat_activity' | grep -q PgSleep; do sleep 0.1; done
   kill "$(pgrep -ox "$program")"
   timeout 30 sh -c "until systemctl is-active $unit | grep -qx deactivating; do sleep 0.1; done"
-  systemd-run -q --wait -p "Requires=$unit.service" -p "After=$unit.service" sh /root/database.sh "$server" serves
+  systemd-run -q -p Type=oneshot -p "Requires=$unit.service" -p "After=$unit.service" sh /root/database.sh "$server" serves
   wait $!
 }
 
