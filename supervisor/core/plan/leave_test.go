@@ -369,3 +369,25 @@ func TestMemberThatStaysOwesItsLeaveHookAgain(t *testing.T) {
 		t.Error("an ordinary scale-down skips the onLeave hook after a cancelled one that kept the membership")
 	}
 }
+
+// make sim found this sequence, which has more faults than the other searches.
+func TestRepairWaitsForTheRemovalOfAMemberThatHasIt(t *testing.T) {
+	t.Parallel()
+	s := narrowScenarios[slices.IndexFunc(narrowScenarios, func(s scenario) bool { return s.name == "skipped_hook" })]
+	w := s.begin(t)
+	for _, name := range []string{
+		"n1 loses power", "n2 loses power", "n1 is back", "supctl apply, with the crashing version and another member",
+		"the onJoin hook of web-3 succeeds", "minutes pass", "n4 loses power",
+		"supctl scale web --replicas 3 --accept-unhealthy web-0,web-1,web-2,web-3",
+	} {
+		possible := slices.Concat(progress(w), recoveries(w), lostHosts(w), failedScaleUps(w), acceptedLosses(w))
+		w = w.after(possible[slices.IndexFunc(possible, func(e event) bool { return e.name == name })])
+	}
+
+	if w.violation == nil {
+		w = w.checkRecovery(w.key(), map[uint64]bool{})
+	}
+	if w != nil {
+		t.Error(w.story())
+	}
+}

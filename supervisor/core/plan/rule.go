@@ -131,7 +131,7 @@ func (p *planner) hasRoomForTrial(w *setPlan, m *state.Member) bool {
 	}
 
 	trials := p.trialsOf(w)
-	count := len(trials.desired)
+	count := len(trials.desired) + trials.leaving
 	if m.Why != state.WhyRollout { // members that were stopped for the revision must not block each other's starts
 		count += trials.stopping + trials.crashing
 	}

@@ -11,7 +11,8 @@ type trialCount struct {
 	stopping    int             // they get that revision at their next start
 	crashing    int             // that revision has passed on them, but they now keep crashing
 	earlier     int             // they have another new revision that has not passed on them
-	removed     int             // that revision had not passed on them, and they never start again, but their program may still list them
+	leaving     int             // that revision has not passed on them, and they are being stopped for their removal
+	removed     int             // the same after their removal, while their program may still list them
 	anyOutdated bool            // some member that stays has run, and lacks the desired revision
 	isRepair    bool            // the change is a repair, and has not ended
 }
@@ -35,7 +36,7 @@ func (p *planner) trialsOf(w *setPlan) *trialCount {
 		isUpdated := m.Revision == w.set.Revision
 		if !w.set.Keeps(m) && m.BeingRemoved() { // it cannot take a correction, so an earlier mistake must not hold one back
 			if isUpdated && p.isUntried(w, m) && p.view.CountsDuringRemoval(m) {
-				count.removed++
+				count.leaving++
 			}
 			continue
 		}
