@@ -59,6 +59,7 @@ func TestLabUnitsSurviveInterruptedMoves(t *testing.T) {
 		h.ledgerRunsAs(1, map[string]string{importLedger: "ledger-0", undoLedger: "systemd"}[command])
 		if command == undoLedger {
 			h.until(1, "! { supctl get volumes -o json; supctl get nodes -o json; findmnt; systemctl list-unit-files 'supd*'; } | grep ledger")
+			h.until(1, importLedger+" --dry-run") // after a boot, the node's own list shows it as ready before the leader does
 		}
 	}
 
@@ -170,6 +171,7 @@ func importSecondLedger(h *manualHosts) {
 	for host := 1; host <= 2; host++ {
 		h.must(host, "! test -e /srv/out/expelled")
 	}
+	h.must(1, "sed -i /expelled/d ledger.hcl && supctl apply -f ledger.hcl --wait")
 }
 
 // controlLedger stops the member through its unit after a start that has failed, and after a boot with a disabled unit.
