@@ -332,6 +332,8 @@ var addedFields = []addedField{
 	{"RegisterNode node.shutdownAt", droppable},
 	{"Report members.seen.replication.status.saved", droppable},
 	{"ScaleSet keepMembership", required},
+	{"StopMember excused", droppable},
+	{"FollowRevision excused", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

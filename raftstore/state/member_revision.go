@@ -61,7 +61,8 @@ type FollowRevision struct {
 	IfGeneration uint64 `json:"ifGeneration"` // the member's
 	IfSet        uint64 `json:"ifSet"`        // the set's generation
 
-	UnreadyBudget int `json:"unreadyBudget,omitempty"` // as StopMember's
+	UnreadyBudget int   `json:"unreadyBudget,omitempty"` // as StopMember's
+	Excused       []int `json:"excused,omitempty"`       // as StopMember's
 }
 
 func (c *FollowRevision) traits() Traits {
@@ -87,7 +88,7 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 		return stale("member %s no longer needs to switch to revision %s", old.Name(), c.Revision)
 	}
 	if !old.Flapping() { // a flapping member does not count against the budget
-		if err := t.checkBudget(s, old, c.Budget, c.UnreadyBudget); err != nil {
+		if err := t.checkBudget(s, old, c.Budget, c.UnreadyBudget, c.Excused); err != nil {
 			return err
 		}
 	}

@@ -49,6 +49,8 @@ type StopMember struct {
 	Budget int `json:"budget,omitempty"`
 	// UnreadyBudget replaces Budget if the member is not ready. Such a member may only lack its quorum for a moment.
 	UnreadyBudget int `json:"unreadyBudget,omitempty"`
+	// Excused has the unavailable ordinals for which the budgets were raised. Their shares go to no other member if they recover.
+	Excused []int `json:"excused,omitempty"`
 	// Silent as in PutSet, for Gone.
 	Silent []string `json:"silent,omitempty"`
 	// Unplaced, with Gone, extends Set.AcceptLost to desired ordinals that are not assigned to a node.
@@ -119,7 +121,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 		return stale("member %s is no longer crashing", old.Name())
 	}
 	if !c.Flapping {
-		if err := t.checkBudget(s, old, c.Budget, c.UnreadyBudget); err != nil {
+		if err := t.checkBudget(s, old, c.Budget, c.UnreadyBudget, c.Excused); err != nil {
 			return err
 		}
 	}
@@ -134,7 +136,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 
 // checkBudget refuses a stop that would leave more than budget members unavailable. Apply checks this itself, so that
 // the plans of two leaders, or a plan and a later crash, cannot exceed the budget together.
-func (t *tx) checkBudget(s *Set, m *Member, budget, unreadyBudget int) *spec.Error {
+func (t *tx) checkBudget(s *Set, m *Member, budget, unreadyBudget int, excused []int) *spec.Error {
 	if !m.Ready() {
 		budget = unreadyBudget
 	}
@@ -146,26 +148,29 @@ func (t *tx) checkBudget(s *Set, m *Member, budget, unreadyBudget int) *spec.Err
 	}
 
 	suspects := t.suspects(s)
-	if len(suspects)+len(s.Gone) < budget {
+	if len(suspects)+len(s.Gone)+len(excused) < budget {
 		return nil
 	}
 
-	down := 1 // m itself
+	down := map[int]bool{m.Ordinal: true}
+	for _, ordinal := range excused {
+		down[ordinal] = true
+	}
 	for _, other := range suspects {
-		if other.Ordinal != m.Ordinal && t.usesBudget(s, other) {
-			down++
+		if t.usesBudget(s, other) {
+			down[other.Ordinal] = true
 		}
 	}
 	for _, l := range s.Gone {
 		successor := t.Member(m.Namespace, m.Set, l.Ordinal)
 		isReplaced := successor != nil && successor.Epoch != 0
 		if !isReplaced && t.CountsAfterRemoval(s, l) && t.Supports(LeaveRecords) {
-			down++
+			down[l.Ordinal] = true
 		}
 	}
 
-	if down > budget {
-		return refuse(spec.ReasonBudget, "stopping %s would leave %d members of %s unavailable, but maxUnavailable is %d", m.Name(), down, m.Set, budget)
+	if len(down) > budget {
+		return refuse(spec.ReasonBudget, "stopping %s would leave %d members of %s unavailable, but maxUnavailable is %d", m.Name(), len(down), m.Set, budget)
 	}
 	return nil
 }

@@ -75,6 +75,13 @@ func TestDrainSharesTheBudget(t *testing.T) {
 	v = apply(t, v, &state.Report{Node: one.Node, Run: "r", Seq: 2, Members: []state.MemberReport{{Namespace: "default", Set: "web", Ordinal: 1, Seen: state.Observation{Epoch: one.Epoch, Phase: spec.MemberStopped}}}})
 	refusedAs(t, v, stop(0, 1), "Budget") // a member that a drain has stopped still counts as unavailable
 	apply(t, v, stop(0, 2))
+
+	// A share that was added for one member goes to no other.
+	excusing := stop(0, 2)
+	excusing.Excused = []int{2}
+	refusedAs(t, v, excusing, "Budget")
+	excusing.Excused = []int{1}
+	apply(t, v, excusing)
 }
 
 // A member without volumes can be placed on another node only once its own node is draining and has reported it

@@ -255,22 +255,26 @@ func (w *setPlan) spendBudget(m *state.Member, e exemption) int {
 		return state.OnlyUnready
 	}
 	w.down[m.Ordinal] = true
-	return MaxUnavailable(w.set) + len(w.excused)
+	return w.budget()
 }
+
+// budget is MaxUnavailable, raised by the members that the latest check has excused.
+func (w *setPlan) budget() int { return MaxUnavailable(w.set) + len(w.excused) }
 
 // unreadyBudget returns the UnreadyBudget for the command that disrupts m. If the rule may have allowed that only because the
 // budget had room, another member's failure before the commit must cancel it.
 func (p *planner) unreadyBudget(w *setPlan, m *state.Member) int {
-	if !p.view.Supports(state.TrialRecords) || !fitsBudget(m, p.downInPlan(w), MaxUnavailable(w.set)) {
+	if !p.view.Supports(state.TrialRecords) || !fitsBudget(m, p.downInPlan(w), w.budget()) {
 		return 0
 	}
-	return MaxUnavailable(w.set) + len(w.excused)
+	return w.budget()
 }
 
 // voluntaryStop returns the command for a stop that mayDisrupt has allowed.
 func (p *planner) voluntaryStop(w *setPlan, m *state.Member, why state.StopReason, e exemption) *state.StopMember {
 	c := p.stop(w, m, why, w.spendBudget(m, e))
 	c.UnreadyBudget = p.unreadyBudget(w, m)
+	c.Excused = w.excused
 	return c
 }
 
@@ -377,15 +381,15 @@ func (d *disruption) roleOrder() *objection {
 // withinBudget counts what this plan already takes down. It fails while new ordinals are being placed, because scaling
 // goes first and only the next plan knows which of them start.
 func (d *disruption) withinBudget() *objection {
-	p, w, budget := d.planner, d.setPlan, MaxUnavailable(d.setPlan.set)
+	p, w := d.planner, d.setPlan
 	down := p.downInPlan(w)
 	w.excused = d.excusedMembers()
-	if !w.placing && fitsBudget(d.member, down, budget+len(w.excused)) {
+	if !w.placing && fitsBudget(d.member, down, w.budget()) {
 		return nil
 	}
 
 	on, why := p.firstDown(w, d.member)
-	return &objection{on: on, args: []any{describeBudget(budget), why, d.member.Node}, override: d.budgetOverride()}
+	return &objection{on: on, args: []any{describeBudget(MaxUnavailable(w.set)), why, d.member.Node}, override: d.budgetOverride()}
 }
 
 // repairHasRoom applies the only limit that can be tighter than the budget. A member that is stopped beyond it would start

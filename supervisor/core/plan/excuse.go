@@ -86,26 +86,32 @@ func (p *planner) staysAway(m *state.Member) bool {
 }
 
 // excusedMembers returns the ordinals that are down, and that the disruption may ignore.
-func (d *disruption) excusedMembers() map[int]bool {
-	excused := map[int]bool{}
-	for ordinal := range d.setPlan.down {
-		if m := memberAt(d.setPlan.members, ordinal); m != nil && m.Epoch != 0 && d.excuses(m) {
-			excused[ordinal] = true
+func (d *disruption) excusedMembers() (excused []int) {
+	w := d.setPlan
+	for ordinal := range w.down {
+		m := memberAt(w.members, ordinal)
+		leaver, hasLeft := w.set.LeaverAt(ordinal)
+		if (m != nil && m.Epoch != 0 && d.excuses(m)) || (hasLeft && d.excusesLeaver(leaver)) {
+			excused = append(excused, ordinal)
 		}
 	}
-	for _, leaver := range d.setPlan.set.Gone {
-		if d.excusesLeaver(leaver) {
-			excused[leaver.Ordinal] = true
-		}
-	}
+	slices.Sort(excused)
 	return excused
 }
 
 // excusesLeaver treats a removed member like one whose node is gone. It also lets through the update that may correct the afterLeave
 // hook, but only if onLeave has told the program. Otherwise that stop could end the quorum, which the hook needs.
 func (d *disruption) excusesLeaver(leaver state.Leaver) bool {
-	w := d.setPlan
-	isUpdate := (d.kind == restart || d.kind == updateInPlace) && w.set.Outdated(d.member)
-	mayCorrectHook := isUpdate && w.hookNeedsUpdate && leaver.RanOnLeave
+	mayCorrectHook := d.setPlan.hookNeedsUpdate && leaver.RanOnLeave && d.advancesRollout()
 	return mayCorrectHook || d.excuses(&state.Member{Ordinal: leaver.Ordinal})
+}
+
+// advancesRollout reports whether the disruption is an update, or a drain that must end before the rollout can reach any member.
+func (d *disruption) advancesRollout() bool {
+	p, w := d.planner, d.setPlan
+	if d.kind == drainNode {
+		isInReach := func(m *state.Member) bool { return meantToRun(m) && w.set.Outdated(m) && !p.draining(m) }
+		return w.set.Outdated(d.member) && !slices.ContainsFunc(w.wanted, isInReach)
+	}
+	return (d.kind == restart || d.kind == updateInPlace) && w.set.Outdated(d.member)
 }

@@ -370,24 +370,54 @@ func TestMemberThatStaysOwesItsLeaveHookAgain(t *testing.T) {
 	}
 }
 
-// make sim found this sequence, which has more faults than the other searches.
-func TestRepairWaitsForTheRemovalOfAMemberThatHasIt(t *testing.T) {
+// make sim found these sequences, which have more events than the other searches.
+func TestSequencesFromTheLongestSearch(t *testing.T) {
 	t.Parallel()
-	s := narrowScenarios[slices.IndexFunc(narrowScenarios, func(s scenario) bool { return s.name == "skipped_hook" })]
-	w := s.begin(t)
-	for _, name := range []string{
-		"n1 loses power", "n2 loses power", "n1 is back", "supctl apply, with the crashing version and another member",
-		"the onJoin hook of web-3 succeeds", "minutes pass", "n4 loses power",
-		"supctl scale web --replicas 3 --accept-unhealthy web-0,web-1,web-2,web-3",
+	lateCorrection := []string{
+		"supctl scale web --replicas 2", "the onLeave hook of web-2 succeeds", "supctl apply, with the good version",
+		"the leader begins to commit its plans late", "the afterLeave hook of web-0 takes effect, and then fails",
+	}
+	for _, c := range []struct {
+		name, scenario string
+		events         []string
+	}{
+		{"a repair waits for the removal of a member that has it", "skipped_hook", []string{
+			"n1 loses power", "n2 loses power", "n1 is back", "supctl apply, with the crashing version and another member",
+			"the onJoin hook of web-3 succeeds", "minutes pass", "n4 loses power",
+			"supctl scale web --replicas 3 --accept-unhealthy web-0,web-1,web-2,web-3",
+		}},
+		{"a correction of afterLeave passes the drains of all members", "drained_leaver", []string{
+			"supctl scale web --replicas 2", "supctl node drain n1", "supctl node drain n2",
+			"the leave hooks of the original version stop working",
+		}},
+		{"a quorum ends before the update that corrects afterLeave", "scale_down", slices.Concat(lateCorrection, []string{
+			"the probe of web-0 begins to fail", "the cause of the failures ends", "the leader commits its plan",
+		})},
 	} {
-		possible := slices.Concat(progress(w), recoveries(w), lostHosts(w), failedScaleUps(w), acceptedLosses(w))
-		w = w.after(possible[slices.IndexFunc(possible, func(e event) bool { return e.name == name })])
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			s := narrowScenarios[slices.IndexFunc(narrowScenarios, func(s scenario) bool { return s.name == c.scenario })]
+			if failed := s.replay(t, c.events); failed != nil {
+				t.Error(failed.story())
+			}
+		})
 	}
+}
 
-	if w.violation == nil {
-		w = w.checkRecovery(w.key(), map[uint64]bool{})
+// replay lets the named events happen, and checks the recovery. It returns the state with a violation, or nil.
+func (s scenario) replay(t *testing.T, names []string) *world {
+	w := s.begin(t)
+	for _, name := range names {
+		possible := slices.Concat(progress(w), recoveries(w))
+		for _, source := range slices.Concat(s.commands, s.faults) {
+			possible = append(possible, source(w)...)
+		}
+
+		i := slices.IndexFunc(possible, func(e event) bool { return e.name == name })
+		if i < 0 {
+			t.Fatalf("the event %q is not possible after:\n%s", name, w.story())
+		}
+		w = w.after(possible[i])
 	}
-	if w != nil {
-		t.Error(w.story())
-	}
+	return w.checkRecovery(w.key(), map[uint64]bool{})
 }

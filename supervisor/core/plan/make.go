@@ -151,7 +151,7 @@ type setPlan struct {
 	placing bool            // this plan assigns ordinals to nodes
 	begun   map[int]bool    // ordinals that this plan starts for the first time
 	down    map[int]bool    // ordinals that are unavailable, or become so by this plan; nil until needed
-	excused map[int]bool    // those of them that the latest check of the budget has ignored
+	excused []int           // those of them that the latest check of the budget has ignored
 	first   *int            // the ordinal that bootstraps if no member runs; nil until needed
 	moving  map[int]bool    // ordinals that are being reassigned, or are waiting for a node
 	onNode  map[string]int  // members by node; nil until needed

@@ -123,7 +123,7 @@ func (p *planner) switchOver(w *setPlan) bool {
 		w.down = nil // the rest of the plan may start or remove members
 		return false
 	}
-	p.propose(p.stop(w, m, state.WhySwitchover, w.spendBudget(m, notExempt)))
+	p.propose(p.voluntaryStop(w, m, state.WhySwitchover, notExempt))
 	return true
 }
 

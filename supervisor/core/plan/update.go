@@ -111,7 +111,7 @@ func (p *planner) follow(w *setPlan, m *state.Member, revision string) {
 		p.countTrial(w, m, revision)
 		p.propose(&state.FollowRevision{
 			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: revision,
-			Budget: w.spendBudget(m, exemption), UnreadyBudget: p.unreadyBudget(w, m),
+			Budget: w.spendBudget(m, exemption), UnreadyBudget: p.unreadyBudget(w, m), Excused: w.excused,
 			IfEpoch: m.Epoch, IfGeneration: m.Generation, IfSet: w.set.Meta.Generation,
 		})
 	}
@@ -243,7 +243,8 @@ func (p *planner) firstDown(w *setPlan, waiting *state.Member) (name, why string
 		return "", "new members must be assigned to nodes first"
 	}
 	for _, leaver := range w.set.Gone {
-		if name := spec.MemberName(w.set.Meta.Name, leaver.Ordinal); p.view.CountsAfterRemoval(w.set, leaver) && !w.excused[leaver.Ordinal] {
+		if p.view.CountsAfterRemoval(w.set, leaver) && !slices.Contains(w.excused, leaver.Ordinal) {
+			name := spec.MemberName(w.set.Meta.Name, leaver.Ordinal)
 			return name, name + ": " + p.whyStillCounted(w, leaver)
 		}
 	}
@@ -251,7 +252,7 @@ func (p *planner) firstDown(w *setPlan, waiting *state.Member) (name, why string
 		if m != waiting && w.hasBegunToLeave(m) {
 			return m.Name(), m.Name() + ": the member is being removed"
 		}
-		if m != waiting && w.down[m.Ordinal] && !w.excused[m.Ordinal] {
+		if m != waiting && w.down[m.Ordinal] && !slices.Contains(w.excused, m.Ordinal) {
 			return m.Name(), p.why(w, m)
 		}
 	}
