@@ -100,7 +100,7 @@ func (p *Pool) update(c Claim, f func(*folder, *claimRecord) (changed bool, err 
 	})
 }
 
-// lockClaim keeps other processes from changing the claim file of a volume directory. Pools.EndAll runs beside the daemon.
+// lockClaim keeps other processes from changing the claim file of a volume directory. Pools.FinishStop runs beside the daemon.
 func (d *folder) lockClaim() (unlock func(), err error) { return d.lockDir(writerPatience) }
 
 // withLocked calls f with the directory of a volume in place, and holds the lock of that volume meanwhile.

@@ -17,7 +17,7 @@ func (h claimRecord) mark() spec.RunMark { return spec.RunMark{Epoch: h.Epoch, E
 
 // lastRun returns the latest mark that a volume's directory is known to have had.
 func (p *Pool) lastRun(v place) spec.RunMark {
-	if noted := p.shutdownNote().markOf(v); v.claim.Run.Before(noted) {
+	if noted := p.readNote(shutdownName).markOf(v); v.claim.Run.Before(noted) {
 		return noted
 	}
 	return v.claim.Run

@@ -46,7 +46,7 @@ func TestRunsPowerChild(t *testing.T) {
 			must(t, err)
 			must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
 			say("shutting-down %d", epoch)
-			must(t, errors.Join(pools.EndAll(""), lock.Close()))
+			must(t, errors.Join(pools.BeginStop(""), lock.Close(), pools.FinishStop("")))
 			done("shut-down", epoch)
 		}
 	}

@@ -69,16 +69,22 @@ func TestAShutdownMarksAllVolumesOfTheRunningMembers(t *testing.T) {
 	beside := inClass("fast", claim(0, "cccccccc"))
 	beside.Template, beside.Name = "log", "log-web-0"
 
-	var mountClones []func()
-	for _, c := range []volumes.Claim{locked, beside, stopped} {
+	claims := []volumes.Claim{locked, beside, stopped}
+	for _, c := range claims {
 		must(t, runOn(t.Context(), pools.For(c), c, 3))
-		mountClones = append(mountClones, withClaimOf(t, ensure(t, pools.For(c), c)))
 	}
 	lock, err := os.Create(ensure(t, pools.For(locked), locked).Lock("main"))
 	must(t, err)
 	must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
-	must(t, openClasses(t, root, "fast").EndAll("")) // as another process beside the daemon
+	must(t, openClasses(t, root, "fast").BeginStop("")) // as another process beside the daemon
+
+	// The disk is cloned while the servers are shutting down.
+	var mountClones []func()
+	for _, c := range claims {
+		mountClones = append(mountClones, withClaimOf(t, ensure(t, pools.For(c), c)))
+	}
 	must(t, errors.Join(unix.Flock(int(lock.Fd()), unix.LOCK_UN), lock.Close()))
+	must(t, openClasses(t, root, "fast").FinishStop(""))
 
 	ensure(t, pools.For(beside), beside)
 	for _, mountClone := range mountClones {
@@ -87,7 +93,7 @@ func TestAShutdownMarksAllVolumesOfTheRunningMembers(t *testing.T) {
 	wantOutdated(t, pools.For(locked), locked)
 
 	// The marks outlast another shutdown.
-	must(t, pools.EndAll(""))
+	must(t, errors.Join(pools.FinishStop(""), pools.BeginStop(""), pools.FinishStop("")))
 	pools = openClasses(t, root, "fast")
 	wantOutdated(t, pools.For(locked), locked)
 	wantOutdated(t, pools.For(beside), beside)

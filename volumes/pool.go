@@ -14,7 +14,7 @@ import (
 )
 
 // Pool manages the volumes under one directory. Operations on different volumes run concurrently, and operations on the
-// same volume are serialized. Only one process may use a pool, except that another may call Import or Pools.EndAll.
+// same volume are serialized. Only one process may use a pool, except that another may call Import or mark a shutdown.
 type Pool struct {
 	opts  Options
 	log   *slog.Logger

@@ -41,24 +41,27 @@ func (m memberControl) followOwnShutdown(ctx context.Context) error {
 		return err
 	}
 
-	// The rest of the stop marks only the volumes of a running server, and this one may already have exited.
+	// The rest of the stop marks only the volumes of a running server.
+	hasExited, err := m.awaitExit(ctx)
+	if !hasExited {
+		return err
+	}
 	defaults := pflag.NewFlagSet(takeover.NoteCommand, pflag.ContinueOnError)
 	configFlags(defaults)
-	err := markVolumes(defaults, func(pools *volumes.Pools) error { return pools.EndShutdown(m.namespace + "/" + m.member) })
-	return errors.Join(err, m.awaitExit(ctx))
+	return errors.Join(err, markVolumes(defaults, func(pools *volumes.Pools) error { return pools.EndShutdown(m.namespace + "/" + m.member) }))
 }
 
 // awaitExit lets a shutdown finish undisturbed, for the server's stop timeout. If it ends in a crash, the unit starts again.
-func (m memberControl) awaitExit(ctx context.Context) error {
+func (m memberControl) awaitExit(ctx context.Context) (hasExited bool, _ error) {
 	for began := time.Now(); ; {
 		server, isFound, err := m.server(ctx)
 		switch {
 		case !isFound || server.Gone():
-			return err
+			return true, err
 		case !isEnding(server):
-			return m.gate().AllowStart()
+			return server.State != keeper.Running, m.gate().AllowStart()
 		case time.Since(began) > server.StopTimeout || !retry.Pause(ctx, pollPause(began)):
-			return nil
+			return false, nil
 		}
 	}
 }

@@ -18,16 +18,23 @@ const noteShutdownTime = 20 * time.Second
 // noteShutdownCommand runs in the unit supd-members and in imported units, which stop members without the daemon.
 func noteShutdownCommand() *cobra.Command {
 	var member string
+	var haveExited bool
 	cmd := &cobra.Command{
 		Use:    takeover.NoteCommand,
-		Short:  "Mark the volumes of the running members, so that no earlier copy is used after the shutdown",
+		Short:  "Note which members a shutdown stops, so that no earlier copy of their volumes is used after it",
 		Hidden: true,
 		Args:   noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return markVolumes(c.Flags(), func(pools *volumes.Pools) error { return pools.EndAll(member) })
+			return markVolumes(c.Flags(), func(pools *volumes.Pools) error {
+				if haveExited {
+					return pools.FinishStop(member)
+				}
+				return pools.BeginStop(member)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&member, "member", "", "NAMESPACE/NAME of the only member that stops")
+	cmd.Flags().BoolVar(&haveExited, "exited", false, "mark the volumes of the members that the previous call has noted")
 	configFlags(cmd.Flags())
 	return cmd
 }

@@ -14,7 +14,7 @@ import (
 // ControlCommand is the command of supd that an imported unit runs in place of its server.
 const ControlCommand = "control-member"
 
-// NoteCommand is the command of supd that marks a member's volumes before a stop without the daemon.
+// NoteCommand is the command of supd that precedes and follows a stop without the daemon, to mark the member's volumes.
 const NoteCommand = "note-shutdown"
 
 // controlText makes the unit stand for its member. Whenever the member may be running, the unit must be active or activating,
@@ -96,6 +96,7 @@ TimeoutSec=infinity
 ExecStop=-:%[2]s %[3]s
 ExecStop=-:%[2]s %[4]s
 ExecStop=:%[2]s %[5]s
+ExecStopPost=-:%[2]s %[4]s --exited
 `
 
 // unlessLoaded is a script that runs its arguments if the unit $0 is masked or missing.
@@ -168,6 +169,7 @@ func stopCommands(closeGate, note, halt string) string {
 	for range stopRounds - 1 {
 		commands = append(commands, halt, closeGate)
 	}
+	commands = append(commands, note+" --exited")
 
 	var lines string
 	for _, command := range commands {

@@ -18,7 +18,9 @@ func TestLabLargerDisk(t *testing.T) {
 		  isolation = "Private"
 		  min_ready = "0s"
 		  volume "data" { storage_class = "fast" }
-		  process "main" { command = ["sleep", "infinity"] }
+		  process "main" {
+		    command = ["sh", "-c", "cd $SUP_VOLUME_DATA; trap \"while test -e hold; do touch held; sleep 0.1; done\" TERM; sleep infinity & wait"]
+		  }
 		}`
 		addRow    = `supctl exec db-0 -- sh -c 'echo row >>$SUP_VOLUME_DATA/rows'`
 		countRows = `supctl exec db-0 -- sh -c 'wc -l <$SUP_VOLUME_DATA/rows' | grep -x `
@@ -42,8 +44,10 @@ func TestLabLargerDisk(t *testing.T) {
 	h.must(1, "systemctl stop supd && rm -r /srv/big/supd && cp -a /mnt/fast/supd /srv/big && systemctl start supd")
 	h.until(1, countRows+"2")
 
-	// The host reboots with a copy that was taken while the member ran.
-	h.must(1, "cp -a /srv/big /srv/live && "+addRow)
+	// The host reboots with a copy that was taken while the member was shutting down.
+	h.must(1, addRow+` && supctl exec db-0 -- sh -c 'touch $SUP_VOLUME_DATA/hold' && systemctl stop --no-block supd-members`)
+	h.until(1, "ls /srv/big/supd/volumes/default/*/data/held")
+	h.must(1, "cp -a /srv/big /srv/live && rm /srv/big/supd/volumes/default/*/data/hold")
 	h.must(1, "systemctl stop supd-members && mv /srv/big /srv/original && mv /srv/live /srv/big")
 	h.doInLab("off", "1")
 	h.doInLab("boot", "1")
