@@ -199,7 +199,7 @@ func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time
 		if have {
 			ps = processStatus(proc.Name, r, observed)
 		}
-		if t.SystemdDefaults && r.Notify.Stopping { // a converted unit has no readiness probe that would notice
+		if isShuttingDown(t, r) {
 			ps.Ready = false
 		}
 		obs.Processes = append(obs.Processes, ps)
@@ -229,6 +229,11 @@ func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time
 		obs.StartedOK = s.Now
 	}
 	return next
+}
+
+// isShuttingDown reports whether a converted unit has sent STOPPING=1. It has no readiness probe that would notice its shutdown.
+func isShuttingDown(t *spec.Template, r keeper.Status) bool {
+	return t.SystemdDefaults && r.Notify.Stopping
 }
 
 // awaitsLiveness reports whether supd has killed a process, and its probes have not passed since. A wrong liveness probe would
@@ -310,12 +315,12 @@ func phase(t *spec.Template, s Observed, obs *state.Observation) {
 
 	if !obs.Started {
 		obs.Phase = spec.MemberStarting
-		unready(s, obs)
+		unready(t, s, obs)
 		return
 	}
 	obs.Phase = spec.MemberRunning
 	if !obs.Ready {
-		unready(s, obs)
+		unready(t, s, obs)
 		return
 	}
 	for _, proc := range t.Processes { // the valid probes pass, but report an invalid one
@@ -327,7 +332,7 @@ func phase(t *spec.Template, s Observed, obs *state.Observation) {
 }
 
 // unready records in obs why a member is not ready.
-func unready(s Observed, obs *state.Observation) {
+func unready(t *spec.Template, s Observed, obs *state.Observation) {
 	switch i := slices.IndexFunc(obs.Processes, func(ps spec.ProcessStatus) bool { return !ps.Ready }); {
 	case s.Progress != "" && len(s.Records) == 0:
 		obs.Reason = spec.ReasonInit
@@ -338,7 +343,7 @@ func unready(s Observed, obs *state.Observation) {
 		obs.Message = s.OptionalFailure.Message
 		obs.Log = s.OptionalFailure.Log
 	case i >= 0:
-		reason, message, hasCause := unreadyProcess(obs.Processes[i], s)
+		reason, message, hasCause := unreadyProcess(t, obs.Processes[i], s)
 		obs.Reason = reason
 		obs.Message = failure.OneLine(message)
 		obs.HasCause = hasCause
@@ -347,7 +352,7 @@ func unready(s Observed, obs *state.Observation) {
 	}
 }
 
-func unreadyProcess(ps spec.ProcessStatus, s Observed) (reason, message string, hasCause bool) {
+func unreadyProcess(t *spec.Template, ps spec.ProcessStatus, s Observed) (reason, message string, hasCause bool) {
 	observed := s.Processes[ps.Name]
 	switch r, _ := RecordOf(s.Records, ps.Name); {
 	case r.Fenced:
@@ -361,7 +366,7 @@ func unreadyProcess(ps spec.ProcessStatus, s Observed) (reason, message string, 
 		return cmp.Or(exitReason(r.LastExit), spec.ReasonCrashLoop), message, r.Message != ""
 	case r.State != keeper.Running:
 		return spec.ReasonStarting, fmt.Sprintf("process %s is not running yet", ps.Name), false
-	case r.Notify.Stopping:
+	case isShuttingDown(t, r):
 		return spec.ReasonNotReady, fmt.Sprintf("process %s has announced that it is shutting down", ps.Name), true
 	case !ps.Started:
 		reason, message = spec.ReasonStartupPending, fmt.Sprintf("the startup probe of process %s has not passed yet", ps.Name)

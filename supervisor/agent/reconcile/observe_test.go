@@ -20,7 +20,7 @@ func TestConvertedUnitIsNotReadyDuringItsShutdown(t *testing.T) {
 
 	var got state.Observation
 	tally(template, observed, &got)
-	unready(observed, &got)
+	unready(template, observed, &got)
 	if got.Ready || !strings.Contains(got.Message, "shutting down") {
 		t.Errorf("got ready: %t and the message %q, want an unready member that is shutting down", got.Ready, got.Message)
 	}
