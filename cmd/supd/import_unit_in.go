@@ -112,10 +112,14 @@ func controlMember(ctx context.Context, r *takeover.Record, cfg configs.Daemon) 
 	if err := r.Control(ctx, programs); err != nil {
 		return err
 	}
-	if gate, err := r.Gate(cfg.Socket).Read(); err == nil && gate.IsStopped() && r.Phase == takeover.Imported {
-		return r.AcceptEdits(ctx) // a repeated import must not undo systemctl stop
+	if err := r.AcceptEdits(ctx); err != nil {
+		return err
 	}
-	return errors.Join(r.Activate(ctx), r.AcceptEdits(ctx))
+
+	if gate, err := r.Gate(cfg.Socket).Read(); err == nil && gate.IsStopped() && r.Phase == takeover.Imported {
+		return nil // a repeated import must not undo systemctl stop
+	}
+	return r.Activate(ctx)
 }
 
 func unitPrograms(cfg configs.Daemon) (takeover.Programs, error) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,7 +87,7 @@ func (a *app) upgrade(ctx context.Context, force bool, output outputFormat) erro
 func (h *hostSetup) convertImports(ctx context.Context) error {
 	records, err := takeover.LoadAll(h.cfg.DataDir)
 	for _, r := range records {
-		if r.IsOnlyBlocked() {
+		if r.NeedsControl() {
 			err = errors.Join(err, h.convertImport(ctx, r))
 		}
 	}
@@ -95,18 +96,20 @@ func (h *hostSetup) convertImports(ctx context.Context) error {
 
 // convertImport only warns about a unit that systemd cannot start, because its member keeps running, and status reports the unit.
 func (h *hostSetup) convertImport(ctx context.Context, r *takeover.Record) error {
+	wasOnlyBlocked := r.IsOnlyBlocked()
 	err := controlMember(ctx, r, h.cfg)
-	if r.IsOnlyBlocked() {
-		return fmt.Errorf("cannot let %s control member %s: %w. To retry, run: supd upgrade", r.Service(), r.Member(), err)
-	}
-	h.changed = true
-
 	controls, readErr := r.ControlsMember(ctx)
-	switch err = errors.Join(err, readErr); {
+	if readErr != nil || (err != nil && !errors.Is(err, takeover.ErrStartRefused)) {
+		return fmt.Errorf("cannot let %s control member %s: %w. To retry, run: supd upgrade", r.Service(), r.Member(), cmp.Or(err, readErr))
+	}
+	h.changed = h.changed || wasOnlyBlocked || controls
+
+	switch {
 	case err != nil:
 		fmt.Fprintf(h.app.stderr, "warning: %v\n", err)
 	case !controls:
-		fmt.Fprintf(h.app.stderr, "warning: %s is masked or missing, so systemctl cannot control member %s\n", r.Service(), r.Member())
+		fmt.Fprintf(h.app.stderr, "warning: %s is masked or missing, so systemctl cannot control member %s. Restore the unit, and run: supd upgrade\n",
+			r.Service(), r.Member())
 	default:
 		fmt.Fprintf(h.out, "systemctl now starts, stops and reloads member %s as %s\n", r.Member(), r.Service())
 	}

@@ -194,6 +194,15 @@ func (r *Record) IsOnlyBlocked() bool {
 	return false
 }
 
+// NeedsControl reports whether a finished import lacks a step up to AcceptEdits, which is the last one that writes a file.
+func (r *Record) NeedsControl() bool {
+	_, err := os.Stat(r.settingsFile())
+	return r.IsOnlyBlocked() || (r.Phase == Imported && err != nil)
+}
+
+// ErrStartRefused means that systemd refuses to start a unit, as when one of its dependencies is masked.
+var ErrStartRefused = errors.New("the unit cannot start")
+
 // Activate starts the unit without waiting for the member. Only a unit that controls the member may start, because any
 // other would run a second server.
 func (r *Record) Activate(ctx context.Context) error {
@@ -206,7 +215,7 @@ func (r *Record) Activate(ctx context.Context) error {
 
 func (r *Record) queueStart(ctx context.Context) error {
 	if _, err := Systemctl(ctx, "start", "--no-block", r.Service()); err != nil {
-		return fmt.Errorf("systemctl stop %s would not stop member %s, because the unit cannot start (%w). Correct its dependencies", r.Unit, r.Member(), err)
+		return fmt.Errorf("systemctl stop %s would not stop member %s, because %w (%w). Correct its dependencies", r.Unit, r.Member(), ErrStartRefused, err)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package takeover
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -36,11 +35,11 @@ func (r *Record) starter() string { return r.helperUnit("start") }
 // installStarter writes the unit with starterText. systemd drops the start of an active unit together with what that unit wants, so
 // the services that now depend on this one must want the starter themselves.
 func (r *Record) installStarter(ctx context.Context, control string) error {
-	names, err := Systemctl(ctx, "show", "-P", "RequiredBy,WantedBy,BoundBy", r.Service())
-	if err := errors.Join(err, removeUnit(r.starter())); err != nil {
+	units, err := dependentsOf(ctx, r.Service(), "RequiredBy", "WantedBy", "BoundBy")
+	if err != nil {
 		return err
 	}
-	dependents := xslices.Filter(strings.Fields(names), func(name string) bool { return strings.HasSuffix(name, ".service") })
+	dependents := xslices.Filter(units, func(name string) bool { return strings.HasSuffix(name, ".service") })
 
 	text := fmt.Appendf(nil, starterText, r.Service(), control, strings.Join(dependents, " "))
 	if err := durable.WriteFile(unitsDir+r.starter(), text, 0o644); err != nil {
@@ -51,7 +50,7 @@ func (r *Record) installStarter(ctx context.Context, control string) error {
 			return err
 		}
 	}
-	return nil
+	return removeWants(r.starter(), dependents...)
 }
 
 // shutdownPath is the file that Deactivate leaves.
@@ -67,11 +66,11 @@ func (g Gate) Deactivate(ctx context.Context, service string) error {
 	}
 
 	// systemd overlooks BindsTo during a restart. The job mode keeps this stop from replacing a start.
-	bound, err := Systemctl(ctx, "show", "-P", "BoundBy", service)
-	if bound == "" {
+	bound, err := dependentsOf(ctx, service, "BoundBy")
+	if len(bound) == 0 {
 		return err
 	}
-	_, err = Systemctl(ctx, append([]string{"stop", "--no-block", "--job-mode=fail", "--"}, strings.Fields(bound)...)...)
+	_, err = Systemctl(ctx, append([]string{"stop", "--no-block", "--job-mode=fail", "--"}, bound...)...)
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -99,14 +100,19 @@ func addWants(unit, wanted string) error {
 	return durable.SyncDir(dir)
 }
 
-// removeUnit removes a unit that supd has written, with the links of addWants.
-func removeUnit(name string) error {
-	dirs, err := filepath.Glob(unitsDir + "*.wants")
-	for _, dir := range dirs {
-		err = errors.Join(err, remove(filepath.Join(dir, name)))
+// removeWants reverses addWants for all units but the kept ones.
+func removeWants(wanted string, kept ...string) error {
+	links, err := filepath.Glob(unitsDir + "*.wants/" + strings.ReplaceAll(wanted, `\`, `\\`))
+	for _, link := range links {
+		if unit := strings.TrimSuffix(filepath.Base(filepath.Dir(link)), ".wants"); !slices.Contains(kept, unit) {
+			err = errors.Join(err, remove(link))
+		}
 	}
-	return errors.Join(err, remove(unitsDir+name))
+	return err
 }
+
+// removeUnit removes a unit that supd has written, with the links of addWants.
+func removeUnit(name string) error { return errors.Join(removeWants(name), remove(unitsDir+name)) }
 
 // Block keeps the unit from starting, and has systemd mount the old paths at every boot. A unit that controls the member
 // keeps doing so.
@@ -190,11 +196,11 @@ func (r *Record) Stop(ctx context.Context) error {
 
 // noteBoundUnits records the active units with BindsTo, which systemd stops together with the service in any job mode.
 func (r *Record) noteBoundUnits(ctx context.Context) error {
-	units, err := Systemctl(ctx, "show", "-P", "BoundBy", r.Service())
-	if err != nil || units == "" {
+	units, err := dependentsOf(ctx, r.Service(), "BoundBy")
+	if len(units) == 0 {
 		return err
 	}
-	for unit := range strings.FieldsSeq(units) {
+	for _, unit := range units {
 		state, err := Systemctl(ctx, "show", "-P", "ActiveState", "--", unit)
 		if err != nil {
 			return err

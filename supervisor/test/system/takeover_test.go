@@ -214,6 +214,11 @@ func convertEarlierImport(h *manualHosts) {
 	h.must(1, "systemctl daemon-reload && systemctl stop ledger && rm /run/supd/units/*")
 	h.until(1, "supctl status | grep 'would not stop member ledger-0'")
 
+	// A conversion that fails after the drop-in is an error, and the next run finishes it.
+	h.must(1, "rm -r /var/lib/supd/units/*.settings /var/lib/supd/keeper/units && touch /var/lib/supd/keeper/units")
+	h.failsWith(1, "supd upgrade", "To retry, run: supd upgrade")
+	h.must(1, "rm /var/lib/supd/keeper/units")
+
 	h.must(1, "supd upgrade | grep 'now starts, stops' && systemctl start ledger && kill -0 "+pid)
 	h.must(1, "systemctl stop ledger && ! pgrep -x ledger && systemctl start ledger && supctl wait sts/ledger --for=healthy")
 }
