@@ -334,6 +334,8 @@ var addedFields = []addedField{
 	{"ScaleSet keepMembership", required},
 	{"StopMember excused", droppable},
 	{"FollowRevision excused", droppable},
+	{"StopMember ifUnreadySince", droppable},
+	{"FollowRevision ifUnreadySince", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

@@ -1,6 +1,10 @@
 package state
 
-import "supd/supervisor/spec"
+import (
+	"time"
+
+	"supd/supervisor/spec"
+)
 
 // nameRevision returns the name of the set's revision with this template. A revision that differs from another only in
 // startup, readiness or liveness probes, or in what a reload delivers, gets that one's name plus five characters.
@@ -61,8 +65,10 @@ type FollowRevision struct {
 	IfGeneration uint64 `json:"ifGeneration"` // the member's
 	IfSet        uint64 `json:"ifSet"`        // the set's generation
 
-	UnreadyBudget int   `json:"unreadyBudget,omitempty"` // as StopMember's
-	Excused       []int `json:"excused,omitempty"`       // as StopMember's
+	// These fields are as StopMember's.
+	UnreadyBudget  int       `json:"unreadyBudget,omitempty"`
+	Excused        []int     `json:"excused,omitempty"`
+	IfUnreadySince time.Time `json:"ifUnreadySince,omitzero"`
 }
 
 func (c *FollowRevision) traits() Traits {
@@ -88,7 +94,7 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 		return stale("member %s no longer needs to switch to revision %s", old.Name(), c.Revision)
 	}
 	if !old.Flapping() { // a flapping member does not count against the budget
-		if err := t.checkBudget(s, old, c.Budget, c.UnreadyBudget, c.Excused); err != nil {
+		if err := t.checkBudget(s, old, allowance{c.Budget, c.UnreadyBudget, c.Excused, c.IfUnreadySince}); err != nil {
 			return err
 		}
 	}

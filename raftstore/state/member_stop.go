@@ -1,6 +1,10 @@
 package state
 
-import "supd/supervisor/spec"
+import (
+	"time"
+
+	"supd/supervisor/spec"
+)
 
 // StopReason says why a member is stopped. The values are stored in the log and shown to users.
 type StopReason string
@@ -51,6 +55,8 @@ type StopMember struct {
 	UnreadyBudget int `json:"unreadyBudget,omitempty"`
 	// Excused has the unavailable ordinals for which the budgets were raised. Their shares go to no other member if they recover.
 	Excused []int `json:"excused,omitempty"`
+	// IfUnreadySince, with OnlyUnready, refuses the stop if the member has served after that time. Zero skips the check.
+	IfUnreadySince time.Time `json:"ifUnreadySince,omitzero"`
 	// Silent as in PutSet, for Gone.
 	Silent []string `json:"silent,omitempty"`
 	// Unplaced, with Gone, extends Set.AcceptLost to desired ordinals that are not assigned to a node.
@@ -121,7 +127,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 		return stale("member %s is no longer crashing", old.Name())
 	}
 	if !c.Flapping {
-		if err := t.checkBudget(s, old, c.Budget, c.UnreadyBudget, c.Excused); err != nil {
+		if err := t.checkBudget(s, old, allowance{c.Budget, c.UnreadyBudget, c.Excused, c.IfUnreadySince}); err != nil {
 			return err
 		}
 	}
@@ -134,26 +140,36 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 	return nil
 }
 
+// allowance has the fields with which a command limits voluntary downtime. StopMember describes them.
+type allowance struct {
+	budget, unreadyBudget int
+	excused               []int
+	ifUnreadySince        time.Time
+}
+
 // checkBudget refuses a stop that would leave more than budget members unavailable. Apply checks this itself, so that
 // the plans of two leaders, or a plan and a later crash, cannot exceed the budget together.
-func (t *tx) checkBudget(s *Set, m *Member, budget, unreadyBudget int, excused []int) *spec.Error {
+func (t *tx) checkBudget(s *Set, m *Member, a allowance) *spec.Error {
+	hasServed := m.Ready() || (!a.ifUnreadySince.IsZero() && m.UnreadySince.After(a.ifUnreadySince))
+	if a.budget == OnlyUnready && hasServed {
+		return stale("member %s has become ready", m.Name())
+	}
+
+	budget := a.budget
 	if !m.Ready() {
-		budget = unreadyBudget
+		budget = a.unreadyBudget
 	}
 	if budget == 0 {
 		return nil
 	}
-	if budget == OnlyUnready {
-		return stale("member %s has become ready", m.Name())
-	}
 
 	suspects := t.suspects(s)
-	if len(suspects)+len(s.Gone)+len(excused) < budget {
+	if len(suspects)+len(s.Gone)+len(a.excused) < budget {
 		return nil
 	}
 
 	down := map[int]bool{m.Ordinal: true}
-	for _, ordinal := range excused {
+	for _, ordinal := range a.excused {
 		down[ordinal] = true
 	}
 	for _, other := range suspects {

@@ -275,6 +275,7 @@ func (p *planner) voluntaryStop(w *setPlan, m *state.Member, why state.StopReaso
 	c := p.stop(w, m, why, w.spendBudget(m, e))
 	c.UnreadyBudget = p.unreadyBudget(w, m)
 	c.Excused = w.excused
+	c.IfUnreadySince = m.UnreadySince
 	return c
 }
 

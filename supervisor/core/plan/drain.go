@@ -77,12 +77,16 @@ func (d *disruption) olderDrainsHaveRoom() *objection {
 	return &objection{on: first.Name(), args: []any{m.Node, first.Node, first.Name()}, override: d.budgetOverride()}
 }
 
-// isOutOfService reports whether m is stopping or down, or is so broken that a drain needs no budget for it.
+// isOutOfService reports whether m is stopping or down, or is so broken that a drain needs no budget for it. A member that awaits
+// the correction of its onLeave hook already has its share.
 func (p *planner) isOutOfService(m *state.Member) bool {
 	if m.Desired != state.DesiredRun || m.MayStart() || m.Seen.CannotRun() {
 		return true
 	}
 	s := p.view.Set(m.Namespace, m.Set)
+	if s != nil && m.HookHasFailed(spec.HookOnLeave) && !s.Keeps(m) && s.Outdated(m) {
+		return true
+	}
 	return !m.Ready() && (s == nil || !s.Formed)
 }
 

@@ -373,10 +373,6 @@ func TestMemberThatStaysOwesItsLeaveHookAgain(t *testing.T) {
 // make sim found these sequences, which have more events than the other searches.
 func TestSequencesFromTheLongestSearch(t *testing.T) {
 	t.Parallel()
-	lateCorrection := []string{
-		"supctl scale web --replicas 2", "the onLeave hook of web-2 succeeds", "supctl apply, with the good version",
-		"the leader begins to commit its plans late", "the afterLeave hook of web-0 takes effect, and then fails",
-	}
 	for _, c := range []struct {
 		name, scenario string
 		events         []string
@@ -390,9 +386,20 @@ func TestSequencesFromTheLongestSearch(t *testing.T) {
 			"supctl scale web --replicas 2", "supctl node drain n1", "supctl node drain n2",
 			"the leave hooks of the original version stop working",
 		}},
-		{"a quorum ends before the update that corrects afterLeave", "scale_down", slices.Concat(lateCorrection, []string{
+		{"a quorum ends before the update that corrects afterLeave", "scale_down", []string{
+			"supctl scale web --replicas 2", "the onLeave hook of web-2 succeeds", "supctl apply, with the good version",
+			"the leader begins to commit its plans late", "the afterLeave hook of web-0 takes effect, and then fails",
 			"the probe of web-0 begins to fail", "the cause of the failures ends", "the leader commits its plan",
-		})},
+		}},
+		{"an older drain waits for a member that awaits the correction of onLeave", "drained_leaver", []string{
+			"supctl scale web --replicas 2", "supctl node drain n1", "supctl node drain n3",
+			"the leave hooks of the original version stop working",
+		}},
+		{"a broken member serves for a moment before its stop is committed", "scale_down", []string{
+			"supctl apply, with the good version", "the probe of web-0 begins to fail", "the leader begins to commit its plans late",
+			"supctl apply, with the crashing version", "web-2 becomes ready", "the probe of web-1 begins to fail",
+			"the cause of the failures ends", "the leader commits its plan",
+		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

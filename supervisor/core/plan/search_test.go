@@ -252,12 +252,19 @@ func TestSoakSearch(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			deadline := time.Now().Add(total / time.Duration(batches))
+			states := map[bounds]int{}
 			for depth := 1; ; depth++ {
 				for _, most := range []bounds{{depth, depth + 1}, {depth + 1, depth + 1}, {depth + 2, depth}} {
 					found := s.search(t, most, deadline)
 					if found.report(t, most); !found.isComplete {
 						return
 					}
+					states[most] = found.states
+				}
+
+				if states[bounds{depth + 1, depth + 1}] == states[bounds{depth, depth}] {
+					t.Log("another command or fault reaches no new state, so the scenario is exhausted")
+					return
 				}
 			}
 		})

@@ -112,7 +112,7 @@ func (p *planner) follow(w *setPlan, m *state.Member, revision string) {
 		p.propose(&state.FollowRevision{
 			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: revision,
 			Budget: w.spendBudget(m, exemption), UnreadyBudget: p.unreadyBudget(w, m), Excused: w.excused,
-			IfEpoch: m.Epoch, IfGeneration: m.Generation, IfSet: w.set.Meta.Generation,
+			IfEpoch: m.Epoch, IfGeneration: m.Generation, IfSet: w.set.Meta.Generation, IfUnreadySince: m.UnreadySince,
 		})
 	}
 }
