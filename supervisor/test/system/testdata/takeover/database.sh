@@ -35,6 +35,9 @@ case $server in
 esac
 
 configure() {
+  mkdir -p "/etc/systemd/system/$unit.service.d"
+  printf '[Unit]\nStartLimitIntervalSec=0\n' >"/etc/systemd/system/$unit.service.d/often.conf" # the scripts start the server more often than systemd allows
+
   case $server in
     mariadb)
       install -d -o mysql /var/log/mysql
@@ -42,7 +45,6 @@ configure() {
       chown -R mysql: "$dir"
       ;;
     postgres) # Debian's unit forks
-      mkdir -p "/etc/systemd/system/$unit.service.d"
       sed "s|/17/|/$version/|g" /root/foreground.conf >"/etc/systemd/system/$unit.service.d/foreground.conf"
       # On some kernels, systemd's SIGKILL for the log collector also kills the server of a start that is already waiting.
       printf '[Service]\nFinalKillSignal=SIGTERM\n' >"/etc/systemd/system/$unit.service.d/signal.conf"
