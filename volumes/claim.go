@@ -26,7 +26,7 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 			return false, err
 		}
 		h.Epoch, h.Node = epoch, node
-		h.Ended, h.Born = false, birthOf(volumeDir)
+		h.Ended, h.LastWrites, h.Born = false, nil, birthOf(volumeDir)
 		_, err = p.noteMount(volumeDir, h)
 		return true, err
 	})

@@ -32,6 +32,10 @@ func whyOutdated(h claimRecord, last spec.RunMark, path string) string {
 	if h.Epoch == last.Epoch {
 		missed = fmt.Sprintf("it was copied before the member's run in epoch %d ended", h.Epoch)
 	}
+	return olderCopy(path, missed)
+}
+
+func olderCopy(path, missed string) string {
 	return path + " is an older copy of the member's data: " + missed + ". Put back the directory that the member last used, " +
 		"and keep both until you know which has the newest data"
 }
@@ -83,9 +87,12 @@ func (p *Pool) End(c Claim, epoch uint64, wasRunning bool) (isMarked bool, err e
 			wasReplaced, isMarked = wasRunning, wasRunning
 			return false, nil
 		}
-		changed := !h.Ended
-		h.Ended, isMarked = true, true
-		return changed, nil
+		isMarked = true
+		if h.Ended && !wasRunning {
+			return false, nil
+		}
+		p.markEnd(volumeDir, h)
+		return true, nil
 	})
 	if err != nil || !wasReplaced {
 		return isMarked && err == nil, err
@@ -116,6 +123,6 @@ func (p *Pool) endAtFormerPath(v place, epoch uint64) error {
 	if err != nil || h.Epoch != epoch || h.isCopy(volumeDir) {
 		return err
 	}
-	h.Ended = true
+	p.markEnd(volumeDir, &h)
 	return p.disk.writeRecord(volumeDir, claimName, h)
 }

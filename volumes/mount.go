@@ -76,10 +76,15 @@ func (p *Pool) checkData(volumeDir *folder, v place) error {
 		reason, why = ErrOutdated, whyOutdated(h, last, volumeDir.path)
 	}
 	if why == "" {
-		return nil
+		why, err = p.whyIncomplete(volumeDir, h)
+	}
+	if why == "" {
+		return err
 	}
 
-	if h.mark().Before(last) { // only an acceptance saves this
+	// Only an acceptance saves these changes.
+	h.LastWrites = nil
+	if h.mark().Before(last) {
 		h.Epoch, h.Ended = last.Epoch, last.Ended
 	}
 	if accepted, err := p.accept(volumeDir, &h, m); accepted || err != nil {

@@ -25,9 +25,12 @@ func (p *Pool) skim(c Claim, visit entryFunc) error {
 		return err
 	}
 	defer volumeDir.close()
+	return p.disk.skim(volumeDir, skimLevels, visit)
+}
 
-	s := skimmer{disk: p.disk, visit: visit, left: skimEntries}
-	for level := range skimLevels {
+func (d disk) skim(volumeDir *folder, levels int, visit entryFunc) error {
+	s := skimmer{disk: d, visit: visit, left: skimEntries}
+	for level := range levels {
 		if err := s.descend(volumeDir, dataName, level); !skippable(err) {
 			return err
 		}
