@@ -51,6 +51,18 @@ func TestAPrimaryThatIsDownIsCriticalAndShowsTheComingFailover(t *testing.T) {
 	o.wantText(o.status(), "1 automatic failover in the last hour, so the primary can now be down for 20s")
 }
 
+func TestAFrozenClusterPromisesNoFailover(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, withFailover(3))
+	o.run("cluster freeze")
+	o.n.Advance(time.Minute)
+	o.n.Sicken(shop, "web-0", "the server hangs")
+	o.n.Advance(time.Minute)
+	o.settle()
+	o.wantPrimary("web-0")
+	o.wantText(o.status(), "supd promotes a replica only after you unfreeze the cluster")
+}
+
 func TestStatusNamesWhatADatabaseReports(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

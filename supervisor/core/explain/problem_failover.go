@@ -98,7 +98,7 @@ func (t *setTracer) addOutage(a state.Assessment) {
 	p.down = nil
 	p.Since = timePtr(a.Writes.Since)
 	if !a.FailoverAt.IsZero() {
-		p.Next = comingFailover(a)
+		p.Next = comingFailover(t.View, a)
 	}
 	if !a.DownSince.IsZero() && !t.pausesBriefly(a) {
 		t.offerFailover(p, a)

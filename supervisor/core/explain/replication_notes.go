@@ -53,7 +53,7 @@ var noticePredicates = map[string]string{
 // replicationNotes returns the sentences that add to the state of a set with failover.
 func (d *diagnosis) replicationNotes(a state.Assessment) (notes []string) {
 	if !a.FailoverAt.IsZero() {
-		notes = append(notes, comingFailover(a))
+		notes = append(notes, comingFailover(d.view, a))
 	}
 	if n := len(state.ReplicationOf(d.set).RecentFailovers(d.facts.Now)); n > 0 {
 		const format = "the set has had %s in the last hour, so the primary can now be down for %s before it is replaced. " +
@@ -104,7 +104,10 @@ func comingExclusion(lost state.LostReplica) string {
 	return "supd excludes replica " + lost.Member.Name() + " at " + lost.ExcludeAt.UTC().Format(time.TimeOnly) + " UTC, unless the cause ends before then"
 }
 
-func comingFailover(a state.Assessment) string {
+func comingFailover(v *state.View, a state.Assessment) string {
+	if v.Cluster.Frozen != nil {
+		return "supd promotes a replica only after you unfreeze the cluster"
+	}
 	return "supd promotes a replica at " + a.FailoverAt.UTC().Format(time.TimeOnly) + " UTC, unless the primary recovers before then"
 }
 
