@@ -35,9 +35,11 @@ func whyOutdated(h claimRecord, last spec.RunMark, path string) string {
 	return olderCopy(path, missed)
 }
 
+const putBack = "Put back the directory that the member last used, and keep both until you know which has the newest data. " +
+	"Replace only this directory, because other members may have written to the same disk"
+
 func olderCopy(path, missed string) string {
-	return path + " is an older copy of the member's data: " + missed + ". Put back the directory that the member last used, " +
-		"and keep both until you know which has the newest data"
+	return path + " is an older copy of the member's data: " + missed + ". " + putBack
 }
 
 // birthOf returns the creation time of a directory, or 0 if its file system records none. Unlike its device and inode, that

@@ -36,7 +36,7 @@ func overlapStop(t *testing.T, lastWrite string) overlappedStop {
 	shell(t, `cd "$1"; mkdir -p pgdata/base/5; touch pgdata/base/5/table log; find . -exec touch -d @1000000000.5 {} +`, s.dir.Data)
 
 	shell(t, `cp -a "$1" "$2"`, s.dir.VolumeDir, s.copied)
-	shell(t, `cd "$1"; touch log; `+lastWrite, s.dir.Data)
+	shell(t, `cd "$1"; echo stopped >log; `+lastWrite, s.dir.Data)
 	_, err := s.pool.End(s.claim, 3, true)
 	must(t, err)
 	shell(t, `cp -a "$1/data/log" "$2/data"; cp -a "$1/claim" "$2"`, s.dir.VolumeDir, s.copied)
@@ -76,14 +76,38 @@ func TestACopyAfterAStopIsCurrent(t *testing.T) {
 		"with whole seconds":     `mkdir "$3"; tar -C "$1" --format=gnu -c . | tar -C "$3" -x`,
 		"in a second pass":       `cp -au "$1/." "$2"; mv "$2" "$3"`,
 		"without the log":        `mkdir "$3"; tar -C "$1" --exclude=log -c . | tar -C "$3" -x`,
-		"edited afterward":       `cp -a "$1" "$3"; rm "$3/data/log"; echo 3 >>"$3/data/row"`,
+		"edited afterward":       `cp -a "$1" "$3"; echo 3 >>"$3/data/row"`,
+		"after a cleanup":        `rm "$1/data/log"; touch -r "$1/data/dump" "$1/data"; cp -a "$1" "$3"`,
 		"restored in the source": `touch -d @1 "$1/data/row"; mv "$1" "$3"`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := overlapStop(t, "echo 2 >>row; touch dump; touch -d tomorrow pgdata/base/5/table")
+			s := overlapStop(t, "echo 2 >>row; touch dump")
 			shell(t, script, s.original, s.copied, s.dir.VolumeDir)
 			ensure(t, s.pool, s.claim)
+		})
+	}
+}
+
+func TestACopyNeedsNoTimeInTheFuture(t *testing.T) {
+	t.Parallel()
+	s := overlapStop(t, "touch -d tomorrow row")
+	shell(t, `cp -r "$1" "$2"`, s.original, s.dir.VolumeDir)
+	ensure(t, s.pool, s.claim)
+}
+
+func TestAnInterruptedCopyIsRefused(t *testing.T) {
+	t.Parallel()
+	for name, undo := range map[string]string{
+		"before the first file": "rm -r ./*",
+		"before the last file":  "rm pgdata/base/5/table",
+		"within a file":         "truncate -s 1 pgdata/base/5/table",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := overlapStop(t, "echo 2 >>pgdata/base/5/table; find . -exec touch -d @1000000001 {} +")
+			shell(t, `cp -a "$1" "$2"; cd "$2/data"; `+undo, s.original, s.dir.VolumeDir)
+			wantOutdated(t, s.pool, s.claim)
 		})
 	}
 }
