@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -183,6 +184,9 @@ func newFailoverWalk(t *testing.T, options failoverWalkOptions) *failoverWalk {
 	for _, s := range w.sets {
 		if options.after != 0 {
 			s.example = strings.Replace(s.example, "failover {}", fmt.Sprintf("failover { after = %q }", options.after), 1)
+		}
+		if options.release != "" { // the first releases with failover lack that field
+			s.example = regexp.MustCompile(`(?m)^  settings = .*\n`).ReplaceAllString(s.example, "")
 		}
 		s.usesService = options.release == "" && s.engine.serviceClient != "" // the releases do not forward connections
 	}
