@@ -9,14 +9,14 @@ import (
 
 // pin keeps the set on the hosts that have the service's program, users and configuration.
 func (c *conversion) pin() {
+	set := &c.Set.Spec
+	set.Placement.MaxPerNode = 1 // the service keeps the host's addresses and ports
 	if !c.Host.isNode() {
 		c.warn(c.whole, "this computer is not a node, so the set may run on any node. Each needs the program, its users and its configuration files. "+
 			"To import a running service, convert its unit on its node")
 		return
 	}
 
-	set := &c.Set.Spec
-	set.Placement.MaxPerNode = 1 // the service keeps the host's addresses and ports
 	if len(set.Volumes) == 0 {
 		set.OnNodeLoss = spec.Keep // no other node could take over
 	}

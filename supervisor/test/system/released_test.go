@@ -42,7 +42,7 @@ func TestLongReleasedClients(t *testing.T) {
 			for run, client := range map[string]string{runOldClient: oldSupctl, runCurrentClient: supctl} {
 				t.Run(run, func(t *testing.T) {
 					for i, got := range playSession(t, run, steps, bin, client) {
-						found := slices.DeleteFunc(want[i].breaks(got), func(s string) bool { return commit == firstRelease && slices.Contains(corrected, s) })
+						found := slices.DeleteFunc(want[i].breaks(got), func(s string) bool { return isCorrection(commit, steps[i].command, s) })
 						if len(found) > 0 && steps[i].except != run {
 							t.Errorf("%s:\n\t%s", steps[i].command, strings.Join(found, "\n\t"))
 						}
@@ -68,9 +68,20 @@ const (
 	runCurrentClient = "new-supctl"
 )
 
-// corrected lists the differences that fixed a wrong result. The first release's plan of a new set showed a resourceVersion that no object
-// had.
-var corrected = []string{"$.object.metadata.resourceVersion is missing"}
+// pinningRelease pinned a converted set to a computer that is no node, so that its member could not be placed.
+const pinningRelease = "c2812f7b"
+
+// isCorrection reports whether a difference from a release's output has fixed a wrong result.
+func isCorrection(commit, command, difference string) bool {
+	switch commit {
+	case firstRelease: // its plan of a new set showed a resourceVersion that no object had
+		return difference == "$.object.metadata.resourceVersion is missing"
+	case pinningRelease:
+		isConverted := strings.Contains(command, "convert -f legacy.service") || strings.Contains(command, "apply -f other.hcl")
+		return isConverted && difference == "$.spec.placement.nodeAffinity is missing"
+	}
+	return false
+}
 
 // sessionOf reads the common session and the release's own, and adds a plan of each of the release's examples.
 func sessionOf(t *testing.T, old earlier) (steps []sessionStep) {
