@@ -24,9 +24,13 @@ const (
 
 // lastWrites describes the top of a volume at the end of a run.
 type lastWrites struct {
-	// Newest has the modification times of the newest files and directories, by pathKey, in milliseconds since 1970.
-	Newest map[string]int64 `json:"newest"`
-	Bytes  int64            `json:"bytes"`
+	Newest map[string]lastWrite `json:"newest"` // files and directories, by pathKey
+	Bytes  int64                `json:"bytes"`
+}
+
+type lastWrite struct {
+	Millis int64 `json:"at"` // since 1970
+	Size   int64 `json:"size,omitempty"`
 }
 
 // modification is the last change of a file or a directory.
@@ -34,6 +38,8 @@ type modification struct {
 	path string // below the volume's directory
 	at   time.Time
 	size int64 // 0 for a directory, whose size depends on the file system
+	// isLastChange means that nothing has set the time afterward, as a tool does when it has finished copying the entry.
+	isLastChange bool
 }
 
 // pathKey hides the name of a file, because every user may read the claim.
@@ -47,9 +53,9 @@ func lastWritesOf(all []modification, now time.Time) *lastWrites {
 	past := slices.DeleteFunc(slices.Clone(all), func(m modification) bool { return m.at.After(now) })
 	slices.SortFunc(past, func(a, b modification) int { return cmp.Or(b.at.Compare(a.at), strings.Compare(a.path, b.path)) })
 
-	newest := map[string]int64{}
+	newest := map[string]lastWrite{}
 	for _, m := range past[:min(len(past), maxLastWrites)] {
-		newest[pathKey(m.path)] = m.at.UnixMilli()
+		newest[pathKey(m.path)] = lastWrite{Millis: m.at.UnixMilli(), Size: m.size}
 	}
 	return &lastWrites{Newest: newest, Bytes: totalSize(all)}
 }
@@ -61,36 +67,37 @@ func totalSize(all []modification) (bytes int64) {
 	return bytes
 }
 
-// lacksWrite reports whether an entry of a copy is older than it was at the stop.
+// lacksWrite reports whether an entry of a copy is older than it was at the stop, or as old but shorter.
 func (w lastWrites) lacksWrite(copied modification) bool {
-	millis, isListed := w.Newest[pathKey(copied.path)]
-	last := time.UnixMilli(millis)
+	last, isListed := w.Newest[pathKey(copied.path)]
 	if copied.at.Nanosecond() == 0 { // tar and scp keep whole seconds
-		last = last.Truncate(time.Second)
+		last.Millis -= last.Millis % 1000
 	}
-	return isListed && copied.at.Before(last)
+	isOlder := copied.at.UnixMilli() < last.Millis
+	isCutShort := copied.at.UnixMilli() == last.Millis && copied.size < last.Size // tar continues on a full disk
+	return isListed && (isOlder || isCutShort)
 }
 
-// isUnfinished reports whether the copying of a directory that was created at born has been interrupted. A smaller copy may
-// also leave out files on purpose. But a tool that finishes gives each entry its old time back.
-func (w lastWrites) isUnfinished(copied []modification, born time.Time) bool {
-	var lastWrite int64
-	for _, millis := range w.Newest {
-		lastWrite = max(lastWrite, millis)
-	}
-	hasTimeOfCopying := func(m modification) bool { return !m.at.Before(born) && m.at.UnixMilli() > lastWrite }
-	return totalSize(copied) < w.Bytes && slices.ContainsFunc(copied, hasTimeOfCopying)
+// isUnfinished reports whether copying has been interrupted. A smaller copy may also leave out files on purpose, but then
+// all of its entries have got their old times back.
+func (w lastWrites) isUnfinished(copied []modification) bool {
+	return totalSize(copied) < w.Bytes && slices.ContainsFunc(copied, func(m modification) bool { return m.isLastChange })
 }
 
 // modifications lists the data directory, and the files and directories near its top.
 func (p *Pool) modifications(volumeDir *folder) (all []modification, err error) {
 	add := func(in *folder, name string, st *unix.Stat_t) error {
-		path, at := strings.TrimPrefix(in.at(name), volumeDir.path+"/"), time.Unix(st.Mtim.Unix())
+		m := modification{
+			path:         strings.TrimPrefix(in.at(name), volumeDir.path+"/"),
+			at:           time.Unix(st.Mtim.Unix()),
+			isLastChange: st.Mtim == st.Ctim,
+		}
 		switch st.Mode & unix.S_IFMT {
 		case unix.S_IFREG:
-			all = append(all, modification{path: path, at: at, size: st.Size})
+			m.size = st.Size
+			all = append(all, m)
 		case unix.S_IFDIR:
-			all = append(all, modification{path: path, at: at})
+			all = append(all, m)
 		}
 		return nil
 	}
@@ -124,9 +131,9 @@ func (p *Pool) whyIncomplete(volumeDir *folder, h claimRecord) (string, error) {
 	}
 
 	if stale, found := xslices.Find(copied, h.LastWrites.lacksWrite); found {
-		return olderCopy(volumeDir.path, stale.path+" was copied before the member's last write to it"), nil
+		return olderCopy(volumeDir.path, stale.path+" lacks the member's last write to it"), nil
 	}
-	if h.LastWrites.isUnfinished(copied, time.Unix(0, birthOf(volumeDir))) {
+	if h.LastWrites.isUnfinished(copied) {
 		const format = "%s seems to be an unfinished copy of the member's data: it has %d bytes, but the member left %d. "
 		return fmt.Sprintf(format, volumeDir.path, totalSize(copied), h.LastWrites.Bytes) + putBack, nil
 	}

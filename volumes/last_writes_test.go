@@ -77,7 +77,7 @@ func TestACopyAfterAStopIsCurrent(t *testing.T) {
 		"in a second pass":       `cp -au "$1/." "$2"; mv "$2" "$3"`,
 		"without the log":        `mkdir "$3"; tar -C "$1" --exclude=log -c . | tar -C "$3" -x`,
 		"edited afterward":       `cp -a "$1" "$3"; echo 3 >>"$3/data/row"`,
-		"after a cleanup":        `rm "$1/data/log"; touch -r "$1/data/dump" "$1/data"; cp -a "$1" "$3"`,
+		"after a cleanup":        `rm "$1/data/log" "$2/data/log"; cp -au "$1/." "$2"; mv "$2" "$3"`,
 		"restored in the source": `touch -d @1 "$1/data/row"; mv "$1" "$3"`,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -102,6 +102,7 @@ func TestAnInterruptedCopyIsRefused(t *testing.T) {
 		"before the first file": "rm -r ./*",
 		"before the last file":  "rm pgdata/base/5/table",
 		"within a file":         "truncate -s 1 pgdata/base/5/table",
+		"by a full disk":        "truncate -s 1 pgdata/base/5/table; touch -r row pgdata/base/5/table",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -121,7 +122,7 @@ func TestTheMarkOfAStopIsShortAndNamesNoFile(t *testing.T) {
 	_, err := p.End(sample, 3, true)
 	must(t, err)
 
-	if claim := read(t, filepath.Join(dir.VolumeDir, "claim")); strings.Contains(claim, "customer") || len(claim) > 16<<10 {
+	if claim := read(t, filepath.Join(dir.VolumeDir, "claim")); strings.Contains(claim, "customer") || len(claim) > 32<<10 {
 		t.Errorf("got a claim of %d bytes, want a short one without names:\n%s", len(claim), claim)
 	}
 }

@@ -34,8 +34,8 @@ func Of(err error) *Error {
 	if f, ok := errors.AsType[*Error](err); ok {
 		return f
 	}
-	if v, ok := errors.AsType[*volumes.Error](err); ok {
-		return Newf(v.Reason(), "%v", err)
+	if v, ok := errors.AsType[*volumes.Error](err); ok { // the message has long paths, and can end with a command
+		return &Error{Reason: v.Reason(), Message: lineOf(err.Error(), 2000)}
 	}
 	if ex, ok := errors.AsType[*keeper.ErrExec](err); ok {
 		return execFailure(ex)
@@ -95,10 +95,12 @@ func execFailure(ex *keeper.ErrExec) *Error {
 }
 
 // OneLine turns a program's output or an error into one line of plain text, cut off after 500 bytes.
-func OneLine(s string) string {
+func OneLine(s string) string { return lineOf(s, 500) }
+
+func lineOf(s string, most int) string {
 	s = strings.Join(strings.Fields(spec.Plain(s)), " ")
-	if len(s) > 500 {
-		s = strings.ToValidUTF8(s[:500], "") + "..."
+	if len(s) > most {
+		s = strings.ToValidUTF8(s[:most], "") + "..."
 	}
 	return s
 }

@@ -24,7 +24,7 @@ func TestLabLargerDisk(t *testing.T) {
 		}`
 		addRow    = `supctl exec db-0 -- sh -c 'echo row >>$SUP_VOLUME_DATA/rows'`
 		countRows = `supctl exec db-0 -- sh -c 'wc -l <$SUP_VOLUME_DATA/rows' | grep -x `
-		isRefused = "supctl get member db-0 -o json | grep VolumeOutdated"
+		isRefused = `supctl get member db-0 -o json | grep VolumeOutdated && supctl describe member db-0 | grep '/accept$'`
 	)
 	h.must(1, "mount --make-rshared / && systemctl restart supd-keeper supd")
 	h.until(1, "supctl node cordon h2 && supctl node cordon h3")
