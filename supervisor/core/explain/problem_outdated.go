@@ -97,7 +97,9 @@ func (t *setTracer) addOutdatedMember(m *state.Member, reason string, describe f
 		describe(p)
 		p.Message = "on node " + m.Node + ", " + p.Message
 		if t.View.HasOldReplicationPassword(m, m.Seen.StaleSecrets) {
-			p.offer(t.command("stop "+t.ref.Name), t.command("start "+t.ref.Name))
+			p.Remedies = append(p.Remedies, api.Remedy{
+				Command: stopAndStart(t.set), Effect: "gives all members the new password", Risk: "the set is unavailable until it has started again",
+			})
 			return
 		}
 		p.offer(t.command("describe member "+m.Name()), t.command("restart "+t.ref.Name))

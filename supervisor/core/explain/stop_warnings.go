@@ -23,8 +23,12 @@ func StopWarnings(v *state.View, s *state.Set) []string {
 
 // NewReplicationPassword explains how a running set gets another replication password.
 func NewReplicationPassword(s *state.Set) string {
+	return "a member of " + s.Meta.Name + " that starts with a new replication password cannot replicate with the others. " +
+		"To give it to all members together, with a short outage, run: " + stopAndStart(s)
+}
+
+// stopAndStart is one command, because remedies are sorted by their risk, which would put the start first.
+func stopAndStart(s *state.Set) string {
 	ns, name := s.Meta.Namespace, s.Meta.Name
-	return "a member of " + name + " that starts with a new replication password cannot replicate with the others. " +
-		"To give it to all members together, with a short outage, run: " +
-		spec.WithNamespace("supctl stop "+name, ns) + " && " + spec.WithNamespace("supctl start "+name, ns)
+	return spec.WithNamespace("supctl stop "+name, ns) + " && " + spec.WithNamespace("supctl start "+name, ns)
 }
