@@ -42,6 +42,7 @@ func BenchmarkFailover(b *testing.B) {
 	f.startPatroni("")
 	w.start(&database{lab: f.lab, name: "shared/gaps"})
 	patroni := f.patroni()
+	patroni.afterFullDisk = f.reinstallPatroni
 	f.sql(patroni, padNumbers)
 	f.measure(w, patroni, hostShutsDown, powerFails, hostDies, processKilled, diskFreezes, diskFills)
 	f.must(1, patronictl+" edit-config bench --force -s ttl=20 -s loop_wait=1 -s retry_timeout=3")
@@ -115,10 +116,30 @@ func (f *failoverBench) supd() failoverSystem {
 // startPatroni replaces supd. Like supd, Patroni lets any one replica acknowledge a commit. parameters are as for patroni.sh.
 func (f *failoverBench) startPatroni(parameters string) {
 	f.must(1, "supctl stop pg --wait")
+	f.installPatroni(parameters)
+}
+
+func (f *failoverBench) installPatroni(parameters string) {
 	for host := 1; host <= 3; host++ {
 		f.must(host, fmt.Sprintf("systemctl -q disable --now supd && sh /root/hosts/shared/patroni.sh %d quorum '%s'", host, parameters))
 	}
 	f.must(f.await(f.patroni()), "PGHOST=/tmp PGUSER=postgres "+createNumbers)
+}
+
+// reinstallPatroni starts over with an empty cluster. An etcd member can stay down after its disk was full, which would
+// handicap the later rounds.
+func (f *failoverBench) reinstallPatroni() {
+	for _, unit := range []string{"bench-patroni", "bench-etcd"} { // Patroni needs etcd's quorum to stop quickly
+		for host := 1; host <= 3; host++ {
+			f.must(host, "systemctl stop "+unit)
+		}
+	}
+	for host := 1; host <= 3; host++ {
+		f.must(host, "cd "+patroniDisk.dir+" && rm -r data etcd")
+	}
+
+	f.installPatroni("")
+	f.sql(f.patroni(), padNumbers)
 }
 
 func (f *failoverBench) patroni() failoverSystem {
@@ -150,6 +171,8 @@ type failoverSystem struct {
 	pid string
 	// reset is a command to run after a failover, or "".
 	reset string
+	// afterFullDisk repairs what a full disk may have damaged, or is nil.
+	afterFullDisk func()
 	// settle is how long a recovered system needs to count as stable, and period is how often it checks the servers.
 	// The rounds are spread evenly over one period.
 	settle, period time.Duration
@@ -281,6 +304,9 @@ var (
 		}
 		return func() {
 			f.must(host, "rm "+filler)
+			if s.afterFullDisk != nil {
+				s.afterFullDisk()
+			}
 			f.reset(s)
 		}
 	}}
