@@ -129,14 +129,8 @@ func (f *failoverBench) installPatroni(parameters string) {
 // reinstallPatroni starts over with an empty cluster. An etcd member can stay down after its disk was full, which would
 // handicap the later rounds.
 func (f *failoverBench) reinstallPatroni() {
-	for _, unit := range []string{"bench-patroni", "bench-etcd"} { // Patroni needs etcd's quorum to stop quickly
-		for host := 1; host <= 3; host++ {
-			f.must(host, "systemctl stop "+unit)
-		}
-	}
-	for host := 1; host <= 3; host++ {
-		f.must(host, "cd "+patroniDisk.dir+" && rm -r data etcd")
-	}
+	f.onAllHosts("systemctl stop bench-patroni", "systemctl stop bench-etcd") // Patroni needs etcd's quorum to stop quickly
+	f.onAllHosts("cd " + patroniDisk.dir + " && rm -r data etcd")
 
 	f.installPatroni("")
 	f.sql(f.patroni(), padNumbers)
