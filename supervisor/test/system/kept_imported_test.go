@@ -11,12 +11,13 @@ import (
 	"testing"
 
 	"supd/supervisor/client"
+	"supd/supervisor/spec"
 	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
 )
 
-// keptImported is part of the name of an archive with an imported service, volumes in two storage classes, and a scale-down
-// that waits for its hook.
+// keptImported is part of the name of an archive with an imported service, volumes in two storage classes, a stopped member,
+// and a scale-down whose onLeave hook has failed.
 const keptImported = "-imported"
 
 const (
@@ -43,6 +44,8 @@ func makeKeptImported(t *testing.T, bin, name string, before func(*client.Client
 
 	c.run("apply --wait -f", filepath.Join(keptIn, "imported.hcl"))
 	c.awaitOutput("hot\ncold", "exec tiered-0 -- sh -c", `cat "$SUP_VOLUME_HOT/starts" "$SUP_VOLUME_COLD/starts"`)
+	c.awaitOutput("started", "exec stopped-0 -- sh -c", `cat "$SUP_VOLUME_DATA/rows"`)
+	c.run("stop stopped --wait")
 	c.awaitHealthy("shrinking")
 	c.run("scale shrinking --replicas 1")
 	c.awaitOutput(keptFailedLeave, "get sts shrinking -o json")
@@ -127,8 +130,35 @@ func (k *kept) imported() {
 		c.awaitOutput(filepath.Join(k.disks, class)+"/", "get volume "+volume+" -o", "jsonpath={.status.path}")
 	}
 
+	if !strings.Contains(k.Name(), "c2812f7b") { // 0.7.0 did not mark stops
+		k.startStoppedMember(c)
+	}
 	finishKeptScaleDown(c)
 	k.undoImport(c)
+}
+
+// startStoppedMember expects the release's mark of a stop to refuse an older copy, and to admit the unpacked one.
+func (k *kept) startStoppedMember(c console) {
+	claims, err := filepath.Glob(filepath.Join(k.dir, "volumes", "default", "data-stopped-0.*", "claim"))
+	if err != nil || len(claims) != 1 {
+		k.Fatalf("got the claims %q (error %v), want one", claims, err)
+	}
+	ended, err := os.ReadFile(claims[0])
+	if err != nil {
+		k.Fatal(err)
+	}
+	writeClaim := func(text string) {
+		if err := errors.Join(os.WriteFile(claims[0]+".new", []byte(text), 0o644), os.Rename(claims[0]+".new", claims[0])); err != nil {
+			k.Fatal(err)
+		}
+	}
+
+	writeClaim(strings.Replace(string(ended), `"ended": true`, `"ended": false`, 1))
+	c.run("start stopped --wait=false")
+	c.awaitOutput(spec.ReasonVolumeOutdated, "get member stopped-0 -o json")
+
+	writeClaim(string(ended))
+	c.awaitOutput("started\nlast write\nstarted", "exec stopped-0 -- sh -c", `cat "$SUP_VOLUME_DATA/rows"`)
 }
 
 // finishKeptScaleDown expects the member to stay until its hook has succeeded.

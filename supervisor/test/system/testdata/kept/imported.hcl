@@ -18,3 +18,11 @@ statefulset "shrinking" {
     hook "on_leave" { command = ["sh", "-c", "mv $SUP_VOLUME_DATA/may-leave $SUP_VOLUME_DATA/left"] }
   }
 }
+
+statefulset "stopped" {
+  min_ready = "0s"
+  volume "data" {}
+  process "main" {
+    command = ["sh", "-c", "cd $SUP_VOLUME_DATA; trap 'echo last write >>rows; exit' TERM; echo started >>rows; sleep 3600 & wait"]
+  }
+}
