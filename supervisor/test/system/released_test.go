@@ -108,10 +108,11 @@ func sessionOf(t *testing.T, old earlier) (steps []sessionStep) {
 		}
 	}
 	for _, example := range examplesOf(t, old) {
-		if filepath.Base(filepath.Dir(example[1])) == "production" {
-			continue // its network.allow is refused in the session's cluster, whose members have loopback addresses
+		verb := "plan -o json"
+		if slices.Contains([]string{"production", "pgbouncer", "postgres-exporter"}, filepath.Base(filepath.Dir(example[1]))) {
+			verb = "validate" // their network.allow is refused in the session's cluster, whose members have loopback addresses
 		}
-		steps = append(steps, sessionStep{command: "supctl plan -o json -n examples " + strings.Join(example, " ")})
+		steps = append(steps, sessionStep{command: "supctl " + verb + " -n examples " + strings.Join(example, " ")})
 	}
 	return steps
 }
