@@ -25,6 +25,10 @@ func (p *Pool) adopt(volumeDir *folder, v place) error {
 	}
 	defer free()
 
+	// The marks have the other cluster's epochs, so this is the last chance to notice an unfinished copy.
+	if err := p.checkData(volumeDir, v); err != nil {
+		return err
+	}
 	h, err := p.disk.readClaim(volumeDir, v.claim.UID)
 	if err != nil {
 		return err
@@ -35,7 +39,7 @@ func (p *Pool) adopt(volumeDir *folder, v place) error {
 		h.Beside = []string{v.claim.Template} // a claim of release 0.1.0: only its epoch showed that it was used
 	}
 
-	h.Epoch, h.Node = 0, ""
+	h.Epoch, h.Node, h.HasMarks = 0, "", false
 	if err := p.disk.writeRecord(volumeDir, claimName, h); err != nil {
 		return err
 	}

@@ -1,15 +1,16 @@
 package volumes
 
 import (
+	"context"
 	"fmt"
 	"slices"
 )
 
-// Take writes epoch and node into the claim file, durably, before it returns. An
+// Take writes epoch and node into the claim file, and marks the start, durably, before it returns. An
 // equal epoch of the same node is accepted, a lower one is ErrOldEpoch.
 func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 	defer setOp("claim volume "+c.Name, &err)
-	return p.record(c, func(volumeDir *folder, h *claimRecord) (changed bool, err error) {
+	err = p.record(c, func(volumeDir *folder, h *claimRecord) (changed bool, err error) {
 		switch {
 		case epoch < h.Epoch:
 			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by epoch %d on node %s, and this member's epoch (%d) is older",
@@ -17,7 +18,7 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 		case epoch == h.Epoch && h.Node == node:
 			wasCopied := h.isCopy(volumeDir)
 			h.Born = birthOf(volumeDir)
-			changed, err = p.noteMount(volumeDir, h)
+			changed, err = p.noteRunning(c, volumeDir, h)
 			return changed || wasCopied, err
 		case epoch == h.Epoch && h.Node != "":
 			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by a member with the same epoch (%d) on node %s", epoch, h.Node))
@@ -26,10 +27,39 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 			return false, err
 		}
 		h.Epoch, h.Node = epoch, node
-		h.Ended, h.LastWrites, h.Born = false, nil, birthOf(volumeDir)
-		_, err = p.noteMount(volumeDir, h)
+		h.Ended, h.Born = false, birthOf(volumeDir)
+		_, err = p.noteRunning(c, volumeDir, h)
 		return true, err
 	})
+	if err != nil {
+		return err
+	}
+
+	// The marks follow the claim, so that a start which fails on a full disk does not change them while the volume is being copied.
+	return p.update(c, func(volumeDir *folder, h *claimRecord) (bool, error) {
+		return false, p.markRun(context.Background(), volumeDir, h)
+	})
+}
+
+// NoteRunning completes the records of a member that is already running, because an earlier release may have started it.
+func (p *Pool) NoteRunning(c Claim) (err error) {
+	defer setOp("record the running member in volume "+c.Name, &err)
+	return p.update(c, func(volumeDir *folder, h *claimRecord) (bool, error) { return p.noteRunning(c, volumeDir, h) })
+}
+
+// noteRunning records what is mounted at data, and creates the files that a stop will rename.
+func (p *Pool) noteRunning(c Claim, volumeDir *folder, h *claimRecord) (changed bool, err error) {
+	v, err := p.place(c)
+	if err != nil {
+		return false, err
+	}
+	p.reserveNote(v.marker)
+
+	changed, err = p.noteMount(volumeDir, h)
+	if err != nil || h.HasMarks {
+		return changed, err
+	}
+	return true, p.markRun(context.Background(), volumeDir, h)
 }
 
 // OnceDone durably records that a once step has succeeded.

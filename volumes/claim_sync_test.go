@@ -3,6 +3,7 @@ package volumes_test
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"supd/volumes"
@@ -20,12 +21,12 @@ func TestARepeatedCallSyncsTheClaimFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var syncErr error
-			var synced string
+			var synced []string
 			p := open(t, volumes.Options{Dir: filepath.Join(t.TempDir(), "volumes"), Fault: func(op, path string) error {
 				if op != "sync directory" {
 					return nil
 				}
-				synced = path
+				synced = append(synced, path)
 				return syncErr
 			}})
 			volumeDir := filepath.Dir(ensure(t, p, sample).Data)
@@ -35,9 +36,9 @@ func TestARepeatedCallSyncsTheClaimFile(t *testing.T) {
 				t.Fatal("the first call succeeded, want the error of its sync")
 			}
 
-			syncErr, synced = nil, ""
+			syncErr, synced = nil, nil
 			must(t, call(p))
-			if synced != volumeDir {
+			if !slices.Contains(synced, volumeDir) {
 				t.Errorf("the second call synced %q, want %q", synced, volumeDir)
 			}
 		})

@@ -147,6 +147,9 @@ func (p *Pool) FinishCopy(c Claim, epoch uint64, h History) (err error) {
 		}
 
 		claim := claimRecord{Version: recordVersion, UID: c.UID, Epoch: h.Epoch, Once: h.Once, Fresh: h.Fresh, Beside: h.Beside, Role: h.Role}
+		if err := p.markRun(context.Background(), volumeDir, &claim); err != nil {
+			return err
+		}
 		for _, r := range []struct {
 			name    string
 			content any

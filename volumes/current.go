@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -10,37 +11,53 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A marker proves which volume a directory is, but a copy has the same one. So the claim also records the start and the end
-// of each run, and the log learns of both afterward. A claim that is behind the log therefore belongs to an older copy.
+// A marker proves which volume a directory is, but a copy has the same one. So each start and each stop of the member leaves a
+// run mark, and the log learns of it afterward. A directory whose marks are behind the log is therefore an older copy.
+// Nothing here reads data, because those files belong to the member and its administrator, who may change them in any way.
 
 func (h claimRecord) mark() spec.RunMark { return spec.RunMark{Epoch: h.Epoch, Ended: h.Ended} }
 
+// sides are the marks before and after the data.
+type sides struct{ first, last runMarks }
+
+// readSides uses the claim for both sides of a volume that has no mark files, as when release 0.8.0 or earlier last ran it.
+func (p *Pool) readSides(volumeDir *folder, h claimRecord) (sides, error) {
+	if !h.HasMarks {
+		return sides{runMarks{h.mark()}, runMarks{h.mark()}}, nil
+	}
+	first, firstErr := p.disk.readRunMarks(volumeDir, firstMarkDir)
+	last, lastErr := p.disk.readRunMarks(volumeDir, lastMarkDir)
+	return sides{first, last}, errors.Join(firstErr, lastErr)
+}
+
 // lastRun returns the latest mark that a volume's directory is known to have had.
 func (p *Pool) lastRun(v place) spec.RunMark {
-	if noted := p.readNote(shutdownName).markOf(v); v.claim.Run.Before(noted) {
-		return noted
-	}
-	return v.claim.Run
+	return later(v.claim.Run, p.notedRun(v.marker))
 }
 
-// whyOutdated explains which run of its member a directory has missed, or returns "".
-func whyOutdated(h claimRecord, last spec.RunMark, path string) string {
-	if !h.mark().Before(last) {
-		return ""
+func later(a, b spec.RunMark) spec.RunMark {
+	if a.Before(b) {
+		return b
 	}
-	missed := fmt.Sprintf("it was last used in epoch %d, but the member has since run in epoch %d", h.Epoch, last.Epoch)
-	if h.Epoch == last.Epoch {
-		missed = fmt.Sprintf("it was copied before the member's run in epoch %d ended", h.Epoch)
-	}
-	return olderCopy(path, missed)
+	return a
 }
 
-const putBack = "Put back the directory that the member last used, and keep both until you know which has the newest data. " +
+// whyOutdated explains why a directory with this claim and these marks lacks some of the member's data, or returns "".
+func whyOutdated(h claimRecord, s sides, lastRun spec.RunMark) string {
+	const older = "is an older copy of the member's data: "
+	switch {
+	case h.Epoch < lastRun.Epoch:
+		return fmt.Sprintf(older+"it was last used in epoch %d, but the member has since run in epoch %d", h.Epoch, lastRun.Epoch)
+	case len(s.last) == 0, s.last.newest().Before(s.first.newest()):
+		return "is an unfinished copy of the member's data: it lacks the current file in " + lastMarkDir + ", which rsync copies last"
+	case s.first.newest().Before(lastRun):
+		return fmt.Sprintf(older+"the copying began before the member's run in epoch %d ended", h.Epoch)
+	}
+	return ""
+}
+
+const copyAgain = "If you still have the directory that the member last used, put it back, or copy it again with rsync --delete. " +
 	"Replace only this directory, because other members may have written to the same disk"
-
-func olderCopy(path, missed string) string {
-	return path + " is an older copy of the member's data: " + missed + ". " + putBack
-}
 
 // birthOf returns the creation time of a directory, or 0 if its file system records none. Unlike its device and inode, that
 // time outlasts every remount.
@@ -62,26 +79,33 @@ func (h claimRecord) isCopy(volumeDir *folder) bool {
 // IsCopy reports whether the directory at a volume's path is a copy of the one in which an epoch was started.
 func (p *Pool) IsCopy(c Claim, epoch uint64) (isCopy bool, err error) {
 	defer setOp("read the claim file of volume "+c.Name, &err)
-	err = p.update(c, func(volumeDir *folder, h *claimRecord) (bool, error) {
-		isCopy = h.Epoch == epoch && h.isCopy(volumeDir)
-		return false, nil
-	})
-	return isCopy, err
+	volumeDir, err := p.openUnlocked(c)
+	if err != nil {
+		return false, err
+	}
+	defer volumeDir.close()
+	h, err := p.disk.readClaim(volumeDir, c.UID)
+	return err == nil && h.Epoch == epoch && h.isCopy(volumeDir), err
 }
 
 // End durably records the end of an epoch in the directory in which it was started, and reports whether the log may
 // require that mark. wasRunning means that the caller has just stopped the epoch's processes. Otherwise a copy may have been
-// taken after they exited, and nothing is known about it.
-func (p *Pool) End(c Claim, epoch uint64, wasRunning bool) (isMarked bool, err error) {
-	defer setOp("record the member's stop in the claim file of volume "+c.Name, &err)
+// taken after they exited, and nothing is known about it. ctx must end before the stop is reported, because a copy can begin then.
+func (p *Pool) End(ctx context.Context, c Claim, epoch uint64, wasRunning bool) (isMarked bool, err error) {
+	defer setOp("mark the member's stop in volume "+c.Name, &err)
 	v, err := p.place(c)
 	if err != nil {
 		return false, err
 	}
 
 	var wasReplaced bool
-	err = p.record(c, func(volumeDir *folder, h *claimRecord) (bool, error) {
-		mayBeClone := !wasRunning && h.mark().Before(p.lastRun(v))
+	err = p.update(c, func(volumeDir *folder, h *claimRecord) (bool, error) {
+		s, err := p.readSides(volumeDir, *h)
+		if err != nil {
+			return false, err
+		}
+
+		mayBeClone := !wasRunning && whyOutdated(*h, s, p.lastRun(v)) != ""
 		switch {
 		case h.Epoch != epoch, mayBeClone:
 			return false, nil
@@ -90,20 +114,36 @@ func (p *Pool) End(c Claim, epoch uint64, wasRunning bool) (isMarked bool, err e
 			return false, nil
 		}
 		isMarked = true
-		if h.Ended && !wasRunning {
-			return false, nil
-		}
-		p.markEnd(volumeDir, h)
-		return true, nil
+		return false, p.markEnd(ctx, volumeDir, *h)
 	})
 	if err != nil || !wasReplaced {
 		return isMarked && err == nil, err
 	}
-	return true, p.endAtFormerPath(v, epoch)
+	return true, p.endAtFormerPath(ctx, v, epoch)
+}
+
+// markEnd marks the end of the claim's epoch, and saves the claim.
+func (p *Pool) markEnd(ctx context.Context, volumeDir *folder, h claimRecord) error {
+	hadMarks := h.HasMarks
+	h.Ended = true
+	if err := p.markRun(ctx, volumeDir, &h); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+
+	// After a downgrade, release 0.8.0 looks for the end in the claim. This version does not, so a full disk need not fail the mark.
+	err := p.disk.writeRecord(volumeDir, claimName, h)
+	if err != nil && hadMarks {
+		p.log.Warn("marked the stop, but cannot record it in the claim file, which only release 0.8.0 needs", "err", err)
+		return nil
+	}
+	return err
 }
 
 // endAtFormerPath is End for a class that has got another directory while the member ran. A new copy of the original is then current.
-func (p *Pool) endAtFormerPath(v place, epoch uint64) error {
+func (p *Pool) endAtFormerPath(ctx context.Context, v place, epoch uint64) error {
 	if v.claim.Path == "" {
 		return nil
 	}
@@ -125,6 +165,5 @@ func (p *Pool) endAtFormerPath(v place, epoch uint64) error {
 	if err != nil || h.Epoch != epoch || h.isCopy(volumeDir) {
 		return err
 	}
-	p.markEnd(volumeDir, &h)
-	return p.disk.writeRecord(volumeDir, claimName, h)
+	return p.markEnd(ctx, volumeDir, h)
 }

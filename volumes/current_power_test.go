@@ -2,6 +2,7 @@ package volumes_test
 
 import (
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -9,15 +10,13 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"supd/supervisor/spec"
 	"supd/supervisor/test/powertest"
 	"supd/volumes"
 )
 
 // TestRunsPowerChild starts a member again and again. Each run ends with a stop, a shutdown or a crash. At random times,
-// the child reports the claim that a copy of the directory would have.
+// the child reports the records that a copy of the directory would have.
 func TestRunsPowerChild(t *testing.T) {
 	dir, say := powertest.Child(t)
 	pools, c := powerPools(t, dir), inClass("fast", sample)
@@ -28,7 +27,9 @@ func TestRunsPowerChild(t *testing.T) {
 	done := func(what string, epoch uint64) {
 		say("%s %d", what, epoch)
 		if rand.IntN(2) == 0 {
-			say("copy %x", read(t, volume.VolumeDir+"/claim"))
+			records, err := json.Marshal(readRunRecords(t, volume))
+			must(t, err)
+			say("copy %x", records)
 		}
 	}
 
@@ -38,15 +39,15 @@ func TestRunsPowerChild(t *testing.T) {
 
 		switch rand.IntN(3) {
 		case 0:
-			_, err := p.End(c, epoch, true)
+			_, err := p.End(t.Context(), c, epoch, true)
 			must(t, err)
 			done("stopped", epoch)
 		case 1:
-			lock, err := os.Create(volume.Lock("main"))
-			must(t, err)
-			must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
+			exit := holdLock(t, volume)
 			say("shutting-down %d", epoch)
-			must(t, errors.Join(pools.BeginStop(""), lock.Close(), pools.FinishStop("")))
+			must(t, pools.BeginStop(""))
+			exit()
+			must(t, pools.FinishStop(""))
 			done("shut-down", epoch)
 		}
 	}
@@ -55,8 +56,8 @@ func TestRunsPowerChild(t *testing.T) {
 // runHistory is what the child has acknowledged.
 type runHistory struct {
 	logged spec.RunMark
-	// older and current are the claims of the latest copy that has missed a start or an end, and of one that has not.
-	older, current string
+	// older and current are the records of the latest copy that has missed a start or an end, and of one that has not.
+	older, current runRecords
 	// mayHaveEnded means that an unfinished shutdown may have outdated the current copy.
 	mayHaveEnded bool
 }
@@ -66,9 +67,10 @@ func rememberRuns(t *testing.T, said []string) (h runHistory) {
 		what, arg, _ := strings.Cut(line, " ")
 		switch what {
 		case "copy":
-			claim, err := hex.DecodeString(arg)
+			records, err := hex.DecodeString(arg)
 			must(t, err)
-			h.current = string(claim)
+			h.current = nil
+			must(t, json.Unmarshal(records, &h.current))
 			continue
 		case "shutting-down":
 			h.mayHaveEnded = true
@@ -79,8 +81,8 @@ func rememberRuns(t *testing.T, said []string) (h runHistory) {
 		}
 
 		h.mayHaveEnded = false
-		if h.current != "" {
-			h.older, h.current = h.current, ""
+		if h.current != nil {
+			h.older, h.current = h.current, nil
 		}
 	}
 	return h
@@ -96,24 +98,24 @@ func (h runHistory) check(t *testing.T, dir string) error {
 	}
 
 	must(t, os.Rename(volume.VolumeDir, dir+"/original"))
-	startOnCopy := func(claim string) error {
+	startOnCopy := func(records runRecords) error {
 		must(t, os.RemoveAll(volume.VolumeDir))
 		must(t, os.CopyFS(volume.VolumeDir, os.DirFS(dir+"/original")))
-		write(t, volume.VolumeDir+"/claim", claim)
+		records.restore(t, volume)
 
 		// A new daemon first ends the epoch that it finds in the log.
-		_, err := p.End(c, h.logged.Epoch, false)
+		_, err := p.End(t.Context(), c, h.logged.Epoch, false)
 		must(t, err)
 		_, err = p.Ensure(t.Context(), c)
 		return err
 	}
 
-	if h.older != "" {
+	if h.older != nil {
 		if err := startOnCopy(h.older); !errors.Is(err, volumes.ErrOutdated) {
-			return fmt.Errorf("an older copy got %v, want a refusal. The log has %+v, and the copy has the claim %s", err, h.logged, h.older)
+			return fmt.Errorf("an older copy got %v, want a refusal. The log has %+v, and the copy has the records %q", err, h.logged, h.older)
 		}
 	}
-	if h.current != "" && !h.mayHaveEnded {
+	if h.current != nil && !h.mayHaveEnded {
 		return startOnCopy(h.current)
 	}
 	return nil

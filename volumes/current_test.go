@@ -2,8 +2,11 @@ package volumes_test
 
 import (
 	"errors"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 
@@ -13,12 +16,56 @@ import (
 	"supd/volumes"
 )
 
-// withClaimOf returns a function that gives a volume its present claim back, as a clone of its disk would.
-func withClaimOf(t *testing.T, dir volumes.Dir) (restore func()) {
+// runRecords are the files in which a volume records its member's runs, by their paths in its directory.
+type runRecords map[string]string
+
+func readRunRecords(t *testing.T, dir volumes.Dir) runRecords {
 	t.Helper()
-	saved, err := os.ReadFile(dir.VolumeDir + "/claim")
+	marks, err := fs.Glob(os.DirFS(dir.VolumeDir), "?-mark/*")
 	must(t, err)
-	return func() { must(t, os.WriteFile(dir.VolumeDir+"/claim", saved, 0o644)) }
+	records := runRecords{}
+	for _, name := range append(marks, "claim") {
+		records[name] = read(t, filepath.Join(dir.VolumeDir, name))
+	}
+	return records
+}
+
+func (r runRecords) restore(t *testing.T, dir volumes.Dir) {
+	t.Helper()
+	for name := range readRunRecords(t, dir) {
+		must(t, os.Remove(filepath.Join(dir.VolumeDir, name)))
+	}
+	for name, text := range r {
+		must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir.VolumeDir, name)), 0o755))
+		write(t, filepath.Join(dir.VolumeDir, name), text)
+	}
+}
+
+// cloneOf returns a function that gives a volume its present records back, as a clone of its disk would.
+func cloneOf(t *testing.T, dir volumes.Dir) (mount func()) {
+	t.Helper()
+	saved := readRunRecords(t, dir)
+	return func() { saved.restore(t, dir) }
+}
+
+// holdLock makes a volume look as if its member were running.
+func holdLock(t *testing.T, dir volumes.Dir) (exit func()) {
+	t.Helper()
+	lock, err := os.Create(dir.Lock("main"))
+	must(t, err)
+	must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
+	return func() { must(t, errors.Join(unix.Flock(int(lock.Fd()), unix.LOCK_UN), lock.Close())) }
+}
+
+// stopRun ends the epoch that withRow has started, and returns the claim with the mark that the log then has.
+func stopRun(t *testing.T, p *volumes.Pool) volumes.Claim {
+	t.Helper()
+	if isMarked, err := p.End(t.Context(), sample, 3, true); !isMarked || err != nil {
+		t.Fatalf("End = %t, %v, want a mark", isMarked, err)
+	}
+	c := sample
+	c.Made, c.Run = true, spec.RunMark{Epoch: 3, Ended: true}
+	return c
 }
 
 func wantOutdated(t *testing.T, p *volumes.Pool, c volumes.Claim) {
@@ -32,19 +79,16 @@ func wantOutdated(t *testing.T, p *volumes.Pool, c volumes.Claim) {
 
 func TestACloneFromTheLastRunStaysOutdatedUntilItIsAccepted(t *testing.T) {
 	t.Parallel()
-	p, c := openClasses(t, classHost(t, t.TempDir())).Of(""), sample
+	p := openClasses(t, classHost(t, t.TempDir())).Of("")
 	withRow(t, p)
-	dir := ensure(t, p, c)
-	mountClone := withClaimOf(t, dir)
-	if isMarked, err := p.End(c, 3, true); !isMarked || err != nil {
-		t.Fatalf("End = %t, %v, want a mark", isMarked, err)
-	}
-	c.Run = spec.RunMark{Epoch: 3, Ended: true}
+	dir := ensure(t, p, sample)
+	mountClone := cloneOf(t, dir)
+	c := stopRun(t, p)
 	ensure(t, p, c)
 
 	// Each new daemon ends the epoch again.
 	mountClone()
-	if isMarked, err := p.End(c, 3, false); isMarked || err != nil {
+	if isMarked, err := p.End(t.Context(), c, 3, false); isMarked || err != nil {
 		t.Fatalf("End = %t, %v, want no mark on the clone", isMarked, err)
 	}
 	wantOutdated(t, p, c)
@@ -73,17 +117,15 @@ func TestAShutdownMarksAllVolumesOfTheRunningMembers(t *testing.T) {
 	for _, c := range claims {
 		must(t, runOn(t.Context(), pools.For(c), c, 3))
 	}
-	lock, err := os.Create(ensure(t, pools.For(locked), locked).Lock("main"))
-	must(t, err)
-	must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
+	exit := holdLock(t, ensure(t, pools.For(locked), locked))
 	must(t, openClasses(t, root, "fast").BeginStop("")) // as another process beside the daemon
 
 	// The disk is cloned while the servers are shutting down.
 	var mountClones []func()
 	for _, c := range claims {
-		mountClones = append(mountClones, withClaimOf(t, ensure(t, pools.For(c), c)))
+		mountClones = append(mountClones, cloneOf(t, ensure(t, pools.For(c), c)))
 	}
-	must(t, errors.Join(unix.Flock(int(lock.Fd()), unix.LOCK_UN), lock.Close()))
+	exit()
 	must(t, openClasses(t, root, "fast").FinishStop(""))
 
 	ensure(t, pools.For(beside), beside)
@@ -98,6 +140,154 @@ func TestAShutdownMarksAllVolumesOfTheRunningMembers(t *testing.T) {
 	wantOutdated(t, pools.For(locked), locked)
 	wantOutdated(t, pools.For(beside), beside)
 	ensure(t, pools.For(stopped), stopped)
+}
+
+// A later shutdown must not finish the stop, because the mark would outdate a complete copy.
+func TestAnUnfinishedShutdownIsForgotten(t *testing.T) {
+	t.Parallel()
+	pools := openClasses(t, classHost(t, t.TempDir()))
+	p := pools.Of("")
+	withRow(t, p)
+	dir := ensure(t, p, sample)
+	exit := holdLock(t, dir)
+	must(t, pools.BeginStop(""))
+	exit()
+	mountClone := cloneOf(t, dir)
+
+	must(t, errors.Join(pools.BeginStop(""), pools.FinishStop("")))
+	mountClone()
+	ensure(t, p, sample)
+}
+
+func TestAStopIsMarkedOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	for name, stop := range map[string]func(*testing.T, *volumes.Pools, func()) volumes.Claim{
+		"by the daemon": func(t *testing.T, pools *volumes.Pools, exit func()) volumes.Claim {
+			exit()
+			return stopRun(t, pools.Of(""))
+		},
+		"at a shutdown": func(t *testing.T, pools *volumes.Pools, exit func()) volumes.Claim {
+			must(t, pools.BeginStop(""))
+			exit()
+			must(t, pools.FinishStop(""))
+			return sample
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			isFull := false
+			options := classOptions(classHost(t, t.TempDir()))
+			options.Fault = func(op, _ string) error {
+				if isFull && (strings.HasPrefix(op, "create") || op == "write") {
+					return unix.ENOSPC
+				}
+				return nil
+			}
+			pools, err := volumes.OpenPools(options, nil)
+			must(t, err)
+			p := pools.Of("")
+			withRow(t, p)
+			dir := ensure(t, p, sample)
+			mountClone := cloneOf(t, dir)
+
+			isFull = true
+			c := stop(t, pools, holdLock(t, dir))
+			ensure(t, p, c)
+			mountClone()
+			wantOutdated(t, p, c)
+		})
+	}
+}
+
+func TestAStopReadsNothingInData(t *testing.T) {
+	t.Parallel()
+	p := openClasses(t, classHost(t, t.TempDir())).Of("")
+	withRow(t, p)
+	events, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
+	must(t, err)
+	defer unix.Close(events)
+	_, err = unix.InotifyAddWatch(events, ensure(t, p, sample).Data, unix.IN_OPEN|unix.IN_ACCESS)
+	must(t, err)
+
+	stopRun(t, p)
+	if n, err := unix.Read(events, make([]byte, 4096)); !errors.Is(err, unix.EAGAIN) {
+		t.Errorf("got %d bytes of events (error %v), want no access to data", n, err)
+	}
+}
+
+// asWrittenBy080 rewrites the claim as release 0.8.0 does, which drops the fields that it does not know.
+func asWrittenBy080(t *testing.T, dir volumes.Dir, epoch uint64, hasEnded bool) {
+	t.Helper()
+	for key, value := range map[string]any{"has_marks": nil, "epoch": epoch, "ended": hasEnded} {
+		change(t, dir.VolumeDir+"/claim", key, value)
+	}
+}
+
+func TestAVolumeComesThroughADowngradeAndAnUpgrade(t *testing.T) {
+	t.Parallel()
+	root := classHost(t, t.TempDir())
+	p := openClasses(t, root).Of("")
+	withRow(t, p)
+	c := stopRun(t, p)
+	dir := ensure(t, p, c)
+	if claim := read(t, dir.VolumeDir+"/claim"); !strings.Contains(claim, `"ended": true`) {
+		t.Fatalf("release 0.8.0 would refuse this claim:\n%s", claim)
+	}
+
+	// That release runs the member, and notes its end at a shutdown.
+	asWrittenBy080(t, dir, 4, false)
+	c.Run = spec.RunMark{Epoch: 4}
+	ensure(t, p, c)
+	write(t, root+"/node/ended-runs", `{"`+cluster+"/"+c.UID+`": 4}`)
+	wantOutdated(t, p, c)
+	asWrittenBy080(t, dir, 4, true)
+	ensure(t, p, c)
+
+	// It starts the member again, which then runs through the upgrade.
+	asWrittenBy080(t, dir, 5, false)
+	must(t, p.NoteRunning(c))
+	ensure(t, p, c)
+	must(t, os.RemoveAll(dir.VolumeDir+"/z-mark"))
+	wantOutdated(t, p, c)
+}
+
+func TestAnUnfinishedCopyIsNotAdopted(t *testing.T) {
+	t.Parallel()
+	p := openClasses(t, classHost(t, t.TempDir())).Of("")
+	withRow(t, p)
+	dir := ensure(t, p, stopRun(t, p))
+	complete := cloneOf(t, dir)
+	must(t, os.RemoveAll(dir.VolumeDir+"/z-mark"))
+
+	c := sample
+	c.ClusterID, c.From, c.Made = "another-cluster", cluster, true
+	if _, err := p.Ensure(t.Context(), c); !errors.Is(err, volumes.ErrOutdated) {
+		t.Fatalf("got %v, want a refusal of the unfinished copy", err)
+	}
+
+	// The new cluster's epochs are lower than those of the marks.
+	complete()
+	must(t, runOn(t.Context(), p, c, 1))
+	mountClone := cloneOf(t, dir)
+	_, err := p.End(t.Context(), c, 1, true)
+	must(t, err)
+	c.Run = spec.RunMark{Epoch: 1, Ended: true}
+	ensure(t, p, c)
+	mountClone()
+	wantOutdated(t, p, c)
+}
+
+func TestDeletingAVolumeDeletesItsNote(t *testing.T) {
+	t.Parallel()
+	root := classHost(t, t.TempDir())
+	p := openClasses(t, root).Of("")
+	trashedRow(t, p)
+	for _, want := range []int{1, 0} {
+		if notes, err := os.ReadDir(root + "/node/runs"); len(notes) != want || err != nil {
+			t.Fatalf("got the notes %v (error %v), want %d", notes, err, want)
+		}
+		must(t, p.Empty(t.Context(), sample))
+	}
 }
 
 func TestTwoProcessesLoseNoChangeOfAClaim(t *testing.T) {

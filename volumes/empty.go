@@ -55,7 +55,10 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 	if err := p.moveToGone(b, v); err != nil {
 		return err
 	}
-	return p.removeGone(ctx, b.gone, v)
+	if err := p.removeGone(ctx, b.gone, v); err != nil {
+		return err
+	}
+	return p.dropNote(ctx, v.marker)
 }
 
 // moveToGone renames the volume directory out of the trash, if it is there.

@@ -69,21 +69,22 @@ func (p *Pool) checkData(volumeDir *folder, v place) error {
 	if err != nil {
 		return err
 	}
-
-	last := p.lastRun(v)
-	reason, why := ErrMissing, m.wrong(h, volumeDir.at(dataName))
-	if why == "" {
-		reason, why = ErrOutdated, whyOutdated(h, last, volumeDir.path)
-	}
-	if why == "" {
-		why, err = p.whyIncomplete(volumeDir, h)
-	}
-	if why == "" {
+	s, err := p.readSides(volumeDir, h)
+	if err != nil {
 		return err
 	}
 
-	// Only an acceptance saves these changes.
-	h.LastWrites = nil
+	last := p.lastRun(v)
+	reason, why := ErrMissing, m.wrong(h, volumeDir.at(dataName))
+	if outdated := whyOutdated(h, s, last); why == "" && outdated != "" {
+		reason, why = ErrOutdated, volumeDir.path+" "+outdated+". "+copyAgain
+	}
+	if why == "" {
+		return nil
+	}
+
+	// Only an acceptance saves these changes. The next start then writes new marks.
+	h.HasMarks = false
 	if h.mark().Before(last) {
 		h.Epoch, h.Ended = last.Epoch, last.Ended
 	}
@@ -183,12 +184,6 @@ func (p *Pool) noteMount(volumeDir *folder, h *claimRecord) (changed bool, err e
 	changed = h.Mount == nil || *h.Mount != *m.own
 	h.Mount = m.own
 	return changed, nil
-}
-
-// NoteMount records a separate file system that is mounted at a running member's data directory.
-func (p *Pool) NoteMount(c Claim) (err error) {
-	defer setOp("record the file system mounted in volume "+c.Name, &err)
-	return p.update(c, p.noteMount)
 }
 
 // markNames are the extended attributes that hold the volume's uid. A file would not do: many programs want an empty

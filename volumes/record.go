@@ -30,8 +30,8 @@ type claimRecord struct {
 	Role  Role      `json:"role,omitzero"`
 	// Ended means that Epoch was stopped in this directory, or in the one that it was copied from afterward.
 	Ended bool `json:"ended,omitempty"`
-	// LastWrites is what a copy must have, once Epoch has ended.
-	LastWrites *lastWrites `json:"last_writes,omitempty"`
+	// HasMarks means that the volume has its two run marks, which then take the place of Ended.
+	HasMarks bool `json:"has_marks,omitempty"`
 	// Born is the creation time of the directory in which Epoch was started, in nanoseconds since 1970.
 	Born int64 `json:"born,omitempty"`
 }

@@ -1,146 +1,166 @@
 package volumes
 
 import (
+	"context"
 	"errors"
-	"maps"
 
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
-// At a host's shutdown, the members stop after the daemon, so nothing reports their ends to the log. Two files in Options.Home
-// stand in for it.
-const (
-	stoppingName = "stopping-runs" // the runs that a stop has found, and has yet to mark
-	shutdownName = "ended-runs"    // the runs that it has marked as ended
-)
+// At a host's shutdown, the members stop after the daemon, so nothing reports their ends to the log. A note in Options.Home stands
+// in for the log. The note is a run mark too, so a full disk does not prevent it:
+//
+//	0.running   no shutdown is noted. A start creates this file.
+//	7.running   BeginStop has found epoch 7 running.
+//	7.stopped   FinishStop has marked the end of epoch 7 in the volume.
+const notesName = "runs"
 
-// shutdownNote has the epochs in one of those files, by noteKey.
-type shutdownNote map[string]uint64
+// formerNotesName is the file in which release 0.8.0 noted the ended epochs, by CLUSTER/UID.
+const formerNotesName = "ended-runs"
 
-// noteKey includes the cluster, because an adoption by another one resets the epoch.
-func noteKey(m Marker) string { return m.ClusterID + "/" + m.UID }
+// noteName includes the cluster, because an adoption by another one resets the epoch.
+func noteName(m Marker) string { return m.ClusterID + "." + m.UID }
 
-func (n shutdownNote) markOf(v place) spec.RunMark {
-	epoch, isNoted := n[noteKey(v.marker)]
-	return spec.RunMark{Epoch: epoch, Ended: isNoted}
-}
-
-// readNote reads a file that an imported unit can change at any time. Without a note, members start unchecked.
-func (p *Pool) readNote(name string) (note shutdownNote) {
-	if p.opts.Home == "" {
-		return nil
-	}
-	home, err := p.disk.openBase(p.opts.Home)
-	if err == nil {
-		defer home.close()
-		err = p.disk.readRecord(home, name, &note)
-	}
-	if ignoreMissing(err) != nil {
+// notedRun returns a volume's note. Without a readable one, only the log decides whether a directory is current.
+func (p *Pool) notedRun(m Marker) spec.RunMark {
+	var noted runMarks
+	var former map[string]uint64
+	err := p.inHome(func(home *folder) error {
+		if err := p.disk.readRecord(home, formerNotesName, &former); ignoreMissing(err) != nil {
+			return err
+		}
+		notes, err := p.disk.open(home, notesName)
+		if err != nil {
+			return err
+		}
+		defer notes.close()
+		noted, err = p.disk.readRunMarks(notes, noteName(m))
+		return err
+	})
+	if err != nil {
 		p.log.Warn("cannot check whether volumes were copied before the last shutdown", "err", err)
 	}
-	return note
+
+	epoch, hasEnded := former[m.ClusterID+"/"+m.UID]
+	return later(noted.newest(), spec.RunMark{Epoch: epoch, Ended: hasEnded})
+}
+
+func (p *Pool) noteRun(m Marker, run spec.RunMark) error {
+	return p.inNotes(func(notes *folder) error { return p.disk.writeRunMark(notes, noteName(m), run) })
+}
+
+// reserveNote creates a volume's note while there is space for it. A member can run without one, so a failure is only logged.
+func (p *Pool) reserveNote(m Marker) {
+	err := p.inNotes(func(notes *folder) error {
+		if noted, err := p.disk.readRunMarks(notes, noteName(m)); len(noted) > 0 || err != nil {
+			return err
+		}
+		return p.disk.writeRunMark(notes, noteName(m), spec.RunMark{})
+	})
+	if err != nil {
+		p.log.Warn("cannot prepare the note of a shutdown, which will therefore need free space", "volume", m.Name, "err", err)
+	}
+}
+
+// dropNote deletes the note of a volume that no longer exists.
+func (p *Pool) dropNote(ctx context.Context, m Marker) error {
+	return p.inNotes(func(notes *folder) error {
+		return p.clear(ctx, notes, func(name string) bool { return name == noteName(m) })
+	})
+}
+
+func (p *Pool) inNotes(f func(notes *folder) error) error {
+	return p.inHome(func(home *folder) error {
+		notes, err := p.disk.openOrMake(home, notesName, 0o755)
+		if err != nil {
+			return err
+		}
+		defer notes.close()
+		return f(notes)
+	})
+}
+
+// inHome does nothing for a pool without a home.
+func (p *Pool) inHome(f func(home *folder) error) error {
+	home, err := p.disk.openBase(p.opts.Home)
+	if err != nil {
+		return ignoreMissing(err)
+	}
+	defer home.close()
+	return ignoreMissing(f(home))
 }
 
 // BeginStop notes which members run, just before they are stopped without a daemon. If only is not "", it has the
 // NAMESPACE/NAME of the one member that stops.
 func (ps *Pools) BeginStop(only string) error {
-	return ps.editNote(stoppingName, only, func(stopping shutdownNote, volumes []Found) error {
-		for _, f := range volumes {
-			delete(stopping, noteKey(f.Marker))
+	all, failures := ps.inUse(only)
+	running := ps.running(all)
+	for _, f := range all {
+		switch p := ps.Of(f.Class); {
+		case running[runOf(f)]:
+			failures = errors.Join(failures, p.noteRun(f.Marker, spec.RunMark{Epoch: f.Epoch}))
+		case ps.isStopping(f): // an earlier stop did not finish. A mark now would outdate the copies that were made since.
+			failures = errors.Join(failures, p.noteRun(f.Marker, spec.RunMark{}))
 		}
-		for _, f := range ps.running(volumes) {
-			stopping[noteKey(f.Marker)] = f.Epoch
-		}
-		return nil
-	})
+	}
+	return failures
+}
+
+func (ps *Pools) isStopping(f Found) bool {
+	return ps.Of(f.Class).notedRun(f.Marker) == spec.RunMark{Epoch: f.Epoch}
 }
 
 // FinishStop is End for the runs that BeginStop has found. It must follow their exits, because a server writes until then.
 func (ps *Pools) FinishStop(only string) error {
-	stopping := ps.all[0].readNote(stoppingName)
-	err := ps.endRuns(only, func(f Found) bool {
-		epoch, wasRunning := stopping[noteKey(f.Marker)]
-		return wasRunning && epoch == f.Epoch
-	})
-
-	// The note must forget those runs, or a later call would mark a clone of the disk.
-	return errors.Join(err, ps.BeginStop(only))
+	all, err := ps.inUse(only)
+	return errors.Join(err, ps.endRuns(xslices.Filter(all, ps.isStopping)))
 }
 
 // EndShutdown is End for a member that has just shut itself down.
 func (ps *Pools) EndShutdown(member string) error {
-	return ps.endRuns(member, func(Found) bool { return true })
+	all, err := ps.inUse(member)
+	return errors.Join(err, ps.endRuns(all))
 }
 
-func (ps *Pools) endRuns(only string, wasRunning func(Found) bool) error {
-	return ps.editNote(shutdownName, only, func(ended shutdownNote, volumes []Found) (failures error) {
-		for _, f := range xslices.Filter(volumes, wasRunning) {
-			isMarked, err := ps.Of(f.Class).End(f.Claim(), f.Epoch, true)
-			if failures = errors.Join(failures, err); isMarked {
-				ended[noteKey(f.Marker)] = f.Epoch
-			}
+// endRuns needs no deadline for its marks, because its process exits when the stop returns.
+func (ps *Pools) endRuns(all []Found) (failures error) {
+	for _, f := range all {
+		p := ps.Of(f.Class)
+		isMarked, err := p.End(context.Background(), f.Claim(), f.Epoch, true)
+		if isMarked {
+			err = errors.Join(err, p.noteRun(f.Marker, spec.RunMark{Epoch: f.Epoch, Ended: true}))
 		}
-		return failures
-	})
+		failures = errors.Join(failures, err)
+	}
+	return failures
 }
 
-// editNote calls edit with a note and the volumes on which the stopping members can run, and saves the result even after an error.
-func (ps *Pools) editNote(name, only string, edit func(shutdownNote, []Found) error) error {
-	first := ps.all[0]
-	home, err := first.disk.openBase(first.opts.Home)
-	if err != nil {
-		return ignoreMissing(err)
-	}
-	defer home.close()
-	unlock, err := home.lockDir(writerPatience) // several units can stop at the same time
-	if err != nil {
-		return err
-	}
-	defer unlock()
-
-	var all []Found
-	var failures error
+// inUse returns the volumes on which the stopping members can run, even after an error in one pool.
+func (ps *Pools) inUse(only string) (all []Found, failures error) {
 	for _, p := range ps.all {
 		found, err := p.List()
 		all, failures = append(all, found...), errors.Join(failures, err)
 	}
-
-	// An earlier entry stays while its volume may exist, because the log may never learn of it.
-	earlier, note := first.readNote(name), shutdownNote{}
-	maps.Copy(note, earlier)
-	if failures == nil {
-		exists := map[string]bool{}
-		for _, f := range all {
-			exists[noteKey(f.Marker)] = true
-		}
-		maps.DeleteFunc(note, func(key string, _ uint64) bool { return !exists[key] })
-	}
-
-	mayStop := func(f Found) bool { return isInUse(f) && (only == "" || memberOf(f) == only) }
-	failures = errors.Join(failures, edit(note, xslices.Filter(all, mayStop)))
-	if maps.Equal(note, earlier) {
-		return failures
-	}
-	return errors.Join(failures, first.disk.writeRecord(home, name, note))
+	return xslices.Filter(all, func(f Found) bool {
+		isLive := f.Place == PlaceLive && !f.Foreign && !f.Abandoned
+		return isLive && f.Epoch > 0 && (only == "" || runOf(f).member == only)
+	}), failures
 }
 
-func memberOf(f Found) string {
-	return f.Namespace + "/" + spec.MemberName(f.Marker.Set, f.Marker.Ordinal)
+// memberRun identifies one run of a member, which can use several volumes.
+type memberRun struct {
+	cluster, member string
+	epoch           uint64
 }
 
-func isInUse(f Found) bool { return f.Place == PlaceLive && !f.Foreign && !f.Abandoned }
+func runOf(f Found) memberRun {
+	return memberRun{f.Marker.ClusterID, f.Namespace + "/" + spec.MemberName(f.Marker.Set, f.Marker.Ordinal), f.Epoch}
+}
 
-// running returns the volumes whose member runs. Only one volume of a member has its locks, but all have its epoch.
-func (ps *Pools) running(live []Found) []Found {
-	type run struct {
-		cluster string
-		epoch   uint64
-		member  string
-	}
-	runOf := func(f Found) run { return run{f.Marker.ClusterID, f.Epoch, memberOf(f)} }
-
-	runs := map[run]bool{}
+// running returns the runs that are in progress. Only one volume of a member has its locks, but all have its epoch.
+func (ps *Pools) running(live []Found) map[memberRun]bool {
+	runs := map[memberRun]bool{}
 	for _, f := range live {
 		err := ps.Of(f.Class).withLocked(f.Claim(), func(volumeDir *folder, _ place) error {
 			free, err := ps.Of(f.Class).takeLocks(volumeDir)
@@ -151,5 +171,5 @@ func (ps *Pools) running(live []Found) []Found {
 		})
 		runs[runOf(f)] = runs[runOf(f)] || errors.Is(err, ErrInUse)
 	}
-	return xslices.Filter(live, func(f Found) bool { return runs[runOf(f)] })
+	return runs
 }

@@ -25,12 +25,9 @@ func (p *Pool) skim(c Claim, visit entryFunc) error {
 		return err
 	}
 	defer volumeDir.close()
-	return p.disk.skim(volumeDir, skimLevels, visit)
-}
 
-func (d disk) skim(volumeDir *folder, levels int, visit entryFunc) error {
-	s := skimmer{disk: d, visit: visit, left: skimEntries}
-	for level := range levels {
+	s := skimmer{disk: p.disk, visit: visit, left: skimEntries}
+	for level := range skimLevels {
 		if err := s.descend(volumeDir, dataName, level); !skippable(err) {
 			return err
 		}

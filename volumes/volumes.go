@@ -4,6 +4,7 @@
 //	DIR/NAMESPACE/NAME.UID8/          owned by the daemon's user, mode 0711
 //	    marker                        identity: cluster, volume, template, ordinal
 //	    claim                         the writer: epoch, node, completed once steps
+//	    a-mark/, z-mark/              the member's last start or stop, which reveals an older or unfinished copy
 //	    lock.PROCESS                  flock'ed by the keeper and by every process of the member
 //	    data/                         the member's data, which this package does not interpret
 //

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"supd/raftstore/state"
 	"supd/supervisor/spec"
 )
 
@@ -128,5 +130,92 @@ func TestARunningMemberWhoseDirectoryWasReplacedIsReported(t *testing.T) {
 
 		w.stopSettled()
 		w.wantStart(t, spec.ReasonVolumeOutdated)
+	})
+}
+
+// delayMarks makes every rename of a run mark take this long.
+func (w *fixture) delayMarks(delay time.Duration) {
+	w.setFault(func(op, path string) error {
+		if op == "rename" && strings.Contains(path, "-mark/") {
+			<-time.After(delay)
+		}
+		return nil
+	})
+}
+
+// stopByRequest returns as soon as the log shows the stop, as supctl stop does.
+func (w *fixture) stopByRequest() {
+	w.apply(&state.SetStopped{Namespace: "default", Set: "web", Stopped: true, AcceptUnhealthy: []string{"web-1", "web-2"}})
+	w.apply(&state.StopMember{
+		Namespace: "default", Set: "web", Why: state.WhyRequested,
+		IfEpoch: w.member(0).Epoch, IfGeneration: w.member(0).Generation,
+	})
+	for range 150 {
+		if settle(100 * time.Millisecond); w.member(0).Down() {
+			return
+		}
+	}
+	w.t.Fatal("the member has not stopped after 15 seconds")
+}
+
+func TestACopyThatBeginsAfterAStopIsCurrentOnASlowDisk(t *testing.T) {
+	t.Parallel()
+	for delay, wantWarning := range map[time.Duration]string{2 * time.Second: "", 7 * time.Second: spec.ReasonStopNotMarked, time.Hour: spec.ReasonStopNotMarked} {
+		t.Run(delay.String(), func(t *testing.T) {
+			t.Parallel()
+			inBubble(t, func(t *testing.T, w *fixture) {
+				end := w.oneRunning(withVolume, sleeper("main"))
+				w.delayMarks(delay)
+				w.stopByRequest()
+				c := w.copyVolume(t)
+
+				vol := w.View().Volume("default", "data-web-0")
+				if vol.Reason != wantWarning || vol.Run.Ended != (wantWarning == "") {
+					t.Errorf("the volume has the reason %q and the mark %+v, want the reason %q, or else the end", vol.Reason, vol.Run, wantWarning)
+				}
+
+				// Neither the late mark nor the next daemon may outdate the copy.
+				w.setFault(nil)
+				end()
+				settle(delay)
+				defer w.running(nil)()
+				settle(time.Minute)
+				c.swap()
+				w.apply(&state.SetStopped{Namespace: "default", Set: "web"})
+				w.wantStart(t, "")
+				if got := w.View().Volume("default", "data-web-0").Reason; got != "" {
+					t.Errorf("after the start, the volume has the reason %q, want none", got)
+				}
+			})
+		})
+	}
+}
+
+func TestAMixedCopyIsReportedBeforeAndAfterItsStart(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		defer w.oneRunning(withVolume, sleeper("main"))()
+		wantReason := func(when, want string) {
+			t.Helper()
+			if got := w.View().Volume("default", "data-web-0").Reason; got != want {
+				t.Fatalf("%s, the volume has the reason %q, want %q", when, got, want)
+			}
+		}
+		w.stopSettled()
+		leftover := filepath.Join(w.View().Volume("default", "data-web-0").Path, "..", "z-mark", "0.running")
+		if err := os.WriteFile(leftover, nil, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		settle(10 * time.Second)
+		wantReason("before the start", spec.ReasonMixedCopy)
+
+		w.wantStart(t, "")
+		wantReason("after the start", spec.ReasonMixedCopy)
+
+		if err := os.Remove(leftover); err != nil {
+			t.Fatal(err)
+		}
+		settle(10 * time.Second)
+		wantReason("without the earlier mark", "")
 	})
 }

@@ -127,6 +127,8 @@ const (
 	ReasonVolumeDropped     = "VolumeDropped"
 	ReasonVolumeElsewhere   = "VolumeElsewhere"
 	ReasonOldVolumeWritten  = "OldVolumeWritten"
+	ReasonMixedCopy         = "MixedCopy"
+	ReasonStopNotMarked     = "StopNotMarked"
 	ReasonVolumeInUse       = "VolumeInUse"
 	ReasonVolumeMissing     = "VolumeMissing"
 	ReasonVolumeOutdated    = "VolumeOutdated"

@@ -1,7 +1,10 @@
 package storage
 
 import (
+	"context"
 	"errors"
+	"slices"
+	"sync"
 	"time"
 
 	"supd/raftstore/state"
@@ -21,43 +24,110 @@ func (o *Options) reportRun(vol *state.Volume, mark spec.RunMark) {
 	o.Reporter.Volume(r)
 }
 
-// endRunWait bounds the wait for a stop's marks, because a hung disk must not hold up a failover.
-const endRunWait = 300 * time.Millisecond
+// These limits bound the wait for a stop's marks, so that a hung disk cannot block the stop.
+const (
+	markWait         = 10 * time.Second
+	failoverMarkWait = 300 * time.Millisecond
+)
 
-// EndRun records the end of the step's epoch in the member's volumes. wasRunning is as for Pool.End. If a mark cannot be
-// written, the next start merely has less to check.
-func (mb *Member) EndRun(wasRunning bool) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for _, vol := range mb.part.Volumes {
-			mb.endRun(vol, wasRunning)
-		}
-	}()
-
-	select {
-	case <-done:
-	case <-time.After(endRunWait):
-	}
+// mayPrecedeCopy reports whether an administrator has stopped the member until further notice.
+func (mb *Member) mayPrecedeCopy() bool {
+	lastingStops := []state.StopReason{state.WhyRequested, state.WhyDrain, state.WhyShutdown}
+	return slices.Contains(lastingStops, state.StopReason(mb.step.Why))
 }
 
-func (mb *Member) endRun(vol *state.Volume, wasRunning bool) {
+// markLimit is short while clients wait for another primary. An administrator's stop is the exception, because a copy may follow.
+func (mb *Member) markLimit() time.Duration {
+	standing := mb.part.Duty.Standing
+	if standing == state.IsDeposed || (standing == state.IsPrimary && !mb.mayPrecedeCopy()) {
+		return failoverMarkWait
+	}
+	return markWait
+}
+
+// EndRun marks the end of the step's epoch in the member's volumes. wasRunning is as for Pool.End.
+//
+// An administrator may begin a copy as soon as the stop is reported, and that copy has all of the data. So the log never learns of
+// a mark that was written later, because the copy would lack that mark and be refused.
+func (mb *Member) EndRun(wasRunning bool) {
+	m := mb.part.Member
+	if isReported := m != nil && m.Epoch == mb.step.Epoch && m.Ended(); isReported && !wasRunning {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), mb.markLimit())
+	defer cancel()
+
+	// Each volume has its own goroutine, because only one of their disks may hang.
+	var marking sync.WaitGroup
+	for _, vol := range mb.part.Volumes {
+		marking.Go(func() { mb.endRun(ctx, vol, wasRunning) })
+	}
+	marking.Wait()
+}
+
+func (mb *Member) endRun(ctx context.Context, vol *state.Volume, wasRunning bool) {
 	end := spec.RunMark{Epoch: mb.step.Epoch, Ended: true}
 	if vol.Node != mb.opts.Node || (!wasRunning && !vol.Run.Before(end)) {
 		return
 	}
 
-	c := claimMade(mb.part, vol.Template)
-	isMarked, err := mb.opts.Pools.For(c).End(c, end.Epoch, wasRunning)
-	if err != nil && !errors.Is(err, volumes.ErrMissing) && !errors.Is(err, volumes.ErrAbandoned) { // a start reports those two
-		mb.opts.Logger.Warn("failed to record a stop in the volume", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
-	}
+	isMarked, err := mb.markEnd(ctx, vol, wasRunning)
 	if isMarked {
 		mb.opts.reportRun(vol, end)
 	}
+	if err == nil || errors.Is(err, volumes.ErrMissing) || errors.Is(err, volumes.ErrAbandoned) { // a start reports those two
+		return
+	}
+
+	mb.opts.Logger.Warn("failed to record a stop in the volume", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
+	if mb.mayPrecedeCopy() && vol.Reason == "" {
+		mb.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonStopNotMarked,
+			"supd would not notice a copy of this volume that was made before member %s stopped: %v", vol.Member(), err)))
+	}
 }
 
-// findReplaced reports, when due, the running members whose directory has been replaced with a copy.
+// markEnd is Pool.End, but returns when ctx ends even if the disk hangs.
+func (mb *Member) markEnd(ctx context.Context, vol *state.Volume, wasRunning bool) (isMarked bool, err error) {
+	type result struct {
+		isMarked bool
+		err      error
+	}
+	done := make(chan result, 1)
+	go func() {
+		c := claimMade(mb.part, vol.Template)
+		isMarked, err := mb.opts.Pools.For(c).End(ctx, c, mb.step.Epoch, wasRunning)
+		done <- result{isMarked, err}
+	}()
+
+	select {
+	case r := <-done:
+		return r.isMarked, r.err
+	case <-ctx.Done():
+		return false, errors.New("its disk did not store the mark of that stop in time")
+	}
+}
+
+// whyMixed is Pool.WhyMixed. An error is only logged, because every start reads the same marks and reports it.
+func (o *Options) whyMixed(cluster *state.Cluster, vol *state.Volume) string {
+	c := ClaimOf(cluster, vol)
+	why, err := o.Pools.For(c).WhyMixed(c)
+	if err != nil {
+		o.Logger.Debug("failed to check whether a volume mixes two copies", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
+	}
+	return why
+}
+
+// reportUsable reports a directory that its member may use. A warning about it waits until the log has its path.
+func (o *Options) reportUsable(vol *state.Volume, dir volumes.Dir, whyMixed string) {
+	if whyMixed != "" && vol.Made && vol.Path == dir.Data {
+		o.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonMixedCopy, "%s", whyMixed)))
+		return
+	}
+	o.Reporter.Volume(volumeReport(vol, state.VolumeMade, dir.Data, nil))
+}
+
+// findReplaced reports, when due, the running members whose directory has been replaced with a copy, and the directories that
+// mix two copies. It includes stopped members, so that the warning can come before the start.
 func (t *trash) findReplaced(v *state.View, now time.Time) {
 	if now.Before(t.replacedAt) || !v.Supports(state.RunMarks) {
 		return
@@ -75,28 +145,33 @@ func (t *trash) findReplaced(v *state.View, now time.Time) {
 }
 
 func (t *trash) checkReplaced(v *state.View, vol *state.Volume) error {
-	epoch := t.opts.Reporter.RunningEpoch(reconcile.Key{Namespace: vol.Namespace, Set: vol.Set, Ordinal: vol.Ordinal})
-	if epoch == 0 {
-		return nil
-	}
 	c := ClaimOf(&v.Cluster, vol)
-	isCopy, err := t.pool.IsCopy(c, epoch)
-	if err != nil {
-		return err
-	}
 	dir, err := t.pool.Where(c)
 	if err != nil {
 		return err
 	}
 
-	switch {
-	case isCopy:
-		t.opts.reportRun(vol, spec.RunMark{Epoch: epoch, Ended: true})
-		t.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonVolumeOutdated,
-			"%s is a copy, and member %s still writes to the directory that it was started with. Stop the member, and copy that directory again",
-			dir.VolumeDir, vol.Member())))
-	case vol.Reason == spec.ReasonVolumeOutdated:
-		t.opts.Reporter.Volume(volumeReport(vol, state.VolumeMade, dir.Data, nil))
+	epoch := t.opts.Reporter.RunningEpoch(reconcile.Key{Namespace: vol.Namespace, Set: vol.Set, Ordinal: vol.Ordinal})
+	isRunning := epoch != 0
+	if isRunning {
+		isCopy, err := t.pool.IsCopy(c, epoch)
+		if err != nil {
+			return err
+		}
+		if isCopy {
+			t.opts.reportRun(vol, spec.RunMark{Epoch: epoch, Ended: true})
+			t.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonVolumeOutdated,
+				"%s is a copy, and member %s still writes to the directory that it was started with. Stop the member, and copy that directory again",
+				dir.VolumeDir, vol.Member())))
+			return nil
+		}
 	}
-	return nil
+
+	// Any other reason comes from a start or a stop, and only the next start ends it.
+	isFromHere := vol.Reason == spec.ReasonMixedCopy || (isRunning && vol.Reason == spec.ReasonVolumeOutdated)
+	whyMixed, err := t.pool.WhyMixed(c)
+	if err == nil && (isFromHere || (vol.Reason == "" && whyMixed != "")) {
+		t.opts.reportUsable(vol, dir, whyMixed)
+	}
+	return err
 }

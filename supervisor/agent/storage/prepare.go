@@ -93,7 +93,7 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, error) {
 	for _, vol := range mb.part.Volumes {
 		if mb.step.Do == reconcile.DoAdopt {
-			mb.noteMount(vol)
+			mb.noteRunning(vol)
 		}
 		err := mb.reportMade(ctx, vol)
 		if vol.Added && !vol.Made && errors.Is(err, volumes.ErrMissing) {

@@ -36,7 +36,7 @@ func (mb *Member) claim(ctx context.Context) (map[string]volumes.Dir, error) {
 		}
 		dirs[vol.Template] = d
 		mb.opts.reportRun(vol, spec.RunMark{Epoch: mb.step.Epoch})
-		mb.opts.Reporter.Volume(volumeReport(vol, state.VolumeMade, d.Data, nil))
+		mb.opts.reportUsable(vol, d, mb.opts.whyMixed(mb.part.Cluster, vol))
 	}
 	return dirs, nil
 }
@@ -173,14 +173,14 @@ func (mb *Member) movedAway(vol *state.Volume) bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
-// noteMount records what is mounted in the volume of a running member. 0.1.0 may have started the member, or
-// the disk may have been mounted since.
-func (mb *Member) noteMount(vol *state.Volume) {
+// noteRunning completes the records in the volume of a running member. An earlier release may have started the member, or
+// a disk may have been mounted since.
+func (mb *Member) noteRunning(vol *state.Volume) {
 	if !vol.Made {
 		return
 	}
-	if err := mb.opts.Pools.Of(vol.StorageClass).NoteMount(claimMade(mb.part, vol.Template)); err != nil {
-		mb.opts.Logger.Warn("failed to record the file system mounted in the volume, continuing anyway",
+	if err := mb.opts.Pools.Of(vol.StorageClass).NoteRunning(claimMade(mb.part, vol.Template)); err != nil {
+		mb.opts.Logger.Warn("failed to record the running member in its volume, continuing anyway",
 			"namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 	}
 }
@@ -202,7 +202,7 @@ func (mb *Member) reportMade(ctx context.Context, vol *state.Volume) error {
 	if err != nil {
 		return err
 	}
-	mb.opts.Reporter.Volume(volumeReport(vol, state.VolumeMade, d.Data, nil))
+	mb.opts.reportUsable(vol, d, mb.opts.whyMixed(mb.part.Cluster, vol))
 	return nil
 }
 

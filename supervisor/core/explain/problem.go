@@ -209,6 +209,9 @@ func (l *problemList) addVolumes() {
 			p.Title = vol.Name() + " has an error on node " + vol.Node
 			p.Message = vol.Message
 			p.Next = x.Next
+			if warnsAboutCopy(vol) {
+				p.Severity, p.Title = api.SeverityWarning, "a copy of "+vol.Name()+" on node "+vol.Node+" cannot be verified"
+			}
 			if vol.Reason == "" {
 				p.Severity = api.SeverityWarning
 				p.Title = vol.Name() + " was found on node " + vol.Node

@@ -301,6 +301,20 @@ var reasons = []Reason{
 		"supctl explain volume/{volume}",
 	},
 	{
+		spec.ReasonMixedCopy,
+		lasting,
+		"a copy that was updated without deleting old files can have files that the member had deleted. The member still starts on it",
+		"the warning ends when you copy the directory again with rsync --delete, or run the command in the message",
+		"supctl explain volume/{volume}",
+	},
+	{
+		spec.ReasonStopNotMarked,
+		lasting,
+		"supd can tell an older copy of a volume from a current one only if the member's stop has left a mark in the volume",
+		"the warning ends when the member starts. Until then, use only a copy that you began after the stop",
+		"supctl explain volume/{volume}",
+	},
+	{
 		spec.ReasonVolumeReleasing,
 		lasting,
 		"while any node runs an older version of supd, the name of a released volume cannot be reused until its directory has been deleted",

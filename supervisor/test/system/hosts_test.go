@@ -74,6 +74,7 @@ func TestLabHostsManual(t *testing.T) {
 		{"undo", undoByManual},
 		{"snapshot", restoreSnapshotByManual},
 		{"repair", repairByManual},
+		{"restored volumes", acceptRestoredVolumes},
 		{"dead host", replaceHostByManual},
 		{"lost quorum", replaceMajorityByManual},
 		{"retire", retireByManual},
@@ -182,6 +183,19 @@ func rejoinRestoredHost(h *manualHosts) {
 	h.well()
 	h.must(2, "systemctl stop supd && cp -a "+raftStore+" moved && rm -r "+raftStore+" && mv moved "+raftStore)
 	r.follow("If the data directory was only moved", 2)
+}
+
+// acceptRestoredVolumes restores a host's whole data directory from a backup that precedes its member's last run.
+func acceptRestoredVolumes(h *manualHosts) {
+	r := h.runbook("runbooks/restored-host.md")
+	h.must(2, "systemctl stop supd && mkdir whole && cp -a "+raftStore+" /var/lib/supd/volumes whole && systemctl start supd")
+	h.well()
+	h.must(2, "supctl restart web-1 --wait && systemctl stop supd-members")
+	h.must(2, "rm -r "+raftStore+" /var/lib/supd/volumes && mv whole/* /var/lib/supd")
+	r.follow("Steps", 2)
+	r.follow("If the backup included volumes", 2)
+	r.follow("Verify the result", 2)
+	h.well()
 }
 
 func rejoinDamagedStore(h *manualHosts) {

@@ -163,11 +163,11 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	// The server's own shutdown stops a unit that is bound to it, and outdates an earlier copy of its volume.
 	h.must(1, "systemd-run -u bound -p BindsTo=ledger.service -p After=ledger.service sleep infinity")
 	const volume = "volume=$(echo /var/lib/supd/volumes/default/data-ledger-0.*) && "
-	h.must(1, volume+"cp -a $volume/claim claim.running && kill $(pgrep -ox ledger)")
+	h.must(1, volume+"cp -a $volume/a-mark mark.running && kill $(pgrep -ox ledger)")
 	h.until(1, "systemctl is-active ledger bound | grep -cx inactive | grep 2")
-	h.must(1, volume+"cp -a $volume/claim claim.ended && cp -a claim.running $volume/claim && systemctl start --no-block ledger")
+	h.must(1, volume+"mv $volume/a-mark mark.stopped && cp -a mark.running $volume/a-mark && systemctl start --no-block ledger")
 	h.until(1, "supctl get members | grep VolumeOutdated")
-	h.must(1, volume+"! pgrep -x ledger && cp -a claim.ended $volume/claim && systemctl restart ledger")
+	h.must(1, volume+"! pgrep -x ledger && cp -a mark.stopped/. $volume/a-mark && systemctl restart ledger")
 
 	// The member starts while the old path still shows a replaced directory, and keeps its volume when that is deleted.
 	h.must(1, volume+"systemctl stop ledger && mv $volume replaced && cp -a replaced $volume && systemctl start ledger && rm -r replaced")
