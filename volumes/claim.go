@@ -15,21 +15,21 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 		case epoch < h.Epoch:
 			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by epoch %d on node %s, and this member's epoch (%d) is older",
 				h.Epoch, h.Node, epoch))
-		case epoch == h.Epoch && h.Node == node:
-			wasCopied := h.isCopy(volumeDir)
-			h.Born = birthOf(volumeDir)
-			changed, err = p.noteRunning(c, volumeDir, h)
-			return changed || wasCopied, err
+		case epoch == h.Epoch && h.Node == node: // a repeated attempt
+			changed = h.isCopy(volumeDir)
 		case epoch == h.Epoch && h.Node != "":
 			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by a member with the same epoch (%d) on node %s", epoch, h.Node))
+		default:
+			if err := p.dropAcceptance(volumeDir); err != nil {
+				return false, err
+			}
+			h.Epoch, h.Node, h.Ended = epoch, node, false
+			changed = true
 		}
-		if err := p.dropAcceptance(volumeDir); err != nil {
-			return false, err
-		}
-		h.Epoch, h.Node = epoch, node
-		h.Ended, h.Born = false, birthOf(volumeDir)
-		_, err = p.noteRunning(c, volumeDir, h)
-		return true, err
+
+		h.Born = birthOf(volumeDir)
+		wasIncomplete, err := p.noteRunning(c, volumeDir, h)
+		return changed || wasIncomplete, err
 	})
 	if err != nil {
 		return err

@@ -17,43 +17,27 @@ import (
 
 func (h claimRecord) mark() spec.RunMark { return spec.RunMark{Epoch: h.Epoch, Ended: h.Ended} }
 
-// sides are the marks before and after the data.
-type sides struct{ first, last runMarks }
+// lastRun returns the latest mark that a volume's directory is known to have had.
+func (p *Pool) lastRun(v place) spec.RunMark { return newestOf(v.claim.Run, p.notedRun(v.marker)) }
 
-// readSides uses the claim for both sides of a volume that has no mark files, as when release 0.8.0 or earlier last ran it.
-func (p *Pool) readSides(volumeDir *folder, h claimRecord) (sides, error) {
-	if !h.HasMarks {
-		return sides{runMarks{h.mark()}, runMarks{h.mark()}}, nil
-	}
+// whyOutdated explains why a volume's directory lacks some of the member's data, or returns "".
+func (p *Pool) whyOutdated(volumeDir *folder, h claimRecord, lastRun spec.RunMark) (why string, err error) {
 	first, firstErr := p.disk.readRunMarks(volumeDir, firstMarkDir)
 	last, lastErr := p.disk.readRunMarks(volumeDir, lastMarkDir)
-	return sides{first, last}, errors.Join(firstErr, lastErr)
-}
-
-// lastRun returns the latest mark that a volume's directory is known to have had.
-func (p *Pool) lastRun(v place) spec.RunMark {
-	return later(v.claim.Run, p.notedRun(v.marker))
-}
-
-func later(a, b spec.RunMark) spec.RunMark {
-	if a.Before(b) {
-		return b
+	if !h.HasMarks { // release 0.8.0 or earlier has last run the member, and marks only the claim
+		first, last = []spec.RunMark{h.mark()}, []spec.RunMark{h.mark()}
 	}
-	return a
-}
 
-// whyOutdated explains why a directory with this claim and these marks lacks some of the member's data, or returns "".
-func whyOutdated(h claimRecord, s sides, lastRun spec.RunMark) string {
 	const older = "is an older copy of the member's data: "
 	switch {
 	case h.Epoch < lastRun.Epoch:
-		return fmt.Sprintf(older+"it was last used in epoch %d, but the member has since run in epoch %d", h.Epoch, lastRun.Epoch)
-	case len(s.last) == 0, s.last.newest().Before(s.first.newest()):
-		return "is an unfinished copy of the member's data: it lacks the current file in " + lastMarkDir + ", which rsync copies last"
-	case s.first.newest().Before(lastRun):
-		return fmt.Sprintf(older+"the copying began before the member's run in epoch %d ended", h.Epoch)
+		why = fmt.Sprintf(older+"it was last used in epoch %d, but the member has since run in epoch %d", h.Epoch, lastRun.Epoch)
+	case len(last) == 0, newestOf(last...).Before(newestOf(first...)):
+		why = "is an unfinished copy of the member's data: it lacks the current file in " + lastMarkDir + ", which rsync copies last"
+	case newestOf(first...).Before(lastRun):
+		why = fmt.Sprintf(older+"the copying began before the member's run in epoch %d ended", h.Epoch)
 	}
-	return ""
+	return why, errors.Join(firstErr, lastErr)
 }
 
 const copyAgain = "If you still have the directory that the member last used, put it back, or copy it again with rsync --delete. " +
@@ -76,16 +60,23 @@ func (h claimRecord) isCopy(volumeDir *folder) bool {
 	return h.Born != 0 && born != 0 && born != h.Born
 }
 
-// IsCopy reports whether the directory at a volume's path is a copy of the one in which an epoch was started.
-func (p *Pool) IsCopy(c Claim, epoch uint64) (isCopy bool, err error) {
-	defer setOp("read the claim file of volume "+c.Name, &err)
-	volumeDir, err := p.openUnlocked(c)
+// Examine describes the directory at a volume's path, and reports whether it is a copy of the one in which an epoch was started.
+// It takes no lock, so a stop that waits for a slow disk does not delay it.
+func (p *Pool) Examine(c Claim, epoch uint64) (dir Dir, isCopy bool, err error) {
+	defer setOp("examine volume "+c.Name, &err)
+	v, err := p.place(c)
 	if err != nil {
-		return false, err
+		return Dir{}, false, err
+	}
+	volumeDir, err := p.inPlace(v)
+	if err != nil {
+		return Dir{}, false, err
 	}
 	defer volumeDir.close()
-	h, err := p.disk.readClaim(volumeDir, c.UID)
-	return err == nil && h.Epoch == epoch && h.isCopy(volumeDir), err
+
+	h, claimErr := p.disk.readClaim(volumeDir, c.UID)
+	dir, err = p.describe(volumeDir, v)
+	return dir, h.Epoch == epoch && h.isCopy(volumeDir), errors.Join(claimErr, err)
 }
 
 // End durably records the end of an epoch in the directory in which it was started, and reports whether the log may
@@ -100,15 +91,11 @@ func (p *Pool) End(ctx context.Context, c Claim, epoch uint64, wasRunning bool) 
 
 	var wasReplaced bool
 	err = p.update(c, func(volumeDir *folder, h *claimRecord) (bool, error) {
-		s, err := p.readSides(volumeDir, *h)
-		if err != nil {
-			return false, err
-		}
-
-		mayBeClone := !wasRunning && whyOutdated(*h, s, p.lastRun(v)) != ""
+		outdated, err := p.whyOutdated(volumeDir, *h, p.lastRun(v))
+		mayBeClone := !wasRunning && outdated != ""
 		switch {
-		case h.Epoch != epoch, mayBeClone:
-			return false, nil
+		case err != nil, h.Epoch != epoch, mayBeClone:
+			return false, err
 		case h.isCopy(volumeDir):
 			wasReplaced, isMarked = wasRunning, wasRunning
 			return false, nil

@@ -57,7 +57,10 @@ func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
 		if err := p.checkComplete(volumeDir, v); err != nil {
 			return Dir{}, err
 		}
-		return v.where(), p.checkData(volumeDir, v)
+		if err := p.checkData(volumeDir, v); err != nil {
+			return v.where(), err
+		}
+		return p.describe(volumeDir, v)
 	case !isMissing(err):
 		return Dir{}, err
 	case c.Made:

@@ -69,14 +69,14 @@ func (p *Pool) checkData(volumeDir *folder, v place) error {
 	if err != nil {
 		return err
 	}
-	s, err := p.readSides(volumeDir, h)
+	last := p.lastRun(v)
+	outdated, err := p.whyOutdated(volumeDir, h, last)
 	if err != nil {
 		return err
 	}
 
-	last := p.lastRun(v)
 	reason, why := ErrMissing, m.wrong(h, volumeDir.at(dataName))
-	if outdated := whyOutdated(h, s, last); why == "" && outdated != "" {
+	if why == "" && outdated != "" {
 		reason, why = ErrOutdated, volumeDir.path+" "+outdated+". "+copyAgain
 	}
 	if why == "" {

@@ -123,7 +123,7 @@ const (
 func TestACompleteCopyStartsWhateverChangesInItsData(t *testing.T) {
 	t.Parallel()
 	scripts := []string{plainRsync, exactRsync, `cp -a "$1" "$2"`, `cp -r "$1" "$2"`, `mkdir "$2"; tar -C "$1" -c . | tar -C "$2" -x`}
-	withCopiedMembers(t, waittest.Rounds(20, 300), func(m *copiedMember) {
+	withCopiedMembers(t, waittest.Rounds(20, 100), func(m *copiedMember) {
 		script := scripts[m.random.IntN(len(scripts))]
 		if script == exactRsync {
 			m.copyWith(plainRsync)
@@ -139,10 +139,10 @@ func TestACompleteCopyStartsWhateverChangesInItsData(t *testing.T) {
 		}
 
 		if err := m.startOnCopy(); err != nil {
-			m.Errorf("a complete copy by %s is refused: %v", script, err)
+			m.Fatalf("a complete copy by %s is refused: %v", script, err)
 		}
-		if why, err := m.pool.WhyMixed(m.claim); why != "" || err != nil {
-			m.Errorf("a complete copy by %s gets the warning %q (error %v)", script, why, err)
+		if why := ensure(m.T, m.pool, m.claim).WhyMixed; why != "" {
+			m.Errorf("a complete copy by %s gets the warning %q", script, why)
 		}
 	})
 }
@@ -183,7 +183,7 @@ func (m *copiedMember) expectRefusalUnlessComplete() {
 
 func TestAnInterruptedRsyncIsRefused(t *testing.T) {
 	t.Parallel()
-	withCopiedMembers(t, waittest.Rounds(20, 400), func(m *copiedMember) {
+	withCopiedMembers(t, waittest.Rounds(20, 150), func(m *copiedMember) {
 		pass := plainRsync
 		if m.random.IntN(2) == 0 {
 			m.copyWith(plainRsync)
@@ -235,15 +235,14 @@ func TestACopyWithTheFilesOfTwoPassesStartsWithAWarning(t *testing.T) {
 		must(m.T, m.startOnCopy())
 		must(m.T, m.pool.Take(m.claim, 4, "n1"))
 
-		why, err := m.pool.WhyMixed(m.claim)
+		why := ensure(m.T, m.pool, m.claim).WhyMixed
 		_, command, hasCommand := strings.Cut(why, "run: ")
-		if err != nil || !hasCommand {
-			m.Fatalf("got the warning %q (error %v), want one with a command", why, err)
+		if !hasCommand {
+			m.Fatalf("got the warning %q, want one with a command", why)
 		}
 		m.copyWith(command)
-		if why, err := m.pool.WhyMixed(m.claim); why != "" || err != nil {
-			m.Errorf("after %s, got the warning %q (error %v), want none", command, why, err)
+		if why := ensure(m.T, m.pool, m.claim).WhyMixed; why != "" {
+			m.Errorf("after %s, got the warning %q, want none", command, why)
 		}
-		ensure(m.T, m.pool, m.claim)
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"sort"
 	"strconv"
 	"strings"
 
@@ -28,27 +27,18 @@ func runMarkName(m spec.RunMark) string {
 	return fmt.Sprintf("%d.running", m.Epoch)
 }
 
-// parseRunMark rejects any other name, such as that of rsync's temporary file.
-func parseRunMark(name string) (m spec.RunMark, isMark bool) {
-	number, state, _ := strings.Cut(name, ".")
-	epoch, err := strconv.ParseUint(number, 10, 64)
-	m = spec.RunMark{Epoch: epoch, Ended: state == "stopped"}
-	return m, err == nil && runMarkName(m) == name
-}
-
-// runMarks are the marks in one directory, oldest first. Only a copy that was made in several passes has more than one.
-type runMarks []spec.RunMark
-
-// newest returns the zero mark if there is none.
-func (all runMarks) newest() spec.RunMark {
-	if len(all) == 0 {
-		return spec.RunMark{}
+// newestOf returns the zero mark if there is none. A directory has several only in a copy that was made in several passes.
+func newestOf(marks ...spec.RunMark) (newest spec.RunMark) {
+	for _, m := range marks {
+		if newest.Before(m) {
+			newest = m
+		}
 	}
-	return all[len(all)-1]
+	return newest
 }
 
-// readRunMarks returns no marks for a directory that does not exist.
-func (d disk) readRunMarks(in *folder, name string) (all runMarks, err error) {
+// readRunMarks returns no marks for a directory that does not exist. It ignores other files, such as rsync's temporary ones.
+func (d disk) readRunMarks(in *folder, name string) (all []spec.RunMark, err error) {
 	dir, err := d.open(in, name)
 	if err != nil {
 		return nil, ignoreMissing(err)
@@ -57,11 +47,12 @@ func (d disk) readRunMarks(in *folder, name string) (all runMarks, err error) {
 
 	names, err := dir.names()
 	for _, name := range names {
-		if m, isMark := parseRunMark(name); isMark {
+		number, state, _ := strings.Cut(name, ".")
+		epoch, err := strconv.ParseUint(number, 10, 64)
+		if m := (spec.RunMark{Epoch: epoch, Ended: state == "stopped"}); err == nil && runMarkName(m) == name {
 			all = append(all, m)
 		}
 	}
-	sort.Slice(all, func(i, j int) bool { return all[i].Before(all[j]) })
 	return all, err
 }
 
@@ -77,11 +68,11 @@ func (d disk) writeRunMark(in *folder, name string, m spec.RunMark) error {
 	}
 	defer dir.close()
 
-	switch {
+	switch newest := newestOf(all...); {
 	case len(all) == 0:
 		err = d.writeNew(dir, runMarkName(m), nil, 0o644)
-	case all.newest() != m:
-		err = d.rename(dir, runMarkName(all.newest()), dir, runMarkName(m))
+	case newest != m:
+		err = d.rename(dir, runMarkName(newest), dir, runMarkName(m))
 	}
 	if err != nil {
 		return err
@@ -112,25 +103,22 @@ func (p *Pool) markRun(ctx context.Context, volumeDir *folder, h *claimRecord) e
 	return nil
 }
 
-// WhyMixed explains that a volume's directory has the files of several passes of a copy, or returns "". Such a directory is
-// not refused, because supd cannot tell whether the member has deleted any file between the passes.
-func (p *Pool) WhyMixed(c Claim) (why string, err error) {
-	defer setOp("read the marks of volume "+c.Name, &err)
-	volumeDir, err := p.openUnlocked(c)
-	if err != nil {
-		return "", err
-	}
-	defer volumeDir.close()
+// describe returns a volume's paths, with a warning if its directory has the files of several passes of a copy. Such a directory
+// is not refused, because supd cannot tell whether the member has deleted any file between the passes.
+func (p *Pool) describe(volumeDir *folder, v place) (Dir, error) {
+	dir := v.where()
 	all, err := p.disk.readRunMarks(volumeDir, lastMarkDir)
 	if len(all) <= 1 {
-		return "", err
+		return dir, err
 	}
 
-	why = volumeDir.path + " has the files of more than one copy, as after rsync without --delete. " +
+	dir.WhyMixed = volumeDir.path + " has the files of more than one copy, as after rsync without --delete. " +
 		"It may contain files that the member had deleted, and a database can lose data by reading them. " +
 		"Before the member starts, copy the original directory again with rsync --delete. If you have checked the data instead, run: rm"
-	for _, earlier := range all[:len(all)-1] {
-		why += " " + filepath.Join(volumeDir.path, lastMarkDir, runMarkName(earlier))
+	for _, m := range all {
+		if m != newestOf(all...) {
+			dir.WhyMixed += " " + filepath.Join(volumeDir.path, lastMarkDir, runMarkName(m))
+		}
 	}
-	return why, nil
+	return dir, nil
 }

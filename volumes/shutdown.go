@@ -3,6 +3,7 @@ package volumes
 import (
 	"context"
 	"errors"
+	"path/filepath"
 
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
@@ -24,26 +25,20 @@ func noteName(m Marker) string { return m.ClusterID + "." + m.UID }
 
 // notedRun returns a volume's note. Without a readable one, only the log decides whether a directory is current.
 func (p *Pool) notedRun(m Marker) spec.RunMark {
-	var noted runMarks
+	var noted []spec.RunMark
 	var former map[string]uint64
-	err := p.inHome(func(home *folder) error {
-		if err := p.disk.readRecord(home, formerNotesName, &former); ignoreMissing(err) != nil {
-			return err
-		}
-		notes, err := p.disk.open(home, notesName)
-		if err != nil {
-			return err
-		}
-		defer notes.close()
-		noted, err = p.disk.readRunMarks(notes, noteName(m))
-		return err
-	})
-	if err != nil {
+	home, err := p.disk.openBase(p.opts.Home)
+	if err == nil {
+		defer home.close()
+		noted, err = p.disk.readRunMarks(home, filepath.Join(notesName, noteName(m)))
+		err = errors.Join(err, ignoreMissing(p.disk.readRecord(home, formerNotesName, &former)))
+	}
+	if ignoreMissing(err) != nil {
 		p.log.Warn("cannot check whether volumes were copied before the last shutdown", "err", err)
 	}
 
 	epoch, hasEnded := former[m.ClusterID+"/"+m.UID]
-	return later(noted.newest(), spec.RunMark{Epoch: epoch, Ended: hasEnded})
+	return newestOf(append(noted, spec.RunMark{Epoch: epoch, Ended: hasEnded})...)
 }
 
 func (p *Pool) noteRun(m Marker, run spec.RunMark) error {
@@ -70,25 +65,19 @@ func (p *Pool) dropNote(ctx context.Context, m Marker) error {
 	})
 }
 
+// inNotes calls f with the directory of all notes. It does nothing for a pool without a home.
 func (p *Pool) inNotes(f func(notes *folder) error) error {
-	return p.inHome(func(home *folder) error {
-		notes, err := p.disk.openOrMake(home, notesName, 0o755)
-		if err != nil {
-			return err
-		}
-		defer notes.close()
-		return f(notes)
-	})
-}
-
-// inHome does nothing for a pool without a home.
-func (p *Pool) inHome(f func(home *folder) error) error {
 	home, err := p.disk.openBase(p.opts.Home)
 	if err != nil {
 		return ignoreMissing(err)
 	}
 	defer home.close()
-	return ignoreMissing(f(home))
+	notes, err := p.disk.openOrMake(home, notesName, 0o755)
+	if err != nil {
+		return err
+	}
+	defer notes.close()
+	return ignoreMissing(f(notes)) // a unit and its host can stop at the same time, and the other stop has renamed the note
 }
 
 // BeginStop notes which members run, just before they are stopped without a daemon. If only is not "", it has the

@@ -57,23 +57,37 @@ func (mb *Member) EndRun(wasRunning bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), mb.markLimit())
 	defer cancel()
 
-	// Each volume has its own goroutine, because only one of their disks may hang.
-	var marking sync.WaitGroup
+	var marking sync.WaitGroup // only one of the volumes' disks may hang
 	for _, vol := range mb.part.Volumes {
 		marking.Go(func() { mb.endRun(ctx, vol, wasRunning) })
 	}
 	marking.Wait()
 }
 
+// endRun returns when ctx ends, even if the disk hangs.
 func (mb *Member) endRun(ctx context.Context, vol *state.Volume, wasRunning bool) {
 	end := spec.RunMark{Epoch: mb.step.Epoch, Ended: true}
 	if vol.Node != mb.opts.Node || (!wasRunning && !vol.Run.Before(end)) {
 		return
 	}
 
-	isMarked, err := mb.markEnd(ctx, vol, wasRunning)
-	if isMarked {
-		mb.opts.reportRun(vol, end)
+	var isMarked bool
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		c := claimMade(mb.part, vol.Template)
+		isMarked, err = mb.opts.Pools.For(c).End(ctx, c, end.Epoch, wasRunning)
+		done <- err
+	}()
+
+	var err error
+	select {
+	case err = <-done:
+		if isMarked {
+			mb.opts.reportRun(vol, end)
+		}
+	case <-ctx.Done():
+		err = errors.New("its disk did not store the mark of that stop in time")
 	}
 	if err == nil || errors.Is(err, volumes.ErrMissing) || errors.Is(err, volumes.ErrAbandoned) { // a start reports those two
 		return
@@ -86,41 +100,10 @@ func (mb *Member) endRun(ctx context.Context, vol *state.Volume, wasRunning bool
 	}
 }
 
-// markEnd is Pool.End, but returns when ctx ends even if the disk hangs.
-func (mb *Member) markEnd(ctx context.Context, vol *state.Volume, wasRunning bool) (isMarked bool, err error) {
-	type result struct {
-		isMarked bool
-		err      error
-	}
-	done := make(chan result, 1)
-	go func() {
-		c := claimMade(mb.part, vol.Template)
-		isMarked, err := mb.opts.Pools.For(c).End(ctx, c, mb.step.Epoch, wasRunning)
-		done <- result{isMarked, err}
-	}()
-
-	select {
-	case r := <-done:
-		return r.isMarked, r.err
-	case <-ctx.Done():
-		return false, errors.New("its disk did not store the mark of that stop in time")
-	}
-}
-
-// whyMixed is Pool.WhyMixed. An error is only logged, because every start reads the same marks and reports it.
-func (o *Options) whyMixed(cluster *state.Cluster, vol *state.Volume) string {
-	c := ClaimOf(cluster, vol)
-	why, err := o.Pools.For(c).WhyMixed(c)
-	if err != nil {
-		o.Logger.Debug("failed to check whether a volume mixes two copies", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
-	}
-	return why
-}
-
 // reportUsable reports a directory that its member may use. A warning about it waits until the log has its path.
-func (o *Options) reportUsable(vol *state.Volume, dir volumes.Dir, whyMixed string) {
-	if whyMixed != "" && vol.Made && vol.Path == dir.Data {
-		o.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonMixedCopy, "%s", whyMixed)))
+func (o *Options) reportUsable(vol *state.Volume, dir volumes.Dir) {
+	if dir.WhyMixed != "" && vol.Made && vol.Path == dir.Data {
+		o.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonMixedCopy, "%s", dir.WhyMixed)))
 		return
 	}
 	o.Reporter.Volume(volumeReport(vol, state.VolumeMade, dir.Data, nil))
@@ -145,33 +128,23 @@ func (t *trash) findReplaced(v *state.View, now time.Time) {
 }
 
 func (t *trash) checkReplaced(v *state.View, vol *state.Volume) error {
-	c := ClaimOf(&v.Cluster, vol)
-	dir, err := t.pool.Where(c)
+	epoch := t.opts.Reporter.RunningEpoch(reconcile.Key{Namespace: vol.Namespace, Set: vol.Set, Ordinal: vol.Ordinal})
+	isRunning := epoch != 0
+	dir, isCopy, err := t.pool.Examine(ClaimOf(&v.Cluster, vol), epoch)
 	if err != nil {
 		return err
 	}
 
-	epoch := t.opts.Reporter.RunningEpoch(reconcile.Key{Namespace: vol.Namespace, Set: vol.Set, Ordinal: vol.Ordinal})
-	isRunning := epoch != 0
-	if isRunning {
-		isCopy, err := t.pool.IsCopy(c, epoch)
-		if err != nil {
-			return err
-		}
-		if isCopy {
-			t.opts.reportRun(vol, spec.RunMark{Epoch: epoch, Ended: true})
-			t.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonVolumeOutdated,
-				"%s is a copy, and member %s still writes to the directory that it was started with. Stop the member, and copy that directory again",
-				dir.VolumeDir, vol.Member())))
-			return nil
-		}
-	}
-
 	// Any other reason comes from a start or a stop, and only the next start ends it.
-	isFromHere := vol.Reason == spec.ReasonMixedCopy || (isRunning && vol.Reason == spec.ReasonVolumeOutdated)
-	whyMixed, err := t.pool.WhyMixed(c)
-	if err == nil && (isFromHere || (vol.Reason == "" && whyMixed != "")) {
-		t.opts.reportUsable(vol, dir, whyMixed)
+	wasReportedHere := vol.Reason == spec.ReasonMixedCopy || (isRunning && vol.Reason == spec.ReasonVolumeOutdated)
+	switch {
+	case isRunning && isCopy:
+		t.opts.reportRun(vol, spec.RunMark{Epoch: epoch, Ended: true})
+		t.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonVolumeOutdated,
+			"%s is a copy, and member %s still writes to the directory that it was started with. Stop the member, and copy that directory again",
+			dir.VolumeDir, vol.Member())))
+	case wasReportedHere, vol.Reason == "" && dir.WhyMixed != "":
+		t.opts.reportUsable(vol, dir)
 	}
-	return err
+	return nil
 }

@@ -36,7 +36,7 @@ func (mb *Member) claim(ctx context.Context) (map[string]volumes.Dir, error) {
 		}
 		dirs[vol.Template] = d
 		mb.opts.reportRun(vol, spec.RunMark{Epoch: mb.step.Epoch})
-		mb.opts.reportUsable(vol, d, mb.opts.whyMixed(mb.part.Cluster, vol))
+		mb.opts.reportUsable(vol, d)
 	}
 	return dirs, nil
 }
@@ -202,7 +202,7 @@ func (mb *Member) reportMade(ctx context.Context, vol *state.Volume) error {
 	if err != nil {
 		return err
 	}
-	mb.opts.reportUsable(vol, d, mb.opts.whyMixed(mb.part.Cluster, vol))
+	mb.opts.reportUsable(vol, d)
 	return nil
 }
 

@@ -45,7 +45,7 @@ var walkMutations = []walkMutation{
 	},
 	{
 		name:    "a current copy is refused",
-		edits:   []edit{{"volumes/mount.go", "last := p.lastRun(v)", "last := p.lastRun(v)\nif h.isCopy(volumeDir) {\ns.last = nil\n}"}},
+		edits:   []edit{{"volumes/mount.go", "last := p.lastRun(v)", "last := p.lastRun(v)\nif h.isCopy(volumeDir) {\nlast.Epoch++\n}"}},
 		hosts:   true,
 		opening: true,
 		want:    "false refusal",
