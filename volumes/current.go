@@ -29,15 +29,31 @@ func (p *Pool) whyOutdated(volumeDir *folder, h claimRecord, lastRun spec.RunMar
 	}
 
 	const older = "is an older copy of the member's data: "
-	switch {
+	switch err := errors.Join(firstErr, lastErr); {
+	case err != nil:
+		return "", err
 	case h.Epoch < lastRun.Epoch:
 		why = fmt.Sprintf(older+"it was last used in epoch %d, but the member has since run in epoch %d", h.Epoch, lastRun.Epoch)
-	case len(last) == 0, newestOf(last...).Before(newestOf(first...)):
-		why = "is an unfinished copy of the member's data: it lacks the current file in " + lastMarkDir + ", which rsync copies last"
 	case newestOf(first...).Before(lastRun):
 		why = fmt.Sprintf(older+"the copying began before the member's run in epoch %d ended", h.Epoch)
+	case len(last) == 0, newestOf(last...).Before(newestOf(first...)):
+		why = "is an unfinished copy of the member's data: it lacks the current file in " + lastMarkDir + ", which rsync copies last"
+	default:
+		return "", nil
 	}
-	return why, errors.Join(firstErr, lastErr)
+
+	return volumeDir.path + " " + why + ". " + copyAgain, nil
+}
+
+// refuseOutdated returns the error for a directory that whyOutdated objects to, and removes its last mark.
+//
+// An rsync that overlapped the stop has already copied that mark. Its next pass would make the first mark current before it has
+// copied any data, and a waiting member would start in the middle of the pass. Without the last mark, the member waits for its end.
+func (p *Pool) refuseOutdated(volumeDir *folder, why string, lastRun spec.RunMark) error {
+	if err := p.disk.unlink(volumeDir, filepath.Join(lastMarkDir, runMarkName(lastRun))); ignoreMissing(err) != nil {
+		p.log.Warn("cannot remove the last mark of an outdated copy, so stop its member before you copy it again", "err", err)
+	}
+	return refuseUntilAccepted(ErrOutdated, volumeDir, why)
 }
 
 const copyAgain = "If you still have the directory that the member last used, put it back, or copy it again with rsync --delete. " +
@@ -60,10 +76,11 @@ func (h claimRecord) isCopy(volumeDir *folder) bool {
 	return h.Born != 0 && born != 0 && born != h.Born
 }
 
-// Examine describes the directory at a volume's path, and reports whether it is a copy of the one in which an epoch was started.
-// It takes no lock, so a stop that waits for a slow disk does not delay it.
-func (p *Pool) Examine(c Claim, epoch uint64) (dir Dir, isCopy bool, err error) {
-	defer setOp("examine volume "+c.Name, &err)
+// Examine describes the directory at a volume's path. runningEpoch is 0 for a member that does not run, whose directory is then
+// checked as for a start. Otherwise, isCopy reports whether the member was started in another directory.
+// Examine takes no lock, so a stop that waits for a slow disk does not delay it.
+func (p *Pool) Examine(c Claim, runningEpoch uint64) (dir Dir, isCopy bool, err error) {
+	defer setOp("check volume "+c.Name, &err)
 	v, err := p.place(c)
 	if err != nil {
 		return Dir{}, false, err
@@ -74,9 +91,20 @@ func (p *Pool) Examine(c Claim, epoch uint64) (dir Dir, isCopy bool, err error) 
 	}
 	defer volumeDir.close()
 
-	h, claimErr := p.disk.readClaim(volumeDir, c.UID)
+	// The required mark is read first. A start in between could otherwise make the member's own directory look outdated.
+	last := p.lastRun(v)
+	h, err := p.disk.readClaim(volumeDir, c.UID)
+	if err != nil {
+		return Dir{}, false, err
+	}
+	outdated, outdatedErr := p.whyOutdated(volumeDir, h, last)
+	isRunning := runningEpoch != 0
+	if !isRunning && outdated != "" {
+		return Dir{}, false, p.refuseOutdated(volumeDir, outdated, last)
+	}
+
 	dir, err = p.describe(volumeDir, v)
-	return dir, h.Epoch == epoch && h.isCopy(volumeDir), errors.Join(claimErr, err)
+	return dir, isRunning && h.Epoch == runningEpoch && h.isCopy(volumeDir), errors.Join(outdatedErr, err)
 }
 
 // End durably records the end of an epoch in the directory in which it was started, and reports whether the log may

@@ -75,11 +75,8 @@ func (p *Pool) checkData(volumeDir *folder, v place) error {
 		return err
 	}
 
-	reason, why := ErrMissing, m.wrong(h, volumeDir.at(dataName))
-	if why == "" && outdated != "" {
-		reason, why = ErrOutdated, volumeDir.path+" "+outdated+". "+copyAgain
-	}
-	if why == "" {
+	wrongMount := m.wrong(h, volumeDir.at(dataName))
+	if wrongMount == "" && outdated == "" {
 		return nil
 	}
 
@@ -91,6 +88,13 @@ func (p *Pool) checkData(volumeDir *folder, v place) error {
 	if accepted, err := p.accept(volumeDir, &h, m); accepted || err != nil {
 		return err
 	}
+	if wrongMount != "" {
+		return refuseUntilAccepted(ErrMissing, volumeDir, wrongMount)
+	}
+	return p.refuseOutdated(volumeDir, outdated, last)
+}
+
+func refuseUntilAccepted(reason Reason, volumeDir *folder, why string) error {
 	return refuse(reason, volumeDir.at(dataName),
 		why+". To accept the volume directory's current contents instead, run: touch "+volumeDir.at(acceptName))
 }

@@ -220,9 +220,17 @@ func TestAnRsyncThatOverlapsAStopIsRefused(t *testing.T) {
 		if _, err := os.Stat(m.copied + "/z-mark/3.stopped"); err != nil {
 			m.Fatalf("the copy lacks the last mark, so it does not test the first one: %v", err)
 		}
+		original := filepath.Join(m.TempDir(), "original")
+		m.copyWith(`cp -al "$1" ` + original)
 		if err := m.startOnCopy(); !errors.Is(err, volumes.ErrOutdated) {
 			m.Errorf("got %v, want a refusal", err)
 		}
+
+		// The member keeps waiting while the next pass is between the two marks.
+		m.copyWith(`rsync -aHAXS --delete ` + original + `/a-mark ` + original + `/claim "$1/"`)
+		wantOutdated(m.T, m.pool, m.claim)
+		m.copyWith(`rsync -aHAXS --delete ` + original + `/ "$1/"`)
+		ensure(m.T, m.pool, m.claim)
 	})
 }
 

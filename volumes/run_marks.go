@@ -114,7 +114,8 @@ func (p *Pool) describe(volumeDir *folder, v place) (Dir, error) {
 
 	dir.WhyMixed = volumeDir.path + " has the files of more than one copy, as after rsync without --delete. " +
 		"It may contain files that the member had deleted, and a database can lose data by reading them. " +
-		"Before the member starts, copy the original directory again with rsync --delete. If you have checked the data instead, run: rm"
+		"If the member has not started on it yet, copy the original directory again with rsync --delete. " +
+		"Otherwise, that would discard the member's new writes, so check its data instead. To end this warning, run: rm"
 	for _, m := range all {
 		if m != newestOf(all...) {
 			dir.WhyMixed += " " + filepath.Join(volumeDir.path, lastMarkDir, runMarkName(m))

@@ -109,6 +109,22 @@ func TestACopyOfARunningMemberNeedsAnAcceptance(t *testing.T) {
 	})
 }
 
+func TestAnOlderCopyIsReportedWhileItsMemberIsStopped(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		defer w.oneRunning(withVolume, sleeper("main"))()
+		c := w.copyVolume(t)
+		w.stopSettled()
+		for _, want := range []string{spec.ReasonVolumeOutdated, ""} {
+			c.swap()
+			settle(10 * time.Second)
+			if got := w.View().Volume("default", "data-web-0").Reason; got != want {
+				t.Fatalf("the volume has the reason %q, want %q", got, want)
+			}
+		}
+	})
+}
+
 func TestARunningMemberWhoseDirectoryWasReplacedIsReported(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {

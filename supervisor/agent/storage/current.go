@@ -109,8 +109,8 @@ func (o *Options) reportUsable(vol *state.Volume, dir volumes.Dir) {
 	o.Reporter.Volume(volumeReport(vol, state.VolumeMade, dir.Data, nil))
 }
 
-// findReplaced reports, when due, the running members whose directory has been replaced with a copy, and the directories that
-// mix two copies. It includes stopped members, so that the warning can come before the start.
+// findReplaced reports, when due, the running members whose directory has been replaced with a copy. It also reports outdated and
+// mixed copies, so that an administrator learns of them before any member writes to a new disk.
 func (t *trash) findReplaced(v *state.View, now time.Time) {
 	if now.Before(t.replacedAt) || !v.Supports(state.RunMarks) {
 		return
@@ -129,21 +129,21 @@ func (t *trash) findReplaced(v *state.View, now time.Time) {
 
 func (t *trash) checkReplaced(v *state.View, vol *state.Volume) error {
 	epoch := t.opts.Reporter.RunningEpoch(reconcile.Key{Namespace: vol.Namespace, Set: vol.Set, Ordinal: vol.Ordinal})
-	isRunning := epoch != 0
 	dir, isCopy, err := t.pool.Examine(ClaimOf(&v.Cluster, vol), epoch)
-	if err != nil {
-		return err
-	}
 
 	// Any other reason comes from a start or a stop, and only the next start ends it.
-	wasReportedHere := vol.Reason == spec.ReasonMixedCopy || (isRunning && vol.Reason == spec.ReasonVolumeOutdated)
+	mayEnd := vol.Reason == spec.ReasonMixedCopy || vol.Reason == spec.ReasonVolumeOutdated
 	switch {
-	case isRunning && isCopy:
+	case errors.Is(err, volumes.ErrOutdated) && (vol.Reason == "" || vol.Reason == spec.ReasonMixedCopy):
+		t.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Of(err)))
+	case err != nil:
+		return err
+	case isCopy:
 		t.opts.reportRun(vol, spec.RunMark{Epoch: epoch, Ended: true})
 		t.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonVolumeOutdated,
 			"%s is a copy, and member %s still writes to the directory that it was started with. Stop the member, and copy that directory again",
 			dir.VolumeDir, vol.Member())))
-	case wasReportedHere, vol.Reason == "" && dir.WhyMixed != "":
+	case mayEnd, vol.Reason == "" && dir.WhyMixed != "":
 		t.opts.reportUsable(vol, dir)
 	}
 	return nil

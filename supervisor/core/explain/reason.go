@@ -304,7 +304,7 @@ var reasons = []Reason{
 		spec.ReasonMixedCopy,
 		lasting,
 		"a copy that was updated without deleting old files can have files that the member had deleted. The member still starts on it",
-		"the warning ends when you copy the directory again with rsync --delete, or run the command in the message",
+		"the warning ends with the command in the message. Do not copy over a directory on which the member has run",
 		"supctl explain volume/{volume}",
 	},
 	{
