@@ -94,9 +94,3 @@ func (m *Member) LacksRoom() bool { return m.Report().Checks.lacksRoom() }
 
 // IsFull reports whether one of m's volumes can store nothing more.
 func (m *Member) IsFull() bool { return m.Report().Checks.Full != "" }
-
-// IsNewerThan reports whether m is known to run a later release series of the database. The other member may be unable to follow it.
-func (m *Member) IsNewerThan(other *Member) bool {
-	own, theirs := m.Report().Checks.Version, other.Report().Checks.Version
-	return theirs != [2]int{} && slices.Compare(own[:], theirs[:]) > 0
-}

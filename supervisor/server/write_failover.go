@@ -46,7 +46,6 @@ func (s *Server) requestPrimary(w http.ResponseWriter, r *http.Request, to strin
 
 	v := s.opts.Store.View()
 	warn(w, explain.SuccessorWarnings(v, ns, name)...)
-	warn(w, explain.VersionWarnings(v, ns, name)...)
 	warn(w, explain.DriftWarnings(v, ns, name)...)
 	return s.proposeAndAnswer(w, r, &state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: asked, Silent: s.silentMembers(v, ns, name)})
 }

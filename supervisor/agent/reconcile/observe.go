@@ -520,6 +520,9 @@ func ObserveStopped(p Part, s Observed) state.Observation {
 	if final.Epoch == obs.Epoch && !hasFailed {
 		obs.Replication = state.ReplicationReport{Status: final.Status, HasStatus: true}
 	}
+
+	// An election must know whether a stopped member could follow its winner.
+	obs.Replication.Checks.Version = p.Member.Seen.Replication.Checks.Version
 	return obs
 }
 

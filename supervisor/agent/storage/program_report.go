@@ -52,7 +52,7 @@ func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramR
 		addOutside(&report, program.Process, outside[program.Process])
 		warning, _, _ := strings.Cut(warnings[program.Process], "\n")
 		if names := collations[program.Process]; names != "" { // it takes precedence, because queries can return wrong results
-			warning = builtin.CollationWarning + names
+			warning = state.CollationWarning + names
 		}
 		report.Warning = cmp.Or(report.Warning, failure.OneLine(warning))
 		report.Archive = cmp.Or(report.Archive, failure.OneLine(archive[program.Process]))

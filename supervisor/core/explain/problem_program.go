@@ -96,7 +96,7 @@ func (t *setTracer) describeDataAtRisk(p *problem, m *state.Member) {
 func (t *setTracer) addProgramWarnings(m *state.Member) {
 	report := m.Seen.Program
 	isAboutFiles := strings.Contains(report.Warning, "volume") || strings.Contains(report.Warning, "temporary files") // a warning has no kind
-	if strings.HasPrefix(report.Warning, builtin.CollationWarning) {
+	if m.SortsDifferently() {
 		t.addProgramMember(m, reasonCollation, func(p *problem) {
 			p.verb = verb{"may sort text differently than its indexes", "may sort text differently than their indexes"}
 			p.Message = report.Warning + ". Indexes on text can return wrong results, and can accept duplicates"

@@ -128,14 +128,12 @@ func activityOf(m *state.Member, isPrimary bool, now time.Time) string {
 	return activity
 }
 
-// VersionWarnings names the members that run an older release series of the database than another member.
+// VersionWarnings names the members that may be unable to follow another member.
 func VersionWarnings(v *state.View, ns, name string) (warnings []string) {
 	members := v.SetMembers(ns, name)
 	for _, m := range members {
-		if newer, found := xslices.Find(members, func(other *state.Member) bool { return other.IsNewerThan(m) }); found {
-			own, theirs := m.Report().Checks.Version, newer.Report().Checks.Version
-			warnings = append(warnings, fmt.Sprintf("%s runs version %d.%d, and may be unable to copy or follow %s, which runs %d.%d. "+
-				"Upgrade the database on node %s, and restart %[1]s", m.Name(), own[0], own[1], newer.Name(), theirs[0], theirs[1], m.Node))
+		if ahead, found := xslices.Find(members, func(other *state.Member) bool { return m.WhyCannotFollow(other) != "" }); found {
+			warnings = append(warnings, fmt.Sprintf("%s. Upgrade node %s like node %s, and restart %s", m.WhyCannotFollow(ahead), m.Node, ahead.Node, m.Name()))
 		}
 	}
 	return warnings
@@ -158,14 +156,15 @@ func lagUnit(s *state.Set) string {
 	return mainProgram(s).Facts().LagUnit
 }
 
-// SuccessorWarnings warns of the replication slots that a change of a set's primary could lose, and of the replicas that lack libraries.
+// SuccessorWarnings warns of the replication slots that a change of a set's primary could lose, of the replicas that lack libraries,
+// and of the members that could not follow another.
 func SuccessorWarnings(v *state.View, ns, name string) []string {
 	primary := v.PrimaryOf(v.Set(ns, name))
 	if primary == nil {
 		return nil
 	}
 
-	var warnings []string
+	warnings := VersionWarnings(v, ns, name)
 	for _, m := range v.SetMembers(ns, name) {
 		if missing := m.LibrariesBehind(primary); len(missing) > 0 {
 			warnings = append(warnings, fmt.Sprintf("node %s lacks %s, so statements that need those libraries fail if %s becomes the primary",

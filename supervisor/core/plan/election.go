@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -172,7 +173,14 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 		winner = nil
 	}
 
+	keepsRole := p.keepsRoleThroughReboot(w, r, last, winner)
 	switch {
+	case keepsRole && lastIsBack && last.Report().HasStatus:
+		p.returnRole(w, r, last, winner)
+	case keepsRole:
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting,
+			"the set is waiting up to %s for the last primary %s, because no member may be able to follow %s. To promote it anyway, run: supctl failover %s",
+			human.Duration(rebootLimit), last.Name(), winner.Name(), w.named())
 	case winner != nil && prefersReplica:
 		p.promote(w, winner)
 	case lastIsBack && (!prefersReplica || !replicaExpected): // it is preferred, or the replicas cannot win in time
@@ -263,13 +271,40 @@ func (p *planner) betterIsApplying(w *setPlan, r *state.Replication, winner *sta
 }
 
 // handicaps returns what a successor may lack, the worst first. A lost slot cannot be repaired, so it outweighs a disk that is
-// merely low on space. A newer server can leave the others unable to replicate.
+// merely low on space.
 func handicaps(w *setPlan, r *state.Replication) []func(*state.Member) bool {
-	isNewer := func(m *state.Member) bool { return slices.ContainsFunc(w.members, m.IsNewerThan) }
 	if r.Cause == state.PrimaryStopped { // the switchover was allowed because a replica has all slots
-		return []func(*state.Member) bool{w.lacksLibraries, (*state.Member).LacksSlots, (*state.Member).IsFull, isNewer, (*state.Member).LacksRoom}
+		return []func(*state.Member) bool{w.lacksLibraries, (*state.Member).LacksSlots, (*state.Member).IsFull, w.strandsOthers, (*state.Member).LacksRoom}
 	}
-	return []func(*state.Member) bool{(*state.Member).IsFull, (*state.Member).LacksSlots, isNewer, (*state.Member).LacksRoom}
+	return []func(*state.Member) bool{(*state.Member).IsFull, (*state.Member).LacksSlots, w.strandsOthers, (*state.Member).LacksRoom}
+}
+
+// strandsOthers reports whether some member could not follow m.
+func (w *setPlan) strandsOthers(m *state.Member) bool {
+	return slices.ContainsFunc(w.members, func(other *state.Member) bool { return other.WhyCannotFollow(m) != "" })
+}
+
+// rebootLimit is how long an election waits for a rebooting primary whose successor no member could follow.
+const rebootLimit = 5 * time.Minute
+
+// keepsRoleThroughReboot reports whether the last primary gets its role back, although it was stopped to hand it over.
+//
+// In the middle of an upgrade, the only winner may be the only member on a newer host. Its promotion would stop all writes until
+// a person acts, whereas a reboot only pauses them. The rule needs a planned stop, because only then is the last primary
+// certain to have every commit. It ends at rebootLimit, because the host may never return.
+func (p *planner) keepsRoleThroughReboot(w *setPlan, r *state.Replication, last, winner *state.Member) bool {
+	isHandover := r.Cause == state.PrimaryStopped && !r.Request.Open(p.now)
+	if !isHandover || last == nil || winner == nil || !p.mayReturn(w, r, last) {
+		return false
+	}
+	if slices.ContainsFunc(w.members, func(m *state.Member) bool { return m.CanFollow(winner) }) {
+		return false
+	}
+
+	// A start clears the last primary's version. It may have been upgraded meanwhile, so its next report decides.
+	isAway := last.Why == state.WhyHostShutdown && w.strandsOthers(winner)
+	isStarting := !last.Stopping() && p.lastIsComing(w, last) && !failsToStart(last)
+	return (isAway || isStarting) && !p.reached(r.Since.Add(rebootLimit))
 }
 
 // lacksLibraries reports whether another replica could run more of the databases than m.

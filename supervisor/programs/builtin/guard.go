@@ -37,9 +37,6 @@ const (
 	NoticesFile = "supd-notices"
 )
 
-// CollationWarning precedes the content of CollationsFile in the warning of a member.
-const CollationWarning = "the C library or ICU has another collation version than these databases have recorded: "
-
 // KeptSharedMemory is part of each path in ProtectedFile that stands for data in /dev/shm. DataCommand's "keep" copies
 // the data to that path.
 const KeptSharedMemory = "/kept_memory/dev/shm"

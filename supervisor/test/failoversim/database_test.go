@@ -46,14 +46,17 @@ type database struct {
 	stalledAt int
 	copied    int64 // by the work that found.Syncing names
 	crashes   int   // that crashSlowly has caused
-	// pendingRestart and notices are what the member reports about its configuration.
+	// pendingRestart, notices and warning are what the member reports about its configuration.
 	pendingRestart []string
 	notices        state.NoticeList
+	warning        string
 	// upstream is the server that a replica has last streamed from.
 	upstream *database
 	// ordinal is the member's. An outdated server runs commands that know neither identities nor exclusions.
 	ordinal  int
 	outdated bool
+	// version is the host's when the server started.
+	version [2]int
 	// ownIdentity means that a replica does not connect with the shared one. excluded has the ordinals that a primary refuses.
 	ownIdentity bool
 	excluded    []string
@@ -77,6 +80,11 @@ func (db *database) accepts(replica *database) bool {
 		return len(db.excluded) == 0
 	}
 	return !db.outdated && !slices.Contains(db.excluded, strconv.Itoa(replica.ordinal))
+}
+
+// understands reports whether a replica can read what a source sends. Like Redis, it cannot if the source is newer.
+func (db *database) understands(source *database) bool {
+	return slices.Compare(db.version[:], source.version[:]) >= 0
 }
 
 func (db *database) stall() { db.stalled, db.stalledAt = true, db.applied() }
@@ -117,7 +125,7 @@ func (w *world) sourceOf(h *host) *database {
 	if !h.commits() || db.receiverHangs || db.found.Predicate() != "" || db.discarded > 0 {
 		return nil
 	}
-	if source := w.reach(h, db.source); source != nil && isPrefix(db.data, source.data) {
+	if source := w.reach(h, db.source); source != nil && isPrefix(db.data, source.data) && db.understands(source) {
 		return source
 	}
 	return nil

@@ -34,7 +34,7 @@ func (h *host) commits() bool {
 
 // checks returns what the status command finds out without its own server. It finds a stalled peer sooner than a real one.
 func (w *world) checks(h *host, db *database, p reconcile.Part) (c state.Checks) {
-	c.Low, c.Version = h.low, h.databaseVersion
+	c.Low, c.Version = h.low, db.version
 	if h.full && w.bug != ignoreSpace {
 		c.Full = "data:blocks"
 	}

@@ -165,6 +165,7 @@ func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 	if seen, _, ok := reconcile.Observe(p, observed); ok {
 		if runs {
 			seen.Reload.PendingRestart, seen.Program.Notices = s.db.pendingRestart, s.db.notices
+			seen.Program.Warning = s.db.warning
 		}
 		if !runs && s.disk != nil && s.disk.failsStart == spec.ReasonCrashLoop && seen.Phase != spec.MemberStopped {
 			seen.Crashing = true
@@ -186,7 +187,7 @@ func (w *world) step(h *host, s *slot, p reconcile.Part, step reconcile.Step) {
 			return
 		}
 		s.record = &keeper.Status{Member: p.Key.String(), Process: mainProcess, Epoch: step.Epoch, State: keeper.Running, PID: 100, StartedAt: w.wallTime(h)}
-		s.db, s.startedAt = &database{disk: s.disk, ordinal: p.Key.Ordinal, outdated: w.outdated}, w.wallTime(h)
+		s.db, s.startedAt = &database{disk: s.disk, ordinal: p.Key.Ordinal, outdated: w.outdated, version: h.databaseVersion}, w.wallTime(h)
 		if w.bug == followUnlisted && p.Duty.Standing == state.MustRejoin {
 			s.db.source = p.Duty.PrimaryIP
 		}
