@@ -30,7 +30,7 @@ func TestAPlanThatCannotPlaceAMemberSaysSo(t *testing.T) {
 	o.wantText(o.run("plan"+o.applying(set)[len("apply"):]), "no step is possible yet")
 }
 
-func TestAPortInUseNamesTheMembersAtTheSameAddress(t *testing.T) {
+func TestAPortInUseBlamesNoMemberAtTheSameAddress(t *testing.T) {
 	t.Parallel()
 	set := webWith(3, "data")
 	set.Spec.Network.Mode, set.Spec.Processes[0].Ports = spec.NetworkNode, nil
@@ -40,7 +40,9 @@ func TestAPortInUseNamesTheMembersAtTheSameAddress(t *testing.T) {
 
 	failed := state.Observation{Phase: spec.MemberFailed, Reason: spec.ReasonPortInUse, Message: "port redis is already in use by another program"}
 	o.n.See(o.n.View().MemberNamed(shop, "cache-0"), failed)
-	o.wantText(o.status(), "That program may be another member, because web-")
+	if status := o.status(); !strings.Contains(status, failed.Message) || strings.Contains(status, "web-") {
+		t.Errorf("got the status %q, want the node's message, and no other member", status)
+	}
 }
 
 func TestAPortInUseNamesTheOutdatedMemberThatHoldsIt(t *testing.T) {

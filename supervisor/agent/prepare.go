@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"reflect"
 	"strconv"
 	"syscall"
@@ -58,7 +59,11 @@ func freePorts(ctx context.Context, part reconcile.Part, proc spec.Process) erro
 		addr := net.JoinHostPort(part.Member.IP, strconv.Itoa(n))
 		err := tryListen(ctx, port.Protocol, addr)
 		if errors.Is(err, syscall.EADDRINUSE) {
-			return failure.Newf(spec.ReasonPortInUse, "port %s (%s) of process %s is already in use by another program", port.Name, addr, proc.Name)
+			address, _ := netip.ParseAddrPort(addr) // the host finds no holder for the zero address
+			search, cancel := context.WithTimeout(ctx, portHolderTime)
+			holder := describePortHolder(search, part.Key.Namespace, port.Protocol, address)
+			cancel()
+			return failure.Newf(spec.ReasonPortInUse, "port %s (%s) of process %s is already in use by another program%s", port.Name, addr, proc.Name, holder)
 		}
 		// Other errors are left to the program: it may listen elsewhere.
 	}

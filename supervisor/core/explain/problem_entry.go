@@ -61,7 +61,7 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 		t.describeShortage(p, ms)
 		t.offerHostFix(p, ms)
 		p.offer(x.Command, t.command("describe member "+m.Name()))
-		t.describePortHolders(p, ms)
+		t.adviseOnPortHolder(p, ms)
 	})
 
 	if since := ms.becameUnhealthy(t.View); p.Since != nil {
