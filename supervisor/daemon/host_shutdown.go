@@ -46,6 +46,11 @@ func (d *Daemon) leaveHost(ctx context.Context) {
 	for retry.Pause(ctx, handoverPoll) {
 		v := d.store.View()
 		handover := v.HandoverOf(d.id.Name)
+
+		// Without a leader, the View stops changing, and a stop that has long ended would still look like progress.
+		if d.cluster.Known(v, d.store.Now()).View() != nil {
+			handover.StopLimit = 0
+		}
 		if !wait.continues(handover, v.ShutsDown(d.id.Name), time.Now()) {
 			break
 		}
