@@ -99,6 +99,7 @@ Exit status: 0 success, 2 usage error, 4 refused, 5 no leader.`,
 		}
 		a.printf("%s\n", t.Token)
 		a.notef("Join token %s is valid for %s until %s. Install supd on the new host, then run as root:\n  supd join\n"+
+			"Add --storage-class NAME=DIRECTORY for each data disk, or volumes will be on the system disk.\n"+
 			"The command prompts for the token. To read it from a file, run: supd join < FILE",
 			t.ID, human.Count(t.Uses, "node"), t.Expires.Local().Format(time.DateTime))
 		if !slices.ContainsFunc(t.Join, isRoutable) {

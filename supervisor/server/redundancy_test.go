@@ -63,6 +63,29 @@ func TestAbandonReportsTheMembersNewNode(t *testing.T) {
 	}
 }
 
+func TestAbandonWarnsIfTheNewVolumeLeavesADataDisk(t *testing.T) {
+	t.Parallel()
+	for _, withDisk := range [][]string{{"node-2"}, {"node-1", "node-2", "node-3"}, {}} {
+		s := webShop{servertest.New("node-1")}
+		s.Form(3)
+		for _, name := range withDisk {
+			n := *s.View().Node(name)
+			n.StorageClasses = []string{spec.DefaultStorageClass}
+			s.Do(state.Register(n))
+		}
+		s.put(func(*spec.StatefulSet) {})
+		s.rest()
+		s.lose("node-2")
+
+		api, _ := serve(t, s.Node)
+		_, res, err := api.AbandonVolume(t.Context(), "shop", "data-web-1", client.ConfirmRequest{Confirm: "data-web-1"}, client.WriteOptions{})
+		hasWarned := strings.Contains(fmt.Sprint(res.Warnings), "supd init --storage-class default=")
+		if want := len(withDisk) == 1; err != nil || hasWarned != want {
+			t.Errorf("with data disks on %q: got %q, %v, want a warning: %t", withDisk, res.Warnings, err, want)
+		}
+	}
+}
+
 func TestFailoverAsksThePlanner(t *testing.T) {
 	t.Parallel()
 	s := newShop()

@@ -46,7 +46,13 @@ func Landing(rd explain.Reading, vol *state.Volume, abandon []*state.AbandonVolu
 		text += ", where " + human.ListWithVerb(neighbours, "is", "are") + " already running. " +
 			vol.Member() + " will stay on that node until you move it, even if another node joins later"
 	}
-	return []string{text}
+	warnings := []string{text}
+	if vol.StorageClass == spec.DefaultStorageClass && v.ClassOn(node, vol) == "" {
+		warnings = append(warnings, "the new volume will be in the data directory of node "+node+", which has no storage class default, unlike the former node. "+
+			"To use a data disk, run on that node: supd init --storage-class default=DIRECTORY. Then run: "+
+			spec.WithNamespace("supctl move "+vol.Member()+" --to "+node, vol.Namespace))
+	}
+	return warnings
 }
 
 // plannedNode returns the node on which a plan places an ordinal, or "".
