@@ -60,8 +60,13 @@ func TestSoakWireGuard(t *testing.T) {
 	h.must(client, laptop[1])
 	h.must(client, app+"psql -h localhost -p 15432 -c 'SELECT count(*) FROM pgbench_history'")
 
-	// After this reboot, the address appears later than the daemon.
+	// The tunnel outlasts the handover. After this reboot, the address appears later than the daemon.
+	h.until(1, "supctl get sts pg -o 'jsonpath={.status.replication.node}' | grep -x h3 || "+
+		"{ supctl switchover pg --wait --to $(supctl get members | awk '$1 ~ /^pg-/ && / h3 / { print $1 }'); false; }")
+	h.until(1, "supctl wait sts/pg --for=healthy --timeout 5s && supctl get sts pg -o json | grep '\"possible\": true'")
 	h.doInLab("off", "3")
+	h.must(1, "supctl events -A >events && grep HostShutdown events && ! grep PrimaryFailed events")
+	h.must(1, "supctl get sts pg -o 'jsonpath={.status.replication.node}' | grep -x 'h[12]'")
 	h.doInLab("boot", "3")
 	h.must(3, createTunDevice+" && systemctl restart wg-quick@wg0")
 	h.until(3, "pg_isready -h 100.64.0.3 && supctl wait sts/pg --for=ready --timeout 5s")
@@ -69,7 +74,7 @@ func TestSoakWireGuard(t *testing.T) {
 
 // connectWithWireGuard gives host N the address 100.64.0.N.
 func (h *manualHosts) connectWithWireGuard(hosts int) {
-	commands := h.commands(wireGuardPage, "Connect the hosts", 2)
+	commands := h.commands(wireGuardPage, "Connect the hosts", 4)
 	own, peer, _ := strings.Cut(textBlock(h.t, wireGuardPage, "Connect the hosts", "text"), "\n\n")
 	address := func(n int) string { return fmt.Sprint("100.64.0.", n) }
 
@@ -82,7 +87,7 @@ func (h *manualHosts) connectWithWireGuard(hosts int) {
 	for n := 1; n <= hosts; n++ {
 		sections := slices.Concat([]string{h.replace(own, address(1), address(n))}, peers[1:n], peers[n+1:])
 		h.write(n, "/etc/wireguard/wg0.conf", strings.Join(sections, "\n")+"\n")
-		h.must(n, createTunDevice+" && "+commands[1])
+		h.must(n, createTunDevice+" && "+strings.Join(commands[1:], " && "))
 	}
 	for n := 2; n <= hosts; n++ {
 		h.until(1, "ping -c 1 -W 1 "+address(n))
