@@ -97,6 +97,16 @@ func TestSoakNewestDatabases(t *testing.T) {
 	}
 }
 
+// TestSoakCopyToANewerMariaDB gives one member the server of Debian testing.
+func TestSoakCopyToANewerMariaDB(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	if out, err := exec.CommandContext(t.Context(), "../../test/scripts/with-debian-testing.sh", "true").CombinedOutput(); err != nil {
+		t.Skipf("cannot unpack Debian testing, which needs root: %v: %s", err, out)
+	}
+	scenario{image: "mariadb", file: "newer-mariadb.sh", env: []string{"newer_usr=/opt/supd-test/debian-testing/usr"}}.run(t, buildPrograms(t))
+}
+
 func runScenarios(t *testing.T, image, installation string) {
 	t.Helper()
 	programDir := buildPrograms(t)

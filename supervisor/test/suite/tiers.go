@@ -105,7 +105,7 @@ var debian12 = stage{jobs: 1, patterns: []string{"TestSoakArchiveWalk", "TestLab
 // The other tiers run the scenarios with the host's Debian 12, which has the oldest databases that support failover. These two
 // stages repeat them with the newest.
 var (
-	condaForge    = stage{jobs: 1, patterns: []string{"TestSoakNewestDatabases", "TestSoakArchives/archive_soak/valkey_fields"}}
+	condaForge    = stage{jobs: 1, patterns: []string{"TestSoakNewestDatabases", "TestSoakCopyToANewerMariaDB", "TestSoakArchives/archive_soak/valkey_fields"}}
 	debianTesting = stage{jobs: 1, wrapper: "supervisor/test/scripts/with-debian-testing.sh", patterns: []string{
 		"TestLongReplicationCommands/mariadb",
 		"TestLongArchives/archive/postgres_failover|mariadb_directory|redis_s3",

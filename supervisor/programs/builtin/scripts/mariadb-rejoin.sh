@@ -351,8 +351,14 @@ load_copy() { load --max-allowed-packet=1G "--init-command=$own_session"; }
 # read_snapshot prints the GTID position of a consistent snapshot of the primary. For each table, it then prints the
 # beginning of an INSERT statement, and the rows. Each value is a flag for NULL and a literal, because the client prints
 # NULL like an empty string. mariadb-dump would round FLOAT values, and would convert text to another character set.
+#
+# A current row of a system-versioned table ends at the server's last timestamp, which is in 2038 or, from MariaDB 11.5 on, in 2106.
+# Such rows get the last timestamp of this member's server, which would otherwise take them for history and hide them.
 read_snapshot() {
-  on_primary mariadb -NB --raw --quick --unbuffered --binary-as-hex --skip-reconnect <<'SQL'
+  local own_end
+  own_end=$(load -NBe "SELECT IF(FROM_UNIXTIME(4294967295) IS NULL, '2038-01-19 03:14:07.999999', '2106-02-07 06:28:15.999999')")
+  on_primary mariadb -NB --raw --quick --unbuffered --binary-as-hex --skip-reconnect "--init-command=$plain_session, @own_end = '$own_end'" <<'SQL'
+SET @row_end = "CAST(IF(CAST(COLUMN AS CHAR) IN ('2038-01-19 03:14:07.999999', '2106-02-07 06:28:15.999999'), @own_end, COLUMN) AS BINARY)";
 SET time_zone = '+00:00', net_write_timeout = 86400, system_versioning_asof = DEFAULT;
 SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ;
 START TRANSACTION WITH CONSISTENT SNAPSHOT;
@@ -370,19 +376,20 @@ FOR t IN (
   SET @table = CONCAT('`', REPLACE(@db, '`', '``'), '`.`', REPLACE(@name, '`', '``'), '`');
 
   SELECT GROUP_CONCAT(IF(is_copied, quoted, NULL) ORDER BY n), GROUP_CONCAT(IF(is_copied, CONCAT(quoted, ' <=> NULL,', CASE
+      WHEN is_end THEN REPLACE(@row_end, 'COLUMN', quoted)
       WHEN data_type IN ('float', 'double') THEN CONCAT('CAST(', quoted, ' AS DOUBLE)')
       WHEN data_type IN ('bit', 'enum', 'set') THEN CONCAT('CAST(', quoted, ' AS UNSIGNED)')
       WHEN data_type IN ('date', 'time', 'datetime', 'timestamp', 'inet4', 'inet6', 'uuid') THEN CONCAT('CAST(', quoted, ' AS BINARY)')
       ELSE quoted END), NULL) ORDER BY n), MAX(IF(is_period, data_type, NULL))
     INTO @columns, @values, @period_type
     FROM (SELECT ordinal_position n, data_type, CONCAT('`', REPLACE(column_name, '`', '``'), '`') quoted,
-        generation_expression IN ('ROW START', 'ROW END') is_period,
+        generation_expression IN ('ROW START', 'ROW END') is_period, generation_expression = 'ROW END' is_end,
         is_generated = 'NEVER' OR (generation_expression IN ('ROW START', 'ROW END') AND data_type = 'timestamp') is_copied
       FROM information_schema.COLUMNS WHERE table_schema = @db AND table_name = @name) c;
 
   IF t.versioned AND @period_type IS NULL THEN
     SET @columns = CONCAT(@columns, ',row_start,row_end'), @period_type = 'timestamp';
-    SET @values = CONCAT(@values, ',0,CAST(row_start AS BINARY),0,CAST(row_end AS BINARY)');
+    SET @values = CONCAT(@values, ',0,CAST(row_start AS BINARY),0,', REPLACE(@row_end, 'COLUMN', 'row_end'));
   END IF;
   IF @period_type = 'timestamp' THEN -- a history by transaction ID is meaningful only on its own server
     SET @period = ' FOR SYSTEM_TIME ALL';

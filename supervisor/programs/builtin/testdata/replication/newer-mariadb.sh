@@ -1,0 +1,32 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # harness.sh shares its variables
+# A replica on a host with a later distribution, whose /usr is newer_usr, copies the primary through SQL.
+
+mkdir newer
+for program in mariadb mariadbd mariadb-backup mariadb-dump mariadb-install-db; do
+  cat >"newer/$program" <<SCRIPT
+#!/bin/sh
+exec unshare --map-current-user --keep-caps --mount sh -ec 'mount --rbind $newer_usr /usr; PATH=/usr/sbin:/usr/bin exec $program "\$@"' sh "\$@"
+SCRIPT
+done
+chmod +x newer/*
+
+start_set
+as_root 0 "CREATE TABLE prices (p INT) WITH SYSTEM VERSIONING;
+  CREATE TABLE periods (p INT, s TIMESTAMP(6) AS ROW START, e TIMESTAMP(6) AS ROW END, PERIOD FOR SYSTEM_TIME (s, e)) WITH SYSTEM VERSIONING;
+  INSERT INTO prices VALUES (1), (2); UPDATE prices SET p = 3 WHERE p = 1;
+  INSERT INTO periods (p) VALUES (1), (2); DELETE FROM periods WHERE p = 1"
+contents() {
+  as_root "$1" "SELECT 'current', p, row_start FROM prices ORDER BY p; SELECT 'current', p, s FROM periods;
+    SELECT p, row_start, row_end FROM prices FOR SYSTEM_TIME ALL WHERE row_end < NOW(6);
+    SELECT p, s, e FROM periods FOR SYSTEM_TIME ALL WHERE e < NOW(6)"
+}
+
+step "the copy has the current rows and the history of system-versioned tables"
+path=$top/newer:$path join 1
+[ "$(as_root 0 'SELECT LEFT(@@version, 4)')" != "$(as_root 1 'SELECT LEFT(@@version, 4)')" ] || fail "both members run the same series"
+diff <(contents 0) <(contents 1)
+
+step "the copy applies changes of those rows"
+as_root 0 'UPDATE prices SET p = p + 10; UPDATE periods SET p = p + 10'
+eventually prints 25 as_root 1 'SELECT SUM(p) FROM prices'
+eventually prints 12 as_root 1 'SELECT SUM(p) FROM periods'
