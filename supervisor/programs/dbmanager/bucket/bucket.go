@@ -27,6 +27,8 @@ import (
 // writeLimit ends all attempts to store or remove a small object, unless the caller has a deadline.
 const writeLimit = 25 * time.Second
 
+const defaultRegion = "us-east-1"
+
 // Options configure a Client.
 type Options struct {
 	// Node appears in errors.
@@ -63,7 +65,7 @@ func New(l archive.Location, options Options) (*Client, error) {
 
 	c := &Client{location: l, options: options, host: root.Hostname()}
 	c.s3 = s3.Options{
-		BaseEndpoint: &l.Endpoint, UsePathStyle: !l.HasBucketHost(), Region: cmp.Or(l.Region, "us-east-1"),
+		BaseEndpoint: &l.Endpoint, UsePathStyle: !l.HasBucketHost(), Region: defaultRegion,
 		Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
 			return aws.Credentials{AccessKeyID: l.AccessKey, SecretAccessKey: l.SecretKey}, nil
 		}),
@@ -73,8 +75,11 @@ func New(l archive.Location, options Options) (*Client, error) {
 		RequestChecksumCalculation:   aws.RequestChecksumCalculationWhenRequired,
 		ResponseChecksumValidation:   aws.ResponseChecksumValidationWhenRequired,
 		ContinueHeaderThresholdBytes: -1,
-		APIOptions:                   []func(*middleware.Stack) error{smithyhttp.AddContentChecksumMiddleware, suitOtherProviders},
+		APIOptions:                   []func(*middleware.Stack) error{smithyhttp.AddContentChecksumMiddleware, suitOtherProviders, refuseForeignAnswers},
 	}
+
+	// Amazon's client refuses a region that is not a DNS name, such as Ceph's zg_east. Only the signature needs the region.
+	s3.WithSigV4SigningRegion(cmp.Or(l.Region, defaultRegion))(&c.s3)
 	return c, nil
 }
 

@@ -301,3 +301,64 @@ func TestUploadRepeatsAPartOrAborts(t *testing.T) {
 		}
 	}
 }
+
+func TestAnyRegionTakesPartInTheSignature(t *testing.T) {
+	t.Parallel()
+	for _, region := range []string{"eu-west-1", "zg_east", "default:placement", ":cold", "fips-us-east-1", "aws-global"} {
+		l := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) {
+			if got := r.Header.Get("Authorization"); !strings.Contains(got, "/"+region+"/s3/aws4_request") {
+				t.Errorf("got the signature %q, want one for the region %s", got, region)
+			}
+		})
+		l.Region = region
+		if err := connect(t, l, bucket.Options{}).Put(t.Context(), "file", []byte("text")); err != nil {
+			t.Errorf("%s: got %v, want no error", region, err)
+		}
+	}
+}
+
+func TestAWrongAnswerWithStatus200IsAnError(t *testing.T) {
+	t.Parallel()
+	for _, body := range []string{"", "<html><body>Welcome</body></html>"} {
+		l := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) })
+		client := connect(t, l, bucket.Options{Outage: time.Millisecond})
+
+		_, listErr := client.List(t.Context(), "")
+		errs := map[string]error{"List": listErr, "Upload": client.Upload(t.Context(), "file", bytes.NewReader(make([]byte, 9<<20)), 0)}
+		if body != "" { // S3's own answer to a write is empty
+			errs["Put"] = client.Put(t.Context(), "file", []byte("text"))
+		}
+		for operation, err := range errs {
+			if err == nil || !strings.Contains(err.Error(), "does not come from S3") {
+				t.Errorf("%s with the answer %q: got %v, want an error about that answer", operation, body, err)
+			}
+		}
+	}
+}
+
+func TestALostAnswerDoesNotDiscardAFinishedUpload(t *testing.T) {
+	t.Parallel()
+	const size = 9 << 20
+	for _, stored := range []int{size, size - 1} {
+		var completions atomic.Int32
+		l := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			switch {
+			case r.URL.Query().Has("uploads"):
+				fmt.Fprint(w, "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>")
+			case r.Method == http.MethodGet:
+				fmt.Fprintf(w, "<ListBucketResult><Contents><Key>set/dir/file</Key><Size>%d</Size></Contents></ListBucketResult>", stored)
+			case r.Method == http.MethodPost && completions.Add(1) == 1:
+				w.WriteHeader(http.StatusGatewayTimeout)
+			case r.Method != http.MethodPut:
+				w.WriteHeader(http.StatusNotFound)
+				fmt.Fprint(w, "<Error><Code>NoSuchUpload</Code></Error>")
+			}
+		})
+
+		err := connect(t, l, bucket.Options{}).Upload(t.Context(), "dir/file", bytes.NewReader(make([]byte, size)), 0)
+		if (err == nil) != (stored == size) {
+			t.Errorf("with %d of %d bytes stored, got %v, want success only for the whole object", stored, size, err)
+		}
+	}
+}

@@ -6,12 +6,14 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
@@ -64,6 +66,34 @@ func suitOtherProviders(stack *middleware.Stack) error {
 		return next.HandleFinalize(ctx, in)
 	}
 	return stack.Finalize.Insert(middleware.FinalizeMiddlewareFunc("OtherProviders", adapt), "Signing", middleware.Before)
+}
+
+// refuseForeignAnswers makes a request fail if a web server or a proxy answers it with status 200. Amazon's client would take that
+// answer for an empty listing or a stored object.
+func refuseForeignAnswers(stack *middleware.Stack) error {
+	check := func(ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
+		out, metadata, err := next.HandleDeserialize(ctx, in)
+		if err == nil && isForeign(out) {
+			err = errors.New("the answer has status 200, but does not come from S3")
+		}
+		return out, metadata, err
+	}
+	return stack.Deserialize.Add(middleware.DeserializeMiddlewareFunc("ForeignAnswers", check), middleware.Before)
+}
+
+// isForeign needs several signs where it can, because a provider may omit one field.
+func isForeign(out middleware.DeserializeOutput) bool {
+	switch result := out.Result.(type) {
+	case *s3.ListObjectsV2Output:
+		return result.IsTruncated == nil && result.Name == nil && len(result.Contents)+len(result.CommonPrefixes) == 0
+	case *s3.ListObjectsOutput:
+		return result.IsTruncated == nil && result.Name == nil && len(result.Contents)+len(result.CommonPrefixes) == 0
+	case *s3.CreateMultipartUploadOutput:
+		return result.UploadId == nil
+	case *s3.PutObjectOutput:
+		return result.ETag == nil && out.RawResponse.(*smithyhttp.Response).ContentLength != 0
+	}
+	return false
 }
 
 // verify replaces the standard verification. Like pgBackRest, it accepts the common name of a certificate that has no other names.

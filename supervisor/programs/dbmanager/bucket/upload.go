@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -24,14 +25,46 @@ func (c *Client) Upload(ctx context.Context, name string, data io.Reader, estima
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		o.FailTimeout = abortLimit
 	})
-	_, err := uploader.UploadObject(ctx, &transfermanager.UploadObjectInput{Bucket: &c.location.Bucket, Key: new(c.key(name)), Body: data})
+	body := &countingReader{source: data}
+	_, err := uploader.UploadObject(ctx, &transfermanager.UploadObjectInput{Bucket: &c.location.Bucket, Key: new(c.key(name)), Body: body})
 
 	// The uploader puts a failure of its cleanup before the cause.
 	var both interface{ Unwrap() []error }
-	if first, ok := errors.AsType[*smithy.OperationError](err); ok && first.OperationName == "AbortMultipartUpload" && errors.As(err, &both) {
-		return fmt.Errorf("%w. Parts of the upload may remain in the bucket", c.explain(both.Unwrap()[1]))
+	leavesParts := failedOperation(err) == "AbortMultipartUpload" && errors.As(err, &both)
+	if leavesParts {
+		err = both.Unwrap()[1]
+	}
+
+	// If the answer to the completion was lost, the retry finds no upload any more. The object then shows the result.
+	if failedOperation(err) == "CompleteMultipartUpload" {
+		if objects, listErr := c.List(ctx, path.Dir(name)); listErr == nil && objects[path.Base(name)] == body.bytes {
+			return nil
+		}
+	}
+
+	if leavesParts {
+		return fmt.Errorf("%w. Parts of the upload may remain in the bucket", c.explain(err))
 	}
 	return c.explain(err)
+}
+
+// failedOperation returns the name of the request that has caused an error, or "".
+func failedOperation(err error) string {
+	if operation, ok := errors.AsType[*smithy.OperationError](err); ok {
+		return operation.OperationName
+	}
+	return ""
+}
+
+type countingReader struct {
+	source io.Reader
+	bytes  int64
+}
+
+func (r *countingReader) Read(p []byte) (int, error) {
+	n, err := r.source.Read(p)
+	r.bytes += int64(n)
+	return n, err
 }
 
 // smallestMiB is the least size of a part.
