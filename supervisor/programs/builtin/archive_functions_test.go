@@ -48,3 +48,14 @@ func TestPostgresDropsWALOnlyToSaveTheDisk(t *testing.T) {
 		}
 	}
 }
+
+// The reader of the pipe takes nothing until the writer has finished, like an upload during an outage.
+func TestAWaitingUploadDoesNotHoldUpMariaDBsBackup(t *testing.T) {
+	t.Parallel()
+	const code = `. scripts/rclone-archive.sh; . scripts/mariadb-archive.sh; work=$PGDATA part_bytes=65536; : >"$work/backup.log"
+		stat() { echo $((3 << 30)); }
+		{ head -c 2000000 /dev/zero; : >"$work/copied"; } | buffer_stream | { retry 15 test -e "$work/copied" || echo held up; wc -c; }`
+	if got := callArchive(t, code, ""); got != "2000000" {
+		t.Errorf("got %q, want all 2000000 bytes without a wait", got)
+	}
+}

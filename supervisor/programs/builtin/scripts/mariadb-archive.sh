@@ -45,18 +45,24 @@ identify() {
   series=$(ask_server "SELECT SUBSTRING_INDEX(@@version, '.', 2)")
 }
 
-# split_stream turns standard input into numbered files. It normally stays a few parts ahead of the upload. Once the backup
-# blocks statements, it gets up to 1 GiB ahead, so that a slow or unreachable repository does not prolong the lock.
+# must_not_wait SECONDS succeeds if the backup should continue without the upload, for which it has waited that long. A wait
+# prolongs the backup's lock. It also stops the copy of the redo log, which the server then overwrites.
+must_not_wait() {
+  local patience=3 room=$((2 << 30))
+  matches 'BACKUP STAGE BLOCK_' "$work/backup.log" || (($1 >= patience && $(stat -f -c '%a * %S' "$work") > room))
+}
+
+# split_stream turns standard input into numbered files. It stays a few parts ahead of the upload, or up to 1 GiB if it must not wait.
 split_stream() {
-  local n=0 ahead=4
+  local n=0 ahead=4 since
   while true; do
     dd "of=$work/part" bs=$part_bytes count=1 iflag=fullblock status=none || return
     [ -s "$work/part" ] || return 0
     mv "$work/part" "$work/part.$n" || return
-    n=$((n + 1))
+    n=$((n + 1)) since=$SECONDS
 
     while [ -e "$work/part.$((n - ahead))" ]; do
-      if ((ahead == 4)) && matches 'BACKUP STAGE BLOCK_' "$work/backup.log"; then ahead=128; else sleep 0.05; fi
+      if ((ahead == 4)) && must_not_wait $((SECONDS - since)); then ahead=128; else sleep 0.05; fi
     done
   done
 }
@@ -103,6 +109,8 @@ take_backup() {
   if has '[1-9][0-9]*' "${statuses[@]}"; then
     tail -n 20 "$work/backup.log" >&2
     [ "${statuses[-1]}" = 0 ] || die "cannot buffer the backup on node $SUP_NODE. Check the free space in supd's directory"
+    ! matches 'Was only able to copy log' "$work/backup.log" ||
+      die "the server overwrote its redo log before the backup had copied it. Check the repository's speed, or raise innodb_log_file_size"
     die "mariadb-backup has failed: $(first_error "$work/backup.log")"
   fi
   describe "size=$(<"$work/size")"
