@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -184,12 +185,13 @@ func (p *planner) heal(w *setPlan, r *state.Replication, primary, m *state.Membe
 	}
 }
 
-// stuck reports whether a replica has not streamed for too long, while the primary can commit without it.
+// stuck reports whether a replica has not streamed for too long. While commits wait for a replica, perhaps for this one, that
+// holds only if its server keeps crashing.
 func (p *planner) stuck(w *setPlan, r *state.Replication, primary, m *state.Member) bool {
 	if r.Streams(m) || m.Ready() {
 		return false
 	}
-	if r.Protection != state.Async && !slices.ContainsFunc(w.members, r.Streams) { // commits wait for a replica, perhaps for this one
+	if r.Protection != state.Async && !slices.ContainsFunc(w.members, r.Streams) && !m.Seen.Crashing {
 		return false
 	}
 
@@ -216,19 +218,31 @@ func startingUp(m *state.Member) bool {
 
 // whyNoRebuild returns why a member is not rebuilt automatically, or "". A directory that an earlier rebuild has left
 // behind prevents the next one, so that a fault that repeats cannot fill the disk. A major upgrade needs one more rebuild.
+//
+// No limit applies while commits wait for a replica, because the outage would last until a person acts. The copy itself keeps the
+// disk's reserve. Each old volume only delays the next rebuild, in case a fault repeats immediately.
 func (p *planner) whyNoRebuild(w *setPlan, m *state.Member) string {
 	_, why := p.moveTarget(w, m, state.Move{To: m.Node, Rebuild: true})
-	if last := m.LastMove; last != nil && last.Move.Rebuild && !w.set.Upgrade.Follows(last.At) {
-		if last.Cancelled {
-			why = "its last rebuild was cancelled"
-		}
-		for vol := range p.view.SetVolumes(m.Namespace, m.Set) {
-			if vol.Ordinal == m.Ordinal && vol.Phase == spec.VolumeAbandoned {
-				why = "it was rebuilt before, and its old volume " + vol.Name() + " has not been released"
-			}
+	last := m.LastMove
+	if last == nil || !last.Move.Rebuild || w.set.Upgrade.Follows(last.At) {
+		return why
+	}
+
+	limit, delay := "", repairInterval
+	if last.Cancelled {
+		limit = "its last rebuild was cancelled"
+	}
+	for vol := range p.view.SetVolumes(m.Namespace, m.Set) {
+		if vol.Ordinal == m.Ordinal && vol.Phase == spec.VolumeAbandoned {
+			limit = "it was rebuilt before, and its old volume " + vol.Name() + " has not been released"
+			delay += repairInterval
 		}
 	}
-	return why
+
+	if commitsWait := p.assess(w.set).Writes.Cause == state.CauseReplicas; commitsWait && p.reached(last.At.Add(delay)) {
+		return why
+	}
+	return cmp.Or(limit, why)
 }
 
 // rebuild gives a member empty volumes.

@@ -65,6 +65,8 @@ type database struct {
 	// hangs concerns the whole server. The commands run without a manager that hangs, but test no peer then.
 	hangs, senderHangs, receiverHangs, managerHangs bool
 	progressedAt                                    time.Time
+	// locked means that a session of an application blocks all commits.
+	locked bool
 }
 
 func (db *database) applied() int {
@@ -133,7 +135,7 @@ func (w *world) sourceOf(h *host) *database {
 
 func (w *world) write(h *host) {
 	db := h.database()
-	if !h.commits() || !db.writable || db.recovering {
+	if !h.commits() || !db.writable || db.recovering || db.locked {
 		return
 	}
 	w.writes++

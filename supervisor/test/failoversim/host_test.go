@@ -236,7 +236,7 @@ func (w *world) prepare(h *host, s *slot, p reconcile.Part) {
 		w.disks[vol.UID] = &disk{}
 	}
 	s.disk = w.disks[vol.UID]
-	if s.disk.failsStart != "" {
+	if isRefusedFirst := s.disk.broken && p.Duty.Standing == state.MustRejoin; s.disk.failsStart != "" && !isRefusedFirst {
 		return
 	}
 	if p.Duty.Standing == state.MustRejoin {
