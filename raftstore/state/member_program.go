@@ -45,6 +45,9 @@ const LargestNotice = "largest"
 // LibrariesNotice lists the libraries that a member's databases use, and that its host lacks.
 const LibrariesNotice = "libraries-missing"
 
+// TablesNotice lists some of the primary's databases and tables that a replica lacks at the same position.
+const TablesNotice = "tables-missing"
+
 // LibrariesBehind returns the missing libraries of m that other does not miss. A library that all hosts lack makes no member worse.
 func (m *Member) LibrariesBehind(other *Member) []string {
 	theirs := other.missingLibraries()
@@ -52,12 +55,20 @@ func (m *Member) LibrariesBehind(other *Member) []string {
 }
 
 func (m *Member) missingLibraries() []string {
-	for word, detail := range m.Notices().All() {
-		if word == LibrariesNotice {
-			return strings.Split(detail, ", ")
-		}
+	if detail := m.Notices().Detail(LibrariesNotice); detail != "" {
+		return strings.Split(detail, ", ")
 	}
 	return nil
+}
+
+// Detail returns the detail of a notice, or "".
+func (l NoticeList) Detail(word string) string {
+	for listed, detail := range l.All() {
+		if listed == word {
+			return detail
+		}
+	}
+	return ""
 }
 
 // All returns the words and their details.

@@ -95,6 +95,13 @@ var notices = map[string]notice{
 		message: "the databases use libraries that are not installed",
 		next:    "install the packages of those extensions or plugins on each of those nodes. Until then, a change of primary prefers other members",
 	},
+	state.TablesNotice: {
+		reason: "TablesMissing",
+		verb:   verb{"lacks tables that the primary has", "lack tables that the primary has"},
+		message: "a session has created databases or tables without the binary log, as myloader does by default. " +
+			"After a change of primary, applications would not find them. They include",
+		next: "rebuild each of those replicas, one at a time and before the primary changes. Import with the binary log on in the future",
+	},
 	"snapshot-failed": {
 		reason:  "SnapshotNotSaved",
 		verb:    verb{"cannot save its snapshot", "cannot save their snapshots"},
@@ -127,6 +134,9 @@ func (t *setTracer) addNotices(m *state.Member) {
 			if detail != "" {
 				p.Message += ": " + detail
 			}
+			if word == state.TablesNotice {
+				p.offer(t.command("rebuild " + m.Name()))
+			}
 			if n.inspect == "" {
 				p.offer(t.command("describe member " + m.Name()))
 				return
@@ -140,10 +150,8 @@ func (t *setTracer) addNotices(m *state.Member) {
 func missingLibraries(members []*state.Member) string {
 	var clauses []string
 	for _, m := range members {
-		for word, detail := range m.Notices().All() {
-			if word == state.LibrariesNotice {
-				clauses = append(clauses, "node "+m.Node+" lacks "+detail)
-			}
+		if detail := m.Notices().Detail(state.LibrariesNotice); detail != "" {
+			clauses = append(clauses, "node "+m.Node+" lacks "+detail)
 		}
 	}
 	return strings.Join(clauses, "; ")

@@ -75,10 +75,8 @@ func (l *problemList) nameLargestPart(p *problem, vol *state.Volume) {
 	if m == nil {
 		return
 	}
-	for word, part := range m.Notices().All() {
-		if word == state.LargestNotice {
-			p.Message += ". The largest part of the data directory of " + m.Name() + " is " + part
-		}
+	if part := m.Notices().Detail(state.LargestNotice); part != "" {
+		p.Message += ". The largest part of the data directory of " + m.Name() + " is " + part
 	}
 }
 

@@ -156,7 +156,7 @@ func lagUnit(s *state.Set) string {
 	return mainProgram(s).Facts().LagUnit
 }
 
-// SuccessorWarnings warns of the replication slots that a change of a set's primary could lose, of the replicas that lack libraries,
+// SuccessorWarnings warns of the replication slots that a change of a set's primary could lose, of the replicas that lack libraries or tables,
 // and of the members that could not follow another.
 func SuccessorWarnings(v *state.View, ns, name string) []string {
 	primary := v.PrimaryOf(v.Set(ns, name))
@@ -169,6 +169,10 @@ func SuccessorWarnings(v *state.View, ns, name string) []string {
 		if missing := m.LibrariesBehind(primary); len(missing) > 0 {
 			warnings = append(warnings, fmt.Sprintf("node %s lacks %s, so statements that need those libraries fail if %s becomes the primary",
 				m.Node, human.List(missing), m.Name()))
+		}
+		if tables := m.Notices().Detail(state.TablesNotice); tables != "" && m != primary {
+			warnings = append(warnings, fmt.Sprintf("%s lacks databases or tables of the primary (%s), so applications would not find them after its promotion. "+
+				"To copy them first, run: supctl rebuild %s", m.Name(), tables, spec.WithNamespace(m.Name(), ns)))
 		}
 
 		word := m.Report().Status.Findings.Notice

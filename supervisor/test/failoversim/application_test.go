@@ -3,10 +3,13 @@ package failoversim
 import (
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/waittest"
 )
@@ -26,6 +29,17 @@ var incidents = map[string]func(*testing.T, *world){
 			db.failsStart, db.broken = spec.ReasonCrashLoop, true
 			w.powerOff(w.hostOf(ordinal))
 			w.hostOf(ordinal).off = false
+		}
+	},
+	"a write without the binary log": func(t *testing.T, w *world) {
+		t.Helper()
+		for ordinal, db := range w.replicas() {
+			db.notices = state.TablesNotice + " app.invoices\n"
+			w.watchVerdict(15 * time.Second)
+			if w.hostOf(ordinal).database() != db {
+				w.violate("a replica was restarted, only because it lacks a table")
+			}
+			w.wantEntry(t, api.SeverityWarning, "app.invoices", "supctl rebuild db-")
 		}
 	},
 	"a full pool": func(_ *testing.T, w *world) {
@@ -113,4 +127,20 @@ func TestWalksWithIncidents(t *testing.T) {
 func TestWalksWithIncidentsFindMutations(t *testing.T) {
 	t.Parallel()
 	wantNoticed(t, hideLocks, 10, incidentWalk)
+}
+
+func TestMissingTablesAreNamedBeforeAChangeOfPrimaryButDelayNone(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	incidents["a write without the binary log"](t, w)
+
+	warnings := strings.Join(explain.Reading{View: w.view(), Now: w.now}.DrainWarnings("n0"), "\n")
+	for _, want := range []string{"app.invoices", "supctl rebuild db-1", "supctl rebuild db-2"} {
+		if !strings.Contains(warnings, want) {
+			t.Errorf("got the warnings %q for a drain, want %q", warnings, want)
+		}
+	}
+
+	w.powerOff(w.hostOf(0))
+	w.wantSuccessor(t, 1)
 }

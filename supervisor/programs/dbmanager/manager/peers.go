@@ -66,9 +66,9 @@ func (c *Call) TestPeer(ctx context.Context, peer Peer, position int64, test fun
 	w.isUsed = true
 
 	now := boottime.Now()
-	passed, _ := w.test.result()
+	passed, _ := w.test.Result()
 	if w.needsTest(position, passed, now) {
-		w.test.start(ctx, testLimit, test)
+		w.test.Start(ctx, testLimit, test)
 	}
 	c.ReportPeer(peer, !w.isStalled(now))
 }
@@ -78,7 +78,7 @@ type peerWatch struct {
 	position int64
 	// unprovenSince is when the first test since the last progress began, or 0.
 	unprovenSince time.Duration
-	test          background[bool]
+	test          Background[bool]
 	// isUsed means that the current status command has asked about the peer.
 	isUsed bool
 }

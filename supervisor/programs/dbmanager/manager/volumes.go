@@ -88,7 +88,7 @@ func (v *volumeChecks) report(ctx context.Context, call *Call) {
 
 // allocation follows the calls of tryAllocation for one directory.
 type allocation struct {
-	attempt background[string]
+	attempt Background[string]
 	began   Timer
 	// lacks is the last result.
 	lacks string
@@ -103,11 +103,11 @@ func (v *volumeChecks) allocate(ctx context.Context, dir string) (lacks string, 
 	}
 	a, now := v.allocations[dir], boottime.Now()
 
-	if result, finished := a.attempt.result(); finished {
+	if result, finished := a.attempt.Result(); finished {
 		a.lacks = result
 	}
 	if !a.attempt.isBusy() && a.began.Due(now, allocationPeriod) {
-		a.attempt.start(ctx, stallLimit, func(context.Context) string { return tryAllocation(dir) })
+		a.attempt.Start(ctx, stallLimit, func(context.Context) string { return tryAllocation(dir) })
 	}
 	return a.lacks, a.attempt.isBusy() && now-a.began.Since >= stallLimit
 }

@@ -27,6 +27,9 @@ const adminAccount = "supd_admin"
 const sessionSettings = `SET NAMES utf8mb4, sql_mode = '', sql_log_bin = 0, autocommit = 1, tx_read_only = 0, sql_safe_updates = 0, sql_big_selects = 1, old_passwords = 0,
   sql_select_limit = 18446744073709551615, max_statement_time = 0, lock_wait_timeout = 2, wait_timeout = 86400, group_concat_max_len = 1048576`
 
+// plainSettings override the user's defaults in a session on another member.
+const plainSettings = "SET NAMES utf8mb4, sql_mode = '', sql_select_limit = ~0, sql_big_selects = 1"
+
 // result is the outcome of one statement. err is the server's error.
 type result struct {
 	rows []row
@@ -253,7 +256,7 @@ func (m *member) queryMember(ctx context.Context, limit time.Duration, host, por
 
 // queryPrimary is queryMember for a list that a replica copies. The user's defaults do not affect the result.
 func (m *member) queryPrimary(ctx context.Context, host, port, query string) ([]row, error) {
-	return m.queryMember(ctx, time.Second, host, port, "SET NAMES utf8mb4, sql_mode = '', sql_select_limit = ~0, sql_big_selects = 1; "+query)
+	return m.queryMember(ctx, time.Second, host, port, plainSettings+"; "+query)
 }
 
 // printColumns is the command with which the scripts query the server. It runs the statements on standard input until one fails,

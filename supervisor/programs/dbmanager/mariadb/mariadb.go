@@ -72,6 +72,7 @@ type driver struct {
 	disk    manager.Disk
 	// silence belongs to the status command. It is not saved, because each heartbeat changes it.
 	silence manager.Timer
+	tables  tableCheck
 }
 
 // member is one command's view of the member.
@@ -143,6 +144,9 @@ func setMark(call *manager.Call, name string) error {
 	}
 	return manager.Mark(filepath.Join(data, name))
 }
+
+// filteredFile is in the run directory if the configuration has replication filters.
+const filteredFile = "filtered"
 
 // synchronousFile is in the run directory of a primary, and has 1 if its commits wait for a replica.
 const synchronousFile = "synchronous"

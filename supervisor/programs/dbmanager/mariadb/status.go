@@ -92,6 +92,7 @@ func (m *member) status(ctx context.Context) error {
 	m.Tolerate(m.admit(ctx, time.Second/2), "the next check tries again")
 	m.Tolerate(m.checkEvents(ctx, role, l, variables), "cannot check the scheduled events")
 	m.Tolerate(m.checkPlugins(ctx, role, l), "cannot copy the primary's plugins")
+	m.Tolerate(m.checkTables(ctx, role, l), "cannot compare the tables with the primary's")
 
 	var details manager.Report
 	switch role {
@@ -154,7 +155,7 @@ func (m *member) describeServer(ctx context.Context, role manager.Role, l link, 
 
 // findNotice returns the most serious reason for which a replica can differ from its primary.
 func (m *member) findNotice(ctx context.Context, role manager.Role) (string, error) {
-	if manager.Exists(m.Path("filtered")) {
+	if manager.Exists(m.Path(filteredFile)) {
 		return "filters", nil
 	}
 	if role == manager.Primary {

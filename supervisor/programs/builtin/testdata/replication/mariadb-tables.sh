@@ -1,0 +1,51 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # harness.sh shares its variables
+# A replica names the primary's tables that it lacks, and is misled by neither DDL nor lag.
+
+missing() { run "$1" status >/dev/null && touch "$1/opt/supd-program/run/supd-notices" && sed -n 's/^tables-missing //p' "$1/opt/supd-program/run/supd-notices"; }
+is_running() { prints 1 as_root 0 "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE info LIKE '$1%'"; }
+
+# churn creates and drops objects of each kind, until the file calm exists.
+churn() {
+  until [ -e calm ]; do
+    as_root 0 'CREATE DATABASE brief; CREATE TABLE staging (n int); CREATE TABLE staging2 (n int) ENGINE = Aria; CREATE VIEW recent AS SELECT 1; DO SLEEP(0.3);
+      DROP VIEW recent; DROP TABLE staging, staging2; DROP DATABASE brief'
+  done
+}
+
+# names_only TEXT fails the scenario if the replica ever reports other tables.
+names_only() {
+  local got
+  got=$(missing 1)
+  [[ -z $got || $got = "$1" ]] || report_failure "the replica reports $got"
+  [ "$got" = "$1" ]
+}
+
+start_set
+protect 1
+
+step "only the objects that bypassed the binary log are named, during DDL and a long CREATE TABLE ... SELECT"
+as_root 0 'CREATE TABLE slow SELECT SLEEP(900) AS n' 2>/dev/null &
+eventually is_running 'CREATE TABLE slow'
+as_root 0 "SET sql_log_bin = 0; CREATE TABLE invoices (id int PRIMARY KEY); CREATE TABLE \`it's é\` (n int) PARTITION BY HASH (n) PARTITIONS 2"
+churn &
+churner=$!
+eventually names_only "app.invoices, app.it's é"
+reports 1 streaming=true
+lacks 1 broken
+touch calm
+wait $churner
+as_root 0 "KILL QUERY $(as_root 0 "SELECT id FROM information_schema.PROCESSLIST WHERE info LIKE 'CREATE TABLE slow%'")"
+
+step "databases, views and other engines count too, but not a table that the replica has yet to apply"
+as_root 1 'STOP SLAVE; CHANGE MASTER TO master_delay = 8; START SLAVE'
+as_root 0 "SET sql_log_bin = 0; DROP TABLE invoices, \`it's é\`; CREATE DATABASE shop; CREATE TABLE shop.log (n int) ENGINE = MyISAM; CREATE VIEW shop.v AS SELECT 1"
+late=0
+adds_table_and_names() { as_root 0 "CREATE TABLE late$((++late)) (n int); DO SLEEP(1)" && prints "$1" missing 1; }
+eventually adds_table_and_names 'shop, shop.log, shop.v'
+
+step "a promoted replica has nothing to compare"
+run 1 detach
+sync=false
+promote 1
+eventually prints '' missing 1
+[ ! -e failures ] || fail "there was a false alarm"
