@@ -142,7 +142,7 @@ var reasons = []Reason{
 		spec.ReasonNeedsRebuild,
 		lasting,
 		"a member whose data cannot be rewound is rebuilt on empty volumes, and its old volumes are kept",
-		"supd rebuilds the member automatically, unless the volumes from its previous rebuild have not been released",
+		"supd rebuilds the member automatically if the volumes from its previous rebuild have been released, or if commits are waiting for a replica",
 		"supctl rebuild {member}",
 	},
 	{
