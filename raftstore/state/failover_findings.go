@@ -52,6 +52,9 @@ func describeOutsider(finding string) string {
 // NoticeSlotsPending is the notice of a replica that has no usable copy of one of the primary's replication slots yet.
 const NoticeSlotsPending = "slots-pending"
 
+// NoticeLongStatement is the notice of a replica that has been applying one transaction for a second or more.
+const NoticeLongStatement = "long-statement"
+
 // LacksSlots reports whether the promotion of a replica would lose a replication slot that it is still copying.
 func (m *Member) LacksSlots() bool { return m.Report().Status.Findings.Notice == NoticeSlotsPending }
 

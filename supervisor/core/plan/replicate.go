@@ -302,7 +302,8 @@ func (d *disruption) hasSuccessor() *objection {
 		return d.hasBetterSuccessor()
 	}
 
-	why := d.planner.assess(d.setPlan.set).WhyNoSuccessor
+	a := d.planner.assess(d.setPlan.set)
+	why := cmp.Or(a.WhyNoSuccessor, d.setPlan.whyStatementIsAwaited(a))
 	if why == "" {
 		return nil
 	}
@@ -311,6 +312,19 @@ func (d *disruption) hasSuccessor() *objection {
 		why += ". To restart it without a switchover, run: supctl delete member " + spec.WithNamespace(d.member.Name(), d.member.Namespace)
 	}
 	return object(why)
+}
+
+// whyStatementIsAwaited objects to a change of primary during which writes would wait for a long statement. That concerns every
+// replica, because the successor's commits need another one. A replica that is far behind counts only in WhyNoSuccessor, so that
+// a single one cannot hold up a rollout indefinitely.
+func (w *setPlan) whyStatementIsAwaited(a state.Assessment) string {
+	for _, m := range w.members {
+		keepsUp := slices.Contains(a.Streaming, m.Name()) && !slices.Contains(a.Lagging, m.Name())
+		if keepsUp && m.Report().Status.Findings.Notice == state.NoticeLongStatement {
+			return "replica " + m.Name() + " is applying a long statement"
+		}
+	}
+	return ""
 }
 
 // hasBetterSuccessor protects the open sessions of a primary that is not ready, unless a user has requested its stop or restart.

@@ -144,3 +144,38 @@ func TestMissingTablesAreNamedBeforeAChangeOfPrimaryButDelayNone(t *testing.T) {
 	w.powerOff(w.hostOf(0))
 	w.wantSuccessor(t, 1)
 }
+
+func TestAPlannedChangeWaitsForALongStatementWhileThePrimaryServes(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	for _, db := range w.replicas() {
+		db.stall()
+		db.found.Notice = state.NoticeLongStatement
+	}
+	w.wait(t, 2*time.Second)
+	if err := w.request(state.PrimaryRequest{Switchover: true}); err != nil {
+		t.Fatal(err)
+	}
+
+	// The successor's commits would wait for the other replica, which must apply its log before it follows.
+	for ordinal := 1; ordinal <= 2; ordinal++ {
+		if outage := w.watchVerdict(10 * time.Second); outage > 0 || !w.assess().Possible() {
+			t.Fatalf("writes paused for %s, want none, and a possible failover: %s", outage, w.describe())
+		}
+		w.wantPrimary(t, 0)
+		w.wantWait(t, "is applying a long statement")
+		db := w.hostOf(ordinal).database()
+		db.stalled, db.found.Notice = false, ""
+	}
+	w.wantSuccessor(t, 1)
+}
+
+func TestAStatementThatNeverEndsOnOneReplicaOnlyDelaysAPlannedChange(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 4})
+	db := w.hostOf(3).database()
+	db.stall()
+	db.found.Notice = state.NoticeLongStatement
+	w.wait(t, 2*time.Second)
+	w.switchTo(t, 1)
+}

@@ -104,6 +104,14 @@ func (r relay) hasBacklog() bool {
 // isSettled reports whether the server has applied its relay log, or cannot apply any more of it.
 func (r relay) isSettled() bool { return r.link["Slave_SQL_Running"] != "Yes" || !r.hasBacklog() }
 
+// pendingAt returns the position after which the server is applying a transaction, or "" if it is applying none.
+func (r relay) pendingAt() string {
+	if r.isSettled() {
+		return ""
+	}
+	return fmt.Sprint(r.applied)
+}
+
 // mayContinue reports whether the server is applying a backlog, to which the IO thread can append without a change of the link.
 func (r relay) mayContinue() bool {
 	return !r.isSettled() && r.link["Using_Gtid"] == "Slave_Pos" && r.link["SQL_Delay"] == "0"

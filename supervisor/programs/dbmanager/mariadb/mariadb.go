@@ -73,6 +73,9 @@ type driver struct {
 	// silence belongs to the status command. It is not saved, because each heartbeat changes it.
 	silence manager.Timer
 	tables  tableCheck
+	// applying measures how long a replica with a backlog has been at one position, and isApplyingLong is its last result.
+	applying       manager.Timer
+	isApplyingLong bool
 }
 
 // member is one command's view of the member.

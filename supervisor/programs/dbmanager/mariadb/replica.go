@@ -21,6 +21,7 @@ func (m *member) describeReplica(ctx context.Context, l link) (manager.Report, e
 	if err != nil {
 		return nil, err
 	}
+	m.isApplyingLong = m.applying.Lasted(seen.pendingAt(), boottime.Now(), stalledAfter)
 	if isDropped, err := m.dropInitSlave(ctx, seen.link); err != nil || isDropped {
 		return describeFollowing(seen, false), err
 	}

@@ -106,6 +106,12 @@ func (m *member) status(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	notice, err := m.findNotice(ctx, role)
+	if err != nil {
+		return err
+	}
+	report.Add("notice", notice)
 	return m.Publish(append(report, details...))
 }
 
@@ -129,7 +135,7 @@ func (m *member) reportRefusal(ctx context.Context, cause error) error {
 }
 
 // describeServer returns the words that do not depend on the member's role. It restores supd's accounts if the probe was denied.
-func (m *member) describeServer(ctx context.Context, role manager.Role, l link, variables row) (report manager.Report, err error) {
+func (m *member) describeServer(ctx context.Context, role manager.Role, l link, variables row) (manager.Report, error) {
 	denial, err := m.takeDenial()
 	if err != nil {
 		return nil, err
@@ -147,14 +153,14 @@ func (m *member) describeServer(ctx context.Context, role manager.Role, l link, 
 		}
 	}
 
-	notice, err := m.findNotice(ctx, role)
-	report = describeServer(role, l, variables, denial)
-	report.Add("notice", notice)
-	return report, err
+	return describeServer(role, l, variables, denial), nil
 }
 
-// findNotice returns the most serious reason for which a replica can differ from its primary.
+// findNotice returns the most serious reason for which a replica can differ from its primary. It must follow describeReplica.
 func (m *member) findNotice(ctx context.Context, role manager.Role) (string, error) {
+	if role == manager.Replica && m.isApplyingLong {
+		return "long-statement", nil
+	}
 	if manager.Exists(m.Path(filteredFile)) {
 		return "filters", nil
 	}
