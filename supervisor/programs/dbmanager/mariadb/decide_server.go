@@ -36,6 +36,7 @@ const (
 	mustSetPassword        = 1820
 	passwordExpired        = 1862
 	connectionKilled       = 1927
+	cannotConnect          = 2003
 	userBlocked            = 4150
 	accountLocked          = 4151
 )

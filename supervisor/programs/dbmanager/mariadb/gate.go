@@ -31,15 +31,24 @@ type gateState struct {
 	ReadOnly bool `json:"readOnly"`
 }
 
-// tend keeps the session connected, and checks the gate while the status command does not. A closed gate must open without supd.
+// tend keeps the session connected, and checks the gate while the status command does not. A closed gate must open without supd,
+// and a parked link must start.
 func (m *member) tend(ctx context.Context) error {
 	if _, err := m.ask(ctx, "DO 0"); err != nil {
 		return nil // the server is starting or refuses sessions, which the probes report
 	}
-	if role, err := m.Role(); err != nil || role != manager.Primary {
+	role, err := m.Role()
+	if role == manager.Replica && m.server.ParkedAt != 0 {
+		l, err := m.readLink(ctx)
+		if err == nil {
+			_, err = m.unparkLink(ctx, l)
+		}
 		return err
 	}
-	_, _, err := m.checkGate(ctx)
+	if err != nil || role != manager.Primary {
+		return err
+	}
+	_, _, err = m.checkGate(ctx)
 	return errors.Join(err, m.retireClosedLog(ctx))
 }
 

@@ -42,6 +42,9 @@ type serverState struct {
 	Verified  verifiedLog `json:"verified"`
 	Deleted   deletedLog  `json:"deletedLog"`
 
+	// ParkedAt is when parkLink stopped the IO thread, or 0.
+	ParkedAt time.Duration `json:"parkedAt"`
+
 	Gate      gateState     `json:"gate"`
 	Outsiders manager.Timer `json:"outsiders"`
 	// MaxConnections is the user's value while supd has raised it, or 0.

@@ -35,6 +35,7 @@ func (m *member) describeReplica(ctx context.Context, l link) (manager.Report, e
 		broken = "primary-log-reset"
 	}
 	if broken != "" {
+		m.server.ParkedAt = 0
 		if err := m.run(ctx, "STOP SLAVE IO_THREAD"); err != nil { // the replica must not acknowledge what it cannot apply
 			return nil, err
 		}
@@ -42,7 +43,11 @@ func (m *member) describeReplica(ctx context.Context, l link) (manager.Report, e
 		return describeBroken(broken, m.server.Received), err
 	}
 
-	if m.server.Stopped.Held(seen.link.isStopped(), boottime.Now(), stopPatience) {
+	wasParked, err := m.unparkLink(ctx, seen.link)
+	if err != nil {
+		return nil, err
+	}
+	if m.server.Stopped.Held(seen.link.isStopped() && !wasParked, boottime.Now(), stopPatience) {
 		if err := m.resume(ctx, seen.link); err != nil {
 			return nil, err
 		}
@@ -52,10 +57,18 @@ func (m *member) describeReplica(ctx context.Context, l link) (manager.Report, e
 	}
 
 	streaming, err := m.receives(ctx, seen.link)
+	if err != nil {
+		return nil, err
+	}
+	if err := m.parkLink(ctx, seen.link); err != nil {
+		return nil, err
+	}
+
+	streaming = streaming && m.server.ParkedAt == 0
 	if streaming {
 		m.testSilentPrimary(ctx, seen.link)
 	}
-	return describeFollowing(seen, streaming), err
+	return describeFollowing(seen, streaming), nil
 }
 
 // dropInitSlave gives a failed SQL thread another try without init_slave, which would break the replica again after each rejoin.
