@@ -24,12 +24,14 @@ const (
 // plannedPause is how long a start or a planned change of primary may interrupt writes before that counts as an outage.
 const plannedPause = 10 * time.Second
 
+const endScript = "To end the script, run SCRIPT KILL or FUNCTION KILL. Redis refuses both once a script has written, so replace such a primary with supctl failover"
+
 // blockedAdvice says what ends each known cause of blocked writes.
 var blockedAdvice = map[string]string{
 	state.CauseReplicas: "commits continue when a replica is streaming. To let the primary commit alone, set failover.synchronous to Preferred. " +
 		"supd then discards any data that only the replicas have",
 	state.CauseDemoted: "writes continue when the set has a working primary again",
-	state.RefusingBusy: "writes continue when the script ends. To end it, run SCRIPT KILL or FUNCTION KILL",
+	state.RefusingBusy: "writes continue when the script ends. " + endScript,
 	"read-only":        "writes continue when you make the server writable again",
 	"lock":             "writes continue when the session that holds the lock releases it or ends",
 	state.CauseDisk:    "writes continue when the primary's disk has free space and works",
@@ -37,8 +39,9 @@ var blockedAdvice = map[string]string{
 	"persistence":      "writes continue when the server can save its data. Check the free space on its disk",
 }
 
-// The words of Findings.Refusing for a server that denies access to supd, and for one whose error has no word of its own.
+// The words of Findings.Refusing for a server that is full, that denies access to supd, and whose error has no word of its own.
 const (
+	refusesWhenFull  = "connections"
 	refusesLogin     = "password"
 	refusesWithError = "error"
 )
@@ -213,11 +216,17 @@ func (t *setTracer) addFindings(m *state.Member, a state.Assessment) {
 	} else if found.Refusing == state.RefusingBusy {
 		add(reasonSessionsRefused, api.SeverityError, "refuses new sessions (busy)",
 			"the server is running a script, and answers no other command until the script ends",
-			"supd does not restart or replace a busy server. Wait for the script, or end it with SCRIPT KILL or FUNCTION KILL")
+			"supd does not restart or replace a busy server. "+endScript)
 	} else if found.Refusing != "" {
 		p := add(reasonSessionsRefused, api.SeverityError, "refuses new sessions ("+found.Refusing+")",
 			"the server is running, and sessions that are already open may still work",
 			"supd does not restart or replace a server that refuses sessions. Close unused connections, or correct the login settings")
+		if login := mainProgram(t.set).Facts().FullLogin; login != "" && found.Refusing == refusesWhenFull {
+			p.Remedies = append(p.Remedies, api.Remedy{
+				Command: t.command("exec -it "+m.Name()) + " -- sh -c '" + login + "'",
+				Effect:  "logs in as the administrator, although the server is full",
+			})
+		}
 		if isPrimary && strings.HasPrefix(found.Refusing, refusesWithError) && t.onlyPrimaryRefuses(a) {
 			p.Next = "the replicas accept sessions, so the primary's files may be damaged. If you cannot correct the error, fail over to a replica"
 			t.offerFailover(p, a)

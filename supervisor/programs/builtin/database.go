@@ -28,7 +28,9 @@ type Facts struct {
 	LagUnit string
 	// OwnAccount names the account with which supd logs in.
 	OwnAccount string
-	Isolation  Isolation
+	// FullLogin is a shell command that logs an administrator in to a member of a set with failover that has no connection left, or "".
+	FullLogin string
+	Isolation Isolation
 }
 
 // Isolation is how a restored copy of a database is kept from acting like the original.
@@ -47,6 +49,12 @@ const (
 	CopyPortTemplate = "${port." + CopyPort + "}"
 )
 
+// A WAL sender can run SQL, and does not count toward max_connections. MariaDB has no such login, but the manager's session is open.
+const (
+	postgresFullLogin = `psql -U "${POSTGRES_USER:-postgres}" "dbname=postgres replication=database"`
+	mariadbFullLogin  = `echo "SET GLOBAL max_connections = @@max_connections + 10" | /opt/supd-program/lib/supd-db mariadb query /opt/supd-program/run && mariadb`
+)
+
 var postgresDatabase = &database{
 	port: spec.Port{Name: "postgres", Port: 5432}, checkpoints: true, hasBuffers: true,
 	replicationFiles: []string{"postgres-replication.sh", "postgres-logical.sh"},
@@ -55,7 +63,7 @@ var postgresDatabase = &database{
 		{Field: failoverField, Software: "PostgreSQL", Version: "15", PreventsStart: true},
 		{Field: archiveField, Software: "pgBackRest", Version: "2.39", Tool: "pgbackrest"}, // for file bundles
 	},
-	Facts: Facts{LagUnit: spec.LagBytes, OwnAccount: "the superuser or the role supd_local", Isolation: Isolation{
+	Facts: Facts{LagUnit: spec.LagBytes, OwnAccount: "the superuser or the role supd_local", FullLogin: postgresFullLogin, Isolation: Isolation{
 		Servers: []string{"postgres"}, PortVariable: "PGPORT",
 		Args: []string{
 			"-c", "port=" + CopyPortTemplate, "-c", "max_logical_replication_workers=0", "-c", "cron.launch_active_jobs=off",
@@ -72,7 +80,7 @@ var mariadbDatabase = &database{
 		{Field: failoverField, Software: "MariaDB", Version: "10.11"}, // for copies of system-versioned tables
 		{Field: tlsField, Software: "MariaDB", Version: "10.5.2"},     // for require_secure_transport
 	},
-	Facts: Facts{LagUnit: spec.LagTransactions, OwnAccount: "the account supd_admin", Isolation: Isolation{
+	Facts: Facts{LagUnit: spec.LagTransactions, OwnAccount: "the account supd_admin", FullLogin: mariadbFullLogin, Isolation: Isolation{
 		Servers: []string{"mariadbd", "mysqld"}, PortVariable: "MYSQL_TCP_PORT",
 		Args: []string{"--port=" + CopyPortTemplate, "--skip-slave-start", "--event-scheduler=OFF", "--loose-wsrep-on=OFF"},
 	}},

@@ -316,7 +316,7 @@ func TestALongScriptIsNotBlamedOnTheReplicas(t *testing.T) {
 	w.hostOf(0).database().found.Refusing = "busy"
 	w.hostOf(1).database().source, w.hostOf(2).database().source = "", ""
 	w.waitLong(t, 15*time.Second)
-	w.wantEntry(t, api.SeverityCritical, "db cannot commit", "BUSY", "SCRIPT KILL")
+	w.wantEntry(t, api.SeverityCritical, "db cannot commit", "BUSY", "SCRIPT KILL", "supctl failover")
 }
 
 func TestAToleratedOutsideReplicaLeavesFailoverPossible(t *testing.T) {

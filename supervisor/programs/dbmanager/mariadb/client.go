@@ -23,6 +23,9 @@ import (
 // adminAccount is the local account with which the commands log in, so they do not depend on root's password.
 const adminAccount = "supd_admin"
 
+// archiveAccount takes the backups of a set with an archive.
+const archiveAccount = "supd_archive"
+
 // sessionSettings override the user's defaults, and keep supd's statements out of the binary log.
 const sessionSettings = `SET NAMES utf8mb4, sql_mode = '', sql_log_bin = 0, autocommit = 1, tx_read_only = 0, sql_safe_updates = 0, sql_big_selects = 1, old_passwords = 0,
   sql_select_limit = 18446744073709551615, max_statement_time = 0, lock_wait_timeout = 2, wait_timeout = 86400, group_concat_max_len = 1048576`

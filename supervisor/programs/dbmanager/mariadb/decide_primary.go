@@ -60,7 +60,7 @@ func parseSessions(rows []row, admitted []string) (s sessions) {
 				s.waitingCommit = session["query_id"]
 			}
 		case state == awaitsLock:
-			s.awaitsLock = s.awaitsLock || session["user"] != adminAccount
+			s.awaitsLock = s.awaitsLock || (session["user"] != adminAccount && session["user"] != archiveAccount) // a backup waits for tables too
 		case state == awaitsSpace:
 			s.awaitsSpace = s.awaitsSpace || !session.is("is_select")
 		}
@@ -186,18 +186,33 @@ func hasAppliedQuery(gtids string) string {
 	return "SELECT " + condition + " AS has_all"
 }
 
-// connectionLimit returns the new value of max_connections, or 0 to keep it. Clients whose commits wait for a replica would never
-// release their connections, and only clients with root's privileges can take the last one. original is the user's value while supd has
-// raised it, and otherwise 0.
-func connectionLimit(allowed, connected, original int64, needsReplica bool) (limit, newOriginal int64) {
+// crowding describes the connections of a server, which admits one administrator beyond max_connections.
+type crowding struct {
+	allowed, connected int64
+	// original is the user's max_connections while supd has raised it, and otherwise 0.
+	original int64
+	// needsReplica means that commits wait for a replica, and none is connected.
+	needsReplica bool
+	// supdIsLast means that one of supd's permanent sessions has the administrator's place.
+	supdIsLast bool
+}
+
+// limit returns the new value of max_connections, or 0 to keep it. Clients whose commits wait for a replica would never release
+// their connections. The user's value returns only when the sessions fit, because the administrator would be locked out otherwise.
+func (c crowding) limit() (limit, newOriginal int64) {
 	const step, most = 4, 64
-	switch own := cmp.Or(original, allowed); {
-	case !needsReplica:
-		return original, 0
-	case connected > allowed && allowed < own+most:
-		return connected + step, own
+	own := cmp.Or(c.original, c.allowed)
+	mayRise := c.connected > c.allowed && c.allowed < own+most
+
+	switch {
+	case mayRise && c.needsReplica:
+		return c.connected + step, own
+	case mayRise && c.supdIsLast:
+		return c.connected, own
+	case !c.needsReplica && c.connected < own:
+		return c.original, 0
 	}
-	return 0, original
+	return 0, c.original
 }
 
 // hasTimedOut reports whether commits have stopped waiting for a replica although they should.

@@ -263,7 +263,8 @@ func TestUnreachableReplicasAreFoundInTheKernelsTable(t *testing.T) {
 		columns(member + "id=10 host=b:17"), columns(member + "id=9 host=a:16"), columns(member + "id=11 host=c:18"),
 		columns("command=Binlog~Dump user=report id=12 host=x:19"),
 		columns("state=Waiting~for~semi-sync~ACK~from~slave query_id=100"), columns("state=Waiting~for~semi-sync~ACK query_id=99"),
-		columns("state=Waiting~for~backup~lock user=supd_admin"), columns("state=Waiting~for~someone~to~free~space is_select=0"),
+		columns("state=Waiting~for~backup~lock user=supd_admin"), columns("state=Waiting~for~backup~lock user=supd_archive"),
+		columns("state=Waiting~for~someone~to~free~space is_select=0"),
 	}, []string{manager.Account})
 	expect(t, "sessions", fmt.Sprint(active.waitingCommit, " ", active.awaitsLock, active.awaitsSpace), "99 false true")
 
@@ -295,13 +296,22 @@ func TestOnlyAReplicaWithEveryTransactionReleasesACommit(t *testing.T) {
 	expect(t, "query", hasAppliedQuery("0-1-7,1-1-2"), want)
 }
 
-func TestMaxConnectionsRisesWhileAReplicaCannotConnect(t *testing.T) {
+func TestMaxConnectionsRisesWhileAReplicaOrAnAdministratorCannotConnect(t *testing.T) {
 	t.Parallel()
-	expect(t, "room left", fmt.Sprint(connectionLimit(10, 10, 0, true)), "0 0")
-	expect(t, "last connection taken", fmt.Sprint(connectionLimit(10, 11, 0, true)), "15 10")
-	expect(t, "at the most", fmt.Sprint(connectionLimit(74, 75, 10, true)), "0 10")
-	expect(t, "replica has connected", fmt.Sprint(connectionLimit(15, 16, 10, false)), "10 0")
-	expect(t, "never raised", fmt.Sprint(connectionLimit(10, 11, 0, false)), "0 0")
+	for name, c := range map[string]struct {
+		crowding
+		want string
+	}{
+		"room left":                     {crowding{allowed: 10, connected: 10, needsReplica: true}, "0 0"},
+		"last connection taken":         {crowding{allowed: 10, connected: 11, needsReplica: true}, "15 10"},
+		"at the most":                   {crowding{allowed: 74, connected: 75, original: 10, needsReplica: true}, "0 10"},
+		"a replica has the last place":  {crowding{allowed: 15, connected: 16, original: 10, supdIsLast: true}, "16 10"},
+		"the sessions do not fit yet":   {crowding{allowed: 16, connected: 12, original: 10}, "0 10"},
+		"the sessions fit again":        {crowding{allowed: 16, connected: 9, original: 10}, "10 0"},
+		"an administrator is logged in": {crowding{allowed: 10, connected: 11}, "0 0"},
+	} {
+		expect(t, name, fmt.Sprint(c.limit()), c.want)
+	}
 }
 
 func TestAPrimarySaysWhyItCannotCommit(t *testing.T) {

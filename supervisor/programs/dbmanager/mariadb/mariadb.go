@@ -47,8 +47,9 @@ type serverState struct {
 
 	Gate      gateState     `json:"gate"`
 	Outsiders manager.Timer `json:"outsiders"`
-	// MaxConnections is the user's value while supd has raised it, or 0.
-	MaxConnections int64 `json:"maxConnections"`
+	// MaxConnections is the user's value while supd has raised it to RaisedConnections, or 0.
+	MaxConnections    int64 `json:"maxConnections"`
+	RaisedConnections int64 `json:"raisedConnections"`
 
 	// Admitted lists the accounts that admit has last left able to replicate.
 	Admitted []string `json:"admitted"`

@@ -1,6 +1,7 @@
 package mariadb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -171,25 +172,28 @@ func (m *member) helpCommits(ctx context.Context, waitingCommit string, replicas
 	return replicas, nil
 }
 
-// makeRoom raises max_connections while commits wait for a replica that cannot connect, and restores it afterward.
+// makeRoom raises max_connections on a full primary, for a replica that commits wait for, and for an administrator.
 func (m *member) makeRoom(ctx context.Context, variables row, needsReplica bool) error {
-	allowed := variables.number("max_connections")
-	limit, original := connectionLimit(allowed, variables.number("threads_connected"), m.server.MaxConnections, needsReplica)
-	if limit == 0 {
-		return nil
+	c := crowding{allowed: variables.number("max_connections"), connected: variables.number("threads_connected"), needsReplica: needsReplica}
+	if c.allowed == m.server.RaisedConnections { // otherwise, the user has chosen a new value
+		c.original = m.server.MaxConnections
+	}
+	if c.connected > c.allowed { // no session can follow the one that has the last place
+		newest, err := m.query(ctx, "SELECT command = '"+dumpCommand+"' OR id = CONNECTION_ID() AS is_own FROM information_schema.PROCESSLIST ORDER BY id DESC LIMIT 1")
+		if err != nil {
+			return err
+		}
+		c.supdIsLast = newest.is("is_own")
 	}
 
-	if original != 0 {
-		m.Say("raising max_connections until a replica has connected")
-		m.server.MaxConnections = original
-		if err := m.Save(); err != nil {
+	limit, original := c.limit()
+	if limit != 0 {
+		m.Say("setting max_connections to %d, so that supd's replicas and an administrator can connect", limit)
+		if err := m.run(ctx, fmt.Sprint("SET GLOBAL max_connections = ", limit)); err != nil {
 			return err
 		}
 	}
-	if err := m.run(ctx, fmt.Sprint("SET GLOBAL max_connections = ", limit)); err != nil {
-		return err
-	}
-	m.server.MaxConnections = original
+	m.server.MaxConnections, m.server.RaisedConnections = original, cmp.Or(limit, c.allowed)
 	return nil
 }
 

@@ -85,6 +85,19 @@ eventually reports 0 replicas=1
 has_session() { prints 1 as_root 0 "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE user = 'supd_admin'"; }
 eventually has_session
 
+step "a replica leaves the administrator's connection free, and the user's limit returns"
+run 1 detach
+as_root 0 'KILL USER supd_replication_1; SET GLOBAL max_connections = 10'
+pool_is_full() { limit=900 client 0 'DO SLEEP(900)' &>/dev/null & fails client 0 'DO 0' && as_root 0 'DO 0'; }
+has_pool() { pool_is_full && prints 11 as_root 0 'SELECT COUNT(*) FROM information_schema.PROCESSLIST'; }
+eventually has_pool
+follow 1
+admits_root() { run 0 status && as_root 0 'DO 0'; }
+eventually admits_root
+as_root 0 'KILL USER app'
+has_own_limit() { run 0 status && prints 10 as_root 0 'SELECT @@max_connections'; }
+eventually has_own_limit
+
 step "a replica connects to a primary whose connections root has used up"
 run 1 detach
 as_root 0 'KILL USER supd_replication_1'
