@@ -38,6 +38,7 @@ func writeSteps(t *testing.T, dir string) {
 	for _, guide := range []string{
 		"guides/high-availability.md", "guides/own-database.md", "guides/tls.md", "runbooks/dropped-table.md", "runbooks/earlier-time.md",
 		"guides/archives.md", "runbooks/all-hosts-lost.md", "guides/alerts.md", "guides/configure-database.md", "guides/leave-supd.md",
+		"guides/import.md",
 	} {
 		writeBlocks(t, "../../../configs/docs/"+guide, filepath.Join(dir, strings.TrimSuffix(filepath.Base(guide), ".md")))
 	}
