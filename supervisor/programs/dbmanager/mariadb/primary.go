@@ -188,7 +188,7 @@ func (m *member) makeRoom(ctx context.Context, variables row, needsReplica bool)
 
 	limit, original := c.limit()
 	if limit != 0 {
-		m.Say("setting max_connections to %d, so that supd's replicas and an administrator can connect", limit)
+		m.Say("setting max_connections to %d. It is raised only while replicas or an administrator need room", limit)
 		if err := m.run(ctx, fmt.Sprint("SET GLOBAL max_connections = ", limit)); err != nil {
 			return err
 		}
