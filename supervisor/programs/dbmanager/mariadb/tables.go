@@ -70,6 +70,8 @@ func (m *member) checkTables(ctx context.Context, role manager.Role, l link) err
 		return publish(nil)
 	case role == manager.Primary:
 		return nil
+	case finished && result.err != nil && !l.isStreaming(): // the loss of the primary has interrupted the comparison
+		return nil
 	case finished:
 		check.due = now + max(tablesInterval, tablesRest*result.cost)
 		if result.err != nil {

@@ -68,7 +68,7 @@ quietly() { (become "$1" program-replication "$2") &>>"$top/$1/log"; }
 reports() { run "$1" status | grep -w "$2"; }
 position() {
   eventually reports "$1" position
-  sed -E 's/.*position=([0-9]+).*/\1/' "$top/last"
+  sed -En 's/.*position=([0-9]+).*/\1/p' "$top/last" # that file also has the command's log
 }
 
 # expire N TIMER... makes timers in the state of a member's manager seem to have begun long ago.
