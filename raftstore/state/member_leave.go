@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"supd/supervisor/spec"
 )
@@ -26,9 +25,6 @@ type Leaver struct {
 
 // Keeps reports whether m stays in the set.
 func (s *Set) Keeps(m *Member) bool { return s.Wants(m.Ordinal) && !s.MustRemove(m) }
-
-// leaveTakesEffect is how long after its end an onLeave hook may still be what has made its member unready.
-const leaveTakesEffect = time.Minute
 
 // MustRemove reports whether m is removed even if the set wants its ordinal again, and then joins as a new member. That is so if its
 // onLeave hook has succeeded, or if the member has not been ready since a hook that did not. A failing probe alone never costs
@@ -260,4 +256,16 @@ func (c *ConfirmMembers) apply(t *tx) *spec.Error {
 		t.event(c.Namespace, "statefulset/"+c.Name, "MembersConfirmed", "a user confirmed that the program's list of members matches the set")
 	}
 	return nil
+}
+
+// DepartureAgrees compares a member's Departure with the predicates that it replaces. A member that is down or stopping uses the
+// budget in both forms, so they are compared in that respect only for the others.
+func (s *Set) DepartureAgrees(m *Member) bool {
+	d := s.Departure(m)
+	isUp := m.Desired == DesiredRun && !m.MayStart()
+	hasBegun := m.Runs(spec.HookOnLeave) || (m.BeganLeave() && !s.Keeps(m))
+
+	sameFate := d.Stays() == s.Keeps(m) && d.IsFinal() == (!s.Keeps(m) && m.BeingRemoved())
+	sameHook := d.MayDropOut() == hasBegun && d.RunsHook() == m.Runs(spec.HookOnLeave)
+	return sameFate && (sameHook || !isUp) && s.MustRemove(m) == (d == Left || s.wasEndedByHook(m))
 }
