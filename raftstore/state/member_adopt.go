@@ -44,7 +44,7 @@ func (t *tx) adopt(node string, r RunningMember) {
 	if !inSet || old == nil {
 		return
 	}
-	beingRemoved := old.Desired == DesiredGone || old.RanOnLeave()
+	beingRemoved := old.BeingRemoved()
 	if old.Epoch >= r.Epoch || beingRemoved {
 		return
 	}

@@ -117,7 +117,7 @@ func (v *View) Unhealthy(s *Set, accepted []string, healthy func(*Member) (ok bo
 func (v *View) UnhealthyAmong(suspects []*Member, s *Set, accepted []string, healthy func(*Member) (ok bool, reason, message string)) []Unhealthy {
 	var out []Unhealthy
 	for _, m := range suspects {
-		if m.Desired == DesiredGone || m.RanOnLeave() || (len(accepted) > 0 && slices.Contains(accepted, m.Name())) {
+		if m.BeingRemoved() || (len(accepted) > 0 && slices.Contains(accepted, m.Name())) {
 			continue
 		}
 		if ok, reason, message := healthy(m); !ok {

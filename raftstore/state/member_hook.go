@@ -53,18 +53,6 @@ func (m *Member) RanOnLeave() bool {
 	return m.Asked != nil && m.Asked.Hook == spec.HookOnLeave && m.Asked.State == spec.HookSucceeded
 }
 
-// Leaving reports whether the member's onLeave hook has failed in the present epoch. The hook may still have ended the
-// program: etcd exits when it is removed from its cluster, and hooks end with their process.
-func (m *Member) Leaving() bool {
-	return m.Asked != nil && m.Asked.Hook == spec.HookOnLeave && m.Asked.State == spec.HookFailed && m.Asked.Epoch == m.Epoch
-}
-
-// BeganLeave reports whether the member was asked to run onLeave, in any epoch, and the hook has not succeeded. It may still have
-// taken effect.
-func (m *Member) BeganLeave() bool {
-	return m.Asked != nil && m.Asked.Hook == spec.HookOnLeave && !m.RanOnLeave()
-}
-
 // HookHasFailed reports whether the member's latest requested hook is this one, and has failed or is being retried.
 func (m *Member) HookHasFailed(hook string) bool {
 	a := m.Asked
@@ -170,7 +158,8 @@ func (t *tx) checkAsk(s *Set, m *Member, c *AskHook) (*Leaver, *spec.Error) {
 	case spec.HookOnLeave:
 		var leaving []string
 		if c.Again {
-			if mayHaveLeft := m.Leaving() || (m.BeganLeave() && t.Supports(LeaveRecords)); !mayHaveLeft {
+			mayHaveLeft := m.hasOpenLeave() && (m.Asked.Epoch == m.Epoch || t.Supports(LeaveRecords))
+			if !mayHaveLeft {
 				return nil, stale("member %s has no failed onLeave hook to retry", m.Name())
 			}
 			leaving = []string{m.Name()}

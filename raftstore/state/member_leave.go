@@ -23,25 +23,11 @@ type Leaver struct {
 	Untried string `json:"untried,omitempty"`
 }
 
-// Keeps reports whether m stays in the set.
-func (s *Set) Keeps(m *Member) bool { return s.Wants(m.Ordinal) && !s.MustRemove(m) }
-
-// MustRemove reports whether m is removed even if the set wants its ordinal again, and then joins as a new member. That is so if its
-// onLeave hook has succeeded, or if the member has not been ready since a hook that did not. A failing probe alone never costs
-// a member its volumes.
-func (s *Set) MustRemove(m *Member) bool {
-	if m.LeaveCancelled && m.BeganLeave() && !m.Ready() {
-		followsHook := m.UnreadySince.Before(m.Asked.At.Add(leaveTakesEffect))
-		return followsHook && (m.Seen.CannotRun() || !s.DeletesVolumes())
-	}
-	return m.RanOnLeave()
-}
-
 // noteCancelledLeave marks a member that a change of size wants again after its onLeave hook has begun. It does not restart the member
 // to run onJoin, because that hook needs a quorum, which the restart could end. A member that stays owes its leave hooks again.
 func (t *tx) noteCancelledLeave(before, after *Set, old *Member) {
 	_, hasOnJoin := t.HookOf(old, spec.HookOnJoin)
-	isCancelledNow := old.BeganLeave() && hasOnJoin && !before.Wants(old.Ordinal) && t.Supports(LeaveRecords)
+	isCancelledNow := old.hasOpenLeave() && hasOnJoin && !before.Wants(old.Ordinal) && t.Supports(LeaveRecords)
 
 	m := *old
 	m.LeaveCancelled = after.Wants(m.Ordinal) && (old.LeaveCancelled || isCancelledNow)
@@ -256,16 +242,4 @@ func (c *ConfirmMembers) apply(t *tx) *spec.Error {
 		t.event(c.Namespace, "statefulset/"+c.Name, "MembersConfirmed", "a user confirmed that the program's list of members matches the set")
 	}
 	return nil
-}
-
-// DepartureAgrees compares a member's Departure with the predicates that it replaces. A member that is down or stopping uses the
-// budget in both forms, so they are compared in that respect only for the others.
-func (s *Set) DepartureAgrees(m *Member) bool {
-	d := s.Departure(m)
-	isUp := m.Desired == DesiredRun && !m.MayStart()
-	hasBegun := m.Runs(spec.HookOnLeave) || (m.BeganLeave() && !s.Keeps(m))
-
-	sameFate := d.Stays() == s.Keeps(m) && d.IsFinal() == (!s.Keeps(m) && m.BeingRemoved())
-	sameHook := d.MayDropOut() == hasBegun && d.RunsHook() == m.Runs(spec.HookOnLeave)
-	return sameFate && (sameHook || !isUp) && s.MustRemove(m) == (d == Left || s.wasEndedByHook(m))
 }

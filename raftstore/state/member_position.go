@@ -50,8 +50,7 @@ func (v *View) ReportsPositions(s *Set) bool {
 // and has the data that it wrote on a node that is not forgotten.
 func (v *View) HasPosition(s *Set, m *Member) bool {
 	hasRun := m.Epoch != 0 || (s.Wants(m.Ordinal) && v.ReturnsFromSnapshot(m))
-	beingRemoved := m.Desired == DesiredGone || m.RanOnLeave()
-	if !hasRun || beingRemoved || m.Fresh {
+	if !hasRun || m.BeingRemoved() || m.Fresh {
 		return false
 	}
 	return v.Node(m.Node) != nil && v.AbandonedVolume(s, m) == ""

@@ -33,7 +33,7 @@ func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
 // checkRemoval refuses to remove m, or to run its onLeave hook, before its turn or while any member is unhealthy.
 // Members that are accepted as lost or named in leaving need not be healthy.
 func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, leaving ...string) *spec.Error {
-	if s.Keeps(m) {
+	if s.Departure(m).Stays() {
 		return stale("member %s is still part of its set", m.Name())
 	}
 
@@ -51,7 +51,7 @@ func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, lea
 
 	// An unhealthy member may need data that only m has, so all members must be healthy, except for the accepted ones.
 	accepted := append(stillAccepted(t, s, s.AcceptLost, unplaced), leaving...)
-	if s.MustRemove(m) { // members that never ran may be waiting for its return
+	if m.RanOnLeave() || s.wasEndedByHook(m) { // members that never ran may be waiting for its return
 		for _, other := range t.SetMembers(m.Namespace, m.Set) {
 			if other.Epoch == 0 {
 				accepted = append(accepted, other.Name())

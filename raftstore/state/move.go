@@ -199,7 +199,7 @@ func (v *View) moveObstacle(m *Member, move *Move) string {
 	s, from := v.Set(m.Namespace, m.Set), v.Node(m.Node)
 	volumes := v.MemberVolumes(m.Namespace, m.Set, m.Ordinal)
 	switch {
-	case s == nil || !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.RanOnLeave():
+	case s == nil || !s.Wants(m.Ordinal) || m.BeingRemoved():
 		return "the member is being removed from its set"
 	case from == nil:
 		return "the member's node is no longer in the cluster"

@@ -153,7 +153,7 @@ func (t *tx) markRolledOut(s *Set) {
 // or a reload has failed, if it is being removed, or if it is the primary of a halted rollout.
 func (s *Set) NextRevision(m *Member) string {
 	isHeld := s.Paused != nil || s.FailedReload != nil
-	isRemoved := s.Deleting || (!s.Wants(m.Ordinal) && m.BeingRemoved())
+	isRemoved := s.Deleting || (!s.Wants(m.Ordinal) && s.Departure(m).IsFinal())
 	switch {
 	case m.Epoch != 0 && (isHeld || isRemoved):
 		return m.Revision

@@ -86,7 +86,7 @@ func (t *tx) resize(old, s *Set, accept, silent []string) *spec.Error {
 	removalsPending := false // some member outside the new range is not being removed yet
 	named := slices.Clone(accept)
 	for _, m := range t.SetMembers(ns, name) {
-		if m.BeganLeave() || m.LeaveCancelled || m.KeepsMembership {
+		if m.hasOpenLeave() || m.LeaveCancelled || m.KeepsMembership {
 			t.noteCancelledLeave(old, s, m)
 		}
 		if s.Wants(m.Ordinal) {

@@ -288,7 +288,7 @@ func (v *View) restoreObstacle(s *Set, volumes []*Volume) string {
 		nodeOf[vol.Ordinal] = vol.Node
 		own := v.Volume(ns, vol.ClaimName())
 		switch m := v.Member(ns, name, vol.Ordinal); {
-		case m == nil || !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.RanOnLeave():
+		case m == nil || !s.Wants(m.Ordinal) || m.BeingRemoved():
 			return "the snapshot has a volume for member " + vol.Member() + ", which the set no longer has. " + resizeFirst
 		case own == nil && !hasVolume(s.Spec.Volumes, vol.Template), own != nil && (own.Member() != vol.Member() || !own.inUse()):
 			return "the snapshot has volume " + vol.ClaimName() + ", which the set no longer uses. Apply a definition with the snapshot's volumes first"

@@ -136,7 +136,7 @@ func (t *tx) resizeForRestore(op *SetCopy, later []*Volume) *spec.Error {
 		}
 	}
 	for _, m := range t.SetMembers(op.Namespace, op.Set) {
-		if !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.RanOnLeave() {
+		if !s.Wants(m.Ordinal) || m.BeingRemoved() {
 			t.removeForRestore(m)
 		}
 	}

@@ -143,7 +143,7 @@ func (t *tx) setMemberStopped(s *Set, old *Member, c *SetStopped) *spec.Error {
 	case !c.Stopped && old.Stopped == nil && s.Stopped != nil:
 		return refuse(spec.ReasonStoppedByUser, "cannot start member %s: %s is %s", old.Name(), s.Stopped.Name, s.Stopped.Sentence(c.Namespace))
 	case !c.Stopped || old.Stopped != nil: // a start and a repeated stop need no check
-	case !s.Wants(old.Ordinal) || old.Desired == DesiredGone || old.RanOnLeave():
+	case !s.Wants(old.Ordinal) || old.BeingRemoved():
 		return refuse(spec.ReasonScalingDown,
 			"cannot stop member %s: it is being removed. For details, run: supctl explain %s",
 			old.Name(), spec.WithNamespace(old.Name(), c.Namespace))

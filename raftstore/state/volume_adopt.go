@@ -182,7 +182,7 @@ func (t *tx) adoptAlone(v *Volume) *spec.Error {
 	case own == nil:
 	case !own.isFor(v.Set, v.Ordinal, v.Template):
 		return refuse(spec.ReasonNameTaken, "cannot adopt volume %s: the name %s is in use by a volume of member %s", v.UID, own.Name(), own.Member())
-	case own.Phase == spec.VolumeBound && m != nil && m.Desired != DesiredGone && !m.RanOnLeave():
+	case own.Phase == spec.VolumeBound && m != nil && !m.BeingRemoved():
 		return t.replaceVolume(v, own, m)
 	case own.Phase == spec.VolumeReleasing && t.StrictRecords(): // it is set aside, and stays in the trash
 	case own.Phase == spec.VolumeReleasing && !slices.Contains(t.MemberVolumes(v.Namespace, v.Set, v.Ordinal), own) &&

@@ -21,7 +21,7 @@ func (t *tx) adoptTogether(vol *Volume) *spec.Error {
 	m := t.Member(vol.Namespace, vol.Set, vol.Ordinal)
 	switch {
 	case m == nil || !t.inDefinition(vol) || t.unreserveForAdoption(m):
-	case m.Desired == DesiredGone || m.RanOnLeave(): // if the removal were cancelled, the member would start on a retained directory
+	case m.BeingRemoved(): // if the removal were cancelled, the member would start on a retained directory
 		return refuse(spec.ReasonVolumeInUse,
 			"cannot adopt volume %s while member %s is being removed. Try again after the removal has finished", vol.Name(), m.Name())
 	default:

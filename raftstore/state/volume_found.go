@@ -93,7 +93,7 @@ func (t *tx) isNewer(f FoundVolume, old *Volume) bool {
 	if m == nil {
 		return true
 	}
-	beingRemoved := m.Desired == DesiredGone || m.RanOnLeave()
+	beingRemoved := m.BeingRemoved()
 	return f.Epoch > m.Epoch && !beingRemoved
 }
 

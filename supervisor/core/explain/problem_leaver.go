@@ -18,7 +18,7 @@ func (t *setTracer) addMembership() {
 		t.unconfirmedLeaver(spec.MemberName(t.ref.Name, l.Ordinal))
 	}
 	for _, ms := range t.members {
-		if m := ms.member; m.LeaveCancelled && t.set.Keeps(m) {
+		if m := ms.member; m.LeaveCancelled && t.set.Departure(m).Stays() {
 			t.cancelledLeave(m)
 		}
 	}

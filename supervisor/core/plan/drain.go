@@ -84,7 +84,7 @@ func (p *planner) isOutOfService(m *state.Member) bool {
 		return true
 	}
 	s := p.view.Set(m.Namespace, m.Set)
-	if s != nil && m.HookHasFailed(spec.HookOnLeave) && !s.Keeps(m) && s.Outdated(m) {
+	if s != nil && m.HookHasFailed(spec.HookOnLeave) && !s.Departure(m).Stays() && s.Outdated(m) {
 		return true
 	}
 	return !m.Ready() && (s == nil || !s.Formed)

@@ -50,12 +50,12 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 
 // retriesLeave reports whether m's onLeave hook is to be retried whether or not m is healthy, because it may have ended the program.
 // A member that has been restarted since first gets time to become healthy.
-func (p *planner) retriesLeave(m *state.Member) bool {
+func (p *planner) retriesLeave(w *setPlan, m *state.Member) bool {
 	switch {
-	case !m.BeganLeave() || !meantToRun(m) || !p.nodeReady(m):
+	case w.set.Departure(m) != state.HookFailed || !meantToRun(m) || !p.nodeReady(m):
 		return false
 	case m.Asked.Epoch == m.Epoch:
-		return m.Leaving()
+		return true
 	}
 	return p.view.Supports(state.LeaveRecords) && !m.Ready() && (m.Seen.CannotRun() || p.staysAway(m))
 }
@@ -78,7 +78,7 @@ func (p *planner) askLeave(w *setPlan, m *state.Member, unplaced bool) bool {
 		return false
 	}
 	w.going = m
-	p.ask(w, m, state.AskHook{Hook: spec.HookOnLeave, Unplaced: unplaced, Again: p.retriesLeave(m)}, m.Name(), spec.ReasonOnLeaveRunning)
+	p.ask(w, m, state.AskHook{Hook: spec.HookOnLeave, Unplaced: unplaced, Again: p.retriesLeave(w, m)}, m.Name(), spec.ReasonOnLeaveRunning)
 	return true
 }
 

@@ -195,7 +195,7 @@ func newSetPlan(s *state.Set, members []*state.Member, gaps []gap) *setPlan {
 	w := &setPlan{set: s, members: members, gaps: gaps, begun: map[int]bool{}}
 	w.wanted = make([]*state.Member, 0, min(len(w.members), s.Replicas()))
 	for _, m := range w.members {
-		if s.Keeps(m) {
+		if s.Departure(m).Stays() {
 			w.wanted = append(w.wanted, m)
 		} else {
 			w.leaving = append(w.leaving, m)

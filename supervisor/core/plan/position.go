@@ -43,7 +43,7 @@ func (p *planner) mayHaveData(w *setPlan, m *state.Member) bool {
 func (p *planner) startCold(w *setPlan) {
 	var blocker *state.Member
 	for _, m := range w.members {
-		if m.Desired == state.DesiredGone || !p.hasRun(w, m) || m.RanOnLeave() {
+		if m.BeingRemoved() || !p.hasRun(w, m) {
 			continue
 		}
 

@@ -145,11 +145,11 @@ func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) []state.Unhealt
 	healthy := func(other *state.Member) (bool, string, string) {
 		// After its onLeave hook, m must go even if the set has grown again. A new member that has never started may be
 		// waiting for exactly that.
-		if w.set.MustRemove(m) && other.Epoch == 0 {
+		if (m.RanOnLeave() || w.set.Wants(m.Ordinal)) && other.Epoch == 0 {
 			return true, "", ""
 		}
 		// A failed onLeave hook may have ended m's program, which must not prevent the retry.
-		if other == m && p.retriesLeave(m) {
+		if other == m && p.retriesLeave(w, m) {
 			return true, "", ""
 		}
 

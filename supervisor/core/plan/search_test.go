@@ -375,11 +375,6 @@ func (w *world) after(e event) *world {
 	e.happen(&next)
 	next.react()
 	next.checkDirectories()
-	for _, m := range next.members() {
-		if s := next.setOf(m.Ordinal); !s.DepartureAgrees(m) {
-			next.fail(propertyRecovery, "the state %d of %s contradicts the predicates", s.Departure(m), m.Name())
-		}
-	}
 	return &next
 }
 

@@ -221,7 +221,7 @@ func (w *world) addMembership(f *fingerprint, s *state.Set) {
 
 	for _, m := range w.members() {
 		f.words(m.Name())
-		f.flags(w.mustJoin(m), m.RanOnLeave(), m.LeaveCancelled, s.MustRemove(m))
+		f.flags(w.mustJoin(m), m.RanOnLeave(), m.LeaveCancelled, s.Departure(m).Stays())
 		if a := m.Asked; a != nil && a.State != spec.HookSucceeded {
 			f.words(a.Hook, a.State)
 			f.flags(a.Epoch == m.Epoch, a.Times > 1, hasFailedHook(m) && w.isOld(a.At), !m.Ready() && w.isOld(m.Seen.StartedAt))

@@ -34,13 +34,14 @@ func (p *planner) trialsOf(w *setPlan) *trialCount {
 			continue
 		}
 		isUpdated := m.Revision == w.set.Revision
-		if !w.set.Keeps(m) && m.BeingRemoved() { // it cannot take a correction, so an earlier mistake must not hold one back
+		departure := w.set.Departure(m)
+		if departure.IsFinal() { // it cannot take a correction, so an earlier mistake must not hold one back
 			if isUpdated && p.isUntried(w, m) && p.view.CountsDuringRemoval(m) {
 				count.leaving++
 			}
 			continue
 		}
-		count.anyOutdated = count.anyOutdated || (!isUpdated && w.set.Keeps(m))
+		count.anyOutdated = count.anyOutdated || (!isUpdated && departure.Stays())
 
 		switch isUntried := p.isUntried(w, m); {
 		case isUpdated && (isUntried || count.isRepair): // a repair takes its time also where its revision has passed before

@@ -22,7 +22,7 @@ const brokenAfter = 10 * time.Second
 func (p *planner) update(w *setPlan) {
 	var due []*state.Member
 	for _, m := range slices.Backward(w.members) {
-		takesPart := w.set.Keeps(m) || p.holdsUpRemoval(w, m)
+		takesPart := w.set.Departure(m).Stays() || p.holdsUpRemoval(w, m)
 		if takesPart && meantToRun(m) && !w.moving[m.Ordinal] && p.due(w, m) {
 			due = append(due, m)
 		}
@@ -194,16 +194,11 @@ func (p *planner) down(w *setPlan) map[int]bool {
 	return down
 }
 
-// hasBegunToLeave reports whether m may drop out of its program at any moment. A scale-up does not end an onLeave hook that is running.
-func (w *setPlan) hasBegunToLeave(m *state.Member) bool {
-	return m == w.going || m.Runs(spec.HookOnLeave) || (m.BeganLeave() && !w.set.Keeps(m))
-}
-
 func (p *planner) usesBudget(w *setPlan, m *state.Member) bool {
-	switch {
-	case w.hasBegunToLeave(m):
+	switch departure := w.set.Departure(m); {
+	case m == w.going || departure.MayDropOut():
 		return true
-	case !w.set.Keeps(m) && m.BeingRemoved():
+	case departure.IsFinal():
 		return p.view.CountsDuringRemoval(m)
 	case m.Epoch == 0:
 		return false
@@ -249,7 +244,7 @@ func (p *planner) firstDown(w *setPlan, waiting *state.Member) (name, why string
 		}
 	}
 	for _, m := range w.members {
-		if m != waiting && w.hasBegunToLeave(m) {
+		if m != waiting && (m == w.going || w.set.Departure(m).MayDropOut()) {
 			return m.Name(), m.Name() + ": the member is being removed"
 		}
 		if m != waiting && w.down[m.Ordinal] && !slices.Contains(w.excused, m.Ordinal) {

@@ -320,11 +320,6 @@ func (c *checker) hash(h *host) {
 
 // everyTurn checks what must hold at every instant, whatever happened.
 func (c *checker) everyTurn() {
-	for m := range c.ref.Members("") {
-		if s := c.ref.Set(m.Namespace, m.Set); s != nil && !s.DepartureAgrees(m) {
-			c.fail("hooks", "the state %d of %s contradicts the predicates", s.Departure(m), m.Name())
-		}
-	}
 	holders := map[string]string{}
 	writers := map[string]string{}
 	for _, h := range c.world.hosts {
