@@ -24,7 +24,8 @@ that case, nothing changes, and the error lists each unhealthy member with the r
 down anyway, name exactly those members in --accept-unhealthy to accept them as lost.
 
 An accepted member does not run its onLeave hook. If no afterLeave hook removes it from the
-program's list of members, remove it yourself, and then run supctl confirm-members.
+program's list of members, remove it yourself, and then run supctl confirm-members. With --wait,
+the command returns once the last afterLeave hook has succeeded.
 
 The volumes of removed members are retained. If volumeRetention.whenScaled is Delete, they are
 moved to the trash instead. The output shows how long you have to restore them with

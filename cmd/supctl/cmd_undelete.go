@@ -20,7 +20,8 @@ func (a *app) undeleteCommand() *cobra.Command {
 		Long: `Restore a deleted object with its last definition. A set is restored with its service, its
 addresses and its retained volumes. Volumes that the deletion moved to the trash
 (volumeRetention.whenDeleted) are restored if they are still there. If the deletion is still in
-progress, it is canceled.
+progress, it is canceled. Members that still have their volumes start as after supctl stop: all
+together, and without their onJoin hook.
 
 Without a name, list the objects in the namespace that can be restored. The cluster keeps the
 last 100 deleted definitions for 30 days.

@@ -216,7 +216,7 @@ func conditionJudge(name, status string) func(*spec.StatefulSet) (verdict, error
 		c := conditionOf(s, name)
 		if c == nil {
 			return verdict{}, usagef("unknown statefulset condition %q: expected Available, Progressing, ScaleDownBlocked or Stalled. "+
-				"Only a set with backups has BackedUp", name)
+				"Only a set with backups has BackedUp, and LeaveUnfinished exists only while it is true", name)
 		}
 		return verdict{done: strings.EqualFold(c.Status, status), note: c.Type + " is " + c.Status + ": " + c.Message}, nil
 	}

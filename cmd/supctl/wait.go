@@ -386,6 +386,7 @@ func (a *app) followWrite(
 			}
 			if v.done {
 				a.warnOfBlockedWrites(now)
+				a.warnOfUnfinishedLeave(now)
 			} else if now.Status != nil {
 				if err := w.judge(now, a.now()); err != nil {
 					return verdict{}, err
@@ -394,6 +395,13 @@ func (a *app) followWrite(
 			return v, nil
 		}),
 	})
+}
+
+// warnOfUnfinishedLeave keeps a success from implying that the program's own list of members matches the set.
+func (a *app) warnOfUnfinishedLeave(s *spec.StatefulSet) {
+	if c := conditionOf(s, spec.ConditionLeaveUnfinished); c != nil && c.Status == "True" {
+		a.warnOnce(c.Message)
+	}
 }
 
 // warnOfBlockedWrites keeps a success from implying that the database works. A valid setting can stop all writes.

@@ -184,6 +184,7 @@ func (t *tx) beginCopy(source *Volume, node string, c Copy, snapshot *Snapshot) 
 	v.Copy = &c
 	v.Snapshot = snapshot
 	v.Added = source.Added
+	v.Restored = source.Restored && c.Purpose == ForMove && t.Supports(DefinedDepartures)
 	v.MemberPath = t.pathOfCopy(source, c.Purpose)
 	t.moveVolume(v, spec.VolumeCopying)
 	return nil

@@ -136,6 +136,9 @@ const (
 	LastingTrials
 	// ReservedClaims keeps the name of a member's abandoned volume for its replacement.
 	ReservedClaims
+	// DefinedDepartures lets a set's newest definition decide which leave hooks a member owes, and remembers across the deletion of a
+	// set which members have left.
+	DefinedDepartures
 
 	featureCount
 )
@@ -210,6 +213,7 @@ var features = [featureCount]struct {
 	ReturnPositions:         {"Report members.seen.replication.status.saved", "0.8.0"},
 	ReservedClaims:          {"Report members.seen.replication.status.saved", "0.8.0"},
 	LastingTrials:           {"Report members.seen.replication.status.saved", "0.8.0"},
+	DefinedDepartures:       {"DropMember mayReturn", "0.9.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

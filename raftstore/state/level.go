@@ -336,6 +336,7 @@ var addedFields = []addedField{
 	{"FollowRevision excused", droppable},
 	{"StopMember ifUnreadySince", droppable},
 	{"FollowRevision ifUnreadySince", droppable},
+	{"DropMember mayReturn", droppable},
 }
 
 // orFirst raises l to the Level of the first release.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -47,6 +48,23 @@ func (m *Member) Runs(hook string) bool {
 	return m.Asked != nil && m.Asked.Hook == hook && m.Asked.State == "" && m.Asked.Epoch == m.Epoch
 }
 
+// hookOverhead is the time that a node gets for each attempt of a hook, beyond the hook's timeout, to start it, end it and report.
+const hookOverhead = 15 * time.Second
+
+// HookDeadline returns when the node must have reported the requested hook that m is running, or zero if m runs none.
+func (v *View) HookDeadline(m *Member) time.Time {
+	if m.Asked == nil || !m.Runs(m.Asked.Hook) || m.Desired != DesiredRun || m.MayStart() {
+		return time.Time{}
+	}
+	if n := v.Node(m.Node); n == nil || n.State != spec.NodeReady {
+		return time.Time{}
+	}
+
+	hook, _ := v.HookOf(m, m.Asked.Hook)
+	attempt := cmp.Or(hook.Timeout, new(spec.DefaultHookTimeout)).D() + hookOverhead
+	return m.Asked.At.Add(time.Duration(hook.Retries+1) * attempt)
+}
+
 // RanOnLeave reports whether the member's onLeave hook has succeeded. Such a member need not be healthy, and is removed even
 // if the set wants its ordinal again.
 func (m *Member) RanOnLeave() bool {
@@ -57,20 +75,6 @@ func (m *Member) RanOnLeave() bool {
 func (m *Member) HookHasFailed(hook string) bool {
 	a := m.Asked
 	return a != nil && a.Hook == hook && (a.State == spec.HookFailed || (a.State == "" && a.Times > 1))
-}
-
-// OwesLeave reports whether the member's onLeave hook must succeed before its removal. The last member of a set never
-// runs it.
-func (v *View) OwesLeave(s *Set, m *Member) bool {
-	if s.Deleting || m.Epoch == 0 || m.RanOnLeave() || m.KeepsMembership || slices.Contains(s.AcceptLost, m.Name()) {
-		return false
-	}
-	if _, ok := v.HookOf(m, spec.HookOnLeave); !ok {
-		return false
-	}
-	return slices.ContainsFunc(v.SetMembers(m.Namespace, m.Set), func(o *Member) bool {
-		return o.Ordinal != m.Ordinal && o.Desired != DesiredGone
-	})
 }
 
 // stillJoins reports whether the member's last start had to run onJoin and never got as far as starting a process.

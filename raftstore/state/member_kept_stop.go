@@ -12,9 +12,7 @@ import (
 // keepStop moves the stop of a member that is being removed to its set.
 func (t *tx) keepStop(m *Member) {
 	s := *t.Set(m.Namespace, m.Set)
-	defined := s
-	defined.Deleting = false
-	if m.Stopped == nil || !defined.Wants(m.Ordinal) {
+	if m.Stopped == nil || !s.defines(m.Ordinal) {
 		return
 	}
 

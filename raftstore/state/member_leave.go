@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // A clustered program counts a member until a hook has told it otherwise. So does supd: a removed member stays in Set.Gone
@@ -27,7 +28,8 @@ type Leaver struct {
 // to run onJoin, because that hook needs a quorum, which the restart could end. A member that stays owes its leave hooks again.
 func (t *tx) noteCancelledLeave(before, after *Set, old *Member) {
 	_, hasOnJoin := t.HookOf(old, spec.HookOnJoin)
-	isCancelledNow := old.hasOpenLeave() && hasOnJoin && !before.Wants(old.Ordinal) && t.Supports(LeaveRecords)
+	isRecorded := t.Supports(DefinedDepartures) || (hasOnJoin && t.Supports(LeaveRecords))
+	isCancelledNow := old.hasOpenLeave() && !before.Wants(old.Ordinal) && isRecorded
 
 	m := *old
 	m.LeaveCancelled = after.Wants(m.Ordinal) && (old.LeaveCancelled || isCancelledNow)
@@ -53,10 +55,9 @@ func (m *Member) BeingRemoved() bool { return m.Desired == DesiredGone || m.RanO
 
 // CountsDuringRemoval reports whether a member that is being removed uses up the budget. Without leave hooks, a member on a lost
 // node does not, because nothing remains to be done about it.
-func (v *View) CountsDuringRemoval(m *Member) bool {
-	_, hasOnLeave := v.HookOf(m, spec.HookOnLeave)
-	_, hasAfterLeave := v.HookOf(m, spec.HookAfterLeave)
-	return m.Epoch != 0 && (hasOnLeave || hasAfterLeave || m.RanOnLeave() || v.stopsOnReadyNode(m))
+func (v *View) CountsDuringRemoval(s *Set, m *Member) bool {
+	hasLeaveHook := v.appliesTo(s, m, spec.HookOnLeave) || v.appliesTo(s, m, spec.HookAfterLeave)
+	return m.Epoch != 0 && (hasLeaveHook || m.RanOnLeave() || v.stopsOnReadyNode(m))
 }
 
 func (v *View) stopsOnReadyNode(m *Member) bool {
@@ -66,7 +67,7 @@ func (v *View) stopsOnReadyNode(m *Member) bool {
 
 // NeedsConfirmation reports whether the program may still list a removed member, and no hook will change that.
 func (v *View) NeedsConfirmation(s *Set, l Leaver) bool {
-	return !l.RanOnLeave && !v.hasAfterLeave(s) && v.Supports(LeaveRecords)
+	return !l.RanOnLeave && !v.DefinesHook(s, spec.HookAfterLeave) && v.Supports(LeaveRecords)
 }
 
 // CountsAfterRemoval reports whether a removed member uses up the budget. One that no hook will remove only gets a warning, because
@@ -80,9 +81,40 @@ func (s *Set) LeftOnTrial(l Leaver) bool {
 	return !l.RanOnLeave && l.Untried == s.Revision && s.Revision != s.Current
 }
 
-func (v *View) hasAfterLeave(s *Set) bool {
+// DefinesHook reports whether the newest definition of s has a hook on its main process.
+func (v *View) DefinesHook(s *Set, hook string) bool {
 	r := v.Revision(s.Meta.Namespace, s.Meta.Name, s.Revision)
-	return r != nil && r.Template.Hooked(spec.HookAfterLeave)
+	return r != nil && r.Template.Hooked(hook)
+}
+
+func (v *View) definesLeaveHook(s *Set) bool {
+	return v.DefinesHook(s, spec.HookOnLeave) || v.DefinesHook(s, spec.HookAfterLeave)
+}
+
+// appliesTo reports whether the removal of m involves a leave hook. The newest definition decides, because a team often adds the hook
+// together with its first scale-down. Nodes of 0.8.0 and earlier ask the member's own revision, and all nodes must agree.
+func (v *View) appliesTo(s *Set, m *Member, hook string) bool {
+	if v.Supports(DefinedDepartures) {
+		return v.DefinesHook(s, hook)
+	}
+	_, isHooked := v.HookOf(m, hook)
+	return isHooked
+}
+
+// OwesLeave reports whether the member's onLeave hook must succeed before its removal.
+func (v *View) OwesLeave(s *Set, m *Member) bool {
+	return v.appliesTo(s, m, spec.HookOnLeave) && v.NeedsLeaveHooks(s, m)
+}
+
+// NeedsLeaveHooks reports whether a program must still be told of m's removal, by whichever hooks it has. That is not so for the last
+// member of a set, or for one that a user has accepted as lost.
+func (v *View) NeedsLeaveHooks(s *Set, m *Member) bool {
+	if s.Deleting || m.Epoch == 0 || m.RanOnLeave() || m.KeepsMembership || slices.Contains(s.AcceptLost, m.Name()) {
+		return false
+	}
+	return slices.ContainsFunc(v.SetMembers(m.Namespace, m.Set), func(o *Member) bool {
+		return o.Ordinal != m.Ordinal && o.Desired != DesiredGone
+	})
 }
 
 // AwaitingAfterLeave returns the removed members for which the afterLeave hook is due, in order of removal.
@@ -92,17 +124,19 @@ func (v *View) AwaitingAfterLeave(s *Set) []Leaver {
 
 // noteGone records a removed member, unless it needs no further hook.
 func (t *tx) noteGone(s *Set, m *Member) {
-	if s.Deleting || m.Epoch == 0 || m.KeepsMembership {
+	// A deletion removes no member from its program, but an undelete must find the scale-down that it has interrupted.
+	isRemovedWithSet := s.Deleting && (s.defines(m.Ordinal) || !t.Supports(DefinedDepartures))
+	if isRemovedWithSet || !t.isListed(m) || m.KeepsMembership {
 		return
 	}
 
 	leaver := Leaver{Ordinal: m.Ordinal, IP: m.IP, Node: m.Node, Ports: m.Ports}
-	_, isUnfinished := t.HookOf(m, spec.HookAfterLeave)
+	isUnfinished := t.appliesTo(s, m, spec.HookAfterLeave)
 	if t.Supports(LeaveRecords) {
-		_, hasOnLeave := t.HookOf(m, spec.HookOnLeave)
-		isUnfinished = isUnfinished || (hasOnLeave && !m.RanOnLeave())
+		isAbandoned := m.hasOpenLeave() && t.Supports(DefinedDepartures) // the hook has begun, and was then removed from the definition
+		isUnfinished = isUnfinished || isAbandoned || (t.appliesTo(s, m, spec.HookOnLeave) && !m.RanOnLeave())
 		leaver.RanOnLeave = m.RanOnLeave()
-		if !t.HasPassed(s, m, t.now) {
+		if m.Epoch != 0 && !t.HasPassed(s, m, t.now) {
 			leaver.Untried = m.Revision
 		}
 	}
@@ -111,7 +145,8 @@ func (t *tx) noteGone(s *Set, m *Member) {
 	if isUnfinished {
 		next.Gone = append(slices.Clone(s.Gone), leaver)
 	}
-	if t.SetSize(m.Namespace, m.Set) == 1 { // no member stays
+	othersMayReturn := s.Deleting && s.defines(s.Start())
+	if t.SetSize(m.Namespace, m.Set) == 1 && !othersMayReturn { // no member stays
 		next.Gone = nil
 	}
 	if len(next.Gone) != len(s.Gone) {
@@ -119,14 +154,11 @@ func (t *tx) noteGone(s *Set, m *Member) {
 	}
 }
 
-// goneWithoutAfterLeave returns what remains of s.Gone under a definition without the afterLeave hook.
-func (t *tx) goneWithoutAfterLeave(s *Set) (gone []Leaver) {
-	for _, l := range s.Gone {
-		if !l.RanOnLeave && t.Supports(LeaveRecords) {
-			gone = append(gone, l)
-		}
+// dropFinishedLeavers forgets the removed members that only await an afterLeave hook, if the definition of s no longer has one.
+func (t *tx) dropFinishedLeavers(s *Set) {
+	if !t.DefinesHook(s, spec.HookAfterLeave) {
+		s.Gone = xslices.Filter(s.Gone, func(l Leaver) bool { return t.NeedsConfirmation(s, l) })
 	}
-	return gone
 }
 
 // replaceLeaver drops the record of a removed member whose successor starts, because that member now counts under the same name.
@@ -170,7 +202,7 @@ func (v *View) SkippedLeaveNote(s *Set, replicas int, accepted []string) string 
 		if m == nil || (s.Wants(m.Ordinal) && m.Ordinal < s.Start()+replicas) {
 			continue
 		}
-		if _, hooked := v.HookOf(m, spec.HookOnLeave); hooked && m.Epoch != 0 && !m.RanOnLeave() && !m.KeepsMembership {
+		if v.appliesTo(s, m, spec.HookOnLeave) && v.isListed(m) && !m.RanOnLeave() && !m.KeepsMembership {
 			skipped = append(skipped, name)
 		}
 	}
@@ -179,7 +211,7 @@ func (v *View) SkippedLeaveNote(s *Set, replicas int, accepted []string) string 
 	}
 
 	note := "--accept-unhealthy skips the onLeave hook of " + strings.Join(skipped, ", ")
-	if v.hasAfterLeave(s) {
+	if v.DefinesHook(s, spec.HookAfterLeave) {
 		return note + ", and leaves its work to the afterLeave hook"
 	}
 	return note + ", so the program may still list a removed member. " + v.LeaverAdvice(s)
@@ -191,7 +223,7 @@ const LeaverRisk = "While the program lists it, stopping another member can end 
 // LeaverAdvice returns LeaverRisk, and the ways to end it.
 func (v *View) LeaverAdvice(s *Set) string {
 	byHook := "Add an afterLeave hook that removes it"
-	if v.hasAfterLeave(s) {
+	if v.DefinesHook(s, spec.HookAfterLeave) {
 		byHook = "Wait until the afterLeave hook has succeeded"
 	}
 	return fmt.Sprintf("%s. %s, or remove it with the program's own tools and confirm that (%s)",

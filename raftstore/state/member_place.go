@@ -324,6 +324,7 @@ func (c *Place) apply(t *tx) *spec.Error {
 		if _, err := t.bindVolume(s, vs, c.Slot); err != nil { // it was abandoned
 			return err
 		}
+		t.endReturn(s, old.Ordinal)
 	}
 
 	if c.Slot.Node != old.Node {

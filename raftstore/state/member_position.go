@@ -46,10 +46,10 @@ func (v *View) ReportsPositions(s *Set) bool {
 	return s.Formed && r != nil && r.Template.Hooked(spec.HookPosition)
 }
 
-// HasPosition reports whether a member counts when positions are compared: it has run or returns from a snapshot,
+// HasPosition reports whether a member counts when positions are compared: it has run or is returning,
 // and has the data that it wrote on a node that is not forgotten.
 func (v *View) HasPosition(s *Set, m *Member) bool {
-	hasRun := m.Epoch != 0 || (s.Wants(m.Ordinal) && v.ReturnsFromSnapshot(m))
+	hasRun := m.Epoch != 0 || (s.Wants(m.Ordinal) && v.IsReturning(m))
 	if !hasRun || m.BeingRemoved() || m.Fresh {
 		return false
 	}

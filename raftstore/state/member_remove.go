@@ -137,6 +137,8 @@ type DropMember struct {
 	StillFenced bool `json:"stillFenced,omitempty"`
 	// KeepStop moves the member's own stop to Set.MemberStops, unless a scale-down removes the member.
 	KeepStop bool `json:"keepStop,omitempty"`
+	// MayReturn marks the volumes of a member that is removed with its set, so that it starts as after a stop if the set is undeleted.
+	MayReturn bool `json:"mayReturn,omitempty"`
 }
 
 func (c *DropMember) traits() Traits {
@@ -161,8 +163,9 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 		return refuse(spec.ReasonNoPrimary, "member %s cannot be removed until another member has been promoted", m.Name())
 	}
 
-	t.retainVolumes(s, m, t.Cluster.Step.postponeSkipped(c.ReleaseAt))
+	mayReturn := c.MayReturn && t.mayReturn(s, m)
 	t.noteGone(s, m)
+	t.retainVolumes(s, m, t.Cluster.Step.postponeSkipped(c.ReleaseAt), mayReturn)
 	if c.KeepStop {
 		t.keepStop(m)
 	}
@@ -191,14 +194,14 @@ func (s *Set) DeletesVolumes() bool {
 }
 
 // retainVolumes retains the volumes of a removed member, or releases them if the retention policy deletes them.
-func (t *tx) retainVolumes(s *Set, m *Member, releaseAt time.Time) {
+func (t *tx) retainVolumes(s *Set, m *Member, releaseAt time.Time, mayReturn bool) {
 	for _, old := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		if !old.inUse() {
 			continue
 		}
 
 		v, phase := t.revise(old), spec.VolumeRetained
-		v.Restored = false
+		v.Restored = mayReturn && v.Made && hasVolume(s.Spec.Volumes, v.Template)
 		if s.DeletesVolumes() && hasVolume(s.Spec.Volumes, v.Template) {
 			phase = spec.VolumeReleasing
 			v.ReleaseAt = releaseAt

@@ -117,7 +117,7 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	}
 
 	// A member joins a formed set if it has never run there, has lost its data, or did not finish joining.
-	if s.Formed && !t.ReturnsFromSnapshot(old) {
+	if s.Formed && !t.IsReturning(old) {
 		m.Joining = m.Epoch == 0 || m.Fresh || t.stillJoins(old, c.Revision)
 	} else {
 		m.Joining = false
@@ -154,6 +154,7 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 
 	t.saveMember(&m)
 	t.holdVolumes(s, &m, m.Revision)
+	t.endReturn(s, m.Ordinal)
 	t.leaveReplication(s, &m)
 	t.replaceLeaver(t.Set(c.Namespace, c.Set), m.Ordinal)
 	t.cancelAdoption(&m, "the member was started again before its node reported the stop")

@@ -202,7 +202,7 @@ func (t *tx) usesBudget(s *Set, m *Member) bool {
 	case !t.Supports(LeaveRecords):
 		return m.Desired == DesiredGone && t.stopsOnReadyNode(m)
 	}
-	return m.Desired != DesiredGone || t.CountsDuringRemoval(m)
+	return m.Desired != DesiredGone || t.CountsDuringRemoval(s, m)
 }
 
 func (t *tx) requestStop(old *Member, desired Desired, why StopReason) {

@@ -117,8 +117,9 @@ func (c *PutSet) store(t *tx) *spec.Error {
 	}
 	t.requestRevision(&s, s.Revision != old.Revision, t.entry.Why)
 	s.Meta.Generation++
-	if !c.Template.Hooked(spec.HookAfterLeave) {
-		s.Gone = t.goneWithoutAfterLeave(&s)
+	t.dropFinishedLeavers(&s)
+	if s.Replicas() != old.Replicas() || s.Start() != old.Start() {
+		t.noteLeftOut(&s, nil)
 	}
 	if !sameRevision && s.FailedReload != nil && t.Supports(Corrections) { // a corrected hook keeps the revision's name
 		s.FailedReload, s.ResumedAt = nil, t.now
@@ -157,7 +158,8 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	if c.KeepReplicas {
 		s.Spec.Replicas = new(1)
 	}
-	if previous := t.predecessor(c.Namespace, c.Name); previous != nil && c.Restore != "" {
+	previous := t.predecessor(c.Namespace, c.Name)
+	if previous != nil && c.Restore != "" {
 		s.RestoredInPlace = previous.RestoredInPlace || c.Restore == spec.ReplaceData
 	}
 	if err := t.checkRetainedRoles(s); err != nil {
@@ -167,6 +169,7 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	s.Current = s.Revision
 	t.putRevision(s, c.Template)
 	t.requestRevision(s, true, t.entry.Why)
+	t.inheritMembers(s, previous)
 	t.ensureService(s)
 	t.saveSet(s)
 	t.created = true

@@ -10,17 +10,41 @@ import (
 func (s *Set) ProgressDeadline() time.Duration { return s.Spec.StalledAfter() }
 
 // Moved returns when a set last made progress: its definition changed, a pull or rejoin advanced, or a member was reserved, asked to stop,
-// started, moved, became available or became unhealthy. A flapping member is never progress. It counts as newly
+// started, moved, ran a hook, became available or became unhealthy. A flapping member is never progress. It counts as newly
 // unhealthy only if it was healthy for a whole deadline, and as available only once it is proven.
 func (v *View) Moved(s *Set, now time.Time) time.Time {
 	at := spec.Later(spec.Later(s.ScaledAt, s.UpdatedAt), spec.Later(s.ResumedAt, v.pulledAt(s)))
-	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
+	members := v.SetMembers(s.Meta.Namespace, s.Meta.Name)
+	for _, m := range members {
 		at = spec.Later(at, v.memberMoved(s, m, now))
+	}
+
+	stallsAt := at.Add(s.ProgressDeadline())
+	for _, m := range members {
+		at = spec.Later(at, v.hookMoved(m, stallsAt, now))
 	}
 	if at.After(now) { // a node's clock may be ahead
 		return now
 	}
 	return at
+}
+
+// hookMoved returns when m's requested hook last counted as progress. A hook does so while it runs within its own time limit. Once it
+// has failed twice, only an attempt that began before the set stalled counts, or else the retries would hide that stall forever.
+func (v *View) hookMoved(m *Member, stallsAt, now time.Time) time.Time {
+	a := m.Asked
+	if a == nil {
+		return time.Time{}
+	}
+	keepsFailing := a.State != spec.HookSucceeded && (a.Times > 2 || (a.Times == 2 && a.State == spec.HookFailed))
+
+	switch {
+	case now.Before(v.HookDeadline(m)) && (!keepsFailing || a.At.Before(stallsAt)):
+		return now
+	case keepsFailing:
+		return time.Time{}
+	}
+	return a.At
 }
 
 func (v *View) memberMoved(s *Set, m *Member, now time.Time) time.Time {

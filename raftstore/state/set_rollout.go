@@ -312,6 +312,9 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	if err := t.reshape(old, &s, c.UID); err != nil {
 		return err
 	}
+	if t.Supports(DefinedDepartures) {
+		t.dropFinishedLeavers(&s)
+	}
 	t.requestRevision(&s, true, why)
 	t.ensureService(&s)
 	t.saveSet(&s)

@@ -65,6 +65,7 @@ func (c *ScaleSet) apply(t *tx) *spec.Error {
 	if c.KeepMembership {
 		t.keepMemberships(old, &s)
 	}
+	t.noteLeftOut(&s, nil)
 	s.Meta.Generation++
 	t.saveSet(&s)
 	return nil
@@ -114,6 +115,7 @@ func (t *tx) resize(old, s *Set, accept, silent []string) *spec.Error {
 	if old.Replicas() != s.Replicas() || old.Start() != s.Start() {
 		s.AcceptLost = named
 		s.ScaledAt = t.now
+		t.readmitLeftOut(s)
 		t.event(ns, "statefulset/"+name, "Scaled", "scaled replicas from %d to %d%s", old.Replicas(), s.Replicas(), accepted(accept))
 	}
 	return nil

@@ -205,20 +205,3 @@ func (t *tx) removeForRestore(m *Member) {
 	t.removeMember(m)
 	t.event(m.Namespace, "member/"+m.Name(), "Removed", "member removed by the restore of a snapshot")
 }
-
-// ReturnsFromSnapshot reports whether a restore has brought m back, and m has not started since. Its peers' restored
-// data already includes it, so it does not join as a new member.
-func (v *View) ReturnsFromSnapshot(m *Member) bool {
-	return m.Epoch == 0 && slices.ContainsFunc(v.MemberVolumes(m.Namespace, m.Set, m.Ordinal), func(vol *Volume) bool { return vol.Restored })
-}
-
-// AwaitedFromSnapshot returns the name of a desired member that has restored volumes but is not reserved yet, or "".
-func (v *View) AwaitedFromSnapshot(s *Set) string {
-	for vol := range v.SetVolumes(s.Meta.Namespace, s.Meta.Name) {
-		restored := vol.Restored && vol.Phase == spec.VolumeRetained && vol.Current()
-		if restored && s.Wants(vol.Ordinal) && v.Member(vol.Namespace, vol.Set, vol.Ordinal) == nil {
-			return vol.Member()
-		}
-	}
-	return ""
-}

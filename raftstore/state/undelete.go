@@ -242,7 +242,9 @@ func (t *tx) undeleteSet(d *Deleted) {
 	s := *d.Set
 	s.Deleting, s.Deletion = false, nil
 	s.AcceptLost = nil
-	s.Gone = nil
+	if !t.Supports(DefinedDepartures) {
+		s.Gone = nil
+	}
 	s.Replication = nil
 	s.ScaledAt, s.UpdatedAt = t.now, t.now
 	s.Meta.Generation++
@@ -253,8 +255,10 @@ func (t *tx) undeleteSet(d *Deleted) {
 		t.reinstate(d.Governing)
 	}
 	t.ensureService(&s)
+	t.noteLeftOut(&s, nil)
 	t.saveSet(&s)
 	t.undoReleases(&s, d.Index)
+	t.unmarkIncomplete(&s)
 }
 
 // stopDeleting cancels a set's deletion that is under way.

@@ -63,7 +63,7 @@ type Volume struct {
 	// AbandonedAt is when they were created.
 	Copy     *Copy     `json:"copy,omitempty"`
 	Snapshot *Snapshot `json:"snapshot,omitempty"`
-	// Restored means that a restore created the volume for an ordinal without a member (see View.ReturnsFromSnapshot).
+	// Restored means that a restore or the deletion of its set has removed the member, which has not left its program (see View.IsReturning).
 	Restored bool `json:"restored,omitempty"`
 	// Unfilled means that the volume was created for a restore from an archive, and that no member has had a database since.
 	Unfilled bool `json:"unfilled,omitempty"`

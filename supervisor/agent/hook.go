@@ -73,10 +73,11 @@ func (r *runtime) requestedCall(m *state.Member, t *spec.Template) (hooks.Call, 
 		return hooks.Call{}, false
 	}
 	a, main := m.Asked, t.Processes[0].Name
-	if old, ok := r.prepared.runs[a.Hook]; ok && old.Run == a.Run {
-		r.results = r.results.WithStatus(old) // an earlier agent ran it and exited before reporting it
-	}
 	if r.results.Status(a.Hook, main).Run == a.Run {
+		return hooks.Call{}, false
+	}
+	if old, ok := r.prepared.runs[a.Hook]; ok && old.Run == a.Run {
+		r.results = r.results.WithStatus(old) // an earlier agent began it, and exited before reporting it
 		return hooks.Call{}, false
 	}
 	return hooks.Call{Hook: a.Hook, Process: main, Run: a.Run, Leaver: a.Leaver}, true

@@ -44,6 +44,8 @@ const (
 	ConditionProgressing      = "Progressing"
 	ConditionScaleDownBlocked = "ScaleDownBlocked"
 	ConditionStalled          = "Stalled"
+	// ConditionLeaveUnfinished exists only while it is true.
+	ConditionLeaveUnfinished = "LeaveUnfinished"
 )
 
 // Condition is one aspect of a set's state. Status is "True", "False" or "Unknown".

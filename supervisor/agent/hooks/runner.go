@@ -7,6 +7,7 @@ package hooks
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -189,7 +190,7 @@ func (hr *Runner) runWithRetries(ctx context.Context, c Call, h spec.Hook, do ac
 		if try > 0 && !retry.Pause(ctx, retry.Backoff(try, 100*time.Millisecond, 5*time.Second)) {
 			return attempts, ctx.Err()
 		}
-		if err := hr.Disk.Save(func(m *storage.SavedState) { m.Attempts[attemptKey(c)]++; attempts = m.Attempts[attemptKey(c)] }); err != nil {
+		if attempts, err = hr.beginAttempt(c); err != nil {
 			return attempts, err
 		}
 
@@ -209,6 +210,22 @@ func (hr *Runner) runWithRetries(ctx context.Context, c Call, h spec.Hook, do ac
 			return attempts, err
 		}
 	}
+	return attempts, err
+}
+
+// errInterrupted is the outcome of a leave hook whose agent has exited.
+var errInterrupted = errors.New("was interrupted, because supd was restarted on its node")
+
+// beginAttempt counts an attempt, and returns its number. A leave hook ends with its agent, and may have done half of its work by then.
+// Its outcome is therefore saved as a failure in advance, so that the next agent reports it instead of silently starting over.
+func (hr *Runner) beginAttempt(c Call) (attempts int, _ error) {
+	err := hr.Disk.Save(func(m *storage.SavedState) {
+		m.Attempts[attemptKey(c)]++
+		attempts = m.Attempts[attemptKey(c)]
+		if c.Hook == spec.HookOnLeave || c.Hook == spec.HookAfterLeave {
+			m.Runs[c.Hook] = hookEnd(c, attempts, fmt.Errorf("hook %s %w", c.Hook, errInterrupted))
+		}
+	})
 	return attempts, err
 }
 

@@ -30,6 +30,7 @@ func (d *diagnosis) conditions() []spec.Condition {
 		progressing.Message += ". " + d.waits[0].Sentence()
 	}
 	out := []spec.Condition{d.availableCondition(), progressing, d.scaleDownCondition(), d.stalledCondition(progressing)}
+	out = append(out, d.leaveConditions()...)
 	out = append(out, d.backupConditions()...)
 	out = append(out, d.failoverConditions()...)
 
@@ -108,6 +109,8 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 		{s.Deleting, spec.ReasonDeleting, "the set is being deleted, " + human.Count(d.started, "member") + " remaining"},
 		{len(d.missing) > 0, spec.ReasonReserving, "not assigned to a node yet: " + strings.Join(d.missing, ", ")},
 		{len(d.leaving) > 0, spec.ReasonScalingDown, "removing " + strings.Join(d.leaving, ", ")},
+		{len(d.cancelling) > 0, spec.ReasonScalingDown, "the onLeave hook is still running on " + strings.Join(d.cancelling, ", ")},
+		{len(d.awaitingAfterLeave) > 0, spec.ReasonScalingDown, "the afterLeave hook is due for " + strings.Join(d.awaitingAfterLeave, ", ")},
 		{onHold != "" && len(held) > 0, spec.ReasonPaused, onHold + ". Resuming it will restart " + strings.Join(held, ", ")},
 		{reloads && len(d.outdated) > 0, rolling, "not updated yet: " + strings.Join(d.outdated, ", ")},
 		{restarts && len(d.due) > 0, spec.ReasonRestarting, "not restarted yet: " + strings.Join(d.due, ", ")},

@@ -23,6 +23,8 @@ type diagnosis struct {
 	// unhealthy lists the desired members that are not known to be healthy, followed by the unassigned ordinals.
 	unhealthy      []state.Unhealthy
 	unhealthySince time.Time
+	// awaitingAfterLeave names the removed members for which that hook is due.
+	awaitingAfterLeave []string
 	// failing is the lowest desired member that was started and is not healthy, or nil.
 	failing *memberState
 
@@ -41,6 +43,7 @@ type memberCounts struct {
 	unsteady                                   []string      // ready, but not for long enough to be called steady
 	running                                    []string      // of a stopped set: not known to have stopped
 	stops                                      []*state.Stop // of the desired members that were stopped individually
+	cancelling, cancelled                      []string      // wanted again after their onLeave hook had begun
 	crashing                                   []string
 	reloading                                  []string          // a reload is due or in progress
 	unconfigured                               []string          // their database has not loaded its configuration
@@ -68,6 +71,9 @@ func diagnose(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) *di
 		}
 	}
 	d.findUnhealthy(members)
+	for _, l := range v.AwaitingAfterLeave(s) {
+		d.awaitingAfterLeave = append(d.awaitingAfterLeave, spec.MemberName(s.Meta.Name, l.Ordinal))
+	}
 
 	d.progress = d.measureProgress()
 	d.progressing, d.blocked = d.pendingWork()
@@ -138,12 +144,19 @@ func (d *diagnosis) countWork(ms memberState) {
 		d.unconfigured = append(d.unconfigured, m.Name())
 	}
 
-	if !s.Wants(m.Ordinal) || m.Desired == state.DesiredGone {
+	switch departure := s.Departure(m); {
+	case departure == state.Cancelling:
+		d.cancelling = append(d.cancelling, m.Name())
+	case departure == state.Cancelled:
+		d.cancelled = append(d.cancelled, m.Name())
+	case departure != state.Staying:
 		d.leaving = append(d.leaving, m.Name())
 		if a := m.Asked; a != nil && a.Hook == spec.HookOnLeave && !m.RanOnLeave() && a.Message != "" {
 			d.leaver = m
 		}
-	} else if ms.reason == spec.ReasonCrashLoop {
+		return
+	}
+	if ms.reason == spec.ReasonCrashLoop {
 		d.crashing = append(d.crashing, m.Name())
 	}
 }

@@ -198,9 +198,11 @@ func (t *setTracer) addMisplacedData(m *state.Member) {
 
 // offerMove adds the command that moves m, or the reason why that would be refused. If to is "", placement chooses the node.
 func (t *setTracer) offerMove(p *problem, m *state.Member, to string) {
-	to, why := t.MoveTarget(m, state.Move{To: to})
+	_, why := t.MoveTarget(m, state.Move{To: to})
 	switch {
 	case t.scope.Limited: // finish replaces the command with advice
+		p.offer(t.command("move " + m.Name()))
+	case why == "" && to == "": // the best node depends on the moves that a user has begun by then
 		p.offer(t.command("move " + m.Name()))
 	case why == "":
 		p.offer(t.command(fmt.Sprintf("move %s --to %s", m.Name(), to)))

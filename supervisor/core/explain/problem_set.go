@@ -118,7 +118,7 @@ func (t *setTracer) addWait(w spec.Wait) {
 
 // offerWaysOut adds the commands that end a wait for the budget to the entry of its cause, unless that cause only needs time.
 func (t *setTracer) offerWaysOut(cause *problem, w spec.Wait) {
-	needsOnlyTime := cause.Severity == api.SeverityWaiting && !cause.overdue(t.Known.Now)
+	needsOnlyTime := cause.Severity == api.SeverityWaiting && !cause.overdue(t.Known.Now) && w.Reason != spec.ReasonLeaveHookMissing
 	if w.Override == "" || needsOnlyTime || len(cause.Remedies) >= 2*maxRemedies {
 		return
 	}
@@ -239,6 +239,7 @@ func (t *setTracer) traceMember(name string) *problem {
 
 	if m != nil && !m.Down() {
 		switch ms := stateOf(t.View, m, t.Known); {
+		case w.Reason == spec.ReasonOnLeaveRunning: // the hook may make its member unready, and a restart would kill it
 		case ms.healthy, m.Held && ms.reason == spec.ReasonHeld, w.Reason == spec.ReasonBootstrapWaits, w.Reason == spec.ReasonNoNode:
 		case t.progress != nil && t.needsTime(ms):
 			return nil

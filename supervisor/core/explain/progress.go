@@ -18,8 +18,14 @@ func (d *diagnosis) measureProgress() *spec.Progress {
 		}
 		return &spec.Progress{What: spec.WorkStop, Done: len(d.members) - len(d.running), Total: len(d.members)}
 	}
-	if s.Deleting || len(d.leaving) > 0 {
+	if s.Deleting {
 		return removalProgress(v, s, len(d.leaving))
+	}
+	if len(d.leaving)+len(d.awaitingAfterLeave) > 0 {
+		p := removalProgress(v, s, len(d.leaving))
+		p.Total = max(p.Total, len(d.leaving)+len(d.awaitingAfterLeave))
+		p.Done = p.Total - len(d.leaving) - len(d.awaitingAfterLeave)
+		return p
 	}
 
 	p := &spec.Progress{Total: d.wanted}

@@ -602,6 +602,21 @@ var reasons = []Reason{
 		"supctl logs {member} -c hook-onLeave",
 	},
 	{
+		spec.ReasonLeaveHookMissing,
+		patient,
+		"the set's newest definition decides which leave hooks run, but a member can run only the hooks of its own revision",
+		"the scale-down continues when the rollout has updated the member that must run the hook. " +
+			"A pause or a partition delays that. With updateStrategy OnDelete, supd updates only the leaving member",
+		"supctl explain {set}",
+	},
+	{
+		spec.ReasonHookRunning,
+		patient,
+		"a drain, a move or a rollout does not interrupt a requested hook that is within its timeout",
+		"the operation continues when the hook has ended",
+		"supctl logs {hookLog}",
+	},
+	{
 		spec.ReasonAfterLeaveRunning,
 		patient,
 		"after a member is removed, the healthy member with the lowest ordinal runs the afterLeave hook. " +

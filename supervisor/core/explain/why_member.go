@@ -115,7 +115,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 			advise(&x, reason, args)
 		}
 	}
-	if s != nil && ok && s.Outdated(m) && s.Spec.UpdateStrategy.Type == spec.OnDelete {
+	if s != nil && ok && s.Outdated(m) && s.Departure(m).Stays() && s.Spec.UpdateStrategy.Type == spec.OnDelete {
 		x.Rule = "with updateStrategy OnDelete, a member is updated only when you delete it"
 		x.Next, x.Command = "the member stays on its current revision until you delete it", spec.WithNamespace("supctl delete member "+m.Name(), m.Namespace)
 	}

@@ -55,6 +55,12 @@ var gates = []gate{
 		updateInPlace: "will be updated without a restart once node %[1]s is reachable again",
 		drainNode:     "will be drained once node %s is reachable again%s",
 	}},
+	{check: (*disruption).hookIsOver, reason: spec.ReasonHookRunning, holdsRollout: true, waits: map[disruptionKind]string{
+		restart:       "will be restarted once its hook has finished",
+		updateInPlace: "will be updated once its hook has finished",
+		drainNode:     "will be drained once its hook has finished",
+		moveMember:    "will be stopped to switch volumes once its hook has finished",
+	}},
 	{check: (*disruption).volumesExist, reason: spec.ReasonVolumeDropped, waits: map[disruptionKind]string{
 		restart:    "cannot be restarted with revision %s: %s",
 		moveMember: "cannot be restarted with revision %s: %s",
@@ -137,6 +143,12 @@ var gates = []gate{
 	}},
 	{check: (*disruption).afterLeaveDone, reason: spec.ReasonAfterLeaveWaits, waits: map[disruptionKind]string{
 		scaleDown: "will be removed once the afterLeave hook for %s has succeeded",
+	}},
+	{check: (*disruption).hasOnLeave, reason: spec.ReasonLeaveHookMissing, waits: map[disruptionKind]string{
+		scaleDown: "will be removed once it has the newest revision, which has an onLeave hook%s",
+	}},
+	{check: (*disruption).peerHasAfterLeave, reason: spec.ReasonLeaveHookMissing, waits: map[disruptionKind]string{
+		scaleDown: "will be removed once a remaining member has the newest revision, which has an afterLeave hook%s",
 	}},
 	{check: (*disruption).othersHealthy, reason: spec.ReasonStopBlocked, servingOnly: true, waits: map[disruptionKind]string{
 		stopOneMember: "will be stopped once all other members are healthy (%s: %s)",
@@ -258,8 +270,8 @@ func (w *setPlan) spendBudget(m *state.Member, e exemption) int {
 	return w.budget()
 }
 
-// budget is MaxUnavailable, raised by the members that the latest check has excused.
-func (w *setPlan) budget() int { return MaxUnavailable(w.set) + len(w.excused) }
+// budget is the allowance, raised by the members that the latest check has excused.
+func (w *setPlan) budget() int { return w.allowance() + len(w.excused) }
 
 // unreadyBudget returns the UnreadyBudget for the command that disrupts m. If the rule may have allowed that only because the
 // budget had room, another member's failure before the commit must cancel it.
@@ -390,7 +402,7 @@ func (d *disruption) withinBudget() *objection {
 	}
 
 	on, why := p.firstDown(w, d.member)
-	return &objection{on: on, args: []any{describeBudget(MaxUnavailable(w.set)), why, d.member.Node}, override: d.budgetOverride()}
+	return &objection{on: on, args: []any{w.describeBudget(), why, d.member.Node}, override: d.budgetOverride()}
 }
 
 // repairHasRoom applies the only limit that can be tighter than the budget. A member that is stopped beyond it would start
@@ -477,7 +489,7 @@ func (d *disruption) consents() *objection {
 }
 
 // mustAsk reports whether the stop needs the member's consent now. It does not if the user has accepted the member as
-// unhealthy, or if its onLeave hook already runs.
+// unhealthy.
 func (d *disruption) mustAsk() bool {
 	return !d.consentWaived() && d.member.Ready() && d.planner.needsConsent(d.setPlan, d.member)
 }
@@ -486,8 +498,5 @@ func (d *disruption) consentWaived() bool {
 	if d.kind == stopWholeSet {
 		return d.setPlan.set.Stopped.Accepts(d.member)
 	}
-	if d.kind == stopOneMember {
-		return d.member.Stopped.Accepts(d.member)
-	}
-	return d.kind == scaleDown && d.member.Runs(spec.HookOnLeave)
+	return d.kind == stopOneMember && d.member.Stopped.Accepts(d.member)
 }

@@ -70,7 +70,7 @@ func (d *disruption) olderDrainsHaveRoom() *objection {
 			reserved[other.Ordinal] = true
 		}
 	}
-	if fitsBudget(m, reserved, MaxUnavailable(w.set)) {
+	if fitsBudget(m, reserved, w.allowance()) {
 		return nil
 	}
 	first := w.awaitsDrain[0]

@@ -2,11 +2,13 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // Minimum and maximum backoff before a failed hook is retried.
@@ -21,7 +23,7 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 	a := m.Asked
 	mine := a != nil && a.Hook == c.Hook && (a.Leaver == nil || a.Leaver.Ordinal == c.Leaver)
 	if a != nil && m.Runs(a.Hook) {
-		p.wait(w.set, subject, running, "is waiting for the %s hook of %s to finish on node %s", a.Hook, m.Name(), m.Node)
+		p.waitForHook(w, m, subject, running)
 		return
 	}
 
@@ -46,6 +48,29 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 	c.IfGeneration = m.Generation
 	c.IfSet = w.set.Meta.Generation
 	p.propose(&c)
+	w.asked = m
+}
+
+// waitForHook adds the wait for the hook that m is running. A retry does not hide why the hook has failed.
+func (p *planner) waitForHook(w *setPlan, m *state.Member, subject, reason string) {
+	a, earlier := m.Asked, ""
+	if a.Message != "" {
+		earlier = ". Its previous attempt " + state.HookFailure(a.Hook, spec.HintsIn(m.Namespace, a.Message))
+	}
+	p.wait(w.set, subject, reason, "is waiting for the %s hook of %s to finish on node %s%s", a.Hook, m.Name(), m.Node, earlier)
+}
+
+// hookIsOver keeps a member running while its requested hook is within its time limit, because the hook may have moved data for an
+// hour. A rollout waits only for the first attempt of onLeave, because it may bring the correction for any other.
+func (d *disruption) hookIsOver() *objection {
+	p, m := d.planner, d.member
+	isRollout := d.kind == restart || d.kind == updateInPlace
+	switch {
+	case isRollout && (!d.setPlan.set.Departure(m).RunsHook() || m.HookHasFailed(spec.HookOnLeave)):
+	case m == d.setPlan.asked, m.Asked != nil && !p.reached(p.view.HookDeadline(m)):
+		return object()
+	}
+	return nil
 }
 
 // retriesLeave reports whether m's onLeave hook is to be retried whether or not m is healthy, because it may have ended the program.
@@ -60,16 +85,72 @@ func (p *planner) retriesLeave(w *setPlan, m *state.Member) bool {
 	return p.view.Supports(state.LeaveRecords) && !m.Ready() && (m.Seen.CannotRun() || p.staysAway(m))
 }
 
-// holdsUpRemoval reports whether a leaving member or its onLeave hook is failing. The member then takes part in a rollout, which may
-// correct it. Other leaving members are not restarted only to be removed.
+// holdsUpRemoval reports whether a leaving member is failing, or needs a newer onLeave hook. The member then takes part in a rollout,
+// which may correct it. Other leaving members are not restarted only to be removed.
 func (p *planner) holdsUpRemoval(w *setPlan, m *state.Member) bool {
-	switch {
-	case m.BeingRemoved():
+	departure := w.set.Departure(m)
+	isStuck := isFailing(m) && m != w.going && !departure.RunsHook()
+	return !departure.IsFinal() && (isStuck || p.needsNewerHook(w, m))
+}
+
+// needsNewerHook reports whether a leaving member lacks the onLeave hook that it owes, or has one that fails.
+func (p *planner) needsNewerHook(w *setPlan, m *state.Member) bool {
+	if departure := w.set.Departure(m); departure.Stays() || departure.IsFinal() {
 		return false
-	case m.HookHasFailed(spec.HookOnLeave) && p.view.OwesLeave(w.set, m):
-		return true
 	}
-	return isFailing(m) && m != w.going && !m.Runs(spec.HookOnLeave)
+	return p.lacksOnLeave(w, m) || (m.HookHasFailed(spec.HookOnLeave) && p.view.OwesLeave(w.set, m))
+}
+
+// lacksOnLeave reports whether the newest definition has an onLeave hook for m, and m's revision has none. Unlike View.OwesLeave, it
+// holds beside an older node too.
+func (p *planner) lacksOnLeave(w *setPlan, m *state.Member) bool {
+	isNew := m.Revision != w.set.Revision && !p.hasHook(m, spec.HookOnLeave) && p.view.DefinesHook(w.set, spec.HookOnLeave)
+	return isNew && p.view.NeedsLeaveHooks(w.set, m)
+}
+
+func (p *planner) hasHook(m *state.Member, hook string) bool {
+	_, ok := p.view.HookOf(m, hook)
+	return ok
+}
+
+// hasOnLeave delays a removal until the rollout has given the member the hook that it owes.
+func (d *disruption) hasOnLeave() *objection {
+	if !d.planner.lacksOnLeave(d.setPlan, d.member) {
+		return nil
+	}
+	return object(d.setPlan.partitionHint(d.member))
+}
+
+// peerHasAfterLeave delays a removal until a member that stays has the definition's afterLeave hook. After the removal, the restart
+// that brings the hook could end the quorum.
+func (d *disruption) peerHasAfterLeave() *objection {
+	p, w, m := d.planner, d.setPlan, d.member
+	if w.set.Departure(m) != state.Surplus || !p.view.DefinesHook(w.set, spec.HookAfterLeave) || !p.view.NeedsLeaveHooks(w.set, m) {
+		return nil
+	}
+
+	peers := xslices.Filter(w.wanted, func(peer *state.Member) bool { return !acceptedAsLost(w.set, peer) })
+	if len(peers) == 0 || slices.ContainsFunc(peers, func(peer *state.Member) bool { return p.hasHook(peer, spec.HookAfterLeave) }) {
+		return nil
+	}
+	next := peers[len(peers)-1]
+	return &objection{args: []any{w.partitionHint(next)}, override: w.manualUpdate(next)}
+}
+
+// partitionHint returns a sentence for the wait of a member that the partition keeps from the newest revision, or "".
+func (w *setPlan) partitionHint(m *state.Member) string {
+	if w.set.DesiredRevision(m.Ordinal) == w.set.Revision {
+		return ""
+	}
+	return fmt.Sprintf(". The partition keeps that revision from %s. To continue, lower the partition to %d", m.Name(), m.Ordinal)
+}
+
+// manualUpdate returns the command that updates a member that stays, if the strategy leaves that to the user, or "".
+func (w *setPlan) manualUpdate(m *state.Member) string {
+	if w.set.Spec.UpdateStrategy.Type != spec.OnDelete {
+		return ""
+	}
+	return spec.WithNamespace("supctl delete member "+m.Name(), m.Namespace)
 }
 
 // askLeave requests m's onLeave hook, and reports whether the removal must wait for it.
@@ -95,10 +176,7 @@ func (p *planner) afterLeave(w *setPlan) {
 	w.hookNeedsUpdate = isStuck && !slices.ContainsFunc(w.wanted, isUpdated)
 
 	subject := spec.MemberName(w.set.Meta.Name, due[0].Ordinal)
-	hasHook := func(m *state.Member) bool {
-		_, hooked := p.view.HookOf(m, spec.HookAfterLeave)
-		return hooked
-	}
+	hasHook := func(m *state.Member) bool { return p.hasHook(m, spec.HookAfterLeave) }
 	switch {
 	case by != nil:
 		p.ask(w, by, state.AskHook{Hook: spec.HookAfterLeave, Leaver: due[0].Ordinal}, subject, spec.ReasonAfterLeaveRunning)
@@ -107,6 +185,13 @@ func (p *planner) afterLeave(w *setPlan) {
 	default:
 		p.wait(w.set, subject, spec.ReasonAfterLeaveWaits,
 			"was removed, but no member has the afterLeave hook yet. A restart that brings the hook could end the program's quorum")
+	}
+
+	if w.hookNeedsUpdate && due[0].RanOnLeave && len(w.wanted) > 0 {
+		if command := w.manualUpdate(w.wanted[len(w.wanted)-1]); command != "" {
+			p.wait(w.set, subject, spec.ReasonLeaveHookMissing, "was removed, but no member has the newest revision's afterLeave hook")
+			p.offerCommand(command)
+		}
 	}
 }
 
@@ -120,7 +205,7 @@ func (p *planner) afterLeaveRunner(w *setPlan) *state.Member {
 		}
 
 		isHealthy, _, _ := p.view.Healthy(m)
-		if _, hooked := p.view.HookOf(m, spec.HookAfterLeave); !isHealthy || !hooked || m.RanOnLeave() {
+		if !isHealthy || !p.hasHook(m, spec.HookAfterLeave) || m.RanOnLeave() {
 			continue
 		}
 		lowest = cmp.Or(lowest, m)
@@ -153,7 +238,7 @@ func (p *planner) whyStillCounted(w *setPlan, leaver state.Leaver) string {
 // has yet to succeed.
 func (p *planner) form(w *setPlan) bool {
 	first := w.wanted[0]
-	if _, hooked := p.view.HookOf(first, spec.HookOnFormed); !hooked || w.set.HookFormed {
+	if !p.hasHook(first, spec.HookOnFormed) || w.set.HookFormed {
 		return false
 	}
 	if slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch == 0 || !p.started(m) }) {

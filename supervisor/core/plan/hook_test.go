@@ -170,7 +170,7 @@ func TestMemberThatLeftIsRemovedAndRejoins(t *testing.T) {
 	b.expect("onLeave 2")
 	b.scale(3)
 	b.expect() // a hook that is running cannot be cancelled
-	b.waitsFor("")
+	b.waitsFor("web-2 OnLeaveRunning")
 	b.answer(2, spec.HookSucceeded)
 	b.expect("stop 2 ScaleDown")
 	b.report(spec.MemberStopped, 2)

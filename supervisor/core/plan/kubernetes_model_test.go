@@ -23,7 +23,7 @@ import (
 //     back while a lower one is down, so one unhealthy pod blocks the return of another.
 //   - one budget: maxUnavailable bounds rollouts and scaling together, and a free slot is used immediately with any
 //     policy. Kubernetes does that under Parallel. With OrderedReady it waits for a whole batch, and for the end of all
-//     scaling. There is no difference if maxUnavailable is 1.
+//     scaling. Each pod that has never started lowers the budget, down to 1. There is no difference if maxUnavailable is 1.
 //   - trial: Beside pods with another template, at most maxUnavailable pods try a template that all pods have never run.
 //     Further new pods wait, under Parallel too.
 //
@@ -226,7 +226,14 @@ func (k *kube) update() (did []string) {
 			unavailable++
 		}
 	}
-	for o := k.want.start + k.want.replicas - 1; o >= max(k.want.start, k.want.partition) && unavailable < k.want.unavailable(); o-- {
+	budget := k.want.unavailable()
+	for o := k.want.start; k.want.wants(o); o++ {
+		if k.pods[o] == nil { // one budget
+			budget = max(budget-1, 1)
+		}
+	}
+
+	for o := k.want.start + k.want.replicas - 1; o >= max(k.want.start, k.want.partition) && unavailable < budget; o-- {
 		if p := k.pods[o]; p != nil && p.phase == available && p.template != k.want.template {
 			p.phase = stopping
 			unavailable++

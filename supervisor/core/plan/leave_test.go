@@ -120,7 +120,7 @@ func TestRunningOnLeaveCountsAfterAScaleUp(t *testing.T) {
 
 	b.do(&state.DrainNode{Name: b.member(0).Node})
 	b.expect()
-	b.waitsFor("web-0 DrainBudget")
+	b.waitsFor("web-2 OnLeaveRunning, web-0 DrainBudget")
 	if err := b.apply(confirmation); err == nil {
 		t.Error("the list was confirmed although the hook may still change it")
 	}

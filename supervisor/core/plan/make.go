@@ -112,6 +112,7 @@ func (p *planner) steps(w *setPlan) {
 	case p.switchOver(w): // likewise
 	default:
 		// Keep the set running: a primary, a node for every member, and a start for those that are down.
+		p.countReturning(w)
 		p.failover(w)
 		p.reserve(w)
 		p.cancelRemovals(w)
@@ -126,8 +127,7 @@ func (p *planner) steps(w *setPlan) {
 
 		// Voluntary downtime comes afterwards, so that its budget counts the starts above.
 		w.down = nil
-		p.afterLeave(w)
-		p.remove(w)
+		p.shrink(w)
 		p.drain(w)
 		if p.undoFailedReloads(w) || p.rollBack(w) || p.stopForMove(w) {
 			return // the next plan does the rest
@@ -155,6 +155,12 @@ type setPlan struct {
 	first   *int            // the ordinal that bootstraps if no member runs; nil until needed
 	moving  map[int]bool    // ordinals that are being reassigned, or are waiting for a node
 	onNode  map[string]int  // members by node; nil until needed
+
+	recalled  []*state.Member // the wanted members whose removal had begun
+	unstarted int             // desired ordinals that their program has never had
+	returning []int           // desired ordinals that have not started since an undelete or a restore
+	asked     *state.Member   // the member that this plan asks to run a leave hook
+	shrinks   bool            // this plan has a step of a scale-down
 
 	// hookNeedsUpdate means that the afterLeave hook cannot succeed with the members' revisions, and none has the desired one.
 	hookNeedsUpdate bool
@@ -194,11 +200,19 @@ func (w *setPlan) move(ordinal int) {
 func newSetPlan(s *state.Set, members []*state.Member, gaps []gap) *setPlan {
 	w := &setPlan{set: s, members: members, gaps: gaps, begun: map[int]bool{}}
 	w.wanted = make([]*state.Member, 0, min(len(w.members), s.Replicas()))
+	w.unstarted = s.Replicas()
 	for _, m := range w.members {
-		if s.Departure(m).Stays() {
-			w.wanted = append(w.wanted, m)
-		} else {
+		switch departure := s.Departure(m); {
+		case !departure.Stays():
 			w.leaving = append(w.leaving, m)
+			continue
+		case departure != state.Staying:
+			w.recalled = append(w.recalled, m)
+		}
+
+		w.wanted = append(w.wanted, m)
+		if m.Epoch != 0 {
+			w.unstarted--
 		}
 	}
 
@@ -206,6 +220,9 @@ func newSetPlan(s *state.Set, members []*state.Member, gaps []gap) *setPlan {
 	for _, g := range gaps {
 		if g.class.wanted {
 			have += g.end - g.first
+		}
+		if g.class.wanted && g.class.desired != state.DesiredReserved {
+			w.unstarted -= g.end - g.first
 		}
 	}
 	w.hasAll = have == s.Replicas()

@@ -31,6 +31,10 @@ func (d *disruption) budgetOverride() string {
 func (d *disruption) offerOverride(command string) {
 	p := d.planner
 	wait := &p.out.Waits[len(p.out.Waits)-1]
+	if wait.Reason == spec.ReasonLeaveHookMissing {
+		p.offerCommand(command)
+		return
+	}
 	wait.Override = command
 
 	blocker := p.view.MemberNamed(d.member.Namespace, wait.On)
@@ -38,4 +42,11 @@ func (d *disruption) offerOverride(command string) {
 	if !p.view.Serves(d.member) || (blockerIsAway && d.isUndo()) {
 		wait.Message += ". To continue regardless of the other members, run: " + command
 	}
+}
+
+// offerCommand adds a command to the latest wait, which does not end without it.
+func (p *planner) offerCommand(command string) {
+	wait := &p.out.Waits[len(p.out.Waits)-1]
+	wait.Override = command
+	wait.Message += ". To continue, run: " + command
 }

@@ -28,7 +28,7 @@ func (p *planner) needsColdStart(w *setPlan) bool {
 	return down
 }
 
-// hasRun reports whether m has run, perhaps under an earlier record that a restored snapshot has outlived.
+// hasRun reports whether m has run, perhaps under an earlier record that its data has outlived.
 func (p *planner) hasRun(w *setPlan, m *state.Member) bool {
 	return m.Epoch != 0 || p.view.HasPosition(w.set, m)
 }
@@ -70,9 +70,10 @@ func (p *planner) startCold(w *setPlan) {
 		p.waitPosition(w, blocker)
 		return
 	}
-	if name := p.view.AwaitedFromSnapshot(w.set); name != "" {
+	if awaited := p.view.AwaitedReturns(w.set); len(awaited) > 0 {
+		name := spec.MemberName(w.set.Meta.Name, awaited[0])
 		p.waitOn(w.set, w.set.Meta.Name, name, spec.ReasonPositionWaits,
-			"is waiting for %s to return to its restored volumes, which may have the newest data", name)
+			"is waiting for %s to return to its volumes, which may have the newest data", name)
 		return
 	}
 

@@ -66,16 +66,40 @@ func (p *planner) drop(w *setPlan, m *state.Member) *state.DropMember {
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal,
 		IfEpoch: m.Epoch, IfGeneration: m.Generation, ReleaseAt: p.now.Add(cmp.Or(p.observed.TrashKeep, DefaultTrashKeep)),
 		StillFenced: p.view.NeedsStillFenced(w.set, m), KeepStop: m.Stopped != nil && p.view.Supports(state.StopsSurviveUndelete),
+		MayReturn: w.set.Deleting && p.view.Supports(state.DefinedDepartures),
 	}
 }
 
-// cancelRemovals keeps members that are being removed and that a scale-up wants again.
+// cancelRemovals keeps members that are being removed and that a scale-up wants again. It cannot end an onLeave hook that is running.
 func (p *planner) cancelRemovals(w *setPlan) {
-	for _, m := range w.wanted {
-		if m.Desired == state.DesiredGone {
+	for _, m := range w.recalled {
+		switch departure := w.set.Departure(m); {
+		case departure == state.Recalled:
 			p.propose(&state.KeepMember{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, IfEpoch: m.Epoch, IfGeneration: m.Generation})
+		case departure.RunsHook():
+			p.waitForHook(w, m, m.Name(), spec.ReasonOnLeaveRunning)
 		}
 	}
+}
+
+// shrink plans the next step of a scale-down.
+func (p *planner) shrink(w *setPlan) {
+	planned := len(p.out.Commands)
+	p.afterLeave(w)
+	p.remove(w)
+	w.shrinks = len(p.out.Commands) > planned
+}
+
+// scaleDownContinues reports whether a scale-down only needs time: a member is stopping for its removal, or a leave hook runs and has
+// not failed before.
+func (p *planner) scaleDownContinues(w *setPlan) bool {
+	return slices.ContainsFunc(w.members, func(m *state.Member) bool {
+		if m.Desired == state.DesiredGone {
+			return !w.set.Wants(m.Ordinal) && !m.Down() && p.nodeReady(m)
+		}
+		runsLeaveHook := m.Runs(spec.HookOnLeave) || m.Runs(spec.HookAfterLeave)
+		return runsLeaveHook && !m.HookHasFailed(m.Asked.Hook) && !p.reached(p.view.HookDeadline(m))
+	})
 }
 
 // remove removes surplus members one at a time, highest first. Each waits until the previous one is completely gone and
@@ -104,7 +128,7 @@ func (p *planner) remove(w *setPlan) {
 		// The record is dropped only when the member cannot be running: it has stopped, or it was fenced on a Lost node.
 		if m.Down() || p.view.Over(w.set, m) {
 			p.propose(p.drop(w, m))
-			if _, hooked := p.view.HookOf(m, spec.HookAfterLeave); hooked {
+			if p.view.DefinesHook(w.set, spec.HookAfterLeave) || p.hasHook(m, spec.HookAfterLeave) {
 				return // the next removal waits for the hook
 			}
 			continue // immediately, so that no rollout step runs between two removals
@@ -113,9 +137,7 @@ func (p *planner) remove(w *setPlan) {
 		// The member may still be running, so its record stays. The next removal waits for it, unless its node is gone
 		// and a user has accepted the member as lost.
 		p.waitGone(w, m)
-		n := p.view.Node(m.Node)
-		nodeGone := n == nil || n.State == spec.NodeLost
-		if !nodeGone || !acceptedAsLost(w.set, m) {
+		if !p.isWrittenOff(w, m) {
 			return
 		}
 	}
@@ -123,6 +145,12 @@ func (p *planner) remove(w *setPlan) {
 	if next != nil {
 		p.removeNext(w, next)
 	}
+}
+
+// isWrittenOff reports whether nothing waits for the stop of a surplus member, because its node is gone and a user has accepted that.
+func (p *planner) isWrittenOff(w *setPlan, m *state.Member) bool {
+	n := p.view.Node(m.Node)
+	return (n == nil || n.State == spec.NodeLost) && acceptedAsLost(w.set, m) && !w.set.Departure(m).Stays()
 }
 
 // acceptedAsLost reports whether a user has allowed a scale-down to continue although m is unhealthy.
@@ -173,6 +201,13 @@ func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) []state.Unhealt
 
 // removeNext begins the removal of m: it checks the gates of a scale-down, runs the onLeave hook, and then stops m.
 func (p *planner) removeNext(w *setPlan, m *state.Member) {
+	// The gates were checked before the hook began. The hook itself may make the member unready, as a decommission does.
+	if w.set.Departure(m).RunsHook() && p.nodeReady(m) && !acceptedAsLost(w.set, m) {
+		w.going = m
+		p.waitForHook(w, m, m.Name(), spec.ReasonOnLeaveRunning)
+		return
+	}
+
 	if _, ok := p.mayDisrupt(w, m, scaleDown); !ok {
 		return
 	}

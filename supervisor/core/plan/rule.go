@@ -12,6 +12,7 @@ import (
 // quorum, so the rule never guesses why a member is down.
 //
 //  1. A rollout, undo, restart, drain or move stops a member only while fewer than maxUnavailable others are unavailable or on trial.
+//     Each desired member that has never started lowers that number, down to one.
 //  2. A broken member need not wait for that. It has failed, keeps crashing, or (except for a drain) has not served since the command.
 //  3. Broken or not, at most maxUnavailable members have a new revision that has not passed on them. All others keep theirs through
 //     crashes, reboots and restarts.
@@ -49,7 +50,7 @@ func (p *planner) mayRelocateUnready(w *setPlan, m *state.Member, kind disruptio
 	case m.Seen.CannotRun(): // a drain repairs nothing, and would keep down a member that only needs a moment
 		return true
 	}
-	return fitsBudget(m, p.downInPlan(w), MaxUnavailable(w.set))
+	return fitsBudget(m, p.downInPlan(w), w.allowance())
 }
 
 // isFailing reports whether m is unready, or is ready only between two crashes.
@@ -80,12 +81,12 @@ func (p *planner) mayRestartUnready(w *setPlan, m *state.Member) bool {
 	case isBroken(m, m.RestartAsked): // the restart may be its repair
 		return true
 	}
-	return fitsBudget(m, p.downInPlan(w), MaxUnavailable(w.set))
+	return fitsBudget(m, p.downInPlan(w), w.allowance())
 }
 
 // mayUpdateUnready reports whether a member that does not serve gets its desired revision without waiting for its turn.
 func (p *planner) mayUpdateUnready(w *setPlan, m *state.Member) bool {
-	return p.skipsBudget(w, m) || (fitsBudget(m, p.downInPlan(w), MaxUnavailable(w.set)) && p.hasRoomForTrial(w, m))
+	return p.skipsBudget(w, m) || (fitsBudget(m, p.downInPlan(w), w.allowance()) && p.hasRoomForTrial(w, m))
 }
 
 // skipsBudget is sentences 2 to 4, for a member that does not serve.
@@ -145,7 +146,10 @@ func (p *planner) hasRoomForTrial(w *setPlan, m *state.Member) bool {
 	if !p.isUntried(w, m) { // a member that has an earlier mistake gets the correction first
 		count += trials.earlier
 	}
-	return count < MaxUnavailable(w.set)
+	if m.Epoch == 0 { // the program does not rely on the member yet
+		return count < MaxUnavailable(w.set)
+	}
+	return count < w.allowance()
 }
 
 // repairPace is the least time for which a member tries a repair before the next member gets it.

@@ -14,19 +14,23 @@ import (
 type property string
 
 const (
-	propertyStartOrder property = "members start in order"
-	propertyStopOrder  property = "members stop in order"
-	propertyRunsOnce   property = "no member runs twice"
-	propertyIdentity   property = "a member keeps its address and its volume"
-	propertyScaleDown  property = "no member is removed while one is unhealthy"
-	propertyRetention  property = "only released directories are deleted"
-	propertyBudget     property = "only broken members are stopped beyond the budget"
-	propertyTrial      property = "a new revision is tried within the budget"
-	propertyConsent    property = "no member is stopped while its mayStop probe fails"
-	propertyHolds      property = "a pause and a partition hold back a rollout"
-	propertyUndo       property = "an undo chooses a revision that has worked"
-	propertyDrains     property = "waiting drains finish one after another"
-	propertyRecovery   property = "the set recovers once the faults end"
+	propertyStartOrder  property = "members start in order"
+	propertyStopOrder   property = "members stop in order"
+	propertyRunsOnce    property = "no member runs twice"
+	propertyIdentity    property = "a member keeps its address and its volume"
+	propertyScaleDown   property = "no member is removed while one is unhealthy"
+	propertyRetention   property = "only released directories are deleted"
+	propertyBudget      property = "only broken members are stopped beyond the budget"
+	propertyTrial       property = "a new revision is tried within the budget"
+	propertyConsent     property = "no member is stopped while its mayStop probe fails"
+	propertyHolds       property = "a pause and a partition hold back a rollout"
+	propertyUndo        property = "an undo chooses a revision that has worked"
+	propertyDrains      property = "waiting drains finish one after another"
+	propertyLeaveHook   property = "no member is removed without the definition's onLeave hook"
+	propertyUndisturbed property = "nothing disturbs a running onLeave hook"
+	propertyReport      property = "an unfinished leave is reported"
+	propertyRecreate    property = "Recreate runs one revision at a time"
+	propertyRecovery    property = "the set recovers once the faults end"
 )
 
 type violation struct {
@@ -149,7 +153,9 @@ func (w *world) checkStep(c state.Command, isFresh bool) {
 		}
 		if isFresh {
 			w.checkStartOrder(m)
+			w.checkNewMember(m)
 		}
+		w.checkRecreate(m, c.Revision)
 		w.checkHolds(m, c.Revision)
 		w.checkTrial(m, c.Revision)
 	case *state.FollowRevision:
@@ -174,15 +180,17 @@ func (w *world) checkStep(c state.Command, isFresh bool) {
 		switch c.Why {
 		case state.WhyScaleDown:
 			w.checkScaleDown(m)
+			w.checkLeaveHook(m)
 		case state.WhyRequested, state.WhySetDeleted:
 		default:
+			w.checkInterruption(m, c.Why)
 			w.checkBudget(m, c.Why, isFresh)
 		}
 	}
 }
 
 func (w *world) checkStartOrder(m *state.Member) {
-	if m.Epoch != 0 || w.web().Spec.PodManagementPolicy == spec.Parallel {
+	if m.Epoch != 0 || w.wasDeleted[m.Ordinal] || w.web().Spec.PodManagementPolicy == spec.Parallel {
 		return
 	}
 	for ordinal := range m.Ordinal {
@@ -212,9 +220,10 @@ func (w *world) checkStopOrder(m *state.Member, why state.StopReason) {
 
 func (w *world) checkScaleDown(m *state.Member) {
 	isUnhealthy := func(other *state.Member) bool {
-		return other.Desired != state.DesiredGone && !w.serves(other) && !w.accepted[other.Ordinal]
+		mayAwaitReturn := other.Epoch == 0 && m.RanOnLeave() // a member that has left must go before it can join again
+		return other.Desired != state.DesiredGone && !w.serves(other) && !w.accepted[other.Ordinal] && !mayAwaitReturn
 	}
-	isDeadVoter := func(ordinal int, other *state.Member) bool { return other == nil && !w.accepted[ordinal] }
+	isDeadVoter := func(ordinal int, other *state.Member) bool { return other == nil && !w.isWaived(ordinal) }
 	if unhealthy := append(w.others(m, isUnhealthy), w.counted(m, isDeadVoter)...); len(unhealthy) > 0 {
 		w.fail(propertyScaleDown, "%s is removed while %v are unhealthy", m.Name(), unhealthy)
 	}
@@ -233,13 +242,15 @@ func (w *world) checkBudget(m *state.Member, why state.StopReason, isFresh bool)
 		mayLeaveAnyMoment := w.runningHook(other) == spec.HookOnLeave
 		return isFresh && (mayLeaveAnyMoment || !w.v.Available(s, other, w.now) || w.isUntried(other))
 	})
-	if len(down) >= plan.MaxUnavailable(s) && !w.skipsBudget(m, why) {
+	if len(down) >= w.budgetOf(s) && !w.skipsBudget(m, why) {
 		w.fail(propertyBudget, "%s is taken down (%s) while %v are unavailable or on trial", m.Name(), why, down)
 	}
 }
 
 func (w *world) skipsBudget(m *state.Member, why state.StopReason) bool {
 	switch s := w.web(); {
+	case why == state.WhyRollout && w.hasStrategy(spec.Recreate):
+		return true
 	case m.Ready():
 		return false
 	case m.Seen.CannotRun() || m.MayStart() || !s.Formed:
@@ -260,7 +271,7 @@ func (w *world) wasDownAtRestart(m *state.Member) bool { return m.UnreadySince.B
 
 // checkTrial checks sentence 3 of the rule, and its amendment for repairs.
 func (w *world) checkTrial(m *state.Member, revision string) {
-	isForced := m.Why == state.WhyDeleted || m.Why == state.WhyRequested
+	isForced := m.Why == state.WhyDeleted || m.Why == state.WhyRequested || w.hasStrategy(spec.Recreate)
 	keepsRevision := m.Epoch != 0 && m.Revision == revision
 	hasOtherRevision := func(other *state.Member) bool { return other.Epoch != 0 && other.Revision != revision }
 	if isForced || keepsRevision || !w.isNew(revision) || !slices.ContainsFunc(w.members(), hasOtherRevision) {

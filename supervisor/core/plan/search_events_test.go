@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -63,11 +64,12 @@ func (w *world) definitionOf(v version, replicas int) *state.PutSet {
 			reloadable(string(v))(s)
 		}
 		if len(w.hooks) > 0 {
-			withHooks(w.hooks...)(s)
+			s.Processes[0].Hooks = w.hooksOf(v)
 		}
 		for _, change := range w.options {
 			change(s)
 		}
+		s.UpdateStrategy.Type = cmp.Or(w.strategy, s.UpdateStrategy.Type)
 		if w.partition > 0 {
 			s.UpdateStrategy.RollingUpdate = &spec.RollingUpdateOptions{Partition: w.partition}
 		}
@@ -235,6 +237,9 @@ func recoveries(w *world) (events []event) {
 		if is != hostUp {
 			events = append(events, event{nodeOf(host) + " is back", func(w *world) { w.restoreHost(host) }})
 		}
+	}
+	if w.lacksHosts {
+		events = append(events, event{"the new hosts are ready", func(w *world) { w.setNewHosts(true) }})
 	}
 	if len(w.silent) > 0 {
 		events = append(events, event{"the nodes reach the new leader", func(w *world) { w.silent = nil }})

@@ -5,8 +5,7 @@ import (
 	"strings"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/explain"
-	"supd/supervisor/core/known"
+	"supd/supervisor/spec"
 )
 
 // checkRecovery ends the faults, corrects a definition that cannot work, and follows the advice of supctl status. It returns the
@@ -42,6 +41,9 @@ func (w *world) towardRecovery() event {
 	if ends := recoveries(w); len(ends) > 0 {
 		return ends[0]
 	}
+	if w.web() == nil && w.deletedSet() != nil {
+		return undeletion
+	}
 	if s := w.web(); s == nil || (!s.Deleting && (!w.works(s.Revision) || w.hasWrongScript(s.Revision))) {
 		return applying(corrected)
 	}
@@ -73,8 +75,7 @@ func (w *world) hasRecovered() bool {
 // advice returns the mildest command of supctl status that leads to the applied definition.
 func (w *world) advice() event {
 	var printed []string
-	reading := explain.Reading{View: w.v, Now: w.now, Known: known.Facts{Now: w.now}}
-	for _, problem := range explain.Problems(reading, explain.Scope{}, explain.Checkup{}).Items {
+	for _, problem := range w.problems() {
 		for _, remedy := range problem.Remedies {
 			printed = append(printed, remedy.Command)
 		}
@@ -86,8 +87,13 @@ func (w *world) advice() event {
 		}
 	}
 
-	// Forcing a change risks availability, so a set may need it only if its old program is gone, or if a crash has halted its repair.
-	mayNeedForce := w.originalIsGone || w.crashedWithRepair()
+	if updates := manualUpdates(w); len(updates) > 0 {
+		return updates[0]
+	}
+
+	// Forcing a change risks availability, so a set may need it only if its old program is gone, if a crash has halted its repair,
+	// or if its strategy leaves updates to the user.
+	mayNeedForce := w.originalIsGone || w.crashedWithRepair() || (w.web() != nil && w.hasStrategy(spec.OnDelete))
 	for _, command := range printed {
 		if names, ok := strings.CutPrefix(command, "supctl delete member "); ok && mayNeedForce {
 			return event{command, func(w *world) {

@@ -17,19 +17,21 @@ import (
 
 // scenario is a small cluster, with the commands and faults that the search combines in every order.
 type scenario struct {
-	name         string
-	replicas     int
-	sizes        []int // the targets of supctl scale
-	options      []func(*spec.StatefulSetSpec)
-	hooks        []string // they change the program's list of voters
-	needsQuorum  bool     // a member is ready only while most of them run
-	reloads      bool     // the versions differ in a reloaded file
-	isFresh      bool     // the search begins with the creation of the set
-	hasSecondSet bool
-	patchesHosts bool // each drain is a patch job
-	commands     []source
-	faults       []source
-	most         bounds // of a narrow scenario
+	name           string
+	replicas       int
+	sizes          []int // the targets of supctl scale
+	options        []func(*spec.StatefulSetSpec)
+	strategy       string   // it applies once the set has its history. The default is RollingUpdate
+	hooks          []string // they change the program's list of voters
+	addsLeaveHooks bool     // the original version has neither onLeave nor afterLeave
+	needsQuorum    bool     // a member is ready only while most of them run
+	reloads        bool     // the versions differ in a reloaded file
+	isFresh        bool     // the search begins with the creation of the set
+	hasSecondSet   bool
+	patchesHosts   bool // each drain is a patch job
+	commands       []source
+	faults         []source
+	most           bounds // of a narrow scenario
 
 	// bug alters each plan, to show that the search finds the result.
 	bug      func(*world, []state.Command) []state.Command
@@ -142,6 +144,67 @@ var narrowScenarios = []scenario{
 		name: "unnoticed_leave", replicas: 3, hooks: allHooks, sizes: []int{2, 3}, most: bounds{2, 1},
 		commands: []source{scales},
 		faults:   []source{wrongScripts, lateHookFailures},
+	},
+	{
+		name: "added_hooks", replicas: 3, hooks: allHooks, addsLeaveHooks: true, needsQuorum: true, sizes: []int{2},
+		options: shaped(inParallel), most: bounds{2, 1},
+		commands: []source{resizingUpdates, acceptedLosses, drains},
+		faults:   []source{lateHookFailures, failingProbes},
+	},
+	{
+		name: "added_after_leave", replicas: 4, hooks: []string{spec.HookAfterLeave}, addsLeaveHooks: true, sizes: []int{2}, most: bounds{1, 1},
+		commands: []source{resizingUpdates},
+		faults:   []source{lateHookFailures, failingProbes},
+	},
+	{
+		name: "on_delete", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{2},
+		options: shaped(inParallel), strategy: spec.OnDelete, most: bounds{2, 1},
+		commands: []source{resizingUpdates, scales, mistakes},
+		faults:   []source{wrongScripts, lateHookFailures},
+	},
+	{
+		name: "on_delete_added_hooks", replicas: 3, hooks: allHooks, addsLeaveHooks: true, needsQuorum: true, sizes: []int{2},
+		options: shaped(inParallel), strategy: spec.OnDelete, most: bounds{1, 1},
+		commands: []source{resizingUpdates},
+		faults:   []source{lateHookFailures, failingProbes},
+	},
+	{
+		name: "recreate", replicas: 3, sizes: []int{1, 4}, options: shaped(inParallel), strategy: spec.Recreate, most: bounds{2, 1},
+		commands: []source{resizingUpdates, scales, mistakes, undos},
+		faults:   []source{powerFailures, lateReports},
+	},
+	{
+		name: "recreate_with_hooks", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{2, 3},
+		options: shaped(inParallel), strategy: spec.Recreate, most: bounds{2, 1},
+		commands: []source{resizingUpdates, scales},
+		faults:   []source{wrongScripts, powerFailures},
+	},
+	{
+		name: "recreate_added_hooks", replicas: 3, hooks: allHooks, addsLeaveHooks: true, needsQuorum: true, sizes: []int{2},
+		options: shaped(inParallel), strategy: spec.Recreate, most: bounds{2, 1},
+		commands: []source{resizingUpdates, drains},
+		faults:   []source{lateHookFailures},
+	},
+	{
+		name: "undelete", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{2},
+		options: shaped(inParallel), most: bounds{3, 1},
+		commands: []source{undoableDeletions, scales, drains},
+		faults:   []source{lostHosts},
+	},
+	{
+		name: "recreated_smaller", replicas: 4, hooks: []string{spec.HookOnJoin, spec.HookOnLeave}, needsQuorum: true,
+		options: shaped(inParallel), most: bounds{3, 0},
+		commands: []source{undoableDeletions, recreations, drains, confirmations},
+	},
+	{
+		name: "early_scale_up", replicas: 3, hooks: allHooks, needsQuorum: true,
+		options: shaped(inParallel, onePerNode, unavailable("40%")), most: bounds{3, 0},
+		commands: []source{earlyScaleUps, drains, mistakes},
+	},
+	{
+		name: "no_on_join", replicas: 3, hooks: []string{spec.HookOnLeave}, sizes: []int{2, 4}, most: bounds{3, 1},
+		commands: []source{scales, drains, confirmations},
+		faults:   []source{lateHookFailures, failingProbes},
 	},
 	{
 		name: "two_sets", replicas: 3, hasSecondSet: true, patchesHosts: true, options: shaped(inParallel, asking), most: bounds{3, 1},
@@ -306,6 +369,7 @@ func (s scenario) search(t *testing.T, most bounds, deadline time.Time) outcome 
 			if slices.ContainsFunc(seen[key], hadAsMuchLeft) {
 				continue
 			}
+			w.checkReport()
 			if failed := w.checkRecovery(key, recovers); failed != nil {
 				return outcome{failed: failed}
 			}
@@ -333,11 +397,17 @@ func (s scenario) begin(t *testing.T) *world {
 		return w.after(applying(original))
 	}
 
+	strategy := s.strategy
+	s.strategy = ""
 	for _, v := range []version{older, crashing, original} {
 		w = w.after(applying(v))
 		for range 4 * s.replicas {
 			w = w.after(progress(w)[0])
 		}
+	}
+	if strategy != "" {
+		s.strategy = strategy
+		w = w.after(applying(original))
 	}
 	if s.hasSecondSet {
 		w = w.withSecondSet()

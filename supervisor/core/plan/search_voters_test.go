@@ -17,6 +17,8 @@ import (
 type membership struct {
 	voters [mostMembers]bool
 	joined [mostMembers]string // the member for which onJoin has last succeeded
+	// wasDeleted means that the ordinal had run when its set was deleted, and has not run since.
+	wasDeleted [mostMembers]bool
 	// scriptIsWrong means that the leave hooks of the original version fail, so only another revision can help.
 	scriptIsWrong bool
 }
@@ -59,8 +61,11 @@ func (w *world) listsExactlyTheSet() bool {
 // isLeftToUser reports whether a user has chosen to skip the only hook that could remove a voter, and status warns about that voter.
 func (w *world) isLeftToUser(ordinal int) bool {
 	_, isReported := w.web().LeaverAt(ordinal)
-	return w.accepted[ordinal] && !slices.Contains(w.hooks, spec.HookAfterLeave) && isReported
+	return w.isWaived(ordinal) && !slices.Contains(w.hooks, spec.HookAfterLeave) && isReported
 }
+
+// isWaived reports whether a user's command has skipped a member's onLeave hook.
+func (w *world) isWaived(ordinal int) bool { return w.accepted[ordinal] || w.wasDeleted[ordinal] }
 
 func (w *world) mustJoin(m *state.Member) bool {
 	return m.Joining && slices.Contains(w.hooks, spec.HookOnJoin) && w.joined[m.Ordinal] != m.UID
@@ -158,6 +163,10 @@ var (
 
 // acceptedLosses scales down with the command that a refusal or a failed hook suggests.
 func acceptedLosses(w *world) (events []event) {
+	if w.addsLeaveHooks && !w.v.DefinesHook(w.web(), spec.HookOnLeave) { // supd cannot know of the program's list yet
+		return nil
+	}
+
 	var lost []int
 	var names []string
 	for _, m := range w.members() {
@@ -186,33 +195,41 @@ func acceptedLosses(w *world) (events []event) {
 // manualCorrections changes the list with the program's own tools, and confirms that. A user may have to do so only if no hook can
 // succeed without a stop that could end the quorum.
 func manualCorrections(w *world) []event {
-	isHopeless := func(leaver state.Leaver) bool {
-		skippedOnLeave := w.accepted[leaver.Ordinal] || !slices.Contains(w.hooks, spec.HookOnLeave)
-		return skippedOnLeave && (w.scriptIsWrong || !slices.Contains(w.hooks, spec.HookAfterLeave))
+	hasAfterLeave := func(m *state.Member) bool {
+		_, ok := w.v.HookOf(m, spec.HookAfterLeave)
+		return ok
 	}
-	servesUnlisted := func(m *state.Member) bool { return w.web().Wants(m.Ordinal) && w.serves(m) && !w.isVoter(m.Ordinal) }
+	isHopeless := func(leaver state.Leaver) bool {
+		skippedOnLeave := w.isWaived(leaver.Ordinal) || !slices.Contains(w.hooks, spec.HookOnLeave)
+		return skippedOnLeave && (w.scriptIsWrong || !slices.ContainsFunc(w.members(), hasAfterLeave))
+	}
 	if w.web() == nil || !w.hasQuorum() {
 		return nil
 	}
-	if !slices.ContainsFunc(w.web().Gone, isHopeless) && !slices.ContainsFunc(w.members(), servesUnlisted) {
+	if !slices.ContainsFunc(w.web().Gone, isHopeless) && !slices.ContainsFunc(w.members(), w.servesUnlisted) {
 		return nil
 	}
-
-	return []event{{"supctl confirm-members web", func(w *world) {
-		for _, leaver := range w.web().Gone {
-			w.voters[leaver.Ordinal] = false
-		}
-		for _, m := range xslices.Filter(w.members(), servesUnlisted) {
-			w.voters[m.Ordinal] = true
-		}
-		w.submit(&state.ConfirmMembers{Namespace: "default", Name: "web"})
-	}}}
+	return []event{confirming}
 }
+
+func (w *world) servesUnlisted(m *state.Member) bool {
+	return w.web().Departure(m).Stays() && w.serves(m) && !w.isVoter(m.Ordinal)
+}
+
+var confirming = event{"supctl confirm-members web", func(w *world) {
+	for _, leaver := range w.web().Gone {
+		w.voters[leaver.Ordinal] = false
+	}
+	for _, m := range xslices.Filter(w.members(), w.servesUnlisted) {
+		w.voters[m.Ordinal] = true
+	}
+	w.submit(&state.ConfirmMembers{Namespace: "default", Name: "web"})
+}}
 
 func (w *world) addMembership(f *fingerprint, s *state.Set) {
 	f.flags(w.scriptIsWrong)
 	for ordinal, isVoter := range w.voters {
-		f.flags(isVoter, isVoter && w.accepted[ordinal], isVoter && w.untried[ordinal] == s.Revision)
+		f.flags(isVoter, isVoter && w.accepted[ordinal], w.wasDeleted[ordinal], isVoter && w.untried[ordinal] == s.Revision)
 	}
 	for _, leaver := range s.Gone {
 		f.words(w.nameOf(leaver.Ordinal), leaver.Untried)

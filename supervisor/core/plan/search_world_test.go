@@ -76,6 +76,7 @@ type world struct {
 	ailments  [mostMembers]ailment
 	// originalIsGone means that the original program crashes from now on, so only another definition can help.
 	originalIsGone bool
+	lacksHosts     bool // the hosts of new members are cordoned
 	lateReport     *state.Report
 	leaderIsSlow   bool // other events can come between a plan and its commit
 	pending        *proposal
@@ -243,6 +244,10 @@ func (w *world) supervise(m *state.Member) bool {
 
 func (w *world) launch(m *state.Member) bool {
 	w.checkIdentity(m)
+	w.wasDeleted[m.Ordinal] = false
+	if m.Joining && len(w.hooks) > 0 && !slices.Contains(w.hooks, spec.HookOnJoin) { // such a program adds a new member itself
+		w.voters[m.Ordinal] = true
+	}
 	w.processes[m.Ordinal] = process{m.Epoch, m.Node, m.Revision, m.Fence, w.mustJoin(m)}
 
 	started := *m
@@ -316,7 +321,7 @@ func (w *world) key() uint64 {
 	f.SetSeed(fingerprintSeed)
 	maphash.WriteComparable(&f.Hash, w.hosts)
 	maphash.WriteComparable(&f.Hash, w.ailments)
-	f.flags(w.originalIsGone, w.lateReport != nil, w.leaderIsSlow, len(w.silent) > 0, w.isRepair)
+	f.flags(w.originalIsGone, w.lateReport != nil, w.leaderIsSlow, len(w.silent) > 0, w.isRepair, w.lacksHosts)
 	if w.pending != nil {
 		f.flags(w.pending.index == w.v.Index, w.pending.isRepair)
 		for _, c := range w.pending.commands {
@@ -332,7 +337,7 @@ func (w *world) key() uint64 {
 	f.words(w.waitingDrains()...)
 	var volumes []string
 	for vol := range w.v.Volumes("") {
-		volumes = append(volumes, strconv.Itoa(vol.Ordinal)+vol.Node+vol.Phase+strconv.FormatBool(vol.Trashed)+strconv.FormatBool(vol.Emptying))
+		volumes = append(volumes, strconv.Itoa(vol.Ordinal)+vol.Node+vol.Phase+fmt.Sprint(vol.Trashed, vol.Emptying, vol.Restored))
 	}
 	slices.Sort(volumes)
 	f.words(volumes...)
@@ -351,6 +356,9 @@ func (w *world) key() uint64 {
 		if len(w.hooks) > 0 {
 			w.addMembership(&f, s)
 		}
+	} else if deleted := w.deletedSet(); deleted != nil {
+		f.words(deleted.Revision, strconv.Itoa(*deleted.Spec.Replicas))
+		w.addMembership(&f, deleted)
 	}
 	return f.Sum64()
 }

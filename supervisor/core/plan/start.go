@@ -7,13 +7,15 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // repair restarts members that have run and are down, without waiting for any other member. That includes unwanted
 // members whose turn has not come, because their removal needs them healthy.
 func (p *planner) repair(w *setPlan) {
 	// Recreate holds back all starts while it stops the old revision, unless it is stuck itself.
-	hold := p.recreating(w)
+	isRecreating := p.recreating(w)
+	hold := isRecreating
 	if (hold && p.recreateHeldUp(w)) || p.recreateAwaitsArtifacts(w, hold) {
 		w, hold = w.asPaused(), false
 	}
@@ -37,7 +39,7 @@ func (p *planner) repair(w *setPlan) {
 			p.waitStarted(w, m)
 		case cold: // startCold has added its wait
 		case afterStop: // the member that is stopping has a wait
-		case hold:
+		case hold, isRecreating && !w.runsRevisionOf(m):
 			p.wait(w.set, m.Name(), spec.ReasonRecreate, "will start once all members have stopped")
 		case p.yields(w, m): // the election has a wait
 		case p.draining(m): // drain handles it
@@ -71,17 +73,24 @@ func (p *planner) recreating(w *setPlan) bool {
 	if w.set.Spec.UpdateStrategy.Type != spec.Recreate || w.set.Paused != nil {
 		return false
 	}
-	return slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && !m.MayStart() && w.set.Behind(m) })
+	return slices.ContainsFunc(w.members, func(m *state.Member) bool {
+		return m.Epoch != 0 && !m.MayStart() && !m.Down() && w.set.Behind(m) && !p.isWrittenOff(w, m)
+	})
 }
 
 // recreateHeldUp reports whether Recreate cannot stop the old revision because one of its ready members refuses, is
-// unconfirmed or has no place. That can last indefinitely, so members that go down meanwhile restart on the revision that they had.
+// unconfirmed or has no place, or because a scale-down goes first. That can last indefinitely, so members that go down meanwhile restart on the revision that they had.
 func (p *planner) recreateHeldUp(w *setPlan) bool {
 	everyMember := func(*state.Member) bool { return true }
-	return slices.ContainsFunc(w.wanted, func(m *state.Member) bool {
+	return p.scaleDownContinues(w) || slices.ContainsFunc(w.members, func(m *state.Member) bool {
 		servesOldRevision := m.Ready() && w.set.Behind(m) && p.nodeReady(m)
 		return servesOldRevision && (p.unconfirmed(m) != "" || p.refusesStop(w, m) || p.whyNoPlace(w, m, everyMember) != "")
 	})
+}
+
+// runsRevisionOf reports whether a member may be running with m's revision, so that m's start would add no other.
+func (w *setPlan) runsRevisionOf(m *state.Member) bool {
+	return slices.ContainsFunc(w.members, func(other *state.Member) bool { return other.MayRun() && spec.SameStart(other.Revision, m.Revision) })
 }
 
 // asPaused returns a copy of w in which the rollout is paused, so that members keep their revisions when they start.
@@ -146,6 +155,9 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 		if i := slices.IndexFunc(w.wanted, func(o *state.Member) bool { return p.view.HasPosition(w.set, o) }); i >= 0 {
 			*w.first = w.wanted[i].Ordinal
 		}
+		if len(w.returning) > 0 {
+			*w.first = min(*w.first, w.returning[0])
+		}
 	}
 	if m.Ordinal != *w.first {
 		return false
@@ -160,10 +172,35 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 	})
 }
 
-// startNew starts ordinals that never ran, in the order that podManagementPolicy demands.
+// countReturning finds the desired ordinals that return with their data after an undelete or a restore. Their program has them, so
+// they are unavailable members, and not new ones.
+func (p *planner) countReturning(w *setPlan) {
+	if w.unstarted == 0 {
+		return
+	}
+	if !w.hasAll {
+		w.returning = p.view.AwaitedReturns(w.set)
+	}
+	for _, m := range w.wanted {
+		if m.VolumesState == "returned" && p.view.IsReturning(m) {
+			w.returning = append(w.returning, m.Ordinal)
+		}
+	}
+	slices.Sort(w.returning)
+	w.unstarted -= len(w.returning)
+}
+
+// startNew starts ordinals that never ran, in the order that podManagementPolicy demands. Returning members have no order, because
+// the lower ones may need them for their quorum.
 func (p *planner) startNew(w *setPlan) {
 	ordered := w.set.Spec.PodManagementPolicy != spec.Parallel && w.set.Spec.Failover == nil // there, nodes wait for the primary
 	allNodes := w.firstStartsAwaitAllNodes()
+
+	for _, ordinal := range w.returning {
+		if m := w.member(ordinal); m != nil && m.Desired == state.DesiredReserved && !(p.hasRun(w, m) && p.needsColdStart(w)) {
+			p.startFirst(w, m, allNodes) // otherwise startCold asks for its position
+		}
+	}
 
 	for o := w.set.Start(); w.set.Wants(o); o = w.after(o) {
 		m := w.member(o)
@@ -173,10 +210,7 @@ func (p *planner) startNew(w *setPlan) {
 			}
 			continue // or it waits for an operator's choice, which does not block other members
 		}
-		if m.Epoch != 0 || m.Desired != state.DesiredReserved {
-			continue
-		}
-		if p.hasRun(w, m) && p.needsColdStart(w) { // startCold asks for its position
+		if m.Epoch != 0 || m.Desired != state.DesiredReserved || w.isReturning(m) {
 			continue
 		}
 		if p.passedOver(w, m) {
@@ -184,45 +218,68 @@ func (p *planner) startNew(w *setPlan) {
 			continue
 		}
 
-		if ordered && !p.view.ReturnsFromSnapshot(m) { // the lower members may need it for their quorum
+		if ordered {
 			if lower := p.waitsForLower(w, o); lower != nil {
 				p.waitOn(w.set, m.Name(), lower.Name(), spec.ReasonOrder,
 					"is waiting for %s to %s (%s)", lower.Name(), orderCondition(w.set), p.why(w, lower))
 				return
 			}
 		}
-
-		switch {
-		case m.Stopped != nil:
-			p.waitStarted(w, m)
-		case w.moving[o]: // moveReservations has proposed another node, or added a wait
-		case !p.nodeReady(m):
-			p.wait(w.set, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
-		case p.draining(m):
-			p.wait(w.set, m.Name(), spec.ReasonDrained,
-				"cannot start while node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
-		case p.silent(m): // a start ties it to its node, which may be dead
-			p.waitBecause(w.set, m.Name(), spec.ReasonNodeSilent, "its node %s has not responded in the last second", m.Node)
-		case p.unsettled(m) || p.factsOf(m.Node).impaired: // the node may never be able to start it
-			p.wait(w.set, m.Name(), spec.ReasonNotReported, "is waiting for node %s to report the status of its members", m.Node)
-		case p.afterLeavePending(w.set, o):
-			p.wait(w.set, m.Name(), spec.ReasonAfterLeaveWaits, "is waiting for the afterLeave hook to succeed, because this member was removed earlier")
-		case len(p.view.FoundFor(w.set, o)) > 0:
-			p.wait(w.set, m.Name(), spec.VolumeFound, "%s", foundMessage(p.view.FoundFor(w.set, o)))
-		case p.view.AbandonedVolume(w.set, m) != "": // moveReservations has proposed a new volume, or added a wait
-		case p.awaitsArtifacts(w, m, allNodes):
-		case !p.mayJoin(w, m):
-			p.waitForTrial(w, m)
-		default:
-			if c := p.startOf(w, m); c != nil {
-				p.propose(c)
-				w.begun[o] = true
-			}
-		}
+		p.startFirst(w, m, allNodes)
 		if ordered {
 			return
 		}
 	}
+}
+
+func (w *setPlan) isReturning(m *state.Member) bool {
+	_, found := slices.BinarySearch(w.returning, m.Ordinal)
+	return found
+}
+
+// startFirst proposes the first start of a reserved member, or adds its wait.
+func (p *planner) startFirst(w *setPlan, m *state.Member, allNodes bool) {
+	isNew, leaver := !w.isReturning(m), w.runnerOfOnLeave()
+
+	switch {
+	case m.Stopped != nil:
+		p.waitStarted(w, m)
+	case w.moving[m.Ordinal]: // moveReservations has proposed another node, or added a wait
+	case !p.nodeReady(m):
+		p.wait(w.set, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
+	case p.draining(m):
+		p.wait(w.set, m.Name(), spec.ReasonDrained,
+			"cannot start while node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
+	case p.silent(m): // a start ties it to its node, which may be dead
+		p.waitBecause(w.set, m.Name(), spec.ReasonNodeSilent, "its node %s has not responded in the last second", m.Node)
+	case p.unsettled(m) || p.factsOf(m.Node).impaired: // the node may never be able to start it
+		p.wait(w.set, m.Name(), spec.ReasonNotReported, "is waiting for node %s to report the status of its members", m.Node)
+	case p.afterLeavePending(w.set, m.Ordinal):
+		p.wait(w.set, m.Name(), spec.ReasonAfterLeaveWaits, "is waiting for the afterLeave hook to succeed, because this member was removed earlier")
+	case len(p.view.FoundFor(w.set, m.Ordinal)) > 0:
+		p.wait(w.set, m.Name(), spec.VolumeFound, "%s", foundMessage(p.view.FoundFor(w.set, m.Ordinal)))
+	case p.view.AbandonedVolume(w.set, m) != "": // moveReservations has proposed a new volume, or added a wait
+	case p.awaitsArtifacts(w, m, allNodes):
+	case p.recreating(w):
+		p.wait(w.set, m.Name(), spec.ReasonRecreate, "will start once all members of the previous revision have stopped")
+	case isNew && leaver != nil: // the new member might take over the data that the hook is giving away
+		p.waitOn(w.set, m.Name(), leaver.Name(), spec.ReasonHookRunning, "will start once the onLeave hook of %s has finished", leaver.Name())
+	case isNew && !p.mayJoin(w, m):
+		p.waitForTrial(w, m)
+	default:
+		if c := p.startOf(w, m); c != nil {
+			p.propose(c)
+			w.begun[m.Ordinal] = true
+		}
+	}
+}
+
+// runnerOfOnLeave returns the member that is running its onLeave hook, or nil.
+func (w *setPlan) runnerOfOnLeave() *state.Member {
+	runsHook := func(m *state.Member) bool { return w.set.Departure(m).RunsHook() }
+	recalled, _ := xslices.Find(w.recalled, runsHook)
+	leaving, _ := xslices.Find(w.leaving, runsHook)
+	return cmp.Or(recalled, leaving)
 }
 
 // passedOver reports whether higher ordinals start without waiting for m. That is so if m's stop is older than its

@@ -36,7 +36,7 @@ func (p *planner) trialsOf(w *setPlan) *trialCount {
 		isUpdated := m.Revision == w.set.Revision
 		departure := w.set.Departure(m)
 		if departure.IsFinal() { // it cannot take a correction, so an earlier mistake must not hold one back
-			if isUpdated && p.isUntried(w, m) && p.view.CountsDuringRemoval(m) {
+			if isUpdated && p.isUntried(w, m) && p.view.CountsDuringRemoval(w.set, m) {
 				count.leaving++
 			}
 			continue

@@ -20,9 +20,10 @@ const brokenAfter = 10 * time.Second
 // budget, in which every unavailable member counts. A member whose revision differs only in probes or reloaded files is
 // updated without a restart.
 func (p *planner) update(w *setPlan) {
+	isRecreate := w.set.Spec.UpdateStrategy.Type == spec.Recreate
 	var due []*state.Member
 	for _, m := range slices.Backward(w.members) {
-		takesPart := w.set.Departure(m).Stays() || p.holdsUpRemoval(w, m)
+		takesPart := w.set.Departure(m).Stays() || p.holdsUpRemoval(w, m) || (isRecreate && w.set.Behind(m))
 		if takesPart && meantToRun(m) && !w.moving[m.Ordinal] && p.due(w, m) {
 			due = append(due, m)
 		}
@@ -42,7 +43,7 @@ func (p *planner) update(w *setPlan) {
 		return
 	}
 
-	if w.set.Spec.UpdateStrategy.Type == spec.Recreate && slices.ContainsFunc(due, w.set.Behind) {
+	if isRecreate && slices.ContainsFunc(due, w.set.Behind) {
 		p.recreate(w, due)
 		return
 	}
@@ -117,10 +118,19 @@ func (p *planner) follow(w *setPlan, m *state.Member, revision string) {
 	}
 }
 
-// recreate stops all members of an old revision together. They all keep running until every serving one may be stopped,
+// recreate stops all members of an old revision together, including those of a scale-down that cannot continue without the new one. They all keep running until every serving one may be stopped,
 // because the others would otherwise stay down while they wait for it. Plain restarts come later, within the budget.
 func (p *planner) recreate(w *setPlan, due []*state.Member) {
 	old := slices.DeleteFunc(due, func(m *state.Member) bool { return !w.set.Behind(m) })
+	if w.shrinks || p.scaleDownContinues(w) { // the leave hooks need the other members
+		for _, m := range old {
+			if w.set.Departure(m).Stays() {
+				p.wait(w.set, m.Name(), spec.ReasonRecreate, "will be stopped together with all other members once the scale-down has finished")
+			}
+		}
+		return
+	}
+
 	serving := slices.DeleteFunc(slices.Clone(old), func(m *state.Member) bool { return !m.Ready() || !p.nodeReady(m) })
 	if !p.mayDisruptAll(w, serving, recreateSet) {
 		return
@@ -139,12 +149,14 @@ func (p *planner) due(w *setPlan, m *state.Member) bool {
 
 // dueForRevisionOrRestart is due without regard to reloads. With OnDelete, and below the partition, a member gets a new
 // template only when it is deleted. The exception is a member that was never available on its revision, so that a
-// broken revision heals without an operator.
+// broken revision heals without an operator. With OnDelete, so is a leaving member that needs the new revision's onLeave hook.
 func (p *planner) dueForRevisionOrRestart(w *setPlan, m *state.Member) bool {
 	switch {
 	case w.set.RestartDue(m):
 		return true
 	case w.set.Follows(m) && w.set.Spec.UpdateStrategy.Type != spec.OnDelete:
+		return true
+	case w.set.Spec.UpdateStrategy.Type == spec.OnDelete && w.set.Outdated(m) && p.needsNewerHook(w, m):
 		return true
 	case w.set.Spec.UpdateStrategy.Type == spec.OnDelete || !w.set.Behind(m):
 		return w.set.Outdated(m) && neverHealthy(m) && (m.Flapping() || p.mayReplace(w, m)) && p.skipsBudget(w, m)
@@ -175,12 +187,15 @@ func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
 
 // down returns the ordinals that count against the one budget for all voluntary downtime:
 //   - those that this plan starts for the first time,
-//   - those that have run and are unavailable or unconfirmed,
+//   - those that have run and are unavailable or unconfirmed, or have yet to return,
 //   - those that are not steady, because a program that dies soon after each start keeps looking ready,
 //   - those that are on trial,
 //   - those that have begun to leave, until their leave hooks have succeeded.
 func (p *planner) down(w *setPlan) map[int]bool {
 	down := maps.Clone(w.begun)
+	for _, ordinal := range w.returning {
+		down[ordinal] = true
+	}
 	for _, m := range w.members {
 		if p.usesBudget(w, m) {
 			down[m.Ordinal] = true
@@ -199,7 +214,7 @@ func (p *planner) usesBudget(w *setPlan, m *state.Member) bool {
 	case m == w.going || departure.MayDropOut():
 		return true
 	case departure.IsFinal():
-		return p.view.CountsDuringRemoval(m)
+		return p.view.CountsDuringRemoval(w.set, m)
 	case m.Epoch == 0:
 		return false
 	}
@@ -251,15 +266,23 @@ func (p *planner) firstDown(w *setPlan, waiting *state.Member) (name, why string
 			return m.Name(), p.why(w, m)
 		}
 	}
+	if len(w.returning) > 0 {
+		name := spec.MemberName(w.set.Meta.Name, w.returning[0])
+		return name, name + ": the member has not returned to its volumes yet"
+	}
 	return "", "no member is currently unavailable"
 }
 
 // describeBudget returns the condition under which one more member may be stopped.
-func describeBudget(budget int) string {
-	if budget == 1 {
-		return "all other members are available"
+func (w *setPlan) describeBudget() string {
+	condition := "all other members are available"
+	if w.allowance() > 1 {
+		condition = fmt.Sprintf("fewer than %d members are unavailable", w.allowance())
 	}
-	return fmt.Sprintf("fewer than %d members are unavailable", budget)
+	if w.allowance() < MaxUnavailable(w.set) {
+		condition += ", because members that have never started do not count toward maxUnavailable"
+	}
+	return condition
 }
 
 // raisesLimits reports whether m is a replica that restarts both before and after a primary that lowers a limit. It could not
@@ -295,4 +318,15 @@ func MaxUnavailable(s *state.Set) int {
 		return 1
 	}
 	return n
+}
+
+// allowance is MaxUnavailable for the members that the program has. A set of five whose last two members have never started has a
+// quorum of three, which a budget for five would end.
+func (w *setPlan) allowance() int { return max(MaxUnavailable(w.set)-w.unstarted, 1) }
+
+// Allowance returns how many members of a set may be unavailable now.
+func Allowance(v *state.View, s *state.Set) int {
+	w := newSetPlan(s, v.SetMembers(s.Meta.Namespace, s.Meta.Name), nil)
+	(&planner{view: v}).countReturning(w)
+	return w.allowance()
 }

@@ -25,7 +25,7 @@ func SetAction(v *state.View, e state.Entry, s *state.Set) (*api.Preview, *spec.
 	p := &preview{before: v, view: next, now: e.At, namespace: s.Meta.Namespace, set: s.Meta.Name}
 	p.run(out, p.actionRounds())
 	if state.TraitsOf(e.Cmd).AffectsRollout {
-		out.Notes = restartNotes(next.Set(p.namespace, p.set), out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows), nil)
+		out.Notes = restartNotes(p.view, next.Set(p.namespace, p.set), out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows), nil)
 	}
 	out.Warnings = append(out.Warnings, slices.Concat(p.outageWarnings(), p.successorWarnings())...)
 	return out, nil

@@ -100,7 +100,7 @@ func replicaNotes(was, is *state.Set) []string {
 // restartNotes describes how many members restart at a time and which ones are restarted or updated only later,
 // or notes that the change restarts none. nodeLoss holds the warnings about members to which onNodeLoss does not apply
 // yet.
-func restartNotes(s *state.Set, out *api.Preview, behind, probed, nodeLoss []string) []string {
+func restartNotes(end *state.View, s *state.Set, out *api.Preview, behind, probed, nodeLoss []string) []string {
 	notes := []string{}
 	noRestartNeeded := len(out.Restarts) == 0 && len(behind) == 0 && out.Result == api.Configured
 	switch {
@@ -112,7 +112,7 @@ func restartNotes(s *state.Set, out *api.Preview, behind, probed, nodeLoss []str
 	case s.Spec.UpdateStrategy.Type == spec.Recreate:
 		notes = append(notes, "all members will stop before any member starts again (Recreate)")
 	default:
-		notes = append(notes, budgetNote(s))
+		notes = append(notes, budgetNote(end, s))
 	}
 
 	if s.Spec.UpdateStrategy.Type == spec.OnDelete {
@@ -174,9 +174,13 @@ func followNotes(before, after *state.View, now *state.Set) (notes []string) {
 	return notes
 }
 
-func budgetNote(s *state.Set) string {
-	n, r := plan.MaxUnavailable(s), s.Spec.UpdateStrategy.RollingUpdate
+// budgetNote describes the budget in the View at the end of a preview, in which all members that can start have done so.
+func budgetNote(end *state.View, s *state.Set) string {
+	n, r := plan.Allowance(end, s), s.Spec.UpdateStrategy.RollingUpdate
 	note := fmt.Sprintf("at most %d of %s will be stopped at a time", n, human.Count(s.Replicas(), "member"))
+	if n < plan.MaxUnavailable(s) {
+		return note + ", because members that have never started do not count toward maxUnavailable"
+	}
 	if r != nil && r.MaxUnavailable != "" {
 		if _, number := r.MaxUnavailable.Int(); !number {
 			note += fmt.Sprintf(" (maxUnavailable is %s", r.MaxUnavailable)

@@ -53,7 +53,7 @@ func Set(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.E
 		nodeLoss := NodeLossWarnings(v, next, cmd.Namespace, cmd.Name)
 		notes := slices.Concat(
 			replicaNotes(v.Set(cmd.Namespace, cmd.Name), set),
-			restartNotes(set, out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows), nodeLoss),
+			restartNotes(p.view, set, out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows), nodeLoss),
 			unreadyNotes(v, set, out),
 			followNotes(v, next, set),
 			archiveNotes(v.Set(cmd.Namespace, cmd.Name), set),

@@ -72,19 +72,19 @@ func (c dataChange) leaving(was, is *state.Set) []string {
 		path, human.ShortList(names), explain.FormatTime(c.trash), spec.WithNamespace(way, c.namespace))}
 }
 
-// rejoining warns that a scale-up may come too late to keep the volumes of a member whose onLeave hook has begun.
+// rejoining warns that a scale-up may come too late to keep a member whose onLeave hook has begun.
 func (c dataChange) rejoining(was, is *state.Set) (out []string) {
-	if !is.DeletesVolumes() {
-		return nil
-	}
-
 	for _, m := range c.after.SetMembers(c.namespace, c.set) {
 		isWantedAgain := is.Wants(m.Ordinal) && !was.Wants(m.Ordinal)
-		mayStillLeave := m.RanOnLeave() || m.Runs(spec.HookOnLeave) || m.LeaveCancelled
-		if isWantedAgain && mayStillLeave && c.after.HasVolumes(is, m.Ordinal) {
+		switch departure := is.Departure(m); {
+		case !isWantedAgain, departure == state.Staying, departure == state.Recalled:
+		case is.DeletesVolumes() && c.after.HasVolumes(is, m.Ordinal):
 			out = append(out, fmt.Sprintf("spec.volumeRetention.whenScaled: the onLeave hook of %s has already begun. "+
 				"If it succeeds or the member keeps crashing, supd finishes the removal, moves the member's volumes to the trash, "+
 				"and adds it again with empty ones. To keep the volumes, set this field to Retain", m.Name()))
+		default:
+			out = append(out, fmt.Sprintf("spec.replicas: the onLeave hook of %s has already begun, and may have taken effect. "+
+				"If it succeeds or the member stays unready, supd finishes the removal and adds the member again", m.Name()))
 		}
 	}
 	return out

@@ -7,6 +7,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // recreated gives a set that is created over retained volumes the warnings that the same change to a running set gets.
@@ -30,6 +31,13 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 		if used := len(ordinalsWithData(c.before, is)); used > 0 && used < is.Replicas() {
 			out = append(out, "spec.replicas: "+SecondCluster)
 		}
+	}
+
+	if len(is.Gone) > 0 {
+		names := xslices.Map(is.Gone, func(l state.Leaver) string { return spec.MemberName(c.set, l.Ordinal) })
+		out = append(out, "spec.replicas: the set reuses the data of a deleted set, whose program may still list "+human.ShortList(names)+
+			". No onLeave hook runs for a member that this definition leaves out, so its data is not handed over. "+
+			"To avoid that, apply the earlier number of replicas, and scale down afterward. "+c.after.LeaverAdvice(is))
 	}
 
 	deleted := c.before.LastDeleted(spec.KindStatefulSet, c.namespace, c.set, "", c.after.Cluster.Now)

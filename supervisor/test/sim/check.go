@@ -245,6 +245,7 @@ func (c *checker) commit(b []byte, stray bool) state.Result {
 		c.checkArchives(before, e.Cmd)
 	}
 	c.take(e, res, stray)
+	c.followLeftOut()
 	c.followStep()
 	c.checkClocks(before)
 	c.checkBackups()

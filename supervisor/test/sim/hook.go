@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -99,7 +100,7 @@ func (c *checker) mayGoFirst(x *state.LetGo, m *memberRecord, id string, listed 
 	}
 
 	now := c.ref.Member(namespace, m.set, m.ordinal)
-	returns := now != nil && c.ref.ReturnsFromSnapshot(now) && c.ref.Set(namespace, m.set).Wants(m.ordinal)
+	returns := now != nil && c.ref.IsReturning(now) && c.ref.Set(namespace, m.set).Wants(m.ordinal)
 	neverRan := m.epoch == 0 && !returns
 	dataIrrelevant := neverRan || m.desired == state.DesiredGone || m.left || m.fresh
 	if c.forgotten[m.node] || dataIrrelevant {
@@ -208,11 +209,43 @@ func (c *checker) leaves(s *setRecord, m *memberRecord) {
 
 // droppedFrom records a removed member for the afterLeave hook.
 func (c *checker) droppedFrom(k string, s *setRecord, m *memberRecord) {
+	isDefined := m.ordinal >= s.start && m.ordinal < s.start+s.replicas
 	switch {
-	case len(c.setMembers(k)) == 0:
+	case s.deleting && isDefined: // it returns if the set is undeleted
+	case len(c.setMembers(k)) == 0 && (!s.deleting || s.replicas == 0):
 		s.gone = nil
-	case s.hooked() && !s.deleting && m.epoch != 0:
+	case s.hooked() && m.epoch != 0:
 		s.gone = append(s.gone, m.ordinal)
+	}
+}
+
+// followLeftOut takes over the ordinals that a set goes on without, although an earlier record of theirs never left the program. It
+// checks that each has run, and is neither wanted nor present. The exhaustive search checks that none is missing.
+func (c *checker) followLeftOut() {
+	for _, k := range slices.Sorted(maps.Keys(c.sets)) {
+		s := c.sets[k]
+		recorded := c.ref.Set(namespace, s.spec.ServiceName)
+		if recorded == nil || !s.hooked() {
+			continue
+		}
+
+		if !s.marked { // a set that has not formed takes its members back without a hook
+			s.gone = slices.DeleteFunc(s.gone, func(ordinal int) bool {
+				_, isRecorded := recorded.LeaverAt(ordinal)
+				return s.wants(ordinal) && !isRecorded
+			})
+		}
+		for _, l := range recorded.Gone {
+			if slices.Contains(s.gone, l.Ordinal) {
+				continue
+			}
+			id := key(namespace, s.spec.ServiceName, l.Ordinal)
+			hasRun := slices.Contains(slices.Collect(maps.Values(c.epochs)), id)
+			if !hasRun || s.wants(l.Ordinal) || c.members[id] != nil {
+				c.fail("hooks", "%s counts as left out, but is wanted or has never run", id)
+			}
+			s.gone = append(s.gone, l.Ordinal)
+		}
 	}
 }
 

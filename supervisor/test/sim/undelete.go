@@ -52,7 +52,7 @@ func (c *checker) takeUndelete(x *state.Undelete) {
 	if s == nil {
 		s = c.deleted[x.UID]
 		delete(c.deleted, x.UID)
-		s.accept, s.gone = nil, nil
+		s.accept = nil
 		c.defineAgain(k, s)
 	} else if !s.deleting || s.uid != x.UID {
 		c.fail("S4", "a deleted set %s is brought back over the present one", k)

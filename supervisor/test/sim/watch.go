@@ -263,8 +263,8 @@ func (c *checker) checkStartOrder(x *state.StartMember, now time.Time) {
 	if s == nil || m == nil || m.epoch != 0 || s.spec.PodManagementPolicy == spec.Parallel {
 		return
 	}
-	if now := c.ref.Member(namespace, x.Set, x.Ordinal); now != nil && c.ref.ReturnsFromSnapshot(now) {
-		return // it had run before the snapshot
+	if now := c.ref.Member(namespace, x.Set, x.Ordinal); now != nil && c.ref.IsReturning(now) {
+		return // it had run before the snapshot or the deletion
 	}
 
 	for o := s.start; o < x.Ordinal; o++ {
