@@ -297,3 +297,30 @@ func TestPosition(t *testing.T) {
 		}
 	})
 }
+
+func TestInterruptedLeaveHookIsReported(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		w.hookRuns(func(ctx context.Context, _ keeper.Run) (keeper.RunResult, error) {
+			<-ctx.Done()
+			return keeper.RunResult{}, ctx.Err()
+		})
+		end := w.oneRunning(nil, hooked("main", "onLeave"))
+		settle(time.Minute)
+		w.apply(&state.ScaleSet{Namespace: "default", Name: "web", AcceptUnhealthy: []string{"web-1", "web-2"}})
+		if res := w.ask("onLeave"); res.Err != nil {
+			t.Fatal(res.Err)
+		}
+		settle(time.Second)
+		end()
+
+		defer w.running(nil)()
+		settle(2 * time.Second)
+		if got := fmt.Sprint(w.events(spec.ReasonHookFailed)); !strings.Contains(got, "was interrupted, because supd was restarted") {
+			t.Errorf("got the events %s, want the interruption of the hook", got)
+		}
+		if got := w.keeper.did(); runsOf(got, "/hook/onLeave") != 1 {
+			t.Errorf("got keeper calls %v, want no second run without a new request", got)
+		}
+	})
+}

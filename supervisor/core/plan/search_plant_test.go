@@ -18,6 +18,8 @@ type plantedBug struct {
 	violates       property
 	act            func(*world, *state.Member) (_ state.Command, applies bool)
 	omits          func(*world, state.Command) bool // the planned commands that it drops, if any
+	// isBesideOlderNode brings back the rules that Apply had in 0.8.0.
+	isBesideOlderNode bool
 }
 
 func stopNow(m *state.Member, why state.StopReason, budget int) *state.StopMember {
@@ -72,23 +74,53 @@ var plantedBugs = []plantedBug{
 	}},
 }
 
-// releasedBugs are mistakes that 0.7.0 had.
+// releasedBugs are mistakes that 0.7.0 or 0.8.0 had.
 var releasedBugs = []plantedBug{
+	{name: "a member owes only its own hooks", scenario: "added_hooks", violates: propertyLeaveHook, omits: updatesOfLeavers, isBesideOlderNode: true,
+		act: func(w *world, m *state.Member) (state.Command, bool) {
+			removal := stopNow(m, state.WhyScaleDown, 0)
+			removal.Gone = true
+			return removal, !w.web().Wants(m.Ordinal) && m.Revision != w.applied && len(w.others(m, w.serves)) == 2 && w.serves(m)
+		},
+	},
+	{name: "undeleted members join again", scenario: "undelete", violates: propertyRecovery, isBesideOlderNode: true},
+	{name: "a cancelled leave needs onJoin", scenario: "no_on_join", violates: propertyReport, isBesideOlderNode: true},
+	{name: "a recreated set forgets its other members", scenario: "recreated_smaller", violates: propertyReport,
+		act: func(w *world, _ *state.Member) (state.Command, bool) {
+			return &state.ConfirmMembers{Namespace: "default", Name: "web"}, len(w.web().Gone) > 0 && w.web().Formed && len(w.waitingDrains()) == 0
+		},
+	},
+	{name: "unplaced members enlarge the budget", scenario: "early_scale_up", violates: propertyBudget,
+		act: func(w *world, m *state.Member) (state.Command, bool) {
+			return stopNow(m, state.WhyDrain, 2), w.lacksHosts && w.v.DrainStops(m) && w.serves(m) && len(w.others(m, w.serves)) > 0
+		},
+	},
+	{name: "a drain kills a hook", scenario: "no_on_join", violates: propertyUndisturbed, act: func(w *world, m *state.Member) (state.Command, bool) {
+		return stopNow(m, state.WhyDrain, state.OnlyUnready), w.v.DrainStops(m) && !m.Ready() && w.runningHook(m) != ""
+	}},
+	{name: "Recreate ignores leaving members", scenario: "recreate_with_hooks", violates: propertyRecreate,
+		act: func(w *world, m *state.Member) (state.Command, bool) {
+			isDue := w.web().Wants(m.Ordinal) && m.Revision != w.applied && len(w.members()) > w.web().Replicas()
+			if m.MayStart() {
+				return &state.StartMember{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: w.applied, IfEpoch: m.Epoch, IfGeneration: m.Generation}, isDue
+			}
+			return stopNow(m, state.WhyRollout, 0), isDue && m.Ready()
+		},
+		omits: func(w *world, c state.Command) bool {
+			start, ok := c.(*state.StartMember)
+			return ok && start.Revision != w.applied
+		},
+	},
 	{name: "a rollout ignores a leaving member", scenario: "scale_down", violates: propertyBudget, act: ignoresSurplus},
 	{name: "a rollout ignores a removed voter", scenario: "failed_scale_up", violates: propertyBudget, act: ignoresSurplus},
 	{
-		name: "a hook is skipped silently", scenario: "skipped_hook", violates: propertyRecovery,
+		name: "a hook is skipped silently", scenario: "skipped_hook", violates: propertyReport,
 		act: func(w *world, _ *state.Member) (state.Command, bool) {
 			return &state.ConfirmMembers{Namespace: "default", Name: "web"}, len(w.web().Gone) > 0 && w.applied == w.web().Current
 		},
 	},
-	{
-		name: "a leaving member keeps its revision", scenario: "scale_down", violates: propertyRecovery,
-		omits: func(w *world, c state.Command) bool {
-			stop, ok := c.(*state.StopMember)
-			return ok && stop.Why == state.WhyRollout && !w.web().Wants(stop.Ordinal) && w.serves(w.member(stop.Ordinal))
-		},
-	},
+	{name: "a leaving member keeps its revision", scenario: "scale_down", violates: propertyRecovery, omits: updatesOfLeavers},
+	{name: "OnDelete withholds a corrected hook", scenario: "on_delete", violates: propertyRecovery, omits: updatesOfLeavers},
 	{
 		name: "each set serves drains by ordinal", scenario: "two_sets", violates: propertyDrains,
 		omits: func(_ *world, c state.Command) bool {
@@ -101,6 +133,11 @@ var releasedBugs = []plantedBug{
 			return stopNow(m, state.WhyDrain, 1), w.v.DrainStops(m) && w.serves(m) && !anyRefuses && len(w.others(m, isDown)) == 0
 		},
 	},
+}
+
+func updatesOfLeavers(w *world, c state.Command) bool {
+	stop, ok := c.(*state.StopMember)
+	return ok && stop.Why == state.WhyRollout && !w.web().Wants(stop.Ordinal) && w.serves(w.member(stop.Ordinal))
 }
 
 // ignoresSurplus continues a rollout as if only the desired members counted.
@@ -140,7 +177,7 @@ func TestLongSearchFindsPlantedBugs(t *testing.T) {
 		t.Run(bug.name, func(t *testing.T) {
 			t.Parallel()
 			s := all[slices.IndexFunc(all, func(s scenario) bool { return s.name == bug.scenario })]
-			s.bug = bug.alter
+			s.bug, s.hasOlderNode = bug.alter, bug.isBesideOlderNode
 
 			switch failed := s.search(t, cmp.Or(s.most, bounds{commands: 2, faults: 1}), time.Time{}).failed; {
 			case failed == nil:

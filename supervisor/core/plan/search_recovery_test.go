@@ -15,6 +15,7 @@ func (w *world) checkRecovery(key uint64, recovers map[uint64]bool) *world {
 	for w.violation == nil && !recovers[key] && !w.hasRecovered() {
 		visited = append(visited, key)
 		w = w.after(w.towardRecovery())
+		w.checkReport()
 		if key = w.key(); key == visited[len(visited)-1] {
 			if w.hasPatchJob() { // no advice is given, because cancelling a drain would hide the deadlock
 				w.fail(propertyDrains, "those of %v wait for: %s", w.waitingDrains(), w.waits())

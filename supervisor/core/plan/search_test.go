@@ -28,6 +28,7 @@ type scenario struct {
 	reloads        bool     // the versions differ in a reloaded file
 	isFresh        bool     // the search begins with the creation of the set
 	hasSecondSet   bool
+	hasOlderNode   bool // the spare node runs 0.8.0
 	patchesHosts   bool // each drain is a patch job
 	commands       []source
 	faults         []source
@@ -389,6 +390,9 @@ func (s scenario) begin(t *testing.T) *world {
 	w := &world{fixture: *newFixture(t), scenario: &s}
 	for host := range s.replicas + 1 {
 		w.registerAt(nodeOf(host), state.OwnLevel())
+	}
+	if s.hasOlderNode {
+		w.registerAt(nodeOf(s.replicas), state.LevelWithout(state.DefinedDepartures))
 	}
 	for ordinal := range s.replicas {
 		w.voters[ordinal] = true
