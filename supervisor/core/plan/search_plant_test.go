@@ -76,7 +76,8 @@ var plantedBugs = []plantedBug{
 
 // releasedBugs are mistakes that 0.7.0 or 0.8.0 had.
 var releasedBugs = []plantedBug{
-	{name: "a member owes only its own hooks", scenario: "added_hooks", violates: propertyLeaveHook, omits: updatesOfLeavers, isBesideOlderNode: true,
+	{
+		name: "a member owes only its own hooks", scenario: "added_hooks", violates: propertyLeaveHook, omits: updatesOfLeavers, isBesideOlderNode: true,
 		act: func(w *world, m *state.Member) (state.Command, bool) {
 			removal := stopNow(m, state.WhyScaleDown, 0)
 			removal.Gone = true
@@ -85,12 +86,14 @@ var releasedBugs = []plantedBug{
 	},
 	{name: "undeleted members join again", scenario: "undelete", violates: propertyRecovery, isBesideOlderNode: true},
 	{name: "a cancelled leave needs onJoin", scenario: "no_on_join", violates: propertyReport, isBesideOlderNode: true},
-	{name: "a recreated set forgets its other members", scenario: "recreated_smaller", violates: propertyReport,
+	{
+		name: "a recreated set forgets its other members", scenario: "recreated_smaller", violates: propertyReport,
 		act: func(w *world, _ *state.Member) (state.Command, bool) {
 			return &state.ConfirmMembers{Namespace: "default", Name: "web"}, len(w.web().Gone) > 0 && w.web().Formed && len(w.waitingDrains()) == 0
 		},
 	},
-	{name: "unplaced members enlarge the budget", scenario: "early_scale_up", violates: propertyBudget,
+	{
+		name: "unplaced members enlarge the budget", scenario: "early_scale_up", violates: propertyBudget,
 		act: func(w *world, m *state.Member) (state.Command, bool) {
 			return stopNow(m, state.WhyDrain, 2), w.lacksHosts && w.v.DrainStops(m) && w.serves(m) && len(w.others(m, w.serves)) > 0
 		},
@@ -98,7 +101,8 @@ var releasedBugs = []plantedBug{
 	{name: "a drain kills a hook", scenario: "no_on_join", violates: propertyUndisturbed, act: func(w *world, m *state.Member) (state.Command, bool) {
 		return stopNow(m, state.WhyDrain, state.OnlyUnready), w.v.DrainStops(m) && !m.Ready() && w.runningHook(m) != ""
 	}},
-	{name: "Recreate ignores leaving members", scenario: "recreate_with_hooks", violates: propertyRecreate,
+	{
+		name: "Recreate ignores leaving members", scenario: "recreate_with_hooks", violates: propertyRecreate,
 		act: func(w *world, m *state.Member) (state.Command, bool) {
 			isDue := w.web().Wants(m.Ordinal) && m.Revision != w.applied && len(w.members()) > w.web().Replicas()
 			if m.MayStart() {
