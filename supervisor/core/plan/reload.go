@@ -11,13 +11,14 @@ import (
 // inPlaceRevision returns the revision with which a due member is updated without a restart, or "" if it needs one.
 func (p *planner) inPlaceRevision(w *setPlan, m *state.Member) string {
 	isRolling := w.set.Spec.UpdateStrategy.Type != spec.OnDelete
+	follows := (w.set.Follows(m) && (isRolling || !m.ReloadDue())) || p.followsUndo(w, m)
 	switch {
-	case p.cannotReload(w, m):
-	case w.set.Follows(m) && (isRolling || !m.ReloadDue()), p.followsUndo(w, m):
+	case !follows && !m.ReloadDue(), p.cannotReload(w, m): // in this order, because the second hashes two templates
+	case follows:
 		if desired := w.set.DesiredRevision(m.Ordinal); p.canFollow(w, m, desired) {
 			return desired
 		}
-	case m.ReloadDue() && !p.dueForRevisionOrRestart(w, m):
+	case !p.dueForRevisionOrRestart(w, m):
 		return m.Revision
 	}
 	return ""

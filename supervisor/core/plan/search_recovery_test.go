@@ -14,7 +14,9 @@ func (w *world) checkRecovery(key uint64, recovers map[uint64]bool) *world {
 	var visited []uint64
 	for w.violation == nil && !recovers[key] && !w.hasRecovered() {
 		visited = append(visited, key)
-		w = w.after(w.towardRecovery())
+		next := w.towardRecovery()
+		w.recovering, w.recoveringBy = w.after(next), next.name
+		w = w.recovering
 		w.checkReport()
 		if key = w.key(); key == visited[len(visited)-1] {
 			if w.hasPatchJob() { // no advice is given, because cancelling a drain would hide the deadlock

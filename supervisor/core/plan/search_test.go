@@ -430,7 +430,10 @@ func (w *world) successors() (next []*world) {
 		}
 		for _, events := range sources {
 			for _, e := range events(w) {
-				after := w.after(e)
+				after := w.recovering
+				if after == nil || w.recoveringBy != e.name {
+					after = w.after(e)
+				}
 				after.left = left
 				next = append(next, after)
 			}
@@ -445,6 +448,7 @@ func (w *world) successors() (next []*world) {
 // after returns the state after an event and the reactions to it.
 func (w *world) after(e event) *world {
 	next := *w
+	next.recovering = nil
 	next.path = &step{before: w.path, event: e.name}
 	e.happen(&next)
 	next.react()

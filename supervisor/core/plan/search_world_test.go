@@ -70,6 +70,9 @@ type world struct {
 	left      bounds
 	path      *step
 	violation *violation
+	// recovering is the successor that checkRecovery has already computed, with the event recoveringBy.
+	recovering   *world
+	recoveringBy string
 
 	hosts     [mostMembers]hostState
 	processes [mostMembers]process
