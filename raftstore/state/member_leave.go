@@ -145,7 +145,7 @@ func (t *tx) noteGone(s *Set, m *Member) {
 	if isUnfinished {
 		next.Gone = append(slices.Clone(s.Gone), leaver)
 	}
-	othersMayReturn := s.Deleting && s.defines(s.Start())
+	othersMayReturn := (s.Deleting && s.defines(s.Start())) || (t.Supports(DefinedDepartures) && len(t.AwaitedReturns(s)) > 0)
 	if t.SetSize(m.Namespace, m.Set) == 1 && !othersMayReturn { // no member stays
 		next.Gone = nil
 	}

@@ -159,6 +159,9 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 	if s == nil {
 		return stale("statefulset %s no longer exists", c.Set)
 	}
+	if c.MayReturn && !s.Deleting { // the member would count as scaled down, although the set wants it again
+		return stale("the deletion of statefulset %s has been cancelled", c.Set)
+	}
 	if t.AwaitsSuccessor(s, m) {
 		return refuse(spec.ReasonNoPrimary, "member %s cannot be removed until another member has been promoted", m.Name())
 	}

@@ -43,7 +43,7 @@ func (v *View) isListed(m *Member) bool {
 // whose onLeave hook may have taken effect, must run onJoin instead.
 func (t *tx) mayReturn(s *Set, m *Member) bool {
 	mayBeUnlisted := m.RanOnLeave() || m.LeaveCancelled || m.Fresh || t.stillJoins(m, m.Revision)
-	return s.Deleting && s.defines(m.Ordinal) && t.isListed(m) && !mayBeUnlisted
+	return s.defines(m.Ordinal) && t.isListed(m) && !mayBeUnlisted
 }
 
 // endReturn clears the mark on an ordinal's volumes.

@@ -395,6 +395,10 @@ func TestSequencesFromTheLongestSearch(t *testing.T) {
 			"supctl scale web --replicas 2", "supctl node drain n1", "supctl node drain n3",
 			"the leave hooks of the original version stop working",
 		}},
+		{"the last record of a cancelled deletion is that of a surplus member", "undelete", []string{
+			"supctl scale web --replicas 2", "supctl node drain n1", "supctl node drain n2", "n3 loses power",
+			"supctl delete sts/web", "supctl undelete sts/web",
+		}},
 		{"a broken member serves for a moment before its stop is committed", "scale_down", []string{
 			"supctl apply, with the good version", "the probe of web-0 begins to fail", "the leader begins to commit its plans late",
 			"supctl apply, with the crashing version", "web-2 becomes ready", "the probe of web-1 begins to fail",

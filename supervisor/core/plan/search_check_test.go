@@ -205,7 +205,7 @@ func (w *world) checkStopOrder(m *state.Member, why state.StopReason) {
 	isOrderedDeletion := why == state.WhySetDeleted && s.Spec.PodManagementPolicy != spec.Parallel
 	goesFirst := func(higher *state.Member) bool {
 		switch {
-		case higher.Ordinal < m.Ordinal:
+		case higher.Ordinal < m.Ordinal, why == state.WhyScaleDown && s.Wants(higher.Ordinal):
 			return false
 		case why == state.WhyScaleDown, isOrderedDeletion, why == state.WhyRequested && s.Stopped != nil:
 			return w.processes[higher.Ordinal].epoch != 0

@@ -193,6 +193,11 @@ var narrowScenarios = []scenario{
 		faults:   []source{lostHosts},
 	},
 	{
+		name: "late_undelete", replicas: 3, hooks: allHooks, needsQuorum: true, options: shaped(inParallel), most: bounds{2, 1},
+		commands: []source{undoableDeletions},
+		faults:   []source{oldPlans},
+	},
+	{
 		name: "recreated_smaller", replicas: 4, hooks: []string{spec.HookOnJoin, spec.HookOnLeave}, needsQuorum: true,
 		options: shaped(inParallel), most: bounds{3, 0},
 		commands: []source{undoableDeletions, recreations, drains, confirmations},

@@ -8,7 +8,6 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/ideal"
 	"supd/supervisor/spec"
-	"supd/supervisor/sys/xslices"
 )
 
 // This file models a program that keeps its own list of voters, which only its hooks change.
@@ -220,8 +219,8 @@ var confirming = event{"supctl confirm-members web", func(w *world) {
 	for _, leaver := range w.web().Gone {
 		w.voters[leaver.Ordinal] = false
 	}
-	for _, m := range xslices.Filter(w.members(), w.servesUnlisted) {
-		w.voters[m.Ordinal] = true
+	for _, m := range w.members() {
+		w.voters[m.Ordinal] = w.voters[m.Ordinal] || w.servesUnlisted(m) || (m.LeaveCancelled && !m.RanOnLeave())
 	}
 	w.submit(&state.ConfirmMembers{Namespace: "default", Name: "web"})
 }}
