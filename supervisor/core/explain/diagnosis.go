@@ -81,6 +81,12 @@ func diagnose(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) *di
 	var at time.Time
 	at, d.canStall = v.Stalls(s, k.Now)
 	inProgress := d.progressing.Status == "True"
+
+	// A removed member takes the times of its progress with it, such as the end of an onLeave hook that has outlasted the deadline.
+	if inProgress && len(v.FailedSteps(s)) == 0 {
+		d.lastMoved = spec.Later(d.lastMoved, lastRemoval(v, s))
+		at = d.lastMoved.Add(s.ProgressDeadline())
+	}
 	if d.canStall && inProgress && !d.heldByStop() && k.Now.After(at) {
 		d.stalledAt = at
 	}

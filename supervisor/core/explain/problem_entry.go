@@ -153,6 +153,11 @@ func (t *setTracer) waiting(w spec.Wait, args map[string]string) *problem {
 			p.Since = timePtr(spec.Later(t.moved, at))
 		}
 
+		if m := t.View.MemberNamed(t.ref.Namespace, w.Subject); m != nil && w.Reason == spec.ReasonOnLeaveRunning && m.Asked != nil {
+			p.verb = verb{"is running its onLeave hook", "are running their onLeave hooks"}
+			p.Since = timePtr(m.Asked.At)
+		}
+
 		if t.stalled || reasonNamed(w.Reason).outlook != patient {
 			p.Severity = api.SeverityError
 		}

@@ -86,6 +86,16 @@ func removalProgress(v *state.View, s *state.Set, left int) *spec.Progress {
 	return p
 }
 
+// lastRemoval returns when a member of s was last removed, or the zero time.
+func lastRemoval(v *state.View, s *state.Set) (at time.Time) {
+	for e := range v.EventsOf(s.Meta.Namespace) {
+		if e.Reason == eventRemoved && setOfEvent(e) == s.Meta.Name {
+			at = e.At
+		}
+	}
+	return at
+}
+
 // shrunkAt is when the set was deleted, or else last scaled.
 func shrunkAt(v *state.View, s *state.Set) time.Time {
 	at := s.ScaledAt

@@ -94,6 +94,20 @@ func TestHookWithinItsTimeoutIsProgress(t *testing.T) {
 	b.hasCondition(spec.ConditionStalled, "True", "OnLeaveRunning")
 }
 
+func TestRemovalAfterASlowHookIsProgress(t *testing.T) {
+	t.Parallel()
+	b := hookedSet(t, 3)
+	b.mustSet(1, "a", slowHook)
+	b.expect("onLeave 2")
+	b.now = b.now.Add(30 * time.Minute)
+	b.answer(2, spec.HookSucceeded)
+	b.expect("stop 2 ScaleDown")
+	b.report(spec.MemberStopped, 2)
+
+	b.do(b.plan().Commands[0]) // the record of web-2 is dropped, and the next hook has not begun
+	b.hasCondition(spec.ConditionStalled, "False", "")
+}
+
 func TestRetriesOfAFailingHookHideNoStall(t *testing.T) {
 	t.Parallel()
 	b := handingOver(t)

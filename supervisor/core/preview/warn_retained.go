@@ -37,7 +37,7 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 		names := xslices.Map(is.Gone, func(l state.Leaver) string { return spec.MemberName(c.set, l.Ordinal) })
 		out = append(out, "spec.replicas: the set reuses the data of a deleted set, whose program may still list "+human.ShortList(names)+
 			". No onLeave hook runs for a member that this definition leaves out, so its data is not handed over. "+
-			"To avoid that, apply the earlier number of replicas, and scale down afterward. "+c.after.LeaverAdvice(is))
+			"To avoid that, apply the earlier number of replicas, and scale down afterward")
 	}
 
 	deleted := c.before.LastDeleted(spec.KindStatefulSet, c.namespace, c.set, "", c.after.Cluster.Now)
