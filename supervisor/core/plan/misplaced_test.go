@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -145,5 +146,18 @@ func TestMisplacedMemberStaysBesideAnOlderNode(t *testing.T) {
 	b.restarts(0, "Restart")
 	if got := b.places(); got != "n1" {
 		t.Errorf("the member is on %s, want n1", got)
+	}
+}
+
+// The best node for one member depends on where the others have gone, so a named node would be the same for all.
+func TestAdviceForMisplacedMembersLeavesTheNodeToPlacement(t *testing.T) {
+	t.Parallel()
+	b := onOneNode(t, 2, nil)
+	b.addNode("n2", map[string]string{"disk": "ssd"})
+	b.addNode("n3", map[string]string{"disk": "ssd"})
+	b.mustSet(2, "a", func(s *spec.StatefulSetSpec) { s.Placement.NodeSelector = map[string]string{"disk": "ssd"} })
+
+	if got := fmt.Sprintf("%+v", b.problems()); !strings.Contains(got, "supctl move web-1") || strings.Contains(got, "--to") {
+		t.Errorf("got the problems %s, want moves without a node", got)
 	}
 }
