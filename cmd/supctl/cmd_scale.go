@@ -32,8 +32,8 @@ moved to the trash instead. The output shows how long you have to restore them w
 supctl volume undo-release. If you scale up without restoring them, the members start with
 empty volumes.
 
-Exit status: 0 accepted, 1 the set stalled (with --wait), 3 not found, 4 refused, 5 no leader,
-6 timed out.`,
+Exit status: 0 accepted, 1 the set stalled or the scale-down was cancelled (with --wait),
+3 not found, 4 refused, 5 no leader, 6 timed out.`,
 		Example: `  supctl scale web --replicas 5 --wait
   supctl scale web 5
   supctl scale web --replicas 2 --current-replicas 3
@@ -105,5 +105,5 @@ func (a *app) scale(ctx context.Context, c *client.Client, name string, req clie
 	default:
 		a.printf("statefulset/%s scaled to %d\n", name, *req.Replicas)
 	}
-	return func(ctx context.Context) error { return a.followSet(ctx, c, set, res, w.timeout) }, nil
+	return func(ctx context.Context) error { return a.followScaling(ctx, c, set, res, w.timeout) }, nil
 }

@@ -123,7 +123,10 @@ func stalledError(s *spec.StatefulSet, c *spec.Condition) error {
 	if s.Status.Failure != nil && c.Reason != spec.ReasonPromotionFailed {
 		why = fmt.Sprintf("no progress for %s (%s)", s.Spec.StalledAfter(), obstacleOf(s.Status))
 	}
-	if s.Status.Formed && s.Status.CurrentRevision != s.Status.UpdateRevision && s.Status.CurrentRevision != "" {
+	// A rollback does not restore replicas, and may take away the hook that a scale-down needs.
+	progressing := conditionOf(s, spec.ConditionProgressing)
+	isScalingDown := progressing != nil && progressing.Reason == spec.ReasonScalingDown
+	if !isScalingDown && s.Status.Formed && s.Status.CurrentRevision != s.Status.UpdateRevision && s.Status.CurrentRevision != "" {
 		return spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s has stalled: %s. "+
 			"Apply a corrected definition, or roll back (supctl rollout undo %s). For details, run: supctl explain %s",
 			name, why, setArg(s), setArg(s))

@@ -326,6 +326,25 @@ func (a *app) followSet(ctx context.Context, c *client.Client, s *spec.StatefulS
 	return a.followWrite(ctx, c, s, wrote, timeout, isReady, spec.ReasonReloadFailed, spec.ReasonRestartFailed)
 }
 
+// followScaling is followSet for a change of size.
+func (a *app) followScaling(ctx context.Context, c *client.Client, s *spec.StatefulSet, wrote client.Written, timeout time.Duration) error {
+	isReady := func(now *spec.StatefulSet) (verdict, error) {
+		return setReady(now, s.Metadata.Generation).onceHealthy(now), cancelledScaleDown(s, now)
+	}
+	return a.followWrite(ctx, c, s, wrote, timeout, isReady, spec.ReasonReloadFailed, spec.ReasonRestartFailed)
+}
+
+// cancelledScaleDown returns an error if the write has left members to remove, and another change wants some of them again. A script
+// would otherwise go on as if their hosts were free.
+func cancelledScaleDown(written, now *spec.StatefulSet) error {
+	desired := desiredReplicas(written)
+	if written.Status == nil || written.Status.Replicas <= desired || desiredReplicas(now) <= desired {
+		return nil
+	}
+	return spec.Errorf(spec.CodeInternal, "the scale-down of statefulset %s to %d was cancelled, because another change has set its replicas to %d. "+
+		"For details, run: supctl events --for sts/%s", now.Metadata.Name, desired, desiredReplicas(now), setArg(now))
+}
+
 // followDefinition follows a set until all members are available on the definition just written. It fails if the set
 // stalls, or if another revision replaces that one.
 func (a *app) followDefinition(ctx context.Context, c *client.Client, s *spec.StatefulSet, wrote client.Written, timeout time.Duration) error {
@@ -334,6 +353,9 @@ func (a *app) followDefinition(ctx context.Context, c *client.Client, s *spec.St
 			if err := a.replaced(ctx, c, now, s.Status.UpdateRevision); err != nil {
 				return verdict{}, err
 			}
+		}
+		if err := cancelledScaleDown(s, now); err != nil {
+			return verdict{}, err
 		}
 		v := setSettled(now, s.Metadata.Generation).onceHealthy(now)
 		if v.done && wrote.Result == client.Created && isReadyOnceStarted(now) {

@@ -92,13 +92,44 @@ func (v *View) definesLeaveHook(s *Set) bool {
 }
 
 // appliesTo reports whether the removal of m involves a leave hook. The newest definition decides, because a team often adds the hook
-// together with its first scale-down. Nodes of 0.8.0 and earlier ask the member's own revision, and all nodes must agree.
+// together with its first scale-down. A member also runs an onLeave hook that only its own revision has, because an old file may drop
+// the hook and the member together. Nodes of 0.8.0 and earlier ask only that revision, and all nodes must agree.
 func (v *View) appliesTo(s *Set, m *Member, hook string) bool {
-	if v.Supports(DefinedDepartures) {
-		return v.DefinesHook(s, hook)
+	_, isOwn := v.HookOf(m, hook)
+	if !v.Supports(DefinedDepartures) {
+		return isOwn
 	}
-	_, isHooked := v.HookOf(m, hook)
-	return isHooked
+	return v.DefinesHook(s, hook) || (isOwn && hook == spec.HookOnLeave)
+}
+
+// DropsOwedHook reports whether a change of s to another template would take away a leave hook that a surplus member still owes.
+func (v *View) DropsOwedHook(s *Set, next spec.Template) bool {
+	isDropped := func(hook string) bool { return v.DefinesHook(s, hook) && !next.Hooked(hook) }
+	return (isDropped(spec.HookOnLeave) || isDropped(spec.HookAfterLeave)) && len(v.owing(s, s)) > 0
+}
+
+// owing returns the members that a scale-down has yet to take through their leave hooks, both before and after a change.
+func (v *View) owing(before, after *Set) []*Member {
+	return xslices.Filter(v.SetMembers(before.Meta.Namespace, before.Meta.Name), func(m *Member) bool {
+		return !before.Wants(m.Ordinal) && !after.Wants(m.Ordinal) && !m.BeingRemoved() && v.NeedsLeaveHooks(after, m)
+	})
+}
+
+// checkOnLeaveKept refuses a change that drops the onLeave hook during a scale-down. A rollback keeps the number of replicas, so the
+// scale-down would go on without the hook, and the leaving members would take their data with them.
+func (t *tx) checkOnLeaveKept(old, s *Set, next spec.Template) *spec.Error {
+	if next.Hooked(spec.HookOnLeave) || !t.DefinesHook(old, spec.HookOnLeave) || !t.Supports(DefinedDepartures) {
+		return nil
+	}
+	owing := t.owing(old, s)
+	if len(owing) == 0 {
+		return nil
+	}
+
+	names := xslices.Map(owing, (*Member).Name)
+	keep := spec.WithNamespace(fmt.Sprintf("supctl scale %s --replicas %d", s.Meta.Name, s.Replicas()+len(owing)), s.Meta.Namespace)
+	return refuse("OnLeave", "cannot remove the onLeave hook of statefulset %s, because the scale-down has yet to run it for %s. %s",
+		s.Meta.Name, strings.Join(names, ", "), t.ScaleDownAdvice(old, s.Replicas(), names, "First keep those members ("+keep+")"))
 }
 
 // OwesLeave reports whether the member's onLeave hook must succeed before its removal.

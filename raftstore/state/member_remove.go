@@ -167,7 +167,9 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 	}
 
 	mayReturn := c.MayReturn && t.mayReturn(s, m)
-	t.noteGone(s, m)
+	if !mayReturn {
+		t.noteGone(s, m)
+	}
 	t.retainVolumes(s, m, t.Cluster.Step.postponeSkipped(c.ReleaseAt), mayReturn)
 	if c.KeepStop {
 		t.keepStop(m)

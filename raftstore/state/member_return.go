@@ -40,10 +40,43 @@ func (v *View) isListed(m *Member) bool {
 }
 
 // mayReturn reports whether a member that is removed with its set could start again as it is. One that has not finished joining, or
-// whose onLeave hook may have taken effect, must run onJoin instead.
+// that may have left during a cancelled scale-down, must run onJoin instead. A surplus member returns if the deletion has kept it from
+// its leave hooks, because the others may need its vote or its data.
 func (t *tx) mayReturn(s *Set, m *Member) bool {
-	mayBeUnlisted := m.RanOnLeave() || m.LeaveCancelled || m.Fresh || t.stillJoins(m, m.Revision)
-	return s.defines(m.Ordinal) && t.isListed(m) && !mayBeUnlisted
+	if !t.isListed(m) || m.RanOnLeave() || m.LeaveCancelled || m.Fresh || t.stillJoins(m, m.Revision) {
+		return false
+	}
+	isExempt := m.Why != WhySetDeleted || m.KeepsMembership || slices.Contains(s.AcceptLost, m.Name())
+	return s.defines(m.Ordinal) || (!isExempt && t.definesLeaveHook(s) && t.HasVolumes(s, m.Ordinal))
+}
+
+// cancelScaleDown widens an undeleted set to the surplus members that return. old is the set as it was deleted.
+func (t *tx) cancelScaleDown(old, s *Set) {
+	if !t.Supports(DefinedDepartures) || !t.definesLeaveHook(s) {
+		return
+	}
+
+	first, end := s.Start(), s.Start()+s.Replicas()
+	include := func(ordinal int) { first, end = min(first, ordinal), max(end, ordinal+1) }
+	for vol := range t.SetVolumes(s.Meta.Namespace, s.Meta.Name) {
+		if vol.Restored && vol.Current() {
+			include(vol.Ordinal)
+		}
+	}
+	for _, m := range t.SetMembers(s.Meta.Namespace, s.Meta.Name) {
+		if t.mayReturn(old, m) {
+			include(m.Ordinal)
+		}
+	}
+
+	if first != s.Start() {
+		s.Spec.Ordinals = &spec.Ordinals{Start: first}
+	}
+	if end-first != s.Replicas() {
+		t.event(s.Meta.Namespace, "statefulset/"+s.Meta.Name, "Scaled",
+			"scaled replicas from %d to %d, because the deletion has interrupted a scale-down", s.Replicas(), end-first)
+		s.Spec.Replicas = new(end - first)
+	}
 }
 
 // endReturn clears the mark on an ordinal's volumes.

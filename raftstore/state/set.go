@@ -111,6 +111,10 @@ func (c *PutSet) store(t *tx) *spec.Error {
 		return err
 	}
 
+	if err := t.checkOnLeaveKept(old, &s, tpl); err != nil {
+		return err
+	}
+
 	t.putRevision(&s, tpl)
 	if err := t.reshape(old, &s, c.UID); err != nil {
 		return err

@@ -128,10 +128,10 @@ func (v *View) Previous(s *Set) *Revision {
 	return failed
 }
 
-// CanUndo reports whether an undo is worth suggesting, because its target has worked.
+// CanUndo reports whether an undo is worth suggesting, because its target has worked, and has the hooks that a scale-down needs.
 func (v *View) CanUndo(s *Set) bool {
 	previous := v.Previous(s)
-	return previous != nil && !v.HasFailed(s, previous)
+	return previous != nil && !v.HasFailed(s, previous) && !v.DropsOwedHook(s, previous.Template)
 }
 
 // WasRolledOut reports whether all members of the set have been available with a revision.
@@ -293,7 +293,7 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	s.UpdatedAt = t.now
 	s.FailedReload = nil
 	keepLongerRetention(old, &s)
-	if err := cmp.Or(t.checkFailoverChange(old, &s), checkArchiveSize(&s), t.checkRestoreKept(&s)); err != nil {
+	if err := cmp.Or(t.checkFailoverChange(old, &s), checkArchiveSize(&s), t.checkRestoreKept(&s), t.checkOnLeaveKept(old, &s, r.Template)); err != nil {
 		return err
 	}
 

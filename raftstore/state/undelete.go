@@ -255,7 +255,7 @@ func (t *tx) undeleteSet(d *Deleted) {
 		t.reinstate(d.Governing)
 	}
 	t.ensureService(&s)
-	t.noteLeftOut(&s, nil)
+	t.cancelScaleDown(d.Set, &s)
 	t.saveSet(&s)
 	t.undoReleases(&s, d.Index)
 	t.unmarkIncomplete(&s)
@@ -267,6 +267,7 @@ func (t *tx) stopDeleting(old *Set) {
 	s.Deleting, s.Deletion = false, nil
 	s.ScaledAt = t.now
 	s.Meta.Generation++
+	t.cancelScaleDown(old, &s)
 	t.saveSet(&s)
 	if old.Deletion != nil {
 		t.undoReleases(&s, old.Deletion.Index)

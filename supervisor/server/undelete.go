@@ -77,6 +77,7 @@ func (s *Server) undelete(w http.ResponseWriter, r *http.Request) error {
 	warnFrozen(w, v, cmd)
 	warn(w, preview.AllOpenings(before, v, ns)...)
 	if kind == spec.KindStatefulSet {
+		warn(w, preview.UndeleteWarnings(before, v, cmd)...)
 		return s.answerSet(w, r, v, res, ns, in.Name)
 	}
 	return answer(w, res, nil)

@@ -1,6 +1,8 @@
 package explain
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
 	"supd/raftstore/state"
@@ -71,9 +73,24 @@ func (t *setTracer) unconfirmedLeaver(name string) *problem {
 		p.Message = "the set no longer has the member, but no leave hook has succeeded for it. " + state.LeaverRisk
 		p.Next = "add an afterLeave hook that removes the member, or remove it with the program's own tools and confirm that"
 		p.offer(t.command("confirm-members " + t.ref.Name))
+		if replicas := t.sizeWithLeavers(); replicas > t.set.Replicas() {
+			p.Next += ". If the program still needs the member's data, scale up again instead"
+			p.offer(t.command(fmt.Sprintf("scale --replicas %d %s", replicas, t.ref.Name)))
+		}
 	})
 	p.subjects = xslices.AppendNew(p.subjects, name)
 	return p
+}
+
+// sizeWithLeavers returns the number of replicas that would bring back the removed members whose volumes are retained.
+func (t *setTracer) sizeWithLeavers() (replicas int) {
+	isRetained := func(vol *state.Volume) bool { return vol.Phase == spec.VolumeRetained && vol.Made }
+	for _, l := range t.set.Gone {
+		if slices.ContainsFunc(claimedVolumes(t.View, t.set, l.Ordinal), isRetained) {
+			replicas = max(replicas, l.Ordinal-t.set.Start()+1)
+		}
+	}
+	return replicas
 }
 
 // leaverWarnings names the removed members for which no leave hook has succeeded.

@@ -69,6 +69,7 @@ var remedies = []struct{ prefix, effect, risk string }{
 		"supctl confirm-members", "stops counting the removed members, and runs no further hook for them. First correct the program's list with its own tools",
 		"if the program still lists a removed member, the next drain or rollout can end its quorum",
 	},
+	{"supctl scale --replicas", "adds the members again, with their retained volumes", ""},
 	{"supctl scale", "removes the member regardless of its state", "this skips the mayStop probe and the onLeave hook"},
 	{"supctl stop", "stops the set or member until you start it, without waiting for unhealthy members", "a member may not have time to hand over its work, and the set may lose its quorum"},
 	{"supctl volume adopt", "assigns this volume to the member", "the volume's data may be older than the other members' data"},

@@ -192,6 +192,31 @@ func TestPartitionThatWithholdsTheHookIsNamed(t *testing.T) {
 	b.hasCondition(spec.ConditionProgressing, "True", "lower the partition to 2")
 }
 
+func TestOnLeaveCannotBeDroppedDuringAScaleDown(t *testing.T) {
+	t.Parallel()
+	b := hookedSet(t, 3)
+	undo := &state.UndoRollout{Namespace: "default", Name: "web", Revision: b.v.Set("default", "web").Revision}
+	b.mustSet(2, "b", withHooks(spec.HookOnLeave))
+	if got := fmt.Sprintf("%+v", b.problems()); strings.Contains(got, "rollout undo") {
+		t.Errorf("got the problems %s, want no advice to undo", got)
+	}
+
+	for _, change := range []state.Command{undo, b.definition(2, "a", nil)} {
+		if err := b.apply(change); err == nil || !strings.Contains(err.Message, "supctl scale web --replicas 3") {
+			t.Errorf("%s returned %v, want a refusal that names the scale-up", state.Kind(change), err)
+		}
+	}
+	b.scale(3)
+	b.do(undo)
+}
+
+func TestOldFileThatDropsTheHookAndTheMemberRunsTheHook(t *testing.T) {
+	t.Parallel()
+	b := hookedSet(t, 3, spec.HookOnLeave)
+	b.mustSet(2, "b", nil)
+	b.expect("onLeave 2")
+}
+
 func TestUndoOfAddedHooksLeavesNoneDue(t *testing.T) {
 	t.Parallel()
 	b := hookedSet(t, 3)
@@ -269,6 +294,21 @@ func TestUndeletedMemberWithoutItsDataJoins(t *testing.T) {
 	}
 }
 
+func TestUndeleteCancelsAnInterruptedScaleDown(t *testing.T) {
+	t.Parallel()
+	b := hookedSet(t, 3, allHooks...)
+	b.scale(1)
+	b.expect("onLeave 2")
+	b.deletes(2, 1, 0)
+
+	before := b.v
+	b.do(undeleteWeb())
+	b.expect("reserve 0@n1 1@n2 2@n3", "start 0", "start 1", "start 2")
+	if got := fmt.Sprint(preview.UndeleteWarnings(before, b.v, undeleteWeb())); !strings.Contains(got, "3 members instead of 1") {
+		t.Errorf("got the warnings %s, want one about the size", got)
+	}
+}
+
 func TestUndeleteComparesPositions(t *testing.T) {
 	t.Parallel()
 	b := deleted(t, spec.HookPosition)
@@ -313,6 +353,9 @@ func TestRecreatedSetNamesTheMembersThatItLeavesOut(t *testing.T) {
 				t.Errorf("got the warnings %s, want one about web-1 and web-2", got)
 			}
 			b.warns("LeaveUnconfirmed")
+			if got := fmt.Sprintf("%+v", b.problems()); !strings.Contains(got, "supctl scale --replicas 3 web Effect:adds") {
+				t.Errorf("got the problems %s, want the scale-up that brings both back", got)
+			}
 		})
 	}
 }

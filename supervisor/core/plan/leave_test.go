@@ -396,7 +396,7 @@ func TestSequencesFromTheLongestSearch(t *testing.T) {
 			"the leave hooks of the original version stop working",
 		}},
 		{"the last record of a cancelled deletion is that of a surplus member", "undelete", []string{
-			"supctl scale web --replicas 2", "supctl node drain n1", "supctl node drain n2", "n3 loses power",
+			"supctl scale web --replicas 1", "supctl node drain n1", "supctl node drain n2", "n3 loses power",
 			"supctl delete sts/web", "supctl undelete sts/web",
 		}},
 		{"a broken member serves for a moment before its stop is committed", "scale_down", []string{

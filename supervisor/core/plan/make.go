@@ -305,6 +305,8 @@ func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 		return "the database has not loaded the set's configuration"
 	case w.set.Follows(m) || m.ReloadDue():
 		return "the member is being updated without a restart"
+	case p.draining(m):
+		return "the member is being drained"
 	default:
 		return "the member is being restarted"
 	}

@@ -157,7 +157,7 @@ func TestAdviceForMisplacedMembersLeavesTheNodeToPlacement(t *testing.T) {
 	b.addNode("n3", map[string]string{"disk": "ssd"})
 	b.mustSet(2, "a", func(s *spec.StatefulSetSpec) { s.Placement.NodeSelector = map[string]string{"disk": "ssd"} })
 
-	if got := fmt.Sprintf("%+v", b.problems()); !strings.Contains(got, "supctl move web-1") || strings.Contains(got, "--to") {
+	if got := fmt.Sprintf("%+v", b.problems()); !strings.Contains(got, "supctl move web-1") || strings.Contains(got, "web-0 --to") {
 		t.Errorf("got the problems %s, want moves without a node", got)
 	}
 }

@@ -26,6 +26,10 @@ func (p *planner) rollBack(w *setPlan) bool {
 		return false
 	}
 
+	if p.view.DropsOwedHook(s, p.view.Revision(s.Meta.Namespace, s.Meta.Name, s.Current).Template) {
+		return false // the scale-down would go on without the hook
+	}
+
 	at, ever := p.view.Stalls(s, p.now)
 	if !ever {
 		return false

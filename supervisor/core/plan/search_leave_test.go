@@ -122,10 +122,9 @@ func (w *world) budgetOf(s *state.Set) int {
 	return max(budget, 1)
 }
 
-// checkLeaveHook checks a member that is stopped for its removal.
+// checkLeaveHook checks a member that is stopped for its removal. No scenario scales down before a definition has had the hook.
 func (w *world) checkLeaveHook(m *state.Member) {
-	_, isDefined := w.web().Spec.Processes[0].Hooks[spec.HookOnLeave]
-	if isDefined && w.isVoter(m.Ordinal) && !w.isWaived(m.Ordinal) {
+	if slices.Contains(w.hooks, spec.HookOnLeave) && w.isVoter(m.Ordinal) && !w.isWaived(m.Ordinal) {
 		w.fail(propertyLeaveHook, "%s is removed while its program lists it", m.Name())
 	}
 }
@@ -154,14 +153,14 @@ func (w *world) checkRecreate(m *state.Member, revision string) {
 	}
 }
 
-// checkReport checks that a set whose members all serve does not hide a leave hook that runs, or a list that is wrong.
+// checkReport checks that a set whose members all serve does not hide a leave hook that is outstanding, or a list that is wrong.
 func (w *world) checkReport() {
 	s, members := w.web(), w.members()
 	isAbsent := func(m *state.Member) bool { return !s.Wants(m.Ordinal) || !w.serves(m) }
 	if len(w.hooks) == 0 || s == nil || len(members) != s.Replicas() || slices.ContainsFunc(members, isAbsent) {
 		return
 	}
-	runsHook := slices.ContainsFunc(members, func(m *state.Member) bool { return w.runningHook(m) != "" })
+	runsHook := slices.ContainsFunc(members, func(m *state.Member) bool { return w.runningHook(m) == spec.HookOnLeave })
 	if !runsHook && w.listsExactlyTheSet() {
 		return
 	}

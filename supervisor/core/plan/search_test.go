@@ -153,6 +153,12 @@ var narrowScenarios = []scenario{
 		faults:   []source{lateHookFailures, failingProbes},
 	},
 	{
+		name: "undone_hooks", replicas: 3, hooks: allHooks, addsLeaveHooks: true, needsQuorum: true, sizes: []int{2},
+		options: shaped(inParallel, withAutoRollback), most: bounds{2, 1},
+		commands: []source{resizingUpdates, undos},
+		faults:   []source{failingProbes, crashLoops},
+	},
+	{
 		name: "added_after_leave", replicas: 4, hooks: []string{spec.HookAfterLeave}, addsLeaveHooks: true, sizes: []int{2}, most: bounds{1, 1},
 		commands: []source{resizingUpdates},
 		faults:   []source{lateHookFailures, failingProbes},
@@ -187,7 +193,7 @@ var narrowScenarios = []scenario{
 		faults:   []source{lateHookFailures},
 	},
 	{
-		name: "undelete", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{2},
+		name: "undelete", replicas: 3, hooks: allHooks, needsQuorum: true, sizes: []int{1},
 		options: shaped(inParallel), most: bounds{3, 1},
 		commands: []source{undoableDeletions, scales, drains},
 		faults:   []source{lostHosts},

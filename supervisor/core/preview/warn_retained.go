@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
@@ -89,4 +90,22 @@ func (c dataChange) retainedNames(s *state.Set, fit func(*state.Volume) bool) (n
 		}
 	}
 	return names
+}
+
+// UndeleteWarnings describes what remains of a scale-down that the deletion of a set has interrupted.
+func UndeleteWarnings(before, after *state.View, cmd *state.Undelete) []string {
+	was, is := before.Set(cmd.Namespace, cmd.Name), after.Set(cmd.Namespace, cmd.Name)
+	if deleted := before.LastDeleted(cmd.Kind, cmd.Namespace, cmd.Name, cmd.UID, after.Cluster.Now); was == nil && deleted != nil {
+		was = deleted.Set
+	}
+	if was == nil || is == nil {
+		return nil
+	}
+
+	warnings := explain.StopWarnings(after, is)
+	if defined := was.Spec.Replicas; defined != nil && *defined != is.Replicas() {
+		warnings = append(warnings, fmt.Sprintf("the set returns with %d members instead of %d, because its deletion has interrupted a scale-down, "+
+			"and their leave hooks have not finished. Once the set is ready, scale it down again", is.Replicas(), *defined))
+	}
+	return warnings
 }

@@ -214,6 +214,7 @@ func (c *checker) droppedFrom(k string, s *setRecord, m *memberRecord) {
 	case s.deleting && isDefined: // it returns if the set is undeleted
 	case len(c.setMembers(k)) == 0 && (!s.deleting || s.replicas == 0):
 		s.gone = nil
+	case s.deleting: // followLeftOut learns whether it returns
 	case s.hooked() && m.epoch != 0:
 		s.gone = append(s.gone, m.ordinal)
 	}

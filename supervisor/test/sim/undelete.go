@@ -65,6 +65,11 @@ func (c *checker) takeUndelete(x *state.Undelete) {
 		}
 	}
 	s.deleting, s.deletedAt = false, 0
+
+	// A set with leave hooks takes back the members whose scale-down the deletion has interrupted.
+	if now := c.ref.Set(x.Namespace, x.Name); s.hooked() && now.Start() <= s.start && now.Start()+now.Replicas() >= s.start+s.replicas {
+		s.start, s.replicas = now.Start(), now.Replicas()
+	}
 }
 
 // defineAgain makes an earlier definition the present one, for the checker and for the operators.
