@@ -87,7 +87,8 @@ func (v *View) DefinesHook(s *Set, hook string) bool {
 	return r != nil && r.Template.Hooked(hook)
 }
 
-func (v *View) definesLeaveHook(s *Set) bool {
+// DefinesLeaveHook reports whether that definition has onLeave or afterLeave.
+func (v *View) DefinesLeaveHook(s *Set) bool {
 	return v.DefinesHook(s, spec.HookOnLeave) || v.DefinesHook(s, spec.HookAfterLeave)
 }
 

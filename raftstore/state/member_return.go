@@ -47,12 +47,12 @@ func (t *tx) mayReturn(s *Set, m *Member) bool {
 		return false
 	}
 	isExempt := m.Why != WhySetDeleted || m.KeepsMembership || slices.Contains(s.AcceptLost, m.Name())
-	return s.defines(m.Ordinal) || (!isExempt && t.definesLeaveHook(s) && t.HasVolumes(s, m.Ordinal))
+	return s.defines(m.Ordinal) || (!isExempt && t.DefinesLeaveHook(s) && t.HasVolumes(s, m.Ordinal))
 }
 
 // cancelScaleDown widens an undeleted set to the surplus members that return. old is the set as it was deleted.
 func (t *tx) cancelScaleDown(old, s *Set) {
-	if !t.Supports(DefinedDepartures) || !t.definesLeaveHook(s) {
+	if !t.Supports(DefinedDepartures) || !t.DefinesLeaveHook(s) {
 		return
 	}
 
@@ -119,7 +119,7 @@ func (t *tx) noteLeftOut(s, earlier *Set) {
 		t.endReturn(s, vol.Ordinal)
 
 		id := t.Identity(vol.Namespace, vol.Set, vol.Ordinal)
-		if _, isNoted := s.LeaverAt(vol.Ordinal); !isNoted && id != nil && t.definesLeaveHook(s) {
+		if _, isNoted := s.LeaverAt(vol.Ordinal); !isNoted && id != nil && t.DefinesLeaveHook(s) {
 			s.Gone = append(slices.Clone(s.Gone), Leaver{Ordinal: id.Ordinal, IP: id.IP, Node: id.Node, Ports: id.Ports})
 		}
 	}
@@ -136,7 +136,7 @@ func (t *tx) inheritMembers(s, earlier *Set) {
 		return vol.Current() && vol.Made && !vol.InTrash() && s.Wants(vol.Ordinal) && hasVolume(s.Spec.Volumes, vol.Template)
 	}
 	if slices.ContainsFunc(volumes, isReused) {
-		if earlier != nil && t.definesLeaveHook(s) {
+		if earlier != nil && t.DefinesLeaveHook(s) {
 			s.Gone = slices.DeleteFunc(slices.Clone(earlier.Gone), func(l Leaver) bool { return s.Wants(l.Ordinal) })
 			t.dropFinishedLeavers(s)
 		}

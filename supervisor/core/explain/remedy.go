@@ -66,8 +66,8 @@ var remedies = []struct{ prefix, effect, risk string }{
 		"this bypasses the mayStop probe and maxUnavailable, so it can end a quorum or spread a failing revision",
 	},
 	{
-		"supctl confirm-members", "stops counting the removed members, and runs no further hook for them. First correct the program's list with its own tools",
-		"if the program still lists a removed member, the next drain or rollout can end its quorum",
+		"supctl confirm-members", "records that the program lists the same members as the set, and runs no further hook for removed ones. First correct the program's list with its own tools",
+		"if the program's list is still wrong, the next drain or rollout can end its quorum",
 	},
 	{"supctl scale --replicas", "adds the members again, with their retained volumes", ""},
 	{"supctl scale", "removes the member regardless of its state", "this skips the mayStop probe and the onLeave hook"},

@@ -360,6 +360,18 @@ func TestRecreatedSetNamesTheMembersThatItLeavesOut(t *testing.T) {
 	}
 }
 
+func TestVolumesThatARecreatedSetLeavesOutAreNamed(t *testing.T) {
+	t.Parallel()
+	b := deleted(t, allHooks...)
+	for _, replicas := range []int{2, 3} {
+		before := b.v
+		b.mustSet(replicas, "a", deletingOnLeave)
+		if got := fmt.Sprint(preview.DataWarnings(before, b.v, "default", "web", b.now)); !strings.Contains(got, "supctl volume release data-web-2") {
+			t.Errorf("with %d replicas, got the warnings %s, want the release of data-web-2", replicas, got)
+		}
+	}
+}
+
 func TestRecreatedSetWithoutLeaveHooksLeavesNothingOpen(t *testing.T) {
 	t.Parallel()
 	b := deleted(t)

@@ -39,7 +39,8 @@ func (b *fixture) warns(reason string) {
 	b.t.Helper()
 	problems := b.problems()
 	isExpected := func(p api.Problem) bool {
-		return p.Reason == reason && p.Severity == api.SeverityWarning && p.Remedies[0].Command == "supctl confirm-members web"
+		confirms := func(r api.Remedy) bool { return r.Command == "supctl confirm-members web" }
+		return p.Reason == reason && p.Severity == api.SeverityWarning && slices.ContainsFunc(p.Remedies, confirms)
 	}
 	if !slices.ContainsFunc(problems, isExpected) {
 		b.t.Errorf("got the problems %+v, want the warning %s with the confirmation", problems, reason)

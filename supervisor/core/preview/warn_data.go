@@ -33,7 +33,8 @@ func DataWarnings(before, after *state.View, ns, set string, trashUntil time.Tim
 	if was == nil {
 		return slices.Concat(c.notImported(is), c.recreated(is), c.returning(is, func(int) bool { return false }))
 	}
-	return slices.Concat(c.leaving(was, is), c.rejoining(was, is), c.renamed(was, is),
+	isAdded := func(ordinal int) bool { return is.Wants(ordinal) && !was.Wants(ordinal) }
+	return slices.Concat(c.leaving(was, is), c.rejoining(was, is), c.undeletedData(is, isAdded), c.renamed(was, is),
 		c.ownerChanged(before.Revision(ns, set, was.Revision), is), c.returning(is, was.Wants))
 }
 

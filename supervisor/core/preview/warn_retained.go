@@ -3,6 +3,7 @@ package preview
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/explain"
@@ -39,6 +40,7 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 		out = append(out, "spec.replicas: the set reuses the data of a deleted set, whose program may still list "+human.ShortList(names)+
 			". No onLeave hook runs for a member that this definition leaves out, so its data is not handed over. "+
 			"To avoid that, apply the earlier number of replicas, and scale down afterward")
+		out = append(out, c.undeletedData(is, func(ordinal int) bool { return !is.Wants(ordinal) })...)
 	}
 
 	deleted := c.before.LastDeleted(spec.KindStatefulSet, c.namespace, c.set, "", c.after.Cluster.Now)
@@ -46,6 +48,27 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 		out = append(out, c.ownerChanged(deleted.Revisions[0], is)...)
 	}
 	return out
+}
+
+// undeletedData warns of the retained volumes of some ordinals, if the set expects a member that has left to return without its data.
+// Only a scale-down applies that retention policy, so the deletion of a set leaves such volumes behind.
+func (c dataChange) undeletedData(is *state.Set, concerns func(ordinal int) bool) []string {
+	if !is.DeletesVolumes() || !c.after.DefinesLeaveHook(is) {
+		return nil
+	}
+
+	var names []string
+	for vol := range c.before.SetVolumes(c.namespace, c.set) {
+		if vol.Phase == spec.VolumeRetained && vol.Current() && vol.Made && concerns(vol.Ordinal) {
+			names = append(names, vol.Name())
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{"spec.volumeRetention.whenScaled: this field is set to Delete, but a scale-up reuses the retained data in " + human.ShortList(names) +
+		". If the program refuses the data of a member that has left, release those volumes while the set does not use them: " +
+		spec.WithNamespace("supctl volume release "+strings.Join(names, " "), c.namespace)}
 }
 
 // SecondCluster explains the risk of a new set in which only some members have data.
