@@ -318,15 +318,7 @@ func judgeGone(raw json.RawMessage) (verdict, error) {
 	return verdict{note: "waiting for deletion"}, nil
 }
 
-// followSet follows a set until it is ready as of a write, or stalls. The halt of an earlier reload or restart does not count.
-func (a *app) followSet(ctx context.Context, c *client.Client, s *spec.StatefulSet, wrote client.Written, timeout time.Duration) error {
-	isReady := func(now *spec.StatefulSet) (verdict, error) {
-		return setReady(now, s.Metadata.Generation).onceHealthy(now), nil
-	}
-	return a.followWrite(ctx, c, s, wrote, timeout, isReady, spec.ReasonReloadFailed, spec.ReasonRestartFailed)
-}
-
-// followScaling is followSet for a change of size.
+// followScaling follows a set until it is ready at its new size, or stalls. The halt of an earlier reload or restart does not count.
 func (a *app) followScaling(ctx context.Context, c *client.Client, s *spec.StatefulSet, wrote client.Written, timeout time.Duration) error {
 	isReady := func(now *spec.StatefulSet) (verdict, error) {
 		return setReady(now, s.Metadata.Generation).onceHealthy(now), cancelledScaleDown(s, now)

@@ -103,34 +103,52 @@ func (v *View) appliesTo(s *Set, m *Member, hook string) bool {
 	return v.DefinesHook(s, hook) || (isOwn && hook == spec.HookOnLeave)
 }
 
-// DropsOwedHook reports whether a change of s to another template would take away a leave hook that a surplus member still owes.
+// DropsOwedHook reports whether a change of s to another template would let a surplus member go without the leave hooks that it owes.
 func (v *View) DropsOwedHook(s *Set, next spec.Template) bool {
-	isDropped := func(hook string) bool { return v.DefinesHook(s, hook) && !next.Hooked(hook) }
-	return (isDropped(spec.HookOnLeave) || isDropped(spec.HookAfterLeave)) && len(v.owing(s, s)) > 0
+	return v.droppedHook(s, next) != "" && len(v.owing(s, s)) > 0
 }
 
-// owing returns the members that a scale-down has yet to take through their leave hooks, both before and after a change.
+// droppedHook returns the leave hook that a removal would lack with another template, or "". A set that keeps onLeave can spare afterLeave.
+func (v *View) droppedHook(s *Set, next spec.Template) string {
+	switch {
+	case next.Hooked(spec.HookOnLeave):
+	case v.DefinesHook(s, spec.HookOnLeave):
+		return spec.HookOnLeave
+	case v.DefinesHook(s, spec.HookAfterLeave) && !next.Hooked(spec.HookAfterLeave):
+		return spec.HookAfterLeave
+	}
+	return ""
+}
+
+// owing returns the members that a scale-down has yet to take through their leave hooks after a change. It leaves out one that the
+// change itself makes surplus, if that member's own revision keeps an onLeave hook.
 func (v *View) owing(before, after *Set) []*Member {
 	return xslices.Filter(v.SetMembers(before.Meta.Namespace, before.Meta.Name), func(m *Member) bool {
-		return !before.Wants(m.Ordinal) && !after.Wants(m.Ordinal) && !m.BeingRemoved() && v.NeedsLeaveHooks(after, m)
+		_, hasOwn := v.HookOf(m, spec.HookOnLeave)
+		runsOwn := hasOwn && before.Wants(m.Ordinal) && m.Revision != after.Revision
+		return after.Replicas() > 0 && !after.Wants(m.Ordinal) && !runsOwn && !m.BeingRemoved() && v.NeedsLeaveHooks(after, m)
 	})
 }
 
-// checkOnLeaveKept refuses a change that drops the onLeave hook during a scale-down. A rollback keeps the number of replicas, so the
-// scale-down would go on without the hook, and the leaving members would take their data with them.
-func (t *tx) checkOnLeaveKept(old, s *Set, next spec.Template) *spec.Error {
-	if next.Hooked(spec.HookOnLeave) || !t.DefinesHook(old, spec.HookOnLeave) || !t.Supports(DefinedDepartures) {
+// checkLeaveHookKept refuses a change that drops a leave hook during a scale-down, or together with one. A rollback keeps the number
+// of replicas, so the scale-down would go on without the hook, and the leaving members would take their data or their votes with them.
+func (t *tx) checkLeaveHookKept(old, s *Set, next spec.Template) *spec.Error {
+	hook := t.droppedHook(old, next)
+	if hook == "" || !t.Supports(DefinedDepartures) {
 		return nil
 	}
-	owing := t.owing(old, s)
-	if len(owing) == 0 {
+	names := xslices.Map(t.owing(old, s), (*Member).Name)
+	if len(names) == 0 {
 		return nil
 	}
 
-	names := xslices.Map(owing, (*Member).Name)
-	keep := spec.WithNamespace(fmt.Sprintf("supctl scale %s --replicas %d", s.Meta.Name, s.Replicas()+len(owing)), s.Meta.Namespace)
-	return refuse("OnLeave", "cannot remove the onLeave hook of statefulset %s, because the scale-down has yet to run it for %s. %s",
-		s.Meta.Name, strings.Join(names, ", "), t.ScaleDownAdvice(old, s.Replicas(), names, "First keep those members ("+keep+")"))
+	safeWay, replicas := "First keep those members", s.Replicas()+len(names)
+	if s.Replicas() < old.Replicas() {
+		safeWay, replicas = "First scale down with the hook", s.Replicas()
+	}
+	command := spec.WithNamespace(fmt.Sprintf("supctl scale %s --replicas %d", s.Meta.Name, replicas), s.Meta.Namespace)
+	return refuse("OnLeave", "cannot remove the %s hook of statefulset %s, because a scale-down has yet to run it for %s. %s",
+		hook, s.Meta.Name, strings.Join(names, ", "), t.ScaleDownAdvice(old, s.Replicas(), names, safeWay+" ("+command+")"))
 }
 
 // OwesLeave reports whether the member's onLeave hook must succeed before its removal.

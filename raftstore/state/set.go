@@ -111,7 +111,8 @@ func (c *PutSet) store(t *tx) *spec.Error {
 		return err
 	}
 
-	if err := t.checkOnLeaveKept(old, &s, tpl); err != nil {
+	// Only onLeave hands over data. A definition may drop afterLeave, which is one way past a hook that keeps failing.
+	if err := t.checkLeaveHookKept(old, &s, tpl); err != nil && t.DefinesHook(old, spec.HookOnLeave) {
 		return err
 	}
 

@@ -293,7 +293,7 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	s.UpdatedAt = t.now
 	s.FailedReload = nil
 	keepLongerRetention(old, &s)
-	if err := cmp.Or(t.checkFailoverChange(old, &s), checkArchiveSize(&s), t.checkRestoreKept(&s), t.checkOnLeaveKept(old, &s, r.Template)); err != nil {
+	if err := cmp.Or(t.checkFailoverChange(old, &s), checkArchiveSize(&s), t.checkRestoreKept(&s), t.checkLeaveHookKept(old, &s, r.Template)); err != nil {
 		return err
 	}
 

@@ -210,6 +210,24 @@ func TestOnLeaveCannotBeDroppedDuringAScaleDown(t *testing.T) {
 	b.do(undo)
 }
 
+func TestOnLeaveCannotBeDroppedTogetherWithAMember(t *testing.T) {
+	t.Parallel()
+	b := hookedSet(t, 3, spec.HookOnLeave)
+	if err := b.set(2, "a", nil); err == nil || !strings.Contains(err.Message, "First scale down with the hook") {
+		t.Errorf("the definition without the hook returned %v, want a refusal", err)
+	}
+}
+
+func TestUndoCannotDropTheOnlyLeaveHook(t *testing.T) {
+	t.Parallel()
+	b := hookedSet(t, 3)
+	undo := &state.UndoRollout{Namespace: "default", Name: "web", Revision: b.v.Set("default", "web").Revision}
+	b.mustSet(2, "b", withHooks(spec.HookAfterLeave))
+	if err := b.apply(undo); err == nil {
+		t.Error("the undo was accepted, and web-2 would go without afterLeave")
+	}
+}
+
 func TestOldFileThatDropsTheHookAndTheMemberRunsTheHook(t *testing.T) {
 	t.Parallel()
 	b := hookedSet(t, 3, spec.HookOnLeave)
