@@ -19,10 +19,9 @@ var (
 	headings = regexp.MustCompile(`(?m)^#+ (.+)$`)
 )
 
-// Each link in the manual and in the contributors' pages leads to an existing file and heading.
-func TestLinks(t *testing.T) {
-	t.Parallel()
-	pages := Pages(t, root)
+// designPages returns the pages for contributors.
+func designPages(t *testing.T) (pages []string) {
+	t.Helper()
 	for _, pattern := range []string{
 		"*/DESIGN.md", "*/*/DESIGN.md", "raftstore/state/*.md", "supervisor/CONTRIBUTING.md", "supervisor/control/FENCING.md", "supervisor/*/*/*.md",
 	} {
@@ -32,8 +31,14 @@ func TestLinks(t *testing.T) {
 		}
 		pages = append(pages, found...)
 	}
+	return pages
+}
+
+// Each link in the manual and in the contributors' pages leads to an existing file and heading.
+func TestLinks(t *testing.T) {
+	t.Parallel()
 	anchors := map[string][]string{} // by page
-	for _, page := range pages {
+	for _, page := range append(Pages(t, root), designPages(t)...) {
 		for _, m := range links.FindAllStringSubmatch(prose(t, page), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
