@@ -236,21 +236,26 @@ func TestAnRsyncThatOverlapsAStopIsRefused(t *testing.T) {
 
 func TestACopyWithTheFilesOfTwoPassesStartsWithAWarning(t *testing.T) {
 	t.Parallel()
-	withCopiedMembers(t, 1, func(m *copiedMember) {
-		m.copyWith(plainRsync)
-		m.stop()
-		m.copyWith(plainRsync)
-		must(m.T, m.startOnCopy())
-		must(m.T, m.pool.Take(m.claim, 4, "n1"))
+	for name, earlierPass := range map[string]string{"complete": plainRsync, "interrupted": plainRsync + " --exclude /z-mark"} {
+		t.Run("the first pass was "+name, func(t *testing.T) {
+			t.Parallel()
+			withCopiedMembers(t, 1, func(m *copiedMember) {
+				m.copyWith(earlierPass)
+				m.stop()
+				m.copyWith(plainRsync)
+				must(m.T, m.startOnCopy())
+				must(m.T, m.pool.Take(m.claim, 4, "n1"))
 
-		why := ensure(m.T, m.pool, m.claim).WhyMixed
-		_, command, hasCommand := strings.Cut(why, "run: ")
-		if !hasCommand {
-			m.Fatalf("got the warning %q, want one with a command", why)
-		}
-		m.copyWith(command)
-		if why := ensure(m.T, m.pool, m.claim).WhyMixed; why != "" {
-			m.Errorf("after %s, got the warning %q, want none", command, why)
-		}
-	})
+				why := ensure(m.T, m.pool, m.claim).WhyMixed
+				_, command, hasCommand := strings.Cut(why, "run: ")
+				if !hasCommand {
+					m.Fatalf("got the warning %q, want one with a command", why)
+				}
+				m.copyWith(command)
+				if why := ensure(m.T, m.pool, m.claim).WhyMixed; why != "" {
+					m.Errorf("after %s, got the warning %q, want none", command, why)
+				}
+			})
+		})
+	}
 }

@@ -106,20 +106,25 @@ func (p *Pool) markRun(ctx context.Context, volumeDir *folder, h *claimRecord) e
 // describe returns a volume's paths, with a warning if its directory has the files of several passes of a copy. Such a directory
 // is not refused, because supd cannot tell whether the member has deleted any file between the passes.
 func (p *Pool) describe(volumeDir *folder, v place) (Dir, error) {
-	dir := v.where()
-	all, err := p.disk.readRunMarks(volumeDir, lastMarkDir)
-	if len(all) <= 1 {
-		return dir, err
+	var leftovers []string
+	for _, name := range []string{firstMarkDir, lastMarkDir} {
+		all, err := p.disk.readRunMarks(volumeDir, name)
+		if err != nil {
+			return Dir{}, err
+		}
+		for _, m := range all {
+			if m != newestOf(all...) {
+				leftovers = append(leftovers, spec.ShellWord(filepath.Join(volumeDir.path, name, runMarkName(m))))
+			}
+		}
 	}
 
-	dir.WhyMixed = volumeDir.path + " has the files of more than one copy, as after rsync without --delete. " +
-		"It may contain files that the member had deleted, and a database can lose data by reading them. " +
-		"If the member has not started on it yet, copy the original directory again with rsync --delete. " +
-		"Otherwise, that would discard the member's new writes, so check its data instead. To end this warning, run: rm"
-	for _, m := range all {
-		if m != newestOf(all...) {
-			dir.WhyMixed += " " + filepath.Join(volumeDir.path, lastMarkDir, runMarkName(m))
-		}
+	dir := v.where()
+	if len(leftovers) > 0 {
+		dir.WhyMixed = volumeDir.path + " has the files of more than one copy, as after rsync without --delete. " +
+			"It may contain files that the member had deleted, and a database can lose data by reading them. " +
+			"If the member has not started on it yet, copy the original directory again with rsync --delete. " +
+			"Otherwise, that would discard the member's new writes, so check its data instead. To end this warning, run: rm " + strings.Join(leftovers, " ")
 	}
 	return dir, nil
 }
