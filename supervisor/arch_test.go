@@ -71,7 +71,7 @@ var imports = map[string]string{
 	"server/metrics": "/raftstore/state api core/explain spec",
 	"server/openapi": "api spec",
 
-	"agent":           "/raftstore/state /volumes agent/artifact agent/copier agent/failure agent/forward agent/hooks agent/probe agent/reconcile agent/redact agent/render agent/storage agent/uplink api keeper node/images node/takeover spec",
+	"agent":           "/raftstore/state /volumes agent/artifact agent/copier agent/failure agent/forward agent/hooks agent/probe agent/reconcile agent/redact agent/render agent/storage agent/uplink api keeper node/images node/unitproxy spec",
 	"agent/artifact":  "/raftstore/state agent/failure agent/render agent/uplink core/human core/policy node/images spec",
 	"agent/copier":    "/raftstore/state /volumes agent/failure agent/reconcile agent/render agent/storage agent/uplink api core/human core/preview keeper spec",
 	"agent/failure":   "/volumes keeper spec",
@@ -103,7 +103,8 @@ var imports = map[string]string{
 	"node/recovery":  "/raftstore /raftstore/state control node/identity pki spec",
 	"node/software":  "",
 	"node/standin":   "/netid/dns /raftstore/state",
-	"node/takeover":  "/configs/unit keeper spec",
+	"node/takeover":  "/configs/unit keeper node/unitproxy spec",
+	"node/unitproxy": "keeper keeper/cgroup keeper/proc spec",
 	"node/webhook":   "/raftstore/state api core/alert core/explain spec",
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
 

@@ -239,7 +239,7 @@ func memberJudge(key string) func(*spec.Member) (verdict, error) {
 }
 
 func memberVerdict(m *spec.Member, done bool) verdict {
-	return verdict{done: done, note: memberNote(m), failing: m.Status.Reason == spec.ReasonCrashLoop}
+	return verdict{done: done, note: memberNote(m), failing: m.Status.Reason == spec.ReasonCrashLoop || m.Status.Reason == spec.ReasonUnitFailed}
 }
 
 func memberNote(m *spec.Member) string {

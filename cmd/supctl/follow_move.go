@@ -91,7 +91,7 @@ func movingVerdict(m *spec.Member, w *spec.Wait) verdict {
 }
 
 // failedStarts are the reasons of a member that has used up its attempts to start, or that needs an operator's decision.
-var failedStarts = []string{spec.ReasonCrashLoop, spec.OOMKilled, spec.ReasonExitedForGood, spec.ReasonInitFailed, spec.ReasonInitWaits}
+var failedStarts = []string{spec.ReasonCrashLoop, spec.OOMKilled, spec.ReasonExitedForGood, spec.ReasonInitFailed, spec.ReasonInitWaits, spec.ReasonUnitFailed}
 
 // movedVerdict checks a member whose move has ended.
 func movedVerdict(m *spec.Member, move *spec.MoveStatus) (verdict, error) {

@@ -44,7 +44,8 @@ supctl convert to create the set, or --member to add this host's server to it. A
 the command blocks and stops the unit, imports its directories, and waits until the member is
 available. If that fails, the service returns to systemd with its data, as it does with --undo.
 Afterward, systemctl controls the member, and programs on the host find its data at the old paths.
---member also accepts an existing member whose volumes were abandoned.
+--member also accepts an existing member whose volumes were abandoned, and one that a move or a
+scale-up has already put on this host.
 
 With DIR, take over only a data directory on this host, such as that of a database.
 The command renames DIR into a new volume, which the cluster lists as Found. Adopt that volume

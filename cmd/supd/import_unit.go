@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/flock"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/systemctl"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -40,6 +41,8 @@ type unitMove struct {
 	set *spec.StatefulSet
 	// hasCrashed means that the member has failed during the import, even if it looks healthy between two crashes.
 	hasCrashed bool
+	// startErr is why the unit has not started after an undo.
+	startErr error
 }
 
 // step is one change of a move. After an interruption all steps run again, so each must recognize its own result.
@@ -105,7 +108,7 @@ func (m *unitMove) withRecord(ctx context.Context, action func(context.Context) 
 	}
 	m.node = id.Name
 
-	name, err := takeover.Systemctl(ctx, "show", "-P", "Id", strings.TrimSuffix(m.flags.unit, ".service")+".service") // it may be an alias
+	name, err := systemctl.Run(ctx, "show", "-P", "Id", strings.TrimSuffix(m.flags.unit, ".service")+".service") // it may be an alias
 	if err != nil {
 		return err
 	}
@@ -153,6 +156,10 @@ func (m *unitMove) mountPaths(ctx context.Context) error {
 	if m.Phase == "" {
 		return nil
 	}
+	return errors.Join(m.showVolumes(ctx), m.changeOverOneshot(ctx))
+}
+
+func (m *unitMove) showVolumes(ctx context.Context) error {
 	if err := m.locateVolumes(ctx); err != nil {
 		// The last known directories are safe only at boot. Later, removing a path could detach a member that has returned.
 		if state, stateErr := activeState(ctx, "sysinit.target"); stateErr != nil || state == "active" {

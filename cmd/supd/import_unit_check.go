@@ -26,10 +26,19 @@ func (m *unitMove) checkImport(ctx context.Context) (err error) {
 	if m.Replaces, err = m.isVacant(ctx); err != nil {
 		return err
 	}
-	for _, check := range []func(context.Context) error{
-		m.checkMembers, m.checkUnclaimed, m.checkVolumeNames, m.checkUnit,
+	if m.IsResident, err = m.isResident(ctx); err != nil {
+		return err
+	}
+
+	checks := []func(context.Context) error{
+		m.checkMembers, m.checkUnclaimed, m.checkVolumeNames, m.checkUnit, m.CheckOrder,
 		m.checkAccounts, m.checkSecrets, m.checkPlan, m.checkPin, m.checkDirs,
-	} {
+	}
+	if m.IsResident { // the member and its data stay as they are
+		m.Replaces, m.Offered = true, true
+		checks = []func(context.Context) error{m.checkUnit, m.CheckOrder, m.findResidentDirs}
+	}
+	for _, check := range checks {
 		if err := check(ctx); err != nil {
 			return err
 		}

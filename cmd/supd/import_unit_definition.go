@@ -17,6 +17,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/node/takeover"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/systemctl"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -93,7 +94,7 @@ func (m *unitMove) readUnit(ctx context.Context) (string, error) {
 	if _, err := os.Stat(m.BlockFile()); err == nil {
 		return "", fmt.Errorf("it was moved without this command, and %s blocks it. Return its data, and then remove that file", m.BlockFile())
 	}
-	return takeover.Systemctl(ctx, "cat", m.Service())
+	return systemctl.Run(ctx, "cat", m.Service())
 }
 
 // checkUnit converts this host's unit, and compares the result with the definition.
@@ -110,7 +111,8 @@ func (m *unitMove) checkUnit(ctx context.Context) error {
 		paths = []string{unit.NoVolume}
 	}
 
-	converted := unit.Convert(unit.File{Text: text}, nil, unit.Options{Name: m.Unit, Volumes: paths, PrivateRuntime: len(m.set.Spec.Scratch) > 0})
+	options := unit.Options{Name: m.Unit, Volumes: paths, PrivateRuntime: len(m.set.Spec.Scratch) > 0}
+	converted := convertLike(m.set, text, options)
 	if converted.Set == nil {
 		return errors.New(strings.Join(xslices.Map(converted.Findings, func(f unit.Finding) string { return f.Message }), "\n"))
 	}
@@ -121,6 +123,24 @@ func (m *unitMove) checkUnit(ctx context.Context) error {
 	}
 	m.DynamicID, m.PrivateDirs = converted.DynamicID, converted.PrivateDirs
 	return m.compare(ctx, converted.Set)
+}
+
+// convertLike converts a unit as release 0.8.0 did if that explains the set's postStart hook. The unit of a further host
+// would otherwise differ from the definition, and from the units that were imported earlier.
+func convertLike(set *spec.StatefulSet, text string, options unit.Options) unit.Result {
+	postStart := func(s *spec.StatefulSet) []string {
+		if s == nil || len(s.Spec.Processes) == 0 {
+			return nil
+		}
+		return s.Spec.Processes[0].Hooks[spec.HookPostStart].Command
+	}
+
+	current := unit.Convert(unit.File{Text: text}, nil, options)
+	options.HookPrivilegedCommands = true
+	if earlier := unit.Convert(unit.File{Text: text}, nil, options); slices.Equal(postStart(earlier.Set), postStart(set)) {
+		return earlier
+	}
+	return current
 }
 
 // compare refuses a further host's unit unless it matches the definition, or the unit of an earlier host. In the latter

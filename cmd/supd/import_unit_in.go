@@ -7,13 +7,14 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"supd/configs"
-	"supd/supervisor"
 	"supd/supervisor/client"
 	"supd/supervisor/node/takeover"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/systemctl"
 	"supd/volumes"
 )
 
@@ -55,11 +56,15 @@ func (m *unitMove) moveIn(ctx context.Context) error {
 		return nil
 	}
 
-	m.Phase, m.Ran, m.Replaces = takeover.Imported, true, false
+	m.Phase, m.Ran = takeover.Imported, true
+	m.Replaces, m.IsResident = false, false
 	if err := m.Save(); err != nil {
 		return err
 	}
 	printImportLimits(m.stdout, m.Record)
+	if err := m.warnIfDisabled(ctx); err != nil {
+		return err
+	}
 	fmt.Fprintf(m.stdout, "%s now runs as member %s, and systemctl still controls it. To return it to systemd, run: %s\n", m.Service(), m.Member(), m.command("--undo"))
 	return nil
 }
@@ -76,7 +81,12 @@ func printImportLimits(out io.Writer, r *takeover.Record) {
 // importSteps blocks the unit before its data leaves, and creates the member after the data has arrived.
 func (m *unitMove) importSteps() []step {
 	claim := step{"Label node " + m.node + " as the host of " + m.Member(), m.claim}
+	finish := []step{m.controlStep(), {"Wait until " + m.Service() + " is active", m.Start}}
 	steps := m.blockSteps()
+	if m.IsResident {
+		return slices.Concat(steps, []step{{"Mount the volumes at the old paths", m.coverOldPaths}, claim}, finish)
+	}
+
 	if !m.Replaces {
 		steps = append([]step{claim}, steps...)
 	}
@@ -96,38 +106,37 @@ func (m *unitMove) importSteps() []step {
 	}
 
 	await := step{"Wait until " + m.Member() + " is available", m.awaitAvailable}
-	return append(steps, start, m.controlStep(), await, step{"Wait until " + m.Service() + " is active", m.Start})
+	return slices.Concat(steps, []step{start, await}, finish)
 }
 
 func (m *unitMove) controlStep() step {
-	return step{"Let " + m.Service() + " control " + m.Member(), func(ctx context.Context) error { return controlMember(ctx, m.Record, m.cfg) }}
+	return step{"Let " + m.Service() + " control " + m.Member(), m.control}
 }
 
-// controlMember makes a blocked unit stand for its member, which keeps running.
-func controlMember(ctx context.Context, r *takeover.Record, cfg configs.Daemon) error {
-	programs, err := unitPrograms(cfg)
+// control makes a blocked unit stand for its member, which keeps running.
+func (m *unitMove) control(ctx context.Context) error {
+	programs, err := unitPrograms(m.cfg)
 	if err != nil {
 		return err
 	}
-	if err := r.Control(ctx, programs); err != nil {
-		return err
+	if m.NeedsChangeover() || m.IsOneshot() {
+		err = m.changeOver(ctx, m.stdout, m.Record, programs)
+	} else {
+		err = m.Control(ctx, programs)
 	}
-	if err := r.AcceptEdits(ctx); err != nil {
+	if err := errors.Join(err, m.AcceptEdits(ctx)); err != nil {
 		return err
 	}
 
-	if gate, err := r.Gate(cfg.Socket).Read(); err == nil && gate.IsStopped() && r.Phase == takeover.Imported {
-		return nil // a repeated import must not undo systemctl stop
+	if gate, err := m.Proxied(programs).Gate.Read(); err == nil && gate.Closed && m.Phase == takeover.Imported {
+		return nil // a repeated import must not start a unit that is stopped, disabled or under repair
 	}
-	return r.Activate(ctx)
+	return m.Activate(ctx)
 }
 
 func unitPrograms(cfg configs.Daemon) (takeover.Programs, error) {
 	own, err := installed()
-	return takeover.Programs{
-		Supd: own, Keeper: filepath.Join(filepath.Dir(own), supervisor.KeeperName),
-		DataDir: cfg.DataDir, Socket: cfg.Socket, KeeperDir: filepath.Dir(cfg.KeeperSocket()),
-	}, err
+	return takeover.Programs{Supd: own, DataDir: cfg.DataDir, Socket: cfg.Socket, KeeperDir: filepath.Dir(cfg.KeeperSocket())}, err
 }
 
 func (m *unitMove) blockSteps() []step {
@@ -147,7 +156,7 @@ func (m *unitMove) stop(ctx context.Context) error {
 	}
 
 	fmt.Fprintf(m.stderr, "warning: the unit did not stop cleanly. To see why, run: journalctl -u %s\n", spec.ShellWord(m.Unit))
-	_, err := takeover.Systemctl(ctx, "reset-failed", m.Service())
+	_, err := systemctl.Run(ctx, "reset-failed", m.Service())
 	return err
 }
 
@@ -253,6 +262,11 @@ func (m *unitMove) addMember(ctx context.Context) error {
 
 // awaitAvailable also waits for the settle time, because a member without probes is available before it has read its data.
 func (m *unitMove) awaitAvailable(ctx context.Context) error {
+	// If an earlier run has given the unit its proxy, only the unit can start the member.
+	if err := m.Activate(ctx); err != nil {
+		return err
+	}
+
 	var first, last *spec.Member
 	since := time.Now()
 	err := m.awaitMember(ctx, func(member *spec.Member) (bool, error) {

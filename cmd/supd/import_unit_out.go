@@ -5,14 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"supd/supervisor/client"
 	"supd/supervisor/node/takeover"
+	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/systemctl"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -26,6 +27,14 @@ func (m *unitMove) moveOut(ctx context.Context) error {
 		return nil
 	}
 
+	if m.Phase == takeover.Imported {
+		isDown, err := m.isKeptDownBySystemd()
+		if err != nil {
+			return err
+		}
+		m.Ran = !isDown
+	}
+
 	accepted, err := m.checkUndo(ctx)
 	if err == nil {
 		err = m.perform(ctx, takeover.Undoing, m.undoSteps(accepted))
@@ -37,10 +46,20 @@ func (m *unitMove) moveOut(ctx context.Context) error {
 		return nil
 	}
 
+	wasStarted := m.Ran
 	if err := m.Forget(); err != nil {
 		return err
 	}
 	fmt.Fprintf(m.stdout, "%s has returned to systemd with its data.\n", m.Service())
+
+	switch {
+	case m.startErr != nil && m.flags.undo:
+		return fmt.Errorf("%w\nThe undo itself has finished", m.startErr)
+	case m.startErr != nil: // an import follows, or has failed with its own error
+		fmt.Fprintf(m.stderr, "warning: %v\n", m.startErr)
+	case !wasStarted:
+		fmt.Fprintf(m.stdout, "The unit was not running, and stays down. To start it, run: systemctl start %s\n", spec.ShellWord(m.Unit))
+	}
 	return nil
 }
 
@@ -55,15 +74,15 @@ func (m *unitMove) undoSteps(accepted []string) (steps []step) {
 		}
 	}
 	unblock := func(ctx context.Context) error {
-		return m.Unblock(ctx, m.cfg.Socket, filepath.Dir(m.cfg.KeeperSocket()))
+		programs, err := unitPrograms(m.cfg)
+		if err != nil {
+			return err
+		}
+		return m.Unblock(ctx, programs)
 	}
 	steps = append(steps, step{"Unblock " + m.Service(), unblock})
 	if m.Ran {
-		start := m.startUnit
-		if precedesImport := m.Phase == takeover.Undoing && !m.flags.undo; precedesImport {
-			start = m.tryUnit
-		}
-		steps = append(steps, step{"Start " + m.Service(), start})
+		steps = append(steps, step{"Start " + m.Service(), m.tryUnit})
 	}
 	if len(m.Dirs) > 0 {
 		steps = append(steps, step{"Release the emptied volumes", m.releaseVolumes})
@@ -76,7 +95,7 @@ func (m *unitMove) checkUndo(ctx context.Context) (accepted []string, err error)
 	if !m.Offered {
 		return nil, nil
 	}
-	if state, err := takeover.Systemctl(ctx, "show", "-P", "LoadState", m.Service()); err != nil || state != "loaded" {
+	if state, err := systemctl.Run(ctx, "show", "-P", "LoadState", m.Service()); err != nil || state != "loaded" {
 		return nil, cmp.Or(err, fmt.Errorf("systemd could not start the unit, whose state is %s. Install or unmask it", state))
 	}
 	if m.set, err = lookUp[spec.StatefulSet](ctx, m, client.StatefulSets, m.Set); err != nil {
@@ -240,22 +259,32 @@ func (m *unitMove) settleMove(d *takeover.Dir) error {
 	return m.moveDir(d)
 }
 
-// tryUnit only warns about a unit that no longer works, because a new import is then the way to restore the service.
+// tryUnit lets the undo finish although the unit no longer works, as after pg_dropcluster. The data has returned by then.
 func (m *unitMove) tryUnit(ctx context.Context) error {
-	if err := m.startUnit(ctx); err != nil {
-		fmt.Fprintf(m.stderr, "warning: %v\n", err)
+	m.startErr = m.startUnit(ctx)
+	return ctx.Err()
+}
+
+// isKeptDownBySystemd reports whether the unit is down for a reason other than supd's own stop.
+func (m *unitMove) isKeptDownBySystemd() (bool, error) {
+	unit := unitproxy.HostOf(m.cfg.Socket, m.cfg.DataDir).Unit(m.Namespace, m.Member())
+	gate, gateErr := unit.Gate.Read()
+	agenda, agendaErr := unit.Agenda()
+	return gate.Closed && agenda.Start == unitproxy.NoStart, errors.Join(gateErr, agendaErr)
+}
+
+func (m *unitMove) warnIfDisabled(ctx context.Context) error {
+	state, err := systemctl.Run(ctx, "show", "-P", "UnitFileState", m.Service())
+	if state == "disabled" {
+		fmt.Fprintf(m.stderr, "warning: the unit will not start at boot. To change that, run: systemctl enable %s\n", spec.ShellWord(m.Unit))
 	}
-	return nil
+	return err
 }
 
 func (m *unitMove) startUnit(ctx context.Context) error {
-	switch state, err := takeover.Systemctl(ctx, "show", "-P", "UnitFileState", m.Service()); {
-	case err != nil:
+	if err := m.warnIfDisabled(ctx); err != nil {
 		return err
-	case state == "disabled":
-		fmt.Fprintf(m.stderr, "warning: the unit will not start at boot. To change that, run: systemctl enable %s\n", spec.ShellWord(m.Unit))
 	}
-
 	if err := m.Start(ctx); err != nil {
 		return err
 	}

@@ -8,19 +8,18 @@ import (
 	"github.com/spf13/pflag"
 
 	"supd/supervisor"
-	"supd/supervisor/node/takeover"
 	"supd/volumes"
 )
 
 // noteShutdownTime bounds how long a hung disk can delay the stop of the members.
 const noteShutdownTime = 20 * time.Second
 
-// noteShutdownCommand runs in the unit supd-members and in imported units, which stop members without the daemon.
+// noteShutdownCommand runs in the unit supd-members and in the imported units of release 0.8.0, which stop members without the daemon.
 func noteShutdownCommand() *cobra.Command {
 	var member string
 	var haveExited bool
 	cmd := &cobra.Command{
-		Use:    takeover.NoteCommand,
+		Use:    "note-shutdown",
 		Short:  "Note which members a shutdown stops, so that no earlier copy of their volumes is used after it",
 		Hidden: true,
 		Args:   noArgs,

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +17,6 @@ import (
 	"supd/supervisor"
 	"supd/supervisor/core/human"
 	"supd/supervisor/keeper"
-	"supd/supervisor/node/takeover"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/build"
 	"supd/supervisor/sys/retry"
@@ -76,45 +74,10 @@ func (a *app) upgrade(ctx context.Context, force bool, output outputFormat) erro
 	if err := h.upgrade(ctx, force); err != nil {
 		return err
 	}
-	if err := h.convertImports(ctx); err != nil {
+	if err := h.changeImportsOver(ctx); err != nil {
 		return err
 	}
 	return h.printResult("")
-}
-
-// convertImports lets the units that 0.7.0 has imported control their members. It follows the restart of the daemon, because
-// an older one would start a member whose unit is stopped.
-func (h *hostSetup) convertImports(ctx context.Context) error {
-	records, err := takeover.LoadAll(h.cfg.DataDir)
-	for _, r := range records {
-		if r.NeedsControl() {
-			err = errors.Join(err, h.convertImport(ctx, r))
-		}
-	}
-	return err
-}
-
-// convertImport only warns about a unit that systemd cannot start, because its member keeps running, and status reports the unit.
-func (h *hostSetup) convertImport(ctx context.Context, r *takeover.Record) error {
-	wasOnlyBlocked := r.IsOnlyBlocked()
-	err := controlMember(ctx, r, h.cfg)
-	controls, readErr := r.ControlsMember(ctx)
-	if readErr != nil || (err != nil && !errors.Is(err, takeover.ErrStartRefused)) {
-		return fmt.Errorf("cannot let %s control member %s: %w. To retry, run: supd upgrade", r.Service(), r.Member(), cmp.Or(err, readErr))
-	}
-	h.changed = h.changed || wasOnlyBlocked || controls
-
-	switch {
-	case err != nil:
-		fmt.Fprintf(h.app.stderr, "warning: %v\n", err)
-	case !controls:
-		fmt.Fprintf(h.app.stderr, "warning: %s is masked or missing, so systemctl cannot control member %s. Restore the unit, and run: supd upgrade\n",
-			r.Service(), r.Member())
-	default:
-		fmt.Fprintf(h.out, "systemctl now starts, stops and reloads member %s as %s\n", r.Member(), r.Service())
-	}
-	printImportLimits(h.out, r)
-	return nil
 }
 
 func (h *hostSetup) upgrade(ctx context.Context, force bool) error {

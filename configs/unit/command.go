@@ -20,6 +20,7 @@ const shellMark = "\x00"
 type command struct {
 	at    directive
 	words []string
+	text  string // as written in the unit
 
 	mayFail      bool // the prefix -
 	keepsRoot    bool // the prefixes + and !
@@ -59,6 +60,7 @@ func (c *conversion) command(d directive, words []token) command {
 	has := func(prefix string) bool { return strings.Count(prefixes, prefix) == 1 } // !! has no effect on current kernels
 
 	cmd := command{at: d, mayFail: has("-")}
+	cmd.text = strings.Join(xslices.Map(words, func(w token) string { return w.raw }), " ")
 	cmd.isUnconfined = has("+") || (c.enabled("PermissionsStartOnly") && d.key != "ExecStart")
 	cmd.keepsRoot = cmd.isUnconfined || has("!")
 

@@ -32,7 +32,9 @@ type Options struct {
 	Volumes []string
 	// PrivateRuntime makes each RuntimeDirectory a scratch directory, as 0.7.0 did.
 	PrivateRuntime bool
-	Host           Host
+	// HookPrivilegedCommands puts every ExecStartPost into the postStart hook, as releases up to 0.8.0 did.
+	HookPrivilegedCommands bool
+	Host                   Host
 }
 
 // Finding is a warning, or a reason to refuse the unit. It never contains the value of a variable.
@@ -178,6 +180,9 @@ func (c *conversion) report(d directive, f Finding) {
 }
 
 var notInLabel = regexp.MustCompile(`[^a-z0-9]+`)
+
+// SetName returns the name of the set that a service is converted to by default.
+func SetName(service string) string { return label(strings.TrimSuffix(service, ".service")) }
 
 // label turns text into a name that leaves room for a suffix.
 func label(text string) string {

@@ -18,7 +18,7 @@ func (c *conversion) initScript() []string {
 		return nil
 	}
 	c.warn(c.last("SourcePath"), "the script starts the server in the background, so the member runs while any of its processes does. "+
-		"supd restarts the server even after its own shutdown command. Consider a readiness probe")
+		"supd cannot tell a crash from the server's own shutdown command. Consider a readiness probe")
 
 	// The script would otherwise ask systemd to start the blocked unit.
 	c.variables["SYSTEMCTL_SKIP_REDIRECT"] = variable{value: "1"}

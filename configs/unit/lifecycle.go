@@ -82,13 +82,18 @@ func (c *conversion) supervision(p *spec.Process) {
 		c.warn(d, "no process outlives a member. Those that the main process leaves behind get the stop signal, and are killed after stop.timeout")
 	}
 
+	p.Restart = c.restartPolicy()
+}
+
+func (c *conversion) restartPolicy() (policy spec.Restart) {
 	first, _ := parsed(c, "RestartSec", parseDuration)
 	if longest, _ := parsed(c, "RestartMaxDelaySec", parseDuration); first > 0 {
-		p.Restart.Backoff = spec.Backoff{First: new(spec.Duration(first)), Max: new(spec.Duration(max(first, longest)))}
+		policy.Backoff = spec.Backoff{First: new(spec.Duration(first)), Max: new(spec.Duration(max(first, longest)))}
 	} else if longest > 0 {
-		p.Restart.Backoff.Max = new(spec.Duration(max(time.Second, longest)))
+		policy.Backoff.Max = new(spec.Duration(max(time.Second, longest)))
 	}
-	p.Restart.NeverOn = c.exitStatuses("RestartPreventExitStatus")
+	policy.NeverOn = c.exitStatuses("RestartPreventExitStatus")
+	return policy
 }
 
 func (c *conversion) exitStatuses(key string) (statuses []int) {
@@ -98,22 +103,6 @@ func (c *conversion) exitStatuses(key string) (statuses []int) {
 		}
 	}
 	return statuses
-}
-
-// FinalStatuses returns the exit statuses that mean a clean shutdown, after which systemd leaves the server down. It returns nil
-// if there are none. The arguments are those of ServiceSettings.
-func FinalStatuses(listing, omittedDropIn string) []int {
-	c := parseListing(listing, omittedDropIn)
-	restart := c.last("Restart").value
-	if restart == "always" || restart == "on-success" {
-		return nil
-	}
-	if c.isInitScript() { // its wrapper also exits with 0 after a crash
-		return nil
-	}
-
-	restarted := c.exitStatuses("RestartForceExitStatus")
-	return slices.DeleteFunc(append(c.exitStatuses("SuccessExitStatus"), 0), func(status int) bool { return slices.Contains(restarted, status) })
 }
 
 func (c *conversion) initSteps(p spec.Process) {
@@ -180,7 +169,7 @@ func (c *conversion) settingsFor(cmd command, p spec.Process) (spec.Exec, spec.P
 
 func (c *conversion) hooks(p *spec.Process) {
 	hooks := spec.Hooks{}
-	if post := c.commands("ExecStartPost"); len(post) > 0 {
+	if post := c.hookedPostCommands(); len(post) > 0 {
 		hooks[spec.HookPostStart] = spec.Hook{Command: c.hookCommand(post), Timeout: c.startTimeout()}
 	}
 
@@ -215,14 +204,30 @@ func (c *conversion) hooks(p *spec.Process) {
 	}
 }
 
-func (c *conversion) hookCommand(commands []command) []string {
-	for i, cmd := range commands {
-		losesPrivileges := cmd.isUnconfined || (cmd.keepsRoot && !c.user.isRoot)
+// hookedPostCommands returns the commands of ExecStartPost that need no more privileges than the process has.
+func (c *conversion) hookedPostCommands() (hooked []command) {
+	for _, cmd := range c.commands("ExecStartPost") {
 		switch {
-		case losesPrivileges && cmd.at.key == "ExecStartPost": // a failure would restart the process forever
-			commands[i].mayFail = true
-			c.warn(cmd.at, "a hook has only the privileges of its process, so a failure of this command is ignored. Check the hook's log")
-		case losesPrivileges:
+		case !cmd.keepsRoot:
+			hooked = append(hooked, cmd)
+		case c.HookPrivilegedCommands:
+			cmd.mayFail = cmd.mayFail || c.losesPrivileges(cmd)
+			hooked = append(hooked, cmd)
+		default:
+			c.warn(cmd.at, "a hook has only the privileges of its process, so this command stays in the unit. "+
+				"It runs only on a host where supd import has taken the unit over, and its failure is ignored")
+		}
+	}
+	return hooked
+}
+
+func (c *conversion) losesPrivileges(cmd command) bool {
+	return cmd.isUnconfined || (cmd.keepsRoot && !c.user.isRoot)
+}
+
+func (c *conversion) hookCommand(commands []command) []string {
+	for _, cmd := range commands {
+		if c.losesPrivileges(cmd) {
 			c.warn(cmd.at, "a hook has only the privileges of its process. Check that the command works that way")
 		}
 	}

@@ -5,20 +5,28 @@ import (
 	"testing"
 )
 
-func TestFinalStatusesFollowTheUnitsOwnRestart(t *testing.T) {
-	const header = "# /lib/systemd/system/a.service\n[Service]\n"
-	const dropIn = "\n\n# /etc/systemd/system/a.service.d/supd.conf\n[Service]\nRestart=no\n"
-	for lines, want := range map[string][]int{
-		"":                          {0},
-		"Restart=on-abnormal":       {0},
-		"Restart=always":            nil,
-		"Restart=on-success":        nil,
-		"SuccessExitStatus=143 HUP": {143, 0},
-		"SuccessExitStatus=3 4\nRestartForceExitStatus=3": {4, 0},
-		"Type=forking\nSourcePath=/etc/init.d/a":          nil,
+func TestPrivilegedPostCommandsStayInTheUnit(t *testing.T) {
+	const header = "# /lib/systemd/system/a.service\n[Service]\nExecStart=/a\n"
+	const dropIn = "\n\n# /etc/systemd/system/a.service.d/supd.conf\n[Service]\nExecStartPost=\n"
+	for lines, want := range map[string]struct {
+		inUnit []string
+		hook   []string
+	}{
+		"ExecStartPost=/plain":                           {nil, []string{"/plain"}},
+		"ExecStartPost=+/root 'a b' %n ; /plain":         {[]string{"-+/root 'a b' %n"}, []string{"/plain"}},
+		`ExecStartPost="!/a dir/root"`:                   {[]string{`"-!/a dir/root"`}, nil},
+		"PermissionsStartOnly=yes\nExecStartPost=-/root": {[]string{"-/root"}, nil},
 	} {
-		if got := FinalStatuses(header+lines+dropIn, "supd.conf"); !slices.Equal(got, want) {
-			t.Errorf("%q: got %v, want %v", lines, got, want)
+		if got := ServiceOf(header+lines+dropIn, "supd.conf").PrivilegedPosts; !slices.Equal(got, want.inUnit) {
+			t.Errorf("%q: got the commands %q in the unit, want %q", lines, got, want.inUnit)
+		}
+
+		converted := Convert(File{Text: header + lines}, nil, Options{Volumes: []string{NoVolume}, Host: Host{Root: t.TempDir()}})
+		if converted.Set == nil {
+			t.Fatalf("%q: got the refusal %v", lines, converted.Findings)
+		}
+		if got := converted.Set.Spec.Processes[0].Hooks["postStart"].Command; !slices.Equal(got, want.hook) {
+			t.Errorf("%q: got the hook %q, want %q", lines, got, want.hook)
 		}
 	}
 }

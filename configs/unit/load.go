@@ -98,21 +98,22 @@ func splitListing(text string) (files []File) {
 }
 
 // parseListing reads the output of systemctl cat, without the drop-in of the given name.
-func parseListing(listing, omittedDropIn string) *conversion {
-	c := newConversion("", Options{})
+func (c *conversion) parseListing(listing, omittedDropIn string) {
 	for _, file := range splitListing(listing) {
 		if path.Base(file.Path) != omittedDropIn {
 			c.parse(file)
 		}
 	}
-	return c
 }
 
 // ServiceSettings returns the values of each directive in the [Service] sections of the output of systemctl cat. It omits the
 // drop-in with the given name, and the directives that a conversion does not need.
 func ServiceSettings(listing, omittedDropIn string) map[string][]string {
+	c := newConversion("", Options{})
+	c.parseListing(listing, omittedDropIn)
+
 	settings := map[string][]string{}
-	for key, directives := range parseListing(listing, omittedDropIn).directives {
+	for key, directives := range c.directives {
 		for _, d := range directives {
 			settings[key] = append(settings[key], d.value)
 		}

@@ -35,7 +35,9 @@ var refused = []row{
 
 // advice explains some of the directives that are not translated.
 var advice = []row{
-	{"Restart SuccessExitStatus RemainAfterExit", "supd restarts the process after every exit, except for the statuses in restart.neverOn and the clean shutdown of an imported server"},
+	{"Restart SuccessExitStatus RestartForceExitStatus", "After an import, the unit decides on restarts. Otherwise, supd restarts the process after every exit, except for the statuses in restart.neverOn"},
+	{"OnFailure OnSuccess PartOf BindsTo StartLimitBurst StartLimitInterval StartLimitIntervalSec", "After an import, systemd still applies it"},
+	{"RemainAfterExit", "A member runs only as long as its process"},
 	{"SendSIGKILL", "supd kills all processes when stop.timeout has passed"},
 	{"RuntimeDirectoryPreserve", "A scratch directory is emptied at every restart, so mount a hostPath instead"},
 	{"StandardOutput StandardError", "The output goes to supctl logs"},

@@ -16,7 +16,7 @@ var translated = []row{
 	{"SourcePath", "marks a unit that systemd has generated from an init script. A shell runs the script, and exits after the last process that it has started"},
 	{"ExecStart", "`command`, with systemd's quoting, prefixes, variables and specifiers"},
 	{"ExecStartPre PermissionsStartOnly", "init steps"},
-	{"ExecStartPost", "the hook `postStart`"},
+	{"ExecStartPost", "the hook `postStart`. A command with the prefix `+` or `!`, or under `PermissionsStartOnly`, stays in the imported unit"},
 	{"ExecReload ReloadSignal", "the hook `onReload`, which `supctl reload` runs"},
 	{"ExecStop KillSignal", "the hook `preStop`, and `stop.signal`"},
 	{"KillMode", "`signalMainOnly`, unless it is `control-group`. Leftover processes get the stop signal too, so `process` and `none` get a warning"},

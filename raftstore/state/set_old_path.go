@@ -61,6 +61,11 @@ func (n *Node) HasImported(s *Set, ordinal int) bool {
 	return isImporter && claimed == ordinal
 }
 
+// WasImported reports whether any node has imported a member of the set. s may be nil.
+func (v *View) WasImported(s *Set) bool {
+	return s != nil && s.Spec.SystemdDefaults && v.wasImported(s, s.Start())
+}
+
 // LacksOldPaths reports whether jobs on a node would miss the data of an ordinal there, because another host's service was imported.
 func (v *View) LacksOldPaths(s *Set, ordinal int, n *Node) bool {
 	return v.NeedsOldPaths(s, ordinal) && !n.HasImported(s, ordinal)

@@ -55,6 +55,7 @@ import (
 	"supd/supervisor/agent/uplink"
 	"supd/supervisor/keeper"
 	"supd/supervisor/node/images"
+	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/sys/boottime"
 	"supd/volumes"
 )
@@ -252,7 +253,8 @@ func New(o Options) (*Agent, error) {
 	})
 
 	a.tools = &tools{
-		keeper: o.Keeper, views: o.Views, log: o.Logger, gates: o.GatesDir, inbox: a.inbox, services: a.services,
+		keeper: o.Keeper, views: o.Views, log: o.Logger, units: unitproxy.Host{GatesDir: o.GatesDir, DataDir: o.DataDir},
+		inbox: a.inbox, services: a.services,
 		starts: make(keeper.Slots, reconcile.MaxConcurrentSteps), stops: make(keeper.Slots, reconcile.MaxConcurrentSteps),
 	}
 	a.tools.artifacts = artifact.New(artifact.Options{
@@ -292,6 +294,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.storage.RunSizes(ctx) })
 	g.Go(func() error { return a.copier.Run(ctx) })
 	g.Go(func() error { return a.tools.artifacts.Run(ctx) })
+	if a.opts.GatesDir != "" {
+		g.Go(func() error { return a.steerUnits(ctx) })
+	}
 	if a.opts.Forwarder != nil && a.opts.Privileged {
 		g.Go(func() error { return a.services.Run(ctx) })
 	}

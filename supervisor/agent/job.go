@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/agent/storage"
 	"supd/supervisor/agent/uplink"
 	"supd/supervisor/keeper"
+	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/spec"
 )
 
@@ -29,7 +30,7 @@ type tools struct {
 	keeper Keeper
 	views  uplink.Views
 	log    *slog.Logger
-	gates  string // Options.GatesDir
+	units  unitproxy.Host
 	inbox  *inbox
 	starts keeper.Slots
 	stops  keeper.Slots // separate, so that no stop waits for a start
@@ -135,6 +136,9 @@ func (j job) start(ctx context.Context) (map[string]keeper.Settings, error) {
 	proc, _ := j.part.Process(j.step.Process)
 	s.Decided = j.decided
 	s.Unit = j.renderer.UnitOf(r, proc)
+	if s.ImportedUnit, err = j.importedUnit(proc); err != nil {
+		return nil, err
+	}
 	if err := freePorts(ctx, j.part, proc); err != nil {
 		return nil, err
 	}

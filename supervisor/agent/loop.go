@@ -532,7 +532,8 @@ func (a *Agent) failed(r *runtime, o outcome, now time.Time) {
 	case spec.ReasonStillLocked, spec.ReasonStillRunning, spec.ReasonKeeperDown, spec.ReasonNoLease,
 		spec.ReasonArtifactDownloading, spec.ReasonArtifactFailed:
 		first, most = 100*time.Millisecond, 5*time.Second
-	case spec.ReasonUnitStopped, spec.ReasonUnitPending: // systemctl start is waiting
+	}
+	if errors.Is(o.err, errGateClosed) { // systemctl start will be waiting
 		first, most = 50*time.Millisecond, 250*time.Millisecond
 	}
 	r.retry = now.Add(retry.Backoff(r.failures, first, most))

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"supd/supervisor/node/takeover"
+	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/spec"
 )
 
@@ -19,7 +19,7 @@ func TestMemberStaysDownWhileItsUnitIsStopped(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		dir := filepath.Join(w.dir, "gates")
-		gate := takeover.GateOf(dir, "default", "web-0")
+		gate := unitproxy.Host{GatesDir: dir}.Unit("default", "web-0").Gate
 		w.put(asUnit, sleeper("main"))
 		w.reserve(1)
 		defer w.running(func(o *Options) { o.GatesDir = dir })()

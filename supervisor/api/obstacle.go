@@ -20,4 +20,5 @@ const (
 	PingForbidden  ObstacleReason = "PingForbidden"
 	PortsBlocked   ObstacleReason = "PortsBlocked"
 	UnitEdited     ObstacleReason = "UnitEdited"
+	UnitEnabled    ObstacleReason = "UnitEnabled"
 )

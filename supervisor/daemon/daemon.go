@@ -57,8 +57,8 @@ import (
 	"supd/supervisor/node/identity"
 	"supd/supervisor/node/images"
 	"supd/supervisor/node/software"
-	"supd/supervisor/node/takeover"
 	"supd/supervisor/node/trust"
+	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/node/webhook"
 	"supd/supervisor/pki"
 	"supd/supervisor/programs/builtin"
@@ -452,7 +452,8 @@ func (d *Daemon) openAgent() (err error) {
 	if err != nil {
 		return err
 	}
-	if err := takeover.HoldAll(c.DataDir, c.Socket); err != nil {
+	units := unitproxy.HostOf(c.Socket, c.DataDir)
+	if err := units.CloseGates(); err != nil {
 		d.log.Warn("imported members may start before their units", "err", err)
 	}
 	d.images = images.NewStore(render.ImagesDir(c.DataDir), images.DefaultLimits)
@@ -466,7 +467,7 @@ func (d *Daemon) openAgent() (err error) {
 		Keeper:         kc,
 		Pools:          d.pools,
 		DataDir:        c.DataDir,
-		GatesDir:       takeover.GatesDir(c.Socket),
+		GatesDir:       units.GatesDir,
 		MemberDNS:      d.dns.members,
 		Privileged:     os.Geteuid() == 0,
 		Heartbeat:      c.Heartbeat.D(),

@@ -7,9 +7,9 @@ import (
 
 	"supd/configs"
 	"supd/raftstore/state"
-	"supd/supervisor/node/takeover"
 	"supd/supervisor/sys/retry"
 	"supd/supervisor/sys/sdnotify"
+	"supd/supervisor/sys/systemctl"
 )
 
 const (
@@ -30,11 +30,11 @@ func (d *Daemon) membersStopNext(ctx context.Context) bool {
 
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // a busy systemd must not use up the lease of a restart
 	defer cancel()
-	job, err := takeover.JobOf(ctx, "supd-members.service")
+	job, err := systemctl.JobOf(ctx, "supd-members.service")
 	if err != nil {
 		d.log.Warn("cannot determine whether this host is shutting down, so its primaries keep their roles", "err", err)
 	}
-	return job.Type == "stop" || job.Type == "restart"
+	return job == "stop" || job == "restart"
 }
 
 // leaveHost announces the shutdown of this host, and waits while the cluster moves its roles and addresses to other nodes.

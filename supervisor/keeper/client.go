@@ -92,6 +92,13 @@ func (c *Client) Restart(ctx context.Context, member, process string, timeout ti
 	return err
 }
 
+// Attach makes unit the Start.ImportedUnit of a process. If the process is in Backoff, Attach also allows one restart in place,
+// without further delay. The keeper of release 0.8.0 returns ErrInvalid.
+func (c *Client) Attach(ctx context.Context, member, process, unit string) error {
+	_, err := c.call(ctx, &Request{Op: "attach", Member: member, Process: process, Unit: unit})
+	return err
+}
+
 // Renew extends the node's lease until deadline, on CLOCK_BOOTTIME. length is the full length of a lease granted now.
 //   - The deadline never moves back.
 //   - A deadline that is impossible for a lease of that length is ErrInvalid.

@@ -16,7 +16,7 @@ import (
 //
 // A keeper silently ignores fields that it does not know. Where that is harmless, a field is added within a version:
 // Run.Log, Run.Grace, Settings.Place, Request.Changes, Exec.Confined, Exec.PrivateIPC, Exec.Volumes, SecretEnv.Text, SecretEnv.Origin,
-// Exec.ImageVolumes, Exec.ImageFiles, Session.Mounts, Mount.OnDataDisk, Mount.Replaces and Mount.IfPossible (the keeper of release 0.1.0 mounts it or refuses).
+// Exec.ImageVolumes, Exec.ImageFiles, Start.ImportedUnit, Session.Mounts, Mount.OnDataDisk, Mount.Replaces and Mount.IfPossible (the keeper of release 0.1.0 mounts it or refuses).
 // Any other field needs a new version, and the client must not send it to an older keeper.
 const (
 	Protocol    = 8
@@ -74,7 +74,7 @@ type Settings struct {
 	BackoffMax   time.Duration `json:"backoffMax,omitempty"`
 	// NeverOn: exit codes after which the process is Failed and not restarted.
 	NeverOn []int `json:"neverOn,omitempty"`
-	// RestartingPID is a main process that supd is restarting. If its preStop hook ends it, that is no OwnShutdown.
+	// RestartingPID is a main process that supd is restarting. If its preStop hook ends it, Exit.Why reports that.
 	RestartingPID int `json:"restartingPID,omitempty"`
 	// LogMax: bytes kept of a start's log, and of all earlier ones; 0 = memberlog.DefaultMax.
 	LogMax int64 `json:"logMax,omitempty"`
@@ -152,6 +152,8 @@ type Start struct {
 	// if the lease has lapsed since then, even if it was renewed later. 0 = now.
 	Decided time.Duration `json:"decided,omitempty"`
 	Unit    *Unit         `json:"unit,omitempty"`
+	// ImportedUnit is the systemd unit that decides whether the process restarts. The keeper then waits for Client.Attach.
+	ImportedUnit string `json:"importedUnit,omitempty"`
 	Settings
 }
 
@@ -253,7 +255,7 @@ const (
 	Backoff  State = "Backoff"  // exited; restarts at NextStart, or once its leftover processes are gone
 	Stopping State = "Stopping" // asked to stop, or its leftovers are being killed
 	Stopped  State = "Stopped"  // none of its processes remain
-	Failed   State = "Failed"   // exited with a code in NeverOn or by an OwnShutdown; or its record is corrupt, and it may still run
+	Failed   State = "Failed"   // exited with a code in NeverOn; or its record is corrupt, and it may still run
 )
 
 // Exit describes how a process exited.
@@ -297,8 +299,8 @@ type Status struct {
 	// Held: the process is in Backoff, and restarts only when supd requests it (Client.Restart). It was down while no
 	// keeper was running or while the host was suspended, so the member may have been started on another node.
 	Held bool `json:"held,omitempty"`
-	// WasReady: the process had sent READY=1 before a restart in place, so it is expected to send that again.
-	WasReady bool `json:"wasReady,omitempty"`
+	// AwaitsUnit is the ImportedUnit of a process in Backoff that has left nothing behind, and restarts only after Client.Attach.
+	AwaitsUnit string `json:"awaitsUnit,omitempty"`
 	// Unreachable is the host network fault that prevents clients from reaching the member's address, or "".
 	Unreachable string `json:"unreachable,omitempty"`
 }
@@ -394,6 +396,7 @@ type Request struct {
 	Timeout  time.Duration `json:"timeout,omitempty"` // restart: the stop timeout; stop: an upper bound, 0 = none
 	Reason   string        `json:"reason,omitempty"`
 	Signal   string        `json:"signal,omitempty"`
+	Unit     string        `json:"unit,omitempty"`
 	Binary   string        `json:"binary,omitempty"`
 	Path     string        `json:"path,omitempty"`
 	Hook     bool          `json:"hook,omitempty"`    // of a stop: with the preStop hook

@@ -50,7 +50,7 @@ func (s *Server) addLastLogLines(ctx context.Context, v *state.View, problems []
 	for i := range problems {
 		p := &problems[i]
 		m := v.MemberNamed(p.Object.Namespace, p.Object.Name)
-		crashed := p.Reason == spec.ReasonCrashLoop || p.Reason == spec.ReasonExitedForGood || p.Reason == spec.ReasonInitFailed
+		crashed := slices.Contains([]string{spec.ReasonCrashLoop, spec.ReasonExitedForGood, spec.ReasonInitFailed, spec.ReasonUnitFailed}, p.Reason)
 		if m == nil || p.Object.Kind != api.RefMember || !crashed || read == maxLogsRead {
 			continue
 		}

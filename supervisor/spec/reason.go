@@ -118,6 +118,7 @@ const (
 	ReasonStopTimeout       = "StopTimeout"
 	ReasonStoppedByUser     = "StoppedByUser"
 	ReasonUnitStopped       = "UnitStopped"
+	ReasonUnitFailed        = "UnitFailed"
 	ReasonUnitPending       = "UnitPending"
 	ReasonStopping          = "Stopping"
 	ReasonSymlinkInTheWay   = "SymlinkInTheWay"

@@ -359,6 +359,10 @@ func unreadyProcess(t *spec.Template, ps spec.ProcessStatus, s Observed) (reason
 		return spec.ReasonLeaseEnded, fmt.Sprintf("stopping process %s because the node's lease was not renewed in time", ps.Name), false
 	case r.Unreachable != "" && r.State == keeper.Running: // probes fail for the same cause
 		return spec.ReasonAddressUnreachable, r.Unreachable, true
+	case r.AwaitsUnit != "":
+		message = fmt.Sprintf("process %s %s, and restarts only with its unit. If the unit has failed, run on its node: systemctl start %s",
+			ps.Name, describeExit(r.LastExit), spec.ShellWord(r.AwaitsUnit))
+		return cmp.Or(exitReason(r.LastExit), spec.ReasonUnitFailed), message + failure.Details(observed.Unwritable, r.Message), r.Message != ""
 	case observed.Reason != "":
 		return observed.Reason, fmt.Sprintf("process %s: %s", ps.Name, observed.Message), observed.HasCause
 	case r.State == keeper.Backoff:

@@ -130,6 +130,7 @@ func MoveWarnings(v *state.View, m *state.Member, p api.MovePlan) (out []string)
 		return out
 	}
 
+	out = append(out, UnimportedHostWarnings(v, v.Set(m.Namespace, m.Set), m.Ordinal, to.Name)...)
 	if m.IP == from.HostIP && m.IP != to.HostIP {
 		out = append(out, fmt.Sprintf("the address of %s will change from %s to %s, because the member uses its node's address (network mode Node). "+
 			"Its DNS name stays the same. If its peers store IP addresses, as etcd can, update them after the %s", name, m.IP, to.HostIP, move.Noun()))

@@ -140,6 +140,7 @@ func RetainedMoveWarnings(v *state.View, p api.MovePlan, others []api.MovePlan) 
 	}
 
 	warnings := pathWarnings(to, []*state.Volume{vol})
+	warnings = append(warnings, UnimportedHostWarnings(v, v.Set(vol.Namespace, vol.Set), vol.Ordinal, to.Name)...)
 	if conflict := plan.RetainedConflict(v, vol, to, planned); conflict != "" {
 		warnings = append(warnings, "if member "+Qualified(p.Namespace, p.Member)+" returns, it will "+conflict+". "+
 			"To avoid that, move its volumes to another node first: "+spec.WithNamespace("supctl move "+p.Member+" --to NODE", p.Namespace))

@@ -118,6 +118,10 @@ func verbOf(ms memberState) verb {
 		return verb{"is unreachable", "are unreachable"}
 	case ms.reason == spec.ReasonUnitStopped:
 		return verb{"was stopped with systemctl or a shutdown command", "were stopped with systemctl or a shutdown command"}
+	case ms.reason == spec.ReasonUnitFailed:
+		return verb{"has exited, and waits for its systemd unit", "have exited, and wait for their systemd units"}
+	case ms.reason == spec.ReasonUnitPending:
+		return verb{"waits for its systemd unit", "wait for their systemd units"}
 	case ms.phase == spec.MemberFailed:
 		return verb{"has failed", "have failed"}
 	case ms.phase == spec.MemberStarting:

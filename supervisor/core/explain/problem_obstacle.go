@@ -92,6 +92,12 @@ func (t *setTracer) addObstacle(m *state.Member, o api.Obstacle) {
 		}
 		title, command = verb{"ignores a change to its unit", "ignore changes to their units"}, "describe member "
 		next = "make the same change in the definition, if the server needs it. To clear this warning on node " + m.Node + ", run: " + o.Command
+	case api.UnitEnabled:
+		if t.scope.Limited {
+			return
+		}
+		title, command = verb{"competes with a systemd unit", "compete with systemd units"}, "describe member "
+		next = "disable that unit. To let it control the member instead, run on node " + m.Node + ": " + o.Command
 	default: // reported by a newer version
 		return
 	}

@@ -59,7 +59,7 @@ var startFailures = []string{
 	spec.ReasonCannotStart, spec.ReasonCrashLoop, spec.ReasonDataNotInVolume, spec.ReasonDiskFull, spec.ReasonExecFailed,
 	spec.ReasonExitedForGood, spec.ReasonFileFailed, spec.ReasonInitFailed, spec.ReasonOOMKilled, spec.ReasonOnJoinFailed,
 	spec.ReasonPortInUse, spec.ReasonReadOnlyDisk, spec.ReasonRejoinFailed, spec.ReasonSecretInvalid, spec.ReasonSecretMissing,
-	spec.ReasonStartupFailed, spec.ReasonTemplateFailed, spec.ReasonUserUnknown,
+	spec.ReasonStartupFailed, spec.ReasonTemplateFailed, spec.ReasonUnitFailed, spec.ReasonUserUnknown,
 }
 
 // startFailure returns the failure of the lowest desired member that cannot start or keeps crashing, or nil.

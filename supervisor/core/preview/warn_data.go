@@ -34,7 +34,7 @@ func DataWarnings(before, after *state.View, ns, set string, trashUntil time.Tim
 		return slices.Concat(c.notImported(is), c.recreated(is), c.returning(is, func(int) bool { return false }))
 	}
 	isAdded := func(ordinal int) bool { return is.Wants(ordinal) && !was.Wants(ordinal) }
-	return slices.Concat(c.leaving(was, is), c.rejoining(was, is), c.undeletedData(is, isAdded), c.renamed(was, is),
+	return slices.Concat(c.leaving(was, is), c.rejoining(was, is), c.undeletedData(is, isAdded), c.beyondImports(was, is), c.renamed(was, is),
 		c.ownerChanged(before.Revision(ns, set, was.Revision), is), c.returning(is, was.Wants))
 }
 
@@ -46,6 +46,19 @@ func (c dataChange) notImported(is *state.Set) []string {
 	}
 	return []string{"spec.systemdDefaults: this set starts with empty volumes, and does not stop the service that it was converted from. " +
 		"To move that service in with its data instead, delete the set, and run on its host: supd import --unit NAME -f FILE"}
+}
+
+// beyondImports warns about the first member that a scale-up adds to an imported service without an import of its own.
+func (c dataChange) beyondImports(was, is *state.Set) []string {
+	for ordinal := is.Start(); is.Wants(ordinal) && !is.Deleting; ordinal++ {
+		if was.Wants(ordinal) {
+			continue
+		}
+		if warnings := explain.UnimportedHostWarnings(c.after, is, ordinal, ""); warnings != nil {
+			return []string{"spec.replicas: " + warnings[0]}
+		}
+	}
+	return nil
 }
 
 // leaving warns about the volumes of removed members, if the definition specifies that they are deleted.

@@ -240,7 +240,10 @@ func (p *process) leftoversGone() {
 
 // pauseOrStart starts the process if its pause is over.
 func (p *process) pauseOrStart() {
-	if p.status.Held {
+	if p.awaitsUnit() {
+		p.status.AwaitsUnit = p.start.ImportedUnit
+	}
+	if p.status.Held || p.awaitsUnit() {
 		p.publish()
 		p.saveExecRecord()
 		return

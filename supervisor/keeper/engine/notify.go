@@ -332,10 +332,6 @@ func (p *process) publishNotify(before keeper.NotifyStatus) {
 	} else {
 		p.publish()
 	}
-
-	if now.Stopping && !before.Stopping {
-		p.followAnnouncedShutdown()
-	}
 }
 
 // extendStart notes that the program needs more time to get ready.

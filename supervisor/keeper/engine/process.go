@@ -50,27 +50,28 @@ type process struct {
 	trouble   string // second part: the current problem
 	logNote   string // third part: what is wrong with its output
 
-	main             *mainProc // the live main process, nil if there is none
-	streak           backoff
-	layer            layerTrial
-	remakeCgroup     bool          // recreate the cgroup before the next start; see mustRemakeCgroup
-	restartAfterStop bool          // Stopping ends in a start in place
-	killAt           time.Time     // in Stopping: from then on everything is killed
-	killMax          time.Time     // the latest time to which the program can postpone killAt
-	slept            time.Duration // total suspend time since boot when Backoff began
-	last             proc.Stat     // main process of the latest execution; its PID is the process group ID
-	lastOwn          bool          // the keeper saw it die, so its group ID has not been reused
-	adoptedCgroup    string        // the latest execution's cgroup, if an earlier keeper put it elsewhere
-	knownStrays      []proc.Stat   // what strays found last
-	signalled        []int         // the PIDs of this execution that have had the stop signal
-	rerunsInit       bool          // in Backoff: see rerunInit
-	grace            groupSignal
-	notify           *notifySocket // nil = none
-	output           *output       // where the latest execution writes, nil = nowhere
-	savedOutput      *outputNote   // from an earlier keeper's exec record
-	endHook          func()        // cancels the running preStop hook; nil if there is none
-	handedPipe       int           // the output pipe after an upgrade; 0 = none
-	secrets          execSecrets   // of the live main process
+	main              *mainProc // the live main process, nil if there is none
+	streak            backoff
+	layer             layerTrial
+	remakeCgroup      bool          // recreate the cgroup before the next start; see mustRemakeCgroup
+	restartAfterStop  bool          // Stopping ends in a start in place
+	killAt            time.Time     // in Stopping: from then on everything is killed
+	killMax           time.Time     // the latest time to which the program can postpone killAt
+	slept             time.Duration // total suspend time since boot when Backoff began
+	last              proc.Stat     // main process of the latest execution; its PID is the process group ID
+	lastOwn           bool          // the keeper saw it die, so its group ID has not been reused
+	adoptedCgroup     string        // the latest execution's cgroup, if an earlier keeper put it elsewhere
+	knownStrays       []proc.Stat   // what strays found last
+	signalled         []int         // the PIDs of this execution that have had the stop signal
+	rerunsInit        bool          // in Backoff: see rerunInit
+	grace             groupSignal
+	unitAllowsRestart bool          // in Backoff: see awaitsUnit
+	notify            *notifySocket // nil = none
+	output            *output       // where the latest execution writes, nil = nowhere
+	savedOutput       *outputNote   // from an earlier keeper's exec record
+	endHook           func()        // cancels the running preStop hook; nil if there is none
+	handedPipe        int           // the output pipe after an upgrade; 0 = none
+	secrets           execSecrets   // of the live main process
 
 	// Pending timers and watches. cancelTimers increments seq, so a callback that fires late sees that it is stale.
 	seq     uint64
@@ -418,10 +419,7 @@ func (p *process) ended(e keeper.Exit) {
 	}
 
 	why := p.explainExit(&e)
-	shutdown := p.ownShutdown(e)
-	if p.restartAfterStop {
-		e.Why = p.why
-	}
+	e.Why = p.whyRestarted()
 	gracefulStop := p.status.State == keeper.Stopping && !p.status.Fenced && p.start.StopTimeout > 0
 	timeoutOver := !e.At.Before(p.killAt)
 	killedByKeeper := !e.OOMKilled && (e.Unknown || e.Signal == proc.SignalName(unix.SIGKILL))
@@ -430,17 +428,11 @@ func (p *process) ended(e keeper.Exit) {
 	p.status.LastExit = e
 	p.status.PID = 0
 	notified := p.status.Notify
-	p.status.WasReady = p.status.WasReady || notified.Ready
 	p.status.Notify = keeper.NotifyStatus{Text: notified.Text, Errno: notified.Errno} // keep the last STATUS and ERRNO
 
 	switch {
 	case p.status.State == keeper.Stopping:
 		p.signalLeft(adopted)
-	case shutdown != nil:
-		p.stayDown("shut down cleanly, which stops its systemd unit", adopted)
-		if !notified.Stopping { // a second stop could cancel a start that has followed the first
-			p.stopUnit(shutdown.StopUnit)
-		}
 	case p.forbidsRestart(e):
 		p.stayDown(fmt.Sprintf("exited with status %d, which is configured not to trigger a restart", e.Code), adopted)
 	case p.signalsAll():
@@ -502,6 +494,7 @@ func (p *process) beginBackoff(lived time.Duration, why string) {
 	p.cancelTimers()
 	p.streak = p.streak.next(lived, p.start.BackoffFirst, p.start.BackoffMax, jitter())
 	p.become(keeper.Backoff)
+	p.unitAllowsRestart = false
 	p.status.Backoff = p.streak.pause
 	p.status.NextStart = time.Now().Add(p.streak.pause)
 	p.why, p.slept = why, sleptSinceBoot()
@@ -565,7 +558,7 @@ func (p *process) finish(s keeper.State) {
 	p.become(s)
 	p.status.PID = 0
 	p.status.NextStart = time.Time{}
-	p.status.Held = false
+	p.status.Held, p.status.AwaitsUnit = false, ""
 	p.restartAfterStop = false
 
 	p.closeOutput()

@@ -46,7 +46,7 @@ type want string
 const (
 	wantRun  want = "run"
 	wantStop want = "stop"
-	wantFail want = "failed" // the process exited with a code of NeverOn, or by a keeper.OwnShutdown
+	wantFail want = "failed" // the process exited with a code of NeverOn
 )
 
 // record holds everything needed to restart a process. It is stored in RECORDS/KEY.json, and is durable before it takes

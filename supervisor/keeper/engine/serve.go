@@ -211,6 +211,8 @@ func (k *Keeper) dispatch(ctx context.Context, q *keeper.Request, c *conn) (resp
 		err = k.stopProcess(q.Member, q.Process, q.Hook, q.Timeout)
 	case "restart":
 		err = k.restartProcess(q.Member, q.Process, q.Timeout, q.Reason)
+	case "attach":
+		err = k.attach(q.Member, q.Process, q.Unit)
 	case "renew":
 		if q.Lease == nil {
 			err = keeper.Invalid("no lease was specified")

@@ -116,11 +116,10 @@ func (k *Keeper) restartProcess(member, process string, timeout time.Duration, r
 		return nil
 	}
 
-	// A server fails its probes during a slow shutdown, and the script that waits for it expects it to stay down.
-	if p.announcedShutdown() != nil {
-		p.saveWant(wantFail)
-		p.beginStop(timeout, reason)
-		return nil
+	// A server fails its probes during a slow shutdown, and the script that waits for it expects it to stay down. Without a
+	// reason, its unit takes the exit for the server's own.
+	if isOwnShutdown := p.status.Notify.Stopping && p.start.RestartingPID != p.last.PID; isOwnShutdown && p.start.ImportedUnit != "" {
+		reason = ""
 	}
 
 	p.keeper.log.Info("restarting", "member", member, "process", process, "epoch", p.start.Epoch, "pid", p.status.PID,
@@ -136,7 +135,7 @@ func (p *process) beginStop(timeout time.Duration, why string) {
 	p.poll = 0
 	p.become(keeper.Stopping)
 	p.status.NextStart = time.Time{}
-	p.status.Held = false
+	p.status.Held, p.status.AwaitsUnit = false, ""
 	p.why = why
 	p.trouble = ""
 

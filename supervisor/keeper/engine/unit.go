@@ -2,10 +2,8 @@ package engine
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -35,49 +33,42 @@ func (p *process) stopSurvivors(adopted bool) {
 	}
 }
 
-// ownShutdown returns the member's OwnShutdown if that describes the exit, and otherwise nil.
-func (p *process) ownShutdown(e keeper.Exit) *keeper.OwnShutdown {
-	isUnitsServer := p.start.Unit != nil && p.start.Place <= 1
-	wasRequested := p.status.State == keeper.Stopping || p.isAboutToBeStopped() || p.start.RestartingPID == p.last.PID
-	if !isUnitsServer || wasRequested {
-		return nil
+// attach is Client.Attach.
+func (k *Keeper) attach(member, process, unit string) error {
+	p, err := k.lockProcess(member, process)
+	if err != nil {
+		return err
+	}
+	defer p.member.mu.Unlock()
+	if p.recordErr != nil || p.status.Gone() {
+		return fmt.Errorf("%w: %s is not running", keeper.ErrNotFound, p.key.label())
 	}
 
-	var shutdown keeper.OwnShutdown
-	text, err := os.ReadFile(keeper.OwnShutdownFile(p.keeper.files.dir, p.key.member))
-	if err == nil {
-		err = json.Unmarshal(text, &shutdown)
+	if p.start.ImportedUnit != unit {
+		p.start.ImportedUnit = unit
+		p.saveWant(p.want)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		p.keeper.log.Error("cannot read which exits stop the member's unit, so this one counts as a crash", "member", p.key.member, "err", err)
+	if p.status.State == keeper.Backoff && !p.rerunsInit {
+		p.unitAllowsRestart = true
+		p.status.AwaitsUnit, p.status.NextStart = "", time.Now()
+		p.clearLeftovers()
 	}
-	if err != nil || !shutdown.Matches(e, p.status.Notify.Stopping) {
-		return nil
-	}
-	return &shutdown
+	return nil
 }
 
-// announcedShutdown returns the member's OwnShutdown if the server has sent STOPPING=1 of its own accord, and otherwise nil.
-func (p *process) announcedShutdown() *keeper.OwnShutdown {
-	return p.ownShutdown(keeper.Exit{Unknown: true})
-}
+// awaitsUnit reports whether systemd has yet to decide on the restart of a process. If the keeper restarted the server of a
+// failed unit, the server could start on a directory that an operator is repairing.
+func (p *process) awaitsUnit() bool { return p.start.ImportedUnit != "" && !p.unitAllowsRestart }
 
-// followAnnouncedShutdown stops the unit before the exit, as systemd does. A unit that requires an active one would not wait for it.
-func (p *process) followAnnouncedShutdown() {
-	if shutdown := p.announcedShutdown(); shutdown != nil {
-		p.stopUnit(shutdown.StopUnit)
+// whyRestarted returns the Exit.Why of a process that has just exited, or "" if supd has not asked for a restart.
+func (p *process) whyRestarted() string {
+	switch {
+	case p.restartAfterStop:
+		return p.why
+	case p.start.RestartingPID == p.last.PID:
+		return "its preStop hook has ended it for a restart"
 	}
-}
-
-// stopUnit runs the command on the host. It gets a cgroup of its own, because that of the process is being emptied.
-func (p *process) stopUnit(command []string) {
-	run := keeper.Run{Member: p.key.member, Process: p.key.process, Cgroup: "unit.stop"}
-	run.Argv, run.Env = command, []string{"PATH=" + os.Getenv("PATH")}
-	p.keeper.task(func() {
-		if err := p.keeper.runOwn(p.keeper.quiescer.untilExit(), run); err != nil {
-			p.keeper.log.Error("cannot stop the unit of a server that has shut down, so the unit stays active", "member", run.Member, "err", err)
-		}
-	})
+	return ""
 }
 
 // rerunInit prepares a restart in place like a start, and then carries it out. The keeper does this itself, so that a service

@@ -1,7 +1,6 @@
 package engine_test
 
 import (
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -76,29 +75,24 @@ func TestStopEndsTheInitStepOfARestart(t *testing.T) {
 	})
 }
 
-// markImported gives a member a unit, whose stop adds a line to the file events.
-func (r *fixture) markImported(member, events string) {
+func (r *fixture) awaitUnit(restarts int) keeper.Status {
 	r.t.Helper()
-	file := keeper.OwnShutdownFile(r.dir, member)
-	text, err := json.Marshal(keeper.OwnShutdown{Statuses: []int{0}, StopUnit: []string{"/bin/sh", "-c", "echo stop >>$0", events}})
-	if err := errors.Join(err, os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, text, 0o600)); err != nil {
-		r.t.Fatal(err)
-	}
+	return r.see("a", "the wait for the unit", func(s keeper.Status) bool { return s.AwaitsUnit == "a.service" && s.Restarts == restarts })
 }
 
-func TestAnnouncedShutdownStopsTheUnitAndOutlastsAFailedProbe(t *testing.T) {
+func TestFailedProbeDoesNotTurnAnAnnouncedShutdownIntoARestart(t *testing.T) {
 	t.Parallel()
-	r, events := newFixture(t, ""), filepath.Join(t.TempDir(), "events")
-	r.markImported("a", events)
-	r.teller("a", func(s *keeper.Start) { s.Unit = new(keeper.Unit) })("tell STOPPING=1")
+	r := newFixture(t, "")
+	r.teller("a", func(s *keeper.Start) { s.Unit, s.ImportedUnit = new(keeper.Unit), "a.service" })("tell STOPPING=1")
 	server := r.seeNotify("a", "STOPPING", func(n keeper.NotifyStatus) bool { return n.Stopping })
-	awaitPrefix(t, events, "stop\n")
 
 	err := r.Update(t.Context(), "a", server.Process, keeper.Settings{RestartingPID: server.PID})
 	if err := errors.Join(err, r.Restart(t.Context(), "a", server.Process, time.Minute, "the liveness probe failed")); err != nil {
 		t.Fatal(err)
 	}
-	r.seeState("a", keeper.Failed)
+	if got := r.awaitUnit(0).LastExit; got.Why != "" {
+		t.Errorf("got the exit %+v, want the server's own", got)
+	}
 }
 
 func TestChildCannotAnnounceTheShutdownOfAUnit(t *testing.T) {
@@ -110,43 +104,42 @@ func TestChildCannotAnnounceTheShutdownOfAUnit(t *testing.T) {
 	}
 }
 
-func TestRestartedServerIsExpectedToNotifyAgain(t *testing.T) {
-	t.Parallel()
-	r := newFixture(t, "")
-	r.teller("a", nil)("tell READY=1")
-	if err := unix.Kill(r.seeNotify("a", "READY", isReady).PID, unix.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
-
-	got := r.see("a", "the restart", func(s keeper.Status) bool { return s.Restarts > 0 && s.State == keeper.Running })
-	if !got.WasReady || got.Notify.Ready {
-		t.Errorf("got %+v, want a process that was ready, and is not yet ready again", got)
-	}
-}
-
-func TestOnlyItsOwnShutdownKeepsAnImportedServerDown(t *testing.T) {
+func TestImportedServerRestartsOnlyWithItsUnit(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
-		events := filepath.Join(t.TempDir(), "events")
-		s := r.shell("a", `trap 'exit 0' USR1; echo up >>$1; while :; do sleep 0.05; done`, events)
+		s := r.shell("a", `while :; do sleep 0.05; done`)
 		s.Unit = &keeper.Unit{SignalAll: true}
-		r.markImported("a", events)
-		signalAndExpect := func(signal unix.Signal, want string) {
+		first := r.mustStart(s)
+		attach := func() keeper.Status {
 			t.Helper()
-			if err := unix.Kill(r.seeState("a", keeper.Running).PID, signal); err != nil {
+			if err := r.Attach(t.Context(), s.Member, s.Process, "a.service"); err != nil {
 				t.Fatal(err)
 			}
-			awaitPrefix(t, events, want)
+			return r.seeState("a", keeper.Running)
 		}
 
-		s.RestartingPID = r.mustStart(s).PID
-		awaitPrefix(t, events, "up\n")
-		if err := r.Update(t.Context(), s.Member, s.Process, s.Settings); err != nil {
+		if got := attach(); got.PID != first.PID {
+			t.Fatalf("got the PID %d after the first attachment, want %d", got.PID, first.PID)
+		}
+		if err := unix.Kill(first.PID, unix.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		signalAndExpect(unix.SIGUSR1, "up\nup\n")
-		signalAndExpect(unix.SIGKILL, "up\nup\nup\n")
-		signalAndExpect(unix.SIGUSR1, "up\nup\nup\nstop\n")
-		r.seeState("a", keeper.Failed)
+		if got := r.awaitUnit(0); got.LastExit.Signal != "SIGKILL" || got.LastExit.Why != "" {
+			t.Errorf("got the exit %+v, want an unprompted SIGKILL", got.LastExit)
+		}
+
+		// One attachment allows one restart, in the same epoch.
+		if got := attach(); got.Epoch != first.Epoch || got.Restarts != 1 {
+			t.Errorf("got %+v, want the first restart of epoch %d", got, first.Epoch)
+		}
+		if err := r.Restart(t.Context(), s.Member, s.Process, time.Minute, "the probe failed"); err != nil {
+			t.Fatal(err)
+		}
+		if got := r.awaitUnit(1); got.LastExit.Why != "the probe failed" {
+			t.Errorf("got the exit %+v, want the probe as its reason", got.LastExit)
+		}
+		if got := r.mustStop("a"); got.AwaitsUnit != "" {
+			t.Errorf("got %+v after the stop, want no wait for the unit", got)
+		}
 	})
 }

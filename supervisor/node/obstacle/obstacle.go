@@ -89,8 +89,8 @@ func (f *Finder) Find(ctx context.Context, dataDir string) map[string][]api.Obst
 	for key, fault := range f.blocked(ctx, endpoints) {
 		add(key, api.Obstacle{Reason: api.PortsBlocked, Message: fault.Cause, Command: fault.Command})
 	}
-	for key, edit := range f.editedUnits(ctx, dataDir) {
-		add(key, edit)
+	for key, obstacle := range f.unitObstacles(ctx, view, dataDir) {
+		add(key, obstacle)
 	}
 	return found
 }

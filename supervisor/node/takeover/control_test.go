@@ -8,16 +8,14 @@ import (
 	"testing"
 )
 
-// importedUnit returns a record on a host with a stand-in for systemctl. Its directory has the files calls and listing.
+// importedUnit returns a record on a host with a stand-in for systemctl. Its directory has the file listing.
 func importedUnit(t *testing.T) (r *Record, dir string) {
 	t.Helper()
 	const script = `#!/bin/sh
-cd "${0%/*}" && echo "$*" >>calls
+cd "${0%/*}"
 case $* in
 cat*) cat listing ;;
-*ExecStart*) echo supd control-member start ;;
-*ActiveState*) echo inactive ;;
-start*) ! test -e refuses ;;
+*ExecStart*) echo supd unit-proxy run ;;
 esac`
 	dir = t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
@@ -41,6 +39,7 @@ func TestEditsNameOnlyTheServersDirectives(t *testing.T) {
 		"new order and comment": {header + "Nice = 1\n# note\nExecStart=ledger", ""},
 		"changed and removed":   {header + "ExecStart=ledger -v", "ExecStart Nice"},
 		"new limit":             {dropIn + "override.conf\n[Service]\nLimitNOFILE=9", "LimitNOFILE"},
+		"new restart policy":    {dropIn + "override.conf\n[Service]\nRestart=always", ""},
 		"new dependency":        {dropIn + "override.conf\n[Unit]\nRequires=a.mount", ""},
 		"supd's own drop-in":    {dropIn + "zz-moved-to-supd.conf\n" + controlText, ""},
 		"masked unit":           {"# Unit ledger.service is masked.", ""},
@@ -51,32 +50,5 @@ func TestEditsNameOnlyTheServersDirectives(t *testing.T) {
 		if got, err := r.Edits(t.Context()); err != nil || strings.Join(got, " ") != c.want {
 			t.Errorf("%s: got %q and error %v, want %q", name, got, err, c.want)
 		}
-	}
-}
-
-func TestDaemonStartsAHeldUnitButLeavesAStoppedOneAlone(t *testing.T) {
-	r, dir := importedUnit(t)
-	ctx, socket := t.Context(), dir+"/supd.sock"
-	gate := r.Gate(socket)
-	if err := errors.Join(gate.hold(r.Service()), r.keepInControl(ctx, socket), gate.Close(ctx, r.Service()), r.keepInControl(ctx, socket)); err != nil {
-		t.Fatal(err)
-	}
-
-	const want = "show -P ActiveState ledger.service\nshow -P ExecStart ledger.service\nstart --no-block ledger.service\n"
-	if got, err := os.ReadFile(dir + "/calls"); err != nil || string(got) != want {
-		t.Errorf("got the calls %q and error %v, want %q", got, err, want)
-	}
-}
-
-func TestMemberStartsAlthoughSystemdRefusesItsUnit(t *testing.T) {
-	r, dir := importedUnit(t)
-	socket := dir + "/supd.sock"
-	if err := errors.Join(r.Gate(socket).hold(r.Service()), os.WriteFile(dir+"/refuses", nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-
-	problem := r.keepInControl(t.Context(), socket)
-	if gate, err := r.Gate(socket).Read(); err != nil || gate.Closed || problem == nil {
-		t.Errorf("got the gate %+v (error %v) and the problem %v, want an open gate and a problem", gate, err, problem)
 	}
 }

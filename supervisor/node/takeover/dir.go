@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -178,7 +179,33 @@ func vacate(path string) error {
 	if err := ignoreMissing(os.Remove(filepath.Join(path, noteName))); err == nil && ignoreMissing(unix.Rmdir(path)) == nil {
 		return remove(path)
 	}
-	return rename(path, path+".supd-"+time.Now().UTC().Format("20060102-150405"))
+	return rename(path, asidePath(path))
+}
+
+// asidePath is where the files are kept that have occupied an old path.
+func asidePath(path string) string {
+	return path + ".supd-" + time.Now().UTC().Format("20060102-150405")
+}
+
+// SetFilesAside empties an old path that does not show the volume yet, and returns the directory that has its files, or "".
+// The path itself stays, because a running member has its volume mounted there.
+func (d *Dir) SetFilesAside() (string, error) {
+	entries, err := os.ReadDir(d.Source)
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == noteName })
+	if err != nil || len(entries) == 0 || isSameFile(d.Data, d.Source) {
+		return "", err
+	}
+
+	aside := asidePath(d.Source)
+	if err := durable.MkdirAll(aside, 0o700); err != nil {
+		return "", err
+	}
+	for _, entry := range entries {
+		if err := rename(filepath.Join(d.Source, entry.Name()), filepath.Join(aside, entry.Name())); err != nil {
+			return aside, err
+		}
+	}
+	return aside, nil
 }
 
 func rename(from, to string) error {

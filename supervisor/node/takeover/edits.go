@@ -12,18 +12,19 @@ import (
 	"strings"
 
 	"supd/configs/unit"
+	"supd/supervisor/spec"
 	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/systemctl"
 	"supd/supervisor/sys/xslices"
 )
 
 // settings has a digest for each directive of a unit's server. The values themselves can be secret.
 type settings map[string]string
 
-// settingsFile is separate from the record, because supd upgrade writes it without the unit's lock.
 func (r *Record) settingsFile() string { return strings.TrimSuffix(r.file, ".json") + ".settings" }
 
 func (r *Record) readSettings(ctx context.Context) (settings, error) {
-	listing, err := Systemctl(ctx, "cat", r.Service())
+	listing, err := systemctl.Run(ctx, "cat", r.Service())
 	digests := settings{}
 	for key, values := range unit.ServiceSettings(listing, filepath.Base(r.BlockFile())) {
 		digests[key] = fmt.Sprintf("%.6x", sha256.Sum256([]byte(strings.Join(values, "\n"))))
@@ -64,5 +65,20 @@ func (r *Record) Edits(ctx context.Context) ([]string, error) {
 	}
 	all := maps.Clone(current)
 	maps.Copy(all, accepted)
-	return xslices.Filter(slices.Sorted(maps.Keys(all)), func(key string) bool { return current[key] != accepted[key] }), nil
+	isEdited := func(key string) bool { return current[key] != accepted[key] && !unit.StaysWithSystemd(key) }
+	return xslices.Filter(slices.Sorted(maps.Keys(all)), isEdited), nil
+}
+
+// DescribeEdits returns a sentence about the result of Edits, or "" if there are none.
+func (r *Record) DescribeEdits(ctx context.Context) (string, error) {
+	edits, err := r.Edits(ctx)
+	if len(edits) == 0 {
+		return "", err
+	}
+	return r.Service() + " has changed since its import (" + strings.Join(edits, ", ") + "), but the server follows the set's definition", nil
+}
+
+// AcceptCommand returns the command that calls AcceptEdits.
+func (r *Record) AcceptCommand() string {
+	return spec.WithNamespace("supd import --unit "+spec.ShellWord(r.Unit)+" --member "+r.Member(), r.Namespace)
 }

@@ -9,7 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/sys/mountinfo"
+	"supd/supervisor/sys/systemctl"
 )
 
 // packageGrace is how long a package's scripts may need an empty directory that they have created.
@@ -39,7 +41,7 @@ func FollowAll(ctx context.Context, dataDir string, node Node) error {
 	mounts, err := hostMounts()
 	problems := []error{loadErr, err}
 	for _, r := range records {
-		problems = append(problems, r.checkFinished(), r.follow(ctx, node, mounts), r.keepInControl(ctx, node.Socket))
+		problems = append(problems, r.checkFinished(), r.follow(ctx, node, mounts), r.checkInControl(ctx, unitproxy.HostOf(node.Socket, dataDir)))
 	}
 	return errors.Join(problems...)
 }
@@ -66,7 +68,7 @@ func (r *Record) follow(ctx context.Context, node Node, mounts []mountinfo.Mount
 			return fmt.Errorf("%s was created again after its volume left this host, so a backup of it would miss the data. Remove it", recreated[i])
 		}
 	}
-	if _, err := Systemctl(ctx, "start", r.mounter()); err != nil {
+	if _, err := systemctl.Run(ctx, "start", r.mounter()); err != nil {
 		return fmt.Errorf("the old data path of %s may be out of date: %w", r.Service(), err)
 	}
 	return nil

@@ -38,8 +38,10 @@ type Record struct {
 	Digest string `json:"digest"`
 	// Offered is true from just before the cluster could start the member, until the member is gone.
 	Offered bool `json:"offered,omitempty"`
-	// Replaces means that the unfinished import is for a member that the set already had, without volumes.
+	// Replaces means that the unfinished import is for a member that the set already had.
 	Replaces bool `json:"replaces,omitempty"`
+	// IsResident means that this member already has its volumes on this node, as after a move. Replaces is then true too.
+	IsResident bool `json:"isResident,omitempty"`
 	// Bound are the units that have stopped with the service, and must start with it again.
 	Bound []string `json:"bound,omitempty"`
 	// Ran means that the unit or the member was in service, so an undo starts the unit.

@@ -6,15 +6,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/systemctl"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -41,34 +39,6 @@ TimeoutStartSec=1min
 ExecStart=:%s
 `
 
-// Systemctl runs systemctl, and returns its output.
-func Systemctl(ctx context.Context, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Hour) // a unit's own timeouts can be infinite
-	defer cancel()
-
-	var complaint strings.Builder
-	cmd := exec.CommandContext(ctx, "systemctl", args...)
-	cmd.Stderr = &complaint
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(complaint.String()))
-	}
-	return strings.TrimSpace(string(out)), nil
-}
-
-// Job is what systemd is doing with a unit, or is about to do. Its Type is a verb of systemctl, such as start.
-type Job struct{ ID, Type string }
-
-// JobOf returns the unit's job, which is zero if it has none.
-func JobOf(ctx context.Context, service string) (Job, error) {
-	line, err := Systemctl(ctx, "list-jobs", "--no-legend", "--full", service)
-	columns := strings.Fields(line) // ID, unit, type and state
-	if len(columns) < 3 {
-		return Job{}, err
-	}
-	return Job{ID: columns[0], Type: columns[2]}, nil
-}
-
 // Service returns the unit's full name.
 func (r *Record) Service() string { return r.Unit + ".service" }
 
@@ -88,38 +58,33 @@ func (r *Record) helperUnit(job string) string {
 // mounter is the unit that calls ShowPaths in the host's mount namespace, which the daemon cannot change.
 func (r *Record) mounter() string { return r.helperUnit("paths") }
 
-// addWants makes one unit want another that supd has written.
-func addWants(unit, wanted string) error {
-	dir := unitsDir + unit + ".wants/"
+// addWants makes a target want the unit of the given name and file.
+func addWants(target, file, name string) error {
+	dir := unitsDir + target + ".wants/"
 	if err := durable.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	if err := os.Symlink(unitsDir+wanted, dir+wanted); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Symlink(file, dir+name); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return durable.SyncDir(dir)
 }
 
-// removeWants reverses addWants for all units but the kept ones.
-func removeWants(wanted string, kept ...string) error {
-	links, err := filepath.Glob(unitsDir + "*.wants/" + strings.ReplaceAll(wanted, `\`, `\\`))
+// removeUnit removes a unit that supd has written, with the links to it.
+func removeUnit(name string) error {
+	links, err := filepath.Glob(unitsDir + "*.wants/" + strings.ReplaceAll(name, `\`, `\\`))
 	for _, link := range links {
-		if unit := strings.TrimSuffix(filepath.Base(filepath.Dir(link)), ".wants"); !slices.Contains(kept, unit) {
-			err = errors.Join(err, remove(link))
-		}
+		err = errors.Join(err, remove(link))
 	}
-	return err
+	return errors.Join(err, remove(unitsDir+name))
 }
-
-// removeUnit removes a unit that supd has written, with the links of addWants.
-func removeUnit(name string) error { return errors.Join(removeWants(name), remove(unitsDir+name)) }
 
 // Block keeps the unit from starting, and has systemd mount the old paths at every boot. A unit that controls the member
 // keeps doing so.
 func (r *Record) Block(ctx context.Context, p Programs) error {
 	mount := commandLine(p.Supd, "import", "--unit", r.Unit, "--mount", "--data-dir", p.DataDir, "--socket", p.Socket)
 	err := errors.Join(
-		addWants("sysinit.target", r.mounter()),
+		addWants("sysinit.target", unitsDir+r.mounter(), r.mounter()),
 		durable.WriteFile(unitsDir+r.mounter(), fmt.Appendf(nil, mounterText, r.Service(), mount), 0o644))
 
 	controls, showErr := r.ControlsMember(ctx)
@@ -152,7 +117,7 @@ func (r *Record) writeDropIns(text string) error {
 }
 
 // Unblock reverses Block and Control.
-func (r *Record) Unblock(ctx context.Context, socket, keeperDir string) error {
+func (r *Record) Unblock(ctx context.Context, p Programs) error {
 	controls, err := r.ControlsMember(ctx)
 	if controls { // systemd would otherwise take the service for running
 		err = r.Stop(ctx)
@@ -160,8 +125,17 @@ func (r *Record) Unblock(ctx context.Context, socket, keeperDir string) error {
 	if err != nil {
 		return err
 	}
-	return reloadAfter(ctx, r.retireStopper(ctx), r.Gate(socket).Remove(), remove(r.settingsFile()), remove(r.ownShutdownFile(keeperDir)),
-		removeUnit(r.mounter()), removeUnit(r.starter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
+
+	// The units that have stopped with the member start again with the service.
+	agenda, err := r.Proxied(p).Agenda()
+	for _, dependent := range agenda.Dependents {
+		r.Bound = xslices.AppendNew(r.Bound, dependent.Unit)
+	}
+	if err := errors.Join(err, r.Save()); err != nil {
+		return err
+	}
+	return reloadAfter(ctx, r.removeOneshotHelpers(ctx, p), r.Proxied(p).Remove(ctx), remove(r.settingsFile()),
+		removeUnit(r.mounter()), remove(r.spareBlockFile()), remove(r.BlockFile()))
 }
 
 // reloadAfter has systemd read its files again, unless one of the changes to them has failed.
@@ -169,7 +143,7 @@ func reloadAfter(ctx context.Context, changes ...error) error {
 	if err := errors.Join(changes...); err != nil {
 		return err
 	}
-	_, err := Systemctl(ctx, "daemon-reload")
+	_, err := systemctl.Run(ctx, "daemon-reload")
 	return err
 }
 
@@ -178,12 +152,12 @@ func (r *Record) Stop(ctx context.Context) error {
 	if err := r.noteBoundUnits(ctx); err != nil {
 		return err
 	}
-	if _, err := Systemctl(ctx, "stop", "--job-mode=ignore-requirements", r.Service()); err != nil {
+	if _, err := systemctl.Run(ctx, "stop", "--job-mode=ignore-requirements", r.Service()); err != nil {
 		return err
 	}
 
 	// With some values of KillMode, processes outlive the stop. systemd keeps the cgroup for as long as they do.
-	cgroup, err := Systemctl(ctx, "show", "-P", "ControlGroup", r.Service())
+	cgroup, err := systemctl.Run(ctx, "show", "-P", "ControlGroup", r.Service())
 	if err != nil || cgroup == "" {
 		return err
 	}
@@ -196,28 +170,25 @@ func (r *Record) Stop(ctx context.Context) error {
 
 // noteBoundUnits records the active units with BindsTo, which systemd stops together with the service in any job mode.
 func (r *Record) noteBoundUnits(ctx context.Context) error {
-	units, err := dependentsOf(ctx, r.Service(), "BoundBy")
-	if len(units) == 0 {
+	bound, err := systemctl.Reachable(ctx, r.Service(), []string{"BoundBy"}, func(unit string) (bool, error) {
+		state, err := systemctl.Run(ctx, "show", "-P", "ActiveState", "--", unit)
+		return state == "active", err
+	})
+	if err != nil || len(bound) == 0 {
 		return err
 	}
-	for _, unit := range units {
-		state, err := Systemctl(ctx, "show", "-P", "ActiveState", "--", unit)
-		if err != nil {
-			return err
-		}
-		if state == "active" {
-			r.Bound = xslices.AppendNew(r.Bound, unit)
-		}
+	for _, unit := range bound {
+		r.Bound = xslices.AppendNew(r.Bound, unit)
 	}
 	return r.Save()
 }
 
 // Start starts the unit and waits for it. It then starts the units that Stop has taken down with it.
 func (r *Record) Start(ctx context.Context) error {
-	if _, err := Systemctl(ctx, "start", r.Service()); err != nil || len(r.Bound) == 0 {
+	if _, err := systemctl.Run(ctx, "start", r.Service()); err != nil || len(r.Bound) == 0 {
 		return err
 	}
-	if _, err := Systemctl(ctx, append([]string{"start", "--no-block", "--"}, r.Bound...)...); err != nil {
+	if _, err := systemctl.Run(ctx, append([]string{"start", "--no-block", "--"}, r.Bound...)...); err != nil {
 		return err
 	}
 	r.Bound = nil

@@ -78,6 +78,10 @@ func TestLabUnitsKeepTheHostsScripts(t *testing.T) {
 	h.until(1, "test $(supctl get members -o json | grep -c 'its unit is stopped') = 3")
 	each("start")
 	awaitAll("sh database.sh SERVER serves")
+
+	// Debian's script needs root to upgrade MariaDB's system tables.
+	h.must(1, "printf 10.6.1-MariaDB | tee /var/lib/mysql/*_upgrade_info && systemctl restart mariadb")
+	h.until(1, "! grep 10.6.1-MariaDB /var/lib/mysql/*_upgrade_info")
 }
 
 // TestLabUnitsOutlastMaintenance signals, edits and drains an imported unit.
@@ -90,32 +94,38 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 		h.must(1, "sed -i '/^User/a "+line+"' /etc/systemd/system/ledger.service && systemctl daemon-reload")
 	}
 	edit("EnvironmentFile=-/run/once")
+	edit("Restart=on-abnormal")
+	edit("StartLimitInterval=0")
+	edit(`ExecStartPost=+sh -c "id -un >/root/post"`)
 	h.must(1, "supctl convert -f /etc/systemd/system/ledger.service --volume /srv/ledger -o hcl >ledger.hcl")
 
 	// Without a probe, a server that is about to exit is ready for a moment.
 	const probe = `readiness {\n exec = ["pgrep", "-u", "daemon", "-x", "sleep"]\n period = "200ms"\n failure_threshold = 50\n }\n`
 	h.must(1, "printf '"+probe+"' | sed -i '/^  process /r /dev/stdin' ledger.hcl && "+importLedger)
 
-	// systemd refuses a oneshot service with this setting, unless the drop-in resets it.
+	// A privileged command stays with systemd, and a restart reports an edit that has no effect.
 	edit("ExitType=cgroup")
-	h.must(1, "systemctl restart ledger")
+	h.must(1, "rm post && systemctl restart ledger && grep -x root post")
+	h.until(1, "journalctl -u ledger | grep 'has changed since its import (ExitType)'")
 	h.until(1, "supctl status >status && grep ExitType status")
 	h.must(1, "pid=$(pgrep -ox ledger) && supd import --unit ledger --member ledger-0 && kill -0 $pid")
 	h.until(1, "supctl status >status && ! grep ExitType status")
 
-	// A flag for one start does not return after a crash.
+	// A flag for one start does not return after a crash. That restart needs no daemon, and stays in its epoch.
 	const environment = "/proc/$(pgrep -ox ledger)/environ"
 	h.must(1, "echo BOOTSTRAP=1 >/run/once && systemctl restart ledger && rm /run/once && grep BOOTSTRAP "+environment)
-	h.must(1, "kill -9 $(pgrep -ox ledger)")
-	h.until(1, "cat "+environment+" >environment && grep OWNER environment && ! grep BOOTSTRAP environment")
+	const epoch = "supctl get member ledger-0 -o 'jsonpath={.spec.epoch}'"
+	h.must(1, epoch+" >epoch && systemctl stop supd && kill -9 $(pgrep -ox ledger)")
+	h.until(1, "cat "+environment+" >environment && grep OWNER environment && ! grep BOOTSTRAP environment && systemctl is-active ledger")
+	h.must(1, "systemctl start supd && supctl wait sts/ledger --for=healthy && "+epoch+" | cmp - epoch")
 
-	// After each kill, another command waits for the server.
-	const waiter = "$(systemctl show -P ControlPID ledger)"
+	// A stop outlasts the signals of systemctl kill.
+	const waiter = "pgrep -f '^[^ ]*supd-keeper halt'"
 	h.must(1, "touch /srv/out/slow killed && systemctl stop --no-block ledger")
-	const waitsAgain = "test -e /srv/out/stopping && pid=" + waiter + " && ! grep -x $pid killed && grep halt /proc/$pid/cmdline"
-	for _, signal := range []string{"TERM", "KILL", "KILL"} {
+	const waitsAgain = "test -e /srv/out/stopping && pid=$(" + waiter + ") && ! grep -x $pid killed && systemctl is-active ledger | grep deactivating"
+	for range 2 {
 		h.until(1, waitsAgain)
-		h.must(1, "echo "+waiter+" >killed && systemctl kill -s "+signal+" ledger")
+		h.must(1, waiter+" >killed && systemctl kill ledger")
 	}
 	h.until(1, waitsAgain)
 	h.must(1, "rm /srv/out/slow && systemctl stop ledger && ! pgrep -x ledger")
@@ -123,19 +133,26 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.until(1, "supctl status | grep 'stopped with systemctl'")
 	h.failsWith(1, "supctl start ledger-0", "cannot become ready")
 	h.failsWith(1, "supctl start ledger", "cannot become ready")
-	h.must(1, "systemctl start ledger && supctl wait sts/ledger --for=healthy && supctl stop ledger --wait && systemctl stop ledger")
-	h.failsWith(1, "supctl start ledger --timeout 30s", "cannot become ready")
 
-	// SIGHUP does not end a start. As under systemd, the server's exit leaves the application down.
+	// After a failed start, nothing starts the server during its repair, not even a rollout or a drain.
 	const dependent = `printf '[Unit]\nRequires=ledger.service\nAfter=ledger.service\n[Service]\n%s\n' `
 	h.must(1, dependent+"'ExecStart=sleep infinity' >/etc/systemd/system/app.service")
 	h.must(1, dependent+"'Type=oneshot\nExecStart=touch /root/job-ran' >/etc/systemd/system/job.service")
-	h.failsWith(1, "touch /srv/out/broken && systemctl start ledger app job", "canceled")
-	h.must(1, "systemctl kill -s HUP ledger && rm /srv/out/broken")
-	h.until(1, "systemctl is-active ledger && pgrep -x ledger")
+	h.failsWith(1, "touch /srv/out/broken && systemctl start ledger app job", "failed")
+	h.must(1, "systemctl is-failed ledger && rm /srv/out/broken")
+	h.until(1, `supctl status | tr -s ' \n' ' ' | grep 'waits for its systemd unit.*systemctl start ledger'`)
+	h.must(1, "supctl node drain h1 --wait && supctl node uncordon h1")
+	h.until(1, "supctl get members | grep UnitStopped")
+	h.must(1, "! pgrep -x ledger && systemctl start ledger")
+
+	// A user who names a failed member starts its unit.
+	h.failsWith(1, "touch /srv/out/broken && systemctl restart ledger", "failed")
+	h.until(1, "supctl get members | grep UnitFailed")
+	h.must(1, "rm /srv/out/broken && supctl restart ledger-0 --wait")
+	h.until(1, "systemctl is-active ledger")
 
 	// After a start has timed out, the application follows the server, but a job that has failed does not.
-	h.failsWith(1, "! systemctl is-active app && systemctl stop ledger supd && systemctl start ledger app job", "canceled")
+	h.failsWith(1, "! systemctl is-active app && systemctl stop ledger supd && systemctl start ledger app job", "failed")
 	h.must(1, "systemctl start supd")
 	h.until(1, "systemctl is-active app")
 	h.must(1, "systemctl stop app && ! test -e job-ran")
@@ -146,8 +163,8 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "systemctl start ledger && supctl start ledger --wait")
 
 	// A repeated start fails while the cause remains, and then succeeds with the corrected environment file.
-	h.failsWith(1, "echo TYPO=1 >/run/once && systemctl restart ledger", "canceled")
-	h.failsWith(1, "systemctl start ledger", "canceled")
+	h.failsWith(1, "echo TYPO=1 >/run/once && systemctl restart ledger", "failed")
+	h.failsWith(1, "systemctl start ledger", "failed")
 	h.must(1, "echo TYPO= >/run/once && systemctl start ledger && pgrep -x ledger")
 
 	// A stop reaches the server although systemd has forgotten the unit's commands.
@@ -155,9 +172,9 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "mv ledger.service /usr/lib/systemd/system && systemctl reenable ledger && systemctl start ledger")
 	h.must(1, "systemctl mask --now ledger && ! pgrep -x ledger && systemctl unmask ledger")
 
-	// A start also follows a shutdown that could not deactivate the unit.
+	// A start also follows the shutdown of a masked unit, whose ExecStopPost newer versions of systemd skip.
 	h.must(1, "systemctl start ledger && systemctl mask ledger && kill $(pgrep -ox ledger)")
-	h.until(1, "supctl get members | grep ExitedForGood")
+	h.until(1, "supctl get members | grep -e UnitStopped -e UnitFailed")
 	h.must(1, "systemctl unmask ledger && systemctl start ledger && pgrep -x ledger")
 
 	// The server's own shutdown stops a unit that is bound to it, and outdates an earlier copy of its volume.
@@ -179,16 +196,52 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "systemd-run --wait -p Requires=ledger.service -p After=ledger.service true && ! systemctl --failed | grep ledger")
 	h.must(1, programs+"umount $program; done; systemctl start ledger && pgrep -x ledger")
 
-	// A package's restart of a stopped member leaves the application running.
-	h.must(1, "systemctl start app && supctl stop ledger --wait")
-	h.must(1, "systemctl restart ledger && ! pgrep -x ledger && supctl start ledger --wait && systemctl is-active app && systemctl stop app")
+	// The unit follows the members' own unit.
+	h.must(1, "systemctl stop supd-members && ! pgrep -x ledger")
+	h.until(1, "systemctl is-active ledger | grep activating")
+	h.must(1, "systemctl start supd")
+	h.until(1, "systemctl is-active ledger && pgrep -x ledger")
 
-	// A drained host finishes a package's restart and a boot.
-	h.must(1, "systemctl restart ledger && supctl node drain h1 --wait && timeout 30 deb-systemd-invoke restart ledger.service")
+	followDefinition(h)
+
+	// A drained host finishes a package's restart and a boot. An application that has failed without its server returns with it.
+	h.must(1, dependent+"'Restart=on-failure\nExecStartPre=pgrep -x ledger\nExecStart=sleep infinity' >/etc/systemd/system/app.service")
+	h.must(1, "systemctl add-wants multi-user.target app && systemctl start app")
+	h.must(1, "systemctl restart ledger && supctl wait sts/ledger --for=healthy && supctl node drain h1 --wait && timeout 30 deb-systemd-invoke restart ledger.service")
 	h.doInLab("off", "1")
 	h.doInLab("boot", "1")
-	h.until(1, "systemctl is-active ledger multi-user.target | grep -cx active | grep 2 && journalctl -u ledger | grep 'is drained'")
-	h.must(1, "! pgrep -x ledger && supctl node uncordon h1")
+	h.until(1, "systemctl is-active multi-user.target && systemctl is-failed app && journalctl -u ledger | grep 'is drained'")
+	h.must(1, "systemctl restart ledger && ! systemctl is-active ledger && ! pgrep -x ledger && supctl node uncordon h1")
 	h.ledgerRunsAs(1, "ledger-0")
-	h.must(1, "systemctl stop ledger && ! pgrep -x ledger")
+	h.until(1, "systemctl is-active app")
+
+	// A unit that an operator has disabled during a drain stays down, and an undo does not start it either.
+	h.must(1, "supctl wait sts/ledger --for=healthy && supctl node drain h1 --wait && systemctl disable --now app ledger && supctl node uncordon h1")
+	h.until(1, "supctl get members | grep UnitStopped")
+	h.must(1, undoLedger+" | grep 'stays down' && ! systemctl is-active ledger && ! pgrep -x ledger")
+}
+
+// followDefinition expects a probe and a changed restart policy to restart a server whose unit would not.
+func followDefinition(h *manualHosts) {
+	const liveness = `liveness {\n exec = ["test", "!", "-e", "/srv/out/sick"]\n period = "200ms"\n failure_threshold = 1\n }\n`
+	h.must(1, "sed -i /^Restart=/d /usr/lib/systemd/system/ledger.service && systemctl daemon-reload")
+	h.must(1, "printf '"+liveness+"' | sed '/^  process /r /dev/stdin' ledger.hcl >probed.hcl && supctl apply -f probed.hcl --wait")
+	const hasRestarted = `systemctl is-active ledger && pgrep -ox ledger && ! pgrep -x ledger | grep -xf pid`
+	h.must(1, "pgrep -ox ledger >pid && touch /srv/out/sick")
+	h.until(1, "! kill -0 $(cat pid) && rm /srv/out/sick")
+	h.until(1, hasRestarted)
+
+	const policy = `restart {\n backoff { first = "200ms" }\n }\n`
+	h.must(1, "printf '"+policy+"' | sed '/^  process /r /dev/stdin' ledger.hcl >policy.hcl && supctl apply -f policy.hcl --wait")
+	h.until(1, "grep hasOwnPolicy /var/lib/supd/units/*.agenda")
+	for range 3 {
+		h.must(1, "pgrep -ox ledger >pid && kill -9 $(cat pid)")
+		h.until(1, hasRestarted)
+	}
+
+	h.must(1, "supctl apply -f ledger.hcl --wait")
+	h.until(1, "! grep hasOwnPolicy /var/lib/supd/units/*.agenda")
+	h.must(1, "kill -9 $(pgrep -ox ledger)")
+	h.until(1, "systemctl is-failed ledger")
+	h.must(1, "! pgrep -x ledger && systemctl start ledger")
 }

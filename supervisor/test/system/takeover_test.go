@@ -124,6 +124,9 @@ func refuseUnfitImports(h *manualHosts) {
 	}
 	h.refusesMove(1, importLedger+" -n ruled", "hostPaths")
 	h.refusesMove(1, importLedger+" 3</srv/ledger/starts", "is not part of the unit")
+	const mount = "echo 'tmpfs /mnt/my-files tmpfs _netdev,x-systemd.requires=ledger.service 0 0' >/etc/fstab && systemctl daemon-reload"
+	h.refusesMove(1, mount+" && "+importLedger, "ordering cycle")
+	h.must(1, ": >/etc/fstab && systemctl daemon-reload")
 	h.refusesMove(1, "supctl cluster freeze && "+importLedger, "frozen")
 	h.must(1, "supctl cluster unfreeze")
 	h.must(1, importLedger+" --dry-run 2>&1 | grep 'writes to /srv/out/lock'")
@@ -174,26 +177,22 @@ func importSecondLedger(h *manualHosts) {
 	h.must(1, "sed -i /expelled/d ledger.hcl && supctl apply -f ledger.hcl --wait")
 }
 
-// controlLedger stops the member through its unit after a start that has failed, and after a boot with a disabled unit.
+// controlLedger expects a masked or disabled unit to keep its member down after a boot.
 func controlLedger(h *manualHosts) {
-	h.failsWith(1, "touch /srv/out/broken && systemctl restart ledger", "canceled")
-	h.must(1, "journalctl -u ledger | grep 'ledger-0 is not ready' && rm /srv/out/broken")
-	h.until(1, "systemctl is-active ledger")
-
 	h.must(1, "mv /etc/systemd/system/ledger.service /usr/lib/systemd/system && systemctl mask ledger")
 	h.doInLab("off", "1")
 	h.doInLab("boot", "1")
-	h.until(1, "pgrep -x ledger && supctl status -o json | grep 'the unit is masked'")
-	h.must(1, "systemctl unmask ledger && mv /usr/lib/systemd/system/ledger.service /etc/systemd/system && systemctl daemon-reload")
-	h.until(1, "systemctl is-active ledger")
+	h.until(1, "supctl status -o json | grep 'systemctl unmask ledger'")
+	h.must(1, "! pgrep -x ledger && systemctl unmask ledger && mv /usr/lib/systemd/system/ledger.service /etc/systemd/system")
+	h.must(1, "systemctl daemon-reload && systemctl start ledger")
 
 	h.must(1, "systemctl disable --now ledger && ! pgrep -x ledger")
 	h.until(1, "supctl status | grep -A3 ledger-0 | grep 'On node h1, run: systemctl start ledger'")
 	h.must(1, "supctl start ledger-0 --wait=false 2>&1 | grep 'On node h1, run: systemctl start ledger' && ! pgrep -x ledger")
 	h.doInLab("off", "1")
 	h.doInLab("boot", "1")
-	h.until(1, "mount --make-rshared / && systemctl is-active ledger && pgrep -x ledger")
-	h.must(1, "systemctl stop ledger && ! pgrep -x ledger && systemctl enable --now ledger && systemctl restart supd")
+	h.until(1, "mount --make-rshared / && supctl get member ledger-0 | grep UnitPending")
+	h.must(1, "! pgrep -x ledger && systemctl enable --now ledger && systemctl restart supd")
 
 	// The member waits for its unit's dependency, and a stop without the daemon marks its volume.
 	h.must(1, `printf '[Service]\nType=oneshot\nExecStart=false' >/etc/systemd/system/fails.service`)
@@ -207,19 +206,26 @@ func controlLedger(h *manualHosts) {
 	h.must(1, "mkdir /snapshot && unshare -m sh -c 'mount --bind / /snapshot && grep /var/lib/supd/ /snapshot/srv/ledger/*.txt'")
 }
 
-// convertEarlierImport puts the drop-in of 0.7.0 back.
+// convertEarlierImport puts the drop-in of 0.7.0 back, on a disabled unit. Its member has always started at boot.
 func convertEarlierImport(h *manualHosts) {
-	pid := h.must(1, "pgrep -ox ledger")
+	const loseUnit = "rm /run/supd/units/* /var/lib/supd/units/*.agenda /var/lib/supd/units/*.settings"
 	h.must(1, `printf '[Unit]\nConditionPathExists=!/\n' | tee /etc/systemd/system/ledger.service.d/zz-* /usr/local/lib/systemd/system/ledger.service.d/zz-*`)
-	h.must(1, "systemctl daemon-reload && systemctl stop ledger && rm /run/supd/units/*")
-	h.until(1, "supctl status | grep 'would not stop member ledger-0'")
+	h.must(1, "systemctl disable --now ledger && "+loseUnit)
+	h.until(1, "supctl status | grep 'would not stop member ledger-0' && supctl wait sts/ledger --for=healthy")
+	pid := h.must(1, "pgrep -ox ledger")
 
-	// A conversion that fails after the drop-in is an error, and the next run finishes it.
-	h.must(1, "rm -r /var/lib/supd/units/*.settings /var/lib/supd/keeper/units && touch /var/lib/supd/keeper/units")
+	// The upgrade leaves a unit alone that would close an ordering cycle.
+	const order = "/etc/systemd/system/ledger.service.d/early.conf"
+	h.must(1, `printf '[Unit]\nBefore=remote-fs.target' >`+order+" && systemctl daemon-reload && supd upgrade 2>&1 | grep 'ordering cycle'")
+	h.must(1, "! systemctl cat ledger | grep supd-members && rm "+order+" && systemctl daemon-reload")
+
+	// A changeover that fails after the drop-in is an error, and the next run finishes it.
+	h.must(1, "mkdir -p /var/lib/supd/units/default.ledger-0.agenda/obstacle")
 	h.failsWith(1, "supd upgrade", "To retry, run: supd upgrade")
-	h.must(1, "rm /var/lib/supd/keeper/units")
+	h.must(1, "rm -r /var/lib/supd/units/*.agenda && supd upgrade && systemctl is-enabled ledger")
 
-	h.must(1, "supd upgrade | grep 'now starts, stops' && systemctl start ledger && kill -0 "+pid)
+	h.until(1, "systemctl is-active ledger")
+	h.must(1, "kill -0 "+pid)
 	h.must(1, "systemctl stop ledger && ! pgrep -x ledger && systemctl start ledger && supctl wait sts/ledger --for=healthy")
 }
 
@@ -244,7 +250,11 @@ func followLedgerVolume(h *manualHosts) {
 	const move = "supctl move ledger-0 --to h3 --accept-outside /srv/out --wait"
 	const acknowledgement = `annotations = { "supd/unread-paths" = "/srv/ledger" }`
 	h.failsWith(1, move, acknowledgement)
-	h.must(1, "sed '/^statefulset/a "+acknowledgement+"' ledger.hcl >unread.hcl && supctl apply -f unread.hcl && "+move)
+	h.must(1, "sed '/^statefulset/a "+acknowledgement+"' ledger.hcl >unread.hcl && supctl apply -f unread.hcl")
+	h.must(1, "sed '/^statefulset/a replicas = 2' unread.hcl >two.hcl && supctl apply -f two.hcl --dry-run 2>&1 | grep 'ledger-1 will run on a node that has not imported'")
+	h.must(1, move+" 2>warnings && grep 'h3, which has not imported.*ledger.service.*/srv/ledger' warnings")
+	h.until(1, "! systemctl is-active ledger")
+	takeOverResidentLedger(h)
 	h.until(1, "! test -e /srv/ledger")
 	h.failsWith(1, undoLedger, "no longer on this node")
 
@@ -254,6 +264,7 @@ func followLedgerVolume(h *manualHosts) {
 
 	h.must(1, "supctl move ledger-0 --to h1 --accept-outside /srv/out --wait")
 	h.until(1, "mountpoint /srv/ledger")
+	forgetImport(h, 3)
 	h.ledgerRunsAs(1, "ledger-0")
 
 	// Files that a package has created at the bare path neither prevent the undo nor get lost.
@@ -261,11 +272,30 @@ func followLedgerVolume(h *manualHosts) {
 	h.ledgerRunsAs(1, "systemd")
 }
 
+// takeOverResidentLedger lets the unit of the member's new host control it.
+func takeOverResidentLedger(h *manualHosts) {
+	const status = `supctl status | tr -s ' \n' ' ' >status && `
+	h.until(3, status+"grep 'ledger.service starts at boot.*/srv/ledger.*--unit ledger --member ledger-0' status")
+	pid := h.must(3, "pgrep -ox ledger")
+	h.must(3, "echo own >/srv/ledger/rows && supd import --unit ledger --member ledger-0 && grep own /srv/ledger.supd-*/rows && kill -0 "+pid)
+	h.until(3, status+"! grep 'starts at boot' status")
+	h.must(3, "systemctl restart ledger && ! kill -0 "+pid)
+	h.ledgerRunsAs(3, "ledger-0")
+}
+
+// forgetImport follows the manual's steps for a host that the data has left permanently.
+func forgetImport(h *manualHosts, host int) {
+	h.until(host, "! test -e /srv/ledger")
+	h.must(host, "rm /var/lib/supd/units/ledger.json /var/lib/supd/units/*.agenda /run/supd/units/default.ledger-0 /etc/systemd/system/supd-paths-ledger.service")
+	h.must(host, "rm /etc/systemd/system/ledger.service.d/zz-* /usr/local/lib/systemd/system/ledger.service.d/zz-* && systemctl daemon-reload")
+	h.must(host, "supctl node label h3 default.supd/ledger=true")
+}
+
 // abandonFailedUndo imports a service again after its unit has failed to take it back.
 func abandonFailedUndo(h *manualHosts) {
 	h.must(1, importLedger+" && sed -i 's|/usr/local/bin/ledger|/bin/false|' /etc/systemd/system/ledger.service")
 	h.failsWith(1, undoLedger, "has its data again")
-	h.until(1, "touch -d '2 minutes ago' /var/lib/supd/units/ledger.json && supctl status | grep 'has not finished moving'")
+	h.must(1, "! test -e /var/lib/supd/units/ledger.json")
 	h.must(1, importLedger+" && ! systemctl is-failed ledger")
 	h.ledgerRunsAs(1, "ledger-0")
 }

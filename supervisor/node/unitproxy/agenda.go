@@ -1,0 +1,192 @@
+package unitproxy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"syscall"
+	"time"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/systemctl"
+)
+
+const (
+	agendaSuffix = ".agenda"
+	// agendaTimeout bounds one change of an agenda, with its calls of systemctl.
+	agendaTimeout = time.Minute
+)
+
+// Agenda is what supd intends for a unit. It is a durable file, because a drain can span a reboot.
+type Agenda struct {
+	// Service is the unit's name. It is "" if the member has no unit with a proxy.
+	Service string `json:"service"`
+	// KeptDown says why supd keeps the member down until an operator acts, or is "". A start of the unit is skipped meanwhile.
+	KeptDown string `json:"keptDown,omitempty"`
+	// Start is the progress of the start that follows supd's own stop of the unit.
+	Start StartProgress `json:"start,omitempty"`
+	// WasEnabled describes the unit at the time of that stop, as in Paused.
+	WasEnabled bool `json:"wasEnabled,omitempty"`
+	// Dependents start when the server is ready.
+	Dependents []Paused `json:"dependents,omitempty"`
+	// UnitPolicy is the restart policy that the conversion has derived from the unit. HasOwnPolicy means that the set has another.
+	UnitPolicy   spec.Restart `json:"unitPolicy,omitzero"`
+	HasOwnPolicy bool         `json:"hasOwnPolicy,omitempty"`
+}
+
+// StartProgress is how far supd has come in starting a unit again.
+type StartProgress string
+
+// The values of Agenda.Start.
+const (
+	// NoStart means that only systemd and its users start the unit.
+	NoStart StartProgress = ""
+	// StartOwed means that supd starts the unit as soon as the member may run.
+	StartOwed StartProgress = "Owed"
+	// StartTried means that supd has done so, and that the member has not been steady since. supd does not try again unless it
+	// stops the member again, as for the undo of a broken rollout.
+	StartTried StartProgress = "Tried"
+)
+
+// Paused is a unit that is down because of supd.
+type Paused struct {
+	Unit string `json:"unit"`
+	// WasEnabled lets an operator cancel the start with systemctl disable. systemd does not report the stop of an inactive unit.
+	WasEnabled bool `json:"wasEnabled,omitempty"`
+}
+
+// Agenda reads the unit's agenda.
+func (u Unit) Agenda() (a Agenda, _ error) {
+	err := readJSON(u.agendaFile, &a)
+	return a, err
+}
+
+// Register creates the unit's agenda, or updates its policy.
+func (u Unit) Register(ctx context.Context, service string, policy spec.Restart) error {
+	return u.editAnyAgenda(ctx, func(_ context.Context, a *Agenda) error {
+		a.Service, a.UnitPolicy = service, policy
+		return nil
+	})
+}
+
+// Remove deletes the unit's files.
+func (u Unit) Remove(ctx context.Context) error {
+	return u.editAnyAgenda(ctx, func(context.Context, *Agenda) error {
+		return errors.Join(ignoreMissing(os.Remove(u.agendaFile)), durable.SyncDir(filepath.Dir(u.agendaFile)), u.Gate.Remove())
+	})
+}
+
+// editAgenda calls edit if the unit has an agenda.
+func (u Unit) editAgenda(ctx context.Context, edit func(context.Context, *Agenda) error) error {
+	return u.editAnyAgenda(ctx, func(ctx context.Context, a *Agenda) error {
+		if a.Service == "" {
+			return nil
+		}
+		return edit(ctx, a)
+	})
+}
+
+// editAnyAgenda excludes the other writers, and saves a change even after an error.
+func (u Unit) editAnyAgenda(ctx context.Context, edit func(context.Context, *Agenda) error) error {
+	ctx, cancel := context.WithTimeout(ctx, agendaTimeout)
+	defer cancel()
+
+	return withLock(ctx, filepath.Dir(u.agendaFile), syscall.LOCK_EX, func() error {
+		before, err := u.Agenda()
+		if err != nil {
+			return err
+		}
+		after := before
+		editErr := edit(ctx, &after)
+		if reflect.DeepEqual(before, after) {
+			return editErr
+		}
+
+		text, err := json.Marshal(after)
+		if err != nil {
+			return errors.Join(editErr, err)
+		}
+		return errors.Join(editErr, durable.WriteFile(u.agendaFile, text, 0o600))
+	})
+}
+
+// oweStart notes that the unit is about to be down because of supd, together with the units that need it.
+func (a *Agenda) oweStart(ctx context.Context, unit unitState) error {
+	a.Start, a.WasEnabled = StartOwed, unit.isEnabled()
+	return a.noteDependents(ctx)
+}
+
+// noteDependents adds the units that run or are about to, and that stop or fail with the unit. It omits the jobs that run
+// once, such as a restore, which must not run long after their caller has seen a failure.
+func (a *Agenda) noteDependents(ctx context.Context) error {
+	_, err := systemctl.Reachable(ctx, a.Service, []string{"RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf"}, func(name string) (bool, error) {
+		unit, err := stateOf(ctx, name)
+		isNoted := slices.ContainsFunc(a.Dependents, func(p Paused) bool { return p.Unit == name })
+		if unit.isWanted() && !unit.runsOnce && !isNoted {
+			a.Dependents = append(a.Dependents, Paused{Unit: name, WasEnabled: unit.isEnabled()})
+		}
+		return true, err // a stop also propagates through an inactive unit
+	})
+	return err
+}
+
+// startDependents tries each dependent once.
+func (a *Agenda) startDependents(ctx context.Context) (failures error) {
+	for _, dependent := range a.Dependents {
+		_, err := dependent.Resume(ctx)
+		failures = errors.Join(failures, err)
+	}
+	a.Dependents = nil
+	return failures
+}
+
+// Resume queues the unit's start, unless an operator has disabled, masked or removed the unit since its stop.
+func (p Paused) Resume(ctx context.Context) (isQueued bool, _ error) {
+	unit, err := stateOf(ctx, p.Unit)
+	if err != nil || !unit.isLoaded || (p.WasEnabled && !unit.isEnabled()) {
+		return false, err
+	}
+
+	// A unit that has failed without its server may have reached its start limit. The reset fails if systemd has unloaded
+	// the unit, and is then not needed.
+	_, resetErr := systemctl.Run(ctx, "reset-failed", "--", p.Unit)
+	if _, err := systemctl.Run(ctx, "start", "--no-block", "--", p.Unit); err != nil {
+		return false, errors.Join(err, resetErr)
+	}
+	return true, nil
+}
+
+// unitState is systemd's view of a unit.
+type unitState struct {
+	active, job, file  string
+	isLoaded, runsOnce bool
+}
+
+func stateOf(ctx context.Context, name string) (unitState, error) {
+	values, err := systemctl.Show(ctx, name, "ActiveState", "Job", "UnitFileState", "LoadState", "Type", "RemainAfterExit")
+	unit := unitState{
+		active: values["ActiveState"], file: values["UnitFileState"], isLoaded: values["LoadState"] == "loaded",
+		runsOnce: values["Type"] == "oneshot" && values["RemainAfterExit"] == "no",
+	}
+	if values["Job"] != "" {
+		unit.job, err = systemctl.JobOf(ctx, name)
+	}
+	return unit, err
+}
+
+func (s unitState) isEnabled() bool { return s.file == "enabled" }
+
+// isUp reports whether the unit is active or activating, which includes the pause before an automatic restart.
+func (s unitState) isUp() bool {
+	return !slices.Contains([]string{"", "inactive", "failed", "deactivating"}, s.active)
+}
+
+// isWanted reports whether the unit would be up after its job.
+func (s unitState) isWanted() bool {
+	return s.job == "start" || s.job == "restart" || (s.isUp() && s.job != "stop")
+}

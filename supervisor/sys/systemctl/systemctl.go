@@ -1,0 +1,92 @@
+// Package systemctl asks systemd about its units, and gives it orders.
+package systemctl
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Run runs systemctl, and returns its output.
+func Run(ctx context.Context, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Hour) // a unit's own timeouts can be infinite
+	defer cancel()
+
+	var complaint strings.Builder
+	cmd := exec.CommandContext(ctx, "systemctl", args...)
+	cmd.Env, cmd.Stderr = ChildEnv(), &complaint
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(complaint.String()))
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// ChildEnv returns the environment for a child of a unit's main process. systemd logs a warning for each notification of a child.
+func ChildEnv() []string {
+	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "NOTIFY_SOCKET=") })
+}
+
+// Show returns some properties of a unit, by name.
+func Show(ctx context.Context, unit string, properties ...string) (map[string]string, error) {
+	text, err := Run(ctx, "show", "-p", strings.Join(properties, ","), "--", unit)
+	return ParseProperties(text), err
+}
+
+// ParseProperties reads what systemctl show prints for one unit.
+func ParseProperties(text string) map[string]string {
+	values := map[string]string{}
+	for line := range strings.SplitSeq(text, "\n") {
+		name, value, _ := strings.Cut(line, "=")
+		values[name] = value
+	}
+	return values
+}
+
+// JobOf returns what systemd is doing with a unit or is about to do, as a verb such as start. It returns "" if the unit has no job.
+func JobOf(ctx context.Context, unit string) (string, error) {
+	line, err := Run(ctx, "list-jobs", "--no-legend", "--full", "--", strings.ReplaceAll(unit, `\`, `\\`))
+	columns := strings.Fields(line) // ID, unit, type and state
+	if len(columns) < 3 {
+		return "", err
+	}
+	return columns[2], nil
+}
+
+// Reachable returns the units to which some properties, such as RequiredBy, lead from a unit, directly or through each other.
+// It omits the units that follow rejects, and does not continue through them.
+func Reachable(ctx context.Context, unit string, properties []string, follow func(unit string) (bool, error)) ([]string, error) {
+	found, isSeen := []string{unit}, map[string]bool{unit: true}
+	for i := 0; i < len(found); i++ {
+		names, err := Run(ctx, "show", "-P", strings.Join(properties, ","), "--", found[i])
+		if err != nil {
+			return found[1:], err
+		}
+
+		for name := range strings.FieldsSeq(names) {
+			name = unquote(name)
+			if isSeen[name] {
+				continue
+			}
+			isSeen[name] = true
+
+			isFollowed, err := follow(name)
+			if err != nil {
+				return found[1:], err
+			}
+			if isFollowed {
+				found = append(found, name)
+			}
+		}
+	}
+	return found[1:], nil
+}
+
+// unquote reverses the quoting of a name with an escape sequence, such as mnt-my\x2dfiles.mount.
+func unquote(name string) string {
+	return strings.ReplaceAll(strings.Trim(name, `"`), `\\`, `\`)
+}
