@@ -32,6 +32,8 @@ StartLimitBurst=3
 [Service]
 Type=$type
 Restart=${kind#*-}
+# systemd restarts a bound unit only if that is still stopping after this pause, so a short one would make the result random.
+RestartSec=1500ms
 $details
 ExecStart=/usr/bin/perl /root/twin-server.pl $s $type
 ExecReload=$reload
