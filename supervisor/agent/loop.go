@@ -32,6 +32,7 @@ type outcome struct {
 	finalStatus   reconcile.FinalStatus // of a stop or give-up step
 	orphan        *state.RunningMember
 	exec          reconcile.ExecID // the exec that the step applied to
+	isGateClosed  bool             // err means that the member waits for its imported unit
 }
 
 // progress describes the part of a long step that is running.
@@ -533,10 +534,10 @@ func (a *Agent) failed(r *runtime, o outcome, now time.Time) {
 		spec.ReasonArtifactDownloading, spec.ReasonArtifactFailed:
 		first, most = 100*time.Millisecond, 5*time.Second
 	}
-	if errors.Is(o.err, errGateClosed) { // systemctl start will be waiting
-		first, most = 50*time.Millisecond, 250*time.Millisecond
-	}
 	r.retry = now.Add(retry.Backoff(r.failures, first, most))
+	if o.isGateClosed { // the unit has its own delays, and its next start must not wait for a backoff
+		r.failures, r.retry = 0, now.Add(gatePoll)
+	}
 
 	before := r.failure
 	if o.step.Optional() {

@@ -92,19 +92,22 @@ func (j job) importedUnit(proc spec.Process) (string, error) {
 	return gate.Unit, nil
 }
 
-// errGateClosed marks a start that waits for its unit.
-var errGateClosed = errors.New("the unit's gate is closed")
+// gatePoll is how often a start that waits for its unit reads the gate.
+const gatePoll = 200 * time.Millisecond
 
 func (j job) passGate(ctx context.Context, unit unitproxy.Unit) outcome {
 	o := outcome{step: j.step, assigned: j.assigned}
 	gate, err := unit.Gate.Pass(ctx, func() unitproxy.Failure {
 		o = j.run(ctx)
-		return j.unitFailure(ctx, o.err)
+		fatal := j.unitFailure(ctx, o.err)
+		o.isGateClosed = fatal != unitproxy.Failure{}
+		return fatal
 	})
 
 	if gate.Closed {
 		why, agendaErr := unit.WhyClosed(gate, j.part.Member.Node)
-		o.err = errors.Join(failure.Newf(why.Reason, "%s", why.Message), errGateClosed, agendaErr)
+		o.err = errors.Join(failure.Newf(why.Reason, "%s", why.Message), agendaErr)
+		o.isGateClosed = true
 	} else if err != nil {
 		o.err = errors.Join(o.err, err)
 	}

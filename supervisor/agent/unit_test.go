@@ -1,12 +1,14 @@
 package agent
 
 import (
+	"context"
 	"maps"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"supd/supervisor/keeper"
 	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/spec"
 )
@@ -48,6 +50,33 @@ func TestMemberStaysDownWhileItsUnitIsStopped(t *testing.T) {
 		}
 		settle(2 * time.Second)
 		w.want(0, spec.MemberRunning, true)
+	})
+}
+
+func TestFailedInitStepRunsAgainOnlyWithItsUnit(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		dir := filepath.Join(w.dir, "gates")
+		gate := unitproxy.Host{GatesDir: dir}.Unit("default", "web-0").Gate
+		if err := gate.CloseUnused("app.service"); err != nil {
+			t.Fatal(err)
+		}
+		w.keeper.runs(func(context.Context, keeper.Run) (keeper.RunResult, error) { return keeper.RunResult{Code: 1}, nil })
+		w.put(withInit(spec.InitStep{Name: "pre", Exec: spec.Exec{Command: []string{"/init"}}}), sleeper("main"))
+		w.reserve(1)
+		defer w.running(func(o *Options) { o.GatesDir = dir })()
+		w.start(0)
+
+		for starts := range 3 {
+			settle(time.Minute)
+			if err := gate.Open("app.service"); err != nil {
+				t.Fatal(err)
+			}
+			settle(2 * gatePoll)
+			if got := runsOf(w.keeper.did(), "/init"); got != 1 {
+				t.Fatalf("got %d runs of the init step for start %d of the unit, want 1", got, starts+1)
+			}
+		}
 	})
 }
 
