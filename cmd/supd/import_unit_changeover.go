@@ -11,23 +11,39 @@ import (
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/flock"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/systemctl"
 )
 
 // This file has the commands' part in giving the imports of releases 0.7.0 and 0.8.0 a proxy.
 
-// changeImportsOver follows the restart of the daemon, because one of 0.7.0 would start a member whose unit is stopped.
-func (h *hostSetup) changeImportsOver(ctx context.Context) error {
+// earlierImport is an import without a proxy, as it was before the upgrade.
+type earlierImport struct {
+	*takeover.Record
+	wasDisabled bool
+}
+
+// findEarlierImports precedes the restart of the daemon, which changes some of them over before this command can.
+func (h *hostSetup) findEarlierImports(ctx context.Context) (found []earlierImport, _ error) {
 	records, err := takeover.LoadAll(h.cfg.DataDir)
 	for _, r := range records {
 		if r.NeedsChangeover() {
-			err = errors.Join(err, h.changeImportOver(ctx, r))
+			state, showErr := systemctl.Run(ctx, "show", "-P", "UnitFileState", r.Service())
+			found, err = append(found, earlierImport{r, state == "disabled"}), errors.Join(err, showErr)
 		}
 	}
-	return err
+	return found, err
+}
+
+// changeImportsOver follows the restart of the daemon, because one of 0.7.0 would start a member whose unit is stopped.
+func (h *hostSetup) changeImportsOver(ctx context.Context, imports []earlierImport) (failures error) {
+	for _, r := range imports {
+		failures = errors.Join(failures, h.changeImportOver(ctx, r))
+	}
+	return failures
 }
 
 // changeImportOver only warns about a unit that systemd cannot start, because its member keeps running, and status reports the unit.
-func (h *hostSetup) changeImportOver(ctx context.Context, r *takeover.Record) (err error) {
+func (h *hostSetup) changeImportOver(ctx context.Context, r earlierImport) (err error) {
 	programs, err := unitPrograms(h.cfg)
 	if err != nil {
 		return err
@@ -41,7 +57,10 @@ func (h *hostSetup) changeImportOver(ctx context.Context, r *takeover.Record) (e
 	if err == nil {
 		defer func() { err = errors.Join(err, flock.Release(lock)) }()
 		if r.NeedsChangeover() {
-			err = h.app.changeOver(ctx, h.out, r, programs)
+			err = h.app.changeOver(ctx, h.out, r.Record, programs)
+		} else {
+			h.app.warnIfEnabledNow(r.Record, r.wasDisabled)
+			printChangeover(h.out, r.Record)
 		}
 	}
 
@@ -75,12 +94,20 @@ func (m *unitMove) changeOverOneshot(ctx context.Context) error {
 
 func (a *app) changeOver(ctx context.Context, out io.Writer, r *takeover.Record, programs takeover.Programs) error {
 	isEnabledNow, err := r.ChangeOver(ctx, programs)
+	a.warnIfEnabledNow(r, isEnabledNow)
+	if err == nil {
+		printChangeover(out, r)
+	}
+	return err
+}
+
+func (a *app) warnIfEnabledNow(r *takeover.Record, isEnabledNow bool) {
 	if isEnabledNow {
 		fmt.Fprintf(a.stderr, "warning: %s is now enabled, so that member %s still starts at boot. To prevent that, run: systemctl disable %s\n",
 			r.Service(), r.Member(), spec.ShellWord(r.Unit))
 	}
-	if err == nil {
-		fmt.Fprintf(out, "%s now runs for as long as the server of member %s, and its Restart decides what follows a crash\n", r.Service(), r.Member())
-	}
-	return err
+}
+
+func printChangeover(out io.Writer, r *takeover.Record) {
+	fmt.Fprintf(out, "%s now runs for as long as the server of member %s, and its Restart decides what follows a crash\n", r.Service(), r.Member())
 }

@@ -71,10 +71,11 @@ func (a *app) upgrade(ctx context.Context, force bool, output outputFormat) erro
 		return err
 	}
 	defer h.api.Close()
+	imports, findErr := h.findEarlierImports(ctx)
 	if err := h.upgrade(ctx, force); err != nil {
 		return err
 	}
-	if err := h.changeImportsOver(ctx); err != nil {
+	if err := errors.Join(findErr, h.changeImportsOver(ctx, imports)); err != nil {
 		return err
 	}
 	return h.printResult("")

@@ -286,6 +286,12 @@ func (c *conversion) add(d directive, section, line string) {
 	if slices.Contains([]string{"Requires", "Requisite", "BindsTo", "Wants"}, d.key) {
 		c.dependencies = append(c.dependencies, strings.Fields(d.value)...)
 	}
+	switch d.key { // systemd accepts these in two sections
+	case "StartLimitIntervalSec", "StartLimitInterval":
+		c.startLimit.Interval = d.value
+	case "StartLimitBurst":
+		c.startLimit.Burst = d.value
+	}
 
 	switch {
 	case section == "Manager":
@@ -294,7 +300,7 @@ func (c *conversion) add(d directive, section, line string) {
 		}
 	case strings.HasPrefix(section, "X-"), strings.HasPrefix(d.key, "X-"), isIrrelevant(d):
 	case section != "Service" && d.key != "SourcePath":
-		c.warn(d, "not translated, because a set has no conditions or dependencies, and supd reads only [Service]")
+		c.warn(d, "not translated, because a set has no conditions or dependencies, and supd reads only [Service]%s", adviceFor(d.key))
 	case aliases[d.key] != nil:
 		for _, key := range aliases[d.key] {
 			c.directives[key] = append(c.directives[key], d)

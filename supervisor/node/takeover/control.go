@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/sys/systemctl"
 )
 
-// controlText makes the unit's main process a proxy for the member's server. The unit keeps its own restart policy, start limit
+// controlText makes the unit's main process a proxy for the member's server. The unit keeps its own restart policy
 // and dependencies.
 //
 // The condition fails with a supd that lacks the command, so that the unit does nothing after a downgrade. The unit is only ordered
@@ -87,7 +87,13 @@ func (r *Record) Control(ctx context.Context, p Programs) error {
 	if err != nil {
 		return err
 	}
-	service := unit.ServiceOf(listing, filepath.Base(r.BlockFile()))
+	manager, err := systemctl.Run(ctx, "show", "-p", "DefaultStartLimitIntervalUSec,DefaultStartLimitBurst")
+	if err != nil {
+		return err
+	}
+	defaults := systemctl.ParseProperties(manager)
+	limit := unit.StartLimit{Interval: defaults["DefaultStartLimitIntervalUSec"], Burst: defaults["DefaultStartLimitBurst"]}
+	service := unit.ServiceOf(listing, filepath.Base(r.BlockFile()), limit)
 
 	// systemctl reload-or-restart must still restart a service that cannot reload.
 	canReload, err := systemctl.Run(ctx, "show", "-P", "CanReload", r.Service())
@@ -122,7 +128,11 @@ func (r *Record) controlDropIn(p Programs, service unit.Service, canReload bool)
 	if len(service.PrivilegedPosts) == 0 { // otherwise those commands may need the variables
 		optional += "Environment=\nEnvironmentFile=\n"
 	}
-	return fmt.Sprintf(controlText, r.Member(), r.Unit, proxy, unitproxy.StatusRestart, unitproxy.StatusFinal, optional)
+	text := fmt.Sprintf(controlText, r.Member(), r.Unit, proxy, unitproxy.StatusRestart, unitproxy.StatusFinal, optional)
+	if service.StartLimitInterval > 0 {
+		text += fmt.Sprintf("\n[Unit]\nStartLimitIntervalSec=%dms\n", service.StartLimitInterval.Milliseconds())
+	}
+	return text
 }
 
 // ControlsMember reports whether systemd has loaded a drop-in that runs the member in place of the unit's own server.

@@ -73,7 +73,7 @@ func ReportOf(status spec.MemberStatus) Report {
 
 	// The unit is starting, so these reports are old. A node cannot renew them without a leader.
 	if status.Ready || slices.Contains([]string{spec.ReasonUnitStopped, spec.ReasonUnitPending, spec.ReasonUnitFailed}, status.Reason) {
-		r.Why = "the cluster has not recorded its start, which needs a leader"
+		r.Why = "the cluster has not recorded its start yet. If this lasts, check for a leader with supctl status"
 	}
 	return r
 }

@@ -90,7 +90,7 @@ func (p Proxy) Run(ctx context.Context) (Ending, error) {
 		if keeperErr != nil {
 			s.report.Why = keeperErr.Error()
 		}
-		if isSlow := r.phase == activating && s.now.Sub(r.since) > time.Second; isSlow && s.report.Why != told {
+		if isSlow := r.phase == activating && s.now.Sub(r.since) > time.Second; isSlow && s.report.Why != "" && s.report.Why != told {
 			told = s.report.Why
 			p.logf("Waiting for member %s: %s", p.Member, told)
 			p.notify("STATUS=Waiting for member " + p.Member + ": " + told)

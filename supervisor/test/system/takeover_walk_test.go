@@ -124,7 +124,9 @@ func newTwinHost(t *testing.T, sides []string, commit string) *twinHost {
 func (h *twinHost) upgrade() {
 	const processes = "pgrep -f '^(server .*|sleep infinity)$'"
 	before := h.must(1, processes)
-	h.must(1, "install current/* /usr/local/bin && supd upgrade")
+	if out := h.must(1, "install current/* /usr/local/bin && supd upgrade"); strings.Count(out, "its Restart decides") != len(twinKinds) {
+		h.t.Errorf("the upgrade did not report each unit:\n%s", out)
+	}
 	h.awaitProxies()
 	if after := h.must(1, processes); after != before {
 		h.t.Fatalf("got the processes %q after the upgrade, want %q", after, before)
