@@ -92,6 +92,7 @@ func forEachImporter(t *testing.T, sides []string, walk func(*twinHost)) {
 			h := newTwinHost(t, sides, c.commit)
 			if c.commit != "" {
 				h.upgrade()
+				h.do(revival) // a unit with BindsTo could not start under 0.7.0
 			}
 			walk(h)
 		})
