@@ -85,7 +85,7 @@ func TestProxyFollowsItsServer(t *testing.T) {
 }
 
 func TestDaemonStartsOnlyAUnitThatItOwesAStart(t *testing.T) {
-	open, closed := GateState{}, GateState{Closed: true}
+	open, closed := GateState{HasProxy: true}, GateState{Closed: true}
 	runs, steady := Desire{Runs: true}, Desire{Runs: true, IsSteady: true}
 	draining, drained := Desire{KeptDown: "drained"}, Desire{KeptDown: "drained", IsDown: true}
 
@@ -101,6 +101,7 @@ func TestDaemonStartsOnlyAUnitThatItOwesAStart(t *testing.T) {
 		"supd's start has failed":         {StartTried, StartTried, closed, runs, noOrder},
 		"supd's start has succeeded":      {StartTried, NoStart, open, steady, noOrder},
 		"unit has started before a drain": {NoStart, NoStart, open, drained, stopUnit},
+		"oneshot unit is changing over":   {NoStart, NoStart, GateState{}, drained, noOrder},
 		"agent is stopping the server":    {NoStart, NoStart, open, draining, noOrder},
 		"unit waits for a rollout":        {NoStart, NoStart, open, Desire{IsDown: true}, noOrder},
 	} {

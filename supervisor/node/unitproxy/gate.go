@@ -24,7 +24,7 @@ type GateState struct {
 	Closed bool   `json:"closed,omitempty"`
 	// ClosedAt is the time of the unit's latest stop.
 	ClosedAt time.Time `json:"closedAt,omitzero"`
-	// HasProxy means that a proxy has opened the gate. The oneshot unit of release 0.8.0 has none.
+	// HasProxy means that the gate is open for a proxy. The oneshot unit of release 0.8.0 has none.
 	HasProxy bool `json:"hasProxy,omitempty"`
 	// Failure is set if the agent has closed the gate, because a command of the start has failed.
 	Failure Failure `json:"failure,omitzero"`

@@ -52,7 +52,7 @@ func steer(a Agenda, gate GateState, d Desire) (Agenda, order) {
 		return a, startUnit
 	case d.IsSteady && a.Start == StartTried:
 		a.Start = NoStart
-	case d.KeptDown != "" && d.IsDown && !gate.Closed: // the unit has started before this node knew of the stop
+	case d.KeptDown != "" && d.IsDown && gate.HasProxy: // the unit has started before this node knew of the stop
 		return a, stopUnit
 	}
 	return a, noOrder
