@@ -124,7 +124,7 @@ func (a *Agenda) oweStart(ctx context.Context, unit unitState) error {
 // noteDependents adds the units that run or are about to, and that stop or fail with the unit. It omits the jobs that run
 // once, such as a restore, which must not run long after their caller has seen a failure.
 func (a *Agenda) noteDependents(ctx context.Context) error {
-	_, err := systemctl.Reachable(ctx, a.Service, []string{"RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf"}, func(name string) (bool, error) {
+	_, err := systemctl.Reachable(ctx, a.Service, []string{"RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo"}, func(name string) (bool, error) {
 		unit, err := stateOf(ctx, name)
 		isNoted := slices.ContainsFunc(a.Dependents, func(p Paused) bool { return p.Unit == name })
 		if unit.isWanted() && !unit.runsOnce && !isNoted {
