@@ -31,7 +31,7 @@ func (j job) do(ctx context.Context) outcome {
 	case do == reconcile.DoStop && j.isRequestedStop() && j.hasProxy(unit):
 		return j.stopThroughUnit(ctx, unit)
 	case do == reconcile.DoGiveUp && j.isRequestedStop() && !j.wasRunning && j.hasProxy(unit):
-		j.warnAboutUnit(unit.NoteStop(ctx, j.isStopByUser()))
+		j.warnAboutUnit(unit.NoteStop(ctx, j.stopCause()))
 	case do == reconcile.DoGiveUp && j.isBlamedOnHost():
 		// If the gate is unreadable, the next start reports that.
 		state, err := unit.Gate.Read()
@@ -61,14 +61,21 @@ func (j job) isRequestedStop() bool {
 	return m != nil && m.Stopping() && j.step.Epoch == m.Epoch && !j.step.Kills()
 }
 
-func (j job) isStopByUser() bool {
-	return slices.Contains([]state.StopReason{state.WhyRestart, state.WhyRequested, state.WhyDeleted}, j.part.Member.Why)
+func (j job) stopCause() unitproxy.StopCause {
+	why := j.part.Member.Why
+	switch {
+	case slices.Contains([]state.StopReason{state.WhyRestart, state.WhyRequested, state.WhyDeleted}, why):
+		return unitproxy.ByUser
+	case why == state.WhyRollout:
+		return unitproxy.ForRollout
+	}
+	return unitproxy.ForMaintenance
 }
 
 // stopThroughUnit does not count the time that the unit's dependents need toward the member's stop timeout.
 func (j job) stopThroughUnit(ctx context.Context, unit unitproxy.Unit) (o outcome) {
 	began := time.Now()
-	j.warnAboutUnit(unit.Stop(ctx, j.isStopByUser(), func() {
+	j.warnAboutUnit(unit.Stop(ctx, j.stopCause(), func() {
 		j.postponeStop(time.Since(began))
 		o = j.run(ctx)
 	}))

@@ -114,19 +114,22 @@ func TestDaemonStartsOnlyAUnitThatItOwesAStart(t *testing.T) {
 
 func TestStopBySupdOwesNoStartToAUnitUnderRepair(t *testing.T) {
 	for name, c := range map[string]struct {
-		start          StartProgress
-		unit           unitState
-		isByUser, want bool
+		start StartProgress
+		unit  unitState
+		cause StopCause
+		want  bool
 	}{
-		"active unit":                     {NoStart, unitState{active: "active"}, false, true},
-		"unit that is restarting":         {NoStart, unitState{active: "deactivating", job: "restart"}, false, true},
-		"unit that an operator stops":     {NoStart, unitState{active: "active", job: "stop"}, false, false},
-		"stopped unit that a user names":  {NoStart, unitState{active: "inactive"}, true, false},
-		"failed unit in a drain":          {NoStart, unitState{active: "failed"}, false, false},
-		"failed unit that a user names":   {NoStart, unitState{active: "failed"}, true, true},
-		"failed unit of a broken rollout": {StartTried, unitState{active: "failed"}, false, true},
+		"active unit":                         {NoStart, unitState{active: "active"}, ForMaintenance, true},
+		"unit that is restarting":             {NoStart, unitState{active: "deactivating", job: "restart"}, ForMaintenance, true},
+		"unit that an operator stops":         {NoStart, unitState{active: "active", job: "stop"}, ForMaintenance, false},
+		"stopped unit that a user names":      {NoStart, unitState{active: "inactive"}, ByUser, false},
+		"failed unit in a drain":              {NoStart, unitState{active: "failed"}, ForMaintenance, false},
+		"failed unit in a rollout":            {NoStart, unitState{active: "failed"}, ForRollout, false},
+		"failed unit that a user names":       {NoStart, unitState{active: "failed"}, ByUser, true},
+		"failed unit of a broken rollout":     {StartTried, unitState{active: "failed"}, ForRollout, true},
+		"drain after supd's start has failed": {StartTried, unitState{active: "failed"}, ForMaintenance, false},
 	} {
-		if got := owesStart(Agenda{Start: c.start}, c.unit, c.isByUser); got != c.want {
+		if got := owesStart(Agenda{Start: c.start}, c.unit, c.cause); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
 	}

@@ -94,23 +94,37 @@ func (u Unit) Steer(ctx context.Context, desire func() Desire) error {
 		return a.startDependents(ctx) // the stop had not reached the proxy, which therefore does not start them
 	})
 	if err == nil && next == stopUnit {
-		_, err = u.requestStop(ctx, false)
+		_, err = u.requestStop(ctx, ForMaintenance)
 	}
 	return err
 }
 
-// owesStart reports whether a stop by supd must be followed by a start of the unit. A unit that an operator has stopped stays
-// down. So does a failed one, whose data may be under repair, unless supd's own start has failed or the user has named the member.
-func owesStart(a Agenda, unit unitState, isByUser bool) bool {
-	return unit.isWanted() || a.Start == StartTried || (isByUser && unit.active == "failed")
+// StopCause is why supd stops a member.
+type StopCause int
+
+// The causes of a stop.
+const (
+	// ForMaintenance is a stop that does not concern the member itself, as in a drain.
+	ForMaintenance StopCause = iota
+	// ForRollout is a stop for another definition, which may correct a failed start.
+	ForRollout
+	// ByUser is a stop by a command for this member or its set, such as supctl restart.
+	ByUser
+)
+
+// owesStart reports whether a stop by supd must be followed by a start of the unit. A unit that is down may be under repair, so
+// maintenance never starts it. A rollout does so only if supd's own start has failed, and a user's command after any failure.
+func owesStart(a Agenda, unit unitState, cause StopCause) bool {
+	retriesOwnStart := a.Start == StartTried && cause != ForMaintenance
+	return unit.isWanted() || retriesOwnStart || (cause == ByUser && unit.active == "failed")
 }
 
 // requestStop queues the stop of the unit, and notes what to start afterward. isUp reports whether the unit has yet to stop.
-func (u Unit) requestStop(ctx context.Context, isByUser bool) (isUp bool, _ error) {
+func (u Unit) requestStop(ctx context.Context, cause StopCause) (isUp bool, _ error) {
 	err := u.editAgenda(ctx, func(ctx context.Context, a *Agenda) error {
 		unit, err := stateOf(ctx, a.Service)
 		isUp = unit.isUp() || unit.isWanted()
-		if err != nil || !owesStart(*a, unit, isByUser) {
+		if err != nil || !owesStart(*a, unit, cause) {
 			return err
 		}
 		return a.oweStart(ctx, unit)
@@ -128,10 +142,10 @@ func (u Unit) requestStop(ctx context.Context, isByUser bool) (isUp bool, _ erro
 }
 
 // NoteStop is Stop for a member without processes. A unit that is waiting for the member keeps doing so.
-func (u Unit) NoteStop(ctx context.Context, isByUser bool) error {
+func (u Unit) NoteStop(ctx context.Context, cause StopCause) error {
 	return u.editAgenda(ctx, func(ctx context.Context, a *Agenda) error {
 		unit, err := stateOf(ctx, a.Service)
-		if err != nil || unit.isWanted() || !owesStart(*a, unit, isByUser) {
+		if err != nil || unit.isWanted() || !owesStart(*a, unit, cause) {
 			return err
 		}
 		return a.oweStart(ctx, unit)
@@ -140,11 +154,10 @@ func (u Unit) NoteStop(ctx context.Context, isByUser bool) error {
 
 // Stop stops the unit, and calls stopServer once its dependents have stopped. The proxy waits for that call, so that the agent
 // can run the hooks and report their results. After an error, Stop still calls stopServer, and the unit then follows its server.
-// isByUser means that the stop comes from a command for this member or its set, such as supctl restart.
-func (u Unit) Stop(ctx context.Context, isByUser bool, stopServer func()) error {
+func (u Unit) Stop(ctx context.Context, cause StopCause, stopServer func()) error {
 	hasStopped := false
 	err := withLock(ctx, u.Gate.lockPath(), syscall.LOCK_SH, func() error {
-		err := u.awaitTurn(ctx, isByUser)
+		err := u.awaitTurn(ctx, cause)
 		stopServer()
 		hasStopped = true
 		return err
@@ -156,14 +169,14 @@ func (u Unit) Stop(ctx context.Context, isByUser bool, stopServer func()) error 
 }
 
 // awaitTurn returns when systemd has begun to stop the proxy. It repeats its request, because a start would replace the stop.
-func (u Unit) awaitTurn(ctx context.Context, isByUser bool) error {
+func (u Unit) awaitTurn(ctx context.Context, cause StopCause) error {
 	ctx, cancel := context.WithTimeout(ctx, dependentsPatience)
 	defer cancel()
 
 	var requested time.Time
 	for {
 		if time.Since(requested) > time.Second {
-			if isUp, err := u.requestStop(ctx, isByUser); err != nil || !isUp {
+			if isUp, err := u.requestStop(ctx, cause); err != nil || !isUp {
 				return err
 			}
 			requested = time.Now()
