@@ -179,7 +179,8 @@ func stateOf(ctx context.Context, name string) (unitState, error) {
 	return unit, err
 }
 
-func (s unitState) isEnabled() bool { return s.file == "enabled" }
+// isEnabled includes a unit that a generator has enabled, as Debian does for a PostgreSQL cluster whose start.conf says auto.
+func (s unitState) isEnabled() bool { return s.file == "enabled" || s.file == "enabled-runtime" }
 
 // isUp reports whether the unit is active or activating, which includes the pause before an automatic restart.
 func (s unitState) isUp() bool {
