@@ -59,31 +59,32 @@ type handedMember struct {
 // handedProcess is a process's in-memory state. Deadlines are passed as remaining durations, because the clock may be
 // set meanwhile.
 type handedProcess struct {
-	Start            keeper.Start   `json:"start"`
-	Want             want           `json:"want"`
-	RecordErr        string         `json:"bad,omitempty"` // why the record cannot be read
-	Status           keeper.Status  `json:"status"`
-	Why              string         `json:"why,omitempty"`
-	Trouble          string         `json:"trouble,omitempty"`
-	Streak           int            `json:"streak,omitempty"`
-	Pause            time.Duration  `json:"pause,omitempty"`
-	RemakeCgroup     bool           `json:"killed,omitempty"`
-	RestartAfterStop bool           `json:"again,omitempty"`
-	KillIn           *time.Duration `json:"killIn,omitempty"`
-	StartIn          *time.Duration `json:"startIn,omitempty"`
-	KillMaxIn        *time.Duration `json:"killMaxIn,omitempty"`
-	Notify           *handedNotify  `json:"ear,omitempty"`
-	Output           *handedOutput  `json:"output,omitempty"`
-	PID              int            `json:"pid,omitempty"` // the latest main process, alive or not
-	Ticks            uint64         `json:"ticks,omitempty"`
-	LastOwn          bool           `json:"lastOwn,omitempty"`
-	Pidfd            int            `json:"pidfd,omitempty"` // the live main process
-	Own              bool           `json:"own,omitempty"`   // which is the keeper's child
-	Signalled        []int          `json:"signalled,omitempty"`
-	Grace            int            `json:"grace,omitempty"`
-	Fence            *handedFence   `json:"fence,omitempty"`
-	AdoptedCgroup    string         `json:"place,omitempty"`
-	Secrets          execSecrets    `json:"secrets,omitzero"`
+	Start             keeper.Start   `json:"start"`
+	Want              want           `json:"want"`
+	RecordErr         string         `json:"bad,omitempty"` // why the record cannot be read
+	Status            keeper.Status  `json:"status"`
+	Why               string         `json:"why,omitempty"`
+	Trouble           string         `json:"trouble,omitempty"`
+	Streak            int            `json:"streak,omitempty"`
+	Pause             time.Duration  `json:"pause,omitempty"`
+	UnitAllowsRestart bool           `json:"unitAllowsRestart,omitempty"`
+	RemakeCgroup      bool           `json:"killed,omitempty"`
+	RestartAfterStop  bool           `json:"again,omitempty"`
+	KillIn            *time.Duration `json:"killIn,omitempty"`
+	StartIn           *time.Duration `json:"startIn,omitempty"`
+	KillMaxIn         *time.Duration `json:"killMaxIn,omitempty"`
+	Notify            *handedNotify  `json:"ear,omitempty"`
+	Output            *handedOutput  `json:"output,omitempty"`
+	PID               int            `json:"pid,omitempty"` // the latest main process, alive or not
+	Ticks             uint64         `json:"ticks,omitempty"`
+	LastOwn           bool           `json:"lastOwn,omitempty"`
+	Pidfd             int            `json:"pidfd,omitempty"` // the live main process
+	Own               bool           `json:"own,omitempty"`   // which is the keeper's child
+	Signalled         []int          `json:"signalled,omitempty"`
+	Grace             int            `json:"grace,omitempty"`
+	Fence             *handedFence   `json:"fence,omitempty"`
+	AdoptedCgroup     string         `json:"place,omitempty"`
+	Secrets           execSecrets    `json:"secrets,omitzero"`
 }
 
 // handedNotify is a process's sd_notify socket.
@@ -203,7 +204,8 @@ func (p *process) handOver(h *handover) handedProcess {
 	out := handedProcess{
 		Start: p.start.unpack(), Want: p.want, Status: p.status, Why: p.why, Trouble: p.trouble,
 		Streak: p.streak.streak, Pause: p.streak.pause, RemakeCgroup: p.remakeCgroup, RestartAfterStop: p.restartAfterStop,
-		KillIn: untilTime(p.killAt), StartIn: untilTime(p.status.NextStart),
+		UnitAllowsRestart: p.unitAllowsRestart,
+		KillIn:            untilTime(p.killAt), StartIn: untilTime(p.status.NextStart),
 		PID: p.last.PID, Ticks: p.last.Ticks, LastOwn: p.lastOwn, Grace: int(p.grace.get()), AdoptedCgroup: p.adoptedCgroup,
 		Secrets: p.secrets, Signalled: p.signalled,
 	}

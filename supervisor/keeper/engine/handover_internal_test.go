@@ -29,7 +29,7 @@ var handedFields = map[reflect.Type]map[string]string{
 		"savedOutput": "Output", "handedPipe": "Output", "endHook": "- an upgrade is refused while one runs",
 		"seq": "- rearm waits again", "timers": "StartIn KillIn", "unwatch": "- rearm watches again", "poll": "- begins again",
 		"knownStrays": "- found again by their environment", "secrets": "Secrets", "layer": "- counted again",
-		"signalled": "Signalled", "rerunsInit": "- an upgrade is refused while a step runs",
+		"signalled": "Signalled", "unitAllowsRestart": "UnitAllowsRestart", "rerunsInit": "- an upgrade is refused while a step runs",
 	},
 	reflect.TypeFor[mainProc](): {"stat": "PID Ticks", "pidfd": "Pidfd", "own": "Own", "mountNS": "- looked at again"},
 	reflect.TypeFor[backoff]():  {"streak": "Streak", "pause": "Pause"},
@@ -123,7 +123,7 @@ func goldenHandover() *handover {
 		Lease: &handedLease{Deadline: 10 * time.Second, Length: 9 * time.Second, Since: 2, Dead: 1, Lapsed: true},
 		Members: []handedMember{{Name: "d/web-0", Runs: map[string]uint64{"/d/lock": 2}, Processes: []handedProcess{{
 			Start: start, Want: wantRun, RecordErr: "bad", Status: keeper.Status{Member: "d/web-0", Process: "main", Epoch: 3, State: keeper.Running, PID: 11, StartedAt: at},
-			Why: "why", Trouble: "trouble", Streak: 2, Pause: time.Second, RemakeCgroup: true, RestartAfterStop: true, KillIn: d(1), StartIn: d(2), KillMaxIn: d(3),
+			Why: "why", Trouble: "trouble", Streak: 2, Pause: time.Second, RemakeCgroup: true, UnitAllowsRestart: true, RestartAfterStop: true, KillIn: d(1), StartIn: d(2), KillMaxIn: d(3),
 			Notify: &handedNotify{FD: 7, Name: "/n", Warned: true, Watching: true, PingedAgo: time.Second, Extend: time.Minute},
 			Output: &handedOutput{outputNote: outputNote{LogDev: 1, LogIno: 2, PipeDev: 3, PipeIno: 4}, Pipe: 8, Dropped: 6, Dropping: "full"},
 			PID:    11, Ticks: 12, LastOwn: true, Pidfd: 9, Own: true, Grace: 15, Signalled: []int{11}, Fence: fence, AdoptedCgroup: "/c/y",

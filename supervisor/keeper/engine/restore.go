@@ -63,6 +63,7 @@ func (p *process) inherit(h *handover, hp handedProcess) {
 	}
 	p.streak = backoff{streak: hp.Streak, pause: hp.Pause}
 	p.remakeCgroup = hp.RemakeCgroup
+	p.unitAllowsRestart = hp.UnitAllowsRestart
 	p.restartAfterStop = hp.RestartAfterStop
 	p.killAt = timeIn(hp.KillIn)
 	p.status.NextStart = timeIn(hp.StartIn)
