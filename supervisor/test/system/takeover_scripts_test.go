@@ -184,7 +184,7 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.until(1, "systemctl is-active ledger bound | grep -cx inactive | grep 2")
 	h.must(1, volume+"mv $volume/a-mark mark.stopped && cp -a mark.running $volume/a-mark && systemctl start --no-block ledger")
 	h.until(1, "supctl get members | grep VolumeOutdated")
-	h.must(1, volume+"! pgrep -x ledger && cp -a mark.stopped/. $volume/a-mark && systemctl restart ledger")
+	h.must(1, volume+"! pgrep -x ledger && cp -a mark.stopped/. $volume/z-mark && rm -r $volume/a-mark && mv mark.stopped $volume/a-mark && systemctl restart ledger")
 
 	// The member starts while the old path still shows a replaced directory, and keeps its volume when that is deleted.
 	h.must(1, volume+"systemctl stop ledger && mv $volume replaced && cp -a replaced $volume && systemctl start ledger && rm -r replaced")
