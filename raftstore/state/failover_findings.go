@@ -49,6 +49,9 @@ func describeOutsider(finding string) string {
 	return "a replica outside the set (" + strings.ReplaceAll(hosts, ",", " or ") + ")"
 }
 
+// BrokenInexactCopy is the word of Findings.Broken for a copy that acknowledges commits only until an exact one replaces it.
+const BrokenInexactCopy = "inexact-copy"
+
 // NoticeSlotsPending is the notice of a replica that has no usable copy of one of the primary's replication slots yet.
 const NoticeSlotsPending = "slots-pending"
 

@@ -51,7 +51,7 @@ func (p *planner) replicate(w *setPlan, r *state.Replication, primary *state.Mem
 			continue
 		}
 		if !oneIsRejoining && p.needsRejoin(r, m) {
-			p.propose(stop(w.set, m, state.WhyRejoin, 0))
+			p.repairListed(w, m)
 			oneIsRejoining = true
 			continue
 		}
@@ -103,6 +103,17 @@ func (p *planner) needsRejoin(r *state.Replication, m *state.Member) bool {
 		return p.reached(spec.Later(x.Since, x.ProgressAt).Add(stallLimit))
 	}
 	return false
+}
+
+// repairListed stops a replica so that it runs rejoin. An inexact copy is rebuilt directly, because its rebuild is the second half of
+// one repair. The limit of whyNoRebuild would take it for a recurring fault, and leave the set without a failover.
+func (p *planner) repairListed(w *setPlan, m *state.Member) {
+	isInexact := m.Report().Status.Findings.Broken == state.BrokenInexactCopy
+	if isInexact && p.whyCannotRebuild(w, m) == "" {
+		p.beginRebuild(m)
+		return
+	}
+	p.propose(stop(w.set, m, state.WhyRejoin, 0))
 }
 
 // commitsNeed reports whether commits have waited for a replica for so long that a diverged member must become one. Otherwise, the outage
@@ -304,13 +315,10 @@ func startingUp(m *state.Member) bool {
 // released that volume, or has decided about a rebuild that was cancelled. A major upgrade of the database needs one more rebuild, and
 // gets it.
 //
-// Neither limit applies while commits wait for a replica, because the outage would last until a person acts. The copy itself keeps the
-// disk's reserve. Each old volume then only delays the next rebuild, in case the fault repeats immediately.
-//
-// Nor does a limit apply while only a broken replica acknowledges commits, as an inexact copy of MariaDB does. The primary can be copied
-// exactly only while that replica runs.
+// The limit does not apply while the set lacks the replica that its commits need, because only a person could end that state. The copy
+// itself keeps the disk's reserve. Each old volume then only delays the next rebuild, in case the fault repeats immediately.
 func (p *planner) whyNoRebuild(w *setPlan, m *state.Member) string {
-	_, why := p.moveTarget(w, m, state.Move{To: m.Node, Rebuild: true})
+	why := p.whyCannotRebuild(w, m)
 	last := m.LastMove
 	if last == nil || !last.Move.Rebuild || w.set.Upgrade.Follows(last.At) {
 		return why
@@ -327,16 +335,23 @@ func (p *planner) whyNoRebuild(w *setPlan, m *state.Member) string {
 		}
 	}
 
-	a, r := p.assess(w.set), state.ReplicationOf(w.set)
-	commitsWait := a.Writes.Cause == state.CauseReplicas
-	reliesOnBroken := a.Writes.Accepted == state.WritesYes && r.Protection != state.Async && len(a.Streaming) == 0
-	if reliesOnBroken && slices.ContainsFunc(w.members, r.Broken) {
-		return why
-	}
-	if commitsWait && p.reached(last.At.Add(delay)) {
+	if p.lacksReplica(w) && p.reached(last.At.Add(delay)) {
 		return why
 	}
 	return cmp.Or(limit, why)
+}
+
+// whyCannotRebuild returns why the member's node cannot give it new volumes now, or "".
+func (p *planner) whyCannotRebuild(w *setPlan, m *state.Member) string {
+	_, why := p.moveTarget(w, m, state.Move{To: m.Node, Rebuild: true})
+	return why
+}
+
+// lacksReplica reports whether commits need a replica, and none works. They may still complete, because an inexact copy acknowledges them.
+func (p *planner) lacksReplica(w *setPlan) bool {
+	a := p.assess(w.set)
+	isSynchronous := state.ReplicationOf(w.set).Protection != state.Async
+	return a.Writes.Cause == state.CauseReplicas || (isSynchronous && len(a.Streaming) == 0)
 }
 
 // rebuild gives a member empty volumes on its node, so that it copies the primary again. If whyNoRebuild objects, it adds a wait
@@ -346,6 +361,10 @@ func (p *planner) rebuild(w *setPlan, m *state.Member) {
 		p.wait(w.set, m.Name(), spec.ReasonNeedsRebuild, "cannot reuse its data, and is not rebuilt automatically: %s", why)
 		return
 	}
+	p.beginRebuild(m)
+}
+
+func (p *planner) beginRebuild(m *state.Member) {
 	p.propose(&state.BeginMove{
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal,
 		Operation: p.uid(), To: m.Node, Rebuild: true, Limits: state.MoveLimits{MaxDowntime: rebuildDowntime},

@@ -301,12 +301,12 @@ func TestAnInexactCopyAcknowledgesCommitsUntilAnotherReplicaIsRebuilt(t *testing
 	})
 
 	for _, db := range w.replicas() {
-		db.found.Broken, db.broken, db.inexact = "inexact-copy", true, true
+		db.found.Broken, db.broken, db.inexact = state.BrokenInexactCopy, true, true
 	}
 	if outage := w.watchVerdict(3 * time.Minute); outage > 0 {
 		t.Errorf("commits waited for %s, so the next copy could be inexact again", outage)
 	}
-	if len(w.assess().Streaming) == 0 {
-		t.Errorf("no exact copy has replaced the inexact ones: %s", w.describe())
+	if a := w.assess(); len(a.Streaming) != 2 || !a.Possible() {
+		t.Errorf("exact copies have not replaced both inexact ones: %s", w.describe())
 	}
 }

@@ -29,7 +29,7 @@ const (
 )
 
 // restoresRebuildLimit brings back the limit of one rebuild, even while commits wait.
-var restoresRebuildLimit = []edit{{"supervisor/core/plan/replicate.go", "commitsWait && p.reached(last.At.Add(delay))", "commitsWait && delay < 0"}}
+var restoresRebuildLimit = []edit{{"supervisor/core/plan/replicate.go", "p.lacksReplica(w) && p.reached(last.At.Add(delay))", "p.lacksReplica(w) && delay < 0"}}
 
 // awaitAndWatch is await, and also checks that the status invents no outage. The set's watch looks for the opposite mistake.
 func (a *adminTask) awaitAndWatch(ctx context.Context, limit time.Duration, try func() error) error {
