@@ -98,8 +98,8 @@ var notices = map[string]notice{
 	state.TablesNotice: {
 		reason: "TablesMissing",
 		verb:   verb{"lacks tables that the primary has", "lack tables that the primary has"},
-		message: "a session has created databases or tables without the binary log, as myloader does by default. " +
-			"After a change of primary, applications would not find them. They include",
+		message: "a session has created or replaced databases or tables without the binary log, as myloader does by default. " +
+			"After a change of primary, applications would not find them, or would find their earlier rows. They include",
 		next: "rebuild each of those replicas, one at a time and before the primary changes. Import with the binary log on in the future",
 	},
 	"snapshot-failed": {

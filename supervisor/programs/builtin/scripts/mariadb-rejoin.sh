@@ -14,6 +14,16 @@ on_primary() {
 }
 query_primary() { on_primary mariadb --connect-timeout=3 -NBe "$1"; }
 
+# show_committed gives the end of the last complete commit in the binary log. Unlike information_schema.GLOBAL_STATUS, it needs no
+# lock that a waiting GRANT holds.
+show_committed="SHOW GLOBAL STATUS LIKE 'binlog_snapshot_%'"
+
+# primary_committed prints that end as FILE POSITION.
+primary_committed() { query_primary "$show_committed" | sort | cut -f 2 | paste -s -d ' '; }
+
+# primary_gtids_at FILE POSITION prints the GTIDs at that place of the primary's binary log.
+primary_gtids_at() { query_primary "SELECT BINLOG_GTID_POS($(text "${1##*/}"), $2)"; }
+
 # temporary_bytes prints how much the temporary process has read and written.
 temporary_bytes() { awk '/^(rchar|wchar|read_bytes|write_bytes):/ { n += $2 } END { printf "%.0f\n", n }' "/proc/$temporary/io" 2>/dev/null || true; }
 
@@ -137,9 +147,10 @@ end_backup() {
 read_backup_state() {
   local id=${1##*/} waiting_commit="(SELECT MIN(query_id) FROM information_schema.PROCESSLIST WHERE state LIKE 'Waiting for semi-sync ACK%')"
   query "SELECT IS_USED_LOCK('supd_backup') <=> ${id%.} AS wanted, $waiting_commit AS waiting, @@max_allowed_packet AS packet,
-    CONCAT($(counter BINLOG_SNAPSHOT_FILE), ' ', $(counter BINLOG_SNAPSHOT_POSITION)) AS committed,
     (SELECT MIN(IFNULL(info, '') NOT LIKE 'BACKUP STAGE%') FROM information_schema.PROCESSLIST WHERE state = 'Waiting for backup lock') AS blocks,
-    EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE user = '$admin' AND command = 'Query' AND time >= 5) AS held_up"
+    EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE user = '$admin' AND command = 'Query' AND time >= 5) AS held_up;
+    $show_committed" || return
+  row[committed]="${row[binlog_snapshot_file]} ${row[binlog_snapshot_position]}"
 }
 
 # send_backup PREFIX runs one backup. mariadb-backup normally ends with a lock that waits for all running commits, but those
@@ -155,7 +166,7 @@ send_backup() {
     [ "${row[waiting]}" = "$stall" ] || stall=''
   fi
   committed=${row[committed]}
-  [ -z "$stall" ] || options=(--no-lock --binlog-info=OFF) outcome="stalled $committed"
+  [ -z "$stall" ] || options=(--no-lock --binlog-info=OFF --skip-check-privileges) outcome="stalled $committed" # that check would wait for a GRANT
 
   mkfifo "$1stream"
   MYSQL_PWD=$REPLICATION_PASSWORD "$(system mariadb-backup)" --no-defaults --backup --stream=mbstream "--socket=$socket" "--user=$admin" \
@@ -291,7 +302,7 @@ restore_backup() {
   if [ "$outcome" = complete ]; then
     for info in "$1"/*_binlog_info; do read -r file position _ <"$info"; done # its GTID is outdated after a change of server ID
   fi
-  gtids=$(query_primary "SELECT BINLOG_GTID_POS($(text "${file##*/}"), $position)")
+  gtids=$(primary_gtids_at "$file" "$position")
   has '[-0-9,]*' "$gtids" || die "the primary has purged the binary log $file during the copy. Raise binlog_expire_logs_seconds"
   rm -f "$1"/{xtrabackup,mariadb_backup}_{binlog_,}info
 
@@ -306,13 +317,17 @@ restore_backup() {
   finish TERM
 }
 
-# check_stall DIR marks a backup without the lock that may be ahead of its position. DDL and writes to MyISAM tables take effect before
-# they wait for a replica, and no rollback undoes them, so the copy would apply them again. Such a statement keeps the server from
-# granting the stage BLOCK_DDL until the stall ends. If the stall has ended, the check proves nothing, but a backup with the lock is possible.
+# check_stall DIR marks a backup without the lock that may be ahead of its position. Only InnoDB can roll a waiting statement back. Any
+# other has taken effect before it waits for a replica, so the copy would apply it again. DDL keeps the server from granting the stage
+# BLOCK_DDL until the stall ends. Other statements keep their tables in use, and the tables of the accounts are not InnoDB either.
+# If the stall has ended, the check proves nothing, but a backup with the lock is possible.
 check_stall() {
-  local is_exact=true committed
-  query_primary 'SET lock_wait_timeout = 2; BACKUP STAGE START; BACKUP STAGE BLOCK_DDL' || is_exact=false
-  committed=$(query_primary "SELECT CONCAT($(counter BINLOG_SNAPSHOT_FILE), ' ', $(counter BINLOG_SNAPSHOT_POSITION))")
+  local is_exact=true committed busy
+  local other_engines="SELECT table_schema, table_name FROM information_schema.TABLES WHERE engine <> 'InnoDB'"
+  busy=$(query_primary "SET lock_wait_timeout = 2; BACKUP STAGE START; BACKUP STAGE BLOCK_DDL; BACKUP STAGE END;
+    SHOW OPEN TABLES WHERE In_use AND (\`Database\`, \`Table\`) IN ($other_engines)") || is_exact=false
+  [ -z "$busy" ] || is_exact=false
+  committed=$(primary_committed)
 
   if [ "$committed" != "$file $position" ]; then
     outcome=again
@@ -522,8 +537,9 @@ applies() {
 # never acknowledges a transaction that it already has. It must therefore not apply a commit that is still waiting for a
 # replica. UNTIL ensures that, but also hides a diverged position, so the IO thread first connects alone.
 try_replication() {
-  local committed
-  committed=$(query_primary "SELECT BINLOG_GTID_POS(SUBSTRING_INDEX($(counter BINLOG_SNAPSHOT_FILE), '/', -1), $(counter BINLOG_SNAPSHOT_POSITION))")
+  local place committed
+  place=$(primary_committed)
+  committed=$(primary_gtids_at "${place% *}" "${place##* }")
   query 'RESET SLAVE ALL; SET @position = @@gtid_binlog_pos; SET GLOBAL gtid_slave_pos = @position'
   change_primary
 

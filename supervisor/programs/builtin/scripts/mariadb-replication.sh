@@ -35,13 +35,10 @@ query() {
   $complete
 }
 
-# counter NAME prints the SQL expression for a status variable.
-counter() { echo "(SELECT variable_value FROM information_schema.GLOBAL_STATUS WHERE variable_name = '$1')"; }
-
 # own_accounts prints the statements that create supd's accounts. Dumping a view that calls a function requires EXECUTE.
 # CONNECTION ADMIN lets a replica connect when applications have used up max_connections. A password policy would reject
 # the password after the old account has been dropped, but cannot judge a hash. A replica tests a silent primary with an INSERT, and
-# CREATE allows that grant before the table exists.
+# CREATE allows that grant before the table exists. PROCESS lets a replica find the primary's newest tables.
 own_accounts() {
   local login
   login="'IDENTIFIED BY PASSWORD ''*', UPPER(SHA1(UNHEX(SHA1($(text "$REPLICATION_PASSWORD"))))), ''' $account_options'"
@@ -52,7 +49,7 @@ EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE USER $admin@localhost ', @supd_login
 EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE USER $account@''%'' ', @supd_login);
 SET GLOBAL strict_password_validation = @supd_strict;
 GRANT ALL ON *.* TO $admin@localhost WITH GRANT OPTION;
-GRANT SELECT, SHOW VIEW, EXECUTE, EVENT, TRIGGER, RELOAD, BINLOG MONITOR, CONNECTION ADMIN ON *.* TO $account@'%';
+GRANT SELECT, SHOW VIEW, EXECUTE, EVENT, TRIGGER, RELOAD, PROCESS, BINLOG MONITOR, CONNECTION ADMIN ON *.* TO $account@'%';
 GRANT CREATE, INSERT ON mysql.supd_database TO $account@'%';
 EXECUTE IMMEDIATE IF(@supd_excluding, 'DO 0', 'GRANT REPLICATION SLAVE ON *.* TO $account@''%''');
 SQL

@@ -42,7 +42,7 @@ func (m *member) checkBinlog(ctx context.Context, l link) (written bool, err err
 
 	// The order matters, because replication and users continue between these statements.
 	results, err := m.ask(ctx,
-		counters("binlog_snapshot_file", "binlog_snapshot_position"),
+		counters("binlog_snapshot_%"), // one statement, so that the file and the position match
 		"SELECT @@gtid_slave_pos AS applied",
 		"SELECT @@gtid_binlog_state AS logged",
 		counters("slaves_running", "binlog_snapshot_file"),

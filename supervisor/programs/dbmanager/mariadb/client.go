@@ -18,6 +18,7 @@ import (
 
 	"supd/supervisor/programs/dbmanager/manager"
 	"supd/supervisor/sys/unixsock"
+	"supd/supervisor/sys/xslices"
 )
 
 // adminAccount is the local account with which the commands log in, so they do not depend on root's password.
@@ -42,12 +43,16 @@ type result struct {
 // reply has a result for each statement of a request.
 type reply []result
 
-// columns returns the columns of all results by name, and the first error.
+// columns returns the columns of all results by name, and the first error. Each row of counters counts as a column.
 func (r reply) columns() (all row, err error) {
 	all = row{}
 	for _, result := range r {
 		for _, columns := range result.rows {
-			maps.Copy(all, columns)
+			if counter, isCounter := columns["Variable_name"]; isCounter {
+				all[strings.ToLower(counter)] = columns["Value"]
+			} else {
+				maps.Copy(all, columns)
+			}
 		}
 		err = cmp.Or(err, result.err)
 	}
@@ -278,13 +283,10 @@ func (m *member) printColumns(ctx context.Context) error {
 	return err
 }
 
-// counters returns a query for status variables, whose columns have their names in lowercase. One query for several is as costly
-// as a query for one.
-func counters(names ...string) string {
-	var columns []string
-	for _, name := range names {
-		columns = append(columns, fmt.Sprintf("MAX(IF(variable_name = '%s', variable_value, NULL)) AS %s", strings.ToUpper(name), name))
-	}
-	return "SELECT " + strings.Join(columns, ", ") + " FROM information_schema.GLOBAL_STATUS WHERE variable_name IN ('" +
-		strings.ToUpper(strings.Join(names, "', '")) + "')"
+// counters returns a query for the status variables that match the patterns. reply.columns has their names in lowercase.
+//
+// A GRANT that waits for a replica keeps the lock on the privileges, which the variable Acl_column_grants needs. Only LIKE lets the
+// server skip that variable. A query of information_schema.GLOBAL_STATUS would wait too, and supd could not repair the replica.
+func counters(patterns ...string) string {
+	return strings.Join(xslices.Map(patterns, func(pattern string) string { return "SHOW GLOBAL STATUS LIKE " + literal(pattern) }), "; ")
 }

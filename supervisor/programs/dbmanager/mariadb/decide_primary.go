@@ -30,6 +30,9 @@ const (
 	blockedAfter = 4900 * time.Millisecond
 )
 
+// deadlockAfter is longer than the scripts and the manager wait for any lock that they can do without.
+const deadlockAfter = 20 * time.Second
+
 // dump is a connection through which a client replicates.
 type dump struct {
 	id, host string
@@ -44,10 +47,21 @@ type sessions struct {
 	// waitingCommit is the query ID of the commit that waits for a replica, or "". Later commits queue behind that one.
 	waitingCommit           string
 	awaitsLock, awaitsSpace bool
+	// copyIsBlocked means that a session of the accounts that copy the primary has waited for a lock for deadlockAfter.
+	copyIsBlocked bool
+}
+
+// hasLongWaitedForLock takes a row of the process list.
+func hasLongWaitedForLock(session row) bool {
+	isLock := strings.HasSuffix(session["state"], " lock") || strings.HasSuffix(session["state"], " flush")
+	return isLock && time.Duration(session.number("time"))*time.Second >= deadlockAfter
 }
 
 func parseSessions(rows []row, admitted []string) (s sessions) {
 	for _, session := range rows {
+		mayBeCopy := session["user"] == adminAccount || session["user"] == manager.Account
+		s.copyIsBlocked = s.copyIsBlocked || (mayBeCopy && hasLongWaitedForLock(session))
+
 		switch state := session["state"]; {
 		case session["command"] == dumpCommand:
 			d := dump{id: session["id"], host: session["host"], isAdmitted: slices.Contains(admitted, session["user"])}

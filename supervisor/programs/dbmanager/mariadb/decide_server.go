@@ -26,6 +26,7 @@ const (
 	lockWaitTimeout        = 1205
 	cannotReadLog          = 1220
 	userLimitReached       = 1226
+	lacksPrivilege         = 1227
 	divergedOrPurged       = 1236
 	unknownCollation       = 1273
 	unknownEngine          = 1286

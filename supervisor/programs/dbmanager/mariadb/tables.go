@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,7 +16,8 @@ import (
 )
 
 // A session with sql_log_bin = 0 changes the primary without advancing its position, and myloader does that by default. Each replica
-// therefore compares the names of its databases and tables with the primary's.
+// therefore compares the names of its databases and tables with the primary's. tables_replaced.go finds tables that such a session has
+// dropped and created again.
 
 const (
 	noticeTables = "tables-missing"
@@ -111,8 +113,11 @@ func (m *member) compareTables(ctx context.Context, l link) (result comparison) 
 	primary, replica := servers[0], servers[1]
 
 	began := boottime.Now()
-	suspects, err := findSuspects(primary, replica)
+	absent, absentErr := findAbsent(primary, replica)
+	replaced, replacedErr := m.findReplaced(primary, replica)
 	result.cost = boottime.Now() - began
+
+	suspects, err := slices.Concat(absent, replaced), errors.Join(absentErr, replacedErr)
 	if err == nil && len(suspects) > 0 {
 		result.missing, err = confirmMissing(ctx, primary, replica, suspects)
 	}
@@ -120,9 +125,9 @@ func (m *member) compareTables(ctx context.Context, l link) (result comparison) 
 	return result
 }
 
-// findSuspects returns some objects that only the primary lists. It keeps hashes of the names, because the manager shares the
+// findAbsent returns some objects that only the primary lists. It keeps hashes of the names, because the manager shares the
 // member's memory.
-func findSuspects(primary, replica *connection) (suspects []object, err error) {
+func findAbsent(primary, replica *connection) (suspects []object, err error) {
 	seed, own := maphash.MakeSeed(), map[uint64]bool{}
 	if err := replica.each(namesQuery, func(r row) { own[maphash.Comparable(seed, objectOf(r))] = true }); err != nil {
 		return nil, err
@@ -136,7 +141,7 @@ func findSuspects(primary, replica *connection) (suspects []object, err error) {
 }
 
 // confirmMissing rules out lag and DDL. An object is missing if the primary has had it, unchanged, from before one of its positions
-// until after the replica has applied that position and still lacks the object.
+// until after the replica has applied that position and still lacks the object, or has only its predecessor.
 func confirmMissing(ctx context.Context, primary, replica *connection, suspects []object) (missing []string, err error) {
 	before, err := readStamps(primary, suspects)
 	if err != nil {
@@ -160,30 +165,45 @@ func confirmMissing(ctx context.Context, primary, replica *connection, suspects 
 	own, ownErr := readStamps(replica, suspects)
 	after, afterErr := readStamps(primary, suspects)
 	for _, o := range suspects {
-		if _, has := own[o]; !has && before[o] != "" && before[o] == after[o] {
+		ours, has := own[o]
+		isUnchanged := before[o].version != "" && before[o].version == after[o].version
+		if isUnchanged && (!has || ours.predates(after[o])) {
 			missing = append(missing, o.String())
 		}
 	}
 	return missing, errors.Join(ownErr, afterErr)
 }
 
-// readStamps returns a value for each object that exists, which changes if the object is created again. The value is "" while a
-// statement such as CREATE TABLE ... SELECT has the table to itself, and may not have been logged yet.
-func readStamps(server *connection, objects []object) (map[object]string, error) {
+// stamp describes an object on one server.
+type stamp struct {
+	// version changes if the object is created again. It is "" while a statement such as CREATE TABLE ... SELECT has the table to itself,
+	// and may not have been logged yet.
+	version string
+	// created is the Unix time at which a table was created or last altered, and age is the number of seconds since then. Both are 0 if
+	// that time is unknown.
+	created, age int64
+}
+
+// readStamps returns a stamp for each object that exists.
+func readStamps(server *connection, objects []object) (map[object]stamp, error) {
 	// Only InnoDB renews create_time in a rename, and databases and views have none, so the server's counters stand in.
-	const removals = `SELECT SUM(variable_value) INTO @removals FROM information_schema.GLOBAL_STATUS
+	// Local time would be ambiguous at the end of daylight saving time.
+	const prepare = `SET time_zone = '+00:00'; SELECT SUM(variable_value) INTO @removals FROM information_schema.GLOBAL_STATUS
   WHERE variable_name IN ('COM_DROP_DB', 'COM_DROP_VIEW', 'COM_RENAME_TABLE')`
 
 	queries := xslices.Map(objects, func(o object) string {
 		if o.name == "" {
-			return "SELECT schema_name AS db, '' AS name, @removals AS stamp FROM information_schema.SCHEMATA WHERE schema_name = " + literal(o.db)
+			return "SELECT schema_name AS db, '' AS name, @removals AS version FROM information_schema.SCHEMATA WHERE schema_name = " + literal(o.db)
 		}
 		return fmt.Sprintf(`SELECT table_schema AS db, table_name AS name,
-  CASE WHEN engine = 'InnoDB' THEN create_time WHEN table_type = 'VIEW' THEN @removals ELSE CONCAT(create_time, @removals) END AS stamp
+  CASE WHEN engine = 'InnoDB' THEN create_time WHEN table_type = 'VIEW' THEN @removals ELSE CONCAT(create_time, @removals) END AS version,
+  UNIX_TIMESTAMP(create_time) AS created, TIMESTAMPDIFF(SECOND, create_time, NOW()) AS age
   FROM information_schema.TABLES WHERE table_schema = %s AND table_name = %s`, literal(o.db), literal(o.name))
 	})
 
-	stamps := map[object]string{}
-	err := server.each(removals+"; "+strings.Join(queries, "; "), func(r row) { stamps[objectOf(r)] = r["stamp"] })
+	stamps := map[object]stamp{}
+	err := server.each(strings.Join(append([]string{prepare}, queries...), "; "), func(r row) {
+		stamps[objectOf(r)] = stamp{version: r["version"], created: r.number("created"), age: r.number("age")}
+	})
 	return stamps, err
 }

@@ -43,6 +43,17 @@ late=0
 adds_table_and_names() { as_root 0 "CREATE TABLE late$((++late)) (n int); DO SLEEP(1)" && prints "$1" missing 1; }
 eventually adds_table_and_names 'shop, shop.log, shop.v'
 
+step "a table that was replaced without the binary log is named, also after a restart of the replica"
+as_root 0 "SET sql_log_bin = 0; DROP DATABASE shop; SET sql_log_bin = 1;
+  CREATE TABLE \`re-hearsed é\` (n int) PARTITION BY HASH (n) PARTITIONS 2; CREATE TABLE altered (t text, FULLTEXT (t))"
+has_aged() { prints 1 as_root 1 "SELECT create_time < NOW() - INTERVAL 13 SECOND FROM information_schema.TABLES WHERE table_name = 'altered'"; }
+eventually has_aged
+as_root 0 "ALTER TABLE altered ADD n int, FORCE; SET sql_log_bin = 0; DROP TABLE \`re-hearsed é\`; CREATE TABLE \`re-hearsed é\` (n int) PARTITION BY HASH (n) PARTITIONS 2"
+eventually prints 'app.re-hearsed é' missing 1
+stop 1
+join 1
+eventually names_only 'app.re-hearsed é'
+
 step "a change of primary withdraws the warnings immediately"
 join 2
 as_root 0 'SET sql_log_bin = 0; CREATE TABLE unlogged (n int)'

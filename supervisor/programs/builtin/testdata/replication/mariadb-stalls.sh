@@ -1,0 +1,57 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # harness.sh shares its variables
+# Whatever statement waits for a replica, a copy can be made, and is not trusted if it already has the statement's effect.
+
+# stall SQL removes the only replica's data, and runs a statement that then waits.
+stall() {
+  crash 1
+  rm -r 1/var/lib/mysql
+  limit=600 as_root 0 "$1" &
+  waiter=$!
+  eventually prints 1 as_root 0 "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE state LIKE 'Waiting for semi-sync ACK%'"
+}
+
+# copies_inexactly expects a new replica to complete the waiting statement.
+copies_inexactly() {
+  prepare 1
+  quietly 1 rejoin
+  launch 1
+  eventually run 1 follow
+  reports 1 broken=inexact-copy
+  wait $waiter
+}
+
+start_set
+as_root 0 'CREATE TABLE visits (n int) ENGINE = Aria'
+protect 1
+
+step "a waiting GRANT blocks neither the primary's status nor the copy"
+stall 'GRANT SELECT ON app.visits TO app'
+step_limit=60 eventually reports 0 blocked=replicas
+copies_inexactly
+
+step "a waiting write to an Aria table makes the copy inexact"
+stall 'INSERT INTO visits VALUES (1)'
+copies_inexactly
+
+step "a statement whose lock blocks the copy ends with a restart of the primary, and no client learns of a commit"
+stall 'CREATE PROCEDURE nothing() DO 0'
+limit=600 insert 0 999 &
+follower=$!
+prepare 1
+quietly 1 rejoin &
+copy=$!
+has_shut_down() { ! run 0 status || exited "${pids[0]}"; }
+step_limit=90 eventually has_shut_down
+wait "${pids[0]}"
+fails wait $waiter
+fails wait $follower
+fails wait $copy
+
+launch 0
+promote 0
+join 1
+lacks 1 broken
+as_root 0 'DELETE FROM t WHERE n = 999'
+write
+complete 1
+prints 1 as_root 1 'SELECT COUNT(*) FROM visits'
