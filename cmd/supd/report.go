@@ -45,7 +45,8 @@ func (a *app) reportCommand() *cobra.Command {
 		Long: `Write supd-report-TIME.tar.gz into the current directory, and print its name. It has this host's
 versions, database packages, mounts, configuration and checks, the cluster's status and events,
 the journals of supd's units, and the daemon's goroutines. Its definitions lack their commands,
-files, variables and settings. It has no secrets or logs of members. Run it as root.
+files, variables, settings and access rules. It has no secrets or logs of members, but it has
+names, labels, paths and error messages, so read it before you publish it. Run it as root.
 
 The command takes at most 30 seconds, and needs neither a quorum nor a running daemon. It lists
 what it could not collect, also in the archive's missing.txt.

@@ -151,15 +151,15 @@ func setStatuses(api *client.Client, ctx context.Context) (map[string]any, error
 var (
 	textLine   = regexp.MustCompile(`.+`)
 	jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
-	// credentials matches tokens, and the login in a URL. The groups are kept.
-	credentials = regexp.MustCompile(`supd-(?:join|auth)-v\d[^\s"]*|(://)[^\s/"]+(@)`)
+	// credentials matches tokens, the login in a URL or a share, and options like those in the source of an rclone mount. The groups are kept.
+	credentials = regexp.MustCompile(`supd-(?:join|auth)-v\d[^\s"]*|(//)[^\s/"]+(@)|(?i)((?:key|pass|password|secret|token)=)[^\s,"]+`)
 	urlQuery    = regexp.MustCompile(`(://[^\s?"]+\?)[^\s"]+`)
 )
 
 // shareable removes the output of users' programs from a message, and any credentials that a user has typed into it.
 // The node that wrote the message has already hidden its members' secrets and variables.
 func shareable(message string) string {
-	message = credentials.ReplaceAllString(alert.OwnWords(message), "${1}(hidden)${2}")
+	message = credentials.ReplaceAllString(alert.OwnWords(message), "${1}${3}(hidden)${2}")
 	message = configs.WithoutParserError(message)
 	return urlQuery.ReplaceAllString(message, "${1}(hidden)")
 }

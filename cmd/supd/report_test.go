@@ -36,6 +36,8 @@ func TestShareable(t *testing.T) {
 		"cannot reach https://10.0.0.5:7950/readyz":    "cannot reach https://10.0.0.5:7950/readyz",
 		`reason="supd-auth-v1.ab.cd.ef" index=4`:       `reason="(hidden)" index=4`,
 		"GET https://app:p@ss@db/file?key=word failed": "GET https://(hidden)@db/file?(hidden) failed",
+		"/mnt //app:word@nas/share cifs":               "/mnt //(hidden)@nas/share cifs",
+		":s3,secret_access_key=word,region=eu:b":       ":s3,secret_access_key=(hidden),region=eu:b",
 		"the hook failed" + spec.QuoteOutput("a\nrow"): "the hook failed (supctl status shows its output)",
 	} {
 		if got := shareable(message); got != want {
