@@ -48,8 +48,10 @@ func SecretChangedWarnings(before, after *state.View, ns, name string) []string 
 	}
 
 	var warnings []string
-	needsRestart := func(set string) bool {
-		return before.Set(ns, set).Stopped == nil && !changesReplicationPassword(before, after, ns, set)
+	needsRestart := func(setName string) bool {
+		set := before.Set(ns, setName)
+		restartsItself := spec.RestartsOn(set.Meta.Annotations, spec.ChangedSecrets)
+		return set.Stopped == nil && !restartsItself && !changesReplicationPassword(before, after, ns, setName)
 	}
 	if running := xslices.Filter(sets, needsRestart); len(running) > 0 {
 		commands := xslices.Map(running, func(set string) string { return spec.WithNamespace("supctl restart "+set, ns) })
