@@ -31,7 +31,7 @@ func (m *unitMove) checkImport(ctx context.Context) (err error) {
 	}
 
 	checks := []func(context.Context) error{
-		m.checkMembers, m.checkUnclaimed, m.checkVolumeNames, m.checkUnit, m.CheckOrder,
+		m.checkMembers, m.checkNoOtherMove, m.checkVolumeNames, m.checkUnit, m.CheckOrder,
 		m.checkAccounts, m.checkSecrets, m.checkPlan, m.checkPin, m.checkDirs,
 	}
 	if m.IsResident { // the member and its data stay as they are

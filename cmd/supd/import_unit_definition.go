@@ -148,7 +148,7 @@ func convertLike(set *spec.StatefulSet, text string, options unit.Options) unit.
 func (m *unitMove) compare(ctx context.Context, converted *spec.StatefulSet) error {
 	own, ownErr := describeProcesses(converted)
 	defined, definedErr := describeProcesses(m.set)
-	claims, err := m.otherClaims(ctx)
+	labels, err := m.otherLabels(ctx)
 	if err := errors.Join(ownErr, definedErr, err); err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (m *unitMove) compare(ctx context.Context, converted *spec.StatefulSet) err
 	case difference == "":
 	case m.flags.file != "", m.Replaces: // the digest of a replaced host's unit is lost with its node
 		fmt.Fprintf(m.stderr, "warning: the member will follow the definition, which differs from the unit:\n%s", difference)
-	case !slices.ContainsFunc(claims, func(c importLabel) bool { return c.digest == m.Digest }):
+	case !slices.ContainsFunc(labels, func(l importLabel) bool { return l.digest == m.Digest }):
 		return fmt.Errorf("this host's unit differs from the set's definition:\n%sMake the units equal, and keep each host's own values in an EnvironmentFile. "+
 			"If that changes the first host's unit, convert it again and apply the result", difference)
 	}

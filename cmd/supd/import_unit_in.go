@@ -80,15 +80,15 @@ func printImportLimits(out io.Writer, r *takeover.Record) {
 
 // importSteps blocks the unit before its data leaves, and creates the member after the data has arrived.
 func (m *unitMove) importSteps() []step {
-	claim := step{"Label node " + m.node + " as the host of " + m.Member(), m.claim}
+	label := step{"Label node " + m.node + " as the host of " + m.Member(), m.addLabel}
 	finish := []step{m.controlStep(), {"Wait until " + m.Service() + " is active", m.Start}}
 	steps := m.blockSteps()
 	if m.IsResident {
-		return slices.Concat(steps, []step{{"Mount the volumes at the old paths", m.coverOldPaths}, claim}, finish)
+		return slices.Concat(steps, []step{{"Mount the volumes at the old paths", m.coverOldPaths}, label}, finish)
 	}
 
 	if !m.Replaces {
-		steps = append([]step{claim}, steps...)
+		steps = append([]step{label}, steps...)
 	}
 	if m.DynamicID != "" {
 		steps = append(steps, step{"Give the service's files to user " + m.DynamicID, func(context.Context) error { return m.ReplaceDynamicUser() }})
@@ -102,7 +102,7 @@ func (m *unitMove) importSteps() []step {
 	}
 	start := step{"Start " + m.Member(), m.addMember}
 	if m.Replaces { // with an earlier label, the member would start on empty volumes
-		start = claim
+		start = label
 	}
 
 	await := step{"Wait until " + m.Member() + " is available", m.awaitAvailable}

@@ -87,7 +87,7 @@ func (m *unitMove) undoSteps(accepted []string) (steps []step) {
 	if len(m.Dirs) > 0 {
 		steps = append(steps, step{"Release the emptied volumes", m.releaseVolumes})
 	}
-	return append(steps, step{"Remove the label of node " + m.node, m.unclaim})
+	return append(steps, step{"Remove the label of node " + m.node, m.removeLabel})
 }
 
 // checkUndo verifies that the undo can finish, before it stops the member. It returns the result of mayBeUnhealthy.

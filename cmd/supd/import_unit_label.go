@@ -18,41 +18,41 @@ type importLabel struct {
 
 func (m *unitMove) label() string { return spec.UnitNodeLabel(m.Namespace, m.Set) }
 
-// otherClaims returns the claims of the other nodes.
-func (m *unitMove) otherClaims(ctx context.Context) (claims []importLabel, _ error) {
+// otherLabels returns the labels of the other nodes.
+func (m *unitMove) otherLabels(ctx context.Context) (labels []importLabel, _ error) {
 	nodes, err := listAll[spec.Node](ctx, m, client.Nodes)
 	for _, n := range nodes {
-		if ordinal, digest, isClaim := spec.SplitImportClaim(n.Spec.Labels[m.label()]); isClaim && n.Metadata.Name != m.node {
-			claims = append(claims, importLabel{n.Metadata.Name, ordinal, digest})
+		if ordinal, digest, isImport := spec.SplitImportClaim(n.Spec.Labels[m.label()]); isImport && n.Metadata.Name != m.node {
+			labels = append(labels, importLabel{n.Metadata.Name, ordinal, digest})
 		}
 	}
-	return claims, err
+	return labels, err
 }
 
-// claim writes the label before it reads the others. Of two hosts that import one member, at most one stops its unit.
-func (m *unitMove) claim(ctx context.Context) error {
+// addLabel writes the label before it reads the others. Of two hosts that import one member, at most one stops its unit.
+func (m *unitMove) addLabel(ctx context.Context) error {
 	labels := client.Labels{Set: map[string]string{m.label(): strconv.Itoa(m.Ordinal) + "." + m.Digest}}
 	if _, err := m.api.LabelNode(ctx, m.node, labels, client.WriteOptions{}); err != nil || m.Offered {
 		return err
 	}
-	return m.checkUnclaimed(ctx)
+	return m.checkNoOtherMove(ctx)
 }
 
-func (m *unitMove) unclaim(ctx context.Context) error {
+func (m *unitMove) removeLabel(ctx context.Context) error {
 	_, err := m.api.LabelNode(ctx, m.node, client.Labels{Remove: []string{m.label()}}, client.WriteOptions{})
 	return err
 }
 
-// checkUnclaimed refuses while another host's server may be down for a move of this member or a higher one.
-func (m *unitMove) checkUnclaimed(ctx context.Context) error {
+// checkNoOtherMove refuses while another host's server may be down for a move of this member or a higher one.
+func (m *unitMove) checkNoOtherMove(ctx context.Context) error {
 	if m.Replaces { // the higher members have been imported
 		return nil
 	}
-	claims, err := m.otherClaims(ctx)
-	for _, c := range claims {
-		if c.ordinal >= m.Ordinal {
+	labels, err := m.otherLabels(ctx)
+	for _, other := range labels {
+		if other.ordinal >= m.Ordinal {
 			return fmt.Errorf("node %s has not finished moving %s in or out. Finish or undo the import there. If that host is gone, run: supctl node label %[1]s %[3]s-",
-				c.node, spec.MemberName(m.Set, c.ordinal), m.label())
+				other.node, spec.MemberName(m.Set, other.ordinal), m.label())
 		}
 	}
 	return err
@@ -67,7 +67,7 @@ func (m *unitMove) checkLeavesFirst(ctx context.Context) error {
 		return fmt.Errorf("members move out from the highest ordinal, which is %s. Undo the import on its host, or scale the set down if it was not imported",
 			spec.MemberName(m.Set, highest))
 	}
-	return m.checkUnclaimed(ctx)
+	return m.checkNoOtherMove(ctx)
 }
 
 func firstOrdinal(set *spec.StatefulSet) int {
