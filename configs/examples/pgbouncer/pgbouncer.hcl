@@ -33,9 +33,11 @@ statefulset "pgbouncer" {
         unix_socket_dir =
         auth_type = scram-sha-256
         auth_file = ${volume.run}/users
-        pool_mode = transaction
         max_client_conn = 900
-        default_pool_size = 20
+        default_pool_size = 40
+
+        ; Only this mode is safe with every driver. Read the README before you choose "transaction".
+        pool_mode = session
 
         ; Drivers such as JDBC and lib/pq send this parameter, and PgBouncer refuses those that it does not track.
         ignore_startup_parameters = extra_float_digits
@@ -58,7 +60,10 @@ statefulset "pgbouncer" {
       tcp { port = "postgres" }
     }
     hook "on_certificate" { signal = "SIGHUP" }
-    stop { signal = "SIGINT" } # lets open transactions finish
+    stop {
+      signal  = "SIGINT" # lets short sessions finish
+      timeout = "5s"
+    }
   }
 }
 

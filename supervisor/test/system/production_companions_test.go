@@ -41,6 +41,7 @@ func TestSoakPoolerAndExporter(t *testing.T) {
 			h.startProductionPostgres("10.77.0.0/24")
 			connect := h.startPoolerAndExporter()
 			h.connectWithLibPQ()
+			h.checkSessionsAreSeparate(connect)
 			t.Run("JDBC", func(t *testing.T) { (&manualHosts{t: t, lab: h.lab}).connectWithJDBC() })
 			h.failOverBehindPooler(connect)
 			h.changePasswordBehindPooler(connect)
@@ -96,6 +97,14 @@ func (h *manualHosts) connectWithLibPQ() {
 	h.must(1, "systemctl stop libpq-client")
 }
 
+// checkSessionsAreSeparate fails if a client inherits another's state, with which lib/pq would run that client's statement. Of three
+// sessions, two use the same PgBouncer.
+func (h *manualHosts) checkSessionsAreSeparate(connect string) {
+	for range 3 {
+		h.must(1, h.replace(connect, "SELECT version()", "PREPARE mine AS SELECT 1"))
+	}
+}
+
 // connectWithJDBC uses Debian 12's driver, because newer ones no longer send extra_float_digits when they connect.
 // This machine's Java runs the client in the first host's network.
 func (h *manualHosts) connectWithJDBC() {
@@ -149,4 +158,7 @@ func (h *manualHosts) changePasswordBehindPooler(connect string) {
 		h.must(1, fmt.Sprintf(login, "old-password", member)+" 2>&1 | grep 'authentication failed'")
 	}
 	h.until(1, connect)
+
+	h.must(1, h.commands(poolerPage, "Change the password", 1)[0])
+	h.until(1, fmt.Sprintf(login, "app-password", "pgbouncer-0"))
 }
