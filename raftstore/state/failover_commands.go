@@ -217,7 +217,7 @@ func (c *Promote) apply(t *tx) *spec.Error {
 	// The status warns only of tables that the present primary has, so it says nothing about these after the promotion.
 	if tables := old.Notices().Detail(TablesNotice); tables != "" && c.Ordinal != r.Last && t.Supports(LeftTables) {
 		t.warn(c.Namespace, "statefulset/"+c.Set, "TablesLeftBehind",
-			"member %s lacks tables of the former primary (%s). To get them back, run: supctl switchover %s --to %s",
+			"member %s lacks tables of the former primary (%s). Switch back, and then rebuild the other members: supctl switchover %s --to %s",
 			old.Name(), tables, spec.WithNamespace(c.Set, c.Namespace), r.name(r.Last))
 	}
 

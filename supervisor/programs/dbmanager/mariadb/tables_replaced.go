@@ -3,7 +3,7 @@ package mariadb
 import (
 	"fmt"
 	"path/filepath"
-	"strings"
+	"slices"
 
 	"supd/supervisor/programs/dbmanager/manager"
 	"supd/supervisor/sys/xslices"
@@ -38,35 +38,63 @@ func (m *member) findReplaced(primary, replica *connection) ([]object, error) {
 		return nil, err
 	}
 
-	since, err := m.comparedSince(primary)
-	if err != nil {
-		return nil, err
-	}
 	own, err := readStamps(replica, newest)
 	if err != nil {
 		return nil, err
 	}
 	theirs, err := readStamps(primary, newest)
-	return xslices.Filter(newest, func(o object) bool { return theirs[o].created >= since && own[o].predates(theirs[o]) }), err
-}
-
-// comparedSince returns the time, by the primary's clock, at which this replica has first compared itself with that primary. Older
-// tables prove nothing, because the primary may have copied or applied them as a replica, later than this member. The time is in the
-// data directory, so that a warning survives a restart of the replica. A member has a new server ID at each start by supd.
-func (m *member) comparedSince(primary *connection) (int64, error) {
+	if err != nil {
+		return nil, err
+	}
 	var server row
 	if err := primary.each("SELECT @@server_id AS id, UNIX_TIMESTAMP() AS now", func(r row) { server = r }); err != nil {
-		return 0, err
-	}
-	data, err := m.DataDir()
-	if err != nil {
-		return 0, err
+		return nil, err
 	}
 
-	file := filepath.Join(data, ".supd-compared-since")
-	saved, err := manager.ReadText(file)
-	if since, isSame := strings.CutPrefix(saved, server["id"]+" "); err != nil || isSame {
-		return number(since), err
+	var replaced []object
+	err = m.updateTableHistory(func(history *tableHistory) {
+		history.follow(server["id"], server.number("now"))
+		replaced = xslices.Filter(newest, func(o object) bool { return own[o].predates(theirs[o]) && history.admit(theirs[o].created) })
+	})
+	return replaced, err
+}
+
+// tableHistory tells which of the primary's tables it has created as the primary. Any other table proves nothing, because that member may
+// have copied or applied it as a replica, later than this one. All times are Unix times of the primary's clock.
+type tableHistory struct {
+	// ServerID identifies the primary, and changes at each start by supd. Since is the time of the first comparison with it.
+	ServerID string `json:"serverId"`
+	Since    int64  `json:"since"`
+	// Suspects has the creation times of the latest suspects, so that they count again when their member gets the role back.
+	Suspects []int64 `json:"suspects"`
+}
+
+func (h *tableHistory) follow(serverID string, now int64) {
+	if h.ServerID != serverID {
+		h.ServerID, h.Since = serverID, now
 	}
-	return server.number("now"), manager.WriteText(file, server["id"]+" "+server["now"])
+}
+
+// admit reports whether a table with that creation time can be a suspect, and remembers it if so.
+func (h *tableHistory) admit(created int64) bool {
+	if created >= h.Since {
+		h.Suspects = xslices.AppendNew(h.Suspects, created)
+		h.Suspects = h.Suspects[max(0, len(h.Suspects)-mostSuspects):]
+	}
+	return slices.Contains(h.Suspects, created)
+}
+
+// updateTableHistory keeps the history in the data directory, so that a warning survives a restart of the replica.
+func (m *member) updateTableHistory(update func(*tableHistory)) error {
+	data, err := m.DataDir()
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(data, ".supd-table-history")
+	var history tableHistory
+	if err := manager.ReadJSON(file, &history); err != nil {
+		return err
+	}
+	update(&history)
+	return manager.WriteJSON(file, history)
 }

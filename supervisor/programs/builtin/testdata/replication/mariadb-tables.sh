@@ -67,4 +67,14 @@ promote 1
 prints '' missing 1
 follow 2
 prints '' missing 2
+
+step "the warning about a replaced table returns with the former primary"
+stop 0
+join 0
+run 0 detach
+stop 1
+promote 0
+join 1
+names_replaced() { missing 1 | grep -F 'app.re-hearsed é'; }
+eventually names_replaced
 [ ! -e failures ] || fail "there was a false alarm"
