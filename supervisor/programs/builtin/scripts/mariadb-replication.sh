@@ -191,7 +191,8 @@ before_server() {
   more+=(--init-rpl-role=MASTER --rpl-semi-sync-slave-enabled=0 --skip-slave-start --read-only --rpl-semi-sync-master-enabled=0)
   if has_role primary; then
     wait=$(<"$run/synchronous")
-    more+=(--read-only=0 "--rpl-semi-sync-master-enabled=$wait")
+    more+=("--rpl-semi-sync-master-enabled=$wait")
+    [ -e "$run/deadlocked" ] || more+=(--read-only=0) # see deadlockedFile in supd-db
   elif has_role replica; then
     more+=(--skip-slave-start=0 --rpl-semi-sync-slave-enabled=1)
   fi

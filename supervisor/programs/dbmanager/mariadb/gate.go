@@ -64,6 +64,7 @@ func (m *member) checkGate(ctx context.Context) (active sessions, members replic
 }
 
 func (m *member) adjustGate(ctx context.Context, active sessions, members replicaCount) error {
+	m.adoptReadOnlyStart()
 	waits, err := m.waitsForReplicas()
 	if err != nil {
 		return err
@@ -163,5 +164,5 @@ func (m *member) openGate(ctx context.Context) error {
 		return err
 	}
 	m.server.Gate = writeGateState{}
-	return nil
+	return manager.Remove(m.Path(deadlockedFile))
 }

@@ -133,10 +133,14 @@ func (m *member) acceptWrites(ctx context.Context, role manager.Role) error {
 		return err
 	}
 
-	for _, setting := range []string{"rpl_semi_sync_master_enabled = " + wait, "read_only = 0"} { // the second only after the first
-		if err := m.run(ctx, "SET GLOBAL "+setting); err != nil {
-			return err
-		}
+	if err := m.run(ctx, "SET GLOBAL rpl_semi_sync_master_enabled = "+wait); err != nil {
+		return err
+	}
+	if m.Synchronous() && m.followsDeadlock() { // the gate opens when a replica has its copy
+		return nil
+	}
+	if err := m.run(ctx, "SET GLOBAL read_only = 0"); err != nil {
+		return err
 	}
 	m.Tolerate(m.releaseScheduler(ctx), "the scheduled events do not run")
 	return m.openGate(ctx)

@@ -45,7 +45,8 @@ func (m *member) describePrimary(ctx context.Context, variables row) (manager.Re
 	}
 	m.keepAhead(ctx, position(gtids))
 
-	seen := primaryFacts{position: position(gtids), readOnly: refusesWrites(variables) && !m.server.Gate.ReadOnly}
+	supdRefusesWrites := m.server.Gate.ReadOnly || m.followsDeadlock()
+	seen := primaryFacts{position: position(gtids), readOnly: refusesWrites(variables) && !supdRefusesWrites}
 	if seen.waits, err = m.waitsForReplicas(); err != nil {
 		return nil, err
 	}
@@ -56,7 +57,7 @@ func (m *member) describePrimary(ctx context.Context, variables row) (manager.Re
 	if seen.replicas, err = m.helpCommits(ctx, active.waitingCommit, members.streaming); err != nil {
 		return nil, err
 	}
-	if err := m.endDeadlock(ctx, active, members); err != nil {
+	if err := m.endDeadlock(active, members); err != nil {
 		return nil, err
 	}
 	lacksMember := members.streaming < len(strings.Fields(m.Env.Get("SUP_MEMBER_ORDINALS")))-1
@@ -172,19 +173,6 @@ func (m *member) helpCommits(ctx context.Context, waitingCommit string, replicas
 		return 0, nil
 	}
 	return replicas, nil
-}
-
-// endDeadlock shuts the server down if a commit waits for a replica, and the copy for that replica waits for a lock. supd then starts it
-// again. A waiting statement keeps its locks, such as that of CREATE PROCEDURE on mysql.proc, so neither wait would ever end.
-//
-// KILL is no alternative. If it ends the wait of a group commit's leader, the other commits of that group succeed without any replica.
-func (m *member) endDeadlock(ctx context.Context, active sessions, members replicaCount) error {
-	isDeadlocked := active.copyIsBlocked && members.streaming == 0 && m.server.WaitingCommit.Lasted(active.waitingCommit, boottime.Now(), deadlockAfter)
-	if !isDeadlocked {
-		return nil
-	}
-	m.Say("restarting the server, because commits wait for a replica, and a lock blocks the copy for that replica. The waiting statements fail")
-	return m.run(ctx, "SHUTDOWN")
 }
 
 // makeRoom raises max_connections on a full primary, for a member that does not stream, and for an administrator.

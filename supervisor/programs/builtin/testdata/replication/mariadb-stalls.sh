@@ -40,17 +40,23 @@ follower=$!
 prepare 1
 quietly 1 rejoin &
 copy=$!
-has_shut_down() { ! run 0 status || exited "${pids[0]}"; }
-step_limit=90 eventually has_shut_down
-wait "${pids[0]}"
+has_exited() { run 0 status || true; exited "${pids[0]}"; }
+step_limit=90 eventually has_exited
+fails wait "${pids[0]}"
 fails wait $waiter
 fails wait $follower
 fails wait $copy
 
+step "a client cannot take that lock again until the copy is complete"
+retry_is_refused() { { client 0 'CREATE OR REPLACE PROCEDURE nothing() DO 0' 2>&1 || true; } | grep read-only; }
 launch 0
+limit=10 retry_is_refused
 promote 0
+reports 0 blocked=replicas
+limit=10 retry_is_refused
 join 1
 lacks 1 broken
+eventually lacks 0 blocked
 as_root 0 'DELETE FROM t WHERE n = 999'
 write
 complete 1
