@@ -39,6 +39,10 @@ func (a *app) convertUnit(sources []definition.Source, o unit.Options) error {
 		return err
 	}
 
+	if result.IsImported {
+		a.notef("The service is already imported. To see how this definition differs from its set's, run: supctl plan -f FILE")
+		return nil
+	}
 	a.notef("Applying this definition would start an empty member beside the service. "+
 		"To move the service in with its data, run as root: supd import --unit %s -f FILE", spec.ShellWord(result.Unit))
 	return nil

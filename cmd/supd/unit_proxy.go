@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
@@ -52,7 +53,10 @@ func (a *app) importedUnitCommand(name string, verbs map[string]unitVerb) *cobra
 		Short:  "Stand for a member in the systemd unit that it was imported from",
 		Hidden: true,
 		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) != 1 || verbs[args[0]] == nil || slices.Contains([]string{u.service, u.qualifiedMember, u.socket, u.keeperDir}, "") {
+			// An older supctl converts an imported unit into a member that runs this command. That proxy would wait for itself.
+			isMember := os.Getenv("SUP_MEMBER") != ""
+			lacksFlag := slices.Contains([]string{u.service, u.qualifiedMember, u.socket, u.keeperDir}, "")
+			if isMember || lacksFlag || len(args) != 1 || verbs[args[0]] == nil {
 				return usageError{errors.New("only an imported unit runs this command. Use systemctl instead")}
 			}
 			signal.Ignore(syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2) // systemctl kill means the server

@@ -51,6 +51,8 @@ type Result struct {
 	Findings []Finding
 	// Unit is the service's name, without ".service".
 	Unit string
+	// IsImported means that the unit already stands for a member.
+	IsImported bool
 	// PrivateDirs are the links to a dynamic user's logs and caches, which an import replaces by their targets.
 	PrivateDirs []string
 	// DynamicID is the user ID that takes the place of a dynamic user, or "".

@@ -202,3 +202,24 @@ func FuzzConvert(f *testing.F) {
 		}
 	})
 }
+
+func TestAnImportedUnitConvertsAsBeforeItsImport(t *testing.T) {
+	const path, text = "/etc/systemd/system/web.service", "[Service]\nExecStart=/bin/web\nUser=0\n"
+	const dropInPath, dropIn = path + ".d/" + ImportDropIn, "[Service]\nExecStart=\nExecStart=/usr/bin/supd unit-proxy run\n"
+	convert := func(unit File, files ...txtar.File) Result {
+		return Convert(unit, nil, Options{Volumes: []string{NoVolume}, Host: hostWith(t, files)})
+	}
+	want := describe(t, convert(File{Path: path, Text: text}))
+	if !strings.Contains(want, "/bin/web") {
+		t.Fatalf("cannot convert the plain unit: %s", want)
+	}
+
+	for source, got := range map[string]Result{
+		"the file":    convert(File{Path: path, Text: text}, txtar.File{Name: dropInPath, Data: []byte(dropIn)}),
+		"its listing": convert(File{Path: "-", Text: "# " + path + "\n" + text + "\n# " + dropInPath + "\n" + dropIn}),
+	} {
+		if definition := describe(t, got); !strings.Contains(definition, "/bin/web") || strings.Contains(definition, "unit-proxy") || !got.IsImported {
+			t.Errorf("%s: got IsImported=%v and %s, want true and %s", source, got.IsImported, definition, want)
+		}
+	}
+}

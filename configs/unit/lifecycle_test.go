@@ -7,7 +7,7 @@ import (
 
 func TestPrivilegedPostCommandsStayInTheUnit(t *testing.T) {
 	const header = "# /lib/systemd/system/a.service\n[Service]\nExecStart=/a\n"
-	const dropIn = "\n\n# /etc/systemd/system/a.service.d/supd.conf\n[Service]\nExecStartPost=\n"
+	const dropIn = "\n\n# /etc/systemd/system/a.service.d/zz-moved-to-supd.conf\n[Service]\nExecStartPost=\n"
 	for lines, want := range map[string]struct {
 		inUnit []string
 		hook   []string
@@ -17,7 +17,7 @@ func TestPrivilegedPostCommandsStayInTheUnit(t *testing.T) {
 		`ExecStartPost="!/a dir/root"`:                   {[]string{`"-!/a dir/root"`}, nil},
 		"PermissionsStartOnly=yes\nExecStartPost=-/root": {[]string{"-/root"}, nil},
 	} {
-		if got := ServiceOf(header+lines+dropIn, "supd.conf").PrivilegedPosts; !slices.Equal(got, want.inUnit) {
+		if got := ServiceOf(header + lines + dropIn).PrivilegedPosts; !slices.Equal(got, want.inUnit) {
 			t.Errorf("%q: got the commands %q in the unit, want %q", lines, got, want.inUnit)
 		}
 

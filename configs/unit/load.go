@@ -97,20 +97,18 @@ func splitListing(text string) (files []File) {
 	return files
 }
 
-// parseListing reads the output of systemctl cat, without the drop-in of the given name.
-func (c *conversion) parseListing(listing, omittedDropIn string) {
+// parseListing reads the output of systemctl cat.
+func (c *conversion) parseListing(listing string) {
 	for _, file := range splitListing(listing) {
-		if path.Base(file.Path) != omittedDropIn {
-			c.parse(file)
-		}
+		c.parse(file)
 	}
 }
 
-// ServiceSettings returns the values of each directive in the [Service] sections of the output of systemctl cat. It omits the
-// drop-in with the given name, and the directives that a conversion does not need.
-func ServiceSettings(listing, omittedDropIn string) map[string][]string {
+// ServiceSettings returns the values of each directive in the [Service] sections of the output of systemctl cat. It omits
+// ImportDropIn, and the directives that a conversion does not need.
+func ServiceSettings(listing string) map[string][]string {
 	c := newConversion("", Options{})
-	c.parseListing(listing, omittedDropIn)
+	c.parseListing(listing)
 
 	settings := map[string][]string{}
 	for key, directives := range c.directives {
@@ -239,8 +237,17 @@ func (c *conversion) warnIfReplaced(own string, preferred []string) {
 	}
 }
 
-// parse joins a file's continued lines, and adds its directives.
+// ImportDropIn is the name of the drop-in with which an import replaces the unit's commands by supd's own.
+const ImportDropIn = "zz-moved-to-supd.conf"
+
+// parse joins a file's continued lines, and adds its directives. It skips ImportDropIn, because the definition of an imported unit would
+// otherwise run supd's proxy instead of the server.
 func (c *conversion) parse(file File) {
+	if path.Base(file.Path) == ImportDropIn {
+		c.IsImported = true
+		return
+	}
+
 	var section string
 	var joined strings.Builder
 	at := directive{file: file.Path}

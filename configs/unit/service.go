@@ -19,13 +19,13 @@ type Service struct {
 	PrivilegedPosts []string
 }
 
-// ServiceOf reads the output of systemctl cat, without the drop-in of the given name.
-func ServiceOf(listing, omittedDropIn string) Service {
+// ServiceOf reads the output of systemctl cat, without ImportDropIn.
+func ServiceOf(listing string) Service {
 	c := newConversion("", Options{})
 	for _, file := range c.managerFiles() {
 		c.parse(file)
 	}
-	c.parseListing(listing, omittedDropIn)
+	c.parseListing(listing)
 
 	s := Service{Notifies: strings.HasPrefix(c.last("Type").value, "notify"), IsInitScript: c.isInitScript(), Restart: c.restartPolicy()}
 	for _, cmd := range c.commands("ExecStartPost") {

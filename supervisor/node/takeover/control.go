@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -88,7 +87,7 @@ func (r *Record) Control(ctx context.Context, p Programs) error {
 	if err != nil {
 		return err
 	}
-	service := unit.ServiceOf(listing, filepath.Base(r.BlockFile()))
+	service := unit.ServiceOf(listing)
 
 	// systemctl reload-or-restart must still restart a service that cannot reload.
 	canReload, err := systemctl.Run(ctx, "show", "-P", "CanReload", r.Service())

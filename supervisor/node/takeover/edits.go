@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -27,7 +26,7 @@ func (r *Record) settingsFile() string { return strings.TrimSuffix(r.file, ".jso
 func (r *Record) readSettings(ctx context.Context) (settings, error) {
 	listing, err := systemctl.Run(ctx, "cat", r.Service())
 	digests := settings{}
-	for key, values := range unit.ServiceSettings(listing, filepath.Base(r.BlockFile())) {
+	for key, values := range unit.ServiceSettings(listing) {
 		digests[key] = fmt.Sprintf("%.6x", sha256.Sum256([]byte(strings.Join(values, "\n"))))
 	}
 	return digests, err

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"supd/configs/unit"
 	"supd/supervisor/sys/durable"
 	"supd/supervisor/sys/systemctl"
 	"supd/supervisor/sys/xslices"
@@ -44,7 +45,7 @@ ExecStart=:%s
 func (r *Record) Service() string { return r.Unit + ".service" }
 
 // BlockFile is the drop-in that keeps the unit from running its own server. It sorts last, because a later one could override it.
-func (r *Record) BlockFile() string { return unitsDir + r.Service() + ".d/zz-moved-to-supd.conf" }
+func (r *Record) BlockFile() string { return unitsDir + r.Service() + ".d/" + unit.ImportDropIn }
 
 // spareBlockFile takes effect if systemctl revert or a configuration manager removes BlockFile.
 func (r *Record) spareBlockFile() string {
