@@ -52,6 +52,9 @@ func describeOutsider(finding string) string {
 // BrokenInexactCopy is the word of Findings.Broken for a copy that acknowledges commits only until an exact one replaces it.
 const BrokenInexactCopy = "inexact-copy"
 
+// IsInexactCopy reports whether m has reported BrokenInexactCopy.
+func (m *Member) IsInexactCopy() bool { return m.Report().Status.Findings.Broken == BrokenInexactCopy }
+
 // NoticeSlotsPending is the notice of a replica that has no usable copy of one of the primary's replication slots yet.
 const NoticeSlotsPending = "slots-pending"
 

@@ -299,6 +299,10 @@ func (t *setTracer) addBrokenReplica(m *state.Member) {
 	})
 	p.Severity, p.verb = api.SeverityError, verb{"cannot replicate", "cannot replicate"}
 	p.Next = "while the primary is healthy, supd rejoins or rebuilds broken replicas one at a time"
+	if m.IsInexactCopy() {
+		p.Next = "an inexact copy acknowledges commits, but cannot be promoted. supd rebuilds it once another replica works. " +
+			"If there is none, pause migrations and writes to MyISAM and Aria tables, and rebuild it yourself. Commits wait during that copy"
+	}
 	p.offer(t.command("rebuild " + m.Name()))
 }
 

@@ -50,7 +50,7 @@ func (p *planner) replicate(w *setPlan, r *state.Replication, primary *state.Mem
 		if isConfirmed := p.nodeReady(m) && p.unconfirmed(m) == ""; !isConfirmed {
 			continue
 		}
-		if !oneIsRejoining && p.needsRejoin(r, m) {
+		if !oneIsRejoining && p.needsRejoin(r, m) && !p.keepsCommitsGoing(w, m) {
 			p.repairListed(w, m)
 			oneIsRejoining = true
 			continue
@@ -105,11 +105,21 @@ func (p *planner) needsRejoin(r *state.Replication, m *state.Member) bool {
 	return false
 }
 
+// keepsCommitsGoing reports whether m is an inexact copy, and the only member that acknowledges commits which cannot do without that.
+// Its rebuild would stop them again, might lack the room to end, and could be just as inexact, so it waits for another replica or a user.
+func (p *planner) keepsCommitsGoing(w *setPlan, m *state.Member) bool {
+	r := state.ReplicationOf(w.set)
+	otherAcknowledges := slices.ContainsFunc(w.members, func(other *state.Member) bool {
+		runs := p.nodeReady(other) && other.Desired == state.DesiredRun
+		return other != m && runs && (other.IsInexactCopy() || r.Streams(other))
+	})
+	return m.IsInexactCopy() && !otherAcknowledges && !w.set.Spec.Failover.AllowsAsync(w.set.Replicas())
+}
+
 // repairListed stops a replica so that it runs rejoin. An inexact copy is rebuilt directly, because its rebuild is the second half of
 // one repair. The limit of whyNoRebuild would take it for a recurring fault, and leave the set without a failover.
 func (p *planner) repairListed(w *setPlan, m *state.Member) {
-	isInexact := m.Report().Status.Findings.Broken == state.BrokenInexactCopy
-	if isInexact && p.whyCannotRebuild(w, m) == "" {
+	if m.IsInexactCopy() && p.whyCannotRebuild(w, m) == "" {
 		p.beginRebuild(m)
 		return
 	}

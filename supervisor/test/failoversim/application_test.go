@@ -310,3 +310,21 @@ func TestAnInexactCopyAcknowledgesCommitsUntilAnotherReplicaIsRebuilt(t *testing
 		t.Errorf("exact copies have not replaced both inexact ones: %s", w.describe())
 	}
 }
+
+func TestAnInexactCopyIsKeptWhileNoOtherReplicaAcknowledgesCommits(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3, failover: spec.FailoverSpec{Synchronous: spec.SyncRequired}})
+	w.powerOff(w.hostOf(2))
+	w.wait(t, 30*time.Second)
+	db := w.hostOf(1).database()
+	db.found.Broken, db.broken, db.inexact = state.BrokenInexactCopy, true, true
+	if outage := w.watchVerdict(5 * time.Minute); outage > 0 || w.hostOf(1).database() != db {
+		t.Fatalf("commits waited for %s, want the copy to keep running: %s", outage, w.describe())
+	}
+	w.wantEntry(t, api.SeverityError, "db-1", "once another replica works", "supctl rebuild db-1")
+
+	w.hostOf(2).off = false
+	if outage := w.watchVerdict(3 * time.Minute); outage > 0 || len(w.assess().Streaming) != 2 {
+		t.Errorf("commits waited for %s, want two exact replicas without a wait: %s", outage, w.describe())
+	}
+}
