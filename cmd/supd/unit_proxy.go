@@ -94,7 +94,7 @@ func (u importedUnit) check(ctx context.Context) error {
 // warnAboutEdits tells the operator who restarts a changed unit that the change has no effect.
 func (u importedUnit) warnAboutEdits(ctx context.Context) {
 	var edited string
-	r, err := takeover.Load(u.dataDir, strings.TrimSuffix(u.service, ".service"))
+	r, err := u.record()
 	if err == nil {
 		edited, err = r.DescribeEdits(ctx)
 	}
@@ -106,7 +106,17 @@ func (u importedUnit) warnAboutEdits(ctx context.Context) {
 	}
 }
 
+func (u importedUnit) record() (*takeover.Record, error) {
+	return takeover.Load(u.dataDir, strings.TrimSuffix(u.service, ".service"))
+}
+
 func (u importedUnit) run(ctx context.Context) error {
+	if r, err := u.record(); err == nil { // check has warned of an unreadable record, which must not keep the server down
+		if err := r.CheckNotReplaced(); err != nil {
+			return err
+		}
+	}
+
 	ending, err := u.proxy().Run(ctx)
 	if err != nil {
 		return err

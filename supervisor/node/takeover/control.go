@@ -130,7 +130,11 @@ func (r *Record) controlDropIn(p Programs, service unit.Service, canReload bool)
 // ControlsMember reports whether systemd has loaded a drop-in that runs the member in place of the unit's own server.
 func (r *Record) ControlsMember(ctx context.Context) (bool, error) {
 	commands, err := systemctl.Run(ctx, "show", "-P", "ExecStart", r.Service())
-	return strings.Contains(commands, " "+unitproxy.Command+" ") || strings.Contains(commands, " "+OneshotCommand+" "), err
+	return runsSupd(commands), err
+}
+
+func runsSupd(commands string) bool {
+	return strings.Contains(commands, " "+unitproxy.Command+" ") || strings.Contains(commands, " "+OneshotCommand+" ")
 }
 
 // ErrStartRefused means that systemd refuses to start a unit, as when one of its dependencies is masked.
@@ -166,7 +170,7 @@ func (r *Record) CheckOrder(ctx context.Context) error {
 }
 
 // checkInControl reports a member that can run although its unit is down. systemctl stop would then succeed without stopping the server,
-// and a cold backup would copy live data. For an import of an earlier release, checkInControl requests the changeover instead.
+// and a cold backup would copy live data. It also reports a drop-in that overrides supd's. For an import of an earlier release, it requests the changeover instead.
 func (r *Record) checkInControl(ctx context.Context, host unitproxy.Host) error {
 	if r.Phase != Imported {
 		return nil
@@ -176,12 +180,22 @@ func (r *Record) checkInControl(ctx context.Context, host unitproxy.Host) error 
 	}
 
 	gate := host.Unit(r.Namespace, r.Member()).Gate
-	if state, err := gate.Read(); err != nil || state.Closed || !r.hasDropInWith(unitproxy.Command) {
+	before, err := gate.Read()
+	if err != nil || !r.hasDropInWith(unitproxy.Command) {
 		return err
 	}
-	active, err := systemctl.Run(ctx, "show", "-P", "ActiveState", r.Service())
-	if isDown := active == "inactive" || active == "failed"; err != nil || !isDown {
+	values, err := systemctl.Show(ctx, r.Service(), "ActiveState", "ExecStart")
+	if err != nil {
 		return err
+	}
+
+	if commands := values["ExecStart"]; commands != "" && !runsSupd(commands) { // a masked unit has no commands
+		return fmt.Errorf("a drop-in of %s sorts after %s and sets ExecStart, so the unit would run the server outside supd, as root. "+
+			"Give that drop-in an earlier name, and run: systemctl daemon-reload", r.Service(), unit.ImportDropIn)
+	}
+	active := values["ActiveState"]
+	if isDown := active == "inactive" || active == "failed"; before.Closed || !isDown {
+		return nil
 	}
 
 	// A stop closes the gate before the unit becomes inactive, so a stop that has just finished shows in this second read.

@@ -88,3 +88,28 @@ func TestAChangeOfMountsOutdatesTheOldPath(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplacedMountPointIsReportedInsteadOfCovered(t *testing.T) {
+	d := &Dir{State: Adopted, Source: t.TempDir() + "/old", Data: t.TempDir()}
+	r := &Record{Phase: Imported, Dirs: []*Dir{d}}
+	root, volume := mountinfo.Mount{Point: "/"}, mountinfo.Mount{Point: d.Source, Root: d.Data}
+	d.ShownWith = d.describeMounts([]mountinfo.Mount{root, volume})
+	want := func(situation string, wantReport bool, mounts ...mountinfo.Mount) {
+		t.Helper()
+		if err := r.checkNotReplaced(mounts); (err != nil) != wantReport {
+			t.Errorf("%s: got %v, want a report: %v", situation, err, wantReport)
+		}
+	}
+
+	want("the volume is mounted", false, root, volume)
+	want("another disk covers the path", false, root, mountinfo.Mount{Point: filepath.Dir(d.Source)})
+	want("the mount point was moved aside", true, root)
+	if err := errors.Join(os.Mkdir(d.Source, 0o700), os.WriteFile(d.Source+"/restored", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	want("a restore has begun", true, root)
+	if err := d.leaveNote(d.Source); err != nil {
+		t.Fatal(err)
+	}
+	want("the path was only unmounted", false, root)
+}

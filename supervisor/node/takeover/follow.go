@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"supd/supervisor/node/unitproxy"
+	"supd/supervisor/spec"
 	"supd/supervisor/sys/mountinfo"
 	"supd/supervisor/sys/systemctl"
 )
@@ -65,6 +67,9 @@ func (r *Record) follow(ctx context.Context, node Node, mounts []mountinfo.Mount
 	if r.Phase == Undoing {
 		return nil
 	}
+	if err := r.checkNotReplaced(mounts); err != nil {
+		return err
+	}
 	recreated := r.recreatedPaths(node)
 	if !r.isOutdated(node, mounts) {
 		if len(recreated) == 0 {
@@ -89,6 +94,37 @@ func (r *Record) isOutdated(node Node, mounts []mountinfo.Mount) bool {
 		mayBeHidden := needsMount && (d.ShownWith == "" || mountsChanged)
 		return d.State == Adopted && (d.Data != node.Locate(r.Namespace, r.VolumeName(d)) || mayBeHidden)
 	})
+}
+
+// CheckNotReplaced is checkNotReplaced for the start of the unit, whose server would ignore the restored files. Mounts that cannot be read
+// do not prevent that start.
+func (r *Record) CheckNotReplaced() error {
+	mounts, _ := hostMounts() // FollowAll reports the error
+	return r.checkNotReplaced(mounts)
+}
+
+// checkNotReplaced fails if someone has unmounted an old path and has replaced its mount point, as the usual restore of a database does.
+// A new mount would hide the restored files. If the restore is still running, its remaining files would overwrite the live data.
+//
+// Only supd's own mount point has the note. A mount that has appeared above the path explains a missing note, so it does not count.
+func (r *Record) checkNotReplaced(mounts []mountinfo.Mount) error {
+	for _, d := range r.Dirs {
+		hasNewMount := slices.ContainsFunc(slices.Collect(strings.Lines(d.describeMounts(mounts))), func(mount string) bool {
+			return !strings.Contains(d.ShownWith, mount)
+		})
+		if mounts == nil || hasNewMount || !d.IsInVolume() {
+			continue
+		}
+
+		for _, path := range d.oldPaths() {
+			isMounted := slices.ContainsFunc(mounts, func(m mountinfo.Mount) bool { return m.Point == path })
+			if _, err := os.Lstat(filepath.Join(path, noteName)); err != nil && !isMounted {
+				return fmt.Errorf("%s was unmounted and replaced, but the data of %s is still in %s. A restore must replace the files in that directory. "+
+					"Move any files out of %[1]s, and run: systemctl start %[4]s", path, r.Service(), d.Data, spec.ShellWord(r.mounter()))
+			}
+		}
+	}
+	return nil
 }
 
 // hostMounts returns the mounts that a backup job sees. The daemon's sandbox may have others.

@@ -52,6 +52,7 @@ func TestLabUnitsKeepTheHostsScripts(t *testing.T) {
 	expectResults("before")
 	each("import")
 	expectResults("after")
+	h.restoreImportedRedis()
 
 	// Without a quorum, the second stop ends a start that cannot finish.
 	h.must(2, "systemctl stop supd")
@@ -84,6 +85,20 @@ func TestLabUnitsKeepTheHostsScripts(t *testing.T) {
 	h.until(1, "! grep 10.6.1-MariaDB /var/lib/mysql/*_upgrade_info")
 }
 
+// restoreImportedRedis first tries a vendor's procedure, which replaces the directory, and then follows the manual.
+func (h *manualHosts) restoreImportedRedis() {
+	h.must(1, "systemctl stop redis-server")
+	h.until(1, "umount /var/lib/redis && mv /var/lib/redis /var/lib/redis.aside") // supd may mount the volume in between
+	h.must(1, "cp -a redis.backup /var/lib/redis")
+	h.until(1, "supctl status >status; grep 'unmounted and replaced' status")
+	h.must(1, "! systemctl start redis-server && systemctl stop redis-server && ! mountpoint /var/lib/redis")
+	h.must(1, "rm -r /var/lib/redis && systemctl start supd-paths-redis-server.service && mountpoint /var/lib/redis")
+
+	h.typed("reference/units.md", "Restore the data", 1, 1, 1, 1)
+	h.must(1, `test "$(sh database.sh redis serves)" = before-backup`)
+	h.until(1, "supctl status >status; ! grep 'unmounted and replaced' status")
+}
+
 // TestLabUnitsOutlastMaintenance signals, edits and drains an imported unit.
 func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	waittest.Long(t)
@@ -110,6 +125,13 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.until(1, "supctl status >status && grep ExitType status")
 	h.must(1, "pid=$(pgrep -ox ledger) && supd import --unit ledger --member ledger-0 && kill -0 $pid")
 	h.until(1, "supctl status >status && ! grep ExitType status")
+
+	// The status reports a drop-in that takes the unit away from supd.
+	const override = "/etc/systemd/system/ledger.service.d/zz-override.conf"
+	h.must(1, `printf '[Service]\nExecStart=\nExecStart=/bin/true\n' >`+override+" && systemctl daemon-reload")
+	h.until(1, "supctl status >status; grep 'sorts after' status")
+	h.must(1, "rm "+override+" && systemctl daemon-reload")
+	h.until(1, "supctl status >status; ! grep 'sorts after' status")
 
 	// A flag for one start does not return after a crash. That restart needs no daemon, and stays in its epoch.
 	const environment = "/proc/$(pgrep -ox ledger)/environ"
