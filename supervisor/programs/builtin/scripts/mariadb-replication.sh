@@ -100,7 +100,7 @@ BEGIN NOT ATOMIC
           EXECUTE IMMEDIATE CONCAT('SELECT EXISTS (SELECT 1 FROM ', @supd_table, ' FOR SYSTEM_TIME ALL',
             ' WHERE UNIX_TIMESTAMP(`', @supd_end, '`) = 2147483647.999999) INTO @supd_hides_rows');
           IF @supd_hides_rows THEN
-            EXECUTE IMMEDIATE CONCAT('SET STATEMENT check_constraint_checks = 0, foreign_key_checks = 0 FOR ALTER TABLE ', @supd_table, ' FORCE');
+            EXECUTE IMMEDIATE CONCAT('SET STATEMENT check_constraint_checks = 0, foreign_key_checks = 0, innodb_strict_mode = 0 FOR ALTER TABLE ', @supd_table, ' FORCE');
           END IF;
         END;
       END IF;

@@ -47,20 +47,26 @@ type sessions struct {
 	// waitingCommit is the query ID of the commit that waits for a replica, or "". Later commits queue behind that one.
 	waitingCommit           string
 	awaitsLock, awaitsSpace bool
-	// copyIsBlocked means that a session of the accounts that copy the primary has waited for a lock for deadlockAfter.
+	// copyIsBlocked means that a session for a copy has been waiting for deadlockAfter.
 	copyIsBlocked bool
 }
 
-// hasLongWaitedForLock takes a row of the process list.
-func hasLongWaitedForLock(session row) bool {
-	isLock := strings.HasSuffix(session["state"], " lock") || strings.HasSuffix(session["state"], " flush")
-	return isLock && time.Duration(session.number("time"))*time.Second >= deadlockAfter
+// isBlockedCopy takes a row of the process list. The server has no state for some waits, such as that for the lock of a GRANT. Any long
+// statement of the account that receives copies therefore counts, unless it is sending rows.
+func isBlockedCopy(session row) bool {
+	state := session["state"]
+	if time.Duration(session.number("time"))*time.Second < deadlockAfter || session["command"] != "Query" {
+		return false
+	}
+	if session["user"] == adminAccount { // it runs mariadb-backup, but also statements that wait for a replica on purpose
+		return strings.HasSuffix(state, " lock") || strings.HasSuffix(state, " flush")
+	}
+	return session["user"] == manager.Account && state != "Sending data" && state != "Writing to net"
 }
 
 func parseSessions(rows []row, admitted []string) (s sessions) {
 	for _, session := range rows {
-		mayBeCopy := session["user"] == adminAccount || session["user"] == manager.Account
-		s.copyIsBlocked = s.copyIsBlocked || (mayBeCopy && hasLongWaitedForLock(session))
+		s.copyIsBlocked = s.copyIsBlocked || isBlockedCopy(session)
 
 		switch state := session["state"]; {
 		case session["command"] == dumpCommand:

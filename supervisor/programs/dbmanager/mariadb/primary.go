@@ -19,7 +19,7 @@ import (
 
 // sessionsQuery has the columns of parseSessions.
 const sessionsQuery = `SELECT id, user, host, command, state, time, query_id, IFNULL(info, '') LIKE 'SELECT%' AS is_select
-  FROM information_schema.PROCESSLIST WHERE command = '` + dumpCommand + `' OR state LIKE 'Waiting for %'`
+  FROM information_schema.PROCESSLIST WHERE command = '` + dumpCommand + `' OR state LIKE 'Waiting for %' OR user = '` + manager.Account + `'`
 
 func (m *member) readSessions(ctx context.Context) (sessions, error) {
 	rows, err := m.rows(ctx, sessionsQuery)

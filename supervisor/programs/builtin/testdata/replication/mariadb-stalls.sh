@@ -20,6 +20,8 @@ copies_inexactly() {
   wait $waiter
 }
 
+has_exited() { run 0 status || true; exited "${pids[0]}"; }
+
 start_set
 as_root 0 'CREATE TABLE visits (n int) ENGINE = Aria'
 protect 1
@@ -40,7 +42,6 @@ follower=$!
 prepare 1
 quietly 1 rejoin &
 copy=$!
-has_exited() { run 0 status || true; exited "${pids[0]}"; }
 step_limit=90 eventually has_exited
 fails wait "${pids[0]}"
 fails wait $waiter
@@ -61,3 +62,28 @@ as_root 0 'DELETE FROM t WHERE n = 999'
 write
 complete 1
 prints 1 as_root 1 'SELECT COUNT(*) FROM visits'
+
+step "the same holds for a copy through SQL behind a GRANT, which also copies a table that strict mode would refuse"
+run 1 detach
+sync=false promote 0
+as_root 0 "SET innodb_strict_mode = 0; CREATE TABLE wide (id INT PRIMARY KEY$(printf ', c%d VARCHAR(60)' {1..60})) CHARSET utf8mb4"
+promote 0
+use_sql_copies() { as_root 0 'SET sql_log_bin = 0; DROP FUNCTION mysql.supd_backup_size'; }
+use_sql_copies
+stall 'GRANT INSERT ON app.visits TO app'
+prepare 1
+quietly 1 rejoin &
+copy=$!
+step_limit=90 eventually has_exited
+fails wait $waiter
+fails wait $copy
+fails wait "${pids[0]}"
+
+launch 0
+promote 0
+use_sql_copies
+join 1
+reports 1 notice=logical-copy
+prints 0 as_root 1 'SELECT COUNT(*) FROM wide'
+write
+complete 1
