@@ -103,7 +103,7 @@ func (r *Record) CheckNotReplaced() error {
 	return r.checkNotReplaced(mounts)
 }
 
-// checkNotReplaced fails if someone has unmounted an old path and has replaced its mount point, as the usual restore of a database does.
+// checkNotReplaced fails if someone has unmounted an old path or renamed its parent, and has replaced the mount point, as the usual restore of a database does.
 // A new mount would hide the restored files. If the restore is still running, its remaining files would overwrite the live data.
 //
 // Only supd's own mount point has the note. A mount that has appeared above the path explains a missing note, so it does not count.
@@ -119,7 +119,8 @@ func (r *Record) checkNotReplaced(mounts []mountinfo.Mount) error {
 		for _, path := range d.oldPaths() {
 			isMounted := slices.ContainsFunc(mounts, func(m mountinfo.Mount) bool { return m.Point == path })
 			if _, err := os.Lstat(filepath.Join(path, noteName)); err != nil && !isMounted {
-				return fmt.Errorf("%s was unmounted and replaced, but the data of %s is still in %s. A restore must replace the files in that directory. "+
+				return fmt.Errorf("%s was replaced, but the data of %s is still in %s. A restore must replace the files in that directory. "+
+					"If you have renamed a parent of %[1]s, unmount the volume there, because deleting that directory would delete the data. "+
 					"Move any files out of %[1]s, and run: systemctl start %[4]s", path, r.Service(), d.Data, spec.ShellWord(r.mounter()))
 			}
 		}

@@ -35,9 +35,10 @@ type Agenda struct {
 	WasEnabled bool `json:"wasEnabled,omitempty"`
 	// Dependents start when the server is ready.
 	Dependents []Paused `json:"dependents,omitempty"`
-	// UnitPolicy is the restart policy that the conversion has derived from the unit. HasOwnPolicy means that the set has another.
-	UnitPolicy   spec.Restart `json:"unitPolicy,omitzero"`
-	HasOwnPolicy bool         `json:"hasOwnPolicy,omitempty"`
+	// UnitPolicies are the restart policies that a conversion would have derived from the unit, at its import and after each accepted edit.
+	// HasOwnPolicy means that the set has none of them. An edit of the unit alone therefore does not take its restarts from systemd.
+	UnitPolicies []spec.Restart `json:"unitPolicies,omitempty"`
+	HasOwnPolicy bool           `json:"hasOwnPolicy,omitempty"`
 }
 
 // StartProgress is how far supd has come in starting a unit again.
@@ -69,12 +70,19 @@ func (u Unit) Agenda() (a Agenda, _ error) {
 	return a, err
 }
 
-// Register creates the unit's agenda, or updates its policy.
+// Register creates the unit's agenda if necessary, and adds its present policy.
 func (u Unit) Register(ctx context.Context, service string, policy spec.Restart) error {
 	return u.editAnyAgenda(ctx, func(_ context.Context, a *Agenda) error {
-		a.Service, a.UnitPolicy = service, policy
+		a.Service = service
+		if !a.isUnitPolicy(policy) {
+			a.UnitPolicies = append(a.UnitPolicies, policy)
+		}
 		return nil
 	})
+}
+
+func (a Agenda) isUnitPolicy(policy spec.Restart) bool {
+	return slices.ContainsFunc(a.UnitPolicies, func(derived spec.Restart) bool { return isSamePolicy(policy, derived) })
 }
 
 // Remove deletes the unit's files.
@@ -124,6 +132,19 @@ func (a *Agenda) oweStart(ctx context.Context, unit unitState) error {
 	return a.noteDependents(ctx)
 }
 
+// followStop cancels the planned starts if an operator wants the unit to stay down. supd's own stop has already noted a start.
+// An operator's restart cancels nothing, because systemd does not start the dependents that supd's earlier stop has left down.
+func (a *Agenda) followStop(ctx context.Context) error {
+	if a.Start == StartOwed {
+		return nil
+	}
+	unit, err := stateOf(ctx, a.Service)
+	if !unit.isWanted() {
+		a.Start, a.Dependents = NoStart, nil
+	}
+	return err
+}
+
 // noteDependents adds the units that stop or fail with the unit. It also adds the services that are only ordered after it, as with
 // Wants. systemd lets those run without the server, so they can reach their start limit, and nothing else would start them again.
 func (a *Agenda) noteDependents(ctx context.Context) error {
@@ -171,6 +192,11 @@ func (p Paused) Resume(ctx context.Context) (isQueued bool, _ error) {
 	wasStopped := p.IsOnlyOrdered && unit.active != "failed" && !unit.isWanted()
 	if err != nil || !unit.isLoaded || wasDisabled || wasStopped {
 		return false, err
+	}
+
+	// The start of a running unit would still start all units that it wants, such as a database that an operator has stopped for a restore.
+	if hasKeptRunning := p.IsOnlyOrdered && unit.active == "active"; hasKeptRunning {
+		return false, nil
 	}
 
 	// A unit that has failed without its server may have reached its start limit. The reset fails if systemd has unloaded

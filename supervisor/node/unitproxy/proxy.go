@@ -208,10 +208,8 @@ func (p Proxy) closeGate(ctx context.Context, server keeper.Status) error {
 
 // stop answers systemctl stop. The proxy stops the server itself, because systemd skips the ExecStopPost of a masked unit.
 func (p Proxy) stop(ctx context.Context, r run, watch *serverWatch) (Ending, error) {
-	// supd's own stop has noted a start before the gate closes. Any other stop cancels what supd had planned.
-	agenda, err := p.Agenda()
-	p.warn(err)
-	isByOperator := agenda.Start != StartOwed
+	// This must precede the halt, during which supd may replace an operator's restart by its own stop, and then owes the start.
+	p.warn(p.editAgenda(ctx, func(ctx context.Context, a *Agenda) error { return a.followStop(ctx) }))
 
 	untilHalted, halted := context.WithCancelCause(ctx)
 	go func(server keeper.Status) {
@@ -229,12 +227,6 @@ func (p Proxy) stop(ctx context.Context, r run, watch *serverWatch) (Ending, err
 		}
 	}
 
-	if isByOperator {
-		p.warn(p.editAgenda(ctx, func(_ context.Context, a *Agenda) error {
-			a.Start, a.Dependents = NoStart, nil
-			return nil
-		}))
-	}
 	if err := context.Cause(untilHalted); !errors.Is(err, context.Canceled) {
 		return ending, err
 	}

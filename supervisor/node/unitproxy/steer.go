@@ -45,7 +45,7 @@ const (
 func steer(a Agenda, gate GateState, d Desire) (Agenda, order) {
 	a.KeptDown = d.KeptDown
 	if d.Policy != nil {
-		a.HasOwnPolicy = !isSamePolicy(*d.Policy, a.UnitPolicy)
+		a.HasOwnPolicy = !a.isUnitPolicy(*d.Policy)
 	}
 
 	switch {

@@ -90,13 +90,13 @@ func (h *manualHosts) restoreImportedRedis() {
 	h.must(1, "systemctl stop redis-server")
 	h.until(1, "umount /var/lib/redis && mv /var/lib/redis /var/lib/redis.aside") // supd may mount the volume in between
 	h.must(1, "cp -a redis.backup /var/lib/redis")
-	h.until(1, "supctl status >status; grep 'unmounted and replaced' status")
+	h.until(1, "supctl status >status; grep 'redis was replaced' status")
 	h.must(1, "! systemctl start redis-server && systemctl stop redis-server && ! mountpoint /var/lib/redis")
 	h.must(1, "rm -r /var/lib/redis && systemctl start supd-paths-redis-server.service && mountpoint /var/lib/redis")
 
-	h.typed("reference/units.md", "Restore the data", 1, 1, 1, 1)
+	h.typed("reference/units.md", "Import and undo", 1, 1, 1, 1)
 	h.must(1, `test "$(sh database.sh redis serves)" = before-backup`)
-	h.until(1, "supctl status >status; ! grep 'unmounted and replaced' status")
+	h.until(1, "supctl status >status; ! grep 'redis was replaced' status")
 }
 
 // TestLabUnitsOutlastMaintenance signals, edits and drains an imported unit.
@@ -115,7 +115,7 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "supctl convert -f /etc/systemd/system/ledger.service --volume /srv/ledger -o hcl >ledger.hcl")
 
 	// Without a probe, a server that is about to exit is ready for a moment.
-	const probe = `readiness {\n exec = ["pgrep", "-u", "daemon", "-x", "sleep"]\n period = "200ms"\n failure_threshold = 50\n }\n`
+	const probe = `readiness {\n exec = ["sh", "-c", "! test -e /srv/out/unready && pgrep -u daemon -x sleep"]\n period = "200ms"\n failure_threshold = 50\n }\n`
 	h.must(1, "printf '"+probe+"' | sed -i '/^  process /r /dev/stdin' ledger.hcl && "+importLedger)
 
 	// A privileged command stays with systemd, and a restart reports an edit that has no effect.
@@ -125,6 +125,11 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.until(1, "supctl status >status && grep ExitType status")
 	h.must(1, "pid=$(pgrep -ox ledger) && supd import --unit ledger --member ledger-0 && kill -0 $pid")
 	h.until(1, "supctl status >status && ! grep ExitType status")
+
+	// supd's restart does not start another service that an application wants.
+	h.write(1, "/etc/systemd/system/other.service", "[Service]\nExecStart=tail -f /dev/null\n")
+	h.must(1, "systemctl daemon-reload && systemd-run --unit web -p Wants=other.service -p After=ledger.service tail -f /dev/null")
+	h.must(1, "systemctl stop other && supctl restart ledger --wait && systemctl is-active web && ! systemctl is-active other && systemctl stop web")
 
 	// The status reports a drop-in that takes the unit away from supd.
 	const override = "/etc/systemd/system/ledger.service.d/zz-override.conf"
@@ -140,6 +145,14 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, epoch+" >epoch && systemctl stop supd && kill -9 $(pgrep -ox ledger)")
 	h.until(1, "cat "+environment+" >environment && grep OWNER environment && ! grep BOOTSTRAP environment && systemctl is-active ledger")
 	h.must(1, "systemctl start supd && supctl wait sts/ledger --for=healthy && "+epoch+" | cmp - epoch")
+
+	// A restart by supd that overlaps an operator's still ends with a start.
+	h.must(1, "rm -f /srv/out/stopping && touch /srv/out/slow && pgrep -ox ledger >before && systemctl restart --no-block ledger")
+	h.until(1, "test -e /srv/out/stopping")
+	h.must(1, "supctl restart ledger-0")
+	h.until(1, "grep Owed /var/lib/supd/units/*.agenda")
+	h.must(1, "rm /srv/out/slow /srv/out/stopping")
+	h.until(1, "systemctl is-active ledger && pgrep -ox ledger >after && ! cmp before after && supctl wait sts/ledger --for=healthy --timeout 5s")
 
 	// A stop outlasts the signals of systemctl kill.
 	const waiter = "pgrep -f '^[^ ]*supd-keeper halt'"
@@ -178,6 +191,15 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "systemctl start supd")
 	h.until(1, "systemctl is-active app")
 	h.must(1, "systemctl stop app && ! test -e job-ran")
+
+	// An operator's restart that interrupts supd's start still brings back the application that supd has stopped.
+	h.must(1, "systemctl start app && touch /srv/out/unready && supctl restart ledger-0")
+	h.until(1, "grep Tried /var/lib/supd/units/*.agenda && systemctl is-active ledger | grep -x activating && pgrep -ox ledger >before")
+	h.must(1, "! systemctl is-active app && systemctl restart --no-block ledger")
+	h.until(1, "pgrep -ox ledger >after && ! cmp before after")
+	h.must(1, "rm /srv/out/unready")
+	h.until(1, "systemctl is-active app")
+	h.must(1, "systemctl stop app")
 
 	// Scripts for 0.7.0 stop both the unit and the set.
 	h.until(1, "systemctl stop ledger && supctl get members | grep UnitStopped")
