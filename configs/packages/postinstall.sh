@@ -36,10 +36,16 @@ if [ -d /run/systemd/system ]; then
 fi
 
 if [ -e $units/supd.service.replaced ]; then
+  # The units of imported services name the program by its path. Without it, they could neither stop nor start their servers.
+  if grep -rqsF $old/bin/supd /etc/systemd/system; then
+    ln -sf /usr/bin/supd $old/bin/supd
+  else
+    rm -f $old/bin/supd
+  fi
   for p in supd supctl; do
-    rm -f $old/bin/$p $old/share/bash-completion/completions/$p $old/share/zsh/site-functions/_$p $old/share/fish/vendor_completions.d/$p.fish
+    rm -f $old/share/bash-completion/completions/$p $old/share/zsh/site-functions/_$p $old/share/fish/vendor_completions.d/$p.fish
   done
-  rm -f $old/bin/supd-keeper $old/share/man/man1/supctl.1.gz $old/share/man/man8/supd.8.gz $old/share/man/man8/supd-keeper.8.gz
+  rm -f $old/bin/supctl $old/bin/supd-keeper $old/share/man/man1/supctl.1.gz $old/share/man/man8/supd.8.gz $old/share/man/man8/supd-keeper.8.gz
   rm -f $old/bin/supd-db $old/share/man/man8/supd-db.8.gz
   rm -rf $old/share/doc/supd $old/share/supd/ansible $old/share/supd/monitoring $old/share/supd/docs $old/share/supd/examples $old/share/supd/supd.yaml
 fi

@@ -76,6 +76,8 @@ func TestLabPackages(t *testing.T) {
 	h.must(1, "tar -xzf /packages/supctl-1.1.0-linux-*.tar.gz -C /tmp && /tmp/supctl-1.1.0-linux-*/bin/supctl version | grep -F 'supctl 1.1.0 '")
 	h.must(1, "dpkg -i /packages/supctl_1.1.0-1_*.deb && /usr/bin/supctl get nodes && test ! -e /usr/bin/supd") // the supd package replaces it
 
+	h.must(2, "echo ExecStart=/usr/local/bin/supd >/etc/systemd/system/imported.conf") // as in the drop-in of an imported unit
+
 	loads := h.startLoads()
 	before := h.processes()
 	for _, version := range []string{"1.0.0", "1.1.0"} {
@@ -89,6 +91,8 @@ func TestLabPackages(t *testing.T) {
 				t.Errorf("h%d: want version %s in all programs, got: %s", n, version, out)
 			}
 		}
+		h.must(1, "test ! -e /usr/local/bin/supd")
+		h.must(2, "test /usr/local/bin/supd -ef /usr/bin/supd")
 		if now := h.processes(); now != before {
 			t.Errorf("the upgrade to %s changed the processes. Got:\n%s\nwant:\n%s", version, now, before)
 		}
