@@ -11,8 +11,9 @@ statefulset "pgbouncer" {
   scratch "run" {}
 
   process "pgbouncer" {
-    user = "pgbouncer"
-    env  = [{ name = "PASSWORD", from_secret = "app/password" }]
+    user   = "pgbouncer"
+    output = "pipe" # if PgBouncer wrote its log directly, a hung disk would block all of its clients
+    env    = [{ name = "PASSWORD", from_secret = "app/password" }]
     command = ["/bin/sh", "-ec", <<-EOT
       umask 077
       printenv PASSWORD | sed 's/"/""/g; s/.*/"app" "&"/' >${volume.run}/users
@@ -46,6 +47,10 @@ statefulset "pgbouncer" {
         server_login_retry = 1
         server_connect_timeout = 2
 
+        ; The readiness probe would fill the log.
+        log_connections = 0
+        log_disconnections = 0
+
         client_tls_sslmode = require
         client_tls_ca_file = ${env.SUP_TLS_DIR}/ca.crt
         client_tls_cert_file = ${env.SUP_TLS_DIR}/tls.crt
@@ -56,9 +61,8 @@ statefulset "pgbouncer" {
     }
 
     port "postgres" { port = 6432 }
-    readiness {
-      tcp { port = "postgres" }
-    }
+    # The kernel accepts connections even for a PgBouncer that hangs, so a TCP probe would keep passing.
+    readiness { exec = ["pg_isready", "-h", "${member.ip}", "-p", "${port.postgres}", "-U", "app", "-t", "1"] }
     hook "on_certificate" { signal = "SIGHUP" }
     stop {
       signal  = "SIGINT" # lets short sessions finish
