@@ -25,7 +25,7 @@ type File struct {
 
 // Options control a conversion.
 type Options struct {
-	// Name is the set's name. It also names the unit if the file is a template or has no unit's name.
+	// Name is the set's name. The part after an @ is a template's instance. Name also names a unit whose file has no unit's name.
 	Name      string
 	Namespace string
 	// Volumes are the directories with the service's data, or NoVolume.

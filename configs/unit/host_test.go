@@ -72,3 +72,19 @@ func TestSetIsNotPinnedToAComputerThatIsNoNode(t *testing.T) {
 		t.Errorf("got the placement %+v, want any node", set.Spec.Placement)
 	}
 }
+
+func TestAnInstanceCanHaveAnotherNameForItsSet(t *testing.T) {
+	convert := func(name string) string {
+		template := File{Path: "/notes@.service", Text: "[Service]\nExecStart=/bin/%p --site=%i"}
+		return describe(t, Convert(template, nil, Options{Name: name, Volumes: []string{NoVolume}, Host: hostWith(t, nil)}))
+	}
+	if got := convert("wiki"); !strings.Contains(got, "--name wiki@INSTANCE") {
+		t.Errorf("want advice that keeps the name, got:\n%s", got)
+	}
+	got := convert("wiki@a")
+	for _, want := range []string{`statefulset "wiki-a"`, "/bin/notes", "--site=a"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %s, got:\n%s", want, got)
+		}
+	}
+}

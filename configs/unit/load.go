@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"cmp"
 	"maps"
 	"path"
 	"path/filepath"
@@ -135,15 +136,20 @@ func (c *conversion) findName() {
 	// The unit's name selects its drop-ins, so a name for the set must not replace it.
 	name, isService := strings.CutSuffix(path.Base(file), ".service")
 	prefix, _ := unitName(name).parts()
-	if namesInstance := strings.HasPrefix(c.Name, prefix+"@"); namesInstance || !isService {
-		name = strings.TrimSuffix(c.Name, ".service")
+	given := unitName(strings.TrimSuffix(c.Name, ".service"))
+	givenPrefix, givenInstance := given.parts()
+	switch namesInstance := strings.HasPrefix(c.Name, prefix+"@"); {
+	case namesInstance || !isService:
+		name = string(given)
+	case strings.HasSuffix(name, "@"): // the same instance on another host needs another name for its set
+		name += givenInstance
 	}
 
 	switch {
 	case !isService && c.Name == "":
 		c.refuse(c.whole, "only services can be converted, and this file's name does not end in .service. If it is a service, specify --name NAME")
 	case strings.HasSuffix(name, "@"):
-		c.refuse(c.whole, "the unit is a template. Specify its instance with --name %sINSTANCE", name)
+		c.refuse(c.whole, "the unit is a template. Specify its instance with --name %s@INSTANCE", cmp.Or(givenPrefix, prefix))
 	case !validName.MatchString(name):
 		c.refuse(c.whole, "%q is not a valid name for a unit. Rename its file, or correct --name", name)
 	default:
