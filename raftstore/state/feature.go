@@ -141,6 +141,8 @@ const (
 	DefinedDepartures
 	// LeftTables records in an event that a promoted replica lacks tables of the former primary.
 	LeftTables
+	// SeparateSecretReloads records FailedReload.Scope, so that a revision whose reload has failed does not hold up new secrets.
+	SeparateSecretReloads
 
 	featureCount
 )
@@ -217,6 +219,7 @@ var features = [featureCount]struct {
 	LastingTrials:           {"Report members.seen.replication.status.saved", "0.8.0"},
 	DefinedDepartures:       {"DropMember mayReturn", "0.9.0"},
 	LeftTables:              {"DropMember mayReturn", "0.9.0"},
+	SeparateSecretReloads:   {"DropMember mayReturn", "0.9.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -73,10 +73,35 @@ type FailedReload struct {
 	Secrets string `json:"secrets,omitempty"`
 	// Refused means that a running database server did not take the configuration. A restart of the member ends such a halt too.
 	Refused bool `json:"refused,omitempty"`
+	// Scope is what the failure is blamed on.
+	Scope ReloadScope `json:"scope,omitempty"`
+}
+
+// ReloadScope is what a failed reload halts.
+type ReloadScope string
+
+// The values of ReloadScope.
+const (
+	// AllReloads is the scope of a failure that a node of release 0.8.0 may have applied.
+	AllReloads ReloadScope = ""
+	// NewRevision means that the reload changed the member's revision, which may alone be to blame.
+	NewRevision ReloadScope = "revision"
+	// OwnRevision means that the member kept its revision, so that a secret or the program is to blame.
+	OwnRevision ReloadScope = "secrets"
+)
+
+// ReloadsDespiteHalt reports whether m gets new secrets, with its own revision, although a failed reload has halted its set. A reload
+// delivers a revision together with the newest secrets, and its undo takes back both. Without a second attempt for the secrets alone,
+// a typo in a file would bring back a revoked account, and would hold up a renewed certificate.
+func (s *Set) ReloadsDespiteHalt(m *Member) bool {
+	sparesSecrets := s.FailedReload != nil && s.FailedReload.Scope == NewRevision
+	return sparesSecrets && m.awaitsSecrets() && m.Ready() && !s.RestartDue(m)
 }
 
 // ReloadDue reports whether m must reload regardless of its revision, at a user's request or because secrets have changed.
-func (m *Member) ReloadDue() bool { return m.ReloadRequested || m.SecretsChanged || m.hasOldSecrets() }
+func (m *Member) ReloadDue() bool { return m.ReloadRequested || m.awaitsSecrets() }
+
+func (m *Member) awaitsSecrets() bool { return m.SecretsChanged || m.hasOldSecrets() }
 
 // setReload records the reload that a member begins, or nil for a new start. Either one delivers the newest files and secrets, so
 // any pending request for a reload is satisfied.
@@ -142,7 +167,7 @@ func (v *View) ReloadTo(m *Member, revision string) (reload spec.Reload, ok bool
 	if m.ReloadRequested {
 		reload = reload.With(to.Template.ReloadOfAll())
 	}
-	if m.SecretsChanged || m.hasOldSecrets() {
+	if m.awaitsSecrets() {
 		reload = reload.With(to.Template.ReloadOfSecrets())
 	}
 	if m.Reload != nil && m.Unproven() {
@@ -382,6 +407,12 @@ func (c *UndoReload) apply(t *tx) *spec.Error {
 	halted := *s
 	halted.FailedReload = &FailedReload{Ordinal: m.Ordinal, Cause: c.Cause, At: t.now, Secrets: undone.Secrets}
 	halted.FailedReload.Refused = undone.Configure && old.ReloadFailure() != "" && t.Supports(Corrections)
+	if t.Supports(SeparateSecretReloads) {
+		halted.FailedReload.Scope = OwnRevision
+		if old.Revision != undone.From {
+			halted.FailedReload.Scope = NewRevision
+		}
+	}
 	halted.Meta.Generation++ // so that reloads planned earlier are refused
 	t.saveSet(&halted)
 	return nil

@@ -93,7 +93,8 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 
 	s := t.Set(c.Namespace, c.Set)
 	isUnchanged := s != nil && s.Meta.Generation == c.IfSet && !s.Deleting
-	if !isUnchanged || s.Paused != nil || s.FailedReload != nil {
+	isHalted := isUnchanged && s.FailedReload != nil && !(s.ReloadsDespiteHalt(old) && old.Revision == c.Revision)
+	if !isUnchanged || s.Paused != nil || isHalted {
 		return stale("statefulset %s was modified concurrently", c.Set)
 	}
 

@@ -23,11 +23,13 @@ func (p *planner) halt(w *setPlan, step state.FailedStep, due []*state.Member) [
 
 	switch step.Reason {
 	case spec.ReasonReloadFailed: // a requested restart continues, with the member's own revision
-		if w.set.Revision == w.set.Current {
+		if w.set.Revision == w.set.Current || w.set.FailedReload.Scope == state.OwnRevision {
 			advice = "Correct the secret or the program"
 		}
 		wait("change", advice, "reload")
-		return xslices.Filter(due, func(m *state.Member) bool { return w.set.RestartDue(m) || p.brokenByReload(w, m) })
+		return xslices.Filter(due, func(m *state.Member) bool {
+			return w.set.RestartDue(m) || p.brokenByReload(w, m) || w.set.ReloadsDespiteHalt(m)
+		})
 	case spec.ReasonRestartFailed:
 		wait("restart", "Correct the definition", "restart")
 		return slices.DeleteFunc(due, w.set.RestartDue)

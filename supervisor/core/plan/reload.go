@@ -12,6 +12,10 @@ import (
 // then gets: the desired one if that differs only in probes and reloaded files, or m's own if only a reload is due. It returns "" if m
 // needs a restart, which includes a member that has no working process to reload.
 func (p *planner) inPlaceRevision(w *setPlan, m *state.Member) string {
+	if w.set.ReloadsDespiteHalt(m) && !p.brokenByReload(w, m) {
+		return m.Revision
+	}
+
 	isRolling := w.set.Spec.UpdateStrategy.Type != spec.OnDelete
 	// With OnDelete, a reload must not bring a new revision with it, because the user decides when a member gets one.
 	followsRollout := w.set.Follows(m) && (isRolling || !m.ReloadDue())
