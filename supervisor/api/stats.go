@@ -44,6 +44,9 @@ type DiskStats struct {
 	SizeBytes int64  `json:"sizeBytes"`
 	// FreeBytes is the space available to users other than root.
 	FreeBytes int64 `json:"freeBytes"`
+	// Inodes is 0 if the file system has no fixed number of them, or if the node runs release 0.8.0 or older.
+	Inodes     uint64 `json:"inodes,omitempty"`
+	FreeInodes uint64 `json:"freeInodes,omitempty"`
 }
 
 // MemberStats is the combined resource usage of a member's processes.

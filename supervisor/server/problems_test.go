@@ -368,6 +368,36 @@ func TestFullDiskIsTheCause(t *testing.T) {
 	}
 }
 
+func TestADiskWithoutInodesIsFull(t *testing.T) {
+	t.Parallel()
+	s := newShop()
+	s.rest()
+	rd := explain.Reading{View: s.View(), Now: s.Now(), Known: s.Known(nil, s.Now())}
+	for _, c := range []struct {
+		inodes, free uint64
+		want         string
+	}{
+		{inodes: 0, free: 0}, // as on Btrfs
+		{inodes: 100_000, free: 0, want: "the disk used by node-1 is full"},
+		{inodes: 100_000, free: 4000, want: "the disk used by node-1 is nearly full"},
+		{inodes: 100_000, free: 6000},
+		{inodes: 60_000_000, free: 1_000_000},
+	} {
+		disk := client.DiskStats{Name: client.DiskVolumes, SizeBytes: 100 << 30, FreeBytes: 50 << 30, Inodes: c.inodes, FreeInodes: c.free}
+		measured := client.Measured{Node: client.NodeStats{Disks: []client.DiskStats{disk}}}
+		got := ""
+		for _, p := range explain.Problems(rd, explain.Scope{}, explain.Checkup{"node-1": {Measured: measured}}).Items {
+			got += p.Title
+			if !strings.Contains(p.Message, "inodes") {
+				t.Errorf("the message %q does not name the cause", p.Message)
+			}
+		}
+		if got != c.want {
+			t.Errorf("with %d of %d inodes free got %q, want %q", c.free, c.inodes, got, c.want)
+		}
+	}
+}
+
 func TestLostDiskIsOneProblemWithItsMembers(t *testing.T) {
 	t.Parallel()
 	s := webShop{servertest.New("node-1")}

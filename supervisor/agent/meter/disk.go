@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/api"
+	"supd/supervisor/sys/durable"
 )
 
 // disk measures the file system that holds a directory.
@@ -48,11 +49,11 @@ func measureDisk(path string) (api.DiskStats, error) {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) { // the volumes directory is created with the first volume
 		path = filepath.Dir(path)
 	}
-	var st unix.Statfs_t
-	if err := unix.Statfs(path, &st); err != nil {
-		return api.DiskStats{}, fmt.Errorf("cannot get the disk usage of %s: %w", path, err)
+	space, err := durable.SpaceOf(path)
+	if err != nil {
+		return api.DiskStats{}, fmt.Errorf("cannot get the disk usage: %w", err)
 	}
-	return api.DiskStats{SizeBytes: int64(st.Blocks) * int64(st.Frsize), FreeBytes: int64(st.Bavail) * int64(st.Frsize)}, nil
+	return api.DiskStats{SizeBytes: space.Total, FreeBytes: space.Free, Inodes: space.Inodes, FreeInodes: space.FreeInodes}, nil
 }
 
 // measureOwnDisks measures the disks that are dedicated to a single volume, and the volumes' quotas. statfs on a volume

@@ -34,6 +34,17 @@ func isNearlyFull(d api.DiskStats) bool {
 
 func isFull(d api.DiskStats) bool { return isNearlyFull(d) && d.FreeBytes < diskFull }
 
+// Many small files, as in a mail spool, can use up a disk's inodes while most of its space is free. A member that only creates
+// files on request keeps passing its probes then, so nothing else would report that its writes fail.
+
+// inodeReserve is the most inodes that a disk must have left. A small disk needs 5% of its inodes.
+const inodeReserve = 100_000
+
+func isLowOnInodes(d api.DiskStats) bool { return d.FreeInodes < min(d.Inodes/20, inodeReserve) }
+
+// isExhausted reports whether a disk has run out of space or inodes.
+func isExhausted(d api.DiskStats) bool { return isFull(d) || (d.Inodes > 0 && d.FreeInodes == 0) }
+
 // addCheckup lists full disks, wrong clocks and the errors that nodes report.
 func (l *problemList) addCheckup() {
 	for vol := range l.View.Volumes("") {
@@ -53,7 +64,7 @@ func (l *problemList) addCheckup() {
 
 		var full *problem
 		for _, d := range response.Measured.Node.Disks {
-			if p := l.disk(nodeRef(n.Name), n.Name, d); isFull(d) {
+			if p := l.disk(nodeRef(n.Name), n.Name, d); isExhausted(d) {
 				full = p
 			}
 		}
@@ -100,7 +111,7 @@ func NoteFullDisk(x *api.Explanation, rd Reading, m *state.Member, checkup func(
 
 // disk returns the entry for a node's or a volume's disk, or nil if the disk has enough free space.
 func (l *problemList) disk(owner api.Ref, node string, d api.DiskStats) *problem {
-	if !isNearlyFull(d) {
+	if !isNearlyFull(d) && !isLowOnInodes(d) {
 		return nil
 	}
 	name := "the disk used by " + owner.Name
@@ -110,16 +121,22 @@ func (l *problemList) disk(owner api.Ref, node string, d api.DiskStats) *problem
 	return l.entry(owner, spec.ReasonDiskFull+d.StorageClass, func(p *problem) { // each class has its own entry
 		p.Reason, p.StorageClass = spec.ReasonDiskFull, d.StorageClass
 		p.Severity, p.Title = api.SeverityError, name+" is nearly full"
-		if isFull(d) {
+		if isExhausted(d) {
 			p.Title = name + " is full"
 		}
 		p.Message = fmt.Sprintf("%d MiB of %d MiB free at %s on node %s", d.FreeBytes>>20, d.SizeBytes>>20, d.Path, node)
+		if isLowOnInodes(d) {
+			p.Message += fmt.Sprintf(", with inodes for only %d more files", d.FreeInodes)
+		}
 		if l.scope.Limited && owner.Kind == api.RefNode {
 			p.Message = "the disk that holds the volumes on node " + node + " has little or no free space"
 		}
 		p.Next = "writes fail when the disk is full. Delete files, release unused volumes or enlarge the disk. " +
 			"Before you release a volume, check in its explanation whether it is the only copy"
 		p.offer("supctl top members "+node+" --sort-by disk", "supctl get volumes -A -o wide")
+		if !isNearlyFull(d) { // the largest volume need not have the most files
+			return
+		}
 		if owner.Kind == api.RefVolume {
 			l.nameLargestPart(p, l.View.Volume(owner.Namespace, owner.Name))
 		} else if d.Name == api.VolumesDisk(d.StorageClass) {
@@ -137,11 +154,11 @@ func (l *problemList) volumeDisk(vol *state.Volume) (*problem, bool) {
 		return nil, false // the figures are those of the quota
 	}
 	if d := stats.Disk; d != nil {
-		return l.disk(api.Ref{Kind: api.RefVolume, Namespace: vol.Namespace, Name: vol.Name()}, vol.Node, *d), isFull(*d)
+		return l.disk(api.Ref{Kind: api.RefVolume, Namespace: vol.Namespace, Name: vol.Name()}, vol.Node, *d), isExhausted(*d)
 	}
 	for _, d := range measured.Node.Disks {
 		if d.Name == api.VolumesDisk(vol.StorageClass) {
-			return l.disk(nodeRef(vol.Node), vol.Node, d), isFull(d)
+			return l.disk(nodeRef(vol.Node), vol.Node, d), isExhausted(d)
 		}
 	}
 	return nil, false
