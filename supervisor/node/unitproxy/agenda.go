@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	unitfile "supd/configs/unit"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/durable"
 	"supd/supervisor/sys/systemctl"
@@ -35,7 +36,7 @@ type Agenda struct {
 	WasEnabled bool `json:"wasEnabled,omitempty"`
 	// Dependents start when the server is ready.
 	Dependents []Paused `json:"dependents,omitempty"`
-	// UnitPolicies are the restart policies that a conversion would have derived from the unit, at its import and after each accepted edit.
+	// UnitPolicies are the restart policies that a conversion would have derived from the unit, at its import and after its edits.
 	// HasOwnPolicy means that the set has none of them. An edit of the unit alone therefore does not take its restarts from systemd.
 	UnitPolicies []spec.Restart `json:"unitPolicies,omitempty"`
 	HasOwnPolicy bool           `json:"hasOwnPolicy,omitempty"`
@@ -74,11 +75,26 @@ func (u Unit) Agenda() (a Agenda, _ error) {
 func (u Unit) Register(ctx context.Context, service string, policy spec.Restart) error {
 	return u.editAnyAgenda(ctx, func(_ context.Context, a *Agenda) error {
 		a.Service = service
-		if !a.isUnitPolicy(policy) {
-			a.UnitPolicies = append(a.UnitPolicies, policy)
-		}
+		a.addUnitPolicy(policy)
 		return nil
 	})
+}
+
+func (a *Agenda) addUnitPolicy(policy spec.Restart) {
+	if !a.isUnitPolicy(policy) {
+		a.UnitPolicies = append(a.UnitPolicies, policy)
+	}
+}
+
+// recheckUnitPolicy reads the unit again before the set's policy would take over. A user who has edited the unit and converted it again
+// expects systemd to keep the restarts.
+func (a *Agenda) recheckUnitPolicy(ctx context.Context, ofSet *spec.Restart) {
+	if ofSet == nil || a.HasOwnPolicy || a.isUnitPolicy(*ofSet) {
+		return
+	}
+	if listing, err := systemctl.Run(ctx, "cat", a.Service); err == nil { // a removed unit has no policy
+		a.addUnitPolicy(unitfile.ServiceOf(listing).Restart)
+	}
 }
 
 func (a Agenda) isUnitPolicy(policy spec.Restart) bool {

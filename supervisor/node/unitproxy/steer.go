@@ -76,7 +76,9 @@ func (u Unit) Steer(ctx context.Context, desire func() Desire) error {
 		if err != nil {
 			return err
 		}
-		if *a, next = steer(*a, gate, desire()); next != startUnit {
+		desired := desire()
+		a.recheckUnitPolicy(ctx, desired.Policy)
+		if *a, next = steer(*a, gate, desired); next != startUnit {
 			return nil
 		}
 
