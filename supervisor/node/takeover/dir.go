@@ -88,6 +88,10 @@ func (d *Dir) oldPaths() []string {
 // ShowPaths mounts the volumes at their old paths, and saves the record. A symbolic link would not do, because tar and
 // rsync would save only the link. The path of a volume that is not here is removed, so that its readers fail.
 func (r *Record) ShowPaths() error {
+	if err := r.CheckNotReplaced(); err != nil {
+		return err
+	}
+
 	var problems []error
 	for _, d := range r.Dirs {
 		// After an interruption, the data may be on either side of its rename.

@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"supd/supervisor/sys/mountinfo"
+	"supd/supervisor/test/waittest"
 )
 
 // importedDir returns a directory whose file "row" is in a volume. A package has created the old path again.
@@ -62,7 +64,7 @@ func TestReturnRefusesARunningMember(t *testing.T) {
 func TestRecreatedPathIsReportedUnlessAMemberMountsIt(t *testing.T) {
 	r := &Record{Phase: Imported, Dirs: []*Dir{{State: Adopted, Source: t.TempDir()}}}
 	for _, isMounted := range []bool{false, true} {
-		err := r.follow(t.Context(), Node{Locate: func(_, _ string) string { return "" }, Mounts: func(string) bool { return isMounted }}, nil)
+		err := r.follow(t.Context(), Node{Locate: func(_, _ string) string { return "" }, Mounts: func(string) bool { return isMounted }}, nil, false)
 		if isReported := err != nil && strings.Contains(err.Error(), "created again"); isReported == isMounted {
 			t.Errorf("mounted by a member: %v: got %v, want a report: %v", isMounted, err, !isMounted)
 		}
@@ -92,24 +94,46 @@ func TestAChangeOfMountsOutdatesTheOldPath(t *testing.T) {
 func TestAReplacedMountPointIsReportedInsteadOfCovered(t *testing.T) {
 	d := &Dir{State: Adopted, Source: t.TempDir() + "/old", Data: t.TempDir()}
 	r := &Record{Phase: Imported, Dirs: []*Dir{d}}
-	root, volume := mountinfo.Mount{Point: "/"}, mountinfo.Mount{Point: d.Source, Root: d.Data}
+	root := mountinfo.Mount{Device: "8:1", Root: "/", Point: "/"}
+	atPath := func(device, source string) mountinfo.Mount {
+		return mountinfo.Mount{Device: device, Root: source, Point: d.Source}
+	}
+	volume := atPath("8:1", "/volumes/a/data")
 	d.ShownWith = d.describeMounts([]mountinfo.Mount{root, volume})
-	want := func(situation string, wantReport bool, mounts ...mountinfo.Mount) {
+
+	const shown, unmounted, replaced = "", "was unmounted", "was replaced"
+	want := func(situation, report string, mounts ...mountinfo.Mount) {
 		t.Helper()
-		if err := r.checkNotReplaced(mounts); (err != nil) != wantReport {
-			t.Errorf("%s: got %v, want a report: %v", situation, err, wantReport)
+		err := cmp.Or(r.checkNotReplaced(mounts), r.checkStillMounted(mounts))
+		if (err == nil) != (report == shown) || (err != nil && !strings.Contains(err.Error(), report)) {
+			t.Errorf("%s: got %v, want %q", situation, err, report)
+		}
+	}
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
 		}
 	}
 
-	want("the volume is mounted", false, root, volume)
-	want("another disk covers the path", false, root, mountinfo.Mount{Point: filepath.Dir(d.Source)})
-	want("the mount point was moved aside", true, root)
-	if err := errors.Join(os.Mkdir(d.Source, 0o700), os.WriteFile(d.Source+"/restored", nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	want("a restore has begun", true, root)
-	if err := d.leaveNote(d.Source); err != nil {
-		t.Fatal(err)
-	}
-	want("the path was only unmounted", false, root)
+	want("the volume is mounted", shown, root, volume)
+	want("its directory was renamed and deleted", shown, root, atPath("8:1", "/trash/b/data//deleted"))
+	want("another disk covers the path", shown, root, mountinfo.Mount{Device: "8:2", Point: filepath.Dir(d.Source)})
+	want("a restored directory covers the volume", replaced, root, volume, atPath("8:1", "/restored"))
+	want("a restored disk has taken its place", replaced, root, atPath("8:2", "/data"))
+	want("the mount point was moved aside", unmounted, root)
+
+	must(os.Mkdir(d.Source, 0o700), os.WriteFile(d.Source+"/first", nil, 0o600))
+	want("a restore has begun in a new directory", replaced, root)
+	must(d.leaveNote(d.Source), os.Mkdir(d.Source+"/base", 0o700))
+	want("the mount has covered a file, and a package has added a directory", unmounted, root)
+
+	// The kernel's clock for files advances in ticks.
+	waittest.Until(t, "a restore beside the note is reported", func() error {
+		must(os.WriteFile(d.Source+"/base/second", []byte("restored"), 0o600))
+		if r.checkNotReplaced([]mountinfo.Mount{root}) == nil {
+			return errors.New("no report")
+		}
+		return nil
+	})
 }

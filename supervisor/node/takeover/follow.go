@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"supd/supervisor/node/unitproxy"
-	"supd/supervisor/spec"
 	"supd/supervisor/sys/mountinfo"
 	"supd/supervisor/sys/systemctl"
 )
@@ -42,8 +40,10 @@ func FollowAll(ctx context.Context, dataDir string, node Node) error {
 
 	mounts, err := hostMounts()
 	problems := []error{loadErr, err}
+	host := unitproxy.HostOf(node.Socket, dataDir)
 	for _, r := range records {
-		problems = append(problems, r.checkFinished(), r.follow(ctx, node, mounts), r.checkInControl(ctx, unitproxy.HostOf(node.Socket, dataDir)))
+		gate, err := host.Unit(r.Namespace, r.Member()).Gate.Read()
+		problems = append(problems, err, r.checkFinished(), r.follow(ctx, node, mounts, gate.Closed), r.checkInControl(ctx, host))
 	}
 	return errors.Join(problems...)
 }
@@ -63,13 +63,17 @@ func (r *Record) checkFinished() error {
 //
 // That unit also removes an old path that a package has created again after the volume left. If such a directory may be in use,
 // follow only reports it. During an undo, the command owns the paths, so follow does nothing.
-func (r *Record) follow(ctx context.Context, node Node, mounts []mountinfo.Mount) error {
+func (r *Record) follow(ctx context.Context, node Node, mounts []mountinfo.Mount, isUnitDown bool) error {
 	if r.Phase == Undoing {
 		return nil
 	}
 	if err := r.checkNotReplaced(mounts); err != nil {
 		return err
 	}
+	if err := r.checkStillMounted(mounts); err != nil && isUnitDown {
+		return err
+	}
+
 	recreated := r.recreatedPaths(node)
 	if !r.isOutdated(node, mounts) {
 		if len(recreated) == 0 {
@@ -96,38 +100,6 @@ func (r *Record) isOutdated(node Node, mounts []mountinfo.Mount) bool {
 	})
 }
 
-// CheckNotReplaced is checkNotReplaced for the start of the unit, whose server would ignore the restored files. Mounts that cannot be read
-// do not prevent that start.
-func (r *Record) CheckNotReplaced() error {
-	mounts, _ := hostMounts() // FollowAll reports the error
-	return r.checkNotReplaced(mounts)
-}
-
-// checkNotReplaced fails if someone has unmounted an old path or renamed its parent, and has replaced the mount point, as the usual restore of a database does.
-// A new mount would hide the restored files. If the restore is still running, its remaining files would overwrite the live data.
-//
-// Only supd's own mount point has the note. A mount that has appeared above the path explains a missing note, so it does not count.
-func (r *Record) checkNotReplaced(mounts []mountinfo.Mount) error {
-	for _, d := range r.Dirs {
-		hasNewMount := slices.ContainsFunc(slices.Collect(strings.Lines(d.describeMounts(mounts))), func(mount string) bool {
-			return !strings.Contains(d.ShownWith, mount)
-		})
-		if mounts == nil || hasNewMount || !d.IsInVolume() {
-			continue
-		}
-
-		for _, path := range d.oldPaths() {
-			isMounted := slices.ContainsFunc(mounts, func(m mountinfo.Mount) bool { return m.Point == path })
-			if _, err := os.Lstat(filepath.Join(path, noteName)); err != nil && !isMounted {
-				return fmt.Errorf("%s was replaced, but the data of %s is still in %s. A restore must replace the files in that directory. "+
-					"If you have renamed a parent of %[1]s, unmount the volume there, because deleting that directory would delete the data. "+
-					"Move any files out of %[1]s, and run: systemctl start %[4]s", path, r.Service(), d.Data, spec.ShellWord(r.mounter()))
-			}
-		}
-	}
-	return nil
-}
-
 // hostMounts returns the mounts that a backup job sees. The daemon's sandbox may have others.
 func hostMounts() ([]mountinfo.Mount, error) {
 	text, err := os.ReadFile("/proc/1/mountinfo")
@@ -142,10 +114,23 @@ func (d *Dir) describeMounts(mounts []mountinfo.Mount) (text string) {
 	for _, m := range mounts {
 		covers := func(path string) bool { return m.Point == "/" || strings.HasPrefix(path+"/", m.Point+"/") }
 		if covers(d.Data) || slices.ContainsFunc(d.oldPaths(), covers) {
-			text += fmt.Sprintf("%s %q %q\n", m.Device, m.Root, m.Point)
+			text += fmt.Sprintf(mountFormat, m.Device, m.Root, m.Point)
 		}
 	}
 	return text
+}
+
+const mountFormat = "%s %q %q\n"
+
+// parseMounts reverses describeMounts.
+func parseMounts(text string) (mounts []mountinfo.Mount) {
+	for line := range strings.Lines(text) {
+		var m mountinfo.Mount
+		if _, err := fmt.Sscanf(line, mountFormat, &m.Device, &m.Root, &m.Point); err == nil {
+			mounts = append(mounts, m)
+		}
+	}
+	return mounts
 }
 
 // recreatedPaths returns the old paths that exist although their volume has left this host. A package creates such a directory again,

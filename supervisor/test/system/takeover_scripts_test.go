@@ -85,18 +85,26 @@ func TestLabUnitsKeepTheHostsScripts(t *testing.T) {
 	h.until(1, "! grep 10.6.1-MariaDB /var/lib/mysql/*_upgrade_info")
 }
 
-// restoreImportedRedis first tries a vendor's procedure, which replaces the directory, and then follows the manual.
+// restoreImportedRedis first tries vendors' procedures, which fill, replace or cover the directory, and then follows the manual.
 func (h *manualHosts) restoreImportedRedis() {
-	h.must(1, "systemctl stop redis-server")
-	h.until(1, "umount /var/lib/redis && mv /var/lib/redis /var/lib/redis.aside") // supd may mount the volume in between
-	h.must(1, "cp -a redis.backup /var/lib/redis")
-	h.until(1, "supctl status >status; grep 'redis was replaced' status")
-	h.must(1, "! systemctl start redis-server && systemctl stop redis-server && ! mountpoint /var/lib/redis")
-	h.must(1, "rm -r /var/lib/redis && systemctl start supd-paths-redis-server.service && mountpoint /var/lib/redis")
+	const mountVolume = "systemctl start supd-paths-redis-server.service"
+	for _, c := range []struct{ restore, undo string }{
+		{"cp -a redis.backup/. /var/lib/redis", "rm -r /var/lib/redis"},
+		{"mv /var/lib/redis /var/lib/redis.aside && cp -a redis.backup /var/lib/redis", "rm -r /var/lib/redis"},
+		{"mount --bind redis.backup /var/lib/redis", "umount /var/lib/redis"},
+	} {
+		h.must(1, "systemctl stop redis-server && umount /var/lib/redis")
+		h.until(1, `supctl status | tr -s ' \n' ' ' | grep 'redis was unmounted'`)
+		h.must(1, c.restore)
+		h.until(1, `supctl status | tr -s ' \n' ' ' | grep 'redis was replaced'`)
+		h.must(1, "! systemctl start redis-server && systemctl stop redis-server")
+		h.must(1, "! "+mountVolume+" && diff -r -x DATA-MOVED-TO-SUPD.txt redis.backup /var/lib/redis") // a boot starts that unit too
+		h.must(1, c.undo+" && "+mountVolume+" && mountpoint /var/lib/redis")
+		h.until(1, "supctl status >status; ! grep 'redis was' status")
+	}
 
 	h.typed("reference/units.md", "Import and undo", 1, 1, 1, 1)
 	h.must(1, `test "$(sh database.sh redis serves)" = before-backup`)
-	h.until(1, "supctl status >status; ! grep 'redis was replaced' status")
 }
 
 // TestLabUnitsOutlastMaintenance signals, edits and drains an imported unit.
@@ -317,4 +325,10 @@ func followDefinition(h *manualHosts) {
 	h.must(1, "kill -9 $(pgrep -ox ledger)")
 	h.until(1, "systemctl is-failed ledger")
 	h.must(1, "! pgrep -x ledger && systemctl start ledger")
+
+	// A definition that only repeats an edit of the unit leaves the restarts to systemd.
+	h.must(1, `sed -i -e /^ExitType/d -e '/^User/a RestartSec=7' /usr/lib/systemd/system/ledger.service && systemctl daemon-reload`)
+	h.must(1, "systemctl cat ledger | supctl convert -f - --volume /srv/ledger -o hcl >edited.hcl && supctl apply -f edited.hcl --wait")
+	h.until(1, "grep 7s /var/lib/supd/units/*.agenda")
+	h.must(1, "! grep hasOwnPolicy /var/lib/supd/units/*.agenda")
 }

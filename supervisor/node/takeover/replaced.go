@@ -1,0 +1,116 @@
+package takeover
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/mountinfo"
+)
+
+// The usual restore of a database replaces its data directory. An operator who finds a mount point there unmounts it, renames its parent,
+// or mounts the restored disk over it. If supd then mounted the volume again, it would hide the restored files, and the rest of a running
+// restore would overwrite the live data. So supd never covers what someone else has put at an old path since it showed the volume.
+
+// CheckNotReplaced is checkNotReplaced for the start of the unit, whose server would ignore the restored files. Mounts that cannot be read
+// do not prevent that start.
+func (r *Record) CheckNotReplaced() error {
+	mounts, _ := hostMounts() // FollowAll reports the error
+	return r.checkNotReplaced(mounts)
+}
+
+// checkNotReplaced fails if an old path has someone else's files or mount in place of its volume.
+func (r *Record) checkNotReplaced(mounts []mountinfo.Mount) error {
+	for _, d := range r.Dirs {
+		for _, path := range d.pathsWithoutVolume(mounts) {
+			if _, isMounted := topMount(mounts, path); isMounted || hasNewFiles(path) {
+				return fmt.Errorf("%s was replaced, but the data of %s is still in %s. A restore must replace the files in that directory. "+
+					"If you have renamed a parent of %[1]s, unmount the volume there, because deleting that directory would delete the data. "+
+					"Move any files or mounts out of %[1]s, and run: systemctl start %[4]s", path, r.Service(), d.Data, spec.ShellWord(r.mounter()))
+			}
+		}
+	}
+	return nil
+}
+
+// checkStillMounted fails if someone has unmounted an old path. While the unit is down, a restore into that path may be about to begin.
+func (r *Record) checkStillMounted(mounts []mountinfo.Mount) error {
+	for _, d := range r.Dirs {
+		if paths := d.pathsWithoutVolume(mounts); len(paths) > 0 {
+			return fmt.Errorf("%s was unmounted, so a backup of it would miss the data of %s, and a restore into it would have no effect. "+
+				"Run: systemctl start %s", paths[0], r.Service(), spec.ShellWord(r.mounter()))
+		}
+	}
+	return nil
+}
+
+// pathsWithoutVolume returns the old paths that have shown the volume, and have since lost supd's mount. It returns none after a disk was
+// mounted above them or the volume, because that explains other contents, and says nothing about a restore.
+func (d *Dir) pathsWithoutVolume(mounts []mountinfo.Mount) []string {
+	if mounts == nil || d.ShownWith == "" || !d.IsInVolume() {
+		return nil
+	}
+	before := parseMounts(d.ShownWith)
+	isNewDisk := func(m mountinfo.Mount) bool {
+		isKnown := slices.ContainsFunc(before, func(old mountinfo.Mount) bool { return old.Point == m.Point && old.Device == m.Device })
+		return !isKnown && !slices.Contains(d.oldPaths(), m.Point)
+	}
+	if slices.ContainsFunc(parseMounts(d.describeMounts(mounts)), isNewDisk) {
+		return nil
+	}
+
+	return slices.DeleteFunc(d.oldPaths(), func(path string) bool {
+		own, wasMounted := topMount(before, path)
+		now, isMounted := topMount(mounts, path)
+		return !wasMounted || (isMounted && now.Device == own.Device && sourceName(now) == sourceName(own))
+	})
+}
+
+// topMount returns the mount that a path shows.
+func topMount(mounts []mountinfo.Mount, path string) (mountinfo.Mount, bool) {
+	for _, m := range slices.Backward(mounts) {
+		if m.Point == path {
+			return m, true
+		}
+	}
+	return mountinfo.Mount{}, false
+}
+
+// sourceName is the name of a mounted directory. Unlike its path, that name survives the rename and the deletion of a volume.
+func sourceName(m mountinfo.Mount) string {
+	return filepath.Base(strings.TrimSuffix(m.Root, "//deleted"))
+}
+
+// hasNewFiles reports whether a bare mount point has received files since supd wrote its note there. Older files were already covered,
+// so they must not keep the service from starting after a boot. Neither must the empty directories that systemd-tmpfiles creates.
+func hasNewFiles(path string) bool {
+	noteChanged, _ := changeTime(filepath.Join(path, noteName)) // without the note, all files are new
+	hasNew := false
+	_ = filepath.WalkDir(path+string(os.PathSeparator), func(file string, entry fs.DirEntry, err error) error { // the function returns no error
+		if err != nil || entry.IsDir() {
+			return nil //nolint:nilerr // a missing path has no files
+		}
+		if changed, exists := changeTime(file); exists && changed.After(noteChanged) {
+			hasNew = true
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return hasNew
+}
+
+// changeTime returns a file's ctime, which a restore cannot set to an earlier time.
+func changeTime(file string) (_ time.Time, exists bool) {
+	var info unix.Stat_t
+	if unix.Lstat(file, &info) != nil {
+		return time.Time{}, false
+	}
+	return time.Unix(info.Ctim.Unix()), true
+}
