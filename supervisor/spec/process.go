@@ -202,10 +202,10 @@ type File struct {
 	// The content of the file.
 	Content string `json:"content,omitempty"`
 	// A key of one of the namespace's secrets, as NAME/KEY, to use instead of content. The value is copied unchanged when
-	// the member starts.
+	// the member starts or reloads.
 	FromSecret string `json:"fromSecret,omitempty"`
 	// A secret file on the node to copy instead of using content, up to 16 MiB. The file is copied when
-	// the member starts, and is not treated as a template.
+	// the member starts or reloads, and is not treated as a template.
 	FromFile string `json:"fromFile,omitempty"`
 	// A directory on the node. All of its files are copied as with fromFile, and path is the destination directory.
 	FromDir string `json:"fromDir,omitempty"`

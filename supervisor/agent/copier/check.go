@@ -228,8 +228,8 @@ func (c *Copier) checkFiles(v *state.View, m *state.Member, vol *state.Volume, s
 	switch {
 	case s.Foreign.Count > 0 && !c.keepsIDs(v, m):
 		return newFault(permanent, "volume %s is copied as its owner (UID %d), but has files that belong to other users (%s). "+
-			"A program that needs several owners, such as a mail server, would break without them, so copy its files yourself. "+
-			"Otherwise, run on node %s: chown -hR %d %s",
+			"If the program needs those owners, as a mail server does, first stop the member and save them with getfacl -RP. "+
+			"To give all files one owner, run on node %s: chown -hR %d %s",
 			vol.Name(), s.UID, listPaths(s.Foreign), c.opts.Host.Node, s.UID, spec.ShellWord(s.Data))
 	case s.Special.Count > 0:
 		return newFault(permanent, "volume %s contains devices, which cannot be copied (%s). Remove them from %s on node %s",

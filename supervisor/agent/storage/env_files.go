@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"supd/configs/unit"
 	"supd/raftstore/state"
@@ -74,6 +75,11 @@ func (mb *Member) StaleEnvFiles() (stale []spec.StaleSecret) {
 			}
 			source := mb.renderer.SecretFile(proc.SourceOf(v))
 			file, err := readEnvFile(source)
+
+			// A unit such as MariaDB's passes a value to one start in /run, and then removes the file. A restart would correct nothing.
+			if wasForOneStart := v.Optional && errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(source, "/run/"); wasForOneStart {
+				continue
+			}
 
 			name := source
 			if ref, isCopy := mb.renderer.CopiedSecret(source); isCopy {

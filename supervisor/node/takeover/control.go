@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -170,7 +172,7 @@ func (r *Record) CheckOrder(ctx context.Context) error {
 }
 
 // checkInControl reports a member that can run although its unit is down. systemctl stop would then succeed without stopping the server,
-// and a cold backup would copy live data. It also reports a drop-in that overrides supd's. For an import of an earlier release, it requests the changeover instead.
+// and a cold backup would copy live data. For an import of an earlier release, it requests the changeover instead.
 func (r *Record) checkInControl(ctx context.Context, host unitproxy.Host) error {
 	if r.Phase != Imported {
 		return nil
@@ -189,9 +191,8 @@ func (r *Record) checkInControl(ctx context.Context, host unitproxy.Host) error 
 		return err
 	}
 
-	if commands := values["ExecStart"]; commands != "" && !runsSupd(commands) { // a masked unit has no commands
-		return fmt.Errorf("a drop-in of %s sorts after %s and sets ExecStart, so the unit would run the server outside supd, as root. "+
-			"Give that drop-in an earlier name, and run: systemctl daemon-reload", r.Service(), unit.ImportDropIn)
+	if err := r.checkCommand(values["ExecStart"]); err != nil {
+		return err
 	}
 	active := values["ActiveState"]
 	if isDown := active == "inactive" || active == "failed"; before.Closed || !isDown {
@@ -203,6 +204,26 @@ func (r *Record) checkInControl(ctx context.Context, host unitproxy.Host) error 
 		return err
 	}
 	return fmt.Errorf("systemctl stop %s would not stop member %s, because the unit is %s. Run: systemctl start %[1]s", r.Unit, r.Member(), active)
+}
+
+// programOfCommand finds the program in a property such as ExecStart.
+var programOfCommand = regexp.MustCompile(`^\{ path=(.*?) ; argv`)
+
+// checkCommand reports a unit whose ExecStart would not run the proxy. If the program is gone, systemd takes the failed ExecCondition
+// for a reason to skip the start, so systemctl start succeeds without a word.
+func (r *Record) checkCommand(execStart string) error {
+	program := programOfCommand.FindStringSubmatch(execStart)
+	if program == nil { // a masked unit has no commands
+		return nil
+	}
+	if !runsSupd(execStart) {
+		return fmt.Errorf("a drop-in of %s sorts after %s and sets ExecStart, so the unit would run the server outside supd, as root. "+
+			"Find it with systemctl cat, give it an earlier name, and run: systemctl daemon-reload", r.Service(), unit.ImportDropIn)
+	}
+	if _, err := os.Stat(program[1]); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s cannot start its server, because %s is missing. To use the installed supd, run: %s", r.Service(), program[1], r.AcceptCommand())
+	}
+	return nil
 }
 
 // hasDropInWith reports whether supd's drop-in exists, and contains some text. It reads the spare only if the first is missing, as systemd does.

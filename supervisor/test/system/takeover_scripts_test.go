@@ -146,9 +146,18 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "rm "+override+" && systemctl daemon-reload")
 	h.until(1, "supctl status >status; ! grep 'sorts after' status")
 
-	// A flag for one start does not return after a crash. That restart needs no daemon, and stays in its epoch.
+	// It also reports a unit whose supd has moved, and a repeated import corrects the path.
+	h.must(1, "sed -i s,/usr/local/bin/supd,/opt/gone/supd, /etc/systemd/system/ledger.service.d/*supd*.conf && systemctl daemon-reload")
+	h.until(1, "supctl status >status; grep /opt/gone/supd status")
+	h.must(1, "supd import --unit ledger --member ledger-0")
+	h.until(1, "supctl status >status; ! grep /opt/gone/supd status")
+
+	// A flag for one start is no outdated secret. It does not return after a crash. That restart needs no daemon, and stays in its epoch.
 	const environment = "/proc/$(pgrep -ox ledger)/environ"
 	h.must(1, "echo BOOTSTRAP=1 >/run/once && systemctl restart ledger && rm /run/once && grep BOOTSTRAP "+environment)
+	h.must(1, "echo ADDED=1 >>/etc/default/ledger")
+	h.until(1, "supctl status >status; grep /etc/default/ledger status")
+	h.must(1, "! grep /run/once status && sed -i /ADDED/d /etc/default/ledger")
 	const epoch = "supctl get member ledger-0 -o 'jsonpath={.spec.epoch}'"
 	h.must(1, epoch+" >epoch && systemctl stop supd && kill -9 $(pgrep -ox ledger)")
 	h.until(1, "cat "+environment+" >environment && grep OWNER environment && ! grep BOOTSTRAP environment && systemctl is-active ledger")
