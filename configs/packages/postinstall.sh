@@ -19,6 +19,14 @@ if [ -e $units/supd.service ]; then
     [ ! -e $units/$u.service ] || mv -f $units/$u.service $units/$u.service.replaced
   done
   rm -f $old/lib/sysusers.d/supd.conf $old/lib/tmpfiles.d/supd.conf $old/lib/systemd/network/00-supd.network $old/lib/systemd/network/00-supd.link
+
+  # If the upgrade below is refused, its advice to run supd upgrade must not find the old program.
+  # The units of imported services name that program by its path. Without it, they could neither stop nor start their servers.
+  if grep -rqsF $old/bin/supd /etc/systemd/system; then
+    ln -sf /usr/bin/supd $old/bin/supd
+  else
+    rm -f $old/bin/supd
+  fi
 fi
 
 systemd-sysusers supd.conf
@@ -36,12 +44,6 @@ if [ -d /run/systemd/system ]; then
 fi
 
 if [ -e $units/supd.service.replaced ]; then
-  # The units of imported services name the program by its path. Without it, they could neither stop nor start their servers.
-  if grep -rqsF $old/bin/supd /etc/systemd/system; then
-    ln -sf /usr/bin/supd $old/bin/supd
-  else
-    rm -f $old/bin/supd
-  fi
   for p in supd supctl; do
     rm -f $old/share/bash-completion/completions/$p $old/share/zsh/site-functions/_$p $old/share/fish/vendor_completions.d/$p.fish
   done
