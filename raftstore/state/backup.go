@@ -19,6 +19,8 @@ type BackupRecord struct {
 	Requested time.Time `json:"requested,omitzero"`
 	// FullRequested means that the next run must be a full base backup.
 	FullRequested bool `json:"fullRequested,omitempty"`
+	// AwaitsRequest means that the set may have lost its data, so that the schedule is suspended until a user requests a run.
+	AwaitsRequest bool `json:"awaitsRequest,omitempty"`
 
 	Running     *BackupRun `json:"running,omitempty"`
 	LastSuccess *BackupRun `json:"lastSuccess,omitempty"`

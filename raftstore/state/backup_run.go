@@ -76,7 +76,7 @@ func (c *RequestBackup) apply(t *tx) *spec.Error {
 		return nil
 	}
 
-	b.Requested = t.now
+	b.Requested, b.AwaitsRequest = t.now, false
 	b.FullRequested = b.FullRequested || c.Full
 	t.saveBackup(s, b.BackupRecord)
 	t.event(c.Namespace, "statefulset/"+c.Set, "BackupRequested", "backup %s requested", c.Name)
@@ -105,7 +105,7 @@ func (c *StartBackup) apply(t *tx) *spec.Error {
 		return stale("statefulset %s was modified concurrently", c.Set)
 	}
 	b, ok := t.Backup(s, c.Name)
-	if !ok || b.Running != nil || b.Latest().ID != c.IfLatest {
+	if !ok || b.Running != nil || b.AwaitsRequest || b.Latest().ID != c.IfLatest {
 		return stale("backup %s of statefulset %s was modified concurrently", c.Name, c.Set)
 	}
 	m := t.Member(c.Namespace, c.Set, c.Ordinal)
@@ -218,6 +218,39 @@ func (t *tx) saveBackup(old *Set, r BackupRecord) {
 	s.Backups = slices.Clone(old.Backups)
 	s.Backups[old.backupIndex(r.Name)] = r
 	t.noteSet(&s)
+}
+
+// holdBackupsAfterLoss is called with the record that m had before its start. If m has empty volumes and no healthy member to copy from, the set has probably lost its
+// data, as after a dead host, and its backup is the only copy. A command that mirrors the data or keeps the last few runs would destroy
+// that copy, so the set's own backups wait for a user. An archive protects itself, by beginning a new lineage.
+func (t *tx) holdBackupsAfterLoss(s *Set, m *Member) {
+	if len(s.Backups) == 0 || !t.Supports(HeldBackups) {
+		return
+	}
+	isFirstStart := m.Epoch == 0 && m.VolumesState == VolumesNew
+	startsEmpty := (m.Fresh || isFirstStart) && t.HasVolumes(s, m.Ordinal)
+	canServeData := func(other *Member) bool {
+		healthy, _, _ := t.Healthy(other)
+		return healthy
+	}
+	if !startsEmpty || slices.ContainsFunc(t.SetMembers(m.Namespace, m.Set), canServeData) {
+		return
+	}
+
+	for _, r := range s.Backups {
+		if s.IsArchiveBackup(r.Name) || r.LastSuccess == nil || r.AwaitsRequest {
+			continue
+		}
+		r.AwaitsRequest, r.Requested = true, time.Time{}
+		t.saveBackup(t.Set(m.Namespace, m.Set), r)
+		t.warn(m.Namespace, "statefulset/"+m.Set, "BackupHeld", "backup %s is suspended, because %s", r.Name, r.WhyHeld(s))
+	}
+}
+
+// WhyHeld explains AwaitsRequest, and says how to end it.
+func (r *BackupRecord) WhyHeld(s *Set) string {
+	return "the set has started with empty volumes, and a run could overwrite the last backup. When the data is back, run: " +
+		spec.WithNamespace("supctl backup "+s.Meta.Name+" "+r.Name, s.Meta.Namespace)
 }
 
 // followBackups gives s one record for each backup in its definition. The record determines when the next run is due, so a backup

@@ -143,6 +143,8 @@ const (
 	LeftTables
 	// SeparateSecretReloads records FailedReload.Scope, so that a revision whose reload has failed does not hold up new secrets.
 	SeparateSecretReloads
+	// HeldBackups records BackupRecord.AwaitsRequest.
+	HeldBackups
 
 	featureCount
 )
@@ -220,6 +222,7 @@ var features = [featureCount]struct {
 	DefinedDepartures:       {"DropMember mayReturn", "0.9.0"},
 	LeftTables:              {"DropMember mayReturn", "0.9.0"},
 	SeparateSecretReloads:   {"DropMember mayReturn", "0.9.0"},
+	HeldBackups:             {"DropMember mayReturn", "0.9.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -169,6 +169,7 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	t.endReturn(s, m.Ordinal)
 	t.leaveReplication(s, &m)
 	t.replaceLeaver(t.Set(c.Namespace, c.Set), m.Ordinal)
+	t.holdBackupsAfterLoss(t.Set(c.Namespace, c.Set), old)
 	t.cancelAdoption(&m, "the member was started again before its node reported the stop")
 
 	if m.IP != old.IP {

@@ -42,7 +42,9 @@ func (d *diagnosis) backupState(b state.Backup) backupState {
 	out.oneMember = d.set.Replicas() == 1 || (d.set.Spec.Failover != nil && b.Definition.Role == spec.RolePrimary)
 	if b.Running == nil {
 		out.Next = timePtr(b.Due())
-		if !d.facts.Now.Before(b.Due()) {
+		if b.AwaitsRequest {
+			out.Blocked = b.WhyHeld(d.set)
+		} else if !d.facts.Now.Before(b.Due()) {
 			out.Blocked = d.view.BackupBlocked(d.set, b.Definition)
 		}
 	}

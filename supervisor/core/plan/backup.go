@@ -21,6 +21,7 @@ func (p *planner) backups(s *state.Set) {
 			} else {
 				p.planAgainAt(b.Running.Deadline())
 			}
+		case b.AwaitsRequest:
 		case p.now.Before(b.Due()):
 			p.planAgainAt(b.Due())
 		default:

@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -213,4 +214,57 @@ func TestAChangedScheduleDoesNotStartABackupForThePast(t *testing.T) {
 	b.now = b.now.Add(48 * time.Hour) // a missed run stays due
 	schedule("04:00", 6*time.Hour)
 	b.startsBackupOn(0)
+}
+
+func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
+	t.Parallel()
+	replaceVolume := func(b *fixture) {
+		b.lose(b.member(0).Node)
+		b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-0"})
+		b.converge()
+	}
+	for name, c := range map[string]struct {
+		replicas int
+		change   func(*fixture)
+		isHeld   bool
+	}{
+		"the only member's volume is abandoned": {1, replaceVolume, true},
+		"the volume is released while the set has no member": {1, func(b *fixture) {
+			b.mustSet(0, "a", withBackup(""))
+			b.converge()
+			b.release("data-web-0")
+			b.mustSet(1, "a", withBackup(""))
+			b.converge()
+		}, true},
+		"the only member returns to its volume": {1, func(b *fixture) {
+			for _, replicas := range []int{0, 1} {
+				b.mustSet(replicas, "a", withBackup(""))
+				b.converge()
+			}
+		}, false},
+		"other members have the data": {3, replaceVolume, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newFixture(t, "n1", "n2", "n3")
+			b.running(c.replicas)
+			b.mustSet(c.replicas, "a", withBackup(""))
+			b.startsBackupOn(0)
+			b.endBackup("")
+
+			c.change(b)
+			b.now = b.now.Add(25 * time.Hour)
+			if c.isHeld {
+				b.expect()
+				if problems := fmt.Sprint(b.problems()); !strings.Contains(problems, "When the data is back, run: supctl backup web nightly") {
+					t.Errorf("got the problems %s, want one that says how to resume the backup", problems)
+				}
+				b.do(&state.RequestBackup{Namespace: "default", Set: "web", Name: "nightly"})
+			}
+			b.startsBackupOn(0)
+			b.endBackup("")
+			b.sleeps(24 * time.Hour)
+			b.startsBackupOn(0)
+		})
+	}
 }
