@@ -87,6 +87,7 @@ func TestLabUnitsKeepTheHostsScripts(t *testing.T) {
 
 // restoreImportedRedis first tries vendors' procedures, which fill, replace or cover the directory, and then follows the manual.
 func (h *manualHosts) restoreImportedRedis() {
+	h.must(1, "mount --make-rshared / && systemctl restart supd") // as on a real host, where the daemon sees an unmount
 	const mountVolume = "systemctl start supd-paths-redis-server.service"
 	for _, c := range []struct{ restore, undo string }{
 		{"cp -a redis.backup/. /var/lib/redis", "rm -r /var/lib/redis"},
