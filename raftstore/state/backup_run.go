@@ -220,20 +220,30 @@ func (t *tx) saveBackup(old *Set, r BackupRecord) {
 	t.noteSet(&s)
 }
 
-// holdBackupsAfterLoss is called with the record that m had before its start. If m has empty volumes and no healthy member to copy from, the set has probably lost its
-// data, as after a dead host, and its backup is the only copy. A command that mirrors the data or keeps the last few runs would destroy
-// that copy, so the set's own backups wait for a user. An archive protects itself, by beginning a new lineage.
-func (t *tx) holdBackupsAfterLoss(s *Set, m *Member) {
-	if len(s.Backups) == 0 || !t.Supports(HeldBackups) {
-		return
-	}
-	isFirstStart := m.Epoch == 0 && m.VolumesState == VolumesNew
-	startsEmpty := (m.Fresh || isFirstStart) && t.HasVolumes(s, m.Ordinal)
-	canServeData := func(other *Member) bool {
+// mayHaveLostData reports whether m, which is about to start, gets empty volumes that no other member can fill. A member that has lost its
+// volumes needs a healthy member to copy from. A new member has lost nothing, so it counts only if no other member has any data.
+func (t *tx) mayHaveLostData(s *Set, m *Member) bool {
+	others := xslices.Filter(t.SetMembers(m.Namespace, m.Set), func(other *Member) bool { return other.Ordinal != m.Ordinal })
+	isHealthy := func(other *Member) bool {
 		healthy, _, _ := t.Healthy(other)
 		return healthy
 	}
-	if !startsEmpty || slices.ContainsFunc(t.SetMembers(m.Namespace, m.Set), canServeData) {
+	isNew := func(member *Member) bool { return member.Epoch == 0 && member.VolumesState == VolumesNew }
+
+	switch {
+	case !t.HasVolumes(s, m.Ordinal):
+		return false
+	case m.Fresh:
+		return !slices.ContainsFunc(others, isHealthy)
+	}
+	return isNew(m) && xslices.Count(others, isNew) == len(others)
+}
+
+// holdBackupsAfterLoss is called with the record that m had before its start. If the set has lost its data, as after a dead host, its
+// backup is the only copy. A command that mirrors the data or keeps the last few runs would destroy that copy, so the set's own backups
+// wait for a user. An archive protects itself, by beginning a new lineage.
+func (t *tx) holdBackupsAfterLoss(s *Set, m *Member) {
+	if len(s.Backups) == 0 || !t.Supports(HeldBackups) || !t.mayHaveLostData(s, m) {
 		return
 	}
 

@@ -242,6 +242,14 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 				b.converge()
 			}
 		}, false},
+		"the set grows while its member is down": {1, func(b *fixture) {
+			b.report(spec.MemberStopped, 0)
+			b.mustSet(2, "a", func(s *spec.StatefulSetSpec) {
+				withBackup("")(s)
+				s.PodManagementPolicy = spec.Parallel
+			})
+			b.converge()
+		}, false},
 		"other members have the data": {3, replaceVolume, false},
 	} {
 		t.Run(name, func(t *testing.T) {
