@@ -120,11 +120,14 @@ func TestAReplacedMountPointIsReportedInsteadOfCovered(t *testing.T) {
 	want("its directory was renamed and deleted", shown, root, atPath("8:1", "/trash/b/data//deleted"))
 	want("another disk covers the path", shown, root, mountinfo.Mount{Device: "8:2", Point: filepath.Dir(d.Source)})
 	want("a restored directory covers the volume", replaced, root, volume, atPath("8:1", "/restored"))
+	propagated := mountinfo.Mount{Device: "8:1", Root: "/restored", Point: d.Data}
+	want("that mount has propagated to the volume", replaced, root, volume, atPath("8:1", "/restored"), propagated)
 	want("a restored disk has taken its place", replaced, root, atPath("8:2", "/data"))
 	want("the mount point was moved aside", unmounted, root)
 
 	must(os.Mkdir(d.Source, 0o700), os.WriteFile(d.Source+"/first", nil, 0o600))
 	want("a restore has begun in a new directory", replaced, root)
+	want("the disk has another number after a boot", replaced, mountinfo.Mount{Device: "8:17", Root: "/", Point: "/"})
 	must(d.leaveNote(d.Source), os.Mkdir(d.Source+"/base", 0o700))
 	want("the mount has covered a file, and a package has added a directory", unmounted, root)
 

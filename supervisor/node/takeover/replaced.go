@@ -13,6 +13,7 @@ import (
 
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/mountinfo"
+	"supd/supervisor/sys/xslices"
 )
 
 // The usual restore of a database replaces its data directory. An operator who finds a mount point there unmounts it, renames its parent,
@@ -51,25 +52,23 @@ func (r *Record) checkStillMounted(mounts []mountinfo.Mount) error {
 	return nil
 }
 
-// pathsWithoutVolume returns the old paths that have shown the volume, and have since lost supd's mount. It returns none after a disk was
-// mounted above them or the volume, because that explains other contents, and says nothing about a restore.
+// pathsWithoutVolume returns the old paths that have shown the volume, and have since lost supd's mount. It omits a path above which a
+// disk was mounted, because that explains other contents. Only the disk's mount point counts, since device numbers can change in a boot.
 func (d *Dir) pathsWithoutVolume(mounts []mountinfo.Mount) []string {
-	if mounts == nil || d.ShownWith == "" || !d.IsInVolume() {
+	if mounts == nil || !d.IsInVolume() {
 		return nil
 	}
 	before := parseMounts(d.ShownWith)
-	isNewDisk := func(m mountinfo.Mount) bool {
-		isKnown := slices.ContainsFunc(before, func(old mountinfo.Mount) bool { return old.Point == m.Point && old.Device == m.Device })
-		return !isKnown && !slices.Contains(d.oldPaths(), m.Point)
-	}
-	if slices.ContainsFunc(parseMounts(d.describeMounts(mounts)), isNewDisk) {
-		return nil
-	}
 
-	return slices.DeleteFunc(d.oldPaths(), func(path string) bool {
+	return xslices.Filter(d.oldPaths(), func(path string) bool {
+		isBelowNewDisk := slices.ContainsFunc(mounts, func(m mountinfo.Mount) bool {
+			_, isKnown := topMount(before, m.Point)
+			return !isKnown && strings.HasPrefix(path, m.Point+"/")
+		})
 		own, wasMounted := topMount(before, path)
 		now, isMounted := topMount(mounts, path)
-		return !wasMounted || (isMounted && now.Device == own.Device && sourceName(now) == sourceName(own))
+		showsVolume := isMounted && now.Device == own.Device && sourceName(now) == sourceName(own)
+		return wasMounted && !showsVolume && !isBelowNewDisk
 	})
 }
 

@@ -104,6 +104,10 @@ func (h *manualHosts) restoreImportedRedis() {
 		h.until(1, "supctl status >status; ! grep 'redis was' status")
 	}
 
+	// A mount over supd's own also propagates to the volume's directory.
+	h.must(1, "mount --bind redis.backup /var/lib/redis && ! systemctl start redis-server && systemctl stop redis-server && ! "+mountVolume)
+	h.must(1, "umount /var/lib/redis && "+mountVolume+" && systemctl start redis-server")
+
 	h.typed("reference/units.md", "Import and undo", 1, 1, 1, 1)
 	h.must(1, `test "$(sh database.sh redis serves)" = before-backup`)
 }
