@@ -50,7 +50,8 @@ run_temporary() {
 start_temporary() {
   socket=$(for_server "$run/rejoin.sock")
   background "${mariadbd[@]}" "${layout[@]}" "${required[@]}" "--datadir=$1" "--socket=$socket" "--pid-file=${socket%.sock}.pid" --skip-networking \
-    --skip-slave-start --read-only --event-scheduler=OFF --rpl-semi-sync-master-enabled=0 --default-time-zone=SYSTEM --max-allowed-packet=1G "${@:2}"
+    --skip-slave-start --read-only --event-scheduler=OFF --rpl-semi-sync-master-enabled=0 --default-time-zone=SYSTEM --max-allowed-packet=1G \
+    --log-bin-trust-function-creators=1 "${@:2}" # the server lacks the set's settings, but must accept each function that the primary has
   await_progress 3600 "the temporary server to start" temporary_bytes responds
   query 'SET GLOBAL rpl_semi_sync_slave_enabled = 0'
 }

@@ -63,10 +63,11 @@ write
 complete 1
 prints 1 as_root 1 'SELECT COUNT(*) FROM visits'
 
-step "the same holds for a copy through SQL behind a GRANT, which also copies a table that strict mode would refuse"
+step "the same holds for a copy through SQL behind a GRANT, which also copies a table and a function that the default settings would refuse"
 run 1 detach
 sync=false promote 0
 as_root 0 "SET innodb_strict_mode = 0; CREATE TABLE wide (id INT PRIMARY KEY$(printf ', c%d VARCHAR(60)' {1..60})) CHARSET utf8mb4"
+as_root 0 'SET GLOBAL log_bin_trust_function_creators = 1; CREATE FUNCTION two() RETURNS INT RETURN 2'
 promote 0
 use_sql_copies() { as_root 0 'SET sql_log_bin = 0; DROP FUNCTION mysql.supd_backup_size'; }
 use_sql_copies
@@ -85,5 +86,6 @@ use_sql_copies
 join 1
 reports 1 notice=logical-copy
 prints 0 as_root 1 'SELECT COUNT(*) FROM wide'
+prints 1 as_root 1 "SELECT COUNT(*) FROM information_schema.ROUTINES WHERE routine_name = 'two'"
 write
 complete 1
