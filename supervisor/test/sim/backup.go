@@ -76,10 +76,11 @@ func (a *agent) runBackups(t *tracked) {
 }
 
 // repeatBackups requests the backups that have failed after a time. Their backoff could outlast the rest of a walk.
+// It also resumes those that a loss of data has suspended, which only an operator may do.
 func (w *World) repeatBackups(failedAfter time.Time) {
 	for s := range w.check.ref.Sets("") {
 		for _, b := range s.Backups {
-			if b.Failures > 0 && b.LastFailure.EndedAt.After(failedAfter) {
+			if b.AwaitsRequest || (b.Failures > 0 && b.LastFailure.EndedAt.After(failedAfter)) {
 				w.submit(&state.RequestBackup{Namespace: namespace, Set: s.Meta.Name, Name: b.Name})
 			}
 		}
@@ -113,7 +114,7 @@ func (c *checker) checkBackups() {
 func (c *checker) unfinishedBackups() (out []string) {
 	for s := range c.ref.Sets("") {
 		for _, b := range s.Backups {
-			owesSuccess := b.LastSuccess == nil || b.Failures > 0 || !b.Requested.IsZero()
+			owesSuccess := b.LastSuccess == nil || b.Failures > 0 || !b.Requested.IsZero() || b.AwaitsRequest
 			if b.Running != nil || (s.Replicas() > 0 && owesSuccess && !c.awaitsArchiveRollout(s, b.Name)) {
 				out = append(out, s.Meta.Name+" has an unfinished backup")
 			}
