@@ -115,6 +115,9 @@ func (u importedUnit) run(ctx context.Context) error {
 		if err := r.CheckNotReplaced(); err != nil {
 			return err
 		}
+		if err := r.Remount(ctx); err != nil {
+			u.warnf("the old data path may be empty: %v", err)
+		}
 	}
 
 	ending, err := u.proxy().Run(ctx)

@@ -75,7 +75,7 @@ func (r *Record) follow(ctx context.Context, node Node, mounts []mountinfo.Mount
 	}
 
 	recreated := r.recreatedPaths(node)
-	if !r.isOutdated(node, mounts) {
+	if needsUpdate := r.isOutdated(node, mounts) || (isUnitDown && r.hasLostDisk(mounts)); !needsUpdate {
 		if len(recreated) == 0 {
 			return nil
 		}

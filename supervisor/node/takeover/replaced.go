@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"context"
 	"fmt"
 	"io/fs"
 	"os"
@@ -13,6 +14,7 @@ import (
 
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/mountinfo"
+	"supd/supervisor/sys/systemctl"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -20,11 +22,31 @@ import (
 // or mounts the restored disk over it. If supd then mounted the volume again, it would hide the restored files, and the rest of a running
 // restore would overwrite the live data. So supd never covers what someone else has put at an old path since it showed the volume.
 
-// CheckNotReplaced is checkNotReplaced for the start of the unit, whose server would ignore the restored files. Mounts that cannot be read
-// do not prevent that start.
+// CheckNotReplaced is checkNotReplaced for the mounts, and for the start of the unit, whose server would ignore the restored files.
+// Mounts that cannot be read prevent neither.
 func (r *Record) CheckNotReplaced() error {
 	mounts, _ := hostMounts() // FollowAll reports the error
 	return r.checkNotReplaced(mounts)
+}
+
+// Remount mounts the old paths that were unmounted while the unit was down. The unit's own commands, such as Debian's ExecStartPost for
+// MariaDB, would otherwise write into the bare mount point before the daemon has noticed the start.
+func (r *Record) Remount(ctx context.Context) error {
+	mounts, err := hostMounts()
+	if err != nil || r.checkStillMounted(mounts) == nil {
+		return err
+	}
+	_, err = systemctl.Run(ctx, "start", r.mounter())
+	return err
+}
+
+// hasLostDisk reports whether a volume's disk was unmounted together with its old path, as for a repair. That explains the missing
+// mount, so the record must forget it. The path is then mounted as soon as the disk is back, even while the unit is down.
+func (r *Record) hasLostDisk(mounts []mountinfo.Mount) bool {
+	return mounts != nil && slices.ContainsFunc(r.Dirs, func(d *Dir) bool {
+		_, isMounted := topMount(mounts, d.Source)
+		return d.ShownWith != "" && !isMounted && !d.IsInVolume()
+	})
 }
 
 // checkNotReplaced fails if an old path has someone else's files or mount in place of its volume.

@@ -104,6 +104,16 @@ func (h *manualHosts) restoreImportedRedis() {
 		h.until(1, "supctl status >status; ! grep 'redis was' status")
 	}
 
+	// The start of the unit mounts a path that was only unmounted, before any of its commands can write there.
+	h.must(1, "umount /var/lib/redis && systemctl start redis-server && mountpoint /var/lib/redis && systemctl stop redis-server")
+
+	// A path that was unmounted together with its disk returns with that disk, although the unit is down.
+	const volume = "volume=$(echo /var/lib/supd/volumes/default/data-redis-server-0.*) && "
+	h.must(1, volume+"umount /var/lib/redis && mount -t tmpfs absent $volume")
+	h.until(1, "! test -e /var/lib/redis")
+	h.must(1, volume+"umount $volume")
+	h.until(1, "mountpoint /var/lib/redis")
+
 	// A mount over supd's own also propagates to the volume's directory.
 	h.must(1, "mount --bind redis.backup /var/lib/redis && ! systemctl start redis-server && systemctl stop redis-server && ! "+mountVolume)
 	h.must(1, "umount /var/lib/redis && "+mountVolume+" && systemctl start redis-server")
