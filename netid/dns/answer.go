@@ -95,11 +95,11 @@ type query struct {
 
 // found is the result of a lookup.
 //
-// A name that has no records for the time being must not exist. c-ares 1.31 and later cache an empty NOERROR response for
+// A name that has no records for the time being must be unsure, or not exist. c-ares 1.31 and later cache an empty NOERROR response for
 // an hour, whatever its SOA says, but they honor the SOA of NXDOMAIN.
 type found struct {
 	exists bool
-	unsure bool // this node cannot know the answer
+	unsure bool // the client should ask again
 	brief  bool // the result, even a negative one, has briefTTL
 	answer []dns.RR
 	extra  []dns.RR

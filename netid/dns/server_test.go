@@ -121,8 +121,8 @@ func TestFollowsTheView(t *testing.T) {
 		t.Errorf("without a View: got %v, want SERVFAIL", r)
 	}
 	v.Store(w.view)
-	if r := ask(t, "udp", s.Addr(), q()); r.Rcode != miekg.RcodeNameError || len(r.Answer) != 0 || len(r.Ns) != 1 {
-		t.Errorf("no member is ready: got %v, want NXDOMAIN", r)
+	if r := ask(t, "udp", s.Addr(), q()); r.Rcode != miekg.RcodeServerFailure {
+		t.Errorf("no member is ready: got %v, want SERVFAIL", r)
 	}
 	w.ready("web", 0, true)
 	v.Store(w.view)

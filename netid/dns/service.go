@@ -36,8 +36,11 @@ func (l listing) address() string {
 }
 
 // service looks up a service's own name. It returns the service's address, or else those of the serving members, and all
-// ports. As in Kubernetes, a name without an address does not exist while no member serves, although the members' own
-// names below it do.
+// ports.
+//
+// While no member serves, as during a restart, a set's name gets "try again". A client may take "no such name" as final, and a
+// mail relay would then bounce the messages that it has accepted. Kubernetes specifies that answer for a headless Service,
+// so a name that a Service defines keeps it.
 func (a query) service(namespace, name string) found {
 	l, ok := a.listing(namespace, name)
 	if !ok {
@@ -49,6 +52,9 @@ func (a query) service(namespace, name string) found {
 		f = found{exists: true, answer: a.ownAddress(nil, a.name, l.address())}
 	} else {
 		f = a.serving(l.Selection)
+	}
+	if isSetsOwnName := l.service == nil || l.service.Auto; isSetsOwnName && !f.exists {
+		return found{unsure: true}
 	}
 	if a.wants(dns.TypeSRV) && !f.unsure {
 		a.addPorts(&f, l, func(spec.Port) bool { return true })

@@ -37,7 +37,7 @@ func TestServiceOfOneMember(t *testing.T) {
 	}
 }
 
-func TestNameWithoutReadyMembersIsNXDOMAIN(t *testing.T) {
+func TestNameWithoutReadyMembersIsNeverEmpty(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
 	w.node("n1", "127.0.0.1:7953")
@@ -45,7 +45,13 @@ func TestNameWithoutReadyMembersIsNXDOMAIN(t *testing.T) {
 	w.ready("db", 0, false)
 	w.role("db", 0, "leader")
 
-	for name, want := range map[string]string{"db": "NXDOMAIN", "leader.db": "NXDOMAIN", "_sql._tcp.db": "NXDOMAIN", "db-0.db": "NOERROR"} {
+	w.apply(&state.PutService{Namespace: "default", Name: "headless", UID: "headless", Spec: spec.ServiceSpec{
+		Selector: map[string]string{spec.SelectMember: "db-0"},
+	}})
+
+	for name, want := range map[string]string{
+		"db": "SERVFAIL", "db-0.db": "NOERROR", "headless": "NXDOMAIN", "leader.db": "NXDOMAIN", "_sql._tcp.db": "NXDOMAIN", "unknown": "NXDOMAIN",
+	} {
 		for _, qtype := range []string{"A", "AAAA", "SRV"} {
 			if got := show(t, w.view, name+".default.svc.cluster.local.", qtype); !strings.Contains(got, want) {
 				t.Errorf("%s %s: got\n%swant %s", name, qtype, got, want)
