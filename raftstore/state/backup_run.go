@@ -223,20 +223,20 @@ func (t *tx) saveBackup(old *Set, r BackupRecord) {
 // mayHaveLostData reports whether m, which is about to start, gets empty volumes that no other member can fill. A member that has lost its
 // volumes needs a healthy member to copy from. A new member has lost nothing, so it counts only if no other member has any data.
 func (t *tx) mayHaveLostData(s *Set, m *Member) bool {
+	isNew := func(member *Member) bool { return member.Epoch == 0 && member.VolumesState == VolumesNew }
+	if startsEmpty := m.Fresh || isNew(m); !startsEmpty || !t.HasVolumes(s, m.Ordinal) {
+		return false
+	}
+
 	others := xslices.Filter(t.SetMembers(m.Namespace, m.Set), func(other *Member) bool { return other.Ordinal != m.Ordinal })
 	isHealthy := func(other *Member) bool {
 		healthy, _, _ := t.Healthy(other)
 		return healthy
 	}
-	isNew := func(member *Member) bool { return member.Epoch == 0 && member.VolumesState == VolumesNew }
-
-	switch {
-	case !t.HasVolumes(s, m.Ordinal):
-		return false
-	case m.Fresh:
+	if m.Fresh {
 		return !slices.ContainsFunc(others, isHealthy)
 	}
-	return isNew(m) && xslices.Count(others, isNew) == len(others)
+	return xslices.Count(others, isNew) == len(others)
 }
 
 // holdBackupsAfterLoss is called with the record that m had before its start. If the set has lost its data, as after a dead host, its
