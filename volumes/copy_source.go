@@ -12,9 +12,9 @@ import (
 // Source describes a volume that is about to be copied.
 type Source struct {
 	Dir
-	// UID and GID own the data directory. Groups are the other groups of that user's files.
-	UID, GID uint32
-	Groups   []uint32
+	// UID and GID own the data directory. Users and Groups are the other owners and groups of the files.
+	UID, GID      uint32
+	Users, Groups []uint32
 	// Bytes is the disk space that the data uses. Length is the total length of its files, including holes.
 	Bytes, Length int64
 	// SkipLostFound means that the data directory is a mount point with an empty lost+found, which is not the member's.
@@ -196,9 +196,9 @@ func (p *Pool) isEmptyDir(in *folder, name string) bool {
 	return err == nil && len(names) == 0
 }
 
-// note adds one entry to the description of a source. A copy is made by a tool that runs as the volume's owner, so note records what
-// that tool could not reproduce: devices, and files of other owners. It also records setuid and setgid files, and the groups that the
-// tool needs.
+// note adds one entry to the description of a source. A copy is usually made by a tool that runs as the volume's owner, so note records
+// what that tool could not reproduce: devices, and files of other owners. It also records setuid and setgid files, and the users and groups
+// that the copy needs.
 //
 // The keeper creates mount points that belong to root, as readable directories or empty files. Those do not count as another owner's,
 // because they have no content and their copies may belong to the volume's owner.
@@ -217,9 +217,15 @@ func (s *Source) note(path string, st *unix.Stat_t) {
 	switch {
 	case kind == unix.S_IFBLK || kind == unix.S_IFCHR:
 		s.Special.add(path)
-	case st.Uid != s.UID && !mountPoint:
+	case st.Uid != s.UID && mountPoint:
+		return
+	case st.Uid != s.UID:
 		s.Foreign.add(path)
-	case st.Uid == s.UID && st.Gid != s.GID && !slices.Contains(s.Groups, st.Gid):
+		if !slices.Contains(s.Users, st.Uid) {
+			s.Users = append(s.Users, st.Uid)
+		}
+	}
+	if st.Gid != s.GID && !slices.Contains(s.Groups, st.Gid) {
 		s.Groups = append(s.Groups, st.Gid)
 	}
 }

@@ -145,6 +145,8 @@ const (
 	SeparateSecretReloads
 	// HeldBackups records BackupRecord.AwaitsRequest.
 	HeldBackups
+	// CopiesOfSeveralUsers lets a move keep each file's owner. An older destination would give all files to one.
+	CopiesOfSeveralUsers
 
 	featureCount
 )
@@ -223,6 +225,7 @@ var features = [featureCount]struct {
 	LeftTables:              {"DropMember mayReturn", "0.9.0"},
 	SeparateSecretReloads:   {"DropMember mayReturn", "0.9.0"},
 	HeldBackups:             {"DropMember mayReturn", "0.9.0"},
+	CopiesOfSeveralUsers:    {"DropMember mayReturn", "0.9.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -52,6 +52,8 @@ type Ownership struct {
 	// Owner is a user of the member's definition, or "" for the volume's configured owner. For a retained volume, it is
 	// a user of the host, or "" for supd's own.
 	Owner string `json:"owner,omitempty"`
+	// Users lists all owners of the files if there are several. Root then makes the copy, and each file keeps its owner's name.
+	Users []string `json:"users,omitempty"`
 	// Groups omits the owner's primary group.
 	Groups []string `json:"groups,omitempty"`
 	// SetID names some of the setuid and setgid files, or is "" if there are none.

@@ -93,14 +93,19 @@ type copyCluster struct {
 	running          string // the member creates this file when it handles SIGTERM
 }
 
+// newCopyCluster runs the member without privileges.
 func newCopyCluster(t *testing.T) copyCluster {
+	if os.Geteuid() == 0 {
+		return newCopyClusterWith(t, `user = "54321"`)
+	}
+	return newCopyClusterWith(t, "")
+}
+
+// newCopyClusterWith adds a line of settings to the member's programs.
+func newCopyClusterWith(t *testing.T, settings string) copyCluster {
 	c := copyCluster{T: t, first: together(t, 1)[0], running: filepath.Join(t.TempDir(), "running")}
 	must(t, errors.Join(os.Chmod(filepath.Dir(c.running), 0o777), os.Chmod(filepath.Dir(c.first.cfg.DataDir), 0o711)))
 	runKeeper(t, c.first)
-	user := ""
-	if os.Geteuid() == 0 {
-		user = `user = "54321"`
-	}
 	defs, diags := definition.Parse([]definition.Source{{Name: "db.hcl", Data: fmt.Appendf(nil, `statefulset "db" {
   namespace = "default"
   volume "data" {}
@@ -113,7 +118,7 @@ func newCopyCluster(t *testing.T) copyCluster {
     command = ["sh", "-c", %q, "${volume.data}", %q]
     %[2]s
   }
-}`, writeFiles, user, changeFiles, c.running)}})
+}`, writeFiles, settings, changeFiles, c.running)}})
 	if definition.HasErrors(diags) {
 		t.Fatal(diags)
 	}
@@ -252,6 +257,35 @@ func TestLongMoveReadsUnchangedFilesOnlyOnce(t *testing.T) {
 		t.Errorf("an unchanged file was opened %d times, want once to wait for its writers and once to copy it", got)
 	}
 	c.sameTree(c.volume(spec.VolumeBound).Status.Path, describeTree(t, old))
+}
+
+func TestLongCopiesKeepSeveralOwners(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give files to other users")
+	}
+	c := newCopyClusterWith(t, `user = "root"`)
+	old := c.volume(spec.VolumeBound).Status.Path
+	fill := exec.Command("sh", "-ec", `mkdir queue; echo mail > queue/1; ln -s 1 queue/link; chown -hR daemon:mail queue; chmod 3730 queue; chmod 600 queue/1
+echo nameless > box; chown 54321:54322 box; chmod 400 box; touch program; chmod 4755 program
+rm link # root could write to its target`)
+	fill.Dir = old
+	must(t, fill.Run())
+
+	eventually(t, "a setuid file prevents the move", func(context.Context) error { return saying(c.move(0), `setuid or setgid files ("program")`) })
+	must(t, errors.Join(os.Remove(filepath.Join(old, "program")), c.move(0)))
+	c.waitRunning(c.to)
+	moved := c.volume(spec.VolumeBound).Status.Path
+	c.sameTree(moved, describeTree(t, old))
+
+	_, err := c.first.api.Stop(t.Context(), client.StatefulSets, spec.DefaultNS, "db", client.WriteOptions{})
+	must(t, err)
+	eventually(t, "a snapshot begins", func(ctx context.Context) error {
+		_, _, err := c.first.api.SnapshotVolumes(ctx, spec.DefaultNS, "db", client.SetCopyRequest{Snapshot: "before", Copy: true}, client.WriteOptions{})
+		return err
+	})
+	c.sameTree(c.volume(spec.VolumeSnapshot).Status.Path, describeTree(t, moved))
 }
 
 func TestLongVolumeCopies(t *testing.T) {

@@ -226,10 +226,10 @@ func (c *Copier) checkSource(ctx context.Context, v *state.View, task state.Copy
 // checkFiles refuses a volume that its owner cannot copy completely.
 func (c *Copier) checkFiles(v *state.View, m *state.Member, vol *state.Volume, s volumes.Source) error {
 	switch {
-	case s.Foreign.Count > 0 && !c.keepsIDs(v, m):
+	case s.Foreign.Count > 0 && !c.keepsIDs(v, m) && !c.mayHaveSeveralUsers(v, m):
 		return newFault(permanent, "volume %s is copied as its owner (UID %d), but has files that belong to other users (%s). "+
-			"If the program needs those owners, as a mail server does, first stop the member and save them with getfacl -RP. "+
-			"To give all files one owner, run on node %s: chown -hR %d %s",
+			"supd keeps several owners only for a member that runs as root with the capability CHOWN, and only if all nodes have 0.9.0 or later. "+
+			"If the member can work with one owner, run on node %s: chown -hR %d %s",
 			vol.Name(), s.UID, listPaths(s.Foreign), c.opts.Host.Node, s.UID, spec.ShellWord(s.Data))
 	case s.Special.Count > 0:
 		return newFault(permanent, "volume %s contains devices, which cannot be copied (%s). Remove them from %s on node %s",

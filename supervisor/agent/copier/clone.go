@@ -41,7 +41,7 @@ func (a attempt) clone(ctx context.Context) error {
 	owner := render.Account{UID: s.UID, GID: s.GID, Groups: s.Groups}
 	return a.fill(ctx, owner, true, func(ctx context.Context, dir volumes.Dir) (volumes.History, error) {
 		cp, err := a.start(ctx, tool{
-			program: cpName, task: a.CopyTask, user: owner, source: &s, target: &dir,
+			program: cpName, task: a.CopyTask, user: owner, keepsOwners: len(s.Users) > 0, source: &s, target: &dir,
 			argv: func(source, target string) []string { return []string{cpName, options, reflink, source, target} },
 		})
 		if err != nil {

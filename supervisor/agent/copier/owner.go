@@ -27,8 +27,12 @@ func (c *Copier) ownership(v *state.View, m *state.Member, vol *state.Volume, s 
 		return api.Ownership{}, err
 	}
 
+	users, err := c.severalUsers(s)
+	if err != nil {
+		return api.Ownership{}, err
+	}
 	groups, err := otherGroups(s, owner)
-	return api.Ownership{Owner: name, Groups: groups, SetID: listPaths(s.SetID)}, err
+	return api.Ownership{Owner: name, Users: users, Groups: groups, SetID: listPaths(s.SetID)}, err
 }
 
 // keepsIDs reports whether a member's files are copied by root with their numeric owners. The users of an image have the same
@@ -68,6 +72,9 @@ func (c *Copier) receiverFor(v *state.View, m *state.Member, vol *state.Volume, 
 	if err != nil {
 		return receiver{}, err
 	}
+	if err := c.checkUsers(v, m, o.Users); err != nil {
+		return receiver{}, err
+	}
 	groups, err := c.localGroups(o.Groups)
 	if err != nil {
 		return receiver{}, err
@@ -75,7 +82,7 @@ func (c *Copier) receiverFor(v *state.View, m *state.Member, vol *state.Volume, 
 
 	extra := extraGroups(owner, groups)
 	owner.Groups = append(owner.Groups, extra...)
-	borrowed := len(extra) > 0 || vol.Phase == spec.VolumeRetained
+	borrowed := len(extra) > 0 || len(o.Users) > 0 || vol.Phase == spec.VolumeRetained
 	if borrowed && o.SetID != "" {
 		return receiver{}, newFault(permanent, "volume %s has setuid or setgid files (%s), and uses a user or group that no member's definition grants. "+
 			"supd does not create such files on another node. Remove those bits with chmod ug-s, and set them again after the move", vol.Name(), o.SetID)

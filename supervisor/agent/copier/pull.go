@@ -169,7 +169,7 @@ func (a attempt) update(ctx context.Context, l *link, in incoming, dir volumes.D
 // receive runs rsync over a link. It succeeds only if the rsyncs on both nodes have.
 func (a attempt) receive(l *link, in incoming, dir volumes.Dir, existing volumes.Prepared) (verdict, error) {
 	rsync, err := a.start(l.ctx, tool{
-		program: rsyncName, task: a.CopyTask, user: in.owner.Account, target: &dir,
+		program: rsyncName, task: a.CopyTask, user: in.owner.Account, keepsOwners: len(in.Users) > 0, target: &dir,
 		argv: func(_, target string) []string { return receiverArgs(target, in.offer, in.owner, existing) },
 	})
 	if err != nil {

@@ -46,8 +46,11 @@ func senderArgs(dir string, s volumes.Source, o offer, bwLimit int64) []string {
 	}
 	// The letters after "e." are the client's features. These are the ones of rsync 3.2.0, so any later client has them.
 	args := []string{rsyncName, "--server", "--sender", options + "e.iLsfxCIv", "--inplace"}
-	if o.Numeric {
+	switch {
+	case o.Numeric:
 		args = append(args, "--owner", "--numeric-ids")
+	case len(o.Users) > 0:
+		args = append(args, "--owner")
 	}
 	if len(s.Mounts) > 0 { // the user has agreed to leave them out
 		args = append(args, "--one-file-system")
@@ -87,12 +90,15 @@ func receiverScript(existing volumes.Prepared) string {
 // remoteShell takes the place of ssh. It ignores its arguments and connects rsync to descriptor 3.
 const remoteShell = `sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' link`
 
-// receiverArgs returns the destination's command line. Unless the offer is numeric, files belong to the user that runs it,
-// even if that is root.
+// receiverArgs returns the destination's command line. Unless the offer is numeric or has several users, files belong
+// to the user that runs it, even if that is root.
 func receiverArgs(dir string, o offer, user receiver, existing volumes.Prepared) []string {
 	owners := []string{"--no-owner", "--no-super"}
-	if o.Numeric {
+	switch {
+	case o.Numeric:
 		owners = []string{"--numeric-ids"}
+	case len(o.Users) > 0:
+		owners = []string{"--owner"}
 	}
 	args := slices.Concat(
 		[]string{"sh", "-c", receiverScript(existing), dir, rsyncName, "-aHAX"}, owners,

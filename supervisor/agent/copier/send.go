@@ -208,7 +208,7 @@ func (c *Copier) startSender(l *link, v *state.View, task state.CopyTask, out ou
 	}
 
 	return c.start(l.ctx, tool{
-		program: rsyncName, task: task, user: render.Account{UID: s.UID, GID: s.GID}, source: &s,
+		program: rsyncName, task: task, user: render.Account{UID: s.UID, GID: s.GID}, keepsOwners: len(s.Users) > 0, source: &s,
 		argv: func(source, _ string) []string { return senderArgs(source, s, out.offer, bwLimit(v, task)) },
 	})
 }

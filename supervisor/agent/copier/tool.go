@@ -31,6 +31,8 @@ type tool struct {
 	program string // for messages
 	task    state.CopyTask
 	user    render.Account
+	// keepsOwners means that root runs the tool in place of user, because the files belong to several users.
+	keepsOwners bool
 	// source and target are nil on the node that does not have them.
 	source *volumes.Source
 	target *volumes.Dir
@@ -156,9 +158,12 @@ func (c *Copier) describe(t tool) (keeper.Tool, error) {
 		kt.Groups = t.user.Groups
 		kt.SetCapabilities = true
 	}
-	if c.keepsIDs(c.opts.Views.View(), m) {
+	if keepsIDs := c.keepsIDs(c.opts.Views.View(), m); keepsIDs || t.keepsOwners {
 		kt.UID, kt.GID, kt.Groups = 0, 0, nil
-		kt.Capabilities = []string{"CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "SETFCAP"}
+		kt.Capabilities = []string{"CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID"}
+		if keepsIDs { // storage.CloseVolume keeps the host's users away from such files
+			kt.Capabilities = append(kt.Capabilities, "SETFCAP")
+		}
 	}
 
 	if t.target != nil {
