@@ -39,13 +39,17 @@ func (c *Copier) severalUsers(s volumes.Source) (names []string, _ error) {
 	return names, nil
 }
 
-// checkUsers checks that this node can give a copy the owners from severalUsers. If a name is missing, rsync would silently keep the
-// source's ID, which may belong to another user here.
+// checkUsers checks that this node can give a copy the owners from severalUsers.
 func (c *Copier) checkUsers(v *state.View, m *state.Member, names []string) error {
 	if len(names) > 0 && !c.mayHaveSeveralUsers(v, m) {
 		return newFault(permanent, "the files belong to several users, but member %s could not change the owners of files on node %s. "+
 			"Run supd as root there, or give all files one owner", m.Name(), c.opts.Host.Node)
 	}
+	return c.checkUsersExist(names)
+}
+
+// checkUsersExist refuses an unknown name. rsync would silently keep the source's ID, which may belong to another user here.
+func (c *Copier) checkUsersExist(names []string) error {
 	for _, name := range names {
 		if _, err := c.opts.Host.FindAccount(name, "", nil); err != nil {
 			return newFault(permanent, "some files belong to user %.60q, which does not exist on node %s. "+
