@@ -69,6 +69,7 @@ func (c *checker) takeUndelete(x *state.Undelete) {
 	// A set with leave hooks takes back the members whose scale-down the deletion has interrupted.
 	if now := c.ref.Set(x.Namespace, x.Name); s.hooked() && now.Start() <= s.start && now.Start()+now.Replicas() >= s.start+s.replicas {
 		s.start, s.replicas = now.Start(), now.Replicas()
+		s.spec.Replicas, s.spec.Ordinals = &s.replicas, now.Spec.Ordinals
 	}
 }
 
