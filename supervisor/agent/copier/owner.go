@@ -84,7 +84,7 @@ func (c *Copier) receiverFor(v *state.View, m *state.Member, vol *state.Volume, 
 	owner.Groups = append(owner.Groups, extra...)
 	borrowed := len(extra) > 0 || len(o.Users) > 0 || vol.Phase == spec.VolumeRetained
 	if borrowed && o.SetID != "" {
-		return receiver{}, newFault(permanent, "volume %s has setuid or setgid files (%s), and uses a user or group that no member's definition grants. "+
+		return receiver{}, newFault(permanent, "volume %s has setuid or setgid files (%s), and has several owners, or a user or group that no member's definition grants. "+
 			"supd does not create such files on another node. Remove those bits with chmod ug-s, and set them again after the move", vol.Name(), o.SetID)
 	}
 	return receiver{Account: owner, borrowed: borrowed}, nil
@@ -136,7 +136,7 @@ func (c *Copier) ownerName(v *state.View, m *state.Member, vol *state.Volume, s 
 		}
 	}
 	return "", newFault(permanent, "%s on node %s belongs to UID %d, but the definition of member %s names no such user. "+
-		"Specify that user in the definition, or change the directory's owner",
+		"Specify that user as the volume's owner in the definition, or change the directory's owner",
 		s.Data, c.opts.Host.Node, s.UID, m.Name())
 }
 

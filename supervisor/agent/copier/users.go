@@ -48,12 +48,18 @@ func (c *Copier) checkUsers(v *state.View, m *state.Member, names []string) erro
 	return c.checkUsersExist(names)
 }
 
-// checkUsersExist refuses an unknown name. rsync would silently keep the source's ID, which may belong to another user here.
+// checkUsersExist refuses owners that would become someone else here. rsync silently keeps the source's ID if it finds no name to map.
 func (c *Copier) checkUsersExist(names []string) error {
 	for _, name := range names {
-		if _, err := c.opts.Host.FindAccount(name, "", nil); err != nil {
+		account, err := c.opts.Host.FindAccount(name, "", nil)
+		isNameless := name == strconv.FormatUint(uint64(account.UID), 10)
+		switch {
+		case err != nil:
 			return newFault(permanent, "some files belong to user %.60q, which does not exist on node %s. "+
 				"Create the user there, or change the owner of those files", name, c.opts.Host.Node)
+		case isNameless && account.Name != name:
+			return newFault(permanent, "some files belong to UID %s, which has no name on their node, but is user %q on node %s. "+
+				"Give those files an owner that both nodes know", name, account.Name, c.opts.Host.Node)
 		}
 	}
 	return nil

@@ -37,4 +37,7 @@ func TestDestinationNeedsEachNamedOwner(t *testing.T) {
 	if err := c.checkUsersExist([]string{"root", "no-such-user"}); err == nil || !strings.Contains(err.Error(), `"no-such-user", which does not exist on node n2`) {
 		t.Errorf("an unknown name: got %v, want a refusal", err)
 	}
+	if err := c.checkUsersExist([]string{"0"}); err == nil || !strings.Contains(err.Error(), `is user "root" on node n2`) {
+		t.Errorf("an ID that has a name only here: got %v, want a refusal", err)
+	}
 }
