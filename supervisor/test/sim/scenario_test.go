@@ -121,6 +121,20 @@ func outlastsRemovalOfLowerMember(before *state.View, _ state.Command, after *st
 	return false
 }
 
+func retriesLeaveOfWantedMember(before *state.View, c state.Command, _ *state.View) bool {
+	ask, isAsk := c.(*state.AskHook)
+	return isAsk && ask.Again && before.Set(ask.Namespace, ask.Set).Wants(ask.Ordinal)
+}
+
+func undeletesSurplusMembers(before *state.View, c state.Command, after *state.View) bool {
+	undelete, isUndelete := c.(*state.Undelete)
+	if !isUndelete {
+		return false
+	}
+	was, is := before.Set(undelete.Namespace, undelete.Name), after.Set(undelete.Namespace, undelete.Name)
+	return was != nil && *is.Spec.Replicas > *was.Spec.Replicas
+}
+
 // undoneBy returns the set and the member that c returns to an earlier revision without a restart, as they were before.
 func undoneBy(before *state.View, c state.Command) (_ *state.Set, _ *state.Member, isUndo bool) {
 	follow, isFollow := c.(*state.FollowRevision)

@@ -60,6 +60,8 @@ func TestLongSimulationOfRareSequences(t *testing.T) {
 		{"a lower member is being removed when higher ones become surplus", 3384, outlastsRemovalOfLowerMember},
 		{"two missing volumes are abandoned one after the other", 3551, abandonsSecondMissingVolume},
 		{"an older volume could take the name of an abandoned one", 4077, leavesOlderVolumeAside},
+		{"a scale-up comes too late for a member whose onLeave hook has failed", 2614, retriesLeaveOfWantedMember},
+		{"an undelete cancels a scale-down", 1779, undeletesSurplusMembers},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			playPinned(t, worldOf(t, c.seed), func(w *World) *Violation { return w.Walk(walkSteps) }, c.isReachedBy)

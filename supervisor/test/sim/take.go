@@ -505,7 +505,9 @@ func (c *checker) undoIgnores(s *setRecord, m, other *memberRecord) bool {
 }
 
 func (c *checker) takeRemoval(k string, s *setRecord, m *memberRecord, silent []string, unplaced, leaving bool) {
-	if s.wants(m.ordinal) && !m.left {
+	// A scale-up comes too late if the member is down after a failed onLeave hook, because the application has probably dropped it.
+	mayHaveLeft := m.left || (leaving && !m.ready())
+	if s.wants(m.ordinal) && !mayHaveLeft {
 		c.fail("S5", "%s is removed though it is wanted", m.name())
 	}
 	if s.deleting {
